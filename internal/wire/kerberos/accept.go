@@ -24,9 +24,10 @@ type Acceptor struct {
 	skew            time.Duration // by which two clocks may differ
 	replays         replays
 
-	mu   sync.Mutex
-	keys []keytab.Entry // the list is replaced and never changed
-	read time.Time      // when the keytab was read last
+	mu     sync.Mutex
+	keys   []keytab.Entry       // the list is replaced and never changed
+	read   time.Time            // when the keytab was read last
+	opened map[ticketID]*opened // by one of keys
 }
 
 // MaxToken is how many bytes a client's first token may have. Active Directory's tickets, with all groups of a user, have up to 48,000.
@@ -45,7 +46,7 @@ func NewAcceptor(conf *Config, principal, file string) (*Acceptor, error) {
 	if err := RefuseOpen(file); err != nil {
 		return nil, err
 	}
-	return &Acceptor{principal: principal, file: file, skew: conf.LibDefaults.Clockskew, keys: keys.Entries, read: time.Now()}, nil
+	return &Acceptor{principal: principal, file: file, skew: conf.LibDefaults.Clockskew, keys: keys.Entries, read: time.Now(), opened: map[ticketID]*opened{}}, nil
 }
 
 // RefuseOpen refuses a server's keytab that every user of the machine can read.
@@ -63,30 +64,22 @@ func (a *Acceptor) Principal() string { return a.principal }
 // error is a dfs.Authentication. It tells the true cause, so it is for the log and not for the client.
 func (a *Acceptor) Accept(token []byte) (c *Context, reply []byte, err error) {
 	var req messages.APReq
-	if err := safely(func() error { return a.verify(token, &req) }); err != nil {
+	var t *opened
+	err = safely(func() (err error) {
+		if t, err = a.verify(token, &req); err == nil && wantsMutual(&req) {
+			reply, err = t.reply(&req.Authenticator)
+		}
+		return err
+	})
+	if err != nil {
 		return nil, nil, failed("%v", err)
 	}
-	auth, key := &req.Authenticator, req.Ticket.DecryptedEncPart.Key
-	if wantsMutual(&req) {
-		// Our sequence numbers begin where the client's do, as they must if there is no reply.
-		message, err := messages.NewAPRep(key, messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: auth.SeqNumber})
-		if err == nil {
-			reply, err = message.Marshal()
-		}
-		if err != nil {
-			return nil, nil, failed("%v", err)
-		}
-		reply = frame(mechanism+replyType, reply)
-	}
+	auth, key := &req.Authenticator, t.DecryptedEncPart.Key
 	if len(auth.SubKey.KeyValue) > 0 {
 		key = auth.SubKey
 	}
-	c, err = newContext(owner(&req.Ticket), key, fromAcceptor, auth.SeqNumber)
+	c, err = newContext(t.owner(), key, fromAcceptor, auth.SeqNumber)
 	return c, reply, err
-}
-
-func owner(t *messages.Ticket) string {
-	return t.DecryptedEncPart.CName.PrincipalNameString() + "@" + t.DecryptedEncPart.CRealm
 }
 
 func wantsMutual(req *messages.APReq) bool {
@@ -95,23 +88,29 @@ func wantsMutual(req *messages.APReq) bool {
 		sum.CksumType == chksumtype.GSSAPI && len(sum.Checksum) > flagsAt && sum.Checksum[flagsAt]&wantMutual != 0
 }
 
-// verify makes the checks of RFC 4120, section 3.2.3. It doesn't compare addresses, which mean nothing behind a NAT.
-func (a *Acceptor) verify(token []byte, req *messages.APReq) error {
+// verify gives the ticket of a token that passes all checks.
+func (a *Acceptor) verify(token []byte, req *messages.APReq) (*opened, error) {
 	message, ok := unframe(mechanism+requestType, token)
 	if !ok || len(token) > MaxToken || req.Unmarshal(message) != nil {
-		return errors.New("the token is not a Kerberos ticket")
+		return nil, errors.New("the token is not a Kerberos ticket")
 	}
-	if err := a.decrypt(&req.Ticket); err != nil {
-		return err
+	t, err := a.open(&req.Ticket)
+	if err != nil {
+		return nil, err
 	}
-	t, auth, who := &req.Ticket.DecryptedEncPart, &req.Authenticator, owner(&req.Ticket)
+	return t, a.check(t, req)
+}
+
+// check makes the checks of RFC 4120, section 3.2.3. It doesn't compare addresses, which mean nothing behind a NAT.
+func (a *Acceptor) check(ticket *opened, req *messages.APReq) error {
+	t, auth, who := &ticket.DecryptedEncPart, &req.Authenticator, ticket.owner()
 	if slices.ContainsFunc(t.CName.NameString, func(part string) bool { return strings.ContainsAny(part, "/@") }) {
 		return fmt.Errorf("the name %q could be taken for another principal's", t.CName.NameString)
 	}
-	if _, err := req.Ticket.Valid(a.skew); err != nil {
+	if _, err := ticket.Valid(a.skew); err != nil {
 		return fmt.Errorf("the ticket of %s is not valid now. It ends at %s", who, t.EndTime.Format(time.RFC3339))
 	}
-	if req.DecryptAuthenticator(t.Key) != nil {
+	if ticket.readAuthenticator(req) != nil {
 		return fmt.Errorf("the client shows a ticket of %s, but doesn't have its key", who)
 	}
 	if auth.CRealm != t.CRealm || !auth.CName.Equal(t.CName) {
@@ -123,20 +122,42 @@ func (a *Acceptor) verify(token []byte, req *messages.APReq) error {
 	return a.replays.add(who, req.EncryptedAuthenticator.Cipher, 2*a.skew)
 }
 
-// decrypt opens a ticket for this service. Like Hadoop it tries all keys of the right type, because keytabs often have wrong version numbers.
-func (a *Acceptor) decrypt(t *messages.Ticket) error {
-	service := t.SName.PrincipalNameString() + "@" + t.Realm
+// open decrypts a ticket for this service, unless it has done so before. Like Hadoop it tries all keys of the right type, because keytabs
+// often have wrong version numbers.
+func (a *Acceptor) open(t *messages.Ticket) (*opened, error) {
+	id := idOf(t)
+	a.mu.Lock()
+	known, tickets := a.opened[id], a.opened
+	a.mu.Unlock()
+	if known != nil {
+		return known, nil
+	}
 	for _, again := range []bool{false, true} {
 		for _, e := range a.entries(again) {
-			if e.Key.KeyType == t.EncPart.EType && e.Principal.String() == service && t.Decrypt(e.Key) == nil {
-				return nil
+			if e.Key.KeyType == id.etype && e.Principal.String() == id.service && t.Decrypt(e.Key) == nil {
+				return a.remember(tickets, id, t.DecryptedEncPart)
 			}
 		}
 	}
-	if !Matches(a.principal, service) {
-		return fmt.Errorf("the ticket is for %q, and this service is %s", service, a.principal)
+	if !Matches(a.principal, id.service) {
+		return nil, fmt.Errorf("the ticket is for %q, and this service is %s", id.service, a.principal)
 	}
-	return fmt.Errorf("no key in %s opens the ticket for %q, which has key version %d and type %d: the KDC may have a newer key", a.file, service, t.EncPart.KVNO, t.EncPart.EType)
+	return nil, fmt.Errorf("no key in %s opens the ticket for %q, which has key version %d and type %d: the KDC may have a newer key", a.file, id.service, t.EncPart.KVNO, id.etype)
+}
+
+// remember adds a ticket to what a.opened was before the ticket was decrypted. If the keys were replaced meanwhile, nobody reads that map any more.
+func (a *Acceptor) remember(tickets map[ticketID]*opened, id ticketID, part messages.EncTicketPart) (*opened, error) {
+	t, err := newOpened(part)
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(tickets) >= maxOpened {
+		clear(tickets)
+	}
+	tickets[id] = t
+	return t, nil
 }
 
 // entries gives the keys. With again it reads the keytab anew, but at most once a second, since any stranger can cause that.
@@ -146,7 +167,7 @@ func (a *Acceptor) entries(again bool) []keytab.Entry {
 	if again && time.Since(a.read) >= time.Second {
 		a.read = time.Now()
 		if keys, err := readKeytab(a.file, a.principal); err == nil { // else the old keys still serve
-			a.keys = keys.Entries
+			a.keys, a.opened = keys.Entries, map[ticketID]*opened{}
 		}
 	}
 	return a.keys

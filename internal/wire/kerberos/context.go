@@ -46,7 +46,6 @@ type Context struct {
 // direction protects the messages of one sender.
 type direction struct {
 	keys  derived
-	key   []byte
 	usage uint32
 	flags byte
 	mac   hash.Hash
@@ -54,10 +53,36 @@ type direction struct {
 	room  [64]byte // for a header and a checksum, so that they need no allocation
 }
 
-// derived is a type of encryption that keeps the keys that it has derived. To derive them takes ten times as long as to wrap a call.
+// derived is a base key with its type of encryption. It keeps the keys that it has derived. To derive them takes ten times as long as to wrap a call.
 type derived struct {
 	etype.EType
-	keys map[string][]byte // by usage; all are of one base key
+	base []byte
+	keys map[string][]byte // by usage
+}
+
+func derive(key types.EncryptionKey) (derived, error) {
+	if !slices.Contains(aesTypes(), key.KeyType) {
+		return derived{}, failed("the session key has the type %d, which is not AES", key.KeyType)
+	}
+	typ, err := crypto.GetEtype(key.KeyType)
+	return derived{typ, key.KeyValue, map[string][]byte{}}, err
+}
+
+func (d derived) encrypt(plain []byte, usage uint32) (secret []byte, err error) {
+	encrypt := rfc3962.EncryptMessage
+	if d.sha2() {
+		encrypt = rfc8009.EncryptMessage
+	}
+	_, secret, err = encrypt(d.base, plain, usage, d)
+	return secret, err
+}
+
+// decrypt panics if secret is shorter than a confounder and a checksum.
+func (d derived) decrypt(secret []byte, usage uint32) ([]byte, error) {
+	if d.sha2() {
+		return rfc8009.DecryptMessage(d.base, secret, usage, d)
+	}
+	return rfc3962.DecryptMessage(d.base, secret, usage, d)
 }
 
 // DeriveKey implements etype.EType.
@@ -81,26 +106,22 @@ func (d derived) VerifyIntegrity(key, ciphertext, plain []byte, usage uint32) bo
 }
 
 // newContext makes one end's context. first is the sequence number of that end's first token.
-func newContext(peer string, key types.EncryptionKey, flags byte, first int64) (*Context, error) {
-	if !slices.Contains(aesTypes(), key.KeyType) {
-		return nil, failed("the session key has the type %d, which is not AES", key.KeyType)
-	}
-	typ, err := crypto.GetEtype(key.KeyType)
-	if err != nil {
-		return nil, err
-	}
+func newContext(peer string, key types.EncryptionKey, flags byte, first int64) (_ *Context, err error) {
 	c := &Context{Peer: peer}
 	c.out.flags, c.in.flags, c.out.next = flags, flags^fromAcceptor, uint64(uint32(first))
 	for _, d := range []*direction{&c.out, &c.in} {
-		d.keys, d.key, d.usage = derived{typ, map[string][]byte{}}, key.KeyValue, keyusage.GSSAPI_INITIATOR_SEAL
+		if d.keys, err = derive(key); err != nil {
+			return nil, err
+		}
+		d.usage = keyusage.GSSAPI_INITIATOR_SEAL
 		if d.flags&fromAcceptor != 0 {
 			d.usage = keyusage.GSSAPI_ACCEPTOR_SEAL
 		}
-		signing, err := typ.DeriveKey(d.key, common.GetUsageKc(d.usage))
+		signing, err := d.keys.DeriveKey(key.KeyValue, common.GetUsageKc(d.usage))
 		if err != nil {
 			return nil, failed("the session key is unusable: %v", err)
 		}
-		d.mac = hmac.New(typ.GetHashFunc(), signing)
+		d.mac = hmac.New(d.keys.GetHashFunc(), signing)
 	}
 	return c, nil
 }
@@ -127,11 +148,7 @@ func (c *Context) Wrap(dst, message []byte, seal bool) ([]byte, error) {
 		return append(append(dst, message...), sum...), nil
 	}
 	header[2] |= sealed
-	encrypt := rfc3962.EncryptMessage
-	if d.keys.sha2() {
-		encrypt = rfc8009.EncryptMessage
-	}
-	_, body, err := encrypt(d.key, slices.Concat(message, header), d.usage, d.keys)
+	body, err := d.keys.encrypt(slices.Concat(message, header), d.usage)
 	return append(dst, body...), err
 }
 
@@ -172,11 +189,7 @@ func (d *direction) open(body, header []byte) (message []byte, ok bool) {
 	if len(body) < d.keys.GetConfounderByteSize()+trailer+d.keys.GetHMACBitLength()/8 {
 		return nil, false
 	}
-	decrypt := rfc3962.DecryptMessage
-	if d.keys.sha2() {
-		decrypt = rfc8009.DecryptMessage
-	}
-	plain, err := decrypt(d.key, body, d.usage, d.keys)
+	plain, err := d.keys.decrypt(body, d.usage)
 	if err != nil {
 		return nil, false
 	}

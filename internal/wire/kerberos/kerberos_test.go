@@ -131,6 +131,56 @@ func TestAttackersTickets(t *testing.T) {
 	require.ErrorContains(t, err, "was replayed")
 }
 
+// TestKnownTickets: a ticket that the acceptor has opened before passes no check more easily than a new one.
+func TestKnownTickets(t *testing.T) {
+	r := newRig(t)
+	alice := r.login("alice")
+	show := func(change func(*messages.APReq)) error {
+		asked, err := alice.Initiate(service)
+		require.NoError(t, err)
+		var req messages.APReq
+		message, _ := unframe(mechanism+requestType, asked.Token)
+		require.NoError(t, req.Unmarshal(message))
+		change(&req)
+		message, err = req.Marshal()
+		require.NoError(t, err)
+		_, _, err = r.acceptor.Accept(frame(mechanism+requestType, message))
+		return err
+	}
+	unchanged := func(*messages.APReq) {}
+	require.NoError(t, show(unchanged))
+	require.NoError(t, show(unchanged))
+	require.Len(t, r.acceptor.opened, 1)
+	for cause, change := range map[string]func(*messages.APReq){
+		"alice@EXAMPLE.COM, but doesn't have its key": func(q *messages.APReq) { q.EncryptedAuthenticator.Cipher[20]++ },
+		"cut off or damaged":                          func(q *messages.APReq) { q.EncryptedAuthenticator.Cipher = []byte{1} },
+		"opens the ticket":                            func(q *messages.APReq) { q.Ticket.EncPart.Cipher[20]++ },
+		"and type 23":                                 func(q *messages.APReq) { q.Ticket.EncPart.EType = etypeID.RC4_HMAC },
+		`the ticket is for "dn/host@EXAMPLE.COM"`:     func(q *messages.APReq) { q.Ticket.SName = name("dn/host") },
+	} {
+		require.ErrorContains(t, show(change), cause)
+	}
+	require.NoError(t, show(unchanged))
+
+	for _, known := range r.acceptor.opened {
+		known.DecryptedEncPart.EndTime = time.Unix(1e9, 0)
+	}
+	require.ErrorContains(t, show(unchanged), "is not valid now")
+
+	r.acceptor.file, r.acceptor.read = r.Write("other", realm.Start(t).Keytab(service)), time.Time{}
+	r.acceptor.entries(true)
+	require.ErrorContains(t, show(unchanged), "opens the ticket", "its key has left the keytab")
+}
+
+func TestKnownTicketsAreBounded(t *testing.T) {
+	a, part := newRig(t).acceptor, messages.EncTicketPart{Key: types.EncryptionKey{KeyType: aesTypes()[0]}}
+	for i := range int32(maxOpened + 1) {
+		_, err := a.remember(a.opened, ticketID{etype: i}, part)
+		require.NoError(t, err)
+	}
+	require.Len(t, a.opened, 1)
+}
+
 // TestOddSessionKeys: a user with a true ticket chooses the key of the session. No length of it may end the server.
 func TestOddSessionKeys(t *testing.T) {
 	for _, typ := range aesTypes() {
