@@ -16,7 +16,7 @@ import (
 //	writer --> readBatch   all packets that have arrived
 //	           check       against their checksums, while the bytes are in the processor's cache
 //	           forward     to the next node, with one write, before this node's own disk
-//	           Write       data and checksums to the replica
+//	           Write       data and checksums to the replica, one write each
 //	           Sync        if the writer has asked for it
 //	           acks ----> responder: adds this node's status to the next node's answer and sends it back
 //
@@ -56,6 +56,7 @@ type stream struct {
 	mirrorGone atomic.Bool // the next node can't be reached any more
 	batch      []datatransfer.Packet
 	sum        datatransfer.Checksum
+	sums       []byte // of joined packets; kept for reuse
 	// deadline and downLimit are set anew when half of them has passed: a system call for each
 	// packet would cost more than the packet.
 	deadline  time.Time
@@ -215,21 +216,14 @@ func (s *stream) take(batch []datatransfer.Packet) (last bool, err error) {
 		s.dn.parity.ClientMoved(time.Now())
 	}
 	s.forward(batch[:good])
-	end, begun, bytes := s.w.Block().Length, time.Now(), int64(0)
-	sync := false
-	for i := range batch[:good] {
-		p := &batch[i]
-		if len(p.Data) > 0 {
-			if werr := s.store(p); werr != nil {
-				return false, fmt.Errorf("datanode: store %v: %w", s.w.Block(), werr)
-			}
-			bytes += int64(len(p.Data))
-			end = max(end, p.Offset+int64(len(p.Data)))
-		}
-		sync = sync || p.Sync
-		last = last || p.Last
+	begun := time.Now()
+	if werr := s.storeAll(batch[:good]); werr != nil {
+		return false, fmt.Errorf("datanode: store %v: %w", s.w.Block(), werr)
 	}
-	s.stored(good, bytes, time.Since(begun))
+	end, sync := s.w.Block().Length, false
+	for i := range batch[:good] {
+		sync, last = sync || batch[i].Sync, last || batch[i].Last
+	}
 	durable := time.Now()
 	switch {
 	case last:
@@ -250,6 +244,22 @@ func (s *stream) take(batch []datatransfer.Packet) (last bool, err error) {
 		s.answer(pendingAck{seqno: batch[good].Seqno, status: datatransfer.StatusErrorChecksum}, false)
 	}
 	return last, err
+}
+
+// storeAll writes packets to the replica, with as few writes as it can: the file system's cost is more by the write than by the byte.
+func (s *stream) storeAll(batch []datatransfer.Packet) error {
+	begun, bytes := time.Now(), int64(0)
+	for rest := batch; len(rest) > 0; {
+		p, n := s.sum.Join(rest, s.sums)
+		if s.sums, rest = p.Checksums, rest[n:]; len(p.Data) > 0 {
+			if err := s.store(&p); err != nil {
+				return err
+			}
+			bytes += int64(len(p.Data))
+		}
+	}
+	s.stored(len(batch), bytes, time.Since(begun))
+	return nil
 }
 
 // stored counts packets that are in the replica now.

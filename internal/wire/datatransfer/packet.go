@@ -229,6 +229,25 @@ func (r *Reader) PacketBuffered() bool {
 	return int64(have) >= packetPrefix+n
 }
 
+// Join makes one packet of the first n packets of a batch, as far as each goes on where whole chunks of the one before have ended. n is at
+// least 1. The packets must lie behind each other in memory: see Packet. Join moves their data together, so afterwards only their
+// headers and lengths are valid. The result's checksums are appended to sums[:0].
+func (c Checksum) Join(batch []Packet, sums []byte) (joined Packet, n int) {
+	joined = Packet{Header: batch[0].Header, Checksums: append(sums[:0], batch[0].Checksums...), Data: batch[0].Data}
+	per, at := int64(c.BytesPer), len(batch[0].Raw)-len(joined.Data)
+	for n = 1; n < len(batch); n++ {
+		next, size := &batch[n], int64(len(joined.Data))
+		if next.Offset != joined.Offset+size || joined.Offset%per != 0 || size%per != 0 ||
+			len(joined.Checksums) != c.Size(int(size)) || len(next.Checksums) != c.Size(len(next.Data)) || next.Heartbeat() || joined.Heartbeat() {
+			break
+		}
+		joined.Checksums = append(joined.Checksums, next.Checksums...)
+		joined.Data = append(batch[0].Raw[at:at+int(size)], next.Data...)
+	}
+	joined.Length = int32(len(joined.Data))
+	return joined, n
+}
+
 // maxOffset bounds a packet's place in its block, far above any block size, so that sums
 // of offsets and lengths can't overflow.
 const maxOffset = 1 << 60

@@ -20,7 +20,7 @@ var ErrFrame = errors.New("malformed frame")
 // that is larger than packetBuffer takes memory from the Reader's budget.
 const (
 	messageBuffer = 4 << 10
-	firstBuffer   = 64 << 10 // until so much has arrived
+	firstBuffer   = 64 << 10 // until it has been full once
 	packetBuffer  = 512 << 10
 	maxMessage    = 1 << 20 // of one length-prefixed protobuf message
 )
@@ -42,6 +42,8 @@ type Reader struct {
 	buf      []byte
 	pos, end int
 	owner    *[]byte // what buf came from, to be given back
+	// behind says that firstBuffer has been full. The sender is then faster than the receiver, which can take packets in batches.
+	behind bool
 }
 
 // NewReader makes a Reader on src. It takes its buffer at the first read.
@@ -51,7 +53,7 @@ func NewReader(src io.Reader) *Reader { return &Reader{src: src} }
 // buffered is lost, but the Reader may be used on.
 func (r *Reader) Release() {
 	r.putBuffer()
-	r.buf, r.pos, r.end = nil, 0, 0
+	r.buf, r.pos, r.end, r.behind = nil, 0, 0, false
 }
 
 // Shrink exchanges a packet buffer for a small one when nothing is buffered, so that idle
@@ -90,13 +92,14 @@ func (r *Reader) need(n, want int) error {
 		if r.pos == r.end {
 			r.pos, r.end = 0, 0
 		}
-		if r.pos+n > len(r.buf) || r.end == len(r.buf) {
+		if r.pos+n > len(r.buf) || r.end == len(r.buf) || r.behind && len(r.buf) < want {
 			if err := r.makeRoom(n, want); err != nil {
 				return err
 			}
 		}
 		m, err := r.src.Read(r.buf[r.end:])
 		r.end += m
+		r.behind = r.behind || r.end >= firstBuffer
 		if m == 0 && err != nil {
 			if err == io.EOF && r.end != r.pos {
 				return io.ErrUnexpectedEOF
@@ -110,7 +113,7 @@ func (r *Reader) need(n, want int) error {
 // makeRoom moves what is buffered to the front, or into a larger buffer if this one is full.
 func (r *Reader) makeRoom(n, want int) error {
 	have := r.end - r.pos
-	if have < firstBuffer {
+	if !r.behind {
 		want = min(want, firstBuffer) // until it is known that packets come
 	}
 	if r.pos > 0 && (n <= len(r.buf) || have < len(r.buf)) && len(r.buf) >= want {

@@ -1,0 +1,77 @@
+package datatransfer
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// batches reads packets as a datanode does: one, and all that have arrived behind it.
+func batches(t *testing.T, r *Reader, each func([]Packet)) {
+	for {
+		var batch []Packet
+		for len(batch) == 0 || r.PacketBuffered() {
+			var p Packet
+			err := r.ReadPacket(&p)
+			if err == io.EOF {
+				return
+			}
+			require.NoError(t, err)
+			batch = append(batch, p)
+		}
+		each(batch)
+	}
+}
+
+// TestPacketsComeInBatches: HDFS's usual packet just fits into the first buffer. The buffer must grow all the same if packets wait, and
+// only then.
+func TestPacketsComeInBatches(t *testing.T) {
+	const size = 126 * 512
+	var singly []io.Reader
+	var all []byte
+	for i := range int64(20) {
+		packet := DefaultChecksum.AppendData(nil, &Header{Offset: i * size, Seqno: i}, make([]byte, size))
+		singly, all = append(singly, bytes.NewReader(packet)), append(all, packet...)
+	}
+	most := 0
+	batches(t, NewReader(bytes.NewReader(all)), func(batch []Packet) { most = max(most, len(batch)) })
+	require.Equal(t, packetBuffer/(len(all)/20), most)
+
+	slow := NewReader(io.MultiReader(singly...))
+	batches(t, slow, func([]Packet) { require.Len(t, slow.buf, firstBuffer) })
+}
+
+func TestJoin(t *testing.T) {
+	type part struct{ offset, length int }
+	const heartbeat = -1
+	block := make([]byte, 4096)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(block)
+	for name, c := range map[string]struct{ sent, want []part }{
+		"whole chunks":          {[]part{{0, 512}, {512, 1024}, {1536, 512}}, []part{{0, 2048}}},
+		"a short end":           {[]part{{0, 512}, {512, 100}}, []part{{0, 612}}},
+		"a chunk again":         {[]part{{0, 600}, {512, 512}, {1024, 1}}, []part{{0, 600}, {512, 513}}},
+		"the rest of a chunk":   {[]part{{0, 600}, {600, 424}, {1024, 512}}, []part{{0, 600}, {600, 424}, {1024, 512}}},
+		"a gap":                 {[]part{{0, 512}, {1024, 512}}, []part{{0, 512}, {1024, 512}}},
+		"empty packets":         {[]part{{0, 0}, {0, 512}, {512, 0}, {512, 512}}, []part{{0, 1024}}},
+		"a heartbeat with data": {[]part{{heartbeat, 512}, {512, 512}}, []part{{0, 512}, {512, 512}}},
+	} {
+		var wire []byte
+		for _, p := range c.sent {
+			at := max(p.offset, 0)
+			wire = DefaultChecksum.AppendData(wire, &Header{Offset: int64(at), Seqno: int64(p.offset)}, block[at:at+p.length])
+		}
+		var got []part
+		batches(t, NewReader(bytes.NewReader(wire)), func(batch []Packet) {
+			for len(batch) > 0 {
+				p, n := DefaultChecksum.Join(batch, nil)
+				require.Equal(t, block[p.Offset:][:p.Length], p.Data, name)
+				require.Equal(t, -1, DefaultChecksum.Verify(p.Checksums, p.Data), name)
+				got, batch = append(got, part{int(p.Offset), len(p.Data)}), batch[n:]
+			}
+		})
+		require.Equal(t, c.want, got, name)
+	}
+}
