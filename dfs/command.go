@@ -43,7 +43,8 @@ type Command struct {
 	Sources []BlockSource
 	Sum     BlockSum // of CmdFold and CmdScrubGroup
 	// Stripe is set if the order is about a block group. CmdFold then makes the unit Block from Sources, which are the
-	// other units, the best ones first. CmdRecover recovers the group Block, and Sources are the units that may exist.
+	// other units, the best ones first. CmdScrubGroup compares samples of the receiver's unit Block and of these Sources.
+	// CmdRecover recovers the group Block, and Sources are the units that may exist.
 	Stripe *Stripe
 }
 

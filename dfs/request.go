@@ -160,6 +160,7 @@ type FsStats struct {
 	MissingReplOne            int64
 	BlocksInFuture            int64
 	PendingDeletion           int64
+	HighestPriority           int64 // of UnderReplicated, the blocks that can't lose another replica or unit
 	// Groups is the share of block groups in these numbers.
 	Groups GroupStats
 }
@@ -170,6 +171,9 @@ type GroupStats struct {
 	Highest int64 // of those, the ones that can't lose another unit
 	Corrupt int64 // have a damaged unit
 	Missing int64 // have too few units to be read
+
+	FutureBytes     int64 // of foreign units
+	PendingDeletion int64 // units whose removal is not ordered yet
 }
 
 // DatanodeReportType selects datanodes, with HDFS's wire numbers.

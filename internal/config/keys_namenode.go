@@ -264,6 +264,6 @@ var parityKeys = []site.Key{
 		Doc: "how long a block that is about to change stays out of parity groups (s); must be longer than making a parity block takes",
 		To:  to{folding(func(f *parity.Config) *time.Duration { return &f.Hold })}},
 	{Name: "redoubt.raid.scrub.period", Kind: site.Duration, Unit: time.Hour, Max: 1 << 20,
-		Doc: "time in which all parity groups are verified once (h); 0: never",
+		Doc: "time in which all parity groups and block groups are verified once (h); 0: never",
 		To:  to{site.Zero(-1, func(c *nn) *time.Duration { return &c.Files.Parity.ScrubPeriod })}},
 }

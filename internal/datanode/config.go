@@ -90,8 +90,8 @@ type Limits struct {
 	ReportReplicas    int           // replicas in one part of a full report
 	GroupBandwidth    int64         // bytes/s read for folds and rebuilds of parity groups; 0 unlimited
 	DegradedStreams   int           // reads of blocks made from their parity group at a time; 16
-	// Rebuilds is how many folds, rebuilds and scrubs of groups run at a time; 2. While one waits for the network, the other can use
-	// the disk. With more, each would take longer.
+	// Rebuilds is how many folds, rebuilds and scrubs of groups run at a time; 8, as in HDFS. The name node limits how many it
+	// orders. With fewer here, orders wait while the link is idle.
 	Rebuilds int
 }
 
@@ -109,7 +109,7 @@ func (c Config) WithDefaults() Config {
 	def(&c.Limits.ScrubPeriod, 21*24*time.Hour)
 	def(&c.Limits.ReportReplicas, 1_000_000)
 	def(&c.Limits.DegradedStreams, 16)
-	def(&c.Limits.Rebuilds, 2)
+	def(&c.Limits.Rebuilds, 8)
 	def(&c.Units.Patience, 5*time.Second)
 	def(&c.Units.ChecksumPatience, 3*time.Second)
 	if c.Log == nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
 )
 
@@ -27,7 +28,7 @@ func (n *NameNode) FsStats() dfs.FsStats {
 		Capacity: s.Capacity, Used: s.Used, Remaining: s.Remaining,
 		UnderReplicated: s.Blocks.LowRedundancy, Corrupt: s.Blocks.Corrupt, Missing: s.Blocks.Missing,
 		MissingReplOne: s.Blocks.MissingReplOne, BlocksInFuture: s.Blocks.FutureBytes, PendingDeletion: s.Blocks.PendingDeletion,
-		Groups: s.Stripes.GroupStats,
+		HighestPriority: s.Blocks.ByDanger[blockmanager.DangerHighest], Groups: s.Stripes.GroupStats,
 	}
 }
 

@@ -4,13 +4,16 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	"redoubt/internal/namenode/blockmanager"
 )
 
-// scrubber goes round all parity groups, at a pace that a round takes its period.
+// scrubber goes round all parity groups and block groups, at a pace that a round takes its period.
 type scrubber struct {
-	cursor uint32
-	owed   float64 // groups that should have been looked at by now
-	last   time.Time
+	cursor  uint32
+	owed    float64 // groups that should have been looked at by now
+	last    time.Time
+	stripes blockmanager.StripeScrub
 	// ordered counts the comparisons, for metrics.
 	ordered atomic.Int64
 }
@@ -29,7 +32,9 @@ func (n *NameNode) scrubGroups(now time.Time) {
 	}
 	n.state.RLock()
 	defer n.state.RUnlock()
-	s.owed += float64(n.ns.Counts().Groups) * (float64(elapsed) / float64(period))
+	share := float64(elapsed) / float64(period)
+	s.ordered.Add(int64(s.stripes.Continue(n.blocks, now, share, maxScrubs)))
+	s.owed += float64(n.ns.Counts().Groups) * share
 	due := int(math.Min(s.owed, maxScrubs))
 	if due == 0 {
 		return
@@ -44,5 +49,5 @@ func (n *NameNode) scrubGroups(now time.Time) {
 	s.cursor = next
 }
 
-// Scrubs is how many comparisons of a parity group have been ordered so far.
+// Scrubs is how many comparisons of a group have been ordered so far.
 func (n *NameNode) Scrubs() int64 { return n.active.scrub.ordered.Load() }

@@ -3,6 +3,7 @@ package derive
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"math/bits"
 	"slices"
 	"time"
@@ -20,35 +21,49 @@ const mostBlamed = 3
 // One further unit shows that something is wrong, but not what. It takes two further units to name one wrong source. Blame is only a
 // guess until the proof of the whole unit holds without the blamed sources.
 func (m *Maker) findWrong(ctx context.Context, g *unitGroup, opt options) (failed *input, err error) {
-	if len(g.usable) >= g.needed()+2 {
-		opt.chain, opt.factors = false, nil
-		x := m.combine(ctx, g.usable, 0, g.want.Length, foldPiece, opt)
-		defer x.close()
-		buf := getPiece(x.piece)
-		defer putPiece(buf)
-		for ; x.left() > 0; x.advance() {
-			start := time.Now()
-			read, _, err := x.gather()
-			if err == nil {
-				err = m.pace(ctx, read, time.Since(start), rebuildRest)
-			}
-			if err != nil {
-				return x.failed, err
-			}
-			p := &pieces{g: g, sum: buf[:x.left()]}
-			for i, in := range x.from {
-				p.of[in.src.Block.ID.Index()] = x.parts[i]
-			}
-			if p.agree(0) {
-				continue
-			}
-			if p.blame() {
-				return nil, nil
-			}
-			break
+	if g.canBlame() {
+		if _, blamed, failed, err := m.compare(ctx, g, 0, g.want.Length, opt); blamed || err != nil {
+			return failed, err
 		}
 	}
 	return nil, dfs.Errorf(dfs.Corrupt, "%v is not rebuilt: %v, and its %d readable units are too few to tell which is wrong", g.want, errRefuted, len(g.usable))
+}
+
+func (g *unitGroup) canBlame() bool { return len(g.usable) >= g.needed()+2 }
+
+// compare reads a range of all usable units, up to the first piece in which they contradict each other. It tells whether there is such a
+// piece, and whether it has blamed sources for it. failed is as for findWrong.
+func (m *Maker) compare(ctx context.Context, g *unitGroup, off, end int64, opt options) (differ, blamed bool, failed *input, err error) {
+	opt.chain, opt.factors = false, nil
+	x := m.combine(ctx, g.usable, off, end, foldPiece, opt)
+	defer x.close()
+	buf := getPiece(x.piece)
+	defer putPiece(buf)
+	for ; x.left() > 0; x.advance() {
+		start := time.Now()
+		read, _, err := x.gather()
+		if err == nil {
+			err = m.pace(ctx, read, time.Since(start), rebuildRest)
+		}
+		if err != nil {
+			return false, false, x.failed, err
+		}
+		p := &pieces{g: g, sum: buf[:x.left()]}
+		for i, in := range x.from {
+			p.of[in.src.Block.ID.Index()] = x.parts[i]
+		}
+		if !p.agree(0) {
+			return true, g.canBlame() && p.blame(), nil, nil
+		}
+	}
+	return false, false, nil, nil
+}
+
+// reportWrong tells the name nodes of the sources that were blamed.
+func (m *Maker) reportWrong(g *unitGroup) {
+	for _, src := range g.wrong {
+		m.reportBad(src.Block, &src.Targets[0], fmt.Errorf("datanode: %v agrees with its own checksums, but not with the other units", src.Block))
+	}
 }
 
 // pieces are the same range of all usable units.

@@ -18,9 +18,9 @@ type Counters struct {
 	Asked            atomic.Int64 // questions to the name node about blocks that are not here
 	Links            atomic.Int64 // parts of a chain of datanodes
 	BrokenChains     atomic.Int64 // their sources were read each by itself
-	Scrubs           atomic.Int64 // groups compared by their checksums
+	Scrubs           atomic.Int64 // parity groups and block groups compared
 	Bad              atomic.Int64 // replicas that are not what the name node has recorded
-	Disagreements    atomic.Int64 // groups that do not add up though each replica is as recorded
+	Disagreements    atomic.Int64 // groups that don't add up, and in which no replica can be blamed
 
 	Units UnitCounters
 }

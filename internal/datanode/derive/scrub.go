@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"redoubt/dfs"
@@ -92,10 +93,16 @@ func (m *Maker) composite(ctx context.Context, b dfs.Block, at *dfs.Target) (dfs
 func (m *Maker) scrubGroup(cmd dfs.Command) {
 	x, ok := m.store.Get(cmd.Block.ID)
 	if !ok || x.Block.GenStamp != cmd.Block.GenStamp {
-		m.cfg.Log.Info("parity group not scrubbed: this datanode doesn't have the parity block", "block", cmd.Block.String())
+		m.cfg.Log.Info("group not scrubbed: this datanode doesn't have the block", "block", cmd.Block.String())
 		return
 	}
 	self := dfs.Target{Node: m.node.ID(), Storage: x.Storage}
+	if cmd.Stripe != nil {
+		if err := m.scrubUnits(cmd, self); err != nil && m.ctx.Err() == nil {
+			m.cfg.Log.Info("block group not scrubbed", "block", cmd.Stripe.Group.String(), "err", err)
+		}
+		return
+	}
 	all := append([]dfs.BlockSource{{Block: x.Block, Targets: []dfs.Target{self}, CRC: cmd.Sum.CRC, HasCRC: cmd.Sum.HasCRC}}, cmd.Sources...)
 	var sums []raid.Sum
 	for _, src := range all {
@@ -111,6 +118,40 @@ func (m *Maker) scrubGroup(cmd dfs.Command) {
 		m.count.Disagreements.Add(1)
 		m.cfg.Log.Error("the blocks of a parity group don't match their parity block", "block", cmd.Block.String(), "parity", sums[0], "members", sums[1:])
 	}
+}
+
+// scrubUnits is scrubGroup for a block group. No CRC of a unit is recorded, and none follows from the CRCs of the other units. To compare all
+// bytes would send all data over the network in each round. But a datanode's own scrub already finds bytes that don't match their
+// checksums. It misses a unit that was replaced together with them, and such a unit is wrong nearly everywhere. So two samples are
+// compared: the first piece, which every unit has, and a piece at random.
+func (m *Maker) scrubUnits(cmd dfs.Command, self dfs.Target) error {
+	g, err := newUnitGroup(cmd.Stripe, cmd.Block, cmd.Sources)
+	if err != nil {
+		return err
+	}
+	g.usable = append(g.usable, dfs.BlockSource{Block: cmd.Block, Targets: []dfs.Target{self}})
+	length := cmd.Stripe.Policy.UnitLength(cmd.Stripe.Group.Length, 0) // no unit is longer
+	samples := []int64{0}
+	if further := (length - 1) / foldPiece; further > 0 {
+		samples = append(samples, (1+rand.Int64N(further))*foldPiece)
+	}
+	for _, at := range samples {
+		differ, _, _, err := m.compare(m.ctx, g, at, min(at+foldPiece, length), options{client: FoldClient, reports: true})
+		if err != nil {
+			return err
+		}
+		if !differ {
+			continue
+		}
+		if m.reportWrong(g); len(g.wrong) == 0 {
+			m.count.Disagreements.Add(1)
+			m.cfg.Log.Error("the units of a block group contradict each other, and it is not known which is wrong: compare the file with a backup",
+				"block", cmd.Stripe.Group.String(), "offset", at)
+		}
+		break
+	}
+	m.count.Scrubs.Add(1)
+	return nil
 }
 
 // checkAll reports the sources whose CRC is not the recorded one.

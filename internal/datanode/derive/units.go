@@ -235,9 +235,7 @@ func (m *Maker) rebuildUnit(ctx context.Context, cmd dfs.Command) (res Made, err
 		m.count.Units.Unproven.Add(1)
 		m.cfg.Log.Warn("unit rebuilt without a proof: no further unit of its block group can be read", "block", cmd.Block.String())
 	}
-	for _, src := range g.wrong {
-		m.reportBad(src.Block, &src.Targets[0], fmt.Errorf("datanode: %v agrees with its own checksums, but not with the other units", src.Block))
-	}
+	m.reportWrong(g)
 	return res, nil
 }
 

@@ -94,7 +94,7 @@ func watchers(dn *datanode.DataNode) []prometheus.Collector {
 	}
 	list := []prometheus.Collector{
 		gauge("streams", "Open data transfer connections.", func() float64 { return float64(dn.Streams()) }),
-		gauge("parity_work", "Parity blocks to make, blocks to rebuild and parity groups to scrub, waiting or running.", func() float64 { return float64(dn.ParityWork()) }),
+		gauge("parity_work", "Parity blocks to make, blocks to rebuild and groups to scrub, waiting or running.", func() float64 { return float64(dn.ParityWork()) }),
 		gauge("degraded_streams", "Blocks that are being rebuilt for readers.", func() float64 { return float64(dn.DegradedStreams()) }),
 		&volumeCollector{dn}, newArrayCollector(dn), newRefusalCollector(dn),
 	}

@@ -7,10 +7,11 @@ import "redoubt/dfs"
 // may be valuable, so they are kept, counted and reported, but neither read nor removed.
 type future struct {
 	// on has the replicas by volume, because the next full report of a volume replaces them.
-	on     map[*storage]map[dfs.BlockID]dfs.Replica
-	copies map[dfs.BlockID]int // volumes that have one of the block
-	count  int64
-	bytes  int64
+	on        map[*storage]map[dfs.BlockID]dfs.Replica
+	copies    map[dfs.BlockID]int // volumes that have one of the block
+	count     int64
+	bytes     int64
+	unitBytes int64 // the part of bytes that is in units of block groups
 	// The highest id and stamp ever reported. New ids and stamps must be higher.
 	block dfs.BlockID
 	stamp dfs.GenStamp
@@ -32,6 +33,7 @@ func (f *future) add(s *storage, b dfs.Block, state dfs.ReplicaState) {
 	last := b.ID
 	if last.Striped() {
 		last = last.Group().Serial() + dfs.MaxUnits - 1
+		f.unitBytes += max(0, b.Length)
 	}
 	f.block, f.stamp = max(f.block, last), max(f.stamp, b.GenStamp)
 }
@@ -48,6 +50,9 @@ func (f *future) drop(s *storage, id dfs.BlockID) {
 	}
 	f.count--
 	f.bytes -= max(0, b.Block.Length)
+	if id.Striped() {
+		f.unitBytes -= max(0, b.Block.Length)
+	}
 }
 
 // forget drops all that a volume holds.

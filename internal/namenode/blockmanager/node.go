@@ -56,7 +56,7 @@ type node struct {
 	orders []dfs.Command
 	// removals are checked once more before they are sent. There may be millions, so they take only 16 bytes
 	// each and are not commands yet.
-	removals fifo.Queue[removal]
+	removals removalQueue
 	// ask says that the answer to the next heartbeat asks for a full report.
 	ask       bool
 	strangers bool // it reported unknown blocks in start-up mode
@@ -112,6 +112,28 @@ func (n *node) noteReports() {
 type removal struct {
 	id    dfs.BlockID
 	stamp uint64 // generation stamp; the highest bit: known
+}
+
+// removalQueue has the removals that wait for a heartbeat of one datanode.
+type removalQueue struct {
+	all   fifo.Queue[removal]
+	units int64 // how many are of units of block groups
+}
+
+func (q *removalQueue) Len() int { return q.all.Len() }
+
+func (q *removalQueue) Push(r removal) {
+	if q.all.Push(r); r.id.Striped() {
+		q.units++
+	}
+}
+
+func (q *removalQueue) Pop() removal {
+	r := q.all.Pop()
+	if r.id.Striped() {
+		q.units--
+	}
+	return r
 }
 
 // removalKnown is the bit of removal.stamp that stands for known. No stamp is so high.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/fifo"
 	"redoubt/internal/namenode/parity"
 )
 
@@ -171,7 +170,7 @@ func (m *Manager) die(now time.Time, n *node) {
 			m.lose(s)
 		}
 		m.removals -= int64(n.removals.Len())
-		n.removals = fifo.Queue[removal]{}
+		n.removals = removalQueue{}
 		if n.Admin == dfs.AdminDecommissioning {
 			n.Admin = dfs.AdminDecommissioned
 		}

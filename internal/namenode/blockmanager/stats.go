@@ -47,6 +47,10 @@ func (m *Manager) Stats(now time.Time) Stats {
 	st.Parity, st.Groups = m.parityStats(), m.replicas.groups
 	st.Moves, st.Silent = m.mover.moveStats(), m.silent.silence()
 	b.Future, b.FutureBytes = m.future.count, m.future.bytes
+	st.Stripes.FutureBytes = m.future.unitBytes
+	for _, n := range m.cluster.nodes {
+		st.Stripes.PendingDeletion += n.removals.units
+	}
 	return st
 }
 

@@ -152,6 +152,9 @@ func TestGroupCountsOnce(t *testing.T) {
 		require.Equal(t, []int64{want.Low, want.Missing, 1 - want.Missing}, []int64{st.Blocks.LowRedundancy, st.Blocks.Missing, st.Blocks.Safe})
 		require.Len(t, w.located(g).Locs, 9-lost)
 		w.remove(g)
+		require.Equal(t, dfs.GroupStats{PendingDeletion: int64(9 - lost)}, w.m.Stats(w.now).Stripes.GroupStats)
+		w.m.SetPaused(false)
+		w.settle()
 		require.Zero(t, w.m.Stats(w.now).Stripes)
 		require.Zero(t, w.m.Stats(w.now).Blocks.Tracked)
 		w.check()
@@ -390,13 +393,46 @@ func TestIDsOfBothKindsDontMix(t *testing.T) {
 	for _, id := range []dfs.BlockID{g.ID.Serial(), g.ID + 3, plain.ID | dfs.StripedBit} {
 		w.receive(to, dfs.Block{ID: id, GenStamp: g.GenStamp, Length: 1 << 20})
 	}
-	w.receive(to, dfs.Block{ID: g.ID + 1601, GenStamp: g.GenStamp})
+	w.receive(to, dfs.Block{ID: g.ID + 1601, GenStamp: g.GenStamp, Length: 7})
 	w.settle()
 	require.Len(t, w.nodes[0].disks[to.Storage], 3, "a unit, the plain block and the foreign replica")
 	_, _, highest, _ := w.m.Future()
 	require.Equal(t, g.ID.Serial()+1615, highest)
+	require.EqualValues(t, 7, w.m.Stats(w.now).Stripes.FutureBytes)
 	w.spreadOf(g)
 	w.check()
+}
+
+// TestScrubGoesRoundTheGroups: a round orders each whole group once, in steps of any size, and nothing for other blocks.
+func TestScrubGoesRoundTheGroups(t *testing.T) {
+	w := newCluster(t, 3)
+	var whole []dfs.BlockID
+	for i := range 64 { // they fill several pages of the table, and some pages become empty
+		g := w.createGroup(xor21, 2<<20)
+		if w.create(1); i >= 16 && i < 48 {
+			w.remove(g)
+		} else {
+			whole = append(whole, g.ID)
+		}
+	}
+	w.settle()
+	var s StripeScrub
+	for _, steps := range []int{1, 4, 128} {
+		var got []dfs.BlockID
+		for range steps {
+			s.Continue(w.m, w.now, 1/float64(steps), 64)
+		}
+		for _, n := range w.m.cluster.nodes {
+			for _, c := range n.orders {
+				require.Equal(t, dfs.CmdScrubGroup, c.Kind)
+				require.Len(t, c.Sources, 2)
+				got = append(got, c.Stripe.Group.ID)
+			}
+			n.orders = nil
+		}
+		require.ElementsMatch(t, whole, got, "%d steps", steps)
+	}
+	require.Equal(t, 5, s.Continue(w.m, w.now, 1, 5))
 }
 
 // TestStripedModel lets datanodes of both kinds die, return, drain and lose units at random, but never more than a group can stand. No

@@ -288,11 +288,17 @@ func (g *Groups) Reader(id dfs.BlockID) *Volume {
 	return p.readers[0]
 }
 
-// Scrub orders the host of a group to compare the group's checksums. It is false when the group is
-// not complete at the moment.
+// Scrub orders a datanode to compare the blocks of a group with each other: the host of a parity group, or any that has a unit of a block
+// group. It is false when the group is not complete at the moment.
 func (g *Groups) Scrub(parity dfs.BlockID) bool {
 	var v view
-	if !g.look(&v, parity) || v.lost > 0 || v.blocks[0].own == nil {
+	if !g.look(&v, parity) || v.lost > 0 {
+		return false
+	}
+	if v.striped() {
+		return g.scrubUnits(&v)
+	}
+	if v.blocks[0].own == nil {
 		return false
 	}
 	sources, sum := v.sources(0)

@@ -38,6 +38,19 @@ func (g *Groups) rebuildUnit(v *view, i int) dfs.Command {
 	return c
 }
 
+// scrubUnits orders the scrub of a block group. It is false if only Hadoop's datanodes have its units.
+func (g *Groups) scrubUnits(v *view) bool {
+	for i := range v.blocks[:v.n] {
+		if own := v.blocks[i].own; own != nil && own.Node.Groups() {
+			c := g.rebuildUnit(v, i)
+			c.Kind = dfs.CmdScrubGroup
+			g.reps.Order(own.Node, c)
+			return true
+		}
+	}
+	return false
+}
+
 // unit gives block i of a block group. Units of length 0 are not in the view, so i may be less than the unit's index.
 func (v *view) unit(i int) dfs.Block { return v.policy.Unit(v.group.Parity, v.blocks[i].id.Index()) }
 

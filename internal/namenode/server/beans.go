@@ -154,18 +154,20 @@ func hostname() string {
 	return name
 }
 
-// replicated counts all blocks but block groups. Foreign replicas and removals of both kinds are counted here.
+// replicated counts all blocks but block groups.
 func (f *facts) replicated() []web.Attr {
 	b, g := &f.b.Blocks, &f.b.Stripes
 	return web.Attrs("LowRedundancyReplicatedBlocks", b.LowRedundancy-g.Low, "CorruptReplicatedBlocks", b.Corrupt-g.Corrupt, "MissingReplicatedBlocks", b.Missing-g.Missing,
 		"MissingReplicationOneBlocks", b.MissingReplOne, "HighestPriorityLowRedundancyReplicatedBlocks", b.ByDanger[blockmanager.DangerHighest]-g.Highest,
-		"BytesInFutureReplicatedBlocks", b.FutureBytes, "PendingDeletionReplicatedBlocks", b.PendingDeletion, "TotalReplicatedBlocks", max(0, f.n.Blocks-f.b.Groups))
+		"BytesInFutureReplicatedBlocks", b.FutureBytes-g.FutureBytes, "PendingDeletionReplicatedBlocks", b.PendingDeletion-g.PendingDeletion,
+		"TotalReplicatedBlocks", max(0, f.n.Blocks-f.b.Groups))
 }
 
 func (f *facts) erasure() []web.Attr {
 	g := &f.b.Stripes
 	return web.Attrs("LowRedundancyECBlockGroups", g.Low, "CorruptECBlockGroups", g.Corrupt, "MissingECBlockGroups", g.Missing, "HighestPriorityLowRedundancyECBlocks", g.Highest,
-		"BytesInFutureECBlockGroups", 0, "PendingDeletionECBlocks", 0, "TotalECBlockGroups", f.b.Groups, "EnabledEcPolicies", namenode.EnabledEC(f.s.nn))
+		"BytesInFutureECBlockGroups", g.FutureBytes, "PendingDeletionECBlocks", g.PendingDeletion,
+		"TotalECBlockGroups", f.b.Groups, "EnabledEcPolicies", namenode.EnabledEC(f.s.nn))
 }
 
 func percent(part, of int64) float32 { return 100 * float32(part) / float32(max(of, 1)) }

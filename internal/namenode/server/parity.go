@@ -38,7 +38,7 @@ var parityMetrics = []struct {
 	{desc("parity_fold_failures_total", "Failed attempts to make a parity block."), true, func(c *parityCounts) int64 { return c.p.Failed }},
 	{desc("parity_rebuilds_total", "Lost blocks rebuilt from their parity group."), true, func(c *parityCounts) int64 { return c.p.Rebuilds }},
 	{desc("parity_dissolved_total", "Parity groups dissolved."), true, func(c *parityCounts) int64 { return c.p.Dissolved }},
-	{desc("parity_scrubs_total", "Scrubs of parity groups ordered."), true, func(c *parityCounts) int64 { return c.scrubs }},
+	{desc("parity_scrubs_total", "Scrubs of parity groups and block groups ordered."), true, func(c *parityCounts) int64 { return c.scrubs }},
 	{desc("striped_groups_low", "Block groups of striped files that lack a unit or are on too few racks, but can be read."), false, func(c *parityCounts) int64 { return c.s.Low }},
 	{desc("striped_groups_endangered", "Block groups that can't lose another unit."), false, func(c *parityCounts) int64 { return c.s.Highest }},
 	{desc("striped_groups_missing", "Block groups that have too few units to be read."), false, func(c *parityCounts) int64 { return c.s.Missing }},

@@ -6,7 +6,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/datanode/derive"
 	"redoubt/internal/minicluster"
 )
 
@@ -53,6 +56,33 @@ type stripedCluster struct {
 	reader *client.Client // gives up soon
 	policy string
 	files  int
+}
+
+// startStriped starts a cluster whose files have six units, of which m are parity.
+func startStriped(t *testing.T, m int, settings ...string) *stripedCluster {
+	c := &stripedCluster{Cluster: minicluster.Start(t, minicluster.Config{Datanodes: 7, HTTPPort: -1, Settings: append(settings,
+		"dfs.heartbeat.interval=50ms", "dfs.namenode.redundancy.interval.seconds=20ms", "redoubt.raid.fold.retry=50ms",
+		"dfs.block.access.token.enable=true", "dfs.encrypt.data.transfer=true", "dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding",
+		"dfs.block.scanner.volume.bytes.per.second=1g")})}
+	cfg, err := c.ClientConfig(c.User())
+	require.NoError(t, err)
+	cfg.Read.Attempts = 1
+	c.reader, err = client.Open(cfg)
+	require.NoError(t, err)
+	t.Cleanup(func() { c.reader.Close() })
+	p, err := c.Client().AddECPolicy(t.Context(), client.ECPolicy{Codec: dfs.CodecRS, Data: 6 - m, Parity: m, CellSize: 1024})
+	require.NoError(t, err)
+	c.policy = p.Name
+	require.NoError(t, c.Client().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", p.Name))
+	return c
+}
+
+// total adds up a counter of all datanodes.
+func (c *stripedCluster) total(of func(*derive.Counters) *atomic.Int64) (sum int64) {
+	for i := range 7 {
+		sum += of(c.DataNode(i).DataNode().ParityCounters()).Load()
+	}
+	return sum
 }
 
 // stored finds the data files of a unit with the group's stamp.
@@ -149,22 +179,9 @@ var unitDamages = []struct {
 // TestBlockGroups damages one unit of each of many groups in RS-3-3. Two copies: the group has all its other units. One copy: three other
 // units are lost, so that the damaged one is needed.
 //
-// A unit can also be replaced together with its checksums. A reader can't notice that, as with a replica. A rebuild notices it.
+// A unit can also be replaced together with its checksums. A reader can't notice that, as with a replica. A rebuild notices it, and so does a scrub.
 func TestBlockGroups(t *testing.T) {
-	c := &stripedCluster{Cluster: minicluster.Start(t, minicluster.Config{Datanodes: 7, HTTPPort: -1, Settings: []string{
-		"dfs.heartbeat.interval=50ms", "dfs.namenode.redundancy.interval.seconds=20ms", "redoubt.raid.fold.retry=50ms",
-		"dfs.block.access.token.enable=true", "dfs.encrypt.data.transfer=true", "dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding",
-		"dfs.block.scanner.volume.bytes.per.second=1g"}})}
-	cfg, err := c.ClientConfig(c.User())
-	require.NoError(t, err)
-	cfg.Read.Attempts = 1
-	c.reader, err = client.Open(cfg)
-	require.NoError(t, err)
-	defer c.reader.Close()
-	p, err := c.Client().AddECPolicy(t.Context(), client.ECPolicy{Codec: dfs.CodecRS, Data: 3, Parity: 3, CellSize: 1024})
-	require.NoError(t, err)
-	c.policy = p.Name
-	require.NoError(t, c.Client().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", p.Name))
+	c := startStriped(t, 3)
 
 	type trial struct {
 		*stripedFile
@@ -220,11 +237,49 @@ func TestBlockGroups(t *testing.T) {
 		tb.add(tr.copies, tr.kind, tr.class, first)
 	}
 	tb.print(t)
-	links := int64(0)
-	for i := range 7 {
-		links += c.DataNode(i).DataNode().ParityCounters().Links.Load()
+	require.Positive(t, c.total(func(n *derive.Counters) *atomic.Int64 { return &n.Links }), "chains work with block tokens")
+}
+
+// TestScrubOfBlockGroups replaces units together with their checksums. No unit is lost, and nobody reads the files. With two or more units of
+// parity the scrub has them rebuilt. With one it can only raise the alarm. It never blames a good unit.
+func TestScrubOfBlockGroups(t *testing.T) {
+	for m := 1; m <= 3; m++ {
+		t.Run(fmt.Sprint(m, " units of parity"), func(t *testing.T) {
+			t.Parallel()
+			c := startStriped(t, m, "redoubt.raid.scrub.period=1s")
+			const size = 700_000 // each unit has more than one piece
+			other, short, pair := c.write(t, size), c.write(t, 1500+1024*(4-m)), c.write(t, size)
+			files := []*stripedFile{c.write(t, size), c.write(t, size), c.write(t, size)}
+			late := c.write(t, size) // it is wrong only behind its first piece
+			c.whileStopped(t, func() {
+				for i, unit := range []int{0, 2, 5} {
+					files[i].replace(t, unit, other.units[unit], other.sums[unit])
+				}
+				const piece, header = 128 << 10, 7
+				late.replace(t, 1, slices.Concat(late.units[1][:piece], other.units[1][piece:]),
+					slices.Concat(late.sums[1][:header+piece/128], other.sums[1][header+piece/128:]))
+				pair.replace(t, 1, pair.units[5], pair.sums[5])
+				pair.replace(t, 5, pair.units[1], pair.sums[1])
+			})
+			_, err := c.Client().SetSafeMode(t.Context(), dfs.SafeModeLeave)
+			require.NoError(t, err)
+			alarms := func() int64 { return c.total(func(n *derive.Counters) *atomic.Int64 { return &n.Disagreements }) }
+			good := []*stripedFile{other, short}
+			if m == 1 {
+				require.Eventually(t, func() bool { return alarms() >= 5 }, time.Minute, 10*time.Millisecond)
+				require.Zero(t, c.total(func(n *derive.Counters) *atomic.Int64 { return &n.Bad }))
+			} else {
+				good = append(append(good, files...), late, pair)
+			}
+			for i, f := range good {
+				require.Eventually(t, func() bool { return c.whole(t, f) }, time.Minute, 10*time.Millisecond, "file %d", i)
+			}
+			if m > 1 {
+				require.Zero(t, alarms())
+				require.EqualValues(t, 6, c.total(func(n *derive.Counters) *atomic.Int64 { return &n.Rebuilds }), "only the wrong units")
+			}
+		})
 	}
-	require.Positive(t, links, "chains work with block tokens")
 }
 
 // whileStopped calls do while no datanode runs. It leaves safe mode on, so that no repair begins before all are back.

@@ -77,21 +77,21 @@ func (s *server) replicatedStats(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Mars
 		CorruptBlocks:                  new(uint64(f.Corrupt - f.Groups.Corrupt)),
 		MissingBlocks:                  new(uint64(f.Missing - f.Groups.Missing)),
 		MissingReplOneBlocks:           new(uint64(f.MissingReplOne)),
-		BlocksInFuture:                 new(uint64(f.BlocksInFuture)),
-		PendingDeletionBlocks:          new(uint64(f.PendingDeletion)),
-		HighestPrioLowRedundancyBlocks: new(uint64(0)),
+		BlocksInFuture:                 new(uint64(f.BlocksInFuture - f.Groups.FutureBytes)),
+		PendingDeletionBlocks:          new(uint64(f.PendingDeletion - f.Groups.PendingDeletion)),
+		HighestPrioLowRedundancyBlocks: new(uint64(f.HighestPriority - f.Groups.Highest)),
 	}, nil
 }
 
-// groupStats tells about block groups. Foreign replicas and removals are all counted with the replicated blocks.
+// groupStats tells about block groups.
 func (s *server) groupStats(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	g := s.nn.FsStats().Groups
 	return &hdfspb.GetFsECBlockGroupStatsResponse{
 		LowRedundancy:                  new(uint64(g.Low)),
 		CorruptBlocks:                  new(uint64(g.Corrupt)),
 		MissingBlocks:                  new(uint64(g.Missing)),
-		BlocksInFuture:                 new(uint64(0)),
-		PendingDeletionBlocks:          new(uint64(0)),
+		BlocksInFuture:                 new(uint64(g.FutureBytes)),
+		PendingDeletionBlocks:          new(uint64(g.PendingDeletion)),
 		HighestPrioLowRedundancyBlocks: new(uint64(g.Highest)),
 	}, nil
 }

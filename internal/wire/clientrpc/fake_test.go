@@ -268,7 +268,8 @@ func (f *fake) ServerDefaults() dfs.ServerDefaults {
 }
 
 func (f *fake) FsStats() dfs.FsStats {
-	return dfs.FsStats{Capacity: 1, Used: 2, Remaining: 3, UnderReplicated: 4, Corrupt: 5, Missing: 6, MissingReplOne: 7, BlocksInFuture: 8, PendingDeletion: 9}
+	return dfs.FsStats{Capacity: 1, Used: 2, Remaining: 3, UnderReplicated: 4, Corrupt: 5, Missing: 6, MissingReplOne: 7, BlocksInFuture: 8, PendingDeletion: 9,
+		HighestPriority: 4, Groups: dfs.GroupStats{Highest: 1, FutureBytes: 2, PendingDeletion: 5}}
 }
 
 func (f *fake) DatanodeReport(c *dfs.Caller, typ dfs.DatanodeReportType) ([]dfs.DatanodeInfo, error) {

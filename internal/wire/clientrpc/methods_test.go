@@ -151,8 +151,8 @@ var clusterRows = []row{
 	{"getServerDefaults", ``, "", `serverDefaults:{blockSize:134217728 bytesPerChecksum:512 writePacketSize:65536 replication:3 fileBufferSize:4096 ` +
 		`encryptDataTransfer:false trashInterval:60 checksumType:CHECKSUM_CRC32C keyProviderUri:"" policyId:7 snapshotTrashRootEnabled:false}`},
 	{"getFsStats", ``, "", `capacity:1 used:2 remaining:3 under_replicated:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:8 pending_deletion_blocks:9`},
-	{"getFsReplicatedBlockStats", ``, "", `low_redundancy:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:8 pending_deletion_blocks:9 highest_prio_low_redundancy_blocks:0`},
-	{"getFsECBlockGroupStats", ``, "", `low_redundancy:0 corrupt_blocks:0 missing_blocks:0 blocks_in_future:0 pending_deletion_blocks:0 highest_prio_low_redundancy_blocks:0`},
+	{"getFsReplicatedBlockStats", ``, "", `low_redundancy:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:6 pending_deletion_blocks:4 highest_prio_low_redundancy_blocks:3`},
+	{"getFsECBlockGroupStats", ``, "", `low_redundancy:0 corrupt_blocks:0 missing_blocks:0 blocks_in_future:2 pending_deletion_blocks:5 highest_prio_low_redundancy_blocks:1`},
 	{"getDatanodeReport", `type:2`, "DatanodeReport 2", `datanodes:{` + nodePB + `} datanodes:{` + nodePB + `}`},
 	{"getDatanodeReport", `type:9`, "", hdfsrpc.ClassBadRequest + ": Message missing required fields: type"},
 	{"getDatanodeStorageReport", `type:1`, "DatanodeStorageReport 1", `datanodeStorageReports:{datanodeInfo:{` + nodePB + `} storageReports:{storageUuid:"DS-1" failed:true ` +
