@@ -58,6 +58,7 @@ const (
 	Fenced               Kind = 44 // internal: another name node, or another process of the same datanode, has taken over
 	ActiveOnly           Kind = 45 // ipc.ObserverRetryOnActiveException: an observer can't answer this
 	Authentication       Kind = 46 // javax.security.sasl.SaslException: one end has not proven who it is
+	CantEncrypt          Kind = 47 // hdfs.UnknownCryptoProtocolVersionException: the client can't write into an encryption zone
 )
 
 // Error is the error of every operation that a user can cause. Its text on the wire is

@@ -70,9 +70,9 @@ func (c *Cluster) FS() fs.FS { return c.Client().FS(context.Background(), "/") }
 // User is who started the cluster, and its superuser.
 func (c *Cluster) User() string { return c.user }
 
-// MakeHome makes the home directory of who started the cluster: clients look for relative paths there.
+// MakeHome makes the home directory of the superuser: clients look for relative paths there.
 func (c *Cluster) MakeHome(ctx context.Context) error {
-	home := "/user/" + c.user
+	home := "/user/" + c.superuser().User
 	if st, err := c.NameNode().FileInfo(c.superuser(), home, true); err != nil || st != nil {
 		return err
 	}

@@ -3,6 +3,7 @@
 package minicluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -197,7 +198,13 @@ func (c *Cluster) start(ctx context.Context) error {
 	return c.WriteConf(c.ConfDir())
 }
 
-func (c *Cluster) superuser() *dfs.Caller { return &dfs.Caller{User: c.user} }
+// superuser is who has started the cluster, unless the settings give the name nodes another user's principal.
+func (c *Cluster) superuser() *dfs.Caller {
+	m := c.names[0]
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return &dfs.Caller{User: cmp.Or(m.superuser, c.user)}
+}
 
 // rack is the topology: where a datanode stands, by its transfer port.
 func (c *Cluster) rack(d dfs.DatanodeID) string {

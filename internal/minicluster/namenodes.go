@@ -32,6 +32,7 @@ type nameNode struct {
 
 	mu               sync.Mutex
 	rpc, web, secure string // ports; web and secure are "" for none
+	superuser        string // of its last start
 }
 
 // nameDir is where a name node keeps its data: the first one's is that of a cluster with a single one.
@@ -116,7 +117,7 @@ func (c *Cluster) startNameNode(ctx context.Context, i int) (server, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.rpc = portOf(s.RPCAddr())
+	m.rpc, m.superuser = portOf(s.RPCAddr()), cfg.NameNode.Superuser
 	if a := s.HTTPAddr(); a != nil {
 		m.web = portOf(a)
 	} else {

@@ -2,6 +2,7 @@ package minicluster_test
 
 import (
 	"bytes"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +16,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/hdfsconv"
+	"redoubt/internal/wire/hdfspb"
 	"redoubt/internal/wire/kms"
 	"redoubt/internal/wire/token"
 )
@@ -108,6 +111,7 @@ func TestZoneBytes(t *testing.T) {
 	encrypted(t, cl, "/z/web", data[:2000])
 	require.Equal(t, data[33:2000], web("GET", "OPEN&offset=33", nil))
 	require.Contains(t, string(web("GET", "GETFILESTATUS", nil)), `"encBit":true`)
+	decryptsItself(t, c, "/z/web")
 	require.Contains(t, string(web("GET", "GETTRASHROOT", nil)), "/z/.Trash/"+c.User())
 	for _, user := range []string{c.User(), "guest"} {
 		_, err := cl.Mkdirs(t.Context(), "/z/.Trash/"+user, 0o700, true)
@@ -170,6 +174,7 @@ func TestZoneRules(t *testing.T) {
 	} {
 		require.ErrorContains(t, refusal.err, refusal.text)
 	}
+	require.True(t, dfs.Is(unknowing, dfs.CantEncrypt))
 
 	for range 3 { // the name node keeps the answers to listings that come again
 		for path, want := range map[string]string{"/": "plain z*", "/z": "f*k@0 g*k@0 inner* keyless*", rawPrefix + "/z": "f* g* inner* keyless*"} {
@@ -360,4 +365,44 @@ func TestZoneInSecureClusterWithoutSettings(t *testing.T) {
 	_, err := c.Client().Mkdirs(t.Context(), "/z", 0o755, true)
 	require.NoError(t, err)
 	require.ErrorContains(t, c.Client().CreateEncryptionZone(t.Context(), "/z", "none"), "Key none doesn't exist")
+}
+
+// decryptsItself reads a file as Hadoop's WebHDFS client does: it gets the wrapped key, and is sent to the ciphertext.
+func decryptsItself(t *testing.T, c *minicluster.Cluster, path string) {
+	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+c.HTTPAddr()+"/webhdfs/v1"+path+"?op=OPEN&user.name="+c.User(), nil)
+	require.NoError(t, err)
+	req.Close = true
+	req.Header.Set("X-Hadoop-Accept-EZ", "true")
+	resp, err := http.DefaultTransport.RoundTrip(req)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Contains(t, resp.Header.Get("Location"), "/webhdfs/v1"+rawPrefix+path+"?")
+	b, err := base64.StdEncoding.DecodeString(resp.Header.Get("X-Hadoop-feInfo"))
+	require.NoError(t, err)
+	var told hdfspb.FileEncryptionInfo
+	require.NoError(t, told.UnmarshalVT(b))
+	st, err := c.Client().Stat(t.Context(), path)
+	require.NoError(t, err)
+	require.Equal(t, st.Encryption, hdfsconv.FileEncryption(&told))
+}
+
+// TestZoneOfASnapshot: a zone is named by its own path, also if it was found in a snapshot, and after it was moved or deleted.
+func TestZoneOfASnapshot(t *testing.T) {
+	_, cl, _ := withZone(t, minicluster.Config{})
+	ctx := t.Context()
+	write(t, cl, "/z/f", []byte("x"))
+	require.NoError(t, cl.AllowSnapshot(ctx, "/"))
+	_, err := cl.CreateSnapshot(ctx, "/", "s")
+	require.NoError(t, err)
+	named := func() string {
+		zone, err := cl.EncryptionZoneOf(ctx, "/.snapshot/s/z/f")
+		require.NoError(t, err)
+		return zone.Path
+	}
+	require.Equal(t, "/z", named())
+	require.NoError(t, cl.Rename2(ctx, "/z", "/moved", dfs.RenameOptions{}))
+	require.Equal(t, "/moved", named())
+	_, err = cl.Delete(ctx, "/moved", true)
+	require.NoError(t, err)
+	require.Equal(t, "/z", named())
 }

@@ -69,6 +69,7 @@ func (z Zones) ZoneOf(c *dfs.Caller, cmd, path string) (zone *dfs.EncryptionZone
 			return err
 		}
 		zone = new(f.Public(&r.walk))
+		zone.Path = f.LivePath(z.n.ns, &r.walk)
 		return nil
 	})
 	return zone, err

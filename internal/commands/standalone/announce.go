@@ -64,8 +64,10 @@ func (o *options) describe(c *minicluster.Cluster, took time.Duration) (d descri
 // announce tells everybody who was promised it that the cluster is ready. All files are there before
 // a line is printed.
 func (o *options) announce(ctx context.Context, e *cli.Env, c *minicluster.Cluster, took time.Duration) error {
-	if err := c.MakeHome(ctx); err != nil {
-		return err
+	if !o.noHome {
+		if err := c.MakeHome(ctx); err != nil {
+			return err
+		}
 	}
 	for _, name := range o.principals {
 		if _, err := c.Keytab(name); err != nil {

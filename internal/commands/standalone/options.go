@@ -29,6 +29,7 @@ type options struct {
 	profiles             bool
 	commands             bool // from standard input; see breakingHelp
 	principals           []string
+	noHome               bool
 	command              []string // to be run against the cluster, which ends with it
 }
 
@@ -47,6 +48,7 @@ func (o *options) flags(e *cli.Env) *pflag.FlagSet {
 	flags.IntVar(&o.cfg.Datanodes, "datanodes", 4, "number of datanodes; 0: only a name node, for benchmarks that simulate datanodes")
 	flags.IntVar(&o.cfg.Racks, "racks", 0, "number of racks for the datanodes; 0: one rack")
 	flags.IntVar(&o.cfg.Replication, "replication", 0, "default number of replicas of new files (default 3, or as many as there are datanodes)")
+	flags.BoolVar(&o.noHome, "no-home", false, "don't make your home directory: a new cluster is empty")
 	flags.BoolVar(&o.cfg.Secure, "secure", false, "start a KDC too, and ask every client for a Kerberos ticket or a delegation token")
 	flags.StringSliceVar(&o.principals, "principal", nil, "with --secure: `NAMES` that get keytabs beside alice and bob, such as carol,hive/localhost")
 	flags.StringVar(&o.cfg.Policy, "policy", "", "storage policy of all files, such as RAID5 for parity in place of replicas")

@@ -344,6 +344,9 @@ func (c *Conf) Lookup(name string) (string, bool) {
 func (c *Conf) IsSet(name string) bool {
 	s, ok := c.values[name]
 	k := c.keys[name]
+	if k != nil && len(k.OneOf) > 0 && k.Text() == "" && number.Trim(s.raw) == "" {
+		return false // a choice without a default may be left empty, as in Hadoop's own files of defaults
+	}
 	return ok && (k == nil || k.Kind == String || number.Trim(s.raw) != "" || c.from.Blanks && k.Kind != Bool && k.Kind != List)
 }
 

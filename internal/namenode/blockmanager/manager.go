@@ -109,7 +109,6 @@ func (c Config) Validate() error {
 	r := c.Repair
 	need(r.Interval > 0, "dfs.namenode.redundancy.interval.seconds %v is not positive", r.Interval)
 	need(r.WorkMultiplier > 0, "dfs.namenode.replication.work.multiplier.per.iteration %d is not positive", r.WorkMultiplier)
-	need(r.MaxStreams > 0, "dfs.namenode.replication.max-streams %d is not positive", r.MaxStreams)
 	need(r.MaxStreamsHard >= r.MaxStreams, "dfs.namenode.replication.max-streams-hard-limit %d is below max-streams %d", r.MaxStreamsHard, r.MaxStreams)
 	need(r.PendingTimeout > 0, "dfs.namenode.reconstruction.pending.timeout-sec %v is not positive", r.PendingTimeout)
 	need(r.InvalidateLimit > 0, "dfs.block.invalidate.limit %d is not positive", r.InvalidateLimit)

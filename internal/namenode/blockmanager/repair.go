@@ -87,7 +87,7 @@ func (m *Manager) continueRound(now time.Time, budget int) bool {
 // schedule orders the copies that a block needs. It is false when none could be ordered.
 func (m *Manager) schedule(now time.Time, id dfs.BlockID, r *record, level int) bool {
 	f, ok := m.facts(id)
-	if !ok || f.State != dfs.BlockCompleted || r.flags&flagRepair != 0 {
+	if !ok || f.State != dfs.BlockCompleted || r.flags&flagRepair != 0 || m.cfg.Repair.MaxStreams < 0 {
 		return false
 	}
 	if f.Group != 0 {

@@ -403,6 +403,25 @@ func TestIDsOfBothKindsDontMix(t *testing.T) {
 	w.check()
 }
 
+// TestNoStreamsNoRepair: with dfs.namenode.replication.max-streams=0 neither a replica nor a unit is made again.
+func TestNoStreamsNoRepair(t *testing.T) {
+	w := newCluster(t, 4)
+	g := w.createGroup(xor21, 2<<20)
+	for range 8 {
+		w.create(3)
+	}
+	w.m.cfg.Repair.MaxStreams = -1
+	w.kill(w.holder(g, 0))
+	w.m.SetPaused(false)
+	w.settle()
+	st := w.m.Stats(w.now)
+	require.Equal(t, []int64{1, 0}, []int64{st.Stripes.Low, st.Blocks.Copied})
+	require.Greater(t, st.Blocks.LowRedundancy, int64(1))
+	w.m.cfg.Repair.MaxStreams = 2
+	w.settle()
+	require.Zero(t, w.m.Stats(w.now).Blocks.LowRedundancy)
+}
+
 // TestScrubGoesRoundTheGroups: a round orders each whole group once, in steps of any size, and nothing for other blocks.
 func TestScrubGoesRoundTheGroups(t *testing.T) {
 	w := newCluster(t, 3)

@@ -127,7 +127,7 @@ type Placing struct {
 type Repairing struct {
 	Interval        time.Duration // dfs.namenode.redundancy.interval.seconds
 	WorkMultiplier  int           // dfs.namenode.replication.work.multiplier.per.iteration
-	MaxStreams      int           // dfs.namenode.replication.max-streams
+	MaxStreams      int           // dfs.namenode.replication.max-streams; negative: nothing is copied or rebuilt
 	MaxStreamsHard  int           // dfs.namenode.replication.max-streams-hard-limit
 	PendingTimeout  time.Duration // dfs.namenode.reconstruction.pending.timeout-sec
 	InvalidateLimit int           // dfs.block.invalidate.limit, per heartbeat

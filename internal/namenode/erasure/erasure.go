@@ -156,10 +156,12 @@ func (s Service) ECPolicies(c *dfs.Caller) (list []dfs.ECPolicy, err error) {
 // ECPolicyOf gives the policy of a file, or the one that new files in a directory get; nil for replication.
 func (s Service) ECPolicyOf(c *dfs.Caller, path string) (p *dfs.ECPolicy, err error) {
 	err = s.node.Look(Call{Caller: c, Cmd: "getErasureCodingPolicy", Path: path, Want: dfs.Read}, func(ino *namespace.Inode) error {
-		if ino == nil {
+		switch {
+		case ino != nil:
+			p = s.tree.Status(ino).ECPolicy
+		case path != "/.reserved": // that is no inode, but it exists
 			return notFound(path)
 		}
-		p = s.tree.Status(ino).ECPolicy
 		return nil
 	})
 	return p, err

@@ -55,6 +55,9 @@ func (s *Server) files(cfg *Config, issued *webhdfs.Tokens) *webhdfs.Handler {
 	c := webhdfs.Config{Options: cfg.WebHDFS, Names: webhdfs.Local(newAdmin(s.nn, &cfg.NameNode)), RPC: rpc, Kerberos: cfg.Security != nil, Tokens: issued, Log: s.log,
 		Datanodes: func() []dfs.DatanodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
 		Authorize: func(c *dfs.Caller) error { return mayAct(cfg, c, s.nn.Groups) }}
+	if tokens := namenode.TokensOf(s.nn); tokens != nil && cfg.Security == nil {
+		c.PlainTokens = tokens
+	}
 	if cfg.NameNode.Group != nil {
 		c.Lead = s.lead
 	}

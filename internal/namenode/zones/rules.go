@@ -2,6 +2,8 @@ package zones
 
 import (
 	"bytes"
+	"path"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
@@ -46,6 +48,20 @@ func Of(t *namespace.State, chain []namespace.Inode) Found {
 // Public describes the zone, which was found on w.
 func (f Found) Public(w *namespace.Walk) dfs.EncryptionZone {
 	return dfs.EncryptionZone{ID: f.ID, Path: w.PathTo(f.depth), Suite: f.Suite, Protocol: f.Protocol, Key: f.Key}
+}
+
+// LivePath gives the path of the zone's root outside snapshots, as HDFS names a zone that was found on w. For a root that is deleted, that is
+// the path which it had.
+func (f Found) LivePath(t *namespace.State, w *namespace.Walk) string {
+	var live namespace.Walk
+	if t.ResolveID(&live, f.ID) {
+		return live.PathTo(len(live.Chain) - 1)
+	}
+	above, below, found := strings.Cut(w.PathTo(f.depth)+"/", "/.snapshot/")
+	if _, below, _ = strings.Cut(below, "/"); !found {
+		return w.PathTo(f.depth)
+	}
+	return path.Join("/", above, below)
 }
 
 // Encryption tells how a file of the zone is encrypted; nil if there is no zone or the file has no key. A file has none if the

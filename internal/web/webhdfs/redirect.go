@@ -1,6 +1,7 @@
 package webhdfs
 
 import (
+	"encoding/base64"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -11,12 +12,17 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/web"
+	"redoubt/internal/wire/hdfsconv"
 )
 
 // redirect sends a request for bytes on to a datanode: to one that has them, or for a new file to the client's own.
 // With noredirect the client gets the address to go there by itself.
 func (q *request) redirect() error {
 	node, err := q.target()
+	path := q.path
+	if err == nil {
+		path, err = q.pathAtDatanode()
+	}
 	if err != nil {
 		return err
 	}
@@ -40,8 +46,23 @@ func (q *request) redirect() error {
 	if host == "" {
 		host = node.IP
 	}
-	to := url.URL{Scheme: web.Scheme(q.r), Host: net.JoinHostPort(host, strconv.Itoa(int(q.webPort(node)))), Path: Prefix + q.path, RawQuery: q.forward(pass)}
+	to := url.URL{Scheme: web.Scheme(q.r), Host: net.JoinHostPort(host, strconv.Itoa(int(q.webPort(node)))), Path: Prefix + path, RawQuery: q.forward(pass)}
 	return q.sendTo(to.String())
+}
+
+// pathAtDatanode is the request's path, unless the client offers to decrypt a file itself, as Hadoop's does. Such a client gets the file's
+// wrapped key in a header, and the ciphertext from the datanode. So no server sees the key or the bytes.
+func (q *request) pathAtDatanode() (string, error) {
+	if q.op.name != "OPEN" || !strings.EqualFold(q.r.Header.Get("X-Hadoop-Accept-EZ"), "true") {
+		return q.path, nil
+	}
+	st, err := q.names.FileInfo(&q.caller, q.path, true)
+	if st == nil || st.Encryption == nil {
+		return q.path, err
+	}
+	key, err := hdfsconv.FileEncryptionProto(st.Encryption).MarshalVT()
+	q.w.Header().Set("X-Hadoop-feInfo", base64.StdEncoding.EncodeToString(key))
+	return "/.reserved/raw" + q.path, err
 }
 
 // sendTo answers where a request for bytes is to go: by itself, or with noredirect as text.

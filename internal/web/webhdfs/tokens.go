@@ -68,11 +68,11 @@ func (t *Tokens) of(ctx context.Context, c *dfs.Caller) (*dfs.Token, error) {
 	return made, nil
 }
 
-// delegation gives those who issue the caller's tokens, nil under simple authentication.
+// delegation gives those who issue the caller's tokens, nil if there are none.
 func (q *request) delegation() Delegation {
 	switch {
 	case q.caller.Proof == nil:
-		return nil
+		return q.h.PlainTokens
 	case q.client != nil:
 		return remote{q.ctx, q.client}
 	}

@@ -64,6 +64,8 @@ type Config struct {
 	Kerberos bool
 	// Tokens are those of the name node in this process, under Kerberos; nil in datanodes and other gateways.
 	Tokens *Tokens
+	// PlainTokens issues tokens without Kerberos (dfs.namenode.delegation.token.always-use). Only RPC takes them then, as in HDFS.
+	PlainTokens Delegation
 	// Refusals is told of tokens that the name node has refused; it may be nil.
 	Refusals *web.Refusals
 

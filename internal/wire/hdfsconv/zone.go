@@ -14,6 +14,11 @@ func FileEncryption(p *hdfspb.FileEncryptionInfo) *dfs.FileEncryption {
 		Key: p.GetKeyName(), KeyVersion: p.GetEzKeyVersionName()}
 }
 
+// FileEncryptionProto makes how a file is encrypted.
+func FileEncryptionProto(e *dfs.FileEncryption) *hdfspb.FileEncryptionInfo {
+	return &hdfspb.FileEncryptionInfo{Suite: &e.Suite, CryptoProtocolVersion: &e.Protocol, Key: e.Wrapped, Iv: e.IV, KeyName: &e.Key, EzKeyVersionName: &e.KeyVersion}
+}
+
 // Zone reads an encryption zone.
 func Zone(p *hdfspb.EncryptionZone) dfs.EncryptionZone {
 	return dfs.EncryptionZone{ID: dfs.InodeID(p.GetId()), Path: p.GetPath(), Suite: p.GetSuite(), Protocol: p.GetCryptoProtocolVersion(), Key: p.GetKeyName()}

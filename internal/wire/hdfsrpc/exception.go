@@ -58,6 +58,7 @@ var classes = [...]string{
 	dfs.Canceled:             "java.io.IOException",
 	dfs.Fenced:               "java.io.IOException",
 	dfs.ActiveOnly:           "org.apache.hadoop.ipc.ObserverRetryOnActiveException",
+	dfs.CantEncrypt:          "org.apache.hadoop.hdfs.UnknownCryptoProtocolVersionException",
 }
 
 // ClassBadRequest is the exception for a request that can't be decoded.

@@ -9,6 +9,7 @@ import java.lang.reflect.Proxy;
 import java.net.URI;
 import java.util.Optional;
 import java.util.stream.Stream;
+import org.apache.hadoop.crypto.key.KeyProviderCryptoExtension;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.hdfs.protocol.ClientProtocol;
 import org.apache.hadoop.hdfs.protocol.SnapshottableDirectoryStatus;
@@ -93,6 +94,7 @@ public abstract class MiniDFSServers {
     });
     return Mockito.mock(FSNamesystem.class, call -> {
       if (call.getMethod().getName().equals("getFSDirectory")) return directory;
+      if (call.getMethod().getName().equals("getProvider")) return keys();
       if (call.getMethod().getName().equals("getBlockManager")) return null; // most only keep it
       throw new NoSuchMethodError(call.getMethod().getName());
     });
@@ -105,8 +107,20 @@ public abstract class MiniDFSServers {
     }
   }
 
-  /** For NameNodeAdapter, which asks the cluster instead. */
+  /** A connection to the cluster's key server. */
+  private KeyProviderCryptoExtension keys() throws IOException {
+    return KeyProviderCryptoExtension.createKeyProviderCryptoExtension(HdfsKMSUtil.createKeyProvider(getFileSystem().getConf()));
+  }
+
+  public NameNode getNameNode(int index) {
+    return getNameNode();
+  }
+
+  /** Tests of encryption zones ask it for its key provider. NameNodeAdapter asks the cluster instead. */
   public NameNode getNameNode() {
-    return null;
+    return Mockito.mock(NameNode.class, call -> {
+      if (call.getMethod().getName().equals("getNamesystem")) return getNamesystem();
+      throw new NoSuchMethodError("NameNode." + call.getMethod().getName());
+    });
   }
 }

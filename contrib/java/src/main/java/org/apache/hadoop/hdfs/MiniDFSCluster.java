@@ -13,6 +13,7 @@ import java.util.Comparator;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.TreeMap;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
@@ -20,6 +21,9 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.StorageType;
 import org.apache.hadoop.hdfs.server.common.HdfsServerConstants.StartupOption;
+import org.apache.hadoop.security.SecurityUtil;
+import org.apache.hadoop.security.UserGroupInformation;
+import org.apache.hadoop.security.authorize.ProxyUsers;
 import redoubt.MiniCluster;
 
 /**
@@ -32,6 +36,13 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
 
   /** The setting that names a directory for data. It goes before the property. */
   public static final String HDFS_MINIDFS_BASEDIR = "hdfs.minidfs.basedir";
+
+  private static final String KEY_PROVIDER = "hadoop.security.key.provider.path";
+
+  /** The settings that the servers get. */
+  private static final String FOR_SERVERS = "(dfs|redoubt|hadoop\\.proxyuser|hadoop\\.http\\.authentication)\\..*"
+      + "|hadoop\\.security\\.(authentication|authorization|auth_to_local.*|key\\.provider\\.path)"
+      + "|hadoop\\.user\\.group\\.static\\.mapping\\.overrides|hadoop\\.rpc\\.protection|ignore\\.secure\\.ports\\.for\\.testing";
 
   /** Directories of clusters that asked for none, the last one at the end: a cluster that doesn't format takes that. */
   private static final List<MiniDFSCluster> TEMPORARY = new ArrayList<>();
@@ -190,6 +201,25 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     this.directory = directory();
     conf.setInt("dfs.replication", Math.max(1, Math.min(conf.getInt("dfs.replication", 3), wanted.datanodes)));
     start();
+    if (kerberos()) {
+      logIn();
+    }
+  }
+
+  private boolean kerberos() {
+    return conf.getTrimmed("hadoop.security.authentication", "").equalsIgnoreCase("kerberos");
+  }
+
+  /** Hadoop's name node logs its whole JVM in, and tests then act as its user. A key server in the JVM gets its proxy users in this way, too. */
+  private void logIn() throws IOException {
+    try {
+      UserGroupInformation.setConfiguration(conf);
+      ProxyUsers.refreshSuperUserGroupsConfiguration(conf);
+      SecurityUtil.login(conf, "dfs.namenode.keytab.file", "dfs.namenode.kerberos.principal", "localhost");
+    } catch (IOException | RuntimeException e) {
+      stop();
+      throw e;
+    }
   }
 
   public MiniDFSCluster(Configuration conf, int datanodes, boolean format, String[] racks) throws IOException {
@@ -225,16 +255,9 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   /** With the settings that the test has made. Addresses and directories are the cluster's own. */
   private void start() {
     List<String> flags = new ArrayList<>(Arrays.asList("--dir", directory.toString(), "--rpc-port", "" + wanted.port, "--http-port", "" + wanted.httpPort,
-        "--datanodes", "" + wanted.datanodes, "-D", "fs.trash.interval=" + conf.get("fs.trash.interval", "0")));
+        "--no-home", "--datanodes", "" + wanted.datanodes, "-D", "fs.trash.interval=" + conf.get("fs.trash.interval", "0")));
     flags.addAll(wanted.flags);
-    for (Map.Entry<String, String> e : conf) {
-      String key = e.getKey();
-      String[] sources = conf.getPropertySources(key);
-      boolean set = sources != null && !sources[sources.length - 1].endsWith("-default.xml");
-      if (set && key.matches("dfs\\..*|hadoop\\.proxyuser\\..*") && !key.matches(".*(dir|address|nameservices)$")) {
-        flags.addAll(Arrays.asList("-D", key + "=" + conf.get(key)));
-      }
-    }
+    settings().forEach((key, value) -> flags.addAll(Arrays.asList("-D", key + "=" + value)));
     cluster = new MiniCluster(flags.toArray(new String[0]));
     wanted.port = cluster.uri().getPort(); // also after a restart
     wanted.httpPort = cluster.http().getPort();
@@ -242,6 +265,47 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     IntStream.rangeClosed(1, wanted.datanodes).forEach(running::add);
     FileSystem.setDefaultUri(conf, getURI());
     conf.set("dfs.namenode.http-address", cluster.http().getAuthority());
+  }
+
+  /** What the test has set for the servers. A secure cluster also needs the files that Java finds by itself: krb5.conf and the stores for TLS. */
+  private Map<String, String> settings() {
+    Map<String, String> settings = new TreeMap<>();
+    for (Map.Entry<String, String> e : conf) {
+      String key = e.getKey();
+      String[] sources = conf.getPropertySources(key);
+      boolean set = sources != null && !sources[sources.length - 1].endsWith("-default.xml");
+      if (set && key.matches(FOR_SERVERS) && !key.matches(".*(dir|address|nameservices|keystore\\.resource)$")) {
+        settings.put(key, key.matches(".*\\.keytab(\\.file)?") ? privateCopy(key) : conf.get(key));
+      }
+    }
+    if (!settings.getOrDefault(KEY_PROVIDER, "kms:").matches("\\s*(kms:.*)?")) {
+      wanted.without(KEY_PROVIDER + "=" + settings.remove(KEY_PROVIDER), "encryption zones need a key server, kms://...");
+    }
+    String realms = System.getProperty("java.security.krb5.conf");
+    if (realms != null && kerberos()) {
+      settings.putIfAbsent("redoubt.kerberos.conf", realms);
+    }
+    if (!conf.get("dfs.http.policy", "HTTP_ONLY").equalsIgnoreCase("HTTP_ONLY")) {
+      Configuration tls = new Configuration(false);
+      tls.addResource(conf.get("dfs.https.server.keystore.resource", "ssl-server.xml"));
+      tls.forEach(e -> settings.put(e.getKey(), tls.get(e.getKey())));
+    }
+    return settings;
+  }
+
+  /** Copies the keytab of a setting for this user alone. Every user can read those of Hadoop's MiniKdc, and the servers refuse such a file. */
+  private String privateCopy(String key) {
+    Path keytab = Paths.get(conf.getTrimmed(key));
+    if (!Files.isRegularFile(keytab)) {
+      return conf.get(key); // the servers say what is wrong, if they need it
+    }
+    try {
+      Path copy = Files.createTempFile("minidfs", ".keytab");
+      copy.toFile().deleteOnExit();
+      return Files.write(copy, Files.readAllBytes(keytab)).toString();
+    } catch (IOException e) {
+      throw new UncheckedIOException(key, e);
+    }
   }
 
   private void stop() {
