@@ -51,7 +51,7 @@ func TestDataNode(t *testing.T) {
 		ports = cfg
 		return cfg.DataNode
 	}
-	require.Zero(t, read("dfs.encrypt.data.transfer.algorithm=", "dfs.encrypt.data.transfer.cipher.suites= ").Data.Transfer, "a choice may be left empty")
+	require.Equal(t, read().Data.Transfer, read("dfs.encrypt.data.transfer.algorithm=", "dfs.encrypt.data.transfer.cipher.suites= ").Data.Transfer, "a choice may be left empty")
 	cfg := read()
 	require.Equal(t, []string{"127.0.0.1:8020"}, cfg.NameNodes)
 	host, err := os.Hostname()

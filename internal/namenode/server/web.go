@@ -56,7 +56,7 @@ func (s *Server) files(cfg *Config, issued *webhdfs.Tokens) *webhdfs.Handler {
 		Datanodes: func() []dfs.DatanodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
 		Authorize: func(c *dfs.Caller) error { return mayAct(cfg, c, s.nn.Groups) }}
 	if tokens := namenode.TokensOf(s.nn); tokens != nil && cfg.Security == nil {
-		c.PlainTokens = tokens
+		c.Tokens = &webhdfs.Tokens{Issuer: tokens}
 	}
 	if cfg.NameNode.Group != nil {
 		c.Lead = s.lead

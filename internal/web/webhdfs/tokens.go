@@ -71,9 +71,9 @@ func (t *Tokens) of(ctx context.Context, c *dfs.Caller) (*dfs.Token, error) {
 // delegation gives those who issue the caller's tokens, nil if there are none.
 func (q *request) delegation() Delegation {
 	switch {
-	case q.caller.Proof == nil:
-		return q.h.PlainTokens
-	case q.client != nil:
+	case q.caller.Proof == nil && q.h.Tokens == nil:
+		return nil
+	case q.caller.Proof != nil && q.client != nil:
 		return remote{q.ctx, q.client}
 	}
 	return q.h.Tokens

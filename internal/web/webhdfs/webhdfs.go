@@ -62,10 +62,9 @@ type Config struct {
 
 	// Kerberos says that a signin.Gate stands before the handler. A request that hasn't passed the gate is refused.
 	Kerberos bool
-	// Tokens are those of the name node in this process, under Kerberos; nil in datanodes and other gateways.
+	// Tokens are those of the name node in this process, if it issues any; nil in datanodes and other gateways. Without Kerberos
+	// (dfs.namenode.delegation.token.always-use) only RPC takes them, as in HDFS.
 	Tokens *Tokens
-	// PlainTokens issues tokens without Kerberos (dfs.namenode.delegation.token.always-use). Only RPC takes them then, as in HDFS.
-	PlainTokens Delegation
 	// Refusals is told of tokens that the name node has refused; it may be nil.
 	Refusals *web.Refusals
 
