@@ -36,7 +36,7 @@ func TestStripedSpeed(t *testing.T) {
 	if *stripedMiB == 0 {
 		t.Skip("-striped-speed MIB measures")
 	}
-	const rounds = 4
+	const rounds = 8
 	racers := startRacers(t)
 	file := func(i, round int) string { return fmt.Sprintf("/RS-6-3-1024k/%d-%d/0", i, round) }
 	for round := range rounds {
