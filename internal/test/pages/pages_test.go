@@ -59,7 +59,7 @@ func TestReadme(t *testing.T) {
 			continue
 		case command == "go run ./cmd/fs minicluster": // the cluster that stays must not keep its data in the source
 			sh.succeed(t, "cd '"+top+"'; "+command+" --temp -- fs -put README.md")
-			sh.run(t, "fs minicluster > ready & until grep -q ready ready; do sleep 0.1; done")
+			sh.run(t, "fs minicluster > ready & until grep -qs ready ready; do sleep 0.1; done")
 			typed = append(typed, program)
 			continue
 		}
@@ -89,7 +89,7 @@ func TestByHand(t *testing.T) {
 			if strings.HasPrefix(command, "datanode") {
 				ready = "registered" // before that the name node has no place for a file
 			}
-			sh.run(t, command+" > log 2>&1 & until grep -q "+ready+" log; do sleep 0.1; done")
+			sh.run(t, command+" > log 2>&1 & until grep -qs "+ready+" log; do sleep 0.1; done")
 			continue
 		}
 		sh.succeed(t, command)
