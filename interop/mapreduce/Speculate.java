@@ -39,6 +39,7 @@ public class Speculate {
 
   /** Settings for many small processes on one machine, and for a speculator that looks around often. */
   static Configuration small(Configuration conf) {
+    conf.setInt("yarn.nodemanager.disk-health-checker.max-disk-utilization-per-disk-percentage", 100); // else a job waits for ever on a disk that is 90 % full
     conf.setInt("yarn.scheduler.minimum-allocation-mb", 64);
     conf.setInt("yarn.app.mapreduce.am.resource.mb", 512);
     conf.setInt("mapreduce.map.memory.mb", 256);
