@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// secureSuites are HDFS's own tests of Kerberos, tokens, protected data and encryption zones, with Hadoop's MiniKdc and MiniKMS. Behind "!"
-// are those that are left out. docs/understand/testing.md says why.
+// secureSuites are HDFS's own tests of Kerberos, tokens, protected data and encryption zones, with Hadoop's MiniKdc and MiniKMS. A list
+// behind "!" names the test methods that don't run. docs/understand/testing.md says why.
 const secureSuites = `protocol.datatransfer.sasl.TestSaslDataTransfer!testServerSaslNoClientSasl,testDataNodeAbortsIfNoSasl,testDataNodeAbortsIfNotHttpsOnly
 	server.namenode.TestSecureNameNode!testNameNodeStatusMXBeanSecurityEnabled,testKerberosHdfsBlockTokenInconsistencyNNStartup
 	web.TestWebHdfsTokens!testLazyTokenFetchForWebhdfs TestSecureEncryptionZoneWithKMS TestTrashWithSecureEncryptionZones

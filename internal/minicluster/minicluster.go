@@ -198,7 +198,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	return c.WriteConf(c.ConfDir())
 }
 
-// superuser is who has started the cluster, unless the settings give the name nodes another user's principal.
+// superuser is the user of the name nodes' Kerberos principal. Without Kerberos it is the user who has started the cluster.
 func (c *Cluster) superuser() *dfs.Caller {
 	m := c.names[0]
 	m.mu.Lock()

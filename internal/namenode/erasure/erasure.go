@@ -159,7 +159,7 @@ func (s Service) ECPolicyOf(c *dfs.Caller, path string) (p *dfs.ECPolicy, err er
 		switch {
 		case ino != nil:
 			p = s.tree.Status(ino).ECPolicy
-		case path != "/.reserved": // that is no inode, but it exists
+		case path != "/.reserved": // /.reserved exists without an inode, and has no policy
 			return notFound(path)
 		}
 		return nil

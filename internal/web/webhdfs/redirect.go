@@ -18,11 +18,11 @@ import (
 // redirect sends a request for bytes on to a datanode: to one that has them, or for a new file to the client's own.
 // With noredirect the client gets the address to go there by itself.
 func (q *request) redirect() error {
-	node, err := q.target()
-	path := q.path
-	if err == nil {
-		path, err = q.pathAtDatanode()
+	node, st, err := q.target()
+	if err != nil {
+		return err
 	}
+	path, err := q.pathAtDatanode(st)
 	if err != nil {
 		return err
 	}
@@ -52,13 +52,9 @@ func (q *request) redirect() error {
 
 // pathAtDatanode is the request's path, unless the client offers to decrypt a file itself, as Hadoop's does. Such a client gets the file's
 // wrapped key in a header, and the ciphertext from the datanode. So no server sees the key or the bytes.
-func (q *request) pathAtDatanode() (string, error) {
-	if q.op.name != "OPEN" || !strings.EqualFold(q.r.Header.Get("X-Hadoop-Accept-EZ"), "true") {
+func (q *request) pathAtDatanode(st *dfs.FileStatus) (string, error) {
+	if q.op.name != "OPEN" || st.Encryption == nil || !strings.EqualFold(q.r.Header.Get("X-Hadoop-Accept-EZ"), "true") {
 		return q.path, nil
-	}
-	st, err := q.names.FileInfo(&q.caller, q.path, true)
-	if st == nil || st.Encryption == nil {
-		return q.path, err
 	}
 	key, err := hdfsconv.FileEncryptionProto(st.Encryption).MarshalVT()
 	q.w.Header().Set("X-Hadoop-feInfo", base64.StdEncoding.EncodeToString(key))
@@ -127,38 +123,39 @@ func unspecified(host string) bool {
 }
 
 // target chooses a datanode, nil if there is none.
-func (q *request) target() (*dfs.DatanodeInfo, error) {
+// It also gives the status of the file, or nil for CREATE.
+func (q *request) target() (*dfs.DatanodeInfo, *dfs.FileStatus, error) {
 	if q.op.name == "CREATE" {
-		return q.near(), nil
+		return q.near(), nil, nil
 	}
 	st, err := q.names.FileInfo(&q.caller, q.path, true)
 	if err == nil && st == nil {
 		err = notFound("File %s not found.", q.path)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	offset := max(0, st.Length-1)
 	if q.op.name == "OPEN" {
 		if offset = q.args.number("offset"); offset >= st.Length && st.Length > 0 {
-			return nil, dfs.Errorf(dfs.Other, "Offset=%d out of the range [0, %d); OPEN, path=%s", offset, st.Length, q.path)
+			return nil, nil, dfs.Errorf(dfs.Other, "Offset=%d out of the range [0, %d); OPEN, path=%s", offset, st.Length, q.path)
 		}
 	}
 	if st.Length == 0 {
-		return q.near(), nil
+		return q.near(), st, nil
 	}
 	l, err := q.names.BlockLocations(&q.caller, q.path, offset, 1)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if l != nil && len(l.Blocks) > 0 {
 		for _, r := range l.Blocks[0].Locs {
 			if q.usable(r.Node) {
-				return r.Node, nil
+				return r.Node, st, nil
 			}
 		}
 	}
-	return q.near(), nil // which finds the bytes, or says why they can't be had
+	return q.near(), st, nil // which finds the bytes, or says why they can't be had
 }
 
 // near gives the datanode on the client's machine, or any.

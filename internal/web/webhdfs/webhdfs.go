@@ -62,8 +62,8 @@ type Config struct {
 
 	// Kerberos says that a signin.Gate stands before the handler. A request that hasn't passed the gate is refused.
 	Kerberos bool
-	// Tokens are those of the name node in this process, if it issues any; nil in datanodes and other gateways. Without Kerberos
-	// (dfs.namenode.delegation.token.always-use) only RPC takes them, as in HDFS.
+	// Tokens issues the tokens of the name node in this process. It is nil in datanodes and gateways, and if the name node issues none.
+	// With dfs.namenode.delegation.token.always-use and without Kerberos, only RPC accepts these tokens, as in HDFS.
 	Tokens *Tokens
 	// Refusals is told of tokens that the name node has refused; it may be nil.
 	Refusals *web.Refusals

@@ -3,6 +3,7 @@ package kerberos
 import (
 	"crypto/sha256"
 	"encoding/asn1"
+	"slices"
 	"sync"
 
 	"github.com/oiweiwei/gokrb5.fork/v9/iana"
@@ -13,7 +14,7 @@ import (
 )
 
 // opened is a ticket that a key of the service has decrypted. A client shows the same ticket for hours, on every new connection. To decrypt
-// it and to derive keys from it is most of the work of a login, so an Acceptor does that once. It makes every check each time.
+// it and to derive keys from it is about half of the work of Accept, so an Acceptor does that once. It makes every check each time.
 type opened struct {
 	messages.Ticket // has only DecryptedEncPart
 
@@ -36,7 +37,8 @@ func idOf(t *messages.Ticket) ticketID {
 }
 
 func newOpened(part messages.EncTicketPart) (*opened, error) {
-	part.AuthorizationData = nil // nobody reads it, and Active Directory's is large
+	part.AuthorizationData = nil                      // nobody reads it, and Active Directory's is large
+	part.Flags.Bytes = slices.Clone(part.Flags.Bytes) // the parsed flags would keep the whole decrypted ticket in memory
 	keys, err := derive(part.Key)
 	return &opened{Ticket: messages.Ticket{DecryptedEncPart: part}, keys: keys}, err
 }
@@ -59,7 +61,7 @@ func (o *opened) readAuthenticator(req *messages.APReq) error {
 // reply gives the AP-REP (RFC 4120, section 5.5.2) by which the service proves that it could read an authenticator. The library's own
 // encoder of ASN.1 takes several times as long as the standard one.
 func (o *opened) reply(auth *types.Authenticator) ([]byte, error) {
-	// Our sequence numbers begin where the client's do, as they must if there is no reply.
+	// The service uses the client's first sequence number. Without a reply it has no other choice, so both cases are alike.
 	plain, err := asn1.MarshalWithParams(messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: auth.SeqNumber}, "application,explicit,tag:27")
 	if err != nil {
 		return nil, err
