@@ -68,6 +68,7 @@ func (s *Store) Create(o CreateOptions) (*Writer, error) {
 	if o.Block.ID == 0 || isShadow(o.Block.ID) {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "block id %d", o.Block.ID)
 	}
+	s.checkVolumeOf(o.Block.ID)
 	v, err := s.choose(o)
 	if err != nil {
 		return nil, err
@@ -94,6 +95,25 @@ func (s *Store) Create(o CreateOptions) (*Writer, error) {
 	w := s.attach(r, o.Expected)
 	w.replace = o.Replace
 	return w, nil
+}
+
+// checkVolumeOf finds out whether the volume of a block's replica still works, if there is such a replica. If not, the replica leaves the map.
+//
+// A disk that nobody uses shows its loss only in the heartbeat. The name node then has its replicas made again, also on this
+// datanode, where the old ones would be in the way (TestLostDiskIsRepairedOnItsOwnNode).
+func (s *Store) checkVolumeOf(id dfs.BlockID) {
+	old, ok := s.Get(id)
+	if !ok {
+		return
+	}
+	for _, v := range s.volumes() {
+		if v.storage != old.Storage {
+			continue
+		}
+		if _, err := v.usage(); err != nil {
+			_ = s.ioError(v, "ask for room", err) // it gives up the volume; the new replica goes to another one
+		}
+	}
 }
 
 // insertOver is insert, except that some older replicas give way. A pipeline that went on

@@ -71,6 +71,31 @@ func TestFaults(t *testing.T) {
 	check("mended")
 }
 
+// TestLostDiskIsRepairedOnItsOwnNode: every datanode has a part of every file, so what a lost disk had can only go to the other disk of
+// the same datanode. Nobody reads or writes meanwhile, so only the heartbeat has noticed the loss.
+func TestLostDiskIsRepairedOnItsOwnNode(t *testing.T) {
+	for _, policy := range []string{"replication", "XOR-2-1-1024k"} {
+		for disk := range 2 {
+			t.Run(fmt.Sprint(policy, ", disk ", disk), func(t *testing.T) {
+				t.Parallel()
+				c := minicluster.Start(t, minicluster.Config{Datanodes: 3, Media: make([]dfs.StorageType, 2), DeadAfter: 5 * time.Second})
+				if policy != "replication" {
+					require.NoError(t, c.Client().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", policy))
+					require.NoError(t, c.Client().SetECPolicy(t.Context(), "/", policy))
+				}
+				replicas := func(disk int) int { return c.DataNode(0).DataNode().Volumes()[disk].Replicas }
+				for i := 0; replicas(disk) == 0; i++ {
+					write(t, c.Client(), fmt.Sprint("/f", i), make([]byte, 1<<20+1))
+				}
+				all := replicas(0) + replicas(1)
+				c.Data(0).Disk(disk).Pull()
+				require.Eventually(t, func() bool { return replicas(1-disk) == all }, time.Minute, 5*time.Millisecond)
+				require.NoError(t, c.Settle(t.Context()))
+			})
+		}
+	}
+}
+
 // TestPause: whoever speaks with a paused node hears nothing, and goes on when it does.
 func TestPause(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1})

@@ -158,6 +158,9 @@ func (l *lab) lostDisk(ctx context.Context, r *result.FaultResult) error {
 	r.Read, r.Rebuilding, r.Survived = second.Read, second.Read, second.Survived
 	r.Untested, r.Victims, r.AtRisk = second.Untested, second.Victims, second.AtRisk
 	r.Repair.Detect = noticed.Seconds()
+	if second.Note != "" { // the second repair did not end
+		r.Note, r.Repair.Complete = join(r.Note, second.Note), false
+	}
 	return nil
 }
 
