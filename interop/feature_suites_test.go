@@ -15,7 +15,12 @@ import (
 const secureSuites = `protocol.datatransfer.sasl.TestSaslDataTransfer!testServerSaslNoClientSasl,testDataNodeAbortsIfNoSasl,testDataNodeAbortsIfNotHttpsOnly
 	server.namenode.TestSecureNameNode!testNameNodeStatusMXBeanSecurityEnabled,testKerberosHdfsBlockTokenInconsistencyNNStartup
 	web.TestWebHdfsTokens!testLazyTokenFetchForWebhdfs TestSecureEncryptionZoneWithKMS TestTrashWithSecureEncryptionZones
-	TestEncryptionZonesWithKMS!testWarmupEDEKCacheOnStartup,testCreateEZPopulatesEDEKCache,testReadWrite,testExceptionInformationReturn,testStartFileRetry`
+	TestEncryptionZonesWithKMS!testWarmupEDEKCacheOnStartup,testCreateEZPopulatesEDEKCache,testReadWrite,testExceptionInformationReturn,testStartFileRetry
+	TestEncryptedTransfer!.*\[1],testClientThatDoesNotSupportEncryption.*,testEncryptedReadWithAES.* crypto.TestHdfsCryptoStreams
+	security.TestDelegationTokenForProxyUser server.blockmanagement.TestBlockTokenWithDFS`
+
+// zoneSuites keep their keys in a file of Java's. They get Redoubt's key server in its place.
+const zoneSuites = `TestReservedRawPaths TestTrashWithEncryptionZones`
 
 // stripedSuites are HDFS's own tests of striped files.
 const stripedSuites = `TestErasureCodingPolicies!testAddErasureCodingPolicies TestErasureCodingPolicyWithSnapshot TestErasureCodingAddConfig
@@ -33,7 +38,9 @@ func TestHDFSSecureSuites(t *testing.T) {
 	unpack.Dir = t.TempDir()
 	out, err := unpack.CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	require.GreaterOrEqual(t, passes(t, strings.Join([]string{ours, unpack.Dir, theirs, strings.TrimSpace(string(kdc)) + "/*"}, ":"), secureSuites), 60)
+	classPath := strings.Join([]string{ours, unpack.Dir, theirs, strings.TrimSpace(string(kdc)) + "/*"}, ":")
+	require.GreaterOrEqual(t, passes(t, classPath, secureSuites, "-D hadoop.user.group.static.mapping.overrides=ProxyUser=group1"), 90)
+	require.GreaterOrEqual(t, passes(t, classPath, zoneSuites, "--kms"), 10)
 }
 
 func TestHDFSStripedSuites(t *testing.T) {
@@ -41,15 +48,15 @@ func TestHDFSStripedSuites(t *testing.T) {
 		t.Skip("takes two minutes: -striped runs it")
 	}
 	t.Parallel()
-	require.GreaterOrEqual(t, passes(t, miniClasses(t), stripedSuites), 70)
+	require.GreaterOrEqual(t, passes(t, miniClasses(t), stripedSuites, ""), 70)
 }
 
 // passes runs each suite in a JVM of its own, because suites leave their logins behind. No test may fail. It counts those that pass, and
-// not those that reach into Hadoop's servers.
-func passes(t *testing.T, classPath, suites string) (passed int) {
+// not those that reach into Hadoop's servers. flags are for fs minicluster.
+func passes(t *testing.T, classPath, suites, flags string) (passed int) {
 	for _, suite := range strings.Fields(suites) {
 		out, err := junitJVM(t, classPath, "org.apache.hadoop.hdfs.WithinReach", []string{"org.apache.hadoop.hdfs." + suite},
-			"--add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED").CombinedOutput()
+			"-Dredoubt.flags="+flags, "--add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED").CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		sum := regexp.MustCompile(`(\d+) passed, .*`).FindStringSubmatch(string(out))
 		n, err := strconv.Atoi(sum[1])

@@ -5,6 +5,7 @@ package standalone
 import (
 	"context"
 	"os"
+	"os/signal"
 	"syscall"
 	"time"
 )
@@ -16,6 +17,8 @@ const lookAgain = 100 * time.Millisecond
 // signal then, but does so already when the parent's thread ends that has started us.
 func withParent(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, stop := context.WithCancel(ctx)
+	// The parent may be the reader of our log. A line that nobody reads must not end this process before it has removed its data.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	parent := os.Getppid()
 	go func() { // ends with ctx
 		tick := time.NewTicker(lookAgain)

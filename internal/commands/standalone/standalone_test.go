@@ -25,7 +25,7 @@ const actEnv = "REDOUBT_TEST_ACT"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(actEnv) != "" {
-		os.Exit(Run(context.Background(), cli.Process(), []string{"--temp", "--json", "--exit-with-parent", "--datanodes", "1"}))
+		os.Exit(Run(context.Background(), cli.Process(), []string{"--temp", "--json", "--exit-with-parent", "--datanodes", "1", "--verbose"}))
 	}
 	os.Exit(m.Run())
 }
@@ -88,6 +88,8 @@ func TestEnd(t *testing.T) {
 			require.NoError(t, err)
 			defer r.Close()
 			parent.Stdout = w
+			log, err := parent.StderrPipe()
+			require.NoError(t, err)
 			require.NoError(t, parent.Start())
 			defer func() {
 				_ = parent.Process.Kill() // it may have ended
@@ -100,6 +102,7 @@ func TestEnd(t *testing.T) {
 			var d description
 			require.NoError(t, json.Unmarshal(line, &d))
 			require.DirExists(t, d.Dir)
+			require.NoError(t, log.Close()) // a parent that reads the log takes its end of the pipe with it
 			require.NoError(t, end(parent.Process, d))
 			_, err = out.ReadByte() // the cluster has the other end
 			require.Equal(t, io.EOF, err)

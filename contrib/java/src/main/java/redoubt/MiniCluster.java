@@ -12,6 +12,8 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -23,12 +25,14 @@ public final class MiniCluster implements AutoCloseable {
   private final Process process;
   private final BufferedReader answers;
   private final String description;
+  private final Queue<String> lastErrors = new ConcurrentLinkedQueue<>();
 
   /**
    * Starts a cluster and returns when it is ready.
    *
    * @param flags of {@code fs minicluster}, as {@code "--datanodes", "3"}. Without {@code --dir} the data is temporary. The
    *     property redoubt.flags has more of them, for all clusters.
+   * @throws IllegalStateException if the cluster doesn't start. The message begins with the cluster's reason.
    */
   public MiniCluster(String... flags) {
     List<String> command = new ArrayList<>(Arrays.asList("minicluster", "--json", "--commands", "--exit-with-parent"));
@@ -40,16 +44,40 @@ public final class MiniCluster implements AutoCloseable {
     command.addAll(more.isEmpty() ? Collections.emptyList() : Arrays.asList(more.split("\\s+")));
     try {
       command.add(0, Program.path());
-      ProcessBuilder builder = new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT);
+      ProcessBuilder builder = new ProcessBuilder(command);
       builder.environment().remove("HADOOP_CONF_DIR"); // another cluster's
       process = builder.start();
       answers = new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
+      Thread complaints = new Thread(this::passErrors, "redoubt standard error");
+      complaints.setDaemon(true);
+      complaints.start();
       description = answers.readLine();
+      if (description == null) {
+        complaints.join(5000);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new IllegalStateException(String.join(" ", command) + " has ended", e);
     } catch (IOException e) {
       throw new UncheckedIOException("Redoubt's program fs: name it in the property redoubt.fs or in REDOUBT_FS", e);
     }
     if (description == null) {
-      throw new IllegalStateException(String.join(" ", command) + " has ended: see standard error");
+      throw new IllegalStateException(String.join("\n", lastErrors) + "\nThe cluster has not started: " + String.join(" ", command));
+    }
+  }
+
+  /** Copies the cluster's standard error to ours, and keeps its last lines for an exception. */
+  private void passErrors() {
+    try (BufferedReader errors = new BufferedReader(new InputStreamReader(process.getErrorStream(), StandardCharsets.UTF_8))) {
+      for (String line; (line = errors.readLine()) != null; ) {
+        System.err.println(line);
+        lastErrors.add(line);
+        if (lastErrors.size() > 20) {
+          lastErrors.remove();
+        }
+      }
+    } catch (IOException e) {
+      // close() has ended the stream
     }
   }
 

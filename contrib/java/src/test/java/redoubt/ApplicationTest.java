@@ -81,6 +81,14 @@ class ApplicationTest {
   }
 
   @Test
+  void aRefusedSettingIsInTheException() {
+    Configuration conf = own();
+    conf.set("dfs.blocksize", "large");
+    String message = assertThrows(IllegalStateException.class, () -> new MiniDFSCluster.Builder(conf).build()).getMessage();
+    assertTrue(message.split("\n")[0].contains("dfs.blocksize = \"large\""), message);
+  }
+
+  @Test
   void severalNameNodesAreRefused() {
     MiniDFSCluster.Builder builder = new MiniDFSCluster.Builder(own()).nnTopology(MiniDFSNNTopology.simpleSingleNN(0, 0));
     assertThrows(UnsupportedOperationException.class, () -> builder.nnTopology(MiniDFSNNTopology.simpleHATopology()));

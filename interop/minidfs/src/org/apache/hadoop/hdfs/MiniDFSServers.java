@@ -19,6 +19,7 @@ import org.apache.hadoop.hdfs.server.namenode.INode;
 import org.apache.hadoop.hdfs.server.namenode.NameNode;
 import org.apache.hadoop.hdfs.server.protocol.NamenodeProtocols;
 import org.apache.hadoop.ipc.RemoteException;
+import org.apache.hadoop.util.KMSUtil;
 import org.mockito.Mockito;
 
 /**
@@ -109,7 +110,7 @@ public abstract class MiniDFSServers {
 
   /** A connection to the cluster's key server. */
   private KeyProviderCryptoExtension keys() throws IOException {
-    return KeyProviderCryptoExtension.createKeyProviderCryptoExtension(HdfsKMSUtil.createKeyProvider(getFileSystem().getConf()));
+    return KeyProviderCryptoExtension.createKeyProviderCryptoExtension(KMSUtil.createKeyProviderFromUri(getFileSystem().getConf(), getFileSystem().getKeyProviderUri()));
   }
 
   public NameNode getNameNode(int index) {

@@ -11,7 +11,7 @@ import org.junit.runner.notification.RunListener;
 
 /**
  * Runs test classes of which some tests reach into Hadoop's servers. Those count as out of reach, and not as failures.
- * An argument is a class, or a class with the tests to leave out: Class!test,test.
+ * An argument is a class, or a class with the tests to leave out: Class!test,test. These are regular expressions.
  */
 public class WithinReach {
   private static int passed, beyond, failed;
@@ -54,7 +54,7 @@ public class WithinReach {
       core.run(Request.aClass(Class.forName(parts[0])).filterWith(new Filter() {
         @Override
         public boolean shouldRun(Description d) {
-          return !d.isTest() || !out.contains(d.getMethodName());
+          return !d.isTest() || out.stream().noneMatch(d.getMethodName()::matches);
         }
 
         @Override

@@ -48,6 +48,7 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   private static final List<MiniDFSCluster> TEMPORARY = new ArrayList<>();
 
   static {
+    HdfsConfiguration.init(); // as Hadoop's servers do: a plain Configuration then reads hdfs-site.xml too
     Runtime.getRuntime().addShutdownHook(new Thread(MiniDFSCluster::removeAll));
   }
 
