@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -512,6 +514,24 @@ func TestTwinsOnTwoVolumes(t *testing.T) {
 	require.Equal(t, 2, s.Volumes()[1].Aside)
 	_, err = m.Stat("/a/current/" + cluster.PoolID + "/current/aside/blk_1")
 	require.NoError(t, err)
+}
+
+// TestLaterTwinWins: a disk comes back with a replica that was made again on another disk, perhaps because it was damaged.
+func TestLaterTwinWins(t *testing.T) {
+	for older := range 2 {
+		dirs := []string{filepath.ToSlash(t.TempDir()), filepath.ToSlash(t.TempDir())}
+		s := open(t, config(vfs.OS(), dirs...))
+		first := s.volumeOf(write(t, s, 1, 5, source[:1000]))
+		twins := []*volume{first, s.volumes()[1-first.index]}
+		require.NoError(t, s.Close())
+		require.NoError(t, os.CopyFS(twins[1].pool+"/finalized", os.DirFS(twins[0].pool+"/finalized")))
+		damaged := twins[older].dataPath(1, inFinalized)
+		flip(t, vfs.OS(), damaged, 10)
+		require.NoError(t, os.Chtimes(damaged, time.Time{}, time.Now().Add(-time.Hour)))
+		s = open(t, config(vfs.OS(), dirs...))
+		require.NoError(t, s.Verify(t.Context(), 1))
+		require.Equal(t, 2, s.Volumes()[twins[older].index].Aside)
+	}
 }
 
 // yielding has each sync of a directory wait a little for another block's new name, so that blocks come to share syncs.

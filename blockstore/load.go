@@ -240,7 +240,7 @@ func (s *Store) takeFinal(v *volume, id dfs.BlockID, stamp dfs.GenStamp, length 
 }
 
 // betterLocked decides between a replica that is about to be taken in and one that another
-// volume already holds: the newer stamp wins, then finalized, then the longer one. The loser's
+// volume already holds: the newer stamp wins, then finalized, then the longer one, then the one that was written later. The loser's
 // files are set aside. Volumes are scanned at the same time, so the outcome must not depend on
 // who comes first. It needs Store.twins.
 //
@@ -254,6 +254,9 @@ func (s *Store) betterLocked(v *volume, id dfs.BlockID, stamp dfs.GenStamp, stat
 	wins := stamp > have.Block.GenStamp
 	if stamp == have.Block.GenStamp {
 		wins = state < have.State || state == have.State && length > have.Block.Length
+		if state == dfs.ReplicaFinalized && have.State == state && length == have.Block.Length {
+			wins = s.writtenLater(v, have)
+		}
 	}
 	// What is being written was not here when the volume was added: a newer copy of what it has.
 	if !wins || v.service.Load() == joining && have.State != dfs.ReplicaFinalized {
@@ -271,6 +274,18 @@ func (s *Store) betterLocked(v *volume, id dfs.BlockID, stamp dfs.GenStamp, stat
 	s.setTwinAside(old.vol, have.Block, old.where)
 	s.drop(old)
 	return true
+}
+
+// writtenLater reports whether v's twin of a finalized replica was written after that replica. The later one is the repair of the other, whose disk
+// was away or had damaged it. To compare their checksums would take hours if a whole disk comes back.
+func (s *Store) writtenLater(v *volume, than Replica) bool {
+	twin, err := v.fs.Stat(v.dataPath(than.Block.ID, inFinalized))
+	held := s.volumeOf(than)
+	if err != nil || held == nil {
+		return false
+	}
+	other, err := held.fs.Stat(held.dataPath(than.Block.ID, inFinalized))
+	return err != nil || twin.ModTime.After(other.ModTime)
 }
 
 func (s *Store) setTwinAside(v *volume, b dfs.Block, where place) {

@@ -185,6 +185,16 @@ func (s *Store) inService() []*volume {
 	return slices.DeleteFunc(slices.Clone(s.volumes()), func(v *volume) bool { return v.service.Load() == takenOut })
 }
 
+// volumeOf gives the volume of a replica; nil if that has failed or was taken out meanwhile.
+func (s *Store) volumeOf(r Replica) *volume {
+	for _, v := range s.volumes() {
+		if v.storage == r.Storage && v.failed() == nil {
+			return v
+		}
+	}
+	return nil
+}
+
 // UUID is the datanode's, the same on every volume.
 func (s *Store) UUID() string { return s.uuid }
 

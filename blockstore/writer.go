@@ -106,10 +106,7 @@ func (s *Store) checkVolumeOf(id dfs.BlockID) {
 	if !ok {
 		return
 	}
-	for _, v := range s.volumes() {
-		if v.storage != old.Storage {
-			continue
-		}
+	if v := s.volumeOf(old); v != nil {
 		if _, err := v.usage(); err != nil {
 			_ = s.ioError(v, "ask for room", err) // it gives up the volume; the new replica goes to another one
 		}

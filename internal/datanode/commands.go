@@ -65,10 +65,12 @@ func (dn *DataNode) invalidate(blocks []dfs.Block) {
 		}
 		if err := dn.state.store.Invalidate(b); err != nil {
 			dn.cfg.Log.Warn("replica not removed", "block", b.String(), "err", err)
-			continue
+			if _, kept := dn.state.store.Get(b.ID); kept {
+				continue
+			}
 		}
 		dn.count.BlocksRemoved.Add(1)
-		dn.notify(dfs.EventDeleted, r.Block, r.Storage)
+		dn.notify(dfs.EventDeleted, r.Block, r.Storage) // also if files are left: the store has given them up
 	}
 }
 

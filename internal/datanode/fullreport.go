@@ -13,7 +13,8 @@ import (
 // fullReport reports all replicas on all working volumes.
 func (s *session) fullReport(ctx context.Context, uuid, pool string) error {
 	id := rand.Uint64()
-	for _, v := range s.dn.state.store.Volumes() {
+	volumes, _ := s.dn.checkVolumes() // it asks for another report when a volume that is left out here comes back
+	for _, v := range volumes {
 		if v.Err != nil {
 			continue
 		}

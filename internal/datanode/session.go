@@ -140,7 +140,7 @@ func (s *session) register(ctx context.Context) error {
 	}
 	served := s.dn.state.fence.get()
 	reply, err := s.nn.Register(ctx, &control.RegisterRequest{
-		Node: s.dn.ID(), Cluster: s.dn.state.cluster, SoftwareVersion: SoftwareVersion, Storages: s.dn.storageReports(),
+		Node: s.dn.ID(), Cluster: s.dn.state.cluster, SoftwareVersion: SoftwareVersion, Storages: storageReports(s.dn.Volumes()),
 		Process: s.dn.state.fence.process, ServedEpoch: served.Epoch, ToldEpoch: served.ToldEpoch, TxID: served.TxID, Moves: true, Data: s.dn.guard.Wants(),
 	})
 	// A follower has no epoch. It gets all reports, but gives no orders.
@@ -184,12 +184,12 @@ func (s *session) register(ctx context.Context) error {
 
 // beatOnce sends a heartbeat and carries out the orders in the answer. It returns the time until the next one.
 func (s *session) beatOnce(ctx context.Context) time.Duration {
-	failed := s.dn.checkVolumes()
+	volumes, failed := s.dn.checkVolumes()
 	s.beats++
 	begun := time.Now()
 	slow := s.dn.pace.judge(begun)
 	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
-		UUID: s.dn.ID().UUID, Storages: s.dn.storageReports(), Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
+		UUID: s.dn.ID().UUID, Storages: storageReports(volumes), Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
 		Process: s.dn.state.fence.process, Settled: s.settled(), Number: s.beats, Heard: s.heard,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.brokenArrays(), BlockKey: s.dn.guard.Known(s.addr),
 	})

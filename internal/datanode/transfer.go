@@ -73,7 +73,7 @@ func (dn *DataNode) push(ctx context.Context, b dfs.Block, to *dfs.Target, clien
 	out := sender{dn: dn, c: c, limit: limit}
 	sent, serr := out.send(nil, r, q.Checksum)
 	dn.count.CopiedBytes.Add(int64(sent))
-	if dfs.Is(serr, dfs.Corrupt) {
+	if own := new(dfs.Error); errors.As(serr, &own) { // the replica can't be read: the target waits for more, and would not answer
 		return serr
 	}
 	// If the target refuses the copy, it answers and closes the connection. Its answer has the reason.

@@ -28,9 +28,8 @@ func (dn *DataNode) waysOut() string {
 	return blockstore.WaysOut(dirs, blocks)
 }
 
-func (dn *DataNode) storageReports() []dfs.StorageReport {
-	var out []dfs.StorageReport
-	for _, v := range dn.state.store.Volumes() {
+func storageReports(volumes []blockstore.VolumeState) (out []dfs.StorageReport) {
+	for _, v := range volumes {
 		if v.Storage != "" {
 			out = append(out, v.Report())
 		}
@@ -38,14 +37,14 @@ func (dn *DataNode) storageReports() []dfs.StorageReport {
 	return out
 }
 
-// checkVolumes lists the directories of the volumes that can't be used at the moment. It runs with every
+// checkVolumes describes the volumes, and lists the directories of those that can't be used at the moment. It runs with every
 // heartbeat, so that a disk that is pulled out is noticed even if nobody reads or writes.
 //
 // When a volume can be used again, the name nodes get a full report, because they have removed its replicas. When no volume is
 // left, the DataNode stops.
-func (dn *DataNode) checkVolumes() (failed []string) {
+func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []string) {
 	back := false
-	volumes := dn.state.store.Volumes()
+	volumes = dn.state.store.Volumes()
 	dn.state.mu.Lock()
 	for _, v := range volumes {
 		switch {
@@ -69,7 +68,7 @@ func (dn *DataNode) checkVolumes() (failed []string) {
 	if len(failed) == len(volumes) {
 		dn.fail(fmt.Errorf("datanode: no volume is left: %s: %w", volumes[0].Dir, volumes[0].Err))
 	}
-	return failed
+	return volumes, failed
 }
 
 func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {

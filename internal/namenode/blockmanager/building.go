@@ -73,6 +73,16 @@ func (b *building) find(s *storage) *part {
 	return nil
 }
 
+// redirect expects on s the replica that was expected on another volume of its datanode. A datanode takes another volume if the
+// chosen one has failed or is full. The chosen one would count as a pending replica until the time-out, and hold up a repair.
+func (b *building) redirect(s *storage) {
+	i := slices.IndexFunc(b.reps, func(p part) bool { return !p.reported && p.storage.node == s.node })
+	if i >= 0 && b.find(s) == nil {
+		b.reps[i].storage.unschedule()
+		b.reps[i].storage = s
+	}
+}
+
 // drop removes the replica on a volume. The caller calls unschedule if the replica had not been reported
 // yet.
 func (b *building) drop(s *storage) {
@@ -229,6 +239,9 @@ func (m *Manager) Pipeline(now time.Time, b dfs.Block, nodes []dfs.DatanodeID, s
 // replica changes nothing.
 func (m *Manager) openReport(s *storage, b dfs.Block, state dfs.ReplicaState, f dfs.BlockFacts) {
 	o := m.opened(b.ID, f)
+	if b.GenStamp >= f.GenStamp { // an older replica says nothing about where this pipeline writes
+		o.redirect(s)
+	}
 	p := o.find(s)
 	if p == nil {
 		o.reps = append(o.reps, part{storage: s})
@@ -322,6 +335,7 @@ func (m *Manager) arrived(id dfs.BlockID, r *record, s *storage) {
 		return
 	}
 	o := m.open[id]
+	o.redirect(s)
 	if o.drop(s); len(o.reps) == 0 {
 		m.closeBuilding(id, r)
 	}

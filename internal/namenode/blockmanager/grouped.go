@@ -276,15 +276,15 @@ func (m *Manager) rebuilt(res *dfs.FoldResult) {
 		return
 	}
 	waited := p != nil && p.kind == dfs.CmdFold && p.source == n
-	if res.Err != "" {
+	s := n.storage(res.Storage) // nil if the volume was lost meanwhile
+	if res.Err != "" || s == nil {
 		if waited {
 			m.grouped.of(r).failed++
 			m.retry(p)
 		}
 		return
 	}
-	s := n.storage(res.Storage)
-	if s == nil || !m.groups.Recorded(res) {
+	if !m.groups.Recorded(res) {
 		return
 	}
 	if sl := m.replicas.find(r, s.num); sl != nil {

@@ -97,8 +97,8 @@ func (m *Manager) leaveRack(n *node) {
 }
 
 // setStorages updates a datanode's volumes from its report. If a volume is missing or has failed, its replicas are
-// lost.
-func (m *Manager) setStorages(now time.Time, n *node, reports []dfs.StorageReport) {
+// lost. It reports whether a volume is new, or back.
+func (m *Manager) setStorages(now time.Time, n *node, reports []dfs.StorageReport) (added bool) {
 	for _, s := range slices.Clone(n.storages) {
 		i := slices.IndexFunc(reports, func(r dfs.StorageReport) bool { return r.UUID == s.Report.UUID })
 		if i < 0 || reports[i].Failed {
@@ -117,10 +117,12 @@ func (m *Manager) setStorages(now time.Time, n *node, reports []dfs.StorageRepor
 			if s = m.replicas.newStorage(n); s == nil {
 				continue
 			}
+			added = true
 		}
 		s.Report = r
 	}
 	n.noteReports()
+	return added
 }
 
 // lose takes a volume out of service. It may have millions of replicas, so Tick removes them in
@@ -200,7 +202,9 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 	n.Beat = now
 	more, before := h.FailedVolumes > n.failed, n.info.Capacity
 	n.xceivers, n.failed = h.Xceivers, h.FailedVolumes
-	m.setStorages(now, n, h.Storages)
+	if m.setStorages(now, n, h.Storages) {
+		n.ask = true // the datanode may not know that the volume was given up here
+	}
 	info := m.snapshot(n)
 	if n.failed == 0 {
 		n.lost = 0

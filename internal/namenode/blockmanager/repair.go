@@ -120,8 +120,8 @@ func (m *Manager) schedule(now time.Time, id dfs.BlockID, r *record, level int) 
 		return false
 	}
 	if len(targets) == 0 {
-		if t.corrupt > 0 && t.live > 0 && level != DangerRacks {
-			m.dropCorrupt(id, r) // the damaged replica may be on the only free node
+		if t.corrupt > 0 && level != DangerRacks {
+			m.dropCorrupt(id, r) // the damaged replica may be on the only free node, and the source has a good one
 		}
 		return false
 	}
@@ -231,7 +231,12 @@ func (m *Manager) notCopied(source *node, id dfs.BlockID, volume string) {
 	if p == nil || p.source != source {
 		return
 	}
-	i := slices.IndexFunc(p.targets, func(t *storage) bool { return t.Report.UUID == volume })
+	p.miss(m, func(t *storage) bool { return t.Report.UUID == volume })
+}
+
+// miss stops waiting for the target of a repair that matches. Without other targets, the repair is over.
+func (p *repair) miss(m *Manager, matches func(*storage) bool) {
+	i := slices.IndexFunc(p.targets, matches)
 	if i < 0 {
 		return
 	}
@@ -240,7 +245,7 @@ func (m *Manager) notCopied(source *node, id dfs.BlockID, volume string) {
 	if len(p.targets) == 0 {
 		m.retry(p)
 	} else {
-		m.evaluate(id)
+		m.evaluate(p.id)
 	}
 }
 

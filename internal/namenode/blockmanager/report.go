@@ -282,8 +282,7 @@ func (m *Manager) stranger(s *storage, b dfs.Block, state dfs.ReplicaState) {
 	m.discard(s, b.ID, b.GenStamp, false)
 }
 
-// Incremental handles the changes on a datanode. Changes on unknown volumes are ignored, because a full report will
-// follow.
+// Incremental handles the changes on a datanode.
 func (m *Manager) Incremental(now time.Time, uuid string, events []dfs.ReplicaEvent) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -299,6 +298,7 @@ func (m *Manager) Incremental(now time.Time, uuid string, events []dfs.ReplicaEv
 		}
 		s := n.storage(e.Storage)
 		if s == nil {
+			withoutVolume(m, n, e)
 			continue
 		}
 		switch e.Kind {
@@ -316,6 +316,18 @@ func (m *Manager) Incremental(now time.Time, uuid string, events []dfs.ReplicaEv
 		}
 	}
 	return nil
+}
+
+// withoutVolume handles a change that names no volume in service. A replica on such a volume doesn't count until the volume's full report.
+func withoutVolume(m *Manager, n *node, e dfs.ReplicaEvent) {
+	switch p := m.repairs[e.Block.ID]; {
+	case e.Kind == dfs.EventDeleted && e.Storage == "": // an order was about a replica that the datanode has nowhere
+		for _, s := range n.storages {
+			m.deleted(s, e.Block)
+		}
+	case e.Kind == dfs.EventReceived && p != nil: // the volume was lost right after the copy
+		p.miss(m, func(t *storage) bool { return t.node == n })
+	}
 }
 
 // renewed is called on a follower if a datanode has received a replica on the volume of a damaged one. The leader has ordered the

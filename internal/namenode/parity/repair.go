@@ -21,7 +21,7 @@ func (g *Groups) Rebuild(id dfs.BlockID, f dfs.BlockFacts) (target *Volume, c df
 	}
 	target, hopeless = g.freeTarget(f, &v, i, true)
 	if target == nil && hopeless {
-		if target = g.besideDamaged(&v, i); target == nil {
+		if target = g.besideDamaged(&v, i, f.Length); target == nil {
 			target = g.noPlace(&v, i)
 		}
 	}
@@ -47,11 +47,13 @@ func sumOf(p dfs.ParityMember) dfs.BlockSum {
 }
 
 // besideDamaged gives the volume of a block's damaged replica where a good one can be made in its
-// place: on a datanode in service that no other block of the group stands on.
-func (g *Groups) besideDamaged(v *view, i int) *Volume {
+// place: on a datanode in service that no other block of the group stands on. The datanode needs room for both,
+// because it sets the damaged one aside.
+func (g *Groups) besideDamaged(v *view, i int, length int64) *Volume {
 	places := g.reps.At(v.blocks[i].id)
 	for _, r := range places.List() {
-		if r.State == Damaged && !r.Gone && r.Node.Groups() && v.on(r.Node) < 0 && r.Node.Transfers < g.limits.MaxStreams {
+		if r.State == Damaged && !r.Gone && r.Node.Groups() && v.on(r.Node) < 0 && r.Node.Transfers < g.limits.MaxStreams &&
+			g.reps.Room(r.Node, length, []dfs.StorageType{r.Report.Type}) != nil {
 			return r.Volume
 		}
 	}

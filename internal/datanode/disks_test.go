@@ -1,0 +1,60 @@
+package datanode
+
+import (
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
+)
+
+// startFaulty starts a datanode whose disks fail as the test says.
+func startFaulty(t *testing.T, nn *fakeNameNode) (*node, *faultfs.FS) {
+	disks := faultfs.New(vfs.NewMem())
+	return startNode(t, testConfig(disks, nn.addr)), disks
+}
+
+// TestFailedRemovalIsReported: the store has given the replica up. The name node must know that, or it sends no new one here.
+func TestFailedRemovalIsReported(t *testing.T) {
+	nn := startNameNode(t, "127.0.0.1:0")
+	n, disks := startFaulty(t, nn)
+	b := writeBlock(t, newBlock(), pattern(1000, 1), []*node{n})
+	r, _ := n.state.store.Get(b.ID)
+	disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == faultfs.Remove && strings.Contains(op.Name, "blk_") }))
+	nn.command(n.ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}, NewLength: -1})
+	nn.event(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Storage: r.Storage, Block: b})
+}
+
+// TestCopyEndsWithTheSourcesDisk: the target waits for more packets, so the source must not wait for the target's answer.
+func TestCopyEndsWithTheSourcesDisk(t *testing.T) {
+	nn, targets := startCluster(t, 1)
+	n, disks := startFaulty(t, nn)
+	b := writeBlock(t, newBlock(), pattern(2<<20, 1), []*node{n})
+	var pulled atomic.Bool
+	disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+		pulled.CompareAndSwap(false, op.Kind == faultfs.Read && op.Off >= 1<<20)
+		return pulled.Load() && op.Kind != faultfs.Usage && op.Kind != faultfs.Close
+	}))
+	nn.command(n.ID().UUID, dfs.Command{Kind: dfs.CmdTransfer, Block: b, NewLength: -1, Targets: []dfs.Target{targets[0].target()}})
+	nn.event(t, dfs.ReplicaEvent{Kind: dfs.EventNotCopied, Block: b})
+}
+
+// TestSkippedVolumeIsReportedLater: a volume can't tell its space for a moment, just when a full report is made.
+func TestSkippedVolumeIsReportedLater(t *testing.T) {
+	nn := startNameNode(t, "127.0.0.1:0")
+	n, disks := startFaulty(t, nn)
+	volumes := n.Volumes()
+	nn.update(func() { clear(nn.replicas) })
+	var away atomic.Bool
+	away.Store(true)
+	disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+		return op.Kind == faultfs.Usage && op.Name == volumes[0].Dir && away.Swap(false)
+	}))
+	require.NoError(t, n.sessions[0].fullReport(t.Context(), n.ID().UUID, testCluster.PoolID))
+	nn.wait(t, "a report of each volume", func() bool { return nn.replicas[volumes[0].Storage] != nil })
+}
