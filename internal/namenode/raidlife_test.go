@@ -230,7 +230,7 @@ func TestCheckOfDegradedGroups(t *testing.T) {
 			}
 		}
 		r.until("silent", func() bool { return r.Blocks().Silent.Degraded > 0 })
-		require.Equal(t, []string{"1 datanode is silent. If it is gone, 1 block has to be rebuilt from its parity group"}, r.Warnings())
+		require.Equal(t, []string{"1 datanode is silent. If it is gone, 1 block has to be rebuilt from parity"}, r.Warnings())
 		oneGone()
 		require.Contains(t, check(), "/r/f: ENDANGERED 4 blocks of total size 4096 B: one more failure could cost them.\n")
 		dead(1)

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 
 	"redoubt/dfs"
@@ -20,20 +19,30 @@ func (e *Env) Complain(who string, err error) {
 	e.Advise(err)
 }
 
-// unreached matches the errors of a reader and of a writer that find the name node, but no datanode. HDFS gives them no kinds of their own.
-var unreached = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`Could not obtain block: .*dial tcp|could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded`)
-})
+// advice is what may help against errors with a text. The texts are HDFS's, and HDFS gives these errors no kinds of their own. FS stands for this program.
+var advice = []struct{ pattern, help string }{
+	{`Could not obtain block: .*dial tcp|could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded`,
+		"Can this machine reach the datanodes? Behind a mapped port, a datanode needs the same port inside and outside, and a name in\n" +
+			"dfs.datanode.hostname. Then use that name: -D dfs.client.use.datanode.hostname=true"},
+	{`could only be written to \d+ of the \d+ required nodes for`, "FS ec -verifyClusterSetup -policy NAME says whether there are enough datanodes for a policy."},
+	{`does not match any enabled erasure coding policies`, "FS ec -listPolicies shows the names, and FS ec -enablePolicy -policy NAME enables a policy."},
+	{`(policy name|erasure coding policy) \S+ does not exist`, "FS ec -listPolicies shows the names."},
+	{`Token .*(can't be found in cache|has expired)`, "The delegation token was cancelled or has expired. Unset HADOOP_TOKEN_FILE_LOCATION, and run kinit. FS fetchdt gets a new token."},
+}
 
 // Advise tells a terminal's user what may help against an error, if anything is known.
 func (e *Env) Advise(err error) {
-	if IsTerminal(e.Stderr) && unreached().MatchString(err.Error()) {
-		fmt.Fprintln(e.Stderr, "Can this machine reach the datanodes? Behind a mapped port, a datanode needs the same port inside and outside, and a name in\n"+
-			"dfs.datanode.hostname. Then use that name: -D dfs.client.use.datanode.hostname=true")
+	if !IsTerminal(e.Stderr) {
 		return
 	}
+	for _, a := range advice {
+		if regexp.MustCompile(a.pattern).MatchString(err.Error()) {
+			fmt.Fprintln(e.Stderr, strings.ReplaceAll(a.help, "FS ", Program()+" "))
+			return
+		}
+	}
 	var own *dfs.Error
-	if !IsTerminal(e.Stderr) || !errors.Is(err, syscall.ECONNREFUSED) || !errors.As(err, &own) {
+	if !errors.Is(err, syscall.ECONNREFUSED) || !errors.As(err, &own) {
 		return
 	}
 	if at, err := netip.ParseAddrPort(own.Path); err == nil && at.Addr().IsLoopback() {

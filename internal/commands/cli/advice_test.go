@@ -4,26 +4,31 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// TestAdviceAboutDataNodes: who reaches the name node but no datanode, as through a container's mapped ports, hears what to set.
-func TestAdviceAboutDataNodes(t *testing.T) {
-	for message, want := range map[string]bool{
-		"Could not obtain block: BP-1:blk_1_1 file=/f: dial tcp 192.0.2.1:9866: i/o timeout":                                                               true,
-		"Could not obtain block: BP-1:blk_1_1 file=/f":                                                                                                     false,
-		"File /f could only be written to 0 of the 1 minReplication nodes. There are 1 datanode(s) running and 1 node(s) are excluded in this operation.":  true,
-		"File /f could only be written to 0 of the 1 minReplication nodes. There are 0 datanode(s) running and no node(s) are excluded in this operation.": false,
+// TestAdvice: on a terminal, an error whose text is HDFS's is followed by the way out.
+func TestAdvice(t *testing.T) {
+	const useNames, written = "dfs.client.use.datanode.hostname=true", "File /f could only be written to "
+	for _, c := range []struct{ message, want string }{
+		{"Could not obtain block: BP-1:blk_1_1 file=/f: dial tcp 192.0.2.1:9866: i/o timeout", useNames},
+		{"Could not obtain block: BP-1:blk_1_1 file=/f", ""},
+		{written + "0 of the 1 minReplication nodes. There are 1 datanode(s) running and 1 node(s) are excluded in this operation.", useNames},
+		{written + "0 of the 1 minReplication nodes. There are 0 datanode(s) running and no node(s) are excluded in this operation.", ""},
+		{written + "4 of the 6 required nodes for RS-6-3-1024k. There are 4 datanode(s) running and no node(s) are excluded in this operation.", "-verifyClusterSetup"},
+		{"Policy 'RS-3-2' does not match any enabled erasure coding policies: [RS-6-3-1024k].", "-enablePolicy"},
+		{"The policy name rs does not exist", "-listPolicies"},
+		{"Token for real user: , can't be found in cache", "cancelled"},
 	} {
 		file, err := os.Create(filepath.Join(t.TempDir(), "screen"))
 		require.NoError(t, err)
-		(&Env{Stderr: NewScreen(file)}).Advise(errors.New(message))
+		(&Env{Stderr: NewScreen(file)}).Advise(errors.New(c.message))
 		require.NoError(t, file.Close())
 		said, err := os.ReadFile(file.Name())
 		require.NoError(t, err)
-		require.Equal(t, want, strings.Contains(string(said), "dfs.client.use.datanode.hostname=true"), message)
+		require.Contains(t, string(said), c.want, c.message)
+		require.Equal(t, c.want == "", len(said) == 0, c.message)
 	}
 }

@@ -79,6 +79,7 @@ func (o *options) announce(ctx context.Context, e *cli.Env, c *minicluster.Clust
 			return err
 		}
 	}
+	o.remindOfFlags(e.Stderr, c.Dir())
 	d, err := o.describe(c, took)
 	if err != nil {
 		return err
@@ -107,6 +108,17 @@ func (o *options) announce(ctx context.Context, e *cli.Env, c *minicluster.Clust
 	return err
 }
 
+// remindOfFlags says what a cluster lacks now that its directory was used with before. A directory doesn't remember flags.
+func (o *options) remindOfFlags(w io.Writer, dir string) {
+	used := func(name string) bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }
+	if used("kerberos") && !o.cfg.Secure {
+		fmt.Fprintf(w, "%s was used with --secure before. Without that flag, no client needs a ticket.\n", dir)
+	}
+	if used("kms") && !o.cfg.KMS {
+		fmt.Fprintf(w, "%s was used with --kms before. Without that flag, nobody can read its encryption zones.\n", dir)
+	}
+}
+
 // removeStale removes a ready file: what it says is not true any more.
 func removeStale(file string) error {
 	if file == "" {
@@ -130,9 +142,11 @@ func (o *options) whatNext(w io.Writer, c *minicluster.Cluster, d *description) 
 			name, value, _ := strings.Cut(v, "=")
 			exports += " " + name + "=" + quoted(value)
 		}
-		alice, _ := c.Keytab("alice") // the start has written it
-		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export %s\n  %s -ls /\nYou have the superuser's ticket then. To be another user:\n  kinit -kt %s alice\n%s\n",
-			exports, program, quoted(alice), end)
+		alice, _ := c.Keytab("alice") // the start has written both
+		own, _ := c.Keytab(c.User())
+		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export %s\n  %s -ls /\n", exports, program)
+		fmt.Fprintf(w, "You have the superuser's ticket then. To be another user, and the superuser again:\n  %[1]s -mkdir -p /user/alice && %[1]s -chown alice /user/alice\n"+
+			"  kinit -kt %s alice\n  kinit -kt %s %s\n%s\n", program, quoted(alice), quoted(own), quoted(c.User()), end)
 		return
 	}
 	if o.writeConf != "" {

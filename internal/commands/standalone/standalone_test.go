@@ -63,6 +63,19 @@ func TestCommand(t *testing.T) {
 	require.Equal(t, 128+9, code, errOut)
 }
 
+// TestForgottenFlags: a directory that had security or keys is started without them.
+func TestForgottenFlags(t *testing.T) {
+	dir := t.TempDir()
+	start := func(flags ...string) string {
+		var errOut bytes.Buffer
+		args := append(append([]string{"--dir", dir, "--rpc-port", "0", "--http-port", "0", "--datanodes", "0"}, flags...), "--", "go", "version")
+		require.Zero(t, Run(t.Context(), &cli.Env{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &errOut}, args), &errOut)
+		return errOut.String()
+	}
+	require.NotContains(t, start("--secure", "--kms"), "was used with")
+	require.Regexp(t, `was used with --secure .*\n.* was used with --kms `, start())
+}
+
 // TestEnd: a cluster removes its data when its parent is killed or its terminal is closed.
 func TestEnd(t *testing.T) {
 	if runtime.GOOS == "windows" {

@@ -148,7 +148,7 @@ func SilentText(s *blockmanager.Stats) string {
 	}{
 		{s.Silent.Lost, "1 block is lost", "%d blocks are lost"},
 		{s.Silent.Last, "1 block has one replica left", "%d blocks have one replica left"},
-		{s.Silent.Degraded, "1 block has to be rebuilt from its parity group", "%d blocks have to be rebuilt from their parity groups"},
+		{s.Silent.Degraded, "1 block has to be rebuilt from parity", "%d blocks have to be rebuilt from parity"},
 	} {
 		if c.n == 1 {
 			costs = append(costs, c.one)

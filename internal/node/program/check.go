@@ -44,7 +44,12 @@ func Check(needs func(*config.Conf) (Needs, error)) Command {
 		if !report("settings", "they fit together", err) {
 			return code
 		}
-		if s := n.Security; s != nil {
+		for _, r := range conf.Remarks() {
+			fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", "note", "settings", r)
+		}
+		if s := n.Security; s == nil {
+			fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", "note", "Kerberos", "it is off, so every client is whoever it claims to be: see hadoop.security.authentication")
+		} else {
 			ahead, err := s.Login.Clock()
 			if report("KDC", s.Login.Principal()+" has logged in", err) {
 				report("keytab", "it has the KDC's newest key", checkKeytab(s))

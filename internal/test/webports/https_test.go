@@ -119,6 +119,7 @@ func TestHTTPSOnly(t *testing.T) {
 		assert.Contains(again, metrics.text, `redoubt_http_refused_total{cause="tls"} 1`)
 		assert.Contains(again, metrics.text, "redoubt_http_certificate_expiry_timestamp_seconds")
 	}, time.Minute, 10*time.Millisecond)
+	assert.Contains(t, run(t, e, 1, shell.Run, "-ls", "webhdfs://"+c.HTTPSAddr()+"/"), "use swebhdfs://")
 }
 
 // writeCertificate writes the files of certs.Make, and an ssl-server.xml that names them.

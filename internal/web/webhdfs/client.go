@@ -1,6 +1,7 @@
 package webhdfs
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -159,7 +160,10 @@ func (c *Client) send(ctx context.Context, method, to string, body io.Reader) (*
 		return reply, nil
 	}
 	defer reply.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(reply.Body, 1<<20)) // what there is of it
+	text, _ := io.ReadAll(io.LimitReader(reply.Body, 1<<20))                             // what there is of it
+	if bytes.HasPrefix(text, []byte("Client sent an HTTP request to an HTTPS server")) { // net/http's answer
+		return nil, dfs.Errorf(dfs.Other, "%s speaks HTTPS: use swebhdfs://", req.URL.Host)
+	}
 	var failed struct{ RemoteException *exception }
 	if json.Unmarshal(text, &failed) != nil || failed.RemoteException == nil {
 		return nil, dfs.Errorf(dfs.Other, "%s answers %s%s", req.URL.Host, reply.Status, signin.Advice(reply))
