@@ -89,10 +89,10 @@ type Replica struct {
 	State   dfs.ReplicaState
 	Storage string
 	Visible int64 // what readers may see: the acknowledged length while being written
-	// Cut means that at start the files held more than their checksums proved. See OnCut. Cut
-	// means that at start the files held more than their checksums proved. A recovery of the
+	// Cut means that at start the files held more than their checksums proved. A recovery of the
 	// block then doesn't let this replica decide the length. See OnCut.
 	Cut bool
+	Bad bool // it was found to be damaged since the start
 }
 
 // Validate lists every fault of a configuration.

@@ -144,12 +144,12 @@ func (r *replica) view() Replica {
 
 func (r *replica) viewLocked() Replica {
 	return Replica{Block: dfs.Block{ID: r.id, GenStamp: r.stamp, Length: r.received},
-		State: r.state, Storage: r.vol.storage, Visible: r.acked, Cut: r.cut}
+		State: r.state, Storage: r.vol.storage, Visible: r.acked, Cut: r.cut, Bad: r.bad}
 }
 
 func (e entry) view(s *Store, id dfs.BlockID) Replica {
 	return Replica{Block: dfs.Block{ID: id, GenStamp: e.stamp, Length: e.length},
-		State: dfs.ReplicaFinalized, Storage: s.volumes()[e.vol].storage, Visible: e.length}
+		State: dfs.ReplicaFinalized, Storage: s.volumes()[e.vol].storage, Visible: e.length, Bad: e.bad}
 }
 
 func (r *replica) dataPath() string { return r.vol.dataPath(r.id, r.where) }

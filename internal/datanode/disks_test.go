@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/vfs"
 	"redoubt/vfs/faultfs"
@@ -57,4 +58,25 @@ func TestSkippedVolumeIsReportedLater(t *testing.T) {
 	}))
 	require.NoError(t, n.sessions[0].fullReport(t.Context(), n.ID().UUID, testCluster.PoolID))
 	nn.wait(t, "a report of each volume", func() bool { return nn.replicas[volumes[0].Storage] != nil })
+}
+
+// TestDamageIsToldAgainAfterAFullReport: a name node forgets damage when it takes a datanode for dead, or when it restarts.
+func TestDamageIsToldAgainAfterAFullReport(t *testing.T) {
+	nn, nodes := startCluster(t, 1)
+	n, b := nodes[0], writeBlock(t, newBlock(), pattern(1000, 1), nodes)
+	damage(t, n.fs, b.ID, 10)
+	require.Error(t, n.state.store.Verify(t.Context(), b.ID))
+	nn.wait(t, "the damage", func() bool { return len(nn.bad) == 1 })
+	nn.command(n.ID().UUID, dfs.Command{Kind: dfs.CmdRegister})
+	nn.wait(t, "the damage again", func() bool { return len(nn.bad) > 1 && nn.bad[1].Block == b })
+}
+
+// TestDamageOfAReplacedReplicaIsNotTold: the report has waited for a name node that was away, while another one had the replica repaired.
+func TestDamageOfAReplacedReplicaIsNotTold(t *testing.T) {
+	nn, nodes := startCluster(t, 1)
+	n, repaired, damaged := nodes[0], writeBlock(t, newBlock(), pattern(1000, 1), nodes), writeBlock(t, newBlock(), pattern(1000, 2), nodes)
+	n.onBad(blockstore.Bad{Block: repaired})
+	damage(t, n.fs, damaged.ID, 10)
+	require.Error(t, n.state.store.Verify(t.Context(), damaged.ID))
+	nn.wait(t, "only the damage that is still there", func() bool { return len(nn.bad) == 1 && nn.bad[0].Block == damaged })
 }

@@ -48,6 +48,12 @@ func (s *session) reportVolume(ctx context.Context, uuid, pool, storage string, 
 			kick(s.beat)
 		}
 	}
+	// A report can't say that a replica is damaged. A name node that has forgotten it could remove a good replica as the one too many.
+	for _, r := range replicas {
+		if r.Bad {
+			s.addBad(dfs.BadBlock{Block: r.Block, Storages: []string{storage}})
+		}
+	}
 	return nil
 }
 

@@ -380,12 +380,7 @@ func (s *session) reportOnce(ctx context.Context, next *time.Timer) (more bool, 
 		err = s.nn.Incremental(ctx, &control.IncrementalRequest{UUID: uuid, PoolID: pool, Events: events})
 		s.dn.count.Times.Events.Add(1, time.Since(begun))
 	case len(bad) > 0:
-		for i := range bad {
-			if len(bad[i].Nodes) == 0 {
-				bad[i].Nodes = []dfs.DatanodeID{s.dn.ID()}
-			}
-		}
-		if err = s.nn.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: uuid, Blocks: bad}); err == nil {
+		if err = s.nn.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: uuid, Blocks: s.stillBad(bad)}); err == nil {
 			bad = nil
 		}
 	default:
@@ -400,6 +395,21 @@ func (s *session) reportOnce(ctx context.Context, next *time.Timer) (more bool, 
 	s.telling = false
 	s.mu.Unlock()
 	return true, err
+}
+
+// stillBad names this datanode in the reports about its own replicas, and leaves out those that were replaced meanwhile. Events overtake
+// reports of damage, so a name node that was away would take the new replica for the damaged one.
+func (s *session) stillBad(all []dfs.BadBlock) (left []dfs.BadBlock) {
+	for _, b := range all {
+		if len(b.Nodes) == 0 {
+			if r, ok := s.dn.state.store.Get(b.Block.ID); ok && r.State == dfs.ReplicaFinalized && !r.Bad {
+				continue
+			}
+			b.Nodes = []dfs.DatanodeID{s.dn.ID()}
+		}
+		left = append(left, b)
+	}
+	return left
 }
 
 // tellFold reports the first waiting result of a fold. If the name node refuses it, the result is discarded: the name node was restarted

@@ -258,6 +258,23 @@ func TestTruncate(t *testing.T) {
 	})
 }
 
+// A datanode that has missed a truncate is not awaited: the block lacks a replica at once.
+func TestTruncateWithoutOneDatanode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 3)
+		defer r.stop()
+		b := r.write("/f", 1<<20)[0]
+		_, err := r.Truncate(ctx, by("root"), "/f", 1000, "t")
+		require.NoError(t, err)
+		r.pass(3 * time.Second)
+		_, order := r.recoveryOrder(b.ID)
+		order.Targets = order.Targets[:2]
+		require.NoError(t, r.commit(order, 1000))
+		st := r.Blocks().Blocks
+		require.Equal(t, []int64{0, 1}, []int64{st.Building, st.LowRedundancy})
+	})
+}
+
 // A truncate that is asked for again, because its answer was lost, and one whose datanodes
 // fail, or whose name node is started again, still cuts to the same length.
 func TestTruncateGoesOn(t *testing.T) {

@@ -226,7 +226,9 @@ func (n *NameNode) CommitSync(ctx context.Context, req *control.CommitSyncReques
 	}
 	if stored.EC != nil {
 		req.Delete = req.Delete || req.NewLength == 0 // Hadoop's datanodes would keep an empty group
-		n.recovered(req)                              // before the group is complete, so that nobody awaits the units that were too short
+	}
+	if stored.EC != nil || !req.Delete {
+		n.recovered(req) // before the block is complete, so that nobody awaits a datanode that took no part, or a unit that was too short
 	}
 	o := &op.CommitSync{Head: op.Head{Time: n.stamp()}, Block: req.Block,
 		Stamp: req.NewStamp, Length: req.NewLength, Close: req.Close, Remove: req.Delete}
@@ -234,9 +236,6 @@ func (n *NameNode) CommitSync(ctx context.Context, req *control.CommitSyncReques
 		return err
 	}
 	n.active.recoveries.End(req.Block.ID)
-	if !req.Delete {
-		n.recovered(req)
-	}
 	return nil
 }
 

@@ -33,6 +33,12 @@ type building struct {
 	primary  *node // of that recovery
 }
 
+// waited is a complete block whose pipeline has been awaited from some time on.
+type waited struct {
+	block *building
+	from  time.Time
+}
+
 // part is a replica of a block under construction.
 type part struct {
 	storage *storage
@@ -317,7 +323,7 @@ func (m *Manager) completed(b dfs.Block) {
 		o.complete, o.since, o.recovery, o.primary = true, m.now, 0, nil
 		m.open[b.ID] = o
 		r.flags |= flagOpen
-		m.late.Push(o)
+		m.late.Push(waited{o, m.now})
 	} else {
 		m.closeBuilding(b.ID, r)
 	}
@@ -343,14 +349,24 @@ func (m *Manager) arrived(id dfs.BlockID, r *record, s *storage) {
 
 // expireLate stops waiting for replicas that were not reported in time. It is true when there is more to
 // do.
+//
+// A datanode that has reported the block's stamp has taken part, and gets Repair.PendingTimeout to finish. Any other gets only
+// Liveness.Stale. The writer has probably gone on without it: followers don't hear of a new pipeline, and nobody hears of a lost unit of a short
+// striped file.
 func (m *Manager) expireLate(now time.Time, budget int) bool {
-	for ; m.late.Len() > 0 && now.Sub(m.late.Peek().since) >= m.cfg.Repair.PendingTimeout; budget-- {
+	wait := min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout)
+	for ; m.late.Len() > 0 && now.Sub(m.late.Peek().from) >= wait; budget-- {
 		if budget == 0 {
 			return true
 		}
-		o := m.late.Pop()
-		r := m.replicas.get(o.id)
-		if m.open[o.id] != o || !o.complete || now.Sub(o.since) < m.cfg.Repair.PendingTimeout || r == nil {
+		w := m.late.Pop()
+		o, r := w.block, m.replicas.get(w.block.id)
+		if m.open[o.id] != o || !o.complete || o.since.After(w.from) || r == nil { // a block that was completed again has a later entry
+			continue
+		}
+		f, _ := m.src.Block(o.id)
+		if now.Sub(o.since) < m.cfg.Repair.PendingTimeout && slices.ContainsFunc(o.reps, func(p part) bool { return p.reported && p.stamp == f.GenStamp }) {
+			m.late.Push(waited{o, now})
 			continue
 		}
 		m.closeBuilding(o.id, r)

@@ -84,6 +84,19 @@ func TestDamagedReplicaMakesRoomForTheLastGoodOne(t *testing.T) {
 	}
 }
 
+func TestDamagedReplicaStaysWhileTheGoodOneIsSilent(t *testing.T) {
+	w := twoDisks(t, 2)
+	b := w.create(2)
+	w.nodes[0].up = false
+	w.settle()
+	w.m.SetAdmin(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+		return map[string]dfs.AdminState{w.nodes[0].reg.Node.UUID: dfs.AdminDecommissioning}[id.UUID]
+	})
+	w.m.BadReplica(w.now, b, w.nodes[1].reg.Node.UUID, "", false)
+	w.settle()
+	require.Contains(t, w.holders(b), w.nodes[1])
+}
+
 func TestReplicaThatIsNowhereIsMadeAgain(t *testing.T) {
 	w := twoDisks(t, 3)
 	b := w.create(3)

@@ -59,18 +59,23 @@ func TestReceivingAfterReceived(t *testing.T) {
 	w.check()
 }
 
+// TestPipelineNeverReports: datanodes that have begun the block get five minutes to finish it. Those that never began get 30 s.
 func TestPipelineNeverReports(t *testing.T) {
-	w := newCluster(t, 4)
-	b, targets := w.allocate(3)
-	w.receive(targets[0], b)
-	w.complete(b)
-	w.settle()
-	require.Len(t, w.holders(b), 1, "the pipeline has time")
-	w.pass(5 * time.Minute)
-	w.settle()
-	require.Len(t, w.holders(b), 3)
-	require.Zero(t, w.m.Stats(w.now).Blocks.Building)
-	w.check()
+	for begun, wait := range map[bool]time.Duration{false: 30 * time.Second, true: 5 * time.Minute} {
+		w := newCluster(t, 5)
+		b, targets := w.allocate(3)
+		w.receive(targets[0], b)
+		if begun {
+			w.event(w.node(targets[1].Node.UUID), targets[1].Storage, dfs.EventReceiving, b)
+		}
+		w.complete(b)
+		w.pass(wait - 5*time.Second)
+		require.Len(t, w.holders(b), 1, "the pipeline has time")
+		w.settle()
+		require.Len(t, w.holders(b), 3)
+		require.Zero(t, w.m.Stats(w.now).Blocks.Building)
+		w.check()
+	}
 }
 
 func TestStaleStampAfterPipelineRecovery(t *testing.T) {

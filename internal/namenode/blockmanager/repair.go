@@ -120,7 +120,7 @@ func (m *Manager) schedule(now time.Time, id dfs.BlockID, r *record, level int) 
 		return false
 	}
 	if len(targets) == 0 {
-		if t.corrupt > 0 && level != DangerRacks {
+		if t.corrupt > 0 && level != DangerRacks && !m.stale(source, now) {
 			m.dropCorrupt(id, r) // the damaged replica may be on the only free node, and the source has a good one
 		}
 		return false
