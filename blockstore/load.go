@@ -240,8 +240,8 @@ func (s *Store) takeFinal(v *volume, id dfs.BlockID, stamp dfs.GenStamp, length 
 }
 
 // betterLocked decides between a replica that is about to be taken in and one that another
-// volume already holds: the newer stamp wins, then finalized, then the longer one, then the one that was written later. The loser's
-// files are set aside. Volumes are scanned at the same time, so the outcome must not depend on
+// volume already holds: the newer stamp wins, then finalized, then the longer one, then the one
+// that was written later. The loser's files are set aside. Volumes are scanned at the same time, so the outcome must not depend on
 // who comes first. It needs Store.twins.
 //
 // Two volumes can have the same block after a crash in a move, or when somebody has copied

@@ -108,7 +108,7 @@ func (o *options) announce(ctx context.Context, e *cli.Env, c *minicluster.Clust
 	return err
 }
 
-// remindOfFlags says what a cluster lacks now that its directory was used with before. A directory doesn't remember flags.
+// remindOfFlags warns if an earlier cluster in the directory had security or keys, and this one has not. A directory doesn't remember flags.
 func (o *options) remindOfFlags(w io.Writer, dir string) {
 	used := func(name string) bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }
 	if used("kerberos") && !o.cfg.Secure {

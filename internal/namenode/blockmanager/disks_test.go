@@ -49,6 +49,15 @@ func TestVolumeThatIsBackIsAskedForItsReport(t *testing.T) {
 	w.check()
 }
 
+// To ask Hadoop's datanode means to have it register again, so it would never come to rest.
+func TestHadoopsDatanodeIsNotAskedAboutItsFirstVolumes(t *testing.T) {
+	w := twoDisks(t, 0)
+	n := &fakeNode{reg: Registration{Node: dfs.DatanodeID{UUID: "plain", IP: "10.0.0.1", XferPort: 9866}, Plain: true}}
+	w.start(n)
+	n.reg.Storages = []dfs.StorageReport{{UUID: "DS-1", Type: dfs.StorageDisk}}
+	require.Empty(t, w.beat(n))
+}
+
 func TestWriterOnAnotherVolumeIsNotAwaited(t *testing.T) {
 	for _, late := range []bool{false, true} { // whether the report comes after the block is complete
 		w := twoDisks(t, 2)

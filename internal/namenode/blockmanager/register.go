@@ -202,8 +202,9 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 	n.Beat = now
 	more, before := h.FailedVolumes > n.failed, n.info.Capacity
 	n.xceivers, n.failed = h.Xceivers, h.FailedVolumes
-	if m.setStorages(now, n, h.Storages) {
-		n.ask = true // the datanode may not know that the volume was given up here
+	// Our datanode may not know that a volume was given up here. Hadoop's names its volumes only in heartbeats, and reports them unasked.
+	if m.setStorages(now, n, h.Storages) && !n.Plain {
+		n.ask = true
 	}
 	info := m.snapshot(n)
 	if n.failed == 0 {

@@ -160,8 +160,8 @@ func (c *Client) send(ctx context.Context, method, to string, body io.Reader) (*
 		return reply, nil
 	}
 	defer reply.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(reply.Body, 1<<20))                             // what there is of it
-	if bytes.HasPrefix(text, []byte("Client sent an HTTP request to an HTTPS server")) { // net/http's answer
+	text, _ := io.ReadAll(io.LimitReader(reply.Body, 1<<20)) // what there is of it
+	if bytes.HasPrefix(text, []byte("Client sent an HTTP request to an HTTPS server")) {
 		return nil, dfs.Errorf(dfs.Other, "%s speaks HTTPS: use swebhdfs://", req.URL.Host)
 	}
 	var failed struct{ RemoteException *exception }
