@@ -36,7 +36,7 @@ func (s *Store) Move(ctx context.Context, o MoveOptions) (x Replica, from string
 		return Replica{}, "", dfs.Errorf(dfs.ReplicaNotFound, "Cannot move an unfinalized replica %v in state %v", old.Block, old.State)
 	case old.Block.GenStamp != o.Block.GenStamp:
 		return Replica{}, "", illegal("Replica %v is not %v, which is to be moved", old.Block, o.Block)
-	case s.kindOf(old.Storage) == o.Type && (o.Storage == "" || o.Storage == old.Storage):
+	case s.kindOf(old) == o.Type && (o.Storage == "" || o.Storage == old.Storage):
 		return Replica{}, "", dfs.Errorf(dfs.AlreadyExists, "Replica %v already exists on storage %v", old.Block, o.Type)
 	}
 	r, err := s.OpenReader(ctx, ReadOptions{Block: old.Block, Length: old.Block.Length, Verify: true})
@@ -62,11 +62,9 @@ func (s *Store) Move(ctx context.Context, o MoveOptions) (x Replica, from string
 	return x, old.Storage, nil
 }
 
-func (s *Store) kindOf(storage string) dfs.StorageType {
-	for _, v := range s.volumes() {
-		if v.storage == storage {
-			return v.kind
-		}
+func (s *Store) kindOf(r Replica) dfs.StorageType {
+	if v := s.volumeOf(r); v != nil {
+		return v.kind
 	}
 	return 0
 }

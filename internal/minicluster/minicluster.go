@@ -198,7 +198,8 @@ func (c *Cluster) start(ctx context.Context) error {
 	return c.WriteConf(c.ConfDir())
 }
 
-// superuser is the user of the name nodes' Kerberos principal. Without Kerberos it is the user who has started the cluster.
+// superuser gives a caller with all rights. With Kerberos, the name nodes' principal decides which user has them. Without Kerberos,
+// the user who has started the cluster has them.
 func (c *Cluster) superuser() *dfs.Caller {
 	m := c.names[0]
 	m.mu.Lock()

@@ -33,8 +33,8 @@ type building struct {
 	primary  *node // of that recovery
 }
 
-// waited is a complete block whose pipeline has been awaited from some time on.
-type waited struct {
+// lateBlock is a complete block that waits for the rest of its pipeline. The current wait has begun at from.
+type lateBlock struct {
 	block *building
 	from  time.Time
 }
@@ -323,7 +323,7 @@ func (m *Manager) completed(b dfs.Block) {
 		o.complete, o.since, o.recovery, o.primary = true, m.now, 0, nil
 		m.open[b.ID] = o
 		r.flags |= flagOpen
-		m.late.Push(waited{o, m.now})
+		m.late.Push(lateBlock{o, m.now})
 	} else {
 		m.closeBuilding(b.ID, r)
 	}
@@ -366,7 +366,7 @@ func (m *Manager) expireLate(now time.Time, budget int) bool {
 		}
 		f, _ := m.src.Block(o.id)
 		if now.Sub(o.since) < m.cfg.Repair.PendingTimeout && slices.ContainsFunc(o.reps, func(p part) bool { return p.reported && p.stamp == f.GenStamp }) {
-			m.late.Push(waited{o, now})
+			m.late.Push(lateBlock{o, now})
 			continue
 		}
 		m.closeBuilding(o.id, r)

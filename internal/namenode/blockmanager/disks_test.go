@@ -13,17 +13,6 @@ import (
 // These tests have clusters without a spare datanode. There, a repair has one possible target, and any wrong belief about that
 // datanode stops it. Each repair must be done within a minute, which is long before a time-out or the next full report would help.
 
-// twoDisks makes a started world of nodes with two volumes each.
-func twoDisks(t *testing.T, nodes int) *world {
-	w := newWorld(t, testConfig)
-	for range nodes {
-		w.addNode("", 2)
-	}
-	w.m.SetStartup(w.now, false)
-	w.settle()
-	return w
-}
-
 // volumeWith gives the report of the node's volume that has a block.
 func (n *fakeNode) volumeWith(b dfs.Block) *dfs.StorageReport {
 	return &n.reg.Storages[slices.IndexFunc(n.reg.Storages, func(r dfs.StorageReport) bool { return n.disks[r.UUID][b.ID].Block == b })]
@@ -37,7 +26,7 @@ func (w *world) otherVolume(t dfs.Target) dfs.Target {
 }
 
 func TestVolumeThatIsBackIsAskedForItsReport(t *testing.T) {
-	w := twoDisks(t, 3)
+	w := withVolumes(t, 3, 2)
 	b := w.create(3)
 	volume := w.nodes[0].volumeWith(b)
 	volume.Failed = true // in one heartbeat
@@ -51,7 +40,7 @@ func TestVolumeThatIsBackIsAskedForItsReport(t *testing.T) {
 
 // To ask Hadoop's datanode means to have it register again, so it would never come to rest.
 func TestHadoopsDatanodeIsNotAskedAboutItsFirstVolumes(t *testing.T) {
-	w := twoDisks(t, 0)
+	w := withVolumes(t, 0, 2)
 	n := &fakeNode{reg: Registration{Node: dfs.DatanodeID{UUID: "plain", IP: "10.0.0.1", XferPort: 9866}, Plain: true}}
 	w.start(n)
 	n.reg.Storages = []dfs.StorageReport{{UUID: "DS-1", Type: dfs.StorageDisk}}
@@ -60,7 +49,7 @@ func TestHadoopsDatanodeIsNotAskedAboutItsFirstVolumes(t *testing.T) {
 
 func TestWriterOnAnotherVolumeIsNotAwaited(t *testing.T) {
 	for _, late := range []bool{false, true} { // whether the report comes after the block is complete
-		w := twoDisks(t, 2)
+		w := withVolumes(t, 2, 2)
 		b, targets := w.allocate(2)
 		w.receive(targets[0], b)
 		if late {
@@ -80,7 +69,7 @@ func TestWriterOnAnotherVolumeIsNotAwaited(t *testing.T) {
 
 func TestDamagedReplicaMakesRoomForTheLastGoodOne(t *testing.T) {
 	for _, leaving := range []dfs.AdminState{dfs.AdminDecommissioning, dfs.AdminEnteringMaintenance} {
-		w := twoDisks(t, 2)
+		w := withVolumes(t, 2, 2)
 		b := w.create(2)
 		w.m.SetAdmin(w.now, func(id dfs.DatanodeID) dfs.AdminState {
 			return map[string]dfs.AdminState{w.nodes[0].reg.Node.UUID: leaving}[id.UUID]
@@ -94,7 +83,7 @@ func TestDamagedReplicaMakesRoomForTheLastGoodOne(t *testing.T) {
 }
 
 func TestDamagedReplicaStaysWhileTheGoodOneIsSilent(t *testing.T) {
-	w := twoDisks(t, 2)
+	w := withVolumes(t, 2, 2)
 	b := w.create(2)
 	w.nodes[0].up = false
 	w.settle()
@@ -107,7 +96,7 @@ func TestDamagedReplicaStaysWhileTheGoodOneIsSilent(t *testing.T) {
 }
 
 func TestReplicaThatIsNowhereIsMadeAgain(t *testing.T) {
-	w := twoDisks(t, 3)
+	w := withVolumes(t, 3, 2)
 	b := w.create(3)
 	delete(w.nodes[0].disks[w.nodes[0].volumeWith(b).UUID], b.ID)
 	w.event(w.nodes[0], "", dfs.EventDeleted, b) // its answer to an order about that replica
@@ -131,7 +120,7 @@ func TestCopyToALostVolumeIsTriedAgain(t *testing.T) {
 
 // damagedUnit makes a block group on three datanodes, and has its first unit reported as damaged.
 func damagedUnit(t *testing.T) (w *world, unit dfs.Block, holder *fakeNode) {
-	w = twoDisks(t, 3)
+	w = withVolumes(t, 3, 2)
 	g := w.createGroup(xor21, 2<<20)
 	unit, holder = xor21.Unit(g, 0), w.holder(g, 0)
 	w.m.BadReplica(w.now, unit, holder.reg.Node.UUID, "", false)

@@ -194,12 +194,7 @@ func TestVolumesOfANodeAreBounded(t *testing.T) {
 
 // copying makes a block of two replicas that is being copied to a third node.
 func copying(t *testing.T, nodes, volumes int) (w *world, b dfs.Block, p *repair) {
-	w = newWorld(t, testConfig)
-	for range nodes {
-		w.addNode("", volumes)
-	}
-	w.m.SetStartup(w.now, false)
-	w.settle()
+	w = withVolumes(t, nodes, volumes)
 	b = w.create(2)
 	w.mute = true
 	w.setReplication(b.ID, 3)

@@ -61,7 +61,7 @@ type work struct {
 	queues   repairQueues
 	repairs  map[dfs.BlockID]*repair // an entry for each record with flagRepair
 	timeout  fifo.Queue[*repair]     // in the order of their beginning, and some that are over
-	late     fifo.Queue[waited]      // complete blocks that wait for the rest of their pipeline
+	late     fifo.Queue[lateBlock]   // complete blocks that wait for the rest of their pipeline
 	sweep    sweep
 	removals int64 // in the queues of all nodes
 }

@@ -334,14 +334,8 @@ func (m *Manager) cancelTransfers(n *node) {
 
 // dropTargets gives up the copies whose target is a node.
 func (m *Manager) dropTargets(n *node) {
-	for id, p := range m.repairs {
-		before := len(p.targets)
-		p.targets = slices.DeleteFunc(p.targets, func(s *storage) bool { return s.node == n })
-		if len(p.targets) == 0 {
-			m.retry(p)
-		} else if len(p.targets) < before {
-			m.evaluate(id)
-		}
+	for _, p := range m.repairs {
+		p.miss(m, func(t *storage) bool { return t.node == n })
 	}
 }
 

@@ -92,6 +92,17 @@ func newCluster(t require.TestingT, n int, racks ...string) *world {
 	return w
 }
 
+// withVolumes makes a started world of nodes with several volumes each.
+func withVolumes(t require.TestingT, nodes, volumes int) *world {
+	w := newWorld(t, testConfig)
+	for range nodes {
+		w.addNode("", volumes)
+	}
+	w.m.SetStartup(w.now, false)
+	w.settle()
+	return w
+}
+
 func (w *world) addNode(rack string, volumes int) *fakeNode {
 	i := len(w.nodes)
 	n := &fakeNode{disks: map[string]map[dfs.BlockID]dfs.Replica{}}

@@ -32,12 +32,13 @@ func Check(needs func(*config.Conf) (Needs, error)) Command {
 		if done {
 			return code
 		}
+		say := func(verdict, what, found string) { fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", verdict, what, found) }
 		report := func(what, found string, err error) bool {
 			verdict := "ok"
 			if err != nil {
 				verdict, found, code = "FAILED", err.Error(), ExitFailed
 			}
-			fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", verdict, what, found)
+			say(verdict, what, found)
 			return err == nil
 		}
 		n, err := needs(conf)
@@ -45,10 +46,10 @@ func Check(needs func(*config.Conf) (Needs, error)) Command {
 			return code
 		}
 		for _, r := range conf.Remarks() {
-			fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", "note", "settings", r)
+			say("note", "settings", r.String())
 		}
 		if s := n.Security; s == nil {
-			fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", "note", "Kerberos", "it is off, so every client is whoever it claims to be: see hadoop.security.authentication")
+			say("note", "Kerberos", "it is off, so every client is whoever it claims to be: see hadoop.security.authentication")
 		} else {
 			ahead, err := s.Login.Clock()
 			if report("KDC", s.Login.Principal()+" has logged in", err) {
