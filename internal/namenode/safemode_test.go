@@ -13,7 +13,7 @@ import (
 // A name node that is started while a deleted tree is still being freed doesn't wait for that tree's blocks.
 func TestSafeModeEndsWithoutDeletedBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 1)
+		r := newRig(t, 1, func(c *Config) { c.SafeMode.Threshold = 1 }) // 99.9 % of one block would be none
 		defer r.stop()
 		kept := r.write("/kept", 10)[0]
 		r.write("/d/a", 10)
