@@ -56,6 +56,15 @@ type Command struct {
 	// checks samples of Block against Sources. For CmdRecover, Block is the whole block group and
 	// Sources lists its internal blocks.
 	Stripe *Stripe
+	// ID identifies the command in its CommandResult. It is 0 if the NameNode expects no result.
+	ID uint64
+}
+
+// CommandResult reports that a DataNode has finished a command. CmdReconstruct and CmdVerifyDigest
+// have a ReconstructionResult instead.
+type CommandResult struct {
+	ID  uint64 // the Command.ID
+	Err string // cause of the failure; "" on success
 }
 
 // Target is a DataNode and one of its volumes.

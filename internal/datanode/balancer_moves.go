@@ -150,19 +150,19 @@ func (dn *DataNode) moveReplicaBetweenVolumes(b dfs.Block, typ dfs.StorageType, 
 
 // executeMoveReplicaCommand copies a replica to another DataNode or moves it between local volumes.
 // Both are limited by the balancer bandwidth.
-func (dn *DataNode) executeMoveReplicaCommand(cmd dfs.Command) {
+func (dn *DataNode) executeMoveReplicaCommand(cmd dfs.Command) error {
 	if len(cmd.Targets) != 1 || cmd.Targets[0].Node.UUID != dn.ID().UUID {
-		dn.transferReplicaToTargets(cmd, dn.moves.limit)
-		return
+		return dn.transferReplicaToTargets(cmd, dn.moves.limit)
 	}
 	t := cmd.Targets[0]
 	start := time.Now()
 	if err := dn.moveReplicaBetweenVolumes(cmd.Block, t.Type, t.Storage, dn.moves.limit.Wait); err != nil {
 		dn.cfg.Log.Warn("move to another volume failed", "block", cmd.Block.String(), "storage", t.Storage, "err", err)
 		dn.reportReplicaEvent(dfs.EventNotCopied, cmd.Block, t.Storage)
-		return
+		return err
 	}
 	dn.cfg.Log.Info("replica moved to another volume", "block", cmd.Block.String(), "storage", t.Storage, "took", time.Since(start))
+	return nil
 }
 
 // moveCheckTimeout limits how long checkReplicaMoveAllowed waits for the NameNodes.

@@ -55,11 +55,11 @@ func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaReq
 //
 // If the recovery is interrupted, the NameNode schedules another with a higher generation stamp,
 // which wins in step 1.
-func (dn *DataNode) recoverBlock(s *session, cmd dfs.Command) {
+func (dn *DataNode) recoverBlock(s *session, cmd dfs.Command) error {
 	dn.state.mu.Lock()
 	if dn.state.recovering[cmd.Block.ID] >= cmd.RecoveryID {
 		dn.state.mu.Unlock()
-		return // the same recovery is already running
+		return nil // the same recovery is already running
 	}
 	dn.state.recovering[cmd.Block.ID] = cmd.RecoveryID
 	dn.state.mu.Unlock()
@@ -72,9 +72,10 @@ func (dn *DataNode) recoverBlock(s *session, cmd dfs.Command) {
 	if err != nil {
 		dn.counters.RecoveryFailures.Add(1)
 		dn.cfg.Log.Warn("block recovery failed", "block", cmd.Block.String(), "recovery", cmd.RecoveryID, "err", err)
-		return
+		return err
 	}
 	dn.counters.Recoveries.Add(1)
+	return nil
 }
 
 // copyOnTruncate creates the new last block of a truncated file whose old block is in a snapshot,

@@ -43,6 +43,7 @@ type fakeNameNode struct {
 	reports            map[string]int // full block reports by UUID
 	replicas           map[string]map[dfs.BlockID]dfs.Replica
 	events             []dfs.ReplicaEvent
+	results            []dfs.CommandResult
 	bad                []dfs.BadBlock
 	commits            []control.CommitSyncRequest
 	commands           map[string][]dfs.Command
@@ -185,6 +186,7 @@ func (nn *fakeNameNode) IncrementalReport(_ context.Context, q *control.Incremen
 			nn.failedIncrementals++
 		} else {
 			nn.events = append(nn.events, q.Events...)
+			nn.results = append(nn.results, q.Results...)
 		}
 	})
 	return err

@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"fmt"
 	"time"
 
 	"redoubt/dfs"
@@ -16,56 +17,54 @@ func (dn *DataNode) executeCommand(s *session, c dfs.Command) {
 		return
 	}
 	dn.counters.Commands.Add(1)
-	var work func()
+	finish := func(err error) { s.queueCommandResult(c.ID, err) }
 	switch c.Kind {
 	case dfs.CmdTransfer:
-		work = func() { dn.executeTransferBlockCommand(c) }
+		dn.tasks.trySpawn(func() { finish(dn.transferReplicaToTargets(c, dn.transferThrottle)) })
 	case dfs.CmdMove:
-		work = func() { dn.executeMoveReplicaCommand(c) }
+		dn.tasks.trySpawn(func() { finish(dn.executeMoveReplicaCommand(c)) })
 	case dfs.CmdInvalidate:
 		end := dn.state.deletions.beginCommand()
-		work = func() {
+		dn.tasks.trySpawn(func() {
 			defer end()
-			dn.invalidateReplicas(c.Blocks)
-		}
+			finish(dn.invalidateReplicas(c.Blocks))
+		})
 	case dfs.CmdVerify:
-		work = func() { dn.verifyReplicas(c.Blocks) }
+		dn.tasks.trySpawn(func() {
+			dn.verifyReplicas(c.Blocks)
+			finish(nil)
+		})
 	case dfs.CmdMarkCorrupt:
 		dn.state.store.MarkCorrupt(c.Block) // do this synchronously, before a later command replaces the replica
-		return
+		finish(nil)
 	case dfs.CmdRecover:
-		work = func() { dn.recoverBlock(s, c) }
+		dn.tasks.trySpawn(func() { finish(dn.recoverBlock(s, c)) })
 	case dfs.CmdReconstruct:
 		dn.parity.SubmitReconstructCommand(c, s.queueParityResult)
-		return
 	case dfs.CmdVerifyDigest:
 		dn.parity.VerifyDigest(c, s.queueParityResult)
-		return
 	case dfs.CmdScrubGroup:
-		dn.parity.SubmitScrub(c)
-		return
+		dn.parity.SubmitScrub(c, finish)
 	case dfs.CmdBandwidth:
 		if c.Value > 0 { // as in HDFS, a bandwidth of 0 changes nothing
 			dn.moves.limit.Set(c.Value)
 		}
-		return
+		finish(nil)
 	case dfs.CmdShutdown:
 		dn.stopWithError(ErrShutdown)
-		return
+	case dfs.CmdNone:
 	default:
-		if c.Kind != dfs.CmdNone {
-			dn.cfg.Log.Warn("unknown command", "kind", c.Kind)
-		}
-		return
+		dn.cfg.Log.Warn("unknown command", "kind", c.Kind)
+		finish(fmt.Errorf("unknown command %d", c.Kind))
 	}
-	dn.tasks.trySpawn(work)
 }
 
-// invalidateReplicas deletes replicas on the NameNode's command and reports them as deleted.
-func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) {
+// invalidateReplicas deletes replicas on the NameNode's command and reports them as deleted. It
+// returns an error if any of them remains.
+func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 	for _, b := range blocks {
-		if dn.ctx.Err() != nil {
-			return
+		if err := dn.ctx.Err(); err != nil {
+			return err
 		}
 		r, ok := dn.state.store.Get(b.ID)
 		if !ok {
@@ -81,12 +80,14 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) {
 				if unfinished && kept.Block.GenStamp > b.GenStamp {
 					dn.reportReplicaEvent(dfs.EventReceiving, kept.Block, kept.Storage)
 				}
+				failure = err
 				continue
 			}
 		}
 		dn.counters.BlocksRemoved.Add(1)
 		dn.reportReplicaEvent(dfs.EventDeleted, r.Block, r.Storage) // any files left behind are deleted by a background retry
 	}
+	return failure
 }
 
 // deletionRetryInterval is the time between two attempts to remove the files of a deleted replica.

@@ -47,6 +47,7 @@ type session struct {
 	reporting      bool // a block report is in flight
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
 	events            []dfs.ReplicaEvent
+	results           []dfs.CommandResult // kept until the NameNode has acknowledged them
 	badBlocks         []dfs.BadBlock
 	parityResults     []*dfs.ReconstructionResult
 	heartbeatInterval time.Duration
@@ -253,6 +254,7 @@ func (s *session) processCommands(commands []dfs.Command, active bool) (reregist
 			reregister = true
 		case c.Kind == dfs.CmdReport:
 			s.requestFullReport()
+			s.queueCommandResult(c.ID, nil)
 		case active:
 			s.dn.state.fence.runUnlessFenced(epoch, func() {
 				s.dn.cfg.OnCommand(epoch, c)
@@ -307,6 +309,31 @@ func (s *session) queueIncrementalReport(e dfs.ReplicaEvent) {
 		s.events, s.needFullReport = nil, true
 	} else {
 		s.events = append(s.events, e)
+	}
+	s.mu.Unlock()
+	signalWithoutBlocking(s.reportNow)
+}
+
+// Limits that keep the command results in one incremental block report below the message size limit.
+const (
+	maxResultsPerReport = 256
+	maxResultErrorBytes = 512
+)
+
+// queueCommandResult queues the result of a command behind the pending block reports. It does
+// nothing for ID 0.
+func (s *session) queueCommandResult(id uint64, err error) {
+	if id == 0 {
+		return
+	}
+	result := dfs.CommandResult{ID: id}
+	if err != nil {
+		text := err.Error()
+		result.Err = text[:min(len(text), maxResultErrorBytes)]
+	}
+	s.mu.Lock()
+	if len(s.results) < maxQueuedEvents {
+		s.results = append(s.results, result)
 	}
 	s.mu.Unlock()
 	signalWithoutBlocking(s.reportNow)
@@ -389,6 +416,10 @@ func (s *session) sendNextReport(ctx context.Context, next *time.Timer) (more bo
 	if len(s.events) == 0 {
 		s.events = nil // keep append from overwriting the reports being sent
 	}
+	var results []dfs.CommandResult
+	if !full && len(s.events) == 0 { // a result must not overtake the events of its command
+		results = s.results[:min(len(s.results), maxResultsPerReport)]
+	}
 	s.badBlocks = nil
 	s.reporting = full || len(events) > 0
 	s.mu.Unlock()
@@ -402,8 +433,8 @@ func (s *session) sendNextReport(ctx context.Context, next *time.Timer) (more bo
 			next.Reset(interval)
 			s.dn.readyOnce.Do(func() { close(s.dn.ready) })
 		}
-	case len(events) > 0:
-		err = s.nn.IncrementalReport(ctx, &control.IncrementalRequest{UUID: uuid, PoolID: pool, Events: events})
+	case len(events) > 0 || len(results) > 0:
+		err = s.nn.IncrementalReport(ctx, &control.IncrementalRequest{UUID: uuid, PoolID: pool, Events: events, Results: results})
 		s.dn.counters.Times.Events.Add(1, time.Since(begun))
 	case len(bad) > 0:
 		if err = s.nn.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: uuid, Blocks: s.dropObsoleteBadBlockReports(bad)}); err == nil {
@@ -416,6 +447,8 @@ func (s *session) sendNextReport(ctx context.Context, next *time.Timer) (more bo
 	if err != nil {
 		s.needFullReport = s.needFullReport || full
 		s.events = append(events[:len(events):len(events)], s.events...)
+	} else {
+		s.results = s.results[len(results):]
 	}
 	s.badBlocks = append(bad, s.badBlocks...)
 	s.reporting = false

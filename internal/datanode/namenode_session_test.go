@@ -87,7 +87,7 @@ func TestRegistrationWaitsForPendingReplicaDeletions(t *testing.T) {
 	}
 	require.Eventually(t, waits, waitTimeout, time.Millisecond)
 	fresh.updateStateAndWakeWaiters(func() { require.Zero(t, fresh.registered[uuid]) })
-	n.invalidateReplicas([]dfs.Block{b})
+	require.NoError(t, n.invalidateReplicas([]dfs.Block{b}))
 	end()
 	fresh.waitUntil(t, "registration and report", func() bool { return fresh.registered[uuid] == 1 && fresh.reports[uuid] >= 1 })
 	fresh.updateStateAndWakeWaiters(func() {
@@ -153,6 +153,38 @@ func TestNameNodeCommandsAreExecuted(t *testing.T) {
 	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdShutdown})
 	<-n.Done()
 	require.ErrorIs(t, n.Err(), ErrShutdown)
+}
+
+func TestCommandResultsAreRetriedUntilAcknowledged(t *testing.T) {
+	nn, nodes := startCluster(t, 1)
+	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
+	older := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1}
+	for i, c := range []struct {
+		cmd   dfs.Command
+		fails bool
+	}{
+		{dfs.Command{Kind: dfs.CmdVerify, Blocks: []dfs.Block{b}}, false},
+		{dfs.Command{Kind: dfs.CmdReport}, false},
+		{dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{older}}, true},
+		{dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}}, false},
+		{dfs.Command{Kind: dfs.CmdTransfer, Block: b, Targets: []dfs.Target{commandTargetForNode(nodes[0])}}, true},
+		{dfs.Command{Kind: dfs.CmdScrubGroup, Block: b}, false},
+		{dfs.Command{Kind: 99}, true},
+	} {
+		nn.updateStateAndWakeWaiters(func() {
+			nn.incrementalErr = dfs.Errorf(dfs.Retriable, "not now")
+			nn.failedIncrementals = 0
+		})
+		c.cmd.ID = uint64(i + 1)
+		nn.queueCommand(nodes[0].ID().UUID, c.cmd)
+		nn.waitUntil(t, "a rejected report", func() bool { return nn.failedIncrementals > 0 })
+		nn.updateStateAndWakeWaiters(func() { nn.incrementalErr = nil })
+		nn.waitUntil(t, "the result", func() bool { return len(nn.results) > i })
+		var got dfs.CommandResult
+		nn.updateStateAndWakeWaiters(func() { got = nn.results[i] })
+		require.Equal(t, c.cmd.ID, got.ID)
+		require.Equal(t, c.fails, got.Err != "", "command %d: %s", i, got.Err)
+	}
 }
 
 // A failed append can leave an unfinished replica with a generation stamp that the NameNode does not

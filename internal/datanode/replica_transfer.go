@@ -95,13 +95,10 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 	return resp.Err()
 }
 
-func (dn *DataNode) executeTransferBlockCommand(cmd dfs.Command) {
-	dn.transferReplicaToTargets(cmd, dn.transferThrottle)
-}
-
 // transferReplicaToTargets copies a replica to the command's target DataNodes. It reports each
-// failure, so that the NameNode can reschedule the copy without waiting five minutes.
-func (dn *DataNode) transferReplicaToTargets(cmd dfs.Command, limit *throttle.Rate) {
+// failed target to the NameNode, and returns an error if all of them have failed.
+func (dn *DataNode) transferReplicaToTargets(cmd dfs.Command, limit *throttle.Rate) error {
+	var failures []error
 	for i := range cmd.Targets {
 		t := &cmd.Targets[i]
 		start := time.Now()
@@ -120,6 +117,11 @@ func (dn *DataNode) transferReplicaToTargets(cmd dfs.Command, limit *throttle.Ra
 		}
 		if err != nil {
 			dn.reportReplicaEvent(dfs.EventNotCopied, cmd.Block, t.Storage)
+			failures = append(failures, err)
 		}
 	}
+	if len(failures) < len(cmd.Targets) {
+		return nil
+	}
+	return errors.Join(failures...)
 }

@@ -78,10 +78,11 @@ func (g *testBlockGroup) runBlockRecovery(t *testing.T, id dfs.GenStamp) *contro
 		c.Sources = append(c.Sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(g.nodes[i])}})
 	}
 	g.nn.updateStateAndWakeWaiters(func() { g.nn.commits = nil })
-	g.nodes[0].recoverBlock(g.nodes[0].sessions[0], c)
+	err := g.nodes[0].recoverBlock(g.nodes[0].sessions[0], c)
 	g.nn.mu.Lock()
 	defer g.nn.mu.Unlock()
 	if len(g.nn.commits) == 0 {
+		require.Error(t, err)
 		return nil
 	}
 	return &g.nn.commits[0]

@@ -2,6 +2,7 @@ package reconstruct
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -169,8 +170,17 @@ func (m *Reconstructor) SubmitReconstructCommand(cmd dfs.Command, done func(*dfs
 	m.enqueue(job{jobCompute, done, cmd})
 }
 
-// SubmitScrub queues a dfs.CmdScrubGroup.
-func (m *Reconstructor) SubmitScrub(cmd dfs.Command) { m.enqueue(job{jobScrub, nil, cmd}) }
+// SubmitScrub queues a dfs.CmdScrubGroup, unless it is already pending. It calls done when the scrub
+// has ended, or with an error if the queue is full.
+func (m *Reconstructor) SubmitScrub(cmd dfs.Command, done func(error)) {
+	m.enqueue(job{jobScrub, func(result *dfs.ReconstructionResult) {
+		if result.Err != "" {
+			done(errors.New(result.Err))
+			return
+		}
+		done(nil)
+	}, cmd})
+}
 
 // enqueue adds a job, unless one of the same kind for the same block is waiting or running.
 func (m *Reconstructor) enqueue(j job) {
@@ -221,6 +231,7 @@ func (m *Reconstructor) runWorker() {
 			result = m.executeVerifySHA256Command(j.cmd)
 		case jobScrub:
 			m.executeScrubCommand(j.cmd)
+			result = m.newReconstructionResult(j.cmd, Result{}, nil)
 		case jobCheckSources:
 			m.reportSourcesWithWrongCRC(j.cmd.Sources)
 		}

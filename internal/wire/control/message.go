@@ -167,6 +167,8 @@ type IncrementalRequest struct {
 	UUID   string
 	PoolID string
 	Events []dfs.ReplicaEvent
+	// Results lists finished commands, whose events are in this report or an earlier one.
+	Results []dfs.CommandResult
 }
 
 // BadBlocksRequest reports corrupt replicas.
