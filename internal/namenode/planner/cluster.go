@@ -1,0 +1,161 @@
+package planner
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+)
+
+// Cluster holds the live DataNodes and the settings that planning depends on.
+type Cluster struct {
+	Settings
+	Now   time.Time
+	Nodes []*Node        // live DataNodes, in no particular order
+	Racks map[string]int // in-service DataNodes per rack; racks without any are omitted
+}
+
+// Settings holds the configuration properties that planning depends on.
+type Settings struct {
+	Heartbeat      time.Duration // dfs.heartbeat.interval
+	Stale          time.Duration // dfs.namenode.stale.datanode.interval
+	PendingTimeout time.Duration // dfs.namenode.reconstruction.pending.timeout-sec
+	MinReplication int           // dfs.namenode.replication.min
+	MaintenanceMin int           // dfs.namenode.maintenance.replication.min
+	MaxStreams     int           // dfs.namenode.replication.max-streams
+	MaxStreamsHard int           // dfs.namenode.replication.max-streams-hard-limit
+	MinFreeBlocks  int           // dfs.namenode.block-placement.min-blocks-for.write
+}
+
+// Node is the state of a DataNode. The block manager embeds it in its own record.
+type Node struct {
+	ID            dfs.DatanodeID
+	Rack          string
+	Volumes       []*Volume // volumes that have not failed
+	Alive         bool
+	Admin         dfs.AdminState
+	IsHadoop      bool // a Hadoop DataNode, which supports neither RAID-5 nor repair in place
+	CanVerify     bool // the DataNode verifies a replica on request and reports the result
+	LastHeartbeat time.Time
+	RegisteredAt  time.Time
+	Transfers     int  // number of scheduled or running transfers and reconstructions
+	Parities      int  // number of RAID-5 parity blocks on the DataNode
+	Reporting     bool // a volume has not sent its full block report yet
+	// Unsettled is set while the DataNode may still execute deletions that a previous NameNode
+	// commanded, so its replicas cannot be relied on.
+	Unsettled bool
+}
+
+// InService reports whether the DataNode is alive and may receive new replicas.
+func (n *Node) InService() bool { return n.Alive && n.Admin == dfs.AdminNormal }
+
+// AcceptsParityGroups reports whether blocks of RAID-5 parity groups may be placed on n.
+func (n *Node) AcceptsParityGroups() bool { return n.InService() && !n.IsHadoop }
+
+// Volume is a storage of a DataNode. The block manager embeds it in its own record.
+type Volume struct {
+	Node          *Node
+	Report        dfs.StorageReport // the volume's report from the latest heartbeat
+	Lost          bool              // the volume has failed, or its DataNode is dead
+	FullyReported bool              // the volume has sent a full block report since registration
+	// Scheduled counts the blocks assigned to the volume but not yet reported, in the current and
+	// the previous interval. Their space is reserved, so as not to overfill the volume.
+	Scheduled [2]int64
+}
+
+// ToCommandTarget returns the volume as the target of a DataNode command.
+func (v *Volume) ToCommandTarget() dfs.Target {
+	return dfs.Target{Node: v.Node.ID, Storage: v.Report.UUID, Type: v.Report.Type}
+}
+
+// RecountRacks recomputes c.Racks after a DataNode has entered or left service.
+func (c *Cluster) RecountRacks() {
+	c.Racks = map[string]int{}
+	for _, n := range c.Nodes {
+		if n.InService() {
+			c.Racks[n.Rack]++
+		}
+	}
+}
+
+// CountNodes returns the number of live DataNodes that satisfy match.
+func (c *Cluster) CountNodes(match func(*Node) bool) (count int) {
+	for _, n := range c.Nodes {
+		if match(n) {
+			count++
+		}
+	}
+	return count
+}
+
+// IsStale reports whether n has missed heartbeats for so long that it may be dead. Its replicas
+// still count as live, but readers try them last and no other replica is deleted in their favor.
+func (c *Cluster) IsStale(n *Node) bool { return c.Now.Sub(n.LastHeartbeat) > c.Stale }
+
+// isReliable reports whether the replicas recorded for v can justify a deletion elsewhere. Its
+// DataNode must have had time to execute and report the deletions of earlier NameNodes.
+func (c *Cluster) isReliable(v *Volume) bool {
+	n := v.Node
+	settled := !n.Unsettled && c.Now.Sub(n.RegisteredAt) >= 2*c.Heartbeat
+	return settled && v.FullyReported && !c.IsStale(n)
+}
+
+// ChooseVolume returns a volume of n that has type t and space for a block of length bytes, or nil.
+// If random is uniformly distributed, the choice is weighted by free space, so that a new disk gets
+// more blocks but not all.
+func (c *Cluster) ChooseVolume(n *Node, t dfs.StorageType, length int64, random uint64) *Volume {
+	length = max(1, length)
+	minFree := length * int64(max(1, c.MinFreeBlocks))
+	weight := func(v *Volume) uint64 {
+		free := v.Report.Remaining - (v.Scheduled[0]+v.Scheduled[1])*length
+		if v.Report.Type != t || free < minFree {
+			return 0
+		}
+		return uint64(free)
+	}
+	var total uint64
+	for _, v := range n.Volumes {
+		total += weight(v)
+	}
+	random %= max(1, total)
+	for _, v := range n.Volumes {
+		if random < weight(v) {
+			return v
+		}
+		random -= weight(v)
+	}
+	return nil
+}
+
+// StoragePolicy returns the storage policy with the given ID, or HOT if there is none.
+func StoragePolicy(id uint8) dfs.Policy {
+	p, ok := dfs.PolicyByID(id)
+	if !ok {
+		p, _ = dfs.PolicyByID(dfs.PolicyHot)
+	}
+	return p
+}
+
+// RequiredStorageTypes returns the storage types of count replicas under a storage policy.
+func RequiredStorageTypes(policy uint8, count int) []dfs.StorageType {
+	creation := StoragePolicy(policy).Creation
+	types := make([]dfs.StorageType, max(0, count))
+	for i := range types {
+		types[i] = creation[min(i, len(creation)-1)]
+	}
+	return types
+}
+
+// MatchStorageTypes compares volumes with the storage types that a policy requires for count
+// replicas. It returns the volumes that are not needed, and the types that no volume provides.
+func MatchStorageTypes(policy uint8, count int, volumes []*Volume) (surplus []*Volume, missing []dfs.StorageType) {
+	missing = RequiredStorageTypes(policy, count)
+	for _, v := range volumes {
+		if i := slices.Index(missing, v.Report.Type); i >= 0 {
+			missing = slices.Delete(missing, i, i+1)
+		} else {
+			surplus = append(surplus, v)
+		}
+	}
+	return surplus, missing
+}

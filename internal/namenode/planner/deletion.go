@@ -1,0 +1,146 @@
+package planner
+
+import (
+	"cmp"
+	"slices"
+)
+
+// DeletionSafety is the result of CheckDeletion.
+type DeletionSafety uint8
+
+// A deletion may be queued unless it is Unsafe, and may be sent only if it is Safe.
+const (
+	Unsafe      DeletionSafety = iota // the replica is needed
+	Unconfirmed                       // it depends on DataNodes that are stale or still reporting
+	Unverified                        // the replicas that would remain must be verified first
+	Safe
+)
+
+// CheckDeletion decides whether replica r of b may be deleted. It is called when the replica is
+// chosen, and again when the command is sent, because DataNodes may have failed in between.
+//
+//	the replica is   what must remain
+//	healthy          the full redundancy of the whole stripe
+//	corrupt          a healthy replica, or enough blocks to reconstruct one
+//
+// A corrupt replica is usually intact for the most part, so the last one is never deleted.
+func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
+	if r.State.IsCorrupt() {
+		return s.checkCorruptDeletion(b, r)
+	}
+	c := s.Cluster
+	var remaining []*Volume
+	reliable := 0
+	verified := true
+	for _, other := range b.Replicas {
+		// The command names no volume, so it could delete any replica on the DataNode.
+		if other.State != Live || other.Node == r.Node {
+			continue
+		}
+		remaining = append(remaining, other.Volume)
+		if c.isReliable(other.Volume) {
+			reliable++
+		}
+		if other.NeedsVerification() && !r.Moved || other.DigestUnverified && other.Volume == b.Home {
+			verified = false
+		}
+	}
+	need := max(1, b.Replication)
+	grouped := s.Tolerance() > 0
+	switch {
+	case len(remaining) < need, s.homeless > 0, grouped && b.Home.Node == r.Node:
+		return Unsafe
+	case need > 1 && r.Node.InService() && !spansTwoRacks(remaining, nil) && r.Node.Rack != remaining[0].Node.Rack:
+		return Unsafe // it is the only replica on a second rack
+	case reliable < need, grouped && s.FindBlock(func(o *Block) bool { return !c.isReliable(o.Home) }) != nil:
+		return Unconfirmed
+	case !verified:
+		return Unverified
+	}
+	return Safe
+}
+
+// NeedsVerification reports whether a live replica is known only from a full block report, and its
+// DataNode can verify it. Such a replica may have become corrupt while the DataNode was down.
+func (r Replica) NeedsVerification() bool { return r.State == Live && !r.Verified && r.Node.CanVerify }
+
+func (s *Stripe) checkCorruptDeletion(b *Block, r Replica) DeletionSafety {
+	isDoubtful := func(o *Block) bool { return !o.IsReadableFrom(s.Cluster.isReliable) }
+	switch {
+	case r.GenStamp == b.GenStamp && b.IsReadableFrom(func(v *Volume) bool { return v.Node == r.Node }):
+		return Unsafe // the command would match the DataNode's healthy replica too
+	case !isDoubtful(b), s.CountBlocks(isDoubtful) <= s.Tolerance():
+		return Safe
+	case b.Readable, s.IsRecoverable():
+		return Unconfirmed
+	}
+	return Unsafe
+}
+
+// chooseDeletions returns the corrupt and the excess replicas of a block that needs want live ones.
+func (s *Stripe) chooseDeletions(b *Block, want int) (chosen []*Volume) {
+	live := b.Count(Live)
+	for _, r := range b.Replicas {
+		replaced := live >= max(1, want) || r.Stale && live >= max(1, s.Cluster.MinReplication)
+		if r.State == Corrupt && replaced && s.CheckDeletion(b, r) != Unsafe {
+			chosen = append(chosen, r.Volume)
+		}
+	}
+	// Until a volume has sent its full block report, the replica count could be wrong.
+	if live <= b.Replication || b.IsReadableFrom(func(v *Volume) bool { return !v.FullyReported }) {
+		return chosen
+	}
+	candidates := slices.DeleteFunc(slices.Clone(b.Replicas), func(r Replica) bool {
+		return r.State != Live || s.CheckDeletion(b, r) == Unsafe
+	})
+	kept := b.LiveVolumes()
+	for len(kept) > max(1, b.Replication) && len(candidates) > 0 {
+		worst := slices.MaxFunc(candidates, func(x, y Replica) int {
+			return cmp.Compare(s.deletionScore(b, x, kept), s.deletionScore(b, y, kept))
+		})
+		chosen = append(chosen, worst.Volume)
+		candidates = slices.DeleteFunc(candidates, func(r Replica) bool { return r == worst })
+		kept = slices.DeleteFunc(kept, func(v *Volume) bool { return v == worst.Volume })
+	}
+	return chosen
+}
+
+// The reasons to delete one replica rather than another, most important first. The used fraction of
+// the replica's volume, at most 1, breaks ties.
+const (
+	weightSpareRack    = 1024 // the other replicas still span two racks
+	weightSurplusType  = 512  // the storage policy does not need its storage type
+	weightHinted       = 256  // a balancer has moved it
+	weightStaleNode    = 128
+	weightRackNeighbor = 4 // for each other block of the stripe that has only this rack
+	weightUnverifiable = 2 // it is unverified, and its DataNode cannot verify it
+)
+
+// deletionScore rates replica r of b, whose live replicas are on the given volumes. The replica
+// with the highest score is the first to be deleted.
+func (s *Stripe) deletionScore(b *Block, r Replica, live []*Volume) (score float64) {
+	if b.Replication > 1 && spansTwoRacks(live, r.Volume) {
+		score += weightSpareRack
+	}
+	surplus, _ := MatchStorageTypes(b.Policy, len(live)-1, live)
+	if slices.ContainsFunc(surplus, func(v *Volume) bool { return v.Report.Type == r.Report.Type }) {
+		score += weightSurplusType
+	}
+	if r.Node == b.DeleteHint {
+		score += weightHinted
+	}
+	if s.Cluster.IsStale(r.Node) {
+		score += weightStaleNode
+	}
+	isNeighbor := func(o Replica) bool { return o.State == Live && o.Node.Rack == r.Node.Rack }
+	score += weightRackNeighbor * float64(s.CountBlocks(func(o *Block) bool {
+		return o != b && o.Count(Live) == 1 && slices.ContainsFunc(o.Replicas, isNeighbor)
+	}))
+	if !r.Verified && !r.Node.CanVerify {
+		score += weightUnverifiable
+	}
+	if r.Report.Capacity > 0 {
+		score += 1 - float64(r.Report.Remaining)/float64(r.Report.Capacity)
+	}
+	return score
+}

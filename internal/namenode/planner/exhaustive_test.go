@@ -1,0 +1,274 @@
+package planner
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/test/long"
+)
+
+// nodeCase describes a DataNode, and what it has of the block under test.
+type nodeCase struct {
+	condition string // one of nodeConditions
+	replica   string // one of replicaCases
+}
+
+var (
+	nodeConditions = []string{"normal", "stale", "decommissioning", "other rack", "full", "maintenance"}
+	replicaCases   = []string{"none", "healthy", "corrupt", "excess", "outdated", "deleting"}
+)
+
+func combineNodeCases(conditions, replicas []string) (cases []nodeCase) {
+	for _, condition := range conditions {
+		for _, replica := range replicas {
+			cases = append(cases, nodeCase{condition, replica})
+		}
+	}
+	return cases
+}
+
+// forEachMultiset calls fn with prefix plus each multiset of at most size elements of cases.
+func forEachMultiset(prefix, cases []nodeCase, size int, fn func([]nodeCase)) {
+	fn(prefix)
+	for i := 0; size > 0 && i < len(cases); i++ {
+		forEachMultiset(append(prefix, cases[i]), cases[i:], size-1, fn)
+	}
+}
+
+// testStripe is a stripe on DataNodes that have one volume each.
+type testStripe struct {
+	Stripe
+	cases   []nodeCase
+	subject *Block // the block whose replicas the cases describe
+	nodes   [5]Node
+	volumes [5]Volume
+}
+
+func newTestStripe(s Stripe, subject int) *testStripe {
+	s.Cluster = &Cluster{Now: time.Unix(1e9, 0), Settings: Settings{
+		Heartbeat: time.Second, Stale: time.Minute, MinReplication: 1, MaintenanceMin: 1,
+		MaxStreams: 2, MaxStreamsHard: 4,
+	}}
+	return &testStripe{Stripe: s, subject: &s.Blocks[subject]}
+}
+
+func newReplicatedStripe(replication int) *testStripe {
+	return newTestStripe(Stripe{Blocks: []Block{{Replication: replication}}}, 0)
+}
+
+func newParityStripe(subject int) *testStripe {
+	blocks := []Block{{Replication: 1, Kind: dfs.BlockOfParity}, {Replication: 1}, {Replication: 1}}
+	return newTestStripe(Stripe{Parity: &dfs.ParityGroup{}, Blocks: blocks}, subject)
+}
+
+func newECStripe(data, parity int) *testStripe {
+	ec := &dfs.Stripe{Policy: dfs.ECPolicy{Data: data, Parity: parity}}
+	return newTestStripe(Stripe{EC: ec, Blocks: slices.Repeat([]Block{{Replication: 1}}, data+parity)}, 1)
+}
+
+// setNodes rebuilds the cluster from cases. Each of the first peers DataNodes also has a healthy
+// replica of one of the stripe's other blocks.
+func (s *testStripe) setNodes(peers int, cases ...nodeCase) {
+	s.cases = cases
+	c := s.Cluster
+	c.Nodes = c.Nodes[:0]
+	for i := range s.Blocks {
+		s.Blocks[i].Replicas = s.Blocks[i].Replicas[:0]
+	}
+	for i, nc := range cases {
+		n, v := &s.nodes[i], &s.volumes[i]
+		*n = Node{Alive: true, LastHeartbeat: c.Now, Volumes: append(n.Volumes[:0], v)}
+		*v = Volume{Node: n, FullyReported: true, Report: dfs.StorageReport{Type: dfs.StorageDisk, Remaining: 1}}
+		c.Nodes = append(c.Nodes, n)
+		r := Replica{Volume: v, State: Live, Verified: true}
+		switch nc.condition {
+		case "stale":
+			n.LastHeartbeat = c.Now.Add(-time.Hour)
+		case "other rack":
+			n.Rack = "/other"
+		case "full":
+			v.Report.Remaining = 0
+		case "decommissioning":
+			n.Admin, r.State = dfs.AdminDecommissioning, Decommissioning
+		case "maintenance":
+			n.Admin, r.State = dfs.AdminInMaintenance, Maintenance
+		}
+		if i < peers {
+			peer := s.FindBlock(func(b *Block) bool { return b != s.subject && len(b.Replicas) == 0 })
+			peer.Replicas = append(peer.Replicas, r)
+		}
+		switch nc.replica {
+		case "none":
+			continue
+		case "corrupt", "outdated":
+			r.State, r.Stale = Corrupt, nc.replica == "outdated"
+		case "excess":
+			r.State = Excess
+		case "deleting":
+			r.State = Deleting
+		}
+		s.subject.Replicas = append(s.subject.Replicas, r)
+	}
+	c.RecountRacks()
+	s.Analyze()
+}
+
+// The following methods are the oracle. They look only at the replicas, and not at what Analyze has
+// computed.
+
+// canReadSubject reports whether the subject can be read or reconstructed from the healthy replicas
+// that satisfy counts.
+func (s *testStripe) canReadSubject(counts func(Replica) bool) bool {
+	isLost := func(b *Block) bool {
+		return !slices.ContainsFunc(b.Replicas, func(r Replica) bool { return r.State <= Excess && counts(r) })
+	}
+	return !isLost(s.subject) || s.CountBlocks(isLost) <= s.Tolerance()
+}
+
+// countIndependentReplicas counts the subject's live replicas that satisfy counts and share their
+// DataNode with no other block.
+func (s *testStripe) countIndependentReplicas(counts func(Replica) bool) (n int) {
+	for _, r := range s.subject.Replicas {
+		if r.State == Live && counts(r) && !s.hasOtherBlock(r.Node) {
+			n++
+		}
+	}
+	return n
+}
+
+func (s *testStripe) hasOtherBlock(n *Node) bool {
+	return s.FindBlock(func(b *Block) bool { return b != s.subject && b.HasReplicaOn(n) }) != nil
+}
+
+func anyReplica(Replica) bool { return true }
+
+// findUnsafeAction describes how a plan for the subject, or a deletion that may be sent, would cost
+// readability or redundancy. It returns "" if none would.
+func (s *testStripe) findUnsafeAction(p Plan) string {
+	b := s.subject
+	isFresh := func(r Replica) bool { return r.Node.LastHeartbeat.Equal(s.Cluster.Now) }
+	isKept := func(r Replica) bool { return !slices.Contains(p.Delete, r.Volume) }
+	for _, r := range b.Replicas {
+		maySend := s.CheckDeletion(b, r) == Safe
+		isOtherAndFresh := func(o Replica) bool { return o.Node != r.Node && isFresh(o) }
+		switch {
+		case r.State == Corrupt && !isKept(r) && !s.canReadSubject(anyReplica):
+			return "the plan deletes a corrupt replica of an unreadable block"
+		case r.State == Corrupt && maySend && !s.canReadSubject(isFresh):
+			return "the deletion of a corrupt replica relies on a stale DataNode"
+		case r.State == Corrupt:
+		case !isKept(r) && s.countIndependentReplicas(isKept) < b.Replication:
+			return "the plan deletes a replica that is needed"
+		case maySend && s.countIndependentReplicas(isOtherAndFresh) < b.Replication:
+			return "a replica that is needed may be deleted"
+		case maySend && s.FindBlock(func(o *Block) bool { return !slices.ContainsFunc(o.Replicas, isFresh) }) != nil:
+			return "a healthy replica of a degraded stripe may be deleted"
+		}
+	}
+	for i, v := range p.Targets {
+		has := s.cases[slices.Index(s.Cluster.Nodes, v.Node)].replica
+		switch {
+		case v.Node.Admin != dfs.AdminNormal, v.Report.Remaining == 0, slices.Index(p.Targets, v) != i:
+			return "a target is out of service, full or listed twice"
+		case has != "none" && (has != "corrupt" || p.Source != nil):
+			return "a target has a replica that it cannot replace"
+		case s.hasOtherBlock(v.Node) && !p.ShrinkGroup:
+			return "a target has another block of the stripe"
+		case p.Source == nil && !s.canReadSubject(anyReplica):
+			return "too few blocks remain for the reconstruction"
+		case p.Source != nil && !b.IsReadableFrom(func(at *Volume) bool { return at.Node == p.Source }):
+			return "the source has no healthy replica"
+		}
+	}
+	return ""
+}
+
+// isRepairPossible reports whether the subject lacks a replica or a second rack, and the cluster
+// could provide one.
+func (s *testStripe) isRepairPossible() bool {
+	want := s.subject.Replication
+	for _, r := range s.subject.Replicas {
+		if r.State == Maintenance && (want > 1 || s.EC != nil) {
+			want--
+		}
+	}
+	lacksReplica := s.countIndependentReplicas(anyReplica) < want
+	for i, n := range s.Cluster.Nodes {
+		isSpare := n.Admin == dfs.AdminNormal && s.cases[i].condition != "full" && s.cases[i].replica != "healthy" && !s.hasOtherBlock(n)
+		onRack := s.countIndependentReplicas(func(r Replica) bool { return r.Node.Rack == n.Rack })
+		if isSpare && (lacksReplica || want > 1 && onRack == 0) {
+			return s.canReadSubject(anyReplica)
+		}
+	}
+	// A parity group without a spare DataNode can still shrink.
+	return s.Parity != nil && lacksReplica && s.canReadSubject(anyReplica)
+}
+
+// makesProgress reports whether a plan starts a repair, or clears the way for one.
+func (s *testStripe) makesProgress(p Plan) bool {
+	isDeleting := func(c nodeCase) bool { return c.replica == "deleting" }
+	return len(p.Targets) > 0 || len(p.Restore) > 0 || p.ShrinkGroup ||
+		p.Wait == WaitDeletion && (len(p.Delete) > 0 || slices.ContainsFunc(s.cases, isDeleting))
+}
+
+// findViolation plans the subject and describes what is wrong with the plan, if anything.
+func (s *testStripe) findViolation(seed uint64) string {
+	opts := Options{Repair: true, Seed: seed}
+	p := s.Plan(s.subject, opts)
+	if problem := s.findUnsafeAction(p); problem != "" {
+		return fmt.Sprintf("%s: %+v", problem, p)
+	}
+	if p.Priority != PriorityNone && p.Wait == NotWaiting {
+		return "the block needs repair, but has no wait reason"
+	}
+	if s.makesProgress(p) || !s.isRepairPossible() {
+		return ""
+	}
+	// Of two blocks on one DataNode, either may move.
+	if s.subject.Home != nil && s.FindBlock(func(b *Block) bool { return s.makesProgress(s.Plan(b, opts)) }) != nil {
+		return ""
+	}
+	return fmt.Sprintf("a repair is possible, but the plan is %+v", p)
+}
+
+// TestAllStatesOfABlock enumerates the states of a block on up to five DataNodes, or four in the
+// short form. No action may cost readability or redundancy, and if a repair is possible, the plan
+// must contain one.
+func TestAllStatesOfABlock(t *testing.T) {
+	nodes := 4
+	if long.Enabled() {
+		nodes = 5
+	}
+	cases := combineNodeCases(nodeConditions, replicaCases)
+	peerCases := combineNodeCases(nodeConditions[:3], replicaCases[:4])
+	for name, s := range map[string]*testStripe{
+		"1 replica":     newReplicatedStripe(1),
+		"2 replicas":    newReplicatedStripe(2),
+		"3 replicas":    newReplicatedStripe(3),
+		"RAID-5 parity": newParityStripe(0),
+		"RAID-5 data":   newParityStripe(1),
+		"EC 2+1":        newECStripe(2, 1),
+		"EC 2+2":        newECStripe(2, 2),
+	} {
+		t.Run(name, func(t *testing.T) {
+			var states uint64
+			others := len(s.Blocks) - 1
+			// The DataNodes of the stripe's other blocks come first. A lost block's DataNode is dead.
+			forEachMultiset(nil, peerCases, others, func(peers []nodeCase) {
+				forEachMultiset(peers, cases, nodes-others, func(all []nodeCase) {
+					states++
+					s.setNodes(len(peers), all...)
+					if problem := s.findViolation(states); problem != "" {
+						require.FailNow(t, problem, "%d DataNodes with other blocks, of %v", len(peers), all)
+					}
+				})
+			})
+			t.Logf("%d states", states)
+		})
+	}
+}

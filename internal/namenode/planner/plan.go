@@ -1,0 +1,183 @@
+package planner
+
+import (
+	"math/rand/v2"
+
+	"redoubt/dfs"
+)
+
+// The repair priorities, most urgent first, as in HDFS's LowRedundancyBlocks.
+const (
+	PriorityNone              = -1 // the block needs no further repair
+	PriorityHighest           = 0  // one more failure could lose the block
+	PriorityVeryLowRedundancy = 1  // less than a third of the redundancy is left
+	PriorityLowRedundancy     = 2
+	PriorityMisreplicated     = 3 // the block has enough replicas, but on too few racks
+	PriorityMissing           = 4 // the block can be neither read nor reconstructed
+	NumPriorities             = 5
+)
+
+// WaitReason says why a block does not have its full redundancy yet.
+type WaitReason uint8
+
+// The wait reasons. Description explains each of them.
+const (
+	NotWaiting WaitReason = iota
+	WaitInProgress
+	WaitPipeline
+	WaitNoSource
+	WaitSuspended
+	WaitQueued
+	// The remaining reasons are found only when Options.Repair is set.
+	WaitStreamLimit
+	WaitBlockReport
+	WaitDeletion
+	WaitNoTarget
+	NumWaitReasons
+)
+
+var waitReasonTexts = [NumWaitReasons]struct{ label, description string }{
+	NotWaiting:      {"none", ""},
+	WaitInProgress:  {"in_progress", "a transfer or reconstruction is in progress"},
+	WaitPipeline:    {"pipeline", "a DataNode of the write pipeline has not reported its replica yet"},
+	WaitNoSource:    {"no_source", "the live DataNodes have no data to repair from"},
+	WaitSuspended:   {"suspended", "repairs are suspended by safe mode, standby state or max-streams=0"},
+	WaitQueued:      {"queued", "the repair is queued"},
+	WaitStreamLimit: {"stream_limit", "the DataNodes are at their limit of replication streams"},
+	WaitBlockReport: {"block_report", "the target DataNode has not sent its block report yet"},
+	WaitDeletion:    {"deletion", "the target DataNode must delete an unusable replica first"},
+	WaitNoTarget:    {"no_target", "no other suitable DataNode is in service and has free space"},
+}
+
+// String returns the reason as a metric label, such as "no_target".
+func (w WaitReason) String() string { return waitReasonTexts[w].label }
+
+// Description returns the reason as a phrase for operators, or "" for NotWaiting.
+func (w WaitReason) Description() string { return waitReasonTexts[w].description }
+
+// Options limits what a Plan may contain.
+type Options struct {
+	// Repair allows transfers and reconstructions. The block manager sets it when the block reaches
+	// the front of its low-redundancy queue.
+	Repair     bool
+	NoDeletion bool   // choose no replica for deletion, as in safe mode
+	Seed       uint64 // seeds the choice among equally good DataNodes
+}
+
+// Plan holds the state of a block and the actions to take for it now.
+type Plan struct {
+	Priority int        // repair priority before the actions
+	Wait     WaitReason // what the block waits for after the actions
+
+	// Restore lists excess replicas that are needed again. If there are any, the plan has no other
+	// action, and the block must be planned again afterwards.
+	Restore []*Volume
+	Delete  []*Volume // replicas to queue for deletion
+	Targets []*Volume // volumes that get a new replica
+	Source  *Node     // DataNode that copies the block; if nil, the single target reconstructs it
+	// ShrinkGroup is set if a RAID-5 parity group has no spare DataNode for the block. A data block
+	// must then leave the group and be replicated. For the parity block, all data blocks must.
+	ShrinkGroup bool
+}
+
+// Plan returns the next actions for b, which must be an element of s.Blocks. The result depends
+// only on the current state, so duplicate, late or reordered events do no harm.
+func (s *Stripe) Plan(b *Block, opts Options) Plan {
+	want := s.expectedLiveReplicas(b)
+	p := Plan{Priority: s.repairPriority(b, want)}
+	for _, r := range b.Replicas {
+		if r.State == Excess && s.CheckDeletion(b, r) == Unsafe {
+			p.Restore = append(p.Restore, r.Volume)
+		}
+	}
+	if p.Restore == nil && !opts.NoDeletion {
+		p.Delete = s.chooseDeletions(b, want)
+	}
+	switch {
+	case p.Priority != PriorityNone && !b.Readable && !s.IsRecoverable():
+		p.Wait = WaitNoSource
+	case b.Count(Pending) > 0:
+		p.Wait = WaitInProgress
+	case p.Priority == PriorityNone:
+		if b.Count(Awaited) > 0 && b.Count(Live) < want {
+			p.Wait = WaitPipeline
+		}
+	case !opts.Repair || p.Restore != nil:
+		p.Wait = WaitQueued
+	default:
+		r := repair{s: s, b: b, plan: p, opts: opts, rng: rand.New(rand.NewPCG(opts.Seed, 0))}
+		r.plan.Wait = r.chooseActions(max(1, want-b.Count(Live)-b.Count(Awaited)))
+		return r.plan
+	}
+	return p
+}
+
+// expectedLiveReplicas returns how many live replicas b needs. As in HDFS, replicas in maintenance
+// are not replaced as long as MaintenanceMin replicas, or enough internal blocks for a read, remain.
+func (s *Stripe) expectedLiveReplicas(b *Block) int {
+	away := b.Count(Maintenance) + b.Count(Offline)
+	switch {
+	case away == 0:
+		return b.Replication
+	case s.EC == nil:
+		return max(b.Replication-away, min(b.Replication, s.Cluster.MaintenanceMin))
+	case b.Count(Live) == 0 && s.homeless <= s.Tolerance():
+		return 0
+	}
+	return b.Replication
+}
+
+// repairPriority returns the low-redundancy queue for a block that needs want live replicas.
+func (s *Stripe) repairPriority(b *Block, want int) int {
+	live := b.Count(Live)
+	incoming := b.Count(Pending) + b.Count(Awaited)
+	switch {
+	case want == 0, !b.Readable && b.IsDeleted():
+		return PriorityNone
+	case !b.Readable && !s.IsRecoverable():
+		return s.unrecoverablePriority(b)
+	case live+incoming < want:
+	case incoming > 0 || b.Leaving || b.IsDeleted():
+		return PriorityNone
+	case b.Home == nil: // it shares its DataNode with another block of the stripe
+	case s.isMisreplicated(b):
+		return PriorityMisreplicated
+	default:
+		return PriorityNone
+	}
+	spareBlocks := max(0, s.Tolerance()-s.homeless)
+	switch {
+	case live <= 1 && (spareBlocks == 0 || b.Leaving): // a writer may be waiting for a leaving block
+		return PriorityHighest
+	case 3*(live+spareBlocks) < want+s.Tolerance():
+		return PriorityVeryLowRedundancy
+	}
+	return PriorityLowRedundancy
+}
+
+// unrecoverablePriority returns the priority of a block that cannot be read or reconstructed. Only
+// what users see as a block counts as missing: a file's block, or a block group as a whole.
+func (s *Stripe) unrecoverablePriority(b *Block) int {
+	switch {
+	case s.EC != nil:
+		if b != s.FindBlock(func(o *Block) bool { return !o.Readable }) {
+			return PriorityNone
+		}
+	case b.Kind != dfs.BlockOfFile:
+		return PriorityNone
+	case b.Count(Offline) > 0:
+		return PriorityHighest
+	}
+	return PriorityMissing
+}
+
+// HasLowRedundancy reports whether some block lacks a DataNode of its own or should move to another
+// rack. Blocks that the write pipeline has yet to report are ignored.
+func (s *Stripe) HasLowRedundancy() bool {
+	return s.FindBlock(func(b *Block) bool {
+		if b.Home == nil {
+			return b.Count(Awaited)+b.Count(Unfinished) == 0
+		}
+		return s.isMisreplicated(b)
+	}) != nil
+}

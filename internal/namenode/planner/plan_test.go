@@ -1,0 +1,79 @@
+package planner
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	healthyNode = nodeCase{"normal", "healthy"}
+	emptyNode   = nodeCase{"normal", "none"}
+)
+
+func TestPlanExplainsWhyABlockWaits(t *testing.T) {
+	addReplica := func(state State) func(*testStripe) {
+		return func(s *testStripe) {
+			s.subject.Replicas = append(s.subject.Replicas, Replica{Volume: &s.volumes[1], State: state})
+		}
+	}
+	for want, change := range map[WaitReason]func(*testStripe){
+		NotWaiting:      addReplica(Live),
+		WaitInProgress:  addReplica(Pending),
+		WaitPipeline:    addReplica(Awaited),
+		WaitDeletion:    addReplica(Invalidated),
+		WaitNoTarget:    addReplica(Foreign),
+		WaitNoSource:    func(s *testStripe) { s.subject.Replicas[0].State = Corrupt },
+		WaitStreamLimit: func(s *testStripe) { s.nodes[0].Transfers = s.Cluster.MaxStreamsHard },
+		WaitBlockReport: func(s *testStripe) { s.nodes[1].Reporting = true },
+	} {
+		s := newReplicatedStripe(2)
+		s.setNodes(0, healthyNode, emptyNode)
+		change(s)
+		s.Analyze()
+		p := s.Plan(s.subject, Options{Repair: true})
+		require.Equal(t, want, p.Wait)
+		require.Empty(t, p.Targets, want)
+		require.Empty(t, p.Delete, want)
+	}
+}
+
+func TestDeletionWaitsForTheRemainingReplica(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(s *testStripe, remaining *Replica)
+		want   DeletionSafety
+	}{
+		"reliable":          {func(*testStripe, *Replica) {}, Safe},
+		"unreported":        {func(_ *testStripe, r *Replica) { r.FullyReported = false }, Unconfirmed},
+		"after a failover":  {func(_ *testStripe, r *Replica) { r.Node.Unsettled = true }, Unconfirmed},
+		"just registered":   {func(s *testStripe, r *Replica) { r.Node.RegisteredAt = s.Cluster.Now }, Unconfirmed},
+		"unverified":        {func(_ *testStripe, r *Replica) { r.Verified, r.Node.CanVerify = false, true }, Unverified},
+		"unverified digest": {func(_ *testStripe, r *Replica) { r.DigestUnverified = true }, Unverified},
+	} {
+		for _, s := range []*testStripe{newReplicatedStripe(1), newParityStripe(1), newECStripe(2, 1)} {
+			s.setNodes(len(s.Blocks)-1, emptyNode, emptyNode, healthyNode, nodeCase{"normal", "excess"})
+			c.change(s, &s.subject.Replicas[0])
+			require.Equal(t, c.want, s.CheckDeletion(s.subject, s.subject.Replicas[1]), name)
+		}
+	}
+}
+
+func TestTwoRepairsOfAStripeUseDifferentDataNodes(t *testing.T) {
+	s := newECStripe(2, 2)
+	s.setNodes(2, emptyNode, emptyNode, emptyNode, emptyNode)
+	s.Blocks[3].Replicas = []Replica{{Volume: &s.volumes[2], State: Pending}}
+	s.Analyze()
+	for seed := range uint64(20) {
+		p := s.Plan(s.subject, Options{Repair: true, Seed: seed})
+		require.Same(t, &s.volumes[3], p.Targets[0])
+	}
+}
+
+func TestHadoopDataNodeGetsNoBlockOfAParityGroup(t *testing.T) {
+	s := newParityStripe(0)
+	s.setNodes(2, emptyNode, emptyNode, emptyNode)
+	s.nodes[2].IsHadoop = true
+	p := s.Plan(s.subject, Options{Repair: true})
+	require.Empty(t, p.Targets)
+	require.True(t, p.ShrinkGroup)
+}

@@ -1,0 +1,87 @@
+package planner
+
+import "slices"
+
+// isMisreplicated reports whether b, which must have a Home, needs a replica on another rack:
+//
+//	replication       the replicas must span two racks
+//	RAID-5            each block needs its own rack, if the cluster has that many
+//	erasure coding    no rack may have two blocks more than a rack that has a spare DataNode
+//
+// Of several blocks on one rack, only the last is reported, so that they move one at a time.
+func (s *Stripe) isMisreplicated(b *Block) bool {
+	racks := s.Cluster.Racks
+	here := b.Home.Node.Rack
+	switch {
+	case len(racks) < 2, s.Parity != nil && len(racks) < len(s.Blocks):
+		return false
+	case s.Tolerance() == 0:
+		isElsewhere := func(r Replica) bool { return r.State == Live && r.Node.Rack != here }
+		return b.Replication > 1 && !slices.ContainsFunc(b.Replicas, isElsewhere)
+	}
+	for i := len(s.Blocks) - 1; &s.Blocks[i] != b; i-- {
+		later := &s.Blocks[i]
+		if later.Home != nil && later.Home.Node.Rack == here && !later.Leaving && !later.IsDeleted() {
+			return false
+		}
+	}
+	neighbors := s.countOtherBlocksOnRack(b, here)
+	if neighbors == 0 {
+		return false
+	}
+	for rack, nodes := range racks {
+		if s.countOtherBlocksOnRack(b, rack) < min(neighbors, nodes) {
+			return true
+		}
+	}
+	return false
+}
+
+// countOtherBlocksOnRack counts the blocks, except b, whose Home is on the rack.
+func (s *Stripe) countOtherBlocksOnRack(b *Block, rack string) int {
+	return s.CountBlocks(func(o *Block) bool {
+		return o != b && o.Home != nil && o.Home.Node.Rack == rack
+	})
+}
+
+func countVolumesOnRack(volumes []*Volume, rack string) (count int) {
+	for _, v := range volumes {
+		if v.Node.Rack == rack {
+			count++
+		}
+	}
+	return count
+}
+
+// spansTwoRacks reports whether the volumes, ignoring except, are on more than one rack.
+func spansTwoRacks(volumes []*Volume, except *Volume) bool {
+	var first *Volume
+	for _, v := range volumes {
+		switch {
+		case v == except:
+		case first == nil:
+			first = v
+		case v.Node.Rack != first.Node.Rack:
+			return true
+		}
+	}
+	return false
+}
+
+// CanMove reports whether the replica of b on from may move to the DataNode to. The stripe must be
+// healthy, and must tolerate the same DataNode and rack failures afterwards.
+func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
+	if !s.IsHealthy() || !to.InService() || b.HasReplicaOn(to) || s.isNodeTaken(to) {
+		return false
+	}
+	switch {
+	case s.Tolerance() == 0:
+		live := b.LiveVolumes()
+		return !spansTwoRacks(live, nil) || spansTwoRacks(append(live, &Volume{Node: to}), from)
+	case s.Parity != nil && to.IsHadoop:
+		return false
+	case s.Parity != nil && len(s.Cluster.Racks) < len(s.Blocks):
+		return true // no placement survives a rack failure
+	}
+	return s.countOtherBlocksOnRack(b, to.Rack) <= s.countOtherBlocksOnRack(b, from.Node.Rack)
+}

@@ -1,0 +1,232 @@
+package planner
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"redoubt/dfs"
+)
+
+// repair holds the state of the search for a block's source and targets.
+type repair struct {
+	s    *Stripe
+	b    *Block
+	opts Options
+	rng  *rand.Rand
+	plan Plan
+	// mayShareNode allows targets that hold another block of the stripe.
+	mayShareNode bool
+}
+
+// chooseActions plans up to count new replicas, and returns what the block then waits for. It takes
+// the first of these steps that is possible:
+//
+//  1. Copy or reconstruct the block on DataNodes that hold no part of the stripe.
+//  2. Wait for such a DataNode, if it is only busy or still reporting.
+//  3. Reconstruct the block over a corrupt replica, or delete that replica to free its DataNode.
+//  4. Shrink the RAID-5 parity group. A lost data block is first reconstructed on any DataNode.
+func (r *repair) chooseActions(count int) WaitReason {
+	s, b := r.s, r.b
+	if b.Readable {
+		r.plan.Source = s.ChooseSource(b, r.plan.Priority, r.rng.Uint64())
+		if r.plan.Source == nil {
+			return WaitStreamLimit
+		}
+		r.mayShareNode = b.Leaving
+	} else {
+		count = 1 // further replicas are copied from the reconstructed one
+	}
+	wait := r.chooseTargets(count)
+	if wait != WaitNoTarget || s.Parity == nil || r.plan.Priority == PriorityMisreplicated {
+		return wait
+	}
+	r.plan.ShrinkGroup = !b.Leaving
+	if b.Readable || b.Kind != dfs.BlockOfFile {
+		return wait
+	}
+	r.mayShareNode = true
+	return r.chooseTargets(count)
+}
+
+// chooseTargets takes steps 1 to 3 of chooseActions.
+func (r *repair) chooseTargets(count int) WaitReason {
+	b := r.b
+	kept := b.LiveVolumes()
+	if b.Replication == 1 {
+		kept = nil // the new replica replaces the existing one
+	}
+	total := len(kept) + count
+	wait := WaitNoTarget
+	for len(kept) < total {
+		var target *Volume
+		target, wait = r.chooseTarget(kept, total)
+		if target == nil {
+			break
+		}
+		kept = append(kept, target)
+		r.plan.Targets = append(r.plan.Targets, target)
+	}
+	switch {
+	case len(r.plan.Targets) > 0:
+		return WaitInProgress
+	case wait != WaitNoTarget:
+		return wait
+	}
+	return r.reuseNodeOfUnusableReplica()
+}
+
+// maxTargetProbes limits how many suitable DataNodes are compared for one new replica.
+const maxTargetProbes = 32
+
+// chooseTarget returns the best volume for one more of total replicas, given the volumes of those
+// that are kept or already chosen. If there is none, it returns nil and the reason.
+func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
+	c, b := r.s.Cluster, r.b
+	_, types := MatchStorageTypes(b.Policy, total, kept)
+	wait := WaitNoTarget
+	for _, t := range slices.Compact(append(types, StoragePolicy(b.Policy).ReplicationFallback...)) {
+		var best *Volume
+		var bestCost targetCost
+		start := r.rng.IntN(max(1, len(c.Nodes)))
+		for i, probes := 0, 0; i < len(c.Nodes) && probes < maxTargetProbes; i++ {
+			n := c.Nodes[(start+i)%len(c.Nodes)]
+			isOnNode := func(v *Volume) bool { return v.Node == n }
+			if !r.isEligible(n) || b.HasReplicaOn(n) || slices.ContainsFunc(kept, isOnNode) {
+				continue
+			}
+			v := c.ChooseVolume(n, t, b.Length, r.rng.Uint64())
+			switch {
+			case v == nil:
+			case n.Reporting: // it may already have the block
+				wait = WaitBlockReport
+			case !b.Readable && n.Transfers >= c.MaxStreamsHard:
+				wait = WaitStreamLimit
+			default:
+				probes++
+				if cost := r.rankTarget(n, kept); best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
+					best, bestCost = v, cost
+				}
+			}
+		}
+		if best != nil {
+			return best, NotWaiting
+		}
+	}
+	return nil, wait
+}
+
+// isEligible reports whether a healthy replica on n would improve the block's redundancy.
+func (r *repair) isEligible(n *Node) bool {
+	s, b := r.s, r.b
+	switch {
+	case !n.InService(), b.OnlyTarget != nil && n != b.OnlyTarget:
+		return false
+	case s.Parity != nil && n.IsHadoop && !(b.Leaving && b.Readable):
+		return false
+	case !r.mayShareNode && s.isNodeTaken(n):
+		return false
+	case r.plan.Priority != PriorityMisreplicated:
+		return true
+	}
+	here := b.Home.Node.Rack
+	return n.Rack != here && s.countOtherBlocksOnRack(b, n.Rack) < max(1, s.countOtherBlocksOnRack(b, here))
+}
+
+// isNodeTaken reports whether n is home to a block of the stripe, or is receiving one.
+func (s *Stripe) isNodeTaken(n *Node) bool {
+	isIncoming := func(r Replica) bool { return r.Node == n && r.State.IsIncoming() }
+	return s.FindBlock(func(b *Block) bool {
+		return b.Home != nil && b.Home.Node == n || slices.ContainsFunc(b.Replicas, isIncoming)
+	}) != nil
+}
+
+// targetCost ranks a target DataNode. Costs compare lexicographically, and the lowest wins.
+type targetCost [5]int
+
+// rankTarget prefers, in this order: a DataNode that is not stale, a rack with little of the stripe,
+// a DataNode without any of it, few parity blocks if the block is one, and few transfers.
+func (r *repair) rankTarget(n *Node, kept []*Volume) (cost targetCost) {
+	if r.s.Cluster.IsStale(n) {
+		cost[0] = 1
+	}
+	cost[1] = countVolumesOnRack(kept, n.Rack)
+	if len(kept) == 0 {
+		cost[1] = r.s.countOtherBlocksOnRack(r.b, n.Rack)
+	}
+	if r.mayShareNode && r.s.isNodeTaken(n) {
+		cost[2] = 1
+	}
+	if r.b.Kind == dfs.BlockOfParity {
+		cost[3] = n.Parities
+	}
+	cost[4] = n.Transfers
+	return cost
+}
+
+// reuseNodeOfUnusableReplica plans a repair on a DataNode that would be a target if it did not have
+// a corrupt or half-deleted replica of the block.
+func (r *repair) reuseNodeOfUnusableReplica() WaitReason {
+	c, b := r.s.Cluster, r.b
+	wait := WaitNoTarget
+	var obstacles []*Volume
+	for _, replica := range b.Replicas {
+		n := replica.Node
+		switch {
+		case replica.State == Unfinished && n.InService():
+			wait = WaitPipeline
+		case !r.isEligible(n):
+		case replica.State == Deleting, replica.State == Invalidated, slices.Contains(r.plan.Delete, replica.Volume):
+			wait = WaitDeletion
+		case replica.State != Corrupt:
+		case b.Readable || replica.Stale || n.IsHadoop: // cannot be replaced in place
+			if !r.opts.NoDeletion && r.s.CheckDeletion(b, replica) != Unsafe {
+				obstacles = append(obstacles, replica.Volume)
+				wait = WaitDeletion
+			}
+		case c.ChooseVolume(n, replica.Report.Type, b.Length, 0) == nil:
+			// The DataNode quarantines the corrupt replica, so deleting it would free no space.
+		case n.Transfers >= c.MaxStreamsHard:
+			wait = WaitStreamLimit
+		default:
+			r.plan.Targets = []*Volume{replica.Volume}
+			return WaitInProgress
+		}
+	}
+	r.plan.Delete = append(r.plan.Delete, obstacles...)
+	return wait
+}
+
+// ChooseSource returns the DataNode that should copy b, or nil if all are at the stream limit for
+// the repair priority. It prefers DataNodes that are not stale, and then those that are leaving
+// service, which serve no writes. random breaks ties.
+func (s *Stripe) ChooseSource(b *Block, priority int, random uint64) *Node {
+	limit := s.Cluster.MaxStreams
+	if priority == PriorityHighest {
+		limit = s.Cluster.MaxStreamsHard
+	}
+	var best []*Node
+	bestScore := 0
+	for _, r := range b.Replicas {
+		n := r.Node
+		if !r.State.IsReadable() || n.Transfers >= limit {
+			continue
+		}
+		score := 0
+		if !s.Cluster.IsStale(n) {
+			score += 2
+		}
+		if n.Admin == dfs.AdminDecommissioning || n.Admin == dfs.AdminEnteringMaintenance {
+			score++
+		}
+		if score > bestScore {
+			best, bestScore = nil, score
+		}
+		if score == bestScore {
+			best = append(best, n)
+		}
+	}
+	if len(best) == 0 {
+		return nil
+	}
+	return best[random%uint64(len(best))]
+}

@@ -1,0 +1,299 @@
+package planner
+
+import (
+	"cmp"
+	"slices"
+
+	"redoubt/dfs"
+)
+
+// State classifies a replica, like HDFS's StoredReplicaState.
+type State uint8
+
+// The replica states. Those up to Excess are readable.
+const (
+	Live            State = iota // healthy, on an in-service DataNode
+	Duplicate                    // healthy, but its DataNode has another live replica
+	Decommissioning              // healthy, on a decommissioning or decommissioned DataNode
+	Maintenance                  // healthy, on a running DataNode that is in or entering maintenance
+	Excess                       // healthy and queued for deletion, which can still be undone
+
+	Deleting    // healthy, but the command to delete it has been sent
+	Corrupt     // has bad data, or the wrong generation stamp or length
+	Invalidated // corrupt, and its deletion is queued or sent
+	Offline     // healthy, on a DataNode that is down for maintenance
+	Pending     // being created by a transfer or reconstruction
+	Awaited     // written by the block's pipeline, but not yet reported as finalized
+	Unfinished  // not finalized, and not expected to become live
+	Foreign     // has a generation stamp that this namespace never issued; never read or deleted
+	Gone        // on a failed volume or a dead DataNode
+
+	numStates
+)
+
+// IsReadable reports whether a replica in this state can be read and copied.
+func (s State) IsReadable() bool { return s <= Excess }
+
+// IsCorrupt reports whether the state is Corrupt or Invalidated.
+func (s State) IsCorrupt() bool { return s == Corrupt || s == Invalidated }
+
+// IsIncoming reports whether a replica in this state is still being written or copied.
+func (s State) IsIncoming() bool { return s == Pending || s == Awaited || s == Unfinished }
+
+// Replica is an existing or incoming replica of a block.
+type Replica struct {
+	*Volume
+	GenStamp dfs.GenStamp // generation stamp; set only for a corrupt replica
+	State    State
+	Stale    bool // the replica counts as corrupt because of its generation stamp or length
+	Verified bool // the replica was written or verified since its DataNode registered
+	Moved    bool // the replica is excess because a balancer has copied it elsewhere
+	// DigestUnverified is set if the replica has yet to be compared with the SHA-256 digest that
+	// its RAID-5 parity group records.
+	DigestUnverified bool
+}
+
+// Block is a complete block with its replicas, none of which is Gone.
+type Block struct {
+	dfs.Block
+	Kind        dfs.BlockKind
+	Policy      uint8 // storage policy ID
+	Leaving     bool  // the block is being replicated so that it can leave its parity group
+	Replication int   // number of replicas that the block needs now
+	Replicas    []Replica
+	OnlyTarget  *Node // if set, the only DataNode that may receive a new replica
+	DeleteHint  *Node // if set, the DataNode whose replica a balancer wants deleted
+
+	// Home is the volume of a live replica whose DataNode is home to no other block of the stripe,
+	// or nil if there is none. It is set by Stripe.Analyze, as is Readable.
+	Home     *Volume
+	Readable bool // some replica is readable
+	counts   [numStates]uint16
+}
+
+// Count returns the number of the block's replicas that are in the given state.
+func (b *Block) Count(state State) int { return int(b.counts[state]) }
+
+// CountReadable returns the number of the block's readable replicas.
+func (b *Block) CountReadable() (count int) {
+	for state := Live; state.IsReadable(); state++ {
+		count += b.Count(state)
+	}
+	return count
+}
+
+// IsDeleted reports whether the block's file is gone. RAID-5 keeps such a block until the parity
+// has been encoded without it.
+func (b *Block) IsDeleted() bool { return b.Kind == dfs.BlockOfDeletedFile }
+
+// HasReplicaOn reports whether n has a replica of the block, in any state.
+func (b *Block) HasReplicaOn(n *Node) bool {
+	return slices.ContainsFunc(b.Replicas, func(r Replica) bool { return r.Node == n })
+}
+
+// LiveVolumes returns the volumes of the block's live replicas.
+func (b *Block) LiveVolumes() (volumes []*Volume) {
+	for _, r := range b.Replicas {
+		if r.State == Live {
+			volumes = append(volumes, r.Volume)
+		}
+	}
+	return volumes
+}
+
+// IsReadableFrom reports whether a volume that satisfies match has a readable replica.
+func (b *Block) IsReadableFrom(match func(*Volume) bool) bool {
+	return slices.ContainsFunc(b.Replicas, func(r Replica) bool {
+		return r.State.IsReadable() && match(r.Volume)
+	})
+}
+
+// Stripe is a set of blocks that protect each other: a RAID-5 parity group, an erasure-coded block
+// group, or a single replicated block. Call Analyze after filling it in, before any other method.
+type Stripe struct {
+	Cluster *Cluster
+	Parity  *dfs.ParityGroup // set for RAID-5; Blocks holds the parity block, then the data blocks
+	EC      *dfs.Stripe      // set for erasure coding; Blocks holds the non-empty internal blocks
+	Blocks  []Block
+
+	Lost     int // number of blocks without a readable replica; set by Analyze
+	homeless int // number of blocks without a DataNode of their own
+}
+
+// Tolerance returns how many blocks the stripe can lose without losing data.
+func (s *Stripe) Tolerance() int {
+	switch {
+	case s.EC != nil:
+		return s.EC.Policy.Parity
+	case s.Parity != nil:
+		return 1
+	}
+	return 0
+}
+
+// IsRecoverable reports whether every block is readable or can be reconstructed.
+func (s *Stripe) IsRecoverable() bool { return s.Lost <= s.Tolerance() }
+
+// IsHealthy reports whether every block has a live replica on a DataNode of its own, on a volume
+// that has sent its full block report.
+func (s *Stripe) IsHealthy() bool {
+	return s.CountBlocks(func(b *Block) bool { return b.Home == nil || !b.Home.FullyReported }) == 0
+}
+
+// CountBlocks returns the number of blocks that satisfy match.
+func (s *Stripe) CountBlocks(match func(*Block) bool) (count int) {
+	for i := range s.Blocks {
+		if match(&s.Blocks[i]) {
+			count++
+		}
+	}
+	return count
+}
+
+// FindBlock returns the first block that satisfies match, or nil.
+func (s *Stripe) FindBlock(match func(*Block) bool) *Block {
+	for i := range s.Blocks {
+		if match(&s.Blocks[i]) {
+			return &s.Blocks[i]
+		}
+	}
+	return nil
+}
+
+// BlockByID returns the block with the given ID, or nil.
+func (s *Stripe) BlockByID(id dfs.BlockID) *Block {
+	return s.FindBlock(func(b *Block) bool { return b.ID == id })
+}
+
+// BlockAssignedTo returns the block whose Home is on n, or nil.
+func (s *Stripe) BlockAssignedTo(n *Node) *Block {
+	return s.FindBlock(func(b *Block) bool { return b.Home != nil && b.Home.Node == n })
+}
+
+// Analyze counts the replicas, and gives as many blocks as possible a DataNode of their own. It
+// computes a maximum bipartite matching, because a greedy choice would cause needless copies:
+//
+//	A on nodes 1, 2     B on node 1     C on nodes 2, 3
+//	A takes 1; B needs 1, so A moves to 2; C takes 3
+func (s *Stripe) Analyze() {
+	s.Lost = 0
+	s.homeless = 0
+	for i := range s.Blocks {
+		s.Blocks[i].countReplicas()
+		if !s.Blocks[i].Readable {
+			s.Lost++
+		}
+	}
+	// Blocks that stay in the stripe choose first.
+	for _, departing := range [...]bool{false, true} {
+		for i := range s.Blocks {
+			b := &s.Blocks[i]
+			var visited []*Node
+			if (b.Leaving || b.IsDeleted()) == departing && !s.assignNode(b, &visited) {
+				s.homeless++
+			}
+		}
+	}
+}
+
+// countReplicas recomputes the block's counts. Two live replicas on one DataNode count as one.
+func (b *Block) countReplicas() {
+	b.counts = [numStates]uint16{}
+	b.Home = nil
+	b.Readable = false
+	for i := range b.Replicas {
+		r := &b.Replicas[i]
+		for _, earlier := range b.Replicas[:i] {
+			if r.State == Live && earlier.State == Live && earlier.Node == r.Node {
+				r.State = Duplicate
+			}
+		}
+		b.counts[r.State]++
+		b.Readable = b.Readable || r.State.IsReadable()
+	}
+}
+
+// assignNode sets b.Home by an augmenting path, reassigning other blocks if necessary, and reports
+// whether it succeeded. visited holds the contested DataNodes that the search has already tried.
+func (s *Stripe) assignNode(b *Block, visited *[]*Node) bool {
+	replicas := b.Replicas
+	if len(s.Blocks) > 1 && b.Count(Live) > 1 {
+		live := b.LiveVolumes()
+		replicas = slices.Clone(replicas)
+		slices.SortStableFunc(replicas, func(x, y Replica) int {
+			return cmp.Compare(s.deletionScore(b, x, live), s.deletionScore(b, y, live))
+		})
+	}
+	for _, r := range replicas {
+		if r.State != Live || slices.Contains(*visited, r.Node) {
+			continue
+		}
+		if other := s.BlockAssignedTo(r.Node); other != nil {
+			*visited = append(*visited, r.Node)
+			if !s.assignNode(other, visited) {
+				continue
+			}
+		}
+		b.Home = r.Volume
+		return true
+	}
+	return false
+}
+
+// ReconstructCommand returns the command that computes b from the other blocks of its parity group
+// or block group. The caller adds the target.
+//
+// All readable blocks are listed, so that a DataNode can tolerate a failed source and verify the
+// result. Internal blocks that only stale DataNodes have come last.
+func (s *Stripe) ReconstructCommand(b *Block) dfs.Command {
+	c := dfs.Command{Kind: dfs.CmdReconstruct, Block: b.Block, NewLength: -1, Stripe: s.EC}
+	isFresh := func(v *Volume) bool { return !s.Cluster.IsStale(v.Node) }
+	var last []dfs.BlockSource
+	for i := range s.Blocks {
+		other := &s.Blocks[i]
+		sum := s.LoggedChecksums(other)
+		source := dfs.BlockSource{Block: other.Block, CRC: sum.CRC, HasCRC: sum.HasCRC, Digest: sum.Digest}
+		source.Targets = ReadableLocations(other.Replicas, func(v *Volume) bool { return v == other.Home })
+		switch {
+		case other == b:
+			c.Sum = sum
+		case !other.Readable:
+		case s.EC != nil && !other.IsReadableFrom(isFresh):
+			last = append(last, source)
+		default:
+			c.Sources = append(c.Sources, source)
+		}
+	}
+	c.Sources = append(c.Sources, last...)
+	return c
+}
+
+// LoggedChecksums returns the checksums that the edit log records for a block of a parity group,
+// and the zero value for any other block.
+func (s *Stripe) LoggedChecksums(b *Block) dfs.BlockSum {
+	g := s.Parity
+	if g == nil {
+		return dfs.BlockSum{}
+	}
+	p := dfs.ParityMember{CRC: g.CRC, Checksum: dfs.ChecksumCRC32C, BytesPer: 512, Digest: g.Digest}
+	for _, member := range g.Members {
+		if member.Block.ID == b.ID {
+			p = member
+		}
+	}
+	return dfs.BlockSum{Checksum: p.Checksum, BytesPer: p.BytesPer, CRC: p.CRC, HasCRC: true, Digest: p.Digest}
+}
+
+// ReadableLocations returns the locations of the readable replicas, the preferred ones first.
+func ReadableLocations(replicas []Replica, isPreferred func(*Volume) bool) (list []dfs.Target) {
+	for _, r := range replicas {
+		switch {
+		case !r.State.IsReadable():
+		case isPreferred(r.Volume):
+			list = slices.Insert(list, 0, r.ToCommandTarget())
+		default:
+			list = append(list, r.ToCommandTarget())
+		}
+	}
+	return list
+}
