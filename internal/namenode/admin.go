@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/namenode/planner"
 )
 
 // SoftwareVersion is the version reported to DataNodes and clients.
@@ -28,7 +28,7 @@ func (n *NameNode) FsStats() dfs.FsStats {
 		Capacity: s.Capacity, Used: s.Used, Remaining: s.Remaining,
 		UnderReplicated: s.Blocks.LowRedundancy, Corrupt: s.Blocks.Corrupt, Missing: s.Blocks.Missing,
 		MissingReplOne: s.Blocks.MissingReplOne, BlocksInFuture: s.Blocks.FutureBytes, PendingDeletion: s.Blocks.PendingDeletion,
-		HighestPriority: s.Blocks.ByPriority[blockmanager.PriorityHighest], Groups: s.Stripes.GroupStats,
+		HighestPriority: s.Blocks.ByPriority[planner.PriorityHighest], Groups: s.Stripes.GroupStats,
 	}
 }
 

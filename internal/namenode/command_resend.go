@@ -85,29 +85,3 @@ func (l *heartbeatResponse) RecordCommandsAndUnlock(req *control.HeartbeatReques
 	}
 	l.mu.Unlock()
 }
-
-// balancerBandwidth holds the balancer bandwidth set by an administrator, and tracks which
-// DataNodes have received it.
-type balancerBandwidth struct {
-	mu    sync.Mutex
-	bytes int64
-	sent  map[string]bool // UUIDs of DataNodes that got the bandwidth; nil if never set
-}
-
-// Set sets the bandwidth in bytes per second and marks it as pending for all DataNodes.
-func (b *balancerBandwidth) Set(bytes int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.bytes, b.sent = bytes, map[string]bool{}
-}
-
-// takePendingBandwidth returns the balancer bandwidth, once per DataNode after each change.
-func (b *balancerBandwidth) takePendingBandwidth(node string) (int64, bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.sent == nil || b.sent[node] {
-		return 0, false
-	}
-	b.sent[node] = true
-	return b.bytes, true
-}

@@ -157,9 +157,6 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		commands[i].PoolID = n.cluster.PoolID
 	}
 	reply.Commands = commands
-	if bytes, ok := n.balancerBandwidth.takePendingBandwidth(req.UUID); ok {
-		reply.Commands = append(reply.Commands, dfs.Command{Kind: dfs.CmdBandwidth, NewLength: -1, Value: bytes})
-	}
 	return reply, nil
 }
 
@@ -173,7 +170,7 @@ func (n *NameNode) SetBalancerBandwidth(c *dfs.Caller, bytesPerSecond int64) err
 	if bytesPerSecond < 0 {
 		return dfs.Errorf(dfs.IllegalArgument, "Bandwidth should be a positive integer, not %d", bytesPerSecond)
 	}
-	n.balancerBandwidth.Set(bytesPerSecond)
+	n.blocks.SetBalancerBandwidth(bytesPerSecond)
 	r.addAuditEntry(nil, "setBalancerBandwidth", "", "", nil)
 	return nil
 }
@@ -246,6 +243,9 @@ func (n *NameNode) IncrementalReport(ctx context.Context, req *control.Increment
 	}
 	n.nsMu.RLock()
 	err := n.blocks.ProcessIncrementalReport(n.now(), req.UUID, req.Events)
+	if err == nil && len(req.Results) > 0 {
+		n.blocks.ProcessCommandResults(n.now(), req.UUID, req.Results)
+	}
 	n.nsMu.RUnlock()
 	if n.safeMode.IsOn() {
 		n.leaveStartupSafeModeIfReady()

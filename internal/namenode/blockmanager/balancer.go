@@ -1,6 +1,11 @@
 package blockmanager
 
-import "redoubt/dfs"
+import (
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+)
 
 // MovableBlocksQuery selects the blocks of a DataNode that a balancer could move.
 type MovableBlocksQuery struct {
@@ -54,34 +59,55 @@ func (m *Manager) BlockIDScanRangeSize() uint64 {
 // block group.
 func (m *Manager) describeBlockIfMovable(id dfs.BlockID, n *node, q *MovableBlocksQuery) (b dfs.BlockWithLocations, ok bool) {
 	r := m.replicas.lookupRecord(id)
-	if r == nil || r.flags&(flagOpen|flagRepair) != 0 || !m.replicas.hasMovableReplica(r, n, q.Type) {
+	if r == nil || r.flags&(flagOpen|flagRepair) != 0 || !m.replicas.hasReplicaOnNode(r, n) {
 		return b, false
 	}
-	f, known := m.blockMetaWithRequiredReplication(id)
-	if !known || f.State != dfs.BlockCompleted {
+	s, block := m.loadBlock(id)
+	if block == nil {
 		return b, false
 	}
-	b.Block = (dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length})
-	if id.IsStriped() {
-		b.Block, _ = m.src.BlockGroupAndECPolicy(f.Group)
-		b.Data, b.CellSize = f.EC.Data, f.EC.CellSize
+	isKept := func(r planner.Replica) bool { return r.State.IsReadable() && r.State != planner.Excess }
+	i := slices.IndexFunc(block.Replicas, func(r planner.Replica) bool {
+		return r.Node == &n.Node && isKept(r) && r.FullyReported && (q.Type == 0 || r.Report.Type == q.Type)
+	})
+	b.Block = block.Block
+	if s.EC != nil {
+		b.Block = s.EC.Group
+		b.Data, b.CellSize = s.EC.Policy.Data, s.EC.Policy.CellSize
 	}
-	if b.Length < q.MinSize || f.Group != 0 && !m.groups.HasMoveTargetNode(id, f) {
+	if i < 0 || b.Length < q.MinSize {
 		return b, false
 	}
-	var blockBuf singleBlockBuffer
-	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b.Block) {
-		var buf slotBuffer
-		for _, sl := range m.replicas.appendReplicaSlots(buf[:0], m.replicas.lookupRecord(u.ID)) {
-			if s := m.replicas.storageOfReplica(sl); !s.Lost && s.node.Alive && sl&(slotCorrupt|slotExcess) == 0 {
-				b.Nodes = append(b.Nodes, s.node.ID.UUID)
-				b.Storages = append(b.Storages, s.Report.UUID)
-				b.Types = append(b.Types, s.Report.Type)
-				if id.IsStriped() {
-					b.Indices = append(b.Indices, byte(u.ID.Index()))
-				}
+	isTarget := func(to *planner.Node) bool { return s.CanMove(block, block.Replicas[i].Volume, to) }
+	isSettled := block.Count(planner.Live) == 1 && !block.Leaving && !block.IsDeleted()
+	if s.Tolerance() > 0 && !(isSettled && slices.ContainsFunc(m.cluster.Nodes, isTarget)) {
+		return b, false
+	}
+	for _, part := range s.Blocks {
+		for _, r := range part.Replicas {
+			if part.ID.Group() != b.ID || !isKept(r) {
+				continue
+			}
+			b.Nodes = append(b.Nodes, r.Node.ID.UUID)
+			b.Storages = append(b.Storages, r.Report.UUID)
+			b.Types = append(b.Types, r.Report.Type)
+			if s.EC != nil {
+				b.Indices = append(b.Indices, byte(part.ID.Index()))
 			}
 		}
 	}
 	return b, true
+}
+
+// balancerBandwidth is the bandwidth limit that an administrator has set for balancer moves.
+type balancerBandwidth struct {
+	bytesPerSecond int64
+	version        int // number of times that the limit was set
+}
+
+// SetBalancerBandwidth sends a new limit to each DataNode with its next heartbeat.
+func (m *Manager) SetBalancerBandwidth(bytesPerSecond int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.bandwidth = balancerBandwidth{bytesPerSecond, m.bandwidth.version + 1}
 }

@@ -98,8 +98,9 @@ func (s *BlockGroupScrubber) IsBehind(m *Manager, fraction, minBacklog float64) 
 // it scheduled. It examines at most limit block groups, and skips any that has lost an internal
 // block.
 func (s *BlockGroupScrubber) ScheduleScrubs(m *Manager, now time.Time, fraction float64, limit int) (scheduled int) {
-	g, unlock := m.lockParityGroups(now)
-	defer unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
 	t := &m.replicas
 	s.backlog = min(s.backlog+fraction*float64(t.groups), float64(t.groups))
 	for budget := scrubBudget; s.backlog >= 1 && limit > 0 && budget > 0 && !m.areRepairsAndDeletionsSuspended(); budget-- {
@@ -120,7 +121,7 @@ func (s *BlockGroupScrubber) ScheduleScrubs(m *Manager, now time.Time, fraction 
 			}
 			s.backlog--
 			limit--
-			if g.ScheduleScrub(id) {
+			if m.scheduleScrub(id) {
 				scheduled++
 			}
 		}

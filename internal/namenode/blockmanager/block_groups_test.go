@@ -417,14 +417,14 @@ func TestZeroMaxStreamsDisablesRepair(t *testing.T) {
 	for range 8 {
 		w.createBlock(3)
 	}
-	w.m.cfg.Repair.MaxStreams = -1
+	require.NoError(t, w.m.Reconfigure(func(c *Config) { c.Repair.MaxStreams = -1 }))
 	w.killNodesWithRepairsPaused(w.nodeWithInternalBlock(g, 0))
 	w.m.SetRepairsPaused(false)
 	w.waitForRepairs()
 	st := w.m.Stats(w.now)
 	require.Equal(t, []int64{1, 0}, []int64{st.Stripes.Low, st.Blocks.Copied})
 	require.Greater(t, st.Blocks.LowRedundancy, int64(1))
-	w.m.cfg.Repair.MaxStreams = 2
+	require.NoError(t, w.m.Reconfigure(func(c *Config) { c.Repair.MaxStreams = 2 }))
 	w.waitForRepairs()
 	require.Zero(t, w.m.Stats(w.now).Blocks.LowRedundancy)
 }

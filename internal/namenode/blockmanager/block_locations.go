@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // randomLiveNodeOnHost returns a random live DataNode with the given IP address, or nil.
@@ -70,18 +71,14 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 	bad := 0
 	for pass := 0; pass < 2 && len(dst) == from; pass++ {
 		for _, sl := range slots {
-			s := m.replicas.storageOfReplica(sl)
-			if s.Lost || !s.node.Alive {
-				continue
-			}
-			if sl&slotCorrupt != 0 {
+			s, state := m.replicas.classifyReplica(sl)
+			switch {
+			case state.IsCorrupt():
 				bad++
-				continue
+			case state == planner.Excess && pass == 0: // returned only if there is no other replica
+			case state.IsReadable():
+				dst, keys = insertLocationSorted(dst, keys, from, s.location(), m.replicaSortKeyForReader(s, near, rk))
 			}
-			if sl&slotExcess != 0 && pass == 0 {
-				continue // an excess replica is returned only if there is no other
-			}
-			dst, keys = insertLocationSorted(dst, keys, from, s.location(), m.replicaSortKeyForReader(s, near, rk))
 		}
 	}
 	if r.flags&flagGroup != 0 {
@@ -91,7 +88,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 		return dst, false
 	}
 	for _, sl := range slots {
-		if s := m.replicas.storageOfReplica(sl); !s.Lost && s.node.Alive {
+		if s, state := m.replicas.classifyReplica(sl); state.IsCorrupt() {
 			dst = append(dst, s.location())
 		}
 	}
@@ -107,7 +104,7 @@ func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) ui
 	switch {
 	case n.Admin != dfs.AdminNormal:
 		key |= 1 << 63
-	case m.cfg.Place.AvoidStaleRead && m.isStale(n, m.now):
+	case m.cfg.Place.AvoidStaleRead && m.cluster.IsStale(&n.Node):
 		key |= 1 << 62
 	}
 	switch {
@@ -138,7 +135,7 @@ func (m *Manager) appendReconstructingDataNode(dst []dfs.ReplicaLoc, from int, i
 	if v == nil {
 		return dst
 	}
-	s := m.registry.storageForRAIDGroupVolume(v)
+	s := m.registry.storageOf(v)
 	for _, l := range dst[from:] {
 		if l.Node == s.node.info {
 			return dst

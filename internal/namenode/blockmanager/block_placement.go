@@ -2,10 +2,9 @@ package blockmanager
 
 import (
 	"slices"
-	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/namenode/planner"
 )
 
 // placement chooses targets like HDFS's BlockPlacementPolicyDefault. If a rule cannot be met, it
@@ -19,14 +18,9 @@ import (
 // The first, strict pass skips busy and stale nodes. If too few remain, a second pass allows them:
 // a block on a busy node is better than a failed write.
 type placement struct {
-	m         *Manager
-	now       time.Time
-	minFree   int64 // free bytes that a target storage must have
-	blockSize int64 // bytes reserved for each block scheduled to a storage
-	policy    uint8
-	// repair is set when targets are chosen for re-replication. The writer field is then the source
-	// DataNode.
-	repair     bool
+	m          *Manager
+	blockSize  int64 // bytes reserved for each block scheduled to a storage
+	policy     uint8
 	writer     *node // the writer's DataNode; nil if unknown or there is none
 	noLocal    bool  // avoid the writer's node if possible
 	exclude    []*node
@@ -40,20 +34,20 @@ type placement struct {
 	fellBack bool
 	// eligible reports whether a DataNode may hold this block of a RAID-5 parity group. If it is
 	// nil, every DataNode may.
-	eligible func(*raidgroup.Node) bool
+	eligible func(*planner.Node) bool
 	grouped  bool // whether the block will join a RAID-5 parity group
 }
 
 // newPlacement returns a placement for a block of the given size and storage policy.
-func (m *Manager) newPlacement(now time.Time, size int64, policy uint8) *placement {
-	return &placement{m: m, now: now, minFree: max(1, size) * int64(max(1, m.cfg.Place.MinBlocks)), blockSize: max(1, size), policy: policy}
+func (m *Manager) newPlacement(size int64, policy uint8) *placement {
+	return &placement{m: m, blockSize: size, policy: policy}
 }
 
 // ChooseTargets returns up to r.Count storages for new replicas, in pipeline order.
 func (m *Manager) ChooseTargets(r *PlaceRequest) []dfs.Target {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p := m.newPlacement(m.now, r.Size, r.Policy)
+	p := m.newPlacement(r.Size, r.Policy)
 	p.favored, p.noLocal = r.Favored, r.NoLocal
 	if r.Writer.IsValid() {
 		p.writer = m.randomLiveNodeOnHost(r.Writer.Unmap())
@@ -91,8 +85,8 @@ func (m *Manager) ChooseTargets(r *PlaceRequest) []dfs.Target {
 // chooseStripedTargets chooses one DataNode for each internal block of a block group, spreading
 // them evenly over the racks.
 func (p *placement) chooseStripedTargets(count int) []*storage {
-	perRack := max(1, count/max(1, p.m.groups.RackCount()))
-	p.eligible = func(n *raidgroup.Node) bool {
+	perRack := max(1, count/max(1, len(p.m.cluster.Racks)))
+	p.eligible = func(n *planner.Node) bool {
 		sameRack := 0
 		for _, s := range p.chosen {
 			if s.node.Rack == n.Rack {
@@ -116,7 +110,7 @@ func (p *placement) chooseDataAndParityNodes(k int) bool {
 	g := p.m.groups
 	p.grouped = true
 	defer func() { p.grouped, p.eligible = false, nil }()
-	var writer *raidgroup.Node
+	var writer *planner.Node
 	if p.writer != nil {
 		writer = &p.writer.Node
 	}
@@ -124,7 +118,7 @@ func (p *placement) chooseDataAndParityNodes(k int) bool {
 		p.strict = strict
 		for _, parityNode := range g.RankParityNodes(k, writer, strict) {
 			p.chosen, p.eligible = p.chosen[:0], nil
-			p.types = requiredStorageTypes(p.policy, 2)
+			p.types = planner.RequiredStorageTypes(p.policy, 2)
 			p.computeLoadAndRackLimits(2)
 			if !p.tryNodeAsTarget(p.m.registry.nodes[parityNode.ID.UUID]) {
 				continue
@@ -143,7 +137,11 @@ func (p *placement) chooseDataAndParityNodes(k int) bool {
 // chooseTargets chooses up to count more storages and returns them.
 func (p *placement) chooseTargets(count int) []*storage {
 	before := len(p.chosen)
-	p.types = missingStorageTypes(p.policy, before+count, p.chosen)
+	var existing []*planner.Volume
+	for _, s := range p.chosen {
+		existing = append(existing, &s.Volume)
+	}
+	_, p.types = planner.MatchStorageTypes(p.policy, before+count, existing)
 	if len(p.types) > count {
 		p.types = p.types[:count]
 	}
@@ -181,8 +179,8 @@ func (p *placement) computeLoadAndRackLimits(total int) {
 	}
 	// As in HDFS, a rack gets an even share of the replicas plus one, and never all of them.
 	p.maxPerRack = total
-	if m.groups.RackCount() > 1 && total > 1 {
-		p.maxPerRack = (total-1)/m.groups.RackCount() + 2
+	if len(m.cluster.Racks) > 1 && total > 1 {
+		p.maxPerRack = (total-1)/len(m.cluster.Racks) + 2
 		if p.maxPerRack == total {
 			p.maxPerRack--
 		}
@@ -207,10 +205,10 @@ func (p *placement) addTargetsUntilEnough(total int) {
 func (p *placement) chooseNextTarget() bool {
 	switch len(p.chosen) {
 	case 0:
-		if !p.repair && !p.noLocal && p.writer != nil && p.tryNodeAsTarget(p.writer) {
+		if !p.noLocal && p.writer != nil && p.tryNodeAsTarget(p.writer) {
 			return true
 		}
-		if !p.repair && p.writer != nil && p.chooseRandomTarget(p.writer.rack, nil) {
+		if p.writer != nil && p.chooseRandomTarget(p.writer.rack, nil) {
 			return true
 		}
 		return p.chooseRandomTarget(nil, nil)
@@ -220,9 +218,6 @@ func (p *placement) chooseNextTarget() bool {
 		first, second := p.chosen[0].node.rack, p.chosen[1].node.rack
 		if first == second {
 			return p.chooseRandomTarget(nil, first) || p.chooseRandomTarget(nil, nil)
-		}
-		if p.repair {
-			return p.chooseRandomTarget(p.writer.rack, nil) || p.chooseRandomTarget(nil, nil)
 		}
 		return p.chooseRandomTarget(second, nil) || p.chooseRandomTarget(nil, nil)
 	}
@@ -284,8 +279,8 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 		if i > 0 && t == p.types[i-1] {
 			continue
 		}
-		if s := p.chooseStorage(n, t); s != nil {
-			p.chosen = append(p.chosen, s)
+		if v := p.m.cluster.ChooseVolume(&n.Node, t, p.blockSize, p.m.rng.Uint64()); v != nil {
+			p.chosen = append(p.chosen, n.storages[slices.Index(n.Volumes, v)])
 			p.types = slices.Delete(p.types, i, i+1)
 			return true
 		}
@@ -297,51 +292,22 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 // used anyway if they make up more than StaleRatio of the cluster.
 func (p *placement) shouldAvoidStaleNode(n *node) bool {
 	m := p.m
-	if !m.cfg.Place.AvoidStaleWrite || !m.isStale(n, p.now) {
+	if !m.cfg.Place.AvoidStaleWrite || !m.cluster.IsStale(&n.Node) {
 		return false
 	}
 	stale := 0
 	for _, o := range m.registry.live {
-		if m.isStale(o, p.now) {
+		if m.cluster.IsStale(&o.Node) {
 			stale++
 		}
 	}
 	return float64(stale) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
 }
 
-// chooseStorage returns a storage of the given type on the DataNode, or nil if none has enough
-// space. The choice is random, weighted by free space, so a new disk gets more blocks but not all.
-func (p *placement) chooseStorage(n *node, t dfs.StorageType) *storage {
-	var best *storage
-	var sum int64
-	if p.repair && n.Reporting {
-		return nil // the DataNode's block report is outstanding, so it may already have this block
-	}
-	for _, s := range n.storages {
-		if s.Report.Type != t {
-			continue
-		}
-		free := s.Report.Remaining - (s.scheduled[0]+s.scheduled[1])*p.blockSize
-		if free < p.minFree {
-			continue
-		}
-		share := free/p.minFree + 1
-		sum += share
-		if best == nil || p.m.rng.Int64N(sum) < share {
-			best = s
-		}
-	}
-	return best
-}
-
 // useFallbackStorageTypes replaces the unavailable storage types with the policy's fallback types,
 // and reports whether any changed.
 func (p *placement) useFallbackStorageTypes() bool {
-	policy := storagePolicyOrDefault(p.policy)
-	list := policy.CreationFallback
-	if p.repair {
-		list = policy.ReplicationFallback
-	}
+	list := planner.StoragePolicy(p.policy).CreationFallback
 	changed := false
 	for i, t := range p.types {
 		for _, alt := range list {
@@ -352,38 +318,6 @@ func (p *placement) useFallbackStorageTypes() bool {
 		}
 	}
 	return changed
-}
-
-// storagePolicyOrDefault returns the storage policy with the given ID, or HOT if there is none.
-func storagePolicyOrDefault(id uint8) dfs.Policy {
-	if p, ok := dfs.PolicyByID(id); ok {
-		return p
-	}
-	p, _ := dfs.PolicyByID(dfs.PolicyHot)
-	return p
-}
-
-// requiredStorageTypes returns the storage types of n replicas under a policy.
-func requiredStorageTypes(policy uint8, n int) []dfs.StorageType {
-	creation := storagePolicyOrDefault(policy).Creation
-	types := make([]dfs.StorageType, 0, max(0, n))
-	for i := range max(0, n) {
-		types = append(types, creation[min(i, len(creation)-1)])
-	}
-	return types
-}
-
-// missingStorageTypes returns the storage types that n replicas need beyond those in have.
-func missingStorageTypes(policy uint8, n int, have []*storage) []dfs.StorageType {
-	types := requiredStorageTypes(policy, n)
-	for _, s := range have {
-		if i := slices.Index(types, s.Report.Type); i >= 0 {
-			types = slices.Delete(types, i, i+1)
-		} else if len(types) > 0 {
-			types = types[:len(types)-1]
-		}
-	}
-	return types
 }
 
 // sortPipelineByDistance orders the storages so that each hop, beginning at start, is as short as

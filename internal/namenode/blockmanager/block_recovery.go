@@ -220,7 +220,7 @@ func storagesWithHealthyReplica(t *blocksMap, id dfs.BlockID) (list []*storage) 
 	}
 	var buf slotBuffer
 	for _, sl := range t.appendReplicaSlots(buf[:0], r) {
-		if s := t.storageOfReplica(sl); sl&slotCorrupt == 0 && !s.Lost {
+		if s, state := t.classifyReplica(sl); state.IsReadable() {
 			list = append(list, s)
 		}
 	}
@@ -247,7 +247,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	case rec.Block.ID.IsStriped():
 		live = m.prepareStripedRecovery(&c)
 	case rec.Source.ID != 0:
-		live = storagesOnLiveNodes(storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
+		live = storagesWithHealthyReplica(&m.replicas, rec.Source.ID)
 	default:
 		live = storagesOnLiveNodes(m.upToDateReplicaStorages(o))
 	}
@@ -270,13 +270,11 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	primary := o.chooseRecoveryPrimary(live)
 	if rec.Source.ID != 0 {
 		c.Sources = []dfs.BlockSource{{Block: rec.Source, Targets: c.Targets}}
-		c.Targets = m.chooseTruncateCopyTargets(now, rec.Block, primary)
+		c.Targets = m.chooseTruncateCopyTargets(rec.Block, primary)
 	}
-	if o.primary != nil {
-		o.primary.commands = slices.DeleteFunc(o.primary.commands, func(c dfs.Command) bool { return c.Kind == dfs.CmdRecover && c.Block.ID == o.id })
-	}
+	m.removeOperation(m.pending.find(dfs.CmdRecover, o.primary, o.id))
 	o.recoveryID, o.primary = rec.ID, primary
-	primary.commands = append(primary.commands, c)
+	m.scheduleCommand(primary, c)
 	return true
 }
 
@@ -332,4 +330,24 @@ func (b *openBlock) chooseRecoveryPrimary(live []*storage) *node {
 		}
 	}
 	return primary
+}
+
+// chooseTruncateCopyTargets chooses the targets of a copy-on-truncate block, primary DataNode
+// first. The copy gets full replication immediately, because the file is closed right afterwards.
+func (m *Manager) chooseTruncateCopyTargets(b dfs.Block, primary *node) (targets []dfs.Target) {
+	f, _ := m.src.Block(b.ID)
+	want := int(f.Replication)
+	if dfs.ParityGroupSize(f.Policy) > 0 {
+		want = 2 // a RAID-5 block has two replicas until parity protects it
+	}
+	p := m.newPlacement(b.Length, f.Policy)
+	p.writer, p.exclude = primary, []*node{primary}
+	if len(primary.storages) > 0 {
+		p.chosen = append(p.chosen, primary.storages[0])
+		targets = append(targets, primary.storages[0].ToCommandTarget())
+	}
+	for _, s := range p.chooseTargets(want - 1) {
+		targets = append(targets, s.ToCommandTarget())
+	}
+	return targets
 }

@@ -261,18 +261,12 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 			m.scheduleMarkCorrupt(s.node, b) // the DataNode may have missed the mark-corrupt command
 		}
 	}
-	if *sl&slotSent != 0 { // the replica still exists, so its deletion must be sent again
-		*sl &^= slotSent
-		m.queueInvalidation(s, b.ID, b.GenStamp, true)
-		if m.standby.enabled {
-			m.cancelInvalidation(b.ID, sl)
-		}
+	if *sl&slotSent != 0 {
+		m.requeueDeletion(b.ID, sl)
 	}
-	if bad, ok := m.replicas.findCorruptReplica(b.ID, s); ok && bad.stale && *sl&slotSent == 0 {
+	if bad, ok := m.replicas.findCorruptReplica(b.ID, s); ok && bad.stale {
 		// An up-to-date replica has replaced the stale one, so it is no longer corrupt.
-		*sl &^= slotCorrupt
-		m.forgetCorruptReplica(b.ID, r, s)
-		m.recomputeBlockSafeFlag(b.ID, r, true)
+		m.markReplicaHealthy(b.ID, r, sl)
 		m.evaluateBlockRedundancy(b.ID)
 	}
 }
@@ -289,8 +283,7 @@ func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.Re
 		return
 	}
 	if sl != nil && *sl&slotSent != 0 {
-		*sl &^= slotSent
-		m.queueInvalidation(s, b.ID, b.GenStamp, true)
+		m.requeueDeletion(b.ID, sl)
 	}
 	if state == dfs.ReplicaRBW && b.GenStamp < f.GenStamp && r.flags&flagOpen != 0 {
 		if p := m.open[b.ID].findReplica(s); p != nil && p.target {
@@ -376,7 +369,7 @@ func (m *Manager) processReplicaOnUnknownStorage(n *node, e dfs.ReplicaEvent) {
 			m.processDeletedReplica(s, e.Block)
 		}
 	case e.Kind == dfs.EventReceived && p != nil: // the target storage failed right after receiving the replica
-		p.removeFailedTarget(m, func(t *storage) bool { return t.node == n })
+		m.removeRepairTargets(p, func(t *storage) bool { return t.node == n })
 	}
 }
 
@@ -385,10 +378,7 @@ func (m *Manager) processReplicaOnUnknownStorage(n *node, e dfs.ReplicaEvent) {
 func (b *standbyState) clearCorruptMarkOfReplacedReplica(s *storage, r dfs.Block) {
 	m := b.m
 	if sl := m.replicas.findReplicaSlot(m.replicas.lookupRecord(r.ID), s.num); b.enabled && sl != nil && *sl&slotCorrupt != 0 {
-		*sl &^= slotCorrupt
-		m.forgetCorruptReplica(r.ID, m.replicas.lookupRecord(r.ID), s)
-		m.recomputeBlockSafeFlag(r.ID, m.replicas.lookupRecord(r.ID), true)
-		m.groups.OnReplicasChanged(r.ID)
+		m.markReplicaHealthy(r.ID, m.replicas.lookupRecord(r.ID), sl)
 	}
 }
 
@@ -415,7 +405,7 @@ func (m *Manager) forgetDuplicateReplicasOnNode(s *storage, id dfs.BlockID) {
 // older generation stamp than the known replica's.
 func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 	m.foreign.remove(s, b.ID)
-	delete(s.node.verifying, b.ID)
+	m.removeOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	if r == nil {
 		return

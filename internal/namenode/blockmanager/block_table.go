@@ -1,6 +1,9 @@
 package blockmanager
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+)
 
 // replicaSlot is a block's record of one replica. It packs the number of the replica's storage and
 // the replica's flags into one integer. The zero value is an unused slot.
@@ -55,15 +58,18 @@ const (
 	flagAtRisk   uint32 = 1 << 13 // the block is at risk because of stale DataNodes
 	flagInternal uint32 = 1 << 14 // an internal block: its ID has dfs.StripedBit
 
+	flagStuck uint32 = 1 << 15 // the block of a group needs a replica, but no DataNode is eligible
 	flagGroup uint32 = 1 << 16 // the block belongs to a parity group or block group
 	// flagNoFile is set if no file owns the block: it is a parity block or a deleted data block.
-	flagNoFile   uint32 = 1 << 17
-	flagParity   uint32 = 1 << 18 // the block is a parity block
-	flagDegraded uint32 = 1 << 19 // the block has no replica but can be reconstructed from parity
-	flagLost     uint32 = 1 << 20 // the block has no replica and cannot be reconstructed
-	flagStuck    uint32 = 1 << 21 // the block needs another replica, but no DataNode is eligible
+	flagNoFile      uint32 = 1 << 17
+	flagParity      uint32 = 1 << 18 // the block is a parity block
+	flagDegraded    uint32 = 1 << 19 // the block has no replica but can be reconstructed from parity
+	flagLost        uint32 = 1 << 20 // the block has no replica and cannot be reconstructed
+	flagCheckQueued uint32 = 1 << 21 // the group with this block's ID is queued for evaluation
 
-	markShift = 24 // first of the flag bits reserved for package raidgroup
+	waitShift        = 22
+	flagWait  uint32 = 15 << waitShift // mask for the block's planner.WaitReason
+	markShift        = 26              // first of the two flag bits reserved for package raidgroup
 
 	// Health flags of a whole block group, stored in the record of its internal block 0.
 	flagLow          uint32 = 1 << 28
@@ -73,6 +79,13 @@ const (
 
 	kindFlags = flagGroup | flagNoFile | flagParity
 )
+
+// repairPriority returns the block's low-redundancy queue, or planner.PriorityNone.
+func (r *blockRecord) repairPriority() int { return int(r.flags&flagPriority) - 1 }
+
+func (r *blockRecord) waitReason() planner.WaitReason {
+	return planner.WaitReason(r.flags & flagWait >> waitShift)
+}
 
 // plusOneOrMinusOne returns 1 if on is true, and -1 otherwise.
 func plusOneOrMinusOne(on bool) int64 {
@@ -200,6 +213,21 @@ func (t *blockTable) freeRecordIfEmpty(id dfs.BlockID, r *blockRecord) {
 	if r.slots[0] == 0 && r.flags&^(flagAtRisk|flagInternal) == flagUsed {
 		t.freeRecord(id)
 	}
+}
+
+// setFlag sets or clears a flag of a block, creating or freeing its record as needed. It reports
+// whether the flag changed.
+func (t *blockTable) setFlag(id dfs.BlockID, flag uint32, on bool) bool {
+	r := t.lookupRecord(id)
+	if r == nil && on {
+		r = t.getOrCreateRecord(id)
+	}
+	if r == nil || (r.flags&flag != 0) == on {
+		return false
+	}
+	r.flags ^= flag
+	t.freeRecordIfEmpty(id, r)
+	return true
 }
 
 // overflowSlotsAt returns the overflowSlots with the 1-based index n.

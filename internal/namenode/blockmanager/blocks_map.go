@@ -2,7 +2,7 @@ package blockmanager
 
 import (
 	"redoubt/dfs"
-	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/namenode/planner"
 )
 
 // blocksMap maps blocks to their replicas' storages, like HDFS's BlocksMap and CorruptReplicasMap.
@@ -17,7 +17,7 @@ type blocksMap struct {
 // newStorage adds a storage to DataNode n and assigns it an unused storage number. It returns nil
 // if there is none left.
 func (rs *blocksMap) newStorage(n *node) *storage {
-	s := &storage{node: n, Volume: raidgroup.Volume{Node: &n.Node}}
+	s := &storage{node: n, Volume: planner.Volume{Node: &n.Node}}
 	if k := len(rs.freeNums); k > 0 {
 		s.num, rs.freeNums = rs.freeNums[k-1], rs.freeNums[:k-1]
 		rs.storages[s.num-1] = s
@@ -28,11 +28,38 @@ func (rs *blocksMap) newStorage(n *node) *storage {
 		return nil
 	}
 	n.storages = append(n.storages, s)
+	n.Volumes = append(n.Volumes, &s.Volume)
 	return s
 }
 
 // storageOfReplica returns the storage that holds the replica in a slot, which must be in use.
 func (rs *blocksMap) storageOfReplica(s replicaSlot) *storage { return rs.storages[s&slotStorage-1] }
+
+// classifyReplica returns the storage and the state of the replica in a slot. It alone decides
+// whether a replica can be read, counted or copied.
+func (rs *blocksMap) classifyReplica(sl replicaSlot) (*storage, planner.State) {
+	s := rs.storageOfReplica(sl)
+	n := s.node
+	switch {
+	case s.Lost, !n.Alive && sl&(slotCorrupt|slotExcess) != 0:
+		return s, planner.Gone
+	case !n.Alive: // only a DataNode in maintenance keeps its storages while it is down
+		return s, planner.Offline
+	case sl&(slotCorrupt|slotExcess) == slotCorrupt:
+		return s, planner.Corrupt
+	case sl&slotCorrupt != 0:
+		return s, planner.Invalidated
+	case sl&slotSent != 0:
+		return s, planner.Deleting
+	case sl&slotExcess != 0:
+		return s, planner.Excess
+	case n.Admin == dfs.AdminNormal:
+		return s, planner.Live
+	case n.Admin == dfs.AdminDecommissioning, n.Admin == dfs.AdminDecommissioned:
+		return s, planner.Decommissioning
+	}
+	return s, planner.Maintenance
+}
 
 // findCorruptReplica returns the entry for a corrupt or stale replica on s, and whether there is
 // one.
@@ -45,49 +72,15 @@ func (rs *blocksMap) findCorruptReplica(id dfs.BlockID, s *storage) (corruptRepl
 	return corruptReplica{}, false
 }
 
-// areAllUnusableReplicasStale reports whether a block's unusable replicas are all stale, not
-// corrupt.
-func (rs *blocksMap) areAllUnusableReplicasStale(id dfs.BlockID) bool {
-	for _, b := range rs.corrupt[id] {
-		if !b.stale {
-			return false
-		}
-	}
-	return true
-}
-
 // countReadableReplicas counts the healthy replicas on live DataNodes, even decommissioning ones.
 func (rs *blocksMap) countReadableReplicas(r *blockRecord) (n int) {
 	var buf slotBuffer
 	for _, sl := range rs.appendReplicaSlots(buf[:0], r) {
-		if s := rs.storageOfReplica(sl); sl&slotCorrupt == 0 && !s.Lost && s.node.Alive {
+		if _, state := rs.classifyReplica(sl); state.IsReadable() {
 			n++
 		}
 	}
 	return n
-}
-
-// appendNonExcessReplicas appends the healthy, non-excess replicas to dst, one per live DataNode.
-func (rs *blocksMap) appendNonExcessReplicas(dst []replicaSlot, r *blockRecord) []replicaSlot {
-	var buf slotBuffer
-	for _, sl := range rs.appendReplicaSlots(buf[:0], r) {
-		s := rs.storageOfReplica(sl)
-		if sl&(slotCorrupt|slotExcess) == 0 && !s.Lost && s.node.Alive && !rs.containsHealthyReplicaOnNode(dst, s.node) {
-			dst = append(dst, sl)
-		}
-	}
-	return dst
-}
-
-// containsHealthyReplicaOnNode reports whether the slots include a healthy replica on the DataNode.
-// Two replicas on one DataNode count as one, and a delete command could remove both.
-func (rs *blocksMap) containsHealthyReplicaOnNode(slots []replicaSlot, n *node) bool {
-	for _, sl := range slots {
-		if sl&(slotExcess|slotCorrupt) == 0 && rs.storageOfReplica(sl).node == n {
-			return true
-		}
-	}
-	return false
 }
 
 // hasReplicaOnNode reports whether n has a replica of the block, in any state.
@@ -112,30 +105,6 @@ func (rs *blocksMap) findInternalBlockOnNode(id dfs.BlockID, n *node) dfs.BlockI
 		}
 	}
 	return id
-}
-
-// hasMovableReplica reports whether DataNode n has a healthy replica of the block on a storage of
-// type t that has sent its full block report. If t is 0, any storage type matches.
-func (rs *blocksMap) hasMovableReplica(r *blockRecord, n *node, t dfs.StorageType) bool {
-	var buf slotBuffer
-	for _, sl := range rs.appendReplicaSlots(buf[:0], r) {
-		s := rs.storageOfReplica(sl)
-		if s.node == n && !s.Lost && s.FullyReported && sl&(slotCorrupt|slotExcess) == 0 && (t == 0 || s.Report.Type == t) {
-			return true
-		}
-	}
-	return false
-}
-
-// hasReplicaOnRack reports whether the block has a healthy replica on rack rk.
-func (rs *blocksMap) hasReplicaOnRack(r *blockRecord, rk *rack) bool {
-	var buf slotBuffer
-	for _, sl := range rs.appendReplicaSlots(buf[:0], r) {
-		if s := rs.storageOfReplica(sl); !s.Lost && sl&(slotCorrupt|slotExcess) == 0 && s.node.rack == rk {
-			return true
-		}
-	}
-	return false
 }
 
 func (rs *blocksMap) freeBlockRecordIfEmpty(id dfs.BlockID) {

@@ -4,24 +4,20 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
-	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/namenode/planner"
 )
 
 // storage is one volume of a DataNode, like HDFS's DatanodeStorageInfo.
 type storage struct {
-	raidgroup.Volume
+	planner.Volume
 	// num is the small integer by which block records refer to this storage. It is reused once no
 	// replica refers to it.
-	num    replicaSlot
-	node   *node
-	blocks int64 // number of replicas recorded on this storage
-	// scheduled counts the blocks assigned to this storage but not yet reported, in the current and
-	// previous interval. Placement reserves their space, so as not to overfill the storage.
-	scheduled  [2]int64
+	num        replicaSlot
+	node       *node
+	blocks     int64 // number of replicas recorded on this storage
 	fullReport fullReportState
 }
 
@@ -45,7 +41,7 @@ type fullReportState struct {
 
 // node is the NameNode's record of a DataNode, like HDFS's DatanodeDescriptor.
 type node struct {
-	raidgroup.Node
+	planner.Node
 	addr          netip.Addr
 	rack          *rack
 	xceivers      uint32
@@ -63,13 +59,12 @@ type node struct {
 	needsFullReport       bool
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed
 	canMoveLocally        bool // the DataNode can move a replica between its own volumes
-	reportsVerification   bool // the DataNode also reports successful replica verifications
-	// verifying holds the start time of each pending dfs.CmdVerify.
-	verifying    map[dfs.BlockID]time.Time
-	wasStale     bool // whether the DataNode was stale at the last check
-	decommission decommissionProgress
-	livePos      int
-	rackPos      int
+	verifications         int  // number of pending dfs.CmdVerify commands
+	wasStale              bool // whether the DataNode was stale at the last check
+	bandwidthVersion      int  // the balancerBandwidth.version last sent to the DataNode
+	decommission          decommissionProgress
+	livePos               int
+	rackPos               int
 }
 
 // decommissionProgress tracks a node that is decommissioning or entering maintenance.
@@ -98,17 +93,6 @@ func (n *node) storageByUUID(uuid string) *storage {
 		}
 	}
 	return nil
-}
-
-// isDecommissioning reports whether the node is decommissioning or decommissioned. Its replicas can
-// be read and copied but do not count as live.
-func (n *node) isDecommissioning() bool {
-	return n.Admin == dfs.AdminDecommissioning || n.Admin == dfs.AdminDecommissioned
-}
-
-// isInMaintenance reports whether the DataNode is in or entering maintenance.
-func (n *node) isInMaintenance() bool {
-	return n.Admin == dfs.AdminEnteringMaintenance || n.Admin == dfs.AdminInMaintenance
 }
 
 // updateAwaitingBlockReportFlag sets n.Reporting if any storage still owes a full block report.
@@ -150,15 +134,15 @@ func (q *invalidationQueue) Pop() invalidation {
 const knownBlockBit = 1 << 63
 
 // incScheduledBlocks reserves space for a block that is being sent to the storage.
-func (s *storage) incScheduledBlocks() { s.scheduled[0]++ }
+func (s *storage) incScheduledBlocks() { s.Scheduled[0]++ }
 
 // decScheduledBlocks releases space reserved by incScheduledBlocks. A reservation that is never
 // released, because the writer used another storage, expires within two periods of rollInterval.
 func (s *storage) decScheduledBlocks() {
-	if s.scheduled[1] > 0 {
-		s.scheduled[1]--
-	} else if s.scheduled[0] > 0 {
-		s.scheduled[0]--
+	if s.Scheduled[1] > 0 {
+		s.Scheduled[1]--
+	} else if s.Scheduled[0] > 0 {
+		s.Scheduled[0]--
 	}
 }
 

@@ -13,21 +13,12 @@
 // during a call. Long work such as Tick and Report is split into batches, so that no lock is held
 // for more than about a millisecond.
 //
-// # Live replicas
+// # Repair
 //
-// A replica is live if it is finalized, has the block's generation stamp and length, is neither
-// corrupt nor excess, and is on a live DataNode that is in service. A block with fewer live
-// replicas than expected is in a low-redundancy queue, ordered by priority.
+// Package planner decides what each block needs, under every redundancy scheme. The Manager plans a
+// block whenever its replicas change, and again when it reaches the front of its low-redundancy
+// queue. Each resulting command is a pending operation until it has a result or times out.
 //
-// # Parity groups
-//
-// A separate package decides which blocks form a RAID-5 parity group and when a group changes. The
-// Manager owns its Groups value, notifies it of changes and queries it for the state of a block in
-// a group. Groups reads replica state back through an adapter.
-//
-// # Block groups
-//
-// Each internal block of a striped file's block group is tracked as a block with one replica. Block
-// groups are evaluated like parity groups, so both share the queues, the limits and the
-// invalidation rules.
+// Each internal block of an erasure-coded block group is tracked as a block with one replica.
+// Package raidgroup decides which blocks form a RAID-5 parity group, and when a group changes.
 package blockmanager

@@ -25,16 +25,6 @@ func (u internalBlockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 	return f, f.Length > 0 || f.State != dfs.BlockCompleted
 }
 
-// BlockGroupAndECPolicy returns a complete block group and its policy; nil if there is no such
-// group.
-func (u internalBlockSource) BlockGroupAndECPolicy(group dfs.BlockID) (dfs.Block, *dfs.ECPolicy) {
-	f, ok := u.Source.Block(group)
-	if !ok || f.State != dfs.BlockCompleted {
-		return dfs.Block{}, nil
-	}
-	return dfs.Block{ID: group, GenStamp: f.GenStamp, Length: f.Length}, f.EC
-}
-
 // expandToInternalBlocks appends a block group's internal blocks in index order, or b itself if it
 // is replicated. For a deleted block group it appends every possible index.
 func (u internalBlockSource) expandToInternalBlocks(dst []dfs.Block, b dfs.Block) []dfs.Block {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // CheckInvariants recomputes all of the Manager's counters from its records and returns an error
@@ -25,6 +26,7 @@ func (m *Manager) CheckInvariants() error {
 	}
 	c.expectEqual("replicas, safe blocks, excess replicas, records", [4]int64{m.totalReplicas, m.safe, m.excess, m.replicas.used}, [4]int64{c.total, c.safe, c.excess, c.used})
 	c.expectEqual("blocks by priority", m.queues.counts, c.levels)
+	c.expectEqual("blocks by wait reason", m.queues.waiting, c.waiting)
 	c.checkStorageCounters()
 	c.checkNodeCounters()
 	return errors.Join(c.errs...)
@@ -34,7 +36,8 @@ func (m *Manager) CheckInvariants() error {
 type invariantChecker struct {
 	m                         *Manager
 	errs                      []error
-	levels                    [QueueLevels]int64
+	levels                    [planner.NumPriorities]int64
+	waiting                   [planner.NumWaitReasons]int64
 	total, safe, excess, used int64
 	slots, unseen             map[*storage]int64
 }
@@ -78,13 +81,19 @@ func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
 	}{{"corrupt", flagCorrupt, bad > 0}, {"open", flagOpen, m.open[id] != nil}, {"pending reconstruction", flagRepair, m.repairs[id] != nil}} {
 		c.expectEqual(fmt.Sprint("flag of ", id, " ", f.name), r.flags&f.flag != 0, f.set)
 	}
+	if reason := r.waitReason(); reason != planner.NotWaiting {
+		c.waiting[reason]++
+	}
+	if o := m.open[id]; o != nil {
+		c.expectEqual(fmt.Sprint(id, " has a deadline for its pipeline"), m.pending.find(dfs.CmdNone, nil, id) != nil, o.complete)
+	}
 	if r.flags&flagSafe != 0 {
 		c.safe++
 		if f, ok := m.src.Block(id); ok { // a block deleted from the namespace may still have a record
 			c.expectEqual(fmt.Sprint("state of ", id, ", which is safe"), f.State, dfs.BlockCompleted)
 		}
 	}
-	if level := int(r.flags&flagPriority) - 1; level >= 0 {
+	if level := r.repairPriority(); level >= 0 {
 		c.levels[level]++
 	}
 }
@@ -109,7 +118,7 @@ func (c *invariantChecker) checkStorageCounters() {
 func (c *invariantChecker) checkNodeCounters() {
 	transfers := map[*node]int{}
 	for _, p := range c.m.repairs {
-		transfers[p.source]++
+		transfers[p.node]++
 	}
 	var removals int64
 	for _, n := range c.m.registry.nodes {

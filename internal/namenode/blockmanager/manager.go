@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
 )
 
@@ -25,6 +25,8 @@ type Manager struct {
 	// calls back through groupAdapter.
 	mu       sync.RWMutex
 	registry nodeRegistry
+	cluster  planner.Cluster // the live DataNodes, as the planner sees them
+	scratch  stripeBuffer    // used only by evaluateBlockRedundancy
 	replicas blocksMap
 	open     map[dfs.BlockID]*openBlock // blocks under construction or awaiting pipeline reports
 	foreign  foreignReplicas
@@ -34,6 +36,7 @@ type Manager struct {
 	groups    *raidgroup.Groups
 	grouped   groupState
 	mover     replicaMover
+	bandwidth balancerBandwidth
 	standby   standbyState
 	staleScan staleScanner
 	rng       *rand.Rand
@@ -56,14 +59,13 @@ type blockCounters struct {
 
 // pendingWork holds the outstanding repairs and invalidations.
 type pendingWork struct {
-	startup      bool // whether startup safe mode suspends repairs and invalidations
-	paused       bool // whether manual safe mode suspends repairs and invalidations
-	queues       lowRedundancyQueues
-	repairs      map[dfs.BlockID]*pendingRepair // repairs in progress, by block
-	repairsByAge fifo.Queue[*pendingRepair]     // repairs in timeout order; may include finished ones
-	lateBlocks   fifo.Queue[lateBlock]          // complete blocks awaiting reports from their pipeline
-	sweep        blockSweep
-	removals     int64 // total queued invalidations of all nodes
+	startup  bool // whether startup safe mode suspends repairs and invalidations
+	paused   bool // whether manual safe mode suspends repairs and invalidations
+	queues   lowRedundancyQueues
+	repairs  map[dfs.BlockID]*operation // the pending operations that are repairs, by block
+	pending  operationTable
+	sweep    blockSweep
+	removals int64 // total queued invalidations of all nodes
 }
 
 // blockSweep is the incremental scan over all block IDs. It removes the replicas of lost storages
@@ -167,8 +169,17 @@ func New(cfg Config, src Source) (*Manager, error) {
 	return m, nil
 }
 
-func (c *Config) parityEncodingLimits() raidgroup.Limits {
-	return raidgroup.Limits{Heartbeat: c.Liveness.Heartbeat, Stale: c.Liveness.Stale, Timeout: c.Repair.PendingTimeout, MaxStreams: c.Repair.MaxStreamsHard}
+func (c *Config) plannerSettings() planner.Settings {
+	return planner.Settings{
+		Heartbeat:      c.Liveness.Heartbeat,
+		Stale:          c.Liveness.Stale,
+		PendingTimeout: c.Repair.PendingTimeout,
+		MinReplication: c.MinReplication,
+		MaintenanceMin: c.MaintenanceMin,
+		MaxStreams:     c.Repair.MaxStreams,
+		MaxStreamsHard: c.Repair.MaxStreamsHard,
+		MinFreeBlocks:  c.Place.MinBlocks,
+	}
 }
 
 // Reconfigure applies change to the Liveness, Place and Repair settings. If the result is invalid,
@@ -182,7 +193,7 @@ func (m *Manager) Reconfigure(change func(*Config)) error {
 		return err
 	}
 	m.cfg = c
-	m.groups.SetLimits(c.parityEncodingLimits())
+	m.cluster.Settings = c.plannerSettings()
 	return nil
 }
 
@@ -214,11 +225,13 @@ func (m *Manager) Reset() {
 	m.registry.racks = map[string]*rack{}
 	m.registry.byHost = map[netip.Addr][]*node{}
 	m.grouped.inPlace = map[dfs.BlockID]*storage{}
-	m.groups = raidgroup.New(c.Parity, c.parityEncodingLimits(), c.Seed, m.src, groupAdapter{m})
+	m.pending = operationTable{byID: map[uint64]*operation{}, byKey: map[operationKey]*operation{}}
+	m.cluster = planner.Cluster{Settings: c.plannerSettings()}
+	m.groups = raidgroup.New(c.Parity, &m.cluster, c.Seed, m.src, groupAdapter{m})
 	m.standby, m.paused = standbyState{m: m, enabled: m.standby.enabled}, paused
 	m.open = map[dfs.BlockID]*openBlock{}
 	m.replicas.corrupt = map[dfs.BlockID][]corruptReplica{}
-	m.repairs = map[dfs.BlockID]*pendingRepair{}
+	m.repairs = map[dfs.BlockID]*operation{}
 	m.mover.m = m
 	m.mover.blocks = map[dfs.BlockID]*pendingMove{}
 	m.mover.tickets = map[uint64]TicketProgress{}
@@ -232,7 +245,7 @@ func (m *Manager) advanceClock(now time.Time) {
 	}
 	if now.After(m.now) {
 		m.now = now
-		m.groups.AdvanceClock(now)
+		m.cluster.Now = now
 	}
 }
 
@@ -253,7 +266,6 @@ func (m *Manager) SetStartupMode(now time.Time, on bool) {
 		return
 	}
 	m.startup = on
-	m.groups.SetStartupSafeMode(on)
 	if on {
 		return
 	}

@@ -7,16 +7,10 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/namenode/planner"
 )
 
 // This file handles DataNode registration, heartbeats, decommissioning and death.
-
-// isStale reports whether a DataNode has missed enough heartbeats to be stale. Its replicas still
-// count as live, but readers try them last and no other replica is deleted in their favor.
-func (m *Manager) isStale(n *node, now time.Time) bool {
-	return now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale
-}
 
 // RegisterDataNode adds or re-registers a DataNode, replacing any other with the same address and
 // port. Each of its storages must then send a full block report.
@@ -31,12 +25,12 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	}
 	n := m.registry.nodes[r.Node.UUID]
 	if n == nil {
-		n = &node{Node: raidgroup.Node{Admin: dfs.AdminNormal}}
+		n = &node{Node: planner.Node{Admin: dfs.AdminNormal}}
 		m.registry.nodes[r.Node.UUID] = n
 	} else {
 		m.registry.removeFromAddrIndexes(n)
-		m.abortRepairsFromSource(n)
-		m.groups.RemoveNode(&n.Node, false)
+		m.failCommands(func(other *node) bool { return other == n })
+		n.needsFullReport = false // it reports after registering anyway
 		m.removeLiveNode(n)
 	}
 	n.ID = r.Node
@@ -47,9 +41,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.LastHeartbeat = now
 	n.reportedUnknownBlocks = false
 	n.Unsettled = false
-	n.commands = nil
-	n.reportsVerification = r.Verifies
-	n.verifying = nil
+	n.CanVerify = r.Verifies
 	m.registry.byAddr[n.addressKey()] = n
 	m.registry.byHost[n.addr] = append(m.registry.byHost[n.addr], n)
 	m.addLiveNode(n, r.Location)
@@ -78,9 +70,11 @@ func (m *Manager) addLiveNode(n *node, name string) {
 	r.nodes = append(r.nodes, n)
 	n.Alive, n.livePos = true, len(m.registry.live)
 	m.registry.live = append(m.registry.live, n)
-	before := m.groups.RackCount()
-	m.groups.AddNode(&n.Node)
-	racks := m.groups.RackCount()
+	before := len(m.cluster.Racks)
+	m.cluster.Nodes = append(m.cluster.Nodes, &n.Node)
+	m.cluster.RecountRacks()
+	m.groups.ResetEncodeBackoff(&n.Node)
+	racks := len(m.cluster.Racks)
 	if racks > before && (racks == 2 || m.groups.ParityReplicaCount() > 0 || m.replicas.internalBlocks > 0) {
 		m.startRedundancyScan()
 	}
@@ -95,6 +89,8 @@ func (m *Manager) removeLiveNode(n *node) {
 	last := m.registry.live[len(m.registry.live)-1]
 	m.registry.live[n.livePos], last.livePos = last, n.livePos
 	m.registry.live = m.registry.live[:len(m.registry.live)-1]
+	m.cluster.Nodes = slices.DeleteFunc(m.cluster.Nodes, func(o *planner.Node) bool { return o == &n.Node })
+	m.cluster.RecountRacks()
 	r := n.rack
 	last = r.nodes[len(r.nodes)-1]
 	r.nodes[n.rackPos], last.rackPos = last, n.rackPos
@@ -111,6 +107,7 @@ func (m *Manager) updateStorages(n *node, reports []dfs.StorageReport) (added bo
 		i := slices.IndexFunc(reports, func(r dfs.StorageReport) bool { return r.UUID == s.Report.UUID })
 		if i < 0 || reports[i].Failed {
 			m.markStorageFailed(s)
+			m.dropLostRepairTargets()
 		}
 	}
 	for _, r := range reports {
@@ -148,6 +145,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	m.foreign.clearStorage(s)
 	n := s.node
 	n.storages = slices.DeleteFunc(n.storages, func(o *storage) bool { return o == s })
+	n.Volumes = slices.DeleteFunc(n.Volumes, func(v *planner.Volume) bool { return v.Lost })
 	n.updateAwaitingBlockReportFlag()
 	m.sweep.dirtyStorages++
 	m.finishReplicaRemovalIfDone(s)
@@ -175,9 +173,6 @@ func (m *Manager) finishReplicaRemovalIfDone(s *storage) {
 //	it returns                  it registers and reports, and excess replicas are deleted
 func (m *Manager) markDataNodeDead(n *node) {
 	m.removeLiveNode(n)
-	m.abortRepairsFromSource(n)
-	m.groups.RemoveNode(&n.Node, true)
-	n.commands = nil
 	if n.Admin != dfs.AdminInMaintenance {
 		for _, s := range slices.Clone(n.storages) {
 			m.markStorageFailed(s)
@@ -188,7 +183,9 @@ func (m *Manager) markDataNodeDead(n *node) {
 			n.Admin = dfs.AdminDecommissioned
 		}
 	}
-	m.abortRepairsToTarget(n)
+	m.dropLostRepairTargets()
+	m.failCommands(func(other *node) bool { return other == n })
+	m.groups.StopGroupingOnNode(&n.Node)
 	m.refreshDatanodeInfo(n)
 }
 
@@ -307,7 +304,7 @@ func (m *Manager) setAdminState(now time.Time, n *node, want dfs.AdminState) {
 	}
 	wasDown := n.Admin == dfs.AdminInMaintenance && !n.Alive
 	n.Admin = want
-	m.groups.UpdateAdminState(&n.Node)
+	m.cluster.RecountRacks()
 	if wasDown && n.rack != nil {
 		m.markDataNodeDead(n)
 	}

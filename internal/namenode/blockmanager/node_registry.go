@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/namenode/planner"
 )
 
 // nodeRegistry indexes the DataNodes and racks, like the maps of HDFS's DatanodeManager.
@@ -128,25 +128,20 @@ func (c *nodeRegistry) nodesOfReportType(typ dfs.DatanodeReportType) []*node {
 	return list
 }
 
-// dataNodeForRAIDGroupNode returns the DataNode record that embeds p, or nil if it was replaced.
-func (c *nodeRegistry) dataNodeForRAIDGroupNode(p *raidgroup.Node) *node {
+// nodeOf returns the DataNode record that embeds p, or nil if it was replaced.
+func (c *nodeRegistry) nodeOf(p *planner.Node) *node {
 	if n := c.nodes[p.ID.UUID]; n != nil && &n.Node == p {
 		return n
 	}
 	return nil
 }
 
-// storageForRAIDGroupVolume returns the storage that embeds v, or nil if it has been removed.
-func (c *nodeRegistry) storageForRAIDGroupVolume(v *raidgroup.Volume) *storage {
-	if n := c.dataNodeForRAIDGroupNode(v.Node); n != nil {
+// storageOf returns the storage that embeds v, or nil if it has been removed.
+func (c *nodeRegistry) storageOf(v *planner.Volume) *storage {
+	if n := c.nodeOf(v.Node); n != nil {
 		if s := n.storageByUUID(v.Report.UUID); s != nil && &s.Volume == v {
 			return s
 		}
 	}
 	return nil
-}
-
-// spansEnoughRacks reports whether a block's replicas satisfy the rack placement policy.
-func (m *Manager) spansEnoughRacks(f dfs.BlockMeta, t replicaCounts) bool {
-	return m.groups.RackCount() < 2 || f.Replication < 2 || t.racks >= 2 || t.live+t.maintenance < 2
 }

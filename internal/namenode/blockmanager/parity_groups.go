@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
 )
 
@@ -42,16 +43,20 @@ func (m *Manager) ScheduleParityEncode(now time.Time, plan raidgroup.Plan, id df
 func (m *Manager) ProcessEncodeResult(now time.Time, r *dfs.ReconstructionResult) (*raidgroup.EncodedGroup, error) {
 	g, unlock := m.lockParityGroups(now)
 	defer unlock()
-	if !g.IsEncoding(r.Block.ID) {
-		g.ProcessDigestVerification(r)
-		m.processReconstructionResult(r)
+	n := m.registry.nodes[r.UUID]
+	if n == nil {
 		return nil, nil
 	}
-	var v *raidgroup.Volume
-	if n := m.registry.nodes[r.UUID]; n != nil {
-		if s := n.storageByUUID(r.Storage); s != nil {
-			v = &s.Volume
-		}
+	op := m.pending.find(dfs.CmdReconstruct, n, r.Block.ID)
+	if op == nil || m.repairs[r.Block.ID] == op {
+		m.processDigestVerification(n, r)
+		m.processReconstructionResult(n, op, r)
+		return nil, nil
+	}
+	m.removeOperation(op)
+	var v *planner.Volume
+	if s := n.storageByUUID(r.Storage); s != nil {
+		v = &s.Volume
 	}
 	return g.ProcessEncodeResult(r, v)
 }
@@ -62,6 +67,7 @@ func (m *Manager) ParityGroupChanged(now time.Time, c *dfs.GroupChange) {
 	defer unlock()
 	m.standby.processDeferredReports(c.Parity.ID)
 	g.GroupChanged(c)
+	m.evaluateGroup(c.Group.Parity.ID)
 }
 
 // AbortParityEncode records that a newly encoded parity group could not be written to the edit log.
@@ -88,9 +94,10 @@ func (m *Manager) DataBlocksDeleted(now time.Time, groups []dfs.BlockID) {
 
 // ScheduleScrub schedules the verification of a group's checksums, or returns false if it cannot.
 func (m *Manager) ScheduleScrub(now time.Time, id dfs.BlockID) bool {
-	g, unlock := m.lockParityGroups(now)
-	defer unlock()
-	return !m.areRepairsAndDeletionsSuspended() && g.ScheduleScrub(id)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	return !m.areRepairsAndDeletionsSuspended() && m.scheduleScrub(id)
 }
 
 // ReconstructionSources returns the blocks from which a block protected by parity can be

@@ -1,11 +1,9 @@
 package blockmanager
 
 import (
-	"slices"
-	"time"
-
 	"redoubt/dfs"
-	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
 )
 
 // groupState holds the Manager's bookkeeping for blocks in parity groups and block groups.
@@ -14,10 +12,8 @@ type groupState struct {
 	stripes                dfs.GroupStats
 	// inPlace holds the blocks that are being reconstructed over a corrupt replica, on the same
 	// storage. That replica counts as healthy once the reconstruction succeeds.
-	inPlace map[dfs.BlockID]*storage
-	// deleteHint is the preferred node for deleting an excess replica. It is set only while a
-	// balancer move is being completed.
-	deleteHint *node
+	inPlace    map[dfs.BlockID]*storage
+	checkQueue fifo.Queue[dfs.BlockID] // groups to evaluate because their replicas have changed
 }
 
 // groupCounters counts the unhealthy blocks of either parity groups or block groups.
@@ -36,16 +32,6 @@ func (g *groupState) healthCountersForBlock(r *blockRecord) *groupCounters {
 		return &g.internalBlocks
 	}
 	return &g.blocks
-}
-
-// blockMetaWithRequiredReplication returns a block's metadata. Under a RAID-5 policy, Replication
-// is the number of replicas that the block needs now, not the file's replication factor.
-func (m *Manager) blockMetaWithRequiredReplication(id dfs.BlockID) (dfs.BlockMeta, bool) {
-	f, ok := m.src.Block(id)
-	if ok && (f.Group != 0 || dfs.ParityGroupSize(f.Policy) > 0) {
-		f.Replication = m.groups.RequiredReplicas(id, f)
-	}
-	return f, ok
 }
 
 func (m *Manager) updateParityGroupMembershipFlags(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) {
@@ -80,7 +66,7 @@ func (m *Manager) updateParityGroupMembershipFlags(id dfs.BlockID, r *blockRecor
 // does nothing unless r is a parity block.
 func (m *Manager) adjustNodeParityBlockCount(r *blockRecord, s *storage, delta int) {
 	if r.flags&flagParity != 0 {
-		m.groups.AdjustParityReplicaCount(&s.node.Node, delta)
+		m.groups.AdjustParityReplicaCount(s.Node, delta)
 	}
 }
 
@@ -116,194 +102,123 @@ func (g *groupState) clearHealthFlags(r *blockRecord) {
 	}
 }
 
-// evaluateParityProtectedBlock updates the repair priority and health flags of a block in a parity
-// group or block group.
-func (m *Manager) evaluateParityProtectedBlock(id dfs.BlockID, r *blockRecord, s raidgroup.Health) {
-	t := m.countReplicas(id, r)
-	level := m.parityProtectedRepairPriority(t, &s)
-	m.queues.setPriority(id, r, level, false)
-	m.grouped.setHealthFlag(r, flagDegraded, !s.Readable && s.Lost <= s.Tolerance && (t.pending == 0 || r.flags&flagRepair != 0 || !id.IsStriped()))
-	if id.IsStriped() && id == id.Group() {
-		m.grouped.setHealthFlag(r, flagLow, s.LowRedundancy && s.Lost <= s.Tolerance)
-		m.grouped.setHealthFlag(r, flagHighest, s.LowRedundancy && s.Lost == s.Tolerance)
-		m.grouped.setHealthFlag(r, flagGroupCorrupt, s.HasCorrupt)
-		m.grouped.setHealthFlag(r, flagMissing, s.Lost > s.Tolerance)
-	}
-	m.grouped.setHealthFlag(r, flagLost, level == PriorityMissing)
-	if level == priorityNone || t.pending > 0 {
-		m.grouped.setHealthFlag(r, flagStuck, false)
-	}
-	want := m.cfg.expectedLiveReplicas(s.Facts, t)
-	if t.excess > 0 && (!s.GroupHealthy || t.live < want) && m.restoreExcessReplicas(r) {
-		m.groups.OnReplicasChanged(id)
+// updateGroupHealthFlags updates the record r of a block in a parity group or block group, after
+// its repair priority and wait reason have been set.
+func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r *blockRecord) {
+	g := &m.grouped
+	m.updateGroupSafeFlag(s, b, r)
+	awaited := b.Count(planner.Awaited) > 0 && b.Count(planner.Pending) == 0
+	g.setHealthFlag(r, flagDegraded, !b.Readable && s.IsRecoverable() && !awaited)
+	g.setHealthFlag(r, flagLost, r.repairPriority() == planner.PriorityMissing)
+	g.setHealthFlag(r, flagStuck, r.waitReason() == planner.WaitNoTarget)
+	if s.EC == nil || b.ID != s.EC.Group.ID {
 		return
 	}
-	if s.GroupHealthy && t.live > int(s.Facts.Replication) && !t.unreported && !m.areRepairsAndDeletionsSuspended() {
-		m.markExcessOfParityProtectedBlock(id, r, s.Facts, s.Assigned)
-	}
-	if t.corrupt > 0 && t.live >= max(1, want) {
-		m.invalidateCorruptReplicas(id, r)
+	low := s.HasLowRedundancy()
+	hasCorrupt := func(o *planner.Block) bool { return o.Count(planner.Corrupt)+o.Count(planner.Invalidated) > 0 }
+	g.setHealthFlag(r, flagLow, low && s.IsRecoverable())
+	g.setHealthFlag(r, flagHighest, low && s.Lost == s.Tolerance())
+	g.setHealthFlag(r, flagGroupCorrupt, s.FindBlock(hasCorrupt) != nil)
+	g.setHealthFlag(r, flagMissing, !s.IsRecoverable())
+}
+
+// updateGroupSafeFlag records that b belongs to a group, and whether it counts toward leaving safe
+// mode. A block group counts once, through its first internal block.
+func (m *Manager) updateGroupSafeFlag(s *planner.Stripe, b *planner.Block, r *blockRecord) {
+	m.updateParityGroupMembershipFlags(b.ID, r, dfs.BlockMeta{Group: s.Blocks[0].ID, Kind: b.Kind, State: dfs.BlockCompleted})
+	if s.EC != nil {
+		m.setBlockSafeFlag(r, b.ID == s.EC.Group.ID && s.IsRecoverable())
+	} else {
+		m.setBlockSafeFlag(r, b.Kind == dfs.BlockOfFile && (b.Readable || s.IsRecoverable()))
 	}
 }
 
-// parityProtectedRepairPriority returns the repair queue for a block of a parity or block group.
-func (m *Manager) parityProtectedRepairPriority(t replicaCounts, s *raidgroup.Health) int {
-	if s.Facts.EC != nil {
-		return internalBlockRepairPriority(t, s)
+// queueGroupCheck makes Tick evaluate the parity group or block group of a block, if it has one. A
+// flag prevents duplicate entries, because a DataNode's death touches each group many times.
+func (m *Manager) queueGroupCheck(id dfs.BlockID) {
+	if f, ok := m.src.Block(id); ok && f.Group != 0 && m.replicas.setFlag(f.Group, flagCheckQueued, true) {
+		m.grouped.checkQueue.Push(f.Group)
 	}
-	want := m.cfg.expectedLiveReplicas(s.Facts, t)
-	switch {
-	case want == 0:
-		return priorityNone
-	case !s.Readable && s.Lost > 1:
-		if s.Facts.Kind == dfs.BlockOfFile && t.maintenance == 0 {
-			return PriorityMissing
+}
+
+// runQueuedGroupChecks evaluates up to budget queued groups and reports whether more remain.
+func (m *Manager) runQueuedGroupChecks(budget int) bool {
+	q := &m.grouped.checkQueue
+	for ; q.Len() > 0 && budget > 0; budget-- {
+		if id := q.Pop(); m.replicas.setFlag(id, flagCheckQueued, false) {
+			m.evaluateGroup(id)
 		}
-		return priorityNone // the group has lost too many blocks to reconstruct this one
-	case !s.Readable && s.Deleted:
-		// A deleted block needs no repair: the parity will be re-encoded without it.
-		return priorityNone
-	case t.live+t.pending < want:
-		return underReplicatedPriority(t.live, want)
-	case t.pending > 0 || s.Leaving || s.Deleted:
-		return priorityNone
-	case s.Assigned == nil:
-		return PriorityHighest // the block shares a DataNode with another block of its group
-	case s.Misreplicated:
-		return PriorityMisreplicated
 	}
-	return priorityNone
+	return q.Len() > 0
 }
 
-// internalBlockRepairPriority returns the low-redundancy queue for an internal block. The fewer
-// further losses its block group can survive, the higher the priority. The thresholds are HDFS's.
-func internalBlockRepairPriority(t replicaCounts, s *raidgroup.Health) int {
-	margin := s.Tolerance - s.Lost
-	switch {
-	case !s.Readable && margin < 0 && s.NoEarlierLoss:
-		// An unreadable block group counts as missing once, through its first lost internal block.
-		return PriorityMissing
-	case !s.Readable && margin < 0, t.pending > 0:
-		return priorityNone
-	case t.live == 0 && t.maintenance > 0 && s.Unavailable <= s.Tolerance:
-		return priorityNone // the group stays readable until the DataNode leaves maintenance
-	case s.Assigned != nil && s.Misreplicated:
-		return PriorityMisreplicated
-	case s.Assigned != nil:
-		return priorityNone
-	case margin <= 0:
-		return PriorityHighest
-	case margin*3 <= s.Tolerance:
-		return PriorityVeryLowRedundancy
+// evaluateGroup evaluates every block of a parity group or block group.
+func (m *Manager) evaluateGroup(id dfs.BlockID) {
+	s := m.loadGroup(id)
+	if s == nil {
+		return
 	}
-	return PriorityLowRedundancy
-}
-
-// markExcessOfParityProtectedBlock marks the surplus replicas of a block in a healthy group as
-// excess. It always keeps the replica on the volume that the group assigns to the block.
-func (m *Manager) markExcessOfParityProtectedBlock(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta, own *raidgroup.Volume) {
-	var buf slotBuffer
-	var candidates []replicaSlot
-	all := m.replicas.appendReplicaSlots(buf[:0], r)
-	for i, sl := range all {
-		s := m.replicas.storageOfReplica(sl)
-		if s.Lost || sl&(slotExcess|slotCorrupt) != 0 || !s.node.InService() || &s.node.Node == own.Node || m.replicas.containsHealthyReplicaOnNode(all[:i], s.node) {
-			continue
+	for i := range s.Blocks {
+		if b := &s.Blocks[i]; m.startup {
+			m.updateGroupSafeFlag(s, b, m.replicas.getOrCreateRecord(b.ID))
+		} else {
+			m.planAndExecute(s, b, false)
 		}
-		candidates = append(candidates, sl)
 	}
-	for len(candidates) > 0 && len(candidates)+1 > int(f.Replication) {
-		i := m.chooseReplicaToDelete(candidates, f, m.grouped.deleteHint)
-		m.markReplicaExcess(id, m.replicas.findReplicaSlot(r, candidates[i]&slotStorage), f.GenStamp)
-		candidates = slices.Delete(candidates, i, i+1)
+	if s.Parity != nil && !m.startup {
+		m.groups.QueueChangeIfNeeded(s)
 	}
 }
 
-// scheduleParityProtectedBlockRepair repairs a block of a parity group or block group, by a
-// transfer to a DataNode outside the group or by reconstruction from the group's other blocks.
-func (m *Manager) scheduleParityProtectedBlockRepair(now time.Time, id dfs.BlockID, r *blockRecord, f dfs.BlockMeta, level int) bool {
-	s, known := m.groups.BlockHealth(id, f)
-	t := m.countReplicas(id, r)
-	if !known || m.parityProtectedRepairPriority(t, &s) != level {
+// scheduleScrub commands a DataNode to check a group's consistency: the one with the parity block,
+// or any non-Hadoop one with an internal block. It returns false if there is none, or if the group
+// has lost a block.
+func (m *Manager) scheduleScrub(id dfs.BlockID) bool {
+	s := m.loadGroup(id)
+	if s == nil || s.Lost > 0 {
 		return false
 	}
-	if !s.Readable {
-		return m.scheduleReconstruction(now, id, r, f)
-	}
-	source := m.chooseSourceNode(now, r, level)
-	if source == nil {
+	b := s.FindBlock(func(b *planner.Block) bool {
+		return b.Home != nil && !b.Home.Node.IsHadoop && (s.EC != nil || b.Kind == dfs.BlockOfParity)
+	})
+	if b == nil {
 		return false
 	}
-	if s.Leaving {
-		targets := m.chooseRepairTargets(now, id, r, f, source, m.cfg.expectedLiveReplicas(f, t)-t.live-t.pending)
-		m.grouped.setHealthFlag(r, flagStuck, len(targets) == 0)
-		return m.scheduleTransfer(now, id, r, f, source, targets)
-	}
-	target, stuck := m.groups.ChooseTargetVolume(id, f, level == PriorityMisreplicated)
-	m.grouped.setHealthFlag(r, flagStuck, stuck)
-	if target == nil {
-		m.deleteCorruptReplicasBlockingRepair(id, r)
-		return false
-	}
-	return m.scheduleTransfer(now, id, r, f, source, []*storage{m.registry.storageForRAIDGroupVolume(target)})
-}
-
-// deleteCorruptReplicasBlockingRepair deletes an internal block's corrupt replicas if no DataNode
-// can receive the repaired block otherwise. A DataNode that held one can then be the target.
-func (m *Manager) deleteCorruptReplicasBlockingRepair(id dfs.BlockID, r *blockRecord) {
-	if r.flags&(flagInternal|flagStuck|flagCorrupt) == flagInternal|flagStuck|flagCorrupt && m.groups.IsRepairBlockedByCorruptReplica(id) && m.groups.CanDeleteCorruptReplica(id) {
-		m.invalidateCorruptReplicas(id, r)
-	}
-}
-
-// scheduleReconstruction schedules the reconstruction of a block without replicas from the rest of
-// its group. It reports whether it found a target.
-func (m *Manager) scheduleReconstruction(now time.Time, id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) bool {
-	v, c, hopeless := m.groups.PlanReconstruction(id, f)
-	m.grouped.setHealthFlag(r, flagStuck, v == nil && (hopeless || !id.IsStriped()))
-	if v == nil {
-		m.deleteCorruptReplicasBlockingRepair(id, r)
-		return false
-	}
-	target := m.registry.storageForRAIDGroupVolume(v)
-	if m.replicas.hasReplicaOnNode(r, target.node) {
-		m.grouped.inPlace[id] = target
-	}
-	m.startRepair(now, id, r, target.node, []*storage{target}, c)
+	c := s.ReconstructCommand(b)
+	c.Kind = dfs.CmdScrubGroup
+	m.scheduleCommand(m.registry.nodeOf(b.Home.Node), c)
 	return true
 }
 
-// processReconstructionResult processes the result of a reconstruction. If the new replica replaced
-// a corrupt one in place, that replica counts as healthy again.
-func (m *Manager) processReconstructionResult(res *dfs.ReconstructionResult) {
+// matchesLoggedBlock reports whether a DataNode has successfully computed or verified a block with
+// the length, generation stamp and checksums that the edit log records.
+func (m *Manager) matchesLoggedBlock(res *dfs.ReconstructionResult) bool {
+	s, b := m.loadBlock(res.Block.ID)
+	if res.Err != "" || b == nil || b.Block != res.Block {
+		return false
+	}
+	sum := s.LoggedChecksums(b) // an internal block has none; its DataNode has validated it
+	return s.EC != nil || sum.HasCRC && sum.CRC == res.CRC && !sum.Digest.Contradicts(res.Digest)
+}
+
+// processReconstructionResult processes n's result of a reconstruction. op is nil if the operation
+// has already ended. A corrupt replica that was replaced in place counts as healthy again.
+func (m *Manager) processReconstructionResult(n *node, op *operation, res *dfs.ReconstructionResult) {
 	id := res.Block.ID
 	r := m.replicas.lookupRecord(id)
-	p := m.repairs[id]
-	n := m.registry.nodes[res.UUID]
-	if r == nil || n == nil {
-		return
-	}
-	waited := p != nil && p.kind == dfs.CmdReconstruct && p.source == n
 	s := n.storageByUUID(res.Storage) // nil if the target storage has failed in the meantime
-	if res.Err != "" || s == nil {
-		if waited {
-			m.grouped.healthCountersForBlock(r).failed++
-			m.abortRepair(p)
+	if s == nil || !m.matchesLoggedBlock(res) {
+		if op != nil {
+			m.failOperation(op)
 		}
-		return
-	}
-	if !m.groups.MatchesLoggedBlock(res) {
 		return
 	}
 	if sl := m.replicas.findReplicaSlot(r, s.num); sl != nil {
-		if *sl&(slotCorrupt|slotExcess) == slotCorrupt && m.grouped.inPlace[id] == s {
+		if _, state := m.replicas.classifyReplica(*sl); state == planner.Corrupt && m.grouped.inPlace[id] == s {
 			delete(m.grouped.inPlace, id)
-			*sl &^= slotCorrupt
-			m.forgetCorruptReplica(id, r, s)
-			m.recomputeBlockSafeFlag(id, r, true)
-			m.groups.OnReplicasChanged(id)
+			m.markReplicaHealthy(id, r, sl)
 		}
-		if waited {
+		if op != nil {
 			m.markRepairTargetDone(id, r, s)
 		}
 	}

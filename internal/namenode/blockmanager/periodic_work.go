@@ -4,6 +4,19 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+)
+
+// The work limits of one Tick, which keep it well under a millisecond, because readers and
+// heartbeats wait for the same lock. The NameNode calls Tick again immediately while work remains.
+const (
+	sweepBudget      = 16384            // block records that one Tick scans for lost replicas
+	evaluateBudget   = 1024             // blocks whose redundancy one Tick evaluates
+	repairBudget     = 128              // repair queue entries that one Tick examines
+	groupCheckBudget = 48               // parity groups and block groups that one Tick evaluates
+	expireBudget     = 256              // overdue operations that one Tick ends
+	groupEffort      = 64               // examining a group costs as much as scanning this many blocks
+	rollInterval     = 10 * time.Minute // how often unused space reservations on storages are expired
 )
 
 // Tick does one batch of periodic work: it declares DataNodes dead, schedules repairs and removes
@@ -13,17 +26,17 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	m.expireDeadDataNodes(now)
-	more = m.abortTimedOutRepairs(now, expireBudget)
-	more = m.expireUnreportedReplicas(now, expireBudget) || more
+	more = m.expireOperations(expireBudget)
 	more = m.scanNextBlockBatch() || more
 	more = m.standby.recheckDeferredReports(expireBudget) || more
 	more = m.groups.Tick() || more
+	more = m.runQueuedGroupChecks(groupCheckBudget) || more
 	more = m.staleScan.continueScan(m, now) || more
 	if m.nextRoll.IsZero() || !now.Before(m.nextRoll) {
 		m.nextRoll = now.Add(rollInterval)
 		for _, n := range m.registry.nodes {
 			for _, s := range n.storages {
-				s.scheduled = [2]int64{0, s.scheduled[0]}
+				s.Scheduled = [2]int64{0, s.Scheduled[0]}
 			}
 		}
 	}
@@ -31,7 +44,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 		return more
 	}
 	m.startDecommissionScanIfDue(now)
-	if !m.round.active && !now.Before(m.nextRound) {
+	if !m.round.active && !now.Before(m.nextRound) && m.cfg.Repair.MaxStreams >= 0 {
 		m.nextRound = now.Add(m.cfg.Repair.Interval)
 		m.round = repairRound{active: true, work: len(m.registry.live) * m.cfg.Repair.WorkMultiplier}
 		m.round.left = m.queues.entriesToScanPerRound(0, m.round.work)
@@ -40,7 +53,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 		m.mover.nextRun = now.Add(min(time.Second, m.cfg.Repair.Interval))
 		m.mover.scheduleMoves(now)
 	}
-	return m.continueRepairRound(now, repairBudget) || more
+	return m.continueRepairRound(repairBudget) || more
 }
 
 // expireDeadDataNodes declares DataNodes dead whose heartbeats have expired. Time in which the
@@ -110,7 +123,6 @@ func (m *Manager) scanNextBlockBatch() bool {
 	span := m.allocatedBlockIDRangeSize()
 	evaluating := m.sweep.toEvaluate > 0 && !m.startup
 	budget := sweepBudget
-	m.groups.GetAndResetExaminedGroupCount()
 	for (evaluating || m.sweep.dirtyStorages > 0) && budget > 0 {
 		if m.sweep.cursor >= span {
 			m.sweep.cursor = 0
@@ -143,8 +155,11 @@ func (m *Manager) scanNextBlockBatch() bool {
 			id = m.src.addStripedBitIfInternalBlock(id)
 		}
 		m.sweep.cursor++
-		budget -= 1 + m.groups.GetAndResetExaminedGroupCount()*groupEffort
+		budget--
 		changed := m.removeLostAndUnreportedReplicas(id)
+		if r := m.replicas.lookupRecord(id); (evaluating || changed) && r != nil && r.flags&flagGroup != 0 {
+			budget -= groupEffort
+		}
 		if evaluating {
 			budget -= sweepBudget/evaluateBudget - 1
 			m.evaluateRedundancyAndDecommission(id)
@@ -196,8 +211,8 @@ func (m *Manager) evaluateRedundancyAndDecommission(id dfs.BlockID) {
 	if r == nil {
 		return
 	}
-	if level := int(r.flags&flagPriority) - 1; level != priorityNone && level != PriorityMisreplicated || r.flags&flagRepair != 0 {
-		m.recordBlockDelayingDecommission(id, r)
+	if level := r.repairPriority(); level != planner.PriorityNone && level != planner.PriorityMisreplicated || r.flags&flagRepair != 0 {
+		m.recordBlockDelayingDecommission(id)
 	}
 	m.replicas.freeRecordIfEmpty(id, r)
 }
@@ -205,16 +220,16 @@ func (m *Manager) evaluateRedundancyAndDecommission(id dfs.BlockID) {
 // recordBlockDelayingDecommission counts an under-replicated block against each DataNode that holds
 // it, so that none of them finishes decommissioning yet. A DataNode that is entering maintenance is
 // not held up if the block has MaintenanceMin live replicas elsewhere.
-func (m *Manager) recordBlockDelayingDecommission(id dfs.BlockID, r *blockRecord) {
-	f, ok := m.blockMetaWithRequiredReplication(id)
-	enough := ok && f.Group == 0 && m.countReplicas(id, r).live >= min(int(f.Replication), m.cfg.MaintenanceMin)
-	var buf slotBuffer
-	for _, c := range m.replicas.appendReplicaSlots(buf[:0], r) {
-		s := m.replicas.storageOfReplica(c)
-		if s.Lost || c&slotCorrupt != 0 || enough && s.node.Admin == dfs.AdminEnteringMaintenance {
-			continue
+func (m *Manager) recordBlockDelayingDecommission(id dfs.BlockID) {
+	s, b := m.loadBlock(id)
+	if b == nil {
+		return
+	}
+	enough := s.Tolerance() == 0 && b.Count(planner.Live) >= min(b.Replication, m.cfg.MaintenanceMin)
+	for _, r := range b.Replicas {
+		if r.State.IsReadable() && !(enough && r.State == planner.Maintenance) {
+			m.registry.nodeOf(r.Node).decommission.underReplicated++
 		}
-		s.node.decommission.underReplicated++
 	}
 }
 

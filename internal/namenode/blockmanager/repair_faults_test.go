@@ -51,7 +51,7 @@ func TestTransferIsRescheduledWhenSourceOrTargetDies(t *testing.T) {
 		w.runHeartbeatRound()
 		p := w.m.repairs[b.ID]
 		require.NotNil(t, p)
-		n := p.source
+		n := p.node
 		if party == "target" {
 			n = p.targets[0].node
 		}
@@ -63,7 +63,7 @@ func TestTransferIsRescheduledWhenSourceOrTargetDies(t *testing.T) {
 		again := w.m.repairs[b.ID]
 		require.NotNil(t, again)
 		require.NotSame(t, p, again)
-		require.NotEqual(t, n, again.source)
+		require.NotEqual(t, n, again.node)
 		for _, tg := range again.targets {
 			require.NotEqual(t, n, tg.node)
 		}
@@ -195,7 +195,7 @@ func TestVolumesPerDataNodeAreLimited(t *testing.T) {
 
 // newClusterWithPendingTransfer creates a block with two replicas and a pending transfer to a third
 // node.
-func newClusterWithPendingTransfer(t *testing.T, nodes, volumes int) (w *testCluster, b dfs.Block, p *pendingRepair) {
+func newClusterWithPendingTransfer(t *testing.T, nodes, volumes int) (w *testCluster, b dfs.Block, p *operation) {
 	w = newMultiVolumeCluster(t, nodes, volumes)
 	b = w.createBlock(2)
 	w.ignoreCommands = true
@@ -219,7 +219,7 @@ func TestTransferCompletesOnAnyTargetVolume(t *testing.T) {
 	require.Empty(t, w.m.repairs)
 	require.Zero(t, w.m.Stats(w.now).Blocks.LowRedundancy)
 	for _, s := range w.m.replicas.storages {
-		require.True(t, s == nil || s.scheduled == [2]int64{}, "nothing is awaited any more")
+		require.True(t, s == nil || s.Scheduled == [2]int64{}, "nothing is awaited any more")
 	}
 	w.checkInvariants()
 }
@@ -228,12 +228,12 @@ func TestFailedTransferIsRetried(t *testing.T) {
 	w, b, p := newClusterWithPendingTransfer(t, 4, 1)
 	volume := p.targets[0].Report.UUID
 	other := w.nodes[0]
-	if p.source.ID.UUID == other.reg.Node.UUID {
+	if p.node.ID.UUID == other.reg.Node.UUID {
 		other = w.nodes[1]
 	}
 	w.sendIncrementalReport(other, volume, dfs.EventNotCopied, b)
 	require.Same(t, p, w.m.repairs[b.ID], "only the source's word counts")
-	source := w.nodeByUUID(p.source.ID.UUID)
+	source := w.nodeByUUID(p.node.ID.UUID)
 	w.sendIncrementalReport(source, "DS-other", dfs.EventNotCopied, b)
 	require.Same(t, p, w.m.repairs[b.ID])
 	w.sendIncrementalReport(source, volume, dfs.EventNotCopied, b)

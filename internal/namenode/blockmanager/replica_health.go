@@ -1,6 +1,9 @@
 package blockmanager
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+)
 
 // AppendReplicaHealth appends the state of every replica of a block on a live DataNode, including
 // corrupt and excess replicas. For a block group it covers all internal blocks. A replica under
@@ -16,8 +19,8 @@ func (m *Manager) AppendReplicaHealth(dst []dfs.ReplicaHealth, id dfs.BlockID) [
 		}
 		var buf slotBuffer
 		for _, sl := range m.replicas.appendReplicaSlots(buf[:0], m.replicas.lookupRecord(u.ID)) {
-			if s := m.replicas.storageOfReplica(sl); !s.Lost && s.node.Alive {
-				dst = append(dst, dfs.ReplicaHealth{ReplicaLoc: s.location(), Condition: m.replicaCondition(sl, s), NodeStale: m.isStale(s.node, m.now), Index: u.ID.Index()})
+			if s, state := m.replicas.classifyReplica(sl); state != planner.Gone && state != planner.Offline {
+				dst = append(dst, dfs.ReplicaHealth{ReplicaLoc: s.location(), Condition: m.replicaCondition(state, s), NodeStale: m.cluster.IsStale(s.Node), Index: u.ID.Index()})
 			}
 		}
 	}
@@ -32,20 +35,20 @@ func (m *Manager) appendOpenReplicaHealth(dst []dfs.ReplicaHealth, o *openBlock)
 		if p.missing || !s.node.Alive || p.fallback && !p.target && p.genStamp < f.GenStamp {
 			continue
 		}
-		condition := m.replicaCondition(0, s)
+		condition := m.replicaCondition(planner.Live, s)
 		if p.corrupt || p.maxLength() < f.Length && (p.state != dfs.ReplicaFinalized || !p.target) {
 			condition = dfs.ReplicaCorrupt
 		}
-		dst = append(dst, dfs.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeStale: m.isStale(s.node, m.now), Index: o.id.Index()})
+		dst = append(dst, dfs.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeStale: m.cluster.IsStale(s.Node), Index: o.id.Index()})
 	}
 	return dst
 }
 
 // replicaCondition returns the most serious reason why a replica is not live, or dfs.ReplicaLive.
-func (m *Manager) replicaCondition(sl replicaSlot, s *storage) dfs.ReplicaCondition {
+func (m *Manager) replicaCondition(state planner.State, s *storage) dfs.ReplicaCondition {
 	n := s.node
 	switch {
-	case sl&slotCorrupt != 0:
+	case state.IsCorrupt():
 		return dfs.ReplicaCorrupt
 	case n.Admin == dfs.AdminDecommissioned:
 		return dfs.ReplicaDecommissioned
@@ -55,9 +58,9 @@ func (m *Manager) replicaCondition(sl replicaSlot, s *storage) dfs.ReplicaCondit
 		return dfs.ReplicaInMaintenance
 	case n.Admin == dfs.AdminEnteringMaintenance:
 		return dfs.ReplicaEnteringMaintenance
-	case sl&slotExcess != 0:
+	case state == planner.Excess, state == planner.Deleting:
 		return dfs.ReplicaExcess
-	case m.isStale(n, m.now):
+	case m.cluster.IsStale(&n.Node):
 		return dfs.ReplicaStaleNode
 	case !s.FullyReported:
 		return dfs.ReplicaStaleContent
@@ -69,5 +72,5 @@ func (m *Manager) replicaCondition(sl replicaSlot, s *storage) dfs.ReplicaCondit
 func (m *Manager) RackCount() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.groups.RackCount()
+	return len(m.cluster.Racks)
 }

@@ -7,7 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
-	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/namenode/planner"
 )
 
 // replicaMover moves replicas to the storage types of their policy, like HDFS's
@@ -75,10 +75,9 @@ func (m *Manager) QueueStoragePolicyMoves(now time.Time, id dfs.BlockID, ticket 
 func (v *replicaMover) enqueueBlock(id dfs.BlockID, ticket uint64) {
 	m := v.m
 	m.evaluateBlockRedundancy(id)
-	if f, ok := m.blockMetaWithRequiredReplication(id); ok && f.Kind == dfs.BlockOfFile && m.mover.blocks[id] == nil {
-		r := m.replicas.lookupRecord(id)
-		surplus, missing := m.mover.findSurplusAndMissingStorageTypes(r, f)
-		if f.State != dfs.BlockCompleted || len(surplus) > 0 && len(missing) > 0 || !m.registry.haveAllNodesSentBlockReports() {
+	if f, ok := m.src.Block(id); ok && f.Kind == dfs.BlockOfFile && m.mover.blocks[id] == nil {
+		_, b := m.loadBlock(id)
+		if b == nil || countMisplacedReplicas(b) > 0 || !m.registry.haveAllNodesSentBlockReports() {
 			m.mover.blocks[id] = &pendingMove{ticket: ticket, remaining: math.MaxInt}
 			a := m.mover.tickets[ticket]
 			a.Waiting++
@@ -127,27 +126,17 @@ func (v *replicaMover) abandonMove(id dfs.BlockID, p *pendingMove) {
 	v.dequeueBlock(id)
 }
 
-// findSurplusAndMissingStorageTypes returns the storages whose healthy replicas are on the wrong
-// type, and the types that the block's policy still needs.
-func (v *replicaMover) findSurplusAndMissingStorageTypes(r *blockRecord, f dfs.BlockMeta) (surplus []*storage, missing []dfs.StorageType) {
-	missing = requiredStorageTypes(f.Policy, int(f.Replication))
-	var buf slotBuffer
-	all := v.m.replicas.appendReplicaSlots(buf[:0], r)
-	for i, sl := range all {
-		s := v.m.replicas.storageOfReplica(sl)
-		if s.Lost || sl&(slotExcess|slotCorrupt) != 0 || !s.node.InService() || v.m.replicas.containsHealthyReplicaOnNode(all[:i], s.node) {
-			continue
-		}
-		if k := slices.Index(missing, s.Report.Type); k >= 0 {
-			missing = slices.Delete(missing, k, k+1)
-		} else {
-			surplus = append(surplus, s)
-		}
-	}
-	fixed := func(t dfs.StorageType) bool { return t == dfs.StorageRAMDisk }
-	surplus = slices.DeleteFunc(surplus, func(s *storage) bool { return fixed(s.Report.Type) })
-	missing = slices.DeleteFunc(missing, fixed)
-	return surplus, missing
+// findMisplacedReplicas returns the volumes whose live replicas are on the wrong storage type, and
+// the types that the block's policy still needs. Nothing is moved to or from a RAM disk.
+func findMisplacedReplicas(b *planner.Block) (surplus []*planner.Volume, missing []dfs.StorageType) {
+	surplus, missing = planner.MatchStorageTypes(b.Policy, b.Replication, b.LiveVolumes())
+	surplus = slices.DeleteFunc(surplus, func(v *planner.Volume) bool { return v.Report.Type == dfs.StorageRAMDisk })
+	return surplus, slices.DeleteFunc(missing, func(t dfs.StorageType) bool { return t == dfs.StorageRAMDisk })
+}
+
+func countMisplacedReplicas(b *planner.Block) int {
+	surplus, missing := findMisplacedReplicas(b)
+	return min(len(surplus), len(missing))
 }
 
 // scheduleMoves schedules one round of moves, limited like a round of repairs.
@@ -173,7 +162,7 @@ func (v *replicaMover) scheduleMoves(now time.Time) {
 
 // tryScheduleReplicaMove examines a queued block and reports whether it scheduled a move.
 func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *pendingMove) bool {
-	f, ok := v.m.blockMetaWithRequiredReplication(id)
+	f, ok := v.m.src.Block(id)
 	r := v.m.replicas.lookupRecord(id)
 	switch {
 	case !ok || f.Kind != dfs.BlockOfFile:
@@ -182,8 +171,8 @@ func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *
 	case f.State != dfs.BlockCompleted || r == nil || r.flags&(flagRepair|flagOpen) != 0:
 		return false // the block is being written or transferred
 	}
-	surplus, missing := v.findSurplusAndMissingStorageTypes(r, f)
-	left := min(len(surplus), len(missing))
+	s, b := v.m.loadBlock(id)
+	left := countMisplacedReplicas(b)
 	if left < p.remaining {
 		p.tries = 0
 	}
@@ -193,7 +182,9 @@ func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *
 		return false
 	}
 	p.next = now.Add(moveRetryRounds * v.m.cfg.Repair.Interval)
-	free, ready := v.canMoveReplicaNow(id, r, f)
+	// Repairs and changes of the parity group go first.
+	ready := v.m.registry.haveAllNodesSentBlockReports() && s.IsHealthy() && !b.Leaving &&
+		r.repairPriority() == planner.PriorityNone && b.Count(planner.Live) == b.Replication && !v.m.groups.IsChanging(f.Group)
 	switch {
 	case !ready && p.waits == maxMoveWaits || p.tries == maxMoveAttempts:
 		v.abandonMove(id, p)
@@ -202,12 +193,12 @@ func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *
 		p.waits++
 		return false
 	}
-	if v.scheduleMove(now, id, r, f, free, surplus, missing) {
+	if v.scheduleMove(s, b) {
 		p.next = now
 		p.tries++
 		return true
 	}
-	if v.anyNodeAtStreamLimit(surplus) {
+	if b.IsReadableFrom(func(at *planner.Volume) bool { return at.Node.Transfers >= v.m.cfg.Repair.MaxStreams }) {
 		p.next = now
 	} else {
 		p.tries++ // no storage has free space
@@ -215,51 +206,35 @@ func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *
 	return false
 }
 
-// canMoveReplicaNow reports whether a replica can be moved now; a needed repair goes first. For a
-// block in a parity or block group, it also returns a filter for target DataNodes.
-func (v *replicaMover) canMoveReplicaNow(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) (eligible func(*raidgroup.Node) bool, ok bool) {
-	if !v.m.registry.haveAllNodesSentBlockReports() {
-		return nil, false
-	}
-	if f.Group != 0 {
-		eligible, _ = v.m.groups.MoveTargetFilter(id, f)
-		return eligible, eligible != nil && v.m.groups.CanChangeStorageType(id, f)
-	}
-	t := v.m.countReplicas(id, r)
-	return nil, t.live == int(f.Replication) && t.pending == 0 && v.m.repairPriority(f, t) == priorityNone
-}
-
-// anyNodeAtStreamLimit reports whether any of the storages' DataNodes is at its transfer limit.
-func (v *replicaMover) anyNodeAtStreamLimit(list []*storage) bool {
-	return slices.ContainsFunc(list, func(s *storage) bool { return s.node.Transfers >= v.m.cfg.Repair.MaxStreams })
-}
-
 // scheduleMove schedules the move of one replica. It prefers a storage of the right type on the
 // same DataNode, which needs no network transfer.
-func (v *replicaMover) scheduleMove(now time.Time, id dfs.BlockID, r *blockRecord, f dfs.BlockMeta, eligible func(*raidgroup.Node) bool, surplus []*storage, missing []dfs.StorageType) bool {
-	p := v.m.newPlacement(now, f.Length, f.Policy)
-	p.repair = true
-	c := dfs.Command{Kind: dfs.CmdMove, Block: dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}, NewLength: -1}
-	for _, s := range surplus {
-		for _, t := range slices.Compact(slices.Clone(missing)) {
-			if !s.node.canMoveLocally || s.node.Transfers >= v.m.cfg.Repair.MaxStreams {
-				continue
-			}
-			if to := p.chooseStorage(s.node, t); to != nil && v.isOnlyReplicaOnNode(r, s) {
-				v.m.startRepair(now, id, r, s.node, []*storage{to}, c)
+func (v *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
+	m := v.m
+	surplus, missing := findMisplacedReplicas(b)
+	missing = slices.Compact(missing)
+	c := dfs.Command{Kind: dfs.CmdMove, Block: b.Block, NewLength: -1}
+	for _, from := range surplus {
+		n := from.Node
+		hasOther := slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool { return r.Node == n && r.Volume != from })
+		if hasOther || !m.registry.nodeOf(n).canMoveLocally || n.Transfers >= m.cfg.Repair.MaxStreams {
+			continue
+		}
+		for _, t := range missing {
+			if to := m.cluster.ChooseVolume(n, t, b.Length, m.rng.Uint64()); to != nil {
+				m.startRepair(n, []*planner.Volume{to}, c)
 				return true
 			}
 		}
 	}
-	source := v.m.chooseSourceNode(now, r, PriorityLowRedundancy)
+	source := s.ChooseSource(b, planner.PriorityLowRedundancy, m.rng.Uint64())
 	if source == nil {
 		return false
 	}
-	for _, s := range surplus {
-		for _, t := range slices.Compact(slices.Clone(missing)) {
-			if to := v.chooseMoveTarget(now, p, r, eligible, s, t); to != nil {
-				v.m.startRepair(now, id, r, source, []*storage{to}, c)
-				v.m.repairs[id].deleteFrom = s.node
+	for _, from := range surplus {
+		for _, t := range missing {
+			if to := v.chooseMoveTarget(s, b, from, t); to != nil {
+				op := m.startRepair(source, []*planner.Volume{to}, c)
+				op.deleteFrom = m.registry.nodeOf(from.Node)
 				return true
 			}
 		}
@@ -267,39 +242,23 @@ func (v *replicaMover) scheduleMove(now time.Time, id dfs.BlockID, r *blockRecor
 	return false
 }
 
-// isOnlyReplicaOnNode reports whether s is its DataNode's only storage that has the block.
-func (v *replicaMover) isOnlyReplicaOnNode(r *blockRecord, s *storage) bool {
-	var buf slotBuffer
-	for _, sl := range v.m.replicas.appendReplicaSlots(buf[:0], r) {
-		if o := v.m.replicas.storageOfReplica(sl); o != s && o.node == s.node {
-			return false
-		}
-	}
-	return true
-}
-
 // chooseMoveTarget returns a storage of the given type on another DataNode, preferably in the same
 // rack. The move must not leave the block or its group on fewer racks or DataNodes.
-func (v *replicaMover) chooseMoveTarget(now time.Time, p *placement, r *blockRecord, eligible func(*raidgroup.Node) bool, s *storage, t dfs.StorageType) (best *storage) {
+func (v *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, from *planner.Volume, t dfs.StorageType) (best *planner.Volume) {
+	c := &v.m.cluster
 	var bestScore [3]int
-	start := 0
-	if len(v.m.registry.live) > 0 {
-		start = v.m.rng.IntN(len(v.m.registry.live))
-	}
-	for k := range v.m.registry.live {
-		n := v.m.registry.live[(start+k)%len(v.m.registry.live)]
-		if !n.InService() || v.m.replicas.hasReplicaOnNode(r, n) || !v.preservesRackSpread(r, s, n) || eligible != nil && !eligible(&n.Node) {
-			continue
-		}
-		to := p.chooseStorage(n, t)
-		if to == nil {
+	start := v.m.rng.IntN(len(c.Nodes))
+	for i := range c.Nodes {
+		n := c.Nodes[(start+i)%len(c.Nodes)]
+		to := c.ChooseVolume(n, t, b.Length, v.m.rng.Uint64())
+		if to == nil || !s.CanMove(b, from, n) {
 			continue
 		}
 		score := [3]int{0, 0, n.Transfers}
-		if v.m.isStale(n, now) {
+		if c.IsStale(n) {
 			score[0] = 1
 		}
-		if n.rack != s.node.rack {
+		if n.Rack != from.Node.Rack {
 			score[1] = 1
 		}
 		if best == nil || slices.Compare(score[:], bestScore[:]) < 0 {
@@ -307,24 +266,6 @@ func (v *replicaMover) chooseMoveTarget(now time.Time, p *placement, r *blockRec
 		}
 	}
 	return best
-}
-
-// preservesRackSpread reports whether the block still spans as many racks, up to two, after its
-// replica on s moves to the given node.
-func (v *replicaMover) preservesRackSpread(r *blockRecord, s *storage, to *node) bool {
-	before, after := map[*rack]bool{}, map[*rack]bool{to.rack: true}
-	var buf slotBuffer
-	for _, sl := range v.m.replicas.appendReplicaSlots(buf[:0], r) {
-		o := v.m.replicas.storageOfReplica(sl)
-		if o.Lost || sl&(slotCorrupt|slotExcess) != 0 || !o.node.InService() {
-			continue
-		}
-		before[o.node.rack] = true
-		if o.node != s.node {
-			after[o.node.rack] = true
-		}
-	}
-	return len(after) >= min(2, len(before))
 }
 
 // ValidateBalancerMoveTarget returns an error if a balancer should not move a replica of b to the
@@ -336,7 +277,7 @@ func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 		return dfs.Errorf(dfs.IllegalState, "%v can't be moved to DataNode %s: %s", b, uuid, reason)
 	}
 	n, r := m.registry.nodes[uuid], m.replicas.lookupRecord(b.ID)
-	f, ok := m.blockMetaWithRequiredReplication(b.ID)
+	f, ok := m.src.Block(b.ID)
 	switch {
 	case n == nil || !n.InService():
 		return refuse("it is not in service")
@@ -349,11 +290,11 @@ func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 	case f.Group == 0:
 		return nil
 	}
-	free, reason := m.groups.MoveTargetFilter(b.ID, f)
-	if free == nil {
-		return refuse(reason)
+	s, block := m.loadBlock(b.ID)
+	if block == nil || !s.IsHealthy() {
+		return refuse("its parity group is degraded")
 	}
-	if !free(&n.Node) {
+	if !s.CanMove(block, block.Home, &n.Node) {
 		return refuse("the target has another block of the same parity group")
 	}
 	return nil

@@ -21,7 +21,7 @@ func (m *Manager) addReplica(id dfs.BlockID, r *blockRecord, s *storage) bool {
 	s.decScheduledBlocks()
 	if r.flags&flagGroup != 0 {
 		m.adjustNodeParityBlockCount(r, s, 1)
-		m.groups.OnReplicasChanged(id)
+		m.queueGroupCheck(id)
 	}
 	if r.flags&flagSafe == 0 {
 		m.recomputeBlockSafeFlag(id, r, true)
@@ -56,7 +56,7 @@ func (m *Manager) removeReplica(id dfs.BlockID, r *blockRecord, sl *replicaSlot)
 	m.finishReplicaRemovalIfDone(s)
 	if r.flags&kindFlags != 0 {
 		m.adjustNodeParityBlockCount(r, s, -1)
-		m.groups.OnReplicasChanged(id)
+		m.queueGroupCheck(id)
 	}
 	if r.flags&flagSafe != 0 {
 		m.recomputeBlockSafeFlag(id, r, true)
@@ -75,6 +75,14 @@ func (m *Manager) forgetCorruptReplica(id dfs.BlockID, r *blockRecord, s *storag
 		m.replicas.corruptInternalBlocks--
 	}
 	r.flags &^= flagCorrupt
+}
+
+// markReplicaHealthy makes a corrupt replica count again, after it was replaced or verified.
+func (m *Manager) markReplicaHealthy(id dfs.BlockID, r *blockRecord, sl *replicaSlot) {
+	*sl &^= slotCorrupt
+	m.forgetCorruptReplica(id, r, m.replicas.storageOfReplica(*sl))
+	m.recomputeBlockSafeFlag(id, r, true)
+	m.queueGroupCheck(id)
 }
 
 // addCorruptReplica records a corrupt or stale replica, adding a slot if needed.
@@ -102,7 +110,7 @@ func (m *Manager) addCorruptReplica(id dfs.BlockID, r *blockRecord, b corruptRep
 		}
 	}
 	if r.flags&flagGroup != 0 {
-		m.groups.OnReplicasChanged(id)
+		m.queueGroupCheck(id)
 	}
 	m.recomputeBlockSafeFlag(id, r, r.flags&flagSafe != 0)
 }
@@ -116,8 +124,9 @@ func (m *Manager) recomputeBlockSafeFlag(id dfs.BlockID, r *blockRecord, complet
 	safe := complete && r.flags&flagNoFile == 0
 	if safe && r.flags&flagGroup == 0 {
 		safe = m.replicas.countReadableReplicas(r) >= m.cfg.MinReplication
-	} else if safe {
-		safe = m.replicas.countReadableReplicas(r) > 0 || m.groups.CanReconstruct(id)
+	} else if safe && m.replicas.countReadableReplicas(r) == 0 {
+		s, _ := m.loadBlock(id)
+		safe = s != nil && s.IsRecoverable()
 	}
 	m.setBlockSafeFlag(r, safe)
 }
@@ -171,8 +180,7 @@ func (m *Manager) removeBlock(b dfs.Block) {
 	m.grouped.clearHealthFlags(r)
 	// Clear flagGroup first, so that removing each replica does not re-evaluate the block's group.
 	r.flags &^= flagGroup
-	m.endRepair(b.ID, r)
-	m.queues.setPriority(b.ID, r, priorityNone, false)
+	m.cancelRepair(b.ID, r)
 	for r.slots[0] != 0 {
 		sl := r.slots[0]
 		s, stamp := m.replicas.storageOfReplica(sl), b.GenStamp

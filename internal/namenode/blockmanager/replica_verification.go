@@ -1,11 +1,10 @@
 package blockmanager
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // Only a DataNode can establish whether a replica is corrupt. The NameNode asks with dfs.CmdVerify
@@ -40,7 +39,7 @@ func (m *Manager) MarkReplicaCorrupt(now time.Time, b dfs.Block, uuid, storage s
 }
 
 func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool) {
-	delete(n.verifying, b.ID)
+	m.removeOperation(m.pending.find(dfs.CmdVerify, n, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	f, ok := m.src.Block(b.ID)
 	if m.standby.enabled && (!ok || b.GenStamp > f.GenStamp) {
@@ -83,8 +82,8 @@ func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool)
 
 // scheduleMarkCorrupt tells a DataNode to record that its replica of b is corrupt.
 func (m *Manager) scheduleMarkCorrupt(n *node, b dfs.Block) {
-	if n.reportsVerification && !m.standby.enabled {
-		n.commands = append(n.commands, dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: b, NewLength: -1})
+	if n.CanVerify && !m.standby.enabled {
+		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: b, NewLength: -1})
 	}
 }
 
@@ -104,7 +103,7 @@ func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, 
 	}
 	b.ID = m.replicas.findInternalBlockOnNode(b.ID, n)
 	r := m.replicas.lookupRecord(b.ID)
-	f, ok := m.blockMetaWithRequiredReplication(b.ID)
+	f, ok := m.src.Block(b.ID)
 	if r == nil || !ok || b.GenStamp != f.GenStamp {
 		return
 	}
@@ -114,67 +113,57 @@ func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, 
 		}
 		return
 	}
-	if trusted || m.hasFullRedundancy(b.ID, r, f) {
+	if trusted || m.hasFullRedundancy(b.ID) {
 		m.markCorrupt(n, b, "", false)
 	}
 }
 
 // hasFullRedundancy reports whether a block is fully redundant and can afford to lose a replica.
-func (m *Manager) hasFullRedundancy(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) bool {
-	if f.Group != 0 {
-		s, ok := m.groups.BlockHealth(id, f)
-		return ok && s.GroupHealthy
-	}
-	return m.countReplicas(id, r).live >= max(2, int(f.Replication))
+func (m *Manager) hasFullRedundancy(id dfs.BlockID) bool {
+	s, b := m.loadBlock(id)
+	return b != nil && s.IsHealthy() && b.Count(planner.Live) >= max(b.Replication, 2-s.Tolerance())
 }
 
-// verifyReplicasBeforeDeletingExcess reports whether the replicas that a block retains have been
-// verified, and schedules the verifications that are missing.
-func (m *Manager) verifyReplicasBeforeDeletingExcess(id dfs.BlockID, r *blockRecord) bool {
-	f, _ := m.src.Block(id)
-	verified := true
-	var buf slotBuffer
-	for _, sl := range m.replicas.appendNonExcessReplicas(buf[:0], r) {
-		n := m.replicas.storageOfReplica(sl).node
-		if sl&slotVerified == 0 && n.reportsVerification {
-			b := dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
-			m.scheduleReplicaVerification(n, b, maxDeletionVerifications)
-			verified = false
+// verifyRemainingReplicas requests the verifications that the deletion of an excess replica of b
+// waits for.
+func (m *Manager) verifyRemainingReplicas(s *planner.Stripe, b *planner.Block) {
+	for _, r := range b.Replicas {
+		n := m.registry.nodeOf(r.Node)
+		if r.NeedsVerification() {
+			m.scheduleReplicaVerification(n, b.Block, maxDeletionVerifications)
+		}
+		if r.DigestUnverified && r.Volume == b.Home && !n.IsHadoop && m.pending.find(dfs.CmdVerifyDigest, n, b.ID) == nil {
+			sum := dfs.BlockSum{Digest: s.LoggedChecksums(b).Digest}
+			m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdVerifyDigest, Block: b.Block, NewLength: -1, Sum: sum})
 		}
 	}
-	return verified
+}
+
+// processDigestVerification processes a result from n, if n has a dfs.CmdVerifyDigest for the block.
+func (m *Manager) processDigestVerification(n *node, res *dfs.ReconstructionResult) {
+	switch op := m.pending.find(dfs.CmdVerifyDigest, n, res.Block.ID); {
+	case op == nil:
+	case res.Digest.IsZero() || !m.matchesLoggedBlock(res):
+		m.pending.shortenDeadline(op, m.now.Add(m.cfg.Parity.Retry)) // then it is requested again
+	default:
+		m.removeOperation(op)
+		m.groups.MarkDigestVerified(res.Block.ID, n.ID.UUID)
+	}
 }
 
 // scheduleReplicaVerification asks a DataNode to verify its replica of b, unless that is already
 // pending or the DataNode's pending verifications have reached the limit.
 func (m *Manager) scheduleReplicaVerification(n *node, b dfs.Block, limit int) {
-	_, pending := n.verifying[b.ID]
-	if pending || len(n.verifying) >= limit || m.standby.enabled {
-		return
+	if n.verifications < limit && !m.standby.enabled && m.pending.find(dfs.CmdVerify, n, b.ID) == nil {
+		n.verifications++
+		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdVerify, Block: b, Blocks: []dfs.Block{b}, NewLength: -1})
 	}
-	if n.verifying == nil {
-		n.verifying = map[dfs.BlockID]time.Time{}
-	}
-	n.verifying[b.ID] = m.now
-	i := slices.IndexFunc(n.commands, func(c dfs.Command) bool { return c.Kind == dfs.CmdVerify })
-	if i < 0 {
-		i = len(n.commands)
-		n.commands = append(n.commands, dfs.Command{Kind: dfs.CmdVerify, NewLength: -1})
-	}
-	n.commands[i].Blocks = append(n.commands[i].Blocks, b)
-}
-
-// expireReplicaVerifications drops overdue verifications, so that they can be requested again.
-func (m *Manager) expireReplicaVerifications(n *node) {
-	maps.DeleteFunc(n.verifying, func(_ dfs.BlockID, since time.Time) bool {
-		return m.now.Sub(since) >= m.cfg.Repair.PendingTimeout
-	})
 }
 
 // processVerifiedReplica processes a dfs.EventVerified. If the DataNode had reported the replica as
 // corrupt, for example after a transient read error, the replica counts again.
 func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
-	delete(s.node.verifying, b.ID)
+	m.removeOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	f, ok := m.src.Block(b.ID)
@@ -190,21 +179,11 @@ func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
 	if !corrupt || bad.refuted || *sl&slotSent != 0 {
 		return
 	}
-	*sl &^= slotCorrupt
-	m.forgetCorruptReplica(b.ID, r, s)
-	m.recomputeBlockSafeFlag(b.ID, r, true)
-	if r.flags&flagGroup != 0 {
-		m.groups.OnReplicasChanged(b.ID)
-	}
+	m.markReplicaHealthy(b.ID, r, sl)
 	m.evaluateBlockRedundancy(b.ID)
 }
 
 // markReplicaVerified marks the replica on s as verified, because it has just been written.
 func (m *Manager) markReplicaVerified(r *blockRecord, s *storage) {
 	*m.replicas.findReplicaSlot(r, s.num) |= slotVerified
-}
-
-// isReplicaUnverifiable reports whether a replica is unverified and its DataNode cannot verify it.
-func (rs *blocksMap) isReplicaUnverifiable(sl replicaSlot) bool {
-	return sl&slotVerified == 0 && !rs.storageOfReplica(sl).node.reportsVerification
 }

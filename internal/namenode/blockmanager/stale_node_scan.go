@@ -1,10 +1,10 @@
 package blockmanager
 
 import (
-	"slices"
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // staleRescanInterval is how often the blocks at risk on stale DataNodes are recounted.
@@ -19,7 +19,7 @@ func (s *staleScanner) detectStaleNodes(m *Manager, now time.Time) {
 	s.lastCheck = now
 	nodes := int64(0)
 	for _, n := range m.registry.live {
-		n.wasStale = m.isStale(n, now)
+		n.wasStale = m.cluster.IsStale(&n.Node)
 		if n.wasStale {
 			nodes += n.LastHeartbeat.UnixNano()
 		}
@@ -59,101 +59,41 @@ func (s *staleScanner) continueScan(m *Manager, now time.Time) bool {
 // were dead. It returns the extra work done, which is charged to the scan's budget.
 func (s *staleScanner) countBlockIfAtRisk(m *Manager, id dfs.BlockID, r *blockRecord) (effort int) {
 	r.flags &^= flagAtRisk
-	fresh, stale := m.countReplicasOnFreshAndStaleNodes(r)
-	if stale == 0 || fresh > 1 {
+	var fresh *node
+	hasStale := false
+	var buf slotBuffer
+	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
+		switch at, state := m.replicas.classifyReplica(sl); {
+		case !state.IsReadable():
+		case at.node.wasStale:
+			hasStale = true
+		case fresh != nil && fresh != at.node:
+			return 0
+		default:
+			fresh = at.node
+		}
+	}
+	if !hasStale {
 		return 0
 	}
-	f, ok := m.src.Block(id)
-	effort = sweepBudget / evaluateBudget
-	count := &s.current.Lost
+	stripe, b := m.loadBlock(id)
+	isUnavailable := func(o *planner.Block) bool {
+		return !o.IsReadableFrom(func(v *planner.Volume) bool { return !m.registry.nodeOf(v.Node).wasStale })
+	}
 	switch {
-	case !ok || f.State != dfs.BlockCompleted:
-		return effort
-	case fresh == 1:
-		if f.Group != 0 || f.Replication < 2 {
-			return effort // enough replicas even without the stale DataNodes
-		}
-		count = &s.current.Last
-	case id.IsStriped():
-		effort = groupEffort
-		if n, first := m.countUnavailableInternalBlocks(id.Group()); n <= f.EC.Parity {
-			count = &s.current.Degraded
-		} else if first != id {
-			return effort // count the block group only once
-		}
-	case f.Group != 0:
-		effort = groupEffort
-		if m.countUnavailableParityGroupBlocks(f.Group) == 1 {
-			count = &s.current.Degraded
-		} else if f.Kind != dfs.BlockOfFile {
-			return effort
-		}
+	case b == nil, fresh != nil && (stripe.Tolerance() > 0 || b.Replication < 2):
+		return groupEffort
+	case fresh != nil:
+		s.current.Last++
+	case stripe.CountBlocks(isUnavailable) <= stripe.Tolerance():
+		s.current.Degraded++
+	case b.Kind != dfs.BlockOfFile:
+		return groupEffort
+	case stripe.EC != nil && b != stripe.FindBlock(func(o *planner.Block) bool { return o.Readable && isUnavailable(o) }):
+		return groupEffort // a block group counts only once
+	default:
+		s.current.Lost++
 	}
-	*count++
 	r.flags |= flagAtRisk
-	return effort
+	return groupEffort
 }
-
-// countReplicasOnFreshAndStaleNodes counts the DataNodes with a healthy replica of a block,
-// separately for those with a recent heartbeat and the stale ones.
-func (m *Manager) countReplicasOnFreshAndStaleNodes(r *blockRecord) (fresh, stale int) {
-	var buf slotBuffer
-	all := m.replicas.appendReplicaSlots(buf[:0], r)
-	for i, sl := range all {
-		s := m.replicas.storageOfReplica(sl)
-		if sl&slotCorrupt != 0 || s.Lost || !s.node.Alive ||
-			slices.ContainsFunc(all[:i], func(o replicaSlot) bool { return o&slotCorrupt == 0 && m.replicas.storageOfReplica(o).node == s.node }) {
-			continue
-		}
-		if s.node.wasStale {
-			stale++
-		} else {
-			fresh++
-		}
-	}
-	return fresh, stale
-}
-
-// countUnavailableParityGroupBlocks returns the number of blocks in a parity group that have no
-// replica on a DataNode with a recent heartbeat.
-func (m *Manager) countUnavailableParityGroupBlocks(parity dfs.BlockID) (n int) {
-	g, _ := m.src.Group(parity)
-	count := func(id dfs.BlockID) {
-		if fresh, _ := m.countReplicasOnFreshAndStaleNodes(m.replicas.lookupRecord(id)); fresh == 0 {
-			n++
-		}
-	}
-	count(parity)
-	for i := range g.Members {
-		count(g.Members[i].Block.ID)
-	}
-	return n
-}
-
-// countUnavailableInternalBlocks counts the internal blocks that are lost or only on stale
-// DataNodes. It also returns the first internal block that is only on stale DataNodes.
-func (m *Manager) countUnavailableInternalBlocks(id dfs.BlockID) (n int, first dfs.BlockID) {
-	group, _ := m.src.BlockGroupAndECPolicy(id)
-	for _, u := range m.src.expandToInternalBlocks(nil, group) {
-		fresh, stale := m.countReplicasOnFreshAndStaleNodes(m.replicas.lookupRecord(u.ID))
-		if u.Length == 0 || fresh > 0 {
-			continue
-		}
-		n++
-		if stale > 0 && first == 0 {
-			first = u.ID
-		}
-	}
-	return n, first
-}
-
-// The work limits of one Tick, which keep it well under a millisecond, because readers and
-// heartbeats wait for the same lock. The NameNode calls Tick again immediately while work remains.
-const (
-	sweepBudget    = 16384 // block records that one Tick scans for lost replicas
-	evaluateBudget = 1024  // blocks whose redundancy one Tick evaluates
-	repairBudget   = 128   // repair queue entries that one Tick examines
-	expireBudget   = 256
-	groupEffort    = 64               // examining a group costs as much as scanning this many blocks
-	rollInterval   = 10 * time.Minute // how often unused space reservations on storages are expired
-)

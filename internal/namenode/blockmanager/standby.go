@@ -63,9 +63,7 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 func (b *standbyState) cancelRepairsAndCommands() {
 	m := b.m
 	b.toRecheck = nil
-	for _, p := range m.repairs {
-		m.abortRepair(p)
-	}
+	m.failCommands(func(*node) bool { return true })
 	for _, n := range m.registry.nodes {
 		for n.invalidations.Len() > 0 {
 			m.removals--
@@ -73,25 +71,9 @@ func (b *standbyState) cancelRepairsAndCommands() {
 				// This deletion is dropped. A full block report after a failover will schedule it
 				// again.
 				n.reportedUnknownBlocks = true
-			} else {
-				b.cancelNodeInvalidations(n, r.id)
+			} else if sl := m.findDeletion(n, r.id, slotExcess); sl != nil {
+				m.cancelInvalidation(r.id, sl)
 			}
-		}
-		if n.Alive {
-			m.groups.RemoveNode(&n.Node, false)
-			m.groups.AddNode(&n.Node)
-		}
-		n.commands = nil
-		n.verifying = nil
-	}
-}
-
-// cancelNodeInvalidations cancels the unsent deletions of a block's replicas on one DataNode.
-func (b *standbyState) cancelNodeInvalidations(n *node, id dfs.BlockID) {
-	r := b.m.replicas.lookupRecord(id)
-	for _, s := range n.storages {
-		if sl := b.m.replicas.findReplicaSlot(r, s.num); sl != nil && *sl&(slotExcess|slotSent) == slotExcess {
-			b.m.cancelInvalidation(id, sl)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
 )
 
@@ -17,6 +18,10 @@ func (m *Manager) Stats(now time.Time) Stats {
 	}
 	st.Nodes.PendingTransfers = len(m.repairs)
 	st.Nodes.PendingDead = m.sweep.dirtyStorages
+	st.PendingOperations = len(m.pending.byDeadline)
+	for reason := range planner.NumWaitReasons {
+		st.Waiting[m.effectiveWaitReason(reason)] += m.queues.waiting[reason]
+	}
 	b := &st.Blocks
 	b.Safe = m.safe
 	b.Tracked = m.replicas.used
@@ -27,15 +32,15 @@ func (m *Manager) Stats(now time.Time) Stats {
 	for level, n := range m.queues.counts {
 		b.ByPriority[level] = n - m.queues.internalBlocks[level]
 	}
-	b.ByPriority[PriorityHighest] += g.stripes.Highest
-	b.ByPriority[PriorityLowRedundancy] += g.stripes.Low - g.stripes.Highest
-	b.ByPriority[PriorityMissing] += g.stripes.Missing
+	b.ByPriority[planner.PriorityHighest] += g.stripes.Highest
+	b.ByPriority[planner.PriorityLowRedundancy] += g.stripes.Low - g.stripes.Highest
+	b.ByPriority[planner.PriorityMissing] += g.stripes.Missing
 	for level, n := range b.ByPriority {
-		if level != PriorityMissing {
+		if level != planner.PriorityMissing {
 			b.LowRedundancy += n
 		}
 	}
-	b.Missing, b.MissingReplOne = b.ByPriority[PriorityMissing], m.queues.missingReplOne
+	b.Missing, b.MissingReplOne = b.ByPriority[planner.PriorityMissing], m.queues.missingReplOne
 	b.Corrupt, b.Excess = int64(len(m.replicas.corrupt)), m.excess
 	b.Corrupt += g.stripes.Corrupt - m.replicas.corruptInternalBlocks
 	b.Copied = m.copied
@@ -77,7 +82,7 @@ func (m *Manager) addNodeStats(st *Stats, n *node, now time.Time) {
 		return
 	}
 	c.Live++
-	if m.isStale(n, now) {
+	if now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale {
 		c.Stale++
 	} else if n.Admin == dfs.AdminNormal {
 		c.Healthy++

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
 )
 
@@ -143,13 +144,16 @@ type RepairConfig struct {
 
 // Stats holds the cluster's DataNode, block and capacity statistics. Sizes are in bytes.
 type Stats struct {
-	Nodes     NodeStats
-	Blocks    BlockStats
-	Parity    raidgroup.Stats
-	Stripes   StripeStats
-	Groups    int64 // number of block groups; during startup only the reported ones
-	Moves     MoveStats
-	StaleRisk StaleRisk `json:"Silent"` // blocks at risk because their replicas are on stale DataNodes
+	Nodes   NodeStats
+	Blocks  BlockStats
+	Parity  raidgroup.Stats
+	Stripes StripeStats
+	Groups  int64 // number of block groups; during startup only the reported ones
+	Moves   MoveStats
+	// Waiting counts the blocks and internal blocks that lack redundancy, by planner.WaitReason.
+	Waiting           [planner.NumWaitReasons]int64 `json:"-"`
+	PendingOperations int                           // unfinished DataNode commands, and blocks that await their pipeline
+	StaleRisk         StaleRisk                     `json:"Silent"` // blocks at risk because their replicas are on stale DataNodes
 
 	Capacity, Used, NonDFSUsed, Remaining, PoolUsed int64
 	Xceivers                                        int64
@@ -186,32 +190,22 @@ type BlockStats struct {
 	Safe              int64 // complete blocks with at least MinReplication replicas
 	Tracked           int64 // blocks with at least one replica
 	Replicas          int64
-	UnderConstruction int64              `json:"Building"` // blocks being written or awaiting their pipeline's reports
-	LowRedundancy     int64              // blocks that need repair, excluding missing ones
-	ByPriority        [QueueLevels]int64 `json:"ByDanger"`
-	Missing           int64              // complete blocks with no healthy replica
-	MissingReplOne    int64              // missing blocks with replication 1
-	Corrupt           int64              // blocks with at least one corrupt replica
-	Excess            int64              // replicas chosen for deletion
-	PendingRepair     int64              // repairs in progress
-	Copied            int64              // re-replications completed since startup
-	Timeouts          int64              // repairs that timed out
-	Capacity          int64              `json:"Room"` // capacity of the block table, in blocks
-	PendingDeletion   int64              // invalidations not yet sent
+	UnderConstruction int64                        `json:"Building"` // blocks being written or awaiting their pipeline's reports
+	LowRedundancy     int64                        // blocks that need repair, excluding missing ones
+	ByPriority        [planner.NumPriorities]int64 `json:"ByDanger"`
+	Missing           int64                        // complete blocks with no healthy replica
+	MissingReplOne    int64                        // missing blocks with replication 1
+	Corrupt           int64                        // blocks with at least one corrupt replica
+	Excess            int64                        // replicas chosen for deletion
+	PendingRepair     int64                        // repairs in progress
+	Copied            int64                        // re-replications completed since startup
+	Timeouts          int64                        // repairs that timed out
+	Capacity          int64                        `json:"Room"` // capacity of the block table, in blocks
+	PendingDeletion   int64                        // invalidations not yet sent
 	PendingRecovery   int64
 	Future            int64 // replicas whose ID or genstamp this namespace never issued
 	FutureBytes       int64
 }
-
-// The priorities of the low-redundancy queues, highest first.
-const (
-	PriorityHighest           = 0 // the block has one live replica, or only decommissioning ones
-	PriorityVeryLowRedundancy = 1 // the block has fewer than a third of its expected replicas
-	PriorityLowRedundancy     = 2
-	PriorityMisreplicated     = 3 // the block has enough replicas, but on too few racks
-	PriorityMissing           = 4 // the block has no healthy replica
-	QueueLevels               = 5
-)
 
 // DefaultRack is the rack of a DataNode that has no network location.
 const DefaultRack = "/default-rack"

@@ -35,12 +35,6 @@ type openBlock struct {
 	primary    *node // primary DataNode of the current block recovery
 }
 
-// lateBlock is a complete block for which some pipeline DataNodes have not reported a replica yet.
-type lateBlock struct {
-	block     *openBlock
-	waitStart time.Time
-}
-
 // openReplica is a replica of a block under construction, like HDFS's ReplicaUnderConstruction.
 type openReplica struct {
 	storage *storage
@@ -114,9 +108,8 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlo
 		m.open[id] = b
 		r.flags |= flagOpen
 	}
-	b.complete = false
-	m.endRepair(id, r)
-	m.queues.setPriority(id, r, priorityNone, false)
+	m.stopAwaitingPipeline(b)
+	m.cancelRepair(id, r)
 	for r.slots[0] != 0 {
 		sl := r.slots[0]
 		s := m.replicas.storageOfReplica(sl)
@@ -138,6 +131,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlo
 // removeOpenBlock removes a block's openBlock entry. The caller must have moved its replicas to the
 // block table or invalidated them.
 func (m *Manager) removeOpenBlock(id dfs.BlockID, r *blockRecord) {
+	m.stopAwaitingPipeline(m.open[id])
 	delete(m.open, id)
 	r.flags &^= flagOpen
 }
@@ -326,7 +320,7 @@ func (m *Manager) BlockCompleted(now time.Time, b dfs.Block) {
 		}
 	}
 	if b.ID.IsStriped() {
-		m.groups.OnReplicasChanged(b.ID)
+		m.queueGroupCheck(b.ID)
 	}
 }
 
@@ -366,7 +360,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		o.primary = nil
 		m.open[b.ID] = o
 		r.flags |= flagOpen
-		m.lateBlocks.Push(lateBlock{o, m.now})
+		m.awaitPipeline(o)
 	} else {
 		m.removeOpenBlock(b.ID, r)
 	}
@@ -375,6 +369,19 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		m.evaluateBlockRedundancy(b.ID)
 	} else if f, ok := m.src.Block(b.ID); ok { // an internal block's redundancy is evaluated with its block group
 		m.updateParityGroupMembershipFlags(b.ID, r, f)
+	}
+}
+
+// awaitPipeline sets the deadline for the outstanding reports of a complete block's pipeline.
+func (m *Manager) awaitPipeline(o *openBlock) {
+	m.addOperation(operationKey{block: o.id}, min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout))
+}
+
+// stopAwaitingPipeline undoes awaitPipeline. It does nothing if o is nil or under construction.
+func (m *Manager) stopAwaitingPipeline(o *openBlock) {
+	if o != nil && o.complete {
+		o.complete = false
+		m.removeOperation(m.pending.find(dfs.CmdNone, nil, o.id))
 	}
 }
 
@@ -391,37 +398,27 @@ func (m *Manager) stopAwaitingReplica(id dfs.BlockID, r *blockRecord, s *storage
 	}
 }
 
-// expireUnreportedReplicas stops waiting for pipeline replicas that were not reported in time. It
-// reports whether more work remains.
+// expireUnreportedReplicas stops waiting for pipeline replicas that were not reported in time.
 //
 // A DataNode that has reported the block's generation stamp took part in the write and gets
 // Repair.PendingTimeout. Any other gets only Liveness.Stale, because the writer has probably
 // dropped it from the pipeline without this NameNode's knowledge.
-func (m *Manager) expireUnreportedReplicas(now time.Time, budget int) bool {
-	wait := min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout)
-	for ; m.lateBlocks.Len() > 0 && now.Sub(m.lateBlocks.Peek().waitStart) >= wait; budget-- {
-		if budget == 0 {
-			return true
-		}
-		w := m.lateBlocks.Pop()
-		o, r := w.block, m.replicas.lookupRecord(w.block.id)
-		if m.open[o.id] != o || !o.complete || o.completedAt.After(w.waitStart) || r == nil { // skip a block that was reopened or deleted while it was queued
-			continue
-		}
-		f, _ := m.src.Block(o.id)
-		if now.Sub(o.completedAt) < m.cfg.Repair.PendingTimeout && slices.ContainsFunc(o.replicas, func(p openReplica) bool { return p.reported && p.genStamp == f.GenStamp }) {
-			m.lateBlocks.Push(lateBlock{o, now})
-			continue
-		}
-		m.removeOpenBlock(o.id, r)
-		for _, p := range o.replicas {
-			if p.reported && !p.storage.Lost { // a reported replica that was never finalized is stale
-				m.addCorruptReplica(o.id, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
-			}
-		}
-		m.evaluateBlockRedundancy(o.id)
-		m.groups.OnReplicasChanged(o.id)
-		m.replicas.freeBlockRecordIfEmpty(o.id)
+func (m *Manager) expireUnreportedReplicas(id dfs.BlockID) {
+	o := m.open[id]
+	r := m.replicas.lookupRecord(id)
+	f, _ := m.src.Block(id)
+	isWriting := func(p openReplica) bool { return p.reported && p.genStamp == f.GenStamp && !p.storage.Lost }
+	if m.now.Sub(o.completedAt) < m.cfg.Repair.PendingTimeout && slices.ContainsFunc(o.replicas, isWriting) {
+		m.awaitPipeline(o)
+		return
 	}
-	return false
+	m.removeOpenBlock(id, r)
+	for _, p := range o.replicas {
+		if p.reported && !p.storage.Lost { // a reported replica that was never finalized is stale
+			m.addCorruptReplica(id, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
+		}
+	}
+	m.evaluateBlockRedundancy(id)
+	m.queueGroupCheck(id)
+	m.replicas.freeBlockRecordIfEmpty(id)
 }

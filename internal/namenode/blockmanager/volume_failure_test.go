@@ -62,7 +62,7 @@ func TestReplicaOnAnotherVolumeSatisfiesPipelineTarget(t *testing.T) {
 		}
 		require.Zero(t, w.m.Stats(w.now).Blocks.UnderConstruction, "late: %v", late)
 		for _, s := range w.m.replicas.storages {
-			require.Zero(t, s.scheduled, "late: %v", late)
+			require.Zero(t, s.Scheduled, "late: %v", late)
 		}
 		w.checkInvariants()
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // lengthOnlyNamespace is a fake namespace that knows only block lengths.
@@ -60,21 +61,17 @@ func TestGroupsPreferSimilarLengths(t *testing.T) {
 // The DataNodes reserved for a new block are released after a timeout if the block is never
 // allocated.
 func TestReservationsExpire(t *testing.T) {
-	g := New(Config{}, Limits{}, 1, lengthOnlyNamespace{}, nil)
-	host, data := &Node{}, &Node{}
+	g := New(Config{}, &planner.Cluster{}, 1, lengthOnlyNamespace{}, nil)
+	host, data := &planner.Node{}, &planner.Node{}
 	now := time.Unix(1e9, 0)
-	g.AdvanceClock(now)
+	g.cluster.Now = now
 	for range 5 {
 		g.ReservePlacement(host, data, 4)
 	}
 	require.Len(t, g.reservations.unbound, 5)
-	require.Equal(t, 5, host.host.findUngroupedBlockQueue(4).total)
-	g.AdvanceClock(now.Add(reservationTimeout + time.Second))
+	require.Equal(t, 5, g.nodes.stateOf(host).findUngroupedBlockQueue(4).total)
+	g.cluster.Now = now.Add(reservationTimeout + time.Second)
 	g.ReservePlacement(host, data, 4)
 	require.Len(t, g.reservations.unbound, 1)
-	require.Equal(t, 1, host.host.findUngroupedBlockQueue(4).total)
-}
-
-func (lengthOnlyNamespace) BlockGroupAndECPolicy(dfs.BlockID) (dfs.Block, *dfs.ECPolicy) {
-	return dfs.Block{}, nil
+	require.Equal(t, 1, g.nodes.stateOf(host).findUngroupedBlockQueue(4).total)
 }

@@ -1,6 +1,6 @@
-// Package raidgroup decides which blocks form a RAID-5 parity group, and when a group is changed,
-// repaired or dissolved. The block manager tracks, copies and invalidates the replicas, and this
-// package reads them through an interface.
+// Package raidgroup decides which blocks form a RAID-5 parity group, and when a group is changed
+// or dissolved. The block manager tracks the replicas, and this package reads them through an
+// interface. Repair is decided by package planner, as for every other redundancy scheme.
 //
 // Under the policy RAID5-k, a block has two replicas until it joins a group, and then one. The
 // group's parity block, the XOR of its data blocks, replaces the second replica. All blocks stay
@@ -18,7 +18,6 @@
 //   - Blocks that a plan removes from a group keep their replicas until the plan is logged or
 //     abandoned.
 //
-// The same code evaluates and repairs the block groups of striped files.
 // docs/contributing/parity-groups.md describes a block's states and why each transition is safe.
 //
 // # Terms

@@ -41,9 +41,6 @@ func (w *fakeCluster) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 	return f, ok
 }
 func (w *fakeCluster) LastBlock() dfs.BlockID { return w.lastBlockID }
-func (w *fakeCluster) BlockGroupAndECPolicy(dfs.BlockID) (dfs.Block, *dfs.ECPolicy) {
-	return dfs.Block{}, nil
-}
 
 func (w *fakeCluster) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
 	g, ok := w.groups[id]

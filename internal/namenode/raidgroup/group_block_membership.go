@@ -5,6 +5,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
 )
 
 // leaveReason records why a data block must leave its parity group.
@@ -29,158 +30,45 @@ type exclusionExpiry struct {
 	until time.Time
 }
 
-// OnReplicasChanged queues a health check for the group of a block that gained or lost a replica.
-func (g *Groups) OnReplicasChanged(id dfs.BlockID) {
-	if f, ok := g.log.Block(id); ok && f.Group != 0 {
-		g.queueGroupHealthCheck(f.Group)
-	}
-}
-
-// queueGroupHealthCheck makes Tick re-evaluate a parity group's health. A flag prevents duplicate
-// entries, because a DataNode's death touches each of its groups many times.
-func (g *Groups) queueGroupHealthCheck(parity dfs.BlockID) {
-	if parity != 0 && g.replicas.SetBlockFlag(parity, flagCheckQueued, true) {
-		g.checkQueue.Push(parity)
-	}
-}
-
-// runQueuedHealthChecks re-evaluates up to budget parity groups and reports whether more remain.
-func (g *Groups) runQueuedHealthChecks(budget int) bool {
-	for ; g.checkQueue.Len() > 0; budget-- {
-		if budget == 0 {
-			return true
-		}
-		if parity := g.checkQueue.Pop(); g.replicas.SetBlockFlag(parity, flagCheckQueued, false) {
-			g.evaluateGroupBlocks(parity)
-		}
-	}
-	return false
-}
-
-func (g *Groups) evaluateGroupBlocks(parity dfs.BlockID) {
-	var v groupView
-	if !g.loadGroupView(&v, parity) {
-		delete(g.changes.byParity, parity)
-		return
-	}
-	g.effort++
-	for i := range v.blocks[:v.n] {
-		if v.blocks[i].numReaders < 2 {
-			delete(g.verifications, v.blocks[i].id)
-		}
-		if f, ok := g.blockMetaWithRequiredReplicas(v.blocks[i].id); ok && f.Group == parity {
-			g.replicas.QueueRepairOrMarkExcess(v.blocks[i].id, g.computeBlockHealth(&v, i, f))
-		}
-	}
-	if !g.startup {
-		g.queueGroupChangeIfNeeded(&v)
-	}
-}
-
-// UpdateBlockHealth computes the health of a grouped block and passes it to the block manager.
-func (g *Groups) UpdateBlockHealth(id dfs.BlockID, f dfs.BlockMeta) {
-	var v groupView
-	g.effort++
-	if !g.loadGroupView(&v, f.Group) {
-		return
-	}
-	if i := v.blockIndex(id); i >= 0 {
-		g.replicas.QueueRepairOrMarkExcess(id, g.computeBlockHealth(&v, i, f))
-		g.queueGroupChangeIfNeeded(&v)
-	}
-}
-
-// BlockHealth returns the health of a block of a group, or false if the group does not contain it.
-func (g *Groups) BlockHealth(id dfs.BlockID, f dfs.BlockMeta) (Health, bool) {
-	var v groupView
-	g.effort++
-	if !g.loadGroupView(&v, f.Group) {
-		return Health{}, false
-	}
-	i := v.blockIndex(id)
-	if i < 0 {
-		return Health{}, false
-	}
-	return g.computeBlockHealth(&v, i, f), true
-}
-
-// SetExcessReplicaHint sets the DataNode preferred for deleting an excess replica, or nil.
-func (g *Groups) SetExcessReplicaHint(n *Node) { g.deleteHint = n }
-
-// queueGroupChangeIfNeeded queues a parity group to be re-encoded or dissolved if data blocks were
+// QueueChangeIfNeeded queues a parity group to be re-encoded or dissolved if data blocks were
 // deleted or are leaving it. Blocks that were to leave only for lack of a spare DataNode may stay
-// once every block has its own DataNode again.
-func (g *Groups) queueGroupChangeIfNeeded(v *groupView) {
-	if v.isBlockGroup() {
-		return
-	}
-	parity := v.group.Parity.ID
-	living, stay, departed := v.countDataBlocks()
-	if c := g.changes.byParity[parity]; c != nil && c.busy {
-		return
-	}
-	if evicted := g.countBlocksEvictedForLackOfNodes(v); evicted > 0 && stay+evicted > 1 && v.isHealthy() {
-		for i := 1; i < v.n; i++ {
-			if g.leavers.reasons[v.blocks[i].id].evicted {
-				g.clearGroupingExclusion(v.blocks[i].id)
-			}
+// once every block has its own DataNode again. Call it whenever the group has been evaluated.
+func (g *Groups) QueueChangeIfNeeded(s *planner.Stripe) {
+	var evicted []dfs.BlockID
+	for _, b := range s.Blocks[1:] {
+		if b.CountReadable() < 2 {
+			delete(g.digestVerified, b.ID)
 		}
-		g.queueGroupHealthCheck(parity)
-		return
+		if !b.IsDeleted() && g.leavers.reasons[b.ID].evicted && dfs.ParityGroupSize(b.Policy) > 0 {
+			evicted = append(evicted, b.ID)
+		}
 	}
-	if departed > 0 || stay < living || living < 2 {
+	parity := s.Parity.Parity.ID
+	living, stay, departed := countDataBlocks(s)
+	switch {
+	case g.IsChanging(parity):
+	case len(evicted) > 0 && stay+len(evicted) > 1 && s.IsHealthy():
+		for _, id := range evicted {
+			g.clearGroupingExclusion(id)
+		}
+		g.replicas.QueueGroupCheck(parity)
+	case departed > 0 || stay < living || living < 2:
 		g.queueGroupChange(parity)
-	} else if living < v.group.Data {
-		g.trackPartialGroup(v)
+	case living < s.Parity.Data:
+		g.trackPartialGroup(s)
 	}
 }
 
-// countBlocksEvictedForLackOfNodes counts the data blocks that must leave the parity group because
-// there was no spare DataNode to hold them.
-func (g *Groups) countBlocksEvictedForLackOfNodes(v *groupView) (n int) {
-	for i := 1; i < v.n; i++ {
-		b := &v.blocks[i]
-		if f, ok := g.log.Block(b.id); ok && !b.deleted && g.leavers.reasons[b.id].evicted && dataBlocksPerGroup(f.Policy) > 0 {
-			n++
+// ShrinkGroup makes the data block b leave its parity group, because no spare DataNode can hold it.
+// If b is the parity block, all data blocks leave. They become replicated blocks.
+func (g *Groups) ShrinkGroup(s *planner.Stripe, b *planner.Block) {
+	for _, other := range s.Blocks[1:] {
+		if !other.IsDeleted() && (other.ID == b.ID || b.Kind == dfs.BlockOfParity) {
+			g.evictBlockFromGroup(other.ID)
 		}
 	}
-	return n
-}
-
-// CanReconstruct reports whether a block without replicas can be reconstructed from its group.
-func (g *Groups) CanReconstruct(id dfs.BlockID) bool {
-	f, ok := g.log.Block(id)
-	if !ok || f.Group == 0 {
-		return false
-	}
-	var v groupView
-	g.effort++
-	return g.loadGroupView(&v, f.Group) && v.lost > 0 && v.lost <= v.maxTolerableBlockLosses()
-}
-
-// CanDeleteReplica reports whether n's replica of a grouped block may be deleted: every block of
-// the group must keep a replica on its own, reliable DataNode. If later is true, the answer is no
-// for now, and the caller should ask again. Call it when the deletion command is sent, not when the
-// replica is chosen, because another DataNode may die in between.
-func (g *Groups) CanDeleteReplica(id dfs.BlockID, f dfs.BlockMeta, n *Node) (ok, later bool) {
-	var v groupView
-	g.effort++
-	if !g.loadGroupView(&v, f.Group) || !v.isHealthy() {
-		return false, false
-	}
-	i := v.blockIndex(id)
-	if i < 0 || v.blocks[i].assigned.Node == n || v.blocks[i].live < min(int(f.Replication), g.cluster.inServiceCount(), len(v.blocks[i].liveVolumes)) {
-		return false, false
-	}
-	for j := range v.blocks[:v.n] {
-		if !g.CanRelyOnNodeReplicas(v.blocks[j].assigned.Node) {
-			return false, true
-		}
-	}
-	if !g.verifyReplicaToKeep(&v, i) {
-		return false, true
-	}
-	return true, false
+	g.queueGroupChange(s.Parity.Parity.ID)
+	g.replicas.QueueGroupCheck(s.Parity.Parity.ID)
 }
 
 // RequestRemovalFromGroup asks that a block be re-replicated and leave its parity group, so that it
@@ -195,7 +83,7 @@ func (g *Groups) RequestRemovalFromGroup(id dfs.BlockID) bool {
 	if f.Group == 0 {
 		return true
 	}
-	g.queueGroupHealthCheck(f.Group)
+	g.replicas.QueueGroupCheck(f.Group)
 	g.queueGroupChange(f.Group)
 	g.replicas.EvaluateRedundancy(id)
 	return false
@@ -209,7 +97,7 @@ func (g *Groups) mustLeaveGroup(id dfs.BlockID) bool {
 
 // excludeBlockFromGrouping keeps a block ungrouped for Config.Hold, so a client can modify it.
 func (g *Groups) excludeBlockFromGrouping(id dfs.BlockID) {
-	until := g.now.Add(g.cfg.Hold)
+	until := g.cluster.Now.Add(g.cfg.Hold)
 	g.leavers.reasons[id] = leaveReason{until: until}
 	g.leavers.holds.Push(exclusionExpiry{id, until})
 }
@@ -230,11 +118,13 @@ func (g *Groups) evictBlockFromGroup(id dfs.BlockID) {
 // expireGroupingExclusions lets blocks that were kept ungrouped for a client's modification join
 // parity groups again, once the period Config.Hold has passed.
 func (g *Groups) expireGroupingExclusions() {
-	for g.leavers.holds.Len() > 0 && !g.now.Before(g.leavers.holds.Peek().until) {
+	for g.leavers.holds.Len() > 0 && !g.cluster.Now.Before(g.leavers.holds.Peek().until) {
 		h := g.leavers.holds.Pop()
 		if l, ok := g.leavers.reasons[h.id]; ok && !l.evicted && !l.until.After(h.until) {
 			g.clearGroupingExclusion(h.id)
-			g.OnReplicasChanged(h.id)
+			if f, _ := g.log.Block(h.id); f.Group != 0 {
+				g.replicas.QueueGroupCheck(f.Group)
+			}
 			g.replicas.EvaluateRedundancy(h.id)
 		}
 	}
@@ -244,6 +134,6 @@ func (g *Groups) expireGroupingExclusions() {
 func (g *Groups) OnDataBlocksDeleted(groups []dfs.BlockID) {
 	for _, parity := range groups {
 		g.queueGroupChange(parity)
-		g.queueGroupHealthCheck(parity)
+		g.replicas.QueueGroupCheck(parity)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
 )
 
 // pendingChanges holds the parity groups that must be replaced or dissolved.
@@ -45,7 +46,7 @@ type Plan struct {
 // issuedPlan is a plan that PlanGroupChanges has returned and that has not been executed yet.
 type issuedPlan struct {
 	plan Plan
-	host *Node
+	host *planner.Node
 }
 
 // The work limits of one PlanGroupChanges call, which keep it under about a millisecond.
@@ -78,7 +79,7 @@ func (g *Groups) PlanGroupChanges(limit int) []Plan {
 		if c == nil {
 			continue
 		}
-		if c.busy || g.now.Before(c.retry.notBefore) || g.planPendingGroupChange(c) {
+		if c.busy || g.cluster.Now.Before(c.retry.notBefore) || g.planPendingGroupChange(c) {
 			g.changes.order.Push(id)
 		} else {
 			delete(g.changes.byParity, id)
@@ -98,7 +99,7 @@ func (g *Groups) PlanGroupChanges(limit int) []Plan {
 func (g *Groups) queueGroupChange(parity dfs.BlockID) *pendingChange {
 	c := g.changes.byParity[parity]
 	if c == nil {
-		c = &pendingChange{parity: parity, since: g.now}
+		c = &pendingChange{parity: parity, since: g.cluster.Now}
 		g.changes.byParity[parity] = c
 		order := &g.changes.order
 		order.Push(parity)
@@ -112,7 +113,7 @@ func (g *Groups) queueGroupChange(parity dfs.BlockID) *pendingChange {
 }
 
 // recordPlannedGroupChange adds a plan to the result of the current PlanGroupChanges call.
-func (g *Groups) recordPlannedGroupChange(p Plan, host *Node) {
+func (g *Groups) recordPlannedGroupChange(p Plan, host *planner.Node) {
 	if host != nil {
 		p.Host = host.ID.UUID
 	}
@@ -129,10 +130,15 @@ func (g *Groups) recordPlannedGroupChange(p Plan, host *Node) {
 	g.planned = append(g.planned, &issuedPlan{p, host})
 }
 
+// IsChanging reports whether a parity group is being re-encoded or dissolved.
+func (g *Groups) IsChanging(parity dfs.BlockID) bool {
+	c := g.changes.byParity[parity]
+	return c != nil && c.busy
+}
+
 // isBeingDroppedFromGroup reports whether a parity group change in progress removes the block.
 func (g *Groups) isBeingDroppedFromGroup(id, parity dfs.BlockID) bool {
-	c := g.changes.byParity[parity]
-	return c != nil && c.busy && slices.Contains(c.dropped, id)
+	return g.IsChanging(parity) && slices.Contains(g.changes.byParity[parity].dropped, id)
 }
 
 // abandonGroupChangePlan cancels a plan. The parity group that it was to replace can be planned
@@ -154,106 +160,98 @@ func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
 //	fewer than two blocks stay    dissolve once all blocks are re-replicated
 //	a block lacks its own node    wait: it is being copied or reconstructed
 func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
-	var v groupView
-	g.effort++
-	if !g.loadGroupView(&v, c.parity) {
+	s := g.LoadStripe(c.parity)
+	if s == nil {
 		return false
 	}
-	living, stay, departed := v.countDataBlocks()
+	living, stay, departed := countDataBlocks(s)
 	if living >= 2 && stay == living && departed == 0 {
-		if living < v.group.Data {
-			g.trackPartialGroup(&v)
+		if living < s.Parity.Data {
+			g.trackPartialGroup(s)
 		}
 		return false
 	}
 	if stay < 2 {
-		g.planGroupDissolution(&v)
+		g.planGroupDissolution(s)
 		return true
 	}
 	var members []dfs.Block
-	var taken []*Node
+	var taken []*planner.Node
 	left, urgent := 0, false
-	host := v.blocks[0].assigned
-	for i := 1; i < v.n; i++ {
-		b := &v.blocks[i]
+	host := s.Blocks[0].Home
+	for i := 1; i < len(s.Blocks); i++ {
+		b := &s.Blocks[i]
 		switch {
-		case b.deleted:
-			urgent = urgent || !b.readable // an unreadable deleted block uses up the group's fault tolerance
+		case b.IsDeleted():
+			urgent = urgent || !b.Readable // an unreadable deleted block uses up the group's fault tolerance
 			continue
-		case b.leaving && g.hasEnoughReplicasToLeave(b):
+		case b.Leaving && g.hasEnoughReplicasToLeave(b):
 			left++
 			continue
 		}
-		if b.assigned == nil {
+		if b.Home == nil {
 			return true // the block is being moved or reconstructed
 		}
-		members = append(members, v.group.Members[i-1].Block)
-		taken = append(taken, b.assigned.Node)
+		members = append(members, s.Blocks[i].Block)
+		taken = append(taken, b.Home.Node)
 	}
-	if left == 0 && (departed == 0 || !urgent && g.now.Sub(c.since) < g.cfg.Idle) {
+	if left == 0 && (departed == 0 || !urgent && g.cluster.Now.Sub(c.since) < g.cfg.Idle) {
 		return true
 	}
 	if host == nil || len(members) < 2 || !g.canEncodeParityOnNode(host.Node) {
 		return true
 	}
-	g.planReplacementGroup(&v, host.Node, members, append(taken, host.Node))
+	g.planReplacementGroup(s, host.Node, members, append(taken, host.Node))
 	return true
 }
 
 // canEncodeParityOnNode reports whether a DataNode can take another parity encoding task.
-func (g *Groups) canEncodeParityOnNode(n *Node) bool {
+func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 	planned := 0
 	for _, p := range g.planned {
 		if p.host == n && !p.plan.Dissolve {
 			planned++
 		}
 	}
-	return n.InService() && !g.isDataNodeStale(n) && n.host.encodings+planned < g.cfg.Streams && !g.now.Before(n.host.retry.notBefore)
+	return n.InService() && !g.cluster.IsStale(n) && g.nodes.stateOf(n).encodings+planned < g.cfg.Streams && !g.cluster.Now.Before(g.nodes.stateOf(n).retry.notBefore)
 }
 
 // planReplacementGroup plans a parity group to replace an existing one, with its parity on the same
 // DataNode. It consists of the data blocks that stay and any ungrouped blocks that fit.
-func (g *Groups) planReplacementGroup(v *groupView, host *Node, members []dfs.Block, taken []*Node) {
-	k := v.group.Data
-	if q := host.host.findUngroupedBlockQueue(k); q != nil && len(members) < k {
-		got := g.dequeueBlocksForGroup(host, q, candidateConstraints{usedNodes: taken, minCount: 1, wantCount: k - len(members), groupSize: k + 1, enforceRacks: len(g.cluster.racks) > k, targetLength: v.group.Parity.Length})
+func (g *Groups) planReplacementGroup(s *planner.Stripe, host *planner.Node, members []dfs.Block, taken []*planner.Node) {
+	k := s.Parity.Data
+	if q := g.nodes.stateOf(host).findUngroupedBlockQueue(k); q != nil && len(members) < k {
+		got := g.dequeueBlocksForGroup(host, q, candidateConstraints{usedNodes: taken, minCount: 1, wantCount: k - len(members), groupSize: k + 1, enforceRacks: len(g.cluster.Racks) > k, targetLength: s.Parity.Parity.Length})
 		members = append(members, blocksOfSelectedCandidates(got)...)
 	}
-	g.recordPlannedGroupChange(Plan{Replaces: v.group.Parity.ID, Members: members, Data: k}, host)
+	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: members, Data: k}, host)
 }
 
 // hasEnoughReplicasToLeave reports whether a block is replicated well enough to leave its group.
-func (g *Groups) hasEnoughReplicasToLeave(b *blockView) bool {
-	f, ok := g.blockMetaWithRequiredReplicas(b.id)
-	return ok && !b.repairing && b.live >= max(1, min(int(f.Replication), g.cluster.inServiceCount(), len(b.liveVolumes)))
+func (g *Groups) hasEnoughReplicasToLeave(b *planner.Block) bool {
+	need := max(1, min(b.Replication, g.cluster.CountNodes((*planner.Node).InService)))
+	return b.Count(planner.Pending) == 0 && b.Count(planner.Live) >= need
 }
 
 // planGroupDissolution plans to dissolve a parity group that has too few data blocks left, once
 // those blocks have been re-replicated.
-func (g *Groups) planGroupDissolution(v *groupView) {
+func (g *Groups) planGroupDissolution(s *planner.Stripe) {
 	ready := true
-	for i := 1; i < v.n; i++ {
-		b := &v.blocks[i]
-		if b.deleted {
+	for i := 1; i < len(s.Blocks); i++ {
+		b := &s.Blocks[i]
+		if b.IsDeleted() {
 			continue
 		}
-		if !b.leaving {
-			g.evictBlockFromGroup(b.id)
-			g.replicas.EvaluateRedundancy(b.id)
+		if !b.Leaving {
+			g.evictBlockFromGroup(b.ID)
+			g.replicas.EvaluateRedundancy(b.ID)
 			ready = false
 		}
-		ready = ready && g.hasEnoughReplicasToLeave(b) && (b.live > 1 || g.isSingleReplicaBlock(b.id))
+		ready = ready && g.hasEnoughReplicasToLeave(b) && (b.Count(planner.Live) > 1 || b.Replication == 1)
 	}
 	if ready {
-		g.recordPlannedGroupChange(Plan{Replaces: v.group.Parity.ID, Data: v.group.Data, Dissolve: true}, nil)
+		g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Data: s.Parity.Data, Dissolve: true}, nil)
 	}
-}
-
-// isSingleReplicaBlock reports whether a block's file has replication factor 1 and no parity
-// policy.
-func (g *Groups) isSingleReplicaBlock(id dfs.BlockID) bool {
-	f, ok := g.log.Block(id)
-	return ok && dataBlocksPerGroup(f.Policy) == 0 && f.Replication == 1
 }
 
 // planGroupsFromQueuedBlocks plans new parity groups and fills partial ones with queued blocks.
@@ -265,16 +263,16 @@ func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 		}
 		h := g.hosts.list[g.hosts.next]
 		if !h.InService() {
-			g.stopGroupingOnNode(h)
+			g.StopGroupingOnNode(h)
 		}
-		if len(h.host.queues) == 0 && len(h.host.openGroups) == 0 {
-			h.host.listed = false
+		if len(g.nodes.stateOf(h).queues) == 0 && len(g.nodes.stateOf(h).openGroups) == 0 {
+			g.nodes.stateOf(h).listed = false
 			g.hosts.list[g.hosts.next] = g.hosts.list[len(g.hosts.list)-1]
 			g.hosts.list = g.hosts.list[:len(g.hosts.list)-1]
 			continue
 		}
 		g.hosts.next++
-		for _, q := range slices.Clone(h.host.queues) {
+		for _, q := range slices.Clone(g.nodes.stateOf(h).queues) {
 			g.effort = 0
 			budget -= 1 + len(q.buckets)
 			g.pruneUngroupedBlockQueue(h, q)
@@ -289,31 +287,31 @@ func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 // pruneUngroupedBlockQueue tidies h's queue of blocks waiting for a parity group, which has one
 // bucket for each DataNode that will keep the data. It drops empty buckets. Blocks whose DataNode
 // is out of service are set aside to be queued elsewhere.
-func (g *Groups) pruneUngroupedBlockQueue(h *Node, q *candidateQueue) {
+func (g *Groups) pruneUngroupedBlockQueue(h *planner.Node, q *candidateQueue) {
 	q.buckets = slices.DeleteFunc(q.buckets, func(b *candidateBucket) bool {
 		if !b.dataNode.InService() && b.ids.Len() > 0 {
 			g.setAsideBlocksForReassignment(q, b)
 		}
 		return b.ids.Len() == 0 && b.reserved == 0
 	})
-	if len(q.buckets) == 0 && len(h.host.openGroups) == 0 {
-		h.host.queues = slices.DeleteFunc(h.host.queues, func(o *candidateQueue) bool { return o == q })
+	if len(q.buckets) == 0 && len(g.nodes.stateOf(h).openGroups) == 0 {
+		g.nodes.stateOf(h).queues = slices.DeleteFunc(g.nodes.stateOf(h).queues, func(o *candidateQueue) bool { return o == q })
 	}
 }
 
 // planGroupOnParityNode tries to plan one parity group, with its parity on DataNode h, from the
 // blocks queued there. It reports whether it succeeded.
-func (g *Groups) planGroupOnParityNode(h *Node, q *candidateQueue, capable int) bool {
+func (g *Groups) planGroupOnParityNode(h *planner.Node, q *candidateQueue, capable int) bool {
 	waiting := q.total - q.reserved
 	full := min(q.k, capable-1)
 	if full < 2 || waiting == 0 {
 		return false
 	}
-	idle := g.now.Sub(q.lastArrival) >= g.cfg.Idle
-	w := candidateConstraints{usedNodes: []*Node{h}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
+	idle := g.cluster.Now.Sub(q.lastArrival) >= g.cfg.Idle
+	w := candidateConstraints{usedNodes: []*planner.Node{h}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
 	// Require one rack per block while the queue is short and still growing, because blocks on the
 	// missing racks are likely to arrive soon.
-	w.enforceRacks = len(g.cluster.racks) > q.k && waiting < 4*q.k && !idle
+	w.enforceRacks = len(g.cluster.Racks) > q.k && waiting < 4*q.k && !idle
 	if got := g.dequeueBlocksForGroup(h, q, w); got != nil {
 		if idle || waiting >= maxGroupsAwaitingLengthMatch*full || haveSimilarBlockLengths(got) {
 			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, h)
@@ -342,38 +340,40 @@ func (g *Groups) planGroupOnParityNode(h *Node, q *candidateQueue, capable int) 
 
 // planAddingBlocksToPartialGroup plans to add queued blocks to a parity group that has room for
 // more. It does so only if they fill the group, or if no new blocks have been queued for a while.
-func (g *Groups) planAddingBlocksToPartialGroup(h *Node, q *candidateQueue, full int, idle bool) bool {
-	for n := min(len(h.host.openGroups), maxUnfilledProbes); n > 0; n-- {
-		parity := h.host.openGroups[0]
-		h.host.openGroups = append(h.host.openGroups[:0], h.host.openGroups[1:]...)
-		var v groupView
+func (g *Groups) planAddingBlocksToPartialGroup(h *planner.Node, q *candidateQueue, full int, idle bool) bool {
+	for n := min(len(g.nodes.stateOf(h).openGroups), maxUnfilledProbes); n > 0; n-- {
+		parity := g.nodes.stateOf(h).openGroups[0]
+		g.nodes.stateOf(h).openGroups = append(g.nodes.stateOf(h).openGroups[:0], g.nodes.stateOf(h).openGroups[1:]...)
 		g.effort++
-		known := g.loadGroupView(&v, parity)
-		living, stay, departed := v.countDataBlocks()
-		if !known || v.blocks[0].assigned == nil || v.blocks[0].assigned.Node != h || living >= v.group.Data || g.changes.byParity[parity] != nil || departed > 0 || stay < living {
+		s := g.LoadStripe(parity)
+		if s == nil {
+			continue
+		}
+		living, stay, departed := countDataBlocks(s)
+		if s.Blocks[0].Home == nil || s.Blocks[0].Home.Node != h || living >= s.Parity.Data || g.changes.byParity[parity] != nil || departed > 0 || stay < living {
 			if g.replicas.SetBlockFlag(parity, flagUnfilled, false) {
 				// The group no longer belongs on this DataNode's list of partial groups; a health
 				// check lists it again where appropriate.
-				g.queueGroupHealthCheck(parity)
+				g.replicas.QueueGroupCheck(parity)
 			}
 			continue
 		}
-		h.host.openGroups = append(h.host.openGroups, parity)
-		h.host.openGroupSize = living
-		if v.group.Data != q.k || !v.isHealthy() {
+		g.nodes.stateOf(h).openGroups = append(g.nodes.stateOf(h).openGroups, parity)
+		g.nodes.stateOf(h).openGroupSize = living
+		if s.Parity.Data != q.k || !s.IsHealthy() {
 			continue
 		}
 		var members []dfs.Block
-		taken := []*Node{h}
-		for i := 1; i < v.n; i++ {
-			members = append(members, v.group.Members[i-1].Block)
-			taken = append(taken, v.blocks[i].assigned.Node)
+		taken := []*planner.Node{h}
+		for i := 1; i < len(s.Blocks); i++ {
+			members = append(members, s.Blocks[i].Block)
+			taken = append(taken, s.Blocks[i].Home.Node)
 		}
 		needed := min(q.k, full) - living
 		if idle {
 			needed = min(1, needed)
 		}
-		got := g.dequeueBlocksForGroup(h, q, candidateConstraints{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, enforceRacks: len(g.cluster.racks) > q.k, targetLength: v.group.Parity.Length})
+		got := g.dequeueBlocksForGroup(h, q, candidateConstraints{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, enforceRacks: len(g.cluster.Racks) > q.k, targetLength: s.Parity.Parity.Length})
 		if got != nil {
 			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: append(members, blocksOfSelectedCandidates(got)...), Data: q.k}, h)
 			return true
@@ -384,15 +384,15 @@ func (g *Groups) planAddingBlocksToPartialGroup(h *Node, q *candidateQueue, full
 
 // trackPartialGroup records that a group has room for more data blocks, in the state of the
 // DataNode that stores its parity.
-func (g *Groups) trackPartialGroup(v *groupView) {
-	p := &v.blocks[0]
-	if p.assigned == nil || !g.replicas.SetBlockFlag(p.id, flagUnfilled, true) {
+func (g *Groups) trackPartialGroup(s *planner.Stripe) {
+	p := &s.Blocks[0]
+	if p.Home == nil || !g.replicas.SetBlockFlag(p.ID, flagUnfilled, true) {
 		return
 	}
-	h := &p.assigned.Node.host
-	h.openGroups = append(h.openGroups, p.id)
+	h := g.nodes.stateOf(p.Home.Node)
+	h.openGroups = append(h.openGroups, p.ID)
 	if len(h.openGroups) == 1 {
-		h.openGroupSize = v.n - 1
+		h.openGroupSize = len(s.Blocks) - 1
 	}
-	g.getOrCreateUngroupedBlockQueue(p.assigned.Node, v.group.Data)
+	g.getOrCreateUngroupedBlockQueue(p.Home.Node, s.Parity.Data)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
 )
 
 // Config configures the forming of parity groups. The block manager supplies the defaults.
@@ -23,29 +23,16 @@ type Config struct {
 	Hold time.Duration
 }
 
-// Limits holds the block manager settings that also apply to groups.
-type Limits struct {
-	Heartbeat  time.Duration // DataNode heartbeat interval
-	Stale      time.Duration // time without a heartbeat after which a DataNode is avoided
-	Timeout    time.Duration // time limit for an encoding or transfer
-	MaxStreams int           // concurrent transfers and reconstructions per DataNode
-}
-
 // Groups holds all soft state about parity groups. It has no lock; see the package comment.
 type Groups struct {
 	cfg      Config
-	limits   Limits
+	cluster  *planner.Cluster // owned by the block manager
 	log      Namespace
 	replicas Replicas
 	rng      *rand.Rand
-
-	now     time.Time // current time, as last set by AdvanceClock
-	startup bool      // in startup safe mode, when no parity group may change
-	// effort counts the groups examined, so that the block manager can bound its batches. A group
-	// has up to 17 blocks and costs far more than a replicated block.
-	effort  int
-	cluster liveNodeSet
-	stats   Stats
+	nodes    nodeStates
+	effort   int // number of parity groups examined, which bounds a round of planning
+	stats    Stats
 
 	// State of the blocks that are not in a group yet.
 	hosts parityNodeList
@@ -56,58 +43,49 @@ type Groups struct {
 	extras       map[dfs.BlockID]extraReplica
 
 	// State of the existing parity groups and of their data blocks.
-	checkQueue fifo.Queue[dfs.BlockID] // parity groups to re-evaluate because their replicas changed
-	changes    pendingChanges
-	leavers    leavingBlocks
-	// verifications records which replicas of a data block are known to match its content hash. It
-	// has an entry only while the block has several replicas.
-	verifications map[dfs.BlockID]*verification
-	// deleteHint is the preferred DataNode for deleting an excess replica. It is set only while a
-	// balancer move is being completed.
-	deleteHint *Node
+	changes pendingChanges
+	leavers leavingBlocks
+	// digestVerified holds the UUIDs of the DataNodes whose replica of a data block is known to match
+	// its logged digest. It has an entry only while the block has several replicas.
+	digestVerified map[dfs.BlockID][]string
 
 	// State of the groups being formed.
-	planned   []*issuedPlan // encoding plans from the last PlanGroupChanges call
-	encodings encodeTasks
+	planned   []*issuedPlan               // encoding plans from the last PlanGroupChanges call
+	encodings map[dfs.BlockID]*encodeTask // encodings in progress, by parity block ID
 }
 
-// SetLimits changes the timeouts and concurrency limits, including those of running encodings.
-func (g *Groups) SetLimits(l Limits) { g.limits = l }
-
-// New returns a parity group manager that has no groups and is in startup safe mode.
-func New(cfg Config, limits Limits, seed uint64, log Namespace, reps Replicas) *Groups {
-	return &Groups{cfg: cfg, limits: limits, log: log, replicas: reps, rng: rand.New(rand.NewPCG(seed, 0x7061726974790a)), startup: true,
-		cluster: liveNodeSet{racks: map[string]int{}}, reservations: reservationSet{bound: map[dfs.BlockID]placementReservation{}},
-		extras: map[dfs.BlockID]extraReplica{}, changes: pendingChanges{byParity: map[dfs.BlockID]*pendingChange{}},
-		verifications: map[dfs.BlockID]*verification{},
-		leavers:       leavingBlocks{reasons: map[dfs.BlockID]leaveReason{}}, encodings: encodeTasks{byParity: map[dfs.BlockID]*encodeTask{}}}
+// New returns a parity group manager that has no groups. seed determines its random choices.
+func New(cfg Config, cluster *planner.Cluster, seed uint64, log Namespace, replicas Replicas) *Groups {
+	return &Groups{
+		cfg:            cfg,
+		cluster:        cluster,
+		log:            log,
+		replicas:       replicas,
+		rng:            rand.New(rand.NewPCG(seed, 0x7061726974790a)),
+		nodes:          nodeStates{},
+		reservations:   reservationSet{bound: map[dfs.BlockID]placementReservation{}},
+		extras:         map[dfs.BlockID]extraReplica{},
+		changes:        pendingChanges{byParity: map[dfs.BlockID]*pendingChange{}},
+		leavers:        leavingBlocks{reasons: map[dfs.BlockID]leaveReason{}},
+		digestVerified: map[dfs.BlockID][]string{},
+		encodings:      map[dfs.BlockID]*encodeTask{},
+	}
 }
 
-// AdvanceClock sets the current time, which must not go backwards.
-func (g *Groups) AdvanceClock(now time.Time) { g.now = now }
+// ResetEncodeBackoff restarts the delays between failed encodings on a newly registered DataNode.
+func (g *Groups) ResetEncodeBackoff(n *planner.Node) { g.nodes.stateOf(n).retry.delay = 0 }
 
-// SetStartupSafeMode sets whether startup safe mode is on, during which no parity group changes.
-func (g *Groups) SetStartupSafeMode(on bool) { g.startup = on }
-
-// GetAndResetExaminedGroupCount returns how many groups were examined since the last call.
-func (g *Groups) GetAndResetExaminedGroupCount() int {
-	n := g.effort
-	g.effort = 0
-	return n
+// ParityCapableNodeCount returns the number of in-service DataNodes that support parity groups.
+func (g *Groups) ParityCapableNodeCount() int {
+	return g.cluster.CountNodes((*planner.Node).AcceptsParityGroups)
 }
 
-// The work limits of one Tick, which keep it well under a millisecond.
-const (
-	checkBudget   = 48  // maximum groups re-evaluated per Tick
-	requeueBudget = 256 // maximum ungrouped blocks moved to another DataNode's queue per Tick
-	expireBudget  = 256 // maximum finished or timed-out encodings removed per Tick
-)
+// requeueBudget limits how many ungrouped blocks one Tick moves to another DataNode's queue.
+const requeueBudget = 256
 
 // Tick does one batch of the periodic work and reports whether more is due now.
 func (g *Groups) Tick() (more bool) {
-	more = g.runQueuedHealthChecks(checkBudget)
-	more = g.assignNewParityNodes(requeueBudget) || more
-	more = g.expireEncodeTasks(expireBudget) || more
+	more = g.assignNewParityNodes(requeueBudget)
 	g.expireGroupingExclusions()
 	g.expireExtraReplicas()
 	return more
@@ -124,13 +102,13 @@ func (g *Groups) Tick() (more bool) {
 func (g *Groups) RequiredReplicas(id dfs.BlockID, f dfs.BlockMeta) uint16 {
 	switch {
 	case f.Group == 0:
-		if g.thirdReplicaTargetNode(id) != nil {
+		if g.ExtraReplicaTarget(id) != nil {
 			return 3
 		}
 		return 2
 	case f.Kind != dfs.BlockOfFile:
 		return 1
-	case dataBlocksPerGroup(f.Policy) == 0:
+	case dfs.ParityGroupSize(f.Policy) == 0:
 		return f.Replication
 	case g.mustLeaveGroup(id) || g.isBeingDroppedFromGroup(id, f.Group):
 		return 2
@@ -138,38 +116,15 @@ func (g *Groups) RequiredReplicas(id dfs.BlockID, f dfs.BlockMeta) uint16 {
 	return 1
 }
 
-// blockMetaWithRequiredReplicas returns a block's metadata with Replication set by
-// RequiredReplicas.
-func (g *Groups) blockMetaWithRequiredReplicas(id dfs.BlockID) (dfs.BlockMeta, bool) {
-	f, ok := g.log.Block(id)
-	if ok && (f.Group != 0 || dataBlocksPerGroup(f.Policy) > 0) {
-		f.Replication = g.RequiredReplicas(id, f)
-	}
-	return f, ok
-}
-
-// dataBlocksPerGroup returns the group size k of a storage policy, or 0 for replication.
-func dataBlocksPerGroup(policy uint8) int { return dfs.ParityGroupSize(policy) }
-
 // ForgetBlock discards all state about a deleted block.
 func (g *Groups) ForgetBlock(id dfs.BlockID) {
 	g.clearGroupingExclusion(id)
 	delete(g.extras, id)
-	delete(g.verifications, id)
+	delete(g.digestVerified, id)
 	g.setAwaitingGroupFlag(id, false)
 	g.releasePlacementReservation(id)
 	delete(g.changes.byParity, id)
 }
-
-// CanRelyOnNodeReplicas reports whether n's replicas count when deciding to delete other replicas.
-// The DataNode must not be stale, and must have had time to execute and report any deletions
-// commanded before its current registration.
-func (g *Groups) CanRelyOnNodeReplicas(n *Node) bool {
-	return !g.isDataNodeStale(n) && !n.Unsettled && g.now.Sub(n.RegisteredAt) >= 2*g.limits.Heartbeat
-}
-
-// isDataNodeStale reports whether n has missed heartbeats for so long that it may be dead.
-func (g *Groups) isDataNodeStale(n *Node) bool { return g.now.Sub(n.LastHeartbeat) > g.limits.Stale }
 
 // Stats holds the soft-state counters of parity groups. The namespace counts the logged groups,
 // their data blocks and the parity bytes.
@@ -197,8 +152,8 @@ type Stats struct {
 func (g *Groups) ParityReplicaCount() int64 { return g.stats.Parities }
 
 // AdjustParityReplicaCount adds delta to the number of parity replicas on n.
-func (g *Groups) AdjustParityReplicaCount(n *Node, delta int) {
-	n.host.parities += delta
+func (g *Groups) AdjustParityReplicaCount(n *planner.Node, delta int) {
+	n.Parities += delta
 	g.stats.Parities += int64(delta)
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
 	"redoubt/raid"
 )
 
@@ -24,24 +24,13 @@ import (
 type encodeTask struct {
 	parity     dfs.Block
 	plan       Plan
-	parityNode *Node
-	startedAt  time.Time
+	parityNode *planner.Node
 	sources    []dfs.BlockSource
 	old        dfs.ParityGroup // the parity group being replaced
-	volume     *Volume         // location of the parity block, once known
-	// committing is set once the encoded parity group is being written to the edit log. After that,
-	// a timeout or the death of the encoding DataNode must not end the task.
-	committing bool
+	volume     *planner.Volume // location of the parity block, once known
 	// corrupt is set if the new parity block was found corrupt before its group was logged. After
 	// logging, the parity block is reconstructed as if it were lost.
 	corrupt bool
-	done    bool
-}
-
-// encodeTasks holds the encodings in progress.
-type encodeTasks struct {
-	byParity map[dfs.BlockID]*encodeTask // encoding tasks, keyed by parity block ID
-	byAge    fifo.Queue[*encodeTask]     // oldest first; may include finished tasks
 }
 
 // EncodedGroup is a parity group that has been encoded and is ready to be logged.
@@ -59,7 +48,7 @@ func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
 	if p == nil {
 		return false
 	}
-	f := &encodeTask{parity: parity, plan: p.plan, parityNode: p.host, startedAt: g.now}
+	f := &encodeTask{parity: parity, plan: p.plan, parityNode: p.host}
 	f.parity.Length = 0
 	for _, b := range plan.Members {
 		f.parity.Length = max(f.parity.Length, b.Length)
@@ -70,14 +59,13 @@ func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
 		g.abandonGroupChangePlan(p)
 		return false
 	}
-	g.encodings.byParity[parity.ID] = f
-	g.encodings.byAge.Push(f)
+	g.encodings[parity.ID] = f
 	g.stats.Forming++
-	f.parityNode.host.encodings++
+	g.nodes.stateOf(f.parityNode).encodings++
 	c := dfs.Command{Kind: dfs.CmdReconstruct, Block: f.parity, NewLength: -1, Targets: []dfs.Target{target.ToCommandTarget()}, Sources: f.sources,
 		Sum: dfs.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512}}
 	c.Sum.CRC, c.Sum.HasCRC = f.expectedParityCRC()
-	g.replicas.ScheduleCommand(f.parityNode, c)
+	g.replicas.ScheduleEncode(f.parityNode, c)
 	return true
 }
 
@@ -93,17 +81,17 @@ func (g *Groups) takeFirstMatchingPlan(match func(*issuedPlan) bool) *issuedPlan
 }
 
 // chooseParityVolume returns the volume for a new parity block, or nil.
-func (g *Groups) chooseParityVolume(f *encodeTask) *Volume {
+func (g *Groups) chooseParityVolume(f *encodeTask) *planner.Volume {
 	if !f.parityNode.InService() {
 		return nil
 	}
 	policy, _ := dfs.ParityPolicy(f.plan.Data)
-	return g.replicas.ChooseVolume(f.parityNode, f.parity.Length, preferredStorageTypes(policy))
-}
-
-// preferredStorageTypes returns the storage types for a single replica under policy p, best first.
-func preferredStorageTypes(p dfs.Policy) []dfs.StorageType {
-	return append([]dfs.StorageType{p.Creation[0]}, p.ReplicationFallback...)
+	for _, t := range slices.Concat(policy.Creation[:1], policy.ReplicationFallback) {
+		if v := g.cluster.ChooseVolume(f.parityNode, t, f.parity.Length, g.rng.Uint64()); v != nil {
+			return v
+		}
+	}
+	return nil
 }
 
 // chooseEncodeSources decides whether to encode from all data blocks, or from the old parity plus
@@ -124,7 +112,7 @@ func (g *Groups) chooseEncodeSources(f *encodeTask) bool {
 		if !ok {
 			return false
 		}
-		delta = append(delta, recorded(parityBlockWithChecksums(&f.old)))
+		delta = append(delta, recorded(dfs.ParityMember{Block: f.old.Parity, CRC: f.old.CRC, Digest: f.old.Digest}))
 	}
 	for _, b := range f.plan.Members {
 		if i := slices.IndexFunc(f.old.Members, func(p dfs.ParityMember) bool { return p.Block.ID == b.ID }); i >= 0 {
@@ -166,19 +154,9 @@ func remoteReadBytes(list []dfs.BlockSource, host string) (bytes int64, ok bool)
 
 // readableLocations returns the locations of a block's healthy replicas. A replica on the DataNode
 // host, if there is one, comes first.
-func (g *Groups) readableLocations(id dfs.BlockID, host *Node) []dfs.Target {
-	var list []dfs.Target
-	replicas := g.replicas.Locations(id)
-	for _, r := range replicas.List() {
-		switch {
-		case r.Lost || !r.Node.Alive || r.State&(Corrupt|DeleteSent|Pending|Foreign) != 0:
-		case r.Node == host:
-			list = slices.Insert(list, 0, r.ToCommandTarget())
-		default:
-			list = append(list, r.ToCommandTarget())
-		}
-	}
-	return list
+func (g *Groups) readableLocations(id dfs.BlockID, host *planner.Node) []dfs.Target {
+	isLocal := func(v *planner.Volume) bool { return v.Node == host }
+	return planner.ReadableLocations(g.replicas.AppendReplicas(nil, id), isLocal)
 }
 
 // expectedParityCRC computes the parity block's CRC from the data blocks' CRCs, if all are known.
@@ -194,13 +172,10 @@ func (f *encodeTask) expectedParityCRC() (uint32, bool) {
 	return raid.ParityCRC(sums...).CRC, true
 }
 
-// IsEncoding reports whether id is a parity block that is being encoded.
-func (g *Groups) IsEncoding(id dfs.BlockID) bool { return g.encodings.byParity[id] != nil }
-
 // RecordParityLocation records the volume of a parity block that is not logged yet. It returns
 // false for any other block.
-func (g *Groups) RecordParityLocation(v *Volume, id dfs.BlockID) bool {
-	f := g.encodings.byParity[id]
+func (g *Groups) RecordParityLocation(v *planner.Volume, id dfs.BlockID) bool {
+	f := g.encodings[id]
 	if f == nil || f.parityNode != v.Node {
 		return false
 	}
@@ -210,8 +185,8 @@ func (g *Groups) RecordParityLocation(v *Volume, id dfs.BlockID) bool {
 
 // MarkPendingParityCorrupt records that n's replica of a parity block that is not logged yet is
 // corrupt. It ignores other blocks.
-func (g *Groups) MarkPendingParityCorrupt(n *Node, id dfs.BlockID) {
-	if f := g.encodings.byParity[id]; f != nil && f.parityNode == n {
+func (g *Groups) MarkPendingParityCorrupt(n *planner.Node, id dfs.BlockID) {
+	if f := g.encodings[id]; f != nil && f.parityNode == n {
 		f.corrupt = true
 	}
 }
@@ -224,9 +199,9 @@ func (g *Groups) MarkPendingParityCorrupt(n *Node, id dfs.BlockID) {
 //
 // An error says why the parity is rejected. Both results are nil if no result was awaited. The
 // caller logs the group and calls GroupChanged, or AbortEncode if that fails.
-func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *Volume) (*EncodedGroup, error) {
-	f := g.encodings.byParity[r.Block.ID]
-	if f == nil || f.parityNode.ID.UUID != r.UUID || f.committing {
+func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *planner.Volume) (*EncodedGroup, error) {
+	f := g.encodings[r.Block.ID]
+	if f == nil || f.parityNode.ID.UUID != r.UUID {
 		return nil, nil
 	}
 	if r.Err == "" && f.volume == nil {
@@ -244,7 +219,6 @@ func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *Volume
 		g.failEncodeTask(f)
 		return nil, err
 	}
-	f.committing = true
 	return &EncodedGroup{Group: group, Replaces: f.plan.Replaces}, nil
 }
 
@@ -292,38 +266,27 @@ func (f *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group 
 // canCommitEncodedGroup reports whether a new parity group may be logged. Its data blocks must be
 // unchanged and healthy, each block on its own DataNode, and leaving blocks re-replicated.
 func (g *Groups) canCommitEncodedGroup(f *encodeTask) bool {
-	var v groupView
+	s := planner.Stripe{Cluster: g.cluster}
 	for _, b := range f.plan.Members {
 		facts, ok := g.log.Block(b.ID)
 		if !ok || facts.State != dfs.BlockCompleted || facts.Kind != dfs.BlockOfFile || facts.GenStamp != b.GenStamp || facts.Length != b.Length ||
 			facts.Group != 0 && facts.Group != f.plan.Replaces || facts.Group == 0 && g.mustLeaveGroup(b.ID) {
 			return false
 		}
-		s := g.appendBlockToGroupView(&v, b.ID)
-		n := 0
-		for _, at := range s.liveVolumes[:s.live] {
-			if at.Node != f.parityNode && (facts.Group != 0 || f.verifiesReplicaOnNode(b.ID, at.Node)) {
-				s.liveVolumes[n] = at
-				n++
-			}
-		}
-		s.live = n
+		member := g.loadBlock(b.ID)
+		member.Replicas = slices.DeleteFunc(member.Replicas, func(r planner.Replica) bool {
+			return r.Node == f.parityNode || facts.Group == 0 && !f.verifiesReplicaOnNode(b.ID, r.Node)
+		})
+		s.Blocks = append(s.Blocks, member)
 	}
-	g.matchBlocksToDataNodes(&v)
-	for i := range v.blocks[:v.n] {
-		if v.blocks[i].assigned == nil {
-			return false
-		}
+	s.Analyze()
+	if s.FindBlock(func(b *planner.Block) bool { return b.Home == nil }) != nil {
+		return false
 	}
-	if c := g.changes.byParity[f.plan.Replaces]; c != nil {
-		for _, id := range c.dropped {
-			var left groupView
-			if facts, ok := g.log.Block(id); ok && facts.Kind == dfs.BlockOfFile && !g.hasEnoughReplicasToLeave(g.appendBlockToGroupView(&left, id)) {
-				return false
-			}
-		}
-	}
-	return v.n > 0
+	old := g.LoadStripe(f.plan.Replaces)
+	return old == nil || old.FindBlock(func(b *planner.Block) bool {
+		return g.isBeingDroppedFromGroup(b.ID, f.plan.Replaces) && !b.IsDeleted() && !g.hasEnoughReplicasToLeave(b)
+	}) == nil
 }
 
 // GroupChanged records a parity group change that has been logged.
@@ -338,7 +301,7 @@ func (g *Groups) GroupChanged(c *dfs.GroupChange) {
 		g.replicas.RemoveBlock(b)
 	}
 	for _, b := range c.Left {
-		delete(g.verifications, b.ID)
+		delete(g.digestVerified, b.ID)
 		if l, ok := g.leavers.reasons[b.ID]; ok {
 			g.clearGroupingExclusion(b.ID)
 			if !l.evicted {
@@ -353,9 +316,9 @@ func (g *Groups) GroupChanged(c *dfs.GroupChange) {
 func (g *Groups) trackCommittedGroup(group *dfs.ParityGroup) {
 	g.stats.Encodings++
 	parity := group.Parity.ID
-	if f := g.encodings.byParity[parity]; f != nil {
+	if f := g.encodings[parity]; f != nil {
 		g.endEncodeTask(f)
-		f.parityNode.host.retry.delay = 0
+		g.nodes.stateOf(f.parityNode).retry.delay = 0
 		if f.volume != nil {
 			g.replicas.AddReplica(f.volume, group.Parity, !f.corrupt)
 		}
@@ -365,13 +328,13 @@ func (g *Groups) trackCommittedGroup(group *dfs.ParityGroup) {
 		delete(g.extras, p.Block.ID)
 		g.setAwaitingGroupFlag(p.Block.ID, false)
 	}
-	g.queueGroupHealthCheck(parity)
-	g.evaluateGroupBlocks(parity)
+	g.replicas.QueueGroupCheck(parity)
 }
 
-// AbortEncode deletes the parity block of a group that could not be logged and schedules a retry.
+// AbortEncode deletes the parity block of a group whose encoding or logging has failed, and
+// schedules a retry.
 func (g *Groups) AbortEncode(parity dfs.BlockID) {
-	if f := g.encodings.byParity[parity]; f != nil {
+	if f := g.encodings[parity]; f != nil {
 		g.failEncodeTask(f)
 	}
 }
@@ -388,7 +351,7 @@ func (g *Groups) failEncodeTask(f *encodeTask) {
 	g.backOffEncoding(f)
 	g.abandonGroupChangePlan(&issuedPlan{f.plan, f.parityNode})
 	if f.plan.Replaces != 0 {
-		g.queueGroupHealthCheck(f.plan.Replaces)
+		g.replicas.QueueGroupCheck(f.plan.Replaces)
 	}
 }
 
@@ -410,53 +373,18 @@ func (r *backoff) recordFailure(now time.Time, first time.Duration) {
 // backOffEncoding delays the retry of a failed encoding, longer after each consecutive failure.
 func (g *Groups) backOffEncoding(f *encodeTask) {
 	if c := g.changes.byParity[f.plan.Replaces]; c != nil {
-		c.retry.recordFailure(g.now, g.cfg.Retry)
+		c.retry.recordFailure(g.cluster.Now, g.cfg.Retry)
 		c.encodeFromScratch = !c.encodeFromScratch
 		return
 	}
-	f.parityNode.host.retry.recordFailure(g.now, g.cfg.Retry)
+	g.nodes.stateOf(f.parityNode).retry.recordFailure(g.cluster.Now, g.cfg.Retry)
 }
 
-// endEncodeTask removes an encoding task and cancels its DataNode command if not yet sent.
 func (g *Groups) endEncodeTask(f *encodeTask) {
-	if f.done {
-		return
-	}
-	f.done = true
-	delete(g.encodings.byParity, f.parity.ID)
+	delete(g.encodings, f.parity.ID)
 	g.stats.Forming--
-	f.parityNode.host.encodings--
-	g.replicas.CancelCommand(f.parityNode, dfs.CmdReconstruct, f.parity.ID)
+	g.nodes.stateOf(f.parityNode).encodings--
 	if c := g.changes.byParity[f.plan.Replaces]; c != nil {
 		c.busy = false
 	}
-}
-
-// cancelEncodeTasks abandons the encodings on n.
-//
-// It skips tasks whose group is being logged, for which GroupChanged or AbortEncode will be called.
-func (g *Groups) cancelEncodeTasks(n *Node) {
-	for _, f := range g.encodings.byParity {
-		if f.parityNode == n && !f.committing {
-			g.failEncodeTask(f)
-		}
-	}
-}
-
-// expireEncodeTasks abandons up to budget timed-out encodings and reports whether more remain.
-func (g *Groups) expireEncodeTasks(budget int) bool {
-	for ; g.encodings.byAge.Len() > 0; budget-- {
-		f := g.encodings.byAge.Peek()
-		if !f.done && !f.committing && g.now.Sub(f.startedAt) < g.limits.Timeout {
-			return false
-		}
-		if budget == 0 {
-			return true
-		}
-		g.encodings.byAge.Pop()
-		if !f.done && !f.committing {
-			g.failEncodeTask(f)
-		}
-	}
-	return false
 }

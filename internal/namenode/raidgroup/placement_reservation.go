@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // placementReservation records the two DataNodes chosen for a block that is still being written:
@@ -12,7 +13,7 @@ import (
 //
 // Reservations count as load. Otherwise concurrent writers would all choose the same two DataNodes.
 type placementReservation struct {
-	host, data *Node
+	host, data *planner.Node
 	queue      *candidateQueue
 	bucket     *candidateBucket
 	at         time.Time
@@ -39,19 +40,19 @@ const maxNodeProbes = 32
 // RankParityNodes returns the DataNodes that could store the parity for a new block, best first:
 // those closest to a full group of k, then those with the fewest parity blocks. If idle is set,
 // nodes that already have several blocks in flight are not preferred.
-func (g *Groups) RankParityNodes(k int, writer *Node, idle bool) []*Node {
+func (g *Groups) RankParityNodes(k int, writer *planner.Node, idle bool) []*planner.Node {
 	list := g.nodesWithPartialGroup(k, idle)
-	from, start := len(list), g.pickNodeScanStartIndex(len(g.cluster.live))
-	for i := range min(len(g.cluster.live), maxNodeProbes) {
-		if n := g.cluster.live[(start+i)%len(g.cluster.live)]; n.AcceptsParityGroups() && !slices.Contains(list, n) {
+	from, start := len(list), g.pickNodeScanStartIndex(len(g.cluster.Nodes))
+	for i := range min(len(g.cluster.Nodes), maxNodeProbes) {
+		if n := g.cluster.Nodes[(start+i)%len(g.cluster.Nodes)]; n.AcceptsParityGroups() && !slices.Contains(list, n) {
 			list = append(list, n)
 		}
 	}
 	// Rank the DataNodes by load, counting a parity block as four ungrouped blocks because it is
 	// permanent. Penalize the writer's DataNode, which should keep the data for local reads.
-	load := func(n *Node) int {
-		x := 4 * (n.host.parities + n.host.encodings)
-		if q := n.host.findUngroupedBlockQueue(k); q != nil {
+	load := func(n *planner.Node) int {
+		x := 4 * (n.Parities + g.nodes.stateOf(n).encodings)
+		if q := g.nodes.stateOf(n).findUngroupedBlockQueue(k); q != nil {
 			x += q.total
 		}
 		if n == writer {
@@ -59,7 +60,7 @@ func (g *Groups) RankParityNodes(k int, writer *Node, idle bool) []*Node {
 		}
 		return x
 	}
-	slices.SortStableFunc(list[from:], func(a, b *Node) int { return load(a) - load(b) })
+	slices.SortStableFunc(list[from:], func(a, b *planner.Node) int { return load(a) - load(b) })
 	return list
 }
 
@@ -74,17 +75,17 @@ func (g *Groups) pickNodeScanStartIndex(n int) int {
 
 // nodesWithPartialGroup returns the DataNodes on which a parity group of k data blocks is forming
 // but not yet full, fullest first.
-func (g *Groups) nodesWithPartialGroup(k int, idle bool) []*Node {
-	var list []*Node
+func (g *Groups) nodesWithPartialGroup(k int, idle bool) []*planner.Node {
+	var list []*planner.Node
 	var fill []int
 	start := g.pickNodeScanStartIndex(len(g.hosts.list))
 	for i := range min(len(g.hosts.list), maxNodeProbes) {
 		n := g.hosts.list[(start+i)%len(g.hosts.list)]
-		q := n.host.findUngroupedBlockQueue(k)
+		q := g.nodes.stateOf(n).findUngroupedBlockQueue(k)
 		if !n.AcceptsParityGroups() || q == nil || idle && q.reserved > 1 {
 			continue
 		}
-		if x := partialGroupSize(n, k); x > 0 {
+		if x := g.partialGroupSize(n, k); x > 0 {
 			i := 0
 			for i < len(list) && fill[i] >= x {
 				i++
@@ -97,35 +98,35 @@ func (g *Groups) nodesWithPartialGroup(k int, idle bool) []*Node {
 
 // partialGroupSize returns how many data blocks have been gathered for the parity group that is
 // forming on DataNode n.
-func partialGroupSize(n *Node, k int) int {
+func (g *Groups) partialGroupSize(n *planner.Node, k int) int {
 	base := 0
-	if len(n.host.openGroups) > 0 {
-		base = n.host.openGroupSize
+	if len(g.nodes.stateOf(n).openGroups) > 0 {
+		base = g.nodes.stateOf(n).openGroupSize
 	}
-	return (base + n.host.findUngroupedBlockQueue(k).total) % k
+	return (base + g.nodes.stateOf(n).findUngroupedBlockQueue(k).total) % k
 }
 
 // firstPartialGroupOnNode returns n's first parity group with fewer than k data blocks, or nil.
-func (g *Groups) firstPartialGroupOnNode(n *Node, k int) *groupView {
-	if len(n.host.openGroups) == 0 {
+func (g *Groups) firstPartialGroupOnNode(n *planner.Node, k int) *planner.Stripe {
+	if len(g.nodes.stateOf(n).openGroups) == 0 {
 		return nil
 	}
-	v := new(groupView)
-	if !g.loadGroupView(v, n.host.openGroups[0]) || v.group.Data != k || v.n > k {
+	s := g.LoadStripe(g.nodes.stateOf(n).openGroups[0])
+	if s == nil || s.Parity.Data != k || len(s.Blocks) > k {
 		return nil
 	}
-	return v
+	return s
 }
 
 // DataBlockNodeFilter returns a predicate for the DataNodes that can store a data block of the
 // group forming on parityNode: they hold no block of that group, and their rack has room.
-func (g *Groups) DataBlockNodeFilter(parityNode *Node, k int) func(*Node) bool {
-	q, v := parityNode.host.findUngroupedBlockQueue(k), g.firstPartialGroupOnNode(parityNode, k)
+func (g *Groups) DataBlockNodeFilter(parityNode *planner.Node, k int) func(*planner.Node) bool {
+	q, s := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k), g.firstPartialGroupOnNode(parityNode, k)
 	full := k
-	if v != nil {
-		full = k + 1 - v.n
+	if s != nil {
+		full = k + 1 - len(s.Blocks)
 		if q != nil && q.total >= full {
-			v, full = nil, k
+			s, full = nil, k
 		}
 	}
 	rounds := 0 // number of parity groups that the already queued blocks will fill
@@ -133,8 +134,8 @@ func (g *Groups) DataBlockNodeFilter(parityNode *Node, k int) func(*Node) bool {
 		rounds = q.total / full
 	}
 	share := g.maxBlocksPerRack(k + 1)
-	return func(n *Node) bool {
-		if n == parityNode || q.countBlocksOnDataNode(n) > rounds || v != nil && v.blockIndexAssignedToNode(n) >= 0 {
+	return func(n *planner.Node) bool {
+		if n == parityNode || q.countBlocksOnDataNode(n) > rounds || s != nil && s.BlockAssignedTo(n) != nil {
 			return false
 		}
 		same := 0
@@ -148,9 +149,9 @@ func (g *Groups) DataBlockNodeFilter(parityNode *Node, k int) func(*Node) bool {
 				}
 			}
 		}
-		if v != nil {
-			for i := 1; i < v.n; i++ {
-				if own := v.blocks[i].assigned; own != nil && own.Node.Rack == n.Rack {
+		if s != nil {
+			for i := 1; i < len(s.Blocks); i++ {
+				if own := s.Blocks[i].Home; own != nil && own.Node.Rack == n.Rack {
 					same++
 				}
 			}
@@ -160,13 +161,13 @@ func (g *Groups) DataBlockNodeFilter(parityNode *Node, k int) func(*Node) bool {
 }
 
 // ReservePlacement records the parity node and data node chosen for a block about to be written.
-func (g *Groups) ReservePlacement(host, data *Node, k int) {
-	for len(g.reservations.unbound) > 0 && g.now.Sub(g.reservations.unbound[0].at) > reservationTimeout {
+func (g *Groups) ReservePlacement(host, data *planner.Node, k int) {
+	for len(g.reservations.unbound) > 0 && g.cluster.Now.Sub(g.reservations.unbound[0].at) > reservationTimeout {
 		g.reservations.unbound[0].cancel()
 		g.reservations.unbound = g.reservations.unbound[1:]
 	}
 	q := g.getOrCreateUngroupedBlockQueue(host, k)
-	r := placementReservation{host: host, data: data, queue: q, bucket: q.getOrCreateBucket(data), at: g.now}
+	r := placementReservation{host: host, data: data, queue: q, bucket: q.getOrCreateBucket(data), at: g.cluster.Now}
 	q.total++
 	q.reserved++
 	r.bucket.reserved++
@@ -185,10 +186,10 @@ func (r *placementReservation) cancel() {
 // recorded for it. It finds that reservation by the block's pipeline targets.
 func (g *Groups) BindReservationToBlock(id dfs.BlockID, targets []dfs.Target) {
 	f, ok := g.log.Block(id)
-	if _, known := g.reservations.bound[id]; !ok || known || dataBlocksPerGroup(f.Policy) == 0 {
+	if _, known := g.reservations.bound[id]; !ok || known || dfs.ParityGroupSize(f.Policy) == 0 {
 		return
 	}
-	has := func(n *Node) bool {
+	has := func(n *planner.Node) bool {
 		return slices.ContainsFunc(targets, func(t dfs.Target) bool { return t.Node.UUID == n.ID.UUID })
 	}
 	i := slices.IndexFunc(g.reservations.unbound, func(r placementReservation) bool { return has(r.host) && has(r.data) })

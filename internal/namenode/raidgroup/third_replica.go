@@ -5,18 +5,19 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // extraReplica is a third replica of a block that cannot join a parity group on either of its two
 // DataNodes. The copy goes to a node where a group can form.
 type extraReplica struct {
-	parityNode *Node // DataNode that gets the third replica; nil after a failure
+	parityNode *planner.Node // DataNode that gets the third replica; nil after a failure
 	until      time.Time
 }
 
-// thirdReplicaTargetNode returns the DataNode chosen for an ungrouped block's third replica, or
+// ExtraReplicaTarget returns the DataNode chosen for an ungrouped block's third replica, or
 // nil.
-func (g *Groups) thirdReplicaTargetNode(id dfs.BlockID) *Node {
+func (g *Groups) ExtraReplicaTarget(id dfs.BlockID) *planner.Node {
 	if len(g.extras) == 0 {
 		return nil
 	}
@@ -36,7 +37,7 @@ const (
 // scheduleExtraReplica picks a block that could join no parity group on parityNode, and schedules a
 // third replica of it on a DataNode where it can. Unless that DataNode has a partial group to fill,
 // its UUID must be smaller than parityNode's, so that two nodes never just swap blocks.
-func (g *Groups) scheduleExtraReplica(parityNode *Node, q *candidateQueue) {
+func (g *Groups) scheduleExtraReplica(parityNode *planner.Node, q *candidateQueue) {
 	if len(g.extras) >= maxExtraReplicas {
 		return
 	}
@@ -54,28 +55,29 @@ func (g *Groups) scheduleExtraReplica(parityNode *Node, q *candidateQueue) {
 		}
 		id := q.pop(b)
 		block, nodes := g.lookUpGroupableBlock(nil, id, parityNode, q.k)
-		locations := g.replicas.Locations(id)
-		if len(nodes) == 0 || locations.hasReplicaOn(to) || block.Length > 0 && g.chooseVolumeForTemporaryCopy(to, block.Length) == nil {
+		loaded := g.loadBlock(id)
+		hasSpace := g.cluster.ChooseVolume(to, dfs.StorageDisk, block.Length, 0) != nil
+		if len(nodes) == 0 || loaded.HasReplicaOn(to) || to.Reporting || !hasSpace {
 			g.requeueBlockForGrouping(id)
 			continue
 		}
-		g.extras[id] = extraReplica{to, g.now.Add(2 * g.limits.Timeout)}
+		g.extras[id] = extraReplica{to, g.cluster.Now.Add(2 * g.cluster.PendingTimeout)}
 		g.requeueBlockForGrouping(id) // the block now needs a third replica, so it is under-replicated
-		g.getOrCreateUngroupedBlockQueue(to, q.k).lastArrival = g.now
+		g.getOrCreateUngroupedBlockQueue(to, q.k).lastArrival = g.cluster.Now
 		return
 	}
 }
 
 // findAlternativeParityNode returns a DataNode, other than the two that hold a block, on which the
 // block could join a parity group, or nil.
-func (g *Groups) findAlternativeParityNode(h, d *Node, k int) *Node {
+func (g *Groups) findAlternativeParityNode(h, d *planner.Node, k int) *planner.Node {
 	for i := range min(len(g.hosts.list), maxExtraTargetProbes) {
 		to := g.hosts.list[(g.hosts.next+i)%len(g.hosts.list)]
-		q := to.host.findUngroupedBlockQueue(k)
+		q := g.nodes.stateOf(to).findUngroupedBlockQueue(k)
 		if q == nil || to == h || to == d || !to.InService() {
 			continue
 		}
-		if v := g.firstPartialGroupOnNode(to, k); v != nil && v.isHealthy() && (v.blockIndexAssignedToNode(h) < 0 || v.blockIndexAssignedToNode(d) < 0) {
+		if s := g.firstPartialGroupOnNode(to, k); s != nil && s.IsHealthy() && (s.BlockAssignedTo(h) == nil || s.BlockAssignedTo(d) == nil) {
 			return to
 		}
 		if to.ID.UUID < h.ID.UUID && slices.ContainsFunc(q.buckets, func(b *candidateBucket) bool {
@@ -87,20 +89,9 @@ func (g *Groups) findAlternativeParityNode(h, d *Node, k int) *Node {
 	return nil
 }
 
-// ExtraReplicaTarget reports whether an ungrouped block needs a third replica to join a parity
-// group, and returns the target volume. If no volume is available, the copy is abandoned.
-func (g *Groups) ExtraReplicaTarget(id dfs.BlockID, length int64) (v *Volume, wanted bool) {
-	n := g.thirdReplicaTargetNode(id)
-	if n == nil {
-		return nil, false
-	}
-	if locations := g.replicas.Locations(id); n.InService() && !locations.hasReplicaOn(n) {
-		v = g.chooseVolumeForTemporaryCopy(n, length)
-	}
-	if v == nil {
-		g.extras[id] = extraReplica{until: g.now.Add(extraReplicaBackoff)}
-	}
-	return v, true
+// AbandonExtraReplica stops trying to place a third replica of an ungrouped block for a while.
+func (g *Groups) AbandonExtraReplica(id dfs.BlockID) {
+	g.extras[id] = extraReplica{until: g.cluster.Now.Add(extraReplicaBackoff)}
 }
 
 // expireExtraReplicas abandons the third replicas, requested so that a block can join a parity
@@ -108,10 +99,10 @@ func (g *Groups) ExtraReplicaTarget(id dfs.BlockID, length int64) (v *Volume, wa
 func (g *Groups) expireExtraReplicas() {
 	for id, x := range g.extras {
 		switch {
-		case x.parityNode == nil && g.now.After(x.until):
+		case x.parityNode == nil && g.cluster.Now.After(x.until):
 			delete(g.extras, id)
-		case x.parityNode != nil && (g.now.After(x.until) || !x.parityNode.InService()):
-			g.extras[id] = extraReplica{until: g.now.Add(extraReplicaBackoff)}
+		case x.parityNode != nil && (g.cluster.Now.After(x.until) || !x.parityNode.InService()):
+			g.AbandonExtraReplica(id)
 			g.replicas.EvaluateRedundancy(id)
 		}
 	}

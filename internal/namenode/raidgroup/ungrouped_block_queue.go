@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
 )
 
 // Candidates are blocks that wait for a parity group. Each has two replicas: one on its parity
@@ -24,14 +25,13 @@ import (
 
 // parityNodeList lists the DataNodes with queued ungrouped blocks or partial parity groups.
 type parityNodeList struct {
-	list []*Node // DataNodes with parity groups to form or fill
-	next int     // index at which the next round of parity group planning resumes
+	list []*planner.Node // DataNodes with parity groups to form or fill
+	next int             // index at which the next round of parity group planning resumes
 }
 
 // parityNodeState is a DataNode's state in its role as a parity node, one that encodes and stores
 // parity blocks.
 type parityNodeState struct {
-	parities   int // number of parity blocks that the DataNode stores
 	queues     []*candidateQueue
 	openGroups []dfs.BlockID // parity groups on this DataNode with room for more data blocks
 	// openGroupSize is the approximate number of data blocks in the first parity group of
@@ -45,10 +45,24 @@ type parityNodeState struct {
 	listed         bool
 }
 
+// nodeStates holds the parity group state of each DataNode.
+type nodeStates map[*planner.Node]*parityNodeState
+
+// stateOf returns the state of n, creating it if needed.
+func (m nodeStates) stateOf(n *planner.Node) *parityNodeState {
+	state := m[n]
+	if state == nil {
+		state = new(parityNodeState)
+		m[n] = state
+	}
+	return state
+}
+
 // candidateQueue holds the blocks that wait for one DataNode to encode them into parity groups of k
 // data blocks.
 type candidateQueue struct {
 	k       int
+	nodes   nodeStates
 	buckets []*candidateBucket
 	// total counts the queued blocks, plus the blocks still being written that will join the queue.
 	// Block placement uses it to prefer a DataNode whose next parity group is nearly full.
@@ -62,19 +76,19 @@ type candidateQueue struct {
 // candidateBucket holds the queued blocks that will keep their replica on the same DataNode. A
 // parity group takes at most one of them, because its blocks must be on distinct DataNodes.
 type candidateBucket struct {
-	dataNode *Node
+	dataNode *planner.Node
 	ids      fifo.Queue[dfs.BlockID]
 	reserved int
 }
 
-func (g *Groups) getOrCreateUngroupedBlockQueue(n *Node, k int) *candidateQueue {
-	if q := n.host.findUngroupedBlockQueue(k); q != nil {
+func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, k int) *candidateQueue {
+	if q := g.nodes.stateOf(n).findUngroupedBlockQueue(k); q != nil {
 		return q
 	}
-	q := &candidateQueue{k: k, lastArrival: g.now}
-	n.host.queues = append(n.host.queues, q)
-	if !n.host.listed {
-		n.host.listed = true
+	q := &candidateQueue{k: k, nodes: g.nodes, lastArrival: g.cluster.Now}
+	g.nodes.stateOf(n).queues = append(g.nodes.stateOf(n).queues, q)
+	if !g.nodes.stateOf(n).listed {
+		g.nodes.stateOf(n).listed = true
 		g.hosts.list = append(g.hosts.list, n)
 	}
 	return q
@@ -90,7 +104,7 @@ func (h *parityNodeState) findUngroupedBlockQueue(k int) *candidateQueue {
 	return nil
 }
 
-func (q *candidateQueue) getOrCreateBucket(dataNode *Node) *candidateBucket {
+func (q *candidateQueue) getOrCreateBucket(dataNode *planner.Node) *candidateBucket {
 	for _, b := range q.buckets {
 		if b.dataNode == dataNode {
 			return b
@@ -103,7 +117,7 @@ func (q *candidateQueue) getOrCreateBucket(dataNode *Node) *candidateBucket {
 
 // countBlocksOnDataNode counts the blocks, queued for a parity group or still being written, that
 // will keep their replica on dataNode.
-func (q *candidateQueue) countBlocksOnDataNode(dataNode *Node) int {
+func (q *candidateQueue) countBlocksOnDataNode(dataNode *planner.Node) int {
 	if q == nil {
 		return 0
 	}
@@ -119,13 +133,13 @@ func (q *candidateQueue) countBlocksOnDataNode(dataNode *Node) int {
 // bucket directly, because they also update the block counters.
 func (q *candidateQueue) push(b *candidateBucket, id dfs.BlockID) {
 	b.ids.Push(id)
-	b.dataNode.host.dataCandidates++
+	q.nodes.stateOf(b.dataNode).dataCandidates++
 	q.total++
 }
 
 func (q *candidateQueue) pop(b *candidateBucket) dfs.BlockID {
 	q.total--
-	b.dataNode.host.dataCandidates--
+	q.nodes.stateOf(b.dataNode).dataCandidates--
 	return b.ids.Pop()
 }
 
@@ -148,14 +162,13 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, f dfs.BlockMeta) {
 	if g.mustLeaveGroup(id) || !g.setAwaitingGroupFlag(id, true) {
 		return
 	}
-	var buf [8]*Node
-	locations := g.replicas.Locations(id)
-	nodes := appendReplicaNodesSupportingParity(buf[:0], &locations)
-	if locations.Repairing || locations.Open || len(nodes) < 2 {
+	var buf [8]*planner.Node
+	nodes := g.appendGroupableNodes(buf[:0], id)
+	if len(nodes) < 2 {
 		g.setAwaitingGroupFlag(id, false)
 		return
 	}
-	k := dataBlocksPerGroup(f.Policy)
+	k := dfs.ParityGroupSize(f.Policy)
 	h, data := g.chooseParityAndDataNode(id, k, nodes)
 	q := g.getOrCreateUngroupedBlockQueue(h, k)
 	b := q.getOrCreateBucket(data)
@@ -166,7 +179,7 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, f dfs.BlockMeta) {
 			q.push(b, old)
 		}
 	}
-	q.lastArrival = g.now
+	q.lastArrival = g.cluster.Now
 }
 
 // bucketPruneThreshold is the length from which a list of blocks waiting for a parity group is
@@ -174,11 +187,14 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, f dfs.BlockMeta) {
 // Otherwise the lists would grow forever on a standby NameNode, which forms no groups.
 const bucketPruneThreshold = 64
 
-// appendReplicaNodesSupportingParity appends the good replicas' DataNodes that support parity
-// groups.
-func appendReplicaNodesSupportingParity(dst []*Node, locations *ReplicaSet) []*Node {
-	for _, r := range locations.List() {
-		if r.State == 0 && !r.Lost && r.Node.AcceptsParityGroups() && !slices.Contains(dst, r.Node) {
+// appendGroupableNodes appends the DataNodes that have a live replica of a block and support parity
+// groups. It returns nil while the block is being written or copied.
+func (g *Groups) appendGroupableNodes(dst []*planner.Node, id dfs.BlockID) []*planner.Node {
+	for _, r := range g.replicas.AppendReplicas(nil, id) {
+		if r.State.IsIncoming() {
+			return nil
+		}
+		if r.State == planner.Live && r.Node.AcceptsParityGroups() && !slices.Contains(dst, r.Node) {
 			dst = append(dst, r.Node)
 		}
 	}
@@ -200,7 +216,7 @@ const (
 // chooseParityAndDataNode decides which of a block's DataNodes will encode the parity and which
 // will keep the data. It returns the pair reserved when the block was allocated, or else the pair
 // with the lowest cost.
-func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, k int, nodes []*Node) (h, data *Node) {
+func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, k int, nodes []*planner.Node) (h, data *planner.Node) {
 	if r, ok := g.reservations.bound[id]; ok {
 		g.releasePlacementReservation(id)
 		if slices.Contains(nodes, r.host) && slices.Contains(nodes, r.data) {
@@ -208,28 +224,28 @@ func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, k int, nodes []*Node) (
 		}
 	}
 	best := 0.0
-	extra := g.thirdReplicaTargetNode(id)
-	var v *groupView
+	extra := g.ExtraReplicaTarget(id)
+	var s *planner.Stripe
 	if extra != nil {
-		v = g.firstPartialGroupOnNode(extra, k)
+		s = g.firstPartialGroupOnNode(extra, k)
 	}
 	for _, n := range nodes {
 		if extra != nil && n != extra && slices.Contains(nodes, extra) {
 			continue
 		}
-		q := n.host.findUngroupedBlockQueue(k)
+		q := g.nodes.stateOf(n).findUngroupedBlockQueue(k)
 		for _, d := range nodes {
 			if d == n {
 				continue
 			}
-			score := weightSameDataNode*float64(q.countBlocksOnDataNode(d)) + weightParity*float64(n.host.parities+n.host.encodings)
+			score := weightSameDataNode*float64(q.countBlocksOnDataNode(d)) + weightParity*float64(n.Parities+g.nodes.stateOf(n).encodings)
 			if q != nil {
 				score += float64(q.total) / float64(k)
 			}
 			if q == nil || q.total%k == 0 {
 				score += weightNewGroup
 			}
-			if n == extra && v != nil && v.blockIndexAssignedToNode(d) >= 0 {
+			if n == extra && s != nil && s.BlockAssignedTo(d) != nil {
 				score += weightOnGroup
 			}
 			if h == nil || score < best {
@@ -245,21 +261,17 @@ func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, k int, nodes []*Node) (
 // selectedCandidate is a block chosen for a parity group, with the DataNode that will keep it.
 type selectedCandidate struct {
 	block    dfs.Block
-	dataNode *Node
+	dataNode *planner.Node
 }
 
 // lookUpGroupableBlock returns a queued block and the DataNodes that could keep its data. It
 // returns no nodes if the block can no longer be grouped on parityNode.
-func (g *Groups) lookUpGroupableBlock(dst []*Node, id dfs.BlockID, parityNode *Node, k int) (dfs.Block, []*Node) {
+func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parityNode *planner.Node, k int) (dfs.Block, []*planner.Node) {
 	f, ok := g.log.Block(id)
-	if !ok || f.State != dfs.BlockCompleted || f.Kind != dfs.BlockOfFile || f.Group != 0 || dataBlocksPerGroup(f.Policy) != k || g.mustLeaveGroup(id) {
+	if !ok || f.State != dfs.BlockCompleted || f.Kind != dfs.BlockOfFile || f.Group != 0 || dfs.ParityGroupSize(f.Policy) != k || g.mustLeaveGroup(id) {
 		return dfs.Block{}, nil
 	}
-	locations := g.replicas.Locations(id)
-	if locations.Repairing || locations.Open {
-		return dfs.Block{}, nil
-	}
-	nodes := appendReplicaNodesSupportingParity(dst, &locations)
+	nodes := g.appendGroupableNodes(dst, id)
 	i := slices.Index(nodes, parityNode)
 	if i < 0 {
 		return dfs.Block{}, nil
@@ -272,8 +284,8 @@ const maxBucketProbes = 16
 
 // candidateConstraints describes the ungrouped blocks that a parity group needs.
 type candidateConstraints struct {
-	usedNodes    []*Node // DataNodes that the group already uses, including its parity node
-	minCount     int     // fewest blocks for which a parity group is worth forming
+	usedNodes    []*planner.Node // DataNodes that the group already uses, including its parity node
+	minCount     int             // fewest blocks for which a parity group is worth forming
 	wantCount    int
 	groupSize    int  // the group's final number of blocks, including the parity
 	enforceRacks bool // limit how many of the parity group's blocks share a rack
@@ -287,7 +299,7 @@ type candidateConstraints struct {
 //
 // DataNodes with the most queued blocks go first. From each, a few blocks are compared to find one
 // close to the target length.
-func (g *Groups) dequeueBlocksForGroup(parityNode *Node, q *candidateQueue, w candidateConstraints) []selectedCandidate {
+func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *candidateQueue, w candidateConstraints) []selectedCandidate {
 	list := slices.Clone(q.buckets)
 	list = slices.DeleteFunc(list, func(b *candidateBucket) bool {
 		return b.ids.Len() == 0 || !b.dataNode.InService() || slices.Contains(w.usedNodes, b.dataNode)
@@ -300,7 +312,7 @@ func (g *Groups) dequeueBlocksForGroup(parityNode *Node, q *candidateQueue, w ca
 		w.targetLength = g.longestQueuedBlockLength(list[:min(len(list), 2*w.wantCount)])
 	}
 	taken := slices.Clone(w.usedNodes)
-	free := func(n *Node) bool {
+	free := func(n *planner.Node) bool {
 		same := 0
 		for _, t := range taken {
 			if t == n {
@@ -342,8 +354,8 @@ func (q *candidateQueue) requeueUngroupedBlocks(list []selectedCandidate) {
 
 // dequeueGroupableBlock removes and returns the first queued block in a bucket that can still join
 // a parity group.
-func (g *Groups) dequeueGroupableBlock(parityNode *Node, q *candidateQueue, b *candidateBucket, free func(*Node) bool) (selectedCandidate, bool) {
-	var buf [8]*Node
+func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *candidateQueue, b *candidateBucket, free func(*planner.Node) bool) (selectedCandidate, bool) {
+	var buf [8]*planner.Node
 	for n := min(b.ids.Len(), maxBucketProbes); n > 0; n-- {
 		id := q.pop(b)
 		block, nodes := g.lookUpGroupableBlock(buf[:0], id, parityNode, q.k)
@@ -376,7 +388,7 @@ func (g *Groups) requeueBlockForGrouping(id dfs.BlockID) {
 // has at least n racks, and otherwise n. With fewer racks, no placement survives a rack failure, so
 // there is no point in a limit.
 func (g *Groups) maxBlocksPerRack(n int) int {
-	if len(g.cluster.racks) < n {
+	if len(g.cluster.Racks) < n {
 		return n
 	}
 	return 1
@@ -386,29 +398,29 @@ func (g *Groups) maxBlocksPerRack(n int) int {
 // chance. Each such block has replicas on n and on one other DataNode. If a group could form on the
 // other one, the block moves to its queue: that node will encode the parity, and n will keep the
 // data. No data is copied.
-func (g *Groups) requeueBlocksOnOtherReplicaNode(n *Node, q *candidateQueue) {
+func (g *Groups) requeueBlocksOnOtherReplicaNode(n *planner.Node, q *candidateQueue) {
 	for _, b := range slices.Clone(q.buckets) {
-		h := &b.dataNode.host
+		h := g.nodes.stateOf(b.dataNode)
 		g.recheckQueuedBlocks(n, q, b)
 		if !b.dataNode.InService() || b.ids.Len() == 0 {
 			continue
 		}
 		to := h.findUngroupedBlockQueue(q.k)
 		others := to != nil && slices.ContainsFunc(to.buckets, func(o *candidateBucket) bool { return o.dataNode != n && o.ids.Len() > 0 })
-		if v := g.firstPartialGroupOnNode(b.dataNode, q.k); !others && h.dataCandidates == b.ids.Len() && (v == nil || v.blockIndexAssignedToNode(n) >= 0) {
+		if s := g.firstPartialGroupOnNode(b.dataNode, q.k); !others && h.dataCandidates == b.ids.Len() && (s == nil || s.BlockAssignedTo(n) != nil) {
 			continue
 		}
 		to = g.getOrCreateUngroupedBlockQueue(b.dataNode, q.k)
 		for range min(b.ids.Len(), maxBucketProbes) {
 			to.push(to.getOrCreateBucket(n), q.pop(b))
 		}
-		to.lastArrival = g.now
+		to.lastArrival = g.cluster.Now
 	}
 }
 
 // recheckQueuedBlocks requeues or drops the oldest queued blocks if their replicas have changed.
-func (g *Groups) recheckQueuedBlocks(n *Node, q *candidateQueue, b *candidateBucket) {
-	var buf [8]*Node
+func (g *Groups) recheckQueuedBlocks(n *planner.Node, q *candidateQueue, b *candidateBucket) {
+	var buf [8]*planner.Node
 	for range min(b.ids.Len(), maxBucketProbes) {
 		id := q.pop(b)
 		_, nodes := g.lookUpGroupableBlock(buf[:0], id, n, q.k)
@@ -423,16 +435,16 @@ func (g *Groups) recheckQueuedBlocks(n *Node, q *candidateQueue, b *candidateBuc
 	}
 }
 
-// stopGroupingOnNode stops forming parity groups on a DataNode and reassigns its queued blocks.
-func (g *Groups) stopGroupingOnNode(n *Node) {
-	for _, q := range n.host.queues {
+// StopGroupingOnNode stops forming parity groups on a DataNode and reassigns its queued blocks.
+func (g *Groups) StopGroupingOnNode(n *planner.Node) {
+	for _, q := range g.nodes.stateOf(n).queues {
 		for _, b := range q.buckets {
 			if b.ids.Len() > 0 {
 				g.setAsideBlocksForReassignment(q, b)
 			}
 		}
 	}
-	n.host.queues, n.host.openGroups = nil, nil
+	g.nodes.stateOf(n).queues, g.nodes.stateOf(n).openGroups = nil, nil
 }
 
 // setAsideBlocksForReassignment empties a bucket of blocks waiting for a parity group, and sets
@@ -440,7 +452,7 @@ func (g *Groups) stopGroupingOnNode(n *Node) {
 func (g *Groups) setAsideBlocksForReassignment(q *candidateQueue, b *candidateBucket) {
 	g.homeless = append(g.homeless, &candidateBucket{ids: b.ids})
 	q.total -= b.ids.Len()
-	b.dataNode.host.dataCandidates -= b.ids.Len()
+	q.nodes.stateOf(b.dataNode).dataCandidates -= b.ids.Len()
 	b.ids = fifo.Queue[dfs.BlockID]{}
 }
 

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/version"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/webhdfs"
@@ -140,7 +141,7 @@ func listClusterProblems(nn *namenode.NameNode, o *overviewPage) console.Problem
 	}
 	list.AddIfCountNonZero(s.Highest, console.Warning, "redundancy", rebuilt, "block group can't lose another internal block", "block groups can't lose another internal block")
 	list.AddIfCountNonZero(s.Low-s.Highest, console.Warning, "redundancy", rebuilt, "block group is missing an internal block, or is on too few racks", "block groups are missing an internal block, or are on too few racks")
-	last := b.ByPriority[blockmanager.PriorityHighest] - s.Highest
+	last := b.ByPriority[planner.PriorityHighest] - s.Highest
 	const copied = "Blocks are re-replicated automatically if enough DataNodes have free space."
 	list.AddIfCountNonZero(last-p.Degraded, console.Warning, "redundancy", copied, "block has one replica left", "blocks have one replica left")
 	list.AddIfCountNonZero(b.LowRedundancy-s.Low-last, console.Warning, "redundancy", copied, "block is under-replicated or on too few racks", "blocks are under-replicated or on too few racks")
@@ -214,13 +215,25 @@ const (
 // redundancyView reports the missing blocks, and what another failure would lose.
 func (s *Server) redundancyView(*http.Request) (any, error) {
 	risks, all := s.nn.BlockHealthView().DataLossRisks(maxRiskBlocks)
+	stats := s.nn.BlockStats()
+	type waitingBlocks struct {
+		Reason string
+		Blocks int64
+	}
+	waiting := []waitingBlocks{}
+	for reason := range planner.NumWaitReasons {
+		if count := stats.Waiting[reason]; count > 0 {
+			waiting = append(waiting, waitingBlocks{reason.Description(), count})
+		}
+	}
 	return struct {
 		Counts   namespace.Counts
 		Blocks   blockmanager.Stats
 		Missing  []namenode.MissingBlock
 		Risks    []namenode.DataLossRisk
 		AllRisks bool
-	}{s.nn.NamespaceCounts(), s.nn.BlockStats(), s.nn.BlockHealthView().MissingBlocks(maxShownMissing), risks, all}, nil
+		Waiting  []waitingBlocks
+	}{s.nn.NamespaceCounts(), stats, s.nn.BlockHealthView().MissingBlocks(maxShownMissing), risks, all, waiting}, nil
 }
 
 func (s *Server) snapshotsView(*http.Request) (any, error) {

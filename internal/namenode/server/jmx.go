@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/node"
 	"redoubt/internal/version"
 	"redoubt/internal/web"
@@ -159,7 +160,7 @@ func hostname() string {
 func (f *jmxBeanBuilder) replicatedBlockAttrs() []web.Attr {
 	b, g := &f.b.Blocks, &f.b.Stripes
 	return web.BeanAttrs("LowRedundancyReplicatedBlocks", b.LowRedundancy-g.Low, "CorruptReplicatedBlocks", b.Corrupt-g.Corrupt, "MissingReplicatedBlocks", b.Missing-g.Missing,
-		"MissingReplicationOneBlocks", b.MissingReplOne, "HighestPriorityLowRedundancyReplicatedBlocks", b.ByPriority[blockmanager.PriorityHighest]-g.Highest,
+		"MissingReplicationOneBlocks", b.MissingReplOne, "HighestPriorityLowRedundancyReplicatedBlocks", b.ByPriority[planner.PriorityHighest]-g.Highest,
 		"BytesInFutureReplicatedBlocks", b.FutureBytes-g.FutureBytes, "PendingDeletionReplicatedBlocks", b.PendingDeletion-g.PendingDeletion,
 		"TotalReplicatedBlocks", max(0, f.n.Blocks-f.b.Groups))
 }
@@ -222,7 +223,7 @@ func (f *jmxBeanBuilder) nameNodeInfoAttrs() []web.Attr {
 		"Version", namenode.SoftwareVersion, "SoftwareVersion", namenode.SoftwareVersion, "CompileInfo", version.String(), "Safemode", s.nn.SafeModeText(),
 		"ClusterId", info.ClusterID, "BlockPoolId", info.PoolID, "TotalBlocks", f.n.Blocks, "TotalFiles", f.n.Files+f.n.Directories,
 		"NumberOfMissingBlocks", b.Missing, "NumberOfMissingBlocksWithReplicationFactorOne", b.MissingReplOne, "NumberOfSnapshottableDirs", f.n.SnapshottableDirs,
-		"HighestPriorityLowRedundancyReplicatedBlocks", b.ByPriority[blockmanager.PriorityHighest]-f.b.Stripes.Highest,
+		"HighestPriorityLowRedundancyReplicatedBlocks", b.ByPriority[planner.PriorityHighest]-f.b.Stripes.Highest,
 		"HighestPriorityLowRedundancyECBlocks", f.b.Stripes.Highest,
 		"CorruptFiles", web.RestrictedValue{All: web.JSONString(files), Else: "[]"}, "CorruptFilesCount", len(files), "DistinctVersionCount", len(versions), "DistinctVersions", versions,
 		"Threads", runtime.NumGoroutine(), "NNStartedTimeInMillis", s.nn.StartTime().UnixMilli(), "UpgradeFinalized", true, "RollingUpgradeStatus", nil,

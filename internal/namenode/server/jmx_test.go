@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/namenode"
-	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/usergroups"
 	"redoubt/internal/test/beans"
@@ -36,7 +36,7 @@ func TestJMXBeansMatchHadoop(t *testing.T) {
 	// The JMX counts of highest-priority low-redundancy blocks must list erasure-coded block groups
 	// separately from replicated blocks.
 	endangered := &jmxBeanBuilder{s: s}
-	endangered.b.Blocks.ByPriority[blockmanager.PriorityHighest], endangered.b.Stripes.Highest = 5, 2
+	endangered.b.Blocks.ByPriority[planner.PriorityHighest], endangered.b.Stripes.Highest = 5, 2
 	want := web.BeanAttrs("HighestPriorityLowRedundancyReplicatedBlocks", int64(3), "HighestPriorityLowRedundancyECBlocks", int64(2))
 	require.Subset(t, append(endangered.replicatedBlockAttrs(), endangered.ecBlockGroupAttrs()...), want)
 	require.Subset(t, endangered.nameNodeInfoAttrs(), want)

@@ -12,7 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
-	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/planner"
 	"redoubt/vfs"
 )
 
@@ -92,7 +92,7 @@ func writeMetaSaveReport(w io.Writer, r *namenode.MetaSaveReport) {
 	p("Live Datanodes: %d", r.Live)
 	p("Dead Datanodes: %d", r.Dead)
 	p("Metasave: Blocks waiting for reconstruction: %d", s.Blocks.LowRedundancy)
-	for priority := range blockmanager.QueueLevels {
+	for priority := range planner.NumPriorities {
 		if k := s.Blocks.ByPriority[priority]; k > 0 {
 			p("  in queue %d: %d", priority, k)
 		}

@@ -16,7 +16,8 @@ import (
 // sameLayerImports lists the allowed imports between packages of one layer.
 var sameLayerImports = map[string][]string{
 	"namespace/inode":      {"namespace/op"},
-	"blockmanager":         {"raidgroup"}, // raidgroup is part of the block manager, behind an interface
+	"blockmanager":         {"planner", "raidgroup"}, // both are parts of the block manager
+	"raidgroup":            {"planner"},
 	"wire/hadooprpc":       {"wire/hdfspb", "wire/kerberos", "wire/sasl"},
 	"wire/sasl":            {"wire/kerberos"},
 	"wire/kms":             {"wire/token"},

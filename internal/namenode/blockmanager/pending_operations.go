@@ -1,0 +1,228 @@
+package blockmanager
+
+import (
+	"container/heap"
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+)
+
+// An operation is something that the Manager waits for: a DataNode command, or the reports of a
+// complete block's write pipeline. It ends with the first of these events:
+//
+//   - Its result arrives: a dfs.CommandResult, a dfs.ReconstructionResult, or the block reports that
+//     show its effect. Hadoop's DataNodes send only block reports.
+//   - Its DataNode dies or registers again, or its target volumes fail.
+//   - Its deadline passes.
+type operation struct {
+	operationKey
+	id       uint64 // the dfs.Command.ID, or 0 if there is no command
+	deadline time.Time
+	index    int // position in operationTable.byDeadline
+
+	targets    []*storage    // for a repair, the storages that have not reported the new replica yet
+	deleteFrom *node         // for a move between DataNodes, the one that gives up its replica
+	deletions  []dfs.BlockID // for dfs.CmdInvalidate, the listed blocks that still belong to files
+}
+
+// operationKey identifies an operation on a single block.
+type operationKey struct {
+	kind  dfs.CommandKind // dfs.CmdNone for the reports of a write pipeline
+	node  *node           // the DataNode that executes the command
+	block dfs.BlockID     // 0 if the command is not about a single block
+}
+
+// operationTable holds all pending operations. It takes the place of HDFS's
+// PendingReconstructionBlocks and PendingRecoveryBlocks.
+type operationTable struct {
+	lastID     uint64
+	byID       map[uint64]*operation
+	byKey      map[operationKey]*operation
+	byDeadline deadlineHeap
+}
+
+// find returns the pending operation of the given kind for a DataNode and a block, or nil.
+func (t *operationTable) find(kind dfs.CommandKind, n *node, block dfs.BlockID) *operation {
+	return t.byKey[operationKey{kind, n, block}]
+}
+
+// shortenDeadline moves an operation's deadline to the given time, unless it is already earlier.
+func (t *operationTable) shortenDeadline(op *operation, deadline time.Time) {
+	if deadline.Before(op.deadline) {
+		op.deadline = deadline
+		heap.Fix(&t.byDeadline, op.index)
+	}
+}
+
+// deadlineHeap implements heap.Interface, with the earliest deadline first.
+type deadlineHeap []*operation
+
+func (h deadlineHeap) Len() int           { return len(h) }
+func (h deadlineHeap) Less(i, j int) bool { return h[i].deadline.Before(h[j].deadline) }
+
+func (h deadlineHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *deadlineHeap) Push(op any) { *h = append(*h, op.(*operation)) }
+
+func (h *deadlineHeap) Pop() any {
+	last := len(*h) - 1
+	op := (*h)[last]
+	*h = slices.Delete(*h, last, last+1)
+	return op
+}
+
+// addOperation adds a pending operation, which replaces any that has the same key and a block.
+func (m *Manager) addOperation(key operationKey, timeout time.Duration) *operation {
+	t := &m.pending
+	op := &operation{operationKey: key, deadline: m.now.Add(timeout)}
+	if key.block != 0 {
+		m.removeOperation(t.byKey[key])
+		t.byKey[key] = op
+	}
+	op.index = len(t.byDeadline)
+	heap.Push(&t.byDeadline, op)
+	return op
+}
+
+// scheduleCommand assigns a command its ID and queues it for n's next heartbeat.
+func (m *Manager) scheduleCommand(n *node, c dfs.Command) *operation {
+	op := m.addOperation(operationKey{c.Kind, n, c.Block.ID}, m.cfg.Repair.PendingTimeout)
+	// IDs follow the clock, so that a result for an earlier NameNode process matches nothing.
+	op.id = max(m.pending.lastID+1, uint64(m.now.UnixNano()))
+	m.pending.lastID = op.id
+	m.pending.byID[op.id] = op
+	c.ID = op.id
+	n.commands = append(n.commands, c)
+	return op
+}
+
+// removeOperation ends an operation and releases what it holds. It withdraws the command if that
+// has not been sent. It does nothing if op is nil.
+func (m *Manager) removeOperation(op *operation) {
+	if op == nil {
+		return
+	}
+	heap.Remove(&m.pending.byDeadline, op.index)
+	delete(m.pending.byKey, op.operationKey)
+	if op.kind == dfs.CmdNone {
+		return
+	}
+	delete(m.pending.byID, op.id)
+	n := op.node
+	n.commands = slices.DeleteFunc(n.commands, func(c dfs.Command) bool { return c.ID == op.id })
+	if op.kind == dfs.CmdVerify {
+		n.verifications--
+	}
+	if m.repairs[op.block] == op {
+		for _, s := range op.targets {
+			s.decScheduledBlocks()
+		}
+		n.Transfers--
+		delete(m.repairs, op.block)
+		m.replicas.lookupRecord(op.block).flags &^= flagRepair
+	}
+}
+
+// failOperation ends an operation that has failed or whose outcome is unknown, so that its work is
+// planned again. Verifications, scrubs and recoveries are repeated by those who need them.
+func (m *Manager) failOperation(op *operation) {
+	isRepair := m.repairs[op.block] == op
+	m.removeOperation(op)
+	switch {
+	case isRepair:
+		if op.kind == dfs.CmdReconstruct {
+			m.grouped.healthCountersForBlock(m.replicas.lookupRecord(op.block)).failed++
+		}
+		m.evaluateBlockRedundancy(op.block)
+		m.replicas.freeBlockRecordIfEmpty(op.block)
+	case op.kind == dfs.CmdNone:
+		m.expireUnreportedReplicas(op.block)
+	case op.kind == dfs.CmdReconstruct:
+		m.groups.AbortEncode(op.block)
+	case op.kind == dfs.CmdInvalidate:
+		// The deletions could still be running, so only a block report can show what is left.
+		for _, id := range op.deletions {
+			if m.findDeletion(op.node, id, slotExcess|slotSent) != nil {
+				op.node.needsFullReport = true
+			}
+		}
+	}
+}
+
+// failCommands fails the pending commands of the DataNodes that match.
+func (m *Manager) failCommands(match func(*node) bool) {
+	for _, op := range slices.Clone(m.pending.byDeadline) {
+		if m.pending.byID[op.id] == op && match(op.node) {
+			m.failOperation(op)
+		}
+	}
+}
+
+// expireOperations fails up to budget overdue operations and reports whether more remain.
+func (m *Manager) expireOperations(budget int) bool {
+	for range budget {
+		if len(m.pending.byDeadline) == 0 || m.now.Before(m.pending.byDeadline[0].deadline) {
+			return false
+		}
+		op := m.pending.byDeadline[0]
+		if m.repairs[op.block] == op {
+			m.timeouts++
+		}
+		m.failOperation(op)
+	}
+	return true
+}
+
+// ProcessCommandResults processes a DataNode's results, which must follow its block reports about
+// the same commands. Results of operations that have already ended are ignored.
+func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results []dfs.CommandResult) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	for _, result := range results {
+		switch op := m.pending.byID[result.ID]; {
+		case op == nil || op.node.ID.UUID != nodeUUID:
+		case op.kind == dfs.CmdInvalidate:
+			m.removeOperation(op)
+			for _, id := range op.deletions {
+				if sl := m.findDeletion(op.node, id, slotExcess|slotSent); sl != nil && result.Err != "" {
+					m.requeueDeletion(id, sl)
+				}
+			}
+		case result.Err != "":
+			m.failOperation(op)
+		case len(op.targets) > 0: // the targets have the replica, so their reports are on the way
+			m.pending.shortenDeadline(op, m.now.Add(m.cfg.Liveness.Stale))
+		default:
+			m.removeOperation(op)
+		}
+	}
+}
+
+// takeHeartbeatCommands dequeues the commands for n's heartbeat response.
+func (m *Manager) takeHeartbeatCommands(n *node) (list []dfs.Command) {
+	if n.needsFullReport && !m.startup {
+		n.needsFullReport = false
+		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdReport, NewLength: -1})
+	}
+	if n.bandwidthVersion != m.bandwidth.version {
+		n.bandwidthVersion = m.bandwidth.version
+		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdBandwidth, NewLength: -1, Value: m.bandwidth.bytesPerSecond})
+	}
+	m.scheduleQueuedDeletions(n)
+	var held []dfs.Command
+	for _, c := range n.commands {
+		isRepair := c.Kind == dfs.CmdTransfer || c.Kind == dfs.CmdMove || c.Kind == dfs.CmdReconstruct
+		if isRepair && m.areRepairsAndDeletionsSuspended() {
+			held = append(held, c)
+		} else {
+			list = append(list, c)
+		}
+	}
+	n.commands = held
+	return list
+}

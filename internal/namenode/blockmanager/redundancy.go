@@ -1,0 +1,191 @@
+package blockmanager
+
+import (
+	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+)
+
+// This file connects the Manager to package planner: it builds the planner's input from the block
+// table, and executes the resulting plans.
+
+// appendReplicas appends the existing and the incoming replicas of a complete block to dst.
+func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica {
+	r := m.replicas.lookupRecord(id)
+	var buf slotBuffer
+	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
+		s, state := m.replicas.classifyReplica(sl)
+		replica := planner.Replica{Volume: &s.Volume, State: state, Verified: sl&slotVerified != 0, Moved: sl&slotMoved != 0}
+		if state.IsCorrupt() {
+			bad, _ := m.replicas.findCorruptReplica(id, s)
+			replica.GenStamp, replica.Stale = bad.genStamp, bad.stale
+		}
+		if state != planner.Gone {
+			dst = append(dst, replica)
+		}
+	}
+	if r != nil && r.flags&flagRepair != 0 {
+		for _, s := range m.repairs[id].targets {
+			dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Pending})
+		}
+	}
+	if r != nil && r.flags&flagOpen != 0 {
+		for _, p := range m.open[id].replicas {
+			state := planner.Unfinished
+			if p.target && p.storage.node.InService() {
+				state = planner.Awaited
+			}
+			if !p.storage.Lost {
+				dst = append(dst, planner.Replica{Volume: &p.storage.Volume, State: state})
+			}
+		}
+	}
+	for _, s := range m.foreign.storagesWithBlock(id) {
+		dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Foreign})
+	}
+	return dst
+}
+
+// loadBlock returns the planner's view of a block and of the stripe that protects it. Both are nil
+// unless the block exists and is complete. It needs only the read lock.
+func (m *Manager) loadBlock(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
+	f, ok := m.src.Block(id)
+	if !ok || f.State != dfs.BlockCompleted {
+		return nil, nil
+	}
+	return m.loadBlockWithMeta(id, f, nil)
+}
+
+// stripeBuffer holds the stripe of a replicated block, so that its memory can be reused.
+type stripeBuffer struct {
+	stripe planner.Stripe
+	blocks [1]planner.Block
+}
+
+// loadBlockWithMeta is loadBlock for a complete block with metadata f. If buf is not nil, the
+// results may point into it.
+func (m *Manager) loadBlockWithMeta(id dfs.BlockID, f dfs.BlockMeta, buf *stripeBuffer) (*planner.Stripe, *planner.Block) {
+	if f.Group != 0 {
+		s := m.loadGroup(f.Group)
+		if s == nil {
+			return nil, nil
+		}
+		return s, s.BlockByID(id)
+	}
+	if buf == nil {
+		buf = new(stripeBuffer)
+	}
+	b := &buf.blocks[0]
+	b.Block = dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
+	b.Policy = f.Policy
+	b.Replication = int(f.Replication)
+	b.Replicas = m.appendReplicas(b.Replicas[:0], id)
+	b.OnlyTarget = nil
+	buf.stripe = planner.Stripe{Cluster: &m.cluster, Blocks: buf.blocks[:]}
+	buf.stripe.Analyze()
+	if dfs.ParityGroupSize(f.Policy) > 0 {
+		b.Replication = int(m.groups.RequiredReplicas(id, f))
+		if b.Count(planner.Live) > 1 {
+			b.OnlyTarget = m.groups.ExtraReplicaTarget(id)
+		}
+	}
+	return &buf.stripe, b
+}
+
+// loadGroup returns the parity group or the complete block group with the given ID, or nil.
+func (m *Manager) loadGroup(id dfs.BlockID) *planner.Stripe {
+	if !id.IsStriped() {
+		return m.groups.LoadStripe(id)
+	}
+	f, ok := m.src.Source.Block(id)
+	if !ok || f.EC == nil || f.State != dfs.BlockCompleted {
+		return nil
+	}
+	group := dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
+	s := &planner.Stripe{Cluster: &m.cluster, EC: &dfs.Stripe{Policy: *f.EC, Group: group}}
+	s.Blocks = make([]planner.Block, 0, f.EC.TotalUnits())
+	for i := range f.EC.TotalUnits() {
+		if b := f.EC.InternalBlock(group, i); b.Length > 0 {
+			replicas := m.appendReplicas(nil, b.ID)
+			s.Blocks = append(s.Blocks, planner.Block{Block: b, Policy: f.Policy, Replication: 1, Replicas: replicas})
+		}
+	}
+	s.Analyze()
+	return s
+}
+
+// evaluateBlockRedundancy puts a block in the right low-redundancy queue, if any, and queues the
+// deletion of the replicas that it does not need. It is idempotent.
+func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
+	if m.startup {
+		return
+	}
+	r := m.replicas.lookupRecord(id)
+	f, ok := m.src.Block(id)
+	if !ok || f.State != dfs.BlockCompleted {
+		if r != nil {
+			m.cancelRepair(id, r)
+		}
+		return
+	}
+	if r != nil {
+		m.catchUpOnBlockCompletion(id, r, f)
+		m.updateParityGroupMembershipFlags(id, r, f)
+	}
+	s, b := m.loadBlockWithMeta(id, f, &m.scratch)
+	if b == nil {
+		return
+	}
+	plan := m.planAndExecute(s, b, false)
+	switch {
+	case plan.Restore != nil:
+		m.evaluateBlockRedundancy(id)
+	case s.Parity != nil:
+		m.groups.QueueChangeIfNeeded(s)
+	case s.EC != nil || dfs.ParityGroupSize(f.Policy) == 0:
+		m.groups.ReleaseReservationIfNotGrouping(id)
+	case plan.Priority == planner.PriorityNone:
+		m.groups.QueueBlockForGrouping(id, f)
+	}
+}
+
+// planAndExecute plans block b of stripe s, executes the plan and returns it. A transfer or
+// reconstruction starts only if repair is set.
+func (m *Manager) planAndExecute(s *planner.Stripe, b *planner.Block, repair bool) planner.Plan {
+	opts := planner.Options{Repair: repair, NoDeletion: m.areRepairsAndDeletionsSuspended()}
+	if repair {
+		opts.Seed = m.rng.Uint64()
+	}
+	plan := s.Plan(b, opts)
+	r := m.replicas.getOrCreateRecord(b.ID)
+	// What the last repair round found is more informative than "queued".
+	if plan.Wait != planner.WaitQueued || r.waitReason() < planner.WaitQueued {
+		m.queues.setWaitReason(r, plan.Wait)
+	}
+	m.queues.setPriority(b.ID, r, plan.Priority, b.Replication == 1 && s.Tolerance() == 0)
+	if s.Tolerance() > 0 {
+		m.updateGroupHealthFlags(s, b, r)
+	}
+	for _, v := range plan.Restore {
+		m.cancelInvalidation(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
+	}
+	for _, v := range plan.Delete {
+		m.markReplicaExcess(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
+	}
+	if plan.ShrinkGroup {
+		m.groups.ShrinkGroup(s, b)
+	}
+	switch {
+	case len(plan.Targets) == 0:
+		if b.OnlyTarget != nil && plan.Wait == planner.WaitNoTarget {
+			m.groups.AbandonExtraReplica(b.ID)
+		}
+	case plan.Source != nil:
+		m.startRepair(plan.Source, plan.Targets, dfs.Command{Kind: dfs.CmdTransfer, Block: b.Block, NewLength: -1})
+	default:
+		op := m.startRepair(plan.Targets[0].Node, plan.Targets, s.ReconstructCommand(b))
+		if b.HasReplicaOn(plan.Targets[0].Node) {
+			m.grouped.inPlace[b.ID] = op.targets[0]
+		}
+	}
+	return plan
+}
