@@ -51,6 +51,9 @@ type BlockHealth struct {
 	// Expected is the number of internal blocks.
 	EC     *ECPolicy
 	Offset int64 // offset of the block in the file
+	// WaitReason says why the block, or the parity block that protects it, has not been repaired yet.
+	// It is "" if no repair is needed.
+	WaitReason string
 }
 
 // CountReplicas returns the number of replicas in any of the given conditions.

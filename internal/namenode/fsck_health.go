@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/namenode/planner"
 )
 
 // This file reports the health of files, blocks and parity groups for fsck, and what would be
@@ -109,6 +110,11 @@ func (v *healthView) appendBlockHealthLocked(f *dfs.FileHealth, ino *namespace.I
 func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) dfs.BlockHealth {
 	h := dfs.BlockHealth{Block: b.Block, Complete: b.State == dfs.BlockCompleted || b.State == dfs.BlockCommitted,
 		Expected: int(ino.Replication), Replicas: v.n.blocks.AppendReplicaHealth(nil, b.ID), EC: b.EC, Offset: b.Offset}
+	wait := v.n.blocks.RepairWaitReason(b.ID)
+	if wait == planner.NotWaiting && b.Group != 0 {
+		wait = v.n.blocks.RepairWaitReason(b.Group)
+	}
+	h.WaitReason = wait.Description()
 	if b.EC != nil {
 		return v.fillBlockGroupHealth(h)
 	}

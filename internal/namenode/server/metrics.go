@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/web"
 	"redoubt/internal/wire/hadooprpc"
 )
@@ -117,6 +118,8 @@ var (
 	descNodes             = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in maintenance.", "state")
 	descBlocks            = newMetricDesc("blocks", "Blocks and replicas by state, such as missing, corrupt, low redundancy or pending deletion. The three \"doubtful\" states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.", "state")
 	descBytes             = newMetricDesc("capacity_bytes", "Storage of the DataNodes, by kind: capacity, used or remaining.", "kind")
+	descAwaitingRepair    = newMetricDesc("blocks_awaiting_repair", "Blocks and internal blocks that lack redundancy, by what they wait for.", "reason")
+	descPendingOperations = newMetricDesc("pending_operations", "Unfinished DataNode commands, and complete blocks whose pipeline has not fully reported.")
 	descMoves             = newMetricDesc("policy_moves", "Blocks whose replicas satisfyStoragePolicy still has to move to other storage types.")
 	descMoved             = newMetricDesc("policy_moved_total", "Replicas moved by satisfyStoragePolicy.")
 	descRetainedBytes     = newMetricDesc("restore_point_retained_bytes", "Size of the replicas that are retained only for restore points or snapshots of the root directory.")
@@ -125,7 +128,7 @@ var (
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descKeyServer, descSafeMode, descWarnings, descNodes, descBlocks, descBytes, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
+	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descKeyServer, descSafeMode, descWarnings, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
 		ch <- d
 	}
 	describeParityMetrics(ch)
@@ -150,6 +153,10 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descRetainedBytes, float64(c.nn.RestorePointBytes()))
 	b := c.nn.BlockStats()
 	collectParityMetrics(ch, n, &b, c.nn.ScheduledScrubCount())
+	for reason := planner.NotWaiting + 1; reason < planner.NumWaitReasons; reason++ {
+		gauge(descAwaitingRepair, float64(b.Waiting[reason]), reason.String())
+	}
+	gauge(descPendingOperations, float64(b.PendingOperations))
 	gauge(descMoves, float64(b.Moves.Waiting))
 	ch <- prometheus.MustNewConstMetric(descMoved, prometheus.CounterValue, float64(b.Moves.Done))
 	ch <- prometheus.MustNewConstMetric(descMoveFailures, prometheus.CounterValue, float64(b.Moves.Failed))

@@ -165,6 +165,15 @@ func runFsck(s Source, query string) string {
 	return w.Body.String()
 }
 
+func TestReportSaysWhyBlocksWait(t *testing.T) {
+	b := newBlockHealth(5, 100, 3, liveReplicas(1, 2))
+	b.WaitReason = "the repair is queued"
+	s := newSampleSource(false)
+	s.files = append(s.files, newFileHealth("/waiting", dfs.PolicyHot, b))
+	require.Contains(t, runFsck(s, "ugi=root&path=%2F"), "Waiting for repair:\t\t1 block(s): the repair is queued\n")
+	require.Contains(t, runFsck(s, "ugi=root&blockId="+b.ID.String()), "Waiting for repair: the repair is queued\n")
+}
+
 func TestReportsMatchGoldenFiles(t *testing.T) {
 	for _, c := range []struct{ name, query, last string }{
 		{"healthy", "ugi=root&path=%2F", "The filesystem under path '/' is HEALTHY"},

@@ -18,6 +18,7 @@ type totals struct {
 	// being checked.
 	*sectionCounts
 	parityCounts
+	waiting          map[string]int64 // blocks that wait for repair, by reason
 	byPolicy         map[string]policyCount
 	policyViolations int64 // blocks on storage types that their policy does not specify
 }

@@ -156,6 +156,9 @@ func (c *checker) printParityGroups() {
 	p, s := &t.replicated, &t.striped
 	c.printf("\nOne more failure could lose:\t%d block(s) of %d file(s)\n", p.atRisk+s.atRisk, p.atRiskFiles+s.atRiskFiles)
 	c.printf("Lost to failures:\t\t%d block(s) of %d file(s)\n", p.missing+p.corrupt+s.missing+s.corrupt, p.corruptFiles+s.corruptFiles)
+	for _, reason := range slices.Sorted(maps.Keys(t.waiting)) {
+		c.printf("Waiting for repair:\t\t%d block(s): %s\n", t.waiting[reason], reason)
+	}
 }
 
 func (c *checker) printStoragePolicies() {
@@ -268,6 +271,9 @@ func (c *checker) printBlockDetails(name, file string, b *dfs.BlockHealth) {
 		c.printf("No. of entering maintenance Replica: %d\nNo. of in maintenance Replica: %d\n", b.CountReplicas(dfs.ReplicaEnteringMaintenance), b.CountReplicas(dfs.ReplicaInMaintenance))
 	}
 	c.printf("No. of corrupted Replica: %d\n", b.CountReplicas(dfs.ReplicaCorrupt))
+	if b.WaitReason != "" {
+		c.printf("Waiting for repair: %s\n", b.WaitReason)
+	}
 	if g := b.Group; g != nil {
 		c.printf("Parity group: %s with %d of %d blocks, %d of them deleted\n", g.Parity, g.Members, g.Data, g.Missing)
 		for _, r := range g.Replicas {

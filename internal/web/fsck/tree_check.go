@@ -160,6 +160,12 @@ func (c *checker) reportBlockProblems(f *dfs.FileHealth, b *dfs.BlockHealth, fau
 	if b.EC != nil {
 		found = b.ReadableInternalBlocks(false) // a duplicate of one internal block cannot replace a different, lost one
 	}
+	if b.WaitReason != "" {
+		if t.waiting == nil {
+			t.waiting = map[string]int64{}
+		}
+		t.waiting[b.WaitReason]++
+	}
 	if b.IsAtRisk() {
 		faults.atRisk++
 		faults.atRiskSize += b.Length

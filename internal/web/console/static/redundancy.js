@@ -32,6 +32,11 @@ export function render(d, route) {
         { id: 'bytes', label: 'Data at risk', num: true, by: (r) => r.Bytes, cell: (r) => formatBytes(r.Bytes) },
         { id: 'of', label: 'Example files', cell: (r) => h('span', null, (r.Files ?? []).map((f, i) => [i > 0 && ', ', fileLink(route, f)])) },
       ], d.Risks), !d.AllRisks && mutedNote('Only some of the low-redundancy blocks were examined, so more data may be at risk.')),
+    d.Waiting.length > 0 && section('Blocks waiting for repair',
+      sortableTable(route, 'Blocks waiting for repair', [
+        { id: 'reason', label: 'Reason', cell: (w) => w.Reason },
+        { id: 'waiting', label: 'Blocks', num: true, by: (w) => w.Blocks, cell: (w) => formatCount(w.Blocks) },
+      ], d.Waiting)),
     h('div', { class: 'columns' },
       section('Replication', definitionList(
         ['Replicas', formatCount(b.Replicas)], ['Under-replicated', formatCount(b.LowRedundancy), b.LowRedundancy && 'warn'], ['Pending reconstruction', formatCount(b.PendingRepair)],
