@@ -275,7 +275,7 @@ func (c *checker) printBlockDetails(name, file string, b *dfs.BlockHealth) {
 		c.printf("Waiting for repair: %s\n", b.WaitReason)
 	}
 	if g := b.Group; g != nil {
-		c.printf("Parity group: %s with %d of %d blocks, %d of them deleted\n", g.Parity, g.Members, g.Data, g.Missing)
+		c.printf("Parity group: %s with %d of %d blocks, %d of them missing\n", g.Parity, g.Members, g.Data, g.Missing)
 		for _, r := range g.Replicas {
 			c.printf("Parity on datanode/rack: %s%s is %s\n", r.Node.Host, r.Node.Location, replicaStatusNames[r.Condition])
 		}
