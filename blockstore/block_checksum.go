@@ -33,8 +33,9 @@ func (s *Store) MD5(ctx context.Context, b dfs.Block, length int64) (BlockChecks
 }
 
 // CompositeCRC combines the chunk checksums of the first length bytes into the CRC of the data. If
-// stripe is positive, it must be a multiple of the chunk size, and the result has one CRC per
-// stripe bytes. Unlike MD5 checksums, composite CRCs are comparable across block and chunk sizes.
+// stripeLength is positive, it must be a multiple of the chunk size, and the result has one CRC per
+// stripeLength bytes. Unlike MD5 checksums, composite CRCs are comparable across block and chunk
+// sizes.
 func (s *Store) CompositeCRC(ctx context.Context, b dfs.Block, length, stripe int64) (BlockChecksum, error) {
 	var stripes *raid.CRCComposer
 	var at int64

@@ -114,7 +114,8 @@ func (s *Store) Invalidate(b dfs.Block) error {
 	var err error
 	switch {
 	case broken != nil:
-		// The error may have interrupted a rename, so look for the files.
+		// An earlier I/O error may have interrupted a rename, so search the volume for the
+		// replica's files.
 		var files *blockFiles
 		if files, err = r.vol.findBlockFiles(r.id); err != nil {
 			r.io.Unlock()

@@ -147,7 +147,8 @@ func (w *Writer) finalizeMovedReplica(was Replica) (Replica, error) {
 	s.removeFromReplicaMap(r)
 	to.updateSpaceUsageLocked(to.written, to.written)
 	if err := old.deleteFilesAndSyncDirLocked(); err != nil {
-		// Called only to probe whether the source volume has failed.
+		// Ignore the result: handleIOError is called only to probe whether the source volume has
+		// failed.
 		_ = s.handleIOError(old.vol, "remove the moved "+old.id.String(), err)
 	}
 	old.subtractFromVolumeUsageLocked()

@@ -24,7 +24,8 @@ func (s *Store) reloadBrokenReplicaLocked(r *replica) bool {
 	}
 	r.closeFilesLocked()
 	if err := r.reloadStateFromFilesLocked(); err != nil {
-		_ = s.handleIOError(r.vol, "reload "+r.id.String(), err) // called only to probe whether the volume has failed
+		// Ignore the result: the call only probes whether the volume has failed.
+		_ = s.handleIOError(r.vol, "reload "+r.id.String(), err)
 		return false
 	}
 	r.mu.Lock()

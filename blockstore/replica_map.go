@@ -105,7 +105,8 @@ type onDisk struct {
 	reservedBytes int64
 }
 
-// status is the replica state that can be read even during I/O. Invariant: acked <= received.
+// status is the part of a replica's state that can be read without waiting for its disk I/O.
+// Invariant: acked <= received.
 type status struct {
 	genStamp dfs.GenStamp
 	state    dfs.ReplicaState

@@ -23,7 +23,7 @@ type ReadOptions struct {
 	Block  dfs.Block // the block to read; a replica with an older genStamp is rejected
 	Offset int64
 	Length int64
-	Verify bool // verify checksums here, for clients that do not request them
+	Verify bool // verify checksums on the DataNode, for clients that do not request them
 
 	// bypassCache reopens the replica's files instead of using cached descriptors, which would not
 	// notice that a file was deleted or replaced outside the store.
@@ -68,8 +68,8 @@ func (s *Store) OpenReader(ctx context.Context, o ReadOptions) (*Reader, error) 
 	return s.openReader(ctx, o, false)
 }
 
-// openReader implements OpenReader. If exact is set, reading stops at the end of the range instead
-// of the end of its last chunk.
+// openReader implements OpenReader. If exactEnd is set, reading stops at the end of the range
+// instead of the end of its last chunk.
 //
 // It retries if the replica's files are renamed during the open. The limit of 100 retries only
 // keeps a bug from looping forever.

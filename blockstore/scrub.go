@@ -55,7 +55,7 @@ func (s *Store) openReplicaForVerification(ctx context.Context, id dfs.BlockID) 
 	return s.OpenReader(ctx, ReadOptions{Block: dfs.Block{ID: id}, Length: x.Visible, Verify: true, bypassCache: true})
 }
 
-// readToEnd reads and discards the remaining bytes. The optional wait function throttles each read.
+// readToEnd reads and discards the remaining bytes. It calls throttle, if not nil, for each read.
 func (r *Reader) readToEnd(ctx context.Context, buf []byte, wait func(context.Context, int) error) error {
 	if r.sum.chunk > int64(len(buf)) {
 		buf = make([]byte, r.sum.chunk)
@@ -138,8 +138,8 @@ func (sc *Scrubber) Err() error { return sc.v.failureCause() }
 // UsedBytes returns the number of bytes used by the volume's replicas.
 func (sc *Scrubber) UsedBytes() int64 { return sc.v.used.Load() }
 
-// ReplicasCreatedAfter returns the block IDs of the volume's finalized replicas, oldest first, that
-// were allocated after serial. Blocks are compared by dfs.BlockID.SequenceNumber.
+// ReplicasCreatedAfter returns the block IDs of the volume's finalized replicas whose
+// dfs.BlockID.SequenceNumber is greater than sequenceNumber, oldest first.
 func (sc *Scrubber) ReplicasCreatedAfter(serial dfs.BlockID) []dfs.BlockID {
 	var ids []dfs.BlockID
 	for i := range sc.s.shards {
@@ -156,9 +156,9 @@ func (sc *Scrubber) ReplicasCreatedAfter(serial dfs.BlockID) []dfs.BlockID {
 	return ids
 }
 
-// Verify checks a replica against its checksums and, on a RAID-5 volume, against its parity. The
-// optional wait function throttles each read. Corruption is passed to OnCorrupt and counted in the
-// result; only errors from ctx or wait are returned.
+// Verify checks a replica against its checksums and, on a RAID-5 volume, against its parity. It
+// calls throttle, if not nil, for each read. Corruption is passed to OnCorrupt and counted in the
+// result; only errors from ctx or throttle are returned.
 func (sc *Scrubber) Verify(ctx context.Context, id dfs.BlockID, wait func(context.Context, int) error) (ScrubStats, error) {
 	if sc.buf == nil {
 		sc.buf = make([]byte, scrubBufferSize)

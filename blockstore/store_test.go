@@ -78,7 +78,7 @@ func testBlock(id, stamp uint64) dfs.Block {
 	return dfs.Block{ID: dfs.BlockID(id), GenStamp: dfs.GenStamp(stamp)}
 }
 
-// writePackets writes data[from:] as a client does, in packets of at most size bytes.
+// writePackets writes data[from:] as a client does, in packets of at most packetSize bytes.
 func writePackets(w *Writer, data []byte, from, size int) error {
 	for at := from; at < len(data); {
 		n := min(size, len(data)-at)

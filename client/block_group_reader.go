@@ -46,8 +46,8 @@ type readPlan struct {
 var errTooFewBlocks = errors.New("client: too few internal blocks")
 
 // readStripeBatch reads the stripes that cover the file range want. It stops early at the end of
-// the block group or at unreadable data. The argument until is the file offset up to which the
-// caller expects to continue reading.
+// the block group or at unreadable data. The caller expects to continue reading up to the file
+// offset readAheadEnd.
 //
 // If too few internal blocks are readable, it retries with only the first cell, because the
 // corruption might be in a later stripe. If that fails too, it retries as for a replicated block:
@@ -250,9 +250,9 @@ func (r *blockGroupReader) close() {
 	}
 }
 
-// readRange fills p from an internal block, starting at offset ask.from. It reuses the open
-// DataNode stream if that can deliver those bytes. Otherwise it opens a new stream for all of ask,
-// which may extend beyond p.
+// readRange fills p from an internal block, starting at streamRange.from. It reuses the open
+// DataNode stream if that can deliver those bytes. Otherwise it opens a new stream for all of
+// streamRange, which may extend beyond p.
 func (u *internalBlockReader) readRange(r *blockGroupReader, location int, ask byteRange, p []byte) (err error) {
 	if u.stream == nil || u.remaining.from != ask.from || u.remaining.to < ask.from+int64(len(p)) {
 		u.close()

@@ -84,8 +84,9 @@ func (g *blockGroupWriter) checkEnoughInternalBlocksRemain() error {
 		len(lost), g.ec.Parity, lost, g.block, g.settings.path, formatMissingBlockCause(g.cause))}
 }
 
-// encodeAndWriteStripes computes parity for a batch of stripes and sends data and parity. If last
-// is set it ends the block group; only then can the batch be empty or end in a partial stripe.
+// encodeAndWriteStripes computes parity for a batch of stripes and sends data and parity. If
+// endGroup is set it ends the block group; only then can the batch be empty or end in a partial
+// stripe.
 func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, last bool) error {
 	parts := make([][]byte, len(g.writers))
 	for i := range parts {
@@ -116,8 +117,8 @@ func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, last bool) erro
 	return g.checkEnoughInternalBlocksRemain()
 }
 
-// sendCells sends p as the next bytes of an internal block, leaving nothing buffered. If wait is
-// set, it waits until the DataNode has acknowledged them.
+// sendCells sends p as the next bytes of an internal block, leaving nothing buffered. If waitForAck
+// is set, it waits until the DataNode has acknowledged them.
 func (b *blockWriter) sendCells(p []byte, wait bool) error {
 	if b.stage == datatransfer.StageSetupCreate {
 		if _, err := b.openPipeline(b.ref.GenStamp, b.stage); err != nil {

@@ -59,7 +59,7 @@ func (b *blockWriter) length() int64 {
 	return b.pos
 }
 
-// openPipeline sets up the write pipeline. On failure, bad is the faulty DataNode's index.
+// openPipeline sets up the write pipeline. On failure, it returns the faulty DataNode's index.
 func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Stage) (bad int, err error) {
 	ctx := b.settings.ctx
 	conn, err := b.settings.c.dialDatanode(ctx, &b.nodes[0].Node.DatanodeID, b.ref.Token)

@@ -18,8 +18,8 @@ type CachePool struct {
 	MaxAge             time.Duration // maximum directive lifetime; negative means unlimited
 }
 
-// unlimited is the smallest cache pool limit that is treated as no limit. For expiry times, the
-// threshold is a quarter of this value.
+// noCacheLimit is the smallest byte limit of a cache pool that means "unlimited". For expiry times,
+// the threshold is a quarter of this value.
 const unlimited = 1 << 62
 
 // CachePools returns all cache pools.

@@ -391,7 +391,8 @@ func TestReaderDetectsReplacedFile(t *testing.T) {
 	require.True(t, f.wasFileReplacedLocked([]dfs.LocatedBlock{block(1, 1, 0, 100), block(7, 9, 100, 10)}))
 }
 
-// New block locations may show that a block was appended to after the file was opened.
+// A read ends at the size that the file had when it was opened, even if refreshed block locations
+// show a later append.
 func TestReadEndsAtSizeOfOpenedFile(t *testing.T) {
 	runWithFakeCluster(t, 3, 3, 8192, func(t *testing.T, _ *fakeCluster, cl *Client) {
 		data := randomBytes(3000)

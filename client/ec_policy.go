@@ -54,8 +54,8 @@ func (c *Client) UnsetECPolicy(ctx context.Context, path string) error {
 	return c.names.callClientProtocol(ctx, "unsetErasureCodingPolicy", &hdfspb.PathRequest{Src: &path}, nil)
 }
 
-// ChangeECPolicy enables, disables or removes an erasure coding policy. The argument call is the
-// RPC name: enableErasureCodingPolicy, disableErasureCodingPolicy or removeErasureCodingPolicy.
+// ChangeECPolicy enables, disables or removes an erasure coding policy. The rpcMethod is
+// enableErasureCodingPolicy, disableErasureCodingPolicy or removeErasureCodingPolicy.
 func (c *Client) ChangeECPolicy(ctx context.Context, call, policy string) error {
 	return c.names.callClientProtocol(ctx, call, &hdfspb.PathRequest{Src: &policy}, nil)
 }

@@ -209,8 +209,8 @@ func (n *nameService) failOver(at int, conn *hadooprpc.Conn) {
 	closeConn(old)
 }
 
-// findNameNodeInHAState probes all NameNodes except index skip (-1 for none) in parallel. It
-// returns a connection to the first in the given state, or nil, and leaves no goroutine running.
+// findNameNodeInHAState probes all NameNodes except skipIndex (-1 for none) in parallel. It returns
+// a connection to the first in the given state, or nil, and leaves no goroutine running.
 func (n *nameService) findNameNodeInHAState(ctx context.Context, skip int, state dfs.HAState, opts hadooprpc.Options) (*hadooprpc.Conn, int) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

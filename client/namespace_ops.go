@@ -31,8 +31,8 @@ func (c *Client) fetchFileStatus(ctx context.Context, method, path string) (*dfs
 	return hdfsconv.FileStatusFromProto(resp.Fs), nil
 }
 
-// ListPage returns one page of a directory's entries, starting after the given name. If located is
-// set, it includes block locations. Listing a file returns one entry with an empty name.
+// ListPage returns one page of a directory's entries, starting after the given name and optionally
+// with block locations. Listing a file returns one entry with an empty name.
 func (c *Client) ListPage(ctx context.Context, path, after string, located bool) (*dfs.Listing, error) {
 	var resp hdfspb.GetListingResponse
 	req := &hdfspb.GetListingRequest{Src: &path, StartAfter: []byte(after), NeedLocation: &located}
@@ -130,7 +130,7 @@ func (c *Client) callRPCReturningBool(ctx context.Context, method string, req pr
 	return resp.GetResult(), err
 }
 
-// Mkdirs creates a directory, and its missing parents if parents is set. It applies no umask.
+// Mkdirs creates a directory and, with createParents, its missing parents. It applies no umask.
 func (c *Client) Mkdirs(ctx context.Context, path string, mode dfs.Mode, parents bool) (bool, error) {
 	return c.MkdirsUnmasked(ctx, path, mode, mode, parents)
 }
@@ -151,7 +151,8 @@ func (c *Client) Rename(ctx context.Context, src, dst string) (bool, error) {
 	return c.callRPCReturningBool(ctx, "rename", &hdfspb.RenameRequest{Src: &src, Dst: &dst})
 }
 
-// Rename2 renames src to dst, never into it. Unlike Rename, it reports every failure as an error.
+// Rename2 renames src to exactly dst, like HDFS's rename2 RPC. Unlike Rename, it does not move src
+// into a directory dst, and it reports every failure as an error.
 func (c *Client) Rename2(ctx context.Context, src, dst string, opt dfs.RenameOptions) error {
 	return c.names.callClientProtocol(ctx, "rename2", &hdfspb.Rename2Request{Src: &src, Dst: &dst, OverwriteDest: &opt.Overwrite, MoveToTrash: &opt.ToTrash}, nil)
 }

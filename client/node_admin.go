@@ -131,8 +131,8 @@ func (n *Node) Refresh(ctx context.Context, name string, args []string) (out []R
 	return out, err
 }
 
-// ReconfigurableProperties returns the settings that the server can change at run time. Set
-// nameNode if the server is a NameNode.
+// ReconfigurableProperties returns the settings that the server, a NameNode or a DataNode, can
+// change at run time.
 func (n *Node) ReconfigurableProperties(ctx context.Context, nameNode bool) ([]string, error) {
 	var resp hdfspb.ListReconfigurablePropertiesResponse
 	err := n.callRPC(ctx, reconfigurationProtocol(nameNode), "listReconfigurableProperties", emptyRequest, &resp)

@@ -44,8 +44,8 @@ func newObserverRouter(n *nameService) *observerRouter {
 	n.opts.TrackOnly = &o.seen
 	o.opts = n.opts
 	o.opts.Seen, o.opts.OnPing = &o.seen, o.disconnectUnresponsiveObserver
-	// Use a long interval, because an observer may delay a read for a second while it catches up
-	// with the active NameNode.
+	// Wait long before treating an observer as unresponsive, because it may delay a read for a
+	// second while it catches up with the active NameNode.
 	o.opts.PingInterval = 4 * max(n.cfg.Failover.ProbeAfter, time.Second)
 	return o
 }

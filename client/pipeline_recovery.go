@@ -106,8 +106,8 @@ func (b *blockWriter) rebuildPipelineAndResend(bad int, cause error, packets []*
 	}
 }
 
-// trySetupPipeline makes one attempt to set up a recovered pipeline. On failure, at is the index of
-// the DataNode at fault, or -1 if a retry is pointless.
+// trySetupPipeline makes one attempt to set up a pipeline without the DataNode at badNodeIndex. On
+// failure, it returns the index of the DataNode now at fault, or -1 if a retry is pointless.
 func (b *blockWriter) trySetupPipeline(bad int, cause error) (at int, err error) {
 	if err := b.removeFailedDatanode(bad, cause); err != nil {
 		return -1, err

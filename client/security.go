@@ -68,8 +68,8 @@ func (s *SecurityConfig) shortUserName() string {
 // closed after all of them.
 type Login kerberos.Login
 
-// LoginFromKeytab logs in with a keytab and obtains new tickets as needed. The argument conf is the
-// path of a krb5.conf; "" means KRB5_CONFIG, or else /etc/krb5.conf.
+// LoginFromKeytab logs in with a keytab and obtains new tickets as needed. The argument krb5Conf is
+// the path of a krb5.conf; "" means KRB5_CONFIG, or else /etc/krb5.conf.
 func LoginFromKeytab(conf, principal, keytab string) (*Login, error) {
 	c, err := kerberos.ReadConfig(conf)
 	if err != nil {
@@ -81,7 +81,7 @@ func LoginFromKeytab(conf, principal, keytab string) (*Login, error) {
 
 // LoginFromCache logs in with a credential cache written by kinit; "" means KRB5CCNAME, or else
 // kinit's default. The login renews the ticket as long as the KDC allows, and picks up newer
-// tickets from the file. The argument conf is as for LoginFromKeytab.
+// tickets from the file. The argument krb5Conf is as for LoginFromKeytab.
 func LoginFromCache(conf, cache string) (*Login, error) {
 	c, err := kerberos.ReadConfig(conf)
 	if err != nil {

@@ -96,7 +96,7 @@ func (w *Writer) writeBufferedDataAsBlock() error {
 }
 
 // sendBlockInOneMessage sends a whole block in one message and waits until it is on disk. On
-// failure, bad is the index of the DataNode at fault, or -1.
+// failure, it returns the index of the DataNode at fault, or -1.
 func (b *blockWriter) sendBlockInOneMessage(data []byte) (bad int, err error) {
 	q := b.newWriteBlockRequest(b.ref.GenStamp, datatransfer.StageSetupCreate)
 	q.SmallBlock = true

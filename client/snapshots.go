@@ -76,7 +76,8 @@ func (c *Client) SnapshotDiff(ctx context.Context, path, from, to string) ([]dfs
 	return list, err
 }
 
-// SnapshotDiffPage returns the page of a snapshot diff that follows the given path and index.
+// SnapshotDiffPage returns one page of a snapshot diff. To continue, pass the previous page's Path
+// and Index as the cursor.
 func (c *Client) SnapshotDiffPage(ctx context.Context, path, from, to, start string, index int) (*dfs.SnapshotDiffPage, error) {
 	var resp hdfspb.GetSnapshotDiffReportListingResponse
 	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReportListing", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &from, ToSnapshot: &to,

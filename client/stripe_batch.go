@@ -80,7 +80,7 @@ type stripeBatch struct {
 }
 
 // newStripeBatch returns a batch of stripes that covers the file range want, shortened to fit the
-// batch's buffers. The argument origin is the file offset at which the block group starts.
+// batch's buffers. The block group starts at the file offset groupOffset.
 func (s *stripeLayout) newStripeBatch(origin int64, want byteRange) *stripeBatch {
 	stripes := (want.from - origin) / s.StripeSize()
 	want.to = min(want.to, origin+stripes*s.StripeSize()+s.maxBytesPerStripeBatch())
@@ -108,8 +108,8 @@ func (b *stripeBatch) internalBlockBuffer(index int, s byteRange) []byte {
 	return (*b.buffers[index])[s.from-b.base : s.to-b.base]
 }
 
-// cellEndOffset returns the end of the cell that contains the file offset at, or the end of the
-// buffered range if that comes first.
+// cellEndOffset returns the end of the cell that contains fileOffset, or the end of the buffered
+// range if that comes first.
 func (b *stripeBatch) cellEndOffset(at int64) int64 {
 	size := int64(b.ec.CellSize)
 	return min(at+size-(at-b.groupOffset)%size, b.to)

@@ -68,7 +68,7 @@ func (s *stripeWriter) write(p []byte) (done int, err error) {
 }
 
 // sendStripeBatchAsync waits for the previous batch and then sends the current one in the
-// background. If last is set, it ends the block group.
+// background. If endGroup is set, it ends the block group.
 func (s *stripeWriter) sendStripeBatchAsync(last bool) error {
 	if err := s.waitForInFlightStripes(); err != nil {
 		return err

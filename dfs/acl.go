@@ -111,8 +111,8 @@ func ExpandACLWithMode(mode Mode, extended []ACLEntry) []ACLEntry {
 }
 
 // ParseACL parses a comma-separated list of entries in setfacl syntax, [default:]TYPE:[NAME]:rwx.
-// If perms is false, the entries have no permission field, as when naming entries to remove. Errors
-// have kind IllegalArgument and Hadoop's wording.
+// If hasPermissions is false, the entries lack the rwx field, as when naming entries to remove.
+// Errors have kind IllegalArgument and Hadoop's wording.
 func ParseACL(spec string, perms bool) ([]ACLEntry, error) {
 	var list []ACLEntry
 	for _, text := range strings.Split(spec, ",") {

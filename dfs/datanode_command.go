@@ -5,11 +5,11 @@ type CommandKind uint8
 
 const (
 	CmdNone       CommandKind = 0
-	CmdRegister   CommandKind = 1 // re-register and send full block reports
+	CmdRegister   CommandKind = 1 // the DataNode must re-register and send full block reports
 	CmdTransfer   CommandKind = 2 // copy Block to Targets
 	CmdInvalidate CommandKind = 3 // delete the replicas in Blocks
 	CmdRecover    CommandKind = 4 // recover Block as the primary DataNode; Targets lists all replicas
-	CmdReport     CommandKind = 5 // send full block reports for all volumes
+	CmdReport     CommandKind = 5 // the DataNode must send full block reports for all volumes
 	CmdBandwidth  CommandKind = 6 // set the balancer bandwidth to Value bytes/s
 	CmdShutdown   CommandKind = 7
 	// CmdReconstruct creates a replica of Block as the XOR of Sources, padding short sources with

@@ -50,7 +50,8 @@ const (
 	IllegalState         Kind = 37 // java.lang.IllegalStateException
 	NullPointer          Kind = 38 // java.lang.NullPointerException, for requests on which HDFS throws it
 	NotLink              Kind = 39 // java.io.IOException: path is not a symbolic link
-	RuntimeIllegal       Kind = 40 // java.lang.IllegalArgumentException
+	// java.lang.IllegalArgumentException, as opposed to Hadoop's subclass.
+	RuntimeIllegal Kind = 40
 	// Conflict is internal. It means that the NameNode's state changed after an edit was validated,
 	// so the edit must be validated again.
 	Conflict              Kind = 41

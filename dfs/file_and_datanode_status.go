@@ -231,9 +231,9 @@ type DatanodeInfo struct {
 	NonDFSUsed       int64
 	Remaining        int64
 	PoolUsed         int64
-	LastUpdate       int64 // time of the last heartbeat, ms
+	LastUpdate       int64 // time of the last heartbeat in Unix milliseconds
 	LastUpdateMono   int64 // last heartbeat on the NameNode's monotonic clock, in ms
-	LastReport       int64 // time of the last full block report, ms
+	LastReport       int64 // time of the last full block report in Unix milliseconds
 	LastReportMono   int64
 	Xceivers         uint32
 	Location         string // rack path, such as "/default-rack"

@@ -51,7 +51,8 @@ func (k MetadataKind) String() string {
 type Event struct {
 	Kind ChangeKind
 	Path string
-	// Time is when the change happened, in ms. It is unset for EventAppend and EventMetadata.
+	// Time is when the change happened, in Unix milliseconds. It is unset for EventAppend and
+	// EventMetadata.
 	Time int64
 
 	Dst  string // destination path of an EventRename

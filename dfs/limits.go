@@ -10,7 +10,7 @@ const (
 	MaxDirectoryItems    = 1 << 20   // default of dfs.namenode.fs-limits.max-directory-items
 	MaxBlocksPerFile     = 10_000    // default of dfs.namenode.fs-limits.max-blocks-per-file
 	MinBlockSize         = 1 << 20   // default of dfs.namenode.fs-limits.min-block-size
-	MaxRPCFrame          = 128 << 20 // bytes in an RPC frame; ipc.maximum.data.length
+	MaxRPCFrame          = 128 << 20 // maximum bytes in an RPC frame; ipc.maximum.data.length
 	MaxBuffered          = 512 << 20 // total bytes buffered for incoming requests; redoubt.ipc.maximum.buffered
 	MaxReplication       = 512       // highest replication factor; dfs.replication.max
 	MaxListing           = 1000      // entries per listing page; dfs.ls.limit

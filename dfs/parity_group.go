@@ -54,7 +54,8 @@ type ParityGroup struct {
 	Digest  BlockDigest // SHA-256 of the parity block
 }
 
-// GroupChange describes how one edit changes RAID-5 parity groups (see ParityGroup).
+// GroupChange describes how one edit log transaction changes RAID-5 parity groups (see
+// ParityGroup).
 type GroupChange struct {
 	Parity  Block       // the parity block that the edit allocated or refers to
 	Group   ParityGroup // the parity group after the edit; its Parity.ID is 0 if there is none

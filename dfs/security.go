@@ -7,7 +7,7 @@ import "strings"
 type Token struct {
 	Identifier []byte // encodes what the token permits; the format depends on Kind
 	Password   []byte // the NameNode's signature of Identifier
-	Kind       string // "HDFS_DELEGATION_TOKEN", "HDFS_BLOCK_TOKEN"
+	Kind       string // token type, such as "HDFS_DELEGATION_TOKEN" or "HDFS_BLOCK_TOKEN"
 	Service    string // the cluster that a delegation token is for: "10.0.0.1:8020", or "ha-hdfs:NAME"
 }
 

@@ -84,8 +84,8 @@ type SnapshotDiffPage struct {
 	Index                      int
 }
 
-// SnapshotDiffEntry is one entry of a SnapshotDiffPage. The meaning of Reference depends on the
-// entry: a modified entry is a directory, and a deleted entry was renamed to Target.
+// SnapshotDiffEntry is one entry of a SnapshotDiffPage. In a modified entry, Reference is true for
+// a directory. In a deleted entry, it is true if the path was renamed to Target.
 type SnapshotDiffEntry struct {
 	Path, Target string
 	Dir, ID      InodeID

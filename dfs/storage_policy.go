@@ -100,8 +100,8 @@ func ParityGroupSize(id uint8) int {
 	return int(id - parityPolicyBase)
 }
 
-// ParityPolicy returns the RAID5 storage policy with k data blocks per parity block, if there is
-// one.
+// ParityPolicy returns the RAID5 storage policy with the given number of data blocks per parity
+// block, if there is one.
 func ParityPolicy(k int) (Policy, bool) {
 	if k < MinParityData || k > MaxParityData {
 		return Policy{}, false

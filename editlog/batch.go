@@ -176,7 +176,7 @@ type Records struct {
 	First  dfs.TxID
 	Count  int
 	Offset int64 // offset of the batch in its segment
-	Bytes  int64 // size of the batch in the file
+	Bytes  int64 // bytes that the batch occupies in the segment file
 	// AfterSync reports that the segment was synced just before this batch was written. If several
 	// batches were synced together, it is set only for the first.
 	AfterSync bool

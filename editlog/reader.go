@@ -33,7 +33,7 @@ type Reader struct {
 	buf      []byte // read buffer, holding the file's contents from offset bufAt
 	bufAt    int64
 	recs     Records
-	err      error // sticky error returned by Next
+	err      error // first error from Next, which every later call returns too
 }
 
 // OpenReader opens a segment for reading. If want is not nil, the segment must belong to that
@@ -154,7 +154,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	return &r.recs, nil
 }
 
-// ReadBatchAt reads only the batch that starts at offset at.
+// ReadBatchAt reads only the batch that starts at the given byte offset of the segment.
 func (r *Reader) ReadBatchAt(at int64) (*Records, error) {
 	r.offset, r.readSize = at, batchHeaderSize
 	if at < headerSize || at+batchHeaderSize > r.size {

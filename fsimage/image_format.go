@@ -170,8 +170,8 @@ func encodeImageFooter(at int64, idx []byte) []byte {
 	return append(b, footerMagic...)
 }
 
-// decodeImageFooter returns the offset, length and CRC of the index in a file of size bytes. The
-// index must end where the footer begins.
+// decodeImageFooter returns the offset, length and CRC of an image's section index. The index must
+// end where the footer begins.
 func decodeImageFooter(b []byte, size int64) (at, length int64, crc uint32, err error) {
 	le := binary.LittleEndian
 	if !bytes.Equal(b[24:], footerMagic) {
@@ -201,8 +201,9 @@ func (x *index) encode() ([]byte, error) {
 	return b, nil
 }
 
-// decodeSectionIndex decodes and validates the index found at offset at. The chunks must exactly
-// fill the space between header and index, so that every byte is covered by a checksum.
+// decodeSectionIndex decodes and validates the index found at indexOffset in the image. The chunks
+// must exactly fill the space between header and index, so that every byte is covered by a
+// checksum.
 func decodeSectionIndex(b []byte, at int64) (*index, error) {
 	x := new(index)
 	d := codec.NewDecoderBytes(b, newMsgpackHandle())

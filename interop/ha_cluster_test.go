@@ -100,7 +100,7 @@ func (n *haCluster) newCommand(t testing.TB, name string, args ...string) *exec.
 	return cmd
 }
 
-// startServer starts a server and waits for a log line that matches ready.
+// startServer starts a server and waits for a log line that matches readyPattern.
 func (n *haCluster) startServer(t testing.TB, ready, name string, args ...string) *exec.Cmd {
 	inner := n.newCommand(t, name, append([]string{"run"}, args...)...)
 	cmd := exec.Command("sh", append([]string{"-c", `exec "$0" "$@" 2>&1`}, inner.Args...)...)

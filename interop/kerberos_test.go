@@ -259,7 +259,7 @@ func startMITKerberosKDC(t *testing.T, dir, keyType string, principals ...string
 	return s
 }
 
-// startServer runs a server until the test ends, and waits for a log line that matches ready.
+// startServer runs a server until the test ends, and waits until its log matches readyPattern.
 func (s userShell) startServer(ready, name string, args ...string) {
 	cmd := s.newCommand(name, args...)
 	cmd.Args = append([]string{"sh", "-c", `exec "$@" 2>&1`, "sh", cmd.Path}, args...)

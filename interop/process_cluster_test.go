@@ -46,7 +46,7 @@ func startProcessCluster(t testing.TB, datanodes int, settings ...string) *proce
 	return p
 }
 
-// startServer starts a server and waits for a log line that matches ready.
+// startServer starts a server and waits for a log line that matches readyPattern.
 func (p *processCluster) startServer(t testing.TB, ready, name string, args ...string) (*exec.Cmd, []string) {
 	line := append([]string{"-c", `exec "$0" "$@" 2>&1`, programPath(t, name), "run"}, args...)
 	cmd := exec.Command("sh", append(line, p.settings...)...)

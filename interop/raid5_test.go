@@ -55,7 +55,7 @@ func (c cluster) requireParityBlocksEncoded(t *testing.T, atLeast int64) {
 	t.Logf("%d parities made meanwhile", encoded)
 }
 
-// waitForCondition polls done until it returns true, and fails the test after limit.
+// waitForCondition polls done until it returns true, and fails the test after timeout.
 func waitForCondition(t testing.TB, what string, limit time.Duration, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)

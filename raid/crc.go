@@ -79,7 +79,7 @@ func (p Polynomial) zeroPaddingMultiplier(n int64) uint32 {
 	return f
 }
 
-// Extend returns the CRC of a string followed by n zero bytes, given the string's CRC.
+// Extend returns the CRC of some data followed by n zero bytes, given the CRC of the data.
 func (p Polynomial) Extend(crc uint32, n int64) uint32 {
 	return ^p.multiplyModulo(p.zeroPaddingMultiplier(n), ^crc)
 }
@@ -115,7 +115,7 @@ func (t *Joiner) Join(first, second uint32) uint32 {
 	return t[0][first&255] ^ t[1][first>>8&255] ^ t[2][first>>16&255] ^ t[3][first>>24] ^ second
 }
 
-// ExtendCRC returns the CRC32C of a string followed by n zero bytes, given the string's CRC32C.
+// ExtendCRC returns the CRC32C of some data followed by n zero bytes, given the data's CRC32C.
 func ExtendCRC(crc uint32, n int64) uint32 { return CRC32C.Extend(crc, n) }
 
 // CombineCRC returns the CRC32C of a concatenation, given both CRCs and the second part's length.

@@ -15,9 +15,9 @@ type CRCComposer struct {
 	out                     []byte
 }
 
-// NewCRCComposer returns an empty composer for chunks of the given size in bytes. If stripe is 0,
-// the composer produces a single CRC. Otherwise it produces one for each range of that many bytes,
-// and stripe must be a multiple of the chunk size.
+// NewCRCComposer returns an empty composer for chunks of chunkSize bytes. If stripeSize is 0, the
+// composer produces a single CRC. Otherwise it produces one for every stripeSize bytes, which must
+// be a multiple of chunkSize.
 func (p Polynomial) NewCRCComposer(chunk, stripe int64) *CRCComposer {
 	return &CRCComposer{poly: p, chunkJoiner: p.NewJoiner(chunk), chunk: chunk, stripe: stripe}
 }
@@ -51,7 +51,7 @@ func (s *CRCComposer) Reset() {
 // result covers only the current, incomplete stripe.
 func (s *CRCComposer) CRC() uint32 { return s.crc }
 
-// Sum returns the big-endian CRCs, one per full or partial stripe. An empty string has one CRC.
+// Sum returns the big-endian CRCs, one per full or partial stripe. Empty input yields one CRC.
 func (s *CRCComposer) Sum() []byte {
 	if s.stripeBytes > 0 || s.stripe <= 0 || s.totalBytes == 0 {
 		return binary.BigEndian.AppendUint32(s.out[:len(s.out):len(s.out)], s.crc)

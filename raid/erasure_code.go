@@ -242,7 +242,7 @@ func computeLinearCombinations(results [][]byte, factors [][MaxUnits]byte, parts
 	}
 }
 
-// computeLinearCombinationRange sets at most n bytes of dst, starting at offset at, to the linear
+// computeLinearCombinationRange sets at most n bytes of dst, starting at offset, to the linear
 // combination of the same bytes of parts.
 func computeLinearCombinationRange(dst []byte, at, n int, factors []byte, parts [][]byte) {
 	dst = dst[at:min(len(dst), at+n)]

@@ -58,7 +58,7 @@ func (g Geometry) ParityMember(stripe int64) int {
 	return int(n - 1 - stripe%n)
 }
 
-// DataMember returns the disk that holds data unit index of a stripe.
+// DataMember returns the disk that holds a stripe's data unit with the given index.
 func (g Geometry) DataMember(stripe int64, index int) int {
 	return (g.ParityMember(stripe) + 1 + index) % g.Members()
 }

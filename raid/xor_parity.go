@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Encode sets parity to the XOR of the data blocks in members, treating short ones as zero-padded.
-// The slice parity must be as long as the longest block and must not overlap any.
+// Encode sets parity to the XOR of dataBlocks, treating short ones as zero-padded. The slice parity
+// must be as long as the longest block and must not overlap any.
 func Encode(parity []byte, members ...[]byte) error {
 	longest := 0
 	for _, m := range members {

@@ -92,9 +92,9 @@ type deviceSyncer struct {
 	backoffUntil atomic.Int64 // end of the backoff, in nanoseconds since clockBase
 }
 
-// beginSync returns a function that makes a file or directory durable. Normally that function syncs
-// just this file, by calling one. If many syncs are waiting, it instead shares a call of all, which
-// syncs the whole device, and then calls check to detect this file's write errors.
+// beginSync returns a function that makes a file or directory durable, normally by calling
+// syncFile. If many syncs are waiting, it instead shares one call of syncDevice with them, and then
+// calls checkWriteErrors for this file.
 func (d *deviceSyncer) beginSync(one, all, check func() error) (wait func() error) {
 	many, backoffUntil := d.waiting.Add(1) >= d.threshold || d.Busy(), d.backoffUntil.Load()
 	if !many || d.threshold == 0 || backoffUntil != 0 && int64(time.Since(clockBase)) < backoffUntil {

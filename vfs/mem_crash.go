@@ -23,7 +23,7 @@ import (
 // The model makes only two guarantees: sector writes are atomic, and so are renames within one
 // directory.
 
-const sectorSize = 512 // unit of atomic writes
+const sectorSize = 512 // bytes that a disk writes atomically
 
 type effectKind uint8
 

@@ -21,8 +21,8 @@ const DefaultPerm fs.FileMode = 0o700
 // OS returns the operating system's file system. New directories have mode 0700, and files 0600.
 func OS() FS { return OSPerm(DefaultPerm) }
 
-// OSPerm is like OS, but creates directories with the mode dirs, and files with the same mode minus
-// the execute bits.
+// OSPerm is like OS, but creates directories with dirMode, and files with the same mode minus the
+// execute bits.
 func OSPerm(dirs fs.FileMode) FS { return osFS{perm: dirs.Perm()} }
 
 type osFS struct {

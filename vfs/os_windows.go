@@ -200,7 +200,7 @@ func (f osFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, toUnixError(err)
 }
 
-// Truncate translates errors as WriteAt does.
+// Truncate changes the file's size, and translates Windows errors to their Unix equivalents.
 func (f osFile) Truncate(size int64) error {
 	if size < 0 {
 		return &fs.PathError{Op: "truncate", Path: f.Name(), Err: syscall.EINVAL}

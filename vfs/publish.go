@@ -47,9 +47,9 @@ func TempFileName(name string, n uint64) string {
 	return dir + "." + base + strconv.FormatUint(n, 10)
 }
 
-// RemoveStaleTempFiles removes the temporary files that a crash during Publish left in dir. bases
-// lists the names of the files that were being replaced; see TempFileName. Call it at startup,
-// before any Publish in dir.
+// RemoveStaleTempFiles removes the temporary files that a crash during Publish left in dir.
+// baseNames lists the files that were being replaced; see TempFileName. Call it at startup, before
+// any Publish in dir.
 func RemoveStaleTempFiles(f FS, dir string, bases ...string) error {
 	entries, err := f.ReadDir(dir)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// Publish uses PublishWith, because renameio does not support Windows.
+// Publish atomically replaces a file. It uses PublishWith, as renameio does not support Windows.
 func (s osFS) Publish(name string, write func(w io.Writer) error) error {
 	name = filepath.ToSlash(name)
 	return PublishWith(s, name, TempFileName(name, rand.Uint64()), write)

@@ -62,8 +62,8 @@ type Array struct {
 
 // logState is the position and state of the metadata log.
 type logState struct {
-	// events counts the changes to the array's disk membership. It helps to identify the newest
-	// superblock.
+	// events counts the changes to the array's disk membership. Each superblock stores it, and at
+	// startup a higher count identifies the newer superblock.
 	events   uint64
 	gen, seq uint64
 	// durable is the number of metadata log records that have been synced. A caller that needs the
@@ -92,7 +92,7 @@ type namespace struct {
 	temp        uint64
 	closed      bool
 	spares      []*dirInfo
-	nameLookups int // number of file IDs resolved to paths for error messages
+	nameLookups int // directory tree walks made to find a file's path; see maxNameLookups
 }
 
 var errClosed = errors.New("array: closed")
@@ -207,9 +207,9 @@ func (a *Array) diskUsage() (vfs.Usage, error) {
 	return vfs.Usage{Capacity: data(u.Capacity), Free: data(u.Free)}, nil
 }
 
-// Replace swaps the member disk old, failed or not, for the directory next, which must be empty or
-// not exist. It returns once the new disk receives writes and the rebuild would survive a restart.
-// It rejects a directory that is too small, not empty, inside another member, or in another array.
+// Replace swaps the member disk oldDir, failed or not, for newDir, which must be empty or not
+// exist. It returns once the new disk receives writes and the rebuild would survive a restart. It
+// rejects a directory that is too small, not empty, inside another member, or in another array.
 func (a *Array) Replace(old, next string) error { return a.ReplaceWithMember(old, Member{Dir: next}) }
 
 // WaitRebuild waits until no rebuild is running and returns the error of the last one.

@@ -435,7 +435,7 @@ func TestCrashAfterMemberDiskFails(t *testing.T) {
 }
 
 // withFailingDisk returns a file system wrapper that makes disk /m1 fail. Each use of the wrapper
-// fails at a different operation.
+// fails opsPerStep operations later than the one before, modulo 150.
 func withFailingDisk(step int) func(f vfs.FS) vfs.FS {
 	k := 0
 	return func(f vfs.FS) vfs.FS {

@@ -26,7 +26,7 @@ type dirTree struct {
 type dirent struct {
 	file     *inode
 	children map[string]*dirent // a directory's entries; allocated lazily
-	mod      int64              // modification time of a directory
+	mod      int64              // a directory's modification time in Unix nanoseconds
 }
 
 func (e *dirent) isDir() bool { return e.file == nil }
@@ -34,7 +34,8 @@ func (e *dirent) isDir() bool { return e.file == nil }
 // inode is a file. It exists as long as it has a link or is open.
 type inode struct {
 	id uint64
-	// size and mod are the current size and modification time, updated by every write.
+	// size and mod are the file's length in bytes and its modification time in Unix nanoseconds.
+	// Every write updates them.
 	size atomic.Int64
 	mod  atomic.Int64
 	// loggedSize and slotMap describe the file as of its last sync: its length, and where its

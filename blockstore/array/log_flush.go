@@ -131,7 +131,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 // The old log is kept until the new one is durable on every disk. After a crash in between, each
 // disk has at least one complete log, and both logs describe the same state.
 func (a *Array) checkpointMetadataLogLocked() error {
-	a.needCheckpoint = true // no appends to the old log until the checkpoint succeeds
+	a.needCheckpoint = true // forbid appends to the old log until the checkpoint succeeds
 	a.gen++
 	a.seq++
 	a.mu.Lock()

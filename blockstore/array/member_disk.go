@@ -36,7 +36,7 @@ type memberDisk struct {
 	// superblock, so a missing superblock does not mean that it was unplugged.
 	joining atomic.Bool
 
-	log vfs.File // guarded by Array.logMu
+	log vfs.File // the disk's metadata log file; guarded by Array.logMu
 	// logEnd is the offset at which the next batch is appended to the metadata log. It advances
 	// only when a batch is durable, so a retry overwrites a failed batch.
 	logEnd int64
@@ -77,9 +77,9 @@ func stripeUnitDir(dir string, id uint64) string {
 	return fmt.Sprintf("%s/%s/%x", dir, objectDir, id/objectsPerDir)
 }
 
-// stripeUnitPath returns the path of a file that holds an array file's stripe units on one disk. If
-// slots is 0, that is the main file. If it is 1, it is the copy-on-write file, which holds
-// rewritten stripes.
+// stripeUnitPath returns the path of a file that holds an array file's stripe units on one disk.
+// The fileKind is 0 for the main file, or 1 for the copy-on-write file, which holds rewritten
+// stripes.
 func stripeUnitPath(dir string, id uint64, slots int) string {
 	if slots == 1 {
 		return fmt.Sprintf("%s/%x.s", stripeUnitDir(dir, id), id)

@@ -247,7 +247,7 @@ func (m *memberDisk) appendToMetadataLog(b []byte) error {
 	return nil
 }
 
-// removeOldMetadataLogs deletes all of the disk's metadata log files except the one numbered gen.
+// removeOldMetadataLogs deletes all of the disk's metadata log files except generation keepGen.
 func (m *memberDisk) removeOldMetadataLogs(gen uint64) error {
 	entries, err := m.fs.ReadDir(path.Join(m.dir, metaDir))
 	if err != nil {

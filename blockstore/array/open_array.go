@@ -44,12 +44,10 @@ func Open(c Config) (*Array, error) {
 }
 
 // assembleFromDisks builds the array from its directories; see Startup in
-// docs/contributing/formats/array.md. It inspects every directory before it changes any. The most
-// likely fault is misconfiguration, such as an unmounted disk or a disk of another array, so an
-// error must leave every disk untouched.
+// docs/contributing/formats/array.md.
 //
-// The most likely fault is misconfiguration, such as an unmounted, swapped or foreign disk, so an
-// error must leave every disk untouched.
+// It inspects every directory before it changes any. The most likely fault is misconfiguration,
+// such as an unmounted, swapped or foreign disk, so an error must leave every disk untouched.
 func (a *Array) assembleFromDisks() error {
 	dirInfos := a.inspectMemberAndSpareDirs()
 	var supers []*superblock
@@ -105,7 +103,8 @@ func (a *Array) inspectMemberAndSpareDirs() []*dirInfo {
 	return dirInfos
 }
 
-// checkDisksFromSameArray rejects mixed arrays, a wrong disk count, and duplicate disks.
+// checkDisksFromSameArray returns an error if the directories belong to different arrays or to an
+// array that does not have wantDisks disks, or if one is a copy of another.
 func checkDisksFromSameArray(dirInfos []*dirInfo, members int) error {
 	var first *dirInfo
 	for _, x := range dirInfos {
@@ -179,7 +178,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 	if err := a.checkpointMetadataLogLocked(); err != nil {
 		return err
 	}
-	// Writing the superblocks completes the format. After an earlier crash, the next startup
+	// Writing the superblocks completes the format. If a crash comes before that, the next startup
 	// formats the array again.
 	if err := a.writeSuperblocksLocked(1); err != nil {
 		return err

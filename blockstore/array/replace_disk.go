@@ -84,7 +84,7 @@ func (a *Array) checkNewDiskCapacity(m *memberDisk) error {
 }
 
 // estimateBytesPerDisk estimates how many bytes of the array's files each disk stores. It also
-// calls the function each, if not nil, with every file's ID.
+// calls visit, if not nil, with every file's ID.
 func (a *Array) estimateBytesPerDisk(each func(id uint64)) (bytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

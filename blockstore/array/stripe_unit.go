@@ -28,8 +28,8 @@ const unitHeader = 32
 
 func stripeUnitSizeWithHeader(unit int64) int64 { return unitHeader + unit }
 
-// stripeUnitLength returns the length of one unit of a stripe that holds fill bytes of data. Index
-// -1 selects the parity unit, which is as long as the first data unit.
+// stripeUnitLength returns the length of one unit of a stripe that holds stripeLen bytes of data. A
+// dataIndex of -1 selects the parity unit, which is as long as the first data unit.
 func (a *Array) stripeUnitLength(index int, fill int64) int64 {
 	return max(0, min(a.geo.Unit, fill-int64(max(0, index))*a.geo.Unit))
 }
@@ -360,8 +360,10 @@ type fileView struct {
 	off, end int64
 	// readParity makes a read include the parity units that lie between the wanted data units. For
 	// sequential reads, that is cheaper than seeking past them.
-	readParity   bool
-	before, mine diskIOSequencer // make each disk serve the file's reads in order, to avoid seeks
+	readParity bool
+	// On each disk, this read waits for prevIO and then signals thisIO. That keeps the file's reads
+	// in order and avoids seeks.
+	before, mine diskIOSequencer
 }
 
 // stripeLength returns the number of data bytes in a stripe.

@@ -14,7 +14,7 @@ import (
 type diskUnitFiles struct {
 	mu    sync.Mutex // guards the fields below, and is held while opening a file
 	m     *memberDisk
-	file  [2]vfs.File // the in-place and the copy-on-write stripe unit file, opened lazily
+	file  [2]vfs.File // the main file and the copy-on-write file, opened lazily
 	write [2]bool
 	dirty [2]bool // whether each file was written since the last sync
 	// needDirSync reports that a file was newly created, so the next sync must also sync its

@@ -377,7 +377,8 @@ func (a *Array) syncFile(n *inode, w *fileState) error {
 	return nil
 }
 
-// diffStripeLocations returns the stripes whose location changed, each with its new location.
+// diffStripeLocations returns the stripes whose location changed, as a flat list of pairs: stripe
+// number, new slot.
 func diffStripeLocations(from, to map[int64]int64) (list []int64) {
 	for s, slot := range to {
 		if have, ok := from[s]; !ok || have != slot {

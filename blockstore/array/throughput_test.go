@@ -57,7 +57,7 @@ func writeThroughputTestFile(t *testing.T, f vfs.FS, piece int) {
 	writeWithPeriodicSyncs(t, f, piece, speedFile)
 }
 
-// writeWithPeriodicSyncs writes the test file and syncs after every given number of bytes.
+// writeWithPeriodicSyncs writes the test file and syncs it after every bytesPerSync bytes.
 func writeWithPeriodicSyncs(t *testing.T, f vfs.FS, piece int, every int64) {
 	file, err := f.Create("/a")
 	require.NoError(t, err)

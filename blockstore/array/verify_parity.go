@@ -45,7 +45,7 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 }
 
 // VerifyFile is like Verify for a single file, and reports repairs and corruption as events. After
-// each stripe group it calls wait, if not nil, with the number of bytes read.
+// each stripe group it calls throttle, if not nil, with the number of bytes read.
 func (a *Array) VerifyFile(ctx context.Context, name string, wait func(context.Context, int) error) error {
 	a.mu.Lock()
 	e, err := a.tree.lookup(name)

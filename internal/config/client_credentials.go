@@ -135,7 +135,7 @@ func (c *Conf) ClientConfigWithLogin(login *kerberos.Login) (cfg client.Config, 
 }
 
 // RPCCredentials returns a client's credentials for direct RPCs to one NameNode, or to a DataNode
-// if datanode is set. It returns nil without Kerberos.
+// if forDataNode is set. It returns nil without Kerberos.
 func (c *Conf) RPCCredentials(datanode bool) (*hadooprpc.Credentials, error) {
 	if !c.KerberosEnabled() {
 		return nil, nil

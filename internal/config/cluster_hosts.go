@@ -40,8 +40,8 @@ func ReadWorkerHosts(file, dir string) (list []string) {
 }
 
 // ServerHTTPAddresses returns the HTTP addresses at which the cluster's servers may be running, or
-// their HTTPS addresses if the policy is HTTPS_ONLY. dir is the directory of the workers file.
-// Unreadable settings are skipped.
+// their HTTPS addresses if the policy is HTTPS_ONLY. DataNode hosts come from the settings,
+// confDir's workers file and the include list in hostFiles. Unreadable settings are skipped.
 func (c *Conf) ServerHTTPAddresses(dir string, admitted *namenode.HostsConfig) (nameNodes, dataNodes []string) {
 	authority := c.localNameservice()
 	if authority == "" {
@@ -95,7 +95,8 @@ func (c *Conf) ServerHTTPClient() func(*http.Request) (*http.Response, error) {
 	}
 	return func(r *http.Request) (*http.Response, error) {
 		r.URL.Scheme = scheme
-		// The caller also learns from an error: a TLS failure shows that a server is running.
+		// Send the request even if the TLS settings failed to load, because a TLS error still shows
+		// the caller that a server is running.
 		reply, err := creds.Send(transport, r)
 		if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); unverified && tlsErr != nil {
 			err = tlsErr

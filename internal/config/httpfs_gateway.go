@@ -28,7 +28,7 @@ type GatewayConfig struct {
 }
 
 // HTTPFSGatewayConfig returns the configuration of an HttpFS gateway that listens on addr and
-// serves the cluster at the URI authority. If secure is true, it uses HTTPS regardless of the
+// serves the cluster at the URI authority. With forceHTTPS, it uses HTTPS regardless of the
 // settings. Like Hadoop's HttpFS, it also reads httpfs-site.xml.
 func (c *Conf) HTTPFSGatewayConfig(authority, addr string, secure bool) (g GatewayConfig, err error) {
 	own := *c

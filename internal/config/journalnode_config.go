@@ -107,8 +107,8 @@ func (c *Conf) derivedRaftSecret() []byte {
 	return sum[:]
 }
 
-// legacyDerivedRaftSecret returns the secret that earlier versions use instead of
-// derivedRaftSecret.
+// legacyDerivedRaftSecret returns the Raft peers' default secret as earlier releases compute it.
+// See derivedRaftSecret.
 func (c *Conf) legacyDerivedRaftSecret() []byte {
 	list := c.journalNodeAddrs()
 	slices.Sort(list)

@@ -45,7 +45,7 @@ func (c *Conf) trimmedValue(key string) string {
 }
 
 // KMSServerConfig returns the KMS configuration, which includes kms-site.xml. A non-empty addr
-// overrides the listen address. secure forces HTTPS regardless of the settings.
+// overrides the listen address. forceHTTPS enables HTTPS regardless of the settings.
 func (c *Conf) KMSServerConfig(addr string, secure bool) (k KMSConfig, err error) {
 	own := *c
 	if own.Conf, err = c.WithKeysFromExtraFile("kms-site.xml", ""); err != nil {

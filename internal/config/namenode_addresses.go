@@ -31,8 +31,8 @@ func (c *Conf) NameNodeRPCAddresses(authority string) ([]string, error) {
 	return c.nameNodeAddressesForAuthority(authority, "dfs.namenode.rpc-address")
 }
 
-// NameNodeHTTPAddresses returns the HTTP addresses, or the HTTPS addresses if secure is set, of the
-// NameNodes for an authority. A missing or wildcard host is replaced by the NameNode's RPC host.
+// NameNodeHTTPAddresses returns the HTTP or HTTPS addresses of the NameNodes for a URI authority. A
+// missing or wildcard host is replaced by the NameNode's RPC host.
 func (c *Conf) NameNodeHTTPAddresses(authority string, secure bool) ([]string, error) {
 	key, defaultPort := httpAddressKeyAndDefaultPort(secure)
 	rpc, err := c.NameNodeRPCAddresses(authority)
@@ -75,7 +75,7 @@ func httpAddressKeyAndDefaultPort(secure bool) (key, port string) {
 }
 
 // WebHDFSAddresses returns the server addresses for the authority of a webhdfs: URI, or of an
-// swebhdfs: URI if secure is set: one for a HOST[:PORT], or all of a nameservice.
+// swebhdfs: URI if useHTTPS is set: one for a HOST[:PORT], or all of a nameservice.
 func (c *Conf) WebHDFSAddresses(authority string, secure bool) ([]string, error) {
 	if c.isNameservice(authority) {
 		return c.NameNodeHTTPAddresses(authority, secure)

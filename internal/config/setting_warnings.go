@@ -84,8 +84,9 @@ func isUnderAnyDir(dir string, parents ...string) bool {
 
 const unknownSettingMessage = "unknown property"
 
-// ineffectiveKeyWarning returns the warning for a setting that has no effect, or "". The result
-// ours is false if the key may be meant for another program that shares the configuration files.
+// ineffectiveKeyWarning returns the warning for a setting that has no effect, or "".
+// meantForRedoubt is false if the key may be for another program that shares the configuration
+// files.
 func (c *Conf) ineffectiveKeyWarning(key string) (message string, ours bool) {
 	base := c.trimNameserviceSuffix(key)
 	if len(c.programs) > 1 && slices.Contains(miniclusterFixedKeys, base) {

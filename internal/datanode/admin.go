@@ -99,8 +99,8 @@ func (dn *DataNode) OpenStreamCount() int64 { return dn.tasks.streams.Load() }
 // SetMaxStreams changes the limit on data transfer connections at run time.
 func (dn *DataNode) SetMaxStreams(n int) { dn.tasks.slots.SetMax(n) }
 
-// SetEvictedConnCounter sets r to count the connections that are closed, before they have sent a
-// request, to make room for new ones. Call it before Serve.
+// SetEvictedConnCounter makes r count evicted connections: those that the DataNode closes to admit
+// new ones before they have sent a request. Call it before Serve.
 func (dn *DataNode) SetEvictedConnCounter(r *netlimit.Refuser) { dn.tasks.slots.Refuser = r }
 
 // EvictedConnCount returns how many slow or idle connections were closed to admit new ones.

@@ -88,8 +88,8 @@ func (dn *DataNode) serveReadBlock(c *datatransfer.Conn, q *datatransfer.ReadReq
 // blockSource supplies a block's data, from a replica or by reconstruction from its parity group.
 type blockSource interface {
 	Checksum() (dfs.ChecksumType, int)
-	// StartOffset is the chunk boundary at or before the requested offset. End is where reading
-	// stops.
+	// StartOffset is the chunk boundary at or before the requested offset. EndOffset is where
+	// reading stops.
 	StartOffset() int64
 	EndOffset() int64
 	// Read fills data, whose length is a multiple of the chunk size, with the next bytes. If sums

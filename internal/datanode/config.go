@@ -141,7 +141,7 @@ func setDefaultIfZero[T comparable](v *T, d T) {
 	}
 }
 
-// CheckAddress returns an error unless a has the form host:port with a numeric port.
+// CheckAddress returns an error unless addr has the form host:port with a numeric port.
 func CheckAddress(a string) error {
 	_, port, err := net.SplitHostPort(a)
 	if err != nil {

@@ -41,7 +41,7 @@ type DataNode struct {
 	reportPartSize, reportInterval atomic.Int64
 	// parity encodes parity, reconstructs lost blocks and serves degraded reads.
 	parity    *reconstruct.Reconstructor
-	guard     *dataPortSecurity // data port security; nil without block tokens
+	guard     *dataPortSecurity // nil if block tokens are disabled
 	closeOnce func()            // runs the shutdown only once, however often Close is called
 }
 

@@ -20,7 +20,7 @@ import (
 //	this DataNode registers with 8, records "8" on its volumes, and executes its commands
 //	7 resumes and sends deletions: they are rejected, even after this DataNode restarts
 type fence struct {
-	processID uint64 // random ID that tells apart DataNodes running on cloned volumes
+	processID uint64 // random; distinguishes DataNodes that run on cloned volumes
 
 	// mu is held while a newer epoch is written to the volumes. Otherwise the DataNode could
 	// execute the new NameNode's command, lose power, and then accept the old NameNode.

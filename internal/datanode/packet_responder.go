@@ -25,7 +25,8 @@ type ackWriter struct {
 	failed    bool // upstream is unreachable, so the receiver must stop
 }
 
-// sendAck acknowledges a packet. If more is set, another ack follows, so this one may be buffered.
+// sendAck acknowledges a packet upstream. If moreFollow is set, another ack comes next, so this one
+// may be buffered.
 func (s *blockReceiver) sendAck(p pendingAck, more bool) {
 	t := &s.ackWriter
 	if t.failed {

@@ -130,8 +130,8 @@ func (dn *DataNode) ArrayReplace(ctx context.Context, req *control.ArrayReplaceR
 	return nil, dfs.Errorf(dfs.IllegalArgument, "no array on this DataNode has the disk %s", req.Old)
 }
 
-// checkReplacementDirUnused returns an error if dir is already a volume or a RAID disk. The failed
-// disk's own directory is allowed, since a new disk may be mounted there.
+// checkReplacementDirUnused returns an error if newDir is already a volume or a RAID disk. It may
+// equal oldDir if that disk has failed, since a new disk may be mounted there.
 func (dn *DataNode) checkReplacementDirUnused(old, dir string) error {
 	old, dir = path.Clean(old), path.Clean(dir)
 	for _, v := range dn.nonRAIDVolumes() {

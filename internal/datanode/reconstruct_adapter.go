@@ -42,7 +42,8 @@ func (h reconstructAdapter) ReportReceived(r blockstore.Replica) {
 	h.dn.reportReplicaEvent(dfs.EventReceived, r.Block, r.Storage)
 }
 
-// ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes.
+// ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes. refuted means that
+// the replica matches its own checksums but holds the wrong data.
 func (h reconstructAdapter) ReportCorrupt(b dfs.Block, at *dfs.Target, refuted bool) {
 	for _, s := range h.dn.sessions {
 		s.queueBadBlockReport(dfs.BadBlock{Block: b, Nodes: []dfs.DatanodeID{at.Node}, Storages: []string{at.Storage}, Refuted: refuted})

@@ -52,8 +52,8 @@ func TestPipelineRecoversFromNodeFailure(t *testing.T) {
 	}
 }
 
-// requireFailedNodeDetected sends one more packet and checks that victim is identified, by the ack
-// or by the broken connection to the first node.
+// requireFailedNodeDetected sends one more packet and checks that the pipeline node at failedIndex
+// is identified, by the ack or by the broken connection to the first node.
 func requireFailedNodeDetected(t *testing.T, p *testPipeline, victim int, data []byte, last bool) {
 	t.Helper()
 	h := datatransfer.Header{Offset: p.off, Seqno: p.seqno, Last: last}

@@ -215,8 +215,8 @@ func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 	_ = nn
 }
 
-// startThrottledNodes starts DataNodes on emulated disks and links. Calling the returned function
-// slow throttles them to rate.
+// startThrottledNodes starts n DataNodes on emulated disks and links, which run at full speed until
+// startThrottling limits them to bytesPerSecond.
 func startThrottledNodes(tb testing.TB, n int, rate int64) (nn *fakeNameNode, nodes []*testDataNode, links *slownet.Net, slow func()) {
 	nn = startFakeNameNode(tb, "127.0.0.1:0")
 	links = &slownet.Net{}

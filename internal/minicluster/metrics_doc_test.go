@@ -87,7 +87,7 @@ func renderMetricTables(t *testing.T) string {
 }
 
 // startClusterWithAllMetrics starts a cluster with every feature that registers its own metrics:
-// HA, HTTPS and authentication. The first NameNode uses the registry nn, and the DataNode uses dn.
+// HA, HTTPS and authentication. Only the first NameNode uses nameNodeReg.
 func startClusterWithAllMetrics(t *testing.T, nn, dn *prometheus.Registry) *minicluster.Cluster {
 	cfg := minicluster.Config{NameNodes: 3, Datanodes: 1, Log: slog.New(slog.DiscardHandler)}
 	require.NoError(t, cfg.ApplyHadoopConf(nil, []string{

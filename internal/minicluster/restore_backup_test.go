@@ -38,7 +38,7 @@ type backupSet struct {
 const (
 	olderVersions = 3
 	olderNodes    = 3
-	olderFiles    = 6 // files per backup: two each with replication 1, 2 and 3
+	olderFiles    = 6 // two files each with replication 1, 2 and 3
 )
 
 // uniqueContent returns file content derived from its arguments, so that no two files or backup
@@ -166,8 +166,8 @@ type restoreResult struct {
 	heldInSafeMode bool
 }
 
-// restoreClusterAndVerifyFiles starts a cluster from the backup version that pick gives for each
-// node. It reads the old files, writes new files, reads again and checks which replicas remain on
+// restoreClusterAndVerifyFiles starts each node from the given backup version, the NameNode's
+// first. It reads the old files, writes new files, reads again and checks which replicas remain on
 // disk.
 func (h *backupSet) restoreClusterAndVerifyFiles(t *testing.T, pick [olderNodes + 1]int) (out restoreResult) {
 	dir := t.TempDir()
@@ -234,8 +234,8 @@ func leaveSafeMode(t *testing.T, c *Cluster) (held bool) {
 	return held
 }
 
-// readFilesFromEveryReplica reads every file through every replica location that the NameNode
-// returns.
+// verifyRestoredFiles reads each file twice and checks that no read returns wrong bytes. Files from
+// before the restore may be unreadable, but newFiles must be readable.
 func (h *backupSet) readFilesFromEveryReplica(c *Cluster, known, ours map[string][]byte, out *restoreResult) {
 	cl := h.openClient(c)
 	defer cl.Close()

@@ -143,7 +143,7 @@ func (n *NameNode) BlockDeletionStart() time.Time {
 }
 
 // OpenFiles returns one page of the open files under path, in inode order, starting after the given
-// inode. If blocking is set, it returns only files that delay a DataNode's decommissioning.
+// inode. If blockingOnly is set, it returns only files that delay a DataNode's decommissioning.
 func (n *NameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, blocking bool) (files []dfs.OpenFile, more bool, err error) {
 	r, err := n.beginSuperuserRequest(c, "listOpenFiles")
 	if err != nil {
@@ -188,7 +188,8 @@ func (n *NameNode) findFilesDelayingDecommissionLocked() map[dfs.InodeID]bool {
 	return files
 }
 
-// maxCorruptFiles is dfs.namenode.max-corrupt-file-blocks-returned.
+// maxCorruptFiles is the page size of CorruptFiles, like
+// dfs.namenode.max-corrupt-file-blocks-returned in HDFS.
 const maxCorruptFiles = 100
 
 // CorruptFiles returns the files under path that have a block without a healthy replica. To get the

@@ -49,7 +49,7 @@ func BenchmarkFileInfo(b *testing.B) {
 	}
 }
 
-// runBenchmarkConcurrently calls fn b.N times in total, from n goroutines.
+// runBenchmarkConcurrently calls fn b.N times in total, from the given number of goroutines.
 func runBenchmarkConcurrently(b *testing.B, n int, fn func(i int) error) {
 	b.ReportAllocs()
 	var next atomic.Int64

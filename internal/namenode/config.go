@@ -27,7 +27,8 @@ type Config struct {
 	FS       vfs.FS   // local file system; defaults to vfs.OS()
 	NameDirs []string // dfs.namenode.name.dir; at least one, formatted
 
-	Superuser  string                 // name of the superuser; normally whoever started the process
+	// Name of the superuser; normally the user who started the process.
+	Superuser  string
 	Supergroup string                 // name of the superuser group (dfs.permissions.superusergroup)
 	Groups     usergroups.GroupSource // user-to-group mapping; defaults to usergroups.OSGroups{}
 	// GroupsTTL is how long successful and failed group lookups are cached

@@ -78,7 +78,7 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, all bool) {
 }
 
 // forEachNodeCriticalToParityGroupLocked examines a parity group that has already lost one block.
-// It calls lost for each DataNode that has the only replica of another block of the group, because
+// It calls visit for each DataNode that has the only replica of another block of the group, because
 // losing that node too would make the group unrecoverable.
 func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, lost func(at string, blocks ...dfs.BlockID)) {
 	g, ok := v.n.ns.LookupParityGroup(parity)

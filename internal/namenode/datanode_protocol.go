@@ -265,8 +265,8 @@ func (n *NameNode) BadBlocks(ctx context.Context, req *control.BadBlocksRequest)
 				storage = b.Storages[i]
 			}
 			n.log.Warn("replica reported as corrupt", "block", b.Block.String(), "datanode", node.IP, "storage", storage)
-			// Hadoop DataNodes send no Reporter. Don't take their word for it, because a client can
-			// make them copy from a source that sends corrupt data.
+			// Don't trust reports from Hadoop DataNodes, which send no Reporter: a client can make
+			// them copy from a source that sends corrupt data.
 			if req.Reporter != "" {
 				n.blocks.MarkReplicaCorrupt(now, b.Block, node.UUID, storage, b.Refuted)
 			}

@@ -15,8 +15,10 @@ import (
 // share a UUID if a volume was copied. Their block reports would alternate, and each report would
 // make the NameNode forget the other process's replicas.
 type datanodeProcessTracker struct {
-	log             *slog.Logger
-	takeoverTimeout time.Duration // silence after which another process may take over the DataNode UUID
+	log *slog.Logger
+	// takeoverTimeout is the time without heartbeats after which another process may use a
+	// DataNode's UUID.
+	takeoverTimeout time.Duration
 
 	mu         sync.Mutex
 	current    map[string]*datanodeProcess

@@ -12,7 +12,7 @@ import (
 )
 
 // setInodeAttributes changes the attributes of path that the fill callback sets. The path must
-// exist unless p.Optional is set. It returns the changed inode's ID, or 0 if nothing changed.
+// exist unless access.Optional is set. It returns the changed inode's ID, or 0 if nothing changed.
 func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, cmd, what, path string, p permission.RequiredAccess,
 	fill func(r *request, ino *namespace.Inode, o *op.SetAttr) error) (dfs.InodeID, error) {
 	r, err := n.beginRequest(c)

@@ -197,7 +197,7 @@ func TestAppendSupportsEachClientsRPCSequence(t *testing.T) {
 	require.True(t, done)
 	require.Equal(t, int64(1<<20+150), r.stat("/f").Length)
 
-	// Like the R language's client: append, write nothing, and complete without a last block.
+	// Some clients append, write nothing, and complete without a last block.
 	lb, _, err = r.Append(ctx, asUser("root"), "/f", "w3", 0)
 	require.NoError(t, err)
 	require.NotNil(t, lb)

@@ -211,8 +211,8 @@ func (h *HostLists) adminState(d dfs.DatanodeID, now time.Time) dfs.AdminState {
 	return dfs.AdminNormal
 }
 
-// findHostWithExpiredMaintenance returns a host whose maintenance expired in (last, now], or "" if
-// none did.
+// findHostWithExpiredMaintenance returns a host whose maintenance expired in (lastCheck, now], or
+// "" if none did.
 func (h *HostLists) findHostWithExpiredMaintenance(last, now time.Time) (host string, at time.Time) {
 	for host, until := range h.maintenance {
 		if !until.IsZero() && until.After(last) && !until.After(now) {

@@ -16,7 +16,7 @@ import (
 var idleCases = []struct {
 	name string
 	do   func(r *raidTestCluster)
-	// tries is the number of retries allowed for work that the NameNode cannot finish.
+	// tries is the number of edits, and of log lines, that the idle NameNode may still write.
 	tries int
 }{
 	{name: "empty", do: func(*raidTestCluster) {}},

@@ -172,7 +172,8 @@ func (n *NameNode) ForEachSetting(prefix string, fn func(key, value string) bool
 	n.ns.ForEachSetting(prefix, fn)
 }
 
-// SetClusterSetting logs and applies a cluster setting. It fails on a standby and in safe mode.
+// SetClusterSetting logs and applies a cluster setting. It fails on a standby and in safe mode,
+// where the error names operation.
 func (n *NameNode) SetClusterSetting(ctx context.Context, what, key, value string) error {
 	err := cmp.Or(n.CheckActive(), n.safeMode.RejectIfInSafeMode(what, "", time.Now()))
 	if err == nil {

@@ -151,7 +151,7 @@ func (r *raidTestCluster) simulateOneSecond() {
 	synctest.Wait()
 }
 
-// simulateUntil runs the cluster until ok returns true, for at most five virtual minutes.
+// simulateUntil runs the cluster until done returns true, for at most five virtual minutes.
 func (r *raidTestCluster) simulateUntil(what string, ok func() bool) {
 	r.t.Helper()
 	for range 300 {

@@ -136,7 +136,7 @@ func readRuntimeMetrics(names ...string) []int64 {
 	return values
 }
 
-// countLongGCPauses returns the numbers of GC pauses longer than one second and than ten.
+// countLongGCPauses returns how many GC pauses lasted at least 1 s, and how many at least 10 s.
 func countLongGCPauses() (long, longer uint64) {
 	sample := []metrics.Sample{{Name: "/sched/pauses/total/gc:seconds"}}
 	metrics.Read(sample)

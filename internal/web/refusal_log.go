@@ -22,7 +22,8 @@ type RefusalLog struct {
 func NewRefusalLog(log *slog.Logger, reg prometheus.Registerer) *RefusalLog {
 	r := &RefusalLog{log: log, total: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "redoubt", Subsystem: "http", Name: "refused_total",
 		Help: "Requests and TLS handshakes that were refused for security reasons, by cause."}, []string{"cause"})}
-	if there, ok := errors.AsType[prometheus.AlreadyRegisteredError](reg.Register(r.total)); ok { // a metric with a constant name can fail only as a duplicate
+	// Registration fails only if the metric already exists.
+	if there, ok := errors.AsType[prometheus.AlreadyRegisteredError](reg.Register(r.total)); ok {
 		r.total = there.ExistingCollector.(*prometheus.CounterVec)
 	}
 	return r

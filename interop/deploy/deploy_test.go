@@ -54,8 +54,7 @@ func binDir(t *testing.T) string {
 	return filepath.Join(dir, "bin")
 }
 
-// startServer starts a server, waits until its output matches ready, and stops it when the test
-// ends.
+// startServer runs a server until the test ends, and waits for output that matches readyPattern.
 func startServer(t *testing.T, ready, program string, args ...string) []string {
 	cmd := exec.Command(filepath.Join(binDir(t), program), args...)
 	r, w := io.Pipe()

@@ -70,5 +70,5 @@ func (f *faultFile) Close() error {
 	return err
 }
 
-// IsLinked forwards to the wrapped file.
+// IsLinked reports whether the file's name still refers to it; see [vfs.IsLinked].
 func (f *faultFile) IsLinked() (bool, error) { return vfs.IsLinked(f.inner) }

@@ -17,7 +17,7 @@ import (
 	"redoubt/vfs"
 )
 
-// Run runs the conformance suite for a vfs.FS. Each subtest calls fresh to get a file system and an
+// Run runs the conformance suite for a vfs.FS. Each subtest calls newFS to get a file system and an
 // empty directory in it.
 func Run(t *testing.T, fresh func(t *testing.T) (fsys vfs.FS, dir string)) {
 	for _, c := range []struct {

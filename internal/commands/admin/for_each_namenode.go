@@ -19,7 +19,7 @@ const nameNodeTimeout = 10 * time.Second
 
 // forEachNameNode runs a dfsadmin operation on every NameNode, continuing after failures as Hadoop
 // does. The callback receives the NameNode's address ("" if there is only one NameNode) and returns
-// the line to print. The argument what is the operation's name for error messages.
+// the line to print. opName appears in error messages and is the key into untimedCommands.
 func (a *adminSession) forEachNameNode(ctx context.Context, what string, do func(ctx context.Context, c *client.Client, at string) (string, error)) error {
 	if len(a.nodes) == 1 {
 		line, err := do(ctx, a.c, "")

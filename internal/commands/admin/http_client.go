@@ -142,7 +142,8 @@ func (p *webClient) get(ctx context.Context, target string, headerTimeout time.D
 	req.Header.Set(web.CSRFHeader, "fs") // pass the NameNode's CSRF check; a browser page cannot set this header
 	tr := &http.Transport{ResponseHeaderTimeout: headerTimeout, DisableKeepAlives: true, TLSClientConfig: p.tls, TLSHandshakeTimeout: httpConnectTimeout,
 		DialContext: (&net.Dialer{Timeout: httpConnectTimeout}).DialContext}
-	resp, err := p.credentials.Send(tr, req) // the NameNode's pages never redirect
+	// Send follows no redirects; the NameNode's pages use none.
+	resp, err := p.credentials.Send(tr, req)
 	if err != nil {
 		return nil, fmt.Errorf("the NameNode's %s address %s can't be reached: %w", strings.ToUpper(p.scheme), req.URL.Host, err)
 	}

@@ -26,7 +26,7 @@ type store interface {
 	mkdir(ctx context.Context, dir string) error
 	writeFileAtomically(ctx context.Context, name string, text []byte) error
 	create(ctx context.Context, name string) (writableFile, error) // create replaces an existing file
-	// truncateAndReopen truncates a file to at bytes and opens it for appending.
+	// truncateAndReopen truncates a file to the given length and opens it for appending.
 	truncateAndReopen(ctx context.Context, name string, at int64) (writableFile, error)
 	rename(ctx context.Context, from, to string) error // rename replaces an existing destination
 	sync(ctx context.Context, dir string) error

@@ -62,7 +62,7 @@ func (r *testCluster) writeFile(t *testing.T, name, text string) {
 }
 
 // dumpTree returns one line per path below dir, with everything that a restore must reproduce.
-// Quotas come from the live directory, since snapshots lack them.
+// Snapshots lack quotas, so these come from the live directory quotaDir; "" omits them.
 func dumpTree(t *testing.T, c *client.Client, dir, at string) string {
 	ctx, all := t.Context(), new(strings.Builder)
 	var visit func(name string, st *dfs.FileStatus)

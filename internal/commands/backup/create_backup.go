@@ -50,7 +50,8 @@ type backupCreator struct {
 	reused         atomic.Int64 // number of unchanged files
 }
 
-// newBackupCreator returns a backupCreator. partEntries and partBytes limit each manifest file.
+// newBackupCreator returns a backupCreator. It starts a new manifest file after maxPartEntries
+// entries or after copying maxPartBytes bytes.
 func newBackupCreator(c *client.Client, s store, from backupMetadata, partEntries int, partBytes int64) *backupCreator {
 	b := &blobStore{s: s, progressInterval: max(partBytes/4, 1), unsyncedDirs: map[string]bool{}}
 	return &backupCreator{c: c, s: s, request: from, workers: 1, blobs: b, manifest: &manifestWriter{blobs: b, partEntries: partEntries, partBytes: partBytes, lastPublished: time.Now()}}
@@ -189,7 +190,8 @@ func (b *backupCreator) wrapSnapshotError(err error) error {
 	return fmt.Errorf("cannot create a snapshot of %s; --frozen copies an existing snapshot or restore point: %s", b.request.Path, cli.ErrorMessage(err))
 }
 
-// ensureSnapshottable allows snapshots of the source directory. It returns true if they were off.
+// ensureSnapshottable makes the source directory snapshottable. It returns true if the directory
+// was not snapshottable before.
 func (b *backupCreator) ensureSnapshottable(ctx context.Context) (bool, error) {
 	dir := b.request.Path
 	list, err := b.c.SnapshottableDirs(ctx)

@@ -95,7 +95,7 @@ func (r *hdfsStore) create(ctx context.Context, name string) (writableFile, erro
 }
 
 // truncateAndReopen recovers the lease from the previous writer, which may have died, truncates the
-// file to at bytes and opens it for append.
+// file to newSize bytes and opens it for append.
 func (r *hdfsStore) truncateAndReopen(ctx context.Context, name string, at int64) (writableFile, error) {
 	if err := r.waitForLeaseRecovery(ctx, name); err != nil {
 		return nil, err

@@ -34,8 +34,8 @@ func (t *sourceTree) pathInSnapshot(path string) string {
 	return strings.TrimSuffix(t.root, "/") + strings.TrimPrefix(path, strings.TrimSuffix(t.path, "/"))
 }
 
-// walk calls f for every file and directory in preorder, with siblings sorted by name. If after is
-// not empty, the walk resumes after that path.
+// walk calls f for every file and directory in preorder, with siblings sorted by name. If
+// resumeAfter is not empty, the walk starts after that path.
 func (t *sourceTree) walk(ctx context.Context, after string, f func(*walkEntry) error) error {
 	st, err := t.c.Stat(ctx, t.pathInSnapshot(t.path))
 	if err != nil {
@@ -60,8 +60,8 @@ func (t *sourceTree) walk(ctx context.Context, after string, f func(*walkEntry) 
 	return t.walkChildren(ctx, top, rest, f)
 }
 
-// walkChildren calls f for dir's descendants. To resume a walk, pass in after the components of the
-// last path visited, relative to dir; everything up to that path is skipped.
+// walkChildren calls f for dir's descendants. resumeAfter holds the components of the last path
+// already visited, relative to dir; everything up to that path is skipped.
 func (t *sourceTree) walkChildren(ctx context.Context, dir *walkEntry, after []string, f func(*walkEntry) error) error {
 	last := ""
 	if len(after) > 0 {

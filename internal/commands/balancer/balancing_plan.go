@@ -147,8 +147,8 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, average float64
 	p.bytesToMove += first + min(sum.above, max(0, sum.under-first))
 }
 
-// tallyMovableBytes adds the bytes that g may send or receive to one of two totals: *outside if g's
-// utilization differs from the average by more than the threshold, and *inside otherwise.
+// tallyMovableBytes adds the bytes that g may send or receive to one of the two totals, depending
+// on whether g's utilization differs from the average by more than the threshold.
 func tallyMovableBytes(g *storageGroup, outside, inside *int64) {
 	if g.overThreshold {
 		*outside += g.budget

@@ -236,8 +236,8 @@ func (it *moveDispatcher) countInternalBlocksOnRack(b *candidateBlock, rack stri
 	return count
 }
 
-// countRacksAfterMove returns how many racks would hold block b if it moved from the given DataNode
-// to the given rack.
+// countRacksAfterMove returns how many racks would hold block b if it moved from a DataNode to
+// toRack. With both strings empty, it counts the current racks.
 func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, without, with string) int {
 	var racks []string
 	if with != "" {
@@ -252,7 +252,7 @@ func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, without, with s
 }
 
 // chooseSendingDataNode picks the DataNode that sends block b: preferably one on the target's rack,
-// then the least loaded. wait is true if a DataNode with a replica was too busy.
+// then the least loaded. someBusy is true if a DataNode with a replica was too busy.
 func (it *moveDispatcher) chooseSendingDataNode(b *candidateBlock, to *storageGroup) (best *dfs.DatanodeInfo, wait bool) {
 	for _, id := range b.holders {
 		n, p := it.plan.nodes[id], it.loads[id]

@@ -182,7 +182,7 @@ func (b *ioBench) serverCPUTime() (sum time.Duration, err error) {
 	return sum, err
 }
 
-// measureThroughput times n calls of f, each of which transfers bytes bytes, and prints the rate.
+// measureThroughput times n calls of f, each of which transfers bytesPerCall, and prints the rate.
 func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, what string, n int, bytes int64, f func(ctx context.Context, i int) error) error {
 	before, err := b.serverCPUTime()
 	if err != nil {

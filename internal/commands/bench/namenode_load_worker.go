@@ -143,7 +143,7 @@ func isFailureResponse(op string, response []byte) bool {
 	return false
 }
 
-// dirPath returns the directory of benchmark file number item, in a buffer that is reused.
+// dirPath returns the directory of a benchmark file, in a buffer that is reused.
 func (w *loadWorker) dirPath(item int) []byte {
 	b := append(w.path[:0], w.base...)
 	b = append(b, "/d"...)
@@ -151,7 +151,7 @@ func (w *loadWorker) dirPath(item int) []byte {
 	return w.path
 }
 
-// filePath returns the path of benchmark file number item, before or after the rename benchmark.
+// filePath returns the path of a benchmark file, before or after the rename benchmark.
 func (w *loadWorker) filePath(item int, renamed bool) []byte {
 	kind := byte('f')
 	if renamed {

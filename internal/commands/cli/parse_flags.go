@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// ParseFlags parses the arguments of a command that takes only double-dash flags. If done is true
-// the command must exit with code: either help was requested, or a usage error has been printed.
+// ParseFlags parses the arguments of a command that takes only double-dash flags. mustExit is true
+// if help was requested or a usage error has been printed.
 func (e *Env) ParseFlags(flags *pflag.FlagSet, args []string) (code int, done bool) {
 	err := flags.Parse(args)
 	if errors.Is(err, pflag.ErrHelp) {

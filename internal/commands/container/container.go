@@ -38,8 +38,9 @@ const (
 
 // Timeouts for waiting on other containers, as in the bde2020 and apache/hadoop images.
 const (
-	preconditionTimeout = 500 * time.Second // wait for the addresses in $SERVICE_PRECONDITION
-	waitForTimeout      = 300 * time.Second // wait for the address in $WAITFOR
+	// How long to wait for the addresses in $SERVICE_PRECONDITION.
+	preconditionTimeout = 500 * time.Second
+	waitForTimeout      = 300 * time.Second // how long to wait for the address in $WAITFOR
 	retryInterval       = 200 * time.Millisecond
 )
 

@@ -28,7 +28,8 @@ const (
 
 const (
 	startTimeout       = 10 * time.Second // how long to wait for a daemon to become ready
-	defaultStopTimeout = time.Minute      // overridden by HADOOP_STOP_TIMEOUT, in seconds
+	defaultStopTimeout = time.Minute
+	// How long to wait for a daemon to stop, unless HADOOP_STOP_TIMEOUT (in seconds) is set.
 )
 
 // daemonUser returns the user that a server started by root runs as, or "" for the current user.

@@ -39,8 +39,8 @@ func (it *pathItem) fetchCompleteACL(ctx context.Context) ([]dfs.ACLEntry, error
 	return dfs.ExpandACLWithMode(it.stat.Mode, extended), err
 }
 
-// requireExactlyOnePathArg returns a usage error unless args is one path. dot is the message's
-// final punctuation, "." or "", because Hadoop's commands differ in that.
+// requireExactlyOnePathArg returns a usage error unless args is one path. messageSuffix is "." or
+// "", because only some of Hadoop's commands end the message with a period.
 func requireExactlyOnePathArg(args []string, dot string) error {
 	switch {
 	case len(args) == 0:

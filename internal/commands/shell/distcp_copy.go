@@ -198,8 +198,8 @@ func (d *distcp) pickStragglerCopy(now time.Time) (slow *fileTransfer) {
 // errLostRace means that the other attempt of a speculative copy finished first.
 var errLostRace = errors.New("another copy finished first")
 
-// tempFileName returns the temporary name for attempt n at copying the file named base. The name is
-// deterministic, so that a later run can find leftovers.
+// tempFileName returns the temporary name for one attempt at copying the file named base. The name
+// is deterministic, so that a later run can find leftovers.
 func tempFileName(base string, n int) string {
 	h := fnv.New64a()
 	_, _ = io.WriteString(h, base) // writing to a hash never fails

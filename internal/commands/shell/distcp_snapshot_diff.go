@@ -81,7 +81,7 @@ func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, wanted fun
 }
 
 // pathAfterRenames returns the path of name after the given renames. Renames of its ancestors
-// always apply; a rename of name itself applies only if self is set.
+// always apply; a rename of name itself applies only if includeSelf is set.
 func pathAfterRenames(renamed map[string]string, name string, self bool) string {
 	for dir := name; dir != "." && dir != ""; dir = path.Dir(dir) {
 		if to, ok := renamed[dir]; ok && (self || dir != name) {
@@ -244,7 +244,7 @@ func (d *distcp) fetchSnapshotDiff(ctx context.Context, src *pathItem) ([]dfs.Sn
 }
 
 // replayRenamesAndDeletes renames and deletes paths in the target through a staging directory, so
-// that paths can swap names. since lists changes already made by an interrupted run.
+// that paths can swap names. alreadyApplied lists the changes made by an interrupted run.
 func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, since []dfs.SnapshotChange) error {
 	if d.temp == nil {
 		return nil

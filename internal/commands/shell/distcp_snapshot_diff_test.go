@@ -98,7 +98,8 @@ type treeMutator struct {
 	n    int
 }
 
-// randomPath returns the root or a random directory or file of the tree.
+// randomPath returns a random directory of the tree if wantDir is set, and otherwise a random file.
+// It returns the root if there is none.
 func (w *treeMutator) randomPath(t *testing.T, dirs bool) string {
 	found := []string{w.root}
 	walkHDFS(t, w.Client, w.root, func(p string, st *dfs.FileStatus) {

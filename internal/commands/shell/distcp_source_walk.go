@@ -43,7 +43,7 @@ type distcp struct {
 	stats      distcpStats
 
 	mu             sync.Mutex // guards the fields below, and shell messages while workers run
-	fatal          int        // errors that -i does not ignore
+	fatal          int        // number of copy errors that distcp -i does not ignore
 	running        map[*fileTransfer]bool
 	totalCopyTime  time.Duration // total duration of finished copies
 	totalCopyBytes int64         // total size of finished copies

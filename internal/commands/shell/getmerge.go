@@ -78,7 +78,7 @@ func isRegularFile(path string) bool {
 
 const (
 	prefetchFiles   = 8       // number of small files read ahead
-	maxPrefetchSize = 1 << 20 // largest file that is read ahead
+	maxPrefetchSize = 1 << 20 // size in bytes of the largest file that is read ahead
 )
 
 // mergeFiles concatenates files into out, optionally adding a newline after each. Small files are

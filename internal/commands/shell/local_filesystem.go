@@ -124,7 +124,7 @@ func (l *localFS) open(_ context.Context, path string, _ bool) (fileReader, erro
 	return f, nil
 }
 
-// contentSummary omits checksum files, as listings do.
+// contentSummary totals a local subtree. Like listings, it omits .crc checksum files.
 func (l *localFS) contentSummary(ctx context.Context, path string) (*dfs.ContentSummary, error) {
 	sum := &dfs.ContentSummary{NSQuota: -1, DSQuota: -1}
 	err := filepath.WalkDir(cli.ToOSPath(path), func(p string, e fs.DirEntry, err error) error {

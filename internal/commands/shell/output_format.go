@@ -39,7 +39,7 @@ func maskUnprintable(s string) string {
 	}, s)
 }
 
-// formatCountOrSize formats n, with a binary prefix if human is set.
+// formatCountOrSize formats n, with a binary prefix such as K or M if humanReadable is set.
 func formatCountOrSize(n int64, human bool) string {
 	if human {
 		return cli.FormatShortSize(n)

@@ -8,7 +8,7 @@ import (
 )
 
 // preserveAttributes copies the times, owner, mode, ACL and extended attributes that -p selects
-// from src to target. If raw is set, raw.* attributes are always copied.
+// from src to target. With copyRawXAttrs, raw.* attributes are copied even without -p.
 func (c *copier) preserveAttributes(ctx context.Context, src, target *pathItem, raw bool) error {
 	st := src.stat
 	if strings.Contains(c.preserve, "t") {

@@ -73,7 +73,7 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	return flags
 }
 
-// parseArgs parses the command line. If done is true, the program must exit with code.
+// parseArgs parses the command line of fs minicluster and reports whether the program must exit.
 func (o *options) parseArgs(e *cli.Env, args []string) (code int, done bool) {
 	i := slices.Index(args, "--")
 	if i >= 0 {

@@ -20,7 +20,7 @@ type Kind uint8
 const (
 	String   Kind = iota // a string with any text
 	Int                  // an integer, such as 10, -1 or 0x1f
-	Bool                 // true or false
+	Bool                 // a boolean: true or false
 	Float                // a floating-point number, such as 0.999 or 0.999f
 	Size                 // a byte count with optional binary suffix k, m, g, t, p or e
 	Duration             // a number with unit ns, us, ms, s, m, h or d (default: Key.Unit)

@@ -194,7 +194,7 @@ func WithDefaults(keys []Key, structures ...any) []Key {
 	return keys
 }
 
-// defaultWithSizeInBytes is like DefaultText, but gives sizes in bytes, as Hadoop's defaults do.
+// defaultWithSizeInBytes is like DefaultText, but returns sizes in bytes, as in Hadoop's defaults.
 func (k *Key) defaultWithSizeInBytes() string {
 	if n, err := number.ParseSize(k.DefaultText()); err == nil && k.Kind == Size {
 		return strconv.FormatInt(n, 10)

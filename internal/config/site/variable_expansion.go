@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// maxExpansions bounds the replacements in one value, as Hadoop does.
+// maxExpansions limits the ${name} substitutions in one value, as Hadoop does.
 const maxExpansions = 20
 
 // maxExpanded limits the length of an expanded value, to stop exponential growth.

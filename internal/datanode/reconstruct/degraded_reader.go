@@ -40,9 +40,10 @@ type Reader struct {
 	releaseSlot func()
 }
 
-// OpenDegradedReader starts reconstructing a range of the lost block b for a reader. Unless exact
-// is set, the range is extended to a checksum chunk boundary. It waits while Config.MaxReaders such
-// reads are running. It computes the first bytes before it returns, to detect errors early.
+// OpenDegradedReader starts reconstructing a range of the lost block b for a reader. Unless
+// exactEnd is set, the range's end is rounded up to a checksum chunk boundary. It waits while
+// Config.MaxReaders such reads are running. It computes the first bytes before it returns, to
+// detect errors early.
 func (m *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, off, length int64, exact bool) (*Reader, error) {
 	reply, cached, err := m.lookupSources(ctx, b)
 	if err != nil {
@@ -72,7 +73,8 @@ func (m *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, off
 	return d, nil
 }
 
-// acquireSemaphore waits for a slot of the semaphore and returns a function that releases it.
+// acquireSemaphore waits for a slot of sem and returns a function that releases it. The block b is
+// used only in the error message.
 func acquireSemaphore(ctx context.Context, slots chan struct{}, b dfs.Block) (free func(), err error) {
 	select {
 	case slots <- struct{}{}:

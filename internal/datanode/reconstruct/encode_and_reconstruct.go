@@ -119,8 +119,8 @@ func (m *Reconstructor) newReconstructionResult(cmd dfs.Command, res Result, err
 }
 
 // EncodeOrReconstructBlock computes the replica that cmd specifies, unless it already exists. If
-// chain is set, the sources' DataNodes may combine their blocks hop by hop, instead of each sending
-// its block here. For erasure-coded blocks that is always allowed.
+// allowChain is set, the sources' DataNodes may combine their blocks hop by hop, instead of each
+// sending its block here. For erasure-coded blocks that is always allowed.
 func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Command, chain bool) (Result, error) {
 	if len(cmd.Sources) == 0 {
 		return Result{}, dfs.Errorf(dfs.IllegalArgument, "the command to compute %v has no sources", cmd.Block)

@@ -72,7 +72,8 @@ func (m *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.B
 	return dfs.ParityMember{}, errors.Join(errs...)
 }
 
-// fetchCompositeCRC combines a replica's chunk checksums into one CRC of the same type.
+// fetchCompositeCRC returns a replica's checksum type, its bytes per checksum, and the CRC of that
+// type that results from combining all its chunk checksums.
 func (m *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, at *dfs.Target) (dfs.ChecksumType, int, uint32, error) {
 	if at.Node.UUID == m.node.ID().UUID {
 		x, ok := m.store.Get(b.ID)

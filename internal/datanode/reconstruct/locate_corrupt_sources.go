@@ -75,8 +75,8 @@ type stripeSample struct {
 	scratch []byte                       // buffer for the weighted sum of the samples
 }
 
-// isConsistent reports whether the sampled internal blocks satisfy all parity equations, ignoring
-// the blocks selected by the bit mask without.
+// isConsistent reports whether the sampled internal blocks, except those in ignoreMask, satisfy all
+// parity equations.
 func (p *stripeSample) isConsistent(without uint) bool {
 	var rest []dfs.BlockSource
 	for i, src := range p.g.usable {
@@ -146,7 +146,7 @@ func (p *stripeSample) locateCorruption() bool {
 	return true
 }
 
-// swapBlockIndexes swaps the block indexes of the two internal blocks in the bit mask pair.
+// swapBlockIndexes swaps the block indexes of the two internal blocks in pairMask.
 func (g *stripedDecoder) swapBlockIndexes(pair uint) {
 	a := g.usable[bits.TrailingZeros(pair)].Block.ID.Index()
 	b := g.usable[bits.Len(pair)-1].Block.ID.Index()

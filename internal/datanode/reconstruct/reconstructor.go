@@ -46,7 +46,8 @@ type Node interface {
 	Background(fn func()) bool
 	// ReportReceived reports a newly computed replica to the NameNodes.
 	ReportReceived(r blockstore.Replica)
-	// ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes.
+	// ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes. refuted means
+	// that the replica matches its own checksums but holds the wrong data.
 	ReportCorrupt(b dfs.Block, at *dfs.Target, refuted bool)
 	// Sources asks the NameNodes for a block's sources, or returns nil if there are none.
 	Sources(ctx context.Context, b dfs.Block) (*control.SourcesReply, error)

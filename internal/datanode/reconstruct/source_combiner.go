@@ -40,8 +40,8 @@ type sourceCombiner struct {
 	validation validationSum
 }
 
-// choosePieceSize returns how many bytes to compute at a time, as a multiple of chunk. Short ranges
-// get small pieces, because each DataNode of a chain forwards only complete pieces.
+// choosePieceSize returns how many bytes to compute at a time, as a multiple of chunkSize. Short
+// ranges get small pieces, because each DataNode of a chain forwards only complete pieces.
 func choosePieceSize(length, chunk, limit int64) int {
 	n := min(max(length/64, minPieceSize), limit)
 	return int(max(chunk, n/chunk*chunk))

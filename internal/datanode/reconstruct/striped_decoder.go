@@ -87,8 +87,8 @@ func newStripedDecoder(s *dfs.Stripe, want dfs.Block, sources []dfs.BlockSource)
 // minSources returns how many internal blocks must be read.
 func (g *stripedDecoder) minSources() int { return g.code.Data() - len(g.empty) }
 
-// decodeCoefficients returns the coefficients, by block index, that compute the block at index from
-// exactly minSources sources.
+// decodeCoefficients returns the coefficients, by block index, that compute the internal block
+// targetIndex from sources. There must be exactly minSources of them.
 func (g *stripedDecoder) decodeCoefficients(from []dfs.BlockSource, index int) ([]byte, error) {
 	have := make([]int, 0, g.code.Data())
 	for _, src := range from {

@@ -57,7 +57,7 @@ func (p *Process) Start() (err error) {
 	}
 	c.cmd.Stderr = log
 	c.cmd.SysProcAttr = childAttributes()
-	// Nothing is written to this pipe. The child reads the end of it when this process is gone.
+	// Nothing is written to this pipe. The child reads EOF from it when this process exits.
 	if _, err := c.cmd.StdinPipe(); err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func StartProxy() (*Proxy, error) {
 // Close stops the proxy and closes its connections.
 func (p *Proxy) Close() {
 	p.cancel()
-	_ = p.listener.Close() // nothing is buffered
+	_ = p.listener.Close() // closing a listener cannot lose data
 	p.wg.Wait()
 }
 
@@ -152,7 +152,7 @@ func (p *Proxy) serveConn(source net.Conn) {
 	wg.Wait()
 }
 
-// relay copies the bytes and the end of src to dst, whenever l is not cut.
+// relay copies src to dst and forwards EOF as a half-close. It pauses while the link l is cut.
 func (p *Proxy) relay(dst, src net.Conn, l Link) {
 	buf := make([]byte, 32<<10)
 	for {
@@ -161,7 +161,7 @@ func (p *Proxy) relay(dst, src net.Conn, l Link) {
 			return
 		}
 		if _, err := dst.Write(buf[:n]); err != nil {
-			return // the other direction fails too, after it has delivered what dst sent
+			return // the opposite relay also ends, once it has delivered dst's data
 		}
 		switch {
 		case err == io.EOF:

@@ -16,7 +16,7 @@ import (
 // silence is how long a test listens to conclude that nothing arrives.
 const silence = 100 * time.Millisecond
 
-// startProxyAndHost returns a proxy and the listener of its host b.
+// startProxyAndHost returns a proxy and a listener that is registered with it as the host "b".
 func startProxyAndHost(t *testing.T) (*Proxy, net.Listener) {
 	p, err := StartProxy()
 	require.NoError(t, err)
@@ -88,7 +88,8 @@ func TestDialTimesOutIfEitherDirectionIsCut(t *testing.T) {
 	}
 }
 
-// NameNodes tell a dead leader from an unreachable one by the refused connection.
+// The proxy must pass on a refused connection, because NameNodes use that error to distinguish a
+// dead leader from an unreachable one.
 func TestDialIsRefused(t *testing.T) {
 	p, l := startProxyAndHost(t)
 	const closedPort = "127.0.0.1:1"

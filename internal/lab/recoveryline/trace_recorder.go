@@ -31,7 +31,8 @@ func (r *Recorder) RecordSend(from, to string, bytes int) int {
 	return r.b.t.addSend(Message{Name: fmt.Sprintf("m%d", len(r.b.t.Messages)+1), From: p, To: q, Bytes: int64(bytes)})
 }
 
-// RecordReceive records the arrival of the message with index m. A negative m is ignored.
+// RecordReceive records the arrival of a message that RecordSend numbered. It ignores a negative
+// msgIndex.
 func (r *Recorder) RecordReceive(m int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

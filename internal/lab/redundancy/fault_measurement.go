@@ -36,7 +36,7 @@ func (l *benchCluster) injectAndMeasureFault(ctx context.Context, f result.Fault
 		err = l.observeDiskLoss(ctx, 2, &r)
 	case result.Node, result.TwoNodes, result.FourNodes, result.Rack:
 		err = l.measureNodeFailure(ctx, f, &r)
-		needsRepair = l.cfg.Setup.Full // otherwise the nodes have returned before any repair began
+		needsRepair = l.cfg.Setup.Full // a short run restarts the nodes before any repair
 	}
 	if err == nil && needsRepair {
 		err = l.restoreClusterAfterFault(ctx)

@@ -39,7 +39,8 @@ type goalChecker struct {
 	all []result.Goal
 }
 
-// addLowerBoundGoal records whether got >= want. A nonempty missing marks the goal as unmeasured.
+// addLowerBoundGoal records whether got >= want. A nonempty whyUnmeasured marks the goal as
+// unmeasured.
 func (g *goalChecker) addLowerBoundGoal(text string, got, want float64, unit, missing string, busy bool) {
 	c := result.Goal{Text: text, Missing: missing, Want: want, Unit: unit}
 	if missing == "" {

@@ -33,7 +33,7 @@ type stripe struct {
 
 // placedBlock is a data block, parity block or internal block with its replicas.
 type placedBlock struct {
-	userBytes int64 // 0 for parity
+	userBytes int64 // bytes of user data; 0 for a parity block
 	replicas  []location
 }
 
@@ -94,7 +94,7 @@ func (p *placement) userBytes() int64 {
 // several disks.
 type failureDomains struct {
 	components int                // disks, nodes or racks in the cluster
-	size       int                // components in a domain
+	size       int                // disks, nodes or racks per failure domain
 	tolerated  int                // failed components that a domain survives
 	domainOf   func(location) int // returns a number that identifies the domain of a replica
 }
@@ -171,9 +171,9 @@ func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
 	return shares, nil
 }
 
-// countCombinations returns, at index n, the number of combinations of n failed components that
-// lose exactly a given subset of a stripe's domains. The stripe spans the given number of domains,
-// and the subset has lost of them.
+// countCombinations considers a stripe that spans stripeDomains failure domains, and one fixed
+// subset of lostDomains of them. It returns, at index n, how many combinations of n failed
+// components lose that subset and none of the stripe's other domains.
 func (d failureDomains) countCombinations(spanned, lost int) []float64 {
 	// Begin with the components outside the stripe, which may fail in any combination.
 	ways := make([]float64, result.MaxFailures+1)

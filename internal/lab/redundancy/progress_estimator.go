@@ -26,7 +26,8 @@ type stepKey struct {
 	name   string
 }
 
-// shortRunSeconds and fullRunSeconds hold the usual duration of each step. RAID arrays add a third.
+// shortRunSeconds and fullRunSeconds hold the usual duration of each benchmark step. Steps take a
+// third longer with RAID arrays.
 var (
 	shortRunSeconds = map[string]float64{
 		"write": 1.2, "encode": 0.5, "read": 0.8, "rebuild": 1.5,

@@ -160,8 +160,9 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 	t.Parallel()
 	for scheme, want := range map[result.Scheme]struct{ loss, delta float64 }{
-		result.RAIDNode:    {2. / 12, 1e-9},
-		result.Two:         {1. / 66, 1e-9},           // one of the 66 pairs holds both replicas
+		result.RAIDNode: {2. / 12, 1e-9},
+		// 1 of the 66 pairs of nodes holds both replicas of a block.
+		result.Two:         {1. / 66, 1e-9},
 		result.RAIDCluster: {2. / 12 * 4 / 11, 0.025}, // less if some parity groups are not full
 		result.RS63:        {0, 0},
 	} {

@@ -62,7 +62,8 @@ func (l *benchCluster) measureAppendedFiles(ctx context.Context, pieces int) (re
 	}))
 }
 
-// writeFileByAppending writes file i in pieces. Each append to a striped file adds a block group.
+// writeFileByAppending writes a file in numWrites pieces. Each append to a striped file adds a
+// block group.
 func (l *benchCluster) writeFileByAppending(ctx context.Context, c *client.Client, i, pieces int, t *workloadCounters) error {
 	src := l.cfg.newFileContentGenerator(i)
 	for n := range pieces {

@@ -57,8 +57,8 @@ func describePendingWork(s blockmanager.Stats) string {
 	return strings.Join(what, ", ")
 }
 
-// waitFor polls ok until it returns true. It returns an *unsettledError if the status from ok stops
-// changing or SettleLimit passes.
+// waitFor polls check until it returns true. It returns an *unsettledError if the status text from
+// check stops changing or SettleLimit passes.
 func (l *benchCluster) waitFor(ctx context.Context, what string, ok func() (bool, string)) error {
 	begun, timeout := time.Now(), l.cfg.noProgressTimeout()
 	lastChange, last := begun, ""

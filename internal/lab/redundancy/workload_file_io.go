@@ -40,7 +40,7 @@ type workloadCounters struct {
 	wrongBytes  atomic.Int64
 }
 
-// writeFile writes file i with generated content and reports the latency of each write.
+// writeFile writes a file with generated content and reports the latency of each write.
 func (l *benchCluster) writeFile(ctx context.Context, at *clientMachine, i int, size int64, t *workloadCounters, recordLatency func(time.Duration)) error {
 	w, err := at.client.Create(ctx, fileName(i), client.CreateOptions{Replication: l.replicationFactor(), Overwrite: true})
 	if err != nil {
@@ -66,9 +66,8 @@ func (l *benchCluster) writeFile(ctx context.Context, at *clientMachine, i int, 
 	return nil
 }
 
-// readAndVerifyFile reads file i and compares every byte. As in HDFS, a block or block group counts
-// as lost if any part of it is unreadable, and reading resumes at the next one. If positioned is
-// true, it uses ReadAt.
+// readAndVerifyFile reads a file and compares every byte. As in HDFS, a block or block group counts
+// as lost if any part of it is unreadable, and reading resumes at the next one.
 func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, i int, positioned bool, t *workloadCounters, recordLatency func(time.Duration)) error {
 	size := l.cfg.fileSize(i)
 	f, err := c.Open(ctx, fileName(i))

@@ -171,8 +171,8 @@ func (o *OpCount) addUserCount(user string, k int64) {
 	o.Users = append(o.Users, UserCount{user, k})
 }
 
-// sumRecentBuckets returns the number of operations counted in the last steps time buckets before
-// the bucket with index step.
+// sumRecentBuckets returns the number of operations counted in the numBuckets time buckets before
+// the one at endIndex.
 func (c *rollingCounter) sumRecentBuckets(step, steps int64) (sum int64) {
 	for s := max(0, step-steps); s < step; s++ {
 		sum += int64(c.buckets[s%int64(len(c.buckets))])

@@ -89,7 +89,8 @@ const reserveAhead = 1 << 17
 // idReservation holds the limits up to which block IDs and generation stamps may be issued.
 type idReservation struct{ block, stamp atomic.Uint64 }
 
-// isNearLimit reports whether a block ID or generation stamp is close to its reserved limit.
+// isNearLimit reports whether a block ID or generation stamp is within margin of its reserved
+// limit.
 func (r *idReservation) isNearLimit(block dfs.BlockID, stamp dfs.GenStamp, left uint64) bool {
 	return uint64(block)+left > r.block.Load() || uint64(stamp)+left > r.stamp.Load()
 }

@@ -126,10 +126,9 @@ func isNotRunningError(err error) bool {
 }
 
 // startNewGroup starts a Raft group with this NameNode as its only peer, as soon as that is safe.
-// forced means that the operator has removed these directories from an earlier group.
-//
-// The hard state is written before the group's first fsimage, so a peer that has the image always
-// has its hard state.
+// leftOldGroup means that the operator has removed these directories from an earlier group. The
+// hard state is written before the group's first fsimage, so a peer that has the image always has
+// its hard state.
 func (n *Node) startNewGroup(ctx context.Context, p hardState, forced bool) error {
 	txid := n.AppliedTxID()
 	var own founderPromise

@@ -156,7 +156,7 @@ func (m *Controller) DescribeDivergedPeers() []string {
 	return m.node.DescribeDivergedPeers()
 }
 
-// Role returns this NameNode's Raft role. member is false for a standalone NameNode.
+// Role returns this NameNode's Raft role. haEnabled is false for a standalone NameNode.
 func (m *Controller) Role() (r Role, member bool) {
 	if m.IsStandalone() {
 		return r, false

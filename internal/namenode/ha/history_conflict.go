@@ -22,7 +22,7 @@ type historyID struct {
 	Cluster string
 	// Pool is the block pool ID. It changes if a cluster is reformatted with the same cluster ID.
 	Pool string `json:",omitempty"`
-	// Group tells apart two Raft groups that were started from the same namespace.
+	// Group is the Raft group's ID. It distinguishes groups started from the same namespace.
 	Group string `json:",omitempty"`
 }
 

@@ -93,9 +93,9 @@ func retryOnDeadConn(call func() error) (err error) {
 	return err
 }
 
-// failFutureOnShutdown makes a raft future fail once end is closed, by setting its ShutdownCh
-// field. Otherwise raft would drop the futures of entries still queued for the state machine at
-// shutdown, and their waiters would block forever.
+// failFutureOnShutdown makes a raft future fail once shutdown is closed, by setting its ShutdownCh
+// field. Otherwise raft would drop the futures of entries still queued for the state machine when
+// it stops, and their waiters would block forever.
 func failFutureOnShutdown[F raft.Future](f F, end chan struct{}) F {
 	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
 		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() {

@@ -96,7 +96,8 @@ func (l *Log) Enable() {
 	}
 }
 
-// discardBufferedRecordsLocked empties the log's memory, so that the next transaction is at+1.
+// discardBufferedRecordsLocked empties the log's memory, so that the next transaction is
+// lastTxID+1.
 func (l *Log) discardBufferedRecordsLocked(at dfs.TxID) {
 	l.first, l.last = at+1, at
 	l.pending = nil
@@ -195,8 +196,8 @@ func (l *Log) Open(cluster string) {
 	l.wg.Go(l.writeLoop)
 }
 
-// deleteNonContiguousEventFiles keeps only the event files that lead up to the given transaction
-// without a gap. Later files hold transactions that will be replayed or were truncated.
+// deleteNonContiguousEventFiles keeps only the event files that lead up to lastTxID without a gap.
+// Later files hold transactions that will be replayed or were truncated.
 func (l *Log) deleteNonContiguousEventFiles(at dfs.TxID) {
 	l.files = nil
 	entries, err := l.opt.FS.ReadDir(l.opt.Dir)
@@ -367,8 +368,8 @@ func (l *Log) emptyReadRange(from dfs.TxID) (first, last dfs.TxID) {
 	return l.first, l.last
 }
 
-// findChunkForTxID returns the chunk that holds tx. If tx was discarded and skip is set, it returns
-// the oldest chunk instead.
+// findChunkForTxID returns the chunk that holds tx. If tx was discarded and skipGap is set, it
+// returns the oldest chunk instead.
 func (l *Log) findChunkForTxID(tx dfs.TxID, skip bool) (chunk, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"redoubt/vfs"
 )
 
-// openTestLog returns an open log, as after a start from the fsimage of transaction at.
+// openTestLog returns an open log, as after a start from the fsimage of imageTxID.
 func openTestLog(t *testing.T, fs vfs.FS, at dfs.TxID, keep int64) *Log {
 	l := New(Options{FS: fs, Dir: "/changes", Keep: keep, Log: slog.New(slog.DiscardHandler)})
 	l.ResetToImageTxID(at)
@@ -37,7 +37,7 @@ func addTransactions(l *Log, last dfs.TxID, size int) {
 	}
 }
 
-// requireReadRange reads starting at from and expects the transactions first to last.
+// requireReadRange reads starting at from and expects the transactions wantFirst to wantLast.
 func requireReadRange(t *testing.T, l *Log, from, first, last dfs.TxID) {
 	t.Helper()
 	next := first

@@ -539,7 +539,7 @@ func TestLaggingDirectoryIsRebuilt(t *testing.T) {
 }
 
 // newDivergedDirs returns a disk whose name directories share three transactions and then diverge:
-// /a has records 50 to 52, /b has 4 to last. If forget is set, /b's watermark is reset to
+// /a has records 50 to 52, /b has 4 to last. If resetWatermark is set, /b's watermark is reset to
 // transaction 3.
 func newDivergedDirs(t *testing.T, last uint64, forget bool) *vfs.Mem {
 	mem := newFormattedFS(t, "/a", "/b")

@@ -35,8 +35,8 @@ func NewSpaceReclaimer(fs vfs.FS, log *slog.Logger, expendable ...string) *Space
 }
 
 // EnsureSpace frees space in dir for a file of size bytes, plus headroom for the log and two
-// checkpoints, and reports whether it succeeded. It deletes expendable files, oldest first. kinds
-// limits how many of the reclaimer's file patterns are used; -1 means all.
+// checkpoints, and reports whether it succeeded. It deletes expendable files, oldest first.
+// numPatterns limits how many of the reclaimer's file patterns are used; -1 means all.
 func (r *SpaceReclaimer) EnsureSpace(dir string, size int64, kinds int) bool {
 	if r == nil {
 		return true

@@ -22,7 +22,7 @@ type diskEntryIndex struct {
 // segmentOffsets holds the file offsets of one segment's entries.
 type segmentOffsets struct {
 	seg     dfs.TxID // the segment's first TxID, as in its name
-	epoch   uint64   // the segment's epoch, which tells apart same-named segments of diverged logs
+	epoch   uint64   // distinguishes segments that have the same name in diverged logs
 	index   uint64   // Raft index of the first entry
 	offsets []int64  // file offset of each entry in the segment
 }

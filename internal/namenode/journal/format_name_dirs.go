@@ -37,7 +37,7 @@ func FormatWithInitialState(fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, s
 
 // FormatWithCallback is like FormatWithInitialState, but calls onDurable once the files are durable
 // and before it marks the format complete. The caller reports success in onDurable, so a format
-// that is killed before it has reported success can be repeated without force. edits is
+// that is killed before it has reported success can be repeated without force. editsDirs is
 // Options.EditsDirs.
 func FormatWithCallback(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, state Snapshot, force bool, onDurable func()) error {
 	return formatDirs(fs, dirs, edits, cluster, state, force, nil, onDurable)
@@ -75,8 +75,8 @@ func formatDirs(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, state 
 }
 
 // FormatRaftPeer formats the directories of an HA NameNode that will get its state from the leader.
-// vote is the initial Raft hard state. It is written before the directory counts as formatted, so
-// that a half-formatted peer is never mistaken for a standalone NameNode.
+// hardState is the initial Raft hard state. It is written before the directory counts as formatted,
+// so that a half-formatted peer is never mistaken for a standalone NameNode.
 func FormatRaftPeer(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, vote string, force bool) error {
 	return formatDirs(fs, dirs, edits, cluster, nil, force, &hardStateRecord{sequence: 1, text: vote}, func() {})
 }

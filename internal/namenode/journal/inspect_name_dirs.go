@@ -56,7 +56,7 @@ type RecoveryChoice struct {
 	run   *recovery
 }
 
-// Inspect reads every file in the name directories and reports what it finds; edits is
+// Inspect reads every file in the name directories and reports what it finds; editsDirs is
 // Options.EditsDirs. It modifies nothing and takes no lock, so the directories should not be in
 // use.
 //
@@ -243,7 +243,7 @@ func verifySegment(fs vfs.FS, c *segmentCopy, cluster dfs.ClusterInfo) error {
 	return err
 }
 
-// Recover applies the repair that Inspect listed under id, and quarantines the files that the
+// Recover applies the repair that Inspect listed under choiceID, and quarantines the files that the
 // repair discards. The directories must not be in use. An interrupted Recover can be run again.
 //
 // It recomputes the choices, because the directories may have changed since the list was shown.

@@ -39,7 +39,8 @@ func newLogHistory(surveys []*dirScan) *logHistory {
 	return newLogHistoryFromDir(mostCurrentDirs(surveys), 0, surveys)
 }
 
-// newLogHistoryFromDir combines the log of one most current directory with those that lag it.
+// newLogHistoryFromDir combines the log of the directory candidates[chosen] with those that lag it.
+// The other candidates count as diverged.
 func newLogHistoryFromDir(heads []*dirScan, n int, all []*dirScan) *logHistory {
 	h := &logHistory{all: all}
 	if len(heads) == 0 {
@@ -158,7 +159,7 @@ func (h *logHistory) imageCopies() (groups [][]imageCopy) {
 //
 //	epoch 5   [1 ........ 230][231 ....... 260]
 //	epoch 6                   [231 ... 240][241 ...
-//	links     [1 ........ 230][231 ... 240][241 ...      241 to 260 of epoch 5 were never acknowledged
+//	replayed  [1 ........ 230][231 ... 240][241 ...      241 to 260 of epoch 5 were never acknowledged
 type segmentToReplay struct {
 	copies      []*segmentCopy
 	first       dfs.TxID
@@ -166,8 +167,8 @@ type segmentToReplay struct {
 	hasExactEnd bool     // the segment was finalized or truncated, so its last TxID is certain
 }
 
-// nextSegmentToReplay returns the segment that holds transaction tx, or nil. epoch is the previous
-// segment's; epochs never decrease along the log.
+// nextSegmentToReplay returns the segment that holds transaction tx, or nil. minEpoch is the
+// previous segment's epoch; epochs never decrease along the log.
 //
 // Among overlapping segments, the one from the newest epoch is used even if it is empty: any
 // further transactions of an older epoch are ones that the later run never had. Copies of one

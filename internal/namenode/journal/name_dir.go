@@ -61,7 +61,7 @@ func newNameDir(dir string, r dirRole) *nameDir {
 }
 
 // newNameDirs returns a journal's directories with their roles. The image directories also hold the
-// log unless edits is non-empty. A directory in both lists holds both.
+// log unless editsDirs is non-empty. A directory in both lists holds both.
 //
 //	Dirs       /a /b      EditsDirs  (none)      /a both      /b both
 //	Dirs       /a /b      EditsDirs  /b /c       /a images    /b both    /c log

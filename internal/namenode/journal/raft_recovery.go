@@ -48,7 +48,8 @@ func (g *raftRecovery) loadCommittedTxID(h *logHistory) {
 	}
 }
 
-// replayRaftEntry handles a Raft entry during replay. If done is true, the caller must skip it.
+// replayRaftEntry handles a Raft entry during replay. If skip is true, the caller must not apply
+// it.
 func (r *recovery) replayRaftEntry(recs *editlog.Records) (done bool, err error) {
 	g, last := &r.raft, recs.Last()
 	g.hasRaftEntries = true

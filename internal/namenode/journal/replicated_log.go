@@ -346,8 +346,8 @@ func (r *ReplicatedLog) captureAppliedState(outcome chan<- checkpointView) {
 }
 
 // Bootstrap starts a new Raft group from the current state. It treats the whole local log as
-// committed and saves an image with the group's first Position, from which all other peers start.
-// term must exceed every term that the directories have seen.
+// committed and saves an image with the group's first RaftPosition, from which all other peers
+// start. term must exceed every term that the directories have seen.
 func (r *ReplicatedLog) Bootstrap(term uint64, members []byte, voters uint16) error {
 	for _, e := range r.entries.unappliedEntries() {
 		r.Apply(e)

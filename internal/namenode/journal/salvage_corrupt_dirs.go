@@ -13,9 +13,9 @@ import (
 // missing data. It keeps what is intact and quarantines the rest. Use it only if the other peers
 // can supply what is missing. An interrupted call can be run again.
 //
-// A peer that lost acknowledged entries could help elect a leader that lacks them too. The mark
-// callback therefore first rewrites the hard state, if any, to record durably that the peer may be
-// missing entries.
+// A peer that lost acknowledged entries could help elect a leader that lacks them too. The
+// markIncomplete callback therefore first rewrites the hard state, if any, to record durably that
+// the peer may be missing entries.
 func SalvageCorruptDirs(fs vfs.FS, dirs, edits []string, mark func(vote string) string) (err error) {
 	all := newNameDirs(dirs, edits)
 	defer func() {

@@ -294,7 +294,7 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 // NameNode, maxInFlight for a Raft leader.
 //
 //	batch    1   2   3   4   5
-//	marks                1   2       batch 4 carries the digest of the state after batch 1
+//	digest               1   2       batch 4 carries the digest of the state after batch 1
 type digestRing struct {
 	tx     [2 * maxInFlight]dfs.TxID
 	digest [2 * maxInFlight]dfs.Digest

@@ -26,8 +26,8 @@ func benchFileName(buf []byte, i int) []byte {
 	return fmt.Appendf(buf[:0], "f%016x", x)
 }
 
-// generateFileWriteOps passes the ops that write n single-block files to rec: create, add block and
-// close.
+// generateFileWriteOps passes the ops that write n single-block files to apply: create, add block
+// and close.
 func generateFileWriteOps(s *State, n int, rec func(op op.Op) any) {
 	time := int64(1_700_000_000_000)
 	dirs := make([]dfs.InodeID, max(n/benchFilesPerDir, 1))

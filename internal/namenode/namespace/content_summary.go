@@ -235,7 +235,8 @@ func bytesSharedWithSnapshot(s *State, x snapshotInode) (length, stored int64) {
 	return length, stored
 }
 
-// countSnapshotDirChildren adds up to limit children to the summary and returns the work done.
+// countSnapshotDirChildren adds up to limit children to the summary and returns their number plus
+// one, which is the cost of the step.
 func (c *SummaryComputation) countSnapshotDirChildren(s *State, d pendingDir, limit int) int {
 	x, ok := s.history.resolveSnapshotID(d.id)
 	if !ok || x.snapshot == nil {

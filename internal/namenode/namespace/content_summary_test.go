@@ -88,8 +88,8 @@ func (all treeObservation) subtree(dir dfs.InodeID) treeObservation {
 	return part
 }
 
-// addToContentSummary adds usage to a content summary. If lost is set, the usage exists only in
-// snapshots, and is added to the summary's snapshot counts too.
+// addToContentSummary adds usage to a content summary. If snapshotOnly is set, the usage exists
+// only in snapshots, and is added to the summary's snapshot counts too.
 func addToContentSummary(a *dfs.ContentSummary, b dfs.SnapshotUsage, lost bool) {
 	a.Files += b.Files
 	a.Directories += b.Directories
@@ -166,8 +166,8 @@ func (c *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.Inode
 	}
 }
 
-// addSnapshotInode adds an inode, as of snapshot k, to the expected content summary. A deleted
-// inode counts as it was when deleted.
+// addSnapshotInode adds an inode, as of the given snapshot, to the expected content summary. A
+// deleted inode counts as it was when deleted.
 func (c *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID, k int, deleted bool) {
 	s := c.copies[k].all
 	p := s[id]

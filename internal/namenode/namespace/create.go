@@ -27,12 +27,12 @@ type createPlan struct {
 //	parent/a/b             missing                    missing       <- d.names[0]
 //	parent/a/b/c           missing                    missing
 //
-// auth is a hash of the permissions that the caller checked, or 0 if it needs no check. With 0, the
-// op continues below parent/a. Otherwise the result is dfs.Conflict and the caller retries, because
-// it has not checked the permissions of parent/a.
+// permHash is a hash of the permissions that the caller checked, or 0 if it needs no check. With 0,
+// the op continues below parent/a. Otherwise the result is dfs.Conflict and the caller retries,
+// because it has not checked the permissions of parent/a.
 //
-// If all components exist, d.last is the last one's inode. auth must then cover that inode too, and
-// it must be the one that the caller saw (existing).
+// If all components exist, d.last is the last one's inode. permHash must then cover that inode too,
+// and it must be the one that the caller saw (existing).
 func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, auth uint64, existing dfs.InodeID) (d createPlan, err error) {
 	d.dir = s.tree.LookupLiveInode(parent)
 	if d.dir == 0 {
@@ -148,7 +148,7 @@ func (s *State) mkdirs(o *op.Mkdirs) (any, error) {
 }
 
 // createNestedDirs creates a chain of directories and returns the innermost, which gets mode. The
-// intermediate directories get the permissions in implicit, which always include u+wx.
+// intermediate directories get parentMode, which always includes u+wx.
 func (s *State) createNestedDirs(dir uint32, names []string, owner string, implicit, mode, unmasked dfs.Mode, hasUnmasked bool, time int64) uint32 {
 	for i, name := range names {
 		m := implicit

@@ -290,7 +290,7 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 	return r, nil
 }
 
-// validateCloseOp validates a close and returns the file. done is true for a retry: the file is
+// validateCloseOp validates a close and returns the file. isRetry is true for a retry: the file is
 // already closed with the same last block.
 //
 // A Hadoop client may abandon its last block and still name it in complete. The file is then closed

@@ -99,7 +99,7 @@ func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
 }
 
 // findEpochByID returns the last epoch that starts at or before id, a block ID or generation stamp,
-// or nil. key returns an epoch's first ID of that kind.
+// or nil. firstID returns an epoch's first ID of that kind.
 func (e *epochHistory) findEpochByID(id uint64, key func(*Epoch) uint64) *Epoch {
 	if id >= key(&e.current) {
 		return &e.current

@@ -42,7 +42,8 @@ func (r *Meta) encodeOrDecode(c *op.Coder) {
 	c.EncodeOrDecodeBytes(&r.Digest)
 }
 
-// RetryRecord is a retry cache entry in an fsimage. ID and Extra suffice to rebuild the result.
+// RetryRecord is a retry cache entry in an fsimage. ID is the inode ID in the call's result, and
+// Extra its block ID or generation stamp.
 type RetryRecord struct {
 	Call  dfs.CallID
 	Kind  op.Kind

@@ -83,7 +83,8 @@ func (n *modelNode) spaceConsumed() (space int64) {
 }
 
 // fitsQuotas reports whether the quotas of dir and its ancestors allow more inodes and bytes, in
-// total and on SSD and DISK. For a rename, moving is the source path, whose ancestors are skipped.
+// total and on SSD and DISK. For a rename, renameSource is the source path, whose ancestors are
+// skipped.
 func (m model) fitsQuotas(dir string, ns, ds int64, moving string, types ...int64) bool {
 	for p := dir; ; p, _ = dfs.SplitPath(p) {
 		n := m[p]

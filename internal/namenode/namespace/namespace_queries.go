@@ -119,7 +119,7 @@ type Counts struct {
 	NextStamp         dfs.GenStamp
 }
 
-// copyInodeAttrs copies the attributes of the inode in slot i into n.
+// copyInodeAttrs copies the attributes of the given inode into n.
 func (s *State) copyInodeAttrs(n *Inode, i uint32) {
 	in := s.tree.InodeAt(i)
 	*n = Inode{

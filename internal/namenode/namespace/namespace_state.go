@@ -96,7 +96,7 @@ func (s *State) pathPermissionHash(i uint32) uint64 {
 }
 
 // resolveIfStillAuthorized returns the slot of an op's inode, or errConflict if the inode's path or
-// permissions changed after the caller's permission check. An auth of 0 skips the comparison.
+// permissions changed after the caller's permission check. A permHash of 0 skips the comparison.
 func (s *State) resolveIfStillAuthorized(id dfs.InodeID, auth uint64) (uint32, error) {
 	i := s.tree.LookupLiveInode(id)
 	if i == 0 {

@@ -297,8 +297,8 @@ func validateParityGroupFields(o *op.ParityGroup) error {
 }
 
 // checkDataBlocksUnchanged validates a new group's blocks against the state. The parity was encoded
-// minutes ago, and a block may since have been deleted, appended to or grouped elsewhere. old is
-// the slot of the group being replaced, or 0.
+// minutes ago, and a block may since have been deleted, appended to or grouped elsewhere.
+// replacedSlot is the slot of the group being replaced, or 0.
 //
 // It compares ID, generation stamp, length and checksum, because a parity of the wrong data would
 // turn one lost block into two.
@@ -366,7 +366,7 @@ func (t *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 	return r, nil
 }
 
-// commitGroup adds a parity group, replacing the one in slot old. Which data blocks are deleted
+// commitGroup adds a parity group, replacing the one in replacedSlot. Which data blocks are deleted
 // comes from the old group, not the op, because a file may have been deleted while the op was in
 // flight.
 func (t *parityGroups) commitGroup(o *op.ParityGroup, old uint32, r *dfs.GroupChange) {

@@ -189,7 +189,8 @@ func (b *rollback) deleteChildrenAddedLater(dir uint32) {
 	}
 }
 
-// wasChildAtRestorePoint reports whether inode i had the same parent and name at the restore point.
+// wasChildAtRestorePoint reports whether the given inode had the same parent and name at the
+// restore point.
 func (b *rollback) wasChildAtRestorePoint(i, dir uint32) bool {
 	in := b.s.tree.InodeAt(i)
 	x := b.s.history.inodeAtSnapshot(in.ID(), b.target)

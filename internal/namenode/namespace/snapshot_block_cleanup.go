@@ -52,8 +52,8 @@ func (s *versionedTree) blocksNeededBySnapshots(file uint64) map[uint64]bool {
 	return all
 }
 
-// snapshotNeedsBlock reports whether a snapshot needs the file's block at offset start. A truncate
-// must then copy the block instead of shortening it.
+// snapshotNeedsBlock reports whether a snapshot needs the file's block at offset. A truncate must
+// then copy the block instead of shortening it.
 func (s *versionedTree) snapshotNeedsBlock(file uint32, block uint64, start int64) bool {
 	if s.snap.snapshots.Len() == 0 {
 		return false
@@ -186,9 +186,10 @@ func (s *State) retainBlocksForSnapshots(file uint32, blocks []uint32) {
 	s.linkBlocksIntoHiddenInode(id, i, blocks)
 }
 
-// linkBlocksIntoHiddenInode stores the blocks that were truncated from a file in the empty hidden
-// inode i, which keeps them for snapshots. If there are no blocks, it frees i. If a rollback left
-// one of them incomplete, that block goes last, and i stays open until it is recovered.
+// linkBlocksIntoHiddenInode stores the blocks that were truncated from a file in an empty hidden
+// inode, which keeps them for snapshots. If there are no blocks, it frees the inode. If a rollback
+// left one of them incomplete, that block goes last, and the inode stays open until it is
+// recovered.
 func (s *State) linkBlocksIntoHiddenInode(file uint64, i uint32, blocks []uint32) {
 	e := s.tree.EditInode(i, inode.Unversioned)
 	incomplete := slices.IndexFunc(blocks, func(b uint32) bool { return s.tree.BlockAt(b).State() < dfs.BlockCommitted })
@@ -328,7 +329,7 @@ func (s *State) freeBlocksUnlessStillNeeded(file uint64, blocks []uint32, r *op.
 	s.history.retainBlocksForRollback(file, forWindow, r)
 }
 
-// returnBlockToFormerFile moves a block back to file i during a rollback. Snapshots of the file
+// returnBlockToFormerFile moves a block back to a file during a rollback. Snapshots of the file
 // that loses the block keep their reference to it.
 func (b *rollback) returnBlockToFormerFile(i uint32, id uint64) uint32 {
 	s := b.s

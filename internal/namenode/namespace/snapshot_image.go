@@ -164,7 +164,7 @@ func (r *SnapshotPruningRecord) EncodeOrDecode(c *op.Coder) {
 	c.String(&r.After)
 }
 
-// newVersionRecord returns the serializable form of a version of inode id.
+// newVersionRecord returns the serializable form of a version of an inode.
 func newVersionRecord(id uint64, v *inodeVersion) *op.VersionRecord {
 	r := &op.VersionRecord{Inode: id}
 	r.Until = v.until

@@ -24,8 +24,8 @@ func (b *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
 }
 
 // restoreQuotas restores directory quotas during a rollback. The rollback has temporarily removed
-// all storage type quotas, so their limits are written to the types map, from which it sets them
-// again at the end.
+// all storage type quotas, so their limits are written to typeLimits, from which it sets them again
+// at the end.
 func (b *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, types map[uint64]dfs.TypeSpace) {
 	for _, id := range slices.Sorted(maps.Keys(oldQuotas)) {
 		l, current := oldQuotas[id], b.s.history.currentQuotas(id)

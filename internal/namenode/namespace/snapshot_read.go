@@ -10,16 +10,16 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// Inodes in snapshots are addressed by ID. The upper 16 bits of an inode ID, its mark, select the
+// Inodes in snapshots are addressed by ID. The upper 16 bits of an inode ID, its prefix, select the
 // snapshot:
 //
 //	0              the live inode
-//	1 to 0xfffd    the inode in the snapshot with this mark
+//	1 to 0xfffd    the inode in the snapshot with this prefix
 //	0xfffe         the directory /.points, which lists the restore points
 //	0xffff         the inode's .snapshot directory
 //
 // State.ResolvePath returns such IDs for paths under .snapshot and /.points, and every query by ID
-// accepts them. Ops do not, because snapshots are read-only. Clients see IDs without the mark.
+// accepts them. Ops do not, because snapshots are read-only. Clients see IDs without the prefix.
 const (
 	markBits        = 48
 	markSnapshotDir = 0xffff              // high inode ID bits of a .snapshot directory
@@ -30,8 +30,8 @@ const (
 // isDotSnapshotDirID reports whether id denotes a .snapshot directory or /.points.
 func isDotSnapshotDirID(id dfs.InodeID) bool { return id>>markBits >= markPointsDir }
 
-// snapshotInodeID returns the ID that addresses an inode inside a snapshot: its own ID, with mark,
-// which identifies the snapshot, in the high 16 bits.
+// snapshotInodeID returns the ID that addresses an inode inside a snapshot: its own ID, with
+// snapshotPrefix, which identifies the snapshot, in the high 16 bits.
 func snapshotInodeID(mark uint16, id uint64) dfs.InodeID {
 	return dfs.InodeID(uint64(mark)<<markBits | id)
 }

@@ -202,7 +202,8 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 }
 
 // subtreeMayBeInSnapshot reports whether a subtree could hold an inode that was renamed out of a
-// snapshotted directory. If small is set, slots lists all of the subtree's inodes.
+// snapshotted directory. If inodeSlots lists only part of the subtree, it assumes so whenever any
+// directory is snapshottable.
 func (s *versionedTree) subtreeMayBeInSnapshot(slots []uint32, small bool) bool {
 	return s.snap.dirs.Len() > 0 && (!small || slices.ContainsFunc(slots, func(i uint32) bool { return s.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
 }
@@ -213,7 +214,8 @@ func (s *versionedTree) chargeRetainedInodeToQuota(i uint32) {
 	s.chargeTruncatedBlocksToQuota(s.tree.InodeAt(i).ID(), i)
 }
 
-// setDirPruningProgress records how far the freeing of a deleted directory's children has got.
+// setDirPruningProgress records the last child visited while a deleted directory's children are
+// freed. If inProgress is false, it removes the record.
 func (s *versionedTree) setDirPruningProgress(id uint64, after string, on bool) {
 	if old, ok := s.snap.pruning.Delete(id); ok {
 		s.sum.Sub(inode.HashRecordForDigest(inode.TagPruning, id, inode.HashString(old), 0, 0, 0, 0))

@@ -16,7 +16,7 @@ import (
 // A block that its file no longer needs passes to the first claimant that does. If a rollback takes
 // a block from its current owner, that file becomes a claimant.
 
-// findFileSharingBlock returns another file whose snapshots need the given block of file, or 0.
+// findFileSharingBlock returns another file whose snapshots need the given block of fileID, or 0.
 // That happens when a concat has moved the block from one file to the other.
 func (s *versionedTree) findFileSharingBlock(file, block uint64) uint64 {
 	if s.snap.claimants.Len() == 0 {
@@ -31,7 +31,8 @@ func (s *versionedTree) findFileSharingBlock(file, block uint64) uint64 {
 	return 0
 }
 
-// recordFilesSharingBlocks records that snapshots of the files in more need blocks that file owns.
+// recordFilesSharingBlocks records that snapshots of the files in claimantIDs need blocks of the
+// file ownerID.
 func (s *versionedTree) recordFilesSharingBlocks(file uint64, more ...uint64) {
 	old, _ := s.snap.claimants.Get(file)
 	next := slices.Clone(old)

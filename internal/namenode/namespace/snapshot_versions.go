@@ -337,7 +337,7 @@ func (s *versionedTree) addInodeVersion(i uint32, v inodeVersion) {
 	s.updateInodeSnapshotFlag(id)
 }
 
-// mutableInodeVersions returns an inode's saved states, of which those from index k on may be
+// mutableInodeVersions returns an inode's saved states, of which those from firstIndex on may be
 // modified. The list is copied only if a running checkpoint may be reading it.
 func (s *versionedTree) mutableInodeVersions(id uint64, k int) []inodeVersion {
 	list, _ := s.snap.versions.Get(id)
@@ -348,7 +348,7 @@ func (s *versionedTree) mutableInodeVersions(id uint64, k int) []inodeVersion {
 	return list
 }
 
-// modifyInodeVersion applies change to version k of an inode. change must keep the parent and the
+// modifyInodeVersion applies change to one version of an inode. change must keep the parent and the
 // name.
 func (s *versionedTree) modifyInodeVersion(id uint64, k int, change func(*inodeVersion)) {
 	list := s.mutableInodeVersions(id, k)
@@ -360,7 +360,8 @@ func (s *versionedTree) modifyInodeVersion(id uint64, k int, change func(*inodeV
 	s.sum.Add(hashInodeVersion(id, v))
 }
 
-// removeInodeVersion removes an inode's saved state k. Removing the oldest takes constant time.
+// removeInodeVersion removes one of an inode's saved states. Removing the oldest takes constant
+// time.
 func (s *versionedTree) removeInodeVersion(id uint64, k int) {
 	list, _ := s.snap.versions.Get(id)
 	v := list[k]

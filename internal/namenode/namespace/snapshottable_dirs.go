@@ -32,8 +32,8 @@ func nestedSnapshottableError(path, relation, other string) error {
 	return snapshotError("Nested snapshottable directories not allowed: path=%s, the %s %s is already a snapshottable directory.", path, relation, other)
 }
 
-// findSnapshottableDirInSubtree returns a snapshottable directory at or below i that satisfies
-// match, or 0. It returns early if the subtree's count of snapshottable directories is 0.
+// findSnapshottableDirInSubtree returns a snapshottable directory at or below the given inode that
+// satisfies match, or 0. It returns early if the subtree's count of snapshottable directories is 0.
 func (s *versionedTree) findSnapshottableDirInSubtree(i uint32, match func(snapshottableDir) bool) (found uint32) {
 	if s.snap.subtreeCounts[s.tree.InodeAt(i).ID()] == (snapshottableCount{}) {
 		return 0
@@ -47,8 +47,8 @@ func (s *versionedTree) findSnapshottableDirInSubtree(i uint32, match func(snaps
 	return found
 }
 
-// adjustSnapshottableDirCounts adds delta to the snapshottable directory counts of i and its
-// ancestors.
+// adjustSnapshottableDirCounts adds delta to the snapshottable directory counts of the given inode
+// and its ancestors.
 func (s *versionedTree) adjustSnapshottableDirCounts(i uint32, delta snapshottableCount) {
 	for ; i != 0 && delta != (snapshottableCount{}); i = s.tree.InodeAt(i).Parent() {
 		id := s.tree.InodeAt(i).ID()
@@ -74,7 +74,8 @@ func (r snapshottableDir) snapshottableDirCounts() (n snapshottableCount) {
 	return n
 }
 
-// checkNoSnapshotsBelow fails if i or a descendant has snapshots, which forbids deleting it.
+// checkNoSnapshotsBelow fails if the given inode or a descendant has snapshots, which forbids
+// deleting it.
 func (s *versionedTree) checkNoSnapshotsBelow(i uint32) error {
 	if s.snap.subtreeCounts[s.tree.InodeAt(i).ID()].withSnapshots == 0 {
 		return nil

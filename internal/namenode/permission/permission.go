@@ -118,7 +118,8 @@ func isDotSnapshotOrItsParent(w *namespace.ResolvedPath, i int) bool {
 	return list+1 < len(w.Inodes) && w.Inodes[list].IsDotSnapshotDir()
 }
 
-// CheckTraverse checks that every existing ancestor is a directory that the user may search.
+// CheckTraverse checks that every existing ancestor is a directory that the user may search. With
+// forCreate, a file among them yields ParentNotDirectory instead of a permission error.
 func (c *Checker) CheckTraverse(w *namespace.ResolvedPath, create bool) error {
 	for i := range min(len(w.Names), len(w.Inodes)) {
 		s := &w.Inodes[i]

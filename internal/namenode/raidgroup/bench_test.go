@@ -93,7 +93,7 @@ func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manage
 }
 
 // sendFullReports sends a full block report from every DataNode in chunks of 1000 replicas. It
-// calls onSlice with the time for which each chunk held the block manager's lock.
+// calls onChunk with the time for which each chunk held the block manager's lock.
 func sendFullReports(tb testing.TB, m *blockmanager.Manager, now time.Time, reports [][]dfs.Replica, id uint64, onSlice func(time.Duration)) {
 	for d, list := range reports {
 		p := blockmanager.ReportPart{Node: fmt.Sprint(d), Storage: "s", ID: id, Parts: 1}

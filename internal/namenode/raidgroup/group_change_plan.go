@@ -299,7 +299,7 @@ func (g *Groups) pruneUngroupedBlockQueue(h *planner.Node, q *candidateQueue) {
 	}
 }
 
-// planGroupOnParityNode tries to plan one parity group, with its parity on DataNode h, from the
+// planGroupOnParityNode tries to plan one parity group, with its parity on parityNode, from the
 // blocks queued there. It reports whether it succeeded.
 func (g *Groups) planGroupOnParityNode(h *planner.Node, q *candidateQueue, capable int) bool {
 	waiting := q.total - q.reserved

@@ -157,8 +157,8 @@ func (g *Groups) AdjustParityReplicaCount(n *planner.Node, delta int) {
 	g.stats.Parities += int64(delta)
 }
 
-// Stats returns the parity group counters. The caller supplies stuck, the number of blocks for
-// which the block manager found no target DataNode. It is safe for concurrent readers.
+// Stats returns the parity group counters. The caller supplies the number of blocks for which the
+// block manager found no target DataNode. It is safe for concurrent readers.
 func (g *Groups) Stats(stuck int64) Stats {
 	st := g.stats
 	st.Leaving, st.Waiting = int64(len(g.leavers.reasons)), stuck

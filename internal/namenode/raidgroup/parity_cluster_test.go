@@ -124,7 +124,7 @@ func (w *parityCluster) replicaHolderBitmasks() map[dfs.BlockID]uint64 {
 }
 
 // isBlockReadableWithoutNodes reports whether a block can be read or reconstructed if the DataNodes
-// in the bit mask without are lost.
+// in the bit mask lostNodes are lost.
 func (w *parityCluster) isBlockReadableWithoutNodes(masks map[dfs.BlockID]uint64, id dfs.BlockID, without uint64) bool {
 	if masks[id]&^without != 0 {
 		return true
@@ -540,7 +540,7 @@ func (w *parityCluster) killNode(n *fakeNode) {
 	w.repairPending, w.undetectableUntil = true, w.now.Add(w.cfg.Liveness.Stale+time.Second)
 }
 
-// restartNode restarts a DataNode with its old replicas, or with none if empty is set.
+// restartNode restarts a DataNode with its old replicas, or with none if wipeDisk is set.
 func (w *parityCluster) restartNode(n *fakeNode, empty bool) {
 	w.tracef("%s is back, empty %v", n.reg.Node.UUID, empty)
 	if empty {

@@ -152,8 +152,8 @@ func remoteReadBytes(list []dfs.BlockSource, host string) (bytes int64, ok bool)
 	return bytes, true
 }
 
-// readableLocations returns the locations of a block's healthy replicas. A replica on the DataNode
-// host, if there is one, comes first.
+// readableLocations returns the locations of a block's healthy replicas. A replica on the preferred
+// DataNode, if there is one, comes first.
 func (g *Groups) readableLocations(id dfs.BlockID, host *planner.Node) []dfs.Target {
 	isLocal := func(v *planner.Volume) bool { return v.Node == host }
 	return planner.ReadableLocations(g.replicas.AppendReplicas(nil, id), isLocal)

@@ -38,8 +38,8 @@ const reservationTimeout = time.Minute
 const maxNodeProbes = 32
 
 // RankParityNodes returns the DataNodes that could store the parity for a new block, best first:
-// those closest to a full group of k, then those with the fewest parity blocks. If idle is set,
-// nodes that already have several blocks in flight are not preferred.
+// those closest to a full group of k, then those with the fewest parity blocks. If avoidBusy is
+// set, nodes that already have several blocks in flight are not preferred.
 func (g *Groups) RankParityNodes(k int, writer *planner.Node, idle bool) []*planner.Node {
 	list := g.nodesWithPartialGroup(k, idle)
 	from, start := len(list), g.pickNodeScanStartIndex(len(g.cluster.Nodes))
@@ -74,7 +74,7 @@ func (g *Groups) pickNodeScanStartIndex(n int) int {
 }
 
 // nodesWithPartialGroup returns the DataNodes on which a parity group of k data blocks is forming
-// but not yet full, fullest first.
+// but not yet full, fullest first. avoidBusy omits those with several blocks in flight.
 func (g *Groups) nodesWithPartialGroup(k int, idle bool) []*planner.Node {
 	var list []*planner.Node
 	var fill []int

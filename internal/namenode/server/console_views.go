@@ -49,7 +49,7 @@ type consoleState struct {
 	audit        console.LogTail
 	auditEnabled bool                        // whether an audit log is configured
 	kerberos     bool                        // whether Kerberos authentication is enabled
-	dataNodeName func(dfs.DatanodeID) string // see Config.DataNodeName
+	dataNodeName func(dfs.DatanodeID) string // returns a DataNode's display name; may be nil
 	clients      *webhdfs.ClientPool         // HDFS clients used by the console's file browser
 }
 

@@ -169,7 +169,8 @@ func (m *Manager) getOrCreateSigningKey(ctx context.Context, now int64) (masterK
 	return k, m.node.SetClusterSetting(ctx, "issue delegation token", masterKeySettingName(k.id), fmt.Sprintf("%d %d %s", k.expiry, k.signUntil, base64.StdEncoding.EncodeToString(k.secret)))
 }
 
-// requireKerberos rejects callers without a ticket, so a token cannot be used to extend itself.
+// requireKerberos rejects callers without a ticket, so a token cannot be used to extend itself. The
+// error message uses pastParticiple, such as "issued".
 func (m *Manager) requireKerberos(c *dfs.Caller, done string) error {
 	if m.cfg.Kerberos && (c.Auth == nil || c.Auth.Method != dfs.AuthKerberos) {
 		return dfs.Errorf(dfs.Other, "Delegation Token can be %s only with kerberos or web authentication", done)

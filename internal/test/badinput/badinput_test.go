@@ -73,8 +73,8 @@ func (s *testEnv) mustRunShell(t *testing.T, command string) string {
 	return out
 }
 
-// startServer starts a server and waits for output that matches ready. The server is killed at the
-// end of the test at the latest.
+// startServer starts a server and waits for output that matches readyPattern. The server is killed
+// at the end of the test at the latest.
 func (s *testEnv) startServer(t *testing.T, ready string, name string, args ...string) (match []string, kill func()) {
 	cmd := exec.Command(filepath.Join(s.dir, "bin", name), args...)
 	cmd.Env = s.env

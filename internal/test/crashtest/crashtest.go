@@ -146,8 +146,8 @@ func (e *crashExplorer) recordCrashStatistics(points int) {
 	mu.Unlock()
 }
 
-// crashAtStep runs the scenario up to step k and checks the resulting crash states. It reports
-// whether the run finished before the crash.
+// crashAtStep runs the scenario up to the given I/O step and checks the resulting crash states. It
+// reports whether the run finished before the crash.
 func (e *crashExplorer) crashAtStep(s Scenario, k int) (finished bool) {
 	e.t.Helper()
 	disk := e.prepareDisk(s)

@@ -75,7 +75,7 @@ func readPage(t *testing.T, page string) string {
 // runPage performs the steps of a page in order, and stops at the first unexpected output.
 func runPage(t *testing.T, page string) {
 	require.NoError(t, exec.Command("ip", "link", "set", "lo", "up").Run())
-	dir, err := os.MkdirTemp("", "") // the parent removes it, after all processes have been killed
+	dir, err := os.MkdirTemp("", "") // the parent test process removes this directory
 	require.NoError(t, err)
 	terminals := map[string]*terminal{}
 	for _, s := range parseSessions(readPage(t, page)) {

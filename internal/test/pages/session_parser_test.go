@@ -10,7 +10,7 @@ import (
 
 // step is one documented input with its expected output.
 type step struct {
-	line       int    // in the page, counted from 1
+	line       int    // line number in the page, counted from 1
 	terminal   string // title of the block; empty for the reader's main terminal
 	input      string
 	typed      bool // input goes to the running command, not to the shell

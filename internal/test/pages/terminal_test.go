@@ -54,8 +54,8 @@ func openTerminal(t *testing.T, dir string) *terminal {
 	return term
 }
 
-// start starts a command. The marker is on the command's last line, so that the shell reads it
-// before a command that reads standard input can.
+// start sends a command to the shell. The code that prints endMarker goes on the same line, or a
+// command that reads standard input would consume it.
 func (term *terminal) start(t *testing.T, command string) {
 	_, err := fmt.Fprintf(term.stdin, "{ %s\n}; echo '%s'\n", command, endMarker)
 	require.NoError(t, err)

@@ -75,7 +75,8 @@ var signInHTML string
 
 var signInTemplate = template.Must(template.New("signin").Parse(signInHTML))
 
-// handleSignInForm handles sign-in with a delegation token, and sign-out. OriginCheck stops CSRF.
+// handleSignInForm handles the forms for signing in with a delegation token and for signing out. It
+// relies on web.OriginCheck to reject cross-site requests.
 func (g *Filter) handleSignInForm(w http.ResponseWriter, r *http.Request) {
 	text := ""
 	if r.URL.Path == signInPath {

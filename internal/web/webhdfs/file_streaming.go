@@ -17,8 +17,8 @@ const (
 	largeChunkSize      = 512 << 10
 	largeChunkThreshold = 8 << 20
 	maxLargeBuffers     = 128
-	// maxStreamSlots limits the concurrent streaming reads, each of which holds 1 MiB. Further
-	// clients get positional reads, so that a thousand slow clients need little memory.
+	// maxStreamSlots limits the concurrent streaming reads from DataNodes, each of which holds 1
+	// MiB of buffers. Further clients are served by positional reads, which need little memory.
 	maxStreamSlots = 64
 	// stripedStreamSlots is how many ordinary reads an erasure-coded read counts as toward
 	// maxStreamSlots, since it needs more buffers.
@@ -174,7 +174,7 @@ func (r *readAheadReader) readChunk() readResult {
 	return p
 }
 
-// streamSemaphoreWeight returns how many of the maxStreamSlots a streaming read of the file takes.
+// streamSemaphoreWeight returns how much a streaming read of the file counts toward maxStreamSlots.
 func (r *readAheadReader) streamSemaphoreWeight() int32 {
 	if r.f.ECPolicy() != nil {
 		return stripedStreamSlots

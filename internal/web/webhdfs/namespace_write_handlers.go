@@ -128,8 +128,8 @@ func (q *request) handleUnsetStoragePolicy() error {
 	return q.replyOK(q.namesystem.SetStoragePolicy(q.ctx, &q.caller, q.path, ""))
 }
 
-// newACLChangeHandler returns the handler for an operation that changes an ACL. perms says whether
-// the entries in the request's aclspec parameter include permission bits.
+// newACLChangeHandler returns the handler for an operation that changes an ACL. If withPermissions
+// is set, the entries in the request's aclspec parameter include permission bits.
 func newACLChangeHandler(perms bool, change func(Namesystem, context.Context, *dfs.Caller, string, []dfs.ACLEntry) error) func(*request) error {
 	return func(q *request) error {
 		spec, err := dfs.ParseACL(q.args.getString("aclspec"), perms)

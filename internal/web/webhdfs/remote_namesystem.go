@@ -201,7 +201,7 @@ func (r remoteNamesystem) SnapshottableDirs(*dfs.Caller) ([]dfs.SnapshottableDir
 func (r remoteNamesystem) SnapshotListing(_ *dfs.Caller, path string) ([]dfs.DirSnapshot, error) {
 	list, err := r.c.Snapshots(r.ctx, path)
 	for i := range list {
-		list[i].Number++ // HDFS numbers snapshots from 0
+		list[i].Number++ // snapshot IDs start at 0 on the wire, but at 1 in a Namesystem
 	}
 	return list, err
 }

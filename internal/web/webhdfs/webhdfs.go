@@ -53,7 +53,7 @@ type Config struct {
 	// Route, if not nil, returns the client pool for a request's namenoderpcaddress parameter.
 	Route func(address string) (*ClientPool, error)
 
-	// DataNodes returns the live DataNodes, to which a NameNode redirects data operations.
+	// Datanodes returns the live DataNodes, to which a NameNode redirects data operations.
 	Datanodes func() []dfs.DatanodeInfo
 	// RPCAddr is the NameNode's host:port, which redirects pass to DataNodes.
 	RPCAddr string

@@ -34,8 +34,9 @@ func varintField(num protowire.Number, to *uint64) fieldTarget {
 }
 func boolField(num protowire.Number, to *bool) fieldTarget { return fieldTarget{num: num, flag: to} }
 
-// decodeFields decodes a protobuf message into targets, skipping other fields. required is how many
-// leading targets must be present. Wrong wire types are errors, and the last value wins.
+// decodeFields decodes a protobuf message into targets, skipping other fields. The first
+// numRequired targets must be present. A wrong wire type is an error. If a field occurs twice, the
+// last value wins.
 func decodeFields(b []byte, required int, targets ...fieldTarget) error {
 	seen := 0
 	for len(b) > 0 {

@@ -142,8 +142,8 @@ func (e *encoder) writeString(num uint64, s string) {
 // reduced the time to encode a listing of 1000 files from 84 us to 49 us.
 const maxFieldSize = 2 + 10
 
-// putUint writes a varint field in front of b[i:] and returns its start. There must be enough
-// space, and num must be below 16.
+// putUint writes a protobuf varint field that ends just before b[pos], and returns the index of its
+// first byte. There must be enough space, and fieldNum must be below 16.
 func putUint(b []byte, i int, num byte, v uint64) int {
 	if v < 0x80 {
 		b[i-1], b[i-2] = byte(v), num<<3
@@ -327,7 +327,7 @@ func (e *encoder) writeFileStatus(num uint64, st *dfs.FileStatus, blocks *dfs.Lo
 }
 
 // copyPreviouslyEncodedBytes prepends a copy of size already encoded bytes to the message. The
-// original starts back bytes before the end of the buffer.
+// original starts offsetFromEnd bytes before the end of the buffer.
 func (e *encoder) copyPreviouslyEncodedBytes(back, size int) {
 	e.grow(size)
 	from := len(e.buf) - back

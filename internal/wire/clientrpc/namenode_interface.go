@@ -71,15 +71,15 @@ type Writer interface {
 	SetPermission(ctx context.Context, c *dfs.Caller, path string, mode dfs.Mode) error
 	// SetOwner changes a path's owner and group. An empty string keeps the current one.
 	SetOwner(ctx context.Context, c *dfs.Caller, path, owner, group string) error
-	// SetTimes changes the modification and access times. Passing -1 keeps the current time stamp.
+	// SetTimes sets the modification and access times, in Unix ms. A time of -1 is left unchanged.
 	SetTimes(ctx context.Context, c *dfs.Caller, path string, mtime, atime int64) error
 	// SetReplication changes a file's replication factor. It returns false for a directory.
 	SetReplication(ctx context.Context, c *dfs.Caller, path string, replication uint16) (bool, error)
 	Concat(ctx context.Context, c *dfs.Caller, target string, sources []string) error
 	// Truncate shortens a file. It returns false if the last block still awaits block recovery.
 	Truncate(ctx context.Context, c *dfs.Caller, path string, length int64, holder string) (bool, error)
-	// SetQuota changes a directory's quotas. A value of 2^63-1 is left unchanged, and -1 clears the
-	// quota. A typ of 0 means all storage types.
+	// SetQuota changes a directory's quotas. A value of 2^63-1 leaves that quota unchanged, and -1
+	// clears it. A typ of 0 means all storage types.
 	SetQuota(ctx context.Context, c *dfs.Caller, path string, nsQuota, dsQuota int64, typ dfs.StorageType) error
 }
 

@@ -25,8 +25,8 @@ type Observer interface {
 	AwaitApplied(ctx context.Context, id dfs.TxID) error
 }
 
-// withObserverReads wraps the read RPCs in the handler table leader, and returns that table. While
-// this NameNode is an observer, a wrapped RPC runs its handler from the table local instead.
+// withObserverReads wraps the read RPCs in activeMethods, and returns that table. While this
+// NameNode is an observer, a wrapped RPC runs its handler from observerMethods instead.
 func withObserverReads(o Observer, local, leader hdfsrpc.Methods) hdfsrpc.Methods {
 	for name, elsewhere := range leader {
 		if !hdfsrpc.IsObserverRead(name) {

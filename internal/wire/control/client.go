@@ -185,62 +185,62 @@ func NewNameNodeClient(cfg ClientConfig) *NameNodeClient {
 	return &NameNodeClient{newClient(cfg, NameNodeProtocol)}
 }
 
-// Handshake calls NameNode.Handshake.
+// Handshake asks the NameNode for the cluster's identity; see [NameNode].
 func (c *NameNodeClient) Handshake(ctx context.Context, req *HandshakeRequest) (*HandshakeReply, error) {
 	return callRPC[HandshakeReply](ctx, c.client, "handshake", req)
 }
 
-// Register calls NameNode.Register.
+// Register registers a DataNode with the NameNode; see [NameNode].
 func (c *NameNodeClient) Register(ctx context.Context, req *RegisterRequest) (*RegisterReply, error) {
 	return callRPC[RegisterReply](ctx, c.client, "register", req)
 }
 
-// Heartbeat calls NameNode.Heartbeat.
+// Heartbeat reports a DataNode's liveness and volume usage, and returns the NameNode's commands.
 func (c *NameNodeClient) Heartbeat(ctx context.Context, req *HeartbeatRequest) (*HeartbeatReply, error) {
 	return callRPC[HeartbeatReply](ctx, c.client, "heartbeat", req)
 }
 
-// BlockReport calls NameNode.BlockReport.
+// BlockReport sends one part of a full block report for one volume.
 func (c *NameNodeClient) BlockReport(ctx context.Context, req *BlockReportRequest) (*BlockReportReply, error) {
 	return callRPC[BlockReportReply](ctx, c.client, "blockReport", req)
 }
 
-// IncrementalReport calls NameNode.IncrementalReport.
+// IncrementalReport sends an incremental block report, and waits until the NameNode has applied it.
 func (c *NameNodeClient) IncrementalReport(ctx context.Context, req *IncrementalRequest) error {
 	_, err := callRPC[emptyReply](ctx, c.client, "incremental", req)
 	return err
 }
 
-// BadBlocks calls NameNode.BadBlocks.
+// BadBlocks reports replicas that failed checksum verification to the NameNode.
 func (c *NameNodeClient) BadBlocks(ctx context.Context, req *BadBlocksRequest) error {
 	_, err := callRPC[emptyReply](ctx, c.client, "badBlocks", req)
 	return err
 }
 
-// CommitBlockSync calls NameNode.CommitBlockSync.
+// CommitBlockSync reports a recovered block's new generation stamp and length to the NameNode.
 func (c *NameNodeClient) CommitBlockSync(ctx context.Context, req *CommitSyncRequest) error {
 	_, err := callRPC[emptyReply](ctx, c.client, "commitSync", req)
 	return err
 }
 
-// ReportParityResult tells the NameNode the result of a parity encoding or block reconstruction.
+// ReportParityResult sends the NameNode the result of a parity encoding or block reconstruction.
 func (c *NameNodeClient) ReportParityResult(ctx context.Context, req *dfs.ReconstructionResult) error {
 	_, err := callRPC[emptyReply](ctx, c.client, "foldDone", req)
 	return err
 }
 
-// CheckReplicaMove calls NameNode.CheckReplicaMove.
+// CheckReplicaMove returns an error if the NameNode forbids a balancer's move of a replica.
 func (c *NameNodeClient) CheckReplicaMove(ctx context.Context, req *CheckMoveRequest) error {
 	_, err := callRPC[emptyReply](ctx, c.client, "mayTake", req)
 	return err
 }
 
-// AuthorizeWrite calls NameNode.AuthorizeWrite.
+// AuthorizeWrite asks the NameNode whether the holder of a block token may write a replica now.
 func (c *NameNodeClient) AuthorizeWrite(ctx context.Context, req *AuthorizeWriteRequest) (*AuthorizeWriteReply, error) {
 	return callRPC[AuthorizeWriteReply](ctx, c.client, "authorizeWrite", req)
 }
 
-// ReconstructionSources calls NameNode.ReconstructionSources.
+// ReconstructionSources asks the NameNode for the blocks from which a lost block can be rebuilt.
 func (c *NameNodeClient) ReconstructionSources(ctx context.Context, req *SourcesRequest) (*SourcesReply, error) {
 	return callRPC[SourcesReply](ctx, c.client, "sources", req)
 }
@@ -253,12 +253,12 @@ func NewDataNodeClient(cfg ClientConfig) *DataNodeClient {
 	return &DataNodeClient{newClient(cfg, DataNodeProtocol)}
 }
 
-// InitRecovery calls DataNode.InitRecovery.
+// InitRecovery starts a block recovery: it stops the replica's writer and returns the replica.
 func (c *DataNodeClient) InitRecovery(ctx context.Context, req *InitRecoveryRequest) (*dfs.Replica, error) {
 	return callRPC[dfs.Replica](ctx, c.client, "initRecovery", req)
 }
 
-// UpdateReplica calls DataNode.UpdateReplica.
+// UpdateReplica truncates a replica under recovery, sets its generation stamp and finalizes it.
 func (c *DataNodeClient) UpdateReplica(ctx context.Context, req *UpdateReplicaRequest) (*UpdateReplicaReply, error) {
 	return callRPC[UpdateReplicaReply](ctx, c.client, "updateReplica", req)
 }

@@ -72,17 +72,17 @@ func NewArrayClient(cfg ClientConfig) *ArrayClient {
 	return &ArrayClient{newClient(cfg, ArrayProtocol)}
 }
 
-// ArrayStatus calls ArrayAdmin.ArrayStatus.
+// ArrayStatus returns the status of each RAID-5 disk array of the DataNode.
 func (c *ArrayClient) ArrayStatus(ctx context.Context, req *ArrayStatusRequest) (*ArrayStatusReply, error) {
 	return callRPC[ArrayStatusReply](ctx, c.client, "arrayStatus", req)
 }
 
-// ArrayReplace calls ArrayAdmin.ArrayReplace.
+// ArrayReplace starts rebuilding one disk of a RAID-5 array in a new directory.
 func (c *ArrayClient) ArrayReplace(ctx context.Context, req *ArrayReplaceRequest) (*ArrayReplaceReply, error) {
 	return callRPC[ArrayReplaceReply](ctx, c.client, "arrayReplace", req)
 }
 
-// ArrayVerify calls ArrayAdmin.ArrayVerify.
+// ArrayVerify makes the DataNode verify every stripe of its RAID-5 disk arrays, which is slow.
 func (c *ArrayClient) ArrayVerify(ctx context.Context, req *ArrayVerifyRequest) (*ArrayVerifyReply, error) {
 	return callRPC[ArrayVerifyReply](ctx, c.client, "arrayVerify", req)
 }

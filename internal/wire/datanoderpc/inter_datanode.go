@@ -112,7 +112,7 @@ func (p *Peer) callRPC(ctx context.Context, method string, req hadooprpc.Marshal
 	return nil
 }
 
-// InitRecovery calls initReplicaRecovery.
+// InitRecovery starts recovering the peer's replica, with HDFS's initReplicaRecovery RPC.
 func (p *Peer) InitRecovery(ctx context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
 	var resp hdfspb.InitReplicaRecoveryResponse
 	err := p.callRPC(ctx, "initReplicaRecovery", &hdfspb.InitReplicaRecoveryRequest{
@@ -129,7 +129,7 @@ func (p *Peer) InitRecovery(ctx context.Context, q *control.InitRecoveryRequest)
 	return &dfs.Replica{Block: hdfsconv.BlockFromProto(resp.Block), State: dfs.ReplicaState(resp.GetState()), Cut: resp.GetCut()}, nil
 }
 
-// UpdateReplica calls updateReplicaUnderRecovery.
+// UpdateReplica finalizes the peer's recovered replica, with HDFS's updateReplicaUnderRecovery RPC.
 func (p *Peer) UpdateReplica(ctx context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
 	var resp hdfspb.UpdateReplicaUnderRecoveryResponse
 	err := p.callRPC(ctx, "updateReplicaUnderRecovery", &hdfspb.UpdateReplicaUnderRecoveryRequest{

@@ -93,8 +93,8 @@ func (r *Reader) returnBufferToPool() {
 	r.owner = nil
 }
 
-// fillAtLeast reads until n unread bytes are buffered. It may enlarge the buffer to want bytes in
-// advance, but further only as data arrives, so that a forged length cannot waste memory. It
+// fillAtLeast reads until n unread bytes are buffered. It may enlarge the buffer to sizeHint bytes
+// in advance, but further only as data arrives, so that a forged length cannot waste memory. It
 // returns io.EOF if the stream ends with nothing buffered.
 func (r *Reader) fillAtLeast(n, want int) error {
 	for r.end-r.pos < n {

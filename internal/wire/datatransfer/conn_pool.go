@@ -30,7 +30,7 @@ const (
 	idlePerAddress = 32
 )
 
-// CloseAndReleaseBuffer closes the connection and frees its buffer. No read must be in progress.
+// CloseAndReleaseBuffer closes the connection and frees its buffer. Do not call it during a read.
 func (c *Conn) CloseAndReleaseBuffer() {
 	_ = c.Close() // ignore the close error: the connection is being discarded
 	c.ReleaseBuffer()

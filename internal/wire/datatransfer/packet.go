@@ -67,13 +67,13 @@ func (h *Header) encodedLen() int {
 	return headerSize
 }
 
-// PacketSize returns the encoded size of a packet with header h and sums bytes of checksums.
+// PacketSize returns the encoded size of a packet with header h and checksumLen bytes of checksums.
 func PacketSize(h *Header, sums int) int {
 	return packetPrefixSize + h.encodedLen() + sums + int(h.Length)
 }
 
 // AppendPacket appends a packet to dst and returns the two parts that the caller must fill:
-// checksums (sums bytes) and data (h.Length bytes). It allocates only if dst is too small.
+// checksums (checksumLen bytes) and data (h.Length bytes). It allocates only if dst is too small.
 func AppendPacket(dst []byte, h *Header, sums int) (buf, checksums, data []byte) {
 	n := int(h.Length)
 	dst, at := appendPacketHeader(dst, h, sums, sums+n)

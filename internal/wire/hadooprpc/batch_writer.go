@@ -70,7 +70,7 @@ func (b *batchWriter) growBufferLocked(n int) []byte {
 }
 
 // flushLocked writes the pending frames unless another goroutine will. It releases mu while
-// writing. If gather is set, it first yields so that other runnable goroutines can add frames.
+// writing. If yieldFirst is set, it first lets other runnable goroutines add frames.
 func (b *batchWriter) flushLocked(gather bool) {
 	if b.writing || b.held || len(b.buf) == 0 || b.err != nil {
 		return
@@ -151,7 +151,7 @@ func (b *batchWriter) pauseFlushing() {
 }
 
 // resumeFlushing ends pauseFlushing and writes the queued frames. For backpressure on a peer that
-// does not read, it then waits until at most limit bytes are queued.
+// does not read, it then waits until at most maxQueuedBytes are queued.
 func (b *batchWriter) resumeFlushing(limit int) {
 	b.mu.Lock()
 	b.held = false

@@ -183,7 +183,7 @@ func (p *Pipeline) parseResponse(frame []byte) (id int32, body []byte, remote *R
 	if err := h.decode(head); err != nil {
 		return 0, nil, nil, err
 	}
-	if h.callID < 0 { // a negative ID is not a response to a call
+	if h.callID < 0 { // a frame with a negative call ID belongs to no call
 		e := h.toRemoteError()
 		e.Fatal = true
 		return 0, nil, nil, e

@@ -67,7 +67,7 @@ var callPool = sync.Pool{New: func() any { return new(Call) }}
 
 // inlineState describes a call whose handler runs on the reader goroutine.
 type inlineState struct {
-	number uint64 // sequence number by which the watchdog for blocked handlers knows the call
+	number uint64 // the call's sequence number in readerWatchdog
 	more   bool   // the connection's next call has already arrived
 }
 

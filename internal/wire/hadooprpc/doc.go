@@ -55,7 +55,7 @@ const (
 	FatalUnauthorized        Detail = 15
 )
 
-// The Java exception classes that the RPC layer itself returns.
+// The Java exception classes of errors raised by the RPC layer rather than by a handler.
 const (
 	classNoSuchMethod    = "org.apache.hadoop.ipc.RpcNoSuchMethodException"
 	classNoSuchProtocol  = "org.apache.hadoop.ipc.RpcNoSuchProtocolException"

@@ -143,7 +143,8 @@ func (d *saslServer) receiveMessage() (*hdfspb.RpcSasl, error) {
 	return m, nil
 }
 
-// sendMessage writes a SASL handshake message directly, so that batchWriter cannot wrap it.
+// sendMessage writes a SASL handshake message straight to the socket. It bypasses batchWriter,
+// which would apply the SASL security layer to it.
 func (d *saslServer) sendMessage(state hdfspb.RpcSasl_State, token []byte, auths ...*hdfspb.RpcSasl_Auth) error {
 	if err := d.conn.nc.SetWriteDeadline(time.Now().Add(d.conn.server.handshakeTimeout())); err != nil {
 		return err

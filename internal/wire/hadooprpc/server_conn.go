@@ -17,8 +17,8 @@ import (
 	"redoubt/internal/wire/netlimit"
 )
 
-// serverConn is the server's side of a connection. Unless noted, its fields belong to the
-// connection's reader goroutine; workers only queue responses on the batchWriter.
+// serverConn is the server's side of a connection. Unless noted, only the connection's reader
+// goroutine may use its fields; workers only queue responses on the batchWriter.
 type serverConn struct {
 	server             *Server
 	slot               *netlimit.Slot
@@ -46,7 +46,7 @@ type serverConn struct {
 }
 
 const (
-	maxNames     = 512     // method names interned per connection
+	maxNames     = 512     // maximum number of method names interned per connection
 	maxUnsent    = 1 << 20 // reading from a client pauses at this many bytes of unsent responses
 	flushInline  = 64 << 10
 	httpGreeting = "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +

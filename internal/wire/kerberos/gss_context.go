@@ -78,7 +78,8 @@ func (d cachedKey) encrypt(plaintext []byte, usage uint32) (ciphertext []byte, e
 	return ciphertext, err
 }
 
-// decrypt decrypts secret. It panics if secret is shorter than a confounder and a checksum.
+// decrypt returns the plaintext. It panics if ciphertext is shorter than Kerberos's random prefix
+// (the confounder) plus the checksum.
 func (d cachedKey) decrypt(secret []byte, usage uint32) ([]byte, error) {
 	if d.isSHA2() {
 		return rfc8009.DecryptMessage(d.base, secret, usage, d)
@@ -107,7 +108,7 @@ func (d cachedKey) VerifyIntegrity(key, ciphertext, plaintext []byte, usage uint
 	return rfc3961.VerifyIntegrity(key, ciphertext, plaintext, usage, d)
 }
 
-// newGSSContext returns a security context whose first outgoing token has sequence number first.
+// newGSSContext returns a security context whose first outgoing token has sequence number firstSeq.
 func newGSSContext(peer string, key types.EncryptionKey, flags byte, first int64) (_ *Context, err error) {
 	c := &Context{Peer: peer}
 	c.out.nextSeq = uint64(uint32(first))

@@ -17,10 +17,10 @@ import (
 type javaRegexp struct {
 	re     *regexp2.Regexp
 	groups int            // the number of capturing groups
-	names  map[string]int // the numbers of named groups
+	names  map[string]int // capture group numbers, by group name
 }
 
-// compileJavaRegexp compiles a Java pattern. If whole is set, it must match the entire string.
+// compileJavaRegexp compiles a Java pattern. If fullMatch is set, it must match the entire string.
 func compileJavaRegexp(pattern string, whole bool) (*javaRegexp, error) {
 	t := regexpTranslator{rest: pattern, names: map[string]int{}}
 	expr := t.translateSequence()
@@ -169,7 +169,7 @@ func quoteRune(r rune) string {
 	return fmt.Sprintf(`\x%02x`, r)
 }
 
-// translateSequence translates alternatives up to a ) or the end.
+// translateSequence translates the pattern up to the current group's ")" or the end of the input.
 func (t *regexpTranslator) translateSequence() string {
 	var out strings.Builder
 	for t.rest != "" && t.rest[0] != ')' {

@@ -23,7 +23,7 @@ type krb5Profile struct {
 	finalEarlier [][]string // settings marked final by earlier files; later values are ignored
 }
 
-// relation is a line "key = value".
+// relation is one "key = value" line of a krb5.conf file.
 type relation struct {
 	path   []string // section, subsections and key; section and key are in lower case
 	value  string

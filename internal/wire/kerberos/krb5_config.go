@@ -64,7 +64,7 @@ func (c *Config) applyLibDefaults(p *krb5Profile) {
 	readLibDefaultsSetting(p, "udp_preference_limit", parseNonNegativeInt, &d.UDPPreferenceLimit)
 }
 
-// readLibDefaultsSetting parses a [libdefaults] value into to, unless it is missing or invalid.
+// readLibDefaultsSetting parses a [libdefaults] value into dst, unless it is missing or invalid.
 func readLibDefaultsSetting[T any](p *krb5Profile, key string, parse func(string) (T, bool), to *T) {
 	r, ok := p.findSetting("libdefaults", key)
 	if !ok {

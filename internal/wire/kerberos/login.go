@@ -138,7 +138,8 @@ func (l *Login) ticketGrantingServicePrincipal() string {
 	return "krbtgt/" + realm + "@" + realm
 }
 
-// addRealmToServicePrincipal appends the host's realm, or else the login's, if there is none.
+// addRealmToServicePrincipal appends a realm to a service principal that has none: the realm of the
+// service's host if known, and otherwise the login's.
 func (l *Login) addRealmToServicePrincipal(service string) string {
 	if strings.Contains(service, "@") {
 		return service

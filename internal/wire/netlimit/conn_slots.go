@@ -48,23 +48,23 @@ type Slot struct {
 // reserveDivisor sets the share of slots kept for new and priority connections: one eighth.
 const reserveDivisor = 8
 
-// NewSlots returns a limit of max connections, an eighth of them reserved for priority use.
+// NewSlots returns a limit of maxConns connections, an eighth of them reserved for priority use.
 func NewSlots(max int) *Slots {
 	p := &Slots{createdAt: time.Now(), open: map[*Slot]struct{}{}}
 	p.SetMax(max)
 	return p
 }
 
-// SetMax changes the number of slots. It evicts no connections.
+// SetMax changes the connection limit. It evicts no connections.
 func (p *Slots) SetMax(max int) {
 	p.max.Store(int64(max))
 	p.reserve.Store(int64(max / reserveDivisor))
 }
 
-// Max returns the number of slots.
+// Max returns the connection limit.
 func (p *Slots) Max() int { return int(p.max.Load()) }
 
-// InUse returns the number of occupied slots.
+// InUse returns the number of connections that count toward the limit.
 func (p *Slots) InUse() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,9 +142,9 @@ func (l *Slot) closeEvictedConn() {
 	l.owner.dropped.Add(1)
 }
 
-// Admit lets a request proceed, and protects its connection from eviction for the duration keep. It
-// returns false if the request has no priority and only the slots reserved for priority requests,
-// such as health checks, are left.
+// Admit lets a request proceed, and protects its connection from eviction until protectFor has
+// passed. It returns false if the request has no priority and only the slots reserved for priority
+// requests, such as health checks, are left.
 func (l *Slot) Admit(priority bool, keep time.Duration) bool {
 	if l == nil {
 		return true
@@ -195,7 +195,7 @@ func (l *Slot) MarkIdle() {
 	l.owner.mu.Unlock()
 }
 
-// Release frees the slot.
+// Release frees the connection's slot, so that it no longer counts toward the limit.
 func (l *Slot) Release() {
 	if l != nil {
 		l.owner.mu.Lock()

@@ -27,8 +27,7 @@ func FDsAvailableForConns() int {
 }
 
 // PortConnLimit returns how many connections a port can have if it may use the given percentage of
-// the file descriptors. The parameter each is the number of descriptors per connection. The result
-// is clamped to [1, n].
+// totalFDs file descriptors. The result is clamped to [1, maxConns].
 func PortConnLimit(n, descriptors, percent, each int) int {
 	return max(1, min(n, int(int64(descriptors)*int64(percent)/100/int64(each))))
 }

@@ -27,8 +27,8 @@ const (
 	toClient = "server-to-client"
 )
 
-// newSession derives the session keys of a DIGEST-MD5 connection. out and in are the labels of the
-// sending and the receiving direction, which are hashed into that direction's keys.
+// newSession derives the session keys of a DIGEST-MD5 connection. Each label names a direction, and
+// is hashed into that direction's keys.
 func (d *digestParams) newSession(out, in string) *Session {
 	s := &Session{Peer: d.user, Level: parseQOP(d.qop)}
 	if s.Level != dfs.ProtectAuthentication {

@@ -102,9 +102,9 @@ type keyGeneration struct {
 	rollAt time.Time // when the next key becomes current
 }
 
-// NewBlockTokenIssuer returns a NameNode's issuer, or nil if block tokens are disabled. The key IDs
-// are divided among count NameNodes, and index selects this NameNode's range. IDs start at a random
-// point in the range, to avoid reusing those from before a restart.
+// NewBlockTokenIssuer returns a NameNode's issuer, or nil if block tokens are disabled. Each
+// NameNode gets its own range of key IDs, selected by nameNodeIndex. IDs start at a random point in
+// the range, to avoid reusing those from before a restart.
 func NewBlockTokenIssuer(cfg BlockConfig, index, count int, now time.Time) *BlockTokenIssuer {
 	if !cfg.Enable {
 		return nil

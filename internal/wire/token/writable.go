@@ -41,7 +41,8 @@ func appendText[T string | []byte](b []byte, text T) []byte {
 	return append(appendVLong(b, int64(len(text))), text...)
 }
 
-// writableReader decodes Hadoop Writables from b. After truncation it sets failed and yields zeros.
+// writableReader decodes Hadoop Writables from b. If the input ends early, it sets failed and
+// returns zero values.
 type writableReader struct {
 	b      []byte
 	failed bool

@@ -27,8 +27,8 @@ type Match struct {
 }
 
 // Find returns the distinct paths that match any of the patterns, in pattern order. Relative
-// patterns are resolved against home. wild reports whether any pattern contained a wildcard; if
-// not, an empty result means that the path does not exist.
+// patterns are resolved against home. If no pattern contains a wildcard, hasWildcard is false and
+// an empty result means that the path does not exist.
 func Find(ctx context.Context, f FileSystem, home string, patterns []string) (found []Match, wild bool, err error) {
 	g := globber{ctx: ctx, fs: f, seen: map[string]bool{}}
 	for _, pattern := range patterns {

@@ -37,7 +37,7 @@ type sequenceFileReader struct {
 
 var errMalformedSequenceFile = errors.New("malformed sequence file")
 
-// maxSequenceRecord bounds the size of one record or block.
+// maxSequenceRecord is the maximum size in bytes of a SequenceFile record or compressed block.
 const maxSequenceRecord = 256 << 20
 
 func newSequenceFileReader(r *bufio.Reader) (io.Reader, error) {

@@ -66,7 +66,8 @@ func TestEveryEstimateFlagChangesTheTable(t *testing.T) {
 		"disk-afr": "1%", "node-afr": "2%", "rack-afr": "0.2%", "read-errors": "1e-16",
 		"detection-time": "1h", "replacement-time": "7d",
 	}
-	table := func(flags string) string { // RS(10,4) has no spare node, so replacement matters
+	// With 14 nodes, RS(10,4) has no spare node, so that --replacement-time affects the table.
+	table := func(flags string) string {
 		return strings.Split(runEstimate(t, "--nodes 14 --racks 5 "+flags), "\n\n")[1]
 	}
 	newEstimateFlags(&fleet.Cluster{}).VisitAll(func(f *pflag.Flag) {

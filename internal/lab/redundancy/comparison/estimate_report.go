@@ -118,7 +118,7 @@ func formatRebuild(r fleet.Rebuild) string {
 	return formatHours(r.Hours)
 }
 
-// conclusion returns a few sentences that follow from the rows.
+// conclusion returns a few sentences that interpret the table of estimates.
 func (r *estimateReport) conclusion() string {
 	rows := slices.DeleteFunc(slices.Clone(r.rows), func(row estimateRow) bool {
 		return row.unfit != nil

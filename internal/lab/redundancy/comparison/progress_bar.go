@@ -17,7 +17,7 @@ type progressBar struct {
 	tty       bool
 	begun     time.Time
 	lastWidth int // length of the line on screen, in runes
-	filled    int // marks that have been appended to the bar, if it is not on a terminal
+	filled    int // number of '#' marks printed so far, if the output is no terminal
 }
 
 func newProgressBar(w io.Writer) *progressBar {

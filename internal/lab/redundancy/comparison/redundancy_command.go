@@ -72,7 +72,8 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags.Uint64Var(&s.Seed, "seed", s.Seed, "random seed for the data, the block placement and the faults")
 	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
 	flags.Bool("quick", false, "")
-	_ = flags.MarkDeprecated("quick", "the short run is now the default") // the flag exists
+	// Fails only for an undefined flag.
+	_ = flags.MarkDeprecated("quick", "the short run is now the default")
 	flags.Usage = func() {
 		full := redundancy.EstimateDuration(redundancy.Config{Setup: redundancy.FullDefaults()})
 		fmt.Fprintf(e.Stderr, usage, formatRoughDuration(full), flags.FlagUsagesWrapped(80))
@@ -99,7 +100,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	return 0
 }
 
-// applyFullRunDefaults gives the flags that the user has not set their values for --full.
+// applyFullRunDefaults sets each flag that the user omitted to its default for --full.
 func applyFullRunDefaults(flags *pflag.FlagSet) {
 	full := redundancy.FullDefaults()
 	for name, value := range map[string]any{

@@ -65,7 +65,7 @@ func (g *RedundancyGroup) approximateMarkovStateRates() map[groupState]stateFlow
 		for _, s := range level {
 			p := all[s]
 			if lost > 0 {
-				repairRate := 0.0 // of all lost units together, per hour
+				repairRate := 0.0 // repairs per hour, summed over all lost blocks or disks
 				for c, cause := range causes {
 					r := float64(s.lost[c])
 					if g.Serial {

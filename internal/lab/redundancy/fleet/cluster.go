@@ -29,8 +29,8 @@ type Cluster struct {
 	DiskAFR, NodeAFR, RackAFR float64
 	ReadErrorRate             float64 // unrecoverable read errors per bit read
 
-	DetectionTime   time.Duration // from a failure to the start of the rebuild
-	ReplacementTime time.Duration // from detection until new hardware is in service
+	DetectionTime   time.Duration // time from a failure to the start of the rebuild
+	ReplacementTime time.Duration // time from detection until new hardware is in service
 }
 
 // Estimate is the cost and the durability of one layout on a Cluster.
@@ -115,7 +115,7 @@ const (
 // striped block group.
 type clusterModel struct {
 	Cluster
-	layout result.Layout // with only as many data blocks as a file fills
+	layout result.Layout // Data is reduced if a file is too short to fill a stripe
 
 	overhead   float64
 	userBytes  float64
@@ -123,14 +123,14 @@ type clusterModel struct {
 	blockBytes float64 // mean size of a block
 
 	volumesPerNode float64
-	failureRate    [numFailureKinds]float64 // per component and hour
+	failureRate    [numFailureKinds]float64 // failures per hour of one volume, node or rack
 	errorsPerByte  float64                  // read errors that a volume cannot correct itself
-	array          arrayModel               // zero without arrays
+	array          arrayModel               // zero if the volumes are not RAID-5 arrays
 }
 
 // arrayModel describes a RAID-5 array with a hot spare.
 type arrayModel struct {
-	disks        float64 // fractional if the arrays of a node differ in width
+	disks        float64 // mean number of disks per array
 	rebuildHours float64
 	rebuildRate  float64 // rebuilds per hour
 }
@@ -183,8 +183,8 @@ func (m *clusterModel) applyArrays() {
 	m.errorsPerByte *= atLeastOne(a.rebuildRate * a.rebuildHours)
 }
 
-// parityBytes returns the length of one parity block for size bytes that are striped over width
-// cells. The parity of a partial stripe is as long as its first cell.
+// parityBytes returns the length of one parity block for dataBytes of striped data. The parity of a
+// partial stripe is as long as its first cell.
 func parityBytes(size, width, cell float64) float64 {
 	stripes := math.Floor(size / (width * cell))
 	return stripes*cell + min(cell, size-stripes*width*cell)
@@ -197,12 +197,13 @@ func (m *clusterModel) diskThroughput() float64 {
 
 func (m *clusterModel) nodesPerRack() float64 { return float64(m.Nodes) / float64(m.Racks) }
 
-// nodesPer returns the size of a component as a number of nodes. It is a fraction for a volume.
+// sizeInNodes returns the size of one volume, node or rack, measured in nodes. A volume is a
+// fraction of a node.
 func (m *clusterModel) nodesPer(kind failureKind) float64 {
 	return [...]float64{1 / m.volumesPerNode, 1, m.nodesPerRack()}[kind]
 }
 
-// bytesOn returns the total size of the blocks on one component.
+// bytesPerComponent returns the total size of the blocks on one volume, node or rack.
 func (m *clusterModel) bytesOn(kind failureKind) float64 {
 	all := m.groups * float64(m.layout.NodesPerStripe()) * m.blockBytes
 	return all / float64(m.Nodes) * m.nodesPer(kind)

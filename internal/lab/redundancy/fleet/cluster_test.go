@@ -54,7 +54,8 @@ func mustEstimate(t require.TestingT, c Cluster, l result.Layout) Estimate {
 // incidentsPerYear converts the loss probability back to a rate.
 func incidentsPerYear(e Estimate) float64 { return -math.Log1p(-e.LossProbability) }
 
-// A cluster with one disk for each block of a group is the textbook's array, whatever its racks.
+// A cluster with exactly one disk per block of a stripe behaves like a single RAID array. Its MTTDL
+// must match the textbook formula for any number of racks.
 func TestSmallestClusterMatchesTextbookMTTDL(t *testing.T) {
 	const afr, repair = 0.02, 24
 	for _, l := range []result.Layout{oneReplica, twoReplicas, threeReplicas, parityGroup, rs32, rs63, rs104} {

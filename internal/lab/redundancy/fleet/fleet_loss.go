@@ -158,8 +158,8 @@ func (p Placement) addSiteOutageLossRate(g *RedundancyGroup, overlapLosses []flo
 	}
 }
 
-// probNodesSpanAtMostRacks returns the probability that x random nodes lie in at most the given
-// number of racks. Losing them then costs a redundancy group at most that many blocks.
+// probNodesSpanAtMostRacks returns the probability that numNodes random nodes lie in at most
+// maxRacks racks. Losing them then costs a redundancy group at most maxRacks blocks.
 func (p Placement) probNodesSpanAtMostRacks(x, racks int) float64 {
 	perRack := p.Nodes / p.Racks
 	var ways float64

@@ -267,8 +267,8 @@ func (p Params) splitSiteAndRackOutages() (siteBursts []Burst, rackLossRate, nod
 }
 
 // nodeFailureCauses returns the ways in which nodes fail, and the number of failure domains for
-// each. hours is the time to rebuild one node. If there are site-wide outages, a final cause with
-// rate 0 supplies their repair time.
+// each. rebuildHours is the time to rebuild one node. If there are site-wide outages, a final cause
+// with rate 0 supplies their repair time.
 func (p Params) nodeFailureCauses(hours float64, units, tolerated int) (causes []FailureCause, sets []float64) {
 	siteBursts, rackLossRate, nodesPerEvent := p.splitSiteAndRackOutages()
 	nodes := float64(p.NodeCount())
@@ -278,7 +278,7 @@ func (p Params) nodeFailureCauses(hours float64, units, tolerated int) (causes [
 	}
 	add("rack", rackLossRate, nodesPerEvent)
 	add("node", 1/p.NodeMTTF, 1)
-	var nodesLost, events float64 // per hour
+	var nodesLost, events float64 // per hour: nodes lost, and outages that lose any
 	for _, b := range siteBursts {
 		nodesLost += b.Rate * nodes * b.Hit
 		events += b.Rate * -math.Expm1(nodes*math.Log1p(-b.Hit))

@@ -216,7 +216,7 @@ func (f *fleetSim) recordLoss(kind LossKind, groups float64) {
 	f.groupsLost += groups
 }
 
-// startRepair schedules a repair that takes mean hours on average.
+// startRepair schedules a repair of the given disks or RAID arrays that takes meanHours on average.
 func (f *fleetSim) startRepair(mean float64, disk bool, places ...int32) {
 	r := pendingRepair{at: f.now + mean*f.rng.ExpFloat64(), locations: places, disk: disk}
 	for _, at := range places {

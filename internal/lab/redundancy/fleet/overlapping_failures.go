@@ -28,7 +28,7 @@ type failureSequence struct {
 	groups   []groupClass // the groups that lost a block to every failure, but are still readable
 }
 
-// groupClass is a set of groups that a failureSequence has affected in the same way.
+// affectedGroups is a set of redundancy groups to which a failureSequence has done the same harm.
 type groupClass struct {
 	share      float64 // fraction of all groups
 	lost       int     // number of lost blocks
@@ -150,8 +150,8 @@ func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, ra
 	return max(m.nodesPerRack()-s.hitNodes[rack], blocks/share) / m.nodesPer(kind)
 }
 
-// afterFailure returns the groups of g that lose a block when one of the given number of components
-// on the rack fails.
+// afterFailure returns the redundancy groups of g that lose a block when one of numAtRisk volumes,
+// nodes or racks fails on the given rack.
 func (g groupClass) afterFailure(kind failureKind, rack int, components float64) []groupClass {
 	if rack < len(g.onHitRacks) {
 		blocks := g.onHitRacks[rack]

@@ -34,9 +34,9 @@ func (m *clusterModel) hasParityGroupsOnFewRacks() bool {
 	return !m.layout.Striped && m.layout.Data > 1 && m.Racks < m.layout.NodesPerStripe()
 }
 
-// randomDataSpreads adds to all the outcomes of placing count more data blocks on random nodes.
-// placed holds the blocks so far on each rack except the parity block's, and share their
-// probability.
+// appendRandomSpreads adds to spreads each way in which the remaining data blocks can fall on the
+// racks of random nodes. blocksPerRack is the placement so far, without the parity block's rack,
+// and has the given probability.
 func (m *clusterModel) randomDataSpreads(
 	placed []int, count int, share float64, all []rackSpread,
 ) []rackSpread {

@@ -28,7 +28,8 @@ func spreadOf(replicas []dfs.ReplicaHealth) []int {
 	return slices.SortedFunc(maps.Values(perRack), func(a, b int) int { return b - a })
 }
 
-// observeGroups returns the replicas of each complete group below dir.
+// observeGroups returns the replicas of each block, parity group or block group below dir that has
+// exactly groupSize of them.
 func observeGroups(t require.TestingT, c *minicluster.Cluster, dir string, blocks int) [][]dfs.ReplicaHealth {
 	groups := map[dfs.BlockID][]dfs.ReplicaHealth{}
 	require.NoError(t, c.NameNode().FsckTree(context.Background(), &dfs.Caller{User: c.User()}, dir, func(f *dfs.FileHealth) error {

@@ -14,7 +14,7 @@ import (
 // failure is a number of simultaneous failures of one kind, shown as a column of the summary.
 type failure struct {
 	heading string
-	noun    string // as in "the loss of any node"
+	noun    string // what fails, for use in sentences, such as "disk" or "node"
 	count   int
 	shares  func(result.ExpectedLoss) []float64
 }

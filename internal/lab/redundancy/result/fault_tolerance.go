@@ -27,8 +27,8 @@ type Layout struct {
 // NodesPerStripe returns the number of nodes that hold one stripe's data and redundant blocks.
 func (l Layout) NodesPerStripe() int { return l.Data + l.Spare }
 
-// Layout returns the scheme's layout, with k data blocks or disks per RAID-5 parity. It returns the
-// zero Layout for an unknown scheme.
+// Layout returns the scheme's layout. dataPerParity is the number of data blocks or disks per
+// RAID-5 parity. It returns the zero Layout for an unknown scheme.
 func (s Scheme) Layout(k int) Layout {
 	switch s {
 	case None:
@@ -71,7 +71,7 @@ func (g Guarantee) Survives(f Fault) bool {
 	switch f {
 	case Corruption, Disk:
 		return g.Disks >= 1
-	case TwoDisks: // both are in one node
+	case TwoDisks: // both disks are in the same node
 		return g.Disks >= 2 || g.Nodes >= 1
 	case Node:
 		return g.Nodes >= 1

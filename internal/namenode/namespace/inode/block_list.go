@@ -142,11 +142,11 @@ func (s *Tree) blockQuotaBytes(in *Inode, b *Block, last bool) int64 {
 	return s.BlockBytesIncludingParity(in, b.Size())
 }
 
-// linkBlock appends block i, which must be in no file, to a file's circular block list. It returns
+// linkBlock appends a block, which must be in no file, to a file's circular block list. It returns
 // by how many bytes per replica the file's quota usage grows. The former last block is hashed again
 // for the digest, because a block's hash includes the ID of the next.
 //
-//	before:  ... -> last -> first        after:  ... -> last -> i -> first
+//	before:  ... -> last -> first        after:  ... -> last -> new -> first
 //	                (tail: the one before last)         (tail: last)
 func (s *Tree) linkBlock(file, i uint32) (bytes int64) {
 	s.moveBlockOutOfInode(file)
@@ -186,7 +186,8 @@ func (e Editor) UpdateBlock(ref uint32, genStamp uint64, size int64, state dfs.B
 	s.addFileBytesToQuotas(file, s.blockQuotaBytes(in, &b.Block, last)-before)
 }
 
-// CompleteBlock marks block i as complete. It does nothing if i is 0 or already complete.
+// CompleteBlock marks a block as complete. It does nothing if ref is 0 or the block is already
+// complete.
 func (e Editor) CompleteBlock(i uint32) {
 	if i == 0 {
 		return

@@ -156,10 +156,10 @@ func (p *inodeDeltaCodec) encodeOrDecodeName(name string) {
 	p.name = append(p.name[:same], name...)
 }
 
-// encodeOrDecodeBlocks handles a file's blocks, preceded by their count if many is set. Each block
-// starts with its length times four, plus two flags. Flag 1 means that the ID is not the previous
-// ID + 1; the delta follows. Flag 2 means that the block is incomplete or its generation stamp did
-// not advance like its ID; the stamp's delta and the state follow.
+// encodeOrDecodeBlocks handles a file's blocks, preceded by their count if withCount is set. Each
+// block starts with its length times four, plus two flags. Flag 1 means that the ID is not the
+// previous ID + 1; the delta follows. Flag 2 means that the block is incomplete or its generation
+// stamp did not advance like its ID; the stamp's delta and the state follow.
 func (p *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, many bool) {
 	c := &p.c
 	n := uint64(1)

@@ -67,8 +67,8 @@ func (s *Tree) hasSamePermissionsAsParent(d *Inode) bool {
 	return d.ownerID() == p.ownerID() && d.groupID() == p.groupID() && d.Perm() == p.Perm() && !d.HasFlag(FlagACL) && !p.HasFlag(FlagACL)
 }
 
-// ListSubtree returns an inode and its descendants, parents first. all is false if there are more
-// than limit. It visits at most limit inodes, so a huge tree is rejected quickly.
+// ListSubtree returns an inode and its descendants, parents first. complete is false if there are
+// more than limit. It visits at most limit inodes, so a huge tree is rejected quickly.
 func (s *Tree) ListSubtree(i uint32, limit int) (slots []uint32, all bool) {
 	slots = append(slots, i)
 	for k := 0; k < len(slots); k++ {
@@ -114,8 +114,8 @@ func (s *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
 	return MixHashWords(h, MixE)
 }
 
-// PathPermissionHash returns a hash of the path to the inode in slot i and of the permissions along
-// it. It never returns 0, which means "unchecked".
+// PathPermissionHash returns a hash of the path to the given inode and of the permissions along it.
+// It never returns 0, which means "unchecked".
 //
 // Summing the components' hashes is enough, because each includes the inode ID and an inode has
 // only one path.

@@ -46,7 +46,8 @@ type invariantChecker struct {
 	refs              []uint32 // reference count of each interned string
 	quotaDirs         int      // directories with a quota
 	retained          int64
-	charged           map[uint32][2]int64 // quota usage of deleted inodes kept for snapshots, by directory
+	// Inodes and bytes that are deleted but kept for snapshots, by directory.
+	charged map[uint32][2]int64
 }
 
 // checkInode checks that an inode is reachable by ID and name, and is a valid file or directory.

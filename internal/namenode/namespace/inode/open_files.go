@@ -7,8 +7,8 @@ import (
 	"redoubt/dfs"
 )
 
-// OpenForWriting opens a file for holder. truncate is a pending truncate's target length plus one,
-// or 0.
+// OpenForWriting opens a file for holder. pendingTruncate is a pending truncate's target length
+// plus one, or 0.
 //
 // The inode stores either the block list's tail or the writer's slot, so the tail moves to the
 // writer until CloseAndRemoveFromLease.
@@ -27,8 +27,8 @@ func (e Editor) OpenForWriting(holder, machine string, truncate int64) {
 	s.sum.Add(s.hashOpenFileWriter(s.writers.At(i)))
 }
 
-// addFileToLease adds writer i to holder's lease, creating the lease if necessary. As in HDFS, one
-// lease covers all of a client's files.
+// addFileToLease adds an open file's writer to holder's lease, creating the lease if necessary. As
+// in HDFS, one lease covers all of a client's files.
 func (s *Tree) addFileToLease(i uint32, holder string) {
 	l, ok := s.leaseByHolder[holder]
 	if !ok {
@@ -53,7 +53,8 @@ func (s *Tree) addFileToLease(i uint32, holder string) {
 	s.writers.MutableAt(le.first).prev = i
 }
 
-// removeFileFromLease removes writer i from its lease, and drops the lease if it has no files left.
+// removeFileFromLease removes an open file's writer from its lease, and drops the lease if it has
+// no files left.
 func (s *Tree) removeFileFromLease(i uint32) {
 	w := *s.writers.At(i)
 	le := s.leases.MutableAt(w.lease)

@@ -51,7 +51,7 @@ func (p *PagedArray[T]) MutableAt(i uint32) *T {
 	return &p.list[i>>pageBits].rec[i&(PageSize-1)]
 }
 
-// copyPageIfShared copies page n if a checkpoint view may be reading it, so it can be modified.
+// copyPageIfShared copies a page if a checkpoint view may be reading it, so it can be modified.
 func (p *PagedArray[T]) copyPageIfShared(n uint32) {
 	if p.views > 0 {
 		c := new(page[T])
@@ -69,8 +69,8 @@ func (p *PagedArray[T]) appendPages(list ...*page[T]) {
 	}
 }
 
-// appendLoadedPages appends pages decoded from an fsimage and returns their first slot. next is the
-// number of records in use; the remaining slots go on the free list.
+// appendLoadedPages appends pages decoded from an fsimage and returns their first slot. numUsed is
+// the number of records in use; the remaining slots go on the free list.
 func (p *PagedArray[T]) appendLoadedPages(next uint32, list []*page[T]) uint32 {
 	base := uint32(len(p.list)) << pageBits
 	p.appendPages(list...)
@@ -151,7 +151,7 @@ type nameArena struct {
 
 type unitRange struct{ at, n uint32 } // a range of the name arena, in allocation units
 
-// allocationUnitsForName returns the number of 2-byte allocation units that a name of n bytes
+// allocationUnitsForName returns the number of 2-byte allocation units that a name of nameLen bytes
 // takes.
 func allocationUnitsForName(n int) uint32 { return uint32(n+nameUnit-1) / nameUnit }
 
@@ -219,7 +219,8 @@ func (a *nameArena) freeName(ref uint32, n int) {
 	}
 }
 
-// appendPages adds name pages from an fsimage, with next units in use, and returns their offset.
+// appendPages adds name pages from an fsimage, of which usedUnits 2-byte units are in use, and
+// returns their offset.
 func (a *nameArena) appendPages(next uint32, list []*namePage) uint32 {
 	base := uint32(len(a.list)) << nameBits
 	a.list, a.pageEpoch = append(a.list, list...), append(a.pageEpoch, make([]uint32, len(list))...)
@@ -358,7 +359,7 @@ func (g *hashSegment) firstProbeIndex(tag uint32) int {
 	return int(uint64(tag) * uint64(len(g.slot)) >> 32)
 }
 
-// Insert adds the inode slot idx under a name's hash.
+// Insert adds inodeSlot under a name's hash.
 func (t *NameTable) Insert(hash uint64, idx uint32) {
 	t.allocSegments()
 	g := &t.segments[hash>>(64-SegmentBits)]

@@ -6,9 +6,9 @@ import (
 	"redoubt/dfs"
 )
 
-// addQuotaUsage adds ns inodes and ds bytes to the subtree counters and quotas of dir and its
-// ancestors. Every directory counts its subtree, with or without a quota, so that setting a quota
-// needs no tree walk.
+// addQuotaUsage adds inodes and bytes to the subtree counters and quotas of dir and its ancestors.
+// Every directory counts its subtree, with or without a quota, so that setting a quota needs no
+// tree walk.
 //
 // It costs one write per path component, on pages that are usually in the CPU cache.
 func (s *Tree) addQuotaUsage(dir uint32, ns, ds int64) {
@@ -33,20 +33,20 @@ func (s *Tree) addQuotaUsage(dir uint32, ns, ds int64) {
 	}
 }
 
-// VerifyQuotaForFileGrowth returns an error if growing a file by extra bytes would exceed a quota.
+// VerifyQuotaForFileGrowth returns an error if growing a file by extraBytes would exceed a quota.
 func (s *Tree) VerifyQuotaForFileGrowth(file uint32, extra int64) error {
 	in := s.inodes.At(file)
 	return s.VerifyQuota(in.parent, QuotaDelta{DS: extra * int64(in.Replication()), Types: s.StorageTypeUsageOfFileGrowth(file, extra)}, 0)
 }
 
-// VerifyQuota returns an error if adding the usage g would exceed a quota of dir or an ancestor.
-// For a rename, except is the source's parent. Ancestors common to both contain the moved inode
-// before and after, so they are not checked:
+// VerifyQuota returns an error if adding delta would exceed a quota of dir or an ancestor. For a
+// rename, srcDir is the source's parent. Ancestors common to both contain the moved inode before
+// and after, so they are not checked:
 //
 //	        /a              not checked: it already contains the moved tree
 //	       /  |
 //	/a/src    /a/dst        checked
-//	(except)  (dir)
+//	(srcDir)  (dir)
 func (s *Tree) VerifyQuota(dir uint32, g QuotaDelta, except uint32) error {
 	// Most namespaces have no quotas at all; then skip checking the ancestors.
 	if !s.HasStorageTypeQuotas() && (s.features.quotas.Len() == 0 || g.NS <= 0 && g.DS <= 0) {
@@ -82,7 +82,7 @@ func (s *Tree) VerifyQuota(dir uint32, g QuotaDelta, except uint32) error {
 	return nil
 }
 
-// IsAncestorOrSelf reports whether dir is the inode in slot i or one of its ancestors.
+// IsAncestorOrSelf reports whether dir is the given inode or one of its ancestors.
 func (s *Tree) IsAncestorOrSelf(dir, i uint32) bool {
 	for ; i != 0; i = s.inodes.At(i).parent {
 		if i == dir {
@@ -158,7 +158,7 @@ func (e Editor) SetQuota(nsLimit, dsLimit int64) {
 	s.sum.Add(hashQuota(in.id, q))
 }
 
-// addSubtreeQuotaUsage charges (sign 1) or refunds (-1) subtree i to dir and its ancestors.
+// addSubtreeQuotaUsage charges (sign 1) or refunds (-1) a subtree to dir and its ancestors.
 func (s *Tree) addSubtreeQuotaUsage(dir, i uint32, sign int64) {
 	ns, ds := s.QuotaUsage(i)
 	s.addQuotaUsage(dir, sign*ns, sign*ds)

@@ -69,7 +69,7 @@ func (s *Tree) StorageTypeUsageOfFileGrowth(file uint32, delta int64) (use dfs.T
 	return use
 }
 
-// chargeSubtreeToStorageTypeQuotas charges (sign 1) or refunds (-1) subtree i to dir and above.
+// chargeSubtreeToStorageTypeQuotas charges (sign 1) or refunds (-1) a subtree to dir and above.
 func (s *Tree) chargeSubtreeToStorageTypeQuotas(dir, i uint32, sign int64) {
 	if !s.HasStorageTypeQuotaOnPath(dir) {
 		return
@@ -97,8 +97,8 @@ func (s *Tree) addStorageTypeQuotaUsage(dir uint32, delta dfs.TypeSpace) {
 	}
 }
 
-// findDirsWithStorageTypeQuota returns the directories at and below i that have a storage type
-// quota.
+// findDirsWithStorageTypeQuota returns the directories at and below the given inode that have a
+// storage type quota.
 func (s *Tree) findDirsWithStorageTypeQuota(i uint32) (list []uint32) {
 	s.features.typeQuotas.Scan(func(id uint64, _ TypeQuota) bool {
 		if t := s.byID.Get(id); s.IsAncestorOrSelf(i, t) {
@@ -238,7 +238,8 @@ func (s *Tree) withStorageTypeQuotaUpdate(i uint32, change func()) {
 	s.recountStorageTypeQuotas(i)
 }
 
-// recountStorageTypeQuotas recounts the storage type quotas at and below i after a policy change.
+// recountStorageTypeQuotas recounts the storage type quotas at and below the given inode after a
+// policy change.
 func (s *Tree) recountStorageTypeQuotas(i uint32) {
 	list := s.findDirsWithStorageTypeQuota(i)
 	if len(list) == 0 {

@@ -141,8 +141,9 @@ func (s *Tree) EffectiveECPolicy(dir uint32) *dfs.ECPolicy {
 	return s.ec.ByName(s.InheritedECPolicyName(dir))
 }
 
-// AddECPolicyToFileStatus sets the erasure coding policy in st, the status of inode i. inherited is
-// the policy of i's parent, which applies to a directory that has none of its own.
+// AddECPolicyToFileStatus sets the erasure coding policy in st, the status of the given inode.
+// inherited is the policy of the inode's parent, which applies to a directory that has none of its
+// own.
 func (s *Tree) AddECPolicyToFileStatus(st *dfs.FileStatus, i uint32, inherited *dfs.ECPolicy) {
 	switch in := s.inodes.At(i); {
 	case in.IsFile():

@@ -245,7 +245,7 @@ func (s *Tree) AdvanceModTime(dir uint32, time int64) {
 	}
 }
 
-// freeInodeName frees the name of the inode in slot i.
+// freeInodeName frees the name of the given inode.
 func (s *Tree) freeInodeName(i uint32, in *Inode) {
 	s.names.Remove(HashName(s.seed, in.parent, s.NameBytes(in)), i)
 	s.arena.freeName(in.name, in.nameLen())

@@ -32,7 +32,7 @@ const (
 	KindParityGroup   Kind = 20
 	KindECPolicy      Kind = 21
 	KindCache         Kind = 22 // reserved for cache directives
-	KindEpoch         Kind = 23 // formerly reserved for secrets, which were never written
+	KindEpoch         Kind = 23 // BeginEpoch; no log has this number's earlier meaning (secrets)
 	KindCluster       Kind = 24
 	KindRecall        Kind = 25
 	// KindCount is one more than the highest kind.

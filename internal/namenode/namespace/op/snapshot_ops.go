@@ -82,7 +82,7 @@ type PreviousQuotas struct {
 type VersionRecord struct {
 	Inode       uint64
 	Until       uint64
-	Since       uint64 // newest snapshot from before the inode got this parent and name
+	Since       uint64 // number of the last snapshot before the inode got this parent and name
 	Parent      uint64
 	Name        string
 	Mode        uint16

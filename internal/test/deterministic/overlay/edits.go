@@ -1,6 +1,6 @@
 package main
 
-import _ "embed" // for the added files
+import _ "embed" // needed to embed the sources in addedFiles
 
 var (
 	//go:embed runtime.go.txt
@@ -9,7 +9,8 @@ var (
 	mapsSource string
 )
 
-// addedFiles holds the logic of the overlay, by path below GOROOT/src. The edits only call it.
+// addedFiles holds the source files that the overlay adds to the standard library, by path below
+// GOROOT/src. They contain the logic; the edits to existing files only call into them.
 var addedFiles = map[string]string{
 	"runtime/seeded.go":               runtimeSource,
 	"internal/runtime/maps/seeded.go": mapsSource,
@@ -48,11 +49,11 @@ func redirectRandomSource(file string) edit {
 
 // edits lists the changes to Go 1.26.
 var edits = []edit{
-	// The start and end of a seeded bubble.
+	// Edits that hook the start and end of a seeded synctest bubble.
 	insertAfter("runtime/synctest.go", "lockInit(&bubble.timers.mu, lockRankTimers)",
 		"; if seeded.root.ptr() == gp { seeded.begin(bubble); defer seeded.end() }"),
 
-	// Goroutines take turns.
+	// Edits that run one goroutine at a time.
 	insertAfter("runtime/runtime2.go", "bubble  *synctestBubble", "; needsTurn bool"),
 	insertAfter("runtime/proc.go", "newg.bubble = callergp.bubble",
 		"; newg.needsTurn = !parked && seeded.schedules(newg)"),
@@ -68,13 +69,13 @@ var edits = []edit{
 	insertAfter("runtime/proc.go", "func goexit0(gp *g) {",
 		" seeded.endTurn(gp); gp.needsTurn = false"),
 
-	// The order of select cases and of simultaneous timers.
+	// Edits that derive the order of select cases and simultaneous timers from the seed.
 	insertAfter("runtime/select.go", "j := cheaprandn(uint32(norder + 1))",
 		"; if seeded.schedules(gp) { j = uint32(seeded.selects.next() % uint64(norder+1)) }"),
 	insertAfter("runtime/time.go", "t.rand = cheaprand()",
 		"; if seeded.bubble != nil { t.rand = uint32(seeded.timers.next()) }"),
 
-	// A mutex measures starvation in virtual time.
+	// Make sync.Mutex use virtual time to detect starvation.
 	insertAfter("runtime/sema.go", "func internal_sync_nanotime() int64 {",
 		" if seeded.schedules(getg()) { return seeded.bubble.now }"),
 
@@ -88,7 +89,7 @@ var edits = []edit{
 	insertAfter("runtime/rand.go", "func rand() uint64 {",
 		" if seeded.schedules(getg()) { return mapSeed() }"),
 
-	// The order of map iteration.
+	// Edits that make the order of map iteration repeatable.
 	replace("runtime/alg.go", "hashkey[i] = uintptr(bootstrapRand())",
 		"s := seededStream(i); hashkey[i] = uintptr(s.next())"),
 	replace("runtime/alg.go", "key[i] = bootstrapRand()",
