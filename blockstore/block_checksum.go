@@ -36,14 +36,14 @@ func (s *Store) MD5(ctx context.Context, b dfs.Block, length int64) (BlockChecks
 // stripeLength is positive, it must be a multiple of the chunk size, and the result has one CRC per
 // stripeLength bytes. Unlike MD5 checksums, composite CRCs are comparable across block and chunk
 // sizes.
-func (s *Store) CompositeCRC(ctx context.Context, b dfs.Block, length, stripe int64) (BlockChecksum, error) {
+func (s *Store) CompositeCRC(ctx context.Context, b dfs.Block, length, stripeLength int64) (BlockChecksum, error) {
 	var stripes *raid.CRCComposer
 	var at int64
 	bad := false
 	c, _, err := s.forEachChecksumBatch(ctx, b, length, func(r *Reader, sums []byte) {
 		if stripes == nil {
-			stripes = r.sum.crcPolynomial().NewCRCComposer(r.sum.chunk, stripe)
-			bad = stripe > 0 && stripe%r.sum.chunk != 0
+			stripes = r.sum.crcPolynomial().NewCRCComposer(r.sum.chunk, stripeLength)
+			bad = stripeLength > 0 && stripeLength%r.sum.chunk != 0
 		}
 		if n := min(int64(len(sums))/checksumSize*r.sum.chunk, r.end-at); !bad {
 			stripes.Add(sums, n)
@@ -51,10 +51,10 @@ func (s *Store) CompositeCRC(ctx context.Context, b dfs.Block, length, stripe in
 		}
 	})
 	if err == nil && bad {
-		err = dfs.Errorf(dfs.IllegalArgument, "stripe length %d is not a multiple of %d bytes per checksum", stripe, c.BytesPerChecksum)
+		err = dfs.Errorf(dfs.IllegalArgument, "stripe length %d is not a multiple of %d bytes per checksum", stripeLength, c.BytesPerChecksum)
 	}
 	if stripes == nil { // no checksums were read, so the result is an empty list of CRCs
-		stripes = raid.CRC32C.NewCRCComposer(dfs.BytesPerChecksum, stripe)
+		stripes = raid.CRC32C.NewCRCComposer(dfs.BytesPerChecksum, stripeLength)
 	}
 	c.Sum = stripes.Sum()
 	return c, err

@@ -18,7 +18,7 @@ import (
 // InitRecovery starts block recovery on a replica, like initReplicaRecovery in HDFS. It stops the
 // replica's writer and sets the state to RUR (under recovery), but returns the state from before
 // the recovery. The length is frozen from then on, so that the DataNodes can agree on one.
-func (s *Store) InitRecovery(b dfs.Block, recovery dfs.GenStamp) (Replica, error) {
+func (s *Store) InitRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, error) {
 	r, err := s.lookupAndLockReplica(b.ID)
 	if err != nil {
 		return Replica{}, err
@@ -31,10 +31,10 @@ func (s *Store) InitRecovery(b dfs.Block, recovery dfs.GenStamp) (Replica, error
 		return Replica{}, replicaNotFoundError(b)
 	case r.genStamp < b.GenStamp:
 		return Replica{}, dfs.Errorf(dfs.ReplicaNotFound, "Replica %v is older than %v", r.infoLocked().Block, b)
-	case r.genStamp >= recovery:
-		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v has a generation stamp that is not below recovery id %d", r.infoLocked().Block, recovery)
-	case r.state == dfs.ReplicaRUR && r.recoveryID >= recovery:
-		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not below %d", r.infoLocked().Block, r.recoveryID, recovery)
+	case r.genStamp >= recoveryID:
+		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v has a generation stamp that is not below recovery id %d", r.infoLocked().Block, recoveryID)
+	case r.state == dfs.ReplicaRUR && r.recoveryID >= recoveryID:
+		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not below %d", r.infoLocked().Block, r.recoveryID, recoveryID)
 	}
 	r.stopWriterLocked()
 	// A newer block recovery replaces an older one, but keeps the replica's pre-recovery state.
@@ -42,7 +42,7 @@ func (s *Store) InitRecovery(b dfs.Block, recovery dfs.GenStamp) (Replica, error
 		r.stateBeforeRecovery = r.state
 		r.state = dfs.ReplicaRUR
 	}
-	r.recoveryID = recovery
+	r.recoveryID = recoveryID
 	x := r.infoLocked()
 	x.State = r.stateBeforeRecovery
 	return x, nil
@@ -50,7 +50,7 @@ func (s *Store) InitRecovery(b dfs.Block, recovery dfs.GenStamp) (Replica, error
 
 // UpdateReplica truncates a replica under recovery to newLength, sets its generation stamp to the
 // recovery ID and finalizes it. It is idempotent, but fails if the replica has otherwise changed.
-func (s *Store) UpdateReplica(b dfs.Block, recovery dfs.GenStamp, newLength int64) (Replica, error) {
+func (s *Store) UpdateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength int64) (Replica, error) {
 	r, err := s.lookupAndLockReplica(b.ID)
 	if err != nil {
 		return Replica{}, err
@@ -61,19 +61,19 @@ func (s *Store) UpdateReplica(b dfs.Block, recovery dfs.GenStamp, newLength int6
 	current, before := r.recoveryID, r.stateBeforeRecovery
 	r.mu.Unlock()
 	switch {
-	case x.State == dfs.ReplicaFinalized && x.Block.GenStamp == recovery && x.Block.Length == newLength:
+	case x.State == dfs.ReplicaFinalized && x.Block.GenStamp == recoveryID && x.Block.Length == newLength:
 		return x, nil // the replica is already updated: this is a retry after a lost response
 	case x.State != dfs.ReplicaRUR:
 		return Replica{}, illegalStatef("Replica %v is %v and not under recovery", x.Block, x.State)
-	case current != recovery:
-		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not %d", x.Block, current, recovery)
+	case current != recoveryID:
+		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not %d", x.Block, current, recoveryID)
 	case x.Block.Length != b.Length:
 		return Replica{}, illegalStatef("Replica %v has %d bytes, had %d when its recovery began", x.Block, x.Block.Length, b.Length)
 	case newLength < 0 || newLength > x.Block.Length:
 		return Replica{}, illegalStatef("Replica %v has %d bytes and cannot be truncated to %d", x.Block, x.Block.Length, newLength)
 	}
 	if before == dfs.ReplicaFinalized && newLength == x.Block.Length {
-		if err := s.bumpGenStampLocked(r, recovery); err != nil {
+		if err := s.bumpGenStampLocked(r, recoveryID); err != nil {
 			return Replica{}, err
 		}
 		r.mu.Lock()
@@ -81,7 +81,7 @@ func (s *Store) UpdateReplica(b dfs.Block, recovery dfs.GenStamp, newLength int6
 		r.state = dfs.ReplicaFinalized
 		return r.infoLocked(), nil
 	}
-	if err := s.reopenAndTruncateLocked(r, recovery, newLength); err != nil {
+	if err := s.reopenAndTruncateLocked(r, recoveryID, newLength); err != nil {
 		return Replica{}, err
 	}
 	return s.finalizeLocked(r)

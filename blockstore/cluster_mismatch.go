@@ -27,16 +27,16 @@ func InspectVolume(f vfs.FS, dir string) (cluster string, blocks int, err error)
 	return p["clusterID"], blocks, err
 }
 
-func countBlocks(f vfs.FS, dir string, n *int) error {
+func countBlocks(f vfs.FS, dir string, total *int) error {
 	entries, err := f.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
 		if e.Dir && err == nil {
-			err = countBlocks(f, dir+"/"+e.Name, n)
+			err = countBlocks(f, dir+"/"+e.Name, total)
 		} else if parseBlockFileName(e.Name).kind == metaFile {
-			*n++
+			*total++
 		}
 	}
 	return err
@@ -54,10 +54,10 @@ func ClusterMismatchHint(volumes []string, blocks int) string {
 
 // clusterMismatchError returns the error for a volume whose cluster or block pool ID differs from
 // the NameNode's. The message quotes Hadoop's error text, which users search for.
-func (v *volume) clusterMismatchError(what, mine, theirs string) error {
+func (v *volume) clusterMismatchError(idKind, volumeID, nameNodeID string) error {
 	_, blocks, err := InspectVolume(v.fs, v.dir)
 	if err != nil {
 		return err
 	}
-	return volumeIdentityErrorf("%s belongs to %s %s, the NameNode to %[2]s %[4]s (Incompatible clusterIDs).%[5]s", v.name, what, mine, theirs, ClusterMismatchHint([]string{v.name}, blocks))
+	return volumeIdentityErrorf("%s belongs to %s %s, the NameNode to %[2]s %[4]s (Incompatible clusterIDs).%[5]s", v.name, idKind, volumeID, nameNodeID, ClusterMismatchHint([]string{v.name}, blocks))
 }

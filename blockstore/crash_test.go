@@ -165,26 +165,26 @@ func (p *blockExpectation) minLength() int64 {
 	return p.synced
 }
 
-func (p *blockExpectation) checkReplica(s *Store, x Replica, ok bool) error {
-	if !ok {
+func (p *blockExpectation) checkReplica(s *Store, actual Replica, found bool) error {
+	if !found {
 		if p.mayBeMissing || p.synced == 0 && !p.finalized {
 			return nil
 		}
 		return errors.New("lost")
 	}
-	switch n := x.Block.Length; {
+	switch n := actual.Block.Length; {
 	case n > p.sent:
 		return fmt.Errorf("has %d bytes, only %d were sent", n, p.sent)
 	case n < p.minLength() && !p.mayBeMissing:
 		return fmt.Errorf("has %d bytes, %d were synced", n, p.minLength())
-	case x.Block.GenStamp < p.genStamp:
-		return fmt.Errorf("has stamp %d, was acknowledged with %d", x.Block.GenStamp, p.genStamp)
-	case p.finalized && x.State != dfs.ReplicaFinalized:
-		return fmt.Errorf("is %v", x.State)
+	case actual.Block.GenStamp < p.genStamp:
+		return fmt.Errorf("has stamp %d, was acknowledged with %d", actual.Block.GenStamp, p.genStamp)
+	case p.finalized && actual.State != dfs.ReplicaFinalized:
+		return fmt.Errorf("is %v", actual.State)
 	case p.finalized && !p.truncating && n != p.synced:
 		return fmt.Errorf("has %d bytes, was finalized with %d", n, p.synced)
 	}
-	got, err := readRange(s, x.Block, 0, x.Block.Length)
+	got, err := readRange(s, actual.Block, 0, actual.Block.Length)
 	if err != nil {
 		return err
 	}
@@ -196,11 +196,11 @@ func (p *blockExpectation) checkReplica(s *Store, x Replica, ok bool) error {
 
 // writeReplicaToLength extends the replica to the given length, in packets, and updates the block's
 // expected maximum length.
-func (o *crashOracle) writeReplicaToLength(w *Writer, to int64) error {
+func (o *crashOracle) writeReplicaToLength(w *Writer, length int64) error {
 	o.phase = "write"
 	b := w.Block()
-	o.getOrCreateBlockExpectation(uint64(b.ID)).sent = max(o.getOrCreateBlockExpectation(uint64(b.ID)).sent, to)
-	return writePackets(w, sourceData[:to], int(b.Length), 700)
+	o.getOrCreateBlockExpectation(uint64(b.ID)).sent = max(o.getOrCreateBlockExpectation(uint64(b.ID)).sent, length)
+	return writePackets(w, sourceData[:length], int(b.Length), 700)
 }
 
 func (o *crashOracle) syncReplica(w *Writer) error {
@@ -227,19 +227,19 @@ func (o *crashOracle) expectFinalizedAfterCrash(x Replica, err error) error {
 	return nil
 }
 
-func (o *crashOracle) createReplica(s *Store, id, stamp uint64, temporary bool) (*Writer, error) {
+func (o *crashOracle) createReplica(s *Store, id, genStamp uint64, temporary bool) (*Writer, error) {
 	o.phase = "create"
 	o.getOrCreateBlockExpectation(id)
-	return s.Create(CreateOptions{Block: testBlock(id, stamp), Temporary: temporary})
+	return s.Create(CreateOptions{Block: testBlock(id, genStamp), Temporary: temporary})
 }
 
-func (o *crashOracle) writeFinalizedBlock(s *Store, id, stamp uint64, n int64) error {
-	w, err := o.createReplica(s, id, stamp, false)
+func (o *crashOracle) writeFinalizedBlock(s *Store, id, genStamp uint64, length int64) error {
+	w, err := o.createReplica(s, id, genStamp, false)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	if err := o.writeReplicaToLength(w, n); err != nil {
+	if err := o.writeReplicaToLength(w, length); err != nil {
 		return err
 	}
 	return o.finalizeReplica(w)

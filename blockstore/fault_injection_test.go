@@ -139,16 +139,16 @@ func TestCorruptionIsDetected(t *testing.T) {
 	}
 }
 
-func corruptByte(t *testing.T, d vfs.FS, name string, at int64) {
+func corruptByte(t *testing.T, d vfs.FS, name string, offset int64) {
 	t.Helper()
 	f, err := d.OpenWrite(name)
 	require.NoError(t, err)
 	defer f.Close()
 	b := make([]byte, 1)
-	_, err = f.ReadAt(b, at)
+	_, err = f.ReadAt(b, offset)
 	require.NoError(t, err)
 	b[0] ^= 0x40
-	_, err = f.WriteAt(b, at)
+	_, err = f.WriteAt(b, offset)
 	require.NoError(t, err)
 }
 

@@ -163,8 +163,8 @@ func indexFileByBlockID(blocks map[dfs.BlockID]*blockFiles, e vfs.Entry, dir rep
 //
 // It checks only names and sizes, so that a DataNode with millions of replicas starts in seconds.
 // The scrub verifies the contents.
-func (s *Store) scanFinalizedDir(v *volume, leaf string, suspects map[dfs.BlockID]*blockFiles, mu *sync.Mutex) error {
-	entries, err := v.fs.ReadDir(v.pool + "/finalized/" + leaf)
+func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex) error {
+	entries, err := v.fs.ReadDir(v.pool + "/finalized/" + subdir)
 	if err != nil {
 		return err
 	}
@@ -181,18 +181,18 @@ func (s *Store) scanFinalizedDir(v *volume, leaf string, suspects map[dfs.BlockI
 		}
 		group := entries[i:run]
 		i = run
-		if blockSubdir(p.id) != leaf {
-			s.reportCorruptReplica(v, dfs.Block{ID: p.id}, fmt.Errorf("blockstore: %s/%s is not in its directory %s", leaf, group[0].Name, blockSubdir(p.id)))
+		if blockSubdir(p.id) != subdir {
+			s.reportCorruptReplica(v, dfs.Block{ID: p.id}, fmt.Errorf("blockstore: %s/%s is not in its directory %s", subdir, group[0].Name, blockSubdir(p.id)))
 			continue
 		}
-		if s.addReplicaIfMetaSizeMatches(v, group, suspects, mu) {
+		if s.addReplicaIfMetaSizeMatches(v, group, suspects, suspectsMu) {
 			continue
 		}
-		mu.Lock()
+		suspectsMu.Lock()
 		for _, e := range group {
 			indexFileByBlockID(suspects, e, inFinalized)
 		}
-		mu.Unlock()
+		suspectsMu.Unlock()
 	}
 	return nil
 }
@@ -204,27 +204,27 @@ func isFileOfBlock(name string, id dfs.BlockID) bool {
 
 // addReplicaIfMetaSizeMatches loads a finalized replica if the block has exactly one data file and
 // one meta file, and the meta file has the right size for the data. It reports whether that is so.
-func (s *Store) addReplicaIfMetaSizeMatches(v *volume, group []vfs.Entry, suspects map[dfs.BlockID]*blockFiles, mu *sync.Mutex) bool {
-	if len(group) != 2 {
+func (s *Store) addReplicaIfMetaSizeMatches(v *volume, filesOfBlock []vfs.Entry, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex) bool {
+	if len(filesOfBlock) != 2 {
 		return false
 	}
-	a, b := parseBlockFileName(group[0].Name), parseBlockFileName(group[1].Name)
+	a, b := parseBlockFileName(filesOfBlock[0].Name), parseBlockFileName(filesOfBlock[1].Name)
 	if a.kind != dataFile || b.kind != metaFile {
 		return false
 	}
-	mu.Lock()
+	suspectsMu.Lock()
 	_, known := suspects[a.id]
-	mu.Unlock()
-	if known || group[1].Size != dataAndMetaFileSize(group[0].Size)-group[0].Size {
+	suspectsMu.Unlock()
+	if known || filesOfBlock[1].Size != dataAndMetaFileSize(filesOfBlock[0].Size)-filesOfBlock[0].Size {
 		return false
 	}
-	s.addFinalizedReplica(v, a.id, b.genStamp, group[0].Size, false)
+	s.addFinalizedReplica(v, a.id, b.genStamp, filesOfBlock[0].Size, false)
 	return true
 }
 
 // addFinalizedReplica adds a finalized replica to the replica map, unless another volume has a
 // replica of the block that takes precedence, such as one with a newer generation stamp.
-func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenStamp, length int64, bad bool) {
+func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenStamp, length int64, corrupt bool) {
 	s.duplicatesMu.Lock()
 	defer s.duplicatesMu.Unlock()
 	if !s.resolveDuplicateReplicaLocked(v, id, genStamp, dfs.ReplicaFinalized, length) {
@@ -232,7 +232,7 @@ func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenS
 	}
 	sh := s.shardForBlock(id)
 	sh.mu.Lock()
-	sh.final[id] = finalizedEntry{genStamp: genStamp, length: length, vol: v.index, corrupt: bad}
+	sh.final[id] = finalizedEntry{genStamp: genStamp, length: length, vol: v.index, corrupt: corrupt}
 	sh.mu.Unlock()
 	v.replicas.Add(1)
 	v.used.Add(dataAndMetaFileSize(length))
@@ -279,13 +279,13 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 // isDuplicateReplicaNewer reports whether v's copy of a finalized replica was written later than
 // the copy already loaded. The later copy is preferred, because it replaced a copy that was offline
 // or corrupt. Comparing checksums instead would take hours for a whole disk.
-func (s *Store) isDuplicateReplicaNewer(v *volume, than Replica) bool {
-	duplicate, err := v.fs.Stat(v.dataPath(than.Block.ID, inFinalized))
-	held := s.findHealthyVolumeOfReplica(than)
+func (s *Store) isDuplicateReplicaNewer(v *volume, loaded Replica) bool {
+	duplicate, err := v.fs.Stat(v.dataPath(loaded.Block.ID, inFinalized))
+	held := s.findHealthyVolumeOfReplica(loaded)
 	if err != nil || held == nil {
 		return false
 	}
-	other, err := held.fs.Stat(held.dataPath(than.Block.ID, inFinalized))
+	other, err := held.fs.Stat(held.dataPath(loaded.Block.ID, inFinalized))
 	return err != nil || duplicate.ModTime.After(other.ModTime)
 }
 
@@ -351,8 +351,8 @@ func (f *blockFiles) indexOfNewestMetaFile() int {
 }
 
 // validateMetaFileSize returns an error if a meta file's size does not fit its data file's size.
-func (v *volume) validateMetaFileSize(id dfs.BlockID, m metaFileInfo, size int64) error {
-	if m.size == dataAndMetaFileSize(size)-size {
+func (v *volume) validateMetaFileSize(id dfs.BlockID, m metaFileInfo, dataSize int64) error {
+	if m.size == dataAndMetaFileSize(dataSize)-dataSize {
 		return nil
 	}
 	h, err := vfs.ReadFile(v.fs, v.metaPath(id, m.genStamp, m.dir), 1<<40)
@@ -360,8 +360,8 @@ func (v *volume) validateMetaFileSize(id dfs.BlockID, m metaFileInfo, size int64
 		return err
 	}
 	sum, err := parseMetaHeader(h)
-	if err == nil && sum.metaFileSize(size) != m.size {
-		err = fmt.Errorf("blockstore: %s has %d bytes and checksums of %d chunks of %d bytes", id, size, (m.size-metaHeaderSize)/checksumSize, sum.chunk)
+	if err == nil && sum.metaFileSize(dataSize) != m.size {
+		err = fmt.Errorf("blockstore: %s has %d bytes and checksums of %d chunks of %d bytes", id, dataSize, (m.size-metaHeaderSize)/checksumSize, sum.chunk)
 	}
 	return err
 }
@@ -406,17 +406,17 @@ func (v *volume) removePartialChunkChecksumFile(f *blockFiles) error {
 //
 //	finalized/ has stamp 6, 800 bytes     deleted: the replica contains them
 //	finalized/ has stamp 6, 2000 bytes    quarantined: bytes 900 to 2000 may be unique
-func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, best int, dataAt replicaDir, verified int64) error {
+func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, keepMetaIndex int, dataDir replicaDir, verifiedLen int64) error {
 	discard := func(size int64, name string) error {
-		if size <= verified {
+		if size <= verifiedLen {
 			return v.fs.Remove(name)
 		}
 		return v.quarantineFile(name)
 	}
-	other := inFinalized + inRBW - dataAt
+	other := inFinalized + inRBW - dataDir
 	size := f.data[other]
 	for i, m := range f.metas {
-		if i == best {
+		if i == keepMetaIndex {
 			continue
 		}
 		if err := discard(size, v.metaPath(f.id, m.genStamp, m.dir)); err != nil {
@@ -428,7 +428,7 @@ func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, best int, d
 			return err
 		}
 	}
-	if dataAt == inFinalized {
+	if dataDir == inFinalized {
 		return v.removePartialChunkChecksumFile(f)
 	}
 	return nil
@@ -436,21 +436,21 @@ func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, best int, d
 
 // reportIfReplicaEndFailsChecksum calls Config.OnTruncated for an unfinalized replica whose files
 // extend past the last byte that matches its checksum.
-func (s *Store) reportIfReplicaEndFailsChecksum(r *replica, size, sums int64) {
-	r.cut = size > r.written || sums > r.sum.chunkCount(r.written)
+func (s *Store) reportIfReplicaEndFailsChecksum(r *replica, dataFileSize, numChecksums int64) {
+	r.cut = dataFileSize > r.written || numChecksums > r.sum.chunkCount(r.written)
 	if s.cfg.OnTruncated == nil || !r.cut {
 		return
 	}
 	bad := CorruptReplica{Block: dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.written}, Storage: r.vol.storage,
-		Err: fmt.Errorf("blockstore: %s: only %d bytes match their checksums; the replica has %d bytes and checksums of %d chunks", r.vol.dataPath(r.id, inRBW), r.written, size, sums)}
+		Err: fmt.Errorf("blockstore: %s: only %d bytes match their checksums; the replica has %d bytes and checksums of %d chunks", r.vol.dataPath(r.id, inRBW), r.written, dataFileSize, numChecksums)}
 	s.notifier.enqueueCallback(func() { s.cfg.OnTruncated(bad) })
 }
 
 // recoverRBW loads a replica found in rbw/ at startup as RWR (waiting for recovery), up to its last
 // valid checksum. If a crash left one of its files in finalized/, that file is moved back first.
-func (s *Store) recoverRBW(v *volume, f *blockFiles, best int, dataAt replicaDir) error {
-	m := f.metas[best]
-	if dataAt == inFinalized {
+func (s *Store) recoverRBW(v *volume, f *blockFiles, metaIndex int, dataDir replicaDir) error {
+	m := f.metas[metaIndex]
+	if dataDir == inFinalized {
 		if err := v.fs.Rename(v.dataPath(f.id, inFinalized), v.dataPath(f.id, inRBW)); err != nil {
 			return err
 		}
@@ -461,7 +461,7 @@ func (s *Store) recoverRBW(v *volume, f *blockFiles, best int, dataAt replicaDir
 			return err
 		}
 	}
-	if dataAt == inFinalized || m.dir == inFinalized {
+	if dataDir == inFinalized || m.dir == inFinalized {
 		if err := v.fs.SyncDir(v.pool + "/rbw"); err != nil {
 			return err
 		}
@@ -477,7 +477,7 @@ func (s *Store) recoverRBW(v *volume, f *blockFiles, best int, dataAt replicaDir
 		return s.quarantineUnpairedBlockFiles(v, f) // the meta file has no valid header, so the replica was never synced
 	}
 	s.reportIfReplicaEndFailsChecksum(r, f.data[inRBW], (m.size-metaHeaderSize)/checksumSize)
-	if err := s.removeOutdatedReplicaFiles(v, f, best, inRBW, r.written); err != nil {
+	if err := s.removeOutdatedReplicaFiles(v, f, metaIndex, inRBW, r.written); err != nil {
 		return err
 	}
 	s.duplicatesMu.Lock()

@@ -35,8 +35,8 @@ type chunkChecksummer struct {
 	table *crc32.Table
 }
 
-func newChunkChecksummer(kind dfs.ChecksumType, chunk int) (chunkChecksummer, error) {
-	c := chunkChecksummer{kind: kind, chunk: int64(chunk)}
+func newChunkChecksummer(kind dfs.ChecksumType, chunkSize int) (chunkChecksummer, error) {
+	c := chunkChecksummer{kind: kind, chunk: int64(chunkSize)}
 	switch kind {
 	case dfs.ChecksumCRC32:
 		c.table = crc32.IEEETable
@@ -45,8 +45,8 @@ func newChunkChecksummer(kind dfs.ChecksumType, chunk int) (chunkChecksummer, er
 	default:
 		return c, dfs.Errorf(dfs.Unsupported, "checksum type %d is not supported", kind)
 	}
-	if chunk < 1 || chunk > maxChunkSize {
-		return c, dfs.Errorf(dfs.IllegalArgument, "%d bytes per checksum, must be 1 to %d", chunk, maxChunkSize)
+	if chunkSize < 1 || chunkSize > maxChunkSize {
+		return c, dfs.Errorf(dfs.IllegalArgument, "%d bytes per checksum, must be 1 to %d", chunkSize, maxChunkSize)
 	}
 	return c, nil
 }

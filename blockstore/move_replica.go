@@ -26,7 +26,7 @@ const moveBufferSize = 128 << 10
 // The copy is written under a temporary block ID, so the block can be read, appended to or deleted
 // meanwhile. If the replica changes, Move discards the copy and fails
 // (TestMoveAbortsIfReplicaChanges).
-func (s *Store) Move(ctx context.Context, o MoveOptions) (x Replica, from string, err error) {
+func (s *Store) Move(ctx context.Context, o MoveOptions) (moved Replica, sourceStorageID string, err error) {
 	old, ok := s.Get(o.Block.ID)
 	switch {
 	case !ok || old.State == dfs.ReplicaTemporary:
@@ -57,10 +57,10 @@ func (s *Store) Move(ctx context.Context, o MoveOptions) (x Replica, from string
 	if err := copyReplica(ctx, w, r, o.Throttle); err != nil {
 		return Replica{}, "", errors.Join(err, w.Close())
 	}
-	if x, err = w.finalizeMovedReplica(old); err != nil {
+	if moved, err = w.finalizeMovedReplica(old); err != nil {
 		return Replica{}, "", errors.Join(err, w.Close())
 	}
-	return x, old.Storage, nil
+	return moved, old.Storage, nil
 }
 
 func (s *Store) storageType(r Replica) dfs.StorageType {
@@ -103,7 +103,7 @@ func copyReplica(ctx context.Context, w *Writer, r *Reader, throttle func(contex
 // After a crash at any point, startup finds one or both. The old names are durably removed before
 // the new replica can change, so a power failure cannot resurrect an old version beside a newer
 // one.
-func (w *Writer) finalizeMovedReplica(was Replica) (Replica, error) {
+func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 	r, s := w.r, w.s
 	r.io.Lock()
 	err := w.checkStillWritableLocked()
@@ -119,10 +119,10 @@ func (w *Writer) finalizeMovedReplica(was Replica) (Replica, error) {
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
-	if x := old.info(); x != was {
+	if x := old.info(); x != original {
 		s.unlockReplica(old)
 		s.unlockReplica(r)
-		return Replica{}, illegalStatef("Replica %v changed while it was being moved", was.Block)
+		return Replica{}, illegalStatef("Replica %v changed while it was being moved", original.Block)
 	}
 	to := &replica{id: old.id, vol: r.vol, onDisk: onDisk{dir: inFinalized, sum: r.sum, written: r.written},
 		status: status{genStamp: r.genStamp, state: dfs.ReplicaFinalized, received: r.written, acked: r.written}}
@@ -160,12 +160,12 @@ func (w *Writer) finalizeMovedReplica(was Replica) (Replica, error) {
 
 // replaceReplicaWithMovedCopyLocked replaces a moved replica with its copy in the replica map. The
 // caller must hold the io locks of both. If the source volume has failed, the copy is simply added.
-func (s *Store) replaceReplicaWithMovedCopyLocked(old, to *replica) error {
-	sh := s.shardForBlock(to.id)
+func (s *Store) replaceReplicaWithMovedCopyLocked(old, moved *replica) error {
+	sh := s.shardForBlock(moved.id)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if err := to.vol.failureCause(); err != nil {
-		return &dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: to.vol.name, Err: err}
+	if err := moved.vol.failureCause(); err != nil {
+		return &dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: moved.vol.name, Err: err}
 	}
 	old.mu.Lock()
 	defer old.mu.Unlock()
@@ -173,8 +173,8 @@ func (s *Store) replaceReplicaWithMovedCopyLocked(old, to *replica) error {
 		old.removed = true
 		old.vol.replicas.Add(-1)
 	}
-	sh.active[to.id] = to
-	to.vol.replicas.Add(1)
+	sh.active[moved.id] = moved
+	moved.vol.replicas.Add(1)
 	return nil
 }
 

@@ -25,8 +25,8 @@ func optionsForMoveToArchive(b dfs.Block) MoveOptions {
 }
 
 // writeBlockToDiskTier writes a block to the DISK volume, bypassing round-robin selection.
-func writeBlockToDiskTier(t *testing.T, s *Store, id, stamp uint64, data []byte) Replica {
-	w, err := s.Create(CreateOptions{Block: testBlock(id, stamp), Type: dfs.StorageDisk, Expected: int64(len(data))})
+func writeBlockToDiskTier(t *testing.T, s *Store, id, genStamp uint64, data []byte) Replica {
+	w, err := s.Create(CreateOptions{Block: testBlock(id, genStamp), Type: dfs.StorageDisk, Expected: int64(len(data))})
 	require.NoError(t, err)
 	require.NoError(t, writePackets(w, data, 0, 2048))
 	x, err := w.Finalize()

@@ -39,14 +39,14 @@ type tail struct {
 
 const tailSize = 16
 
-func encodePartialChunkChecksum(chunk int64, crc uint32) (b [tailSize]byte) {
-	binary.BigEndian.PutUint64(b[:], uint64(chunk))
+func encodePartialChunkChecksum(chunkIndex int64, crc uint32) (b [tailSize]byte) {
+	binary.BigEndian.PutUint64(b[:], uint64(chunkIndex))
 	binary.BigEndian.PutUint32(b[8:], crc)
 	binary.BigEndian.PutUint32(b[12:], crc32.Checksum(b[:12], dfs.Castagnoli))
 	return b
 }
 
-func decodePartialChunkChecksum(b []byte) (chunk int64, crc uint32, ok bool) {
+func decodePartialChunkChecksum(b []byte) (chunkIndex int64, crc uint32, ok bool) {
 	if len(b) != tailSize || crc32.Checksum(b[:12], dfs.Castagnoli) != binary.BigEndian.Uint32(b[12:]) {
 		return 0, 0, false
 	}
@@ -88,10 +88,10 @@ func (r *replica) commitPartialChunkChecksumLocked() error {
 	return nil
 }
 
-func (r *replica) writeChunkChecksumLocked(chunk int64, crc uint32) error {
+func (r *replica) writeChunkChecksumLocked(chunkIndex int64, crc uint32) error {
 	var b [checksumSize]byte
 	putChunkChecksum(b[:], 0, crc)
-	_, err := r.meta.WriteAt(b[:], metaHeaderSize+checksumSize*chunk)
+	_, err := r.meta.WriteAt(b[:], metaHeaderSize+checksumSize*chunkIndex)
 	return err
 }
 
@@ -116,7 +116,7 @@ func (r *replica) removePartialChunkChecksumFileLocked() {
 
 // readPartialChunkChecksumFile reads the unsynced checksum of a partial chunk from a replica's
 // .tail file. It returns false if the file is missing or invalid.
-func (v *volume) readPartialChunkChecksumFile(id dfs.BlockID) (chunk int64, crc uint32, ok bool, err error) {
+func (v *volume) readPartialChunkChecksumFile(id dfs.BlockID) (chunkIndex int64, crc uint32, ok bool, err error) {
 	b, err := vfs.ReadFile(v.fs, v.partialChunkChecksumFilePath(id), 1<<10)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, 0, false, nil
@@ -124,6 +124,6 @@ func (v *volume) readPartialChunkChecksumFile(id dfs.BlockID) (chunk int64, crc 
 	if err != nil {
 		return 0, 0, false, err
 	}
-	chunk, crc, ok = decodePartialChunkChecksum(b)
-	return chunk, crc, ok, nil
+	chunkIndex, crc, ok = decodePartialChunkChecksum(b)
+	return chunkIndex, crc, ok, nil
 }

@@ -305,7 +305,7 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 //	1. sync data, write checksum 1 of "chu"         chunk 1 matches up to "chu"
 //	2. sync checksums, truncate data                as before, or exactly
 //	3. truncate checksums                           they are no longer needed
-func (r *replica) truncateFilesLocked(length int64, crc uint32) error {
+func (r *replica) truncateFilesLocked(length int64, lastChunkCRC uint32) error {
 	if err := r.data.Sync(); err != nil {
 		return err
 	}
@@ -315,7 +315,7 @@ func (r *replica) truncateFilesLocked(length int64, crc uint32) error {
 		}
 	}
 	if length%r.sum.chunk != 0 {
-		if err := r.writeChunkChecksumLocked(length/r.sum.chunk, crc); err != nil {
+		if err := r.writeChunkChecksumLocked(length/r.sum.chunk, lastChunkCRC); err != nil {
 			return err
 		}
 	}

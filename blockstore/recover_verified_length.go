@@ -115,11 +115,11 @@ func (p *lengthVerifier) countChunksThroughPartialChunk() int64 {
 // verifyChunk adds the verified part of a chunk to the replica's length and reports whether to
 // continue with the next chunk. A chunk that has grown since the last sync may match either of two
 // checksums: the synced one in the meta file, or the newer one in the replica's .tail file.
-func (p *lengthVerifier) verifyChunk(chunk []byte, index int64, stored uint32) bool {
+func (p *lengthVerifier) verifyChunk(chunk []byte, index int64, metaFileCRC uint32) bool {
 	r := p.r
 	crc := r.sum.computeCRC(chunk)
 	full := int64(len(chunk)) == r.sum.chunk
-	if crc == stored {
+	if crc == metaFileCRC {
 		r.written += int64(len(chunk))
 		r.partial = 0
 		if !full {
@@ -127,7 +127,7 @@ func (p *lengthVerifier) verifyChunk(chunk []byte, index int64, stored uint32) b
 		}
 		return full
 	}
-	candidates := []uint32{stored}
+	candidates := []uint32{metaFileCRC}
 	if p.hasTail && index == p.tailChunk {
 		candidates = append(candidates, p.tailCRC)
 		r.tail.dirty = true
@@ -156,15 +156,15 @@ func (p *lengthVerifier) verifyChunk(chunk []byte, index int64, stored uint32) b
 //
 // A chunk is at most 1 MiB and usually 512 bytes. With 512 lengths, the chance of a false match is
 // one in 8 million.
-func longestPrefixMatchingChecksum(sum chunkChecksummer, chunk []byte, candidates []uint32) (n, which int) {
+func longestPrefixMatchingChecksum(sum chunkChecksummer, chunk []byte, candidates []uint32) (prefixLen, matchIndex int) {
 	crc := uint32(0)
 	for i := range chunk {
 		crc = sum.extendCRC(crc, chunk[i:i+1])
 		for c, want := range candidates {
 			if crc == want {
-				n, which = i+1, c
+				prefixLen, matchIndex = i+1, c
 			}
 		}
 	}
-	return n, which
+	return prefixLen, matchIndex
 }

@@ -189,9 +189,9 @@ func (r *replica) closeFilesLocked() {
 
 // updateSpaceUsageLocked charges the replica's length to its volume and reserves space for the rest
 // of the expected block size, so that a volume never accepts more blocks than it can hold.
-func (r *replica) updateSpaceUsageLocked(length, expected int64) {
+func (r *replica) updateSpaceUsageLocked(length, expectedLength int64) {
 	size := dataAndMetaFileSize(length)
-	reserved := max(0, dataAndMetaFileSize(expected)-size)
+	reserved := max(0, dataAndMetaFileSize(expectedLength)-size)
 	r.vol.used.Add(size - r.usedBytes)
 	r.vol.reservedForWrites.Add(reserved - r.reservedBytes)
 	r.usedBytes, r.reservedBytes = size, reserved

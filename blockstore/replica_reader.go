@@ -73,9 +73,9 @@ func (s *Store) OpenReader(ctx context.Context, o ReadOptions) (*Reader, error) 
 //
 // It retries if the replica's files are renamed during the open. The limit of 100 retries only
 // keeps a bug from looping forever.
-func (s *Store) openReader(ctx context.Context, o ReadOptions, exact bool) (*Reader, error) {
+func (s *Store) openReader(ctx context.Context, o ReadOptions, exactEnd bool) (*Reader, error) {
 	for tries := 0; ; tries++ {
-		rd, wait, err := s.tryOpenReader(o, exact)
+		rd, wait, err := s.tryOpenReader(o, exactEnd)
 		switch {
 		case wait != nil:
 			select {
@@ -93,14 +93,14 @@ func (s *Store) openReader(ctx context.Context, o ReadOptions, exact bool) (*Rea
 // tryOpenReader makes one attempt to open a reader. If the data is not written yet, it returns a
 // channel to wait on and the error to use if the caller gives up. To avoid I/O under the shard
 // lock, it opens the files unlocked and then checks that the replica has not changed.
-func (s *Store) tryOpenReader(o ReadOptions, exact bool) (*Reader, <-chan struct{}, error) {
+func (s *Store) tryOpenReader(o ReadOptions, exactEnd bool) (*Reader, <-chan struct{}, error) {
 	sh := s.shardForBlock(o.Block.ID)
 	sh.mu.RLock()
 	e, final := sh.final[o.Block.ID]
 	r := sh.active[o.Block.ID]
 	sh.mu.RUnlock()
 	if final {
-		rd, err := s.openFinalizedReader(o, e, exact)
+		rd, err := s.openFinalizedReader(o, e, exactEnd)
 		sh.mu.RLock()
 		now, still := sh.final[o.Block.ID]
 		sh.mu.RUnlock()
@@ -118,10 +118,10 @@ func (s *Store) tryOpenReader(o ReadOptions, exact bool) (*Reader, <-chan struct
 	if r == nil {
 		return nil, nil, replicaNotFoundError(o.Block)
 	}
-	return s.openActiveReplicaReader(o, r, exact)
+	return s.openActiveReplicaReader(o, r, exactEnd)
 }
 
-func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exact bool) (*Reader, error) {
+func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exactEnd bool) (*Reader, error) {
 	x := e.info(s, o.Block.ID)
 	rd := &Reader{s: s, vol: s.volumes()[e.vol], replica: x, verify: o.Verify, last: checksumOverride{chunk: -1}, pending: checksumOverride{chunk: -1}}
 	if err := rd.checkGenStampAndRange(o); err != nil {
@@ -140,7 +140,7 @@ func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exact bool)
 		return nil, err
 	}
 	rd.cacheKey = e
-	if err := rd.setRange(o, x.Block.Length, exact); err != nil {
+	if err := rd.setRange(o, x.Block.Length, exactEnd); err != nil {
 		_ = rd.Close()
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exact bool)
 }
 
 // openActiveReplicaReader opens a replica that may be changing, under its io lock.
-func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exact bool) (*Reader, <-chan struct{}, error) {
+func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool) (*Reader, <-chan struct{}, error) {
 	r.io.Lock()
 	defer r.io.Unlock()
 	r.mu.Lock()
@@ -178,7 +178,7 @@ func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exact bool) (
 	if r.tail.dirty {
 		rd.pending = checksumOverride{r.tail.chunk, r.tail.crc}
 	}
-	if err := rd.setRange(o, max(x.Visible, o.Offset+o.Length), exact); err != nil {
+	if err := rd.setRange(o, max(x.Visible, o.Offset+o.Length), exactEnd); err != nil {
 		_ = rd.Close()
 		return nil, nil, err
 	}
@@ -222,11 +222,11 @@ func (r *Reader) openFiles(dir replicaDir) (err error) {
 
 // setRange sets the byte range to read, ending at limit at the latest. It computes the checksum of
 // a partial last chunk now, because an append could replace the stored checksum.
-func (r *Reader) setRange(o ReadOptions, limit int64, exact bool) error {
+func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
 	r.start = r.sum.alignDownToChunk(o.Offset)
 	r.next = r.start
 	r.end = o.Offset + o.Length
-	if !exact {
+	if !exactEnd {
 		r.end = min(limit, (r.end+r.sum.chunk-1)/r.sum.chunk*r.sum.chunk)
 	}
 	if r.end%r.sum.chunk == 0 || r.next == r.end {
@@ -298,21 +298,21 @@ func (r *Reader) Read(data, sums []byte) (int, error) {
 }
 
 // readChecksums fills sums with the checksums starting at the given chunk.
-func (r *Reader) readChecksums(sums []byte, chunk int64) error {
-	if n, err := r.meta.ReadAt(sums, metaHeaderSize+chunk*checksumSize); n < len(sums) {
+func (r *Reader) readChecksums(sums []byte, firstChunk int64) error {
+	if n, err := r.meta.ReadAt(sums, metaHeaderSize+firstChunk*checksumSize); n < len(sums) {
 		// A short read is not always an error: the checksum of an unsynced last chunk may exist
 		// only in the replica's .tail file.
 		if err != nil && err != io.EOF {
 			return r.classifyReadError(err)
 		}
 		clear(sums[n:])
-		missing := chunk + int64(n)/checksumSize
+		missing := firstChunk + int64(n)/checksumSize
 		if missing != r.pending.chunk && missing != r.last.chunk || n+checksumSize < len(sums) {
 			return r.shortReadError(missing*r.sum.chunk, err)
 		}
 	}
 	for _, o := range [2]checksumOverride{r.pending, r.last} {
-		if i := o.chunk - chunk; o.chunk >= 0 && i >= 0 && i < int64(len(sums)/checksumSize) {
+		if i := o.chunk - firstChunk; o.chunk >= 0 && i >= 0 && i < int64(len(sums)/checksumSize) {
 			putChunkChecksum(sums, i, o.crc)
 		}
 	}
@@ -320,15 +320,15 @@ func (r *Reader) readChecksums(sums []byte, chunk int64) error {
 }
 
 // shortReadError returns the error for a file that ends too early.
-func (r *Reader) shortReadError(at int64, err error) error {
+func (r *Reader) shortReadError(offset int64, err error) error {
 	if err != nil && err != io.EOF {
 		return r.classifyReadError(err)
 	}
-	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "%v ends at %d of %d bytes", r.replica.Block, at, r.replica.Block.Length))
+	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "%v ends at %d of %d bytes", r.replica.Block, offset, r.replica.Block.Length))
 }
 
-func (r *Reader) checksumError(at int64) error {
-	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "Checksum error in %v at offset %d", r.replica.Block, at))
+func (r *Reader) checksumError(offset int64) error {
+	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "Checksum error in %v at offset %d", r.replica.Block, offset))
 }
 
 // classifyReadError maps a read error to the error to return. If the replica has changed since it
@@ -361,19 +361,19 @@ func (r *Reader) hasReplicaChangedSinceOpen() bool {
 
 // markReplicaCorruptIfUnchanged marks a finalized replica as corrupt and reports it, unless the
 // replica has changed since it was read. It returns whether the replica was marked.
-func (s *Store) markReplicaCorruptIfUnchanged(x Replica, err error) bool {
-	sh := s.shardForBlock(x.Block.ID)
+func (s *Store) markReplicaCorruptIfUnchanged(asRead Replica, cause error) bool {
+	sh := s.shardForBlock(asRead.Block.ID)
 	sh.mu.Lock()
-	e, ok := sh.final[x.Block.ID]
-	same := ok && e.genStamp == x.Block.GenStamp && e.length == x.Block.Length && s.volumes()[e.vol].storage == x.Storage
+	e, ok := sh.final[asRead.Block.ID]
+	same := ok && e.genStamp == asRead.Block.GenStamp && e.length == asRead.Block.Length && s.volumes()[e.vol].storage == asRead.Storage
 	if same {
 		e.corrupt = true
-		sh.final[x.Block.ID] = e
+		sh.final[asRead.Block.ID] = e
 	}
 	sh.mu.Unlock()
 	if same {
-		s.scheduleCorruptMarkerUpdate(s.volumes()[e.vol], x.Block.ID)
-		s.reportCorruptReplica(s.volumes()[e.vol], x.Block, err)
+		s.scheduleCorruptMarkerUpdate(s.volumes()[e.vol], asRead.Block.ID)
+		s.reportCorruptReplica(s.volumes()[e.vol], asRead.Block, cause)
 	}
 	return same
 }

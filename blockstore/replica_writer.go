@@ -180,8 +180,8 @@ func (r *replica) createFile(name string) (vfs.File, error) {
 }
 
 // attachWriter returns a new writer for a replica whose files are open, and unlocks replica.io.
-func (s *Store) attachWriter(r *replica, expected int64) *Writer {
-	w := &Writer{s: s, r: r, expected: max(expected, r.written), stopped: make(chan struct{})}
+func (s *Store) attachWriter(r *replica, expectedLength int64) *Writer {
+	w := &Writer{s: s, r: r, expected: max(expectedLength, r.written), stopped: make(chan struct{})}
 	r.updateSpaceUsageLocked(r.written, w.expected)
 	r.mu.Lock()
 	r.stopWriterLocked()

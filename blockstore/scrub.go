@@ -56,15 +56,15 @@ func (s *Store) openReplicaForVerification(ctx context.Context, id dfs.BlockID) 
 }
 
 // readToEnd reads and discards the remaining bytes. It calls throttle, if not nil, for each read.
-func (r *Reader) readToEnd(ctx context.Context, buf []byte, wait func(context.Context, int) error) error {
+func (r *Reader) readToEnd(ctx context.Context, buf []byte, throttle func(context.Context, int) error) error {
 	if r.sum.chunk > int64(len(buf)) {
 		buf = make([]byte, r.sum.chunk)
 	}
 	buf = buf[:r.sum.alignDownToChunk(int64(len(buf)))]
 	for {
 		err := ctx.Err()
-		if wait != nil {
-			err = wait(ctx, int(min(int64(len(buf)), r.end-r.next)))
+		if throttle != nil {
+			err = throttle(ctx, int(min(int64(len(buf)), r.end-r.next)))
 		}
 		if err != nil {
 			return &dfs.Error{Kind: dfs.Canceled, Op: "verify", Err: err}
@@ -90,7 +90,7 @@ type redundantFS interface {
 
 // Scrub verifies the finalized replicas of all volumes once, sequentially. See Scrubber.Verify. An
 // error means that the scrub stopped early.
-func (s *Store) Scrub(ctx context.Context, wait func(ctx context.Context, bytes int) error) (ScrubStats, error) {
+func (s *Store) Scrub(ctx context.Context, throttle func(ctx context.Context, bytes int) error) (ScrubStats, error) {
 	var total ScrubStats
 	for _, v := range s.volumes() {
 		if v.failureCause() != nil {
@@ -98,7 +98,7 @@ func (s *Store) Scrub(ctx context.Context, wait func(ctx context.Context, bytes 
 		}
 		sc := &Scrubber{s: s, v: v}
 		for _, id := range sc.ReplicasCreatedAfter(0) {
-			st, err := sc.Verify(ctx, id, wait)
+			st, err := sc.Verify(ctx, id, throttle)
 			total.Add(st)
 			if err != nil {
 				return total, err
@@ -124,8 +124,8 @@ type Scrubber struct {
 }
 
 // Scrubber returns a Scrubber for the healthy volume with the given storage ID, or nil.
-func (s *Store) Scrubber(storage string) *Scrubber {
-	v := s.findHealthyVolumeOfReplica(Replica{Storage: storage})
+func (s *Store) Scrubber(storageID string) *Scrubber {
+	v := s.findHealthyVolumeOfReplica(Replica{Storage: storageID})
 	if v == nil {
 		return nil
 	}
@@ -140,13 +140,13 @@ func (sc *Scrubber) UsedBytes() int64 { return sc.v.used.Load() }
 
 // ReplicasCreatedAfter returns the block IDs of the volume's finalized replicas whose
 // dfs.BlockID.SequenceNumber is greater than sequenceNumber, oldest first.
-func (sc *Scrubber) ReplicasCreatedAfter(serial dfs.BlockID) []dfs.BlockID {
+func (sc *Scrubber) ReplicasCreatedAfter(sequenceNumber dfs.BlockID) []dfs.BlockID {
 	var ids []dfs.BlockID
 	for i := range sc.s.shards {
 		sh := &sc.s.shards[i]
 		sh.mu.RLock()
 		for id, e := range sh.final {
-			if e.vol == sc.v.index && id.SequenceNumber() > serial {
+			if e.vol == sc.v.index && id.SequenceNumber() > sequenceNumber {
 				ids = append(ids, id)
 			}
 		}
@@ -159,19 +159,19 @@ func (sc *Scrubber) ReplicasCreatedAfter(serial dfs.BlockID) []dfs.BlockID {
 // Verify checks a replica against its checksums and, on a RAID-5 volume, against its parity. It
 // calls throttle, if not nil, for each read. Corruption is passed to OnCorrupt and counted in the
 // result; only errors from ctx or throttle are returned.
-func (sc *Scrubber) Verify(ctx context.Context, id dfs.BlockID, wait func(context.Context, int) error) (ScrubStats, error) {
+func (sc *Scrubber) Verify(ctx context.Context, id dfs.BlockID, throttle func(context.Context, int) error) (ScrubStats, error) {
 	if sc.buf == nil {
 		sc.buf = make([]byte, scrubBufferSize)
 	}
 	var st ScrubStats
 	r, err := sc.s.openReplicaForVerification(ctx, id)
 	if err == nil {
-		err = r.readToEnd(ctx, sc.buf, wait)
+		err = r.readToEnd(ctx, sc.buf, throttle)
 		st.Bytes = r.next
 		_ = r.Close() // closing read-only files cannot lose data
 	}
 	if err == nil {
-		err = r.vol.verifyReplicaRAIDParity(ctx, r.replica.Block, wait)
+		err = r.vol.verifyReplicaRAIDParity(ctx, r.replica.Block, throttle)
 	}
 	switch {
 	case err == nil:
@@ -188,13 +188,13 @@ func (sc *Scrubber) Verify(ctx context.Context, id dfs.BlockID, wait func(contex
 
 // verifyReplicaRAIDParity checks the parity of a replica's files if the volume is a RAID-5 array.
 // The array repairs and reports corruption itself, so the only error returned is cancellation.
-func (v *volume) verifyReplicaRAIDParity(ctx context.Context, b dfs.Block, wait func(context.Context, int) error) error {
+func (v *volume) verifyReplicaRAIDParity(ctx context.Context, b dfs.Block, throttle func(context.Context, int) error) error {
 	redundant, ok := v.fs.(redundantFS)
 	if !ok {
 		return nil
 	}
 	for _, name := range []string{v.dataPath(b.ID, inFinalized), v.metaPath(b.ID, b.GenStamp, inFinalized)} {
-		err := redundant.VerifyFile(ctx, name, wait)
+		err := redundant.VerifyFile(ctx, name, throttle)
 		if err != nil && ctx.Err() != nil {
 			return &dfs.Error{Kind: dfs.Canceled, Op: "verify", Err: err}
 		}

@@ -10,7 +10,7 @@ import (
 
 // CanSendDirect reports whether data can be sent to the connection without copying it through this
 // process. If so, PeekChecksums and Send are faster than Read; otherwise they are slower.
-func (r *Reader) CanSendDirect(to net.Conn) bool { return !r.verify && vfs.CanSendfile(to, r.data) }
+func (r *Reader) CanSendDirect(conn net.Conn) bool { return !r.verify && vfs.CanSendfile(conn, r.data) }
 
 // PeekChecksums fills sums with the checksums of the next chunks, four bytes each. It does not
 // advance the reader; Send does.
@@ -18,11 +18,11 @@ func (r *Reader) PeekChecksums(sums []byte) error { return r.readChecksums(sums,
 
 // Send writes the next n bytes to the connection and advances the reader. Except at the end, n must
 // be a multiple of the chunk size. See CanSendDirect.
-func (r *Reader) Send(to net.Conn, n int64) error {
+func (r *Reader) Send(conn net.Conn, n int64) error {
 	if n > r.end-r.next || n%r.sum.chunk != 0 && r.next+n != r.end {
 		return dfs.Errorf(dfs.IllegalArgument, "cannot send %d bytes from %d starting at %d, with chunks of %d", n, r.next, r.end, r.sum.chunk)
 	}
-	sent := vfs.Sendfile(to, r.data, r.next, n)
+	sent := vfs.Sendfile(conn, r.data, r.next, n)
 	r.next += sent
 	n -= sent
 	if n == 0 {
@@ -35,7 +35,7 @@ func (r *Reader) Send(to net.Conn, n int64) error {
 		}
 		return r.shortReadError(r.next+int64(got), err)
 	}
-	if _, err := to.Write(rest); err != nil {
+	if _, err := conn.Write(rest); err != nil {
 		return err
 	}
 	r.next += n

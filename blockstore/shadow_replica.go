@@ -95,20 +95,20 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, replace bool
 }
 
 // renameReplacementFiles durably renames a replacement replica's files to the block's real names.
-func renameReplacementFiles(r, to *replica) error {
-	v := r.vol
-	if err := v.createFinalizedDirIfMissing(to.id); err != nil {
+func renameReplacementFiles(shadow, final *replica) error {
+	v := shadow.vol
+	if err := v.createFinalizedDirIfMissing(final.id); err != nil {
 		return err
 	}
-	if err := v.fs.Rename(r.metaPath(), to.metaPath()); err != nil {
+	if err := v.fs.Rename(shadow.metaPath(), final.metaPath()); err != nil {
 		return err
 	}
-	if err := v.fs.Rename(r.dataPath(), to.dataPath()); err != nil {
+	if err := v.fs.Rename(shadow.dataPath(), final.dataPath()); err != nil {
 		return err
 	}
-	if err := v.fs.SyncDir(v.replicaDirPath(to.id, inFinalized)); err != nil {
+	if err := v.fs.SyncDir(v.replicaDirPath(final.id, inFinalized)); err != nil {
 		return err
 	}
-	to.dirSynced = true
+	final.dirSynced = true
 	return nil
 }

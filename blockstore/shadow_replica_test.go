@@ -11,8 +11,8 @@ import (
 	"redoubt/vfs"
 )
 
-func createReplacementReplica(s *Store, id, stamp uint64, replace bool) (*Writer, error) {
-	return s.Create(CreateOptions{Block: testBlock(id, stamp), Shadow: true, Replace: replace})
+func createReplacementReplica(s *Store, id, genStamp uint64, replaceHealthy bool) (*Writer, error) {
+	return s.Create(CreateOptions{Block: testBlock(id, genStamp), Shadow: true, Replace: replaceHealthy})
 }
 
 // corruptReplicaData flips a bit in a finalized replica's data file.

@@ -167,14 +167,14 @@ func (s *Store) Close() error {
 	return errors.Join(errs...)
 }
 
-func newVolume(index int, c VolumeConfig, store *Config) *volume {
+func newVolume(index int, c VolumeConfig, storeConfig *Config) *volume {
 	v := &volume{index: uint16(index), fs: c.FS, dir: c.Dir, name: c.Label(), storageType: cmp.Or(c.Type, dfs.StorageDisk), capacity: c.Capacity, err: c.Err}
 	if v.fs == nil {
-		v.fs = store.FS
+		v.fs = storeConfig.FS
 	}
-	v.reservation = Reservation{Bytes: store.Reserved}
-	if store.Reserve != nil {
-		v.reservation = store.Reserve(v.name, v.storageType)
+	v.reservation = Reservation{Bytes: storeConfig.Reserved}
+	if storeConfig.Reserve != nil {
+		v.reservation = storeConfig.Reserve(v.name, v.storageType)
 	}
 	return v
 }
@@ -226,14 +226,14 @@ func (s *Store) CheckUsable() error {
 
 // CheckFailedVolumes returns an error if more volumes have failed than are tolerated; failed holds
 // one error per failed volume. If tolerated is negative, one working volume is enough.
-func CheckFailedVolumes(failed []error, volumes, tolerated int) error {
+func CheckFailedVolumes(failed []error, numVolumes, tolerated int) error {
 	if tolerated < 0 {
-		tolerated = volumes - 1
+		tolerated = numVolumes - 1
 	}
 	if len(failed) == 0 || len(failed) <= tolerated {
 		return nil
 	}
-	return fmt.Errorf("blockstore: %d of %d volumes failed: %w", len(failed), volumes, errors.Join(failed...))
+	return fmt.Errorf("blockstore: %d of %d volumes failed: %w", len(failed), numVolumes, errors.Join(failed...))
 }
 
 // failVolume marks a volume as failed and drops its replicas from the map. The failure is
@@ -291,9 +291,9 @@ func (s *Store) reportCorruptReplica(v *volume, b dfs.Block, err error) {
 
 // Replicas returns a volume's replicas for a full block report, sorted by block ID. It omits
 // temporary replicas. A replica under recovery has the state it had before recovery.
-func (s *Store) Replicas(storage string) []Replica {
+func (s *Store) Replicas(storageID string) []Replica {
 	vols := s.configuredVolumes()
-	i := slices.IndexFunc(vols, func(v *volume) bool { return v.storage == storage && storage != "" })
+	i := slices.IndexFunc(vols, func(v *volume) bool { return v.storage == storageID && storageID != "" })
 	if i < 0 {
 		return nil
 	}

@@ -74,14 +74,14 @@ func patternBytes(n int) []byte {
 	return b
 }
 
-func testBlock(id, stamp uint64) dfs.Block {
-	return dfs.Block{ID: dfs.BlockID(id), GenStamp: dfs.GenStamp(stamp)}
+func testBlock(id, genStamp uint64) dfs.Block {
+	return dfs.Block{ID: dfs.BlockID(id), GenStamp: dfs.GenStamp(genStamp)}
 }
 
 // writePackets writes data[from:] as a client does, in packets of at most packetSize bytes.
-func writePackets(w *Writer, data []byte, from, size int) error {
+func writePackets(w *Writer, data []byte, from, packetSize int) error {
 	for at := from; at < len(data); {
-		n := min(size, len(data)-at)
+		n := min(packetSize, len(data)-at)
 		if in := at % dfs.BytesPerChecksum; in != 0 {
 			n = min(n, dfs.BytesPerChecksum-in)
 		}
@@ -93,9 +93,9 @@ func writePackets(w *Writer, data []byte, from, size int) error {
 	return nil
 }
 
-func writeReplica(t testing.TB, s *Store, id, stamp uint64, data []byte) Replica {
+func writeReplica(t testing.TB, s *Store, id, genStamp uint64, data []byte) Replica {
 	t.Helper()
-	w, err := s.Create(CreateOptions{Block: testBlock(id, stamp), Expected: int64(len(data))})
+	w, err := s.Create(CreateOptions{Block: testBlock(id, genStamp), Expected: int64(len(data))})
 	require.NoError(t, err)
 	require.NoError(t, writePackets(w, data, 0, 2048))
 	x, err := w.Finalize()

@@ -349,6 +349,6 @@ func newUUID() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-func dataAndMetaFileSize(length int64) int64 {
-	return length + metaHeaderSize + checksumSize*((length+dfs.BytesPerChecksum-1)/dfs.BytesPerChecksum)
+func dataAndMetaFileSize(dataLength int64) int64 {
+	return dataLength + metaHeaderSize + checksumSize*((dataLength+dfs.BytesPerChecksum-1)/dfs.BytesPerChecksum)
 }

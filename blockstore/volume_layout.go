@@ -41,8 +41,8 @@ const (
 )
 
 // replicaDirPath returns the directory of a replica's files: rbw/, tmp/ or one under finalized/.
-func (v *volume) replicaDirPath(id dfs.BlockID, p replicaDir) string {
-	switch p {
+func (v *volume) replicaDirPath(id dfs.BlockID, dir replicaDir) string {
+	switch dir {
 	case inRBW:
 		return v.pool + "/rbw"
 	case inTmp:
@@ -57,12 +57,12 @@ func blockSubdir(id dfs.BlockID) string {
 	return "subdir" + strconv.Itoa(int(id>>16&31)) + "/subdir" + strconv.Itoa(int(id>>8&31))
 }
 
-func (v *volume) dataPath(id dfs.BlockID, p replicaDir) string {
-	return v.replicaDirPath(id, p) + "/" + id.String()
+func (v *volume) dataPath(id dfs.BlockID, dir replicaDir) string {
+	return v.replicaDirPath(id, dir) + "/" + id.String()
 }
 
-func (v *volume) metaPath(id dfs.BlockID, genStamp dfs.GenStamp, p replicaDir) string {
-	return v.replicaDirPath(id, p) + "/" + metaFileName(id, genStamp)
+func (v *volume) metaPath(id dfs.BlockID, genStamp dfs.GenStamp, dir replicaDir) string {
+	return v.replicaDirPath(id, dir) + "/" + metaFileName(id, genStamp)
 }
 
 func (v *volume) partialChunkChecksumFilePath(id dfs.BlockID) string {
@@ -157,4 +157,6 @@ func (p javaProperties) encode() []byte {
 	return []byte(b.String())
 }
 
-func blockPoolDir(dir, pool string) string { return path.Join(dir, "current", pool, "current") }
+func blockPoolDir(volumeDir, poolID string) string {
+	return path.Join(volumeDir, "current", poolID, "current")
+}

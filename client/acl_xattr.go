@@ -27,8 +27,8 @@ func (c *Client) ACLStatus(ctx context.Context, path string) (*dfs.ACLStatus, er
 	return st, nil
 }
 
-func (c *Client) changeACL(ctx context.Context, method, path string, spec []dfs.ACLEntry) error {
-	return c.names.callClientProtocol(ctx, method, &hdfspb.AclSpecRequest{Src: &path, AclSpec: hdfsconv.ACLToProto(spec)}, nil)
+func (c *Client) changeACL(ctx context.Context, rpcMethod, path string, spec []dfs.ACLEntry) error {
+	return c.names.callClientProtocol(ctx, rpcMethod, &hdfspb.AclSpecRequest{Src: &path, AclSpec: hdfsconv.ACLToProto(spec)}, nil)
 }
 
 // ModifyACL adds the entries in spec to a path's ACL, replacing any with the same scope, type and

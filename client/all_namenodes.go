@@ -18,15 +18,15 @@ type NameNodeResult struct {
 // ForEachNameNode runs call once per NameNode, with a client connected to only that NameNode. Use
 // it for per-NameNode state such as host lists, safe mode and checkpoints. The timeout limits each
 // call, in case a NameNode hangs; 0 means no limit.
-func (c *Client) ForEachNameNode(ctx context.Context, limit time.Duration, ask func(ctx context.Context, one *Client) error) []NameNodeResult {
+func (c *Client) ForEachNameNode(ctx context.Context, timeout time.Duration, call func(ctx context.Context, one *Client) error) []NameNodeResult {
 	list := make([]NameNodeResult, len(c.cfg.NameNodes))
 	for i, addr := range c.cfg.NameNodes {
-		list[i] = NameNodeResult{addr, c.callNameNodeWithTimeout(ctx, addr, limit, ask)}
+		list[i] = NameNodeResult{addr, c.callNameNodeWithTimeout(ctx, addr, timeout, call)}
 	}
 	return list
 }
 
-func (c *Client) callNameNodeWithTimeout(ctx context.Context, addr string, limit time.Duration, ask func(ctx context.Context, one *Client) error) error {
+func (c *Client) callNameNodeWithTimeout(ctx context.Context, addr string, timeout time.Duration, call func(ctx context.Context, one *Client) error) error {
 	cfg := c.cfg
 	cfg.NameNodes, cfg.FailFast = []string{addr}, true
 	one, err := Open(cfg)
@@ -35,14 +35,14 @@ func (c *Client) callNameNodeWithTimeout(ctx context.Context, addr string, limit
 	}
 	defer one.Close()
 	bounded := ctx
-	if limit > 0 {
+	if timeout > 0 {
 		var cancel context.CancelFunc
-		bounded, cancel = context.WithTimeout(ctx, limit)
+		bounded, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	err = ask(bounded, one)
+	err = call(bounded, one)
 	if err != nil && bounded.Err() != nil && ctx.Err() == nil {
-		return dfs.Errorf(dfs.Unavailable, "%s did not respond within %s", addr, limit)
+		return dfs.Errorf(dfs.Unavailable, "%s did not respond within %s", addr, timeout)
 	}
 	return err
 }

@@ -52,7 +52,7 @@ var errTooFewBlocks = errors.New("client: too few internal blocks")
 // If too few internal blocks are readable, it retries with only the first cell, because the
 // corruption might be in a later stripe. If that fails too, it retries as for a replicated block:
 // first the same DataNodes, and then, with backoff, locations fetched again from the NameNode.
-func (r *blockGroupReader) readStripeBatch(want byteRange, until int64) (*stripeBatch, error) {
+func (r *blockGroupReader) readStripeBatch(want byteRange, readAheadEnd int64) (*stripeBatch, error) {
 	f := r.f
 	group, err := f.locateBlockAtOffset(r.ctx, want.from)
 	if err != nil {
@@ -60,7 +60,7 @@ func (r *blockGroupReader) readStripeBatch(want byteRange, until int64) (*stripe
 	}
 	end := group.Offset + group.Length
 	b := f.ec.newStripeBatch(group.Offset, byteRange{want.from, min(want.to, end)})
-	if err = r.readStripesToleratingFailures(b, group, min(until, end)); err == errTooFewBlocks {
+	if err = r.readStripesToleratingFailures(b, group, min(readAheadEnd, end)); err == errTooFewBlocks {
 		b.to = b.cellEndOffset(b.from)
 		err = r.readStripesToleratingFailures(b, group, b.to)
 	}
@@ -84,13 +84,13 @@ func (r *blockGroupReader) readStripeBatch(want byteRange, until int64) (*stripe
 
 // prepareReadRetry forgets which DataNodes failed and, on later attempts, backs off and refreshes
 // the block locations. It returns the block group that contains file offset off.
-func (r *blockGroupReader) prepareReadRetry(round int, off int64, delays *backoff.Exponential) (*dfs.LocatedBlock, error) {
+func (r *blockGroupReader) prepareReadRetry(attempt int, off int64, delays *backoff.Exponential) (*dfs.LocatedBlock, error) {
 	r.f.clearFailedDatanodes()
 	clear(r.tried)
-	if round > 1 && backoff.Sleep(r.ctx, delays.NextBackOff()) != nil {
+	if attempt > 1 && backoff.Sleep(r.ctx, delays.NextBackOff()) != nil {
 		return nil, r.canceledError()
 	}
-	if round > 0 {
+	if attempt > 0 {
 		if err := r.f.refreshBlockLocations(r.ctx, off); err != nil {
 			return nil, err
 		}
@@ -143,10 +143,10 @@ func (r *blockGroupReader) missingBlockIndices(locations []int) (indices []int) 
 
 // planInternalBlockReads chooses the byte range still to be read from each internal block. It
 // returns errTooFewBlocks if too few internal blocks are readable.
-func (r *blockGroupReader) planInternalBlockReads(b *stripeBatch, locations []int, got []byteRange) (*readPlan, error) {
+func (r *blockGroupReader) planInternalBlockReads(b *stripeBatch, locations []int, alreadyRead []byteRange) (*readPlan, error) {
 	ec, p := r.f.ec, new(readPlan)
 	for index := range ec.Data {
-		if part := b.internalBlockRange(index); locations[index] >= 0 || part.isWithin(got[index]) {
+		if part := b.internalBlockRange(index); locations[index] >= 0 || part.isWithin(alreadyRead[index]) {
 			p.need[index] = part
 		} else {
 			p.lost, p.repair = append(p.lost, index), p.repair.union(part)
@@ -158,7 +158,7 @@ func (r *blockGroupReader) planInternalBlockReads(b *stripeBatch, locations []in
 	for index := 0; index < ec.TotalUnits() && len(p.sources) < ec.Data; index++ {
 		// An internal block that ends before the range to reconstruct counts as zeros and need not
 		// be read.
-		if part := r.clipRangeToInternalBlock(p.repair, index); !slices.Contains(p.lost, index) && (locations[index] >= 0 || part.isWithin(got[index])) {
+		if part := r.clipRangeToInternalBlock(p.repair, index); !slices.Contains(p.lost, index) && (locations[index] >= 0 || part.isWithin(alreadyRead[index])) {
 			p.sources, p.need[index] = append(p.sources, index), p.need[index].union(part)
 		}
 	}
@@ -174,7 +174,7 @@ func (r *blockGroupReader) clipRangeToInternalBlock(s byteRange, index int) byte
 
 // readStripesToleratingFailures reads a batch of stripes. Whenever an internal block fails, it
 // switches to other internal blocks, until the read succeeds or too few remain.
-func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *dfs.LocatedBlock, until int64) error {
+func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *dfs.LocatedBlock, readAheadEnd int64) error {
 	if r.group == nil || r.group.ID != group.ID {
 		r.close()
 		r.tried, r.cause = map[string]bool{}, nil
@@ -195,8 +195,8 @@ func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *
 			}
 			got[index] = need
 			ask := need
-			if until > b.to {
-				ask.to = max(ask.to, b.ec.InternalBlockLength(until-b.groupOffset, index))
+			if readAheadEnd > b.to {
+				ask.to = max(ask.to, b.ec.InternalBlockLength(readAheadEnd-b.groupOffset, index))
 			}
 			wg.Go(func() {
 				errs[index] = r.readers[index].readRange(r, locations[index], ask, b.internalBlockBuffer(index, need))
@@ -214,7 +214,7 @@ func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *
 
 // recordFailedInternalBlockReads records failed reads and reports corrupt internal blocks to the
 // NameNode. It reports whether all reads succeeded.
-func (r *blockGroupReader) recordFailedInternalBlockReads(errs []error, got []byteRange) bool {
+func (r *blockGroupReader) recordFailedInternalBlockReads(errs []error, alreadyRead []byteRange) bool {
 	ok := true
 	for index, err := range errs {
 		if err == nil {
@@ -222,7 +222,7 @@ func (r *blockGroupReader) recordFailedInternalBlockReads(errs []error, got []by
 		}
 		ok = false
 		failed := r.readers[index].block
-		got[index] = byteRange{}
+		alreadyRead[index] = byteRange{}
 		r.cause = err
 		r.tried[failed.Locs[0].Node.UUID] = true
 		r.f.markDatanodeFailed(failed.Locs[0].Node.UUID)
@@ -253,11 +253,11 @@ func (r *blockGroupReader) close() {
 // readRange fills p from an internal block, starting at streamRange.from. It reuses the open
 // DataNode stream if that can deliver those bytes. Otherwise it opens a new stream for all of
 // streamRange, which may extend beyond p.
-func (u *internalBlockReader) readRange(r *blockGroupReader, location int, ask byteRange, p []byte) (err error) {
-	if u.stream == nil || u.remaining.from != ask.from || u.remaining.to < ask.from+int64(len(p)) {
+func (u *internalBlockReader) readRange(r *blockGroupReader, locationIndex int, streamRange byteRange, p []byte) (err error) {
+	if u.stream == nil || u.remaining.from != streamRange.from || u.remaining.to < streamRange.from+int64(len(p)) {
 		u.close()
-		u.block, u.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, location), ask
-		q := &datatransfer.ReadRequest{Block: blockRefWithToken(u.block), Client: r.f.c.holder, Offset: ask.from, Length: ask.to - ask.from, NoChecksums: r.f.opt.NoVerify}
+		u.block, u.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
+		q := &datatransfer.ReadRequest{Block: blockRefWithToken(u.block), Client: r.f.c.holder, Offset: streamRange.from, Length: streamRange.to - streamRange.from, NoChecksums: r.f.opt.NoVerify}
 		if u.stream, err = r.f.c.openBlockReadStream(r.ctx, &u.block.Locs[0].Node.DatanodeID, q); err != nil {
 			return err
 		}

@@ -28,12 +28,12 @@ type blockGroupWriter struct {
 	cause    error               // most recent internal block failure
 }
 
-func newBlockGroupWriter(to *writeSettings, ec *stripeLayout, group *dfs.LocatedBlock) *blockGroupWriter {
-	g := &blockGroupWriter{settings: to, ec: ec, pool: group.PoolID, block: group.Block, writers: make([]*blockWriter, ec.TotalUnits())}
+func newBlockGroupWriter(settings *writeSettings, ec *stripeLayout, group *dfs.LocatedBlock) *blockGroupWriter {
+	g := &blockGroupWriter{settings: settings, ec: ec, pool: group.PoolID, block: group.Block, writers: make([]*blockWriter, ec.TotalUnits())}
 	for i, index := range group.Indices {
 		if i < len(group.Locs) && int(index) < len(g.writers) {
 			block := internalBlockAtLocation(ec.ECPolicy, group, i)
-			g.writers[index] = &blockWriter{settings: to, ref: blockRefWithToken(block), nodes: block.Locs, stage: datatransfer.StageSetupCreate}
+			g.writers[index] = &blockWriter{settings: settings, ref: blockRefWithToken(block), nodes: block.Locs, stage: datatransfer.StageSetupCreate}
 		}
 	}
 	return g
@@ -87,7 +87,7 @@ func (g *blockGroupWriter) checkEnoughInternalBlocksRemain() error {
 // encodeAndWriteStripes computes parity for a batch of stripes and sends data and parity. If
 // endGroup is set it ends the block group; only then can the batch be empty or end in a partial
 // stripe.
-func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, last bool) error {
+func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, endGroup bool) error {
 	parts := make([][]byte, len(g.writers))
 	for i := range parts {
 		parts[i] = b.internalBlockBuffer(i, b.internalBlockRange(i))
@@ -97,19 +97,19 @@ func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, last bool) erro
 	}
 	first := g.block.Length == 0
 	g.block.Length = b.to - b.groupOffset
-	if first && last && len(parts[0]) <= g.settings.c.cfg.Write.SmallBlockSize {
+	if first && endGroup && len(parts[0]) <= g.settings.c.cfg.Write.SmallBlockSize {
 		g.forEachInternalBlockWriter(func(i int, u *blockWriter) error {
 			_, err := u.sendBlockInOneMessage(parts[i])
 			return err
 		})
 		return g.checkEnoughInternalBlocksRemain()
 	}
-	if g.forEachInternalBlockWriter(func(i int, u *blockWriter) error { return u.sendCells(parts[i], last) }) {
+	if g.forEachInternalBlockWriter(func(i int, u *blockWriter) error { return u.sendCells(parts[i], endGroup) }) {
 		if err := g.bumpGenStamp(); err != nil {
 			return err
 		}
 	}
-	if last {
+	if endGroup {
 		// A failure while closing needs no new generation stamp, because all data has been sent and
 		// the NameNode counts only finalized internal blocks.
 		g.forEachInternalBlockWriter(func(_ int, u *blockWriter) error { return u.finishBlock() })
@@ -119,7 +119,7 @@ func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, last bool) erro
 
 // sendCells sends p as the next bytes of an internal block, leaving nothing buffered. If waitForAck
 // is set, it waits until the DataNode has acknowledged them.
-func (b *blockWriter) sendCells(p []byte, wait bool) error {
+func (b *blockWriter) sendCells(p []byte, waitForAck bool) error {
 	if b.stage == datatransfer.StageSetupCreate {
 		if _, err := b.openPipeline(b.ref.GenStamp, b.stage); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (b *blockWriter) sendCells(p []byte, wait bool) error {
 	if err == nil && b.cur != nil {
 		err = b.sendCurrentPacket(false)
 	}
-	if err == nil && wait {
+	if err == nil && waitForAck {
 		err = b.waitForAcks()
 	}
 	return err

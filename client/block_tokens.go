@@ -47,10 +47,10 @@ func (c *Client) signBlockMoveToken(ctx context.Context, m *Move) (*dfs.Token, e
 	return keys.Sign(token.Block{User: c.cfg.User, Pool: m.PoolID, ID: m.Block.ID, Modes: token.ModeCopy | token.ModeReplace}, now, false), nil
 }
 
-func (k *blockKeyCache) set(keys *token.BlockKeys, until time.Time) {
+func (k *blockKeyCache) set(keys *token.BlockKeys, expiry time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.keys, k.expiry = keys, until
+	k.keys, k.expiry = keys, expiry
 }
 
 // fetchBlockKeys fetches the keys that sign block tokens. It uses a separate client, because

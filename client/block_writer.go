@@ -60,7 +60,7 @@ func (b *blockWriter) length() int64 {
 }
 
 // openPipeline sets up the write pipeline. On failure, it returns the faulty DataNode's index.
-func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Stage) (bad int, err error) {
+func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Stage) (badNodeIndex int, err error) {
 	ctx := b.settings.ctx
 	conn, err := b.settings.c.dialDatanode(ctx, &b.nodes[0].Node.DatanodeID, b.ref.Token)
 	if err != nil {
@@ -160,11 +160,11 @@ func (b *blockWriter) sendCurrentPacket(sync bool) error {
 
 // sendPacket sends a packet, first waiting if too many are unacknowledged. It recovers the pipeline
 // on failure, and returns an error only if recovery fails.
-func (b *blockWriter) sendPacket(k *packet) error {
+func (b *blockWriter) sendPacket(pkt *packet) error {
 	if err := b.pipe.waitUntilUnackedAtMost(b.settings.c.cfg.Write.Window - 1); err != nil {
-		return b.recoverPipeline(err, k)
+		return b.recoverPipeline(err, pkt)
 	}
-	if err := b.pipe.sendPacket(k); err != nil {
+	if err := b.pipe.sendPacket(pkt); err != nil {
 		return b.recoverPipeline(err, nil)
 	}
 	return nil

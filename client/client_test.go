@@ -34,13 +34,13 @@ func randomBytes(n int) []byte {
 
 // runWithFakeCluster runs f against a fake cluster in virtual time. A goroutine that outlives Close
 // fails the test with a deadlock.
-func runWithFakeCluster(t *testing.T, nodes, repl int, blockSize int64, f func(t *testing.T, c *fakeCluster, cl *Client)) {
-	runWithClientConfig(t, nodes, repl, blockSize, nil, f)
+func runWithFakeCluster(t *testing.T, numNodes, replication int, blockSize int64, f func(t *testing.T, c *fakeCluster, cl *Client)) {
+	runWithClientConfig(t, numNodes, replication, blockSize, nil, f)
 }
 
-func runWithClientConfig(t *testing.T, nodes, repl int, blockSize int64, configure func(*Config), f func(t *testing.T, c *fakeCluster, cl *Client)) {
+func runWithClientConfig(t *testing.T, numNodes, replication int, blockSize int64, configure func(*Config), f func(t *testing.T, c *fakeCluster, cl *Client)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newFakeCluster(t, nodes, repl, blockSize)
+		c := newFakeCluster(t, numNodes, replication, blockSize)
 		cl := c.newClient(configure)
 		f(t, c, cl)
 		require.NoError(t, cl.Close())

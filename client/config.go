@@ -110,8 +110,8 @@ type WriteConfig struct {
 }
 
 // ackTimeout returns the acknowledgement timeout for a pipeline of the given length.
-func (c *WriteConfig) ackTimeout(nodes int) time.Duration {
-	return c.Timeout + c.Timeout/13*time.Duration(max(0, nodes-1))
+func (c *WriteConfig) ackTimeout(pipelineLength int) time.Duration {
+	return c.Timeout + c.Timeout/13*time.Duration(max(0, pipelineLength-1))
 }
 
 // ReplacePolicy controls when a failed pipeline DataNode is replaced (ReplaceDatanodeOnFailure).

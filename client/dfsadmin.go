@@ -127,8 +127,8 @@ func (c *Client) RefreshNodes(ctx context.Context) error {
 }
 
 // MetaSave makes the NameNode write its block manager's queues to a file in its log directory.
-func (c *Client) MetaSave(ctx context.Context, name string) error {
-	return c.names.callClientProtocol(ctx, "metaSave", &hdfspb.PathRequest{Src: &name}, nil)
+func (c *Client) MetaSave(ctx context.Context, fileName string) error {
+	return c.names.callClientProtocol(ctx, "metaSave", &hdfspb.PathRequest{Src: &fileName}, nil)
 }
 
 // FinalizeUpgrade makes an upgrade permanent.
@@ -146,12 +146,12 @@ func (c *Client) UpgradeFinalized(ctx context.Context) (bool, error) {
 // RefreshNameNodeConfig makes one NameNode reload part of its configuration. The argument is
 // refreshServiceAcl, refreshUserToGroupsMappings, refreshSuperUserGroupsConfiguration or
 // refreshCallQueue. Use ForEachNameNode to reach all NameNodes.
-func (c *Client) RefreshNameNodeConfig(ctx context.Context, what string) error {
-	protocol, ok := refreshProtocols[what]
+func (c *Client) RefreshNameNodeConfig(ctx context.Context, rpcMethod string) error {
+	protocol, ok := refreshProtocols[rpcMethod]
 	if !ok {
-		return &dfs.Error{Op: what, Kind: dfs.IllegalArgument, Msg: what + " is not known"}
+		return &dfs.Error{Op: rpcMethod, Kind: dfs.IllegalArgument, Msg: rpcMethod + " is not known"}
 	}
-	return c.names.callWithFailover(ctx, protocol, what, emptyRequest, nil)
+	return c.names.callWithFailover(ctx, protocol, rpcMethod, emptyRequest, nil)
 }
 
 var refreshProtocols = map[string]string{
@@ -180,8 +180,8 @@ func (c *Client) OpenFiles(ctx context.Context, after dfs.InodeID, path string, 
 }
 
 // SetBalancerBandwidth sets the DataNodes' bandwidth limit for block moves, in bytes per second.
-func (c *Client) SetBalancerBandwidth(ctx context.Context, bytes int64) error {
-	return c.names.callClientProtocol(ctx, "setBalancerBandwidth", &hdfspb.Int64Request{Id: &bytes}, nil)
+func (c *Client) SetBalancerBandwidth(ctx context.Context, bytesPerSecond int64) error {
+	return c.names.callClientProtocol(ctx, "setBalancerBandwidth", &hdfspb.Int64Request{Id: &bytesPerSecond}, nil)
 }
 
 // ReportBadBlocks reports corrupt replicas of b to the NameNode.
@@ -193,8 +193,8 @@ func (c *Client) ReportBadBlocks(ctx context.Context, b *dfs.LocatedBlock, bad [
 
 // RestoreFailedStorage enables ("true"), disables ("false") or queries ("check") the automatic
 // restoration of failed name directories.
-func (c *Client) RestoreFailedStorage(ctx context.Context, arg string) (bool, error) {
-	return c.callRPCReturningBool(ctx, "restoreFailedStorage", &hdfspb.PathRequest{Src: &arg})
+func (c *Client) RestoreFailedStorage(ctx context.Context, action string) (bool, error) {
+	return c.callRPCReturningBool(ctx, "restoreFailedStorage", &hdfspb.PathRequest{Src: &action})
 }
 
 // SetTypeQuota sets a directory's quota, in bytes, for one storage type.

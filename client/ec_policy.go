@@ -56,8 +56,8 @@ func (c *Client) UnsetECPolicy(ctx context.Context, path string) error {
 
 // ChangeECPolicy enables, disables or removes an erasure coding policy. The rpcMethod is
 // enableErasureCodingPolicy, disableErasureCodingPolicy or removeErasureCodingPolicy.
-func (c *Client) ChangeECPolicy(ctx context.Context, call, policy string) error {
-	return c.names.callClientProtocol(ctx, call, &hdfspb.PathRequest{Src: &policy}, nil)
+func (c *Client) ChangeECPolicy(ctx context.Context, rpcMethod, policy string) error {
+	return c.names.callClientProtocol(ctx, rpcMethod, &hdfspb.PathRequest{Src: &policy}, nil)
 }
 
 // CheckECTopology reports whether the cluster's topology supports the given policies, or all

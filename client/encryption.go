@@ -134,8 +134,8 @@ type EncryptionZone = dfs.EncryptionZone
 
 // CreateEncryptionZone makes an empty directory an encryption zone. The key must exist in the KMS.
 // It requires superuser privilege.
-func (c *Client) CreateEncryptionZone(ctx context.Context, path, key string) error {
-	return c.names.callClientProtocol(ctx, "createEncryptionZone", &hdfspb.CreateEncryptionZoneRequest{Src: &path, KeyName: &key}, nil)
+func (c *Client) CreateEncryptionZone(ctx context.Context, path, keyName string) error {
+	return c.names.callClientProtocol(ctx, "createEncryptionZone", &hdfspb.CreateEncryptionZoneRequest{Src: &path, KeyName: &keyName}, nil)
 }
 
 // EncryptionZoneForPath returns the encryption zone that contains path, or nil.

@@ -242,11 +242,11 @@ func (m *fakeNameNodes) dial(_ context.Context, addr string) (net.Conn, error) {
 	return near, nil
 }
 
-func (m *fakeNameNodes) serve(addr string, at time.Duration, c *hadooprpc.Call) {
+func (m *fakeNameNodes) serve(addr string, arrivedAt time.Duration, c *hadooprpc.Call) {
 	probe := c.Method == "getHAServiceState"
 	if !probe {
 		m.mu.Lock()
-		m.calls = append(m.calls, receivedCall{addr, c.Caller.ID, c.Retry, at})
+		m.calls = append(m.calls, receivedCall{addr, c.Caller.ID, c.Retry, arrivedAt})
 		m.mu.Unlock()
 	}
 	switch how := m.behavior(addr); {
@@ -269,16 +269,16 @@ func (m *fakeNameNodes) serve(addr string, at time.Duration, c *hadooprpc.Call) 
 
 // getAndClearCalledAddresses returns the NameNodes that received RPCs since it was last called. It
 // checks that all those RPCs were retries of one call.
-func (m *fakeNameNodes) getAndClearCalledAddresses() (at []string) {
+func (m *fakeNameNodes) getAndClearCalledAddresses() (addrs []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.calls {
 		require.Equal(m.t, m.calls[0].call, c.call, "a call keeps its id at every NameNode")
-		at = append(at, c.addr)
+		addrs = append(addrs, c.addr)
 	}
 	require.True(m.t, slices.IsSortedFunc(m.calls, func(a, b receivedCall) int { return int(a.retry - b.retry) }))
 	m.calls = nil
-	return at
+	return addrs
 }
 
 func measureMkdirsLatency(t *testing.T, cl *Client) time.Duration {

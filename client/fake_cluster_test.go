@@ -55,9 +55,9 @@ type fakeCluster struct {
 
 const fakeChunk = 512
 
-func newFakeCluster(t *testing.T, nodes, repl int, blockSize int64) *fakeCluster {
-	c := &fakeCluster{t: t, repl: repl, size: blockSize, genStamp: dfs.FirstGenStamp, down: map[int]bool{}, locations: map[dfs.BlockID][]int{}, calls: map[string]int{}}
-	for i := range nodes {
+func newFakeCluster(t *testing.T, numNodes, replication int, blockSize int64) *fakeCluster {
+	c := &fakeCluster{t: t, repl: replication, size: blockSize, genStamp: dfs.FirstGenStamp, down: map[int]bool{}, locations: map[dfs.BlockID][]int{}, calls: map[string]int{}}
+	for i := range numNodes {
 		c.nodes = append(c.nodes, dfs.DatanodeInfo{DatanodeID: dfs.DatanodeID{UUID: string(rune('a' + i)), IP: "10.0.0.1", Host: "dn", XferPort: uint16(1000 + i)}, Location: "/r"})
 		c.replicas = append(c.replicas, map[dfs.BlockID][]byte{})
 	}
@@ -322,8 +322,8 @@ func (c *fakeCluster) getAdditionalDatanode(call *hadooprpc.Call) (protoResponse
 	return &hdfspb.BlockResponse{Block: c.locatedBlockProto(b, 0)}, nil
 }
 
-// serveDataTransfer serves one data transfer connection as DataNode i.
-func (c *fakeCluster) serveDataTransfer(i int, nc net.Conn) {
+// serveDataTransfer serves one data transfer connection as DataNode nodeIndex.
+func (c *fakeCluster) serveDataTransfer(nodeIndex int, nc net.Conn) {
 	defer nc.Close()
 	conn := datatransfer.NewConn(nc)
 	defer conn.ReleaseBuffer()
@@ -334,16 +334,16 @@ func (c *fakeCluster) serveDataTransfer(i int, nc net.Conn) {
 		}
 		switch q := op.(type) {
 		case *datatransfer.WriteRequest:
-			c.serveWriteBlock(i, conn, q)
+			c.serveWriteBlock(nodeIndex, conn, q)
 			return
 		case *datatransfer.ReadRequest:
-			if !c.serveReadBlock(i, conn, q) {
+			if !c.serveReadBlock(nodeIndex, conn, q) {
 				return
 			}
 		case *datatransfer.TransferRequest:
 			c.mu.Lock()
 			to := c.datanodeIndexByUUID(q.Targets[0].Node.UUID)
-			c.replicas[to][q.Block.ID] = slices.Clone(c.replicas[i][q.Block.ID])
+			c.replicas[to][q.Block.ID] = slices.Clone(c.replicas[nodeIndex][q.Block.ID])
 			c.mu.Unlock()
 			_ = conn.SendResponse(&datatransfer.Response{})
 			return
@@ -353,9 +353,9 @@ func (c *fakeCluster) serveDataTransfer(i int, nc net.Conn) {
 
 // serveWriteBlock receives a block on behalf of all DataNodes in the pipeline and sends their
 // acknowledgements.
-func (c *fakeCluster) serveWriteBlock(i int, conn *datatransfer.Conn, q *datatransfer.WriteRequest) {
+func (c *fakeCluster) serveWriteBlock(nodeIndex int, conn *datatransfer.Conn, q *datatransfer.WriteRequest) {
 	c.mu.Lock()
-	nodes := []int{i}
+	nodes := []int{nodeIndex}
 	link := ""
 	for _, t := range q.Targets {
 		n := c.datanodeIndexByUUID(t.Node.UUID)
@@ -434,9 +434,9 @@ func (c *fakeCluster) storePacket(nodes []int, q *datatransfer.WriteRequest, p *
 }
 
 // serveReadBlock sends a replica and reports whether the connection can be reused.
-func (c *fakeCluster) serveReadBlock(i int, conn *datatransfer.Conn, q *datatransfer.ReadRequest) bool {
+func (c *fakeCluster) serveReadBlock(nodeIndex int, conn *datatransfer.Conn, q *datatransfer.ReadRequest) bool {
 	c.mu.Lock()
-	data := slices.Clone(c.replicas[i][q.Block.ID])
+	data := slices.Clone(c.replicas[nodeIndex][q.Block.ID])
 	fail := c.failRead
 	c.mu.Unlock()
 	sum := datatransfer.DefaultChecksum
@@ -455,7 +455,7 @@ func (c *fakeCluster) serveReadBlock(i int, conn *datatransfer.Conn, q *datatran
 			frame, _, _ = datatransfer.AppendPacket(nil, &h, 0)
 		}
 		if fail != nil {
-			cut, corrupt := fail(i, k)
+			cut, corrupt := fail(nodeIndex, k)
 			if cut {
 				return false
 			}

@@ -257,14 +257,14 @@ func (f *File) newReadBlockRequest(b *dfs.LocatedBlock, off, n int64) *datatrans
 
 // fillReadBuffer refills the read buffer from the DataNodes, or returns io.EOF at the end of the
 // file.
-func (f *File) fillReadBuffer(want int64) error {
+func (f *File) fillReadBuffer(sizeHint int64) error {
 	for len(f.buffered) == 0 {
 		if f.pos >= f.Size() {
 			f.closeBlockStream()
 			return io.EOF
 		}
 		if f.ec != nil {
-			return f.fillBufferFromStripes(want)
+			return f.fillBufferFromStripes(sizeHint)
 		}
 		if f.cur == nil {
 			if err := f.openBlockStream(); err != nil {

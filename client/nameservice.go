@@ -177,41 +177,41 @@ func (n *nameService) currentNameNodeConn() (*hadooprpc.Conn, int, error) {
 
 // installNameNodeConn installs a newly dialed NameNode connection for all callers, unless the
 // client has failed over or reconnected since the dial began.
-func (n *nameService) installNameNodeConn(conn *hadooprpc.Conn, from, to int) (*hadooprpc.Conn, int, error) {
+func (n *nameService) installNameNodeConn(conn *hadooprpc.Conn, oldIndex, newIndex int) (*hadooprpc.Conn, int, error) {
 	n.mu.Lock()
-	closed, current := n.closed, !n.closed && n.current == from && n.conn == nil
+	closed, current := n.closed, !n.closed && n.current == oldIndex && n.conn == nil
 	if current {
-		n.current, n.conn = to, conn
+		n.current, n.conn = newIndex, conn
 	}
 	n.mu.Unlock()
 	switch {
 	case current:
-		return conn, to, nil
+		return conn, newIndex, nil
 	case closed:
 		closeConn(conn)
-		return nil, from, newClientClosedError()
+		return nil, oldIndex, newClientClosedError()
 	}
 	closeConn(conn)
-	return nil, from, &dfs.Error{Kind: dfs.Unavailable, Path: n.cfg.NameNodes[from], Msg: "the client has failed over to another NameNode"}
+	return nil, oldIndex, &dfs.Error{Kind: dfs.Unavailable, Path: n.cfg.NameNodes[oldIndex], Msg: "the client has failed over to another NameNode"}
 }
 
 // failOver switches to the next NameNode after a failed RPC. It does nothing if another caller has
 // already switched or reconnected, so concurrent failures cause only one failover.
-func (n *nameService) failOver(at int, conn *hadooprpc.Conn) {
+func (n *nameService) failOver(failedIndex int, failedConn *hadooprpc.Conn) {
 	n.mu.Lock()
-	if len(n.cfg.NameNodes) == 1 || n.current != at || n.conn != nil && n.conn != conn {
+	if len(n.cfg.NameNodes) == 1 || n.current != failedIndex || n.conn != nil && n.conn != failedConn {
 		n.mu.Unlock()
 		return
 	}
 	old := n.conn
-	n.conn, n.current = nil, (at+1)%len(n.cfg.NameNodes)
+	n.conn, n.current = nil, (failedIndex+1)%len(n.cfg.NameNodes)
 	n.mu.Unlock()
 	closeConn(old)
 }
 
 // findNameNodeInHAState probes all NameNodes except skipIndex (-1 for none) in parallel. It returns
 // a connection to the first in the given state, or nil, and leaves no goroutine running.
-func (n *nameService) findNameNodeInHAState(ctx context.Context, skip int, state dfs.HAState, opts hadooprpc.Options) (*hadooprpc.Conn, int) {
+func (n *nameService) findNameNodeInHAState(ctx context.Context, skipIndex int, state dfs.HAState, opts hadooprpc.Options) (*hadooprpc.Conn, int) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	type result struct {
@@ -221,7 +221,7 @@ func (n *nameService) findNameNodeInHAState(ctx context.Context, skip int, state
 	results := make(chan result)
 	queried := 0
 	for at, addr := range n.cfg.NameNodes {
-		if at != skip {
+		if at != skipIndex {
 			queried++
 			go func() { results <- result{n.dialIfInHAState(ctx, addr, state, opts), at} }()
 		}

@@ -33,9 +33,9 @@ func (c *Client) fetchFileStatus(ctx context.Context, method, path string) (*dfs
 
 // ListPage returns one page of a directory's entries, starting after the given name and optionally
 // with block locations. Listing a file returns one entry with an empty name.
-func (c *Client) ListPage(ctx context.Context, path, after string, located bool) (*dfs.Listing, error) {
+func (c *Client) ListPage(ctx context.Context, path, startAfter string, withLocations bool) (*dfs.Listing, error) {
 	var resp hdfspb.GetListingResponse
-	req := &hdfspb.GetListingRequest{Src: &path, StartAfter: []byte(after), NeedLocation: &located}
+	req := &hdfspb.GetListingRequest{Src: &path, StartAfter: []byte(startAfter), NeedLocation: &withLocations}
 	if err := c.names.callClientProtocol(ctx, "getListing", req, &resp); err != nil {
 		return nil, err
 	}
@@ -131,14 +131,14 @@ func (c *Client) callRPCReturningBool(ctx context.Context, method string, req pr
 }
 
 // Mkdirs creates a directory and, with createParents, its missing parents. It applies no umask.
-func (c *Client) Mkdirs(ctx context.Context, path string, mode dfs.Mode, parents bool) (bool, error) {
-	return c.MkdirsUnmasked(ctx, path, mode, mode, parents)
+func (c *Client) Mkdirs(ctx context.Context, path string, mode dfs.Mode, createParents bool) (bool, error) {
+	return c.MkdirsUnmasked(ctx, path, mode, mode, createParents)
 }
 
 // MkdirsUnmasked is like Mkdirs but also takes the mode before the umask, which is used instead of
 // mode when the parent has a default ACL.
-func (c *Client) MkdirsUnmasked(ctx context.Context, path string, mode, unmasked dfs.Mode, parents bool) (bool, error) {
-	return c.callRPCReturningBool(ctx, "mkdirs", &hdfspb.MkdirsRequest{Src: &path, Masked: hdfsconv.ModeToProto(mode), CreateParent: &parents, Unmasked: hdfsconv.ModeToProto(unmasked)})
+func (c *Client) MkdirsUnmasked(ctx context.Context, path string, mode, unmasked dfs.Mode, createParents bool) (bool, error) {
+	return c.callRPCReturningBool(ctx, "mkdirs", &hdfspb.MkdirsRequest{Src: &path, Masked: hdfsconv.ModeToProto(mode), CreateParent: &createParents, Unmasked: hdfsconv.ModeToProto(unmasked)})
 }
 
 // Delete deletes a file or directory. It returns false if the path did not exist.
@@ -180,8 +180,8 @@ func (c *Client) SetTimes(ctx context.Context, path string, mtime, atime int64) 
 }
 
 // SetReplication sets a file's replication factor. It returns false for a directory.
-func (c *Client) SetReplication(ctx context.Context, path string, n uint16) (bool, error) {
-	return c.callRPCReturningBool(ctx, "setReplication", &hdfspb.SetReplicationRequest{Src: &path, Replication: new(uint32(n))})
+func (c *Client) SetReplication(ctx context.Context, path string, replication uint16) (bool, error) {
+	return c.callRPCReturningBool(ctx, "setReplication", &hdfspb.SetReplicationRequest{Src: &path, Replication: new(uint32(replication))})
 }
 
 // SetStoragePolicy sets the storage policy of a file or directory.
@@ -212,6 +212,6 @@ const (
 )
 
 // SetQuota sets a directory's name quota and its space quota in bytes.
-func (c *Client) SetQuota(ctx context.Context, path string, names, bytes int64) error {
-	return c.names.callClientProtocol(ctx, "setQuota", &hdfspb.SetQuotaRequest{Path: &path, NamespaceQuota: new(uint64(names)), StoragespaceQuota: new(uint64(bytes))}, nil)
+func (c *Client) SetQuota(ctx context.Context, path string, nameQuota, spaceQuota int64) error {
+	return c.names.callClientProtocol(ctx, "setQuota", &hdfspb.SetQuotaRequest{Path: &path, NamespaceQuota: new(uint64(nameQuota)), StoragespaceQuota: new(uint64(spaceQuota))}, nil)
 }

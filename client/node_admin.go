@@ -133,16 +133,16 @@ func (n *Node) Refresh(ctx context.Context, name string, args []string) (out []R
 
 // ReconfigurableProperties returns the settings that the server, a NameNode or a DataNode, can
 // change at run time.
-func (n *Node) ReconfigurableProperties(ctx context.Context, nameNode bool) ([]string, error) {
+func (n *Node) ReconfigurableProperties(ctx context.Context, isNameNode bool) ([]string, error) {
 	var resp hdfspb.ListReconfigurablePropertiesResponse
-	err := n.callRPC(ctx, reconfigurationProtocol(nameNode), "listReconfigurableProperties", emptyRequest, &resp)
+	err := n.callRPC(ctx, reconfigurationProtocol(isNameNode), "listReconfigurableProperties", emptyRequest, &resp)
 	return resp.Name, err
 }
 
 // Reconfigure makes the server reload its configuration and apply changes to reconfigurable
 // settings. It does not wait for completion.
-func (n *Node) Reconfigure(ctx context.Context, nameNode bool) error {
-	return n.callRPC(ctx, reconfigurationProtocol(nameNode), "startReconfiguration", emptyRequest, nil)
+func (n *Node) Reconfigure(ctx context.Context, isNameNode bool) error {
+	return n.callRPC(ctx, reconfigurationProtocol(isNameNode), "startReconfiguration", emptyRequest, nil)
 }
 
 // Reconfiguration is the status of a server's last reconfiguration.
@@ -159,9 +159,9 @@ type ConfigChange struct {
 }
 
 // ReconfigurationStatus returns the status of the server's last reconfiguration.
-func (n *Node) ReconfigurationStatus(ctx context.Context, nameNode bool) (r Reconfiguration, err error) {
+func (n *Node) ReconfigurationStatus(ctx context.Context, isNameNode bool) (r Reconfiguration, err error) {
 	var resp hdfspb.GetReconfigurationStatusResponse
-	if err = n.callRPC(ctx, reconfigurationProtocol(nameNode), "getReconfigurationStatus", emptyRequest, &resp); err != nil {
+	if err = n.callRPC(ctx, reconfigurationProtocol(isNameNode), "getReconfigurationStatus", emptyRequest, &resp); err != nil {
 		return r, err
 	}
 	if t := resp.GetStartTime(); t > 0 {
@@ -178,8 +178,8 @@ func (n *Node) ReconfigurationStatus(ctx context.Context, nameNode bool) (r Reco
 
 // reconfigurationProtocol returns the protocol of the reconfiguration RPCs. On a DataNode they are
 // part of ClientDatanodeProtocol.
-func reconfigurationProtocol(nameNode bool) string {
-	if nameNode {
+func reconfigurationProtocol(isNameNode bool) string {
+	if isNameNode {
 		return hdfspb.ReconfigurationProtocol
 	}
 	return hdfspb.ClientDatanodeProtocol

@@ -22,15 +22,15 @@ type packet struct {
 // packetPool recycles packets and their frames.
 var packetPool = sync.Pool{New: func() any { return &packet{} }}
 
-// newPacket returns a packet for up to n data bytes at the given block offset.
-func newPacket(sum datatransfer.Checksum, seqno, offset int64, n int) *packet {
+// newPacket returns a packet for up to maxDataLen data bytes at the given block offset.
+func newPacket(sum datatransfer.Checksum, seqno, offset int64, maxDataLen int) *packet {
 	p := packetPool.Get().(*packet)
-	p.header = datatransfer.Header{Offset: offset, Seqno: seqno, Length: int32(n)}
-	size := datatransfer.PacketSize(&p.header, sum.Size(n))
+	p.header = datatransfer.Header{Offset: offset, Seqno: seqno, Length: int32(maxDataLen)}
+	size := datatransfer.PacketSize(&p.header, sum.Size(maxDataLen))
 	if cap(p.frame) < size {
 		p.frame = make([]byte, 0, size+2) // leave 2 spare bytes, since setting the sync flag enlarges the header
 	}
-	p.frame, _, p.data = datatransfer.AppendPacket(p.frame[:0], &p.header, sum.Size(n))
+	p.frame, _, p.data = datatransfer.AppendPacket(p.frame[:0], &p.header, sum.Size(maxDataLen))
 	p.filled = 0
 	return p
 }
@@ -46,12 +46,12 @@ func (p *packet) isFull() bool { return p.filled == len(p.data) }
 
 // encodeFrame computes the checksums and makes the packet ready to send. If the packet is not full
 // or has a flag set, its header and checksums change size, so the data is moved within the frame.
-func (p *packet) encodeFrame(sum datatransfer.Checksum, sync, last bool) {
-	if p.filled < len(p.data) || sync || last {
+func (p *packet) encodeFrame(sum datatransfer.Checksum, syncBlock, lastInBlock bool) {
+	if p.filled < len(p.data) || syncBlock || lastInBlock {
 		data := append([]byte(nil), p.data[:p.filled]...)
 		p.header.Length = int32(p.filled)
-		p.header.Sync = sync
-		p.header.Last = last
+		p.header.Sync = syncBlock
+		p.header.Last = lastInBlock
 		p.frame, _, p.data = datatransfer.AppendPacket(p.frame[:0], &p.header, sum.Size(p.filled))
 		copy(p.data, data)
 	}
@@ -70,9 +70,9 @@ func (p *packet) returnToPool() {
 
 // dataBytesPerPacket returns the number of data bytes in a packet of the given total size: a whole
 // number of chunks, and at least one.
-func dataBytesPerPacket(size int, sum datatransfer.Checksum) int {
+func dataBytesPerPacket(packetSize int, sum datatransfer.Checksum) int {
 	const header = 33 // bytes in a packet's length fields plus its largest possible header
 	chunk := int(sum.BytesPer) + 4
-	chunks := max((size-header)/chunk, 1)
+	chunks := max((packetSize-header)/chunk, 1)
 	return min(chunks*int(sum.BytesPer), dfs.MaxPacket/2)
 }

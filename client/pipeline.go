@@ -49,11 +49,11 @@ type pipeline struct {
 	stop   func() bool
 }
 
-func newPipeline(ctx context.Context, cfg *Config, conn *datatransfer.Conn, nodes int, acked int64) *pipeline {
-	p := &pipeline{conn: conn, nodes: nodes, acked: acked, bad: -1, signal: make(chan struct{}, 1), done: make(chan struct{}), sent: time.Now()}
+func newPipeline(ctx context.Context, cfg *Config, conn *datatransfer.Conn, numNodes int, ackedBytes int64) *pipeline {
+	p := &pipeline{conn: conn, nodes: numNodes, acked: ackedBytes, bad: -1, signal: make(chan struct{}, 1), done: make(chan struct{}), sent: time.Now()}
 	p.stop = context.AfterFunc(ctx, func() { p.markFailed(ctx.Err(), -1) })
 	p.wg.Add(2)
-	go p.readAcks(cfg.Write.ackTimeout(nodes))
+	go p.readAcks(cfg.Write.ackTimeout(numNodes))
 	go p.sendHeartbeats(cfg.Write.Heartbeat)
 	return p
 }
@@ -66,10 +66,10 @@ func (p *pipeline) wakeSender() {
 }
 
 // markFailed closes the connection and records the first error and the DataNode at fault.
-func (p *pipeline) markFailed(err error, bad int) {
+func (p *pipeline) markFailed(err error, badNodeIndex int) {
 	p.mu.Lock()
 	if p.err == nil {
-		p.err, p.bad = err, bad
+		p.err, p.bad = err, badNodeIndex
 	}
 	p.mu.Unlock()
 	_ = p.conn.Close() // ignore the close error: the pipeline's failure is already recorded
@@ -165,17 +165,17 @@ func (p *pipeline) sendHeartbeats(interval time.Duration) {
 
 // sendPacket takes ownership of a packet and sends it. If the pipeline fails, pipeline.close
 // returns the packet among the unacknowledged ones.
-func (p *pipeline) sendPacket(k *packet) error {
+func (p *pipeline) sendPacket(pkt *packet) error {
 	p.mu.Lock()
-	p.unacked = append(p.unacked, k)
-	p.sending = k
+	p.unacked = append(p.unacked, pkt)
+	p.sending = pkt
 	err := p.err
 	p.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	p.sendMu.Lock()
-	_, err = p.conn.Write(k.frame)
+	_, err = p.conn.Write(pkt.frame)
 	p.sent = time.Now()
 	p.sendMu.Unlock()
 	p.mu.Lock()

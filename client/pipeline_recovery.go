@@ -68,16 +68,16 @@ func returnPacketsToPool(packets []*packet) {
 
 // rebuildPipelineAndResend retries pipeline setup, dropping failed DataNodes, until it succeeds. It
 // then resends packets, which it takes ownership of, with their original sequence numbers.
-func (b *blockWriter) rebuildPipelineAndResend(bad int, cause error, packets []*packet) error {
+func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, packets []*packet) error {
 	for {
 		b.recoveries++
 		if b.recoveries > maxRecoveries {
 			returnPacketsToPool(packets)
 			return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: errTooManyRecoveries.Error() + formatMissingBlockCause(cause), Err: cause}
 		}
-		at, err := b.trySetupPipeline(bad, cause)
+		at, err := b.trySetupPipeline(badNodeIndex, cause)
 		if at >= 0 && b.settings.ctx.Err() == nil {
-			bad, cause = at, err
+			badNodeIndex, cause = at, err
 			continue
 		}
 		if err != nil {
@@ -98,7 +98,7 @@ func (b *blockWriter) rebuildPipelineAndResend(bad int, cause error, packets []*
 			return nil
 		}
 		packets = b.pipe.close()
-		bad = max(b.pipe.bad, 0)
+		badNodeIndex = max(b.pipe.bad, 0)
 		if b.pipe.acked > b.acked {
 			b.acked, b.recoveries = b.pipe.acked, 0
 		}
@@ -108,8 +108,8 @@ func (b *blockWriter) rebuildPipelineAndResend(bad int, cause error, packets []*
 
 // trySetupPipeline makes one attempt to set up a pipeline without the DataNode at badNodeIndex. On
 // failure, it returns the index of the DataNode now at fault, or -1 if a retry is pointless.
-func (b *blockWriter) trySetupPipeline(bad int, cause error) (at int, err error) {
-	if err := b.removeFailedDatanode(bad, cause); err != nil {
+func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIndex int, err error) {
+	if err := b.removeFailedDatanode(badNodeIndex, cause); err != nil {
 		return -1, err
 	}
 	fresh, err := b.fetchNewGenStamp()
@@ -148,12 +148,12 @@ func (b *blockWriter) chooseBlockConstructionStage(cause error) datatransfer.Sta
 }
 
 // removeFailedDatanode drops a DataNode from the pipeline, and replaces it if the policy says so.
-func (b *blockWriter) removeFailedDatanode(bad int, cause error) error {
-	if bad < 0 {
+func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error {
+	if badNodeIndex < 0 {
 		return nil
 	}
-	b.failed = append(b.failed, b.nodes[bad].Node)
-	b.nodes = slices.Delete(slices.Clone(b.nodes), bad, bad+1)
+	b.failed = append(b.failed, b.nodes[badNodeIndex].Node)
+	b.nodes = slices.Delete(slices.Clone(b.nodes), badNodeIndex, badNodeIndex+1)
 	if len(b.nodes) == 0 {
 		var names []string
 		for _, d := range b.failed {

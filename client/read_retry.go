@@ -80,11 +80,11 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 	}
 }
 
-func (f *File) missingBlockError(b *dfs.LocatedBlock, last error) error {
+func (f *File) missingBlockError(b *dfs.LocatedBlock, lastErr error) error {
 	kind := dfs.Unavailable
-	if dfs.Is(last, dfs.Corrupt) {
+	if dfs.Is(lastErr, dfs.Corrupt) {
 		kind = dfs.Corrupt
 	}
-	return &dfs.Error{Op: "read", Path: f.path, Kind: kind, Err: last,
-		Msg: fmt.Sprintf("Could not obtain block: %s:%s file=%s%s", b.PoolID, b.Block, f.path, formatMissingBlockCause(last))}
+	return &dfs.Error{Op: "read", Path: f.path, Kind: kind, Err: lastErr,
+		Msg: fmt.Sprintf("Could not obtain block: %s:%s file=%s%s", b.PoolID, b.Block, f.path, formatMissingBlockCause(lastErr))}
 }

@@ -40,12 +40,12 @@ type SecurityConfig struct {
 
 // Credentials returns the credentials for authenticating to a server, or nil without security. It
 // omits the delegation token for a DataNode. It is exported for RPCs made without a Client.
-func (s *SecurityConfig) Credentials(datanode bool) *hadooprpc.Credentials {
+func (s *SecurityConfig) Credentials(forDataNode bool) *hadooprpc.Credentials {
 	if s.Login == nil && s.Token == nil {
 		return nil
 	}
 	c := &hadooprpc.Credentials{Login: (*kerberos.Login)(s.Login), Token: s.Token, Server: s.NameNodes, Levels: s.RPC, Fallback: s.Fallback}
-	if datanode {
+	if forDataNode {
 		c.Token, c.Server = nil, s.DataNodes
 	}
 	return c
@@ -70,8 +70,8 @@ type Login kerberos.Login
 
 // LoginFromKeytab logs in with a keytab and obtains new tickets as needed. The argument krb5Conf is
 // the path of a krb5.conf; "" means KRB5_CONFIG, or else /etc/krb5.conf.
-func LoginFromKeytab(conf, principal, keytab string) (*Login, error) {
-	c, err := kerberos.ReadConfig(conf)
+func LoginFromKeytab(krb5Conf, principal, keytab string) (*Login, error) {
+	c, err := kerberos.ReadConfig(krb5Conf)
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +82,8 @@ func LoginFromKeytab(conf, principal, keytab string) (*Login, error) {
 // LoginFromCache logs in with a credential cache written by kinit; "" means KRB5CCNAME, or else
 // kinit's default. The login renews the ticket as long as the KDC allows, and picks up newer
 // tickets from the file. The argument krb5Conf is as for LoginFromKeytab.
-func LoginFromCache(conf, cache string) (*Login, error) {
-	c, err := kerberos.ReadConfig(conf)
+func LoginFromCache(krb5Conf, cache string) (*Login, error) {
+	c, err := kerberos.ReadConfig(krb5Conf)
 	if err != nil {
 		return nil, err
 	}

@@ -97,16 +97,16 @@ func (w *Writer) writeBufferedDataAsBlock() error {
 
 // sendBlockInOneMessage sends a whole block in one message and waits until it is on disk. On
 // failure, it returns the index of the DataNode at fault, or -1.
-func (b *blockWriter) sendBlockInOneMessage(data []byte) (bad int, err error) {
+func (b *blockWriter) sendBlockInOneMessage(data []byte) (badNodeIndex int, err error) {
 	q := b.newWriteBlockRequest(b.ref.GenStamp, datatransfer.StageSetupCreate)
 	q.SmallBlock = true
 	first := &b.nodes[0].Node.DatanodeID
 	peers := &b.settings.c.peers
 	for conn := peers.takeIdleConn(first); conn != nil; conn = peers.takeIdleConn(first) {
-		bad, err = b.sendWholeBlockOnConn(conn, q, data)
+		badNodeIndex, err = b.sendWholeBlockOnConn(conn, q, data)
 		netErr := net.Error(nil)
-		if err == nil || b.settings.ctx.Err() != nil || bad >= 0 || errors.As(err, &netErr) && netErr.Timeout() {
-			return bad, err
+		if err == nil || b.settings.ctx.Err() != nil || badNodeIndex >= 0 || errors.As(err, &netErr) && netErr.Timeout() {
+			return badNodeIndex, err
 		}
 		// The cached connection might have been closed while idle, so retry on a new one. If the
 		// DataNode did store the block, the retry fails harmlessly.
@@ -119,7 +119,7 @@ func (b *blockWriter) sendBlockInOneMessage(data []byte) (bad int, err error) {
 }
 
 // sendWholeBlockOnConn sends a block as one message, and then caches or closes the connection.
-func (b *blockWriter) sendWholeBlockOnConn(conn *datatransfer.Conn, q *datatransfer.WriteRequest, data []byte) (bad int, err error) {
+func (b *blockWriter) sendWholeBlockOnConn(conn *datatransfer.Conn, q *datatransfer.WriteRequest, data []byte) (badNodeIndex int, err error) {
 	ctx, reusable := b.settings.ctx, false
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // closing the connection aborts pending I/O
 	defer func() {

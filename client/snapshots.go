@@ -64,9 +64,9 @@ func (c *Client) Snapshots(ctx context.Context, path string) ([]dfs.DirSnapshot,
 }
 
 // SnapshotDiff returns the changes between two snapshots of a directory; "" is the current state.
-func (c *Client) SnapshotDiff(ctx context.Context, path, from, to string) ([]dfs.SnapshotChange, error) {
+func (c *Client) SnapshotDiff(ctx context.Context, path, fromSnapshot, toSnapshot string) ([]dfs.SnapshotChange, error) {
 	var resp hdfspb.GetSnapshotDiffReportResponse
-	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReport", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &from, ToSnapshot: &to}, &resp)
+	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReport", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot}, &resp)
 	var list []dfs.SnapshotChange
 	for _, e := range resp.GetDiffReport().GetDiffReportEntries() {
 		if kind := e.GetModificationLabel(); kind != "" {
@@ -78,10 +78,10 @@ func (c *Client) SnapshotDiff(ctx context.Context, path, from, to string) ([]dfs
 
 // SnapshotDiffPage returns one page of a snapshot diff. To continue, pass the previous page's Path
 // and Index as the cursor.
-func (c *Client) SnapshotDiffPage(ctx context.Context, path, from, to, start string, index int) (*dfs.SnapshotDiffPage, error) {
+func (c *Client) SnapshotDiffPage(ctx context.Context, path, fromSnapshot, toSnapshot, cursorPath string, cursorIndex int) (*dfs.SnapshotDiffPage, error) {
 	var resp hdfspb.GetSnapshotDiffReportListingResponse
-	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReportListing", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &from, ToSnapshot: &to,
-		Cursor: &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(start), Index: new(int32(index))}}, &resp)
+	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReportListing", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot,
+		Cursor: &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(cursorPath), Index: new(int32(cursorIndex))}}, &resp)
 	l := resp.GetDiffReport()
 	return &dfs.SnapshotDiffPage{Modified: snapshotDiffEntriesFromProto(l.GetModifiedEntries()), Created: snapshotDiffEntriesFromProto(l.GetCreatedEntries()), Deleted: snapshotDiffEntriesFromProto(l.GetDeletedEntries()),
 		Reversed: !l.GetIsFromEarlier(), Path: string(l.GetCursor().GetStartPath()), Index: int(l.GetCursor().GetIndex())}, err

@@ -55,9 +55,9 @@ func (s *stripeLayout) maxBytesPerStripeBatch() int64 { return int64(s.Data) * s
 // byteRange is the half-open range [from, to).
 type byteRange struct{ from, to int64 }
 
-func (s byteRange) isEmpty() bool             { return s.from >= s.to }
-func (s byteRange) contains(at int64) bool    { return s.from <= at && at < s.to }
-func (s byteRange) isWithin(o byteRange) bool { return s.isEmpty() || o.from <= s.from && s.to <= o.to }
+func (s byteRange) isEmpty() bool              { return s.from >= s.to }
+func (s byteRange) contains(offset int64) bool { return s.from <= offset && offset < s.to }
+func (s byteRange) isWithin(o byteRange) bool  { return s.isEmpty() || o.from <= s.from && s.to <= o.to }
 
 // union returns the smallest range that covers both s and o.
 func (s byteRange) union(o byteRange) byteRange {
@@ -81,10 +81,10 @@ type stripeBatch struct {
 
 // newStripeBatch returns a batch of stripes that covers the file range want, shortened to fit the
 // batch's buffers. The block group starts at the file offset groupOffset.
-func (s *stripeLayout) newStripeBatch(origin int64, want byteRange) *stripeBatch {
-	stripes := (want.from - origin) / s.StripeSize()
-	want.to = min(want.to, origin+stripes*s.StripeSize()+s.maxBytesPerStripeBatch())
-	return &stripeBatch{byteRange: want, ec: s, groupOffset: origin, base: stripes * int64(s.CellSize)}
+func (s *stripeLayout) newStripeBatch(groupOffset int64, want byteRange) *stripeBatch {
+	stripes := (want.from - groupOffset) / s.StripeSize()
+	want.to = min(want.to, groupOffset+stripes*s.StripeSize()+s.maxBytesPerStripeBatch())
+	return &stripeBatch{byteRange: want, ec: s, groupOffset: groupOffset, base: stripes * int64(s.CellSize)}
 }
 
 // internalBlockRange returns the byte range of an internal block that the buffered stripes cover.
@@ -110,17 +110,17 @@ func (b *stripeBatch) internalBlockBuffer(index int, s byteRange) []byte {
 
 // cellEndOffset returns the end of the cell that contains fileOffset, or the end of the buffered
 // range if that comes first.
-func (b *stripeBatch) cellEndOffset(at int64) int64 {
+func (b *stripeBatch) cellEndOffset(fileOffset int64) int64 {
 	size := int64(b.ec.CellSize)
-	return min(at+size-(at-b.groupOffset)%size, b.to)
+	return min(fileOffset+size-(fileOffset-b.groupOffset)%size, b.to)
 }
 
 // cellBuffer returns the buffered bytes from the given file offset to the end of that offset's
 // cell.
-func (b *stripeBatch) cellBuffer(at int64) []byte {
-	index := int((at - b.groupOffset) / int64(b.ec.CellSize) % int64(b.ec.Data))
-	from := b.ec.InternalBlockLength(at-b.groupOffset, index)
-	return b.internalBlockBuffer(index, byteRange{from, from + b.cellEndOffset(at) - at})
+func (b *stripeBatch) cellBuffer(fileOffset int64) []byte {
+	index := int((fileOffset - b.groupOffset) / int64(b.ec.CellSize) % int64(b.ec.Data))
+	from := b.ec.InternalBlockLength(fileOffset-b.groupOffset, index)
+	return b.internalBlockBuffer(index, byteRange{from, from + b.cellEndOffset(fileOffset) - fileOffset})
 }
 
 // recycleBuffers returns the stripe buffers to the pool. The receiver may be nil.

@@ -39,7 +39,7 @@ func (f *File) ECPolicy() *dfs.ECPolicy {
 }
 
 // fillBufferFromStripes refills the read buffer of a striped file, up to the end of one cell.
-func (f *File) fillBufferFromStripes(want int64) error {
+func (f *File) fillBufferFromStripes(sizeHint int64) error {
 	if a := f.ahead; a != nil && a.next != nil && f.pos > a.cur.to && f.pos < a.cur.to+f.ec.maxBytesPerStripeBatch() {
 		// Seek moved a little past the current stripes, so use the ones being prefetched. Ignore
 		// errors, which might concern only the skipped bytes.
@@ -49,7 +49,7 @@ func (f *File) fillBufferFromStripes(want int64) error {
 		f.closeBlockStream()
 	}
 	if f.ahead == nil {
-		f.ahead = &stripedReadAhead{blockGroupReader: blockGroupReader{f: f}, size: max(want, initialBatchSize)}
+		f.ahead = &stripedReadAhead{blockGroupReader: blockGroupReader{f: f}, size: max(sizeHint, initialBatchSize)}
 		f.ahead.ctx, f.ahead.stop = context.WithCancel(f.ctx)
 	}
 	if a := f.ahead; a.cur == nil || !a.cur.contains(f.pos) {

@@ -22,10 +22,10 @@ const testCell = 1024
 // runStripedTest runs f on a fake cluster with a striped file that has small cells. A block group
 // holds five stripes, the client transfers two at a time, and the block size is not a multiple of
 // the cell size.
-func runStripedTest(t *testing.T, codec string, k, m int, f func(t *testing.T, c *fakeCluster, cl *Client)) {
+func runStripedTest(t *testing.T, codec string, dataUnits, parityUnits int, f func(t *testing.T, c *fakeCluster, cl *Client)) {
 	small := func(cfg *Config) { cfg.StripeBufferSize, cfg.Write.SmallBlockSize = 2*testCell, testCell }
-	runWithClientConfig(t, k+m, k+m, 5*testCell+fakeChunk, small, func(t *testing.T, c *fakeCluster, cl *Client) {
-		c.ec = &dfs.ECPolicy{ID: 64, Name: dfs.ECPolicyName(codec, k, m, testCell), Codec: codec, Data: k, Parity: m, CellSize: testCell}
+	runWithClientConfig(t, dataUnits+parityUnits, dataUnits+parityUnits, 5*testCell+fakeChunk, small, func(t *testing.T, c *fakeCluster, cl *Client) {
+		c.ec = &dfs.ECPolicy{ID: 64, Name: dfs.ECPolicyName(codec, dataUnits, parityUnits, testCell), Codec: codec, Data: dataUnits, Parity: parityUnits, CellSize: testCell}
 		f(t, c, cl)
 	})
 }
@@ -59,13 +59,13 @@ func (c *fakeCluster) requireInternalBlocksMatchData(data []byte) {
 
 // loseInternalBlock makes an internal block of g unreadable. The NameNode has no location for it
 // (mode 0), its DataNode has lost it (1), or it is truncated (otherwise).
-func (c *fakeCluster) loseInternalBlock(g dfs.Block, index, mode int) {
+func (c *fakeCluster) loseInternalBlock(g dfs.Block, blockIndex, mode int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	id, node := g.ID+dfs.BlockID(index), c.locations[g.ID][index]
+	id, node := g.ID+dfs.BlockID(blockIndex), c.locations[g.ID][blockIndex]
 	switch r := c.replicas[node][id]; mode {
 	case 0:
-		c.locations[g.ID][index] = -1
+		c.locations[g.ID][blockIndex] = -1
 	case 1:
 		delete(c.replicas[node], id)
 	default:

@@ -69,7 +69,7 @@ func (s *stripeWriter) write(p []byte) (done int, err error) {
 
 // sendStripeBatchAsync waits for the previous batch and then sends the current one in the
 // background. If endGroup is set, it ends the block group.
-func (s *stripeWriter) sendStripeBatchAsync(last bool) error {
+func (s *stripeWriter) sendStripeBatchAsync(endGroup bool) error {
 	if err := s.waitForInFlightStripes(); err != nil {
 		return err
 	}
@@ -77,11 +77,11 @@ func (s *stripeWriter) sendStripeBatchAsync(last bool) error {
 	b.to = s.written
 	s.filling = nil
 	s.sent = sent
-	if last {
+	if endGroup {
 		s.written = 0
 	}
 	go func() {
-		err := s.writeToBlockGroup(b, last)
+		err := s.writeToBlockGroup(b, endGroup)
 		b.recycleBuffers()
 		sent <- err
 	}()
@@ -96,14 +96,14 @@ func (s *stripeWriter) waitForInFlightStripes() (err error) {
 }
 
 // writeToBlockGroup writes buffered stripes to the current block group, allocating one if needed.
-func (s *stripeWriter) writeToBlockGroup(b *stripeBatch, last bool) error {
+func (s *stripeWriter) writeToBlockGroup(b *stripeBatch, endGroup bool) error {
 	if s.group == nil {
 		if err := s.allocateBlockGroup(); err != nil {
 			return err
 		}
 	}
 	g := s.group
-	if err := g.encodeAndWriteStripes(b, last); err != nil || !last {
+	if err := g.encodeAndWriteStripes(b, endGroup); err != nil || !endGroup {
 		return err
 	}
 	if len(g.failed) > 0 {

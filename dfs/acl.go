@@ -113,13 +113,13 @@ func ExpandACLWithMode(mode Mode, extended []ACLEntry) []ACLEntry {
 // ParseACL parses a comma-separated list of entries in setfacl syntax, [default:]TYPE:[NAME]:rwx.
 // If hasPermissions is false, the entries lack the rwx field, as when naming entries to remove.
 // Errors have kind IllegalArgument and Hadoop's wording.
-func ParseACL(spec string, perms bool) ([]ACLEntry, error) {
+func ParseACL(spec string, hasPermissions bool) ([]ACLEntry, error) {
 	var list []ACLEntry
 	for _, text := range strings.Split(spec, ",") {
 		if text == "" {
 			continue
 		}
-		e, err := parseACLEntry(text, perms)
+		e, err := parseACLEntry(text, hasPermissions)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func ParseACL(spec string, perms bool) ([]ACLEntry, error) {
 	return list, nil
 }
 
-func parseACLEntry(text string, perms bool) (e ACLEntry, err error) {
+func parseACLEntry(text string, hasPermissions bool) (e ACLEntry, err error) {
 	invalid := Errorf(IllegalArgument, "Invalid <aclSpec> : %s", text)
 	fields := strings.Split(text, ":")
 	for len(fields) > 0 && fields[len(fields)-1] == "" { // ignore trailing empty fields
@@ -154,7 +154,7 @@ func parseACLEntry(text string, perms bool) (e ACLEntry, err error) {
 	}
 	e.Type = ACLType(i)
 	e.Name, _ = take()
-	if perms {
+	if hasPermissions {
 		p, ok := take()
 		if !ok {
 			return e, invalid

@@ -99,8 +99,8 @@ func SystemECPolicy(id uint8) *ECPolicy {
 }
 
 // ECPolicyName returns an erasure coding policy name in HDFS's format, such as RS-6-3-1024k.
-func ECPolicyName(codec string, data, parity, cellSize int) string {
-	return fmt.Sprintf("%s-%d-%d-%dk", strings.ToUpper(codec), data, parity, cellSize>>10)
+func ECPolicyName(codec string, dataUnits, parityUnits, cellSize int) string {
+	return fmt.Sprintf("%s-%d-%d-%dk", strings.ToUpper(codec), dataUnits, parityUnits, cellSize>>10)
 }
 
 // ParseECPolicy returns the policy that name describes, or nil for "". A policy that is not built
@@ -150,12 +150,12 @@ func (p *ECPolicy) StripeSize() int64 { return int64(p.Data) * int64(p.CellSize)
 
 // InternalBlockLength returns the length of one internal block, given the block group's data
 // length. Parity blocks are as long as the first data block. Empty internal blocks are not stored.
-func (p *ECPolicy) InternalBlockLength(length int64, index int) int64 {
-	if index >= p.Data {
-		index = 0
+func (p *ECPolicy) InternalBlockLength(groupLength int64, blockIndex int) int64 {
+	if blockIndex >= p.Data {
+		blockIndex = 0
 	}
 	cell := int64(p.CellSize)
-	return length/p.StripeSize()*cell + min(cell, max(0, length%p.StripeSize()-int64(index)*cell))
+	return groupLength/p.StripeSize()*cell + min(cell, max(0, groupLength%p.StripeSize()-int64(blockIndex)*cell))
 }
 
 // InternalBlock returns the internal block of group at index, with its own ID and length.
@@ -165,16 +165,16 @@ func (p *ECPolicy) InternalBlock(group Block, index int) Block {
 
 // RequiredBlocks returns how many internal blocks are needed to read a block group of the given
 // length. A block group shorter than one stripe needs fewer than the policy's data units.
-func (p *ECPolicy) RequiredBlocks(length int64) int {
-	if length >= p.StripeSize() {
+func (p *ECPolicy) RequiredBlocks(groupLength int64) int {
+	if groupLength >= p.StripeSize() {
 		return p.Data
 	}
-	return int((length + int64(p.CellSize) - 1) / int64(p.CellSize))
+	return int((groupLength + int64(p.CellSize) - 1) / int64(p.CellSize))
 }
 
 // SpaceConsumed returns the raw size, including parity, of a block group of the given length.
-func (p *ECPolicy) SpaceConsumed(length int64) int64 {
-	return length + int64(p.Parity)*p.InternalBlockLength(length, 0)
+func (p *ECPolicy) SpaceConsumed(groupLength int64) int64 {
+	return groupLength + int64(p.Parity)*p.InternalBlockLength(groupLength, 0)
 }
 
 // MinRacks returns how many racks a block group needs to survive the loss of any one.

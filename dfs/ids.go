@@ -75,7 +75,7 @@ func (b BlockState) String() string {
 
 // FormatEpoch formats a NameNode epoch, the number that identifies one startup of a NameNode. The
 // result shows the epoch's counter and its random part, as "COUNTER.RANDOM".
-func FormatEpoch(e uint64) string { return fmt.Sprintf("%d.%08x", e>>32, uint32(e)) }
+func FormatEpoch(epoch uint64) string { return fmt.Sprintf("%d.%08x", epoch>>32, uint32(epoch)) }
 
 // ReplicaState is the state of a replica on a DataNode, with HDFS's wire values.
 type ReplicaState uint8

@@ -93,20 +93,20 @@ func allRAID5StoragePolicies() []Policy {
 func (p Policy) ParityGroupSize() int { return p.Group }
 
 // ParityGroupSize returns a storage policy's data blocks per parity group, or 0 if it is not RAID5.
-func ParityGroupSize(id uint8) int {
-	if id < parityPolicyBase+MinParityData || id > parityPolicyBase+MaxParityData {
+func ParityGroupSize(policyID uint8) int {
+	if policyID < parityPolicyBase+MinParityData || policyID > parityPolicyBase+MaxParityData {
 		return 0
 	}
-	return int(id - parityPolicyBase)
+	return int(policyID - parityPolicyBase)
 }
 
 // ParityPolicy returns the RAID5 storage policy with the given number of data blocks per parity
 // block, if there is one.
-func ParityPolicy(k int) (Policy, bool) {
-	if k < MinParityData || k > MaxParityData {
+func ParityPolicy(dataBlocks int) (Policy, bool) {
+	if dataBlocks < MinParityData || dataBlocks > MaxParityData {
 		return Policy{}, false
 	}
-	return PolicyByID(uint8(parityPolicyBase + k))
+	return PolicyByID(uint8(parityPolicyBase + dataBlocks))
 }
 
 // PolicyByName looks up a policy by name, ignoring case. RAID5-4 is an alias for RAID5.

@@ -48,10 +48,10 @@ func (x *XAttr) FullName() string {
 
 // ParseXAttrName splits a full name into namespace and name, ignoring the case of the namespace.
 // Errors have kind IllegalArgument and Hadoop's wording.
-func ParseXAttrName(full string) (XAttr, error) {
-	prefix, name, _ := strings.Cut(full, ".")
+func ParseXAttrName(fullName string) (XAttr, error) {
+	prefix, name, _ := strings.Cut(fullName, ".")
 	for space, s := range xattrNamespaceNames {
-		if strings.EqualFold(prefix, s) && len(full) > len(prefix) {
+		if strings.EqualFold(prefix, s) && len(fullName) > len(prefix) {
 			if name == "" {
 				return XAttr{}, Errorf(IllegalArgument, "XAttr name cannot be empty.")
 			}

@@ -113,9 +113,9 @@ func (b *Batch) AppendContents(dst []byte) []byte {
 	return appendEncodedBatchContents(dst, b.flags, b.count, body)
 }
 
-func appendEncodedBatchContents(dst []byte, flags, count uint32, body []byte) []byte {
+func appendEncodedBatchContents(dst []byte, flags, numRecords uint32, body []byte) []byte {
 	dst = append(dst, byte(flags&flagMark))
-	dst = binary.AppendUvarint(dst, uint64(count))
+	dst = binary.AppendUvarint(dst, uint64(numRecords))
 	return append(dst, body...)
 }
 
@@ -254,7 +254,7 @@ func (r *Records) SetContents(first dfs.TxID, contents []byte) error {
 }
 
 // parseDigestAndRecords parses the part of a batch's payload that follows the Raft metadata.
-func (r *Records) parseDigestAndRecords(flags, count uint32, payload []byte) error {
+func (r *Records) parseDigestAndRecords(flags, numRecords uint32, payload []byte) error {
 	r.rest = payload
 	if flags&flagMark != 0 {
 		if len(payload) < markSize {
@@ -266,15 +266,15 @@ func (r *Records) parseDigestAndRecords(flags, count uint32, payload []byte) err
 		payload = payload[markSize:]
 	}
 	r.body = payload
-	for i := range count {
+	for i := range numRecords {
 		n, w := binary.Uvarint(payload)
 		if w <= 0 || n > uint64(len(payload)-w) {
-			return fmt.Errorf("record %d of %d extends past the end of the batch", i+1, count)
+			return fmt.Errorf("record %d of %d extends past the end of the batch", i+1, numRecords)
 		}
 		payload = payload[w+int(n):]
 	}
 	if len(payload) != 0 {
-		return fmt.Errorf("%d trailing bytes after %d records", len(payload), count)
+		return fmt.Errorf("%d trailing bytes after %d records", len(payload), numRecords)
 	}
 	return nil
 }

@@ -22,10 +22,10 @@ var cluster = dfs.ClusterInfo{ClusterID: "CID-1", PoolID: "BP-1-127.0.0.1-1", Na
 
 const dir = "/log"
 
-func newTestSegmentWriter(t testing.TB, fs vfs.FS, fill int64) *Writer {
+func newTestSegmentWriter(t testing.TB, fs vfs.FS, preallocSize int64) *Writer {
 	t.Helper()
 	require.NoError(t, fs.MkdirAll(dir))
-	w, err := Create(fs, dir, WriterOptions{First: 1, Epoch: 3, Cluster: cluster, PreallocSize: fill})
+	w, err := Create(fs, dir, WriterOptions{First: 1, Epoch: 3, Cluster: cluster, PreallocSize: preallocSize})
 	require.NoError(t, err)
 	return w
 }

@@ -58,9 +58,9 @@ func OpenReader(fs vfs.FS, dir string, seg Segment, want *dfs.ClusterInfo) (*Rea
 }
 
 // newSegmentReader reads and validates the segment header, and returns a Reader for the batches.
-func newSegmentReader(file io.ReaderAt, size int64, seg Segment, want *dfs.ClusterInfo) (*Reader, error) {
-	r := &Reader{file: file, seg: seg, size: size, readSize: readAhead}
-	head := make([]byte, min(size, headerSize))
+func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster *dfs.ClusterInfo) (*Reader, error) {
+	r := &Reader{file: file, seg: seg, size: fileSize, readSize: readAhead}
+	head := make([]byte, min(fileSize, headerSize))
 	if err := vfs.ReadFull(file, head, 0); err != nil {
 		return nil, fmt.Errorf("editlog: read %s: %w", seg.Name, err)
 	}
@@ -77,8 +77,8 @@ func newSegmentReader(file io.ReaderAt, size int64, seg Segment, want *dfs.Clust
 	default:
 		return nil, &CorruptError{Segment: seg.Name, TxID: seg.First, Durable: seg.Last, Err: err}
 	}
-	if want != nil && *want != r.header.Cluster {
-		return nil, &ClusterError{Segment: seg.Name, Got: r.header.Cluster, Want: *want}
+	if wantCluster != nil && *wantCluster != r.header.Cluster {
+		return nil, &ClusterError{Segment: seg.Name, Got: r.header.Cluster, Want: *wantCluster}
 	}
 	if seg.First == 0 {
 		r.seg.First = r.header.First
@@ -155,17 +155,17 @@ func (r *Reader) readNextBatch() (*Records, error) {
 }
 
 // ReadBatchAt reads only the batch that starts at the given byte offset of the segment.
-func (r *Reader) ReadBatchAt(at int64) (*Records, error) {
-	r.offset, r.readSize = at, batchHeaderSize
-	if at < headerSize || at+batchHeaderSize > r.size {
-		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("there is no batch at offset %d", at))
+func (r *Reader) ReadBatchAt(offset int64) (*Records, error) {
+	r.offset, r.readSize = offset, batchHeaderSize
+	if offset < headerSize || offset+batchHeaderSize > r.size {
+		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("there is no batch at offset %d", offset))
 	}
-	b, err := r.readBufferedRange(at, batchHeaderSize)
+	b, err := r.readBufferedRange(offset, batchHeaderSize)
 	if err != nil {
 		return nil, err
 	}
 	var h batchHeader
-	if !h.decode(b, r.seed, at) {
+	if !h.decode(b, r.seed, offset) {
 		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("batch header is invalid"))
 	}
 	r.next = h.first
@@ -183,15 +183,15 @@ type preallocTracker struct {
 	known bool
 }
 
-func (f *preallocTracker) updateExpectedFileSize(end int64, flags uint32, afterSync bool) {
+func (f *preallocTracker) updateExpectedFileSize(batchEnd int64, batchFlags uint32, afterSync bool) {
 	if afterSync {
 		f.durable = f.size
 	}
-	if flags&(flagShortPrealloc|flagEndOfSegment) != 0 {
+	if batchFlags&(flagShortPrealloc|flagEndOfSegment) != 0 {
 		f.known = false
 	}
-	if end >= f.size {
-		f.size = end + f.chunk
+	if batchEnd >= f.size {
+		f.size = batchEnd + f.chunk
 	}
 }
 
@@ -204,13 +204,13 @@ func (f *preallocTracker) updateExpectedFileSize(end int64, flags uint32, afterS
 //
 // A later valid batch alone proves nothing, because a disk may reorder unsynced writes. Only its
 // sync marker does.
-func (r *Reader) classifyEndOfLog(what string) error {
+func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 	finished := r.seg.Last != 0
 	if finished && r.offset == r.size && r.next == r.seg.Last+1 {
 		return io.EOF
 	}
 	if finished {
-		return r.newCorruptionErrorAtOffset(corruptionErrorf("%s; a finalized segment must end exactly at transaction %d", what, r.seg.Last))
+		return r.newCorruptionErrorAtOffset(corruptionErrorf("%s; a finalized segment must end exactly at transaction %d", whyInvalid, r.seg.Last))
 	}
 	garbage, marker, err := r.scanTailForSyncMarker()
 	switch {
@@ -218,7 +218,7 @@ func (r *Reader) classifyEndOfLog(what string) error {
 		return err
 	case marker.offset > 0:
 		return &CorruptError{Segment: r.seg.Name, Offset: r.offset, TxID: r.next, Durable: marker.first - 1,
-			Err: corruptionErrorf("%s; the batch at offset %d shows that it was durable", what, marker.offset)}
+			Err: corruptionErrorf("%s; the batch at offset %d shows that it was durable", whyInvalid, marker.offset)}
 	case r.prealloc.known && r.size < r.prealloc.durable:
 		return r.newCorruptionErrorAtOffset(corruptionErrorf("the file is truncated: it has %d bytes, but had %d when its last readable batch was started", r.size, r.prealloc.durable))
 	case garbage == 0:
@@ -233,7 +233,7 @@ func (r *Reader) classifyEndOfLog(what string) error {
 // the last of them, and otherwise the zero header.
 //
 // It runs only once, at the end of an in-progress segment.
-func (r *Reader) scanTailForSyncMarker() (garbage int64, marker batchHeader, err error) {
+func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, err error) {
 	var h batchHeader
 	for at := r.offset; at < r.size; {
 		n := int(min(readAhead, r.size-at))
@@ -246,7 +246,7 @@ func (r *Reader) scanTailForSyncMarker() (garbage int64, marker batchHeader, err
 			for b[last-1] == 0 {
 				last--
 			}
-			garbage = at + int64(last) - r.offset
+			nonZeroLen = at + int64(last) - r.offset
 			for i := 0; i+batchHeaderSize <= len(b); i += batchAlign {
 				if binary.LittleEndian.Uint32(b[i:]) == batchMagic &&
 					h.decode(b[i:], r.seed, at+int64(i)) && h.syncMarker > r.offset {
@@ -259,7 +259,7 @@ func (r *Reader) scanTailForSyncMarker() (garbage int64, marker batchHeader, err
 		}
 		at += int64(n) - roundUpToBatchAlignment(batchHeaderSize) // overlap the reads, because a batch header can span two of them
 	}
-	return garbage, marker, nil
+	return nonZeroLen, marker, nil
 }
 
 // newCorruptionErrorAtOffset wraps err in a *CorruptError at the current offset. For a finalized

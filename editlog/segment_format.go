@@ -112,7 +112,7 @@ func encodeSegmentHeader(h Header) []byte {
 
 // decodeSegmentHeader checks the magic number, the version and the checksum, in that order, and
 // decodes the header. The caller checks the cluster.
-func decodeSegmentHeader(b []byte) (h Header, seed uint32, err error) {
+func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) {
 	le := binary.LittleEndian
 	if len(b) < 12 || !bytes.Equal(b[:8], segmentMagic[:]) {
 		return h, 0, ErrNotEditLog
@@ -124,9 +124,9 @@ func decodeSegmentHeader(b []byte) (h Header, seed uint32, err error) {
 	if len(b) < headerSize {
 		return h, 0, corruptionErrorf("header is truncated")
 	}
-	seed = crc32.Checksum(b[:headerCRC], dfs.Castagnoli)
-	if got := le.Uint32(b[headerCRC:]); got != seed {
-		return h, 0, corruptionErrorf("header checksum is %08x, computed %08x", got, seed)
+	headerChecksum = crc32.Checksum(b[:headerCRC], dfs.Castagnoli)
+	if got := le.Uint32(b[headerCRC:]); got != headerChecksum {
+		return h, 0, corruptionErrorf("header checksum is %08x, computed %08x", got, headerChecksum)
 	}
 	h.First = dfs.TxID(le.Uint64(b[16:]))
 	h.Epoch = le.Uint64(b[24:])
@@ -148,7 +148,7 @@ func decodeSegmentHeader(b []byte) (h Header, seed uint32, err error) {
 			return h, 0, corruptionErrorf("header ids are too long")
 		}
 	}
-	return h, seed, nil
+	return h, headerChecksum, nil
 }
 
 func validateClusterIDLengths(c dfs.ClusterInfo) error {
@@ -170,7 +170,7 @@ type batchHeader struct {
 	checksum   uint32
 }
 
-func (h *batchHeader) encode(b []byte, seed uint32) {
+func (h *batchHeader) encode(b []byte, crcSeed uint32) {
 	le := binary.LittleEndian
 	le.PutUint32(b[0:], batchMagic)
 	le.PutUint32(b[4:], h.payload)
@@ -180,14 +180,14 @@ func (h *batchHeader) encode(b []byte, seed uint32) {
 	le.PutUint64(b[24:], uint64(h.syncMarker))
 	le.PutUint64(b[32:], uint64(h.offset))
 	le.PutUint32(b[40:], h.checksum)
-	le.PutUint32(b[44:], crc32.Update(seed, dfs.Castagnoli, b[:44]))
+	le.PutUint32(b[44:], crc32.Update(crcSeed, dfs.Castagnoli, b[:44]))
 }
 
 // decode decodes a batch header and reports whether it is valid at the given segment offset. It
 // range-checks the length and offsets, so it cannot cause a read outside the file.
-func (h *batchHeader) decode(b []byte, seed uint32, at int64) bool {
+func (h *batchHeader) decode(b []byte, crcSeed uint32, offset int64) bool {
 	le := binary.LittleEndian
-	if le.Uint32(b) != batchMagic || le.Uint32(b[44:]) != crc32.Update(seed, dfs.Castagnoli, b[:44]) {
+	if le.Uint32(b) != batchMagic || le.Uint32(b[44:]) != crc32.Update(crcSeed, dfs.Castagnoli, b[:44]) {
 		return false
 	}
 	h.payload = le.Uint32(b[4:])
@@ -197,7 +197,7 @@ func (h *batchHeader) decode(b []byte, seed uint32, at int64) bool {
 	h.syncMarker = int64(le.Uint64(b[24:]))
 	h.offset = int64(le.Uint64(b[32:]))
 	h.checksum = le.Uint32(b[40:])
-	return h.offset == at && h.syncMarker >= headerSize && h.syncMarker <= at && h.payload <= MaxBatchBytes
+	return h.offset == offset && h.syncMarker >= headerSize && h.syncMarker <= offset && h.payload <= MaxBatchBytes
 }
 
 // paddedBatchSize returns the length of the batch in the file, including header and padding.

@@ -87,21 +87,21 @@ func Quarantine(fs vfs.FS, dir, name string) (string, error) {
 
 // PurgeOldImages removes old images, keeping the given number (at least one). It returns the
 // retained images, newest first. An error leaves those intact, so the caller can continue.
-func PurgeOldImages(fs vfs.FS, dir string, keep int) (left []Image, err error) {
+func PurgeOldImages(fs vfs.FS, dir string, numToKeep int) (retained []Image, err error) {
 	list, err := ListImages(fs, dir)
 	if err != nil {
 		return nil, err
 	}
-	keep = max(1, keep)
-	left = list[:min(keep, len(list))]
+	numToKeep = max(1, numToKeep)
+	retained = list[:min(numToKeep, len(list))]
 	var errs []error
-	for _, old := range list[len(left):] {
+	for _, old := range list[len(retained):] {
 		if err := fs.Remove(path.Join(dir, old.Name)); err != nil {
 			errs = append(errs, fmt.Errorf("fsimage: purge: %w", err))
-			left = append(left, old)
+			retained = append(retained, old)
 		}
 	}
-	return left, errors.Join(errs...)
+	return retained, errors.Join(errs...)
 }
 
 var _ io.ReaderAt = vfs.File(nil)

@@ -161,18 +161,18 @@ func decodeImageHeader(b []byte) error {
 	return nil
 }
 
-func encodeImageFooter(at int64, idx []byte) []byte {
+func encodeImageFooter(indexOffset int64, encodedIndex []byte) []byte {
 	le := binary.LittleEndian
-	b := le.AppendUint64(nil, uint64(at))
-	b = le.AppendUint64(b, uint64(len(idx)))
-	b = le.AppendUint32(b, crc32.Checksum(idx, dfs.Castagnoli))
+	b := le.AppendUint64(nil, uint64(indexOffset))
+	b = le.AppendUint64(b, uint64(len(encodedIndex)))
+	b = le.AppendUint32(b, crc32.Checksum(encodedIndex, dfs.Castagnoli))
 	b = le.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
 	return append(b, footerMagic...)
 }
 
 // decodeImageFooter returns the offset, length and CRC of an image's section index. The index must
 // end where the footer begins.
-func decodeImageFooter(b []byte, size int64) (at, length int64, crc uint32, err error) {
+func decodeImageFooter(b []byte, fileSize int64) (indexOffset, indexLength int64, crc uint32, err error) {
 	le := binary.LittleEndian
 	if !bytes.Equal(b[24:], footerMagic) {
 		return 0, 0, 0, corruptionErrorf("footer is missing: the file was truncated")
@@ -180,11 +180,11 @@ func decodeImageFooter(b []byte, size int64) (at, length int64, crc uint32, err 
 	if want, got := le.Uint32(b[20:]), crc32.Checksum(b[:20], dfs.Castagnoli); want != got {
 		return 0, 0, 0, corruptionErrorf("footer checksum is %08x, computed %08x", want, got)
 	}
-	at, length = int64(le.Uint64(b)), int64(le.Uint64(b[8:]))
-	if at < headerSize || at > size-footerSize || length != size-footerSize-at {
-		return 0, 0, 0, corruptionErrorf("footer puts the index at %d, %d bytes long, in a file of %d", at, length, size)
+	indexOffset, indexLength = int64(le.Uint64(b)), int64(le.Uint64(b[8:]))
+	if indexOffset < headerSize || indexOffset > fileSize-footerSize || indexLength != fileSize-footerSize-indexOffset {
+		return 0, 0, 0, corruptionErrorf("footer puts the index at %d, %d bytes long, in a file of %d", indexOffset, indexLength, fileSize)
 	}
-	return at, length, le.Uint32(b[16:]), nil
+	return indexOffset, indexLength, le.Uint32(b[16:]), nil
 }
 
 func newMsgpackHandle() *codec.MsgpackHandle {
@@ -204,7 +204,7 @@ func (x *index) encode() ([]byte, error) {
 // decodeSectionIndex decodes and validates the index found at indexOffset in the image. The chunks
 // must exactly fill the space between header and index, so that every byte is covered by a
 // checksum.
-func decodeSectionIndex(b []byte, at int64) (*index, error) {
+func decodeSectionIndex(b []byte, indexOffset int64) (*index, error) {
 	x := new(index)
 	d := codec.NewDecoderBytes(b, newMsgpackHandle())
 	if err := d.Decode(x); err != nil {
@@ -230,15 +230,15 @@ func decodeSectionIndex(b []byte, at int64) (*index, error) {
 	})
 	end := int64(headerSize)
 	for _, c := range all {
-		if c.Offset != end || c.Stored < 0 || c.Stored > at-end || c.Raw < 0 || c.Raw > MaxChunk ||
+		if c.Offset != end || c.Stored < 0 || c.Stored > indexOffset-end || c.Raw < 0 || c.Raw > MaxChunk ||
 			c.How > storedZstd || (c.How == storedRaw && c.Raw != c.Stored) {
 			return nil, corruptionErrorf("index holds an invalid chunk: %d bytes at %d for %d, stored as %d",
 				c.Stored, c.Offset, c.Raw, c.How)
 		}
 		end += c.Stored
 	}
-	if end != at {
-		return nil, corruptionErrorf("bytes %d to %d belong to no chunk", end, at)
+	if end != indexOffset {
+		return nil, corruptionErrorf("bytes %d to %d belong to no chunk", end, indexOffset)
 	}
 	return x, nil
 }

@@ -121,12 +121,12 @@ func (r *Reader) Sections() []string {
 }
 
 // SectionSize returns a section's number of chunks and its stored and uncompressed bytes.
-func (r *Reader) SectionSize(name string) (chunks int, stored, raw int64) {
+func (r *Reader) SectionSize(name string) (chunks int, storedBytes, uncompressedBytes int64) {
 	for _, c := range r.sectionChunks(name) {
-		stored += c.Stored
-		raw += c.Raw
+		storedBytes += c.Stored
+		uncompressedBytes += c.Raw
 	}
-	return len(r.sectionChunks(name)), stored, raw
+	return len(r.sectionChunks(name)), storedBytes, uncompressedBytes
 }
 
 func (r *Reader) sectionChunks(name string) []chunk {
@@ -216,31 +216,31 @@ func (s chunkBuffers) returnToPool() {
 
 // readAndDecompressChunk reads chunk i of the named section into the given buffers, verifies its
 // checksum and decompresses it.
-func (r *Reader) readAndDecompressChunk(name string, i int, s chunkBuffers) ([]byte, error) {
-	c := r.sectionChunks(name)[i]
+func (r *Reader) readAndDecompressChunk(sectionName string, i int, bufs chunkBuffers) ([]byte, error) {
+	c := r.sectionChunks(sectionName)[i]
 	corruptChunk := func(err error) error {
-		return &CorruptError{Image: r.name, Section: name, Chunk: i, Offset: c.Offset, Err: err}
+		return &CorruptError{Image: r.name, Section: sectionName, Chunk: i, Offset: c.Offset, Err: err}
 	}
-	*s.stored = resizeBuffer(*s.stored, int(c.Stored)) // safe to allocate: Open checked that the chunk fits in the file
-	if err := vfs.ReadFull(r.file, *s.stored, c.Offset); err != nil {
+	*bufs.stored = resizeBuffer(*bufs.stored, int(c.Stored)) // safe to allocate: Open checked that the chunk fits in the file
+	if err := vfs.ReadFull(r.file, *bufs.stored, c.Offset); err != nil {
 		return nil, r.wrapReadError(c.Offset, err)
 	}
-	if got := crc32.Checksum(*s.stored, dfs.Castagnoli); got != c.CRC {
+	if got := crc32.Checksum(*bufs.stored, dfs.Castagnoli); got != c.CRC {
 		return nil, corruptChunk(corruptionErrorf("checksum is %08x, computed %08x", c.CRC, got))
 	}
 	if c.How == storedRaw {
-		return *s.stored, nil
+		return *bufs.stored, nil
 	}
 	// A corrupt index could claim a huge uncompressed size, so cap the initial buffer; DecodeAll
 	// grows it if needed.
-	*s.raw = resizeBuffer(*s.raw, int(min(c.Raw, 64*c.Stored)))
+	*bufs.raw = resizeBuffer(*bufs.raw, int(min(c.Raw, 64*c.Stored)))
 	dec := r.decoders.Get().(*zstd.Decoder)
-	b, err := dec.DecodeAll(*s.stored, (*s.raw)[:0])
+	b, err := dec.DecodeAll(*bufs.stored, (*bufs.raw)[:0])
 	r.decoders.Put(dec)
 	if err != nil {
 		return nil, corruptChunk(corruptionErrorf("decompress: %v", err))
 	}
-	*s.raw = b
+	*bufs.raw = b
 	if int64(len(b)) != c.Raw {
 		return nil, corruptChunk(corruptionErrorf("decompresses to %d bytes instead of %d", len(b), c.Raw))
 	}
@@ -254,6 +254,6 @@ func resizeBuffer(b []byte, n int) []byte {
 	return b[:n]
 }
 
-func (r *Reader) wrapReadError(at int64, err error) error {
-	return fmt.Errorf("fsimage: read %s at %d: %w", r.name, at, err)
+func (r *Reader) wrapReadError(offset int64, err error) error {
+	return fmt.Errorf("fsimage: read %s at %d: %w", r.name, offset, err)
 }

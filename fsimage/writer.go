@@ -103,10 +103,10 @@ func encodeImage(file io.Writer, info Info, sections []dfs.Section, opt WriteOpt
 
 // writeSections writes the sections sequentially. One section makes up nearly all of an image, so
 // only the chunks within a section are compressed concurrently.
-func (w *writer) writeSections(from []dfs.Section, to []section) error {
-	for i, s := range from {
-		to[i].Name = s.Name
-		if err := w.writeSection(s, &to[i]); err != nil {
+func (w *writer) writeSections(sections []dfs.Section, indexEntries []section) error {
+	for i, s := range sections {
+		indexEntries[i].Name = s.Name
+		if err := w.writeSection(s, &indexEntries[i]); err != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (w *writer) writeSections(from []dfs.Section, to []section) error {
 
 // writeSection writes one section. The index lists chunks in the order they were emitted; the file
 // holds them in the order their compression finished.
-func (w *writer) writeSection(s dfs.Section, to *section) error {
+func (w *writer) writeSection(s dfs.Section, indexEntry *section) error {
 	var workers errgroup.Group
 	workers.SetLimit(w.opt.Parallel)
 	var mu sync.Mutex // guards the section's chunk list while workers run
@@ -125,7 +125,7 @@ func (w *writer) writeSection(s dfs.Section, to *section) error {
 			return err
 		}
 		mu.Lock()
-		to.Chunks[i] = c
+		indexEntry.Chunks[i] = c
 		mu.Unlock()
 		return nil
 	}
@@ -134,8 +134,8 @@ func (w *writer) writeSection(s dfs.Section, to *section) error {
 			return fmt.Errorf("chunk of %d bytes in section %s is over the limit of %d", len(b), s.Name, MaxChunk)
 		}
 		mu.Lock()
-		i := len(to.Chunks)
-		to.Chunks = append(to.Chunks, chunk{})
+		i := len(indexEntry.Chunks)
+		indexEntry.Chunks = append(indexEntry.Chunks, chunk{})
 		mu.Unlock()
 		if w.opt.Parallel == 1 {
 			return store(i, b)

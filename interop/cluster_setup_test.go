@@ -169,7 +169,7 @@ func startProcess(t testing.TB, cmd *exec.Cmd) io.Reader {
 
 // waitForOutputLine returns the first line that matches want, and discards the remaining output in
 // the background.
-func waitForOutputLine(t testing.TB, out io.Reader, want *regexp.Regexp, limit time.Duration) string {
+func waitForOutputLine(t testing.TB, out io.Reader, want *regexp.Regexp, timeout time.Duration) string {
 	found := make(chan string, 1)
 	go func() {
 		lines := bufio.NewScanner(out)
@@ -186,8 +186,8 @@ func waitForOutputLine(t testing.TB, out io.Reader, want *regexp.Regexp, limit t
 	case line, ok := <-found:
 		require.True(t, ok, "ended without a line that matches %s", want)
 		return line
-	case <-time.After(limit):
-		require.Fail(t, "timeout", "no line that matches %s within %s", want, limit)
+	case <-time.After(timeout):
+		require.Fail(t, "timeout", "no line that matches %s within %s", want, timeout)
 	}
 	return ""
 }

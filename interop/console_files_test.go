@@ -131,9 +131,9 @@ func (b *browser) checkPagination() {
 
 // dragAndDropFiles uploads files of the given sizes by dropping them on the directory page. It
 // returns the final message and the progress values shown.
-func (b *browser) dragAndDropFiles(files map[string]int) (message string, progress []float64) {
+func (b *browser) dragAndDropFiles(sizeByName map[string]int) (message string, progress []float64) {
 	b.t.Helper()
-	list, err := json.Marshal(files)
+	list, err := json.Marshal(sizeByName)
 	require.NoError(b.t, err)
 	got := evalJS[struct {
 		Said string
@@ -227,14 +227,14 @@ func (b *browser) checkFileAttributeForms(t *testing.T) {
 }
 
 // checkMoveAndDelete renames a file, moves it to the trash, and deletes it permanently.
-func (b *browser) checkMoveAndDelete(t *testing.T, me string) {
+func (b *browser) checkMoveAndDelete(t *testing.T, user string) {
 	b.visitPage("#/files/h/%3Ci%3Enew/note.txt?edit=1")
 	require.Equal(t, "Moved.", b.submitForm("Move", map[string]string{"to": "/h/moved"}))
 	require.Equal(t, "#/files/h/moved", evalJS[string](b, "location.hash"))
 	b.visitPage("#/files/h/moved?edit=1")
 	require.Equal(t, "Moved to trash.", b.submitForm("Move to trash", nil))
 	require.Equal(t, "#/files/h", evalJS[string](b, "location.hash"))
-	trash := "#/files/user/" + me + "/.Trash/Current/h"
+	trash := "#/files/user/" + user + "/.Trash/Current/h"
 	require.Contains(t, b.visitPage(trash), "moved")
 	b.visitPage(trash + "/moved?edit=1")
 	require.Contains(t, b.submitForm("Delete permanently", nil), "again to confirm")

@@ -87,9 +87,9 @@ const speedRounds = 5
 var speedPages = []string{"#/", "#/files", "#/files/big", "#/datanodes", "#/redundancy", "#/snapshots", "#/activity", "#/log", "#/audit"}
 
 // measurePageLoadTimes times loading each console page, and paging through a large directory.
-func (b *browser) measurePageLoadTimes(took paintTimes) {
+func (b *browser) measurePageLoadTimes(results paintTimes) {
 	act := func(what, action string) {
-		took[what] = append(took[what], evalJS[[]float64](b, fmt.Sprintf("drawn(() => { %s })", action)))
+		results[what] = append(results[what], evalJS[[]float64](b, fmt.Sprintf("drawn(() => { %s })", action)))
 	}
 	visit := func(page string) string { return fmt.Sprintf("location.hash = %q", page) }
 	for range speedRounds {

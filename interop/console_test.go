@@ -44,8 +44,8 @@ func findBrowser(t testing.TB) string {
 
 var httpErrorPattern = regexp.MustCompile(`server responded with a status of 40[034] `)
 
-func openBrowser(t testing.TB, program string) *browser {
-	options := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(program), chromedp.UserDataDir(t.TempDir()),
+func openBrowser(t testing.TB, chromiumPath string) *browser {
+	options := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(chromiumPath), chromedp.UserDataDir(t.TempDir()),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("font-render-hinting", "none"))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox)
@@ -80,11 +80,11 @@ func (b *browser) runActions(actions ...chromedp.Action[chromedp.Void]) {
 }
 
 // requireNoErrors fails the test if the page has logged any errors.
-func (b *browser) requireNoErrors(where string) {
+func (b *browser) requireNoErrors(pageName string) {
 	b.t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	require.Empty(b.t, b.loggedErrors, where)
+	require.Empty(b.t, b.loggedErrors, pageName)
 }
 
 // evalJS evaluates a JavaScript expression, and awaits it if it is a promise.
@@ -104,9 +104,9 @@ const pageTextPromise = `new Promise((done, fail) => {
 })`
 
 // visitPage navigates to a URL fragment and returns the page's text.
-func (b *browser) visitPage(hash string) string {
+func (b *browser) visitPage(fragment string) string {
 	b.t.Helper()
-	address, err := json.Marshal(hash)
+	address, err := json.Marshal(fragment)
 	require.NoError(b.t, err)
 	return evalJS[string](b, fmt.Sprintf("location.hash = %s; %s", address, pageTextPromise))
 }
@@ -349,7 +349,7 @@ func downloadAccessibilityChecker(dir string) (string, error) {
 
 // requirePageAccessibility fails the test if the axe-core checker finds a violation on the page. It
 // first removes most table rows, because axe is slow on large tables.
-func (b *browser) requirePageAccessibility(where string) {
+func (b *browser) requirePageAccessibility(pageName string) {
 	b.t.Helper()
 	if b.axe == "" {
 		return
@@ -359,5 +359,5 @@ func (b *browser) requirePageAccessibility(where string) {
 	}
 	evalJS[int](b, "document.querySelectorAll('tbody tr:nth-child(n+4), .log li:nth-child(n+4)').forEach((r) => r.remove()); 0")
 	found := evalJS[[]string](b, `axe.run().then((r) => r.violations.map((v) => v.id + ': ' + v.nodes.map((n) => n.html + ' ' + n.failureSummary).join('; ')))`)
-	require.Empty(b.t, found, where)
+	require.Empty(b.t, found, pageName)
 }

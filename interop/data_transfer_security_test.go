@@ -67,18 +67,18 @@ func (p *secureTransferCluster) readServerLog() string {
 	return string(text)
 }
 
-func (p *secureTransferCluster) newCommand(name, tool string, args ...string) *exec.Cmd {
-	cmd := exec.Command(name, slices.Concat([]string{tool}, p.settings, args)...)
+func (p *secureTransferCluster) newCommand(program, tool string, args ...string) *exec.Cmd {
+	cmd := exec.Command(program, slices.Concat([]string{tool}, p.settings, args)...)
 	cmd.Env = slices.Concat(os.Environ(), p.Env, []string{"HADOOP_CONF_DIR=" + p.Conf, "JAVA_OPTS=-Xmx256m -XX:TieredStopAtLevel=1 -Dhadoop.metrics.init.mode=STANDBY"})
 	return cmd
 }
 
 // mustRun runs a tool of "./hadoop" or of Redoubt's binary, and requires it to succeed.
-func (p *secureTransferCluster) mustRun(name, tool string, args ...string) string {
-	cmd, stderr := p.newCommand(name, tool, args...), &bytes.Buffer{}
+func (p *secureTransferCluster) mustRun(program, tool string, args ...string) string {
+	cmd, stderr := p.newCommand(program, tool, args...), &bytes.Buffer{}
 	cmd.Stderr = stderr
 	out, err := cmd.Output()
-	require.NoError(p.t, err, "%s %s %v: %s%s", name, tool, args, keepLastNBytes(string(out), 1000), stderr)
+	require.NoError(p.t, err, "%s %s %v: %s%s", program, tool, args, keepLastNBytes(string(out), 1000), stderr)
 	return string(out)
 }
 

@@ -28,7 +28,7 @@ func TestDistCpMatchesGoldenTrees(t *testing.T) {
 
 // checkDistCpRoundTrip copies existing test files from Hadoop to Redoubt and back, with both distcp
 // implementations. Each copy must keep the data, block layout and attributes.
-func checkDistCpRoundTrip(t *testing.T, hadoop, ours cluster) {
+func checkDistCpRoundTrip(t *testing.T, hadoop, redoubt cluster) {
 	run := func(r commandResult) string {
 		require.Zero(t, r.code, "%s%s", r.out, r.err)
 		return r.out
@@ -38,14 +38,14 @@ func checkDistCpRoundTrip(t *testing.T, hadoop, ours cluster) {
 	}
 	look := func(c cluster, dir string) string { return listFileAttributesAndChecksums(t, c, dir) }
 	want := look(hadoop, "/sums")
-	run(ours.runRedoubtTool(t, "root", "", "distcp", "-p", hadoop.uri+"/sums", "/there"))
-	require.Equal(t, want, look(ours, "/there"))
-	run(hadoop.runRedoubtTool(t, "root", "", "distcp", "-p", ours.uri+"/there", "/back"))
+	run(redoubt.runRedoubtTool(t, "root", "", "distcp", "-p", hadoop.uri+"/sums", "/there"))
+	require.Equal(t, want, look(redoubt, "/there"))
+	run(hadoop.runRedoubtTool(t, "root", "", "distcp", "-p", redoubt.uri+"/there", "/back"))
 	require.Equal(t, want, look(hadoop, "/back"))
 	local := []string{"-Dhadoop.tmp.dir=" + t.TempDir(), "-Dmapreduce.client.completion.pollinterval=20", "-p"}
-	run(ours.runHadoopTool(t, "root", "distcp", append(local, hadoop.uri+"/sums", ours.uri+"/theirs")...))
-	require.Equal(t, want, look(ours, "/theirs"))
-	require.Contains(t, run(ours.runRedoubtTool(t, "root", "", "distcp", "-update", "-p", hadoop.uri+"/sums", "/theirs")), "0 files copied")
+	run(redoubt.runHadoopTool(t, "root", "distcp", append(local, hadoop.uri+"/sums", redoubt.uri+"/theirs")...))
+	require.Equal(t, want, look(redoubt, "/theirs"))
+	require.Contains(t, run(redoubt.runRedoubtTool(t, "root", "", "distcp", "-update", "-p", hadoop.uri+"/sums", "/theirs")), "0 files copied")
 }
 
 // listFileAttributesAndChecksums returns the attributes and checksums of a directory's files, as
@@ -59,7 +59,7 @@ func listFileAttributesAndChecksums(t *testing.T, c cluster, dir string) string 
 
 // checkBackupRoundTrip backs up a directory on a Hadoop cluster and restores it to Redoubt. It then
 // does the same from Redoubt to Hadoop, with the backup itself stored on Hadoop.
-func checkBackupRoundTrip(t *testing.T, hadoop, ours cluster) {
+func checkBackupRoundTrip(t *testing.T, hadoop, redoubt cluster) {
 	run := func(c cluster, args ...string) string {
 		r := c.runRedoubtTool(t, "root", "", "backup", args...)
 		require.Zero(t, r.code, "%s%s", r.out, r.err)
@@ -74,16 +74,16 @@ func checkBackupRoundTrip(t *testing.T, hadoop, ours cluster) {
 	tool(hadoop, "dfsadmin -setQuota 5000 /sums")
 	tool(hadoop, "storagepolicies -setStoragePolicy -path /sums -policy ONE_SSD")
 	run(hadoop, "create", dir)
-	run(ours, "restore", "--path", "/sums", "--to", "/restored", dir)
-	require.Equal(t, want, listFileAttributesAndChecksums(t, ours, "/restored"))
+	run(redoubt, "restore", "--path", "/sums", "--to", "/restored", dir)
+	require.Equal(t, want, listFileAttributesAndChecksums(t, redoubt, "/restored"))
 	for _, line := range []string{"fs -count -q ", "storagepolicies -getStoragePolicy -path "} {
-		require.Equal(t, tool(hadoop, line+"/sums"), strings.ReplaceAll(tool(ours, line+"/restored"), "/restored", "/sums"))
+		require.Equal(t, tool(hadoop, line+"/sums"), strings.ReplaceAll(tool(redoubt, line+"/restored"), "/restored", "/sums"))
 	}
 	tool(hadoop, "fs -mv /sums/511 /sums/moved")
 	require.Contains(t, run(hadoop, "create", "--forget", dir), "; 0 files copied")
 
-	run(ours, "create", "--path", "/restored", hadoop.uri+"/backups")
-	require.Contains(t, run(ours, "verify", hadoop.uri+"/backups"), "; 0 corrupt")
+	run(redoubt, "create", "--path", "/restored", hadoop.uri+"/backups")
+	require.Contains(t, run(redoubt, "verify", hadoop.uri+"/backups"), "; 0 corrupt")
 	run(hadoop, "restore", "--to", "/again", hadoop.uri+"/backups")
 	require.Equal(t, want, listFileAttributesAndChecksums(t, hadoop, "/again"))
 }

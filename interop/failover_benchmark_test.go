@@ -91,11 +91,11 @@ func (c *haBenchCluster) waitForLeader(t testing.TB) (leader int) {
 
 // measureFailovers reports the outages that Hadoop's client sees in three cases: the active
 // NameNode transfers leadership, is suspended, or is killed.
-func (c *haBenchCluster) measureFailovers(t *testing.T, name string, settings []string, say func(string, ...any)) {
+func (c *haBenchCluster) measureFailovers(t *testing.T, name string, settings []string, logf func(string, ...any)) {
 	load := startLoadProcess(t, c.conf, name, append([]string{"./hadoop", "java", "Load.java", c.uri + "/" + name[:5], "8"}, settings...)...)
 	defer load.stopAndVerify(t)
 	measure := func(what string, inject func(leader int) (back func())) {
-		t.Run(name+" "+what, func(t *testing.T) { c.measureDowntimePerFault(t, load, name+" settings, leader "+what, say, inject) })
+		t.Run(name+" "+what, func(t *testing.T) { c.measureDowntimePerFault(t, load, name+" settings, leader "+what, logf, inject) })
 	}
 	measure("handed over", func(leader int) func() {
 		cmd := exec.Command("./hadoop", "haadmin", "-failover", fmt.Sprint("nn", leader+1), fmt.Sprint("nn", (leader+1)%len(c.rpc)+1))
@@ -127,7 +127,7 @@ func (c *haBenchCluster) measureFailovers(t *testing.T, name string, settings []
 
 // measureDowntimePerFault repeatedly injects a fault into the active NameNode, and reports how long
 // the client's calls stalled each time.
-func (c *haBenchCluster) measureDowntimePerFault(t *testing.T, load *loadProcess, about string, say func(string, ...any), inject func(leader int) (back func())) {
+func (c *haBenchCluster) measureDowntimePerFault(t *testing.T, load *loadProcess, faultName string, logf func(string, ...any), inject func(leader int) (back func())) {
 	var gaps []string
 	for range c.rounds {
 		load.waitForProgress(t, 500)
@@ -140,7 +140,7 @@ func (c *haBenchCluster) measureDowntimePerFault(t *testing.T, load *loadProcess
 		gaps = append(gaps, fmt.Sprintf("%d (%d)", all, worst))
 		back()
 	}
-	say("%s, clients with %s: %s", c.name, about, strings.Join(gaps, ", "))
+	logf("%s, clients with %s: %s", c.name, faultName, strings.Join(gaps, ", "))
 }
 
 // residentMemoryMB returns the total resident memory of the processes, in MB.

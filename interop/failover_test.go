@@ -33,9 +33,9 @@ type loadProcess struct {
 }
 
 // startLoadProcess starts a workload and waits until it is running.
-func startLoadProcess(t testing.TB, conf, name string, args ...string) *loadProcess {
+func startLoadProcess(t testing.TB, confDir, name string, args ...string) *loadProcess {
 	a := &loadProcess{name: name, cmd: exec.Command(args[0], args[1:]...), err: &bytes.Buffer{}}
-	a.cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+conf, "JAVA_OPTS=-Xmx256m")
+	a.cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+confDir, "JAVA_OPTS=-Xmx256m")
 	a.cmd.Stderr = a.err
 	var err error
 	a.in, err = a.cmd.StdinPipe()
@@ -65,12 +65,12 @@ func (a *loadProcess) sendControlCommand(t testing.TB, request string, results .
 }
 
 // waitForProgress waits until the workload has completed the given number of further operations.
-func (a *loadProcess) waitForProgress(t testing.TB, more int) {
+func (a *loadProcess) waitForProgress(t testing.TB, opCount int) {
 	var before, now int
 	a.sendControlCommand(t, "done", &before)
 	waitForCondition(t, "progress of "+a.name, 3*time.Minute, func() bool {
 		a.sendControlCommand(t, "done", &now)
-		return now >= before+more
+		return now >= before+opCount
 	})
 }
 

@@ -66,7 +66,7 @@ func TestSideBySideFootprintWithHadoop(t *testing.T) {
 }
 
 // measureRedoubtTimeToFirstWrite sets up a cluster as a tutorial would, and writes one file.
-func measureRedoubtTimeToFirstWrite(t *testing.T, home string) firstWriteCost {
+func measureRedoubtTimeToFirstWrite(t *testing.T, installDir string) firstWriteCost {
 	dir, port := t.TempDir(), findFreePorts(t, 5)
 	site := fmt.Sprintf("<configuration><property><name>hadoop.tmp.dir</name><value>%s</value></property>", dir)
 	for i, key := range []string{"namenode.rpc-address", "namenode.http-address", "datanode.address", "datanode.http.address", "datanode.ipc.address"} {
@@ -74,7 +74,7 @@ func measureRedoubtTimeToFirstWrite(t *testing.T, home string) firstWriteCost {
 	}
 	require.NoError(t, os.WriteFile(dir+"/hdfs-site.xml", []byte(site+"</configuration>"), 0o600))
 	hdfs := func(args ...string) {
-		cmd := exec.Command(home+"/bin/hdfs", args...)
+		cmd := exec.Command(installDir+"/bin/hdfs", args...)
 		cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+dir, "HADOOP_PID_DIR="+dir, "HADOOP_LOG_DIR="+dir)
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -83,20 +83,20 @@ func measureRedoubtTimeToFirstWrite(t *testing.T, home string) firstWriteCost {
 	begun := time.Now()
 	hdfs("namenode", "-format")
 	hdfs("start-dfs.sh")
-	return measureTimeToFirstWrite(t, home+"/../bin/fs", fmt.Sprintf("hdfs://127.0.0.1:%d", port), begun, dir+"/*.pid")
+	return measureTimeToFirstWrite(t, installDir+"/../bin/fs", fmt.Sprintf("hdfs://127.0.0.1:%d", port), begun, dir+"/*.pid")
 }
 
-func measureHadoopTimeToFirstWrite(t *testing.T, client string) firstWriteCost {
+func measureHadoopTimeToFirstWrite(t *testing.T, clientBinary string) firstWriteCost {
 	dir, begun := t.TempDir(), time.Now()
-	return measureTimeToFirstWrite(t, client, startHadoopInDir(t, dir, 1).uri, begun, dir+"/pids")
+	return measureTimeToFirstWrite(t, clientBinary, startHadoopInDir(t, dir, 1).uri, begun, dir+"/pids")
 }
 
 // measureTimeToFirstWrite writes one file to a new cluster with Redoubt's client. It returns the
 // time since the cluster's setup began, and the memory of the servers whose PID files match
 // pattern.
-func measureTimeToFirstWrite(t *testing.T, client, uri string, begun time.Time, pattern string) (p firstWriteCost) {
-	out, err := exec.Command(client, "-fs", uri, "-D", "dfs.replication=1", "-put", "doc.go", "/first").CombinedOutput()
-	p.took = time.Since(begun)
+func measureTimeToFirstWrite(t *testing.T, clientBinary, uri string, setupStart time.Time, pattern string) (cost firstWriteCost) {
+	out, err := exec.Command(clientBinary, "-fs", uri, "-D", "dfs.replication=1", "-put", "doc.go", "/first").CombinedOutput()
+	cost.took = time.Since(setupStart)
 	require.NoError(t, err, "%s", out)
 	files, err := filepath.Glob(pattern)
 	require.NoError(t, err)
@@ -107,17 +107,17 @@ func measureTimeToFirstWrite(t *testing.T, client, uri string, begun time.Time, 
 		for field := range strings.FieldsSeq(string(text)) {
 			pid, err := strconv.Atoi(field)
 			require.NoError(t, err)
-			pids, p.cpu = append(pids, pid), p.cpu+processCPUTime(t, pid)
+			pids, cost.cpu = append(pids, pid), cost.cpu+processCPUTime(t, pid)
 		}
 	}
 	require.Len(t, pids, 2)
-	p.memoryMB = residentMemoryMB(t, pids)
-	return p
+	cost.memoryMB = residentMemoryMB(t, pids)
+	return cost
 }
 
 // hadoopInstallSize returns the size in MB of what Hadoop's servers need: the jars without tests,
 // and Java's libraries and modules.
-func hadoopInstallSize(t *testing.T) (jars, java int) {
+func hadoopInstallSize(t *testing.T) (jarsMB, javaMB int) {
 	dir, err := hadoopJars()
 	require.NoError(t, err)
 	out, err := exec.Command("java", "-XshowSettings:properties", "-version").CombinedOutput()
@@ -129,9 +129,9 @@ func hadoopInstallSize(t *testing.T) (jars, java int) {
 
 // dirSizeMB returns the total size in MB of the files below dir, except those whose names match a
 // regular expression.
-func dirSizeMB(t *testing.T, dir, without string) int {
+func dirSizeMB(t *testing.T, dir, excludePattern string) int {
 	var sum int64
-	skip := regexp.MustCompile(without)
+	skip := regexp.MustCompile(excludePattern)
 	require.NoError(t, filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() && !skip.MatchString(info.Name()) {
 			sum += info.Size()

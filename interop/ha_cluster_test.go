@@ -94,18 +94,18 @@ func writeSiteXML(t testing.TB, file string, settings ...string) {
 const proxyProviderPackage = "org.apache.hadoop.hdfs.server.namenode.ha."
 
 // newCommand returns a command that runs a Redoubt binary with this cluster's configuration.
-func (n *haCluster) newCommand(t testing.TB, name string, args ...string) *exec.Cmd {
-	cmd := exec.Command(programPath(t, name), args...)
+func (n *haCluster) newCommand(t testing.TB, program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(programPath(t, program), args...)
 	cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+n.conf)
 	return cmd
 }
 
 // startServer starts a server and waits for a log line that matches readyPattern.
-func (n *haCluster) startServer(t testing.TB, ready, name string, args ...string) *exec.Cmd {
-	inner := n.newCommand(t, name, append([]string{"run"}, args...)...)
+func (n *haCluster) startServer(t testing.TB, readyPattern, program string, args ...string) *exec.Cmd {
+	inner := n.newCommand(t, program, append([]string{"run"}, args...)...)
 	cmd := exec.Command("sh", append([]string{"-c", `exec "$0" "$@" 2>&1`}, inner.Args...)...)
 	cmd.Env = inner.Env
-	waitForOutputLine(t, startProcess(t, cmd), regexp.MustCompile(ready), 30*time.Second)
+	waitForOutputLine(t, startProcess(t, cmd), regexp.MustCompile(readyPattern), 30*time.Second)
 	return cmd
 }
 
@@ -136,18 +136,18 @@ func (n *haCluster) waitForLeader(t testing.TB) (leader int) {
 
 // findActiveNameNode returns the index of the active Redoubt or Hadoop NameNode among the HTTP
 // addresses, or -1.
-func findActiveNameNode(web []string) int {
-	return slices.IndexFunc(web, func(addr string) bool { return fetchJMXBean(addr, "NameNodeStatus")["State"] == "active" })
+func findActiveNameNode(httpAddrs []string) int {
+	return slices.IndexFunc(httpAddrs, func(addr string) bool { return fetchJMXBean(addr, "NameNodeStatus")["State"] == "active" })
 }
 
-func isOutOfSafeMode(web string) bool {
-	return fetchJMXBean(web, "FSNamesystemState")["FSState"] == "Operational"
+func isOutOfSafeMode(httpAddr string) bool {
+	return fetchJMXBean(httpAddr, "FSNamesystemState")["FSState"] == "Operational"
 }
 
 // fetchJMXBean returns a NameNode's JMX bean, or nil on error.
-func fetchJMXBean(web, name string) map[string]any {
+func fetchJMXBean(httpAddr, beanName string) map[string]any {
 	client := http.Client{Timeout: time.Second}
-	resp, err := client.Get("http://" + web + "/jmx?qry=Hadoop:service=NameNode,name=" + name)
+	resp, err := client.Get("http://" + httpAddr + "/jmx?qry=Hadoop:service=NameNode,name=" + beanName)
 	if err != nil {
 		return nil
 	}

@@ -111,20 +111,20 @@ func compileTestClasses(t *testing.T, dir string) string {
 
 // newJUnitCommand returns a java command that runs a main class, with Redoubt's fs binary for its
 // clusters.
-func newJUnitCommand(t *testing.T, classPath, main string, arguments []string, options ...string) *exec.Cmd {
-	args := slices.Concat(jvmFlags, []string{"-Dredoubt.fs=" + programPath(t, "fs")}, options, []string{"-cp", classPath, main}, arguments)
+func newJUnitCommand(t *testing.T, classPath, mainClass string, arguments []string, jvmOptions ...string) *exec.Cmd {
+	args := slices.Concat(jvmFlags, []string{"-Dredoubt.fs=" + programPath(t, "fs")}, jvmOptions, []string{"-cp", classPath, mainClass}, arguments)
 	run := exec.Command("java", args...)
 	run.Dir = t.TempDir() // the tests leave files in their working directory
 	return run
 }
 
 // runJUnit runs the space-separated suites in one JVM and returns their output.
-func runJUnit(t *testing.T, classPath, suites string, options ...string) string {
+func runJUnit(t *testing.T, classPath, suites string, jvmOptions ...string) string {
 	var classes []string
 	for _, suite := range strings.Fields(suites) {
 		classes = append(classes, "org.apache.hadoop."+suite)
 	}
-	run := newJUnitCommand(t, classPath, "org.junit.runner.JUnitCore", classes, options...)
+	run := newJUnitCommand(t, classPath, "org.junit.runner.JUnitCore", classes, jvmOptions...)
 	out, err := run.CombinedOutput()
 	require.NoError(t, err, "%s", summarizeJUnitFailures(string(out)))
 	t.Log(regexp.MustCompile(`OK \(\d+ tests?\)`).FindString(string(out)))

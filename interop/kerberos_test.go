@@ -260,11 +260,11 @@ func startMITKerberosKDC(t *testing.T, dir, keyType string, principals ...string
 }
 
 // startServer runs a server until the test ends, and waits until its log matches readyPattern.
-func (s userShell) startServer(ready, name string, args ...string) {
-	cmd := s.newCommand(name, args...)
+func (s userShell) startServer(readyPattern, program string, args ...string) {
+	cmd := s.newCommand(program, args...)
 	cmd.Args = append([]string{"sh", "-c", `exec "$@" 2>&1`, "sh", cmd.Path}, args...)
 	cmd.Path = "/bin/sh"
-	waitForOutputLine(s.t, startProcess(s.t, cmd), regexp.MustCompile(ready), time.Minute)
+	waitForOutputLine(s.t, startProcess(s.t, cmd), regexp.MustCompile(readyPattern), time.Minute)
 }
 
 // kerberosGuideProperties returns the XML blocks of the Kerberos setup in docs/guides/security.md.

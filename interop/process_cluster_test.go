@@ -47,10 +47,10 @@ func startProcessCluster(t testing.TB, datanodes int, settings ...string) *proce
 }
 
 // startServer starts a server and waits for a log line that matches readyPattern.
-func (p *processCluster) startServer(t testing.TB, ready, name string, args ...string) (*exec.Cmd, []string) {
-	line := append([]string{"-c", `exec "$0" "$@" 2>&1`, programPath(t, name), "run"}, args...)
+func (p *processCluster) startServer(t testing.TB, readyPattern, program string, args ...string) (*exec.Cmd, []string) {
+	line := append([]string{"-c", `exec "$0" "$@" 2>&1`, programPath(t, program), "run"}, args...)
 	cmd := exec.Command("sh", append(line, p.settings...)...)
-	pattern := regexp.MustCompile(ready)
+	pattern := regexp.MustCompile(readyPattern)
 	return cmd, pattern.FindStringSubmatch(waitForOutputLine(t, startProcess(t, cmd), pattern, 30*time.Second))
 }
 

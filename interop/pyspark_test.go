@@ -12,12 +12,12 @@ import (
 )
 
 // newPySparkCommand returns a command that runs a PySpark script against a cluster.
-func newPySparkCommand(t *testing.T, script string, c cluster, more ...string) *exec.Cmd {
+func newPySparkCommand(t *testing.T, script string, c cluster, scriptArgs ...string) *exec.Cmd {
 	py, err := pythonInterpreter()
 	require.NoError(t, err)
 	script, err = filepath.Abs(script)
 	require.NoError(t, err)
-	cmd := exec.Command(py, append([]string{script, c.uri}, more...)...)
+	cmd := exec.Command(py, append([]string{script, c.uri}, scriptArgs...)...)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS="+strings.Join(jvmFlags, " "))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a process group lets the test kill Spark's JVM along with Python

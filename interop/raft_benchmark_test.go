@@ -211,16 +211,16 @@ func TestNewRaftPeerCatchUpSpeed(t *testing.T) {
 
 // startNameNodeOnCPU starts NameNode i pinned to one CPU, and returns the first output line that
 // matches ready.
-func (n *haCluster) startNameNodeOnCPU(t testing.TB, processor, i int, ready string) string {
+func (n *haCluster) startNameNodeOnCPU(t testing.TB, cpu, i int, ready string) string {
 	inner := n.newCommand(t, "namenode", "run", "-D", fmt.Sprint("dfs.ha.namenode.id=nn", i+1))
 	cmd := exec.Command("sh", append([]string{"-c", `exec "$0" "$@" 2>&1`}, inner.Args...)...)
 	cmd.Env = inner.Env
-	return waitForOutputLine(t, startProcess(t, pinToCPU(processor, cmd)), regexp.MustCompile(ready), 2*time.Minute)
+	return waitForOutputLine(t, startProcess(t, pinToCPU(cpu, cmd)), regexp.MustCompile(ready), 2*time.Minute)
 }
 
 // pinToCPU returns a command that runs cmd on one CPU.
-func pinToCPU(processor int, cmd *exec.Cmd) *exec.Cmd {
-	pinned := exec.Command("taskset", append([]string{"-c", strconv.Itoa(processor)}, cmd.Args...)...)
+func pinToCPU(cpu int, cmd *exec.Cmd) *exec.Cmd {
+	pinned := exec.Command("taskset", append([]string{"-c", strconv.Itoa(cpu)}, cmd.Args...)...)
 	pinned.Env = cmd.Env
 	return pinned
 }

@@ -56,16 +56,16 @@ func (c cluster) requireParityBlocksEncoded(t *testing.T, atLeast int64) {
 }
 
 // waitForCondition polls done until it returns true, and fails the test after timeout.
-func waitForCondition(t testing.TB, what string, limit time.Duration, done func() bool) {
+func waitForCondition(t testing.TB, description string, timeout time.Duration, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(limit)
+	deadline := time.After(timeout)
 	for !done() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			require.Fail(t, "timeout", "%s: not within %s", what, limit)
+			require.Fail(t, "timeout", "%s: not within %s", description, timeout)
 		}
 	}
 }

@@ -110,12 +110,12 @@ func (r *secureBenchCluster) writeConfig(t *testing.T, realm *secureCluster) {
 
 // serverCommand returns the command for Hadoop's NameNode or DataNode class, or for the
 // corresponding Redoubt binary.
-func (r *secureBenchCluster) serverCommand(class, verb string) *exec.Cmd {
-	name := strings.ToLower(class)
+func (r *secureBenchCluster) serverCommand(javaClass, subcommand string) *exec.Cmd {
+	name := strings.ToLower(javaClass)
 	if strings.HasPrefix(r.name, "Redoubt") {
-		return r.newCommand(name, verb)
+		return r.newCommand(name, subcommand)
 	}
-	return r.newCommand("./hadoop", "java", "org.apache.hadoop.hdfs.server."+name+"."+class, map[string]string{"format": "-format", "run": "-regular"}[verb])
+	return r.newCommand("./hadoop", "java", "org.apache.hadoop.hdfs.server."+name+"."+javaClass, map[string]string{"format": "-format", "run": "-regular"}[subcommand])
 }
 
 func (r *secureBenchCluster) startServers() {
@@ -125,18 +125,18 @@ func (r *secureBenchCluster) startServers() {
 	r.nameNode, r.datanode = nameNode.Process.Pid, datanode.Process.Pid
 }
 
-func (r *secureBenchCluster) recordMeasurement(row string, figure float64) {
-	r.samples[row] = append(r.samples[row], figure)
+func (r *secureBenchCluster) recordMeasurement(row string, value float64) {
+	r.samples[row] = append(r.samples[row], value)
 }
 
 // timeShellCommand runs Redoubt's fs command. It returns the elapsed time and the CPU time of the
 // client and of one server, in seconds.
-func (r *secureBenchCluster) timeShellCommand(server int, args ...string) (took, client, served float64) {
+func (r *secureBenchCluster) timeShellCommand(serverPID int, args ...string) (elapsed, clientCPU, serverCPU float64) {
 	cmd, problems := r.newCommand("fs", args...), new(strings.Builder)
 	cmd.Stderr = problems
-	before, begun := r.processCPUSeconds(server), time.Now()
+	before, begun := r.processCPUSeconds(serverPID), time.Now()
 	require.NoError(r.t, cmd.Run(), "%s: %s", r.name, problems)
-	return time.Since(begun).Seconds(), (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), r.processCPUSeconds(server) - before
+	return time.Since(begun).Seconds(), (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), r.processCPUSeconds(serverPID) - before
 }
 
 // processCPUSeconds returns a process's CPU time, more precisely than the 10 ms ticks of /proc.
@@ -162,12 +162,12 @@ func (r *secureBenchCluster) measureCPUPerConnection() {
 
 // measureReadThroughput measures repeated reads of a file in the page cache, excluding the client's
 // startup time.
-func (r *secureBenchCluster) measureReadThroughput(over string, times int) {
+func (r *secureBenchCluster) measureReadThroughput(networkName string, readCount int) {
 	idle, idleClient, _ := r.timeShellCommand(r.datanode, "-cat", "/empty")
-	took, client, served := r.timeShellCommand(r.datanode, append([]string{"-cat"}, slices.Repeat([]string{"/data"}, times)...)...)
-	gb := float64(times) * costFileSize / 1e9
-	r.recordMeasurement("4 one reader over "+over+", MB/s", 1e3*gb/(took-idle))
-	if over == "loopback" {
+	took, client, served := r.timeShellCommand(r.datanode, append([]string{"-cat"}, slices.Repeat([]string{"/data"}, readCount)...)...)
+	gb := float64(readCount) * costFileSize / 1e9
+	r.recordMeasurement("4 one reader over "+networkName+", MB/s", 1e3*gb/(took-idle))
+	if networkName == "loopback" {
 		r.recordMeasurement("5 a GB read: datanode, ms", 1e3*served/gb)
 		r.recordMeasurement("6 a GB read: client, ms", 1e3*(client-idleClient)/gb)
 	}
@@ -183,16 +183,16 @@ func median(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)
 
 // printSecureModeOverhead prints the median results with and without security, and the median of
 // their per-round ratios.
-func printSecureModeOverhead(rigs []*secureBenchCluster) {
+func printSecureModeOverhead(clusters []*secureBenchCluster) {
 	fmt.Println("| | Redoubt | secure | ratio | Hadoop | secure | ratio |\n|---|---|---|---|---|---|---|")
 	var rows []string
-	for row := range rigs[0].samples {
+	for row := range clusters[0].samples {
 		rows = append(rows, row)
 	}
 	slices.Sort(rows)
 	for _, row := range rows {
 		fmt.Print("| ", row[2:])
-		for pair := range slices.Chunk(rigs, 2) {
+		for pair := range slices.Chunk(clusters, 2) {
 			insecure, secured := pair[0].samples[row], pair[1].samples[row]
 			var ratios []float64
 			for i := range insecure {

@@ -36,13 +36,13 @@ func TestShell(t *testing.T) {
 
 // runShellCompatibilityCases runs the command cases of package shelltest. Hadoop's shell must give
 // the same results on both clusters, and Redoubt's shell must match them.
-func runShellCompatibilityCases(t *testing.T, hadoop, ours cluster) {
+func runShellCompatibilityCases(t *testing.T, hadoop, redoubt cluster) {
 	oracle, err := filepath.Abs("hadoop")
 	require.NoError(t, err)
 	test := exec.Command("go", "test", "-count=1", "-v", "-p=1", "-run", "^TestParity$", "./internal/commands/shell", "./internal/commands/admin")
 	test.Dir = ".."
 	addresses := func(c cluster) string { return strings.TrimPrefix(c.uri, "hdfs://") + " " + c.http + " " + c.data }
-	test.Env = append(os.Environ(), "PARITY_ORACLE="+oracle+" serve", "PARITY_HADOOP="+addresses(hadoop), "PARITY_OURS="+addresses(ours), "PARITY_USER=root", "HADOOP_CONF_DIR=")
+	test.Env = append(os.Environ(), "PARITY_ORACLE="+oracle+" serve", "PARITY_HADOOP="+addresses(hadoop), "PARITY_OURS="+addresses(redoubt), "PARITY_USER=root", "HADOOP_CONF_DIR=")
 	out, err := test.CombinedOutput()
 	passed := regexp.MustCompile(`(?m)^ *(=== RUN|--- PASS).*\n`)
 	require.NoError(t, err, "%s", passed.ReplaceAll(out, nil))
@@ -58,7 +58,7 @@ func runShellCompatibilityCases(t *testing.T, hadoop, ours cluster) {
 
 // compareDataAndChecksums writes with one shell and reads with the other, and compares file
 // checksums with those of Hadoop's cluster.
-func compareDataAndChecksums(t *testing.T, hadoop, ours cluster) {
+func compareDataAndChecksums(t *testing.T, hadoop, redoubt cluster) {
 	const block = 1 << 20
 	dir := t.TempDir()
 	random := rand.NewChaCha8([32]byte{7})
@@ -71,7 +71,7 @@ func compareDataAndChecksums(t *testing.T, hadoop, ours cluster) {
 		return r.out
 	}
 	line := func(more ...string) []string { return append(append([]string(nil), opts...), more...) }
-	for _, c := range []cluster{hadoop, ours} {
+	for _, c := range []cluster{hadoop, redoubt} {
 		run(c.runHadoopTool(t, "root", "fs", "-mkdir", "-p", "/sums"))
 	}
 	for _, size := range []int{0, 1, 511, 512, 513, 65535, 65537, block - 1, block, block + 1, 2*block + 300, 3*block + 512} {
@@ -82,11 +82,11 @@ func compareDataAndChecksums(t *testing.T, hadoop, ours cluster) {
 		local := filepath.Join(dir, name)
 		require.NoError(t, os.WriteFile(local, data, 0o644))
 		run(hadoop.runHadoopTool(t, "root", "fs", line("-put", local, "/sums/"+name)...))
-		run(ours.runHadoopTool(t, "root", "fs", line("-put", local, "/sums/"+name)...))
-		run(ours.runRedoubtTool(t, "root", "", "fs", line("-put", local, "/sums/our"+name)...))
+		run(redoubt.runHadoopTool(t, "root", "fs", line("-put", local, "/sums/"+name)...))
+		run(redoubt.runRedoubtTool(t, "root", "", "fs", line("-put", local, "/sums/our"+name)...))
 
-		run(ours.runRedoubtTool(t, "root", "", "fs", "-get", "/sums/"+name, local+".ours"))
-		run(ours.runHadoopTool(t, "root", "fs", "-get", "/sums/our"+name, local+".hadoop"))
+		run(redoubt.runRedoubtTool(t, "root", "", "fs", "-get", "/sums/"+name, local+".ours"))
+		run(redoubt.runHadoopTool(t, "root", "fs", "-get", "/sums/our"+name, local+".hadoop"))
 		for _, got := range []string{".ours", ".hadoop"} {
 			read, err := os.ReadFile(local + got)
 			require.NoError(t, err)
@@ -102,15 +102,15 @@ func compareDataAndChecksums(t *testing.T, hadoop, ours cluster) {
 				return []string{"-D", fresh, "-D", "dfs.checksum.combine.mode=" + mode, "-checksum", "/sums/" + name}
 			}
 			want := sum(hadoop.runHadoopTool(t, "root", "fs", args(name)...))
-			require.Equal(t, want, sum(ours.runHadoopTool(t, "root", "fs", args(name)...)), "%s of %d bytes, Hadoop's shell", mode, size)
-			require.Equal(t, want, sum(ours.runRedoubtTool(t, "root", "", "fs", args("our"+name)...)), "%s of %d bytes, our shell", mode, size)
+			require.Equal(t, want, sum(redoubt.runHadoopTool(t, "root", "fs", args(name)...)), "%s of %d bytes, Hadoop's shell", mode, size)
+			require.Equal(t, want, sum(redoubt.runRedoubtTool(t, "root", "", "fs", args("our"+name)...)), "%s of %d bytes, our shell", mode, size)
 		}
 	}
 }
 
 // compareDFSAdminReport compares the labels of dfsadmin -report, line by line, across shells and
 // clusters.
-func compareDFSAdminReport(t *testing.T, hadoop, ours cluster) {
+func compareDFSAdminReport(t *testing.T, hadoop, redoubt cluster) {
 	labels := func(r commandResult) []string {
 		require.Zero(t, r.code, "%s%s", r.out, r.err)
 		var out []string
@@ -125,8 +125,8 @@ func compareDFSAdminReport(t *testing.T, hadoop, ours cluster) {
 	}
 	want := labels(hadoop.runHadoopTool(t, "root", "dfsadmin", "-report"))
 	require.Contains(t, want, "Live datanodes (3)")
-	require.Equal(t, want, labels(ours.runHadoopTool(t, "root", "dfsadmin", "-report")))
-	require.Equal(t, want, labels(ours.runRedoubtTool(t, "root", "", "dfsadmin", "-report")))
+	require.Equal(t, want, labels(redoubt.runHadoopTool(t, "root", "dfsadmin", "-report")))
+	require.Equal(t, want, labels(redoubt.runRedoubtTool(t, "root", "", "dfsadmin", "-report")))
 	require.Equal(t, want, labels(hadoop.runRedoubtTool(t, "root", "", "dfsadmin", "-report")))
 }
 

@@ -27,14 +27,14 @@ const sparkPackage = "pyspark==4.3.0"
 
 // buildComputeEngineClassPath fetches the jars of a program that runs on HDFS, compiles its test
 // class, and returns the class path.
-func buildComputeEngineClassPath(t *testing.T, name, source string, artifacts ...string) string {
-	jars, err := exec.Command("./hadoop", append([]string{"fetch-jars", name}, artifacts...)...).Output()
+func buildComputeEngineClassPath(t *testing.T, engine, javaFile string, artifacts ...string) string {
+	jars, err := exec.Command("./hadoop", append([]string{"fetch-jars", engine}, artifacts...)...).Output()
 	if err != nil {
-		t.Skipf("%s can't be had here: %v", name, err)
+		t.Skipf("%s can't be had here: %v", engine, err)
 	}
 	classes := t.TempDir()
 	path := classes + ":" + strings.TrimSpace(string(jars)) + "/*"
-	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-d", classes, "-cp", path, source).CombinedOutput()
+	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-d", classes, "-cp", path, javaFile).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte(`log4j.rootLogger=WARN,err
 log4j.appender.err=org.apache.log4j.ConsoleAppender

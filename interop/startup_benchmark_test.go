@@ -64,7 +64,7 @@ func TestStartupTimeComparedWithHadoop(t *testing.T) {
 
 // measureClusterStartup runs a program until it reports that its cluster is ready, and then stops
 // it. Some programs also start a second cluster, to measure a warm JVM.
-func measureClusterStartup(t *testing.T, cmd *exec.Cmd) (b startupCost) {
+func measureClusterStartup(t *testing.T, cmd *exec.Cmd) (cost startupCost) {
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	pipe, err := cmd.StdoutPipe()
@@ -82,17 +82,17 @@ func measureClusterStartup(t *testing.T, cmd *exec.Cmd) (b startupCost) {
 	begun := time.Now()
 	require.NoError(t, cmd.Start())
 	ready()
-	b.ready = time.Since(begun)
-	b.cpu = processCPUTime(t, cmd.Process.Pid)
-	b.memoryMB = residentMemoryMB(t, []int{cmd.Process.Pid})
+	cost.ready = time.Since(begun)
+	cost.cpu = processCPUTime(t, cmd.Process.Pid)
+	cost.memoryMB = residentMemoryMB(t, []int{cmd.Process.Pid})
 	if strings.HasSuffix(cmd.Path, "java") {
 		_, err = in.Write([]byte("\n"))
 		require.NoError(t, err)
-		b.secondStart = time.Duration(ready()) * time.Millisecond
+		cost.secondStart = time.Duration(ready()) * time.Millisecond
 	}
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM)) // on SIGTERM the cluster removes its data
 	_ = cmd.Wait()                                          // ignore the exit status: a JVM reports an error on SIGTERM
-	return b
+	return cost
 }
 
 // processCPUTime returns the CPU time that a process has used so far.

@@ -84,7 +84,7 @@ func TestStripedNamespaceMatchesHDFS(t *testing.T) {
 	t.Run("Files", func(t *testing.T) { compareStripedFiles(t, hadoop, ours) })
 }
 
-func compareStripedFiles(t *testing.T, hadoop, ours cluster) {
+func compareStripedFiles(t *testing.T, hadoop, redoubt cluster) {
 	dir, big := t.TempDir(), make([]byte, 5<<20+12345)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(big)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "big"), big, 0o644))
@@ -98,11 +98,11 @@ func compareStripedFiles(t *testing.T, hadoop, ours cluster) {
 	}
 	for line := range strings.Lines(strings.TrimSpace(stripedCommands)) {
 		want := ask(hadoop, line)
-		assert.Equal(t, strings.Fields(want), strings.Fields(ask(ours, line)), line)
+		assert.Equal(t, strings.Fields(want), strings.Fields(ask(redoubt, line)), line)
 		t.Logf("%s => %s", strings.TrimSpace(line), want)
 	}
 	for _, query := range []string{"ec/big?op=GETFILESTATUS", "ec?op=GETFILESTATUS", "ec/big?op=GETECPOLICY", "q?op=GETCONTENTSUMMARY", "?op=GETECPOLICIES"} {
-		assert.Equal(t, getWebHDFSJSON(t, hadoop, query), getWebHDFSJSON(t, ours, query), query)
+		assert.Equal(t, getWebHDFSJSON(t, hadoop, query), getWebHDFSJSON(t, redoubt, query), query)
 	}
 }
 

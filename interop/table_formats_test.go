@@ -14,7 +14,7 @@ import (
 // runTwoTableWriters runs two programs that concurrently add rows to a table, and returns their
 // output and the names of all rows. Each row is committed by a rename, which must fail if the
 // target exists.
-func runTwoTableWriters(t *testing.T, write func(name, commits string) *exec.Cmd) (outputs []string, all string) {
+func runTwoTableWriters(t *testing.T, newWriter func(name, commits string) *exec.Cmd) (outputs []string, rowNames string) {
 	const commits = 15
 	var rows []string
 	out := make(chan string)
@@ -23,7 +23,7 @@ func runTwoTableWriters(t *testing.T, write func(name, commits string) *exec.Cmd
 			rows = append(rows, fmt.Sprint(name, i))
 		}
 		go func() {
-			text, err := write(name, fmt.Sprint(commits)).Output()
+			text, err := newWriter(name, fmt.Sprint(commits)).Output()
 			var failed *exec.ExitError
 			if errors.As(err, &failed) {
 				text = append(text, failed.Stderr...)

@@ -178,8 +178,8 @@ func (c *Cluster) WaitForRedundancy(ctx context.Context) error { return c.in.Wai
 
 // CorruptReplicas silently flips a byte in the middle of a file's block (indexed from 0) on the
 // given DataNodes. If none are given, it corrupts every replica, and the block is lost.
-func (c *Cluster) CorruptReplicas(ctx context.Context, path string, block int, datanodes ...int) error {
-	return c.in.CorruptBlock(ctx, path, block, datanodes...)
+func (c *Cluster) CorruptReplicas(ctx context.Context, path string, blockIndex int, datanodes ...int) error {
+	return c.in.CorruptBlock(ctx, path, blockIndex, datanodes...)
 }
 
 // NameNode returns NameNode i, indexed from 0, for fault injection.

@@ -85,8 +85,8 @@ func (p Polynomial) Extend(crc uint32, n int64) uint32 {
 }
 
 // Join returns the CRC of two concatenated strings, given their CRCs and the second's length.
-func (p Polynomial) Join(first, second uint32, length int64) uint32 {
-	return p.multiplyModulo(p.zeroPaddingMultiplier(length), first) ^ second
+func (p Polynomial) Join(firstCRC, secondCRC uint32, secondLen int64) uint32 {
+	return p.multiplyModulo(p.zeroPaddingMultiplier(secondLen), firstCRC) ^ secondCRC
 }
 
 // Joiner combines CRCs quickly, with four table lookups, when the appended part has a fixed length.
@@ -94,8 +94,8 @@ func (p Polynomial) Join(first, second uint32, length int64) uint32 {
 type Joiner [4][256]uint32
 
 // NewJoiner returns a Joiner that appends the CRCs of parts of the given length in bytes.
-func (p Polynomial) NewJoiner(length int64) *Joiner {
-	f, t := p.zeroPaddingMultiplier(length), new(Joiner)
+func (p Polynomial) NewJoiner(partLen int64) *Joiner {
+	f, t := p.zeroPaddingMultiplier(partLen), new(Joiner)
 	for i := range t {
 		for b := 1; b < 256; b++ {
 			if low := b & -b; low == b {
@@ -111,16 +111,16 @@ func (p Polynomial) NewJoiner(length int64) *Joiner {
 }
 
 // Join returns the CRC of two concatenated parts. The second must have the Joiner's length.
-func (t *Joiner) Join(first, second uint32) uint32 {
-	return t[0][first&255] ^ t[1][first>>8&255] ^ t[2][first>>16&255] ^ t[3][first>>24] ^ second
+func (t *Joiner) Join(firstCRC, secondCRC uint32) uint32 {
+	return t[0][firstCRC&255] ^ t[1][firstCRC>>8&255] ^ t[2][firstCRC>>16&255] ^ t[3][firstCRC>>24] ^ secondCRC
 }
 
 // ExtendCRC returns the CRC32C of some data followed by n zero bytes, given the data's CRC32C.
 func ExtendCRC(crc uint32, n int64) uint32 { return CRC32C.Extend(crc, n) }
 
 // CombineCRC returns the CRC32C of a concatenation, given both CRCs and the second part's length.
-func CombineCRC(first, second uint32, length int64) uint32 {
-	return CRC32C.Join(first, second, length)
+func CombineCRC(firstCRC, secondCRC uint32, secondLen int64) uint32 {
+	return CRC32C.Join(firstCRC, secondCRC, secondLen)
 }
 
 // Sum is the CRC32C and the length in bytes of a data block, or of a chunk of one.
@@ -131,14 +131,14 @@ type Sum struct {
 
 // ParityCRC computes the CRC32C and the length of a parity block from those of its data blocks. The
 // NameNode, scrubs and reconstructions use it to check a parity block without reading the data.
-func ParityCRC(members ...Sum) Sum {
+func ParityCRC(dataBlocks ...Sum) Sum {
 	var n int64
-	for _, m := range members {
+	for _, m := range dataBlocks {
 		n = max(n, m.Length)
 	}
 	zeroes := ExtendCRC(0, n) // the CRC of n zero bytes
 	out := zeroes
-	for _, m := range members {
+	for _, m := range dataBlocks {
 		out ^= ExtendCRC(m.CRC, n-m.Length) ^ zeroes // zero-pad each data block to the parity's length
 	}
 	return Sum{CRC: out, Length: n}

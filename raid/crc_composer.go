@@ -18,8 +18,8 @@ type CRCComposer struct {
 // NewCRCComposer returns an empty composer for chunks of chunkSize bytes. If stripeSize is 0, the
 // composer produces a single CRC. Otherwise it produces one for every stripeSize bytes, which must
 // be a multiple of chunkSize.
-func (p Polynomial) NewCRCComposer(chunk, stripe int64) *CRCComposer {
-	return &CRCComposer{poly: p, chunkJoiner: p.NewJoiner(chunk), chunk: chunk, stripe: stripe}
+func (p Polynomial) NewCRCComposer(chunkSize, stripeSize int64) *CRCComposer {
+	return &CRCComposer{poly: p, chunkJoiner: p.NewJoiner(chunkSize), chunk: chunkSize, stripe: stripeSize}
 }
 
 // Add adds the big-endian chunk CRCs of the next n bytes. Only the final chunk can be partial.

@@ -25,29 +25,29 @@ type Code struct {
 }
 
 // NewCode returns the code for an HDFS codec ("rs", "rs-legacy" or "xor") and the unit counts.
-func NewCode(codec string, data, parity int) (*Code, error) {
-	if data < 1 || parity < 1 || data > MaxUnits || parity > MaxUnits-data {
-		return nil, fmt.Errorf("raid: %d data units and %d parity units: a code needs one of each, and has at most %d in all", data, parity, MaxUnits)
+func NewCode(codec string, dataUnits, parityUnits int) (*Code, error) {
+	if dataUnits < 1 || parityUnits < 1 || dataUnits > MaxUnits || parityUnits > MaxUnits-dataUnits {
+		return nil, fmt.Errorf("raid: %d data units and %d parity units: a code needs one of each, and has at most %d in all", dataUnits, parityUnits, MaxUnits)
 	}
-	c := &Code{data: data, rows: make([][MaxUnits]byte, data+parity)}
-	for j := range data {
+	c := &Code{data: dataUnits, rows: make([][MaxUnits]byte, dataUnits+parityUnits)}
+	for j := range dataUnits {
 		c.rows[j][j] = 1
 	}
 	switch codec {
 	case "rs": // Reed-Solomon with a Cauchy matrix, as in ISA-L
-		for i := data; i < len(c.rows); i++ {
-			for j := range data {
+		for i := dataUnits; i < len(c.rows); i++ {
+			for j := range dataUnits {
 				c.rows[i][j] = reedsolomon.Inv(byte(i ^ j))
 			}
 		}
 	case "rs-legacy":
-		fillRSLegacyMatrix(c.rows[data:], data)
+		fillRSLegacyMatrix(c.rows[dataUnits:], dataUnits)
 	case "xor":
-		if parity != 1 {
-			return nil, fmt.Errorf("raid: the codec xor has one parity unit, not %d", parity)
+		if parityUnits != 1 {
+			return nil, fmt.Errorf("raid: the codec xor has one parity unit, not %d", parityUnits)
 		}
-		for j := range data {
-			c.rows[data][j] = 1
+		for j := range dataUnits {
+			c.rows[dataUnits][j] = 1
 		}
 	default:
 		return nil, fmt.Errorf("raid: the codec %q is unknown: use rs, rs-legacy or xor", codec)
@@ -57,7 +57,7 @@ func NewCode(codec string, data, parity int) (*Code, error) {
 
 // fillRSLegacyMatrix fills the m parity rows of the cyclic rs-legacy code. Column j holds the
 // coefficients of x^(m+j) modulo (x+1)(x+2)(x+4)...
-func fillRSLegacyMatrix(rows [][MaxUnits]byte, data int) {
+func fillRSLegacyMatrix(rows [][MaxUnits]byte, dataUnits int) {
 	m := len(rows)
 	g := [MaxUnits]byte{1} // generator polynomial, lowest power first
 	for n, root := 0, byte(1); n < m; n, root = n+1, gfMul(root, 2) {
@@ -67,7 +67,7 @@ func fillRSLegacyMatrix(rows [][MaxUnits]byte, data int) {
 		g[0] = gfMul(g[0], root)
 	}
 	rest := g // start with x^m mod g, which is g without its leading term
-	for j := range data {
+	for j := range dataUnits {
 		top := rest[m-1]
 		for i := m - 1; i >= 0; i-- {
 			rows[i][j] = rest[i]
@@ -244,16 +244,16 @@ func computeLinearCombinations(results [][]byte, factors [][MaxUnits]byte, parts
 
 // computeLinearCombinationRange sets at most n bytes of dst, starting at offset, to the linear
 // combination of the same bytes of parts.
-func computeLinearCombinationRange(dst []byte, at, n int, factors []byte, parts [][]byte) {
-	dst = dst[at:min(len(dst), at+n)]
+func computeLinearCombinationRange(dst []byte, offset, n int, factors []byte, parts [][]byte) {
+	dst = dst[offset:min(len(dst), offset+n)]
 	begun := false
 	for i, p := range parts {
 		switch {
-		case len(p) <= at:
+		case len(p) <= offset:
 		case begun:
-			MulAdd(dst, factors[i], p[at:])
+			MulAdd(dst, factors[i], p[offset:])
 		default:
-			p = p[at:min(len(p), at+len(dst))]
+			p = p[offset:min(len(p), offset+len(dst))]
 			reedsolomon.LowLevel{}.GalMulSlice(factors[i], p, dst)
 			clear(dst[len(p):])
 			begun = true

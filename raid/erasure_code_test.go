@@ -22,12 +22,12 @@ func hadoopTestVectorData(n int) []byte {
 }
 
 // splitIntoCellsAndAddParity stripes data into cells as HDFS does and adds the parity units.
-func splitIntoCellsAndAddParity(t testing.TB, codec string, k, m, cell int, data []byte) (*Code, [][]byte) {
+func splitIntoCellsAndAddParity(t testing.TB, codec string, k, m, cellSize int, data []byte) (*Code, [][]byte) {
 	c, err := NewCode(codec, k, m)
 	require.NoError(t, err)
 	units := make([][]byte, k+m)
-	for at := 0; at < len(data); at += cell {
-		units[at/cell%k] = append(units[at/cell%k], data[at:min(len(data), at+cell)]...)
+	for at := 0; at < len(data); at += cellSize {
+		units[at/cellSize%k] = append(units[at/cellSize%k], data[at:min(len(data), at+cellSize)]...)
 	}
 	for i := range m {
 		units[k+i] = make([]byte, len(units[0]))

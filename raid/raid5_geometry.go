@@ -65,8 +65,8 @@ func (g Geometry) DataMember(stripe int64, index int) int {
 
 // DataIndex is the inverse of DataMember. It returns the index of the data unit that a disk holds
 // in a stripe, or -1 for the parity.
-func (g Geometry) DataIndex(stripe int64, member int) int {
-	i := member - g.ParityMember(stripe) - 1
+func (g Geometry) DataIndex(stripe int64, disk int) int {
+	i := disk - g.ParityMember(stripe) - 1
 	if i < 0 {
 		i += g.Members()
 	}

@@ -33,9 +33,9 @@ func randomDataBlocks(t *rapid.T) [][]byte {
 }
 
 // referenceXORParity is the reference implementation of parity.
-func referenceXORParity(members [][]byte) []byte {
+func referenceXORParity(dataBlocks [][]byte) []byte {
 	var out []byte
-	for _, m := range members {
+	for _, m := range dataBlocks {
 		for len(out) < len(m) {
 			out = append(out, 0)
 		}
@@ -137,9 +137,9 @@ func TestCRCComposer(t *testing.T) {
 
 // diskOffsetToVolumeOffset is the inverse of Locate. It returns the volume offset of a byte on a
 // disk, or -1 for a parity byte.
-func diskOffsetToVolumeOffset(g Geometry, member int, off int64) int64 {
+func diskOffsetToVolumeOffset(g Geometry, disk int, off int64) int64 {
 	stripe, within := off/g.Unit, off%g.Unit
-	index := g.DataIndex(stripe, member)
+	index := g.DataIndex(stripe, disk)
 	if index < 0 {
 		return -1
 	}
@@ -148,13 +148,13 @@ func diskOffsetToVolumeOffset(g Geometry, member int, off int64) int64 {
 
 // bytesOnMemberDisk returns how many bytes one disk of the array stores for a volume of the given
 // size, including parity.
-func bytesOnMemberDisk(g Geometry, member int, size int64) int64 {
+func bytesOnMemberDisk(g Geometry, disk int, size int64) int64 {
 	stripe, rest := size/g.StripeBytes(), size%g.StripeBytes()
 	whole := stripe * g.Unit
 	if rest == 0 {
 		return whole
 	}
-	index := g.DataIndex(stripe, member)
+	index := g.DataIndex(stripe, disk)
 	if index < 0 {
 		return whole + min(rest, g.Unit)
 	}

@@ -7,15 +7,15 @@ import (
 
 // Encode sets parity to the XOR of dataBlocks, treating short ones as zero-padded. The slice parity
 // must be as long as the longest block and must not overlap any.
-func Encode(parity []byte, members ...[]byte) error {
+func Encode(parity []byte, dataBlocks ...[]byte) error {
 	longest := 0
-	for _, m := range members {
+	for _, m := range dataBlocks {
 		longest = max(longest, len(m))
 	}
-	if len(members) == 0 || len(parity) != longest {
-		return fmt.Errorf("raid: parity of %d bytes for %d data units of at most %d", len(parity), len(members), longest)
+	if len(dataBlocks) == 0 || len(parity) != longest {
+		return fmt.Errorf("raid: parity of %d bytes for %d data units of at most %d", len(parity), len(dataBlocks), longest)
 	}
-	xorWithZeroPadding(parity, members)
+	xorWithZeroPadding(parity, dataBlocks)
 	return nil
 }
 

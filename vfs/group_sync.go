@@ -95,20 +95,20 @@ type deviceSyncer struct {
 // beginSync returns a function that makes a file or directory durable, normally by calling
 // syncFile. If many syncs are waiting, it instead shares one call of syncDevice with them, and then
 // calls checkWriteErrors for this file.
-func (d *deviceSyncer) beginSync(one, all, check func() error) (wait func() error) {
+func (d *deviceSyncer) beginSync(syncFile, syncDevice, checkWriteErrors func() error) (wait func() error) {
 	many, backoffUntil := d.waiting.Add(1) >= d.threshold || d.Busy(), d.backoffUntil.Load()
 	if !many || d.threshold == 0 || backoffUntil != 0 && int64(time.Since(clockBase)) < backoffUntil {
 		return func() error {
 			defer d.waiting.Add(-1)
-			return one()
+			return syncFile()
 		}
 	}
 	shared := d.Join()
 	return func() error {
 		defer d.waiting.Add(-1)
-		err := shared.Wait(all)
-		if err == nil && check != nil {
-			err = check()
+		err := shared.Wait(syncDevice)
+		if err == nil && checkWriteErrors != nil {
+			err = checkWriteErrors()
 		}
 		return err
 	}

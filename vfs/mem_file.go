@@ -18,7 +18,7 @@ type memFile struct {
 
 // checkUsableLocked returns an error if the simulated power is off, or if f is closed, is a
 // directory, or was not opened for the requested access.
-func (f *memFile) checkUsableLocked(write bool) error {
+func (f *memFile) checkUsableLocked(forWrite bool) error {
 	switch {
 	case f.m.stopped:
 		return ErrPowerOff
@@ -26,7 +26,7 @@ func (f *memFile) checkUsableLocked(write bool) error {
 		return fs.ErrClosed
 	case f.n.dir:
 		return syscall.EISDIR
-	case write && !f.write:
+	case forWrite && !f.write:
 		return syscall.EBADF
 	}
 	return nil

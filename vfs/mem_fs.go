@@ -141,20 +141,20 @@ func (m *Mem) Open(name string) (File, error) { return m.open("open", name, fals
 // OpenWrite opens a file for reading and writing.
 func (m *Mem) OpenWrite(name string) (File, error) { return m.open("open", name, true) }
 
-func (m *Mem) open(op, name string, write bool) (File, error) {
+func (m *Mem) open(op, name string, forWrite bool) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.failIfPowerOffLocked(); err != nil {
 		return nil, newPathError(op, name, err)
 	}
 	n, err := m.lookupLocked(name)
-	if err == nil && n.dir && write {
+	if err == nil && n.dir && forWrite {
 		err = syscall.EISDIR
 	}
 	if err != nil {
 		return nil, newPathError(op, name, err)
 	}
-	return &memFile{m: m, n: n, name: name, write: write}, nil
+	return &memFile{m: m, n: n, name: name, write: forWrite}, nil
 }
 
 // Create creates a new file and opens it for reading and writing.

@@ -118,4 +118,6 @@ func (im *pagedBytes) clone() pagedBytes {
 	return pagedBytes{pages: append([]*page(nil), im.pages...), size: im.size}
 }
 
-func pageIndexAndOffset(off int64) (index, in int) { return int(off / pageSize), int(off % pageSize) }
+func pageIndexAndOffset(off int64) (index, offsetInPage int) {
+	return int(off / pageSize), int(off % pageSize)
+}

@@ -14,12 +14,12 @@ const searchOnly = unix.O_SEARCH
 
 // openNoSymlink opens a file, and fails if the last path component is a symbolic link. These
 // systems lack openat2, so symbolic links in earlier components go undetected.
-func openNoSymlink(name, path string, flags int, perm fs.FileMode, _ bool) (*os.File, error) {
+func openNoSymlink(displayName, path string, flags int, perm fs.FileMode, _ bool) (*os.File, error) {
 	for try := 0; ; try++ {
 		fd, err := unix.Open(path, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, uint32(perm))
 		switch {
 		case err == nil:
-			return os.NewFile(uintptr(fd), name), nil
+			return os.NewFile(uintptr(fd), displayName), nil
 		case err == unix.EINTR, waitIfOutOfFDs(err, try):
 			continue
 		}

@@ -23,7 +23,7 @@ func OS() FS { return OSPerm(DefaultPerm) }
 
 // OSPerm is like OS, but creates directories with dirMode, and files with the same mode minus the
 // execute bits.
-func OSPerm(dirs fs.FileMode) FS { return osFS{perm: dirs.Perm()} }
+func OSPerm(dirMode fs.FileMode) FS { return osFS{perm: dirMode.Perm()} }
 
 type osFS struct {
 	perm     fs.FileMode
@@ -93,8 +93,8 @@ func openFile(op, name string, flags int, perm fs.FileMode) (*os.File, error) {
 // waitIfOutOfFDs sleeps briefly and returns true if an open should be retried because the process
 // ran out of file descriptors. It allows 20 retries: the shortage should be brief, because excess
 // connections are closed immediately.
-func waitIfOutOfFDs(err error, try int) bool {
-	if try >= 20 || !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) {
+func waitIfOutOfFDs(err error, attempt int) bool {
+	if attempt >= 20 || !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) {
 		return false
 	}
 	time.Sleep(10 * time.Millisecond)

@@ -59,7 +59,7 @@ var hasOpenat2 = sync.OnceValue(func() bool {
 
 // openNoSymlink opens a file, and fails if the last path component is a symbolic link. If strict is
 // set, a symbolic link in any component is an error.
-func openNoSymlink(name, path string, flags int, perm fs.FileMode, strict bool) (*os.File, error) {
+func openNoSymlink(displayName, path string, flags int, perm fs.FileMode, strict bool) (*os.File, error) {
 	flags |= unix.O_NOFOLLOW | unix.O_CLOEXEC
 	how := &unix.OpenHow{Flags: uint64(flags), Mode: uint64(perm), Resolve: unix.RESOLVE_NO_SYMLINKS}
 	if flags&unix.O_CREAT == 0 {
@@ -75,7 +75,7 @@ func openNoSymlink(name, path string, flags int, perm fs.FileMode, strict bool) 
 		}
 		switch {
 		case err == nil:
-			return os.NewFile(uintptr(fd), name), nil
+			return os.NewFile(uintptr(fd), displayName), nil
 		// EAGAIN means that part of the path was renamed while openat2 resolved it.
 		case err == unix.EINTR, err == unix.EAGAIN && try < 100, waitIfOutOfFDs(err, try):
 			continue

@@ -13,7 +13,7 @@ import (
 
 // openNoSymlink opens path and rejects a link or junction in its last component. Unlike package os,
 // it sets FILE_SHARE_DELETE, so the block store can rename, replace and remove open files.
-func openNoSymlink(name, path string, flags int, _ fs.FileMode, _ bool) (*os.File, error) {
+func openNoSymlink(displayName, path string, flags int, _ fs.FileMode, _ bool) (*os.File, error) {
 	access := uint32(windows.GENERIC_READ)
 	if flags&os.O_RDWR != 0 {
 		access |= windows.GENERIC_WRITE
@@ -29,7 +29,7 @@ func openNoSymlink(name, path string, flags int, _ fs.FileMode, _ bool) (*os.Fil
 		h, err := createFile(path, access, how, windows.FILE_FLAG_OPEN_REPARSE_POINT|windows.FILE_FLAG_BACKUP_SEMANTICS)
 		if err == nil {
 			if err = rejectReparsePoint(h); err == nil {
-				return os.NewFile(uintptr(h), name), nil
+				return os.NewFile(uintptr(h), displayName), nil
 			}
 			_ = windows.CloseHandle(h)
 			return nil, err
@@ -54,13 +54,13 @@ func rejectReparsePoint(h windows.Handle) error {
 	return nil
 }
 
-func createFile(name string, access, how, attributes uint32) (windows.Handle, error) {
+func createFile(name string, access, disposition, attributes uint32) (windows.Handle, error) {
 	p, err := windows.UTF16PtrFromString(name)
 	if err != nil {
 		return windows.InvalidHandle, err
 	}
 	const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
-	return windows.CreateFile(p, access, share, nil, how, attributes, 0)
+	return windows.CreateFile(p, access, share, nil, disposition, attributes, 0)
 }
 
 // hasFileAncestor reports whether a parent component of name is a file and not a directory. Windows
@@ -281,7 +281,7 @@ func OpenLog(name string, perm fs.FileMode) (*os.File, error) {
 }
 
 // secureDir only resolves the symbolic links in dir; on Windows, ACLs control access.
-func (osFS) secureDir(dir string) (resolved, weakness string, err error) {
+func (osFS) secureDir(dir string) (resolved, warning string, err error) {
 	resolved, err = filepath.EvalSymlinks(dir)
 	if err == nil {
 		resolved, err = filepath.Abs(resolved)

@@ -50,13 +50,13 @@ func TempFileName(name string, n uint64) string {
 // RemoveStaleTempFiles removes the temporary files that a crash during Publish left in dir.
 // baseNames lists the files that were being replaced; see TempFileName. Call it at startup, before
 // any Publish in dir.
-func RemoveStaleTempFiles(f FS, dir string, bases ...string) error {
+func RemoveStaleTempFiles(f FS, dir string, baseNames ...string) error {
 	entries, err := f.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if e.Dir || !isTempFileName(e.Name, bases) {
+		if e.Dir || !isTempFileName(e.Name, baseNames) {
 			continue
 		}
 		if err := f.Remove(path.Join(dir, e.Name)); err != nil {
@@ -66,8 +66,8 @@ func RemoveStaleTempFiles(f FS, dir string, bases ...string) error {
 	return nil
 }
 
-func isTempFileName(name string, bases []string) bool {
-	for _, b := range bases {
+func isTempFileName(name string, baseNames []string) bool {
+	for _, b := range baseNames {
 		digits, ok := strings.CutPrefix(name, "."+b)
 		if !ok || digits == "" {
 			continue

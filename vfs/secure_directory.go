@@ -30,12 +30,12 @@ func (s osFS) SecureDataDir(dir string) (warning string, err error) {
 
 // MkdirTemp is like os.MkdirTemp, but rejects a parent directory that an untrusted user could have
 // created. See CheckTrustedPath.
-func MkdirTemp(in, pattern string) (string, error) {
-	if in == "" {
-		in = os.TempDir()
+func MkdirTemp(parentDir, pattern string) (string, error) {
+	if parentDir == "" {
+		parentDir = os.TempDir()
 	}
-	if err := CheckTrustedPath(in); err != nil {
+	if err := CheckTrustedPath(parentDir); err != nil {
 		return "", err
 	}
-	return os.MkdirTemp(in, pattern)
+	return os.MkdirTemp(parentDir, pattern)
 }

@@ -6,9 +6,9 @@ import (
 )
 
 // CanSendfile reports whether Sendfile can work: it needs an OS file and a TCP connection.
-func CanSendfile(to net.Conn, f File) bool {
+func CanSendfile(conn net.Conn, f File) bool {
 	_, own := f.(osFile)
-	_, direct := to.(*net.TCPConn)
+	_, direct := conn.(*net.TCPConn)
 	return own && direct
 }
 
@@ -17,14 +17,14 @@ func CanSendfile(to net.Conn, f File) bool {
 // The caller then sends the rest itself, which surfaces the error.
 //
 // Sendfile must not be called concurrently for the same File.
-func Sendfile(to net.Conn, f File, off, n int64) int64 {
-	if !CanSendfile(to, f) {
+func Sendfile(conn net.Conn, f File, off, n int64) int64 {
+	if !CanSendfile(conn, f) {
 		return 0
 	}
 	own := f.(osFile)
 	if _, err := own.Seek(off, io.SeekStart); err != nil {
 		return 0
 	}
-	sent, _ := to.(*net.TCPConn).ReadFrom(&io.LimitedReader{R: own.File, N: n}) // ignore the error: the caller's fallback write will report it
+	sent, _ := conn.(*net.TCPConn).ReadFrom(&io.LimitedReader{R: own.File, N: n}) // ignore the error: the caller's fallback write will report it
 	return sent
 }

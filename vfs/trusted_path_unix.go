@@ -68,9 +68,9 @@ func (w *pathWalker) close() {
 }
 
 // enterDir makes the open directory fd the walker's current directory.
-func (w *pathWalker) enterDir(fd int, at string) error {
+func (w *pathWalker) enterDir(fd int, dirPath string) error {
 	w.close()
-	w.fd, w.path = fd, at
+	w.fd, w.path = fd, dirPath
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
@@ -87,14 +87,14 @@ func (w *pathWalker) enterRoot() error {
 	return w.enterDir(fd, "/")
 }
 
-func (w *pathWalker) walkComponents(to string, perm fs.FileMode) error {
-	names := splitPath(to)
+func (w *pathWalker) walkComponents(dirPath string, createPerm fs.FileMode) error {
+	names := splitPath(dirPath)
 	for links := 0; len(names) > 0; {
 		name := names[0]
 		st, err := w.statAndCheckOwner(name)
 		switch {
-		case err == unix.ENOENT && perm != 0:
-			if err = w.mkdir(name, perm); err != nil {
+		case err == unix.ENOENT && createPerm != 0:
+			if err = w.mkdir(name, createPerm); err != nil {
 				return err
 			}
 			continue
@@ -180,9 +180,9 @@ func (w *pathWalker) statAndCheckOwner(name string) (st unix.Stat_t, err error) 
 	return st, nil
 }
 
-func untrustedOwnerError(at string, uid int) error {
+func untrustedOwnerError(entryPath string, uid int) error {
 	return fmt.Errorf("%s belongs to %s, who could replace the files that %s keeps there: remove it, or name another directory",
-		at, userName(uid), userName(os.Geteuid()))
+		entryPath, userName(uid), userName(os.Geteuid()))
 }
 
 func (w *pathWalker) readLink(name string) (string, error) {
@@ -213,9 +213,9 @@ func (w *pathWalker) withCurrentDirOpen(do func(*os.File) error) error {
 	return do(d)
 }
 
-func openAtWithRetry(dir int, name string, flags int, perm uint32) (fd int, err error) {
+func openAtWithRetry(dirFD int, name string, flags int, perm uint32) (fd int, err error) {
 	for try := 0; ; try++ {
-		fd, err = unix.Openat(dir, name, flags|unix.O_CLOEXEC, perm)
+		fd, err = unix.Openat(dirFD, name, flags|unix.O_CLOEXEC, perm)
 		if err != unix.EINTR && !waitIfOutOfFDs(err, try) {
 			return fd, err
 		}
@@ -247,7 +247,7 @@ func CheckTrustedPath(dir string) error {
 
 // secureDir sets dir's mode, and rejects a directory owned by an untrusted user. It returns the
 // resolved path, and a warning if another user could replace an ancestor directory.
-func (s osFS) secureDir(dir string) (resolved, weakness string, err error) {
+func (s osFS) secureDir(dir string) (resolved, warning string, err error) {
 	w, err := resolveTrustedDir("protect", dir, 0)
 	if err != nil {
 		return "", "", err

@@ -210,7 +210,9 @@ func (a *Array) diskUsage() (vfs.Usage, error) {
 // Replace swaps the member disk oldDir, failed or not, for newDir, which must be empty or not
 // exist. It returns once the new disk receives writes and the rebuild would survive a restart. It
 // rejects a directory that is too small, not empty, inside another member, or in another array.
-func (a *Array) Replace(old, next string) error { return a.ReplaceWithMember(old, Member{Dir: next}) }
+func (a *Array) Replace(oldDir, newDir string) error {
+	return a.ReplaceWithMember(oldDir, Member{Dir: newDir})
+}
 
 // WaitRebuild waits until no rebuild is running and returns the error of the last one.
 func (a *Array) WaitRebuild(ctx context.Context) error { return a.rebuild.wait(ctx) }

@@ -17,12 +17,12 @@ const (
 	benchFile   = 128 << 20
 )
 
-func newArrayOnEmulatedDisks(b *testing.B, n int) (*Array, []*slowfs.Disk) {
+func newArrayOnEmulatedDisks(b *testing.B, numDisks int) (*Array, []*slowfs.Disk) {
 	dir := b.TempDir()
 	on := map[string]*slowfs.Disk{}
 	var list []*slowfs.Disk
 	c := Config{}
-	for i := range n {
+	for i := range numDisks {
 		d := slowfs.NewDisk(diskRate, diskLatency)
 		list = append(list, d)
 		name := fmt.Sprintf("%s/%d", dir, i)
@@ -35,30 +35,30 @@ func newArrayOnEmulatedDisks(b *testing.B, n int) (*Array, []*slowfs.Disk) {
 
 // reportDiskUtilization reports the fraction of the disks' total bandwidth that was used, both for
 // user data alone and including parity and headers.
-func reportDiskUtilization(b *testing.B, list []*slowfs.Disk, before slowfs.Counters) {
+func reportDiskUtilization(b *testing.B, disks []*slowfs.Disk, before slowfs.Counters) {
 	var c slowfs.Counters
-	for _, d := range list {
+	for _, d := range disks {
 		c = c.Add(d.Counters())
 	}
 	c = c.Sub(before)
-	sum := b.Elapsed().Seconds() * diskRate * float64(len(list))
+	sum := b.Elapsed().Seconds() * diskRate * float64(len(disks))
 	b.ReportMetric(100*float64(b.N)*benchFile/sum, "%user")
 	b.ReportMetric(100*float64(c.BytesRead+c.BytesWritten)/sum, "%raw")
 	b.ReportMetric(float64(c.Seeks)/float64(b.N), "seeks/op")
 }
 
-func sumDiskCounters(list []*slowfs.Disk) (c slowfs.Counters) {
-	for _, d := range list {
+func sumDiskCounters(disks []*slowfs.Disk) (c slowfs.Counters) {
+	for _, d := range disks {
 		c = c.Add(d.Counters())
 	}
 	return c
 }
 
-func writeFile(b *testing.B, f vfs.FS, name string, piece int) {
+func writeFile(b *testing.B, f vfs.FS, name string, writeSize int) {
 	file, err := f.Create(name)
 	require.NoError(b, err)
-	data := randomBytes(1, piece)
-	for off := int64(0); off < benchFile; off += int64(piece) {
+	data := randomBytes(1, writeSize)
+	for off := int64(0); off < benchFile; off += int64(writeSize) {
 		if _, err := file.WriteAt(data, off); err != nil {
 			b.Fatal(err)
 		}
@@ -67,11 +67,11 @@ func writeFile(b *testing.B, f vfs.FS, name string, piece int) {
 	require.NoError(b, file.Close())
 }
 
-func readFile(b *testing.B, f vfs.FS, name string, piece int) {
+func readFile(b *testing.B, f vfs.FS, name string, readSize int) {
 	file, err := f.Open(name)
 	require.NoError(b, err)
-	data := make([]byte, piece)
-	for off := int64(0); off < benchFile; off += int64(piece) {
+	data := make([]byte, readSize)
+	for off := int64(0); off < benchFile; off += int64(readSize) {
 		if _, err := file.ReadAt(data, off); err != nil {
 			b.Fatal(err)
 		}
@@ -150,10 +150,10 @@ func BenchmarkEmulatedRead(b *testing.B) {
 }
 
 // newArrayOnTempDirs returns an array on temporary directories of the local file system.
-func newArrayOnTempDirs(b *testing.B, n int) *Array {
+func newArrayOnTempDirs(b *testing.B, numDisks int) *Array {
 	c := Config{FS: vfs.OS()}
 	dir := b.TempDir()
-	for i := range n {
+	for i := range numDisks {
 		c.Members = append(c.Members, Member{Dir: fmt.Sprintf("%s/%d", dir, i)})
 	}
 	return mustOpen(b, c)

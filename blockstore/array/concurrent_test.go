@@ -85,9 +85,9 @@ func TestConcurrentIOSurvivesDiskFailures(t *testing.T) {
 
 // writeReadAndRenameFile writes a file in pieces, reads it back during and after the write, and
 // renames it. It deletes every fifth file.
-func writeReadAndRenameFile(a *Array, g, i int) error {
-	data := randomBytes(uint64(g*100+i), 1+i*1777)
-	name := fmt.Sprintf("/open-%d-%d", g, i)
+func writeReadAndRenameFile(a *Array, worker, fileIndex int) error {
+	data := randomBytes(uint64(worker*100+fileIndex), 1+fileIndex*1777)
+	name := fmt.Sprintf("/open-%d-%d", worker, fileIndex)
 	f, err := a.Create(name)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func writeReadAndRenameFile(a *Array, g, i int) error {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	to := fmt.Sprintf("/done-%d-%d", g, i)
+	to := fmt.Sprintf("/done-%d-%d", worker, fileIndex)
 	if err := errors.Join(a.Rename(name, to), a.SyncDir("/")); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func writeReadAndRenameFile(a *Array, g, i int) error {
 	if n, err := r.ReadAt(got, 0); n < len(data) || err != nil && err != io.EOF || string(got) != string(data) {
 		return fmt.Errorf("read %d of %d bytes: %w", n, len(data), err)
 	}
-	if i%5 == 4 {
+	if fileIndex%5 == 4 {
 		if err := errors.Join(a.Remove(to), a.SyncDir("/")); err != nil {
 			return err
 		}

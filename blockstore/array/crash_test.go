@@ -77,10 +77,10 @@ func (p *crashOracle) truncateFile(name string, size int) error {
 	return p.modifyFile(name, b, func(f vfs.File) error { return f.Truncate(int64(size)) })
 }
 
-func (p *crashOracle) modifyFile(name string, b []byte, do func(f vfs.File) error) error {
-	p.live[name] = b
+func (p *crashOracle) modifyFile(name string, newContents []byte, modify func(f vfs.File) error) error {
+	p.live[name] = newContents
 	if p.anyWriteDurable {
-		p.durable[name] = string(b)
+		p.durable[name] = string(newContents)
 		p.recordPossiblePostCrashState("write")
 	}
 	p.phase = "write"
@@ -92,7 +92,7 @@ func (p *crashOracle) modifyFile(name string, b []byte, do func(f vfs.File) erro
 		}
 		p.open[name] = f
 	}
-	return do(f)
+	return modify(f)
 }
 
 func (p *crashOracle) syncFile(name string) error {
@@ -282,13 +282,13 @@ func (c crashScenario) runCrashTest(t *testing.T) {
 
 // checkAfterCrash checks the array with all disks present, and then with each disk in c.lose
 // missing in turn. Without the flag -array.long, each call removes only one of those disks.
-func (c crashScenario) checkAfterCrash(p *crashOracle, disk *vfs.Mem, turn int) error {
+func (c crashScenario) checkAfterCrash(p *crashOracle, disk *vfs.Mem, crashIndex int) error {
 	lostDir := ""
 	if _, err := disk.Stat("/away"); err == nil {
 		lostDir = "/away" // an earlier check already removed a disk, so do not remove another
 	}
 	for i, lost := range append([]int{-1}, c.lose...) {
-		if lostDir != "" && i > 0 || !*long && i > 0 && i-1 != turn%max(1, len(c.lose)) {
+		if lostDir != "" && i > 0 || !*long && i > 0 && i-1 != crashIndex%max(1, len(c.lose)) {
 			continue
 		}
 		d := disk.CrashClone(vfs.Choice{})
@@ -329,12 +329,12 @@ func (c crashScenario) checkAfterCrash(p *crashOracle, disk *vfs.Mem, turn int) 
 	return nil
 }
 
-func (c crashScenario) verifyRecoveredArray(p *crashOracle, a *Array, healthy bool) error {
+func (c crashScenario) verifyRecoveredArray(p *crashOracle, a *Array, wantHealthy bool) error {
 	s, err := readAllFiles(a)
 	if err == nil {
 		err = p.checkRecoveredState(s)
 	}
-	if err != nil || !healthy {
+	if err != nil || !wantHealthy {
 		return err
 	}
 	if err := a.WaitRebuild(context.Background()); err != nil {
@@ -436,11 +436,11 @@ func TestCrashAfterMemberDiskFails(t *testing.T) {
 
 // withFailingDisk returns a file system wrapper that makes disk /m1 fail. Each use of the wrapper
 // fails opsPerStep operations later than the one before, modulo 150.
-func withFailingDisk(step int) func(f vfs.FS) vfs.FS {
+func withFailingDisk(opsPerStep int) func(f vfs.FS) vfs.FS {
 	k := 0
 	return func(f vfs.FS) vfs.FS {
 		x := faultfs.New(f)
-		k += step
+		k += opsPerStep
 		after := 40 + k%150
 		x.SetHook(func(op faultfs.Op) faultfs.Fault {
 			if op.Index > after && faultfs.MatchOpsUnderDir("/m1")(op) {

@@ -366,37 +366,37 @@ func applyStripeRelocations(slotMap map[int64]int64, moves []int64) map[int64]in
 // emitCheckpointRecords emits the log records that re-create the whole directory tree. Directories
 // precede their contents and a file's creation precedes its links, so the records can be applied in
 // order.
-func (t *dirTree) emitCheckpointRecords(each func(*logRecord)) {
+func (t *dirTree) emitCheckpointRecords(emit func(*logRecord)) {
 	first := make(map[uint64]string, len(t.files)) // first path seen for each file ID; later paths become hard links
 	t.walk(t.root, "", func(name string, e *dirent) {
 		switch n := e.file; {
 		case n == nil:
-			each(&logRecord{kind: recMkdir, path: name, time: e.mod})
+			emit(&logRecord{kind: recMkdir, path: name, time: e.mod})
 		case first[n.id] != "":
-			each(&logRecord{kind: recLink, path: first[n.id], to: name, time: n.mod.Load()})
+			emit(&logRecord{kind: recLink, path: first[n.id], to: name, time: n.mod.Load()})
 		default:
 			if n.links > 1 {
 				first[n.id] = name
 			}
-			each(&logRecord{kind: recCreate, path: name, id: n.id, time: n.mod.Load()})
+			emit(&logRecord{kind: recCreate, path: name, id: n.id, time: n.mod.Load()})
 			if n.loggedSize > 0 || len(n.slotMap) > 0 {
 				r := &logRecord{kind: recCommit, id: n.id, size: n.loggedSize, time: n.mod.Load()}
 				for _, s := range slices.Sorted(maps.Keys(n.slotMap)) {
 					r.moves = append(r.moves, s, n.slotMap[s])
 				}
-				each(r)
+				emit(r)
 			}
 		}
 	})
-	each(&logRecord{kind: recNextID, id: t.nextID})
+	emit(&logRecord{kind: recNextID, id: t.nextID})
 }
 
-func (t *dirTree) walk(dir *dirent, prefix string, each func(name string, e *dirent)) {
+func (t *dirTree) walk(dir *dirent, prefix string, visit func(name string, e *dirent)) {
 	for name, e := range dir.children {
 		full := prefix + "/" + name
-		each(full, e)
+		visit(full, e)
 		if e.isDir() {
-			t.walk(e, full, each)
+			t.walk(e, full, visit)
 		}
 	}
 }

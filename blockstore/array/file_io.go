@@ -62,73 +62,73 @@ var zeroes [256 << 10]byte
 
 // writeFileRangeLocked writes p into the file's stripe buffers, zero-filling any gap before off.
 // Full buffers are flushed to disk immediately. The caller must hold fileState.io.
-func (a *Array) writeFileRangeLocked(n *inode, w *fileState, p []byte, off int64) (int, error) {
-	if err := a.checkWritableLocked(w); err != nil {
+func (a *Array) writeFileRangeLocked(n *inode, state *fileState, p []byte, off int64) (int, error) {
+	if err := a.checkWritableLocked(state); err != nil {
 		return 0, err
 	}
 	for size := n.size.Load(); size < off; size = n.size.Load() {
-		if _, err := a.writeWithoutGapLocked(n, w, zeroes[:min(off-size, int64(len(zeroes)))], size); err != nil {
+		if _, err := a.writeWithoutGapLocked(n, state, zeroes[:min(off-size, int64(len(zeroes)))], size); err != nil {
 			return 0, err
 		}
 	}
-	return a.writeWithoutGapLocked(n, w, p, off)
+	return a.writeWithoutGapLocked(n, state, p, off)
 }
 
 // checkWritableLocked returns an error if the file can no longer be written. It requires
 // fileState.io.
-func (a *Array) checkWritableLocked(w *fileState) error {
-	if w.err != nil {
-		return w.err
+func (a *Array) checkWritableLocked(state *fileState) error {
+	if state.err != nil {
+		return state.err
 	}
-	w.writeErrMu.Lock()
-	defer w.writeErrMu.Unlock()
-	if w.writeErr != nil {
-		w.err = w.writeErr
-		return w.err
+	state.writeErrMu.Lock()
+	defer state.writeErrMu.Unlock()
+	if state.writeErr != nil {
+		state.err = state.writeErr
+		return state.err
 	}
 	return nil
 }
 
 // writeWithoutGapLocked writes data that starts at or before the end of the file. It requires
 // fileState.io.
-func (a *Array) writeWithoutGapLocked(n *inode, w *fileState, p []byte, off int64) (done int, err error) {
+func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off int64) (done int, err error) {
 	n.mod.Store(nowNanos())
-	w.changed = true
-	if w.small != nil {
+	state.changed = true
+	if state.small != nil {
 		if off+int64(len(p)) <= a.smallFileLimit {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.version++
-			if end := off + int64(len(p)); end > int64(len(w.small)) {
-				w.small = append(w.small, make([]byte, end-int64(len(w.small)))...)
+			state.mu.Lock()
+			defer state.mu.Unlock()
+			state.version++
+			if end := off + int64(len(p)); end > int64(len(state.small)) {
+				state.small = append(state.small, make([]byte, end-int64(len(state.small)))...)
 				n.size.Store(end)
 			}
-			copy(w.small[off:], p)
-			w.dirty = true
+			copy(state.small[off:], p)
+			state.dirty = true
 			return len(p), nil
 		}
-		a.convertSmallFileToStripesLocked(n, w)
+		a.convertSmallFileToStripesLocked(n, state)
 	}
 	sb := a.geo.StripeBytes()
 	for len(p) > 0 {
 		stripe, in := off/sb, off%sb
 		length := min(int64(len(p)), sb-in)
-		g, err := a.prepareStripeForWriteLocked(n, w, stripe, in, length)
+		g, err := a.prepareStripeForWriteLocked(n, state, stripe, in, length)
 		if err != nil {
 			return done, err
 		}
 		r := int(stripe - g.first)
-		w.mu.Lock()
-		w.version++
+		state.mu.Lock()
+		state.version++
 		a.copyIntoStripe(g, n.id, r, in, p[:length])
 		g.fill[r] = max(g.fill[r], in+length)
 		g.dirty[r] = true
 		n.size.Store(max(n.size.Load(), off+length))
-		w.mu.Unlock()
+		state.mu.Unlock()
 		// This stripe buffer is full, so start writing it to disk.
 		if in+length == sb && r == a.rows-1 {
-			if err := a.flushStripeGroupLocked(n, w, g, false); err != nil {
-				w.err = err
+			if err := a.flushStripeGroupLocked(n, state, g, false); err != nil {
+				state.err = err
 				return done, err
 			}
 		}
@@ -141,53 +141,53 @@ func (a *Array) writeWithoutGapLocked(n *inode, w *fileState, p []byte, off int6
 
 // convertSmallFileToStripesLocked moves a small file's contents from a plain byte slice into a
 // regular stripe buffer. It requires fileState.io.
-func (a *Array) convertSmallFileToStripesLocked(n *inode, w *fileState) {
+func (a *Array) convertSmallFileToStripesLocked(n *inode, state *fileState) {
 	g := a.newStripeGroup(0)
-	g.fill[0], g.dirty[0] = int64(len(w.small)), w.dirty
-	a.copyIntoStripe(g, n.id, 0, 0, w.small)
-	w.mu.Lock()
-	w.small, w.dirty = nil, false
-	w.groups = map[int64]*stripeGroup{0: g}
-	w.mu.Unlock()
+	g.fill[0], g.dirty[0] = int64(len(state.small)), state.dirty
+	a.copyIntoStripe(g, n.id, 0, 0, state.small)
+	state.mu.Lock()
+	state.small, state.dirty = nil, false
+	state.groups = map[int64]*stripeGroup{0: g}
+	state.mu.Unlock()
 }
 
 // prepareStripeForWriteLocked returns the buffer for a write to part of a stripe. Parity covers the
 // whole stripe, so any existing data that the write does not replace is first read into the buffer.
 // The caller must hold fileState.io.
-func (a *Array) prepareStripeForWriteLocked(n *inode, w *fileState, stripe, in, length int64) (*stripeGroup, error) {
+func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, offInStripe, length int64) (*stripeGroup, error) {
 	sb := a.geo.StripeBytes()
 	first := stripe / int64(a.rows) * int64(a.rows)
-	w.mu.RLock()
-	g := w.groups[first]
+	state.mu.RLock()
+	g := state.groups[first]
 	var flight chan struct{}
 	if g != nil {
 		flight = g.writeDone
 	}
-	count := len(w.groups)
-	w.mu.RUnlock()
+	count := len(state.groups)
+	state.mu.RUnlock()
 	// Wait until the stripe group is on disk; changing it now would invalidate its parity.
 	if flight != nil {
 		<-flight
-		if err := a.checkWritableLocked(w); err != nil {
+		if err := a.checkWritableLocked(state); err != nil {
 			return nil, err
 		}
-		return a.prepareStripeForWriteLocked(n, w, stripe, in, length)
+		return a.prepareStripeForWriteLocked(n, state, stripe, offInStripe, length)
 	}
 	if g == nil {
 		// Random writes have buffered many stripe groups. Flush them to bound memory use.
 		if count >= maxBufferedGroups {
-			if err := a.flushAllBufferedStripesLocked(n, w); err != nil {
+			if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
 				return nil, err
 			}
-			a.freeStripeGroupsLocked(w)
+			a.freeStripeGroupsLocked(state)
 		}
 		g = a.newStripeGroup(first)
-		w.mu.Lock()
-		if w.groups == nil {
-			w.groups = map[int64]*stripeGroup{}
+		state.mu.Lock()
+		if state.groups == nil {
+			state.groups = map[int64]*stripeGroup{}
 		}
-		w.groups[first] = g
-		w.mu.Unlock()
+		state.groups[first] = g
+		state.mu.Unlock()
 	}
 	r := int(stripe - first)
 	if g.fill[r] >= 0 {
@@ -195,17 +195,17 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, w *fileState, stripe, in, 
 	}
 	// If this write covers all existing data of the stripe, nothing has to be read.
 	have := max(0, min(sb, n.size.Load()-stripe*sb))
-	if have == 0 || in == 0 && length >= have {
+	if have == 0 || offInStripe == 0 && length >= have {
 		return g, nil
 	}
 	var infos [maxRows]rowInfo
-	a.readAndVerifyStripes(n, w, g, r, r+1, fileView{slotMap: w.slotMap, size: n.size.Load(), off: stripe * sb, end: stripe*sb + have}, &infos)
+	a.readAndVerifyStripes(n, state, g, r, r+1, fileView{slotMap: state.slotMap, size: n.size.Load(), off: stripe * sb, end: stripe*sb + have}, &infos)
 	if err := infos[r].err; err != nil {
 		return nil, err
 	}
-	w.mu.Lock()
+	state.mu.Lock()
 	g.fill[r] = have
-	w.mu.Unlock()
+	state.mu.Unlock()
 	return g, nil
 }
 
@@ -225,26 +225,26 @@ func (h *fileHandle) Truncate(size int64) error {
 
 // truncateLocked changes a file's size in memory only. The data stays on disk until the next sync,
 // because a crash would restore the old size. The caller must hold fileState.io.
-func (a *Array) truncateLocked(n *inode, w *fileState, size int64) error {
-	if err := w.waitForWritesLocked(); err != nil {
+func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
+	if err := state.waitForWritesLocked(); err != nil {
 		return err
 	}
 	n.mod.Store(nowNanos())
 	if size > n.size.Load() {
-		_, err := a.writeFileRangeLocked(n, w, nil, size)
+		_, err := a.writeFileRangeLocked(n, state, nil, size)
 		return err
 	}
 	sb := a.geo.StripeBytes()
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	state.mu.Lock()
+	defer state.mu.Unlock()
 	n.size.Store(size)
-	w.changed = true
-	w.version++
-	if w.small != nil {
-		w.small, w.dirty = w.small[:size], true
+	state.changed = true
+	state.version++
+	if state.small != nil {
+		state.small, state.dirty = state.small[:size], true
 		return nil
 	}
-	for first, g := range w.groups {
+	for first, g := range state.groups {
 		for r := range a.rows {
 			left := size - (first+int64(r))*sb
 			switch {
@@ -258,13 +258,13 @@ func (a *Array) truncateLocked(n *inode, w *fileState, size int64) error {
 	}
 	// The next sync frees the disk space of rewritten stripes past the new end of the file.
 	var cut []int64
-	for stripe := range w.slotMap {
+	for stripe := range state.slotMap {
 		if stripe*sb >= size {
 			cut = append(cut, stripe, homeSlot)
 		}
 	}
 	if len(cut) > 0 {
-		w.slotMap = applyStripeRelocations(w.slotMap, cut)
+		state.slotMap = applyStripeRelocations(state.slotMap, cut)
 	}
 	return nil
 }
@@ -300,20 +300,20 @@ func isEOF(err error) bool { return err == io.EOF }
 // readLocked reads a range that is known to be within the file. It tries the cheapest source first:
 // a small file's in-memory contents, prefetched stripes, buffered writes, the most recently read
 // stripe unit, and finally the disks. The caller must hold a read lock of fileState.mu.
-func (h *fileHandle) readLocked(p []byte, off, size int64) (int, error) {
+func (h *fileHandle) readLocked(p []byte, off, fileSize int64) (int, error) {
 	if h.w.small != nil {
 		return copy(p, h.w.small[off:]), nil
 	}
-	if n, ok := h.ahead.readPrefetchedLocked(h, p, off, size); ok {
+	if n, ok := h.ahead.readPrefetchedLocked(h, p, off, fileSize); ok {
 		return n, nil
 	}
 	if h.a.readFromWriteBufferLocked(h.n, h.w, p, off) {
 		return len(p), nil
 	}
-	if n, ok := h.unit.readFromCachedStripeUnitLocked(h, p, off, size); ok {
+	if n, ok := h.unit.readFromCachedStripeUnitLocked(h, p, off, fileSize); ok {
 		return n, nil
 	}
-	return h.a.readFileRangeLocked(h.n, h.w, p, off, size)
+	return h.a.readFileRangeLocked(h.n, h.w, p, off, fileSize)
 }
 
 // unitCache holds the most recently read stripe unit. Units are always read whole to verify their
@@ -330,7 +330,7 @@ type unitCache struct {
 // readFromCachedStripeUnitLocked serves a read that lies within one stripe unit, using the cache.
 // It returns false for any other read or if the cache is busy. It requires a read lock of
 // fileState.mu.
-func (c *unitCache) readFromCachedStripeUnitLocked(h *fileHandle, p []byte, off, size int64) (done int, ok bool) {
+func (c *unitCache) readFromCachedStripeUnitLocked(h *fileHandle, p []byte, off, fileSize int64) (done int, ok bool) {
 	unit := h.a.geo.Unit
 	start := off - off%unit
 	end := off + int64(len(p))
@@ -342,7 +342,7 @@ func (c *unitCache) readFromCachedStripeUnitLocked(h *fileHandle, p []byte, off,
 		if c.buf == nil {
 			c.buf = make([]byte, unit)
 		}
-		n, err := h.a.readFileRangeLocked(h.n, h.w, c.buf[:min(unit, size-start)], start, size)
+		n, err := h.a.readFileRangeLocked(h.n, h.w, c.buf[:min(unit, fileSize-start)], start, fileSize)
 		c.n = n
 		c.off = start
 		c.version = h.w.version
@@ -356,11 +356,11 @@ func (c *unitCache) readFromCachedStripeUnitLocked(h *fileHandle, p []byte, off,
 
 // readFileRangeLocked reads a range of a file, one group of consecutive stripes at a time. The
 // caller must hold a read lock of fileState.mu.
-func (a *Array) readFileRangeLocked(n *inode, w *fileState, p []byte, off, size int64) (done int, err error) {
+func (a *Array) readFileRangeLocked(n *inode, state *fileState, p []byte, off, fileSize int64) (done int, err error) {
 	gb := a.geo.StripeBytes() * int64(a.rows)
 	for done < len(p) {
 		length := min(int64(len(p)-done), gb-off%gb)
-		x, err := a.readStripeGroupLocked(n, w, p[done:done+int(length)], off, size)
+		x, err := a.readStripeGroupLocked(n, state, p[done:done+int(length)], off, fileSize)
 		done, off = done+x, off+int64(x)
 		if err != nil {
 			return done, err
@@ -371,14 +371,14 @@ func (a *Array) readFileRangeLocked(n *inode, w *fileState, p []byte, off, size 
 
 // readFromWriteBufferLocked reads part of a stripe unit if it is buffered in memory, and reports
 // whether it was. The caller must hold a read lock of fileState.mu.
-func (a *Array) readFromWriteBufferLocked(n *inode, w *fileState, p []byte, off int64) bool {
+func (a *Array) readFromWriteBufferLocked(n *inode, state *fileState, p []byte, off int64) bool {
 	sb := a.geo.StripeBytes()
 	stripe, in := off/sb, off%sb
 	if in%a.geo.Unit+int64(len(p)) > a.geo.Unit {
 		return false
 	}
 	first := stripe / int64(a.rows) * int64(a.rows)
-	g := w.groups[first]
+	g := state.groups[first]
 	if g == nil || g.fill[stripe-first] < 0 {
 		return false
 	}
@@ -388,11 +388,11 @@ func (a *Array) readFromWriteBufferLocked(n *inode, w *fileState, p []byte, off 
 
 // readStripeGroupLocked reads and verifies a range within one group of consecutive stripes, using
 // buffered stripes where available. The caller must hold a read lock of fileState.mu.
-func (a *Array) readStripeGroupLocked(n *inode, w *fileState, p []byte, off, size int64) (done int, err error) {
+func (a *Array) readStripeGroupLocked(n *inode, state *fileState, p []byte, off, fileSize int64) (done int, err error) {
 	sb := a.geo.StripeBytes()
 	first := off / sb / int64(a.rows) * int64(a.rows)
 	from, end := int(off/sb-first), int((off+int64(len(p))-1)/sb-first)+1
-	cached := w.groups[first]
+	cached := state.groups[first]
 	g := a.newStripeGroup(first)
 	defer a.freeStripeGroup(g)
 	var infos [maxRows]rowInfo
@@ -403,7 +403,7 @@ func (a *Array) readStripeGroupLocked(n *inode, w *fileState, p []byte, off, siz
 			to++
 		}
 		if to > r {
-			a.readAndVerifyStripes(n, w, g, r, to, fileView{slotMap: w.slotMap, size: size, off: off, end: off + int64(len(p))}, &infos)
+			a.readAndVerifyStripes(n, state, g, r, to, fileView{slotMap: state.slotMap, size: fileSize, off: off, end: off + int64(len(p))}, &infos)
 		}
 		r = to + 1
 	}

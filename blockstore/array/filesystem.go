@@ -43,7 +43,7 @@ func (a *Array) Open(name string) (vfs.File, error) { return a.openFile("open", 
 // OpenWrite opens a file for reading and writing.
 func (a *Array) OpenWrite(name string) (vfs.File, error) { return a.openFile("open", name, true) }
 
-func (a *Array) openFile(op, name string, write bool) (vfs.File, error) {
+func (a *Array) openFile(op, name string, writable bool) (vfs.File, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -56,15 +56,15 @@ func (a *Array) openFile(op, name string, write bool) (vfs.File, error) {
 	if err != nil {
 		return nil, wrapPathError(op, name, err)
 	}
-	return a.newFileHandleLocked(e.file, name, write), nil
+	return a.newFileHandleLocked(e.file, name, writable), nil
 }
 
-func (a *Array) newFileHandleLocked(n *inode, name string, write bool) *fileHandle {
+func (a *Array) newFileHandleLocked(n *inode, name string, writable bool) *fileHandle {
 	if n.state == nil {
 		n.state = newFileState(a, n)
 	}
 	n.refs++
-	return &fileHandle{a: a, n: n, w: n.state, name: name, write: write}
+	return &fileHandle{a: a, n: n, w: n.state, name: name, write: writable}
 }
 
 // Create creates a new file and opens it for reading and writing.
@@ -258,7 +258,7 @@ func (a *Array) Usage(name string) (vfs.Usage, error) {
 //   - Otherwise buffered stripes are written. If everything is logged, the fileState is freed.
 //   - If unsynced changes remain, the fileState is kept, or the file would revert to its logged
 //     state.
-func (a *Array) dropFileReference(n *inode, w *fileState) error {
+func (a *Array) dropFileReference(n *inode, state *fileState) error {
 	a.mu.Lock()
 	if n.refs > 1 {
 		n.refs--
@@ -267,16 +267,16 @@ func (a *Array) dropFileReference(n *inode, w *fileState) error {
 	}
 	linked := n.links > 0
 	a.mu.Unlock()
-	w.io.Lock()
-	defer w.io.Unlock()
+	state.io.Lock()
+	defer state.io.Unlock()
 	var err error
 	switch {
 	// The file has been deleted, so do not write its buffered data.
 	case !linked:
-		w.pendingWrites.Wait()
-	case w.small == nil:
-		if err = a.flushAllBufferedStripesLocked(n, w); err == nil {
-			a.freeStripeGroupsLocked(w)
+		state.pendingWrites.Wait()
+	case state.small == nil:
+		if err = a.flushAllBufferedStripesLocked(n, state); err == nil {
+			a.freeStripeGroupsLocked(state)
 		}
 	}
 	a.mu.Lock()
@@ -291,12 +291,12 @@ func (a *Array) dropFileReference(n *inode, w *fileState) error {
 		return err
 	// The file has unsynced data on disk, and only its in-memory state records where that data is.
 	// Keep the state until the next sync.
-	case err != nil || w.changed || w.dirty || n.size.Load() != n.loggedSize:
+	case err != nil || state.changed || state.dirty || n.size.Load() != n.loggedSize:
 		a.unsynced[n] = true
 		return err
 	}
 	delete(a.unsynced, n)
-	w.closeStripeUnitFiles()
+	state.closeStripeUnitFiles()
 	n.state = nil
 	return err
 }

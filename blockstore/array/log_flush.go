@@ -243,9 +243,9 @@ func (a *Array) deleteReservedSpaceFilesLocked() {
 	})
 }
 
-func (m *memberDisk) removeStripeUnitFiles(id uint64) error {
+func (m *memberDisk) removeStripeUnitFiles(fileID uint64) error {
 	for slots := range 2 {
-		if err := m.fs.Remove(stripeUnitPath(m.dir, id, slots)); err != nil && !isNotExist(err) {
+		if err := m.fs.Remove(stripeUnitPath(m.dir, fileID, slots)); err != nil && !isNotExist(err) {
 			return err
 		}
 	}

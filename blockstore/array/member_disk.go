@@ -53,12 +53,12 @@ func (m *memberDisk) isWritable() bool { return !m.hasState(Failed) }
 
 // hasAllStripeUnitsOfFile reports whether the disk holds all its stripe units of a file. A
 // rebuilding disk has only the files already rebuilt and those created since the rebuild began.
-func (m *memberDisk) hasAllStripeUnitsOfFile(id uint64) bool {
+func (m *memberDisk) hasAllStripeUnitsOfFile(fileID uint64) bool {
 	switch State(m.state.Load()) {
 	case Active:
 		return true
 	case Rebuilding:
-		return id >= m.firstNewID.Load() || id <= m.rebuiltID.Load()
+		return fileID >= m.firstNewID.Load() || fileID <= m.rebuiltID.Load()
 	}
 	return false
 }
@@ -73,22 +73,22 @@ func (m *memberDisk) superblockEntry() diskEntry {
 	return diskEntry{id: m.id, dir: m.dir, state: State(m.state.Load()), firstNewID: m.firstNewID.Load(), rebuiltID: m.rebuiltID.Load()}
 }
 
-func stripeUnitDir(dir string, id uint64) string {
-	return fmt.Sprintf("%s/%s/%x", dir, objectDir, id/objectsPerDir)
+func stripeUnitDir(dir string, fileID uint64) string {
+	return fmt.Sprintf("%s/%s/%x", dir, objectDir, fileID/objectsPerDir)
 }
 
 // stripeUnitPath returns the path of a file that holds an array file's stripe units on one disk.
 // The fileKind is 0 for the main file, or 1 for the copy-on-write file, which holds rewritten
 // stripes.
-func stripeUnitPath(dir string, id uint64, slots int) string {
-	if slots == 1 {
-		return fmt.Sprintf("%s/%x.s", stripeUnitDir(dir, id), id)
+func stripeUnitPath(dir string, fileID uint64, fileKind int) string {
+	if fileKind == 1 {
+		return fmt.Sprintf("%s/%x.s", stripeUnitDir(dir, fileID), fileID)
 	}
-	return fmt.Sprintf("%s/%x", stripeUnitDir(dir, id), id)
+	return fmt.Sprintf("%s/%x", stripeUnitDir(dir, fileID), fileID)
 }
 
-func (m *memberDisk) createStripeUnitDirIfMissing(id uint64) error {
-	dir := stripeUnitDir(m.dir, id)
+func (m *memberDisk) createStripeUnitDirIfMissing(fileID uint64) error {
+	dir := stripeUnitDir(m.dir, fileID)
 	m.mu.Lock()
 	exists := m.knownDirs[dir]
 	m.mu.Unlock()
@@ -220,8 +220,8 @@ func (a *Array) persistDiskFailuresLocked() error {
 
 // writeSuperblocksLocked writes the superblocks of all writable disks. If a write fails, that disk
 // is marked as failed and the caller must repeat the call to record this. It requires Array.logMu.
-func (a *Array) writeSuperblocksLocked(events uint64) error {
-	a.events = events
+func (a *Array) writeSuperblocksLocked(membershipChanges uint64) error {
+	a.events = membershipChanges
 	set := a.memberDisks()
 	table := a.superblockDiskEntries(set)
 	for _, m := range set {
@@ -237,9 +237,9 @@ func (a *Array) writeSuperblocksLocked(events uint64) error {
 	return nil
 }
 
-func (a *Array) superblockDiskEntries(set []*memberDisk) []diskEntry {
-	table := make([]diskEntry, len(set))
-	for i, m := range set {
+func (a *Array) superblockDiskEntries(disks []*memberDisk) []diskEntry {
+	table := make([]diskEntry, len(disks))
+	for i, m := range disks {
 		table[i] = m.superblockEntry()
 	}
 	return table

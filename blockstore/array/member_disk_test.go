@@ -21,12 +21,12 @@ type eventRecorder struct {
 	ch   chan Event
 }
 
-func (e *eventRecorder) record(x Event) {
+func (e *eventRecorder) record(event Event) {
 	e.mu.Lock()
-	e.list = append(e.list, x)
+	e.list = append(e.list, event)
 	e.mu.Unlock()
 	select {
-	case e.ch <- x:
+	case e.ch <- event:
 	default:
 	}
 }
@@ -72,11 +72,11 @@ func newFSWithArrayAndOneFile(t *testing.T, n int) *vfs.Mem {
 	return m.CrashClone(vfs.Choice{})
 }
 
-func requireOpenFails(t *testing.T, c Config, text ...string) {
+func requireOpenFails(t *testing.T, c Config, wantInError ...string) {
 	t.Helper()
 	_, err := Open(c)
 	require.Error(t, err)
-	for _, s := range text {
+	for _, s := range wantInError {
 		require.ErrorContains(t, err, s)
 	}
 }

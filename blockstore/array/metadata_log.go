@@ -48,21 +48,21 @@ func metadataLogPath(dir string, gen uint64) string {
 	return path.Join(dir, metaDir, logPrefix+strconv.FormatUint(gen, 10))
 }
 
-func logBatchChecksum(array uuid, header, records []byte) uint32 {
-	crc := crc32.Update(0, dfs.Castagnoli, array[:])
+func logBatchChecksum(arrayID uuid, header, records []byte) uint32 {
+	crc := crc32.Update(0, dfs.Castagnoli, arrayID[:])
 	crc = crc32.Update(crc, dfs.Castagnoli, header[:28])
 	return crc32.Update(crc, dfs.Castagnoli, records)
 }
 
 // writeLogBatchHeader fills in the header of a batch of metadata log records. The start of b is
 // reserved for it.
-func writeLogBatchHeader(b []byte, array uuid, seq, gen uint64, kind uint32) {
+func writeLogBatchHeader(b []byte, arrayID uuid, seq, gen uint64, kind uint32) {
 	copy(b, batchMagic)
 	binary.BigEndian.PutUint32(b[4:], uint32(len(b)-batchHeaderSize))
 	binary.BigEndian.PutUint64(b[8:], seq)
 	binary.BigEndian.PutUint64(b[16:], gen)
 	binary.BigEndian.PutUint32(b[24:], kind)
-	binary.BigEndian.PutUint32(b[28:], logBatchChecksum(array, b, b[batchHeaderSize:]))
+	binary.BigEndian.PutUint32(b[28:], logBatchChecksum(arrayID, b, b[batchHeaderSize:]))
 }
 
 // logBatch is a complete batch read from the log.
@@ -75,7 +75,7 @@ type logBatch struct {
 // parseNextLogBatch parses the batch of log records at the start of b, or returns false if it is
 // invalid. An invalid batch marks the end of the log, because each batch is synced before the next
 // is written.
-func parseNextLogBatch(b []byte, array uuid, gen uint64) (x logBatch, size int, ok bool) {
+func parseNextLogBatch(b []byte, arrayID uuid, gen uint64) (batch logBatch, size int, ok bool) {
 	if len(b) < batchHeaderSize || string(b[:4]) != batchMagic {
 		return logBatch{}, 0, false
 	}
@@ -83,11 +83,11 @@ func parseNextLogBatch(b []byte, array uuid, gen uint64) (x logBatch, size int, 
 	if n > maxBatchSize || n > len(b)-batchHeaderSize || binary.BigEndian.Uint64(b[16:]) != gen {
 		return logBatch{}, 0, false
 	}
-	x = logBatch{binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint32(b[24:]), b[batchHeaderSize : batchHeaderSize+n]}
-	if logBatchChecksum(array, b, x.records) != binary.BigEndian.Uint32(b[28:]) {
+	batch = logBatch{binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint32(b[24:]), b[batchHeaderSize : batchHeaderSize+n]}
+	if logBatchChecksum(arrayID, b, batch.records) != binary.BigEndian.Uint32(b[28:]) {
 		return logBatch{}, 0, false
 	}
-	return x, batchHeaderSize + n, true
+	return batch, batchHeaderSize + n, true
 }
 
 // diskLog is the metadata log as read from one disk.
@@ -103,11 +103,11 @@ type diskLog struct {
 //
 //	log.7:  [part][part][last] [flush 51][flush 52][flu
 //	        checkpoint          consecutive numbers     partial batch: the end
-func parseMetadataLog(b []byte, array uuid, gen uint64) (*diskLog, error) {
+func parseMetadataLog(b []byte, arrayID uuid, gen uint64) (*diskLog, error) {
 	h := &diskLog{gen: gen}
 	complete := false
 	for {
-		x, size, ok := parseNextLogBatch(b, array, gen)
+		x, size, ok := parseNextLogBatch(b, arrayID, gen)
 		switch {
 		case !ok || complete && (x.kind != batchFlush || x.seq != h.seq+1) || !complete && x.kind == batchFlush:
 			if !complete {
@@ -129,7 +129,7 @@ func parseMetadataLog(b []byte, array uuid, gen uint64) (*diskLog, error) {
 //
 // If a power failure left the newest file with an incomplete checkpoint, the previous generation
 // still exists and is used.
-func readNewestMetadataLog(f vfs.FS, dir string, array uuid) (h *diskLog, top uint64, err error) {
+func readNewestMetadataLog(f vfs.FS, dir string, arrayID uuid) (newest *diskLog, highestGen uint64, err error) {
 	entries, err := f.ReadDir(path.Join(dir, metaDir))
 	if err != nil {
 		return nil, 0, err
@@ -138,7 +138,7 @@ func readNewestMetadataLog(f vfs.FS, dir string, array uuid) (h *diskLog, top ui
 	for _, e := range entries {
 		if g, ok := parseLogFileGeneration(e.Name); ok {
 			gens = append(gens, g)
-			top = max(top, g)
+			highestGen = max(highestGen, g)
 		}
 	}
 	slices.Sort(gens)
@@ -147,13 +147,13 @@ func readNewestMetadataLog(f vfs.FS, dir string, array uuid) (h *diskLog, top ui
 		var b []byte
 		b, rerr := vfs.ReadFile(f, metadataLogPath(dir, g), 1<<40)
 		if rerr == nil {
-			if h, rerr = parseMetadataLog(b, array, g); rerr == nil {
-				return h, top, nil
+			if newest, rerr = parseMetadataLog(b, arrayID, g); rerr == nil {
+				return newest, highestGen, nil
 			}
 		}
 		err = fmt.Errorf("array: %s: %w", metadataLogPath(dir, g), rerr)
 	}
-	return nil, top, err
+	return nil, highestGen, err
 }
 
 func parseLogFileGeneration(name string) (uint64, bool) {
@@ -184,18 +184,18 @@ func (h *diskLog) replay() (*dirTree, error) {
 
 // encodeCheckpoint encodes the whole directory tree as log records. Every metadata log file starts
 // with such a checkpoint.
-func (t *dirTree) encodeCheckpoint(array uuid, seq, gen uint64) []byte {
+func (t *dirTree) encodeCheckpoint(arrayID uuid, seq, gen uint64) []byte {
 	out := make([]byte, batchHeaderSize, 64<<10)
 	start := 0
 	t.emitCheckpointRecords(func(r *logRecord) {
 		out = r.appendTo(out)
 		if len(out)-start > checkpointBatchSize {
-			writeLogBatchHeader(out[start:], array, seq, gen, batchCheckpointPart)
+			writeLogBatchHeader(out[start:], arrayID, seq, gen, batchCheckpointPart)
 			start = len(out)
 			out = append(out, make([]byte, batchHeaderSize)...)
 		}
 	})
-	writeLogBatchHeader(out[start:], array, seq, gen, batchCheckpointEnd)
+	writeLogBatchHeader(out[start:], arrayID, seq, gen, batchCheckpointEnd)
 	return out
 }
 
@@ -248,13 +248,13 @@ func (m *memberDisk) appendToMetadataLog(b []byte) error {
 }
 
 // removeOldMetadataLogs deletes all of the disk's metadata log files except generation keepGen.
-func (m *memberDisk) removeOldMetadataLogs(gen uint64) error {
+func (m *memberDisk) removeOldMetadataLogs(keepGen uint64) error {
 	entries, err := m.fs.ReadDir(path.Join(m.dir, metaDir))
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if g, ok := parseLogFileGeneration(e.Name); ok && g != gen {
+		if g, ok := parseLogFileGeneration(e.Name); ok && g != keepGen {
 			if err := m.fs.Remove(path.Join(m.dir, metaDir, e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}

@@ -83,11 +83,11 @@ func (a *Array) assembleFromDisks() error {
 
 // setStripeGeometry derives the array's stripe and buffer sizes from the number of disks and the
 // stripe unit. Stripes are buffered in groups of up to 1 MiB, to amortize disk seeks.
-func (a *Array) setStripeGeometry(n int, unit int64) {
-	a.geo = raid.Geometry{Data: n - 1, Unit: unit}
-	a.rows = int(max(1, min(maxRows, (1<<20)/(int64(n)*unit))))
+func (a *Array) setStripeGeometry(numDisks int, unitSize int64) {
+	a.geo = raid.Geometry{Data: numDisks - 1, Unit: unitSize}
+	a.rows = int(max(1, min(maxRows, (1<<20)/(int64(numDisks)*unitSize))))
 	a.smallFileLimit = min(maxSmallFileSize, a.geo.StripeBytes()/2)
-	size := int64(n) * int64(a.rows) * stripeUnitSizeWithHeader(unit)
+	size := int64(numDisks) * int64(a.rows) * stripeUnitSizeWithHeader(unitSize)
 	a.pool.New = func() any { return &stripeGroup{buf: make([]byte, size)} }
 }
 
@@ -105,7 +105,7 @@ func (a *Array) inspectMemberAndSpareDirs() []*dirInfo {
 
 // checkDisksFromSameArray returns an error if the directories belong to different arrays or to an
 // array that does not have wantDisks disks, or if one is a copy of another.
-func checkDisksFromSameArray(dirInfos []*dirInfo, members int) error {
+func checkDisksFromSameArray(dirInfos []*dirInfo, wantDisks int) error {
 	var first *dirInfo
 	for _, x := range dirInfos {
 		switch {
@@ -115,8 +115,8 @@ func checkDisksFromSameArray(dirInfos []*dirInfo, members int) error {
 		case x.super.array != first.super.array:
 			return fmt.Errorf("array: %s belongs to array %v, %s to array %v", first.Dir, first.super.array, x.Dir, x.super.array)
 		}
-		if x.super != nil && len(x.super.table) != members {
-			return fmt.Errorf("array: %s belongs to an array of %d disks, but %d are configured", x.Dir, len(x.super.table), members)
+		if x.super != nil && len(x.super.table) != wantDisks {
+			return fmt.Errorf("array: %s belongs to an array of %d disks, but %d are configured", x.Dir, len(x.super.table), wantDisks)
 		}
 		for _, y := range dirInfos {
 			if x != y && x.super != nil && y.super != nil && x.super.self == y.super.self {
@@ -259,26 +259,26 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 }
 
 // addHotSpare registers an inspected directory as a hot spare if it is configured as one and empty.
-func (a *Array) addHotSpare(x *dirInfo) {
+func (a *Array) addHotSpare(dir *dirInfo) {
 	switch {
-	case x.spare && x.empty:
-		a.spares = append(a.spares, x)
-	case x.spare && x.err != nil:
-		a.emitEvent(Event{Kind: SpareRefused, Dir: x.Dir, Err: x.err})
+	case dir.spare && dir.empty:
+		a.spares = append(a.spares, dir)
+	case dir.spare && dir.err != nil:
+		a.emitEvent(Event{Kind: SpareRefused, Dir: dir.Dir, Err: dir.err})
 	}
 }
 
 // assignDirToDisk binds a directory to a member disk, or marks the disk as failed if it has no
 // directory.
-func (a *Array) assignDirToDisk(m *memberDisk, x *dirInfo, dirInfos []*dirInfo) error {
+func (a *Array) assignDirToDisk(m *memberDisk, dir *dirInfo, dirInfos []*dirInfo) error {
 	if m.hasState(Failed) {
-		if x != nil {
+		if dir != nil {
 			m.err = errors.New("it is stale: it failed earlier, and the array has changed since")
-			a.emitEvent(Event{Kind: MemberStale, Dir: x.Dir, Err: m.err})
+			a.emitEvent(Event{Kind: MemberStale, Dir: dir.Dir, Err: m.err})
 		}
 		return nil
 	}
-	if x == nil {
+	if dir == nil {
 		m.err = fmt.Errorf("%s is missing", m.dir)
 		for _, y := range dirInfos {
 			if y.Dir == m.dir && y.err != nil {
@@ -290,14 +290,14 @@ func (a *Array) assignDirToDisk(m *memberDisk, x *dirInfo, dirInfos []*dirInfo) 
 		a.emitEvent(Event{Kind: MemberMissing, Dir: m.dir, Err: m.err})
 		return nil
 	}
-	if x.super.diskIndex != m.diskIndex {
-		return fmt.Errorf("array: the superblock of %s says slot %d, but the other superblocks say %d", x.Dir, x.super.diskIndex, m.diskIndex)
+	if dir.super.diskIndex != m.diskIndex {
+		return fmt.Errorf("array: the superblock of %s says slot %d, but the other superblocks say %d", dir.Dir, dir.super.diskIndex, m.diskIndex)
 	}
-	if x.Dir != m.dir {
-		a.emitEvent(Event{Kind: MemberMoved, Dir: x.Dir, Err: fmt.Errorf("it was %s", m.dir)})
+	if dir.Dir != m.dir {
+		a.emitEvent(Event{Kind: MemberMoved, Dir: dir.Dir, Err: fmt.Errorf("it was %s", m.dir)})
 		a.superblocksStale.Store(true)
 	}
-	m.dir, m.fs = x.Dir, x.fs
+	m.dir, m.fs = dir.Dir, dir.fs
 	return nil
 }
 

@@ -44,7 +44,7 @@ type prefetch struct {
 
 // readPrefetchedLocked serves a read from prefetched stripes, or returns false if they are missing
 // or stale. The caller must hold a read lock of fileState.mu.
-func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, size int64) (done int, ok bool) {
+func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, fileSize int64) (done int, ok bool) {
 	a, w := h.a, h.w
 	gb := a.geo.StripeBytes() * int64(a.rows)
 	r.mu.Lock()
@@ -57,7 +57,7 @@ func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, size int6
 	r.next = off + int64(len(p))
 	// One read, however long, does not count as sequential access and starts no read-ahead.
 	inSequence := r.run > readAheadThreshold && r.run > int64(len(p))
-	end := size
+	end := fileSize
 	if !inSequence {
 		end = r.next
 	}
@@ -67,7 +67,7 @@ func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, size int6
 		return 0, false
 	}
 	for done < len(p) {
-		x := r.prefetchStripeGroupsLocked(h, off, end, size)
+		x := r.prefetchStripeGroupsLocked(h, off, end, fileSize)
 		if x == nil {
 			return 0, false
 		}
@@ -86,7 +86,7 @@ func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, size int6
 
 // prefetchStripeGroupsLocked returns the prefetched stripes at off and starts reading further ones.
 // It returns nil if read-ahead memory is used up. It requires r.mu and a read lock of fileState.mu.
-func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, size int64) *prefetch {
+func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize int64) *prefetch {
 	a, w := h.a, h.w
 	sb := a.geo.StripeBytes()
 	first := off / sb / int64(a.rows) * int64(a.rows)
@@ -113,7 +113,7 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, size int
 			break
 		}
 		x := &prefetch{g: a.newStripeGroup(start), version: w.version, done: make(chan struct{})}
-		v := fileView{slotMap: w.slotMap, size: size, off: start * sb, end: min(size, (start+int64(a.rows))*sb),
+		v := fileView{slotMap: w.slotMap, size: fileSize, off: start * sb, end: min(fileSize, (start+int64(a.rows))*sb),
 			readParity: true, before: r.last, mine: newDiskIOSequencer(a)}
 		r.last = v.mine
 		go func() {
@@ -128,9 +128,9 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, size int
 	return r.parts[0]
 }
 
-func (a *Array) freePrefetchedStripeGroup(x *prefetch) {
-	<-x.done
-	a.freeStripeGroup(x.g)
+func (a *Array) freePrefetchedStripeGroup(p *prefetch) {
+	<-p.done
+	a.freeStripeGroup(p.g)
 	a.prefetched.Add(-1)
 }
 

@@ -247,8 +247,8 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 //
 // It also syncs the file. Otherwise a crash could revert the file to old stripes that the rebuild
 // skipped because they were being overwritten (TestDiskReplacementDuringOverwrite).
-func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, id uint64) error {
-	n, w := a.acquireFileReference(id)
+func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64) error {
+	n, w := a.acquireFileReference(fileID)
 	if n == nil {
 		return nil // the file was removed concurrently
 	}
@@ -276,10 +276,10 @@ func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, id uint64) err
 	return nil
 }
 
-func (a *Array) fileHasWriteError(w *fileState) bool {
-	w.io.Lock()
-	defer w.io.Unlock()
-	return a.checkWritableLocked(w) != nil
+func (a *Array) fileHasWriteError(state *fileState) bool {
+	state.io.Lock()
+	defer state.io.Unlock()
+	return a.checkWritableLocked(state) != nil
 }
 
 // checkCanRebuild returns an error if the disk being rebuilt was replaced or another has failed.
@@ -295,7 +295,7 @@ func (a *Array) checkCanRebuild(m *memberDisk) error {
 
 // rebuildStripes rebuilds a file in batches, releasing the file's lock between batches so that
 // writes can proceed. Corrupt stripes are reported once per file and do not stop the rebuild.
-func (a *Array) rebuildStripes(b *rebuilder, m *memberDisk, n *inode, w *fileState) error {
+func (a *Array) rebuildStripes(b *rebuilder, m *memberDisk, n *inode, state *fileState) error {
 	corrupt := false
 	for stripe := int64(0); ; stripe += rebuildBatchGroups * int64(a.rows) {
 		if err := b.ctx.Err(); err != nil {
@@ -304,7 +304,7 @@ func (a *Array) rebuildStripes(b *rebuilder, m *memberDisk, n *inode, w *fileSta
 		if err := a.checkCanRebuild(m); err != nil {
 			return err
 		}
-		count, more, bad, err := a.rebuildNextStripesOfFile(n, w, m, stripe)
+		count, more, bad, err := a.rebuildNextStripesOfFile(n, state, m, stripe)
 		if err != nil {
 			return err
 		}
@@ -328,27 +328,27 @@ func (a *Array) rebuildStripes(b *rebuilder, m *memberDisk, n *inode, w *fileSta
 
 // syncFileIfDirty syncs a file's pending changes, so that the rebuild copies the state that would
 // survive a crash. Any error is saved and returned to the file's writer.
-func (a *Array) syncFileIfDirty(n *inode, w *fileState) {
-	w.io.Lock()
-	dirty := w.err == nil && (w.changed || w.dirty || n.size.Load() != n.loggedSize)
-	w.io.Unlock()
+func (a *Array) syncFileIfDirty(n *inode, state *fileState) {
+	state.io.Lock()
+	dirty := state.err == nil && (state.changed || state.dirty || n.size.Load() != n.loggedSize)
+	state.io.Unlock()
 	if dirty {
-		_ = a.syncFile(n, w) // the error is saved and returned by the file's next write or sync
+		_ = a.syncFile(n, state) // the error is saved and returned by the file's next write or sync
 	}
 }
 
 // throttle sleeps to keep the rebuild within the configured rate. The rate is averaged over the
 // whole rebuild, so a slow period can be followed by a faster one.
-func (b *rebuilder) throttle(spent time.Duration, done int64) error {
+func (b *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
 	rate := b.rate.Load()
 	if rate <= 0 {
 		return nil
 	}
-	target := time.Duration(float64(done) / float64(rate) * float64(time.Second))
-	if target <= spent {
+	target := time.Duration(float64(bytesWritten) / float64(rate) * float64(time.Second))
+	if target <= elapsed {
 		return nil
 	}
-	return backoff.Sleep(b.ctx, target-spent)
+	return backoff.Sleep(b.ctx, target-elapsed)
 }
 
 // rebuildBatchGroups is how many groups of stripes a rebuild processes before it releases the
@@ -364,24 +364,24 @@ type rebuildInput struct {
 // rebuildNextStripesOfFile rebuilds the next part of a file on the new disk, overlapping reads with
 // writes. It reports whether the file has more stripes, and whether any stripe was too corrupt to
 // rebuild.
-func (a *Array) rebuildNextStripesOfFile(n *inode, w *fileState, m *memberDisk, first int64) (written int64, more, corrupt bool, err error) {
-	w.io.Lock()
-	defer w.io.Unlock()
-	v, need := a.onDiskStripeLayoutLocked(n, w)
+func (a *Array) rebuildNextStripesOfFile(n *inode, state *fileState, m *memberDisk, firstStripe int64) (written int64, more, corrupt bool, err error) {
+	state.io.Lock()
+	defer state.io.Unlock()
+	v, need := a.onDiskStripeLayoutLocked(n, state)
 	sb := a.geo.StripeBytes()
-	end := first + rebuildBatchGroups*int64(a.rows)
+	end := firstStripe + rebuildBatchGroups*int64(a.rows)
 	read := make(chan *rebuildInput, 1)
 	go func() {
 		defer close(read)
-		for at := first; at == first || at < end && at*sb < v.size; at += int64(a.rows) {
+		for at := firstStripe; at == firstStripe || at < end && at*sb < v.size; at += int64(a.rows) {
 			x := &rebuildInput{g: a.newStripeGroup(at)}
-			a.readStripes(n, w, x.g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(at+int64(r)) > 0 }, &x.infos)
+			a.readStripes(n, state, x.g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(at+int64(r)) > 0 }, &x.infos)
 			read <- x
 		}
 	}()
 	for x := range read {
 		if err == nil {
-			count, bad, werr := a.rebuildStripeGroup(n, w, m, x, v, need)
+			count, bad, werr := a.rebuildStripeGroup(n, state, m, x, v, need)
 			written += count
 			corrupt = corrupt || bad
 			err = werr
@@ -392,23 +392,23 @@ func (a *Array) rebuildNextStripesOfFile(n *inode, w *fileState, m *memberDisk, 
 }
 
 // rebuildStripeGroup reconstructs and writes the new disk's part of a group of consecutive stripes.
-func (a *Array) rebuildStripeGroup(n *inode, w *fileState, m *memberDisk, x *rebuildInput, v fileView, need func(int64) int64) (written int64, corrupt bool, err error) {
+func (a *Array) rebuildStripeGroup(n *inode, state *fileState, m *memberDisk, input *rebuildInput, v fileView, bytesToRebuild func(int64) int64) (written int64, corrupt bool, err error) {
 	var rows [maxRows]bool
 	for r := range a.rows {
-		length := need(x.g.first + int64(r))
+		length := bytesToRebuild(input.g.first + int64(r))
 		if length == 0 {
 			continue
 		}
-		a.markBadStripeUnits(x.g, n.id, r, &x.infos[r])
-		if _, err := a.reconstructStripeUnit(x.g, n.id, r, &x.infos[r], length); err != nil {
+		a.markBadStripeUnits(input.g, n.id, r, &input.infos[r])
+		if _, err := a.reconstructStripeUnit(input.g, n.id, r, &input.infos[r], length); err != nil {
 			corrupt = true
 			a.corruptStripes.Add(1)
 			continue
 		}
-		x.g.fill[r], rows[r] = x.infos[r].fill, true
-		written += int64(a.stripeUnitSizeOnDisk(x.g, n.id, r, m.diskIndex))
+		input.g.fill[r], rows[r] = input.infos[r].fill, true
+		written += int64(a.stripeUnitSizeOnDisk(input.g, n.id, r, m.diskIndex))
 	}
-	if err := a.writeStripeUnitsToDisk(n, w, x.g, &rows, v.slotMap, m); err != nil {
+	if err := a.writeStripeUnitsToDisk(n, state, input.g, &rows, v.slotMap, m); err != nil {
 		if err := a.markDiskFailed(m, err); err != nil {
 			return written, corrupt, err
 		}
@@ -423,24 +423,24 @@ func (a *Array) rebuildStripeGroup(n *inode, w *fileState, m *memberDisk, x *reb
 // that reports how many bytes of a stripe must be rebuilt. That is 0 for a stripe with buffered
 // changes, which will be rewritten anyway. After a write error, both results describe the file's
 // last synced state. The caller must hold fileState.io.
-func (a *Array) onDiskStripeLayoutLocked(n *inode, w *fileState) (v fileView, need func(stripe int64) int64) {
-	w.pendingWrites.Wait()
-	if a.checkWritableLocked(w) != nil {
+func (a *Array) onDiskStripeLayoutLocked(n *inode, state *fileState) (v fileView, bytesToRebuild func(stripe int64) int64) {
+	state.pendingWrites.Wait()
+	if a.checkWritableLocked(state) != nil {
 		v = fileView{slotMap: n.slotMap, size: n.loggedSize}
 		return v, func(stripe int64) int64 { return v.stripeLength(a, stripe) }
 	}
-	v = fileView{slotMap: w.slotMap, size: n.size.Load()}
-	w.mu.RLock()
-	defer w.mu.RUnlock()
+	v = fileView{slotMap: state.slotMap, size: n.size.Load()}
+	state.mu.RLock()
+	defer state.mu.RUnlock()
 	inMemory := map[int64]bool{}
-	for first, g := range w.groups {
+	for first, g := range state.groups {
 		for r := range a.rows {
 			if g.dirty[r] {
 				inMemory[first+int64(r)] = true
 			}
 		}
 	}
-	if w.small != nil && w.dirty {
+	if state.small != nil && state.dirty {
 		inMemory[0] = true // a small file that is still in memory fits in the first stripe
 	}
 	return v, func(stripe int64) int64 {
@@ -453,10 +453,10 @@ func (a *Array) onDiskStripeLayoutLocked(n *inode, w *fileState) (v fileView, ne
 
 // acquireFileReference keeps the file with the given ID from being deleted on disk until
 // dropFileReference is called. It returns nil if the file no longer exists.
-func (a *Array) acquireFileReference(id uint64) (*inode, *fileState) {
+func (a *Array) acquireFileReference(fileID uint64) (*inode, *fileState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := a.tree.files[id]
+	n := a.tree.files[fileID]
 	if n == nil {
 		return nil, nil
 	}

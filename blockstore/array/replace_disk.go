@@ -12,32 +12,32 @@ import (
 
 // ReplaceWithMember is like Replace, but the new directory may have its own file system. It fails
 // unless all other disks are active, because the rebuild reads all of them.
-func (a *Array) ReplaceWithMember(old string, next Member) error {
-	next.Dir = path.Clean(next.Dir)
-	f := a.cfg.memberDiskFileSystem(next)
-	if next.Dir == "." || f == nil {
-		return fmt.Errorf("array: %q is not a directory, or has no file system", next.Dir)
+func (a *Array) ReplaceWithMember(oldDir string, replacement Member) error {
+	replacement.Dir = path.Clean(replacement.Dir)
+	f := a.cfg.memberDiskFileSystem(replacement)
+	if replacement.Dir == "." || f == nil {
+		return fmt.Errorf("array: %q is not a directory, or has no file system", replacement.Dir)
 	}
 	var target *memberDisk
 	for _, m := range a.memberDisks() {
-		if m.dir == path.Clean(old) || m.dir == old {
+		if m.dir == path.Clean(oldDir) || m.dir == oldDir {
 			target = m
-		} else if m.fs == f && compareDirPathsForNesting(m.dir, next.Dir) != dirsDisjoint {
-			return fmt.Errorf("array: %s and the disk %s are the same directory, or one is inside the other", next.Dir, m.dir)
+		} else if m.fs == f && compareDirPathsForNesting(m.dir, replacement.Dir) != dirsDisjoint {
+			return fmt.Errorf("array: %s and the disk %s are the same directory, or one is inside the other", replacement.Dir, m.dir)
 		}
 	}
 	if target == nil {
-		return fmt.Errorf("array: %s is not a disk of this array", old)
+		return fmt.Errorf("array: %s is not a disk of this array", oldDir)
 	}
-	if target.fs == f && compareDirPathsForNesting(target.dir, next.Dir) == dirsNested {
-		return fmt.Errorf("array: one of %s and %s is inside the other", target.dir, next.Dir)
+	if target.fs == f && compareDirPathsForNesting(target.dir, replacement.Dir) == dirsNested {
+		return fmt.Errorf("array: one of %s and %s is inside the other", target.dir, replacement.Dir)
 	}
 	for _, m := range a.memberDisks() {
 		if m != target && !m.hasState(Active) {
-			return fmt.Errorf("array: %s can't be replaced while %s is %v", old, m.dir, State(m.state.Load()))
+			return fmt.Errorf("array: %s can't be replaced while %s is %v", oldDir, m.dir, State(m.state.Load()))
 		}
 	}
-	return a.replaceMemberDisk(target, next, f)
+	return a.replaceMemberDisk(target, replacement, f)
 }
 
 // replaceMemberDisk replaces old with the directory next and starts the rebuild. The old disk
@@ -85,7 +85,7 @@ func (a *Array) checkNewDiskCapacity(m *memberDisk) error {
 
 // estimateBytesPerDisk estimates how many bytes of the array's files each disk stores. It also
 // calls visit, if not nil, with every file's ID.
-func (a *Array) estimateBytesPerDisk(each func(id uint64)) (bytes int64) {
+func (a *Array) estimateBytesPerDisk(visit func(id uint64)) (bytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, n := range a.tree.files {
@@ -94,8 +94,8 @@ func (a *Array) estimateBytesPerDisk(each func(id uint64)) (bytes int64) {
 		if rest := a.stripeUnitLength(-1, size%a.geo.StripeBytes()); rest > 0 {
 			bytes += unitHeader + rest
 		}
-		if each != nil {
-			each(id)
+		if visit != nil {
+			visit(id)
 		}
 	}
 	return bytes

@@ -26,27 +26,27 @@ import (
 //	32     unit data
 const unitHeader = 32
 
-func stripeUnitSizeWithHeader(unit int64) int64 { return unitHeader + unit }
+func stripeUnitSizeWithHeader(unitSize int64) int64 { return unitHeader + unitSize }
 
 // stripeUnitLength returns the length of one unit of a stripe that holds stripeLen bytes of data. A
 // dataIndex of -1 selects the parity unit, which is as long as the first data unit.
-func (a *Array) stripeUnitLength(index int, fill int64) int64 {
-	return max(0, min(a.geo.Unit, fill-int64(max(0, index))*a.geo.Unit))
+func (a *Array) stripeUnitLength(dataIndex int, stripeLen int64) int64 {
+	return max(0, min(a.geo.Unit, stripeLen-int64(max(0, dataIndex))*a.geo.Unit))
 }
 
-func (a *Array) stripeUnitHeaderChecksum(h []byte, diskIndex int) uint32 {
+func (a *Array) stripeUnitHeaderChecksum(header []byte, diskIndex int) uint32 {
 	crc := crc32.Update(0, dfs.Castagnoli, a.id[:])
 	crc = crc32.Update(crc, dfs.Castagnoli, []byte{byte(diskIndex)})
-	return crc32.Update(crc, dfs.Castagnoli, h[:28])
+	return crc32.Update(crc, dfs.Castagnoli, header[:28])
 }
 
-func (a *Array) encodeStripeUnitHeader(h []byte, diskIndex int, crc uint32, fill int64, writeSeq, id uint64, stripe int64) {
-	binary.LittleEndian.PutUint32(h, crc)
-	binary.LittleEndian.PutUint32(h[4:], uint32(fill))
-	binary.LittleEndian.PutUint64(h[8:], writeSeq)
-	binary.LittleEndian.PutUint64(h[16:], id)
-	binary.LittleEndian.PutUint32(h[24:], uint32(stripe))
-	binary.LittleEndian.PutUint32(h[28:], a.stripeUnitHeaderChecksum(h, diskIndex))
+func (a *Array) encodeStripeUnitHeader(header []byte, diskIndex int, crc uint32, stripeLen int64, writeSeq, fileID uint64, stripe int64) {
+	binary.LittleEndian.PutUint32(header, crc)
+	binary.LittleEndian.PutUint32(header[4:], uint32(stripeLen))
+	binary.LittleEndian.PutUint64(header[8:], writeSeq)
+	binary.LittleEndian.PutUint64(header[16:], fileID)
+	binary.LittleEndian.PutUint32(header[24:], uint32(stripe))
+	binary.LittleEndian.PutUint32(header[28:], a.stripeUnitHeaderChecksum(header, diskIndex))
 }
 
 // unitInfo is the decoded header of a stripe unit.
@@ -70,13 +70,13 @@ const (
 
 // decodeStripeUnitHeader validates and decodes a stripe unit's header. It detects misdirected
 // writes by checking the file, stripe and disk that the header names.
-func (a *Array) decodeStripeUnitHeader(h []byte, got int64, diskIndex int, id uint64, stripe int64) unitInfo {
-	if got < unitHeader || binary.LittleEndian.Uint32(h[28:]) != a.stripeUnitHeaderChecksum(h, diskIndex) ||
-		binary.LittleEndian.Uint64(h[16:]) != id || binary.LittleEndian.Uint32(h[24:]) != uint32(stripe) {
+func (a *Array) decodeStripeUnitHeader(header []byte, bytesRead int64, diskIndex int, fileID uint64, stripe int64) unitInfo {
+	if bytesRead < unitHeader || binary.LittleEndian.Uint32(header[28:]) != a.stripeUnitHeaderChecksum(header, diskIndex) ||
+		binary.LittleEndian.Uint64(header[16:]) != fileID || binary.LittleEndian.Uint32(header[24:]) != uint32(stripe) {
 		return unitInfo{state: unitBad}
 	}
-	u := unitInfo{crc: binary.LittleEndian.Uint32(h), fill: int64(binary.LittleEndian.Uint32(h[4:])),
-		writeSeq: binary.LittleEndian.Uint64(h[8:]), state: unitGood}
+	u := unitInfo{crc: binary.LittleEndian.Uint32(header), fill: int64(binary.LittleEndian.Uint32(header[4:])),
+		writeSeq: binary.LittleEndian.Uint64(header[8:]), state: unitGood}
 	if u.fill > a.geo.StripeBytes() {
 		u.state = unitBad
 	}
@@ -88,8 +88,8 @@ func (a *Array) decodeStripeUnitHeader(h []byte, got int64, diskIndex int, id ui
 // Otherwise all of a DataNode's meta files would be on the same two disks.
 //
 //	file 0:  D0 D1 D2 P      file 1:  D1 D2 P  D0      file 2:  ...
-func (a *Array) stripeIndexForParityRotation(id uint64, stripe int64) int64 {
-	return stripe + int64(id%uint64(a.geo.Members()))
+func (a *Array) stripeIndexForParityRotation(fileID uint64, stripe int64) int64 {
+	return stripe + int64(fileID%uint64(a.geo.Members()))
 }
 
 // maxRows is the maximum number of consecutive stripes that are buffered together in a stripeGroup.
@@ -108,9 +108,9 @@ type stripeGroup struct {
 	writeDone chan struct{}
 }
 
-func (a *Array) newStripeGroup(first int64) *stripeGroup {
+func (a *Array) newStripeGroup(firstStripe int64) *stripeGroup {
 	g := a.pool.Get().(*stripeGroup)
-	g.first, g.writeDone = first, nil
+	g.first, g.writeDone = firstStripe, nil
 	for r := range g.fill {
 		g.fill[r], g.dirty[r] = -1, false
 	}
@@ -120,57 +120,57 @@ func (a *Array) newStripeGroup(first int64) *stripeGroup {
 func (a *Array) freeStripeGroup(g *stripeGroup) { a.pool.Put(g) }
 
 // stripeUnitBuffer returns the header and data of one disk's unit of a buffered stripe.
-func (a *Array) stripeUnitBuffer(g *stripeGroup, r, diskIndex int) []byte {
+func (a *Array) stripeUnitBuffer(g *stripeGroup, row, diskIndex int) []byte {
 	stride := int(stripeUnitSizeWithHeader(a.geo.Unit))
-	at := (diskIndex*a.rows + r) * stride
+	at := (diskIndex*a.rows + row) * stride
 	return g.buf[at : at+stride]
 }
 
 // dataUnitBuffer returns one data unit of a buffered stripe, without its header.
-func (a *Array) dataUnitBuffer(g *stripeGroup, id uint64, r, index int) []byte {
-	return a.stripeUnitBuffer(g, r, a.geo.DataMember(a.stripeIndexForParityRotation(id, g.first+int64(r)), index))[unitHeader:]
+func (a *Array) dataUnitBuffer(g *stripeGroup, fileID uint64, row, dataIndex int) []byte {
+	return a.stripeUnitBuffer(g, row, a.geo.DataMember(a.stripeIndexForParityRotation(fileID, g.first+int64(row)), dataIndex))[unitHeader:]
 }
 
 // copyIntoStripe copies p into a buffered stripe at the given offset within the stripe.
-func (a *Array) copyIntoStripe(g *stripeGroup, id uint64, r int, in int64, p []byte) {
+func (a *Array) copyIntoStripe(g *stripeGroup, fileID uint64, row int, offInStripe int64, p []byte) {
 	for len(p) > 0 {
-		n := copy(a.dataUnitBuffer(g, id, r, int(in/a.geo.Unit))[in%a.geo.Unit:], p)
-		p, in = p[n:], in+int64(n)
+		n := copy(a.dataUnitBuffer(g, fileID, row, int(offInStripe/a.geo.Unit))[offInStripe%a.geo.Unit:], p)
+		p, offInStripe = p[n:], offInStripe+int64(n)
 	}
 }
 
-func (a *Array) copyFromStripe(g *stripeGroup, id uint64, r int, in int64, p []byte) {
+func (a *Array) copyFromStripe(g *stripeGroup, fileID uint64, row int, offInStripe int64, p []byte) {
 	for len(p) > 0 {
-		n := copy(p, a.dataUnitBuffer(g, id, r, int(in/a.geo.Unit))[in%a.geo.Unit:])
-		p, in = p[n:], in+int64(n)
+		n := copy(p, a.dataUnitBuffer(g, fileID, row, int(offInStripe/a.geo.Unit))[offInStripe%a.geo.Unit:])
+		p, offInStripe = p[n:], offInStripe+int64(n)
 	}
 }
 
 // encodeStripe computes a buffered stripe's parity and unit headers. All headers get the same new
 // write sequence number, which lets readers detect a disk that lost its part of the write.
-func (a *Array) encodeStripe(g *stripeGroup, id uint64, r int) error {
-	stripe := g.first + int64(r)
-	col := a.stripeIndexForParityRotation(id, stripe)
+func (a *Array) encodeStripe(g *stripeGroup, fileID uint64, row int) error {
+	stripe := g.first + int64(row)
+	col := a.stripeIndexForParityRotation(fileID, stripe)
 	var list [raid.MaxData][]byte
 	members := list[:0]
-	fill := g.fill[r]
+	fill := g.fill[row]
 	writeSeq := a.writeSeq.Add(1)
 	for i := range a.geo.Data {
 		if n := a.stripeUnitLength(i, fill); n > 0 {
 			diskIndex := a.geo.DataMember(col, i)
-			u := a.stripeUnitBuffer(g, r, diskIndex)
+			u := a.stripeUnitBuffer(g, row, diskIndex)
 			data := u[unitHeader : unitHeader+n]
-			a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(data, dfs.Castagnoli), fill, writeSeq, id, stripe)
+			a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(data, dfs.Castagnoli), fill, writeSeq, fileID, stripe)
 			members = append(members, data)
 		}
 	}
 	diskIndex := a.geo.ParityMember(col)
-	u := a.stripeUnitBuffer(g, r, diskIndex)
+	u := a.stripeUnitBuffer(g, row, diskIndex)
 	parity := u[unitHeader : unitHeader+a.stripeUnitLength(-1, fill)]
 	if err := raid.Encode(parity, members...); err != nil {
 		return err
 	}
-	a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(parity, dfs.Castagnoli), fill, writeSeq, id, stripe)
+	a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(parity, dfs.Castagnoli), fill, writeSeq, fileID, stripe)
 	return nil
 }
 
@@ -184,23 +184,23 @@ type rowInfo struct {
 
 // markBadStripeUnits marks the units of a stripe that fail their checksum, and the units whose
 // write sequence number is outdated because their disk lost a write (TestLostWriteIsDetected).
-func (a *Array) markBadStripeUnits(g *stripeGroup, id uint64, r int, x *rowInfo) {
-	x.writeSeq, x.fill = 0, 0
+func (a *Array) markBadStripeUnits(g *stripeGroup, fileID uint64, row int, result *rowInfo) {
+	result.writeSeq, result.fill = 0, 0
 	for p := range a.geo.Members() {
-		if u := &x.units[p]; u.state == unitGood && u.writeSeq > x.writeSeq {
-			x.writeSeq, x.fill = u.writeSeq, u.fill
+		if u := &result.units[p]; u.state == unitGood && u.writeSeq > result.writeSeq {
+			result.writeSeq, result.fill = u.writeSeq, u.fill
 		}
 	}
-	col := a.stripeIndexForParityRotation(id, g.first+int64(r))
+	col := a.stripeIndexForParityRotation(fileID, g.first+int64(row))
 	for p := range a.geo.Members() {
-		u := &x.units[p]
-		n := a.stripeUnitLength(a.geo.DataIndex(col, p), x.fill)
-		if n == 0 && x.writeSeq > 0 {
+		u := &result.units[p]
+		n := a.stripeUnitLength(a.geo.DataIndex(col, p), result.fill)
+		if n == 0 && result.writeSeq > 0 {
 			u.state = unitUnread // the stripe is too short to have a unit on this disk
 			continue
 		}
-		if u.state == unitGood && (u.writeSeq != x.writeSeq || u.fill != x.fill ||
-			crc32.Checksum(a.stripeUnitBuffer(g, r, p)[unitHeader:unitHeader+n], dfs.Castagnoli) != u.crc) {
+		if u.state == unitGood && (u.writeSeq != result.writeSeq || u.fill != result.fill ||
+			crc32.Checksum(a.stripeUnitBuffer(g, row, p)[unitHeader:unitHeader+n], dfs.Castagnoli) != u.crc) {
 			u.state = unitBad
 		}
 	}
@@ -214,22 +214,22 @@ var (
 // reconstructStripeUnit rebuilds a stripe's one bad or missing unit as the XOR of the other units.
 // It returns that unit's disk index, or -1 if all units are good. It fails if more than one unit is
 // bad or the stripe is shorter than the required length.
-func (a *Array) reconstructStripeUnit(g *stripeGroup, id uint64, r int, x *rowInfo, need int64) (int, error) {
-	if x.writeSeq == 0 || x.fill < need {
-		return -1, fmt.Errorf("stripe %d has %d of %d bytes: %w", g.first+int64(r), x.fill, need, errTooManyBadUnits)
+func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, result *rowInfo, minStripeLen int64) (int, error) {
+	if result.writeSeq == 0 || result.fill < minStripeLen {
+		return -1, fmt.Errorf("stripe %d has %d of %d bytes: %w", g.first+int64(row), result.fill, minStripeLen, errTooManyBadUnits)
 	}
-	col := a.stripeIndexForParityRotation(id, g.first+int64(r))
+	col := a.stripeIndexForParityRotation(fileID, g.first+int64(row))
 	var list [MaxMembers][]byte
 	others := list[:0]
 	missing := -1
 	for p := range a.geo.Members() {
-		n := a.stripeUnitLength(a.geo.DataIndex(col, p), x.fill)
+		n := a.stripeUnitLength(a.geo.DataIndex(col, p), result.fill)
 		switch {
 		case n == 0:
-		case x.units[p].state == unitGood:
-			others = append(others, a.stripeUnitBuffer(g, r, p)[unitHeader:unitHeader+n])
+		case result.units[p].state == unitGood:
+			others = append(others, a.stripeUnitBuffer(g, row, p)[unitHeader:unitHeader+n])
 		case missing >= 0:
-			return -1, fmt.Errorf("stripe %d: %w", g.first+int64(r), errTooManyBadUnits)
+			return -1, fmt.Errorf("stripe %d: %w", g.first+int64(row), errTooManyBadUnits)
 		default:
 			missing = p
 		}
@@ -237,14 +237,14 @@ func (a *Array) reconstructStripeUnit(g *stripeGroup, id uint64, r int, x *rowIn
 	if missing < 0 {
 		return -1, nil
 	}
-	u := a.stripeUnitBuffer(g, r, missing)
-	rebuilt := u[unitHeader : unitHeader+a.stripeUnitLength(a.geo.DataIndex(col, missing), x.fill)]
+	u := a.stripeUnitBuffer(g, row, missing)
+	rebuilt := u[unitHeader : unitHeader+a.stripeUnitLength(a.geo.DataIndex(col, missing), result.fill)]
 	if err := xorStripeUnitsInto(rebuilt, others); err != nil {
 		return -1, err
 	}
 	crc := crc32.Checksum(rebuilt, dfs.Castagnoli)
-	a.encodeStripeUnitHeader(u, missing, crc, x.fill, x.writeSeq, id, g.first+int64(r))
-	x.units[missing] = unitInfo{crc: crc, fill: x.fill, writeSeq: x.writeSeq, state: unitGood}
+	a.encodeStripeUnitHeader(u, missing, crc, result.fill, result.writeSeq, fileID, g.first+int64(row))
+	result.units[missing] = unitInfo{crc: crc, fill: result.fill, writeSeq: result.writeSeq, state: unitGood}
 	return missing, nil
 }
 
@@ -274,7 +274,7 @@ func lookupStripeLocation(slotMap map[int64]int64, stripe int64) int64 {
 
 // stripeUnitFileAndOffset returns where a stripe's unit is stored on a disk: the file (0 for the
 // main file, 1 for the copy-on-write file) and the offset in it.
-func (a *Array) stripeUnitFileAndOffset(stripe, slot int64) (slots int, off int64) {
+func (a *Array) stripeUnitFileAndOffset(stripe, slot int64) (fileKind int, off int64) {
 	if slot == homeSlot {
 		return 0, stripe * stripeUnitSizeWithHeader(a.geo.Unit)
 	}
@@ -283,31 +283,31 @@ func (a *Array) stripeUnitFileAndOffset(stripe, slot int64) (slots int, off int6
 
 // readStripes reads the stripe units selected by want into the buffer g. It reads all disks in
 // parallel, and adjacent units with one call. The entries of infos must be zero.
-func (a *Array) readStripes(n *inode, w *fileState, g *stripeGroup, from, end int, slotMap map[int64]int64,
+func (a *Array) readStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
 	want func(r, diskIndex int) bool, infos *[maxRows]rowInfo) {
-	a.readStripesInDiskOrder(n, w, g, from, end, slotMap, want, infos, nil, nil)
+	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, slotMap, want, infos, nil, nil)
 }
 
 // readStripesInDiskOrder is like readStripes, but on each disk it first waits for the read of the
 // preceding stripes, so that the disk reads sequentially.
-func (a *Array) readStripesInDiskOrder(n *inode, w *fileState, g *stripeGroup, from, end int, slotMap map[int64]int64,
-	want func(r, diskIndex int) bool, infos *[maxRows]rowInfo, before, mine diskIOSequencer) {
-	defer mine.unblockNextIOOnAllDisks()
+func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
+	want func(r, diskIndex int) bool, infos *[maxRows]rowInfo, prevIO, thisIO diskIOSequencer) {
+	defer thisIO.unblockNextIOOnAllDisks()
 	var wg sync.WaitGroup
 	for p, m := range a.memberDisks() {
 		if !m.hasAllStripeUnitsOfFile(n.id) {
 			continue
 		}
 		some := false
-		for r := from; r < end; r++ {
+		for r := firstRow; r < endRow; r++ {
 			some = some || want(r, p)
 		}
 		if some {
 			wg.Go(func() {
-				before.waitForPreviousIOOnDisk(p)
-				a.readStripeUnitsFromDisk(n, w, g, from, end, slotMap, m, want, infos)
-				if mine != nil {
-					close(mine[p])
+				prevIO.waitForPreviousIOOnDisk(p)
+				a.readStripeUnitsFromDisk(n, state, g, firstRow, endRow, slotMap, m, want, infos)
+				if thisIO != nil {
+					close(thisIO[p])
 				}
 			})
 		}
@@ -317,17 +317,17 @@ func (a *Array) readStripesInDiskOrder(n *inode, w *fileState, g *stripeGroup, f
 
 // readStripeUnitsFromDisk reads one disk's stripe units and validates their headers, but not their
 // data.
-func (a *Array) readStripeUnitsFromDisk(n *inode, w *fileState, g *stripeGroup, from, end int, slotMap map[int64]int64,
+func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
 	m *memberDisk, want func(r, diskIndex int) bool, infos *[maxRows]rowInfo) {
 	stride := stripeUnitSizeWithHeader(a.geo.Unit)
-	for r := from; r < end; {
+	for r := firstRow; r < endRow; {
 		if !want(r, m.diskIndex) {
 			r++
 			continue
 		}
 		slots, off := a.stripeUnitFileAndOffset(g.first+int64(r), lookupStripeLocation(slotMap, g.first+int64(r)))
 		to := r + 1
-		for ; to < end && want(to, m.diskIndex); to++ {
+		for ; to < endRow && want(to, m.diskIndex); to++ {
 			s, o := a.stripeUnitFileAndOffset(g.first+int64(to), lookupStripeLocation(slotMap, g.first+int64(to)))
 			if s != slots || o != off+int64(to-r)*stride {
 				break
@@ -335,7 +335,7 @@ func (a *Array) readStripeUnitsFromDisk(n *inode, w *fileState, g *stripeGroup, 
 		}
 		at := (m.diskIndex*a.rows + r) * int(stride)
 		p := g.buf[at : at+(to-r)*int(stride)]
-		got, err := w.readStripeUnits(a, n, m, slots, p, off)
+		got, err := state.readStripeUnits(a, n, m, slots, p, off)
 		for i := r; i < to; i++ {
 			have := int64(got) - int64(i-r)*stride
 			if err != nil && err != io.EOF && have < stride {
@@ -372,9 +372,9 @@ func (v *fileView) stripeLength(a *Array, stripe int64) int64 {
 	return max(0, min(sb, v.size-stripe*sb))
 }
 
-func (v *fileView) readOverlapsStripeUnit(a *Array, stripe int64, index int) bool {
-	start := stripe*a.geo.StripeBytes() + int64(index)*a.geo.Unit
-	return index >= 0 && start < min(v.end, v.size) && start+a.geo.Unit > v.off
+func (v *fileView) readOverlapsStripeUnit(a *Array, stripe int64, dataIndex int) bool {
+	start := stripe*a.geo.StripeBytes() + int64(dataIndex)*a.geo.Unit
+	return dataIndex >= 0 && start < min(v.end, v.size) && start+a.geo.Unit > v.off
 }
 
 // readAndVerifyStripes reads and verifies the stripe units that a read needs, and reconstructs lost
@@ -382,7 +382,7 @@ func (v *fileView) readOverlapsStripeUnit(a *Array, stripe int64, index int) boo
 //
 // It reads the rest of a stripe only if a needed unit is bad, so a healthy 64 KiB read touches only
 // one or two disks.
-func (a *Array) readAndVerifyStripes(n *inode, w *fileState, g *stripeGroup, from, end int, v fileView, infos *[maxRows]rowInfo) {
+func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, v fileView, infos *[maxRows]rowInfo) {
 	// With a disk missing, a wanted unit may need reconstruction, which requires all other units.
 	healthy := true
 	for _, m := range a.memberDisks() {
@@ -396,22 +396,22 @@ func (a *Array) readAndVerifyStripes(n *inode, w *fileState, g *stripeGroup, fro
 			return v.readOverlapsStripeUnit(a, stripe, a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), diskIndex))
 		}
 	}
-	a.readStripesInDiskOrder(n, w, g, from, end, v.slotMap, want, infos, v.before, v.mine)
-	for r := from; r < end; r++ {
-		a.reconstructLostStripeUnits(n, w, g, r, &v, healthy && !v.readParity, infos)
+	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, v.slotMap, want, infos, v.before, v.mine)
+	for r := firstRow; r < endRow; r++ {
+		a.reconstructLostStripeUnits(n, state, g, r, &v, healthy && !v.readParity, infos)
 	}
 }
 
 // reconstructLostStripeUnits uses parity to restore a stripe unit that a read needs but that is
 // missing or corrupt. If partial is set, only some units of the stripe have been read, so it first
 // reads the rest.
-func (a *Array) reconstructLostStripeUnits(n *inode, w *fileState, g *stripeGroup, r int, v *fileView, partial bool, infos *[maxRows]rowInfo) {
-	x, stripe := &infos[r], g.first+int64(r)
+func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripeGroup, row int, v *fileView, partial bool, infos *[maxRows]rowInfo) {
+	x, stripe := &infos[row], g.first+int64(row)
 	need := v.stripeLength(a, stripe)
 	if need == 0 {
 		return
 	}
-	a.markBadStripeUnits(g, n.id, r, x)
+	a.markBadStripeUnits(g, n.id, row, x)
 	complete := func() bool {
 		for i := range a.geo.Data {
 			if v.readOverlapsStripeUnit(a, stripe, i) && x.units[a.geo.DataMember(a.stripeIndexForParityRotation(n.id, stripe), i)].state != unitGood {
@@ -425,11 +425,11 @@ func (a *Array) reconstructLostStripeUnits(n *inode, w *fileState, g *stripeGrou
 	}
 	if partial {
 		*x = rowInfo{}
-		a.readStripes(n, w, g, r, r+1, v.slotMap, func(int, int) bool { return true }, infos)
-		a.markBadStripeUnits(g, n.id, r, x)
+		a.readStripes(n, state, g, row, row+1, v.slotMap, func(int, int) bool { return true }, infos)
+		a.markBadStripeUnits(g, n.id, row, x)
 	}
 	if !complete() {
-		if _, err := a.reconstructStripeUnit(g, n.id, r, x, need); err != nil {
+		if _, err := a.reconstructStripeUnit(g, n.id, row, x, need); err != nil {
 			x.err = fmt.Errorf("array: file %x: %w: %w", n.id, err, syscall.EIO)
 			a.corruptStripes.Add(1)
 		}

@@ -27,7 +27,7 @@ type diskUnitFiles struct {
 //
 // The files stay open until the fileState is freed, because a block is written in thousands of
 // packets and an open would cost more than each write.
-func (w *fileState) openStripeUnitFile(n *inode, m *memberDisk, slots int, write bool) (vfs.File, error) {
+func (w *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, write bool) (vfs.File, error) {
 	c := &w.columns[m.diskIndex]
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -39,14 +39,14 @@ func (w *fileState) openStripeUnitFile(n *inode, m *memberDisk, slots int, write
 		c.dirty = [2]bool{}
 		c.needDirSync = false
 	}
-	if c.file[slots] != nil && (!write || c.write[slots]) {
-		return c.file[slots], nil
+	if c.file[fileKind] != nil && (!write || c.write[fileKind]) {
+		return c.file[fileKind], nil
 	}
-	name := stripeUnitPath(m.dir, n.id, slots)
+	name := stripeUnitPath(m.dir, n.id, fileKind)
 	if !write {
 		f, err := m.fs.Open(name)
 		if err == nil {
-			c.file[slots] = f
+			c.file[fileKind] = f
 		}
 		return f, err
 	}
@@ -61,11 +61,11 @@ func (w *fileState) openStripeUnitFile(n *inode, m *memberDisk, slots int, write
 	if err != nil {
 		return nil, err
 	}
-	if c.file[slots] != nil {
-		old := c.file[slots]
+	if c.file[fileKind] != nil {
+		old := c.file[fileKind]
 		defer old.Close() // concurrent readers get ErrClosed and retry; see readStripeUnits
 	}
-	c.file[slots], c.write[slots] = f, true
+	c.file[fileKind], c.write[fileKind] = f, true
 	return f, nil
 }
 
@@ -80,13 +80,13 @@ func (c *diskUnitFiles) close() {
 
 // readStripeUnits reads stripe units from disk m. After an error it probes the disk, and marks it
 // as failed if the probe fails; otherwise only these units are bad.
-func (w *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, slots int, p []byte, off int64) (int, error) {
-	f, err := w.openStripeUnitFile(n, m, slots, false)
+func (w *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, fileKind int, p []byte, off int64) (int, error) {
+	f, err := w.openStripeUnitFile(n, m, fileKind, false)
 	got := 0
 	if err == nil {
 		got, err = f.ReadAt(p, off)
 		if errors.Is(err, fs.ErrClosed) {
-			if f, err = w.openStripeUnitFile(n, m, slots, false); err == nil { // retry: another goroutine closed the file to reopen it for writing
+			if f, err = w.openStripeUnitFile(n, m, fileKind, false); err == nil { // retry: another goroutine closed the file to reopen it for writing
 				got, err = f.ReadAt(p, off)
 			}
 		}
@@ -102,14 +102,14 @@ func (w *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, slots int
 	return got, err
 }
 
-func (w *fileState) writeStripeUnits(n *inode, m *memberDisk, slots int, p []byte, off int64) error {
-	f, err := w.openStripeUnitFile(n, m, slots, true)
+func (w *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []byte, off int64) error {
+	f, err := w.openStripeUnitFile(n, m, fileKind, true)
 	if err != nil {
 		return err
 	}
 	c := &w.columns[m.diskIndex]
 	c.mu.Lock()
-	c.dirty[slots] = true
+	c.dirty[fileKind] = true
 	c.mu.Unlock()
 	_, err = f.WriteAt(p, off)
 	if err == nil && len(p) >= minFlushHintSize {

@@ -90,10 +90,10 @@ func newFileState(a *Array, n *inode) *fileState {
 //	home         no                 a free slot         a free slot
 //	home         to slot 3          slot 3              slot 3
 //	slot 3       no                 home                a free slot
-func (w *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64, full bool) int64 {
+func (w *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64, stripeIsFull bool) int64 {
 	current := lookupStripeLocation(w.slotMap, stripe)
 	// Most files are written once, sequentially, so write even their partial last stripe in place.
-	if w.canWriteInPlaceLocked(a, n, stripe) && (full || current == homeSlot && len(w.slotMap) == 0 && len(n.slotMap) == 0) {
+	if w.canWriteInPlaceLocked(a, n, stripe) && (stripeIsFull || current == homeSlot && len(w.slotMap) == 0 && len(n.slotMap) == 0) {
 		return homeSlot
 	}
 	if current != homeSlot && lookupStripeLocation(n.slotMap, stripe) != current {
@@ -131,18 +131,18 @@ func (w *fileState) canWriteInPlaceLocked(a *Array, n *inode, stripe int64) bool
 //
 // The writer can fill the next buffer meanwhile. Another write to the same buffer must wait,
 // because it would invalidate the parity being written.
-func (a *Array) flushStripeGroupLocked(n *inode, w *fileState, g *stripeGroup, partial bool) error {
+func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGroup, partial bool) error {
 	sb := a.geo.StripeBytes()
 	var rows [maxRows]bool
 	some := false
-	slotMap := w.slotMap
+	slotMap := state.slotMap
 	for r := range a.rows {
 		if !g.dirty[r] || g.fill[r] < sb && !partial {
 			continue
 		}
 		rows[r], some = true, true
 		stripe := g.first + int64(r)
-		p := w.chooseStripeLocationLocked(a, n, stripe, g.fill[r] == sb)
+		p := state.chooseStripeLocationLocked(a, n, stripe, g.fill[r] == sb)
 		if p != lookupStripeLocation(slotMap, stripe) {
 			slotMap = applyStripeRelocations(slotMap, []int64{stripe, p})
 		}
@@ -154,29 +154,29 @@ func (a *Array) flushStripeGroupLocked(n *inode, w *fileState, g *stripeGroup, p
 		return nil
 	}
 	// Block while too many writes are in flight. This applies backpressure and bounds memory.
-	w.window <- struct{}{}
+	state.window <- struct{}{}
 	a.writeSlots <- struct{}{}
 	done := make(chan struct{})
 	// Readers use the buffered stripes until the write completes, and the new locations afterwards.
-	w.mu.Lock()
-	w.slotMap = slotMap
+	state.mu.Lock()
+	state.slotMap = slotMap
 	g.writeDone = done
-	w.mu.Unlock()
-	w.changed = true
-	w.pendingWrites.Add(1)
-	before, mine := w.last, newDiskIOSequencer(a)
-	w.last = mine
+	state.mu.Unlock()
+	state.changed = true
+	state.pendingWrites.Add(1)
+	before, mine := state.last, newDiskIOSequencer(a)
+	state.last = mine
 	go func() {
-		defer w.pendingWrites.Done()
+		defer state.pendingWrites.Done()
 		err := a.forEachWritableDisk(func(m *memberDisk) error {
 			before.waitForPreviousIOOnDisk(m.diskIndex)
 			defer close(mine[m.diskIndex])
-			return a.writeStripeUnitsToDisk(n, w, g, &rows, slotMap, m)
+			return a.writeStripeUnitsToDisk(n, state, g, &rows, slotMap, m)
 		})
 		mine.unblockNextIOOnAllDisks()
-		a.finishStripeGroupWrite(w, g, &rows, err)
+		a.finishStripeGroupWrite(state, g, &rows, err)
 		<-a.writeSlots
-		<-w.window
+		<-state.window
 		close(done)
 	}()
 	return nil
@@ -218,45 +218,45 @@ func (t diskIOSequencer) unblockNextIOOnAllDisks() {
 //
 // One failed disk is not an error, because parity covers it and syncFile records the failure before
 // anything is acknowledged. Two failed disks are an error.
-func (a *Array) finishStripeGroupWrite(w *fileState, g *stripeGroup, rows *[maxRows]bool, err error) {
+func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, writtenRows *[maxRows]bool, err error) {
 	if err == nil {
 		err = a.checkAtMostOneDiskLost()
 	}
 	if err != nil {
-		w.writeErrMu.Lock()
-		w.writeErr = err
-		w.writeErrMu.Unlock()
+		state.writeErrMu.Lock()
+		state.writeErr = err
+		state.writeErrMu.Unlock()
 		return
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	state.mu.Lock()
+	defer state.mu.Unlock()
 	// A partial stripe will probably be extended, so keep it buffered.
 	keep := false
 	for r := range a.rows {
-		if rows[r] {
+		if writtenRows[r] {
 			g.dirty[r] = false
 		}
 		keep = keep || g.dirty[r] || g.fill[r] >= 0 && g.fill[r] < a.geo.StripeBytes()
 	}
 	g.writeDone = nil
-	if !keep && w.groups[g.first] == g {
-		delete(w.groups, g.first)
+	if !keep && state.groups[g.first] == g {
+		delete(state.groups, g.first)
 		a.freeStripeGroup(g)
 	}
 }
 
 // writeStripeUnitsToDisk writes one disk's units of the selected stripes, merging adjacent writes.
-func (a *Array) writeStripeUnitsToDisk(n *inode, w *fileState, g *stripeGroup, rows *[maxRows]bool, slotMap map[int64]int64, m *memberDisk) error {
+func (a *Array) writeStripeUnitsToDisk(n *inode, state *fileState, g *stripeGroup, rowsToWrite *[maxRows]bool, slotMap map[int64]int64, m *memberDisk) error {
 	stride := int(stripeUnitSizeWithHeader(a.geo.Unit))
 	for r := 0; r < a.rows; {
 		size := a.stripeUnitSizeOnDisk(g, n.id, r, m.diskIndex)
-		if !rows[r] || size == 0 {
+		if !rowsToWrite[r] || size == 0 {
 			r++
 			continue
 		}
 		slots, off := a.stripeUnitFileAndOffset(g.first+int64(r), lookupStripeLocation(slotMap, g.first+int64(r)))
 		to, length := r+1, size
-		for ; to < a.rows && rows[to] && length == (to-r)*stride; to++ {
+		for ; to < a.rows && rowsToWrite[to] && length == (to-r)*stride; to++ {
 			s, o := a.stripeUnitFileAndOffset(g.first+int64(to), lookupStripeLocation(slotMap, g.first+int64(to)))
 			more := a.stripeUnitSizeOnDisk(g, n.id, to, m.diskIndex)
 			if s != slots || o != off+int64((to-r)*stride) || more == 0 {
@@ -265,7 +265,7 @@ func (a *Array) writeStripeUnitsToDisk(n *inode, w *fileState, g *stripeGroup, r
 			length += more
 		}
 		at := (m.diskIndex*a.rows + r) * stride
-		if err := w.writeStripeUnits(n, m, slots, g.buf[at:at+length], off); err != nil {
+		if err := state.writeStripeUnits(n, m, slots, g.buf[at:at+length], off); err != nil {
 			return err
 		}
 		r = to
@@ -274,11 +274,11 @@ func (a *Array) writeStripeUnitsToDisk(n *inode, w *fileState, g *stripeGroup, r
 }
 
 // stripeUnitSizeOnDisk returns the size, with header, of a stripe's unit on one disk, or 0 if none.
-func (a *Array) stripeUnitSizeOnDisk(g *stripeGroup, id uint64, r, diskIndex int) int {
-	if g.fill[r] <= 0 {
+func (a *Array) stripeUnitSizeOnDisk(g *stripeGroup, fileID uint64, row, diskIndex int) int {
+	if g.fill[row] <= 0 {
 		return 0
 	}
-	if n := a.stripeUnitLength(a.geo.DataIndex(a.stripeIndexForParityRotation(id, g.first+int64(r)), diskIndex), g.fill[r]); n > 0 {
+	if n := a.stripeUnitLength(a.geo.DataIndex(a.stripeIndexForParityRotation(fileID, g.first+int64(row)), diskIndex), g.fill[row]); n > 0 {
 		return unitHeader + int(n)
 	}
 	return 0
@@ -298,41 +298,41 @@ func (w *fileState) waitForWritesLocked() error {
 
 // flushAllBufferedStripesLocked writes all buffered data of the file. The caller must hold
 // fileState.io.
-func (a *Array) flushAllBufferedStripesLocked(n *inode, w *fileState) error {
-	if w.small != nil && w.dirty {
+func (a *Array) flushAllBufferedStripesLocked(n *inode, state *fileState) error {
+	if state.small != nil && state.dirty {
 		g := a.newStripeGroup(0)
-		g.fill[0], g.dirty[0] = int64(len(w.small)), true
-		a.copyIntoStripe(g, n.id, 0, 0, w.small)
-		if err := a.flushStripeGroupLocked(n, w, g, true); err != nil {
+		g.fill[0], g.dirty[0] = int64(len(state.small)), true
+		a.copyIntoStripe(g, n.id, 0, 0, state.small)
+		if err := a.flushStripeGroupLocked(n, state, g, true); err != nil {
 			return err
 		}
-		if err := w.waitForWritesLocked(); err != nil {
+		if err := state.waitForWritesLocked(); err != nil {
 			return err
 		}
 		a.freeStripeGroup(g)
-		w.dirty = false
+		state.dirty = false
 	}
-	if err := w.waitForWritesLocked(); err != nil { // wait for background writes first: they modify the buffer map
+	if err := state.waitForWritesLocked(); err != nil { // wait for background writes first: they modify the buffer map
 		return err
 	}
-	w.mu.RLock()
-	list := slices.Collect(maps.Values(w.groups))
-	w.mu.RUnlock()
+	state.mu.RLock()
+	list := slices.Collect(maps.Values(state.groups))
+	state.mu.RUnlock()
 	for _, g := range list {
-		if err := a.flushStripeGroupLocked(n, w, g, true); err != nil {
+		if err := a.flushStripeGroupLocked(n, state, g, true); err != nil {
 			return err
 		}
 	}
-	return w.waitForWritesLocked()
+	return state.waitForWritesLocked()
 }
 
 // freeStripeGroupsLocked frees a file's stripe buffers, which must be flushed. It requires
 // fileState.io.
-func (a *Array) freeStripeGroupsLocked(w *fileState) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for first, g := range w.groups {
-		delete(w.groups, first)
+func (a *Array) freeStripeGroupsLocked(state *fileState) {
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	for first, g := range state.groups {
+		delete(state.groups, first)
 		a.freeStripeGroup(g)
 	}
 }
@@ -340,55 +340,55 @@ func (a *Array) freeStripeGroupsLocked(w *fileState) {
 // syncFile makes a file's data and size durable. It syncs the stripe units and their directory
 // entries on all disks before it logs the commit record. A crash in between leaves unreferenced
 // units, which later writes overwrite.
-func (a *Array) syncFile(n *inode, w *fileState) error {
-	w.io.Lock()
-	defer w.io.Unlock()
-	if err := w.waitForWritesLocked(); err != nil {
+func (a *Array) syncFile(n *inode, state *fileState) error {
+	state.io.Lock()
+	defer state.io.Unlock()
+	if err := state.waitForWritesLocked(); err != nil {
 		return err
 	}
-	if err := a.flushAllBufferedStripesLocked(n, w); err != nil {
+	if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
 		return err
 	}
 	// The file's data is unchanged, but its creation or rename may not be durable yet.
-	if !w.changed && n.size.Load() == n.loggedSize {
+	if !state.changed && n.size.Load() == n.loggedSize {
 		return a.flushMetadataLog()
 	}
-	err := a.forEachWritableDisk(func(m *memberDisk) error { return w.syncStripeUnitsOnDiskLocked(n, m) })
+	err := a.forEachWritableDisk(func(m *memberDisk) error { return state.syncStripeUnitsOnDiskLocked(n, m) })
 	if err == nil {
 		err = a.checkAtMostOneDiskLost()
 	}
 	if err != nil {
-		w.err = err
+		state.err = err
 		return err
 	}
 	a.mu.Lock()
-	r := &logRecord{kind: recCommit, id: n.id, size: n.size.Load(), time: n.mod.Load(), moves: diffStripeLocations(n.slotMap, w.slotMap)}
+	r := &logRecord{kind: recCommit, id: n.id, size: n.size.Load(), time: n.mod.Load(), moves: diffStripeLocations(n.slotMap, state.slotMap)}
 	err = a.applyAndQueueLogRecordLocked(r)
-	n.loggedSize, n.slotMap = r.size, w.slotMap // set these here too, because applying the record skips a deleted file
+	n.loggedSize, n.slotMap = r.size, state.slotMap // set these here too, because applying the record skips a deleted file
 	a.mu.Unlock()
 	if err == nil {
 		err = a.flushMetadataLog()
 	}
 	if err != nil {
-		w.err = err // the log record may or may not be durable, so refuse all further writes
+		state.err = err // the log record may or may not be durable, so refuse all further writes
 		return err
 	}
-	w.changed, w.usedSlots = false, nil
+	state.changed, state.usedSlots = false, nil
 	return nil
 }
 
 // diffStripeLocations returns the stripes whose location changed, as a flat list of pairs: stripe
 // number, new slot.
-func diffStripeLocations(from, to map[int64]int64) (list []int64) {
-	for s, slot := range to {
-		if have, ok := from[s]; !ok || have != slot {
-			list = append(list, s, slot)
+func diffStripeLocations(oldSlots, newSlots map[int64]int64) (moves []int64) {
+	for s, slot := range newSlots {
+		if have, ok := oldSlots[s]; !ok || have != slot {
+			moves = append(moves, s, slot)
 		}
 	}
-	for s := range from {
-		if _, ok := to[s]; !ok {
-			list = append(list, s, homeSlot)
+	for s := range oldSlots {
+		if _, ok := newSlots[s]; !ok {
+			moves = append(moves, s, homeSlot)
 		}
 	}
-	return list
+	return moves
 }

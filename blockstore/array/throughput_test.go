@@ -53,19 +53,19 @@ func diskBandwidthUtilization(bytes int64, disks int, spent time.Duration) float
 	return float64(bytes) / (spent.Seconds() * diskRate * float64(disks))
 }
 
-func writeThroughputTestFile(t *testing.T, f vfs.FS, piece int) {
-	writeWithPeriodicSyncs(t, f, piece, speedFile)
+func writeThroughputTestFile(t *testing.T, f vfs.FS, writeSize int) {
+	writeWithPeriodicSyncs(t, f, writeSize, speedFile)
 }
 
 // writeWithPeriodicSyncs writes the test file and syncs it after every bytesPerSync bytes.
-func writeWithPeriodicSyncs(t *testing.T, f vfs.FS, piece int, every int64) {
+func writeWithPeriodicSyncs(t *testing.T, f vfs.FS, writeSize int, bytesPerSync int64) {
 	file, err := f.Create("/a")
 	require.NoError(t, err)
-	data := randomBytes(1, piece)
-	for off := int64(0); off < speedFile; off += int64(piece) {
+	data := randomBytes(1, writeSize)
+	for off := int64(0); off < speedFile; off += int64(writeSize) {
 		_, err := file.WriteAt(data, off)
 		require.NoError(t, err)
-		if end := off + int64(piece); end%every == 0 || end == speedFile {
+		if end := off + int64(writeSize); end%bytesPerSync == 0 || end == speedFile {
 			require.NoError(t, file.Sync())
 		}
 	}

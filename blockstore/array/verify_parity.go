@@ -46,7 +46,7 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 
 // VerifyFile is like Verify for a single file, and reports repairs and corruption as events. After
 // each stripe group it calls throttle, if not nil, with the number of bytes read.
-func (a *Array) VerifyFile(ctx context.Context, name string, wait func(context.Context, int) error) error {
+func (a *Array) VerifyFile(ctx context.Context, name string, throttle func(context.Context, int) error) error {
 	a.mu.Lock()
 	e, err := a.tree.lookup(name)
 	var id uint64
@@ -61,19 +61,19 @@ func (a *Array) VerifyFile(ctx context.Context, name string, wait func(context.C
 	if n == nil {
 		return nil // the file was removed concurrently
 	}
-	err = a.verifyFile(ctx, n, w, &Report{}, wait)
+	err = a.verifyFile(ctx, n, w, &Report{}, throttle)
 	return errors.Join(err, a.dropFileReference(n, w))
 }
 
-func (a *Array) verifyFile(ctx context.Context, n *inode, w *fileState, rep *Report, wait func(context.Context, int) error) error {
+func (a *Array) verifyFile(ctx context.Context, n *inode, state *fileState, rep *Report, throttle func(context.Context, int) error) error {
 	for first := int64(0); ; first += int64(a.rows) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		before := rep.Bytes
-		more, err := a.verifyStripeGroup(n, w, first, rep)
-		if err == nil && wait != nil {
-			err = wait(ctx, int(rep.Bytes-before))
+		more, err := a.verifyStripeGroup(n, state, first, rep)
+		if err == nil && throttle != nil {
+			err = throttle(ctx, int(rep.Bytes-before))
 		}
 		if err != nil || !more {
 			return err
@@ -82,37 +82,37 @@ func (a *Array) verifyFile(ctx context.Context, n *inode, w *fileState, rep *Rep
 }
 
 // verifyStripeGroup verifies a group of consecutive stripes and reports whether the file has more.
-func (a *Array) verifyStripeGroup(n *inode, w *fileState, first int64, rep *Report) (more bool, err error) {
-	w.io.Lock()
-	defer w.io.Unlock()
-	v, need := a.onDiskStripeLayoutLocked(n, w)
-	g := a.newStripeGroup(first)
+func (a *Array) verifyStripeGroup(n *inode, state *fileState, firstStripe int64, rep *Report) (more bool, err error) {
+	state.io.Lock()
+	defer state.io.Unlock()
+	v, need := a.onDiskStripeLayoutLocked(n, state)
+	g := a.newStripeGroup(firstStripe)
 	defer a.freeStripeGroup(g)
 	var infos [maxRows]rowInfo
-	a.readStripes(n, w, g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(first+int64(r)) > 0 }, &infos)
+	a.readStripes(n, state, g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(firstStripe+int64(r)) > 0 }, &infos)
 	for r := range a.rows {
-		if length := need(first + int64(r)); length > 0 {
+		if length := need(firstStripe + int64(r)); length > 0 {
 			rep.Stripes++
-			if err := a.verifyStripe(n, w, g, r, length, v, &infos[r], rep); err != nil {
+			if err := a.verifyStripe(n, state, g, r, length, v, &infos[r], rep); err != nil {
 				return false, err
 			}
 		}
 	}
-	return (first+int64(a.rows))*a.geo.StripeBytes() < v.size, nil
+	return (firstStripe+int64(a.rows))*a.geo.StripeBytes() < v.size, nil
 }
 
 // verifyStripe checks a stripe that has been read, and repairs a single bad unit in place. The
 // overwrite is crash-safe: the unit is already bad, so a torn write makes nothing worse.
-func (a *Array) verifyStripe(n *inode, w *fileState, g *stripeGroup, r int, need int64, v fileView, x *rowInfo, rep *Report) error {
-	stripe := g.first + int64(r)
-	a.markBadStripeUnits(g, n.id, r, x)
-	for p := range x.units {
-		if x.units[p].state == unitGood {
-			rep.Bytes += unitHeader + a.stripeUnitLength(a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), p), x.fill)
+func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int, minStripeLen int64, v fileView, result *rowInfo, rep *Report) error {
+	stripe := g.first + int64(row)
+	a.markBadStripeUnits(g, n.id, row, result)
+	for p := range result.units {
+		if result.units[p].state == unitGood {
+			rep.Bytes += unitHeader + a.stripeUnitLength(a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), p), result.fill)
 		}
 	}
-	rebuilt, err := a.reconstructStripeUnit(g, n.id, r, x, need)
-	if err == nil && rebuilt < 0 && !a.parityChecksumMatchesData(n.id, stripe, x) {
+	rebuilt, err := a.reconstructStripeUnit(g, n.id, row, result, minStripeLen)
+	if err == nil && rebuilt < 0 && !a.parityChecksumMatchesData(n.id, stripe, result) {
 		err = errParityMismatch
 	}
 	if err != nil {
@@ -129,12 +129,12 @@ func (a *Array) verifyStripe(n *inode, w *fileState, g *stripeGroup, r int, need
 	if !m.hasAllStripeUnitsOfFile(n.id) {
 		return nil // the disk is missing, so there is nothing to repair
 	}
-	g.fill[r] = x.fill
+	g.fill[row] = result.fill
 	var rows [maxRows]bool
-	rows[r] = true
-	err = a.writeStripeUnitsToDisk(n, w, g, &rows, v.slotMap, m)
+	rows[row] = true
+	err = a.writeStripeUnitsToDisk(n, state, g, &rows, v.slotMap, m)
 	if err == nil {
-		err = w.syncStripeUnitsOnDiskLocked(n, m)
+		err = state.syncStripeUnitsOnDiskLocked(n, m)
 	}
 	if err != nil {
 		return a.markDiskFailed(m, err)
@@ -148,13 +148,13 @@ func (a *Array) verifyStripe(n *inode, w *fileState, g *stripeGroup, r int, need
 // parityChecksumMatchesData reports whether a stripe's parity agrees with its data, using only the
 // checksums of the stripe units. This works because the CRC of an XOR can be computed from the CRCs
 // and lengths of its inputs.
-func (a *Array) parityChecksumMatchesData(id uint64, stripe int64, x *rowInfo) bool {
-	col := a.stripeIndexForParityRotation(id, stripe)
+func (a *Array) parityChecksumMatchesData(fileID uint64, stripe int64, result *rowInfo) bool {
+	col := a.stripeIndexForParityRotation(fileID, stripe)
 	sums := make([]raid.Sum, 0, raid.MaxData)
 	for i := range a.geo.Data {
-		if length := a.stripeUnitLength(i, x.fill); length > 0 {
-			sums = append(sums, raid.Sum{CRC: x.units[a.geo.DataMember(col, i)].crc, Length: length})
+		if length := a.stripeUnitLength(i, result.fill); length > 0 {
+			sums = append(sums, raid.Sum{CRC: result.units[a.geo.DataMember(col, i)].crc, Length: length})
 		}
 	}
-	return raid.ParityCRC(sums...).CRC == x.units[a.geo.ParityMember(col)].crc
+	return raid.ParityCRC(sums...).CRC == result.units[a.geo.ParityMember(col)].crc
 }

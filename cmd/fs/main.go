@@ -205,17 +205,17 @@ func dispatchCommand(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 // suggestCommand returns the command closest to a mistyped name, or "" if none is close.
-func suggestCommand(typed string) string {
+func suggestCommand(mistyped string) string {
 	var names []string
 	for _, c := range allSubcommands() {
 		if c.Summary != "" {
 			names = append(names, c.Name)
 		}
 	}
-	if near := cli.ClosestMatch(typed, names); near != "" {
+	if near := cli.ClosestMatch(mistyped, names); near != "" {
 		return near
 	}
-	if near := cli.ClosestMatch(typed, shell.CommandNames()); near != "" {
+	if near := cli.ClosestMatch(mistyped, shell.CommandNames()); near != "" {
 		return "-" + near
 	}
 	return ""

@@ -136,7 +136,7 @@ func (c *Conf) ClientConfigWithLogin(login *kerberos.Login) (cfg client.Config, 
 
 // RPCCredentials returns a client's credentials for direct RPCs to one NameNode, or to a DataNode
 // if forDataNode is set. It returns nil without Kerberos.
-func (c *Conf) RPCCredentials(datanode bool) (*hadooprpc.Credentials, error) {
+func (c *Conf) RPCCredentials(forDataNode bool) (*hadooprpc.Credentials, error) {
 	if !c.KerberosEnabled() {
 		return nil, nil
 	}
@@ -144,7 +144,7 @@ func (c *Conf) RPCCredentials(datanode bool) (*hadooprpc.Credentials, error) {
 	if err := errors.Join(c.FillStruct(&cfg), c.setClientCredentials(&cfg.Security, "")); err != nil {
 		return nil, err
 	}
-	return cfg.Security.Credentials(datanode), nil
+	return cfg.Security.Credentials(forDataNode), nil
 }
 
 // AuthenticatedUser returns the user of the client's Kerberos ticket, or else of its first

@@ -42,7 +42,7 @@ func ReadWorkerHosts(file, dir string) (list []string) {
 // ServerHTTPAddresses returns the HTTP addresses at which the cluster's servers may be running, or
 // their HTTPS addresses if the policy is HTTPS_ONLY. DataNode hosts come from the settings,
 // confDir's workers file and the include list in hostFiles. Unreadable settings are skipped.
-func (c *Conf) ServerHTTPAddresses(dir string, admitted *namenode.HostsConfig) (nameNodes, dataNodes []string) {
+func (c *Conf) ServerHTTPAddresses(confDir string, hostFiles *namenode.HostsConfig) (nameNodes, dataNodes []string) {
 	authority := c.localNameservice()
 	if authority == "" {
 		authority = c.String("dfs.namenode.rpc-address")
@@ -56,8 +56,8 @@ func (c *Conf) ServerHTTPAddresses(dir string, admitted *namenode.HostsConfig) (
 	}
 	nameNodes, _ = c.NameNodeHTTPAddresses(authority, secure)
 
-	machines := ReadWorkerHosts("", dir)
-	if lists, err := namenode.ReadHostLists(admitted); err == nil {
+	machines := ReadWorkerHosts("", confDir)
+	if lists, err := namenode.ReadHostLists(hostFiles); err == nil {
 		machines = append(machines, lists.IncludedHosts()...)
 	}
 	for _, key := range []string{"dfs.datanode.hostname", "dfs.datanode.address", pages} {

@@ -41,7 +41,7 @@ access to * by users read by anonymous auth
 // startOpenLDAPServer serves testdata/directory.ldif with Debian's OpenLDAP. It returns the
 // addresses for plain and TLS connections, and the directory with the files of
 // certs.GenerateTestFiles.
-func startOpenLDAPServer(t *testing.T) (plain, secure, dir string) {
+func startOpenLDAPServer(t *testing.T) (plainAddr, tlsAddr, certDir string) {
 	const slapd = "/usr/sbin/slapd"
 	for _, file := range []string{slapd, "/etc/ldap/schema"} {
 		_, err := os.Stat(file)
@@ -49,32 +49,32 @@ func startOpenLDAPServer(t *testing.T) (plain, secure, dir string) {
 			t.Skipf("needs Debian's package slapd: %v", err)
 		}
 	}
-	dir = t.TempDir()
+	certDir = t.TempDir()
 	files, err := certs.GenerateTestFiles([]string{"127.0.0.1"}, time.Hour)
 	require.NoError(t, err)
 	for name, content := range files {
-		writeFile(t, dir, name, string(content))
+		writeFile(t, certDir, name, string(content))
 	}
-	conf := writeFile(t, dir, "slapd.conf", strings.ReplaceAll(slapdConf, "DIR", dir))
+	conf := writeFile(t, certDir, "slapd.conf", strings.ReplaceAll(slapdConf, "DIR", certDir))
 	out, err := exec.Command(slapd, "-T", "add", "-f", conf, "-l", "testdata/directory.ldif").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
-	plain = freeAddr(t)
-	for secure == "" || secure == plain {
-		secure = freeAddr(t)
+	plainAddr = freeAddr(t)
+	for tlsAddr == "" || tlsAddr == plainAddr {
+		tlsAddr = freeAddr(t)
 	}
-	urls := "ldap://" + plain + " ldaps://" + secure
+	urls := "ldap://" + plainAddr + " ldaps://" + tlsAddr
 	cmd := exec.CommandContext(t.Context(), slapd, "-d", "none", "-f", conf, "-h", urls)
 	cmd.Stderr = t.Output()
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // canceling the test's context kills the LDAP server
-	for _, addr := range []string{plain, secure} {
+	for _, addr := range []string{plainAddr, tlsAddr} {
 		require.Eventually(t, func() bool {
 			conn, err := net.Dial("tcp", addr)
 			return err == nil && conn.Close() == nil
 		}, time.Minute, 10*time.Millisecond)
 	}
-	return plain, secure, dir
+	return plainAddr, tlsAddr, certDir
 }
 
 func freeAddr(t *testing.T) string {

@@ -18,12 +18,12 @@ var threeNameNodes = []string{"dfs.nameservices=ns1", "dfs.ha.namenodes.ns1=nn1,
 	"dfs.namenode.rpc-address.ns1.nn1=198.51.100.1:8020", "dfs.namenode.rpc-address.ns1.nn2=127.0.0.1:8020", "dfs.namenode.rpc-address.ns1.nn3=198.51.100.3",
 	"dfs.namenode.http-address.ns1.nn2=127.0.0.1:9871", "dfs.namenode.name.dir.ns1.nn2=/second", "dfs.namenode.edits.dir.ns1=/log"}
 
-func loadThreeNameNodeConfig(set ...string) (*config.Conf, error) {
-	return config.Load(site.Sources{Set: append(threeNameNodes[:len(threeNameNodes):len(threeNameNodes)], set...), LookupEnv: emptyEnvLookup}, config.NameNode)
+func loadThreeNameNodeConfig(overrides ...string) (*config.Conf, error) {
+	return config.Load(site.Sources{Set: append(threeNameNodes[:len(threeNameNodes):len(threeNameNodes)], overrides...), LookupEnv: emptyEnvLookup}, config.NameNode)
 }
 
-func loadHAOptions(set ...string) (*ha.Options, error) {
-	c, err := loadThreeNameNodeConfig(set...)
+func loadHAOptions(overrides ...string) (*ha.Options, error) {
+	c, err := loadThreeNameNodeConfig(overrides...)
 	if err != nil {
 		return nil, err
 	}

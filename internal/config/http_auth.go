@@ -27,7 +27,7 @@ type HTTPAuthKeys struct{ Principal, Keytab string }
 
 // HTTPAuthOptions returns the options for SPNEGO authentication on a server's HTTP ports. keytab is
 // the server's own keytab, or "", and is used if no HTTP keytab is configured.
-func (c *Conf) HTTPAuthOptions(own HTTPAuthKeys, keytab string) (o signin.Options, err error) {
+func (c *Conf) HTTPAuthOptions(serverKeys HTTPAuthKeys, keytab string) (o signin.Options, err error) {
 	r, err := c.realm()
 	if err = cmp.Or(err, c.checkHTTPAuthSettings(), c.FillStruct(&o)); err != nil {
 		return o, err
@@ -49,12 +49,12 @@ func (c *Conf) HTTPAuthOptions(own HTTPAuthKeys, keytab string) (o signin.Option
 	if o.Secret, err = readCookieSecret(c.String("hadoop.http.authentication.signature.secret.file")); err != nil {
 		return o, fmt.Errorf("hadoop.http.authentication.signature.secret.file: %w", err)
 	}
-	return o, c.configureSPNEGO(&o, r, own, keytab)
+	return o, c.configureSPNEGO(&o, r, serverKeys, keytab)
 }
 
 // configureSPNEGO loads the Kerberos keys of the HTTP principal. Without such keys the server still
 // starts, but rejects all Kerberos tickets over HTTP.
-func (c *Conf) configureSPNEGO(o *signin.Options, r realm, own HTTPAuthKeys, keytab string) error {
+func (c *Conf) configureSPNEGO(o *signin.Options, r realm, serverKeys HTTPAuthKeys, keytab string) error {
 	first := func(keys ...string) (key, value string) {
 		for _, key = range keys {
 			value, _ = c.Lookup(key)
@@ -64,8 +64,8 @@ func (c *Conf) configureSPNEGO(o *signin.Options, r realm, own HTTPAuthKeys, key
 		}
 		return keys[0], ""
 	}
-	principalKey, principal := first(own.Principal, "hadoop.http.authentication.kerberos.principal")
-	fileKey, file := first(own.Keytab, "hadoop.http.authentication.kerberos.keytab")
+	principalKey, principal := first(serverKeys.Principal, "hadoop.http.authentication.kerberos.principal")
+	fileKey, file := first(serverKeys.Keytab, "hadoop.http.authentication.kerberos.keytab")
 	optional := principal == "" && file == "" && keytab != ""
 	if principal == "" || principal == "*" {
 		principal = "HTTP/*"

@@ -30,7 +30,7 @@ type GatewayConfig struct {
 // HTTPFSGatewayConfig returns the configuration of an HttpFS gateway that listens on addr and
 // serves the cluster at the URI authority. With forceHTTPS, it uses HTTPS regardless of the
 // settings. Like Hadoop's HttpFS, it also reads httpfs-site.xml.
-func (c *Conf) HTTPFSGatewayConfig(authority, addr string, secure bool) (g GatewayConfig, err error) {
+func (c *Conf) HTTPFSGatewayConfig(authority, addr string, forceHTTPS bool) (g GatewayConfig, err error) {
 	own := *c
 	if own.Conf, err = c.WithKeysFromExtraFile("httpfs-site.xml", ""); err != nil {
 		return g, err
@@ -38,7 +38,7 @@ func (c *Conf) HTTPFSGatewayConfig(authority, addr string, secure bool) (g Gatew
 	c = &own
 	c.realm, c.login = sync.OnceValues(c.readKerberosRealm), sync.OnceValues(c.gatewayKerberosLogin)
 	g.Warnings = c.KerberosWarnings()
-	if secure || c.HTTPPolicy() == node.HTTPSOnly || c.Bool("httpfs.ssl.enabled") {
+	if forceHTTPS || c.HTTPPolicy() == node.HTTPSOnly || c.Bool("httpfs.ssl.enabled") {
 		g.Web = node.WebConfig{Policy: node.HTTPSOnly, HTTPS: addr}
 		g.Web.Certs, err = c.ServerCertConfig()
 	} else if c.needsClientCertificate() {

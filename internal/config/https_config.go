@@ -27,11 +27,11 @@ func (c *Conf) HTTPPolicy() node.Policy {
 
 // WebServerConfig returns a web server's HTTP policy, filters and certificates, given its HTTPS
 // address.
-func (c *Conf) WebServerConfig(https string) (w node.WebConfig, err error) {
+func (c *Conf) WebServerConfig(httpsAddr string) (w node.WebConfig, err error) {
 	filterErr := c.applyHTTPFilterSettings(&w)
 	w.Policy = c.HTTPPolicy()
 	if w.Policy != node.HTTPOnly {
-		w.HTTPS = https
+		w.HTTPS = httpsAddr
 		w.Certs, err = c.ServerCertConfig()
 	} else if c.needsClientCertificate() {
 		err = fmt.Errorf("dfs.client.https.need-auth or hadoop.ssl.require.client.cert requires client certificates, but dfs.http.policy is %s: set it to HTTPS_ONLY",

@@ -75,18 +75,18 @@ type kerberosIdentity struct {
 
 // readKerberosIdentity returns a server's identity, given the names of its principal and keytab
 // settings. host is the server's configured host, if any, and replaces _HOST.
-func (c *Conf) readKerberosIdentity(key, keytab, host string) (id kerberosIdentity, err error) {
+func (c *Conf) readKerberosIdentity(principalKey, keytabKey, host string) (id kerberosIdentity, err error) {
 	if id.realm, err = c.realm(); err != nil {
 		return id, err
 	}
-	id.keytab, id.principal = keytab, id.WithDefaultRealm(c.String(key))
+	id.keytab, id.principal = keytabKey, id.WithDefaultRealm(c.String(principalKey))
 	if service, instance := kerberos.ServiceAndHost(id.principal); service == "" || instance == "" {
-		return id, fmt.Errorf("%s is %q: with Kerberos it must be SERVICE/HOST@REALM, such as hdfs/_HOST@%s", key, c.String(key), id.Realm())
+		return id, fmt.Errorf("%s is %q: with Kerberos it must be SERVICE/HOST@REALM, such as hdfs/_HOST@%s", principalKey, c.String(principalKey), id.Realm())
 	} else if instance == "_HOST" {
 		id.principal = kerberos.ReplaceHostPlaceholder(id.principal, hostNameForPrincipal(host))
 	}
 	if id.user, err = id.rules.ShortName(id.principal); err != nil {
-		return id, fmt.Errorf("%s: hadoop.security.auth_to_local maps it to no user: %w", key, err)
+		return id, fmt.Errorf("%s: hadoop.security.auth_to_local maps it to no user: %w", principalKey, err)
 	}
 	return id, nil
 }

@@ -6,7 +6,9 @@ import (
 	"redoubt/internal/config/site"
 )
 
-func bindGroupMappingField[V site.Value](at func(*groupSettings) *V) to { return to{site.Bind(at)} }
+func bindGroupMappingField[V site.Value](field func(*groupSettings) *V) to {
+	return to{site.Bind(field)}
+}
 
 // readByName marks a setting that is read by its name instead of through a struct field.
 var readByName = to{site.ReadByName[groupSettings]()}

@@ -46,7 +46,7 @@ func (c *Conf) trimmedValue(key string) string {
 
 // KMSServerConfig returns the KMS configuration, which includes kms-site.xml. A non-empty addr
 // overrides the listen address. forceHTTPS enables HTTPS regardless of the settings.
-func (c *Conf) KMSServerConfig(addr string, secure bool) (k KMSConfig, err error) {
+func (c *Conf) KMSServerConfig(addr string, forceHTTPS bool) (k KMSConfig, err error) {
 	own := *c
 	if own.Conf, err = c.WithKeysFromExtraFile("kms-site.xml", ""); err != nil {
 		return k, err
@@ -63,7 +63,7 @@ func (c *Conf) KMSServerConfig(addr string, secure bool) (k KMSConfig, err error
 	k.Addr = cmp.Or(addr, net.JoinHostPort(cmp.Or(c.trimmedValue(kmsHost), "127.0.0.1"), cmp.Or(c.trimmedValue(kmsPort), "9600")))
 	if ssl := strings.ToLower(c.trimmedValue(kmsSSL)); ssl != "" && ssl != "true" && ssl != "false" {
 		err = fmt.Errorf("%s is %q: want true or false", kmsSSL, ssl)
-	} else if secure || ssl == "true" || ssl == "" && c.HTTPPolicy() == node.HTTPSOnly {
+	} else if forceHTTPS || ssl == "true" || ssl == "" && c.HTTPPolicy() == node.HTTPSOnly {
 		k.Web = node.WebConfig{Policy: node.HTTPSOnly, HTTPS: k.Addr}
 		k.Web.Certs, err = c.ServerCertConfig()
 	} else if c.needsClientCertificate() {

@@ -33,8 +33,8 @@ func (c *Conf) NameNodeRPCAddresses(authority string) ([]string, error) {
 
 // NameNodeHTTPAddresses returns the HTTP or HTTPS addresses of the NameNodes for a URI authority. A
 // missing or wildcard host is replaced by the NameNode's RPC host.
-func (c *Conf) NameNodeHTTPAddresses(authority string, secure bool) ([]string, error) {
-	key, defaultPort := httpAddressKeyAndDefaultPort(secure)
+func (c *Conf) NameNodeHTTPAddresses(authority string, useHTTPS bool) ([]string, error) {
+	key, defaultPort := httpAddressKeyAndDefaultPort(useHTTPS)
 	rpc, err := c.NameNodeRPCAddresses(authority)
 	if err != nil {
 		return nil, err
@@ -67,8 +67,8 @@ func (c *Conf) NameNodeHTTPAddresses(authority string, secure bool) ([]string, e
 
 // httpAddressKeyAndDefaultPort returns the setting for a NameNode's HTTP or HTTPS address, and its
 // default port.
-func httpAddressKeyAndDefaultPort(secure bool) (key, port string) {
-	if secure {
+func httpAddressKeyAndDefaultPort(useHTTPS bool) (key, port string) {
+	if useHTTPS {
 		return "dfs.namenode.https-address", DefaultHTTPSPort
 	}
 	return "dfs.namenode.http-address", DefaultHTTPPort
@@ -76,11 +76,11 @@ func httpAddressKeyAndDefaultPort(secure bool) (key, port string) {
 
 // WebHDFSAddresses returns the server addresses for the authority of a webhdfs: URI, or of an
 // swebhdfs: URI if useHTTPS is set: one for a HOST[:PORT], or all of a nameservice.
-func (c *Conf) WebHDFSAddresses(authority string, secure bool) ([]string, error) {
+func (c *Conf) WebHDFSAddresses(authority string, useHTTPS bool) ([]string, error) {
 	if c.isNameservice(authority) {
-		return c.NameNodeHTTPAddresses(authority, secure)
+		return c.NameNodeHTTPAddresses(authority, useHTTPS)
 	}
-	_, defaultPort := httpAddressKeyAndDefaultPort(secure)
+	_, defaultPort := httpAddressKeyAndDefaultPort(useHTTPS)
 	return []string{WithDefaultPort(authority, defaultPort)}, nil
 }
 
@@ -165,11 +165,11 @@ func (c *Conf) isNameservice(name string) bool {
 func (c *Conf) DefaultNameservice() string { return c.localNameservice() }
 
 // NameNodeIDs returns the IDs of a nameservice's NameNodes, in the order of NameNodeRPCAddresses.
-func (c *Conf) NameNodeIDs(service string) []string { return c.nameNodeIDs(service) }
+func (c *Conf) NameNodeIDs(nameservice string) []string { return c.nameNodeIDs(nameservice) }
 
 // nameNodeIDs returns the IDs listed in dfs.ha.namenodes.SERVICE.
-func (c *Conf) nameNodeIDs(service string) (list []string) {
-	text, _ := c.Lookup("dfs.ha.namenodes." + service)
+func (c *Conf) nameNodeIDs(nameservice string) (list []string) {
+	text, _ := c.Lookup("dfs.ha.namenodes." + nameservice)
 	for id := range strings.SplitSeq(text, ",") {
 		id = strings.TrimSpace(id)
 		if id != "" {
@@ -180,12 +180,12 @@ func (c *Conf) nameNodeIDs(service string) (list []string) {
 }
 
 // nameNodeKeySuffixes returns each NameNode's key suffix: .SERVICE.ID, or .SERVICE without HA.
-func (c *Conf) nameNodeKeySuffixes(service string) (list []string) {
-	for _, id := range c.nameNodeIDs(service) {
-		list = append(list, "."+service+"."+id)
+func (c *Conf) nameNodeKeySuffixes(nameservice string) (list []string) {
+	for _, id := range c.nameNodeIDs(nameservice) {
+		list = append(list, "."+nameservice+"."+id)
 	}
 	if list == nil {
-		return []string{"." + service}
+		return []string{"." + nameservice}
 	}
 	return list
 }

@@ -171,8 +171,8 @@ func newOSFileSystem(mode string) (vfs.FS, error) {
 
 // bindParityGroupField binds a setting to a field of the block manager's configuration for RAID-5
 // across DataNodes.
-func bindParityGroupField[V site.Value](at func(*raidgroup.Config) *V) site.Field {
-	return site.Bind(func(c *nn) *V { return at(&c.Blocks.Parity) })
+func bindParityGroupField[V site.Value](field func(*raidgroup.Config) *V) site.Field {
+	return site.Bind(func(c *nn) *V { return field(&c.Blocks.Parity) })
 }
 
 // infiniteTimeout stands for "no timeout". It is small enough that sums of it do not overflow.

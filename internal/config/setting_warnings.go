@@ -87,7 +87,7 @@ const unknownSettingMessage = "unknown property"
 // ineffectiveKeyWarning returns the warning for a setting that has no effect, or "".
 // meantForRedoubt is false if the key may be for another program that shares the configuration
 // files.
-func (c *Conf) ineffectiveKeyWarning(key string) (message string, ours bool) {
+func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoubt bool) {
 	base := c.trimNameserviceSuffix(key)
 	if len(c.programs) > 1 && slices.Contains(miniclusterFixedKeys, base) {
 		return "has no effect on a minicluster, which has its own addresses and directories", false
@@ -113,7 +113,7 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, ours bool) {
 			return fmt.Sprintf("applies only to the %s", p), false
 		}
 	}
-	ours = isHDFSKey(key)
+	meantForRedoubt = isHDFSKey(key)
 	if k := findKeyDefinition(base); k != nil {
 		if k.Unsupported != "" {
 			return "", false // no warning: Load rejects values that enable unsupported features
@@ -121,16 +121,16 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, ours bool) {
 		return "has no effect with the suffix of a nameservice: set " + base, true
 	}
 	if warning, ok := IgnoredKeys().ReasonIgnored(base); ok {
-		return "ignored: " + warning, ours
+		return "ignored: " + warning, meantForRedoubt
 	}
 	if strings.HasPrefix(key, authorize.ProxyPrefix) {
-		return unknownSettingMessage + "; did you mean " + authorize.ProxyPrefix + "USER.users, .groups or .hosts?", ours
+		return unknownSettingMessage + "; did you mean " + authorize.ProxyPrefix + "USER.users, .groups or .hosts?", meantForRedoubt
 	}
 	near := suggestSimilarKey(key)
 	if near == "" {
-		return unknownSettingMessage, ours
+		return unknownSettingMessage, meantForRedoubt
 	}
-	return unknownSettingMessage + "; did you mean " + near + "?", ours || strings.HasPrefix(key, "security.")
+	return unknownSettingMessage + "; did you mean " + near + "?", meantForRedoubt || strings.HasPrefix(key, "security.")
 }
 
 // builtInValues holds, for some unsupported settings, the value that matches Redoubt's behavior.

@@ -19,9 +19,9 @@ func (dn *DataNode) CheckSuperuser(user string) error {
 }
 
 // VisibleLength returns the number of readable bytes of a replica, and whether the replica exists.
-func (dn *DataNode) VisibleLength(pool string, b dfs.Block) (int64, bool) {
+func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, bool) {
 	r, ok := dn.state.store.Get(b.ID)
-	if !ok || pool != dn.state.cluster.PoolID || r.Block.GenStamp < b.GenStamp {
+	if !ok || poolID != dn.state.cluster.PoolID || r.Block.GenStamp < b.GenStamp {
 		return 0, false
 	}
 	return r.Visible, true

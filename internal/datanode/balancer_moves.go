@@ -137,8 +137,8 @@ func (e *copyRejectedError) Error() string {
 }
 
 // moveReplicaBetweenVolumes moves a local replica to another volume and reports the change.
-func (dn *DataNode) moveReplicaBetweenVolumes(b dfs.Block, typ dfs.StorageType, storage string, throttleFn func(context.Context, int) error) error {
-	x, from, err := dn.state.store.Move(dn.ctx, blockstore.MoveOptions{Block: b, Type: typ, Storage: storage, Throttle: throttleFn})
+func (dn *DataNode) moveReplicaBetweenVolumes(b dfs.Block, targetType dfs.StorageType, targetStorageID string, throttleFn func(context.Context, int) error) error {
+	x, from, err := dn.state.store.Move(dn.ctx, blockstore.MoveOptions{Block: b, Type: targetType, Storage: targetStorageID, Throttle: throttleFn})
 	if err != nil {
 		return err
 	}
@@ -172,11 +172,11 @@ const moveCheckTimeout = 5 * time.Second
 // is needed because the balancer does not know that the blocks of a RAID-5 parity group must stay
 // on different DataNodes. If no NameNode responds, the move is allowed. That is safe because the
 // NameNode still decides which replica to delete afterwards.
-func (dn *DataNode) checkReplicaMoveAllowed(b dfs.Block, from string) error {
+func (dn *DataNode) checkReplicaMoveAllowed(b dfs.Block, sourceUUID string) error {
 	ctx, cancel := context.WithTimeout(dn.ctx, min(dn.cfg.Timeouts.Dial, moveCheckTimeout))
 	defer cancel()
 	for _, s := range dn.sessions {
-		err := s.nn.CheckReplicaMove(ctx, &control.CheckMoveRequest{UUID: dn.ID().UUID, PoolID: dn.state.cluster.PoolID, Block: b, From: from})
+		err := s.nn.CheckReplicaMove(ctx, &control.CheckMoveRequest{UUID: dn.ID().UUID, PoolID: dn.state.cluster.PoolID, Block: b, From: sourceUUID})
 		if dfs.Is(err, dfs.IllegalState) {
 			return err
 		}
@@ -237,9 +237,9 @@ func (m *replaceReceiver) fetchReplica() error {
 
 // storeReplica writes and finalizes the new replica. It reports the replica to the NameNodes, with
 // the balancer's hint about which old replica to delete.
-func (m *replaceReceiver) storeReplica(from *datatransfer.Conn, sum datatransfer.Checksum) error {
+func (m *replaceReceiver) storeReplica(source *datatransfer.Conn, sourceChecksum datatransfer.Checksum) error {
 	dn, q := m.dn, m.q
-	own := sum
+	own := sourceChecksum
 	if own.Type == dfs.ChecksumNull {
 		own = datatransfer.DefaultChecksum
 	}
@@ -248,7 +248,7 @@ func (m *replaceReceiver) storeReplica(from *datatransfer.Conn, sum datatransfer
 	if err != nil {
 		return err
 	}
-	err = m.storePackets(w, from, sum, own)
+	err = m.storePackets(w, source, sourceChecksum, own)
 	var x blockstore.Replica
 	if err == nil {
 		x, err = w.Finalize()
@@ -262,33 +262,33 @@ func (m *replaceReceiver) storeReplica(from *datatransfer.Conn, sum datatransfer
 	for _, s := range dn.sessions {
 		s.queueIncrementalReport(dfs.ReplicaEvent{Kind: dfs.EventReceived, Storage: x.Storage, Block: x.Block, DeleteHint: q.DeleteHint})
 	}
-	_ = from.ReadCopyBlockTerminator() // the replica is complete, so a missing end marker is harmless
+	_ = source.ReadCopyBlockTerminator() // the replica is complete, so a missing end marker is harmless
 	return nil
 }
 
 // storePackets verifies and stores packets until the last one.
-func (m *replaceReceiver) storePackets(w *blockstore.Writer, from *datatransfer.Conn, sum, own datatransfer.Checksum) error {
+func (m *replaceReceiver) storePackets(w *blockstore.Writer, source *datatransfer.Conn, sourceChecksum, replicaChecksum datatransfer.Checksum) error {
 	dn := m.dn
 	var made []byte
 	var p datatransfer.Packet
 	for at := int64(0); ; {
-		if err := from.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
+		if err := source.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
 			return err
 		}
-		if err := from.ReadPacket(&p); err != nil {
+		if err := source.ReadPacket(&p); err != nil {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
 			return err
 		}
-		if bad := sum.Verify(p.Checksums, p.Data); bad >= 0 {
+		if bad := sourceChecksum.Verify(p.Checksums, p.Data); bad >= 0 {
 			return dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", m.q.Block, p.Offset+int64(bad))
 		}
 		if len(p.Data) > 0 {
 			covers := p.Checksums
-			if own != sum {
-				made = append(made[:0], make([]byte, own.Size(len(p.Data)))...)
-				own.ComputeSums(made, p.Data)
+			if replicaChecksum != sourceChecksum {
+				made = append(made[:0], make([]byte, replicaChecksum.Size(len(p.Data)))...)
+				replicaChecksum.ComputeSums(made, p.Data)
 				covers = made
 			}
 			if p.Offset != at {

@@ -19,9 +19,9 @@ func blockRef(b dfs.Block) datatransfer.BlockRef {
 }
 
 // sendReplaceBlockRequest sends REPLACE_BLOCK like a balancer and returns the final response.
-func sendReplaceBlockRequest(t *testing.T, to *testDataNode, b dfs.Block, from dfs.DatanodeID, hint string, typ dfs.StorageType) *datatransfer.Response {
+func sendReplaceBlockRequest(t *testing.T, to *testDataNode, b dfs.Block, from dfs.DatanodeID, deleteHint string, typ dfs.StorageType) *datatransfer.Response {
 	c := dialDataNode(t, to)
-	require.NoError(t, c.SendRequest(&datatransfer.ReplaceRequest{Block: blockRef(b), DeleteHint: hint, Source: from, Type: typ}))
+	require.NoError(t, c.SendRequest(&datatransfer.ReplaceRequest{Block: blockRef(b), DeleteHint: deleteHint, Source: from, Type: typ}))
 	for {
 		resp, err := c.ReadResponse()
 		require.NoError(t, err)

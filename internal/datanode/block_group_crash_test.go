@@ -73,28 +73,28 @@ func (g *blockGroupScenario) internalBlockSources(l *offlineDataNode) (list []df
 
 // recoverAndReconstruct recovers the group if necessary, and reconstructs the missing internal
 // blocks.
-func (g *blockGroupScenario) recoverAndReconstruct(l *offlineDataNode, recovery dfs.GenStamp) error {
+func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recoveryID dfs.GenStamp) error {
 	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
 	if !g.committed {
 		g.phase = "recovery"
 		var commit control.CommitSyncRequest
-		cmd := dfs.Command{Block: g.Group, Stripe: &g.Stripe, Sources: g.internalBlockSources(l), RecoveryID: recovery}
-		if err := recoverBlockGroup(ctx, cmd, func(*dfs.Target) control.DataNode { return l }, &commit, log); err != nil {
+		cmd := dfs.Command{Block: g.Group, Stripe: &g.Stripe, Sources: g.internalBlockSources(node), RecoveryID: recoveryID}
+		if err := recoverBlockGroup(ctx, cmd, func(*dfs.Target) control.DataNode { return node }, &commit, log); err != nil {
 			return err
 		}
 		g.committed = true
-		g.Group.GenStamp = recovery
+		g.Group.GenStamp = recoveryID
 		g.Group.Length = commit.NewLength
 		for i, at := range commit.Targets {
 			g.have[i] = at.Storage != ""
 		}
 	}
 	g.phase = "rebuild"
-	m := reconstruct.New(ctx, l, reconstruct.Config{Log: log})
-	m.SetStore(l.store, testCluster.PoolID)
+	m := reconstruct.New(ctx, node, reconstruct.Config{Log: log})
+	m.SetStore(node.store, testCluster.PoolID)
 	for i := 0; i < len(g.have) && g.Group.Length > 0; i++ {
 		if !g.have[i] {
-			if _, err := m.EncodeOrReconstructBlock(ctx, dfs.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(l)}, false); err != nil {
+			if _, err := m.EncodeOrReconstructBlock(ctx, dfs.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(node)}, false); err != nil {
 				return err
 			}
 			g.have[i] = true

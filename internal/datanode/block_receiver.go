@@ -205,7 +205,7 @@ func (s *blockReceiver) readPacketBatch() error {
 
 // forwardAndStorePackets handles a batch of packets up to the first invalid one, which gets an
 // error status and aborts the write.
-func (s *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (last bool, err error) {
+func (s *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (sawLastPacket bool, err error) {
 	good := len(batch)
 	for i := range batch {
 		if err = s.verifyPacket(&batch[i]); err != nil {
@@ -223,11 +223,11 @@ func (s *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (las
 	}
 	end, sync := s.w.Block().Length, false
 	for i := range batch[:good] {
-		sync, last = sync || batch[i].Sync, last || batch[i].Last
+		sync, sawLastPacket = sync || batch[i].Sync, sawLastPacket || batch[i].Last
 	}
 	durable := time.Now()
 	switch {
-	case last:
+	case sawLastPacket:
 		if ferr := s.finalizeReplica(); ferr != nil {
 			return false, fmt.Errorf("datanode: finalize %v: %w", s.w.Block(), ferr)
 		}
@@ -236,7 +236,7 @@ func (s *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (las
 			return false, fmt.Errorf("datanode: sync %v: %w", s.w.Block(), serr)
 		}
 	}
-	if last || sync {
+	if sawLastPacket || sync {
 		s.dn.counters.Times.Syncs.Add(1, time.Since(durable))
 	}
 	s.diskLatency.add(good, time.Since(begun))
@@ -244,7 +244,7 @@ func (s *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (las
 	if errors.Is(err, errBadChecksum) && !s.isCopy {
 		s.sendOrQueueAck(pendingAck{seqno: batch[good].Seqno, status: datatransfer.StatusErrorChecksum}, false)
 	}
-	return last, err
+	return sawLastPacket, err
 }
 
 // storePacketBatch writes packets to the replica in as few writes as possible, because the file
@@ -366,7 +366,7 @@ func (s *blockReceiver) handleMirrorFailure(err error) {
 }
 
 // queueAcks queues an acknowledgement for each packet of the batch.
-func (s *blockReceiver) queueAcks(batch []datatransfer.Packet, end int64) {
+func (s *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) {
 	if s.isCopy {
 		return
 	}
@@ -376,7 +376,7 @@ func (s *blockReceiver) queueAcks(batch []datatransfer.Packet, end int64) {
 		if len(p.Data) > 0 {
 			at = p.Offset + int64(len(p.Data))
 		} else if p.Last {
-			at = end
+			at = endOffset
 		}
 		s.sendOrQueueAck(pendingAck{seqno: p.Seqno, end: at}, i+1 < len(batch))
 	}
@@ -385,9 +385,9 @@ func (s *blockReceiver) queueAcks(batch []datatransfer.Packet, end int64) {
 // sendOrQueueAck acknowledges a packet. In the middle of a pipeline it queues the ack for the
 // responder goroutine, which waits for the downstream ack. The last DataNode sends the ack
 // directly, which is cheaper than waking the responder.
-func (s *blockReceiver) sendOrQueueAck(p pendingAck, more bool) {
+func (s *blockReceiver) sendOrQueueAck(p pendingAck, moreFollow bool) {
 	if s.down == nil {
-		s.sendAck(p, more)
+		s.sendAck(p, moreFollow)
 		return
 	}
 	s.acks <- p

@@ -136,8 +136,8 @@ func (dn *DataNode) runRecovery(s *session, cmd dfs.Command) error {
 
 // recoverReplicas truncates a block's replicas to a common length and fills in the commit request.
 // It changes nothing unless some replica reaches the length that the NameNode has logged.
-func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, peer func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
-	found, unreachable := initReplicaRecoveries(ctx, cmd, peer)
+func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
+	found, unreachable := initReplicaRecoveries(ctx, cmd, clientFor)
 	if dfs.Is(unreachable, dfs.RecoveryInProgress) {
 		return unreachable
 	}
@@ -202,13 +202,13 @@ const replaceTimeout = 5 * time.Second
 // replaceTooShortReplicas copies the recovered block b to the DataNodes whose replicas were too
 // short for the recovery, and returns the DataNodes that received it. This keeps the block's
 // redundancy. Replicas that are not copied here are re-replicated after the file is closed.
-func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, short []dfs.Target) (replaced []dfs.Target) {
+func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []dfs.Target) (replaced []dfs.Target) {
 	if own, _ := dn.state.store.Get(b.ID); own.Block != b {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
 	defer cancel()
-	for _, t := range short {
+	for _, t := range targets {
 		if err := dn.transferReplica(ctx, b, &t, "", nil); err != nil {
 			dn.cfg.Log.Warn("cannot replace a short replica during block recovery", "block", b.String(), "at", transferAddr(&t.Node), "err", err)
 			continue
@@ -222,11 +222,11 @@ func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, sh
 // a current generation stamp. The error combines the errors of all DataNodes that failed, any of
 // which might hold such a replica. If a newer recovery of the block has begun, the error is
 // dfs.RecoveryInProgress.
-func initReplicaRecoveries(ctx context.Context, cmd dfs.Command, peer func(*dfs.Target) control.DataNode) (found []recoveryReplica, err error) {
+func initReplicaRecoveries(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode) (found []recoveryReplica, err error) {
 	var errs []error
 	for i := range cmd.Targets {
 		t := &cmd.Targets[i]
-		p := peer(t)
+		p := clientFor(t)
 		info, err := p.InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: cmd.Block, RecoveryID: cmd.RecoveryID})
 		switch {
 		case dfs.Is(err, dfs.ReplicaNotFound):
@@ -254,9 +254,9 @@ func initReplicaRecoveries(ctx context.Context, cmd dfs.Command, peer func(*dfs.
 //	replica A   |=========|====|   14 bytes
 //	replica B   |=========|==|     12 bytes    A and B are RBW: 12
 //	replica C   |====|             old disk    all were restarted (RWR): 14
-func chooseRecoveryLength(found []recoveryReplica) int64 {
+func chooseRecoveryLength(replicas []recoveryReplica) int64 {
 	var longest, finalized, shortestRBW int64
-	for _, c := range found {
+	for _, c := range replicas {
 		n := c.info.Block.Length
 		longest = max(longest, n)
 		switch {

@@ -11,14 +11,14 @@ import (
 )
 
 // sendFullBlockReport reports all replicas on all healthy volumes.
-func (s *session) sendFullBlockReport(ctx context.Context, uuid, pool string) error {
+func (s *session) sendFullBlockReport(ctx context.Context, nodeUUID, poolID string) error {
 	id := rand.Uint64()
 	volumes, _ := s.dn.checkVolumes() // a failed volume is skipped, and reported once it recovers
 	for _, v := range volumes {
 		if v.Err != nil {
 			continue
 		}
-		if err := s.sendVolumeBlockReport(ctx, uuid, pool, v.Storage, id); err != nil {
+		if err := s.sendVolumeBlockReport(ctx, nodeUUID, poolID, v.Storage, id); err != nil {
 			return fmt.Errorf("full block report of %s: %w", v.Storage, err)
 		}
 	}
@@ -27,16 +27,16 @@ func (s *session) sendFullBlockReport(ctx context.Context, uuid, pool string) er
 
 // sendVolumeBlockReport reports all replicas of one volume, in several parts if there are many. The
 // NameNode removes unreported replicas only after the last part.
-func (s *session) sendVolumeBlockReport(ctx context.Context, uuid, pool, storage string, id uint64) error {
-	replicas := s.dn.state.store.Replicas(storage)
-	per := int(s.dn.reportPartSize.Load())
-	parts := max(1, (len(replicas)+per-1)/per)
+func (s *session) sendVolumeBlockReport(ctx context.Context, nodeUUID, poolID, storageID string, reportID uint64) error {
+	replicas := s.dn.state.store.Replicas(storageID)
+	partSize := int(s.dn.reportPartSize.Load())
+	parts := max(1, (len(replicas)+partSize-1)/partSize)
 	var buf []byte
 	for part := range parts {
-		mine := replicas[part*per : min(len(replicas), (part+1)*per)]
-		buf = encodeReplicasForBlockReport(buf[:0], mine)
+		batch := replicas[part*partSize : min(len(replicas), (part+1)*partSize)]
+		buf = encodeReplicasForBlockReport(buf[:0], batch)
 		reply, err := s.nn.BlockReport(ctx, &control.BlockReportRequest{
-			UUID: uuid, PoolID: pool, Storage: storage, ReportID: id, Part: part, Parts: parts, Count: len(mine), Blocks: buf,
+			UUID: nodeUUID, PoolID: poolID, Storage: storageID, ReportID: reportID, Part: part, Parts: parts, Count: len(batch), Blocks: buf,
 		})
 		if err != nil {
 			return err
@@ -52,7 +52,7 @@ func (s *session) sendVolumeBlockReport(ctx context.Context, uuid, pool, storage
 	// NameNode could count one as healthy and delete a good replica as excess.
 	for _, r := range replicas {
 		if r.Corrupt {
-			s.queueBadBlockReport(dfs.BadBlock{Block: r.Block, Storages: []string{storage}})
+			s.queueBadBlockReport(dfs.BadBlock{Block: r.Block, Storages: []string{storageID}})
 		}
 	}
 	return nil

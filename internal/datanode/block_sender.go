@@ -136,8 +136,8 @@ const degradedReadTimeout = 30 * time.Second
 // canServeDegradedRead reports whether a missing replica can be reconstructed on the fly from its
 // parity group. It is false for striped blocks, which clients reconstruct themselves, and for reads
 // that are themselves part of a reconstruction.
-func (dn *DataNode) canServeDegradedRead(b dfs.Block, client string, err error) bool {
-	if client == reconstruct.ReconstructClient || client == reconstruct.DegradedReadClient || b.ID.IsStriped() || !dfs.Is(err, dfs.ReplicaNotFound) {
+func (dn *DataNode) canServeDegradedRead(b dfs.Block, clientName string, openErr error) bool {
+	if clientName == reconstruct.ReconstructClient || clientName == reconstruct.DegradedReadClient || b.ID.IsStriped() || !dfs.Is(openErr, dfs.ReplicaNotFound) {
 		return false
 	}
 	x, ok := dn.state.store.Get(b.ID)
@@ -164,7 +164,7 @@ type blockSender struct {
 
 // sendBlock writes the response header, the block's data and the empty last packet. It returns the
 // data's length.
-func (s *blockSender) sendBlock(head []byte, r blockSource, sum datatransfer.Checksum) (sent int64, err error) {
+func (s *blockSender) sendBlock(respHeader []byte, r blockSource, sum datatransfer.Checksum) (sent int64, err error) {
 	pool := &sendPool
 	if r.EndOffset()-r.StartOffset() <= smallBuffer/2 {
 		pool = &smallPool
@@ -181,7 +181,7 @@ func (s *blockSender) sendBlock(head []byte, r blockSource, sum datatransfer.Che
 	if s.packetSize > 0 {
 		per = s.packetSize
 	}
-	buf := append((*owner)[:0], head...)
+	buf := append((*owner)[:0], respHeader...)
 	h := datatransfer.Header{Offset: r.StartOffset()}
 	end := r.EndOffset()
 	if f, ok := r.(*blockstore.Reader); ok && s.canUseSendfile(f, sum) {

@@ -134,16 +134,16 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-func setDefaultIfZero[T comparable](v *T, d T) {
+func setDefaultIfZero[T comparable](v *T, defaultValue T) {
 	var zero T
 	if *v == zero {
-		*v = d
+		*v = defaultValue
 	}
 }
 
 // CheckAddress returns an error unless addr has the form host:port with a numeric port.
-func CheckAddress(a string) error {
-	_, port, err := net.SplitHostPort(a)
+func CheckAddress(addr string) error {
+	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return err
 	}

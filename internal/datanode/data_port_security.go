@@ -60,13 +60,13 @@ func (g *dataPortSecurity) settingsToReportToNameNode() control.DataSecurity {
 }
 
 // currentBlockKeyID returns the ID of the current block key received from a NameNode, or 0.
-func (g *dataPortSecurity) currentBlockKeyID(nameNode string) int32 {
+func (g *dataPortSecurity) currentBlockKeyID(nameNodeAddr string) int32 {
 	if g == nil {
 		return 0
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if keys := g.keysByNameNode[nameNode]; keys != nil {
+	if keys := g.keysByNameNode[nameNodeAddr]; keys != nil {
 		return keys.Current.ID
 	}
 	return 0
@@ -74,7 +74,7 @@ func (g *dataPortSecurity) currentBlockKeyID(nameNode string) int32 {
 
 // updateBlockKeys stores the block keys from a NameNode's response; keys is nil if they are
 // unchanged. The active NameNode's keys are used for signing.
-func (g *dataPortSecurity) updateBlockKeys(nameNode, pool string, keys *token.BlockKeys, active bool) {
+func (g *dataPortSecurity) updateBlockKeys(nameNodeAddr, poolID string, keys *token.BlockKeys, isActive bool) {
 	if g == nil {
 		return
 	}
@@ -82,11 +82,11 @@ func (g *dataPortSecurity) updateBlockKeys(nameNode, pool string, keys *token.Bl
 	defer g.mu.Unlock()
 	if keys != nil {
 		g.ring.Add(keys, time.Now())
-		g.keysByNameNode[nameNode] = keys
+		g.keysByNameNode[nameNodeAddr] = keys
 	}
-	keys = g.keysByNameNode[nameNode]
-	if old := g.signer.Load(); keys != nil && (old == nil || active && old.BlockKeys != keys) {
-		g.signer.Store(&tokenSigner{keys, pool})
+	keys = g.keysByNameNode[nameNodeAddr]
+	if old := g.signer.Load(); keys != nil && (old == nil || isActive && old.BlockKeys != keys) {
+		g.signer.Store(&tokenSigner{keys, poolID})
 	}
 }
 

@@ -14,12 +14,12 @@ import (
 
 // newParityGroupWithLostBlock returns an encoded parity group that has lost one data block. The
 // fake NameNode tells the parity block's DataNode where the other blocks are.
-func newParityGroupWithLostBlock(t *testing.T, lost int, sums []datatransfer.Checksum, lengths ...int) *testParityGroup {
+func newParityGroupWithLostBlock(t *testing.T, lostIndex int, checksumTypes []datatransfer.Checksum, lengths ...int) *testParityGroup {
 	nn, nodes := startCluster(t, len(lengths)+1)
-	g := newTestParityGroup(t, nn, nodes, sums, lengths...)
+	g := newTestParityGroup(t, nn, nodes, checksumTypes, lengths...)
 	g.encodeParity()
 	g.removeDataReplicasFromParityNode()
-	g.setReconstructionSources(lost)
+	g.setReconstructionSources(lostIndex)
 	return g
 }
 
@@ -98,7 +98,7 @@ func readMergedPackets(t *testing.T, n *testDataNode, b dfs.Block, off, length i
 
 // requireSameCompositeCRCs checks that two DataNodes return the same composite CRCs for stripes and
 // prefixes of a block.
-func requireSameCompositeCRCs(t *testing.T, own, p *testDataNode, b dfs.Block) {
+func requireSameCompositeCRCs(t *testing.T, replicaNode, parityNode *testDataNode, b dfs.Block) {
 	ask := func(n *testDataNode, length, stripe int64) *datatransfer.ChecksumResult {
 		b.Length = length
 		c := dialDataNode(t, n)
@@ -112,7 +112,7 @@ func requireSameCompositeCRCs(t *testing.T, own, p *testDataNode, b dfs.Block) {
 	}
 	for _, length := range []int64{b.Length, b.Length / 2} {
 		for _, stripe := range []int64{0, 1000, 65536, 100} {
-			require.Equal(t, ask(own, length, stripe), ask(p, length, stripe), "%d bytes, stripe %d", length, stripe)
+			require.Equal(t, ask(replicaNode, length, stripe), ask(parityNode, length, stripe), "%d bytes, stripe %d", length, stripe)
 		}
 	}
 }

@@ -112,10 +112,10 @@ func TestForgedReplicaIsRefused(t *testing.T) {
 	})
 }
 
-func (g *testParityGroup) requireReportedCorrupt(t *testing.T, i int) {
+func (g *testParityGroup) requireReportedCorrupt(t *testing.T, blockIndex int) {
 	g.nn.waitUntil(t, "the forged replica is reported", func() bool {
 		return slices.ContainsFunc(g.nn.bad, func(b dfs.BadBlock) bool {
-			return b.Block == g.blocks[i] && b.Nodes[0].UUID == g.nodes[i].ID().UUID
+			return b.Block == g.blocks[blockIndex] && b.Nodes[0].UUID == g.nodes[blockIndex].ID().UUID
 		})
 	})
 }

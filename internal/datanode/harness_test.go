@@ -228,8 +228,8 @@ func (nn *fakeNameNode) ReconstructionSources(_ context.Context, q *control.Sour
 	return reply, nil
 }
 
-func (nn *fakeNameNode) queueCommand(uuid string, c dfs.Command) {
-	nn.updateStateAndWakeWaiters(func() { nn.commands[uuid] = append(nn.commands[uuid], c) })
+func (nn *fakeNameNode) queueCommand(nodeUUID string, c dfs.Command) {
+	nn.updateStateAndWakeWaiters(func() { nn.commands[nodeUUID] = append(nn.commands[nodeUUID], c) })
 }
 
 // countReceivedReportsLocked counts the incremental block reports of type RECEIVED that match b's
@@ -265,9 +265,9 @@ func (n *testDataNode) Close() error {
 	return err
 }
 
-func newTestDataNodeConfig(fs vfs.FS, nn ...string) Config {
+func newTestDataNodeConfig(fs vfs.FS, nameNodeAddrs ...string) Config {
 	return Config{FailedVolumesTolerated: -1,
-		FS: fs, NameNodes: nn, Superuser: "test", Volumes: []blockstore.VolumeConfig{{Dir: "/d1"}, {Dir: "/d2"}},
+		FS: fs, NameNodes: nameNodeAddrs, Superuser: "test", Volumes: []blockstore.VolumeConfig{{Dir: "/d1"}, {Dir: "/d2"}},
 		Limits:   Limits{ScrubBandwidth: -1},
 		Timeouts: Timeouts{Visible: 40 * time.Millisecond},
 	}
@@ -323,10 +323,10 @@ func (n *testDataNode) restart(t *testing.T) *testDataNode {
 
 func (n *testDataNode) asCommandTarget() dfs.Target { return dfs.Target{Node: n.ID()} }
 
-func startCluster(t *testing.T, n int) (*fakeNameNode, []*testDataNode) {
+func startCluster(t *testing.T, numDataNodes int) (*fakeNameNode, []*testDataNode) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	var nodes []*testDataNode
-	for range n {
+	for range numDataNodes {
 		nodes = append(nodes, startTestDataNode(t, newTestDataNodeConfig(vfs.NewMem(), nn.addr)))
 	}
 	return nn, nodes

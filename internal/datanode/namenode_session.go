@@ -243,7 +243,7 @@ func (s *session) epochIfOldCommandsDone() uint64 {
 }
 
 // processCommands starts the commands, and reports whether one requests a new registration.
-func (s *session) processCommands(commands []dfs.Command, active bool) (reregister bool) {
+func (s *session) processCommands(commands []dfs.Command, fromActive bool) (reregister bool) {
 	s.mu.Lock()
 	epoch := s.epoch
 	s.mu.Unlock()
@@ -255,7 +255,7 @@ func (s *session) processCommands(commands []dfs.Command, active bool) (reregist
 		case c.Kind == dfs.CmdReport:
 			s.requestFullReport()
 			s.queueCommandResult(c.ID, nil)
-		case active:
+		case fromActive:
 			s.dn.state.fence.runUnlessFenced(epoch, func() {
 				s.dn.cfg.OnCommand(epoch, c)
 				s.dn.executeCommand(s, c)
@@ -400,7 +400,7 @@ func (s *session) reportLoop() {
 
 // sendNextReport sends the most urgent pending report; more is false if there was none. A report
 // that fails is put back at the front of its queue.
-func (s *session) sendNextReport(ctx context.Context, next *time.Timer) (more bool, err error) {
+func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Timer) (more bool, err error) {
 	s.mu.Lock()
 	full := s.needFullReport
 	events := s.events
@@ -430,7 +430,7 @@ func (s *session) sendNextReport(ctx context.Context, next *time.Timer) (more bo
 	case full:
 		if err = s.sendFullBlockReport(ctx, uuid, pool); err == nil {
 			s.dn.counters.Times.FullReports.Add(1, time.Since(begun))
-			next.Reset(interval)
+			fullReportTimer.Reset(interval)
 			s.dn.readyOnce.Do(func() { close(s.dn.ready) })
 		}
 	case len(events) > 0 || len(results) > 0:
@@ -459,17 +459,17 @@ func (s *session) sendNextReport(ctx context.Context, next *time.Timer) (more bo
 // dropObsoleteBadBlockReports drops the bad block reports for local replicas that have since been
 // replaced. Sending them would make the NameNode mark the new, healthy replica as corrupt. In the
 // remaining reports about local replicas, it fills in this DataNode's ID.
-func (s *session) dropObsoleteBadBlockReports(all []dfs.BadBlock) (left []dfs.BadBlock) {
-	for _, b := range all {
+func (s *session) dropObsoleteBadBlockReports(reports []dfs.BadBlock) (remaining []dfs.BadBlock) {
+	for _, b := range reports {
 		if len(b.Nodes) == 0 {
 			if r, ok := s.dn.state.store.Get(b.Block.ID); ok && r.State == dfs.ReplicaFinalized && !r.Corrupt {
 				continue
 			}
 			b.Nodes = []dfs.DatanodeID{s.dn.ID()}
 		}
-		left = append(left, b)
+		remaining = append(remaining, b)
 	}
-	return left
+	return remaining
 }
 
 // sendParityResult sends the oldest queued encoding or reconstruction result. A rejected result is
@@ -500,11 +500,11 @@ func (s *session) sendParityResult(ctx context.Context) (more bool, err error) {
 }
 
 // reportReplicaEvent queues an incremental block report for all NameNodes.
-func (dn *DataNode) reportReplicaEvent(e dfs.EventKind, b dfs.Block, storage string) {
+func (dn *DataNode) reportReplicaEvent(kind dfs.EventKind, b dfs.Block, storageID string) {
 	for _, s := range dn.sessions {
-		s.queueIncrementalReport(dfs.ReplicaEvent{Kind: e, Storage: storage, Block: b})
+		s.queueIncrementalReport(dfs.ReplicaEvent{Kind: kind, Storage: storageID, Block: b})
 	}
-	if e != dfs.EventReceived {
+	if kind != dfs.EventReceived {
 		return
 	}
 	// An append gives a corrupt replica a new generation stamp, so report the corruption again.

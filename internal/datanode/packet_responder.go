@@ -27,7 +27,7 @@ type ackWriter struct {
 
 // sendAck acknowledges a packet upstream. If moreFollow is set, another ack comes next, so this one
 // may be buffered.
-func (s *blockReceiver) sendAck(p pendingAck, more bool) {
+func (s *blockReceiver) sendAck(p pendingAck, moreFollow bool) {
 	t := &s.ackWriter
 	if t.failed {
 		return
@@ -41,7 +41,7 @@ func (s *blockReceiver) sendAck(p pendingAck, more bool) {
 		s.w.SetAcked(p.end)
 	}
 	t.out = datatransfer.AppendAck(t.out, &t.ack)
-	if !more || len(t.out) >= 4096 {
+	if !moreFollow || len(t.out) >= 4096 {
 		s.flushAcks()
 	}
 }
@@ -62,18 +62,18 @@ func (s *blockReceiver) flushAcks() {
 
 // appendMirrorReplies appends the downstream nodes' statuses for a packet in pipeline order, or
 // ERROR if the next node is unreachable. The first failure status identifies the failed node.
-func (s *blockReceiver) appendMirrorReplies(replies []datatransfer.Status, seqno int64, down *datatransfer.Ack) []datatransfer.Status {
+func (s *blockReceiver) appendMirrorReplies(replies []datatransfer.Status, seqno int64, ackBuf *datatransfer.Ack) []datatransfer.Status {
 	for !s.mirrorDown.Load() {
 		_ = s.down.Net.SetReadDeadline(time.Now().Add(s.mirrorTimeout())) // ignore the error: the next read reports a closed connection
-		err := s.down.ReadAck(down)
+		err := s.down.ReadAck(ackBuf)
 		switch {
-		case err == nil && down.Seqno == seqno:
-			return append(replies, down.Replies...)
-		case err == nil && down.Seqno == datatransfer.OOBSeqno:
-			s.forwardOOB(down)
+		case err == nil && ackBuf.Seqno == seqno:
+			return append(replies, ackBuf.Replies...)
+		case err == nil && ackBuf.Seqno == datatransfer.OOBSeqno:
+			s.forwardOOB(ackBuf)
 			continue
 		case err == nil:
-			err = fmt.Errorf("acknowledgement of packet %d instead of %d: %w", down.Seqno, seqno, errAckOutOfOrder)
+			err = fmt.Errorf("acknowledgement of packet %d instead of %d: %w", ackBuf.Seqno, seqno, errAckOutOfOrder)
 		}
 		s.handleMirrorFailure(err)
 	}

@@ -29,8 +29,8 @@ func commandTargetForNode(n *testDataNode) dfs.Target { return dfs.Target{Node: 
 
 // newTestParityGroup writes data blocks of the given lengths. Each goes to its own DataNode and to
 // the DataNode that will compute the parity block.
-func newTestParityGroup(t *testing.T, nn *fakeNameNode, nodes []*testDataNode, sums []datatransfer.Checksum, lengths ...int) *testParityGroup {
-	g := &testParityGroup{t: t, nn: nn, nodes: nodes, sums: sums}
+func newTestParityGroup(t *testing.T, nn *fakeNameNode, nodes []*testDataNode, checksumTypes []datatransfer.Checksum, lengths ...int) *testParityGroup {
+	g := &testParityGroup{t: t, nn: nn, nodes: nodes, sums: checksumTypes}
 	for i, n := range lengths {
 		data := randomBytes(n, uint64(i+1))
 		g.data = append(g.data, data)
@@ -42,9 +42,9 @@ func newTestParityGroup(t *testing.T, nn *fakeNameNode, nodes []*testDataNode, s
 
 func (g *testParityGroup) parityNode() *testDataNode { return g.nodes[len(g.nodes)-1] }
 
-func (g *testParityGroup) checksumType(i int) datatransfer.Checksum {
-	if i < len(g.sums) {
-		return g.sums[i]
+func (g *testParityGroup) checksumType(blockIndex int) datatransfer.Checksum {
+	if blockIndex < len(g.sums) {
+		return g.sums[blockIndex]
 	}
 	return datatransfer.DefaultChecksum
 }
@@ -73,9 +73,9 @@ func (g *testParityGroup) writeBlock(b dfs.Block, data []byte, sum datatransfer.
 
 // sourcesExceptBlock returns the parity group's blocks as sources, except the one at the given
 // index.
-func (g *testParityGroup) sourcesExceptBlock(without int) (list []dfs.BlockSource) {
+func (g *testParityGroup) sourcesExceptBlock(index int) (list []dfs.BlockSource) {
 	for i, b := range g.blocks {
-		if i == without {
+		if i == index {
 			continue
 		}
 		list = append(list, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(g.nodes[i])}, CRC: g.crcs[i], HasCRC: true})
@@ -96,12 +96,12 @@ func (g *testParityGroup) newEncodeParityCommand() dfs.Command {
 
 // runCommandOnDataNode sends an encode or reconstruct command to a DataNode and waits for the
 // result.
-func (g *testParityGroup) runCommandOnDataNode(at *testDataNode, c dfs.Command) dfs.ReconstructionResult {
+func (g *testParityGroup) runCommandOnDataNode(node *testDataNode, c dfs.Command) dfs.ReconstructionResult {
 	t := g.t.(*testing.T)
 	g.nn.mu.Lock()
 	before := len(g.nn.parityResults)
 	g.nn.mu.Unlock()
-	g.nn.queueCommand(at.ID().UUID, c)
+	g.nn.queueCommand(node.ID().UUID, c)
 	g.nn.waitUntil(t, "the result of an encoding", func() bool { return len(g.nn.parityResults) > before })
 	g.nn.mu.Lock()
 	defer g.nn.mu.Unlock()
@@ -169,7 +169,7 @@ func (g *testParityGroup) setReconstructionSources(i int) {
 	})
 }
 
-func (g *testParityGroup) newReconstructCommand(i int) dfs.Command {
-	return dfs.Command{Kind: dfs.CmdReconstruct, PoolID: testCluster.PoolID, Block: g.blocks[i], NewLength: -1, Sources: g.sourcesExceptBlock(i),
-		Sum: dfs.BlockSum{Checksum: g.checksumType(i).Type, BytesPer: int(g.checksumType(i).BytesPer), CRC: g.crcs[i], HasCRC: true}}
+func (g *testParityGroup) newReconstructCommand(blockIndex int) dfs.Command {
+	return dfs.Command{Kind: dfs.CmdReconstruct, PoolID: testCluster.PoolID, Block: g.blocks[blockIndex], NewLength: -1, Sources: g.sourcesExceptBlock(blockIndex),
+		Sum: dfs.BlockSum{Checksum: g.checksumType(blockIndex).Type, BytesPer: int(g.checksumType(blockIndex).BytesPer), CRC: g.crcs[blockIndex], HasCRC: true}}
 }

@@ -132,17 +132,17 @@ func (dn *DataNode) ArrayReplace(ctx context.Context, req *control.ArrayReplaceR
 
 // checkReplacementDirUnused returns an error if newDir is already a volume or a RAID disk. It may
 // equal oldDir if that disk has failed, since a new disk may be mounted there.
-func (dn *DataNode) checkReplacementDirUnused(old, dir string) error {
-	old, dir = path.Clean(old), path.Clean(dir)
+func (dn *DataNode) checkReplacementDirUnused(oldDir, newDir string) error {
+	oldDir, newDir = path.Clean(oldDir), path.Clean(newDir)
 	for _, v := range dn.nonRAIDVolumes() {
-		if v.FS == nil && path.Clean(v.Dir) == dir {
-			return dfs.Errorf(dfs.IllegalArgument, "%s is a separate volume", dir)
+		if v.FS == nil && path.Clean(v.Dir) == newDir {
+			return dfs.Errorf(dfs.IllegalArgument, "%s is a separate volume", newDir)
 		}
 	}
 	for _, arr := range dn.listRAIDArrays() {
 		for _, m := range arr.Status().Members {
-			if path.Clean(m.Dir) == dir && (dir != old || m.State != array.Failed.String()) {
-				return dfs.Errorf(dfs.IllegalArgument, "%s is already disk %d of an array", dir, m.Place)
+			if path.Clean(m.Dir) == newDir && (newDir != oldDir || m.State != array.Failed.String()) {
+				return dfs.Errorf(dfs.IllegalArgument, "%s is already disk %d of an array", newDir, m.Place)
 			}
 		}
 	}

@@ -18,19 +18,21 @@ import (
 func (dn *DataNode) SetMaxBalancerMoves(n int) { dn.moves.maxMoves.Store(int64(n)) }
 
 // SetTransferBandwidth changes Limits.TransferBandwidth at run time.
-func (dn *DataNode) SetTransferBandwidth(bytes int64) { dn.transferThrottle.Set(bytes) }
+func (dn *DataNode) SetTransferBandwidth(bytesPerSecond int64) {
+	dn.transferThrottle.Set(bytesPerSecond)
+}
 
 // SetBlockReportPartSize changes how many replicas each RPC of a full block report carries.
 func (dn *DataNode) SetBlockReportPartSize(n int) { dn.reportPartSize.Store(int64(n)) }
 
 // SetReportInterval changes the full block report interval at run time. With 0, the NameNode's
 // interval applies from the next registration.
-func (dn *DataNode) SetReportInterval(every time.Duration) {
-	dn.reportInterval.Store(int64(every))
+func (dn *DataNode) SetReportInterval(interval time.Duration) {
+	dn.reportInterval.Store(int64(interval))
 	for _, s := range dn.sessions {
 		s.mu.Lock()
-		if every > 0 {
-			s.reportInterval = every
+		if interval > 0 {
+			s.reportInterval = interval
 		}
 		s.mu.Unlock()
 		s.requestFullReport() // start the new interval with a full block report

@@ -44,9 +44,9 @@ func (h reconstructAdapter) ReportReceived(r blockstore.Replica) {
 
 // ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes. refuted means that
 // the replica matches its own checksums but holds the wrong data.
-func (h reconstructAdapter) ReportCorrupt(b dfs.Block, at *dfs.Target, refuted bool) {
+func (h reconstructAdapter) ReportCorrupt(b dfs.Block, location *dfs.Target, refuted bool) {
 	for _, s := range h.dn.sessions {
-		s.queueBadBlockReport(dfs.BadBlock{Block: b, Nodes: []dfs.DatanodeID{at.Node}, Storages: []string{at.Storage}, Refuted: refuted})
+		s.queueBadBlockReport(dfs.BadBlock{Block: b, Nodes: []dfs.DatanodeID{location.Node}, Storages: []string{location.Storage}, Refuted: refuted})
 	}
 }
 

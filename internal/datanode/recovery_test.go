@@ -54,11 +54,11 @@ func TestPipelineRecoversFromNodeFailure(t *testing.T) {
 
 // requireFailedNodeDetected sends one more packet and checks that the pipeline node at failedIndex
 // is identified, by the ack or by the broken connection to the first node.
-func requireFailedNodeDetected(t *testing.T, p *testPipeline, victim int, data []byte, last bool) {
+func requireFailedNodeDetected(t *testing.T, p *testPipeline, failedIndex int, data []byte, isLastPacket bool) {
 	t.Helper()
-	h := datatransfer.Header{Offset: p.off, Seqno: p.seqno, Last: last}
+	h := datatransfer.Header{Offset: p.off, Seqno: p.seqno, Last: isLastPacket}
 	var more []byte
-	if !last {
+	if !isLastPacket {
 		more = data[p.off : p.off+1024]
 	}
 	_, werr := p.c.Write(datatransfer.DefaultChecksum.AppendDataPacket(nil, &h, more))
@@ -67,12 +67,12 @@ func requireFailedNodeDetected(t *testing.T, p *testPipeline, victim int, data [
 	}
 	var a datatransfer.Ack
 	err := p.c.ReadAck(&a)
-	if victim == 0 {
+	if failedIndex == 0 {
 		require.Error(t, errors.Join(werr, err))
 		return
 	}
 	require.NoError(t, err)
-	require.Equal(t, victim, a.FirstFailedNode(), "%v", a.Replies)
+	require.Equal(t, failedIndex, a.FirstFailedNode(), "%v", a.Replies)
 }
 
 // Pipeline recovery succeeds on replicas whose previous writer has disconnected or stalled.

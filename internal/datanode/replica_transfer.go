@@ -34,7 +34,7 @@ func (dn *DataNode) serveTransferBlock(c *datatransfer.Conn, q *datatransfer.Tra
 
 // transferReplica copies the visible bytes of a replica to another DataNode. It verifies the data
 // before sending, because the target could not distinguish a corrupt replica from a network error.
-func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Target, client string, limit *throttle.Rate) error {
+func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Target, clientName string, limit *throttle.Rate) error {
 	rep, ok := dn.state.store.Get(b.ID)
 	if !ok {
 		return dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v", b)
@@ -64,7 +64,7 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 	self := dn.ID()
 	q := &datatransfer.WriteRequest{
 		Block:  datatransfer.BlockRef{PoolID: dn.state.cluster.PoolID, Block: rep.Block, Token: dn.guard.signBlockToken(b.ID, copyModes)},
-		Client: client, Source: &self, Stage: stage, PipelineSize: 1, NewStamp: rep.Block.GenStamp,
+		Client: clientName, Source: &self, Stage: stage, PipelineSize: 1, NewStamp: rep.Block.GenStamp,
 		Checksum:    datatransfer.Checksum{Type: typ, BytesPer: uint32(per)},
 		StorageType: to.Type, StorageID: to.Storage,
 	}

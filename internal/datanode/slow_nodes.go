@@ -54,20 +54,20 @@ func (m *latencyMeter) add(packets int, took time.Duration) {
 func (p *latencyTracker) latencyMeterForPeer(uuid string) *latencyMeter {
 	return p.getOrCreateMeter(&p.peers, uuid)
 }
-func (p *latencyTracker) latencyMeterForDisk(storage string) *latencyMeter {
-	return p.getOrCreateMeter(&p.disks, storage)
+func (p *latencyTracker) latencyMeterForDisk(storageID string) *latencyMeter {
+	return p.getOrCreateMeter(&p.disks, storageID)
 }
 
-func (p *latencyTracker) getOrCreateMeter(all *map[string]*latencyMeter, id string) *latencyMeter {
+func (p *latencyTracker) getOrCreateMeter(meters *map[string]*latencyMeter, id string) *latencyMeter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := (*all)[id]
+	m := (*meters)[id]
 	if m == nil {
-		if *all == nil {
-			*all = map[string]*latencyMeter{}
+		if *meters == nil {
+			*meters = map[string]*latencyMeter{}
 		}
 		m = new(latencyMeter)
-		(*all)[id] = m
+		(*meters)[id] = m
 	}
 	return m
 }
@@ -85,9 +85,9 @@ func (p *latencyTracker) slowPeersAndDisks(now time.Time) slowReport {
 
 // findLatencyOutliers returns the IDs whose latency exceeds both three times the median and the
 // median plus three median absolute deviations, like OutlierDetector in HDFS.
-func findLatencyOutliers(now time.Time, all map[string]*latencyMeter) (slow []string) {
+func findLatencyOutliers(now time.Time, meters map[string]*latencyMeter) (slow []string) {
 	var latencies []time.Duration
-	for id, m := range all {
+	for id, m := range meters {
 		if n := m.packets.Load(); n >= minLatencySamples {
 			m.packets.Add(-n)
 			m.mean, m.updatedAt = time.Duration(m.nanos.Swap(0)/n), now
@@ -95,7 +95,7 @@ func findLatencyOutliers(now time.Time, all map[string]*latencyMeter) (slow []st
 		switch {
 		case m.updatedAt.IsZero():
 		case now.Sub(m.updatedAt) > latencyExpiry:
-			delete(all, id) // forget a peer or disk that has had no recent latency samples
+			delete(meters, id) // forget a peer or disk that has had no recent latency samples
 		default:
 			latencies = append(latencies, m.mean)
 		}
@@ -108,7 +108,7 @@ func findLatencyOutliers(now time.Time, all map[string]*latencyMeter) (slow []st
 		latencies[i] = (latencies[i] - middle).Abs()
 	}
 	limit := max(minSlowLatency, 3*middle, middle+3*median(latencies)*14826/10000)
-	for id, m := range all {
+	for id, m := range meters {
 		if !m.updatedAt.IsZero() && m.mean > limit {
 			slow = append(slow, id)
 		}

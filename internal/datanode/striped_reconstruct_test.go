@@ -26,8 +26,8 @@ type testBlockGroup struct {
 	dfs.Stripe
 }
 
-func smallCellECPolicy(codec string, k, m int) dfs.ECPolicy {
-	return dfs.ECPolicy{ID: 64, Name: dfs.ECPolicyName(codec, k, m, testCell), Codec: codec, Data: k, Parity: m, CellSize: testCell}
+func smallCellECPolicy(codec string, dataUnits, parityUnits int) dfs.ECPolicy {
+	return dfs.ECPolicy{ID: 64, Name: dfs.ECPolicyName(codec, dataUnits, parityUnits, testCell), Codec: codec, Data: dataUnits, Parity: parityUnits, CellSize: testCell}
 }
 
 // encodeBlockGroup stripes and encodes data into internal blocks without storing them.
@@ -80,15 +80,15 @@ func (g *testBlockGroup) replaceInternalBlockData(index int, data []byte) {
 }
 
 // dataWithBitFlip returns an internal block's data with one bit flipped.
-func (g *testBlockGroup) dataWithBitFlip(index, at int) []byte {
-	b := slices.Clone(g.data[index])
-	b[at] ^= 4
+func (g *testBlockGroup) dataWithBitFlip(blockIndex, offset int) []byte {
+	b := slices.Clone(g.data[blockIndex])
+	b[offset] ^= 4
 	return b
 }
 
 // requireBlocksReportedCorrupt waits until exactly the given internal blocks have been reported as
 // corrupt.
-func (g *testBlockGroup) requireBlocksReportedCorrupt(t *testing.T, want ...int) {
+func (g *testBlockGroup) requireBlocksReportedCorrupt(t *testing.T, blockIndexes ...int) {
 	var got []int
 	g.nn.waitUntil(t, "reports of bad units", func() bool {
 		got = nil
@@ -97,9 +97,9 @@ func (g *testBlockGroup) requireBlocksReportedCorrupt(t *testing.T, want ...int)
 				got = append(got, i)
 			}
 		}
-		return len(got) >= len(want)
+		return len(got) >= len(blockIndexes)
 	})
-	require.ElementsMatch(t, want, got)
+	require.ElementsMatch(t, blockIndexes, got)
 }
 
 func TestEveryInternalBlockIsReconstructed(t *testing.T) {

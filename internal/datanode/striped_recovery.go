@@ -40,7 +40,7 @@ type internalBlockState struct {
 
 // recoverBlockGroup truncates a block group to its last full stripe and fills in commit. A group
 // without a full stripe is deleted, unless unreachable DataNodes might complete one.
-func recoverBlockGroup(ctx context.Context, cmd dfs.Command, peer func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
+func recoverBlockGroup(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
 	p := &cmd.Stripe.Policy
 	if !p.Valid() || !cmd.Block.ID.IsStriped() {
 		return dfs.Errorf(dfs.IllegalArgument, "%v is not a block group in %q", cmd.Block, p)
@@ -54,7 +54,7 @@ func recoverBlockGroup(ctx context.Context, cmd dfs.Command, peer func(*dfs.Targ
 		}
 		blocks[index].unreachable = blocks[index].unreachable || len(src.Targets) == 0
 		for _, at := range src.Targets {
-			replicas = append(replicas, &stripedReplica{recoveryReplica: recoveryReplica{target: at, peer: peer(&at)}, index: index})
+			replicas = append(replicas, &stripedReplica{recoveryReplica: recoveryReplica{target: at, peer: clientFor(&at)}, index: index})
 		}
 	}
 	found, errs := initStripedRecovery(ctx, cmd, replicas, blocks)

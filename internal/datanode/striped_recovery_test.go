@@ -72,8 +72,8 @@ func (g *testBlockGroup) writeInternalBlockPrefixes(t *testing.T, lengths ...int
 
 // runBlockRecovery runs a block recovery with node 0 as the primary. It returns nil if the recovery
 // fails.
-func (g *testBlockGroup) runBlockRecovery(t *testing.T, id dfs.GenStamp) *control.CommitSyncRequest {
-	c := dfs.Command{Kind: dfs.CmdRecover, PoolID: testCluster.PoolID, Block: g.Group, Stripe: &g.Stripe, RecoveryID: id, NewLength: -1}
+func (g *testBlockGroup) runBlockRecovery(t *testing.T, recoveryID dfs.GenStamp) *control.CommitSyncRequest {
+	c := dfs.Command{Kind: dfs.CmdRecover, PoolID: testCluster.PoolID, Block: g.Group, Stripe: &g.Stripe, RecoveryID: recoveryID, NewLength: -1}
 	for i, b := range g.blocks {
 		c.Sources = append(c.Sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(g.nodes[i])}})
 	}

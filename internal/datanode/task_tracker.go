@@ -86,11 +86,11 @@ func (t *taskTracker) closeConn(nc net.Conn) {
 }
 
 // setClientWriting records whether a client is writing a block on nc.
-func (t *taskTracker) setClientWriting(nc net.Conn, writes bool) {
+func (t *taskTracker) setClientWriting(nc net.Conn, isWriting bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s := t.conns[nc]; s != nil {
-		s.isClientWrite = writes
+		s.isClientWrite = isWriting
 	}
 }
 

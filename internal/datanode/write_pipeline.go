@@ -86,7 +86,7 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 //	PIPELINE_SETUP_STREAMING_RECOVERY  resume after the last acknowledged byte
 //	PIPELINE_CLOSE_RECOVERY            finalize a replica that has all its data
 //	TRANSFER_*                         receive a copy
-func (p *pipeline) openReplica() (closed blockstore.Replica, err error) {
+func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	q, store := p.req, p.dn.state.store
 	newStamp := max(q.NewStamp, q.Block.GenStamp)
 	p.replicaExisted = true
@@ -114,14 +114,14 @@ func (p *pipeline) openReplica() (closed blockstore.Replica, err error) {
 	case q.Stage == datatransfer.StageStreamingRecovery:
 		p.w, err = store.RecoverWriter(q.Block.Block, newStamp, q.MinBytes, q.MaxBytes)
 	case q.Stage == datatransfer.StageCloseRecovery:
-		closed, err = store.RecoverClose(q.Block.Block, newStamp, q.MinBytes)
+		finalized, err = store.RecoverClose(q.Block.Block, newStamp, q.MinBytes)
 	default:
 		err = dfs.Errorf(dfs.IllegalArgument, "stage %v can't begin a write", q.Stage)
 	}
 	if err == nil && p.w != nil && !p.isCopy {
 		p.dn.reportReplicaEvent(dfs.EventReceiving, p.w.Block(), p.w.Storage())
 	}
-	return closed, err
+	return finalized, err
 }
 
 // connectMirror connects to the next node and waits until the downstream pipeline is set up. On

@@ -217,10 +217,10 @@ func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 
 // startThrottledNodes starts n DataNodes on emulated disks and links, which run at full speed until
 // startThrottling limits them to bytesPerSecond.
-func startThrottledNodes(tb testing.TB, n int, rate int64) (nn *fakeNameNode, nodes []*testDataNode, links *slownet.Net, slow func()) {
+func startThrottledNodes(tb testing.TB, n int, bytesPerSecond int64) (nn *fakeNameNode, nodes []*testDataNode, links *slownet.Net, startThrottling func()) {
 	nn = startFakeNameNode(tb, "127.0.0.1:0")
 	links = &slownet.Net{}
-	slow = func() {}
+	startThrottling = func() {}
 	for i := range n {
 		disks := map[string]*slowfs.Disk{"/d1": slowfs.NewDisk(0, 0)}
 		link := links.AddNode(fmt.Sprint(i), 0, 0)
@@ -230,28 +230,28 @@ func startThrottledNodes(tb testing.TB, n int, rate int64) (nn *fakeNameNode, no
 		transfer, err := link.Listen(tb.Context(), "127.0.0.1:0")
 		require.NoError(tb, err)
 		nodes = append(nodes, startDataNodeOnListener(tb, cfg, transfer))
-		others := slow
-		slow = func() {
+		others := startThrottling
+		startThrottling = func() {
 			others()
-			disks["/d1"].SetLimits(rate, time.Millisecond)
-			link.SetLimits(rate, 100*time.Microsecond)
+			disks["/d1"].SetLimits(bytesPerSecond, time.Millisecond)
+			link.SetLimits(bytesPerSecond, 100*time.Microsecond)
 		}
 	}
-	return nn, nodes, links, slow
+	return nn, nodes, links, startThrottling
 }
 
 // newThrottledParityGroup encodes a parity group of k data blocks on throttled disks and links. It
 // returns functions that time a normal read, a degraded read and a reconstruction.
-func newThrottledParityGroup(tb testing.TB, k int, rate int64, size int) (healthy, lost func() time.Duration, rebuild func() time.Duration) {
-	nn, nodes, links, slow := startThrottledNodes(tb, k+2, rate)
+func newThrottledParityGroup(tb testing.TB, k int, bytesPerSecond int64, blockSize int) (timeRead, timeDegradedRead func() time.Duration, timeReconstruction func() time.Duration) {
+	nn, nodes, links, slow := startThrottledNodes(tb, k+2, bytesPerSecond)
 	defer slow()
 	client := links.AddNode("client", 0, 100*time.Microsecond)
 	g := &testParityGroup{t: tb, nn: nn, nodes: nodes}
 	reply := &control.SourcesReply{Block: newBlockWithUniqueID()}
-	reply.Block.Length = int64(size)
+	reply.Block.Length = int64(blockSize)
 	// Store k source blocks. The last one is the parity block, on the DataNode that reconstructs.
 	for i := range k {
-		b := storeFinalizedReplica(tb, nodes[i], newBlockWithUniqueID(), randomBytes(size, uint64(i)))
+		b := storeFinalizedReplica(tb, nodes[i], newBlockWithUniqueID(), randomBytes(blockSize, uint64(i)))
 		reply.Sources = append(reply.Sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(nodes[i])}})
 	}
 	p := nodes[k-1]
@@ -265,7 +265,7 @@ func newThrottledParityGroup(tb testing.TB, k int, rate int64, size int) (health
 			return time.Since(start)
 		}
 	}
-	rebuild = func() time.Duration {
+	timeReconstruction = func() time.Duration {
 		at := nodes[k+1]
 		cmd := dfs.Command{Kind: dfs.CmdReconstruct, Block: reply.Block, Sources: reply.Sources}
 		start := time.Now()
@@ -275,7 +275,7 @@ func newThrottledParityGroup(tb testing.TB, k int, rate int64, size int) (health
 		g.removeReplicas(at, reply.Block)
 		return took
 	}
-	return read(nodes[0], reply.Sources[0].Block), read(p, reply.Block), rebuild
+	return read(nodes[0], reply.Sources[0].Block), read(p, reply.Block), timeReconstruction
 }
 
 // With equally fast disks and links, a degraded read is nearly as fast as a normal read, and a

@@ -96,14 +96,14 @@ func (a *ACLs) allowsOperation(c *request, op string) bool {
 	return a == nil || a.aclIncludesCaller(allowPrefix+op, c, true, false) && !a.aclIncludesCaller(blacklistPrefix+op, c, false, true)
 }
 
-func (a *ACLs) allowsKeyAccess(c *request, name, kind string) bool {
-	if a == nil || a.aclIncludesCaller(whitelistPrefix+kind, c, false, false) {
+func (a *ACLs) allowsKeyAccess(c *request, aclName, accessType string) bool {
+	if a == nil || a.aclIncludesCaller(whitelistPrefix+accessType, c, false, false) {
 		return true
 	}
-	if a.hasKeyACL[name] {
-		return a.aclIncludesCaller(keyPrefix+name+"."+kind, c, false, false) || a.aclIncludesCaller(keyPrefix+name+"."+keyAll, c, false, false)
+	if a.hasKeyACL[aclName] {
+		return a.aclIncludesCaller(keyPrefix+aclName+"."+accessType, c, false, false) || a.aclIncludesCaller(keyPrefix+aclName+"."+keyAll, c, false, false)
 	}
-	return a.aclIncludesCaller(defaultPrefix+kind, c, false, false)
+	return a.aclIncludesCaller(defaultPrefix+accessType, c, false, false)
 }
 
 // ACLFile is the name of the file with a key server's ACLs.

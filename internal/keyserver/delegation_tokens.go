@@ -61,8 +61,8 @@ func (t *tokenManager) issueToken(owner, realUser, renewer string) (*dfs.Token, 
 
 // verifyToken checks a URL-encoded delegation token. If the token is valid, the optional update
 // function can set a new expiry time; the zero time cancels the token.
-func (t *tokenManager) verifyToken(text string, update func(d *token.Delegation, end *time.Time) error) (*token.Delegation, error) {
-	presented, err := token.ParseURLString(text)
+func (t *tokenManager) verifyToken(encoded string, update func(d *token.Delegation, end *time.Time) error) (*token.Delegation, error) {
+	presented, err := token.ParseURLString(encoded)
 	if err != nil || !hmac.Equal(presented.Password, token.Sign(t.key, presented.Identifier)) {
 		return nil, invalidTokenError("This key server did not issue the token, or has been restarted since")
 	}
@@ -89,8 +89,8 @@ func tokenFromRequest(r *http.Request) string {
 }
 
 // authenticateByToken sets the caller to the token's owner, and ignores the doAs parameter.
-func (c *request) authenticateByToken(text string) error {
-	d, err := c.s.tokens.verifyToken(text, nil)
+func (c *request) authenticateByToken(encodedToken string) error {
+	d, err := c.s.tokens.verifyToken(encodedToken, nil)
 	if err == nil {
 		c.user = d.Owner
 		c.realUser = d.RealUser

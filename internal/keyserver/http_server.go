@@ -31,15 +31,15 @@ type Server struct {
 
 // Start opens the key store and serves it until Close. It sets cfg.Keys and cfg.Registry, and under
 // Kerberos also cfg.Identify and cfg.ShortName.
-func Start(port ListenConfig, store keystore.Options, cfg Config) (s *Server, err error) {
+func Start(listenCfg ListenConfig, storeOpts keystore.Options, cfg Config) (s *Server, err error) {
 	reg := prometheus.NewRegistry()
-	if cfg.Keys, err = keystore.Open(store); err != nil {
+	if cfg.Keys, err = keystore.Open(storeOpts); err != nil {
 		return nil, err
 	}
 	s, cfg.Registry = &Server{keys: cfg.Keys}, reg
-	if port.SignIn != nil {
-		gate := signin.New(signin.Config{Options: *port.SignIn, Refusals: web.NewRefusalLog(cfg.Log, reg)})
-		cfg.ShortName = port.SignIn.ShortName
+	if listenCfg.SignIn != nil {
+		gate := signin.New(signin.Config{Options: *listenCfg.SignIn, Refusals: web.NewRefusalLog(cfg.Log, reg)})
+		cfg.ShortName = listenCfg.SignIn.ShortName
 		cfg.Identify = func(w http.ResponseWriter, r *http.Request) (string, bool) {
 			c, ok := gate.Authenticate(w, r)
 			return c.User, ok
@@ -59,8 +59,8 @@ func Start(port ListenConfig, store keystore.Options, cfg Config) (s *Server, er
 			}
 			monitoring.ServeHTTP(w, r)
 		})
-		s.http, err = port.Ports.Serve(node.HTTPConfig{Handler: pages, Guard: web.OriginCheck{Hosts: port.Hosts, Log: cfg.Log}, MaxConns: maxConns, Log: cfg.Log,
-			Registry: reg, OnFailure: port.OnFailure})
+		s.http, err = listenCfg.Ports.Serve(node.HTTPConfig{Handler: pages, Guard: web.OriginCheck{Hosts: listenCfg.Hosts, Log: cfg.Log}, MaxConns: maxConns, Log: cfg.Log,
+			Registry: reg, OnFailure: listenCfg.OnFailure})
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.keys.Close())

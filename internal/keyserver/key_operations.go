@@ -21,31 +21,31 @@ const (
 )
 
 // checkOperationACL returns an error unless the ACLs allow the caller to perform op.
-func (c *request) checkOperationACL(op, name string) error {
+func (c *request) checkOperationACL(op, keyName string) error {
 	switch {
 	case c.acls.allowsOperation(c, op):
 		return nil
-	case name == "":
+	case keyName == "":
 		return authorizationError("User:%s not allowed to do '%s'", c.user, op)
 	}
-	return authorizationError("User:%s not allowed to do '%s' on '%s'", c.user, op, name)
+	return authorizationError("User:%s not allowed to do '%s' on '%s'", c.user, op, keyName)
 }
 
 // checkKeyACL returns an error unless key is nil or its ACL grants the caller this access.
-func (c *request) checkKeyACL(key *keystore.Key, kind string) error {
-	if key == nil || c.acls.allowsKeyAccess(c, key.Attributes[aclAttribute], kind) {
+func (c *request) checkKeyACL(key *keystore.Key, accessType string) error {
+	if key == nil || c.acls.allowsKeyAccess(c, key.Attributes[aclAttribute], accessType) {
 		return nil
 	}
-	return authorizationError("User [%s] is not authorized to perform [%s] on key with ACL name [%s]!!", c.user, kind, key.Attributes[aclAttribute])
+	return authorizationError("User [%s] is not authorized to perform [%s] on key with ACL name [%s]!!", c.user, accessType, key.Attributes[aclAttribute])
 }
 
 // authorizeAndGetKey checks the operation and key ACLs, and returns the key, or nil if absent.
-func (c *request) authorizeAndGetKey(name, op, kind string) (*keystore.Key, error) {
-	if err := c.checkOperationACL(op, name); err != nil {
+func (c *request) authorizeAndGetKey(keyName, op, accessType string) (*keystore.Key, error) {
+	if err := c.checkOperationACL(op, keyName); err != nil {
 		return nil, err
 	}
-	key := c.s.cfg.Keys.Get(name)
-	return key, c.checkKeyACL(key, kind)
+	key := c.s.cfg.Keys.Get(keyName)
+	return key, c.checkKeyACL(key, accessType)
 }
 
 func (c *request) decodeBody(into any) error {
@@ -55,8 +55,8 @@ func (c *request) decodeBody(into any) error {
 	return nil
 }
 
-func newKMSKeyVersion(name string, key *keystore.Key, n int) kms.Version {
-	return kms.Version{Name: name, Version: name + "@" + strconv.Itoa(n), Material: key.Versions[n]}
+func newKMSKeyVersion(name string, key *keystore.Key, version int) kms.Version {
+	return kms.Version{Name: name, Version: name + "@" + strconv.Itoa(version), Material: key.Versions[version]}
 }
 
 func latestKeyVersion(name string, key *keystore.Key) kms.Version {
@@ -75,17 +75,17 @@ func findKeyVersion(name string, key *keystore.Key, version string) (kms.Version
 }
 
 // acceptOrGenerateKeyMaterial returns the client's key bytes, or random ones if it sent none.
-func (c *request) acceptOrGenerateKeyMaterial(name string, given []byte, size int) ([]byte, error) {
-	if len(given) == 0 {
-		return keystore.RandomBytes(size), nil
+func (c *request) acceptOrGenerateKeyMaterial(keyName string, material []byte, sizeBytes int) ([]byte, error) {
+	if len(material) == 0 {
+		return keystore.RandomBytes(sizeBytes), nil
 	}
-	if err := c.checkOperationACL(opSetMaterial, name); err != nil {
+	if err := c.checkOperationACL(opSetMaterial, keyName); err != nil {
 		return nil, err
 	}
-	if len(given) != size {
-		return nil, fmt.Errorf("Wrong key length. Required %d, but got %d", 8*size, 8*len(given))
+	if len(material) != sizeBytes {
+		return nil, fmt.Errorf("Wrong key length. Required %d, but got %d", 8*sizeBytes, 8*len(material))
 	}
-	return given, nil
+	return material, nil
 }
 
 // updateKey modifies a key in the store and logs the action. It returns the key's latest version,
@@ -282,15 +282,15 @@ func handleGenerateEDEKs(c *request) (any, error) {
 
 // decryptEDEK decrypts a file's encrypted data encryption key (EDEK). The version must belong to
 // the key whose ACL was checked.
-func decryptEDEK(name string, key *keystore.Key, version string, iv, material []byte) ([]byte, error) {
-	v, ok := findKeyVersion(name, key, version)
+func decryptEDEK(keyName string, key *keystore.Key, version string, iv, edek []byte) ([]byte, error) {
+	v, ok := findKeyVersion(keyName, key, version)
 	switch {
 	case !ok:
-		return nil, illegalArgumentError("KeyVersion '%s' does not exist, or does not belong to the key '%s'", version, name)
-	case len(iv) != 16 || len(material) != len(v.Material):
+		return nil, illegalArgumentError("KeyVersion '%s' does not exist, or does not belong to the key '%s'", version, keyName)
+	case len(iv) != 16 || len(edek) != len(v.Material):
 		return nil, illegalArgumentError("The iv needs 16 bytes and the material %d", len(v.Material))
 	}
-	return kms.WrapFileKey(v.Material, iv, material)
+	return kms.WrapFileKey(v.Material, iv, edek)
 }
 
 // handleDecryptOrReencrypt returns an EDEK decrypted, or re-encrypted with the latest key version.

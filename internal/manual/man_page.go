@@ -76,9 +76,9 @@ func writeHelpAsRoff(b *strings.Builder, text string) {
 }
 
 // isTermDescriptionLine reports whether an indented help line describes the term above it.
-func isTermDescriptionLine(line string, in int) bool {
+func isTermDescriptionLine(line string, termIndent int) bool {
 	text := strings.TrimSpace(line)
-	return indentWidth(line) > in+1 && text[0] != '[' && text[0] != '-' && !definitionPattern().MatchString(text)
+	return indentWidth(line) > termIndent+1 && text[0] != '[' && text[0] != '-' && !definitionPattern().MatchString(text)
 }
 
 // writeWrapped writes text as escaped lines of about 70 columns, to keep the roff source readable.

@@ -12,15 +12,15 @@ import (
 
 // CorruptBlock flips a byte on disk in the given zero-based block of a file, on the given
 // DataNodes. If none are given, it corrupts every replica, so that the block is lost.
-func (c *Cluster) CorruptBlock(ctx context.Context, path string, block int, datanodes ...int) error {
+func (c *Cluster) CorruptBlock(ctx context.Context, path string, blockIndex int, datanodes ...int) error {
 	located, err := c.NameNode().BlockLocations(c.superuser(), path, 0, 1<<62)
 	if err != nil {
 		return fmt.Errorf("minicluster: %w", err)
 	}
-	if located == nil || block < 0 || block >= len(located.Blocks) {
-		return fmt.Errorf("minicluster: %s has no block %d", path, block)
+	if located == nil || blockIndex < 0 || blockIndex >= len(located.Blocks) {
+		return fmt.Errorf("minicluster: %s has no block %d", path, blockIndex)
 	}
-	b := &located.Blocks[block]
+	b := &located.Blocks[blockIndex]
 	done := 0
 	for i := range c.dataNodes {
 		if len(datanodes) > 0 && !slices.Contains(datanodes, i) {
@@ -37,7 +37,7 @@ func (c *Cluster) CorruptBlock(ctx context.Context, path string, block int, data
 		}
 	}
 	if want := max(1, len(datanodes)); done < want {
-		return fmt.Errorf("minicluster: cannot corrupt %d replicas of block %d of %s: it has %d", want, block, path, done)
+		return fmt.Errorf("minicluster: cannot corrupt %d replicas of block %d of %s: it has %d", want, blockIndex, path, done)
 	}
 	return ctx.Err()
 }

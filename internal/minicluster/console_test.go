@@ -99,7 +99,7 @@ func getPage(t *testing.T, url string) string {
 
 // requireDegradedRAIDReported checks that a server's overview page reports a RAID-5 volume with a
 // missing disk.
-func requireDegradedRAIDReported(t *testing.T, addr, whose string) {
+func requireDegradedRAIDReported(t *testing.T, addr, nodeDescription string) {
 	t.Helper()
 	var found []any
 	eventually(t, "it has reported", func() bool {
@@ -107,7 +107,7 @@ func requireDegradedRAIDReported(t *testing.T, addr, whose string) {
 		found = withoutLowSpaceWarnings(jsonPath(t, d, "Problems"))
 		return len(found) > 0
 	})
-	require.Contains(t, jsonPath(t, found, 0, "Text"), "A RAID-5 volume"+whose+" has lost ")
+	require.Contains(t, jsonPath(t, found, 0, "Text"), "A RAID-5 volume"+nodeDescription+" has lost ")
 	require.Contains(t, jsonPath(t, found, 0, "Do"), "Replace the disk")
 }
 

@@ -100,8 +100,8 @@ func (c *Cluster) loadKeyServerACLs(cfg *keyserver.Config) error {
 
 // trustKMSCertificate makes the given KMS clients trust the generated certificate, if the KMS uses
 // it.
-func (c *Cluster) trustKMSCertificate(clients ...*func() (*tls.Config, error)) {
-	for _, trust := range clients {
+func (c *Cluster) trustKMSCertificate(tlsConfigFuncs ...*func() (*tls.Config, error)) {
+	for _, trust := range tlsConfigFuncs {
 		if c.keys.trust != nil {
 			*trust = c.keys.trust
 		}

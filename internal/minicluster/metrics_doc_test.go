@@ -88,7 +88,7 @@ func renderMetricTables(t *testing.T) string {
 
 // startClusterWithAllMetrics starts a cluster with every feature that registers its own metrics:
 // HA, HTTPS and authentication. Only the first NameNode uses nameNodeReg.
-func startClusterWithAllMetrics(t *testing.T, nn, dn *prometheus.Registry) *minicluster.Cluster {
+func startClusterWithAllMetrics(t *testing.T, nameNodeReg, dataNodeReg *prometheus.Registry) *minicluster.Cluster {
 	cfg := minicluster.Config{NameNodes: 3, Datanodes: 1, Log: slog.New(slog.DiscardHandler)}
 	require.NoError(t, cfg.ApplyHadoopConf(nil, []string{
 		"dfs.http.policy=HTTP_AND_HTTPS",
@@ -99,12 +99,12 @@ func startClusterWithAllMetrics(t *testing.T, nn, dn *prometheus.Registry) *mini
 	cfg.Server = func(s *nameserver.Config) {
 		configureNameNode(s)
 		if s.NameNode.Group.Name == "nn1" {
-			s.Registry = nn
+			s.Registry = nameNodeReg
 		}
 	}
 	cfg.DataNode = func(i int, s *dataserver.Config) {
 		configureDataNode(i, s)
-		s.Registry = dn
+		s.Registry = dataNodeReg
 	}
 	return startCluster(t, cfg)
 }

@@ -260,10 +260,10 @@ func (c *Cluster) dataNodeConfig(i int, n *Node) dataserver.Config {
 	return cfg
 }
 
-func (c *Cluster) startDataNode(ctx context.Context, i int, n *Node) (server, error) {
-	cfg := c.dataNodeConfig(i, n)
+func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server, error) {
+	cfg := c.dataNodeConfig(index, n)
 	if c.cfg.DataNode != nil {
-		c.cfg.DataNode(i, &cfg)
+		c.cfg.DataNode(index, &cfg)
 	}
 	if err := c.configureHTTPS(&cfg.Web, "0"); err != nil {
 		return nil, err
@@ -279,9 +279,9 @@ func (c *Cluster) startDataNode(ctx context.Context, i int, n *Node) (server, er
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.names[addrPort(l.Addr())] = "dn" + strconv.Itoa(i+1)
+		c.names[addrPort(l.Addr())] = "dn" + strconv.Itoa(index+1)
 		if c.cfg.Racks > 0 {
-			c.racks[addrPort(l.Addr())] = "/rack" + strconv.Itoa(i%c.cfg.Racks+1)
+			c.racks[addrPort(l.Addr())] = "/rack" + strconv.Itoa(index%c.cfg.Racks+1)
 		}
 		return l, nil
 	}

@@ -29,10 +29,10 @@ func (v mutingHandler) WithGroup(name string) slog.Handler {
 }
 
 // newLogger returns the logger for the node's next run, which is muted when the node is killed.
-func (n *Node) newLogger(to *slog.Logger) *slog.Logger {
+func (n *Node) newLogger(base *slog.Logger) *slog.Logger {
 	muted := new(atomic.Bool)
 	n.mu.Lock()
 	n.logMuted = muted
 	n.mu.Unlock()
-	return slog.New(mutingHandler{to.Handler(), muted})
+	return slog.New(mutingHandler{base.Handler(), muted})
 }

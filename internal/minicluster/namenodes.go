@@ -172,8 +172,8 @@ func (m *nameNode) chooseHTTPSPort(policy node.Policy) string {
 	return "0"
 }
 
-func (c *Cluster) nameNodeConfig(i int) nameserver.Config {
-	m := c.nameNodes[i]
+func (c *Cluster) nameNodeConfig(index int) nameserver.Config {
+	m := c.nameNodes[index]
 	log := m.newLogger(c.log)
 	if len(c.nameNodes) > 1 {
 		log = log.With("namenode", m.id)
@@ -182,7 +182,7 @@ func (c *Cluster) nameNodeConfig(i int) nameserver.Config {
 	defer m.mu.Unlock()
 	cfg := nameserver.Config{RPC: net.JoinHostPort(c.addrs.bind, m.rpcPort), HTTP: "-", Hosts: []string{c.addrs.advertised}, Profiles: c.cfg.Profiles, Listen: m.link.Listen,
 		NameNode: namenode.Config{
-			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(i)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
+			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(index)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
 			Files:    namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
 			Groups:   c.cfg.groups,
 			SafeMode: safemode.Config{Extension: -1},
@@ -218,7 +218,7 @@ func (c *Cluster) nameNodeConfig(i int) nameserver.Config {
 		c.cfg.Server(&cfg)
 	}
 	cfg.DataNodeName = c.dataNodeName
-	cfg.Inside.Settings = c.nameNodeSettings(cfg, i)
+	cfg.Inside.Settings = c.nameNodeSettings(cfg, index)
 	c.trustKMSCertificate(&cfg.NameNode.Files.KeyServer.TLS, &cfg.WebHDFS.KeyServerTLS)
 	return cfg
 }

@@ -88,22 +88,22 @@ func (h *backupSet) openClient(c *Cluster) *client.Client {
 	return cl
 }
 
-func (h *backupSet) writeFiles(c *Cluster, known map[string][]byte, name string) {
+func (h *backupSet) writeFiles(c *Cluster, contents map[string][]byte, pathPrefix string) {
 	cl := h.openClient(c)
 	defer cl.Close()
 	for i := range olderFiles {
-		p := fmt.Sprintf("%s-%d", name, i)
+		p := fmt.Sprintf("%s-%d", pathPrefix, i)
 		data := uniqueContent(p, rand.Uint64())
 		w, err := cl.Create(h.t.Context(), p, client.CreateOptions{Replication: uint16(i/2 + 1)})
 		require.NoError(h.t, err)
 		_, err = w.Write(data)
 		require.NoError(h.t, err)
 		require.NoError(h.t, w.Close())
-		known[p] = data
+		contents[p] = data
 	}
 }
 
-func (h *backupSet) appendToFile(c *Cluster, known map[string][]byte, p string) {
+func (h *backupSet) appendToFile(c *Cluster, contents map[string][]byte, p string) {
 	cl := h.openClient(c)
 	defer cl.Close()
 	w, err := cl.Append(h.t.Context(), p, client.AppendOptions{})
@@ -112,16 +112,16 @@ func (h *backupSet) appendToFile(c *Cluster, known map[string][]byte, p string) 
 	_, err = w.Write(more)
 	require.NoError(h.t, err)
 	require.NoError(h.t, w.Close())
-	known[p] = append(bytes.Clone(known[p]), more...)
+	contents[p] = append(bytes.Clone(contents[p]), more...)
 }
 
-func (h *backupSet) removeFile(c *Cluster, known map[string][]byte, p string) {
+func (h *backupSet) removeFile(c *Cluster, contents map[string][]byte, p string) {
 	cl := h.openClient(c)
 	defer cl.Close()
 	ok, err := cl.Delete(h.t.Context(), p, false)
 	require.NoError(h.t, err)
 	require.True(h.t, ok)
-	delete(known, p)
+	delete(contents, p)
 }
 
 // TestRestoreFromMismatchedBackups starts clusters from name directories and DataNode volumes of
@@ -169,12 +169,12 @@ type restoreResult struct {
 // restoreClusterAndVerifyFiles starts each node from the given backup version, the NameNode's
 // first. It reads the old files, writes new files, reads again and checks which replicas remain on
 // disk.
-func (h *backupSet) restoreClusterAndVerifyFiles(t *testing.T, pick [olderNodes + 1]int) (out restoreResult) {
+func (h *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [olderNodes + 1]int) (out restoreResult) {
 	dir := t.TempDir()
 	nameNodeIsOlder := false
 	for i, part := range []string{"name", "data1", "data2", "data3"} {
-		require.NoError(t, os.CopyFS(filepath.Join(dir, part), os.DirFS(filepath.Join(h.backupDir, fmt.Sprint(pick[i]), part))))
-		nameNodeIsOlder = nameNodeIsOlder || pick[i] > pick[0]
+		require.NoError(t, os.CopyFS(filepath.Join(dir, part), os.DirFS(filepath.Join(h.backupDir, fmt.Sprint(versions[i]), part))))
+		nameNodeIsOlder = nameNodeIsOlder || versions[i] > versions[0]
 	}
 	before := listReplicas(t, dir)
 	h = &backupSet{t: t, backupDir: h.backupDir, written: h.written}
@@ -182,7 +182,7 @@ func (h *backupSet) restoreClusterAndVerifyFiles(t *testing.T, pick [olderNodes 
 	defer func() { require.NoError(t, c.Close()) }()
 	out.heldInSafeMode = leaveSafeMode(t, c)
 	require.Equal(t, nameNodeIsOlder, out.heldInSafeMode, "only an outdated NameNode waits for the operator")
-	known := h.written[pick[0]]
+	known := h.written[versions[0]]
 	ours := map[string][]byte{}
 	for round := range 2 {
 		h.writeFiles(c, ours, fmt.Sprintf("/new%d", round))
@@ -195,13 +195,13 @@ func (h *backupSet) restoreClusterAndVerifyFiles(t *testing.T, pick [olderNodes 
 		h.readFilesFromEveryReplica(c, known, ours, &out)
 	}
 	if nameNodeIsOlder {
-		require.Subset(t, listReplicas(t, dir), h.replicasNewerThanNameNode(t, pick, before), "what only newer histories know was removed")
+		require.Subset(t, listReplicas(t, dir), h.replicasNewerThanNameNode(t, versions, before), "what only newer histories know was removed")
 	}
 	return out
 }
 
 // leaveSafeMode waits for the DataNodes and leaves safe mode, forcing the exit if necessary.
-func leaveSafeMode(t *testing.T, c *Cluster) (held bool) {
+func leaveSafeMode(t *testing.T, c *Cluster) (neededForceExit bool) {
 	nn := c.NameNode()
 	super := &dfs.Caller{User: site.User(os.LookupEnv)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -223,7 +223,7 @@ func leaveSafeMode(t *testing.T, c *Cluster) (held bool) {
 			require.True(t, on, "a plain leave is not enough")
 			_, err = nn.SetSafeMode(ctx, super, dfs.SafeModeForceExit)
 			require.NoError(t, err)
-			held = true
+			neededForceExit = true
 		}
 		if ready {
 			break
@@ -231,15 +231,15 @@ func leaveSafeMode(t *testing.T, c *Cluster) (held bool) {
 	}
 	_, err := nn.SetSafeMode(ctx, super, dfs.SafeModeForceExit) // blocks may be permanently missing
 	require.NoError(t, err)
-	return held
+	return neededForceExit
 }
 
 // verifyRestoredFiles reads each file twice and checks that no read returns wrong bytes. Files from
 // before the restore may be unreadable, but newFiles must be readable.
-func (h *backupSet) readFilesFromEveryReplica(c *Cluster, known, ours map[string][]byte, out *restoreResult) {
+func (h *backupSet) readFilesFromEveryReplica(c *Cluster, oldFiles, newFiles map[string][]byte, out *restoreResult) {
 	cl := h.openClient(c)
 	defer cl.Close()
-	for _, files := range []map[string][]byte{known, ours} {
+	for _, files := range []map[string][]byte{oldFiles, newFiles} {
 		for p, want := range files {
 			for range 2 {
 				got, err := readFile(h.t.Context(), cl, p)
@@ -254,10 +254,10 @@ func (h *backupSet) readFilesFromEveryReplica(c *Cluster, known, ours map[string
 			}
 		}
 	}
-	for p := range ours {
+	for p := range newFiles {
 		got, err := readFile(h.t.Context(), cl, p)
 		require.NoError(h.t, err, "what was just written")
-		require.Equal(h.t, ours[p], got)
+		require.Equal(h.t, newFiles[p], got)
 	}
 }
 
@@ -284,14 +284,14 @@ func listReplicas(t *testing.T, dir string) (list []string) {
 
 // replicasNewerThanNameNode returns the replicas that were written after the NameNode's backup was
 // taken.
-func (h *backupSet) replicasNewerThanNameNode(t *testing.T, pick [olderNodes + 1]int, before []string) (list []string) {
+func (h *backupSet) replicasNewerThanNameNode(t *testing.T, versions [olderNodes + 1]int, replicas []string) (list []string) {
 	issued := map[string]bool{}
-	for v := range pick[0] + 1 {
+	for v := range versions[0] + 1 {
 		for _, r := range listReplicas(t, filepath.Join(h.backupDir, fmt.Sprint(v))) {
 			issued[filepath.Base(r)] = true
 		}
 	}
-	for _, r := range before {
+	for _, r := range replicas {
 		if !issued[filepath.Base(r)] {
 			list = append(list, r)
 		}

@@ -103,15 +103,15 @@ func (n *NameNode) SetACL(ctx context.Context, c *dfs.Caller, path string, spec 
 }
 
 // keepBaseACLEntries returns only the access entries for owner, group and others.
-func keepBaseACLEntries(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
-	return slices.DeleteFunc(have, func(e dfs.ACLEntry) bool {
+func keepBaseACLEntries(entries []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+	return slices.DeleteFunc(entries, func(e dfs.ACLEntry) bool {
 		return e.Scope == dfs.ACLDefault || e.Name != "" || e.Type == dfs.ACLMask
 	}), nil
 }
 
 // changeACL replaces the ACL of path with the result of the edit function. To avoid lost updates,
 // the change applies only if the inode is unchanged since its ACL was read.
-func (n *NameNode) changeACL(ctx context.Context, c *dfs.Caller, cmd, path string, edit func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)) error {
+func (n *NameNode) changeACL(ctx context.Context, c *dfs.Caller, auditCmd, path string, edit func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)) error {
 	if err := n.checkACLsEnabled(); err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (n *NameNode) changeACL(ctx context.Context, c *dfs.Caller, cmd, path strin
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, aclSafeModeActions[cmd], path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, aclSafeModeActions[auditCmd], path, func(r *request) (op.Op, any, error) {
 		ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{Owner: true})
 		if err != nil {
 			return nil, nil, err
@@ -138,7 +138,7 @@ func (n *NameNode) changeACL(ctx context.Context, c *dfs.Caller, cmd, path strin
 		o.Mode, o.Entries = permission.SplitModeFromACL(ino.Mode, full)
 		return o, nil, nil
 	})
-	r.auditWithStatus(err, cmd, path)
+	r.auditWithStatus(err, auditCmd, path)
 	return err
 }
 

@@ -144,7 +144,7 @@ func (n *NameNode) BlockDeletionStart() time.Time {
 
 // OpenFiles returns one page of the open files under path, in inode order, starting after the given
 // inode. If blockingOnly is set, it returns only files that delay a DataNode's decommissioning.
-func (n *NameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, blocking bool) (files []dfs.OpenFile, more bool, err error) {
+func (n *NameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, blockingOnly bool) (files []dfs.OpenFile, more bool, err error) {
 	r, err := n.beginSuperuserRequest(c, "listOpenFiles")
 	if err != nil {
 		return nil, false, err
@@ -153,7 +153,7 @@ func (n *NameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, bloc
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	var only map[dfs.InodeID]bool
-	if blocking {
+	if blockingOnly {
 		only = n.findFilesDelayingDecommissionLocked()
 	}
 	for {
@@ -161,7 +161,7 @@ func (n *NameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, bloc
 		for _, o := range page {
 			after = o.ID
 			p, ok := n.ns.Path(o.ID)
-			if !ok || blocking && !only[o.ID] || !isPathWithin(p, path) {
+			if !ok || blockingOnly && !only[o.ID] || !isPathWithin(p, path) {
 				continue
 			}
 			if len(files) == openFilesPage {

@@ -86,12 +86,12 @@ func (s *balancerScan) scanBlockRange(ctx context.Context, from, to uint64) erro
 	return nil
 }
 
-func (s *balancerScan) scanBlockBatch(page *[]dfs.BlockWithLocations, q *blockmanager.MovableBlocksQuery, from uint64, ids int) (next uint64, err error) {
+func (s *balancerScan) scanBlockBatch(buf *[]dfs.BlockWithLocations, q *blockmanager.MovableBlocksQuery, startID uint64, numIDs int) (next uint64, err error) {
 	n := s.n
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	*page, next, err = n.blocks.AppendMovableBlocks((*page)[:0], q, from, ids)
-	for _, b := range *page {
+	*buf, next, err = n.blocks.AppendMovableBlocks((*buf)[:0], q, startID, numIDs)
+	for _, b := range *buf {
 		switch {
 		case s.size >= s.req.Size || len(s.found) >= maxBalancerBlocks:
 		case s.req.Interval > 0 && s.isFileRecentlyUsedLocked(b.ID):

@@ -50,13 +50,13 @@ func BenchmarkFileInfo(b *testing.B) {
 }
 
 // runBenchmarkConcurrently calls fn b.N times in total, from the given number of goroutines.
-func runBenchmarkConcurrently(b *testing.B, n int, fn func(i int) error) {
+func runBenchmarkConcurrently(b *testing.B, goroutines int, fn func(i int) error) {
 	b.ReportAllocs()
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	b.ResetTimer()
 	b.StartTimer()
-	for range n {
+	for range goroutines {
 		wg.Go(func() {
 			for i := next.Add(1); i <= int64(b.N); i = next.Add(1) {
 				if err := fn(int(i)); err != nil {

@@ -61,7 +61,7 @@ func (a *heartbeatResponseCache) forgetDataNode(uuid string) {
 // unacknowledgedCommands returns the commands that the DataNode has not acknowledged. late reports
 // that a newer heartbeat has already been answered, so the DataNode will not read the response to
 // this one.
-func (l *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (lost []dfs.Command, late bool) {
+func (l *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (commands []dfs.Command, late bool) {
 	switch {
 	case l == nil || l.epoch != epoch:
 		return nil, false

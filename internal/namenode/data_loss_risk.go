@@ -28,7 +28,7 @@ const maxRiskFiles = 5
 // then by descending block count. It examines at most limit blocks, and also reports whether it saw
 // every block at risk. Blocks with replication 1 count only if their DataNode is stale, because
 // their owners accepted that risk.
-func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, all bool) {
+func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete bool) {
 	list, byNode := []DataLossRisk{}, map[string]*DataLossRisk{}
 	lost := func(addr string, blocks ...dfs.BlockID) {
 		for _, id := range blocks {
@@ -36,7 +36,7 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, all bool) {
 		}
 	}
 	visited := map[dfs.BlockID]bool{} // parity groups already examined, by parity block ID
-	all = true
+	complete = true
 	seen := func(id dfs.BlockID) bool {
 		v.n.nsMu.RLock()
 		defer v.n.nsMu.RUnlock()
@@ -57,11 +57,11 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, all bool) {
 			lost(at, id)
 		}
 		limit--
-		all = limit > 0
-		return all
+		complete = limit > 0
+		return complete
 	}
 	for _, lack := range []blockmanager.BlockFilter{blockmanager.FilterStaleRisk, blockmanager.FilterDegraded, blockmanager.FilterHighestPriority} {
-		if all {
+		if complete {
 			v.forEachBlockMatchingFilter(lack, 0, seen)
 		}
 	}
@@ -74,13 +74,13 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, all bool) {
 		}
 		return cmp.Or(b.Blocks-a.Blocks, cmp.Compare(a.Node, b.Node))
 	})
-	return list, all
+	return list, complete
 }
 
 // forEachNodeCriticalToParityGroupLocked examines a parity group that has already lost one block.
 // It calls visit for each DataNode that has the only replica of another block of the group, because
 // losing that node too would make the group unrecoverable.
-func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, lost func(at string, blocks ...dfs.BlockID)) {
+func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, visit func(nodeAddr string, blocks ...dfs.BlockID)) {
 	g, ok := v.n.ns.LookupParityGroup(parity)
 	if !ok {
 		return
@@ -105,11 +105,11 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 	case len(unavailable) > 1 || len(unavailable)+len(stale) == 0:
 		return // nothing to report: the parity group is healthy or already lost
 	case len(unavailable)+len(stale) > 1:
-		lost("", append(stale, unavailable...)...)
+		visit("", append(stale, unavailable...)...)
 		return
 	}
 	for at, more := range alone {
-		lost(at, slices.Concat(more, unavailable, stale)...)
+		visit(at, slices.Concat(more, unavailable, stale)...)
 	}
 }
 

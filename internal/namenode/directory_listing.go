@@ -10,21 +10,21 @@ import (
 )
 
 // Listing returns one page of directory entries after startAfter, or nil if path does not exist.
-func (n *NameNode) Listing(c *dfs.Caller, path, startAfter string, located bool) (l *dfs.Listing, err error) {
-	err = n.VisitListing(c, path, startAfter, located, func(p dfs.ListingView) { l = dfs.CopyListing(p) })
+func (n *NameNode) Listing(c *dfs.Caller, path, startAfter string, needLocations bool) (l *dfs.Listing, err error) {
+	err = n.VisitListing(c, path, startAfter, needLocations, func(p dfs.ListingView) { l = dfs.CopyListing(p) })
 	return l, err
 }
 
 // VisitListing calls its callback with one page of directory entries after startAfter, unless path
 // does not exist. Mutations are blocked while the callback runs.
-func (n *NameNode) VisitListing(c *dfs.Caller, path, startAfter string, located bool, show func(dfs.ListingView)) error {
+func (n *NameNode) VisitListing(c *dfs.Caller, path, startAfter string, needLocations bool, visit func(dfs.ListingView)) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
 	}
 	defer n.endRequest(r)
 	r.list.page.NeededSort = false
-	if err := r.visitListing(path, startAfter, located, show); err != nil {
+	if err := r.visitListing(path, startAfter, needLocations, visit); err != nil {
 		return err
 	}
 	if r.list.page.NeededSort && n.requestPool.sorted.testAndSetRecentlySorted(r.list.dir) {
@@ -35,14 +35,14 @@ func (n *NameNode) VisitListing(c *dfs.Caller, path, startAfter string, located 
 	return nil
 }
 
-func (r *request) visitListing(path, after string, located bool, show func(dfs.ListingView)) error {
+func (r *request) visitListing(path, startAfter string, needLocations bool, visit func(dfs.ListingView)) error {
 	r.n.nsMu.RLock()
 	defer r.n.nsMu.RUnlock()
-	page, err := r.listDirectoryLocked(path, after, located)
+	page, err := r.listDirectoryLocked(path, startAfter, needLocations)
 	r.addAuditEntry(err, "listStatus", path, "", nil)
 	if err == nil && page != nil {
 		r.n.listedEntries.Add(int64(page.Len()))
-		show(page)
+		visit(page)
 	}
 	return err
 }
@@ -58,7 +58,7 @@ func (s *recentlySortedDirs) testAndSetRecentlySorted(dir dfs.InodeID) bool {
 	return s[dir%64].Swap(uint64(dir)) == uint64(dir)
 }
 
-func (r *request) listDirectoryLocked(path, after string, located bool) (dfs.ListingView, error) {
+func (r *request) listDirectoryLocked(path, startAfter string, needLocations bool) (dfs.ListingView, error) {
 	if err := r.resolvePathLocked(&r.walk, path); err != nil {
 		if dfs.Is(err, dfs.NotFound) {
 			return nil, nil
@@ -74,7 +74,7 @@ func (r *request) listDirectoryLocked(path, after string, located bool) (dfs.Lis
 	}
 	if ino == nil {
 		if isReservedRoot(r.walk.Names) {
-			return r.listReservedDir(after), nil
+			return r.listReservedDir(startAfter), nil
 		}
 		if d, names := r.walk.Parent(), r.walk.Names; d != nil && d.IsDir() && names[len(names)-1] == ".snapshot" {
 			dir := r.walk.PathTo(len(names) - 1)
@@ -87,7 +87,7 @@ func (r *request) listDirectoryLocked(path, after string, located bool) (dfs.Lis
 		e := dfs.ListEntry{FileStatus: r.n.ns.Status(ino)}
 		zone.AddEncryptionInfoToStatus(r.n.ns, &e.FileStatus, isReservedRawPath(path))
 		e.ID = e.ID.WithoutSnapshot()
-		if located && ino.IsFile() {
+		if needLocations && ino.IsFile() {
 			e.Blocks = r.locateBlocksLocked(ino, 0, dfs.MaxFileLength)
 			e.Blocks.Encryption = e.Encryption
 		}
@@ -98,9 +98,9 @@ func (r *request) listDirectoryLocked(path, after string, located bool) (dfs.Lis
 	l.tree = r.n.ns
 	l.zone = zone
 	l.raw = isReservedRawPath(path)
-	r.n.ns.ReadListingPage(&l.page, ino.ID, after, r.n.cfg.Files.ListLimit)
+	r.n.ns.ReadListingPage(&l.page, ino.ID, startAfter, r.n.cfg.Files.ListLimit)
 	l.length, l.blocks = l.page.Len(), l.blocks[:0]
-	if located {
+	if needLocations {
 		return l, r.addBlockLocationsLocked(l, path)
 	}
 	return l, nil
@@ -151,7 +151,7 @@ type listingPage struct {
 // CachedResponse returns the cached response for this page, if any. Listings with block locations
 // are not cached, because locations change without an edit. Neither are listings in an encryption
 // zone, where the response depends on the path.
-func (l *listingPage) CachedResponse() (response []byte, seen bool) {
+func (l *listingPage) CachedResponse() (response []byte, hot bool) {
 	e, ok := l.page.ListingVersion()
 	if !ok || len(l.blocks) > 0 || l.zone.ID != 0 {
 		return nil, false

@@ -16,7 +16,7 @@ import (
 const zonesPageSize = 100
 
 // CreateZone makes an empty directory an encryption zone. It requires superuser privilege.
-func (n *NameNode) CreateZone(ctx context.Context, c *dfs.Caller, path, key string) (err error) {
+func (n *NameNode) CreateZone(ctx context.Context, c *dfs.Caller, path, keyName string) (err error) {
 	if n.zones == nil {
 		return dfs.Errorf(dfs.Other, "Can't create an encryption zone for %s since no key provider is available.", path)
 	}
@@ -29,7 +29,7 @@ func (n *NameNode) CreateZone(ctx context.Context, c *dfs.Caller, path, key stri
 	if err := r.requireSuperuser("createEncryptionZone"); err != nil {
 		return err
 	}
-	zone, err := n.zones.NewZone(ctx, key)
+	zone, err := n.zones.NewZone(ctx, keyName)
 	if err != nil {
 		return err
 	}
@@ -73,21 +73,21 @@ func (n *NameNode) ZoneForPath(c *dfs.Caller, cmd, path string) (zone *dfs.Encry
 
 // forEachZone calls its callback for each encryption zone after the given inode ID, until a page is
 // full. It requires superuser privilege.
-func (n *NameNode) forEachZone(c *dfs.Caller, cmd string, after dfs.InodeID, add func(zones.ResolvedZone, *namespace.ResolvedPath) (taken int)) (more bool, err error) {
-	err = n.runReadOperation(c, cmd, "", func(r *request) error {
+func (n *NameNode) forEachZone(c *dfs.Caller, auditCmd string, after dfs.InodeID, addToPage func(zones.ResolvedZone, *namespace.ResolvedPath) (pageLen int)) (more bool, err error) {
+	err = n.runReadOperation(c, auditCmd, "", func(r *request) error {
 		some := n.zones != nil // with no KMS and no zones, any user gets an empty list
 		n.ns.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
 			some = true
 			return false
 		})
-		if err := r.requireSuperuser(cmd); some && err != nil {
+		if err := r.requireSuperuser(auditCmd); some && err != nil {
 			return err
 		}
 		taken := 0
 		zones.ForEachZone(n.ns, after, func(f zones.ResolvedZone, w *namespace.ResolvedPath) bool {
 			more = taken == zonesPageSize
 			if !more {
-				taken = add(f, w)
+				taken = addToPage(f, w)
 			}
 			return !more
 		})
@@ -120,14 +120,14 @@ func (n *NameNode) ListReencryptionStatus(c *dfs.Caller, after dfs.InodeID) (lis
 }
 
 // EncryptionZoneStats returns the number of encryption zones and of failed KMS requests.
-func (n *NameNode) EncryptionZoneStats() (count, failures int64) {
+func (n *NameNode) EncryptionZoneStats() (numZones, kmsFailures int64) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	zones.ForEachZone(n.ns, 0, func(zones.ResolvedZone, *namespace.ResolvedPath) bool {
-		count++
+		numZones++
 		return true
 	})
-	return count, n.zones.KMSFailureCount()
+	return numZones, n.zones.KMSFailureCount()
 }
 
 // Reencrypt starts or cancels the re-encryption of a zone's file keys with the latest version of
@@ -181,7 +181,7 @@ func (r *request) prepareReencryptLocked(path string, cancel bool) (op.Op, any, 
 // runMutationWithKMSLookup runs a mutation that might need a value from the KMS, which must not be
 // called under the namespace lock. If the mutation returns a missingKeyError, the value is fetched
 // without the lock and the mutation runs again.
-func (r *request) runMutationWithKMSLookup(ctx context.Context, get func(context.Context, string) (string, error), mutation func() (any, error)) (any, error) {
+func (r *request) runMutationWithKMSLookup(ctx context.Context, fetchFromKMS func(context.Context, string) (string, error), mutation func() (any, error)) (any, error) {
 	for r.key = (kmsResult{}); ; {
 		result, err := mutation()
 		missing, ok := errors.AsType[missingKeyError](err)
@@ -189,7 +189,7 @@ func (r *request) runMutationWithKMSLookup(ctx context.Context, get func(context
 			return result, err
 		}
 		r.key.name = string(missing)
-		if r.key.value, err = get(ctx, r.key.name); err != nil {
+		if r.key.value, err = fetchFromKMS(ctx, r.key.name); err != nil {
 			return nil, err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // setInodeAttributes changes the attributes of path that the fill callback sets. The path must
 // exist unless access.Optional is set. It returns the changed inode's ID, or 0 if nothing changed.
-func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, cmd, what, path string, p permission.RequiredAccess,
+func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, auditCmd, action, path string, access permission.RequiredAccess,
 	fill func(r *request, ino *namespace.Inode, o *op.SetAttr) error) (dfs.InodeID, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -21,13 +21,13 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, cmd, w
 	}
 	defer n.endRequest(r)
 	var changed dfs.InodeID
-	_, err = n.mutateNamespace(ctx, r, what, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, action, path, func(r *request) (op.Op, any, error) {
 		changed = 0
-		if err := r.resolveAndCheckAccessLocked(path, p); err != nil {
+		if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 			return nil, nil, err
 		}
 		ino := r.walk.Last()
-		if ino == nil && p.Optional {
+		if ino == nil && access.Optional {
 			return nil, nil, nil
 		}
 		if ino == nil {
@@ -50,7 +50,7 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, cmd, w
 		}
 		return o, nil, nil
 	})
-	r.auditWithStatus(err, cmd, path)
+	r.auditWithStatus(err, auditCmd, path)
 	return changed, err
 }
 

@@ -342,7 +342,7 @@ func (n *NameNode) StoragePolicy(c *dfs.Caller, path string) (p dfs.Policy, err 
 
 // withInodeUnderReadLock resolves path, which must exist, checks the caller's access and calls fn
 // with the inode under the namespace read lock.
-func (n *NameNode) withInodeUnderReadLock(c *dfs.Caller, cmd, path string, p permission.RequiredAccess, fn func(r *request, ino *namespace.Inode) error) error {
+func (n *NameNode) withInodeUnderReadLock(c *dfs.Caller, auditCmd, path string, p permission.RequiredAccess, fn func(r *request, ino *namespace.Inode) error) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -358,7 +358,7 @@ func (n *NameNode) withInodeUnderReadLock(c *dfs.Caller, cmd, path string, p per
 			err = fileNotFoundError(path)
 		}
 	}
-	r.addAuditEntry(err, cmd, path, "", nil)
+	r.addAuditEntry(err, auditCmd, path, "", nil)
 	return err
 }
 

@@ -376,8 +376,8 @@ func (r *request) leaseConflictErrorLocked(f *namespace.Inode, path, op, holder 
 	return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because this file lease is currently owned by "+open.Holder+" on "+open.Machine)
 }
 
-func newLeaseConflictError(kind dfs.Kind, op, path, holder, machine, reason string) error {
-	return &dfs.Error{Kind: kind, Path: path, Msg: "Failed to " + op + " " + path + " for " + holder + " on " + machine + " " + reason}
+func newLeaseConflictError(kind dfs.Kind, op, path, holder, clientMachine, reason string) error {
+	return &dfs.Error{Kind: kind, Path: path, Msg: "Failed to " + op + " " + path + " for " + holder + " on " + clientMachine + " " + reason}
 }
 
 // Complete closes a file and reports whether it did. The last blocks must have reached minimum

@@ -22,7 +22,7 @@ func Format(fs vfs.FS, dirs []string, clusterID string, force bool) (dfs.Cluster
 
 // FormatWithCallback is like Format, but also takes edits directories and calls beforeCommit just
 // before the final step. A format interrupted earlier can be repeated without force.
-func FormatWithCallback(fs vfs.FS, dirs, edits []string, clusterID string, force bool, beforeCommit func(dfs.ClusterInfo)) (dfs.ClusterInfo, error) {
+func FormatWithCallback(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, force bool, beforeCommit func(dfs.ClusterInfo)) (dfs.ClusterInfo, error) {
 	cluster := NewClusterIdentity(clusterID, time.Now())
 	if strings.ContainsAny(clusterID, " \t/\\=") {
 		return cluster, fmt.Errorf("namenode: cluster id %q contains a space, slash, backslash or equals sign", clusterID)
@@ -30,7 +30,7 @@ func FormatWithCallback(fs vfs.FS, dirs, edits []string, clusterID string, force
 	// Store the root directory's timestamps in the fsimage, so that every start sees the same ones.
 	// The root's owner is set at the first start.
 	root := namespace.New(namespace.Options{Mode: 0o755, Time: time.Now().UnixMilli()})
-	return cluster, journal.FormatWithCallback(fs, dirs, edits, cluster, &privateCheckpointView{root.NewCheckpointView(), root}, force, func() { beforeCommit(cluster) })
+	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, &privateCheckpointView{root.NewCheckpointView(), root}, force, func() { beforeCommit(cluster) })
 }
 
 // privateCheckpointView is a checkpoint view of an unshared namespace, so it needs no locking.

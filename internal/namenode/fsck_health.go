@@ -28,10 +28,10 @@ const (
 
 // visitTreeHealth calls fn with the health of every inode at and below root, parents first, in name
 // order. As in HDFS, the user must be allowed to list the directories and read the files.
-func (v *healthView) visitTreeHealth(ctx context.Context, who *permission.Checker, path string, root *namespace.Inode, fn func(*dfs.FileHealth) error) error {
+func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Checker, path string, root *namespace.Inode, fn func(*dfs.FileHealth) error) error {
 	enter := func(p string, dir *namespace.Inode) error {
-		if want := dfs.Read | dfs.Execute; !who.HasAccess(want, dir) {
-			return who.PermissionDeniedError(want, p, dir)
+		if want := dfs.Read | dfs.Execute; !checker.HasAccess(want, dir) {
+			return checker.PermissionDeniedError(want, p, dir)
 		}
 		return nil
 	}
@@ -46,7 +46,7 @@ func (v *healthView) visitTreeHealth(ctx context.Context, who *permission.Checke
 			if ctx.Err() != nil {
 				return &dfs.Error{Op: "fsck", Kind: dfs.Canceled, Err: ctx.Err()}
 			}
-			if err := v.visitInodeHealth(who, &found[i], fn); err != nil {
+			if err := v.visitInodeHealth(checker, &found[i], fn); err != nil {
 				return err
 			}
 		}
@@ -58,11 +58,11 @@ func (v *healthView) visitTreeHealth(ctx context.Context, who *permission.Checke
 
 // visitInodeHealth calls fn with the health of one inode, including a file's blocks. It skips an
 // inode that has been deleted meanwhile.
-func (v *healthView) visitInodeHealth(who *permission.Checker, at *visitedInode, fn func(*dfs.FileHealth) error) error {
-	f := &dfs.FileHealth{Path: at.Path}
+func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *visitedInode, fn func(*dfs.FileHealth) error) error {
+	f := &dfs.FileHealth{Path: entry.Path}
 	for offset, more := int64(0), true; more; {
 		v.n.nsMu.RLock()
-		ino, ok := v.n.ns.Inode(at.Inode.ID)
+		ino, ok := v.n.ns.Inode(entry.Inode.ID)
 		if !ok {
 			v.n.nsMu.RUnlock()
 			return nil
@@ -71,9 +71,9 @@ func (v *healthView) visitInodeHealth(who *permission.Checker, at *visitedInode,
 			f.FileStatus, f.Open = v.n.ns.Status(&ino), ino.UnderConstruction
 			f.StoragePolicy = v.n.ns.EffectiveStoragePolicy(ino.ID)
 		}
-		if ino.IsFile() && !who.HasAccess(dfs.Read, &ino) {
+		if ino.IsFile() && !checker.HasAccess(dfs.Read, &ino) {
 			v.n.nsMu.RUnlock()
-			return who.PermissionDeniedError(dfs.Read, at.Path, &ino)
+			return checker.PermissionDeniedError(dfs.Read, entry.Path, &ino)
 		}
 		offset, more = v.appendBlockHealthLocked(f, &ino, offset)
 		v.n.nsMu.RUnlock()
@@ -162,8 +162,8 @@ func (v *healthView) describeRackMisreplication(h *dfs.BlockHealth) string {
 }
 
 // formatTooFewRacksMessage returns HDFS's message that a block should be on more racks.
-func formatTooFewRacksMessage(more, all int) string {
-	return fmt.Sprintf("Block should be additionally replicated on %d more rack(s). Total number of racks in the cluster: %d", more, all)
+func formatTooFewRacksMessage(missingRacks, totalRacks int) string {
+	return fmt.Sprintf("Block should be additionally replicated on %d more rack(s). Total number of racks in the cluster: %d", missingRacks, totalRacks)
 }
 
 // parityGroupHealthLocked returns the health of a block's parity group. It marks block as misplaced
@@ -319,14 +319,14 @@ func (v *healthView) describeBlockGroupMisreplication(h *dfs.BlockHealth) string
 
 // forEachNodeCriticalToBlockGroup visits each DataNode whose loss would make a block group
 // unrecoverable.
-func forEachNodeCriticalToBlockGroup(h *dfs.BlockHealth, lost func(at string, blocks ...dfs.BlockID)) {
+func forEachNodeCriticalToBlockGroup(h *dfs.BlockHealth, visit func(nodeAddr string, blocks ...dfs.BlockID)) {
 	switch {
 	case h.IsLost():
 	case h.ReadableInternalBlocks(true) < h.EC.RequiredBlocks(h.Length):
-		lost("", h.ID)
+		visit("", h.ID)
 	default:
 		for _, at := range h.CriticalNodes() {
-			lost(at, h.ID)
+			visit(at, h.ID)
 		}
 	}
 }

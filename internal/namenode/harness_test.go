@@ -61,7 +61,7 @@ var ctx = context.Background()
 var groupsForTests = usergroups.StaticGroups{Table: map[string][]string{"alice": {"staff"}, "bob": {"staff", "dev"}, "carol": {"supergroup"}, "root": {"root"}, "eve": {}}}
 
 // newTestCluster formats and starts a NameNode with the given number of fake DataNodes.
-func newTestCluster(t testing.TB, datanodes int, change ...func(*Config)) *testCluster {
+func newTestCluster(t testing.TB, datanodes int, configure ...func(*Config)) *testCluster {
 	t.Helper()
 	r := &testCluster{t: t, fs: vfs.NewMem(), nodeCapacity: 1 << 40, cfg: Config{
 		NameDirs: []string{"/name"}, Superuser: "root", Groups: groupsForTests,
@@ -70,7 +70,7 @@ func newTestCluster(t testing.TB, datanodes int, change ...func(*Config)) *testC
 		Durable:  DurableConfig{FillChunk: -1},
 	}}
 	r.cfg.FS = r.fs
-	for _, c := range change {
+	for _, c := range configure {
 		c(&r.cfg)
 	}
 	_, err := Format(r.cfg.FS, r.cfg.NameDirs, "", false)
@@ -206,9 +206,9 @@ func asUser(user string) *dfs.Caller {
 
 // asUserWithCallID returns a caller with a call ID, so that the retry cache recognizes a repeated
 // call.
-func asUserWithCallID(user string, id int32) *dfs.Caller {
+func asUserWithCallID(user string, callID int32) *dfs.Caller {
 	c := asUser(user)
-	c.ID = dfs.CallID{Client: [16]byte{1, 2, 3}, Call: id}
+	c.ID = dfs.CallID{Client: [16]byte{1, 2, 3}, Call: callID}
 	return c
 }
 

@@ -213,9 +213,9 @@ func (h *HostLists) adminState(d dfs.DatanodeID, now time.Time) dfs.AdminState {
 
 // findHostWithExpiredMaintenance returns a host whose maintenance expired in (lastCheck, now], or
 // "" if none did.
-func (h *HostLists) findHostWithExpiredMaintenance(last, now time.Time) (host string, at time.Time) {
+func (h *HostLists) findHostWithExpiredMaintenance(lastCheck, now time.Time) (host string, expiredAt time.Time) {
 	for host, until := range h.maintenance {
-		if !until.IsZero() && until.After(last) && !until.After(now) {
+		if !until.IsZero() && until.After(lastCheck) && !until.After(now) {
 			return host, until
 		}
 	}
@@ -276,8 +276,8 @@ func (n *NameNode) refreshAdminStates(now time.Time) {
 }
 
 // endExpiredMaintenance puts DataNodes back in service once their maintenance period has ended.
-func (n *NameNode) endExpiredMaintenance(last, now time.Time) {
-	if host, at := n.hosts.Load().findHostWithExpiredMaintenance(n.wallTime(last), n.wallTime(now)); host != "" {
+func (n *NameNode) endExpiredMaintenance(lastCheck, now time.Time) {
+	if host, at := n.hosts.Load().findHostWithExpiredMaintenance(n.wallTime(lastCheck), n.wallTime(now)); host != "" {
 		n.log.Info("maintenance has expired", "host", host, "at", at)
 		n.refreshAdminStates(now)
 	}

@@ -110,8 +110,8 @@ func (r *raidTestCluster) addSmallDataNodes(nodes int) {
 	}
 }
 
-func (r *raidTestCluster) killDataNodesStartingAt(i int) {
-	for _, d := range r.nodes[i:] {
+func (r *raidTestCluster) killDataNodesStartingAt(firstIndex int) {
+	for _, d := range r.nodes[firstIndex:] {
 		r.killDataNode(d.id.UUID)
 	}
 }

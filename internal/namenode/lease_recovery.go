@@ -106,22 +106,22 @@ func (n *NameNode) releaseLease(ctx context.Context, file dfs.InodeID) (closed b
 
 // executeLeaseRelease closes the file or starts its recovery, as planned, and reports whether the
 // file is closed.
-func (n *NameNode) executeLeaseRelease(ctx context.Context, file dfs.InodeID, v leaseReleasePlan) (closed bool, err error) {
-	if v.op != nil {
-		_, err := n.Propose(ctx, v.op)
-		if _, isClose := v.op.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
+func (n *NameNode) executeLeaseRelease(ctx context.Context, file dfs.InodeID, plan leaseReleasePlan) (closed bool, err error) {
+	if plan.op != nil {
+		_, err := n.Propose(ctx, plan.op)
+		if _, isClose := plan.op.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
 			return n.releaseLease(ctx, file) // the writer has opened a block since, so plan again
 		}
 		if err != nil {
 			return false, err
 		}
-		n.active.recoveries.Remove(v.last.ID)
+		n.active.recoveries.Remove(plan.last.ID)
 		return true, nil
 	}
-	if v.last.ID == 0 {
+	if plan.last.ID == 0 {
 		return false, nil // a recovery is in progress or postponed
 	}
-	return false, n.startLeaseRecovery(ctx, file, v)
+	return false, n.startLeaseRecovery(ctx, file, plan)
 }
 
 // releaseDeletedFileLeases releases the leases of files that were deleted while open but remain in
@@ -265,11 +265,11 @@ func (n *NameNode) closeFileWithLostBlockLocked(b op.BlockInfo, now time.Time) o
 
 // persistReportedVolumeID saves the ID of a DataNode volume that has sent a block report. After a
 // NameNode restart, lease recovery waits for the saved volumes to report again.
-func (n *NameNode) persistReportedVolumeID(storage string) {
+func (n *NameNode) persistReportedVolumeID(storageID string) {
 	n.nsMu.RLock()
 	noOpenFiles := len(n.ns.ListOpenFiles(0, 1)) == 0
 	n.nsMu.RUnlock()
-	if err := n.volumes.Add(storage, noOpenFiles); err != nil {
+	if err := n.volumes.Add(storageID, noOpenFiles); err != nil {
 		n.log.Warn("cannot save the list of DataNode volumes", "err", err)
 	}
 }
@@ -312,7 +312,7 @@ func (n *NameNode) hasOpenBlockWithDeadPipeline() bool {
 //
 // If the NameNode crashes after these edits, recoveryHolder still has the lease, so checkLeases
 // restarts the recovery.
-func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, v leaseReleasePlan) error {
+func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, plan leaseReleasePlan) error {
 	head := op.Head{Time: n.NowMillis()}
 	result, err := n.Propose(ctx, &op.NextStamp{Head: head})
 	if err != nil {
@@ -322,8 +322,8 @@ func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, v l
 	if !ok {
 		return unexpectedResultError("nextStamp")
 	}
-	if v.holder != recoveryHolder {
-		o := &op.ReassignLease{Head: head, File: file, OldHolder: v.holder, Holder: recoveryHolder}
+	if plan.holder != recoveryHolder {
+		o := &op.ReassignLease{Head: head, File: file, OldHolder: plan.holder, Holder: recoveryHolder}
 		if _, err := n.Propose(ctx, o); err != nil {
 			return err
 		}
@@ -333,15 +333,15 @@ func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, v l
 	n.nsMu.RLock()
 	last, _ := n.ns.LastBlock(file)
 	n.nsMu.RUnlock()
-	if last.Block != v.last.Block || last.State != v.last.State {
+	if last.Block != plan.last.Block || last.State != plan.last.State {
 		return nil
 	}
 	newLength := int64(-1)
-	if v.newLen >= 0 {
-		newLength = v.newLen - v.last.Offset
+	if plan.newLen >= 0 {
+		newLength = plan.newLen - plan.last.Offset
 	}
-	n.log.Info("recovering the last block of a file whose lease has expired", "inode", file, "block", v.last.Block.String(), "gen_stamp", recoveryID, "holder", v.holder)
-	n.scheduleBlockRecovery(v.last.Block, recoveryID, newLength)
+	n.log.Info("recovering the last block of a file whose lease has expired", "inode", file, "block", plan.last.Block.String(), "gen_stamp", recoveryID, "holder", plan.holder)
+	n.scheduleBlockRecovery(plan.last.Block, recoveryID, newLength)
 	return nil
 }
 

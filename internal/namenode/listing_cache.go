@@ -41,33 +41,33 @@ type cachedPage struct {
 // get returns the cached response for a listing page, or nil if there is none for the directory's
 // current version. seen reports whether the page was listed recently, which makes its response
 // worth caching.
-func (a *listingCache) get(e namespace.ListingVersion) (response []byte, seen bool) {
-	if k := a[e.Dir%listingCacheSlots].Load(); k.matchesVersion(e) {
+func (a *listingCache) get(version namespace.ListingVersion) (response []byte, seen bool) {
+	if k := a[version.Dir%listingCacheSlots].Load(); k.matchesVersion(version) {
 		for i := range k.pages {
-			if k.pages[i].after == e.After {
+			if k.pages[i].after == version.After {
 				return k.pages[i].response, true
 			}
 		}
 	}
-	a.put(e, nil)
+	a.put(version, nil)
 	return nil, false
 }
 
 // matchesVersion reports whether the cached pages belong to the given directory version.
-func (k *cachedDir) matchesVersion(e namespace.ListingVersion) bool {
-	e.After = ""
-	return k != nil && k.version == e
+func (k *cachedDir) matchesVersion(version namespace.ListingVersion) bool {
+	version.After = ""
+	return k != nil && k.version == version
 }
 
 // put caches a response, taking ownership of the slice.
-func (a *listingCache) put(e namespace.ListingVersion, response []byte) {
-	slot := &a[e.Dir%listingCacheSlots]
+func (a *listingCache) put(version namespace.ListingVersion, response []byte) {
+	slot := &a[version.Dir%listingCacheSlots]
 	old := slot.Load()
-	k := &cachedDir{version: e, size: len(response), pages: []cachedPage{{strings.Clone(e.After), response}}}
+	k := &cachedDir{version: version, size: len(response), pages: []cachedPage{{strings.Clone(version.After), response}}}
 	k.version.After = ""
-	if old.matchesVersion(e) {
+	if old.matchesVersion(version) {
 		for _, x := range old.pages {
-			if x.after != e.After {
+			if x.after != version.After {
 				k.pages, k.size = append(k.pages, x), k.size+len(x.response)
 			}
 		}

@@ -19,7 +19,7 @@ type MetaSaveReport struct {
 
 // MetaSaveReport returns the metaSave data, listing at most the given number of missing blocks. It
 // requires superuser privilege.
-func (n *NameNode) MetaSaveReport(c *dfs.Caller, missing int) (*MetaSaveReport, error) {
+func (n *NameNode) MetaSaveReport(c *dfs.Caller, maxMissingBlocks int) (*MetaSaveReport, error) {
 	r, err := n.beginSuperuserRequest(c, "metaSave")
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (n *NameNode) MetaSaveReport(c *dfs.Caller, missing int) (*MetaSaveReport, 
 	defer n.nsMu.RUnlock()
 	w := &MetaSaveReport{Counts: n.ns.Counts(), Blocks: n.blocks.Stats(r.now), Nodes: n.blocks.Nodes(dfs.ReportAll),
 		Live: len(n.blocks.Nodes(dfs.ReportLive)), Dead: len(n.blocks.Nodes(dfs.ReportDead))}
-	w.Missing = n.health.missingBlocksLocked(missing)
+	w.Missing = n.health.missingBlocksLocked(maxMissingBlocks)
 	r.addAuditEntry(nil, "metaSave", "", "", nil)
 	return w, nil
 }

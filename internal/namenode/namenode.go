@@ -174,8 +174,8 @@ func (n *NameNode) ForEachSetting(prefix string, fn func(key, value string) bool
 
 // SetClusterSetting logs and applies a cluster setting. It fails on a standby and in safe mode,
 // where the error names operation.
-func (n *NameNode) SetClusterSetting(ctx context.Context, what, key, value string) error {
-	err := cmp.Or(n.CheckActive(), n.safeMode.RejectIfInSafeMode(what, "", time.Now()))
+func (n *NameNode) SetClusterSetting(ctx context.Context, operation, key, value string) error {
+	err := cmp.Or(n.CheckActive(), n.safeMode.RejectIfInSafeMode(operation, "", time.Now()))
 	if err == nil {
 		_, err = n.Propose(ctx, &op.Cluster{Head: op.Head{Time: n.NowMillis()}, Key: key, Value: value})
 	}

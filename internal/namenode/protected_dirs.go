@@ -51,13 +51,13 @@ func (r *request) isNonEmptyDirLocked(path string) bool {
 
 // checkStoragePolicyAccess returns an error if storage policies are disabled, or are restricted to
 // superusers and the caller is not one.
-func (n *NameNode) checkStoragePolicyAccess(c *dfs.Caller, cmd, what string) error {
+func (n *NameNode) checkStoragePolicyAccess(c *dfs.Caller, rpcName, action string) error {
 	g := &n.cfg.Files.Guards
 	if g.PoliciesOff {
-		return &dfs.Error{Kind: dfs.Other, Msg: "Failed to " + what + " since dfs.storage.policy.enabled is set to false."}
+		return &dfs.Error{Kind: dfs.Other, Msg: "Failed to " + action + " since dfs.storage.policy.enabled is set to false."}
 	}
 	if g.PoliciesBySuperuser {
-		return n.CheckSuperuser(c, cmd)
+		return n.CheckSuperuser(c, rpcName)
 	}
 	return nil
 }

@@ -152,15 +152,15 @@ func (r *raidTestCluster) simulateOneSecond() {
 }
 
 // simulateUntil runs the cluster until done returns true, for at most five virtual minutes.
-func (r *raidTestCluster) simulateUntil(what string, ok func() bool) {
+func (r *raidTestCluster) simulateUntil(description string, done func() bool) {
 	r.t.Helper()
 	for range 300 {
-		if ok() {
+		if done() {
 			return
 		}
 		r.simulateOneSecond()
 	}
-	r.t.Fatalf("never: %s\n%+v\n%s", what, r.BlockStats().Parity, r.describeReplicasAndGroups())
+	r.t.Fatalf("never: %s\n%+v\n%s", description, r.BlockStats().Parity, r.describeReplicasAndGroups())
 }
 
 func (r *raidTestCluster) simulateSeconds(n int) {
@@ -400,7 +400,7 @@ const maxUngroupedBlocks = 2
 
 // areBlocksInParityGroups reports whether all but maxUngroupedBlocks of the blocks are in parity
 // groups, with no excess replicas: one replica per grouped or parity block, two per other block.
-func (r *raidTestCluster) areBlocksInParityGroups(files ...[]dfs.Block) bool {
+func (r *raidTestCluster) areBlocksInParityGroups(blocksPerFile ...[]dfs.Block) bool {
 	want := map[dfs.BlockID]bool{}
 	ungrouped := 0
 	for _, g := range r.committedParityGroups() {
@@ -409,7 +409,7 @@ func (r *raidTestCluster) areBlocksInParityGroups(files ...[]dfs.Block) bool {
 			want[m.Block.ID] = true
 		}
 	}
-	for _, f := range files {
+	for _, f := range blocksPerFile {
 		for _, b := range f {
 			if r.parityGroupID(b) == 0 {
 				ungrouped++

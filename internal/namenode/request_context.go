@@ -87,7 +87,7 @@ func (n *NameNode) endRequest(r *request) {
 }
 
 // resolveUser looks up the caller's short user name, groups and superuser status.
-func (n *NameNode) resolveUser(user string, now time.Time, who *permission.Checker) error {
+func (n *NameNode) resolveUser(user string, now time.Time, checker *permission.Checker) error {
 	if i := strings.IndexByte(user, '@'); i >= 0 {
 		user = user[:i]
 	}
@@ -99,13 +99,13 @@ func (n *NameNode) resolveUser(user string, now time.Time, who *permission.Check
 		n.log.Warn("group lookup failed; denying any access that could depend on the user's groups",
 			"user", user, "err", err)
 	}
-	*who = permission.Checker{User: user, Groups: groups, GroupsIncomplete: err != nil, Tree: n.ns}
-	who.IsSuperuser = n.cfg.Attrs.NoPermissions || n.isSuperuser(who)
+	*checker = permission.Checker{User: user, Groups: groups, GroupsIncomplete: err != nil, Tree: n.ns}
+	checker.IsSuperuser = n.cfg.Attrs.NoPermissions || n.isSuperuser(checker)
 	return nil
 }
 
-func (n *NameNode) isSuperuser(who *permission.Checker) bool {
-	return who.User == n.cfg.Superuser || slices.Contains(who.Groups, n.cfg.Supergroup)
+func (n *NameNode) isSuperuser(checker *permission.Checker) bool {
+	return checker.User == n.cfg.Superuser || slices.Contains(checker.Groups, n.cfg.Supergroup)
 }
 
 // requireSuperuser returns an error unless the caller is a superuser. op is HDFS's name for the
@@ -159,20 +159,20 @@ func (r *request) resolveAndCheckAccessLocked(path string, p permission.Required
 	return r.who.CheckPermission(&r.walk, p)
 }
 
-// pathPermissionsHash returns a hash of the permissions on a path's first k inodes. An edit carries
+// pathPermissionsHash returns a hash of the permissions on a path's first numInodes inodes. An edit carries
 // the hash, so that Apply can detect a concurrent permission change.
-func (r *request) pathPermissionsHash(w *namespace.ResolvedPath, k int) uint64 {
-	return r.n.ns.PathPermissionHash(&w.Inodes[k-1])
+func (r *request) pathPermissionsHash(w *namespace.ResolvedPath, numInodes int) uint64 {
+	return r.n.ns.PathPermissionHash(&w.Inodes[numInodes-1])
 }
 
 // newIdempotentOpHeader returns the header for an op that is safe to repeat.
-func (r *request) newIdempotentOpHeader(auth uint64) op.Head {
-	return op.Head{Time: r.startTimeMillis(), Auth: auth}
+func (r *request) newIdempotentOpHeader(permHash uint64) op.Head {
+	return op.Head{Time: r.startTimeMillis(), Auth: permHash}
 }
 
 // newAtMostOnceOpHeader returns the header for an op whose result is stored in the retry cache.
-func (r *request) newAtMostOnceOpHeader(auth uint64) op.Head {
-	return op.Head{Time: r.startTimeMillis(), Call: r.retryID, Auth: auth}
+func (r *request) newAtMostOnceOpHeader(permHash uint64) op.Head {
+	return op.Head{Time: r.startTimeMillis(), Call: r.retryID, Auth: permHash}
 }
 
 // clientMachine returns the caller's IP address, as recorded for a file under construction.

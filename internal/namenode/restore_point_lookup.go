@@ -57,7 +57,7 @@ func (k *restorePointManager) storeUndoRecord(txid dfs.TxID) {
 }
 
 // markUsedAndEvictExpired marks a restore point as used, and returns the expired restore points.
-func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) (old []dfs.TxID) {
+func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) (expired []dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if txid != 0 {
@@ -65,10 +65,10 @@ func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) 
 		l.list = append(l.list, requestedPoint{txid, now})
 	}
 	for len(l.list) > 0 && (len(l.list) > maxRequestedPoints || now.Sub(l.list[0].used) > requestedPointTTL) {
-		old = append(old, l.list[0].txid)
+		expired = append(expired, l.list[0].txid)
 		l.list = slices.Delete(l.list, 0, 1)
 	}
-	return old
+	return expired
 }
 
 // findOrCreateRestorePoint returns the restore point that req selects by name, time or transaction
@@ -147,7 +147,7 @@ func (k *restorePointManager) txidAtTime(p dfs.RestorePoint, ms int64) (txid dfs
 const maxPastPointAttempts = 20
 
 // createRestorePointAtTxID creates a restore point as of txid, given the preceding restore point p.
-func (k *restorePointManager) createRestorePointAtTxID(ctx context.Context, p dfs.RestorePoint, txid dfs.TxID, when int64) (dfs.RestorePoint, error) {
+func (k *restorePointManager) createRestorePointAtTxID(ctx context.Context, p dfs.RestorePoint, txid dfs.TxID, timeMillis int64) (dfs.RestorePoint, error) {
 	if p.TxID == txid && p.Auto {
 		return p, nil
 	}
@@ -165,7 +165,7 @@ func (k *restorePointManager) createRestorePointAtTxID(ctx context.Context, p df
 			}
 			continue
 		}
-		o, err := k.buildRestorePointOpFromUndoLog(p, txid, when, until, rollbacks)
+		o, err := k.buildRestorePointOpFromUndoLog(p, txid, timeMillis, until, rollbacks)
 		if err != nil {
 			return p, err
 		}
@@ -188,15 +188,15 @@ func (k *restorePointManager) createRestorePointAtTxID(ctx context.Context, p df
 
 // buildRestorePointOpFromUndoLog returns the edit that creates a restore point for the past
 // transaction txid. It derives that state from the undo records of later transactions.
-func (k *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint, txid dfs.TxID, when int64, until dfs.TxID, rollbacks []dfs.TxID) (*op.Recall, error) {
-	c, size := namespace.NewUndoCollector(txid, when, until), 0
+func (k *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint, txid dfs.TxID, timeMillis int64, nextPointTxID dfs.TxID, rollbacks []dfs.TxID) (*op.Recall, error) {
+	c, size := namespace.NewUndoCollector(txid, timeMillis, nextPointTxID), 0
 	var err error
 	first, last := k.undoLog.Read(txid+1, func(tx dfs.TxID, rec []byte) bool {
-		if tx <= until {
+		if tx <= nextPointTxID {
 			size += len(rec)
 			err = c.AddUndoRecord(rec)
 		}
-		return err == nil && tx < until && size < dfs.MaxRecord/2
+		return err == nil && tx < nextPointTxID && size < dfs.MaxRecord/2
 	})
 	for _, turn := range rollbacks {
 		if err == nil {
@@ -210,10 +210,10 @@ func (k *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint,
 	switch {
 	case err != nil:
 		return nil, err
-	case first > txid+1 || last < until && size < dfs.MaxRecord/2:
+	case first > txid+1 || last < nextPointTxID && size < dfs.MaxRecord/2:
 		return nil, historyUnavailableError(p)
 	case size >= dfs.MaxRecord/2:
-		return nil, dfs.Errorf(dfs.Other, "Too much has changed between transaction %d and the next restore point, %d. The last one before is %s.", txid, until, p.Name)
+		return nil, dfs.Errorf(dfs.Other, "Too much has changed between transaction %d and the next restore point, %d. The last one before is %s.", txid, nextPointTxID, p.Name)
 	}
 	return c.RetroactiveRestorePointOp(), nil
 }
@@ -221,12 +221,12 @@ func (k *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint,
 // resolveRestorePointNameLocked maps a time or transaction, such as @18.00, @90m or @4711, to a
 // restore point's name, and returns other names unchanged. It may release the namespace lock to
 // create the restore point, so call it before reading the namespace.
-func (k *restorePointManager) resolveRestorePointNameLocked(name string, instant time.Time, change bool) (string, error) {
+func (k *restorePointManager) resolveRestorePointNameLocked(name string, requestTime time.Time, forMutation bool) (string, error) {
 	if slices.ContainsFunc(k.n.ns.RestorePoints(), func(p dfs.RestorePoint) bool { return p.Name == name }) {
 		return name, nil
 	}
 	req := &control.RollbackRequest{}
-	now, text := k.n.wallTime(instant).In(k.n.cfg.Files.Trash.Zone), name[1:]
+	now, text := k.n.wallTime(requestTime).In(k.n.cfg.Files.Trash.Zone), name[1:]
 	when, ok := dfs.ParseTime(text, now)
 	if !ok {
 		when, ok = dfs.ParseTime(strings.ReplaceAll(text, ".", ":"), now)
@@ -237,7 +237,7 @@ func (k *restorePointManager) resolveRestorePointNameLocked(name string, instant
 		return name, nil
 	}
 	req.Time = when.UnixMilli()
-	if change {
+	if forMutation {
 		// Past states are read-only and this mutation will be rejected, so don't create a restore
 		// point.
 		return name, nil

@@ -93,12 +93,12 @@ func (k *restorePointManager) createAndExpireRestorePoints(ctx context.Context) 
 
 // isRestorePointDue reports whether a new automatic restore point is needed: the namespace has
 // changed, and enough time or transactions separate now from the last automatic restore point.
-func (k *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, now int64, step time.Duration) bool {
+func (k *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, nowMillis int64, step time.Duration) bool {
 	for _, p := range slices.Backward(points) {
 		if p.Auto {
 			k.n.nsMu.RLock()
 			defer k.n.nsMu.RUnlock()
-			return (max(now-p.Time, p.Time-now) >= step.Milliseconds() || k.n.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) && k.n.ns.HasChangedSinceRestorePoint(p.Name)
+			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || k.n.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) && k.n.ns.HasChangedSinceRestorePoint(p.Name)
 		}
 	}
 	return true
@@ -107,7 +107,7 @@ func (k *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, now i
 // expiredRestorePoints returns the automatic restore points to delete: those older than Window, and
 // those that exceed the density of one per Step. The density limit spares restore points created by
 // a rollback, because nothing else records what the rollback restored.
-func (h *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rollbacks []dfs.TxID, now int64) (names []string) {
+func (h *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rollbacks []dfs.TxID, nowMillis int64) (names []string) {
 	var last dfs.RestorePoint
 	for k, p := range points {
 		if !p.Auto {
@@ -115,7 +115,7 @@ func (h *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rol
 		}
 		// Keep the newest restore point before the window, so that the window's start stays
 		// readable.
-		next := now
+		next := nowMillis
 		for _, q := range points[k+1:] {
 			if q.Auto {
 				next = q.Time
@@ -123,8 +123,8 @@ func (h *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rol
 			}
 		}
 		switch {
-		case h.Window == 0, next < now-h.Window.Milliseconds(),
-			p.Time < now-fineGrainedRetention.Milliseconds() && last.Time != 0 && p.Time-last.Time < h.Step.Milliseconds() &&
+		case h.Window == 0, next < nowMillis-h.Window.Milliseconds(),
+			p.Time < nowMillis-fineGrainedRetention.Milliseconds() && last.Time != 0 && p.Time-last.Time < h.Step.Milliseconds() &&
 				p.TxID < last.TxID+maxTxnsBetweenPoints/2 && !slices.Contains(rollbacks, p.TxID):
 			names = append(names, p.Name)
 		default:
@@ -208,21 +208,21 @@ const historyCapacityKey = "redoubt.history.capacity"
 
 // trackPeakCapacity tracks the peak cluster capacity, on which the restore points' space limit is
 // based. The peak is lowered only after the capacity has stayed below it for longer than window.
-func (r *restorePointSpaceLimiter) trackPeakCapacity(live int64, now time.Time, window time.Duration) {
-	if live >= r.capacity || now.Sub(r.capacitySeen) > window {
-		r.capacity, r.capacitySeen = live, now
+func (r *restorePointSpaceLimiter) trackPeakCapacity(liveCapacity int64, now time.Time, window time.Duration) {
+	if liveCapacity >= r.capacity || now.Sub(r.capacitySeen) > window {
+		r.capacity, r.capacitySeen = liveCapacity, now
 	}
 }
 
 // exceedsSpaceLimit reports whether restore points retain more than percent of the capacity, or
 // more than the free space. If over 10 % of the capacity is offline, both conditions must hold,
 // because deleting a restore point is irreversible.
-func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, live *blockmanager.Stats, percent int, now time.Time) bool {
-	over, full := retainedBytes > r.capacity/100*int64(percent), retainedBytes > live.Remaining
+func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, stats *blockmanager.Stats, percent int, now time.Time) bool {
+	over, full := retainedBytes > r.capacity/100*int64(percent), retainedBytes > stats.Remaining
 	switch {
-	case live.Capacity == 0:
+	case stats.Capacity == 0:
 		return false
-	case live.Capacity < r.capacity/10*9:
+	case stats.Capacity < r.capacity/10*9:
 		return over && full
 	}
 	return over || full && now.Sub(r.lastDrop) >= time.Second // DataNodes get a second to free a dropped restore point's blocks
@@ -231,12 +231,12 @@ func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, live *
 // wouldImagesOverflowNameDir reports whether restore points make the fsimages too large for a name
 // directory. After returning true, it returns false until the existing fsimages have been purged,
 // because dropping a restore point frees no space before then.
-func (k *restorePointManager) wouldImagesOverflowNameDir(inodes int64) bool {
+func (k *restorePointManager) wouldImagesOverflowNameDir(retainedInodes int64) bool {
 	r, done := &k.limits, k.n.journal.Stats().Checkpoints
 	k.n.nsMu.RLock()
 	c := k.n.ns.Counts()
 	k.n.nsMu.RUnlock()
-	if done < r.nextDiskCheck || inodes < (c.Files+c.Directories)/8 ||
+	if done < r.nextDiskCheck || retainedInodes < (c.Files+c.Directories)/8 ||
 		!slices.ContainsFunc(k.n.cfg.NameDirs, func(dir string) bool { return !k.n.diskSpace.EnsureSpace(dir, 0, -1) }) {
 		return false
 	}

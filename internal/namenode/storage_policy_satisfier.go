@@ -137,22 +137,22 @@ func (s *policySatisfier) pendingRequests() []*satisfyRequest {
 }
 
 // restartWalkIfResubmitted restarts a resubmitted request's tree walk, and reports whether it did.
-func (s *policySatisfier) restartWalkIfResubmitted(t *satisfyRequest) bool {
+func (s *policySatisfier) restartWalkIfResubmitted(req *satisfyRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t.requestedAgain {
-		t.requestedAgain = false
-		t.walked = false
-		t.walk = nil
+	if req.requestedAgain {
+		req.requestedAgain = false
+		req.walked = false
+		req.walk = nil
 		return true
 	}
 	return false
 }
 
-func (s *policySatisfier) removeRequest(t *satisfyRequest) {
+func (s *policySatisfier) removeRequest(req *satisfyRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.requests = slices.DeleteFunc(s.requests, func(o *satisfyRequest) bool { return o == t })
+	s.requests = slices.DeleteFunc(s.requests, func(o *satisfyRequest) bool { return o == req })
 }
 
 // processPendingRequests works on the first request that can progress, finishes completed requests,
@@ -171,27 +171,27 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 }
 
 // visitNextInodes continues the walk of a request's subtree.
-func (s *policySatisfier) visitNextInodes(t *satisfyRequest) (more bool) {
+func (s *policySatisfier) visitNextInodes(req *satisfyRequest) (more bool) {
 	s.n.nsMu.RLock()
-	if t.walk == nil {
-		if ino, ok := s.n.ns.Inode(t.id); ok {
-			t.walk = newTreeWalker("", &ino)
+	if req.walk == nil {
+		if ino, ok := s.n.ns.Inode(req.id); ok {
+			req.walk = newTreeWalker("", &ino)
 		}
 	}
 	var found []visitedInode
 	var err error
-	if t.walk != nil {
-		found, err = t.walk.appendNextInodes(nil, s.n.ns, satisfyStepInodes, func(string, *namespace.Inode) error { return nil })
+	if req.walk != nil {
+		found, err = req.walk.appendNextInodes(nil, s.n.ns, satisfyStepInodes, func(string, *namespace.Inode) error { return nil })
 	}
 	s.n.nsMu.RUnlock()
 	for i := range found {
 		if found[i].Inode.IsFile() {
-			t.files++
-			s.queueFileBlocksForMoves(t.id, &found[i].Inode)
+			req.files++
+			s.queueFileBlocksForMoves(req.id, &found[i].Inode)
 		}
 	}
 	if len(found) == 0 || err != nil {
-		t.walked = true
+		req.walked = true
 		s.n.wakeParityEncoder() // the visited blocks may now be eligible for a parity group
 	}
 	return true
@@ -212,28 +212,28 @@ func (s *policySatisfier) queueFileBlocksForMoves(root dfs.InodeID, ino *namespa
 
 // finishRequest removes the satisfier xattr once a subtree is done. It excludes concurrent
 // satisfyStoragePolicy calls, which could otherwise lose their request with the xattr.
-func (s *policySatisfier) finishRequest(ctx context.Context, t *satisfyRequest, failed int64) {
+func (s *policySatisfier) finishRequest(ctx context.Context, req *satisfyRequest, failedBlocks int64) {
 	if s.gate.Acquire(ctx, gateWeight) != nil {
 		return // this NameNode is becoming a standby
 	}
 	defer s.gate.Release(gateWeight)
-	if s.restartWalkIfResubmitted(t) {
+	if s.restartWalkIfResubmitted(req) {
 		return
 	}
-	_, err := s.n.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: s.n.NowMillis()}, Target: t.id,
+	_, err := s.n.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: s.n.NowMillis()}, Target: req.id,
 		Space: dfs.XAttrSystem, Name: satisfierXAttr, Flags: op.XAttrRemove})
 	if err != nil && !dfs.Is(err, dfs.Conflict) && !dfs.Is(err, dfs.NoXAttr) { // Conflict and NoXAttr mean that the inode was deleted
-		s.n.log.Warn("cannot clear the marker of a satisfied storage policy; it remains until the next restart", "inode", uint64(t.id), "err", err)
+		s.n.log.Warn("cannot clear the marker of a satisfied storage policy; it remains until the next restart", "inode", uint64(req.id), "err", err)
 	}
-	s.removeRequest(t)
-	s.n.blocks.ForgetMoveProgress(uint64(t.id))
+	s.removeRequest(req)
+	s.n.blocks.ForgetMoveProgress(uint64(req.id))
 	s.n.nsMu.RLock()
-	path, _ := s.n.ns.Path(t.id)
+	path, _ := s.n.ns.Path(req.id)
 	s.n.nsMu.RUnlock()
-	if failed > 0 {
+	if failedBlocks > 0 {
 		s.n.log.Warn("storage policy could not be satisfied for all blocks: no free space on its storage types, or copies failed",
-			"path", path, "blocks", failed, "files", t.files, "after", time.Since(t.since).Round(time.Millisecond))
+			"path", path, "blocks", failedBlocks, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
 		return
 	}
-	s.n.log.Info("storage policy is satisfied", "path", path, "files", t.files, "after", time.Since(t.since).Round(time.Millisecond))
+	s.n.log.Info("storage policy is satisfied", "path", path, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
 }

@@ -78,9 +78,9 @@ func (n *NameNode) checkXAttrsEnabled() error {
 // checkXAttrAccess checks the caller's access to an xattr namespace: "user" is open to all,
 // "trusted" only to superusers, and "raw" only through /.reserved/raw. In other namespaces, only
 // the attribute unreadable.by.superuser is allowed.
-func (r *request) checkXAttrAccess(x *dfs.XAttr, raw bool) error {
+func (r *request) checkXAttrAccess(x *dfs.XAttr, viaReservedRaw bool) error {
 	switch {
-	case x.Space == dfs.XAttrUser, x.Space == dfs.XAttrTrusted && r.n.isSuperuser(&r.who), x.Space == dfs.XAttrRaw && raw:
+	case x.Space == dfs.XAttrUser, x.Space == dfs.XAttrTrusted && r.n.isSuperuser(&r.who), x.Space == dfs.XAttrRaw && viaReservedRaw:
 		return nil
 	case x.FullName() != dfs.UnreadableBySuperuser:
 		return &dfs.Error{Kind: dfs.Permission, Msg: "User doesn't have permission for xattr: " + x.FullName()}

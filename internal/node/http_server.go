@@ -78,11 +78,11 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	return h, nil
 }
 
-func (h *HTTPServer) serve(name string, l net.Listener, failed func(error)) {
+func (h *HTTPServer) serve(name string, l net.Listener, onFailure func(error)) {
 	h.wg.Go(func() {
 		// net.ErrClosed is no failure: the listener may be closed before the server.
 		if err := h.srv.Serve(l); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
-			failed(fmt.Errorf("%s port: %w", name, err))
+			onFailure(fmt.Errorf("%s port: %w", name, err))
 		}
 	})
 }

@@ -31,11 +31,11 @@ func (p pipeListener) Close() error {
 }
 func (p pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (p pipeListener) dialAndSend(t *testing.T, what string) net.Conn {
+func (p pipeListener) dialAndSend(t *testing.T, request string) net.Conn {
 	near, far := net.Pipe()
 	p <- far
 	synctest.Wait()
-	_, err := io.WriteString(near, what)
+	_, err := io.WriteString(near, request)
 	require.NoError(t, err)
 	time.Sleep(time.Millisecond)
 	return near

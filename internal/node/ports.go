@@ -61,8 +61,8 @@ func (e *PortError) Unwrap() error { return e.Err }
 const winAddrInUse = syscall.Errno(10048)
 
 // IsAddrInUse reports whether err is a PortError for an address in use, and returns it.
-func IsAddrInUse(err error) (port *PortError, busy bool) {
-	return port, errors.As(err, &port) && (errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, winAddrInUse))
+func IsAddrInUse(err error) (portErr *PortError, inUse bool) {
+	return portErr, errors.As(err, &portErr) && (errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, winAddrInUse))
 }
 
 // FreeAddr returns an unused loopback address for a server that must keep its port across restarts.

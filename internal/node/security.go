@@ -43,25 +43,25 @@ func (s *Security) CheckKerberosLogin() error {
 
 // RPCAuthConfig returns the authentication settings for an RPC server that verifies tokens with the
 // given function. It returns nil without Kerberos.
-func (s *Security) RPCAuthConfig(tokens func(identifier []byte) (hadooprpc.TokenOwner, error)) *hadooprpc.Auth {
+func (s *Security) RPCAuthConfig(lookupToken func(identifier []byte) (hadooprpc.TokenOwner, error)) *hadooprpc.Auth {
 	if s == nil {
 		return nil
 	}
 	auth := s.RPC
-	auth.Token = tokens
+	auth.Token = lookupToken
 	return &auth
 }
 
 // NewAuthorizer returns a function that authorizes RPC connections by the service ACLs. With
 // Kerberos it also restricts the DataNode protocols to DataNode principals.
-func (s *Security) NewAuthorizer(guard *authorize.Authorizer, groups authorize.Groups) func(p *hadooprpc.Peer, protocol string) error {
+func (s *Security) NewAuthorizer(serviceACL *authorize.Authorizer, groups authorize.Groups) func(p *hadooprpc.Peer, protocol string) error {
 	return func(p *hadooprpc.Peer, protocol string) error {
 		if s != nil {
 			if err := authorize.RequireDataNodePrincipal(s.DataNodes, p, protocol); err != nil {
 				return err
 			}
 		}
-		return guard.Authorize(p, protocol, groups)
+		return serviceACL.Authorize(p, protocol, groups)
 	}
 }
 
@@ -71,13 +71,13 @@ const maxHeaderBytes = 128 << 10
 
 // WithHTTPAuthFilter wraps the port's handler in an authentication filter if Kerberos is enabled.
 // The signin.Config supplies the filter's server-specific settings.
-func (s *Security) WithHTTPAuthFilter(port HTTPConfig, gate signin.Config) HTTPConfig {
+func (s *Security) WithHTTPAuthFilter(port HTTPConfig, authConfig signin.Config) HTTPConfig {
 	if s != nil {
 		if s.HTTP.AcceptErr != nil {
 			port.Log.Warn("Kerberos authentication is unavailable on the HTTP port", "reason", s.HTTP.AcceptErr)
 		}
-		gate.Options, gate.Refusals = s.HTTP, web.NewRefusalLog(port.Log, port.Registry)
-		port.Handler, port.requiresAuth = signin.New(gate).Wrap(port.Handler), true
+		authConfig.Options, authConfig.Refusals = s.HTTP, web.NewRefusalLog(port.Log, port.Registry)
+		port.Handler, port.requiresAuth = signin.New(authConfig).Wrap(port.Handler), true
 	}
 	return port
 }

@@ -26,8 +26,8 @@ func (g OriginCheck) isFromClusterWebPage(r *http.Request) bool {
 
 // originMatchesServerAddr reports whether a request's Origin is the configured host:port. Only the
 // configured name is resolved, because an attacker controls what the origin's name resolves to.
-func originMatchesServerAddr(ctx context.Context, origin *url.URL, configured string) bool {
-	host, port, err := net.SplitHostPort(configured)
+func originMatchesServerAddr(ctx context.Context, origin *url.URL, serverAddr string) bool {
+	host, port, err := net.SplitHostPort(serverAddr)
 	if err != nil || origin.Port() != port {
 		return false
 	}

@@ -28,9 +28,9 @@ type Attr struct {
 type RestrictedValue struct{ All, Else any }
 
 // redactAttrsForNonAdmins replaces each RestrictedValue with the variant that the user may see.
-func redactAttrsForNonAdmins(all []Bean, r *http.Request) []Bean {
+func redactAttrsForNonAdmins(beans []Bean, r *http.Request) []Bean {
 	v := AuthenticatedUserFromRequest(r)
-	for _, b := range all {
+	for _, b := range beans {
 		for i, a := range b.Attrs {
 			if p, ok := a.Value.(RestrictedValue); ok && (v == nil || v.Admin) {
 				b.Attrs[i].Value = p.All
@@ -39,7 +39,7 @@ func redactAttrsForNonAdmins(all []Bean, r *http.Request) []Bean {
 			}
 		}
 	}
-	return all
+	return beans
 }
 
 // BeanAttrs builds attributes from alternating names and values.
@@ -135,9 +135,9 @@ type jmxError struct {
 
 // filterBeans returns the beans that match name. If attr is set, each bean keeps only that
 // attribute, and the first bean without it ends the list with an error.
-func filterBeans(all []Bean, name objectName, attr string) []Bean {
+func filterBeans(beans []Bean, name objectName, attr string) []Bean {
 	list := []Bean{}
-	for _, b := range all {
+	for _, b := range beans {
 		if !name.matches(b.Name) {
 			continue
 		}

@@ -35,18 +35,18 @@ type cpuSample struct {
 
 // cpuLoad returns the fraction of the machine's CPUs used since the last sample, by this process
 // and by all processes. Both are -1 if unknown.
-func (p *JVMMetrics) cpuLoad(own float64, machine *procfs.CPUStat) (processLoad, systemLoad float64) {
+func (p *JVMMetrics) cpuLoad(processCPUSeconds float64, machine *procfs.CPUStat) (processLoad, systemLoad float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	if took := now.Sub(p.last.at); took > time.Second { // resample at most once a second; shorter intervals are noisy
-		next := cpuSample{at: now, own: own, processLoad: -1, systemLoad: -1}
+		next := cpuSample{at: now, own: processCPUSeconds, processLoad: -1, systemLoad: -1}
 		if machine != nil {
 			idle := machine.Idle + machine.Iowait
 			next.busy = machine.User + machine.Nice + machine.System + machine.IRQ + machine.SoftIRQ + machine.Steal
 			next.all = next.busy + idle
 			next.systemLoad = (next.busy - p.last.busy) / max(next.all-p.last.all, 0.01)
-			next.processLoad = (own - p.last.own) / max(next.all-p.last.all, 0.01)
+			next.processLoad = (processCPUSeconds - p.last.own) / max(next.all-p.last.all, 0.01)
 		}
 		p.last = next
 	}
@@ -62,7 +62,7 @@ type memoryUsage struct {
 }
 
 // Beans returns the JVM beans. host is this machine's name.
-func (p *JVMMetrics) Beans(g MetricValues, host string) []Bean {
+func (p *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 	var gc debug.GCStats
 	debug.ReadGCStats(&gc)
 	r := readRuntimeMetrics("/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes", "/memory/classes/heap/released:bytes", "/memory/classes/heap/unused:bytes",
@@ -87,14 +87,14 @@ func (p *JVMMetrics) Beans(g MetricValues, host string) []Bean {
 		{"java.lang:type=Threading", "runtime", BeanAttrs("ThreadCount", r[10], "TotalStartedThreadCount", pprof.Lookup("threadcreate").Count())},
 		{"java.lang:type=Runtime", "runtime", BeanAttrs("Name", fmt.Sprintf("%d@%s", syscall.Getpid(), host), "Pid", syscall.Getpid(), "VmName", runtime.Compiler, "VmVersion", runtime.Version(),
 			"StartTime", p.Started.UnixMilli(), "Uptime", time.Since(p.Started).Milliseconds())},
-		{"java.lang:type=OperatingSystem", "runtime", append(p.operatingSystemBeanAttrs(g), BeanAttrs("Name", runtime.GOOS, "Arch", runtime.GOARCH, "AvailableProcessors", runtime.GOMAXPROCS(0),
-			"OpenFileDescriptorCount", g.SumSeriesInt("process_open_fds"), "MaxFileDescriptorCount", g.SumSeriesInt("process_max_fds"),
-			"ProcessCpuTime", 1e9*float64(g.SumSeriesInt("process_cpu_seconds_total")), "CommittedVirtualMemorySize", g.SumSeriesInt("process_virtual_memory_bytes"))...)},
+		{"java.lang:type=OperatingSystem", "runtime", append(p.operatingSystemBeanAttrs(values), BeanAttrs("Name", runtime.GOOS, "Arch", runtime.GOARCH, "AvailableProcessors", runtime.GOMAXPROCS(0),
+			"OpenFileDescriptorCount", values.SumSeriesInt("process_open_fds"), "MaxFileDescriptorCount", values.SumSeriesInt("process_max_fds"),
+			"ProcessCpuTime", 1e9*float64(values.SumSeriesInt("process_cpu_seconds_total")), "CommittedVirtualMemorySize", values.SumSeriesInt("process_virtual_memory_bytes"))...)},
 	}
 }
 
 // operatingSystemBeanAttrs returns the machine's load and memory, or -1 if /proc is missing.
-func (p *JVMMetrics) operatingSystemBeanAttrs(g MetricValues) []Attr {
+func (p *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
 	average := -1.0
 	total := int64(-1)
 	free := int64(-1)
@@ -116,7 +116,7 @@ func (p *JVMMetrics) operatingSystemBeanAttrs(g MetricValues) []Attr {
 			cpu = &s.CPUTotal
 		}
 	}
-	own, busy := p.cpuLoad(float64(g.SumSeriesInt("process_cpu_seconds_total")), cpu)
+	own, busy := p.cpuLoad(float64(values.SumSeriesInt("process_cpu_seconds_total")), cpu)
 	return BeanAttrs("SystemLoadAverage", average, "TotalPhysicalMemorySize", total, "FreePhysicalMemorySize", free, "TotalMemorySize", total, "FreeMemorySize", free,
 		"TotalSwapSpaceSize", swap, "FreeSwapSpaceSize", swapFree, "SystemCpuLoad", busy, "CpuLoad", busy, "ProcessCpuLoad", own)
 }
@@ -137,7 +137,7 @@ func readRuntimeMetrics(names ...string) []int64 {
 }
 
 // countLongGCPauses returns how many GC pauses lasted at least 1 s, and how many at least 10 s.
-func countLongGCPauses() (long, longer uint64) {
+func countLongGCPauses() (over1s, over10s uint64) {
 	sample := []metrics.Sample{{Name: "/sched/pauses/total/gc:seconds"}}
 	metrics.Read(sample)
 	if sample[0].Value.Kind() != metrics.KindFloat64Histogram {
@@ -146,11 +146,11 @@ func countLongGCPauses() (long, longer uint64) {
 	h := sample[0].Value.Float64Histogram()
 	for i, n := range h.Counts {
 		if h.Buckets[i] >= 1 {
-			long += n
+			over1s += n
 		}
 		if h.Buckets[i] >= 10 {
-			longer += n
+			over10s += n
 		}
 	}
-	return long, longer
+	return over1s, over10s
 }

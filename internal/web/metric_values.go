@@ -14,8 +14,8 @@ import (
 type MetricValues map[string][]*dto.Metric
 
 // GatherMetrics returns the current values of a registry's metrics.
-func GatherMetrics(from prometheus.Gatherer) MetricValues {
-	families, _ := from.Gather() // partial results are returned even on error
+func GatherMetrics(gatherer prometheus.Gatherer) MetricValues {
+	families, _ := gatherer.Gather() // partial results are returned even on error
 	g := MetricValues{}
 	for _, f := range families {
 		g[f.GetName()] = f.Metric

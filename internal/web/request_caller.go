@@ -37,8 +37,8 @@ type AuthenticatedUser struct {
 type authenticatedUserKey struct{}
 
 // WithAuthenticatedUser returns a copy of r whose context carries the authenticated user.
-func WithAuthenticatedUser(r *http.Request, v *AuthenticatedUser) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), authenticatedUserKey{}, v))
+func WithAuthenticatedUser(r *http.Request, user *AuthenticatedUser) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), authenticatedUserKey{}, user))
 }
 
 // AuthenticatedUserFromRequest returns the request's user, or nil with simple authentication.

@@ -55,7 +55,7 @@ func binDir(t *testing.T) string {
 }
 
 // startServer runs a server until the test ends, and waits for output that matches readyPattern.
-func startServer(t *testing.T, ready, program string, args ...string) []string {
+func startServer(t *testing.T, readyPattern, program string, args ...string) []string {
 	cmd := exec.Command(filepath.Join(binDir(t), program), args...)
 	r, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w
@@ -72,7 +72,7 @@ func startServer(t *testing.T, ready, program string, args ...string) []string {
 	for {
 		n, err := r.Read(buf)
 		seen.Write(buf[:n])
-		if match := regexp.MustCompile(ready).FindStringSubmatch(seen.String()); match != nil {
+		if match := regexp.MustCompile(readyPattern).FindStringSubmatch(seen.String()); match != nil {
 			go func() { _, _ = io.Copy(io.Discard, r) }() // keep reading, so that the server never blocks on its output
 			return match
 		}

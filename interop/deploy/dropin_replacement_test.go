@@ -151,14 +151,14 @@ type container struct {
 	log             *os.File
 }
 
-func newComposeCluster(t *testing.T, image, file string, i int) *composeCluster {
+func newComposeCluster(t *testing.T, image, composeFile string, clusterIndex int) *composeCluster {
 	project, err := loader.LoadWithContext(context.Background(), types.ConfigDetails{
-		WorkingDir: filepath.Dir(file), ConfigFiles: []types.ConfigFile{{Filename: file}},
+		WorkingDir: filepath.Dir(composeFile), ConfigFiles: []types.ConfigFile{{Filename: composeFile}},
 	}, func(o *loader.Options) { o.SetProjectName("test", true) })
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &composeCluster{name: fmt.Sprintf("rd%d-%d", os.Getpid()%10000, i), image: image, dir: t.TempDir(), project: project, nodes: map[string]*container{}}
+	c := &composeCluster{name: fmt.Sprintf("rd%d-%d", os.Getpid()%10000, clusterIndex), image: image, dir: t.TempDir(), project: project, nodes: map[string]*container{}}
 	c.stages = readDockerfileStages(t)
 	c.services = slices.Sorted(maps.Keys(project.Services))
 	mustRun(t, "ip", "netns", "add", c.name)

@@ -74,12 +74,12 @@ func TestKubernetesManifestsAreValid(t *testing.T) {
 
 // checkStatefulSet checks that the names referenced within a StatefulSet are defined, which the
 // Kubernetes API server does not fully validate.
-func checkStatefulSet(t *testing.T, file string, s *apps.StatefulSet, all map[string]any) {
+func checkStatefulSet(t *testing.T, file string, s *apps.StatefulSet, objects map[string]any) {
 	pod := s.Spec.Template
 	if !maps.Equal(s.Spec.Selector.MatchLabels, pod.Labels) {
 		t.Errorf("%s: %s does not select its own pods", file, s.Name)
 	}
-	service, ok := all["Service "+s.Spec.ServiceName].(*core.Service)
+	service, ok := objects["Service "+s.Spec.ServiceName].(*core.Service)
 	if !ok || service.Spec.ClusterIP != core.ClusterIPNone || !maps.Equal(service.Spec.Selector, pod.Labels) {
 		t.Errorf("%s: %s has no headless service that leads to its pods", file, s.Name)
 	}
@@ -115,15 +115,15 @@ var settingPattern = regexp.MustCompile(`(?m)^([a-z][\w.-]+) \(`)
 
 // checkSettingsAreKnown checks that a Hadoop configuration file contains only settings that Redoubt
 // uses.
-func checkSettingsAreKnown(t *testing.T, where, text string) {
+func checkSettingsAreKnown(t *testing.T, sourceName, configXML string) {
 	var conf struct {
 		Property []struct {
 			Name  string `xml:"name"`
 			Value string `xml:"value"`
 		} `xml:"property"`
 	}
-	if err := xml.Unmarshal([]byte(text), &conf); err != nil || len(conf.Property) == 0 {
-		t.Errorf("%s: %d properties, %v", where, len(conf.Property), err)
+	if err := xml.Unmarshal([]byte(configXML), &conf); err != nil || len(conf.Property) == 0 {
+		t.Errorf("%s: %d properties, %v", sourceName, len(conf.Property), err)
 	}
 	// The help lists dfs.ha.namenodes only with a nameservice suffix, so add the bare key here.
 	known := map[string]bool{"dfs.ha.namenodes": true}
@@ -139,7 +139,7 @@ func checkSettingsAreKnown(t *testing.T, where, text string) {
 	for _, p := range conf.Property {
 		name, _, _ := strings.Cut(p.Name, ".hdfs")
 		if !known[name] || p.Value == "" {
-			t.Errorf("%s: %s = %q has no effect", where, p.Name, p.Value)
+			t.Errorf("%s: %s = %q has no effect", sourceName, p.Name, p.Value)
 		}
 	}
 }

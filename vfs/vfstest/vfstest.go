@@ -19,7 +19,7 @@ import (
 
 // Run runs the conformance suite for a vfs.FS. Each subtest calls newFS to get a file system and an
 // empty directory in it.
-func Run(t *testing.T, fresh func(t *testing.T) (fsys vfs.FS, dir string)) {
+func Run(t *testing.T, newFS func(t *testing.T) (fsys vfs.FS, dir string)) {
 	for _, c := range []struct {
 		name string
 		test func(t *testing.T, f vfs.FS, dir string)
@@ -30,7 +30,7 @@ func Run(t *testing.T, fresh func(t *testing.T) (fsys vfs.FS, dir string)) {
 		{"OpenFilesOutliveNames", testReplacedFileStaysReadable}, {"Concurrent", testConcurrentIO}, {"Protect", testSecureDataDir},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f, dir := fresh(t)
+			f, dir := newFS(t)
 			c.test(t, f, strings.TrimSuffix(dir, "/"))
 		})
 	}
@@ -350,13 +350,13 @@ func testSecureDataDir(t *testing.T, f vfs.FS, dir string) {
 type Linker func(target, name string) error
 
 // RunSymlinkTests checks the symbolic link handling of an implementation that supports links.
-func RunSymlinkTests(t *testing.T, fresh func(t *testing.T) (fsys vfs.FS, dir string, link Linker)) {
+func RunSymlinkTests(t *testing.T, newFS func(t *testing.T) (fsys vfs.FS, dir string, link Linker)) {
 	for _, c := range []struct {
 		name string
 		test func(t *testing.T, f vfs.FS, dir string, link Linker)
 	}{{"LinkedFiles", testSymlinkedFiles}, {"LinkedDirectories", testSymlinkedDirs}, {"LinkedVolume", testDataDirCanBeSymlink}} {
 		t.Run(c.name, func(t *testing.T) {
-			f, dir, link := fresh(t)
+			f, dir, link := newFS(t)
 			c.test(t, f, strings.TrimSuffix(dir, "/"), link)
 		})
 	}
@@ -463,19 +463,19 @@ func testDataDirCanBeSymlink(t *testing.T, f vfs.FS, dir string, link Linker) {
 	require.Equal(t, "a", readFile(t, f, dir+"/disk/current/a"))
 }
 
-func checkSecuredDirIsUsable(t *testing.T, f vfs.FS, vol string) {
-	require.NoError(t, f.MkdirAll(vol+"/current"))
-	writeFile(t, f, vol+"/current/a", "a")
-	st, err := f.Stat(vol)
+func checkSecuredDirIsUsable(t *testing.T, f vfs.FS, dataDir string) {
+	require.NoError(t, f.MkdirAll(dataDir+"/current"))
+	writeFile(t, f, dataDir+"/current/a", "a")
+	st, err := f.Stat(dataDir)
 	require.NoError(t, err)
 	require.True(t, st.Dir)
-	require.Equal(t, "current/", listDir(t, f, vol))
-	require.NoError(t, f.SyncDir(vol))
-	require.NoError(t, f.Rename(vol+"/current/a", vol+"/b"))
-	require.NoError(t, f.Rename(vol+"/b", vol+"/current/a"))
-	require.Equal(t, "a", readFile(t, f, vol+"/current/a"))
-	l, err := f.Lock(vol + "/in_use.lock")
+	require.Equal(t, "current/", listDir(t, f, dataDir))
+	require.NoError(t, f.SyncDir(dataDir))
+	require.NoError(t, f.Rename(dataDir+"/current/a", dataDir+"/b"))
+	require.NoError(t, f.Rename(dataDir+"/b", dataDir+"/current/a"))
+	require.Equal(t, "a", readFile(t, f, dataDir+"/current/a"))
+	l, err := f.Lock(dataDir + "/in_use.lock")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
-	require.NoError(t, f.Remove(vol+"/in_use.lock"))
+	require.NoError(t, f.Remove(dataDir+"/in_use.lock"))
 }

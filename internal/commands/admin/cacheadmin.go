@@ -26,8 +26,8 @@ var cacheTool = adminTool{"cacheadmin", []toolCommand{
 }}
 
 // newUnsupportedCacheCommand returns a command that fails because Redoubt has no cache directives.
-func newUnsupportedCacheCommand(name, args string) toolCommand {
-	return toolCommand{name: name, args: args, help: "Not supported: use Hadoop's hdfs cacheadmin on a cluster with centralized caching.", maxOperands: 1 << 10, rawArgs: true,
+func newUnsupportedCacheCommand(name, argsSynopsis string) toolCommand {
+	return toolCommand{name: name, args: argsSynopsis, help: "Not supported: use Hadoop's hdfs cacheadmin on a cluster with centralized caching.", maxOperands: 1 << 10, rawArgs: true,
 		run: func(context.Context, *adminSession, *toolInput) error {
 			return errors.New(name + ": not supported. Redoubt has no cache directives: the operating system caches files that are read often. For a Hadoop cluster, use Hadoop's hdfs cacheadmin")
 		}}

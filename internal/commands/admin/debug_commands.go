@@ -158,8 +158,8 @@ func verifyBlockMetaFile(_ context.Context, e *cli.Env, opts map[string]string) 
 
 // verifyBlockChecksums checks block against the checksums in sums. Unlike Hadoop's command, it also
 // detects a truncated block.
-func verifyBlockChecksums(block, sums io.Reader, sum datatransfer.Checksum, name string) error {
-	chunk := make([]byte, sum.BytesPer)
+func verifyBlockChecksums(block, sums io.Reader, format datatransfer.Checksum, blockFile string) error {
+	chunk := make([]byte, format.BytesPer)
 	want := make([]byte, 4)
 	got := make([]byte, 4)
 	for at := int64(0); ; {
@@ -172,13 +172,13 @@ func verifyBlockChecksums(block, sums io.Reader, sum datatransfer.Checksum, name
 		case n == 0 && sumErr != nil:
 			return nil
 		case n == 0:
-			return fmt.Errorf("%s ends at position %d, but there are more checksums", name, at)
+			return fmt.Errorf("%s ends at position %d, but there are more checksums", blockFile, at)
 		case sumErr != nil:
-			return fmt.Errorf("the checksums end before position %d of %s", at, name)
+			return fmt.Errorf("the checksums end before position %d of %s", at, blockFile)
 		}
-		sum.ComputeSums(got, chunk[:n])
+		format.ComputeSums(got, chunk[:n])
 		if string(got) != string(want) {
-			return fmt.Errorf("Checksum %s not matched for file %s at position %d: expected=%X but computed=%X, algorithm=%[1]s", checksumNames[sum.Type], name, at, want, got)
+			return fmt.Errorf("Checksum %s not matched for file %s at position %d: expected=%X but computed=%X, algorithm=%[1]s", checksumNames[format.Type], blockFile, at, want, got)
 		}
 		at += int64(n)
 	}
@@ -221,7 +221,7 @@ func computeBlockMetaFile(_ context.Context, e *cli.Env, opts map[string]string)
 
 // writeBlockMetaFile writes a block's metadata file with the configured checksum type and chunk
 // size.
-func writeBlockMetaFile(e *cli.Env, name, out string) (err error) {
+func writeBlockMetaFile(e *cli.Env, blockFile, metaFile string) (err error) {
 	var cfg client.Config
 	if err := e.Config.FillStruct(&cfg); err != nil {
 		return err
@@ -230,12 +230,12 @@ func writeBlockMetaFile(e *cli.Env, name, out string) (err error) {
 		Type:     cmp.Or(cfg.Write.Checksum, datatransfer.DefaultChecksum.Type),
 		BytesPer: cmp.Or(cfg.Write.BytesPerChecksum, datatransfer.DefaultChecksum.BytesPer),
 	}
-	block, err := os.Open(e.LocalPath(name))
+	block, err := os.Open(e.LocalPath(blockFile))
 	if err != nil {
 		return err
 	}
 	defer block.Close()
-	f, err := os.OpenFile(e.LocalPath(out), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(e.LocalPath(metaFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}

@@ -122,8 +122,8 @@ func openAdminSession(e *cli.Env, args ...string) (*adminSession, error) {
 }
 
 // resolvePath converts a path argument to an absolute path in the session's cluster.
-func (a *adminSession) resolvePath(typed string) (string, error) {
-	u, err := cli.ParsePath(typed)
+func (a *adminSession) resolvePath(pathArg string) (string, error) {
+	u, err := cli.ParsePath(pathArg)
 	if err == nil && u.Scheme != "" {
 		err = u.CheckHDFSScheme()
 	}
@@ -205,12 +205,12 @@ func DFSAdmin(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 // suggestAdminCommand returns the dfsadmin command closest to a mistyped name, or "".
-func suggestAdminCommand(typed string) string {
+func suggestAdminCommand(mistyped string) string {
 	var names []string
 	for _, c := range adminCommands {
 		names = append(names, c.name)
 	}
-	if near := cli.ClosestMatch(typed, names); near != "" {
+	if near := cli.ClosestMatch(mistyped, names); near != "" {
 		return "-" + near
 	}
 	return ""

@@ -121,16 +121,16 @@ func unsetECPolicy(ctx context.Context, a *adminSession, in *toolInput) error {
 
 // changeDirECPolicy sets or unsets the erasure coding policy of the -path directory and prints the
 // result. If the directory is not empty, it warns that existing files are not converted.
-func (a *adminSession) changeDirECPolicy(ctx context.Context, in *toolInput, do func(path string) error, done, doing, kind string) error {
+func (a *adminSession) changeDirECPolicy(ctx context.Context, in *toolInput, change func(path string) error, successMsg, warningVerb, newLayout string) error {
 	path := ""
 	if err := a.runOnPathAndPrintSuccess(in.values["-path"], func(p string) error {
 		path = p
-		return do(p)
-	}, done); err != nil {
+		return change(p)
+	}, successMsg); err != nil {
 		return err
 	}
 	if list, err := a.c.List(ctx, path); err == nil && len(list) > 0 {
-		fmt.Fprintf(a.out, "Warning: %s erasure coding policy on a non-empty directory will not automatically convert existing files to %s\n", doing, kind)
+		fmt.Fprintf(a.out, "Warning: %s erasure coding policy on a non-empty directory will not automatically convert existing files to %s\n", warningVerb, newLayout)
 	}
 	return nil
 }

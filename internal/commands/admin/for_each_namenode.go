@@ -20,7 +20,7 @@ const nameNodeTimeout = 10 * time.Second
 // forEachNameNode runs a dfsadmin operation on every NameNode, continuing after failures as Hadoop
 // does. The callback receives the NameNode's address ("" if there is only one NameNode) and returns
 // the line to print. opName appears in error messages and is the key into untimedCommands.
-func (a *adminSession) forEachNameNode(ctx context.Context, what string, do func(ctx context.Context, c *client.Client, at string) (string, error)) error {
+func (a *adminSession) forEachNameNode(ctx context.Context, opName string, do func(ctx context.Context, c *client.Client, addr string) (string, error)) error {
 	if len(a.nodes) == 1 {
 		line, err := do(ctx, a.c, "")
 		if err == nil {
@@ -29,7 +29,7 @@ func (a *adminSession) forEachNameNode(ctx context.Context, what string, do func
 		return err
 	}
 	limit := nameNodeTimeout
-	if untimedCommands[what] {
+	if untimedCommands[opName] {
 		limit = 0
 	}
 	outcomes := a.c.ForEachNameNode(ctx, limit, func(ctx context.Context, one *client.Client) error {
@@ -45,9 +45,9 @@ func (a *adminSession) forEachNameNode(ctx context.Context, what string, do func
 		if o.Err == nil {
 			continue
 		}
-		fmt.Fprintf(a.Stderr, "%s failed for %s\n", what, formatJavaSocketAddress(ctx, o.Addr))
+		fmt.Fprintf(a.Stderr, "%s failed for %s\n", opName, formatJavaSocketAddress(ctx, o.Addr))
 		err := fmt.Errorf("NameNode %s: %s", o.Addr, cli.ErrorMessage(o.Err))
-		if what == "Refresh nodes" && dfs.Is(o.Err, dfs.Unavailable) {
+		if opName == "Refresh nodes" && dfs.Is(o.Err, dfs.Unavailable) {
 			// An unreachable NameNode does not fail -refreshNodes, because it rereads its host
 			// files when it restarts.
 			unreachable = append(unreachable, err)
@@ -61,11 +61,11 @@ func (a *adminSession) forEachNameNode(ctx context.Context, what string, do func
 	return errors.Join(errs...)
 }
 
-func formatNameNodeAddressSuffix(words, at string) string {
-	if at == "" {
+func formatNameNodeAddressSuffix(prefix, addr string) string {
+	if addr == "" {
 		return ""
 	}
-	return words + at
+	return prefix + addr
 }
 
 // formatJavaSocketAddress formats addr like Java's InetSocketAddress: NAME/IP:PORT.

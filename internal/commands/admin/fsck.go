@@ -87,12 +87,12 @@ func parseFsckArgs(args []string) (*fsckRequest, error) {
 }
 
 // illegalFsckOptionError returns the error for an unknown option, suggesting a similar one.
-func illegalFsckOptionError(typed string) error {
+func illegalFsckOptionError(option string) error {
 	var names []string
 	for _, f := range fsckFlags {
 		names = append(names, f.flag)
 	}
-	return cli.UsageSuggestf(cli.ClosestMatch(typed, names), "Illegal option '%s'", typed)
+	return cli.UsageSuggestf(cli.ClosestMatch(option, names), "Illegal option '%s'", option)
 }
 
 // Fsck runs fs fsck: it asks the NameNode to check a subtree and prints the report.
@@ -181,8 +181,8 @@ func fetchAndPrintFsckReport(ctx context.Context, e *cli.Env, req *fsckRequest) 
 }
 
 // fsckExitCode derives the exit code from the last line of the report, as Hadoop's fsck does.
-func fsckExitCode(last string) int {
-	if strings.Contains(last, "Incorrect blockId format:") {
+func fsckExitCode(lastLine string) int {
+	if strings.Contains(lastLine, "Incorrect blockId format:") {
 		return 0
 	}
 	for _, s := range []struct {
@@ -192,7 +192,7 @@ func fsckExitCode(last string) int {
 		{"is HEALTHY", 0}, {"is CORRUPT", 1}, {"does not exist", 0}, {"is DECOMMISSIONED", 2}, {"is DECOMMISSIONING", 3},
 		{"is IN MAINTENANCE", 4}, {"is ENTERING MAINTENANCE", 5}, {"is STALE", 6}, {"is EXCESS", 7},
 	} {
-		if strings.HasSuffix(last, s.end) {
+		if strings.HasSuffix(lastLine, s.end) {
 			return s.code
 		}
 	}
@@ -200,7 +200,7 @@ func fsckExitCode(last string) int {
 }
 
 // listCorruptFileBlocks implements -list-corruptfileblocks, fetching the list in batches.
-func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, target url.URL, shown string) (int, error) {
+func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, target url.URL, displayPath string) (int, error) {
 	query := target.Query()
 	found := 0
 	failed := false
@@ -219,7 +219,7 @@ func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, tar
 			case strings.HasPrefix(line, "blk_"):
 				found++
 				if found == 1 {
-					fmt.Fprintf(e.Stdout, "The list of corrupt blocks under path '%s' are:\n", shown)
+					fmt.Fprintf(e.Stdout, "The list of corrupt blocks under path '%s' are:\n", displayPath)
 				}
 				fmt.Fprintln(e.Stdout, line)
 			case strings.HasPrefix(line, "Fsck on path") && strings.HasSuffix(line, " FAILED"), strings.Contains(line, "denied"):
@@ -235,7 +235,7 @@ func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, tar
 	if failed {
 		return cli.ExitUsage, nil
 	}
-	fmt.Fprintf(e.Stdout, "The filesystem under path '%s' has %d CORRUPT blocks\n", shown, found)
+	fmt.Fprintf(e.Stdout, "The filesystem under path '%s' has %d CORRUPT blocks\n", displayPath, found)
 	if found > 0 {
 		return cli.ExitUsage, nil
 	}

@@ -19,13 +19,13 @@ import (
 )
 
 // runFsckAtAddresses runs fs fsck against the given RPC and HTTP addresses.
-func runFsckAtAddresses(t *testing.T, uri, web string, args ...string) (code int, out, errOut string) {
+func runFsckAtAddresses(t *testing.T, fsURI, httpAddr string, args ...string) (code int, out, errOut string) {
 	t.Helper()
 	var o, e bytes.Buffer
 	env := &cli.Env{Stdin: strings.NewReader(""), Stdout: &o, Stderr: &e, User: cli.EffectiveUser(), Dir: "/"}
-	words := []string{"-fs", uri}
-	if web != "" {
-		words = append(words, "-D", "dfs.namenode.http-address="+web)
+	words := []string{"-fs", fsURI}
+	if httpAddr != "" {
+		words = append(words, "-D", "dfs.namenode.http-address="+httpAddr)
 	}
 	code = Fsck(context.Background(), env, append(words, args...))
 	return code, o.String(), e.String()

@@ -144,12 +144,12 @@ func HAAdmin(ctx context.Context, e *cli.Env, args []string) int {
 
 // openNameNodeClients creates a client for each NameNode of the nameservice, and returns the
 // NameNodes with the given IDs.
-func (h *haSession) openNameNodeClients(service string, ids []string) (selected []haNode, err error) {
-	addrs, err := h.Config.NameNodeRPCAddresses(service)
+func (h *haSession) openNameNodeClients(nameservice string, ids []string) (selected []haNode, err error) {
+	addrs, err := h.Config.NameNodeRPCAddresses(nameservice)
 	if err != nil {
 		return nil, &haError{"Illegal argument: " + err.Error()}
 	}
-	for i, id := range h.Config.NameNodeIDs(service) {
+	for i, id := range h.Config.NameNodeIDs(nameservice) {
 		c, err := h.OpenClient(addrs[i])
 		if err != nil {
 			return nil, err
@@ -174,8 +174,8 @@ func (h *haSession) close() {
 
 var haStateNames = map[dfs.HAState]string{dfs.HAInitializing: "initializing", dfs.HAActive: "active", dfs.HAStandby: "standby", dfs.HAObserver: "observer"}
 
-func getServiceState(ctx context.Context, h *haSession, n []haNode) error {
-	s, err := n[0].c.HAStatus(ctx)
+func getServiceState(ctx context.Context, h *haSession, nodes []haNode) error {
+	s, err := nodes[0].c.HAStatus(ctx)
 	if err == nil {
 		fmt.Fprintln(h.Stdout, haStateNames[s.State])
 	}
@@ -212,8 +212,8 @@ func reverseDNSLookup(ctx context.Context, addr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-func checkNameNodeHealth(ctx context.Context, _ *haSession, n []haNode) error {
-	if err := n[0].c.CheckHealth(ctx); err != nil {
+func checkNameNodeHealth(ctx context.Context, _ *haSession, nodes []haNode) error {
+	if err := nodes[0].c.CheckHealth(ctx); err != nil {
 		return &haError{"Health check failed: " + cli.ErrorMessage(err)}
 	}
 	return nil
@@ -221,22 +221,22 @@ func checkNameNodeHealth(ctx context.Context, _ *haSession, n []haNode) error {
 
 // transitionToActive makes a NameNode active. Without --forceactive it fails if another one is
 // active. Unreachable NameNodes are ignored, because Raft rules out two leaders.
-func transitionToActive(ctx context.Context, h *haSession, n []haNode) error {
+func transitionToActive(ctx context.Context, h *haSession, nodes []haNode) error {
 	for _, other := range h.all {
-		if h.forced || other.id == n[0].id {
+		if h.forced || other.id == nodes[0].id {
 			continue
 		}
 		if s, err := other.c.HAStatus(ctx); err == nil && s.State == dfs.HAActive {
 			return &haError{"transitionToActive: Node " + other.id + " is already active\nUsage: haadmin [-ns <nameserviceId>] [-transitionToActive [--forceactive] <serviceId>]"}
 		}
 	}
-	return n[0].c.TransitionTo(ctx, dfs.HAActive)
+	return nodes[0].c.TransitionTo(ctx, dfs.HAActive)
 }
 
 // failover makes the second given NameNode active in place of the first, after the same checks as
 // Hadoop's haadmin -failover.
-func failover(ctx context.Context, h *haSession, n []haNode) error {
-	from, to := n[0], n[1]
+func failover(ctx context.Context, h *haSession, fromAndTo []haNode) error {
+	from, to := fromAndTo[0], fromAndTo[1]
 	failed := func(format string, args ...any) error {
 		return &haError{"Failover failed: " + fmt.Sprintf(format, args...)}
 	}

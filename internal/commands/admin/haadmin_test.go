@@ -138,10 +138,10 @@ func TestHAAdminCommandsOnRaftGroup(t *testing.T) {
 
 // checkDFSAdminOutputOnHACluster runs dfsadmin commands that contact every NameNode, and checks
 // that each succeeds with the expected output.
-func checkDFSAdminOutputOnHACluster(t *testing.T, conf string, lines map[string]string) {
-	for line, want := range lines {
+func checkDFSAdminOutputOnHACluster(t *testing.T, confDir string, wantByCommand map[string]string) {
+	for line, want := range wantByCommand {
 		var o, e bytes.Buffer
-		env := &cli.Env{Stdout: &o, Stderr: &e, User: cli.EffectiveUser(), Sources: site.Sources{Dirs: []string{conf}}}
+		env := &cli.Env{Stdout: &o, Stderr: &e, User: cli.EffectiveUser(), Sources: site.Sources{Dirs: []string{confDir}}}
 		require.Zero(t, DFSAdmin(t.Context(), env, strings.Fields(line)), "%s: %s", line, e.String())
 		require.Regexp(t, "^"+want+"$", o.String()+e.String(), line)
 	}

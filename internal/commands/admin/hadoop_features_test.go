@@ -37,9 +37,9 @@ var hadoopResponses = map[string]hadooprpc.Marshaler{
 		Status: &hdfspb.RollingUpgradeStatus{BlockPoolId: new("BP")}, StartTime: new(uint64(1)), FinalizeTime: new(uint64(0)), CreatedRollbackImages: new(true)}},
 }
 
-func newECPolicyProto(name, codec string, data, parity, id uint32, state hdfspb.ErasureCodingPolicy_State) *hdfspb.ErasureCodingPolicy {
+func newECPolicyProto(name, codec string, dataUnits, parityUnits, id uint32, state hdfspb.ErasureCodingPolicy_State) *hdfspb.ErasureCodingPolicy {
 	return &hdfspb.ErasureCodingPolicy{Name: &name, Id: &id, State: &state, CellSize: new(uint32(1 << 20)),
-		Schema: &hdfspb.ECSchema{CodecName: &codec, DataUnits: &data, ParityUnits: &parity}}
+		Schema: &hdfspb.ECSchema{CodecName: &codec, DataUnits: &dataUnits, ParityUnits: &parityUnits}}
 }
 
 // Commands for features that Redoubt lacks work correctly against a Hadoop cluster.

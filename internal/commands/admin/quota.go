@@ -44,7 +44,7 @@ const (
 )
 
 // extractStorageTypeOption removes -storageType TYPE from args and returns the type, or 0.
-func extractStorageTypeOption(args []string, unknownFormat string) ([]string, dfs.StorageType, error) {
+func extractStorageTypeOption(args []string, unknownTypeErrFormat string) ([]string, dfs.StorageType, error) {
 	for i, s := range args {
 		switch {
 		case s != "-storageType":
@@ -55,10 +55,10 @@ func extractStorageTypeOption(args []string, unknownFormat string) ([]string, df
 		t, ok := dfs.ParseStorageType(args[i+1])
 		if !ok {
 			name := args[i+1]
-			if unknownFormat == unknownTypeOnClear {
+			if unknownTypeErrFormat == unknownTypeOnClear {
 				name = strings.ToUpper(name)
 			}
-			return nil, 0, cli.Usagef(unknownFormat, name)
+			return nil, 0, cli.Usagef(unknownTypeErrFormat, name)
 		}
 		return append(append([]string(nil), args[:i]...), args[i+2:]...), t, nil
 	}
@@ -109,14 +109,14 @@ func clearSpaceQuota(ctx context.Context, a *adminSession, args []string) error 
 }
 
 // applySpaceQuota sets the quota for storage type typ, or the overall space quota if typ is 0.
-func (a *adminSession) applySpaceQuota(ctx context.Context, path string, n int64, typ dfs.StorageType) error {
+func (a *adminSession) applySpaceQuota(ctx context.Context, path string, quotaBytes int64, typ dfs.StorageType) error {
 	if typ != 0 {
 		if !typ.SupportsQuota() {
 			return cli.Usagef("Don't support Quota for storage type : %s", typ)
 		}
-		return a.c.SetTypeQuota(ctx, path, n, typ)
+		return a.c.SetTypeQuota(ctx, path, quotaBytes, typ)
 	}
-	return a.c.SetQuota(ctx, path, client.KeepQuota, n)
+	return a.c.SetQuota(ctx, path, client.KeepQuota, quotaBytes)
 }
 
 // parseSizeArg parses a quota or a bandwidth argument.

@@ -79,9 +79,9 @@ func printRaftMembers(w io.Writer, list []control.Member) error {
 // joinTimeout limits the wait for a new Raft peer to join; the peer may need a huge fsimage.
 const joinTimeout = 10 * time.Minute
 
-func addRaftMember(ctx context.Context, h *haSession, n []haNode) error {
-	if _, err := n[0].c.HAStatus(ctx); err != nil {
-		return fmt.Errorf("%s\nNameNode %s must be running: initialize its directories with namenode bootstrapStandby, and start it with namenode run", cli.ErrorMessage(err), n[0].id)
+func addRaftMember(ctx context.Context, h *haSession, nodes []haNode) error {
+	if _, err := nodes[0].c.HAStatus(ctx); err != nil {
+		return fmt.Errorf("%s\nNameNode %s must be running: initialize its directories with namenode bootstrapStandby, and start it with namenode run", cli.ErrorMessage(err), nodes[0].id)
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -94,7 +94,7 @@ func addRaftMember(ctx context.Context, h *haSession, n []haNode) error {
 				continue // skip followers: their lists of Raft peers may be out of date
 			}
 			for _, m := range list {
-				if err == nil && m.Name == n[0].id && m.Votes {
+				if err == nil && m.Name == nodes[0].id && m.Votes {
 					fmt.Fprintf(h.Stdout, "NameNode %s is one of %d voters\n", m.Name, len(list))
 					return nil
 				}
@@ -103,7 +103,7 @@ func addRaftMember(ctx context.Context, h *haSession, n []haNode) error {
 		if !requested {
 			// Ask the NameNode to rejoin the Raft group, in case it was removed while running.
 			// Older versions lack this RPC and join at startup.
-			_, err := cli.CallNameNode(h.Env, n[0].addr, func(c *control.AdminClient) (struct{}, error) {
+			_, err := cli.CallNameNode(h.Env, nodes[0].addr, func(c *control.AdminClient) (struct{}, error) {
 				return struct{}{}, c.RejoinRaftGroup(ctx)
 			})
 			if dfs.Is(err, dfs.Permission) {
@@ -113,7 +113,7 @@ func addRaftMember(ctx context.Context, h *haSession, n []haNode) error {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return fmt.Errorf("NameNode %s has not joined the Raft group: see its log", n[0].id)
+			return fmt.Errorf("NameNode %s has not joined the Raft group: see its log", nodes[0].id)
 		}
 	}
 }
@@ -123,12 +123,12 @@ const leaderWaitTimeout = 10 * time.Second
 
 // removeRaftMember asks the active NameNode to remove a Raft peer. If that peer is the active
 // NameNode itself, it transfers leadership first, and the new leader is asked.
-func removeRaftMember(ctx context.Context, h *haSession, n []haNode) error {
+func removeRaftMember(ctx context.Context, h *haSession, nodes []haNode) error {
 	timeout := time.After(leaderWaitTimeout)
 	for {
-		retry, err := tryRemoveRaftMember(ctx, h, n[0].id)
+		retry, err := tryRemoveRaftMember(ctx, h, nodes[0].id)
 		if err == nil {
-			fmt.Fprintf(h.Stdout, "NameNode %s has left the Raft group. Do not restart it: it would rejoin\n", n[0].id)
+			fmt.Fprintf(h.Stdout, "NameNode %s has left the Raft group. Do not restart it: it would rejoin\n", nodes[0].id)
 		}
 		if !retry {
 			return err

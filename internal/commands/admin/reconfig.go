@@ -49,7 +49,7 @@ func runReconfigCommand(ctx context.Context, a *adminSession, args []string) err
 }
 
 // reconfigLiveNodes runs a reconfiguration operation on all live DataNodes concurrently.
-func (a *adminSession) reconfigLiveNodes(ctx context.Context, what string, do func(context.Context, *client.Node, string, bool) (string, error)) error {
+func (a *adminSession) reconfigLiveNodes(ctx context.Context, operation string, do func(context.Context, *client.Node, string, bool) (string, error)) error {
 	nodes, err := a.c.DatanodeReport(ctx, dfs.ReportLive)
 	if err != nil {
 		return err
@@ -73,29 +73,29 @@ func (a *adminSession) reconfigLiveNodes(ctx context.Context, what string, do fu
 		}
 	}
 	doing := "Starting of reconfiguration task"
-	if strings.EqualFold(what, "status") {
+	if strings.EqualFold(operation, "status") {
 		doing = "Retrieval of reconfiguration status"
 	}
 	fmt.Fprintf(a.out, "%s successful on %d nodes, failed on %d nodes.\n", doing, len(nodes)-failed, failed)
 	return errors.Join(errs...)
 }
 
-func startReconfig(ctx context.Context, n *client.Node, at string, nameNode bool) (string, error) {
-	return fmt.Sprintf("Started reconfiguration task on node [%s].\n", at), n.Reconfigure(ctx, nameNode)
+func startReconfig(ctx context.Context, n *client.Node, addr string, isNameNode bool) (string, error) {
+	return fmt.Sprintf("Started reconfiguration task on node [%s].\n", addr), n.Reconfigure(ctx, isNameNode)
 }
 
-func listReconfigurableProperties(ctx context.Context, n *client.Node, at string, nameNode bool) (string, error) {
-	names, err := n.ReconfigurableProperties(ctx, nameNode)
-	return fmt.Sprintf("Node [%s] Reconfigurable properties:\n%s\n", at, strings.Join(names, "\n")), err
+func listReconfigurableProperties(ctx context.Context, n *client.Node, addr string, isNameNode bool) (string, error) {
+	names, err := n.ReconfigurableProperties(ctx, isNameNode)
+	return fmt.Sprintf("Node [%s] Reconfigurable properties:\n%s\n", addr, strings.Join(names, "\n")), err
 }
 
-func getReconfigStatus(ctx context.Context, n *client.Node, at string, nameNode bool) (string, error) {
-	r, err := n.ReconfigurationStatus(ctx, nameNode)
+func getReconfigStatus(ctx context.Context, n *client.Node, addr string, isNameNode bool) (string, error) {
+	r, err := n.ReconfigurationStatus(ctx, isNameNode)
 	if err != nil {
 		return "", err
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Reconfiguring status for node [%s]: ", at)
+	fmt.Fprintf(&b, "Reconfiguring status for node [%s]: ", addr)
 	switch {
 	case r.Started.IsZero():
 		b.WriteString("no task was found.\n")

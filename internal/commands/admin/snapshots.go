@@ -20,13 +20,13 @@ func disallowSnapshot(ctx context.Context, a *adminSession, args []string) error
 	return a.runSnapshotAdminOp(args[0], "Disallowing snapshot on %s succeeded\n", func(path string) error { return a.c.DisallowSnapshot(ctx, path) })
 }
 
-func (a *adminSession) runSnapshotAdminOp(typed, done string, do func(path string) error) error {
-	path, err := a.resolvePath(typed)
+func (a *adminSession) runSnapshotAdminOp(pathArg, successFormat string, do func(path string) error) error {
+	path, err := a.resolvePath(pathArg)
 	if err == nil {
 		err = do(path)
 	}
 	if err == nil {
-		fmt.Fprintf(a.out, done, typed)
+		fmt.Fprintf(a.out, successFormat, pathArg)
 	}
 	return err
 }
@@ -196,7 +196,7 @@ func (t *textTable) print(a *adminSession) {
 
 // formatFileStatusColumns formats a directory's status like Hadoop's snapshot tools, plus extra
 // columns.
-func (a *adminSession) formatFileStatusColumns(st *dfs.FileStatus, more ...string) []string {
+func (a *adminSession) formatFileStatusColumns(st *dfs.FileStatus, extraColumns ...string) []string {
 	mode := []byte(fs.FileMode(st.Mode & 0o777).String())
 	mode[0] = 'd'
 	if st.Mode&dfs.Sticky != 0 {
@@ -204,5 +204,5 @@ func (a *adminSession) formatFileStatusColumns(st *dfs.FileStatus, more ...strin
 	}
 	cells := []string{string(mode), fmt.Sprint(st.Replication), st.Owner, st.Group, fmt.Sprint(st.Length),
 		time.UnixMilli(st.ModTime).In(a.zone).Format("2006-01-02 15:04")}
-	return append(cells, more...)
+	return append(cells, extraColumns...)
 }

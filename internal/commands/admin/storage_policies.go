@@ -83,13 +83,13 @@ func satisfyStoragePolicy(ctx context.Context, a *adminSession, in *toolInput) e
 }
 
 // runOnPathAndPrintSuccess runs an operation on the path argument and prints a message on success.
-func (a *adminSession) runOnPathAndPrintSuccess(typed string, do func(path string) error, done string) error {
-	path, err := a.resolvePath(typed)
+func (a *adminSession) runOnPathAndPrintSuccess(pathArg string, do func(path string) error, successMsg string) error {
+	path, err := a.resolvePath(pathArg)
 	if err == nil {
 		err = do(path)
 	}
 	if err == nil {
-		fmt.Fprintln(a.out, done, typed)
+		fmt.Fprintln(a.out, successMsg, pathArg)
 	}
 	return err
 }

@@ -67,8 +67,8 @@ func verifyEC(ctx context.Context, e *cli.Env, opts map[string]string) int {
 }
 
 // locateStripedFile returns the absolute path and the block groups of a closed striped file.
-func (a *adminSession) locateStripedFile(ctx context.Context, typed string) (path string, l *dfs.LocatedBlocks, err error) {
-	if path, err = a.resolvePath(typed); err != nil {
+func (a *adminSession) locateStripedFile(ctx context.Context, pathArg string) (path string, l *dfs.LocatedBlocks, err error) {
+	if path, err = a.resolvePath(pathArg); err != nil {
 		return "", nil, err
 	}
 	st, err := a.c.Stat(ctx, path)
@@ -90,5 +90,5 @@ func (a *adminSession) locateStripedFile(ctx context.Context, typed string) (pat
 	default:
 		return path, l, nil
 	}
-	return "", nil, errors.New("File " + typed + " " + reason)
+	return "", nil, errors.New("File " + pathArg + " " + reason)
 }

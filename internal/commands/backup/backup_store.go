@@ -45,19 +45,19 @@ type writableFile interface {
 var errBusy = errors.New("another fs backup is using it")
 
 // openStore opens the backup directory argument, which is local unless it has the hdfs scheme.
-func openStore(e *cli.Env, typed string) (s store, closeStore func(), err error) {
-	u := cli.SplitURI(typed)
+func openStore(e *cli.Env, dirArg string) (s store, closeStore func(), err error) {
+	u := cli.SplitURI(dirArg)
 	switch u.Scheme {
 	case "", "file":
 		root := e.LocalPath(cli.ToOSPath(u.Path))
 		return &localStore{vfs.OS(), filepath.ToSlash(root)}, func() {}, nil
 	case "hdfs":
 	default:
-		return nil, nil, cli.Usagef("%s: the backup must be a local directory or a directory in HDFS", typed)
+		return nil, nil, cli.Usagef("%s: the backup must be a local directory or a directory in HDFS", dirArg)
 	}
-	p, err := cli.ParsePath(typed)
+	p, err := cli.ParsePath(dirArg)
 	if err == nil && (p.Authority == "" || p.Path == "/") {
-		err = cli.Usagef("%s: want hdfs://HOST:PORT/DIRECTORY", typed)
+		err = cli.Usagef("%s: want hdfs://HOST:PORT/DIRECTORY", dirArg)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -135,15 +135,15 @@ type localFile struct {
 func (n localFile) sync() error  { return n.f.Sync() }
 func (n localFile) Close() error { return errors.Join(n.f.Sync(), n.f.Close()) }
 
-func (l *localStore) truncateAndReopen(_ context.Context, name string, at int64) (writableFile, error) {
+func (l *localStore) truncateAndReopen(_ context.Context, name string, newSize int64) (writableFile, error) {
 	f, err := l.disk.OpenWrite(l.fullPath(name))
 	if err != nil {
 		return nil, err
 	}
-	if err := f.Truncate(at); err != nil {
+	if err := f.Truncate(newSize); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return localFile{io.NewOffsetWriter(f, at), f}, nil
+	return localFile{io.NewOffsetWriter(f, newSize), f}, nil
 }
 
 func (l *localStore) create(ctx context.Context, name string) (writableFile, error) {

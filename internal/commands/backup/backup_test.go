@@ -63,7 +63,7 @@ func (r *testCluster) writeFile(t *testing.T, name, text string) {
 
 // dumpTree returns one line per path below dir, with everything that a restore must reproduce.
 // Snapshots lack quotas, so these come from the live directory quotaDir; "" omits them.
-func dumpTree(t *testing.T, c *client.Client, dir, at string) string {
+func dumpTree(t *testing.T, c *client.Client, dir, quotaDir string) string {
 	ctx, all := t.Context(), new(strings.Builder)
 	var visit func(name string, st *dfs.FileStatus)
 	visit = func(name string, st *dfs.FileStatus) {
@@ -81,7 +81,7 @@ func dumpTree(t *testing.T, c *client.Client, dir, at string) string {
 			fmt.Fprintf(all, "%d %d %d %q\n", st.AccessTime, st.Replication, st.BlockSize, text)
 			return
 		}
-		if sum, err := c.ContentSummary(ctx, path.Join(at, name)); at != "" {
+		if sum, err := c.ContentSummary(ctx, path.Join(quotaDir, name)); quotaDir != "" {
 			require.NoError(t, err)
 			fmt.Fprint(all, "quotas ", sum.NSQuota, sum.DSQuota, sum.TypeQuota)
 		}
@@ -103,10 +103,10 @@ func dumpTree(t *testing.T, c *client.Client, dir, at string) string {
 func dropRootFromTreeDump(dump string) string { return dump[strings.IndexByte(dump, '\n'):] }
 
 // restoreAndDumpTree restores a backup into a new cluster and returns that cluster's tree dump.
-func (r *testCluster) restoreAndDumpTree(t *testing.T, quotas string, args ...string) string {
+func (r *testCluster) restoreAndDumpTree(t *testing.T, quotaDir string, args ...string) string {
 	to := newTestCluster(t)
 	to.mustRunBackup(t, append([]string{"restore", r.dir}, args...)...)
-	return dumpTree(t, to.c, "/", quotas)
+	return dumpTree(t, to.c, "/", quotaDir)
 }
 
 // randomWriter applies random changes to the namespace.

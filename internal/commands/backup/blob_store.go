@@ -28,7 +28,7 @@ type blobStore struct {
 var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
 // blobFileName returns the name of the blob with the given hex SHA-256.
-func blobFileName(sum string) string { return "data/" + sum[:2] + "/" + sum }
+func blobFileName(sha256Hex string) string { return "data/" + sha256Hex[:2] + "/" + sha256Hex }
 
 // sourceError wraps an error from reading the source, as opposed to writing the backup.
 type sourceError struct{ error }
@@ -48,8 +48,8 @@ func (s sourceReader) Read(p []byte) (int, error) {
 
 // storeFileContents stores a file's contents as a blob and returns their SHA-256 and CRC32C. The
 // blob gets its final name only once it is complete and durable.
-func (b *blobStore) storeFileContents(ctx context.Context, in io.ReadSeeker, id uint64, length int64) (sum string, crc uint32, err error) {
-	c, err := b.startCopy(ctx, id, length)
+func (b *blobStore) storeFileContents(ctx context.Context, in io.ReadSeeker, inodeID uint64, length int64) (sha256Hex string, crc uint32, err error) {
+	c, err := b.startCopy(ctx, inodeID, length)
 	if err != nil || c.sum != "" {
 		return c.sum, c.sumCRC, err
 	}
@@ -58,8 +58,8 @@ func (b *blobStore) storeFileContents(ctx context.Context, in io.ReadSeeker, id 
 	if closeErr := c.out.Close(); err != nil || closeErr != nil {
 		return "", 0, errors.Join(err, closeErr, c.cleanUpAfterFailure(context.WithoutCancel(ctx), err, closeErr == nil))
 	}
-	sum = hex.EncodeToString(c.sha.Sum(nil))
-	name := blobFileName(sum)
+	sha256Hex = hex.EncodeToString(c.sha.Sum(nil))
+	name := blobFileName(sha256Hex)
 	if err := b.s.mkdir(ctx, path.Dir(name)); err != nil {
 		return "", 0, err
 	}
@@ -72,14 +72,14 @@ func (b *blobStore) storeFileContents(ctx context.Context, in io.ReadSeeker, id 
 	b.files.Add(1)
 	b.bytes.Add(c.n - resumedAt)
 	if c.large {
-		err = c.saveProgress(ctx, sum)
+		err = c.saveProgress(ctx, sha256Hex)
 	}
-	return sum, c.crc.Sum32(), err
+	return sha256Hex, c.crc.Sum32(), err
 }
 
 // hasBlob reports whether a blob with the given checksum and length exists.
-func (b *blobStore) hasBlob(ctx context.Context, sum string, length int64) (bool, error) {
-	size, err := b.s.fileSize(ctx, blobFileName(sum))
+func (b *blobStore) hasBlob(ctx context.Context, sha256Hex string, length int64) (bool, error) {
+	size, err := b.s.fileSize(ctx, blobFileName(sha256Hex))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

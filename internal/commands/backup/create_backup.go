@@ -52,9 +52,9 @@ type backupCreator struct {
 
 // newBackupCreator returns a backupCreator. It starts a new manifest file after maxPartEntries
 // entries or after copying maxPartBytes bytes.
-func newBackupCreator(c *client.Client, s store, from backupMetadata, partEntries int, partBytes int64) *backupCreator {
-	b := &blobStore{s: s, progressInterval: max(partBytes/4, 1), unsyncedDirs: map[string]bool{}}
-	return &backupCreator{c: c, s: s, request: from, workers: 1, blobs: b, manifest: &manifestWriter{blobs: b, partEntries: partEntries, partBytes: partBytes, lastPublished: time.Now()}}
+func newBackupCreator(c *client.Client, s store, request backupMetadata, maxPartEntries int, maxPartBytes int64) *backupCreator {
+	b := &blobStore{s: s, progressInterval: max(maxPartBytes/4, 1), unsyncedDirs: map[string]bool{}}
+	return &backupCreator{c: c, s: s, request: request, workers: 1, blobs: b, manifest: &manifestWriter{blobs: b, partEntries: maxPartEntries, partBytes: maxPartBytes, lastPublished: time.Now()}}
 }
 
 // run creates a backup, or resumes an unfinished one.

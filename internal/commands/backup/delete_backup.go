@@ -13,7 +13,7 @@ const removingDir = "removing"
 
 // deleteBackup removes a backup and the stored file contents (blobs) that no other backup uses. It
 // returns the number of blobs removed.
-func deleteBackup(ctx context.Context, s store, name string) (n int, err error) {
+func deleteBackup(ctx context.Context, s store, name string) (blobsRemoved int, err error) {
 	lock, err := s.lock(ctx)
 	if err != nil {
 		return 0, err
@@ -39,19 +39,19 @@ func deleteBackup(ctx context.Context, s store, name string) (n int, err error) 
 	for _, dir := range dirs {
 		files, err := s.listNames(ctx, path.Join("data", dir))
 		if err != nil {
-			return n, err
+			return blobsRemoved, err
 		}
 		for _, file := range files {
 			if sum, err := hex.DecodeString(file); err != nil || used[string(sum)] {
 				continue // skip files that are not blobs or are still referenced
 			}
 			if err := s.remove(ctx, path.Join("data", dir, file)); err != nil {
-				return n, err
+				return blobsRemoved, err
 			}
-			n++
+			blobsRemoved++
 		}
 	}
-	return n, err
+	return blobsRemoved, err
 }
 
 // collectReferencedBlobs returns the blob checksums in all backups but the excluded one. It fails

@@ -96,16 +96,16 @@ func (r *hdfsStore) create(ctx context.Context, name string) (writableFile, erro
 
 // truncateAndReopen recovers the lease from the previous writer, which may have died, truncates the
 // file to newSize bytes and opens it for append.
-func (r *hdfsStore) truncateAndReopen(ctx context.Context, name string, at int64) (writableFile, error) {
+func (r *hdfsStore) truncateAndReopen(ctx context.Context, name string, newSize int64) (writableFile, error) {
 	if err := r.waitForLeaseRecovery(ctx, name); err != nil {
 		return nil, err
 	}
 	size, err := r.fileSize(ctx, name)
-	if err == nil && size < at {
+	if err == nil && size < newSize {
 		err = fs.ErrNotExist
 	}
-	if err == nil && size > at {
-		if _, err = r.c.Truncate(ctx, r.fullPath(name), at); err == nil {
+	if err == nil && size > newSize {
+		if _, err = r.c.Truncate(ctx, r.fullPath(name), newSize); err == nil {
 			err = r.waitForLeaseRecovery(ctx, name)
 		}
 	}

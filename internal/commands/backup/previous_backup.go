@@ -56,8 +56,8 @@ func loadInodeIndex(ctx context.Context, p *storedBackup, isUnmodified func(name
 	return h, err
 }
 
-func (h inodeIndex) find(id uint64) *previousInode {
-	i, ok := slices.BinarySearchFunc(h, id, func(k previousInode, id uint64) int { return cmp.Compare(k.id, id) })
+func (h inodeIndex) find(inodeID uint64) *previousInode {
+	i, ok := slices.BinarySearchFunc(h, inodeID, func(k previousInode, id uint64) int { return cmp.Compare(k.id, id) })
 	if !ok {
 		return nil
 	}

@@ -108,17 +108,17 @@ func (r *restorer) tryRestoreEntry(ctx context.Context, e *manifestEntry, do fun
 	return nil
 }
 
-func (r *restorer) restoreDir(ctx context.Context, e *manifestEntry, to string) error {
-	if _, err := r.c.Mkdirs(ctx, to, 0o755, true); err != nil {
+func (r *restorer) restoreDir(ctx context.Context, e *manifestEntry, dest string) error {
+	if _, err := r.c.Mkdirs(ctx, dest, 0o755, true); err != nil {
 		return err
 	}
 	if zone, ok := e.Extra.XAttrs[zoneXAttr]; ok { // create the encryption zone before restoring its files
-		if err := r.c.SetXAttr(ctx, to, zoneXAttr, zone, dfs.XAttrCreate|dfs.XAttrReplace); err != nil {
+		if err := r.c.SetXAttr(ctx, dest, zoneXAttr, zone, dfs.XAttrCreate|dfs.XAttrReplace); err != nil {
 			return err
 		}
 	}
 	if e.Extra.EC != "" {
-		if err := r.c.SetECPolicy(ctx, to, e.Extra.EC); err != nil {
+		if err := r.c.SetECPolicy(ctx, dest, e.Extra.EC); err != nil {
 			return err
 		}
 	}
@@ -126,34 +126,34 @@ func (r *restorer) restoreDir(ctx context.Context, e *manifestEntry, to string) 
 		return nil
 	}
 	// Set the storage policy now, before the directory's files are restored.
-	return r.c.SetStoragePolicy(ctx, to, e.Extra.Policy)
+	return r.c.SetStoragePolicy(ctx, dest, e.Extra.Policy)
 }
 
 // restoreFile restores one file under a temporary name, verifies its contents and renames it.
-func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, to string) error {
+func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, dest string) error {
 	defer r.meter.AddCompleted(1, 0)
 	if e.Sum == sumMissing {
 		return errors.New("it could not be read when the backup was made")
 	}
-	st, err := r.c.Stat(ctx, to)
+	st, err := r.c.Stat(ctx, dest)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err == nil {
 		same := st.Type == dfs.TypeFile && st.Length == e.Length
 		if same && e.Length > 0 {
-			crc, known := fetchFileCRC(ctx, r.c, to)
+			crc, known := fetchFileCRC(ctx, r.c, dest)
 			same = known && crc == e.CRC
 		}
 		if same {
 			r.alreadyPresent.Add(1)
-			return r.restoreAttributes(ctx, e, to)
+			return r.restoreAttributes(ctx, e, dest)
 		}
 		if !r.overwrite || st.Type != dfs.TypeFile {
 			return errors.New("the target exists and differs; --overwrite replaces files")
 		}
 	}
-	temp := path.Join(path.Dir(to), fmt.Sprintf(".restoring.%x", sha256.Sum256([]byte(to)))[:30]) // a fixed temporary name lets a rerun overwrite leftovers
+	temp := path.Join(path.Dir(dest), fmt.Sprintf(".restoring.%x", sha256.Sum256([]byte(dest)))[:30]) // a fixed temporary name lets a rerun overwrite leftovers
 	if err = r.writeContents(ctx, e, temp); err == nil {
 		if err := r.restoreAttributes(ctx, e, temp); err != nil {
 			return err
@@ -164,7 +164,7 @@ func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, to string)
 		_, rmErr := r.c.Delete(context.WithoutCancel(ctx), temp, false)
 		return errors.Join(err, rmErr)
 	}
-	if err := r.c.Rename2(ctx, temp, to, dfs.RenameOptions{Overwrite: r.overwrite}); err != nil {
+	if err := r.c.Rename2(ctx, temp, dest, dfs.RenameOptions{Overwrite: r.overwrite}); err != nil {
 		return err
 	}
 	r.files.Add(1)
@@ -173,13 +173,13 @@ func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, to string)
 	return nil
 }
 
-func (r *restorer) writeContents(ctx context.Context, e *manifestEntry, temp string) error {
+func (r *restorer) writeContents(ctx context.Context, e *manifestEntry, tempPath string) error {
 	opt := client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true, Replication: e.Replication, BlockSize: e.BlockSize, StoragePolicy: e.Extra.Policy,
 		ECPolicy: e.Extra.EC, Replicated: e.Extra.EC == ""}
 	if p, _ := dfs.PolicyByName(e.Extra.Policy); p.OnCreate {
 		opt.StoragePolicy, opt.LazyPersist = "", true
 	}
-	w, err := r.c.Create(ctx, temp, opt)
+	w, err := r.c.Create(ctx, tempPath, opt)
 	if err != nil {
 		return err
 	}
@@ -191,35 +191,35 @@ func (r *restorer) writeContents(ctx context.Context, e *manifestEntry, temp str
 
 // restoreAttributes restores the attributes of a file or directory. It skips those that already
 // match, since each change costs an edit log write.
-func (r *restorer) restoreAttributes(ctx context.Context, e *manifestEntry, to string) error {
-	st, err := r.c.Stat(ctx, to)
+func (r *restorer) restoreAttributes(ctx context.Context, e *manifestEntry, dest string) error {
+	st, err := r.c.Stat(ctx, dest)
 	if err != nil {
 		return err
 	}
 	if st.Flags&dfs.FlagACL != 0 && e.Extra.ACL == "" { // remove an ACL that the restored path inherited from its parent
-		if err = r.c.RemoveACL(ctx, to); err == nil {
-			st, err = r.c.Stat(ctx, to)
+		if err = r.c.RemoveACL(ctx, dest); err == nil {
+			st, err = r.c.Stat(ctx, dest)
 		}
 	}
 	if err == nil && st.Mode != e.Mode {
-		err = r.c.SetPermission(ctx, to, e.Mode)
+		err = r.c.SetPermission(ctx, dest, e.Mode)
 	}
 	if err == nil && e.Extra.ACL != "" {
 		var acl []dfs.ACLEntry
 		if acl, err = dfs.ParseACL(e.Extra.ACL, true); err == nil {
-			err = r.c.SetACL(ctx, to, dfs.ExpandACLWithMode(e.Mode, acl))
+			err = r.c.SetACL(ctx, dest, dfs.ExpandACLWithMode(e.Mode, acl))
 		}
 	}
 	for name, value := range e.Extra.XAttrs {
 		if err == nil {
-			err = r.c.SetXAttr(ctx, to, name, value, dfs.XAttrCreate|dfs.XAttrReplace)
+			err = r.c.SetXAttr(ctx, dest, name, value, dfs.XAttrCreate|dfs.XAttrReplace)
 		}
 	}
 	if err == nil && (st.Owner != e.Owner || st.Group != e.Group) {
-		err = r.c.SetOwner(ctx, to, e.Owner, e.Group)
+		err = r.c.SetOwner(ctx, dest, e.Owner, e.Group)
 	}
 	if err == nil && !e.isDir() && e.Extra.EC == "" && st.Replication != e.Replication {
-		_, err = r.c.SetReplication(ctx, to, e.Replication)
+		_, err = r.c.SetReplication(ctx, dest, e.Replication)
 	}
 	if err != nil {
 		return err
@@ -228,11 +228,11 @@ func (r *restorer) restoreAttributes(ctx context.Context, e *manifestEntry, to s
 	if e.isDir() {
 		atime = -1
 	}
-	return r.c.SetTimes(ctx, to, e.ModTime, atime)
+	return r.c.SetTimes(ctx, dest, e.ModTime, atime)
 }
 
-func (r *restorer) restoreDirAttributes(ctx context.Context, e *manifestEntry, to string) error {
-	if err := r.restoreAttributes(ctx, e, to); err != nil {
+func (r *restorer) restoreDirAttributes(ctx context.Context, e *manifestEntry, dest string) error {
+	if err := r.restoreAttributes(ctx, e, dest); err != nil {
 		return err
 	}
 	names, bytes := int64(client.KeepQuota), int64(client.KeepQuota)
@@ -243,13 +243,13 @@ func (r *restorer) restoreDirAttributes(ctx context.Context, e *manifestEntry, t
 		bytes = *e.Extra.SpaceQuota
 	}
 	if names != client.KeepQuota || bytes != client.KeepQuota {
-		if err := r.c.SetQuota(ctx, to, names, bytes); err != nil {
+		if err := r.c.SetQuota(ctx, dest, names, bytes); err != nil {
 			return err
 		}
 	}
 	for _, t := range dfs.QuotaTypes {
 		if bytes, ok := e.Extra.TypeQuotas[t.String()]; ok {
-			if err := r.c.SetTypeQuota(ctx, to, bytes, t); err != nil {
+			if err := r.c.SetTypeQuota(ctx, dest, bytes, t); err != nil {
 				return err
 			}
 		}

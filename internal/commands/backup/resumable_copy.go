@@ -33,10 +33,10 @@ type blobCopy struct {
 }
 
 // startCopy starts the copy of an inode, or resumes an interrupted one.
-func (b *blobStore) startCopy(ctx context.Context, id uint64, length int64) (*blobCopy, error) {
+func (b *blobStore) startCopy(ctx context.Context, inodeID uint64, length int64) (*blobCopy, error) {
 	c := &blobCopy{b: b, sha: sha256.New(), crc: crc32.New(dfs.Castagnoli), large: length > b.progressInterval}
 	if c.large {
-		c.name = fmt.Sprintf("%s/%s%d", unfinishedDir, largeFilePrefix, id)
+		c.name = fmt.Sprintf("%s/%s%d", unfinishedDir, largeFilePrefix, inodeID)
 		if ok, err := c.tryResume(ctx, length); ok || err != nil {
 			return c, err
 		}
@@ -136,12 +136,12 @@ func (c *blobCopy) copyRemainingBytes(ctx context.Context, in io.ReadSeeker, len
 // cleanUpAfterFailure handles a failed copy. It removes the partial copy of a small file, but keeps
 // that of a large file for the next run to resume. It also saves a large file's progress if the
 // failure was a read error and the output was closed, since the copied bytes are then durable.
-func (c *blobCopy) cleanUpAfterFailure(ctx context.Context, cause error, closed bool) error {
+func (c *blobCopy) cleanUpAfterFailure(ctx context.Context, cause error, outputClosed bool) error {
 	var readErr *sourceError
 	switch {
 	case !c.large:
 		return c.b.s.remove(ctx, c.name)
-	case closed && errors.As(cause, &readErr):
+	case outputClosed && errors.As(cause, &readErr):
 		return c.saveProgress(ctx, "")
 	}
 	return nil

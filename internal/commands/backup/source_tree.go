@@ -36,13 +36,13 @@ func (t *sourceTree) pathInSnapshot(path string) string {
 
 // walk calls f for every file and directory in preorder, with siblings sorted by name. If
 // resumeAfter is not empty, the walk starts after that path.
-func (t *sourceTree) walk(ctx context.Context, after string, f func(*walkEntry) error) error {
+func (t *sourceTree) walk(ctx context.Context, resumeAfter string, f func(*walkEntry) error) error {
 	st, err := t.c.Stat(ctx, t.pathInSnapshot(t.path))
 	if err != nil {
 		return err
 	}
 	top := t.newWalkEntry(t.path, st, new(dfs.FileStatus))
-	if after == "" {
+	if resumeAfter == "" {
 		if err := f(top); err != nil {
 			return err
 		}
@@ -50,8 +50,8 @@ func (t *sourceTree) walk(ctx context.Context, after string, f func(*walkEntry) 
 	if st.Type != dfs.TypeDirectory {
 		return fmt.Errorf("%s is not a directory", t.path)
 	}
-	rest, err := dfs.PathComponents(strings.TrimPrefix(after, strings.TrimSuffix(t.path, "/")))
-	if after == "" {
+	rest, err := dfs.PathComponents(strings.TrimPrefix(resumeAfter, strings.TrimSuffix(t.path, "/")))
+	if resumeAfter == "" {
 		rest, err = nil, nil
 	}
 	if err != nil {
@@ -62,17 +62,17 @@ func (t *sourceTree) walk(ctx context.Context, after string, f func(*walkEntry) 
 
 // walkChildren calls f for dir's descendants. resumeAfter holds the components of the last path
 // already visited, relative to dir; everything up to that path is skipped.
-func (t *sourceTree) walkChildren(ctx context.Context, dir *walkEntry, after []string, f func(*walkEntry) error) error {
+func (t *sourceTree) walkChildren(ctx context.Context, dir *walkEntry, resumeAfter []string, f func(*walkEntry) error) error {
 	last := ""
-	if len(after) > 0 {
-		last = after[0]
+	if len(resumeAfter) > 0 {
+		last = resumeAfter[0]
 		path := joinPath(dir.Path, last)
 		st, err := t.c.Stat(ctx, t.pathInSnapshot(path))
 		if err != nil {
 			return err
 		}
 		if st.Type == dfs.TypeDirectory {
-			if err := t.walkChildren(ctx, t.newWalkEntry(path, st, dir.st), after[1:], f); err != nil {
+			if err := t.walkChildren(ctx, t.newWalkEntry(path, st, dir.st), resumeAfter[1:], f); err != nil {
 				return err
 			}
 		}

@@ -43,7 +43,7 @@ type testCluster struct {
 
 // newUnbalancedCluster fills some DataNodes with files of one storage policy, then restarts the
 // cluster with additional empty DataNodes.
-func newUnbalancedCluster(t *testing.T, policy string, racks, full, all int, settled func(*testCluster) bool) *testCluster {
+func newUnbalancedCluster(t *testing.T, policy string, racks, filledNodes, totalNodes int, settled func(*testCluster) bool) *testCluster {
 	r := &testCluster{data: map[string][]byte{}}
 	cfg := minicluster.Config{Dir: t.TempDir(), Capacity: 64 * blockSize, Racks: racks, NameNode: func(cfg *namenode.Config) {
 		cfg.Files.Defaults.BlockSize, cfg.Files.MinBlockSize = blockSize, 1
@@ -54,13 +54,13 @@ func newUnbalancedCluster(t *testing.T, policy string, racks, full, all int, set
 		cfg.Blocks.Repair.Interval = 100 * time.Millisecond
 		cfg.Blocks.Parity = raidgroup.Config{Idle: 300 * time.Millisecond, Retry: 300 * time.Millisecond}
 	}}
-	cfg.Datanodes = full
+	cfg.Datanodes = filledNodes
 	r.start(t, cfg)
 	_, err := r.cl.Mkdirs(t.Context(), "/d", 0o755, true)
 	require.NoError(t, err)
 	require.NoError(t, r.cl.SetStoragePolicy(t.Context(), "/d", policy))
 	for i := range 8 {
-		name, data := fmt.Sprintf("/d/f%d", i), make([]byte, full*blockSize)
+		name, data := fmt.Sprintf("/d/f%d", i), make([]byte, filledNodes*blockSize)
 		_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(data)
 		w, err := r.cl.Create(t.Context(), name, client.CreateOptions{Replication: 2})
 		require.NoError(t, err)
@@ -72,7 +72,7 @@ func newUnbalancedCluster(t *testing.T, policy string, racks, full, all int, set
 	require.Eventually(t, func() bool { return settled(r) }, 20*time.Second, 20*time.Millisecond)
 	require.NoError(t, r.cl.Close())
 	require.NoError(t, r.Close())
-	cfg.Datanodes = all
+	cfg.Datanodes = totalNodes
 	r.start(t, cfg)
 	t.Cleanup(func() { _, _ = r.cl.Close(), r.Close() })
 	return r

@@ -112,13 +112,13 @@ func (o *options) newStorageGroup(r *dfs.DatanodeStorageReport, storageType dfs.
 }
 
 // classifySourcesAndTargets divides storage groups into over- and under-utilized ones.
-func (p *plan) classifySourcesAndTargets(groups []*storageGroup, average float64, o *options) {
+func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent float64, o *options) {
 	// over and under are the total bytes by which the over- and under-utilized storages exceed the
 	// threshold.
 	var over, under int64
 	var sum struct{ over, above, under, below int64 }
 	for _, g := range groups {
-		g.deviation = 100*float64(g.used)/float64(g.capacity) - average
+		g.deviation = 100*float64(g.used)/float64(g.capacity) - avgUsedPercent
 		g.overThreshold = math.Abs(g.deviation) > o.threshold
 		bytes := func(percent float64) int64 { return int64(percent * float64(g.capacity) / 100) }
 		beyond := int64(0)
@@ -149,10 +149,10 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, average float64
 
 // tallyMovableBytes adds the bytes that g may send or receive to one of the two totals, depending
 // on whether g's utilization differs from the average by more than the threshold.
-func tallyMovableBytes(g *storageGroup, outside, inside *int64) {
+func tallyMovableBytes(g *storageGroup, overThreshold, withinThreshold *int64) {
 	if g.overThreshold {
-		*outside += g.budget
+		*overThreshold += g.budget
 	} else {
-		*inside += g.budget
+		*withinThreshold += g.budget
 	}
 }

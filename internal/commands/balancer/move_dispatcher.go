@@ -181,13 +181,13 @@ func (it *moveDispatcher) fetchMovableBlocks(ctx context.Context, g *storageGrou
 
 // chooseMove picks the target DataNode for a block, and the DataNode that sends it (the proxy
 // source). retryLater is true if a suitable DataNode exists but is busy.
-func (it *moveDispatcher) chooseMove(g *storageGroup, b *candidateBlock) (f *pendingMove, retryLater bool) {
+func (it *moveDispatcher) chooseMove(source *storageGroup, b *candidateBlock) (move *pendingMove, retryLater bool) {
 	if it.scheduled[b.ID.Group()] || it.b.moved[b.ID] == maxMovesPerBlock {
 		return nil, false
 	}
 	var to *storageGroup
 	for _, t := range it.plan.targets {
-		if !it.isUsefulAndAllowedMove(g, t, b) {
+		if !it.isUsefulAndAllowedMove(source, t, b) {
 			continue
 		}
 		if it.loads[t.node.UUID].activeMoves >= it.b.MovesPerNode {
@@ -196,7 +196,7 @@ func (it *moveDispatcher) chooseMove(g *storageGroup, b *candidateBlock) (f *pen
 		}
 		// Prefer a target on the source's rack; otherwise keep the first target, which is the
 		// emptiest.
-		if to == nil || to.node.Location != g.node.Location && t.node.Location == g.node.Location && t.overThreshold == to.overThreshold {
+		if to == nil || to.node.Location != source.node.Location && t.node.Location == source.node.Location && t.overThreshold == to.overThreshold {
 			to = t
 		}
 	}
@@ -207,23 +207,23 @@ func (it *moveDispatcher) chooseMove(g *storageGroup, b *candidateBlock) (f *pen
 	if proxy == nil {
 		return nil, wait
 	}
-	return &pendingMove{block: b, from: g, to: to, proxy: proxy}, false
+	return &pendingMove{block: b, from: source, to: to, proxy: proxy}, false
 }
 
 // isUsefulAndAllowedMove reports whether moving a block improves the balance and satisfies the
 // placement policy.
-func (it *moveDispatcher) isUsefulAndAllowedMove(g, t *storageGroup, b *candidateBlock) bool {
+func (it *moveDispatcher) isUsefulAndAllowedMove(source, target *storageGroup, b *candidateBlock) bool {
 	switch {
-	case t.storageType != g.storageType, !g.overThreshold && !t.overThreshold, t.budget <= 0, b.Length > t.free:
+	case target.storageType != source.storageType, !source.overThreshold && !target.overThreshold, target.budget <= 0, b.Length > target.free:
 		return false
-	case b.Length >= 2*g.budget, b.Length >= 2*t.budget: // the block is so large that the move would worsen the balance
+	case b.Length >= 2*source.budget, b.Length >= 2*target.budget: // the block is so large that the move would worsen the balance
 		return false
-	case it.loads[t.node.UUID].unreachable, slices.Contains(b.Nodes, t.node.UUID), slices.Contains(b.failedTargets, t.node.UUID):
+	case it.loads[target.node.UUID].unreachable, slices.Contains(b.Nodes, target.node.UUID), slices.Contains(b.failedTargets, target.node.UUID):
 		return false
-	case b.ID.IsStriped() && t.node.Location != g.node.Location && it.countInternalBlocksOnRack(b, t.node.Location) >= it.countInternalBlocksOnRack(b, g.node.Location):
+	case b.ID.IsStriped() && target.node.Location != source.node.Location && it.countInternalBlocksOnRack(b, target.node.Location) >= it.countInternalBlocksOnRack(b, source.node.Location):
 		return false // the move would concentrate the block group on one rack
 	}
-	return it.countRacksAfterMove(b, "", "") <= it.countRacksAfterMove(b, g.node.UUID, t.node.Location)
+	return it.countRacksAfterMove(b, "", "") <= it.countRacksAfterMove(b, source.node.UUID, target.node.Location)
 }
 
 // countInternalBlocksOnRack returns how many internal blocks of b's block group are on rack.
@@ -238,13 +238,13 @@ func (it *moveDispatcher) countInternalBlocksOnRack(b *candidateBlock, rack stri
 
 // countRacksAfterMove returns how many racks would hold block b if it moved from a DataNode to
 // toRack. With both strings empty, it counts the current racks.
-func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, without, with string) int {
+func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, fromNodeUUID, toRack string) int {
 	var racks []string
-	if with != "" {
-		racks = append(racks, with)
+	if toRack != "" {
+		racks = append(racks, toRack)
 	}
 	for _, id := range b.Nodes {
-		if n := it.plan.nodes[id]; n != nil && id != without && !slices.Contains(racks, n.Location) {
+		if n := it.plan.nodes[id]; n != nil && id != fromNodeUUID && !slices.Contains(racks, n.Location) {
 			racks = append(racks, n.Location)
 		}
 	}
@@ -253,22 +253,22 @@ func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, without, with s
 
 // chooseSendingDataNode picks the DataNode that sends block b: preferably one on the target's rack,
 // then the least loaded. someBusy is true if a DataNode with a replica was too busy.
-func (it *moveDispatcher) chooseSendingDataNode(b *candidateBlock, to *storageGroup) (best *dfs.DatanodeInfo, wait bool) {
+func (it *moveDispatcher) chooseSendingDataNode(b *candidateBlock, target *storageGroup) (best *dfs.DatanodeInfo, someBusy bool) {
 	for _, id := range b.holders {
 		n, p := it.plan.nodes[id], it.loads[id]
 		if n == nil || p.unreachable || slices.Contains(b.failedProxies, id) || it.b.exclude.contains(n) {
 			continue
 		}
 		if p.activeMoves >= it.b.MovesPerNode {
-			wait = true
+			someBusy = true
 			continue
 		}
-		near := n.Location == to.node.Location
-		if best == nil || near && best.Location != to.node.Location || near == (best.Location == to.node.Location) && p.activeMoves < it.loads[best.UUID].activeMoves {
+		near := n.Location == target.node.Location
+		if best == nil || near && best.Location != target.node.Location || near == (best.Location == target.node.Location) && p.activeMoves < it.loads[best.UUID].activeMoves {
 			best = n
 		}
 	}
-	return best, wait
+	return best, someBusy
 }
 
 // Hadoop and Redoubt DataNodes both include quotaExceededText in the error when they are at their
@@ -279,40 +279,40 @@ const (
 )
 
 // startMove starts a replica move in a new goroutine and counts its bytes as already moved.
-func (it *moveDispatcher) startMove(ctx context.Context, f *pendingMove) {
-	it.adjustActiveMoveCounts(f, 1)
-	it.scheduled[f.block.ID.Group()] = true
-	f.reserveBytes(f.block.Length)
+func (it *moveDispatcher) startMove(ctx context.Context, move *pendingMove) {
+	it.adjustActiveMoveCounts(move, 1)
+	it.scheduled[move.block.ID.Group()] = true
+	move.reserveBytes(move.block.Length)
 	go func() {
-		f.err = it.b.moveReplica(ctx, f)
-		if f.err != nil && strings.Contains(f.err.Error(), quotaExceededText) {
+		move.err = it.b.moveReplica(ctx, move)
+		if move.err != nil && strings.Contains(move.err.Error(), quotaExceededText) {
 			_ = backoff.Sleep(ctx, quotaRetryDelay) // ignore cancellation here; the dispatcher's main loop handles it
 		}
-		it.completed <- f
+		it.completed <- move
 	}()
 }
 
 // moveReplica asks the target DataNode to copy the replica from the proxy, and waits for it.
-func (b *balancer) moveReplica(ctx context.Context, f *pendingMove) error {
+func (b *balancer) moveReplica(ctx context.Context, move *pendingMove) error {
 	if b.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, b.Timeout)
 		defer cancel()
 	}
-	err := b.c.MoveReplica(ctx, &client.Move{PoolID: b.pool, Block: f.block.Block, From: f.from.node.UUID,
-		Copy: &f.proxy.DatanodeID, To: &f.to.node.DatanodeID, Type: f.to.storageType})
+	err := b.c.MoveReplica(ctx, &client.Move{PoolID: b.pool, Block: move.block.Block, From: move.from.node.UUID,
+		Copy: &move.proxy.DatanodeID, To: &move.to.node.DatanodeID, Type: move.to.storageType})
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return err
 }
 
-// adjustActiveMoveCounts adds n (1 or -1) to the total count of running moves and to the counts of
+// adjustActiveMoveCounts adds delta (1 or -1) to the total count of running moves and to the counts of
 // the move's target and proxy DataNodes.
-func (it *moveDispatcher) adjustActiveMoveCounts(f *pendingMove, n int) {
-	it.inFlight += n
-	it.loads[f.to.node.UUID].activeMoves += n
-	it.loads[f.proxy.UUID].activeMoves += n
+func (it *moveDispatcher) adjustActiveMoveCounts(move *pendingMove, delta int) {
+	it.inFlight += delta
+	it.loads[move.to.node.UUID].activeMoves += delta
+	it.loads[move.proxy.UUID].activeMoves += delta
 }
 
 // reserveBytes deducts a move's size from the bytes that its source may still send and its target
@@ -323,26 +323,26 @@ func (f *pendingMove) reserveBytes(bytes int64) {
 }
 
 // finishMove records a move's result. A failed block is requeued to try another proxy or target.
-func (it *moveDispatcher) finishMove(f *pendingMove) {
-	it.adjustActiveMoveCounts(f, -1)
-	if f.err == nil {
-		it.bytesMoved += f.block.Length
-		it.b.moved[f.block.ID]++
+func (it *moveDispatcher) finishMove(move *pendingMove) {
+	it.adjustActiveMoveCounts(move, -1)
+	if move.err == nil {
+		it.bytesMoved += move.block.Length
+		it.b.moved[move.block.ID]++
 		return
 	}
-	delete(it.scheduled, f.block.ID.Group())
-	f.reserveBytes(-f.block.Length)
+	delete(it.scheduled, move.block.ID.Group())
+	move.reserveBytes(-move.block.Length)
 	switch {
-	case strings.Contains(f.err.Error(), quotaExceededText):
-		f.from.blocks = append(f.from.blocks, f.block)
+	case strings.Contains(move.err.Error(), quotaExceededText):
+		move.from.blocks = append(move.from.blocks, move.block)
 		return
-	case dfs.Is(f.err, dfs.Unavailable):
-		it.loads[f.to.node.UUID].unreachable = true
-	case len(f.block.holders) > len(f.block.failedProxies)+1: // another DataNode may be able to send the block
-		f.block.failedProxies = append(f.block.failedProxies, f.proxy.UUID)
+	case dfs.Is(move.err, dfs.Unavailable):
+		it.loads[move.to.node.UUID].unreachable = true
+	case len(move.block.holders) > len(move.block.failedProxies)+1: // another DataNode may be able to send the block
+		move.block.failedProxies = append(move.block.failedProxies, move.proxy.UUID)
 	default:
-		f.block.failedTargets, f.block.failedProxies = append(f.block.failedTargets, f.to.node.UUID), nil
+		move.block.failedTargets, move.block.failedProxies = append(move.block.failedTargets, move.to.node.UUID), nil
 	}
-	it.failed, it.lastErr = it.failed+1, f.err
-	f.from.blocks = append(f.from.blocks, f.block)
+	it.failed, it.lastErr = it.failed+1, move.err
+	move.from.blocks = append(move.from.blocks, move.block)
 }

@@ -132,7 +132,7 @@ var errFailed = errors.New("operations failed")
 
 // runBenchmarkInEachClientMode runs the NameNode benchmark once for each given client mode ("batch"
 // or "call") and prints the results.
-func runBenchmarkInEachClientMode(ctx context.Context, e *cli.Env, o NameNodeOptions, clients []string, asJSON bool) (err error) {
+func runBenchmarkInEachClientMode(ctx context.Context, e *cli.Env, o NameNodeOptions, clientModes []string, asJSON bool) (err error) {
 	show := newResultTablePrinter(e)
 	if asJSON {
 		enc := json.NewEncoder(e.Stdout)
@@ -140,7 +140,7 @@ func runBenchmarkInEachClientMode(ctx context.Context, e *cli.Env, o NameNodeOpt
 	} else {
 		fmt.Fprintf(e.Stdout, "%s: %d operations each, %d connections x %d in flight\n", o.Addr, o.N, o.Conns, o.Depth)
 	}
-	for _, o.Client = range clients {
+	for _, o.Client = range clientModes {
 		failed := RunNameNodeBenchmark(ctx, o, func(r Result) {
 			show(r)
 			if r.Errors > 0 {
@@ -168,13 +168,13 @@ func normalizeFSFlag(args []string) []string {
 }
 
 // nameNodeAddress returns the RPC address for a URI, or of the first NameNode of a nameservice.
-func nameNodeAddress(e *cli.Env, given string) (string, error) {
-	if given == "" {
-		given = e.Config.DefaultFS()
+func nameNodeAddress(e *cli.Env, fsURI string) (string, error) {
+	if fsURI == "" {
+		fsURI = e.Config.DefaultFS()
 	}
-	u := cli.SplitURI(given)
+	u := cli.SplitURI(fsURI)
 	if u.Scheme != "hdfs" || u.Authority == "" {
-		return "", fmt.Errorf("%q is not of the form hdfs://HOST:PORT", given)
+		return "", fmt.Errorf("%q is not of the form hdfs://HOST:PORT", fsURI)
 	}
 	nodes, err := e.Config.NameNodeRPCAddresses(u.Authority)
 	if err != nil {

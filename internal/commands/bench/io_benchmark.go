@@ -105,7 +105,7 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 // run creates the directory, runs the measurements and cleans up.
-func (b *ioBench) run(ctx context.Context, e *cli.Env, keep bool) (err error) {
+func (b *ioBench) run(ctx context.Context, e *cli.Env, keepFiles bool) (err error) {
 	if b.dir == "" {
 		b.dir = fmt.Sprintf("/tmp/bench-io-%x", rand.Uint64())
 	}
@@ -115,7 +115,7 @@ func (b *ioBench) run(ctx context.Context, e *cli.Env, keep bool) (err error) {
 	if _, err := b.c.Mkdirs(ctx, b.dir, 0o755, true); err != nil {
 		return err
 	}
-	if !keep {
+	if !keepFiles {
 		defer func() {
 			_, derr := b.c.Delete(context.WithoutCancel(ctx), b.dir, true)
 			err = errors.Join(err, derr)
@@ -183,7 +183,7 @@ func (b *ioBench) serverCPUTime() (sum time.Duration, err error) {
 }
 
 // measureThroughput times n calls of f, each of which transfers bytesPerCall, and prints the rate.
-func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, what string, n int, bytes int64, f func(ctx context.Context, i int) error) error {
+func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, opName string, n int, bytesPerCall int64, f func(ctx context.Context, i int) error) error {
 	before, err := b.serverCPUTime()
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, what string
 		return err
 	}
 	if b.json {
-		r := Result{Op: what, N: n, Elapsed: took, PerSecond: float64(n) / took.Seconds()}
+		r := Result{Op: opName, N: n, Elapsed: took, PerSecond: float64(n) / took.Seconds()}
 		r.CPU = -1
 		if len(b.pids) > 0 {
 			r.CPU = (after - before) / time.Duration(n)
@@ -209,7 +209,7 @@ func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, what string
 	if len(b.pids) > 0 {
 		server = fmt.Sprintf("%.3f", (after - before).Seconds())
 	}
-	_, err = fmt.Fprintf(e.Stdout, "%8s %10.0f %10.3f %10.2f %14.2f %14s\n", what, float64(n)/took.Seconds(), float64(bytes)*float64(n)/1e9/took.Seconds(),
+	_, err = fmt.Fprintf(e.Stdout, "%8s %10.0f %10.3f %10.2f %14.2f %14s\n", opName, float64(n)/took.Seconds(), float64(bytesPerCall)*float64(n)/1e9/took.Seconds(),
 		took.Seconds(), (cputime.Self() - own).Seconds(), server)
 	return err
 }

@@ -250,7 +250,7 @@ func (r *nameNodeBench) makeDirs() error {
 	return nil
 }
 
-func (r *nameNodeBench) dirPath(d int) string { return fmt.Sprintf("%s/d%d", r.o.Dir, d) }
+func (r *nameNodeBench) dirPath(dirIndex int) string { return fmt.Sprintf("%s/d%d", r.o.Dir, dirIndex) }
 
 // measureOperation runs op N times and summarizes the latencies. Each connection starts another
 // operation as soon as it has room for a call.

@@ -54,13 +54,13 @@ var rpcMethods = map[string]string{
 	"list": "getListing", "chmod": "setPermission", "rename": "rename", "delete": methodDelete,
 }
 
-func newLoadWorker(r *nameNodeBench, op string, taken *atomic.Int64, depth int) *loadWorker {
+func newLoadWorker(r *nameNodeBench, op string, opsStarted *atomic.Int64, maxInFlight int) *loadWorker {
 	return &loadWorker{
-		op: op, claimed: taken, end: r.o.N, base: r.o.Dir, renamed: r.renamed, depth: depth,
-		slots:        make([]callSlot, depth),
+		op: op, claimed: opsStarted, end: r.o.N, base: r.o.Dir, renamed: r.renamed, depth: maxInFlight,
+		slots:        make([]callSlot, maxInFlight),
 		call:         newClientProtocolMethod(rpcMethods[op]),
 		completeCall: newClientProtocolMethod("complete"),
-		latencies:    make([]time.Duration, 0, r.o.N*depth/(r.o.Conns*r.o.Depth)),
+		latencies:    make([]time.Duration, 0, r.o.N*maxInFlight/(r.o.Conns*r.o.Depth)),
 	}
 }
 
@@ -84,37 +84,37 @@ func (w *loadWorker) appendNextRequest(i int, b []byte) (*hadooprpc.Target, []by
 	return w.call, w.appendRequest(b, s.item)
 }
 
-func (w *loadWorker) appendRequest(b []byte, item int) []byte {
+func (w *loadWorker) appendRequest(b []byte, fileIndex int) []byte {
 	switch w.op {
 	case "mkdirs":
-		return appendMkdirsRequest(b, w.buildPath('m', 'd', item))
+		return appendMkdirsRequest(b, w.buildPath('m', 'd', fileIndex))
 	case "create":
-		return appendCreateRequest(b, w.filePath(item, false))
+		return appendCreateRequest(b, w.filePath(fileIndex, false))
 	case "open":
-		b = appendBytesField(b, 1, w.filePath(item, w.renamed))
+		b = appendBytesField(b, 1, w.filePath(fileIndex, w.renamed))
 		b = appendVarintField(b, 2, 0)
 		return appendVarintField(b, 3, 1<<20)
 	case "list":
-		b = appendBytesField(b, 1, w.dirPath(item))
+		b = appendBytesField(b, 1, w.dirPath(fileIndex))
 		b = appendStringField(b, 2, "")
 		return appendVarintField(b, 3, 0)
 	case "chmod":
-		b = appendBytesField(b, 1, w.filePath(item, w.renamed))
+		b = appendBytesField(b, 1, w.filePath(fileIndex, w.renamed))
 		return appendPermissionField(b, 2, 0o640)
 	case "rename":
-		b = appendBytesField(b, 1, w.filePath(item, w.renamed))
-		return appendBytesField(b, 2, w.filePath(item, !w.renamed))
+		b = appendBytesField(b, 1, w.filePath(fileIndex, w.renamed))
+		return appendBytesField(b, 2, w.filePath(fileIndex, !w.renamed))
 	case "delete":
-		return appendDeleteRequest(b, w.filePath(item, w.renamed), false)
+		return appendDeleteRequest(b, w.filePath(fileIndex, w.renamed), false)
 	}
-	return appendBytesField(b, 1, w.filePath(item, w.renamed)) // getFileInfo request, for the stat benchmark
+	return appendBytesField(b, 1, w.filePath(fileIndex, w.renamed)) // getFileInfo request, for the stat benchmark
 }
 
 // recordResponse records the latency and any error of a response.
-func (w *loadWorker) recordResponse(i int, response []byte, e *hadooprpc.RemoteError, took time.Duration) error {
-	s := &w.slots[i]
+func (w *loadWorker) recordResponse(slotIndex int, response []byte, e *hadooprpc.RemoteError, latency time.Duration) error {
+	s := &w.slots[slotIndex]
 	if e == nil && !s.needsComplete && w.op == "create" {
-		s.needsComplete, s.firstLatency = true, took
+		s.needsComplete, s.firstLatency = true, latency
 		return nil
 	}
 	if e == nil && isFailureResponse(w.op, response) {
@@ -126,7 +126,7 @@ func (w *loadWorker) recordResponse(i int, response []byte, e *hadooprpc.RemoteE
 			w.firstErr = e
 		}
 	}
-	w.latencies = append(w.latencies, took+s.firstLatency)
+	w.latencies = append(w.latencies, latency+s.firstLatency)
 	*s = callSlot{}
 	return nil
 }
@@ -144,28 +144,28 @@ func isFailureResponse(op string, response []byte) bool {
 }
 
 // dirPath returns the directory of a benchmark file, in a buffer that is reused.
-func (w *loadWorker) dirPath(item int) []byte {
+func (w *loadWorker) dirPath(fileIndex int) []byte {
 	b := append(w.path[:0], w.base...)
 	b = append(b, "/d"...)
-	w.path = strconv.AppendInt(b, int64(item/FilesPerDir), 10)
+	w.path = strconv.AppendInt(b, int64(fileIndex/FilesPerDir), 10)
 	return w.path
 }
 
 // filePath returns the path of a benchmark file, before or after the rename benchmark.
-func (w *loadWorker) filePath(item int, renamed bool) []byte {
+func (w *loadWorker) filePath(fileIndex int, renamed bool) []byte {
 	kind := byte('f')
 	if renamed {
 		kind = 'r'
 	}
-	return w.buildPath('d', kind, item)
+	return w.buildPath('d', kind, fileIndex)
 }
 
-func (w *loadWorker) buildPath(dir, kind byte, item int) []byte {
+func (w *loadWorker) buildPath(dirPrefix, namePrefix byte, fileIndex int) []byte {
 	b := append(w.path[:0], w.base...)
-	b = append(b, '/', dir)
-	b = strconv.AppendInt(b, int64(item/FilesPerDir), 10)
-	b = append(b, '/', kind)
-	w.path = strconv.AppendInt(b, int64(item), 10)
+	b = append(b, '/', dirPrefix)
+	b = strconv.AppendInt(b, int64(fileIndex/FilesPerDir), 10)
+	b = append(b, '/', namePrefix)
+	w.path = strconv.AppendInt(b, int64(fileIndex), 10)
 	return w.path
 }
 

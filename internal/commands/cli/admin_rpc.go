@@ -21,9 +21,9 @@ func CallNameNode[T any](e *Env, addr string, call func(*control.AdminClient) (T
 
 // CallLeader tries call on each NameNode in turn, skipping standby and unreachable ones, and
 // returns the active NameNode's result.
-func CallLeader[T any](e *Env, nodes []string, call func(*control.AdminClient) (T, error)) (result T, err error) {
+func CallLeader[T any](e *Env, nameNodeAddrs []string, call func(*control.AdminClient) (T, error)) (result T, err error) {
 	var errs []error
-	for _, addr := range nodes {
+	for _, addr := range nameNodeAddrs {
 		result, err := CallNameNode(e, addr, call)
 		switch {
 		case dfs.Is(err, dfs.NoSuchProtocol) || dfs.Is(err, dfs.NoSuchMethod):

@@ -23,7 +23,7 @@ func IsGenericOption(arg string) bool {
 }
 
 // splitOptionNameAndValue splits an argument such as -Dkey=value or -fs=URI into name and value.
-func splitOptionNameAndValue(arg string) (name, value string, joined bool) {
+func splitOptionNameAndValue(arg string) (name, value string, hasValue bool) {
 	if strings.HasPrefix(arg, "-D") && len(arg) > 2 {
 		return "-D", arg[2:], true
 	}

@@ -9,7 +9,7 @@ import (
 
 // ParseFlags parses the arguments of a command that takes only double-dash flags. mustExit is true
 // if help was requested or a usage error has been printed.
-func (e *Env) ParseFlags(flags *pflag.FlagSet, args []string) (code int, done bool) {
+func (e *Env) ParseFlags(flags *pflag.FlagSet, args []string) (exitCode int, mustExit bool) {
 	err := flags.Parse(args)
 	if errors.Is(err, pflag.ErrHelp) {
 		return 0, true

@@ -110,8 +110,8 @@ func CheckNoColon(p string) error {
 }
 
 // Glob expands a path argument as a glob pattern. See glob.Find for the results.
-func Glob(ctx context.Context, f glob.FileSystem, home, typed string) (found []glob.Match, hasWildcard bool, err error) {
-	patterns, err := glob.ExpandBraces(typed)
+func Glob(ctx context.Context, f glob.FileSystem, home, pathArg string) (found []glob.Match, hasWildcard bool, err error) {
+	patterns, err := glob.ExpandBraces(pathArg)
 	for _, p := range patterns {
 		if err == nil {
 			err = CheckNoColon(p)

@@ -165,19 +165,19 @@ func (m *ProgressMeter) fractionDoneLocked(bytes, files int64) float64 {
 }
 
 // rateAndETALocked returns the formatted transfer rate and, if known, the remaining time.
-func (m *ProgressMeter) rateAndETALocked(now time.Time, fraction float64) (rate, left string) {
+func (m *ProgressMeter) rateAndETALocked(now time.Time, fractionDone float64) (rate, timeLeft string) {
 	if len(m.samples) < 2 {
 		return "", ""
 	}
 	first := m.samples[0]
 	seconds := now.Sub(first.at).Seconds()
 	rate = FormatShortSize(int64(float64(m.bytes-first.bytes)/seconds)) + "B/s"
-	if done := fraction - m.fractionDoneLocked(first.bytes, first.files); fraction >= 0 && done > 0 {
-		s := int(seconds*(1-fraction)/done + 0.5)
-		left = fmt.Sprintf("%d:%02d left", s/60, s%60)
+	if done := fractionDone - m.fractionDoneLocked(first.bytes, first.files); fractionDone >= 0 && done > 0 {
+		s := int(seconds*(1-fractionDone)/done + 0.5)
+		timeLeft = fmt.Sprintf("%d:%02d left", s/60, s%60)
 		if s >= 3600 {
-			left = fmt.Sprintf("%d:%02d h left", s/3600, s/60%60)
+			timeLeft = fmt.Sprintf("%d:%02d h left", s/3600, s/60%60)
 		}
 	}
-	return rate, left
+	return rate, timeLeft
 }

@@ -34,15 +34,15 @@ const completionTimeout = 2 * time.Second
 
 // CompletePath returns the HDFS paths that start with prefix, or nil if no NameNode responds in
 // time. Directories end in a slash. It honors the generic options and --conf typed so far.
-func (e *Env) CompletePath(ctx context.Context, before []string, prefix string) (matches []string) {
+func (e *Env) CompletePath(ctx context.Context, precedingArgs []string, prefix string) (matches []string) {
 	quiet := *e
 	quiet.Stderr = io.Discard
-	for len(before) > 1 && before[0] == "--conf" {
-		quiet.Sources.Dirs = []string{before[1]}
+	for len(precedingArgs) > 1 && precedingArgs[0] == "--conf" {
+		quiet.Sources.Dirs = []string{precedingArgs[1]}
 		quiet.Config = nil
-		before = before[2:]
+		precedingArgs = precedingArgs[2:]
 	}
-	own, _, err := quiet.ParseGenericOptions(before)
+	own, _, err := quiet.ParseGenericOptions(precedingArgs)
 	if err != nil {
 		return nil
 	}

@@ -80,14 +80,16 @@ func (e *Env) ReportUsageError(m UsageReport) int {
 }
 
 // ClosestMatch returns the candidate that is most similar to a mistyped word, or "".
-func ClosestMatch(word string, among []string) string { return config.ClosestMatch(word, among) }
+func ClosestMatch(word string, candidates []string) string {
+	return config.ClosestMatch(word, candidates)
+}
 
 // IllegalOptionError returns the usage error for an unknown option, suggesting the closest of the
 // valid option names, which are given without the dash.
-func IllegalOptionError(typed string, lists ...[]string) error {
-	e := &usageError{msg: "Illegal option " + typed}
-	for _, list := range lists {
-		if near := ClosestMatch(strings.TrimLeft(typed, "-"), list); near != "" && e.suggestion == "" {
+func IllegalOptionError(option string, validNames ...[]string) error {
+	e := &usageError{msg: "Illegal option " + option}
+	for _, list := range validNames {
+		if near := ClosestMatch(strings.TrimLeft(option, "-"), list); near != "" && e.suggestion == "" {
 			e.suggestion = "-" + near
 		}
 	}

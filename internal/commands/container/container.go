@@ -261,12 +261,12 @@ func (c *environment) warnOfOverriddenEnvVars(list []setting) {
 }
 
 // waitUntilAddressesReachable waits for each TCP address listed in an environment variable.
-func (c *environment) waitUntilAddressesReachable(ctx context.Context, variable string, timeout time.Duration) error {
-	for _, address := range strings.Fields(c.getenv(variable)) {
+func (c *environment) waitUntilAddressesReachable(ctx context.Context, envVar string, timeout time.Duration) error {
+	for _, address := range strings.Fields(c.getenv(envVar)) {
 		deadline := time.Now().Add(timeout)
 		err := c.probeTCPAddress(ctx, address)
 		if err != nil {
-			fmt.Fprintf(c.log, "waiting for %s, as required by %s: %v\n", address, variable, err)
+			fmt.Fprintf(c.log, "waiting for %s, as required by %s: %v\n", address, envVar, err)
 		}
 		for err != nil {
 			if time.Now().After(deadline) {

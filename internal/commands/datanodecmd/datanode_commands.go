@@ -45,7 +45,7 @@ func New(started func(*server.Server)) *program.App {
 	}
 }
 
-func runDataNode(ctx context.Context, a *program.App, args []string, started func(*server.Server)) int {
+func runDataNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
 	f := a.NewFlagSet("run", "Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.")
 	nameNodes := f.StringArray("name-node", nil, "connect to the NameNode at `HOST:PORT` instead of the configured ones; may be repeated")
 	dataDirs := f.StringArray("data-dir", nil, "use `VOLUME` instead of the configured ones; may be repeated. A volume is a directory or raid5:DIR,DIR,DIR[,...][,spare=DIR]")
@@ -88,8 +88,8 @@ func runDataNode(ctx context.Context, a *program.App, args []string, started fun
 	}
 	cfg.DataNode.Log.Info("datanode started", slices.Concat([]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()}, program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()),
 		[]any{"namenodes", cfg.DataNode.NameNodes})...)
-	if started != nil {
-		started(dn)
+	if onStarted != nil {
+		onStarted(dn)
 	}
 	<-dn.Done()
 	if err := dn.Err(); err != nil && !errors.Is(err, datanode.ErrShutdown) {

@@ -151,11 +151,11 @@ func (nn *fakeNameNode) BlockReport(context.Context, *control.BlockReportRequest
 	return &control.BlockReportReply{}, nil
 }
 
-func startFakeNameNode(t *testing.T, id string) string {
+func startFakeNameNode(t *testing.T, clusterIDSuffix string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	srv := &hadooprpc.Server{}
-	control.HandleNameNodeProtocol(srv, &fakeNameNode{cluster: dfs.ClusterInfo{ClusterID: "CID-" + id, PoolID: "BP-" + id}})
+	control.HandleNameNodeProtocol(srv, &fakeNameNode{cluster: dfs.ClusterInfo{ClusterID: "CID-" + clusterIDSuffix, PoolID: "BP-" + clusterIDSuffix}})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -73,8 +73,8 @@ func (c *invocation) findApacheHadoopCommand() string {
 // isStartedViaSameNameSymlink reports whether the program was started through a symlink to a file
 // of the same name. Such links are installed on every user's PATH, where they could hide Apache
 // Hadoop's commands. The caller therefore runs Hadoop's command instead, if there is one.
-func isStartedViaSameNameSymlink(started string) bool {
-	file, err := exec.LookPath(started)
+func isStartedViaSameNameSymlink(argv0 string) bool {
+	file, err := exec.LookPath(argv0)
 	if err != nil {
 		return false
 	}

@@ -63,8 +63,8 @@ func lookupHadoopCommandHandler(name string) func(*invocation, context.Context, 
 
 // Run chooses the command by the name under which the program was started. It runs the Hadoop
 // command of that name, such as hdfs, or fs for any other name.
-func Run(ctx context.Context, started string, fs FS, e *cli.Env, args []string) int {
-	if run := entryPointForProgramName(started, fs); run != nil {
+func Run(ctx context.Context, argv0 string, fs FS, e *cli.Env, args []string) int {
+	if run := entryPointForProgramName(argv0, fs); run != nil {
 		return run(ctx, e, args)
 	}
 	return fs(ctx, container.WithImageDefaults(e), args)
@@ -72,15 +72,15 @@ func Run(ctx context.Context, started string, fs FS, e *cli.Env, args []string) 
 
 // entryPointForProgramName returns the entry point for a Hadoop command name, or nil for any other
 // name.
-func entryPointForProgramName(started string, fs FS) func(ctx context.Context, e *cli.Env, args []string) int {
-	name := strings.TrimSuffix(filepath.Base(started), ".exe")
+func entryPointForProgramName(argv0 string, fs FS) func(ctx context.Context, e *cli.Env, args []string) int {
+	name := strings.TrimSuffix(filepath.Base(argv0), ".exe")
 	run := lookupHadoopCommandHandler(name)
 	if run == nil {
 		return nil
 	}
 	return func(ctx context.Context, e *cli.Env, args []string) int {
-		c := &invocation{Env: e, fs: fs, name: name, path: started}
-		if isStartedViaSameNameSymlink(started) {
+		c := &invocation{Env: e, fs: fs, name: name, path: argv0}
+		if isStartedViaSameNameSymlink(argv0) {
 			if program := c.findApacheHadoopCommand(); program != "" {
 				err := execProgram(program, append([]string{program}, args...))
 				fmt.Fprintf(e.Stderr, "%s: %v\n", program, err)
@@ -93,7 +93,7 @@ func entryPointForProgramName(started string, fs FS) func(ctx context.Context, e
 			return cli.ExitFailed
 		}
 		if c.confDir == "" {
-			c.confDir = c.defaultConfDir(started)
+			c.confDir = c.defaultConfDir(argv0)
 		}
 		if c.confDir != "" {
 			scoped := *e
@@ -152,12 +152,12 @@ func (c *invocation) parseScriptOptions(args []string) ([]string, error) {
 
 // defaultConfDir returns the configuration directory that Hadoop's scripts use without --config and
 // HADOOP_CONF_DIR, or "" if that directory has no *-site.xml files.
-func (c *invocation) defaultConfDir(started string) string {
+func (c *invocation) defaultConfDir(argv0 string) string {
 	if c.getenv(site.ConfDirEnv) != "" {
 		return "" // the configuration loader reads HADOOP_CONF_DIR itself
 	}
 	homes := []string{c.getenv("HADOOP_HOME"), c.getenv("HADOOP_PREFIX")}
-	if program, err := exec.LookPath(started); err == nil {
+	if program, err := exec.LookPath(argv0); err == nil {
 		homes = append(homes, filepath.Dir(filepath.Dir(program)))
 	}
 	for _, home := range homes {

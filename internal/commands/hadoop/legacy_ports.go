@@ -12,16 +12,16 @@ const legacyPortsEnv = "HADOOP_2_PORTS"
 
 // forwardLegacyHTTPPort forwards a Hadoop 2 port to the server's HTTP port until ctx is done. It
 // does nothing if the port is already in use.
-func (c *invocation) forwardLegacyHTTPPort(ctx context.Context, port string, web net.Addr) {
-	if c.getenv(legacyPortsEnv) == "" || web == nil {
+func (c *invocation) forwardLegacyHTTPPort(ctx context.Context, legacyPort string, httpAddr net.Addr) {
+	if c.getenv(legacyPortsEnv) == "" || httpAddr == nil {
 		return
 	}
-	l, err := net.Listen("tcp", net.JoinHostPort("", port))
+	l, err := net.Listen("tcp", net.JoinHostPort("", legacyPort))
 	if err != nil {
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = l.Close() }) // a close error cannot be reported here
-	_, to, _ := net.SplitHostPort(web.String())
+	_, to, _ := net.SplitHostPort(httpAddr.String())
 	go func() {
 		for {
 			from, err := l.Accept()

@@ -14,21 +14,21 @@ import (
 // newPlaceholderServer returns a stand-in for a Hadoop server that Redoubt does not need. The
 // stand-in only responds on its HTTP port, so that scripts waiting for the server proceed. Given an
 // option, it prints a notice and exits.
-func newPlaceholderServer(server, reason, key, address string) func(*invocation, context.Context, []string) int {
+func newPlaceholderServer(server, whyNotNeeded, httpAddrKey, defaultHTTPAddr string) func(*invocation, context.Context, []string) int {
 	return func(c *invocation, ctx context.Context, args []string) int {
 		if len(args) > 0 && args[0] != "-regular" {
-			fmt.Fprintf(c.Stderr, "%s: nothing to do: %s\n", args[0], reason)
+			fmt.Fprintf(c.Stderr, "%s: nothing to do: %s\n", args[0], whyNotNeeded)
 			return 0
 		}
-		fmt.Fprintf(c.Stderr, "nothing to do: %s. This process idles until it is stopped.\n", reason)
-		if key != "" {
-			if conf, err := config.Load(c.Sources, config.Shell); err == nil && conf.IsSet(key) {
-				address, _ = conf.Lookup(key)
+		fmt.Fprintf(c.Stderr, "nothing to do: %s. This process idles until it is stopped.\n", whyNotNeeded)
+		if httpAddrKey != "" {
+			if conf, err := config.Load(c.Sources, config.Shell); err == nil && conf.IsSet(httpAddrKey) {
+				defaultHTTPAddr, _ = conf.Lookup(httpAddrKey)
 			}
-			if l, err := net.Listen("tcp", address); err != nil {
+			if l, err := net.Listen("tcp", defaultHTTPAddr); err != nil {
 				fmt.Fprintf(c.Stderr, "health checks are unavailable: %v\n", err)
 			} else {
-				go func() { _ = (&node.WebPorts{Plain: l}).ServePlaceholderText(ctx, reason) }() // keep running even if the listener fails
+				go func() { _ = (&node.WebPorts{Plain: l}).ServePlaceholderText(ctx, whyNotNeeded) }() // keep running even if the listener fails
 			}
 		}
 		defer c.writePIDFile(server)()

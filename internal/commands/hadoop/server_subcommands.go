@@ -200,7 +200,7 @@ func (c *invocation) runServerProgram(ctx context.Context, a *program.App, optio
 }
 
 // translateGenericOptions converts -fs into a -D option and collects the files named by -conf.
-func (c *invocation) translateGenericOptions(files *[]string, args []string) (out []string, err error) {
+func (c *invocation) translateGenericOptions(confFiles *[]string, args []string) (out []string, err error) {
 	for i := 0; i < len(args); i++ {
 		a := args[i]
 		if a != "-conf" && a != "-fs" {
@@ -212,7 +212,7 @@ func (c *invocation) translateGenericOptions(files *[]string, args []string) (ou
 			return nil, fmt.Errorf("%s needs a value", a)
 		}
 		if a == "-conf" {
-			*files = append(slices.Clone(*files), args[i])
+			*confFiles = append(slices.Clone(*confFiles), args[i])
 		} else {
 			out = append(out, "-Dfs.defaultFS="+args[i])
 		}
@@ -227,9 +227,9 @@ func (c *invocation) isMultihomed() bool { return c.getenv("MULTIHOMED_NETWORK")
 // bindAddressOverrides returns -D options that make a server listen on Hadoop's default addresses,
 // which other machines can reach. Redoubt's own defaults are loopback addresses, for safety. They
 // are kept if fs.defaultFS is a loopback address too, unless MULTIHOMED_NETWORK is 1.
-func (c *invocation) bindAddressOverrides(args, files []string, defaultAddrs map[string]string) (set []string) {
+func (c *invocation) bindAddressOverrides(args, confFiles []string, defaultAddrs map[string]string) (overrides []string) {
 	from := addCommandLineOverrides(c.Sources, args)
-	from.Files = files
+	from.Files = confFiles
 	conf, err := config.Load(from, config.Shell)
 	if err != nil {
 		return nil // the server reports the configuration error at startup
@@ -241,11 +241,11 @@ func (c *invocation) bindAddressOverrides(args, files []string, defaultAddrs map
 	}
 	for key, address := range defaultAddrs {
 		if !conf.IsSet(key) {
-			set = append(set, "-D"+key+"="+address)
+			overrides = append(overrides, "-D"+key+"="+address)
 		}
 	}
-	slices.Sort(set)
-	return set
+	slices.Sort(overrides)
+	return overrides
 }
 
 // addCommandLineOverrides returns the configuration sources plus the -D key=value options in args.

@@ -13,9 +13,9 @@ import (
 
 // newTestInvocation returns an hdfs invocation with the given environment variables and settings,
 // and its output buffer.
-func newTestInvocation(environ string, set ...string) (*invocation, *bytes.Buffer) {
+func newTestInvocation(environ string, settings ...string) (*invocation, *bytes.Buffer) {
 	var output bytes.Buffer
-	return &invocation{name: "hdfs", Env: &cli.Env{Stdin: strings.NewReader(""), Stdout: &output, Stderr: &output, Sources: site.Sources{Set: set, LookupEnv: func(name string) (string, bool) {
+	return &invocation{name: "hdfs", Env: &cli.Env{Stdin: strings.NewReader(""), Stdout: &output, Stderr: &output, Sources: site.Sources{Set: settings, LookupEnv: func(name string) (string, bool) {
 		_, rest, ok := strings.Cut(" "+environ, " "+name+"=")
 		value, _, _ := strings.Cut(rest, " ")
 		return value, ok

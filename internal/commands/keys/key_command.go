@@ -159,11 +159,11 @@ func (o *keyCommand) connectToKMS(ctx context.Context) error {
 }
 
 // printKeyChangeResult prints a success message about the key, or returns err with context.
-func (o *keyCommand) printKeyChangeResult(err error, verb, details string) error {
+func (o *keyCommand) printKeyChangeResult(err error, pastTenseVerb, details string) error {
 	if err != nil {
-		return fmt.Errorf("%s has not been %s. %s", o.key.Name, verb, cli.ErrorMessage(err))
+		return fmt.Errorf("%s has not been %s. %s", o.key.Name, pastTenseVerb, cli.ErrorMessage(err))
 	}
-	fmt.Fprintf(o.Stdout, "%s has been successfully %s%s.\n%s has been updated.\n", o.key.Name, verb, details, o.server)
+	fmt.Fprintf(o.Stdout, "%s has been successfully %s%s.\n%s has been updated.\n", o.key.Name, pastTenseVerb, details, o.server)
 	return nil
 }
 

@@ -134,13 +134,13 @@ func parseBlockInventories(text string) (all map[string]blockInventory) {
 }
 
 // queryJMXOfAllServers returns each address's JMX report, which is empty if nothing responds.
-func (send HTTPSender) queryJMXOfAllServers(ctx context.Context, addresses []string, service string) []jmxReport {
+func (send HTTPSender) queryJMXOfAllServers(ctx context.Context, addresses []string, jmxService string) []jmxReport {
 	reports, slots := make([]jmxReport, len(addresses)), make(chan struct{}, maxConcurrentQueries)
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		slots <- struct{}{}
 		wg.Go(func() {
-			reports[i] = send.queryJMX(ctx, fmt.Sprintf("http://%s/jmx?qry=Hadoop:service=%s,name=%[2]sInfo", address, service))
+			reports[i] = send.queryJMX(ctx, fmt.Sprintf("http://%s/jmx?qry=Hadoop:service=%s,name=%[2]sInfo", address, jmxService))
 			<-slots
 		})
 	}

@@ -10,7 +10,7 @@ import (
 
 // runJournalNode runs a JournalNode. In a cluster with two NameNodes, one JournalNode is the third
 // Raft voter. Any other JournalNode is not needed and stays idle.
-func runJournalNode(ctx context.Context, a *program.App, args []string, started func(*server.Server)) int {
+func runJournalNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
 	f := a.NewFlagSet("journalnode", "Runs a JournalNode until Ctrl-C or SIGTERM. In a cluster with two NameNodes, one\nJournalNode is the third Raft voter and stores the edit log in\ndfs.journalnode.edits.dir. Additional JournalNodes stay idle.")
 	logs := a.AddLogFlags(f)
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, config.JournalNodeSettings)
@@ -28,8 +28,8 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, started 
 	if idle != nil {
 		log.Info("this JournalNode is not needed and stays idle", "reason", idle.Reason)
 		ready := func() {
-			if started != nil {
-				started(nil)
+			if onStarted != nil {
+				onStarted(nil)
 			}
 		}
 		if err := idle.Run(ctx, ready); err != nil {
@@ -44,13 +44,13 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, started 
 	cfg.Inside.Log = log
 	conf.LogWarnings(log.Logger)
 	conf.LogDataDirs(log.Logger, "dfs.journalnode.edits.dir")
-	if started == nil || !isUnformatted(&cfg.NameNode) {
-		return serveNameNode(ctx, a, conf, cfg, true, started)
+	if onStarted == nil || !isUnformatted(&cfg.NameNode) {
+		return serveNameNode(ctx, a, conf, cfg, true, onStarted)
 	}
 	// Report readiness before waiting for a NameNode, because scripts start the NameNodes only
 	// after the JournalNodes are up.
 	cfg.Prepare = func(context.Context) error {
-		started(nil)
+		onStarted(nil)
 		return nil
 	}
 	return serveNameNode(ctx, a, conf, cfg, true, nil)

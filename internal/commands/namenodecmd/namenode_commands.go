@@ -72,23 +72,23 @@ func reportErrorAndExitCode(a *program.App, name string, err error) int {
 
 // parseOfflineCommandArgs parses the flags and loads the configuration for a command that works on
 // a stopped NameNode.
-func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, code int, done bool) {
-	conf, code, done = a.ParseFlagsAndLoadConfig(f, args, nil)
-	if !done {
+func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
+	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, nil)
+	if !mustExit {
 		var err error
 		if cfg, err = conf.NameNodeConfigWithHA(slog.New(slog.DiscardHandler)); err != nil {
 			return conf, cfg, a.ReportFailure(strings.TrimPrefix(f.Name(), a.InvocationName()+" "), err, program.ExitUsage), true
 		}
 	}
-	return conf, cfg, code, done
+	return conf, cfg, exitCode, mustExit
 }
 
 // parseFormatCommandArgs parses the flags and loads the configuration for a format. It reports
 // every error that would stop the NameNode later, before anything is written.
-func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, code int, done bool) {
-	conf, code, done = a.ParseFlagsAndLoadConfig(f, args, nil)
-	if done {
-		return conf, cfg, code, true
+func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
+	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, nil)
+	if mustExit {
+		return conf, cfg, exitCode, true
 	}
 	command := strings.TrimPrefix(f.Name(), a.InvocationName()+" ")
 	log := slog.New(slog.DiscardHandler)

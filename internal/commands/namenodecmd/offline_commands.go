@@ -36,9 +36,9 @@ type offlineTool struct {
 }
 
 // Format initializes the name directories of a new, empty cluster.
-func (t offlineTool) Format(cfg *namenode.Config, cluster string, force bool) error {
+func (t offlineTool) Format(cfg *namenode.Config, clusterID string, force bool) error {
 	dirs, edits := cfg.NameDirs, cfg.Durable.EditsDirs
-	_, err := namenode.FormatWithCallback(cfg.FS, dirs, edits, cluster, force, func(info dfs.ClusterInfo) {
+	_, err := namenode.FormatWithCallback(cfg.FS, dirs, edits, clusterID, force, func(info dfs.ClusterInfo) {
 		for _, d := range slices.Concat(dirs, slices.DeleteFunc(slices.Clone(edits), func(d string) bool { return slices.Contains(dirs, d) })) {
 			fmt.Fprintf(t.Out, "formatted %s for cluster %s, block pool %s\n", d, info.ClusterID, info.PoolID)
 		}

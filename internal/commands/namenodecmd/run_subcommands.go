@@ -70,7 +70,7 @@ func confDir(a *program.App) string {
 	return dir
 }
 
-func runNameNode(ctx context.Context, a *program.App, args []string, started func(*server.Server)) int {
+func runNameNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
 	f := a.NewFlagSet("run", "Runs the NameNode. On Ctrl-C or SIGTERM, it writes a checkpoint and exits.")
 	formatIfEmpty := f.Bool("format-if-empty", false, "format the name directories if all of them are empty; directories with data are never touched")
 	audit := f.String("audit-log", "", "write the audit log to `FILE`; - is standard error, and none disables the log (default: hdfs-audit.log in hadoop.log.dir, or else in logs/ of the first name directory)")
@@ -111,12 +111,12 @@ func runNameNode(ctx context.Context, a *program.App, args []string, started fun
 		cfg.NameNode.Audit = out
 		defer out.Close()
 	}
-	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, started)
+	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, onStarted)
 }
 
 // serveNameNode runs a NameNode until ctx ends or it fails. If formatIfEmpty is set, it formats
 // empty name directories first.
-func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg server.Config, formatIfEmpty bool, started func(*server.Server)) int {
+func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg server.Config, formatIfEmpty bool, onStarted func(*server.Server)) int {
 	if err := rejectNonRedoubtNameDirs(&cfg.NameNode); err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
@@ -147,8 +147,8 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		log.Info("listening on the service RPC address", "service", a)
 	}
 	log.Info("serving", append([]any{"rpc", s.RPCAddr()}, program.WebAddrLogAttrs(s.HTTPAddr(), s.HTTPSAddr())...)...)
-	if started != nil {
-		started(s)
+	if onStarted != nil {
+		onStarted(s)
 	}
 	code := program.ExitOK
 	select {

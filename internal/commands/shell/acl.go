@@ -41,12 +41,12 @@ func (it *pathItem) fetchCompleteACL(ctx context.Context) ([]dfs.ACLEntry, error
 
 // requireExactlyOnePathArg returns a usage error unless args is one path. messageSuffix is "." or
 // "", because only some of Hadoop's commands end the message with a period.
-func requireExactlyOnePathArg(args []string, dot string) error {
+func requireExactlyOnePathArg(args []string, messageSuffix string) error {
 	switch {
 	case len(args) == 0:
-		return cli.Usagef("<path> is missing%s", dot)
+		return cli.Usagef("<path> is missing%s", messageSuffix)
 	case len(args) > 1:
-		return cli.Usagef("Too many arguments%s", dot)
+		return cli.Usagef("Too many arguments%s", messageSuffix)
 	}
 	return nil
 }
@@ -161,14 +161,14 @@ func runSetfacl(ctx context.Context, sh *shell, args []string) error {
 }
 
 // parseACLSpecArg parses the ACL spec in args[0], which must be followed by a path.
-func parseACLSpecArg(args []string, perms bool) ([]dfs.ACLEntry, error) {
+func parseACLSpecArg(args []string, hasPermissions bool) ([]dfs.ACLEntry, error) {
 	switch len(args) {
 	case 0:
 		return nil, cli.Usagef("Missing arguments: <acl_spec> <path>")
 	case 1:
 		return nil, cli.Usagef("Missing either <acl_spec> or <path>")
 	}
-	spec, err := dfs.ParseACL(args[0], perms)
+	spec, err := dfs.ParseACL(args[0], hasPermissions)
 	if err != nil {
 		return nil, cli.Usagef("%s", errorMessage(err))
 	}

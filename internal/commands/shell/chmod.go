@@ -41,11 +41,11 @@ func runChmod(ctx context.Context, sh *shell, args []string) error {
 
 // attributeChangeError returns the shell's error for a failed change of a path's attribute, or nil
 // if err is nil.
-func attributeChangeError(what string, it *pathItem, err error) error {
+func attributeChangeError(attribute string, it *pathItem, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("changing %s of '%s': %s", what, it, errorMessage(err))
+	return fmt.Errorf("changing %s of '%s': %s", attribute, it, errorMessage(err))
 }
 
 // modeChange is a parsed mode argument: the change to each of the four octal digits, in the order
@@ -78,7 +78,7 @@ func parseModeChange(s string) (*modeChange, error) {
 
 // parseOctalOrSymbolicMode parses an octal mode or symbolic clauses such as u+x. It returns nil if
 // s is invalid.
-func parseOctalOrSymbolicMode(s string, symbolic string) *modeChange {
+func parseOctalOrSymbolicMode(s string, clauseRegexp string) *modeChange {
 	c := &modeChange{}
 	for i := range c.parts {
 		c.parts[i].op = '+'
@@ -94,7 +94,7 @@ func parseOctalOrSymbolicMode(s string, symbolic string) *modeChange {
 		}
 		return c
 	}
-	parts := regexp.MustCompile(symbolic)
+	parts := regexp.MustCompile(clauseRegexp)
 	for _, part := range strings.Split(s, ",") {
 		m := parts.FindStringSubmatch(part)
 		if m == nil {
@@ -107,10 +107,10 @@ func parseOctalOrSymbolicMode(s string, symbolic string) *modeChange {
 
 // addSymbolicClause records a symbolic clause such as u+x, replacing an earlier one for the same
 // digit.
-func (c *modeChange) addSymbolicClause(who string, op byte, what string) {
+func (c *modeChange) addSymbolicClause(userClasses string, op byte, permLetters string) {
 	p := modePart{op: op}
 	sticky := false
-	for _, w := range what {
+	for _, w := range permLetters {
 		switch w {
 		case 'r':
 			p.bits |= 4
@@ -125,14 +125,14 @@ func (c *modeChange) addSymbolicClause(who string, op byte, what string) {
 			sticky = true
 		}
 	}
-	all := who == "" || strings.Contains(who, "a")
-	if all || strings.Contains(who, "u") {
+	all := userClasses == "" || strings.Contains(userClasses, "a")
+	if all || strings.Contains(userClasses, "u") {
 		c.parts[1] = p
 	}
-	if all || strings.Contains(who, "g") {
+	if all || strings.Contains(userClasses, "g") {
 		c.parts[2] = p
 	}
-	if all || strings.Contains(who, "o") {
+	if all || strings.Contains(userClasses, "o") {
 		c.parts[3] = p
 		c.parts[0] = modePart{op: op}
 		if sticky {
@@ -141,8 +141,8 @@ func (c *modeChange) addSymbolicClause(who string, op byte, what string) {
 	}
 }
 
-func (c *modeChange) apply(m dfs.Mode, dir bool) dfs.Mode {
-	executable := dir || m&0o111 != 0
+func (c *modeChange) apply(m dfs.Mode, isDir bool) dfs.Mode {
+	executable := isDir || m&0o111 != 0
 	var out dfs.Mode
 	for i, p := range c.parts {
 		old := m >> (3 * (3 - i)) & 7

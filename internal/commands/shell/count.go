@@ -106,16 +106,16 @@ func runCount(ctx context.Context, sh *shell, args []string) error {
 }
 
 // formatQuotaCells formats the namespace and space quotas and the remainder of each.
-func formatQuotaCells(_ *pathItem, s *dfs.ContentSummary, human bool) string {
+func formatQuotaCells(_ *pathItem, s *dfs.ContentSummary, humanReadable bool) string {
 	ns := "none"
 	nsLeft := "inf"
 	ds := "none"
 	dsLeft := "inf"
 	if s.NSQuota >= 0 {
-		ns, nsLeft = formatCountOrSize(s.NSQuota, human), formatCountOrSize(s.NSQuota-s.Files-s.Directories, human)
+		ns, nsLeft = formatCountOrSize(s.NSQuota, humanReadable), formatCountOrSize(s.NSQuota-s.Files-s.Directories, humanReadable)
 	}
 	if s.DSQuota >= 0 {
-		ds, dsLeft = formatCountOrSize(s.DSQuota, human), formatCountOrSize(s.DSQuota-s.Space, human)
+		ds, dsLeft = formatCountOrSize(s.DSQuota, humanReadable), formatCountOrSize(s.DSQuota-s.Space, humanReadable)
 	}
 	return fmt.Sprintf("%12s %15s %15s %15s ", ns, nsLeft, ds, dsLeft)
 }
@@ -126,8 +126,8 @@ type typeQuotaFileSystem interface {
 }
 
 // printStorageTypeQuotas prints the storage type quotas of each path.
-func (sh *shell) printStorageTypeQuotas(ctx context.Context, args []string, types []dfs.StorageType, human, header bool) error {
-	if header {
+func (sh *shell) printStorageTypeQuotas(ctx context.Context, args []string, types []dfs.StorageType, humanReadable, printHeader bool) error {
+	if printHeader {
 		for _, t := range types {
 			fmt.Fprintf(sh.out, "%14s %18s ", t.String()+"_QUOTA", "REM_"+t.String()+"_QUOTA")
 		}
@@ -144,7 +144,7 @@ func (sh *shell) printStorageTypeQuotas(ctx context.Context, args []string, type
 		for _, t := range types {
 			quota, left := "none", "inf"
 			if q, ok := quotas[t]; ok && q.Quota >= 0 {
-				quota, left = formatCountOrSize(q.Quota, human), formatCountOrSize(q.Quota-q.Used, human)
+				quota, left = formatCountOrSize(q.Quota, humanReadable), formatCountOrSize(q.Quota-q.Used, humanReadable)
 			}
 			fmt.Fprintf(sh.out, "%14s %18s ", quota, left)
 		}

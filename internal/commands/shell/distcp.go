@@ -56,23 +56,23 @@ const (
 	defaultPreserve = "rbugpct"
 )
 
-func newBoolDistCpFlag(name, help string, to func(o *distcpOptions) *bool) distcpFlag {
+func newBoolDistCpFlag(name, help string, field func(o *distcpOptions) *bool) distcpFlag {
 	return distcpFlag{name: name, help: help, set: func(o *distcpOptions, _ []string) error {
-		*to(o) = true
+		*field(o) = true
 		return nil
 	}}
 }
 
-func newStringDistCpFlag(name, value, help string, to func(o *distcpOptions) *string) distcpFlag {
-	return distcpFlag{name: name, value: value, numArgs: 1, help: help, set: func(o *distcpOptions, v []string) error {
-		*to(o) = v[0]
+func newStringDistCpFlag(name, valueName, help string, field func(o *distcpOptions) *string) distcpFlag {
+	return distcpFlag{name: name, value: valueName, numArgs: 1, help: help, set: func(o *distcpOptions, v []string) error {
+		*field(o) = v[0]
 		return nil
 	}}
 }
 
-func newIgnoredDistCpFlag(name, value, reason string) distcpFlag {
-	f := distcpFlag{name: name, value: value, help: "no effect: " + reason, noEffect: reason}
-	if value != "" {
+func newIgnoredDistCpFlag(name, valueName, reason string) distcpFlag {
+	f := distcpFlag{name: name, value: valueName, help: "no effect: " + reason, noEffect: reason}
+	if valueName != "" {
 		f.numArgs = 1
 	}
 	return f
@@ -121,22 +121,22 @@ func newSnapshotDiffFlagParser(reverse bool) func(o *distcpOptions, v []string) 
 	}
 }
 
-func setWorkerCountOption(o *distcpOptions, v []string) error {
-	n, err := strconv.Atoi(v[0])
+func setWorkerCountOption(o *distcpOptions, values []string) error {
+	n, err := strconv.Atoi(values[0])
 	if err != nil {
-		return cli.Usagef("Number of maps is invalid: %s", v[0])
+		return cli.Usagef("Number of maps is invalid: %s", values[0])
 	}
 	o.workers = min(max(n, 1), maxWorkers)
 	return nil
 }
 
-func setBandwidthOption(o *distcpOptions, v []string) error {
-	mb, err := strconv.ParseFloat(v[0], 32)
+func setBandwidthOption(o *distcpOptions, values []string) error {
+	mb, err := strconv.ParseFloat(values[0], 32)
 	if err != nil {
-		return cli.Usagef("Bandwidth specified is invalid: %s", v[0])
+		return cli.Usagef("Bandwidth specified is invalid: %s", values[0])
 	}
 	if !(mb > 0) {
-		return cli.Usagef("Bandwidth specified is not positive: %s", v[0])
+		return cli.Usagef("Bandwidth specified is not positive: %s", values[0])
 	}
 	o.bandwidth = mb
 	return nil
@@ -275,13 +275,13 @@ func DistCp(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 // readLines returns the nonempty lines of a file on any file system.
-func (sh *shell) readLines(ctx context.Context, typed string) (lines []string, err error) {
-	it, err := sh.resolvePath(ctx, typed)
+func (sh *shell) readLines(ctx context.Context, pathArg string) (lines []string, err error) {
+	it, err := sh.resolvePath(ctx, pathArg)
 	if err != nil {
 		return nil, err
 	}
 	if it.stat == nil {
-		return nil, notFoundError(typed)
+		return nil, notFoundError(pathArg)
 	}
 	in, err := it.fs.open(ctx, it.path, true)
 	if err != nil {

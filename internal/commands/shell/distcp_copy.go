@@ -200,10 +200,10 @@ var errLostRace = errors.New("another copy finished first")
 
 // tempFileName returns the temporary name for one attempt at copying the file named base. The name
 // is deterministic, so that a later run can find leftovers.
-func tempFileName(base string, n int) string {
+func tempFileName(base string, attempt int) string {
 	h := fnv.New64a()
 	_, _ = io.WriteString(h, base) // writing to a hash never fails
-	return fmt.Sprintf(".distcp.tmp.%016x.%d", h.Sum64(), n)
+	return fmt.Sprintf(".distcp.tmp.%016x.%d", h.Sum64(), attempt)
 }
 
 // collectStaleTempFiles finds the temporary files that an interrupted run left in a target
@@ -224,16 +224,16 @@ func (d *distcp) collectStaleTempFiles(entries []*pathItem, existing map[string]
 	}
 }
 
-// attemptCopy copies a file (n is 1, or 2 if speculative) and keeps the copy if it finishes first.
-func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, n int, limiter *throttle.Rate) error {
+// attemptCopy copies a file (attempt is 1, or 2 if speculative) and keeps the copy if it finishes first.
+func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, attempt int, limiter *throttle.Rate) error {
 	if d.o.direct {
-		return d.copyFileAndVerifyChecksum(ctx, t, t.dst, n, limiter)
+		return d.copyFileAndVerifyChecksum(ctx, t, t.dst, attempt, limiter)
 	}
-	temp, err := newPathItem(t.dst.fs, cli.JoinPath(parentPath(t.dst.path), tempFileName(baseName(t.dst.path), n)))
+	temp, err := newPathItem(t.dst.fs, cli.JoinPath(parentPath(t.dst.path), tempFileName(baseName(t.dst.path), attempt)))
 	if err != nil {
 		return err
 	}
-	if err = d.copyFileAndVerifyChecksum(ctx, t, temp, n, limiter); err == nil {
+	if err = d.copyFileAndVerifyChecksum(ctx, t, temp, attempt, limiter); err == nil {
 		err = errLostRace
 		if t.committed.CompareAndSwap(false, true) {
 			if err = renameTempToFinalName(ctx, temp, t.dst, true); err == nil {
@@ -267,7 +267,7 @@ func renameTempToFinalName(ctx context.Context, temp, final *pathItem, overwrite
 
 // copyFileAndVerifyChecksum copies a file and verifies the copy against the checksum of what was
 // read.
-func (d *distcp) copyFileAndVerifyChecksum(ctx context.Context, t *fileTransfer, to *pathItem, n int, limiter *throttle.Rate) error {
+func (d *distcp) copyFileAndVerifyChecksum(ctx context.Context, t *fileTransfer, to *pathItem, attempt int, limiter *throttle.Rate) error {
 	opt, err := d.targetCreateOptions(ctx, t)
 	if err != nil {
 		return err
@@ -282,7 +282,7 @@ func (d *distcp) copyFileAndVerifyChecksum(ctx context.Context, t *fileTransfer,
 		return err
 	}
 	sum := &checksumWriter{ctx: ctx, out: out, limiter: limiter}
-	if n == 1 {
+	if attempt == 1 {
 		sum.progress = &t.bytesWritten
 	}
 	return d.copyRemainderAndVerifyChecksum(ctx, t, to, out, sum, in)

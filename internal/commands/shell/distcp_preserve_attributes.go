@@ -94,11 +94,11 @@ func (d *distcp) preserveOwner(ctx context.Context, src, dst *pathItem) error {
 
 // reportCopyFailure prints and logs that src could not be copied, and counts the error as fatal
 // unless -i ignores it.
-func (d *distcp) reportCopyFailure(ctx context.Context, src *pathItem, what string, err error) {
+func (d *distcp) reportCopyFailure(ctx context.Context, src *pathItem, messagePrefix string, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	text := what + errorMessage(err)
+	text := messagePrefix + errorMessage(err)
 	var srcErr *sourceError
 	d.mu.Lock()
 	d.sh.reportError(ctx, errors.New(text))

@@ -37,7 +37,7 @@ type diffPlan struct {
 // planSnapshotDiffSync converts a snapshot diff into the renames, deletions and copies that sync
 // the target. reverse is set for -rdiff. Even then, the paths in the diff use the names that their
 // parent directories had in the earlier snapshot.
-func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, wanted func(string) bool) *diffPlan {
+func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, isIncluded func(string) bool) *diffPlan {
 	p := &diffPlan{moved: map[string]bool{}}
 	renamed, dropped := map[string]string{}, map[string]bool{} // both maps are keyed by the path in the earlier snapshot
 	for _, c := range changes {
@@ -49,7 +49,7 @@ func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, wanted fun
 			early, late = late, early
 		}
 		renamed[early] = late
-		switch from, to := wanted(c.Path), wanted(c.Target); {
+		switch from, to := isIncluded(c.Path), isIncluded(c.Target); {
 		case from && to:
 			p.moves = append(p.moves, diffMove{from: c.Path, to: c.Target})
 			p.moved[c.Target] = true
@@ -67,7 +67,7 @@ func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, wanted fun
 			before, after = late, c.Path
 		}
 		switch {
-		case c.Path == "" || !wanted(c.Path) || isUnderAnyDir(dropped, c.Path):
+		case c.Path == "" || !isIncluded(c.Path) || isUnderAnyDir(dropped, c.Path):
 		case c.Kind == dfs.SnapshotDeleted:
 			p.moves = append(p.moves, diffMove{from: before})
 		case c.Kind == dfs.SnapshotCreated:
@@ -82,9 +82,9 @@ func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, wanted fun
 
 // pathAfterRenames returns the path of name after the given renames. Renames of its ancestors
 // always apply; a rename of name itself applies only if includeSelf is set.
-func pathAfterRenames(renamed map[string]string, name string, self bool) string {
+func pathAfterRenames(renamed map[string]string, name string, includeSelf bool) string {
 	for dir := name; dir != "." && dir != ""; dir = path.Dir(dir) {
-		if to, ok := renamed[dir]; ok && (self || dir != name) {
+		if to, ok := renamed[dir]; ok && (includeSelf || dir != name) {
 			return to + name[len(dir):]
 		}
 	}
@@ -174,11 +174,11 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 }
 
 // parseSnapshotName returns the snapshot name in an argument, or "" for ".", the current state.
-func parseSnapshotName(typed string) string {
-	if typed == "." {
+func parseSnapshotName(arg string) string {
+	if arg == "." {
 		return ""
 	}
-	return typed
+	return arg
 }
 
 func snapshotPath(dir, name string) string {
@@ -245,7 +245,7 @@ func (d *distcp) fetchSnapshotDiff(ctx context.Context, src *pathItem) ([]dfs.Sn
 
 // replayRenamesAndDeletes renames and deletes paths in the target through a staging directory, so
 // that paths can swap names. alreadyApplied lists the changes made by an interrupted run.
-func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, since []dfs.SnapshotChange) error {
+func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, alreadyApplied []dfs.SnapshotChange) error {
 	if d.temp == nil {
 		return nil
 	}
@@ -260,7 +260,7 @@ func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, 
 	if _, err := t.fs.mkdirs(ctx, tmp); err != nil {
 		return err
 	}
-	moves = adjustRenamesAfterInterruptedRun(moves, since)
+	moves = adjustRenamesAfterInterruptedRun(moves, alreadyApplied)
 	slices.SortFunc(moves, func(a, b diffMove) int { return cmp.Compare(b.from, a.from) }) // sort children before their parents
 	for i := range moves {
 		moves[i].tmp = fmt.Sprintf("%s/%d", tmp, i)
@@ -287,9 +287,9 @@ func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, 
 // adjustRenamesAfterInterruptedRun adapts the planned renames to the changes that an interrupted
 // distcp run has already made. It updates the source path of a rename if that run moved it, and
 // drops the rename if that run deleted it.
-func adjustRenamesAfterInterruptedRun(moves []diffMove, since []dfs.SnapshotChange) (left []diffMove) {
+func adjustRenamesAfterInterruptedRun(moves []diffMove, alreadyApplied []dfs.SnapshotChange) (remaining []diffMove) {
 	renamed, deleted := map[string]string{}, map[string]bool{}
-	for _, c := range since {
+	for _, c := range alreadyApplied {
 		switch c.Kind {
 		case dfs.SnapshotRenamed:
 			renamed[c.Path] = c.Target
@@ -304,8 +304,8 @@ func adjustRenamesAfterInterruptedRun(moves []diffMove, since []dfs.SnapshotChan
 		}
 		if !deleted[at] {
 			m.from = pathAfterRenames(renamed, m.from, true)
-			left = append(left, m)
+			remaining = append(remaining, m)
 		}
 	}
-	return left
+	return remaining
 }

@@ -100,14 +100,14 @@ type treeMutator struct {
 
 // randomPath returns a random directory of the tree if wantDir is set, and otherwise a random file.
 // It returns the root if there is none.
-func (w *treeMutator) randomPath(t *testing.T, dirs bool) string {
+func (w *treeMutator) randomPath(t *testing.T, wantDir bool) string {
 	found := []string{w.root}
 	walkHDFS(t, w.Client, w.root, func(p string, st *dfs.FileStatus) {
-		if dirs == (st.Type == dfs.TypeDirectory) {
+		if wantDir == (st.Type == dfs.TypeDirectory) {
 			found = append(found, p)
 		}
 	})
-	if !dirs && len(found) > 1 {
+	if !wantDir && len(found) > 1 {
 		found = found[1:]
 	}
 	return found[w.rnd.IntN(len(found))]

@@ -47,10 +47,10 @@ var schemes = map[string]func(e *cli.Env, authority string) (fileSystem, error){
 
 // requireFileSystemFeature returns the item's file system as the optional interface T, or an error
 // saying that the feature is not supported.
-func requireFileSystemFeature[T any](it *pathItem, what string) (T, error) {
+func requireFileSystemFeature[T any](it *pathItem, featureName string) (T, error) {
 	f, ok := it.fs.(T)
 	if !ok {
-		return f, errors.New(what + " are not supported on " + it.qualifiedPath())
+		return f, errors.New(featureName + " are not supported on " + it.qualifiedPath())
 	}
 	return f, nil
 }

@@ -83,7 +83,7 @@ const (
 
 // mergeFiles concatenates files into out, optionally adding a newline after each. Small files are
 // prefetched concurrently, since their cost is mostly server latency.
-func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathItem, newline func(*pathItem) bool) error {
+func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathItem, addNewlineAfter func(*pathItem) bool) error {
 	ctx, stop := context.WithCancel(ctx)
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -116,7 +116,7 @@ func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathIte
 		} else if src.stat.Length > 0 {
 			err = sh.copyFileTo(ctx, out, src)
 		}
-		if err == nil && newline(src) {
+		if err == nil && addNewlineAfter(src) {
 			_, err = io.WriteString(out, "\n")
 		}
 		if err != nil {

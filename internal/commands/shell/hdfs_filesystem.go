@@ -72,8 +72,8 @@ func (r *hdfsFS) list(ctx context.Context, path string) ([]dfs.FileStatus, error
 	return r.c.List(ctx, path)
 }
 
-func (r *hdfsFS) open(ctx context.Context, path string, verify bool) (fileReader, error) {
-	return r.c.OpenFile(ctx, path, client.OpenOptions{NoVerify: !verify})
+func (r *hdfsFS) open(ctx context.Context, path string, verifyChecksums bool) (fileReader, error) {
+	return r.c.OpenFile(ctx, path, client.OpenOptions{NoVerify: !verifyChecksums})
 }
 
 func (r *hdfsFS) contentSummary(ctx context.Context, path string) (*dfs.ContentSummary, error) {
@@ -191,8 +191,8 @@ func (r *hdfsFS) setTimes(ctx context.Context, path string, mtime, atime int64) 
 	return r.c.SetTimes(ctx, path, mtime, atime)
 }
 
-func (r *hdfsFS) setReplication(ctx context.Context, path string, n uint16) (bool, error) {
-	return r.c.SetReplication(ctx, path, n)
+func (r *hdfsFS) setReplication(ctx context.Context, path string, replication uint16) (bool, error) {
+	return r.c.SetReplication(ctx, path, replication)
 }
 
 func (r *hdfsFS) trashInterval(ctx context.Context) (time.Duration, error) {

@@ -11,13 +11,13 @@ import (
 )
 
 // formatListTime formats a Unix time in milliseconds as -ls does.
-func formatListTime(ms int64, zone *time.Location) string {
-	return time.UnixMilli(ms).In(zone).Format("2006-01-02 15:04")
+func formatListTime(unixMillis int64, zone *time.Location) string {
+	return time.UnixMilli(unixMillis).In(zone).Format("2006-01-02 15:04")
 }
 
 // formatStatTime formats a Unix time in milliseconds as -stat does, in UTC.
-func formatStatTime(ms int64) string {
-	return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05")
+func formatStatTime(unixMillis int64) string {
+	return time.UnixMilli(unixMillis).UTC().Format("2006-01-02 15:04:05")
 }
 
 // padCell pads s with spaces to width characters, on the left unless leftAlign is set.
@@ -40,8 +40,8 @@ func maskUnprintable(s string) string {
 }
 
 // formatCountOrSize formats n, with a binary prefix such as K or M if humanReadable is set.
-func formatCountOrSize(n int64, human bool) string {
-	if human {
+func formatCountOrSize(n int64, humanReadable bool) string {
+	if humanReadable {
 		return cli.FormatShortSize(n)
 	}
 	return strconv.FormatInt(n, 10)

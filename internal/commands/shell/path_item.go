@@ -35,9 +35,9 @@ func (it *pathItem) isDir() bool  { return it.stat != nil && it.stat.Type == dfs
 func (it *pathItem) isFile() bool { return it.stat != nil && it.stat.Type == dfs.TypeFile }
 
 // newPathItem returns an item for a path on f without looking it up, so its stat is nil.
-func newPathItem(f fileSystem, typed string) (*pathItem, error) {
-	u := cli.SplitURI(typed)
-	p, err := cli.ParsePath(typed)
+func newPathItem(f fileSystem, pathArg string) (*pathItem, error) {
+	u := cli.SplitURI(pathArg)
+	p, err := cli.ParsePath(pathArg)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +58,8 @@ func (it *pathItem) refreshStatus(ctx context.Context) error {
 }
 
 // resolvePath looks up a path argument without glob expansion.
-func (sh *shell) resolvePath(ctx context.Context, typed string) (*pathItem, error) {
-	p, err := cli.ParsePath(typed)
+func (sh *shell) resolvePath(ctx context.Context, pathArg string) (*pathItem, error) {
+	p, err := cli.ParsePath(pathArg)
 	if err != nil {
 		return nil, err
 	}
@@ -67,12 +67,12 @@ func (sh *shell) resolvePath(ctx context.Context, typed string) (*pathItem, erro
 	if err != nil {
 		return nil, err
 	}
-	return lookupPathItem(ctx, f, typed)
+	return lookupPathItem(ctx, f, pathArg)
 }
 
 // lookupPathItem returns the item for a path on f. A missing path is not an error.
-func lookupPathItem(ctx context.Context, f fileSystem, typed string) (*pathItem, error) {
-	it, err := newPathItem(f, typed)
+func lookupPathItem(ctx context.Context, f fileSystem, pathArg string) (*pathItem, error) {
+	it, err := newPathItem(f, pathArg)
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +83,8 @@ func lookupPathItem(ctx context.Context, f fileSystem, typed string) (*pathItem,
 }
 
 // resolveLocalPath looks up a path on the local file system, ignoring any scheme and authority.
-func (sh *shell) resolveLocalPath(ctx context.Context, typed string) (*pathItem, error) {
-	u := cli.SplitURI(typed)
+func (sh *shell) resolveLocalPath(ctx context.Context, pathArg string) (*pathItem, error) {
+	u := cli.SplitURI(pathArg)
 	if u.Path == "" {
 		return nil, cli.Usagef("Can not create a Path from an empty string")
 	}

@@ -20,11 +20,11 @@ func parentPath(p string) string {
 }
 
 // relativePath returns target relative to the directory cwd: "." for cwd, "../x" for a sibling.
-func relativePath(cwd, target string, isDir bool) string {
+func relativePath(cwd, target string, targetIsDir bool) string {
 	if cwd == target {
 		return "."
 	}
-	last := lastCommonSlash(cwd, target, isDir)
+	last := lastCommonSlash(cwd, target, targetIsDir)
 	rel := ""
 	if last < len(target) {
 		rel = target[last+1:]
@@ -46,11 +46,11 @@ func relativePath(cwd, target string, isDir bool) string {
 }
 
 // lastCommonSlash returns the index of the last slash in the common prefix of both paths.
-func lastCommonSlash(cwd, target string, isDir bool) int {
+func lastCommonSlash(cwd, target string, targetIsDir bool) int {
 	if !strings.HasSuffix(cwd, "/") {
 		cwd += "/"
 	}
-	if isDir && !strings.HasSuffix(target, "/") {
+	if targetIsDir && !strings.HasSuffix(target, "/") {
 		target += "/"
 	}
 	last := -1

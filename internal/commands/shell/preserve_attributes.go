@@ -9,7 +9,7 @@ import (
 
 // preserveAttributes copies the times, owner, mode, ACL and extended attributes that -p selects
 // from src to target. With copyRawXAttrs, raw.* attributes are copied even without -p.
-func (c *copier) preserveAttributes(ctx context.Context, src, target *pathItem, raw bool) error {
+func (c *copier) preserveAttributes(ctx context.Context, src, target *pathItem, copyRawXAttrs bool) error {
 	st := src.stat
 	if strings.Contains(c.preserve, "t") {
 		if err := target.fs.setTimes(ctx, target.path, st.ModTime, st.AccessTime); err != nil {
@@ -31,7 +31,7 @@ func (c *copier) preserveAttributes(ctx context.Context, src, target *pathItem, 
 			return err
 		}
 	}
-	if all := strings.Contains(c.preserve, "x"); all || raw {
+	if all := strings.Contains(c.preserve, "x"); all || copyRawXAttrs {
 		return preserveXAttrs(ctx, src, target, all)
 	}
 	return nil
@@ -71,7 +71,7 @@ func preserveACL(ctx context.Context, src, target *pathItem) error {
 }
 
 // preserveXAttrs copies src's extended attributes to target: all, or only the raw.* ones.
-func preserveXAttrs(ctx context.Context, src, target *pathItem, all bool) error {
+func preserveXAttrs(ctx context.Context, src, target *pathItem, allNamespaces bool) error {
 	from, err := requireFileSystemFeature[xattrFileSystem](src, "extended attributes")
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func preserveXAttrs(ctx context.Context, src, target *pathItem, all bool) error 
 		return err
 	}
 	for i := range list {
-		if x := &list[i]; all || x.Space == dfs.XAttrRaw {
+		if x := &list[i]; allNamespaces || x.Space == dfs.XAttrRaw {
 			to, err := requireFileSystemFeature[xattrFileSystem](target, "extended attributes")
 			if err != nil {
 				return err

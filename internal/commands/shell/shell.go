@@ -252,7 +252,7 @@ func (sh *shell) forEachChild(ctx context.Context, dir *pathItem, f func(*pathIt
 
 // startProgressMeter starts a progress meter for reading all of items, and returns a function that
 // stops it. The total size is computed in the background.
-func (sh *shell) startProgressMeter(ctx context.Context, items []*pathItem) (end func()) {
+func (sh *shell) startProgressMeter(ctx context.Context, items []*pathItem) (stopMeter func()) {
 	sh.meter = sh.NewProgressMeter()
 	if sh.meter == nil {
 		return func() {}

@@ -46,7 +46,7 @@ func runTruncate(ctx context.Context, sh *shell, args []string) error {
 
 // truncateFile truncates one file. Unless the new length is on a block boundary, the last block
 // needs recovery, and the file cannot be written until the recovery ends.
-func (sh *shell) truncateFile(ctx context.Context, it *pathItem, length int64, wait bool) error {
+func (sh *shell) truncateFile(ctx context.Context, it *pathItem, length int64, waitForRecovery bool) error {
 	if it.isDir() {
 		return newIsDirectoryError(it.String())
 	}
@@ -61,7 +61,7 @@ func (sh *shell) truncateFile(ctx context.Context, it *pathItem, length int64, w
 	if err != nil {
 		return err
 	}
-	if !done && !wait {
+	if !done && !waitForRecovery {
 		fmt.Fprintf(sh.out, "Truncating %s to length: %d. Wait for block recovery to complete before further updating this file.\n", it, length)
 		return nil
 	}

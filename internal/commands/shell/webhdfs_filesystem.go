@@ -36,11 +36,11 @@ func openSWebHDFS(e *cli.Env, authority string) (fileSystem, error) {
 	return newWebHDFSFileSystem(e, "swebhdfs", authority, secure)
 }
 
-func newWebHDFSFileSystem(e *cli.Env, scheme, authority string, secure *tls.Config) (fileSystem, error) {
+func newWebHDFSFileSystem(e *cli.Env, scheme, authority string, tlsConfig *tls.Config) (fileSystem, error) {
 	if authority == "" {
 		return nil, errors.New("Incomplete WebHDFS URI, no host: " + scheme + ":///")
 	}
-	addrs, err := e.Config.WebHDFSAddresses(authority, secure != nil)
+	addrs, err := e.Config.WebHDFSAddresses(authority, tlsConfig != nil)
 	if err != nil {
 		return nil, cli.ConfigError(err)
 	}
@@ -48,7 +48,7 @@ func newWebHDFSFileSystem(e *cli.Env, scheme, authority string, secure *tls.Conf
 	if err != nil {
 		return nil, cli.ConfigError(err)
 	}
-	w := &webHDFSFileSystem{c: webhdfs.NewClient(addrs, e.User, secure), name: scheme + "://" + authority, homeDir: e.HomeDir()}
+	w := &webHDFSFileSystem{c: webhdfs.NewClient(addrs, e.User, tlsConfig), name: scheme + "://" + authority, homeDir: e.HomeDir()}
 	if w.c.Credentials, err = e.Config.WebHDFSCredentials(scheme, authority, e.RealUser != ""); err != nil {
 		return nil, err
 	}

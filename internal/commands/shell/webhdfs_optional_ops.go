@@ -36,8 +36,8 @@ func (w *webHDFSFileSystem) checksum(ctx context.Context, path string) (string, 
 	return s.Algorithm, value[:min(s.Length, len(value))], err // WebHDFS pads the checksum with zeros; strip them
 }
 
-func (w *webHDFSFileSystem) setReplication(ctx context.Context, path string, n uint16) (bool, error) {
-	return w.c.CallBooleanOp(ctx, "PUT", path, "SETREPLICATION", url.Values{"replication": {strconv.Itoa(int(n))}})
+func (w *webHDFSFileSystem) setReplication(ctx context.Context, path string, replication uint16) (bool, error) {
+	return w.c.CallBooleanOp(ctx, "PUT", path, "SETREPLICATION", url.Values{"replication": {strconv.Itoa(int(replication))}})
 }
 
 // replicaCountPerBlock returns the number of replicas of each block of a file.
@@ -65,13 +65,13 @@ func (w *webHDFSFileSystem) concat(ctx context.Context, target string, sources [
 	return w.c.CallOpWithoutResult(ctx, "POST", target, "CONCAT", url.Values{"sources": {strings.Join(sources, ",")}})
 }
 
-func (w *webHDFSFileSystem) createSnapshot(ctx context.Context, dir, name string) (made string, err error) {
+func (w *webHDFSFileSystem) createSnapshot(ctx context.Context, dir, name string) (createdPath string, err error) {
 	params := url.Values{}
 	if name != "" {
 		params.Set("snapshotname", name)
 	}
-	err = w.c.Call(ctx, "PUT", dir, "CREATESNAPSHOT", params, "Path", &made)
-	return made, err
+	err = w.c.Call(ctx, "PUT", dir, "CREATESNAPSHOT", params, "Path", &createdPath)
+	return createdPath, err
 }
 
 func (w *webHDFSFileSystem) deleteSnapshot(ctx context.Context, dir, name string) error {

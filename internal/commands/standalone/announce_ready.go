@@ -39,12 +39,12 @@ type clusterInfo struct {
 	Env []string `json:"env,omitempty"` // environment variables for Kerberos as the superuser, if secure
 }
 
-func (o *options) buildClusterInfo(c *minicluster.Cluster, took time.Duration) (d clusterInfo, err error) {
+func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Duration) (d clusterInfo, err error) {
 	host, port, err := net.SplitHostPort(c.RPCAddr())
 	if err != nil {
 		return d, err
 	}
-	d = clusterInfo{URI: c.URI(), Host: host, User: c.User(), PID: os.Getpid(), NameNodes: c.RPCAddrs(), DataNodes: c.DataTransferAddrs(), ReadyMS: took.Milliseconds(), Env: c.Environ()}
+	d = clusterInfo{URI: c.URI(), Host: host, User: c.User(), PID: os.Getpid(), NameNodes: c.RPCAddrs(), DataNodes: c.DataTransferAddrs(), ReadyMS: startupTime.Milliseconds(), Env: c.Environ()}
 	d.HTTP = c.WebURL()
 	d.Port, err = strconv.Atoi(port)
 	if err != nil {
@@ -60,7 +60,7 @@ func (o *options) buildClusterInfo(c *minicluster.Cluster, took time.Duration) (
 
 // announceReady tells the user that the cluster is ready, through files and standard output as the
 // flags request. It writes the files first.
-func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.Cluster, took time.Duration) error {
+func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.Cluster, startupTime time.Duration) error {
 	if !o.noHome {
 		if err := c.MakeHome(ctx); err != nil {
 			return err
@@ -77,7 +77,7 @@ func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.
 		}
 	}
 	o.warnIfSecurityFlagsOmitted(e.Stderr, c.Dir())
-	d, err := o.buildClusterInfo(c, took)
+	d, err := o.buildClusterInfo(c, startupTime)
 	if err != nil {
 		return err
 	}

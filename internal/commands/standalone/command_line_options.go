@@ -74,15 +74,15 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 }
 
 // parseArgs parses the command line of fs minicluster and reports whether the program must exit.
-func (o *options) parseArgs(e *cli.Env, args []string) (code int, done bool) {
+func (o *options) parseArgs(e *cli.Env, args []string) (exitStatus int, mustExit bool) {
 	i := slices.Index(args, "--")
 	if i >= 0 {
 		args, o.command = args[:i], args[i+1:]
 	}
 	flags := o.newFlagSet(e)
-	code, done = e.ParseFlags(flags, args)
-	if done {
-		return code, true
+	exitStatus, mustExit = e.ParseFlags(flags, args)
+	if mustExit {
+		return exitStatus, true
 	}
 	err := o.buildConfig(e)
 	switch {

@@ -65,7 +65,7 @@ func (d *fileDumper) dumpBlockMeta() error {
 }
 
 // verifyBlockFile checks the block file next to a meta file against the checksums.
-func (d *fileDumper) verifyBlockFile(sums []byte, chunk int, table *crc32.Table) (string, error) {
+func (d *fileDumper) verifyBlockFile(sums []byte, chunkSize int, table *crc32.Table) (string, error) {
 	name, _, found := strings.Cut(strings.TrimPrefix(d.name, "blk_"), "_")
 	file, err := os.Open(filepath.Join(d.dir, "blk_"+name))
 	if !found || errors.Is(err, os.ErrNotExist) {
@@ -76,7 +76,7 @@ func (d *fileDumper) verifyBlockFile(sums []byte, chunk int, table *crc32.Table)
 	}
 	defer file.Close()
 	r := bufio.NewReaderSize(file, 1<<20)
-	b := make([]byte, chunk)
+	b := make([]byte, chunkSize)
 	for i := int64(0); ; i++ {
 		n, err := io.ReadFull(r, b)
 		if n == 0 && err == io.EOF && len(sums) == 0 {
@@ -86,10 +86,10 @@ func (d *fileDumper) verifyBlockFile(sums []byte, chunk int, table *crc32.Table)
 			return "", err
 		}
 		if n == 0 || len(sums) < 4 {
-			return "", dfs.Errorf(dfs.Corrupt, "%s: block file and checksums have different lengths, starting at block offset %d", d.name, i*int64(chunk))
+			return "", dfs.Errorf(dfs.Corrupt, "%s: block file and checksums have different lengths, starting at block offset %d", d.name, i*int64(chunkSize))
 		}
 		if crc32.Checksum(b[:n], table) != binary.BigEndian.Uint32(sums) {
-			return "", dfs.Errorf(dfs.Corrupt, "%s: checksum error in the block file at offset %d", d.name, i*int64(chunk))
+			return "", dfs.Errorf(dfs.Corrupt, "%s: checksum error in the block file at offset %d", d.name, i*int64(chunkSize))
 		}
 		sums = sums[4:]
 	}

@@ -20,7 +20,7 @@ import (
 // writeParityGroupFiles writes an fsimage and an edit log segment in which two data blocks share a
 // RAID-5 parity block. One of the two has been deleted. The recorded checksum of the parity block
 // is off by checksumDelta.
-func writeParityGroupFiles(t *testing.T, checksumDelta uint32, more ...op.Op) (image, segment string) {
+func writeParityGroupFiles(t *testing.T, checksumDelta uint32, extraOps ...op.Op) (image, segment string) {
 	t.Helper()
 	dir := t.TempDir()
 	ns := namespace.New(namespace.Options{Time: 1000})
@@ -54,7 +54,7 @@ func writeParityGroupFiles(t *testing.T, checksumDelta uint32, more ...op.Op) (i
 	parity.Length = sum.Length
 	do(&op.ParityGroup{Action: op.GroupCommit, Parity: parity, CRC: sum.CRC + checksumDelta, Data: 4, Members: members})
 	do(&op.Delete{Parent: dfs.RootInodeID, Name: "a"})
-	for _, o := range more {
+	for _, o := range extraOps {
 		do(o)
 	}
 	require.NoError(t, w.Close())

@@ -36,24 +36,24 @@ const (
 )
 
 // addField adds a field that is printed even if it is zero.
-func (v *printValue) addField(name string, x any) {
-	field := newPrintValue(reflect.ValueOf(x))
+func (v *printValue) addField(name string, value any) {
+	field := newPrintValue(reflect.ValueOf(value))
 	field.zero = false
 	v.addNamedValue(name, field)
 }
 
-func (v *printValue) addNamedValue(name string, x printValue) {
+func (v *printValue) addNamedValue(name string, value printValue) {
 	v.kind = kindFields
-	if n, err := strconv.ParseInt(x.text, 10, 64); err == nil && n > 0 {
+	if n, err := strconv.ParseInt(value.text, 10, 64); err == nil && n > 0 {
 		switch {
 		case name == "Mode" || name == "Unmasked":
-			x.display = fmt.Sprintf("%04o", n)
+			value.display = fmt.Sprintf("%04o", n)
 		case strings.HasSuffix(name, "Time"):
-			x.display = time.UnixMilli(n).UTC().Format("2006-01-02T15:04:05.000Z")
+			value.display = time.UnixMilli(n).UTC().Format("2006-01-02T15:04:05.000Z")
 		}
 	}
 	v.names = append(v.names, name)
-	v.values = append(v.values, x)
+	v.values = append(v.values, value)
 }
 
 // newPrintValue converts a Go value for printing. Bytes become hex; embedded structs are flattened.
@@ -126,8 +126,8 @@ type printer interface {
 }
 
 // newPrinter returns the printer for an output format (the -p option), or nil if there is none.
-func newPrinter(processor string, w *bufio.Writer) printer {
-	switch strings.ToLower(processor) {
+func newPrinter(format string, w *bufio.Writer) printer {
+	switch strings.ToLower(format) {
 	case "text":
 		return &textPrinter{w: w}
 	case "json":

@@ -22,20 +22,20 @@ func TrimLikeJava(s string) string {
 
 // ParseInt parses a decimal integer of 16, 32 or 64 bits like Java: an optional sign, then digits
 // of any script in the Basic Multilingual Plane. White space is not allowed.
-func ParseInt(s string, bits int) (int64, error) {
-	if bits == 16 {
+func ParseInt(s string, bitSize int) (int64, error) {
+	if bitSize == 16 {
 		n, err := parseDigits(s, 10, 32)
 		if err == nil && n != int64(int16(n)) {
 			err = fmt.Errorf("Value out of range. Value:\"%s\" Radix:10", s)
 		}
 		return n, err
 	}
-	return parseDigits(s, 10, bits)
+	return parseDigits(s, 10, bitSize)
 }
 
 // ParseIntProperty parses a 32-bit or 64-bit property like Hadoop's getInt and getLong. Surrounding
 // white space is ignored, and the prefix 0x selects hexadecimal.
-func ParseIntProperty(s string, bits int) (int64, error) {
+func ParseIntProperty(s string, bitSize int) (int64, error) {
 	s = TrimLikeJava(s)
 	sign := ""
 	digits, negative := strings.CutPrefix(s, "-")
@@ -43,9 +43,9 @@ func ParseIntProperty(s string, bits int) (int64, error) {
 		sign = "-"
 	}
 	if strings.HasPrefix(digits, "0x") || strings.HasPrefix(digits, "0X") {
-		return parseDigits(sign+digits[2:], 16, bits)
+		return parseDigits(sign+digits[2:], 16, bitSize)
 	}
-	return parseDigits(s, 10, bits)
+	return parseDigits(s, 10, bitSize)
 }
 
 // ParseSize parses a byte count or a quota: a 64-bit integer with an optional suffix k, m, g, t, p

@@ -30,24 +30,24 @@ type Value interface {
 }
 
 // Bind binds a key to the struct field that an accessor returns. The value is stored unchanged.
-func Bind[T any, V Value](at func(*T) *V) Field {
+func Bind[T any, V Value](field func(*T) *V) Field {
 	return Field{matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
-			v.storeInVariable(at(target.(*T)))
+			v.storeInVariable(field(target.(*T)))
 			return nil
 		},
-		format: func(target any, k *Key) string { return k.formatValue(*at(target.(*T))) }}
+		format: func(target any, k *Key) string { return k.formatValue(*field(target.(*T))) }}
 }
 
 // BindWithZeroSubstitute is like Bind, but if the configured value is 0 it stores a substitute,
 // usually -1. Use it for a field in which 0 would mean "use the default".
-func BindWithZeroSubstitute[T any, V int | int64 | uint32 | float64 | time.Duration](as V, at func(*T) *V) Field {
-	f := Bind(at)
+func BindWithZeroSubstitute[T any, V int | int64 | uint32 | float64 | time.Duration](substitute V, field func(*T) *V) Field {
+	f := Bind(field)
 	f.store = func(target any, v parsedValue) error {
-		to := at(target.(*T))
+		to := field(target.(*T))
 		v.storeInVariable(to)
 		if *to == 0 {
-			*to = as
+			*to = substitute
 		}
 		return nil
 	}
@@ -55,30 +55,30 @@ func BindWithZeroSubstitute[T any, V int | int64 | uint32 | float64 | time.Durat
 }
 
 // BindNegated binds a Bool key to a field that stores its negation, so the zero value means "on".
-func BindNegated[T any](at func(*T) *bool) Field {
+func BindNegated[T any](field func(*T) *bool) Field {
 	return Field{matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
-			*at(target.(*T)) = v.num == 0
+			*field(target.(*T)) = v.num == 0
 			return nil
 		},
-		format: func(target any, k *Key) string { return strconv.FormatBool(!*at(target.(*T))) }}
+		format: func(target any, k *Key) string { return strconv.FormatBool(!*field(target.(*T))) }}
 }
 
 // BindChoice binds a key to an enum field, using a map from the allowed words to their values.
 // Matching is case-insensitive, as in Key.OneOf.
-func BindChoice[T any, V comparable](words map[string]V, at func(*T) *V) Field {
+func BindChoice[T any, V comparable](choices map[string]V, field func(*T) *V) Field {
 	return Field{matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
-			for word, value := range words {
+			for word, value := range choices {
 				if strings.EqualFold(word, v.text) {
-					*at(target.(*T)) = value
+					*field(target.(*T)) = value
 				}
 			}
 			return nil
 		},
 		format: func(target any, k *Key) string {
-			for word, value := range words {
-				if *at(target.(*T)) == value {
+			for word, value := range choices {
+				if *field(target.(*T)) == value {
 					return word
 				}
 			}
@@ -87,18 +87,18 @@ func BindChoice[T any, V comparable](words map[string]V, at func(*T) *V) Field {
 }
 
 // BindFunc binds a key to a setter. The key's name is added to the setter's errors.
-func BindFunc[T any, V Value](put func(*T, V) error) Field {
+func BindFunc[T any, V Value](set func(*T, V) error) Field {
 	return Field{matches: isPointerTo[T], store: func(target any, v parsedValue) error {
 		var value V
 		v.storeInVariable(&value)
-		return put(target.(*T), value)
+		return set(target.(*T), value)
 	}}
 }
 
 // BindRawText is like BindFunc, but passes the unvalidated text, for programs that parse it
 // differently from the key's Kind. Hadoop's shell does so with some server settings.
-func BindRawText[T any](put func(*T, string) error) Field {
-	f := BindFunc(put)
+func BindRawText[T any](set func(*T, string) error) Field {
+	f := BindFunc(set)
 	f.anyText = true
 	return f
 }
@@ -134,8 +134,8 @@ type parsedValue struct {
 
 // storeInVariable stores v in the variable that the argument points to. A string variable receives
 // v's text, whatever v's Kind is.
-func (v parsedValue) storeInVariable(to any) {
-	switch to := to.(type) {
+func (v parsedValue) storeInVariable(ptr any) {
+	switch to := ptr.(type) {
 	case *string:
 		*to = v.text
 	case *bool:
@@ -178,12 +178,12 @@ func (k *Key) formatValue(value any) string {
 
 // WithDefaults returns a copy of keys whose defaults are read from the given pointers to the
 // programs' default configuration structs. Each default is thus defined only once.
-func WithDefaults(keys []Key, structures ...any) []Key {
+func WithDefaults(keys []Key, defaultConfigs ...any) []Key {
 	keys = slices.Clone(keys)
 	for i := range keys {
 		k := &keys[i]
 		for _, f := range k.To {
-			for _, s := range structures {
+			for _, s := range defaultConfigs {
 				if f.format == nil || !f.matches(s) || k.Default != "" || k.structDefault != "" && k.structDefault != "0" {
 					continue
 				}

@@ -128,8 +128,8 @@ func Load(from Sources, table []Key) (*Conf, error) {
 
 // resetInvalidKeysToDefaults returns c without the invalid values. It returns nil if c is still
 // invalid, as when a default refers to a key that can't be expanded.
-func (c *Conf) resetInvalidKeysToDefaults(faults []ValueError) *Conf {
-	for _, f := range faults {
+func (c *Conf) resetInvalidKeysToDefaults(invalid []ValueError) *Conf {
+	for _, f := range invalid {
 		delete(c.values, f.Key)
 	}
 	for i := range c.table {
@@ -249,17 +249,17 @@ func (c *Conf) currentKeyName(name string) string {
 	return name
 }
 
-func (c *Conf) applyCommandLineOverrides(set []string) (faults []ValueError) {
-	for _, o := range set {
+func (c *Conf) applyCommandLineOverrides(overrides []string) (invalid []ValueError) {
+	for _, o := range overrides {
 		name, value, ok := strings.Cut(o, "=")
 		name = strings.TrimSpace(name)
 		if !ok || name == "" {
-			faults = append(faults, ValueError{File: CommandLine, Key: o, Reason: "want key=value"})
+			invalid = append(invalid, ValueError{File: CommandLine, Key: o, Reason: "want key=value"})
 			continue
 		}
 		c.setValue(name, setting{raw: value, file: CommandLine})
 	}
-	return faults
+	return invalid
 }
 
 // expandAndParseValue expands and parses the value of k, or its default if it is unset.

@@ -29,9 +29,9 @@ var table = []Key{
 }
 
 // newFakeConfigSources returns Sources that read from the given files and environment.
-func newFakeConfigSources(files, env map[string]string, set ...string) Sources {
+func newFakeConfigSources(files, env map[string]string, overrides ...string) Sources {
 	return Sources{
-		Set: set,
+		Set: overrides,
 		ReadFile: func(name string) ([]byte, error) {
 			if s, ok := files[name]; ok {
 				return []byte(s), nil
@@ -47,8 +47,8 @@ func newFakeConfigSources(files, env map[string]string, set ...string) Sources {
 }
 
 // loadFiles loads the configuration directory /c from the given files.
-func loadFiles(files map[string]string, set ...string) (*Conf, error) {
-	from := newFakeConfigSources(files, nil, set...)
+func loadFiles(files map[string]string, overrides ...string) (*Conf, error) {
+	from := newFakeConfigSources(files, nil, overrides...)
 	from.Dirs = []string{"/c"}
 	return Load(from, table)
 }

@@ -34,16 +34,16 @@ type parser struct {
 }
 
 // parseSiteXML returns the properties of a file in order. The error names the file and line.
-func (p *parser) parseSiteXML(file string, nesting int) ([]property, error) {
+func (p *parser) parseSiteXML(file string, includeDepth int) ([]property, error) {
 	data, err := p.read(file)
 	if err != nil {
-		p.included = nesting > 0
+		p.included = includeDepth > 0
 		return nil, fmt.Errorf("site: %w", err)
 	}
 	if len(data) > maxFileSize {
 		return nil, fmt.Errorf("site: %s: larger than %d bytes", file, maxFileSize)
 	}
-	d := document{parser: p, file: file, nesting: nesting, dec: xml.NewDecoder(bytes.NewReader(data))}
+	d := document{parser: p, file: file, nesting: includeDepth, dec: xml.NewDecoder(bytes.NewReader(data))}
 	d.dec.CharsetReader = newCharsetReader
 	if err := d.parseRootElement(); err != nil {
 		var include *includeError

@@ -43,11 +43,11 @@ func (m *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer.
 
 // fetchReplicaChecksum returns the checksum of the replica on one DataNode, local or remote. It
 // fails if the checksum's length does not fit the request.
-func (m *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfer.ChecksumRequest, at *dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
-	if at.Node.UUID == m.node.ID().UUID {
+func (m *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfer.ChecksumRequest, location *dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
+	if location.Node.UUID == m.node.ID().UUID {
 		return m.LocalBlockChecksum(ctx, q)
 	}
-	nc, err := m.dial(ctx, at, timeout)
+	nc, err := m.dial(ctx, location, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (m *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfe
 		}
 	}
 	if resp.Checksum == nil || int64(len(resp.Checksum.Sum)) != size {
-		return nil, fmt.Errorf("datanode: %s returned no checksum of %d bytes for %v", at.Node.TransferAddr(), size, q.Block.Block)
+		return nil, fmt.Errorf("datanode: %s returned no checksum of %d bytes for %v", location.Node.TransferAddr(), size, q.Block.Block)
 	}
 	return resp.Checksum, nil
 }

@@ -43,12 +43,12 @@ next:
 
 // newChainReader returns a sourceReader for the sum of several remote blocks. Their DataNodes
 // compute it in a chain: each adds its own block to the stream and forwards the result.
-func newChainReader(m *Reconstructor, sources []dfs.BlockSource, off, end int64, piece int, opt *readOptions) *sourceReader {
+func newChainReader(m *Reconstructor, sources []dfs.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
 	virtual := dfs.BlockSource{Block: sources[0].Block}
 	for _, src := range sources {
 		virtual.Block.Length = max(virtual.Block.Length, src.Block.Length)
 	}
-	in := newSourceReader(m, virtual, off, end, piece, opt)
+	in := newSourceReader(m, virtual, off, end, pieceSize, opt)
 	in.chain = sources
 	return in
 }

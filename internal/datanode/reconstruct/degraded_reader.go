@@ -44,7 +44,7 @@ type Reader struct {
 // exactEnd is set, the range's end is rounded up to a checksum chunk boundary. It waits while
 // Config.MaxReaders such reads are running. It computes the first bytes before it returns, to
 // detect errors early.
-func (m *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, off, length int64, exact bool) (*Reader, error) {
+func (m *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, off, length int64, exactEnd bool) (*Reader, error) {
 	reply, cached, err := m.lookupSources(ctx, b)
 	if err != nil {
 		return nil, err
@@ -53,11 +53,11 @@ func (m *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, off
 	if err != nil {
 		return nil, err
 	}
-	d, err := m.startDegradedReader(reply, off, length, exact)
+	d, err := m.startDegradedReader(reply, off, length, exactEnd)
 	if err != nil && cached && d != nil { // the cached source locations may be out of date
 		m.sourceCache.invalidate(b.ID)
 		if reply, _, err = m.lookupSources(ctx, b); err == nil {
-			d, err = m.startDegradedReader(reply, off, length, exact)
+			d, err = m.startDegradedReader(reply, off, length, exactEnd)
 		}
 	}
 	if err != nil {
@@ -75,23 +75,23 @@ func (m *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, off
 
 // acquireSemaphore waits for a slot of sem and returns a function that releases it. The block b is
 // used only in the error message.
-func acquireSemaphore(ctx context.Context, slots chan struct{}, b dfs.Block) (free func(), err error) {
+func acquireSemaphore(ctx context.Context, sem chan struct{}, b dfs.Block) (release func(), err error) {
 	select {
-	case slots <- struct{}{}:
-		return sync.OnceFunc(func() { <-slots }), nil
+	case sem <- struct{}{}:
+		return sync.OnceFunc(func() { <-sem }), nil
 	case <-ctx.Done():
-		return nil, dfs.Errorf(dfs.Unavailable, "%v is already being reconstructed for %d readers", b, cap(slots))
+		return nil, dfs.Errorf(dfs.Unavailable, "%v is already being reconstructed for %d readers", b, cap(sem))
 	}
 }
 
 // startDegradedReader creates a Reader and computes the first bytes of the range. If a source block
 // can't be read, it returns the Reader together with the error.
-func (m *Reconstructor) startDegradedReader(reply *control.SourcesReply, off, length int64, exact bool) (*Reader, error) {
-	b := reply.Block
+func (m *Reconstructor) startDegradedReader(sources *control.SourcesReply, off, length int64, exactEnd bool) (*Reader, error) {
+	b := sources.Block
 	if off > b.Length || length > b.Length-off {
 		return nil, dfs.Errorf(dfs.IllegalState, " Offset %d and length %d don't match block %v ( blockLen %d )", off, length, b, b.Length)
 	}
-	sum := datatransfer.Checksum{Type: reply.Sum.Checksum, BytesPer: uint32(max(0, reply.Sum.BytesPer))}
+	sum := datatransfer.Checksum{Type: sources.Sum.Checksum, BytesPer: uint32(max(0, sources.Sum.BytesPer))}
 	if sum.BytesPer == 0 {
 		sum = datatransfer.DefaultChecksum
 	}
@@ -100,19 +100,19 @@ func (m *Reconstructor) startDegradedReader(reply *control.SourcesReply, off, le
 	}
 	per := int64(sum.BytesPer)
 	start, end := off-off%per, off+length
-	if !exact {
+	if !exactEnd {
 		end = min(b.Length, (end+per-1)/per*per)
 	}
-	x := m.newSourceCombiner(m.ctx, reply.Sources, start, end, choosePieceSize(end-start, per, packetSize), readOptions{client: DegradedReadClient, chain: true})
-	d := newReader(m, b, sum, reply.Sum, x)
-	if start == 0 && end == b.Length && !reply.Sum.Digest.IsZero() {
+	x := m.newSourceCombiner(m.ctx, sources.Sources, start, end, choosePieceSize(end-start, per, packetSize), readOptions{client: DegradedReadClient, chain: true})
+	d := newReader(m, b, sum, sources.Sum, x)
+	if start == 0 && end == b.Length && !sources.Sum.Digest.IsZero() {
 		d.hash = sha256.New()
 	}
 	return d, d.computeFirstPiece()
 }
 
-func newReader(m *Reconstructor, b dfs.Block, sum datatransfer.Checksum, want dfs.BlockSum, x *sourceCombiner) *Reader {
-	return &Reader{m: m, block: b, sum: sum, want: want, x: x, start: x.at, at: x.at, releaseSlot: func() {}}
+func newReader(m *Reconstructor, b dfs.Block, sum datatransfer.Checksum, recorded dfs.BlockSum, combiner *sourceCombiner) *Reader {
+	return &Reader{m: m, block: b, sum: sum, want: recorded, x: combiner, start: combiner.at, at: combiner.at, releaseSlot: func() {}}
 }
 
 // computeFirstPiece computes the first bytes of the range, so that a failure is known before the

@@ -92,13 +92,13 @@ func (m *Reconstructor) executeReconstructCommand(cmd dfs.Command) *dfs.Reconstr
 
 // dropCorruptLocation removes a corrupt replica from the locations of its source block. It returns
 // false if the block has no other location.
-func dropCorruptLocation(sources []dfs.BlockSource, wrong *checksumMismatchError) bool {
+func dropCorruptLocation(sources []dfs.BlockSource, mismatch *checksumMismatchError) bool {
 	for i := range sources {
 		t := sources[i].Targets
-		if sources[i].Block.ID != wrong.source || wrong.location < 0 || len(t) < 2 {
+		if sources[i].Block.ID != mismatch.source || mismatch.location < 0 || len(t) < 2 {
 			continue
 		}
-		sources[i].Targets = append(t[:wrong.location:wrong.location], t[wrong.location+1:]...)
+		sources[i].Targets = append(t[:mismatch.location:mismatch.location], t[mismatch.location+1:]...)
 		return true
 	}
 	return false
@@ -121,7 +121,7 @@ func (m *Reconstructor) newReconstructionResult(cmd dfs.Command, res Result, err
 // EncodeOrReconstructBlock computes the replica that cmd specifies, unless it already exists. If
 // allowChain is set, the sources' DataNodes may combine their blocks hop by hop, instead of each
 // sending its block here. For erasure-coded blocks that is always allowed.
-func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Command, chain bool) (Result, error) {
+func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Command, allowChain bool) (Result, error) {
 	if len(cmd.Sources) == 0 {
 		return Result{}, dfs.Errorf(dfs.IllegalArgument, "the command to compute %v has no sources", cmd.Block)
 	}
@@ -154,7 +154,7 @@ func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Co
 	if sum.BytesPer == 0 {
 		sum = datatransfer.DefaultChecksum
 	}
-	x := m.newSourceCombiner(ctx, cmd.Sources, 0, b.Length, choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize), readOptions{client: ReconstructClient, chain: chain, verifyCRC: true, verifyDigest: !chain})
+	x := m.newSourceCombiner(ctx, cmd.Sources, 0, b.Length, choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize), readOptions{client: ReconstructClient, chain: allowChain, verifyCRC: true, verifyDigest: !allowChain})
 	defer x.close()
 	cmd.Block = b
 	return m.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
@@ -163,7 +163,7 @@ func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Co
 // writeComputedReplica writes the computed block to a temporary (shadow) replica, verifies it and
 // finalizes it. An existing valid replica, old, is kept if its data is the same. If the data
 // differs, old is replaced only if replace is set.
-func (m *Reconstructor) writeComputedReplica(ctx context.Context, x *sourceCombiner, cmd *dfs.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
+func (m *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
 	b := cmd.Block
 	o := blockstore.CreateOptions{Block: b, Shadow: true, Replace: replace, Expected: b.Length, Checksum: sum.Type, BytesPerChecksum: int(sum.BytesPer)}
 	if len(cmd.Targets) > 0 {
@@ -178,22 +178,22 @@ func (m *Reconstructor) writeComputedReplica(ctx context.Context, x *sourceCombi
 			m.cfg.Log.Warn("cannot close replica writer", "block", b.String(), "err", err)
 		}
 	}()
-	rest := encodePauseFactor
+	pauseFactor := encodePauseFactor
 	if cmd.Sum.HasCRC || cmd.Stripe != nil {
-		rest = reconstructPauseFactor
+		pauseFactor = reconstructPauseFactor
 	}
 	var sha hash.Hash
 	if cmd.Stripe == nil {
 		sha = sha256.New()
 	}
-	if res.CRC, err = m.writeComputedBlockData(ctx, w, x, sum, sha, rest); err != nil {
+	if res.CRC, err = m.writeComputedBlockData(ctx, w, sc, sum, sha, pauseFactor); err != nil {
 		return res, err
 	}
 	res.Digest = digestFromHash(sha)
-	if res.Members, err = x.verifyResultCRC(res.CRC, cmd.Sum); err != nil {
+	if res.Members, err = sc.verifyResultCRC(res.CRC, cmd.Sum); err != nil {
 		return res, err
 	}
-	if err := m.verifyComputedBlockDigest(ctx, x, cmd, res.Digest); err != nil {
+	if err := m.verifyComputedBlockDigest(ctx, sc, cmd, res.Digest); err != nil {
 		return res, err
 	}
 	if old != nil && old.CRC == res.CRC && !old.Digest.Contradicts(res.Digest) {
@@ -209,15 +209,15 @@ func (m *Reconstructor) writeComputedReplica(ctx context.Context, x *sourceCombi
 
 // writeComputedBlockData writes the computed block to w, and also to sha unless sha is nil. It
 // returns the block's CRC32C.
-func (m *Reconstructor) writeComputedBlockData(ctx context.Context, w *blockstore.Writer, x *sourceCombiner, sum datatransfer.Checksum, sha hash.Hash, rest int) (uint32, error) {
-	buf := getPooledBuffer(x.piece)
+func (m *Reconstructor) writeComputedBlockData(ctx context.Context, w *blockstore.Writer, sc *sourceCombiner, sum datatransfer.Checksum, sha hash.Hash, pauseFactor int) (uint32, error) {
+	buf := getPooledBuffer(sc.piece)
 	defer putPooledBuffer(buf)
 	sums := make([]byte, sum.Size(len(buf)))
 	crcSum := newCRCAccumulator(sum)
-	for at := int64(0); x.nextPieceLen() > 0; {
+	for at := int64(0); sc.nextPieceLen() > 0; {
 		start := time.Now()
-		b := buf[:x.nextPieceLen()]
-		read, err := x.nextPiece(b)
+		b := buf[:sc.nextPieceLen()]
+		read, err := sc.nextPiece(b)
 		if err != nil {
 			return 0, err
 		}
@@ -234,14 +234,14 @@ func (m *Reconstructor) writeComputedBlockData(ctx context.Context, w *blockstor
 		at += int64(len(b))
 		m.counters.WrittenBytes.Add(int64(len(b)))
 		took := time.Since(start)
-		if x.opt.factors != nil {
-			err = m.updateCountersAndThrottle(ctx, x, len(b), computed.Sub(start), time.Since(computed))
+		if sc.opt.factors != nil {
+			err = m.updateCountersAndThrottle(ctx, sc, len(b), computed.Sub(start), time.Since(computed))
 		}
-		if err = cmp.Or(err, m.throttleBackgroundReads(ctx, read, took, rest)); err != nil {
+		if err = cmp.Or(err, m.throttleBackgroundReads(ctx, read, took, pauseFactor)); err != nil {
 			return 0, err
 		}
 	}
-	return crcSum.crc(), x.waitForSourceCRCs()
+	return crcSum.crc(), sc.waitForSourceCRCs()
 }
 
 // crcAccumulator computes the CRC32C of a stream by combining its chunk checksums, or from the data
@@ -311,16 +311,16 @@ func (x *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.P
 // verifyExistingReplica handles a command whose target replica already exists, because the command
 // was repeated or the replica is corrupt. It rereads the whole replica and returns its checksums,
 // or an error if the replica is corrupt.
-func (m *Reconstructor) verifyExistingReplica(ctx context.Context, cmd dfs.Command, x blockstore.Replica) (Result, error) {
-	own, err := m.hashLocalReplica(ctx, x.Block)
-	res := Result{Replica: x, CRC: own.CRC, Digest: own.Digest}
+func (m *Reconstructor) verifyExistingReplica(ctx context.Context, cmd dfs.Command, replica blockstore.Replica) (Result, error) {
+	own, err := m.hashLocalReplica(ctx, replica.Block)
+	res := Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}
 	if err != nil || !hasExpectedBlockChecksum(&cmd) {
 		return res, err
 	}
 	if own.CRC != cmd.Sum.CRC {
-		return res, dfs.Errorf(dfs.Corrupt, "%v has the CRC %08x instead of %08x", x.Block, own.CRC, cmd.Sum.CRC)
+		return res, dfs.Errorf(dfs.Corrupt, "%v has the CRC %08x instead of %08x", replica.Block, own.CRC, cmd.Sum.CRC)
 	}
-	if err := verifyAgainstRecordedDigest(x.Block, own.Digest, cmd.Sum.Digest); err != nil {
+	if err := verifyAgainstRecordedDigest(replica.Block, own.Digest, cmd.Sum.Digest); err != nil {
 		return res, err
 	}
 	for _, src := range cmd.Sources {

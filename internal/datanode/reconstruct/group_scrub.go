@@ -16,10 +16,10 @@ import (
 // fetchReplicaCRC returns the CRC32C and the checksum type of a replica. If readData is false and
 // the replica has CRC32C checksums, the CRC is derived from them, which for a 128 MiB block reads 1
 // MiB and sends 4 bytes. Otherwise the whole block is read and verified.
-func (m *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource, at *dfs.Target, readData bool) (dfs.ParityMember, error) {
+func (m *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource, location *dfs.Target, readData bool) (dfs.ParityMember, error) {
 	sum := dfs.ParityMember{Block: src.Block}
 	if !readData {
-		typ, per, crc, err := m.fetchCompositeCRC(ctx, src.Block, at)
+		typ, per, crc, err := m.fetchCompositeCRC(ctx, src.Block, location)
 		if err != nil {
 			return sum, err
 		}
@@ -30,7 +30,7 @@ func (m *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource
 			return sum, nil
 		}
 	}
-	src.Targets, src.HasCRC = []dfs.Target{*at}, false
+	src.Targets, src.HasCRC = []dfs.Target{*location}, false
 	x := m.newSourceCombiner(ctx, []dfs.BlockSource{src}, 0, src.Block.Length, maxPieceSize, readOptions{client: ReconstructClient, verifyCRC: true, verifyDigest: readData})
 	defer x.close()
 	buf := getPooledBuffer(maxPieceSize)
@@ -74,14 +74,14 @@ func (m *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.B
 
 // fetchCompositeCRC returns a replica's checksum type, its bytes per checksum, and the CRC of that
 // type that results from combining all its chunk checksums.
-func (m *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, at *dfs.Target) (dfs.ChecksumType, int, uint32, error) {
-	if at.Node.UUID == m.node.ID().UUID {
+func (m *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.ChecksumType, int, uint32, error) {
+	if location.Node.UUID == m.node.ID().UUID {
 		x, ok := m.store.Get(b.ID)
 		if !ok || x.Block != b || x.State != dfs.ReplicaFinalized {
 			return 0, 0, 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v of %d bytes", b, b.Length)
 		}
 	}
-	r, err := m.fetchReplicaChecksum(ctx, &datatransfer.ChecksumRequest{Block: m.blockRefWithReadToken(b, nil), Kind: datatransfer.ChecksumComposite}, at, m.cfg.ReadTimeout)
+	r, err := m.fetchReplicaChecksum(ctx, &datatransfer.ChecksumRequest{Block: m.blockRefWithReadToken(b, nil), Kind: datatransfer.ChecksumComposite}, location, m.cfg.ReadTimeout)
 	if err != nil {
 		return 0, 0, 0, err
 	}

@@ -21,13 +21,13 @@ const maxCorruptSources = 3
 //
 // One extra block detects corruption, and two are needed to locate one corrupt source. The result
 // is only a guess until the whole block validates without the suspected sources.
-func (m *Reconstructor) locateCorruptSources(ctx context.Context, g *stripedDecoder, opt readOptions) (failed *sourceReader, err error) {
-	if g.canLocateCorruption() {
-		if _, blamed, failed, err := m.findInconsistentStripe(ctx, g, 0, g.target.Length, opt); blamed || err != nil {
+func (m *Reconstructor) locateCorruptSources(ctx context.Context, dec *stripedDecoder, opt readOptions) (failed *sourceReader, err error) {
+	if dec.canLocateCorruption() {
+		if _, blamed, failed, err := m.findInconsistentStripe(ctx, dec, 0, dec.target.Length, opt); blamed || err != nil {
 			return failed, err
 		}
 	}
-	return nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, and its %d readable internal blocks are too few to identify the corrupt one", g.target, errValidationFailed, len(g.usable))
+	return nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, and its %d readable internal blocks are too few to identify the corrupt one", dec.target, errValidationFailed, len(dec.usable))
 }
 
 func (g *stripedDecoder) canLocateCorruption() bool { return len(g.usable) >= g.minSources()+2 }
@@ -35,9 +35,9 @@ func (g *stripedDecoder) canLocateCorruption() bool { return len(g.usable) >= g.
 // findInconsistentStripe reads a range of all usable internal blocks until their data and parity
 // disagree, and then tries to identify the corrupt blocks. If reading a block fails, it returns
 // that block's reader as failed.
-func (m *Reconstructor) findInconsistentStripe(ctx context.Context, g *stripedDecoder, off, end int64, opt readOptions) (inconsistent, located bool, failed *sourceReader, err error) {
+func (m *Reconstructor) findInconsistentStripe(ctx context.Context, dec *stripedDecoder, off, end int64, opt readOptions) (inconsistent, located bool, failed *sourceReader, err error) {
 	opt.chain, opt.factors = false, nil
-	x := m.newSourceCombiner(ctx, g.usable, off, end, maxPieceSize, opt)
+	x := m.newSourceCombiner(ctx, dec.usable, off, end, maxPieceSize, opt)
 	defer x.close()
 	buf := getPooledBuffer(x.piece)
 	defer putPooledBuffer(buf)
@@ -50,20 +50,20 @@ func (m *Reconstructor) findInconsistentStripe(ctx context.Context, g *stripedDe
 		if err != nil {
 			return false, false, x.failed, err
 		}
-		p := &stripeSample{g: g, scratch: buf[:x.nextPieceLen()]}
+		p := &stripeSample{g: dec, scratch: buf[:x.nextPieceLen()]}
 		for i, in := range x.from {
 			p.byIndex[in.src.Block.ID.Index()] = x.parts[i]
 		}
 		if !p.isConsistent(0) {
-			return true, g.canLocateCorruption() && p.locateCorruption(), nil, nil
+			return true, dec.canLocateCorruption() && p.locateCorruption(), nil, nil
 		}
 	}
 	return false, false, nil, nil
 }
 
 // reportCorruptSources reports the sources found to be corrupt to the NameNodes.
-func (m *Reconstructor) reportCorruptSources(g *stripedDecoder) {
-	for _, src := range g.corrupt {
+func (m *Reconstructor) reportCorruptSources(dec *stripedDecoder) {
+	for _, src := range dec.corrupt {
 		m.reportCorruptReplica(src.Block, &src.Targets[0], fmt.Errorf("datanode: %v matches its own checksums, but not the other internal blocks", src.Block))
 	}
 }
@@ -77,10 +77,10 @@ type stripeSample struct {
 
 // isConsistent reports whether the sampled internal blocks, except those in ignoreMask, satisfy all
 // parity equations.
-func (p *stripeSample) isConsistent(without uint) bool {
+func (p *stripeSample) isConsistent(ignoreMask uint) bool {
 	var rest []dfs.BlockSource
 	for i, src := range p.g.usable {
-		if without>>i&1 == 0 {
+		if ignoreMask>>i&1 == 0 {
 			rest = append(rest, src)
 		}
 	}
@@ -147,8 +147,8 @@ func (p *stripeSample) locateCorruption() bool {
 }
 
 // swapBlockIndexes swaps the block indexes of the two internal blocks in pairMask.
-func (g *stripedDecoder) swapBlockIndexes(pair uint) {
-	a := g.usable[bits.TrailingZeros(pair)].Block.ID.Index()
-	b := g.usable[bits.Len(pair)-1].Block.ID.Index()
+func (g *stripedDecoder) swapBlockIndexes(pairMask uint) {
+	a := g.usable[bits.TrailingZeros(pairMask)].Block.ID.Index()
+	b := g.usable[bits.Len(pairMask)-1].Block.ID.Index()
 	g.holds[a], g.holds[b] = g.holds[b], g.holds[a]
 }

@@ -142,7 +142,9 @@ func New(ctx context.Context, node Node, cfg Config) *Reconstructor {
 }
 
 // SetStore sets the DataNode's block store and block pool ID.
-func (m *Reconstructor) SetStore(store *blockstore.Store, pool string) { m.store, m.pool = store, pool }
+func (m *Reconstructor) SetStore(store *blockstore.Store, poolID string) {
+	m.store, m.pool = store, poolID
+}
 
 // blockRefWithReadToken returns a reference to b with a block token for reading. It uses the
 // client's token from tokens, or signs a new one if tokens is nil.
@@ -153,10 +155,10 @@ func (m *Reconstructor) blockRefWithReadToken(b dfs.Block, tokens []*dfs.Token) 
 	return datatransfer.BlockRef{PoolID: m.pool, Block: b, Token: m.node.Token(b.ID, token.ModeRead)}
 }
 
-func (m *Reconstructor) dial(ctx context.Context, at *dfs.Target, timeout time.Duration) (net.Conn, error) {
+func (m *Reconstructor) dial(ctx context.Context, target *dfs.Target, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	addr := at.Node.TransferAddr()
+	addr := target.Node.TransferAddr()
 	nc, err := m.node.Dial(ctx, addr)
 	if err != nil {
 		return nil, &dfs.Error{Kind: dfs.Unavailable, Path: addr, Err: err}

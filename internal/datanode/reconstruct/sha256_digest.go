@@ -48,16 +48,16 @@ func (m *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (dfs.
 
 // fetchDigest returns the digest of the replica on a DataNode. If that DataNode runs Hadoop or an
 // older release, or times out, fetchDigest reads the replica over the network.
-func (m *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, at *dfs.Target) (dfs.BlockDigest, error) {
-	if at.Node.UUID != m.node.ID().UUID {
+func (m *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.BlockDigest, error) {
+	if location.Node.UUID != m.node.ID().UUID {
 		ref := datatransfer.BlockRef{PoolID: m.pool, Block: b, Token: m.node.Token(b.ID, control.ChainModes)}
 		q := &datatransfer.ChecksumRequest{Block: ref, Kind: datatransfer.ChecksumSHA256}
-		result, err := m.fetchReplicaChecksum(ctx, q, at, m.cfg.ReadTimeout)
+		result, err := m.fetchReplicaChecksum(ctx, q, location, m.cfg.ReadTimeout)
 		if err == nil {
 			return dfs.BlockDigest(result.Sum), nil
 		}
 	}
-	sum, err := m.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, at, true)
+	sum, err := m.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, location, true)
 	return sum.Digest, err
 }
 
@@ -65,15 +65,15 @@ func (m *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, at *dfs.Ta
 // has recorded. A new parity block has no digest yet, so the replicas of its source blocks are
 // checked instead: each must match the data that was read, or else its block's recorded digest.
 // Replicas that differ are reported as corrupt.
-func (m *Reconstructor) verifyComputedBlockDigest(ctx context.Context, x *sourceCombiner, cmd *dfs.Command, result dfs.BlockDigest) error {
+func (m *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, result dfs.BlockDigest) error {
 	if cmd.Kind != dfs.CmdReconstruct || cmd.Stripe != nil || hasExpectedBlockChecksum(cmd) {
 		return verifyAgainstRecordedDigest(cmd.Block, result, cmd.Sum.Digest)
 	}
 	var wg sync.WaitGroup
-	errs := make([]error, len(x.sources))
-	for i := range x.sources {
-		src := &x.sources[i]
-		in := x.findReaderThatReadWholeBlock(src)
+	errs := make([]error, len(sc.sources))
+	for i := range sc.sources {
+		src := &sc.sources[i]
+		in := sc.findReaderThatReadWholeBlock(src)
 		switch {
 		case in == nil && !src.Digest.IsZero():
 			wg.Go(func() { errs[i] = m.compareReplicaDigests(ctx, src, src.Digest, nil) })

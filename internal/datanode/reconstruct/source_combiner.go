@@ -42,9 +42,9 @@ type sourceCombiner struct {
 
 // choosePieceSize returns how many bytes to compute at a time, as a multiple of chunkSize. Short
 // ranges get small pieces, because each DataNode of a chain forwards only complete pieces.
-func choosePieceSize(length, chunk, limit int64) int {
-	n := min(max(length/64, minPieceSize), limit)
-	return int(max(chunk, n/chunk*chunk))
+func choosePieceSize(length, chunkSize, maxSize int64) int {
+	n := min(max(length/64, minPieceSize), maxSize)
+	return int(max(chunkSize, n/chunkSize*chunkSize))
 }
 
 // readOptions controls how sources are read.
@@ -68,8 +68,8 @@ type readOptions struct {
 
 // newSourceCombiner starts reading the sources. Shorter sources are padded with zeros. All pieces
 // except the last have the given size.
-func (m *Reconstructor) newSourceCombiner(ctx context.Context, sources []dfs.BlockSource, off, end int64, piece int, opt readOptions) *sourceCombiner {
-	x := &sourceCombiner{m: m, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(piece), max(1, end-off)))}
+func (m *Reconstructor) newSourceCombiner(ctx context.Context, sources []dfs.BlockSource, off, end int64, pieceSize int, opt readOptions) *sourceCombiner {
+	x := &sourceCombiner{m: m, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
 	x.ctx, x.cancel = context.WithCancel(ctx)
 	own, others := sources, []dfs.BlockSource(nil)
 	if opt.chain && (opt.strict || end-off >= MinChainLength) {
@@ -128,7 +128,7 @@ func (x *sourceCombiner) nextPiece(dst []byte) (read int, err error) {
 }
 
 // collectSourcePieces waits until every unfinished source reader has delivered its next buffer.
-func (x *sourceCombiner) collectSourcePieces() (read, longest int, err error) {
+func (x *sourceCombiner) collectSourcePieces() (totalBytes, maxPieceLen int, err error) {
 	x.parts, x.from = x.parts[:0], x.from[:0]
 	// The list of inputs can grow during this loop: a failed chain of DataNodes is replaced by one
 	// reader per source block.
@@ -143,13 +143,13 @@ func (x *sourceCombiner) collectSourcePieces() (read, longest int, err error) {
 		}
 		if !ok {
 			x.failed = in
-			return read, longest, in.err
+			return totalBytes, maxPieceLen, in.err
 		}
-		read += len(b)
-		longest = max(longest, len(b))
+		totalBytes += len(b)
+		maxPieceLen = max(maxPieceLen, len(b))
 		x.parts, x.from = append(x.parts, b), append(x.from, in)
 	}
-	return read, longest, nil
+	return totalBytes, maxPieceLen, nil
 }
 
 // advanceToNextPiece advances the offset and returns the used buffers to their source readers.

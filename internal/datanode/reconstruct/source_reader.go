@@ -74,9 +74,9 @@ type sourceReader struct {
 	validationCRC uint32
 }
 
-func newSourceReader(m *Reconstructor, src dfs.BlockSource, off, end int64, piece int, opt *readOptions) *sourceReader {
+func newSourceReader(m *Reconstructor, src dfs.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
 	end = max(0, min(end, src.Block.Length))
-	in := &sourceReader{m: m, src: src, opt: opt, end: end, piece: piece,
+	in := &sourceReader{m: m, src: src, opt: opt, end: end, piece: pieceSize,
 		pieces: make(chan []byte, readAhead), free: make(chan []byte, readAhead)}
 	in.start = min(off, end)
 	in.at = in.start
@@ -433,8 +433,8 @@ func (r *remoteStream) close(complete bool) {
 }
 
 // reportCorruptReplica reports a corrupt replica, local or remote, to the NameNodes.
-func (m *Reconstructor) reportCorruptReplica(b dfs.Block, at *dfs.Target, err error) {
-	m.cfg.Log.Error("corrupt replica", "block", b.String(), "node", at.Node.UUID, "storage", at.Storage, "err", err)
+func (m *Reconstructor) reportCorruptReplica(b dfs.Block, location *dfs.Target, err error) {
+	m.cfg.Log.Error("corrupt replica", "block", b.String(), "node", location.Node.UUID, "storage", location.Storage, "err", err)
 	m.counters.CorruptReplicas.Add(1)
-	m.node.ReportCorrupt(b, at, !dfs.Is(err, dfs.Corrupt)) // dfs.Corrupt means the replica failed its own checksums
+	m.node.ReportCorrupt(b, location, !dfs.Is(err, dfs.Corrupt)) // dfs.Corrupt means the replica failed its own checksums
 }

@@ -89,26 +89,26 @@ func (g *stripedDecoder) minSources() int { return g.code.Data() - len(g.empty) 
 
 // decodeCoefficients returns the coefficients, by block index, that compute the internal block
 // targetIndex from sources. There must be exactly minSources of them.
-func (g *stripedDecoder) decodeCoefficients(from []dfs.BlockSource, index int) ([]byte, error) {
+func (g *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetIndex int) ([]byte, error) {
 	have := make([]int, 0, g.code.Data())
-	for _, src := range from {
+	for _, src := range sources {
 		have = append(have, g.holds[src.Block.ID.Index()])
 	}
-	f, err := g.code.Coefficients(append(have, g.empty...), index)
+	f, err := g.code.Coefficients(append(have, g.empty...), targetIndex)
 	if err != nil {
 		return nil, err
 	}
 	byIndex := make([]byte, dfs.MaxBlocksInGroup)
-	for i, src := range from {
+	for i, src := range sources {
 		byIndex[src.Block.ID.Index()] = f[i]
 	}
 	return byIndex, nil
 }
 
 // parityCheckCoefficients returns the coefficients with which the given blocks sum to zero.
-func (g *stripedDecoder) parityCheckCoefficients(from []dfs.BlockSource, extra *dfs.BlockSource) ([]byte, error) {
+func (g *stripedDecoder) parityCheckCoefficients(sources []dfs.BlockSource, extra *dfs.BlockSource) ([]byte, error) {
 	i := extra.Block.ID.Index()
-	f, err := g.decodeCoefficients(from, g.holds[i])
+	f, err := g.decodeCoefficients(sources, g.holds[i])
 	if err == nil {
 		f[i] = 1
 	}
@@ -177,39 +177,39 @@ func (g *stripedDecoder) dropSource(id dfs.BlockID) {
 //	a chain breaks      read each source directly, to find the failing one
 //	a source fails      replace it with the next internal block
 //	validation fails    call locateCorruptSources
-func (m *Reconstructor) decodeWithRetry(ctx context.Context, g *stripedDecoder, piece int, opt readOptions, use func(*sourceCombiner) error) (validated bool, err error) {
+func (m *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecoder, pieceSize int, opt readOptions, use func(*sourceCombiner) error) (validated bool, err error) {
 	mayChain := opt.chain
 	for {
-		sources, factors, err := g.chooseSources()
+		sources, factors, err := dec.chooseSources()
 		if err != nil {
-			return false, errors.Join(append([]error{err}, g.errs...)...)
+			return false, errors.Join(append([]error{err}, dec.errs...)...)
 		}
 		opt.factors, opt.timeout = factors, 0
-		if len(g.usable) > len(sources) {
+		if len(dec.usable) > len(sources) {
 			opt.timeout = m.cfg.Striped.ReadTimeout
 		}
-		x := m.newSourceCombiner(ctx, sources, 0, g.target.Length, piece, opt)
+		x := m.newSourceCombiner(ctx, sources, 0, dec.target.Length, pieceSize, opt)
 		err = use(x)
 		x.close()
 		failed := x.failed
 		if errors.Is(err, errValidationFailed) {
-			g.validationFailed = true
+			dec.validationFailed = true
 			m.counters.Striped.Invalid.Add(1)
-			if failed, err = m.locateCorruptSources(ctx, g, opt); err == nil {
+			if failed, err = m.locateCorruptSources(ctx, dec, opt); err == nil {
 				continue
 			}
 		}
 		switch {
 		case failed == nil || ctx.Err() != nil:
-			return err == nil && len(sources) > g.minSources(), err
+			return err == nil && len(sources) > dec.minSources(), err
 		case failed.chain != nil:
 			m.counters.BrokenChains.Add(1)
 			m.cfg.Log.Info("reconstruction chain failed", "from", failed.chain[0].Block.String(), "links", len(failed.chain), "err", err)
 			opt.chain = false
 		default:
-			m.cfg.Log.Info("excluding internal block from reconstruction", "block", failed.src.Block.String(), "for", g.target.String(), "err", err)
-			g.errs, opt.chain = append(g.errs, err), mayChain
-			g.dropSource(failed.src.Block.ID)
+			m.cfg.Log.Info("excluding internal block from reconstruction", "block", failed.src.Block.String(), "for", dec.target.String(), "err", err)
+			dec.errs, opt.chain = append(dec.errs, err), mayChain
+			dec.dropSource(failed.src.Block.ID)
 		}
 	}
 }
@@ -254,10 +254,10 @@ func (m *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd dfs.Co
 
 // probeChecksumType asks the sources for their checksum type, because a reconstructed block must
 // have the same checksums as the lost one. An unresponsive source moves to the end of the list.
-func (m *Reconstructor) probeChecksumType(ctx context.Context, g *stripedDecoder, tokens []*dfs.Token) (datatransfer.Checksum, error) {
-	errs := []error{dfs.Errorf(dfs.Unavailable, "cannot reconstruct %v: no other internal block of its block group is reachable", g.target)}
-	for range len(g.usable) {
-		src := g.usable[0]
+func (m *Reconstructor) probeChecksumType(ctx context.Context, dec *stripedDecoder, tokens []*dfs.Token) (datatransfer.Checksum, error) {
+	errs := []error{dfs.Errorf(dfs.Unavailable, "cannot reconstruct %v: no other internal block of its block group is reachable", dec.target)}
+	for range len(dec.usable) {
+		src := dec.usable[0]
 		q := &datatransfer.ChecksumRequest{Block: m.blockRefWithReadToken(src.Block, tokens), Kind: datatransfer.ChecksumMD5CRC}
 		q.Block.Length = 1
 		r, err := m.fetchChecksumFromAnyReplica(ctx, q, src.Targets, m.cfg.Striped.ReadTimeout)
@@ -268,7 +268,7 @@ func (m *Reconstructor) probeChecksumType(ctx context.Context, g *stripedDecoder
 			}
 			return sum, sum.Validate()
 		}
-		errs, g.usable = append(errs, err), append(g.usable[1:], src)
+		errs, dec.usable = append(errs, err), append(dec.usable[1:], src)
 	}
 	return datatransfer.Checksum{}, errors.Join(errs...)
 }
@@ -333,24 +333,24 @@ func (x *sourceCombiner) validateBlock(crc uint32) error {
 
 // updateCountersAndThrottle updates the counters for the last reconstructed piece, and applies the
 // erasure coding rate limits.
-func (m *Reconstructor) updateCountersAndThrottle(ctx context.Context, x *sourceCombiner, written int, computing, writing time.Duration) error {
+func (m *Reconstructor) updateCountersAndThrottle(ctx context.Context, sc *sourceCombiner, bytesWritten int, computeTime, writeTime time.Duration) error {
 	c := &m.counters.Striped
 	read := 0
 	self := m.node.ID().UUID
-	for i, in := range x.from {
-		read += len(x.parts[i])
+	for i, in := range sc.from {
+		read += len(sc.parts[i])
 		if !slices.ContainsFunc(in.src.Targets, func(at dfs.Target) bool { return at.Node.UUID == self }) {
-			c.RemoteBytes.Add(int64(len(x.parts[i])))
+			c.RemoteBytes.Add(int64(len(sc.parts[i])))
 		}
 	}
 	c.ReadBytes.Add(int64(read))
-	c.WrittenBytes.Add(int64(written))
-	c.Reading.Add(int64(computing - x.validation.decoding - x.validation.validating))
-	c.Decoding.Add(int64(x.validation.decoding))
-	c.Validating.Add(int64(x.validation.validating))
-	c.Writing.Add(int64(writing))
+	c.WrittenBytes.Add(int64(bytesWritten))
+	c.Reading.Add(int64(computeTime - sc.validation.decoding - sc.validation.validating))
+	c.Decoding.Add(int64(sc.validation.decoding))
+	c.Validating.Add(int64(sc.validation.validating))
+	c.Writing.Add(int64(writeTime))
 	if err := m.stripedReadLimit.Wait(ctx, read); err != nil {
 		return err
 	}
-	return m.stripedWriteLimit.Wait(ctx, written)
+	return m.stripedWriteLimit.Wait(ctx, bytesWritten)
 }

@@ -21,8 +21,8 @@ func (p *rpcServer) lookupBlockTokenOwner(identifier []byte) (hadooprpc.TokenOwn
 
 func isTokenAuth(p *dfs.AuthInfo) bool { return p != nil && p.Method == dfs.AuthToken }
 
-func kerberosRequiredError(what string) error {
-	return dfs.Errorf(dfs.Permission, "A block token allows only %s: %s needs Kerberos", visibleLengthMethod, what)
+func kerberosRequiredError(operation string) error {
+	return dfs.Errorf(dfs.Permission, "A block token allows only %s: %s needs Kerberos", visibleLengthMethod, operation)
 }
 
 // restrictBlockTokenProtocols wraps an authorizer to limit block tokens to ClientDatanodeProtocol.

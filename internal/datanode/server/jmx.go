@@ -63,7 +63,7 @@ func inspectVolumesBeforeStartup(cfg *datanode.Config) map[string]any {
 	return volumes
 }
 
-func (s *Server) dataNodeInfoJMXAttrs(started time.Time, stored func() map[string]any) []web.Attr {
+func (s *Server) dataNodeInfoJMXAttrs(started time.Time, inspectVolumes func() map[string]any) []web.Attr {
 	volumes, names := map[string]any{}, map[string]string{}
 	for _, v := range s.dn.Volumes() {
 		if v.Err == nil {
@@ -73,7 +73,7 @@ func (s *Server) dataNodeInfoJMXAttrs(started time.Time, stored func() map[strin
 	}
 	cluster := s.dn.Cluster()
 	if cluster.ClusterID == "" {
-		volumes = stored()
+		volumes = inspectVolumes()
 	}
 	for _, addr := range s.dn.NameNodes() {
 		host, _, _ := net.SplitHostPort(addr) // the NameNode address has already been validated

@@ -35,7 +35,7 @@ type rpcServer struct {
 	failed atomic.Int64 // number of failed RPCs
 }
 
-func newRPCServer(l net.Listener, s *Server, cfg *Config, descriptors int) *rpcServer {
+func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServer {
 	dn := s.dn
 	p := &rpcServer{dn: dn, cfg: cfg, l: l}
 	observe := func(_, _ string, took time.Duration, err error) {
@@ -44,7 +44,7 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, descriptors int) *rpcS
 			p.failed.Add(1)
 		}
 	}
-	p.srv = &hadooprpc.Server{Observe: observe, Log: cfg.DataNode.Log, Budget: cfg.DataNode.Budget, MaxConns: netlimit.PortConnLimit(maxRPCConns, descriptors, 15, 1),
+	p.srv = &hadooprpc.Server{Observe: observe, Log: cfg.DataNode.Log, Budget: cfg.DataNode.Budget, MaxConns: netlimit.PortConnLimit(maxRPCConns, fdLimit, 15, 1),
 		IsPriority: authorize.ReservedConnectionPredicate(hdfspb.ClientDatanodeProtocol, ""),
 		Auth:       cfg.Security.RPCAuthConfig(p.lookupBlockTokenOwner), Authorize: restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups))}
 	p.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, p.restrictBlockTokenMethods(p.clientDatanodeMethods(s.reconfig)))

@@ -59,7 +59,7 @@ func (nn *fakeNameNode) ReconstructionSources(_ context.Context, q *control.Sour
 }
 
 // startTestServer starts a DataNode server and a fake NameNode for it.
-func startTestServer(t *testing.T, change func(*Config)) (*Server, *fakeNameNode) {
+func startTestServer(t *testing.T, configure func(*Config)) (*Server, *fakeNameNode) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	nn := &fakeNameNode{reported: make(chan struct{}, 1)}
@@ -76,8 +76,8 @@ func startTestServer(t *testing.T, change func(*Config)) (*Server, *fakeNameNode
 	})
 	cfg := Config{DataNode: datanode.Config{FS: vfs.NewMem(), NameNodes: []string{l.Addr().String()}, Superuser: "hdfs",
 		Volumes: []blockstore.VolumeConfig{{Dir: "/d1"}, {Dir: "/d2"}}, Limits: datanode.Limits{ScrubBandwidth: -1}}}
-	if change != nil {
-		change(&cfg)
+	if configure != nil {
+		configure(&cfg)
 	}
 	s, err := Start(context.Background(), cfg)
 	require.NoError(t, err)

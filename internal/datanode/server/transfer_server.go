@@ -22,8 +22,8 @@ type transferServer struct {
 	refuser netlimit.Refuser
 }
 
-func newTransferServer(l net.Listener, cfg *Config, descriptors int) *transferServer {
-	p := &transferServer{l: l, log: cfg.DataNode.Log, share: func(want int) int { return netlimit.PortConnLimit(want, descriptors, 70, filesPerStream) }}
+func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer {
+	p := &transferServer{l: l, log: cfg.DataNode.Log, share: func(want int) int { return netlimit.PortConnLimit(want, fdLimit, 70, filesPerStream) }}
 	limit := p.capStreamsByFileLimit(cfg.DataNode.WithDefaults().Limits.Streams)
 	cfg.DataNode.Limits.Streams = limit
 	if word, err := datatransfer.AppendResponse(nil, datanode.TooManyStreamsResponse()); err == nil { // if this response can't be encoded, rejected clients get none

@@ -26,17 +26,17 @@ type webHDFSRoutes struct {
 	resolve    func(host string) ([]string, error)
 }
 
-func newWebHDFSRoutes(cfg *Config, own client.Config, reported func() []string) *webHDFSRoutes {
+func newWebHDFSRoutes(cfg *Config, clientCfg client.Config, reportedAddrs func() []string) *webHDFSRoutes {
 	r := &webHDFSRoutes{
-		own:        webhdfs.NewClientPool(own),
+		own:        webhdfs.NewClientPool(clientCfg),
 		routers:    map[string]*webhdfs.ClientPool{},
-		configured: slices.Concat(own.NameNodes, cfg.NameNodeAliases),
-		reported:   reported,
+		configured: slices.Concat(clientCfg.NameNodes, cfg.NameNodeAliases),
+		reported:   reportedAddrs,
 		kerberos:   cfg.Security != nil,
 		resolve:    net.LookupHost,
 	}
 	for _, addr := range cfg.Routers {
-		router := own
+		router := clientCfg
 		router.NameNodes = []string{addr}
 		r.routers[addr] = webhdfs.NewClientPool(router)
 	}

@@ -39,9 +39,9 @@ func createFile(t *testing.T, f vfs.FS, name string) vfs.File {
 	return file
 }
 
-func writeAll(t *testing.T, f vfs.File, size, piece int) {
-	buf := make([]byte, piece)
-	for off := 0; off < size; off += piece {
+func writeAll(t *testing.T, f vfs.File, totalBytes, bytesPerWrite int) {
+	buf := make([]byte, bytesPerWrite)
+	for off := 0; off < totalBytes; off += bytesPerWrite {
 		_, err := f.WriteAt(buf, int64(off))
 		require.NoError(t, err)
 	}

@@ -141,11 +141,11 @@ func startDiscardServer(t *testing.T, f *memNetwork, n *slownet.Node) string {
 	return l.Addr().String()
 }
 
-func sendBytes(t *testing.T, n *slownet.Node, to string, size, piece int) {
-	c, err := n.Dial(t.Context(), to)
+func sendBytes(t *testing.T, n *slownet.Node, addr string, totalBytes, bytesPerWrite int) {
+	c, err := n.Dial(t.Context(), addr)
 	require.NoError(t, err)
-	for sent := 0; sent < size; sent += piece {
-		_, err := c.Write(make([]byte, piece))
+	for sent := 0; sent < totalBytes; sent += bytesPerWrite {
+		_, err := c.Write(make([]byte, bytesPerWrite))
 		require.NoError(t, err)
 	}
 	require.NoError(t, c.Close())

@@ -52,29 +52,29 @@ type arrival struct {
 	at time.Time
 }
 
-func (h *inFlightQueue) recordSend(n int, at time.Time) {
+func (h *inFlightQueue) recordSend(n int, arrivesAt time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.sent += int64(n)
-	h.arrivals = append(h.arrivals, arrival{h.sent, at})
+	h.arrivals = append(h.arrivals, arrival{h.sent, arrivesAt})
 }
 
 // recordReceive consumes the next n bytes and returns their arrival time. The zero time means that
 // they have already arrived.
-func (h *inFlightQueue) recordReceive(n int) (at time.Time) {
+func (h *inFlightQueue) recordReceive(n int) (arrivesAt time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.received += int64(n)
 	i := 0
 	for i < len(h.arrivals) && h.arrivals[i].to <= h.received {
-		at = h.arrivals[i].at
+		arrivesAt = h.arrivals[i].at
 		i++
 	}
 	if i < len(h.arrivals) && (i == 0 || h.arrivals[i-1].to < h.received) {
-		at = h.arrivals[i].at // bytes of one Write all share the same arrival time
+		arrivesAt = h.arrivals[i].at // bytes of one Write all share the same arrival time
 	}
 	h.arrivals = append(h.arrivals[:0], h.arrivals[i:]...)
-	return at
+	return arrivesAt
 }
 
 // lookupSharedLinkState returns the state shared by both ends, which is empty for a peer outside

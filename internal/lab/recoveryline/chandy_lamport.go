@@ -92,15 +92,15 @@ func (s *chandyLamport) receiveMarker(channel int) {
 	}
 }
 
-func (s *chandyLamport) takeCheckpoint(p int) {
-	s.lastRound[p] = s.round
+func (s *chandyLamport) takeCheckpoint(process int) {
+	s.lastRound[process] = s.round
 	s.cost.Checkpoints++
-	s.to.addEvent(Event{Checkpoint, p, 0})
+	s.to.addEvent(Event{Checkpoint, process, 0})
 	for q := range s.n {
-		if q == p {
+		if q == process {
 			continue
 		}
-		c := p*s.n + q
+		c := process*s.n + q
 		s.markers[c] = marker{s.inTransit[c], s.sent}
 		s.cost.Messages++
 		s.pendingMarkers++

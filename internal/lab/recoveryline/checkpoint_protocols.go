@@ -22,11 +22,11 @@ type Protocol struct {
 }
 
 // RecoveryLine returns the recovery line under this protocol after the given process fails.
-func (p *Protocol) RecoveryLine(failed int) *Line {
+func (p *Protocol) RecoveryLine(failedProcess int) *Line {
 	if p.Logged {
-		return p.Trace.recoveryLineWithMessageLogging(failed)
+		return p.Trace.recoveryLineWithMessageLogging(failedProcess)
 	}
-	return p.Trace.RecoveryLine(failed)
+	return p.Trace.RecoveryLine(failedProcess)
 }
 
 // SimulateCheckpointProtocols simulates independent checkpointing, message logging, coordinated
@@ -48,9 +48,9 @@ func (t *Trace) SimulateCheckpointProtocols() []*Protocol {
 // 1987). The sender keeps each message in memory with its receive sequence number. The receiver
 // reports that number and sends nothing until it is acknowledged. A failed process can thus restart
 // from its last checkpoint and replay the same messages in the same order.
-func (t *Trace) simulateMessageLogging(own int) *Protocol {
+func (t *Trace) simulateMessageLogging(numCheckpoints int) *Protocol {
 	p := &Protocol{
-		Name: "message logging", Trace: t, Logged: true, Cost: Cost{Checkpoints: own},
+		Name: "message logging", Trace: t, Logged: true, Cost: Cost{Checkpoints: numCheckpoints},
 		About: "the sender logs each message and its receive order: two small extra messages for each one",
 	}
 	for _, m := range t.Messages {
@@ -65,8 +65,8 @@ func (t *Trace) simulateMessageLogging(own int) *Protocol {
 
 // recoveryLineWithMessageLogging returns the recovery line under message logging: the current cut.
 // The failed process replays its work since its last checkpoint, so nothing is lost.
-func (t *Trace) recoveryLineWithMessageLogging(failed int) *Line {
-	return &Line{Cut: t.CurrentCut(), Steps: []Rollback{{failed, len(t.checkpoints[failed]) - 1, -1}}}
+func (t *Trace) recoveryLineWithMessageLogging(failedProcess int) *Line {
+	return &Line{Cut: t.CurrentCut(), Steps: []Rollback{{failedProcess, len(t.checkpoints[failedProcess]) - 1, -1}}}
 }
 
 // simulateCommunicationInducedCheckpoints simulates communication-induced checkpointing (D.

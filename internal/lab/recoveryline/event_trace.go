@@ -94,10 +94,10 @@ func (t *Trace) addSend(m Message) int {
 	return len(t.Messages) - 1
 }
 
-func (t *Trace) addReceive(m int) {
-	to := t.Messages[m].To
-	t.Messages[m].Received = len(t.local[to])
-	t.addEvent(Event{Receive, to, m})
+func (t *Trace) addReceive(msgIndex int) {
+	to := t.Messages[msgIndex].To
+	t.Messages[msgIndex].Received = len(t.local[to])
+	t.addEvent(Event{Receive, to, msgIndex})
 }
 
 // Parse reads a trace. Each line is an event; its first word names the process:
@@ -153,9 +153,9 @@ func (b *traceBuilder) declareProcesses(names []string) error {
 	return nil
 }
 
-func (b *traceBuilder) parseEvent(words []string, closed bool) error {
+func (b *traceBuilder) parseEvent(words []string, onlyDeclared bool) error {
 	known := func(name string) (int, error) {
-		if _, ok := b.processes[name]; closed && !ok {
+		if _, ok := b.processes[name]; onlyDeclared && !ok {
 			return 0, fmt.Errorf("unknown process %s: the first line lists %s", name, strings.Join(b.t.Processes, ", "))
 		}
 		return b.processIndex(name)
@@ -195,16 +195,16 @@ func (b *traceBuilder) parseEvent(words []string, closed bool) error {
 	return nil
 }
 
-func (b *traceBuilder) parseReceive(p int, name string) error {
-	m, ok := b.messages[name]
+func (b *traceBuilder) parseReceive(process int, msgName string) error {
+	m, ok := b.messages[msgName]
 	if !ok {
-		return fmt.Errorf("%s receives %s before it is sent", b.t.Processes[p], name)
+		return fmt.Errorf("%s receives %s before it is sent", b.t.Processes[process], msgName)
 	}
 	switch msg := b.t.Messages[m]; {
-	case msg.To != p:
-		return fmt.Errorf("%s receives %s, which was sent to %s", b.t.Processes[p], name, b.t.Processes[msg.To])
+	case msg.To != process:
+		return fmt.Errorf("%s receives %s, which was sent to %s", b.t.Processes[process], msgName, b.t.Processes[msg.To])
 	case msg.Received >= 0:
-		return fmt.Errorf("%s receives %s a second time", b.t.Processes[p], name)
+		return fmt.Errorf("%s receives %s a second time", b.t.Processes[process], msgName)
 	}
 	b.t.addReceive(m)
 	return nil

@@ -82,15 +82,15 @@ func Analyze(t *Trace, failed string) (*Analysis, error) {
 	return a, nil
 }
 
-func (a *Analysis) analyzeFailure(p int) {
-	t, line := a.trace, a.trace.RecoveryLine(p)
+func (a *Analysis) analyzeFailure(failedProcess int) {
+	t, line := a.trace, a.trace.RecoveryLine(failedProcess)
 	f := Failure{
-		Process: t.Processes[p], EventsLost: line.EventsLost, OthersRolledBack: line.OthersRolledBack, UselessCheckpoints: line.UselessCheckpoints, DominoEffect: line.DominoEffect,
+		Process: t.Processes[failedProcess], EventsLost: line.EventsLost, OthersRolledBack: line.OthersRolledBack, UselessCheckpoints: line.UselessCheckpoints, DominoEffect: line.DominoEffect,
 		MessagesToResend: len(t.InTransitMessages(line.Cut)),
 	}
 	for q, at := range line.Cut {
 		place := RestartPoint{t.Processes[q], -1}
-		if at < len(t.local[q]) || q == p {
+		if at < len(t.local[q]) || q == failedProcess {
 			place.Checkpoint, _ = slices.BinarySearch(t.checkpoints[q], at)
 		}
 		f.Line = append(f.Line, place)

@@ -54,7 +54,7 @@ type Line struct {
 
 // RecoveryLine computes the recovery line after the given process fails. That process must restart
 // from a checkpoint, while the others may keep their current state. Each message is examined once.
-func (t *Trace) RecoveryLine(failed int) *Line {
+func (t *Trace) RecoveryLine(failedProcess int) *Line {
 	saved := slices.Clone(t.checkpoints)
 	line := &Line{Cut: t.CurrentCut()}
 	rollBack := func(p, before, cause int) {
@@ -70,7 +70,7 @@ func (t *Trace) RecoveryLine(failed int) *Line {
 	// The events after the cut seen have already been checked for orphan messages: messages whose
 	// send is rolled back but whose receive is not.
 	seen := t.CurrentCut()
-	rollBack(failed, line.Cut[failed], -1)
+	rollBack(failedProcess, line.Cut[failedProcess], -1)
 	for next := 0; next < len(line.Steps); next++ {
 		p := line.Steps[next].Process
 		from, to := line.Cut[p], seen[p]
@@ -91,7 +91,7 @@ func (t *Trace) RecoveryLine(failed int) *Line {
 		if at == len(t.local[p]) {
 			continue
 		}
-		if p != failed {
+		if p != failedProcess {
 			line.OthersRolledBack++
 		}
 		line.DominoEffect = line.DominoEffect || at == 0 && len(t.checkpoints[p]) > 1

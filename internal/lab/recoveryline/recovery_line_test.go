@@ -45,10 +45,10 @@ func randomTrace(t *rapid.T) *Trace {
 
 // allPossibleRecoveryCuts returns every cut in which the failed process is at a checkpoint and each
 // other process is at a checkpoint or its current state.
-func allPossibleRecoveryCuts(t *Trace, failed int) []Cut {
+func allPossibleRecoveryCuts(t *Trace, failedProcess int) []Cut {
 	all := []Cut{nil}
 	for p, saved := range t.checkpoints {
-		if p != failed && saved[len(saved)-1] != len(t.local[p]) {
+		if p != failedProcess && saved[len(saved)-1] != len(t.local[p]) {
 			saved = append(saved, len(t.local[p]))
 		}
 		var next []Cut

@@ -64,7 +64,7 @@ func (t *Trace) drawDiagram(out *strings.Builder, line *Line, label string) {
 	out.WriteString("</svg>")
 }
 
-func (d *diagram) timelineYCoordinate(p int) float64 { return topY + float64(p)*d.rowY }
+func (d *diagram) timelineYCoordinate(process int) float64 { return topY + float64(process)*d.rowY }
 
 // cutXCoordinate returns the x coordinate at which cut crosses the timeline of process p.
 func (d *diagram) cutXCoordinate(cut Cut, p int) float64 {
@@ -78,14 +78,14 @@ func (d *diagram) cutXCoordinate(cut Cut, p int) float64 {
 	}
 }
 
-func (d *diagram) drawProcess(p int) {
-	y, end := d.timelineYCoordinate(p), d.width-d.stepX
-	if from := d.cutXCoordinate(d.line.Cut, p); from < end {
+func (d *diagram) drawProcess(process int) {
+	y, end := d.timelineYCoordinate(process), d.width-d.stepX
+	if from := d.cutXCoordinate(d.line.Cut, process); from < end {
 		fmt.Fprintf(d.out, `<rect class="gone" x="%.1f" y="%.1f" width="%.1f" height="26"/>`, from, y-13, end-from)
 	}
 	fmt.Fprintf(d.out, `<text x="8" y="%.1f">%s</text><line class="process" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`,
-		y+4, html.EscapeString(truncateName(d.t.Processes[p])), leftX, y, end, y)
-	if p == d.line.Steps[0].Process {
+		y+4, html.EscapeString(truncateName(d.t.Processes[process])), leftX, y, end, y)
+	if process == d.line.Steps[0].Process {
 		fmt.Fprintf(d.out, `<path class="fails" d="M%.1f %.1fl12 12m0 -12l-12 12"/>`, end-6, y-6)
 	}
 }
@@ -149,12 +149,12 @@ func (d *diagram) causesRollback(m Message) bool {
 	})
 }
 
-func (d *diagram) drawCut(class string, cut Cut) {
+func (d *diagram) drawCut(cssClass string, cut Cut) {
 	var points []string
 	for p := range d.t.Processes {
 		points = append(points, fmt.Sprintf("%.1f,%.1f", d.cutXCoordinate(cut, p), d.timelineYCoordinate(p)))
 	}
-	fmt.Fprintf(d.out, `<polyline class="%s" points="%s"/>`, class, strings.Join(points, " "))
+	fmt.Fprintf(d.out, `<polyline class="%s" points="%s"/>`, cssClass, strings.Join(points, " "))
 }
 
 // drawRollbackSteps draws the cut after each rollback step, and the step's number at the process

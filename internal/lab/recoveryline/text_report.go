@@ -71,8 +71,8 @@ func (f *Failure) describeRecoveryLine() string {
 	return strings.Join(all, ", ")
 }
 
-func (f *Failure) describeLostWork(events int) string {
-	text := fmt.Sprintf("%d of %d events are lost", f.EventsLost, events)
+func (f *Failure) describeLostWork(totalEvents int) string {
+	text := fmt.Sprintf("%d of %d events are lost", f.EventsLost, totalEvents)
 	if f.UselessCheckpoints > 0 {
 		text += ", and " + pluralize(f.UselessCheckpoints, "checkpoint was", "checkpoints were") + " useless"
 	}

@@ -33,11 +33,11 @@ func (r *Recorder) RecordSend(from, to string, bytes int) int {
 
 // RecordReceive records the arrival of a message that RecordSend numbered. It ignores a negative
 // msgIndex.
-func (r *Recorder) RecordReceive(m int) {
+func (r *Recorder) RecordReceive(msgIndex int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m >= 0 && !r.ended {
-		r.b.t.addReceive(m)
+	if msgIndex >= 0 && !r.ended {
+		r.b.t.addReceive(msgIndex)
 	}
 }
 

@@ -88,8 +88,8 @@ func (l *benchCluster) replicationFactor() uint16 {
 const dataDir = "/data"
 
 // newBenchCluster starts a cluster for scheme below the run's directory.
-func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, round int, step func(string, ...any)) (*benchCluster, error) {
-	l := &benchCluster{cfg: cfg, scheme: scheme, layout: scheme.Layout(cfg.Setup.Parity), round: round, dir: path.Join(cfg.Dir, string(scheme)), reportStep: step}
+func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, round int, reportStep func(string, ...any)) (*benchCluster, error) {
+	l := &benchCluster{cfg: cfg, scheme: scheme, layout: scheme.Layout(cfg.Setup.Parity), round: round, dir: path.Join(cfg.Dir, string(scheme)), reportStep: reportStep}
 	for i := range cfg.Setup.Datanodes {
 		m, err := l.newMachine(i)
 		if err != nil {
@@ -118,13 +118,13 @@ func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, rou
 }
 
 // newMachine creates a node's link and disks, including spares for the disks that a run replaces.
-func (l *benchCluster) newMachine(i int) (*machine, error) {
+func (l *benchCluster) newMachine(nodeIndex int) (*machine, error) {
 	s := &l.cfg.Setup
-	m := &machine{index: i, rack: i % s.Racks}
-	m.link = l.net.AddNode("node"+strconv.Itoa(i+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)
+	m := &machine{index: nodeIndex, rack: nodeIndex % s.Racks}
+	m.link = l.net.AddNode("node"+strconv.Itoa(nodeIndex+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)
 	disks := map[string]*slowfs.Disk{}
 	newSlot := func(name string) (*diskSlot, error) {
-		b := &diskSlot{dir: path.Join(l.dir, "node"+strconv.Itoa(i+1), name), disk: slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency))}
+		b := &diskSlot{dir: path.Join(l.dir, "node"+strconv.Itoa(nodeIndex+1), name), disk: slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency))}
 		disks[b.dir] = b.disk
 		return b, l.cfg.FS.MkdirAll(b.dir)
 	}
@@ -264,8 +264,8 @@ func (l *benchCluster) nonSpareDisks() (all []*slowfs.Disk) {
 
 // storedBytes returns the total size of the data and parity files on a disk. For a disk of a RAID
 // array, it counts the stripe files with their checksums, but not the log and reserved space.
-func (l *benchCluster) storedBytes(b *diskSlot) (sum int64, err error) {
-	err = walkFiles(l.cfg.FS, b.dir, func(name string, size int64) {
+func (l *benchCluster) storedBytes(disk *diskSlot) (sum int64, err error) {
+	err = walkFiles(l.cfg.FS, disk.dir, func(name string, size int64) {
 		if l.isDataOrParityFile(name) {
 			sum += size
 		}
@@ -283,8 +283,8 @@ func (l *benchCluster) isDataOrParityFile(name string) bool {
 }
 
 // storedBytesOnDisks returns the sum of storedBytes over several disks.
-func (l *benchCluster) storedBytesOnDisks(some []*diskSlot) (sum int64, err error) {
-	for _, b := range some {
+func (l *benchCluster) storedBytesOnDisks(disks []*diskSlot) (sum int64, err error) {
+	for _, b := range disks {
 		n, err := l.storedBytes(b)
 		if err != nil {
 			return 0, err

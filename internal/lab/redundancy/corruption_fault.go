@@ -84,8 +84,8 @@ func (l *benchCluster) measureCorruptionRepair(ctx context.Context, r *result.Fa
 }
 
 // countStillCorruptBytes returns how many corrupted bytes have been neither restored nor deleted.
-func (l *benchCluster) countStillCorruptBytes(spots []corruptByte) (n int, err error) {
-	for _, s := range spots {
+func (l *benchCluster) countStillCorruptBytes(corrupted []corruptByte) (n int, err error) {
+	for _, s := range corrupted {
 		got, err := l.readByteAt(s)
 		if isNotExist(err) {
 			continue
@@ -125,12 +125,12 @@ func (l *benchCluster) verifyRAIDArray(ctx context.Context, m *machine) error {
 
 // findDiskWithMostData returns the disk with the most user data; a random disk might hold none.
 // With RAID arrays, it returns the fullest disk of any node that holds user data.
-func (l *benchCluster) findDiskWithMostData(h dataDistribution) (at *machine, diskIndex int, err error) {
+func (l *benchCluster) findDiskWithMostData(dist dataDistribution) (at *machine, diskIndex int, err error) {
 	maxBytes := int64(0)
 	for _, m := range l.nodes {
 		for i, b := range m.disks {
-			n := h.disk[b]
-			if usesRAIDArrays(l.scheme) && h.node[m] > 0 {
+			n := dist.disk[b]
+			if usesRAIDArrays(l.scheme) && dist.node[m] > 0 {
 				if n, err = l.storedBytes(b); err != nil {
 					return nil, 0, err
 				}
@@ -145,12 +145,12 @@ func (l *benchCluster) findDiskWithMostData(h dataDistribution) (at *machine, di
 	return at, diskIndex, nil
 }
 
-// corruptFilesOnDisk inverts one byte in each of up to n files on a disk, data blocks before
+// corruptFilesOnDisk inverts one byte in each of up to maxFiles files on a disk, data blocks before
 // parity.
-func (l *benchCluster) corruptFilesOnDisk(m *machine, b *diskSlot, h dataDistribution, n int) ([]corruptByte, error) {
+func (l *benchCluster) corruptFilesOnDisk(m *machine, disk *diskSlot, dist dataDistribution, maxFiles int) ([]corruptByte, error) {
 	rng := l.newVictimSelectionRand(result.Corruption)
 	var all []corruptByte
-	err := walkFiles(l.cfg.FS, b.dir, func(name string, size int64) {
+	err := walkFiles(l.cfg.FS, disk.dir, func(name string, size int64) {
 		if l.isDataOrParityFile(name) && size > 0 {
 			all = append(all, corruptByte{m: m, name: name, size: size, off: rng.Int64N(size)})
 		}
@@ -160,9 +160,9 @@ func (l *benchCluster) corruptFilesOnDisk(m *machine, b *diskSlot, h dataDistrib
 	}
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	slices.SortStableFunc(all, func(x, y corruptByte) int {
-		return boolToInt(h.file[b][path.Base(y.name)]) - boolToInt(h.file[b][path.Base(x.name)])
+		return boolToInt(dist.file[disk][path.Base(y.name)]) - boolToInt(dist.file[disk][path.Base(x.name)])
 	})
-	all = all[:min(n, len(all))]
+	all = all[:min(maxFiles, len(all))]
 	for i := range all {
 		if err := l.invertByteOnDisk(&all[i]); err != nil {
 			return nil, err

@@ -116,14 +116,14 @@ func (l *benchCluster) measureRepair(ctx context.Context, survivors []*diskSlot,
 }
 
 // recordRepairStats fills in r.Repair from the duration and resource usage of a repair.
-func (l *benchCluster) recordRepairStats(survivors []*diskSlot, bytesBefore int64, u resourceUsage, took time.Duration, settled bool, r *result.FaultResult) error {
+func (l *benchCluster) recordRepairStats(survivors []*diskSlot, bytesBefore int64, u resourceUsage, took time.Duration, finished bool, r *result.FaultResult) error {
 	bytesAfter, err := l.storedBytesOnDisks(survivors)
 	if err != nil {
 		return err
 	}
 	p := &r.Repair
 	s := l.blockStats()
-	p.Complete = settled && s.Blocks.Missing <= l.missing && s.Parity.Lost <= l.lost
+	p.Complete = finished && s.Blocks.Missing <= l.missing && s.Parity.Lost <= l.lost
 	p.Rebuilt = max(0, bytesAfter-bytesBefore)
 	p.Needed = p.Rebuilt > 0
 	if p.Rebuilt == 0 {
@@ -147,11 +147,11 @@ func (l *benchCluster) recordRepairStats(survivors []*diskSlot, bytesBefore int6
 	return nil
 }
 
-func appendNote(a, b string) string {
-	if a == "" {
-		return b
+func appendNote(notes, note string) string {
+	if notes == "" {
+		return note
 	}
-	return a + "; " + b
+	return notes + "; " + note
 }
 
 // measureDiskFailure measures two disk failures: one repaired on an idle cluster, and one repaired
@@ -369,7 +369,7 @@ func (l *benchCluster) measureSlowNode(ctx context.Context, r *result.FaultResul
 }
 
 // readWithSlowNode measures normal and hedged reads of files while m is slowed down.
-func (l *benchCluster) readWithSlowNode(ctx context.Context, m *machine, files []int, r *result.FaultResult) (err error) {
+func (l *benchCluster) readWithSlowNode(ctx context.Context, m *machine, fileNumbers []int, r *result.FaultResult) (err error) {
 	r.Untested = ""
 	if err := l.recordFailedComponents(r, m.disks, m.name()); err != nil || r.Untested != "" {
 		return err
@@ -378,7 +378,7 @@ func (l *benchCluster) readWithSlowNode(ctx context.Context, m *machine, files [
 	defer l.setMachineSlowdownFactor(m, 1)
 	l.reportStep("reading with a slow node")
 	before := m.link.Counters()
-	if r.Read, r.Survived, err = l.readFiles(ctx, files, readOptions{positioned: true}); err != nil {
+	if r.Read, r.Survived, err = l.readFiles(ctx, fileNumbers, readOptions{positioned: true}); err != nil {
 		return err
 	}
 	if sent := m.link.Counters().Sub(before).Sent; sent < min(l.cfg.Setup.BlockBytes, ioSize)/2 {
@@ -386,7 +386,7 @@ func (l *benchCluster) readWithSlowNode(ctx context.Context, m *machine, files [
 		return nil
 	}
 	l.reportStep("hedged reads with a slow node")
-	r.Hedged, _, err = l.readFiles(ctx, files, readOptions{positioned: true, hedged: true})
+	r.Hedged, _, err = l.readFiles(ctx, fileNumbers, readOptions{positioned: true, hedged: true})
 	return err
 }
 

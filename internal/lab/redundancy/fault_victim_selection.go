@@ -20,7 +20,7 @@ type dataDistribution struct {
 }
 
 // fetchDataDistribution asks the NameNode where the replicas of the given files are.
-func (l *benchCluster) fetchDataDistribution(ctx context.Context, files []int) (dataDistribution, error) {
+func (l *benchCluster) fetchDataDistribution(ctx context.Context, fileNumbers []int) (dataDistribution, error) {
 	h := dataDistribution{node: map[*machine]int64{}, disk: map[*diskSlot]int64{}, file: map[*diskSlot]map[string]bool{}}
 	machines, disks := map[string]*machine{}, map[string]*diskSlot{}
 	for _, m := range l.nodes {
@@ -37,7 +37,7 @@ func (l *benchCluster) fetchDataDistribution(ctx context.Context, files []int) (
 			}
 		}
 	}
-	for _, i := range files {
+	for _, i := range fileNumbers {
 		located, err := l.clients[0].client.BlockLocations(ctx, fileName(i), 0, max(1, l.cfg.fileSize(i)))
 		if err != nil {
 			return h, fmt.Errorf("redundancy: %w", err)
@@ -85,10 +85,10 @@ func (l *benchCluster) newVictimSelectionRand(f result.Fault) *rand.Rand {
 
 // chooseVictimNodes randomly picks the machines to fail for fault f, among those with user data. If
 // there are too few, untested explains why the fault cannot be tested.
-func (l *benchCluster) chooseVictimNodes(f result.Fault, h dataDistribution, rng *rand.Rand) (victims []*machine, untested string) {
+func (l *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution, rng *rand.Rand) (victims []*machine, untested string) {
 	var candidates []*machine
 	for _, m := range l.nodes {
-		if h.node[m] > 0 {
+		if dist.node[m] > 0 {
 			candidates = append(candidates, m)
 		}
 	}
@@ -128,7 +128,7 @@ func (l *benchCluster) chooseVictimNodes(f result.Fault, h dataDistribution, rng
 }
 
 // chooseVictimDisk picks a random disk with user data, or any disk of an array with user data.
-func (l *benchCluster) chooseVictimDisk(h dataDistribution, rng *rand.Rand) (m *machine, diskIndex int, untested string) {
+func (l *benchCluster) chooseVictimDisk(dist dataDistribution, rng *rand.Rand) (m *machine, diskIndex int, untested string) {
 	type candidate struct {
 		m         *machine
 		diskIndex int
@@ -136,7 +136,7 @@ func (l *benchCluster) chooseVictimDisk(h dataDistribution, rng *rand.Rand) (m *
 	var candidates []candidate
 	for _, m := range l.nodes {
 		for i, b := range m.disks {
-			if h.disk[b] > 0 || usesRAIDArrays(l.scheme) && h.node[m] > 0 {
+			if dist.disk[b] > 0 || usesRAIDArrays(l.scheme) && dist.node[m] > 0 {
 				candidates = append(candidates, candidate{m, i})
 			}
 		}

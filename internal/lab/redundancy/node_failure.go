@@ -60,7 +60,7 @@ func (l *benchCluster) measureNodeFailure(ctx context.Context, f result.Fault, r
 
 // measureNodeRecovery measures detection and repair on the surviving machines and, after a single
 // node failure, also writes. bytesBefore is what the survivors stored before the fault.
-func (l *benchCluster) measureNodeRecovery(ctx context.Context, survivors []*machine, bytesBefore int64, begin time.Time, r *result.FaultResult) error {
+func (l *benchCluster) measureNodeRecovery(ctx context.Context, survivors []*machine, bytesBefore int64, failedAt time.Time, r *result.FaultResult) error {
 	err := l.waitFor(ctx, "the loss to be detected", func() (bool, string) {
 		n := l.blockStats().Nodes
 		return n.Live == len(survivors), fmt.Sprintf("%d nodes are alive", n.Live)
@@ -68,7 +68,7 @@ func (l *benchCluster) measureNodeRecovery(ctx context.Context, survivors []*mac
 	if err != nil {
 		return err
 	}
-	r.Repair.Detect = time.Since(begin).Seconds()
+	r.Repair.Detect = time.Since(failedAt).Seconds()
 	if err := l.measureRepair(ctx, collectDisks(survivors), bytesBefore, r.Fault == result.Rack, r); err != nil || r.Fault == result.Rack {
 		return err
 	}

@@ -41,12 +41,12 @@ type goalChecker struct {
 
 // addLowerBoundGoal records whether got >= want. A nonempty whyUnmeasured marks the goal as
 // unmeasured.
-func (g *goalChecker) addLowerBoundGoal(text string, got, want float64, unit, missing string, busy bool) {
-	c := result.Goal{Text: text, Missing: missing, Want: want, Unit: unit}
-	if missing == "" {
+func (g *goalChecker) addLowerBoundGoal(text string, got, want float64, unit, whyUnmeasured string, overloaded bool) {
+	c := result.Goal{Text: text, Missing: whyUnmeasured, Want: want, Unit: unit}
+	if whyUnmeasured == "" {
 		c.Got = got
 		c.Met = got >= want
-		c.Busy = busy
+		c.Busy = overloaded
 	}
 	g.all = append(g.all, c)
 }
@@ -88,10 +88,10 @@ func (g *goalChecker) checkWriteThroughputGoal(text string, want float64) {
 	g.addLowerBoundGoal(text, 0, want, "x", cmp.Or(missing, also, "not measured"), false)
 }
 
-func (g *goalChecker) checkStorageOverhead(k int) {
-	full := float64(k+1) / float64(k)
+func (g *goalChecker) checkStorageOverhead(dataPerParity int) {
+	full := float64(dataPerParity+1) / float64(dataPerParity)
 	// With so little data, partially filled parity groups add noticeable overhead.
-	c := result.Goal{Text: fmt.Sprintf("space of RAID-5 across nodes (k=%d) after encoding; %.2fx if all groups were full", k, full), Want: full * 1.03, Unit: "x", UpperBound: true}
+	c := result.Goal{Text: fmt.Sprintf("space of RAID-5 across nodes (k=%d) after encoding; %.2fx if all groups were full", dataPerParity, full), Want: full * 1.03, Unit: "x", UpperBound: true}
 	x, missing := g.schemeResult(result.RAIDCluster)
 	c.Got = x.Space.Ratio
 	if c.Got > 0 {
@@ -103,16 +103,16 @@ func (g *goalChecker) checkStorageOverhead(k int) {
 }
 
 // checkDegradedReadRate checks the goal for read throughput during a fault, relative to healthy.
-func (g *goalChecker) checkDegradedReadRate(s result.Scheme, f result.Fault, text string, share float64) {
+func (g *goalChecker) checkDegradedReadRate(s result.Scheme, f result.Fault, goalText string, baselineFactor float64) {
 	x, degraded, missing := g.faultResult(s, f)
 	if missing == "" && (x.Read.Rate == 0 || !degraded.Read.Measured) {
 		missing = "not measured"
 	}
 	var got float64
 	if missing == "" {
-		got = 100 * degraded.Read.Rate / x.Read.Rate / share
+		got = 100 * degraded.Read.Rate / x.Read.Rate / baselineFactor
 	}
-	g.addLowerBoundGoal(text, got, 80, "%", missing, x.Read.Strain.Busy || degraded.Read.Strain.Busy)
+	g.addLowerBoundGoal(goalText, got, 80, "%", missing, x.Read.Strain.Busy || degraded.Read.Strain.Busy)
 }
 
 func (g *goalChecker) checkRebuildRate(s result.Scheme, f result.Fault) {

@@ -174,17 +174,17 @@ func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
 // countCombinations considers a stripe that spans stripeDomains failure domains, and one fixed
 // subset of lostDomains of them. It returns, at index n, how many combinations of n failed
 // components lose that subset and none of the stripe's other domains.
-func (d failureDomains) countCombinations(spanned, lost int) []float64 {
+func (d failureDomains) countCombinations(stripeDomains, lostDomains int) []float64 {
 	// Begin with the components outside the stripe, which may fail in any combination.
 	ways := make([]float64, result.MaxFailures+1)
 	for n := range ways {
-		ways[n] = binomial(d.components-spanned*d.size, n)
+		ways[n] = binomial(d.components-stripeDomains*d.size, n)
 	}
 	// Add one domain at a time, with each number of failed components that is consistent with it.
-	for domain := range spanned {
+	for domain := range stripeDomains {
 		next := make([]float64, len(ways))
 		for failed := 0; failed <= d.size; failed++ {
-			if (failed > d.tolerated) != (domain < lost) {
+			if (failed > d.tolerated) != (domain < lostDomains) {
 				continue
 			}
 			for n := failed; n < len(ways); n++ {

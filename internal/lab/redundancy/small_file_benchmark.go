@@ -28,7 +28,7 @@ func (l *benchCluster) measureSmallFiles(ctx context.Context, r *result.SchemeRe
 
 // measureAppendedFiles creates small files with the given number of writes each, measures their
 // storage overhead once the cluster is idle, and deletes them.
-func (l *benchCluster) measureAppendedFiles(ctx context.Context, pieces int) (result.SmallFileCost, error) {
+func (l *benchCluster) measureAppendedFiles(ctx context.Context, writesPerFile int) (result.SmallFileCost, error) {
 	files := l.allFileNumbers()
 	files = files[:min(len(files), maxSmallFiles)]
 	empty, err := l.storedBytesOnNodes(l.nodes) // baseline: even an empty RAID array has metadata files
@@ -37,11 +37,11 @@ func (l *benchCluster) measureAppendedFiles(ctx context.Context, pieces int) (re
 	}
 	failed := make([]error, len(files))
 	load, _, err := l.runWorkload(ctx, files, nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, _ func(time.Duration)) error {
-		failed[i] = l.writeFileByAppending(ctx, at.client, i, pieces, t)
+		failed[i] = l.writeFileByAppending(ctx, at.client, i, writesPerFile, t)
 		return failed[i]
 	})
 	if err == nil && load.Failed > 0 {
-		err = fmt.Errorf("redundancy: %d small files could not be written in %d pieces: %w", load.Failed, pieces, cmp.Or(failed...))
+		err = fmt.Errorf("redundancy: %d small files could not be written in %d pieces: %w", load.Failed, writesPerFile, cmp.Or(failed...))
 	}
 	if err == nil {
 		_, err = l.waitUntilClusterIdle(ctx)
@@ -64,15 +64,15 @@ func (l *benchCluster) measureAppendedFiles(ctx context.Context, pieces int) (re
 
 // writeFileByAppending writes a file in numWrites pieces. Each append to a striped file adds a
 // block group.
-func (l *benchCluster) writeFileByAppending(ctx context.Context, c *client.Client, i, pieces int, t *workloadCounters) error {
-	src := l.cfg.newFileContentGenerator(i)
-	for n := range pieces {
+func (l *benchCluster) writeFileByAppending(ctx context.Context, c *client.Client, fileNumber, numWrites int, counters *workloadCounters) error {
+	src := l.cfg.newFileContentGenerator(fileNumber)
+	for n := range numWrites {
 		var w *client.Writer
 		var err error
 		if n == 0 {
-			w, err = c.Create(ctx, fileName(i), client.CreateOptions{Replication: l.replicationFactor()})
+			w, err = c.Create(ctx, fileName(fileNumber), client.CreateOptions{Replication: l.replicationFactor()})
 		} else {
-			w, err = c.Append(ctx, fileName(i), client.AppendOptions{NewBlock: l.layout.Striped})
+			w, err = c.Append(ctx, fileName(fileNumber), client.AppendOptions{NewBlock: l.layout.Striped})
 		}
 		if err != nil {
 			return err
@@ -81,7 +81,7 @@ func (l *benchCluster) writeFileByAppending(ctx context.Context, c *client.Clien
 		if err := errors.Join(err, w.Close()); err != nil {
 			return err
 		}
-		t.bytes.Add(result.SmallBytes)
+		counters.bytes.Add(result.SmallBytes)
 	}
 	return nil
 }

@@ -59,13 +59,13 @@ func describePendingWork(s blockmanager.Stats) string {
 
 // waitFor polls check until it returns true. It returns an *unsettledError if the status text from
 // check stops changing or SettleLimit passes.
-func (l *benchCluster) waitFor(ctx context.Context, what string, ok func() (bool, string)) error {
+func (l *benchCluster) waitFor(ctx context.Context, what string, check func() (bool, string)) error {
 	begun, timeout := time.Now(), l.cfg.noProgressTimeout()
 	lastChange, last := begun, ""
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		done, status := ok()
+		done, status := check()
 		if done {
 			return nil
 		}

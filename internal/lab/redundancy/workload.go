@@ -101,7 +101,7 @@ func (w *steadyStateWindow) finishMeasurement(l *benchCluster, before counterSam
 
 // runWorkload measures all clients processing files from a shared queue with the function do.
 // Closing the optional stop channel keeps them from starting more files.
-func (l *benchCluster) runWorkload(ctx context.Context, files []int, stop <-chan struct{}, do fileJob) (result.Workload, *workloadCounters, error) {
+func (l *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop <-chan struct{}, do fileJob) (result.Workload, *workloadCounters, error) {
 	var (
 		t         workloadCounters
 		w         steadyStateWindow
@@ -116,13 +116,13 @@ func (l *benchCluster) runWorkload(ctx context.Context, files []int, stop <-chan
 			var mine []time.Duration
 			for ctx.Err() == nil {
 				i := int(next.Add(1)) - 1
-				if i >= len(files) || isChannelClosed(stop) {
+				if i >= len(fileNumbers) || isChannelClosed(stop) {
 					w.finishMeasurement(l, before, &t)
 					break
 				}
-				if err := do(ctx, at, files[i], &t, func(d time.Duration) { mine = append(mine, d) }); err != nil {
+				if err := do(ctx, at, fileNumbers[i], &t, func(d time.Duration) { mine = append(mine, d) }); err != nil {
 					t.failedFiles.Add(1)
-					l.cfg.Log.Info("redundancy: a file failed", "scheme", l.scheme, "file", files[i], "err", err)
+					l.cfg.Log.Info("redundancy: a file failed", "scheme", l.scheme, "file", fileNumbers[i], "err", err)
 				}
 			}
 			mu.Lock()
@@ -194,27 +194,27 @@ type readOptions struct {
 	stop       <-chan struct{}
 }
 
-func (l *benchCluster) readFiles(ctx context.Context, files []int, how readOptions) (result.Workload, result.ReadBack, error) {
-	r, t, err := l.runWorkload(ctx, files, how.stop, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+func (l *benchCluster) readFiles(ctx context.Context, fileNumbers []int, opts readOptions) (result.Workload, result.ReadBack, error) {
+	r, t, err := l.runWorkload(ctx, fileNumbers, opts.stop, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
 		c := at.client
-		if how.hedged {
+		if opts.hedged {
 			c = at.hedged
 		}
-		return l.readAndVerifyFile(ctx, c, i, how.positioned, t, took)
+		return l.readAndVerifyFile(ctx, c, i, opts.positioned, t, took)
 	})
-	s := result.ReadBack{Files: len(files), LostFiles: int(t.lostFiles.Load()), LostBytes: t.lostBytes.Load(), WrongBytes: t.wrongBytes.Load()}
-	for _, i := range files {
+	s := result.ReadBack{Files: len(fileNumbers), LostFiles: int(t.lostFiles.Load()), LostBytes: t.lostBytes.Load(), WrongBytes: t.wrongBytes.Load()}
+	for _, i := range fileNumbers {
 		s.Bytes += l.cfg.fileSize(i)
 	}
 	return r, s, err
 }
 
 // writeFiles writes the given files from all clients. size returns each file's length.
-func (l *benchCluster) writeFiles(ctx context.Context, files []int, size func(int) int64) (result.Workload, error) {
-	r, t, err := l.runWorkload(ctx, files, nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+func (l *benchCluster) writeFiles(ctx context.Context, fileNumbers []int, size func(int) int64) (result.Workload, error) {
+	r, t, err := l.runWorkload(ctx, fileNumbers, nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
 		return l.writeFile(ctx, at, i, size(i), t, took)
 	})
-	if err == nil && int(t.failedFiles.Load()) == len(files) {
+	if err == nil && int(t.failedFiles.Load()) == len(fileNumbers) {
 		err = errors.New("redundancy: no file could be written")
 	}
 	return r, err

@@ -41,12 +41,12 @@ type workloadCounters struct {
 }
 
 // writeFile writes a file with generated content and reports the latency of each write.
-func (l *benchCluster) writeFile(ctx context.Context, at *clientMachine, i int, size int64, t *workloadCounters, recordLatency func(time.Duration)) error {
-	w, err := at.client.Create(ctx, fileName(i), client.CreateOptions{Replication: l.replicationFactor(), Overwrite: true})
+func (l *benchCluster) writeFile(ctx context.Context, host *clientMachine, fileNumber int, size int64, counters *workloadCounters, recordLatency func(time.Duration)) error {
+	w, err := host.client.Create(ctx, fileName(fileNumber), client.CreateOptions{Replication: l.replicationFactor(), Overwrite: true})
 	if err != nil {
 		return err
 	}
-	src := l.cfg.newFileContentGenerator(i)
+	src := l.cfg.newFileContentGenerator(fileNumber)
 	buf := make([]byte, ioSize)
 	for left := size; left > 0; {
 		p := buf[:min(left, ioSize)]
@@ -62,26 +62,26 @@ func (l *benchCluster) writeFile(ctx context.Context, at *clientMachine, i int, 
 	if err := w.Close(); err != nil {
 		return err
 	}
-	t.bytes.Add(size)
+	counters.bytes.Add(size)
 	return nil
 }
 
 // readAndVerifyFile reads a file and compares every byte. As in HDFS, a block or block group counts
 // as lost if any part of it is unreadable, and reading resumes at the next one.
-func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, i int, positioned bool, t *workloadCounters, recordLatency func(time.Duration)) error {
-	size := l.cfg.fileSize(i)
-	f, err := c.Open(ctx, fileName(i))
+func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, fileNumber int, useReadAt bool, counters *workloadCounters, recordLatency func(time.Duration)) error {
+	size := l.cfg.fileSize(fileNumber)
+	f, err := c.Open(ctx, fileName(fileNumber))
 	if err != nil {
 		if ctx.Err() == nil {
-			t.addLostFile(size)
+			counters.addLostFile(size)
 		}
 		return err
 	}
 	defer f.Close()
 	if f.Size() != size {
-		t.wrongBytes.Add(max(f.Size(), size) - min(f.Size(), size))
+		counters.wrongBytes.Add(max(f.Size(), size) - min(f.Size(), size))
 	}
-	src := l.cfg.newFileContentGenerator(i)
+	src := l.cfg.newFileContentGenerator(fileNumber)
 	got, want := make([]byte, ioSize), make([]byte, ioSize)
 	span := l.cfg.Setup.BlockBytes // user bytes in a full block or block group
 	if l.layout.Striped {
@@ -92,18 +92,18 @@ func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, 
 	for off := int64(0); off < size; {
 		n := min(size-off, ioSize, l.cfg.Setup.BlockBytes-off%l.cfg.Setup.BlockBytes)
 		begin := time.Now()
-		if positioned {
+		if useReadAt {
 			_, err = f.ReadAt(got[:n], off)
 		} else {
 			_, err = io.ReadFull(f, got[:n])
 		}
-		if err == nil || positioned && err == io.EOF {
+		if err == nil || useReadAt && err == io.EOF {
 			recordLatency(time.Since(begin))
 			_, _ = src.Read(want[:n]) // the data generator never fails
 			if !bytes.Equal(got[:n], want[:n]) {
-				t.wrongBytes.Add(countDifferingBytes(got[:n], want[:n]))
+				counters.wrongBytes.Add(countDifferingBytes(got[:n], want[:n]))
 			}
-			t.bytes.Add(n)
+			counters.bytes.Add(n)
 			off += n
 			continue
 		}
@@ -121,14 +121,14 @@ func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, 
 		}
 	}
 	if lost > 0 {
-		t.addLostFile(lost)
+		counters.addLostFile(lost)
 	}
 	return failed
 }
 
-func (t *workloadCounters) addLostFile(n int64) {
+func (t *workloadCounters) addLostFile(lostBytes int64) {
 	t.lostFiles.Add(1)
-	t.lostBytes.Add(n)
+	t.lostBytes.Add(lostBytes)
 }
 
 func countDifferingBytes(a, b []byte) (n int64) {

@@ -136,24 +136,24 @@ func (k *KDC) Rekey(principal string) {
 	k.setKeysLocked(principal, keytabEntriesForPrincipal(k.keys, principal)[0].KVNO8+1)
 }
 
-func (k *KDC) setKeysLocked(name string, version uint8) {
-	parts := strings.Split(name, "/")
+func (k *KDC) setKeysLocked(principal string, keyVersion uint8) {
+	parts := strings.Split(principal, "/")
 	next := keytab.New()
 	next.Entries = slices.DeleteFunc(slices.Clone(k.keys.Entries), func(e keytab.Entry) bool { return slices.Equal(e.Principal.Components, parts) })
 	for _, typ := range []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96} {
-		next.Entries = append(next.Entries, keytab.Entry{Timestamp: time.Now(), KVNO8: version, KVNO: uint32(version), Key: newRandomKey(typ),
+		next.Entries = append(next.Entries, keytab.Entry{Timestamp: time.Now(), KVNO8: keyVersion, KVNO: uint32(keyVersion), Key: newRandomKey(typ),
 			Principal: keytab.Principal{NumComponents: int16(len(parts)), Realm: k.cfg.Realm, Components: parts, NameType: nametype.KRB_NT_PRINCIPAL}})
 	}
 	k.keys = next
 }
 
-func newRandomKey(typ int32) types.EncryptionKey {
+func newRandomKey(encType int32) types.EncryptionKey {
 	key := make([]byte, 32)
-	if typ == etypeID.AES128_CTS_HMAC_SHA1_96 {
+	if encType == etypeID.AES128_CTS_HMAC_SHA1_96 {
 		key = key[:16]
 	}
 	_, _ = rand.Read(key) // crypto/rand.Read never fails
-	return types.EncryptionKey{KeyType: typ, KeyValue: key}
+	return types.EncryptionKey{KeyType: encType, KeyValue: key}
 }
 
 // ExportKeys returns the keys of all principals, for Config.Keys.
@@ -165,8 +165,8 @@ func (k *KDC) currentKeytab() *keytab.Keytab {
 	return k.keys
 }
 
-func keytabEntriesForPrincipal(all *keytab.Keytab, name string) []keytab.Entry {
-	return slices.DeleteFunc(slices.Clone(all.Entries), func(e keytab.Entry) bool { return strings.Join(e.Principal.Components, "/") != name })
+func keytabEntriesForPrincipal(kt *keytab.Keytab, principal string) []keytab.Entry {
+	return slices.DeleteFunc(slices.Clone(kt.Entries), func(e keytab.Entry) bool { return strings.Join(e.Principal.Components, "/") != principal })
 }
 
 func encodeKeytab(keys *keytab.Keytab) []byte {

@@ -53,10 +53,10 @@ func (k *KDC) tgsPrincipal() types.PrincipalName {
 
 // findPrincipalKey returns the principal's first key of an encryption type that the client
 // supports.
-func (k *KDC) findPrincipalKey(name types.PrincipalName, q *messages.KDCReqBody, unknownCode int32) (keytab.Entry, error) {
+func (k *KDC) findPrincipalKey(name types.PrincipalName, q *messages.KDCReqBody, notFoundCode int32) (keytab.Entry, error) {
 	keys := keytabEntriesForPrincipal(k.currentKeytab(), name.PrincipalNameString())
 	if len(keys) == 0 || q.Realm != k.cfg.Realm {
-		return keytab.Entry{}, k.newKRBError(unknownCode, "there is no principal %s@%s", name.PrincipalNameString(), q.Realm)
+		return keytab.Entry{}, k.newKRBError(notFoundCode, "there is no principal %s@%s", name.PrincipalNameString(), q.Realm)
 	}
 	for _, typ := range q.EType {
 		if i := slices.IndexFunc(keys, func(e keytab.Entry) bool { return e.Key.KeyType == typ }); i >= 0 {
@@ -150,16 +150,16 @@ func (k *KDC) issueTicket(q *messages.KDCReqBody, from *messages.EncTicketPart) 
 }
 
 // encryptKDCReply encrypts the part of a reply that holds the session key.
-func encryptKDCReply(reply *messages.KDCRepFields, typ int, key types.EncryptionKey, usage uint32, version int) error {
+func encryptKDCReply(reply *messages.KDCRepFields, msgType int, key types.EncryptionKey, keyUsage uint32, keyVersion int) error {
 	plaintext, err := reply.DecryptedEncPart.Marshal()
 	if err != nil {
 		return err
 	}
-	reply.MsgType = typ
-	if typ == msgtype.KRB_TGS_REP {
+	reply.MsgType = msgType
+	if msgType == msgtype.KRB_TGS_REP {
 		plaintext[0] += asnAppTag.EncTGSRepPart - asnAppTag.EncASRepPart // change the AS-REP tag, which gokrb5 always writes, to TGS-REP
 	}
-	reply.EncPart, err = crypto.GetEncryptedData(plaintext, key, usage, version)
+	reply.EncPart, err = crypto.GetEncryptedData(plaintext, key, keyUsage, keyVersion)
 	return err
 }
 

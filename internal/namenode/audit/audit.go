@@ -121,22 +121,22 @@ func (a *Log) run() {
 
 // takeBufferedLines returns the buffered lines, valid until the next call. If lines were dropped,
 // it appends a notice and also returns the number of dropped lines.
-func (a *Log) takeBufferedLines() (lines []byte, reported int64) {
+func (a *Log) takeBufferedLines() (lines []byte, droppedCount int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	reported = a.unreported
-	if reported > 0 {
-		a.buf, a.unreported = a.text.appendDroppedLinesNotice(a.buf, time.Now(), reported), 0
+	droppedCount = a.unreported
+	if droppedCount > 0 {
+		a.buf, a.unreported = a.text.appendDroppedLinesNotice(a.buf, time.Now(), droppedCount), 0
 	}
 	lines = a.buf
 	a.buf = a.spare[:0]
 	a.spare = lines
 	a.writing = len(lines) > 0
 	a.changed.Broadcast()
-	return lines, reported
+	return lines, droppedCount
 }
 
-func (a *Log) writeBatch(lines []byte, reported int64) {
+func (a *Log) writeBatch(lines []byte, droppedCount int64) {
 	late := time.AfterFunc(writeTimeout, func() { a.setOutputError("is blocked", true) })
 	n, err := a.w.Write(lines)
 	late.Stop()
@@ -148,10 +148,10 @@ func (a *Log) writeBatch(lines []byte, reported int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	lost := int64(bytes.Count(lines[n:], []byte("\n")))
-	if reported > 0 {
+	if droppedCount > 0 {
 		lost-- // the notice about dropped lines is not itself an audit line
 	}
-	a.lost, a.unreported = a.lost+lost, a.unreported+reported+lost
+	a.lost, a.unreported = a.lost+lost, a.unreported+droppedCount+lost
 }
 
 // setOutputError records why audit lines cannot be written; "" means that writes succeed.
@@ -177,7 +177,7 @@ func (a *Log) setOutputError(problem string, stalled bool) {
 
 // DroppedLinesAndError returns the number of audit lines dropped so far, and the current write
 // error, if any.
-func (a *Log) DroppedLinesAndError() (lost int64, trouble string) {
+func (a *Log) DroppedLinesAndError() (dropped int64, writeErr string) {
 	if a == nil {
 		return 0, ""
 	}

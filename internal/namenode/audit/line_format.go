@@ -44,8 +44,8 @@ func (t *lineFormatter) appendTimestamp(b []byte, now time.Time) []byte {
 }
 
 // appendDroppedLinesNotice appends the number of dropped lines, worded like HDFS's AsyncAppender.
-func (t *lineFormatter) appendDroppedLinesNotice(b []byte, now time.Time, lines int64) []byte {
-	return fmt.Appendf(t.appendTimestamp(b, now), " INFO FSNamesystem.audit: Discarded %d messages\n", lines)
+func (t *lineFormatter) appendDroppedLinesNotice(b []byte, now time.Time, dropped int64) []byte {
+	return fmt.Appendf(t.appendTimestamp(b, now), " INFO FSNamesystem.audit: Discarded %d messages\n", dropped)
 }
 
 // appendLine appends one audit line: tab-separated key=value pairs in HDFS's order.
@@ -143,9 +143,9 @@ func appendUnicodeEscape(b []byte, r rune) []byte {
 
 // AppendPermissionString appends a mode as ls prints it, such as rwxr-x--T, after the type letter,
 // if any.
-func AppendPermissionString(b []byte, m dfs.Mode, letter byte) []byte {
-	if letter != 0 {
-		b = append(b, letter)
+func AppendPermissionString(b []byte, m dfs.Mode, typeLetter byte) []byte {
+	if typeLetter != 0 {
+		b = append(b, typeLetter)
 	}
 	const rwx = "rwxrwxrwx"
 	for i := range len(rwx) {

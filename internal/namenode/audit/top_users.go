@@ -79,16 +79,16 @@ func (t *TopCounter) addCounterForUserAndOp(key opUserKey) *rollingCounter {
 }
 
 // advanceToBucket starts the time bucket with the given index, and drops idle counters.
-func (t *TopCounter) advanceToBucket(step int64) {
+func (t *TopCounter) advanceToBucket(index int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	from := t.bucket.Load()
-	if step <= from {
+	if index <= from {
 		return
 	}
 	next := map[opUserKey]*rollingCounter{}
 	for key, c := range *t.counts.Load() {
-		for s := from; s < min(step, from+int64(len(c.buckets))+1); s++ {
+		for s := from; s < min(index, from+int64(len(c.buckets))+1); s++ {
 			at := &c.buckets[s%int64(len(c.buckets))]
 			c.sum -= uint64(*at)
 			*at = c.current.Swap(0)
@@ -99,7 +99,7 @@ func (t *TopCounter) advanceToBucket(step int64) {
 		}
 	}
 	t.counts.Store(&next)
-	t.bucket.Store(step)
+	t.bucket.Store(index)
 }
 
 // UserCount is the number of operations by one user.
@@ -166,15 +166,15 @@ func (t *TopCounter) CountsByTimeWindow(now time.Time) []TopWindow {
 	return out
 }
 
-func (o *OpCount) addUserCount(user string, k int64) {
-	o.Total += k
-	o.Users = append(o.Users, UserCount{user, k})
+func (o *OpCount) addUserCount(user string, count int64) {
+	o.Total += count
+	o.Users = append(o.Users, UserCount{user, count})
 }
 
 // sumRecentBuckets returns the number of operations counted in the numBuckets time buckets before
 // the one at endIndex.
-func (c *rollingCounter) sumRecentBuckets(step, steps int64) (sum int64) {
-	for s := max(0, step-steps); s < step; s++ {
+func (c *rollingCounter) sumRecentBuckets(endIndex, numBuckets int64) (sum int64) {
+	for s := max(0, endIndex-numBuckets); s < endIndex; s++ {
 		sum += int64(c.buckets[s%int64(len(c.buckets))])
 	}
 	return sum

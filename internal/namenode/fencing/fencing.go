@@ -90,16 +90,16 @@ const (
 )
 
 // BeginEpoch logs the start of a new epoch. It must be called before any ID is issued.
-func (f *Fence) BeginEpoch(ctx context.Context, number uint64) error {
+func (f *Fence) BeginEpoch(ctx context.Context, epoch uint64) error {
 	f.Lock.Lock()
 	c, now := f.Tree.Counts(), f.Tree.CurrentEpoch().Number
 	f.Lock.Unlock()
-	if number <= now {
-		number = journal.NextEpoch(now)
+	if epoch <= now {
+		epoch = journal.NextEpoch(now)
 	}
 	_, _, block, stamp := f.Blocks.ForeignReplicaStats()
 	floors := f.Journal.Floors()
-	o := &op.BeginEpoch{Head: op.Head{Time: f.Journal.NowMillis()}, Number: number, Paced: true,
+	o := &op.BeginEpoch{Head: op.Head{Time: f.Journal.NowMillis()}, Number: epoch, Paced: true,
 		Block: max(advanceIDCounterPast(c.NextBlock, block), dfs.BlockID(floors.BlockID)) + gapBlocks + dfs.BlockID(rand.Uint32N(gapBlocks)),
 		Stamp: max(advanceIDCounterPast(c.NextStamp, stamp), dfs.GenStamp(floors.GenStamp)) + gapStamps + dfs.GenStamp(rand.Uint32N(gapStamps))}
 	if _, err := f.Journal.Propose(ctx, o); err != nil {
@@ -126,7 +126,7 @@ func (f *Fence) CheckRegistration(req *control.RegisterRequest) error {
 }
 
 // markSupersededByNewerNameNode records a takeover of the DataNodes and enters safe mode.
-func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, mine uint64) {
+func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownEpoch uint64) {
 	f.mu.Lock()
 	if req.ServedEpoch > f.newerEpoch { // keep the first DataNode that reported the newer epoch
 		f.newerEpoch, f.reportedBy = req.ServedEpoch, req.Node.AddrAndUUID()
@@ -134,7 +134,7 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, mine
 	f.mu.Unlock()
 	if f.KeepSafeModeIfDiverged() {
 		f.Log.Error("another NameNode of this cluster has taken over, or this is an older copy of its name directory: this NameNode is fenced and accepts no more writes",
-			"epoch", dfs.FormatEpoch(mine), "newer", dfs.FormatEpoch(req.ServedEpoch), "datanode", req.Node.AddrAndUUID())
+			"epoch", dfs.FormatEpoch(ownEpoch), "newer", dfs.FormatEpoch(req.ServedEpoch), "datanode", req.Node.AddrAndUUID())
 	}
 }
 

@@ -32,8 +32,8 @@ func (f *Fence) reserveIDs(ctx context.Context) error {
 
 // extendIDReservation renews the reservation if a newly issued block ID or generation stamp is
 // close to its end. A zero value is ignored.
-func (f *Fence) extendIDReservation(ctx context.Context, block dfs.BlockID, stamp dfs.GenStamp) error {
-	if !f.reserved.isNearLimit(block.SequenceNumber(), stamp, reserveAhead/4) {
+func (f *Fence) extendIDReservation(ctx context.Context, block dfs.BlockID, genStamp dfs.GenStamp) error {
+	if !f.reserved.isNearLimit(block.SequenceNumber(), genStamp, reserveAhead/4) {
 		return nil
 	}
 	return f.reserveIDs(ctx)
@@ -91,6 +91,6 @@ type idReservation struct{ block, stamp atomic.Uint64 }
 
 // isNearLimit reports whether a block ID or generation stamp is within margin of its reserved
 // limit.
-func (r *idReservation) isNearLimit(block dfs.BlockID, stamp dfs.GenStamp, left uint64) bool {
-	return uint64(block)+left > r.block.Load() || uint64(stamp)+left > r.stamp.Load()
+func (r *idReservation) isNearLimit(block dfs.BlockID, genStamp dfs.GenStamp, margin uint64) bool {
+	return uint64(block)+margin > r.block.Load() || uint64(genStamp)+margin > r.stamp.Load()
 }

@@ -29,8 +29,8 @@ const wrongPeerMessage = "another peer now has this address"
 var errWrongPeer = errors.New(wrongPeerMessage)
 
 // isHandshakeForThisPeer reports whether a handshake names this peer, or no peer, as its recipient.
-func (s *peerNetwork) isHandshakeForThisPeer(g *handshake) bool {
-	return (g.To == "" || g.To == s.opt.Name) && (g.ID == "" || g.ID == string(s.id))
+func (s *peerNetwork) isHandshakeForThisPeer(hs *handshake) bool {
+	return (hs.To == "" || hs.To == s.opt.Name) && (hs.ID == "" || hs.ID == string(s.id))
 }
 
 // encodePeerAddress combines a server ID and address into the key by which raft dials a peer.

@@ -42,13 +42,13 @@ func freeAddr(b *testing.B) string {
 
 // startBenchRaftGroup starts real peers on the loopback interface and local disk, and returns the
 // leader first.
-func startBenchRaftGroup(b *testing.B, members int) (all []proposer) {
+func startBenchRaftGroup(b *testing.B, numPeers int) (all []proposer) {
 	peers := map[string]string{}
-	for i := range members {
+	for i := range numPeers {
 		peers[fmt.Sprint("nn", i)] = freeAddr(b)
 	}
 	var first *ha.Node
-	for i := range members {
+	for i := range numPeers {
 		name := fmt.Sprint("nn", i)
 		opt := ha.Options{Name: name, Addr: peers[name], Peers: peers}
 		dir := b.TempDir()

@@ -13,14 +13,14 @@ import (
 )
 
 // setSyncLatencies makes each peer's syncs take the given time, and returns their counters.
-func (r *testGroup) setSyncLatencies(took ...time.Duration) (syncs []*atomic.Int64) {
+func (r *testGroup) setSyncLatencies(latencies ...time.Duration) (syncs []*atomic.Int64) {
 	for i, m := range r.peers {
 		n := new(atomic.Int64)
 		syncs = append(syncs, n)
 		m.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
 			if op.Kind == faultfs.Sync {
 				n.Add(1)
-				<-time.After(took[i])
+				<-time.After(latencies[i])
 			}
 			return faultfs.Fault{}
 		})

@@ -112,20 +112,20 @@ func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
 }
 
 // sendControlRequest sends a control request to the NameNode at addr and returns its response.
-func (s *peerNetwork) sendControlRequest(ctx context.Context, addr string, q controlRequest) (a controlResponse, err error) {
+func (s *peerNetwork) sendControlRequest(ctx context.Context, addr string, q controlRequest) (resp controlResponse, err error) {
 	conn, err := s.dial(ctx, streamControl, addr)
 	if err != nil {
-		return a, err
+		return resp, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	if err := writeJSONFrame(conn, q); err != nil {
-		return a, err
+		return resp, err
 	}
-	if err := readJSONFrame(conn, &a); err != nil {
-		return a, fmt.Errorf("ha: the NameNode at %s does not respond: %w", addr, err)
+	if err := readJSONFrame(conn, &resp); err != nil {
+		return resp, fmt.Errorf("ha: the NameNode at %s does not respond: %w", addr, err)
 	}
-	return a, nil
+	return resp, nil
 }
 
 // maxPromotionLag is how many entries a new peer may be behind when it is promoted, to allow for

@@ -95,13 +95,13 @@ func (n *Node) forgetExitedLeader(id raft.ServerID) {
 // candidate is probably winning.
 //
 //	leader exits   1st: immediately   2nd: ElectionTimeout/8   3rd: ElectionTimeout/4
-func (n *Node) campaignAfterLeaderExit(ctx context.Context, dead raft.ServerID) {
+func (n *Node) campaignAfterLeaderExit(ctx context.Context, oldLeader raft.ServerID) {
 	term := n.stable.currentHardState().Term
-	rank, votes := n.countVotersAheadInElection(ctx, dead)
+	rank, votes := n.countVotersAheadInElection(ctx, oldLeader)
 	if !votes {
 		return
 	}
-	n.opt.Logger.Info("the active NameNode has exited", "name", peerName(dead), "election_rank", rank)
+	n.opt.Logger.Info("the active NameNode has exited", "name", peerName(oldLeader), "election_rank", rank)
 	if backoff.Sleep(ctx, time.Duration(rank)*n.opt.ElectionTimeout/8) != nil ||
 		n.hasVotedAfterTerm(ctx, term) && backoff.Sleep(ctx, n.opt.ElectionTimeout/4) != nil {
 		return // another peer has become the leader
@@ -111,15 +111,15 @@ func (n *Node) campaignAfterLeaderExit(ctx context.Context, dead raft.ServerID) 
 
 // countVotersAheadInElection returns how many reachable voters should campaign before this node.
 // Observers campaign last. It also reports whether this node can vote.
-func (n *Node) countVotersAheadInElection(ctx context.Context, dead raft.ServerID) (turn int, votes bool) {
+func (n *Node) countVotersAheadInElection(ctx context.Context, oldLeader raft.ServerID) (numAhead int, canVote bool) {
 	own := n.handleControlRequest(&controlRequest{What: reqStatus})
 	var earlier atomic.Int32
 	var wg sync.WaitGroup
 	for _, s := range n.raft.Load().GetConfiguration().Configuration().Servers {
 		switch {
-		case s.Suffrage != raft.Voter || s.ID == dead:
+		case s.Suffrage != raft.Voter || s.ID == oldLeader:
 		case s.ID == n.id:
-			votes = n.stable.currentHardState().State == ""
+			canVote = n.stable.currentHardState().State == ""
 		default:
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/8)
@@ -131,7 +131,7 @@ func (n *Node) countVotersAheadInElection(ctx context.Context, dead raft.ServerI
 		}
 	}
 	wg.Wait()
-	return int(earlier.Load()), votes
+	return int(earlier.Load()), canVote
 }
 
 // hasElectionPriorityOver reports whether peer a should request votes before peer b.

@@ -16,7 +16,7 @@ import (
 //
 // A new cluster requires every peer to report that it has no data. A peer that has lost its disk
 // therefore cannot start a second cluster while the others are down.
-func DiscoverGroup(ctx context.Context, opt Options) (founder bool, err error) {
+func DiscoverGroup(ctx context.Context, opt Options) (shouldFormat bool, err error) {
 	if err := opt.Validate(); err != nil {
 		return false, err
 	}

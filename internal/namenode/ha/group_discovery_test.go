@@ -51,10 +51,10 @@ func TestUnformattedPeersFormOneCluster(t *testing.T) {
 	}
 }
 
-func checkUnformattedPeersFormCluster(t *testing.T, journal, founder string) {
+func checkUnformattedPeersFormCluster(t *testing.T, journalNodeName, wantFounder string) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestGroup(t, 3)
-		r.journal = journal
+		r.journal = journalNodeName
 		r.secret = []byte("a secret of sixteen")
 		var alarms warningLog
 		r.log = slog.New(slog.NewTextHandler(&alarms, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -65,7 +65,7 @@ func checkUnformattedPeersFormCluster(t *testing.T, journal, founder string) {
 		for i, m := range r.peers {
 			wg.Go(func() {
 				<-time.After(time.Duration(3-i) * time.Second)
-				require.Equal(t, m.name == founder, r.startPeerWithoutData(m), m.name)
+				require.Equal(t, m.name == wantFounder, r.startPeerWithoutData(m), m.name)
 			})
 		}
 		wg.Wait()

@@ -129,7 +129,7 @@ func isNotRunningError(err error) bool {
 // leftOldGroup means that the operator has removed these directories from an earlier group. The
 // hard state is written before the group's first fsimage, so a peer that has the image always has
 // its hard state.
-func (n *Node) startNewGroup(ctx context.Context, p hardState, forced bool) error {
+func (n *Node) startNewGroup(ctx context.Context, state hardState, leftOldGroup bool) error {
 	txid := n.AppliedTxID()
 	var own founderPromise
 	s, err := listenForStatusRequests(ctx, &n.opt, func(q *controlRequest) controlResponse {
@@ -146,19 +146,19 @@ func (n *Node) startNewGroup(ctx context.Context, p hardState, forced bool) erro
 		return err
 	}
 	defer s.close()
-	if err := n.awaitConsentToStartGroup(ctx, s, &own, forced); err != nil {
+	if err := n.awaitConsentToStartGroup(ctx, s, &own, leftOldGroup); err != nil {
 		return err
 	}
-	p.Term++
-	p.State = ""
-	p.Group = rand.Text()
-	n.id = raft.ServerID(p.ID)
-	if err := n.stable.updateHardState(func(b *hardState) { *b = p }); err != nil {
+	state.Term++
+	state.State = ""
+	state.Group = rand.Text()
+	n.id = raft.ServerID(state.ID)
+	if err := n.stable.updateHardState(func(b *hardState) { *b = state }); err != nil {
 		return err
 	}
 	self := raft.Server{ID: n.id, Address: raft.ServerAddress(n.opt.Addr), Suffrage: raft.Voter}
 	members := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{self}})
-	if err := n.rep.Bootstrap(p.Term, members, 1); err != nil {
+	if err := n.rep.Bootstrap(state.Term, members, 1); err != nil {
 		return fmt.Errorf("ha: bootstrap the Raft group: %w", err)
 	}
 	n.opt.Logger.Info("bootstrapping a new Raft group", "name", n.opt.Name, "txid", txid)
@@ -166,7 +166,7 @@ func (n *Node) startNewGroup(ctx context.Context, p hardState, forced bool) erro
 }
 
 // awaitConsentToStartGroup waits for the peers' promises. It fails if one is in a Raft group.
-func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own *founderPromise, forced bool) error {
+func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own *founderPromise, leftOldGroup bool) error {
 	defer n.opt.OnWait("")
 	for logged := ""; ; {
 		q := controlRequest{What: reqStatus, Applied: uint64(n.AppliedTxID())}
@@ -177,7 +177,7 @@ func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own
 		if ctx.Err() != nil {
 			return fmt.Errorf("ha: no Raft group was started: %w", ctx.Err())
 		}
-		reason, err := n.checkConsentToStartGroup(replies, forced)
+		reason, err := n.checkConsentToStartGroup(replies, leftOldGroup)
 		if err != nil {
 			return err
 		}
@@ -198,7 +198,7 @@ func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own
 }
 
 // checkConsentToStartGroup returns why this node cannot start a Raft group yet, or "" if it can.
-func (n *Node) checkConsentToStartGroup(replies []peerResponse, forced bool) (string, error) {
+func (n *Node) checkConsentToStartGroup(replies []peerResponse, leftOldGroup bool) (string, error) {
 	var members, rivals, missing []string
 	promises := 1 // this NameNode counts toward the majority too
 	stopped := 0
@@ -236,7 +236,7 @@ func (n *Node) checkConsentToStartGroup(replies []peerResponse, forced bool) (st
 	case len(rivals) > 0:
 		return fmt.Sprintf("%s also has its own namespace. Stop the wrong NameNode, and %s",
 			strings.Join(rivals, ", "), advice), nil
-	case forced, 2*promises > all, promises+stopped == all && journalAgrees && n.canStartGroupAlone():
+	case leftOldGroup, 2*promises > all, promises+stopped == all && journalAgrees && n.canStartGroupAlone():
 		return "", nil
 	}
 	return fmt.Sprintf("its peers may hold the cluster's data: %s. For a new cluster, start the "+

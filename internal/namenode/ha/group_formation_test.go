@@ -42,9 +42,9 @@ func (r *testGroup) startPeerAsync(m *testPeer) <-chan error {
 }
 
 // newStoppedRaftGroup returns a Raft group of three that has committed one entry and then stopped.
-func newStoppedRaftGroup(t *testing.T, journal string) *testGroup {
+func newStoppedRaftGroup(t *testing.T, journalNodeName string) *testGroup {
 	r := newTestGroup(t, 3)
-	r.journal = journal
+	r.journal = journalNodeName
 	r.startAllPeers()
 	r.proposeUntilCommitted("word 1")
 	r.waitForPeersToConverge()

@@ -78,7 +78,7 @@ func NewController(s Service, group *Options, tick time.Duration, log *slog.Logg
 func (m *Controller) IsStandalone() bool { return m.group == nil }
 
 // OpenRaft opens the journal and starts the Raft node. It is the HA counterpart of journal.Open.
-func (m *Controller) OpenRaft(ctx context.Context, directories journal.Options) (*Node, error) {
+func (m *Controller) OpenRaft(ctx context.Context, journalOpts journal.Options) (*Node, error) {
 	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	opt := *m.group
 	onRole := opt.OnRole
@@ -89,7 +89,7 @@ func (m *Controller) OpenRaft(ctx context.Context, directories journal.Options) 
 			onRole(r)
 		}
 	}
-	node, err := Open(ctx, directories, opt)
+	node, err := Open(ctx, journalOpts, opt)
 	if err != nil {
 		m.cancel()
 		m.MarkStartupDone()

@@ -157,7 +157,7 @@ func (m *Controller) DescribeDivergedPeers() []string {
 }
 
 // Role returns this NameNode's Raft role. haEnabled is false for a standalone NameNode.
-func (m *Controller) Role() (r Role, member bool) {
+func (m *Controller) Role() (r Role, haEnabled bool) {
 	if m.IsStandalone() {
 		return r, false
 	}

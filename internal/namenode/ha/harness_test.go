@@ -46,14 +46,14 @@ func (m *raftStateMachine) Apply(_ dfs.TxID, rec []byte) (any, error) {
 	return len(m.words), nil
 }
 
-func (m *raftStateMachine) appendEntry(word string) {
+func (m *raftStateMachine) appendEntry(entry string) {
 	if m.at == nil {
 		m.at = map[string]int{}
 	}
-	m.words = append(m.words, word)
-	m.at[word] = len(m.words)
+	m.words = append(m.words, entry)
+	m.at[entry] = len(m.words)
 	h := fnv.New128a()
-	fmt.Fprint(h, len(m.words), word)
+	fmt.Fprint(h, len(m.words), entry)
 	for i, b := range h.Sum(nil) {
 		m.digest[i] ^= b
 	}
@@ -138,9 +138,9 @@ type testGroup struct {
 
 const testElectionTimeout = 200 * time.Millisecond
 
-func newTestGroup(t testing.TB, n int) *testGroup {
+func newTestGroup(t testing.TB, numPeers int) *testGroup {
 	r := &testGroup{t: t, electionTimeout: testElectionTimeout, net: simnet.NewNetwork(50*time.Microsecond, 1, nil)}
-	for i := range n {
+	for i := range numPeers {
 		ip := fmt.Sprintf("127.0.0.%d", i+1)
 		m := &testPeer{name: fmt.Sprintf("nn%d", i+1), addr: ip + ":8485", disk: vfs.NewMem(), host: r.net.NewHost(ip)}
 		r.peers = append(r.peers, m)
@@ -258,14 +258,14 @@ func (r *testGroup) leader() *testPeer {
 
 // proposeUntilCommitted proposes a string to the current leader, retrying like a client until it is
 // committed.
-func (r *testGroup) proposeUntilCommitted(word string) {
+func (r *testGroup) proposeUntilCommitted(entry string) {
 	r.t.Helper()
-	r.waitUntil("written: "+word, func() bool {
+	r.waitUntil("written: "+entry, func() bool {
 		l := r.leader()
 		if l == nil {
 			return false
 		}
-		_, _, err := l.node.Propose(background, []byte(word))
+		_, _, err := l.node.Propose(background, []byte(entry))
 		if err != nil && !dfs.Is(err, dfs.Standby) && !dfs.Is(err, dfs.Canceled) {
 			require.NoError(r.t, err)
 		}
@@ -274,14 +274,14 @@ func (r *testGroup) proposeUntilCommitted(word string) {
 }
 
 // killPeer kills a peer's process. Its disk keeps everything that was written.
-func (r *testGroup) killPeer(m *testPeer, how simnet.FailureMode) {
+func (r *testGroup) killPeer(m *testPeer, mode simnet.FailureMode) {
 	m.disk.SyncAll()
-	r.crashPeer(m, how, vfs.Choice{})
+	r.crashPeer(m, mode, vfs.Choice{})
 }
 
 // crashPeer kills a peer as in a power failure. choice selects the unsynced data that survives.
-func (r *testGroup) crashPeer(m *testPeer, how simnet.FailureMode, choice vfs.Choice) {
-	m.host.Kill(how)
+func (r *testGroup) crashPeer(m *testPeer, mode simnet.FailureMode, choice vfs.Choice) {
+	m.host.Kill(mode)
 	m.disk = m.disk.CrashClone(choice)
 	node, _ := m.nodeAndStateMachine()
 	m.setNodeAndStateMachine(nil, nil)

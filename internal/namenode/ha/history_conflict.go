@@ -26,8 +26,8 @@ type historyID struct {
 	Group string `json:",omitempty"`
 }
 
-func newHistoryID(cluster dfs.ClusterInfo, group string) historyID {
-	return historyID{Cluster: cluster.ClusterID, Pool: cluster.PoolID, Group: group}
+func newHistoryID(cluster dfs.ClusterInfo, raftGroupID string) historyID {
+	return historyID{Cluster: cluster.ClusterID, Pool: cluster.PoolID, Group: raftGroupID}
 }
 
 func (n *Node) historyID() historyID { return newHistoryID(n.rep.Cluster(), n.stable.groupID()) }

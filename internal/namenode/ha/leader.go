@@ -201,17 +201,17 @@ func (n *Node) handleAppliedMembershipChange(e *journal.Entry) {
 
 // warnIfEvenVoters logs a warning if the number of voters is even. It stays quiet while the group
 // is forming and not all configured peers vote yet.
-func (n *Node) warnIfEvenVoters(votes int) {
+func (n *Node) warnIfEvenVoters(numVoters int) {
 	configured := len(n.opt.Peers)
 	if _, ok := n.opt.Peers[n.opt.Name]; !ok {
 		configured++
 	}
 	switch {
-	case votes%2 != 0 || votes < configured:
-	case votes == 2:
+	case numVoters%2 != 0 || numVoters < configured:
+	case numVoters == 2:
 		n.opt.Logger.Warn("the Raft group has two voters and tolerates no failure; add a third")
 	default:
-		n.opt.Logger.Warn("the Raft group has an even number of voters, which tolerates no more failures than one voter fewer", "voters", votes)
+		n.opt.Logger.Warn("the Raft group has an even number of voters, which tolerates no more failures than one voter fewer", "voters", numVoters)
 	}
 }
 

@@ -78,7 +78,7 @@ func (m *Controller) ConfirmTermForResponses(ctx context.Context, term uint64) e
 	}
 }
 
-func (m *Controller) awaitLeader(ctx context.Context, refusal time.Duration) error {
+func (m *Controller) awaitLeader(ctx context.Context, rejectDelay time.Duration) error {
 	begun := time.Now()
 	for {
 		r, changed := m.currentRole()
@@ -88,7 +88,7 @@ func (m *Controller) awaitLeader(ctx context.Context, refusal time.Duration) err
 		}
 		wait := electionWait
 		if r.Leader != "" && !r.IsLeader && m.pendingTakeovers.Load() == 0 {
-			wait = refusal
+			wait = rejectDelay
 		}
 		wait -= time.Since(begun)
 		if wait <= 0 {

@@ -16,13 +16,13 @@ import (
 // Such a node keeps its ID, because it still has its hard state. But it may have lost acknowledged
 // entries on which a majority relied. It therefore does not vote until its log has everything that
 // a leader had after it returned.
-func (n *Node) openReplicatedLog(ctx context.Context, directories journal.Options) (*journal.ReplicatedLog, error) {
-	rep, err := journal.OpenReplicatedLog(ctx, directories)
+func (n *Node) openReplicatedLog(ctx context.Context, journalOpts journal.Options) (*journal.ReplicatedLog, error) {
+	rep, err := journal.OpenReplicatedLog(ctx, journalOpts)
 	if err == nil || !journal.IsSalvageable(err) || !n.hasPeers() {
 		return rep, err
 	}
 	n.opt.Logger.Error("this NameNode's edit log or image is corrupt; it will fetch the missing part from the active NameNode", "error", err)
-	if lerr := n.waitForOtherLeader(ctx, directories); lerr != nil {
+	if lerr := n.waitForOtherLeader(ctx, journalOpts); lerr != nil {
 		return nil, errors.Join(err, lerr)
 	}
 	mark := func(vote string) string {
@@ -33,10 +33,10 @@ func (n *Node) openReplicatedLog(ctx context.Context, directories journal.Option
 		p.State = stateRecovering
 		return p.String()
 	}
-	if serr := journal.SalvageCorruptDirs(directories.FS, directories.Dirs, directories.EditsDirs, mark); serr != nil {
+	if serr := journal.SalvageCorruptDirs(journalOpts.FS, journalOpts.Dirs, journalOpts.EditsDirs, mark); serr != nil {
 		return nil, errors.Join(err, fmt.Errorf("ha: salvage the intact part of the log: %w", serr))
 	}
-	return journal.OpenReplicatedLog(ctx, directories)
+	return journal.OpenReplicatedLog(ctx, journalOpts)
 }
 
 // saveImageOnDemandLoop saves a new fsimage to send to a follower in place of unreadable data.
@@ -81,8 +81,8 @@ func (n *Node) hasPeers() bool {
 }
 
 // waitForOtherLeader waits until another NameNode of the same cluster is the leader.
-func (n *Node) waitForOtherLeader(ctx context.Context, directories journal.Options) error {
-	cluster, err := journal.ReadClusterInfo(directories.FS, directories.Dirs)
+func (n *Node) waitForOtherLeader(ctx context.Context, journalOpts journal.Options) error {
+	cluster, err := journal.ReadClusterInfo(journalOpts.FS, journalOpts.Dirs)
 	if err != nil {
 		return err
 	}

@@ -109,17 +109,17 @@ func (n *Node) waitForLogIndex(index uint64) bool {
 }
 
 // callLeader finds the leader and sends it a control request.
-func (n *Node) callLeader(q controlRequest) (a controlResponse, err error) {
+func (n *Node) callLeader(q controlRequest) (resp controlResponse, err error) {
 	// A leader whose own address has changed handles its join request itself.
 	if q.What == reqJoin && n.Role().IsLeader {
-		a = n.handleControlRequest(&q)
-		return a, a.toError()
+		resp = n.handleControlRequest(&q)
+		return resp, resp.toError()
 	}
 	return sendToLeader(n.ctx, n.streams, n.Role().Addr, n.opt.Peers, q)
 }
 
-func sendToLeader(ctx context.Context, s *peerNetwork, hint string, peers map[string]string, q controlRequest) (controlResponse, error) {
-	a, addr, err := findLeader(ctx, s, append(slices.Collect(maps.Values(peers)), hint))
+func sendToLeader(ctx context.Context, s *peerNetwork, leaderAddrHint string, peers map[string]string, q controlRequest) (controlResponse, error) {
+	a, addr, err := findLeader(ctx, s, append(slices.Collect(maps.Values(peers)), leaderAddrHint))
 	if err != nil || q.What == reqStatus {
 		return a, err
 	}
@@ -146,7 +146,7 @@ var errNoLeader = errors.New("ha: no active NameNode was found")
 
 // findLeader returns the leader's status and address. It queries all addresses, and any leader
 // address in the responses, concurrently, so that an unresponsive peer causes no delay.
-func findLeader(ctx context.Context, s *peerNetwork, addrs []string) (a controlResponse, addr string, err error) {
+func findLeader(ctx context.Context, s *peerNetwork, addrs []string) (status controlResponse, addr string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.opt.ElectionTimeout)
 	defer cancel()
 	type result struct {
@@ -190,10 +190,10 @@ func findLeader(ctx context.Context, s *peerNetwork, addrs []string) (a controlR
 			for _, addr := range slices.Sorted(maps.Keys(outstanding)) {
 				errs = append(errs, noResponseError(addr, ctx.Err()))
 			}
-			return a, "", errors.Join(errs...)
+			return status, "", errors.Join(errs...)
 		}
 	}
-	return a, "", errors.Join(errs...)
+	return status, "", errors.Join(errs...)
 }
 
 func noResponseError(addr string, err error) error {
@@ -296,12 +296,12 @@ func (n *Node) checkQuorumWithoutPeer(ctx context.Context, name string) error {
 // Bootstrap formats empty directories for a new peer, which receives the namespace from the leader
 // once it is opened. It gets the cluster's identity from Options.Peers, waiting until ctx ends for
 // one of them to start and be elected.
-func Bootstrap(ctx context.Context, fs vfs.FS, dirs, edits []string, opt Options) (dfs.ClusterInfo, error) {
+func Bootstrap(ctx context.Context, fs vfs.FS, nameDirs, editsDirs []string, opt Options) (dfs.ClusterInfo, error) {
 	if err := opt.Validate(); err != nil {
 		return dfs.ClusterInfo{}, err
 	}
 	opt = opt.withDefaults()
-	empty, err := journal.NeedsFormat(fs, dirs, edits)
+	empty, err := journal.NeedsFormat(fs, nameDirs, editsDirs)
 	if err != nil && !opt.Overwrite {
 		return dfs.ClusterInfo{}, err
 	}
@@ -310,13 +310,13 @@ func Bootstrap(ctx context.Context, fs vfs.FS, dirs, edits []string, opt Options
 	a, err := askLeaderIfNameIsFree(ctx, &opt, empty)
 	if errors.Is(err, errNoLeader) && !empty && !opt.Overwrite {
 		return dfs.ClusterInfo{}, dfs.Errorf(dfs.AlreadyExists, "ha: %s already holds a namespace",
-			strings.Join(dirs, ", "))
+			strings.Join(nameDirs, ", "))
 	}
 	if err != nil {
 		return dfs.ClusterInfo{}, err
 	}
 	p := hardState{ID: newServerID(opt.Name), State: stateJoining, Group: a.Group}
-	if err := journal.FormatRaftPeer(fs, dirs, edits, a.Cluster, p.String(), opt.Overwrite); err != nil {
+	if err := journal.FormatRaftPeer(fs, nameDirs, editsDirs, a.Cluster, p.String(), opt.Overwrite); err != nil {
 		return dfs.ClusterInfo{}, fmt.Errorf("ha: initialize a NameNode of cluster %s: %w", a.Cluster.ClusterID, err)
 	}
 	return a.Cluster, nil
@@ -324,17 +324,17 @@ func Bootstrap(ctx context.Context, fs vfs.FS, dirs, edits []string, opt Options
 
 // askLeaderIfNameIsFree asks the leader whether opt.Name is available for a new peer. Meanwhile, a
 // NameNode with empty directories answers its peers that it has no data.
-func askLeaderIfNameIsFree(ctx context.Context, opt *Options, empty bool) (controlResponse, error) {
+func askLeaderIfNameIsFree(ctx context.Context, opt *Options, dirsEmpty bool) (controlResponse, error) {
 	s, err := newPeerDialer(opt, historyID{})
 	if err != nil {
 		return controlResponse{}, err
 	}
 	q := controlRequest{What: reqCheckName, ID: opt.Name}
 	a, err := sendToLeader(ctx, s, "", opt.Peers, q)
-	if !empty && !opt.Overwrite || !s.shouldRetryJoin(ctx, err) {
+	if !dirsEmpty && !opt.Overwrite || !s.shouldRetryJoin(ctx, err) {
 		return a, err
 	}
-	if empty {
+	if dirsEmpty {
 		// Failure to listen is ignored here: Open reports a port that is in use.
 		blank, err := listenAsUnformattedPeer(ctx, opt)
 		if err == nil {

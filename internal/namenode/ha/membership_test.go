@@ -123,7 +123,7 @@ func TestCrashDuringMembershipChange(t *testing.T) {
 
 // crashDuringMembershipChange runs a membership change and cuts the power of peer victim (all peers
 // if empty) at the given sync. It returns false if the change has no such sync or peer.
-func crashDuringMembershipChange(t *testing.T, c membershipChange, victim string, step int) (crashed bool) {
+func crashDuringMembershipChange(t *testing.T, c membershipChange, victim string, crashAtSync int) (crashed bool) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var victims []*testPeer
@@ -154,14 +154,14 @@ func crashDuringMembershipChange(t *testing.T, c membershipChange, victim string
 		for _, m := range r.peers {
 			if victim == "" || victim == m.name {
 				victims = append(victims, m)
-				left = step
+				left = crashAtSync
 			}
 		}
 		mu.Unlock()
 		if len(victims) == 0 {
 			return
 		}
-		what := fmt.Sprintf("victim %q at step %d: ", victim, step)
+		what := fmt.Sprintf("victim %q at step %d: ", victim, crashAtSync)
 		r.waitUntil(what+"the change ends", func() bool {
 			done := c.attempt(r)
 			mu.Lock()

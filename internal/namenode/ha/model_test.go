@@ -39,27 +39,27 @@ type clientHistory struct {
 	violation   string
 }
 
-func (h *clientHistory) recordSend(word string) {
+func (h *clientHistory) recordSend(entry string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.logicalTime++
-	h.sent[word] = h.logicalTime
+	h.sent[entry] = h.logicalTime
 }
 
-func (h *clientHistory) recordAck(word string) {
+func (h *clientHistory) recordAck(entry string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.logicalTime++
-	h.acked[word] = h.logicalTime
-	h.order = append(h.order, word)
+	h.acked[entry] = h.logicalTime
+	h.order = append(h.order, entry)
 }
 
 // verifyLinearizable checks that the final log has every acknowledged entry and only entries that
 // were sent, each once, in an order consistent with the acknowledgements.
-func (h *clientHistory) verifyLinearizable(t *testing.T, words []string) {
+func (h *clientHistory) verifyLinearizable(t *testing.T, finalLog []string) {
 	require.Empty(t, h.violation)
 	at := map[string]bool{}
-	for _, word := range words {
+	for _, word := range finalLog {
 		require.NotZero(t, h.sent[word], "%q was never sent", word)
 		require.False(t, at[word], "%q is there twice", word)
 		at[word] = true
@@ -68,9 +68,9 @@ func (h *clientHistory) verifyLinearizable(t *testing.T, words []string) {
 		require.True(t, at[word], "%q was acknowledged and is lost", word)
 	}
 	first := h.logicalTime + 1 // earliest acknowledgement time of the entries later in the log
-	for i := len(words) - 1; i >= 0; i-- {
-		require.Less(t, h.sent[words[i]], first, "%q was sent after something behind it had been acknowledged", words[i])
-		if acked := h.acked[words[i]]; acked != 0 {
+	for i := len(finalLog) - 1; i >= 0; i-- {
+		require.Less(t, h.sent[finalLog[i]], first, "%q was sent after something behind it had been acknowledged", finalLog[i])
+		if acked := h.acked[finalLog[i]]; acked != 0 {
 			first = min(first, acked)
 		}
 	}
@@ -99,7 +99,7 @@ func (r *testGroup) runClient(ctx context.Context, h *clientHistory, name string
 
 // readThenWrite does a linearizable read at one peer, then writes an entry there, and reports
 // whether the write was acknowledged.
-func (r *testGroup) readThenWrite(ctx context.Context, h *clientHistory, node *ha.Node, state *raftStateMachine, word string) bool {
+func (r *testGroup) readThenWrite(ctx context.Context, h *clientHistory, node *ha.Node, state *raftStateMachine, entry string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*testElectionTimeout)
 	defer cancel()
 	h.mu.Lock()
@@ -119,10 +119,10 @@ func (r *testGroup) readThenWrite(ctx context.Context, h *clientHistory, node *h
 		h.reads++
 		h.mu.Unlock()
 	}
-	if _, _, err := node.Propose(ctx, []byte(word)); err != nil {
+	if _, _, err := node.Propose(ctx, []byte(entry)); err != nil {
 		return false
 	}
-	h.recordAck(word)
+	h.recordAck(entry)
 	return true
 }
 

@@ -57,7 +57,7 @@ type shutdownState struct {
 // Open recovers a peer from its directories and joins the Raft group. The directories of a
 // standalone NameNode become the first peer of a new group, for which Open may have to wait until
 // peers respond (group_formation.go). Other directories are prepared by Bootstrap.
-func Open(ctx context.Context, directories journal.Options, opt Options) (*Node, error) {
+func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node, error) {
 	if err := opt.Validate(); err != nil {
 		return nil, err
 	}
@@ -69,8 +69,8 @@ func Open(ctx context.Context, directories journal.Options, opt Options) (*Node,
 	n.conflicts.peers = map[string]historyConflict{}
 	n.rejoin = make(chan struct{}, 1)
 	n.SetDeferElections(opt.Observer)
-	onFatal := directories.OnFatal
-	directories.OnFatal = func(err error) {
+	onFatal := journalOpts.OnFatal
+	journalOpts.OnFatal = func(err error) {
 		n.rep.RejectProposals(err)
 		n.disconnectFromPeers()
 		if onFatal != nil {
@@ -78,7 +78,7 @@ func Open(ctx context.Context, directories journal.Options, opt Options) (*Node,
 		}
 	}
 	var err error
-	if n.rep, err = n.openReplicatedLog(ctx, directories); err != nil {
+	if n.rep, err = n.openReplicatedLog(ctx, journalOpts); err != nil {
 		n.cancel()
 		return nil, err
 	}

@@ -190,12 +190,12 @@ func isPeerDisconnect(err error) bool {
 }
 
 // encryptAndAuthenticate secures conn with TLS. A client authenticates with the given secret.
-func (s *peerNetwork) encryptAndAuthenticate(conn net.Conn, client bool, secret []byte) (net.Conn, error) {
+func (s *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool, secret []byte) (net.Conn, error) {
 	if s.tls == nil {
 		return conn, nil
 	}
 	var t *tls.Conn
-	if client {
+	if isClient {
 		config := s.tls
 		if config.ServerName == "" && !config.InsecureSkipVerify {
 			config = config.Clone()
@@ -211,19 +211,19 @@ func (s *peerNetwork) encryptAndAuthenticate(conn net.Conn, client bool, secret 
 	if !s.opt.authenticatesPeers() {
 		return t, nil
 	}
-	return t, s.authenticate(t, client, secret)
+	return t, s.authenticate(t, isClient, secret)
 }
 
 // authenticate proves to both ends that the other has the secret, without revealing it. Each sends
 // an HMAC of its role and the TLS channel binding, so a proof cannot be relayed or reflected.
-func (s *peerNetwork) authenticate(t *tls.Conn, client bool, secret []byte) error {
+func (s *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) error {
 	state := t.ConnectionState()
 	binding, err := state.ExportKeyingMaterial("EXPORTER-redoubt-members", nil, 32)
 	if err != nil {
 		return fmt.Errorf("ha: %w", err)
 	}
 	if s.opt.Authenticate != nil {
-		if err = s.opt.Authenticate(t, binding, client); dfs.Is(err, dfs.Authentication) {
+		if err = s.opt.Authenticate(t, binding, isClient); dfs.Is(err, dfs.Authentication) {
 			err = &foreignPeerError{err.Error()}
 		}
 		return err
@@ -234,7 +234,7 @@ func (s *peerNetwork) authenticate(t *tls.Conn, client bool, secret []byte) erro
 		mac.Write(binding)
 		return mac.Sum(nil)
 	}
-	if client {
+	if isClient {
 		if _, err := t.Write(sign(secret, "client")); err != nil {
 			return fmt.Errorf("ha: %w", err)
 		}
@@ -246,7 +246,7 @@ func (s *peerNetwork) authenticate(t *tls.Conn, client bool, secret []byte) erro
 	peer := "server"
 	// The server accepts the current or the old secret, and responds with the one that the client
 	// used.
-	if !client {
+	if !isClient {
 		peer = "client"
 		secret = s.opt.Secret
 		if len(s.opt.OldSecret) > 0 && hmac.Equal(got, sign(s.opt.OldSecret, peer)) {
@@ -272,18 +272,18 @@ func (s *peerNetwork) dial(ctx context.Context, kind, addr string) (net.Conn, er
 // connectAndHandshake opens a connection to a peer, retrying with OldSecret if necessary.
 //
 //	TCP -> TLS -> mutual authentication -> handshake -> "" or the reason for refusal
-func (s *peerNetwork) connectAndHandshake(ctx context.Context, g handshake, addr string) (net.Conn, error) {
-	conn, err := s.connectWithSecret(ctx, g, addr, s.opt.Secret)
+func (s *peerNetwork) connectAndHandshake(ctx context.Context, hs handshake, addr string) (net.Conn, error) {
+	conn, err := s.connectWithSecret(ctx, hs, addr, s.opt.Secret)
 	if errors.Is(err, errOtherSecret) && len(s.opt.OldSecret) > 0 {
-		conn, err = s.connectWithSecret(ctx, g, addr, s.opt.OldSecret)
+		conn, err = s.connectWithSecret(ctx, hs, addr, s.opt.OldSecret)
 	}
 	s.foreignPeers.recordDialResult(s.opt, addr, err)
 	return conn, err
 }
 
-func (s *peerNetwork) connectWithSecret(ctx context.Context, g handshake, addr string, secret []byte) (net.Conn, error) {
-	g.historyID = s.history()
-	g.From = s.opt.Name
+func (s *peerNetwork) connectWithSecret(ctx context.Context, hs handshake, addr string, secret []byte) (net.Conn, error) {
+	hs.historyID = s.history()
+	hs.From = s.opt.Name
 	raw, err := s.opt.Net.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -297,7 +297,7 @@ func (s *peerNetwork) connectWithSecret(ctx context.Context, g handshake, addr s
 	secure, err := s.encryptAndAuthenticate(conn, true, secret)
 	refused := ""
 	if err == nil {
-		err = writeJSONFrame(secure, g)
+		err = writeJSONFrame(secure, hs)
 	}
 	if err == nil {
 		err = readJSONFrame(secure, &refused)

@@ -175,9 +175,9 @@ func TestPartitionedLeaderServesNoStaleReads(t *testing.T) {
 	})
 }
 
-func (r *testGroup) leaderOtherThan(not *testPeer) *testPeer {
+func (r *testGroup) leaderOtherThan(excluded *testPeer) *testPeer {
 	for _, m := range r.peers {
-		if m != not && m.node != nil && m.node.Role().IsLeader {
+		if m != excluded && m.node != nil && m.node.Role().IsLeader {
 			return m
 		}
 	}
@@ -306,14 +306,14 @@ func (m *testPeer) removeFilesWithPrefix(t *testing.T, prefix string) {
 	require.NoError(t, m.disk.SyncDir("/name/current"))
 }
 
-func (m *testPeer) flipBitInFiles(t *testing.T, prefix string, at int64) {
+func (m *testPeer) flipBitInFiles(t *testing.T, prefix string, offset int64) {
 	m.forEachFileWithPrefix(t, prefix, func(name string) {
 		f, err := m.disk.OpenWrite(name)
 		require.NoError(t, err)
 		var b [1]byte
-		if _, err := f.ReadAt(b[:], at); err == nil {
+		if _, err := f.ReadAt(b[:], offset); err == nil {
 			b[0] ^= 16
-			_, err = f.WriteAt(b[:], at)
+			_, err = f.WriteAt(b[:], offset)
 			require.NoError(t, err)
 		}
 		require.NoError(t, f.Sync())

@@ -134,17 +134,17 @@ func (l *leadership) updateConfirmedReadSeqLocked() {
 }
 
 // runTermProber connects to one peer and probes its term whenever a read is waiting.
-func (l *leadership) runTermProber(ctx context.Context, s raft.Server, a *termProber) {
+func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *termProber) {
 	for ctx.Err() == nil {
 		select {
-		case <-a.wake:
+		case <-prober.wake:
 		case <-ctx.Done():
 			return
 		}
 		conn, err := l.n.streams.dialPeer(ctx, streamConfirm, s.ID, string(s.Address))
 		if err == nil {
 			stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-			err = l.sendTermProbes(ctx, s.ID, a, conn)
+			err = l.sendTermProbes(ctx, s.ID, prober, conn)
 			stop()
 			_ = conn.Close()
 		}
@@ -154,7 +154,7 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, a *termPr
 			case <-ctx.Done():
 			}
 			select {
-			case a.wake <- struct{}{}:
+			case prober.wake <- struct{}{}:
 			default:
 			}
 		}
@@ -163,7 +163,7 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, a *termPr
 
 // sendTermProbes sends probes over conn. A probe is a read's sequence number, and the response
 // echoes it with the peer's term.
-func (l *leadership) sendTermProbes(ctx context.Context, id raft.ServerID, a *termProber, conn net.Conn) error {
+func (l *leadership) sendTermProbes(ctx context.Context, id raft.ServerID, prober *termProber, conn net.Conn) error {
 	var b [16]byte
 	for {
 		l.mu.Lock()
@@ -185,7 +185,7 @@ func (l *leadership) sendTermProbes(ctx context.Context, id raft.ServerID, a *te
 		l.updateConfirmedReadSeqLocked()
 		l.mu.Unlock()
 		select {
-		case <-a.wake:
+		case <-prober.wake:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

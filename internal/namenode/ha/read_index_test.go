@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // newLeadershipWithFakePeer returns a leadership and the peer's end of its probe connection, on
 // which the test responds manually.
-func newLeadershipWithFakePeer(t *testing.T, term uint64) (l *leadership, other net.Conn) {
+func newLeadershipWithFakePeer(t *testing.T, term uint64) (l *leadership, peerConn net.Conn) {
 	here, there := net.Pipe()
 	opt := Options{Name: "nn1", Addr: "127.0.0.1:1", Net: Network{Dial: func(context.Context, string) (net.Conn, error) { return here, nil }}}.withDefaults()
 	n := &Node{opt: opt, id: "nn1"}
@@ -52,8 +52,8 @@ func readTermProbe(t *testing.T, conn net.Conn) uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-func writeProbeResponse(t *testing.T, conn net.Conn, number, term uint64) {
-	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, number), term)
+func writeProbeResponse(t *testing.T, conn net.Conn, readSeq, term uint64) {
+	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, readSeq), term)
 	_, err := conn.Write(b)
 	require.NoError(t, err)
 }

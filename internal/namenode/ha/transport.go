@@ -28,8 +28,8 @@ const maxRPCsInFlight = 1
 
 const maxPool = 3 // idle connections kept per peer
 
-func newTransport(s *peerNetwork, b *stableStore, log *logStore) *transport {
-	return &transport{stable: b, log: log, diskTimeout: 4 * s.opt.ElectionTimeout, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+func newTransport(s *peerNetwork, stable *stableStore, log *logStore) *transport {
+	return &transport{stable: stable, log: log, diskTimeout: 4 * s.opt.ElectionTimeout, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: raftStreamLayer{s}, Logger: newRaftLogger(s.opt.Logger), MaxPool: maxPool, MaxRPCsInFlight: maxRPCsInFlight,
 		Timeout: max(4*s.opt.ElectionTimeout, 2*time.Second),
 	})}
@@ -96,10 +96,10 @@ func retryOnDeadConn(call func() error) (err error) {
 // failFutureOnShutdown makes a raft future fail once shutdown is closed, by setting its ShutdownCh
 // field. Otherwise raft would drop the futures of entries still queued for the state machine when
 // it stops, and their waiters would block forever.
-func failFutureOnShutdown[F raft.Future](f F, end chan struct{}) F {
+func failFutureOnShutdown[F raft.Future](f F, shutdown chan struct{}) F {
 	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
 		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() {
-			field.Set(reflect.ValueOf(end))
+			field.Set(reflect.ValueOf(shutdown))
 		}
 	}
 	return f

@@ -68,13 +68,13 @@ func parseChunkFileName(name string) (s txRange, ok bool) {
 	return s, found && err1 == nil && err2 == nil && first > 0 && last >= first && chunkFileName(s.first, s.last) == name
 }
 
-func (c *chunk) encode(cluster string) []byte {
-	b := make([]byte, 0, len(magic)+2*binary.MaxVarintLen64+1+len(cluster)+len(c.data)+crc32.Size)
+func (c *chunk) encode(clusterID string) []byte {
+	b := make([]byte, 0, len(magic)+2*binary.MaxVarintLen64+1+len(clusterID)+len(c.data)+crc32.Size)
 	b = append(b, magic...)
 	b = binary.AppendUvarint(b, uint64(c.first))
 	b = binary.AppendUvarint(b, uint64(c.count))
-	b = binary.AppendUvarint(b, uint64(len(cluster)))
-	b = append(append(b, cluster...), c.data...)
+	b = binary.AppendUvarint(b, uint64(len(clusterID)))
+	b = append(append(b, clusterID...), c.data...)
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
 }
 
@@ -120,7 +120,7 @@ func decodeChunk(b []byte) (c *chunk, cluster string, err error) {
 }
 
 // readChunkFile reads a chunk file and checks that it matches its name and the cluster.
-func readChunkFile(fs vfs.FS, name string, s txRange, cluster string) (*chunk, error) {
+func readChunkFile(fs vfs.FS, name string, s txRange, clusterID string) (*chunk, error) {
 	b, err := vfs.ReadFile(fs, name, maxFileSize)
 	if err != nil {
 		return nil, fmt.Errorf("changes: %w", err)
@@ -129,7 +129,7 @@ func readChunkFile(fs vfs.FS, name string, s txRange, cluster string) (*chunk, e
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if fileCluster != cluster || c.first != s.first || c.lastTxID() != s.last {
+	if fileCluster != clusterID || c.first != s.first || c.lastTxID() != s.last {
 		return nil, corruptChunkErrorf("%s holds transactions %d to %d of cluster %s", name, c.first, c.lastTxID(), fileCluster)
 	}
 	return c, nil

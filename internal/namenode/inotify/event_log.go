@@ -98,23 +98,23 @@ func (l *Log) Enable() {
 
 // discardBufferedRecordsLocked empties the log's memory, so that the next transaction is
 // lastTxID+1.
-func (l *Log) discardBufferedRecordsLocked(at dfs.TxID) {
-	l.first, l.last = at+1, at
+func (l *Log) discardBufferedRecordsLocked(lastTxID dfs.TxID) {
+	l.first, l.last = lastTxID+1, lastTxID
 	l.pending = nil
 	l.cached = nil
-	l.open = chunk{first: at + 1}
+	l.open = chunk{first: lastTxID + 1}
 	l.changed.Broadcast() // wake Flush callers waiting for discarded chunks
 }
 
 // ResetToImageTxID records that the fsimage of the given transaction was loaded. Later records are
 // discarded, as they will be replayed. Earlier ones are kept if they lead up to the fsimage without
 // a gap.
-func (l *Log) ResetToImageTxID(at dfs.TxID) {
+func (l *Log) ResetToImageTxID(imageTxID dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.discardBufferedRecordsLocked(at)
+	l.discardBufferedRecordsLocked(imageTxID)
 	if l.cluster != "" {
-		l.deleteNonContiguousEventFiles(at)
+		l.deleteNonContiguousEventFiles(imageTxID)
 	}
 }
 
@@ -185,10 +185,10 @@ func (l *Log) endChunkLocked() {
 }
 
 // Open picks up the event files that precede the loaded fsimage and starts the background writer.
-func (l *Log) Open(cluster string) {
+func (l *Log) Open(clusterID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cluster = cluster
+	l.cluster = clusterID
 	if l.opt.Keep <= 0 {
 		return
 	}
@@ -198,7 +198,7 @@ func (l *Log) Open(cluster string) {
 
 // deleteNonContiguousEventFiles keeps only the event files that lead up to lastTxID without a gap.
 // Later files hold transactions that will be replayed or were truncated.
-func (l *Log) deleteNonContiguousEventFiles(at dfs.TxID) {
+func (l *Log) deleteNonContiguousEventFiles(lastTxID dfs.TxID) {
 	l.files = nil
 	entries, err := l.opt.FS.ReadDir(l.opt.Dir)
 	if err != nil {
@@ -216,9 +216,9 @@ func (l *Log) deleteNonContiguousEventFiles(at dfs.TxID) {
 			continue
 		}
 		// Check the cluster ID of the newest event file only. Older ones are checked when read.
-		if s.last == at && (len(l.files) > 0 || l.fileBelongsToCluster(s)) {
+		if s.last == lastTxID && (len(l.files) > 0 || l.fileBelongsToCluster(s)) {
 			l.files = append(l.files, s)
-			at = s.first - 1
+			lastTxID = s.first - 1
 			continue
 		}
 		l.removeFile(s)
@@ -281,14 +281,14 @@ func (l *Log) writeChunkFile(c *chunk) error {
 
 // recordChunkWritten records the result of writing c and returns the files that are no longer
 // needed.
-func (l *Log) recordChunkWritten(c *chunk, err error) (old []txRange) {
+func (l *Log) recordChunkWritten(c *chunk, writeErr error) (expiredFiles []txRange) {
 	if len(l.pending) == 0 || l.pending[0] != c {
 		return []txRange{{c.first, c.lastTxID()}} // the log was reset during the write
 	}
 	l.pending = slices.Delete(l.pending, 0, 1)
-	if err != nil {
+	if writeErr != nil {
 		if !l.writeFailed {
-			l.opt.Log.Warn("cannot write inotify events; inotify clients and the history window may miss some", "dir", l.opt.Dir, "err", err)
+			l.opt.Log.Warn("cannot write inotify events; inotify clients and the history window may miss some", "dir", l.opt.Dir, "err", writeErr)
 		}
 		l.writeFailed = true
 		l.files, l.first = nil, c.lastTxID()+1
@@ -297,11 +297,11 @@ func (l *Log) recordChunkWritten(c *chunk, err error) (old []txRange) {
 	l.cached, l.writeFailed = c, false
 	l.files = append(l.files, txRange{c.first, c.lastTxID()})
 	for len(l.files) > l.opt.Files || len(l.files) > 1 && (l.files[0].last+dfs.TxID(l.opt.Keep) < l.last || l.files[0].last < l.dropped) {
-		old = append(old, l.files[0])
+		expiredFiles = append(expiredFiles, l.files[0])
 		l.files = slices.Delete(l.files, 0, 1)
 		l.first = l.files[0].first
 	}
-	return old
+	return expiredFiles
 }
 
 // AllowDeletingFilesBefore allows the event files before the given transaction to be deleted at the
@@ -370,11 +370,11 @@ func (l *Log) emptyReadRange(from dfs.TxID) (first, last dfs.TxID) {
 
 // findChunkForTxID returns the chunk that holds tx. If tx was discarded and skipGap is set, it
 // returns the oldest chunk instead.
-func (l *Log) findChunkForTxID(tx dfs.TxID, skip bool) (chunk, bool) {
+func (l *Log) findChunkForTxID(tx dfs.TxID, skipGap bool) (chunk, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for {
-		if tx < l.first && !skip {
+		if tx < l.first && !skipGap {
 			return chunk{}, false // the chunk was discarded; the next Read reports the gap
 		}
 		tx = max(tx, l.first)

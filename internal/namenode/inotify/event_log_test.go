@@ -18,19 +18,19 @@ import (
 )
 
 // openTestLog returns an open log, as after a start from the fsimage of imageTxID.
-func openTestLog(t *testing.T, fs vfs.FS, at dfs.TxID, keep int64) *Log {
-	l := New(Options{FS: fs, Dir: "/changes", Keep: keep, Log: slog.New(slog.DiscardHandler)})
-	l.ResetToImageTxID(at)
+func openTestLog(t *testing.T, fs vfs.FS, imageTxID dfs.TxID, keepTxns int64) *Log {
+	l := New(Options{FS: fs, Dir: "/changes", Keep: keepTxns, Log: slog.New(slog.DiscardHandler)})
+	l.ResetToImageTxID(imageTxID)
 	l.Open("CID-1")
 	t.Cleanup(l.Close)
 	return l
 }
 
 // addTransactions adds transactions up to last. Every third one has a non-empty record.
-func addTransactions(l *Log, last dfs.TxID, size int) {
+func addTransactions(l *Log, last dfs.TxID, paddingBytes int) {
 	for tx := l.LastTxID() + 1; tx <= last; tx++ {
 		if tx%3 == 0 {
-			l.Add(tx, []byte(fmt.Sprint(tx, strings.Repeat("x", size))))
+			l.Add(tx, []byte(fmt.Sprint(tx, strings.Repeat("x", paddingBytes))))
 		} else {
 			l.Add(tx, nil)
 		}
@@ -38,9 +38,9 @@ func addTransactions(l *Log, last dfs.TxID, size int) {
 }
 
 // requireReadRange reads starting at from and expects the transactions wantFirst to wantLast.
-func requireReadRange(t *testing.T, l *Log, from, first, last dfs.TxID) {
+func requireReadRange(t *testing.T, l *Log, from, wantFirst, wantLast dfs.TxID) {
 	t.Helper()
-	next := first
+	next := wantFirst
 	a, b := l.Read(from, func(tx dfs.TxID, rec []byte) bool {
 		require.Equal(t, next, tx)
 		want := ""
@@ -51,7 +51,7 @@ func requireReadRange(t *testing.T, l *Log, from, first, last dfs.TxID) {
 		next++
 		return true
 	})
-	require.Equal(t, []dfs.TxID{first, last}, []dfs.TxID{a, b})
+	require.Equal(t, []dfs.TxID{wantFirst, wantLast}, []dfs.TxID{a, b})
 }
 
 func TestReadReturnsRangesAndGaps(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 )
 
 // newSlowDisk returns a file system whose syncs take the given synctest time.
-func newSlowDisk(sync time.Duration) vfs.FS {
+func newSlowDisk(syncLatency time.Duration) vfs.FS {
 	fs := faultfs.New(vfs.NewMem())
 	fs.SetHook(func(op faultfs.Op) faultfs.Fault {
 		if op.Kind == faultfs.Sync {
-			time.Sleep(sync)
+			time.Sleep(syncLatency)
 		}
 		return faultfs.Fault{}
 	})

@@ -149,9 +149,9 @@ func (s *store) rollLogAndCaptureState() checkpointView {
 
 // writeImages saves the image to one directory and copies it to the others, because encoding takes
 // most of the time. It succeeds if at least one directory has the image.
-func (s *store) writeImages(at checkpointView) (fsimage.Result, error) {
-	defer at.snap.Release()
-	info := s.imageInfo(at)
+func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
+	defer view.snap.Release()
+	info := s.imageInfo(view)
 	in, _ := s.activeAndFailedDirs()
 	var errs []error
 	var from *nameDir
@@ -166,20 +166,20 @@ func (s *store) writeImages(at checkpointView) (fsimage.Result, error) {
 		}
 		var err error
 		if from == nil {
-			result, err = fsimage.Write(s.opt.FS, d.cur, info, at.imageSections(), opt)
+			result, err = fsimage.Write(s.opt.FS, d.cur, info, view.imageSections(), opt)
 		} else {
-			err = copyFile(s.opt.FS, from.cur, d.cur, fsimage.ImageFileName(at.txid))
+			err = copyFile(s.opt.FS, from.cur, d.cur, fsimage.ImageFileName(view.txid))
 		}
 		switch {
 		case err != nil:
 			errs = append(errs, err)
-			s.opt.Logger.Error("cannot write image", "dir", d.path, "txid", at.txid, "error", err)
+			s.opt.Logger.Error("cannot write image", "dir", d.path, "txid", view.txid, "error", err)
 		case from == nil:
 			from = d
 		}
 	}
 	if from == nil {
-		return result, fmt.Errorf("journal: checkpoint of transaction %d: %w", at.txid, errors.Join(errs...))
+		return result, fmt.Errorf("journal: checkpoint of transaction %d: %w", view.txid, errors.Join(errs...))
 	}
 	return result, nil
 }
@@ -193,8 +193,8 @@ func (at *checkpointView) imageSections() []dfs.Section {
 	return list
 }
 
-func (s *store) imageInfo(at checkpointView) fsimage.Info {
-	return fsimage.Info{TxID: at.txid, Digest: at.snap.Digest(), Cluster: s.cluster}
+func (s *store) imageInfo(view checkpointView) fsimage.Info {
+	return fsimage.Info{TxID: view.txid, Digest: view.snap.Digest(), Cluster: s.cluster}
 }
 
 // activeAndFailedDirs returns the name directories that are in service and those that have failed.
@@ -225,11 +225,11 @@ func (s *store) activeAndFailedDirs() (active, failed []*nameDir) {
 //	                x   kept: replay after image 400 starts at 401
 //
 // An older image needs its log, so that startup can fall back to it if the newest is corrupt.
-func (s *store) purgeOldImagesAndSegments(d *nameDir, in []*nameDir, retain int) error {
-	_, err := fsimage.PurgeOldImages(s.opt.FS, d.cur, retain)
+func (s *store) purgeOldImagesAndSegments(d *nameDir, activeDirs []*nameDir, imagesToKeep int) error {
+	_, err := fsimage.PurgeOldImages(s.opt.FS, d.cur, imagesToKeep)
 	errs := []error{err}
 	oldest, found := dfs.TxID(0), false
-	for _, holder := range in {
+	for _, holder := range activeDirs {
 		if d.role.holdsImages() && holder != d {
 			continue // a directory with fsimages keeps only the segments that its own images need
 		}
@@ -260,11 +260,11 @@ func (s *store) purgeOldImagesAndSegments(d *nameDir, in []*nameDir, retain int)
 }
 
 // restoreFailedDir makes a failed directory a complete copy again and reactivates it.
-func (s *store) restoreFailedDir(d *nameDir, in []*nameDir) error {
-	if len(in) == 0 {
+func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
+	if len(activeDirs) == 0 {
 		return errors.New("journal: no directory to copy from")
 	}
-	image, log := findDirWithRole(in, dirRole.holdsImages), findDirWithRole(in, dirRole.holdsLog)
+	image, log := findDirWithRole(activeDirs, dirRole.holdsImages), findDirWithRole(activeDirs, dirRole.holdsLog)
 	if err := s.refillFailedDir(d, image, log); err != nil {
 		return err
 	}
@@ -302,9 +302,9 @@ func (s *store) restoreFailedDir(d *nameDir, in []*nameDir) error {
 }
 
 // findDirWithRole returns the first name directory whose role (images or log) matches, or nil.
-func findDirWithRole(in []*nameDir, holds func(dirRole) bool) *nameDir {
-	for _, d := range in {
-		if holds(d.role) {
+func findDirWithRole(dirs []*nameDir, match func(dirRole) bool) *nameDir {
+	for _, d := range dirs {
+		if match(d.role) {
 			return d
 		}
 	}
@@ -336,7 +336,7 @@ func (s *store) reactivateImageOnlyDir(d *nameDir) error {
 //
 // A blank replacement disk is accepted. A disk with another cluster's files is rejected with a
 // ClusterMismatchError.
-func (s *store) refillFailedDir(d, image, log *nameDir) error {
+func (s *store) refillFailedDir(d, imageSource, logSource *nameDir) error {
 	fs := s.opt.FS
 	if err := d.acquireLock(fs); err != nil {
 		return err
@@ -374,13 +374,13 @@ func (s *store) refillFailedDir(d, image, log *nameDir) error {
 			}
 		}
 	}
-	if d.role.holdsImages() && image != nil {
-		if err := s.copyImages(d, image); err != nil {
+	if d.role.holdsImages() && imageSource != nil {
+		if err := s.copyImages(d, imageSource); err != nil {
 			return err
 		}
 	}
-	if d.role.holdsLog() && log != nil {
-		if err := s.copySegments(d, log, 1<<63); err != nil {
+	if d.role.holdsLog() && logSource != nil {
+		if err := s.copySegments(d, logSource, 1<<63); err != nil {
 			return err
 		}
 	}

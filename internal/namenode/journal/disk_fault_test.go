@@ -541,7 +541,7 @@ func TestLaggingDirectoryIsRebuilt(t *testing.T) {
 // newDivergedDirs returns a disk whose name directories share three transactions and then diverge:
 // /a has records 50 to 52, /b has 4 to last. If resetWatermark is set, /b's watermark is reset to
 // transaction 3.
-func newDivergedDirs(t *testing.T, last uint64, forget bool) *vfs.Mem {
+func newDivergedDirs(t *testing.T, last uint64, resetWatermark bool) *vfs.Mem {
 	mem := newFormattedFS(t, "/a", "/b")
 	j := mustOpen(t, testOptions(mem, newListMachine(), "/a", "/b"))
 	proposeNumberedRecords(t, j, 1, 3)
@@ -553,7 +553,7 @@ func newDivergedDirs(t *testing.T, last uint64, forget bool) *vfs.Mem {
 	proposeNumberedRecords(t, j, 50, 52)
 	require.NoError(t, j.Close())
 	for name, contents := range b { // reattach the disk of /b
-		if forget && strings.HasSuffix(name, watermarkFile) {
+		if resetWatermark && strings.HasSuffix(name, watermarkFile) {
 			continue
 		}
 		dir, base, _ := strings.Cut(name[1:], "/")

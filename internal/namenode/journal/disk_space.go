@@ -37,7 +37,7 @@ func NewSpaceReclaimer(fs vfs.FS, log *slog.Logger, expendable ...string) *Space
 // EnsureSpace frees space in dir for a file of size bytes, plus headroom for the log and two
 // checkpoints, and reports whether it succeeded. It deletes expendable files, oldest first.
 // numPatterns limits how many of the reclaimer's file patterns are used; -1 means all.
-func (r *SpaceReclaimer) EnsureSpace(dir string, size int64, kinds int) bool {
+func (r *SpaceReclaimer) EnsureSpace(dir string, size int64, numPatterns int) bool {
 	if r == nil {
 		return true
 	}
@@ -50,10 +50,10 @@ func (r *SpaceReclaimer) EnsureSpace(dir string, size int64, kinds int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	shortfall := size + max(r.logAndImageBytes(dir), min(u.Capacity/16, minFreeBytes)) - u.Free
-	if kinds < 0 {
-		kinds = len(r.kinds)
+	if numPatterns < 0 {
+		numPatterns = len(r.kinds)
 	}
-	for _, pattern := range r.kinds[:kinds] {
+	for _, pattern := range r.kinds[:numPatterns] {
 		if shortfall <= 0 {
 			break
 		}

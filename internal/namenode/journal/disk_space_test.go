@@ -23,7 +23,7 @@ var expendableFiles = []string{"past/c1", "past/c2", "past/c3", "logs/audit.2", 
 var protectedFiles = []string{"logs/audit", "current/fsimage_7.corrupt.1"}
 
 // fillDisk creates 4 KiB files in a name directory and leaves only the given number of bytes free.
-func fillDisk(fs *vfs.Mem, dir string, free int64) error {
+func fillDisk(fs *vfs.Mem, dir string, freeBytes int64) error {
 	for _, name := range append(protectedFiles, expendableFiles...) {
 		if err := fs.MkdirAll(path.Dir(path.Join(dir, name))); err != nil {
 			return err
@@ -36,7 +36,7 @@ func fillDisk(fs *vfs.Mem, dir string, free int64) error {
 		}
 	}
 	u, err := fs.Usage(dir)
-	fs.SetCapacity(u.Capacity - u.Free + free)
+	fs.SetCapacity(u.Capacity - u.Free + freeBytes)
 	return err
 }
 

@@ -12,14 +12,14 @@ import (
 )
 
 // separateEditsDirOptions returns test options with separate directories for images and the log.
-func separateEditsDirOptions(fs vfs.FS, m Machine, images, edits []string) Options {
-	opt := testOptions(fs, m, images...)
-	opt.EditsDirs = edits
+func separateEditsDirOptions(fs vfs.FS, m Machine, imageDirs, editsDirs []string) Options {
+	opt := testOptions(fs, m, imageDirs...)
+	opt.EditsDirs = editsDirs
 	return opt
 }
 
-func formatImageAndEditsDirs(t testing.TB, fs vfs.FS, images, edits []string) {
-	require.NoError(t, FormatWithCallback(fs, images, edits, cluster, nil, false, func() {}))
+func formatImageAndEditsDirs(t testing.TB, fs vfs.FS, imageDirs, editsDirs []string) {
+	require.NoError(t, FormatWithCallback(fs, imageDirs, editsDirs, cluster, nil, false, func() {}))
 }
 
 // describeDirContents reports whether a directory holds images, a log or both.

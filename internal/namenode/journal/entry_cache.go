@@ -70,12 +70,12 @@ func (t *entryCache) lastDurableEntry() (index, term uint64) {
 	return t.last.Index, t.last.Term
 }
 
-func (t *entryCache) add(h cachedEntry) {
+func (t *entryCache) add(entry cachedEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.recent = append(t.recent, h)
-	t.bytes += len(h.Data)
-	t.last = Entry{Entry: h.Entry.Entry}
+	t.recent = append(t.recent, entry)
+	t.bytes += len(entry.Data)
+	t.last = Entry{Entry: entry.Entry.Entry}
 	if len(t.inFlight) > 0 {
 		t.inFlight, t.inFlightSince = t.inFlight[1:], time.Now()
 		t.synced.Broadcast()

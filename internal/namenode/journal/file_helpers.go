@@ -94,8 +94,8 @@ func fileExists(fs vfs.FS, dir, name string) (bool, error) {
 }
 
 // renameTempFileAndSyncDir gives a synced temporary file its final name, durably.
-func renameTempFileAndSyncDir(fs vfs.FS, dir, hidden, name string) error {
-	err := fs.Rename(path.Join(dir, hidden), path.Join(dir, name))
+func renameTempFileAndSyncDir(fs vfs.FS, dir, tempName, finalName string) error {
+	err := fs.Rename(path.Join(dir, tempName), path.Join(dir, finalName))
 	if err == nil {
 		err = fs.SyncDir(dir)
 	}

@@ -39,21 +39,21 @@ func FormatWithInitialState(fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, s
 // and before it marks the format complete. The caller reports success in onDurable, so a format
 // that is killed before it has reported success can be repeated without force. editsDirs is
 // Options.EditsDirs.
-func FormatWithCallback(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, state Snapshot, force bool, onDurable func()) error {
-	return formatDirs(fs, dirs, edits, cluster, state, force, nil, onDurable)
+func FormatWithCallback(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool, onDurable func()) error {
+	return formatDirs(fs, dirs, editsDirs, cluster, state, force, nil, onDurable)
 }
 
-func formatDirs(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, state Snapshot, force bool, vote *hardStateRecord, onDurable func()) (err error) {
+func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool, hardState *hardStateRecord, onDurable func()) (err error) {
 	if state != nil {
 		defer state.Release()
 	}
-	if err := errors.Join(validateDirs(dirs), validateDirList(edits)); err != nil {
+	if err := errors.Join(validateDirs(dirs), validateDirList(editsDirs)); err != nil {
 		return err
 	}
 	if cluster.ClusterID == "" || strings.ContainsAny(cluster.ClusterID+cluster.PoolID, "\n\r") {
 		return dfs.Errorf(dfs.IllegalArgument, "journal: format: cluster id %q, pool id %q", cluster.ClusterID, cluster.PoolID)
 	}
-	f := &formatter{fs: fs, cluster: cluster, vote: vote}
+	f := &formatter{fs: fs, cluster: cluster, vote: hardState}
 	if state != nil {
 		f.info.Digest, f.sections = state.Digest(), state.Sections()
 	}
@@ -63,7 +63,7 @@ func formatDirs(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, state 
 			err = errors.Join(err, d.releaseLock())
 		}
 	}()
-	f.dirs = newNameDirs(dirs, edits)
+	f.dirs = newNameDirs(dirs, editsDirs)
 	if err := f.lockDirsAndCheckEmpty(force); err != nil {
 		return err
 	}
@@ -77,15 +77,15 @@ func formatDirs(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, state 
 // FormatRaftPeer formats the directories of an HA NameNode that will get its state from the leader.
 // hardState is the initial Raft hard state. It is written before the directory counts as formatted,
 // so that a half-formatted peer is never mistaken for a standalone NameNode.
-func FormatRaftPeer(fs vfs.FS, dirs, edits []string, cluster dfs.ClusterInfo, vote string, force bool) error {
-	return formatDirs(fs, dirs, edits, cluster, nil, force, &hardStateRecord{sequence: 1, text: vote}, func() {})
+func FormatRaftPeer(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, hardState string, force bool) error {
+	return formatDirs(fs, dirs, editsDirs, cluster, nil, force, &hardStateRecord{sequence: 1, text: hardState}, func() {})
 }
 
 // NeedsFormat reports whether no name directory holds a namespace yet, or a format was interrupted.
 // It modifies nothing; Format checks more strictly.
-func NeedsFormat(fs vfs.FS, dirs, edits []string) (bool, error) {
+func NeedsFormat(fs vfs.FS, dirs, editsDirs []string) (bool, error) {
 	holds := false
-	for _, d := range newNameDirs(dirs, edits) {
+	for _, d := range newNameDirs(dirs, editsDirs) {
 		state, err := d.formatState(fs)
 		if errors.Is(err, iofs.ErrNotExist) {
 			continue

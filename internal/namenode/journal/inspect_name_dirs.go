@@ -61,14 +61,14 @@ type RecoveryChoice struct {
 // use.
 //
 // It performs a dry run of recovery, so its report matches what startup will do.
-func Inspect(fs vfs.FS, dirs []string, edits ...string) (*Report, error) {
-	if err := errors.Join(validateDirs(dirs), validateDirList(edits)); err != nil {
+func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
+	if err := errors.Join(validateDirs(dirs), validateDirList(editsDirs)); err != nil {
 		return nil, err
 	}
 	rep := new(Report)
 	var scans []*dirScan
 	var cluster dfs.ClusterInfo
-	for _, d := range newNameDirs(dirs, edits) {
+	for _, d := range newNameDirs(dirs, editsDirs) {
 		s, err := scanDir(fs, d)
 		if err != nil {
 			rep.Dirs = append(rep.Dirs, DirReport{Dir: d.path, Problem: err.Error(), err: err})
@@ -247,14 +247,14 @@ func verifySegment(fs vfs.FS, c *segmentCopy, cluster dfs.ClusterInfo) error {
 // repair discards. The directories must not be in use. An interrupted Recover can be run again.
 //
 // It recomputes the choices, because the directories may have changed since the list was shown.
-func Recover(fs vfs.FS, dirs []string, id string, edits ...string) (err error) {
+func Recover(fs vfs.FS, dirs []string, choiceID string, editsDirs ...string) (err error) {
 	var locked []*nameDir
 	defer func() {
 		for _, d := range locked {
 			err = errors.Join(err, d.releaseLock())
 		}
 	}()
-	for _, d := range newNameDirs(dirs, edits) {
+	for _, d := range newNameDirs(dirs, editsDirs) {
 		var inUse *DirLockedError
 		if err := d.acquireLock(fs); errors.As(err, &inUse) {
 			return err
@@ -262,19 +262,19 @@ func Recover(fs vfs.FS, dirs []string, id string, edits ...string) (err error) {
 			locked = append(locked, d)
 		}
 	}
-	rep, err := Inspect(fs, dirs, edits...)
+	rep, err := Inspect(fs, dirs, editsDirs...)
 	if err != nil {
 		return err
 	}
 	for _, c := range rep.Choices {
-		if c.ID == id {
+		if c.ID == choiceID {
 			if err := c.quarantineHardState(fs); err != nil {
 				return err
 			}
 			return c.apply(fs)
 		}
 	}
-	return dfs.Errorf(dfs.IllegalArgument, "journal: the repair %q is not available", id)
+	return dfs.Errorf(dfs.IllegalArgument, "journal: the repair %q is not available", choiceID)
 }
 
 // quarantineHardState quarantines a Raft peer's hard state. The peer may now lack entries that it

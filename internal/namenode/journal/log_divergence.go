@@ -114,8 +114,8 @@ func isLogPrefixOf(s, b *dirScan) bool {
 
 // mostCurrentDirs returns the directories whose log is not a prefix of another's: one, or several
 // if the logs have diverged. Among equal logs, the newest epoch wins.
-func mostCurrentDirs(surveys []*dirScan) (heads []*dirScan) {
-	order := slices.Clone(surveys)
+func mostCurrentDirs(scans []*dirScan) (heads []*dirScan) {
+	order := slices.Clone(scans)
 	slices.SortStableFunc(order, func(a, b *dirScan) int {
 		switch ea, eb := a.newestEpoch(), b.newestEpoch(); {
 		case ea > eb:
@@ -144,14 +144,14 @@ func mostCurrentDirs(surveys []*dirScan) (heads []*dirScan) {
 
 // markStaleSegments marks a directory's segments as stale if they were written in an epoch (a run
 // of the NameNode) that the most up-to-date directory has no record of.
-func (s *dirScan) markStaleSegments(leader *dirScan) {
-	line := leader.epochHistory()
+func (s *dirScan) markStaleSegments(mostCurrent *dirScan) {
+	line := mostCurrent.epochHistory()
 	known := func(epoch uint64) bool {
 		return len(line) == 0 || startupCountOfEpoch(epoch) < startupCountOfEpoch(line[0].epoch) ||
 			slices.ContainsFunc(line, func(e epochStart) bool { return e.epoch == epoch })
 	}
 	for _, c := range s.segments {
-		c.stale = c.void || s != leader && !c.badHeader && !known(c.epoch)
+		c.stale = c.void || s != mostCurrent && !c.badHeader && !known(c.epoch)
 	}
 }
 

@@ -33,23 +33,23 @@ type logHistory struct {
 // acknowledged. If there is none, the result lists the diverged directories.
 //
 // Transactions that Raft has truncated do not count in the comparison.
-func newLogHistory(surveys []*dirScan) *logHistory {
-	applyRaftTruncationsToScans(surveys)
-	assumeEditsBehindCorruptHeaders(surveys)
-	return newLogHistoryFromDir(mostCurrentDirs(surveys), 0, surveys)
+func newLogHistory(scans []*dirScan) *logHistory {
+	applyRaftTruncationsToScans(scans)
+	assumeEditsBehindCorruptHeaders(scans)
+	return newLogHistoryFromDir(mostCurrentDirs(scans), 0, scans)
 }
 
 // newLogHistoryFromDir combines the log of the directory candidates[chosen] with those that lag it.
 // The other candidates count as diverged.
-func newLogHistoryFromDir(heads []*dirScan, n int, all []*dirScan) *logHistory {
+func newLogHistoryFromDir(candidates []*dirScan, chosen int, all []*dirScan) *logHistory {
 	h := &logHistory{all: all}
-	if len(heads) == 0 {
+	if len(candidates) == 0 {
 		return h
 	}
-	h.mostCurrent = heads[n]
+	h.mostCurrent = candidates[chosen]
 	h.epoch = h.mostCurrent.newestEpoch()
-	for i, s := range heads {
-		if i != n {
+	for i, s := range candidates {
+		if i != chosen {
 			h.diverged = append(h.diverged, s)
 		}
 	}
@@ -102,14 +102,14 @@ func (h *logHistory) newestEpoch() (epoch uint64) {
 // assumeEditsBehindCorruptHeaders assumes that an in-progress segment holds a transaction if its
 // header is corrupt in every copy. A crash cannot explain that corruption, because the header is
 // synced before the file gets its name. The segment may therefore hold acknowledged edits.
-func assumeEditsBehindCorruptHeaders(surveys []*dirScan) {
+func assumeEditsBehindCorruptHeaders(scans []*dirScan) {
 	hasReadableCopy := make(map[dfs.TxID]bool)
-	for _, s := range surveys {
+	for _, s := range scans {
 		for _, c := range s.segments {
 			hasReadableCopy[c.First] = hasReadableCopy[c.First] || !c.badHeader
 		}
 	}
-	for _, s := range surveys {
+	for _, s := range scans {
 		for _, c := range s.segments {
 			if c.badHeader && c.InProgress && !hasReadableCopy[c.First] {
 				c.lastDurable, c.lastAcked = c.First, c.First
@@ -173,7 +173,7 @@ type segmentToReplay struct {
 // Among overlapping segments, the one from the newest epoch is used even if it is empty: any
 // further transactions of an older epoch are ones that the later run never had. Copies of one
 // segment can differ only in length, and a finalized copy determines where the segment ends.
-func (h *logHistory) nextSegmentToReplay(tx dfs.TxID, epoch uint64) *segmentToReplay {
+func (h *logHistory) nextSegmentToReplay(tx dfs.TxID, minEpoch uint64) *segmentToReplay {
 	var l *segmentToReplay
 	better := func(c *segmentCopy) bool {
 		old := l.copies[0]
@@ -191,7 +191,7 @@ func (h *logHistory) nextSegmentToReplay(tx dfs.TxID, epoch uint64) *segmentToRe
 	}
 	for _, s := range h.scans {
 		for _, c := range s.segments {
-			if c.stale || c.First > tx || (c.lastDurable < tx && c.First != tx) || c.epoch < epoch {
+			if c.stale || c.First > tx || (c.lastDurable < tx && c.First != tx) || c.epoch < minEpoch {
 				continue
 			}
 			switch {

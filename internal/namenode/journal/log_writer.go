@@ -178,22 +178,22 @@ func (k *logWriter) forEachLogDir(do func(*nameDir) error, before func(*nameDir)
 	return k.runOnDirsInParallel(in, do)
 }
 
-func (k *logWriter) runOnDirsInParallel(in []*nameDir, do func(*nameDir) error) error {
-	errs := make([]error, len(in))
+func (k *logWriter) runOnDirsInParallel(dirs []*nameDir, do func(*nameDir) error) error {
+	errs := make([]error, len(dirs))
 	var group sync.WaitGroup
-	for i, d := range in[1:] {
+	for i, d := range dirs[1:] {
 		group.Go(func() { errs[i+1] = do(d) })
 	}
-	errs[0] = do(in[0])
+	errs[0] = do(dirs[0])
 	group.Wait()
 	failed := 0
 	for i, err := range errs {
 		if err != nil {
-			k.s.dropDir(in[i], err)
+			k.s.dropDir(dirs[i], err)
 			failed++
 		}
 	}
-	if failed == len(in) {
+	if failed == len(dirs) {
 		return k.s.allDirsFailedError()
 	}
 	return nil

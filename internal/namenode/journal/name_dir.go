@@ -65,16 +65,16 @@ func newNameDir(dir string, r dirRole) *nameDir {
 //
 //	Dirs       /a /b      EditsDirs  (none)      /a both      /b both
 //	Dirs       /a /b      EditsDirs  /b /c       /a images    /b both    /c log
-func newNameDirs(images, edits []string) (dirs []*nameDir) {
-	for _, p := range images {
+func newNameDirs(imageDirs, editsDirs []string) (dirs []*nameDir) {
+	for _, p := range imageDirs {
 		r := roleImagesAndLog
-		if len(edits) > 0 && !slices.Contains(edits, p) {
+		if len(editsDirs) > 0 && !slices.Contains(editsDirs, p) {
 			r = roleImages
 		}
 		dirs = append(dirs, newNameDir(p, r))
 	}
-	for _, p := range edits {
-		if !slices.Contains(images, p) {
+	for _, p := range editsDirs {
+		if !slices.Contains(imageDirs, p) {
 			dirs = append(dirs, newNameDir(p, roleLog))
 		}
 	}
@@ -198,8 +198,8 @@ func describeHadoopOrDataNodeDir(storageType string, layout int) string {
 
 // RejectHadoopAndDataNodeDirs returns an error if a Hadoop NameNode or a DataNode wrote one of the
 // directories. It only reads, so it can run before locking, which would modify them.
-func RejectHadoopAndDataNodeDirs(fs vfs.FS, dirs, edits []string) error {
-	for _, d := range newNameDirs(dirs, edits) {
+func RejectHadoopAndDataNodeDirs(fs vfs.FS, dirs, editsDirs []string) error {
+	for _, d := range newNameDirs(dirs, editsDirs) {
 		if _, err := d.readVersionFile(fs); errors.As(err, new(foreignDirError)) {
 			return err
 		}

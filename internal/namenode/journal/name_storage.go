@@ -355,8 +355,8 @@ func (s *store) fatalError() error {
 
 // closeDirs finalizes the log and unlocks the directories, after all workers have stopped. A
 // finalized segment cannot be torn, which makes the next startup fast and unambiguous.
-func (s *store) closeDirs(err error) error {
-	errs := []error{err}
+func (s *store) closeDirs(earlierErr error) error {
+	errs := []error{earlierErr}
 	for _, d := range s.dirs {
 		if d.log != nil && s.fatalError() == nil {
 			errs = append(errs, d.log.Finalize())

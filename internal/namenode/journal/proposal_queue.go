@@ -212,31 +212,31 @@ func (q *proposalQueue) size() int {
 	return len(q.waiting)
 }
 
-// waitForProposals blocks until n proposals are queued, a control function arrives or d has passed.
+// waitForProposals blocks until n proposals are queued, a control function arrives or timeout has passed.
 // It returns the queue length before and after the wait, and does not wait on an empty queue.
-func (q *proposalQueue) waitForProposals(n int, d time.Duration, timer *time.Timer) (had, got int) {
-	timer.Reset(d)
+func (q *proposalQueue) waitForProposals(n int, timeout time.Duration, timer *time.Timer) (lenBefore, lenAfter int) {
+	timer.Reset(timeout)
 	defer timer.Stop()
-	had = -1
+	lenBefore = -1
 	for {
 		q.mu.Lock()
-		got = len(q.waiting)
-		if had < 0 {
-			had = got
+		lenAfter = len(q.waiting)
+		if lenBefore < 0 {
+			lenBefore = lenAfter
 		}
-		done := got == 0 || got >= min(n, maxWaiting) || q.closed != nil || len(q.controls) > 0
+		done := lenAfter == 0 || lenAfter >= min(n, maxWaiting) || q.closed != nil || len(q.controls) > 0
 		q.wakeThreshold = n
 		if done {
 			q.wakeThreshold = 0
 		}
 		q.mu.Unlock()
 		if done {
-			return had, got
+			return lenBefore, lenAfter
 		}
 		select {
 		case <-q.wake:
 		case <-timer.C:
-			return had, q.size()
+			return lenBefore, q.size()
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (g *raftRecovery) loadCommittedTxID(h *logHistory) {
 
 // replayRaftEntry handles a Raft entry during replay. If skip is true, the caller must not apply
 // it.
-func (r *recovery) replayRaftEntry(recs *editlog.Records) (done bool, err error) {
+func (r *recovery) replayRaftEntry(recs *editlog.Records) (skip bool, err error) {
 	g, last := &r.raft, recs.Last()
 	g.hasRaftEntries = true
 	e := Entry{Entry: *recs.Entry}

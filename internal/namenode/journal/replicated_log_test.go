@@ -328,11 +328,11 @@ func TestCrashDuringTruncateInTwoDirectories(t *testing.T) {
 }
 
 // buildImageToInstall returns an image such as a leader would send to a lagging follower.
-func buildImageToInstall(t testing.TB, entries int) (b []byte, pos RaftPosition, numbers []uint64) {
+func buildImageToInstall(t testing.TB, numEntries int) (b []byte, pos RaftPosition, numbers []uint64) {
 	fs := newFormattedFS(t, "/x")
 	m := newListMachine()
 	r, at := bootstrapReplicatedLog(t, fs, m, "/x")
-	for i := range uint64(entries) {
+	for i := range uint64(numEntries) {
 		e := newRecordsEntry(at+1+i, 5, 100+2*i, 101+2*i)
 		require.NoError(t, r.Append(e))
 		r.Apply(e)

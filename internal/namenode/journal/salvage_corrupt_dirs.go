@@ -16,8 +16,8 @@ import (
 // A peer that lost acknowledged entries could help elect a leader that lacks them too. The
 // markIncomplete callback therefore first rewrites the hard state, if any, to record durably that
 // the peer may be missing entries.
-func SalvageCorruptDirs(fs vfs.FS, dirs, edits []string, mark func(vote string) string) (err error) {
-	all := newNameDirs(dirs, edits)
+func SalvageCorruptDirs(fs vfs.FS, dirs, editsDirs []string, markIncomplete func(vote string) string) (err error) {
+	all := newNameDirs(dirs, editsDirs)
 	defer func() {
 		for _, d := range all {
 			err = errors.Join(err, d.releaseLock())
@@ -38,14 +38,14 @@ func SalvageCorruptDirs(fs vfs.FS, dirs, edits []string, mark func(vote string) 
 	}
 	hist := newLogHistory(surveys)
 	if m := hist.newestHardState(); m != nil {
-		marked := &hardStateRecord{sequence: m.sequence + 1, text: mark(m.text)}
+		marked := &hardStateRecord{sequence: m.sequence + 1, text: markIncomplete(m.text)}
 		for _, s := range surveys {
 			if err := marked.write(fs, s.dir.cur); err != nil {
 				return err
 			}
 		}
 	}
-	rep, err := Inspect(fs, dirs, edits...)
+	rep, err := Inspect(fs, dirs, editsDirs...)
 	if err != nil || rep.Recoverable {
 		return err
 	}
@@ -57,15 +57,15 @@ func SalvageCorruptDirs(fs vfs.FS, dirs, edits []string, mark func(vote string) 
 
 // quarantineAllImagesAndLogs leaves a peer's directories with only its identity and hard state. The
 // peer restarts with an empty state and gets an image from the leader.
-func quarantineAllImagesAndLogs(fs vfs.FS, surveys []*dirScan, hist *logHistory) error {
+func quarantineAllImagesAndLogs(fs vfs.FS, scans []*dirScan, hist *logHistory) error {
 	mark := watermark{}
-	for _, s := range surveys {
+	for _, s := range scans {
 		if s.mark != nil {
 			mark.floors = mark.floors.fieldwiseMax(s.mark.floors)
 		}
 	}
 	mark.starts = []epochStart{{epoch: NextEpoch(hist.newestEpoch()), first: 1}}
-	for _, s := range surveys {
+	for _, s := range scans {
 		entries, err := fs.ReadDir(s.dir.cur)
 		if err != nil {
 			return err
@@ -80,7 +80,7 @@ func quarantineAllImagesAndLogs(fs vfs.FS, surveys []*dirScan, hist *logHistory)
 			}
 		}
 	}
-	for _, s := range surveys {
+	for _, s := range scans {
 		if s.dir.role.holdsImages() {
 			if _, err := fsimage.Write(fs, s.dir.cur, fsimage.Info{Cluster: s.cluster}, nil, fsimage.WriteOptions{}); err != nil {
 				return err

@@ -90,9 +90,9 @@ func (r *recovery) run() error {
 
 // loadFirstUsableImageCopy restores the state machine from an image, trying each directory's copy.
 // The error is of kind dfs.Corrupt only if every copy is corrupt.
-func (r *recovery) loadFirstUsableImageCopy(group []imageCopy) error {
+func (r *recovery) loadFirstUsableImageCopy(copies []imageCopy) error {
 	var corrupt, failed []error
-	for _, c := range group {
+	for _, c := range copies {
 		if err := r.ctx.Err(); err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (r *recovery) loadFirstUsableImageCopy(group []imageCopy) error {
 	}
 	if len(failed) > 0 {
 		// An unreadable copy may be intact, so do not fall back to an older image.
-		return fmt.Errorf("journal: image of transaction %d: %w", group[0].TxID, failed[0])
+		return fmt.Errorf("journal: image of transaction %d: %w", copies[0].TxID, failed[0])
 	}
 	return errors.Join(corrupt...)
 }

@@ -100,12 +100,12 @@ func (c *statsRecorder) recordBatch(txns, bytes int, took time.Duration) {
 }
 
 // recordRecovery initializes the counters from the result of recovery.
-func (c *statsRecorder) recordRecovery(r *recovery, segment dfs.TxID) {
+func (c *statsRecorder) recordRecovery(r *recovery, segmentStart dfs.TxID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stats.LastTx = r.last
 	c.stats.Replayed = r.replayedTxns
-	c.stats.Segment = segment
+	c.stats.Segment = segmentStart
 	c.stats.Checkpoint = CheckpointStats{TxID: r.image.TxID, Bytes: r.image.Size}
 	if file, err := r.fs.Stat(r.image.dir.cur + "/" + r.image.Name); err == nil {
 		c.stats.Checkpoint.At = file.ModTime // if Stat fails, the checkpoint time stays unknown

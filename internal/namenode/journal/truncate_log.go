@@ -25,14 +25,14 @@ import (
 // whose files are not truncated yet and one that had failed at the time.
 
 // applyRaftTruncationsToScans makes every directory's scan ignore the transactions Raft truncated.
-func applyRaftTruncationsToScans(surveys []*dirScan) {
-	for _, witness := range surveys {
+func applyRaftTruncationsToScans(scans []*dirScan) {
+	for _, witness := range scans {
 		if witness.mark == nil {
 			continue
 		}
 		starts := witness.mark.starts
 		for i, start := range starts {
-			for _, s := range surveys {
+			for _, s := range scans {
 				if start.truncation {
 					s.invalidateTruncatedTxns(starts[:i], start.first-1)
 				}
@@ -43,9 +43,9 @@ func applyRaftTruncationsToScans(surveys []*dirScan) {
 
 // invalidateTruncatedTxns makes the directory's scan ignore the transactions that a Raft truncation
 // removed: those after last that were written in one of the older epochs.
-func (s *dirScan) invalidateTruncatedTxns(older []epochStart, last dfs.TxID) {
+func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxID) {
 	isOlder := func(epoch uint64) bool {
-		return slices.ContainsFunc(older, func(e epochStart) bool { return e.epoch == epoch })
+		return slices.ContainsFunc(olderEpochs, func(e epochStart) bool { return e.epoch == epoch })
 	}
 	for _, c := range s.segments {
 		if !c.badHeader && isOlder(c.epoch) {
@@ -128,7 +128,7 @@ func (k *logWriter) recordTruncation(last dfs.TxID) error {
 // truncateSegments makes a directory's log end with transaction last. A segment that spans last is
 // replaced by its prefix. A segment entirely after last is quarantined as stale, so that it can
 // still be inspected, unless it is empty.
-func truncateSegments(fs vfs.FS, dir string, last dfs.TxID, unused bool) error {
+func truncateSegments(fs vfs.FS, dir string, last dfs.TxID, inProgressIsEmpty bool) error {
 	segs, err := editlog.ListSegments(fs, dir)
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func truncateSegments(fs vfs.FS, dir string, last dfs.TxID, unused bool) error {
 	for _, seg := range segs {
 		switch {
 		case !seg.InProgress && seg.Last <= last:
-		case seg.InProgress && unused:
+		case seg.InProgress && inProgressIsEmpty:
 			err = removeFile(fs, dir, seg.Name)
 		case seg.First > last:
 			err = quarantineFile(fs, dir, seg.Name, staleSuffix)

@@ -58,8 +58,8 @@ type Floors struct {
 }
 
 // fieldwiseMax returns the higher block ID and the higher generation stamp of two Floors.
-func (f Floors) fieldwiseMax(by Floors) Floors {
-	return Floors{BlockID: max(f.BlockID, by.BlockID), GenStamp: max(f.GenStamp, by.GenStamp)}
+func (f Floors) fieldwiseMax(other Floors) Floors {
+	return Floors{BlockID: max(f.BlockID, other.BlockID), GenStamp: max(f.GenStamp, other.GenStamp)}
 }
 
 // epochStart records the first TxID of an epoch. An epoch begins at each startup and each Raft
@@ -110,7 +110,7 @@ func clusterFingerprint(c dfs.ClusterInfo) uint64 {
 }
 
 // appendEncodedSlot appends the watermark to b in the file's slot format, without padding.
-func (w *watermark) appendEncodedSlot(b []byte, seq, owner uint64) []byte {
+func (w *watermark) appendEncodedSlot(b []byte, seq, fingerprint uint64) []byte {
 	le := binary.LittleEndian
 	starts := w.starts[max(0, len(w.starts)-maxStarts):]
 	b = append(b, watermarkMagic[:]...)
@@ -127,7 +127,7 @@ func (w *watermark) appendEncodedSlot(b []byte, seq, owner uint64) []byte {
 	b = le.AppendUint64(b, uint64(w.end))
 	b = le.AppendUint64(b, w.floors.BlockID)
 	b = le.AppendUint64(b, w.floors.GenStamp)
-	b = le.AppendUint64(b, owner)
+	b = le.AppendUint64(b, fingerprint)
 	b = le.AppendUint32(b, uint32(len(starts)))
 	flags := uint32(0)
 	if w.logElsewhere {
@@ -149,7 +149,7 @@ func (w *watermark) appendEncodedSlot(b []byte, seq, owner uint64) []byte {
 }
 
 // decodeWatermarkSlot decodes one watermark copy. A newer format yields dfs.IncorrectVersion.
-func decodeWatermarkSlot(b []byte, owner uint64) (w watermark, seq uint64, err error) {
+func decodeWatermarkSlot(b []byte, wantFingerprint uint64) (w watermark, seq uint64, err error) {
 	le := binary.LittleEndian
 	if len(b) < startsOffset+4 || [8]byte(b[:8]) != watermarkMagic {
 		return w, 0, dfs.Errorf(dfs.Corrupt, "wrong magic")
@@ -165,7 +165,7 @@ func decodeWatermarkSlot(b []byte, owner uint64) (w watermark, seq uint64, err e
 	if version == 0 || version > watermarkVersion {
 		return w, 0, dfs.Errorf(dfs.IncorrectVersion, "unsupported version %d (this program reads up to %d)", version, watermarkVersion)
 	}
-	if le.Uint64(b[64:]) != owner {
+	if le.Uint64(b[64:]) != wantFingerprint {
 		return w, 0, dfs.Errorf(dfs.Corrupt, "it belongs to another cluster")
 	}
 	n := int(le.Uint32(b[72:]))
@@ -191,7 +191,7 @@ func decodeWatermarkSlot(b []byte, owner uint64) (w watermark, seq uint64, err e
 }
 
 // decodeWatermarkFile returns the newest valid one of the file's two watermark copies.
-func decodeWatermarkFile(b []byte, owner uint64) (*watermark, error) {
+func decodeWatermarkFile(b []byte, wantFingerprint uint64) (*watermark, error) {
 	if len(b) != watermarkSize {
 		return nil, dfs.Errorf(dfs.Corrupt, "it has %d bytes, not %d", len(b), watermarkSize)
 	}
@@ -199,7 +199,7 @@ func decodeWatermarkFile(b []byte, owner uint64) (*watermark, error) {
 	var newest uint64
 	var errs [2]error
 	for i := range errs {
-		w, seq, err := decodeWatermarkSlot(b[i*slotSize:(i+1)*slotSize], owner)
+		w, seq, err := decodeWatermarkSlot(b[i*slotSize:(i+1)*slotSize], wantFingerprint)
 		errs[i] = err
 		if dfs.Is(err, dfs.IncorrectVersion) {
 			return nil, err

@@ -42,18 +42,18 @@ func (r *BlockRecoveries) Reset() {
 }
 
 // RecordScheduled records a scheduled block recovery and the minimum delay before it is retried.
-func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, next Recovery, retry time.Duration) {
+func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, minRetryDelay time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.byBlock[id]
-	next.backoff = max(retry, min(2*old.backoff, maxRecoveryBackoff))
-	if next.Source == 0 {
-		next.TruncateBytes = max(next.TruncateBytes, old.TruncateBytes)
+	recovery.backoff = max(minRetryDelay, min(2*old.backoff, maxRecoveryBackoff))
+	if recovery.Source == 0 {
+		recovery.TruncateBytes = max(recovery.TruncateBytes, old.TruncateBytes)
 	}
 	if r.byBlock == nil {
 		r.byBlock = map[dfs.BlockID]Recovery{}
 	}
-	r.byBlock[id] = next
+	r.byBlock[id] = recovery
 }
 
 // Remove forgets the recovery of a block.
@@ -104,15 +104,15 @@ func (r *BlockRecoveries) IsBackingOff(id dfs.BlockID, now time.Time) bool {
 
 // FileRecoveryStatus reports whether a block of the file is being recovered, and how many bytes a
 // pending truncate will remove. Until the truncate finishes, clients must see the old length.
-func (r *BlockRecoveries) FileRecoveryStatus(file dfs.InodeID) (cut int64, recovering bool) {
+func (r *BlockRecoveries) FileRecoveryStatus(file dfs.InodeID) (truncateBytes int64, recovering bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, x := range r.byBlock {
 		if x.File == file {
-			cut, recovering = cut+x.TruncateBytes, true
+			truncateBytes, recovering = truncateBytes+x.TruncateBytes, true
 		}
 	}
-	return cut, recovering
+	return truncateBytes, recovering
 }
 
 // CopyOnTruncateTarget returns the ID of the new block into which a truncate is copying the start

@@ -35,7 +35,7 @@ type committedBlock struct {
 
 // RecordCommitted records a committed block. It returns whether the block has ever had its minimum
 // of replicas, and whether it was committed so long ago that no more block reports are expected.
-func (c *CommittedBlocks) RecordCommitted(id dfs.BlockID, hasReplicas bool, now time.Time) (replicated, overdue bool) {
+func (c *CommittedBlocks) RecordCommitted(id dfs.BlockID, hasMinReplicas bool, now time.Time) (replicated, overdue bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.blocks == nil {
@@ -45,7 +45,7 @@ func (c *CommittedBlocks) RecordCommitted(id dfs.BlockID, hasReplicas bool, now 
 	if !ok {
 		b.since = now
 	}
-	b.replicated = b.replicated || hasReplicas
+	b.replicated = b.replicated || hasMinReplicas
 	c.blocks[id] = b
 	return b.replicated, now.Sub(b.since) >= committedWait
 }

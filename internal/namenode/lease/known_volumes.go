@@ -56,13 +56,13 @@ func LoadKnownVolumes(fs vfs.FS, dir string) *KnownVolumes {
 // Add adds a volume to the list by its storage ID. The list may hold a placeholder for volumes that
 // were in use before it was created. If noOpenFiles is set, those cannot hold a block under
 // construction, so Add drops the placeholder.
-func (v *KnownVolumes) Add(id string, noOpenFiles bool) error {
+func (v *KnownVolumes) Add(storageID string, noOpenFiles bool) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.ids[id] && !(noOpenFiles && v.ids[unknownVolumes]) {
+	if v.ids[storageID] && !(noOpenFiles && v.ids[unknownVolumes]) {
 		return nil
 	}
-	v.ids[id] = true
+	v.ids[storageID] = true
 	if noOpenFiles {
 		delete(v.ids, unknownVolumes)
 	}
@@ -70,11 +70,11 @@ func (v *KnownVolumes) Add(id string, noOpenFiles bool) error {
 }
 
 // IsSubsetOf reports whether every known volume is in the given set of storage IDs.
-func (v *KnownVolumes) IsSubsetOf(set map[string]bool) bool {
+func (v *KnownVolumes) IsSubsetOf(storageIDs map[string]bool) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for id := range v.ids {
-		if !set[id] {
+		if !storageIDs[id] {
 			return false
 		}
 	}

@@ -20,8 +20,8 @@ import (
 // waits until it has left the group.
 
 // resolveClosedFile returns the slot of the closed file that an append or truncate wants to reopen.
-func (s *State) resolveClosedFile(op string, id dfs.InodeID, auth uint64, holder, machine string) (uint32, error) {
-	i, err := s.resolveIfStillAuthorized(id, auth)
+func (s *State) resolveClosedFile(opName string, id dfs.InodeID, permHash uint64, holder, machine string) (uint32, error) {
+	i, err := s.resolveIfStillAuthorized(id, permHash)
 	if err != nil {
 		return 0, err
 	}
@@ -31,7 +31,7 @@ func (s *State) resolveClosedFile(op string, id dfs.InodeID, auth uint64, holder
 		return 0, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
 	}
 	if in.HasFlag(inode.FlagOpen) {
-		return 0, s.alreadyBeingCreatedError(op, i, holder, machine)
+		return 0, s.alreadyBeingCreatedError(opName, i, holder, machine)
 	}
 	if !s.tree.HasRoomForString(machine) {
 		return 0, dfs.Errorf(dfs.Other, "too many different host names")
@@ -42,16 +42,16 @@ func (s *State) resolveClosedFile(op string, id dfs.InodeID, auth uint64, holder
 // alreadyBeingCreatedError returns HDFS's AlreadyBeingCreatedException for a file that is open for
 // writing. The message names the lease holder, because a client that finds its own name there waits
 // and retries.
-func (s *State) alreadyBeingCreatedError(op string, file uint32, holder, machine string) error {
-	in := s.tree.InodeAt(file)
+func (s *State) alreadyBeingCreatedError(opName string, fileSlot uint32, holder, machine string) error {
+	in := s.tree.InodeAt(fileSlot)
 	owner := s.tree.LeaseHolder(in)
 	reason := "this file lease is currently owned by " + owner + " on " + s.tree.ClientMachine(in)
 	if owner == holder {
 		reason = holder + " is already the current lease holder."
 	}
-	path := s.tree.FullPath(file)
+	path := s.tree.FullPath(fileSlot)
 	return &dfs.Error{Kind: dfs.BeingCreated, Path: path,
-		Msg: "Failed to " + op + " " + path + " for " + holder + " on " + machine + " because " + reason}
+		Msg: "Failed to " + opName + " " + path + " for " + holder + " on " + machine + " because " + reason}
 }
 
 // checkAppend validates an append. An open block counts at full size, so reopening the last block
@@ -80,12 +80,12 @@ func (s *State) SnapshotRequiresAppendToNewBlock(file dfs.InodeID) bool {
 	return i != 0 && s.history.snap.snapshots.Len() > 0 && s.snapshotExtendsPastLastBlock(i)
 }
 
-func (s *State) snapshotExtendsPastLastBlock(i uint32) bool {
-	last := s.tree.LastBlockRef(i)
+func (s *State) snapshotExtendsPastLastBlock(slot uint32) bool {
+	last := s.tree.LastBlockRef(slot)
 	if last == 0 {
 		return false
 	}
-	id, block := s.tree.InodeAt(i).ID(), s.tree.BlockAt(last).ID()
+	id, block := s.tree.InodeAt(slot).ID(), s.tree.BlockAt(last).ID()
 	if s.history.snap.window.startTxID != 0 && len(s.history.snap.claims[id]) > 0 {
 		return true // a rollback to an earlier transaction may need the file's truncated blocks
 	}
@@ -201,16 +201,16 @@ func (s *State) TruncateSplitsSnapshotBlock(file dfs.InodeID, length int64) (spl
 }
 
 // rejectTruncateInParityGroup fails if a truncate would shorten a block of a RAID-5 parity group.
-func (s *State) rejectTruncateInParityGroup(i uint32, length int64) (err error) {
+func (s *State) rejectTruncateInParityGroup(slot uint32, length int64) (err error) {
 	if !s.groups.hasParityGroups() {
 		return nil
 	}
 	end := int64(0)
-	s.tree.WalkBlocks(i, func(ref uint32) bool {
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
 		b := s.tree.BlockAt(ref)
 		start := end
 		end += b.Size()
-		if start < length && length < end && s.groups.isInParityGroup(b) && !s.history.anySnapshotNeedsBlock(i, b.ID(), start) {
+		if start < length && length < end && s.groups.isInParityGroup(b) && !s.history.anySnapshotNeedsBlock(slot, b.ID(), start) {
 			err = s.groups.inParityGroupError(b)
 		}
 		return end < length
@@ -312,21 +312,21 @@ func (s *State) TruncateSourceBlock(file dfs.InodeID) (b op.BlockInfo, ok bool) 
 
 // checkCommitBlockSync validates a commitBlockSynchronization and returns the file and the block.
 // Both are 0 for a DataNode's retry of a recovery that has already finished.
-func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, b uint32, err error) {
-	b = s.tree.LookupBlockRef(o.Block.ID)
-	if b == 0 {
+func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, err error) {
+	blockRef = s.tree.LookupBlockRef(o.Block.ID)
+	if blockRef == 0 {
 		if o.Remove {
 			return 0, 0, nil
 		}
 		return 0, 0, dfs.Errorf(dfs.Other, "Block (=%s) not found", o.Block)
 	}
-	have := s.tree.BlockAt(b)
-	file = s.tree.FileSlotOfBlock(b)
+	have := s.tree.BlockAt(blockRef)
+	file = s.tree.FileSlotOfBlock(blockRef)
 	in := s.tree.InodeAt(file)
 	if s.lookupLiveOrSnapshotFile(dfs.InodeID(in.ID())) == 0 {
 		return 0, 0, dfs.Errorf(dfs.NotFound, "File not found: inode %d, likely due to delayed block removal", in.ID())
 	}
-	if !in.HasFlag(inode.FlagOpen) || have.State() == dfs.BlockCompleted || s.tree.LastBlockRef(file) != b {
+	if !in.HasFlag(inode.FlagOpen) || have.State() == dfs.BlockCompleted || s.tree.LastBlockRef(file) != blockRef {
 		return 0, 0, nil
 	}
 	if !o.Remove {
@@ -334,7 +334,7 @@ func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, b uint32, err erro
 			return 0, 0, dfs.Errorf(dfs.Other, "recovery of %s returned an invalid generation stamp %d or length %d", have.ToDFSBlock(), o.Stamp, o.Length)
 		}
 	}
-	return file, b, nil
+	return file, blockRef, nil
 }
 
 // commitBlockSynchronization records the length that block recovery agreed on, or removes the block

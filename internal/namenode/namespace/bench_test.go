@@ -26,27 +26,27 @@ func benchFileName(buf []byte, i int) []byte {
 	return fmt.Appendf(buf[:0], "f%016x", x)
 }
 
-// generateFileWriteOps passes the ops that write n single-block files to apply: create, add block
+// generateFileWriteOps passes the ops that write numFiles single-block files to apply: create, add block
 // and close.
-func generateFileWriteOps(s *State, n int, rec func(op op.Op) any) {
+func generateFileWriteOps(s *State, numFiles int, apply func(op op.Op) any) {
 	time := int64(1_700_000_000_000)
-	dirs := make([]dfs.InodeID, max(n/benchFilesPerDir, 1))
+	dirs := make([]dfs.InodeID, max(numFiles/benchFilesPerDir, 1))
 	for i := range dirs {
-		rec(&op.Mkdirs{Head: op.Head{Time: time}, Parent: dfs.RootInodeID, Names: []string{fmt.Sprintf("dir%06d", i)}, Mode: 0o755, Owner: "u"})
+		apply(&op.Mkdirs{Head: op.Head{Time: time}, Parent: dfs.RootInodeID, Names: []string{fmt.Sprintf("dir%06d", i)}, Mode: 0o755, Owner: "u"})
 		dirs[i] = dfs.InodeID(s.tree.Counters().NextInode - 1)
 	}
 	var name []byte
-	for i := range n {
+	for i := range numFiles {
 		time++
 		name = benchFileName(name, i)
 		// Spread consecutive files over 64 directories at a time.
 		d := dirs[(i/(64*benchFilesPerDir)*64+i%64)%len(dirs)]
-		rec(&op.Create{Head: op.Head{Time: time}, Parent: d, Names: []string{string(name)}, Mode: 0o644, Owner: "u", Holder: "holder", Machine: "m",
+		apply(&op.Create{Head: op.Head{Time: time}, Parent: d, Names: []string{string(name)}, Mode: 0o644, Owner: "u", Holder: "holder", Machine: "m",
 			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
 		id := dfs.InodeID(s.tree.Counters().NextInode - 1)
-		b := rec(&op.AddBlock{Head: op.Head{Time: time}, File: id, Holder: "holder"}).(*op.AddBlockResult).Block
+		b := apply(&op.AddBlock{Head: op.Head{Time: time}, File: id, Holder: "holder"}).(*op.AddBlockResult).Block
 		b.Length = 1000
-		rec(&op.Close{Head: op.Head{Time: time}, File: id, Holder: "holder", Last: b})
+		apply(&op.Close{Head: op.Head{Time: time}, File: id, Holder: "holder", Last: b})
 	}
 }
 
@@ -177,8 +177,8 @@ func BenchmarkOps(b *testing.B) {
 	})
 }
 
-func reportCPUPerOp(b *testing.B, unit string, since time.Duration) {
-	b.ReportMetric(float64((processCPUTime()-since).Nanoseconds())/float64(b.N), unit)
+func reportCPUPerOp(b *testing.B, unit string, startCPUTime time.Duration) {
+	b.ReportMetric(float64((processCPUTime()-startCPUTime).Nanoseconds())/float64(b.N), unit)
 }
 
 // measureFileLifecycleOps takes b.N files through their lifecycle and reports the cost of each

@@ -61,8 +61,8 @@ func (s *State) StartContentSummary(id dfs.InodeID) (*SummaryComputation, bool) 
 }
 
 // addInode counts an inode and queues its children. policy is the inherited storage policy.
-func (c *SummaryComputation) addInode(s *State, i uint32, policy uint8) {
-	in := s.tree.InodeAt(i)
+func (c *SummaryComputation) addInode(s *State, slot uint32, policy uint8) {
+	in := s.tree.InodeAt(slot)
 	if own := in.StoragePolicy(); own != dfs.PolicyUnspecified {
 		policy = own
 	}
@@ -71,21 +71,21 @@ func (c *SummaryComputation) addInode(s *State, i uint32, policy uint8) {
 		if in.BlockOrChildCount() > 0 {
 			c.stack = append(c.stack, pendingDir{id: dfs.InodeID(in.ID()), policy: policy})
 		}
-		c.addRemovedChildren(s, snapshotInode{id: in.ID(), slot: i}, policy)
+		c.addRemovedChildren(s, snapshotInode{id: in.ID(), slot: slot}, policy)
 		return
 	}
 	c.Sum.Files++
 	c.Sum.Length += in.Size()
 	bytes := in.Size()
 	if in.IsStriped() {
-		bytes = s.tree.FileBytesPerReplica(i)
+		bytes = s.tree.FileBytesPerReplica(slot)
 	}
 	if in.HasFlag(inode.FlagOpen) {
-		c.Sum.Space += s.tree.SpaceConsumed(i) // a block under construction counts at full size, as for quotas
+		c.Sum.Space += s.tree.SpaceConsumed(slot) // a block under construction counts at full size, as for quotas
 	} else {
 		c.Sum.Space += bytes * int64(in.Replication())
 	}
-	c.Sum.Space += s.history.truncatedBytesKeptBySnapshots(i, c.snapshots) * int64(in.Replication())
+	c.Sum.Space += s.history.truncatedBytesKeptBySnapshots(slot, c.snapshots) * int64(in.Replication())
 	inode.AddFileStorageTypeUsage(&c.Sum.TypeSpace, policy, bytes, in.Redundancy())
 }
 
@@ -168,13 +168,13 @@ func (s *State) startSnapshotSummary(id dfs.InodeID) (*SummaryComputation, bool)
 }
 
 // addSnapshotInode is like addInode for an inode in a snapshot.
-func (c *SummaryComputation) addSnapshotInode(s *State, x snapshotInode, reason removalReason, policy uint8) {
+func (c *SummaryComputation) addSnapshotInode(s *State, ino snapshotInode, reason removalReason, policy uint8) {
 	var n Inode
-	s.fillSnapshotInode(&n, x)
+	s.fillSnapshotInode(&n, ino)
 	if n.Policy != dfs.PolicyUnspecified {
 		policy = n.Policy
 	}
-	if reason == removedByDelete && !s.history.wasDeletedWithoutRename(x, c.snapshots) {
+	if reason == removedByDelete && !s.history.wasDeletedWithoutRename(ino, c.snapshots) {
 		reason = removedByRename
 	}
 	use := dfs.SnapshotUsage{Files: 1, Length: n.Length}
@@ -185,14 +185,14 @@ func (c *SummaryComputation) addSnapshotInode(s *State, x snapshotInode, reason 
 		use = dfs.SnapshotUsage{Directories: 1}
 		c.stack = append(c.stack, pendingDir{id: n.ID, policy: policy, reason: reason})
 		if reason == removedByDelete {
-			c.addRemovedChildren(s, x, policy)
+			c.addRemovedChildren(s, ino, policy)
 		}
 	case reason == removedByDelete:
-		use.Length, bytes = bytesSharedWithSnapshot(s, x)
-		use.Space = s.history.truncatedBytesKeptBySnapshots(x.slot, c.snapshots) * int64(n.Replication)
+		use.Length, bytes = bytesSharedWithSnapshot(s, ino)
+		use.Space = s.history.truncatedBytesKeptBySnapshots(ino.slot, c.snapshots) * int64(n.Replication)
 	case n.EC != nil:
 		bytes = 0
-		for _, b := range s.appendSnapshotBlocks(nil, x, 0, math.MaxInt64) {
+		for _, b := range s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64) {
 			bytes += n.EC.SpaceConsumed(b.Length)
 		}
 	}
@@ -221,14 +221,14 @@ func (c *SummaryComputation) addRemovedChildren(s *State, dir snapshotInode, pol
 
 // bytesSharedWithSnapshot returns the total length of the blocks that a deleted file has in common
 // with its state in a snapshot. stored is the same total plus any erasure coding parity.
-func bytesSharedWithSnapshot(s *State, x snapshotInode) (length, stored int64) {
-	past := s.appendSnapshotBlocks(nil, x, 0, math.MaxInt64)
-	s.tree.WalkBlocks(x.slot, func(ref uint32) bool {
+func bytesSharedWithSnapshot(s *State, ino snapshotInode) (length, stored int64) {
+	past := s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64)
+	s.tree.WalkBlocks(ino.slot, func(ref uint32) bool {
 		if len(past) == 0 || s.tree.BlockAt(ref).PublicID() != past[0].ID {
 			return false
 		}
 		length += s.tree.BlockAt(ref).Size()
-		stored += s.tree.BlockBytesIncludingParity(s.tree.InodeAt(x.slot), s.tree.BlockAt(ref).Size())
+		stored += s.tree.BlockBytesIncludingParity(s.tree.InodeAt(ino.slot), s.tree.BlockAt(ref).Size())
 		past = past[1:]
 		return true
 	})

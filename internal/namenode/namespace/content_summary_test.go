@@ -90,17 +90,17 @@ func (all treeObservation) subtree(dir dfs.InodeID) treeObservation {
 
 // addToContentSummary adds usage to a content summary. If snapshotOnly is set, the usage exists
 // only in snapshots, and is added to the summary's snapshot counts too.
-func addToContentSummary(a *dfs.ContentSummary, b dfs.SnapshotUsage, lost bool) {
-	a.Files += b.Files
-	a.Directories += b.Directories
-	a.Length += b.Length
-	a.Space += b.Space
-	if lost {
-		s := &a.Snapshot
-		s.Files += b.Files
-		s.Directories += b.Directories
-		s.Length += b.Length
-		s.Space += b.Space
+func addToContentSummary(sum *dfs.ContentSummary, usage dfs.SnapshotUsage, snapshotOnly bool) {
+	sum.Files += usage.Files
+	sum.Directories += usage.Directories
+	sum.Length += usage.Length
+	sum.Space += usage.Space
+	if snapshotOnly {
+		s := &sum.Snapshot
+		s.Files += usage.Files
+		s.Directories += usage.Directories
+		s.Length += usage.Length
+		s.Space += usage.Space
 	}
 }
 
@@ -145,13 +145,13 @@ func (c *summaryModel) addLiveInode(sum *dfs.ContentSummary, id dfs.InodeID) {
 
 // addRemovedChildren adds to sum the children that dir had in a snapshot but no longer has in the
 // given tree.
-func (c *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.InodeID, there treeObservation) {
+func (c *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.InodeID, tree treeObservation) {
 	type stay struct {
 		id dfs.InodeID
 		n  int
 	}
 	counted := map[stay]bool{}
-	for id, p := range there {
+	for id, p := range tree {
 		if p.dir == dir {
 			counted[stay{id, p.moveCount}] = true
 		}
@@ -168,10 +168,10 @@ func (c *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.Inode
 
 // addSnapshotInode adds an inode, as of the given snapshot, to the expected content summary. A
 // deleted inode counts as it was when deleted.
-func (c *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID, k int, deleted bool) {
-	s := c.copies[k].all
+func (c *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID, snapshotIndex int, deleted bool) {
+	s := c.copies[snapshotIndex].all
 	p := s[id]
-	for _, later := range c.copies[k:] {
+	for _, later := range c.copies[snapshotIndex:] {
 		if q := later.all[id]; q != nil && !later.point && q.moveCount != p.moveCount {
 			deleted = false
 		}
@@ -181,7 +181,7 @@ func (c *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID,
 		addToContentSummary(sum, dfs.SnapshotUsage{Directories: 1}, true)
 		for child, q := range s {
 			if q.dir == id {
-				c.addSnapshotInode(sum, child, k, deleted)
+				c.addSnapshotInode(sum, child, snapshotIndex, deleted)
 			}
 		}
 		if deleted {

@@ -33,7 +33,7 @@ type createPlan struct {
 //
 // If all components exist, d.last is the last one's inode. permHash must then cover that inode too,
 // and it must be the one that the caller saw (existing).
-func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, auth uint64, existing dfs.InodeID) (d createPlan, err error) {
+func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, permHash uint64, existing dfs.InodeID) (d createPlan, err error) {
 	d.dir = s.tree.LookupLiveInode(parent)
 	if d.dir == 0 {
 		return d, errConflict
@@ -52,7 +52,7 @@ func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, aut
 			authorized = i
 			break
 		}
-		if auth != 0 {
+		if permHash != 0 {
 			return d, errConflict
 		}
 		if !s.tree.InodeAt(i).IsDir() {
@@ -60,11 +60,11 @@ func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, aut
 		}
 		d.dir = i
 	}
-	if auth != 0 {
+	if permHash != 0 {
 		if d.last != 0 && dfs.InodeID(s.tree.InodeAt(d.last).ID()) != existing {
 			return d, errConflict
 		}
-		if s.pathPermissionHash(authorized) != auth {
+		if s.pathPermissionHash(authorized) != permHash {
 			return d, errConflict
 		}
 	}
@@ -149,9 +149,9 @@ func (s *State) mkdirs(o *op.Mkdirs) (any, error) {
 
 // createNestedDirs creates a chain of directories and returns the innermost, which gets mode. The
 // intermediate directories get parentMode, which always includes u+wx.
-func (s *State) createNestedDirs(dir uint32, names []string, owner string, implicit, mode, unmasked dfs.Mode, hasUnmasked bool, time int64) uint32 {
+func (s *State) createNestedDirs(dir uint32, names []string, owner string, parentMode, mode, unmasked dfs.Mode, hasUnmasked bool, timeMillis int64) uint32 {
 	for i, name := range names {
-		m := implicit
+		m := parentMode
 		if i == len(names)-1 {
 			m = mode
 		}
@@ -162,7 +162,7 @@ func (s *State) createNestedDirs(dir uint32, names []string, owner string, impli
 				u = unmasked&0o777 | 0o300
 			}
 		}
-		t := inode.Template{Type: dfs.TypeDirectory, Mode: m, Unmasked: u, Owner: owner, Time: time}
+		t := inode.Template{Type: dfs.TypeDirectory, Mode: m, Unmasked: u, Owner: owner, Time: timeMillis}
 		child := s.tree.CreateInode(dir, name, &t).Slot()
 		s.events.recordCreateEvent(child, false)
 		dir = child

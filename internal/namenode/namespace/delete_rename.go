@@ -23,24 +23,24 @@ import (
 var reapLimit = 4096
 
 // freeInode frees a detached inode that has no blocks, children or writer left.
-func (s *State) freeInode(i uint32) {
-	s.history.dropInodeSnapshotRecords(i)
-	s.tree.FreeInode(i)
+func (s *State) freeInode(slot uint32) {
+	s.history.dropInodeSnapshotRecords(slot)
+	s.tree.FreeInode(slot)
 }
 
 // removeFile removes a file and lists its freed blocks in the delete's result.
-func (s *State) removeFile(i uint32, r *op.DeleteResult) {
-	s.tree.DetachInode(i)
-	s.freeFileBlocksAndLease(i, r)
-	s.freeInode(i)
+func (s *State) removeFile(slot uint32, r *op.DeleteResult) {
+	s.tree.DetachInode(slot)
+	s.freeFileBlocksAndLease(slot, r)
+	s.freeInode(slot)
 }
 
 // freeFileBlocksAndLease releases a deleted file's lease, frees its blocks and lists them in the
 // result.
-func (s *State) freeFileBlocksAndLease(i uint32, r *op.DeleteResult) {
-	file := s.tree.EditInode(i, inode.Unversioned)
+func (s *State) freeFileBlocksAndLease(slot uint32, r *op.DeleteResult) {
+	file := s.tree.EditInode(slot, inode.Unversioned)
 	s.removeAllBlocks(file, r)
-	if s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
+	if s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
 		file.CloseAndRemoveFromLease()
 	}
 }
@@ -182,22 +182,22 @@ func (s *State) freeDetachedSubtrees(limit int, r *op.DeleteResult) int {
 
 // freeFileOrQueueDirForDeletion disposes of one inode of a deleted subtree. A file is freed
 // immediately, and a directory is queued so that its children are freed later.
-func (s *State) freeFileOrQueueDirForDeletion(i uint32, r *op.DeleteResult) {
-	in := s.tree.InodeAt(i)
+func (s *State) freeFileOrQueueDirForDeletion(slot uint32, r *op.DeleteResult) {
+	in := s.tree.InodeAt(slot)
 	// The inode was renamed into the deleted subtree, and a snapshot still shows it at its old
 	// path.
 	if in.HasFlag(inode.FlagSnapshot) && s.history.isNeededForSnapshotOrRollback(in.ID()) {
-		s.retainInodeForSnapshots(i, r)
+		s.retainInodeForSnapshots(slot, r)
 		return
 	}
 	if in.IsDir() {
-		s.tree.QueueSubtreeForDeletion(i)
+		s.tree.QueueSubtreeForDeletion(slot)
 		return
 	}
 	if in.HasFlag(inode.FlagOpen) {
 		r.Files = append(r.Files, dfs.InodeID(in.ID()))
 	}
-	s.removeFile(i, r)
+	s.removeFile(slot, r)
 }
 
 // renamePlan is the result of validating a rename.
@@ -247,60 +247,60 @@ func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
 }
 
 // rejectRename makes the legacy rename RPC return false, and rename2 fail with err.
-func rejectRename(o *op.Rename, m renamePlan, err *dfs.Error) (renamePlan, error) {
+func rejectRename(o *op.Rename, plan renamePlan, err *dfs.Error) (renamePlan, error) {
 	if o.Legacy {
-		m.returnFalse = true
-		return m, nil
+		plan.returnFalse = true
+		return plan, nil
 	}
-	return m, err
+	return plan, err
 }
 
 // checkRenameDestination rejects a rename into its own subtree, over a destination that must not be
 // replaced, or beyond a quota.
-func (s *State) checkRenameDestination(o *op.Rename, m renamePlan) (renamePlan, error) {
-	if m.src == m.dst {
+func (s *State) checkRenameDestination(o *op.Rename, plan renamePlan) (renamePlan, error) {
+	if plan.src == plan.dst {
 		if o.Legacy {
-			m.isNoop = true
-			return m, nil
+			plan.isNoop = true
+			return plan, nil
 		}
-		path := s.tree.FullPath(m.src)
-		return m, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "The source " + path + " and destination " + path + " are the same"}
+		path := s.tree.FullPath(plan.src)
+		return plan, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "The source " + path + " and destination " + path + " are the same"}
 	}
-	for p := m.dir; p != 0; p = s.tree.InodeAt(p).Parent() {
-		if p == m.src {
-			return rejectRename(o, m, dfs.Errorf(dfs.Other, "Rename destination %s is a directory or file under source %s",
-				s.tree.FullPathOfDescendant(m.dir, o.DstName), s.tree.FullPath(m.src)))
+	for p := plan.dir; p != 0; p = s.tree.InodeAt(p).Parent() {
+		if p == plan.src {
+			return rejectRename(o, plan, dfs.Errorf(dfs.Other, "Rename destination %s is a directory or file under source %s",
+				s.tree.FullPathOfDescendant(plan.dir, o.DstName), s.tree.FullPath(plan.src)))
 		}
 	}
-	if err := s.checkRenameWithSnapshots(m); err != nil {
-		return m, err
+	if err := s.checkRenameWithSnapshots(plan); err != nil {
+		return plan, err
 	}
-	if m.dst != 0 {
-		if err := s.checkRenameOverwrite(o, m); err != nil {
-			return rejectRename(o, m, err)
+	if plan.dst != 0 {
+		if err := s.checkRenameOverwrite(o, plan); err != nil {
+			return rejectRename(o, plan, err)
 		}
-	} else if err := s.validateNewInodeNames(m.dir, []string{o.DstName}); err != nil {
-		return m, err
+	} else if err := s.validateNewInodeNames(plan.dir, []string{o.DstName}); err != nil {
+		return plan, err
 	}
 	if s.tree.HasQuotas() {
-		return m, s.tree.VerifyQuota(m.dir, s.destinationQuotaDelta(m), s.tree.InodeAt(m.src).Parent())
+		return plan, s.tree.VerifyQuota(plan.dir, s.destinationQuotaDelta(plan), s.tree.InodeAt(plan.src).Parent())
 	}
-	return m, nil
+	return plan, nil
 }
 
 // destinationQuotaDelta returns the quota usage that a rename adds to its destination directory:
 // that of the moved subtree, minus that of any inode that it overwrites.
-func (s *State) destinationQuotaDelta(m renamePlan) (g inode.QuotaDelta) {
-	g.NS, g.DS = s.tree.QuotaUsage(m.src)
-	typed := s.tree.HasStorageTypeQuotaOnPath(m.dir)
+func (s *State) destinationQuotaDelta(plan renamePlan) (g inode.QuotaDelta) {
+	g.NS, g.DS = s.tree.QuotaUsage(plan.src)
+	typed := s.tree.HasStorageTypeQuotaOnPath(plan.dir)
 	if typed {
-		g.Types = s.tree.StorageTypeUsageUnderPolicy(m.src, s.tree.InheritedStoragePolicy(m.dir))
+		g.Types = s.tree.StorageTypeUsageUnderPolicy(plan.src, s.tree.InheritedStoragePolicy(plan.dir))
 	}
-	if m.dst != 0 {
-		ns, ds := s.tree.QuotaUsage(m.dst)
+	if plan.dst != 0 {
+		ns, ds := s.tree.QuotaUsage(plan.dst)
 		g.NS, g.DS = g.NS-ns, g.DS-ds
 		if typed {
-			for k, n := range s.tree.CurrentStorageTypeUsage(m.dst) {
+			for k, n := range s.tree.CurrentStorageTypeUsage(plan.dst) {
 				g.Types[k] -= n
 			}
 		}
@@ -308,12 +308,12 @@ func (s *State) destinationQuotaDelta(m renamePlan) (g inode.QuotaDelta) {
 	return g
 }
 
-func (s *State) checkRenameOverwrite(o *op.Rename, m renamePlan) *dfs.Error {
-	src, dst := s.tree.InodeAt(m.src), s.tree.InodeAt(m.dst)
-	path := s.tree.FullPath(m.dst)
+func (s *State) checkRenameOverwrite(o *op.Rename, plan renamePlan) *dfs.Error {
+	src, dst := s.tree.InodeAt(plan.src), s.tree.InodeAt(plan.dst)
+	path := s.tree.FullPath(plan.dst)
 	switch {
 	case src.IsDir() != dst.IsDir():
-		return dfs.Errorf(dfs.Other, "Source %s and destination %s must both be directories", s.tree.FullPath(m.src), path)
+		return dfs.Errorf(dfs.Other, "Source %s and destination %s must both be directories", s.tree.FullPath(plan.src), path)
 	case o.Legacy || !o.Overwrite:
 		return &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "rename destination " + path + " already exists"}
 	case dst.IsDir() && dst.BlockOrChildCount() > 0:

@@ -44,8 +44,8 @@ func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
 	return nil
 }
 
-func (s *State) leaseError(kind dfs.Kind, what, path string, file dfs.InodeID, holder string) error {
-	msg := what + path + " (inode " + strconv.FormatUint(uint64(file), 10) + ") "
+func (s *State) leaseError(kind dfs.Kind, msgPrefix, path string, file dfs.InodeID, holder string) error {
+	msg := msgPrefix + path + " (inode " + strconv.FormatUint(uint64(file), 10) + ") "
 	if n := s.tree.NumLeasedFiles(holder); n > 0 {
 		msg += "[Lease.  Holder: " + holder + ", pending creates: " + strconv.Itoa(n) + "]"
 	} else {
@@ -56,11 +56,11 @@ func (s *State) leaseError(kind dfs.Kind, what, path string, file dfs.InodeID, h
 
 // resolveWritableFile returns the slot of a file that holder has open. The lease is checked before
 // the authorization, as clients expect a lease error for a deleted or taken-over file.
-func (s *State) resolveWritableFile(file dfs.InodeID, holder string, auth uint64) (uint32, error) {
+func (s *State) resolveWritableFile(file dfs.InodeID, holder string, permHash uint64) (uint32, error) {
 	if err := s.checkLease("", file, holder); err != nil {
 		return 0, err
 	}
-	return s.resolveIfStillAuthorized(file, auth)
+	return s.resolveIfStillAuthorized(file, permHash)
 }
 
 // addBlockPlan is the result of validating an AddBlock.
@@ -136,13 +136,13 @@ func (s *State) underRecoveryError(b *inode.Block) error {
 	return dfs.Errorf(dfs.RecoveryInProgress, "block %s is under recovery", b.ToDFSBlock())
 }
 
-func (s *State) previousBlockMismatchError(file uint32, o *op.AddBlock, last string) error {
+func (s *State) previousBlockMismatchError(fileSlot uint32, o *op.AddBlock, actualLastBlock string) error {
 	previous := "null"
 	if o.Previous.ID != 0 {
 		previous = o.Previous.String()
 	}
 	return dfs.Errorf(dfs.Other, "Cannot allocate block in %s: passed 'previous' block %s does not match actual last block in file %s",
-		s.tree.FullPath(file), previous, last)
+		s.tree.FullPath(fileSlot), previous, actualLastBlock)
 }
 
 // addBlock commits the last block, completes the one before it, and appends a new one, so only a
@@ -206,29 +206,29 @@ func (s *State) abandonBlock(o *op.AbandonBlock) (any, error) {
 //	AddBlock, Append --> UNDER_CONSTRUCTION -- commit --> COMMITTED -- complete --> COMPLETE
 //	                                                          ^
 //	Truncate ----------> UNDER_RECOVERY ---- CommitSync ------+
-func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, b uint32, err error) {
+func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint32, err error) {
 	if file, err = s.resolveWritableFile(o.File, o.Holder, o.Auth); err != nil {
 		return 0, 0, err
 	}
 	last := s.tree.LastBlockRef(file)
-	b = s.tree.LookupBlockRef(o.Block.ID)
-	if b == 0 || s.tree.FileSlotOfBlock(b) != file {
+	blockRef = s.tree.LookupBlockRef(o.Block.ID)
+	if blockRef == 0 || s.tree.FileSlotOfBlock(blockRef) != file {
 		return 0, 0, dfs.Errorf(dfs.Other, "%s does not exist.", o.Block)
 	}
-	have := s.tree.BlockAt(b)
+	have := s.tree.BlockAt(blockRef)
 	if !s.tree.IsValidBlockLength(s.tree.InodeAt(file), o.Block.Length) || uint64(o.Block.GenStamp) > inode.MaxGenStamp {
 		return 0, 0, dfs.Errorf(dfs.Other, "block %s has an invalid length %d or generation stamp", o.Block, o.Block.Length)
 	}
 	switch o.Action {
 	case op.BlockLength, op.BlockCommit:
-		if b != last || have.State() == dfs.BlockUnderRecovery {
+		if blockRef != last || have.State() == dfs.BlockUnderRecovery {
 			return 0, 0, s.underRecoveryError(have)
 		}
 		if o.Action == op.BlockCommit && have.GenStamp() != uint64(o.Block.GenStamp) {
 			return 0, 0, dfs.Errorf(dfs.Other, "Commit block with mismatching GS. NN has %s, client submits %s", have.ToDFSBlock(), o.Block)
 		}
 	case op.BlockPipeline:
-		if b != last || have.State() != dfs.BlockUnderConstruction {
+		if blockRef != last || have.State() != dfs.BlockUnderConstruction {
 			return 0, 0, dfs.Errorf(dfs.Other, "Unexpected BlockUCState: %s is %s but not UNDER_CONSTRUCTION", o.Block, have.State())
 		}
 		if uint64(o.Block.GenStamp) <= have.GenStamp() {
@@ -249,7 +249,7 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, b uint32, err 
 	default:
 		return 0, 0, dfs.Errorf(dfs.Other, "unknown block action %d", o.Action)
 	}
-	return file, b, nil
+	return file, blockRef, nil
 }
 
 // updateBlocks sets a block's length, generation stamp or state. An fsync never shrinks the length,
@@ -295,7 +295,7 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 //
 // A Hadoop client may abandon its last block and still name it in complete. The file is then closed
 // with its remaining blocks.
-func (s *State) validateCloseOp(o *op.Close) (file uint32, done bool, err error) {
+func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err error) {
 	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && o.Holder == "" && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 && s.tree.BlockAt(s.tree.LastBlockRef(i)).State() >= dfs.BlockCommitted {
 		return i, false, nil
 	}
@@ -361,11 +361,11 @@ func (s *State) closeFile(o *op.Close) (any, error) {
 
 // completeBlocksAndClose completes the last two blocks, the only incomplete ones, and removes the
 // writer.
-func (s *State) completeBlocksAndClose(e inode.Editor, time int64) {
+func (s *State) completeBlocksAndClose(e inode.Editor, timeMillis int64) {
 	file := e.Slot()
 	e.CompleteBlock(s.tree.PenultimateBlockRef(file))
 	e.CompleteBlock(s.tree.LastBlockRef(file))
 	e.CloseAndRemoveFromLease()
-	e.SetModTime(time)
+	e.SetModTime(timeMillis)
 	s.events.recordCloseEvent(file)
 }

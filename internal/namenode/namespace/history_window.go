@@ -51,8 +51,8 @@ const rollbackMark = 1 << 53
 const txidNumberFlag = 1 << 52
 
 // nextSnapshotNumber returns the number for a snapshot created now.
-func (s *versionedTree) nextSnapshotNumber(m *snapshotEntry) uint64 {
-	if m.inWindow || s.snap.lastNumber >= txidNumberFlag {
+func (s *versionedTree) nextSnapshotNumber(snapshot *snapshotEntry) uint64 {
+	if snapshot.inWindow || s.snap.lastNumber >= txidNumberFlag {
 		return txidNumberFlag | uint64(s.txID)<<1
 	}
 	return s.snap.lastNumber + 1
@@ -88,57 +88,57 @@ func (s *versionedTree) updateHistoryWindowStart() {
 
 // mayBeNeededForRollback reports whether a rollback within the history window could need an inode,
 // which is true if the inode is live or was deleted within the window.
-func (s *versionedTree) mayBeNeededForRollback(i uint32) bool {
-	if s.snap.window.startTxID == 0 || i == 0 {
+func (s *versionedTree) mayBeNeededForRollback(slot uint32) bool {
+	if s.snap.window.startTxID == 0 || slot == 0 {
 		return false
 	}
 	for {
-		in := s.tree.InodeAt(i)
+		in := s.tree.InodeAt(slot)
 		if in.HasFlag(inode.FlagDetached) {
 			_, ok := s.snap.window.deletedAt.Get(in.ID())
 			return ok
 		}
 		if in.Parent() == 0 {
-			return i == inode.RootSlot
+			return slot == inode.RootSlot
 		}
-		i = in.Parent()
+		slot = in.Parent()
 	}
 }
 
-func (s *versionedTree) recordDeleteInHistoryWindow(id uint64) {
+func (s *versionedTree) recordDeleteInHistoryWindow(inodeID uint64) {
 	at := uint64(s.txID)
 	if s.snap.window.deleteTxIDOverride != 0 {
 		at = s.snap.window.deleteTxIDOverride
 	}
-	s.setInodeDeletionTxID(id, at)
+	s.setInodeDeletionTxID(inodeID, at)
 }
 
 // setInodeDeletionTxID records the transaction that deleted an inode; 0 removes the entry.
-func (s *versionedTree) setInodeDeletionTxID(id, at uint64) {
-	if old, ok := s.snap.window.deletedAt.Get(id); ok {
-		s.snap.window.deletesByTxID.Delete(versionEnd{old, id})
+func (s *versionedTree) setInodeDeletionTxID(inodeID, deletionTxID uint64) {
+	if old, ok := s.snap.window.deletedAt.Get(inodeID); ok {
+		s.snap.window.deletesByTxID.Delete(versionEnd{old, inodeID})
 	}
-	if at != 0 {
-		s.snap.window.deletesByTxID.Set(versionEnd{at, id})
+	if deletionTxID != 0 {
+		s.snap.window.deletesByTxID.Set(versionEnd{deletionTxID, inodeID})
 	}
-	s.setEntryAndUpdateDigest(&s.snap.window.deletedAt, inode.TagWindowDelete, id, at)
+	s.setEntryAndUpdateDigest(&s.snap.window.deletedAt, inode.TagWindowDelete, inodeID, deletionTxID)
 }
 
 // txIDOfFollowingSnapshot returns the TxID at which the snapshot after the given one was taken, or
 // 0 if unknown or none. It serves as the deletion time of inodes that only the given snapshot
 // contains, since they were gone by then.
-func (s *versionedTree) txIDOfFollowingSnapshot(number uint64) (at uint64) {
-	if number >= txidNumberFlag {
-		s.snap.snapshots.Ascend(number+1, func(next uint64, _ *snapshotEntry) bool {
-			at = (next - txidNumberFlag) >> 1
+func (s *versionedTree) txIDOfFollowingSnapshot(snapshotNumber uint64) (txid uint64) {
+	if snapshotNumber >= txidNumberFlag {
+		s.snap.snapshots.Ascend(snapshotNumber+1, func(next uint64, _ *snapshotEntry) bool {
+			txid = (next - txidNumberFlag) >> 1
 			return false
 		})
 	}
-	return at
+	return txid
 }
 
-func (s *versionedTree) isOlderThanHistoryWindow(at uint64) bool {
-	return s.snap.window.startTxID == 0 || at <= s.snap.window.startTxID
+func (s *versionedTree) isOlderThanHistoryWindow(deletionTxID uint64) bool {
+	return s.snap.window.startTxID == 0 || deletionTxID <= s.snap.window.startTxID
 }
 
 // hasExpiredDeletedInodes reports whether an inode that is kept for rollbacks was deleted so long
@@ -151,16 +151,16 @@ func (s *versionedTree) hasExpiredDeletedInodes() bool {
 // retainBlocksForRollback moves blocks removed from a file to a new hidden inode, so that a
 // rollback to an earlier transaction can restore them. The blocks must already have been subtracted
 // from the namespace digest.
-func (s *versionedTree) retainBlocksForRollback(file uint64, blocks []uint32, r *op.DeleteResult) {
-	if len(blocks) == 0 {
+func (s *versionedTree) retainBlocksForRollback(fileID uint64, blockRefs []uint32, r *op.DeleteResult) {
+	if len(blockRefs) == 0 {
 		return
 	}
-	e := s.tree.CreateParentlessFile(s.tree.SlotByID(file))
-	e.LinkBlocks(blocks...)
+	e := s.tree.CreateParentlessFile(s.tree.SlotByID(fileID))
+	e.LinkBlocks(blockRefs...)
 	e.InlineSingleBlock()
 	i := e.Slot()
 	id := s.tree.InodeAt(i).ID()
-	s.recordFilesSharingBlocks(id, file)
+	s.recordFilesSharingBlocks(id, fileID)
 	s.recordDeleteInHistoryWindow(id)
 	s.tree.RetainForSnapshot(i, inode.RootSlot)
 	if s.hasExpiredDeletedInodes() {
@@ -172,10 +172,10 @@ func (s *versionedTree) retainBlocksForRollback(file uint64, blocks []uint32, r 
 // the resulting tree. The restore point ensures that inodes which the rollback undeleted have their
 // state saved before they next change. Undo records alone would not do, because they have a gap for
 // the time that those inodes were deleted.
-func (s *versionedTree) recordRollback(time int64) {
+func (s *versionedTree) recordRollback(timeMillis int64) {
 	at := uint64(s.txID)
 	s.setInodeDeletionTxID(rollbackMark|at, at)
-	s.createSnapshot(&snapshotEntry{number: restorePointNumberAt(s.txID), root: uint64(dfs.RootInodeID), name: autoRestorePointName(s.txID), time: time, captureOpenFiles: true, pointTxID: at, inWindow: true})
+	s.createSnapshot(&snapshotEntry{number: restorePointNumberAt(s.txID), root: uint64(dfs.RootInodeID), name: autoRestorePointName(s.txID), time: timeMillis, captureOpenFiles: true, pointTxID: at, inWindow: true})
 }
 
 // RollbacksAfter returns the rollbacks that were applied after the given transaction. Only those

@@ -42,9 +42,9 @@ func (x *historyWindowTest) createAutoRestorePoint() string {
 }
 
 // collectUndoRecords collects the undo records between a transaction and the next restore point.
-func (x *historyWindowTest) collectUndoRecords(t require.TestingT, tx dfs.TxID, when int64) *UndoCollector {
+func (x *historyWindowTest) collectUndoRecords(t require.TestingT, tx dfs.TxID, timeMillis int64) *UndoCollector {
 	until := x.s.NextRestorePointTxID(tx)
-	c := NewUndoCollector(tx, when, until)
+	c := NewUndoCollector(tx, timeMillis, until)
 	for n := tx + 1; n <= until; n++ {
 		require.NoError(t, c.AddUndoRecord(x.undoRecords[int(n)]))
 	}

@@ -69,12 +69,12 @@ func (s *State) beginEpoch(o *op.BeginEpoch) error {
 
 // startNextEpoch closes the ID ranges of the previous NameNode run at the counters in end, and
 // opens those of the new run at the counters in first.
-func (e *epochHistory) startNextEpoch(number uint64, txid dfs.TxID, end, first inode.Counters) {
+func (e *epochHistory) startNextEpoch(epochNumber uint64, txid dfs.TxID, end, first inode.Counters) {
 	e.sum.Sub(hashEpoch(&e.current))
 	e.current.EndBlock, e.current.EndStamp = end.NextBlock, end.NextGenStamp
 	e.sum.Add(hashEpoch(&e.current))
 	e.past = append(e.past, e.current)
-	e.current = Epoch{Number: number, Began: txid, FirstBlock: first.NextBlock, FirstStamp: first.NextGenStamp}
+	e.current = Epoch{Number: epochNumber, Began: txid, FirstBlock: first.NextBlock, FirstStamp: first.NextGenStamp}
 	e.sum.Add(hashEpoch(&e.current))
 }
 
@@ -100,11 +100,11 @@ func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
 
 // findEpochByID returns the last epoch that starts at or before id, a block ID or generation stamp,
 // or nil. firstID returns an epoch's first ID of that kind.
-func (e *epochHistory) findEpochByID(id uint64, key func(*Epoch) uint64) *Epoch {
-	if id >= key(&e.current) {
+func (e *epochHistory) findEpochByID(id uint64, firstID func(*Epoch) uint64) *Epoch {
+	if id >= firstID(&e.current) {
 		return &e.current
 	}
-	i := sort.Search(len(e.past), func(i int) bool { return key(&e.past[i]) > id })
+	i := sort.Search(len(e.past), func(i int) bool { return firstID(&e.past[i]) > id })
 	if i == 0 {
 		return nil
 	}
@@ -151,14 +151,14 @@ func (s *State) CurrentEpoch() Epoch { return s.epochs.current }
 // current epoch. It helps to detect lost edits: a DataNode remembers the highest transaction that
 // it has seen, and its epoch. If that epoch ends earlier in this edit log, the log has lost its
 // tail or has diverged.
-func (s *State) LastTxIDOfEpoch(number uint64) (last dfs.TxID, known bool) {
-	if s.epochs.current.Number == number {
+func (s *State) LastTxIDOfEpoch(epochNumber uint64) (last dfs.TxID, known bool) {
+	if s.epochs.current.Number == epochNumber {
 		return 0, true
 	}
 	past := s.epochs.past
-	i := sort.Search(len(past), func(i int) bool { return past[i].Number >= number })
+	i := sort.Search(len(past), func(i int) bool { return past[i].Number >= epochNumber })
 	switch {
-	case i == len(past) || past[i].Number != number:
+	case i == len(past) || past[i].Number != epochNumber:
 		return 0, false
 	case i+1 < len(past):
 		return past[i+1].Began - 1, true

@@ -71,20 +71,20 @@ func (n *eventLog) recordEvent(e dfs.Event) {
 }
 
 // pathForEvent returns an inode's current path, or "" if events are disabled.
-func (n *eventLog) pathForEvent(i uint32) string {
+func (n *eventLog) pathForEvent(slot uint32) string {
 	if !n.enabled {
 		return ""
 	}
-	return n.tree.FullPath(i)
+	return n.tree.FullPath(slot)
 }
 
 // recordCreateEvent records an inotify create event. The inode's attributes must already be set.
-func (n *eventLog) recordCreateEvent(i uint32, overwrite bool) {
+func (n *eventLog) recordCreateEvent(slot uint32, overwrite bool) {
 	if !n.enabled {
 		return
 	}
-	in := n.tree.InodeAt(i)
-	e := dfs.Event{Kind: dfs.EventCreate, Path: n.tree.FullPath(i), Time: in.ModTime(), Type: in.Type(), Mode: in.Perm(),
+	in := n.tree.InodeAt(slot)
+	e := dfs.Event{Kind: dfs.EventCreate, Path: n.tree.FullPath(slot), Time: in.ModTime(), Type: in.Type(), Mode: in.Perm(),
 		Owner: n.tree.OwnerName(in), Group: n.tree.GroupName(in), Overwrite: overwrite}
 	if in.IsFile() {
 		e.Replication = in.Replication()
@@ -94,26 +94,26 @@ func (n *eventLog) recordCreateEvent(i uint32, overwrite bool) {
 	n.recordEvent(e)
 }
 
-func (n *eventLog) recordCloseEvent(i uint32) {
+func (n *eventLog) recordCloseEvent(slot uint32) {
 	if n.enabled {
-		in := n.tree.InodeAt(i)
-		n.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: n.tree.FullPath(i), Size: in.Size(), Time: in.ModTime()})
+		in := n.tree.InodeAt(slot)
+		n.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: n.tree.FullPath(slot), Size: in.Size(), Time: in.ModTime()})
 	}
 }
 
 // recordUnlinkEvent records that a file or subtree is about to be deleted, or consumed by a concat.
-func (n *eventLog) recordUnlinkEvent(i uint32, time int64) {
+func (n *eventLog) recordUnlinkEvent(slot uint32, timeMillis int64) {
 	if n.enabled {
-		n.recordEvent(dfs.Event{Kind: dfs.EventUnlink, Path: n.tree.FullPath(i), Time: time})
+		n.recordEvent(dfs.Event{Kind: dfs.EventUnlink, Path: n.tree.FullPath(slot), Time: timeMillis})
 	}
 }
 
 // recordMetadataEvents records an inotify event for each changed attribute that HDFS reports.
-func (n *eventLog) recordMetadataEvents(i uint32, o *op.SetAttr, isFile bool) {
+func (n *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool) {
 	if !n.enabled {
 		return
 	}
-	path := n.tree.FullPath(i)
+	path := n.tree.FullPath(slot)
 	record := func(e dfs.Event) {
 		e.Kind, e.Path = dfs.EventMetadata, path
 		n.recordEvent(e)
@@ -147,11 +147,11 @@ func (n *eventLog) recordMetadataEvents(i uint32, o *op.SetAttr, isFile bool) {
 }
 
 // recordACLEvent records an inotify event with an inode's full new ACL, empty if it was removed.
-func (n *eventLog) recordACLEvent(i uint32, o *op.SetACL) {
+func (n *eventLog) recordACLEvent(slot uint32, o *op.SetACL) {
 	if !n.enabled {
 		return
 	}
-	e := dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaACL, Path: n.tree.FullPath(i)}
+	e := dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaACL, Path: n.tree.FullPath(slot)}
 	if len(o.Entries) > 0 {
 		e.ACL = dfs.ExpandACLWithMode(o.Mode, o.Entries)
 	}
@@ -159,9 +159,9 @@ func (n *eventLog) recordACLEvent(i uint32, o *op.SetACL) {
 }
 
 // recordXAttrEvent records that an extended attribute was set or removed.
-func (n *eventLog) recordXAttrEvent(i uint32, o *op.SetXAttr) {
+func (n *eventLog) recordXAttrEvent(slot uint32, o *op.SetXAttr) {
 	if n.enabled {
-		n.recordEvent(dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaXAttr, Path: n.tree.FullPath(i), Removed: o.Flags&op.XAttrRemove != 0,
+		n.recordEvent(dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaXAttr, Path: n.tree.FullPath(slot), Removed: o.Flags&op.XAttrRemove != 0,
 			XAttr: dfs.XAttr{Space: o.Space, Name: o.Name, Value: o.Value}})
 	}
 }

@@ -104,10 +104,10 @@ func (k *invariantChecker) checkSnapshots() (err error) {
 }
 
 // checkSnapshottableDirs verifies the snapshottable directories and adds them to the digest.
-func (k *invariantChecker) checkSnapshottableDirs(flagged map[uint64]bool) (err error) {
+func (k *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]bool) (err error) {
 	p, subtreeCounts := &k.s.history.snap, map[uint64]snapshottableCount{}
 	p.dirs.Scan(func(id uint64, r snapshottableDir) bool {
-		flagged[id] = true
+		wantSnapshotFlag[id] = true
 		for i := k.s.tree.SlotByID(id); i != 0; i = k.s.tree.InodeAt(i).Parent() {
 			n, up := r.snapshottableDirCounts(), k.s.tree.InodeAt(i).ID()
 			subtreeCounts[up] = snapshottableCount{all: subtreeCounts[up].all + n.all, withSnapshots: subtreeCounts[up].withSnapshots + n.withSnapshots}
@@ -127,7 +127,7 @@ func (k *invariantChecker) checkSnapshottableDirs(flagged map[uint64]bool) (err 
 }
 
 // checkRetainedInodes checks that a deleted inode is kept if and only if a snapshot needs it.
-func (k *invariantChecker) checkRetainedInodes(flagged map[uint64]bool) (err error) {
+func (k *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool) (err error) {
 	s, p := k.s, &k.s.history.snap
 	shadows := map[uint64]bool{}
 	p.shadowFiles.Scan(func(file, rest uint64) bool {
@@ -167,7 +167,7 @@ func (k *invariantChecker) checkRetainedInodes(flagged map[uint64]bool) (err err
 	}
 	for i := range s.tree.AllInodeSlots() {
 		in := s.tree.InodeAt(i)
-		if in.HasFlag(inode.FlagSnapshot) != flagged[in.ID()] {
+		if in.HasFlag(inode.FlagSnapshot) != wantSnapshotFlag[in.ID()] {
 			return fmt.Errorf("inode %d: its snapshot flag is wrong", in.ID())
 		}
 		if !in.IsDeletedButRetained() {

@@ -65,10 +65,10 @@ func (g *parityGroupModel) removeGroup(parity dfs.BlockID) []dfs.ParityMember {
 
 // wouldTruncateParityGroupBlock reports whether truncating file n to the given length would shorten
 // a block that is in a parity group.
-func (g *parityGroupModel) wouldTruncateParityGroupBlock(n *modelNode, to int64) bool {
+func (g *parityGroupModel) wouldTruncateParityGroupBlock(n *modelNode, newLength int64) bool {
 	start := int64(0)
 	for i, s := range n.sizes {
-		if start < to && to < start+s && g.parityByBlock[n.ids[i]] != 0 {
+		if start < newLength && newLength < start+s && g.parityByBlock[n.ids[i]] != 0 {
 			return true
 		}
 		start += s
@@ -86,7 +86,7 @@ func blockIDs(blocks []dfs.Block) []dfs.BlockID {
 
 // removeBlocksAndCheckResult removes blocks from the model's files and compares the effect with the
 // op's result.
-func (x *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, removed []dfs.Block, groups []dfs.BlockID) {
+func (x *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, gotFreed []dfs.Block, gotGroups []dfs.BlockID) {
 	free, touched := []dfs.BlockID{}, map[dfs.BlockID]bool{}
 	for _, id := range ids {
 		parity := x.g.parityByBlock[id]
@@ -104,8 +104,8 @@ func (x *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, removed []dfs.
 			free = append(free, parity)
 		}
 	}
-	require.ElementsMatch(x.rt, free, blockIDs(removed))
-	require.True(x.rt, slices.Equal(slices.Sorted(maps.Keys(touched)), groups), "groups %v, reported %v", touched, groups)
+	require.ElementsMatch(x.rt, free, blockIDs(gotFreed))
+	require.True(x.rt, slices.Equal(slices.Sorted(maps.Keys(touched)), gotGroups), "groups %v, reported %v", touched, gotGroups)
 }
 
 // listBlocksEligibleForParity returns the non-striped file blocks and the deleted data blocks.
@@ -175,7 +175,7 @@ func (x *modelTest) createRandomParityGroup() {
 // expectedBlocksAfterGroupRemoval sorts the data blocks of a removed parity group into those that
 // should be freed, because their file is deleted, and those that should merely become ungrouped. It
 // skips the blocks in stay, which join the replacement group.
-func (x *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay []dfs.Block) (freed, left []dfs.BlockID) {
+func (x *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay []dfs.Block) (freed, ungrouped []dfs.BlockID) {
 	for _, m := range old {
 		switch id := m.Block.ID; {
 		case slices.Contains(stay, m.Block):
@@ -183,15 +183,15 @@ func (x *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay
 			freed = append(freed, id)
 			delete(x.g.deleted, id)
 		default:
-			left = append(left, id)
+			ungrouped = append(ungrouped, id)
 		}
 	}
-	return freed, left
+	return freed, ungrouped
 }
 
-func (x *modelTest) checkParityGroupChange(r *dfs.GroupChange, freed, left []dfs.BlockID) {
-	require.ElementsMatch(x.rt, freed, blockIDs(r.Removed))
-	require.ElementsMatch(x.rt, left, blockIDs(r.Left))
+func (x *modelTest) checkParityGroupChange(r *dfs.GroupChange, wantFreed, wantUngrouped []dfs.BlockID) {
+	require.ElementsMatch(x.rt, wantFreed, blockIDs(r.Removed))
+	require.ElementsMatch(x.rt, wantUngrouped, blockIDs(r.Left))
 }
 
 func (x *modelTest) dissolveRandomParityGroup() {

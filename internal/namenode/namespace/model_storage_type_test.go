@@ -41,13 +41,13 @@ func (m model) storageTypeUsage(path string, bytes int64) []int64 {
 }
 
 // subtreeStorageTypeUsage returns the SSD and DISK usage of a subtree under the inherited policy.
-func (m model) subtreeStorageTypeUsage(root string, inherited uint8) (use [2]int64) {
+func (m model) subtreeStorageTypeUsage(root string, inheritedPolicy uint8) (use [2]int64) {
 	for _, path := range append(m.descendants(root), root) {
 		n := m[path]
 		if n.dir {
 			continue
 		}
-		policy := inherited
+		policy := inheritedPolicy
 		for p := path; len(p) >= len(root); p, _ = dfs.SplitPath(p) {
 			if m[p].policy != 0 {
 				policy = m[p].policy
@@ -66,19 +66,19 @@ func (m model) subtreeStorageTypeUsage(root string, inherited uint8) (use [2]int
 
 // truncateQuotaDelta returns the change in a replica's quota usage when a closed file is truncated.
 // A partly truncated block counts at full size.
-func (n *modelNode) truncateQuotaDelta(to int64) (more int64) {
+func (n *modelNode) truncateQuotaDelta(newLength int64) (deltaBytes int64) {
 	end := int64(0)
 	for _, s := range n.sizes {
 		switch {
-		case end+s <= to:
-		case end < to:
-			more += modelBlock - s
+		case end+s <= newLength:
+		case end < newLength:
+			deltaBytes += modelBlock - s
 		default:
-			more -= s
+			deltaBytes -= s
 		}
 		end += s
 	}
-	return more
+	return deltaBytes
 }
 
 func (x *modelTest) setRandomStoragePolicyOrQuota(path string, n *modelNode) {

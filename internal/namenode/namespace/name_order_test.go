@@ -18,9 +18,9 @@ var hadoopNameOrder = []string{
 	"a!b", "a-b", "a.b", "aZ", "part", "z", "~", "\x7f",
 }
 
-func listAllNames(t *testing.T, s *State, dir dfs.InodeID, after string, size int) (names []string) {
+func listAllNames(t *testing.T, s *State, dir dfs.InodeID, after string, pageSize int) (names []string) {
 	for {
-		page, rest := s.ListDir(nil, dir, after, size)
+		page, rest := s.ListDir(nil, dir, after, pageSize)
 		for i := range page {
 			after = page[i].Name
 			names = append(names, after)
@@ -28,7 +28,7 @@ func listAllNames(t *testing.T, s *State, dir dfs.InodeID, after string, size in
 		if rest == 0 {
 			return names
 		}
-		require.Len(t, page, size)
+		require.Len(t, page, pageSize)
 	}
 }
 

@@ -43,9 +43,9 @@ func (m model) descendants(path string) []string {
 	return list
 }
 
-func (m model) advanceModTime(path string, time int64) {
+func (m model) advanceModTime(path string, timeMillis int64) {
 	n := m[path]
-	n.mtime = max(n.mtime, time)
+	n.mtime = max(n.mtime, timeMillis)
 }
 
 // Block size and replication of every file in the model.
@@ -85,24 +85,24 @@ func (n *modelNode) spaceConsumed() (space int64) {
 // fitsQuotas reports whether the quotas of dir and its ancestors allow more inodes and bytes, in
 // total and on SSD and DISK. For a rename, renameSource is the source path, whose ancestors are
 // skipped.
-func (m model) fitsQuotas(dir string, ns, ds int64, moving string, types ...int64) bool {
+func (m model) fitsQuotas(dir string, inodes, bytes int64, renameSource string, bytesByType ...int64) bool {
 	for p := dir; ; p, _ = dfs.SplitPath(p) {
 		n := m[p]
-		inside := moving != "" && (p == "/" || strings.HasPrefix(moving, p+"/"))
+		inside := renameSource != "" && (p == "/" || strings.HasPrefix(renameSource, p+"/"))
 		if !inside && (n.ns >= 0 || n.ds >= 0) {
 			uns, uds := int64(1), int64(0)
 			for _, c := range m.descendants(p) {
 				uns++
 				uds += m[c].spaceConsumed()
 			}
-			if ns > 0 && n.ns >= 0 && uns+ns > n.ns || ds > 0 && n.ds >= 0 && uds+ds > n.ds {
+			if inodes > 0 && n.ns >= 0 && uns+inodes > n.ns || bytes > 0 && n.ds >= 0 && uds+bytes > n.ds {
 				return false
 			}
 		}
-		if !inside && n.types != nil && types != nil {
+		if !inside && n.types != nil && bytesByType != nil {
 			use := m.subtreeStorageTypeUsage(p, m.effectivePolicy(p))
 			for k := range use {
-				if types[k] > 0 && n.types[k] >= 0 && use[k]+types[k] > n.types[k] {
+				if bytesByType[k] > 0 && n.types[k] >= 0 && use[k]+bytesByType[k] > n.types[k] {
 					return false
 				}
 			}
@@ -138,9 +138,9 @@ func (x *modelTest) splitAtDeepestExistingDir(path string) (parent dfs.InodeID, 
 	return w.Inodes[len(w.Inodes)-1].ID, w.missingNames(), w.Inodes[len(w.Inodes)-1].IsDir()
 }
 
-func (x *modelTest) requireSuccessMatchesModel(err error, ok bool, what string, args ...any) {
-	if (err == nil) != ok {
-		x.rt.Fatalf("%s: want success %v, got %v", fmt.Sprintf(what, args...), ok, err)
+func (x *modelTest) requireSuccessMatchesModel(err error, wantSuccess bool, format string, args ...any) {
+	if (err == nil) != wantSuccess {
+		x.rt.Fatalf("%s: want success %v, got %v", fmt.Sprintf(format, args...), wantSuccess, err)
 	}
 }
 
@@ -166,11 +166,11 @@ func (x *modelTest) applyRandomMkdirs() {
 	}
 }
 
-func (x *modelTest) addMissingDirsToModel(missing []string, mode, implicit dfs.Mode) {
+func (x *modelTest) addMissingDirsToModel(missing []string, mode, parentMode dfs.Mode) {
 	slices.Reverse(missing)
 	for i, p := range missing {
 		up, _ := dfs.SplitPath(p)
-		n := &modelNode{dir: true, mode: implicit | 0o300, group: x.m[up].group, mtime: x.time, ns: -1, ds: -1, truncateTo: -1}
+		n := &modelNode{dir: true, mode: parentMode | 0o300, group: x.m[up].group, mtime: x.time, ns: -1, ds: -1, truncateTo: -1}
 		if i == len(missing)-1 {
 			n.mode = mode
 		}

@@ -120,15 +120,15 @@ type Counts struct {
 }
 
 // copyInodeAttrs copies the attributes of the given inode into n.
-func (s *State) copyInodeAttrs(n *Inode, i uint32) {
-	in := s.tree.InodeAt(i)
+func (s *State) copyInodeAttrs(n *Inode, slot uint32) {
+	in := s.tree.InodeAt(slot)
 	*n = Inode{
 		ID: dfs.InodeID(in.ID()), Type: in.Type(), Mode: in.Perm(),
 		Owner: s.tree.OwnerName(in), Group: s.tree.GroupName(in),
 		ModTime: in.ModTime(), AccessTime: in.AccessTime(), Replication: in.Replication(), BlockSize: in.BlockSize(),
 		Policy: in.StoragePolicy(), UnderConstruction: in.HasFlag(inode.FlagOpen),
 		HasACL: in.HasFlag(inode.FlagACL), HasXAttrs: in.HasFlag(inode.FlagXAttr), HasQuota: in.HasFlag(inode.FlagQuota),
-		slot: i,
+		slot: slot,
 	}
 	if in.Parent() != 0 {
 		n.Parent = dfs.InodeID(s.tree.InodeAt(in.Parent()).ID())
@@ -142,9 +142,9 @@ func (s *State) copyInodeAttrs(n *Inode, i uint32) {
 	}
 }
 
-func (w *ResolvedPath) appendInode(s *State, i uint32) {
+func (w *ResolvedPath) appendInode(s *State, slot uint32) {
 	w.Inodes = append(w.Inodes, Inode{})
-	s.copyInodeAttrs(&w.Inodes[len(w.Inodes)-1], i)
+	s.copyInodeAttrs(&w.Inodes[len(w.Inodes)-1], slot)
 }
 
 // ResolvePath resolves path components from the root into w, reusing its slices. names may start
@@ -267,19 +267,19 @@ func (s *State) Status(n *Inode) dfs.FileStatus {
 	return s.fileStatus(n.slot)
 }
 
-func (s *State) fileStatus(i uint32) (st dfs.FileStatus) {
-	parent := s.tree.InodeAt(i).Parent()
-	s.fillFileStatus(&st, i, s.tree.InheritedStoragePolicy(parent))
+func (s *State) fileStatus(slot uint32) (st dfs.FileStatus) {
+	parent := s.tree.InodeAt(slot).Parent()
+	s.fillFileStatus(&st, slot, s.tree.InheritedStoragePolicy(parent))
 	if len(s.tree.ECPolicies()) > 0 {
-		s.tree.AddECPolicyToFileStatus(&st, i, s.tree.EffectiveECPolicy(parent))
+		s.tree.AddECPolicyToFileStatus(&st, slot, s.tree.EffectiveECPolicy(parent))
 	}
 	return st
 }
 
 // fillFileStatus fills st for an inode, except for erasure coding. It assigns the fields one by
 // one, because building and copying a struct for each entry would slow down listings.
-func (s *State) fillFileStatus(st *dfs.FileStatus, i uint32, inherited uint8) {
-	in := s.tree.InodeAt(i)
+func (s *State) fillFileStatus(st *dfs.FileStatus, slot uint32, inheritedPolicy uint8) {
+	in := s.tree.InodeAt(slot)
 	st.Type = in.Type()
 	st.ID = dfs.InodeID(in.ID())
 	st.Mode = in.Perm()
@@ -302,7 +302,7 @@ func (s *State) fillFileStatus(st *dfs.FileStatus, i uint32, inherited uint8) {
 	}
 	st.StoragePolicy = in.StoragePolicy()
 	if st.StoragePolicy == dfs.PolicyUnspecified {
-		st.StoragePolicy = inherited
+		st.StoragePolicy = inheritedPolicy
 	}
 	st.Flags = 0
 	if in.HasFlag(inode.FlagACL) {

@@ -91,18 +91,18 @@ func (s *State) Digest() dfs.Digest {
 // the op if the hash has changed. Read-only operations do not need it.
 func (s *State) PathPermissionHash(n *Inode) uint64 { return s.pathPermissionHash(n.slot) }
 
-func (s *State) pathPermissionHash(i uint32) uint64 {
-	return s.tree.PathPermissionHash(i, s.retry.expireByAge)
+func (s *State) pathPermissionHash(slot uint32) uint64 {
+	return s.tree.PathPermissionHash(slot, s.retry.expireByAge)
 }
 
 // resolveIfStillAuthorized returns the slot of an op's inode, or errConflict if the inode's path or
 // permissions changed after the caller's permission check. A permHash of 0 skips the comparison.
-func (s *State) resolveIfStillAuthorized(id dfs.InodeID, auth uint64) (uint32, error) {
+func (s *State) resolveIfStillAuthorized(id dfs.InodeID, permHash uint64) (uint32, error) {
 	i := s.tree.LookupLiveInode(id)
 	if i == 0 {
 		return 0, errConflict
 	}
-	if auth != 0 && s.pathPermissionHash(i) != auth {
+	if permHash != 0 && s.pathPermissionHash(i) != permHash {
 		return 0, errConflict
 	}
 	return i, nil

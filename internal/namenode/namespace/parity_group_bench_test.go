@@ -84,14 +84,14 @@ func BenchmarkParityGroups(b *testing.B) {
 }
 
 // deleteWholeTree deletes everything under the root and frees all its inodes.
-func deleteWholeTree(tb testing.TB, s *State) (freed int, worst time.Duration) {
+func deleteWholeTree(tb testing.TB, s *State) (freedBlocks int, slowestOp time.Duration) {
 	page, _ := s.ListDir(nil, dfs.RootInodeID, "", 1<<20)
 	do := func(o *op.Delete) {
 		start := time.Now()
 		r, err := s.applyWithRetryCache(o)
-		worst = max(worst, time.Since(start))
+		slowestOp = max(slowestOp, time.Since(start))
 		require.NoError(tb, err)
-		freed += len(r.(*op.DeleteResult).Blocks)
+		freedBlocks += len(r.(*op.DeleteResult).Blocks)
 	}
 	for i := range page {
 		do(&op.Delete{Parent: dfs.RootInodeID, Name: page[i].Name, Recursive: true})
@@ -99,7 +99,7 @@ func deleteWholeTree(tb testing.TB, s *State) (freed int, worst time.Duration) {
 	for s.tree.NumDeletedSubtrees() > 0 {
 		do(&op.Delete{Reap: 4000})
 	}
-	return freed, worst
+	return freedBlocks, slowestOp
 }
 
 // Deleting a tree of 100,000 grouped blocks frees each data and parity block exactly once, in the

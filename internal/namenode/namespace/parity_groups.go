@@ -148,16 +148,16 @@ func (t *parityGroups) inParityGroupError(b *inode.Block) error {
 
 // insertParityGroup adds a validated parity group; isDeleted reports which data blocks are deleted.
 // The blocks are linked last to first, since each record needs its successor's slot.
-func (t *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest dfs.BlockDigest, data uint8, members []dfs.ParityMember, isDeleted func(k int) bool) uint32 {
+func (t *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest dfs.BlockDigest, fullGroupSize uint8, dataBlocks []dfs.ParityMember, isDeleted func(k int) bool) uint32 {
 	slot := t.groups.Alloc()
 	g := t.groups.MutableAt(slot)
 	g.Block = inode.NewBlock(*parity, dfs.BlockCompleted)
 	g.crc = crc
-	g.data = data
-	g.members = uint8(len(members))
+	g.data = fullGroupSize
+	g.members = uint8(len(dataBlocks))
 	g.digest = digest
-	for k := len(members) - 1; k >= 0; k-- {
-		from := &members[k]
+	for k := len(dataBlocks) - 1; k >= 0; k-- {
+		from := &dataBlocks[k]
 		i := t.dataBlocks.Alloc()
 		m := t.dataBlocks.MutableAt(i)
 		state := dataBlockState(from.Checksum)
@@ -302,7 +302,7 @@ func validateParityGroupFields(o *op.ParityGroup) error {
 //
 // It compares ID, generation stamp, length and checksum, because a parity of the wrong data would
 // turn one lost block into two.
-func (t *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, old uint32) error {
+func (t *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot uint32) error {
 	conflict := func(b dfs.Block, what string) error {
 		return dfs.Errorf(dfs.Conflict, "parity group of %s: %s %s", o.Parity, b, what)
 	}
@@ -317,7 +317,7 @@ func (t *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, old uint32) e
 	for k := range o.Members {
 		m := &o.Members[k]
 		if i := t.byBlock.Get(uint64(m.Block.ID)); i != 0 {
-			if i&parityRefBit != 0 || t.dataBlocks.At(i).group != old {
+			if i&parityRefBit != 0 || t.dataBlocks.At(i).group != replacedSlot {
 				return conflict(m.Block, "is in another parity group")
 			}
 			have := t.dataBlocks.At(i)
@@ -369,16 +369,16 @@ func (t *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 // commitGroup adds a parity group, replacing the one in replacedSlot. Which data blocks are deleted
 // comes from the old group, not the op, because a file may have been deleted while the op was in
 // flight.
-func (t *parityGroups) commitGroup(o *op.ParityGroup, old uint32, r *dfs.GroupChange) {
+func (t *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *dfs.GroupChange) {
 	var wasDeleted [dfs.MaxParityData]bool
-	if old != 0 {
+	if replacedSlot != 0 {
 		for k := range o.Members {
 			if i := t.byBlock.Get(uint64(o.Members[k].Block.ID)); i != 0 {
 				wasDeleted[k] = t.dataBlocks.At(i).isDeleted()
 			}
 		}
-		t.releaseBlocksOfRemovedGroup(old, o.Members, r)
-		t.removeGroup(old)
+		t.releaseBlocksOfRemovedGroup(replacedSlot, o.Members, r)
+		t.removeGroup(replacedSlot)
 	}
 	slot := t.insertParityGroup(&o.Parity, o.CRC, o.Digest, o.Data, o.Members, func(k int) bool { return wasDeleted[k] })
 	r.Parity = o.Parity

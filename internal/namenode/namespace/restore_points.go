@@ -62,17 +62,17 @@ func (s *State) validateNewRestorePoint(name string) error {
 }
 
 // applyRestorePointOp creates, deletes or rolls back to a restore point. The op must be valid.
-func (s *State) applyRestorePointOp(o *op.DirSnapshot, m *snapshotEntry, r *op.SnapshotResult) {
+func (s *State) applyRestorePointOp(o *op.DirSnapshot, snapshot *snapshotEntry, r *op.SnapshotResult) {
 	switch o.Action {
 	case op.SnapshotCreate:
 		m := s.history.createRestorePoint(o, o.Name)
 		r.Number, r.Name = m.number, m.name
 	case op.SnapshotDelete:
-		s.deleteSnapshot(m, r)
+		s.deleteSnapshot(snapshot, r)
 	case op.SnapshotRollback:
 		undo := s.history.createRestorePoint(o, o.NewName)
 		r.Number, r.Name = undo.number, undo.name
-		b := rollback{s: s, target: m, deleted: &r.DeleteResult, result: new(op.RollbackResult), withQuotas: o.Flags&op.SnapshotWindow != 0}
+		b := rollback{s: s, target: snapshot, deleted: &r.DeleteResult, result: new(op.RollbackResult), withQuotas: o.Flags&op.SnapshotWindow != 0}
 		b.run()
 		if s.history.snap.window.startTxID != 0 {
 			s.history.recordRollback(o.Time)
@@ -181,6 +181,6 @@ func (s *State) RestorePointUsage() (inodes, bytes int64) {
 	return inodes, bytes
 }
 
-func (s *versionedTree) snapshotContainsInode(id uint64, m *snapshotEntry) bool {
-	return s.newestSnapshotContainingInode(id, m.number-1, m.number+1) == m.number
+func (s *versionedTree) snapshotContainsInode(inodeID uint64, snapshot *snapshotEntry) bool {
+	return s.newestSnapshotContainingInode(inodeID, snapshot.number-1, snapshot.number+1) == snapshot.number
 }

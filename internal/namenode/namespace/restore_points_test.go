@@ -147,11 +147,11 @@ func (x *snapshotModelTest) rollBackToRandomRestorePoint() {
 }
 
 // requireSameTree asserts that two tree copies have the same attributes, policies and data.
-func (x *snapshotModelTest) requireSameTree(was, is treeCopy) {
+func (x *snapshotModelTest) requireSameTree(want, got treeCopy) {
 	x.rt.Helper()
-	require.Equal(x.rt, was.lines, is.lines)
-	require.Equal(x.rt, was.policies, is.policies)
-	require.Equal(x.rt, x.fileContents(was), x.fileContents(is))
+	require.Equal(x.rt, want.lines, got.lines)
+	require.Equal(x.rt, want.policies, got.policies)
+	require.Equal(x.rt, x.fileContents(want), x.fileContents(got))
 }
 
 // buildGoldenRollbackState builds the state just after a rollback, with block recoveries still

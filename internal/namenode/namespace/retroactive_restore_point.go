@@ -29,8 +29,8 @@ type undoKey struct {
 
 // NewUndoCollector returns a collector for a restore point of the past transaction txid. until is
 // the TxID of the next existing restore point.
-func NewUndoCollector(txid dfs.TxID, when int64, until dfs.TxID) *UndoCollector {
-	return &UndoCollector{op: op.Recall{TxID: txid, When: when, Until: until}, seen: map[undoKey]int{}, blocks: map[undoKey][]uint64{}, quotas: map[uint64]bool{}}
+func NewUndoCollector(txid dfs.TxID, timeMillis int64, until dfs.TxID) *UndoCollector {
+	return &UndoCollector{op: op.Recall{TxID: txid, When: timeMillis, Until: until}, seen: map[undoKey]int{}, blocks: map[undoKey][]uint64{}, quotas: map[uint64]bool{}}
 }
 
 // AddUndoRecord adds a transaction's undo record. Call it in order for each transaction up to the
@@ -198,23 +198,23 @@ type restorePointBuilder struct {
 
 // existedAtRestorePoint reports whether an inode and all its ancestors existed at the point's
 // transaction.
-func (c *restorePointBuilder) existedAtRestorePoint(id uint64) (ok bool) {
-	if ok, known := c.inTree[id]; known {
+func (c *restorePointBuilder) existedAtRestorePoint(inodeID uint64) (ok bool) {
+	if ok, known := c.inTree[inodeID]; known {
 		return ok
 	}
-	if v := c.versions[id]; v != nil {
+	if v := c.versions[inodeID]; v != nil {
 		ok = v.Parent != 0 && v.Since < c.m.number && c.existedAtRestorePoint(v.Parent)
-	} else if i := c.s.tree.SlotByID(id); i != 0 && id < c.m.nextInodeID {
+	} else if i := c.s.tree.SlotByID(inodeID); i != 0 && inodeID < c.m.nextInodeID {
 		parent, since := uint64(0), uint64(0)
-		if x := c.s.inodeAtSnapshot(id, c.until); x.version != nil {
+		if x := c.s.inodeAtSnapshot(inodeID, c.until); x.version != nil {
 			parent, since = x.version.parent, x.version.since
 		} else if in := c.s.tree.InodeAt(i); in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
 			parent = c.s.tree.InodeAt(in.Parent()).ID()
-			since, _ = c.s.snap.moved.Get(id)
+			since, _ = c.s.snap.moved.Get(inodeID)
 		}
 		ok = parent != 0 && since < c.m.number && c.existedAtRestorePoint(parent)
 	}
-	c.inTree[id] = ok
+	c.inTree[inodeID] = ok
 	return ok
 }
 
@@ -252,10 +252,10 @@ func (c *restorePointBuilder) insertInodeVersion(r *op.VersionRecord) {
 // trimBlocksToFileLength drops the blocks beyond the file's length from the saved file state v. If
 // one of the remaining blocks now belongs to another file, it records that this file's snapshots
 // still need the block.
-func (c *restorePointBuilder) trimBlocksToFileLength(i uint32, v *inodeVersion) {
+func (c *restorePointBuilder) trimBlocksToFileLength(slot uint32, v *inodeVersion) {
 	s, remaining := c.s, v.size
 	if v.blocks == nil {
-		v.size = min(v.size, s.tree.InodeAt(i).Size())
+		v.size = min(v.size, s.tree.InodeAt(slot).Size())
 		return
 	}
 	var list []uint64
@@ -266,13 +266,13 @@ func (c *restorePointBuilder) trimBlocksToFileLength(i uint32, v *inodeVersion) 
 		}
 		remaining -= min(remaining, s.tree.BlockAt(ref).Size())
 		list = append(list, b)
-		if file := s.tree.FileSlotOfBlock(ref); file != i {
+		if file := s.tree.FileSlotOfBlock(ref); file != slot {
 			id := s.tree.InodeAt(file).ID()
 			if owner := s.snap.shadowOwner[id]; owner != 0 {
 				id = owner
 			}
 			claimants, _ := s.snap.claimants.Get(id)
-			s.recordFilesSharingBlocks(id, append(slices.Clone(claimants), s.tree.InodeAt(i).ID())...)
+			s.recordFilesSharingBlocks(id, append(slices.Clone(claimants), s.tree.InodeAt(slot).ID())...)
 		}
 	}
 	v.blocks, v.size = list, v.size-remaining

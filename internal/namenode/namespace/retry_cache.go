@@ -107,8 +107,8 @@ func (c *retryCache) timeSincePreviousEntry(seq uint64) int64 {
 }
 
 // evictEntriesExpiredAt drops expired retry cache entries by timestamp, as older versions did.
-func (c *retryCache) evictEntriesExpiredAt(time int64) {
-	for c.head < c.tail && c.ring.At(retryCacheSlotForSequence(c.head)).time < time-dfs.RetryCacheLifetimeMS {
+func (c *retryCache) evictEntriesExpiredAt(timeMillis int64) {
+	for c.head < c.tail && c.ring.At(retryCacheSlotForSequence(c.head)).time < timeMillis-dfs.RetryCacheLifetimeMS {
 		c.evictOldest()
 	}
 }

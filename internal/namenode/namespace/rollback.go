@@ -42,15 +42,15 @@ type rollback struct {
 
 // validateRollbackOp rejects a rollback that would delete a directory with snapshots or run out of
 // IDs.
-func (s *State) validateRollbackOp(m *snapshotEntry) (err error) {
+func (s *State) validateRollbackOp(snapshot *snapshotEntry) (err error) {
 	s.history.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
-		if s.history.dirHasSnapshots(root) && !s.history.snapshotContainsInode(id, m) {
+		if s.history.dirHasSnapshots(root) && !s.history.snapshotContainsInode(id, snapshot) {
 			err = snapshotError("The directory %s has snapshots and did not exist at that restore point. Delete its snapshots first.", s.tree.FullPath(s.tree.SlotByID(id)))
 		}
 		return err == nil
 	})
 	for id := s.tree.NextOpenFile(0); id != 0 && err == nil; id = s.tree.NextOpenFile(id) {
-		err = s.rejectRollbackDuringRecovery(s.tree.SlotByID(id), m)
+		err = s.rejectRollbackDuringRecovery(s.tree.SlotByID(id), snapshot)
 	}
 	changes := uint64(s.history.snap.versionEnds.Len() + s.tree.NumOpenFiles())
 	switch {
@@ -66,16 +66,16 @@ func (s *State) validateRollbackOp(m *snapshotEntry) (err error) {
 
 // rejectRollbackDuringRecovery rejects a rollback while the last block of a file in the restore
 // point is being truncated or recovered.
-func (s *State) rejectRollbackDuringRecovery(i uint32, m *snapshotEntry) error {
-	in := s.tree.InodeAt(i)
-	last := s.tree.LastBlockRef(i)
-	if last == 0 || s.tree.BlockAt(last).State() >= dfs.BlockCommitted || !s.history.snapshotContainsInode(in.ID(), m) {
+func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntry) error {
+	in := s.tree.InodeAt(slot)
+	last := s.tree.LastBlockRef(slot)
+	if last == 0 || s.tree.BlockAt(last).State() >= dfs.BlockCommitted || !s.history.snapshotContainsInode(in.ID(), snapshot) {
 		return nil
 	}
 	_, copied := s.history.snap.truncateSources.Get(in.ID())
 	shadowID, _ := s.history.snap.shadowFiles.Get(in.ID())
 	if s.history.findFileSharingBlock(in.ID(), s.tree.BlockAt(last).ID()) != 0 || s.tree.BlockAt(last).State() == dfs.BlockUnderRecovery && !copied || shadowID != 0 && !copied && s.tree.InodeAt(s.tree.SlotByID(shadowID)).HasFlag(inode.FlagOpen) {
-		return &dfs.Error{Kind: dfs.Retriable, Msg: "The last block of " + s.tree.FullPath(i) + " is being truncated or recovered. Try again in a few seconds."}
+		return &dfs.Error{Kind: dfs.Retriable, Msg: "The last block of " + s.tree.FullPath(slot) + " is being truncated or recovered. Try again in a few seconds."}
 	}
 	return nil
 }
@@ -140,22 +140,22 @@ func (b *rollback) inodesChangedSinceRestorePoint() (ids []uint64) {
 }
 
 // versionAtRestorePoint returns a changed inode's saved state at the restore point.
-func (b *rollback) versionAtRestorePoint(id uint64) *inodeVersion {
-	list, _ := b.s.history.snap.versions.Get(id)
+func (b *rollback) versionAtRestorePoint(inodeID uint64) *inodeVersion {
+	list, _ := b.s.history.snap.versions.Get(inodeID)
 	return &list[versionIndexForSnapshot(list, b.target.number)]
 }
 
 // detachIfMoved detaches an inode from its parent unless it has the same parent and name as at the
 // restore point. It reports whether the inode must be reattached.
-func (b *rollback) detachIfMoved(id uint64) bool {
-	i := b.s.tree.SlotByID(id)
-	in, v := b.s.tree.InodeAt(i), b.versionAtRestorePoint(id)
+func (b *rollback) detachIfMoved(inodeID uint64) bool {
+	i := b.s.tree.SlotByID(inodeID)
+	in, v := b.s.tree.InodeAt(i), b.versionAtRestorePoint(inodeID)
 	switch {
 	case i == inode.RootSlot:
 		return false
 	case in.HasFlag(inode.FlagDetached):
 		b.s.tree.StopRetainingForSnapshot(i)
-		b.s.history.setInodeDeletionTxID(id, 0)
+		b.s.history.setInodeDeletionTxID(inodeID, 0)
 	case b.s.tree.InodeAt(in.Parent()).ID() == v.parent && string(b.s.tree.NameBytes(in)) == v.name:
 		return false
 	default:
@@ -191,24 +191,24 @@ func (b *rollback) deleteChildrenAddedLater(dir uint32) {
 
 // wasChildAtRestorePoint reports whether the given inode had the same parent and name at the
 // restore point.
-func (b *rollback) wasChildAtRestorePoint(i, dir uint32) bool {
-	in := b.s.tree.InodeAt(i)
+func (b *rollback) wasChildAtRestorePoint(slot, dir uint32) bool {
+	in := b.s.tree.InodeAt(slot)
 	x := b.s.history.inodeAtSnapshot(in.ID(), b.target)
 	if in.ID() >= b.target.nextInodeID || x.version == nil {
-		return b.s.history.hasSameParentAndNameInSnapshot(i, b.target)
+		return b.s.history.hasSameParentAndNameInSnapshot(slot, b.target)
 	}
 	return x.version.since < b.target.number && x.version.parent == b.s.tree.InodeAt(dir).ID() && x.version.name == string(b.s.tree.NameBytes(in))
 }
 
 // restoreInode restores an inode's attributes and blocks.
-func (b *rollback) restoreInode(i uint32) {
+func (b *rollback) restoreInode(slot uint32) {
 	// No need to save the inode's state for snapshots; the rollback has done that already.
-	e := b.s.tree.EditInode(i, inode.Unversioned)
-	id := b.s.tree.InodeAt(i).ID()
+	e := b.s.tree.EditInode(slot, inode.Unversioned)
+	id := b.s.tree.InodeAt(slot).ID()
 	v := *b.versionAtRestorePoint(id)
-	if b.s.tree.InodeAt(i).IsFile() {
+	if b.s.tree.InodeAt(slot).IsFile() {
 		b.restoreBlocks(e)
-		if b.s.tree.InodeAt(i).PackedBlockSizeAndRedundancy() != v.layout {
+		if b.s.tree.InodeAt(slot).PackedBlockSizeAndRedundancy() != v.layout {
 			b.result.Files = append(b.result.Files, dfs.InodeID(id))
 		}
 	}
@@ -270,11 +270,11 @@ func (b *rollback) completeBlockIfCommitted(e inode.Editor, ref uint32) {
 
 // restoreBlockListFromVersion gives a file the blocks of saved state v and returns those left over.
 // If the last block has grown or is incomplete, DataNodes copy its prefix into a new block.
-func (b *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, blocks []uint32) []uint32 {
+func (b *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, blockRefs []uint32) []uint32 {
 	i := e.Slot()
 	file, remaining := b.s.tree.InodeAt(i).ID(), v.size
 	linked := map[uint32]bool{}
-	isOwnBlock := func(k uint32) bool { return k&inode.InlineRefBit == 0 && slices.Contains(blocks, k) }
+	isOwnBlock := func(k uint32) bool { return k&inode.InlineRefBit == 0 && slices.Contains(blockRefs, k) }
 	for _, id := range v.blocks {
 		k := b.s.tree.BlockRefByInternalID(id)
 		have := *b.s.tree.BlockAt(k)
@@ -297,7 +297,7 @@ func (b *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, 
 		e.LinkBlocks(k)
 		linked[k] = true
 	}
-	return slices.DeleteFunc(blocks, func(k uint32) bool { return linked[k] })
+	return slices.DeleteFunc(blockRefs, func(k uint32) bool { return linked[k] })
 }
 
 // cancelCopyOnTruncate aborts a pending truncate that is copying a file's last block. The file's

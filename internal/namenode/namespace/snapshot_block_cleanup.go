@@ -20,26 +20,26 @@ import (
 
 // setTruncatedBlocksInode records the hidden inode that keeps a file's truncated blocks for
 // snapshots. Inode 0 removes the entry.
-func (s *versionedTree) setTruncatedBlocksInode(file, shadow uint64) {
-	old, _ := s.snap.shadowFiles.Get(file)
+func (s *versionedTree) setTruncatedBlocksInode(fileID, hiddenInodeID uint64) {
+	old, _ := s.snap.shadowFiles.Get(fileID)
 	delete(s.snap.shadowOwner, old)
-	if shadow != 0 {
-		s.snap.shadowOwner[shadow] = file
+	if hiddenInodeID != 0 {
+		s.snap.shadowOwner[hiddenInodeID] = fileID
 	}
-	s.setEntryAndUpdateDigest(&s.snap.shadowFiles, inode.TagShadowFile, file, shadow)
+	s.setEntryAndUpdateDigest(&s.snap.shadowFiles, inode.TagShadowFile, fileID, hiddenInodeID)
 }
 
 // setCopyOnTruncateSource records the block that a truncate copies from; 0 removes the entry.
-func (s *versionedTree) setCopyOnTruncateSource(file, source uint64) {
-	s.setEntryAndUpdateDigest(&s.snap.truncateSources, inode.TagTruncateSource, file, source)
+func (s *versionedTree) setCopyOnTruncateSource(fileID, sourceBlockID uint64) {
+	s.setEntryAndUpdateDigest(&s.snap.truncateSources, inode.TagTruncateSource, fileID, sourceBlockID)
 }
 
 // blocksNeededBySnapshots returns the blocks that must be kept even if the file drops them: those
 // named in the file's saved states for snapshots, and the one that a pending truncate is copying.
 // The result is nil for most files.
-func (s *versionedTree) blocksNeededBySnapshots(file uint64) map[uint64]bool {
-	list, _ := s.snap.versions.Get(file)
-	source, truncating := s.snap.truncateSources.Get(file)
+func (s *versionedTree) blocksNeededBySnapshots(fileID uint64) map[uint64]bool {
+	list, _ := s.snap.versions.Get(fileID)
+	source, truncating := s.snap.truncateSources.Get(fileID)
 	if len(list) == 0 && !truncating {
 		return nil
 	}
@@ -54,31 +54,31 @@ func (s *versionedTree) blocksNeededBySnapshots(file uint64) map[uint64]bool {
 
 // snapshotNeedsBlock reports whether a snapshot needs the file's block at offset. A truncate must
 // then copy the block instead of shortening it.
-func (s *versionedTree) snapshotNeedsBlock(file uint32, block uint64, start int64) bool {
+func (s *versionedTree) snapshotNeedsBlock(fileSlot uint32, blockID uint64, offset int64) bool {
 	if s.snap.snapshots.Len() == 0 {
 		return false
 	}
-	if s.mayBeNeededForRollback(file) {
+	if s.mayBeNeededForRollback(fileSlot) {
 		return true
 	}
-	id := s.tree.InodeAt(file).ID()
+	id := s.tree.InodeAt(fileSlot).ID()
 	list, _ := s.snap.versions.Get(id)
 	return s.newestSnapshotWithUnchangedInode(id) != 0 || slices.ContainsFunc(list, func(v inodeVersion) bool {
-		return v.blocks == nil && v.size > start || slices.Contains(v.blocks, block)
+		return v.blocks == nil && v.size > offset || slices.Contains(v.blocks, blockID)
 	})
 }
 
 // anySnapshotNeedsBlock reports whether a snapshot of this or any other file needs the block.
-func (s *versionedTree) anySnapshotNeedsBlock(file uint32, block uint64, start int64) bool {
-	return s.snapshotNeedsBlock(file, block, start) || s.findFileSharingBlock(s.tree.InodeAt(file).ID(), block) != 0
+func (s *versionedTree) anySnapshotNeedsBlock(fileSlot uint32, blockID uint64, offset int64) bool {
+	return s.snapshotNeedsBlock(fileSlot, blockID, offset) || s.findFileSharingBlock(s.tree.InodeAt(fileSlot).ID(), blockID) != 0
 }
 
 // copyBlockListToInodeVersions stores a list of block IDs in each state of a file that is saved for
 // snapshots. Such states normally share the live file's list, so it must be called before the file
 // loses a block.
-func (s *versionedTree) copyBlockListToInodeVersions(i uint32) {
-	s.addBlockListToUndoRecord(i)
-	in := s.tree.InodeAt(i)
+func (s *versionedTree) copyBlockListToInodeVersions(slot uint32) {
+	s.addBlockListToUndoRecord(slot)
+	in := s.tree.InodeAt(slot)
 	list, _ := s.snap.versions.Get(in.ID())
 	unlisted := func(v inodeVersion) bool { return v.blocks == nil && v.size > 0 }
 	if !slices.ContainsFunc(list, unlisted) {
@@ -91,7 +91,7 @@ func (s *versionedTree) copyBlockListToInodeVersions(i uint32) {
 			continue
 		}
 		s.sum.Sub(hashInodeVersion(in.ID(), v))
-		s.tree.WalkBlocks(i, func(ref uint32) bool {
+		s.tree.WalkBlocks(slot, func(ref uint32) bool {
 			if at < v.size {
 				v.blocks = append(v.blocks, s.tree.BlockAt(ref).ID())
 			}
@@ -105,40 +105,40 @@ func (s *versionedTree) copyBlockListToInodeVersions(i uint32) {
 
 // createInodeForTruncatedBlocks creates a hidden inode for a file's truncated blocks, outside any
 // quota.
-func (s *versionedTree) createInodeForTruncatedBlocks(file uint32) uint32 {
-	i := s.tree.CreateParentlessFile(file).Slot()
-	s.setTruncatedBlocksInode(s.tree.InodeAt(file).ID(), s.tree.InodeAt(i).ID())
+func (s *versionedTree) createInodeForTruncatedBlocks(fileSlot uint32) uint32 {
+	i := s.tree.CreateParentlessFile(fileSlot).Slot()
+	s.setTruncatedBlocksInode(s.tree.InodeAt(fileSlot).ID(), s.tree.InodeAt(i).ID())
 	return i
 }
 
 // chargeTruncatedBlocksToQuota charges a file's truncated blocks, which snapshots still need, to
 // the quota of the directory with the file's newest snapshot.
-func (s *versionedTree) chargeTruncatedBlocksToQuota(file uint64, shadow uint32) {
-	list, _ := s.snap.versions.Get(file)
+func (s *versionedTree) chargeTruncatedBlocksToQuota(fileID uint64, hiddenSlot uint32) {
+	list, _ := s.snap.versions.Get(fileID)
 	root := uint32(inode.RootSlot)
 	if len(list) > 0 {
 		m, _ := s.snap.snapshots.Get(list[len(list)-1].until)
 		root = s.tree.SlotByID(m.root)
 	}
-	s.tree.RetainForSnapshot(shadow, root)
+	s.tree.RetainForSnapshot(hiddenSlot, root)
 }
 
 // freeTruncatedBlocks frees the blocks that truncates removed from a file, except those that a
 // snapshot needs. It also forgets which block a pending truncate was copying.
-func (s *State) freeTruncatedBlocks(file uint64, r *op.DeleteResult) {
-	s.history.setCopyOnTruncateSource(file, 0)
-	s.freeUnneededSnapshotBlocks(file, r)
+func (s *State) freeTruncatedBlocks(fileID uint64, r *op.DeleteResult) {
+	s.history.setCopyOnTruncateSource(fileID, 0)
+	s.freeUnneededSnapshotBlocks(fileID, r)
 }
 
 // finishCopyOnTruncate is called when the truncated copy of a block is complete. It frees the
 // original unless a snapshot needs it.
-func (s *State) finishCopyOnTruncate(file uint64, r *op.BlockChange) {
-	if _, ok := s.history.snap.truncateSources.Get(file); !ok {
+func (s *State) finishCopyOnTruncate(fileID uint64, r *op.BlockChange) {
+	if _, ok := s.history.snap.truncateSources.Get(fileID); !ok {
 		return
 	}
 	var deleted op.DeleteResult
-	s.history.setCopyOnTruncateSource(file, 0)
-	s.freeUnneededSnapshotBlocks(file, &deleted)
+	s.history.setCopyOnTruncateSource(fileID, 0)
+	s.freeUnneededSnapshotBlocks(fileID, &deleted)
 	deleted.DedupParityGroups()
 	r.Removed, r.Groups = deleted.Blocks, deleted.Groups
 }
@@ -170,91 +170,91 @@ func (s *State) removeEmptyLastBlock(e inode.Editor) {
 // retainBlocksForSnapshots moves blocks removed from a file to a hidden inode, where snapshots can
 // still read them. The blocks must already be removed from the file's block list and from the
 // namespace digest.
-func (s *State) retainBlocksForSnapshots(file uint32, blocks []uint32) {
-	if len(blocks) == 0 {
+func (s *State) retainBlocksForSnapshots(fileSlot uint32, blockRefs []uint32) {
+	if len(blockRefs) == 0 {
 		return
 	}
-	id := s.tree.InodeAt(file).ID()
+	id := s.tree.InodeAt(fileSlot).ID()
 	shadowID, ok := s.history.snap.shadowFiles.Get(id)
 	i := s.tree.SlotByID(shadowID)
 	if ok {
 		s.tree.StopRetainingForSnapshot(i)
-		blocks = append(s.tree.EditInode(i, inode.Unversioned).UnlinkAllBlocks(), blocks...)
+		blockRefs = append(s.tree.EditInode(i, inode.Unversioned).UnlinkAllBlocks(), blockRefs...)
 	} else {
-		i = s.history.createInodeForTruncatedBlocks(file)
+		i = s.history.createInodeForTruncatedBlocks(fileSlot)
 	}
-	s.linkBlocksIntoHiddenInode(id, i, blocks)
+	s.linkBlocksIntoHiddenInode(id, i, blockRefs)
 }
 
 // linkBlocksIntoHiddenInode stores the blocks that were truncated from a file in an empty hidden
 // inode, which keeps them for snapshots. If there are no blocks, it frees the inode. If a rollback
 // left one of them incomplete, that block goes last, and the inode stays open until it is
 // recovered.
-func (s *State) linkBlocksIntoHiddenInode(file uint64, i uint32, blocks []uint32) {
-	e := s.tree.EditInode(i, inode.Unversioned)
-	incomplete := slices.IndexFunc(blocks, func(b uint32) bool { return s.tree.BlockAt(b).State() < dfs.BlockCommitted })
+func (s *State) linkBlocksIntoHiddenInode(fileID uint64, hiddenSlot uint32, blockRefs []uint32) {
+	e := s.tree.EditInode(hiddenSlot, inode.Unversioned)
+	incomplete := slices.IndexFunc(blockRefs, func(b uint32) bool { return s.tree.BlockAt(b).State() < dfs.BlockCommitted })
 	if incomplete >= 0 {
-		b := blocks[incomplete]
-		blocks = append(slices.Delete(blocks, incomplete, incomplete+1), b)
+		b := blockRefs[incomplete]
+		blockRefs = append(slices.Delete(blockRefs, incomplete, incomplete+1), b)
 	}
-	if open := s.tree.InodeAt(i).HasFlag(inode.FlagOpen); open && incomplete < 0 {
+	if open := s.tree.InodeAt(hiddenSlot).HasFlag(inode.FlagOpen); open && incomplete < 0 {
 		e.CloseAndRemoveFromLease()
 	} else if !open && incomplete >= 0 {
 		e.OpenForWriting(RecoveryHolder, "", 0)
 	}
-	if len(blocks) == 0 {
-		s.history.setTruncatedBlocksInode(file, 0)
-		s.freeInode(i)
+	if len(blockRefs) == 0 {
+		s.history.setTruncatedBlocksInode(fileID, 0)
+		s.freeInode(hiddenSlot)
 		return
 	}
-	e.LinkBlocks(blocks...)
+	e.LinkBlocks(blockRefs...)
 	e.InlineSingleBlock()
-	s.history.chargeTruncatedBlocksToQuota(file, i)
+	s.history.chargeTruncatedBlocksToQuota(fileID, hiddenSlot)
 }
 
 // freeUnneededSnapshotBlocks frees a file's truncated blocks that no snapshot needs any more.
-func (s *State) freeUnneededSnapshotBlocks(file uint64, r *op.DeleteResult) {
-	shadowID, ok := s.history.snap.shadowFiles.Get(file)
+func (s *State) freeUnneededSnapshotBlocks(fileID uint64, r *op.DeleteResult) {
+	shadowID, ok := s.history.snap.shadowFiles.Get(fileID)
 	if !ok {
 		return
 	}
 	i := s.tree.SlotByID(shadowID)
 	s.tree.StopRetainingForSnapshot(i)
-	s.linkBlocksIntoHiddenInode(file, i, s.freeUnreferencedBlocks(file, s.tree.EditInode(i, inode.Unversioned).UnlinkAllBlocks(), r))
+	s.linkBlocksIntoHiddenInode(fileID, i, s.freeUnreferencedBlocks(fileID, s.tree.EditInode(i, inode.Unversioned).UnlinkAllBlocks(), r))
 }
 
 // freeUnreferencedBlocks takes blocks removed from a file, frees those that no snapshot of the file
 // needs, and returns the rest.
-func (s *State) freeUnreferencedBlocks(file uint64, blocks []uint32, r *op.DeleteResult) (retained []uint32) {
-	needed := s.history.blocksNeededBySnapshots(file)
+func (s *State) freeUnreferencedBlocks(fileID uint64, blockRefs []uint32, r *op.DeleteResult) (retained []uint32) {
+	needed := s.history.blocksNeededBySnapshots(fileID)
 	var unneeded []uint32
-	for _, k := range blocks {
+	for _, k := range blockRefs {
 		if needed[s.tree.BlockAt(k).ID()] {
 			retained = append(retained, k)
 		} else {
 			unneeded = append(unneeded, k)
 		}
 	}
-	s.freeBlocksUnlessStillNeeded(file, unneeded, r)
+	s.freeBlocksUnlessStillNeeded(fileID, unneeded, r)
 	return retained
 }
 
 // freeBlocksAddedAfterSnapshot frees the trailing blocks of a deleted file that were appended after
 // its last snapshot. A snapshot version always holds a prefix of the file's blocks.
-func (s *State) freeBlocksAddedAfterSnapshot(i uint32, r *op.DeleteResult) {
+func (s *State) freeBlocksAddedAfterSnapshot(slot uint32, r *op.DeleteResult) {
 	keep := 0
 	at := 0
 	start := int64(0)
-	s.tree.WalkBlocks(i, func(ref uint32) bool {
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
 		at++
-		if s.history.snapshotNeedsBlock(i, s.tree.BlockAt(ref).ID(), start) {
+		if s.history.snapshotNeedsBlock(slot, s.tree.BlockAt(ref).ID(), start) {
 			keep = at
 		}
 		start += s.tree.BlockAt(ref).Size()
 		return true
 	})
 	if keep < at {
-		e := s.tree.EditInode(i, inode.Unversioned)
+		e := s.tree.EditInode(slot, inode.Unversioned)
 		s.truncateBlockList(e, keep, r)
 		e.InlineSingleBlock()
 	}
@@ -263,34 +263,34 @@ func (s *State) freeBlocksAddedAfterSnapshot(i uint32, r *op.DeleteResult) {
 // closeDeletedFile closes a file that was deleted while open and is kept for a snapshot. If the
 // snapshot needs its incomplete last block, the file stays open instead and is added to r.Files for
 // block recovery.
-func (s *State) closeDeletedFile(i uint32, r *op.DeleteResult) {
-	e := s.tree.EditInode(i, inode.Unversioned)
-	if last := s.tree.LastBlockRef(i); last != 0 && s.tree.BlockAt(last).State() < dfs.BlockCommitted {
-		if s.history.snapshotNeedsBlock(i, s.tree.BlockAt(last).ID(), s.tree.InodeAt(i).Size()-s.tree.BlockAt(last).Size()) {
-			if id := dfs.InodeID(s.tree.InodeAt(i).ID()); !slices.Contains(r.Files, id) {
+func (s *State) closeDeletedFile(slot uint32, r *op.DeleteResult) {
+	e := s.tree.EditInode(slot, inode.Unversioned)
+	if last := s.tree.LastBlockRef(slot); last != 0 && s.tree.BlockAt(last).State() < dfs.BlockCommitted {
+		if s.history.snapshotNeedsBlock(slot, s.tree.BlockAt(last).ID(), s.tree.InodeAt(slot).Size()-s.tree.BlockAt(last).Size()) {
+			if id := dfs.InodeID(s.tree.InodeAt(slot).ID()); !slices.Contains(r.Files, id) {
 				r.Files = append(r.Files, id)
 			}
 			return
 		}
 		s.dropLastBlock(e, r)
 	}
-	e.CompleteBlock(s.tree.PenultimateBlockRef(i))
-	e.CompleteBlock(s.tree.LastBlockRef(i))
+	e.CompleteBlock(s.tree.PenultimateBlockRef(slot))
+	e.CompleteBlock(s.tree.LastBlockRef(slot))
 	e.CloseAndRemoveFromLease()
-	s.freeTruncatedBlocks(s.tree.InodeAt(i).ID(), r)
+	s.freeTruncatedBlocks(s.tree.InodeAt(slot).ID(), r)
 }
 
 // trimDeletedFileAfterClose frees the blocks that no snapshot needs once a deleted file has been
 // closed.
-func (s *State) trimDeletedFileAfterClose(i uint32, r *op.BlockChange) {
-	if s.history.snap.snapshots.Len() == 0 || s.tree.InodeAt(i).HasFlag(inode.FlagOpen) || s.tree.LookupLiveInode(dfs.InodeID(s.tree.InodeAt(i).ID())) != 0 {
+func (s *State) trimDeletedFileAfterClose(slot uint32, r *op.BlockChange) {
+	if s.history.snap.snapshots.Len() == 0 || s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) || s.tree.LookupLiveInode(dfs.InodeID(s.tree.InodeAt(slot).ID())) != 0 {
 		return
 	}
 	var deleted op.DeleteResult
-	if file := s.history.snap.shadowOwner[s.tree.InodeAt(i).ID()]; file != 0 {
+	if file := s.history.snap.shadowOwner[s.tree.InodeAt(slot).ID()]; file != 0 {
 		s.freeUnneededSnapshotBlocks(file, &deleted)
 	} else {
-		s.freeBlocksAddedAfterSnapshot(i, &deleted)
+		s.freeBlocksAddedAfterSnapshot(slot, &deleted)
 	}
 	deleted.DedupParityGroups()
 	r.Removed, r.Groups = append(r.Removed, deleted.Blocks...), append(r.Groups, deleted.Groups...)
@@ -299,15 +299,15 @@ func (s *State) trimDeletedFileAfterClose(i uint32, r *op.BlockChange) {
 // freeBlocksUnlessStillNeeded frees blocks that were removed from a file, unless another file's
 // snapshots or a rollback to an earlier transaction may need them. The blocks must already be
 // removed from the file's block list and from the namespace digest.
-func (s *State) freeBlocksUnlessStillNeeded(file uint64, blocks []uint32, r *op.DeleteResult) {
-	claimants, _ := s.history.snap.claimants.Get(file)
+func (s *State) freeBlocksUnlessStillNeeded(fileID uint64, blockRefs []uint32, r *op.DeleteResult) {
+	claimants, _ := s.history.snap.claimants.Get(fileID)
 	claimed, needs := make([][]uint32, len(claimants)), make([]map[uint64]bool, len(claimants))
 	for n, h := range claimants {
 		needs[n] = s.history.blocksNeededBySnapshots(h)
 	}
 	var forWindow []uint32
-	inWindow := s.history.mayBeNeededForRollback(s.tree.SlotByID(file))
-	for _, k := range blocks {
+	inWindow := s.history.mayBeNeededForRollback(s.tree.SlotByID(fileID))
+	for _, k := range blockRefs {
 		b := s.tree.BlockAt(k)
 		if n := slices.IndexFunc(needs, func(needed map[uint64]bool) bool { return needed[b.ID()] }); n >= 0 {
 			claimed[n] = append(claimed[n], k)
@@ -326,14 +326,14 @@ func (s *State) freeBlocksUnlessStillNeeded(file uint64, blocks []uint32, r *op.
 			s.retainBlocksForSnapshots(s.tree.SlotByID(h), claimed[n])
 		}
 	}
-	s.history.retainBlocksForRollback(file, forWindow, r)
+	s.history.retainBlocksForRollback(fileID, forWindow, r)
 }
 
 // returnBlockToFormerFile moves a block back to a file during a rollback. Snapshots of the file
 // that loses the block keep their reference to it.
-func (b *rollback) returnBlockToFormerFile(i uint32, id uint64) uint32 {
+func (b *rollback) returnBlockToFormerFile(fileSlot uint32, blockID uint64) uint32 {
 	s := b.s
-	owner := s.tree.FileSlotOfBlock(s.tree.BlockRefByInternalID(id))
+	owner := s.tree.FileSlotOfBlock(s.tree.BlockRefByInternalID(blockID))
 	file := s.tree.InodeAt(owner).ID()
 	isShadow := s.history.snap.shadowOwner[file] != 0
 	if isShadow {
@@ -342,7 +342,7 @@ func (b *rollback) returnBlockToFormerFile(i uint32, id uint64) uint32 {
 	s.history.copyBlockListToInodeVersions(s.tree.SlotByID(file))
 	e := s.tree.EditInode(owner, inode.Unversioned)
 	others := e.UnlinkAllBlocks()
-	k := s.tree.BlockRefByInternalID(id)
+	k := s.tree.BlockRefByInternalID(blockID)
 	others = slices.DeleteFunc(others, func(ref uint32) bool { return ref == k })
 	if isShadow {
 		s.tree.StopRetainingForSnapshot(owner)
@@ -352,7 +352,7 @@ func (b *rollback) returnBlockToFormerFile(i uint32, id uint64) uint32 {
 		e.InlineSingleBlock()
 	}
 	claimants, _ := s.history.snap.claimants.Get(file)
-	s.history.recordFilesSharingBlocks(s.tree.InodeAt(i).ID(), append(slices.Clone(claimants), file)...)
+	s.history.recordFilesSharingBlocks(s.tree.InodeAt(fileSlot).ID(), append(slices.Clone(claimants), file)...)
 	return k
 }
 

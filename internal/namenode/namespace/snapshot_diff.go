@@ -58,11 +58,11 @@ func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string) (*dfs.SnapshotDif
 	return r, nil
 }
 
-func snapshotSortKey(m *snapshotEntry) uint64 {
-	if m == nil {
+func snapshotSortKey(snapshot *snapshotEntry) uint64 {
+	if snapshot == nil {
 		return math.MaxUint64
 	}
-	return m.number
+	return snapshot.number
 }
 
 func (d *snapshotDiffer) computeChanges() (list []dfs.SnapshotChange) {
@@ -94,26 +94,26 @@ func (d *snapshotDiffer) computeChanges() (list []dfs.SnapshotChange) {
 }
 
 // inodeAsOfSnapshot returns an inode as of snapshot m, or its current state if m is nil.
-func (d *snapshotDiffer) inodeAsOfSnapshot(id uint64, m *snapshotEntry) (n Inode) {
+func (d *snapshotDiffer) inodeAsOfSnapshot(inodeID uint64, m *snapshotEntry) (n Inode) {
 	if m == nil {
-		d.s.copyInodeAttrs(&n, d.s.tree.SlotByID(id))
+		d.s.copyInodeAttrs(&n, d.s.tree.SlotByID(inodeID))
 	} else {
-		d.s.fillSnapshotInode(&n, d.s.history.inodeAtSnapshot(id, m))
+		d.s.fillSnapshotInode(&n, d.s.history.inodeAtSnapshot(inodeID, m))
 	}
 	return n
 }
 
 // relativePathInSnapshot returns an inode's path below the diffed directory, or false if outside.
-func (d *snapshotDiffer) relativePathInSnapshot(id uint64, m *snapshotEntry) (names []string, ok bool) {
-	for id != d.dir {
-		x := snapshotInode{slot: d.s.tree.SlotByID(id)}
+func (d *snapshotDiffer) relativePathInSnapshot(inodeID uint64, snapshot *snapshotEntry) (names []string, ok bool) {
+	for inodeID != d.dir {
+		x := snapshotInode{slot: d.s.tree.SlotByID(inodeID)}
 		since := uint64(0)
-		if m != nil {
-			if id >= m.nextInodeID {
+		if snapshot != nil {
+			if inodeID >= snapshot.nextInodeID {
 				return nil, false
 			}
-			x = d.s.history.inodeAtSnapshot(id, m)
-			since, _ = d.s.history.snap.moved.Get(id)
+			x = d.s.history.inodeAtSnapshot(inodeID, snapshot)
+			since, _ = d.s.history.snap.moved.Get(inodeID)
 		}
 		in := d.s.tree.InodeAt(x.slot)
 		name, parent := string(d.s.tree.NameBytes(in)), uint64(0)
@@ -125,22 +125,22 @@ func (d *snapshotDiffer) relativePathInSnapshot(id uint64, m *snapshotEntry) (na
 			parent = x.version.parent
 			since = x.version.since
 		}
-		if parent == 0 || m != nil && since >= m.number {
+		if parent == 0 || snapshot != nil && since >= snapshot.number {
 			return nil, false
 		}
 		names = append(names, name)
-		id = parent
+		inodeID = parent
 	}
 	slices.Reverse(names)
 	return names, true
 }
 
 // diffInode returns an inode's changes, or false if it is unchanged or not in both snapshots.
-func (d *snapshotDiffer) diffInode(id uint64) (x inodeDiff, ok bool) {
+func (d *snapshotDiffer) diffInode(inodeID uint64) (x inodeDiff, ok bool) {
 	var inLater bool
-	x.path, ok = d.relativePathInSnapshot(id, d.earlier)
+	x.path, ok = d.relativePathInSnapshot(inodeID, d.earlier)
 	if ok {
-		x.sortKey, inLater = d.relativePathInSnapshot(id, d.later)
+		x.sortKey, inLater = d.relativePathInSnapshot(inodeID, d.later)
 	}
 	if d.later != nil {
 		x.sortKey = x.path
@@ -148,15 +148,15 @@ func (d *snapshotDiffer) diffInode(id uint64) (x inodeDiff, ok bool) {
 	if !inLater {
 		return x, false
 	}
-	a, b := d.inodeAsOfSnapshot(id, d.earlier), d.inodeAsOfSnapshot(id, d.later)
+	a, b := d.inodeAsOfSnapshot(inodeID, d.earlier), d.inodeAsOfSnapshot(inodeID, d.later)
 	same := a.Mode == b.Mode && a.Owner == b.Owner && a.Group == b.Group && a.Policy == b.Policy && a.Replication == b.Replication &&
 		a.BlockSize == b.BlockSize && a.Length == b.Length &&
 		slices.Equal(d.s.ACL(a.ID), d.s.ACL(b.ID)) && inode.HashXAttrs(d.s.XAttrs(a.ID)) == inode.HashXAttrs(d.s.XAttrs(b.ID))
-	x.changes = []dfs.SnapshotChange{{Kind: dfs.SnapshotModified, Path: strings.Join(x.path, "/"), ID: dfs.InodeID(id)}}
+	x.changes = []dfs.SnapshotChange{{Kind: dfs.SnapshotModified, Path: strings.Join(x.path, "/"), ID: dfs.InodeID(inodeID)}}
 	if a.IsDir() {
-		same = same && (!d.quotas || d.s.history.quotasAtSnapshot(id, d.earlier) == d.s.history.quotasAtSnapshot(id, d.later))
-		x.changes[0].Dir = dfs.InodeID(id)
-		children, changed := d.diffChildren(id, x.path)
+		same = same && (!d.quotas || d.s.history.quotasAtSnapshot(inodeID, d.earlier) == d.s.history.quotasAtSnapshot(inodeID, d.later))
+		x.changes[0].Dir = dfs.InodeID(inodeID)
+		children, changed := d.diffChildren(inodeID, x.path)
 		x.changes, same = append(x.changes, children...), same && !changed
 	}
 	return x, !same
@@ -164,16 +164,16 @@ func (d *snapshotDiffer) diffInode(id uint64) (x inodeDiff, ok bool) {
 
 // diffChildren lists a directory's created children, then its deleted and renamed ones. A rename is
 // listed only under the old parent, but marks the new parent as changed too.
-func (d *snapshotDiffer) diffChildren(id uint64, path []string) (list []dfs.SnapshotChange, changed bool) {
-	before, after := d.changedChildren(id)
+func (d *snapshotDiffer) diffChildren(inodeID uint64, path []string) (list []dfs.SnapshotChange, changed bool) {
+	before, after := d.changedChildren(inodeID)
 	added, removed := childListDifference(after, before), childListDifference(before, after)
 	for _, c := range added {
 		if !d.oldParentExistsInLaterSnapshot(c.id) {
-			list = append(list, dfs.SnapshotChange{Kind: dfs.SnapshotCreated, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(id)})
+			list = append(list, dfs.SnapshotChange{Kind: dfs.SnapshotCreated, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(inodeID)})
 		}
 	}
 	for _, c := range removed {
-		change := dfs.SnapshotChange{Kind: dfs.SnapshotDeleted, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(id)}
+		change := dfs.SnapshotChange{Kind: dfs.SnapshotDeleted, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(inodeID)}
 		if to, renamed := d.relativePathInSnapshot(c.id, d.later); renamed {
 			change.Kind, change.Target = dfs.SnapshotRenamed, strings.Join(to, "/")
 		}
@@ -184,11 +184,11 @@ func (d *snapshotDiffer) diffChildren(id uint64, path []string) (list []dfs.Snap
 
 // oldParentExistsInLaterSnapshot reports whether a renamed inode's old parent is in the later
 // snapshot too. If so, the diff lists the rename under that parent.
-func (d *snapshotDiffer) oldParentExistsInLaterSnapshot(id uint64) bool {
-	if _, ok := d.relativePathInSnapshot(id, d.earlier); !ok {
+func (d *snapshotDiffer) oldParentExistsInLaterSnapshot(inodeID uint64) bool {
+	if _, ok := d.relativePathInSnapshot(inodeID, d.earlier); !ok {
 		return false
 	}
-	from := d.inodeAsOfSnapshot(id, d.earlier).Parent.WithoutSnapshot()
+	from := d.inodeAsOfSnapshot(inodeID, d.earlier).Parent.WithoutSnapshot()
 	_, ok := d.relativePathInSnapshot(uint64(from), d.later)
 	return ok
 }
@@ -199,8 +199,8 @@ func joinPath(path []string, name string) string {
 
 // changedChildren returns a directory's children at the earlier and the later snapshot, omitting
 // the unchanged ones. It scans the directory once and sorts only the changes.
-func (d *snapshotDiffer) changedChildren(id uint64) (before, after []namedChild) {
-	s, dir := d.s, d.s.tree.SlotByID(id)
+func (d *snapshotDiffer) changedChildren(inodeID uint64) (before, after []namedChild) {
+	s, dir := d.s, d.s.tree.SlotByID(inodeID)
 	s.tree.ForEachChild(dir, func(i uint32) bool {
 		if !s.history.hasSameParentAndNameInSnapshot(i, d.earlier) && (d.later == nil || s.history.hasSameParentAndNameInSnapshot(i, d.later)) {
 			in := s.tree.InodeAt(i)
@@ -208,8 +208,8 @@ func (d *snapshotDiffer) changedChildren(id uint64) (before, after []namedChild)
 		}
 		return true
 	})
-	s.history.snap.childLinks.Ascend(childLink{dir: id}, func(l childLink) bool {
-		if l.dir != id {
+	s.history.snap.childLinks.Ascend(childLink{dir: inodeID}, func(l childLink) bool {
+		if l.dir != inodeID {
 			return false
 		}
 		if s.history.wasFormerChild(l, dir, d.earlier) {

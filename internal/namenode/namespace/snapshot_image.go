@@ -165,8 +165,8 @@ func (r *SnapshotPruningRecord) EncodeOrDecode(c *op.Coder) {
 }
 
 // newVersionRecord returns the serializable form of a version of an inode.
-func newVersionRecord(id uint64, v *inodeVersion) *op.VersionRecord {
-	r := &op.VersionRecord{Inode: id}
+func newVersionRecord(inodeID uint64, v *inodeVersion) *op.VersionRecord {
+	r := &op.VersionRecord{Inode: inodeID}
 	r.Until = v.until
 	r.Since = v.since
 	r.Parent = v.parent
@@ -341,8 +341,8 @@ func (p *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 }
 
 // invalidSnapshotRecordError returns the error for an fsimage record that does not fit its inode.
-func invalidSnapshotRecordError(record any, id uint64) error {
-	return inode.CorruptImageError("snapshots: %T of inode %d, which can't have it", record, id)
+func invalidSnapshotRecordError(record any, inodeID uint64) error {
+	return inode.CorruptImageError("snapshots: %T of inode %d, which can't have it", record, inodeID)
 }
 
 // LoadSnapshotRecord loads one record of the snapshot section, after all inodes are loaded.
@@ -405,20 +405,20 @@ func (s *versionedTree) LoadSnapshotRecord(record any) error {
 	return nil
 }
 
-func (s *versionedTree) loadRestorePoint(r *PointRecord, window bool) bool {
+func (s *versionedTree) loadRestorePoint(r *PointRecord, inHistoryWindow bool) bool {
 	return r.TxID != 0 && r.TxID <= inode.MaxID && s.loadSnapshot(&snapshotEntry{number: r.Number, root: uint64(dfs.RootInodeID), name: r.Name, time: r.Time,
-		nextInodeID: r.Next, captureOpenFiles: true, deleted: r.Gone, pointTxID: r.TxID, inWindow: window})
+		nextInodeID: r.Next, captureOpenFiles: true, deleted: r.Gone, pointTxID: r.TxID, inWindow: inHistoryWindow})
 }
 
-func (s *versionedTree) loadSnapshot(m *snapshotEntry) bool {
-	root, _ := s.snap.dirs.Get(m.root)
-	if s.tree.LookupLiveInode(dfs.InodeID(m.root)) == 0 || m.number == 0 || m.number > s.snap.lastNumber || m.nextInodeID > s.tree.Counters().NextInode || s.snap.snapshots.Len() >= maxMarks ||
-		len(root.snapshots) > 0 && root.snapshots[len(root.snapshots)-1] >= m.number || s.snap.byName[m.nameIndexKey()] != 0 && !m.deleted {
+func (s *versionedTree) loadSnapshot(snapshot *snapshotEntry) bool {
+	root, _ := s.snap.dirs.Get(snapshot.root)
+	if s.tree.LookupLiveInode(dfs.InodeID(snapshot.root)) == 0 || snapshot.number == 0 || snapshot.number > s.snap.lastNumber || snapshot.nextInodeID > s.tree.Counters().NextInode || s.snap.snapshots.Len() >= maxMarks ||
+		len(root.snapshots) > 0 && root.snapshots[len(root.snapshots)-1] >= snapshot.number || s.snap.byName[snapshot.nameIndexKey()] != 0 && !snapshot.deleted {
 		return false
 	}
-	m.name = strings.Clone(m.name)
-	s.setSnapshottableDir(m.root, snapshottableDir{root.allowed, append(root.snapshots, m.number)})
-	s.putSnapshot(m)
+	snapshot.name = strings.Clone(snapshot.name)
+	s.setSnapshottableDir(snapshot.root, snapshottableDir{root.allowed, append(root.snapshots, snapshot.number)})
+	s.putSnapshot(snapshot)
 	return true
 }
 
@@ -452,16 +452,16 @@ func (s *versionedTree) inodeVersionFromRecord(r *op.VersionRecord) inodeVersion
 	return v
 }
 
-func (s *versionedTree) setSnapshotCounters(last, sweep uint64) {
+func (s *versionedTree) setSnapshotCounters(lastSnapshotNumber, sweepCursor uint64) {
 	s.sum.Sub(hashSnapshotCounters(s.snap.lastNumber, s.snap.sweepCursor))
-	s.snap.lastNumber, s.snap.sweepCursor = last, sweep
-	s.sum.Add(hashSnapshotCounters(last, sweep))
+	s.snap.lastNumber, s.snap.sweepCursor = lastSnapshotNumber, sweepCursor
+	s.sum.Add(hashSnapshotCounters(lastSnapshotNumber, sweepCursor))
 }
 
 // hashSnapshotCounters returns the snapshot counters' contribution to the digest.
-func hashSnapshotCounters(last, sweep uint64) (h inode.SetHash) {
-	if last != 0 || sweep != 0 {
-		h = inode.HashRecordForDigest(inode.TagSnapshotCounters, last, sweep, 0, 0, 0, 0)
+func hashSnapshotCounters(lastSnapshotNumber, sweepCursor uint64) (h inode.SetHash) {
+	if lastSnapshotNumber != 0 || sweepCursor != 0 {
+		h = inode.HashRecordForDigest(inode.TagSnapshotCounters, lastSnapshotNumber, sweepCursor, 0, 0, 0, 0)
 	}
 	return h
 }

@@ -46,10 +46,10 @@ func (s *State) validateSnapshotOp(o *op.DirSnapshot) (dir uint32, m *snapshotEn
 	return dir, m, s.checkSnapshotOpNames(o, m, path)
 }
 
-func (s *State) checkSnapshotOpNames(o *op.DirSnapshot, m *snapshotEntry, path string) error {
+func (s *State) checkSnapshotOpNames(o *op.DirSnapshot, snapshot *snapshotEntry, path string) error {
 	switch o.Action {
 	case op.SnapshotCreate:
-		if m != nil {
+		if snapshot != nil {
 			return snapshotError("Failed to add snapshot: there is already a snapshot with the same name %q.", o.Name)
 		}
 		if s.history.snap.snapshots.Len() >= maxMarks {
@@ -57,11 +57,11 @@ func (s *State) checkSnapshotOpNames(o *op.DirSnapshot, m *snapshotEntry, path s
 		}
 		return s.checkSnapshotName(o.Name)
 	case op.SnapshotDelete:
-		if m == nil {
+		if snapshot == nil {
 			return snapshotError("Cannot delete snapshot %s from path %s: the snapshot does not exist.", o.Name, path)
 		}
 	case op.SnapshotRename:
-		if m == nil {
+		if snapshot == nil {
 			return snapshotError("The snapshot %s does not exist for directory %s", o.Name, path)
 		}
 		if o.NewName != o.Name && s.history.snapshotByName(uint64(o.Dir), o.NewName) != nil {
@@ -81,25 +81,25 @@ func (s *State) checkSnapshotName(name string) error {
 
 // checkRenameWithSnapshots rejects a rename of a subtree that contains snapshots, and one that
 // would nest snapshottable directories.
-func (s *State) checkRenameWithSnapshots(m renamePlan) error {
+func (s *State) checkRenameWithSnapshots(plan renamePlan) error {
 	if s.history.snap.dirs.Len() == 0 {
 		return nil
 	}
-	if err := s.history.checkNoSnapshotsBelow(m.src); err != nil {
+	if err := s.history.checkNoSnapshotsBelow(plan.src); err != nil {
 		return err
 	}
-	if m.dst != 0 {
-		if err := s.history.checkNoSnapshotsBelow(m.dst); err != nil {
+	if plan.dst != 0 {
+		if err := s.history.checkNoSnapshotsBelow(plan.dst); err != nil {
 			return err
 		}
 	}
-	if s.history.snap.subtreeCounts[s.tree.InodeAt(m.src).ID()].all == 0 {
+	if s.history.snap.subtreeCounts[s.tree.InodeAt(plan.src).ID()].all == 0 {
 		return nil
 	}
-	for up := m.dir; up != 0; up = s.tree.InodeAt(up).Parent() {
-		if _, ok := s.history.snap.dirs.Get(s.tree.InodeAt(up).ID()); ok && !s.tree.IsAncestorOrSelf(up, m.src) {
+	for up := plan.dir; up != 0; up = s.tree.InodeAt(up).Parent() {
+		if _, ok := s.history.snap.dirs.Get(s.tree.InodeAt(up).ID()); ok && !s.tree.IsAncestorOrSelf(up, plan.src) {
 			return snapshotError("Unable to rename because %s has snapshottable descendant directories and %s is a descent of a snapshottable directory, "+
-				"and HDFS does not support nested snapshottable directory.", s.tree.FullPath(m.src), s.tree.FullPath(m.dir))
+				"and HDFS does not support nested snapshottable directory.", s.tree.FullPath(plan.src), s.tree.FullPath(plan.dir))
 		}
 	}
 	return nil
@@ -138,8 +138,8 @@ func (s *State) applySnapshotOp(o *op.DirSnapshot) (any, error) {
 	return r, nil
 }
 
-func (s *State) deleteSnapshot(m *snapshotEntry, r *op.SnapshotResult) {
-	next := *m
+func (s *State) deleteSnapshot(snapshot *snapshotEntry, r *op.SnapshotResult) {
+	next := *snapshot
 	next.deleted = true
 	s.history.putSnapshot(&next)
 	s.freeDeletedInodes(reapLimit, &r.DeleteResult)

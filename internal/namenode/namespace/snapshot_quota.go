@@ -26,10 +26,10 @@ func (b *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
 // restoreQuotas restores directory quotas during a rollback. The rollback has temporarily removed
 // all storage type quotas, so their limits are written to typeLimits, from which it sets them again
 // at the end.
-func (b *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, types map[uint64]dfs.TypeSpace) {
+func (b *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, typeLimits map[uint64]dfs.TypeSpace) {
 	for _, id := range slices.Sorted(maps.Keys(oldQuotas)) {
 		l, current := oldQuotas[id], b.s.history.currentQuotas(id)
-		if t, ok := types[id]; ok {
+		if t, ok := typeLimits[id]; ok {
 			current.types = t
 		}
 		if l == current {
@@ -37,9 +37,9 @@ func (b *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, types map[uint6
 		}
 		b.s.history.saveOldQuotasForSnapshots(id, current)
 		b.s.tree.EditInode(b.s.tree.SlotByID(id), inode.Unversioned).SetQuota(max(l.ns, -1), max(l.ds, -1))
-		delete(types, id)
+		delete(typeLimits, id)
 		if l.types != inode.NoTypeLimits {
-			types[id] = l.types
+			typeLimits[id] = l.types
 		}
 	}
 }
@@ -51,12 +51,12 @@ type dirQuotas struct {
 }
 
 // currentQuotas returns a directory's current quotas.
-func (s *versionedTree) currentQuotas(id uint64) dirQuotas {
+func (s *versionedTree) currentQuotas(inodeID uint64) dirQuotas {
 	l := dirQuotas{-1, -1, inode.NoTypeLimits}
-	if q, ok := s.tree.Quota(id); ok {
+	if q, ok := s.tree.Quota(inodeID); ok {
 		l.ns, l.ds = q.NSLimit, q.DSLimit
 	}
-	if q, ok := s.tree.StorageTypeQuota(id); ok {
+	if q, ok := s.tree.StorageTypeQuota(inodeID); ok {
 		l.types = q.Limit
 	}
 	return l
@@ -64,35 +64,35 @@ func (s *versionedTree) currentQuotas(id uint64) dirQuotas {
 
 // saveQuotasBeforeChange saves a directory's current quotas for its snapshots and in the undo
 // record. Call it before changing them.
-func (s *versionedTree) saveQuotasBeforeChange(id uint64) {
-	s.saveOldQuotasForSnapshots(id, s.currentQuotas(id))
+func (s *versionedTree) saveQuotasBeforeChange(inodeID uint64) {
+	s.saveOldQuotasForSnapshots(inodeID, s.currentQuotas(inodeID))
 }
 
 // saveOldQuotasForSnapshots is like saveQuotasBeforeChange but saves the given quotas.
-func (s *versionedTree) saveOldQuotasForSnapshots(id uint64, was dirQuotas) {
-	if s.snap.window.startTxID != 0 && id < s.undo.nextInodeID {
-		q := op.PreviousQuotas{Inode: id, Limits: [7]int64{was.ns, was.ds}}
-		copy(q.Limits[2:], was.types[:])
+func (s *versionedTree) saveOldQuotasForSnapshots(inodeID uint64, oldQuotas dirQuotas) {
+	if s.snap.window.startTxID != 0 && inodeID < s.undo.nextInodeID {
+		q := op.PreviousQuotas{Inode: inodeID, Limits: [7]int64{oldQuotas.ns, oldQuotas.ds}}
+		copy(q.Limits[2:], oldQuotas.types[:])
 		s.undo.add(&q)
 	}
-	list, _ := s.snap.versions.Get(id)
+	list, _ := s.snap.versions.Get(inodeID)
 	if n := len(list); n > 0 && list[n-1].quotas == nil {
-		s.modifyInodeVersion(id, n-1, func(v *inodeVersion) { v.quotas = &was })
+		s.modifyInodeVersion(inodeID, n-1, func(v *inodeVersion) { v.quotas = &oldQuotas })
 	}
 }
 
 // quotasAtSnapshot returns a directory's quotas as of snapshot m, or the current ones if m is nil.
 // Quotas are saved only when they change, so it uses the first ones saved at or after m.
-func (s *versionedTree) quotasAtSnapshot(id uint64, m *snapshotEntry) dirQuotas {
+func (s *versionedTree) quotasAtSnapshot(inodeID uint64, m *snapshotEntry) dirQuotas {
 	if m != nil {
-		list, _ := s.snap.versions.Get(id)
+		list, _ := s.snap.versions.Get(inodeID)
 		for _, v := range list[versionIndexForSnapshot(list, m.number):] {
 			if v.quotas != nil {
 				return *v.quotas
 			}
 		}
 	}
-	return s.currentQuotas(id)
+	return s.currentQuotas(inodeID)
 }
 
 // VersionQuotaRecord holds the directory quotas of an inode version in an fsimage.
@@ -125,6 +125,6 @@ func (s *versionedTree) loadVersionQuotas(r *VersionQuotaRecord) error {
 	return nil
 }
 
-func newVersionQuotaRecord(id uint64, v *inodeVersion) *VersionQuotaRecord {
-	return &VersionQuotaRecord{id, v.until, v.quotas.ns, v.quotas.ds, v.quotas.types}
+func newVersionQuotaRecord(inodeID uint64, v *inodeVersion) *VersionQuotaRecord {
+	return &VersionQuotaRecord{inodeID, v.until, v.quotas.ns, v.quotas.ds, v.quotas.types}
 }

@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-func newSetNamespaceQuotaOp(dir dfs.InodeID, names int64) *op.SetAttr {
-	return &op.SetAttr{Target: dir, Mask: op.AttrNSQuota | op.AttrVersionQuota, NSQuota: names}
+func newSetNamespaceQuotaOp(dir dfs.InodeID, maxInodes int64) *op.SetAttr {
+	return &op.SetAttr{Target: dir, Mask: op.AttrNSQuota | op.AttrVersionQuota, NSQuota: maxInodes}
 }
 
 // buildQuotaSnapshotState builds snapshots of directories whose quotas change in between.

@@ -32,8 +32,8 @@ func isDotSnapshotDirID(id dfs.InodeID) bool { return id>>markBits >= markPoints
 
 // snapshotInodeID returns the ID that addresses an inode inside a snapshot: its own ID, with
 // snapshotPrefix, which identifies the snapshot, in the high 16 bits.
-func snapshotInodeID(mark uint16, id uint64) dfs.InodeID {
-	return dfs.InodeID(uint64(mark)<<markBits | id)
+func snapshotInodeID(snapshotPrefix uint16, inodeID uint64) dfs.InodeID {
+	return dfs.InodeID(uint64(snapshotPrefix)<<markBits | inodeID)
 }
 
 // snapshotInode refers to an inode as of a snapshot.
@@ -57,11 +57,11 @@ func (m *snapshotEntry) virtualParentDirIDPrefix() uint16 {
 }
 
 // snapshotsInVirtualDir returns the entries of a .snapshot directory or of /.points.
-func (s *versionedTree) snapshotsInVirtualDir(x snapshotInode) []*snapshotEntry {
-	if x.listMark == markPointsDir {
+func (s *versionedTree) snapshotsInVirtualDir(ino snapshotInode) []*snapshotEntry {
+	if ino.listMark == markPointsDir {
 		return s.liveRestorePoints()
 	}
-	return s.dirSnapshots(x.id)
+	return s.dirSnapshots(ino.id)
 }
 
 // resolveSnapshotID resolves a snapshot inode ID, or returns false if it no longer exists.
@@ -83,11 +83,11 @@ func (s *versionedTree) resolveSnapshotID(id dfs.InodeID) (x snapshotInode, ok b
 	return s.inodeAtSnapshot(x.id, x.snapshot), true
 }
 
-func (s *versionedTree) inodeAtSnapshot(id uint64, m *snapshotEntry) snapshotInode {
-	x := snapshotInode{id: id, slot: s.tree.SlotByID(id), snapshot: m}
+func (s *versionedTree) inodeAtSnapshot(inodeID uint64, snapshot *snapshotEntry) snapshotInode {
+	x := snapshotInode{id: inodeID, slot: s.tree.SlotByID(inodeID), snapshot: snapshot}
 	if s.tree.InodeAt(x.slot).HasFlag(inode.FlagSnapshot) {
-		list, _ := s.snap.versions.Get(id)
-		if k := versionIndexForSnapshot(list, m.number); k < len(list) {
+		list, _ := s.snap.versions.Get(inodeID)
+		if k := versionIndexForSnapshot(list, snapshot.number); k < len(list) {
 			x.version = &list[k]
 		}
 	}
@@ -95,8 +95,8 @@ func (s *versionedTree) inodeAtSnapshot(id uint64, m *snapshotEntry) snapshotIno
 }
 
 // dirSnapshots returns a directory's snapshots, oldest first.
-func (s *versionedTree) dirSnapshots(id uint64) (list []*snapshotEntry) {
-	root, _ := s.snap.dirs.Get(id)
+func (s *versionedTree) dirSnapshots(inodeID uint64) (list []*snapshotEntry) {
+	root, _ := s.snap.dirs.Get(inodeID)
 	for _, number := range root.snapshots {
 		if m, _ := s.snap.snapshots.Get(number); !m.deleted && m.pointTxID == 0 {
 			list = append(list, m)
@@ -112,8 +112,8 @@ func sortSnapshotsByName(list []*snapshotEntry) []*snapshotEntry {
 }
 
 // snapshotByName returns the named snapshot of a directory, or nil.
-func (s *versionedTree) snapshotByName(root uint64, name string) *snapshotEntry {
-	m, _ := s.snap.snapshots.Get(s.snap.byName[snapshotName{root, name}])
+func (s *versionedTree) snapshotByName(dirID uint64, name string) *snapshotEntry {
+	m, _ := s.snap.snapshots.Get(s.snap.byName[snapshotName{dirID, name}])
 	return m
 }
 
@@ -265,9 +265,9 @@ func (s *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
 }
 
 // ancestorSnapshots returns the snapshots of a directory and its ancestors, oldest first.
-func (s *versionedTree) ancestorSnapshots(i uint32) (list []*snapshotEntry) {
-	for ; i != 0; i = s.tree.InodeAt(i).Parent() {
-		if in := s.tree.InodeAt(i); in.HasFlag(inode.FlagSnapshot) {
+func (s *versionedTree) ancestorSnapshots(slot uint32) (list []*snapshotEntry) {
+	for ; slot != 0; slot = s.tree.InodeAt(slot).Parent() {
+		if in := s.tree.InodeAt(slot); in.HasFlag(inode.FlagSnapshot) {
 			list = append(list, s.dirSnapshots(in.ID())...)
 		}
 	}
@@ -276,31 +276,31 @@ func (s *versionedTree) ancestorSnapshots(i uint32) (list []*snapshotEntry) {
 }
 
 // isInDirSnapshot reports whether a directory snapshot, not a restore point, contains an inode.
-func (s *versionedTree) isInDirSnapshot(i uint32) bool {
-	id := s.tree.InodeAt(i).ID()
-	return slices.ContainsFunc(s.ancestorSnapshots(i), func(m *snapshotEntry) bool { return s.snapshotContainsInode(id, m) })
+func (s *versionedTree) isInDirSnapshot(slot uint32) bool {
+	id := s.tree.InodeAt(slot).ID()
+	return slices.ContainsFunc(s.ancestorSnapshots(slot), func(m *snapshotEntry) bool { return s.snapshotContainsInode(id, m) })
 }
 
 // IsDotSnapshotDir reports whether n is a .snapshot directory or /.points.
 func (n *Inode) IsDotSnapshotDir() bool { return isDotSnapshotDirID(n.ID) }
 
 // fillSnapshotInode fills n with the attributes of an inode as of a snapshot.
-func (s *State) fillSnapshotInode(n *Inode, x snapshotInode) {
-	s.copyInodeAttrs(n, x.slot)
-	if x.snapshot == nil { // a .snapshot directory has its parent's attributes
-		n.ID, n.Children = snapshotInodeID(x.listMark, x.id), len(s.history.snapshotsInVirtualDir(x))
+func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {
+	s.copyInodeAttrs(n, ino.slot)
+	if ino.snapshot == nil { // a .snapshot directory has its parent's attributes
+		n.ID, n.Children = snapshotInodeID(ino.listMark, ino.id), len(s.history.snapshotsInVirtualDir(ino))
 		n.HasQuota = false
 		return
 	}
-	n.ID = snapshotInodeID(x.snapshot.mark, x.id)
+	n.ID = snapshotInodeID(ino.snapshot.mark, ino.id)
 	n.UnderConstruction = false
 	n.HasQuota = false
-	if x.id == x.snapshot.root {
-		n.Parent = snapshotInodeID(x.snapshot.virtualParentDirIDPrefix(), x.id)
+	if ino.id == ino.snapshot.root {
+		n.Parent = snapshotInodeID(ino.snapshot.virtualParentDirIDPrefix(), ino.id)
 	} else {
-		n.Parent = snapshotInodeID(x.snapshot.mark, uint64(n.Parent))
+		n.Parent = snapshotInodeID(ino.snapshot.mark, uint64(n.Parent))
 	}
-	v := x.version
+	v := ino.version
 	if v == nil {
 		return
 	}
@@ -311,8 +311,8 @@ func (s *State) fillSnapshotInode(n *Inode, x snapshotInode) {
 	n.AccessTime = v.accessTime
 	n.Policy = v.policy
 	n.HasACL, n.HasXAttrs = len(v.acl) > 0, len(v.xattrs) > 0
-	if x.id != x.snapshot.root {
-		n.Parent = snapshotInodeID(x.snapshot.mark, v.parent)
+	if ino.id != ino.snapshot.root {
+		n.Parent = snapshotInodeID(ino.snapshot.mark, v.parent)
 	}
 	if n.Type == dfs.TypeDirectory {
 		n.Children = int(v.count)
@@ -321,7 +321,7 @@ func (s *State) fillSnapshotInode(n *Inode, x snapshotInode) {
 	n.Replication = inode.ReplicationFactor(uint16(v.layout))
 	n.BlockSize = int64(v.layout >> 16)
 	n.Length = v.size
-	n.Blocks = len(s.appendSnapshotBlocks(nil, x, 0, math.MaxInt64))
+	n.Blocks = len(s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64))
 }
 
 // resolvePathIntoSnapshot resolves names from a live directory into a snapshot. The first name is
@@ -423,10 +423,10 @@ func (s *State) snapshotFileStatus(n *Inode) dfs.FileStatus {
 
 // appendSnapshotBlocks implements Blocks for a file in a snapshot. The last block has the length
 // that it had at the snapshot.
-func (s *State) appendSnapshotBlocks(dst []op.BlockInfo, x snapshotInode, offset, end int64) []op.BlockInfo {
-	size := s.tree.InodeAt(x.slot).Size()
-	if x.version != nil {
-		size = x.version.size
+func (s *State) appendSnapshotBlocks(dst []op.BlockInfo, ino snapshotInode, offset, end int64) []op.BlockInfo {
+	size := s.tree.InodeAt(ino.slot).Size()
+	if ino.version != nil {
+		size = ino.version.size
 	}
 	at := int64(0)
 	add := func(ref uint32) bool {
@@ -442,11 +442,11 @@ func (s *State) appendSnapshotBlocks(dst []op.BlockInfo, x snapshotInode, offset
 		at += b.Length
 		return true
 	}
-	if x.version == nil || x.version.blocks == nil {
-		s.tree.WalkBlocks(x.slot, add)
+	if ino.version == nil || ino.version.blocks == nil {
+		s.tree.WalkBlocks(ino.slot, add)
 		return dst
 	}
-	for _, id := range x.version.blocks {
+	for _, id := range ino.version.blocks {
 		if ref := s.tree.BlockRefByInternalID(id); ref == 0 || !add(ref) {
 			break
 		}

@@ -34,14 +34,14 @@ func (s *versionedTree) allDirSnapshots() (list []*snapshotEntry) {
 
 // newestListedSnapshotWithInode returns the newest snapshot in list that contains an inode and
 // whose number is in (lo, hi].
-func (s *versionedTree) newestListedSnapshotWithInode(list []*snapshotEntry, id, lo, hi uint64) *snapshotEntry {
+func (s *versionedTree) newestListedSnapshotWithInode(list []*snapshotEntry, inodeID, lo, hi uint64) *snapshotEntry {
 	for {
 		k, _ := slices.BinarySearchFunc(list, hi+1, func(m *snapshotEntry, n uint64) int { return cmp.Compare(m.number, n) })
 		if k == 0 || list[k-1].number <= lo {
 			return nil
 		}
 		m := list[k-1]
-		hi = s.newestSnapshotContainingInode(id, lo, m.number+1)
+		hi = s.newestSnapshotContainingInode(inodeID, lo, m.number+1)
 		if hi == m.number {
 			return m
 		}
@@ -101,11 +101,11 @@ func (s *versionedTree) lastSnapshotBeforeChildArrived(l childLink, dir snapshot
 
 // normalizeSnapshotNumber returns 0 for a snapshot number that is lower than that of every existing
 // snapshot, so that all such numbers compare equal. It returns other numbers unchanged.
-func (s *versionedTree) normalizeSnapshotNumber(since uint64) uint64 {
-	if oldest, _, ok := s.snap.snapshots.Min(); ok && since < oldest {
+func (s *versionedTree) normalizeSnapshotNumber(snapshotNumber uint64) uint64 {
+	if oldest, _, ok := s.snap.snapshots.Min(); ok && snapshotNumber < oldest {
 		return 0
 	}
-	return since
+	return snapshotNumber
 }
 
 // wasDeletedWithoutRename reports whether x, an inode in a snapshot, has since been deleted without
@@ -132,8 +132,8 @@ func (s *versionedTree) wasDeletedWithoutRename(x snapshotInode, list []*snapsho
 
 // truncatedBytesKeptBySnapshots returns the size of the blocks that a file lost to truncates and
 // that a snapshot in list still has.
-func (s *versionedTree) truncatedBytesKeptBySnapshots(i uint32, list []*snapshotEntry) (bytes int64) {
-	id := s.tree.InodeAt(i).ID()
+func (s *versionedTree) truncatedBytesKeptBySnapshots(slot uint32, list []*snapshotEntry) (bytes int64) {
+	id := s.tree.InodeAt(slot).ID()
 	if len(list) == 0 {
 		return 0
 	}
@@ -145,9 +145,9 @@ func (s *versionedTree) truncatedBytesKeptBySnapshots(i uint32, list []*snapshot
 	for _, v := range versions {
 		if s.newestListedSnapshotWithInode(list, id, lo, v.until) != nil {
 			for _, b := range v.blocks {
-				if ref := s.tree.BlockRefByInternalID(b); !counted[b] && ref != 0 && s.tree.FileSlotOfBlock(ref) != i {
+				if ref := s.tree.BlockRefByInternalID(b); !counted[b] && ref != 0 && s.tree.FileSlotOfBlock(ref) != slot {
 					counted[b] = true
-					bytes += s.tree.BlockBytesIncludingParity(s.tree.InodeAt(i), s.tree.BlockAt(ref).Size())
+					bytes += s.tree.BlockBytesIncludingParity(s.tree.InodeAt(slot), s.tree.BlockAt(ref).Size())
 				}
 			}
 		}

@@ -31,34 +31,34 @@ import (
 // The work depends on the changes since the previous snapshot, not on the size of the tree.
 
 // removeTreeWithSnapshots removes a subtree whose inodes may be in snapshots.
-func (s *State) removeTreeWithSnapshots(i uint32, inSnapshot bool, r *op.DeleteResult) {
-	s.history.dropSnapshottableDirsInSubtree(i)
+func (s *State) removeTreeWithSnapshots(slot uint32, inSnapshot bool, r *op.DeleteResult) {
+	s.history.dropSnapshottableDirsInSubtree(slot)
 	if inSnapshot {
-		s.retainInodeForSnapshots(i, r)
+		s.retainInodeForSnapshots(slot, r)
 	} else {
-		s.tree.DetachInodeKeepingStoragePolicy(i)
-		s.tree.QueueSubtreeForDeletion(i)
+		s.tree.DetachInodeKeepingStoragePolicy(slot)
+		s.tree.QueueSubtreeForDeletion(slot)
 	}
 	s.freeDeletedInodes(reapLimit, r)
 }
 
 // retainInodeForSnapshots removes an inode from the tree but keeps it for the snapshots that
 // contain it.
-func (s *State) retainInodeForSnapshots(i uint32, r *op.DeleteResult) {
-	if s.history.snap.window.startTxID != 0 && s.history.mayBeNeededForRollback(i) {
-		s.history.addOpenFilesToUndoRecord(i)
-		s.history.recordDeleteInHistoryWindow(s.tree.InodeAt(i).ID())
+func (s *State) retainInodeForSnapshots(slot uint32, r *op.DeleteResult) {
+	if s.history.snap.window.startTxID != 0 && s.history.mayBeNeededForRollback(slot) {
+		s.history.addOpenFilesToUndoRecord(slot)
+		s.history.recordDeleteInHistoryWindow(s.tree.InodeAt(slot).ID())
 	}
-	s.tree.DetachInodeKeepingStoragePolicy(i)
-	s.history.chargeRetainedInodeToQuota(i)
-	s.trimInodeKeptForSnapshots(i, r)
+	s.tree.DetachInodeKeepingStoragePolicy(slot)
+	s.history.chargeRetainedInodeToQuota(slot)
+	s.trimInodeKeptForSnapshots(slot, r)
 }
 
 // trimInodeKeptForSnapshots frees the parts of a deleted inode that no snapshot needs. A file is
 // closed and loses the blocks added after its last snapshot. A directory is queued, so that later
 // ops free its unneeded children.
-func (s *State) trimInodeKeptForSnapshots(i uint32, r *op.DeleteResult) {
-	in := s.tree.InodeAt(i)
+func (s *State) trimInodeKeptForSnapshots(slot uint32, r *op.DeleteResult) {
+	in := s.tree.InodeAt(slot)
 	if in.IsDir() {
 		if in.BlockOrChildCount() > 0 {
 			s.history.setDirPruningProgress(in.ID(), "", true)
@@ -66,19 +66,19 @@ func (s *State) trimInodeKeptForSnapshots(i uint32, r *op.DeleteResult) {
 		return
 	}
 	if in.HasFlag(inode.FlagOpen) {
-		s.closeDeletedFile(i, r)
+		s.closeDeletedFile(slot, r)
 	}
-	if !s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
-		s.freeBlocksAddedAfterSnapshot(i, r)
+	if !s.tree.InodeAt(slot).HasFlag(inode.FlagOpen) {
+		s.freeBlocksAddedAfterSnapshot(slot, r)
 	}
 }
 
 // pruneOrFreeRetainedInode rechecks a deleted inode after a snapshot deletion. It frees the inode
 // if no snapshot contains it, and otherwise only the parts that none needs.
-func (s *State) pruneOrFreeRetainedInode(id uint64, r *op.DeleteResult) {
-	i := s.tree.SlotByID(id)
+func (s *State) pruneOrFreeRetainedInode(inodeID uint64, r *op.DeleteResult) {
+	i := s.tree.SlotByID(inodeID)
 	in := s.tree.InodeAt(i)
-	if i == 0 || s.tree.LookupLiveInode(dfs.InodeID(id)) != 0 {
+	if i == 0 || s.tree.LookupLiveInode(dfs.InodeID(inodeID)) != 0 {
 		return
 	}
 	// A rollback may still restore this deleted inode, so keep its whole subtree.
@@ -89,7 +89,7 @@ func (s *State) pruneOrFreeRetainedInode(id uint64, r *op.DeleteResult) {
 		}
 		return
 	}
-	inSnapshot, retained := s.history.isNeededForSnapshotOrRollback(id), in.IsDeletedButRetained()
+	inSnapshot, retained := s.history.isNeededForSnapshotOrRollback(inodeID), in.IsDeletedButRetained()
 	if retained {
 		s.tree.StopRetainingForSnapshot(i)
 	}
@@ -165,25 +165,25 @@ func (s *State) cleanUpDeletedSnapshots(limit int, r *op.DeleteResult) int {
 
 // moveVersionToEarlierSnapshot hands an inode state saved for a deleted snapshot to the newest
 // earlier snapshot that needs it. If there is none, the state is dropped.
-func (s *State) moveVersionToEarlierSnapshot(id, number uint64, r *op.DeleteResult) {
-	list, _ := s.history.snap.versions.Get(id)
-	k := versionIndexForSnapshot(list, number)
+func (s *State) moveVersionToEarlierSnapshot(inodeID, snapshotNumber uint64, r *op.DeleteResult) {
+	list, _ := s.history.snap.versions.Get(inodeID)
+	k := versionIndexForSnapshot(list, snapshotNumber)
 	lo := uint64(0)
 	if k > 0 {
 		lo = list[k-1].until
 	}
-	until := s.history.newestSnapshotContainingInode(id, lo, number)
+	until := s.history.newestSnapshotContainingInode(inodeID, lo, snapshotNumber)
 	if until != 0 {
-		s.history.modifyInodeVersion(id, k, func(v *inodeVersion) { v.until = until })
+		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) { v.until = until })
 	} else {
 		limits := list[k].quotas
 		// The preceding saved state relies on the quotas stored in this one, so move them there.
 		if limits != nil && k > 0 && list[k-1].quotas == nil {
-			s.history.modifyInodeVersion(id, k-1, func(v *inodeVersion) { v.quotas = limits })
+			s.history.modifyInodeVersion(inodeID, k-1, func(v *inodeVersion) { v.quotas = limits })
 		}
-		s.history.removeInodeVersion(id, k)
+		s.history.removeInodeVersion(inodeID, k)
 	}
-	s.freeUnneededSnapshotBlocks(id, r)
+	s.freeUnneededSnapshotBlocks(inodeID, r)
 }
 
 // freeInodesPastHistoryWindow frees inodes that were deleted too long ago for any rollback to
@@ -204,42 +204,42 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 // subtreeMayBeInSnapshot reports whether a subtree could hold an inode that was renamed out of a
 // snapshotted directory. If inodeSlots lists only part of the subtree, it assumes so whenever any
 // directory is snapshottable.
-func (s *versionedTree) subtreeMayBeInSnapshot(slots []uint32, small bool) bool {
-	return s.snap.dirs.Len() > 0 && (!small || slices.ContainsFunc(slots, func(i uint32) bool { return s.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
+func (s *versionedTree) subtreeMayBeInSnapshot(inodeSlots []uint32, listIsComplete bool) bool {
+	return s.snap.dirs.Len() > 0 && (!listIsComplete || slices.ContainsFunc(inodeSlots, func(i uint32) bool { return s.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
 }
 
 // chargeRetainedInodeToQuota charges a deleted inode to the quotas of the directory with its newest
 // snapshot, or to / if the inode is kept only for rollbacks.
-func (s *versionedTree) chargeRetainedInodeToQuota(i uint32) {
-	s.chargeTruncatedBlocksToQuota(s.tree.InodeAt(i).ID(), i)
+func (s *versionedTree) chargeRetainedInodeToQuota(slot uint32) {
+	s.chargeTruncatedBlocksToQuota(s.tree.InodeAt(slot).ID(), slot)
 }
 
 // setDirPruningProgress records the last child visited while a deleted directory's children are
 // freed. If inProgress is false, it removes the record.
-func (s *versionedTree) setDirPruningProgress(id uint64, after string, on bool) {
-	if old, ok := s.snap.pruning.Delete(id); ok {
-		s.sum.Sub(inode.HashRecordForDigest(inode.TagPruning, id, inode.HashString(old), 0, 0, 0, 0))
+func (s *versionedTree) setDirPruningProgress(dirID uint64, lastChild string, inProgress bool) {
+	if old, ok := s.snap.pruning.Delete(dirID); ok {
+		s.sum.Sub(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(old), 0, 0, 0, 0))
 	}
-	if on {
-		s.snap.pruning.Set(id, after)
-		s.sum.Add(inode.HashRecordForDigest(inode.TagPruning, id, inode.HashString(after), 0, 0, 0, 0))
+	if inProgress {
+		s.snap.pruning.Set(dirID, lastChild)
+		s.sum.Add(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(lastChild), 0, 0, 0, 0))
 	}
 }
 
 // removeSnapshot removes a deleted snapshot's record. Its saved inode states must already be gone.
-func (s *versionedTree) removeSnapshot(number uint64) {
-	m, _ := s.snap.snapshots.Get(number)
+func (s *versionedTree) removeSnapshot(snapshotNumber uint64) {
+	m, _ := s.snap.snapshots.Get(snapshotNumber)
 	oldest, _, _ := s.snap.snapshots.Min()
-	s.snap.deleting.Delete(number)
-	s.snap.snapshots.Delete(number)
+	s.snap.deleting.Delete(snapshotNumber)
+	s.snap.snapshots.Delete(snapshotNumber)
 	s.snap.marks[m.mark] = 0
 	if m.pointTxID != 0 {
 		s.snap.window.pointCount--
 	}
 	s.sum.Sub(hashSnapshot(m))
 	root, _ := s.snap.dirs.Get(m.root)
-	s.setSnapshottableDir(m.root, snapshottableDir{allowed: root.allowed, snapshots: removeFromSortedList(root.snapshots, number)})
-	if oldest == number && s.snap.moved.Len() > 0 {
+	s.setSnapshottableDir(m.root, snapshottableDir{allowed: root.allowed, snapshots: removeFromSortedList(root.snapshots, snapshotNumber)})
+	if oldest == snapshotNumber && s.snap.moved.Len() > 0 {
 		s.setSnapshotCounters(s.snap.lastNumber, 1)
 	}
 }
@@ -288,8 +288,8 @@ func (s *versionedTree) dropObsoleteRenameRecords(limit int) int {
 }
 
 // dropInodeSnapshotRecords removes all snapshot records of an inode that is being freed.
-func (s *versionedTree) dropInodeSnapshotRecords(i uint32) {
-	in := s.tree.InodeAt(i)
+func (s *versionedTree) dropInodeSnapshotRecords(slot uint32) {
+	in := s.tree.InodeAt(slot)
 	id := in.ID()
 	if in.HasFlag(inode.FlagSnapshot) || s.snap.pruning.Len() > 0 {
 		s.setLastSnapshotBeforeRename(id, 0)

@@ -18,13 +18,13 @@ import (
 
 // findFileSharingBlock returns another file whose snapshots need the given block of fileID, or 0.
 // That happens when a concat has moved the block from one file to the other.
-func (s *versionedTree) findFileSharingBlock(file, block uint64) uint64 {
+func (s *versionedTree) findFileSharingBlock(fileID, blockID uint64) uint64 {
 	if s.snap.claimants.Len() == 0 {
 		return 0
 	}
-	claimants, _ := s.snap.claimants.Get(file)
+	claimants, _ := s.snap.claimants.Get(fileID)
 	for _, h := range claimants {
-		if s.blocksNeededBySnapshots(h)[block] {
+		if s.blocksNeededBySnapshots(h)[blockID] {
 			return h
 		}
 	}
@@ -33,56 +33,56 @@ func (s *versionedTree) findFileSharingBlock(file, block uint64) uint64 {
 
 // recordFilesSharingBlocks records that snapshots of the files in claimantIDs need blocks of the
 // file ownerID.
-func (s *versionedTree) recordFilesSharingBlocks(file uint64, more ...uint64) {
-	old, _ := s.snap.claimants.Get(file)
+func (s *versionedTree) recordFilesSharingBlocks(ownerID uint64, claimantIDs ...uint64) {
+	old, _ := s.snap.claimants.Get(ownerID)
 	next := slices.Clone(old)
-	for _, h := range more {
-		if h != file && !slices.Contains(next, h) {
+	for _, h := range claimantIDs {
+		if h != ownerID && !slices.Contains(next, h) {
 			next = append(next, h)
 		}
 	}
 	slices.Sort(next)
-	s.setFilesSharingBlocks(file, next)
+	s.setFilesSharingBlocks(ownerID, next)
 }
 
-func (s *versionedTree) setFilesSharingBlocks(file uint64, next []uint64) {
-	old, _ := s.snap.claimants.Delete(file)
+func (s *versionedTree) setFilesSharingBlocks(ownerID uint64, claimantIDs []uint64) {
+	old, _ := s.snap.claimants.Delete(ownerID)
 	for _, h := range old {
-		s.sum.Sub(inode.HashRecordForDigest(inode.TagClaimant, file, h, 0, 0, 0, 0))
-		delete(s.snap.claims[h], file)
+		s.sum.Sub(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
+		delete(s.snap.claims[h], ownerID)
 		if len(s.snap.claims[h]) == 0 {
 			delete(s.snap.claims, h)
 		}
 	}
-	if len(next) == 0 {
+	if len(claimantIDs) == 0 {
 		return
 	}
-	s.snap.claimants.Set(file, next)
-	for _, h := range next {
-		s.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, file, h, 0, 0, 0, 0))
+	s.snap.claimants.Set(ownerID, claimantIDs)
+	for _, h := range claimantIDs {
+		s.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
 		if s.snap.claims[h] == nil {
 			s.snap.claims[h] = map[uint64]bool{}
 		}
-		s.snap.claims[h][file] = true
+		s.snap.claims[h][ownerID] = true
 	}
 }
 
 // dropSharedBlockRecords removes all records of blocks shared with an inode that is being freed.
-func (s *versionedTree) dropSharedBlockRecords(id uint64) {
-	s.setFilesSharingBlocks(id, nil)
-	for _, file := range slices.Sorted(maps.Keys(s.snap.claims[id])) {
+func (s *versionedTree) dropSharedBlockRecords(inodeID uint64) {
+	s.setFilesSharingBlocks(inodeID, nil)
+	for _, file := range slices.Sorted(maps.Keys(s.snap.claims[inodeID])) {
 		claimants, _ := s.snap.claimants.Get(file)
-		s.setFilesSharingBlocks(file, removeFromSortedList(claimants, id))
+		s.setFilesSharingBlocks(file, removeFromSortedList(claimants, inodeID))
 	}
 }
 
 // retainConcatSourceForSnapshots keeps the inode of a concat's source file, without its blocks.
-func (s *versionedTree) retainConcatSourceForSnapshots(i, target uint32) {
-	in := s.tree.InodeAt(i)
+func (s *versionedTree) retainConcatSourceForSnapshots(sourceSlot, targetSlot uint32) {
+	in := s.tree.InodeAt(sourceSlot)
 	claimants, _ := s.snap.claimants.Get(in.ID())
-	s.recordFilesSharingBlocks(s.tree.InodeAt(target).ID(), append(slices.Clone(claimants), in.ID())...)
+	s.recordFilesSharingBlocks(s.tree.InodeAt(targetSlot).ID(), append(slices.Clone(claimants), in.ID())...)
 	if s.snap.window.startTxID != 0 {
 		s.recordDeleteInHistoryWindow(in.ID())
 	}
-	s.chargeRetainedInodeToQuota(i)
+	s.chargeRetainedInodeToQuota(sourceSlot)
 }

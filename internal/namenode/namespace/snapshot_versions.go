@@ -165,37 +165,37 @@ func newSnapshotTables() snapshotTables {
 
 // saveInodeVersion saves a version of an inode if a snapshot contains the inode in its current
 // state. Without snapshots it costs one comparison; otherwise it visits at least every ancestor.
-func (s *versionedTree) saveInodeVersion(i uint32) {
+func (s *versionedTree) saveInodeVersion(slot uint32) {
 	if s.snap.snapshots.Len() == 0 {
 		return
 	}
-	s.addInodeToUndoRecord(i)
-	if s.tree.MayBeInSnapshot(i) {
-		s.saveVersionIfInSnapshot(i)
+	s.addInodeToUndoRecord(slot)
+	if s.tree.MayBeInSnapshot(slot) {
+		s.saveVersionIfInSnapshot(slot)
 	}
 }
 
-func (s *versionedTree) saveVersionIfInSnapshot(i uint32) {
-	id := s.tree.InodeAt(i).ID()
+func (s *versionedTree) saveVersionIfInSnapshot(slot uint32) {
+	id := s.tree.InodeAt(slot).ID()
 	if until := s.newestSnapshotWithUnchangedInode(id); until != 0 {
-		s.addInodeVersion(i, s.captureInodeVersion(i, until))
+		s.addInodeVersion(slot, s.captureInodeVersion(slot, until))
 	}
 }
 
 // saveOpenFileVersion saves an open file's state before its writer changes it, but only for
 // snapshots that capture open files.
-func (s *versionedTree) saveOpenFileVersion(i uint32) {
+func (s *versionedTree) saveOpenFileVersion(slot uint32) {
 	if s.snap.snapshots.Len() == 0 {
 		return
 	}
-	s.addInodeToUndoRecord(i)
-	if !s.tree.MayBeInSnapshot(i) {
+	s.addInodeToUndoRecord(slot)
+	if !s.tree.MayBeInSnapshot(slot) {
 		return
 	}
-	id := s.tree.InodeAt(i).ID()
+	id := s.tree.InodeAt(slot).ID()
 	for until := s.newestSnapshotWithUnchangedInode(id); until != 0; until = s.earlierSnapshotWithUnchangedInode(id, until) {
 		if m, _ := s.snap.snapshots.Get(until); m.captureOpenFiles {
-			s.addInodeVersion(i, s.captureInodeVersion(i, until))
+			s.addInodeVersion(slot, s.captureInodeVersion(slot, until))
 			return
 		}
 	}
@@ -204,38 +204,38 @@ func (s *versionedTree) saveOpenFileVersion(i uint32) {
 // earlierSnapshotWithUnchangedInode returns the newest snapshot with a number below the given one
 // that contains an inode unchanged from its current state. It returns 0 if there is none, or if the
 // namespace has no restore points.
-func (s *versionedTree) earlierSnapshotWithUnchangedInode(id, number uint64) uint64 {
+func (s *versionedTree) earlierSnapshotWithUnchangedInode(inodeID, snapshotNumber uint64) uint64 {
 	if s.snap.window.pointCount == 0 {
 		return 0
 	}
-	list, _ := s.snap.versions.Get(id)
+	list, _ := s.snap.versions.Get(inodeID)
 	lo := uint64(0)
 	if len(list) > 0 {
 		lo = list[len(list)-1].until
 	}
-	return s.newestSnapshotContainingInode(id, lo, number)
+	return s.newestSnapshotContainingInode(inodeID, lo, snapshotNumber)
 }
 
 // newestSnapshotWithUnchangedInode returns the newest snapshot that contains an inode unchanged
 // from its current state, or 0.
-func (s *versionedTree) newestSnapshotWithUnchangedInode(id uint64) uint64 {
-	list, _ := s.snap.versions.Get(id)
+func (s *versionedTree) newestSnapshotWithUnchangedInode(inodeID uint64) uint64 {
+	list, _ := s.snap.versions.Get(inodeID)
 	lo := uint64(0)
 	if len(list) > 0 {
 		lo = list[len(list)-1].until
 	}
-	return s.newestSnapshotContainingInode(id, lo, math.MaxUint64)
+	return s.newestSnapshotContainingInode(inodeID, lo, math.MaxUint64)
 }
 
 // isNeededForSnapshotOrRollback reports whether an inode is in a snapshot, or could be restored by
 // a rollback to an earlier transaction.
-func (s *versionedTree) isNeededForSnapshotOrRollback(id uint64) bool {
-	return s.isInAnySnapshot(id) || s.mayBeNeededForRollback(s.tree.SlotByID(id))
+func (s *versionedTree) isNeededForSnapshotOrRollback(inodeID uint64) bool {
+	return s.isInAnySnapshot(inodeID) || s.mayBeNeededForRollback(s.tree.SlotByID(inodeID))
 }
 
 // isInAnySnapshot reports whether any snapshot or restore point contains an inode.
-func (s *versionedTree) isInAnySnapshot(id uint64) bool {
-	return s.newestSnapshotContainingInode(id, 0, math.MaxUint64) != 0
+func (s *versionedTree) isInAnySnapshot(inodeID uint64) bool {
+	return s.newestSnapshotContainingInode(inodeID, 0, math.MaxUint64) != 0
 }
 
 // newestSnapshotContainingInode returns the newest snapshot strictly between lo and hi that
@@ -245,11 +245,11 @@ func (s *versionedTree) isInAnySnapshot(id uint64) bool {
 // the inode had just before hi. At each step, lo rises to the time at which the child arrived in
 // its parent. Earlier parents need no walk: leaving them saved a version whose until is the newest
 // snapshot there.
-func (s *versionedTree) newestSnapshotContainingInode(id, lo, hi uint64) (best uint64) {
+func (s *versionedTree) newestSnapshotContainingInode(inodeID, lo, hi uint64) (best uint64) {
 	youngest := uint64(0)
-	for id != 0 {
-		youngest = max(youngest, id)
-		in := s.tree.InodeAt(s.tree.SlotByID(id))
+	for inodeID != 0 {
+		youngest = max(youngest, inodeID)
+		in := s.tree.InodeAt(s.tree.SlotByID(inodeID))
 		parent, since := uint64(0), uint64(0)
 		if in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
 			parent = s.tree.InodeAt(in.Parent()).ID()
@@ -262,9 +262,9 @@ func (s *versionedTree) newestSnapshotContainingInode(id, lo, hi uint64) (best u
 					}
 				}
 			}
-			root, _ := s.snap.dirs.Get(id)
+			root, _ := s.snap.dirs.Get(inodeID)
 			take(lastSnapshotNumberBelow(root.snapshots, hi))
-			list, _ := s.snap.versions.Get(id)
+			list, _ := s.snap.versions.Get(inodeID)
 			k := versionIndexForSnapshot(list, hi)
 			if k > 0 {
 				take(list[k-1].until)
@@ -273,14 +273,14 @@ func (s *versionedTree) newestSnapshotContainingInode(id, lo, hi uint64) (best u
 			if k < len(list) {
 				parent, since = list[k].parent, list[k].since
 			} else {
-				since, _ = s.snap.moved.Get(id)
+				since, _ = s.snap.moved.Get(inodeID)
 			}
 		}
 		lo = max(lo, since)
 		if lo >= hi {
 			break
 		}
-		id = parent
+		inodeID = parent
 	}
 	return best
 }
@@ -296,16 +296,16 @@ func lastSnapshotNumberBelow(numbers []uint64, hi uint64) uint64 {
 
 // versionIndexForSnapshot returns the index in list of the inode state that a snapshot shows, or
 // len(list) if the snapshot shows the current state.
-func versionIndexForSnapshot(list []inodeVersion, number uint64) int {
-	k, _ := slices.BinarySearchFunc(list, number, func(v inodeVersion, n uint64) int { return cmp.Compare(v.until, n) })
+func versionIndexForSnapshot(list []inodeVersion, snapshotNumber uint64) int {
+	k, _ := slices.BinarySearchFunc(list, snapshotNumber, func(v inodeVersion, n uint64) int { return cmp.Compare(v.until, n) })
 	return k
 }
 
 // captureInodeVersion returns a copy of an inode's current attributes, for snapshots.
-func (s *versionedTree) captureInodeVersion(i uint32, until uint64) inodeVersion {
-	in := s.tree.InodeAt(i)
+func (s *versionedTree) captureInodeVersion(slot uint32, newestSnapshot uint64) inodeVersion {
+	in := s.tree.InodeAt(slot)
 	v := inodeVersion{
-		until: until, name: string(s.tree.NameBytes(in)), mode: in.Perm(), policy: in.StoragePolicy(),
+		until: newestSnapshot, name: string(s.tree.NameBytes(in)), mode: in.Perm(), policy: in.StoragePolicy(),
 		owner: s.tree.OwnerName(in), group: s.tree.GroupName(in), modTime: in.ModTime(), accessTime: in.AccessTime(), layout: in.PackedBlockSizeAndRedundancy(),
 	}
 	v.since, _ = s.snap.moved.Get(in.ID())
@@ -327,8 +327,8 @@ func (s *versionedTree) captureInodeVersion(i uint32, until uint64) inodeVersion
 }
 
 // addInodeVersion appends a version to an inode's list and indexes it.
-func (s *versionedTree) addInodeVersion(i uint32, v inodeVersion) {
-	id := s.tree.InodeAt(i).ID()
+func (s *versionedTree) addInodeVersion(slot uint32, v inodeVersion) {
+	id := s.tree.InodeAt(slot).ID()
 	list, _ := s.snap.versions.Get(id)
 	s.snap.versions.Set(id, append(list, v))
 	s.snap.versionEnds.Set(versionEnd{v.until, id})
@@ -339,49 +339,49 @@ func (s *versionedTree) addInodeVersion(i uint32, v inodeVersion) {
 
 // mutableInodeVersions returns an inode's saved states, of which those from firstIndex on may be
 // modified. The list is copied only if a running checkpoint may be reading it.
-func (s *versionedTree) mutableInodeVersions(id uint64, k int) []inodeVersion {
-	list, _ := s.snap.versions.Get(id)
-	if list[k].until <= s.snap.lastFrozen {
+func (s *versionedTree) mutableInodeVersions(inodeID uint64, firstIndex int) []inodeVersion {
+	list, _ := s.snap.versions.Get(inodeID)
+	if list[firstIndex].until <= s.snap.lastFrozen {
 		list = slices.Clone(list)
-		s.snap.versions.Set(id, list)
+		s.snap.versions.Set(inodeID, list)
 	}
 	return list
 }
 
 // modifyInodeVersion applies change to one version of an inode. change must keep the parent and the
 // name.
-func (s *versionedTree) modifyInodeVersion(id uint64, k int, change func(*inodeVersion)) {
-	list := s.mutableInodeVersions(id, k)
-	v := &list[k]
-	s.snap.versionEnds.Delete(versionEnd{v.until, id})
-	s.sum.Sub(hashInodeVersion(id, v))
+func (s *versionedTree) modifyInodeVersion(inodeID uint64, versionIndex int, change func(*inodeVersion)) {
+	list := s.mutableInodeVersions(inodeID, versionIndex)
+	v := &list[versionIndex]
+	s.snap.versionEnds.Delete(versionEnd{v.until, inodeID})
+	s.sum.Sub(hashInodeVersion(inodeID, v))
 	change(v)
-	s.snap.versionEnds.Set(versionEnd{v.until, id})
-	s.sum.Add(hashInodeVersion(id, v))
+	s.snap.versionEnds.Set(versionEnd{v.until, inodeID})
+	s.sum.Add(hashInodeVersion(inodeID, v))
 }
 
 // removeInodeVersion removes one of an inode's saved states. Removing the oldest takes constant
 // time.
-func (s *versionedTree) removeInodeVersion(id uint64, k int) {
-	list, _ := s.snap.versions.Get(id)
-	v := list[k]
+func (s *versionedTree) removeInodeVersion(inodeID uint64, versionIndex int) {
+	list, _ := s.snap.versions.Get(inodeID)
+	v := list[versionIndex]
 	switch {
 	case len(list) == 1:
-		s.setInodeVersions(id, nil)
+		s.setInodeVersions(inodeID, nil)
 		return
-	case k == 0 && len(list) > shortListLen:
+	case versionIndex == 0 && len(list) > shortListLen:
 		list = list[1:]
-	case k == 0:
+	case versionIndex == 0:
 		list = slices.Clone(list[1:])
 	default:
-		list = slices.Delete(s.mutableInodeVersions(id, k), k, k+1)
+		list = slices.Delete(s.mutableInodeVersions(inodeID, versionIndex), versionIndex, versionIndex+1)
 	}
-	s.snap.versions.Set(id, list)
-	s.snap.versionEnds.Delete(versionEnd{v.until, id})
-	s.sum.Sub(hashInodeVersion(id, &v))
+	s.snap.versions.Set(inodeID, list)
+	s.snap.versionEnds.Delete(versionEnd{v.until, inodeID})
+	s.sum.Sub(hashInodeVersion(inodeID, &v))
 	sameLink := func(w inodeVersion) bool { return w.parent == v.parent && w.name == v.name }
 	if !slices.ContainsFunc(list, sameLink) {
-		s.snap.childLinks.Delete(childLink{v.parent, v.name, id})
+		s.snap.childLinks.Delete(childLink{v.parent, v.name, inodeID})
 	}
 }
 
@@ -390,57 +390,57 @@ func (s *versionedTree) removeInodeVersion(id uint64, k int) {
 const shortListLen = 8
 
 // setInodeVersions replaces an inode's versions and updates the indexes and the digest.
-func (s *versionedTree) setInodeVersions(id uint64, next []inodeVersion) {
-	list, _ := s.snap.versions.Get(id)
+func (s *versionedTree) setInodeVersions(inodeID uint64, versions []inodeVersion) {
+	list, _ := s.snap.versions.Get(inodeID)
 	for k := range list {
-		s.snap.versionEnds.Delete(versionEnd{list[k].until, id})
-		s.snap.childLinks.Delete(childLink{list[k].parent, list[k].name, id})
-		s.sum.Sub(hashInodeVersion(id, &list[k]))
+		s.snap.versionEnds.Delete(versionEnd{list[k].until, inodeID})
+		s.snap.childLinks.Delete(childLink{list[k].parent, list[k].name, inodeID})
+		s.sum.Sub(hashInodeVersion(inodeID, &list[k]))
 	}
-	for k := range next {
-		s.snap.versionEnds.Set(versionEnd{next[k].until, id})
-		s.snap.childLinks.Set(childLink{next[k].parent, next[k].name, id})
-		s.sum.Add(hashInodeVersion(id, &next[k]))
+	for k := range versions {
+		s.snap.versionEnds.Set(versionEnd{versions[k].until, inodeID})
+		s.snap.childLinks.Set(childLink{versions[k].parent, versions[k].name, inodeID})
+		s.sum.Add(hashInodeVersion(inodeID, &versions[k]))
 	}
-	if len(next) == 0 {
-		s.snap.versions.Delete(id)
+	if len(versions) == 0 {
+		s.snap.versions.Delete(inodeID)
 	} else {
-		s.snap.versions.Set(id, next)
+		s.snap.versions.Set(inodeID, versions)
 	}
-	s.updateInodeSnapshotFlag(id)
+	s.updateInodeSnapshotFlag(inodeID)
 }
 
 // setLastSnapshotBeforeRename records the last snapshot taken before an inode was renamed into its
 // directory. 0 means that the directory had no snapshot then.
-func (s *versionedTree) setLastSnapshotBeforeRename(id, since uint64) {
-	s.setEntryAndUpdateDigest(&s.snap.moved, inode.TagMoved, id, since)
-	s.updateInodeSnapshotFlag(id)
+func (s *versionedTree) setLastSnapshotBeforeRename(inodeID, snapshotNumber uint64) {
+	s.setEntryAndUpdateDigest(&s.snap.moved, inode.TagMoved, inodeID, snapshotNumber)
+	s.updateInodeSnapshotFlag(inodeID)
 }
 
 // updateInodeSnapshotFlag sets an inode's FlagSnapshot if the snapshot tables have an entry for it,
 // and clears it otherwise. The flag saves table lookups for all other inodes.
-func (s *versionedTree) updateInodeSnapshotFlag(id uint64) {
-	i := s.tree.SlotByID(id)
+func (s *versionedTree) updateInodeSnapshotFlag(inodeID uint64) {
+	i := s.tree.SlotByID(inodeID)
 	if i == 0 {
 		return
 	}
-	_, on := s.snap.versions.Get(id)
+	_, on := s.snap.versions.Get(inodeID)
 	if !on {
-		_, on = s.snap.moved.Get(id)
+		_, on = s.snap.moved.Get(inodeID)
 	}
 	if !on {
-		_, on = s.snap.dirs.Get(id)
+		_, on = s.snap.dirs.Get(inodeID)
 	}
 	s.tree.SetSnapshotFlag(i, on)
 }
 
 // recordRenameForSnapshots records that an inode was renamed into its current directory. This
 // matters only if a snapshot contains that directory.
-func (s *versionedTree) recordRenameForSnapshots(i uint32) {
+func (s *versionedTree) recordRenameForSnapshots(slot uint32) {
 	if s.snap.snapshots.Len() == 0 {
 		return
 	}
-	in := s.tree.InodeAt(i)
+	in := s.tree.InodeAt(slot)
 	since := uint64(0)
 	if _, newest, _ := s.snap.snapshots.Max(); in.ID() < newest.nextInodeID && s.isInAnySnapshot(s.tree.InodeAt(in.Parent()).ID()) {
 		since = s.snap.lastNumber
@@ -449,14 +449,14 @@ func (s *versionedTree) recordRenameForSnapshots(i uint32) {
 }
 
 // hashInodeVersion hashes a saved inode state. Hashing its encoding ensures no field is missed.
-func hashInodeVersion(id uint64, v *inodeVersion) inode.SetHash {
+func hashInodeVersion(inodeID uint64, v *inodeVersion) inode.SetHash {
 	c := op.Coder{}
-	newVersionRecord(id, v).EncodeOrDecode(&c)
-	h := inode.HashRecordForDigest(inode.TagVersion, id, v.until, inode.HashBytes(inode.MixA, c.Data), inode.HashBytes(inode.MixC, c.Data), uint64(len(c.Data)), 0)
+	newVersionRecord(inodeID, v).EncodeOrDecode(&c)
+	h := inode.HashRecordForDigest(inode.TagVersion, inodeID, v.until, inode.HashBytes(inode.MixA, c.Data), inode.HashBytes(inode.MixC, c.Data), uint64(len(c.Data)), 0)
 	if v.quotas != nil {
 		c.Data = c.Data[:0]
-		newVersionQuotaRecord(id, v).EncodeOrDecode(&c)
-		h.Add(inode.HashRecordForDigest(inode.TagVersionQuota, id, v.until, inode.HashBytes(inode.MixA, c.Data), inode.HashBytes(inode.MixC, c.Data), uint64(len(c.Data)), 0))
+		newVersionQuotaRecord(inodeID, v).EncodeOrDecode(&c)
+		h.Add(inode.HashRecordForDigest(inode.TagVersionQuota, inodeID, v.until, inode.HashBytes(inode.MixA, c.Data), inode.HashBytes(inode.MixC, c.Data), uint64(len(c.Data)), 0))
 	}
 	return h
 }

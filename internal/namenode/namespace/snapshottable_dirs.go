@@ -34,12 +34,12 @@ func nestedSnapshottableError(path, relation, other string) error {
 
 // findSnapshottableDirInSubtree returns a snapshottable directory at or below the given inode that
 // satisfies match, or 0. It returns early if the subtree's count of snapshottable directories is 0.
-func (s *versionedTree) findSnapshottableDirInSubtree(i uint32, match func(snapshottableDir) bool) (found uint32) {
-	if s.snap.subtreeCounts[s.tree.InodeAt(i).ID()] == (snapshottableCount{}) {
+func (s *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(snapshottableDir) bool) (found uint32) {
+	if s.snap.subtreeCounts[s.tree.InodeAt(slot).ID()] == (snapshottableCount{}) {
 		return 0
 	}
 	s.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
-		if r := s.tree.SlotByID(id); match(root) && s.tree.IsAncestorOrSelf(i, r) {
+		if r := s.tree.SlotByID(id); match(root) && s.tree.IsAncestorOrSelf(slot, r) {
 			found = r
 		}
 		return found == 0
@@ -49,9 +49,9 @@ func (s *versionedTree) findSnapshottableDirInSubtree(i uint32, match func(snaps
 
 // adjustSnapshottableDirCounts adds delta to the snapshottable directory counts of the given inode
 // and its ancestors.
-func (s *versionedTree) adjustSnapshottableDirCounts(i uint32, delta snapshottableCount) {
-	for ; i != 0 && delta != (snapshottableCount{}); i = s.tree.InodeAt(i).Parent() {
-		id := s.tree.InodeAt(i).ID()
+func (s *versionedTree) adjustSnapshottableDirCounts(slot uint32, delta snapshottableCount) {
+	for ; slot != 0 && delta != (snapshottableCount{}); slot = s.tree.InodeAt(slot).Parent() {
+		id := s.tree.InodeAt(slot).ID()
 		n := s.snap.subtreeCounts[id]
 		n.all, n.withSnapshots = n.all+delta.all, n.withSnapshots+delta.withSnapshots
 		if n == (snapshottableCount{}) {
@@ -76,12 +76,12 @@ func (r snapshottableDir) snapshottableDirCounts() (n snapshottableCount) {
 
 // checkNoSnapshotsBelow fails if the given inode or a descendant has snapshots, which forbids
 // deleting it.
-func (s *versionedTree) checkNoSnapshotsBelow(i uint32) error {
-	if s.snap.subtreeCounts[s.tree.InodeAt(i).ID()].withSnapshots == 0 {
+func (s *versionedTree) checkNoSnapshotsBelow(slot uint32) error {
+	if s.snap.subtreeCounts[s.tree.InodeAt(slot).ID()].withSnapshots == 0 {
 		return nil
 	}
-	if r := s.findSnapshottableDirInSubtree(i, s.dirHasSnapshots); r != 0 {
-		return snapshotError("The directory %s cannot be deleted since %s is snapshottable and already has snapshots", s.tree.FullPath(i), s.tree.FullPath(r))
+	if r := s.findSnapshottableDirInSubtree(slot, s.dirHasSnapshots); r != 0 {
+		return snapshotError("The directory %s cannot be deleted since %s is snapshottable and already has snapshots", s.tree.FullPath(slot), s.tree.FullPath(r))
 	}
 	return nil
 }
@@ -100,26 +100,26 @@ func (s *versionedTree) createSnapshot(m *snapshotEntry) *snapshotEntry {
 }
 
 // putSnapshot adds a snapshot, or replaces the one with the same number.
-func (s *versionedTree) putSnapshot(m *snapshotEntry) {
-	if old, ok := s.snap.snapshots.Get(m.number); ok {
+func (s *versionedTree) putSnapshot(snapshot *snapshotEntry) {
+	if old, ok := s.snap.snapshots.Get(snapshot.number); ok {
 		s.sum.Sub(hashSnapshot(old))
-		m.mark = old.mark
+		snapshot.mark = old.mark
 		delete(s.snap.byName, old.nameIndexKey())
 	} else {
-		m.mark = s.allocSnapshotInodeIDPrefix()
-		s.snap.marks[m.mark] = m.number
-		if m.pointTxID != 0 {
+		snapshot.mark = s.allocSnapshotInodeIDPrefix()
+		s.snap.marks[snapshot.mark] = snapshot.number
+		if snapshot.pointTxID != 0 {
 			s.snap.window.pointCount++
 		}
 	}
-	if m.deleted {
-		s.snap.deleting.Set(m.number, struct{}{})
+	if snapshot.deleted {
+		s.snap.deleting.Set(snapshot.number, struct{}{})
 	} else {
-		s.snap.byName[m.nameIndexKey()] = m.number
+		s.snap.byName[snapshot.nameIndexKey()] = snapshot.number
 	}
-	s.snap.snapshots.Set(m.number, m)
-	s.sum.Add(hashSnapshot(m))
-	if m.inWindow && (m.deleted || s.snap.window.startTxID == 0 || m.pointTxID < s.snap.window.startTxID) {
+	s.snap.snapshots.Set(snapshot.number, snapshot)
+	s.sum.Add(hashSnapshot(snapshot))
+	if snapshot.inWindow && (snapshot.deleted || s.snap.window.startTxID == 0 || snapshot.pointTxID < s.snap.window.startTxID) {
 		s.updateHistoryWindowStart()
 	}
 }
@@ -138,32 +138,32 @@ func (s *versionedTree) allocSnapshotInodeIDPrefix() uint16 {
 }
 
 // setSnapshottableDir replaces the record of a snapshottable directory. The zero value removes it.
-func (s *versionedTree) setSnapshottableDir(id uint64, next snapshottableDir) {
-	old, ok := s.snap.dirs.Delete(id)
+func (s *versionedTree) setSnapshottableDir(inodeID uint64, next snapshottableDir) {
+	old, ok := s.snap.dirs.Delete(inodeID)
 	if ok {
-		s.sum.Sub(hashSnapshottableDir(id, old))
+		s.sum.Sub(hashSnapshottableDir(inodeID, old))
 	}
 	oldCounts, newCounts := old.snapshottableDirCounts(), next.snapshottableDirCounts()
-	s.adjustSnapshottableDirCounts(s.tree.SlotByID(id), snapshottableCount{newCounts.all - oldCounts.all, newCounts.withSnapshots - oldCounts.withSnapshots})
+	s.adjustSnapshottableDirCounts(s.tree.SlotByID(inodeID), snapshottableCount{newCounts.all - oldCounts.all, newCounts.withSnapshots - oldCounts.withSnapshots})
 	if newCounts.all > 0 {
-		s.snap.dirs.Set(id, next)
-		s.sum.Add(hashSnapshottableDir(id, next))
+		s.snap.dirs.Set(inodeID, next)
+		s.sum.Add(hashSnapshottableDir(inodeID, next))
 	}
-	s.updateInodeSnapshotFlag(id)
-	if i := s.tree.SlotByID(id); i != 0 { // the parent's cached listing shows the snapshottable flag
+	s.updateInodeSnapshotFlag(inodeID)
+	if i := s.tree.SlotByID(inodeID); i != 0 { // the parent's cached listing shows the snapshottable flag
 		s.tree.InvalidateCachedListing(s.tree.InodeAt(i).Parent())
 	}
 }
 
 // dropSnapshottableDirsInSubtree removes the records of snapshottable directories in a subtree that
 // is being deleted. None of them may have snapshots.
-func (s *versionedTree) dropSnapshottableDirsInSubtree(i uint32) {
-	if s.snap.subtreeCounts[s.tree.InodeAt(i).ID()].all == 0 {
+func (s *versionedTree) dropSnapshottableDirsInSubtree(slot uint32) {
+	if s.snap.subtreeCounts[s.tree.InodeAt(slot).ID()].all == 0 {
 		return
 	}
 	var list []uint64
 	s.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {
-		if s.tree.IsAncestorOrSelf(i, s.tree.SlotByID(id)) {
+		if s.tree.IsAncestorOrSelf(slot, s.tree.SlotByID(id)) {
 			list = append(list, id)
 		}
 		return true
@@ -174,28 +174,28 @@ func (s *versionedTree) dropSnapshottableDirsInSubtree(i uint32) {
 }
 
 // hashSnapshot returns a snapshot's contribution to the digest.
-func hashSnapshot(m *snapshotEntry) inode.SetHash {
+func hashSnapshot(snapshot *snapshotEntry) inode.SetHash {
 	bits := uint64(0)
-	if m.captureOpenFiles {
+	if snapshot.captureOpenFiles {
 		bits |= 1
 	}
-	if m.deleted {
+	if snapshot.deleted {
 		bits |= 2
 	}
-	if m.pointTxID != 0 {
-		bits |= 4 | m.pointTxID<<3
+	if snapshot.pointTxID != 0 {
+		bits |= 4 | snapshot.pointTxID<<3
 	}
-	if m.inWindow {
+	if snapshot.inWindow {
 		bits |= 1 << 62
 	}
-	return inode.HashRecordForDigest(inode.TagSnapshot, m.number, m.root, inode.HashString(m.name), uint64(m.time), m.nextInodeID, bits)
+	return inode.HashRecordForDigest(inode.TagSnapshot, snapshot.number, snapshot.root, inode.HashString(snapshot.name), uint64(snapshot.time), snapshot.nextInodeID, bits)
 }
 
 // hashSnapshottableDir returns a snapshottable directory's contribution to the digest. Its
 // snapshots are hashed separately.
-func hashSnapshottableDir(id uint64, r snapshottableDir) (h inode.SetHash) {
+func hashSnapshottableDir(inodeID uint64, r snapshottableDir) (h inode.SetHash) {
 	if r.allowed {
-		h = inode.HashRecordForDigest(inode.TagSnapshottableDir, id, 0, 0, 0, 0, 0)
+		h = inode.HashRecordForDigest(inode.TagSnapshottableDir, inodeID, 0, 0, 0, 0, 0)
 	}
 	return h
 }

@@ -13,8 +13,8 @@ import (
 
 const rs32 = 2 // ID of the policy RS-3-2-1024k
 
-func newAddECPolicyOp(codec string, data, parity, cell int64) *op.ECPolicy {
-	return &op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{Codec: codec, Data: data, Parity: parity, CellSize: cell}}
+func newAddECPolicyOp(codec string, dataUnits, parityUnits, cellSize int64) *op.ECPolicy {
+	return &op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{Codec: codec, Data: dataUnits, Parity: parityUnits, CellSize: cellSize}}
 }
 
 func newECPolicyStateOp(id uint8, state dfs.ECState) *op.ECPolicy {

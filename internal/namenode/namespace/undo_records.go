@@ -27,12 +27,12 @@ type undoBuffer struct {
 }
 
 // reset starts the undo record of a new op.
-func (b *undoBuffer) reset(next uint64, time int64) {
+func (b *undoBuffer) reset(nextInodeID uint64, timeMillis int64) {
 	b.c.Data = b.c.Data[:0]
 	b.n = 0
 	b.lastInode = 0
-	b.nextInodeID = next
-	b.time = time
+	b.nextInodeID = nextInodeID
+	b.time = timeMillis
 }
 
 // add appends an entry to the undo record.
@@ -58,8 +58,8 @@ func (r *UndoBlockList) EncodeOrDecode(c *op.Coder) {
 
 // addInodeToUndoRecord adds an inode that is about to change to the undo record, unless the same op
 // created it. An inode outside the tree is recorded without a parent.
-func (s *versionedTree) addInodeToUndoRecord(i uint32) {
-	in, b := s.tree.InodeAt(i), &s.undo
+func (s *versionedTree) addInodeToUndoRecord(slot uint32) {
+	in, b := s.tree.InodeAt(slot), &s.undo
 	if s.snap.window.startTxID == 0 || in.ID() >= b.nextInodeID || in.ID() == b.lastInode {
 		return
 	}
@@ -110,13 +110,13 @@ func (s *versionedTree) addOpenFilesToUndoRecord(dir uint32) {
 
 // addBlockListToUndoRecord adds the block list of a file that is about to lose blocks to the undo
 // record.
-func (s *versionedTree) addBlockListToUndoRecord(i uint32) {
-	in := s.tree.InodeAt(i)
+func (s *versionedTree) addBlockListToUndoRecord(slot uint32) {
+	in := s.tree.InodeAt(slot)
 	if s.snap.window.startTxID == 0 || in.ID() >= s.undo.nextInodeID {
 		return
 	}
 	r := UndoBlockList{File: in.ID()}
-	s.tree.WalkBlocks(i, func(ref uint32) bool {
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
 		r.Blocks = append(r.Blocks, s.tree.BlockAt(ref).ID())
 		return true
 	})
@@ -142,11 +142,11 @@ func (s *State) AppendUndoRecord(dst []byte) []byte {
 }
 
 // DecodeUndoRecord calls fn for every entry of AppendUndoRecord's output. The entries alias rec.
-func DecodeUndoRecord(rec []byte, fn func(record any)) (time int64, next uint64, err error) {
+func DecodeUndoRecord(rec []byte, fn func(record any)) (time int64, nextInodeID uint64, err error) {
 	c := op.Coder{Data: rec, Decoding: true}
 	n := c.EncodeOrDecodeArrayLen(0)
 	op.EncodeOrDecodeInt(&c, &time)
-	op.EncodeOrDecodeUint(&c, &next)
+	op.EncodeOrDecodeUint(&c, &nextInodeID)
 	for i := 2; i < n && !c.Failed; i++ {
 		if r := ReadSnapshotRecord(&c); fn != nil {
 			fn(r)
@@ -155,5 +155,5 @@ func DecodeUndoRecord(rec []byte, fn func(record any)) (time int64, next uint64,
 	if c.Failed || c.Remaining() > 0 {
 		return 0, 0, dfs.Errorf(dfs.Corrupt, "namespace: corrupt undo record")
 	}
-	return time, next, nil
+	return time, nextInodeID, nil
 }

@@ -49,13 +49,13 @@ var errConflict = &dfs.Error{Kind: dfs.Conflict, Msg: "the namespace changed bet
 
 // setEntryAndUpdateDigest sets an inode's entry in one of the snapshot tables, and updates the
 // namespace digest to match. A value of 0 removes the entry.
-func (s *versionedTree) setEntryAndUpdateDigest(table *btree.Map[uint64, uint64], tag, id, value uint64) {
-	if old, ok := table.Delete(id); ok {
-		s.sum.Sub(inode.HashRecordForDigest(tag, id, old, 0, 0, 0, 0))
+func (s *versionedTree) setEntryAndUpdateDigest(table *btree.Map[uint64, uint64], tag, inodeID, value uint64) {
+	if old, ok := table.Delete(inodeID); ok {
+		s.sum.Sub(inode.HashRecordForDigest(tag, inodeID, old, 0, 0, 0, 0))
 	}
 	if value != 0 {
-		table.Set(id, value)
-		s.sum.Add(inode.HashRecordForDigest(tag, id, value, 0, 0, 0, 0))
+		table.Set(inodeID, value)
+		s.sum.Add(inode.HashRecordForDigest(tag, inodeID, value, 0, 0, 0, 0))
 	}
 }
 

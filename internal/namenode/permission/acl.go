@@ -38,13 +38,13 @@ func sameACLKeyPredicate(a dfs.ACLEntry) func(dfs.ACLEntry) bool {
 }
 
 // MergeACL adds spec's entries to an ACL, replacing those of equal scope, type and name.
-func MergeACL(have, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+func MergeACL(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	spec, err := sortAndCheckACLSpec(spec)
 	if err != nil {
 		return nil, err
 	}
 	var b aclBuilder
-	for _, e := range have {
+	for _, e := range existing {
 		at, found := binarySearchACLEntry(spec, e)
 		if !found {
 			b.add(e, false)
@@ -77,13 +77,13 @@ func binarySearchACLEntry(sorted []dfs.ACLEntry, e dfs.ACLEntry) (at int, found 
 }
 
 // RemoveACLEntries returns an ACL without the entries that spec names.
-func RemoveACLEntries(have, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+func RemoveACLEntries(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	spec, err := sortAndCheckACLSpec(spec)
 	if err != nil {
 		return nil, err
 	}
 	var b aclBuilder
-	for _, e := range have {
+	for _, e := range existing {
 		if !slices.ContainsFunc(spec, sameACLKeyPredicate(e)) {
 			b.add(e, false)
 			continue
@@ -96,7 +96,7 @@ func RemoveACLEntries(have, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 
 // ReplaceACL replaces an ACL's entries with spec's, in each scope (access, default) that spec
 // mentions.
-func ReplaceACL(have, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+func ReplaceACL(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	spec, err := sortAndCheckACLSpec(spec)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func ReplaceACL(have, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	for _, e := range spec {
 		b.add(e, true)
 	}
-	for _, e := range have {
+	for _, e := range existing {
 		if !b.scope[e.Scope].dirty {
 			b.add(e, false)
 		}
@@ -133,8 +133,8 @@ func checkACLSize(acl []dfs.ACLEntry) error {
 }
 
 // InvalidACLError returns HDFS's error for an invalid ACL.
-func InvalidACLError(what string) error {
-	return &dfs.Error{Kind: dfs.ACL, Msg: "Invalid ACL: " + what}
+func InvalidACLError(reason string) error {
+	return &dfs.Error{Kind: dfs.ACL, Msg: "Invalid ACL: " + reason}
 }
 
 // buildACL adds the missing default entries and masks, and returns the sorted, validated ACL.

@@ -23,26 +23,26 @@ type Checker struct {
 }
 
 // HasAccess reports whether the user has the wanted access to an inode.
-func (c *Checker) HasAccess(want dfs.Access, s *namespace.Inode) bool {
+func (c *Checker) HasAccess(want dfs.Access, ino *namespace.Inode) bool {
 	switch {
 	case c.IsSuperuser:
 		return true
-	case s.HasACL:
-		return c.hasAccessByACL(want, s)
+	case ino.HasACL:
+		return c.hasAccessByACL(want, ino)
 	}
-	return c.hasAccessByMode(want, s)
+	return c.hasAccessByMode(want, ino)
 }
 
 // hasAccessByMode checks the owner, group or other permission bits, whichever apply to the user.
-func (c *Checker) hasAccessByMode(want dfs.Access, s *namespace.Inode) bool {
-	bits := dfs.Access(s.Mode)
+func (c *Checker) hasAccessByMode(want dfs.Access, ino *namespace.Inode) bool {
+	bits := dfs.Access(ino.Mode)
 	switch {
-	case s.Owner == c.User:
-		bits = dfs.Access(s.Mode >> 6)
-	case slices.Contains(c.Groups, s.Group):
-		bits = dfs.Access(s.Mode >> 3)
+	case ino.Owner == c.User:
+		bits = dfs.Access(ino.Mode >> 6)
+	case slices.Contains(c.Groups, ino.Group):
+		bits = dfs.Access(ino.Mode >> 3)
 	case c.GroupsIncomplete:
-		bits &= dfs.Access(s.Mode >> 3)
+		bits &= dfs.Access(ino.Mode >> 3)
 	}
 	return bits&want == want
 }
@@ -120,12 +120,12 @@ func isDotSnapshotOrItsParent(w *namespace.ResolvedPath, i int) bool {
 
 // CheckTraverse checks that every existing ancestor is a directory that the user may search. With
 // forCreate, a file among them yields ParentNotDirectory instead of a permission error.
-func (c *Checker) CheckTraverse(w *namespace.ResolvedPath, create bool) error {
+func (c *Checker) CheckTraverse(w *namespace.ResolvedPath, forCreate bool) error {
 	for i := range min(len(w.Names), len(w.Inodes)) {
 		s := &w.Inodes[i]
 		if s.Type != dfs.TypeDirectory {
 			kind := dfs.Permission
-			if create {
+			if forCreate {
 				kind = dfs.ParentNotDirectory
 			}
 			path := w.PathTo(i)
@@ -160,39 +160,39 @@ func (c *Checker) accessDeniedAtComponent(w *namespace.ResolvedPath, want dfs.Ac
 
 // PermissionDeniedError returns a permission error with HDFS's exact wording, because some clients
 // parse it.
-func (c *Checker) PermissionDeniedError(want dfs.Access, path string, s *namespace.Inode) error {
+func (c *Checker) PermissionDeniedError(want dfs.Access, path string, ino *namespace.Inode) error {
 	b := append([]byte("Permission denied: user="), c.User...)
 	b = append(append(b, ", access="...), accessNames[want&7]...)
-	b = appendInodeDescription(append(b, ", inode="...), path, s)
+	b = appendInodeDescription(append(b, ", inode="...), path, ino)
 	return &dfs.Error{Kind: dfs.Permission, Path: path, Msg: string(b)}
 }
 
 var accessNames = [8]string{"NONE", "EXECUTE", "WRITE", "WRITE_EXECUTE", "READ", "READ_EXECUTE", "READ_WRITE", "ALL"}
 
 // appendInodeDescription formats an inode as "path":owner:group:drwxr-xr-x and appends it to b.
-func appendInodeDescription(b []byte, path string, s *namespace.Inode) []byte {
+func appendInodeDescription(b []byte, path string, ino *namespace.Inode) []byte {
 	b = append(append(append(b, '"'), path...), '"', ':')
-	b = append(append(b, s.Owner...), ':')
-	b = append(append(b, s.Group...), ':')
+	b = append(append(b, ino.Owner...), ':')
+	b = append(append(b, ino.Group...), ':')
 	letter := byte('-')
-	if s.Type == dfs.TypeDirectory {
+	if ino.Type == dfs.TypeDirectory {
 		letter = 'd'
 	}
-	return audit.AppendPermissionString(b, s.Mode, letter)
+	return audit.AppendPermissionString(b, ino.Mode, letter)
 }
 
 // hasAccessByACL is HasAccess for an inode with an ACL. It checks the owner's bits, then a named
 // user entry, then the group entries. Entries are limited by the mask, which is in the mode's group
 // bits. The others' bits apply only if no entry matches.
-func (c *Checker) hasAccessByACL(want dfs.Access, s *namespace.Inode) bool {
-	if s.Owner == c.User {
-		return dfs.Access(s.Mode>>6)&want == want
+func (c *Checker) hasAccessByACL(want dfs.Access, ino *namespace.Inode) bool {
+	if ino.Owner == c.User {
+		return dfs.Access(ino.Mode>>6)&want == want
 	}
-	access, _ := dfs.SplitACLByScope(c.Tree.ACL(s.ID))
+	access, _ := dfs.SplitACLByScope(c.Tree.ACL(ino.ID))
 	if len(access) == 0 { // the inode has only a default ACL
-		return c.hasAccessByMode(want, s)
+		return c.hasAccessByMode(want, ino)
 	}
-	mask := dfs.Access(s.Mode >> 3)
+	mask := dfs.Access(ino.Mode >> 3)
 	named := false
 	for i := range access {
 		e := &access[i]
@@ -204,7 +204,7 @@ func (c *Checker) hasAccessByACL(want dfs.Access, s *namespace.Inode) bool {
 		case dfs.ACLGroup:
 			group := e.Name
 			if group == "" {
-				group = s.Group
+				group = ino.Group
 			}
 			if !slices.Contains(c.Groups, group) {
 				named = named || c.GroupsIncomplete && e.Perm&mask&want != want
@@ -216,7 +216,7 @@ func (c *Checker) hasAccessByACL(want dfs.Access, s *namespace.Inode) bool {
 			named = true
 		}
 	}
-	return !named && dfs.Access(s.Mode)&want == want
+	return !named && dfs.Access(ino.Mode)&want == want
 }
 
 // CheckSubtreeAccess checks that the user has the wanted access to ino and every directory under

@@ -94,15 +94,15 @@ func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manage
 
 // sendFullReports sends a full block report from every DataNode in chunks of 1000 replicas. It
 // calls onChunk with the time for which each chunk held the block manager's lock.
-func sendFullReports(tb testing.TB, m *blockmanager.Manager, now time.Time, reports [][]dfs.Replica, id uint64, onSlice func(time.Duration)) {
+func sendFullReports(tb testing.TB, m *blockmanager.Manager, now time.Time, reports [][]dfs.Replica, reportID uint64, onChunk func(time.Duration)) {
 	for d, list := range reports {
-		p := blockmanager.ReportPart{Node: fmt.Sprint(d), Storage: "s", ID: id, Parts: 1}
+		p := blockmanager.ReportPart{Node: fmt.Sprint(d), Storage: "s", ID: reportID, Parts: 1}
 		require.NoError(tb, m.BeginFullReportPart(p))
 		for some := range slices.Chunk(list, 1000) {
 			begun := time.Now()
 			require.NoError(tb, m.ProcessFullReportBatch(now, p, some))
-			if onSlice != nil {
-				onSlice(time.Since(begun))
+			if onChunk != nil {
+				onChunk(time.Since(begun))
 			}
 		}
 		_, err := m.EndFullReportPart(now, p)

@@ -24,11 +24,11 @@ func (f *encodeTask) verifiesReplicaOnNode(id dfs.BlockID, n *planner.Node) bool
 	})
 }
 
-func (g *Groups) markComparedReplicasVerified(f *encodeTask, group *dfs.ParityGroup) {
+func (g *Groups) markComparedReplicasVerified(task *encodeTask, group *dfs.ParityGroup) {
 	if group.Digest.IsZero() {
 		return
 	}
-	for _, s := range f.sources {
+	for _, s := range task.sources {
 		// Skip blocks that were already in the parity group; the encoding compared only the
 		// replicas of new ones.
 		if s.HasCRC {

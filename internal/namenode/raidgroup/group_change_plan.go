@@ -113,9 +113,9 @@ func (g *Groups) queueGroupChange(parity dfs.BlockID) *pendingChange {
 }
 
 // recordPlannedGroupChange adds a plan to the result of the current PlanGroupChanges call.
-func (g *Groups) recordPlannedGroupChange(p Plan, host *planner.Node) {
-	if host != nil {
-		p.Host = host.ID.UUID
+func (g *Groups) recordPlannedGroupChange(p Plan, parityNode *planner.Node) {
+	if parityNode != nil {
+		p.Host = parityNode.ID.UUID
 	}
 	if p.Replaces != 0 {
 		c := g.queueGroupChange(p.Replaces)
@@ -127,7 +127,7 @@ func (g *Groups) recordPlannedGroupChange(p Plan, host *planner.Node) {
 			}
 		}
 	}
-	g.planned = append(g.planned, &issuedPlan{p, host})
+	g.planned = append(g.planned, &issuedPlan{p, parityNode})
 }
 
 // IsChanging reports whether a parity group is being re-encoded or dissolved.
@@ -218,13 +218,13 @@ func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 
 // planReplacementGroup plans a parity group to replace an existing one, with its parity on the same
 // DataNode. It consists of the data blocks that stay and any ungrouped blocks that fit.
-func (g *Groups) planReplacementGroup(s *planner.Stripe, host *planner.Node, members []dfs.Block, taken []*planner.Node) {
+func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Node, dataBlocks []dfs.Block, usedNodes []*planner.Node) {
 	k := s.Parity.Data
-	if q := g.nodes.stateOf(host).findUngroupedBlockQueue(k); q != nil && len(members) < k {
-		got := g.dequeueBlocksForGroup(host, q, candidateConstraints{usedNodes: taken, minCount: 1, wantCount: k - len(members), groupSize: k + 1, enforceRacks: len(g.cluster.Racks) > k, targetLength: s.Parity.Parity.Length})
-		members = append(members, blocksOfSelectedCandidates(got)...)
+	if q := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k); q != nil && len(dataBlocks) < k {
+		got := g.dequeueBlocksForGroup(parityNode, q, candidateConstraints{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, enforceRacks: len(g.cluster.Racks) > k, targetLength: s.Parity.Parity.Length})
+		dataBlocks = append(dataBlocks, blocksOfSelectedCandidates(got)...)
 	}
-	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: members, Data: k}, host)
+	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: dataBlocks, Data: k}, parityNode)
 }
 
 // hasEnoughReplicasToLeave reports whether a block is replicated well enough to leave its group.
@@ -284,43 +284,43 @@ func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 	}
 }
 
-// pruneUngroupedBlockQueue tidies h's queue of blocks waiting for a parity group, which has one
+// pruneUngroupedBlockQueue tidies parityNode's queue of blocks waiting for a parity group, which has one
 // bucket for each DataNode that will keep the data. It drops empty buckets. Blocks whose DataNode
 // is out of service are set aside to be queued elsewhere.
-func (g *Groups) pruneUngroupedBlockQueue(h *planner.Node, q *candidateQueue) {
+func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, q *candidateQueue) {
 	q.buckets = slices.DeleteFunc(q.buckets, func(b *candidateBucket) bool {
 		if !b.dataNode.InService() && b.ids.Len() > 0 {
 			g.setAsideBlocksForReassignment(q, b)
 		}
 		return b.ids.Len() == 0 && b.reserved == 0
 	})
-	if len(q.buckets) == 0 && len(g.nodes.stateOf(h).openGroups) == 0 {
-		g.nodes.stateOf(h).queues = slices.DeleteFunc(g.nodes.stateOf(h).queues, func(o *candidateQueue) bool { return o == q })
+	if len(q.buckets) == 0 && len(g.nodes.stateOf(parityNode).openGroups) == 0 {
+		g.nodes.stateOf(parityNode).queues = slices.DeleteFunc(g.nodes.stateOf(parityNode).queues, func(o *candidateQueue) bool { return o == q })
 	}
 }
 
 // planGroupOnParityNode tries to plan one parity group, with its parity on parityNode, from the
 // blocks queued there. It reports whether it succeeded.
-func (g *Groups) planGroupOnParityNode(h *planner.Node, q *candidateQueue, capable int) bool {
+func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *candidateQueue, numCapableNodes int) bool {
 	waiting := q.total - q.reserved
-	full := min(q.k, capable-1)
+	full := min(q.k, numCapableNodes-1)
 	if full < 2 || waiting == 0 {
 		return false
 	}
 	idle := g.cluster.Now.Sub(q.lastArrival) >= g.cfg.Idle
-	w := candidateConstraints{usedNodes: []*planner.Node{h}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
+	w := candidateConstraints{usedNodes: []*planner.Node{parityNode}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
 	// Require one rack per block while the queue is short and still growing, because blocks on the
 	// missing racks are likely to arrive soon.
 	w.enforceRacks = len(g.cluster.Racks) > q.k && waiting < 4*q.k && !idle
-	if got := g.dequeueBlocksForGroup(h, q, w); got != nil {
+	if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
 		if idle || waiting >= maxGroupsAwaitingLengthMatch*full || haveSimilarBlockLengths(got) {
-			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, h)
+			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, parityNode)
 			return true
 		}
 		g.effort++
 		q.requeueUngroupedBlocks(got) // wait for blocks of similar length
 	}
-	if g.planAddingBlocksToPartialGroup(h, q, full, idle) {
+	if g.planAddingBlocksToPartialGroup(parityNode, q, full, idle) {
 		return true
 	}
 	if !idle {
@@ -328,29 +328,29 @@ func (g *Groups) planGroupOnParityNode(h *planner.Node, q *candidateQueue, capab
 	}
 	for _, w.enforceRacks = range []bool{true, false} {
 		w.minCount = 2
-		if got := g.dequeueBlocksForGroup(h, q, w); got != nil {
-			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, h)
+		if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
+			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, parityNode)
 			return true
 		}
 	}
-	g.requeueBlocksOnOtherReplicaNode(h, q)
-	g.scheduleExtraReplica(h, q)
+	g.requeueBlocksOnOtherReplicaNode(parityNode, q)
+	g.scheduleExtraReplica(parityNode, q)
 	return false
 }
 
 // planAddingBlocksToPartialGroup plans to add queued blocks to a parity group that has room for
 // more. It does so only if they fill the group, or if no new blocks have been queued for a while.
-func (g *Groups) planAddingBlocksToPartialGroup(h *planner.Node, q *candidateQueue, full int, idle bool) bool {
-	for n := min(len(g.nodes.stateOf(h).openGroups), maxUnfilledProbes); n > 0; n-- {
-		parity := g.nodes.stateOf(h).openGroups[0]
-		g.nodes.stateOf(h).openGroups = append(g.nodes.stateOf(h).openGroups[:0], g.nodes.stateOf(h).openGroups[1:]...)
+func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *candidateQueue, fullGroupSize int, queueIsIdle bool) bool {
+	for n := min(len(g.nodes.stateOf(parityNode).openGroups), maxUnfilledProbes); n > 0; n-- {
+		parity := g.nodes.stateOf(parityNode).openGroups[0]
+		g.nodes.stateOf(parityNode).openGroups = append(g.nodes.stateOf(parityNode).openGroups[:0], g.nodes.stateOf(parityNode).openGroups[1:]...)
 		g.effort++
 		s := g.LoadStripe(parity)
 		if s == nil {
 			continue
 		}
 		living, stay, departed := countDataBlocks(s)
-		if s.Blocks[0].Home == nil || s.Blocks[0].Home.Node != h || living >= s.Parity.Data || g.changes.byParity[parity] != nil || departed > 0 || stay < living {
+		if s.Blocks[0].Home == nil || s.Blocks[0].Home.Node != parityNode || living >= s.Parity.Data || g.changes.byParity[parity] != nil || departed > 0 || stay < living {
 			if g.replicas.SetBlockFlag(parity, flagUnfilled, false) {
 				// The group no longer belongs on this DataNode's list of partial groups; a health
 				// check lists it again where appropriate.
@@ -358,24 +358,24 @@ func (g *Groups) planAddingBlocksToPartialGroup(h *planner.Node, q *candidateQue
 			}
 			continue
 		}
-		g.nodes.stateOf(h).openGroups = append(g.nodes.stateOf(h).openGroups, parity)
-		g.nodes.stateOf(h).openGroupSize = living
+		g.nodes.stateOf(parityNode).openGroups = append(g.nodes.stateOf(parityNode).openGroups, parity)
+		g.nodes.stateOf(parityNode).openGroupSize = living
 		if s.Parity.Data != q.k || !s.IsHealthy() {
 			continue
 		}
 		var members []dfs.Block
-		taken := []*planner.Node{h}
+		taken := []*planner.Node{parityNode}
 		for i := 1; i < len(s.Blocks); i++ {
 			members = append(members, s.Blocks[i].Block)
 			taken = append(taken, s.Blocks[i].Home.Node)
 		}
-		needed := min(q.k, full) - living
-		if idle {
+		needed := min(q.k, fullGroupSize) - living
+		if queueIsIdle {
 			needed = min(1, needed)
 		}
-		got := g.dequeueBlocksForGroup(h, q, candidateConstraints{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, enforceRacks: len(g.cluster.Racks) > q.k, targetLength: s.Parity.Parity.Length})
+		got := g.dequeueBlocksForGroup(parityNode, q, candidateConstraints{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, enforceRacks: len(g.cluster.Racks) > q.k, targetLength: s.Parity.Parity.Length})
 		if got != nil {
-			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: append(members, blocksOfSelectedCandidates(got)...), Data: q.k}, h)
+			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: append(members, blocksOfSelectedCandidates(got)...), Data: q.k}, parityNode)
 			return true
 		}
 	}

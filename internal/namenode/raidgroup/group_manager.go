@@ -55,11 +55,11 @@ type Groups struct {
 }
 
 // New returns a parity group manager that has no groups. seed determines its random choices.
-func New(cfg Config, cluster *planner.Cluster, seed uint64, log Namespace, replicas Replicas) *Groups {
+func New(cfg Config, cluster *planner.Cluster, seed uint64, ns Namespace, replicas Replicas) *Groups {
 	return &Groups{
 		cfg:            cfg,
 		cluster:        cluster,
-		log:            log,
+		log:            ns,
 		replicas:       replicas,
 		rng:            rand.New(rand.NewPCG(seed, 0x7061726974790a)),
 		nodes:          nodeStates{},
@@ -99,18 +99,18 @@ func (g *Groups) Tick() (more bool) {
 //	waiting, extra copy   3   temporarily, to reach a DataNode where a group can form
 //	in a group            1   protected by the parity block
 //	leaving its group     2   replicated before the parity is re-encoded without it
-func (g *Groups) RequiredReplicas(id dfs.BlockID, f dfs.BlockMeta) uint16 {
+func (g *Groups) RequiredReplicas(id dfs.BlockID, meta dfs.BlockMeta) uint16 {
 	switch {
-	case f.Group == 0:
+	case meta.Group == 0:
 		if g.ExtraReplicaTarget(id) != nil {
 			return 3
 		}
 		return 2
-	case f.Kind != dfs.BlockOfFile:
+	case meta.Kind != dfs.BlockOfFile:
 		return 1
-	case dfs.ParityGroupSize(f.Policy) == 0:
-		return f.Replication
-	case g.mustLeaveGroup(id) || g.isBeingDroppedFromGroup(id, f.Group):
+	case dfs.ParityGroupSize(meta.Policy) == 0:
+		return meta.Replication
+	case g.mustLeaveGroup(id) || g.isBeingDroppedFromGroup(id, meta.Group):
 		return 2
 	}
 	return 1
@@ -159,9 +159,9 @@ func (g *Groups) AdjustParityReplicaCount(n *planner.Node, delta int) {
 
 // Stats returns the parity group counters. The caller supplies the number of blocks for which the
 // block manager found no target DataNode. It is safe for concurrent readers.
-func (g *Groups) Stats(stuck int64) Stats {
+func (g *Groups) Stats(numWithoutTarget int64) Stats {
 	st := g.stats
-	st.Leaving, st.Waiting = int64(len(g.leavers.reasons)), stuck
+	st.Leaving, st.Waiting = int64(len(g.leavers.reasons)), numWithoutTarget
 	for _, x := range g.extras {
 		if x.parityNode != nil {
 			st.Extra++

@@ -125,16 +125,16 @@ func (w *parityCluster) replicaHolderBitmasks() map[dfs.BlockID]uint64 {
 
 // isBlockReadableWithoutNodes reports whether a block can be read or reconstructed if the DataNodes
 // in the bit mask lostNodes are lost.
-func (w *parityCluster) isBlockReadableWithoutNodes(masks map[dfs.BlockID]uint64, id dfs.BlockID, without uint64) bool {
-	if masks[id]&^without != 0 {
+func (w *parityCluster) isBlockReadableWithoutNodes(holderMasks map[dfs.BlockID]uint64, id dfs.BlockID, lostNodes uint64) bool {
+	if holderMasks[id]&^lostNodes != 0 {
 		return true
 	}
 	g, ok := w.groups[w.facts[id].Group]
-	if !ok || masks[g.Parity.ID]&^without == 0 {
+	if !ok || holderMasks[g.Parity.ID]&^lostNodes == 0 {
 		return false
 	}
 	for _, p := range g.Members {
-		if p.Block.ID != id && masks[p.Block.ID]&^without == 0 {
+		if p.Block.ID != id && holderMasks[p.Block.ID]&^lostNodes == 0 {
 			return false
 		}
 	}
@@ -541,9 +541,9 @@ func (w *parityCluster) killNode(n *fakeNode) {
 }
 
 // restartNode restarts a DataNode with its old replicas, or with none if wipeDisk is set.
-func (w *parityCluster) restartNode(n *fakeNode, empty bool) {
-	w.tracef("%s is back, empty %v", n.reg.Node.UUID, empty)
-	if empty {
+func (w *parityCluster) restartNode(n *fakeNode, wipeDisk bool) {
+	w.tracef("%s is back, empty %v", n.reg.Node.UUID, wipeDisk)
+	if wipeDisk {
 		for v := range n.disks {
 			n.disks[v] = map[dfs.BlockID]dfs.Replica{}
 		}

@@ -81,13 +81,13 @@ func (g *Groups) takeFirstMatchingPlan(match func(*issuedPlan) bool) *issuedPlan
 }
 
 // chooseParityVolume returns the volume for a new parity block, or nil.
-func (g *Groups) chooseParityVolume(f *encodeTask) *planner.Volume {
-	if !f.parityNode.InService() {
+func (g *Groups) chooseParityVolume(task *encodeTask) *planner.Volume {
+	if !task.parityNode.InService() {
 		return nil
 	}
-	policy, _ := dfs.ParityPolicy(f.plan.Data)
+	policy, _ := dfs.ParityPolicy(task.plan.Data)
 	for _, t := range slices.Concat(policy.Creation[:1], policy.ReplicationFallback) {
-		if v := g.cluster.ChooseVolume(f.parityNode, t, f.parity.Length, g.rng.Uint64()); v != nil {
+		if v := g.cluster.ChooseVolume(task.parityNode, t, task.parity.Length, g.rng.Uint64()); v != nil {
 			return v
 		}
 	}
@@ -101,51 +101,51 @@ func (g *Groups) chooseParityVolume(f *encodeTask) *planner.Volume {
 //	group A B C; D is on the parity node:   old parity and D: nothing crosses the network
 //	C was deleted:                          old parity and C: one block is read
 //	old parity unreadable:                  A and B: two blocks are read
-func (g *Groups) chooseEncodeSources(f *encodeTask) bool {
+func (g *Groups) chooseEncodeSources(task *encodeTask) bool {
 	var full, delta []dfs.BlockSource
 	recorded := func(p dfs.ParityMember) dfs.BlockSource {
-		return dfs.BlockSource{Block: p.Block, CRC: p.CRC, HasCRC: true, Digest: p.Digest, Targets: g.readableLocations(p.Block.ID, f.parityNode)}
+		return dfs.BlockSource{Block: p.Block, CRC: p.CRC, HasCRC: true, Digest: p.Digest, Targets: g.readableLocations(p.Block.ID, task.parityNode)}
 	}
-	if f.plan.Replaces != 0 {
+	if task.plan.Replaces != 0 {
 		var ok bool
-		f.old, ok = g.log.Group(f.plan.Replaces)
+		task.old, ok = g.log.Group(task.plan.Replaces)
 		if !ok {
 			return false
 		}
-		delta = append(delta, recorded(dfs.ParityMember{Block: f.old.Parity, CRC: f.old.CRC, Digest: f.old.Digest}))
+		delta = append(delta, recorded(dfs.ParityMember{Block: task.old.Parity, CRC: task.old.CRC, Digest: task.old.Digest}))
 	}
-	for _, b := range f.plan.Members {
-		if i := slices.IndexFunc(f.old.Members, func(p dfs.ParityMember) bool { return p.Block.ID == b.ID }); i >= 0 {
-			full = append(full, recorded(f.old.Members[i]))
+	for _, b := range task.plan.Members {
+		if i := slices.IndexFunc(task.old.Members, func(p dfs.ParityMember) bool { return p.Block.ID == b.ID }); i >= 0 {
+			full = append(full, recorded(task.old.Members[i]))
 			continue
 		}
-		added := dfs.BlockSource{Block: b, Targets: g.readableLocations(b.ID, f.parityNode)}
+		added := dfs.BlockSource{Block: b, Targets: g.readableLocations(b.ID, task.parityNode)}
 		full, delta = append(full, added), append(delta, added)
 	}
-	for _, p := range f.old.Members {
-		if !slices.ContainsFunc(f.plan.Members, func(b dfs.Block) bool { return b.ID == p.Block.ID }) {
+	for _, p := range task.old.Members {
+		if !slices.ContainsFunc(task.plan.Members, func(b dfs.Block) bool { return b.ID == p.Block.ID }) {
 			delta = append(delta, recorded(p))
 		}
 	}
-	f.sources = full
-	if n, ok := remoteReadBytes(delta, f.plan.Host); ok && f.plan.Replaces != 0 {
-		c := g.changes.byParity[f.plan.Replaces]
-		if w, ok := remoteReadBytes(full, f.plan.Host); !ok || n < w && (c == nil || !c.encodeFromScratch) {
-			f.sources = delta
+	task.sources = full
+	if n, ok := remoteReadBytes(delta, task.plan.Host); ok && task.plan.Replaces != 0 {
+		c := g.changes.byParity[task.plan.Replaces]
+		if w, ok := remoteReadBytes(full, task.plan.Host); !ok || n < w && (c == nil || !c.encodeFromScratch) {
+			task.sources = delta
 		}
 	}
-	_, ok := remoteReadBytes(f.sources, f.plan.Host)
+	_, ok := remoteReadBytes(task.sources, task.plan.Host)
 	return ok
 }
 
 // remoteReadBytes returns the bytes that the given DataNode must read over the network. ok is false
 // if a source has no location.
-func remoteReadBytes(list []dfs.BlockSource, host string) (bytes int64, ok bool) {
-	for _, s := range list {
+func remoteReadBytes(sources []dfs.BlockSource, readerUUID string) (bytes int64, ok bool) {
+	for _, s := range sources {
 		if len(s.Targets) == 0 {
 			return 0, false
 		}
-		if s.Targets[0].Node.UUID != host {
+		if s.Targets[0].Node.UUID != readerUUID {
 			bytes += s.Block.Length
 		}
 	}
@@ -154,8 +154,8 @@ func remoteReadBytes(list []dfs.BlockSource, host string) (bytes int64, ok bool)
 
 // readableLocations returns the locations of a block's healthy replicas. A replica on the preferred
 // DataNode, if there is one, comes first.
-func (g *Groups) readableLocations(id dfs.BlockID, host *planner.Node) []dfs.Target {
-	isLocal := func(v *planner.Volume) bool { return v.Node == host }
+func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []dfs.Target {
+	isLocal := func(v *planner.Volume) bool { return v.Node == preferred }
 	return planner.ReadableLocations(g.replicas.AppendReplicas(nil, id), isLocal)
 }
 
@@ -265,17 +265,17 @@ func (f *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group 
 
 // canCommitEncodedGroup reports whether a new parity group may be logged. Its data blocks must be
 // unchanged and healthy, each block on its own DataNode, and leaving blocks re-replicated.
-func (g *Groups) canCommitEncodedGroup(f *encodeTask) bool {
+func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
 	s := planner.Stripe{Cluster: g.cluster}
-	for _, b := range f.plan.Members {
+	for _, b := range task.plan.Members {
 		facts, ok := g.log.Block(b.ID)
 		if !ok || facts.State != dfs.BlockCompleted || facts.Kind != dfs.BlockOfFile || facts.GenStamp != b.GenStamp || facts.Length != b.Length ||
-			facts.Group != 0 && facts.Group != f.plan.Replaces || facts.Group == 0 && g.mustLeaveGroup(b.ID) {
+			facts.Group != 0 && facts.Group != task.plan.Replaces || facts.Group == 0 && g.mustLeaveGroup(b.ID) {
 			return false
 		}
 		member := g.loadBlock(b.ID)
 		member.Replicas = slices.DeleteFunc(member.Replicas, func(r planner.Replica) bool {
-			return r.Node == f.parityNode || facts.Group == 0 && !f.verifiesReplicaOnNode(b.ID, r.Node)
+			return r.Node == task.parityNode || facts.Group == 0 && !task.verifiesReplicaOnNode(b.ID, r.Node)
 		})
 		s.Blocks = append(s.Blocks, member)
 	}
@@ -283,9 +283,9 @@ func (g *Groups) canCommitEncodedGroup(f *encodeTask) bool {
 	if s.FindBlock(func(b *planner.Block) bool { return b.Home == nil }) != nil {
 		return false
 	}
-	old := g.LoadStripe(f.plan.Replaces)
+	old := g.LoadStripe(task.plan.Replaces)
 	return old == nil || old.FindBlock(func(b *planner.Block) bool {
-		return g.isBeingDroppedFromGroup(b.ID, f.plan.Replaces) && !b.IsDeleted() && !g.hasEnoughReplicasToLeave(b)
+		return g.isBeingDroppedFromGroup(b.ID, task.plan.Replaces) && !b.IsDeleted() && !g.hasEnoughReplicasToLeave(b)
 	}) == nil
 }
 
@@ -340,18 +340,18 @@ func (g *Groups) AbortEncode(parity dfs.BlockID) {
 }
 
 // failEncodeTask abandons an encoding and schedules a retry.
-func (g *Groups) failEncodeTask(f *encodeTask) {
+func (g *Groups) failEncodeTask(task *encodeTask) {
 	g.stats.Failed++
-	g.endEncodeTask(f)
-	if f.volume != nil {
+	g.endEncodeTask(task)
+	if task.volume != nil {
 		// Report the abandoned parity block to the block manager, which deletes it because no group
 		// has it.
-		g.replicas.AddReplica(f.volume, f.parity, true)
+		g.replicas.AddReplica(task.volume, task.parity, true)
 	}
-	g.backOffEncoding(f)
-	g.abandonGroupChangePlan(&issuedPlan{f.plan, f.parityNode})
-	if f.plan.Replaces != 0 {
-		g.replicas.QueueGroupCheck(f.plan.Replaces)
+	g.backOffEncoding(task)
+	g.abandonGroupChangePlan(&issuedPlan{task.plan, task.parityNode})
+	if task.plan.Replaces != 0 {
+		g.replicas.QueueGroupCheck(task.plan.Replaces)
 	}
 }
 
@@ -365,26 +365,26 @@ type backoff struct {
 // writes to the edit log, and the cause of a failure may persist.
 const maxBackoff = time.Hour
 
-func (r *backoff) recordFailure(now time.Time, first time.Duration) {
-	r.delay = max(first, min(2*r.delay, maxBackoff))
+func (r *backoff) recordFailure(now time.Time, initialDelay time.Duration) {
+	r.delay = max(initialDelay, min(2*r.delay, maxBackoff))
 	r.notBefore = now.Add(r.delay)
 }
 
 // backOffEncoding delays the retry of a failed encoding, longer after each consecutive failure.
-func (g *Groups) backOffEncoding(f *encodeTask) {
-	if c := g.changes.byParity[f.plan.Replaces]; c != nil {
+func (g *Groups) backOffEncoding(task *encodeTask) {
+	if c := g.changes.byParity[task.plan.Replaces]; c != nil {
 		c.retry.recordFailure(g.cluster.Now, g.cfg.Retry)
 		c.encodeFromScratch = !c.encodeFromScratch
 		return
 	}
-	g.nodes.stateOf(f.parityNode).retry.recordFailure(g.cluster.Now, g.cfg.Retry)
+	g.nodes.stateOf(task.parityNode).retry.recordFailure(g.cluster.Now, g.cfg.Retry)
 }
 
-func (g *Groups) endEncodeTask(f *encodeTask) {
-	delete(g.encodings, f.parity.ID)
+func (g *Groups) endEncodeTask(task *encodeTask) {
+	delete(g.encodings, task.parity.ID)
 	g.stats.Forming--
-	g.nodes.stateOf(f.parityNode).encodings--
-	if c := g.changes.byParity[f.plan.Replaces]; c != nil {
+	g.nodes.stateOf(task.parityNode).encodings--
+	if c := g.changes.byParity[task.plan.Replaces]; c != nil {
 		c.busy = false
 	}
 }

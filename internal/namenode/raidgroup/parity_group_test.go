@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/namenode/raidgroup"
 )
 
-func raid5Policy(k int) uint8 {
-	p, _ := dfs.ParityPolicy(k)
+func raid5Policy(dataPerGroup int) uint8 {
+	p, _ := dfs.ParityPolicy(dataPerGroup)
 	return p.ID
 }
 

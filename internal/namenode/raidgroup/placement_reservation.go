@@ -40,8 +40,8 @@ const maxNodeProbes = 32
 // RankParityNodes returns the DataNodes that could store the parity for a new block, best first:
 // those closest to a full group of k, then those with the fewest parity blocks. If avoidBusy is
 // set, nodes that already have several blocks in flight are not preferred.
-func (g *Groups) RankParityNodes(k int, writer *planner.Node, idle bool) []*planner.Node {
-	list := g.nodesWithPartialGroup(k, idle)
+func (g *Groups) RankParityNodes(k int, writer *planner.Node, avoidBusy bool) []*planner.Node {
+	list := g.nodesWithPartialGroup(k, avoidBusy)
 	from, start := len(list), g.pickNodeScanStartIndex(len(g.cluster.Nodes))
 	for i := range min(len(g.cluster.Nodes), maxNodeProbes) {
 		if n := g.cluster.Nodes[(start+i)%len(g.cluster.Nodes)]; n.AcceptsParityGroups() && !slices.Contains(list, n) {
@@ -75,14 +75,14 @@ func (g *Groups) pickNodeScanStartIndex(n int) int {
 
 // nodesWithPartialGroup returns the DataNodes on which a parity group of k data blocks is forming
 // but not yet full, fullest first. avoidBusy omits those with several blocks in flight.
-func (g *Groups) nodesWithPartialGroup(k int, idle bool) []*planner.Node {
+func (g *Groups) nodesWithPartialGroup(k int, avoidBusy bool) []*planner.Node {
 	var list []*planner.Node
 	var fill []int
 	start := g.pickNodeScanStartIndex(len(g.hosts.list))
 	for i := range min(len(g.hosts.list), maxNodeProbes) {
 		n := g.hosts.list[(start+i)%len(g.hosts.list)]
 		q := g.nodes.stateOf(n).findUngroupedBlockQueue(k)
-		if !n.AcceptsParityGroups() || q == nil || idle && q.reserved > 1 {
+		if !n.AcceptsParityGroups() || q == nil || avoidBusy && q.reserved > 1 {
 			continue
 		}
 		if x := g.partialGroupSize(n, k); x > 0 {
@@ -120,20 +120,20 @@ func (g *Groups) firstPartialGroupOnNode(n *planner.Node, k int) *planner.Stripe
 
 // DataBlockNodeFilter returns a predicate for the DataNodes that can store a data block of the
 // group forming on parityNode: they hold no block of that group, and their rack has room.
-func (g *Groups) DataBlockNodeFilter(parityNode *planner.Node, k int) func(*planner.Node) bool {
-	q, s := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k), g.firstPartialGroupOnNode(parityNode, k)
-	full := k
+func (g *Groups) DataBlockNodeFilter(parityNode *planner.Node, dataPerGroup int) func(*planner.Node) bool {
+	q, s := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(dataPerGroup), g.firstPartialGroupOnNode(parityNode, dataPerGroup)
+	full := dataPerGroup
 	if s != nil {
-		full = k + 1 - len(s.Blocks)
+		full = dataPerGroup + 1 - len(s.Blocks)
 		if q != nil && q.total >= full {
-			s, full = nil, k
+			s, full = nil, dataPerGroup
 		}
 	}
 	rounds := 0 // number of parity groups that the already queued blocks will fill
 	if q != nil {
 		rounds = q.total / full
 	}
-	share := g.maxBlocksPerRack(k + 1)
+	share := g.maxBlocksPerRack(dataPerGroup + 1)
 	return func(n *planner.Node) bool {
 		if n == parityNode || q.countBlocksOnDataNode(n) > rounds || s != nil && s.BlockAssignedTo(n) != nil {
 			return false
@@ -161,13 +161,13 @@ func (g *Groups) DataBlockNodeFilter(parityNode *planner.Node, k int) func(*plan
 }
 
 // ReservePlacement records the parity node and data node chosen for a block about to be written.
-func (g *Groups) ReservePlacement(host, data *planner.Node, k int) {
+func (g *Groups) ReservePlacement(parityNode, dataNode *planner.Node, dataPerGroup int) {
 	for len(g.reservations.unbound) > 0 && g.cluster.Now.Sub(g.reservations.unbound[0].at) > reservationTimeout {
 		g.reservations.unbound[0].cancel()
 		g.reservations.unbound = g.reservations.unbound[1:]
 	}
-	q := g.getOrCreateUngroupedBlockQueue(host, k)
-	r := placementReservation{host: host, data: data, queue: q, bucket: q.getOrCreateBucket(data), at: g.cluster.Now}
+	q := g.getOrCreateUngroupedBlockQueue(parityNode, dataPerGroup)
+	r := placementReservation{host: parityNode, data: dataNode, queue: q, bucket: q.getOrCreateBucket(dataNode), at: g.cluster.Now}
 	q.total++
 	q.reserved++
 	r.bucket.reserved++

@@ -70,17 +70,17 @@ func (g *Groups) scheduleExtraReplica(parityNode *planner.Node, q *candidateQueu
 
 // findAlternativeParityNode returns a DataNode, other than the two that hold a block, on which the
 // block could join a parity group, or nil.
-func (g *Groups) findAlternativeParityNode(h, d *planner.Node, k int) *planner.Node {
+func (g *Groups) findAlternativeParityNode(parityNode, dataNode *planner.Node, dataPerGroup int) *planner.Node {
 	for i := range min(len(g.hosts.list), maxExtraTargetProbes) {
 		to := g.hosts.list[(g.hosts.next+i)%len(g.hosts.list)]
-		q := g.nodes.stateOf(to).findUngroupedBlockQueue(k)
-		if q == nil || to == h || to == d || !to.InService() {
+		q := g.nodes.stateOf(to).findUngroupedBlockQueue(dataPerGroup)
+		if q == nil || to == parityNode || to == dataNode || !to.InService() {
 			continue
 		}
-		if s := g.firstPartialGroupOnNode(to, k); s != nil && s.IsHealthy() && (s.BlockAssignedTo(h) == nil || s.BlockAssignedTo(d) == nil) {
+		if s := g.firstPartialGroupOnNode(to, dataPerGroup); s != nil && s.IsHealthy() && (s.BlockAssignedTo(parityNode) == nil || s.BlockAssignedTo(dataNode) == nil) {
 			return to
 		}
-		if to.ID.UUID < h.ID.UUID && slices.ContainsFunc(q.buckets, func(b *candidateBucket) bool {
+		if to.ID.UUID < parityNode.ID.UUID && slices.ContainsFunc(q.buckets, func(b *candidateBucket) bool {
 			return b.ids.Len() > 0 && b.dataNode.InService()
 		}) {
 			return to

@@ -81,11 +81,11 @@ type candidateBucket struct {
 	reserved int
 }
 
-func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, k int) *candidateQueue {
-	if q := g.nodes.stateOf(n).findUngroupedBlockQueue(k); q != nil {
+func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup int) *candidateQueue {
+	if q := g.nodes.stateOf(n).findUngroupedBlockQueue(dataPerGroup); q != nil {
 		return q
 	}
-	q := &candidateQueue{k: k, nodes: g.nodes, lastArrival: g.cluster.Now}
+	q := &candidateQueue{k: dataPerGroup, nodes: g.nodes, lastArrival: g.cluster.Now}
 	g.nodes.stateOf(n).queues = append(g.nodes.stateOf(n).queues, q)
 	if !g.nodes.stateOf(n).listed {
 		g.nodes.stateOf(n).listed = true
@@ -158,7 +158,7 @@ func (g *Groups) setAwaitingGroupFlag(id dfs.BlockID, on bool) bool {
 
 // QueueBlockForGrouping queues a fully replicated block with a parity policy to join a parity
 // group. It ignores a block that is already queued or temporarily excluded from groups.
-func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, f dfs.BlockMeta) {
+func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta dfs.BlockMeta) {
 	if g.mustLeaveGroup(id) || !g.setAwaitingGroupFlag(id, true) {
 		return
 	}
@@ -168,7 +168,7 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, f dfs.BlockMeta) {
 		g.setAwaitingGroupFlag(id, false)
 		return
 	}
-	k := dfs.ParityGroupSize(f.Policy)
+	k := dfs.ParityGroupSize(meta.Policy)
 	h, data := g.chooseParityAndDataNode(id, k, nodes)
 	q := g.getOrCreateUngroupedBlockQueue(h, k)
 	b := q.getOrCreateBucket(data)
@@ -216,7 +216,7 @@ const (
 // chooseParityAndDataNode decides which of a block's DataNodes will encode the parity and which
 // will keep the data. It returns the pair reserved when the block was allocated, or else the pair
 // with the lowest cost.
-func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, k int, nodes []*planner.Node) (h, data *planner.Node) {
+func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, dataPerGroup int, nodes []*planner.Node) (parityNode, dataNode *planner.Node) {
 	if r, ok := g.reservations.bound[id]; ok {
 		g.releasePlacementReservation(id)
 		if slices.Contains(nodes, r.host) && slices.Contains(nodes, r.data) {
@@ -227,35 +227,35 @@ func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, k int, nodes []*planner
 	extra := g.ExtraReplicaTarget(id)
 	var s *planner.Stripe
 	if extra != nil {
-		s = g.firstPartialGroupOnNode(extra, k)
+		s = g.firstPartialGroupOnNode(extra, dataPerGroup)
 	}
 	for _, n := range nodes {
 		if extra != nil && n != extra && slices.Contains(nodes, extra) {
 			continue
 		}
-		q := g.nodes.stateOf(n).findUngroupedBlockQueue(k)
+		q := g.nodes.stateOf(n).findUngroupedBlockQueue(dataPerGroup)
 		for _, d := range nodes {
 			if d == n {
 				continue
 			}
 			score := weightSameDataNode*float64(q.countBlocksOnDataNode(d)) + weightParity*float64(n.Parities+g.nodes.stateOf(n).encodings)
 			if q != nil {
-				score += float64(q.total) / float64(k)
+				score += float64(q.total) / float64(dataPerGroup)
 			}
-			if q == nil || q.total%k == 0 {
+			if q == nil || q.total%dataPerGroup == 0 {
 				score += weightNewGroup
 			}
 			if n == extra && s != nil && s.BlockAssignedTo(d) != nil {
 				score += weightOnGroup
 			}
-			if h == nil || score < best {
-				h = n
-				data = d
+			if parityNode == nil || score < best {
+				parityNode = n
+				dataNode = d
 				best = score
 			}
 		}
 	}
-	return h, data
+	return parityNode, dataNode
 }
 
 // selectedCandidate is a block chosen for a parity group, with the DataNode that will keep it.
@@ -266,9 +266,9 @@ type selectedCandidate struct {
 
 // lookUpGroupableBlock returns a queued block and the DataNodes that could keep its data. It
 // returns no nodes if the block can no longer be grouped on parityNode.
-func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parityNode *planner.Node, k int) (dfs.Block, []*planner.Node) {
+func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parityNode *planner.Node, dataPerGroup int) (dfs.Block, []*planner.Node) {
 	f, ok := g.log.Block(id)
-	if !ok || f.State != dfs.BlockCompleted || f.Kind != dfs.BlockOfFile || f.Group != 0 || dfs.ParityGroupSize(f.Policy) != k || g.mustLeaveGroup(id) {
+	if !ok || f.State != dfs.BlockCompleted || f.Kind != dfs.BlockOfFile || f.Group != 0 || dfs.ParityGroupSize(f.Policy) != dataPerGroup || g.mustLeaveGroup(id) {
 		return dfs.Block{}, nil
 	}
 	nodes := g.appendGroupableNodes(dst, id)
@@ -354,7 +354,7 @@ func (q *candidateQueue) requeueUngroupedBlocks(list []selectedCandidate) {
 
 // dequeueGroupableBlock removes and returns the first queued block in a bucket that can still join
 // a parity group.
-func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *candidateQueue, b *candidateBucket, free func(*planner.Node) bool) (selectedCandidate, bool) {
+func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *candidateQueue, b *candidateBucket, isNodeUsable func(*planner.Node) bool) (selectedCandidate, bool) {
 	var buf [8]*planner.Node
 	for n := min(b.ids.Len(), maxBucketProbes); n > 0; n-- {
 		id := q.pop(b)
@@ -367,7 +367,7 @@ func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *candidateQue
 			return selectedCandidate{block, b.dataNode}, true
 		}
 		for _, d := range nodes {
-			if free(d) {
+			if isNodeUsable(d) {
 				return selectedCandidate{block, d}, true
 			}
 		}

@@ -159,7 +159,7 @@ func (s *Mode) LeaveIfThresholdsMet(c Counts, now time.Time) bool {
 }
 
 // blockReportProgress returns the reported and needed block counts, and when safe mode ended.
-func (s *Mode) blockReportProgress() (done, total int64, ended time.Time) {
+func (s *Mode) blockReportProgress() (reported, needed int64, ended time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return min(s.lastCounts.Safe, s.requiredReportedBlockCount()), s.requiredReportedBlockCount(), s.ended
@@ -222,18 +222,18 @@ func (s *Mode) Leave() {
 // RejectIfInSafeMode returns an error if safe mode is on. The error names the rejected operation
 // and its path. As in HDFS, "create file" and "append to file" are followed by the path without a
 // space, because clients match that text.
-func (s *Mode) RejectIfInSafeMode(what string, path string, now time.Time) error {
+func (s *Mode) RejectIfInSafeMode(operation string, path string, now time.Time) error {
 	if !s.on.Load() {
 		return nil
 	}
 	switch {
-	case what == "create file" || what == "append to file":
-		what += path
+	case operation == "create file" || operation == "append to file":
+		operation += path
 	case path != "":
-		what += " " + path
+		operation += " " + path
 	}
 	return &dfs.Error{Kind: dfs.SafeMode, Path: path,
-		Msg: "Cannot " + what + ". Name node is in safe mode.\n" + s.StatusMessage(now)}
+		Msg: "Cannot " + operation + ". Name node is in safe mode.\n" + s.StatusMessage(now)}
 }
 
 // StatusMessage describes why safe mode is on and what will end it.

@@ -168,20 +168,20 @@ func listClusterProblems(nn *namenode.NameNode, o *overviewPage) console.Problem
 
 // addHAProblems adds the HA NameNodes' problems to the console's list. They are critical if a
 // NameNode is unreachable or there is no leader, and otherwise warnings.
-func addHAProblems(list *console.Problems, members []control.Member) {
-	if len(members) == 0 {
+func addHAProblems(problems *console.Problems, peers []control.Member) {
+	if len(peers) == 0 {
 		return
 	}
 	level := console.Warning
-	if slices.ContainsFunc(members, func(m control.Member) bool { return m.Problem != "" }) || !slices.ContainsFunc(members, func(m control.Member) bool { return m.IsLeader }) {
+	if slices.ContainsFunc(peers, func(m control.Member) bool { return m.Problem != "" }) || !slices.ContainsFunc(peers, func(m control.Member) bool { return m.IsLeader }) {
 		level = console.Critical
 	}
-	for _, w := range slices.Backward(control.RaftGroupWarnings(members)) { // the console lists a consequence before its causes
+	for _, w := range slices.Backward(control.RaftGroupWarnings(peers)) { // the console lists a consequence before its causes
 		do := ""
 		if strings.Contains(w, " is unreachable: ") {
 			do = "Restart it. It catches up automatically."
 		}
-		list.Add(level, "namenodes", do, "%s", w)
+		problems.Add(level, "namenodes", do, "%s", w)
 	}
 }
 

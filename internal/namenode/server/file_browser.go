@@ -16,7 +16,7 @@ import (
 const browserPath = "/console" + webhdfs.Prefix
 
 // withFileBrowser returns a handler that serves the file browser and passes the rest to next.
-func (s *Server) withFileBrowser(cfg *Config, issued *webhdfs.TokenCache, next http.Handler) http.Handler {
+func (s *Server) withFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache, next http.Handler) http.Handler {
 	if cfg.WebHDFS.Disabled {
 		return next
 	}
@@ -26,7 +26,7 @@ func (s *Server) withFileBrowser(cfg *Config, issued *webhdfs.TokenCache, next h
 		s.console.clients.NameNodes = func() []string { return append([]string{loopbackAddr(s.rpcAddr)}, peerRPCAddrs(cfg)...) }
 	}
 	files := http.StripPrefix("/console", webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.console.clients, Gateway: true,
-		Kerberos: cfg.Security != nil, Tokens: issued, Log: s.log}))
+		Kerberos: cfg.Security != nil, Tokens: tokenCache, Log: s.log}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case !strings.HasPrefix(r.URL.Path, browserPath+"/"):

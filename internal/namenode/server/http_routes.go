@@ -60,8 +60,8 @@ func (s *Server) newOriginCheck(cfg *Config) web.OriginCheck {
 	return web.OriginCheck{Hosts: hosts, IsMutating: isWrite, Log: s.log}
 }
 
-func (s *Server) newWebHDFSHandler(cfg *Config, issued *webhdfs.TokenCache) *webhdfs.Handler {
-	c := webhdfs.Config{Options: cfg.WebHDFS, Namesystem: webhdfs.NewLocalNamesystem(newAdminService(s.nn, &cfg.NameNode)), RPCAddr: cfg.NameNode.ClientAddress, Kerberos: cfg.Security != nil, Tokens: issued, Log: s.log,
+func (s *Server) newWebHDFSHandler(cfg *Config, tokenCache *webhdfs.TokenCache) *webhdfs.Handler {
+	c := webhdfs.Config{Options: cfg.WebHDFS, Namesystem: webhdfs.NewLocalNamesystem(newAdminService(s.nn, &cfg.NameNode)), RPCAddr: cfg.NameNode.ClientAddress, Kerberos: cfg.Security != nil, Tokens: tokenCache, Log: s.log,
 		Datanodes: func() []dfs.DatanodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
 		Authorize: func(c *dfs.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) }}
 	if tokens := s.nn.DelegationTokenManager(); tokens != nil && cfg.Security == nil {

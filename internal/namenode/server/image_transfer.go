@@ -39,7 +39,7 @@ func (s *Server) imageHandler() http.HandlerFunc {
 }
 
 // sendImage writes an image with its MD5 digest to w. The returned error is only for logging.
-func (s *Server) sendImage(w http.ResponseWriter, r *http.Request, txid *dfs.TxID, sums chan struct{}) error {
+func (s *Server) sendImage(w http.ResponseWriter, r *http.Request, txid *dfs.TxID, checksumSem chan struct{}) error {
 	name, f, err := s.nn.OpenImage(txid)
 	if err != nil {
 		http.Error(w, "GetImage failed: "+err.Error(), http.StatusGone)
@@ -50,12 +50,12 @@ func (s *Server) sendImage(w http.ResponseWriter, r *http.Request, txid *dfs.TxI
 	sum := md5.New()
 	if err == nil {
 		select {
-		case sums <- struct{}{}:
+		case checksumSem <- struct{}{}:
 		case <-r.Context().Done():
 			return r.Context().Err()
 		}
 		_, err = io.Copy(sum, io.NewSectionReader(f, 0, size))
-		<-sums // release the checksum semaphore before a possibly slow send
+		<-checksumSem // release the checksum semaphore before a possibly slow send
 	}
 	if err != nil {
 		http.Error(w, "GetImage failed: "+err.Error(), http.StatusGone)

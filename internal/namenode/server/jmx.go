@@ -172,7 +172,7 @@ func (f *jmxBeanBuilder) ecBlockGroupAttrs() []web.Attr {
 		"TotalECBlockGroups", f.b.Groups, "EnabledEcPolicies", f.s.nn.EnabledECPolicyNames())
 }
 
-func percentOf(part, of int64) float32 { return 100 * float32(part) / float32(max(of, 1)) }
+func percentOf(part, total int64) float32 { return 100 * float32(part) / float32(max(total, 1)) }
 
 // capacityAttrs returns the capacity attributes of the NameNodeInfo bean.
 func (f *jmxBeanBuilder) capacityAttrs() []web.Attr {

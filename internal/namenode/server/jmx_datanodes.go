@@ -62,22 +62,22 @@ func (f *jmxBeanBuilder) nodesInAdminState(state dfs.AdminState) map[string]any 
 }
 
 // datanodeUsageStats returns the min, max, median and standard deviation of a per-DataNode metric.
-func datanodeUsageStats(nodes []dfs.DatanodeInfo, of func(*dfs.DatanodeInfo) float64) (low, high, median, spread float64) {
+func datanodeUsageStats(nodes []dfs.DatanodeInfo, metric func(*dfs.DatanodeInfo) float64) (low, high, median, stdDev float64) {
 	if len(nodes) == 0 {
 		return 0, 0, 0, 0
 	}
 	var all []float64
 	sum := 0.0
 	for i := range nodes {
-		all = append(all, of(&nodes[i]))
+		all = append(all, metric(&nodes[i]))
 		sum += all[i]
 	}
 	slices.Sort(all)
 	mean := sum / float64(len(all))
 	for _, v := range all {
-		spread += (v - mean) * (v - mean)
+		stdDev += (v - mean) * (v - mean)
 	}
-	return all[0], all[len(all)-1], all[len(all)/2], math.Sqrt(spread / float64(len(all)))
+	return all[0], all[len(all)-1], all[len(all)/2], math.Sqrt(stdDev / float64(len(all)))
 }
 
 // storageTypeAttrs returns the capacity and usage totals by storage type.

@@ -129,14 +129,14 @@ func parseExpiry(value string) int64 {
 }
 
 // lookupExpiry returns the expiry of a token or key, or 0 if it is unknown.
-func (m *Manager) lookupExpiry(name string) (end int64) {
-	m.node.ForEachSetting(name, func(key, value string) bool {
-		if key == name {
-			end = parseExpiry(value)
+func (m *Manager) lookupExpiry(settingName string) (expiryMillis int64) {
+	m.node.ForEachSetting(settingName, func(key, value string) bool {
+		if key == settingName {
+			expiryMillis = parseExpiry(value)
 		}
 		return false
 	})
-	return end
+	return expiryMillis
 }
 
 // newestMasterKeyWithPrefix returns the newest master key that is stored under a name with the
@@ -153,17 +153,17 @@ func (m *Manager) newestMasterKeyWithPrefix(prefix string) (k masterKey) {
 }
 
 // getOrCreateSigningKey returns the master key that signs new tokens, creating one if needed.
-func (m *Manager) getOrCreateSigningKey(ctx context.Context, now int64) (masterKey, error) {
-	if k := m.newestMasterKeyWithPrefix(keyPrefix); now < k.signUntil {
+func (m *Manager) getOrCreateSigningKey(ctx context.Context, nowMillis int64) (masterKey, error) {
+	if k := m.newestMasterKeyWithPrefix(keyPrefix); nowMillis < k.signUntil {
 		return k, nil
 	}
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
 	k := m.newestMasterKeyWithPrefix(keyPrefix)
-	if now < k.signUntil {
+	if nowMillis < k.signUntil {
 		return k, nil
 	}
-	k = masterKey{id: k.id + 1, signUntil: now + m.cfg.KeyInterval.Milliseconds(), secret: make([]byte, 32)}
+	k = masterKey{id: k.id + 1, signUntil: nowMillis + m.cfg.KeyInterval.Milliseconds(), secret: make([]byte, 32)}
 	k.expiry = k.signUntil + m.cfg.MaxLifetime.Milliseconds()
 	_, _ = rand.Read(k.secret) // crypto/rand.Read never fails
 	return k, m.node.SetClusterSetting(ctx, "issue delegation token", masterKeySettingName(k.id), fmt.Sprintf("%d %d %s", k.expiry, k.signUntil, base64.StdEncoding.EncodeToString(k.secret)))
@@ -171,9 +171,9 @@ func (m *Manager) getOrCreateSigningKey(ctx context.Context, now int64) (masterK
 
 // requireKerberos rejects callers without a ticket, so a token cannot be used to extend itself. The
 // error message uses pastParticiple, such as "issued".
-func (m *Manager) requireKerberos(c *dfs.Caller, done string) error {
+func (m *Manager) requireKerberos(c *dfs.Caller, pastParticiple string) error {
 	if m.cfg.Kerberos && (c.Auth == nil || c.Auth.Method != dfs.AuthKerberos) {
-		return dfs.Errorf(dfs.Other, "Delegation Token can be %s only with kerberos or web authentication", done)
+		return dfs.Errorf(dfs.Other, "Delegation Token can be %s only with kerberos or web authentication", pastParticiple)
 	}
 	return nil
 }
@@ -223,9 +223,9 @@ func describeTokenForAudit(d *token.Delegation) string {
 	return fmt.Sprintf("%s token %d for %s with renewer %s", token.KindDelegation, d.Sequence, hadooprpc.ShortUserName(d.Owner), d.Renewer)
 }
 
-func (m *Manager) storeNewTokenExpiry(ctx context.Context, what string, t *dfs.Token, d *token.Delegation, now int64) (end int64, err error) {
-	end = min(d.MaxDate, now+m.cfg.RenewInterval.Milliseconds())
-	return end, m.node.SetClusterSetting(ctx, what, issuedTokenSettingName(t.Identifier), strconv.FormatInt(end, 10))
+func (m *Manager) storeNewTokenExpiry(ctx context.Context, operation string, t *dfs.Token, d *token.Delegation, nowMillis int64) (expiryMillis int64, err error) {
+	expiryMillis = min(d.MaxDate, nowMillis+m.cfg.RenewInterval.Milliseconds())
+	return expiryMillis, m.node.SetClusterSetting(ctx, operation, issuedTokenSettingName(t.Identifier), strconv.FormatInt(expiryMillis, 10))
 }
 
 // parseTokenToRenewOrCancel parses a token's identifier. It fails on a standby NameNode.
@@ -241,7 +241,7 @@ func (m *Manager) parseTokenToRenewOrCancel(t *dfs.Token) (*token.Delegation, er
 
 // Renew extends a token by the renew interval and returns its new expiry in Unix milliseconds. Only
 // the token's renewer may call it.
-func (m *Manager) Renew(ctx context.Context, c *dfs.Caller, t *dfs.Token) (end int64, err error) {
+func (m *Manager) Renew(ctx context.Context, c *dfs.Caller, t *dfs.Token) (expiryMillis int64, err error) {
 	d, err := m.parseTokenToRenewOrCancel(t)
 	if err != nil {
 		return 0, err

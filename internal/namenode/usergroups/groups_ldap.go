@@ -134,7 +134,7 @@ func (l *LDAPGroups) Groups(user string) ([]string, error) {
 }
 
 // queryServer makes one lookup attempt against one server.
-func (l *LDAPGroups) queryServer(server *url.URL, as BindUser, user string) ([]string, error) {
+func (l *LDAPGroups) queryServer(server *url.URL, bindAs BindUser, user string) ([]string, error) {
 	conn, err := ldap.DialURL(server.Scheme+"://"+server.Host,
 		ldap.DialWithDialer(&net.Dialer{Timeout: l.cfg.ConnectTimeout}),
 		ldap.DialWithTLSConfig(l.cfg.TLS))
@@ -143,10 +143,10 @@ func (l *LDAPGroups) queryServer(server *url.URL, as BindUser, user string) ([]s
 	}
 	defer conn.Close()
 	conn.SetTimeout(l.cfg.ReadTimeout)
-	if as.Password != "" {
-		err = conn.Bind(as.DN, as.Password)
+	if bindAs.Password != "" {
+		err = conn.Bind(bindAs.DN, bindAs.Password)
 		if err != nil {
-			return nil, fmt.Errorf("bind as %q: %w", as.DN, err)
+			return nil, fmt.Errorf("bind as %q: %w", bindAs.DN, err)
 		}
 	}
 	s := ldapSession{LDAPConfig: &l.cfg, conn: conn, root: strings.TrimPrefix(server.Path, "/")}

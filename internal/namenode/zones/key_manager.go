@@ -72,39 +72,39 @@ func (k *KeyManager) KMSFailureCount() int64 {
 
 // recordKMSFailure counts and logs a KMS error, and returns it as a generic error. Otherwise a
 // client would mistake the NameNode's permission or connection problem for its own.
-func (k *KeyManager) recordKMSFailure(err error, what, key string) error {
+func (k *KeyManager) recordKMSFailure(err error, action, keyName string) error {
 	k.failures.Add(1)
-	k.Log.Warn("the key server can't "+what, "server", k.Server.String(), "key", key, "err", err)
+	k.Log.Warn("the key server can't "+action, "server", k.Server.String(), "key", keyName, "err", err)
 	return &dfs.Error{Msg: err.Error()}
 }
 
 // NewZone returns a Zone for the named key, after checking that the KMS generates EDEKs for it.
-func (k *KeyManager) NewZone(ctx context.Context, key string) (Zone, error) {
-	if key == "" {
+func (k *KeyManager) NewZone(ctx context.Context, keyName string) (Zone, error) {
+	if keyName == "" {
 		return Zone{}, dfs.Errorf(dfs.Other, "Must specify a key name when creating an encryption zone")
 	}
-	m, err := k.Server.Metadata(ctx, key)
+	m, err := k.Server.Metadata(ctx, keyName)
 	if err != nil {
-		return Zone{}, k.recordKMSFailure(err, "describe a key", key)
+		return Zone{}, k.recordKMSFailure(err, "describe a key", keyName)
 	}
 	suite := map[string]uint32{kms.AES: dfs.SuiteAES, "SM4/CTR/NoPadding": dfs.SuiteSM4}[m.Cipher]
 	if suite == 0 {
 		return Zone{}, dfs.Errorf(dfs.RuntimeIllegal, "Invalid cipher suite name: %s", m.Cipher)
 	}
-	k.invalidateEDEKCache(key) // cached EDEKs may belong to a deleted key of the same name
-	_, err = k.NextFileEDEK(ctx, key)
-	return Zone{Suite: suite, Protocol: dfs.CryptoProtocol, Key: key}, err
+	k.invalidateEDEKCache(keyName) // cached EDEKs may belong to a deleted key of the same name
+	_, err = k.NextFileEDEK(ctx, keyName)
+	return Zone{Suite: suite, Protocol: dfs.CryptoProtocol, Key: keyName}, err
 }
 
 // NextFileEDEK returns a never-used encrypted key for a new file, encoded for dfs.FileKeyXAttr.
-func (k *KeyManager) NextFileEDEK(ctx context.Context, key string) (string, error) {
+func (k *KeyManager) NextFileEDEK(ctx context.Context, keyName string) (string, error) {
 	for {
-		if w, ok := k.popCachedEDEK(key); ok {
+		if w, ok := k.popCachedEDEK(keyName); ok {
 			return string(fileKey{w.Key.Material, w.IV, w.Version}.marshal()), nil
 		}
 		// Many callers share this KMS request, so it must outlive the first caller's context.
 		select {
-		case r := <-k.fetching.DoChan(key, func() (any, error) { return nil, k.refillEDEKCache(context.WithoutCancel(ctx), key) }):
+		case r := <-k.fetching.DoChan(keyName, func() (any, error) { return nil, k.refillEDEKCache(context.WithoutCancel(ctx), keyName) }):
 			if r.Err != nil {
 				return "", r.Err
 			}
@@ -114,46 +114,46 @@ func (k *KeyManager) NextFileEDEK(ctx context.Context, key string) (string, erro
 	}
 }
 
-func (k *KeyManager) popCachedEDEK(key string) (w kms.Wrapped, ok bool) {
+func (k *KeyManager) popCachedEDEK(keyName string) (w kms.Wrapped, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s := k.cache[key]
+	s := k.cache[keyName]
 	if len(s.keys) == 0 || time.Since(s.fetchedAt) > edekCacheTTL {
-		delete(k.cache, key)
+		delete(k.cache, keyName)
 		return w, false
 	}
-	k.cache[key] = cachedEDEKs{s.keys[1:], s.fetchedAt}
+	k.cache[keyName] = cachedEDEKs{s.keys[1:], s.fetchedAt}
 	return s.keys[0], true
 }
 
-func (k *KeyManager) refillEDEKCache(ctx context.Context, key string) error {
-	keys, err := k.Server.GenerateEDEKs(ctx, key, edekBatchSize)
+func (k *KeyManager) refillEDEKCache(ctx context.Context, keyName string) error {
+	keys, err := k.Server.GenerateEDEKs(ctx, keyName, edekBatchSize)
 	if err != nil {
-		return k.recordKMSFailure(err, "generate keys for files", key)
+		return k.recordKMSFailure(err, "generate keys for files", keyName)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.cache[key] = cachedEDEKs{keys, time.Now()}
+	k.cache[keyName] = cachedEDEKs{keys, time.Now()}
 	return nil
 }
 
-func (k *KeyManager) invalidateEDEKCache(key string) {
+func (k *KeyManager) invalidateEDEKCache(keyName string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	delete(k.cache, key)
+	delete(k.cache, keyName)
 }
 
 // LatestKeyVersion returns the name of the latest version of a key, and invalidates the cache so
 // that new files use that version.
-func (k *KeyManager) LatestKeyVersion(ctx context.Context, key string) (string, error) {
+func (k *KeyManager) LatestKeyVersion(ctx context.Context, keyName string) (string, error) {
 	// Learn the version from a new EDEK, since a direct query needs read access to the key.
-	keys, err := k.Server.GenerateEDEKs(ctx, key, 1)
+	keys, err := k.Server.GenerateEDEKs(ctx, keyName, 1)
 	if err == nil {
-		keys, err = k.Server.ReencryptEDEKs(ctx, key, keys)
+		keys, err = k.Server.ReencryptEDEKs(ctx, keyName, keys)
 	}
 	if err != nil {
-		return "", k.recordKMSFailure(err, "return the newest version of a key", key)
+		return "", k.recordKMSFailure(err, "return the newest version of a key", keyName)
 	}
-	k.invalidateEDEKCache(key)
+	k.invalidateEDEKCache(keyName)
 	return keys[0].Version, nil
 }

@@ -132,7 +132,7 @@ func (k *KeyManager) collectFilesToReencrypt(p *reencryptionPass) {
 
 // reencryptBatch has the KMS re-encrypt the EDEKs that p has collected. It writes the new EDEKs to
 // the edit log and returns their number.
-func (k *KeyManager) reencryptBatch(ctx context.Context, p *reencryptionPass) (done int64, err error) {
+func (k *KeyManager) reencryptBatch(ctx context.Context, p *reencryptionPass) (numReencrypted int64, err error) {
 	if len(p.files) == 0 {
 		return 0, ctx.Err()
 	}
@@ -162,9 +162,9 @@ func (k *KeyManager) reencryptBatch(ctx context.Context, p *reencryptionPass) (d
 
 // commitReencryptionProgress logs a zone's re-encryption progress. proceed is false if the
 // re-encryption was canceled or the zone deleted.
-func (k *KeyManager) commitReencryptionProgress(ctx context.Context, p *reencryptionPass, done int64) (proceed bool, err error) {
+func (k *KeyManager) commitReencryptionProgress(ctx context.Context, p *reencryptionPass, numReencrypted int64) (proceed bool, err error) {
 	for ctx.Err() == nil {
-		o := k.newReencryptionProgressOp(p, done)
+		o := k.newReencryptionProgressOp(p, numReencrypted)
 		if o == nil {
 			return false, nil
 		}
@@ -177,7 +177,7 @@ func (k *KeyManager) commitReencryptionProgress(ctx context.Context, p *reencryp
 	return false, ctx.Err()
 }
 
-func (k *KeyManager) newReencryptionProgressOp(p *reencryptionPass, done int64) *op.SetXAttr {
+func (k *KeyManager) newReencryptionProgressOp(p *reencryptionPass, numReencrypted int64) *op.SetXAttr {
 	k.Lock.Lock()
 	defer k.Lock.Unlock()
 	root, ok := k.Tree.Inode(p.ID)
@@ -188,7 +188,7 @@ func (k *KeyManager) newReencryptionProgressOp(p *reencryptionPass, done int64) 
 	if !z.isReencryptionPending() || z.Reencryption.Submitted != p.Reencryption.Submitted || z.Reencryption.KeyVersion != p.Reencryption.KeyVersion {
 		return nil
 	}
-	z.Reencryption.Files += done
+	z.Reencryption.Files += numReencrypted
 	z.Reencryption.Failures = p.failures
 	if p.done {
 		z.Reencryption.Completed = k.NowMillis()

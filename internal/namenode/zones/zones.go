@@ -82,12 +82,12 @@ func (f ResolvedZone) FileEncryptionInfo(t *namespace.State, file dfs.InodeID) *
 
 // AddEncryptionInfoToStatus adds the encrypted flag and file key to st, whose inode ID must be set.
 // Under /.reserved/raw the key is omitted, so that clients read the raw bytes.
-func (f ResolvedZone) AddEncryptionInfoToStatus(t *namespace.State, st *dfs.FileStatus, raw bool) {
+func (f ResolvedZone) AddEncryptionInfoToStatus(t *namespace.State, st *dfs.FileStatus, viaReservedRaw bool) {
 	if f.ID == 0 {
 		return
 	}
 	st.Flags |= dfs.FlagEncrypted
-	if !raw && st.Type == dfs.TypeFile {
+	if !viaReservedRaw && st.Type == dfs.TypeFile {
 		st.Encryption = f.FileEncryptionInfo(t, st.ID)
 	}
 }

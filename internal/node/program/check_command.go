@@ -28,7 +28,7 @@ type Requirements struct {
 }
 
 // NewCheckCommand returns the "check" command, which verifies a server's requirements.
-func NewCheckCommand(needs func(*config.Conf) (Requirements, error)) Command {
+func NewCheckCommand(requirements func(*config.Conf) (Requirements, error)) Command {
 	return Command{Name: "check", Summary: "check the configuration and environment before starting the server", Run: func(ctx context.Context, a *App, args []string) int {
 		f := a.NewFlagSet("check", "Checks the configuration, ports and certificate of the "+string(a.Reads)+" on this host.\n"+
 			"With Kerberos, it also checks the keytab, the clock and the host name. It\n"+
@@ -48,7 +48,7 @@ func NewCheckCommand(needs func(*config.Conf) (Requirements, error)) Command {
 			printCheck(status, what, found)
 			return err == nil
 		}
-		n, err := needs(conf)
+		n, err := requirements(conf)
 		if !report("settings", "they are consistent", err) {
 			return code
 		}
@@ -96,9 +96,9 @@ func checkKeytab(s *node.Security) error {
 // maxClockSkew is below Kerberos's five-minute limit, because other hosts' clocks drift too.
 const maxClockSkew = 2 * time.Minute
 
-func checkClockSkew(ahead time.Duration) error {
-	if ahead.Abs() > maxClockSkew {
-		return fmt.Errorf("it differs from the KDC's by %v, and at 5m tickets are refused: run NTP on both machines", ahead.Abs())
+func checkClockSkew(skewFromKDC time.Duration) error {
+	if skewFromKDC.Abs() > maxClockSkew {
+		return fmt.Errorf("it differs from the KDC's by %v, and at 5m tickets are refused: run NTP on both machines", skewFromKDC.Abs())
 	}
 	return nil
 }

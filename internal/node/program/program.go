@@ -159,14 +159,14 @@ func (a *App) Manual(ctx context.Context) *manual.Program {
 }
 
 // NewFlagSet returns a command's flag set, with the common flags already defined.
-func (a *App) NewFlagSet(name, text string) *pflag.FlagSet {
-	f := pflag.NewFlagSet(a.InvocationName()+" "+name, pflag.ContinueOnError)
+func (a *App) NewFlagSet(command, helpText string) *pflag.FlagSet {
+	f := pflag.NewFlagSet(a.InvocationName()+" "+command, pflag.ContinueOnError)
 	f.SetOutput(a.Stderr)
 	f.SortFlags = false
 	f.StringArrayVar(&a.Sources.Dirs, "conf", a.Sources.Dirs, "read core-site.xml and hdfs-site.xml from `DIR` (default $HADOOP_CONF_DIR)")
 	f.StringArrayVarP(&a.Sources.Set, "define", "D", a.Sources.Set, "override a configuration property with `KEY=VALUE`")
 	f.Usage = func() {
-		fmt.Fprintf(a.Stdout, "Usage: %s %s [flags]\n\n%s\n\n%s", a.InvocationName(), name, text, f.FlagUsagesWrapped(80))
+		fmt.Fprintf(a.Stdout, "Usage: %s %s [flags]\n\n%s\n\n%s", a.InvocationName(), command, helpText, f.FlagUsagesWrapped(80))
 	}
 	return f
 }

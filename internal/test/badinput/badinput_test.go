@@ -75,7 +75,7 @@ func (s *testEnv) mustRunShell(t *testing.T, command string) string {
 
 // startServer starts a server and waits for output that matches readyPattern. The server is killed
 // at the end of the test at the latest.
-func (s *testEnv) startServer(t *testing.T, ready string, name string, args ...string) (match []string, kill func()) {
+func (s *testEnv) startServer(t *testing.T, readyPattern string, name string, args ...string) (match []string, kill func()) {
 	cmd := exec.Command(filepath.Join(s.dir, "bin", name), args...)
 	cmd.Env = s.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -94,7 +94,7 @@ func (s *testEnv) startServer(t *testing.T, ready string, name string, args ...s
 	for {
 		n, err := r.Read(buf)
 		seen.Write(buf[:n])
-		match = regexp.MustCompile(ready).FindStringSubmatch(seen.String())
+		match = regexp.MustCompile(readyPattern).FindStringSubmatch(seen.String())
 		if match != nil {
 			break
 		}
@@ -213,8 +213,8 @@ func (s *testEnv) raid5VolumeSpec(name string) string {
 	return "raid5:" + name + "1," + name + "2," + name + "3"
 }
 
-func (s *testEnv) startDataNode(t *testing.T, ready, nameNode, volume string) (match []string, kill func()) {
-	return s.startServer(t, ready, "datanode", "run", "--name-node", nameNode, "--data-dir", volume,
+func (s *testEnv) startDataNode(t *testing.T, readyPattern, nameNode, volume string) (match []string, kill func()) {
+	return s.startServer(t, readyPattern, "datanode", "run", "--name-node", nameNode, "--data-dir", volume,
 		"-D", "dfs.datanode.address=127.0.0.1:0", "-D", "dfs.datanode.ipc.address=127.0.0.1:0", "-D", "dfs.datanode.http.address=127.0.0.1:0")
 }
 

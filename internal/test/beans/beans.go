@@ -26,7 +26,7 @@ var (
 
 // CompareWithHadoop compares a server's /jmx with the attributes recorded from Hadoop. The test
 // fails if an attribute has a different type, or is missing without a documented reason.
-func CompareWithHadoop(t *testing.T, url, recorded, exemptionsFile string) {
+func CompareWithHadoop(t *testing.T, url, hadoopAttrsFile, exemptionsFile string) {
 	resp, err := http.Get(url)
 	require.NoError(t, err)
 	defer resp.Body.Close()
@@ -37,7 +37,7 @@ func CompareWithHadoop(t *testing.T, url, recorded, exemptionsFile string) {
 		ours[hostSpecificSuffix.ReplaceAllString(b["name"].(string), "$1")] = b
 	}
 	left := readOmittedAttrRules(t, exemptionsFile)
-	text, err := os.ReadFile(recorded)
+	text, err := os.ReadFile(hadoopAttrsFile)
 	require.NoError(t, err)
 	all, have := 0, 0
 	for line := range strings.Lines(string(text)) {

@@ -136,8 +136,8 @@ func (e *crashExplorer) prepareDisk(s Scenario) *vfs.Mem {
 }
 
 // recordCrashStatistics saves the test's statistics for RunTestsWithSummary to print.
-func (e *crashExplorer) recordCrashStatistics(points int) {
-	text := fmt.Sprintf("%s: %d crash points, %d disks judged, %d of them after a crash of the recovery too", e.t.Name(), points, e.count, e.nested)
+func (e *crashExplorer) recordCrashStatistics(numCrashPoints int) {
+	text := fmt.Sprintf("%s: %d crash points, %d disks judged, %d of them after a crash of the recovery too", e.t.Name(), numCrashPoints, e.count, e.nested)
 	for _, name := range slices.Sorted(maps.Keys(e.phases)) {
 		text += fmt.Sprintf("; %s %d", name, e.phases[name])
 	}
@@ -148,32 +148,32 @@ func (e *crashExplorer) recordCrashStatistics(points int) {
 
 // crashAtStep runs the scenario up to the given I/O step and checks the resulting crash states. It
 // reports whether the run finished before the crash.
-func (e *crashExplorer) crashAtStep(s Scenario, k int) (finished bool) {
+func (e *crashExplorer) crashAtStep(s Scenario, step int) (finished bool) {
 	e.t.Helper()
 	disk := e.prepareDisk(s)
-	disk.StopAfter(k)
+	disk.StopAfter(step)
 	err := s.Run(disk)
 	finished = !disk.Stopped()
 	if err != nil && (finished || !errors.Is(err, vfs.ErrPowerOff)) {
-		e.t.Fatalf("run with the power cut after step %d: %v", k, err)
+		e.t.Fatalf("run with the power cut after step %d: %v", step, err)
 	}
 	if s.Phase != nil {
 		defer func(before int64) { e.phases[s.Phase()] += e.count - before }(e.count)
 	}
-	for i, c := range disk.Choices(*states, *seed+uint64(k)) {
+	for i, c := range disk.Choices(*states, *seed+uint64(step)) {
 		e.found++
 		if e.found%e.sampleInterval != 0 {
 			continue
 		}
-		where := fmt.Sprintf("power cut after step %d, unsynced effects %q (%d)", k, c, i)
+		where := fmt.Sprintf("power cut after step %d, unsynced effects %q (%d)", step, c, i)
 		if !e.checkDiskAfterCrash(s, disk.CrashClone(c), where) {
 			return finished
 		}
 		// Cut the power again during recovery, but only for a few of the post-crash disk states.
 		// Which ones varies with the crash point, so that the test covers unsynced writes being
 		// lost, kept and partly kept.
-		if s.Recover != nil && (i+k)%max(1, *states) < *nested {
-			e.crashDuringRecovery(s, disk, c, where, uint64(k))
+		if s.Recover != nil && (i+step)%max(1, *states) < *nested {
+			e.crashDuringRecovery(s, disk, c, where, uint64(step))
 		}
 		if e.t.Failed() {
 			return finished
@@ -183,7 +183,7 @@ func (e *crashExplorer) crashAtStep(s Scenario, k int) (finished bool) {
 }
 
 // crashDuringRecovery crashes the recovery at each of its steps and checks the results.
-func (e *crashExplorer) crashDuringRecovery(s Scenario, disk *vfs.Mem, c vfs.Choice, where string, salt uint64) {
+func (e *crashExplorer) crashDuringRecovery(s Scenario, disk *vfs.Mem, c vfs.Choice, crashLabel string, seedOffset uint64) {
 	e.t.Helper()
 	for j := 0; ; j++ {
 		again := disk.CrashClone(c)
@@ -191,29 +191,29 @@ func (e *crashExplorer) crashDuringRecovery(s Scenario, disk *vfs.Mem, c vfs.Cho
 		err := s.Recover(again)
 		if !again.Stopped() {
 			if err != nil {
-				e.t.Errorf("%s: recovery: %v", where, err)
+				e.t.Errorf("%s: recovery: %v", crashLabel, err)
 			}
 			return
 		}
 		if err != nil && !errors.Is(err, vfs.ErrPowerOff) {
-			e.t.Errorf("%s: recovery stopped after step %d: %v", where, j, err)
+			e.t.Errorf("%s: recovery stopped after step %d: %v", crashLabel, j, err)
 			return
 		}
-		for _, c2 := range again.Choices(*inner, *seed+salt+uint64(j)) {
+		for _, c2 := range again.Choices(*inner, *seed+seedOffset+uint64(j)) {
 			e.nested++
-			if !e.checkDiskAfterCrash(s, again.CrashClone(c2), fmt.Sprintf("%s; then recovery cut after step %d, unsynced effects %q", where, j, c2)) {
+			if !e.checkDiskAfterCrash(s, again.CrashClone(c2), fmt.Sprintf("%s; then recovery cut after step %d, unsynced effects %q", crashLabel, j, c2)) {
 				return
 			}
 		}
 	}
 }
 
-func (e *crashExplorer) checkDiskAfterCrash(s Scenario, disk *vfs.Mem, where string) bool {
+func (e *crashExplorer) checkDiskAfterCrash(s Scenario, disk *vfs.Mem, crashLabel string) bool {
 	e.t.Helper()
 	e.count++
 	total.Add(1)
 	if err := s.Check(disk); err != nil {
-		e.t.Errorf("%s: %v", where, err)
+		e.t.Errorf("%s: %v", crashLabel, err)
 		return false
 	}
 	return true

@@ -88,13 +88,13 @@ func (r *failureRecorder) Fatalf(f string, args ...any) {
 	r.Errorf(f, args...)
 	panic(r)
 }
-func (r *failureRecorder) runCrashTest(fresh func() Scenario) {
+func (r *failureRecorder) runCrashTest(newScenario func() Scenario) {
 	defer func() {
 		if p := recover(); p != nil && p != any(r) {
 			panic(p)
 		}
 	}()
-	ForEachCrashPoint(r, fresh)
+	ForEachCrashPoint(r, newScenario)
 }
 
 // Every incorrect way of replacing a file must be detected.

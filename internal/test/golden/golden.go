@@ -31,9 +31,9 @@ func ReadOrUpdateFile(t testing.TB, file string, got []byte) []byte {
 	return readGoldenFile(t, file, got, *update)
 }
 
-func readGoldenFile(t testing.TB, file string, got []byte, write bool) []byte {
+func readGoldenFile(t testing.TB, file string, got []byte, overwrite bool) []byte {
 	t.Helper()
-	if write {
+	if overwrite {
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -13,20 +13,20 @@ import (
 func Enabled() bool { return os.Getenv("REDOUBT_LONG") != "" }
 
 // CaseCount returns the full case count if REDOUBT_LONG is set, and the reduced one otherwise.
-func CaseCount(few, all int) int {
+func CaseCount(reduced, full int) int {
 	if Enabled() {
-		return all
+		return full
 	}
-	return few
+	return reduced
 }
 
 // CaseCountForConcurrencyTests is like CaseCount, but also returns the full count under -short,
 // because CI runs the race detector with that flag.
-func CaseCountForConcurrencyTests(few, all int) int {
+func CaseCountForConcurrencyTests(reduced, full int) int {
 	if testing.Short() {
-		return all
+		return full
 	}
-	return CaseCount(few, all)
+	return CaseCount(reduced, full)
 }
 
 // ReducePropertyTestCases makes package rapid try 20 cases instead of 100 until t ends, unless

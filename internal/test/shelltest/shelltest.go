@@ -55,12 +55,12 @@ func init() { time.Local = time.UTC }
 // RunCommandTables runs a package's tables against an in-process cluster. The expected output has
 // been verified against Hadoop's commands; after rewriting it with -update, verify it again with
 // interop's TestShell.
-func RunCommandTables(t *testing.T, ours Commands) {
+func RunCommandTables(t *testing.T, redoubtCommands Commands) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 3, NameNode: func(cfg *namenode.Config) {
 		cfg.Superuser, cfg.Files.MinBlockSize = Superuser, 1
 		cfg.Groups = usergroups.StaticGroups{Table: map[string][]string{Superuser: {"root"}}}
 	}})
-	s := &testTarget{runCommand: ours.run, rpcAddr: c.RPCAddr(), httpAddr: c.HTTPAddr(), dataNodeAddr: c.DataNode(0).RPCAddr().String(), superuser: Superuser, localDir: t.TempDir()}
+	s := &testTarget{runCommand: redoubtCommands.run, rpcAddr: c.RPCAddr(), httpAddr: c.HTTPAddr(), dataNodeAddr: c.DataNode(0).RPCAddr().String(), superuser: Superuser, localDir: t.TempDir()}
 	for _, file := range commandTableFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			var at, outputs []string
@@ -100,7 +100,7 @@ func commandTableFiles(t *testing.T) []string {
 //	PARITY_USER    the superuser's name; defaults to the process's user
 //
 // The test is skipped without the required variables. It deletes everything on the clusters.
-func CompareWithHadoop(t *testing.T, ours Commands) {
+func CompareWithHadoop(t *testing.T, redoubtCommands Commands) {
 	oracle := os.Getenv("PARITY_ORACLE")
 	theirs := os.Getenv("PARITY_HADOOP")
 	other := os.Getenv("PARITY_OURS")
@@ -116,7 +116,7 @@ func CompareWithHadoop(t *testing.T, ours Commands) {
 	if other != "" {
 		sides = append(sides, on(hadoop.run, other))
 	}
-	sides = append(sides, on(ours.run, cmp.Or(other, theirs)))
+	sides = append(sides, on(redoubtCommands.run, cmp.Or(other, theirs)))
 	lines := 0
 	for _, file := range commandTableFiles(t) {
 		for _, g := range parseCommandTable(t, file) {
@@ -144,11 +144,11 @@ func CompareWithHadoop(t *testing.T, ours Commands) {
 }
 
 // assertMatchesHadoopResult fails the test if a command's result differs from that on Hadoop.
-func (l *commandLine) assertMatchesHadoopResult(t *testing.T, ours bool, want, got Result) {
+func (l *commandLine) assertMatchesHadoopResult(t *testing.T, fromRedoubt bool, want, got Result) {
 	want, got = l.maskAllowedDifferences(want), l.maskAllowedDifferences(got)
 	if want != got && !strings.Contains(l.mayDiffer, "own") {
 		who := "Hadoop's command on the other cluster"
-		if ours {
+		if fromRedoubt {
 			who = "our command"
 		}
 		t.Errorf("%s: %s\nwant %d\n%s%s\n%s gave %d\n%s%s", l.position, l.text, want.Code, prefixLines("  ", want.Out), prefixLines("  ! ", want.Err),

@@ -34,9 +34,9 @@ var hadoopComparisons = []struct {
 	{"64 KiB at random places, 64 at a time", ioWorkload("pread", "--files", "100", "--mib", "1", "--threads", "64", "--reads", "0", "--preads", "20000")},
 }
 
-func metadataWorkload(connections, depth int) workload {
+func metadataWorkload(connections, callsPerConn int) workload {
 	return workload{"mkdirs,create,stat,open,list,chmod,rename,delete", []string{"namenode", "--json", "--client", "call", "--n", "5000",
-		"--conns", strconv.Itoa(connections), "--depth", strconv.Itoa(depth)}}
+		"--conns", strconv.Itoa(connections), "--depth", strconv.Itoa(callsPerConn)}}
 }
 
 func ioWorkload(ops string, args ...string) workload {
@@ -123,9 +123,9 @@ func startRedoubt(ctx context.Context, bin, dir, addr string) (*benchCluster, er
 }
 
 // startHadoopAndRedoubt starts both clusters. The caller must call stop, even after an error.
-func startHadoopAndRedoubt(ctx context.Context, bin, dir string) (both [2]*benchCluster, stop func(), err error) {
+func startHadoopAndRedoubt(ctx context.Context, binDir, dir string) (clusters [2]*benchCluster, stop func(), err error) {
 	stop = func() {
-		for _, s := range both {
+		for _, s := range clusters {
 			if s != nil {
 				s.stop()
 			}
@@ -134,14 +134,14 @@ func startHadoopAndRedoubt(ctx context.Context, bin, dir string) (both [2]*bench
 	var addrs [2]string
 	for i := range addrs {
 		if addrs[i], err = node.FreeAddr(); err != nil {
-			return both, stop, err
+			return clusters, stop, err
 		}
 	}
-	if both[0], err = startHadoop(ctx, filepath.Join(dir, "hadoop"), addrs[0]); err != nil {
-		return both, stop, err
+	if clusters[0], err = startHadoop(ctx, filepath.Join(dir, "hadoop"), addrs[0]); err != nil {
+		return clusters, stop, err
 	}
-	both[1], err = startRedoubt(ctx, bin, filepath.Join(dir, "redoubt"), addrs[1])
-	return both, stop, err
+	clusters[1], err = startRedoubt(ctx, binDir, filepath.Join(dir, "redoubt"), addrs[1])
+	return clusters, stop, err
 }
 
 // runHadoopComparison runs the same workloads alternately on Hadoop and Redoubt, and prints a table

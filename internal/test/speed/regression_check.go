@@ -87,7 +87,7 @@ type benchResults []benchResult
 func median(list []float64) float64 { return slices.Sorted(slices.Values(list))[len(list)/2] }
 
 // medians returns the median results for op and the number of samples.
-func (f benchResults) medians(op string) (middle benchResult, n int) {
+func (f benchResults) medians(op string) (result benchResult, samples int) {
 	var rate, last, used []float64
 	for _, x := range f {
 		if x.Op == op {
@@ -97,20 +97,20 @@ func (f benchResults) medians(op string) (middle benchResult, n int) {
 		}
 	}
 	if len(rate) == 0 {
-		return middle, 0
+		return result, 0
 	}
 	return benchResult{op, median(rate), median(last), median(used)}, len(rate)
 }
 
 // runFsBenchWorkload runs "fs bench" against the servers at uri. All server versions are measured
 // with the same client binary.
-func runFsBenchWorkload(ctx context.Context, client, uri string, pids []string, l workload) (all benchResults, err error) {
-	args := append([]string{"bench"}, l.args...)
-	args = append(args, "--fs", uri, "--server-pid", strings.Join(pids, ","))
-	if l.args[0] == "namenode" {
-		args = append(args, "--ops", l.ops)
+func runFsBenchWorkload(ctx context.Context, clientBinary, uri string, serverPIDs []string, load workload) (all benchResults, err error) {
+	args := append([]string{"bench"}, load.args...)
+	args = append(args, "--fs", uri, "--server-pid", strings.Join(serverPIDs, ","))
+	if load.args[0] == "namenode" {
+		args = append(args, "--ops", load.ops)
 	}
-	cmd := exec.CommandContext(ctx, client, args...)
+	cmd := exec.CommandContext(ctx, clientBinary, args...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -134,11 +134,11 @@ type cpuComparison struct{ before, now float64 }
 func (c cpuComparison) speedRatio() float64 { return c.before / c.now }
 
 // compareVersions starts both versions and benchmarks the given operations on them alternately.
-func compareVersions(ctx context.Context, programs [2]string, some []string) (map[string]cpuComparison, error) {
+func compareVersions(ctx context.Context, oldAndNewBinaries [2]string, ops []string) (map[string]cpuComparison, error) {
 	var both [2]*miniclusterProcess
 	var all [2]benchResults
 	for i := range both {
-		c, err := startCluster(programs[i])
+		c, err := startCluster(oldAndNewBinaries[i])
 		if err != nil {
 			return nil, err
 		}
@@ -146,11 +146,11 @@ func compareVersions(ctx context.Context, programs [2]string, some []string) (ma
 		both[i] = c
 	}
 	for _, l := range workloads {
-		l.ops = strings.Join(slices.DeleteFunc(strings.Split(l.ops, ","), func(op string) bool { return !slices.Contains(some, op) }), ",")
+		l.ops = strings.Join(slices.DeleteFunc(strings.Split(l.ops, ","), func(op string) bool { return !slices.Contains(ops, op) }), ",")
 		for turn := range 2 * roundsPerAttempt {
 			i := (turn + turn/2) % 2 // alternate old, new, new, old so that noise affects both equally
 			if l.ops != "" {
-				f, err := runFsBenchWorkload(ctx, programs[1], both[i].URI, []string{strconv.Itoa(both[i].PID)}, l)
+				f, err := runFsBenchWorkload(ctx, oldAndNewBinaries[1], both[i].URI, []string{strconv.Itoa(both[i].PID)}, l)
 				if err != nil {
 					return nil, err
 				}
@@ -159,7 +159,7 @@ func compareVersions(ctx context.Context, programs [2]string, some []string) (ma
 		}
 	}
 	result := map[string]cpuComparison{}
-	for _, op := range some {
+	for _, op := range ops {
 		before, n := all[0].medians(op)
 		now, m := all[1].medians(op)
 		if n != roundsPerAttempt || m != roundsPerAttempt {

@@ -97,12 +97,12 @@ func runScaleBenchmark(ctx context.Context, args []string) error {
 	return nil
 }
 
-func (s *scaleBenchmark) run(ctx context.Context, only string) error {
+func (s *scaleBenchmark) run(ctx context.Context, stepFilter string) error {
 	for _, step := range []struct {
 		name string
 		run  func(context.Context) error
 	}{{"tree", s.measureMemoryAndImageSave}, {"log", s.measureLoadAndReplay}, {"checkpoint", s.measureCheckpoint}, {"fleet", s.measureBlockReports}} {
-		if only != "" && step.name != "tree" && !strings.Contains(only, step.name) {
+		if stepFilter != "" && step.name != "tree" && !strings.Contains(stepFilter, step.name) {
 			continue // the "tree" step always runs, as it builds the fsimage for the others
 		}
 		if err := step.run(ctx); err != nil {
@@ -122,10 +122,10 @@ type stopwatch struct {
 func startStopwatch() stopwatch { return stopwatch{time.Now(), cputime.Self()} }
 
 // recordRate records the rate of n items since w started, and prints the elapsed and CPU time.
-func (s *scaleBenchmark) recordRate(figure string, n int, w stopwatch) {
+func (s *scaleBenchmark) recordRate(metric string, n int, w stopwatch) {
 	took, used := time.Since(w.at), cputime.Self()-w.cpu
 	fmt.Printf("%12s %.2f s, of processors %.2f s\n", "", took.Seconds(), used.Seconds())
-	s.record(figure, float64(n)/took.Seconds())
+	s.record(metric, float64(n)/took.Seconds())
 }
 
 func heapInUse() uint64 {

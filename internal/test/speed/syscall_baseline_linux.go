@@ -86,7 +86,7 @@ type threadGroup struct {
 	err     error
 }
 
-func (t *threadGroup) startOnOwnThread(measured bool, fn func() error) {
+func (t *threadGroup) startOnOwnThread(countCPUTime bool, fn func() error) {
 	if t.begun.IsZero() {
 		t.begun = time.Now()
 	}
@@ -98,19 +98,19 @@ func (t *threadGroup) startOnOwnThread(measured bool, fn func() error) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.err = errors.Join(t.err, err)
-		if measured {
+		if countCPUTime {
 			t.cpuTime += time.Duration(after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano())
 		}
 	})
 }
 
-func (t *threadGroup) waitAndSumCPUTime() (used, took time.Duration, err error) {
+func (t *threadGroup) waitAndSumCPUTime() (cpuTime, elapsed time.Duration, err error) {
 	t.Wait()
 	return t.cpuTime, time.Since(t.begun), t.err
 }
 
 // measureTCPEcho returns an echo server's CPU time per 1000 calls, so 1 ms means 1 µs per call.
-func measureTCPEcho(string) (used, took time.Duration, err error) {
+func measureTCPEcho(string) (cpuTime, elapsed time.Duration, err error) {
 	const connections, calls = 64, 2000
 	poll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
@@ -162,27 +162,27 @@ func measureTCPEcho(string) (used, took time.Duration, err error) {
 		}
 		return nil
 	})
-	used, took, err = t.waitAndSumCPUTime()
-	return used * 1000 / (connections * calls), took, err
+	cpuTime, elapsed, err = t.waitAndSumCPUTime()
+	return cpuTime * 1000 / (connections * calls), elapsed, err
 }
 
 const baselineBytes = 1 << 30
 
 // sendZeros writes baselineBytes zeros to a connection in packet-sized chunks, and closes it.
-func sendZeros(to int) error {
-	defer unix.Close(to)
+func sendZeros(fd int) error {
+	defer unix.Close(fd)
 	b := make([]byte, 64<<10)
 	for range baselineBytes / len(b) {
-		if err := writeAll(to, b); err != nil {
+		if err := writeAll(fd, b); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func writeAll(to int, b []byte) error {
+func writeAll(fd int, b []byte) error {
 	for len(b) > 0 {
-		n, err := unix.Write(to, b)
+		n, err := unix.Write(fd, b)
 		if err != nil {
 			return err
 		}
@@ -192,21 +192,21 @@ func writeAll(to int, b []byte) error {
 }
 
 // readUntilEOF reads a socket until EOF and passes each chunk to the callback.
-func readUntilEOF(from int, each func([]byte) error) error {
-	defer unix.Close(from)
+func readUntilEOF(fd int, onChunk func([]byte) error) error {
+	defer unix.Close(fd)
 	b := make([]byte, 512<<10)
 	for {
-		n, err := unix.Read(from, b)
+		n, err := unix.Read(fd, b)
 		if n <= 0 || err != nil {
 			return err
 		}
-		if err := each(b[:n]); err != nil {
+		if err := onChunk(b[:n]); err != nil {
 			return err
 		}
 	}
 }
 
-func measureWritePipeline(dir string) (used, took time.Duration, err error) {
+func measureWritePipeline(dir string) (cpuTime, elapsed time.Duration, err error) {
 	var t threadGroup
 	client, from, err := newTCPPair()
 	if err != nil {
@@ -247,7 +247,7 @@ func measureWritePipeline(dir string) (used, took time.Duration, err error) {
 	return t.waitAndSumCPUTime()
 }
 
-func measureSendfile(dir string) (used, took time.Duration, err error) {
+func measureSendfile(dir string) (cpuTime, elapsed time.Duration, err error) {
 	name := filepath.Join(dir, fmt.Sprintf("floor%d", os.Getpid()))
 	if err := os.WriteFile(name, slices.Repeat([]byte{1}, baselineBytes), 0o600); err != nil {
 		return 0, 0, err

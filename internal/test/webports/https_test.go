@@ -42,12 +42,12 @@ func newClientEnv(t *testing.T, c *minicluster.Cluster, vars map[string]string) 
 }
 
 // runCommand runs a command, requires the given exit code and returns the combined output.
-func runCommand(t *testing.T, e *cli.Env, code int, cmd commandFunc, args ...string) string {
+func runCommand(t *testing.T, e *cli.Env, wantExitCode int, cmd commandFunc, args ...string) string {
 	t.Helper()
 	var out strings.Builder
 	own := *e
 	own.Stdout, own.Stderr = &out, &out
-	require.Equal(t, code, cmd(t.Context(), &own, args), "%q: %s", args, &out)
+	require.Equal(t, wantExitCode, cmd(t.Context(), &own, args), "%q: %s", args, &out)
 	return out.String()
 }
 
@@ -81,13 +81,13 @@ type httpResult struct {
 
 // sendRequestWithoutRedirect sends one request without following redirects. headers alternates
 // names and values.
-func sendRequestWithoutRedirect(t *testing.T, secure *tls.Config, method, url string, headers ...string) (httpResult, error) {
+func sendRequestWithoutRedirect(t *testing.T, tlsConfig *tls.Config, method, url string, headers ...string) (httpResult, error) {
 	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
 	require.NoError(t, err)
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}
-	reply, err := (&http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}).RoundTrip(req)
+	reply, err := (&http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return httpResult{}, err
 	}
@@ -137,8 +137,8 @@ func TestClusterWorksWithHTTPSOnly(t *testing.T) {
 
 // writeCertificate writes the files of certs.GenerateTestFiles, and an ssl-server.xml that names
 // them.
-func writeCertificate(t *testing.T, dir string, life time.Duration) *tls.Config {
-	files, err := certs.GenerateTestFiles([]string{"127.0.0.1", "localhost"}, life)
+func writeCertificate(t *testing.T, dir string, lifetime time.Duration) *tls.Config {
+	files, err := certs.GenerateTestFiles([]string{"127.0.0.1", "localhost"}, lifetime)
 	require.NoError(t, err)
 	files["ssl-server.xml"] = []byte(`<configuration>
 		<property><name>ssl.server.keystore.location</name><value>` + filepath.Join(dir, certs.KeyStoreFile) + `</value></property>

@@ -80,22 +80,22 @@ func (s secureCluster) newSPNEGOAuthHeader(user string) string {
 
 // sendAndExpectResponse sends a request, with the user's ticket unless user is "", and requires the
 // given status and text.
-func (s secureCluster) sendAndExpectResponse(user, method, url string, status int, text string, headers ...string) httpResult {
+func (s secureCluster) sendAndExpectResponse(user, method, url string, wantStatus int, wantText string, headers ...string) httpResult {
 	s.t.Helper()
 	if user != "" {
 		headers = append(headers, "Authorization", s.newSPNEGOAuthHeader(user))
 	}
 	a, err := sendRequestWithoutRedirect(s.t, s.tls, method, url, headers...)
 	require.NoError(s.t, err)
-	assert.Equal(s.t, status, a.StatusCode, "%s %s: %s", user, url, a.body)
-	assert.Contains(s.t, a.body, text, url)
+	assert.Equal(s.t, wantStatus, a.StatusCode, "%s %s: %s", user, url, a.body)
+	assert.Contains(s.t, a.body, wantText, url)
 	return a
 }
 
 // issueToken fetches a delegation token for alice with bob as renewer.
-func (s secureCluster) issueToken(files string) (string, dfs.Token) {
+func (s secureCluster) issueToken(webhdfsURL string) (string, dfs.Token) {
 	var response struct{ Token struct{ URLString string } }
-	require.NoError(s.t, json.Unmarshal([]byte(s.sendAndExpectResponse("alice", "GET", files+"/?op=GETDELEGATIONTOKEN&renewer=bob", 200, "").body), &response))
+	require.NoError(s.t, json.Unmarshal([]byte(s.sendAndExpectResponse("alice", "GET", webhdfsURL+"/?op=GETDELEGATIONTOKEN&renewer=bob", 200, "").body), &response))
 	t, err := token.ParseURLString(response.Token.URLString)
 	require.NoError(s.t, err)
 	assert.Equal(s.t, token.KindSWebHDFS, t.Kind)
@@ -166,37 +166,37 @@ func (s secureCluster) checkShellCommands() {
 }
 
 // checkTokenLifecycle tests the life cycle of a delegation token at a NameNode or gateway.
-func (s secureCluster) checkTokenLifecycle(at string) {
-	files := at + webhdfs.Prefix
-	text, t := s.issueToken(files)
+func (s secureCluster) checkTokenLifecycle(serverURL string) {
+	webhdfsURL := serverURL + webhdfs.Prefix
+	text, t := s.issueToken(webhdfsURL)
 	with := "&delegation=" + text
-	s.sendAndExpectResponse("", "GET", files+"/home?op=LISTSTATUS"+with, 200, `"file"`)
-	s.sendAndExpectResponse("", "GET", files+"/?op=GETHOMEDIRECTORY"+with, 200, "/user/alice")
-	s.sendAndExpectResponse("", "GET", files+"/?op=GETDELEGATIONTOKEN"+with, 400, "delegation parameter is not null")
-	s.sendAndExpectResponse("", "PUT", files+"/?op=RENEWDELEGATIONTOKEN&token="+text+with, 403, "only with kerberos")
-	s.sendAndExpectResponse("alice", "PUT", files+"/?op=RENEWDELEGATIONTOKEN&token="+text, 403, "non-matching renewer")
-	s.sendAndExpectResponse("bob", "PUT", files+"/?op=RENEWDELEGATIONTOKEN&token="+text, 200, `{"long":`)
+	s.sendAndExpectResponse("", "GET", webhdfsURL+"/home?op=LISTSTATUS"+with, 200, `"file"`)
+	s.sendAndExpectResponse("", "GET", webhdfsURL+"/?op=GETHOMEDIRECTORY"+with, 200, "/user/alice")
+	s.sendAndExpectResponse("", "GET", webhdfsURL+"/?op=GETDELEGATIONTOKEN"+with, 400, "delegation parameter is not null")
+	s.sendAndExpectResponse("", "PUT", webhdfsURL+"/?op=RENEWDELEGATIONTOKEN&token="+text+with, 403, "only with kerberos")
+	s.sendAndExpectResponse("alice", "PUT", webhdfsURL+"/?op=RENEWDELEGATIONTOKEN&token="+text, 403, "non-matching renewer")
+	s.sendAndExpectResponse("bob", "PUT", webhdfsURL+"/?op=RENEWDELEGATIONTOKEN&token="+text, 200, `{"long":`)
 	t.Password[0]++
-	s.sendAndExpectResponse("", "GET", files+"/?op=GETHOMEDIRECTORY&delegation="+token.EncodeURLString(&t), 403, "InvalidToken")
-	s.sendAndExpectResponse("alice", "PUT", files+"/?op=CANCELDELEGATIONTOKEN&token="+text, 200, "")
-	s.sendAndExpectResponse("", "GET", files+"/home?op=LISTSTATUS"+with, 403, "can't be found in cache")
-	s.checkEmptyTokenParameters(files)
+	s.sendAndExpectResponse("", "GET", webhdfsURL+"/?op=GETHOMEDIRECTORY&delegation="+token.EncodeURLString(&t), 403, "InvalidToken")
+	s.sendAndExpectResponse("alice", "PUT", webhdfsURL+"/?op=CANCELDELEGATIONTOKEN&token="+text, 200, "")
+	s.sendAndExpectResponse("", "GET", webhdfsURL+"/home?op=LISTSTATUS"+with, 403, "can't be found in cache")
+	s.checkEmptyTokenParameters(webhdfsURL)
 }
 
 // checkEmptyTokenParameters checks that an empty renewer, kind or service parameter is used as is,
 // whereas "null" selects the default.
-func (s secureCluster) checkEmptyTokenParameters(files string) {
+func (s secureCluster) checkEmptyTokenParameters(webhdfsURL string) {
 	for query, empty := range map[string]bool{
 		"": false, "&renewer=null&kind=null&service=null": false, "&renewer=&kind=&service=": true,
 	} {
 		var response struct{ Token struct{ URLString string } }
-		body := s.sendAndExpectResponse("alice", "GET", files+"/?op=GETDELEGATIONTOKEN"+query, 200, "").body
+		body := s.sendAndExpectResponse("alice", "GET", webhdfsURL+"/?op=GETDELEGATIONTOKEN"+query, 200, "").body
 		require.NoError(s.t, json.Unmarshal([]byte(body), &response))
 		t, err := token.ParseURLString(response.Token.URLString)
 		require.NoError(s.t, err)
 		assert.Equal(s.t, empty, t.Kind == "", query)
 		assert.Equal(s.t, empty, t.Service == "", query)
-		renew := files + "/?op=RENEWDELEGATIONTOKEN&token=" + response.Token.URLString
+		renew := webhdfsURL + "/?op=RENEWDELEGATIONTOKEN&token=" + response.Token.URLString
 		if empty {
 			s.sendAndExpectResponse("alice", "PUT", renew, 403, "without a renewer")
 		} else {

@@ -153,13 +153,13 @@ func contentHash(data []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(
 
 // newCacheableFileHandler serves a static file. Browsers may cache the file indefinitely if its URL
 // has the current version. Other URLs are revalidated, so upgrades take effect immediately.
-func newCacheableFileHandler(name string, data []byte, current string) http.Handler {
+func newCacheableFileHandler(name string, data []byte, currentVersion string) http.Handler {
 	tag := `"` + contentHash(data) + `"`
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
 		w.Header().Set("Content-Type", contentTypes[path.Ext(name)])
 		w.Header().Set("Cache-Control", "no-cache")
-		if r.PathValue("version") == current {
+		if r.PathValue("version") == currentVersion {
 			w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 		}
 		w.Header().Set("ETag", tag)

@@ -61,8 +61,8 @@ type MetricHistory struct {
 }
 
 // StartMetricHistory starts sampling the charts' metrics until Close is called.
-func StartMetricHistory(from prometheus.Gatherer, charts []Chart) *MetricHistory {
-	h := &MetricHistory{gatherer: from, charts: charts, stop: make(chan struct{})}
+func StartMetricHistory(gatherer prometheus.Gatherer, charts []Chart) *MetricHistory {
+	h := &MetricHistory{gatherer: gatherer, charts: charts, stop: make(chan struct{})}
 	for _, c := range charts {
 		h.values = append(h.values, make([][2][]float64, len(c.Lines))...)
 	}
@@ -171,12 +171,12 @@ func (h *MetricHistory) View(r *http.Request) (any, error) {
 }
 
 // chartValueBetweenSamplesLocked returns a chart line's value between two samples.
-func (h *MetricHistory) chartValueBetweenSamplesLocked(l *Line, v *[2][]float64, from, to int) chartValue {
-	switch grown := v[0][to] - v[0][from]; {
+func (h *MetricHistory) chartValueBetweenSamplesLocked(l *Line, series *[2][]float64, fromSample, toSample int) chartValue {
+	switch grown := series[0][toSample] - series[0][fromSample]; {
 	case l.Per != "":
-		return chartValue(grown / (v[1][to] - v[1][from])) // the ratio is NaN while the server is idle
+		return chartValue(grown / (series[1][toSample] - series[1][fromSample])) // the ratio is NaN while the server is idle
 	case l.Rate:
-		return chartValue(grown / (float64(h.sampleTimes[to]-h.sampleTimes[from]) / 1000))
+		return chartValue(grown / (float64(h.sampleTimes[toSample]-h.sampleTimes[fromSample]) / 1000))
 	}
-	return chartValue(v[0][to])
+	return chartValue(series[0][toSample])
 }

@@ -41,12 +41,12 @@ func (p *Problems) Add(l Level, page, remedy, format string, args ...any) {
 }
 
 // AddIfCountNonZero appends a problem that affects n items, using the singular or plural text.
-func (p *Problems) AddIfCountNonZero(n int64, l Level, page, remedy, one, many string) {
+func (p *Problems) AddIfCountNonZero(n int64, l Level, page, remedy, singular, plural string) {
 	switch {
 	case n == 1:
-		p.Add(l, page, remedy, "1 %s", one)
+		p.Add(l, page, remedy, "1 %s", singular)
 	case n > 1:
-		p.Add(l, page, remedy, "%d %s", n, many)
+		p.Add(l, page, remedy, "%d %s", n, plural)
 	}
 }
 

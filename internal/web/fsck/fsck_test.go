@@ -94,16 +94,16 @@ func liveReplicas(nodes ...int) (list []dfs.ReplicaHealth) {
 	return list
 }
 
-func newBlockHealth(id int, length int64, expected int, replicas []dfs.ReplicaHealth) dfs.BlockHealth {
+func newBlockHealth(id int, length int64, expectedReplicas int, replicas []dfs.ReplicaHealth) dfs.BlockHealth {
 	return dfs.BlockHealth{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(id), GenStamp: 1001 + dfs.GenStamp(id), Length: length},
-		Complete: true, Expected: expected, Replicas: replicas}
+		Complete: true, Expected: expectedReplicas, Replicas: replicas}
 }
 
-func newFileHealth(path string, policy uint8, blocks ...dfs.BlockHealth) *dfs.FileHealth {
+func newFileHealth(path string, storagePolicyID uint8, blocks ...dfs.BlockHealth) *dfs.FileHealth {
 	f := &dfs.FileHealth{Path: path, Blocks: blocks}
 	f.Type = dfs.TypeFile
 	f.Replication = 3
-	f.StoragePolicy = policy
+	f.StoragePolicy = storagePolicyID
 	for _, b := range blocks {
 		f.Length += b.Length
 	}
@@ -116,9 +116,9 @@ func newDirHealth(path string) *dfs.FileHealth {
 	return f
 }
 
-func newParityGroupHealth(parity, lost int, replicas []dfs.ReplicaHealth) *dfs.GroupHealth {
-	return &dfs.GroupHealth{Parity: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(parity), GenStamp: 1001 + dfs.GenStamp(parity), Length: 1000},
-		Data: 4, Members: 3, DeletedBlocks: 1, Missing: lost, Replicas: replicas}
+func newParityGroupHealth(parityID, missingBlocks int, replicas []dfs.ReplicaHealth) *dfs.GroupHealth {
+	return &dfs.GroupHealth{Parity: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(parityID), GenStamp: 1001 + dfs.GenStamp(parityID), Length: 1000},
+		Data: 4, Members: 3, DeletedBlocks: 1, Missing: missingBlocks, Replicas: replicas}
 }
 
 const raid5 = 36

@@ -77,7 +77,7 @@ func (s blockIDSet) add(id dfs.BlockID) bool {
 
 func (t *totals) isHealthy() bool { return t.replicated.corruptFiles+t.striped.corruptFiles == 0 }
 
-func (t *totals) countBlock(b *dfs.BlockHealth, policy uint8) {
+func (t *totals) countBlock(b *dfs.BlockHealth, storagePolicyID uint8) {
 	live := b.LiveReplicas()
 	decommissioned := b.CountReplicas(dfs.ReplicaDecommissioned)
 	decommissioning := b.CountReplicas(dfs.ReplicaDecommissioning)
@@ -96,15 +96,15 @@ func (t *totals) countBlock(b *dfs.BlockHealth, policy uint8) {
 		t.overReplicated++
 	}
 	if b.EC == nil {
-		t.countParityGroup(b, policy)
+		t.countParityGroup(b, storagePolicyID)
 	}
-	t.countBlockByStorageTypes(b, policy)
+	t.countBlockByStorageTypes(b, storagePolicyID)
 }
 
-func (t *totals) countParityGroup(b *dfs.BlockHealth, policy uint8) {
+func (t *totals) countParityGroup(b *dfs.BlockHealth, storagePolicyID uint8) {
 	g := b.Group
 	if g == nil {
-		if p, ok := dfs.PolicyByID(policy); ok && p.ParityGroupSize() > 0 {
+		if p, ok := dfs.PolicyByID(storagePolicyID); ok && p.ParityGroupSize() > 0 {
 			t.candidates++
 		}
 		return
@@ -124,8 +124,8 @@ func (t *totals) countParityGroup(b *dfs.BlockHealth, policy uint8) {
 }
 
 // countBlockByStorageTypes counts a block by its storage types and policy, for -storagepolicies.
-func (t *totals) countBlockByStorageTypes(b *dfs.BlockHealth, policy uint8) {
-	p, ok := dfs.PolicyByID(policy)
+func (t *totals) countBlockByStorageTypes(b *dfs.BlockHealth, storagePolicyID uint8) {
+	p, ok := dfs.PolicyByID(storagePolicyID)
 	if !ok || len(b.Replicas) == 0 {
 		return
 	}

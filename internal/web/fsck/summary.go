@@ -68,7 +68,7 @@ func (c *checker) printSummary() {
 	}
 }
 
-func (c *checker) printSizeTotals(block string) {
+func (c *checker) printSizeTotals(blockLabel string) {
 	t := &c.total
 	c.printf(" Total size:\t%d B", t.size)
 	if t.open.size > 0 {
@@ -78,19 +78,19 @@ func (c *checker) printSizeTotals(block string) {
 	if t.open.files > 0 {
 		c.printf(" (Files currently being written: %d)", t.open.files)
 	}
-	c.printf("\n Total %ss (validated):\t%d", block, t.blocks)
+	c.printf("\n Total %ss (validated):\t%d", blockLabel, t.blocks)
 	if t.blocks > 0 {
-		c.printf(" (avg. %s size %d B)", block, t.size/t.blocks)
+		c.printf(" (avg. %s size %d B)", blockLabel, t.size/t.blocks)
 	}
 	if t.open.blocks > 0 {
-		c.printf(" (Total open file %ss (not validated): %d)", block, t.open.blocks)
+		c.printf(" (Total open file %ss (not validated): %d)", blockLabel, t.open.blocks)
 	}
 	c.printf("\n")
 }
 
 // printMissingBlocksBanner prints the framed warning in fsck's summary about blocks that are
 // missing, corrupt or below minimum replication, if there are any.
-func (c *checker) printMissingBlocksBanner(blocks, underMin string) {
+func (c *checker) printMissingBlocksBanner(blocksLabel, underMinLine string) {
 	t := &c.total
 	if t.corruptFiles == 0 && t.underMin == 0 {
 		return
@@ -98,16 +98,16 @@ func (c *checker) printMissingBlocksBanner(blocks, underMin string) {
 	const frame = "  ********************************\n"
 	c.printf(frame)
 	if t.underMin > 0 {
-		c.printf("  %s\n", underMin)
+		c.printf("  %s\n", underMinLine)
 	}
 	if t.corruptFiles > 0 {
 		c.printf("  CORRUPT FILES:\t%d\n", t.corruptFiles)
 	}
 	if t.missing > 0 {
-		c.printf("  MISSING %s:\t%d\n  MISSING SIZE:\t\t%d B\n", blocks, t.missing, t.missingSize)
+		c.printf("  MISSING %s:\t%d\n  MISSING SIZE:\t\t%d B\n", blocksLabel, t.missing, t.missingSize)
 	}
 	if t.corrupt > 0 {
-		c.printf("  CORRUPT %s: \t%d\n  CORRUPT SIZE:\t\t%d B\n", blocks, t.corrupt, t.corruptSize)
+		c.printf("  CORRUPT %s: \t%d\n  CORRUPT SIZE:\t\t%d B\n", blocksLabel, t.corrupt, t.corruptSize)
 	}
 	c.printf(frame)
 }
@@ -122,9 +122,9 @@ func (t *sectionCounts) averageReplication() string {
 }
 
 // printReplicaTotals prints the replica counts at the end of a section of the fsck summary.
-func (c *checker) printReplicaTotals(missing string, queued int64) {
+func (c *checker) printReplicaTotals(missingLabel string, queuedBlocks int64) {
 	t := &c.total
-	c.printf(" %s\t%d", missing, t.missingReplicas)
+	c.printf(" %s\t%d", missingLabel, t.missingReplicas)
 	if t.replicas > 0 {
 		c.printf("%s", formatPercent(t.missingReplicas, t.expected))
 	}
@@ -141,7 +141,7 @@ func (c *checker) printReplicaTotals(missing string, queued int64) {
 			c.printf(" %s\t%d\n", l.name, l.n)
 		}
 	}
-	c.printf(" Blocks queued for replication:\t%d\n", queued)
+	c.printf(" Blocks queued for replication:\t%d\n", queuedBlocks)
 }
 
 // printParityGroups prints the section on parity groups and on blocks at risk.

@@ -247,9 +247,9 @@ func hasLostBlocks(f *dfs.FileHealth) bool {
 }
 
 // writeBlockLine writes one block's line of output for the -blocks option.
-func (c *checker) writeBlockLine(w *strings.Builder, i int, b *dfs.BlockHealth) {
+func (c *checker) writeBlockLine(w *strings.Builder, indexInFile int, b *dfs.BlockHealth) {
 	pool := c.total.cluster.PoolID
-	fmt.Fprintf(w, "%d. %s:%s len=%d", i, pool, b.Block, b.Length)
+	fmt.Fprintf(w, "%d. %s:%s len=%d", indexInFile, pool, b.Block, b.Length)
 	if b.IsLost() && !isLostToCorruption(b) {
 		w.WriteString(" MISSING!")
 	} else {

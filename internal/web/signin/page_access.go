@@ -82,7 +82,7 @@ func (g *Filter) requiredAccessLevel(path string) accessLevel {
 }
 
 // requireAdmin rejects a caller who lacks the administrator access that a page needs.
-func (g *Filter) requireAdmin(c *dfs.Caller, n accessLevel, path string) *rejection {
+func (g *Filter) requireAdmin(c *dfs.Caller, required accessLevel, path string) *rejection {
 	ok := c.User == g.cfg.Owner
 	reason := fmt.Errorf("%s is not in dfs.cluster.administrators", c.User)
 	if !ok && g.cfg.IsAdmin != nil {
@@ -91,7 +91,7 @@ func (g *Filter) requireAdmin(c *dfs.Caller, n accessLevel, path string) *reject
 			ok, reason = false, fmt.Errorf("the groups of %s are not known: %w", c.User, err)
 		}
 	}
-	if ok && n == accessAdminTicket && (c.Auth.Method != dfs.AuthKerberos || c.RealUser != "") {
+	if ok && required == accessAdminTicket && (c.Auth.Method != dfs.AuthKerberos || c.RealUser != "") {
 		ok = false
 		reason = fmt.Errorf("%s requires an administrator's own ticket, not a token or doas", path)
 	}

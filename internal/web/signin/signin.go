@@ -195,8 +195,8 @@ func (g *Filter) authenticateCookie(r *http.Request) (dfs.Caller, *rejection) {
 	return dfs.Caller{}, rej
 }
 
-func (g *Filter) authenticateDelegationToken(r *http.Request, text string) (c dfs.Caller, _ *rejection) {
-	t, err := token.ParseURLString(text)
+func (g *Filter) authenticateDelegationToken(r *http.Request, encodedToken string) (c dfs.Caller, _ *rejection) {
+	t, err := token.ParseURLString(encodedToken)
 	switch {
 	case err != nil:
 	case g.cfg.RelayPath != "" && hasPathPrefix(r.URL.Path, g.cfg.RelayPath):

@@ -35,13 +35,13 @@ type Client struct {
 }
 
 // NewClient returns a client that connects on first use. It uses HTTPS if given a TLS config.
-func NewClient(addrs []string, user string, secure *tls.Config) *Client {
+func NewClient(addrs []string, user string, tlsConfig *tls.Config) *Client {
 	scheme := "http"
-	if secure != nil {
+	if tlsConfig != nil {
 		scheme = "https"
 	}
 	return &Client{Addrs: addrs, User: user, scheme: scheme,
-		HTTP: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, TLSClientConfig: secure}}
+		HTTP: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, TLSClientConfig: tlsConfig}}
 }
 
 // Close closes idle connections.
@@ -58,7 +58,7 @@ const (
 
 // Call executes a WebHDFS operation and decodes the named field of the JSON response into out. If
 // out is nil, the response is discarded.
-func (c *Client) Call(ctx context.Context, method, path, op string, params url.Values, name string, out any) error {
+func (c *Client) Call(ctx context.Context, method, path, op string, params url.Values, jsonField string, out any) error {
 	reply, err := c.sendWithFailover(ctx, method, path, op, params)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (c *Client) Call(ctx context.Context, method, path, op string, params url.V
 	if err := json.NewDecoder(io.LimitReader(reply.Body, maxResponseBytes)).Decode(&fields); err != nil {
 		return &dfs.Error{Op: op, Path: path, Kind: dfs.Other, Msg: "the response is not JSON", Err: err}
 	}
-	return json.Unmarshal(fields[name], out)
+	return json.Unmarshal(fields[jsonField], out)
 }
 
 // sendWithFailover sends a request to the first active server and follows its redirects.
@@ -138,8 +138,8 @@ func (c *Client) followRedirect(ctx context.Context, method string, reply *http.
 }
 
 // sendRequest makes one HTTP request and converts an error response to an error.
-func (c *Client) sendRequest(ctx context.Context, method, to string, body io.Reader) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, to, body)
+func (c *Client) sendRequest(ctx context.Context, method, rawURL string, body io.Reader) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, rawURL, body)
 	if err != nil {
 		return nil, err
 	}

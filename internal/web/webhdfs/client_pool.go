@@ -132,15 +132,15 @@ func (p *ClientPool) releaseClient(c *dfs.Caller, cl *client.Client, reuse bool)
 	}
 }
 
-func (p *ClientPool) closeIdleClient(w *idleClient) {
+func (p *ClientPool) closeIdleClient(entry *idleClient) {
 	p.mu.Lock()
-	i := slices.Index(p.idle, w)
+	i := slices.Index(p.idle, entry)
 	if i >= 0 {
 		p.idle = slices.Delete(p.idle, i, i+1)
 	}
 	p.mu.Unlock()
 	if i >= 0 {
-		_ = w.client.Close()
+		_ = entry.client.Close()
 	}
 }
 

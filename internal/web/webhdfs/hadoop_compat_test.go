@@ -90,9 +90,9 @@ func replayRequests(t *testing.T, addr string) []byte {
 
 // sendAndRecord sends one request, writes its response to out and returns the redirect target, if
 // any.
-func sendAndRecord(t *testing.T, client *http.Client, method string, at *url.URL, body string, out *strings.Builder) *url.URL {
-	req := &http.Request{Method: method, URL: at, Host: at.Host, Header: http.Header{}}
-	if method != "GET" && at.Opaque == "" {
+func sendAndRecord(t *testing.T, client *http.Client, method string, target *url.URL, body string, out *strings.Builder) *url.URL {
+	req := &http.Request{Method: method, URL: target, Host: target.Host, Header: http.Header{}}
+	if method != "GET" && target.Opaque == "" {
 		req.Body, req.ContentLength = io.NopCloser(strings.NewReader(body)), int64(len(body))
 	}
 	reply, err := client.Do(req)
@@ -181,21 +181,21 @@ func maskVolatileText(s string) string {
 
 // diffResponses returns the requests whose responses differ between two transcripts, with both
 // responses.
-func diffResponses(they, theirs, we, ours string) []byte {
+func diffResponses(labelA, transcriptA, labelB, transcriptB string) []byte {
 	known := map[string][]string{} // a request may occur more than once
-	for entry := range strings.SplitSeq(strings.TrimSuffix(theirs, "\n\n"), "\n\n") {
+	for entry := range strings.SplitSeq(strings.TrimSuffix(transcriptA, "\n\n"), "\n\n") {
 		request, response, _ := strings.Cut(entry, "\n")
 		known[request] = append(known[request], response)
 	}
 	var out strings.Builder
-	for entry := range strings.SplitSeq(strings.TrimSuffix(ours, "\n\n"), "\n\n") {
+	for entry := range strings.SplitSeq(strings.TrimSuffix(transcriptB, "\n\n"), "\n\n") {
 		request, response, _ := strings.Cut(entry, "\n")
 		if len(known[request]) == 0 {
-			fmt.Fprintf(&out, "%s\n%s: not asked\n\n", request, they)
+			fmt.Fprintf(&out, "%s\n%s: not asked\n\n", request, labelA)
 			continue
 		}
 		if their := known[request][0]; their != response {
-			fmt.Fprintf(&out, "%s\n%s:\n%s\n%s:\n%s\n\n", request, they, strings.TrimSuffix(their, "\n"), we, response)
+			fmt.Fprintf(&out, "%s\n%s:\n%s\n%s:\n%s\n\n", request, labelA, strings.TrimSuffix(their, "\n"), labelB, response)
 		}
 		known[request] = known[request][1:]
 	}

@@ -130,9 +130,9 @@ func (q *request) handleUnsetStoragePolicy() error {
 
 // newACLChangeHandler returns the handler for an operation that changes an ACL. If withPermissions
 // is set, the entries in the request's aclspec parameter include permission bits.
-func newACLChangeHandler(perms bool, change func(Namesystem, context.Context, *dfs.Caller, string, []dfs.ACLEntry) error) func(*request) error {
+func newACLChangeHandler(withPermissions bool, change func(Namesystem, context.Context, *dfs.Caller, string, []dfs.ACLEntry) error) func(*request) error {
 	return func(q *request) error {
-		spec, err := dfs.ParseACL(q.args.getString("aclspec"), perms)
+		spec, err := dfs.ParseACL(q.args.getString("aclspec"), withPermissions)
 		if err != nil {
 			return err
 		}

@@ -233,11 +233,11 @@ func (p *paramSpec) parseValue(name, s string) (int64, error) {
 	return 0, nil
 }
 
-func (p *paramSpec) parseInt(name, s string, radix, bits int, what string) (int64, error) {
-	n, err := strconv.ParseInt(s, radix, bits)
+func (p *paramSpec) parseInt(name, s string, radix, bitSize int, typeName string) (int64, error) {
+	n, err := strconv.ParseInt(s, radix, bitSize)
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("Failed to parse \"%s\" as a radix-%d %s.", s, radix, what)
+		return 0, fmt.Errorf("Failed to parse \"%s\" as a radix-%d %s.", s, radix, typeName)
 	case n < p.min:
 		return 0, fmt.Errorf("Invalid parameter range: %s = %s < %s", name, strconv.FormatInt(n, radix), strconv.FormatInt(p.min, radix))
 	case n > p.max:

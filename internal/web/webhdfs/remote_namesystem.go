@@ -29,8 +29,8 @@ func (r remoteNamesystem) FileInfo(_ *dfs.Caller, path string, followLink bool) 
 	return nilIfNotFound(r.c.Lstat(r.ctx, path))
 }
 
-func (r remoteNamesystem) Listing(_ *dfs.Caller, path, after string, located bool) (*dfs.Listing, error) {
-	return nilIfNotFound(r.c.ListPage(r.ctx, path, after, located))
+func (r remoteNamesystem) Listing(_ *dfs.Caller, path, after string, withLocations bool) (*dfs.Listing, error) {
+	return nilIfNotFound(r.c.ListPage(r.ctx, path, after, withLocations))
 }
 
 func (r remoteNamesystem) BlockLocations(_ *dfs.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
@@ -100,8 +100,8 @@ func (r remoteNamesystem) SetTimes(ctx context.Context, _ *dfs.Caller, path stri
 	return r.c.SetTimes(ctx, path, mtime, atime)
 }
 
-func (r remoteNamesystem) SetReplication(ctx context.Context, _ *dfs.Caller, path string, n uint16) (bool, error) {
-	return r.c.SetReplication(ctx, path, n)
+func (r remoteNamesystem) SetReplication(ctx context.Context, _ *dfs.Caller, path string, replication uint16) (bool, error) {
+	return r.c.SetReplication(ctx, path, replication)
 }
 
 func (r remoteNamesystem) Concat(ctx context.Context, _ *dfs.Caller, target string, sources []string) error {
@@ -112,11 +112,11 @@ func (r remoteNamesystem) Truncate(ctx context.Context, _ *dfs.Caller, path stri
 	return r.c.Truncate(ctx, path, length)
 }
 
-func (r remoteNamesystem) SetQuota(ctx context.Context, _ *dfs.Caller, path string, names, bytes int64, typ dfs.StorageType) error {
+func (r remoteNamesystem) SetQuota(ctx context.Context, _ *dfs.Caller, path string, nameQuota, spaceQuota int64, typ dfs.StorageType) error {
 	if typ != 0 {
-		return r.c.SetTypeQuota(ctx, path, bytes, typ)
+		return r.c.SetTypeQuota(ctx, path, spaceQuota, typ)
 	}
-	return r.c.SetQuota(ctx, path, names, bytes)
+	return r.c.SetQuota(ctx, path, nameQuota, spaceQuota)
 }
 
 func (r remoteNamesystem) SetStoragePolicy(ctx context.Context, _ *dfs.Caller, path, policy string) error {
@@ -166,12 +166,12 @@ func (r remoteNamesystem) ListXAttrs(_ *dfs.Caller, path string) ([]dfs.XAttr, e
 	return r.c.ListXAttrs(r.ctx, path)
 }
 
-func (r remoteNamesystem) SetXAttr(ctx context.Context, _ *dfs.Caller, path string, x dfs.XAttr, flags uint8) error {
-	return r.c.SetXAttr(ctx, path, x.FullName(), x.Value, flags)
+func (r remoteNamesystem) SetXAttr(ctx context.Context, _ *dfs.Caller, path string, attr dfs.XAttr, flags uint8) error {
+	return r.c.SetXAttr(ctx, path, attr.FullName(), attr.Value, flags)
 }
 
-func (r remoteNamesystem) RemoveXAttr(ctx context.Context, _ *dfs.Caller, path string, x dfs.XAttr) error {
-	return r.c.RemoveXAttr(ctx, path, x.FullName())
+func (r remoteNamesystem) RemoveXAttr(ctx context.Context, _ *dfs.Caller, path string, attr dfs.XAttr) error {
+	return r.c.RemoveXAttr(ctx, path, attr.FullName())
 }
 
 func (r remoteNamesystem) AllowSnapshot(ctx context.Context, _ *dfs.Caller, path string) error {
@@ -206,8 +206,8 @@ func (r remoteNamesystem) SnapshotListing(_ *dfs.Caller, path string) ([]dfs.Dir
 	return list, err
 }
 
-func (r remoteNamesystem) SnapshotDiffPage(path, from, to, start string, index int) (*dfs.SnapshotDiffPage, error) {
-	return r.c.SnapshotDiffPage(r.ctx, path, from, to, start, index)
+func (r remoteNamesystem) SnapshotDiffPage(path, fromSnapshot, toSnapshot, startPath string, startIndex int) (*dfs.SnapshotDiffPage, error) {
+	return r.c.SnapshotDiffPage(r.ctx, path, fromSnapshot, toSnapshot, startPath, startIndex)
 }
 
 func (r remoteNamesystem) SnapshotDiff(_ *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error) {

@@ -41,8 +41,8 @@ func TestFileTransfers(t *testing.T) {
 }
 
 // fetchDataNodeRedirectURL returns the DataNode URL to which the NameNode would redirect a request.
-func fetchDataNodeRedirectURL(t *testing.T, method, at string) string {
-	req, err := http.NewRequest(method, at+"&noredirect=true", nil)
+func fetchDataNodeRedirectURL(t *testing.T, method, requestURL string) string {
+	req, err := http.NewRequest(method, requestURL+"&noredirect=true", nil)
 	require.NoError(t, err)
 	reply, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)
@@ -55,7 +55,7 @@ func fetchDataNodeRedirectURL(t *testing.T, method, at string) string {
 
 // testGatewayNoRedirectParam checks that with noredirect a gateway returns its own address for
 // every data operation, like Hadoop's HttpFS, and that the operation works there.
-func testGatewayNoRedirectParam(t *testing.T, c *minicluster.Cluster, me string) {
+func testGatewayNoRedirectParam(t *testing.T, c *minicluster.Cluster, userQuery string) {
 	clients := webhdfs.NewClientPool(client.Config{NameNodes: c.RPCAddrs()})
 	defer clients.Close()
 	server := httptest.NewServer(webhdfs.New(webhdfs.Config{Clients: clients, Gateway: true}))
@@ -63,7 +63,7 @@ func testGatewayNoRedirectParam(t *testing.T, c *minicluster.Cluster, me string)
 	for _, step := range []struct{ method, op, body, want string }{
 		{"PUT", "CREATE", "one", server.URL + "/webhdfs/v1/gateway"}, {"POST", "APPEND", " two", ""}, {"GET", "OPEN&offset=1", "", "ne two"}, {"GET", "GETFILECHECKSUM", "", "MD5-of-"},
 	} {
-		to := fetchDataNodeRedirectURL(t, step.method, server.URL+webhdfs.Prefix+"/gateway?op="+step.op+me)
+		to := fetchDataNodeRedirectURL(t, step.method, server.URL+webhdfs.Prefix+"/gateway?op="+step.op+userQuery)
 		require.Contains(t, to, server.URL)
 		req, err := http.NewRequest(step.method, to, strings.NewReader(step.body))
 		require.NoError(t, err)
@@ -77,20 +77,20 @@ func testGatewayNoRedirectParam(t *testing.T, c *minicluster.Cluster, me string)
 	}
 }
 
-func testLargeFile(t *testing.T, c *minicluster.Cluster, base, me string) {
+func testLargeFile(t *testing.T, c *minicluster.Cluster, baseURL, userQuery string) {
 	data := make([]byte, 10<<20+777) // the file must exceed largeChunkThreshold
 	for i := range data {
 		data[i] = byte(rand.Uint32())
 	}
 	const op = "/large?op=CREATE&blocksize=1048576"
-	req, err := http.NewRequest("PUT", fetchDataNodeRedirectURL(t, "PUT", base+op+me), bytes.NewReader(data))
+	req, err := http.NewRequest("PUT", fetchDataNodeRedirectURL(t, "PUT", baseURL+op+userQuery), bytes.NewReader(data))
 	require.NoError(t, err)
 	reply, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)
 	reply.Body.Close()
 	require.Equal(t, http.StatusCreated, reply.StatusCode)
 	for _, part := range []struct{ offset, length int }{{0, len(data)}, {1, len(data) - 1}, {1<<20 - 1, 2}, {1<<20 - 1, 3 << 20}, {len(data) - 1, 1}, {7, 0}} {
-		reply, err := http.Get(fmt.Sprintf("%s/large?op=OPEN&offset=%d&length=%d", base, part.offset, part.length))
+		reply, err := http.Get(fmt.Sprintf("%s/large?op=OPEN&offset=%d&length=%d", baseURL, part.offset, part.length))
 		require.NoError(t, err)
 		got, err := io.ReadAll(reply.Body)
 		reply.Body.Close()
@@ -112,8 +112,8 @@ func testLargeFile(t *testing.T, c *minicluster.Cluster, base, me string) {
 
 // testInterruptedUpload checks that an interrupted upload leaves a closed file with the bytes that
 // arrived.
-func testInterruptedUpload(t *testing.T, c *minicluster.Cluster, base, me string) {
-	to, err := url.Parse(fetchDataNodeRedirectURL(t, "PUT", base+"/broken?op=CREATE"+me))
+func testInterruptedUpload(t *testing.T, c *minicluster.Cluster, baseURL, userQuery string) {
+	to, err := url.Parse(fetchDataNodeRedirectURL(t, "PUT", baseURL+"/broken?op=CREATE"+userQuery))
 	require.NoError(t, err)
 	conn, err := net.Dial("tcp", to.Host)
 	require.NoError(t, err)
@@ -148,10 +148,10 @@ func testSnapshotTrashRoot(t *testing.T, c *minicluster.Cluster) {
 
 // testDataNodesAllowConsoleCORS checks that the NameNode's pages may read and write files at
 // DataNodes, and other sites' pages may not.
-func testDataNodesAllowConsoleCORS(t *testing.T, c *minicluster.Cluster, base, me string) {
+func testDataNodesAllowConsoleCORS(t *testing.T, c *minicluster.Cluster, baseURL, userQuery string) {
 	_, port, err := net.SplitHostPort(c.HTTPAddr())
 	require.NoError(t, err)
-	at := fetchDataNodeRedirectURL(t, "PUT", base+"/console?op=CREATE"+me)
+	at := fetchDataNodeRedirectURL(t, "PUT", baseURL+"/console?op=CREATE"+userQuery)
 	ask := func(method, origin string) *http.Response {
 		req, err := http.NewRequest(method, at, nil)
 		require.NoError(t, err)
@@ -183,9 +183,9 @@ func testDataNodesAllowConsoleCORS(t *testing.T, c *minicluster.Cluster, base, m
 
 // testCrossSiteRequests checks that another site's page can neither read nor write, with any HTTP
 // method.
-func testCrossSiteRequests(t *testing.T, base, me string) {
+func testCrossSiteRequests(t *testing.T, baseURL, userQuery string) {
 	for _, method := range []string{"GET", "POST", "PUT", "DELETE"} {
-		req, err := http.NewRequest(method, base+"/large?op=TRUNCATE&newlength=0"+me, strings.NewReader("x"))
+		req, err := http.NewRequest(method, baseURL+"/large?op=TRUNCATE&newlength=0"+userQuery, strings.NewReader("x"))
 		require.NoError(t, err)
 		req.Header.Set("Origin", "http://evil.example")
 		reply, err := http.DefaultClient.Do(req)
@@ -193,7 +193,7 @@ func testCrossSiteRequests(t *testing.T, base, me string) {
 		reply.Body.Close()
 		require.Equal(t, http.StatusForbidden, reply.StatusCode, method)
 	}
-	req, err := http.NewRequest("GET", base+"/large?op=GETFILESTATUS", nil)
+	req, err := http.NewRequest("GET", baseURL+"/large?op=GETFILESTATUS", nil)
 	require.NoError(t, err)
 	req.Host = "evil.example"
 	reply, err := http.DefaultClient.Do(req)
@@ -242,7 +242,7 @@ func TestStandbyMakesClientsFailOver(t *testing.T) {
 
 // testSlowClients checks that very slow readers and writers do not block other clients, and can
 // still finish.
-func testSlowClients(t *testing.T, base, me string) {
+func testSlowClients(t *testing.T, baseURL, userQuery string) {
 	const clients = 16
 	dial := func(method, at string, length int) net.Conn {
 		to, err := url.Parse(fetchDataNodeRedirectURL(t, method, at))
@@ -255,12 +255,12 @@ func testSlowClients(t *testing.T, base, me string) {
 	}
 	var writers, readers []net.Conn
 	for i := range clients {
-		writers = append(writers, dial("PUT", fmt.Sprintf("%s/slow/%d?op=CREATE%s", base, i, me), 2))
+		writers = append(writers, dial("PUT", fmt.Sprintf("%s/slow/%d?op=CREATE%s", baseURL, i, userQuery), 2))
 		_, err := io.WriteString(writers[i], "a")
 		require.NoError(t, err)
-		readers = append(readers, dial("GET", base+"/large?op=OPEN"+me, 0))
+		readers = append(readers, dial("GET", baseURL+"/large?op=OPEN"+userQuery, 0))
 	}
-	reply, err := http.Get(base + "/large?op=OPEN&length=5") // other clients are still served
+	reply, err := http.Get(baseURL + "/large?op=OPEN&length=5") // other clients are still served
 	require.NoError(t, err)
 	reply.Body.Close()
 	require.Equal(t, http.StatusOK, reply.StatusCode)

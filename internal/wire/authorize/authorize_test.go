@@ -58,8 +58,8 @@ func fakeGroups(user string) ([]string, error) {
 	return nil, nil
 }
 
-func newPeer(user, real, addr string) *hadooprpc.Peer {
-	return &hadooprpc.Peer{User: user, RealUser: real, Addr: netip.MustParseAddr(addr)}
+func newPeer(user, realUser, addr string) *hadooprpc.Peer {
+	return &hadooprpc.Peer{User: user, RealUser: realUser, Addr: netip.MustParseAddr(addr)}
 }
 
 const clientProtocol = hdfspb.ClientProtocol

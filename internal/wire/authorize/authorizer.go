@@ -119,7 +119,7 @@ func (g *Authorizer) RefreshProxyUsers() error {
 	return g.reloadSettings("proxy users", g.loadProxyUsers)
 }
 
-func (g *Authorizer) reloadSettings(what string, load func(*site.Conf) error) error {
+func (g *Authorizer) reloadSettings(description string, load func(*site.Conf) error) error {
 	if g.conf == nil {
 		return nil // this Authorizer has no configuration files to reload
 	}
@@ -128,8 +128,8 @@ func (g *Authorizer) reloadSettings(what string, load func(*site.Conf) error) er
 		err = load(conf)
 	}
 	if err != nil {
-		return fmt.Errorf("refresh of %s: %w", what, err)
+		return fmt.Errorf("refresh of %s: %w", description, err)
 	}
-	g.log.Info("reloaded", "what", what)
+	g.log.Info("reloaded", "what", description)
 	return nil
 }

@@ -30,6 +30,6 @@ func ReadProxyUsers(conf *site.Conf, prefix string) (ProxyUsers, error) {
 }
 
 // Authorize returns an error unless the real user may impersonate user from the given address.
-func (p ProxyUsers) Authorize(real, user string, from netip.Addr, groups Groups) error {
-	return checkImpersonation(p.byUser, &hadooprpc.Peer{User: user, RealUser: real, Addr: from}, groups)
+func (p ProxyUsers) Authorize(realUser, user string, from netip.Addr, groups Groups) error {
+	return checkImpersonation(p.byUser, &hadooprpc.Peer{User: user, RealUser: realUser, Addr: from}, groups)
 }

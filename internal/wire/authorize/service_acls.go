@@ -87,21 +87,21 @@ type policyReader struct {
 	unresolved []string
 }
 
-func (r *policyReader) lookupWithFallbackKey(key, fallback, def string) string {
+func (r *policyReader) lookupWithFallbackKey(key, fallbackKey, defaultValue string) string {
 	if v, ok := r.conf.Lookup(key); ok {
 		return v
 	}
-	if v, ok := r.conf.Lookup(fallback); ok {
+	if v, ok := r.conf.Lookup(fallbackKey); ok {
 		return v
 	}
-	return def
+	return defaultValue
 }
 
-func (r *policyReader) readHostList(key, fallback, def string) hostList {
+func (r *policyReader) readHostList(key, fallbackKey, defaultValue string) hostList {
 	if !r.conf.IsSet(key) {
-		key = fallback
+		key = fallbackKey
 	}
-	m, err := parseHostList(r.lookupWithFallbackKey(key, key, def), resolveHost)
+	m, err := parseHostList(r.lookupWithFallbackKey(key, key, defaultValue), resolveHost)
 	if err != nil {
 		r.errs = append(r.errs, fmt.Errorf("%s: %s: %w", r.conf.Origin(key), key, err))
 	}

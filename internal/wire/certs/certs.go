@@ -179,11 +179,11 @@ func (c *Config) loadFiles(old *loadedFiles) (*loadedFiles, error) {
 }
 
 // checkValidityPeriod returns an error if the certificate has expired or is not yet valid.
-func (c *Config) checkValidityPeriod(own []tls.Certificate) error {
-	if len(own) == 0 {
+func (c *Config) checkValidityPeriod(certificates []tls.Certificate) error {
+	if len(certificates) == 0 {
 		return nil
 	}
-	switch leaf, now := own[0].Leaf, time.Now(); {
+	switch leaf, now := certificates[0].Leaf, time.Now(); {
 	case now.After(leaf.NotAfter):
 		return c.validityError(leaf, "expired on", leaf.NotAfter, "Replace it")
 	case now.Before(leaf.NotBefore):
@@ -192,6 +192,6 @@ func (c *Config) checkValidityPeriod(own []tls.Certificate) error {
 	return nil
 }
 
-func (c *Config) validityError(leaf *x509.Certificate, what string, when time.Time, advice string) error {
-	return fmt.Errorf("%s: %s: the certificate of %q %s %s. %s", c.Identity.Setting, c.Identity.Path, leaf.Subject.CommonName, what, when.UTC().Format(time.RFC3339), advice)
+func (c *Config) validityError(leaf *x509.Certificate, problem string, when time.Time, advice string) error {
+	return fmt.Errorf("%s: %s: the certificate of %q %s %s. %s", c.Identity.Setting, c.Identity.Path, leaf.Subject.CommonName, problem, when.UTC().Format(time.RFC3339), advice)
 }

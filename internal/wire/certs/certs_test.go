@@ -26,8 +26,8 @@ func (d fakeFiles) readFile(name string) ([]byte, error) {
 	return nil, fs.ErrNotExist
 }
 
-func newFakeFiles(t testing.TB, life time.Duration) fakeFiles {
-	d, err := GenerateTestFiles([]string{"here"}, life)
+func newFakeFiles(t testing.TB, lifetime time.Duration) fakeFiles {
+	d, err := GenerateTestFiles([]string{"here"}, lifetime)
 	require.NoError(t, err)
 	der := func(name string) []byte {
 		block, _ := pem.Decode(d[name])

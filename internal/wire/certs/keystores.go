@@ -21,20 +21,20 @@ func isPEM(data []byte) bool { return !isJKS(data) && bytes.Contains(data, []byt
 
 // parseCertChainAndKey parses a certificate chain and its key. Java stores are converted to PEM
 // first, so that the standard library checks that the key matches the certificate.
-func (c *Config) parseCertChainAndKey(own, key []byte) (cert tls.Certificate, err error) {
+func (c *Config) parseCertChainAndKey(certData, keyData []byte) (cert tls.Certificate, err error) {
 	switch {
-	case isJKS(own):
-		own, err = jksKeyPairToPEM(own, c.Identity.Password, cmp.Or(c.Key.Password, c.Identity.Password))
-	case !isPEM(own):
-		own, err = pkcs12KeyPairToPEM(own, c.Identity.Password)
+	case isJKS(certData):
+		certData, err = jksKeyPairToPEM(certData, c.Identity.Password, cmp.Or(c.Key.Password, c.Identity.Password))
+	case !isPEM(certData):
+		certData, err = pkcs12KeyPairToPEM(certData, c.Identity.Password)
 	}
 	if err != nil {
 		return cert, err
 	}
 	if c.Key.Path == "" {
-		key = own
+		keyData = certData
 	}
-	if cert, err = tls.X509KeyPair(own, key); err != nil {
+	if cert, err = tls.X509KeyPair(certData, keyData); err != nil {
 		return cert, fmt.Errorf("%w. The key must belong to the certificate and have no password; %s names its file", err, c.Key.Setting)
 	}
 	cert.Leaf, err = x509.ParseCertificate(cert.Certificate[0])

@@ -65,30 +65,30 @@ func (s *server) getBatchedListing(c *hadooprpc.Call, r *hdfspb.GetBatchedListin
 // the next call, or nil at the end.
 //
 // The last page is not truncated, so there can be almost twice as many entries.
-func (s *server) listPathsUpToBatchLimit(c *hadooprpc.Call, r *hdfspb.GetBatchedListingRequest, from int, after string) (parts []batchEntry, next *hdfspb.BatchedListingKey) {
+func (s *server) listPathsUpToBatchLimit(c *hadooprpc.Call, r *hdfspb.GetBatchedListingRequest, pathIndex int, startAfter string) (entries []batchEntry, next *hdfspb.BatchedListingKey) {
 	count := 0
-	for i := from; i < len(r.Paths); i++ {
+	for i := pathIndex; i < len(r.Paths); i++ {
 		if count >= maxBatchedNames {
-			return parts, newBatchedListingCursor(i, "")
+			return entries, newBatchedListingCursor(i, "")
 		}
-		l, err := s.nn.Listing(&c.Caller, r.Paths[i], after, r.GetNeedLocation())
-		after = ""
+		l, err := s.nn.Listing(&c.Caller, r.Paths[i], startAfter, r.GetNeedLocation())
+		startAfter = ""
 		if err == nil && l == nil {
 			err = dfs.Errorf(dfs.NotFound, "Path %s does not exist", r.Paths[i])
 		}
-		parts = append(parts, batchEntry{i, l, err})
+		entries = append(entries, batchEntry{i, l, err})
 		if err != nil {
 			continue
 		}
 		count += len(l.Entries)
 		if l.Remaining > 0 && len(l.Entries) > 0 {
-			return parts, newBatchedListingCursor(i, l.Entries[len(l.Entries)-1].Name)
+			return entries, newBatchedListingCursor(i, l.Entries[len(l.Entries)-1].Name)
 		}
 	}
-	return parts, nil
+	return entries, nil
 }
 
-func (e *encoder) writeBatchedListingEntry(num uint64, p *batchEntry, v listingOptions) {
+func (e *encoder) writeBatchedListingEntry(fieldNum uint64, p *batchEntry, opts listingOptions) {
 	at := e.beginNestedMessage()
 	if p.err != nil {
 		class, message := hdfsrpc.ToException(p.err)
@@ -99,9 +99,9 @@ func (e *encoder) writeBatchedListingEntry(num uint64, p *batchEntry, v listingO
 		e.writeUint(2, uint64(p.index))
 	} else {
 		e.writeUint(2, uint64(p.index))
-		e.writeListingEntries(1, p.page, v)
+		e.writeListingEntries(1, p.page, opts)
 	}
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }
 
 // checksumListingPaths hashes a batched listing's paths, to detect a cursor from another request.
@@ -115,7 +115,7 @@ func checksumListingPaths(paths []string) []byte {
 }
 
 // parseBatchedListingCursor returns the path index and entry name after which a listing continues.
-func parseBatchedListingCursor(r *hdfspb.GetBatchedListingRequest, sum []byte) (from int, after string, err error) {
+func parseBatchedListingCursor(r *hdfspb.GetBatchedListingRequest, pathsChecksum []byte) (pathIndex int, startAfter string, err error) {
 	if len(r.StartAfter) == 0 {
 		return 0, "", nil
 	}
@@ -123,12 +123,12 @@ func parseBatchedListingCursor(r *hdfspb.GetBatchedListingRequest, sum []byte) (
 	if err := key.UnmarshalVT(r.StartAfter); err != nil {
 		return 0, "", hdfsrpc.NewException(hdfsrpc.ClassBadRequest, "undecodable cursor: "+err.Error())
 	}
-	if !bytes.Equal(key.Checksum, sum) || int(key.GetPathIndex()) >= len(r.Paths) {
+	if !bytes.Equal(key.Checksum, pathsChecksum) || int(key.GetPathIndex()) >= len(r.Paths) {
 		return 0, "", dfs.Errorf(dfs.RuntimeIllegal, "the cursor belongs to a listing of other paths")
 	}
 	return int(key.GetPathIndex()), string(key.StartAfter), nil
 }
 
-func newBatchedListingCursor(index int, after string) *hdfspb.BatchedListingKey {
-	return &hdfspb.BatchedListingKey{PathIndex: new(uint32(index)), StartAfter: []byte(after)}
+func newBatchedListingCursor(pathIndex int, startAfter string) *hdfspb.BatchedListingKey {
+	return &hdfspb.BatchedListingKey{PathIndex: new(uint32(pathIndex)), StartAfter: []byte(startAfter)}
 }

@@ -146,7 +146,7 @@ func (s *server) getDatanodeStorageReport(c *hadooprpc.Call, r *hdfspb.DatanodeR
 	return e.toResponseMarshaler(c), nil
 }
 
-func (e *encoder) writeStorageReport(num uint64, r *dfs.StorageReport) {
+func (e *encoder) writeStorageReport(fieldNum uint64, r *dfs.StorageReport) {
 	at := e.beginNestedMessage()
 	e.writeUint(8, uint64(r.NonDFS))
 	in := e.beginNestedMessage()
@@ -160,7 +160,7 @@ func (e *encoder) writeStorageReport(num uint64, r *dfs.StorageReport) {
 	e.writeUint(3, uint64(r.Capacity))
 	e.writeBool(2, r.Failed)
 	e.writeString(1, r.UUID)
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }
 
 func (s *server) getSlowDatanodeReport(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {

@@ -269,8 +269,8 @@ func (q *benchNameNode) FileInfo(*dfs.Caller, string, bool) (*dfs.FileStatus, er
 func (q *benchNameNode) Listing(*dfs.Caller, string, string, bool) (*dfs.Listing, error) {
 	return &q.list, nil
 }
-func (q *benchNameNode) VisitListing(_ *dfs.Caller, _, _ string, _ bool, show func(dfs.ListingView)) error {
-	show(&q.list)
+func (q *benchNameNode) VisitListing(_ *dfs.Caller, _, _ string, _ bool, visit func(dfs.ListingView)) error {
+	visit(&q.list)
 	return nil
 }
 func (q *benchNameNode) BlockLocations(*dfs.Caller, string, int64, int64) (*dfs.LocatedBlocks, error) {

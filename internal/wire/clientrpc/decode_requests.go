@@ -37,7 +37,7 @@ func boolField(num protowire.Number, to *bool) fieldTarget { return fieldTarget{
 // decodeFields decodes a protobuf message into targets, skipping other fields. The first
 // numRequired targets must be present. A wrong wire type is an error. If a field occurs twice, the
 // last value wins.
-func decodeFields(b []byte, required int, targets ...fieldTarget) error {
+func decodeFields(b []byte, numRequired int, targets ...fieldTarget) error {
 	seen := 0
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
@@ -69,7 +69,7 @@ func decodeFields(b []byte, required int, targets ...fieldTarget) error {
 			}
 		}
 	}
-	if want := 1<<required - 1; seen&want != want {
+	if want := 1<<numRequired - 1; seen&want != want {
 		return errMissingFields
 	}
 	return nil
@@ -107,12 +107,12 @@ func decodeMode(b []byte) (dfs.Mode, error) {
 
 // decodeMaskedAndUnmaskedModes decodes the two modes in a request that creates an inode: the mode
 // after the umask was applied and, if the client sent it, the mode before.
-func decodeMaskedAndUnmaskedModes(masked, unmasked []byte) (m, before dfs.Mode, hasBefore bool, err error) {
-	if m, err = decodeMode(masked); err != nil || unmasked == nil {
-		return m, 0, false, err
+func decodeMaskedAndUnmaskedModes(masked, unmasked []byte) (maskedMode, unmaskedMode dfs.Mode, hasUnmasked bool, err error) {
+	if maskedMode, err = decodeMode(masked); err != nil || unmasked == nil {
+		return maskedMode, 0, false, err
 	}
-	before, err = decodeMode(unmasked)
-	return m, before, true, err
+	unmaskedMode, err = decodeMode(unmasked)
+	return maskedMode, unmaskedMode, true, err
 }
 
 // pathRequest is the hand-decoded form of hdfspb.PathRequest.

@@ -11,28 +11,28 @@ type listingOptions struct {
 var noBlocks dfs.LocatedBlocks
 
 // writeListing writes a DirectoryListing field.
-func (e *encoder) writeListing(num uint64, p dfs.ListingView, v listingOptions) {
+func (e *encoder) writeListing(fieldNum uint64, p dfs.ListingView, opts listingOptions) {
 	at := e.beginNestedMessage()
 	e.writeUint(2, uint64(p.RemainingEntries()))
-	e.writeListingEntries(1, p, v)
-	e.endNestedMessage(num, at)
+	e.writeListingEntries(1, p, opts)
+	e.endNestedMessage(fieldNum, at)
 }
 
 // writeListingEntries writes a listing's entries as a repeated HdfsFileStatus field.
-func (e *encoder) writeListingEntries(num uint64, p dfs.ListingView, v listingOptions) {
-	if v.located {
+func (e *encoder) writeListingEntries(fieldNum uint64, p dfs.ListingView, opts listingOptions) {
+	if opts.located {
 		e.nodeCache = new([64]encodedNode)
 	}
 	var entry dfs.ListEntry
 	var c statusFieldCache
 	for i := p.Len() - 1; i >= 0; i-- {
 		p.Entry(&entry, i)
-		if v.forMover {
+		if opts.forMover {
 			hideStoragePolicyFromMover(&entry.FileStatus)
 		}
-		if v.located && entry.Blocks == nil {
+		if opts.located && entry.Blocks == nil {
 			entry.Blocks = &noBlocks
 		}
-		e.writeFileStatus(num, &entry.FileStatus, entry.Blocks, &c)
+		e.writeFileStatus(fieldNum, &entry.FileStatus, entry.Blocks, &c)
 	}
 }

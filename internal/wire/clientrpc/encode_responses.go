@@ -102,38 +102,38 @@ func (e *encoder) writeLongVarint(v uint64) {
 	b[n-1] &= 0x7f
 }
 
-func (e *encoder) writeTag(num, typ uint64) { e.writeVarint(num<<3 | typ) }
+func (e *encoder) writeTag(fieldNum, wireType uint64) { e.writeVarint(fieldNum<<3 | wireType) }
 
-func (e *encoder) writeUint(num, v uint64) {
-	if tag := num << 3; v|tag < 0x80 && e.i > 1 { // fast path: the tag and the value take one byte each
+func (e *encoder) writeUint(fieldNum, v uint64) {
+	if tag := fieldNum << 3; v|tag < 0x80 && e.i > 1 { // fast path: the tag and the value take one byte each
 		e.i -= 2
 		b := e.buf[e.i:]
 		b[0], b[1] = byte(tag), byte(v)
 		return
 	}
-	if num < 16 {
+	if fieldNum < 16 {
 		e.grow(maxFieldSize)
-		e.i = putUint(e.buf, e.i, byte(num), v)
+		e.i = putUint(e.buf, e.i, byte(fieldNum), v)
 		return
 	}
 	e.writeVarint(v)
-	e.writeTag(num, 0)
+	e.writeTag(fieldNum, 0)
 }
 
-func (e *encoder) writeBool(num uint64, v bool) {
+func (e *encoder) writeBool(fieldNum uint64, v bool) {
 	if v {
-		e.writeUint(num, 1)
+		e.writeUint(fieldNum, 1)
 	} else {
-		e.writeUint(num, 0)
+		e.writeUint(fieldNum, 0)
 	}
 }
 
-func (e *encoder) writeString(num uint64, s string) {
+func (e *encoder) writeString(fieldNum uint64, s string) {
 	e.grow(len(s))
 	e.i -= len(s)
 	copy(e.buf[e.i:], s)
 	e.writeVarint(uint64(len(s)))
-	e.writeTag(num, 2)
+	e.writeTag(fieldNum, 2)
 }
 
 // maxFieldSize is the most bytes that putUint and similar functions write for a tag and a varint.
@@ -144,69 +144,69 @@ const maxFieldSize = 2 + 10
 
 // putUint writes a protobuf varint field that ends just before b[pos], and returns the index of its
 // first byte. There must be enough space, and fieldNum must be below 16.
-func putUint(b []byte, i int, num byte, v uint64) int {
+func putUint(b []byte, pos int, fieldNum byte, v uint64) int {
 	if v < 0x80 {
-		b[i-1], b[i-2] = byte(v), num<<3
-		return i - 2
+		b[pos-1], b[pos-2] = byte(v), fieldNum<<3
+		return pos - 2
 	}
-	return putMultiByteVarint(b, i, num<<3, v)
+	return putMultiByteVarint(b, pos, fieldNum<<3, v)
 }
 
 // putMultiByteVarint writes a tag and a varint of more than one byte. A value below 2^56 is spread
 // over eight 7-bit groups and written in one store, which also overwrites free space in front.
-func putMultiByteVarint(b []byte, i int, tag byte, v uint64) int {
+func putMultiByteVarint(b []byte, pos int, tag byte, v uint64) int {
 	n := (bits.Len64(v) + 6) / 7
 	if n > 8 {
-		return putVarintOver56Bits(b, i, tag, v)
+		return putVarintOver56Bits(b, pos, tag, v)
 	}
 	v = v&0x0fffffff | v>>28<<32                          // split the 56 bits into two groups of 28
 	v = v&0x00003fff_00003fff | v&0x0fffc000_0fffc000<<2  // split into four groups of 14 bits
 	v = v&0x007f007f_007f007f | v&0x3f803f80_3f803f80<<1  // split into eight groups of 7 bits
 	v |= 0x80808080_80808080 & (uint64(1)<<(8*(n-1)) - 1) // set the varint continuation bits
-	binary.LittleEndian.PutUint64(b[i-8:i], v<<(64-8*n))
-	b[i-n-1] = tag
-	return i - n - 1
+	binary.LittleEndian.PutUint64(b[pos-8:pos], v<<(64-8*n))
+	b[pos-n-1] = tag
+	return pos - n - 1
 }
 
-func putVarintOver56Bits(b []byte, i int, tag byte, v uint64) int {
+func putVarintOver56Bits(b []byte, pos int, tag byte, v uint64) int {
 	n := (bits.Len64(v) + 6) / 7
-	w := b[i-n-1 : i]
+	w := b[pos-n-1 : pos]
 	w[0] = tag
 	for j := range w[1:] {
 		w[1+j] = byte(v) | 0x80
 		v >>= 7
 	}
 	w[n] &= 0x7f
-	return i - n - 1
+	return pos - n - 1
 }
 
 // putUintWithTwoByteTag is like putUint for field numbers 16 to 31, whose tags take two bytes.
-func putUintWithTwoByteTag(b []byte, i int, num byte, v uint64) int {
+func putUintWithTwoByteTag(b []byte, pos int, fieldNum byte, v uint64) int {
 	if v < 0x80 {
-		b[i-1] = byte(v)
-		i--
+		b[pos-1] = byte(v)
+		pos--
 	} else {
 		// putMultiByteVarint also writes a one-byte tag. Pass it a dummy tag, and add 1 to skip
 		// that.
-		i = putMultiByteVarint(b, i, 0, v) + 1
+		pos = putMultiByteVarint(b, pos, 0, v) + 1
 	}
-	b[i-1], b[i-2] = 1, num<<3|0x80
-	return i - 2
+	b[pos-1], b[pos-2] = 1, fieldNum<<3|0x80
+	return pos - 2
 }
 
 // putTagAndLength writes the tag and length of a field with n bytes of content.
-func putTagAndLength(b []byte, i int, num byte, n int) int {
+func putTagAndLength(b []byte, pos int, fieldNum byte, n int) int {
 	if n < 0x80 {
-		b[i-1], b[i-2] = byte(n), num<<3|2
-		return i - 2
+		b[pos-1], b[pos-2] = byte(n), fieldNum<<3|2
+		return pos - 2
 	}
-	return putMultiByteVarint(b, i, num<<3|2, uint64(n))
+	return putMultiByteVarint(b, pos, fieldNum<<3|2, uint64(n))
 }
 
-func putString(b []byte, i int, num byte, s string) int {
-	i -= len(s)
-	copy(b[i:], s)
-	return putTagAndLength(b, i, num, len(s))
+func putString(b []byte, pos int, fieldNum byte, s string) int {
+	pos -= len(s)
+	copy(b[pos:], s)
+	return putTagAndLength(b, pos, fieldNum, len(s))
 }
 
 // beginNestedMessage returns the position where a nested message ends, for endNestedMessage to
@@ -220,9 +220,9 @@ func putString(b []byte, i int, num byte, s string) int {
 // The position counts from the end of the buffer, because grow moves the message.
 func (e *encoder) beginNestedMessage() int { return len(e.buf) - e.i }
 
-func (e *encoder) endNestedMessage(num uint64, mark int) {
+func (e *encoder) endNestedMessage(fieldNum uint64, mark int) {
 	e.writeVarint(uint64(len(e.buf) - e.i - mark))
-	e.writeTag(num, 2)
+	e.writeTag(fieldNum, 2)
 }
 
 // statusFieldCache holds the encoded file status fields that most entries of a directory share. The
@@ -270,17 +270,17 @@ func (c *statusFieldCache) fillFromFileStatus(st *dfs.FileStatus) {
 }
 
 // putModeOwnerAndGroup writes the mode, owner and group fields.
-func putModeOwnerAndGroup(b []byte, i int, st *dfs.FileStatus) int {
-	i = putString(b, i, 6, st.Group)
-	i = putString(b, i, 5, st.Owner)
-	mode := i
-	i = putUint(b, i, 1, uint64(st.Mode&dfs.ModeMask))
-	return putTagAndLength(b, i, 4, mode-i)
+func putModeOwnerAndGroup(b []byte, pos int, st *dfs.FileStatus) int {
+	pos = putString(b, pos, 6, st.Group)
+	pos = putString(b, pos, 5, st.Owner)
+	mode := pos
+	pos = putUint(b, pos, 1, uint64(st.Mode&dfs.ModeMask))
+	return putTagAndLength(b, pos, 4, mode-pos)
 }
 
 // writeFileStatus writes an HdfsFileStatus field, with block locations if blocks is not nil. c
 // caches the fields of the previous entry.
-func (e *encoder) writeFileStatus(num uint64, st *dfs.FileStatus, blocks *dfs.LocatedBlocks, c *statusFieldCache) {
+func (e *encoder) writeFileStatus(fieldNum uint64, st *dfs.FileStatus, blocks *dfs.LocatedBlocks, c *statusFieldCache) {
 	if !c.matches(st) {
 		c.fillFromFileStatus(st)
 	}
@@ -323,14 +323,14 @@ func (e *encoder) writeFileStatus(num uint64, st *dfs.FileStatus, blocks *dfs.Lo
 	i = putUint(b, i, 3, uint64(st.Length))
 	i = putString(b, i, 2, st.Name)
 	e.i = putUint(b, i, 1, uint64(st.Type))
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }
 
 // copyPreviouslyEncodedBytes prepends a copy of size already encoded bytes to the message. The
 // original starts offsetFromEnd bytes before the end of the buffer.
-func (e *encoder) copyPreviouslyEncodedBytes(back, size int) {
+func (e *encoder) copyPreviouslyEncodedBytes(offsetFromEnd, size int) {
 	e.grow(size)
-	from := len(e.buf) - back
+	from := len(e.buf) - offsetFromEnd
 	e.i -= size
 	copy(e.buf[e.i:], e.buf[from:from+size])
 }
@@ -339,7 +339,7 @@ func (e *encoder) copyPreviouslyEncodedBytes(back, size int) {
 const nodeCacheThreshold = 8
 
 // writeLocatedBlocks writes a LocatedBlocks field. The last block is encoded once and copied.
-func (e *encoder) writeLocatedBlocks(num uint64, l *dfs.LocatedBlocks) {
+func (e *encoder) writeLocatedBlocks(fieldNum uint64, l *dfs.LocatedBlocks) {
 	if e.nodeCache == nil && len(l.Blocks) > nodeCacheThreshold {
 		e.nodeCache = new([64]encodedNode)
 	}
@@ -366,7 +366,7 @@ func (e *encoder) writeLocatedBlocks(num uint64, l *dfs.LocatedBlocks) {
 		e.writeLocatedBlock(2, &l.Blocks[i])
 	}
 	e.writeUint(1, uint64(l.FileLength))
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }
 
 func isSameLocatedBlock(a, b *dfs.LocatedBlock) bool {
@@ -397,7 +397,7 @@ func (e *encoder) writeReplicaLocation(d *dfs.DatanodeInfo) {
 
 // writeLocatedBlock writes a LocatedBlock field. It always includes the optional storage fields and
 // numBytes, because some third-party clients require them.
-func (e *encoder) writeLocatedBlock(num uint64, b *dfs.LocatedBlock) {
+func (e *encoder) writeLocatedBlock(fieldNum uint64, b *dfs.LocatedBlock) {
 	at := e.beginNestedMessage()
 	if b.Indices != nil {
 		e.writeBlockGroupFields(b)
@@ -422,7 +422,7 @@ func (e *encoder) writeLocatedBlock(num uint64, b *dfs.LocatedBlock) {
 	}
 	e.writeUint(2, uint64(b.Offset))
 	e.writeExtendedBlock(1, b.PoolID, b.Block)
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }
 
 // writeBlockGroupFields writes the LocatedBlock fields that only a block group has. Hadoop's client
@@ -441,7 +441,7 @@ func (e *encoder) writeBlockGroupFields(b *dfs.LocatedBlock) {
 var noToken dfs.Token
 
 // writeToken writes a Token field. A nil token is written as empty, as its fields are required.
-func (e *encoder) writeToken(num uint64, t *dfs.Token) {
+func (e *encoder) writeToken(fieldNum uint64, t *dfs.Token) {
 	if t == nil {
 		t = &noToken
 	}
@@ -450,19 +450,19 @@ func (e *encoder) writeToken(num uint64, t *dfs.Token) {
 	e.writeString(3, t.Kind)
 	e.writeString(2, string(t.Password))
 	e.writeString(1, string(t.Identifier))
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }
 
-func (e *encoder) writeExtendedBlock(num uint64, pool string, b dfs.Block) {
+func (e *encoder) writeExtendedBlock(fieldNum uint64, pool string, b dfs.Block) {
 	at := e.beginNestedMessage()
 	e.writeUint(4, uint64(b.Length))
 	e.writeUint(3, uint64(b.GenStamp))
 	e.writeUint(2, uint64(b.ID))
 	e.writeString(1, pool)
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }
 
-func (e *encoder) writeDatanodeInfo(num uint64, d *dfs.DatanodeInfo) {
+func (e *encoder) writeDatanodeInfo(fieldNum uint64, d *dfs.DatanodeInfo) {
 	at := e.beginNestedMessage()
 	e.writeUint(17, uint64(d.Blocks))
 	e.writeUint(16, uint64(d.LastReportMono))
@@ -488,5 +488,5 @@ func (e *encoder) writeDatanodeInfo(num uint64, d *dfs.DatanodeInfo) {
 	e.writeString(2, d.Host)
 	e.writeString(1, d.IP)
 	e.endNestedMessage(1, id)
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }

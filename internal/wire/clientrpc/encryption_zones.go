@@ -80,7 +80,7 @@ func (s *server) listReencryptionStatus(c *hadooprpc.Call, r *hdfspb.Int64Reques
 	return resp, err
 }
 
-func (e *encoder) writeEncryptionInfo(num uint64, f *dfs.FileEncryption) {
+func (e *encoder) writeEncryptionInfo(fieldNum uint64, f *dfs.FileEncryption) {
 	at := e.beginNestedMessage()
 	e.writeString(6, f.KeyVersion)
 	e.writeString(5, f.Key)
@@ -88,5 +88,5 @@ func (e *encoder) writeEncryptionInfo(num uint64, f *dfs.FileEncryption) {
 	e.writeString(3, string(f.Wrapped))
 	e.writeUint(2, uint64(f.Protocol))
 	e.writeUint(1, uint64(f.Suite))
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }

@@ -109,7 +109,7 @@ func (s *server) newSetECPolicyStateHandler(state dfs.ECState) func(*hadooprpc.C
 }
 
 // writeECPolicy writes an ErasureCodingPolicy field. A built-in policy needs only its ID.
-func (e *encoder) writeECPolicy(num uint64, p *dfs.ECPolicy) {
+func (e *encoder) writeECPolicy(fieldNum uint64, p *dfs.ECPolicy) {
 	at := e.beginNestedMessage()
 	e.writeUint(4, uint64(p.ID))
 	if dfs.SystemECPolicy(p.ID) == nil {
@@ -121,5 +121,5 @@ func (e *encoder) writeECPolicy(num uint64, p *dfs.ECPolicy) {
 		e.endNestedMessage(2, schema)
 		e.writeString(1, p.Name)
 	}
-	e.endNestedMessage(num, at)
+	e.endNestedMessage(fieldNum, at)
 }

@@ -85,8 +85,8 @@ func sampleFileStatus(path string) *dfs.FileStatus {
 		ModTime: 1795378260081, AccessTime: 1795378260071, Replication: 3, BlockSize: 1 << 27, Flags: dfs.FlagErasureCoded}
 }
 
-func (f *fakeNameNode) FileInfo(c *dfs.Caller, path string, follow bool) (*dfs.FileStatus, error) {
-	return sampleFileStatus(path), f.recordCall(c, "FileInfo %s %v", path, follow)
+func (f *fakeNameNode) FileInfo(c *dfs.Caller, path string, followLink bool) (*dfs.FileStatus, error) {
+	return sampleFileStatus(path), f.recordCall(c, "FileInfo %s %v", path, followLink)
 }
 
 func (f *fakeNameNode) LocatedFileInfo(c *dfs.Caller, path string) (*dfs.ListEntry, error) {
@@ -97,8 +97,8 @@ func (f *fakeNameNode) LocatedFileInfo(c *dfs.Caller, path string) (*dfs.ListEnt
 	return nil, err
 }
 
-func (f *fakeNameNode) Listing(c *dfs.Caller, path, after string, located bool) (*dfs.Listing, error) {
-	err := f.recordCall(c, "Listing %s %q %v", path, after, located)
+func (f *fakeNameNode) Listing(c *dfs.Caller, path, after string, withLocations bool) (*dfs.Listing, error) {
+	err := f.recordCall(c, "Listing %s %q %v", path, after, withLocations)
 	if path == "/nix" {
 		return nil, err
 	}
@@ -169,8 +169,8 @@ func (f *fakeNameNode) SetTimes(_ context.Context, c *dfs.Caller, path string, m
 	return f.recordCall(c, "SetTimes %s %d %d", path, mtime, atime)
 }
 
-func (f *fakeNameNode) SetReplication(_ context.Context, c *dfs.Caller, path string, r uint16) (bool, error) {
-	return true, f.recordCall(c, "SetReplication %s %d", path, r)
+func (f *fakeNameNode) SetReplication(_ context.Context, c *dfs.Caller, path string, replication uint16) (bool, error) {
+	return true, f.recordCall(c, "SetReplication %s %d", path, replication)
 }
 
 func (f *fakeNameNode) DatanodeBlocks(_ context.Context, c *dfs.Caller, r *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error) {
@@ -194,8 +194,8 @@ func (f *fakeNameNode) Truncate(_ context.Context, c *dfs.Caller, path string, l
 	return false, f.recordCall(c, "Truncate %s %d %s", path, length, holder)
 }
 
-func (f *fakeNameNode) SetQuota(_ context.Context, c *dfs.Caller, path string, ns, ds int64, typ dfs.StorageType) error {
-	return f.recordCall(c, "SetQuota %s %d %d %d", path, ns, ds, typ)
+func (f *fakeNameNode) SetQuota(_ context.Context, c *dfs.Caller, path string, nameQuota, spaceQuota int64, typ dfs.StorageType) error {
+	return f.recordCall(c, "SetQuota %s %d %d %d", path, nameQuota, spaceQuota, typ)
 }
 
 func (f *fakeNameNode) Create(_ context.Context, c *dfs.Caller, r *dfs.CreateRequest) (*dfs.FileStatus, error) {
@@ -285,8 +285,8 @@ func (f *fakeNameNode) SetSafeMode(_ context.Context, c *dfs.Caller, a dfs.SafeM
 	return false, f.recordCall(c, "SetSafeMode %d", a)
 }
 
-func (f *fakeNameNode) SaveNamespace(_ context.Context, c *dfs.Caller, w, g int64) (bool, error) {
-	return true, f.recordCall(c, "SaveNamespace %d %d", w, g)
+func (f *fakeNameNode) SaveNamespace(_ context.Context, c *dfs.Caller, timeWindow, txGap int64) (bool, error) {
+	return true, f.recordCall(c, "SaveNamespace %d %d", timeWindow, txGap)
 }
 
 func (f *fakeNameNode) RollEdits(_ context.Context, c *dfs.Caller) (dfs.TxID, error) {
@@ -297,8 +297,8 @@ func (f *fakeNameNode) RefreshNodes(_ context.Context, c *dfs.Caller) error {
 	return f.recordCall(c, "RefreshNodes")
 }
 
-func (f *fakeNameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, blocking bool) ([]dfs.OpenFile, bool, error) {
-	return []dfs.OpenFile{{ID: 16390, Path: "/o", Holder: "h", Machine: "m"}}, true, f.recordCall(c, "OpenFiles %d %s %v", after, path, blocking)
+func (f *fakeNameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, blockingDecommission bool) ([]dfs.OpenFile, bool, error) {
+	return []dfs.OpenFile{{ID: 16390, Path: "/o", Holder: "h", Machine: "m"}}, true, f.recordCall(c, "OpenFiles %d %s %v", after, path, blockingDecommission)
 }
 
 func (f *fakeNameNode) CorruptFiles(c *dfs.Caller, path, cookie string) ([]string, string, error) {
@@ -344,8 +344,8 @@ func (f *fakeNameNode) MetaSave(c *dfs.Caller, name string) error {
 	return f.recordCall(c, "MetaSave %s", name)
 }
 
-func (f *fakeNameNode) SetBalancerBandwidth(c *dfs.Caller, n int64) error {
-	return f.recordCall(c, "SetBalancerBandwidth %d", n)
+func (f *fakeNameNode) SetBalancerBandwidth(c *dfs.Caller, bytesPerSecond int64) error {
+	return f.recordCall(c, "SetBalancerBandwidth %d", bytesPerSecond)
 }
 
 // serveFakeNameNode serves f on a loopback port and returns the address.
@@ -430,10 +430,10 @@ func (f *fakeNameNode) SnapshottableDirs(c *dfs.Caller) ([]dfs.SnapshottableDir,
 	return []dfs.SnapshottableDir{{Status: *sampleFileStatus("/d"), Parent: "/", Snapshots: 2, Quota: 9}}, f.recordCall(c, "SnapshottableDirs")
 }
 
-func (f *fakeNameNode) VisitListing(c *dfs.Caller, path, after string, located bool, show func(dfs.ListingView)) error {
-	l, err := f.Listing(c, path, after, located)
+func (f *fakeNameNode) VisitListing(c *dfs.Caller, path, after string, withLocations bool, visit func(dfs.ListingView)) error {
+	l, err := f.Listing(c, path, after, withLocations)
 	if l != nil && err == nil {
-		show(l)
+		visit(l)
 	}
 	return err
 }
@@ -451,12 +451,12 @@ func (f *fakeNameNode) ListXAttrs(c *dfs.Caller, path string) ([]dfs.XAttr, erro
 	return []dfs.XAttr{{Name: "a", Value: []byte("1")}}, f.recordCall(c, "ListXAttrs %s", path)
 }
 
-func (f *fakeNameNode) SetXAttr(_ context.Context, c *dfs.Caller, path string, x dfs.XAttr, flags uint8) error {
-	return f.recordCall(c, "SetXAttr %s %s=%q %d", path, x.FullName(), x.Value, flags)
+func (f *fakeNameNode) SetXAttr(_ context.Context, c *dfs.Caller, path string, attr dfs.XAttr, flags uint8) error {
+	return f.recordCall(c, "SetXAttr %s %s=%q %d", path, attr.FullName(), attr.Value, flags)
 }
 
-func (f *fakeNameNode) RemoveXAttr(_ context.Context, c *dfs.Caller, path string, x dfs.XAttr) error {
-	return f.recordCall(c, "RemoveXAttr %s %s", path, x.FullName())
+func (f *fakeNameNode) RemoveXAttr(_ context.Context, c *dfs.Caller, path string, attr dfs.XAttr) error {
+	return f.recordCall(c, "RemoveXAttr %s %s", path, attr.FullName())
 }
 
 var testPolicy = dfs.ECPolicy{ID: 64, Name: "RS-4-2-64k", Codec: "rs", Data: 4, Parity: 2, CellSize: 64 << 10}

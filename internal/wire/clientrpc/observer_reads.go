@@ -27,21 +27,21 @@ type Observer interface {
 
 // withObserverReads wraps the read RPCs in activeMethods, and returns that table. While this
 // NameNode is an observer, a wrapped RPC runs its handler from observerMethods instead.
-func withObserverReads(o Observer, local, leader hdfsrpc.Methods) hdfsrpc.Methods {
-	for name, elsewhere := range leader {
+func withObserverReads(o Observer, observerMethods, activeMethods hdfsrpc.Methods) hdfsrpc.Methods {
+	for name, activeMethod := range activeMethods {
 		if !hdfsrpc.IsObserverRead(name) {
 			continue
 		}
-		method := local[name]
-		leader[name] = func(c *hadooprpc.Call) {
+		method := observerMethods[name]
+		activeMethods[name] = func(c *hadooprpc.Call) {
 			if o.IsServingAsObserver() {
 				serveObserverRead(o, c, method)
 				return
 			}
-			elsewhere(c)
+			activeMethod(c)
 		}
 	}
-	return leader
+	return activeMethods
 }
 
 // serveObserverRead serves a read once this observer has caught up with the client's state ID.

@@ -29,7 +29,7 @@ type HAService interface {
 // A leader may have been deposed without knowing it, so a response that could be stale waits until
 // a quorum confirms the term. That applies to every response to a read, but only to the errors of a
 // write, because a successful write was committed.
-func requireActiveNameNode(g HAService, methods hdfsrpc.Methods) hdfsrpc.Methods {
+func requireActiveNameNode(ha HAService, methods hdfsrpc.Methods) hdfsrpc.Methods {
 	all := hdfsrpc.Methods{}
 	for name, method := range methods {
 		if hdfsrpc.IsServedInAnyHAState(name) {
@@ -45,19 +45,19 @@ func requireActiveNameNode(g HAService, methods hdfsrpc.Methods) hdfsrpc.Methods
 		case name == "msync":
 			check = hadooprpc.CheckAll
 		}
-		reject := newStandbyExceptionHandler(g, category)
+		reject := newStandbyExceptionHandler(ha, category)
 		all[name] = func(c *hadooprpc.Call) {
-			if term := g.ActiveTerm(); term > 0 {
+			if term := ha.ActiveTerm(); term > 0 {
 				c.RequireLeaderCheck(check, term)
 				method(c)
 				return
 			}
 			c.Go(func() {
-				if err := g.AwaitLeader(c.Context()); err != nil {
+				if err := ha.AwaitLeader(c.Context()); err != nil {
 					reject(c)
 					return
 				}
-				if term := g.ActiveTerm(); term > 0 {
+				if term := ha.ActiveTerm(); term > 0 {
 					c.RequireLeaderCheck(check, term)
 					method(c)
 					return
@@ -71,16 +71,16 @@ func requireActiveNameNode(g HAService, methods hdfsrpc.Methods) hdfsrpc.Methods
 
 // newStandbyExceptionHandler returns a handler that fails a call with HDFS's StandbyException, so
 // that the client tries another NameNode.
-func newStandbyExceptionHandler(g HAService, category string) func(*hadooprpc.Call) {
+func newStandbyExceptionHandler(ha HAService, opCategory string) func(*hadooprpc.Call) {
 	var class string
 	messages := map[dfs.HAState]string{dfs.HAStandby: "standby", dfs.HAObserver: "observer"}
 	for state, name := range messages {
 		class, messages[state] = hdfsrpc.ToException(&dfs.Error{Kind: dfs.Standby,
-			Msg: "Operation category " + category + " is not supported in state " + name + ". Visit https://s.apache.org/sbnn-error"})
+			Msg: "Operation category " + opCategory + " is not supported in state " + name + ". Visit https://s.apache.org/sbnn-error"})
 	}
 	return func(c *hadooprpc.Call) {
 		state := dfs.HAStandby
-		if g.State() == dfs.HAObserver {
+		if ha.State() == dfs.HAObserver {
 			state = dfs.HAObserver
 		}
 		c.Fail(class, messages[state])

@@ -251,9 +251,9 @@ var featureCases = []methodCase{
 }
 
 // parseProtoText parses protobuf text format into a new message of the given message's type.
-func parseProtoText(t *testing.T, like pb.Message, text string) proto.Message {
+func parseProtoText(t *testing.T, prototype pb.Message, text string) proto.Message {
 	t.Helper()
-	m := like.ProtoReflect().New().Interface()
+	m := prototype.ProtoReflect().New().Interface()
 	require.NoError(t, prototext.UnmarshalOptions{AllowPartial: true}.Unmarshal([]byte(text), m), text)
 	return m
 }
@@ -453,9 +453,9 @@ func TestBatchedListingResumesAcrossPages(t *testing.T) {
 
 // storageTypeQuotasProtoText returns the expected quotas by storage type, with a quota of 7 on
 // DISK.
-func storageTypeQuotasProtoText(ssd, disk int) string {
+func storageTypeQuotasProtoText(ssdConsumed, diskConsumed int) string {
 	list := ""
-	for _, q := range []string{fmt.Sprint("SSD quota:18446744073709551615 consumed:", ssd), fmt.Sprint("DISK quota:7 consumed:", disk),
+	for _, q := range []string{fmt.Sprint("SSD quota:18446744073709551615 consumed:", ssdConsumed), fmt.Sprint("DISK quota:7 consumed:", diskConsumed),
 		"ARCHIVE quota:18446744073709551615 consumed:0", "PROVIDED quota:18446744073709551615 consumed:0", "NVDIMM quota:18446744073709551615 consumed:0"} {
 		list += " typeQuotaInfo:{type:" + q + "}"
 	}

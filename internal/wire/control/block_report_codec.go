@@ -57,6 +57,6 @@ func DecodeReplicas(b []byte, count int, fn func(dfs.Replica) error) error {
 	return nil
 }
 
-func malformedReplicaError(i, count, at int) error {
-	return dfs.Errorf(dfs.IllegalArgument, "block report: replica %d of %d at byte %d is malformed", i, count, at)
+func malformedReplicaError(replicaIndex, count, byteOffset int) error {
+	return dfs.Errorf(dfs.IllegalArgument, "block report: replica %d of %d at byte %d is malformed", replicaIndex, count, byteOffset)
 }

@@ -17,40 +17,40 @@ const (
 )
 
 // RaftGroupWarnings returns warnings about threats to a NameNode Raft group's availability.
-func RaftGroupWarnings(list []Member) (out []string) {
+func RaftGroupWarnings(members []Member) (warnings []string) {
 	voters := 0
 	unreachable := 0
 	leader := false
 	var last dfs.TxID
-	for _, m := range list {
+	for _, m := range members {
 		last, leader = max(last, m.Applied), leader || m.IsLeader
 		if m.Votes {
 			voters++
 		}
 	}
-	for _, m := range list {
+	for _, m := range members {
 		off := time.Duration(m.ClockMs) * time.Millisecond
 		switch {
 		case m.Problem != "":
-			out = append(out, fmt.Sprintf("NameNode %s is unreachable: %s", m.Name, m.Problem))
+			warnings = append(warnings, fmt.Sprintf("NameNode %s is unreachable: %s", m.Name, m.Problem))
 			if m.Votes {
 				unreachable++
 			}
 			continue
 		case m.Applied+maxTxLag < last:
-			out = append(out, fmt.Sprintf("NameNode %s is %d transactions behind", m.Name, last-m.Applied))
+			warnings = append(warnings, fmt.Sprintf("NameNode %s is %d transactions behind", m.Name, last-m.Applied))
 		}
 		if off.Abs() > maxClockSkew {
-			out = append(out, fmt.Sprintf("the clock of NameNode %s is off by %s", m.Name, off))
+			warnings = append(warnings, fmt.Sprintf("the clock of NameNode %s is off by %s", m.Name, off))
 		}
 	}
 	switch {
 	case voters-unreachable <= voters/2:
-		out = append(out, fmt.Sprintf("%d of %d voting NameNodes are unreachable: reads and writes fail until a quorum is restored", unreachable, voters))
+		warnings = append(warnings, fmt.Sprintf("%d of %d voting NameNodes are unreachable: reads and writes fail until a quorum is restored", unreachable, voters))
 	case !leader:
-		out = append(out, "no NameNode is active")
+		warnings = append(warnings, "no NameNode is active")
 	case voters%2 == 0:
-		out = append(out, fmt.Sprintf("the Raft group has %d voters, which tolerate no more failures than %d", voters, voters-1))
+		warnings = append(warnings, fmt.Sprintf("the Raft group has %d voters, which tolerate no more failures than %d", voters, voters-1))
 	}
-	return out
+	return warnings
 }

@@ -62,32 +62,32 @@ func TestMessageEncodingIsStable(t *testing.T) {
 
 // fillFieldsWithDistinctValues sets every field to a different value, so that swapped fields are
 // detected.
-func fillFieldsWithDistinctValues(v reflect.Value, n *int) {
-	*n++
+func fillFieldsWithDistinctValues(v reflect.Value, counter *int) {
+	*counter++
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fillFieldsWithDistinctValues(v.Field(i), n)
+			fillFieldsWithDistinctValues(v.Field(i), counter)
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fillFieldsWithDistinctValues(v.Elem(), n)
+		fillFieldsWithDistinctValues(v.Elem(), counter)
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
 		for i := range v.Len() {
-			fillFieldsWithDistinctValues(v.Index(i), n)
+			fillFieldsWithDistinctValues(v.Index(i), counter)
 		}
 	case reflect.Array:
 		for i := range v.Len() {
-			fillFieldsWithDistinctValues(v.Index(i), n)
+			fillFieldsWithDistinctValues(v.Index(i), counter)
 		}
 	case reflect.String:
-		v.SetString(fmt.Sprint("s", *n))
+		v.SetString(fmt.Sprint("s", *counter))
 	case reflect.Bool:
 		v.SetBool(true)
 	case reflect.Int, reflect.Int32, reflect.Int64:
-		v.SetInt(int64(*n))
+		v.SetInt(int64(*counter))
 	default:
-		v.SetUint(uint64(*n) & 0x7f)
+		v.SetUint(uint64(*counter) & 0x7f)
 	}
 }

@@ -87,27 +87,27 @@ func convertVarintBlockReport(b []byte, count uint64) (int, []byte, error) {
 	return int(count), dst, nil
 }
 
-func malformedReplicaError(i, count uint64) error {
-	return dfs.Errorf(dfs.IllegalArgument, "block report: replica %d of %d is malformed", i, count)
+func malformedReplicaError(replicaIndex, count uint64) error {
+	return dfs.Errorf(dfs.IllegalArgument, "block report: replica %d of %d is malformed", replicaIndex, count)
 }
 
 // convertLegacyBlockReport converts the older encoding, a list of longs:
 //
 //	finalized | others | id length stamp | ... | -1 -1 -1 | id length stamp state | ...
 //	 counts             finalized replicas                  other replicas; omitted if none
-func convertLegacyBlockReport(v []uint64) (int, []byte, error) {
-	if len(v) == 0 {
+func convertLegacyBlockReport(longs []uint64) (int, []byte, error) {
+	if len(longs) == 0 {
 		return 0, nil, nil
 	}
 	bad := func() (int, []byte, error) {
-		return 0, nil, dfs.Errorf(dfs.IllegalArgument, "block report: a list of %d numbers does not match its counts", len(v))
+		return 0, nil, dfs.Errorf(dfs.IllegalArgument, "block report: a list of %d numbers does not match its counts", len(longs))
 	}
-	if len(v) < 2 || v[0] > uint64(len(v))/3 || v[1] > uint64(len(v))/4 {
+	if len(longs) < 2 || longs[0] > uint64(len(longs))/3 || longs[1] > uint64(len(longs))/4 {
 		return bad()
 	}
-	finalized := int(v[0])
-	others := int(v[1])
-	rest := v[2:]
+	finalized := int(longs[0])
+	others := int(longs[1])
+	rest := longs[2:]
 	if want := 3*finalized + 3 + 4*others; len(rest) != want && !(others == 0 && len(rest) == 3*finalized) {
 		return bad()
 	}
@@ -125,14 +125,14 @@ func convertLegacyBlockReport(v []uint64) (int, []byte, error) {
 			dst = appendEncodedReplica(dst, &last, rest[0], rest[1], rest[2], rest[3])
 		}
 	}
-	return int(v[0]) + others, dst, nil
+	return int(longs[0]) + others, dst, nil
 }
 
-func appendEncodedReplica(dst []byte, last *dfs.BlockID, id, length, stamp, state uint64) []byte {
-	dst = binary.AppendVarint(dst, int64(dfs.BlockID(id)-*last))
-	dst = binary.AppendUvarint(dst, stamp)
+func appendEncodedReplica(dst []byte, previousID *dfs.BlockID, blockID, length, genStamp, state uint64) []byte {
+	dst = binary.AppendVarint(dst, int64(dfs.BlockID(blockID)-*previousID))
+	dst = binary.AppendUvarint(dst, genStamp)
 	dst = binary.AppendUvarint(dst, length)
-	*last = dfs.BlockID(id)
+	*previousID = dfs.BlockID(blockID)
 	return binary.AppendUvarint(dst, state)
 }
 

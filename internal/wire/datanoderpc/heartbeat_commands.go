@@ -200,8 +200,8 @@ func internalBlockLocations(blocks []dfs.BlockSource, toRead bool) (locations []
 }
 
 // newLocatedBlockProto returns a LocatedBlock for b at the given locations.
-func newLocatedBlockProto(pool string, b dfs.Block, at []dfs.Target) *hdfspb.LocatedBlock {
+func newLocatedBlockProto(pool string, b dfs.Block, locations []dfs.Target) *hdfspb.LocatedBlock {
 	p := hdfsconv.LocatedBlockToProto(&dfs.LocatedBlock{PoolID: pool, Block: b})
-	p.Locs, p.StorageTypes, p.StorageIDs = hdfsconv.TargetsToProto(at)
+	p.Locs, p.StorageTypes, p.StorageIDs = hdfsconv.TargetsToProto(locations)
 	return p
 }

@@ -144,11 +144,11 @@ func (s *server) lookupRegisteredDataNode(uuid string) (*nodeState, error) {
 }
 
 // registerNewVolumes re-registers a DataNode whose block report names an unknown volume.
-func (s *server) registerNewVolumes(ctx context.Context, n *nodeState, named []*hdfspb.DatanodeStorage) error {
+func (s *server) registerNewVolumes(ctx context.Context, n *nodeState, reported []*hdfspb.DatanodeStorage) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := n.storages
-	for _, st := range named {
+	for _, st := range reported {
 		if !hasVolume(all, st.GetStorageUuid()) {
 			all = append(all, dfs.StorageReport{UUID: st.GetStorageUuid(), Type: dfs.StorageType(st.GetStorageType())})
 		}

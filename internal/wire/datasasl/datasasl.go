@@ -233,13 +233,13 @@ func newHandshakeConn(nc net.Conn) *handshakeConn {
 	return &handshakeConn{nc, bufio.NewReaderSize(nc, 1<<10)}
 }
 
-func (d *handshakeConn) send(before []byte, m *message) error {
-	_, err := d.nc.Write(m.appendTo(before))
+func (d *handshakeConn) send(prefix []byte, m *message) error {
+	_, err := d.nc.Write(m.appendTo(prefix))
 	return err
 }
 
-func (d *handshakeConn) sendAndReceive(before []byte, m *message) (*message, error) {
-	if err := d.send(before, m); err != nil {
+func (d *handshakeConn) sendAndReceive(prefix []byte, m *message) (*message, error) {
+	if err := d.send(prefix, m); err != nil {
 		return nil, err
 	}
 	return d.receive()

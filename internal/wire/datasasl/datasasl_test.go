@@ -66,9 +66,9 @@ func handshakeWithEncryptionKey(k *token.DataKey) clientHandshakeFunc {
 	return func(nc net.Conn) (net.Conn, error) { return ConnectWithEncryptionKey(nc, k) }
 }
 
-func runHandshake(cfg Config, ring *token.BlockKeyRing, open clientHandshakeFunc, changeDown func([]byte) []byte) *handshakeResult {
+func runHandshake(cfg Config, ring *token.BlockKeyRing, clientHandshake clientHandshakeFunc, tamperWithServerData func([]byte) []byte) *handshakeResult {
 	near, far := net.Pipe()
-	e := &handshakeResult{up: &interceptingConn{Conn: near}, down: &interceptingConn{Conn: far, change: changeDown}}
+	e := &handshakeResult{up: &interceptingConn{Conn: near}, down: &interceptingConn{Conn: far, change: tamperWithServerData}}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -76,7 +76,7 @@ func runHandshake(cfg Config, ring *token.BlockKeyRing, open clientHandshakeFunc
 			_ = far.Close()
 		}
 	}()
-	if e.client, e.clientErr = open(e.up); e.clientErr != nil {
+	if e.client, e.clientErr = clientHandshake(e.up); e.clientErr != nil {
 		_ = near.Close()
 	}
 	<-done

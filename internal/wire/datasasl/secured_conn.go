@@ -82,13 +82,13 @@ type aesConn struct {
 }
 
 // newAESConn wraps nc in AES, with one key for reading and another for writing.
-func newAESConn(nc net.Conn, inKey, inIV, outKey, outIV []byte) (net.Conn, error) {
-	in, inErr := aes.NewCipher(inKey)
-	out, outErr := aes.NewCipher(outKey)
-	if inErr != nil || outErr != nil || len(inIV) != ivSize || len(outIV) != ivSize {
-		return nil, dfs.Errorf(dfs.Authentication, "AES keys of %d and %d bytes, with IVs of %d and %d bytes, can't be used", len(inKey), len(outKey), len(inIV), len(outIV))
+func newAESConn(nc net.Conn, readKey, readIV, writeKey, writeIV []byte) (net.Conn, error) {
+	in, inErr := aes.NewCipher(readKey)
+	out, outErr := aes.NewCipher(writeKey)
+	if inErr != nil || outErr != nil || len(readIV) != ivSize || len(writeIV) != ivSize {
+		return nil, dfs.Errorf(dfs.Authentication, "AES keys of %d and %d bytes, with IVs of %d and %d bytes, can't be used", len(readKey), len(writeKey), len(readIV), len(writeIV))
 	}
-	return &securedConn{Conn: &aesConn{nc, cipher.NewCTR(in, inIV), cipher.NewCTR(out, outIV)}, raw: nc}, nil
+	return &securedConn{Conn: &aesConn{nc, cipher.NewCTR(in, readIV), cipher.NewCTR(out, writeIV)}, raw: nc}, nil
 }
 
 func (c *aesConn) Read(p []byte) (int, error) {

@@ -96,13 +96,13 @@ func (r *Reader) returnBufferToPool() {
 // fillAtLeast reads until n unread bytes are buffered. It may enlarge the buffer to sizeHint bytes
 // in advance, but further only as data arrives, so that a forged length cannot waste memory. It
 // returns io.EOF if the stream ends with nothing buffered.
-func (r *Reader) fillAtLeast(n, want int) error {
+func (r *Reader) fillAtLeast(n, sizeHint int) error {
 	for r.end-r.pos < n {
 		if r.pos == r.end {
 			r.pos, r.end = 0, 0
 		}
-		if r.pos+n > len(r.buf) || r.end == len(r.buf) || r.backlogged && len(r.buf) < want {
-			if err := r.compactOrGrowBuffer(n, want); err != nil {
+		if r.pos+n > len(r.buf) || r.end == len(r.buf) || r.backlogged && len(r.buf) < sizeHint {
+			if err := r.compactOrGrowBuffer(n, sizeHint); err != nil {
 				return err
 			}
 		}
@@ -120,21 +120,21 @@ func (r *Reader) fillAtLeast(n, want int) error {
 }
 
 // compactOrGrowBuffer makes room for more input by moving unread data or enlarging the buffer.
-func (r *Reader) compactOrGrowBuffer(n, want int) error {
+func (r *Reader) compactOrGrowBuffer(minBytes, sizeHint int) error {
 	have := r.end - r.pos
 	if !r.backlogged {
-		want = min(want, firstBuffer) // keep the buffer small until the sender outpaces the receiver
+		sizeHint = min(sizeHint, firstBuffer) // keep the buffer small until the sender outpaces the receiver
 	}
-	if r.pos > 0 && (n <= len(r.buf) || have < len(r.buf)) && len(r.buf) >= want {
+	if r.pos > 0 && (minBytes <= len(r.buf) || have < len(r.buf)) && len(r.buf) >= sizeHint {
 		copy(r.buf, r.buf[r.pos:r.end])
 		r.pos, r.end = 0, have
 		return nil
 	}
-	if have < len(r.buf) && len(r.buf) >= want {
+	if have < len(r.buf) && len(r.buf) >= sizeHint {
 		return nil // grow only when the buffer is full
 	}
 	var owner *[]byte
-	switch size := max(want, 2*have); {
+	switch size := max(sizeHint, 2*have); {
 	case size <= messageBuffer:
 		owner = messagePool.Get().(*[]byte)
 	case size <= firstBuffer:

@@ -62,7 +62,7 @@ func (c Checksum) ComputeSums(sums, data []byte) {
 // Verify checks data, which must start at a chunk boundary, against sums. It returns the offset in
 // data of the first corrupt chunk, or -1. A wrong number of checksums counts as corruption of the
 // first chunk. With ChecksumNull all data is accepted.
-func (c Checksum) Verify(sums, data []byte) (bad int) {
+func (c Checksum) Verify(sums, data []byte) (corruptOffset int) {
 	if c.Type == dfs.ChecksumNull {
 		return -1
 	}

@@ -165,11 +165,11 @@ func blockRefFromProto(h *hdfspb.BaseHeader) BlockRef {
 	return BlockRef{PoolID: h.Block.GetPoolId(), Block: hdfsconv.ExtendedBlockFromProto(h.Block), Token: hdfsconv.TokenFromProto(h.Token)}
 }
 
-func decodeTargets(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, volumes []string) ([]dfs.Target, error) {
+func decodeTargets(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) ([]dfs.Target, error) {
 	if len(nodes) > maxTargets {
 		return nil, fmt.Errorf("%d targets", len(nodes))
 	}
-	return hdfsconv.TargetsFromProto(nodes, types, volumes), nil
+	return hdfsconv.TargetsFromProto(nodes, types, storageIDs), nil
 }
 
 // AppendRequest appends an encoded request. Every Request type except *OtherRequest is supported.

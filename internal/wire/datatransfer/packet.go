@@ -68,31 +68,31 @@ func (h *Header) encodedLen() int {
 }
 
 // PacketSize returns the encoded size of a packet with header h and checksumLen bytes of checksums.
-func PacketSize(h *Header, sums int) int {
-	return packetPrefixSize + h.encodedLen() + sums + int(h.Length)
+func PacketSize(h *Header, checksumLen int) int {
+	return packetPrefixSize + h.encodedLen() + checksumLen + int(h.Length)
 }
 
 // AppendPacket appends a packet to dst and returns the two parts that the caller must fill:
 // checksums (checksumLen bytes) and data (h.Length bytes). It allocates only if dst is too small.
-func AppendPacket(dst []byte, h *Header, sums int) (buf, checksums, data []byte) {
+func AppendPacket(dst []byte, h *Header, checksumLen int) (buf, checksums, data []byte) {
 	n := int(h.Length)
-	dst, at := appendPacketHeader(dst, h, sums, sums+n)
-	dst = dst[:at+sums+n]
-	return dst, dst[at : at+sums : at+sums], dst[at+sums : at+sums+n : at+sums+n]
+	dst, at := appendPacketHeader(dst, h, checksumLen, checksumLen+n)
+	dst = dst[:at+checksumLen+n]
+	return dst, dst[at : at+checksumLen : at+checksumLen], dst[at+checksumLen : at+checksumLen+n : at+checksumLen+n]
 }
 
 // AppendPacketWithoutData is like AppendPacket, but omits the data, which the caller sends
 // separately.
-func AppendPacketWithoutData(dst []byte, h *Header, sums int) (buf, checksums []byte) {
-	dst, at := appendPacketHeader(dst, h, sums, sums)
-	dst = dst[:at+sums]
-	return dst, dst[at : at+sums : at+sums]
+func AppendPacketWithoutData(dst []byte, h *Header, checksumLen int) (buf, checksums []byte) {
+	dst, at := appendPacketHeader(dst, h, checksumLen, checksumLen)
+	dst = dst[:at+checksumLen]
+	return dst, dst[at : at+checksumLen : at+checksumLen]
 }
 
 // appendPacketHeader appends a packet's lengths and header to dst, with capacity for reserve more
 // bytes. It returns the buffer and the offset at which the header ends.
-func appendPacketHeader(dst []byte, h *Header, sums, reserve int) (buf []byte, at int) {
-	dst = binary.BigEndian.AppendUint32(dst, uint32(4+sums)+uint32(h.Length))
+func appendPacketHeader(dst []byte, h *Header, checksumLen, reserve int) (buf []byte, headerEnd int) {
+	dst = binary.BigEndian.AppendUint32(dst, uint32(4+checksumLen)+uint32(h.Length))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(h.encodedLen()))
 	dst = append(dst, 0x09)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(h.Offset))
@@ -103,13 +103,13 @@ func appendPacketHeader(dst []byte, h *Header, sums, reserve int) (buf []byte, a
 	if h.Sync {
 		dst = append(dst, 0x28, 1)
 	}
-	at = len(dst)
-	if cap(dst)-at < reserve {
-		grown := make([]byte, at, at+reserve)
+	headerEnd = len(dst)
+	if cap(dst)-headerEnd < reserve {
+		grown := make([]byte, headerEnd, headerEnd+reserve)
 		copy(grown, dst)
 		dst = grown
 	}
-	return dst, at
+	return dst, headerEnd
 }
 
 func boolToByte(b bool) byte {
@@ -151,7 +151,7 @@ func decodePacketHeader(b []byte, h *Header) error {
 	return nil
 }
 
-func consumeHeaderField(b []byte, num protowire.Number, typ protowire.Type, h *Header, seen *int) int {
+func consumeHeaderField(b []byte, num protowire.Number, typ protowire.Type, h *Header, seenFieldMask *int) int {
 	switch {
 	case num == 1 && typ == protowire.Fixed64Type, num == 2 && typ == protowire.Fixed64Type:
 		v, n := protowire.ConsumeFixed64(b)
@@ -160,13 +160,13 @@ func consumeHeaderField(b []byte, num protowire.Number, typ protowire.Type, h *H
 		} else {
 			h.Seqno = int64(v)
 		}
-		*seen |= 1 << num
+		*seenFieldMask |= 1 << num
 		return n
 	case num == 3 && typ == protowire.VarintType, num == 5 && typ == protowire.VarintType:
 		v, n := protowire.ConsumeVarint(b)
 		if num == 3 {
 			h.Last = v != 0
-			*seen |= 1 << 3
+			*seenFieldMask |= 1 << 3
 		} else {
 			h.Sync = v != 0
 		}
@@ -174,7 +174,7 @@ func consumeHeaderField(b []byte, num protowire.Number, typ protowire.Type, h *H
 	case num == 4 && typ == protowire.Fixed32Type:
 		v, n := protowire.ConsumeFixed32(b)
 		h.Length = int32(v)
-		*seen |= 1 << 4
+		*seenFieldMask |= 1 << 4
 		return n
 	}
 	return protowire.ConsumeFieldValue(num, typ, b)

@@ -11,7 +11,7 @@ import (
 
 // readPacketBatches reads packets in batches as a DataNode does: one packet, then all that are
 // already buffered.
-func readPacketBatches(t *testing.T, r *Reader, each func([]Packet)) {
+func readPacketBatches(t *testing.T, r *Reader, onBatch func([]Packet)) {
 	for {
 		var batch []Packet
 		for len(batch) == 0 || r.HasBufferedPacket() {
@@ -23,7 +23,7 @@ func readPacketBatches(t *testing.T, r *Reader, each func([]Packet)) {
 			require.NoError(t, err)
 			batch = append(batch, p)
 		}
-		each(batch)
+		onBatch(batch)
 	}
 }
 

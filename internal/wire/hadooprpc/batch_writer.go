@@ -71,12 +71,12 @@ func (b *batchWriter) growBufferLocked(n int) []byte {
 
 // flushLocked writes the pending frames unless another goroutine will. It releases mu while
 // writing. If yieldFirst is set, it first lets other runnable goroutines add frames.
-func (b *batchWriter) flushLocked(gather bool) {
+func (b *batchWriter) flushLocked(yieldFirst bool) {
 	if b.writing || b.held || len(b.buf) == 0 || b.err != nil {
 		return
 	}
 	b.writing = true
-	if gather {
+	if yieldFirst {
 		b.mu.Unlock()
 		runtime.Gosched()
 		b.mu.Lock()
@@ -152,11 +152,11 @@ func (b *batchWriter) pauseFlushing() {
 
 // resumeFlushing ends pauseFlushing and writes the queued frames. For backpressure on a peer that
 // does not read, it then waits until at most maxQueuedBytes are queued.
-func (b *batchWriter) resumeFlushing(limit int) {
+func (b *batchWriter) resumeFlushing(maxQueuedBytes int) {
 	b.mu.Lock()
 	b.held = false
 	b.flushLocked(false)
-	for len(b.buf) > limit && b.writing && b.err == nil {
+	for len(b.buf) > maxQueuedBytes && b.writing && b.err == nil {
 		b.drained.Wait()
 	}
 	b.mu.Unlock()

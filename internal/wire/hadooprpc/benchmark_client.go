@@ -101,13 +101,13 @@ func (p *Pipeline) Run(l Load) error {
 }
 
 // appendCall adds a call to the next write.
-func (p *Pipeline) appendCall(t *Target, depth, slot int32, body []byte) {
+func (p *Pipeline) appendCall(t *Target, maxInFlight, callSlot int32, body []byte) {
 	p.round++
-	if p.round > 1<<30/depth {
+	if p.round > 1<<30/maxInFlight {
 		p.round = 1
 	}
 	b, start := beginFrame(p.out)
-	h := requestHeader{callID: p.round*depth + slot, clientID: p.clientID[:]}
+	h := requestHeader{callID: p.round*maxInFlight + callSlot, clientID: p.clientID[:]}
 	if p.seen != nil {
 		h.state = optionalStateID{p.seen.Load(), true}
 	}
@@ -134,7 +134,7 @@ func (p *Pipeline) flush() error {
 }
 
 // readResponses waits for one response, and also handles all that arrived with it.
-func (p *Pipeline) readResponses(l Load, depth int32) error {
+func (p *Pipeline) readResponses(l Load, maxInFlight int32) error {
 	taken := 0
 	for {
 		frame, ok, err := p.in.nextFrame()
@@ -151,18 +151,18 @@ func (p *Pipeline) readResponses(l Load, depth int32) error {
 			continue
 		}
 		taken++
-		if err := p.handleResponse(l, frame, depth); err != nil {
+		if err := p.handleResponse(l, frame, maxInFlight); err != nil {
 			return err
 		}
 	}
 }
 
-func (p *Pipeline) handleResponse(l Load, frame []byte, depth int32) error {
+func (p *Pipeline) handleResponse(l Load, frame []byte, maxInFlight int32) error {
 	id, body, remote, err := p.parseResponse(frame)
 	if err != nil {
 		return err
 	}
-	slot := id % depth
+	slot := id % maxInFlight
 	p.free = append(p.free, slot)
 	if err := l.Done(int(slot), body, remote, time.Since(p.started[slot])); err != nil {
 		return err
@@ -236,7 +236,7 @@ type unbatchedResponse struct {
 }
 
 // runWorkload sends the calls of one workload, one at a time.
-func (s *unbatchedRun) runWorkload(slot int32, l Load) error {
+func (s *unbatchedRun) runWorkload(loadIndex int32, l Load) error {
 	defer s.markWorkloadFinished()
 	var body []byte
 	for {
@@ -246,10 +246,10 @@ func (s *unbatchedRun) runWorkload(slot int32, l Load) error {
 		}
 		body = b
 		start := time.Now()
-		if err := s.sendCall(target, slot, body); err != nil {
+		if err := s.sendCall(target, loadIndex, body); err != nil {
 			return err
 		}
-		a, ok := <-s.responses[slot]
+		a, ok := <-s.responses[loadIndex]
 		if !ok {
 			return nil // the connection failed; readLoop reports the error
 		}
@@ -259,10 +259,10 @@ func (s *unbatchedRun) runWorkload(slot int32, l Load) error {
 	}
 }
 
-func (s *unbatchedRun) sendCall(t *Target, slot int32, body []byte) error {
+func (s *unbatchedRun) sendCall(t *Target, loadIndex int32, body []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.p.appendCall(t, int32(len(s.responses)), slot, body)
+	s.p.appendCall(t, int32(len(s.responses)), loadIndex, body)
 	return s.p.flush()
 }
 

@@ -250,8 +250,8 @@ func (c *Call) dropReference() {
 
 // releaseAfterHandler drops the handler's reference to the call. It first fails the call if the
 // handler neither responded nor passed it to a worker.
-func (c *Call) releaseAfterHandler(handed bool) {
-	if !handed && !c.replied.Load() {
+func (c *Call) releaseAfterHandler(passedToWorker bool) {
+	if !passedToWorker && !c.replied.Load() {
 		c.FailWithRemoteError(&RemoteError{Class: classRPCServer, Message: c.Method + " got no response", Detail: ErrorServer})
 	}
 	c.dropReference()

@@ -229,7 +229,7 @@ func (c *Conn) NextCallID() int32 { return c.lastCallID.Add(1) & 0x7fffffff }
 // CallWithID is like Call with an explicit call ID and retry count. A call that is retried with its
 // original ID, on any connection, is served from the server's retry cache instead of being executed
 // twice. IDs in flight on a connection must be distinct.
-func (c *Conn) CallWithID(ctx context.Context, t Target, id, retry int32, req Marshaler, resp Unmarshaler) error {
+func (c *Conn) CallWithID(ctx context.Context, t Target, callID, retryCount int32, req Marshaler, resp Unmarshaler) error {
 	p := c.newPendingCall()
 	p.resp = resp
 	size := req.SizeVT()
@@ -240,7 +240,7 @@ func (c *Conn) CallWithID(ctx context.Context, t Target, id, retry int32, req Ma
 		_, err := req.MarshalToSizedBufferVT(b[n:])
 		return b, err
 	}
-	_, err := c.roundTrip(ctx, t, id, retry, p, encode)
+	_, err := c.roundTrip(ctx, t, callID, retryCount, p, encode)
 	return err
 }
 
@@ -254,22 +254,22 @@ func (c *Conn) CallBytes(ctx context.Context, t Target, req []byte) ([]byte, err
 }
 
 // roundTrip sends a call and waits for its response, the end of the connection, or ctx.
-func (c *Conn) roundTrip(ctx context.Context, t Target, id, retry int32, p *pendingCall,
+func (c *Conn) roundTrip(ctx context.Context, t Target, callID, retryCount int32, p *pendingCall,
 	encode func([]byte) ([]byte, error)) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if err := c.registerPendingCall(id, p); err != nil {
+	if err := c.registerPendingCall(callID, p); err != nil {
 		return nil, err
 	}
-	if err := c.sendRequest(t, id, retry, encode); err != nil {
-		c.cancelPendingCall(id, p)
+	if err := c.sendRequest(t, callID, retryCount, encode); err != nil {
+		c.cancelPendingCall(callID, p)
 		return nil, err
 	}
 	select {
 	case <-p.ready:
 	case <-ctx.Done():
-		if c.cancelPendingCall(id, p) {
+		if c.cancelPendingCall(callID, p) {
 			return nil, ctx.Err()
 		}
 		<-p.ready // the response arrived just as the call was canceled
@@ -308,14 +308,14 @@ func (c *Conn) cancelPendingCall(id int32, p *pendingCall) bool {
 	return true
 }
 
-func (c *Conn) sendRequest(t Target, id, retry int32, encode func([]byte) ([]byte, error)) error {
+func (c *Conn) sendRequest(t Target, callID, retryCount int32, encode func([]byte) ([]byte, error)) error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	if c.out.err != nil {
 		return c.Err()
 	}
 	b, start := beginFrame(c.out.growBufferLocked(typicalHeaderSize))
-	h := requestHeader{callID: id, retry: retry, clientID: c.opts.ClientID[:], context: c.callerContext}
+	h := requestHeader{callID: callID, retry: retryCount, clientID: c.opts.ClientID[:], context: c.callerContext}
 	if c.opts.Seen != nil {
 		h.state = optionalStateID{c.opts.Seen.Load(), true}
 	}

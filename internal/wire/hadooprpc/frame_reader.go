@@ -31,8 +31,8 @@ type frameReader struct {
 	wrapped *frameUnwrapper
 }
 
-func newFrameReader(src io.Reader, max int) frameReader {
-	return frameReader{src: src, max: max, buf: make([]byte, initialBufferSize)}
+func newFrameReader(src io.Reader, maxFrameSize int) frameReader {
+	return frameReader{src: src, max: maxFrameSize, buf: make([]byte, initialBufferSize)}
 }
 
 // httpFrame is the bytes "HTTP" read as a frame length, which means the peer is a web server.

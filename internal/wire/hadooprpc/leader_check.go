@@ -16,7 +16,7 @@ const (
 // RequireLeaderCheck makes the call's response wait until the server has confirmed that it is still
 // the Raft leader. It must be called before the response is computed. term is the nonzero term in
 // which this server is the leader.
-func (c *Call) RequireLeaderCheck(d LeaderCheck, term uint64) { c.leaderCheck, c.term = d, term }
+func (c *Call) RequireLeaderCheck(mode LeaderCheck, term uint64) { c.leaderCheck, c.term = mode, term }
 
 // unconfirmedFrames lists the queued responses that must wait for a Raft leadership check.
 type unconfirmedFrames struct {
@@ -24,11 +24,11 @@ type unconfirmedFrames struct {
 	offsets []int  // start offset of each frame
 }
 
-func (d *unconfirmedFrames) add(at int, term uint64) {
+func (d *unconfirmedFrames) add(frameOffset int, term uint64) {
 	if len(d.offsets) == 0 || term < d.term {
 		d.term = term
 	}
-	d.offsets = append(d.offsets, at)
+	d.offsets = append(d.offsets, frameOffset)
 }
 
 // replaceWithStandbyErrors replaces each unconfirmed response in frames with a StandbyException.

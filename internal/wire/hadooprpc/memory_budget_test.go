@@ -17,12 +17,12 @@ import (
 
 // connectAndSendPartialFrame returns a connection that has announced a frame and sent part of it,
 // which the server has read.
-func connectAndSendPartialFrame(t *testing.T, s *Server, wg *sync.WaitGroup, announced uint32, sent int) net.Conn {
+func connectAndSendPartialFrame(t *testing.T, s *Server, wg *sync.WaitGroup, declaredLen uint32, sentBytes int) net.Conn {
 	ours, theirs := net.Pipe()
 	wg.Go(func() { s.ServeConn(theirs) })
 	b := append([]byte("hrpc\x09\x00\x00"), buildConnContextFrame(t, user)...)
-	b = binary.BigEndian.AppendUint32(b, announced)
-	_, err := ours.Write(append(b, make([]byte, sent)...))
+	b = binary.BigEndian.AppendUint32(b, declaredLen)
+	_, err := ours.Write(append(b, make([]byte, sentBytes)...))
 	require.NoError(t, err)
 	return ours
 }

@@ -54,7 +54,9 @@ func (s *readerWatchdog) beginCall() uint64 {
 }
 
 // endCall records that a handler has returned. It returns false if the reader was replaced.
-func (s *readerWatchdog) endCall(call uint64) bool { return s.current.CompareAndSwap(call, 0) }
+func (s *readerWatchdog) endCall(callNumber uint64) bool {
+	return s.current.CompareAndSwap(callNumber, 0)
+}
 
 // takeOverIfHandlerBlocked reports whether one handler has blocked the reader goroutine since the
 // last timer tick. If so, the calling goroutine becomes the connection's reader.

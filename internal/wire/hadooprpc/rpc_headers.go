@@ -343,17 +343,17 @@ func (h *responseHeader) toRemoteError() *RemoteError {
 }
 
 // appendConnectionPreamble appends the "hrpc" magic, the IPC version and the auth protocol.
-func appendConnectionPreamble(b []byte, auth byte) []byte {
-	return append(b, 'h', 'r', 'p', 'c', ipcVersion, 0, auth)
+func appendConnectionPreamble(b []byte, authProtocol byte) []byte {
+	return append(b, 'h', 'r', 'p', 'c', ipcVersion, 0, authProtocol)
 }
 
 // appendConnContext appends the connection context frame. A client with a token sends no user.
-func appendConnContext(b []byte, effective, real, protocol string) []byte {
+func appendConnContext(b []byte, effectiveUser, realUser, protocol string) []byte {
 	var context []byte
-	if effective != "" {
-		user := appendBytesField(nil, 1, effective)
-		if real != "" {
-			user = appendBytesField(user, 2, real)
+	if effectiveUser != "" {
+		user := appendBytesField(nil, 1, effectiveUser)
+		if realUser != "" {
+			user = appendBytesField(user, 2, realUser)
 		}
 		context = appendBytesField(nil, 2, user)
 	}
@@ -367,8 +367,8 @@ func appendConnContext(b []byte, effective, real, protocol string) []byte {
 }
 
 // appendBytesField appends a length-delimited field whose number is below 16.
-func appendBytesField[T string | []byte](b []byte, num int, v T) []byte {
-	b = append(b, byte(num<<3|2))
+func appendBytesField[T string | []byte](b []byte, fieldNum int, v T) []byte {
+	b = append(b, byte(fieldNum<<3|2))
 	b = binary.AppendUvarint(b, uint64(len(v)))
 	return append(b, v...)
 }

@@ -30,7 +30,7 @@ type Credentials struct {
 // runClientHandshake starts a client connection, with SASL if the client has credentials. It
 // returns bytes to send before the first call, and the SASL wrapper for all outgoing frames, if
 // any.
-func runClientHandshake(ctx context.Context, nc net.Conn, in *frameReader, opts *Options) (first []byte, out *frameWrapper, err error) {
+func runClientHandshake(ctx context.Context, nc net.Conn, in *frameReader, opts *Options) (firstBytes []byte, wrapper *frameWrapper, err error) {
 	if opts.Auth == nil {
 		return appendConnContext(appendConnectionPreamble(nil, authNone), opts.User, opts.RealUser, opts.Protocol), nil, nil
 	}
@@ -52,9 +52,9 @@ func runClientHandshake(ctx context.Context, nc net.Conn, in *frameReader, opts 
 	}
 	if session != nil && session.Layer != nil {
 		in.wrapped = &frameUnwrapper{layer: session.Layer, fromServer: true, onUnwrapped: func() error { return authErrorf("Server sent non-wrapped response") }}
-		out = &frameWrapper{layer: session.Layer, header: saslRequestHeader}
+		wrapper = &frameWrapper{layer: session.Layer, header: saslRequestHeader}
 	}
-	return appendConnContext(nil, user, real, opts.Protocol), out, nil
+	return appendConnContext(nil, user, real, opts.Protocol), wrapper, nil
 }
 
 func authErrorf(format string, args ...any) error {
@@ -172,8 +172,8 @@ func (c *saslClient) checkServerPrincipal(name string) error {
 }
 
 // sendAndReceive sends a raw prefix and a SASL message, and returns the server's SASL response.
-func (c *saslClient) sendAndReceive(before []byte, m *hdfspb.RpcSasl) (*hdfspb.RpcSasl, error) {
-	if _, err := c.nc.Write(appendSASLFrame(before, saslRequestHeader, m)); err != nil {
+func (c *saslClient) sendAndReceive(prefix []byte, m *hdfspb.RpcSasl) (*hdfspb.RpcSasl, error) {
+	if _, err := c.nc.Write(appendSASLFrame(prefix, saslRequestHeader, m)); err != nil {
 		return nil, err
 	}
 	frame, err := c.in.readFrame()

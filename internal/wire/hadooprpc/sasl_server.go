@@ -268,19 +268,19 @@ func (c *serverConn) checkUnprotectedRequestAllowed(allowed bool) error {
 
 // setEffectiveUser applies the user from the connection context. A client with a Kerberos ticket
 // may name another user, and then acts as a proxy for that user.
-func (c *serverConn) setEffectiveUser(who connContext) error {
+func (c *serverConn) setEffectiveUser(connCtx connContext) error {
 	proof := c.caller.Auth
 	if proof == nil {
-		if who.effective == "" || who.proxied && who.real == "" {
+		if connCtx.effective == "" || connCtx.proxied && connCtx.real == "" {
 			return newFatalError(callContext, FatalUnauthorized, classAccessControl, "the connection context has no user")
 		}
-		c.caller.User, c.caller.RealUser = ShortUserName(who.effective), ShortUserName(who.real)
-		c.peer = Peer{User: who.effective, RealUser: who.real, Addr: c.caller.Addr}
+		c.caller.User, c.caller.RealUser = ShortUserName(connCtx.effective), ShortUserName(connCtx.real)
+		c.peer = Peer{User: connCtx.effective, RealUser: connCtx.real, Addr: c.caller.Addr}
 		return nil
 	}
-	user, err := c.server.Auth.ShortName(cmp.Or(who.effective, c.caller.User))
+	user, err := c.server.Auth.ShortName(cmp.Or(connCtx.effective, c.caller.User))
 	if err == nil && user != c.caller.User && proof.Method == dfs.AuthToken {
-		err = dfs.Errorf(dfs.Permission, "Authenticated user (%s (auth:TOKEN)) doesn't match what the client claims to be (%s (auth:SIMPLE))", proof.Principal, who.effective)
+		err = dfs.Errorf(dfs.Permission, "Authenticated user (%s (auth:TOKEN)) doesn't match what the client claims to be (%s (auth:SIMPLE))", proof.Principal, connCtx.effective)
 	}
 	if err != nil {
 		return c.reportAuthFailure(err, callContext, classAccessControl, err.Error())

@@ -104,11 +104,11 @@ func (c *serverConn) drainInFlightCalls() {
 	c.out.resumeFlushing(0)
 }
 
-// waitForInFlightCalls blocks until at most n calls are unanswered, or the connection fails.
-func (c *serverConn) waitForInFlightCalls(n int32) {
+// waitForInFlightCalls blocks until at most maxRemaining calls are unanswered, or the connection fails.
+func (c *serverConn) waitForInFlightCalls(maxRemaining int32) {
 	c.out.mu.Lock()
 	c.waiting = true
-	for c.inflight.Load() > n && c.out.err == nil && c.ctx.Err() == nil {
+	for c.inflight.Load() > maxRemaining && c.out.err == nil && c.ctx.Err() == nil {
 		c.out.drained.Wait()
 	}
 	c.waiting = false

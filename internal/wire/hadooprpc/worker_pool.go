@@ -33,8 +33,8 @@ type worker struct{ work chan task }
 
 const maxIdleWorkers = 256
 
-func (p *workerPool) init(max int) {
-	p.max = max
+func (p *workerPool) init(maxWorkers int) {
+	p.max = maxWorkers
 	p.freed.L = &p.mu
 }
 
@@ -71,7 +71,7 @@ func (p *workerPool) submit(t task, conn *serverConn) {
 }
 
 // queueStats returns how many calls are waiting for a worker, and the total wait time so far.
-func (p *workerPool) queueStats() (now int, waited time.Duration) {
+func (p *workerPool) queueStats() (queuedCalls int, totalWait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiters, p.waited

@@ -80,15 +80,15 @@ func DatanodeInfosToProto(list []*dfs.DatanodeInfo) []*hdfspb.DatanodeInfo {
 
 // TargetsFromProto merges parallel lists of DataNodes, storage types and storage IDs. Old peers
 // omit the last two.
-func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, volumes []string) []dfs.Target {
+func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) []dfs.Target {
 	var out []dfs.Target
 	for i, n := range nodes {
 		t := dfs.Target{Node: DatanodeIDFromProto(n.GetId())}
 		if i < len(types) {
 			t.Type = dfs.StorageType(types[i])
 		}
-		if i < len(volumes) {
-			t.Storage = volumes[i]
+		if i < len(storageIDs) {
+			t.Storage = storageIDs[i]
 		}
 		out = append(out, t)
 	}
@@ -96,14 +96,14 @@ func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, 
 }
 
 // TargetsToProto converts targets to the parallel lists that TargetsFromProto reads.
-func TargetsToProto(targets []dfs.Target) (nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, volumes []string) {
+func TargetsToProto(targets []dfs.Target) (nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) {
 	for i := range targets {
 		t := &targets[i]
 		nodes = append(nodes, DatanodeInfoToProto(&t.Node, ""))
 		types = append(types, storageTypeToProto(t.Type))
-		volumes = append(volumes, t.Storage)
+		storageIDs = append(storageIDs, t.Storage)
 	}
-	return nodes, types, volumes
+	return nodes, types, storageIDs
 }
 
 // storageTypeToProto converts a storage type. Unspecified (0) has no wire value and becomes DISK.

@@ -34,15 +34,15 @@ const MaxToken = 64 << 10
 
 // NewAcceptor returns an Acceptor for a principal whose keys are in a keytab file. The principal
 // may be a pattern such as "HTTP/*"; see MatchesPrincipal.
-func NewAcceptor(conf *Config, principal, file string) (*Acceptor, error) {
+func NewAcceptor(conf *Config, principal, keytabFile string) (*Acceptor, error) {
 	if !strings.HasSuffix(principal, "*") {
 		principal = conf.WithDefaultRealm(principal)
 	}
-	keys, err := readKeytab(file, principal)
+	keys, err := readKeytab(keytabFile, principal)
 	if err != nil {
 		return nil, err
 	}
-	return &Acceptor{principal: principal, file: file, skew: conf.LibDefaults.Clockskew, keys: keys.Entries, keytabReadAt: time.Now(), ticketCache: map[ticketID]*decryptedTicket{}}, nil
+	return &Acceptor{principal: principal, file: keytabFile, skew: conf.LibDefaults.Clockskew, keys: keys.Entries, keytabReadAt: time.Now(), ticketCache: map[ticketID]*decryptedTicket{}}, nil
 }
 
 // Principal returns the service's fully qualified principal.
@@ -179,24 +179,24 @@ type replayCache struct {
 	rotatedAt time.Time
 }
 
-func (r *replayCache) recordAuthenticatorIfNew(who string, authenticator []byte, keep time.Duration) error {
+func (r *replayCache) recordAuthenticatorIfNew(principal string, authenticator []byte, retention time.Duration) error {
 	whole := sha256.Sum256(authenticator)
 	sum := [16]byte(whole[:])
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.newer == nil || time.Since(r.rotatedAt) > keep {
+	if r.newer == nil || time.Since(r.rotatedAt) > retention {
 		r.older = r.newer
 		r.newer = map[string]map[[16]byte]bool{}
 		r.rotatedAt = time.Now()
 	}
 	switch {
-	case r.newer[who][sum] || r.older[who][sum]:
-		return fmt.Errorf("a request of %s was replayed", who)
-	case len(r.newer[who]) >= maxReplays:
-		return fmt.Errorf("%s has logged in %d times within %v", who, maxReplays, keep)
-	case r.newer[who] == nil:
-		r.newer[who] = map[[16]byte]bool{}
+	case r.newer[principal][sum] || r.older[principal][sum]:
+		return fmt.Errorf("a request of %s was replayed", principal)
+	case len(r.newer[principal]) >= maxReplays:
+		return fmt.Errorf("%s has logged in %d times within %v", principal, maxReplays, retention)
+	case r.newer[principal] == nil:
+		r.newer[principal] = map[[16]byte]bool{}
 	}
-	r.newer[who][sum] = true
+	r.newer[principal][sum] = true
 	return nil
 }

@@ -69,22 +69,22 @@ func newCachedKey(key types.EncryptionKey) (cachedKey, error) {
 	return cachedKey{typ, key.KeyValue, map[string][]byte{}}, err
 }
 
-func (d cachedKey) encrypt(plaintext []byte, usage uint32) (ciphertext []byte, err error) {
+func (d cachedKey) encrypt(plaintext []byte, keyUsage uint32) (ciphertext []byte, err error) {
 	encrypt := rfc3962.EncryptMessage
 	if d.isSHA2() {
 		encrypt = rfc8009.EncryptMessage
 	}
-	_, ciphertext, err = encrypt(d.base, plaintext, usage, d)
+	_, ciphertext, err = encrypt(d.base, plaintext, keyUsage, d)
 	return ciphertext, err
 }
 
 // decrypt returns the plaintext. It panics if ciphertext is shorter than Kerberos's random prefix
 // (the confounder) plus the checksum.
-func (d cachedKey) decrypt(secret []byte, usage uint32) ([]byte, error) {
+func (d cachedKey) decrypt(ciphertext []byte, keyUsage uint32) ([]byte, error) {
 	if d.isSHA2() {
-		return rfc8009.DecryptMessage(d.base, secret, usage, d)
+		return rfc8009.DecryptMessage(d.base, ciphertext, keyUsage, d)
 	}
-	return rfc3962.DecryptMessage(d.base, secret, usage, d)
+	return rfc3962.DecryptMessage(d.base, ciphertext, keyUsage, d)
 }
 
 // DeriveKey implements etype.EType.
@@ -109,9 +109,9 @@ func (d cachedKey) VerifyIntegrity(key, ciphertext, plaintext []byte, usage uint
 }
 
 // newGSSContext returns a security context whose first outgoing token has sequence number firstSeq.
-func newGSSContext(peer string, key types.EncryptionKey, flags byte, first int64) (_ *Context, err error) {
+func newGSSContext(peer string, key types.EncryptionKey, flags byte, firstSeq int64) (_ *Context, err error) {
 	c := &Context{Peer: peer}
-	c.out.nextSeq = uint64(uint32(first))
+	c.out.nextSeq = uint64(uint32(firstSeq))
 	c.out.flags, c.in.flags = flags, flags^flagSentByAcceptor
 	for _, d := range []*directionState{&c.out, &c.in} {
 		if d.keys, err = newCachedKey(key); err != nil {

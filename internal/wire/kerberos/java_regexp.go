@@ -21,7 +21,7 @@ type javaRegexp struct {
 }
 
 // compileJavaRegexp compiles a Java pattern. If fullMatch is set, it must match the entire string.
-func compileJavaRegexp(pattern string, whole bool) (*javaRegexp, error) {
+func compileJavaRegexp(pattern string, fullMatch bool) (*javaRegexp, error) {
 	t := regexpTranslator{rest: pattern, names: map[string]int{}}
 	expr := t.translateSequence()
 	if t.err == nil && t.rest != "" {
@@ -30,7 +30,7 @@ func compileJavaRegexp(pattern string, whole bool) (*javaRegexp, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	if whole {
+	if fullMatch {
 		expr = `\A(?:` + expr + `)\z`
 	}
 	re, err := regexp2.Compile(expr)
@@ -82,10 +82,10 @@ func (j *javaRegexp) expandReplacement(out *strings.Builder, replacement string,
 }
 
 // cutCaptureGroupNumber parses the longest prefix of digits that is a valid group number.
-func cutCaptureGroupNumber(digits string, groups int) (group int, rest string) {
+func cutCaptureGroupNumber(digits string, groupCount int) (group int, rest string) {
 	for i := range len(digits) {
 		next := 10*group + int(digits[i]-'0')
-		if i > 0 && next > groups {
+		if i > 0 && next > groupCount {
 			return group, digits[i:]
 		}
 		group = next

@@ -288,11 +288,11 @@ func TestWrappedMessagesResistTampering(t *testing.T) {
 }
 
 // setRemainingTicketLifetime makes all of a login's tickets expire after the given duration.
-func setRemainingTicketLifetime(l *Login, left time.Duration) {
+func setRemainingTicketLifetime(l *Login, remaining time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name, t := range l.tickets {
-		t.start, t.end = time.Now().Add(left-24*time.Hour), time.Now().Add(left)
+		t.start, t.end = time.Now().Add(remaining-24*time.Hour), time.Now().Add(remaining)
 		l.tickets[name] = t
 	}
 }

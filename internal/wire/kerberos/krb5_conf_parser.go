@@ -70,8 +70,8 @@ func (p *krb5Profile) warn(origin, format string, args ...any) {
 
 var includeLine = regexp.MustCompile(`^(include|includedir)\s+([^=\s].*)$`)
 
-func (p *krb5Profile) readFile(file string, depth int) error {
-	if depth > maxIncludeDepth {
+func (p *krb5Profile) readFile(file string, includeDepth int) error {
+	if includeDepth > maxIncludeDepth {
 		return fmt.Errorf("%s includes itself", file)
 	}
 	text, err := os.ReadFile(file)
@@ -87,9 +87,9 @@ func (p *krb5Profile) readFile(file string, depth int) error {
 		case directive == nil:
 			err = parser.parseLine(line)
 		case directive[1] == "include":
-			err = p.includeFile(parser.origin, directive[2], depth+1)
+			err = p.includeFile(parser.origin, directive[2], includeDepth+1)
 		default:
-			err = p.includeDir(parser.origin, directive[2], depth+1)
+			err = p.includeDir(parser.origin, directive[2], includeDepth+1)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", parser.origin, err)
@@ -100,14 +100,14 @@ func (p *krb5Profile) readFile(file string, depth int) error {
 
 // includeFile reads an included file. A missing file is only a warning, because containers often
 // get their host's krb5.conf without its includes.
-func (p *krb5Profile) includeFile(origin, file string, depth int) error {
-	return p.warnIfIncludeMissing(origin, p.readFile(file, depth))
+func (p *krb5Profile) includeFile(origin, file string, includeDepth int) error {
+	return p.warnIfIncludeMissing(origin, p.readFile(file, includeDepth))
 }
 
 var includedName = regexp.MustCompile(`^([\w-]+|[^.].*\.conf)$`)
 
 // includeDir reads the files of a directory in alphabetical order, except for backups and the like.
-func (p *krb5Profile) includeDir(origin, dir string, depth int) error {
+func (p *krb5Profile) includeDir(origin, dir string, includeDepth int) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return p.warnIfIncludeMissing(origin, err)
@@ -116,7 +116,7 @@ func (p *krb5Profile) includeDir(origin, dir string, depth int) error {
 		if entry.IsDir() || !includedName.MatchString(entry.Name()) {
 			continue
 		}
-		err = p.includeFile(origin, filepath.Join(dir, entry.Name()), depth)
+		err = p.includeFile(origin, filepath.Join(dir, entry.Name()), includeDepth)
 		if err != nil {
 			return err
 		}

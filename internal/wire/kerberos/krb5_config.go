@@ -65,17 +65,17 @@ func (c *Config) applyLibDefaults(p *krb5Profile) {
 }
 
 // readLibDefaultsSetting parses a [libdefaults] value into dst, unless it is missing or invalid.
-func readLibDefaultsSetting[T any](p *krb5Profile, key string, parse func(string) (T, bool), to *T) {
+func readLibDefaultsSetting[T any](p *krb5Profile, key string, parse func(string) (T, bool), dst *T) {
 	r, ok := p.findSetting("libdefaults", key)
 	if !ok {
 		return
 	}
 	value, ok := parse(r.value)
 	if !ok {
-		p.warn(r.origin, "%s = %s is invalid, so %v is used", key, r.value, *to)
+		p.warn(r.origin, "%s = %s is invalid, so %v is used", key, r.value, *dst)
 		return
 	}
-	*to = value
+	*dst = value
 }
 
 func parseBool(text string) (value, ok bool) {

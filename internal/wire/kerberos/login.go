@@ -58,12 +58,12 @@ func authErrorf(format string, args ...any) error {
 
 // LoginFromKeytab returns a Login that uses a keytab file. It checks that the keys are present, but
 // does not contact the KDC; see EnsureTGT.
-func LoginFromKeytab(conf *Config, principal, file string) (*Login, error) {
+func LoginFromKeytab(conf *Config, principal, keytabFile string) (*Login, error) {
 	principal = conf.WithDefaultRealm(principal)
-	if _, err := readKeytab(file, principal); err != nil {
+	if _, err := readKeytab(keytabFile, principal); err != nil {
 		return nil, authErrorf("%v", err)
 	}
-	return &Login{conf: conf, principal: principal, keytab: file, tickets: map[string]ticket{}}, nil
+	return &Login{conf: conf, principal: principal, keytab: keytabFile, tickets: map[string]ticket{}}, nil
 }
 
 // LoginFromTicketCache returns a Login that uses the tickets stored by kinit. An empty name selects

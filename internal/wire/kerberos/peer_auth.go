@@ -20,9 +20,9 @@ type Peer struct {
 //
 //	server   its principal            AP-REP                       signed binding
 //	client                   ticket               signed binding
-func (p *Peer) Authenticate(conn io.ReadWriter, binding []byte, client bool) error {
+func (p *Peer) Authenticate(conn io.ReadWriter, binding []byte, isClient bool) error {
 	stream, begin := &messageStream{conn: conn}, p.acceptGSSContext
-	if client {
+	if isClient {
 		begin = p.initiateGSSContext
 	}
 	c, err := begin(stream)
@@ -33,7 +33,7 @@ func (p *Peer) Authenticate(conn io.ReadWriter, binding []byte, client bool) err
 	if err != nil {
 		return err
 	}
-	if client {
+	if isClient {
 		stream.writeMessage(own)
 	}
 	token := stream.readMessage()
@@ -43,7 +43,7 @@ func (p *Peer) Authenticate(conn io.ReadWriter, binding []byte, client bool) err
 	if other, err := c.Unwrap(token, false); err != nil || !bytes.Equal(other, binding) {
 		return authErrorf("the authenticator of %s was created for another connection", c.Peer)
 	}
-	if !client {
+	if !isClient {
 		stream.writeMessage(own)
 	}
 	return stream.err

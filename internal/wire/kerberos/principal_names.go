@@ -87,17 +87,17 @@ func ParseRules(text, defaultRealm string) (*Rules, error) {
 // parseRule builds an auth_to_local rule from the submatches of the regexp ruleSyntax. The
 // submatches for the rule's two patterns include their delimiters, so that an empty pattern can be
 // told from a missing one.
-func parseRule(m []string) (r rule, err error) {
-	if m[1] == "" {
+func parseRule(submatches []string) (r rule, err error) {
+	if submatches[1] == "" {
 		return rule{isDefault: true}, nil
 	}
-	r = rule{format: m[2], to: m[5], all: m[6] != "", lower: m[7] != ""}
-	r.components, err = strconv.Atoi(m[1])
-	if err == nil && m[3] != "" {
-		r.match, err = compileJavaRegexp(m[3][1:len(m[3])-1], true)
+	r = rule{format: submatches[2], to: submatches[5], all: submatches[6] != "", lower: submatches[7] != ""}
+	r.components, err = strconv.Atoi(submatches[1])
+	if err == nil && submatches[3] != "" {
+		r.match, err = compileJavaRegexp(submatches[3][1:len(submatches[3])-1], true)
 	}
-	if err == nil && m[4] != "" {
-		r.from, err = compileJavaRegexp(strings.TrimPrefix(m[4], "s/"), false)
+	if err == nil && submatches[4] != "" {
+		r.from, err = compileJavaRegexp(strings.TrimPrefix(submatches[4], "s/"), false)
 	}
 	return r, err
 }

@@ -193,7 +193,7 @@ func (c *Client) responseError(resp *http.Response, body []byte) error {
 	return &dfs.Error{Kind: kind, Msg: f.Exception.Message}
 }
 
-func keyURLPath(name, rest string) string { return "key/" + url.PathEscape(name) + rest }
+func keyURLPath(keyName, suffix string) string { return "key/" + url.PathEscape(keyName) + suffix }
 
 // CreateKey creates an encryption key on the key server.
 func (c *Client) CreateKey(ctx context.Context, key NewKey) error {
@@ -230,8 +230,8 @@ func (c *Client) Metadata(ctx context.Context, name string) (m Metadata, err err
 }
 
 // GenerateEDEKs returns n new file keys, encrypted with the latest version of the named key.
-func (c *Client) GenerateEDEKs(ctx context.Context, name string, n int) (keys []Wrapped, err error) {
-	err = c.callWithFailover(ctx, http.MethodGet, keyURLPath(name, "/_eek"), url.Values{"eek_op": {"generate"}, "num_keys": {strconv.Itoa(n)}}, nil, &keys)
+func (c *Client) GenerateEDEKs(ctx context.Context, keyName string, n int) (keys []Wrapped, err error) {
+	err = c.callWithFailover(ctx, http.MethodGet, keyURLPath(keyName, "/_eek"), url.Values{"eek_op": {"generate"}, "num_keys": {strconv.Itoa(n)}}, nil, &keys)
 	if err == nil && (len(keys) == 0 || !areValidEDEKs(keys)) {
 		err = c.invalidResponseError()
 	}
@@ -249,8 +249,8 @@ func areValidEDEKs(keys []Wrapped) bool {
 }
 
 // ReencryptEDEKs re-encrypts file keys with the latest version of the named key.
-func (c *Client) ReencryptEDEKs(ctx context.Context, name string, old []Wrapped) (keys []Wrapped, err error) {
-	if err := c.callWithFailover(ctx, http.MethodPost, keyURLPath(name, "/_reencryptbatch"), nil, old, &keys); err != nil {
+func (c *Client) ReencryptEDEKs(ctx context.Context, keyName string, old []Wrapped) (keys []Wrapped, err error) {
+	if err := c.callWithFailover(ctx, http.MethodPost, keyURLPath(keyName, "/_reencryptbatch"), nil, old, &keys); err != nil {
 		return nil, err
 	}
 	if len(keys) != len(old) || !areValidEDEKs(keys) {

@@ -40,7 +40,7 @@ func (c *Cipher) XOR(dst, src []byte, offset int64) {
 
 // WrapFileKey encrypts a file's key with a zone key, or decrypts it; the operation is its own
 // inverse. As in Hadoop, it uses the bitwise complement of the file's IV.
-func WrapFileKey(zoneKey, iv, key []byte) ([]byte, error) {
+func WrapFileKey(zoneKey, iv, fileKey []byte) ([]byte, error) {
 	inverted := make([]byte, len(iv))
 	for i, b := range iv {
 		inverted[i] = ^b
@@ -49,7 +49,7 @@ func WrapFileKey(zoneKey, iv, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]byte, len(key))
-	c.XOR(out, key, 0)
+	out := make([]byte, len(fileKey))
+	c.XOR(out, fileKey, 0)
 	return out, nil
 }

@@ -49,16 +49,16 @@ type Slot struct {
 const reserveDivisor = 8
 
 // NewSlots returns a limit of maxConns connections, an eighth of them reserved for priority use.
-func NewSlots(max int) *Slots {
+func NewSlots(maxConns int) *Slots {
 	p := &Slots{createdAt: time.Now(), open: map[*Slot]struct{}{}}
-	p.SetMax(max)
+	p.SetMax(maxConns)
 	return p
 }
 
 // SetMax changes the connection limit. It evicts no connections.
-func (p *Slots) SetMax(max int) {
-	p.max.Store(int64(max))
-	p.reserve.Store(int64(max / reserveDivisor))
+func (p *Slots) SetMax(maxConns int) {
+	p.max.Store(int64(maxConns))
+	p.reserve.Store(int64(maxConns / reserveDivisor))
 }
 
 // Max returns the connection limit.
@@ -101,9 +101,9 @@ func (p *Slots) AcquireOutbound(conn io.Closer) *Slot {
 	return p.addSlotLocked(conn, Forever)
 }
 
-func (p *Slots) addSlotLocked(conn io.Closer, keep time.Duration) *Slot {
+func (p *Slots) addSlotLocked(conn io.Closer, protectFor time.Duration) *Slot {
 	l := &Slot{owner: p, conn: conn}
-	l.DeferEviction(keep)
+	l.DeferEviction(protectFor)
 	p.open[l] = struct{}{}
 	return l
 }
@@ -145,7 +145,7 @@ func (l *Slot) closeEvictedConn() {
 // Admit lets a request proceed, and protects its connection from eviction until protectFor has
 // passed. It returns false if the request has no priority and only the slots reserved for priority
 // requests, such as health checks, are left.
-func (l *Slot) Admit(priority bool, keep time.Duration) bool {
+func (l *Slot) Admit(priority bool, protectFor time.Duration) bool {
 	if l == nil {
 		return true
 	}
@@ -160,17 +160,17 @@ func (l *Slot) Admit(priority bool, keep time.Duration) bool {
 	if ok {
 		l.admitted = true
 		l.updateNonPriorityCountLocked(!priority)
-		l.DeferEviction(keep)
+		l.DeferEviction(protectFor)
 	}
 	p.mu.Unlock()
 	victim.closeEvictedConn()
 	return ok
 }
 
-func (l *Slot) updateNonPriorityCountLocked(normal bool) {
-	if l.normal != normal {
-		l.normal = normal
-		l.owner.normal += map[bool]int{true: 1, false: -1}[normal]
+func (l *Slot) updateNonPriorityCountLocked(nonPriority bool) {
+	if l.normal != nonPriority {
+		l.normal = nonPriority
+		l.owner.normal += map[bool]int{true: 1, false: -1}[nonPriority]
 	}
 }
 

@@ -21,11 +21,11 @@ func NewHTTPListener(l net.Listener, max int, name string, log *slog.Logger) *Li
 const TooManyConnsMessage = "too many connections: try again later\n"
 
 // LogRejections returns a Refuser.OnReject function that writes to log, or nil if log is nil.
-func LogRejections(log *slog.Logger, name string, max int) func(int, net.Addr) {
+func LogRejections(log *slog.Logger, serverName string, maxConns int) func(int, net.Addr) {
 	if log == nil {
 		return nil
 	}
 	return func(n int, last net.Addr) {
-		log.Warn(name+" has reached its connection limit; refusing new connections", "limit", max, "refused", n, "last", last)
+		log.Warn(serverName+" has reached its connection limit; refusing new connections", "limit", maxConns, "refused", n, "last", last)
 	}
 }

@@ -28,8 +28,8 @@ func FDsAvailableForConns() int {
 
 // PortConnLimit returns how many connections a port can have if it may use the given percentage of
 // totalFDs file descriptors. The result is clamped to [1, maxConns].
-func PortConnLimit(n, descriptors, percent, each int) int {
-	return max(1, min(n, int(int64(descriptors)*int64(percent)/100/int64(each))))
+func PortConnLimit(maxConns, totalFDs, percent, fdsPerConn int) int {
+	return max(1, min(maxConns, int(int64(totalFDs)*int64(percent)/100/int64(fdsPerConn))))
 }
 
 const (

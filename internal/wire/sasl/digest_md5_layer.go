@@ -29,10 +29,10 @@ const (
 
 // newSession derives the session keys of a DIGEST-MD5 connection. Each label names a direction, and
 // is hashed into that direction's keys.
-func (d *digestParams) newSession(out, in string) *Session {
+func (d *digestParams) newSession(sendLabel, receiveLabel string) *Session {
 	s := &Session{Peer: d.user, Level: parseQOP(d.qop)}
 	if s.Level != dfs.ProtectAuthentication {
-		s.Layer = &digestLayer{d.newDirectionState(out, cipher.NewCBCEncrypter), d.newDirectionState(in, cipher.NewCBCDecrypter)}
+		s.Layer = &digestLayer{d.newDirectionState(sendLabel, cipher.NewCBCEncrypter), d.newDirectionState(receiveLabel, cipher.NewCBCDecrypter)}
 	}
 	return s
 }
@@ -49,12 +49,12 @@ type directionState struct {
 	scratch   [md5.Size]byte
 }
 
-func (d *digestParams) newDirectionState(name string, mode func(cipher.Block, []byte) cipher.BlockMode) directionState {
-	dir := directionState{mac: hmac.New(md5.New, []byte(md5JoinedWithColons(d.secret+"Digest session key to "+name+" signing key magic constant")))}
+func (d *digestParams) newDirectionState(directionLabel string, newBlockMode func(cipher.Block, []byte) cipher.BlockMode) directionState {
+	dir := directionState{mac: hmac.New(md5.New, []byte(md5JoinedWithColons(d.secret+"Digest session key to "+directionLabel+" signing key magic constant")))}
 	if parseQOP(d.qop) != dfs.ProtectPrivacy {
 		return dir
 	}
-	key := []byte(md5JoinedWithColons(d.secret + "Digest H(A1) to " + name + " sealing key magic constant"))
+	key := []byte(md5JoinedWithColons(d.secret + "Digest H(A1) to " + directionLabel + " sealing key magic constant"))
 	if d.cipher == RC4 {
 		stream, _ := rc4.NewCipher(key) // the cipher cannot fail: the key has a valid size
 		dir.crypt = stream.XORKeyStream
@@ -62,13 +62,13 @@ func (d *digestParams) newDirectionState(name string, mode func(cipher.Block, []
 	}
 	first := expandDESKey(key[:7])
 	block, _ := des.NewTripleDESCipher(slices.Concat(first, expandDESKey(key[7:14]), first)) // the cipher cannot fail: the key has a valid size
-	dir.crypt, dir.blockSize = mode(block, key[8:]).CryptBlocks, des.BlockSize
+	dir.crypt, dir.blockSize = newBlockMode(block, key[8:]).CryptBlocks, des.BlockSize
 	return dir
 }
 
 // expandDESKey spreads 56 key bits over eight bytes. DES ignores the lowest bit of each.
-func expandDESKey(seven []byte) []byte {
-	bits, key := binary.BigEndian.Uint64(append(seven[:7:7], 0)), make([]byte, 8)
+func expandDESKey(key56 []byte) []byte {
+	bits, key := binary.BigEndian.Uint64(append(key56[:7:7], 0)), make([]byte, 8)
 	for i := range key {
 		key[i] = byte(bits << (7 * i) >> 56)
 	}

@@ -85,7 +85,7 @@ func wrapProtectionLevels(c *kerberos.Context, levels dfs.Protection) ([]byte, e
 
 // unwrapAndChooseProtectionLevel decodes the peer's protection levels and returns the strongest
 // that both ends allow. It accepts several levels from a client, as colinmarc/hdfs sends them.
-func unwrapAndChooseProtectionLevel(c *kerberos.Context, token []byte, own dfs.Protection) (level dfs.Protection, rest string, err error) {
+func unwrapAndChooseProtectionLevel(c *kerberos.Context, token []byte, allowed dfs.Protection) (level dfs.Protection, authzID string, err error) {
 	message, err := c.Unwrap(token, false)
 	if err != nil {
 		return 0, "", err
@@ -94,9 +94,9 @@ func unwrapAndChooseProtectionLevel(c *kerberos.Context, token []byte, own dfs.P
 		return 0, "", authErrorf("the protection level message is truncated")
 	}
 	other := dfs.Protection(message[0])
-	level = (own & other).Strongest()
+	level = (allowed & other).Strongest()
 	if level == 0 {
-		return 0, "", noCommonLevelError(own, other)
+		return 0, "", noCommonLevelError(allowed, other)
 	}
 	return level, string(message[4:]), nil
 }

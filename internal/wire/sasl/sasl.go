@@ -56,9 +56,9 @@ func authErrorf(format string, args ...any) error {
 var ErrNoCommonLevel = errors.New("no common protection level")
 
 // noCommonLevelError returns an ErrNoCommonLevel with the message that Java clients use.
-func noCommonLevelError(own, other dfs.Protection) error {
+func noCommonLevelError(localLevels, peerLevels dfs.Protection) error {
 	return &dfs.Error{Kind: dfs.Authentication, Err: ErrNoCommonLevel,
-		Msg: fmt.Sprintf("No common protection layer between client and server: this end allows %s, the other end %s", own, other)}
+		Msg: fmt.Sprintf("No common protection layer between client and server: this end allows %s, the other end %s", localLevels, peerLevels)}
 }
 
 // WrapConn applies a security layer to a stream. Each message has a four-byte length prefix.

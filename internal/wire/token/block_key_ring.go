@@ -32,10 +32,10 @@ func (r *BlockKeyRing) Add(keys *BlockKeys, now time.Time) {
 }
 
 // lookupSecret returns a key's secret, or nil if the key is unknown or expired.
-func (r *BlockKeyRing) lookupSecret(id int32, now time.Time) []byte {
+func (r *BlockKeyRing) lookupSecret(keyID int32, now time.Time) []byte {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if k := r.keys[id]; k.Expiry >= now.UnixMilli() && len(k.Secret) > 0 {
+	if k := r.keys[keyID]; k.Expiry >= now.UnixMilli() && len(k.Secret) > 0 {
 		return k.Secret
 	}
 	return nil

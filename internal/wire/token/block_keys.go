@@ -45,9 +45,9 @@ type BlockKeys struct {
 }
 
 // Sign returns a token for b, with the expiry and key ID filled in.
-func (k *BlockKeys) Sign(b Block, now time.Time, protobuf bool) *dfs.Token {
+func (k *BlockKeys) Sign(b Block, now time.Time, useProtobuf bool) *dfs.Token {
 	b.Expiry, b.KeyID = now.UnixMilli()+k.LifetimeMS, k.Current.ID
-	identifier := b.Encode(protobuf)
+	identifier := b.Encode(useProtobuf)
 	return &dfs.Token{Identifier: identifier, Password: Sign(k.Current.Secret, identifier), Kind: KindBlock}
 }
 
@@ -105,12 +105,12 @@ type keyGeneration struct {
 // NewBlockTokenIssuer returns a NameNode's issuer, or nil if block tokens are disabled. Each
 // NameNode gets its own range of key IDs, selected by nameNodeIndex. IDs start at a random point in
 // the range, to avoid reusing those from before a restart.
-func NewBlockTokenIssuer(cfg BlockConfig, index, count int, now time.Time) *BlockTokenIssuer {
+func NewBlockTokenIssuer(cfg BlockConfig, nameNodeIndex, nameNodeCount int, now time.Time) *BlockTokenIssuer {
 	if !cfg.Enable {
 		return nil
 	}
-	size := int64(math.MaxInt32 / count)
-	is := &BlockTokenIssuer{BlockConfig: cfg.WithDefaults(), first: 1 + int64(index)*size, size: size, serial: int64(binary.BigEndian.Uint32(randomBytes(4)))}
+	size := int64(math.MaxInt32 / nameNodeCount)
+	is := &BlockTokenIssuer{BlockConfig: cfg.WithDefaults(), first: 1 + int64(nameNodeIndex)*size, size: size, serial: int64(binary.BigEndian.Uint32(randomBytes(4)))}
 	is.rollMu.Lock()
 	defer is.rollMu.Unlock()
 	is.rollKeysLocked([]BlockKey{is.newKeyLocked()}, now)

@@ -56,9 +56,9 @@ type Block struct {
 const maxBlockIdentifier = 8 << 10
 
 // Encode returns the identifier as protobuf, or in the legacy format that is Hadoop's default.
-func (b *Block) Encode(protobuf bool) []byte {
+func (b *Block) Encode(useProtobuf bool) []byte {
 	out := make([]byte, 0, 48+len(b.User)+len(b.Pool)+56*len(b.Storages))
-	if protobuf {
+	if useProtobuf {
 		return b.appendProtobuf(out)
 	}
 	out = appendVLong(appendVLong(out, b.Expiry), int64(b.KeyID))

@@ -84,9 +84,9 @@ func (r *writableReader) readBytes() []byte { return r.readN(r.readVLong()) }
 func (r *writableReader) readText() string  { return string(r.readBytes()) }
 
 // checkFullyDecoded returns dfs.InvalidToken if decoding failed or input is left over.
-func (r *writableReader) checkFullyDecoded(what string) error {
+func (r *writableReader) checkFullyDecoded(typeName string) error {
 	if r.failed || len(r.b) > 0 {
-		return dfs.Errorf(dfs.InvalidToken, "malformed %s", what)
+		return dfs.Errorf(dfs.InvalidToken, "malformed %s", typeName)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ type Match struct {
 // Find returns the distinct paths that match any of the patterns, in pattern order. Relative
 // patterns are resolved against home. If no pattern contains a wildcard, hasWildcard is false and
 // an empty result means that the path does not exist.
-func Find(ctx context.Context, f FileSystem, home string, patterns []string) (found []Match, wild bool, err error) {
+func Find(ctx context.Context, f FileSystem, home string, patterns []string) (found []Match, hasWildcard bool, err error) {
 	g := globber{ctx: ctx, fs: f, seen: map[string]bool{}}
 	for _, pattern := range patterns {
 		if !strings.HasPrefix(pattern, "/") {
@@ -104,7 +104,7 @@ func (g *globber) expand(pattern string) error {
 
 // matchChildren returns the entries of dir that match re. Only directories match, unless re is the
 // last component of the pattern.
-func (g *globber) matchChildren(dir string, re *regexp.Regexp, last bool, stats map[string]*dfs.FileStatus) ([]string, error) {
+func (g *globber) matchChildren(dir string, re *regexp.Regexp, isLastComponent bool, stats map[string]*dfs.FileStatus) ([]string, error) {
 	here, err := g.fs.Stat(g.ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && here.Type != dfs.TypeDirectory {
 		return nil, nil
@@ -121,11 +121,11 @@ func (g *globber) matchChildren(dir string, re *regexp.Regexp, last bool, stats 
 	}
 	var out []string
 	for i := range entries {
-		if !re.MatchString(entries[i].Name) || !last && entries[i].Type != dfs.TypeDirectory {
+		if !re.MatchString(entries[i].Name) || !isLastComponent && entries[i].Type != dfs.TypeDirectory {
 			continue
 		}
 		p := path.Join(dir, entries[i].Name)
-		if last {
+		if isLastComponent {
 			stats[p] = &entries[i]
 		}
 		out = append(out, p)
@@ -177,9 +177,9 @@ type regexpTranslator struct {
 }
 
 // translateClassChar translates a character inside a [class].
-func (g *regexpTranslator) translateClassChar(i int) {
-	first := g.glob[i-1] == '['
-	switch c := g.glob[i]; {
+func (g *regexpTranslator) translateClassChar(pos int) {
+	first := g.glob[pos-1] == '['
+	switch c := g.glob[pos]; {
 	case (c == '!' || c == '^') && first:
 		g.out.WriteByte('^')
 	case c == '[' || c == '^':
@@ -190,8 +190,8 @@ func (g *regexpTranslator) translateClassChar(i int) {
 }
 
 // translateChar translates a character outside a [class], or the closing bracket.
-func (g *regexpTranslator) translateChar(i int) {
-	switch c := g.glob[i]; {
+func (g *regexpTranslator) translateChar(pos int) {
+	switch c := g.glob[pos]; {
 	case c == '*':
 		g.writeWildcard(".*")
 	case c == '?':
@@ -211,7 +211,7 @@ func (g *regexpTranslator) translateChar(i int) {
 		g.inClass = false
 		g.out.WriteByte(']')
 	case c < 0x80:
-		g.out.WriteString(regexp.QuoteMeta(g.glob[i : i+1]))
+		g.out.WriteString(regexp.QuoteMeta(g.glob[pos : pos+1]))
 	default:
 		g.out.WriteByte(c) // copy a byte of a multibyte UTF-8 character unchanged
 	}
@@ -224,8 +224,8 @@ func (g *regexpTranslator) writeWildcard(re string) {
 }
 
 // newPatternSyntaxError returns an error in Hadoop's wording, positioned at the pattern's end.
-func newPatternSyntaxError(what, glob string) error {
-	return fmt.Errorf("Illegal file pattern: error parsing regexp: %s at pos %d: `%s`", what, len(glob), glob)
+func newPatternSyntaxError(problem, glob string) error {
+	return fmt.Errorf("Illegal file pattern: error parsing regexp: %s at pos %d: `%s`", problem, len(glob), glob)
 }
 
 // ExpandBraces expands {a,b} groups that contain a slash into one pattern per choice. Groups within

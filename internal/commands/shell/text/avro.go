@@ -168,12 +168,12 @@ func writeJSON(out *bytes.Buffer, v any) {
 }
 
 // writeJSONFloat writes a number as Java does. NaN and the infinities are quoted.
-func writeJSONFloat(out *bytes.Buffer, v float64, bits int) {
+func writeJSONFloat(out *bytes.Buffer, v float64, bitSize int) {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
-		writeJSONString(out, formatJavaFloat(v, bits))
+		writeJSONString(out, formatJavaFloat(v, bitSize))
 		return
 	}
-	out.WriteString(formatJavaFloat(v, bits))
+	out.WriteString(formatJavaFloat(v, bitSize))
 }
 
 // writeJSONString writes s as a JSON string with the same escapes as Java's JSON libraries.

@@ -85,8 +85,8 @@ func (b *blockCodecReader) readLengthPrefix() (uint32, error) {
 	return n, nil
 }
 
-func decodeSnappyChunk(dst, src []byte, limit int) ([]byte, error) {
-	if n, err := snappy.DecodedLen(src); err != nil || n > limit {
+func decodeSnappyChunk(dst, src []byte, maxDecodedLen int) ([]byte, error) {
+	if n, err := snappy.DecodedLen(src); err != nil || n > maxDecodedLen {
 		return nil, errors.New("corrupt: invalid snappy block")
 	}
 	return snappy.Decode(dst[:cap(dst)], src)
@@ -98,8 +98,8 @@ var errLZ4 = errors.New("corrupt: invalid lz4 block")
 const lz4MaxRatio = 255
 
 // decodeLZ4Chunk decompresses an LZ4 block, which doesn't store its uncompressed length.
-func decodeLZ4Chunk(dst, src []byte, limit int) ([]byte, error) {
-	size := int(min(int64(limit), lz4MaxRatio*int64(len(src))))
+func decodeLZ4Chunk(dst, src []byte, maxDecodedLen int) ([]byte, error) {
+	size := int(min(int64(maxDecodedLen), lz4MaxRatio*int64(len(src))))
 	dst = slices.Grow(dst[:0], size)[:size]
 	n, err := lz4.UncompressBlock(src, dst)
 	if err != nil {

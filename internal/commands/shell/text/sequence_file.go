@@ -310,12 +310,12 @@ func readVLong(r io.ByteReader) (int64, error) {
 // writableFormatter converts a serialized Writable to text.
 type writableFormatter func(b []byte) (string, error)
 
-func fixedSizeWritableFormatter(n int, show func(b []byte) string) writableFormatter {
+func fixedSizeWritableFormatter(size int, format func(b []byte) string) writableFormatter {
 	return func(b []byte) (string, error) {
-		if len(b) != n {
+		if len(b) != size {
 			return "", errMalformedSequenceFile
 		}
-		return show(b), nil
+		return format(b), nil
 	}
 }
 

@@ -106,7 +106,7 @@ func (r *estimateReport) table() string {
 	return b.String()
 }
 
-func formatOverhead(x float64) string { return fmt.Sprintf("%.2fx", x) }
+func formatOverhead(ratio float64) string { return fmt.Sprintf("%.2fx", ratio) }
 
 func formatRebuild(r fleet.Rebuild) string {
 	switch {
@@ -169,11 +169,11 @@ func recommendation(rows []estimateRow) []string {
 
 // cheapestWithin returns the row with the least overhead that exceeds neither the given loss
 // probability nor the given share of lost data by more than 10%. It returns nil if there is none.
-func cheapestWithin(rows []estimateRow, probability, share float64) *estimateRow {
+func cheapestWithin(rows []estimateRow, maxLossProb, maxLostShare float64) *estimateRow {
 	const tolerance = 1.1
 	var best *estimateRow
 	for i, row := range rows {
-		safe := row.LossProbability <= tolerance*probability && row.lostShare() <= tolerance*share
+		safe := row.LossProbability <= tolerance*maxLossProb && row.lostShare() <= tolerance*maxLostShare
 		if safe && (best == nil || row.Overhead < best.Overhead) {
 			best = &rows[i]
 		}

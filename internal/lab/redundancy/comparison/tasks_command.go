@@ -81,9 +81,9 @@ func runTasksCommand(ctx context.Context, e *cli.Env, args []string) int {
 
 // runProcessGroupComparison starts a minicluster for the input, runs all jobs and reports the
 // results.
-func runProcessGroupComparison(ctx context.Context, e *cli.Env, cfg tasks.Config, out string) (err error) {
-	if out != "" {
-		if err := prepareOutputDir(out); err != nil {
+func runProcessGroupComparison(ctx context.Context, e *cli.Env, cfg tasks.Config, outDir string) (err error) {
+	if outDir != "" {
+		if err := prepareOutputDir(outDir); err != nil {
 			return err
 		}
 	}
@@ -104,14 +104,14 @@ func runProcessGroupComparison(ctx context.Context, e *cli.Env, cfg tasks.Config
 	if err := rep.WriteText(e.Stdout); err != nil {
 		return err
 	}
-	if out == "" {
+	if outDir == "" {
 		return err
 	}
 	for name, write := range map[string]func(io.Writer) error{"tasks.html": rep.WriteHTML, "tasks.json": rep.WriteJSON} {
-		if err := writeResultFile(filepath.Join(out, name), write); err != nil {
+		if err := writeResultFile(filepath.Join(outDir, name), write); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(e.Stdout, "\ntasks.html shows what each node did; tasks.json has all results. Both are in\n%s\n", out)
+	fmt.Fprintf(e.Stdout, "\ntasks.html shows what each node did; tasks.json has all results. Both are in\n%s\n", outDir)
 	return err
 }

@@ -15,11 +15,11 @@ import (
 // With serial repair, the factor m! is dropped. The formula is the leading order for MTTR << MTTF.
 // All times are in hours. (Patterson, Gibson and Katz 1988 for m = 1; the general form is
 // folklore.)
-func MTTDL(n, m int, mttf, mttr float64, serial bool) float64 {
+func MTTDL(n, m int, mttf, mttr float64, serialRepair bool) float64 {
 	ln := float64(m+1)*math.Log(mttf) - float64(m)*math.Log(mttr)
 	for i := range m + 1 {
 		ln -= math.Log(float64(n - i))
-		if !serial && i > 0 {
+		if !serialRepair && i > 0 {
 			ln += math.Log(float64(i))
 		}
 	}

@@ -185,9 +185,9 @@ func (m *clusterModel) applyArrays() {
 
 // parityBytes returns the length of one parity block for dataBytes of striped data. The parity of a
 // partial stripe is as long as its first cell.
-func parityBytes(size, width, cell float64) float64 {
-	stripes := math.Floor(size / (width * cell))
-	return stripes*cell + min(cell, size-stripes*width*cell)
+func parityBytes(dataBytes, cellsPerStripe, cellSize float64) float64 {
+	stripes := math.Floor(dataBytes / (cellsPerStripe * cellSize))
+	return stripes*cellSize + min(cellSize, dataBytes-stripes*cellsPerStripe*cellSize)
 }
 
 // diskThroughput returns the bytes per hour that a disk reads or writes in whole blocks.

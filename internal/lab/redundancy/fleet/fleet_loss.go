@@ -160,14 +160,14 @@ func (p Placement) addSiteOutageLossRate(g *RedundancyGroup, overlapLosses []flo
 
 // probNodesSpanAtMostRacks returns the probability that numNodes random nodes lie in at most
 // maxRacks racks. Losing them then costs a redundancy group at most maxRacks blocks.
-func (p Placement) probNodesSpanAtMostRacks(x, racks int) float64 {
+func (p Placement) probNodesSpanAtMostRacks(numNodes, maxRacks int) float64 {
 	perRack := p.Nodes / p.Racks
 	var ways float64
-	for d := 1; d <= racks; d++ {
+	for d := 1; d <= maxRacks; d++ {
 		sign := 1.0
 		for j := 0; j < d; j++ { // inclusion-exclusion: the nodes span exactly d racks
 			ways += sign * math.Exp(lnChoose(p.Racks, float64(d))+lnChoose(float64(d), float64(j))+
-				lnChoose(float64(d-j)*perRack, float64(x))-lnChoose(p.Nodes, float64(x)))
+				lnChoose(float64(d-j)*perRack, float64(numNodes))-lnChoose(p.Nodes, float64(numNodes)))
 			sign = -sign
 		}
 	}

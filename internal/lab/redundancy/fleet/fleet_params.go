@@ -77,16 +77,16 @@ func Defaults() Params {
 
 // RebuildRatesFromHardware derives rebuild rates from disk and link rates. A spare is written at
 // the full disk rate. Distributed repair may use the fraction share of each node's disks and link:
-// a copy reads, sends and writes each byte once; a reconstruction reads and sends k bytes for each.
-func RebuildRatesFromHardware(disk, link, share float64, disksPerNode, k int) FleetRates {
-	r := FleetRates{Spare: disk, Copy: min(disk*float64(disksPerNode)*share/2, link*share), DiskRate: disk, LinkRate: link, Share: share}
-	r.Reconstruct = r.maxReconstructionRate(disksPerNode, k)
+// a copy reads, sends and writes each byte once; a reconstruction reads and sends numSources bytes for each.
+func RebuildRatesFromHardware(diskRate, linkRate, share float64, disksPerNode, numSources int) FleetRates {
+	r := FleetRates{Spare: diskRate, Copy: min(diskRate*float64(disksPerNode)*share/2, linkRate*share), DiskRate: diskRate, LinkRate: linkRate, Share: share}
+	r.Reconstruct = r.maxReconstructionRate(disksPerNode, numSources)
 	return r
 }
 
-// maxReconstructionRate returns the per-node hardware limit for reconstructing from k sources.
-func (r FleetRates) maxReconstructionRate(disksPerNode, k int) float64 {
-	return min(r.DiskRate*float64(disksPerNode)*r.Share/float64(k+1), r.LinkRate*r.Share/float64(k))
+// maxReconstructionRate returns the per-node hardware limit for reconstructing from numSources sources.
+func (r FleetRates) maxReconstructionRate(disksPerNode, numSources int) float64 {
+	return min(r.DiskRate*float64(disksPerNode)*r.Share/float64(numSources+1), r.LinkRate*r.Share/float64(numSources))
 }
 
 // Validate returns an error that lists every invalid field.
@@ -269,12 +269,12 @@ func (p Params) splitSiteAndRackOutages() (siteBursts []Burst, rackLossRate, nod
 // nodeFailureCauses returns the ways in which nodes fail, and the number of failure domains for
 // each. rebuildHours is the time to rebuild one node. If there are site-wide outages, a final cause
 // with rate 0 supplies their repair time.
-func (p Params) nodeFailureCauses(hours float64, units, tolerated int) (causes []FailureCause, sets []float64) {
+func (p Params) nodeFailureCauses(rebuildHours float64, groupSize, tolerated int) (causes []FailureCause, domainCounts []float64) {
 	siteBursts, rackLossRate, nodesPerEvent := p.splitSiteAndRackOutages()
 	nodes := float64(p.NodeCount())
 	add := func(name string, rate, nodesPerEvent float64) {
-		causes = append(causes, FailureCause{Name: name, Rate: rate, Repair: repairTimesByLossCount(p.DetectNode, hours*nodesPerEvent, units, tolerated, nodes)})
-		sets = append(sets, nodes/nodesPerEvent)
+		causes = append(causes, FailureCause{Name: name, Rate: rate, Repair: repairTimesByLossCount(p.DetectNode, rebuildHours*nodesPerEvent, groupSize, tolerated, nodes)})
+		domainCounts = append(domainCounts, nodes/nodesPerEvent)
 	}
 	add("rack", rackLossRate, nodesPerEvent)
 	add("node", 1/p.NodeMTTF, 1)
@@ -286,7 +286,7 @@ func (p Params) nodeFailureCauses(hours float64, units, tolerated int) (causes [
 	if events > 0 {
 		add("site", 0, nodesLost/events)
 	}
-	return causes, sets
+	return causes, domainCounts
 }
 
 // modelCrossNodeRedundancy models replicas, a parity group or a block group on different nodes.
@@ -332,14 +332,14 @@ func alwaysSurvives(n int) []float64 {
 // repairTimesByLossCount returns a redundancy group's repair time with one block lost, with two,
 // and so on. The times shrink, because groups with more lost blocks are far fewer and are repaired
 // first.
-func repairTimesByLossCount(detect, rebuildHours float64, units, tolerated int, locations float64) []float64 {
+func repairTimesByLossCount(detectHours, rebuildHours float64, groupSize, toleratedLosses int, locations float64) []float64 {
 	var times []float64
 	share := 1.0
-	for i := range max(1, tolerated) {
+	for i := range max(1, toleratedLosses) {
 		if i > 0 {
-			share *= float64(units-i) / max(locations-float64(i), float64(units-i))
+			share *= float64(groupSize-i) / max(locations-float64(i), float64(groupSize-i))
 		}
-		times = append(times, detect+rebuildHours*share)
+		times = append(times, detectHours+rebuildHours*share)
 	}
 	return times
 }

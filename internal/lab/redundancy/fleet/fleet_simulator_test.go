@@ -217,9 +217,9 @@ func (f *fleetSim) recordLoss(kind LossKind, groups float64) {
 }
 
 // startRepair schedules a repair of the given disks or RAID arrays that takes meanHours on average.
-func (f *fleetSim) startRepair(mean float64, disk bool, places ...int32) {
-	r := pendingRepair{at: f.now + mean*f.rng.ExpFloat64(), locations: places, disk: disk}
-	for _, at := range places {
+func (f *fleetSim) startRepair(meanHours float64, isArrayDisk bool, locations ...int32) {
+	r := pendingRepair{at: f.now + meanHours*f.rng.ExpFloat64(), locations: locations, disk: isArrayDisk}
+	for _, at := range locations {
 		f.locations[at].epoch++
 		r.epochs = append(r.epochs, f.locations[at].epoch)
 	}
@@ -286,10 +286,10 @@ func (f *fleetSim) failNodes(nodes []int, cause string, kind LossKind) {
 }
 
 // failDisksOrArrays fails the given locations simultaneously and counts the groups that lose data.
-func (f *fleetSim) failDisksOrArrays(mean float64, kind LossKind, places ...int32) {
+func (f *fleetSim) failDisksOrArrays(meanRepairHours float64, kind LossKind, locations ...int32) {
 	var lostGroups float64
 	edge := int8(len(f.g.Survive) + 1)
-	for _, at := range places {
+	for _, at := range locations {
 		f.locations[at] = location{lost: true, epoch: f.locations[at].epoch}
 		for _, i := range f.groupsAt[at] {
 			f.missing[i]++
@@ -301,7 +301,7 @@ func (f *fleetSim) failDisksOrArrays(mean float64, kind LossKind, places ...int3
 	if lostGroups > 0 {
 		f.recordLoss(kind, lostGroups)
 	}
-	f.startRepair(mean, false, places...)
+	f.startRepair(meanRepairHours, false, locations...)
 }
 
 // finishRepair completes r, except for locations that have failed again since it started.
@@ -329,12 +329,12 @@ func (f *fleetSim) finishRepair(r pendingRepair) {
 
 // simulateReadErrors counts as lost the redundancy groups on one disk or array that have no
 // redundancy left and hit an unreadable sector during repair.
-func (f *fleetSim) simulateReadErrors(at int32) {
+func (f *fleetSim) simulateReadErrors(locationIndex int32) {
 	if f.g.Unreadable == 0 || len(f.g.Survive) == 0 {
 		return
 	}
 	var bad float64
-	for _, i := range f.groupsAt[at] {
+	for _, i := range f.groupsAt[locationIndex] {
 		if int(f.missing[i]) != len(f.g.Survive) {
 			continue
 		}

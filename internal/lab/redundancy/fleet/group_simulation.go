@@ -244,9 +244,9 @@ func (s *redundancyGroupSimulator) listTransitions() {
 
 // pickTransition samples the next event and multiplies the cycle's weight by the ratio of its true
 // to its biased probability.
-func (s *redundancyGroupSimulator) pickTransition(total float64) transition {
+func (s *redundancyGroupSimulator) pickTransition(totalRate float64) transition {
 	if s.unbiased {
-		return s.sampleTransitionByRate(total, func(*transition) bool { return true })
+		return s.sampleTransitionByRate(totalRate, func(*transition) bool { return true })
 	}
 	var failing, repairing float64
 	perClass, classes := s.perClass, s.classes[:0]
@@ -275,22 +275,22 @@ func (s *redundancyGroupSimulator) pickTransition(total float64) transition {
 	case failing == 0:
 		fail = 0
 	default:
-		fail = max(fail, failing/total)
+		fail = max(fail, failing/totalRate)
 	}
 	if s.rng.Float64() >= fail {
-		s.weight *= repairing / total / (1 - fail)
+		s.weight *= repairing / totalRate / (1 - fail)
 		return s.sampleTransitionByRate(repairing, func(m *transition) bool { return m.repair })
 	}
 	class := classes[s.rng.IntN(len(classes))]
-	s.weight *= perClass[class] / total / (fail / float64(len(classes)))
+	s.weight *= perClass[class] / totalRate / (fail / float64(len(classes)))
 	return s.sampleTransitionByRate(perClass[class], func(m *transition) bool { return !m.repair && m.class == class })
 }
 
-func (s *redundancyGroupSimulator) sampleTransitionByRate(total float64, ok func(*transition) bool) transition {
-	x := s.rng.Float64() * total
+func (s *redundancyGroupSimulator) sampleTransitionByRate(totalRate float64, eligible func(*transition) bool) transition {
+	x := s.rng.Float64() * totalRate
 	var last transition
 	for i := range s.transitions {
-		if m := &s.transitions[i]; ok(m) {
+		if m := &s.transitions[i]; eligible(m) {
 			last = *m
 			x -= m.rate
 			if x < 0 {

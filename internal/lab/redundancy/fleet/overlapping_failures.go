@@ -152,7 +152,7 @@ func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, ra
 
 // afterFailure returns the redundancy groups of g that lose a block when one of numAtRisk volumes,
 // nodes or racks fails on the given rack.
-func (g groupClass) afterFailure(kind failureKind, rack int, components float64) []groupClass {
+func (g groupClass) afterFailure(kind failureKind, rack int, numAtRisk float64) []groupClass {
 	if rack < len(g.onHitRacks) {
 		blocks := g.onHitRacks[rack]
 		if blocks == 0 {
@@ -163,7 +163,7 @@ func (g groupClass) afterFailure(kind failureKind, rack int, components float64)
 		if kind == rackFailure {
 			occupied, lost = 1, blocks
 		}
-		g.share *= float64(occupied) / components
+		g.share *= float64(occupied) / numAtRisk
 		g.lost += lost
 		g.onHitRacks = slices.Clone(g.onHitRacks)
 		g.onHitRacks[rack] -= lost
@@ -185,19 +185,19 @@ func (g groupClass) afterFailure(kind failureKind, rack int, components float64)
 			onHitRacks: append(slices.Clone(g.onHitRacks), blocks),
 			elsewhere:  slices.Delete(slices.Clone(g.elsewhere), i, i+1),
 		}
-		all = append(all, hit.afterFailure(kind, rack, components)...)
+		all = append(all, hit.afterFailure(kind, rack, numAtRisk)...)
 	}
 	return all
 }
 
 // lostFraction returns the fraction of a group's user data that is lost with too many lost blocks.
 // The remaining data blocks of a parity group stay readable; a striped group is lost entirely.
-func (m *clusterModel) lostFraction(kind failureKind, lost int) float64 {
+func (m *clusterModel) lostFraction(kind failureKind, lostBlocks int) float64 {
 	switch {
 	case m.layout.Striped:
 		return 1
 	case kind == rackFailure && m.hasParityGroupsOnFewRacks():
-		return min(1, float64(lost)/float64(m.layout.Data)) // the parity block is on another rack
+		return min(1, float64(lostBlocks)/float64(m.layout.Data)) // the parity block is on another rack
 	}
-	return float64(lost) / float64(m.layout.NodesPerStripe())
+	return float64(lostBlocks) / float64(m.layout.NodesPerStripe())
 }

@@ -18,15 +18,15 @@ type FigureCheck struct {
 	Note string `json:"note,omitempty"`
 }
 
-func newPublishedValueCheck(source, what, unit string, printed, ours float64, digits int, note string) FigureCheck {
-	unitOfLast := math.Pow(10, math.Floor(math.Log10(printed))-float64(digits-1))
-	return FigureCheck{Source: source, What: what, Unit: unit, Printed: printed, Ours: ours, Digits: digits,
-		Met: math.Abs(printed-ours) <= unitOfLast*1.0001, Note: note}
+func newPublishedValueCheck(source, quantity, unit string, published, computed float64, digits int, note string) FigureCheck {
+	unitOfLast := math.Pow(10, math.Floor(math.Log10(published))-float64(digits-1))
+	return FigureCheck{Source: source, What: quantity, Unit: unit, Printed: published, Ours: computed, Digits: digits,
+		Met: math.Abs(published-computed) <= unitOfLast*1.0001, Note: note}
 }
 
 // newMDSCodeGroup returns a redundancy group of n blocks that tolerates the loss of any m.
-func newMDSCodeGroup(n, m int, mttf float64, serial bool, repair ...float64) RedundancyGroup {
-	return RedundancyGroup{Units: n, Survive: alwaysSurvives(m), Serial: serial, Causes: []FailureCause{{Name: "unit", Rate: 1 / mttf, Repair: repair}}}
+func newMDSCodeGroup(n, m int, mttf float64, serialRepair bool, repairHours ...float64) RedundancyGroup {
+	return RedundancyGroup{Units: n, Survive: alwaysSurvives(m), Serial: serialRepair, Causes: []FailureCause{{Name: "unit", Rate: 1 / mttf, Repair: repairHours}}}
 }
 
 // CompareWithPublishedResults recomputes figures from the literature from their stated inputs.

@@ -38,32 +38,32 @@ func (m *clusterModel) hasParityGroupsOnFewRacks() bool {
 // racks of random nodes. blocksPerRack is the placement so far, without the parity block's rack,
 // and has the given probability.
 func (m *clusterModel) randomDataSpreads(
-	placed []int, count int, share float64, all []rackSpread,
+	blocksPerRack []int, remaining int, probability float64, spreads []rackSpread,
 ) []rackSpread {
-	if count == 0 {
-		blocks := slices.DeleteFunc(append([]int{1}, placed...), func(n int) bool { return n == 0 })
+	if remaining == 0 {
+		blocks := slices.DeleteFunc(append([]int{1}, blocksPerRack...), func(n int) bool { return n == 0 })
 		slices.SortFunc(blocks, func(a, b int) int { return b - a })
-		i := slices.IndexFunc(all, func(s rackSpread) bool {
+		i := slices.IndexFunc(spreads, func(s rackSpread) bool {
 			return slices.Equal(s.blocks, blocks)
 		})
 		if i < 0 {
-			return append(all, rackSpread{blocks, share})
+			return append(spreads, rackSpread{blocks, probability})
 		}
-		all[i].share += share
-		return all
+		spreads[i].share += probability
+		return spreads
 	}
 	var freeNodes float64
-	for _, n := range placed {
+	for _, n := range blocksPerRack {
 		freeNodes += max(0, m.nodesPerRack()-float64(n))
 	}
-	for rack, n := range placed {
+	for rack, n := range blocksPerRack {
 		if free := m.nodesPerRack() - float64(n); free > 0 {
-			placed[rack]++
-			all = m.randomDataSpreads(placed, count-1, share*free/freeNodes, all)
-			placed[rack]--
+			blocksPerRack[rack]++
+			spreads = m.randomDataSpreads(blocksPerRack, remaining-1, probability*free/freeNodes, spreads)
+			blocksPerRack[rack]--
 		}
 	}
-	return all
+	return spreads
 }
 
 // survivesRack reports whether no rack holds more blocks of a group than the group can lose.

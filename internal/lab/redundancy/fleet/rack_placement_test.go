@@ -30,7 +30,7 @@ func spreadOf(replicas []dfs.ReplicaHealth) []int {
 
 // observeGroups returns the replicas of each block, parity group or block group below dir that has
 // exactly groupSize of them.
-func observeGroups(t require.TestingT, c *minicluster.Cluster, dir string, blocks int) [][]dfs.ReplicaHealth {
+func observeGroups(t require.TestingT, c *minicluster.Cluster, dir string, groupSize int) [][]dfs.ReplicaHealth {
 	groups := map[dfs.BlockID][]dfs.ReplicaHealth{}
 	require.NoError(t, c.NameNode().FsckTree(context.Background(), &dfs.Caller{User: c.User()}, dir, func(f *dfs.FileHealth) error {
 		for _, b := range f.Blocks {
@@ -46,7 +46,7 @@ func observeGroups(t require.TestingT, c *minicluster.Cluster, dir string, block
 		return nil
 	}))
 	return slices.DeleteFunc(slices.Collect(maps.Values(groups)), func(g []dfs.ReplicaHealth) bool {
-		return len(g) != blocks
+		return len(g) != groupSize
 	})
 }
 

@@ -36,7 +36,7 @@ type FailureCause struct {
 	Repair []float64
 }
 
-func (c FailureCause) repairTime(lost int) float64 { return c.Repair[min(lost, len(c.Repair))-1] }
+func (c FailureCause) repairTime(numLost int) float64 { return c.Repair[min(numLost, len(c.Repair))-1] }
 
 // causeIndex returns the index of the named cause, or of the last cause if there is no match.
 func (g *RedundancyGroup) causeIndex(name string) int {

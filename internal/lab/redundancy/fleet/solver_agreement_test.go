@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-func newSimpleRedundancyGroup(n, m int, mttf, mttr float64, serial bool) RedundancyGroup {
-	return RedundancyGroup{Units: n, Survive: alwaysSurvives(m), Serial: serial, Causes: []FailureCause{{Name: "disk", Rate: 1 / mttf, Repair: []float64{mttr}}}}
+func newSimpleRedundancyGroup(units, tolerated int, mttf, mttr float64, serialRepair bool) RedundancyGroup {
+	return RedundancyGroup{Units: units, Survive: alwaysSurvives(tolerated), Serial: serialRepair, Causes: []FailureCause{{Name: "disk", Rate: 1 / mttf, Repair: []float64{mttr}}}}
 }
 
 // sampleRedundancyGroups returns redundancy groups that cover every feature of the model, with

@@ -91,7 +91,7 @@ func newBarChart(name, title, desc, axis string, legend []legendEntry, groups []
 }
 
 // drawBarGroup draws a group of bars at the vertical position y, and returns the y below it.
-func (c *canvas) drawBarGroup(g barGroup, left, y float64, x func(float64) float64) float64 {
+func (c *canvas) drawBarGroup(g barGroup, left, y float64, valueToX func(float64) float64) float64 {
 	if c.isNarrow() {
 		c.drawText(0, y+9, "start", "t b", g.name)
 		y += 15
@@ -100,15 +100,15 @@ func (c *canvas) drawBarGroup(g barGroup, left, y float64, x func(float64) float
 	for _, b := range g.bars {
 		at := 0.0
 		for _, p := range b.parts {
-			c.drawRect(x(at), y, x(at+p.value)-x(at), barThickness-3, p.class, p.tip)
+			c.drawRect(valueToX(at), y, valueToX(at+p.value)-valueToX(at), barThickness-3, p.class, p.tip)
 			at += p.value
 		}
 		if b.high > b.low && len(b.parts) > 0 {
-			c.drawLine(x(b.low), y+7, x(b.high), y+7, "range")
-			c.drawLine(x(b.low), y+4, x(b.low), y+10, "range")
-			c.drawLine(x(b.high), y+4, x(b.high), y+10, "range")
+			c.drawLine(valueToX(b.low), y+7, valueToX(b.high), y+7, "range")
+			c.drawLine(valueToX(b.low), y+4, valueToX(b.low), y+10, "range")
+			c.drawLine(valueToX(b.high), y+4, valueToX(b.high), y+10, "range")
 		}
-		c.drawText(x(b.maxPlottedValue())+6, y+11.5, "start", "t v", b.label)
+		c.drawText(valueToX(b.maxPlottedValue())+6, y+11.5, "start", "t v", b.label)
 		y += barThickness
 	}
 	if !c.isNarrow() {
@@ -229,15 +229,15 @@ func newDumbbellChart(name, title, desc, axis string, legend []legendEntry, line
 }
 
 // drawDumbbell draws the two markers of a row and the line between them.
-func (c *canvas) drawDumbbell(l dumbbell, x func(float64) float64, y float64) {
+func (c *canvas) drawDumbbell(l dumbbell, valueToX func(float64) float64, y float64) {
 	if l.hollow > 0 && l.full > 0 {
-		c.drawLine(x(l.hollow), y, x(l.full), y, "span "+l.class)
+		c.drawLine(valueToX(l.hollow), y, valueToX(l.full), y, "span "+l.class)
 	}
 	if l.hollow > 0 {
-		c.drawMarker(x(l.hollow), y, false, "hollow "+l.class, l.tips[0])
+		c.drawMarker(valueToX(l.hollow), y, false, "hollow "+l.class, l.tips[0])
 	}
 	if l.full > 0 {
-		c.drawMarker(x(l.full), y, false, l.class, l.tips[1])
+		c.drawMarker(valueToX(l.full), y, false, l.class, l.tips[1])
 	}
 }
 
@@ -256,12 +256,12 @@ func enclosingPowersOfTen(values []float64) (low, high float64) {
 	return low, high
 }
 
-func (c *canvas) drawPowerOfTenLabel(x, y, d float64) {
-	if d >= -2 && d <= 3 {
-		c.drawText(x, y, "middle", "t s", formatTick(math.Pow(10, d)))
+func (c *canvas) drawPowerOfTenLabel(x, y, exponent float64) {
+	if exponent >= -2 && exponent <= 3 {
+		c.drawText(x, y, "middle", "t s", formatTick(math.Pow(10, exponent)))
 		return
 	}
-	fmt.Fprintf(&c.b, `<text x="%.1f" y="%.1f" text-anchor="middle" class="t s">10<tspan dy="-4" class="up">%.0f</tspan></text>`+"\n", x, y, d)
+	fmt.Fprintf(&c.b, `<text x="%.1f" y="%.1f" text-anchor="middle" class="t s">10<tspan dy="-4" class="up">%.0f</tspan></text>`+"\n", x, y, exponent)
 }
 
 // panel is one subplot of a line chart, with its own x axis.
@@ -281,14 +281,14 @@ type panelSeries struct {
 
 // newMultiPanelLineChart draws log-log line charts with a shared y scale, stacked in the narrow
 // layout.
-func newMultiPanelLineChart(name, title, desc, yAxis string, legend []legendEntry, all []panel) Chart {
-	if len(all) == 0 {
+func newMultiPanelLineChart(name, title, desc, yAxis string, legend []legendEntry, panels []panel) Chart {
+	if len(panels) == 0 {
 		return Chart{}
 	}
 	return renderChart(name, title, desc, func(c *canvas) {
 		c.drawLegend(legend)
 		var values []float64
-		for _, p := range all {
+		for _, p := range panels {
 			for _, l := range p.lines {
 				values = append(values, l.y...)
 			}
@@ -296,12 +296,12 @@ func newMultiPanelLineChart(name, title, desc, yAxis string, legend []legendEntr
 		low, high := enclosingPowersOfTen(values)
 		c.drawText(0, c.h+8, "start", "t s", yAxis)
 		c.h += 18
-		w := (c.w - 30*float64(len(all)-1)) / float64(len(all))
+		w := (c.w - 30*float64(len(panels)-1)) / float64(len(panels))
 		if c.isNarrow() {
 			w = c.w
 		}
 		left, top := 0.0, c.h
-		for i, p := range all {
+		for i, p := range panels {
 			if c.isNarrow() && i > 0 {
 				top = c.h + 20
 			}
@@ -313,17 +313,19 @@ func newMultiPanelLineChart(name, title, desc, yAxis string, legend []legendEntr
 	})
 }
 
-func (c *canvas) drawLineChartPanel(p panel, left, top, w, low, high float64) {
+func (c *canvas) drawLineChartPanel(p panel, left, top, width, minExponent, maxExponent float64) {
 	const tall, margin = 300.0, 44.0
 	first, last := math.Log10(p.at[0]), math.Log10(p.at[len(p.at)-1])
-	x := func(v float64) float64 { return left + margin + (w-margin-24)*(math.Log10(v)-first)/(last-first) }
-	y := func(v float64) float64 { return top + 8 + tall*(1-(math.Log10(v)-low)/(high-low)) }
+	x := func(v float64) float64 { return left + margin + (width-margin-24)*(math.Log10(v)-first)/(last-first) }
+	y := func(v float64) float64 {
+		return top + 8 + tall*(1-(math.Log10(v)-minExponent)/(maxExponent-minExponent))
+	}
 	for i, v := range p.at {
 		c.drawLine(x(v), top+8, x(v), top+8+tall, "grid")
 		c.drawText(x(v), top+tall+26, "middle", "t s", p.ticks[i])
 	}
-	for d := low; d <= high; d += math.Ceil((high - low) / 10) {
-		c.drawLine(left+margin, y(math.Pow(10, d)), left+w-24, y(math.Pow(10, d)), "grid")
+	for d := minExponent; d <= maxExponent; d += math.Ceil((maxExponent - minExponent) / 10) {
+		c.drawLine(left+margin, y(math.Pow(10, d)), left+width-24, y(math.Pow(10, d)), "grid")
 		c.drawPowerOfTenLabel(left+22, y(math.Pow(10, d))+4, d)
 	}
 	for _, l := range p.lines {
@@ -342,5 +344,5 @@ func (c *canvas) drawLineChartPanel(p panel, left, top, w, low, high float64) {
 			}
 		}
 	}
-	c.drawAxisTitle(left+margin, left+w-24, top+tall+46, p.axis)
+	c.drawAxisTitle(left+margin, left+width-24, top+tall+46, p.axis)
 }

@@ -93,11 +93,11 @@ func (r *Report) publishedResultsComparisonTable() Table {
 	return t
 }
 
-func formatSignificantDigits(x float64, n int) string {
-	if x >= 0.1 && x < math.Pow(10, float64(n)) {
-		return fmt.Sprintf("%.*g", n, x)
+func formatSignificantDigits(x float64, digits int) string {
+	if x >= 0.1 && x < math.Pow(10, float64(digits)) {
+		return fmt.Sprintf("%.*g", digits, x)
 	}
-	s := fmt.Sprintf("%.*e", n-1, x)
+	s := fmt.Sprintf("%.*e", digits-1, x)
 	return strings.Replace(strings.Replace(s, "e+0", "e", 1), "e+", "e", 1)
 }
 

@@ -218,11 +218,11 @@ func (r *Report) describeOriginOfRebuildRates() string {
 	return "Rebuild rates were not measured: the model assumes the full rate of disks and links."
 }
 
-func formatRateOrFallback(x float64, otherwise string) string {
-	if x == 0 {
-		return otherwise
+func formatRateOrFallback(rate float64, fallback string) string {
+	if rate == 0 {
+		return fallback
 	}
-	return formatRate(x)
+	return formatRate(rate)
 }
 
 // trimZerosFromValues turns values like 2.00 into 2, because settings are exact, not measured.

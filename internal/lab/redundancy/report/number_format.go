@@ -125,4 +125,4 @@ func formatCount(x float64) string { return trimTrailingZeros(formatNumber(x)) }
 func formatRatio(x float64) string { return fmt.Sprintf("%.2fx", x) }
 
 // formatNanos formats a duration given in seconds as a number of nanoseconds.
-func formatNanos(s float64) string { return formatNumber(s*1e9) + " ns" }
+func formatNanos(seconds float64) string { return formatNumber(seconds*1e9) + " ns" }

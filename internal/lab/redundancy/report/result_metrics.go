@@ -148,18 +148,18 @@ func addHostOverloadFootnote(t Table) Table {
 const busyNote = "* marks timings that are unreliable because this machine was busy."
 
 // countCellsMeasuredUnderOverload counts the numeric cells marked for host overload, and the total.
-func (r *Report) countCellsMeasuredUnderOverload() (busy, all int) {
+func (r *Report) countCellsMeasuredUnderOverload() (overloaded, total int) {
 	for _, t := range r.benchmarkTables() {
 		for _, row := range t.Rows {
 			for _, cell := range row[1:] {
 				if strings.ContainsAny(cell, "0123456789") {
-					all++
+					total++
 				}
 				if strings.Contains(cell, busyMark) {
-					busy++
+					overloaded++
 				}
 			}
 		}
 	}
-	return busy, all
+	return overloaded, total
 }

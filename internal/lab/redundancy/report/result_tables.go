@@ -280,9 +280,9 @@ func (r *Report) performanceGoalsTable() Table {
 	return t
 }
 
-func formatWithUnit(x float64, u string) string {
-	if u == "x" {
+func formatWithUnit(x float64, unit string) string {
+	if unit == "x" {
 		return formatRatio(x)
 	}
-	return formatNumber(x) + " " + u
+	return formatNumber(x) + " " + unit
 }

@@ -55,13 +55,13 @@ func (r *Report) storageOverheadChart() Chart {
 }
 
 // throughputBar returns the bar for a workload, or only a label if it was not measured.
-func (r *Report) throughputBar(s result.Scheme, get workloadSelector, class, what string, suffix string) bar {
+func (r *Report) throughputBar(s result.Scheme, get workloadSelector, cssClass, tooltip string, labelSuffix string) bar {
 	x := r.Run.MedianAndRange(s, get.toMetric(workloadThroughput))
 	if x.Count == 0 {
 		return bar{label: "not measured"}
 	}
-	return bar{label: strings.TrimSuffix(formatMedianAndRange(result.Spread{Median: x.Median, Count: 1, Busy: x.Busy}, formatRate)+", "+suffix, ", "),
-		low: x.Low / 1e6, high: x.High / 1e6, parts: []barSegment{{value: x.Median / 1e6, class: class, tip: what + ": " + formatMedianAndRange(x, formatRate)}}}
+	return bar{label: strings.TrimSuffix(formatMedianAndRange(result.Spread{Median: x.Median, Count: 1, Busy: x.Busy}, formatRate)+", "+labelSuffix, ", "),
+		low: x.Low / 1e6, high: x.High / 1e6, parts: []barSegment{{value: x.Median / 1e6, class: cssClass, tip: tooltip + ": " + formatMedianAndRange(x, formatRate)}}}
 }
 
 func (r *Report) readThroughputChart() Chart {

@@ -48,9 +48,9 @@ func renderChart(name, title, desc string, draw func(*canvas)) Chart {
 	return Chart{Name: name, Title: title, Desc: desc, wide: render(chartWidth), narrow: render(narrowWidth)}
 }
 
-func (c *canvas) drawRect(x, y, w, h float64, class, tip string) {
-	fmt.Fprintf(&c.b, `<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" rx="1.5" class="%s">`, x, y, max(w, 0), h, class)
-	c.writeTooltip(tip)
+func (c *canvas) drawRect(x, y, w, h float64, cssClass, tooltip string) {
+	fmt.Fprintf(&c.b, `<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" rx="1.5" class="%s">`, x, y, max(w, 0), h, cssClass)
+	c.writeTooltip(tooltip)
 	c.b.WriteString("</rect>\n")
 }
 
@@ -60,31 +60,31 @@ func (c *canvas) writeTooltip(tip string) {
 	}
 }
 
-func (c *canvas) drawLine(x1, y1, x2, y2 float64, class string) {
-	fmt.Fprintf(&c.b, `<line x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f" class="%s"/>`+"\n", x1, y1, x2, y2, class)
+func (c *canvas) drawLine(x1, y1, x2, y2 float64, cssClass string) {
+	fmt.Fprintf(&c.b, `<line x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f" class="%s"/>`+"\n", x1, y1, x2, y2, cssClass)
 }
 
 // drawText draws s with its baseline at y. anchor is start, middle or end.
-func (c *canvas) drawText(x, y float64, anchor, class, s string) {
-	fmt.Fprintf(&c.b, `<text x="%.1f" y="%.1f" text-anchor="%s" class="%s">%s</text>`+"\n", x, y, anchor, class, html.EscapeString(s))
+func (c *canvas) drawText(x, y float64, anchor, cssClass, s string) {
+	fmt.Fprintf(&c.b, `<text x="%.1f" y="%.1f" text-anchor="%s" class="%s">%s</text>`+"\n", x, y, anchor, cssClass, html.EscapeString(s))
 }
 
 // drawMarker draws a circular or square marker. The CSS class decides whether it is filled.
-func (c *canvas) drawMarker(x, y float64, square bool, class, tip string) {
+func (c *canvas) drawMarker(x, y float64, square bool, cssClass, tooltip string) {
 	if square {
-		fmt.Fprintf(&c.b, `<rect x="%.1f" y="%.1f" width="11" height="11" class="%s">`, x-5.5, y-5.5, class)
-		c.writeTooltip(tip)
+		fmt.Fprintf(&c.b, `<rect x="%.1f" y="%.1f" width="11" height="11" class="%s">`, x-5.5, y-5.5, cssClass)
+		c.writeTooltip(tooltip)
 		c.b.WriteString("</rect>\n")
 		return
 	}
-	fmt.Fprintf(&c.b, `<circle cx="%.1f" cy="%.1f" r="6" class="%s">`, x, y, class)
-	c.writeTooltip(tip)
+	fmt.Fprintf(&c.b, `<circle cx="%.1f" cy="%.1f" r="6" class="%s">`, x, y, cssClass)
+	c.writeTooltip(tooltip)
 	c.b.WriteString("</circle>\n")
 }
 
-func (c *canvas) drawDot(x, y float64, class, tip string) {
-	fmt.Fprintf(&c.b, `<circle cx="%.1f" cy="%.1f" r="3.5" class="%s">`, x, y, class)
-	c.writeTooltip(tip)
+func (c *canvas) drawDot(x, y float64, cssClass, tooltip string) {
+	fmt.Fprintf(&c.b, `<circle cx="%.1f" cy="%.1f" r="3.5" class="%s">`, x, y, cssClass)
+	c.writeTooltip(tooltip)
 	c.b.WriteString("</circle>\n")
 }
 
@@ -132,9 +132,9 @@ func (c *canvas) drawAxisTitle(from, to, y float64, text string) {
 	c.h = y + 8
 }
 
-func (c *canvas) drawAxisTitleLine(from, to, y float64, line string) {
+func (c *canvas) drawAxisTitleLine(left, right, y float64, line string) {
 	half := textWidth(line) / 2
-	c.drawText(max(half, min((from+to)/2, c.w-half)), y, "middle", "t s", line)
+	c.drawText(max(half, min((left+right)/2, c.w-half)), y, "middle", "t s", line)
 }
 
 // SVG returns the chart as a standalone SVG file with embedded styles.
@@ -144,13 +144,13 @@ func (c Chart) SVG() []byte {
 		fmt.Sprintf(`<rect width="%.0f" height="%.0f" class="bg"/>`, d.w+32, d.h+32) + `<g transform="translate(16 16)">` + "\n" + d.svg + "</g>\n</svg>\n")
 }
 
-func (c Chart) svgStartTag(d drawing, suffix, attrs string) string {
+func (c Chart) svgStartTag(d drawing, idSuffix, attrs string) string {
 	w, h := d.w, d.h
 	if strings.Contains(attrs, "xmlns") {
 		w, h = w+32, h+32
 		attrs += fmt.Sprintf(` width="%.0f" height="%.0f"`, w, h)
 	}
-	id := c.Name + suffix
+	id := c.Name + idSuffix
 	return fmt.Sprintf(`<svg%s viewBox="0 0 %.0f %.0f" role="img" aria-labelledby="%s-t %s-d"><title id="%s-t">%s</title><desc id="%s-d">%s</desc>`+"\n",
 		attrs, w, h, id, id, id, html.EscapeString(c.Title), id, html.EscapeString(c.Desc))
 }

@@ -104,9 +104,9 @@ var attemptStyles = []struct {
 	{result.Aborted, "cut", "lost"},
 }
 
-func (t TasksReport) timelineChart(m result.TaskFault, jobs []*result.Job) Chart {
-	title := strings.ToUpper(m.Title()[:1]) + m.Title()[1:]
-	return renderChart("tasks-"+string(m), title, "For each group a line for each of its nodes, with a bar for every block that the node worked on, over time. A cross is a crash, a dot an election.", func(c *canvas) {
+func (t TasksReport) timelineChart(fault result.TaskFault, jobs []*result.Job) Chart {
+	title := strings.ToUpper(fault.Title()[:1]) + fault.Title()[1:]
+	return renderChart("tasks-"+string(fault), title, "For each group a line for each of its nodes, with a bar for every block that the node worked on, over time. A cross is a crash, a dot an election.", func(c *canvas) {
 		var legend []legendEntry
 		for _, a := range attemptStyles {
 			legend = append(legend, legendEntry{class: a.class, text: a.text})
@@ -134,23 +134,23 @@ func (t TasksReport) timelineChart(m result.TaskFault, jobs []*result.Job) Chart
 }
 
 // drawJobTimeline draws one timeline per node at vertical position y, and returns the y below.
-func (c *canvas) drawJobTimeline(j *result.Job, nodes int, y float64, x func(float64) float64) float64 {
+func (c *canvas) drawJobTimeline(j *result.Job, numNodes int, y float64, secondsToX func(float64) float64) float64 {
 	c.drawText(0, y+9, "start", "t b", j.Group.Title())
 	c.drawText(c.w, y+9, "end", "t s", formatSeconds(j.Seconds)+", "+describeJobOutcome(j))
 	y += 16
 	middle := func(node int) float64 { return y + laneHeight*float64(node-1) + laneHeight/2 }
-	for n := range nodes {
+	for n := range numNodes {
 		c.drawText(10, middle(n+1)+4, "end", "t s", fmt.Sprint(n+1))
 	}
 	for _, a := range j.Attempts {
 		for _, kind := range attemptStyles {
 			if kind.outcome == a.Outcome {
-				c.drawRect(x(a.From), middle(a.Node)-4, max(2, x(a.To)-x(a.From)-1), 8, kind.class, fmt.Sprintf("node %d, block %d: %s", a.Node, a.Block+1, kind.text))
+				c.drawRect(secondsToX(a.From), middle(a.Node)-4, max(2, secondsToX(a.To)-secondsToX(a.From)-1), 8, kind.class, fmt.Sprintf("node %d, block %d: %s", a.Node, a.Block+1, kind.text))
 			}
 		}
 	}
 	for _, e := range j.Events {
-		at, m := x(e.At), middle(e.Node)
+		at, m := secondsToX(e.At), middle(e.Node)
 		if e.What != "crashed" {
 			c.drawDot(at, m, "c-ink", fmt.Sprintf("node %d: %s", e.Node, e.What))
 			continue
@@ -158,7 +158,7 @@ func (c *canvas) drawJobTimeline(j *result.Job, nodes int, y float64, x func(flo
 		c.drawLine(at-5, m-5, at+5, m+5, "range")
 		c.drawLine(at-5, m+5, at+5, m-5, "range")
 	}
-	return y + laneHeight*float64(nodes) + groupGap
+	return y + laneHeight*float64(numNodes) + groupGap
 }
 
 // WriteText writes the tables for a terminal.

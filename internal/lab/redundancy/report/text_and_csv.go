@@ -194,12 +194,12 @@ func runeCount(s string) int { return len([]rune(s)) }
 
 // splitCellAtWrapPoints splits a cell where it may wrap: text at every space, and numbers only
 // before a parenthesis or after a comma.
-func splitCellAtWrapPoints(s string, text bool) []string {
-	if text {
-		return strings.Fields(s)
+func splitCellAtWrapPoints(cell string, isText bool) []string {
+	if isText {
+		return strings.Fields(cell)
 	}
 	var all []string
-	for _, field := range strings.Fields(s) {
+	for _, field := range strings.Fields(cell) {
 		last := len(all) - 1
 		if last < 0 || strings.HasPrefix(field, "(") || strings.HasSuffix(all[last], ",") {
 			all = append(all, field)

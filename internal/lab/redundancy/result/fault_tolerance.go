@@ -29,7 +29,7 @@ func (l Layout) NodesPerStripe() int { return l.Data + l.Spare }
 
 // Layout returns the scheme's layout. dataPerParity is the number of data blocks or disks per
 // RAID-5 parity. It returns the zero Layout for an unknown scheme.
-func (s Scheme) Layout(k int) Layout {
+func (s Scheme) Layout(dataPerParity int) Layout {
 	switch s {
 	case None:
 		return Layout{Data: 1}
@@ -38,19 +38,19 @@ func (s Scheme) Layout(k int) Layout {
 	case Three:
 		return Layout{Data: 1, Spare: 2}
 	case RAIDNode:
-		return Layout{Data: 1, ArrayData: k, ArraySpare: 1}
+		return Layout{Data: 1, ArrayData: dataPerParity, ArraySpare: 1}
 	case RAIDCluster:
-		return Layout{Data: k, Spare: 1}
+		return Layout{Data: dataPerParity, Spare: 1}
 	case RAIDBoth:
-		return Layout{Data: k, Spare: 1, ArrayData: k, ArraySpare: 1}
+		return Layout{Data: dataPerParity, Spare: 1, ArrayData: dataPerParity, ArraySpare: 1}
 	case RS32:
 		return Layout{Data: 3, Spare: 2, Striped: true}
 	case RS63:
 		return Layout{Data: 6, Spare: 3, Striped: true}
 	case RAID6Node:
-		return Layout{Data: 1, ArrayData: 2 * k, ArraySpare: 2}
+		return Layout{Data: 1, ArrayData: 2 * dataPerParity, ArraySpare: 2}
 	case RAID6Cluster:
-		return Layout{Data: 2 * k, Spare: 2}
+		return Layout{Data: 2 * dataPerParity, Spare: 2}
 	}
 	return Layout{}
 }

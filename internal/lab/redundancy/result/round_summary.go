@@ -29,12 +29,12 @@ func resultsForScheme(rounds []Round, s Scheme) (all []*SchemeResult) {
 	return all
 }
 
-func medianOfSchemeRounds(all []*SchemeResult) SchemeResult {
-	r := SchemeResult{Scheme: all[0].Scheme, Title: all[0].Title, Guaranteed: all[0].Guaranteed, Repeats: len(all)}
+func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
+	r := SchemeResult{Scheme: rounds[0].Scheme, Title: rounds[0].Title, Guaranteed: rounds[0].Guaranteed, Repeats: len(rounds)}
 	var errs []string
 	var spaces []Space
 	var small, logs []SmallFileCost
-	for _, s := range all {
+	for _, s := range rounds {
 		r.Seconds += s.Seconds
 		r.CPU = max(r.CPU, s.CPU)
 		if s.Err != "" && !slices.Contains(errs, s.Err) {
@@ -48,24 +48,24 @@ func medianOfSchemeRounds(all []*SchemeResult) SchemeResult {
 		}
 		for _, f := range s.Faults {
 			if r.ResultForFault(f.Fault) == nil {
-				r.Faults = append(r.Faults, medianOfFaultRounds(f.Fault, all))
+				r.Faults = append(r.Faults, medianOfFaultRounds(f.Fault, rounds))
 			}
 		}
 	}
 	r.Err = strings.Join(errs, "; ")
 	r.ExpectedLoss = ExpectedLoss{
-		Disks: meanLoss(all, func(l ExpectedLoss) []float64 { return l.Disks }),
-		Nodes: meanLoss(all, func(l ExpectedLoss) []float64 { return l.Nodes }),
-		Racks: meanLoss(all, func(l ExpectedLoss) []float64 { return l.Racks }),
+		Disks: meanLoss(rounds, func(l ExpectedLoss) []float64 { return l.Disks }),
+		Nodes: meanLoss(rounds, func(l ExpectedLoss) []float64 { return l.Nodes }),
+		Racks: meanLoss(rounds, func(l ExpectedLoss) []float64 { return l.Racks }),
 	}
-	r.Rebuild = medianOfRepairRounds(all, func(s *SchemeResult) Repair { return s.Rebuild })
+	r.Rebuild = medianOfRepairRounds(rounds, func(s *SchemeResult) Repair { return s.Rebuild })
 	r.Space = medianOfEachField(spaces)
 	r.Small = medianOfEachField(small)
 	r.Logs = medianOfEachField(logs)
-	r.Write = medianOfWorkloadRounds(all, func(s *SchemeResult) *Workload { return &s.Write })
-	r.Read = medianOfWorkloadRounds(all, func(s *SchemeResult) *Workload { return &s.Read })
+	r.Write = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Write })
+	r.Read = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Read })
 	var arrays []Array
-	for _, s := range all {
+	for _, s := range rounds {
 		if s.Array != nil {
 			arrays = append(arrays, *s.Array)
 		}
@@ -80,10 +80,10 @@ func medianOfSchemeRounds(all []*SchemeResult) SchemeResult {
 
 // meanLoss averages one slice of the expected loss over the rounds that computed it. Unlike a
 // median, the mean is zero only if no placement can lose data.
-func meanLoss(all []*SchemeResult, get func(ExpectedLoss) []float64) []float64 {
+func meanLoss(roundResults []*SchemeResult, get func(ExpectedLoss) []float64) []float64 {
 	var mean []float64
 	rounds := 0.0
-	for _, s := range all {
+	for _, s := range roundResults {
 		shares := get(s.ExpectedLoss)
 		if len(shares) == 0 {
 			continue
@@ -101,9 +101,9 @@ func meanLoss(all []*SchemeResult, get func(ExpectedLoss) []float64) []float64 {
 
 // medianOfFaultRounds returns a fault's median results over the benchmark rounds in which it hit
 // data.
-func medianOfFaultRounds(name Fault, all []*SchemeResult) FaultResult {
+func medianOfFaultRounds(name Fault, rounds []*SchemeResult) FaultResult {
 	var tested, hit []*SchemeResult
-	for _, s := range all {
+	for _, s := range rounds {
 		if f := s.ResultForFault(name); f != nil {
 			hit = append(hit, s)
 			if f.Untested == "" {
@@ -145,9 +145,9 @@ func medianOfFaultRounds(name Fault, all []*SchemeResult) FaultResult {
 	return r
 }
 
-func medianOfWorkloadRounds(all []*SchemeResult, get func(*SchemeResult) *Workload) Workload {
+func medianOfWorkloadRounds(rounds []*SchemeResult, get func(*SchemeResult) *Workload) Workload {
 	var loads []Workload
-	for _, s := range all {
+	for _, s := range rounds {
 		if l := get(s); l.Measured {
 			loads = append(loads, *l)
 		}
@@ -161,9 +161,9 @@ func medianOfWorkloadRounds(all []*SchemeResult, get func(*SchemeResult) *Worklo
 	return r
 }
 
-func medianOfRepairRounds(all []*SchemeResult, get func(*SchemeResult) Repair) Repair {
+func medianOfRepairRounds(rounds []*SchemeResult, get func(*SchemeResult) Repair) Repair {
 	var every, needed, complete []Repair
-	for _, s := range all {
+	for _, s := range rounds {
 		p := get(s)
 		every = append(every, p)
 		if p.Needed {
@@ -188,11 +188,11 @@ func medianOfRepairRounds(all []*SchemeResult, get func(*SchemeResult) Repair) R
 }
 
 // dropOverloadedSamples removes the values measured on an overloaded host, unless all were.
-func dropOverloadedSamples[T any](all []T, busy func(T) bool) []T {
-	if !slices.ContainsFunc(all, func(x T) bool { return !busy(x) }) {
-		return all
+func dropOverloadedSamples[T any](samples []T, isOverloaded func(T) bool) []T {
+	if !slices.ContainsFunc(samples, func(x T) bool { return !isOverloaded(x) }) {
+		return samples
 	}
-	return slices.DeleteFunc(slices.Clone(all), busy)
+	return slices.DeleteFunc(slices.Clone(samples), isOverloaded)
 }
 
 // medianOfEachField returns a struct in which each numeric field, even if nested, is the median of
@@ -234,8 +234,8 @@ func setEachFieldToMedian(to reflect.Value, from []reflect.Value) {
 }
 
 // Median returns the median of the values, or 0 if there are none.
-func Median(all []float64) float64 {
-	s := slices.Sorted(slices.Values(all))
+func Median(values []float64) float64 {
+	s := slices.Sorted(slices.Values(values))
 	switch n := len(s); {
 	case n == 0:
 		return 0

@@ -115,10 +115,10 @@ func (j *job) maybeInjectCrash(m *machine) {
 	}
 }
 
-func (j *job) recordEvent(m *machine, what string) {
+func (j *job) recordEvent(m *machine, kind string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.events = append(j.events, result.Event{Node: m.n, At: time.Since(j.begun).Seconds(), What: what})
+	j.events = append(j.events, result.Event{Node: m.n, At: time.Since(j.begun).Seconds(), What: kind})
 }
 
 func (j *job) beginAttempt(node, block int) *attempt {
@@ -129,12 +129,12 @@ func (j *job) beginAttempt(node, block int) *attempt {
 	return a
 }
 
-func (j *job) endAttempt(a *attempt, sum uint32, read int64, err error) {
+func (j *job) endAttempt(a *attempt, checksum uint32, bytesRead int64, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	a.To = time.Since(j.begun).Seconds()
-	a.Bytes = read
-	a.sum = sum
+	a.Bytes = bytesRead
+	a.sum = checksum
 	a.Outcome = result.Used
 	if err != nil {
 		a.Outcome = result.Aborted
@@ -158,7 +158,7 @@ func (j *job) runOnEveryNode(ctx context.Context) map[int]uint32 {
 }
 
 // collectChecksumQuorum asks all nodes for a block's checksum and returns the first with a quorum.
-func (j *job) collectChecksumQuorum(ctx context.Context, block, need int) (uint32, bool) {
+func (j *job) collectChecksumQuorum(ctx context.Context, block, quorum int) (uint32, bool) {
 	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -178,7 +178,7 @@ func (j *job) collectChecksumQuorum(ctx context.Context, block, need int) (uint3
 	for range j.machines {
 		if v := <-votes; v.err == nil {
 			count[v.sum]++
-			if count[v.sum] == need {
+			if count[v.sum] == quorum {
 				return v.sum, true
 			}
 		}

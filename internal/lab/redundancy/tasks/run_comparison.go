@@ -105,7 +105,7 @@ func Run(ctx context.Context, cfg Config) (*result.Tasks, error) {
 }
 
 // writeInputFiles writes the job's input and returns the correct checksum of each block.
-func (c *Config) writeInputFiles(ctx context.Context) (truth []uint32, err error) {
+func (c *Config) writeInputFiles(ctx context.Context) (checksums []uint32, err error) {
 	cl, err := client.Open(client.Config{NameNodes: c.NameNodes, User: c.User, Dial: c.Dial})
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (c *Config) writeInputFiles(ctx context.Context) (truth []uint32, err error
 		for i := range data {
 			data[i] = byte(src.Uint32())
 		}
-		truth = append(truth, crc32.Checksum(data, dfs.Castagnoli))
+		checksums = append(checksums, crc32.Checksum(data, dfs.Castagnoli))
 		w, err := cl.Create(ctx, blockPath(block), client.CreateOptions{BlockSize: c.Setup.BlockBytes, Overwrite: true})
 		if err != nil {
 			return nil, err
@@ -129,11 +129,11 @@ func (c *Config) writeInputFiles(ctx context.Context) (truth []uint32, err error
 			return nil, err
 		}
 	}
-	return truth, nil
+	return checksums, nil
 }
 
 // runJob runs the job on process group g under fault m, and checks it against the true checksums.
-func (c *Config) runJob(ctx context.Context, g result.ProcessGroupKind, m result.TaskFault, truth []uint32) (*result.Job, error) {
+func (c *Config) runJob(ctx context.Context, g result.ProcessGroupKind, m result.TaskFault, wantChecksums []uint32) (*result.Job, error) {
 	j, err := newJob(ctx, c, g, m)
 	if err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func (c *Config) runJob(ctx context.Context, g result.ProcessGroupKind, m result
 	checksums := work(ctx)
 	r := &result.Job{Group: g, Fault: m, Seconds: time.Since(j.begun).Seconds()}
 	j.close()
-	for block, want := range truth {
+	for block, want := range wantChecksums {
 		switch got, ok := checksums[block]; {
 		case !ok:
 			r.Missing++
@@ -158,7 +158,7 @@ func (c *Config) runJob(ctx context.Context, g result.ProcessGroupKind, m result
 	r.Events = j.events
 	for _, a := range j.attempts {
 		r.Work += float64(a.Bytes) / float64(c.Setup.BlockBytes*int64(c.Setup.Blocks))
-		if a.Outcome == result.Used && a.sum != truth[a.Block] {
+		if a.Outcome == result.Used && a.sum != wantChecksums[a.Block] {
 			a.Outcome = result.Wrong
 		}
 		r.Attempts = append(r.Attempts, a.Attempt)

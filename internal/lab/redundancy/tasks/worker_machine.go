@@ -49,9 +49,9 @@ type message struct {
 // errRefused is returned when a node rejects a request.
 var errRefused = errors.New("refused")
 
-func (j *job) newMachine(ctx context.Context, n int) (*machine, error) {
+func (j *job) newMachine(ctx context.Context, nodeNumber int) (*machine, error) {
 	s := &j.cfg.Setup
-	m := &machine{j: j, n: n, results: map[int]uint32{}, link: j.net.AddNode("", int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)}
+	m := &machine{j: j, n: nodeNumber, results: map[int]uint32{}, link: j.net.AddNode("", int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)}
 	m.ctx, m.stop = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
 	if m.port, err = j.listen(ctx, m.link); err != nil {

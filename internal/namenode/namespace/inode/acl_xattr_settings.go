@@ -76,20 +76,20 @@ func (e Editor) PutACL(acl []dfs.ACLEntry) {
 
 // MayBeInSnapshot reports whether an inode or one of its ancestors has snapshot records. If not, no
 // snapshot contains the inode.
-func (s *Tree) MayBeInSnapshot(i uint32) bool {
-	for i != 0 {
-		in := s.inodes.At(i)
+func (s *Tree) MayBeInSnapshot(slot uint32) bool {
+	for slot != 0 {
+		in := s.inodes.At(slot)
 		if in.HasFlag(FlagSnapshot) {
 			return true
 		}
-		i = in.parent
+		slot = in.parent
 	}
 	return false
 }
 
 // hashACLOrXAttrsOfInode combines an inode ID with the hash of its ACL or xattrs, for the digest.
-func hashACLOrXAttrsOfInode(tag, id uint64, value SetHash) SetHash {
-	return HashRecordForDigest(tag, id, value.hi, value.lo, 0, 0, 0)
+func hashACLOrXAttrsOfInode(tag, inodeID uint64, value SetHash) SetHash {
+	return HashRecordForDigest(tag, inodeID, value.hi, value.lo, 0, 0, 0)
 }
 
 // HashXAttrs returns the hash of a list of extended attributes.
@@ -173,14 +173,14 @@ func CloneXAttrs(list []dfs.XAttr) []dfs.XAttr {
 }
 
 // ACL returns the ACL of an inode, or nil. The caller must not modify it.
-func (s *Tree) ACL(id uint64) []dfs.ACLEntry {
-	list, _ := s.features.acls.Get(id)
+func (s *Tree) ACL(inodeID uint64) []dfs.ACLEntry {
+	list, _ := s.features.acls.Get(inodeID)
 	return list
 }
 
 // XAttrs returns the extended attributes of an inode, or nil. The caller must not modify them.
-func (s *Tree) XAttrs(id uint64) []dfs.XAttr {
-	list, _ := s.features.xattrs.Get(id)
+func (s *Tree) XAttrs(inodeID uint64) []dfs.XAttr {
+	list, _ := s.features.xattrs.Get(inodeID)
 	return list
 }
 

@@ -44,20 +44,20 @@ func (s *Tree) penultimateBlockSlot(in *Inode) uint32 {
 }
 
 // setPenultimateBlockSlot records a file's penultimate block, in its inode or its writer record.
-func (s *Tree) setPenultimateBlockSlot(file, b uint32) {
-	in := s.inodes.mutableInode(file)
+func (s *Tree) setPenultimateBlockSlot(fileSlot, blockSlot uint32) {
+	in := s.inodes.mutableInode(fileSlot)
 	if in.HasFlag(FlagOpen) {
-		s.writers.MutableAt(in.blocksOrChildrenIndex()).tail = b
+		s.writers.MutableAt(in.blocksOrChildrenIndex()).tail = blockSlot
 		return
 	}
-	in.setBlocksOrChildrenIndex(b)
+	in.setBlocksOrChildrenIndex(blockSlot)
 }
 
 // LastBlockRef returns a reference to a file's last block, or 0.
-func (s *Tree) LastBlockRef(file uint32) uint32 {
-	in := s.inodes.At(file)
+func (s *Tree) LastBlockRef(fileSlot uint32) uint32 {
+	in := s.inodes.At(fileSlot)
 	if in.HasFlag(flagInlineBlock) {
-		return file | InlineRefBit
+		return fileSlot | InlineRefBit
 	}
 	if t := s.penultimateBlockSlot(in); t != 0 {
 		return s.linkedBlocks.At(t).next
@@ -66,8 +66,8 @@ func (s *Tree) LastBlockRef(file uint32) uint32 {
 }
 
 // PenultimateBlockRef returns a reference to the block before a file's last, or 0.
-func (s *Tree) PenultimateBlockRef(file uint32) uint32 {
-	in := s.inodes.At(file)
+func (s *Tree) PenultimateBlockRef(fileSlot uint32) uint32 {
+	in := s.inodes.At(fileSlot)
 	if in.BlockOrChildCount() < 2 {
 		return 0
 	}
@@ -77,13 +77,13 @@ func (s *Tree) PenultimateBlockRef(file uint32) uint32 {
 // moveBlockOutOfInode moves a file's only block, if it is stored in the inode itself, to a record
 // of its own. It must be called before the file is opened or gets more blocks, because the inode
 // then needs that space to refer to its writer or block list. The digest does not change.
-func (s *Tree) moveBlockOutOfInode(file uint32) {
-	if !s.inodes.At(file).HasFlag(flagInlineBlock) {
+func (s *Tree) moveBlockOutOfInode(fileSlot uint32) {
+	if !s.inodes.At(fileSlot).HasFlag(flagInlineBlock) {
 		return
 	}
-	in := s.inodes.mutableInode(file)
+	in := s.inodes.mutableInode(fileSlot)
 	i := s.linkedBlocks.Alloc()
-	*s.linkedBlocks.MutableAt(i) = linkedBlock{Block: in.body, file: file, next: i}
+	*s.linkedBlocks.MutableAt(i) = linkedBlock{Block: in.body, file: fileSlot, next: i}
 	s.byBlock.Set(in.body.ID(), i)
 	in.body = Block{low: uint64(in.body.Size()), high: 1}
 	in.setBlocksOrChildrenIndex(i)
@@ -135,8 +135,8 @@ func (e Editor) LinkBlocks(refs ...uint32) {
 }
 
 // blockQuotaBytes returns the space quota that one replica of a block uses.
-func (s *Tree) blockQuotaBytes(in *Inode, b *Block, last bool) int64 {
-	if b.State() < dfs.BlockCommitted && (last || in.IsStriped()) {
+func (s *Tree) blockQuotaBytes(in *Inode, b *Block, isLastBlock bool) int64 {
+	if b.State() < dfs.BlockCommitted && (isLastBlock || in.IsStriped()) {
 		return s.UnderConstructionBlockQuotaBytes(in)
 	}
 	return s.BlockBytesIncludingParity(in, b.Size())
@@ -148,25 +148,25 @@ func (s *Tree) blockQuotaBytes(in *Inode, b *Block, last bool) int64 {
 //
 //	before:  ... -> last -> first        after:  ... -> last -> new -> first
 //	                (tail: the one before last)         (tail: last)
-func (s *Tree) linkBlock(file, i uint32) (bytes int64) {
-	s.moveBlockOutOfInode(file)
-	in := s.inodes.mutableInode(file)
-	b := s.linkedBlocks.MutableAt(i)
-	b.file, b.next = file, i
-	tail := i
-	if last := s.LastBlockRef(file); last != 0 {
+func (s *Tree) linkBlock(fileSlot, blockSlot uint32) (bytes int64) {
+	s.moveBlockOutOfInode(fileSlot)
+	in := s.inodes.mutableInode(fileSlot)
+	b := s.linkedBlocks.MutableAt(blockSlot)
+	b.file, b.next = fileSlot, blockSlot
+	tail := blockSlot
+	if last := s.LastBlockRef(fileSlot); last != 0 {
 		l := s.linkedBlocks.MutableAt(last)
 		s.sum.Sub(s.hashBlock(last, true))
 		b.next = l.next
-		l.next = i
+		l.next = blockSlot
 		tail = last
 		s.sum.Add(s.hashBlock(last, false))
 		bytes = s.blockQuotaBytes(in, &l.Block, false) - s.blockQuotaBytes(in, &l.Block, true)
 	}
 	in.body.high++
 	in.body.low += uint64(b.Size())
-	s.setPenultimateBlockSlot(file, tail)
-	s.sum.Add(s.hashBlock(i, true))
+	s.setPenultimateBlockSlot(fileSlot, tail)
+	s.sum.Add(s.hashBlock(blockSlot, true))
 	return bytes + s.blockQuotaBytes(in, &b.Block, true)
 }
 
@@ -188,18 +188,18 @@ func (e Editor) UpdateBlock(ref uint32, genStamp uint64, size int64, state dfs.B
 
 // CompleteBlock marks a block as complete. It does nothing if ref is 0 or the block is already
 // complete.
-func (e Editor) CompleteBlock(i uint32) {
-	if i == 0 {
+func (e Editor) CompleteBlock(ref uint32) {
+	if ref == 0 {
 		return
 	}
-	if b := e.tree.BlockAt(i); b.State() != dfs.BlockCompleted {
-		e.UpdateBlock(i, b.GenStamp(), b.Size(), dfs.BlockCompleted)
+	if b := e.tree.BlockAt(ref); b.State() != dfs.BlockCompleted {
+		e.UpdateBlock(ref, b.GenStamp(), b.Size(), dfs.BlockCompleted)
 	}
 }
 
 // WalkBlocks calls fn for each block of a file, in order, until fn returns false.
-func (s *Tree) WalkBlocks(file uint32, fn func(ref uint32) bool) {
-	last := s.LastBlockRef(file)
+func (s *Tree) WalkBlocks(fileSlot uint32, fn func(ref uint32) bool) {
+	last := s.LastBlockRef(fileSlot)
 	if last == 0 || last&InlineRefBit != 0 {
 		if last != 0 {
 			fn(last)
@@ -220,18 +220,18 @@ func (s *Tree) WalkBlocks(file uint32, fn func(ref uint32) bool) {
 //
 // As in HDFS, a one-byte file with 128 MiB blocks and three replicas thus counts 384 MiB until its
 // block is committed.
-func (s *Tree) SpaceConsumed(file uint32) int64 {
-	return s.FileBytesPerReplica(file) * int64(s.inodes.At(file).Replication())
+func (s *Tree) SpaceConsumed(fileSlot uint32) int64 {
+	return s.FileBytesPerReplica(fileSlot) * int64(s.inodes.At(fileSlot).Replication())
 }
 
 // FileBytesPerReplica returns a file's quota usage for one replica, including any striped parity.
-func (s *Tree) FileBytesPerReplica(file uint32) int64 {
-	in := s.inodes.At(file)
+func (s *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
+	in := s.inodes.At(fileSlot)
 	if in.IsStriped() {
-		return s.stripedFileQuotaBytes(file)
+		return s.stripedFileQuotaBytes(fileSlot)
 	}
 	size := in.Size()
-	if last := s.LastBlockRef(file); last != 0 {
+	if last := s.LastBlockRef(fileSlot); last != 0 {
 		if b := s.BlockAt(last); b.State() < dfs.BlockCommitted {
 			size += in.BlockSize() - b.Size()
 		}
@@ -259,20 +259,20 @@ func (e Editor) UnlinkAllBlocks() (all []uint32) {
 
 // TruncateQuotaDelta returns the change in one replica's quota usage if a file is truncated to
 // length. It can be positive: a partly truncated block counts at full size until it is recovered.
-func (s *Tree) TruncateQuotaDelta(i uint32, length int64) (more int64) {
-	in := s.inodes.At(i)
+func (s *Tree) TruncateQuotaDelta(slot uint32, length int64) (deltaBytes int64) {
+	in := s.inodes.At(slot)
 	end := int64(0)
-	s.WalkBlocks(i, func(ref uint32) bool {
+	s.WalkBlocks(slot, func(ref uint32) bool {
 		start := end
 		end += s.BlockAt(ref).Size()
 		if start < length && length < end {
-			more = start + in.BlockSize()
+			deltaBytes = start + in.BlockSize()
 		} else if end == length {
-			more = end
+			deltaBytes = end
 		}
 		return end < length
 	})
-	return more - in.Size()
+	return deltaBytes - in.Size()
 }
 
 // TruncateBlocks removes all but the first keep blocks from the file and returns them. The caller

@@ -56,9 +56,9 @@ func (t *dirTable) allocChildIndex() uint32 {
 	return uint32(len(t.list) - 1)
 }
 
-func (t *dirTable) freeChildIndex(i uint32) {
-	t.list[i] = childIndex{}
-	t.free = append(t.free, i)
+func (t *dirTable) freeChildIndex(slot uint32) {
+	t.list[slot] = childIndex{}
+	t.free = append(t.free, slot)
 }
 
 // addChild adds a child whose name is already set.

@@ -18,7 +18,9 @@ import (
 //     replay unchanged.
 const zonePrefix = "zone."
 
-func encryptionZoneSettingKey(id uint64) string { return fmt.Sprintf("%s%016x", zonePrefix, id) }
+func encryptionZoneSettingKey(inodeID uint64) string {
+	return fmt.Sprintf("%s%016x", zonePrefix, inodeID)
+}
 
 // FindRawXAttr returns the value of the named xattr in the raw namespace.
 func FindRawXAttr(list []dfs.XAttr, name string) (value []byte, ok bool) {
@@ -45,8 +47,8 @@ func (s *Tree) encryptionZoneXAttr(in *Inode) (value []byte, ok bool) {
 }
 
 // RegisterEncryptionZone registers a directory as an encryption zone.
-func (s *Tree) RegisterEncryptionZone(id uint64) {
-	s.SetClusterSetting(encryptionZoneSettingKey(id), "1")
+func (s *Tree) RegisterEncryptionZone(inodeID uint64) {
+	s.SetClusterSetting(encryptionZoneSettingKey(inodeID), "1")
 }
 
 // hashEncryptionZoneXAttr returns what an encryption zone adds to a path's permission hash, or 0.

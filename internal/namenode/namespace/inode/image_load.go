@@ -56,13 +56,13 @@ type DecodedChunk struct {
 }
 
 // DecodeInodeChunk decodes one chunk of inodes. The first chunk leaves slot 0 unused.
-func (s *Tree) DecodeInodeChunk(chunk []byte, legacy, first bool) (p DecodedChunk, err error) {
+func (s *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) (p DecodedChunk, err error) {
 	packed := inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
 	c := &packed.c
 	var count uint64
 	op.EncodeOrDecodeUint(c, &count)
 	p.blockSlots = 1
-	if first {
+	if isFirstChunk {
 		p.inodeSlots = 1
 		p.parents = append(p.parents, 0)
 	}
@@ -71,7 +71,7 @@ func (s *Tree) DecodeInodeChunk(chunk []byte, legacy, first bool) (p DecodedChun
 	}
 	var rec InodeRecord
 	for range count {
-		packed.readInode(legacy, &rec)
+		packed.readInode(legacyFormat, &rec)
 		if c.Failed {
 			return p, CorruptImageError("corrupt inode record")
 		}
@@ -144,7 +144,7 @@ func (p *DecodedChunk) storeName(name string) uint32 {
 }
 
 // storeBlocks stores a single block inline in the inode, and several in a circular list.
-func (p *DecodedChunk) storeBlocks(in *Inode, file uint32, list []BlockRecord) error {
+func (p *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecord) error {
 	if len(list) == 1 {
 		if err := list[0].validate(); err != nil {
 			return err
@@ -167,7 +167,7 @@ func (p *DecodedChunk) storeBlocks(in *Inode, file uint32, list []BlockRecord) e
 		}
 		b := &p.blocks[p.blockSlots>>pageBits].rec[p.blockSlots&(PageSize-1)]
 		b.initID(r.ID)
-		b.file, b.next = file, p.blockSlots+1
+		b.file, b.next = fileSlot, p.blockSlots+1
 		b.setGenStampLengthState(r.Stamp, r.Size, dfs.BlockState(r.State))
 		in.body.low += uint64(r.Size)
 		in.body.high++
@@ -192,10 +192,10 @@ func (r *BlockRecord) validate() error {
 }
 
 // MergeInodeChunks moves the chunks' pages into the tree and indexes IDs, names and children.
-func (s *Tree) MergeInodeChunks(parts []*DecodedChunk) error {
+func (s *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 	total := 0
-	bases := make([]uint32, len(parts))
-	for k, p := range parts {
+	bases := make([]uint32, len(chunks))
+	for k, p := range chunks {
 		if p == nil {
 			return CorruptImageError("chunk %d of inodes is missing", k)
 		}
@@ -227,7 +227,7 @@ func (s *Tree) MergeInodeChunks(parts []*DecodedChunk) error {
 		return CorruptImageError("no root directory")
 	}
 	s.names.reserveCapacity(total)
-	if err := s.linkInodesToParents(parts, bases); err != nil {
+	if err := s.linkInodesToParents(chunks, bases); err != nil {
 		return err
 	}
 	return s.buildChildIndexes()
@@ -274,7 +274,7 @@ func (s *Tree) appendDecodedChunk(p *DecodedChunk) uint32 {
 
 // linkInodesToParents converts parent IDs to slots and indexes blocks and names. Siblings are
 // adjacent in an image, so caching the last parent saves most lookups.
-func (s *Tree) linkInodesToParents(parts []*DecodedChunk, bases []uint32) error {
+func (s *Tree) linkInodesToParents(chunks []*DecodedChunk, firstSlots []uint32) error {
 	if err := s.buildBlockIDIndex(); err != nil {
 		return err
 	}
@@ -282,9 +282,9 @@ func (s *Tree) linkInodesToParents(parts []*DecodedChunk, bases []uint32) error 
 	var last uint32
 	names := nameBatchInserter{table: &s.names}
 	defer names.flush()
-	for k, p := range parts {
+	for k, p := range chunks {
 		for i, parent := range p.parents {
-			slot := bases[k] + uint32(i)
+			slot := firstSlots[k] + uint32(i)
 			if parent == 0 {
 				if err := s.validateParentlessInode(slot); err != nil {
 					return err
@@ -489,15 +489,15 @@ func (s *Tree) buildChildIndexes() error {
 
 // markAncestorsReachable walks up from a directory to one that is known to be reachable, and marks
 // the path as reachable. It returns false on a cycle, which a corrupt image may contain.
-func (s *Tree) markAncestorsReachable(i uint32, reachable []bool) bool {
+func (s *Tree) markAncestorsReachable(slot uint32, reachable []bool) bool {
 	steps := 0
-	for p := i; p != 0 && !reachable[s.inodes.At(p).blocksOrChildrenIndex()]; p = s.inodes.At(p).parent {
+	for p := slot; p != 0 && !reachable[s.inodes.At(p).blocksOrChildrenIndex()]; p = s.inodes.At(p).parent {
 		steps++
 		if steps > len(reachable) {
 			return false
 		}
 	}
-	for p := i; p != 0 && !reachable[s.inodes.At(p).blocksOrChildrenIndex()]; p = s.inodes.At(p).parent {
+	for p := slot; p != 0 && !reachable[s.inodes.At(p).blocksOrChildrenIndex()]; p = s.inodes.At(p).parent {
 		reachable[s.inodes.At(p).blocksOrChildrenIndex()] = true
 	}
 	return true
@@ -550,13 +550,13 @@ func (s *Tree) ComputeSubtreeCounts() error {
 
 // checkBlockStates rejects a striped file with a non-striped block, and vice versa. It also rejects
 // incomplete blocks, except for the last two of an open file.
-func (s *Tree) checkBlockStates(i uint32, in *Inode) (err error) {
+func (s *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
 	mayBeIncomplete := uint32(0)
 	if in.HasFlag(FlagOpen) {
 		mayBeIncomplete = 2
 	}
 	at := uint32(0)
-	s.WalkBlocks(i, func(ref uint32) bool {
+	s.WalkBlocks(slot, func(ref uint32) bool {
 		if s.BlockAt(ref).PublicID().IsStriped() != in.IsStriped() {
 			err = CorruptImageError("block %d does not have the layout of inode %d", s.BlockAt(ref).ID(), in.id)
 		}

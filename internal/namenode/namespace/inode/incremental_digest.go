@@ -157,17 +157,17 @@ func (s *Tree) hashInodeAttrs(in *Inode) SetHash {
 //	hashes     (A, next B) (B, next C) (C, next 0)
 //
 // The digest thus covers the order of the blocks, and an append changes two hashes.
-func (s *Tree) hashBlock(ref uint32, last bool) SetHash {
+func (s *Tree) hashBlock(ref uint32, isLastBlock bool) SetHash {
 	var next uint64
-	if !last {
+	if !isLastBlock {
 		next = s.linkedBlocks.At(s.linkedBlocks.At(ref).next).ID()
 	}
 	return hashBlockFields(s.BlockAt(ref), s.inodes.At(s.FileSlotOfBlock(ref)).id, next)
 }
 
 // hashBlockFields is like hashBlock, with explicit IDs of the file and the next block (0 if none).
-func hashBlockFields(b *Block, file, next uint64) SetHash {
-	return HashRecordForDigest(tagBlock, b.ID(), file, b.GenStamp(), b.high, next, 0)
+func hashBlockFields(b *Block, fileID, nextBlockID uint64) SetHash {
+	return HashRecordForDigest(tagBlock, b.ID(), fileID, b.GenStamp(), b.high, nextBlockID, 0)
 }
 
 // hashOpenFileWriter returns the hash of an open file's writer. It covers the holder's name rather

@@ -179,8 +179,8 @@ func (in *Inode) Size() int64 {
 // directory's children. It is meaningless if the file's block is inline.
 func (in *Inode) blocksOrChildrenIndex() uint32 { return uint32(in.body.high >> 32) }
 
-func (in *Inode) setBlocksOrChildrenIndex(i uint32) {
-	in.body.high = in.body.high&(1<<32-1) | uint64(i)<<32
+func (in *Inode) setBlocksOrChildrenIndex(index uint32) {
+	in.body.high = in.body.high&(1<<32-1) | uint64(index)<<32
 }
 
 // ClampTimestamp limits an op's time to the 48 bits that an inode stores.

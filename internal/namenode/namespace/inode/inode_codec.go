@@ -40,9 +40,9 @@ const (
 	packedEnd
 )
 
-func flagOrZero(is bool, field uint8) uint8 {
-	if is {
-		return field
+func flagOrZero(set bool, flag uint8) uint8 {
+	if set {
+		return flag
 	}
 	return 0
 }
@@ -117,21 +117,21 @@ func (p *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 	p.encodeOrDecodeBlocks(r, fields&packedBlocks != 0)
 }
 
-func (a *commonAttrs) encodeOrDecode(c *op.Coder, file bool) {
+func (a *commonAttrs) encodeOrDecode(c *op.Coder, isFile bool) {
 	op.EncodeOrDecodeUint(c, &a.mode)
 	op.EncodeOrDecodeUint(c, &a.owner)
 	op.EncodeOrDecodeUint(c, &a.group)
 	op.EncodeOrDecodeUint(c, &a.policy)
 	c.EncodeOrDecodeBool(&a.detached)
-	if file {
+	if isFile {
 		op.EncodeOrDecodeUint(c, &a.replication)
 		op.EncodeOrDecodeInt(c, &a.blockSize)
 	}
 }
 
 // encodeOrDecodeDelta encodes or decodes a value as its difference from *last, and updates *last.
-func encodeOrDecodeDelta[T int64 | uint64](c *op.Coder, last *T, now T) {
-	d := int64(now - *last)
+func encodeOrDecodeDelta[T int64 | uint64](c *op.Coder, last *T, value T) {
+	d := int64(value - *last)
 	op.EncodeOrDecodeInt(c, &d)
 	*last += T(d)
 }
@@ -160,10 +160,10 @@ func (p *inodeDeltaCodec) encodeOrDecodeName(name string) {
 // block starts with its length times four, plus two flags. Flag 1 means that the ID is not the
 // previous ID + 1; the delta follows. Flag 2 means that the block is incomplete or its generation
 // stamp did not advance like its ID; the stamp's delta and the state follow.
-func (p *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, many bool) {
+func (p *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) {
 	c := &p.c
 	n := uint64(1)
-	if many {
+	if withCount {
 		n = uint64(len(r.Blocks))
 		op.EncodeOrDecodeUint(c, &n)
 	}

@@ -25,13 +25,13 @@ func (s *Tree) LookupLiveInode(id dfs.InodeID) uint32 {
 }
 
 // FullPath returns an inode's absolute path, or "" if it is in a deleted subtree.
-func (s *Tree) FullPath(i uint32) string {
-	if i == RootSlot {
+func (s *Tree) FullPath(slot uint32) string {
+	if slot == RootSlot {
 		return "/"
 	}
 	var chain []uint32
 	n := 0
-	for p := i; p != RootSlot; p = s.inodes.At(p).parent {
+	for p := slot; p != RootSlot; p = s.inodes.At(p).parent {
 		if p == 0 || s.inodes.At(p).HasFlag(FlagDetached) {
 			return ""
 		}
@@ -69,8 +69,8 @@ func (s *Tree) hasSamePermissionsAsParent(d *Inode) bool {
 
 // ListSubtree returns an inode and its descendants, parents first. complete is false if there are
 // more than limit. It visits at most limit inodes, so a huge tree is rejected quickly.
-func (s *Tree) ListSubtree(i uint32, limit int) (slots []uint32, all bool) {
-	slots = append(slots, i)
+func (s *Tree) ListSubtree(slot uint32, limit int) (slots []uint32, complete bool) {
+	slots = append(slots, slot)
 	for k := 0; k < len(slots); k++ {
 		in := s.inodes.At(slots[k])
 		if !in.IsDir() {
@@ -88,9 +88,9 @@ func (s *Tree) ListSubtree(i uint32, limit int) (slots []uint32, all bool) {
 }
 
 // InheritedStoragePolicy returns the policy of the inode or its nearest ancestor that has one.
-func (s *Tree) InheritedStoragePolicy(i uint32) uint8 {
-	for ; i != 0; i = s.inodes.At(i).parent {
-		if p := s.inodes.At(i).StoragePolicy(); p != dfs.PolicyUnspecified {
+func (s *Tree) InheritedStoragePolicy(slot uint32) uint8 {
+	for ; slot != 0; slot = s.inodes.At(slot).parent {
+		if p := s.inodes.At(slot).StoragePolicy(); p != dfs.PolicyUnspecified {
 			return p
 		}
 	}
@@ -119,12 +119,12 @@ func (s *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
 //
 // Summing the components' hashes is enough, because each includes the inode ID and an inode has
 // only one path.
-func (s *Tree) PathPermissionHash(i uint32, withNames bool) uint64 {
+func (s *Tree) PathPermissionHash(slot uint32, withNames bool) uint64 {
 	var h uint64
-	for i != 0 {
-		in := s.inodes.At(i)
+	for slot != 0 {
+		in := s.inodes.At(slot)
 		h += s.inodePermissionHash(in, withNames)
-		i = in.parent
+		slot = in.parent
 	}
 	return max(h, 1)
 }

@@ -22,9 +22,9 @@ type inodeTable struct {
 }
 
 // mutableInode returns an inode for writing and invalidates cached listings of it and its parent.
-func (t *inodeTable) mutableInode(i uint32) *Inode {
-	in := t.PagedArray.MutableAt(i)
-	t.markListingChanged(i)
+func (t *inodeTable) mutableInode(slot uint32) *Inode {
+	in := t.PagedArray.MutableAt(slot)
+	t.markListingChanged(slot)
 	t.markListingChanged(in.parent)
 	return in
 }

@@ -51,13 +51,13 @@ type invariantChecker struct {
 }
 
 // checkInode checks that an inode is reachable by ID and name, and is a valid file or directory.
-func (k *invariantChecker) checkInode(i uint32) error {
-	s, in := k.s, k.s.inodes.At(i)
+func (k *invariantChecker) checkInode(slot uint32) error {
+	s, in := k.s, k.s.inodes.At(slot)
 	k.sum.Add(s.hashInodeLocation(in))
 	k.sum.Add(s.hashInodeAttrs(in))
 	k.refs[in.ownerID()]++
 	k.refs[in.groupID()]++
-	if s.byID.Get(in.id) != i {
+	if s.byID.Get(in.id) != slot {
 		return fmt.Errorf("not found by its id")
 	}
 	if in.id >= s.counters.NextInode {
@@ -70,7 +70,7 @@ func (k *invariantChecker) checkInode(i uint32) error {
 			return errors.New("retained but not indexed")
 		}
 	case in.parent != 0:
-		if s.LookupChild(in.parent, string(s.NameBytes(in))) != i {
+		if s.LookupChild(in.parent, string(s.NameBytes(in))) != slot {
 			return fmt.Errorf("not found by its name %q", s.NameBytes(in))
 		}
 		if !s.inodes.At(in.parent).IsDir() || s.inodes.At(in.parent).id == 0 {
@@ -81,27 +81,27 @@ func (k *invariantChecker) checkInode(i uint32) error {
 		if _, ok := s.detached.Get(in.id); !ok {
 			return fmt.Errorf("detached but not queued")
 		}
-	case i != RootSlot:
+	case slot != RootSlot:
 		return fmt.Errorf("no parent")
 	}
 	if in.IsDir() {
 		k.dirs++
-		return k.checkDirectory(i, in)
+		return k.checkDirectory(slot, in)
 	}
 	k.files++
-	return k.checkFile(i, in)
+	return k.checkFile(slot, in)
 }
 
 // checkDirectory checks a directory's index, sort order and subtree counters against its children.
-func (k *invariantChecker) checkDirectory(i uint32, in *Inode) error {
+func (k *invariantChecker) checkDirectory(slot uint32, in *Inode) error {
 	s, n := k.s, uint32(0)
 	var err error
-	ns, ds := 1+k.charged[i][0], k.charged[i][1]
+	ns, ds := 1+k.charged[slot][0], k.charged[slot][1]
 	s.dirs.forEachChild(in.blocksOrChildrenIndex(), func(child uint32) bool {
 		n++
 		cn, cd := s.QuotaUsage(child)
 		ns, ds = ns+cn, ds+cd
-		if s.inodes.At(child).parent != i {
+		if s.inodes.At(child).parent != slot {
 			err = fmt.Errorf("lists a child of another directory")
 		}
 		return err == nil
@@ -109,7 +109,7 @@ func (k *invariantChecker) checkDirectory(i uint32, in *Inode) error {
 	if err == nil && n != in.BlockOrChildCount() {
 		err = fmt.Errorf("has %d children, counts %d", n, in.BlockOrChildCount())
 	}
-	if cn, cd := s.QuotaUsage(i); err == nil && (cn != ns || cd != ds) {
+	if cn, cd := s.QuotaUsage(slot); err == nil && (cn != ns || cd != ds) {
 		err = fmt.Errorf("subtree of %d inodes and %d bytes, counts %d and %d", ns, ds, cn, cd)
 	}
 	k.children += int64(n)
@@ -125,7 +125,7 @@ func (k *invariantChecker) checkDirectory(i uint32, in *Inode) error {
 	}
 	if q, ok := s.features.quotas.Get(in.id); ok {
 		k.quotaDirs++
-		if ns, ds := s.QuotaUsage(i); ns != q.NSUsed || ds != q.DSUsed {
+		if ns, ds := s.QuotaUsage(slot); ns != q.NSUsed || ds != q.DSUsed {
 			return fmt.Errorf("quota counts %d inodes and %d bytes, there are %d and %d", q.NSUsed, q.DSUsed, ns, ds)
 		}
 		if !in.HasFlag(FlagQuota) {
@@ -137,20 +137,20 @@ func (k *invariantChecker) checkDirectory(i uint32, in *Inode) error {
 
 // checkFile checks a file's circular block list. A broken list may never end, so the walk is
 // bounded by the block count.
-func (k *invariantChecker) checkFile(i uint32, in *Inode) error {
+func (k *invariantChecker) checkFile(slot uint32, in *Inode) error {
 	s := k.s
 	n := uint32(0)
 	size := int64(0)
 	var err error
-	last := s.LastBlockRef(i)
+	last := s.LastBlockRef(slot)
 	if in.HasFlag(flagInlineBlock) {
 		k.inlineBlocks++
 	}
-	s.WalkBlocks(i, func(b uint32) bool {
+	s.WalkBlocks(slot, func(b uint32) bool {
 		bl := s.BlockAt(b)
 		n++
 		size += bl.Size()
-		if s.FileSlotOfBlock(b) != i || bl.ID() == 0 || bl.PublicID().IsStriped() != in.IsStriped() || s.byBlock.Get(bl.ID()) != b {
+		if s.FileSlotOfBlock(b) != slot || bl.ID() == 0 || bl.PublicID().IsStriped() != in.IsStriped() || s.byBlock.Get(bl.ID()) != b {
 			err = fmt.Errorf("block %d belongs to another file or is not indexed", bl.ID())
 			return false
 		}
@@ -160,7 +160,7 @@ func (k *invariantChecker) checkFile(i uint32, in *Inode) error {
 		if n+2 <= in.BlockOrChildCount() && bl.State() != dfs.BlockCompleted {
 			err = fmt.Errorf("block %d before the last two is %s", bl.ID(), bl.State())
 		}
-		if n+1 == in.BlockOrChildCount() && b != s.PenultimateBlockRef(i) {
+		if n+1 == in.BlockOrChildCount() && b != s.PenultimateBlockRef(slot) {
 			err = fmt.Errorf("block %d is not found as the penultimate block", bl.ID())
 		}
 		k.sum.Add(s.hashBlock(b, b == last))
@@ -175,7 +175,7 @@ func (k *invariantChecker) checkFile(i uint32, in *Inode) error {
 		w := s.writers.At(in.blocksOrChildrenIndex())
 		k.sum.Add(s.hashOpenFileWriter(w))
 		k.refs[w.machine]++
-		if w.file != i || !s.openFileIDs.has(in.id) {
+		if w.file != slot || !s.openFileIDs.has(in.id) {
 			return fmt.Errorf("its writer belongs to another file")
 		}
 	}

@@ -12,13 +12,13 @@ import (
 //
 // The inode stores either the block list's tail or the writer's slot, so the tail moves to the
 // writer until CloseAndRemoveFromLease.
-func (e Editor) OpenForWriting(holder, machine string, truncate int64) {
+func (e Editor) OpenForWriting(holder, machine string, pendingTruncate int64) {
 	s, file := e.tree, e.slot
 	s.moveBlockOutOfInode(file)
 	in := s.inodes.mutableInode(file)
 	i := s.writers.Alloc()
 	w := s.writers.MutableAt(i)
-	*w = fileWriter{file: file, tail: in.blocksOrChildrenIndex(), machine: s.strings.intern(machine), truncate: truncate}
+	*w = fileWriter{file: file, tail: in.blocksOrChildrenIndex(), machine: s.strings.intern(machine), truncate: pendingTruncate}
 	s.strings.addRef(w.machine)
 	in.setBlocksOrChildrenIndex(i)
 	in.setFlag(FlagOpen, true)
@@ -29,7 +29,7 @@ func (e Editor) OpenForWriting(holder, machine string, truncate int64) {
 
 // addFileToLease adds an open file's writer to holder's lease, creating the lease if necessary. As
 // in HDFS, one lease covers all of a client's files.
-func (s *Tree) addFileToLease(i uint32, holder string) {
+func (s *Tree) addFileToLease(writerSlot uint32, holder string) {
 	l, ok := s.leaseByHolder[holder]
 	if !ok {
 		holder = string(append([]byte(nil), holder...))
@@ -39,24 +39,24 @@ func (s *Tree) addFileToLease(i uint32, holder string) {
 	}
 	le := s.leases.MutableAt(l)
 	le.files++
-	w := s.writers.MutableAt(i)
+	w := s.writers.MutableAt(writerSlot)
 	w.lease = l
-	w.prev = i
-	w.next = i
+	w.prev = writerSlot
+	w.next = writerSlot
 	if le.first == 0 {
-		le.first = i
+		le.first = writerSlot
 		return
 	}
 	first := s.writers.MutableAt(le.first)
 	w.prev, w.next = first.prev, le.first
-	s.writers.MutableAt(first.prev).next = i
-	s.writers.MutableAt(le.first).prev = i
+	s.writers.MutableAt(first.prev).next = writerSlot
+	s.writers.MutableAt(le.first).prev = writerSlot
 }
 
 // removeFileFromLease removes an open file's writer from its lease, and drops the lease if it has
 // no files left.
-func (s *Tree) removeFileFromLease(i uint32) {
-	w := *s.writers.At(i)
+func (s *Tree) removeFileFromLease(writerSlot uint32) {
+	w := *s.writers.At(writerSlot)
 	le := s.leases.MutableAt(w.lease)
 	le.files--
 	if le.files == 0 {
@@ -66,7 +66,7 @@ func (s *Tree) removeFileFromLease(i uint32) {
 	}
 	s.writers.MutableAt(w.prev).next = w.next
 	s.writers.MutableAt(w.next).prev = w.prev
-	if le.first == i {
+	if le.first == writerSlot {
 		le.first = w.next
 	}
 }

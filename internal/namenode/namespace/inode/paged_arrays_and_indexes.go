@@ -52,13 +52,13 @@ func (p *PagedArray[T]) MutableAt(i uint32) *T {
 }
 
 // copyPageIfShared copies a page if a checkpoint view may be reading it, so it can be modified.
-func (p *PagedArray[T]) copyPageIfShared(n uint32) {
+func (p *PagedArray[T]) copyPageIfShared(pageIndex uint32) {
 	if p.views > 0 {
 		c := new(page[T])
-		*c = *p.list[n]
-		p.list[n] = c
+		*c = *p.list[pageIndex]
+		p.list[pageIndex] = c
 	}
-	p.pageEpoch[n] = p.epoch
+	p.pageEpoch[pageIndex] = p.epoch
 }
 
 // appendPages adds pages to the array, which takes ownership of them.
@@ -71,11 +71,11 @@ func (p *PagedArray[T]) appendPages(list ...*page[T]) {
 
 // appendLoadedPages appends pages decoded from an fsimage and returns their first slot. numUsed is
 // the number of records in use; the remaining slots go on the free list.
-func (p *PagedArray[T]) appendLoadedPages(next uint32, list []*page[T]) uint32 {
+func (p *PagedArray[T]) appendLoadedPages(numUsed uint32, pages []*page[T]) uint32 {
 	base := uint32(len(p.list)) << pageBits
-	p.appendPages(list...)
+	p.appendPages(pages...)
 	p.Next = uint32(len(p.list)) << pageBits
-	for i := p.Next - 1; i >= base+next; i-- { // push the slots in reverse, so that the lowest is reused first
+	for i := p.Next - 1; i >= base+numUsed; i-- { // push the slots in reverse, so that the lowest is reused first
 		p.free = append(p.free, i)
 	}
 	return base
@@ -100,10 +100,10 @@ func (p *PagedArray[T]) Alloc() uint32 {
 }
 
 // FreeSlot zeroes a record and makes its slot available again.
-func (p *PagedArray[T]) FreeSlot(i uint32) {
+func (p *PagedArray[T]) FreeSlot(slot uint32) {
 	var zero T
-	*p.MutableAt(i) = zero
-	p.free = append(p.free, i)
+	*p.MutableAt(slot) = zero
+	p.free = append(p.free, slot)
 }
 
 // CopyOnWriteView returns a read-only view of the array, which shares the array's pages.
@@ -153,7 +153,7 @@ type unitRange struct{ at, n uint32 } // a range of the name arena, in allocatio
 
 // allocationUnitsForName returns the number of 2-byte allocation units that a name of nameLen bytes
 // takes.
-func allocationUnitsForName(n int) uint32 { return uint32(n+nameUnit-1) / nameUnit }
+func allocationUnitsForName(nameLen int) uint32 { return uint32(nameLen+nameUnit-1) / nameUnit }
 
 // nameAt returns the n bytes of the name at ref. The caller must not modify them. The slice's
 // capacity ends with the name, so an append cannot overwrite the next one.
@@ -209,9 +209,9 @@ func (a *nameArena) storeName(name string) uint32 {
 }
 
 // freeName frees a name's space without clearing its bytes.
-func (a *nameArena) freeName(ref uint32, n int) {
-	if n > 0 {
-		u := allocationUnitsForName(n)
+func (a *nameArena) freeName(ref uint32, nameLen int) {
+	if nameLen > 0 {
+		u := allocationUnitsForName(nameLen)
 		for uint32(len(a.free)) <= u {
 			a.free = append(a.free, nil)
 		}
@@ -221,12 +221,12 @@ func (a *nameArena) freeName(ref uint32, n int) {
 
 // appendPages adds name pages from an fsimage, of which usedUnits 2-byte units are in use, and
 // returns their offset.
-func (a *nameArena) appendPages(next uint32, list []*namePage) uint32 {
+func (a *nameArena) appendPages(usedUnits uint32, pages []*namePage) uint32 {
 	base := uint32(len(a.list)) << nameBits
-	a.list, a.pageEpoch = append(a.list, list...), append(a.pageEpoch, make([]uint32, len(list))...)
+	a.list, a.pageEpoch = append(a.list, pages...), append(a.pageEpoch, make([]uint32, len(pages))...)
 	a.next = uint32(len(a.list)) << nameBits
-	if left := a.next - base - next; len(list) > 0 && left > 0 {
-		a.tails = append(a.tails, unitRange{base + next, left})
+	if left := a.next - base - usedUnits; len(pages) > 0 && left > 0 {
+		a.tails = append(a.tails, unitRange{base + usedUnits, left})
 	}
 	return base
 }
@@ -360,13 +360,13 @@ func (g *hashSegment) firstProbeIndex(tag uint32) int {
 }
 
 // Insert adds inodeSlot under a name's hash.
-func (t *NameTable) Insert(hash uint64, idx uint32) {
+func (t *NameTable) Insert(hash uint64, inodeSlot uint32) {
 	t.allocSegments()
 	g := &t.segments[hash>>(64-SegmentBits)]
 	if g.used*20 >= len(g.slot)*17 { // grow this hash table once it is 85% full
 		g.resize(max(minSegmentLen, len(g.slot)+len(g.slot)/8))
 	}
-	g.insertEntry(hash<<32 | uint64(idx))
+	g.insertEntry(hash<<32 | uint64(inodeSlot))
 	g.used++
 }
 
@@ -433,10 +433,10 @@ func (t *NameTable) reserveCapacity(n int) {
 //	index      2 3 4 5
 //	before     a b c d       remove a
 //	after      b c . d       b and c move up; d stays at its home
-func (t *NameTable) Remove(hash uint64, idx uint32) {
+func (t *NameTable) Remove(hash uint64, inodeSlot uint32) {
 	g := &t.segments[hash>>(64-SegmentBits)]
 	n := len(g.slot)
-	want := hash<<32 | uint64(idx)
+	want := hash<<32 | uint64(inodeSlot)
 	i := g.firstProbeIndex(uint32(hash))
 	for g.slot[i] != want {
 		if g.slot[i] == 0 {

@@ -11,32 +11,32 @@ import (
 // tree walk.
 //
 // It costs one write per path component, on pages that are usually in the CPU cache.
-func (s *Tree) addQuotaUsage(dir uint32, ns, ds int64) {
-	if ns == 0 && ds == 0 {
+func (s *Tree) addQuotaUsage(dir uint32, inodes, bytes int64) {
+	if inodes == 0 && bytes == 0 {
 		return
 	}
 	var in *Inode
 	for ; dir != 0; dir = in.parent {
 		in = s.inodes.mutableInode(dir)
 		// Negative quota deltas work too, because unsigned addition wraps around.
-		in.layout += uint64(ns)
-		in.body.low += uint64(ds)
+		in.layout += uint64(inodes)
+		in.body.low += uint64(bytes)
 		if !in.HasFlag(FlagQuota) {
 			continue
 		}
 		q, _ := s.features.quotas.Get(in.id)
 		s.sum.Sub(hashQuota(in.id, q))
-		q.NSUsed += ns
-		q.DSUsed += ds
+		q.NSUsed += inodes
+		q.DSUsed += bytes
 		s.features.quotas.Set(in.id, q)
 		s.sum.Add(hashQuota(in.id, q))
 	}
 }
 
 // VerifyQuotaForFileGrowth returns an error if growing a file by extraBytes would exceed a quota.
-func (s *Tree) VerifyQuotaForFileGrowth(file uint32, extra int64) error {
-	in := s.inodes.At(file)
-	return s.VerifyQuota(in.parent, QuotaDelta{DS: extra * int64(in.Replication()), Types: s.StorageTypeUsageOfFileGrowth(file, extra)}, 0)
+func (s *Tree) VerifyQuotaForFileGrowth(fileSlot uint32, extraBytes int64) error {
+	in := s.inodes.At(fileSlot)
+	return s.VerifyQuota(in.parent, QuotaDelta{DS: extraBytes * int64(in.Replication()), Types: s.StorageTypeUsageOfFileGrowth(fileSlot, extraBytes)}, 0)
 }
 
 // VerifyQuota returns an error if adding delta would exceed a quota of dir or an ancestor. For a
@@ -47,15 +47,15 @@ func (s *Tree) VerifyQuotaForFileGrowth(file uint32, extra int64) error {
 //	       /  |
 //	/a/src    /a/dst        checked
 //	(srcDir)  (dir)
-func (s *Tree) VerifyQuota(dir uint32, g QuotaDelta, except uint32) error {
+func (s *Tree) VerifyQuota(dir uint32, delta QuotaDelta, srcDir uint32) error {
 	// Most namespaces have no quotas at all; then skip checking the ancestors.
-	if !s.HasStorageTypeQuotas() && (s.features.quotas.Len() == 0 || g.NS <= 0 && g.DS <= 0) {
+	if !s.HasStorageTypeQuotas() && (s.features.quotas.Len() == 0 || delta.NS <= 0 && delta.DS <= 0) {
 		return nil
 	}
-	ns, ds := g.NS, g.DS
+	ns, ds := delta.NS, delta.DS
 	for ; dir != 0; dir = s.inodes.At(dir).parent {
 		in := s.inodes.At(dir)
-		if except != 0 && s.IsAncestorOrSelf(dir, except) {
+		if srcDir != 0 && s.IsAncestorOrSelf(dir, srcDir) {
 			return nil
 		}
 		if in.group&(FlagQuota|flagTypeQuota) == 0 {
@@ -74,7 +74,7 @@ func (s *Tree) VerifyQuota(dir uint32, g QuotaDelta, except uint32) error {
 				s.FullPath(dir), q.DSLimit, formatBinarySize(q.DSLimit), q.DSUsed+ds, formatBinarySize(q.DSUsed+ds))
 		}
 		if in.HasFlag(flagTypeQuota) {
-			if err := s.verifyStorageTypeQuota(dir, &g.Types); err != nil {
+			if err := s.verifyStorageTypeQuota(dir, &delta.Types); err != nil {
 				return err
 			}
 		}
@@ -83,9 +83,9 @@ func (s *Tree) VerifyQuota(dir uint32, g QuotaDelta, except uint32) error {
 }
 
 // IsAncestorOrSelf reports whether dir is the given inode or one of its ancestors.
-func (s *Tree) IsAncestorOrSelf(dir, i uint32) bool {
-	for ; i != 0; i = s.inodes.At(i).parent {
-		if i == dir {
+func (s *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
+	for ; slot != 0; slot = s.inodes.At(slot).parent {
+		if slot == dir {
 			return true
 		}
 	}
@@ -93,11 +93,11 @@ func (s *Tree) IsAncestorOrSelf(dir, i uint32) bool {
 }
 
 // QuotaUsage returns the namespace and space usage of an inode's subtree.
-func (s *Tree) QuotaUsage(i uint32) (ns, ds int64) {
-	if in := s.inodes.At(i); in.IsDir() {
+func (s *Tree) QuotaUsage(slot uint32) (inodes, bytes int64) {
+	if in := s.inodes.At(slot); in.IsDir() {
 		return int64(in.layout), int64(in.body.low)
 	}
-	return 1, s.SpaceConsumed(i)
+	return 1, s.SpaceConsumed(slot)
 }
 
 // Quota is a directory's limits (-1 for none) and usage, like HDFS's DirectoryWithQuotaFeature.
@@ -107,8 +107,8 @@ type Quota struct {
 }
 
 // hashQuota returns a directory quota's contribution to the digest.
-func hashQuota(id uint64, q Quota) SetHash {
-	return HashRecordForDigest(tagQuota, id, uint64(q.NSLimit), uint64(q.DSLimit), uint64(q.NSUsed), uint64(q.DSUsed), 0)
+func hashQuota(inodeID uint64, q Quota) SetHash {
+	return HashRecordForDigest(tagQuota, inodeID, uint64(q.NSLimit), uint64(q.DSLimit), uint64(q.NSUsed), uint64(q.DSUsed), 0)
 }
 
 // QuotaDelta is the quota usage that an op adds to a directory.
@@ -133,7 +133,7 @@ func formatBinarySize(n int64) string {
 }
 
 // Quota returns the quota of a directory, and whether it has one.
-func (s *Tree) Quota(id uint64) (Quota, bool) { return s.features.quotas.Get(id) }
+func (s *Tree) Quota(inodeID uint64) (Quota, bool) { return s.features.quotas.Get(inodeID) }
 
 // HasQuotas reports whether any directory has a quota of any kind.
 func (s *Tree) HasQuotas() bool { return s.features.quotas.Len() > 0 || s.HasStorageTypeQuotas() }
@@ -159,22 +159,22 @@ func (e Editor) SetQuota(nsLimit, dsLimit int64) {
 }
 
 // addSubtreeQuotaUsage charges (sign 1) or refunds (-1) a subtree to dir and its ancestors.
-func (s *Tree) addSubtreeQuotaUsage(dir, i uint32, sign int64) {
-	ns, ds := s.QuotaUsage(i)
+func (s *Tree) addSubtreeQuotaUsage(dir, slot uint32, sign int64) {
+	ns, ds := s.QuotaUsage(slot)
 	s.addQuotaUsage(dir, sign*ns, sign*ds)
 	if ds != 0 && s.HasStorageTypeQuotas() {
-		s.chargeSubtreeToStorageTypeQuotas(dir, i, sign)
+		s.chargeSubtreeToStorageTypeQuotas(dir, slot, sign)
 	}
 }
 
 // addFileBytesToQuotas charges a change in a file's bytes per replica to its ancestors' quotas.
-func (s *Tree) addFileBytesToQuotas(file uint32, bytes int64) {
+func (s *Tree) addFileBytesToQuotas(fileSlot uint32, bytes int64) {
 	if bytes == 0 {
 		return
 	}
-	in := s.inodes.At(file)
+	in := s.inodes.At(fileSlot)
 	s.addQuotaUsage(in.parent, 0, bytes*int64(in.Replication()))
 	if s.HasStorageTypeQuotas() {
-		s.addStorageTypeQuotaUsage(in.parent, s.StorageTypeUsageOfFileGrowth(file, bytes))
+		s.addStorageTypeQuotaUsage(in.parent, s.StorageTypeUsageOfFileGrowth(fileSlot, bytes))
 	}
 }

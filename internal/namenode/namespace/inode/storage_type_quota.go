@@ -30,12 +30,12 @@ func (s *Tree) HasStorageTypeQuotaOnPath(dir uint32) bool {
 
 // StorageTypeUsageUnderPolicy returns the bytes that a subtree uses on each storage type if it
 // inherits the given policy. It uses an explicit stack, since a tree may be very deep.
-func (s *Tree) StorageTypeUsageUnderPolicy(i uint32, inherited uint8) (use dfs.TypeSpace) {
+func (s *Tree) StorageTypeUsageUnderPolicy(slot uint32, inheritedPolicy uint8) (use dfs.TypeSpace) {
 	type frame struct {
 		slot      uint32
 		inherited uint8
 	}
-	for stack := []frame{{i, inherited}}; len(stack) > 0; {
+	for stack := []frame{{slot, inheritedPolicy}}; len(stack) > 0; {
 		p := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
 		in := s.inodes.At(p.slot)
@@ -56,25 +56,25 @@ func (s *Tree) StorageTypeUsageUnderPolicy(i uint32, inherited uint8) (use dfs.T
 
 // CurrentStorageTypeUsage returns the bytes that a subtree uses on each storage type under its
 // current storage policies.
-func (s *Tree) CurrentStorageTypeUsage(i uint32) dfs.TypeSpace {
-	return s.StorageTypeUsageUnderPolicy(i, s.InheritedStoragePolicy(i))
+func (s *Tree) CurrentStorageTypeUsage(slot uint32) dfs.TypeSpace {
+	return s.StorageTypeUsageUnderPolicy(slot, s.InheritedStoragePolicy(slot))
 }
 
 // StorageTypeUsageOfFileGrowth returns the space that delta more bytes of a file use on each
 // storage type.
-func (s *Tree) StorageTypeUsageOfFileGrowth(file uint32, delta int64) (use dfs.TypeSpace) {
+func (s *Tree) StorageTypeUsageOfFileGrowth(fileSlot uint32, delta int64) (use dfs.TypeSpace) {
 	if s.HasStorageTypeQuotas() {
-		AddFileStorageTypeUsage(&use, s.InheritedStoragePolicy(file), delta, s.inodes.At(file).Redundancy())
+		AddFileStorageTypeUsage(&use, s.InheritedStoragePolicy(fileSlot), delta, s.inodes.At(fileSlot).Redundancy())
 	}
 	return use
 }
 
 // chargeSubtreeToStorageTypeQuotas charges (sign 1) or refunds (-1) a subtree to dir and above.
-func (s *Tree) chargeSubtreeToStorageTypeQuotas(dir, i uint32, sign int64) {
+func (s *Tree) chargeSubtreeToStorageTypeQuotas(dir, slot uint32, sign int64) {
 	if !s.HasStorageTypeQuotaOnPath(dir) {
 		return
 	}
-	use := s.StorageTypeUsageUnderPolicy(i, s.InheritedStoragePolicy(dir))
+	use := s.StorageTypeUsageUnderPolicy(slot, s.InheritedStoragePolicy(dir))
 	for k := range use {
 		use[k] *= sign
 	}
@@ -99,9 +99,9 @@ func (s *Tree) addStorageTypeQuotaUsage(dir uint32, delta dfs.TypeSpace) {
 
 // findDirsWithStorageTypeQuota returns the directories at and below the given inode that have a
 // storage type quota.
-func (s *Tree) findDirsWithStorageTypeQuota(i uint32) (list []uint32) {
+func (s *Tree) findDirsWithStorageTypeQuota(slot uint32) (list []uint32) {
 	s.features.typeQuotas.Scan(func(id uint64, _ TypeQuota) bool {
-		if t := s.byID.Get(id); s.IsAncestorOrSelf(i, t) {
+		if t := s.byID.Get(id); s.IsAncestorOrSelf(slot, t) {
 			list = append(list, t)
 		}
 		return true
@@ -111,8 +111,8 @@ func (s *Tree) findDirsWithStorageTypeQuota(i uint32) (list []uint32) {
 
 // dropStorageTypeQuotasInSubtree removes the storage type quotas from a subtree being deleted. Once
 // detached, its files inherit no storage policy, so their usage could not be tracked.
-func (s *Tree) dropStorageTypeQuotasInSubtree(i uint32) {
-	for _, t := range s.findDirsWithStorageTypeQuota(i) {
+func (s *Tree) dropStorageTypeQuotasInSubtree(slot uint32) {
+	for _, t := range s.findDirsWithStorageTypeQuota(slot) {
 		s.putStorageTypeQuota(t, TypeQuota{Limit: NoTypeLimits})
 	}
 }
@@ -190,10 +190,10 @@ func AddFileStorageTypeUsage(use *dfs.TypeSpace, policy uint8, bytes int64, r Re
 
 // hashStorageTypeQuota returns a storage type quota's contribution to the digest, one element for
 // each type with a limit or usage.
-func hashStorageTypeQuota(id uint64, q TypeQuota) (total SetHash) {
+func hashStorageTypeQuota(inodeID uint64, q TypeQuota) (total SetHash) {
 	for k, t := range dfs.QuotaTypes {
 		if q.Limit[k] >= 0 || q.Used[k] != 0 {
-			total.Add(HashRecordForDigest(tagTypeQuota, id, uint64(t), uint64(q.Limit[k]), uint64(q.Used[k]), 0, 0))
+			total.Add(HashRecordForDigest(tagTypeQuota, inodeID, uint64(t), uint64(q.Limit[k]), uint64(q.Used[k]), 0, 0))
 		}
 	}
 	return total
@@ -220,28 +220,28 @@ func (s *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
 // withStorageTypeQuotaUpdate runs change, which alters an inode's replication or storage policy,
 // and updates the storage type quotas. Ancestors are charged the difference. Quotas at and below
 // the inode are recounted, because files there may inherit the new policy.
-func (s *Tree) withStorageTypeQuotaUpdate(i uint32, change func()) {
-	parent := s.inodes.At(i).parent
+func (s *Tree) withStorageTypeQuotaUpdate(slot uint32, change func()) {
+	parent := s.inodes.At(slot).parent
 	above := s.HasStorageTypeQuotaOnPath(parent)
 	var before, after dfs.TypeSpace
 	if above {
-		before = s.CurrentStorageTypeUsage(i).Plus(s.snapshotOnlyStorageTypeUsage()[i])
+		before = s.CurrentStorageTypeUsage(slot).Plus(s.snapshotOnlyStorageTypeUsage()[slot])
 	}
 	change()
 	if above {
-		after = s.CurrentStorageTypeUsage(i).Plus(s.snapshotOnlyStorageTypeUsage()[i])
+		after = s.CurrentStorageTypeUsage(slot).Plus(s.snapshotOnlyStorageTypeUsage()[slot])
 		for k := range after {
 			after[k] -= before[k]
 		}
 		s.addStorageTypeQuotaUsage(parent, after)
 	}
-	s.recountStorageTypeQuotas(i)
+	s.recountStorageTypeQuotas(slot)
 }
 
 // recountStorageTypeQuotas recounts the storage type quotas at and below the given inode after a
 // policy change.
-func (s *Tree) recountStorageTypeQuotas(i uint32) {
-	list := s.findDirsWithStorageTypeQuota(i)
+func (s *Tree) recountStorageTypeQuotas(slot uint32) {
+	list := s.findDirsWithStorageTypeQuota(slot)
 	if len(list) == 0 {
 		return
 	}
@@ -254,7 +254,9 @@ func (s *Tree) recountStorageTypeQuotas(i uint32) {
 }
 
 // StorageTypeQuota returns a directory's storage type quotas, and whether it has any.
-func (s *Tree) StorageTypeQuota(id uint64) (TypeQuota, bool) { return s.features.typeQuotas.Get(id) }
+func (s *Tree) StorageTypeQuota(inodeID uint64) (TypeQuota, bool) {
+	return s.features.typeQuotas.Get(inodeID)
+}
 
 // SetStorageTypeQuotas sets a directory's storage type quotas; -1 means no limit. If the directory
 // had none, it walks the subtree to count the usage.

@@ -144,12 +144,12 @@ func (s *Tree) EffectiveECPolicy(dir uint32) *dfs.ECPolicy {
 // AddECPolicyToFileStatus sets the erasure coding policy in st, the status of the given inode.
 // inherited is the policy of the inode's parent, which applies to a directory that has none of its
 // own.
-func (s *Tree) AddECPolicyToFileStatus(st *dfs.FileStatus, i uint32, inherited *dfs.ECPolicy) {
-	switch in := s.inodes.At(i); {
+func (s *Tree) AddECPolicyToFileStatus(st *dfs.FileStatus, slot uint32, inherited *dfs.ECPolicy) {
+	switch in := s.inodes.At(slot); {
 	case in.IsFile():
 		SetFileStatusECPolicy(st, s.ec.PolicyForRedundancy(in.Redundancy()))
 	case in.HasFlag(FlagXAttr):
-		SetFileStatusECPolicy(st, s.EffectiveECPolicy(i))
+		SetFileStatusECPolicy(st, s.EffectiveECPolicy(slot))
 	default:
 		SetFileStatusECPolicy(st, inherited)
 	}
@@ -221,10 +221,10 @@ func (s *Tree) IsValidBlockLength(in *Inode, length int64) bool {
 
 // stripedFileQuotaBytes returns a striped file's quota usage, including parity. It visits every
 // block group, because the parity size depends on each group's length.
-func (s *Tree) stripedFileQuotaBytes(file uint32) (bytes int64) {
-	in := s.inodes.At(file)
+func (s *Tree) stripedFileQuotaBytes(fileSlot uint32) (bytes int64) {
+	in := s.inodes.At(fileSlot)
 	p := s.ec.PolicyForRedundancy(in.Redundancy())
-	s.WalkBlocks(file, func(ref uint32) bool {
+	s.WalkBlocks(fileSlot, func(ref uint32) bool {
 		if b := s.BlockAt(ref); b.State() < dfs.BlockCommitted {
 			bytes += s.UnderConstructionBlockQuotaBytes(in)
 		} else {

@@ -92,8 +92,8 @@ func (e Editor) SetMetadata(m Metadata) {
 }
 
 // storeMetadata is like SetMetadata but does not update storage type quotas.
-func (s *Tree) storeMetadata(i uint32, m *Metadata) {
-	in := s.inodes.mutableInode(i)
+func (s *Tree) storeMetadata(slot uint32, m *Metadata) {
+	in := s.inodes.mutableInode(slot)
 	s.sum.Sub(s.hashInodeAttrs(in))
 	in.setPerm(m.Mode)
 	in.setStoragePolicy(m.Policy)
@@ -102,42 +102,42 @@ func (s *Tree) storeMetadata(i uint32, m *Metadata) {
 	in.setModTime(m.ModTime)
 	in.setAccessTime(m.AccessTime)
 	if in.IsFile() && in.layout != m.Layout {
-		before := s.SpaceConsumed(i)
+		before := s.SpaceConsumed(slot)
 		in.layout = m.Layout
-		s.addQuotaUsage(in.parent, 0, s.SpaceConsumed(i)-before)
+		s.addQuotaUsage(in.parent, 0, s.SpaceConsumed(slot)-before)
 	}
 	s.sum.Add(s.hashInodeAttrs(in))
 }
 
 // SetModTime sets the inode's modification time in Unix milliseconds.
-func (e Editor) SetModTime(time int64) {
+func (e Editor) SetModTime(timeMillis int64) {
 	s := e.tree
 	in := s.inodes.mutableInode(e.slot)
 	s.sum.Sub(s.hashInodeAttrs(in))
-	in.setModTime(time)
+	in.setModTime(timeMillis)
 	s.sum.Add(s.hashInodeAttrs(in))
 }
 
 // SetSnapshotFlag records whether an inode has snapshot records. The digest does not change.
-func (s *Tree) SetSnapshotFlag(i uint32, on bool) {
-	if s.inodes.At(i).HasFlag(FlagSnapshot) != on {
-		s.inodes.mutableInode(i).setFlag(FlagSnapshot, on)
+func (s *Tree) SetSnapshotFlag(slot uint32, on bool) {
+	if s.inodes.At(slot).HasFlag(FlagSnapshot) != on {
+		s.inodes.mutableInode(slot).setFlag(FlagSnapshot, on)
 	}
 }
 
 // Format initializes the counters of an empty tree and creates its root directory.
-func (s *Tree) Format(owner, group string, mode dfs.Mode, time int64) {
+func (s *Tree) Format(owner, group string, mode dfs.Mode, timeMillis int64) {
 	s.counters.NextInode = uint64(dfs.RootInodeID)
 	s.counters.NextBlock = uint64(dfs.FirstBlockID)
 	s.counters.NextGenStamp = uint64(dfs.FirstGenStamp)
-	i := s.allocInode(dfs.TypeDirectory, mode, s.strings.intern(owner), s.strings.intern(group), time)
+	i := s.allocInode(dfs.TypeDirectory, mode, s.strings.intern(owner), s.strings.intern(group), timeMillis)
 	in := s.inodes.At(i)
 	s.sum.Add(s.hashInodeLocation(in))
 	s.sum.Add(s.hashInodeAttrs(in))
 }
 
 // allocInode allocates an inode that is in no directory yet. The caller must add it to the digest.
-func (s *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32, time int64) uint32 {
+func (s *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32, timeMillis int64) uint32 {
 	i := s.inodes.Alloc()
 	in := s.inodes.mutableInode(i)
 	in.id = s.counters.NextInode
@@ -147,7 +147,7 @@ func (s *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32, 
 	in.owner, in.group = owner, group
 	s.strings.addRef(owner)
 	s.strings.addRef(group)
-	in.setModTime(time)
+	in.setModTime(timeMillis)
 	s.byID.Set(in.id, i)
 	if typ == dfs.TypeDirectory {
 		in.layout = 1
@@ -190,12 +190,12 @@ func (s *Tree) CreateInode(dir uint32, name string, t *Template) Editor {
 
 // CreateParentlessFile creates an empty hidden file to hold blocks removed from another file, whose
 // permissions, block size, redundancy and effective storage policy it copies.
-func (s *Tree) CreateParentlessFile(like uint32) Editor {
-	from := s.inodes.At(like)
+func (s *Tree) CreateParentlessFile(templateSlot uint32) Editor {
+	from := s.inodes.At(templateSlot)
 	i := s.allocInode(dfs.TypeFile, from.Perm(), from.ownerID(), from.groupID(), from.ModTime())
 	in := s.inodes.mutableInode(i)
 	in.layout = from.layout
-	in.setStoragePolicy(s.InheritedStoragePolicy(like))
+	in.setStoragePolicy(s.InheritedStoragePolicy(templateSlot))
 	in.setFlag(FlagDetached, true)
 	s.sum.Add(s.hashInodeAttrs(in))
 	return Editor{s, i}
@@ -203,13 +203,13 @@ func (s *Tree) CreateParentlessFile(like uint32) Editor {
 
 // AttachInode links a detached inode into dir under name. It sets name and parent first, because
 // the child index and the digest read them from the inode.
-func (s *Tree) AttachInode(i, dir uint32, name string) {
+func (s *Tree) AttachInode(slot, dir uint32, name string) {
 	s.beforeChange(dir, Update)
-	in := s.inodes.mutableInode(i)
+	in := s.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, false)
 	in.name, in.length = s.arena.storeName(name), uint16(len(name))
 	in.parent = dir
-	s.names.Insert(HashName(s.seed, dir, name), i)
+	s.names.Insert(HashName(s.seed, dir, name), slot)
 	d := s.inodes.mutableInode(dir)
 	// An empty directory can be deleted regardless of its own permissions, but a non-empty one
 	// cannot. So adding the first child makes pending recursive deletes recheck permissions.
@@ -217,96 +217,96 @@ func (s *Tree) AttachInode(i, dir uint32, name string) {
 	if d.BlockOrChildCount() == 1 && !s.hasSamePermissionsAsParent(d) {
 		s.counters.AccessEpoch++
 	}
-	s.dirs.addChild(s, d.blocksOrChildrenIndex(), i)
+	s.dirs.addChild(s, d.blocksOrChildrenIndex(), slot)
 	s.sum.Add(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(dir, i, 1)
+	s.addSubtreeQuotaUsage(dir, slot, 1)
 }
 
 // DetachInode unlinks an inode from its parent and clears its name.
-func (s *Tree) DetachInode(i uint32) {
-	s.beforeChange(i, Update)
-	s.beforeChange(s.inodes.At(i).parent, Update)
-	in := s.inodes.mutableInode(i)
+func (s *Tree) DetachInode(slot uint32) {
+	s.beforeChange(slot, Update)
+	s.beforeChange(s.inodes.At(slot).parent, Update)
+	in := s.inodes.mutableInode(slot)
 	s.sum.Sub(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(in.parent, i, -1)
+	s.addSubtreeQuotaUsage(in.parent, slot, -1)
 	d := s.inodes.mutableInode(in.parent)
-	s.dirs.removeChild(s, d.blocksOrChildrenIndex(), i)
+	s.dirs.removeChild(s, d.blocksOrChildrenIndex(), slot)
 	d.body.high--
 	// Clear the name last, because the child index and the name table need it to find the inode.
-	s.freeInodeName(i, in)
+	s.freeInodeName(slot, in)
 	in.name, in.length = 0, 0
 	in.parent = 0
 }
 
 // AdvanceModTime sets a directory's modification time, unless it is already later.
-func (s *Tree) AdvanceModTime(dir uint32, time int64) {
-	if time > s.inodes.At(dir).ModTime() {
-		s.EditInode(dir, Update).SetModTime(time)
+func (s *Tree) AdvanceModTime(dir uint32, timeMillis int64) {
+	if timeMillis > s.inodes.At(dir).ModTime() {
+		s.EditInode(dir, Update).SetModTime(timeMillis)
 	}
 }
 
 // freeInodeName frees the name of the given inode.
-func (s *Tree) freeInodeName(i uint32, in *Inode) {
-	s.names.Remove(HashName(s.seed, in.parent, s.NameBytes(in)), i)
+func (s *Tree) freeInodeName(slot uint32, in *Inode) {
+	s.names.Remove(HashName(s.seed, in.parent, s.NameBytes(in)), slot)
 	s.arena.freeName(in.name, in.nameLen())
 }
 
 // RenameInode renames an inode into dir, which must have no child of that name.
-func (s *Tree) RenameInode(i, dir uint32, name string) {
-	from := s.inodes.At(i).parent
+func (s *Tree) RenameInode(slot, dir uint32, name string) {
+	from := s.inodes.At(slot).parent
 	// The subtree's ancestors change, so pending recursive deletes must recheck their permissions.
-	if s.inodes.At(i).IsDir() {
+	if s.inodes.At(slot).IsDir() {
 		s.ForceDeletePermissionRecheck()
 	}
-	s.DetachInode(i)
-	s.AttachInode(i, dir, name)
+	s.DetachInode(slot)
+	s.AttachInode(slot, dir, name)
 	if s.HasStorageTypeQuotas() && s.InheritedStoragePolicy(from) != s.InheritedStoragePolicy(dir) {
-		s.recountStorageTypeQuotas(i)
+		s.recountStorageTypeQuotas(slot)
 	}
 }
 
 // DetachInodeKeepingStoragePolicy is like DetachInode, for a deleted inode that stays in memory. An
 // inherited storage policy becomes the inode's own, because replica placement and quotas depend on
 // it. Storage type quotas in its subtree are removed.
-func (s *Tree) DetachInodeKeepingStoragePolicy(i uint32) {
-	s.dropStorageTypeQuotasInSubtree(i)
-	policy := s.InheritedStoragePolicy(i)
-	s.DetachInode(i)
-	in := s.inodes.mutableInode(i)
+func (s *Tree) DetachInodeKeepingStoragePolicy(slot uint32) {
+	s.dropStorageTypeQuotasInSubtree(slot)
+	policy := s.InheritedStoragePolicy(slot)
+	s.DetachInode(slot)
+	in := s.inodes.mutableInode(slot)
 	s.sum.Sub(s.hashInodeAttrs(in))
 	in.setStoragePolicy(policy)
 	s.sum.Add(s.hashInodeAttrs(in))
 }
 
 // RetainForSnapshot keeps a deleted inode for a snapshot and charges it to dir's quotas.
-func (s *Tree) RetainForSnapshot(i, dir uint32) {
-	in := s.inodes.mutableInode(i)
+func (s *Tree) RetainForSnapshot(slot, dir uint32) {
+	in := s.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, true)
 	in.parent = dir
 	s.retained.add(in.id)
 	s.sum.Add(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(dir, i, 1)
+	s.addSubtreeQuotaUsage(dir, slot, 1)
 }
 
 // StopRetainingForSnapshot undoes RetainForSnapshot: the inode is no longer charged to any quota.
-func (s *Tree) StopRetainingForSnapshot(i uint32) {
-	in := s.inodes.mutableInode(i)
+func (s *Tree) StopRetainingForSnapshot(slot uint32) {
+	in := s.inodes.mutableInode(slot)
 	s.sum.Sub(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(in.parent, i, -1)
+	s.addSubtreeQuotaUsage(in.parent, slot, -1)
 	s.retained.remove(in.id)
 	in.parent = 0
 }
 
 // QueueSubtreeForDeletion removes a directory from the tree, if it is still there, and queues its
 // subtree to be freed incrementally.
-func (s *Tree) QueueSubtreeForDeletion(i uint32) {
-	if s.HasStorageTypeQuotas() && s.LookupLiveInode(dfs.InodeID(s.inodes.At(i).id)) != 0 {
-		s.dropStorageTypeQuotasInSubtree(i)
+func (s *Tree) QueueSubtreeForDeletion(slot uint32) {
+	if s.HasStorageTypeQuotas() && s.LookupLiveInode(dfs.InodeID(s.inodes.At(slot).id)) != 0 {
+		s.dropStorageTypeQuotasInSubtree(slot)
 	}
-	if s.inodes.At(i).parent != 0 {
-		s.DetachInode(i)
+	if s.inodes.At(slot).parent != 0 {
+		s.DetachInode(slot)
 	}
-	in := s.inodes.mutableInode(i)
+	in := s.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, true)
 	s.sum.Add(s.hashInodeLocation(in))
 	s.detached.Set(in.id, struct{}{})
@@ -322,8 +322,8 @@ func (s *Tree) NextDeletedSubtree() uint32 {
 }
 
 // FreeInode frees an inode that is already out of the tree and has no blocks, children or writer.
-func (s *Tree) FreeInode(i uint32) {
-	in := s.inodes.At(i)
+func (s *Tree) FreeInode(slot uint32) {
+	in := s.inodes.At(slot)
 	if in.HasFlag(FlagDetached) {
 		_, queued := s.detached.Delete(in.id)
 		if queued {
@@ -341,7 +341,7 @@ func (s *Tree) FreeInode(i uint32) {
 	} else {
 		s.counters.Files--
 	}
-	s.inodes.FreeSlot(i)
+	s.inodes.FreeSlot(slot)
 }
 
 // FreeSubtree detaches and frees the inodes that ListSubtree has returned, children before their

@@ -68,9 +68,11 @@ func (r *randomEditor) pickRandomInode(match func(slot uint32, in *Inode) bool) 
 func (r *randomEditor) isLiveInode(_ uint32, in *Inode) bool {
 	return r.tree.LookupLiveInode(dfs.InodeID(in.ID())) != 0
 }
-func (r *randomEditor) isLiveDir(i uint32, in *Inode) bool { return in.IsDir() && r.isLiveInode(i, in) }
-func (r *randomEditor) isLiveNonRoot(i uint32, in *Inode) bool {
-	return i != RootSlot && r.isLiveInode(i, in)
+func (r *randomEditor) isLiveDir(slot uint32, in *Inode) bool {
+	return in.IsDir() && r.isLiveInode(slot, in)
+}
+func (r *randomEditor) isLiveNonRoot(slot uint32, in *Inode) bool {
+	return slot != RootSlot && r.isLiveInode(slot, in)
 }
 func (r *randomEditor) isOpenFile(_ uint32, in *Inode) bool { return in.HasFlag(FlagOpen) }
 func (r *randomEditor) isClosedFile(_ uint32, in *Inode) bool {

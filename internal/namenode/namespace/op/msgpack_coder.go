@@ -188,12 +188,12 @@ func (c *Coder) EncodeOrDecodeBool(p *bool) {
 }
 
 // readStringOrBinaryLength decodes the length that follows a MessagePack str or bin type byte.
-func (c *Coder) readStringOrBinaryLength(base byte, t byte) int {
-	if t < base || t > base+2 {
+func (c *Coder) readStringOrBinaryLength(firstTypeByte byte, typeByte byte) int {
+	if typeByte < firstTypeByte || typeByte > firstTypeByte+2 {
 		c.MarkInputInvalid()
 		return 0
 	}
-	p := c.readBytes(1 << (t - base))
+	p := c.readBytes(1 << (typeByte - firstTypeByte))
 	switch len(p) {
 	case 1:
 		return int(p[0])
@@ -205,14 +205,14 @@ func (c *Coder) readStringOrBinaryLength(base byte, t byte) int {
 	return 0
 }
 
-func appendStringOrBinaryLength(b []byte, base byte, n int) []byte {
+func appendStringOrBinaryLength(b []byte, firstTypeByte byte, n int) []byte {
 	switch {
 	case n <= math.MaxUint8:
-		return append(b, base, byte(n))
+		return append(b, firstTypeByte, byte(n))
 	case n <= math.MaxUint16:
-		return binary.BigEndian.AppendUint16(append(b, base+1), uint16(n))
+		return binary.BigEndian.AppendUint16(append(b, firstTypeByte+1), uint16(n))
 	}
-	return binary.BigEndian.AppendUint32(append(b, base+2), uint32(n))
+	return binary.BigEndian.AppendUint32(append(b, firstTypeByte+2), uint32(n))
 }
 
 func appendString(b []byte, s string) []byte {

@@ -37,9 +37,9 @@ func insertAfter(file, anchor, code string) edit {
 }
 
 // redirectHashing makes a file of the map implementation call hashKey.
-func redirectHashing(name string, calls int) edit {
-	file := "internal/runtime/maps/" + name
-	return edit{file: file, old: "typ.Hasher(", new: "hashKey(typ, ", count: calls}
+func redirectHashing(fileName string, callCount int) edit {
+	file := "internal/runtime/maps/" + fileName
+	return edit{file: file, old: "typ.Hasher(", new: "hashKey(typ, ", count: callCount}
 }
 
 // redirectRandomSource makes a package draw its random numbers from runtime.mathRand.
