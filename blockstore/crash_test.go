@@ -158,31 +158,31 @@ func (o *crashOracle) verifyBlocksAfterCrash(f vfs.FS) error {
 	return errors.Join(bad()...)
 }
 
-func (p *blockExpectation) minLength() int64 {
-	if p.truncating {
-		return min(p.synced, p.truncateTo)
+func (e *blockExpectation) minLength() int64 {
+	if e.truncating {
+		return min(e.synced, e.truncateTo)
 	}
-	return p.synced
+	return e.synced
 }
 
-func (p *blockExpectation) checkReplica(s *Store, actual Replica, found bool) error {
+func (e *blockExpectation) checkReplica(s *Store, actual Replica, found bool) error {
 	if !found {
-		if p.mayBeMissing || p.synced == 0 && !p.finalized {
+		if e.mayBeMissing || e.synced == 0 && !e.finalized {
 			return nil
 		}
 		return errors.New("lost")
 	}
 	switch n := actual.Block.Length; {
-	case n > p.sent:
-		return fmt.Errorf("has %d bytes, only %d were sent", n, p.sent)
-	case n < p.minLength() && !p.mayBeMissing:
-		return fmt.Errorf("has %d bytes, %d were synced", n, p.minLength())
-	case actual.Block.GenStamp < p.genStamp:
-		return fmt.Errorf("has stamp %d, was acknowledged with %d", actual.Block.GenStamp, p.genStamp)
-	case p.finalized && actual.State != dfs.ReplicaFinalized:
+	case n > e.sent:
+		return fmt.Errorf("has %d bytes, only %d were sent", n, e.sent)
+	case n < e.minLength() && !e.mayBeMissing:
+		return fmt.Errorf("has %d bytes, %d were synced", n, e.minLength())
+	case actual.Block.GenStamp < e.genStamp:
+		return fmt.Errorf("has stamp %d, was acknowledged with %d", actual.Block.GenStamp, e.genStamp)
+	case e.finalized && actual.State != dfs.ReplicaFinalized:
 		return fmt.Errorf("is %v", actual.State)
-	case p.finalized && !p.truncating && n != p.synced:
-		return fmt.Errorf("has %d bytes, was finalized with %d", n, p.synced)
+	case e.finalized && !e.truncating && n != e.synced:
+		return fmt.Errorf("has %d bytes, was finalized with %d", n, e.synced)
 	}
 	got, err := readRange(s, actual.Block, 0, actual.Block.Length)
 	if err != nil {
@@ -553,22 +553,22 @@ type delayedDirSyncFS struct {
 	syncs, renames *atomic.Int64
 }
 
-func (y delayedDirSyncFS) Rename(from, to string) error {
-	err := y.FS.Rename(from, to)
+func (f delayedDirSyncFS) Rename(from, to string) error {
+	err := f.FS.Rename(from, to)
 	if err == nil && strings.Contains(to, "/finalized/") && !strings.HasSuffix(to, ".meta") {
-		y.renames.Add(1)
+		f.renames.Add(1)
 	}
 	return err
 }
 
-func (y delayedDirSyncFS) SyncDir(dir string) error {
-	for named, turns := y.renames.Load(), 0; y.renames.Load() == named && turns < 20_000; turns++ {
+func (f delayedDirSyncFS) SyncDir(dir string) error {
+	for named, turns := f.renames.Load(), 0; f.renames.Load() == named && turns < 20_000; turns++ {
 		runtime.Gosched()
 	}
 	if strings.Contains(dir, "/finalized/") {
-		y.syncs.Add(1)
+		f.syncs.Add(1)
 	}
-	return y.FS.SyncDir(dir)
+	return f.FS.SyncDir(dir)
 }
 
 // TestCrashDuringSharedDirectorySync finalizes several blocks concurrently, so that they share

@@ -25,11 +25,11 @@ type cachedFiles struct {
 	data, meta vfs.File // both files are nil in an empty cache slot
 }
 
-func (h *cachedFiles) close() error {
-	if h.data == nil {
+func (f *cachedFiles) close() error {
+	if f.data == nil {
 		return nil
 	}
-	return errors.Join(h.data.Close(), h.meta.Close())
+	return errors.Join(f.data.Close(), f.meta.Close())
 }
 
 // takeCachedFiles removes and returns a replica's files from the cache, if present.

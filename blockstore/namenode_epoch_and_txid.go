@@ -79,9 +79,9 @@ func (v *volume) readEpochAndTxIDFile() (s Watermark, err error) {
 	return s, nil
 }
 
-func (s Watermark) toJavaProperties() javaProperties {
-	p := javaProperties{"layoutVersion": layoutVersion, "epoch": strconv.FormatUint(s.Epoch, 10),
-		"toldEpoch": strconv.FormatUint(s.TxIDEpoch, 10), "txid": strconv.FormatUint(uint64(s.TxID), 10)}
+func (w Watermark) toJavaProperties() javaProperties {
+	p := javaProperties{"layoutVersion": layoutVersion, "epoch": strconv.FormatUint(w.Epoch, 10),
+		"toldEpoch": strconv.FormatUint(w.TxIDEpoch, 10), "txid": strconv.FormatUint(uint64(w.TxID), 10)}
 	p["checksum"] = p.computeCRC32C()
 	return p
 }

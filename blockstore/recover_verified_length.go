@@ -70,32 +70,32 @@ type lengthVerifier struct {
 
 // verifyChunks checks a replica's chunks in order and stops at the first mismatch. If a crash lost
 // the meta file's last checksum, the copy in the .tail file is used instead.
-func (p *lengthVerifier) verifyChunks() error {
-	size, err := p.data.Size()
+func (v *lengthVerifier) verifyChunks() error {
+	size, err := v.data.Size()
 	if err != nil {
 		return err
 	}
-	metaSize, err := p.meta.Size()
+	metaSize, err := v.meta.Size()
 	if err != nil {
 		return err
 	}
-	sum := p.r.sum
+	sum := v.r.sum
 	per := max(1, verifyBufferSize/sum.chunk)
 	buf, sums := make([]byte, per*sum.chunk), make([]byte, per*checksumSize)
-	chunks := min(sum.chunkCount(size), max((metaSize-metaHeaderSize)/checksumSize, p.countChunksThroughPartialChunk()))
+	chunks := min(sum.chunkCount(size), max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk()))
 	for first := int64(0); first < chunks; first += per {
 		n := min(per, chunks-first)
-		got, err := p.data.ReadAt(buf[:n*sum.chunk], first*sum.chunk)
+		got, err := v.data.ReadAt(buf[:n*sum.chunk], first*sum.chunk)
 		if err != nil && err != io.EOF {
 			return err
 		}
 		clear(sums)
-		if _, err := p.meta.ReadAt(sums[:n*checksumSize], metaHeaderSize+first*checksumSize); err != nil && err != io.EOF {
+		if _, err := v.meta.ReadAt(sums[:n*checksumSize], metaHeaderSize+first*checksumSize); err != nil && err != io.EOF {
 			return err
 		}
 		for i := range n {
 			chunk := buf[i*sum.chunk : min(int64(got), (i+1)*sum.chunk)]
-			if !p.verifyChunk(chunk, first+i, chunkChecksumAt(sums, i)) {
+			if !v.verifyChunk(chunk, first+i, chunkChecksumAt(sums, i)) {
 				return nil
 			}
 		}
@@ -105,9 +105,9 @@ func (p *lengthVerifier) verifyChunks() error {
 
 // countChunksThroughPartialChunk returns the number of chunks up to and including the chunk whose
 // checksum is in the replica's .tail file, or 0 if there is no such file.
-func (p *lengthVerifier) countChunksThroughPartialChunk() int64 {
-	if p.hasTail {
-		return p.tailChunk + 1
+func (v *lengthVerifier) countChunksThroughPartialChunk() int64 {
+	if v.hasTail {
+		return v.tailChunk + 1
 	}
 	return 0
 }
@@ -115,8 +115,8 @@ func (p *lengthVerifier) countChunksThroughPartialChunk() int64 {
 // verifyChunk adds the verified part of a chunk to the replica's length and reports whether to
 // continue with the next chunk. A chunk that has grown since the last sync may match either of two
 // checksums: the synced one in the meta file, or the newer one in the replica's .tail file.
-func (p *lengthVerifier) verifyChunk(chunk []byte, index int64, metaFileCRC uint32) bool {
-	r := p.r
+func (v *lengthVerifier) verifyChunk(chunk []byte, index int64, metaFileCRC uint32) bool {
+	r := v.r
 	crc := r.sum.computeCRC(chunk)
 	full := int64(len(chunk)) == r.sum.chunk
 	if crc == metaFileCRC {
@@ -128,12 +128,12 @@ func (p *lengthVerifier) verifyChunk(chunk []byte, index int64, metaFileCRC uint
 		return full
 	}
 	candidates := []uint32{metaFileCRC}
-	if p.hasTail && index == p.tailChunk {
-		candidates = append(candidates, p.tailCRC)
+	if v.hasTail && index == v.tailChunk {
+		candidates = append(candidates, v.tailCRC)
 		r.tail.dirty = true
 		r.tail.chunk = index
-		r.tail.crc = p.tailCRC
-		if crc == p.tailCRC {
+		r.tail.crc = v.tailCRC
+		if crc == v.tailCRC {
 			r.written += int64(len(chunk))
 			if !full {
 				r.partial = crc
@@ -144,7 +144,7 @@ func (p *lengthVerifier) verifyChunk(chunk []byte, index int64, metaFileCRC uint
 	n, which := longestPrefixMatchingChecksum(r.sum, chunk, candidates)
 	r.written += int64(n)
 	r.partial = r.sum.computeCRC(chunk[:n])
-	if index == p.tailChunk {
+	if index == v.tailChunk {
 		r.tail.dirty = r.tail.dirty && which == 1 && n > 0
 	}
 	return false

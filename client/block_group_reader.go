@@ -253,36 +253,36 @@ func (r *blockGroupReader) close() {
 // readRange fills p from an internal block, starting at streamRange.from. It reuses the open
 // DataNode stream if that can deliver those bytes. Otherwise it opens a new stream for all of
 // streamRange, which may extend beyond p.
-func (u *internalBlockReader) readRange(r *blockGroupReader, locationIndex int, streamRange byteRange, p []byte) (err error) {
-	if u.stream == nil || u.remaining.from != streamRange.from || u.remaining.to < streamRange.from+int64(len(p)) {
-		u.close()
-		u.block, u.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
-		q := &datatransfer.ReadRequest{Block: blockRefWithToken(u.block), Client: r.f.c.holder, Offset: streamRange.from, Length: streamRange.to - streamRange.from, NoChecksums: r.f.opt.NoVerify}
-		if u.stream, err = r.f.c.openBlockReadStream(r.ctx, &u.block.Locs[0].Node.DatanodeID, q); err != nil {
+func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int, streamRange byteRange, p []byte) (err error) {
+	if br.stream == nil || br.remaining.from != streamRange.from || br.remaining.to < streamRange.from+int64(len(p)) {
+		br.close()
+		br.block, br.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
+		q := &datatransfer.ReadRequest{Block: blockRefWithToken(br.block), Client: r.f.c.holder, Offset: streamRange.from, Length: streamRange.to - streamRange.from, NoChecksums: r.f.opt.NoVerify}
+		if br.stream, err = r.f.c.openBlockReadStream(r.ctx, &br.block.Locs[0].Node.DatanodeID, q); err != nil {
 			return err
 		}
 	}
 	for len(p) > 0 {
-		if len(u.buffered) == 0 {
-			if u.buffered, err = u.stream.nextPacket(); err != nil {
-				u.close()
+		if len(br.buffered) == 0 {
+			if br.buffered, err = br.stream.nextPacket(); err != nil {
+				br.close()
 				return treatEOFAsUnexpected(err)
 			}
 		}
-		n := copy(p, u.buffered)
-		p, u.buffered = p[n:], u.buffered[n:]
-		u.remaining.from += int64(n)
+		n := copy(p, br.buffered)
+		p, br.buffered = p[n:], br.buffered[n:]
+		br.remaining.from += int64(n)
 	}
-	if u.remaining.isEmpty() {
-		u.stream.drain()
-		u.stream = nil
+	if br.remaining.isEmpty() {
+		br.stream.drain()
+		br.stream = nil
 	}
 	return nil
 }
 
-func (u *internalBlockReader) close() {
-	if u.stream != nil {
-		u.stream.abort()
+func (br *internalBlockReader) close() {
+	if br.stream != nil {
+		br.stream.abort()
 	}
-	u.stream, u.buffered = nil, nil
+	br.stream, br.buffered = nil, nil
 }

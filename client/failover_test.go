@@ -218,38 +218,38 @@ func runWithFakeNameNodes(t *testing.T, failover FailoverConfig, behaviors []nam
 	})
 }
 
-func (m *fakeNameNodes) setBehavior(addr string, how nameNodeBehavior) {
-	m.mu.Lock()
-	m.behaviors[addr] = how
-	m.mu.Unlock()
+func (n *fakeNameNodes) setBehavior(addr string, how nameNodeBehavior) {
+	n.mu.Lock()
+	n.behaviors[addr] = how
+	n.mu.Unlock()
 }
 
-func (m *fakeNameNodes) behavior(addr string) nameNodeBehavior {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.behaviors[addr]
+func (n *fakeNameNodes) behavior(addr string) nameNodeBehavior {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.behaviors[addr]
 }
 
-func (m *fakeNameNodes) dial(_ context.Context, addr string) (net.Conn, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.dials = append(m.dials, addr)
-	if m.behaviors[addr] == refuses {
+func (n *fakeNameNodes) dial(_ context.Context, addr string) (net.Conn, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dials = append(n.dials, addr)
+	if n.behaviors[addr] == refuses {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("refused")}
 	}
 	near, far := net.Pipe()
-	m.serving.Go(func() { m.servers[addr].ServeConn(far) })
+	n.serving.Go(func() { n.servers[addr].ServeConn(far) })
 	return near, nil
 }
 
-func (m *fakeNameNodes) serve(addr string, arrivedAt time.Duration, c *hadooprpc.Call) {
+func (n *fakeNameNodes) serve(addr string, arrivedAt time.Duration, c *hadooprpc.Call) {
 	probe := c.Method == "getHAServiceState"
 	if !probe {
-		m.mu.Lock()
-		m.calls = append(m.calls, receivedCall{addr, c.Caller.ID, c.Retry, arrivedAt})
-		m.mu.Unlock()
+		n.mu.Lock()
+		n.calls = append(n.calls, receivedCall{addr, c.Caller.ID, c.Retry, arrivedAt})
+		n.mu.Unlock()
 	}
-	switch how := m.behavior(addr); {
+	switch how := n.behavior(addr); {
 	case how == hangs:
 		c.Go(func() { <-c.Context().Done() })
 	case probe:
@@ -269,15 +269,15 @@ func (m *fakeNameNodes) serve(addr string, arrivedAt time.Duration, c *hadooprpc
 
 // getAndClearCalledAddresses returns the NameNodes that received RPCs since it was last called. It
 // checks that all those RPCs were retries of one call.
-func (m *fakeNameNodes) getAndClearCalledAddresses() (addrs []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, c := range m.calls {
-		require.Equal(m.t, m.calls[0].call, c.call, "a call keeps its id at every NameNode")
+func (n *fakeNameNodes) getAndClearCalledAddresses() (addrs []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.calls {
+		require.Equal(n.t, n.calls[0].call, c.call, "a call keeps its id at every NameNode")
 		addrs = append(addrs, c.addr)
 	}
-	require.True(m.t, slices.IsSortedFunc(m.calls, func(a, b receivedCall) int { return int(a.retry - b.retry) }))
-	m.calls = nil
+	require.True(n.t, slices.IsSortedFunc(n.calls, func(a, b receivedCall) int { return int(a.retry - b.retry) }))
+	n.calls = nil
 	return addrs
 }
 

@@ -29,11 +29,11 @@ var (
 	_ fs.ReadFileFS = (*fsAdapter)(nil)
 )
 
-func (v *fsAdapter) fullPath(op, name string) (string, error) {
+func (fa *fsAdapter) fullPath(op, name string) (string, error) {
 	if !fs.ValidPath(name) {
 		return "", &fs.PathError{Op: op, Path: name, Err: fs.ErrInvalid}
 	}
-	return path.Join(v.root, name), nil
+	return path.Join(fa.root, name), nil
 }
 
 func wrapPathError(op, name string, err error) error {
@@ -44,20 +44,20 @@ func wrapPathError(op, name string, err error) error {
 }
 
 // Open opens a file or directory.
-func (v *fsAdapter) Open(name string) (fs.File, error) {
-	p, err := v.fullPath("open", name)
+func (fa *fsAdapter) Open(name string) (fs.File, error) {
+	p, err := fa.fullPath("open", name)
 	if err != nil {
 		return nil, err
 	}
-	st, err := v.c.Stat(v.ctx, p)
+	st, err := fa.c.Stat(fa.ctx, p)
 	if err != nil {
 		return nil, wrapPathError("open", name, err)
 	}
 	info := &fileInfo{path.Base(name), st}
 	if st.Type == dfs.TypeDirectory {
-		return &fsDir{v: v, name: name, info: info}, nil
+		return &fsDir{v: fa, name: name, info: info}, nil
 	}
-	f, err := v.c.Open(v.ctx, p)
+	f, err := fa.c.Open(fa.ctx, p)
 	if err != nil {
 		return nil, wrapPathError("open", name, err)
 	}
@@ -65,12 +65,12 @@ func (v *fsAdapter) Open(name string) (fs.File, error) {
 }
 
 // Stat implements fs.StatFS.
-func (v *fsAdapter) Stat(name string) (fs.FileInfo, error) {
-	p, err := v.fullPath("stat", name)
+func (fa *fsAdapter) Stat(name string) (fs.FileInfo, error) {
+	p, err := fa.fullPath("stat", name)
 	if err != nil {
 		return nil, err
 	}
-	st, err := v.c.Stat(v.ctx, p)
+	st, err := fa.c.Stat(fa.ctx, p)
 	if err != nil {
 		return nil, wrapPathError("stat", name, err)
 	}
@@ -78,12 +78,12 @@ func (v *fsAdapter) Stat(name string) (fs.FileInfo, error) {
 }
 
 // ReadDir lists a directory in name order.
-func (v *fsAdapter) ReadDir(name string) ([]fs.DirEntry, error) {
-	p, err := v.fullPath("readdir", name)
+func (fa *fsAdapter) ReadDir(name string) ([]fs.DirEntry, error) {
+	p, err := fa.fullPath("readdir", name)
 	if err != nil {
 		return nil, err
 	}
-	list, err := v.c.List(v.ctx, p)
+	list, err := fa.c.List(fa.ctx, p)
 	if err != nil {
 		return nil, wrapPathError("readdir", name, err)
 	}
@@ -99,12 +99,12 @@ func (v *fsAdapter) ReadDir(name string) ([]fs.DirEntry, error) {
 }
 
 // ReadFile reads a whole file.
-func (v *fsAdapter) ReadFile(name string) ([]byte, error) {
-	p, err := v.fullPath("read", name)
+func (fa *fsAdapter) ReadFile(name string) ([]byte, error) {
+	p, err := fa.fullPath("read", name)
 	if err != nil {
 		return nil, err
 	}
-	f, err := v.c.Open(v.ctx, p)
+	f, err := fa.c.Open(fa.ctx, p)
 	if err != nil {
 		return nil, wrapPathError("read", name, err)
 	}
@@ -122,7 +122,7 @@ type fsFile struct {
 	info *fileInfo
 }
 
-func (o *fsFile) Stat() (fs.FileInfo, error) { return o.info, nil }
+func (f *fsFile) Stat() (fs.FileInfo, error) { return f.info, nil }
 
 // fsDir is an open directory. It implements fs.ReadDirFile.
 type fsDir struct {

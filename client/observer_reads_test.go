@@ -26,16 +26,16 @@ type fakeActiveAndObserver struct {
 	calls map[string]int
 }
 
-func (p *fakeActiveAndObserver) newServer(observer bool) *hadooprpc.Server {
+func (o *fakeActiveAndObserver) newServer(observer bool) *hadooprpc.Server {
 	state, name := dfs.HAActive, "active "
 	if observer {
 		state, name = dfs.HAObserver, "observer "
 	}
 	s := &hadooprpc.Server{StateID: func() int64 {
 		if observer {
-			return p.txid.Load() - p.behind.Load()
+			return o.txid.Load() - o.behind.Load()
 		}
-		return p.txid.Load()
+		return o.txid.Load()
 	}}
 	s.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
 		if c.Method == "getHAServiceState" {
@@ -43,18 +43,18 @@ func (p *fakeActiveAndObserver) newServer(observer bool) *hadooprpc.Server {
 			return
 		}
 		seen, ok := c.StateID()
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.calls[name+c.Method]++
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.calls[name+c.Method]++
 		switch {
 		case observer && !hdfsrpc.IsObserverRead(c.Method), observer && !ok:
 			hdfsrpc.FailCall(c, dfs.Errorf(dfs.Standby, "not here"))
-		case observer && p.fails != dfs.Other:
-			hdfsrpc.FailCall(c, dfs.Errorf(p.fails, "not now"))
-		case observer && seen > p.txid.Load()-p.behind.Load():
+		case observer && o.fails != dfs.Other:
+			hdfsrpc.FailCall(c, dfs.Errorf(o.fails, "not now"))
+		case observer && seen > o.txid.Load()-o.behind.Load():
 			hdfsrpc.FailCall(c, dfs.Errorf(dfs.Retriable, "too far behind"))
 		case c.Method == "mkdirs":
-			p.txid.Add(1)
+			o.txid.Add(1)
 			c.Reply(&hdfspb.BoolResponse{Result: new(true)})
 		default:
 			c.Reply(emptyRequest)

@@ -55,19 +55,19 @@ func (s *stripeLayout) maxBytesPerStripeBatch() int64 { return int64(s.Data) * s
 // byteRange is the half-open range [from, to).
 type byteRange struct{ from, to int64 }
 
-func (s byteRange) isEmpty() bool              { return s.from >= s.to }
-func (s byteRange) contains(offset int64) bool { return s.from <= offset && offset < s.to }
-func (s byteRange) isWithin(o byteRange) bool  { return s.isEmpty() || o.from <= s.from && s.to <= o.to }
+func (r byteRange) isEmpty() bool              { return r.from >= r.to }
+func (r byteRange) contains(offset int64) bool { return r.from <= offset && offset < r.to }
+func (r byteRange) isWithin(o byteRange) bool  { return r.isEmpty() || o.from <= r.from && r.to <= o.to }
 
-// union returns the smallest range that covers both s and o.
-func (s byteRange) union(o byteRange) byteRange {
+// union returns the smallest range that covers both r and o.
+func (r byteRange) union(o byteRange) byteRange {
 	switch {
-	case s.isEmpty():
+	case r.isEmpty():
 		return o
 	case o.isEmpty():
-		return s
+		return r
 	}
-	return byteRange{min(s.from, o.from), max(s.to, o.to)}
+	return byteRange{min(r.from, o.from), max(r.to, o.to)}
 }
 
 // stripeBatch buffers consecutive stripes of one block group, which are read or written together.

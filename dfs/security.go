@@ -31,11 +31,11 @@ const (
 )
 
 // MethodName returns the method's name in Hadoop's messages, or "SIMPLE" for a nil AuthInfo.
-func (p *AuthInfo) MethodName() string {
+func (a *AuthInfo) MethodName() string {
 	switch {
-	case p == nil:
+	case a == nil:
 		return "SIMPLE"
-	case p.Method == AuthToken:
+	case a.Method == AuthToken:
 		return "TOKEN"
 	}
 	return "KERBEROS"

@@ -333,14 +333,14 @@ type faultyFile struct {
 	fs *faultyFS
 }
 
-func (s *faultyFS) Open(name string) (vfs.File, error) {
-	f, err := s.FS.Open(name)
-	return &faultyFile{f, s}, err
+func (ff *faultyFS) Open(name string) (vfs.File, error) {
+	f, err := ff.FS.Open(name)
+	return &faultyFile{f, ff}, err
 }
 
-func (s *faultyFS) OpenWrite(name string) (vfs.File, error) {
-	f, err := s.FS.OpenWrite(name)
-	return &faultyFile{f, s}, err
+func (ff *faultyFS) OpenWrite(name string) (vfs.File, error) {
+	f, err := ff.FS.OpenWrite(name)
+	return &faultyFile{f, ff}, err
 }
 
 func (f *faultyFile) ReadAt(b []byte, off int64) (int, error) {

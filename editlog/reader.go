@@ -183,15 +183,15 @@ type preallocTracker struct {
 	known bool
 }
 
-func (f *preallocTracker) updateExpectedFileSize(batchEnd int64, batchFlags uint32, afterSync bool) {
+func (t *preallocTracker) updateExpectedFileSize(batchEnd int64, batchFlags uint32, afterSync bool) {
 	if afterSync {
-		f.durable = f.size
+		t.durable = t.size
 	}
 	if batchFlags&(flagShortPrealloc|flagEndOfSegment) != 0 {
-		f.known = false
+		t.known = false
 	}
-	if batchEnd >= f.size {
-		f.size = batchEnd + f.chunk
+	if batchEnd >= t.size {
+		t.size = batchEnd + t.chunk
 	}
 }
 

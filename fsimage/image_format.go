@@ -193,9 +193,9 @@ func newMsgpackHandle() *codec.MsgpackHandle {
 	return h
 }
 
-func (x *index) encode() ([]byte, error) {
+func (in *index) encode() ([]byte, error) {
 	var b []byte
-	if err := codec.NewEncoderBytes(&b, newMsgpackHandle()).Encode(x); err != nil {
+	if err := codec.NewEncoderBytes(&b, newMsgpackHandle()).Encode(in); err != nil {
 		return nil, fmt.Errorf("fsimage: encode index: %w", err)
 	}
 	return b, nil
@@ -243,9 +243,9 @@ func decodeSectionIndex(b []byte, indexOffset int64) (*index, error) {
 	return x, nil
 }
 
-func (x *index) imageInfo() Info {
+func (in *index) imageInfo() Info {
 	return Info{
-		TxID: dfs.TxID(x.TxID), Digest: dfs.Digest(x.Digest),
-		Cluster: dfs.ClusterInfo{ClusterID: x.ClusterID, PoolID: x.PoolID, NamespaceID: x.Namespace, CTime: x.CTime},
+		TxID: dfs.TxID(in.TxID), Digest: dfs.Digest(in.Digest),
+		Cluster: dfs.ClusterInfo{ClusterID: in.ClusterID, PoolID: in.PoolID, NamespaceID: in.Namespace, CTime: in.CTime},
 	}
 }

@@ -209,9 +209,9 @@ func newChunkBuffers() chunkBuffers {
 	return chunkBuffers{stored: buffers.Get().(*[]byte), raw: buffers.Get().(*[]byte)}
 }
 
-func (s chunkBuffers) returnToPool() {
-	buffers.Put(s.stored)
-	buffers.Put(s.raw)
+func (b chunkBuffers) returnToPool() {
+	buffers.Put(b.stored)
+	buffers.Put(b.raw)
 }
 
 // readAndDecompressChunk reads chunk i of the named section into the given buffers, verifies its

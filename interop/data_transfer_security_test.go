@@ -62,56 +62,56 @@ func startSecureTransferCluster(t *testing.T, dir string, flags []string, settin
 	return p
 }
 
-func (p *secureTransferCluster) readServerLog() string {
-	text, _ := os.ReadFile(p.log) // an unreadable log is treated as empty
+func (s *secureTransferCluster) readServerLog() string {
+	text, _ := os.ReadFile(s.log) // an unreadable log is treated as empty
 	return string(text)
 }
 
-func (p *secureTransferCluster) newCommand(program, tool string, args ...string) *exec.Cmd {
-	cmd := exec.Command(program, slices.Concat([]string{tool}, p.settings, args)...)
-	cmd.Env = slices.Concat(os.Environ(), p.Env, []string{"HADOOP_CONF_DIR=" + p.Conf, "JAVA_OPTS=-Xmx256m -XX:TieredStopAtLevel=1 -Dhadoop.metrics.init.mode=STANDBY"})
+func (s *secureTransferCluster) newCommand(program, tool string, args ...string) *exec.Cmd {
+	cmd := exec.Command(program, slices.Concat([]string{tool}, s.settings, args)...)
+	cmd.Env = slices.Concat(os.Environ(), s.Env, []string{"HADOOP_CONF_DIR=" + s.Conf, "JAVA_OPTS=-Xmx256m -XX:TieredStopAtLevel=1 -Dhadoop.metrics.init.mode=STANDBY"})
 	return cmd
 }
 
 // mustRun runs a tool of "./hadoop" or of Redoubt's binary, and requires it to succeed.
-func (p *secureTransferCluster) mustRun(program, tool string, args ...string) string {
-	cmd, stderr := p.newCommand(program, tool, args...), &bytes.Buffer{}
+func (s *secureTransferCluster) mustRun(program, tool string, args ...string) string {
+	cmd, stderr := s.newCommand(program, tool, args...), &bytes.Buffer{}
 	cmd.Stderr = stderr
 	out, err := cmd.Output()
-	require.NoError(p.t, err, "%s %s %v: %s%s", program, tool, args, keepLastNBytes(string(out), 1000), stderr)
+	require.NoError(s.t, err, "%s %s %v: %s%s", program, tool, args, keepLastNBytes(string(out), 1000), stderr)
 	return string(out)
 }
 
-func (p *secureTransferCluster) runRedoubtShell(args ...string) string {
-	return p.mustRun(programPath(p.t, "fs"), "dfs", args...)
+func (s *secureTransferCluster) runRedoubtShell(args ...string) string {
+	return s.mustRun(programPath(s.t, "fs"), "dfs", args...)
 }
 
-func (p *secureTransferCluster) writeLocalFile(data []byte) string {
-	name := filepath.Join(p.t.TempDir(), "local")
-	require.NoError(p.t, os.WriteFile(name, data, 0o600))
+func (s *secureTransferCluster) writeLocalFile(data []byte) string {
+	name := filepath.Join(s.t.TempDir(), "local")
+	require.NoError(s.t, os.WriteFile(name, data, 0o600))
 	return name
 }
 
-func (p *secureTransferCluster) requireFileContents(path string, want []byte) {
-	require.True(p.t, p.runRedoubtShell("-cat", path) == string(want), path)
+func (s *secureTransferCluster) requireFileContents(path string, want []byte) {
+	require.True(s.t, s.runRedoubtShell("-cat", path) == string(want), path)
 }
 
-func (p *secureTransferCluster) newGoClient() *hdfs.Client {
-	conf, err := hadoopconf.Load(p.Conf)
-	require.NoError(p.t, err)
+func (s *secureTransferCluster) newGoClient() *hdfs.Client {
+	conf, err := hadoopconf.Load(s.Conf)
+	require.NoError(s.t, err)
 	options := hdfs.ClientOptionsFromConf(conf)
-	options.User = p.User
+	options.User = s.User
 	if options.KerberosClient != nil {
-		realm, err := krbconf.Load(filepath.Join(p.Dir, "kerberos", "krb5.conf"))
-		require.NoError(p.t, err)
-		keys, err := keytab.Load(filepath.Join(p.Dir, "kerberos", p.User+".keytab"))
-		require.NoError(p.t, err)
-		options.KerberosClient = krb.NewWithKeytab(p.User, "EXAMPLE.COM", keys, realm, krb.DisablePAFXFAST(true))
-		require.NoError(p.t, options.KerberosClient.Login())
+		realm, err := krbconf.Load(filepath.Join(s.Dir, "kerberos", "krb5.conf"))
+		require.NoError(s.t, err)
+		keys, err := keytab.Load(filepath.Join(s.Dir, "kerberos", s.User+".keytab"))
+		require.NoError(s.t, err)
+		options.KerberosClient = krb.NewWithKeytab(s.User, "EXAMPLE.COM", keys, realm, krb.DisablePAFXFAST(true))
+		require.NoError(s.t, options.KerberosClient.Login())
 	}
 	c, err := hdfs.NewClient(options)
-	require.NoError(p.t, err)
-	p.t.Cleanup(func() { c.Close() })
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { c.Close() })
 	return c
 }
 
@@ -147,8 +147,8 @@ func TestDataTransferAtEachSASLProtectionLevel(t *testing.T) {
 	}
 }
 
-func (p *secureTransferCluster) checkGoClientReadWrite(data []byte) {
-	t, c := p.t, p.newGoClient()
+func (s *secureTransferCluster) checkGoClientReadWrite(data []byte) {
+	t, c := s.t, s.newGoClient()
 	r, err := c.Open("/java")
 	require.NoError(t, err)
 	got, err := io.ReadAll(r)
@@ -156,13 +156,13 @@ func (p *secureTransferCluster) checkGoClientReadWrite(data []byte) {
 	require.True(t, bytes.Equal(data, got))
 	sum, err := r.Checksum()
 	require.NoError(t, err)
-	require.Contains(t, p.runRedoubtShell("-checksum", "/ours"), fmt.Sprintf("%x", sum))
+	require.Contains(t, s.runRedoubtShell("-checksum", "/ours"), fmt.Sprintf("%x", sum))
 	w, err := c.Append("/java")
 	require.NoError(t, err)
 	_, err = w.Write(data)
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
-	p.requireFileContents("/java", slices.Concat(data, data))
+	s.requireFileContents("/java", slices.Concat(data, data))
 }
 
 // Hadoop's client presents a block token at the DataNode's RPC port to get the length of an open

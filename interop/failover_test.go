@@ -49,39 +49,39 @@ func startLoadProcess(t testing.TB, confDir, name string, args ...string) *loadP
 	return a
 }
 
-func (a *loadProcess) readLine(t testing.TB) string {
-	line, err := a.out.ReadString('\n')
-	require.NoError(t, err, "%s: %s", a.name, keepLastNBytes(a.err.String(), 4000))
+func (p *loadProcess) readLine(t testing.TB) string {
+	line, err := p.out.ReadString('\n')
+	require.NoError(t, err, "%s: %s", p.name, keepLastNBytes(p.err.String(), 4000))
 	return strings.TrimSpace(line)
 }
 
 // sendControlCommand sends a command to the load generator process and parses the numbers in its
 // reply.
-func (a *loadProcess) sendControlCommand(t testing.TB, request string, results ...any) {
-	_, err := io.WriteString(a.in, request+"\n")
+func (p *loadProcess) sendControlCommand(t testing.TB, request string, results ...any) {
+	_, err := io.WriteString(p.in, request+"\n")
 	require.NoError(t, err)
-	_, err = fmt.Sscan(a.readLine(t), results...)
+	_, err = fmt.Sscan(p.readLine(t), results...)
 	require.NoError(t, err)
 }
 
 // waitForProgress waits until the workload has completed the given number of further operations.
-func (a *loadProcess) waitForProgress(t testing.TB, opCount int) {
+func (p *loadProcess) waitForProgress(t testing.TB, opCount int) {
 	var before, now int
-	a.sendControlCommand(t, "done", &before)
-	waitForCondition(t, "progress of "+a.name, 3*time.Minute, func() bool {
-		a.sendControlCommand(t, "done", &now)
+	p.sendControlCommand(t, "done", &before)
+	waitForCondition(t, "progress of "+p.name, 3*time.Minute, func() bool {
+		p.sendControlCommand(t, "done", &now)
 		return now >= before+opCount
 	})
 }
 
 // stopAndVerify stops the workload, which then checks the cluster against its acknowledged
 // operations.
-func (a *loadProcess) stopAndVerify(t testing.TB) {
-	require.NoError(t, a.in.Close())
-	rest, err := io.ReadAll(a.out)
+func (p *loadProcess) stopAndVerify(t testing.TB) {
+	require.NoError(t, p.in.Close())
+	rest, err := io.ReadAll(p.out)
 	require.NoError(t, err)
-	require.NoError(t, a.cmd.Wait(), "%s: %s%s", a.name, rest, keepLastNBytes(a.err.String(), 4000))
-	t.Logf("%s: %s", a.name, bytes.TrimSpace(rest))
+	require.NoError(t, p.cmd.Wait(), "%s: %s%s", p.name, rest, keepLastNBytes(p.err.String(), 4000))
+	t.Logf("%s: %s", p.name, bytes.TrimSpace(rest))
 }
 
 // TestClientsSurviveNameNodeFailoverUnderLoad runs unmodified clients while the active NameNode is
@@ -156,8 +156,8 @@ func TestContractSuitesPassDuringFailovers(t *testing.T) {
 // called. Two kinds of error are tolerated, because that client does not hide them: up to two
 // connection errors per killed leader, and "no available namenodes" while it avoids recently failed
 // NameNodes. Any other error or wrong result fails the test.
-func (n *haCluster) startGoClientLoad(t *testing.T) (end func(killed int)) {
-	client, err := hdfs.NewClient(hdfs.ClientOptions{Addresses: n.rpcAddrs, User: currentUser(t)})
+func (c *haCluster) startGoClientLoad(t *testing.T) (end func(killed int)) {
+	client, err := hdfs.NewClient(hdfs.ClientOptions{Addresses: c.rpcAddrs, User: currentUser(t)})
 	require.NoError(t, err)
 	over, ended := make(chan struct{}), make(chan struct{})
 	var broken, wrong []error

@@ -46,21 +46,21 @@ func newHACluster(t testing.TB, nameNodeCount int, settings ...string) *haCluste
 }
 
 // addNameNode formats or bootstraps NameNode i and starts it.
-func (n *haCluster) addNameNode(t testing.TB, i int) {
+func (c *haCluster) addNameNode(t testing.TB, i int) {
 	verb := "format"
 	if i > 0 {
 		verb = "bootstrapStandby"
-		n.waitForLeader(t)
+		c.waitForLeader(t)
 	}
-	out, err := n.newCommand(t, "namenode", verb, "-D", fmt.Sprint("dfs.ha.namenode.id=nn", i+1)).CombinedOutput()
+	out, err := c.newCommand(t, "namenode", verb, "-D", fmt.Sprint("dfs.ha.namenode.id=nn", i+1)).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	n.startNameNode(t, i)
+	c.startNameNode(t, i)
 }
 
 // writeConfig writes the configuration files for servers and clients.
-func (n *haCluster) writeConfig(t testing.TB, nameNodeCount int, settings []string) {
+func (c *haCluster) writeConfig(t testing.TB, nameNodeCount int, settings []string) {
 	port := findFreePorts(t, 3*nameNodeCount)
-	set := append([]string{"fs.defaultFS=" + n.uri, "dfs.nameservices=ns1", "dfs.namenode.safemode.extension=0", "dfs.datanode.address=127.0.0.1:0",
+	set := append([]string{"fs.defaultFS=" + c.uri, "dfs.nameservices=ns1", "dfs.namenode.safemode.extension=0", "dfs.datanode.address=127.0.0.1:0",
 		"dfs.datanode.http.address=127.0.0.1:0", "dfs.datanode.ipc.address=127.0.0.1:0",
 		"dfs.ha.fencing.methods=shell(/bin/true)", "ipc.client.rpc-timeout.ms=2000",
 		"dfs.client.failover.proxy.provider.ns1=" + proxyProviderPackage + "ConfiguredFailoverProxyProvider"}, settings...)
@@ -69,14 +69,14 @@ func (n *haCluster) writeConfig(t testing.TB, nameNodeCount int, settings []stri
 		id := fmt.Sprint("nn", i+1)
 		at := func(k int) string { return fmt.Sprintf("127.0.0.1:%d", port+3*i+k) }
 		ids = append(ids, id)
-		n.rpcAddrs = append(n.rpcAddrs, at(0))
-		n.webAddrs = append(n.webAddrs, at(1))
+		c.rpcAddrs = append(c.rpcAddrs, at(0))
+		c.webAddrs = append(c.webAddrs, at(1))
 		set = append(set, "dfs.namenode.rpc-address.ns1."+id+"="+at(0), "dfs.namenode.http-address.ns1."+id+"="+at(1), "redoubt.ha.address.ns1."+id+"="+at(2),
-			"dfs.namenode.name.dir.ns1."+id+"="+filepath.Join(n.dir, id))
+			"dfs.namenode.name.dir.ns1."+id+"="+filepath.Join(c.dir, id))
 	}
-	require.NoError(t, os.MkdirAll(n.conf, 0o755))
+	require.NoError(t, os.MkdirAll(c.conf, 0o755))
 	for _, file := range []string{"core-site.xml", "hdfs-site.xml"} {
-		writeSiteXML(t, filepath.Join(n.conf, file), append(set, "dfs.ha.namenodes.ns1="+strings.Join(ids, ","))...)
+		writeSiteXML(t, filepath.Join(c.conf, file), append(set, "dfs.ha.namenodes.ns1="+strings.Join(ids, ","))...)
 	}
 }
 
@@ -94,15 +94,15 @@ func writeSiteXML(t testing.TB, file string, settings ...string) {
 const proxyProviderPackage = "org.apache.hadoop.hdfs.server.namenode.ha."
 
 // newCommand returns a command that runs a Redoubt binary with this cluster's configuration.
-func (n *haCluster) newCommand(t testing.TB, program string, args ...string) *exec.Cmd {
+func (c *haCluster) newCommand(t testing.TB, program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(programPath(t, program), args...)
-	cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+n.conf)
+	cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+c.conf)
 	return cmd
 }
 
 // startServer starts a server and waits for a log line that matches readyPattern.
-func (n *haCluster) startServer(t testing.TB, readyPattern, program string, args ...string) *exec.Cmd {
-	inner := n.newCommand(t, program, append([]string{"run"}, args...)...)
+func (c *haCluster) startServer(t testing.TB, readyPattern, program string, args ...string) *exec.Cmd {
+	inner := c.newCommand(t, program, append([]string{"run"}, args...)...)
 	cmd := exec.Command("sh", append([]string{"-c", `exec "$0" "$@" 2>&1`}, inner.Args...)...)
 	cmd.Env = inner.Env
 	waitForOutputLine(t, startProcess(t, cmd), regexp.MustCompile(readyPattern), 30*time.Second)
@@ -110,25 +110,25 @@ func (n *haCluster) startServer(t testing.TB, readyPattern, program string, args
 }
 
 // startNameNode starts or restarts NameNode i.
-func (n *haCluster) startNameNode(t testing.TB, i int) {
-	n.nameNodes[i] = n.startServer(t, `msg=serving`, "namenode", "-D", fmt.Sprint("dfs.ha.namenode.id=nn", i+1))
+func (c *haCluster) startNameNode(t testing.TB, i int) {
+	c.nameNodes[i] = c.startServer(t, `msg=serving`, "namenode", "-D", fmt.Sprint("dfs.ha.namenode.id=nn", i+1))
 }
 
 // killNameNode kills NameNode i with SIGKILL and waits for it to exit.
-func (n *haCluster) killNameNode(t testing.TB, i int) {
-	require.NoError(t, n.nameNodes[i].Process.Kill())
-	_, err := n.nameNodes[i].Process.Wait()
+func (c *haCluster) killNameNode(t testing.TB, i int) {
+	require.NoError(t, c.nameNodes[i].Process.Kill())
+	_, err := c.nameNodes[i].Process.Wait()
 	require.NoError(t, err)
 }
 
-func (n *haCluster) signalNameNode(t testing.TB, i int, s syscall.Signal) {
-	require.NoError(t, n.nameNodes[i].Process.Signal(s))
+func (c *haCluster) signalNameNode(t testing.TB, i int, s syscall.Signal) {
+	require.NoError(t, c.nameNodes[i].Process.Signal(s))
 }
 
 // waitForLeader waits for an active NameNode and returns its index.
-func (n *haCluster) waitForLeader(t testing.TB) (leader int) {
+func (c *haCluster) waitForLeader(t testing.TB) (leader int) {
 	waitForCondition(t, "an active NameNode", time.Minute, func() bool {
-		leader = findActiveNameNode(n.webAddrs)
+		leader = findActiveNameNode(c.webAddrs)
 		return leader >= 0
 	})
 	return leader

@@ -64,8 +64,8 @@ func TestStandaloneNameNodeConvertsToHAAndBack(t *testing.T) {
 }
 
 // runHadoopWithHAConf runs a Hadoop command with the nameservice's configuration.
-func (n *haCluster) runHadoopWithHAConf(t testing.TB, tool string, args ...string) commandResult {
-	own := []string{"-conf", filepath.Join(n.conf, "hdfs-site.xml"), "-D", "fs.hdfs.impl.disable.cache=true", "-D", "ipc.client.connect.max.retries=0"}
+func (c *haCluster) runHadoopWithHAConf(t testing.TB, tool string, args ...string) commandResult {
+	own := []string{"-conf", filepath.Join(c.conf, "hdfs-site.xml"), "-D", "fs.hdfs.impl.disable.cache=true", "-D", "ipc.client.connect.max.retries=0"}
 	return getHadoopShell(t).run(t, currentUser(t), toolClass[tool], append(own, args...)...)
 }
 

@@ -30,7 +30,7 @@ const cpuKeyPrefix = "CPU of "
 
 // runNameNodeBench runs fs bench namenode and records its results. The pids are those of the
 // NameNodes under load.
-func (m benchmarkResults) runNameNodeBench(t testing.TB, uri string, pids []int, ops string, args ...string) {
+func (b benchmarkResults) runNameNodeBench(t testing.TB, uri string, pids []int, ops string, args ...string) {
 	args = append([]string{"bench", "namenode", "--client", "batch", "--json", "--fs", uri, "--ops", ops, "--server-pid", strings.Trim(strings.ReplaceAll(fmt.Sprint(pids), " ", ","), "[]")}, args...)
 	out, err := exec.Command(programPath(t, "fs"), args...).Output()
 	require.NoError(t, err, "%s", out)
@@ -41,12 +41,12 @@ func (m benchmarkResults) runNameNodeBench(t testing.TB, uri string, pids []int,
 			ServerCPUNanosPerOp float64
 		}
 		require.NoError(t, json.Unmarshal([]byte(line), &r))
-		m[r.Op], m[cpuKeyPrefix+r.Op] = append(m[r.Op], r.PerSecond), append(m[cpuKeyPrefix+r.Op], r.ServerCPUNanosPerOp/1000)
+		b[r.Op], b[cpuKeyPrefix+r.Op] = append(b[r.Op], r.PerSecond), append(b[cpuKeyPrefix+r.Op], r.ServerCPUNanosPerOp/1000)
 	}
 }
 
-func (m benchmarkResults) medianForOperation(op string) float64 {
-	list := slices.Sorted(slices.Values(m[op]))
+func (b benchmarkResults) medianForOperation(op string) float64 {
+	list := slices.Sorted(slices.Values(b[op]))
 	return list[len(list)/2]
 }
 
@@ -93,15 +93,15 @@ func startStandaloneNameNode(t testing.TB, program string) (uri string, pid int)
 }
 
 // waitForRaftVoterCount waits until the Raft group has the given number of voters.
-func (n *haCluster) waitForRaftVoterCount(t testing.TB, voters int) {
+func (c *haCluster) waitForRaftVoterCount(t testing.TB, voters int) {
 	waitForCondition(t, "votes", time.Minute, func() bool {
-		out, _ := n.newCommand(t, "fs", "haadmin", "-members").Output() // ignore the error: the Raft group might have no leader yet
+		out, _ := c.newCommand(t, "fs", "haadmin", "-members").Output() // ignore the error: the Raft group might have no leader yet
 		return strings.Count(string(out), " yes") == voters
 	})
 }
 
-func (n *haCluster) nameNodePIDs() (list []int) {
-	for _, cmd := range n.nameNodes {
+func (c *haCluster) nameNodePIDs() (list []int) {
+	for _, cmd := range c.nameNodes {
 		list = append(list, cmd.Process.Pid)
 	}
 	return list
@@ -109,24 +109,24 @@ func (n *haCluster) nameNodePIDs() (list []int) {
 
 // measureReadScalingWithObservers measures getFileInfo throughput with one, two and three NameNodes
 // serving reads, each limited to a quarter of a CPU.
-func (n *haCluster) measureReadScalingWithObservers(t *testing.T) {
-	leader := n.waitForLeader(t)
-	order := []string{n.rpcAddrs[leader]}
-	for i, addr := range n.rpcAddrs {
+func (c *haCluster) measureReadScalingWithObservers(t *testing.T) {
+	leader := c.waitForLeader(t)
+	order := []string{c.rpcAddrs[leader]}
+	for i, addr := range c.rpcAddrs {
 		if i != leader {
-			out, err := n.newCommand(t, "fs", "haadmin", "-transitionToObserver", fmt.Sprint("nn", i+1)).CombinedOutput()
+			out, err := c.newCommand(t, "fs", "haadmin", "-transitionToObserver", fmt.Sprint("nn", i+1)).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			order = append(order, addr)
 		}
 	}
-	if err := limitCPUWithCgroups(t, 25, n.nameNodePIDs()); err != nil {
+	if err := limitCPUWithCgroups(t, 25, c.nameNodePIDs()); err != nil {
 		t.Logf("reads not measured: no equal share of the processors can be set here: %v", err)
 		return
 	}
 	members := []benchmarkResults{{}, {}, {}}
 	for range *raftBenchRounds {
 		for i, m := range members {
-			m.runNameNodeBench(t, "hdfs://"+order[0], n.nameNodePIDs(), "stat", "--readers", strings.Join(order[:i+1], ","))
+			m.runNameNodeBench(t, "hdfs://"+order[0], c.nameNodePIDs(), "stat", "--readers", strings.Join(order[:i+1], ","))
 		}
 	}
 	for i, m := range members {
@@ -211,8 +211,8 @@ func TestNewRaftPeerCatchUpSpeed(t *testing.T) {
 
 // startNameNodeOnCPU starts NameNode i pinned to one CPU, and returns the first output line that
 // matches ready.
-func (n *haCluster) startNameNodeOnCPU(t testing.TB, cpu, i int, ready string) string {
-	inner := n.newCommand(t, "namenode", "run", "-D", fmt.Sprint("dfs.ha.namenode.id=nn", i+1))
+func (c *haCluster) startNameNodeOnCPU(t testing.TB, cpu, i int, ready string) string {
+	inner := c.newCommand(t, "namenode", "run", "-D", fmt.Sprint("dfs.ha.namenode.id=nn", i+1))
 	cmd := exec.Command("sh", append([]string{"-c", `exec "$0" "$@" 2>&1`}, inner.Args...)...)
 	cmd.Env = inner.Env
 	return waitForOutputLine(t, startProcess(t, pinToCPU(cpu, cmd)), regexp.MustCompile(ready), 2*time.Minute)

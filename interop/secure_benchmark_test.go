@@ -89,14 +89,14 @@ func TestSecureCost(t *testing.T) {
 	printSecureModeOverhead(rigs)
 }
 
-func (r *secureBenchCluster) writeConfig(t *testing.T, realm *secureCluster) {
+func (c *secureBenchCluster) writeConfig(t *testing.T, realm *secureCluster) {
 	dir, port := t.TempDir(), findFreePorts(t, 5)
 	settings := []string{fmt.Sprint("fs.defaultFS=hdfs://localhost:", port), "dfs.replication=1", "dfs.namenode.name.dir=" + dir + "/name", "dfs.datanode.data.dir=" + dir + "/data",
 		"dfs.datanode.hostname=localhost"}
 	for i, key := range []string{"namenode.http-address", "datanode.address", "datanode.http.address", "datanode.ipc.address"} {
 		settings = append(settings, fmt.Sprintf("dfs.%s=localhost:%d", key, port+1+i))
 	}
-	if strings.HasSuffix(r.name, "secure") {
+	if strings.HasSuffix(c.name, "secure") {
 		settings = append(settings, "hadoop.security.authentication=kerberos", "hadoop.rpc.protection=integrity", blockTokens, dataLevel+"privacy", aesSuite,
 			"hadoop.security.auth_to_local=RULE:[2:$1@$0]([nd]n@EXAMPLE.COM)s/.*/"+realm.User+"/ DEFAULT", "ignore.secure.ports.for.testing=true",
 			"dfs.namenode.kerberos.principal=nn/localhost@EXAMPLE.COM", "dfs.namenode.keytab.file="+realm.keytabPath("nn"),
@@ -105,78 +105,78 @@ func (r *secureBenchCluster) writeConfig(t *testing.T, realm *secureCluster) {
 	}
 	writeSiteXML(t, dir+"/core-site.xml", settings...)
 	writeSiteXML(t, dir+"/hdfs-site.xml", settings...)
-	r.userShell, r.samples = realm.withEnv("HADOOP_CONF_DIR="+dir), map[string][]float64{}
+	c.userShell, c.samples = realm.withEnv("HADOOP_CONF_DIR="+dir), map[string][]float64{}
 }
 
 // serverCommand returns the command for Hadoop's NameNode or DataNode class, or for the
 // corresponding Redoubt binary.
-func (r *secureBenchCluster) serverCommand(javaClass, subcommand string) *exec.Cmd {
+func (c *secureBenchCluster) serverCommand(javaClass, subcommand string) *exec.Cmd {
 	name := strings.ToLower(javaClass)
-	if strings.HasPrefix(r.name, "Redoubt") {
-		return r.newCommand(name, subcommand)
+	if strings.HasPrefix(c.name, "Redoubt") {
+		return c.newCommand(name, subcommand)
 	}
-	return r.newCommand("./hadoop", "java", "org.apache.hadoop.hdfs.server."+name+"."+javaClass, map[string]string{"format": "-format", "run": "-regular"}[subcommand])
+	return c.newCommand("./hadoop", "java", "org.apache.hadoop.hdfs.server."+name+"."+javaClass, map[string]string{"format": "-format", "run": "-regular"}[subcommand])
 }
 
-func (r *secureBenchCluster) startServers() {
-	nameNode, datanode := r.serverCommand("NameNode", "run"), r.serverCommand("DataNode", "run")
-	startProcess(r.t, nameNode)
-	startProcess(r.t, datanode)
-	r.nameNode, r.datanode = nameNode.Process.Pid, datanode.Process.Pid
+func (c *secureBenchCluster) startServers() {
+	nameNode, datanode := c.serverCommand("NameNode", "run"), c.serverCommand("DataNode", "run")
+	startProcess(c.t, nameNode)
+	startProcess(c.t, datanode)
+	c.nameNode, c.datanode = nameNode.Process.Pid, datanode.Process.Pid
 }
 
-func (r *secureBenchCluster) recordMeasurement(row string, value float64) {
-	r.samples[row] = append(r.samples[row], value)
+func (c *secureBenchCluster) recordMeasurement(row string, value float64) {
+	c.samples[row] = append(c.samples[row], value)
 }
 
 // timeShellCommand runs Redoubt's fs command. It returns the elapsed time and the CPU time of the
 // client and of one server, in seconds.
-func (r *secureBenchCluster) timeShellCommand(serverPID int, args ...string) (elapsed, clientCPU, serverCPU float64) {
-	cmd, problems := r.newCommand("fs", args...), new(strings.Builder)
+func (c *secureBenchCluster) timeShellCommand(serverPID int, args ...string) (elapsed, clientCPU, serverCPU float64) {
+	cmd, problems := c.newCommand("fs", args...), new(strings.Builder)
 	cmd.Stderr = problems
-	before, begun := r.processCPUSeconds(serverPID), time.Now()
-	require.NoError(r.t, cmd.Run(), "%s: %s", r.name, problems)
-	return time.Since(begun).Seconds(), (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), r.processCPUSeconds(serverPID) - before
+	before, begun := c.processCPUSeconds(serverPID), time.Now()
+	require.NoError(c.t, cmd.Run(), "%s: %s", c.name, problems)
+	return time.Since(begun).Seconds(), (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), c.processCPUSeconds(serverPID) - before
 }
 
 // processCPUSeconds returns a process's CPU time, more precisely than the 10 ms ticks of /proc.
-func (r *secureBenchCluster) processCPUSeconds(pid int) float64 {
+func (c *secureBenchCluster) processCPUSeconds(pid int) float64 {
 	var now syscall.Timespec
 	_, _, errno := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, uintptr(^pid<<3|2), uintptr(unsafe.Pointer(&now)), 0)
-	require.Zero(r.t, errno)
+	require.Zero(c.t, errno)
 	return float64(now.Nano()) / 1e9
 }
 
-func (r *secureBenchCluster) measureCPUPerGetFileInfo() {
+func (c *secureBenchCluster) measureCPUPerGetFileInfo() {
 	var result struct{ ServerCPUNanosPerOp float64 }
-	require.NoError(r.t, json.Unmarshal([]byte(r.mustRun("fs", "bench", "namenode", "--ops", "stat", "--client", "call", "--n", "5000", "--json", "--server-pid", strconv.Itoa(r.nameNode))), &result))
-	r.recordMeasurement("1 a stat: NameNode, us", result.ServerCPUNanosPerOp/1e3)
+	require.NoError(c.t, json.Unmarshal([]byte(c.mustRun("fs", "bench", "namenode", "--ops", "stat", "--client", "call", "--n", "5000", "--json", "--server-pid", strconv.Itoa(c.nameNode))), &result))
+	c.recordMeasurement("1 a stat: NameNode, us", result.ServerCPUNanosPerOp/1e3)
 }
 
-func (r *secureBenchCluster) measureCPUPerConnection() {
+func (c *secureBenchCluster) measureCPUPerConnection() {
 	const n = 400
-	_, client, served := r.timeShellCommand(r.nameNode, "bench", "namenode", "--ops", "mkdirs", "--client", "batch", "--depth", "1", "--conns", strconv.Itoa(n), "--n", strconv.Itoa(n))
-	r.recordMeasurement("2 a new connection with one call: NameNode, us", served/n*1e6)
-	r.recordMeasurement("3 a new connection with one call: client, us", client/n*1e6)
+	_, client, served := c.timeShellCommand(c.nameNode, "bench", "namenode", "--ops", "mkdirs", "--client", "batch", "--depth", "1", "--conns", strconv.Itoa(n), "--n", strconv.Itoa(n))
+	c.recordMeasurement("2 a new connection with one call: NameNode, us", served/n*1e6)
+	c.recordMeasurement("3 a new connection with one call: client, us", client/n*1e6)
 }
 
 // measureReadThroughput measures repeated reads of a file in the page cache, excluding the client's
 // startup time.
-func (r *secureBenchCluster) measureReadThroughput(networkName string, readCount int) {
-	idle, idleClient, _ := r.timeShellCommand(r.datanode, "-cat", "/empty")
-	took, client, served := r.timeShellCommand(r.datanode, append([]string{"-cat"}, slices.Repeat([]string{"/data"}, readCount)...)...)
+func (c *secureBenchCluster) measureReadThroughput(networkName string, readCount int) {
+	idle, idleClient, _ := c.timeShellCommand(c.datanode, "-cat", "/empty")
+	took, client, served := c.timeShellCommand(c.datanode, append([]string{"-cat"}, slices.Repeat([]string{"/data"}, readCount)...)...)
 	gb := float64(readCount) * costFileSize / 1e9
-	r.recordMeasurement("4 one reader over "+networkName+", MB/s", 1e3*gb/(took-idle))
+	c.recordMeasurement("4 one reader over "+networkName+", MB/s", 1e3*gb/(took-idle))
 	if networkName == "loopback" {
-		r.recordMeasurement("5 a GB read: datanode, ms", 1e3*served/gb)
-		r.recordMeasurement("6 a GB read: client, ms", 1e3*(client-idleClient)/gb)
+		c.recordMeasurement("5 a GB read: datanode, ms", 1e3*served/gb)
+		c.recordMeasurement("6 a GB read: client, ms", 1e3*(client-idleClient)/gb)
 	}
 }
 
-func (r *secureBenchCluster) measureReadOver10GbE() {
-	r.mustRun("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "10gbit", "burst", "1mb", "latency", "20ms")
-	r.measureReadThroughput("10 Gbit/s", 2)
-	r.mustRun("tc", "qdisc", "del", "dev", "lo", "root")
+func (c *secureBenchCluster) measureReadOver10GbE() {
+	c.mustRun("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "10gbit", "burst", "1mb", "latency", "20ms")
+	c.measureReadThroughput("10 Gbit/s", 2)
+	c.mustRun("tc", "qdisc", "del", "dev", "lo", "root")
 }
 
 func median(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }

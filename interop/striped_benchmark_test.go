@@ -74,22 +74,22 @@ func medianAndRange(format string, v []float64) (median float64, text string) {
 	return v[len(v)/2], fmt.Sprintf(format+" ("+format+" to "+format+")", v[len(v)/2], v[0], v[len(v)-1])
 }
 
-func (r *stripedBenchmark) measureThroughputAndCPU(round int, name, op, path string) {
+func (b *stripedBenchmark) measureThroughputAndCPU(round int, name, op, path string) {
 	used := func() (sum time.Duration) {
-		for i, pid := range r.pids {
+		for i, pid := range b.pids {
 			if name != "degraded read" || i == 0 || i > 3 {
-				sum += processCPUTime(r.t, pid)
+				sum += processCPUTime(b.t, pid)
 			}
 		}
 		return sum
 	}
 	syscall.Sync() // flush the page cache's dirty data, so it can't slow the next run
 	before, begun := used(), time.Now()
-	r.do(op, path)
+	b.do(op, path)
 	took, bytes := time.Since(begun), float64(*stripedMiB<<20)
 	if round > 0 {
-		r.speed[name] = append(r.speed[name], bytes/1e6/took.Seconds())
-		r.cpu[name] = append(r.cpu[name], (used()-before).Seconds()/(bytes/1e9))
+		b.speed[name] = append(b.speed[name], bytes/1e6/took.Seconds())
+		b.cpu[name] = append(b.cpu[name], (used()-before).Seconds()/(bytes/1e9))
 	}
 }
 
@@ -126,12 +126,12 @@ func startStripedBenchmarks(t *testing.T) (benchmarks []*stripedBenchmark) {
 
 // runRedoubtClient reads or writes a file with Redoubt's shell. It starts one process per file, so
 // the measurement includes the shell's startup time.
-func (r *stripedBenchmark) runRedoubtClient(op, path string) {
-	cmd := exec.Command(programPath(r.t, "fs"), "-fs", r.c.uri, "-cat", path)
+func (b *stripedBenchmark) runRedoubtClient(op, path string) {
+	cmd := exec.Command(programPath(b.t, "fs"), "-fs", b.c.uri, "-cat", path)
 	if op == "write" {
-		cmd = exec.Command(programPath(r.t, "fs"), "bench", "io", "--fs", r.c.uri, "--files", "1", "--mib", strconv.Itoa(*stripedMiB), "--reads", "0",
+		cmd = exec.Command(programPath(b.t, "fs"), "bench", "io", "--fs", b.c.uri, "--files", "1", "--mib", strconv.Itoa(*stripedMiB), "--reads", "0",
 			"--ec-policy", "RS-6-3-1024k", "--keep", "--dir", path[:len(path)-len("/0")])
 	}
 	cmd.Stderr = os.Stderr
-	require.NoError(r.t, cmd.Run())
+	require.NoError(b.t, cmd.Run())
 }

@@ -111,8 +111,8 @@ func (p Polynomial) NewJoiner(partLen int64) *Joiner {
 }
 
 // Join returns the CRC of two concatenated parts. The second must have the Joiner's length.
-func (t *Joiner) Join(firstCRC, secondCRC uint32) uint32 {
-	return t[0][firstCRC&255] ^ t[1][firstCRC>>8&255] ^ t[2][firstCRC>>16&255] ^ t[3][firstCRC>>24] ^ secondCRC
+func (jo *Joiner) Join(firstCRC, secondCRC uint32) uint32 {
+	return jo[0][firstCRC&255] ^ jo[1][firstCRC>>8&255] ^ jo[2][firstCRC>>16&255] ^ jo[3][firstCRC>>24] ^ secondCRC
 }
 
 // ExtendCRC returns the CRC32C of some data followed by n zero bytes, given the data's CRC32C.

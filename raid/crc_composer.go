@@ -23,38 +23,38 @@ func (p Polynomial) NewCRCComposer(chunkSize, stripeSize int64) *CRCComposer {
 }
 
 // Add adds the big-endian chunk CRCs of the next n bytes. Only the final chunk can be partial.
-func (s *CRCComposer) Add(sums []byte, n int64) {
-	for ; n > 0; sums, n = sums[4:], n-s.chunk {
-		next, m := binary.BigEndian.Uint32(sums), min(n, s.chunk)
-		if m == s.chunk {
-			s.crc = s.chunkJoiner.Join(s.crc, next)
+func (c *CRCComposer) Add(sums []byte, n int64) {
+	for ; n > 0; sums, n = sums[4:], n-c.chunk {
+		next, m := binary.BigEndian.Uint32(sums), min(n, c.chunk)
+		if m == c.chunk {
+			c.crc = c.chunkJoiner.Join(c.crc, next)
 		} else {
-			s.crc = s.poly.Join(s.crc, next, m)
+			c.crc = c.poly.Join(c.crc, next, m)
 		}
-		s.stripeBytes, s.totalBytes = s.stripeBytes+m, s.totalBytes+m
-		if s.stripe > 0 && s.stripeBytes == s.stripe {
-			s.out = binary.BigEndian.AppendUint32(s.out, s.crc)
-			s.crc, s.stripeBytes = 0, 0
+		c.stripeBytes, c.totalBytes = c.stripeBytes+m, c.totalBytes+m
+		if c.stripe > 0 && c.stripeBytes == c.stripe {
+			c.out = binary.BigEndian.AppendUint32(c.out, c.crc)
+			c.crc, c.stripeBytes = 0, 0
 		}
 	}
 }
 
 // Reset discards all added CRCs.
-func (s *CRCComposer) Reset() {
-	s.crc = 0
-	s.stripeBytes = 0
-	s.totalBytes = 0
-	s.out = s.out[:0]
+func (c *CRCComposer) Reset() {
+	c.crc = 0
+	c.stripeBytes = 0
+	c.totalBytes = 0
+	c.out = c.out[:0]
 }
 
 // CRC returns the CRC of all data added so far. If the composer produces one CRC per stripe, the
 // result covers only the current, incomplete stripe.
-func (s *CRCComposer) CRC() uint32 { return s.crc }
+func (c *CRCComposer) CRC() uint32 { return c.crc }
 
 // Sum returns the big-endian CRCs, one per full or partial stripe. Empty input yields one CRC.
-func (s *CRCComposer) Sum() []byte {
-	if s.stripeBytes > 0 || s.stripe <= 0 || s.totalBytes == 0 {
-		return binary.BigEndian.AppendUint32(s.out[:len(s.out):len(s.out)], s.crc)
+func (c *CRCComposer) Sum() []byte {
+	if c.stripeBytes > 0 || c.stripe <= 0 || c.totalBytes == 0 {
+		return binary.BigEndian.AppendUint32(c.out[:len(c.out):len(c.out)], c.crc)
 	}
-	return s.out
+	return c.out
 }

@@ -20,15 +20,15 @@ type SyncGroup struct {
 }
 
 // Busy reports whether a sync is running or pending.
-func (f *SyncGroup) Busy() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.last == nil {
-		return f.next != nil
+func (g *SyncGroup) Busy() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.last == nil {
+		return g.next != nil
 	}
 	select {
-	case <-f.last.done:
-		return f.next != nil
+	case <-g.last.done:
+		return g.next != nil
 	default:
 		return true
 	}
@@ -44,31 +44,31 @@ type SharedSync struct {
 }
 
 // Join registers the caller for the next sync, and returns that sync to wait on.
-func (f *SyncGroup) Join() *SharedSync {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.next == nil {
-		f.next = &SharedSync{group: f, prev: f.last, done: make(chan struct{})}
+func (g *SyncGroup) Join() *SharedSync {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.next == nil {
+		g.next = &SharedSync{group: g, prev: g.last, done: make(chan struct{})}
 	}
-	return f.next
+	return g.next
 }
 
 // Wait waits for the shared sync and returns its error. The first waiter performs the sync.
-func (f *SharedSync) Wait(sync func() error) error {
-	if !f.started.CompareAndSwap(false, true) {
-		<-f.done
-		return f.err
+func (s *SharedSync) Wait(sync func() error) error {
+	if !s.started.CompareAndSwap(false, true) {
+		<-s.done
+		return s.err
 	}
-	if f.prev != nil {
-		<-f.prev.done // wait for the previous sync, ignoring its error
-		f.prev = nil
+	if s.prev != nil {
+		<-s.prev.done // wait for the previous sync, ignoring its error
+		s.prev = nil
 	}
-	f.group.mu.Lock()
-	f.group.next, f.group.last = nil, f
-	f.group.mu.Unlock()
-	f.err = sync()
-	close(f.done)
-	return f.err
+	s.group.mu.Lock()
+	s.group.next, s.group.last = nil, s
+	s.group.mu.Unlock()
+	s.err = sync()
+	close(s.done)
+	return s.err
 }
 
 const (

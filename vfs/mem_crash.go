@@ -50,18 +50,18 @@ type unsyncedChange struct {
 
 func (m *Mem) recordUnsyncedChangeLocked(e *unsyncedChange) { m.pending = append(m.pending, e) }
 
-func (e *unsyncedChange) isDataChange() bool {
-	return e.kind == effectWrite || e.kind == effectTruncate
+func (c *unsyncedChange) isDataChange() bool {
+	return c.kind == effectWrite || c.kind == effectTruncate
 }
 
 // canBePartiallyApplied reports whether a power failure may apply the change partially. That is
 // true of a multi-sector write, and of a cross-directory rename, after which both names may exist.
-func (e *unsyncedChange) canBePartiallyApplied() bool {
-	switch e.kind {
+func (c *unsyncedChange) canBePartiallyApplied() bool {
+	switch c.kind {
 	case effectWrite:
-		return len(e.data) > 0 && e.off/sectorSize != (e.off+int64(len(e.data))-1)/sectorSize
+		return len(c.data) > 0 && c.off/sectorSize != (c.off+int64(len(c.data))-1)/sectorSize
 	case effectRename:
-		return e.dir != e.toDir
+		return c.dir != c.toDir
 	}
 	return false
 }
@@ -165,16 +165,16 @@ func (m *Mem) dirSyncEffectsLocked(d *memInode) []int {
 
 // applyToDirEntries applies an add, remove or rename to the directory entries that entriesOf
 // returns: this file system's durable entries, or those of a crash clone.
-func (e *unsyncedChange) applyToDirEntries(entriesOf func(dir *memInode) map[string]*memInode) {
-	switch e.kind {
+func (c *unsyncedChange) applyToDirEntries(entriesOf func(dir *memInode) map[string]*memInode) {
+	switch c.kind {
 	case effectAdd:
-		entriesOf(e.dir)[e.name] = e.node
+		entriesOf(c.dir)[c.name] = c.node
 	case effectRemove, effectRename:
-		if e.kind == effectRename && !e.added {
-			entriesOf(e.toDir)[e.toName] = e.node
+		if c.kind == effectRename && !c.added {
+			entriesOf(c.toDir)[c.toName] = c.node
 		}
-		if names := entriesOf(e.dir); names[e.name] == e.node {
-			delete(names, e.name)
+		if names := entriesOf(c.dir); names[c.name] == c.node {
+			delete(names, c.name)
 		}
 	}
 }
@@ -366,27 +366,27 @@ func copyDurableInode(n *memInode, copies map[*memInode]*memInode) *memInode {
 
 // applyToCrashClone applies an unsynced change to the copy of the disk that CrashClone is building.
 // If torn is set, it applies only part of the change.
-func (e *unsyncedChange) applyToCrashClone(torn bool, copies map[*memInode]*memInode, rng *rand.Rand) {
-	n := copyDurableInode(e.node, copies)
+func (c *unsyncedChange) applyToCrashClone(torn bool, copies map[*memInode]*memInode, rng *rand.Rand) {
+	n := copyDurableInode(c.node, copies)
 	switch {
-	case e.kind == effectTruncate:
-		n.live.truncate(e.off)
-	case e.kind == effectWrite && torn:
-		for at := int64(0); at < int64(len(e.data)); {
-			end := min(int64(len(e.data)), (e.off+at)/sectorSize*sectorSize+sectorSize-e.off)
+	case c.kind == effectTruncate:
+		n.live.truncate(c.off)
+	case c.kind == effectWrite && torn:
+		for at := int64(0); at < int64(len(c.data)); {
+			end := min(int64(len(c.data)), (c.off+at)/sectorSize*sectorSize+sectorSize-c.off)
 			if rng.IntN(2) == 0 {
-				n.live.writeAt(e.data[at:end], e.off+at)
+				n.live.writeAt(c.data[at:end], c.off+at)
 			}
 			at = end
 		}
-	case e.kind == effectWrite:
-		n.live.writeAt(e.data, e.off)
-	case e.kind == effectRename && torn:
-		if !e.added {
-			copyDurableInode(e.toDir, copies).entries[e.toName] = n
+	case c.kind == effectWrite:
+		n.live.writeAt(c.data, c.off)
+	case c.kind == effectRename && torn:
+		if !c.added {
+			copyDurableInode(c.toDir, copies).entries[c.toName] = n
 		}
 	default:
-		moved := *e
+		moved := *c
 		moved.node = n
 		moved.applyToDirEntries(func(dir *memInode) map[string]*memInode { return copyDurableInode(dir, copies).entries })
 	}

@@ -348,9 +348,9 @@ func (m *Mem) ReadDir(dir string) ([]Entry, error) {
 	return list, nil
 }
 
-func (n *memInode) toDirEntry(name string) Entry {
+func (m *memInode) toDirEntry(name string) Entry {
 	// The in-memory file system has no clock, so its count of changes and syncs serves as the time.
-	return Entry{Name: name, Size: n.live.size, Dir: n.dir, ModTime: time.UnixMilli(n.mod)}
+	return Entry{Name: name, Size: m.live.size, Dir: m.dir, ModTime: time.UnixMilli(m.mod)}
 }
 
 // Stat returns the metadata of a file or directory.

@@ -65,8 +65,8 @@ func (osFS) OpenWrite(name string) (File, error) {
 	return wrapOSFile(openFile("open", name, os.O_RDWR, 0))
 }
 
-func (s osFS) Create(name string) (File, error) {
-	return wrapOSFile(openFile("open", name, os.O_RDWR|os.O_CREATE|os.O_EXCL, s.perm&0o666))
+func (o osFS) Create(name string) (File, error) {
+	return wrapOSFile(openFile("open", name, os.O_RDWR|os.O_CREATE|os.O_EXCL, o.perm&0o666))
 }
 
 func wrapOSFile(f *os.File, err error) (File, error) {
@@ -111,21 +111,21 @@ func mapSymlinkError(err error) error {
 
 // MkdirAll creates dir and its missing parents. Below a directory passed to SecureDataDir they get
 // the FS's own mode. Elsewhere they get mode 0755, so that other users can traverse them.
-func (s osFS) MkdirAll(dir string) error {
+func (o osFS) MkdirAll(dir string) error {
 	dir = filepath.Clean(dir)
 	root, _, rest, inside := findEnclosingSecuredDir(dir)
 	if !inside || rest == "" {
-		return s.mkdirAllOnTrustedPath(dir)
+		return o.mkdirAllOnTrustedPath(dir)
 	}
 	if _, err := os.Stat(root); err != nil {
-		if err := s.mkdirAllOnTrustedPath(root); err != nil {
+		if err := o.mkdirAllOnTrustedPath(root); err != nil {
 			return err
 		}
 	}
 	at := root
 	for part := range strings.SplitSeq(rest, string(filepath.Separator)) {
 		at = filepath.Join(at, part)
-		if err := s.mkdir(at, s.perm, os.Lstat); err != nil {
+		if err := o.mkdir(at, o.perm, os.Lstat); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func (s osFS) MkdirAll(dir string) error {
 }
 
 // mkdir creates dir, unless it exists, and syncs its parent, which must exist.
-func (s osFS) mkdir(dir string, perm fs.FileMode, stat func(string) (fs.FileInfo, error)) error {
+func (o osFS) mkdir(dir string, perm fs.FileMode, stat func(string) (fs.FileInfo, error)) error {
 	if st, err := stat(dir); err == nil {
 		switch {
 		case st.Mode()&fs.ModeSymlink != 0:
@@ -146,10 +146,10 @@ func (s osFS) mkdir(dir string, perm fs.FileMode, stat func(string) (fs.FileInfo
 	if err := os.Mkdir(dir, perm); err != nil && !os.IsExist(err) {
 		return toUnixError(err)
 	}
-	if s.volatile {
+	if o.volatile {
 		return nil
 	}
-	return s.SyncDir(filepath.Dir(dir))
+	return o.SyncDir(filepath.Dir(dir))
 }
 
 func (osFS) Remove(name string) error { return toUnixError(os.Remove(name)) }
@@ -204,8 +204,8 @@ func entryFromInfo(info os.FileInfo) Entry {
 
 // Lock takes a kernel file lock, which ends with the process, so a crash does not block a restart.
 // It writes "pid@host" into the file so that another process can name the holder.
-func (s osFS) Lock(name string) (io.Closer, error) {
-	f, err := openFile("lock", name, os.O_RDWR|os.O_CREATE|nonBlock, s.perm&0o666)
+func (o osFS) Lock(name string) (io.Closer, error) {
+	f, err := openFile("lock", name, os.O_RDWR|os.O_CREATE|nonBlock, o.perm&0o666)
 	if err != nil {
 		return nil, err
 	}

@@ -257,13 +257,13 @@ func (e mappedError) Unwrap() error        { return e.error }
 func (e mappedError) Is(target error) bool { return target == e.unix }
 
 // mkdirAllOnTrustedPath creates a directory and its missing parents, without ownership checks.
-func (s osFS) mkdirAllOnTrustedPath(dir string) error {
+func (o osFS) mkdirAllOnTrustedPath(dir string) error {
 	if _, err := os.Stat(dir); err != nil && filepath.Dir(dir) != dir {
-		if err := s.mkdirAllOnTrustedPath(filepath.Dir(dir)); err != nil {
+		if err := o.mkdirAllOnTrustedPath(filepath.Dir(dir)); err != nil {
 			return err
 		}
 	}
-	return s.mkdir(dir, 0o755, os.Stat)
+	return o.mkdir(dir, 0o755, os.Stat)
 }
 
 // CheckTrustedPath returns an error if dir does not exist. Windows has no ownership checks.

@@ -15,7 +15,7 @@ import (
 // Publish uses renameio with a temporary file in the target's directory, and adds the directory
 // sync that renameio omits. Its steps are those of PublishWith, which the crash tests use;
 // TestPublishSyscallsMatchCrashTestedSteps compares the two.
-func (s osFS) Publish(name string, write func(w io.Writer) error) (err error) {
+func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
 	dir, err := openDir("publish", filepath.Dir(name))
 	if err != nil {
 		return err
@@ -27,7 +27,7 @@ func (s osFS) Publish(name string, write func(w io.Writer) error) (err error) {
 	}()
 	// Reuse the open directory, since resolving its path again could follow a symbolic link.
 	dirPath := pathOfOpenDir(dir)
-	f, err := createTempFileWithRetry(dirPath, filepath.Base(name), s)
+	f, err := createTempFileWithRetry(dirPath, filepath.Base(name), o)
 	if err != nil {
 		return err
 	}

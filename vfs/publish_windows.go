@@ -7,7 +7,7 @@ import (
 )
 
 // Publish atomically replaces a file. It uses PublishWith, as renameio does not support Windows.
-func (s osFS) Publish(name string, write func(w io.Writer) error) error {
+func (o osFS) Publish(name string, write func(w io.Writer) error) error {
 	name = filepath.ToSlash(name)
-	return PublishWith(s, name, TempFileName(name, rand.Uint64()), write)
+	return PublishWith(o, name, TempFileName(name, rand.Uint64()), write)
 }

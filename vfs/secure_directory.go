@@ -7,9 +7,9 @@ import (
 
 // SecureDataDir restricts dir's mode and forbids symbolic links below dir. Otherwise a local
 // attacker's link could make a server running as root overwrite any file.
-func (s osFS) SecureDataDir(dir string) (warning string, err error) {
+func (o osFS) SecureDataDir(dir string) (warning string, err error) {
 	dir = filepath.Clean(dir)
-	resolved, weakness, err := s.secureDir(dir)
+	resolved, weakness, err := o.secureDir(dir)
 	if err != nil {
 		return "", err
 	}

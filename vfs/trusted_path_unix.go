@@ -223,9 +223,9 @@ func openAtWithRetry(dirFD int, name string, flags int, perm uint32) (fd int, er
 }
 
 // mkdirAllOnTrustedPath creates a directory and its missing parents, with the checks of pathWalker.
-func (s osFS) mkdirAllOnTrustedPath(dir string) error {
+func (o osFS) mkdirAllOnTrustedPath(dir string) error {
 	sync := syncOpenDir
-	if s.volatile {
+	if o.volatile {
 		sync = func(*os.File) error { return nil }
 	}
 	w, err := resolveTrustedDirWithSync("mkdir", dir, 0o755, sync)
@@ -247,7 +247,7 @@ func CheckTrustedPath(dir string) error {
 
 // secureDir sets dir's mode, and rejects a directory owned by an untrusted user. It returns the
 // resolved path, and a warning if another user could replace an ancestor directory.
-func (s osFS) secureDir(dir string) (resolved, warning string, err error) {
+func (o osFS) secureDir(dir string) (resolved, warning string, err error) {
 	w, err := resolveTrustedDir("protect", dir, 0)
 	if err != nil {
 		return "", "", err
@@ -257,11 +257,11 @@ func (s osFS) secureDir(dir string) (resolved, warning string, err error) {
 		return "", "", &fs.PathError{Op: "protect", Path: dir, Err: fmt.Errorf(
 			"it belongs to %s, who could replace its files; this process runs as %s: change the owner, or run as that user", userName(w.uid), userName(os.Geteuid()))}
 	}
-	if have := fs.FileMode(w.mode) & fs.ModePerm; have != s.perm {
-		err := w.withCurrentDirOpen(func(d *os.File) error { return d.Chmod(s.perm) })
+	if have := fs.FileMode(w.mode) & fs.ModePerm; have != o.perm {
+		err := w.withCurrentDirOpen(func(d *os.File) error { return d.Chmod(o.perm) })
 		// Chmod fails on a root-owned directory, but its mode may already be strict enough.
-		if err != nil && have&^s.perm != 0 && !skipOwnershipChecks() {
-			return "", "", fmt.Errorf("%s has mode %04o but must have %04o: %w", dir, have, s.perm, err)
+		if err != nil && have&^o.perm != 0 && !skipOwnershipChecks() {
+			return "", "", fmt.Errorf("%s has mode %04o but must have %04o: %w", dir, have, o.perm, err)
 		}
 	}
 	return w.path, w.weakness, nil

@@ -40,102 +40,102 @@ func newCrashOracle() *crashOracle {
 	return &crashOracle{durable: fsState{}, live: map[string][]byte{}, open: map[string]vfs.File{}, states: []fsState{{}}}
 }
 
-func (p *crashOracle) recordPossiblePostCrashState(phase string) {
-	p.phase = phase
-	p.states = append(p.states, maps.Clone(p.durable))
+func (o *crashOracle) recordPossiblePostCrashState(phase string) {
+	o.phase = phase
+	o.states = append(o.states, maps.Clone(o.durable))
 }
 
-func (p *crashOracle) markStateDurableOnSuccess(err error) error {
+func (o *crashOracle) markStateDurableOnSuccess(err error) error {
 	if err == nil {
-		p.acked = len(p.states) - 1
+		o.acked = len(o.states) - 1
 	}
 	return err
 }
 
-func (p *crashOracle) createFile(name string) error {
-	p.durable[name], p.live[name] = "", nil
-	p.recordPossiblePostCrashState("create")
-	f, err := p.f.Create(name)
-	p.open[name] = f
+func (o *crashOracle) createFile(name string) error {
+	o.durable[name], o.live[name] = "", nil
+	o.recordPossiblePostCrashState("create")
+	f, err := o.f.Create(name)
+	o.open[name] = f
 	return err
 }
 
-func (p *crashOracle) writeFile(name string, off int, data []byte) error {
-	b := p.live[name]
+func (o *crashOracle) writeFile(name string, off int, data []byte) error {
+	b := o.live[name]
 	if end := off + len(data); end > len(b) {
 		b = append(b, make([]byte, end-len(b))...)
 	}
 	copy(b[off:], data)
-	return p.modifyFile(name, b, func(f vfs.File) error {
+	return o.modifyFile(name, b, func(f vfs.File) error {
 		_, err := f.WriteAt(data, int64(off))
 		return err
 	})
 }
 
-func (p *crashOracle) truncateFile(name string, size int) error {
-	b := slices.Clone(p.live[name][:size])
-	return p.modifyFile(name, b, func(f vfs.File) error { return f.Truncate(int64(size)) })
+func (o *crashOracle) truncateFile(name string, size int) error {
+	b := slices.Clone(o.live[name][:size])
+	return o.modifyFile(name, b, func(f vfs.File) error { return f.Truncate(int64(size)) })
 }
 
-func (p *crashOracle) modifyFile(name string, newContents []byte, modify func(f vfs.File) error) error {
-	p.live[name] = newContents
-	if p.anyWriteDurable {
-		p.durable[name] = string(newContents)
-		p.recordPossiblePostCrashState("write")
+func (o *crashOracle) modifyFile(name string, newContents []byte, modify func(f vfs.File) error) error {
+	o.live[name] = newContents
+	if o.anyWriteDurable {
+		o.durable[name] = string(newContents)
+		o.recordPossiblePostCrashState("write")
 	}
-	p.phase = "write"
-	f := p.open[name]
+	o.phase = "write"
+	f := o.open[name]
 	if f == nil {
 		var err error
-		if f, err = p.f.OpenWrite(name); err != nil {
+		if f, err = o.f.OpenWrite(name); err != nil {
 			return err
 		}
-		p.open[name] = f
+		o.open[name] = f
 	}
 	return modify(f)
 }
 
-func (p *crashOracle) syncFile(name string) error {
-	p.durable[name] = string(p.live[name])
-	p.recordPossiblePostCrashState("sync")
-	return p.markStateDurableOnSuccess(p.open[name].Sync())
+func (o *crashOracle) syncFile(name string) error {
+	o.durable[name] = string(o.live[name])
+	o.recordPossiblePostCrashState("sync")
+	return o.markStateDurableOnSuccess(o.open[name].Sync())
 }
 
-func (p *crashOracle) closeFile(name string) error {
-	f := p.open[name]
-	delete(p.open, name)
+func (o *crashOracle) closeFile(name string) error {
+	f := o.open[name]
+	delete(o.open, name)
 	return f.Close()
 }
 
-func (p *crashOracle) syncDir() error {
-	p.recordPossiblePostCrashState("sync directory")
-	return p.markStateDurableOnSuccess(p.f.SyncDir("/"))
+func (o *crashOracle) syncDir() error {
+	o.recordPossiblePostCrashState("sync directory")
+	return o.markStateDurableOnSuccess(o.f.SyncDir("/"))
 }
 
-func (p *crashOracle) removeFile(name string) error {
-	delete(p.durable, name)
-	delete(p.live, name)
-	p.recordPossiblePostCrashState("remove")
-	return p.f.Remove(name)
+func (o *crashOracle) removeFile(name string) error {
+	delete(o.durable, name)
+	delete(o.live, name)
+	o.recordPossiblePostCrashState("remove")
+	return o.f.Remove(name)
 }
 
-func (p *crashOracle) renameFile(old, new string) error {
-	p.durable[new], p.live[new] = p.durable[old], p.live[old]
-	delete(p.durable, old)
-	delete(p.live, old)
-	if f := p.open[old]; f != nil {
-		p.open[new] = f
-		delete(p.open, old)
+func (o *crashOracle) renameFile(old, new string) error {
+	o.durable[new], o.live[new] = o.durable[old], o.live[old]
+	delete(o.durable, old)
+	delete(o.live, old)
+	if f := o.open[old]; f != nil {
+		o.open[new] = f
+		delete(o.open, old)
 	}
-	p.recordPossiblePostCrashState("rename")
-	return p.f.Rename(old, new)
+	o.recordPossiblePostCrashState("rename")
+	return o.f.Rename(old, new)
 }
 
-func (p *crashOracle) replaceFileAtomically(name string, data []byte) error {
+func (o *crashOracle) replaceFileAtomically(name string, data []byte) error {
 	// A crash can leave the temporary file behind; checkRecoveredState ignores it.
-	p.durable[name], p.live[name] = string(data), data
-	p.recordPossiblePostCrashState("publish")
-	return p.markStateDurableOnSuccess(p.f.Publish(name, func(w io.Writer) error {
+	o.durable[name], o.live[name] = string(data), data
+	o.recordPossiblePostCrashState("publish")
+	return o.markStateDurableOnSuccess(o.f.Publish(name, func(w io.Writer) error {
 		_, err := w.Write(data)
 		return err
 	}))
@@ -161,18 +161,18 @@ func readAllFiles(f vfs.FS) (fsState, error) {
 	return s, nil
 }
 
-func (p *crashOracle) checkRecoveredState(s fsState) error {
-	for i := p.acked; i < len(p.states); i++ {
-		if maps.Equal(s, p.states[i]) {
+func (o *crashOracle) checkRecoveredState(s fsState) error {
+	for i := o.acked; i < len(o.states); i++ {
+		if maps.Equal(s, o.states[i]) {
 			return nil
 		}
 	}
 	text := ""
 	for name, b := range s {
-		want, there := p.states[p.acked][name]
+		want, there := o.states[o.acked][name]
 		text += fmt.Sprintf("; %s has %d bytes, was acknowledged %v with %d, same %v", name, len(b), there, len(want), b == want)
 	}
-	for name := range p.states[p.acked] {
+	for name := range o.states[o.acked] {
 		if _, ok := s[name]; !ok {
 			text += "; " + name + " is gone"
 		}

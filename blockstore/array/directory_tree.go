@@ -29,7 +29,7 @@ type dirent struct {
 	mod      int64              // a directory's modification time in Unix nanoseconds
 }
 
-func (e *dirent) isDir() bool { return e.file == nil }
+func (d *dirent) isDir() bool { return d.file == nil }
 
 // inode is a file. It exists as long as it has a link or is open.
 type inode struct {
@@ -205,11 +205,11 @@ func (t *dirTree) lookupParent(name string) (*dirent, string, error) {
 	return dir, parts[len(parts)-1], nil
 }
 
-func (e *dirent) setChild(name string, child *dirent, now int64) {
-	if e.children == nil {
-		e.children = map[string]*dirent{}
+func (d *dirent) setChild(name string, child *dirent, now int64) {
+	if d.children == nil {
+		d.children = map[string]*dirent{}
 	}
-	e.children[name], e.mod = child, now
+	d.children[name], d.mod = child, now
 }
 
 func (t *dirTree) applyMkdir(r *logRecord) error {

@@ -165,40 +165,40 @@ type arrayModel struct {
 	failedDir string
 }
 
-func (s *arrayModel) applyToArrayAndReference(t *rapid.T, do func(f vfs.FS) error) {
-	a, b := do(s.a), do(s.reference)
+func (am *arrayModel) applyToArrayAndReference(t *rapid.T, do func(f vfs.FS) error) {
+	a, b := do(am.a), do(am.reference)
 	require.Equal(t, b == nil, a == nil, "array: %v, memory: %v", a, b)
 }
 
-func (s *arrayModel) closeFiles(t *rapid.T) {
-	for _, name := range slices.Sorted(maps.Keys(s.open)) {
-		require.NoError(t, s.open[name][0].Close())
-		require.NoError(t, s.open[name][1].Close())
-		delete(s.open, name)
+func (am *arrayModel) closeFiles(t *rapid.T) {
+	for _, name := range slices.Sorted(maps.Keys(am.open)) {
+		require.NoError(t, am.open[name][0].Close())
+		require.NoError(t, am.open[name][1].Close())
+		delete(am.open, name)
 	}
 }
 
-func (s *arrayModel) openInArrayAndReference(t *rapid.T, name string) (vfs.File, vfs.File, bool) {
-	if f, ok := s.open[name]; ok {
+func (am *arrayModel) openInArrayAndReference(t *rapid.T, name string) (vfs.File, vfs.File, bool) {
+	if f, ok := am.open[name]; ok {
 		return f[0], f[1], true
 	}
-	b, err := s.reference.OpenWrite(name)
-	a, aerr := s.a.OpenWrite(name)
+	b, err := am.reference.OpenWrite(name)
+	a, aerr := am.a.OpenWrite(name)
 	require.Equal(t, err == nil, aerr == nil, "array: %v, memory: %v", aerr, err)
 	if err != nil {
 		return nil, nil, false
 	}
-	s.open[name] = [2]vfs.File{a, b}
+	am.open[name] = [2]vfs.File{a, b}
 	return a, b, true
 }
 
 var modelName = rapid.SampledFrom([]string{"/a", "/b", "/c", "/d/x", "/d/y"})
 
-func (s *arrayModel) propertyTestActions() map[string]func(*rapid.T) {
+func (am *arrayModel) propertyTestActions() map[string]func(*rapid.T) {
 	onFile := func(do func(t *rapid.T, name string, a, b vfs.File)) func(*rapid.T) {
 		return func(t *rapid.T) {
 			name := modelName.Draw(t, "name")
-			if a, b, ok := s.openInArrayAndReference(t, name); ok {
+			if a, b, ok := am.openInArrayAndReference(t, name); ok {
 				do(t, name, a, b)
 			}
 		}
@@ -214,7 +214,7 @@ func (s *arrayModel) propertyTestActions() map[string]func(*rapid.T) {
 	return map[string]func(*rapid.T){
 		"create": func(t *rapid.T) {
 			name := modelName.Draw(t, "name")
-			s.applyToArrayAndReference(t, func(f vfs.FS) error {
+			am.applyToArrayAndReference(t, func(f vfs.FS) error {
 				file, err := f.Create(name)
 				if err == nil {
 					err = file.Close()
@@ -241,76 +241,76 @@ func (s *arrayModel) propertyTestActions() map[string]func(*rapid.T) {
 			require.Equal(t, kerr == nil, err == nil, "array: %v, memory: %v", err, kerr)
 			require.Equal(t, q[:k], p[:n], name)
 		}),
-		"close": func(t *rapid.T) { s.closeFiles(t) },
+		"close": func(t *rapid.T) { am.closeFiles(t) },
 		"remove": func(t *rapid.T) {
 			name := modelName.Draw(t, "name")
-			s.applyToArrayAndReference(t, func(f vfs.FS) error { return f.Remove(name) })
-			if f, ok := s.open[name]; ok {
+			am.applyToArrayAndReference(t, func(f vfs.FS) error { return f.Remove(name) })
+			if f, ok := am.open[name]; ok {
 				require.NoError(t, errors.Join(f[0].Close(), f[1].Close()))
-				delete(s.open, name)
+				delete(am.open, name)
 			}
 		},
 		"rename": func(t *rapid.T) {
 			old, new := modelName.Draw(t, "old"), modelName.Draw(t, "new")
-			s.closeFiles(t)
-			s.applyToArrayAndReference(t, func(f vfs.FS) error { return f.Rename(old, new) })
+			am.closeFiles(t)
+			am.applyToArrayAndReference(t, func(f vfs.FS) error { return f.Rename(old, new) })
 		},
-		"fail":    s.failDisk,
-		"replace": s.replaceFailedDisk,
+		"fail":    am.failDisk,
+		"replace": am.replaceFailedDisk,
 		"verify": func(t *rapid.T) {
-			rep, err := s.a.Verify(context.Background())
+			rep, err := am.a.Verify(context.Background())
 			require.NoError(t, err)
 			require.Empty(t, rep.Corrupt)
 			require.Zero(t, rep.Repaired)
 		},
 		"reopen": func(t *rapid.T) {
-			s.closeFiles(t)
-			require.NoError(t, s.a.Close())
-			s.openArray(t)
+			am.closeFiles(t)
+			require.NoError(t, am.a.Close())
+			am.openArray(t)
 		},
-		"": s.checkMatchesReference,
+		"": am.checkMatchesReference,
 	}
 }
 
-func (s *arrayModel) openArray(t *rapid.T) {
-	a, err := Open(s.cfg)
+func (am *arrayModel) openArray(t *rapid.T) {
+	a, err := Open(am.cfg)
 	require.NoError(t, err)
 	a.checkpointAfter = 2000
-	s.a = a
+	am.a = a
 }
 
 // failDisk makes a random disk fail permanently, unless the array is already degraded.
-func (s *arrayModel) failDisk(t *rapid.T) {
-	require.NoError(t, s.a.WaitRebuild(context.Background()))
-	if s.failedDir != "" || s.a.Status().Degraded {
+func (am *arrayModel) failDisk(t *rapid.T) {
+	require.NoError(t, am.a.WaitRebuild(context.Background()))
+	if am.failedDir != "" || am.a.Status().Degraded {
 		return
 	}
-	s.failedDir = s.a.Status().Members[rapid.IntRange(0, len(s.cfg.Members)-1).Draw(t, "member")].Dir
-	sick := s.failedDir
-	s.x.SetHook(faultfs.FailOn(errors.New("broken"), func(op faultfs.Op) bool { return faultfs.MatchOpsUnderDir(sick)(op) }))
+	am.failedDir = am.a.Status().Members[rapid.IntRange(0, len(am.cfg.Members)-1).Draw(t, "member")].Dir
+	sick := am.failedDir
+	am.x.SetHook(faultfs.FailOn(errors.New("broken"), func(op faultfs.Op) bool { return faultfs.MatchOpsUnderDir(sick)(op) }))
 }
 
 // replaceFailedDisk replaces the failed disk, if any, with a new directory.
-func (s *arrayModel) replaceFailedDisk(t *rapid.T) {
-	if s.failedDir == "" {
+func (am *arrayModel) replaceFailedDisk(t *rapid.T) {
+	if am.failedDir == "" {
 		return
 	}
-	s.next++
-	require.NoError(t, s.a.Replace(s.failedDir, fmt.Sprint("/new", s.next)))
-	for i, m := range s.cfg.Members {
-		if m.Dir == s.failedDir {
-			s.cfg.Members[i].Dir = fmt.Sprint("/new", s.next)
+	am.next++
+	require.NoError(t, am.a.Replace(am.failedDir, fmt.Sprint("/new", am.next)))
+	for i, m := range am.cfg.Members {
+		if m.Dir == am.failedDir {
+			am.cfg.Members[i].Dir = fmt.Sprint("/new", am.next)
 		}
 	}
-	s.failedDir = ""
+	am.failedDir = ""
 }
 
 // checkMatchesReference compares names and sizes, and the contents of files that are not open.
-func (s *arrayModel) checkMatchesReference(t *rapid.T) {
+func (am *arrayModel) checkMatchesReference(t *rapid.T) {
 	for _, dir := range []string{"/", "/d"} {
-		a, err := s.a.ReadDir(dir)
+		a, err := am.a.ReadDir(dir)
 		require.NoError(t, err)
-		b, err := s.reference.ReadDir(dir)
+		b, err := am.reference.ReadDir(dir)
 		require.NoError(t, err)
 		require.Equal(t, len(b), len(a))
 		for i := range a {
@@ -320,9 +320,9 @@ func (s *arrayModel) checkMatchesReference(t *rapid.T) {
 				continue
 			}
 			name := dir + "/" + b[i].Name
-			p, err := vfs.ReadFile(s.a, name, 1<<20)
+			p, err := vfs.ReadFile(am.a, name, 1<<20)
 			require.NoError(t, err)
-			q, err := vfs.ReadFile(s.reference, name, 1<<20)
+			q, err := vfs.ReadFile(am.reference, name, 1<<20)
 			require.NoError(t, err)
 			require.Equal(t, string(q), string(p), name)
 		}

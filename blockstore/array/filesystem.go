@@ -153,11 +153,11 @@ func (a *Array) ReadDir(dir string) ([]vfs.Entry, error) {
 	return list, nil
 }
 
-func (e *dirent) toVFSEntry(name string) vfs.Entry {
-	if e.isDir() {
-		return vfs.Entry{Name: name, Dir: true, ModTime: time.Unix(0, e.mod)}
+func (d *dirent) toVFSEntry(name string) vfs.Entry {
+	if d.isDir() {
+		return vfs.Entry{Name: name, Dir: true, ModTime: time.Unix(0, d.mod)}
 	}
-	return vfs.Entry{Name: name, Size: e.file.size.Load(), ModTime: time.Unix(0, e.file.mod.Load())}
+	return vfs.Entry{Name: name, Size: d.file.size.Load(), ModTime: time.Unix(0, d.file.mod.Load())}
 }
 
 // Stat returns the metadata of a file or directory.
@@ -301,9 +301,9 @@ func (a *Array) dropFileReference(n *inode, state *fileState) error {
 	return err
 }
 
-func (w *fileState) closeStripeUnitFiles() {
-	for i := range w.columns {
-		c := &w.columns[i]
+func (s *fileState) closeStripeUnitFiles() {
+	for i := range s.columns {
+		c := &s.columns[i]
 		c.mu.Lock()
 		c.close()
 		c.mu.Unlock()

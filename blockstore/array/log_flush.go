@@ -260,11 +260,11 @@ type fileLock struct {
 }
 
 // Close releases the lock.
-func (c *fileLock) Close() error {
-	c.once.Do(func() {
-		c.a.mu.Lock()
-		delete(c.a.locks, c.name)
-		c.a.mu.Unlock()
+func (l *fileLock) Close() error {
+	l.once.Do(func() {
+		l.a.mu.Lock()
+		delete(l.a.locks, l.name)
+		l.a.mu.Unlock()
 	})
 	return nil
 }

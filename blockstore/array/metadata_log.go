@@ -166,9 +166,9 @@ func parseLogFileGeneration(name string) (uint64, bool) {
 }
 
 // replay builds the directory tree by applying the log's records.
-func (h *diskLog) replay() (*dirTree, error) {
+func (l *diskLog) replay() (*dirTree, error) {
 	t := newDirTree()
-	for _, x := range h.batches {
+	for _, x := range l.batches {
 		for d := (msgpackDecoder{b: x.records}); len(d.b) > 0; {
 			r := d.readRecord()
 			if d.err != nil {

@@ -42,42 +42,42 @@ type rebuilder struct {
 	lastErr error
 }
 
-func (b *rebuilder) init(a *Array) {
-	b.a = a
-	b.rate.Store(a.cfg.RebuildRate)
-	b.ctx, b.cancel = context.WithCancel(context.Background())
-	b.idle = make(chan struct{})
-	close(b.idle)
+func (r *rebuilder) init(a *Array) {
+	r.a = a
+	r.rate.Store(a.cfg.RebuildRate)
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.idle = make(chan struct{})
+	close(r.idle)
 }
 
-func (b *rebuilder) stop() {
-	b.a.mu.Lock()
-	b.cancel()
-	b.a.mu.Unlock()
-	b.wg.Wait()
+func (r *rebuilder) stop() {
+	r.a.mu.Lock()
+	r.cancel()
+	r.a.mu.Unlock()
+	r.wg.Wait()
 }
 
-func (b *rebuilder) progress() dfs.ArrayRebuild {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.status
+func (r *rebuilder) progress() dfs.ArrayRebuild {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.status
 }
 
 // wait blocks until no rebuild is running. It loops because a failed rebuild may be followed
 // immediately by one onto a spare.
-func (b *rebuilder) wait(ctx context.Context) error {
+func (r *rebuilder) wait(ctx context.Context) error {
 	for {
-		b.mu.Lock()
-		idle := b.idle
-		b.mu.Unlock()
+		r.mu.Lock()
+		idle := r.idle
+		r.mu.Unlock()
 		select {
 		case <-idle:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		b.mu.Lock()
-		same, err := idle == b.idle, b.lastErr
-		b.mu.Unlock()
+		r.mu.Lock()
+		same, err := idle == r.idle, r.lastErr
+		r.mu.Unlock()
 		if same {
 			return err
 		}
@@ -86,23 +86,23 @@ func (b *rebuilder) wait(ctx context.Context) error {
 
 // resumeRebuildOrActivateSpare continues an interrupted rebuild, or replaces a missing disk with a
 // spare.
-func (b *rebuilder) resumeRebuildOrActivateSpare() {
-	b.a.mu.Lock()
-	b.sparesEnabled = true
-	b.a.mu.Unlock()
+func (r *rebuilder) resumeRebuildOrActivateSpare() {
+	r.a.mu.Lock()
+	r.sparesEnabled = true
+	r.a.mu.Unlock()
 	// At most one disk is rebuilding, because Replace rejects a second.
-	for _, m := range b.a.memberDisks() {
+	for _, m := range r.a.memberDisks() {
 		if m.hasState(Rebuilding) {
-			b.startDiskRebuild(m)
+			r.startDiskRebuild(m)
 			return
 		}
 	}
-	b.activateSpare()
+	r.activateSpare()
 }
 
 // activateSpare replaces a failed disk, if any, with the first usable spare.
-func (b *rebuilder) activateSpare() {
-	a := b.a
+func (r *rebuilder) activateSpare() {
+	a := r.a
 	for {
 		var failed *memberDisk
 		for _, m := range a.memberDisks() {
@@ -110,7 +110,7 @@ func (b *rebuilder) activateSpare() {
 				failed = m
 			}
 		}
-		if failed == nil || a.countMembers(Active) < a.geo.Members()-1 || b.ctx.Err() != nil {
+		if failed == nil || a.countMembers(Active) < a.geo.Members()-1 || r.ctx.Err() != nil {
 			return
 		}
 		a.mu.Lock()
@@ -131,54 +131,54 @@ func (b *rebuilder) activateSpare() {
 
 // scheduleSpareActivation runs activateSpare after a disk failure. It uses a goroutine because
 // callers hold locks that activateSpare needs.
-func (b *rebuilder) scheduleSpareActivation() {
-	b.a.mu.Lock()
-	needed := b.sparesEnabled && len(b.a.spares) > 0 && b.ctx.Err() == nil
+func (r *rebuilder) scheduleSpareActivation() {
+	r.a.mu.Lock()
+	needed := r.sparesEnabled && len(r.a.spares) > 0 && r.ctx.Err() == nil
 	if needed {
-		b.wg.Add(1)
+		r.wg.Add(1)
 	}
-	b.a.mu.Unlock()
+	r.a.mu.Unlock()
 	if needed {
 		go func() {
-			defer b.wg.Done()
-			b.activateSpare()
+			defer r.wg.Done()
+			r.activateSpare()
 		}()
 	}
 }
 
 // startDiskRebuild starts or resumes the rebuild of a disk in the background.
-func (b *rebuilder) startDiskRebuild(m *memberDisk) {
-	b.a.mu.Lock()
-	defer b.a.mu.Unlock()
-	if b.ctx.Err() != nil {
+func (r *rebuilder) startDiskRebuild(m *memberDisk) {
+	r.a.mu.Lock()
+	defer r.a.mu.Unlock()
+	if r.ctx.Err() != nil {
 		return
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.startTime = time.Now()
-	b.status = dfs.ArrayRebuild{Dir: m.dir, Place: m.diskIndex, StartedMS: b.startTime.UnixMilli()}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.startTime = time.Now()
+	r.status = dfs.ArrayRebuild{Dir: m.dir, Place: m.diskIndex, StartedMS: r.startTime.UnixMilli()}
 	idle := make(chan struct{})
-	b.idle = idle
-	b.wg.Add(1)
+	r.idle = idle
+	r.wg.Add(1)
 	go func() {
-		defer b.wg.Done()
-		b.a.emitEvent(Event{Kind: RebuildStarted, Dir: m.dir})
-		err := b.rebuildAllFiles(m)
-		b.mu.Lock()
-		if b.idle == idle { // record the result only if no newer rebuild has started
-			b.lastErr = err
+		defer r.wg.Done()
+		r.a.emitEvent(Event{Kind: RebuildStarted, Dir: m.dir})
+		err := r.rebuildAllFiles(m)
+		r.mu.Lock()
+		if r.idle == idle { // record the result only if no newer rebuild has started
+			r.lastErr = err
 			if err == nil {
-				b.status = dfs.ArrayRebuild{}
+				r.status = dfs.ArrayRebuild{}
 			} else {
-				b.status.Err = err.Error()
+				r.status.Err = err.Error()
 			}
 		}
-		b.mu.Unlock()
+		r.mu.Unlock()
 		if err == nil {
-			b.a.emitEvent(Event{Kind: RebuildFinished, Dir: m.dir})
-		} else if b.ctx.Err() == nil {
-			b.a.emitEvent(Event{Kind: RebuildStopped, Dir: m.dir, Err: err})
-			b.activateSpare()
+			r.a.emitEvent(Event{Kind: RebuildFinished, Dir: m.dir})
+		} else if r.ctx.Err() == nil {
+			r.a.emitEvent(Event{Kind: RebuildStopped, Dir: m.dir, Err: err})
+			r.activateSpare()
 		}
 		close(idle)
 	}()
@@ -186,8 +186,8 @@ func (b *rebuilder) startDiskRebuild(m *memberDisk) {
 
 // rebuildAllFiles rebuilds all files in ID order. Files created meanwhile go to the new disk
 // directly.
-func (b *rebuilder) rebuildAllFiles(m *memberDisk) error {
-	a := b.a
+func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
+	a := r.a
 	var ids []uint64
 	total := a.estimateBytesPerDisk(func(id uint64) {
 		if id < m.firstNewID.Load() && id > m.rebuiltID.Load() {
@@ -195,19 +195,19 @@ func (b *rebuilder) rebuildAllFiles(m *memberDisk) error {
 		}
 	})
 	slices.Sort(ids)
-	b.mu.Lock()
-	b.status.TotalFiles, b.status.TotalBytes = len(ids), total
-	b.mu.Unlock()
+	r.mu.Lock()
+	r.status.TotalFiles, r.status.TotalBytes = len(ids), total
+	r.mu.Unlock()
 	saved, files := int64(0), 0
 	for _, id := range ids {
-		if err := a.rebuildFileOnNewDisk(b, m, id); err != nil {
+		if err := a.rebuildFileOnNewDisk(r, m, id); err != nil {
 			return err
 		}
 		m.rebuiltID.Store(id)
-		b.mu.Lock()
-		b.status.Files++
-		now := b.status.Bytes
-		b.mu.Unlock()
+		r.mu.Lock()
+		r.status.Files++
+		now := r.status.Bytes
+		r.mu.Unlock()
 		files++
 		if now-saved >= rebuildSaveBytes || files >= rebuildSaveFiles {
 			saved, files = now, 0
@@ -339,8 +339,8 @@ func (a *Array) syncFileIfDirty(n *inode, state *fileState) {
 
 // throttle sleeps to keep the rebuild within the configured rate. The rate is averaged over the
 // whole rebuild, so a slow period can be followed by a faster one.
-func (b *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
-	rate := b.rate.Load()
+func (r *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
+	rate := r.rate.Load()
 	if rate <= 0 {
 		return nil
 	}
@@ -348,7 +348,7 @@ func (b *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
 	if target <= elapsed {
 		return nil
 	}
-	return backoff.Sleep(b.ctx, target-elapsed)
+	return backoff.Sleep(r.ctx, target-elapsed)
 }
 
 // rebuildBatchGroups is how many groups of stripes a rebuild processes before it releases the

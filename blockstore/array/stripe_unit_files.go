@@ -27,8 +27,8 @@ type diskUnitFiles struct {
 //
 // The files stay open until the fileState is freed, because a block is written in thousands of
 // packets and an open would cost more than each write.
-func (w *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, write bool) (vfs.File, error) {
-	c := &w.columns[m.diskIndex]
+func (s *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, write bool) (vfs.File, error) {
+	c := &s.columns[m.diskIndex]
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// If the disk was replaced since the last call, close the old disk's files.
@@ -69,24 +69,24 @@ func (w *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, wr
 	return f, nil
 }
 
-func (c *diskUnitFiles) close() {
-	for i, f := range c.file {
+func (d *diskUnitFiles) close() {
+	for i, f := range d.file {
 		if f != nil {
 			_ = f.Close() // ignore close errors: data that must be durable was already synced
-			c.file[i] = nil
+			d.file[i] = nil
 		}
 	}
 }
 
 // readStripeUnits reads stripe units from disk m. After an error it probes the disk, and marks it
 // as failed if the probe fails; otherwise only these units are bad.
-func (w *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, fileKind int, p []byte, off int64) (int, error) {
-	f, err := w.openStripeUnitFile(n, m, fileKind, false)
+func (s *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, fileKind int, p []byte, off int64) (int, error) {
+	f, err := s.openStripeUnitFile(n, m, fileKind, false)
 	got := 0
 	if err == nil {
 		got, err = f.ReadAt(p, off)
 		if errors.Is(err, fs.ErrClosed) {
-			if f, err = w.openStripeUnitFile(n, m, fileKind, false); err == nil { // retry: another goroutine closed the file to reopen it for writing
+			if f, err = s.openStripeUnitFile(n, m, fileKind, false); err == nil { // retry: another goroutine closed the file to reopen it for writing
 				got, err = f.ReadAt(p, off)
 			}
 		}
@@ -102,12 +102,12 @@ func (w *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, fileKind 
 	return got, err
 }
 
-func (w *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []byte, off int64) error {
-	f, err := w.openStripeUnitFile(n, m, fileKind, true)
+func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []byte, off int64) error {
+	f, err := s.openStripeUnitFile(n, m, fileKind, true)
 	if err != nil {
 		return err
 	}
-	c := &w.columns[m.diskIndex]
+	c := &s.columns[m.diskIndex]
 	c.mu.Lock()
 	c.dirty[fileKind] = true
 	c.mu.Unlock()
@@ -123,8 +123,8 @@ func (w *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []
 //
 // The dirty flags are read before the sync and cleared after it. No write can intervene, because
 // writers either hold fileState.io or are background writes that have been waited for.
-func (w *fileState) syncStripeUnitsOnDiskLocked(n *inode, m *memberDisk) error {
-	c := &w.columns[m.diskIndex]
+func (s *fileState) syncStripeUnitsOnDiskLocked(n *inode, m *memberDisk) error {
+	c := &s.columns[m.diskIndex]
 	c.mu.Lock()
 	same := c.m == m
 	files := c.file

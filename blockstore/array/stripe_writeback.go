@@ -90,35 +90,35 @@ func newFileState(a *Array, n *inode) *fileState {
 //	home         no                 a free slot         a free slot
 //	home         to slot 3          slot 3              slot 3
 //	slot 3       no                 home                a free slot
-func (w *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64, stripeIsFull bool) int64 {
-	current := lookupStripeLocation(w.slotMap, stripe)
+func (s *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64, stripeIsFull bool) int64 {
+	current := lookupStripeLocation(s.slotMap, stripe)
 	// Most files are written once, sequentially, so write even their partial last stripe in place.
-	if w.canWriteInPlaceLocked(a, n, stripe) && (stripeIsFull || current == homeSlot && len(w.slotMap) == 0 && len(n.slotMap) == 0) {
+	if s.canWriteInPlaceLocked(a, n, stripe) && (stripeIsFull || current == homeSlot && len(s.slotMap) == 0 && len(n.slotMap) == 0) {
 		return homeSlot
 	}
 	if current != homeSlot && lookupStripeLocation(n.slotMap, stripe) != current {
 		return current // no log record refers to this copy yet, so it is safe to overwrite
 	}
-	if w.usedSlots == nil {
-		w.usedSlots = map[int64]bool{}
-		for _, slotMap := range []map[int64]int64{n.slotMap, w.slotMap} {
+	if s.usedSlots == nil {
+		s.usedSlots = map[int64]bool{}
+		for _, slotMap := range []map[int64]int64{n.slotMap, s.slotMap} {
 			for _, slot := range slotMap {
-				w.usedSlots[slot] = true
+				s.usedSlots[slot] = true
 			}
 		}
 	}
 	// Use the lowest free location in the copy-on-write file, to keep that file short.
 	slot := int64(0)
-	for w.usedSlots[slot] {
+	for s.usedSlots[slot] {
 		slot++
 	}
-	w.usedSlots[slot] = true
+	s.usedSlots[slot] = true
 	return slot
 }
 
 // canWriteInPlaceLocked reports whether a stripe can be written at its normal offset without
 // overwriting synced data, which would open the RAID-5 write hole. It requires fileState.io.
-func (w *fileState) canWriteInPlaceLocked(a *Array, n *inode, stripe int64) bool {
+func (s *fileState) canWriteInPlaceLocked(a *Array, n *inode, stripe int64) bool {
 	if stripe*a.geo.StripeBytes() >= n.loggedSize {
 		return true
 	}
@@ -195,16 +195,16 @@ func newDiskIOSequencer(a *Array) diskIOSequencer {
 	return t
 }
 
-func (t diskIOSequencer) waitForPreviousIOOnDisk(diskIndex int) {
-	if t != nil {
-		<-t[diskIndex]
+func (s diskIOSequencer) waitForPreviousIOOnDisk(diskIndex int) {
+	if s != nil {
+		<-s[diskIndex]
 	}
 }
 
 // unblockNextIOOnAllDisks lets the I/O of the next stripes start on every disk, including disks
 // that the current I/O did not use.
-func (t diskIOSequencer) unblockNextIOOnAllDisks() {
-	for _, done := range t {
+func (s diskIOSequencer) unblockNextIOOnAllDisks() {
+	for _, done := range s {
 		select {
 		case <-done:
 		default:
@@ -286,14 +286,14 @@ func (a *Array) stripeUnitSizeOnDisk(g *stripeGroup, fileID uint64, row, diskInd
 
 // waitForWritesLocked awaits all background writes and records their error. It requires
 // fileState.io.
-func (w *fileState) waitForWritesLocked() error {
-	w.pendingWrites.Wait()
-	w.writeErrMu.Lock()
-	defer w.writeErrMu.Unlock()
-	if w.err == nil {
-		w.err = w.writeErr
+func (s *fileState) waitForWritesLocked() error {
+	s.pendingWrites.Wait()
+	s.writeErrMu.Lock()
+	defer s.writeErrMu.Unlock()
+	if s.err == nil {
+		s.err = s.writeErr
 	}
-	return w.err
+	return s.err
 }
 
 // flushAllBufferedStripesLocked writes all buffered data of the file. The caller must hold

@@ -102,9 +102,9 @@ func (c *Conf) BalancerSettings() (b BalancerSettings, err error) {
 }
 
 // parseTrashMinutes parses fs.trash.interval as Hadoop does: fractional minutes without a unit.
-func (r *DeleteSettings) parseTrashMinutes(text string) error {
+func (s *DeleteSettings) parseTrashMinutes(text string) error {
 	n, err := number.ParseFloat(text)
-	r.Trash = time.Duration(n * float64(time.Minute))
+	s.Trash = time.Duration(n * float64(time.Minute))
 	return err
 }
 

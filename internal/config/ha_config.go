@@ -28,7 +28,7 @@ type haIdentity struct {
 }
 
 // isStandalone reports whether the NameNode is the only one of its nameservice.
-func (s *haIdentity) isStandalone() bool { return len(s.allIDs) < 2 }
+func (h *haIdentity) isStandalone() bool { return len(h.allIDs) < 2 }
 
 // resolveHAIdentity determines this NameNode's nameservice and ID by HDFS's rules, and applies the
 // settings named KEY.NAMESERVICE[.ID].

@@ -19,7 +19,7 @@ type SettingWarning struct {
 	Message string // text that follows the key names: "unknown property"
 }
 
-func (r SettingWarning) String() string { return strings.Join(r.Keys, ", ") + ": " + r.Message }
+func (w SettingWarning) String() string { return strings.Join(w.Keys, ", ") + ": " + w.Message }
 
 // SettingWarnings returns the settings that have no effect on the configured programs, grouped by
 // reason. Settings of other products are skipped unless they were passed with -D. For a client only

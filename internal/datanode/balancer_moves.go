@@ -194,20 +194,20 @@ type replaceReceiver struct {
 
 // throttleAndSendProgress waits until the balancer's bandwidth limit allows n more bytes. It also
 // sends the balancer a periodic IN_PROGRESS response, so that the balancer does not time out.
-func (m *replaceReceiver) throttleAndSendProgress(ctx context.Context, n int) error {
-	if err := m.dn.moves.limit.Wait(ctx, n); err != nil {
+func (r *replaceReceiver) throttleAndSendProgress(ctx context.Context, n int) error {
+	if err := r.dn.moves.limit.Wait(ctx, n); err != nil {
 		return err
 	}
-	if now := time.Now(); now.Sub(m.lastProgress) > m.dn.cfg.Timeouts.Read/3 {
-		m.lastProgress = now
-		return m.dn.sendResponse(m.c, &datatransfer.Response{Status: datatransfer.StatusInProgress})
+	if now := time.Now(); now.Sub(r.lastProgress) > r.dn.cfg.Timeouts.Read/3 {
+		r.lastProgress = now
+		return r.dn.sendResponse(r.c, &datatransfer.Response{Status: datatransfer.StatusInProgress})
 	}
 	return nil
 }
 
 // fetchReplica copies the replica from the source DataNode, makes it durable and reports it.
-func (m *replaceReceiver) fetchReplica() error {
-	dn, q := m.dn, m.q
+func (r *replaceReceiver) fetchReplica() error {
+	dn, q := r.dn, r.q
 	if err := dn.checkReplicaMoveAllowed(q.Block.Block, q.DeleteHint); err != nil {
 		return err
 	}
@@ -232,13 +232,13 @@ func (m *replaceReceiver) fetchReplica() error {
 	if resp.Read == nil || resp.Read.ChunkOffset != 0 {
 		return fmt.Errorf("datanode: copy from %s: response has no checksum information: %w", addr, datatransfer.ErrFrame)
 	}
-	return m.storeReplica(from, resp.Read.Checksum)
+	return r.storeReplica(from, resp.Read.Checksum)
 }
 
 // storeReplica writes and finalizes the new replica. It reports the replica to the NameNodes, with
 // the balancer's hint about which old replica to delete.
-func (m *replaceReceiver) storeReplica(source *datatransfer.Conn, sourceChecksum datatransfer.Checksum) error {
-	dn, q := m.dn, m.q
+func (r *replaceReceiver) storeReplica(source *datatransfer.Conn, sourceChecksum datatransfer.Checksum) error {
+	dn, q := r.dn, r.q
 	own := sourceChecksum
 	if own.Type == dfs.ChecksumNull {
 		own = datatransfer.DefaultChecksum
@@ -248,7 +248,7 @@ func (m *replaceReceiver) storeReplica(source *datatransfer.Conn, sourceChecksum
 	if err != nil {
 		return err
 	}
-	err = m.storePackets(w, source, sourceChecksum, own)
+	err = r.storePackets(w, source, sourceChecksum, own)
 	var x blockstore.Replica
 	if err == nil {
 		x, err = w.Finalize()
@@ -267,8 +267,8 @@ func (m *replaceReceiver) storeReplica(source *datatransfer.Conn, sourceChecksum
 }
 
 // storePackets verifies and stores packets until the last one.
-func (m *replaceReceiver) storePackets(w *blockstore.Writer, source *datatransfer.Conn, sourceChecksum, replicaChecksum datatransfer.Checksum) error {
-	dn := m.dn
+func (r *replaceReceiver) storePackets(w *blockstore.Writer, source *datatransfer.Conn, sourceChecksum, replicaChecksum datatransfer.Checksum) error {
+	dn := r.dn
 	var made []byte
 	var p datatransfer.Packet
 	for at := int64(0); ; {
@@ -282,7 +282,7 @@ func (m *replaceReceiver) storePackets(w *blockstore.Writer, source *datatransfe
 			return err
 		}
 		if bad := sourceChecksum.Verify(p.Checksums, p.Data); bad >= 0 {
-			return dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", m.q.Block, p.Offset+int64(bad))
+			return dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", r.q.Block, p.Offset+int64(bad))
 		}
 		if len(p.Data) > 0 {
 			covers := p.Checksums
@@ -299,7 +299,7 @@ func (m *replaceReceiver) storePackets(w *blockstore.Writer, source *datatransfe
 			}
 			at += int64(len(p.Data))
 			dn.counters.MovedBytes.Add(int64(len(p.Data)))
-			if err := m.throttleAndSendProgress(dn.ctx, len(p.Data)); err != nil {
+			if err := r.throttleAndSendProgress(dn.ctx, len(p.Data)); err != nil {
 				return err
 			}
 		}

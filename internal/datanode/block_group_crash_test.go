@@ -35,17 +35,17 @@ type offlineDataNode struct {
 func (*offlineDataNode) ID() dfs.DatanodeID                        { return dfs.DatanodeID{UUID: "lone"} }
 func (*offlineDataNode) Token(dfs.BlockID, token.Modes) *dfs.Token { return nil }
 
-func (l *offlineDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
-	r, err := l.store.InitRecovery(q.Block, q.RecoveryID)
+func (n *offlineDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
+	r, err := n.store.InitRecovery(q.Block, q.RecoveryID)
 	return &dfs.Replica{Block: r.Block, State: r.State, Cut: r.Cut}, err
 }
 
-func (l *offlineDataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
-	if turn, ok := l.updateOrder[q.Block.ID.Index()]; ok {
+func (n *offlineDataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
+	if turn, ok := n.updateOrder[q.Block.ID.Index()]; ok {
 		<-turn[0]
 		defer close(turn[1])
 	}
-	r, err := l.store.UpdateReplica(q.Block, q.RecoveryID, q.NewLength)
+	r, err := n.store.UpdateReplica(q.Block, q.RecoveryID, q.NewLength)
 	return &control.UpdateReplicaReply{Storage: r.Storage}, err
 }
 

@@ -125,48 +125,48 @@ func (p *pipeline) run() error {
 
 // discardRemainingInput reads what the writer sends after a checksum error. Closing a connection
 // with unread data would reset it and lose the error response.
-func (s *blockReceiver) discardRemainingInput() {
-	if tcp, ok := s.up.Net.(interface{ CloseWrite() error }); ok && tcp.CloseWrite() == nil {
-		_ = s.up.Net.SetReadDeadline(time.Now().Add(drainTime)) // ignore the error: the next read reports a closed connection
-		_, _ = io.Copy(io.Discard, io.LimitReader(s.up.Net, drainBytes))
+func (r *blockReceiver) discardRemainingInput() {
+	if tcp, ok := r.up.Net.(interface{ CloseWrite() error }); ok && tcp.CloseWrite() == nil {
+		_ = r.up.Net.SetReadDeadline(time.Now().Add(drainTime)) // ignore the error: the next read reports a closed connection
+		_, _ = io.Copy(io.Discard, io.LimitReader(r.up.Net, drainBytes))
 	}
 }
 
 // closeConns closes both connections, which unblocks the receiver and the responder.
-func (s *blockReceiver) closeConns() {
-	_ = s.up.Close() // closing makes blocked I/O return an error
-	if s.down != nil {
-		_ = s.down.Close()
+func (r *blockReceiver) closeConns() {
+	_ = r.up.Close() // closing makes blocked I/O return an error
+	if r.down != nil {
+		_ = r.down.Close()
 	}
 }
 
 // respondToReplicaCopy sends the final status of a replica copy to the DataNode that sent it. If
 // the copy was forwarded to another DataNode, it first waits for that node's status.
-func (s *blockReceiver) respondToReplicaCopy(err error) error {
+func (r *blockReceiver) respondToReplicaCopy(err error) error {
 	if errors.Is(err, errBadChecksum) {
-		return errors.Join(err, s.dn.sendResponse(s.up, &datatransfer.Response{Status: datatransfer.StatusErrorChecksum}))
+		return errors.Join(err, r.dn.sendResponse(r.up, &datatransfer.Response{Status: datatransfer.StatusErrorChecksum}))
 	}
 	if err != nil {
 		return err // the connection is already closed
 	}
-	if s.down != nil {
-		_ = s.down.Net.SetReadDeadline(time.Now().Add(s.dn.cfg.Timeouts.Write)) // ignore the error: the next read reports a closed connection
-		resp, err := s.down.ReadResponse()
+	if r.down != nil {
+		_ = r.down.Net.SetReadDeadline(time.Now().Add(r.dn.cfg.Timeouts.Write)) // ignore the error: the next read reports a closed connection
+		resp, err := r.down.ReadResponse()
 		if err != nil {
-			resp = &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: transferAddr(&s.req.Targets[0].Node), Message: err.Error()}
+			resp = &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: transferAddr(&r.req.Targets[0].Node), Message: err.Error()}
 		}
 		if resp.Status != datatransfer.StatusSuccess {
-			return s.dn.sendResponse(s.up, resp)
+			return r.dn.sendResponse(r.up, resp)
 		}
 	}
-	return s.dn.sendResponse(s.up, &datatransfer.Response{})
+	return r.dn.sendResponse(r.up, &datatransfer.Response{})
 }
 
 // receivePackets verifies, forwards, stores and acknowledges packets up to the last one.
-func (s *blockReceiver) receivePackets() error {
+func (r *blockReceiver) receivePackets() error {
 	for {
-		err := s.readPacketBatch()
-		last, werr := s.forwardAndStorePackets(s.batch)
+		err := r.readPacketBatch()
+		last, werr := r.forwardAndStorePackets(r.batch)
 		if werr != nil {
 			return werr
 		}
@@ -181,23 +181,23 @@ func (s *blockReceiver) receivePackets() error {
 
 // readPacketBatch waits for one packet and also reads all buffered packets, so that a backlog from
 // a slow disk write is forwarded in one system call. The batch may be non-empty even on error.
-func (s *blockReceiver) readPacketBatch() error {
-	s.batch = s.batch[:0]
-	limit := s.dn.cfg.Timeouts.Read
-	if now := time.Now(); now.Add(limit / 2).After(s.readDeadline) {
-		s.readDeadline = now.Add(limit)
-		if err := s.up.Net.SetReadDeadline(s.readDeadline); err != nil {
+func (r *blockReceiver) readPacketBatch() error {
+	r.batch = r.batch[:0]
+	limit := r.dn.cfg.Timeouts.Read
+	if now := time.Now(); now.Add(limit / 2).After(r.readDeadline) {
+		r.readDeadline = now.Add(limit)
+		if err := r.up.Net.SetReadDeadline(r.readDeadline); err != nil {
 			return err
 		}
 	}
 	for {
-		s.batch = append(s.batch, datatransfer.Packet{})
-		p := &s.batch[len(s.batch)-1]
-		if err := s.up.ReadPacket(p); err != nil {
-			s.batch = s.batch[:len(s.batch)-1]
+		r.batch = append(r.batch, datatransfer.Packet{})
+		p := &r.batch[len(r.batch)-1]
+		if err := r.up.ReadPacket(p); err != nil {
+			r.batch = r.batch[:len(r.batch)-1]
 			return err
 		}
-		if p.Last || len(s.batch) == maxBatch || !s.up.HasBufferedPacket() {
+		if p.Last || len(r.batch) == maxBatch || !r.up.HasBufferedPacket() {
 			return nil
 		}
 	}
@@ -205,78 +205,78 @@ func (s *blockReceiver) readPacketBatch() error {
 
 // forwardAndStorePackets handles a batch of packets up to the first invalid one, which gets an
 // error status and aborts the write.
-func (s *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (sawLastPacket bool, err error) {
+func (r *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (sawLastPacket bool, err error) {
 	good := len(batch)
 	for i := range batch {
-		if err = s.verifyPacket(&batch[i]); err != nil {
+		if err = r.verifyPacket(&batch[i]); err != nil {
 			good = i
 			break
 		}
 	}
-	if !s.isCopy {
-		s.dn.parity.RecordClientActivity(time.Now())
+	if !r.isCopy {
+		r.dn.parity.RecordClientActivity(time.Now())
 	}
-	s.forwardPackets(batch[:good])
+	r.forwardPackets(batch[:good])
 	begun := time.Now()
-	if werr := s.storePacketBatch(batch[:good]); werr != nil {
-		return false, fmt.Errorf("datanode: store %v: %w", s.w.Block(), werr)
+	if werr := r.storePacketBatch(batch[:good]); werr != nil {
+		return false, fmt.Errorf("datanode: store %v: %w", r.w.Block(), werr)
 	}
-	end, sync := s.w.Block().Length, false
+	end, sync := r.w.Block().Length, false
 	for i := range batch[:good] {
 		sync, sawLastPacket = sync || batch[i].Sync, sawLastPacket || batch[i].Last
 	}
 	durable := time.Now()
 	switch {
 	case sawLastPacket:
-		if ferr := s.finalizeReplica(); ferr != nil {
-			return false, fmt.Errorf("datanode: finalize %v: %w", s.w.Block(), ferr)
+		if ferr := r.finalizeReplica(); ferr != nil {
+			return false, fmt.Errorf("datanode: finalize %v: %w", r.w.Block(), ferr)
 		}
 	case sync:
-		if serr := s.w.Sync(); serr != nil {
-			return false, fmt.Errorf("datanode: sync %v: %w", s.w.Block(), serr)
+		if serr := r.w.Sync(); serr != nil {
+			return false, fmt.Errorf("datanode: sync %v: %w", r.w.Block(), serr)
 		}
 	}
 	if sawLastPacket || sync {
-		s.dn.counters.Times.Syncs.Add(1, time.Since(durable))
+		r.dn.counters.Times.Syncs.Add(1, time.Since(durable))
 	}
-	s.diskLatency.add(good, time.Since(begun))
-	s.queueAcks(batch[:good], end)
-	if errors.Is(err, errBadChecksum) && !s.isCopy {
-		s.sendOrQueueAck(pendingAck{seqno: batch[good].Seqno, status: datatransfer.StatusErrorChecksum}, false)
+	r.diskLatency.add(good, time.Since(begun))
+	r.queueAcks(batch[:good], end)
+	if errors.Is(err, errBadChecksum) && !r.isCopy {
+		r.sendOrQueueAck(pendingAck{seqno: batch[good].Seqno, status: datatransfer.StatusErrorChecksum}, false)
 	}
 	return sawLastPacket, err
 }
 
 // storePacketBatch writes packets to the replica in as few writes as possible, because the file
 // system's cost depends more on the number of writes than on their size.
-func (s *blockReceiver) storePacketBatch(batch []datatransfer.Packet) error {
+func (r *blockReceiver) storePacketBatch(batch []datatransfer.Packet) error {
 	begun, bytes := time.Now(), int64(0)
 	for rest := batch; len(rest) > 0; {
-		p, n := s.sum.MergePackets(rest, s.sums)
-		s.sums, rest = p.Checksums, rest[n:]
+		p, n := r.sum.MergePackets(rest, r.sums)
+		r.sums, rest = p.Checksums, rest[n:]
 		if len(p.Data) > 0 {
-			if err := s.storePacket(&p); err != nil {
+			if err := r.storePacket(&p); err != nil {
 				return err
 			}
 			bytes += int64(len(p.Data))
 		}
 	}
-	s.countStoredPackets(len(batch), bytes, time.Since(begun))
+	r.countStoredPackets(len(batch), bytes, time.Since(begun))
 	return nil
 }
 
-func (s *blockReceiver) countStoredPackets(packets int, bytes int64, took time.Duration) {
-	s.dn.counters.WriteBytes.Add(bytes)
-	s.dn.counters.Times.Stores.Add(packets, took)
-	if s.localWriter {
-		s.dn.counters.Clients.LocalWriteBytes.Add(bytes)
+func (r *blockReceiver) countStoredPackets(packets int, bytes int64, took time.Duration) {
+	r.dn.counters.WriteBytes.Add(bytes)
+	r.dn.counters.Times.Stores.Add(packets, took)
+	if r.localWriter {
+		r.dn.counters.Clients.LocalWriteBytes.Add(bytes)
 	}
 }
 
 // checksumTypeMatches reports whether writer and replica have the same checksum and chunk size.
-func (s *blockReceiver) checksumTypeMatches() bool {
-	typ, per := s.w.Checksum()
-	return typ == s.sum.Type && uint32(per) == s.sum.BytesPer
+func (r *blockReceiver) checksumTypeMatches() bool {
+	typ, per := r.w.Checksum()
+	return typ == r.sum.Type && uint32(per) == r.sum.BytesPer
 }
 
 // storePacket writes a packet to the replica, and recomputes the checksums if the replica uses a
@@ -284,11 +284,11 @@ func (s *blockReceiver) checksumTypeMatches() bool {
 //
 // After an append a packet may start inside one of the replica's chunks. The rest of that chunk is
 // written separately.
-func (s *blockReceiver) storePacket(p *datatransfer.Packet) error {
-	if len(p.Checksums) > 0 && s.checksumTypeMatches() {
-		return s.w.Write(p.Offset, p.Data, p.Checksums, true)
+func (r *blockReceiver) storePacket(p *datatransfer.Packet) error {
+	if len(p.Checksums) > 0 && r.checksumTypeMatches() {
+		return r.w.Write(p.Offset, p.Data, p.Checksums, true)
 	}
-	typ, per := s.w.Checksum()
+	typ, per := r.w.Checksum()
 	own, head := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}, 0
 	if in := int(p.Offset % int64(per)); in != 0 {
 		head = min(per-in, len(p.Data))
@@ -300,7 +300,7 @@ func (s *blockReceiver) storePacket(p *datatransfer.Packet) error {
 		}
 		sums := make([]byte, own.Size(len(part)))
 		own.ComputeSums(sums, part)
-		if err := s.w.Write(at, part, sums, true); err != nil {
+		if err := r.w.Write(at, part, sums, true); err != nil {
 			return err
 		}
 		at += int64(len(part))
@@ -309,23 +309,23 @@ func (s *blockReceiver) storePacket(p *datatransfer.Packet) error {
 }
 
 // verifyPacket validates a packet's length and alignment, and verifies its checksums.
-func (s *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
+func (r *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
 	if p.IsHeartbeat() || len(p.Data) == 0 {
 		return nil
 	}
-	if err := s.checkAuthorizedLength(p.Offset + int64(len(p.Data))); err != nil {
+	if err := r.checkAuthorizedLength(p.Offset + int64(len(p.Data))); err != nil {
 		return err
 	}
 	// After an unaligned append, a packet may only fill the rest of its chunk.
-	if rest := p.Offset % int64(s.sum.BytesPer); rest != 0 && s.sum.Type != dfs.ChecksumNull && rest+int64(len(p.Data)) > int64(s.sum.BytesPer) {
+	if rest := p.Offset % int64(r.sum.BytesPer); rest != 0 && r.sum.Type != dfs.ChecksumNull && rest+int64(len(p.Data)) > int64(r.sum.BytesPer) {
 		return fmt.Errorf("datanode: packet of %d bytes at unaligned %d: %w", len(p.Data), p.Offset, datatransfer.ErrFrame)
 	}
-	if len(p.Checksums) == 0 && s.req.LazyPersist {
+	if len(p.Checksums) == 0 && r.req.LazyPersist {
 		return nil // lazy-persist writers send no checksums; storePacket computes them
 	}
-	if bad := s.sum.Verify(p.Checksums, p.Data); bad >= 0 {
-		s.dn.counters.BadPackets.Add(1)
-		return fmt.Errorf("%w: %v at %d from %v", errBadChecksum, s.req.Block.Block, p.Offset+int64(bad), s.up.Net.RemoteAddr())
+	if bad := r.sum.Verify(p.Checksums, p.Data); bad >= 0 {
+		r.dn.counters.BadPackets.Add(1)
+		return fmt.Errorf("%w: %v at %d from %v", errBadChecksum, r.req.Block.Block, p.Offset+int64(bad), r.up.Net.RemoteAddr())
 	}
 	return nil
 }
@@ -335,39 +335,39 @@ func (s *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
 //
 // The writer learns of the failure from the next ack. Until then this node keeps writing its
 // replica, so a pipeline of three that loses one node still has two good replicas.
-func (s *blockReceiver) forwardPackets(batch []datatransfer.Packet) {
-	if s.down == nil || len(batch) == 0 || s.mirrorDown.Load() {
+func (r *blockReceiver) forwardPackets(batch []datatransfer.Packet) {
+	if r.down == nil || len(batch) == 0 || r.mirrorDown.Load() {
 		return
 	}
-	limit := s.dn.cfg.Timeouts.Write
-	if now := time.Now(); now.Add(limit / 2).After(s.mirrorDeadline) {
-		s.mirrorDeadline = now.Add(limit)
-		_ = s.down.Net.SetWriteDeadline(s.mirrorDeadline) // ignore the error: the next write reports a closed connection
+	limit := r.dn.cfg.Timeouts.Write
+	if now := time.Now(); now.Add(limit / 2).After(r.mirrorDeadline) {
+		r.mirrorDeadline = now.Add(limit)
+		_ = r.down.Net.SetWriteDeadline(r.mirrorDeadline) // ignore the error: the next write reports a closed connection
 	}
 	n := 0
 	for i := range batch {
 		n += len(batch[i].Raw)
 	}
 	first, begun := batch[0].Raw, time.Now()
-	if _, err := s.down.Write(first[:n:n]); err != nil {
-		s.handleMirrorFailure(err)
+	if _, err := r.down.Write(first[:n:n]); err != nil {
+		r.handleMirrorFailure(err)
 		return
 	}
-	s.mirrorLatency.add(len(batch), time.Since(begun))
+	r.mirrorLatency.add(len(batch), time.Since(begun))
 }
 
-func (s *blockReceiver) handleMirrorFailure(err error) {
-	if s.mirrorDown.Swap(true) {
+func (r *blockReceiver) handleMirrorFailure(err error) {
+	if r.mirrorDown.Swap(true) {
 		return
 	}
-	s.dn.counters.MirrorFailures.Add(1)
-	s.dn.cfg.Log.Info("downstream DataNode in the pipeline failed", "block", s.req.Block.String(), "node", transferAddr(&s.req.Targets[0].Node), "err", err)
-	_ = s.down.Close() // closing the mirror connection unblocks the responder
+	r.dn.counters.MirrorFailures.Add(1)
+	r.dn.cfg.Log.Info("downstream DataNode in the pipeline failed", "block", r.req.Block.String(), "node", transferAddr(&r.req.Targets[0].Node), "err", err)
+	_ = r.down.Close() // closing the mirror connection unblocks the responder
 }
 
 // queueAcks queues an acknowledgement for each packet of the batch.
-func (s *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) {
-	if s.isCopy {
+func (r *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) {
+	if r.isCopy {
 		return
 	}
 	at := int64(-1)
@@ -378,17 +378,17 @@ func (s *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) 
 		} else if p.Last {
 			at = endOffset
 		}
-		s.sendOrQueueAck(pendingAck{seqno: p.Seqno, end: at}, i+1 < len(batch))
+		r.sendOrQueueAck(pendingAck{seqno: p.Seqno, end: at}, i+1 < len(batch))
 	}
 }
 
 // sendOrQueueAck acknowledges a packet. In the middle of a pipeline it queues the ack for the
 // responder goroutine, which waits for the downstream ack. The last DataNode sends the ack
 // directly, which is cheaper than waking the responder.
-func (s *blockReceiver) sendOrQueueAck(p pendingAck, moreFollow bool) {
-	if s.down == nil {
-		s.sendAck(p, moreFollow)
+func (r *blockReceiver) sendOrQueueAck(p pendingAck, moreFollow bool) {
+	if r.down == nil {
+		r.sendAck(p, moreFollow)
 		return
 	}
-	s.acks <- p
+	r.acks <- p
 }

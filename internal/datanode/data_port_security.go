@@ -55,18 +55,18 @@ func newDataPortSecurity(cfg SecurityConfig, user string, log *slog.Logger) *dat
 	return &dataPortSecurity{cfg: cfg, user: user, log: log, keysByNameNode: map[string]*token.BlockKeys{}, rejections: map[string]int64{}}
 }
 
-func (g *dataPortSecurity) settingsToReportToNameNode() control.DataSecurity {
-	return control.DataSecurity{BlockTokens: g != nil, Encrypt: g != nil && g.cfg.Transfer.Encrypt}
+func (d *dataPortSecurity) settingsToReportToNameNode() control.DataSecurity {
+	return control.DataSecurity{BlockTokens: d != nil, Encrypt: d != nil && d.cfg.Transfer.Encrypt}
 }
 
 // currentBlockKeyID returns the ID of the current block key received from a NameNode, or 0.
-func (g *dataPortSecurity) currentBlockKeyID(nameNodeAddr string) int32 {
-	if g == nil {
+func (d *dataPortSecurity) currentBlockKeyID(nameNodeAddr string) int32 {
+	if d == nil {
 		return 0
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if keys := g.keysByNameNode[nameNodeAddr]; keys != nil {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if keys := d.keysByNameNode[nameNodeAddr]; keys != nil {
 		return keys.Current.ID
 	}
 	return 0
@@ -74,38 +74,38 @@ func (g *dataPortSecurity) currentBlockKeyID(nameNodeAddr string) int32 {
 
 // updateBlockKeys stores the block keys from a NameNode's response; keys is nil if they are
 // unchanged. The active NameNode's keys are used for signing.
-func (g *dataPortSecurity) updateBlockKeys(nameNodeAddr, poolID string, keys *token.BlockKeys, isActive bool) {
-	if g == nil {
+func (d *dataPortSecurity) updateBlockKeys(nameNodeAddr, poolID string, keys *token.BlockKeys, isActive bool) {
+	if d == nil {
 		return
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if keys != nil {
-		g.ring.Add(keys, time.Now())
-		g.keysByNameNode[nameNodeAddr] = keys
+		d.ring.Add(keys, time.Now())
+		d.keysByNameNode[nameNodeAddr] = keys
 	}
-	keys = g.keysByNameNode[nameNodeAddr]
-	if old := g.signer.Load(); keys != nil && (old == nil || isActive && old.BlockKeys != keys) {
-		g.signer.Store(&tokenSigner{keys, poolID})
+	keys = d.keysByNameNode[nameNodeAddr]
+	if old := d.signer.Load(); keys != nil && (old == nil || isActive && old.BlockKeys != keys) {
+		d.signer.Store(&tokenSigner{keys, poolID})
 	}
 }
 
 // signBlockToken returns a token for the DataNode's own request, or nil before it has registered.
-func (g *dataPortSecurity) signBlockToken(id dfs.BlockID, modes token.Modes) *dfs.Token {
-	if g == nil {
+func (d *dataPortSecurity) signBlockToken(id dfs.BlockID, modes token.Modes) *dfs.Token {
+	if d == nil {
 		return nil
 	}
-	s := g.signer.Load()
+	s := d.signer.Load()
 	if s == nil {
 		return nil
 	}
-	return s.Sign(token.Block{User: g.user, Pool: s.pool, ID: id, Modes: modes}, time.Now(), g.cfg.Protobuf)
+	return s.Sign(token.Block{User: d.user, Pool: s.pool, ID: id, Modes: modes}, time.Now(), d.cfg.Protobuf)
 }
 
 // authorizeRequest returns an error unless the request's token permits the operation. An unknown
 // request type has no token and is rejected.
-func (g *dataPortSecurity) authorizeRequest(q datatransfer.Request) error {
-	if g == nil {
+func (d *dataPortSecurity) authorizeRequest(q datatransfer.Request) error {
+	if d == nil {
 		return nil
 	}
 	var b datatransfer.BlockRef
@@ -119,65 +119,65 @@ func (g *dataPortSecurity) authorizeRequest(q datatransfer.Request) error {
 			want.Modes = control.ChainModes
 		}
 	case *datatransfer.GroupChecksumRequest:
-		return g.authorizeBlockGroupChecksum(q)
+		return d.authorizeBlockGroupChecksum(q)
 	case *datatransfer.WriteRequest:
 		b = q.Block
 		want = token.Access{Modes: token.ModeWrite, Type: q.StorageType, Storage: q.StorageID}
 	case *datatransfer.CopyRequest:
 		b, want.Modes = q.Block, token.ModeCopy
 	case *datatransfer.TransferRequest:
-		return g.authorizeTransferBlock(q)
+		return d.authorizeTransferBlock(q)
 	case *datatransfer.ReplaceRequest:
 		b = q.Block
 		want = token.Access{Modes: token.ModeReplace, Type: q.Type, Storage: q.StorageID}
 	case *datatransfer.CustomRequest:
-		return g.authorizeChainedParityRequest(q)
+		return d.authorizeChainedParityRequest(q)
 	case *datatransfer.OtherRequest:
 		return nil // needs no token: the request is answered as unsupported
 	}
-	return g.checkBlockTokenAccess(b, want)
+	return d.checkBlockTokenAccess(b, want)
 }
 
-func (g *dataPortSecurity) checkBlockTokenAccess(b datatransfer.BlockRef, want token.Access) error {
+func (d *dataPortSecurity) checkBlockTokenAccess(b datatransfer.BlockRef, want token.Access) error {
 	want.Pool, want.ID = b.PoolID, b.ID
-	return g.ring.CheckAccess(b.Token, want, time.Now())
+	return d.ring.CheckAccess(b.Token, want, time.Now())
 }
 
 // authorizeTransferBlock checks that the client's block token allows copying the block, and allows
 // it for each target storage. The target DataNodes can't check this, as they never see that token.
-func (g *dataPortSecurity) authorizeTransferBlock(q *datatransfer.TransferRequest) error {
-	err := g.checkBlockTokenAccess(q.Block, token.Access{Modes: token.ModeCopy})
+func (d *dataPortSecurity) authorizeTransferBlock(q *datatransfer.TransferRequest) error {
+	err := d.checkBlockTokenAccess(q.Block, token.Access{Modes: token.ModeCopy})
 	for i := 0; i < len(q.Targets) && err == nil; i++ {
-		err = g.checkBlockTokenAccess(q.Block, token.Access{Modes: token.ModeCopy, Type: q.Targets[i].Type, Storage: q.Targets[i].Storage})
+		err = d.checkBlockTokenAccess(q.Block, token.Access{Modes: token.ModeCopy, Type: q.Targets[i].Type, Storage: q.Targets[i].Storage})
 	}
 	return err
 }
 
 // authorizeBlockGroupChecksum requires a token for every internal block, because this DataNode
 // reads its local blocks without a further check.
-func (g *dataPortSecurity) authorizeBlockGroupChecksum(q *datatransfer.GroupChecksumRequest) error {
+func (d *dataPortSecurity) authorizeBlockGroupChecksum(q *datatransfer.GroupChecksumRequest) error {
 	read := token.Access{Modes: token.ModeRead}
-	err := g.checkBlockTokenAccess(q.Group, read)
+	err := d.checkBlockTokenAccess(q.Group, read)
 	for i := 0; i < len(q.Locations) && err == nil; i++ {
 		unit := dfs.Block{ID: q.Group.ID + dfs.BlockID(q.Locations[i].Index)}
-		err = g.checkBlockTokenAccess(datatransfer.BlockRef{PoolID: q.Group.PoolID, Block: unit, Token: q.Locations[i].Token}, read)
+		err = d.checkBlockTokenAccess(datatransfer.BlockRef{PoolID: q.Group.PoolID, Block: unit, Token: q.Locations[i].Token}, read)
 	}
 	return err
 }
 
 // authorizeChainedParityRequest checks a request for the XOR of several blocks. It requires a token
 // for every block, since a caller who knows one block could otherwise recover another from the XOR.
-func (g *dataPortSecurity) authorizeChainedParityRequest(q *datatransfer.CustomRequest) error {
+func (d *dataPortSecurity) authorizeChainedParityRequest(q *datatransfer.CustomRequest) error {
 	req, err := control.DecodeXORChainRequest(q.Body)
 	if err != nil {
-		return g.checkBlockTokenAccess(datatransfer.BlockRef{}, token.Access{})
+		return d.checkBlockTokenAccess(datatransfer.BlockRef{}, token.Access{})
 	}
 	for i := range req.Sources {
 		b := datatransfer.BlockRef{PoolID: req.PoolID, Block: req.Sources[i].Block}
 		if i < len(req.Tokens) {
 			b.Token = req.Tokens[i]
 		}
-		if err := g.checkBlockTokenAccess(b, token.Access{Modes: control.ChainModes}); err != nil {
+		if err := d.checkBlockTokenAccess(b, token.Access{Modes: control.ChainModes}); err != nil {
 			return err
 		}
 	}
@@ -185,8 +185,8 @@ func (g *dataPortSecurity) authorizeChainedParityRequest(q *datatransfer.CustomR
 }
 
 // Password returns the user and password of a block token, to authenticate an RPC client.
-func (g *dataPortSecurity) Password(identifier []byte) (user string, password []byte, err error) {
-	b, password, err := g.ring.SASLPassword(identifier, time.Now())
+func (d *dataPortSecurity) Password(identifier []byte) (user string, password []byte, err error) {
+	b, password, err := d.ring.SASLPassword(identifier, time.Now())
 	if err != nil {
 		return "", nil, err
 	}
@@ -194,40 +194,40 @@ func (g *dataPortSecurity) Password(identifier []byte) (user string, password []
 }
 
 // AuthorizeVisibleLength returns an error unless the caller has a token to read the block.
-func (g *dataPortSecurity) AuthorizeVisibleLength(c *dfs.Caller, pool string, id dfs.BlockID) error {
+func (d *dataPortSecurity) AuthorizeVisibleLength(c *dfs.Caller, pool string, id dfs.BlockID) error {
 	b := datatransfer.BlockRef{PoolID: pool, Block: dfs.Block{ID: id}}
 	if c.Auth != nil {
 		b.Token = c.Auth.Token
 	}
-	err := g.checkBlockTokenAccess(b, token.Access{Modes: token.ModeRead})
+	err := d.checkBlockTokenAccess(b, token.Access{Modes: token.ModeRead})
 	if err != nil {
-		g.RecordRejection("getReplicaVisibleLength", c.Addr, err)
+		d.RecordRejection("getReplicaVisibleLength", c.Addr, err)
 	}
 	return errors.Unwrap(err)
 }
 
 // RecordRejection logs and counts a rejected operation.
-func (g *dataPortSecurity) RecordRejection(op string, peer any, err error) {
+func (d *dataPortSecurity) RecordRejection(op string, peer any, err error) {
 	cause := "handshake"
 	if r, ok := errors.AsType[*token.RejectedError](err); ok {
 		cause = string(r.Cause)
 	}
-	g.mu.Lock()
-	g.rejections[cause]++
-	g.mu.Unlock()
-	if g.logLimiter.Allow() {
-		g.log.Warn("access denied", "op", op, "peer", peer, "cause", cause, "err", netlimit.TruncateForLog(err.Error()))
+	d.mu.Lock()
+	d.rejections[cause]++
+	d.mu.Unlock()
+	if d.logLimiter.Allow() {
+		d.log.Warn("access denied", "op", op, "peer", peer, "cause", cause, "err", netlimit.TruncateForLog(err.Error()))
 	}
 }
 
 // Rejections returns the number of rejections by cause.
-func (g *dataPortSecurity) Rejections() map[string]int64 {
-	if g == nil {
+func (d *dataPortSecurity) Rejections() map[string]int64 {
+	if d == nil {
 		return nil
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return maps.Clone(g.rejections)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return maps.Clone(d.rejections)
 }
 
 // TokenChecker returns the block token checker, or nil if block tokens are disabled.
@@ -257,19 +257,19 @@ const saslHandshakeTimeout = 20 * time.Second
 
 // Accept performs the server side of the SASL handshake, if the settings require one, and returns
 // the secured connection. It logs and counts errors; the caller must then close nc.
-func (g *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
-	if g == nil || !g.cfg.Transfer.RequiresHandshake(port) {
+func (d *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
+	if d == nil || !d.cfg.Transfer.RequiresHandshake(port) {
 		return nc, nil
 	}
 	if err := nc.SetDeadline(time.Now().Add(saslHandshakeTimeout)); err != nil {
 		return nil, err
 	}
-	secured, err := g.cfg.Transfer.AcceptHandshake(nc, &g.ring)
+	secured, err := d.cfg.Transfer.AcceptHandshake(nc, &d.ring)
 	if err == nil {
 		return secured, nc.SetDeadline(time.Time{})
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // don't log EOF: health checks connect and then just disconnect
-		g.RecordRejection("SASL", nc.RemoteAddr(), err)
+		d.RecordRejection("SASL", nc.RemoteAddr(), err)
 	}
 	// Send an error response to a client that skipped SASL. The exception is BLOCK_CHECKSUM,
 	// because one known client would mistake the error response for a checksum.
@@ -282,22 +282,22 @@ func (g *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
 // clientSASLHandshake authenticates to another DataNode, if the settings require it, and closes nc
 // on failure or when ctx is done. The token it presents permits no operation, so it is useless to a
 // rogue server that a client has named as the next DataNode.
-func (g *dataPortSecurity) clientSASLHandshake(ctx context.Context, nc net.Conn, addr string) (secured net.Conn, err error) {
-	if g == nil {
+func (d *dataPortSecurity) clientSASLHandshake(ctx context.Context, nc net.Conn, addr string) (secured net.Conn, err error) {
+	if d == nil {
 		return nc, nil
 	}
 	_, port, _ := net.SplitHostPort(addr) // cannot fail: addr has already been dialed
-	if n, err := strconv.ParseUint(port, 10, 16); err == nil && !g.cfg.Transfer.RequiresHandshake(uint16(n)) && !g.cfg.Transfer.RequiresSecurityLayer() {
+	if n, err := strconv.ParseUint(port, 10, 16); err == nil && !d.cfg.Transfer.RequiresHandshake(uint16(n)) && !d.cfg.Transfer.RequiresSecurityLayer() {
 		return nc, nil
 	}
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection interrupts the handshake
-	switch s := g.signer.Load(); {
+	switch s := d.signer.Load(); {
 	case s == nil:
 		err = dfs.Errorf(dfs.Unavailable, "this DataNode has no block keys yet")
-	case g.cfg.Transfer.Encrypt:
+	case d.cfg.Transfer.Encrypt:
 		secured, err = datasasl.ConnectWithEncryptionKey(nc, s.NewDataEncryptionKey(s.pool, "", time.Now()))
 	default:
-		secured, err = datasasl.ConnectWithBlockToken(nc, g.signBlockToken(0, 0), g.cfg.Transfer.Levels)
+		secured, err = datasasl.ConnectWithBlockToken(nc, d.signBlockToken(0, 0), d.cfg.Transfer.Levels)
 	}
 	if !stop() {
 		return nil, ctx.Err()

@@ -28,59 +28,59 @@ type deletionTracker struct {
 
 // beginCommand records that a command to delete replicas is running. Call the returned function
 // once the replicas are deleted and reported.
-func (r *deletionTracker) beginCommand() (end func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.byTerm == nil {
-		r.byTerm = map[int]int{}
+func (t *deletionTracker) beginCommand() (end func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byTerm == nil {
+		t.byTerm = map[int]int{}
 	}
-	term := r.term
-	r.n++
-	r.byTerm[term]++
-	return func() { r.endCommand(term) }
+	term := t.term
+	t.n++
+	t.byTerm[term]++
+	return func() { t.endCommand(term) }
 }
 
-func (r *deletionTracker) endCommand(term int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.byTerm[term]--
-	if r.byTerm[term] == 0 {
-		delete(r.byTerm, term)
+func (t *deletionTracker) endCommand(term int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.byTerm[term]--
+	if t.byTerm[term] == 0 {
+		delete(t.byTerm, term)
 	}
-	r.n--
-	if r.n == 0 && r.idle != nil {
-		close(r.idle)
-		r.idle = nil
+	t.n--
+	if t.n == 0 && t.idle != nil {
+		close(t.idle)
+		t.idle = nil
 	}
 }
 
 // recordNameNodeFailover marks all running deletion commands as belonging to an old NameNode.
-func (r *deletionTracker) recordNameNodeFailover() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.term++
+func (t *deletionTracker) recordNameNodeFailover() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.term++
 }
 
 // oldNameNodeDeletionsFinished reports whether all deletions ordered by earlier NameNodes have
 // finished.
-func (r *deletionTracker) oldNameNodeDeletionsFinished() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.n == r.byTerm[r.term]
+func (t *deletionTracker) oldNameNodeDeletionsFinished() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.n == t.byTerm[t.term]
 }
 
 // waitIdle blocks until no deletion is running or ctx is done.
-func (r *deletionTracker) waitIdle(ctx context.Context) error {
-	r.mu.Lock()
-	if r.n == 0 {
-		r.mu.Unlock()
+func (t *deletionTracker) waitIdle(ctx context.Context) error {
+	t.mu.Lock()
+	if t.n == 0 {
+		t.mu.Unlock()
 		return nil
 	}
-	if r.idle == nil {
-		r.idle = make(chan struct{})
+	if t.idle == nil {
+		t.idle = make(chan struct{})
 	}
-	idle := r.idle
-	r.mu.Unlock()
+	idle := t.idle
+	t.mu.Unlock()
 	select {
 	case <-idle:
 		return nil

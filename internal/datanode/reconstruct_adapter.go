@@ -18,44 +18,44 @@ import (
 type reconstructAdapter struct{ dn *DataNode }
 
 // ID returns the DataNode's identity.
-func (h reconstructAdapter) ID() dfs.DatanodeID { return h.dn.ID() }
+func (a reconstructAdapter) ID() dfs.DatanodeID { return a.dn.ID() }
 
 // Dial connects to another DataNode.
-func (h reconstructAdapter) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return h.dn.dialContext(ctx, addr)
+func (a reconstructAdapter) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return a.dn.dialContext(ctx, addr)
 }
 
 // Token signs a block token. It returns nil if block tokens are disabled.
-func (h reconstructAdapter) Token(id dfs.BlockID, modes token.Modes) *dfs.Token {
-	return h.dn.guard.signBlockToken(id, modes)
+func (a reconstructAdapter) Token(id dfs.BlockID, modes token.Modes) *dfs.Token {
+	return a.dn.guard.signBlockToken(id, modes)
 }
 
 // CloseConn closes a connection that Dial returned.
-func (h reconstructAdapter) CloseConn(nc net.Conn) { h.dn.tasks.closeConn(nc) }
+func (a reconstructAdapter) CloseConn(nc net.Conn) { a.dn.tasks.closeConn(nc) }
 
 // Background starts fn in a goroutine and returns true, or returns false if the DataNode is
 // closing.
-func (h reconstructAdapter) Background(fn func()) bool { return h.dn.tasks.trySpawn(fn) }
+func (a reconstructAdapter) Background(fn func()) bool { return a.dn.tasks.trySpawn(fn) }
 
 // ReportReceived reports a newly computed replica to the NameNodes.
-func (h reconstructAdapter) ReportReceived(r blockstore.Replica) {
-	h.dn.reportReplicaEvent(dfs.EventReceived, r.Block, r.Storage)
+func (a reconstructAdapter) ReportReceived(r blockstore.Replica) {
+	a.dn.reportReplicaEvent(dfs.EventReceived, r.Block, r.Storage)
 }
 
 // ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes. refuted means that
 // the replica matches its own checksums but holds the wrong data.
-func (h reconstructAdapter) ReportCorrupt(b dfs.Block, location *dfs.Target, refuted bool) {
-	for _, s := range h.dn.sessions {
+func (a reconstructAdapter) ReportCorrupt(b dfs.Block, location *dfs.Target, refuted bool) {
+	for _, s := range a.dn.sessions {
 		s.queueBadBlockReport(dfs.BadBlock{Block: b, Nodes: []dfs.DatanodeID{location.Node}, Storages: []string{location.Storage}, Refuted: refuted})
 	}
 }
 
 // Sources asks the NameNodes for the blocks from which b can be reconstructed, or returns nil. It
 // asks the most recently active NameNode first, since an older one may hang.
-func (h reconstructAdapter) Sources(ctx context.Context, b dfs.Block) (*control.SourcesReply, error) {
+func (a reconstructAdapter) Sources(ctx context.Context, b dfs.Block) (*control.SourcesReply, error) {
 	var errs []error
-	for _, s := range h.dn.sessionsMostRecentlyActiveFirst() {
-		reply, err := s.nn.ReconstructionSources(ctx, &control.SourcesRequest{UUID: h.ID().UUID, PoolID: h.dn.state.cluster.PoolID, Block: b})
+	for _, s := range a.dn.sessionsMostRecentlyActiveFirst() {
+		reply, err := s.nn.ReconstructionSources(ctx, &control.SourcesRequest{UUID: a.ID().UUID, PoolID: a.dn.state.cluster.PoolID, Block: b})
 		if err != nil && !dfs.Is(err, dfs.ReplicaNotFound) {
 			errs = append(errs, err) // this NameNode is down or standby; try the next
 			continue

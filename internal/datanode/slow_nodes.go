@@ -51,16 +51,16 @@ func (m *latencyMeter) add(packets int, took time.Duration) {
 	}
 }
 
-func (p *latencyTracker) latencyMeterForPeer(uuid string) *latencyMeter {
-	return p.getOrCreateMeter(&p.peers, uuid)
+func (t *latencyTracker) latencyMeterForPeer(uuid string) *latencyMeter {
+	return t.getOrCreateMeter(&t.peers, uuid)
 }
-func (p *latencyTracker) latencyMeterForDisk(storageID string) *latencyMeter {
-	return p.getOrCreateMeter(&p.disks, storageID)
+func (t *latencyTracker) latencyMeterForDisk(storageID string) *latencyMeter {
+	return t.getOrCreateMeter(&t.disks, storageID)
 }
 
-func (p *latencyTracker) getOrCreateMeter(meters *map[string]*latencyMeter, id string) *latencyMeter {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (t *latencyTracker) getOrCreateMeter(meters *map[string]*latencyMeter, id string) *latencyMeter {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	m := (*meters)[id]
 	if m == nil {
 		if *meters == nil {
@@ -73,14 +73,14 @@ func (p *latencyTracker) getOrCreateMeter(meters *map[string]*latencyMeter, id s
 }
 
 // slowPeersAndDisks returns the slow DataNodes and disks, recomputed once per outlierInterval.
-func (p *latencyTracker) slowPeersAndDisks(now time.Time) slowReport {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if now.Sub(p.evaluatedAt) >= outlierInterval {
-		p.evaluatedAt = now
-		p.slow = slowReport{findLatencyOutliers(now, p.peers), findLatencyOutliers(now, p.disks)}
+func (t *latencyTracker) slowPeersAndDisks(now time.Time) slowReport {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now.Sub(t.evaluatedAt) >= outlierInterval {
+		t.evaluatedAt = now
+		t.slow = slowReport{findLatencyOutliers(now, t.peers), findLatencyOutliers(now, t.disks)}
 	}
-	return p.slow
+	return t.slow
 }
 
 // findLatencyOutliers returns the IDs whose latency exceeds both three times the median and the

@@ -58,36 +58,36 @@ func (dn *DataNode) serveSmallBlockWrite(c *datatransfer.Conn, q *datatransfer.W
 
 // storeSmallBlock durably stores a block that consists of a single data packet, and reports it to
 // the NameNodes.
-func (s *blockReceiver) storeSmallBlock(p *datatransfer.Packet) (err error) {
-	if err := s.authorizeWrite(); err != nil {
+func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) (err error) {
+	if err := r.authorizeWrite(); err != nil {
 		return err
 	}
-	if err := s.checkAuthorizedLength(int64(len(p.Data))); err != nil {
+	if err := r.checkAuthorizedLength(int64(len(p.Data))); err != nil {
 		return err
 	}
-	q, begun := s.req, time.Now()
-	s.w, err = s.dn.state.store.Create(blockstore.CreateOptions{
+	q, begun := r.req, time.Now()
+	r.w, err = r.dn.state.store.Create(blockstore.CreateOptions{
 		Block: q.Block.Block, Type: q.StorageType, Storage: q.StorageID, Expected: int64(len(p.Data)),
 		Checksum: q.Checksum.Type, BytesPerChecksum: int(q.Checksum.BytesPer),
 	})
 	if err != nil {
 		return err
 	}
-	defer s.closeWriter()
-	s.dn.counters.Clients.Writes.Add(1)
-	if s.localWriter {
-		s.dn.counters.Clients.LocalWrites.Add(1)
+	defer r.closeWriter()
+	r.dn.counters.Clients.Writes.Add(1)
+	if r.localWriter {
+		r.dn.counters.Clients.LocalWrites.Add(1)
 	}
-	if err := s.storePacket(p); err != nil {
+	if err := r.storePacket(p); err != nil {
 		return err
 	}
-	s.countStoredPackets(1, int64(len(p.Data)), time.Since(begun))
+	r.countStoredPackets(1, int64(len(p.Data)), time.Since(begun))
 	durable := time.Now()
-	if err := s.finalizeReplica(); err != nil {
+	if err := r.finalizeReplica(); err != nil {
 		return err
 	}
-	s.dn.counters.Times.Syncs.Add(1, time.Since(durable))
-	s.dn.latency.latencyMeterForDisk(s.w.Storage()).add(2, time.Since(begun))
+	r.dn.counters.Times.Syncs.Add(1, time.Since(durable))
+	r.dn.latency.latencyMeterForDisk(r.w.Storage()).add(2, time.Since(begun))
 	return nil
 }
 
@@ -102,69 +102,69 @@ type forwardedBlock struct {
 
 // forwardSmallBlock sends a single-packet block to the next DataNode without waiting for the
 // response.
-func (s *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
-	if len(s.req.Targets) == 0 {
+func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
+	if len(r.req.Targets) == 0 {
 		return nil
 	}
-	next := &s.req.Targets[0]
-	p := &forwardedBlock{s: s, addr: transferAddr(&next.Node)}
-	fwd := *s.req
-	fwd.Targets = s.req.Targets[1:]
+	next := &r.req.Targets[0]
+	p := &forwardedBlock{s: r, addr: transferAddr(&next.Node)}
+	fwd := *r.req
+	fwd.Targets = r.req.Targets[1:]
 	fwd.StorageType, fwd.StorageID = next.Type, next.Storage
-	self := s.dn.ID()
+	self := r.dn.ID()
 	fwd.Source = &self
 	begun := time.Now()
 	send := func() error {
-		if err := p.conn.Net.SetDeadline(begun.Add(s.mirrorTimeout())); err != nil {
+		if err := p.conn.Net.SetDeadline(begun.Add(r.mirrorTimeout())); err != nil {
 			return err
 		}
 		return p.conn.SendSmallBlock(&fwd, func(dst []byte) []byte { return append(dst, packets...) })
 	}
 	// The next DataNode may have closed a pooled connection, so try another one if sending fails. A
 	// failure after the send is not retried here; the client then abandons the block.
-	for p.conn = s.dn.mirrorPool.Get(p.addr); p.conn != nil; p.conn = s.dn.mirrorPool.Get(p.addr) {
+	for p.conn = r.dn.mirrorPool.Get(p.addr); p.conn != nil; p.conn = r.dn.mirrorPool.Get(p.addr) {
 		if send() == nil {
-			s.dn.latency.latencyMeterForPeer(next.Node.UUID).add(1, time.Since(begun))
+			r.dn.latency.latencyMeterForPeer(next.Node.UUID).add(1, time.Since(begun))
 			return p
 		}
-		s.dn.closeMirrorConn(p.conn)
+		r.dn.closeMirrorConn(p.conn)
 	}
-	nc, err := s.dn.dial(p.addr)
+	nc, err := r.dn.dial(p.addr)
 	if err != nil {
 		p.err = err
 		return p
 	}
 	p.conn = datatransfer.NewConn(nc)
 	p.err = send()
-	s.dn.latency.latencyMeterForPeer(next.Node.UUID).add(1, time.Since(begun))
+	r.dn.latency.latencyMeterForPeer(next.Node.UUID).add(1, time.Since(begun))
 	return p
 }
 
 // awaitResponse returns each downstream node's status, or the error response for the writer.
-func (p *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.Response) {
-	if p == nil {
+func (b *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.Response) {
+	if b == nil {
 		return nil, nil
 	}
 	var ack datatransfer.Ack
 	var resp *datatransfer.Response
-	err := p.err
+	err := b.err
 	if err == nil {
-		resp, err = p.conn.ReadSmallBlockResponse(&ack)
+		resp, err = b.conn.ReadSmallBlockResponse(&ack)
 	}
-	link := p.addr
+	link := b.addr
 	if err == nil {
 		if err = resp.Err(); err != nil && resp.FirstBadLink != "" {
 			link = resp.FirstBadLink
 		}
 	}
 	if bad := ack.FirstFailedNode(); err == nil && bad >= 0 {
-		link = transferAddr(&p.s.req.Targets[min(bad, len(p.s.req.Targets)-1)].Node)
+		link = transferAddr(&b.s.req.Targets[min(bad, len(b.s.req.Targets)-1)].Node)
 		err = dfs.Errorf(dfs.Other, "%v", ack.Replies[bad])
 	}
 	if err != nil || !resp.KeepAlive {
-		p.closeConn()
+		b.closeConn()
 	} else {
-		p.s.dn.mirrorPool.Put(p.addr, p.conn)
+		b.s.dn.mirrorPool.Put(b.addr, b.conn)
 	}
 	if err != nil {
 		return nil, &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: link, Message: fmt.Sprintf("write to %s: %v", link, err)}
@@ -173,9 +173,9 @@ func (p *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.R
 }
 
 // closeConn closes the connection to the next node.
-func (p *forwardedBlock) closeConn() {
-	if p != nil && p.conn != nil {
-		p.s.dn.closeMirrorConn(p.conn)
+func (b *forwardedBlock) closeConn() {
+	if b != nil && b.conn != nil {
+		b.s.dn.closeMirrorConn(b.conn)
 	}
 }
 

@@ -36,29 +36,29 @@ func newVolumeScannerFixture(t *testing.T, period time.Duration) *volumeScannerF
 }
 
 // writeReplicas writes count replicas to each volume.
-func (r *volumeScannerFixture) writeReplicas(count int) {
+func (f *volumeScannerFixture) writeReplicas(count int) {
 	data := randomBytes(scrubTestBlock, 1)
 	sums := make([]byte, datatransfer.DefaultChecksum.Size(len(data)))
 	datatransfer.DefaultChecksum.ComputeSums(sums, data)
-	for _, v := range r.store.Volumes() {
+	for _, v := range f.store.Volumes() {
 		for range count {
-			w, err := r.store.Create(blockstore.CreateOptions{Block: newBlockWithUniqueID(), Storage: v.Storage})
-			require.NoError(r.t, err)
-			require.NoError(r.t, w.Write(0, data, sums, true))
+			w, err := f.store.Create(blockstore.CreateOptions{Block: newBlockWithUniqueID(), Storage: v.Storage})
+			require.NoError(f.t, err)
+			require.NoError(f.t, w.Write(0, data, sums, true))
 			_, err = w.Finalize()
-			require.NoError(r.t, err)
+			require.NoError(f.t, err)
 		}
 	}
 }
 
 // scanForDuration runs the scanners for d and returns how many replicas they verified.
-func (r *volumeScannerFixture) scanForDuration(d time.Duration) int64 {
-	ctx, cancel := context.WithTimeout(r.t.Context(), d)
+func (f *volumeScannerFixture) scanForDuration(d time.Duration) int64 {
+	ctx, cancel := context.WithTimeout(f.t.Context(), d)
 	defer cancel()
-	dn := &DataNode{ctx: ctx, state: &sharedState{store: r.store, scrubbing: map[string]bool{}}}
-	dn.cfg.Limits = Limits{ScrubBandwidth: scrubTestBlock, ScrubPeriod: r.period}
-	dn.cfg.Log = slog.New(slog.NewTextHandler(&r.log, nil))
-	dn.startVolumeScanners(r.store.Volumes())
+	dn := &DataNode{ctx: ctx, state: &sharedState{store: f.store, scrubbing: map[string]bool{}}}
+	dn.cfg.Limits = Limits{ScrubBandwidth: scrubTestBlock, ScrubPeriod: f.period}
+	dn.cfg.Log = slog.New(slog.NewTextHandler(&f.log, nil))
+	dn.startVolumeScanners(f.store.Volumes())
 	dn.tasks.wg.Wait()
 	return dn.counters.BlocksScrubbed.Load()
 }

@@ -89,12 +89,12 @@ func tokenFromRequest(r *http.Request) string {
 }
 
 // authenticateByToken sets the caller to the token's owner, and ignores the doAs parameter.
-func (c *request) authenticateByToken(encodedToken string) error {
-	d, err := c.s.tokens.verifyToken(encodedToken, nil)
+func (r *request) authenticateByToken(encodedToken string) error {
+	d, err := r.s.tokens.verifyToken(encodedToken, nil)
 	if err == nil {
-		c.user = d.Owner
-		c.realUser = d.RealUser
-		c.byToken = true
+		r.user = d.Owner
+		r.realUser = d.RealUser
+		r.byToken = true
 	}
 	return err
 }

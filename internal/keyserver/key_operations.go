@@ -21,35 +21,35 @@ const (
 )
 
 // checkOperationACL returns an error unless the ACLs allow the caller to perform op.
-func (c *request) checkOperationACL(op, keyName string) error {
+func (r *request) checkOperationACL(op, keyName string) error {
 	switch {
-	case c.acls.allowsOperation(c, op):
+	case r.acls.allowsOperation(r, op):
 		return nil
 	case keyName == "":
-		return authorizationError("User:%s not allowed to do '%s'", c.user, op)
+		return authorizationError("User:%s not allowed to do '%s'", r.user, op)
 	}
-	return authorizationError("User:%s not allowed to do '%s' on '%s'", c.user, op, keyName)
+	return authorizationError("User:%s not allowed to do '%s' on '%s'", r.user, op, keyName)
 }
 
 // checkKeyACL returns an error unless key is nil or its ACL grants the caller this access.
-func (c *request) checkKeyACL(key *keystore.Key, accessType string) error {
-	if key == nil || c.acls.allowsKeyAccess(c, key.Attributes[aclAttribute], accessType) {
+func (r *request) checkKeyACL(key *keystore.Key, accessType string) error {
+	if key == nil || r.acls.allowsKeyAccess(r, key.Attributes[aclAttribute], accessType) {
 		return nil
 	}
-	return authorizationError("User [%s] is not authorized to perform [%s] on key with ACL name [%s]!!", c.user, accessType, key.Attributes[aclAttribute])
+	return authorizationError("User [%s] is not authorized to perform [%s] on key with ACL name [%s]!!", r.user, accessType, key.Attributes[aclAttribute])
 }
 
 // authorizeAndGetKey checks the operation and key ACLs, and returns the key, or nil if absent.
-func (c *request) authorizeAndGetKey(keyName, op, accessType string) (*keystore.Key, error) {
-	if err := c.checkOperationACL(op, keyName); err != nil {
+func (r *request) authorizeAndGetKey(keyName, op, accessType string) (*keystore.Key, error) {
+	if err := r.checkOperationACL(op, keyName); err != nil {
 		return nil, err
 	}
-	key := c.s.cfg.Keys.Get(keyName)
-	return key, c.checkKeyACL(key, accessType)
+	key := r.s.cfg.Keys.Get(keyName)
+	return key, r.checkKeyACL(key, accessType)
 }
 
-func (c *request) decodeBody(into any) error {
-	if json.NewDecoder(c.Body).Decode(into) != nil { // omit the JSON decoder's error, which might quote key material
+func (r *request) decodeBody(into any) error {
+	if json.NewDecoder(r.Body).Decode(into) != nil { // omit the JSON decoder's error, which might quote key material
 		return illegalArgumentError("The request body is not valid JSON for this operation")
 	}
 	return nil
@@ -75,11 +75,11 @@ func findKeyVersion(name string, key *keystore.Key, version string) (kms.Version
 }
 
 // acceptOrGenerateKeyMaterial returns the client's key bytes, or random ones if it sent none.
-func (c *request) acceptOrGenerateKeyMaterial(keyName string, material []byte, sizeBytes int) ([]byte, error) {
+func (r *request) acceptOrGenerateKeyMaterial(keyName string, material []byte, sizeBytes int) ([]byte, error) {
 	if len(material) == 0 {
 		return keystore.RandomBytes(sizeBytes), nil
 	}
-	if err := c.checkOperationACL(opSetMaterial, keyName); err != nil {
+	if err := r.checkOperationACL(opSetMaterial, keyName); err != nil {
 		return nil, err
 	}
 	if len(material) != sizeBytes {
@@ -90,10 +90,10 @@ func (c *request) acceptOrGenerateKeyMaterial(keyName string, material []byte, s
 
 // updateKey modifies a key in the store and logs the action. It returns the key's latest version,
 // and includes the key material only if the caller is allowed to read it.
-func (c *request) updateKey(name, action string, change func(old *keystore.Key) (*keystore.Key, error)) (v kms.Version, err error) {
+func (r *request) updateKey(name, action string, change func(old *keystore.Key) (*keystore.Key, error)) (v kms.Version, err error) {
 	var key *keystore.Key
-	err = c.s.cfg.Keys.Update(name, func(old *keystore.Key) (_ *keystore.Key, err error) {
-		if err = c.checkKeyACL(old, keyManage); err == nil {
+	err = r.s.cfg.Keys.Update(name, func(old *keystore.Key) (_ *keystore.Key, err error) {
+		if err = r.checkKeyACL(old, keyManage); err == nil {
 			key, err = change(old)
 		}
 		return key, err
@@ -101,12 +101,12 @@ func (c *request) updateKey(name, action string, change func(old *keystore.Key) 
 	if err != nil {
 		return v, err
 	}
-	c.s.cfg.Log.Info("key "+action, "key", name, "user", c.user, "from", c.RemoteAddr)
+	r.s.cfg.Log.Info("key "+action, "key", name, "user", r.user, "from", r.RemoteAddr)
 	if key == nil {
 		return v, nil
 	}
 	v = latestKeyVersion(name, key)
-	if !c.acls.allowsOperation(c, opGet) || c.checkKeyACL(key, keyRead) != nil {
+	if !r.acls.allowsOperation(r, opGet) || r.checkKeyACL(key, keyRead) != nil {
 		v.Material = nil
 	}
 	return v, nil
@@ -199,8 +199,8 @@ func handleListKeyNames(c *request) (any, error) {
 	return append([]string{}, c.s.cfg.Keys.Names()...), c.checkOperationACL(opNames, "")
 }
 
-func (c *request) getKeyMetadata(name string) (kms.Metadata, error) {
-	key, err := c.authorizeAndGetKey(name, opMetadata, keyRead)
+func (r *request) getKeyMetadata(name string) (kms.Metadata, error) {
+	key, err := r.authorizeAndGetKey(name, opMetadata, keyRead)
 	if key == nil || err != nil {
 		return kms.Metadata{}, err
 	}

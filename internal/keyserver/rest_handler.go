@@ -125,19 +125,19 @@ func (s *server) newHandler(op func(*request) (any, error)) http.HandlerFunc {
 }
 
 // applyDoAs switches the request to the doAs user, if the caller may impersonate that user.
-func (c *request) applyDoAs() error {
-	for name, values := range c.URL.Query() {
-		if !strings.EqualFold(name, "doAs") || values[0] == "" || values[0] == c.user {
+func (r *request) applyDoAs() error {
+	for name, values := range r.URL.Query() {
+		if !strings.EqualFold(name, "doAs") || values[0] == "" || values[0] == r.user {
 			continue
 		}
 		if strings.ContainsAny(values[0], "/@") { // a full Kerberos principal could evade a blacklist of short names
 			return authorizationError("doAs must be the short name of a user")
 		}
-		from, _ := netip.ParseAddrPort(c.RemoteAddr) // if parsing fails, the zero address matches no allowed host
-		if err := c.s.cfg.Proxies.Authorize(c.user, values[0], from.Addr(), c.s.cfg.Groups); err != nil {
+		from, _ := netip.ParseAddrPort(r.RemoteAddr) // if parsing fails, the zero address matches no allowed host
+		if err := r.s.cfg.Proxies.Authorize(r.user, values[0], from.Addr(), r.s.cfg.Groups); err != nil {
 			return authorizationError("%v", err)
 		}
-		c.realUser, c.user = c.user, values[0]
+		r.realUser, r.user = r.user, values[0]
 		break
 	}
 	return nil

@@ -58,12 +58,12 @@ func newTestServer(t testing.TB) *testServer {
 }
 
 // sendRequest serves a request written as "USER METHOD PATH BODY".
-func (r *testServer) sendRequest(line string) *httptest.ResponseRecorder {
+func (s *testServer) sendRequest(line string) *httptest.ResponseRecorder {
 	words := append(strings.SplitN(line, " ", 4), "")
 	req := httptest.NewRequest(words[1], Prefix+words[2], strings.NewReader(words[3]))
 	req.URL.RawQuery += "&user.name=" + words[0]
 	w := httptest.NewRecorder()
-	r.ServeHTTP(w, req)
+	s.ServeHTTP(w, req)
 	return w
 }
 

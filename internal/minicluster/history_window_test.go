@@ -37,56 +37,56 @@ type recordedVersion struct {
 }
 
 // recordContent records the current content of path; nil means that the file does not exist.
-func (d *versionRecorder) recordContent(path string, data []byte) {
-	d.current[path] = data
-	d.versions = append(d.versions, recordedVersion{d.c.NameNode().LastTxID(), maps.Clone(d.current)})
+func (r *versionRecorder) recordContent(path string, data []byte) {
+	r.current[path] = data
+	r.versions = append(r.versions, recordedVersion{r.c.NameNode().LastTxID(), maps.Clone(r.current)})
 }
 
 // mutateFiles creates, modifies and deletes two files and records each version. Neither file is
 // left when the next restore point is taken.
-func (d *versionRecorder) mutateFiles(dir string, waitEncoded func()) {
-	ctx := d.t.Context()
+func (r *versionRecorder) mutateFiles(dir string, waitEncoded func()) {
+	ctx := r.t.Context()
 	f := dir + "/f"
 	g := dir + "/g"
 	data := randomBytes(2*smallBlock + 1000)
-	writeFile(d.t, d.cl, f, data)
-	d.recordContent(f, data)
-	writeFile(d.t, d.cl, g, data[:smallBlock])
-	d.recordContent(g, data[:smallBlock])
+	writeFile(r.t, r.cl, f, data)
+	r.recordContent(f, data)
+	writeFile(r.t, r.cl, g, data[:smallBlock])
+	r.recordContent(g, data[:smallBlock])
 	waitEncoded()
-	_, err := d.cl.Truncate(ctx, f, smallBlock+77)
-	require.NoError(d.t, err)
-	eventually(d.t, "the cut comes to its end", d.newFileClosedPredicate(f))
-	d.recordContent(f, data[:smallBlock+77])
-	w, err := d.cl.Create(ctx, f, client.CreateOptions{Overwrite: true})
-	require.NoError(d.t, err)
+	_, err := r.cl.Truncate(ctx, f, smallBlock+77)
+	require.NoError(r.t, err)
+	eventually(r.t, "the cut comes to its end", r.newFileClosedPredicate(f))
+	r.recordContent(f, data[:smallBlock+77])
+	w, err := r.cl.Create(ctx, f, client.CreateOptions{Overwrite: true})
+	require.NoError(r.t, err)
 	_, err = w.Write(data[5:3000])
-	require.NoError(d.t, err)
-	require.NoError(d.t, w.Close())
-	d.recordContent(f, data[5:3000])
+	require.NoError(r.t, err)
+	require.NoError(r.t, w.Close())
+	r.recordContent(f, data[5:3000])
 	for _, path := range []string{f, g} {
-		_, err = d.cl.Delete(ctx, path, false)
-		require.NoError(d.t, err)
-		d.recordContent(path, nil)
+		_, err = r.cl.Delete(ctx, path, false)
+		require.NoError(r.t, err)
+		r.recordContent(path, nil)
 	}
 }
 
-func (d *versionRecorder) newFileClosedPredicate(path string) func() bool {
+func (r *versionRecorder) newFileClosedPredicate(path string) func() bool {
 	return func() bool {
-		ok, err := d.cl.IsFileClosed(d.t.Context(), path)
+		ok, err := r.cl.IsFileClosed(r.t.Context(), path)
 		return err == nil && ok
 	}
 }
 
 // requireRecordedFileContents checks that the files under root have the contents recorded in p.
-func (d *versionRecorder) requireRecordedFileContents(root string, p recordedVersion) {
-	d.t.Helper()
+func (r *versionRecorder) requireRecordedFileContents(root string, p recordedVersion) {
+	r.t.Helper()
 	for path, want := range p.files {
-		if _, err := d.cl.Stat(d.t.Context(), root+path); want == nil {
-			require.True(d.t, dfs.Is(err, dfs.NotFound), "%s%s after %d: %v", root, path, p.txid, err)
+		if _, err := r.cl.Stat(r.t.Context(), root+path); want == nil {
+			require.True(r.t, dfs.Is(err, dfs.NotFound), "%s%s after %d: %v", root, path, p.txid, err)
 			continue
 		}
-		require.True(d.t, bytes.Equal(want, mustReadFile(d.t, d.cl, root+path)), "%s%s after %d", root, path, p.txid)
+		require.True(r.t, bytes.Equal(want, mustReadFile(r.t, r.cl, root+path)), "%s%s after %d", root, path, p.txid)
 	}
 }
 

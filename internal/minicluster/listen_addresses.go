@@ -71,21 +71,21 @@ func hasPort(host string) bool {
 }
 
 // advertisedAddr returns the host:port that clients are given for port.
-func (p addresses) advertisedAddr(port string) string { return net.JoinHostPort(p.advertised, port) }
+func (a addresses) advertisedAddr(port string) string { return net.JoinHostPort(a.advertised, port) }
 
 // dataNodeHostname returns the host name that DataNodes register with.
-func (p addresses) dataNodeHostname() string {
-	if p.advertised == loopback {
+func (a addresses) dataNodeHostname() string {
+	if a.advertised == loopback {
 		return "localhost"
 	}
-	return p.advertised
+	return a.advertised
 }
 
 // dial connects to addr, replacing the advertised host with the local address. The advertised host
 // may be unreachable from this process: a container cannot reach its own published ports.
-func (p addresses) dial(ctx context.Context, addr string) (net.Conn, error) {
-	if host, port, err := net.SplitHostPort(addr); err == nil && (host == p.advertised || host == p.ip) {
-		addr = net.JoinHostPort(p.local, port)
+func (a addresses) dial(ctx context.Context, addr string) (net.Conn, error) {
+	if host, port, err := net.SplitHostPort(addr); err == nil && (host == a.advertised || host == a.ip) {
+		addr = net.JoinHostPort(a.local, port)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }

@@ -14,18 +14,18 @@ type mutingHandler struct {
 }
 
 // Enabled implements slog.Handler.
-func (v mutingHandler) Enabled(ctx context.Context, l slog.Level) bool {
-	return !v.muted.Load() && v.Handler.Enabled(ctx, l)
+func (h mutingHandler) Enabled(ctx context.Context, l slog.Level) bool {
+	return !h.muted.Load() && h.Handler.Enabled(ctx, l)
 }
 
 // WithAttrs implements slog.Handler.
-func (v mutingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return mutingHandler{v.Handler.WithAttrs(attrs), v.muted}
+func (h mutingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return mutingHandler{h.Handler.WithAttrs(attrs), h.muted}
 }
 
 // WithGroup implements slog.Handler.
-func (v mutingHandler) WithGroup(name string) slog.Handler {
-	return mutingHandler{v.Handler.WithGroup(name), v.muted}
+func (h mutingHandler) WithGroup(name string) slog.Handler {
+	return mutingHandler{h.Handler.WithGroup(name), h.muted}
 }
 
 // newLogger returns the logger for the node's next run, which is muted when the node is killed.

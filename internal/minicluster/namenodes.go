@@ -160,14 +160,14 @@ func (c *Cluster) startNameNode(ctx context.Context, i int) (server, error) {
 }
 
 // chooseHTTPSPort returns the HTTPS port, or "" for none. Under HTTPS_ONLY it is the HTTP port.
-func (m *nameNode) chooseHTTPSPort(policy node.Policy) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.httpsPort != "" || m.httpPort == "" {
-		return m.httpsPort
+func (n *nameNode) chooseHTTPSPort(policy node.Policy) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.httpsPort != "" || n.httpPort == "" {
+		return n.httpsPort
 	}
 	if policy == node.HTTPSOnly {
-		return m.httpPort
+		return n.httpPort
 	}
 	return "0"
 }

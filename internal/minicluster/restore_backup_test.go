@@ -72,55 +72,55 @@ func newBackupSet(t *testing.T) *backupSet {
 }
 
 // startCluster starts a NameNode and its DataNodes without waiting for them to register.
-func (h *backupSet) startCluster(dir string) *Cluster {
-	c, err := New(h.t.Context(), WithoutChildProcesses(Config{Dir: dir, Datanodes: -1, HTTPPort: -1}))
-	require.NoError(h.t, err)
+func (s *backupSet) startCluster(dir string) *Cluster {
+	c, err := New(s.t.Context(), WithoutChildProcesses(Config{Dir: dir, Datanodes: -1, HTTPPort: -1}))
+	require.NoError(s.t, err)
 	for i := range olderNodes {
 		c.dataNodes = append(c.dataNodes, c.newDataNode(i))
-		require.NoError(h.t, c.dataNodes[i].startAsync(h.t.Context()))
+		require.NoError(s.t, c.dataNodes[i].startAsync(s.t.Context()))
 	}
 	return c
 }
 
-func (h *backupSet) openClient(c *Cluster) *client.Client {
+func (s *backupSet) openClient(c *Cluster) *client.Client {
 	cl, err := client.Open(client.Config{NameNodes: []string{c.RPCAddr()}, User: site.User(os.LookupEnv), Read: client.ReadConfig{Attempts: 1}})
-	require.NoError(h.t, err)
+	require.NoError(s.t, err)
 	return cl
 }
 
-func (h *backupSet) writeFiles(c *Cluster, contents map[string][]byte, pathPrefix string) {
-	cl := h.openClient(c)
+func (s *backupSet) writeFiles(c *Cluster, contents map[string][]byte, pathPrefix string) {
+	cl := s.openClient(c)
 	defer cl.Close()
 	for i := range olderFiles {
 		p := fmt.Sprintf("%s-%d", pathPrefix, i)
 		data := uniqueContent(p, rand.Uint64())
-		w, err := cl.Create(h.t.Context(), p, client.CreateOptions{Replication: uint16(i/2 + 1)})
-		require.NoError(h.t, err)
+		w, err := cl.Create(s.t.Context(), p, client.CreateOptions{Replication: uint16(i/2 + 1)})
+		require.NoError(s.t, err)
 		_, err = w.Write(data)
-		require.NoError(h.t, err)
-		require.NoError(h.t, w.Close())
+		require.NoError(s.t, err)
+		require.NoError(s.t, w.Close())
 		contents[p] = data
 	}
 }
 
-func (h *backupSet) appendToFile(c *Cluster, contents map[string][]byte, p string) {
-	cl := h.openClient(c)
+func (s *backupSet) appendToFile(c *Cluster, contents map[string][]byte, p string) {
+	cl := s.openClient(c)
 	defer cl.Close()
-	w, err := cl.Append(h.t.Context(), p, client.AppendOptions{})
-	require.NoError(h.t, err)
+	w, err := cl.Append(s.t.Context(), p, client.AppendOptions{})
+	require.NoError(s.t, err)
 	more := uniqueContent("more", p)
 	_, err = w.Write(more)
-	require.NoError(h.t, err)
-	require.NoError(h.t, w.Close())
+	require.NoError(s.t, err)
+	require.NoError(s.t, w.Close())
 	contents[p] = append(bytes.Clone(contents[p]), more...)
 }
 
-func (h *backupSet) removeFile(c *Cluster, contents map[string][]byte, p string) {
-	cl := h.openClient(c)
+func (s *backupSet) removeFile(c *Cluster, contents map[string][]byte, p string) {
+	cl := s.openClient(c)
 	defer cl.Close()
-	ok, err := cl.Delete(h.t.Context(), p, false)
-	require.NoError(h.t, err)
-	require.True(h.t, ok)
+	ok, err := cl.Delete(s.t.Context(), p, false)
+	require.NoError(s.t, err)
+	require.True(s.t, ok)
 	delete(contents, p)
 }
 
@@ -169,33 +169,33 @@ type restoreResult struct {
 // restoreClusterAndVerifyFiles starts each node from the given backup version, the NameNode's
 // first. It reads the old files, writes new files, reads again and checks which replicas remain on
 // disk.
-func (h *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [olderNodes + 1]int) (out restoreResult) {
+func (s *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [olderNodes + 1]int) (out restoreResult) {
 	dir := t.TempDir()
 	nameNodeIsOlder := false
 	for i, part := range []string{"name", "data1", "data2", "data3"} {
-		require.NoError(t, os.CopyFS(filepath.Join(dir, part), os.DirFS(filepath.Join(h.backupDir, fmt.Sprint(versions[i]), part))))
+		require.NoError(t, os.CopyFS(filepath.Join(dir, part), os.DirFS(filepath.Join(s.backupDir, fmt.Sprint(versions[i]), part))))
 		nameNodeIsOlder = nameNodeIsOlder || versions[i] > versions[0]
 	}
 	before := listReplicas(t, dir)
-	h = &backupSet{t: t, backupDir: h.backupDir, written: h.written}
-	c := h.startCluster(dir)
+	s = &backupSet{t: t, backupDir: s.backupDir, written: s.written}
+	c := s.startCluster(dir)
 	defer func() { require.NoError(t, c.Close()) }()
 	out.heldInSafeMode = leaveSafeMode(t, c)
 	require.Equal(t, nameNodeIsOlder, out.heldInSafeMode, "only an outdated NameNode waits for the operator")
-	known := h.written[versions[0]]
+	known := s.written[versions[0]]
 	ours := map[string][]byte{}
 	for round := range 2 {
-		h.writeFiles(c, ours, fmt.Sprintf("/new%d", round))
+		s.writeFiles(c, ours, fmt.Sprintf("/new%d", round))
 		if round > 0 { // after a restart, verify again, including all accepted writes
 			require.NoError(t, c.StopNameNodes())
 			require.NoError(t, c.StartNameNodes(t.Context()))
 			require.NoError(t, c.WaitReady(t.Context()))
 			require.False(t, leaveSafeMode(t, c), "what was accepted holds up no later start")
 		}
-		h.readFilesFromEveryReplica(c, known, ours, &out)
+		s.readFilesFromEveryReplica(c, known, ours, &out)
 	}
 	if nameNodeIsOlder {
-		require.Subset(t, listReplicas(t, dir), h.replicasNewerThanNameNode(t, versions, before), "what only newer histories know was removed")
+		require.Subset(t, listReplicas(t, dir), s.replicasNewerThanNameNode(t, versions, before), "what only newer histories know was removed")
 	}
 	return out
 }
@@ -236,28 +236,28 @@ func leaveSafeMode(t *testing.T, c *Cluster) (neededForceExit bool) {
 
 // verifyRestoredFiles reads each file twice and checks that no read returns wrong bytes. Files from
 // before the restore may be unreadable, but newFiles must be readable.
-func (h *backupSet) readFilesFromEveryReplica(c *Cluster, oldFiles, newFiles map[string][]byte, out *restoreResult) {
-	cl := h.openClient(c)
+func (s *backupSet) readFilesFromEveryReplica(c *Cluster, oldFiles, newFiles map[string][]byte, out *restoreResult) {
+	cl := s.openClient(c)
 	defer cl.Close()
 	for _, files := range []map[string][]byte{oldFiles, newFiles} {
 		for p, want := range files {
 			for range 2 {
-				got, err := readFile(h.t.Context(), cl, p)
+				got, err := readFile(s.t.Context(), cl, p)
 				if err != nil {
 					continue
 				}
 				out.reads++
 				if !bytes.Equal(want, got) {
 					out.wrong++
-					h.t.Errorf("%s: other bytes: %q", p, got[:min(len(got), 40)])
+					s.t.Errorf("%s: other bytes: %q", p, got[:min(len(got), 40)])
 				}
 			}
 		}
 	}
 	for p := range newFiles {
-		got, err := readFile(h.t.Context(), cl, p)
-		require.NoError(h.t, err, "what was just written")
-		require.Equal(h.t, newFiles[p], got)
+		got, err := readFile(s.t.Context(), cl, p)
+		require.NoError(s.t, err, "what was just written")
+		require.Equal(s.t, newFiles[p], got)
 	}
 }
 
@@ -284,10 +284,10 @@ func listReplicas(t *testing.T, dir string) (list []string) {
 
 // replicasNewerThanNameNode returns the replicas that were written after the NameNode's backup was
 // taken.
-func (h *backupSet) replicasNewerThanNameNode(t *testing.T, versions [olderNodes + 1]int, replicas []string) (list []string) {
+func (s *backupSet) replicasNewerThanNameNode(t *testing.T, versions [olderNodes + 1]int, replicas []string) (list []string) {
 	issued := map[string]bool{}
 	for v := range versions[0] + 1 {
-		for _, r := range listReplicas(t, filepath.Join(h.backupDir, fmt.Sprint(v))) {
+		for _, r := range listReplicas(t, filepath.Join(s.backupDir, fmt.Sprint(v))) {
 			issued[filepath.Base(r)] = true
 		}
 	}

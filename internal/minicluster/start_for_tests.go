@@ -60,21 +60,21 @@ type boundedLog struct {
 }
 
 // Write appends a log line, or drops it if the buffer is full.
-func (s *boundedLog) Write(line []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.text.Len()+len(line) > maxLogBytes {
-		s.truncated = true
+func (l *boundedLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.text.Len()+len(line) > maxLogBytes {
+		l.truncated = true
 		return len(line), nil
 	}
-	return s.text.Write(line)
+	return l.text.Write(line)
 }
 
-func (s *boundedLog) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	text := s.text.String()
-	if s.truncated {
+func (l *boundedLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	text := l.text.String()
+	if l.truncated {
 		text += "... and more\n"
 	}
 	return text

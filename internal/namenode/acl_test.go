@@ -16,8 +16,8 @@ import (
 )
 
 // Mkdirs creates a directory like a client that has no umask.
-func (r *testCluster) Mkdirs(ctx context.Context, c *dfs.Caller, path string, mode dfs.Mode, createParent bool) (bool, error) {
-	return r.NameNode.Mkdirs(ctx, c, &dfs.MkdirsRequest{Path: path, Mode: mode, CreateParent: createParent})
+func (tc *testCluster) Mkdirs(ctx context.Context, c *dfs.Caller, path string, mode dfs.Mode, createParent bool) (bool, error) {
+	return tc.NameNode.Mkdirs(ctx, c, &dfs.MkdirsRequest{Path: path, Mode: mode, CreateParent: createParent})
 }
 
 func mustParseACL(t testing.TB, spec string) []dfs.ACLEntry {
@@ -36,11 +36,11 @@ func formatACL(acl []dfs.ACLEntry) string {
 }
 
 // getfaclOutput returns the complete ACL of path as getfacl prints it.
-func (r *testCluster) getfaclOutput(path string) string {
-	r.t.Helper()
-	st, err := r.ACLStatus(asUser("root"), path)
-	require.NoError(r.t, err)
-	require.Equal(r.t, len(st.Entries) > 0, r.stat(path).Flags&dfs.FlagACL != 0, path)
+func (tc *testCluster) getfaclOutput(path string) string {
+	tc.t.Helper()
+	st, err := tc.ACLStatus(asUser("root"), path)
+	require.NoError(tc.t, err)
+	require.Equal(tc.t, len(st.Entries) > 0, tc.stat(path).Flags&dfs.FlagACL != 0, path)
 	return formatACL(dfs.ExpandACLWithMode(st.Mode, st.Entries))
 }
 

@@ -32,56 +32,56 @@ type heartbeatResponse struct {
 
 // LockLastResponse locks and returns the last heartbeat response sent to a DataNode. It returns nil
 // if the DataNode's heartbeats have no sequence numbers.
-func (a *heartbeatResponseCache) LockLastResponse(req *control.HeartbeatRequest) *heartbeatResponse {
+func (c *heartbeatResponseCache) LockLastResponse(req *control.HeartbeatRequest) *heartbeatResponse {
 	if req.Number == 0 {
 		return nil
 	}
-	a.mu.Lock()
-	last := a.byNode[req.UUID]
+	c.mu.Lock()
+	last := c.byNode[req.UUID]
 	if last == nil {
-		if a.byNode == nil {
-			a.byNode = map[string]*heartbeatResponse{}
+		if c.byNode == nil {
+			c.byNode = map[string]*heartbeatResponse{}
 		}
 		last = &heartbeatResponse{}
-		a.byNode[req.UUID] = last
+		c.byNode[req.UUID] = last
 	}
-	a.mu.Unlock()
+	c.mu.Unlock()
 	last.mu.Lock()
 	return last
 }
 
 // forgetDataNode discards the state of a DataNode that is registering and will send full block
 // reports.
-func (a *heartbeatResponseCache) forgetDataNode(uuid string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.byNode, uuid)
+func (c *heartbeatResponseCache) forgetDataNode(uuid string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byNode, uuid)
 }
 
 // unacknowledgedCommands returns the commands that the DataNode has not acknowledged. late reports
 // that a newer heartbeat has already been answered, so the DataNode will not read the response to
 // this one.
-func (l *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (commands []dfs.Command, late bool) {
+func (r *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (commands []dfs.Command, late bool) {
 	switch {
-	case l == nil || l.epoch != epoch:
+	case r == nil || r.epoch != epoch:
 		return nil, false
-	case req.Number < l.number:
+	case req.Number < r.number:
 		return nil, true
-	case req.Number == l.number || req.LastAcked < l.number:
-		return l.commands, false
+	case req.Number == r.number || req.LastAcked < r.number:
+		return r.commands, false
 	}
 	return nil, false
 }
 
 // RecordCommandsAndUnlock remembers the commands of a heartbeat response and releases the lock.
-func (l *heartbeatResponse) RecordCommandsAndUnlock(req *control.HeartbeatRequest, epoch uint64, commands []dfs.Command) {
-	if l == nil {
+func (r *heartbeatResponse) RecordCommandsAndUnlock(req *control.HeartbeatRequest, epoch uint64, commands []dfs.Command) {
+	if r == nil {
 		return
 	}
-	if req.Number >= l.number || epoch != l.epoch {
-		l.epoch = epoch
-		l.number = req.Number
-		l.commands = commands
+	if req.Number >= r.number || epoch != r.epoch {
+		r.epoch = epoch
+		r.number = req.Number
+		r.commands = commands
 	}
-	l.mu.Unlock()
+	r.mu.Unlock()
 }

@@ -71,9 +71,9 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	return dfs.Errorf(kind, "DataNode %s is alive at %s: two processes have the same UUID; was its directory copied? Remove current/VERSION and the blocks of the copy", uuid, old.addr)
 }
 
-func (s *datanodeProcess) isDisconnected() bool {
+func (p *datanodeProcess) isDisconnected() bool {
 	select {
-	case <-s.disconnected:
+	case <-p.disconnected:
 		return true
 	default:
 		return false

@@ -8,9 +8,9 @@ import (
 	"redoubt/dfs"
 )
 
-func (r *testCluster) ecPolicyState(name string) dfs.ECState {
-	list, err := r.ECPolicies(asUser("alice"))
-	require.NoError(r.t, err)
+func (tc *testCluster) ecPolicyState(name string) dfs.ECState {
+	list, err := tc.ECPolicies(asUser("alice"))
+	require.NoError(tc.t, err)
 	for _, p := range list {
 		if p.Name == name {
 			return p.State

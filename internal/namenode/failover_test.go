@@ -61,7 +61,7 @@ func TestCallsWaitDuringManualFailover(t *testing.T) {
 	})
 }
 
-func (r *testCluster) leaderName() string { return r.NameNode.cfg.Group.Name }
+func (tc *testCluster) leaderName() string { return tc.NameNode.cfg.Group.Name }
 
 // A lagging NameNode reports that it is not ready to become active. If an administrator activates
 // it anyway while it cannot reach the leader, the leader stays active.

@@ -39,7 +39,7 @@ type privateCheckpointView struct {
 	state *namespace.State
 }
 
-func (u *privateCheckpointView) Release() { u.state.ReleaseCheckpointView(u.CheckpointView) }
+func (v *privateCheckpointView) Release() { v.state.ReleaseCheckpointView(v.CheckpointView) }
 
 // NewClusterIdentity generates a cluster's IDs. An empty clusterID generates a random one. The
 // block pool ID has HDFS's form BP-<random>-<address>-<ms>, which tools split at the dashes.

@@ -12,9 +12,9 @@ import (
 )
 
 // runFsck returns the results of FsckTree, as paths in visiting order and as a map by path.
-func (r *testCluster) runFsck(user, path string) (order []string, found map[string]*dfs.FileHealth, err error) {
+func (tc *testCluster) runFsck(user, path string) (order []string, found map[string]*dfs.FileHealth, err error) {
 	found = map[string]*dfs.FileHealth{}
-	err = r.FsckTree(ctx, asUser(user), path, func(f *dfs.FileHealth) error {
+	err = tc.FsckTree(ctx, asUser(user), path, func(f *dfs.FileHealth) error {
 		order = append(order, f.Path)
 		found[f.Path] = f
 		return nil

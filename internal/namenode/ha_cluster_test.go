@@ -34,29 +34,29 @@ type haPeer struct {
 }
 
 // enableHA turns the running NameNode into the first peer of a Raft group of three.
-func (r *testCluster) enableHA() *haTestCluster {
-	g := &haTestCluster{r: r, net: simnet.NewNetwork(50*time.Microsecond, 1, nil)}
+func (tc *testCluster) enableHA() *haTestCluster {
+	g := &haTestCluster{r: tc, net: simnet.NewNetwork(50*time.Microsecond, 1, nil)}
 	for i := range 3 {
 		m := &haPeer{name: fmt.Sprintf("nn%d", i+1), addr: fmt.Sprintf("127.0.0.%d:8485", i+1), fs: vfs.NewMem()}
 		g.peers = append(g.peers, m)
 	}
-	r.stop()
-	g.peers[0].fs = r.fs
+	tc.stop()
+	g.peers[0].fs = tc.fs
 	for i, m := range g.peers {
 		m.host = g.net.NewHost(netip.MustParseAddrPort(m.addr).Addr().String())
 		cfg := g.peerConfig(m)
 		if i > 0 {
 			_, err := ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, nil, *cfg.Group)
-			require.NoError(r.t, err)
+			require.NoError(tc.t, err)
 		}
 		g.startPeer(m)
 		g.waitForLeader()
 	}
-	for !allPeersAreVoters(r.NameNode) {
+	for !allPeersAreVoters(tc.NameNode) {
 		time.Sleep(time.Millisecond)
 	}
-	r.haCluster = g
-	for _, d := range r.nodes {
+	tc.haCluster = g
+	for _, d := range tc.nodes {
 		d.register()
 	}
 	return g
@@ -82,45 +82,45 @@ func allPeersAreVoters(n *NameNode) bool {
 	return len(list) == 3 && !slices.ContainsFunc(list, func(m ha.Member) bool { return !m.Voter })
 }
 
-func (g *haTestCluster) peerConfig(m *haPeer) Config {
-	cfg := g.r.cfg
+func (c *haTestCluster) peerConfig(m *haPeer) Config {
+	cfg := c.r.cfg
 	cfg.FS = m.fs
 	peers := map[string]string{}
-	for _, o := range g.peers {
+	for _, o := range c.peers {
 		peers[o.name] = o.addr
 	}
 	cfg.Group = &ha.Options{Name: m.name, Addr: m.addr, Peers: peers, Net: ha.Network{Listen: m.host.Listen, Dial: m.host.Dial}}
 	return cfg
 }
 
-func (g *haTestCluster) startPeer(m *haPeer) {
-	n, err := Start(ctx, g.peerConfig(m))
-	require.NoError(g.r.t, err)
+func (c *haTestCluster) startPeer(m *haPeer) {
+	n, err := Start(ctx, c.peerConfig(m))
+	require.NoError(c.r.t, err)
 	m.nn = n
 }
 
 // waitForLeader waits until a NameNode is active and makes it the testCluster's NameNode.
-func (g *haTestCluster) waitForLeader() {
-	g.r.t.Helper()
+func (c *haTestCluster) waitForLeader() {
+	c.r.t.Helper()
 	for range 10_000 {
-		for _, m := range g.peers {
+		for _, m := range c.peers {
 			if m.nn != nil && m.nn.State() == dfs.HAActive {
-				g.r.NameNode = m.nn
+				c.r.NameNode = m.nn
 				return
 			}
 		}
 		time.Sleep(time.Millisecond)
 	}
-	require.Fail(g.r.t, "no NameNode is active")
+	require.Fail(c.r.t, "no NameNode is active")
 }
 
 // followers returns the running NameNodes other than the leader.
-func (g *haTestCluster) followers() (list []*NameNode) {
-	if g == nil {
+func (c *haTestCluster) followers() (list []*NameNode) {
+	if c == nil {
 		return nil
 	}
-	for _, m := range g.peers {
-		if m.nn != nil && m.nn != g.r.NameNode {
+	for _, m := range c.peers {
+		if m.nn != nil && m.nn != c.r.NameNode {
 			list = append(list, m.nn)
 		}
 	}
@@ -128,40 +128,40 @@ func (g *haTestCluster) followers() (list []*NameNode) {
 }
 
 // failOver kills the leader, waits for a new one and restarts the old one from its disk.
-func (g *haTestCluster) failOver() {
-	i := slices.IndexFunc(g.peers, func(m *haPeer) bool { return m.nn == g.r.NameNode })
-	m := g.peers[i]
+func (c *haTestCluster) failOver() {
+	i := slices.IndexFunc(c.peers, func(m *haPeer) bool { return m.nn == c.r.NameNode })
+	m := c.peers[i]
 	m.host.Kill(simnet.Reset)
 	m.fs.SyncAll()
 	disk := m.fs.CrashClone(vfs.Choice{})
 	old := m.nn
 	m.nn = nil
 	_ = old.Close() // Close may fail: the old leader has lost its network and disk
-	g.waitForLeader()
-	m.fs, m.host = disk, g.net.NewHost(netip.MustParseAddrPort(m.addr).Addr().String())
-	g.startPeer(m)
+	c.waitForLeader()
+	m.fs, m.host = disk, c.net.NewHost(netip.MustParseAddrPort(m.addr).Addr().String())
+	c.startPeer(m)
 }
 
-func (g *haTestCluster) close() {
-	for _, m := range g.peers {
+func (c *haTestCluster) close() {
+	for _, m := range c.peers {
 		if m.nn != nil {
-			require.NoError(g.r.t, m.nn.Close())
+			require.NoError(c.r.t, m.nn.Close())
 		}
 	}
-	g.r.NameNode = nil
+	c.r.NameNode = nil
 }
 
 // waitForFollowers waits until the followers have applied all of the leader's edits.
-func (g *haTestCluster) waitForFollowers() {
-	last := g.r.LastTxID()
+func (c *haTestCluster) waitForFollowers() {
+	last := c.r.LastTxID()
 	for range 10_000 {
-		if !slices.ContainsFunc(g.followers(), func(n *NameNode) bool { return n.LastTxID() < last }) {
+		if !slices.ContainsFunc(c.followers(), func(n *NameNode) bool { return n.LastTxID() < last }) {
 			synctest.Wait()
 			return
 		}
 		time.Sleep(time.Millisecond)
 	}
-	require.Fail(g.r.t, "a member does not follow")
+	require.Fail(c.r.t, "a member does not follow")
 }
 
 func (d *fakeDataNode) callEachNameNode(fn func(n *NameNode) error) {

@@ -27,8 +27,8 @@ func TestRAIDRandomOpsWithFailover(t *testing.T) {
 }
 
 // allOutOfSafeMode reports whether every NameNode has left safe mode.
-func (h *randomWorkload) allOutOfSafeMode() bool {
-	for _, n := range append(h.haCluster.followers(), h.NameNode) {
+func (w *randomWorkload) allOutOfSafeMode() bool {
+	for _, n := range append(w.haCluster.followers(), w.NameNode) {
 		if n.SafeModeText() != "" {
 			return false
 		}
@@ -38,30 +38,30 @@ func (h *randomWorkload) allOutOfSafeMode() bool {
 
 // failOver kills the leader as soon as one follower has left safe mode. The other follower might
 // still be starting.
-func (h *randomWorkload) failOver() {
-	h.simulateUntil("another one could serve", func() bool {
-		return h.SafeModeText() == "" && slices.ContainsFunc(h.haCluster.followers(), func(n *NameNode) bool { return n.SafeModeText() == "" })
+func (w *randomWorkload) failOver() {
+	w.simulateUntil("another one could serve", func() bool {
+		return w.SafeModeText() == "" && slices.ContainsFunc(w.haCluster.followers(), func(n *NameNode) bool { return n.SafeModeText() == "" })
 	})
-	h.requireFollowersMatchLeader()
-	h.logf("kill the leader")
-	h.haCluster.failOver()
-	require.Empty(h.t, h.SafeModeText())
-	h.checkFilesReadable()
+	w.requireFollowersMatchLeader()
+	w.logf("kill the leader")
+	w.haCluster.failOver()
+	require.Empty(w.t, w.SafeModeText())
+	w.checkFilesReadable()
 }
 
 // requireFollowersMatchLeader checks that the followers have the same block state as the leader.
-func (h *randomWorkload) requireFollowersMatchLeader() {
-	h.t.Helper()
-	h.simulateUntil("each has noticed which datanodes are dead", func() bool { // NameNodes detect a dead DataNode at slightly different times
-		return !slices.ContainsFunc(h.haCluster.followers(), func(n *NameNode) bool {
-			return n.SafeModeText() == "" && n.BlockStats().Nodes.Live != h.BlockStats().Nodes.Live
+func (w *randomWorkload) requireFollowersMatchLeader() {
+	w.t.Helper()
+	w.simulateUntil("each has noticed which datanodes are dead", func() bool { // NameNodes detect a dead DataNode at slightly different times
+		return !slices.ContainsFunc(w.haCluster.followers(), func(n *NameNode) bool {
+			return n.SafeModeText() == "" && n.BlockStats().Nodes.Live != w.BlockStats().Nodes.Live
 		})
 	})
-	h.haCluster.waitForFollowers()
-	want := dumpBlockState(h.NameNode)
-	for _, n := range h.haCluster.followers() {
+	w.haCluster.waitForFollowers()
+	want := dumpBlockState(w.NameNode)
+	for _, n := range w.haCluster.followers() {
 		if n.SafeModeText() == "" {
-			require.Equal(h.t, want, dumpBlockState(n))
+			require.Equal(w.t, want, dumpBlockState(n))
 		}
 	}
 }

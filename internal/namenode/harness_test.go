@@ -83,55 +83,55 @@ func newTestCluster(t testing.TB, datanodes int, configure ...func(*Config)) *te
 	return r
 }
 
-func (r *testCluster) start() {
-	n, err := Start(ctx, r.cfg)
-	require.NoError(r.t, err)
-	r.NameNode = n
+func (tc *testCluster) start() {
+	n, err := Start(ctx, tc.cfg)
+	require.NoError(tc.t, err)
+	tc.NameNode = n
 }
 
-func (r *testCluster) stop() {
-	if r.haCluster != nil {
-		r.haCluster.close()
+func (tc *testCluster) stop() {
+	if tc.haCluster != nil {
+		tc.haCluster.close()
 	}
-	if r.NameNode != nil {
-		require.NoError(r.t, r.Close())
-		r.NameNode = nil
+	if tc.NameNode != nil {
+		require.NoError(tc.t, tc.Close())
+		tc.NameNode = nil
 	}
 }
 
 // restart restarts the NameNode. The DataNodes register again but do not send block reports.
-func (r *testCluster) restart() {
-	r.stop()
-	r.start()
-	for _, d := range r.nodes {
+func (tc *testCluster) restart() {
+	tc.stop()
+	tc.start()
+	for _, d := range tc.nodes {
 		d.register()
 	}
 }
 
 // restartAndVerifyState restarts the NameNode and checks that the namespace on disk equals the one
 // that was in memory.
-func (r *testCluster) restartAndVerifyState() {
-	digest := r.ns.Digest()
-	r.stop()
+func (tc *testCluster) restartAndVerifyState() {
+	digest := tc.ns.Digest()
+	tc.stop()
 	ns := namespace.New(namespace.Options{})
-	reader := &NameNode{cfg: r.cfg, log: r.cfg.Log, ns: ns, Controller: new(ha.Controller)}
-	reader.inotify.init(&r.cfg, ns, nil)
+	reader := &NameNode{cfg: tc.cfg, log: tc.cfg.Log, ns: ns, Controller: new(ha.Controller)}
+	reader.inotify.init(&tc.cfg, ns, nil)
 	reader.restorePoints = newRestorePointManager(reader)
-	j, err := journal.Open(ctx, journal.Options{FS: r.cfg.FS, Dirs: r.cfg.NameDirs, Machine: stateMachine{reader}, NoFinalCheckpoint: true, FillChunk: -1})
-	require.NoError(r.t, err)
-	require.Equal(r.t, digest, ns.Digest())
-	require.NoError(r.t, j.Close())
-	r.start()
-	for _, d := range r.nodes {
+	j, err := journal.Open(ctx, journal.Options{FS: tc.cfg.FS, Dirs: tc.cfg.NameDirs, Machine: stateMachine{reader}, NoFinalCheckpoint: true, FillChunk: -1})
+	require.NoError(tc.t, err)
+	require.Equal(tc.t, digest, ns.Digest())
+	require.NoError(tc.t, j.Close())
+	tc.start()
+	for _, d := range tc.nodes {
 		d.register()
 	}
 }
 
-func (r *testCluster) addDataNode() *fakeDataNode {
-	i := len(r.nodes) + 1
-	d := &fakeDataNode{cluster: r, id: dfs.DatanodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867},
-		disk: dfs.StorageReport{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: r.nodeCapacity, Remaining: r.nodeCapacity}}
-	r.nodes = append(r.nodes, d)
+func (tc *testCluster) addDataNode() *fakeDataNode {
+	i := len(tc.nodes) + 1
+	d := &fakeDataNode{cluster: tc, id: dfs.DatanodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867},
+		disk: dfs.StorageReport{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: tc.nodeCapacity, Remaining: tc.nodeCapacity}}
+	tc.nodes = append(tc.nodes, d)
 	d.register()
 	d.sendBlockReport()
 	return d
@@ -181,22 +181,22 @@ func (d *fakeDataNode) sendIncrementalReport(kind dfs.EventKind, b dfs.Block) {
 
 // reportFinalizedReplicas makes every DataNode in lb report a finalized replica of the given
 // length.
-func (r *testCluster) reportFinalizedReplicas(lb *dfs.LocatedBlock, length int64) dfs.Block {
+func (tc *testCluster) reportFinalizedReplicas(lb *dfs.LocatedBlock, length int64) dfs.Block {
 	b := lb.Block
 	b.Length = length
 	for _, loc := range lb.Locs {
-		r.dataNode(loc.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
+		tc.dataNode(loc.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
 	}
 	return b
 }
 
-func (r *testCluster) dataNode(uuid string) *fakeDataNode {
-	for _, d := range r.nodes {
+func (tc *testCluster) dataNode(uuid string) *fakeDataNode {
+	for _, d := range tc.nodes {
 		if d.id.UUID == uuid {
 			return d
 		}
 	}
-	r.t.Fatalf("no datanode %s", uuid)
+	tc.t.Fatalf("no datanode %s", uuid)
 	return nil
 }
 
@@ -216,53 +216,53 @@ func newCreateRequest(p, holder string) *dfs.CreateRequest {
 	return &dfs.CreateRequest{Path: p, Mode: 0o644, Holder: holder, Flags: dfs.CreateFlagCreate, CreateParent: true, Replication: 3, BlockSize: 1 << 20}
 }
 
-func (r *testCluster) createFile(user, p, holder string) *dfs.FileStatus {
-	r.t.Helper()
-	st, err := r.Create(ctx, asUser(user), newCreateRequest(p, holder))
-	require.NoError(r.t, err)
+func (tc *testCluster) createFile(user, p, holder string) *dfs.FileStatus {
+	tc.t.Helper()
+	st, err := tc.Create(ctx, asUser(user), newCreateRequest(p, holder))
+	require.NoError(tc.t, err)
 	return st
 }
 
-func (r *testCluster) addBlock(p, holder string, previous *dfs.Block) *dfs.LocatedBlock {
-	r.t.Helper()
-	lb, err := r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: p, Holder: holder, Previous: previous})
-	require.NoError(r.t, err)
+func (tc *testCluster) addBlock(p, holder string, previous *dfs.Block) *dfs.LocatedBlock {
+	tc.t.Helper()
+	lb, err := tc.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: p, Holder: holder, Previous: previous})
+	require.NoError(tc.t, err)
 	return lb
 }
 
 // writeFile creates and closes a file with blocks of the given lengths.
-func (r *testCluster) writeFile(p string, lengths ...int64) []dfs.Block {
-	r.t.Helper()
-	r.createFile("root", p, "writer")
+func (tc *testCluster) writeFile(p string, lengths ...int64) []dfs.Block {
+	tc.t.Helper()
+	tc.createFile("root", p, "writer")
 	var blocks []dfs.Block
 	var previous *dfs.Block
 	for _, l := range lengths {
-		b := r.reportFinalizedReplicas(r.addBlock(p, "writer", previous), l)
+		b := tc.reportFinalizedReplicas(tc.addBlock(p, "writer", previous), l)
 		blocks, previous = append(blocks, b), &b
 	}
-	done, err := r.Complete(ctx, asUser("root"), p, "writer", previous, 0)
-	require.NoError(r.t, err)
-	require.True(r.t, done)
+	done, err := tc.Complete(ctx, asUser("root"), p, "writer", previous, 0)
+	require.NoError(tc.t, err)
+	require.True(tc.t, done)
 	return blocks
 }
 
-func (r *testCluster) mkdir(user, p string, mode dfs.Mode) {
-	r.t.Helper()
-	ok, err := r.Mkdirs(ctx, asUser(user), p, mode, true)
-	require.NoError(r.t, err)
-	require.True(r.t, ok)
+func (tc *testCluster) mkdir(user, p string, mode dfs.Mode) {
+	tc.t.Helper()
+	ok, err := tc.Mkdirs(ctx, asUser(user), p, mode, true)
+	require.NoError(tc.t, err)
+	require.True(tc.t, ok)
 }
 
-func (r *testCluster) stat(p string) *dfs.FileStatus {
-	r.t.Helper()
-	st, err := r.FileInfo(asUser("root"), p, true)
-	require.NoError(r.t, err)
+func (tc *testCluster) stat(p string) *dfs.FileStatus {
+	tc.t.Helper()
+	st, err := tc.FileInfo(asUser("root"), p, true)
+	require.NoError(tc.t, err)
 	return st
 }
 
-func (r *testCluster) exists(p string) bool {
-	r.t.Helper()
-	return r.stat(path.Clean(p)) != nil
+func (tc *testCluster) exists(p string) bool {
+	tc.t.Helper()
+	return tc.stat(path.Clean(p)) != nil
 }
 
 // newStateMachineWithoutServices returns a state machine that applies edits to ns without a running

@@ -20,9 +20,9 @@ func withHostsFile(text *string) func(*Config) {
 	}
 }
 
-func (r *testCluster) adminStates() map[string]dfs.AdminState {
-	nodes, err := r.DatanodeReport(asUser("root"), dfs.ReportAll)
-	require.NoError(r.t, err)
+func (tc *testCluster) adminStates() map[string]dfs.AdminState {
+	nodes, err := tc.DatanodeReport(asUser("root"), dfs.ReportAll)
+	require.NoError(tc.t, err)
 	states := map[string]dfs.AdminState{}
 	for _, d := range nodes {
 		states[d.UUID] = d.Admin

@@ -20,26 +20,26 @@ type inotifyLog struct {
 	rec     []byte      // reused buffer for one transaction's events
 }
 
-func (f *inotifyLog) init(cfg *Config, ns *namespace.State, reclaimer *journal.SpaceReclaimer) {
-	f.Log = inotify.New(inotify.Options{FS: cfg.FS, Dir: path.Join(cfg.NameDirs[0], "changes"), Keep: cfg.Durable.RetainedEvents, Log: cfg.Log,
+func (l *inotifyLog) init(cfg *Config, ns *namespace.State, reclaimer *journal.SpaceReclaimer) {
+	l.Log = inotify.New(inotify.Options{FS: cfg.FS, Dir: path.Join(cfg.NameDirs[0], "changes"), Keep: cfg.Durable.RetainedEvents, Log: cfg.Log,
 		HasSpace: func(size int64) bool { return reclaimer.EnsureSpace(cfg.NameDirs[0], size, 2) }})
-	if cfg.Group != nil || f.IsEnabled() {
-		f.enabled.Store(true)
+	if cfg.Group != nil || l.IsEnabled() {
+		l.enabled.Store(true)
 		ns.EnableEvents()
 	}
 }
 
 // recordEvents records the events of an applied transaction. The namespace lock must be held.
-func (f *inotifyLog) recordEvents(txid dfs.TxID, ns *namespace.State) {
-	if !f.enabled.Load() {
+func (l *inotifyLog) recordEvents(txid dfs.TxID, ns *namespace.State) {
+	if !l.enabled.Load() {
 		return
 	}
 	if ns.LastOpWasRollback() {
-		f.DiscardEventsThroughTxID(txid)
+		l.DiscardEventsThroughTxID(txid)
 		return
 	}
-	f.rec = ns.AppendEvents(f.rec[:0])
-	f.Add(txid, f.rec)
+	l.rec = ns.AppendEvents(l.rec[:0])
+	l.Add(txid, l.rec)
 }
 
 // CurrentEditLogTxID enables inotify if necessary and returns the transaction ID after which events

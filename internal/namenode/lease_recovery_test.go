@@ -13,25 +13,25 @@ import (
 )
 
 // sendHeartbeats sends a heartbeat from every DataNode.
-func (r *testCluster) sendHeartbeats() {
-	for _, d := range r.nodes {
+func (tc *testCluster) sendHeartbeats() {
+	for _, d := range tc.nodes {
 		d.sendHeartbeat()
 	}
 }
 
 // advanceTime advances virtual time by d, sending heartbeats every second.
-func (r *testCluster) advanceTime(d time.Duration) {
+func (tc *testCluster) advanceTime(d time.Duration) {
 	for ; d > 0; d -= time.Second {
 		time.Sleep(time.Second)
-		r.sendHeartbeats()
+		tc.sendHeartbeats()
 		synctest.Wait()
 	}
 }
 
 // findRecoveryCommand returns the latest recovery command for a block and the DataNode that
 // received it.
-func (r *testCluster) findRecoveryCommand(id dfs.BlockID) (primary *fakeDataNode, cmd dfs.Command) {
-	for _, d := range r.nodes {
+func (tc *testCluster) findRecoveryCommand(id dfs.BlockID) (primary *fakeDataNode, cmd dfs.Command) {
+	for _, d := range tc.nodes {
 		for _, c := range d.commands {
 			if c.Kind == dfs.CmdRecover && c.Block.ID == id && (primary == nil || c.RecoveryID > cmd.RecoveryID) {
 				primary, cmd = d, c
@@ -42,18 +42,18 @@ func (r *testCluster) findRecoveryCommand(id dfs.BlockID) (primary *fakeDataNode
 }
 
 // commitBlockRecovery finishes a block recovery as its primary DataNode would.
-func (r *testCluster) commitBlockRecovery(cmd dfs.Command, length int64) error {
+func (tc *testCluster) commitBlockRecovery(cmd dfs.Command, length int64) error {
 	b := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: length}
 	for _, t := range cmd.Targets {
-		r.dataNode(t.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
+		tc.dataNode(t.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
 	}
-	return r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
+	return tc.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: tc.ClusterInfo().PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
 		NewLength: length, Close: true, Targets: cmd.Targets})
 }
 
-func (r *testCluster) reportReplicasBeingWritten(lb *dfs.LocatedBlock) {
+func (tc *testCluster) reportReplicasBeingWritten(lb *dfs.LocatedBlock) {
 	for _, l := range lb.Locs {
-		r.dataNode(l.Node.UUID).sendIncrementalReport(dfs.EventReceiving, lb.Block)
+		tc.dataNode(l.Node.UUID).sendIncrementalReport(dfs.EventReceiving, lb.Block)
 	}
 }
 

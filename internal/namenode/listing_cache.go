@@ -41,27 +41,27 @@ type cachedPage struct {
 // get returns the cached response for a listing page, or nil if there is none for the directory's
 // current version. seen reports whether the page was listed recently, which makes its response
 // worth caching.
-func (a *listingCache) get(version namespace.ListingVersion) (response []byte, seen bool) {
-	if k := a[version.Dir%listingCacheSlots].Load(); k.matchesVersion(version) {
+func (c *listingCache) get(version namespace.ListingVersion) (response []byte, seen bool) {
+	if k := c[version.Dir%listingCacheSlots].Load(); k.matchesVersion(version) {
 		for i := range k.pages {
 			if k.pages[i].after == version.After {
 				return k.pages[i].response, true
 			}
 		}
 	}
-	a.put(version, nil)
+	c.put(version, nil)
 	return nil, false
 }
 
 // matchesVersion reports whether the cached pages belong to the given directory version.
-func (k *cachedDir) matchesVersion(version namespace.ListingVersion) bool {
+func (d *cachedDir) matchesVersion(version namespace.ListingVersion) bool {
 	version.After = ""
-	return k != nil && k.version == version
+	return d != nil && d.version == version
 }
 
 // put caches a response, taking ownership of the slice.
-func (a *listingCache) put(version namespace.ListingVersion, response []byte) {
-	slot := &a[version.Dir%listingCacheSlots]
+func (c *listingCache) put(version namespace.ListingVersion, response []byte) {
+	slot := &c[version.Dir%listingCacheSlots]
 	old := slot.Load()
 	k := &cachedDir{version: version, size: len(response), pages: []cachedPage{{strings.Clone(version.After), response}}}
 	k.version.After = ""

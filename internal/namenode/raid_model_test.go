@@ -77,311 +77,311 @@ func runRandomWorkload(t *testing.T, seed uint64, setup func(h *randomWorkload))
 	})
 }
 
-func (h *randomWorkload) logf(format string, args ...any) {
-	h.log = append(h.log, fmt.Sprintf(format, args...))
+func (w *randomWorkload) logf(format string, args ...any) {
+	w.log = append(w.log, fmt.Sprintf(format, args...))
 }
 
-func (h *randomWorkload) run(actions int) {
-	h.checkRedundancy = false
-	h.mkdir("root", "/p", 0o777)
-	h.intercept = h.dropRandomCommandsAndResults
+func (w *randomWorkload) run(actions int) {
+	w.checkRedundancy = false
+	w.mkdir("root", "/p", 0o777)
+	w.intercept = w.dropRandomCommandsAndResults
 	for range actions {
-		h.runRandomAction()
-		for range h.rnd.IntN(8) {
-			h.simulateOneSecond()
-			h.checkFilesReadable()
+		w.runRandomAction()
+		for range w.rnd.IntN(8) {
+			w.simulateOneSecond()
+			w.checkFilesReadable()
 		}
 	}
-	h.intercept = nil
-	h.reviveDeadNodes()
-	h.lastWrite = time.Now()
-	h.logf("the end")
+	w.intercept = nil
+	w.reviveDeadNodes()
+	w.lastWrite = time.Now()
+	w.logf("the end")
 	for _, dir := range []string{"/r", "/p"} { // a rename may have changed a file's policy
-		require.NoError(h.t, h.SatisfyStoragePolicy(ctx, asUser("root"), dir))
+		require.NoError(w.t, w.SatisfyStoragePolicy(ctx, asUser("root"), dir))
 	}
 	var last []dfs.Block
-	h.simulateUntil("all is well", func() bool {
+	w.simulateUntil("all is well", func() bool {
 		last = last[:0]
-		for _, p := range h.files {
-			last = append(last, h.fileBlocks(p)...)
+		for _, p := range w.files {
+			last = append(last, w.fileBlocks(p)...)
 		}
-		return time.Since(h.lastWrite) > 2*time.Minute && h.replicaCountsMatchStoragePolicy(last)
+		return time.Since(w.lastWrite) > 2*time.Minute && w.replicaCountsMatchStoragePolicy(last)
 	})
-	h.requireToleratesNodeLoss()
-	h.checkFilesReadable()
-	for _, p := range h.files {
-		_, err := h.Delete(ctx, asUser("root"), p, false)
-		require.NoError(h.t, err)
+	w.requireToleratesNodeLoss()
+	w.checkFilesReadable()
+	for _, p := range w.files {
+		_, err := w.Delete(ctx, asUser("root"), p, false)
+		require.NoError(w.t, err)
 	}
-	h.simulateUntil("nothing is left", func() bool { return h.usedBytes() == 0 && len(h.committedParityGroups()) == 0 })
+	w.simulateUntil("nothing is left", func() bool { return w.usedBytes() == 0 && len(w.committedParityGroups()) == 0 })
 }
 
 // checkFilesReadable reads every closed file.
-func (h *randomWorkload) checkFilesReadable() {
-	h.t.Helper()
-	if h.SafeModeText() != "" {
+func (w *randomWorkload) checkFilesReadable() {
+	w.t.Helper()
+	if w.SafeModeText() != "" {
 		return // in safe mode, block locations are still incomplete
 	}
-	for _, p := range h.files {
-		if closed, err := h.IsFileClosed(asUser("root"), p); err == nil && closed {
-			h.requireReadable(p)
+	for _, p := range w.files {
+		if closed, err := w.IsFileClosed(asUser("root"), p); err == nil && closed {
+			w.requireReadable(p)
 		}
 	}
 }
 
 // dropRandomCommandsAndResults is an intercept function that drops some commands and some results.
-func (h *randomWorkload) dropRandomCommandsAndResults(d *fakeDataNode, c dfs.Command) bool {
+func (w *randomWorkload) dropRandomCommandsAndResults(d *fakeDataNode, c dfs.Command) bool {
 	switch {
 	case c.Kind == dfs.CmdRecover:
-		h.finishTruncate(c)
+		w.finishTruncate(c)
 		return true
 	case c.Kind != dfs.CmdReconstruct:
-		return h.rnd.IntN(30) == 0 && c.Kind == dfs.CmdTransfer
-	case h.rnd.IntN(6) == 0:
+		return w.rnd.IntN(30) == 0 && c.Kind == dfs.CmdTransfer
+	case w.rnd.IntN(6) == 0:
 		return true
-	case h.rnd.IntN(6) == 0:
-		done := h.executeEncodeCommand(d, c)
-		require.NoError(h.t, h.ReportParityResult(ctx, done), "reported twice")
+	case w.rnd.IntN(6) == 0:
+		done := w.executeEncodeCommand(d, c)
+		require.NoError(w.t, w.ReportParityResult(ctx, done), "reported twice")
 		return true
 	}
 	return false
 }
 
-func (h *randomWorkload) finishTruncate(c dfs.Command) {
-	if c.NewLength < 0 || int64(len(h.expected[c.Block.ID])) < c.NewLength {
+func (w *randomWorkload) finishTruncate(c dfs.Command) {
+	if c.NewLength < 0 || int64(len(w.expected[c.Block.ID])) < c.NewLength {
 		return
 	}
-	h.expected[c.Block.ID] = h.expected[c.Block.ID][:c.NewLength:c.NewLength]
+	w.expected[c.Block.ID] = w.expected[c.Block.ID][:c.NewLength:c.NewLength]
 	b := dfs.Block{ID: c.Block.ID, GenStamp: c.RecoveryID, Length: c.NewLength}
-	req := &control.CommitSyncRequest{PoolID: h.ClusterInfo().PoolID, Block: c.Block, NewStamp: c.RecoveryID, NewLength: c.NewLength, Close: true}
+	req := &control.CommitSyncRequest{PoolID: w.ClusterInfo().PoolID, Block: c.Block, NewStamp: c.RecoveryID, NewLength: c.NewLength, Close: true}
 	for _, t := range c.Targets {
-		if !h.down[t.Node.UUID] {
-			h.storeReplica(h.dataNode(t.Node.UUID), b, h.expected[b.ID])
+		if !w.down[t.Node.UUID] {
+			w.storeReplica(w.dataNode(t.Node.UUID), b, w.expected[b.ID])
 			req.Targets = append(req.Targets, t)
 		}
 	}
-	h.logf("cut %d to %d on %d", c.Block.ID, c.NewLength, len(req.Targets))
-	if err := h.CommitBlockSync(ctx, req); err != nil {
-		h.logf("%v", err)
+	w.logf("cut %d to %d on %d", c.Block.ID, c.NewLength, len(req.Targets))
+	if err := w.CommitBlockSync(ctx, req); err != nil {
+		w.logf("%v", err)
 	}
 }
 
-func (h *randomWorkload) pickFile() string {
-	if len(h.files) == 0 {
+func (w *randomWorkload) pickFile() string {
+	if len(w.files) == 0 {
 		return ""
 	}
-	return h.files[h.rnd.IntN(len(h.files))]
+	return w.files[w.rnd.IntN(len(w.files))]
 }
 
-func (h *randomWorkload) runRandomAction() {
-	actions := []func(){h.writeRandomFile, h.writeRandomFile, h.writeRandomFile, h.writeRandomFile, h.deleteRandomFile, h.appendToRandomFile, h.truncateRandomFile, h.renameOverRandomFile, h.setRandomStoragePolicy, h.killOrReviveNode, h.killOrReviveNode, h.restartOrFailOver, h.corruptRandomReplica, h.corruptRandomReplica, h.toggleSafeMode}
-	actions[h.rnd.IntN(len(actions))]()
+func (w *randomWorkload) runRandomAction() {
+	actions := []func(){w.writeRandomFile, w.writeRandomFile, w.writeRandomFile, w.writeRandomFile, w.deleteRandomFile, w.appendToRandomFile, w.truncateRandomFile, w.renameOverRandomFile, w.setRandomStoragePolicy, w.killOrReviveNode, w.killOrReviveNode, w.restartOrFailOver, w.corruptRandomReplica, w.corruptRandomReplica, w.toggleSafeMode}
+	actions[w.rnd.IntN(len(actions))]()
 }
 
-func (h *randomWorkload) writeRandomFile() {
-	dir := []string{"/r", "/r", "/r", "/p"}[h.rnd.IntN(4)]
-	h.filesCreated++
-	p := fmt.Sprintf("%s/f%d", dir, h.filesCreated)
-	lengths := make([]int64, 1+h.rnd.IntN(4))
+func (w *randomWorkload) writeRandomFile() {
+	dir := []string{"/r", "/r", "/r", "/p"}[w.rnd.IntN(4)]
+	w.filesCreated++
+	p := fmt.Sprintf("%s/f%d", dir, w.filesCreated)
+	lengths := make([]int64, 1+w.rnd.IntN(4))
 	for i := range lengths {
 		lengths[i] = kib
 	}
-	lengths[len(lengths)-1] = 1 + h.rnd.Int64N(kib)
-	h.logf("write %s %v", p, lengths)
-	h.putFile(p, lengths...)
-	h.files = append(h.files, p)
+	lengths[len(lengths)-1] = 1 + w.rnd.Int64N(kib)
+	w.logf("write %s %v", p, lengths)
+	w.putFile(p, lengths...)
+	w.files = append(w.files, p)
 }
 
-func (h *randomWorkload) deleteRandomFile() {
-	p := h.pickFile()
+func (w *randomWorkload) deleteRandomFile() {
+	p := w.pickFile()
 	if p == "" {
 		return
 	}
-	h.logf("remove %s", p)
-	_, err := h.Delete(ctx, asUser("root"), p, false)
-	require.NoError(h.t, err)
-	h.files = slices.DeleteFunc(h.files, func(s string) bool { return s == p })
+	w.logf("remove %s", p)
+	_, err := w.Delete(ctx, asUser("root"), p, false)
+	require.NoError(w.t, err)
+	w.files = slices.DeleteFunc(w.files, func(s string) bool { return s == p })
 }
 
-func (h *randomWorkload) appendToRandomFile() {
-	p := h.pickFile()
+func (w *randomWorkload) appendToRandomFile() {
+	p := w.pickFile()
 	if p == "" {
 		return
 	}
-	lb, _, err := h.Append(ctx, asUser("root"), p, "writer", dfs.CreateFlagNewBlock)
+	lb, _, err := w.Append(ctx, asUser("root"), p, "writer", dfs.CreateFlagNewBlock)
 	if err != nil {
-		h.logf("append %s: %v", p, err)
+		w.logf("append %s: %v", p, err)
 		return
 	}
-	h.logf("append %s", p)
+	w.logf("append %s", p)
 	var last *dfs.Block
 	if lb != nil {
 		last = &lb.Block
 	}
-	h.addBlocksAndClose(p, last, 1+h.rnd.Int64N(kib))
+	w.addBlocksAndClose(p, last, 1+w.rnd.Int64N(kib))
 }
 
-func (h *randomWorkload) truncateRandomFile() {
-	p := h.pickFile()
+func (w *randomWorkload) truncateRandomFile() {
+	p := w.pickFile()
 	if p == "" {
 		return
 	}
-	st := h.stat(p)
-	length := h.rnd.Int64N(st.Length + 1)
+	st := w.stat(p)
+	length := w.rnd.Int64N(st.Length + 1)
 	type truncateResult struct {
 		done bool
 		err  error
 	}
 	ch := make(chan truncateResult, 1)
 	go func() {
-		done, err := h.Truncate(ctx, asUser("root"), p, length, "cutter")
+		done, err := w.Truncate(ctx, asUser("root"), p, length, "cutter")
 		ch <- truncateResult{done, err}
 	}()
 	for range 100 {
 		synctest.Wait()
 		select {
 		case a := <-ch:
-			h.logf("truncate %s from %d to %d: %v %v", p, st.Length, length, a.done, a.err)
+			w.logf("truncate %s from %d to %d: %v %v", p, st.Length, length, a.done, a.err)
 			for i := 0; i < 100 && a.err == nil && !a.done; i++ {
-				if closed, err := h.IsFileClosed(asUser("root"), p); err == nil && closed {
+				if closed, err := w.IsFileClosed(asUser("root"), p); err == nil && closed {
 					return
 				}
-				h.simulateOneSecond()
+				w.simulateOneSecond()
 			}
 			return
 		default:
-			h.simulateOneSecond()
+			w.simulateOneSecond()
 		}
 	}
-	h.t.Fatal("a truncate has no end")
+	w.t.Fatal("a truncate has no end")
 }
 
-func (h *randomWorkload) renameOverRandomFile() {
-	p, q := h.pickFile(), h.pickFile()
+func (w *randomWorkload) renameOverRandomFile() {
+	p, q := w.pickFile(), w.pickFile()
 	if p == q || p == "" {
 		return
 	}
-	err := h.Rename2(ctx, asUser("root"), p, q, dfs.RenameOptions{Overwrite: true})
-	h.logf("rename %s to %s: %v", p, q, err)
+	err := w.Rename2(ctx, asUser("root"), p, q, dfs.RenameOptions{Overwrite: true})
+	w.logf("rename %s to %s: %v", p, q, err)
 	if err == nil {
-		h.files = slices.DeleteFunc(h.files, func(s string) bool { return s == p })
+		w.files = slices.DeleteFunc(w.files, func(s string) bool { return s == p })
 	}
 }
 
-func (h *randomWorkload) setRandomStoragePolicy() {
-	dir := []string{"/r", "/p"}[h.rnd.IntN(2)]
-	name := []string{"RAID5", "RAID5-2", "RAID5-3", "HOT", "RAID5-16"}[h.rnd.IntN(5)]
-	h.logf("policy %s on %s", name, dir)
-	require.NoError(h.t, h.SetStoragePolicy(ctx, asUser("root"), dir, name))
-	err := h.SatisfyStoragePolicy(ctx, asUser("root"), dir)
-	require.True(h.t, err == nil || dfs.Is(err, dfs.SafeMode), err)
+func (w *randomWorkload) setRandomStoragePolicy() {
+	dir := []string{"/r", "/p"}[w.rnd.IntN(2)]
+	name := []string{"RAID5", "RAID5-2", "RAID5-3", "HOT", "RAID5-16"}[w.rnd.IntN(5)]
+	w.logf("policy %s on %s", name, dir)
+	require.NoError(w.t, w.SetStoragePolicy(ctx, asUser("root"), dir, name))
+	err := w.SatisfyStoragePolicy(ctx, asUser("root"), dir)
+	require.True(w.t, err == nil || dfs.Is(err, dfs.SafeMode), err)
 }
 
 // killOrReviveNode revives the DataNode that is down or, if there is none, waits for full
 // redundancy and kills one.
-func (h *randomWorkload) killOrReviveNode() {
-	if len(h.down) > 0 {
-		h.reviveDeadNodes()
+func (w *randomWorkload) killOrReviveNode() {
+	if len(w.down) > 0 {
+		w.reviveDeadNodes()
 		return
 	}
-	h.waitUntilHealthy()
-	d := h.nodes[h.rnd.IntN(len(h.nodes))]
-	h.logf("kill %s", d.id.UUID)
-	h.killDataNode(d.id.UUID)
-	h.checkFilesReadable()
-	for range h.rnd.IntN(30) {
-		h.simulateOneSecond()
-		h.checkFilesReadable()
+	w.waitUntilHealthy()
+	d := w.nodes[w.rnd.IntN(len(w.nodes))]
+	w.logf("kill %s", d.id.UUID)
+	w.killDataNode(d.id.UUID)
+	w.checkFilesReadable()
+	for range w.rnd.IntN(30) {
+		w.simulateOneSecond()
+		w.checkFilesReadable()
 	}
 }
 
 // corruptRandomReplica flips a byte in a healthy replica and makes its DataNode detect the
 // corruption.
-func (h *randomWorkload) corruptRandomReplica() {
-	h.reviveDeadNodes()
-	d := h.nodes[h.rnd.IntN(len(h.nodes))]
-	ids := slices.Sorted(maps.Keys(h.disks[d.id.UUID]))
+func (w *randomWorkload) corruptRandomReplica() {
+	w.reviveDeadNodes()
+	d := w.nodes[w.rnd.IntN(len(w.nodes))]
+	ids := slices.Sorted(maps.Keys(w.disks[d.id.UUID]))
 	if len(ids) == 0 {
 		return
 	}
-	k := h.disks[d.id.UUID][ids[h.rnd.IntN(len(ids))]]
+	k := w.disks[d.id.UUID][ids[w.rnd.IntN(len(ids))]]
 	if len(k.data) == 0 {
 		return
 	}
-	h.logf("corrupt %d on %s", k.block.ID, d.id.UUID)
-	k.data[h.rnd.IntN(len(k.data))] ^= 1
-	h.checkFilesReadable() // files must be readable before the corrupt replica is reported
+	w.logf("corrupt %d on %s", k.block.ID, d.id.UUID)
+	k.data[w.rnd.IntN(len(k.data))] ^= 1
+	w.checkFilesReadable() // files must be readable before the corrupt replica is reported
 	d.callEachNameNode(func(n *NameNode) error {
 		return n.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: d.id.UUID,
 			Blocks: []dfs.BadBlock{{Block: k.block, Nodes: []dfs.DatanodeID{d.id}, Storages: []string{d.disk.UUID}}}})
 	})
-	h.checkFilesReadable()
-	h.simulateUntil("the damage is repaired", func() bool {
-		h.checkFilesReadable()
-		now, ok := h.disks[d.id.UUID][k.block.ID]
-		return !ok || h.isReplicaIntact(now)
+	w.checkFilesReadable()
+	w.simulateUntil("the damage is repaired", func() bool {
+		w.checkFilesReadable()
+		now, ok := w.disks[d.id.UUID][k.block.ID]
+		return !ok || w.isReplicaIntact(now)
 	})
 }
 
-func (h *randomWorkload) toggleSafeMode() {
-	h.logf("safe mode")
-	_, err := h.SetSafeMode(ctx, asUser("root"), dfs.SafeModeEnter)
-	require.NoError(h.t, err)
-	h.raidTestCluster.simulateSeconds(h.rnd.IntN(20))
-	_, err = h.SetSafeMode(ctx, asUser("root"), dfs.SafeModeLeave)
-	require.NoError(h.t, err)
+func (w *randomWorkload) toggleSafeMode() {
+	w.logf("safe mode")
+	_, err := w.SetSafeMode(ctx, asUser("root"), dfs.SafeModeEnter)
+	require.NoError(w.t, err)
+	w.raidTestCluster.simulateSeconds(w.rnd.IntN(20))
+	_, err = w.SetSafeMode(ctx, asUser("root"), dfs.SafeModeLeave)
+	require.NoError(w.t, err)
 }
 
 // reviveDeadNodes revives the DataNodes that are down, sometimes only after their blocks have been
 // restored elsewhere.
-func (h *randomWorkload) reviveDeadNodes() {
-	for uuid := range h.down {
-		if h.rnd.IntN(2) == 0 {
-			h.simulateUntil("dead", func() bool {
-				h.checkFilesReadable()
-				return h.BlockStats().Nodes.Live == len(h.nodes)-1
+func (w *randomWorkload) reviveDeadNodes() {
+	for uuid := range w.down {
+		if w.rnd.IntN(2) == 0 {
+			w.simulateUntil("dead", func() bool {
+				w.checkFilesReadable()
+				return w.BlockStats().Nodes.Live == len(w.nodes)-1
 			})
-			h.raidTestCluster.simulateSeconds(3) // let the NameNode process the dead node's blocks
-			h.simulateUntil("made again", func() bool {
-				h.checkFilesReadable()
-				return h.isFullyRedundant()
+			w.raidTestCluster.simulateSeconds(3) // let the NameNode process the dead node's blocks
+			w.simulateUntil("made again", func() bool {
+				w.checkFilesReadable()
+				return w.isFullyRedundant()
 			})
 		}
-		h.logf("revive %s", uuid)
-		h.reviveDataNode(uuid)
+		w.logf("revive %s", uuid)
+		w.reviveDataNode(uuid)
 	}
-	h.waitUntilHealthy()
+	w.waitUntilHealthy()
 }
 
 // waitUntilHealthy waits until the cluster can tolerate the loss of any DataNode.
-func (h *randomWorkload) waitUntilHealthy() {
-	h.simulateUntil("whole", func() bool {
-		h.checkFilesReadable()
-		return len(h.down) == 0 && h.isFullyRedundant() && h.BlockStats().Nodes.Live == len(h.nodes)
+func (w *randomWorkload) waitUntilHealthy() {
+	w.simulateUntil("whole", func() bool {
+		w.checkFilesReadable()
+		return len(w.down) == 0 && w.isFullyRedundant() && w.BlockStats().Nodes.Live == len(w.nodes)
 	})
-	h.requireToleratesNodeLoss()
+	w.requireToleratesNodeLoss()
 }
 
-func (h *randomWorkload) isFullyRedundant() bool {
-	b := h.BlockStats()
+func (w *randomWorkload) isFullyRedundant() bool {
+	b := w.BlockStats()
 	return b.Blocks.LowRedundancy == 0 && b.Blocks.Missing == 0 && b.Parity.Degraded == 0 && b.Blocks.PendingRepair == 0 && b.Parity.Lost == 0
 }
 
-func (h *randomWorkload) restartOrFailOver() {
-	if h.haCluster != nil {
-		h.failOver()
+func (w *randomWorkload) restartOrFailOver() {
+	if w.haCluster != nil {
+		w.failOver()
 		return
 	}
-	h.logf("restart the NameNode")
-	h.restartAndSendBlockReports()
-	h.simulateUntil("out of safe mode", func() bool { return h.SafeModeText() == "" })
+	w.logf("restart the NameNode")
+	w.restartAndSendBlockReports()
+	w.simulateUntil("out of safe mode", func() bool { return w.SafeModeText() == "" })
 }
 
 // replicaCountsMatchStoragePolicy reports whether each block has the redundancy that its policy
 // requires and no excess replica.
-func (h *randomWorkload) replicaCountsMatchStoragePolicy(blocks []dfs.Block) bool {
+func (w *randomWorkload) replicaCountsMatchStoragePolicy(blocks []dfs.Block) bool {
 	want := map[dfs.BlockID]int{}
-	for _, g := range h.committedParityGroups() {
+	for _, g := range w.committedParityGroups() {
 		want[g.Parity.ID] = 1
 		for _, m := range g.Members {
 			if m.Departed {
@@ -390,16 +390,16 @@ func (h *randomWorkload) replicaCountsMatchStoragePolicy(blocks []dfs.Block) boo
 			want[m.Block.ID] = 1
 		}
 	}
-	h.NameNode.nsMu.RLock()
+	w.NameNode.nsMu.RLock()
 	for _, b := range blocks {
-		info, _ := h.ns.Block(b.ID)
+		info, _ := w.ns.Block(b.ID)
 		if want[b.ID] == 0 {
-			want[b.ID] = min(replicationForNewBlock(h.ns.EffectiveStoragePolicy(info.File), info.Replication), len(h.nodes))
+			want[b.ID] = min(replicationForNewBlock(w.ns.EffectiveStoragePolicy(info.File), info.Replication), len(w.nodes))
 		}
 	}
-	h.NameNode.nsMu.RUnlock()
+	w.NameNode.nsMu.RUnlock()
 	have := map[dfs.BlockID]int{}
-	for _, disk := range h.disks {
+	for _, disk := range w.disks {
 		for id := range disk {
 			have[id]++
 		}

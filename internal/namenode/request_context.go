@@ -46,11 +46,11 @@ type missingKeyError string
 
 func (missingKeyError) Error() string { return "namenode: the key server has not been asked yet" }
 
-func (f kmsResult) valueForEncryptionKey(name string) (string, error) {
-	if f.value == "" || f.name != name {
+func (r kmsResult) valueForEncryptionKey(name string) (string, error) {
+	if r.value == "" || r.name != name {
 		return "", missingKeyError(name)
 	}
-	return f.value, nil
+	return r.value, nil
 }
 
 // requestPool holds reusable requests and the listing caches that they share.

@@ -33,27 +33,27 @@ const (
 )
 
 // discardUndoLog drops all undo records. It is called when the namespace has been replaced.
-func (k *restorePointManager) discardUndoLog() {
-	k.windowStart = k.n.ns.HistoryWindowStart()
-	k.undoLog.ResetToImageTxID(k.n.ns.LastAppliedTxID())
+func (m *restorePointManager) discardUndoLog() {
+	m.windowStart = m.n.ns.HistoryWindowStart()
+	m.undoLog.ResetToImageTxID(m.n.ns.LastAppliedTxID())
 }
 
 // storeUndoRecord stores the undo record of an applied transaction, under the namespace lock.
-func (k *restorePointManager) storeUndoRecord(txid dfs.TxID) {
-	begin := k.n.ns.HistoryWindowStart()
+func (m *restorePointManager) storeUndoRecord(txid dfs.TxID) {
+	begin := m.n.ns.HistoryWindowStart()
 	if begin == 0 {
-		k.windowStart = 0
+		m.windowStart = 0
 		return
 	}
-	if begin != k.windowStart {
-		if k.windowStart == 0 {
-			k.undoLog.DiscardEventsThroughTxID(txid - 1)
+	if begin != m.windowStart {
+		if m.windowStart == 0 {
+			m.undoLog.DiscardEventsThroughTxID(txid - 1)
 		}
-		k.undoLog.AllowDeletingFilesBefore(begin)
-		k.windowStart = begin
+		m.undoLog.AllowDeletingFilesBefore(begin)
+		m.windowStart = begin
 	}
-	k.rec = k.n.ns.AppendUndoRecord(k.rec[:0])
-	k.undoLog.Add(txid, k.rec)
+	m.rec = m.n.ns.AppendUndoRecord(m.rec[:0])
+	m.undoLog.Add(txid, m.rec)
 }
 
 // markUsedAndEvictExpired marks a restore point as used, and returns the expired restore points.
@@ -73,13 +73,13 @@ func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) 
 
 // findOrCreateRestorePoint returns the restore point that req selects by name, time or transaction
 // ID. For a time or transaction, it creates the restore point if necessary.
-func (k *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req *control.RollbackRequest) (p dfs.RestorePoint, err error) {
-	k.n.nsMu.RLock()
-	points := k.n.ns.RestorePoints()
-	begin := k.n.ns.HistoryWindowStart()
-	last := k.n.ns.LastAppliedTxID()
-	err = k.n.active.checkAcceptsMutations()
-	k.n.nsMu.RUnlock()
+func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req *control.RollbackRequest) (p dfs.RestorePoint, err error) {
+	m.n.nsMu.RLock()
+	points := m.n.ns.RestorePoints()
+	begin := m.n.ns.HistoryWindowStart()
+	last := m.n.ns.LastAppliedTxID()
+	err = m.n.active.checkAcceptsMutations()
+	m.n.nsMu.RUnlock()
 	if err != nil {
 		return p, err
 	}
@@ -106,11 +106,11 @@ func (k *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req 
 	}
 	txid, when := req.TxID, p.Time
 	if txid == 0 {
-		if txid, when, err = k.txidAtTime(p, req.Time); err != nil {
+		if txid, when, err = m.txidAtTime(p, req.Time); err != nil {
 			return p, err
 		}
 	}
-	return k.createRestorePointAtTxID(ctx, p, txid, when)
+	return m.createRestorePointAtTxID(ctx, p, txid, when)
 }
 
 // historyUnavailableError returns the error for a time at which the namespace's state is no longer
@@ -123,9 +123,9 @@ func historyUnavailableError(p dfs.RestorePoint) error {
 
 // txidAtTime returns the ID and time of the last transaction at or before the Unix time ms. It
 // searches forward from restore point p.
-func (k *restorePointManager) txidAtTime(p dfs.RestorePoint, ms int64) (txid dfs.TxID, when int64, err error) {
+func (m *restorePointManager) txidAtTime(p dfs.RestorePoint, ms int64) (txid dfs.TxID, when int64, err error) {
 	txid, when = p.TxID, p.Time
-	first, _ := k.undoLog.Read(p.TxID+1, func(tx dfs.TxID, rec []byte) bool {
+	first, _ := m.undoLog.Read(p.TxID+1, func(tx dfs.TxID, rec []byte) bool {
 		if len(rec) == 0 {
 			return true
 		}
@@ -147,30 +147,30 @@ func (k *restorePointManager) txidAtTime(p dfs.RestorePoint, ms int64) (txid dfs
 const maxPastPointAttempts = 20
 
 // createRestorePointAtTxID creates a restore point as of txid, given the preceding restore point p.
-func (k *restorePointManager) createRestorePointAtTxID(ctx context.Context, p dfs.RestorePoint, txid dfs.TxID, timeMillis int64) (dfs.RestorePoint, error) {
+func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p dfs.RestorePoint, txid dfs.TxID, timeMillis int64) (dfs.RestorePoint, error) {
 	if p.TxID == txid && p.Auto {
 		return p, nil
 	}
-	if err := k.n.safeMode.RejectIfInSafeMode("look up transaction "+strconv.FormatUint(uint64(txid), 10), "", time.Now()); err != nil {
+	if err := m.n.safeMode.RejectIfInSafeMode("look up transaction "+strconv.FormatUint(uint64(txid), 10), "", time.Now()); err != nil {
 		return p, err // safe mode forbids creating a restore point
 	}
 	for range maxPastPointAttempts {
-		k.n.nsMu.RLock()
-		until := k.n.ns.NextRestorePointTxID(txid)
-		rollbacks := k.n.ns.RollbacksAfter(until)
-		k.n.nsMu.RUnlock()
+		m.n.nsMu.RLock()
+		until := m.n.ns.NextRestorePointTxID(txid)
+		rollbacks := m.n.ns.RollbacksAfter(until)
+		m.n.nsMu.RUnlock()
 		if until == 0 {
-			if err := k.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotWindow}); err != nil {
+			if err := m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotWindow}); err != nil {
 				return p, err
 			}
 			continue
 		}
-		o, err := k.buildRestorePointOpFromUndoLog(p, txid, timeMillis, until, rollbacks)
+		o, err := m.buildRestorePointOpFromUndoLog(p, txid, timeMillis, until, rollbacks)
 		if err != nil {
 			return p, err
 		}
-		o.Head = op.Head{Time: k.n.NowMillis()}
-		result, err := k.n.Propose(ctx, o)
+		o.Head = op.Head{Time: m.n.NowMillis()}
+		result, err := m.n.Propose(ctx, o)
 		if dfs.Is(err, dfs.Conflict) {
 			continue
 		}
@@ -178,8 +178,8 @@ func (k *restorePointManager) createRestorePointAtTxID(ctx context.Context, p df
 		if err != nil || !ok {
 			return p, err
 		}
-		for _, old := range k.requested.markUsedAndEvictExpired(txid, time.Now()) {
-			k.deleteRestorePoint(ctx, "@"+strconv.FormatUint(uint64(old), 10))
+		for _, old := range m.requested.markUsedAndEvictExpired(txid, time.Now()) {
+			m.deleteRestorePoint(ctx, "@"+strconv.FormatUint(uint64(old), 10))
 		}
 		return dfs.RestorePoint{Name: d.Name, Time: o.When, TxID: txid, Auto: true}, nil
 	}
@@ -188,10 +188,10 @@ func (k *restorePointManager) createRestorePointAtTxID(ctx context.Context, p df
 
 // buildRestorePointOpFromUndoLog returns the edit that creates a restore point for the past
 // transaction txid. It derives that state from the undo records of later transactions.
-func (k *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint, txid dfs.TxID, timeMillis int64, nextPointTxID dfs.TxID, rollbacks []dfs.TxID) (*op.Recall, error) {
+func (m *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint, txid dfs.TxID, timeMillis int64, nextPointTxID dfs.TxID, rollbacks []dfs.TxID) (*op.Recall, error) {
 	c, size := namespace.NewUndoCollector(txid, timeMillis, nextPointTxID), 0
 	var err error
-	first, last := k.undoLog.Read(txid+1, func(tx dfs.TxID, rec []byte) bool {
+	first, last := m.undoLog.Read(txid+1, func(tx dfs.TxID, rec []byte) bool {
 		if tx <= nextPointTxID {
 			size += len(rec)
 			err = c.AddUndoRecord(rec)
@@ -200,7 +200,7 @@ func (k *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint,
 	})
 	for _, turn := range rollbacks {
 		if err == nil {
-			k.undoLog.Read(turn, func(_ dfs.TxID, rec []byte) bool {
+			m.undoLog.Read(turn, func(_ dfs.TxID, rec []byte) bool {
 				size += len(rec)
 				err = c.AddRollback(turn, rec)
 				return false
@@ -221,12 +221,12 @@ func (k *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint,
 // resolveRestorePointNameLocked maps a time or transaction, such as @18.00, @90m or @4711, to a
 // restore point's name, and returns other names unchanged. It may release the namespace lock to
 // create the restore point, so call it before reading the namespace.
-func (k *restorePointManager) resolveRestorePointNameLocked(name string, requestTime time.Time, forMutation bool) (string, error) {
-	if slices.ContainsFunc(k.n.ns.RestorePoints(), func(p dfs.RestorePoint) bool { return p.Name == name }) {
+func (m *restorePointManager) resolveRestorePointNameLocked(name string, requestTime time.Time, forMutation bool) (string, error) {
+	if slices.ContainsFunc(m.n.ns.RestorePoints(), func(p dfs.RestorePoint) bool { return p.Name == name }) {
 		return name, nil
 	}
 	req := &control.RollbackRequest{}
-	now, text := k.n.wallTime(requestTime).In(k.n.cfg.Files.Trash.Zone), name[1:]
+	now, text := m.n.wallTime(requestTime).In(m.n.cfg.Files.Trash.Zone), name[1:]
 	when, ok := dfs.ParseTime(text, now)
 	if !ok {
 		when, ok = dfs.ParseTime(strings.ReplaceAll(text, ".", ":"), now)
@@ -242,8 +242,8 @@ func (k *restorePointManager) resolveRestorePointNameLocked(name string, request
 		// point.
 		return name, nil
 	}
-	k.n.nsMu.RUnlock()
-	defer k.n.nsMu.RLock()
-	p, err := k.findOrCreateRestorePoint(context.Background(), req)
+	m.n.nsMu.RUnlock()
+	defer m.n.nsMu.RLock()
+	p, err := m.findOrCreateRestorePoint(context.Background(), req)
 	return p.Name, err
 }

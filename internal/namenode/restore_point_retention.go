@@ -68,37 +68,37 @@ func newRestorePointManager(n *NameNode) *restorePointManager {
 const maxUndoLogFiles = 8192
 
 // createAndExpireRestorePoints creates a restore point if one is due, and deletes the expired ones.
-func (k *restorePointManager) createAndExpireRestorePoints(ctx context.Context) {
-	h, now := &k.n.cfg.Files.History, k.n.NowMillis()
-	if k.n.safeMode.IsOn() {
+func (m *restorePointManager) createAndExpireRestorePoints(ctx context.Context) {
+	h, now := &m.n.cfg.Files.History, m.n.NowMillis()
+	if m.n.safeMode.IsOn() {
 		return
 	}
-	k.n.nsMu.RLock()
-	points, rollbacks := k.n.ns.RestorePoints(), k.n.ns.RollbacksAfter(0)
-	k.n.nsMu.RUnlock()
-	if h.Window > 0 && k.isRestorePointDue(points, now, h.Step) {
-		k.createAutomaticRestorePoint(ctx)
-		k.persistPeakClusterCapacity(ctx)
+	m.n.nsMu.RLock()
+	points, rollbacks := m.n.ns.RestorePoints(), m.n.ns.RollbacksAfter(0)
+	m.n.nsMu.RUnlock()
+	if h.Window > 0 && m.isRestorePointDue(points, now, h.Step) {
+		m.createAutomaticRestorePoint(ctx)
+		m.persistPeakClusterCapacity(ctx)
 	}
 	// Recheck expiry by the Raft peers' median clock, so one bad clock cannot erase history.
 	if expired := h.expiredRestorePoints(points, rollbacks, now); len(expired) > 0 {
-		for _, name := range h.expiredRestorePoints(points, rollbacks, k.n.medianWallTime(ctx, time.Now()).UnixMilli()) {
-			k.deleteRestorePoint(ctx, name)
+		for _, name := range h.expiredRestorePoints(points, rollbacks, m.n.medianWallTime(ctx, time.Now()).UnixMilli()) {
+			m.deleteRestorePoint(ctx, name)
 		}
 	}
 	if h.Window > 0 {
-		k.enforceSpaceLimits(ctx, points)
+		m.enforceSpaceLimits(ctx, points)
 	}
 }
 
 // isRestorePointDue reports whether a new automatic restore point is needed: the namespace has
 // changed, and enough time or transactions separate now from the last automatic restore point.
-func (k *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, nowMillis int64, step time.Duration) bool {
+func (m *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, nowMillis int64, step time.Duration) bool {
 	for _, p := range slices.Backward(points) {
 		if p.Auto {
-			k.n.nsMu.RLock()
-			defer k.n.nsMu.RUnlock()
-			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || k.n.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) && k.n.ns.HasChangedSinceRestorePoint(p.Name)
+			m.n.nsMu.RLock()
+			defer m.n.nsMu.RUnlock()
+			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || m.n.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) && m.n.ns.HasChangedSinceRestorePoint(p.Name)
 		}
 	}
 	return true
@@ -107,7 +107,7 @@ func (k *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, nowMi
 // expiredRestorePoints returns the automatic restore points to delete: those older than Window, and
 // those that exceed the density of one per Step. The density limit spares restore points created by
 // a rollback, because nothing else records what the rollback restored.
-func (h *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rollbacks []dfs.TxID, nowMillis int64) (names []string) {
+func (c *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rollbacks []dfs.TxID, nowMillis int64) (names []string) {
 	var last dfs.RestorePoint
 	for k, p := range points {
 		if !p.Auto {
@@ -123,8 +123,8 @@ func (h *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rol
 			}
 		}
 		switch {
-		case h.Window == 0, next < nowMillis-h.Window.Milliseconds(),
-			p.Time < nowMillis-fineGrainedRetention.Milliseconds() && last.Time != 0 && p.Time-last.Time < h.Step.Milliseconds() &&
+		case c.Window == 0, next < nowMillis-c.Window.Milliseconds(),
+			p.Time < nowMillis-fineGrainedRetention.Milliseconds() && last.Time != 0 && p.Time-last.Time < c.Step.Milliseconds() &&
 				p.TxID < last.TxID+maxTxnsBetweenPoints/2 && !slices.Contains(rollbacks, p.TxID):
 			names = append(names, p.Name)
 		default:
@@ -134,61 +134,61 @@ func (h *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rol
 	return names
 }
 
-func (k *restorePointManager) createAutomaticRestorePoint(ctx context.Context) {
-	_ = k.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotWindow}) // the error was already logged by proposeRestorePointOp
+func (m *restorePointManager) createAutomaticRestorePoint(ctx context.Context) {
+	_ = m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotWindow}) // the error was already logged by proposeRestorePointOp
 }
 
-func (k *restorePointManager) deleteRestorePoint(ctx context.Context, name string) {
-	_ = k.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}) // the error was already logged by proposeRestorePointOp
+func (m *restorePointManager) deleteRestorePoint(ctx context.Context, name string) {
+	_ = m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}) // the error was already logged by proposeRestorePointOp
 }
 
 // proposeRestorePointOp proposes a restore point op on the NameNode's own behalf.
-func (k *restorePointManager) proposeRestorePointOp(ctx context.Context, o *op.DirSnapshot) error {
-	o.Head = op.Head{Time: k.n.NowMillis()}
+func (m *restorePointManager) proposeRestorePointOp(ctx context.Context, o *op.DirSnapshot) error {
+	o.Head = op.Head{Time: m.n.NowMillis()}
 	o.Dir = dfs.RootInodeID
 	o.Flags |= op.SnapshotPoint
-	k.n.nsMu.RLock()
+	m.n.nsMu.RLock()
 	// Check the edit first, so that one that would fail is not written to the edit log on every
 	// retry.
-	err := k.n.ns.Precheck(o)
-	k.n.nsMu.RUnlock()
+	err := m.n.ns.Precheck(o)
+	m.n.nsMu.RUnlock()
 	var result any
 	if err == nil {
-		result, err = k.n.Propose(ctx, o)
+		result, err = m.n.Propose(ctx, o)
 	}
-	k.logErrorOnce(err)
+	m.logErrorOnce(err)
 	if err != nil {
 		return err
 	}
 	if d, ok := result.(*op.SnapshotResult); ok {
-		k.n.updateLeasesAfterRestorePointOp(ctx, d)
+		m.n.updateLeasesAfterRestorePointOp(ctx, d)
 	}
 	return nil
 }
 
 // logErrorOnce logs a failure to maintain the history, unless it repeats the previous one.
-func (k *restorePointManager) logErrorOnce(err error) {
+func (m *restorePointManager) logErrorOnce(err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
 	}
-	if old := k.limits.lastError.Swap(&text); err != nil && (old == nil || *old != text) {
-		k.n.log.Warn("cannot create a restore point for the history window", "err", err)
+	if old := m.limits.lastError.Swap(&text); err != nil && (old == nil || *old != text) {
+		m.n.log.Warn("cannot create a restore point for the history window", "err", err)
 	}
 }
 
 // createRestorePointBeforeDelete creates a restore point just before a non-empty directory is
 // deleted, since users often want to undo such deletes. It calls hasChildren under the lock.
-func (k *restorePointManager) createRestorePointBeforeDelete(ctx context.Context, hasChildren func() bool) {
-	if k.n.cfg.Files.History.Window == 0 || k.n.active.checkAcceptsMutations() != nil || k.n.safeMode.IsOn() {
+func (m *restorePointManager) createRestorePointBeforeDelete(ctx context.Context, hasChildren func() bool) {
+	if m.n.cfg.Files.History.Window == 0 || m.n.active.checkAcceptsMutations() != nil || m.n.safeMode.IsOn() {
 		return
 	}
-	k.n.nsMu.RLock()
+	m.n.nsMu.RLock()
 	due := hasChildren()
-	points := k.n.ns.RestorePoints()
-	k.n.nsMu.RUnlock()
-	if due && k.isRestorePointDue(points, k.n.NowMillis(), minRestorePointGap) {
-		k.createAutomaticRestorePoint(ctx)
+	points := m.n.ns.RestorePoints()
+	m.n.nsMu.RUnlock()
+	if due && m.isRestorePointDue(points, m.n.NowMillis(), minRestorePointGap) {
+		m.createAutomaticRestorePoint(ctx)
 	}
 }
 
@@ -231,30 +231,30 @@ func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, stats 
 // wouldImagesOverflowNameDir reports whether restore points make the fsimages too large for a name
 // directory. After returning true, it returns false until the existing fsimages have been purged,
 // because dropping a restore point frees no space before then.
-func (k *restorePointManager) wouldImagesOverflowNameDir(retainedInodes int64) bool {
-	r, done := &k.limits, k.n.journal.Stats().Checkpoints
-	k.n.nsMu.RLock()
-	c := k.n.ns.Counts()
-	k.n.nsMu.RUnlock()
+func (m *restorePointManager) wouldImagesOverflowNameDir(retainedInodes int64) bool {
+	r, done := &m.limits, m.n.journal.Stats().Checkpoints
+	m.n.nsMu.RLock()
+	c := m.n.ns.Counts()
+	m.n.nsMu.RUnlock()
 	if done < r.nextDiskCheck || retainedInodes < (c.Files+c.Directories)/8 ||
-		!slices.ContainsFunc(k.n.cfg.NameDirs, func(dir string) bool { return !k.n.diskSpace.EnsureSpace(dir, 0, -1) }) {
+		!slices.ContainsFunc(m.n.cfg.NameDirs, func(dir string) bool { return !m.n.diskSpace.EnsureSpace(dir, 0, -1) }) {
 		return false
 	}
-	r.nextDiskCheck = done + uint64(k.n.cfg.Durable.Retain)
+	r.nextDiskCheck = done + uint64(m.n.cfg.Durable.Retain)
 	return true
 }
 
 // enforceSpaceLimits drops the oldest automatic restore points while they use too much space. It
 // never drops the newest one, because its replacement would be just as large.
-func (k *restorePointManager) enforceSpaceLimits(ctx context.Context, points []dfs.RestorePoint) {
-	r := &k.limits
-	h := &k.n.cfg.Files.History
+func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []dfs.RestorePoint) {
+	r := &m.limits
+	h := &m.n.cfg.Files.History
 	now := time.Now()
-	k.n.nsMu.RLock()
-	live := k.n.blocks.Stats(now)
-	inodes, retainedBytes := k.n.ns.RestorePointUsage()
-	busy := k.n.ns.HasPendingDeletes()
-	k.n.nsMu.RUnlock()
+	m.n.nsMu.RLock()
+	live := m.n.blocks.Stats(now)
+	inodes, retainedBytes := m.n.ns.RestorePointUsage()
+	busy := m.n.ns.HasPendingDeletes()
+	m.n.nsMu.RUnlock()
 	r.trackPeakCapacity(live.Capacity, now, h.Window)
 	points = slices.DeleteFunc(points, func(p dfs.RestorePoint) bool { return !p.Auto })
 	if len(points) > 0 && points[0].Time <= now.Add(-h.Window).UnixMilli() {
@@ -265,41 +265,41 @@ func (k *restorePointManager) enforceSpaceLimits(ctx context.Context, points []d
 	case busy || len(points) < 2:
 	case r.exceedsSpaceLimit(retainedBytes, &live, h.Space, now):
 		over = 1
-	case k.wouldImagesOverflowNameDir(inodes):
+	case m.wouldImagesOverflowNameDir(inodes):
 		over = len(points) / 2
 	}
 	if over == 0 {
 		return
 	}
 	if !r.warnedShort {
-		k.n.log.Warn("restore points use too much space; deleting the oldest automatic ones. Named restore points are kept until they are deleted explicitly",
+		m.n.log.Warn("restore points use too much space; deleting the oldest automatic ones. Named restore points are kept until they are deleted explicitly",
 			"retained", retainedBytes, "capacity", r.capacity, "free", live.Remaining, "redoubt.namenode.history.space", h.Space, "inodes", inodes, "first", time.UnixMilli(points[0].Time))
 	}
 	r.warnedShort, r.lastDrop = true, now
 	for _, p := range points[:over] {
-		k.deleteRestorePoint(ctx, p.Name)
+		m.deleteRestorePoint(ctx, p.Name)
 	}
 }
 
 // persistPeakClusterCapacity saves the peak capacity in the edit log if it changed by over 10 %.
-func (k *restorePointManager) persistPeakClusterCapacity(ctx context.Context) {
-	known, now := k.storedPeakClusterCapacity(), k.limits.capacity
+func (m *restorePointManager) persistPeakClusterCapacity(ctx context.Context) {
+	known, now := m.storedPeakClusterCapacity(), m.limits.capacity
 	if now > known/10*11 || now < known/10*9 {
-		_, err := k.n.Propose(ctx, &op.Cluster{Head: op.Head{Time: k.n.NowMillis()}, Key: historyCapacityKey, Value: strconv.FormatInt(now, 10)})
-		k.logErrorOnce(err)
+		_, err := m.n.Propose(ctx, &op.Cluster{Head: op.Head{Time: m.n.NowMillis()}, Key: historyCapacityKey, Value: strconv.FormatInt(now, 10)})
+		m.logErrorOnce(err)
 	}
 }
 
 // restorePeakClusterCapacity restores the cluster's peak capacity when this NameNode becomes
 // active.
-func (k *restorePointManager) restorePeakClusterCapacity(now time.Time) {
-	k.limits.capacity, k.limits.capacitySeen = k.storedPeakClusterCapacity(), now
+func (m *restorePointManager) restorePeakClusterCapacity(now time.Time) {
+	m.limits.capacity, m.limits.capacitySeen = m.storedPeakClusterCapacity(), now
 }
 
-func (k *restorePointManager) storedPeakClusterCapacity() int64 {
-	k.n.nsMu.RLock()
-	defer k.n.nsMu.RUnlock()
-	text, _ := k.n.ns.ClusterSetting(historyCapacityKey)
+func (m *restorePointManager) storedPeakClusterCapacity() int64 {
+	m.n.nsMu.RLock()
+	defer m.n.nsMu.RUnlock()
+	text, _ := m.n.ns.ClusterSetting(historyCapacityKey)
 	known, _ := strconv.ParseInt(text, 10, 64) // an invalid stored capacity counts as 0
 	return known
 }

@@ -19,10 +19,10 @@ import (
 	"redoubt/vfs"
 )
 
-func (r *testCluster) mustRollback(req control.RollbackRequest) *control.RollbackReply {
-	r.t.Helper()
-	reply, err := r.Rollback(ctx, asUser("root"), &req)
-	require.NoError(r.t, err)
+func (tc *testCluster) mustRollback(req control.RollbackRequest) *control.RollbackReply {
+	tc.t.Helper()
+	reply, err := tc.Rollback(ctx, asUser("root"), &req)
+	require.NoError(tc.t, err)
 	return reply
 }
 

@@ -33,37 +33,37 @@ func openSnapshotScenario(fs vfs.FS) (*snapshotScenario, error) {
 	return t, err
 }
 
-func (t *snapshotScenario) inodeID(path string) dfs.InodeID {
+func (s *snapshotScenario) inodeID(path string) dfs.InodeID {
 	names, _ := dfs.PathComponents(path)
 	var w namespace.ResolvedPath
-	if t.s.ResolvePath(&w, names) != nil || w.Last() == nil {
+	if s.s.ResolvePath(&w, names) != nil || w.Last() == nil {
 		return 0
 	}
 	return w.Last().ID
 }
 
 // lastBlock returns the last block of a file, with its length set to length.
-func (t *snapshotScenario) lastBlock(path string, length int64) dfs.Block {
-	b, _ := t.s.LastBlock(t.inodeID(path))
+func (s *snapshotScenario) lastBlock(path string, length int64) dfs.Block {
+	b, _ := s.s.LastBlock(s.inodeID(path))
 	b.Block.Length = length
 	return b.Block
 }
 
 // buildSteps returns the scenario's steps. Each builds an op from the current state; a nil step is
 // a checkpoint.
-func (t *snapshotScenario) buildSteps() []func() op.Op {
+func (s *snapshotScenario) buildSteps() []func() op.Op {
 	create := func(name string) func() op.Op {
 		return func() op.Op {
-			return &op.Create{Parent: t.inodeID("/a/d"), Names: []string{name}, Mode: 0o644, Owner: "u", Holder: "w", Machine: "m",
+			return &op.Create{Parent: s.inodeID("/a/d"), Names: []string{name}, Mode: 0o644, Owner: "u", Holder: "w", Machine: "m",
 				Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20}
 		}
 	}
 	block := func(path string) func() op.Op {
-		return func() op.Op { return &op.AddBlock{File: t.inodeID(path), Holder: "w"} }
+		return func() op.Op { return &op.AddBlock{File: s.inodeID(path), Holder: "w"} }
 	}
 	snapshot := func(action uint8, name, to string) func() op.Op {
 		return func() op.Op {
-			return &op.DirSnapshot{Action: action, Dir: t.inodeID("/a"), Name: name, NewName: to, Flags: op.SnapshotCapture}
+			return &op.DirSnapshot{Action: action, Dir: s.inodeID("/a"), Name: name, NewName: to, Flags: op.SnapshotCapture}
 		}
 	}
 	reap := func() op.Op { return &op.Delete{Reap: 2} }
@@ -73,23 +73,23 @@ func (t *snapshotScenario) buildSteps() []func() op.Op {
 		},
 		create("cut"), block("/a/d/cut"),
 		func() op.Op {
-			return &op.Close{File: t.inodeID("/a/d/cut"), Holder: "w", Last: t.lastBlock("/a/d/cut", 1000)}
+			return &op.Close{File: s.inodeID("/a/d/cut"), Holder: "w", Last: s.lastBlock("/a/d/cut", 1000)}
 		},
 		snapshot(op.SnapshotAllow, "", ""), snapshot(op.SnapshotCreate, "one", ""),
 		func() op.Op {
-			return &op.Truncate{File: t.inodeID("/a/d/cut"), Length: 5, Holder: "t", Machine: "m"}
+			return &op.Truncate{File: s.inodeID("/a/d/cut"), Length: 5, Holder: "t", Machine: "m"}
 		},
 		create("open"), block("/a/d/open"),
 		nil,
 		func() op.Op {
-			b := t.lastBlock("/a/d/cut", 0)
+			b := s.lastBlock("/a/d/cut", 0)
 			return &op.CommitSync{Block: b, Stamp: b.GenStamp + 1, Length: 5, Close: true}
 		},
 		snapshot(op.SnapshotCreate, "two", ""),
 		func() op.Op {
-			return &op.Rename{SrcParent: t.inodeID("/a/d"), SrcName: "cut", DstParent: dfs.RootInodeID, DstName: "moved"}
+			return &op.Rename{SrcParent: s.inodeID("/a/d"), SrcName: "cut", DstParent: dfs.RootInodeID, DstName: "moved"}
 		},
-		func() op.Op { return &op.Delete{Parent: t.inodeID("/a"), Name: "d", Recursive: true} },
+		func() op.Op { return &op.Delete{Parent: s.inodeID("/a"), Name: "d", Recursive: true} },
 		nil,
 		snapshot(op.SnapshotRename, "one", "first"), snapshot(op.SnapshotDelete, "two", ""), reap, reap,
 		nil,
@@ -98,20 +98,20 @@ func (t *snapshotScenario) buildSteps() []func() op.Op {
 }
 
 // runSteps runs all steps and returns the first error, such as a simulated power failure.
-func (t *snapshotScenario) runSteps() error {
-	for _, step := range t.buildSteps() {
-		t.sent++
+func (s *snapshotScenario) runSteps() error {
+	for _, step := range s.buildSteps() {
+		s.sent++
 		var err error
 		if step == nil {
-			_, err = t.j.Checkpoint(ctx)
+			_, err = s.j.Checkpoint(ctx)
 		} else {
-			_, _, err = t.j.Propose(ctx, op.Encode(nil, step()))
+			_, _, err = s.j.Propose(ctx, op.Encode(nil, step()))
 		}
 		if err != nil {
 			return err
 		}
-		t.acked = t.sent
-		t.states = append(t.states, t.s.Digest())
+		s.acked = s.sent
+		s.states = append(s.states, s.s.Digest())
 	}
 	return nil
 }

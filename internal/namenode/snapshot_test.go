@@ -11,19 +11,19 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-func (r *testCluster) mustCreateSnapshot(dir, name string) {
-	r.t.Helper()
-	require.NoError(r.t, r.AllowSnapshot(ctx, asUser("root"), dir))
-	made, err := r.CreateSnapshot(ctx, asUser("root"), dir, name)
-	require.NoError(r.t, err)
-	require.Equal(r.t, dir+"/.snapshot/"+name, made)
+func (tc *testCluster) mustCreateSnapshot(dir, name string) {
+	tc.t.Helper()
+	require.NoError(tc.t, tc.AllowSnapshot(ctx, asUser("root"), dir))
+	made, err := tc.CreateSnapshot(ctx, asUser("root"), dir, name)
+	require.NoError(tc.t, err)
+	require.Equal(tc.t, dir+"/.snapshot/"+name, made)
 }
 
 // replicaCounts returns the number of locations of each block of a file.
-func (r *testCluster) replicaCounts(p string) (counts []int) {
-	r.t.Helper()
-	l, err := r.BlockLocations(asUser("root"), p, 0, dfs.MaxFileLength)
-	require.NoError(r.t, err)
+func (tc *testCluster) replicaCounts(p string) (counts []int) {
+	tc.t.Helper()
+	l, err := tc.BlockLocations(asUser("root"), p, 0, dfs.MaxFileLength)
+	require.NoError(tc.t, err)
 	for i := range l.Blocks {
 		counts = append(counts, len(l.Blocks[i].Locs))
 	}
@@ -31,8 +31,8 @@ func (r *testCluster) replicaCounts(p string) (counts []int) {
 }
 
 // countInvalidations returns the number of replica deletions sent to the DataNodes.
-func (r *testCluster) countInvalidations() (n int) {
-	for _, d := range r.nodes {
+func (tc *testCluster) countInvalidations() (n int) {
+	for _, d := range tc.nodes {
 		d.sendHeartbeat()
 		for _, c := range d.commands {
 			if c.Kind == dfs.CmdInvalidate {

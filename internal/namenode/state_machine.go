@@ -60,16 +60,16 @@ type checkpointView struct {
 
 // Sections returns the fsimage sections. It first flushes the inotify and undo logs up to the
 // checkpoint, because replaying the edit log after a crash regenerates only their later records.
-func (f *checkpointView) Sections() []dfs.Section {
-	f.n.inotify.Flush(f.TxID())
-	f.n.restorePoints.undoLog.Flush(f.TxID())
-	return f.CheckpointView.Sections()
+func (v *checkpointView) Sections() []dfs.Section {
+	v.n.inotify.Flush(v.TxID())
+	v.n.restorePoints.undoLog.Flush(v.TxID())
+	return v.CheckpointView.Sections()
 }
 
-func (f *checkpointView) Release() {
-	f.n.nsMu.Lock()
-	defer f.n.nsMu.Unlock()
-	f.n.ns.ReleaseCheckpointView(f.CheckpointView)
+func (v *checkpointView) Release() {
+	v.n.nsMu.Lock()
+	defer v.n.nsMu.Unlock()
+	v.n.ns.ReleaseCheckpointView(v.CheckpointView)
 }
 
 // blockSource gives the block manager the namespace's block metadata. It takes no lock: every

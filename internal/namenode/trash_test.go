@@ -13,11 +13,11 @@ import (
 )
 
 // listNames returns the names in a directory.
-func (r *testCluster) listNames(p string) (names []string) {
-	r.t.Helper()
-	l, err := r.Listing(asUser("root"), p, "", false)
-	require.NoError(r.t, err)
-	require.NotNil(r.t, l, "%s is there", p)
+func (tc *testCluster) listNames(p string) (names []string) {
+	tc.t.Helper()
+	l, err := tc.Listing(asUser("root"), p, "", false)
+	require.NoError(tc.t, err)
+	require.NotNil(tc.t, l, "%s is there", p)
 	for _, e := range l.Entries {
 		names = append(names, e.Name)
 	}
@@ -25,11 +25,11 @@ func (r *testCluster) listNames(p string) (names []string) {
 }
 
 // putInTrash creates a file and moves it to the user's trash, as a client does on delete.
-func (r *testCluster) putInTrash(user, name string) {
-	r.t.Helper()
-	r.writeFile("/tmp-"+name, 10)
-	r.mkdir("root", "/user/"+user+"/.Trash/Current", 0o700)
-	require.NoError(r.t, r.Rename2(ctx, asUser("root"), "/tmp-"+name, "/user/"+user+"/.Trash/Current/"+name, dfs.RenameOptions{ToTrash: true}))
+func (tc *testCluster) putInTrash(user, name string) {
+	tc.t.Helper()
+	tc.writeFile("/tmp-"+name, 10)
+	tc.mkdir("root", "/user/"+user+"/.Trash/Current", 0o700)
+	require.NoError(tc.t, tc.Rename2(ctx, asUser("root"), "/tmp-"+name, "/user/"+user+"/.Trash/Current/"+name, dfs.RenameOptions{ToTrash: true}))
 }
 
 func withTrash(interval, checkpoint time.Duration) func(*Config) {

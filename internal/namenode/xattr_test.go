@@ -20,10 +20,10 @@ func newXAttr(t testing.TB, name, value string) dfs.XAttr {
 }
 
 // formatXAttrs returns the extended attributes of path that user can see, as name=value pairs.
-func (r *testCluster) formatXAttrs(user, path string) string {
-	r.t.Helper()
-	list, err := r.ListXAttrs(asUser(user), path)
-	require.NoError(r.t, err)
+func (tc *testCluster) formatXAttrs(user, path string) string {
+	tc.t.Helper()
+	list, err := tc.ListXAttrs(asUser(user), path)
+	require.NoError(tc.t, err)
 	var b []string
 	for i := range list {
 		b = append(b, list[i].FullName()+"="+string(list[i].Value))

@@ -14,21 +14,21 @@ func NewTermination() *Termination { return &Termination{done: make(chan struct{
 
 // Signal records err, which is nil after a normal Close, and closes the Done channel. Only the
 // first call has any effect.
-func (e *Termination) Signal(err error) {
-	e.once.Do(func() {
-		e.err = err
-		close(e.done)
+func (t *Termination) Signal(err error) {
+	t.once.Do(func() {
+		t.err = err
+		close(t.done)
 	})
 }
 
 // Done returns a channel that is closed when the server fails or is closed.
-func (e *Termination) Done() <-chan struct{} { return e.done }
+func (t *Termination) Done() <-chan struct{} { return t.done }
 
 // Err returns the error that stopped the server, or nil while it runs or after a normal Close.
-func (e *Termination) Err() error {
+func (t *Termination) Err() error {
 	select {
-	case <-e.done:
-		return e.err
+	case <-t.done:
+		return t.err
 	default:
 		return nil
 	}

@@ -27,24 +27,24 @@ func New(bytesPerSecond int64) *Rate {
 }
 
 // Set changes the rate, in bytes per second.
-func (t *Rate) Set(bytesPerSecond int64) {
+func (r *Rate) Set(bytesPerSecond int64) {
 	var limiter *rate.Limiter
 	if bytesPerSecond > 0 {
 		burst := min(max(bytesPerSecond/10, 1), math.MaxInt32)
 		limiter = rate.NewLimiter(rate.Limit(bytesPerSecond), int(burst))
 	}
-	t.bytesPerSecond.Store(bytesPerSecond)
-	t.limiter.Store(limiter)
+	r.bytesPerSecond.Store(bytesPerSecond)
+	r.limiter.Store(limiter)
 }
 
 // Get returns the rate in bytes per second.
-func (t *Rate) Get() int64 { return t.bytesPerSecond.Load() }
+func (r *Rate) Get() int64 { return r.bytesPerSecond.Load() }
 
 // Wait blocks until n more bytes are allowed or ctx is done, and returns ctx.Err(). At most a tenth
 // of a second's worth of bytes passes at once, so a larger n waits in steps.
-func (t *Rate) Wait(ctx context.Context, n int) error {
-	for t != nil && n > 0 && ctx.Err() == nil {
-		limiter := t.limiter.Load()
+func (r *Rate) Wait(ctx context.Context, n int) error {
+	for r != nil && n > 0 && ctx.Err() == nil {
+		limiter := r.limiter.Load()
 		if limiter == nil {
 			break
 		}

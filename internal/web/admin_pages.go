@@ -14,12 +14,12 @@ type AdminPages struct {
 }
 
 // Register adds the pages to mux. checkSuperuser authorizes changes of the log level.
-func (i AdminPages) Register(mux *http.ServeMux, checkSuperuser func(c *dfs.Caller, op string) error) {
-	if i.Settings != nil {
-		mux.HandleFunc("GET /conf", confHandler(i.Settings))
+func (p AdminPages) Register(mux *http.ServeMux, checkSuperuser func(c *dfs.Caller, op string) error) {
+	if p.Settings != nil {
+		mux.HandleFunc("GET /conf", confHandler(p.Settings))
 	}
-	if i.Log != nil {
-		mux.HandleFunc("GET /logLevel", logLevelHandler(i.Log, func(r *http.Request) error {
+	if p.Log != nil {
+		mux.HandleFunc("GET /logLevel", logLevelHandler(p.Log, func(r *http.Request) error {
 			if v := AuthenticatedUserFromRequest(r); v != nil && v.Admin {
 				return nil
 			}
@@ -31,8 +31,8 @@ func (i AdminPages) Register(mux *http.ServeMux, checkSuperuser func(c *dfs.Call
 }
 
 // SettingsView returns the settings for the console, with secrets redacted.
-func (i AdminPages) SettingsView(*http.Request) (any, error) {
-	return struct{ Settings []Setting }{RedactSecrets(i.Settings())}, nil
+func (p AdminPages) SettingsView(*http.Request) (any, error) {
+	return struct{ Settings []Setting }{RedactSecrets(p.Settings())}, nil
 }
 
 // IsLogLevelChange reports whether r sets the log level. As in Hadoop, a GET request can do so.

@@ -10,16 +10,16 @@ import (
 )
 
 // isFromClusterWebPage reports whether a request comes from a web page of another cluster server.
-func (g OriginCheck) isFromClusterWebPage(r *http.Request) bool {
+func (c OriginCheck) isFromClusterWebPage(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
-	if origin == "" || len(g.ClusterOrigins) == 0 {
+	if origin == "" || len(c.ClusterOrigins) == 0 {
 		return false
 	}
 	u, err := url.Parse(origin)
 	if err != nil || u.Scheme != RequestScheme(r) {
 		return false
 	}
-	return slices.ContainsFunc(g.ClusterOrigins, func(configured string) bool {
+	return slices.ContainsFunc(c.ClusterOrigins, func(configured string) bool {
 		return strings.EqualFold(u.Host, configured) || originMatchesServerAddr(r.Context(), u, configured)
 	})
 }

@@ -35,22 +35,22 @@ type cpuSample struct {
 
 // cpuLoad returns the fraction of the machine's CPUs used since the last sample, by this process
 // and by all processes. Both are -1 if unknown.
-func (p *JVMMetrics) cpuLoad(processCPUSeconds float64, machine *procfs.CPUStat) (processLoad, systemLoad float64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (jm *JVMMetrics) cpuLoad(processCPUSeconds float64, machine *procfs.CPUStat) (processLoad, systemLoad float64) {
+	jm.mu.Lock()
+	defer jm.mu.Unlock()
 	now := time.Now()
-	if took := now.Sub(p.last.at); took > time.Second { // resample at most once a second; shorter intervals are noisy
+	if took := now.Sub(jm.last.at); took > time.Second { // resample at most once a second; shorter intervals are noisy
 		next := cpuSample{at: now, own: processCPUSeconds, processLoad: -1, systemLoad: -1}
 		if machine != nil {
 			idle := machine.Idle + machine.Iowait
 			next.busy = machine.User + machine.Nice + machine.System + machine.IRQ + machine.SoftIRQ + machine.Steal
 			next.all = next.busy + idle
-			next.systemLoad = (next.busy - p.last.busy) / max(next.all-p.last.all, 0.01)
-			next.processLoad = (processCPUSeconds - p.last.own) / max(next.all-p.last.all, 0.01)
+			next.systemLoad = (next.busy - jm.last.busy) / max(next.all-jm.last.all, 0.01)
+			next.processLoad = (processCPUSeconds - jm.last.own) / max(next.all-jm.last.all, 0.01)
 		}
-		p.last = next
+		jm.last = next
 	}
-	return p.last.processLoad, p.last.systemLoad
+	return jm.last.processLoad, jm.last.systemLoad
 }
 
 // memoryUsage mirrors java.lang.management.MemoryUsage.
@@ -62,7 +62,7 @@ type memoryUsage struct {
 }
 
 // Beans returns the JVM beans. host is this machine's name.
-func (p *JVMMetrics) Beans(values MetricValues, host string) []Bean {
+func (jm *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 	var gc debug.GCStats
 	debug.ReadGCStats(&gc)
 	r := readRuntimeMetrics("/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes", "/memory/classes/heap/released:bytes", "/memory/classes/heap/unused:bytes",
@@ -75,26 +75,26 @@ func (p *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 	cycles, pause := r[5], gc.PauseTotal.Milliseconds()
 	long, longer := countLongGCPauses()
 	return []Bean{
-		{"Hadoop:service=" + p.Service + ",name=JvmMetrics", "JvmMetrics", BeanAttrs("tag.Context", "jvm", "tag.ProcessName", p.Service, "tag.SessionId", nil, "tag.Hostname", host,
+		{"Hadoop:service=" + jm.Service + ",name=JvmMetrics", "JvmMetrics", BeanAttrs("tag.Context", "jvm", "tag.ProcessName", jm.Service, "tag.SessionId", nil, "tag.Hostname", host,
 			"MemHeapUsedM", m(heap.Used), "MemHeapCommittedM", m(heap.Committed), "MemHeapMaxM", m(limit), "MemMaxM", m(limit),
 			"MemNonHeapUsedM", m(other), "MemNonHeapCommittedM", m(other), "MemNonHeapMaxM", -1.0,
 			"GcCount", cycles, "GcTimeMillis", pause, "GcNumInfoThresholdExceeded", long, "GcNumWarnThresholdExceeded", longer, "GcTotalExtraSleepTime", pause,
-			"GcTimePercentage", 100*gc.PauseTotal/max(time.Since(p.Started), 1),
+			"GcTimePercentage", 100*gc.PauseTotal/max(time.Since(jm.Started), 1),
 			"ThreadsNew", 0, "ThreadsRunnable", r[6]+r[7]+r[8], "ThreadsBlocked", 0, "ThreadsWaiting", r[9], "ThreadsTimedWaiting", 0, "ThreadsTerminated", 0)},
 		{"java.lang:type=Memory", "runtime", BeanAttrs("HeapMemoryUsage", heap, "NonHeapMemoryUsage", memoryUsage{Used: other, Committed: other, Max: -1},
 			"ObjectPendingFinalizationCount", 0, "Verbose", false)},
 		{"java.lang:type=GarbageCollector,name=Go", "runtime", BeanAttrs("Name", "Go", "CollectionCount", cycles, "CollectionTime", pause)},
 		{"java.lang:type=Threading", "runtime", BeanAttrs("ThreadCount", r[10], "TotalStartedThreadCount", pprof.Lookup("threadcreate").Count())},
 		{"java.lang:type=Runtime", "runtime", BeanAttrs("Name", fmt.Sprintf("%d@%s", syscall.Getpid(), host), "Pid", syscall.Getpid(), "VmName", runtime.Compiler, "VmVersion", runtime.Version(),
-			"StartTime", p.Started.UnixMilli(), "Uptime", time.Since(p.Started).Milliseconds())},
-		{"java.lang:type=OperatingSystem", "runtime", append(p.operatingSystemBeanAttrs(values), BeanAttrs("Name", runtime.GOOS, "Arch", runtime.GOARCH, "AvailableProcessors", runtime.GOMAXPROCS(0),
+			"StartTime", jm.Started.UnixMilli(), "Uptime", time.Since(jm.Started).Milliseconds())},
+		{"java.lang:type=OperatingSystem", "runtime", append(jm.operatingSystemBeanAttrs(values), BeanAttrs("Name", runtime.GOOS, "Arch", runtime.GOARCH, "AvailableProcessors", runtime.GOMAXPROCS(0),
 			"OpenFileDescriptorCount", values.SumSeriesInt("process_open_fds"), "MaxFileDescriptorCount", values.SumSeriesInt("process_max_fds"),
 			"ProcessCpuTime", 1e9*float64(values.SumSeriesInt("process_cpu_seconds_total")), "CommittedVirtualMemorySize", values.SumSeriesInt("process_virtual_memory_bytes"))...)},
 	}
 }
 
 // operatingSystemBeanAttrs returns the machine's load and memory, or -1 if /proc is missing.
-func (p *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
+func (jm *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
 	average := -1.0
 	total := int64(-1)
 	free := int64(-1)
@@ -116,7 +116,7 @@ func (p *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
 			cpu = &s.CPUTotal
 		}
 	}
-	own, busy := p.cpuLoad(float64(values.SumSeriesInt("process_cpu_seconds_total")), cpu)
+	own, busy := jm.cpuLoad(float64(values.SumSeriesInt("process_cpu_seconds_total")), cpu)
 	return BeanAttrs("SystemLoadAverage", average, "TotalPhysicalMemorySize", total, "FreePhysicalMemorySize", free, "TotalMemorySize", total, "FreeMemorySize", free,
 		"TotalSwapSpaceSize", swap, "FreeSwapSpaceSize", swapFree, "SystemCpuLoad", busy, "CpuLoad", busy, "ProcessCpuLoad", own)
 }

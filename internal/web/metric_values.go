@@ -25,11 +25,11 @@ func GatherMetrics(gatherer prometheus.Gatherer) MetricValues {
 
 // SumSeries sums a metric's series that match labels (alternating names and values), or returns NaN
 // if none does. For a histogram, append _sum or _count to the name; the default is _count.
-func (g MetricValues) SumSeries(name string, labels ...string) float64 {
+func (mv MetricValues) SumSeries(name string, labels ...string) float64 {
 	total := math.NaN()
-	family, part := g[name], ""
+	family, part := mv[name], ""
 	if cut := strings.LastIndexByte(name, '_'); family == nil && cut > 0 {
-		family, part = g[name[:cut]], name[cut:]
+		family, part = mv[name[:cut]], name[cut:]
 	}
 	for _, m := range family {
 		if !hasLabels(m, labels) {
@@ -50,25 +50,25 @@ func (g MetricValues) SumSeries(name string, labels ...string) float64 {
 }
 
 // SumSeriesInt is like SumSeries, but returns an integer, which is 0 if no series matches.
-func (g MetricValues) SumSeriesInt(name string, labels ...string) int64 {
-	if v := g.SumSeries(name, labels...); !math.IsNaN(v) {
+func (mv MetricValues) SumSeriesInt(name string, labels ...string) int64 {
+	if v := mv.SumSeries(name, labels...); !math.IsNaN(v) {
 		return int64(v)
 	}
 	return 0
 }
 
 // MeanMillis returns the mean of a histogram of seconds, in milliseconds, or 0 if it is empty.
-func (g MetricValues) MeanMillis(name string, labels ...string) float64 {
-	n := g.SumSeriesInt(name, labels...)
+func (mv MetricValues) MeanMillis(name string, labels ...string) float64 {
+	n := mv.SumSeriesInt(name, labels...)
 	if n == 0 {
 		return 0
 	}
-	return 1000 * g.SumSeries(name+"_sum", labels...) / float64(n)
+	return 1000 * mv.SumSeries(name+"_sum", labels...) / float64(n)
 }
 
 // LabelValues returns the distinct values of a label in a metric, sorted.
-func (g MetricValues) LabelValues(name, label string) (values []string) {
-	for _, m := range g[name] {
+func (mv MetricValues) LabelValues(name, label string) (values []string) {
+	for _, m := range mv[name] {
 		for _, l := range m.Label {
 			if l.GetName() == label && !slices.Contains(values, l.GetValue()) {
 				values = append(values, l.GetValue())

@@ -50,20 +50,20 @@ func HostNames(addresses ...string) (hosts []string) {
 }
 
 // Wrap returns a handler that checks each request before passing it to next.
-func (g OriginCheck) Wrap(next http.Handler) http.Handler {
+func (c OriginCheck) Wrap(next http.Handler) http.Handler {
 	lines := new(netlimit.LogLimiter)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		code, reason := g.rejectionReason(r)
+		code, reason := c.rejectionReason(r)
 		if reason == "" {
-			if g.CrossOrigin.allowsRequest(r) {
-				g.CrossOrigin.serveWithCORSHeaders(w, r, next)
-			} else if !g.isFromClusterWebPage(r) || !setClusterOriginCORSHeaders(w, r) {
+			if c.CrossOrigin.allowsRequest(r) {
+				c.CrossOrigin.serveWithCORSHeaders(w, r, next)
+			} else if !c.isFromClusterWebPage(r) || !setClusterOriginCORSHeaders(w, r) {
 				next.ServeHTTP(w, r)
 			}
 			return
 		}
-		if short := netlimit.TruncateForLog; g.Log != nil && lines.Allow() {
-			g.Log.Warn("HTTP request refused: "+short(reason), "from", r.RemoteAddr, "host", short(r.Host), "origin", short(r.Header.Get("Origin")), "path", short(r.URL.Path))
+		if short := netlimit.TruncateForLog; c.Log != nil && lines.Allow() {
+			c.Log.Warn("HTTP request refused: "+short(reason), "from", r.RemoteAddr, "host", short(r.Host), "origin", short(r.Header.Get("Origin")), "path", short(r.URL.Path))
 		}
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		http.Error(w, reason, code)
@@ -71,12 +71,12 @@ func (g OriginCheck) Wrap(next http.Handler) http.Handler {
 }
 
 // rejectionReason returns the status and reason for rejecting r, or "" if it is allowed.
-func (g OriginCheck) rejectionReason(r *http.Request) (code int, reason string) {
-	change := g.IsMutating != nil && g.IsMutating(r)
+func (c OriginCheck) rejectionReason(r *http.Request) (code int, reason string) {
+	change := c.IsMutating != nil && c.IsMutating(r)
 	switch {
-	case !g.isAllowedHost(r.Host):
+	case !c.isAllowedHost(r.Host):
 		return http.StatusMisdirectedRequest, fmt.Sprintf("this server is not known as %q: add it to %s, or use its address", r.Host, HostsKey)
-	case isCrossSite(r) && !g.isFromClusterWebPage(r) && !g.CrossOrigin.allowsRequest(r) && (change || !isLinkNavigation(r)):
+	case isCrossSite(r) && !c.isFromClusterWebPage(r) && !c.CrossOrigin.allowsRequest(r) && (change || !isLinkNavigation(r)):
 		return http.StatusForbidden, "cross-origin requests are not allowed"
 	case change && !isNonBrowserRequest(r):
 		return http.StatusForbidden, "a request that modifies data needs the header " + CSRFHeader + " (any value), so that no web page can send it"
@@ -85,7 +85,7 @@ func (g OriginCheck) rejectionReason(r *http.Request) (code int, reason string) 
 }
 
 // isAllowedHost reports whether a request may use this Host header, which is empty in HTTP/1.0.
-func (g OriginCheck) isAllowedHost(host string) bool {
+func (c OriginCheck) isAllowedHost(host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h
@@ -97,7 +97,7 @@ func (g OriginCheck) isAllowedHost(host string) bool {
 	if _, err := netip.ParseAddr(name); err == nil {
 		return true // an IP address is safe: DNS rebinding needs a host name
 	}
-	return slices.ContainsFunc(g.Hosts, func(h string) bool {
+	return slices.ContainsFunc(c.Hosts, func(h string) bool {
 		return h == "*" || strings.TrimSuffix(strings.ToLower(h), ".") == name
 	})
 }

@@ -59,14 +59,14 @@ func newWebClient(ctx context.Context, e *cli.Env, authority string) (p *webClie
 
 // findActiveNameNode returns the first address whose /healthz reports an active NameNode, or else
 // the first healthy one. Probes run concurrently, so a hung NameNode does not hide the active.
-func (p *webClient) findActiveNameNode(ctx context.Context, addrs []string) (string, error) {
+func (c *webClient) findActiveNameNode(ctx context.Context, addrs []string) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	errs := make([]error, len(addrs))
 	active := make([]bool, len(addrs))
 	done := make(chan int, len(addrs))
 	for i, addr := range addrs {
-		peer := *p
+		peer := *c
 		peer.addr = addr
 		go func() {
 			errs[i] = peer.forEachResponseLine(ctx, peer.pageURL("/healthz"), func(line string) error {
@@ -87,7 +87,7 @@ func (p *webClient) findActiveNameNode(ctx context.Context, addrs []string) (str
 	return "", errors.Join(errs...)
 }
 
-func (p *webClient) pageURL(page string) string { return p.scheme + "://" + p.addr + page }
+func (c *webClient) pageURL(page string) string { return c.scheme + "://" + c.addr + page }
 
 // discoverHTTPAddress asks the NameNode for its HTTP address. It returns fallback instead if
 // dfs.namenode.http-address is set or if the RPC fails. Hadoop's NameNode does not have this RPC.
@@ -109,8 +109,8 @@ func discoverHTTPAddress(ctx context.Context, e *cli.Env, authority, fallback st
 const httpConnectTimeout = time.Minute
 
 // forEachResponseLine fetches target and calls fn for each line of the response body.
-func (p *webClient) forEachResponseLine(ctx context.Context, target string, fn func(line string) error) error {
-	resp, err := p.get(ctx, target, httpConnectTimeout)
+func (c *webClient) forEachResponseLine(ctx context.Context, target string, fn func(line string) error) error {
+	resp, err := c.get(ctx, target, httpConnectTimeout)
 	if err != nil {
 		return err
 	}
@@ -134,23 +134,23 @@ func (p *webClient) forEachResponseLine(ctx context.Context, target string, fn f
 
 // get sends an HTTP GET to the target URL and waits up to headerTimeout for the response headers; 0
 // means no limit. The caller must close the body.
-func (p *webClient) get(ctx context.Context, target string, headerTimeout time.Duration) (*http.Response, error) {
+func (c *webClient) get(ctx context.Context, target string, headerTimeout time.Duration) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set(web.CSRFHeader, "fs") // pass the NameNode's CSRF check; a browser page cannot set this header
-	tr := &http.Transport{ResponseHeaderTimeout: headerTimeout, DisableKeepAlives: true, TLSClientConfig: p.tls, TLSHandshakeTimeout: httpConnectTimeout,
+	tr := &http.Transport{ResponseHeaderTimeout: headerTimeout, DisableKeepAlives: true, TLSClientConfig: c.tls, TLSHandshakeTimeout: httpConnectTimeout,
 		DialContext: (&net.Dialer{Timeout: httpConnectTimeout}).DialContext}
 	// Send follows no redirects; the NameNode's pages use none.
-	resp, err := p.credentials.Send(tr, req)
+	resp, err := c.credentials.Send(tr, req)
 	if err != nil {
-		return nil, fmt.Errorf("the NameNode's %s address %s can't be reached: %w", strings.ToUpper(p.scheme), req.URL.Host, err)
+		return nil, fmt.Errorf("the NameNode's %s address %s can't be reached: %w", strings.ToUpper(c.scheme), req.URL.Host, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // if the body is unreadable, report only the HTTP status
-		return nil, fmt.Errorf("%s returned %s: %s%s", p.pageURL(req.URL.Path), resp.Status, strings.TrimSpace(string(body)), signin.HintIfKerberosRequired(resp))
+		return nil, fmt.Errorf("%s returned %s: %s%s", c.pageURL(req.URL.Path), resp.Status, strings.TrimSpace(string(body)), signin.HintIfKerberosRequired(resp))
 	}
 	return resp, nil
 }

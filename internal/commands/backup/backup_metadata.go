@@ -42,27 +42,27 @@ type backupMetadata struct {
 }
 
 // openSourceTree returns the immutable tree that the backup copies.
-func (a *backupMetadata) openSourceTree(c *client.Client) *sourceTree {
-	root := cmp.Or(a.ReadOnlyPath, path.Join(a.Path, ".snapshot", a.Snapshot))
-	return &sourceTree{c: c, root: root, path: a.Path}
+func (m *backupMetadata) openSourceTree(c *client.Client) *sourceTree {
+	root := cmp.Or(m.ReadOnlyPath, path.Join(m.Path, ".snapshot", m.Snapshot))
+	return &sourceTree{c: c, root: root, path: m.Path}
 }
 
-func (a *backupMetadata) addEntryToTotals(e *manifestEntry) {
+func (m *backupMetadata) addEntryToTotals(e *manifestEntry) {
 	switch e.Sum {
 	case sumDirectory:
-		a.Directories++
+		m.Directories++
 		return
 	case sumMissing:
-		a.Missing++
+		m.Missing++
 	}
-	a.Files++
-	a.Bytes += e.Length
+	m.Files++
+	m.Bytes += e.Length
 }
 
 // save writes the metadata to the directory of the backup in progress, and returns the JSON that it
 // wrote.
-func (a *backupMetadata) save(ctx context.Context, s store) ([]byte, error) {
-	text, err := json.MarshalIndent(a, "", "  ")
+func (m *backupMetadata) save(ctx context.Context, s store) ([]byte, error) {
+	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func readFileFromStore(ctx context.Context, s store, name string) ([]byte, error
 // corruptionError reports a corrupt file in a backup.
 type corruptionError struct{ file, reason string }
 
-func (d *corruptionError) Error() string { return d.file + " is corrupt: " + d.reason }
+func (e *corruptionError) Error() string { return e.file + " is corrupt: " + e.reason }
 
 // storedBackup is a finished backup.
 type storedBackup struct {
@@ -130,24 +130,24 @@ const (
 )
 
 // readVerifiedFile returns one of the backup's files after checking it against SHA256SUMS.
-func (p *storedBackup) readVerifiedFile(ctx context.Context, file string) ([]byte, error) {
-	text, err := readFileFromStore(ctx, p.s, p.name+"/"+file)
+func (b *storedBackup) readVerifiedFile(ctx context.Context, file string) ([]byte, error) {
+	text, err := readFileFromStore(ctx, b.s, b.name+"/"+file)
 	if err != nil {
 		return nil, err
 	}
-	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != p.sums[file] {
-		return nil, &corruptionError{p.name + "/" + file, "its checksum differs from the one that " + sumsFile + " records"}
+	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != b.sums[file] {
+		return nil, &corruptionError{b.name + "/" + file, "its checksum differs from the one that " + sumsFile + " records"}
 	}
 	return text, nil
 }
 
 // readManifestPart returns the entries in the nth file of the backup's manifest.
-func (p *storedBackup) readManifestPart(ctx context.Context, n int) ([]*manifestEntry, error) {
-	text, err := p.readVerifiedFile(ctx, manifestPartName(n))
+func (b *storedBackup) readManifestPart(ctx context.Context, n int) ([]*manifestEntry, error) {
+	text, err := b.readVerifiedFile(ctx, manifestPartName(n))
 	if err != nil {
 		return nil, err
 	}
-	return parseManifestPart(p.name+"/"+manifestPartName(n), text)
+	return parseManifestPart(b.name+"/"+manifestPartName(n), text)
 }
 
 func parseManifestPart(name string, text []byte) (list []*manifestEntry, err error) {
@@ -163,9 +163,9 @@ func parseManifestPart(name string, text []byte) (list []*manifestEntry, err err
 
 // forEachEntry calls f for every manifest entry. If a manifest file is unreadable, it calls
 // onError, and continues with the next file if onError returns nil.
-func (p *storedBackup) forEachEntry(ctx context.Context, f func(*manifestEntry) error, onError func(error) error) error {
-	for n := 1; n <= p.Parts; n++ {
-		list, err := p.readManifestPart(ctx, n)
+func (b *storedBackup) forEachEntry(ctx context.Context, f func(*manifestEntry) error, onError func(error) error) error {
+	for n := 1; n <= b.Parts; n++ {
+		list, err := b.readManifestPart(ctx, n)
 		if err != nil {
 			if err = onError(err); err != nil {
 				return err

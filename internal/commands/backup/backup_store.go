@@ -132,8 +132,8 @@ type localFile struct {
 	f vfs.File
 }
 
-func (n localFile) sync() error  { return n.f.Sync() }
-func (n localFile) Close() error { return errors.Join(n.f.Sync(), n.f.Close()) }
+func (f localFile) sync() error  { return f.f.Sync() }
+func (f localFile) Close() error { return errors.Join(f.f.Sync(), f.f.Close()) }
 
 func (l *localStore) truncateAndReopen(_ context.Context, name string, newSize int64) (writableFile, error) {
 	f, err := l.disk.OpenWrite(l.fullPath(name))

@@ -39,22 +39,22 @@ func newTestCluster(t *testing.T) *testCluster {
 	return &testCluster{cluster, cluster.Client(), t.TempDir()}
 }
 
-func (r *testCluster) runBackup(t *testing.T, args ...string) (code int, out, errOut string) {
+func (c *testCluster) runBackup(t *testing.T, args ...string) (code int, out, errOut string) {
 	var o, e bytes.Buffer
-	env := &cli.Env{Stdout: &o, Stderr: &e, User: r.User(), Dir: "/"}
-	code = Run(t.Context(), env, append([]string{"-fs", r.URI()}, args...))
+	env := &cli.Env{Stdout: &o, Stderr: &e, User: c.User(), Dir: "/"}
+	code = Run(t.Context(), env, append([]string{"-fs", c.URI()}, args...))
 	return code, o.String(), e.String()
 }
 
-func (r *testCluster) mustRunBackup(t *testing.T, args ...string) string {
+func (c *testCluster) mustRunBackup(t *testing.T, args ...string) string {
 	t.Helper()
-	code, out, errOut := r.runBackup(t, args...)
+	code, out, errOut := c.runBackup(t, args...)
 	require.Zero(t, code, "%s\n%s%s", args, out, errOut)
 	return out
 }
 
-func (r *testCluster) writeFile(t *testing.T, name, text string) {
-	f, err := r.c.Create(t.Context(), name, client.CreateOptions{Overwrite: true})
+func (c *testCluster) writeFile(t *testing.T, name, text string) {
+	f, err := c.c.Create(t.Context(), name, client.CreateOptions{Overwrite: true})
 	require.NoError(t, err)
 	_, err = io.WriteString(f, text)
 	require.NoError(t, err)
@@ -103,9 +103,9 @@ func dumpTree(t *testing.T, c *client.Client, dir, quotaDir string) string {
 func dropRootFromTreeDump(dump string) string { return dump[strings.IndexByte(dump, '\n'):] }
 
 // restoreAndDumpTree restores a backup into a new cluster and returns that cluster's tree dump.
-func (r *testCluster) restoreAndDumpTree(t *testing.T, quotaDir string, args ...string) string {
+func (c *testCluster) restoreAndDumpTree(t *testing.T, quotaDir string, args ...string) string {
 	to := newTestCluster(t)
-	to.mustRunBackup(t, append([]string{"restore", r.dir}, args...)...)
+	to.mustRunBackup(t, append([]string{"restore", c.dir}, args...)...)
 	return dumpTree(t, to.c, "/", quotaDir)
 }
 
@@ -204,18 +204,18 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 }
 
 // createPathsWithOddNamesAndAttrs creates paths with odd names and rarely used attributes.
-func (r *testCluster) createPathsWithOddNamesAndAttrs(t *testing.T) {
+func (c *testCluster) createPathsWithOddNamesAndAttrs(t *testing.T) {
 	ctx := t.Context()
-	_, err := r.c.Mkdirs(ctx, "/kept/cold", 0o755, true)
+	_, err := c.c.Mkdirs(ctx, "/kept/cold", 0o755, true)
 	require.NoError(t, err)
-	r.writeFile(t, "/kept/empty", "")
-	r.writeFile(t, "/kept/tab\tand\nline", "odd name")
+	c.writeFile(t, "/kept/empty", "")
+	c.writeFile(t, "/kept/tab\tand\nline", "odd name")
 	acl, err := dfs.ParseACL("user::rwx,user:bob:r-x,group::r--,mask::r-x,other::---,default:user::rwx,default:user:eve:rwx,default:group::r-x,default:mask::rwx,default:other::r-x", true)
 	require.NoError(t, err)
 	for _, err := range []error{
-		r.c.SetACL(ctx, "/kept", acl), r.c.SetStoragePolicy(ctx, "/kept/cold", "COLD"), r.c.SetStoragePolicy(ctx, "/kept/empty", "RAID5-2"),
-		r.c.SetQuota(ctx, "/kept", 1000, 1<<40), r.c.SetTypeQuota(ctx, "/kept/cold", 1<<30, dfs.StorageArchive),
-		r.c.SetOwner(ctx, "/kept/cold", "ada", "engines"), r.c.SetPermission(ctx, "/kept/cold", 0o1777), r.c.SetTimes(ctx, "/kept/empty", 1000, 2000),
+		c.c.SetACL(ctx, "/kept", acl), c.c.SetStoragePolicy(ctx, "/kept/cold", "COLD"), c.c.SetStoragePolicy(ctx, "/kept/empty", "RAID5-2"),
+		c.c.SetQuota(ctx, "/kept", 1000, 1<<40), c.c.SetTypeQuota(ctx, "/kept/cold", 1<<30, dfs.StorageArchive),
+		c.c.SetOwner(ctx, "/kept/cold", "ada", "engines"), c.c.SetPermission(ctx, "/kept/cold", 0o1777), c.c.SetTimes(ctx, "/kept/empty", 1000, 2000),
 	} {
 		require.NoError(t, err)
 	}

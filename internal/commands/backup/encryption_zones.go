@@ -22,9 +22,9 @@ const (
 
 func reservedRawPath(path string) string { return rawPrefix + strings.TrimPrefix(path, rawPrefix) }
 
-// hasRawXAttrs reports whether x has raw.* xattrs, which can be set only via /.reserved/raw.
-func (x *extraAttrs) hasRawXAttrs() bool {
-	for name := range x.XAttrs {
+// hasRawXAttrs reports whether a has raw.* xattrs, which can be set only via /.reserved/raw.
+func (a *extraAttrs) hasRawXAttrs() bool {
+	for name := range a.XAttrs {
 		if strings.HasPrefix(name, "raw.") {
 			return true
 		}

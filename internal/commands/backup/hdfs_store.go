@@ -20,30 +20,30 @@ type hdfsStore struct {
 	root      string
 }
 
-func (r *hdfsStore) String() string              { return "hdfs://" + r.authority + r.root }
-func (r *hdfsStore) fullPath(name string) string { return path.Join(r.root, name) }
+func (s *hdfsStore) String() string              { return "hdfs://" + s.authority + s.root }
+func (s *hdfsStore) fullPath(name string) string { return path.Join(s.root, name) }
 
 // sync does nothing, because the NameNode makes every namespace change durable before replying.
-func (r *hdfsStore) sync(context.Context, string) error { return nil }
+func (s *hdfsStore) sync(context.Context, string) error { return nil }
 
-func (r *hdfsStore) open(ctx context.Context, name string) (io.ReadCloser, error) {
-	f, err := r.c.Open(ctx, r.fullPath(name))
+func (s *hdfsStore) open(ctx context.Context, name string) (io.ReadCloser, error) {
+	f, err := s.c.Open(ctx, s.fullPath(name))
 	if err != nil {
 		return nil, err
 	}
 	return f, nil
 }
 
-func (r *hdfsStore) fileSize(ctx context.Context, name string) (int64, error) {
-	st, err := r.c.Stat(ctx, r.fullPath(name))
+func (s *hdfsStore) fileSize(ctx context.Context, name string) (int64, error) {
+	st, err := s.c.Stat(ctx, s.fullPath(name))
 	if err != nil {
 		return 0, err
 	}
 	return st.Length, nil
 }
 
-func (r *hdfsStore) listNames(ctx context.Context, dir string) (names []string, err error) {
-	list, err := r.c.List(ctx, r.fullPath(dir))
+func (s *hdfsStore) listNames(ctx context.Context, dir string) (names []string, err error) {
+	list, err := s.c.List(ctx, s.fullPath(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -54,14 +54,14 @@ func (r *hdfsStore) listNames(ctx context.Context, dir string) (names []string, 
 }
 
 // mkdir creates directories with mode 0700, since backups may contain secrets.
-func (r *hdfsStore) mkdir(ctx context.Context, dir string) error {
-	_, err := r.c.Mkdirs(ctx, r.fullPath(dir), 0o700, true)
+func (s *hdfsStore) mkdir(ctx context.Context, dir string) error {
+	_, err := s.c.Mkdirs(ctx, s.fullPath(dir), 0o700, true)
 	return err
 }
 
-func (r *hdfsStore) writeFileAtomically(ctx context.Context, name string, text []byte) error {
+func (s *hdfsStore) writeFileAtomically(ctx context.Context, name string, text []byte) error {
 	temp := path.Join(path.Dir(name), "."+path.Base(name)+".new")
-	w, err := r.create(ctx, temp)
+	w, err := s.create(ctx, temp)
 	if err != nil {
 		return err
 	}
@@ -69,25 +69,25 @@ func (r *hdfsStore) writeFileAtomically(ctx context.Context, name string, text [
 	if err = errors.Join(err, w.Close()); err != nil {
 		return err
 	}
-	return r.rename(ctx, temp, name)
+	return s.rename(ctx, temp, name)
 }
 
 // hdfsFile is an HDFS file that syncs on Close, so it is durable even on Hadoop DataNodes.
 type hdfsFile struct{ *client.Writer }
 
-func (d hdfsFile) sync() error { return d.Sync(true) }
+func (f hdfsFile) sync() error { return f.Sync(true) }
 
-func (d hdfsFile) Close() error {
-	if err := d.Sync(false); err != nil {
-		return errors.Join(err, d.Abort())
+func (f hdfsFile) Close() error {
+	if err := f.Sync(false); err != nil {
+		return errors.Join(err, f.Abort())
 	}
-	return d.Writer.Close()
+	return f.Writer.Close()
 }
 
 // create always creates a replicated file, because a striped file can be neither synced nor
 // truncated to resume a copy.
-func (r *hdfsStore) create(ctx context.Context, name string) (writableFile, error) {
-	w, err := r.c.Create(ctx, r.fullPath(name), client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true, Replicated: true})
+func (s *hdfsStore) create(ctx context.Context, name string) (writableFile, error) {
+	w, err := s.c.Create(ctx, s.fullPath(name), client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true, Replicated: true})
 	if err != nil {
 		return nil, err
 	}
@@ -96,23 +96,23 @@ func (r *hdfsStore) create(ctx context.Context, name string) (writableFile, erro
 
 // truncateAndReopen recovers the lease from the previous writer, which may have died, truncates the
 // file to newSize bytes and opens it for append.
-func (r *hdfsStore) truncateAndReopen(ctx context.Context, name string, newSize int64) (writableFile, error) {
-	if err := r.waitForLeaseRecovery(ctx, name); err != nil {
+func (s *hdfsStore) truncateAndReopen(ctx context.Context, name string, newSize int64) (writableFile, error) {
+	if err := s.waitForLeaseRecovery(ctx, name); err != nil {
 		return nil, err
 	}
-	size, err := r.fileSize(ctx, name)
+	size, err := s.fileSize(ctx, name)
 	if err == nil && size < newSize {
 		err = fs.ErrNotExist
 	}
 	if err == nil && size > newSize {
-		if _, err = r.c.Truncate(ctx, r.fullPath(name), newSize); err == nil {
-			err = r.waitForLeaseRecovery(ctx, name)
+		if _, err = s.c.Truncate(ctx, s.fullPath(name), newSize); err == nil {
+			err = s.waitForLeaseRecovery(ctx, name)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	w, err := r.c.Append(ctx, r.fullPath(name), client.AppendOptions{})
+	w, err := s.c.Append(ctx, s.fullPath(name), client.AppendOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -120,9 +120,9 @@ func (r *hdfsStore) truncateAndReopen(ctx context.Context, name string, newSize 
 }
 
 // waitForLeaseRecovery recovers the file's lease and waits until the file is closed.
-func (r *hdfsStore) waitForLeaseRecovery(ctx context.Context, name string) error {
+func (s *hdfsStore) waitForLeaseRecovery(ctx context.Context, name string) error {
 	for {
-		closed, err := r.c.RecoverLease(ctx, r.fullPath(name))
+		closed, err := s.c.RecoverLease(ctx, s.fullPath(name))
 		if closed || err != nil && !dfs.Is(err, dfs.RecoveryInProgress) {
 			return err
 		}
@@ -134,24 +134,24 @@ func (r *hdfsStore) waitForLeaseRecovery(ctx context.Context, name string) error
 	}
 }
 
-func (r *hdfsStore) rename(ctx context.Context, from, to string) error {
-	return r.c.Rename2(ctx, r.fullPath(from), r.fullPath(to), dfs.RenameOptions{Overwrite: true})
+func (s *hdfsStore) rename(ctx context.Context, from, to string) error {
+	return s.c.Rename2(ctx, s.fullPath(from), s.fullPath(to), dfs.RenameOptions{Overwrite: true})
 }
 
-func (r *hdfsStore) remove(ctx context.Context, name string) error {
-	_, err := r.c.Delete(ctx, r.fullPath(name), true)
+func (s *hdfsStore) remove(ctx context.Context, name string) error {
+	_, err := s.c.Delete(ctx, s.fullPath(name), true)
 	return err
 }
 
 // lock locks the store by holding a file's lease, which expires a minute after the holder dies.
-func (r *hdfsStore) lock(ctx context.Context) (io.Closer, error) {
-	name := r.fullPath("lock")
-	w, err := r.c.Create(ctx, name, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Replicated: true})
+func (s *hdfsStore) lock(ctx context.Context) (io.Closer, error) {
+	name := s.fullPath("lock")
+	w, err := s.c.Create(ctx, name, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Replicated: true})
 	if dfs.Is(err, dfs.AlreadyExists) || dfs.Is(err, dfs.BeingCreated) {
-		w, err = r.c.Append(ctx, name, client.AppendOptions{})
+		w, err = s.c.Append(ctx, name, client.AppendOptions{})
 	}
 	if dfs.Is(err, dfs.BeingCreated) || dfs.Is(err, dfs.RecoveryInProgress) {
-		return nil, fmt.Errorf("%s: %w, or was killed less than a minute ago", r, errBusy)
+		return nil, fmt.Errorf("%s: %w, or was killed less than a minute ago", s, errBusy)
 	}
 	if err != nil {
 		return nil, err

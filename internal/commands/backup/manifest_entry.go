@@ -46,8 +46,8 @@ type extraAttrs struct {
 	EC string `json:"ec,omitempty"`
 }
 
-func (x *extraAttrs) isEmpty() bool {
-	return x.Policy == "" && x.EC == "" && x.ACL == "" && len(x.XAttrs) == 0 && x.NSQuota == nil && x.SpaceQuota == nil && len(x.TypeQuotas) == 0
+func (a *extraAttrs) isEmpty() bool {
+	return a.Policy == "" && a.EC == "" && a.ACL == "" && len(a.XAttrs) == 0 && a.NSQuota == nil && a.SpaceQuota == nil && len(a.TypeQuotas) == 0
 }
 
 func (e *manifestEntry) isDir() bool { return e.Sum == sumDirectory }

@@ -30,43 +30,43 @@ func formatSHA256SumsLine(text []byte, name string) string {
 }
 
 // add appends e to the manifest, and writes out a manifest part if a size or time limit is reached.
-func (l *manifestWriter) add(ctx context.Context, e *manifestEntry) (err error) {
-	if l.text, err = e.appendManifestLine(l.text); err != nil {
+func (w *manifestWriter) add(ctx context.Context, e *manifestEntry) (err error) {
+	if w.text, err = e.appendManifestLine(w.text); err != nil {
 		return err
 	}
-	l.entries++
-	if l.entries < l.partEntries && l.blobs.bytes.Load()-l.copied < l.partBytes && time.Since(l.lastPublished) < 30*time.Second {
+	w.entries++
+	if w.entries < w.partEntries && w.blobs.bytes.Load()-w.copied < w.partBytes && time.Since(w.lastPublished) < 30*time.Second {
 		return nil
 	}
-	return l.flushManifestPart(ctx)
+	return w.flushManifestPart(ctx)
 }
 
 // flushManifestPart writes the buffered entries to the next manifest file. It first syncs the file
 // contents that they refer to.
-func (l *manifestWriter) flushManifestPart(ctx context.Context) error {
-	if l.entries == 0 {
+func (w *manifestWriter) flushManifestPart(ctx context.Context) error {
+	if w.entries == 0 {
 		return nil
 	}
-	if err := l.blobs.sync(ctx); err != nil {
+	if err := w.blobs.sync(ctx); err != nil {
 		return err
 	}
-	name := manifestPartName(len(l.sums) + 1)
-	if err := l.blobs.s.writeFileAtomically(ctx, unfinishedDir+"/"+name, l.text); err != nil {
+	name := manifestPartName(len(w.sums) + 1)
+	if err := w.blobs.s.writeFileAtomically(ctx, unfinishedDir+"/"+name, w.text); err != nil {
 		return err
 	}
-	l.sums = append(l.sums, formatSHA256SumsLine(l.text, name))
-	l.copied = l.blobs.bytes.Load()
-	l.text = l.text[:0]
-	l.entries = 0
-	l.lastPublished = time.Now()
+	w.sums = append(w.sums, formatSHA256SumsLine(w.text, name))
+	w.copied = w.blobs.bytes.Load()
+	w.text = w.text[:0]
+	w.entries = 0
+	w.lastPublished = time.Now()
 	return nil
 }
 
 // loadInterruptedManifest loads the manifest parts that an interrupted run wrote and calls f for
 // each entry.
-func (l *manifestWriter) loadInterruptedManifest(ctx context.Context, f func(*manifestEntry)) error {
-	return forEachUnfinishedManifestPart(ctx, l.blobs.s, func(name string, text []byte, entries []*manifestEntry) {
-		l.sums = append(l.sums, formatSHA256SumsLine(text, name))
+func (w *manifestWriter) loadInterruptedManifest(ctx context.Context, f func(*manifestEntry)) error {
+	return forEachUnfinishedManifestPart(ctx, w.blobs.s, func(name string, text []byte, entries []*manifestEntry) {
+		w.sums = append(w.sums, formatSHA256SumsLine(text, name))
 		for _, e := range entries {
 			f(e)
 		}

@@ -56,22 +56,22 @@ func loadInodeIndex(ctx context.Context, p *storedBackup, isUnmodified func(name
 	return h, err
 }
 
-func (h inodeIndex) find(inodeID uint64) *previousInode {
-	i, ok := slices.BinarySearchFunc(h, inodeID, func(k previousInode, id uint64) int { return cmp.Compare(k.id, id) })
+func (ii inodeIndex) find(inodeID uint64) *previousInode {
+	i, ok := slices.BinarySearchFunc(ii, inodeID, func(k previousInode, id uint64) int { return cmp.Compare(k.id, id) })
 	if !ok {
 		return nil
 	}
-	return &h[i]
+	return &ii[i]
 }
 
 // unchangedACLAndXAttrs returns the previous ACL and extended attributes, or nil if they may have
 // changed.
-func (k *previousInode) unchangedACLAndXAttrs() *extraAttrs {
-	if k == nil || !k.unmodified {
+func (p *previousInode) unchangedACLAndXAttrs() *extraAttrs {
+	if p == nil || !p.unmodified {
 		return nil
 	}
 	x := new(extraAttrs)
-	if k.extraJSON != "" && json.Unmarshal([]byte(k.extraJSON), x) != nil {
+	if p.extraJSON != "" && json.Unmarshal([]byte(p.extraJSON), x) != nil {
 		return nil
 	}
 	return x

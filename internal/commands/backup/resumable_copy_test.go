@@ -20,17 +20,17 @@ type interruptedReader struct {
 	end, from int64
 }
 
-func (b *interruptedReader) Seek(off int64, whence int) (int64, error) {
-	b.from = off
-	return b.Reader.Seek(off, whence)
+func (r *interruptedReader) Seek(off int64, whence int) (int64, error) {
+	r.from = off
+	return r.Reader.Seek(off, whence)
 }
 
-func (b *interruptedReader) Read(p []byte) (int, error) {
-	at := b.Size() - int64(b.Len())
-	if at >= b.end {
+func (r *interruptedReader) Read(p []byte) (int, error) {
+	at := r.Size() - int64(r.Len())
+	if at >= r.end {
 		return 0, errors.New("cut")
 	}
-	return b.Reader.Read(p[:min(int64(len(p)), b.end-at)])
+	return r.Reader.Read(p[:min(int64(len(p)), r.end-at)])
 }
 
 // An interrupted copy of a large file resumes after the stored prefix, provided that the prefix is

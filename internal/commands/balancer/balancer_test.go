@@ -78,37 +78,37 @@ func newUnbalancedCluster(t *testing.T, policy string, racks, filledNodes, total
 	return r
 }
 
-func (r *testCluster) start(t *testing.T, cfg minicluster.Config) {
+func (c *testCluster) start(t *testing.T, cfg minicluster.Config) {
 	var err error
-	r.Cluster, err = minicluster.New(t.Context(), cfg)
+	c.Cluster, err = minicluster.New(t.Context(), cfg)
 	require.NoError(t, err)
-	st, err := r.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
+	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
-	r.user = st.Owner
-	r.cl, err = client.Open(client.Config{NameNodes: []string{r.RPCAddr()}, User: r.user})
+	c.user = st.Owner
+	c.cl, err = client.Open(client.Config{NameNodes: []string{c.RPCAddr()}, User: c.user})
 	require.NoError(t, err)
 }
 
 // runCommand runs fs balancer against the cluster and returns its exit code and output.
-func (r *testCluster) runCommand(ctx context.Context, args ...string) (code int, out string) {
+func (c *testCluster) runCommand(ctx context.Context, args ...string) (code int, out string) {
 	var b bytes.Buffer
-	e := &cli.Env{Stdout: &b, Stderr: &b, User: r.user}
-	code = Run(ctx, e, append([]string{"-fs", r.URI(), "-D", "dfs.balancer.getBlocks.min-block-size=1",
+	e := &cli.Env{Stdout: &b, Stderr: &b, User: c.user}
+	code = Run(ctx, e, append([]string{"-fs", c.URI(), "-D", "dfs.balancer.getBlocks.min-block-size=1",
 		"-D", "dfs.heartbeat.interval=100ms", "-D", "dfs.namenode.redundancy.interval.seconds=100ms"}, args...))
 	return code, b.String()
 }
 
 // verifyFiles reads back all files and compares their contents.
-func (r *testCluster) verifyFiles(t *testing.T) {
-	for name, want := range r.data {
-		f, err := r.cl.Open(t.Context(), name)
+func (c *testCluster) verifyFiles(t *testing.T) {
+	for name, want := range c.data {
+		f, err := c.cl.Open(t.Context(), name)
 		require.NoError(t, err)
 		got, err := io.ReadAll(f)
 		require.NoError(t, err, name)
 		require.True(t, bytes.Equal(want, got), name)
 		require.NoError(t, f.Close())
 	}
-	b := r.NameNode().BlockStats().Blocks
+	b := c.NameNode().BlockStats().Blocks
 	require.Zero(t, b.Missing)
 }
 

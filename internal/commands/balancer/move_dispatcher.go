@@ -317,9 +317,9 @@ func (it *moveDispatcher) adjustActiveMoveCounts(move *pendingMove, delta int) {
 
 // reserveBytes deducts a move's size from the bytes that its source may still send and its target
 // may still receive.
-func (f *pendingMove) reserveBytes(bytes int64) {
-	f.to.free -= bytes
-	f.from.budget, f.to.budget = f.from.budget-bytes, f.to.budget-bytes
+func (m *pendingMove) reserveBytes(bytes int64) {
+	m.to.free -= bytes
+	m.from.budget, m.to.budget = m.from.budget-bytes, m.to.budget-bytes
 }
 
 // finishMove records a move's result. A failed block is requeued to try another proxy or target.

@@ -152,14 +152,14 @@ type nameNodeBench struct {
 	renamed      bool // true once the rename benchmark has renamed the files
 }
 
-func (r *nameNodeBench) connect(ctx context.Context) error {
-	opts := hadooprpc.Options{User: r.o.User, Auth: r.o.Auth, Protocol: clientProtocol}
-	if r.o.Readers != nil {
+func (n *nameNodeBench) connect(ctx context.Context) error {
+	opts := hadooprpc.Options{User: n.o.User, Auth: n.o.Auth, Protocol: clientProtocol}
+	if n.o.Readers != nil {
 		opts.Seen = new(hadooprpc.LastSeenTxID)
 	}
 	var ncs []net.Conn
 	dial := func(addr string) error {
-		for range r.o.Conns {
+		for range n.o.Conns {
 			nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 			if err != nil {
 				return fmt.Errorf("bench: %w", err)
@@ -169,20 +169,20 @@ func (r *nameNodeBench) connect(ctx context.Context) error {
 				return err
 			}
 			ncs = append(ncs, nc)
-			r.all = append(r.all, p)
+			n.all = append(n.all, p)
 		}
 		return nil
 	}
-	for _, addr := range append([]string{r.o.Addr}, r.o.Readers...) {
+	for _, addr := range append([]string{n.o.Addr}, n.o.Readers...) {
 		if err := dial(addr); err != nil {
 			return err
 		}
 	}
-	r.conns, r.readers = r.all[:r.o.Conns], r.all[r.o.Conns:]
-	if r.o.Readers == nil {
-		r.readers = r.conns
+	n.conns, n.readers = n.all[:n.o.Conns], n.all[n.o.Conns:]
+	if n.o.Readers == nil {
+		n.readers = n.conns
 	}
-	r.stop = context.AfterFunc(ctx, func() {
+	n.stop = context.AfterFunc(ctx, func() {
 		for _, nc := range ncs {
 			_ = nc.Close() // closing the connections aborts the benchmark's calls
 		}
@@ -190,19 +190,19 @@ func (r *nameNodeBench) connect(ctx context.Context) error {
 	return nil
 }
 
-func (r *nameNodeBench) close() {
-	if r.stop != nil {
-		r.stop()
+func (n *nameNodeBench) close() {
+	if n.stop != nil {
+		n.stop()
 	}
-	for _, p := range r.all {
+	for _, p := range n.all {
 		_ = p.Close() // all calls have finished, so a close error is harmless
 	}
 }
 
 // sendSingleRPC makes one RPC on the first connection.
-func (r *nameNodeBench) sendSingleRPC(method string, body []byte) error {
+func (n *nameNodeBench) sendSingleRPC(method string, body []byte) error {
 	t, sent := newClientProtocolMethod(method), false
-	return r.conns[0].Run(hadooprpc.Load{
+	return n.conns[0].Run(hadooprpc.Load{
 		Depth: 1,
 		Next: func(_ int, b []byte) (*hadooprpc.Target, []byte) {
 			if sent {
@@ -221,62 +221,62 @@ func (r *nameNodeBench) sendSingleRPC(method string, body []byte) error {
 }
 
 // createPrerequisiteFiles creates the directories and files that op needs.
-func (r *nameNodeBench) createPrerequisiteFiles(op string) error {
+func (n *nameNodeBench) createPrerequisiteFiles(op string) error {
 	switch op {
 	case "mkdirs":
 		return nil
 	case "create":
-		return r.makeDirs()
+		return n.makeDirs()
 	}
-	if r.filesCreated {
+	if n.filesCreated {
 		return nil
 	}
-	if err := r.makeDirs(); err != nil {
+	if err := n.makeDirs(); err != nil {
 		return err
 	}
-	res, err := r.measureOperation("create")
+	res, err := n.measureOperation("create")
 	if err == nil && res.Errors > 0 {
 		err = fmt.Errorf("%d of %d files could not be created: %s", res.Errors, res.N, res.FirstError)
 	}
 	return err
 }
 
-func (r *nameNodeBench) makeDirs() error {
-	for d := 0; d*FilesPerDir < r.o.N; d++ {
-		if err := r.sendSingleRPC(methodMkdirs, appendMkdirsRequest(nil, r.dirPath(d))); err != nil {
+func (n *nameNodeBench) makeDirs() error {
+	for d := 0; d*FilesPerDir < n.o.N; d++ {
+		if err := n.sendSingleRPC(methodMkdirs, appendMkdirsRequest(nil, n.dirPath(d))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *nameNodeBench) dirPath(dirIndex int) string { return fmt.Sprintf("%s/d%d", r.o.Dir, dirIndex) }
+func (n *nameNodeBench) dirPath(dirIndex int) string { return fmt.Sprintf("%s/d%d", n.o.Dir, dirIndex) }
 
 // measureOperation runs op N times and summarizes the latencies. Each connection starts another
 // operation as soon as it has room for a call.
-func (r *nameNodeBench) measureOperation(op string) (Result, error) {
-	conns := r.conns
+func (n *nameNodeBench) measureOperation(op string) (Result, error) {
+	conns := n.conns
 	if slices.Contains([]string{"stat", "open", "list"}, op) {
-		conns = r.readers
+		conns = n.readers
 	}
-	before := r.serverCPUTime()
+	before := n.serverCPUTime()
 	start := time.Now()
-	parts, err := r.runLoadWorkers(conns, op)
+	parts, err := n.runLoadWorkers(conns, op)
 	elapsed := time.Since(start)
-	after := r.serverCPUTime()
+	after := n.serverCPUTime()
 	if err != nil {
 		return Result{}, err
 	}
 	switch op {
 	case "create":
-		r.filesCreated = true
+		n.filesCreated = true
 	case "rename":
-		r.renamed = true
+		n.renamed = true
 	case "delete":
-		r.filesCreated, r.renamed = false, false
+		n.filesCreated, n.renamed = false, false
 	}
 	res := summarizeLatencies(op, elapsed, parts)
-	res.Client, res.CPU = r.o.Client, -1
+	res.Client, res.CPU = n.o.Client, -1
 	if before >= 0 && after >= 0 {
 		res.CPU = (after - before) / time.Duration(max(res.N, 1))
 	}
@@ -284,20 +284,20 @@ func (r *nameNodeBench) measureOperation(op string) (Result, error) {
 }
 
 // runLoadWorkers runs op on all connections concurrently and returns the finished workers.
-func (r *nameNodeBench) runLoadWorkers(conns []*hadooprpc.Pipeline, op string) (workers []*loadWorker, err error) {
+func (n *nameNodeBench) runLoadWorkers(conns []*hadooprpc.Pipeline, op string) (workers []*loadWorker, err error) {
 	errs := make([]error, len(conns))
 	var wg sync.WaitGroup
 	var taken atomic.Int64
 	for i, p := range conns {
-		if r.o.Client == "batch" {
-			w := newLoadWorker(r, op, &taken, r.o.Depth)
+		if n.o.Client == "batch" {
+			w := newLoadWorker(n, op, &taken, n.o.Depth)
 			workers = append(workers, w)
 			wg.Go(func() { errs[i] = p.Run(w.newRPCLoadCallbacks()) })
 			continue
 		}
-		loads := make([]hadooprpc.Load, r.o.Depth)
+		loads := make([]hadooprpc.Load, n.o.Depth)
 		for k := range loads {
-			w := newLoadWorker(r, op, &taken, 1)
+			w := newLoadWorker(n, op, &taken, 1)
 			workers, loads[k] = append(workers, w), w.newRPCLoadCallbacks()
 		}
 		wg.Go(func() { errs[i] = p.RunUnbatched(loads) })
@@ -306,11 +306,11 @@ func (r *nameNodeBench) runLoadWorkers(conns []*hadooprpc.Pipeline, op string) (
 	return workers, errors.Join(errs...)
 }
 
-func (r *nameNodeBench) serverCPUTime() time.Duration {
-	if r.o.CPU == nil {
+func (n *nameNodeBench) serverCPUTime() time.Duration {
+	if n.o.CPU == nil {
 		return -1
 	}
-	d, err := r.o.CPU()
+	d, err := n.o.CPU()
 	if err != nil {
 		return -1
 	}

@@ -26,21 +26,21 @@ func filterControlCharsIfTerminal(f *os.File) io.Writer {
 }
 
 // Write writes p with each control character replaced by a question mark.
-func (s *TerminalWriter) Write(p []byte) (int, error) {
+func (w *TerminalWriter) Write(p []byte) (int, error) {
 	clean := make([]byte, len(p))
 	for i, b := range p {
 		switch {
 		case b < ' ' && b != '\n' && b != '\t', b == 0x7f:
 			b = '?'
-		case s.afterC2 && b >= 0x80 && b < 0xa0:
+		case w.afterC2 && b >= 0x80 && b < 0xa0:
 			// Replace a two-byte UTF-8 control character (U+0080 to U+009F) with "¿". Its first
 			// byte, 0xC2, has already been output.
 			b = 0xbf
 		}
-		s.afterC2 = b == 0xc2
+		w.afterC2 = b == 0xc2
 		clean[i] = b
 	}
-	return s.file.Write(clean)
+	return w.file.Write(clean)
 }
 
 // UnfilteredWriter returns the file behind w if w is a TerminalWriter, and w otherwise. Use it to

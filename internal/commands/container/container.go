@@ -106,19 +106,19 @@ func WithImageDefaults(e *cli.Env) *cli.Env {
 }
 
 // defaultSettings returns the settings that apply unless a site file overrides them.
-func (c *environment) defaultSettings() []string {
+func (e *environment) defaultSettings() []string {
 	defaults := []string{
-		"fs.defaultFS=hdfs://" + c.hostname + ":8020",
+		"fs.defaultFS=hdfs://" + e.hostname + ":8020",
 		// Leave safe mode after 1 s, because Hadoop's default of 30 s would make restarts slow.
 		"dfs.namenode.safemode.extension=1000",
 	}
-	list, _, _ := parseEnvSettings(c.environ) // parse errors are reported when the site files are written
+	list, _, _ := parseEnvSettings(e.environ) // parse errors are reported when the site files are written
 	for _, s := range list {
 		if !s.builtIn {
 			defaults = append(defaults, s.key+"="+s.value)
 		}
 	}
-	conf, err := c.loadConfig(defaults)
+	conf, err := e.loadConfig(defaults)
 	if err != nil {
 		return defaults // the command reports the configuration error later
 	}
@@ -130,26 +130,26 @@ func (c *environment) defaultSettings() []string {
 	prefixed := slices.ContainsFunc(list, func(s setting) bool { return s.prefixed })
 	for _, st := range serverStorages {
 		if !conf.IsSet(st.key) {
-			defaults = append(defaults, st.key+"="+c.chooseStorageDir(conf, st, prefixed))
+			defaults = append(defaults, st.key+"="+e.chooseStorageDir(conf, st, prefixed))
 		}
 	}
 	return defaults
 }
 
 // loadConfig reads the site files on top of defaults.
-func (c *environment) loadConfig(defaults []string) (*config.Conf, error) {
+func (e *environment) loadConfig(defaults []string) (*config.Conf, error) {
 	lookup := func(name string) (string, bool) {
 		if name == site.ConfDirEnv {
-			return c.confDir, true
+			return e.confDir, true
 		}
-		value := c.getenv(name)
+		value := e.getenv(name)
 		return value, value != ""
 	}
 	return config.Load(site.Sources{Defaults: defaults, LookupEnv: lookup}, config.Shell)
 }
 
-func (c *environment) getenv(name string) string {
-	for _, line := range c.environ {
+func (e *environment) getenv(name string) string {
+	for _, line := range e.environ {
 		if value, ok := strings.CutPrefix(line, name+"="); ok {
 			return value
 		}
@@ -159,76 +159,76 @@ func (c *environment) getenv(name string) string {
 
 // writeSettingsAndAwaitServices writes settings from environment variables into the *-site.xml
 // files, and waits for other containers.
-func (c *environment) writeSettingsAndAwaitServices(ctx context.Context) error {
-	list, remarks, err := parseEnvSettings(c.environ)
+func (e *environment) writeSettingsAndAwaitServices(ctx context.Context) error {
+	list, remarks, err := parseEnvSettings(e.environ)
 	if err != nil {
 		return err
 	}
-	if c.getenv("KERBEROS_ENABLED") != "" {
+	if e.getenv("KERBEROS_ENABLED") != "" {
 		return errors.New("KERBEROS_ENABLED: this image doesn't download keytabs: " +
 			"mount them and /etc/krb5.conf, and remove the variable")
 	}
 	for _, r := range remarks {
-		fmt.Fprintln(c.log, "warning:", r)
+		fmt.Fprintln(e.log, "warning:", r)
 	}
 	for _, name := range siteFiles {
-		if err := c.writeSiteFile(name, list); err != nil {
+		if err := e.writeSiteFile(name, list); err != nil {
 			return err
 		}
 	}
-	if err := c.waitUntilAddressesReachable(ctx, "SERVICE_PRECONDITION", preconditionTimeout); err != nil {
+	if err := e.waitUntilAddressesReachable(ctx, "SERVICE_PRECONDITION", preconditionTimeout); err != nil {
 		return err
 	}
 	timeout := waitForTimeout
-	if text := c.getenv("WAITFOR_TIMEOUT"); text != "" {
+	if text := e.getenv("WAITFOR_TIMEOUT"); text != "" {
 		seconds, err := strconv.Atoi(text)
 		if err != nil {
 			return fmt.Errorf("WAITFOR_TIMEOUT=%s: want a number of seconds", text)
 		}
 		timeout = time.Duration(seconds) * time.Second
 	}
-	return c.waitUntilAddressesReachable(ctx, "WAITFOR", timeout)
+	return e.waitUntilAddressesReachable(ctx, "WAITFOR", timeout)
 }
 
 // writeSiteFile writes settings to a *-site.xml file. A read-only file is not an error, because the
 // settings also take effect as defaults.
-func (c *environment) writeSiteFile(name string, list []setting) error {
-	file := filepath.Join(c.confDir, name)
+func (e *environment) writeSiteFile(name string, list []setting) error {
+	file := filepath.Join(e.confDir, name)
 	var written, skipped []setting
 	for _, s := range list {
 		switch {
 		case s.file != name:
-		case s.prefixed && c.isMountPoint(file): // like bde2020's Hadoop images, leave a mounted file alone
+		case s.prefixed && e.isMountPoint(file): // like bde2020's Hadoop images, leave a mounted file alone
 			skipped = append(skipped, s)
 		default:
 			written = append(written, s)
 		}
 	}
-	err := c.mergeIntoSiteFile(file, written)
+	err := e.mergeIntoSiteFile(file, written)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
 		skipped = append(skipped, written...)
 	} else if err != nil {
 		return fmt.Errorf("write the container's variables to %s: %w", file, err)
 	}
-	c.warnOfOverriddenEnvVars(skipped)
+	e.warnOfOverriddenEnvVars(skipped)
 	return nil
 }
 
 // mergeIntoSiteFile writes settings into a *-site.xml file, replacing those that this container
 // wrote at its last start.
-func (c *environment) mergeIntoSiteFile(file string, list []setting) error {
+func (e *environment) mergeIntoSiteFile(file string, list []setting) error {
 	if len(list) > 0 {
-		if err := os.MkdirAll(c.confDir, 0o755); err != nil {
+		if err := os.MkdirAll(e.confDir, 0o755); err != nil {
 			return err
 		}
 	}
-	unlock := lockDir(c.confDir) // lock the directory, since other containers may share it
+	unlock := lockDir(e.confDir) // lock the directory, since other containers may share it
 	defer unlock()
 	old, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	text := mergeSettingsIntoSiteXML(old, c.getenv(roleEnv), list)
+	text := mergeSettingsIntoSiteXML(old, e.getenv(roleEnv), list)
 	if bytes.Equal(text, old) {
 		return nil
 	}
@@ -246,27 +246,27 @@ func (c *environment) mergeIntoSiteFile(file string, list []setting) error {
 }
 
 // warnOfOverriddenEnvVars warns of each environment setting that a *-site.xml file overrides.
-func (c *environment) warnOfOverriddenEnvVars(list []setting) {
-	conf, err := c.loadConfig(nil)
+func (e *environment) warnOfOverriddenEnvVars(list []setting) {
+	conf, err := e.loadConfig(nil)
 	if err != nil {
 		return // the command reports the configuration error later
 	}
 	for _, s := range list {
 		value, set := conf.Lookup(s.key)
 		if set && value != s.value && !s.builtIn {
-			fmt.Fprintf(c.log, "warning: ignoring %s: the mounted file %s sets %s=%s\n",
+			fmt.Fprintf(e.log, "warning: ignoring %s: the mounted file %s sets %s=%s\n",
 				s.variable, conf.Origin(config.CurrentKeyName(s.key)), s.key, value)
 		}
 	}
 }
 
 // waitUntilAddressesReachable waits for each TCP address listed in an environment variable.
-func (c *environment) waitUntilAddressesReachable(ctx context.Context, envVar string, timeout time.Duration) error {
-	for _, address := range strings.Fields(c.getenv(envVar)) {
+func (e *environment) waitUntilAddressesReachable(ctx context.Context, envVar string, timeout time.Duration) error {
+	for _, address := range strings.Fields(e.getenv(envVar)) {
 		deadline := time.Now().Add(timeout)
-		err := c.probeTCPAddress(ctx, address)
+		err := e.probeTCPAddress(ctx, address)
 		if err != nil {
-			fmt.Fprintf(c.log, "waiting for %s, as required by %s: %v\n", address, envVar, err)
+			fmt.Fprintf(e.log, "waiting for %s, as required by %s: %v\n", address, envVar, err)
 		}
 		for err != nil {
 			if time.Now().After(deadline) {
@@ -277,15 +277,15 @@ func (c *environment) waitUntilAddressesReachable(ctx context.Context, envVar st
 				return ctx.Err()
 			case <-time.After(retryInterval):
 			}
-			err = c.probeTCPAddress(ctx, address)
+			err = e.probeTCPAddress(ctx, address)
 		}
 	}
 	return nil
 }
 
 // probeTCPAddress returns nil if the address accepts a connection.
-func (c *environment) probeTCPAddress(ctx context.Context, address string) error {
-	conn, err := c.dial(ctx, "tcp", address)
+func (e *environment) probeTCPAddress(ctx context.Context, address string) error {
+	conn, err := e.dial(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}

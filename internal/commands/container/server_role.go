@@ -16,16 +16,16 @@ import (
 
 // printServerRole prints which server to run if the container was given no command. If the
 // container image names no server, the role is guessed and the reason logged.
-func (c *environment) printServerRole(ctx context.Context, out io.Writer) error {
-	role := c.getenv(roleEnv)
+func (e *environment) printServerRole(ctx context.Context, out io.Writer) error {
+	role := e.getenv(roleEnv)
 	if role == "" {
-		conf, err := c.loadConfig(c.defaultSettings())
+		conf, err := e.loadConfig(e.defaultSettings())
 		if err != nil {
 			return err
 		}
 		var reason string
-		role, reason = c.guessServerRole(ctx, conf)
-		fmt.Fprintf(c.log, "no command given: running \"hdfs %s\" because %s. To choose the role, "+
+		role, reason = e.guessServerRole(ctx, conf)
+		fmt.Fprintf(e.log, "no command given: running \"hdfs %s\" because %s. To choose the role, "+
 			"use the image redoubt:namenode or redoubt:datanode\n", role, reason)
 	}
 	_, err := fmt.Fprintln(out, role)
@@ -34,7 +34,7 @@ func (c *environment) printServerRole(ctx context.Context, out io.Writer) error 
 
 // guessServerRole guesses whether the container is a "namenode" or a "datanode", and says why. It
 // ignores $CLUSTER_NAME, which many compose files set for every service.
-func (c *environment) guessServerRole(ctx context.Context, conf *config.Conf) (role, reason string) {
+func (e *environment) guessServerRole(ctx context.Context, conf *config.Conf) (role, reason string) {
 	clues := []struct {
 		reason  string
 		matches func(serverStorage) bool
@@ -42,11 +42,11 @@ func (c *environment) guessServerRole(ctx context.Context, conf *config.Conf) (r
 		{"its storage directory holds data", func(s serverStorage) bool {
 			return slices.ContainsFunc(configuredStorageDirs(conf, s.key), isStorageDirFormatted)
 		}},
-		{"the host name is " + c.hostname, func(s serverStorage) bool {
-			return strings.Contains(c.hostname, s.server)
+		{"the host name is " + e.hostname, func(s serverStorage) bool {
+			return strings.Contains(e.hostname, s.server)
 		}},
 		{"only its storage directory is on a volume", func(s serverStorage) bool {
-			return slices.ContainsFunc(configuredStorageDirs(conf, s.key), c.isOnVolume)
+			return slices.ContainsFunc(configuredStorageDirs(conf, s.key), e.isOnVolume)
 		}},
 	}
 	for _, clue := range clues {
@@ -66,10 +66,10 @@ func (c *environment) guessServerRole(ctx context.Context, conf *config.Conf) (r
 	}
 	// The NameNode's address is local, but this may still be a DataNode: with host networking, all
 	// containers share the host's address.
-	if c.waitsForNameNode(addresses[i]) {
+	if e.waitsForNameNode(addresses[i]) {
 		return "datanode", "it waits for the NameNode"
 	}
-	if c.probeTCPAddress(ctx, addresses[i]) == nil {
+	if e.probeTCPAddress(ctx, addresses[i]) == nil {
 		return "datanode", "a NameNode already listens at " + addresses[i]
 	}
 	return "namenode", addresses[i] + " is an address of this container"
@@ -91,9 +91,9 @@ func nameNodeAddresses(conf *config.Conf) []string {
 }
 
 // waitsForNameNode reports whether $SERVICE_PRECONDITION or $WAITFOR names a NameNode port.
-func (c *environment) waitsForNameNode(nameNode string) bool {
+func (e *environment) waitsForNameNode(nameNode string) bool {
 	_, rpcPort, _ := net.SplitHostPort(nameNode)
-	awaited := strings.Fields(c.getenv("SERVICE_PRECONDITION") + " " + c.getenv("WAITFOR"))
+	awaited := strings.Fields(e.getenv("SERVICE_PRECONDITION") + " " + e.getenv("WAITFOR"))
 	return slices.ContainsFunc(awaited, func(address string) bool {
 		_, port, _ := net.SplitHostPort(address)
 		return slices.Contains([]string{rpcPort, config.DefaultHTTPPort, "50070"}, port)

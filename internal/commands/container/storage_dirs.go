@@ -36,7 +36,7 @@ func (s serverStorage) dataDirInBDE2020DockerImage() string { return "/hadoop/df
 //
 // Hadoop's images differ in their default directories. If a volume is mounted on any of those, that
 // directory is chosen, so the data outlives the container.
-func (c *environment) chooseStorageDir(conf *config.Conf, s serverStorage, prefixed bool) string {
+func (e *environment) chooseStorageDir(conf *config.Conf, s serverStorage, prefixed bool) string {
 	if s.subdir == "" {
 		dir, _ := conf.Lookup(s.key)
 		return dir
@@ -44,16 +44,16 @@ func (c *environment) chooseStorageDir(conf *config.Conf, s serverStorage, prefi
 	// Leave ${hadoop.tmp.dir} unexpanded, so that -Dhadoop.tmp.dir still applies.
 	hadoopDefault := "file://${hadoop.tmp.dir}/dfs/" + s.subdir
 	tmp, tmpIsSet := conf.Lookup("hadoop.tmp.dir")
-	if prefixed && c.isOnVolume(s.dataDirInBDE2020DockerImage()) {
+	if prefixed && e.isOnVolume(s.dataDirInBDE2020DockerImage()) {
 		return s.dataDirInBDE2020DockerImage()
 	}
-	if c.isOnVolume(path.Join(strings.TrimSpace(tmp), "dfs", s.subdir)) {
+	if e.isOnVolume(path.Join(strings.TrimSpace(tmp), "dfs", s.subdir)) {
 		return hadoopDefault
 	}
 	if !tmpIsSet {
 		for _, parent := range []string{"/tmp/hadoop-root", "/tmp/hadoop-hadoop", "/hadoop"} {
 			dir := path.Join(parent, "dfs", s.subdir)
-			if c.isOnVolume(dir) && isDirWritable(dir) {
+			if e.isOnVolume(dir) && isDirWritable(dir) {
 				return dir
 			}
 		}
@@ -94,10 +94,10 @@ func WarnIfDataNotOnVolume(log io.Writer, from site.Sources, server string) {
 	inspectContainer(log, from).warnIfDataNotOnVolume(conf, server)
 }
 
-func (c *environment) warnIfDataNotOnVolume(conf *config.Conf, server string) {
+func (e *environment) warnIfDataNotOnVolume(conf *config.Conf, server string) {
 	var volumes []string
-	for _, m := range c.mounts {
-		if m.volume && c.isPossibleDataMount(m.dir) {
+	for _, m := range e.mounts {
+		if m.volume && e.isPossibleDataMount(m.dir) {
 			volumes = append(volumes, m.dir)
 		}
 	}
@@ -109,8 +109,8 @@ func (c *environment) warnIfDataNotOnVolume(conf *config.Conf, server string) {
 			continue
 		}
 		for _, dir := range configuredStorageDirs(conf, s.key) {
-			if !c.isOnVolume(dir) {
-				fmt.Fprintf(c.log, "warning: %s is not on a volume, so its data is lost when the container is removed. Mount a volume there, or set %s to a directory in %s\n",
+			if !e.isOnVolume(dir) {
+				fmt.Fprintf(e.log, "warning: %s is not on a volume, so its data is lost when the container is removed. Mount a volume there, or set %s to a directory in %s\n",
 					dir, s.key, strings.Join(volumes, " or "))
 			}
 		}
@@ -118,12 +118,12 @@ func (c *environment) warnIfDataNotOnVolume(conf *config.Conf, server string) {
 }
 
 // isPossibleDataMount reports whether a mount is a directory that is not for configuration or logs.
-func (c *environment) isPossibleDataMount(dir string) bool {
+func (e *environment) isPossibleDataMount(dir string) bool {
 	info, err := os.Stat(dir)
 	if err == nil && !info.IsDir() {
 		return false
 	}
-	others := []string{c.confDir, "/etc", "/var/log", "/opt/hadoop/logs"}
+	others := []string{e.confDir, "/etc", "/var/log", "/opt/hadoop/logs"}
 	return !slices.ContainsFunc(others, func(other string) bool { return isUnderDir(dir, resolveSymlinks(other)) })
 }
 
@@ -155,10 +155,10 @@ func parseMounts(mountinfo string) (mounts []mount) {
 }
 
 // isOnVolume reports whether the innermost mount that contains dir is a volume.
-func (c *environment) isOnVolume(dir string) bool {
+func (e *environment) isOnVolume(dir string) bool {
 	dir = resolveSymlinks(dir)
 	var innermost mount
-	for _, m := range c.mounts {
+	for _, m := range e.mounts {
 		if isUnderDir(dir, m.dir) && len(m.dir) >= len(innermost.dir) {
 			innermost = m
 		}
@@ -166,9 +166,9 @@ func (c *environment) isOnVolume(dir string) bool {
 	return innermost.volume
 }
 
-func (c *environment) isMountPoint(file string) bool {
+func (e *environment) isMountPoint(file string) bool {
 	file = resolveSymlinks(file)
-	return slices.ContainsFunc(c.mounts, func(m mount) bool { return m.dir == file })
+	return slices.ContainsFunc(e.mounts, func(m mount) bool { return m.dir == file })
 }
 
 // isUnderDir reports whether name is dir or a descendant of it.

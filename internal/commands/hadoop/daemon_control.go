@@ -33,16 +33,16 @@ const (
 )
 
 // daemonUser returns the user that a server started by root runs as, or "" for the current user.
-func (c *invocation) daemonUser(server string) string {
+func (in *invocation) daemonUser(server string) string {
 	if os.Geteuid() != 0 {
 		return ""
 	}
-	return strings.TrimPrefix(c.getenv("HDFS_"+strings.ToUpper(server)+"_USER"), "root")
+	return strings.TrimPrefix(in.getenv("HDFS_"+strings.ToUpper(server)+"_USER"), "root")
 }
 
 // hadoopIdentString returns the HADOOP_IDENT_STRING used in the names of pid and log files.
-func (c *invocation) hadoopIdentString(server string) string {
-	if name := cmp.Or(c.getenv("HADOOP_IDENT_STRING"), c.daemonUser(server), c.getenv("USER")); name != "" {
+func (in *invocation) hadoopIdentString(server string) string {
+	if name := cmp.Or(in.getenv("HADOOP_IDENT_STRING"), in.daemonUser(server), in.getenv("USER")); name != "" {
 		return name
 	}
 	if u, err := user.Current(); err == nil {
@@ -51,28 +51,28 @@ func (c *invocation) hadoopIdentString(server string) string {
 	return strconv.Itoa(os.Getuid())
 }
 
-func (c *invocation) pidDir() string { return cmp.Or(c.getenv("HADOOP_PID_DIR"), os.TempDir()) }
+func (in *invocation) pidDir() string { return cmp.Or(in.getenv("HADOOP_PID_DIR"), os.TempDir()) }
 
-func (c *invocation) pidFile(server string) string {
-	return filepath.Join(c.pidDir(), "hadoop-"+c.hadoopIdentString(server)+"-"+server+".pid")
+func (in *invocation) pidFile(server string) string {
+	return filepath.Join(in.pidDir(), "hadoop-"+in.hadoopIdentString(server)+"-"+server+".pid")
 }
 
 // openServerLog opens a log file in HADOOP_LOG_DIR, $HADOOP_HOME/logs or the temporary directory.
-func (c *invocation) openServerLog(server string) (f *os.File, err error) {
+func (in *invocation) openServerLog(server string) (f *os.File, err error) {
 	host, err := os.Hostname()
 	if err != nil {
 		return nil, err
 	}
-	dirs := []string{c.getenv("HADOOP_LOG_DIR")}
+	dirs := []string{in.getenv("HADOOP_LOG_DIR")}
 	if dirs[0] == "" {
-		dirs = []string{filepath.Join(os.TempDir(), "hadoop-"+c.hadoopIdentString(server), "logs")}
-		if home := c.getenv("HADOOP_HOME"); home != "" {
+		dirs = []string{filepath.Join(os.TempDir(), "hadoop-"+in.hadoopIdentString(server), "logs")}
+		if home := in.getenv("HADOOP_HOME"); home != "" {
 			dirs = []string{filepath.Join(home, "logs"), dirs[0]}
 		}
 	}
 	for _, dir := range dirs {
 		if err = os.MkdirAll(dir, 0o755); err == nil {
-			f, err = os.OpenFile(filepath.Join(dir, "hadoop-"+c.hadoopIdentString(server)+"-"+server+"-"+host+".log"), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o644)
+			f, err = os.OpenFile(filepath.Join(dir, "hadoop-"+in.hadoopIdentString(server)+"-"+server+"-"+host+".log"), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o644)
 		}
 		if err == nil {
 			return f, nil
@@ -83,8 +83,8 @@ func (c *invocation) openServerLog(server string) (f *os.File, err error) {
 
 // writePIDFile writes the server's pid file and returns a function that removes the file. As in
 // Hadoop, foreground servers have one too. A write failure is ignored.
-func (c *invocation) writePIDFile(server string) (remove func()) {
-	file := c.pidFile(server)
+func (in *invocation) writePIDFile(server string) (remove func()) {
+	file := in.pidFile(server)
 	if err := os.WriteFile(file, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
 		return func() {}
 	}
@@ -120,8 +120,8 @@ func isServerCommandLine(args []string, server string) bool {
 }
 
 // isServerRunning reports whether any user runs the server on this machine.
-func (c *invocation) isServerRunning(server string) bool {
-	files, _ := filepath.Glob(filepath.Join(c.pidDir(), "hadoop-*-"+server+".pid")) // Glob fails only on a malformed pattern
+func (in *invocation) isServerRunning(server string) bool {
+	files, _ := filepath.Glob(filepath.Join(in.pidDir(), "hadoop-*-"+server+".pid")) // Glob fails only on a malformed pattern
 	return slices.ContainsFunc(files, func(file string) bool {
 		pid, _ := readPIDIfRunning(file, server)
 		return pid != 0
@@ -129,13 +129,13 @@ func (c *invocation) isServerRunning(server string) bool {
 }
 
 // runDaemonAction runs hdfs --daemon start, stop or status.
-func (c *invocation) runDaemonAction(ctx context.Context, s *serverCommand, args []string) int {
-	file := c.pidFile(s.name)
+func (in *invocation) runDaemonAction(ctx context.Context, s *serverCommand, args []string) int {
+	file := in.pidFile(s.name)
 	pid, fileExists := readPIDIfRunning(file, s.name)
-	switch c.daemon {
+	switch in.daemon {
 	case "status":
 		if pid != 0 {
-			fmt.Fprintf(c.Stdout, "%s is running as process %d.\n", s.name, pid)
+			fmt.Fprintf(in.Stdout, "%s is running as process %d.\n", s.name, pid)
 			return 0
 		}
 		if fileExists {
@@ -146,25 +146,25 @@ func (c *invocation) runDaemonAction(ctx context.Context, s *serverCommand, args
 		if pid == 0 {
 			return 0
 		}
-		return c.stopDaemon(ctx, s.name, pid)
+		return in.stopDaemon(ctx, s.name, pid)
 	case "start":
 		if pid != 0 {
-			fmt.Fprintf(c.Stderr, "%s is running as process %d.  Stop it first.\n", s.name, pid)
+			fmt.Fprintf(in.Stderr, "%s is running as process %d.  Stop it first.\n", s.name, pid)
 			return cli.ExitFailed
 		}
-		if err := c.startDaemon(ctx, s, args); err != nil {
-			fmt.Fprintf(c.Stderr, "%s: %v\n", s.name, err)
+		if err := in.startDaemon(ctx, s, args); err != nil {
+			fmt.Fprintf(in.Stderr, "%s: %v\n", s.name, err)
 			return cli.ExitFailed
 		}
 		return 0
 	}
-	fmt.Fprintf(c.Stderr, "%s: --daemon %s: want start, stop or status\n", c.name, c.daemon)
+	fmt.Fprintf(in.Stderr, "%s: --daemon %s: want start, stop or status\n", in.name, in.daemon)
 	return cli.ExitFailed
 }
 
 // startDaemon runs a server in the background and waits until it is ready to serve.
-func (c *invocation) startDaemon(ctx context.Context, s *serverCommand, args []string) error {
-	log, err := c.openServerLog(s.name)
+func (in *invocation) startDaemon(ctx context.Context, s *serverCommand, args []string) error {
+	log, err := in.openServerLog(s.name)
 	if err != nil {
 		return err
 	}
@@ -178,9 +178,9 @@ func (c *invocation) startDaemon(ctx context.Context, s *serverCommand, args []s
 		return err
 	}
 	cmd := exec.Command(self)
-	cmd.Args = slices.Concat([]string{"hdfs"}, c.confDirArgs(), []string{s.name}, args)
+	cmd.Args = slices.Concat([]string{"hdfs"}, in.confDirArgs(), []string{s.name}, args)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := c.setDaemonUser(cmd, s.name, log); err != nil {
+	if err := in.setDaemonUser(cmd, s.name, log); err != nil {
 		return err
 	}
 	ready, err := launchDaemon(cmd)
@@ -191,7 +191,7 @@ func (c *invocation) startDaemon(ctx context.Context, s *serverCommand, args []s
 	go func() { ended <- cmd.Wait() }()
 	select {
 	case <-ready:
-		c.printTempDataDirWarning(s.name, io.NewSectionReader(log, begin, 64<<10))
+		in.printTempDataDirWarning(s.name, io.NewSectionReader(log, begin, 64<<10))
 		return nil
 	case err := <-ended:
 		if err == nil { // a clean exit is normal after a startup option such as -format
@@ -203,53 +203,53 @@ func (c *invocation) startDaemon(ctx context.Context, s *serverCommand, args []s
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(startTimeout):
-		fmt.Fprintf(c.Stderr, "%s is still starting: see %s\n", s.name, log.Name())
+		fmt.Fprintf(in.Stderr, "%s is still starting: see %s\n", s.name, log.Name())
 		return nil
 	}
 }
 
 // printTempDataDirWarning repeats on standard error a daemon's logged warning that its data is in a
 // temporary directory, so that the user sees the warning before data is lost.
-func (c *invocation) printTempDataDirWarning(server string, log io.Reader) {
+func (in *invocation) printTempDataDirWarning(server string, log io.Reader) {
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		if _, where, ok := strings.Cut(lines.Text(), config.TempDirWarning+`" `); ok {
-			fmt.Fprintf(c.Stderr, "WARNING: %s: %s (%s)\n", server, config.TempDirWarning, where)
+			fmt.Fprintf(in.Stderr, "WARNING: %s: %s (%s)\n", server, config.TempDirWarning, where)
 			return
 		}
 	}
 }
 
-func (c *invocation) confDirArgs() []string {
-	if c.confDir == "" {
+func (in *invocation) confDirArgs() []string {
+	if in.confDir == "" {
 		return nil
 	}
-	return []string{"--config", c.confDir}
+	return []string{"--config", in.confDir}
 }
 
 // stopDaemon sends SIGTERM to a server, and SIGKILL if it has not exited by the timeout.
-func (c *invocation) stopDaemon(ctx context.Context, server string, pid int) int {
+func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) int {
 	timeout := defaultStopTimeout
-	if seconds, err := strconv.Atoi(c.getenv("HADOOP_STOP_TIMEOUT")); err == nil {
+	if seconds, err := strconv.Atoi(in.getenv("HADOOP_STOP_TIMEOUT")); err == nil {
 		timeout = time.Duration(seconds) * time.Second
 	}
 	if err := terminateProcess(pid); err != nil {
-		fmt.Fprintf(c.Stderr, "%s: process %d: %v\n", server, pid, err)
+		fmt.Fprintf(in.Stderr, "%s: process %d: %v\n", server, pid, err)
 		return cli.ExitFailed
 	}
 	deadline := time.After(timeout)
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		if left, _ := readPIDIfRunning(c.pidFile(server), server); left != pid {
+		if left, _ := readPIDIfRunning(in.pidFile(server), server); left != pid {
 			return 0
 		}
 		select {
 		case <-ctx.Done():
 			return cli.ExitInterrupted
 		case <-deadline:
-			fmt.Fprintf(c.Stderr, "WARNING: %s did not stop gracefully after %.0f seconds: killing it. No acknowledged data is lost.\n", server, timeout.Seconds())
+			fmt.Fprintf(in.Stderr, "WARNING: %s did not stop gracefully after %.0f seconds: killing it. No acknowledged data is lost.\n", server, timeout.Seconds())
 			if err := killProcess(pid); err != nil {
-				fmt.Fprintf(c.Stderr, "%s: process %d: %v\n", server, pid, err)
+				fmt.Fprintf(in.Stderr, "%s: process %d: %v\n", server, pid, err)
 				return cli.ExitFailed
 			}
 			return 0
@@ -259,13 +259,13 @@ func (c *invocation) stopDaemon(ctx context.Context, server string, pid int) int
 }
 
 // runHadoopDaemonScript implements Hadoop 2's hadoop-daemon.sh and hadoop-daemons.sh.
-func (c *invocation) runHadoopDaemonScript(ctx context.Context, args []string) int {
+func (in *invocation) runHadoopDaemonScript(ctx context.Context, args []string) int {
 	if len(args) < 2 {
-		fmt.Fprintf(c.Stderr, "Usage: %s [--config DIR] start|stop|status SERVER\n", c.name)
+		fmt.Fprintf(in.Stderr, "Usage: %s [--config DIR] start|stop|status SERVER\n", in.name)
 		return cli.ExitFailed
 	}
-	c.daemon, c.onWorkers = args[0], c.name == "hadoop-daemons.sh"
-	return c.runSubcommand(ctx, args[1:])
+	in.daemon, in.onWorkers = args[0], in.name == "hadoop-daemons.sh"
+	return in.runSubcommand(ctx, args[1:])
 }
 
 // jpsEnv is an environment variable that this program's jps command sets when it runs the JDK's
@@ -273,23 +273,23 @@ func (c *invocation) runHadoopDaemonScript(ctx context.Context, args []string) i
 const jpsEnv = "REDOUBT_JPS"
 
 // runJPS lists the HDFS servers, then runs the JDK's jps to list Java processes such as YARN's.
-func (c *invocation) runJPS(ctx context.Context, args []string) int {
-	files, _ := filepath.Glob(filepath.Join(c.pidDir(), "hadoop-*.pid")) // Glob fails only on a malformed pattern
+func (in *invocation) runJPS(ctx context.Context, args []string) int {
+	files, _ := filepath.Glob(filepath.Join(in.pidDir(), "hadoop-*.pid")) // Glob fails only on a malformed pattern
 	for _, file := range files {
 		name := strings.TrimSuffix(file[strings.LastIndexByte(file, '-')+1:], ".pid")
 		if s := findServerCommand(name); s != nil {
 			if pid, _ := readPIDIfRunning(file, name); pid != 0 {
-				fmt.Fprintln(c.Stdout, pid, s.class)
+				fmt.Fprintln(in.Stdout, pid, s.class)
 			}
 		}
 	}
-	for _, dir := range filepath.SplitList(c.getenv("PATH")) {
-		if program := filepath.Join(dir, "jps"); filepath.IsAbs(dir) && isOtherExecutable(program) && c.getenv(jpsEnv) == "" {
+	for _, dir := range filepath.SplitList(in.getenv("PATH")) {
+		if program := filepath.Join(dir, "jps"); filepath.IsAbs(dir) && isOtherExecutable(program) && in.getenv(jpsEnv) == "" {
 			cmd := exec.CommandContext(ctx, program, args...)
 			cmd.Env = append(os.Environ(), jpsEnv+"=1")
-			return c.runChildProcess(cmd)
+			return in.runChildProcess(cmd)
 		}
 	}
-	fmt.Fprintln(c.Stdout, os.Getpid(), "Jps")
+	fmt.Fprintln(in.Stdout, os.Getpid(), "Jps")
 	return 0
 }

@@ -15,36 +15,36 @@ import (
 )
 
 // delegateToHadoop runs a non-HDFS command with this machine's real Hadoop installation, if any.
-func (c *invocation) delegateToHadoop(ctx context.Context, args []string) int {
-	program := c.findApacheHadoopCommand()
+func (in *invocation) delegateToHadoop(ctx context.Context, args []string) int {
+	program := in.findApacheHadoopCommand()
 	if program == "" {
-		what := c.name
-		if c.name == "hadoop" || c.name == "hdfs" {
+		what := in.name
+		if in.name == "hadoop" || in.name == "hdfs" {
 			what += " " + args[0]
 		}
-		if c.getenv(container.MarkerEnv) != "" {
-			fmt.Fprintf(c.Stderr, "%s: this image has no Java. Run the command in a container with "+
+		if in.getenv(container.MarkerEnv) != "" {
+			fmt.Fprintf(in.Stderr, "%s: this image has no Java. Run the command in a container with "+
 				"Hadoop's image, such as the ResourceManager's.\n", what)
 			return cli.ExitFailed
 		}
-		fmt.Fprintf(c.Stderr, "%s: Redoubt does not include this part of Hadoop. Unpack a Hadoop release, and set HADOOP_HOME to its directory: then this command runs it. It uses this HDFS through fs.defaultFS.\n", what)
+		fmt.Fprintf(in.Stderr, "%s: Redoubt does not include this part of Hadoop. Unpack a Hadoop release, and set HADOOP_HOME to its directory: then this command runs it. It uses this HDFS through fs.defaultFS.\n", what)
 		return cli.ExitFailed
 	}
-	return c.runChildProcess(exec.CommandContext(ctx, program, slices.Concat(c.confDirArgs(), args)...))
+	return in.runChildProcess(exec.CommandContext(ctx, program, slices.Concat(in.confDirArgs(), args)...))
 }
 
 // runChildProcess runs cmd with this command's standard streams and returns its exit code.
-func (c *invocation) runChildProcess(cmd *exec.Cmd) int {
-	cmd.Stdin = c.Stdin
-	cmd.Stdout = program.UncheckedOutput(c.Stdout)
-	cmd.Stderr = c.Stderr
+func (in *invocation) runChildProcess(cmd *exec.Cmd) int {
+	cmd.Stdin = in.Stdin
+	cmd.Stdout = program.UncheckedOutput(in.Stdout)
+	cmd.Stderr = in.Stderr
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		return exit.ExitCode()
 	}
 	if err != nil {
-		fmt.Fprintln(c.Stderr, err)
+		fmt.Fprintln(in.Stderr, err)
 		return cli.ExitFailed
 	}
 	return 0
@@ -52,9 +52,9 @@ func (c *invocation) runChildProcess(cmd *exec.Cmd) int {
 
 // findApacheHadoopCommand returns the path of this command in an Apache Hadoop installation, or "".
 // An installation must contain bin/hadoop, so that JavaScript's yarn is not mistaken for Hadoop's.
-func (c *invocation) findApacheHadoopCommand() string {
-	homes := []string{c.getenv("HADOOP_HOME")}
-	for _, dir := range filepath.SplitList(c.getenv("PATH")) {
+func (in *invocation) findApacheHadoopCommand() string {
+	homes := []string{in.getenv("HADOOP_HOME")}
+	for _, dir := range filepath.SplitList(in.getenv("PATH")) {
 		homes = append(homes, filepath.Dir(dir))
 	}
 	for _, home := range homes {
@@ -62,7 +62,7 @@ func (c *invocation) findApacheHadoopCommand() string {
 			continue
 		}
 		for _, dir := range []string{"bin", "sbin"} {
-			if program := filepath.Join(home, dir, c.name); isOtherExecutable(program) {
+			if program := filepath.Join(home, dir, in.name); isOtherExecutable(program) {
 				return program
 			}
 		}

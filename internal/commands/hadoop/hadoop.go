@@ -106,11 +106,11 @@ func entryPointForProgramName(argv0 string, fs FS) func(ctx context.Context, e *
 	}
 }
 
-func (c *invocation) getenv(name string) string {
-	if value := c.envFileVars[name]; value != "" {
+func (in *invocation) getenv(name string) string {
+	if value := in.envFileVars[name]; value != "" {
 		return value
 	}
-	lookup := c.Sources.LookupEnv
+	lookup := in.Sources.LookupEnv
 	if lookup == nil {
 		lookup = os.LookupEnv
 	}
@@ -119,7 +119,7 @@ func (c *invocation) getenv(name string) string {
 }
 
 // parseScriptOptions consumes the options that Hadoop's scripts accept before a subcommand.
-func (c *invocation) parseScriptOptions(args []string) ([]string, error) {
+func (in *invocation) parseScriptOptions(args []string) ([]string, error) {
 	for len(args) > 0 {
 		switch args[0] {
 		case "--config", "--daemon", "--hostnames", "--hosts", "--loglevel", "--script":
@@ -128,19 +128,19 @@ func (c *invocation) parseScriptOptions(args []string) ([]string, error) {
 			}
 			switch value := args[1]; args[0] {
 			case "--config":
-				c.confDir = value
+				in.confDir = value
 			case "--daemon":
-				c.daemon = value
+				in.daemon = value
 			case "--hostnames":
-				c.hosts = strings.Fields(strings.ReplaceAll(value, ",", " "))
+				in.hosts = strings.Fields(strings.ReplaceAll(value, ",", " "))
 			case "--hosts":
-				c.workersFile, c.hosts = value, nil
+				in.workersFile, in.hosts = value, nil
 			case "--loglevel":
-				c.logLevel = strings.ToLower(value)
+				in.logLevel = strings.ToLower(value)
 			}
 			args = args[2:]
 		case "--workers", "--slaves":
-			c.onWorkers, args = true, args[1:]
+			in.onWorkers, args = true, args[1:]
 		case "--debug", "--buildpaths": // ignored: these options only affect Hadoop's shell scripts
 			args = args[1:]
 		default:
@@ -152,11 +152,11 @@ func (c *invocation) parseScriptOptions(args []string) ([]string, error) {
 
 // defaultConfDir returns the configuration directory that Hadoop's scripts use without --config and
 // HADOOP_CONF_DIR, or "" if that directory has no *-site.xml files.
-func (c *invocation) defaultConfDir(argv0 string) string {
-	if c.getenv(site.ConfDirEnv) != "" {
+func (in *invocation) defaultConfDir(argv0 string) string {
+	if in.getenv(site.ConfDirEnv) != "" {
 		return "" // the configuration loader reads HADOOP_CONF_DIR itself
 	}
-	homes := []string{c.getenv("HADOOP_HOME"), c.getenv("HADOOP_PREFIX")}
+	homes := []string{in.getenv("HADOOP_HOME"), in.getenv("HADOOP_PREFIX")}
 	if program, err := exec.LookPath(argv0); err == nil {
 		homes = append(homes, filepath.Dir(filepath.Dir(program)))
 	}
@@ -184,34 +184,34 @@ All commands of fs work too:
 `
 
 // runSubcommand runs a subcommand of hdfs or hadoop, which share most of them.
-func (c *invocation) runSubcommand(ctx context.Context, args []string) int {
+func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 	if len(args) == 0 || args[0] == "--help" || args[0] == "-help" || args[0] == "-h" {
-		fmt.Fprintf(c.Stdout, usage, c.name)
-		return c.fs(ctx, c.Env, []string{"--help"})
+		fmt.Fprintf(in.Stdout, usage, in.name)
+		return in.fs(ctx, in.Env, []string{"--help"})
 	}
-	if other := entryPointForProgramName(args[0], c.fs); other != nil { // a subcommand may itself be the name of a Hadoop command
-		return other(ctx, c.Env, args[1:])
+	if other := entryPointForProgramName(args[0], in.fs); other != nil { // a subcommand may itself be the name of a Hadoop command
+		return other(ctx, in.Env, args[1:])
 	}
 	if s := findServerCommand(args[0]); s != nil {
 		switch {
-		case c.daemon != "" && c.onWorkers:
-			return c.runDaemonActionOnHosts(ctx, c.workerHosts(), args)
-		case c.daemon != "":
-			return c.runDaemonAction(ctx, s, args[1:])
+		case in.daemon != "" && in.onWorkers:
+			return in.runDaemonActionOnHosts(ctx, in.workerHosts(), args)
+		case in.daemon != "":
+			return in.runDaemonAction(ctx, s, args[1:])
 		}
-		return s.run(c, ctx, args[1:])
+		return s.run(in, ctx, args[1:])
 	}
 	switch args[0] {
 	case "container":
-		return container.Run(ctx, c.Env, args[1:])
+		return container.Run(ctx, in.Env, args[1:])
 	case "health":
-		return c.checkLocalServersHealth(ctx)
+		return in.checkLocalServersHealth(ctx)
 	case "version":
 		// Scripts parse the second word of this output as the Hadoop version.
-		fmt.Fprintf(c.Stdout, "Hadoop %s (the protocols; the program is Redoubt %s)\n", dfs.SoftwareVersion, version.String())
+		fmt.Fprintf(in.Stdout, "Hadoop %s (the protocols; the program is Redoubt %s)\n", dfs.SoftwareVersion, version.String())
 		return 0
 	case "jar", "archive", "classpath", "checknative", "conftest", "credential", "daemonlog", "dtutil", "envvars", "gridmix", "jnipath", "kerbname", "kdiag", "rumenfolder", "trace":
-		return c.delegateToHadoop(ctx, args)
+		return in.delegateToHadoop(ctx, args)
 	}
-	return c.fs(ctx, c.Env, args)
+	return in.fs(ctx, in.Env, args)
 }

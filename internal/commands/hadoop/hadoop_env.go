@@ -14,8 +14,8 @@ const assignmentPattern = `(?m)^\s*(?:export\s+)?(H(?:ADOOP|DFS)_[A-Z_]+)=("[^"\
 
 // loadHadoopEnv reads the variable assignments in hadoop-env.sh without executing the file. Only
 // the log and pid directories and the server users matter here; the rest concerns Java.
-func (c *invocation) loadHadoopEnv() {
-	text, err := os.ReadFile(filepath.Join(cmp.Or(c.confDir, c.getenv(site.ConfDirEnv)), "hadoop-env.sh"))
+func (in *invocation) loadHadoopEnv() {
+	text, err := os.ReadFile(filepath.Join(cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)), "hadoop-env.sh"))
 	if err != nil {
 		return
 	}
@@ -23,7 +23,7 @@ func (c *invocation) loadHadoopEnv() {
 	var expand func(string) string // expands ${NAME} or ${NAME:-DEFAULT}
 	expand = func(name string) string {
 		name, other, _ := strings.Cut(name, ":-")
-		return cmp.Or(set[name], c.getenv(name), os.Expand(other, expand))
+		return cmp.Or(set[name], in.getenv(name), os.Expand(other, expand))
 	}
 	for _, m := range regexp.MustCompile(assignmentPattern).FindAllStringSubmatch(string(text), -1) {
 		value := os.Expand(strings.Trim(m[2], `"'`), expand)
@@ -31,5 +31,5 @@ func (c *invocation) loadHadoopEnv() {
 			set[m[1]] = value
 		}
 	}
-	c.envFileVars = set
+	in.envFileVars = set
 }

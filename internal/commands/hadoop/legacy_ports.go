@@ -12,8 +12,8 @@ const legacyPortsEnv = "HADOOP_2_PORTS"
 
 // forwardLegacyHTTPPort forwards a Hadoop 2 port to the server's HTTP port until ctx is done. It
 // does nothing if the port is already in use.
-func (c *invocation) forwardLegacyHTTPPort(ctx context.Context, legacyPort string, httpAddr net.Addr) {
-	if c.getenv(legacyPortsEnv) == "" || httpAddr == nil {
+func (in *invocation) forwardLegacyHTTPPort(ctx context.Context, legacyPort string, httpAddr net.Addr) {
+	if in.getenv(legacyPortsEnv) == "" || httpAddr == nil {
 		return
 	}
 	l, err := net.Listen("tcp", net.JoinHostPort("", legacyPort))

@@ -41,22 +41,22 @@ func newPlaceholderServer(server, whyNotNeeded, httpAddrKey, defaultHTTPAddr str
 // checkLocalServersHealth checks the health of all HDFS servers running on this machine. It is for
 // containers that do not declare which server they run. Stand-ins for Hadoop servers that Redoubt
 // does not need always count as healthy.
-func (c *invocation) checkLocalServersHealth(ctx context.Context) int {
+func (in *invocation) checkLocalServersHealth(ctx context.Context) int {
 	code, found := 0, false
 	for _, s := range serverCommands() {
-		if !c.isServerRunning(s.name) {
+		if !in.isServerRunning(s.name) {
 			continue
 		}
 		found = true
 		switch s.name {
 		case "namenode":
-			code = max(code, c.runServerProgram(ctx, namenodecmd.New(nil), startupOption{args: []string{"health"}}, nil, nil))
+			code = max(code, in.runServerProgram(ctx, namenodecmd.New(nil), startupOption{args: []string{"health"}}, nil, nil))
 		case "datanode":
-			code = max(code, c.runServerProgram(ctx, datanodecmd.New(nil), startupOption{args: []string{"health"}}, nil, nil))
+			code = max(code, in.runServerProgram(ctx, datanodecmd.New(nil), startupOption{args: []string{"health"}}, nil, nil))
 		}
 	}
 	if !found {
-		fmt.Fprintln(c.Stderr, "no HDFS server runs here")
+		fmt.Fprintln(in.Stderr, "no HDFS server runs here")
 		return 1
 	}
 	return code

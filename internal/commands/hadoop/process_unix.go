@@ -40,7 +40,7 @@ func launchDaemon(cmd *exec.Cmd) (ready <-chan struct{}, err error) {
 }
 
 // signalReady tells the parent process that this daemon is ready to serve.
-func (c *invocation) signalReady() {
+func (in *invocation) signalReady() {
 	if os.Getenv(readyEnv) == "" {
 		return
 	}
@@ -58,8 +58,8 @@ func terminateProcess(pid int) error { return syscall.Kill(pid, syscall.SIGTERM)
 func killProcess(pid int) error      { return syscall.Kill(pid, syscall.SIGKILL) }
 
 // setDaemonUser makes a daemon started by root run as the user in $HDFS_<SERVER>_USER.
-func (c *invocation) setDaemonUser(cmd *exec.Cmd, server string, log *os.File) error {
-	name := c.daemonUser(server)
+func (in *invocation) setDaemonUser(cmd *exec.Cmd, server string, log *os.File) error {
+	name := in.daemonUser(server)
 	if name == "" {
 		return nil
 	}

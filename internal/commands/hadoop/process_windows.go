@@ -17,6 +17,6 @@ func execProgram(string, []string) error {
 	return errors.New("these links and containers are not supported on Windows")
 }
 
-func (c *invocation) signalReady() {}
+func (in *invocation) signalReady() {}
 
-func (c *invocation) setDaemonUser(*exec.Cmd, string, *os.File) error { return nil }
+func (in *invocation) setDaemonUser(*exec.Cmd, string, *os.File) error { return nil }

@@ -92,66 +92,66 @@ var dataNodeOptions = []startupOption{
 	{option: "-rollingUpgrade", notice: "restart the servers one at a time with the new version, without this option", fails: true},
 }
 
-func (c *invocation) runNameNode(ctx context.Context, args []string) int {
+func (in *invocation) runNameNode(ctx context.Context, args []string) int {
 	a := namenodecmd.New(func(s *nameserver.Server) {
-		fmt.Fprintf(c.Stderr, "NameNode RPC up at: %s\n", s.RPCAddr()) // startup scripts wait for this exact log line
-		c.forwardLegacyHTTPPort(ctx, "50070", s.HTTPAddr())
-		c.signalReady()
+		fmt.Fprintf(in.Stderr, "NameNode RPC up at: %s\n", s.RPCAddr()) // startup scripts wait for this exact log line
+		in.forwardLegacyHTTPPort(ctx, "50070", s.HTTPAddr())
+		in.signalReady()
 	})
 	option, args := extractStartupOption(nameNodeOptions, args)
 	if option.option == "-format" {
-		args = c.dropIgnoredFormatArgs(args)
+		args = in.dropIgnoredFormatArgs(args)
 	}
 	// Ignore -force in -recover. Unlike Hadoop, Redoubt never chooses a repair by itself, because a
 	// repair may lose changes.
 	if i := slices.Index(args, "-force"); i >= 0 && option.option == "-recover" {
-		fmt.Fprintf(c.Stderr, "%s namenode -recover: -force has no effect: a repair may lose changes, so you choose it with --choice NAME\n", c.name)
+		fmt.Fprintf(in.Stderr, "%s namenode -recover: -force has no effect: a repair may lose changes, so you choose it with --choice NAME\n", in.name)
 		args = slices.Delete(args, i, i+1)
 	}
-	if len(option.args) > 0 && option.args[0] == "run" && c.getenv("ENSURE_NAMENODE_DIR") != "" {
+	if len(option.args) > 0 && option.args[0] == "run" && in.getenv("ENSURE_NAMENODE_DIR") != "" {
 		args = append(args, "--format-if-empty")
 	}
 	defaultAddrs := map[string]string{"dfs.namenode.http-address": "0.0.0.0:9870", "dfs.namenode.https-address": "0.0.0.0:9871"}
-	if c.isMultihomed() {
+	if in.isMultihomed() {
 		for _, key := range []string{"dfs.namenode.rpc-bind-host", "dfs.namenode.servicerpc-bind-host", "dfs.namenode.http-bind-host", "dfs.namenode.https-bind-host"} {
 			defaultAddrs[key] = "0.0.0.0"
 		}
 	}
-	return c.runServerProgram(ctx, a, option, args, defaultAddrs)
+	return in.runServerProgram(ctx, a, option, args, defaultAddrs)
 }
 
 // dropIgnoredFormatArgs drops, with a warning, the positional arguments that Hadoop's -format
 // ignores.
-func (c *invocation) dropIgnoredFormatArgs(args []string) (filtered []string) {
+func (in *invocation) dropIgnoredFormatArgs(args []string) (filtered []string) {
 	valued := []string{"-clusterid", "-d", "-conf", "-fs"}
 	for i, a := range args {
 		if strings.HasPrefix(a, "-") || i > 0 && slices.Contains(valued, strings.ToLower(args[i-1])) {
 			filtered = append(filtered, a)
 			continue
 		}
-		fmt.Fprintf(c.Stderr, "%s namenode -format: %q has no effect: -clusterId %[2]s sets the cluster id\n", c.name, a)
+		fmt.Fprintf(in.Stderr, "%s namenode -format: %q has no effect: -clusterId %[2]s sets the cluster id\n", in.name, a)
 	}
 	return filtered
 }
 
-func (c *invocation) runJournalNode(ctx context.Context, args []string) int {
-	a := namenodecmd.New(func(*nameserver.Server) { c.signalReady() })
-	return c.runServerProgram(ctx, a, startupOption{args: []string{"journalnode"}}, args, map[string]string{"dfs.journalnode.http-address": "0.0.0.0:8480", "dfs.journalnode.https-address": "0.0.0.0:8481"})
+func (in *invocation) runJournalNode(ctx context.Context, args []string) int {
+	a := namenodecmd.New(func(*nameserver.Server) { in.signalReady() })
+	return in.runServerProgram(ctx, a, startupOption{args: []string{"journalnode"}}, args, map[string]string{"dfs.journalnode.http-address": "0.0.0.0:8480", "dfs.journalnode.https-address": "0.0.0.0:8481"})
 }
 
-func (c *invocation) runDataNode(ctx context.Context, args []string) int {
+func (in *invocation) runDataNode(ctx context.Context, args []string) int {
 	a := datanodecmd.New(func(s *dataserver.Server) {
-		c.forwardLegacyHTTPPort(ctx, "50075", s.HTTPAddr())
+		in.forwardLegacyHTTPPort(ctx, "50075", s.HTTPAddr())
 		go func() { // signal readiness only once the NameNode accepts the DataNode
 			select {
 			case <-s.DataNode().Ready():
-				c.signalReady()
+				in.signalReady()
 			case <-s.Done():
 			}
 		}()
 	})
 	option, args := extractStartupOption(dataNodeOptions, args)
-	return c.runServerProgram(ctx, a, option, args, map[string]string{
+	return in.runServerProgram(ctx, a, option, args, map[string]string{
 		"dfs.datanode.address": "0.0.0.0:9866", "dfs.datanode.ipc.address": "0.0.0.0:9867", "dfs.datanode.http.address": "0.0.0.0:9864",
 		"dfs.datanode.https.address": "0.0.0.0:9865",
 	})
@@ -159,29 +159,29 @@ func (c *invocation) runDataNode(ctx context.Context, args []string) int {
 
 // runServerProgram runs a Redoubt NameNode or DataNode with a Hadoop startup option. defaultAddrs
 // maps settings to the addresses that Hadoop's server listens on by default.
-func (c *invocation) runServerProgram(ctx context.Context, a *program.App, option startupOption, args []string, defaultAddrs map[string]string) int {
-	a.Arg0 = c.name + " " + a.Name
+func (in *invocation) runServerProgram(ctx context.Context, a *program.App, option startupOption, args []string, defaultAddrs map[string]string) int {
+	a.Arg0 = in.name + " " + a.Name
 	if option.notice != "" {
-		fmt.Fprintf(c.Stderr, "%s %s: %s\n", a.Arg0, option.option, option.notice)
+		fmt.Fprintf(in.Stderr, "%s %s: %s\n", a.Arg0, option.option, option.notice)
 	}
-	fmt.Fprint(c.Stdout, option.output)
+	fmt.Fprint(in.Stdout, option.output)
 	if option.args == nil {
 		if option.fails {
 			return cli.ExitFailed
 		}
 		return 0
 	}
-	a.Stdin = c.Stdin
-	a.Stdout = c.Stdout
-	a.Stderr = c.Stderr
-	a.Sources = c.Sources
+	a.Stdin = in.Stdin
+	a.Stdout = in.Stdout
+	a.Stderr = in.Stderr
+	a.Sources = in.Sources
 	a.LookupEnv = func(name string) (string, bool) {
-		v := c.getenv(name)
+		v := in.getenv(name)
 		return v, v != ""
 	}
-	args, err := c.translateGenericOptions(&a.Sources.Files, args)
+	args, err := in.translateGenericOptions(&a.Sources.Files, args)
 	if err != nil {
-		fmt.Fprintf(c.Stderr, "%s: %v\n", a.Arg0, err)
+		fmt.Fprintf(in.Stderr, "%s: %v\n", a.Arg0, err)
 		return cli.ExitFailed
 	}
 	server := a.Name
@@ -189,18 +189,18 @@ func (c *invocation) runServerProgram(ctx context.Context, a *program.App, optio
 		server = "journalnode"
 	}
 	if option.args[0] == "run" || server == "journalnode" {
-		args = append(c.bindAddressOverrides(args, a.Sources.Files, defaultAddrs), args...)
-		if c.logLevel != "" {
-			args = append(args, "--log-level="+c.logLevel)
+		args = append(in.bindAddressOverrides(args, a.Sources.Files, defaultAddrs), args...)
+		if in.logLevel != "" {
+			args = append(args, "--log-level="+in.logLevel)
 		}
-		container.WarnIfDataNotOnVolume(c.Stderr, addCommandLineOverrides(a.Sources, args), server)
-		defer c.writePIDFile(server)()
+		container.WarnIfDataNotOnVolume(in.Stderr, addCommandLineOverrides(a.Sources, args), server)
+		defer in.writePIDFile(server)()
 	}
 	return a.Run(ctx, slices.Concat(option.args, args))
 }
 
 // translateGenericOptions converts -fs into a -D option and collects the files named by -conf.
-func (c *invocation) translateGenericOptions(confFiles *[]string, args []string) (out []string, err error) {
+func (in *invocation) translateGenericOptions(confFiles *[]string, args []string) (out []string, err error) {
 	for i := 0; i < len(args); i++ {
 		a := args[i]
 		if a != "-conf" && a != "-fs" {
@@ -222,13 +222,13 @@ func (c *invocation) translateGenericOptions(confFiles *[]string, args []string)
 
 // isMultihomed reports whether MULTIHOMED_NETWORK is 1. In Hadoop's images it means that clients
 // connect through addresses other than that of fs.defaultFS.
-func (c *invocation) isMultihomed() bool { return c.getenv("MULTIHOMED_NETWORK") == "1" }
+func (in *invocation) isMultihomed() bool { return in.getenv("MULTIHOMED_NETWORK") == "1" }
 
 // bindAddressOverrides returns -D options that make a server listen on Hadoop's default addresses,
 // which other machines can reach. Redoubt's own defaults are loopback addresses, for safety. They
 // are kept if fs.defaultFS is a loopback address too, unless MULTIHOMED_NETWORK is 1.
-func (c *invocation) bindAddressOverrides(args, confFiles []string, defaultAddrs map[string]string) (overrides []string) {
-	from := addCommandLineOverrides(c.Sources, args)
+func (in *invocation) bindAddressOverrides(args, confFiles []string, defaultAddrs map[string]string) (overrides []string) {
+	from := addCommandLineOverrides(in.Sources, args)
 	from.Files = confFiles
 	conf, err := config.Load(from, config.Shell)
 	if err != nil {
@@ -236,7 +236,7 @@ func (c *invocation) bindAddressOverrides(args, confFiles []string, defaultAddrs
 	}
 	u, err := url.Parse(conf.DefaultFS())
 	local := err != nil || u.Hostname() == "" || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
-	if local && !c.isMultihomed() {
+	if local && !in.isMultihomed() {
 		return nil
 	}
 	for key, address := range defaultAddrs {

@@ -18,44 +18,44 @@ import (
 
 // workerHosts returns the DataNode hosts: those named on the command line, or else those in the
 // workers file (slaves in Hadoop 2) of the configuration directory, or else this machine.
-func (c *invocation) workerHosts() []string {
-	if len(c.hosts) > 0 {
-		return c.hosts
+func (in *invocation) workerHosts() []string {
+	if len(in.hosts) > 0 {
+		return in.hosts
 	}
-	return config.ReadWorkerHosts(c.workersFile, cmp.Or(c.confDir, c.getenv(site.ConfDirEnv)))
+	return config.ReadWorkerHosts(in.workersFile, cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)))
 }
 
 // startOrStopCluster implements start-dfs.sh, stop-dfs.sh and their -all.sh variants.
-func (c *invocation) startOrStopCluster(ctx context.Context, args []string) int {
+func (in *invocation) startOrStopCluster(ctx context.Context, args []string) int {
 	doing := "Starting"
-	c.daemon = "start"
-	if strings.HasPrefix(c.name, "stop") {
-		c.daemon, doing = "stop", "Stopping"
+	in.daemon = "start"
+	if strings.HasPrefix(in.name, "stop") {
+		in.daemon, doing = "stop", "Stopping"
 	}
 	code := 0
-	journals := c.hostsFromGetconf("-journalNodes")
+	journals := in.hostsFromGetconf("-journalNodes")
 	if len(journals) > 0 {
-		fmt.Fprintf(c.Stdout, "%s JournalNodes [%s]\n", doing, strings.Join(journals, " "))
-		code = max(code, c.runDaemonActionOnHosts(ctx, journals, []string{"journalnode"}))
+		fmt.Fprintf(in.Stdout, "%s JournalNodes [%s]\n", doing, strings.Join(journals, " "))
+		code = max(code, in.runDaemonActionOnHosts(ctx, journals, []string{"journalnode"}))
 	}
-	names := c.hostsFromGetconf("-namenodes")
-	fmt.Fprintf(c.Stdout, "%s namenodes on [%s]\n", doing, strings.Join(names, " "))
-	code = max(code, c.runDaemonActionOnHosts(ctx, names, append([]string{"namenode"}, args...)))
-	fmt.Fprintf(c.Stdout, "%s datanodes\n", doing)
-	code = max(code, c.runDaemonActionOnHosts(ctx, c.workerHosts(), []string{"datanode"}))
-	if strings.HasSuffix(c.name, "-all.sh") {
-		c.name = strings.Replace(c.name, "all", "yarn", 1)
-		code = max(code, c.delegateToHadoop(ctx, nil))
+	names := in.hostsFromGetconf("-namenodes")
+	fmt.Fprintf(in.Stdout, "%s namenodes on [%s]\n", doing, strings.Join(names, " "))
+	code = max(code, in.runDaemonActionOnHosts(ctx, names, append([]string{"namenode"}, args...)))
+	fmt.Fprintf(in.Stdout, "%s datanodes\n", doing)
+	code = max(code, in.runDaemonActionOnHosts(ctx, in.workerHosts(), []string{"datanode"}))
+	if strings.HasSuffix(in.name, "-all.sh") {
+		in.name = strings.Replace(in.name, "all", "yarn", 1)
+		code = max(code, in.delegateToHadoop(ctx, nil))
 	}
 	return code
 }
 
 // hostsFromGetconf returns the hosts that getconf prints for the given option.
-func (c *invocation) hostsFromGetconf(option string) []string {
+func (in *invocation) hostsFromGetconf(option string) []string {
 	var out bytes.Buffer
-	quiet := *c.Env
+	quiet := *in.Env
 	quiet.Stdout, quiet.Stderr = &out, new(bytes.Buffer)
-	if c.fs(context.Background(), &quiet, []string{"getconf", option}) != 0 {
+	if in.fs(context.Background(), &quiet, []string{"getconf", option}) != 0 {
 		return nil
 	}
 	return strings.Fields(out.String())
@@ -63,15 +63,15 @@ func (c *invocation) hostsFromGetconf(option string) []string {
 
 // runDaemonActionOnHosts starts or stops a server on all hosts concurrently: directly on this
 // machine and through ssh on others, as Hadoop does.
-func (c *invocation) runDaemonActionOnHosts(ctx context.Context, hosts, args []string) int {
+func (in *invocation) runDaemonActionOnHosts(ctx context.Context, hosts, args []string) int {
 	codes := make([]int, len(hosts))
 	var wg sync.WaitGroup
 	for i, host := range hosts {
 		wg.Go(func() {
 			if config.IsLocalAddress(host) {
-				codes[i] = c.runDaemonAction(ctx, findServerCommand(args[0]), args[1:])
+				codes[i] = in.runDaemonAction(ctx, findServerCommand(args[0]), args[1:])
 			} else {
-				codes[i] = c.runDaemonActionOverSSH(ctx, host, args)
+				codes[i] = in.runDaemonActionOverSSH(ctx, host, args)
 			}
 		})
 	}
@@ -81,11 +81,11 @@ func (c *invocation) runDaemonActionOnHosts(ctx context.Context, hosts, args []s
 
 // hdfsCommandPath returns the path of the hdfs command. A shell started by ssh reads no profile, so
 // hdfs may not be on its PATH.
-func (c *invocation) hdfsCommandPath() string {
-	if home := c.getenv("HADOOP_HOME"); home != "" {
+func (in *invocation) hdfsCommandPath() string {
+	if home := in.getenv("HADOOP_HOME"); home != "" {
 		return filepath.Join(home, "bin", "hdfs")
 	}
-	if started, err := exec.LookPath(c.path); err == nil {
+	if started, err := exec.LookPath(in.path); err == nil {
 		file, err := filepath.Abs(filepath.Join(filepath.Dir(started), "..", "bin", "hdfs")) // this program is in bin or sbin, so hdfs is in ../bin
 		if _, missing := exec.LookPath(file); err == nil && missing == nil {
 			return file
@@ -95,22 +95,22 @@ func (c *invocation) hdfsCommandPath() string {
 }
 
 // runDaemonActionOverSSH runs --daemon on another host, which needs this program at the same path.
-func (c *invocation) runDaemonActionOverSSH(ctx context.Context, host string, args []string) int {
-	options := strings.Fields(cmp.Or(c.getenv("HADOOP_SSH_OPTS"), "-o BatchMode=yes -o StrictHostKeyChecking=no -o ConnectTimeout=10s"))
+func (in *invocation) runDaemonActionOverSSH(ctx context.Context, host string, args []string) int {
+	options := strings.Fields(cmp.Or(in.getenv("HADOOP_SSH_OPTS"), "-o BatchMode=yes -o StrictHostKeyChecking=no -o ConnectTimeout=10s"))
 	var conf []string
-	if dir := cmp.Or(c.confDir, c.getenv(site.ConfDirEnv)); dir != "" {
+	if dir := cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)); dir != "" {
 		if abs, err := filepath.Abs(dir); err == nil { // the remote shell has a different working directory
 			dir = abs
 		}
 		conf = []string{"--config", dir}
 	}
-	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(options, []string{host, c.hdfsCommandPath()}, conf, []string{"--daemon", c.daemon}, args)...)
+	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(options, []string{host, in.hdfsCommandPath()}, conf, []string{"--daemon", in.daemon}, args)...)
 	out, err := cmd.CombinedOutput()
 	for lines := bufio.NewScanner(bytes.NewReader(out)); lines.Scan(); {
-		fmt.Fprintf(c.Stdout, "%s: %s\n", host, lines.Text())
+		fmt.Fprintf(in.Stdout, "%s: %s\n", host, lines.Text())
 	}
 	if err != nil {
-		fmt.Fprintf(c.Stderr, "%s: %v\n", host, err)
+		fmt.Fprintf(in.Stderr, "%s: %v\n", host, err)
 		return 1
 	}
 	return 0

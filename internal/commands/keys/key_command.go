@@ -86,24 +86,24 @@ func RunKeyCommand(ctx context.Context, e *cli.Env, args []string) int {
 	return 0
 }
 
-func (o *keyCommand) parseArgs(verb string, args []string) (err error) {
-	o.verb = verb
+func (kc *keyCommand) parseArgs(verb string, args []string) (err error) {
+	kc.verb = verb
 	if verb != "list" {
 		if len(args) == 0 || strings.HasPrefix(args[0], "-") {
 			return errors.New("Please provide a <keyname>.")
 		}
-		o.key.Name, args = args[0], args[1:]
+		kc.key.Name, args = args[0], args[1:]
 	}
 	for ; len(args) > 0 && err == nil; args = args[1:] {
 		switch option := args[0]; {
 		case option == "-metadata":
-			o.metadata = true
+			kc.metadata = true
 		case option == "-f" || option == "-force":
-			o.force = true
+			kc.force = true
 		case option == "-strict": // ignored: -strict only concerns local keystore passwords
 		case len(args) > 1:
 			args = args[1:]
-			err = o.setOption(option, args[0])
+			err = kc.setOption(option, args[0])
 		default:
 			err = fmt.Errorf("%s is an unknown option, or needs a value", option)
 		}
@@ -111,28 +111,28 @@ func (o *keyCommand) parseArgs(verb string, args []string) (err error) {
 	return err
 }
 
-func (o *keyCommand) setOption(option, value string) (err error) {
+func (kc *keyCommand) setOption(option, value string) (err error) {
 	switch option {
 	case "-provider":
-		o.provider = value
+		kc.provider = value
 	case "-cipher":
-		o.key.Cipher = value
+		kc.key.Cipher = value
 	case "-description":
-		o.key.Description = value
+		kc.key.Description = value
 	case "-size":
-		if o.key.Length, err = strconv.Atoi(value); err != nil || o.key.Length <= 0 {
+		if kc.key.Length, err = strconv.Atoi(value); err != nil || kc.key.Length <= 0 {
 			return fmt.Errorf("-size %s: want a number of bits", value)
 		}
 	case "-attr":
 		name, value, _ := strings.Cut(value, "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-		if name == "" || value == "" || o.key.Attributes[name] != "" {
+		if name == "" || value == "" || kc.key.Attributes[name] != "" {
 			return errors.New("-attr: want name=value, and each name once")
 		}
-		if o.key.Attributes == nil {
-			o.key.Attributes = map[string]string{}
+		if kc.key.Attributes == nil {
+			kc.key.Attributes = map[string]string{}
 		}
-		o.key.Attributes[name] = value
+		kc.key.Attributes[name] = value
 	default:
 		return fmt.Errorf("%s is an unknown option", option)
 	}
@@ -140,10 +140,10 @@ func (o *keyCommand) setOption(option, value string) (err error) {
 }
 
 // connectToKMS opens the KMS named by -provider, by the configuration, or by the NameNode.
-func (o *keyCommand) connectToKMS(ctx context.Context) error {
-	uri := cmp.Or(o.provider, o.Config.String(kms.PathKey))
+func (kc *keyCommand) connectToKMS(ctx context.Context) error {
+	uri := cmp.Or(kc.provider, kc.Config.String(kms.PathKey))
 	if uri == "" {
-		if c, err := o.OpenDefaultClient(); err == nil {
+		if c, err := kc.OpenDefaultClient(); err == nil {
 			d, _ := c.ServerDefaults(ctx) // on error the KMS address stays empty, which is reported below
 			uri, _ = d.KeyProvider, c.Close()
 		}
@@ -151,28 +151,28 @@ func (o *keyCommand) connectToKMS(ctx context.Context) error {
 	if uri == "" {
 		return errors.New("There are no valid KeyProviders configured. Set " + kms.PathKey + ", or use -provider.")
 	}
-	opt, err := o.Config.KMSClientOptions(o.User, o.RealUser)
+	opt, err := kc.Config.KMSClientOptions(kc.User, kc.RealUser)
 	if err == nil {
-		o.server, err = kms.Open(uri, opt)
+		kc.server, err = kms.Open(uri, opt)
 	}
 	return err
 }
 
 // printKeyChangeResult prints a success message about the key, or returns err with context.
-func (o *keyCommand) printKeyChangeResult(err error, pastTenseVerb, details string) error {
+func (kc *keyCommand) printKeyChangeResult(err error, pastTenseVerb, details string) error {
 	if err != nil {
-		return fmt.Errorf("%s has not been %s. %s", o.key.Name, pastTenseVerb, cli.ErrorMessage(err))
+		return fmt.Errorf("%s has not been %s. %s", kc.key.Name, pastTenseVerb, cli.ErrorMessage(err))
 	}
-	fmt.Fprintf(o.Stdout, "%s has been successfully %s%s.\n%s has been updated.\n", o.key.Name, pastTenseVerb, details, o.server)
+	fmt.Fprintf(kc.Stdout, "%s has been successfully %s%s.\n%s has been updated.\n", kc.key.Name, pastTenseVerb, details, kc.server)
 	return nil
 }
 
-func (o *keyCommand) createKey(ctx context.Context) error {
-	k, attributes := o.key, "null"
+func (kc *keyCommand) createKey(ctx context.Context) error {
+	k, attributes := kc.key, "null"
 	if k.Attributes != nil {
 		attributes = "{" + strings.Join(formatAttributes(k.Attributes), ", ") + "}"
 	}
-	return o.printKeyChangeResult(o.server.CreateKey(ctx, k), "created", fmt.Sprintf(" with options Options{cipher='%s', bitLength=%d, description='%s', attributes=%s}",
+	return kc.printKeyChangeResult(kc.server.CreateKey(ctx, k), "created", fmt.Sprintf(" with options Options{cipher='%s', bitLength=%d, description='%s', attributes=%s}",
 		k.Cipher, k.Length, cmp.Or(k.Description, "null"), attributes))
 }
 
@@ -183,40 +183,40 @@ func formatAttributes(attributes map[string]string) (list []string) {
 	return list
 }
 
-func (o *keyCommand) rollKeyVersion(ctx context.Context) error {
-	fmt.Fprintf(o.Stdout, "Rolling key version from KeyProvider: %s\n  for key name: %s\n", o.server, o.key.Name)
-	return o.printKeyChangeResult(o.server.RollKey(ctx, o.key.Name), "rolled", "")
+func (kc *keyCommand) rollKeyVersion(ctx context.Context) error {
+	fmt.Fprintf(kc.Stdout, "Rolling key version from KeyProvider: %s\n  for key name: %s\n", kc.server, kc.key.Name)
+	return kc.printKeyChangeResult(kc.server.RollKey(ctx, kc.key.Name), "rolled", "")
 }
 
-func (o *keyCommand) invalidateCache(ctx context.Context) error {
-	fmt.Fprintf(o.Stdout, "Invalidating cache on KeyProvider: %s\n  for key name: %s\n", o.server, o.key.Name)
-	return o.printKeyChangeResult(o.server.InvalidateKeyCache(ctx, o.key.Name), "invalidated", "")
+func (kc *keyCommand) invalidateCache(ctx context.Context) error {
+	fmt.Fprintf(kc.Stdout, "Invalidating cache on KeyProvider: %s\n  for key name: %s\n", kc.server, kc.key.Name)
+	return kc.printKeyChangeResult(kc.server.InvalidateKeyCache(ctx, kc.key.Name), "invalidated", "")
 }
 
-func (o *keyCommand) deleteKey(ctx context.Context) error {
-	if !o.force {
-		fmt.Fprintf(o.Stderr, "You are about to DELETE all versions of key %s from KeyProvider %s. Continue? (Y or N) ", o.key.Name, o.server)
-		line, _ := bufio.NewReader(o.Stdin).ReadString('\n') // end of input counts as the answer "no"
+func (kc *keyCommand) deleteKey(ctx context.Context) error {
+	if !kc.force {
+		fmt.Fprintf(kc.Stderr, "You are about to DELETE all versions of key %s from KeyProvider %s. Continue? (Y or N) ", kc.key.Name, kc.server)
+		line, _ := bufio.NewReader(kc.Stdin).ReadString('\n') // end of input counts as the answer "no"
 		if reply := strings.ToLower(strings.TrimSpace(line)); reply != "y" && reply != "yes" {
-			return errors.New(o.key.Name + " has not been deleted.")
+			return errors.New(kc.key.Name + " has not been deleted.")
 		}
 	}
-	fmt.Fprintf(o.Stdout, "Deleting key: %s from KeyProvider: %s\n", o.key.Name, o.server)
-	return o.printKeyChangeResult(o.server.DeleteKey(ctx, o.key.Name), "deleted", "")
+	fmt.Fprintf(kc.Stdout, "Deleting key: %s from KeyProvider: %s\n", kc.key.Name, kc.server)
+	return kc.printKeyChangeResult(kc.server.DeleteKey(ctx, kc.key.Name), "deleted", "")
 }
 
-func (o *keyCommand) listKeys(ctx context.Context) error {
-	names, err := o.server.KeyNames(ctx)
+func (kc *keyCommand) listKeys(ctx context.Context) error {
+	names, err := kc.server.KeyNames(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(o.Stdout, "Listing keys for KeyProvider:", o.server)
+	fmt.Fprintln(kc.Stdout, "Listing keys for KeyProvider:", kc.server)
 	for _, name := range names {
-		if !o.metadata {
-			fmt.Fprintln(o.Stdout, name)
+		if !kc.metadata {
+			fmt.Fprintln(kc.Stdout, name)
 			continue
 		}
-		m, err := o.server.Metadata(ctx, name)
+		m, err := kc.server.Metadata(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -224,7 +224,7 @@ func (o *keyCommand) listKeys(ctx context.Context) error {
 		if len(m.Attributes) > 0 {
 			attributes = "[" + strings.Join(formatAttributes(m.Attributes), "] [") + "] "
 		}
-		fmt.Fprintf(o.Stdout, "%s : cipher: %s, length: %d, description: %s, created: %s, version: %d, attributes: %s\n", name, m.Cipher, m.Length,
+		fmt.Fprintf(kc.Stdout, "%s : cipher: %s, length: %d, description: %s, created: %s, version: %d, attributes: %s\n", name, m.Cipher, m.Length,
 			cmp.Or(m.Description, "null"), time.UnixMilli(m.Created).Format("Mon Jan 02 15:04:05 MST 2006"), m.Versions, attributes)
 	}
 	return nil

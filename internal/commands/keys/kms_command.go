@@ -69,18 +69,18 @@ func RunKMSCommand(ctx context.Context, e *cli.Env, args []string) int {
 	return 0
 }
 
-func (s *kmsCommand) getenv(name string) string {
-	if s.Sources.LookupEnv == nil {
+func (c *kmsCommand) getenv(name string) string {
+	if c.Sources.LookupEnv == nil {
 		return os.Getenv(name)
 	}
-	value, _ := s.Sources.LookupEnv(name)
+	value, _ := c.Sources.LookupEnv(name)
 	return value
 }
 
-func (s *kmsCommand) keystorePassword() (string, error) {
-	password := s.getenv(passwordEnv)
-	if s.passwordFile != "" {
-		text, err := os.ReadFile(s.LocalPath(s.passwordFile))
+func (c *kmsCommand) keystorePassword() (string, error) {
+	password := c.getenv(passwordEnv)
+	if c.passwordFile != "" {
+		text, err := os.ReadFile(c.LocalPath(c.passwordFile))
 		if err != nil {
 			return "", fmt.Errorf("--password-file: %w", err)
 		}
@@ -93,59 +93,59 @@ func (s *kmsCommand) keystorePassword() (string, error) {
 }
 
 // serverConfig builds the KMS's authorization settings and logs warnings about insecure ones.
-func (s *kmsCommand) serverConfig(k *config.KMSConfig) (cfg keyserver.Config, err error) {
-	cfg = keyserver.Config{Groups: k.Groups, Proxies: k.Proxies, Log: s.log}
+func (c *kmsCommand) serverConfig(k *config.KMSConfig) (cfg keyserver.Config, err error) {
+	cfg = keyserver.Config{Groups: k.Groups, Proxies: k.Proxies, Log: c.log}
 	for _, name := range k.Ignored {
-		s.log.Warn("this setting has no effect", "setting", name)
+		c.log.Warn("this setting has no effect", "setting", name)
 	}
 	for _, warning := range k.Warnings {
-		s.log.Warn(warning)
+		c.log.Warn(warning)
 	}
 	if k.SignIn != nil && k.Web.Policy == node.HTTPOnly {
-		s.log.Warn("keys and cookies cross the network in the clear: add --https")
+		c.log.Warn("keys and cookies cross the network in the clear: add --https")
 	}
-	if s.acls != "" {
-		s.acls = s.LocalPath(s.acls)
+	if c.acls != "" {
+		c.acls = c.LocalPath(c.acls)
 	} else {
-		s.acls = s.Config.FindFile(aclFile)
-		if s.acls == "" {
+		c.acls = c.Config.FindFile(aclFile)
+		if c.acls == "" {
 			if k.SignIn != nil {
 				return cfg, errors.New("without " + aclFile + " every user with a Kerberos ticket could read all keys: write the file, or pass one with --acls")
 			}
-			s.log.Warn("there is no " + aclFile + ", so every user may read, create and delete keys")
+			c.log.Warn("there is no " + aclFile + ", so every user may read, create and delete keys")
 			return cfg, nil
 		}
 	}
-	cfg.ACLs, err = keyserver.WatchACLs(s.acls, os.ReadFile, s.log)
+	cfg.ACLs, err = keyserver.WatchACLs(c.acls, os.ReadFile, c.log)
 	return cfg, err
 }
 
 // run starts the KMS and serves until ctx is canceled.
-func (s *kmsCommand) run(ctx context.Context) error {
-	if s.dir == "" {
+func (c *kmsCommand) run(ctx context.Context) error {
+	if c.dir == "" {
 		return errors.New("--dir is required: it is the directory that stores the keys")
 	}
-	password, err := s.keystorePassword()
+	password, err := c.keystorePassword()
 	if err != nil {
 		return err
 	}
-	k, err := s.Config.KMSServerConfig(s.listen, s.https)
+	k, err := c.Config.KMSServerConfig(c.listen, c.https)
 	if err != nil {
 		return err
 	}
-	cfg, err := s.serverConfig(&k)
+	cfg, err := c.serverConfig(&k)
 	if err != nil {
 		return err
 	}
 	var ports node.Ports
 	failed := make(chan error, 1)
-	port := keyserver.ListenConfig{Hosts: append(web.HostNames(k.Addr), s.Config.AllowedHTTPHosts()...), SignIn: k.SignIn, OnFailure: func(err error) { failed <- err }}
-	port.Ports, err = ports.OpenWebPorts(ctx, "key server's ", k.Addr, &k.Web, s.log)
+	port := keyserver.ListenConfig{Hosts: append(web.HostNames(k.Addr), c.Config.AllowedHTTPHosts()...), SignIn: k.SignIn, OnFailure: func(err error) { failed <- err }}
+	port.Ports, err = ports.OpenWebPorts(ctx, "key server's ", k.Addr, &k.Web, c.log)
 	if port.Ports == nil {
 		return cmp.Or(err, errors.New("--listen: want HOST:PORT"))
 	}
 	defer ports.Close()
-	server, err := keyserver.Start(port, keystore.Options{FS: vfs.OS(), Dir: cli.FromOSPath(s.LocalPath(s.dir)), Password: password}, cfg)
+	server, err := keyserver.Start(port, keystore.Options{FS: vfs.OS(), Dir: cli.FromOSPath(c.LocalPath(c.dir)), Password: password}, cfg)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (s *kmsCommand) run(ctx context.Context) error {
 	if port.Ports.Secure != nil {
 		scheme = "https"
 	}
-	fmt.Fprintf(s.Stdout, "ready: kms://%s@%s/kms\n", scheme, cmp.Or(port.Ports.Addrs()))
+	fmt.Fprintf(c.Stdout, "ready: kms://%s@%s/kms\n", scheme, cmp.Or(port.Ports.Addrs()))
 	select {
 	case <-ctx.Done():
 	case err = <-failed:

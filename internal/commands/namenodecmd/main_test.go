@@ -57,31 +57,31 @@ type outputBuffer struct {
 
 func newOutputBuffer() *outputBuffer { return &outputBuffer{more: make(chan struct{}, 1)} }
 
-func (l *outputBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (b *outputBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	select {
-	case l.more <- struct{}{}:
+	case b.more <- struct{}{}:
 	default:
 	}
-	return l.buf.Write(p)
+	return b.buf.Write(p)
 }
 
-func (l *outputBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
+func (b *outputBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
 }
 
-func (l *outputBuffer) waitForMatch(t *testing.T, re string) []string {
+func (b *outputBuffer) waitForMatch(t *testing.T, re string) []string {
 	for {
-		if m := regexp.MustCompile(re).FindStringSubmatch(l.String()); m != nil {
+		if m := regexp.MustCompile(re).FindStringSubmatch(b.String()); m != nil {
 			return m
 		}
 		select {
-		case <-l.more:
+		case <-b.more:
 		case <-t.Context().Done():
-			t.Fatalf("no %q in:\n%s", re, l)
+			t.Fatalf("no %q in:\n%s", re, b)
 		}
 	}
 }

@@ -197,24 +197,24 @@ func (it *pathItem) changeACL(ctx context.Context, how aclChange, spec []dfs.ACL
 	return k.changeACL(ctx, it.path, how, spec)
 }
 
-func (r *hdfsFS) getACL(ctx context.Context, path string) ([]dfs.ACLEntry, error) {
-	st, err := r.c.ACLStatus(ctx, path)
+func (f *hdfsFS) getACL(ctx context.Context, path string) ([]dfs.ACLEntry, error) {
+	st, err := f.c.ACLStatus(ctx, path)
 	if err != nil {
 		return nil, err
 	}
 	return st.Entries, nil
 }
 
-func (r *hdfsFS) changeACL(ctx context.Context, path string, how aclChange, spec []dfs.ACLEntry) error {
+func (f *hdfsFS) changeACL(ctx context.Context, path string, how aclChange, spec []dfs.ACLEntry) error {
 	switch how {
 	case aclModify:
-		return r.c.ModifyACL(ctx, path, spec)
+		return f.c.ModifyACL(ctx, path, spec)
 	case aclRemoveEntries:
-		return r.c.RemoveACLEntries(ctx, path, spec)
+		return f.c.RemoveACLEntries(ctx, path, spec)
 	case aclRemoveDefault:
-		return r.c.RemoveDefaultACL(ctx, path)
+		return f.c.RemoveDefaultACL(ctx, path)
 	case aclRemove:
-		return r.c.RemoveACL(ctx, path)
+		return f.c.RemoveACL(ctx, path)
 	}
-	return r.c.SetACL(ctx, path, spec)
+	return f.c.SetACL(ctx, path, spec)
 }

@@ -459,12 +459,12 @@ type meteredReader struct {
 	meter *cli.ProgressMeter
 }
 
-func (p meteredReader) Read(b []byte) (int, error) {
-	if err := p.ctx.Err(); err != nil {
+func (r meteredReader) Read(b []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
-	n, err := p.r.Read(b)
-	p.meter.AddCompleted(0, int64(n))
+	n, err := r.r.Read(b)
+	r.meter.AddCompleted(0, int64(n))
 	return n, err
 }
 

@@ -40,67 +40,67 @@ type faultyFS struct {
 	f *faultPlan
 }
 
-func (r faultyFS) stat(ctx context.Context, path string) (*dfs.FileStatus, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) stat(ctx context.Context, path string) (*dfs.FileStatus, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return nil, err
 	}
-	return r.hdfsFS.stat(ctx, path)
+	return f.hdfsFS.stat(ctx, path)
 }
 
-func (r faultyFS) list(ctx context.Context, path string) ([]dfs.FileStatus, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) list(ctx context.Context, path string) ([]dfs.FileStatus, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return nil, err
 	}
-	return r.hdfsFS.list(ctx, path)
+	return f.hdfsFS.list(ctx, path)
 }
 
-func (r faultyFS) open(ctx context.Context, path string, verify bool) (fileReader, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) open(ctx context.Context, path string, verify bool) (fileReader, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return nil, err
 	}
-	return r.hdfsFS.open(ctx, path, verify)
+	return f.hdfsFS.open(ctx, path, verify)
 }
 
-func (r faultyFS) create(ctx context.Context, path string, opt createOptions) (io.WriteCloser, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) create(ctx context.Context, path string, opt createOptions) (io.WriteCloser, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return nil, err
 	}
-	return r.hdfsFS.create(ctx, path, opt)
+	return f.hdfsFS.create(ctx, path, opt)
 }
 
-func (r faultyFS) mkdirs(ctx context.Context, path string) (bool, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) mkdirs(ctx context.Context, path string) (bool, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return false, err
 	}
-	return r.hdfsFS.mkdirs(ctx, path)
+	return f.hdfsFS.mkdirs(ctx, path)
 }
 
-func (r faultyFS) rename(ctx context.Context, src, dst string) (bool, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) rename(ctx context.Context, src, dst string) (bool, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return false, err
 	}
-	return r.hdfsFS.rename(ctx, src, dst)
+	return f.hdfsFS.rename(ctx, src, dst)
 }
 
-func (r faultyFS) renameOverwriting(ctx context.Context, src, dst string) error {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) renameOverwriting(ctx context.Context, src, dst string) error {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return err
 	}
-	return r.hdfsFS.renameOverwriting(ctx, src, dst)
+	return f.hdfsFS.renameOverwriting(ctx, src, dst)
 }
 
-func (r faultyFS) remove(ctx context.Context, path string, recursive bool) (bool, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) remove(ctx context.Context, path string, recursive bool) (bool, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return false, err
 	}
-	return r.hdfsFS.remove(ctx, path, recursive)
+	return f.hdfsFS.remove(ctx, path, recursive)
 }
 
-func (r faultyFS) snapshotDiff(ctx context.Context, dir, from, to string) ([]dfs.SnapshotChange, error) {
-	if err := r.f.injectFaultIfDue(); err != nil {
+func (f faultyFS) snapshotDiff(ctx context.Context, dir, from, to string) ([]dfs.SnapshotChange, error) {
+	if err := f.f.injectFaultIfDue(); err != nil {
 		return nil, err
 	}
-	return r.hdfsFS.snapshotDiff(ctx, dir, from, to)
+	return f.hdfsFS.snapshotDiff(ctx, dir, from, to)
 }
 
 // The test fails each file system operation of distcp -diff and -rdiff in turn. Rerunning the

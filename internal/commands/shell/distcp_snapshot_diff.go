@@ -18,8 +18,8 @@ type snapshotDiffer interface {
 	snapshotDiff(ctx context.Context, dir, from, to string) ([]dfs.SnapshotChange, error)
 }
 
-func (r *hdfsFS) snapshotDiff(ctx context.Context, dir, from, to string) ([]dfs.SnapshotChange, error) {
-	return r.c.SnapshotDiff(ctx, dir, from, to)
+func (f *hdfsFS) snapshotDiff(ctx context.Context, dir, from, to string) ([]dfs.SnapshotChange, error) {
+	return f.c.SnapshotDiff(ctx, dir, from, to)
 }
 
 // diffMove is a rename from a snapshot diff that distcp must repeat in the target. An empty

@@ -100,9 +100,9 @@ type treeMutator struct {
 
 // randomPath returns a random directory of the tree if wantDir is set, and otherwise a random file.
 // It returns the root if there is none.
-func (w *treeMutator) randomPath(t *testing.T, wantDir bool) string {
-	found := []string{w.root}
-	walkHDFS(t, w.Client, w.root, func(p string, st *dfs.FileStatus) {
+func (m *treeMutator) randomPath(t *testing.T, wantDir bool) string {
+	found := []string{m.root}
+	walkHDFS(t, m.Client, m.root, func(p string, st *dfs.FileStatus) {
 		if wantDir == (st.Type == dfs.TypeDirectory) {
 			found = append(found, p)
 		}
@@ -110,39 +110,39 @@ func (w *treeMutator) randomPath(t *testing.T, wantDir bool) string {
 	if !wantDir && len(found) > 1 {
 		found = found[1:]
 	}
-	return found[w.rnd.IntN(len(found))]
+	return found[m.rnd.IntN(len(found))]
 }
 
-func (w *treeMutator) applyRandomChange(t *testing.T) {
+func (m *treeMutator) applyRandomChange(t *testing.T) {
 	ctx := t.Context()
-	w.n++
-	fresh := func() string { return path.Join(w.randomPath(t, true), fmt.Sprint("n", w.rnd.IntN(12))) }
-	old := w.randomPath(t, w.rnd.IntN(2) == 0)
-	switch w.rnd.IntN(9) {
+	m.n++
+	fresh := func() string { return path.Join(m.randomPath(t, true), fmt.Sprint("n", m.rnd.IntN(12))) }
+	old := m.randomPath(t, m.rnd.IntN(2) == 0)
+	switch m.rnd.IntN(9) {
 	case 0, 1, 2:
-		if f, err := w.Create(ctx, fresh(), client.CreateOptions{}); err == nil {
-			fmt.Fprint(f, strings.Repeat("x", w.rnd.IntN(9)), w.n)
+		if f, err := m.Create(ctx, fresh(), client.CreateOptions{}); err == nil {
+			fmt.Fprint(f, strings.Repeat("x", m.rnd.IntN(9)), m.n)
 			require.NoError(t, f.Close())
 		}
 	case 3:
-		_, _ = w.Mkdirs(ctx, fresh(), 0o755, true) // ignore errors: a file may be in the new directory's path
+		_, _ = m.Mkdirs(ctx, fresh(), 0o755, true) // ignore errors: a file may be in the new directory's path
 	case 4:
-		if old != w.root && w.rnd.IntN(2) == 0 {
-			_, err := w.Delete(ctx, old, true)
+		if old != m.root && m.rnd.IntN(2) == 0 {
+			_, err := m.Delete(ctx, old, true)
 			require.NoError(t, err)
 		}
 	case 5, 6:
-		if to := fresh(); old != w.root {
-			_, _ = w.Rename(ctx, old, to) // moving a directory into itself fails harmlessly
+		if to := fresh(); old != m.root {
+			_, _ = m.Rename(ctx, old, to) // moving a directory into itself fails harmlessly
 		}
 	case 7:
-		if f, err := w.Append(ctx, w.randomPath(t, false), client.AppendOptions{}); err == nil {
-			fmt.Fprint(f, w.n)
+		if f, err := m.Append(ctx, m.randomPath(t, false), client.AppendOptions{}); err == nil {
+			fmt.Fprint(f, m.n)
 			require.NoError(t, f.Close())
 		}
 	case 8:
-		if old != w.root {
-			require.NoError(t, w.SetPermission(ctx, old, dfs.Mode(0o700+w.rnd.IntN(64))))
+		if old != m.root {
+			require.NoError(t, m.SetPermission(ctx, old, dfs.Mode(0o700+m.rnd.IntN(64))))
 		}
 	}
 }

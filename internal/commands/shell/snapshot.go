@@ -89,14 +89,14 @@ func (sh *shell) runSnapshotCommand(ctx context.Context, args []string, minArgs,
 	return f(s, dir, args[1:])
 }
 
-func (r *hdfsFS) createSnapshot(ctx context.Context, dir, name string) (string, error) {
-	return r.c.CreateSnapshot(ctx, dir, name)
+func (f *hdfsFS) createSnapshot(ctx context.Context, dir, name string) (string, error) {
+	return f.c.CreateSnapshot(ctx, dir, name)
 }
 
-func (r *hdfsFS) deleteSnapshot(ctx context.Context, dir, name string) error {
-	return r.c.DeleteSnapshot(ctx, dir, name)
+func (f *hdfsFS) deleteSnapshot(ctx context.Context, dir, name string) error {
+	return f.c.DeleteSnapshot(ctx, dir, name)
 }
 
-func (r *hdfsFS) renameSnapshot(ctx context.Context, dir, from, to string) error {
-	return r.c.RenameSnapshot(ctx, dir, from, to)
+func (f *hdfsFS) renameSnapshot(ctx context.Context, dir, from, to string) error {
+	return f.c.RenameSnapshot(ctx, dir, from, to)
 }

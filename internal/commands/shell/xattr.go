@@ -242,14 +242,14 @@ func parseBase64(text string) []byte {
 	return value
 }
 
-func (r *hdfsFS) getXAttrs(ctx context.Context, path string, names ...string) ([]dfs.XAttr, error) {
-	return r.c.XAttrs(ctx, path, names...)
+func (f *hdfsFS) getXAttrs(ctx context.Context, path string, names ...string) ([]dfs.XAttr, error) {
+	return f.c.XAttrs(ctx, path, names...)
 }
 
-func (r *hdfsFS) setXAttr(ctx context.Context, path, name string, value []byte) error {
-	return r.c.SetXAttr(ctx, path, name, value, dfs.XAttrCreate|dfs.XAttrReplace)
+func (f *hdfsFS) setXAttr(ctx context.Context, path, name string, value []byte) error {
+	return f.c.SetXAttr(ctx, path, name, value, dfs.XAttrCreate|dfs.XAttrReplace)
 }
 
-func (r *hdfsFS) removeXAttr(ctx context.Context, path, name string) error {
-	return r.c.RemoveXAttr(ctx, path, name)
+func (f *hdfsFS) removeXAttr(ctx context.Context, path, name string) error {
+	return f.c.RemoveXAttr(ctx, path, name)
 }

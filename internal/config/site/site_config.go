@@ -415,12 +415,12 @@ type ValueError struct {
 	Reason string // what is wrong with the value, or which values are allowed
 }
 
-func (f ValueError) String() string {
-	at := f.File
-	if f.Line > 0 {
-		at = fmt.Sprintf("%s:%d", f.File, f.Line)
+func (e ValueError) String() string {
+	at := e.File
+	if e.Line > 0 {
+		at = fmt.Sprintf("%s:%d", e.File, e.Line)
 	}
-	return fmt.Sprintf("%s: %s = %q: %s", at, f.Key, f.Value, f.Reason)
+	return fmt.Sprintf("%s: %s = %q: %s", at, e.Key, e.Value, e.Reason)
 }
 
 // Errors is a list of invalid settings. Its message has one line for each.

@@ -17,9 +17,9 @@ import (
 )
 
 // LocalBlockChecksum computes the result of BLOCK_CHECKSUM from a local replica.
-func (m *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer.ChecksumRequest) (_ *datatransfer.ChecksumResult, err error) {
+func (re *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer.ChecksumRequest) (_ *datatransfer.ChecksumResult, err error) {
 	if q.Kind == datatransfer.ChecksumSHA256 {
-		own, err := m.hashLocalReplica(ctx, q.Block.Block)
+		own, err := re.hashLocalReplica(ctx, q.Block.Block)
 		return &datatransfer.ChecksumResult{Kind: q.Kind, Type: own.Checksum, BytesPerCRC: uint32(own.BytesPer), Sum: own.Digest[:]}, err
 	}
 	length := q.Block.Length
@@ -28,9 +28,9 @@ func (m *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer.
 	}
 	var sum blockstore.BlockChecksum
 	if q.Kind == datatransfer.ChecksumComposite {
-		sum, err = m.store.CompositeCRC(ctx, q.Block.Block, length, q.StripeLength)
+		sum, err = re.store.CompositeCRC(ctx, q.Block.Block, length, q.StripeLength)
 	} else {
-		sum, err = m.store.MD5(ctx, q.Block.Block, length)
+		sum, err = re.store.MD5(ctx, q.Block.Block, length)
 	}
 	if err != nil {
 		return nil, err
@@ -43,15 +43,15 @@ func (m *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer.
 
 // fetchReplicaChecksum returns the checksum of the replica on one DataNode, local or remote. It
 // fails if the checksum's length does not fit the request.
-func (m *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfer.ChecksumRequest, location *dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
-	if location.Node.UUID == m.node.ID().UUID {
-		return m.LocalBlockChecksum(ctx, q)
+func (re *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfer.ChecksumRequest, location *dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
+	if location.Node.UUID == re.node.ID().UUID {
+		return re.LocalBlockChecksum(ctx, q)
 	}
-	nc, err := m.dial(ctx, location, timeout)
+	nc, err := re.dial(ctx, location, timeout)
 	if err != nil {
 		return nil, err
 	}
-	defer m.node.CloseConn(nc)
+	defer re.node.CloseConn(nc)
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection interrupts a blocked read
 	defer stop()
 	if err := nc.SetDeadline(time.Now().Add(timeout)); err != nil {
@@ -83,10 +83,10 @@ func (m *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfe
 }
 
 // fetchChecksumFromAnyReplica tries each location in turn and returns the first checksum it gets.
-func (m *Reconstructor) fetchChecksumFromAnyReplica(ctx context.Context, q *datatransfer.ChecksumRequest, locations []dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
+func (re *Reconstructor) fetchChecksumFromAnyReplica(ctx context.Context, q *datatransfer.ChecksumRequest, locations []dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
 	errs := []error{fmt.Errorf("datanode: no DataNode returned the checksum of %v", q.Block.Block)}
 	for i := range locations {
-		r, err := m.fetchReplicaChecksum(ctx, q, &locations[i], timeout)
+		r, err := re.fetchReplicaChecksum(ctx, q, &locations[i], timeout)
 		if err == nil {
 			return r, nil
 		}
@@ -111,7 +111,7 @@ const (
 
 // BlockGroupChecksum computes the result of BLOCK_GROUP_CHECKSUM. It fetches the checksums of all
 // data blocks concurrently, and reconstructs any block that is unavailable.
-func (m *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.GroupChecksumRequest) (*datatransfer.ChecksumResult, error) {
+func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.GroupChecksumRequest) (*datatransfer.ChecksumResult, error) {
 	stripe, p := &dfs.Stripe{Policy: *q.Policy, Group: q.Group.Block}, q.Policy
 	requested := dfs.Block{ID: q.Group.ID, GenStamp: q.Group.GenStamp, Length: q.Length}
 	if !requested.ID.IsStriped() || requested.ID.Index() != 0 || q.Length <= 0 || q.Length > q.Group.Length {
@@ -129,7 +129,7 @@ func (m *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.
 		tokens[u.Index] = u.Token
 	}
 	request := func(i int) *datatransfer.ChecksumRequest {
-		r := &datatransfer.ChecksumRequest{Block: m.blockRefWithReadToken(p.InternalBlock(requested, i), tokens), Kind: q.Kind}
+		r := &datatransfer.ChecksumRequest{Block: re.blockRefWithReadToken(p.InternalBlock(requested, i), tokens), Kind: q.Kind}
 		if q.Kind == datatransfer.ChecksumComposite {
 			r.StripeLength = int64(p.CellSize)
 		}
@@ -140,8 +140,8 @@ func (m *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.
 	for i := range sums {
 		wg.Go(func() {
 			var err error
-			if sums[i], err = m.fetchChecksumFromAnyReplica(ctx, request(i), units[i].Targets, m.cfg.Striped.ChecksumTimeout); err != nil {
-				m.cfg.Log.Info("reconstructing an internal block to compute its block group's checksum", "block", units[i].Block.String(), "err", err)
+			if sums[i], err = re.fetchChecksumFromAnyReplica(ctx, request(i), units[i].Targets, re.cfg.Striped.ChecksumTimeout); err != nil {
+				re.cfg.Log.Info("reconstructing an internal block to compute its block group's checksum", "block", units[i].Block.String(), "err", err)
 			}
 		})
 	}
@@ -157,7 +157,7 @@ func (m *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.
 	for _, u := range unavailable {
 		i := u.Block.ID.Index()
 		var err error
-		if sums[i], err = m.computeLostInternalBlockChecksum(ctx, stripe, request(i), sources, tokens); err != nil {
+		if sums[i], err = re.computeLostInternalBlockChecksum(ctx, stripe, request(i), sources, tokens); err != nil {
 			return nil, err
 		}
 	}
@@ -166,23 +166,23 @@ func (m *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.
 
 // computeLostInternalBlockChecksum computes the checksum of a lost internal block, which it
 // reconstructs and validates but does not store.
-func (m *Reconstructor) computeLostInternalBlockChecksum(ctx context.Context, s *dfs.Stripe, q *datatransfer.ChecksumRequest, sources []dfs.BlockSource, tokens []*dfs.Token) (r *datatransfer.ChecksumResult, err error) {
+func (re *Reconstructor) computeLostInternalBlockChecksum(ctx context.Context, s *dfs.Stripe, q *datatransfer.ChecksumRequest, sources []dfs.BlockSource, tokens []*dfs.Token) (r *datatransfer.ChecksumResult, err error) {
 	g, err := newStripedDecoder(s, q.Block.Block, sources)
 	if err != nil {
 		return nil, err
 	}
-	free, err := acquireSemaphore(ctx, m.checksumSlots, g.target)
+	free, err := acquireSemaphore(ctx, re.checksumSlots, g.target)
 	if err != nil {
 		return nil, err
 	}
 	defer free()
-	sum, err := m.probeChecksumType(ctx, g, tokens)
+	sum, err := re.probeChecksumType(ctx, g, tokens)
 	if err != nil {
 		return nil, err
 	}
-	m.counters.Striped.Checksums.Add(1)
-	_, err = m.decodeWithRetry(ctx, g, choosePieceSize(g.target.Length, int64(sum.BytesPer), packetSize), readOptions{client: DegradedReadClient, tokens: tokens}, func(x *sourceCombiner) (err error) {
-		d := newReader(m, g.target, sum, dfs.BlockSum{}, x)
+	re.counters.Striped.Checksums.Add(1)
+	_, err = re.decodeWithRetry(ctx, g, choosePieceSize(g.target.Length, int64(sum.BytesPer), packetSize), readOptions{client: DegradedReadClient, tokens: tokens}, func(x *sourceCombiner) (err error) {
+		d := newReader(re, g.target, sum, dfs.BlockSum{}, x)
 		defer d.Close()
 		if err = d.computeFirstPiece(); err == nil {
 			r, err = d.computeChecksum(q)

@@ -26,8 +26,8 @@ const MinChainLength = 256 << 10
 
 // splitLocalAndRemoteSources partitions sources into those with a local replica and the rest. A
 // local replica is always preferred, because a chain's purpose is to save network traffic.
-func (m *Reconstructor) splitLocalAndRemoteSources(sources []dfs.BlockSource) (local, remote []dfs.BlockSource) {
-	self := m.node.ID().UUID
+func (re *Reconstructor) splitLocalAndRemoteSources(sources []dfs.BlockSource) (local, remote []dfs.BlockSource) {
+	self := re.node.ID().UUID
 next:
 	for _, src := range sources {
 		for i := range src.Targets {
@@ -96,12 +96,12 @@ func (r *remoteStream) readChainValidationCRC() (uint32, error) {
 // last packet. It holds the CRC of a second linear combination of the sources, with which the
 // receiver checks the reconstructed block. ValidationTrailer returns nil for a plain XOR, which has
 // no such check. Call it only after all data has been read.
-func (d *Reader) ValidationTrailer() *datatransfer.Response {
-	if d.x.opt.factors == nil {
+func (re *Reader) ValidationTrailer() *datatransfer.Response {
+	if re.x.opt.factors == nil {
 		return nil
 	}
 	return &datatransfer.Response{Checksum: &datatransfer.ChecksumResult{
-		Type: dfs.ChecksumCRC32C, Kind: datatransfer.ChecksumComposite, Sum: binary.BigEndian.AppendUint32(nil, d.x.validationCRC(d.start)),
+		Type: dfs.ChecksumCRC32C, Kind: datatransfer.ChecksumComposite, Sum: binary.BigEndian.AppendUint32(nil, re.x.validationCRC(re.start)),
 	}}
 }
 
@@ -113,15 +113,15 @@ func (d *Reader) ValidationTrailer() *datatransfer.Response {
 //	request to C:   sources C, A, B   C adds its own and asks A for the rest
 //	request to A:   sources A, B      A adds its own and reads B directly, ending the chain
 //	request to A:   sources B         rejected: no local source
-func (m *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, string, error) {
+func (re *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, string, error) {
 	req, err := control.DecodeXORChainRequest(body)
 	if err != nil { // the request is an unknown custom op, maybe of a newer release
 		return nil, "", dfs.Errorf(dfs.Unsupported, "%s is not supported: %v", datatransfer.OpCustom, err)
 	}
-	if req.PoolID != m.pool {
-		return nil, "", dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s: this DataNode serves %s", req.PoolID, m.pool)
+	if req.PoolID != re.pool {
+		return nil, "", dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s: this DataNode serves %s", req.PoolID, re.pool)
 	}
-	own, _ := m.splitLocalAndRemoteSources(req.Sources)
+	own, _ := re.splitLocalAndRemoteSources(req.Sources)
 	longest := int64(0)
 	for i := range req.Sources {
 		longest = max(longest, req.Sources[i].Block.Length)
@@ -133,12 +133,12 @@ func (m *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, str
 		return nil, "", dfs.Errorf(dfs.IllegalArgument, "invalid reconstruction chain of %d sources, %d of them local", len(req.Sources), len(own))
 	}
 	sum := datatransfer.DefaultChecksum
-	x := m.newSourceCombiner(m.ctx, req.Sources, req.Offset, req.End, choosePieceSize(req.End-req.Offset, int64(sum.BytesPer), packetSize), readOptions{client: req.Client, chain: true, strict: true, factors: req.Factors})
-	d := newReader(m, own[0].Block, sum, dfs.BlockSum{}, x)
+	x := re.newSourceCombiner(re.ctx, req.Sources, req.Offset, req.End, choosePieceSize(req.End-req.Offset, int64(sum.BytesPer), packetSize), readOptions{client: req.Client, chain: true, strict: true, factors: req.Factors})
+	d := newReader(re, own[0].Block, sum, dfs.BlockSum{}, x)
 	d.isChainLink = true
 	if err := d.computeFirstPiece(); err != nil {
 		return nil, "", err
 	}
-	m.counters.ChainLinks.Add(1)
+	re.counters.ChainLinks.Add(1)
 	return d, req.Client, nil
 }

@@ -42,52 +42,52 @@ type Result struct {
 // executeReconstructCommand executes a dfs.CmdReconstruct and returns its result, or nil if the
 // DataNode is closing. If chained reconstruction yields a corrupt block, it reads each source
 // directly to find the corrupt replica, and retries with other replicas while there are any.
-func (m *Reconstructor) executeReconstructCommand(cmd dfs.Command) *dfs.ReconstructionResult {
+func (re *Reconstructor) executeReconstructCommand(cmd dfs.Command) *dfs.ReconstructionResult {
 	start := time.Now()
 	// Let other DataNodes XOR the sources only if the result can be verified against a checksum
 	// that the NameNode has recorded. A new parity block has no such checksum, so this DataNode
 	// must read every source itself.
 	chain := hasExpectedBlockChecksum(&cmd)
-	res, err := m.EncodeOrReconstructBlock(m.ctx, cmd, chain)
+	res, err := re.EncodeOrReconstructBlock(re.ctx, cmd, chain)
 	if chain && dfs.Is(err, dfs.Corrupt) {
 		chain = false // direct reads reveal which source is corrupt
-		res, err = m.EncodeOrReconstructBlock(m.ctx, cmd, chain)
+		res, err = re.EncodeOrReconstructBlock(re.ctx, cmd, chain)
 	}
 	for range len(cmd.Sources) {
 		var wrong *checksumMismatchError
 		if !errors.As(err, &wrong) || !dropCorruptLocation(cmd.Sources, wrong) {
 			break
 		}
-		res, err = m.EncodeOrReconstructBlock(m.ctx, cmd, chain)
+		res, err = re.EncodeOrReconstructBlock(re.ctx, cmd, chain)
 	}
-	if m.ctx.Err() != nil {
+	if re.ctx.Err() != nil {
 		return nil
 	}
 	// A wrong SHA-256 digest may come from a source block that was only partly read and so not
 	// verified. Check all sources in the background.
 	if errors.Is(err, errWrongDigest) {
-		m.enqueue(job{jobCheckSources, nil, cmd})
+		re.enqueue(job{jobCheckSources, nil, cmd})
 	}
 	if cmd.Stripe != nil {
-		m.counters.Striped.Tasks.Add(1)
+		re.counters.Striped.Tasks.Add(1)
 		if err != nil {
-			m.counters.Striped.Failed.Add(1)
+			re.counters.Striped.Failed.Add(1)
 		}
 	}
 	switch {
 	case err != nil:
-		m.counters.Failures.Add(1)
-		m.cfg.Log.Warn("parity encoding or reconstruction failed", "block", cmd.Block.String(), "sources", len(cmd.Sources), "err", err)
+		re.counters.Failures.Add(1)
+		re.cfg.Log.Warn("parity encoding or reconstruction failed", "block", cmd.Block.String(), "sources", len(cmd.Sources), "err", err)
 	case cmd.Sum.HasCRC || cmd.Stripe != nil:
-		m.counters.Reconstructions.Add(1)
+		re.counters.Reconstructions.Add(1)
 	default:
-		m.counters.Encodings.Add(1)
+		re.counters.Encodings.Add(1)
 	}
 	if err == nil {
-		m.cfg.Log.Info("parity encoded or block reconstructed", "block", res.Replica.Block.String(), "sources", len(cmd.Sources), "bytes", res.Replica.Block.Length, "took", time.Since(start))
-		m.node.ReportReceived(res.Replica)
+		re.cfg.Log.Info("parity encoded or block reconstructed", "block", res.Replica.Block.String(), "sources", len(cmd.Sources), "bytes", res.Replica.Block.Length, "took", time.Since(start))
+		re.node.ReportReceived(res.Replica)
 	}
-	return m.newReconstructionResult(cmd, res, err)
+	return re.newReconstructionResult(cmd, res, err)
 }
 
 // dropCorruptLocation removes a corrupt replica from the locations of its source block. It returns
@@ -104,8 +104,8 @@ func dropCorruptLocation(sources []dfs.BlockSource, mismatch *checksumMismatchEr
 	return false
 }
 
-func (m *Reconstructor) newReconstructionResult(cmd dfs.Command, res Result, err error) *dfs.ReconstructionResult {
-	done := &dfs.ReconstructionResult{UUID: m.node.ID().UUID, PoolID: m.pool, Block: cmd.Block}
+func (re *Reconstructor) newReconstructionResult(cmd dfs.Command, res Result, err error) *dfs.ReconstructionResult {
+	done := &dfs.ReconstructionResult{UUID: re.node.ID().UUID, PoolID: re.pool, Block: cmd.Block}
 	if err != nil {
 		done.Err = err.Error()
 		return done
@@ -121,12 +121,12 @@ func (m *Reconstructor) newReconstructionResult(cmd dfs.Command, res Result, err
 // EncodeOrReconstructBlock computes the replica that cmd specifies, unless it already exists. If
 // allowChain is set, the sources' DataNodes may combine their blocks hop by hop, instead of each
 // sending its block here. For erasure-coded blocks that is always allowed.
-func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Command, allowChain bool) (Result, error) {
+func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Command, allowChain bool) (Result, error) {
 	if len(cmd.Sources) == 0 {
 		return Result{}, dfs.Errorf(dfs.IllegalArgument, "the command to compute %v has no sources", cmd.Block)
 	}
 	if cmd.Stripe != nil {
-		return m.reconstructInternalBlock(ctx, cmd)
+		return re.reconstructInternalBlock(ctx, cmd)
 	}
 	b := cmd.Block
 	if b.Length < 0 {
@@ -136,8 +136,8 @@ func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Co
 	}
 	replace := false
 	var old *Result
-	if x, ok := m.store.Get(b.ID); ok && x.Block == b && x.State == dfs.ReplicaFinalized {
-		res, err := m.verifyExistingReplica(ctx, cmd, x)
+	if x, ok := re.store.Get(b.ID); ok && x.Block == b && x.State == dfs.ReplicaFinalized {
+		res, err := re.verifyExistingReplica(ctx, cmd, x)
 		switch {
 		case ctx.Err() != nil, err == nil && hasExpectedBlockChecksum(&cmd):
 			return res, err
@@ -146,7 +146,7 @@ func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Co
 			// again and compare the two.
 			old = &res
 		default:
-			m.cfg.Log.Warn("replacing replica", "block", b.String(), "err", err)
+			re.cfg.Log.Warn("replacing replica", "block", b.String(), "err", err)
 		}
 		replace = true
 	}
@@ -154,28 +154,28 @@ func (m *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Co
 	if sum.BytesPer == 0 {
 		sum = datatransfer.DefaultChecksum
 	}
-	x := m.newSourceCombiner(ctx, cmd.Sources, 0, b.Length, choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize), readOptions{client: ReconstructClient, chain: allowChain, verifyCRC: true, verifyDigest: !allowChain})
+	x := re.newSourceCombiner(ctx, cmd.Sources, 0, b.Length, choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize), readOptions{client: ReconstructClient, chain: allowChain, verifyCRC: true, verifyDigest: !allowChain})
 	defer x.close()
 	cmd.Block = b
-	return m.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
+	return re.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
 }
 
 // writeComputedReplica writes the computed block to a temporary (shadow) replica, verifies it and
 // finalizes it. An existing valid replica, old, is kept if its data is the same. If the data
 // differs, old is replaced only if replace is set.
-func (m *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
+func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
 	b := cmd.Block
 	o := blockstore.CreateOptions{Block: b, Shadow: true, Replace: replace, Expected: b.Length, Checksum: sum.Type, BytesPerChecksum: int(sum.BytesPer)}
 	if len(cmd.Targets) > 0 {
 		o.Storage, o.Type = cmd.Targets[0].Storage, cmd.Targets[0].Type
 	}
-	w, err := m.store.Create(o)
+	w, err := re.store.Create(o)
 	if err != nil {
 		return res, err
 	}
 	defer func() {
 		if err := w.Close(); err != nil {
-			m.cfg.Log.Warn("cannot close replica writer", "block", b.String(), "err", err)
+			re.cfg.Log.Warn("cannot close replica writer", "block", b.String(), "err", err)
 		}
 	}()
 	pauseFactor := encodePauseFactor
@@ -186,14 +186,14 @@ func (m *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceComb
 	if cmd.Stripe == nil {
 		sha = sha256.New()
 	}
-	if res.CRC, err = m.writeComputedBlockData(ctx, w, sc, sum, sha, pauseFactor); err != nil {
+	if res.CRC, err = re.writeComputedBlockData(ctx, w, sc, sum, sha, pauseFactor); err != nil {
 		return res, err
 	}
 	res.Digest = digestFromHash(sha)
 	if res.Members, err = sc.verifyResultCRC(res.CRC, cmd.Sum); err != nil {
 		return res, err
 	}
-	if err := m.verifyComputedBlockDigest(ctx, sc, cmd, res.Digest); err != nil {
+	if err := re.verifyComputedBlockDigest(ctx, sc, cmd, res.Digest); err != nil {
 		return res, err
 	}
 	if old != nil && old.CRC == res.CRC && !old.Digest.Contradicts(res.Digest) {
@@ -209,7 +209,7 @@ func (m *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceComb
 
 // writeComputedBlockData writes the computed block to w, and also to sha unless sha is nil. It
 // returns the block's CRC32C.
-func (m *Reconstructor) writeComputedBlockData(ctx context.Context, w *blockstore.Writer, sc *sourceCombiner, sum datatransfer.Checksum, sha hash.Hash, pauseFactor int) (uint32, error) {
+func (re *Reconstructor) writeComputedBlockData(ctx context.Context, w *blockstore.Writer, sc *sourceCombiner, sum datatransfer.Checksum, sha hash.Hash, pauseFactor int) (uint32, error) {
 	buf := getPooledBuffer(sc.piece)
 	defer putPooledBuffer(buf)
 	sums := make([]byte, sum.Size(len(buf)))
@@ -232,12 +232,12 @@ func (m *Reconstructor) writeComputedBlockData(ctx context.Context, w *blockstor
 			return 0, err
 		}
 		at += int64(len(b))
-		m.counters.WrittenBytes.Add(int64(len(b)))
+		re.counters.WrittenBytes.Add(int64(len(b)))
 		took := time.Since(start)
 		if sc.opt.factors != nil {
-			err = m.updateCountersAndThrottle(ctx, sc, len(b), computed.Sub(start), time.Since(computed))
+			err = re.updateCountersAndThrottle(ctx, sc, len(b), computed.Sub(start), time.Since(computed))
 		}
-		if err = cmp.Or(err, m.throttleBackgroundReads(ctx, read, took, pauseFactor)); err != nil {
+		if err = cmp.Or(err, re.throttleBackgroundReads(ctx, read, took, pauseFactor)); err != nil {
 			return 0, err
 		}
 	}
@@ -259,19 +259,19 @@ func newCRCAccumulator(sum datatransfer.Checksum) *crcAccumulator {
 }
 
 // add appends data and its checksums. Only the last call may end in a partial chunk.
-func (t *crcAccumulator) add(data, sums []byte) {
-	if t.stripes != nil {
-		t.stripes.Add(sums, int64(len(data)))
+func (a *crcAccumulator) add(data, sums []byte) {
+	if a.stripes != nil {
+		a.stripes.Add(sums, int64(len(data)))
 	} else {
-		t.sum = crc32.Update(t.sum, dfs.Castagnoli, data)
+		a.sum = crc32.Update(a.sum, dfs.Castagnoli, data)
 	}
 }
 
-func (t *crcAccumulator) crc() uint32 {
-	if t.stripes != nil {
-		return t.stripes.CRC()
+func (a *crcAccumulator) crc() uint32 {
+	if a.stripes != nil {
+		return a.stripes.CRC()
 	}
-	return t.sum
+	return a.sum
 }
 
 // verifyResultCRC checks the result's CRC against the recorded one and, if all sources were read in
@@ -279,18 +279,18 @@ func (t *crcAccumulator) crc() uint32 {
 //
 // CRCs are affine: the CRC of an XOR follows from the CRCs and lengths of its operands. This check
 // therefore also catches errors in the XOR itself or in memory.
-func (x *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.ParityMember, error) {
+func (c *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.ParityMember, error) {
 	if want.HasCRC && want.CRC != crc {
 		return nil, dfs.Errorf(dfs.Corrupt, "the XOR has the CRC %08x instead of %08x", crc, want.CRC)
 	}
-	if x.opt.factors != nil {
-		return nil, x.validateBlock(crc)
+	if c.opt.factors != nil {
+		return nil, c.validateBlock(crc)
 	}
-	members := make([]dfs.ParityMember, 0, len(x.sources))
-	sums := make([]raid.Sum, 0, len(x.sources))
-	for i := range x.sources {
-		m := dfs.ParityMember{Block: x.sources[i].Block, CRC: x.sources[i].CRC}
-		if in := x.findReaderThatReadWholeBlock(&x.sources[i]); in != nil {
+	members := make([]dfs.ParityMember, 0, len(c.sources))
+	sums := make([]raid.Sum, 0, len(c.sources))
+	for i := range c.sources {
+		m := dfs.ParityMember{Block: c.sources[i].Block, CRC: c.sources[i].CRC}
+		if in := c.findReaderThatReadWholeBlock(&c.sources[i]); in != nil {
 			m.CRC = in.crc
 			m.Checksum = in.checksum.Type
 			m.BytesPer = int(in.checksum.BytesPer)
@@ -299,10 +299,10 @@ func (x *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.P
 		}
 		members = append(members, m)
 	}
-	if len(sums) < len(x.sources) {
+	if len(sums) < len(c.sources) {
 		return members, nil
 	}
-	if expected := raid.ParityCRC(sums...); crc != raid.ExtendCRC(expected.CRC, x.end-expected.Length) {
+	if expected := raid.ParityCRC(sums...); crc != raid.ExtendCRC(expected.CRC, c.end-expected.Length) {
 		return nil, dfs.Errorf(dfs.Corrupt, "the XOR has the CRC %08x, but its sources yield %08x", crc, expected.CRC)
 	}
 	return members, nil
@@ -311,8 +311,8 @@ func (x *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.P
 // verifyExistingReplica handles a command whose target replica already exists, because the command
 // was repeated or the replica is corrupt. It rereads the whole replica and returns its checksums,
 // or an error if the replica is corrupt.
-func (m *Reconstructor) verifyExistingReplica(ctx context.Context, cmd dfs.Command, replica blockstore.Replica) (Result, error) {
-	own, err := m.hashLocalReplica(ctx, replica.Block)
+func (re *Reconstructor) verifyExistingReplica(ctx context.Context, cmd dfs.Command, replica blockstore.Replica) (Result, error) {
+	own, err := re.hashLocalReplica(ctx, replica.Block)
 	res := Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}
 	if err != nil || !hasExpectedBlockChecksum(&cmd) {
 		return res, err
@@ -324,7 +324,7 @@ func (m *Reconstructor) verifyExistingReplica(ctx context.Context, cmd dfs.Comma
 		return res, err
 	}
 	for _, src := range cmd.Sources {
-		sum, err := m.fetchFirstValidReplicaCRC(ctx, src)
+		sum, err := re.fetchFirstValidReplicaCRC(ctx, src)
 		if err != nil {
 			return res, err
 		}

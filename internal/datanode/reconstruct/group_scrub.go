@@ -16,10 +16,10 @@ import (
 // fetchReplicaCRC returns the CRC32C and the checksum type of a replica. If readData is false and
 // the replica has CRC32C checksums, the CRC is derived from them, which for a 128 MiB block reads 1
 // MiB and sends 4 bytes. Otherwise the whole block is read and verified.
-func (m *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource, location *dfs.Target, readData bool) (dfs.ParityMember, error) {
+func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource, location *dfs.Target, readData bool) (dfs.ParityMember, error) {
 	sum := dfs.ParityMember{Block: src.Block}
 	if !readData {
-		typ, per, crc, err := m.fetchCompositeCRC(ctx, src.Block, location)
+		typ, per, crc, err := re.fetchCompositeCRC(ctx, src.Block, location)
 		if err != nil {
 			return sum, err
 		}
@@ -31,7 +31,7 @@ func (m *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource
 		}
 	}
 	src.Targets, src.HasCRC = []dfs.Target{*location}, false
-	x := m.newSourceCombiner(ctx, []dfs.BlockSource{src}, 0, src.Block.Length, maxPieceSize, readOptions{client: ReconstructClient, verifyCRC: true, verifyDigest: readData})
+	x := re.newSourceCombiner(ctx, []dfs.BlockSource{src}, 0, src.Block.Length, maxPieceSize, readOptions{client: ReconstructClient, verifyCRC: true, verifyDigest: readData})
 	defer x.close()
 	buf := getPooledBuffer(maxPieceSize)
 	defer putPooledBuffer(buf)
@@ -39,7 +39,7 @@ func (m *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource
 		start := time.Now()
 		n, err := x.nextPiece(buf)
 		if err == nil {
-			err = m.throttleBackgroundReads(ctx, n, time.Since(start), encodePauseFactor)
+			err = re.throttleBackgroundReads(ctx, n, time.Since(start), encodePauseFactor)
 		}
 		if err != nil {
 			return sum, err
@@ -57,10 +57,10 @@ func (m *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource
 }
 
 // fetchFirstValidReplicaCRC returns the CRC of the first replica that matches the recorded CRC.
-func (m *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.BlockSource) (dfs.ParityMember, error) {
+func (re *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.BlockSource) (dfs.ParityMember, error) {
 	errs := []error{fmt.Errorf("datanode: no good replica of %v was found", src.Block)}
 	for i := range src.Targets {
-		sum, err := m.fetchReplicaCRC(ctx, src, &src.Targets[i], false)
+		sum, err := re.fetchReplicaCRC(ctx, src, &src.Targets[i], false)
 		if err == nil && src.HasCRC && sum.CRC != src.CRC {
 			err = &checksumMismatchError{source: src.Block.ID, location: i, got: sum.CRC, want: src.CRC}
 		}
@@ -74,14 +74,14 @@ func (m *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.B
 
 // fetchCompositeCRC returns a replica's checksum type, its bytes per checksum, and the CRC of that
 // type that results from combining all its chunk checksums.
-func (m *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.ChecksumType, int, uint32, error) {
-	if location.Node.UUID == m.node.ID().UUID {
-		x, ok := m.store.Get(b.ID)
+func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.ChecksumType, int, uint32, error) {
+	if location.Node.UUID == re.node.ID().UUID {
+		x, ok := re.store.Get(b.ID)
 		if !ok || x.Block != b || x.State != dfs.ReplicaFinalized {
 			return 0, 0, 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v of %d bytes", b, b.Length)
 		}
 	}
-	r, err := m.fetchReplicaChecksum(ctx, &datatransfer.ChecksumRequest{Block: m.blockRefWithReadToken(b, nil), Kind: datatransfer.ChecksumComposite}, location, m.cfg.ReadTimeout)
+	r, err := re.fetchReplicaChecksum(ctx, &datatransfer.ChecksumRequest{Block: re.blockRefWithReadToken(b, nil), Kind: datatransfer.ChecksumComposite}, location, re.cfg.ReadTimeout)
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -93,33 +93,33 @@ func (m *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, loca
 //
 // If all replicas match their recorded CRCs but the parity CRC does not follow from the data CRCs,
 // the recorded CRCs are wrong. That can't be repaired, so it is only counted and logged.
-func (m *Reconstructor) executeScrubCommand(cmd dfs.Command) {
-	x, ok := m.store.Get(cmd.Block.ID)
+func (re *Reconstructor) executeScrubCommand(cmd dfs.Command) {
+	x, ok := re.store.Get(cmd.Block.ID)
 	if !ok || x.Block.GenStamp != cmd.Block.GenStamp {
-		m.cfg.Log.Info("skipping scrub of group: the block is not on this DataNode", "block", cmd.Block.String())
+		re.cfg.Log.Info("skipping scrub of group: the block is not on this DataNode", "block", cmd.Block.String())
 		return
 	}
-	self := dfs.Target{Node: m.node.ID(), Storage: x.Storage}
+	self := dfs.Target{Node: re.node.ID(), Storage: x.Storage}
 	if cmd.Stripe != nil {
-		if err := m.scrubBlockGroup(cmd, self); err != nil && m.ctx.Err() == nil {
-			m.cfg.Log.Info("cannot scrub block group", "block", cmd.Stripe.Group.String(), "err", err)
+		if err := re.scrubBlockGroup(cmd, self); err != nil && re.ctx.Err() == nil {
+			re.cfg.Log.Info("cannot scrub block group", "block", cmd.Stripe.Group.String(), "err", err)
 		}
 		return
 	}
 	all := append([]dfs.BlockSource{{Block: x.Block, Targets: []dfs.Target{self}, CRC: cmd.Sum.CRC, HasCRC: cmd.Sum.HasCRC}}, cmd.Sources...)
 	var sums []raid.Sum
 	for _, src := range all {
-		if sum, ok := m.verifySourceReplicas(m.ctx, src); ok {
+		if sum, ok := re.verifySourceReplicas(re.ctx, src); ok {
 			sums = append(sums, raid.Sum{CRC: sum.CRC, Length: sum.Block.Length})
 		}
-		if m.ctx.Err() != nil {
+		if re.ctx.Err() != nil {
 			return
 		}
 	}
-	m.counters.Scrubs.Add(1)
+	re.counters.Scrubs.Add(1)
 	if len(sums) == len(all) && raid.ParityCRC(sums[1:]...) != sums[0] {
-		m.counters.InconsistentGroups.Add(1)
-		m.cfg.Log.Error("the blocks of a parity group don't match their parity block", "block", cmd.Block.String(), "parity", sums[0], "data", sums[1:])
+		re.counters.InconsistentGroups.Add(1)
+		re.cfg.Log.Error("the blocks of a parity group don't match their parity block", "block", cmd.Block.String(), "parity", sums[0], "data", sums[1:])
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *Reconstructor) executeScrubCommand(cmd dfs.Command) {
 // every round. The volume scanner already finds data that fails its checksums. It only misses a
 // block that was replaced together with its checksums, and such a block is wrong almost everywhere.
 // So two samples suffice: the first piece, which every block has, and a random one.
-func (m *Reconstructor) scrubBlockGroup(cmd dfs.Command, self dfs.Target) error {
+func (re *Reconstructor) scrubBlockGroup(cmd dfs.Command, self dfs.Target) error {
 	g, err := newStripedDecoder(cmd.Stripe, cmd.Block, cmd.Sources)
 	if err != nil {
 		return err
@@ -140,48 +140,48 @@ func (m *Reconstructor) scrubBlockGroup(cmd dfs.Command, self dfs.Target) error 
 		samples = append(samples, (1+rand.Int64N(further))*maxPieceSize)
 	}
 	for _, at := range samples {
-		differ, _, _, err := m.findInconsistentStripe(m.ctx, g, at, min(at+maxPieceSize, length), readOptions{client: ReconstructClient, reportCorrupt: true})
+		differ, _, _, err := re.findInconsistentStripe(re.ctx, g, at, min(at+maxPieceSize, length), readOptions{client: ReconstructClient, reportCorrupt: true})
 		if err != nil {
 			return err
 		}
 		if !differ {
 			continue
 		}
-		m.reportCorruptSources(g)
+		re.reportCorruptSources(g)
 		if len(g.corrupt) == 0 {
-			m.counters.InconsistentGroups.Add(1)
-			m.cfg.Log.Error("the internal blocks of a block group are inconsistent, and the corrupt one cannot be identified: compare the file with a backup",
+			re.counters.InconsistentGroups.Add(1)
+			re.cfg.Log.Error("the internal blocks of a block group are inconsistent, and the corrupt one cannot be identified: compare the file with a backup",
 				"block", cmd.Stripe.Group.String(), "offset", at)
 		}
 		break
 	}
-	m.counters.Scrubs.Add(1)
+	re.counters.Scrubs.Add(1)
 	return nil
 }
 
 // reportSourcesWithWrongCRC reports the sources whose CRC differs from the recorded one.
-func (m *Reconstructor) reportSourcesWithWrongCRC(sources []dfs.BlockSource) {
+func (re *Reconstructor) reportSourcesWithWrongCRC(sources []dfs.BlockSource) {
 	for _, src := range sources {
-		m.verifySourceReplicas(m.ctx, src)
+		re.verifySourceReplicas(re.ctx, src)
 	}
 }
 
 // verifySourceReplicas checks all replicas of a source and reports the corrupt ones. ok is true if
 // at least one has the recorded CRC and digest.
-func (m *Reconstructor) verifySourceReplicas(ctx context.Context, src dfs.BlockSource) (good dfs.ParityMember, ok bool) {
+func (re *Reconstructor) verifySourceReplicas(ctx context.Context, src dfs.BlockSource) (good dfs.ParityMember, ok bool) {
 	for i := range src.Targets {
 		at := &src.Targets[i]
-		sum, err := m.fetchReplicaCRC(ctx, src, at, false)
+		sum, err := re.fetchReplicaCRC(ctx, src, at, false)
 		if err == nil && sum.CRC == src.CRC && !src.Digest.IsZero() {
-			sum.Digest, err = m.fetchDigest(ctx, src.Block, at)
+			sum.Digest, err = re.fetchDigest(ctx, src.Block, at)
 		}
 		switch {
 		case ctx.Err() != nil:
 			return good, false
 		case err != nil:
-			m.cfg.Log.Info("cannot scrub replica", "block", src.Block.String(), "node", at.Node.UUID, "err", err)
+			re.cfg.Log.Info("cannot scrub replica", "block", src.Block.String(), "node", at.Node.UUID, "err", err)
 		case src.HasCRC && sum.CRC != src.CRC, src.Digest.Contradicts(sum.Digest):
-			m.reportCorruptReplica(src.Block, at, &checksumMismatchError{source: src.Block.ID, location: i, got: sum.CRC, want: src.CRC})
+			re.reportCorruptReplica(src.Block, at, &checksumMismatchError{source: src.Block.ID, location: i, got: sum.CRC, want: src.CRC})
 		default:
 			good, ok = sum, true
 		}

@@ -21,23 +21,23 @@ const maxCorruptSources = 3
 //
 // One extra block detects corruption, and two are needed to locate one corrupt source. The result
 // is only a guess until the whole block validates without the suspected sources.
-func (m *Reconstructor) locateCorruptSources(ctx context.Context, dec *stripedDecoder, opt readOptions) (failed *sourceReader, err error) {
+func (re *Reconstructor) locateCorruptSources(ctx context.Context, dec *stripedDecoder, opt readOptions) (failed *sourceReader, err error) {
 	if dec.canLocateCorruption() {
-		if _, blamed, failed, err := m.findInconsistentStripe(ctx, dec, 0, dec.target.Length, opt); blamed || err != nil {
+		if _, blamed, failed, err := re.findInconsistentStripe(ctx, dec, 0, dec.target.Length, opt); blamed || err != nil {
 			return failed, err
 		}
 	}
 	return nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, and its %d readable internal blocks are too few to identify the corrupt one", dec.target, errValidationFailed, len(dec.usable))
 }
 
-func (g *stripedDecoder) canLocateCorruption() bool { return len(g.usable) >= g.minSources()+2 }
+func (d *stripedDecoder) canLocateCorruption() bool { return len(d.usable) >= d.minSources()+2 }
 
 // findInconsistentStripe reads a range of all usable internal blocks until their data and parity
 // disagree, and then tries to identify the corrupt blocks. If reading a block fails, it returns
 // that block's reader as failed.
-func (m *Reconstructor) findInconsistentStripe(ctx context.Context, dec *stripedDecoder, off, end int64, opt readOptions) (inconsistent, located bool, failed *sourceReader, err error) {
+func (re *Reconstructor) findInconsistentStripe(ctx context.Context, dec *stripedDecoder, off, end int64, opt readOptions) (inconsistent, located bool, failed *sourceReader, err error) {
 	opt.chain, opt.factors = false, nil
-	x := m.newSourceCombiner(ctx, dec.usable, off, end, maxPieceSize, opt)
+	x := re.newSourceCombiner(ctx, dec.usable, off, end, maxPieceSize, opt)
 	defer x.close()
 	buf := getPooledBuffer(x.piece)
 	defer putPooledBuffer(buf)
@@ -45,7 +45,7 @@ func (m *Reconstructor) findInconsistentStripe(ctx context.Context, dec *striped
 		start := time.Now()
 		read, _, err := x.collectSourcePieces()
 		if err == nil {
-			err = m.throttleBackgroundReads(ctx, read, time.Since(start), reconstructPauseFactor)
+			err = re.throttleBackgroundReads(ctx, read, time.Since(start), reconstructPauseFactor)
 		}
 		if err != nil {
 			return false, false, x.failed, err
@@ -62,9 +62,9 @@ func (m *Reconstructor) findInconsistentStripe(ctx context.Context, dec *striped
 }
 
 // reportCorruptSources reports the sources found to be corrupt to the NameNodes.
-func (m *Reconstructor) reportCorruptSources(dec *stripedDecoder) {
+func (re *Reconstructor) reportCorruptSources(dec *stripedDecoder) {
 	for _, src := range dec.corrupt {
-		m.reportCorruptReplica(src.Block, &src.Targets[0], fmt.Errorf("datanode: %v matches its own checksums, but not the other internal blocks", src.Block))
+		re.reportCorruptReplica(src.Block, &src.Targets[0], fmt.Errorf("datanode: %v matches its own checksums, but not the other internal blocks", src.Block))
 	}
 }
 
@@ -77,21 +77,21 @@ type stripeSample struct {
 
 // isConsistent reports whether the sampled internal blocks, except those in ignoreMask, satisfy all
 // parity equations.
-func (p *stripeSample) isConsistent(ignoreMask uint) bool {
+func (s *stripeSample) isConsistent(ignoreMask uint) bool {
 	var rest []dfs.BlockSource
-	for i, src := range p.g.usable {
+	for i, src := range s.g.usable {
 		if ignoreMask>>i&1 == 0 {
 			rest = append(rest, src)
 		}
 	}
-	n := p.g.minSources()
+	n := s.g.minSources()
 	for i := n; i < len(rest); i++ {
-		factors, err := p.g.parityCheckCoefficients(rest[:n], &rest[i])
+		factors, err := s.g.parityCheckCoefficients(rest[:n], &rest[i])
 		if err != nil {
 			return false
 		}
-		raid.Combine(p.scratch, factors, p.byIndex[:])
-		if bytes.Count(p.scratch, []byte{0}) < len(p.scratch) {
+		raid.Combine(s.scratch, factors, s.byIndex[:])
+		if bytes.Count(s.scratch, []byte{0}) < len(s.scratch) {
 			return false
 		}
 	}
@@ -101,14 +101,14 @@ func (p *stripeSample) isConsistent(ignoreMask uint) bool {
 // locateCorruption looks for the simplest cause of an inconsistency: one corrupt source or a
 // swapped pair, then two corrupt sources, then three. Only if exactly one cause fits, it drops the
 // corrupt sources or corrects the swapped pair's block indexes, and returns true.
-func (p *stripeSample) locateCorruption() bool {
-	g := p.g
+func (s *stripeSample) locateCorruption() bool {
+	g := s.g
 	all := uint(1) << len(g.usable)
 	var swapped, wrong []uint // candidate sets of sources, as bit masks over g.usable
 	for set := range all {
 		if bits.OnesCount(set) == 2 && !g.located {
 			g.swapBlockIndexes(set)
-			if p.isConsistent(0) {
+			if s.isConsistent(0) {
 				swapped = append(swapped, set)
 			}
 			g.swapBlockIndexes(set)
@@ -116,7 +116,7 @@ func (p *stripeSample) locateCorruption() bool {
 	}
 	for size := 1; size <= maxCorruptSources && size < len(g.usable)-g.minSources(); size++ {
 		for set := range all {
-			if bits.OnesCount(set) == size && p.isConsistent(set) {
+			if bits.OnesCount(set) == size && s.isConsistent(set) {
 				wrong = append(wrong, set)
 			}
 		}
@@ -147,8 +147,8 @@ func (p *stripeSample) locateCorruption() bool {
 }
 
 // swapBlockIndexes swaps the block indexes of the two internal blocks in pairMask.
-func (g *stripedDecoder) swapBlockIndexes(pairMask uint) {
-	a := g.usable[bits.TrailingZeros(pairMask)].Block.ID.Index()
-	b := g.usable[bits.Len(pairMask)-1].Block.ID.Index()
-	g.holds[a], g.holds[b] = g.holds[b], g.holds[a]
+func (d *stripedDecoder) swapBlockIndexes(pairMask uint) {
+	a := d.usable[bits.TrailingZeros(pairMask)].Block.ID.Index()
+	b := d.usable[bits.Len(pairMask)-1].Block.ID.Index()
+	d.holds[a], d.holds[b] = d.holds[b], d.holds[a]
 }

@@ -142,24 +142,24 @@ func New(ctx context.Context, node Node, cfg Config) *Reconstructor {
 }
 
 // SetStore sets the DataNode's block store and block pool ID.
-func (m *Reconstructor) SetStore(store *blockstore.Store, poolID string) {
-	m.store, m.pool = store, poolID
+func (re *Reconstructor) SetStore(store *blockstore.Store, poolID string) {
+	re.store, re.pool = store, poolID
 }
 
 // blockRefWithReadToken returns a reference to b with a block token for reading. It uses the
 // client's token from tokens, or signs a new one if tokens is nil.
-func (m *Reconstructor) blockRefWithReadToken(b dfs.Block, tokens []*dfs.Token) datatransfer.BlockRef {
+func (re *Reconstructor) blockRefWithReadToken(b dfs.Block, tokens []*dfs.Token) datatransfer.BlockRef {
 	if tokens != nil {
-		return datatransfer.BlockRef{PoolID: m.pool, Block: b, Token: tokens[b.ID.Index()]}
+		return datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: tokens[b.ID.Index()]}
 	}
-	return datatransfer.BlockRef{PoolID: m.pool, Block: b, Token: m.node.Token(b.ID, token.ModeRead)}
+	return datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: re.node.Token(b.ID, token.ModeRead)}
 }
 
-func (m *Reconstructor) dial(ctx context.Context, target *dfs.Target, timeout time.Duration) (net.Conn, error) {
+func (re *Reconstructor) dial(ctx context.Context, target *dfs.Target, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	addr := target.Node.TransferAddr()
-	nc, err := m.node.Dial(ctx, addr)
+	nc, err := re.node.Dial(ctx, addr)
 	if err != nil {
 		return nil, &dfs.Error{Kind: dfs.Unavailable, Path: addr, Err: err}
 	}
@@ -169,14 +169,14 @@ func (m *Reconstructor) dial(ctx context.Context, target *dfs.Target, timeout ti
 // SubmitReconstructCommand queues a dfs.CmdReconstruct, which encodes parity or reconstructs a
 // block, unless it is already pending. It calls done with the result, unless the DataNode closes
 // first.
-func (m *Reconstructor) SubmitReconstructCommand(cmd dfs.Command, done func(*dfs.ReconstructionResult)) {
-	m.enqueue(job{jobCompute, done, cmd})
+func (re *Reconstructor) SubmitReconstructCommand(cmd dfs.Command, done func(*dfs.ReconstructionResult)) {
+	re.enqueue(job{jobCompute, done, cmd})
 }
 
 // SubmitScrub queues a dfs.CmdScrubGroup, unless it is already pending. It calls done when the scrub
 // has ended, or with an error if the queue is full.
-func (m *Reconstructor) SubmitScrub(cmd dfs.Command, done func(error)) {
-	m.enqueue(job{jobScrub, func(result *dfs.ReconstructionResult) {
+func (re *Reconstructor) SubmitScrub(cmd dfs.Command, done func(error)) {
+	re.enqueue(job{jobScrub, func(result *dfs.ReconstructionResult) {
 		if result.Err != "" {
 			done(errors.New(result.Err))
 			return
@@ -186,61 +186,61 @@ func (m *Reconstructor) SubmitScrub(cmd dfs.Command, done func(error)) {
 }
 
 // enqueue adds a job, unless one of the same kind for the same block is waiting or running.
-func (m *Reconstructor) enqueue(j job) {
+func (re *Reconstructor) enqueue(j job) {
 	k := jobKey{j.kind, j.cmd.Block.ID}
-	m.mu.Lock()
-	if m.busy[k] {
-		m.mu.Unlock()
+	re.mu.Lock()
+	if re.busy[k] {
+		re.mu.Unlock()
 		return
 	}
-	if len(m.queue) >= maxQueue {
-		m.mu.Unlock()
+	if len(re.queue) >= maxQueue {
+		re.mu.Unlock()
 		if j.done != nil {
-			j.done(m.newReconstructionResult(j.cmd, Result{}, fmt.Errorf("datanode: %d commands are already queued", maxQueue)))
+			j.done(re.newReconstructionResult(j.cmd, Result{}, fmt.Errorf("datanode: %d commands are already queued", maxQueue)))
 		}
 		return
 	}
-	m.busy[k] = true
-	m.queue = append(m.queue, j)
-	more := m.workers < m.cfg.Workers
+	re.busy[k] = true
+	re.queue = append(re.queue, j)
+	more := re.workers < re.cfg.Workers
 	if more {
-		m.workers++
+		re.workers++
 	}
-	m.mu.Unlock()
-	if more && !m.node.Background(m.runWorker) {
-		m.mu.Lock()
-		m.workers--
-		m.mu.Unlock()
+	re.mu.Unlock()
+	if more && !re.node.Background(re.runWorker) {
+		re.mu.Lock()
+		re.workers--
+		re.mu.Unlock()
 	}
 }
 
 // runWorker executes queued jobs until the queue is empty.
-func (m *Reconstructor) runWorker() {
+func (re *Reconstructor) runWorker() {
 	for {
-		m.mu.Lock()
-		if len(m.queue) == 0 || m.ctx.Err() != nil {
-			m.workers--
-			m.mu.Unlock()
+		re.mu.Lock()
+		if len(re.queue) == 0 || re.ctx.Err() != nil {
+			re.workers--
+			re.mu.Unlock()
 			return
 		}
-		j := m.queue[0]
-		m.queue = m.queue[1:]
-		m.mu.Unlock()
+		j := re.queue[0]
+		re.queue = re.queue[1:]
+		re.mu.Unlock()
 		var result *dfs.ReconstructionResult
 		switch j.kind {
 		case jobCompute:
-			result = m.executeReconstructCommand(j.cmd)
+			result = re.executeReconstructCommand(j.cmd)
 		case jobVerifyDigest:
-			result = m.executeVerifySHA256Command(j.cmd)
+			result = re.executeVerifySHA256Command(j.cmd)
 		case jobScrub:
-			m.executeScrubCommand(j.cmd)
-			result = m.newReconstructionResult(j.cmd, Result{}, nil)
+			re.executeScrubCommand(j.cmd)
+			result = re.newReconstructionResult(j.cmd, Result{}, nil)
 		case jobCheckSources:
-			m.reportSourcesWithWrongCRC(j.cmd.Sources)
+			re.reportSourcesWithWrongCRC(j.cmd.Sources)
 		}
-		m.mu.Lock()
-		delete(m.busy, jobKey{j.kind, j.cmd.Block.ID})
-		m.mu.Unlock()
+		re.mu.Lock()
+		delete(re.busy, jobKey{j.kind, j.cmd.Block.ID})
+		re.mu.Unlock()
 		// Report the result only after the job is no longer marked as running. Otherwise the
 		// NameNode's next command for this block could be dropped as a duplicate.
 		if result != nil {
@@ -250,24 +250,24 @@ func (m *Reconstructor) runWorker() {
 }
 
 // PendingJobs returns the number of queued and running jobs.
-func (m *Reconstructor) PendingJobs() int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return len(m.busy)
+func (re *Reconstructor) PendingJobs() int {
+	re.mu.Lock()
+	defer re.mu.Unlock()
+	return len(re.busy)
 }
 
 // RecordClientActivity records client traffic, which slows down background work.
-func (m *Reconstructor) RecordClientActivity(now time.Time) {
-	m.lastClientActivity.Store(int64(now.Sub(m.createdAt)))
+func (re *Reconstructor) RecordClientActivity(now time.Time) {
+	re.lastClientActivity.Store(int64(now.Sub(re.createdAt)))
 }
 
 // throttleBackgroundReads applies the rate limit to n bytes of background reads, and pauses for
 // active clients.
-func (m *Reconstructor) throttleBackgroundReads(ctx context.Context, n int, took time.Duration, pauseFactor int) error {
-	if err := m.limit.Wait(ctx, n); err != nil {
+func (re *Reconstructor) throttleBackgroundReads(ctx context.Context, n int, took time.Duration, pauseFactor int) error {
+	if err := re.limit.Wait(ctx, n); err != nil {
 		return err
 	}
-	return m.pauseIfClientsAreActive(ctx, took, pauseFactor)
+	return re.pauseIfClientsAreActive(ctx, took, pauseFactor)
 }
 
 // pauseIfClientsAreActive lets background work yield to clients. If any are active, it sleeps for
@@ -275,22 +275,22 @@ func (m *Reconstructor) throttleBackgroundReads(ctx context.Context, n int, took
 //
 // Encoding is not urgent, because the data blocks keep two replicas until it ends. Reconstruction
 // is urgent, because another failure could lose data, so it pauses only half of the time.
-func (m *Reconstructor) pauseIfClientsAreActive(ctx context.Context, took time.Duration, pauseFactor int) error {
-	if time.Since(m.createdAt)-time.Duration(m.lastClientActivity.Load()) < clientIdleAfter {
+func (re *Reconstructor) pauseIfClientsAreActive(ctx context.Context, took time.Duration, pauseFactor int) error {
+	if time.Since(re.createdAt)-time.Duration(re.lastClientActivity.Load()) < clientIdleAfter {
 		pause := min(time.Duration(pauseFactor)*took, time.Second)
-		m.counters.Yielded.Add(int64(pause))
+		re.counters.Yielded.Add(int64(pause))
 		_ = backoff.Sleep(ctx, pause)
 	}
 	return ctx.Err()
 }
 
 // YieldToClients pauses if clients are active. took is the duration of the work just done.
-func (m *Reconstructor) YieldToClients(ctx context.Context, took time.Duration) error {
-	return m.pauseIfClientsAreActive(ctx, took, reconstructPauseFactor)
+func (re *Reconstructor) YieldToClients(ctx context.Context, took time.Duration) error {
+	return re.pauseIfClientsAreActive(ctx, took, reconstructPauseFactor)
 }
 
 // Counters returns the Reconstructor's activity counters.
-func (m *Reconstructor) Counters() *Counters { return &m.counters }
+func (re *Reconstructor) Counters() *Counters { return &re.counters }
 
 // ActiveReaders returns the number of reconstructions for degraded reads and group checksums.
-func (m *Reconstructor) ActiveReaders() int { return len(m.readSlots) + len(m.checksumSlots) }
+func (re *Reconstructor) ActiveReaders() int { return len(re.readSlots) + len(re.checksumSlots) }

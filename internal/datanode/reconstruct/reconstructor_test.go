@@ -19,9 +19,9 @@ type fakeNode struct {
 	wg   sync.WaitGroup
 }
 
-func (h *fakeNode) ID() dfs.DatanodeID { return dfs.DatanodeID{UUID: "dn"} }
-func (h *fakeNode) Background(fn func()) bool {
-	h.wg.Go(fn)
+func (n *fakeNode) ID() dfs.DatanodeID { return dfs.DatanodeID{UUID: "dn"} }
+func (n *fakeNode) Background(fn func()) bool {
+	n.wg.Go(fn)
 	return true
 }
 

@@ -42,22 +42,22 @@ func hasExpectedBlockChecksum(cmd *dfs.Command) bool {
 }
 
 // hashLocalReplica reads the local replica of b and returns its CRC and digest.
-func (m *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (dfs.ParityMember, error) {
-	return m.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, &dfs.Target{Node: m.node.ID()}, true)
+func (re *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (dfs.ParityMember, error) {
+	return re.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, &dfs.Target{Node: re.node.ID()}, true)
 }
 
 // fetchDigest returns the digest of the replica on a DataNode. If that DataNode runs Hadoop or an
 // older release, or times out, fetchDigest reads the replica over the network.
-func (m *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.BlockDigest, error) {
-	if location.Node.UUID != m.node.ID().UUID {
-		ref := datatransfer.BlockRef{PoolID: m.pool, Block: b, Token: m.node.Token(b.ID, control.ChainModes)}
+func (re *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.BlockDigest, error) {
+	if location.Node.UUID != re.node.ID().UUID {
+		ref := datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: re.node.Token(b.ID, control.ChainModes)}
 		q := &datatransfer.ChecksumRequest{Block: ref, Kind: datatransfer.ChecksumSHA256}
-		result, err := m.fetchReplicaChecksum(ctx, q, location, m.cfg.ReadTimeout)
+		result, err := re.fetchReplicaChecksum(ctx, q, location, re.cfg.ReadTimeout)
 		if err == nil {
 			return dfs.BlockDigest(result.Sum), nil
 		}
 	}
-	sum, err := m.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, location, true)
+	sum, err := re.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, location, true)
 	return sum.Digest, err
 }
 
@@ -65,7 +65,7 @@ func (m *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *
 // has recorded. A new parity block has no digest yet, so the replicas of its source blocks are
 // checked instead: each must match the data that was read, or else its block's recorded digest.
 // Replicas that differ are reported as corrupt.
-func (m *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, result dfs.BlockDigest) error {
+func (re *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, result dfs.BlockDigest) error {
 	if cmd.Kind != dfs.CmdReconstruct || cmd.Stripe != nil || hasExpectedBlockChecksum(cmd) {
 		return verifyAgainstRecordedDigest(cmd.Block, result, cmd.Sum.Digest)
 	}
@@ -76,9 +76,9 @@ func (m *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourc
 		in := sc.findReaderThatReadWholeBlock(src)
 		switch {
 		case in == nil && !src.Digest.IsZero():
-			wg.Go(func() { errs[i] = m.compareReplicaDigests(ctx, src, src.Digest, nil) })
+			wg.Go(func() { errs[i] = re.compareReplicaDigests(ctx, src, src.Digest, nil) })
 		case in != nil && !src.HasCRC:
-			wg.Go(func() { errs[i] = m.compareReplicaDigests(ctx, src, digestFromHash(in.hash), in.usedLocations) })
+			wg.Go(func() { errs[i] = re.compareReplicaDigests(ctx, src, digestFromHash(in.hash), in.usedLocations) })
 		}
 	}
 	wg.Wait()
@@ -87,16 +87,16 @@ func (m *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourc
 
 // compareReplicaDigests checks that all replicas of src have the digest want. readFrom lists the
 // replicas from which want was computed.
-func (m *Reconstructor) compareReplicaDigests(ctx context.Context, src *dfs.BlockSource, want dfs.BlockDigest, readFrom []int) error {
+func (re *Reconstructor) compareReplicaDigests(ctx context.Context, src *dfs.BlockSource, want dfs.BlockDigest, readFrom []int) error {
 	for i := range src.Targets {
 		if slices.Equal(readFrom, []int{i}) {
 			continue
 		}
 		at := &src.Targets[i]
-		got, err := m.fetchDigest(ctx, src.Block, at)
+		got, err := re.fetchDigest(ctx, src.Block, at)
 		// Ignore a corrupt or missing replica if the encoding has already tried it and switched to
 		// another one.
-		tried := slices.Contains(readFrom, i) || at.Node.UUID == m.node.ID().UUID
+		tried := slices.Contains(readFrom, i) || at.Node.UUID == re.node.ID().UUID
 		if tried && (dfs.Is(err, dfs.Corrupt) || dfs.Is(err, dfs.ReplicaNotFound)) {
 			continue
 		}
@@ -107,7 +107,7 @@ func (m *Reconstructor) compareReplicaDigests(ctx context.Context, src *dfs.Bloc
 			// If the expected digest was computed from parts of several replicas, any of them could
 			// be the corrupt one, so report none.
 			if len(readFrom) <= 1 {
-				m.reportCorruptReplica(src.Block, at, &checksumMismatchError{source: src.Block.ID, location: i})
+				re.reportCorruptReplica(src.Block, at, &checksumMismatchError{source: src.Block.ID, location: i})
 			}
 			return dfs.Errorf(dfs.Corrupt, "the replica of %v on %s has the SHA-256 digest %v instead of %v",
 				src.Block, at.Node.UUID, got, want)
@@ -117,18 +117,18 @@ func (m *Reconstructor) compareReplicaDigests(ctx context.Context, src *dfs.Bloc
 }
 
 // VerifyDigest queues a dfs.CmdVerifyDigest and calls done with the result.
-func (m *Reconstructor) VerifyDigest(cmd dfs.Command, done func(*dfs.ReconstructionResult)) {
-	m.enqueue(job{jobVerifyDigest, done, cmd})
+func (re *Reconstructor) VerifyDigest(cmd dfs.Command, done func(*dfs.ReconstructionResult)) {
+	re.enqueue(job{jobVerifyDigest, done, cmd})
 }
 
-func (m *Reconstructor) executeVerifySHA256Command(cmd dfs.Command) *dfs.ReconstructionResult {
-	replica, _ := m.store.Get(cmd.Block.ID) // a missing replica makes hashLocalReplica fail below
-	own, err := m.hashLocalReplica(m.ctx, cmd.Block)
+func (re *Reconstructor) executeVerifySHA256Command(cmd dfs.Command) *dfs.ReconstructionResult {
+	replica, _ := re.store.Get(cmd.Block.ID) // a missing replica makes hashLocalReplica fail below
+	own, err := re.hashLocalReplica(re.ctx, cmd.Block)
 	if err == nil {
 		err = verifyAgainstRecordedDigest(cmd.Block, own.Digest, cmd.Sum.Digest)
 	}
 	if errors.Is(err, errWrongDigest) {
-		m.reportCorruptReplica(cmd.Block, &dfs.Target{Node: m.node.ID(), Storage: replica.Storage}, &checksumMismatchError{source: cmd.Block.ID})
+		re.reportCorruptReplica(cmd.Block, &dfs.Target{Node: re.node.ID(), Storage: replica.Storage}, &checksumMismatchError{source: cmd.Block.ID})
 	}
-	return m.newReconstructionResult(cmd, Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}, err)
+	return re.newReconstructionResult(cmd, Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}, err)
 }

@@ -41,8 +41,8 @@ type sourceLookup struct {
 
 // lookupSources returns the sources of a block, and whether they came from the cache. Concurrent
 // callers share one RPC. It returns dfs.ReplicaNotFound if the block can't be reconstructed.
-func (m *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply *control.SourcesReply, cached bool, err error) {
-	c := &m.sourceCache
+func (re *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply *control.SourcesReply, cached bool, err error) {
+	c := &re.sourceCache
 	c.mu.Lock()
 	k, ok := c.entries[b.ID]
 	cached = ok && time.Now().Before(k.expires)
@@ -57,7 +57,7 @@ func (m *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply *
 		}
 		c.mu.Unlock()
 		if !running {
-			q.reply, q.err = m.fetchSources(b)
+			q.reply, q.err = re.fetchSources(b)
 			c.mu.Lock()
 			delete(c.inFlight, b.ID)
 			c.mu.Unlock()
@@ -81,13 +81,13 @@ func (m *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply *
 
 // fetchSources asks the NameNodes for a block's sources and caches the response. A nil response
 // means that there are none.
-func (m *Reconstructor) fetchSources(b dfs.Block) (*control.SourcesReply, error) {
-	m.counters.SourceLookups.Add(1)
-	ctx, cancel := context.WithTimeout(m.ctx, min(m.cfg.DialTimeout, sourceLookupTimeout))
+func (re *Reconstructor) fetchSources(b dfs.Block) (*control.SourcesReply, error) {
+	re.counters.SourceLookups.Add(1)
+	ctx, cancel := context.WithTimeout(re.ctx, min(re.cfg.DialTimeout, sourceLookupTimeout))
 	defer cancel()
-	reply, err := m.node.Sources(ctx, b)
+	reply, err := re.node.Sources(ctx, b)
 	if err == nil {
-		m.sourceCache.put(b.ID, reply)
+		re.sourceCache.put(b.ID, reply)
 	}
 	return reply, err
 }

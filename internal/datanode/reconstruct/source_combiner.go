@@ -68,95 +68,95 @@ type readOptions struct {
 
 // newSourceCombiner starts reading the sources. Shorter sources are padded with zeros. All pieces
 // except the last have the given size.
-func (m *Reconstructor) newSourceCombiner(ctx context.Context, sources []dfs.BlockSource, off, end int64, pieceSize int, opt readOptions) *sourceCombiner {
-	x := &sourceCombiner{m: m, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
+func (re *Reconstructor) newSourceCombiner(ctx context.Context, sources []dfs.BlockSource, off, end int64, pieceSize int, opt readOptions) *sourceCombiner {
+	x := &sourceCombiner{m: re, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
 	x.ctx, x.cancel = context.WithCancel(ctx)
 	own, others := sources, []dfs.BlockSource(nil)
 	if opt.chain && (opt.strict || end-off >= MinChainLength) {
-		own, others = m.splitLocalAndRemoteSources(sources)
+		own, others = re.splitLocalAndRemoteSources(sources)
 	}
 	if len(others) == 1 { // one remote source is read directly, without a chain
 		own, others = sources, nil
 	}
 	x.startDirectReads(own)
 	if len(others) > 0 {
-		x.startSourceReader(newChainReader(m, others, off, end, x.piece, &x.opt))
+		x.startSourceReader(newChainReader(re, others, off, end, x.piece, &x.opt))
 	}
 	return x
 }
 
-func (x *sourceCombiner) startDirectReads(sources []dfs.BlockSource) {
+func (c *sourceCombiner) startDirectReads(sources []dfs.BlockSource) {
 	for _, src := range sources {
-		in := newSourceReader(x.m, src, x.at, x.end, x.piece, &x.opt)
-		in.wantCRC = x.opt.verifyCRC && in.readsWholeBlock()
-		if in.wantCRC && x.opt.verifyDigest {
+		in := newSourceReader(c.m, src, c.at, c.end, c.piece, &c.opt)
+		in.wantCRC = c.opt.verifyCRC && in.readsWholeBlock()
+		if in.wantCRC && c.opt.verifyDigest {
 			in.hash = sha256.New()
 		}
-		x.startSourceReader(in)
+		c.startSourceReader(in)
 	}
 }
 
-func (x *sourceCombiner) startSourceReader(in *sourceReader) {
-	x.inputs = append(x.inputs, in)
-	x.wg.Go(func() { in.run(x.ctx) })
+func (c *sourceCombiner) startSourceReader(in *sourceReader) {
+	c.inputs = append(c.inputs, in)
+	c.wg.Go(func() { in.run(c.ctx) })
 }
 
 // nextPieceLen returns the length of the next piece, or 0 at the end.
-func (x *sourceCombiner) nextPieceLen() int { return int(min(int64(x.piece), x.end-x.at)) }
+func (c *sourceCombiner) nextPieceLen() int { return int(min(int64(c.piece), c.end-c.at)) }
 
 // nextPiece computes the next piece into dst and returns the number of source bytes read for it.
 //
 //	source A  |aaaaaaaaaaaaaaaaaaaa|        20 bytes
 //	source B  |bbbbbbbbbbbb|                12 bytes, then zeros
 //	result    |xxxxxxxxxxxxaaaaaaaa|        equals A beyond the end of B
-func (x *sourceCombiner) nextPiece(dst []byte) (read int, err error) {
-	dst = dst[:x.nextPieceLen()]
-	read, longest, err := x.collectSourcePieces()
+func (c *sourceCombiner) nextPiece(dst []byte) (read int, err error) {
+	dst = dst[:c.nextPieceLen()]
+	read, longest, err := c.collectSourcePieces()
 	switch {
 	case err != nil:
 		return read, err
-	case x.opt.factors != nil:
-		x.decodePiece(dst[:longest])
+	case c.opt.factors != nil:
+		c.decodePiece(dst[:longest])
 	case longest > 0:
-		if err := raid.Encode(dst[:longest], x.parts...); err != nil {
+		if err := raid.Encode(dst[:longest], c.parts...); err != nil {
 			return read, err
 		}
 	}
 	clear(dst[longest:])
-	x.advanceToNextPiece()
+	c.advanceToNextPiece()
 	return read, nil
 }
 
 // collectSourcePieces waits until every unfinished source reader has delivered its next buffer.
-func (x *sourceCombiner) collectSourcePieces() (totalBytes, maxPieceLen int, err error) {
-	x.parts, x.from = x.parts[:0], x.from[:0]
+func (c *sourceCombiner) collectSourcePieces() (totalBytes, maxPieceLen int, err error) {
+	c.parts, c.from = c.parts[:0], c.from[:0]
 	// The list of inputs can grow during this loop: a failed chain of DataNodes is replaced by one
 	// reader per source block.
-	for i := 0; i < len(x.inputs); i++ {
-		in := x.inputs[i]
-		if in.end <= x.at {
+	for i := 0; i < len(c.inputs); i++ {
+		in := c.inputs[i]
+		if in.end <= c.at {
 			continue
 		}
 		b, ok := <-in.pieces
-		if !ok && x.fallBackToDirectReads(in) {
+		if !ok && c.fallBackToDirectReads(in) {
 			continue
 		}
 		if !ok {
-			x.failed = in
+			c.failed = in
 			return totalBytes, maxPieceLen, in.err
 		}
 		totalBytes += len(b)
 		maxPieceLen = max(maxPieceLen, len(b))
-		x.parts, x.from = append(x.parts, b), append(x.from, in)
+		c.parts, c.from = append(c.parts, b), append(c.from, in)
 	}
 	return totalBytes, maxPieceLen, nil
 }
 
 // advanceToNextPiece advances the offset and returns the used buffers to their source readers.
-func (x *sourceCombiner) advanceToNextPiece() {
-	x.at += int64(x.nextPieceLen())
-	for i, in := range x.from {
-		in.free <- x.parts[i]
+func (c *sourceCombiner) advanceToNextPiece() {
+	c.at += int64(c.nextPieceLen())
+	for i, in := range c.from {
+		in.free <- c.parts[i]
 	}
 }
 
@@ -164,23 +164,23 @@ func (x *sourceCombiner) advanceToNextPiece() {
 // block, from the current offset, and reports whether it could. The data received so far stays
 // valid, because each DataNode verifies its own sources. An erasure-coded read can't be resumed,
 // because the CRC that validates its data would only have arrived at the end of the stream.
-func (x *sourceCombiner) fallBackToDirectReads(in *sourceReader) bool {
-	if in.chain == nil || x.opt.strict || x.opt.factors != nil || x.ctx.Err() != nil {
+func (c *sourceCombiner) fallBackToDirectReads(in *sourceReader) bool {
+	if in.chain == nil || c.opt.strict || c.opt.factors != nil || c.ctx.Err() != nil {
 		return false
 	}
-	x.m.counters.BrokenChains.Add(1)
-	x.m.cfg.Log.Info("reconstruction chain failed", "from", in.chain[0].Block.String(), "links", len(in.chain), "at", x.at, "err", in.err)
-	in.end, in.err = x.at, nil // read nothing more from the failed chain of DataNodes
-	x.startDirectReads(in.chain)
+	c.m.counters.BrokenChains.Add(1)
+	c.m.cfg.Log.Info("reconstruction chain failed", "from", in.chain[0].Block.String(), "links", len(in.chain), "at", c.at, "err", in.err)
+	in.end, in.err = c.at, nil // read nothing more from the failed chain of DataNodes
+	c.startDirectReads(in.chain)
 	return true
 }
 
 // waitForSourceCRCs waits, after the last piece, until every input has checked its CRC against the
 // recorded one. The result must not be used earlier, as a corrupt source yields a corrupt sum.
-func (x *sourceCombiner) waitForSourceCRCs() error {
-	for _, in := range x.inputs {
+func (c *sourceCombiner) waitForSourceCRCs() error {
+	for _, in := range c.inputs {
 		if _, more := <-in.pieces; !more && in.err != nil {
-			x.failed = in
+			c.failed = in
 			return in.err
 		}
 	}
@@ -188,8 +188,8 @@ func (x *sourceCombiner) waitForSourceCRCs() error {
 }
 
 // findReaderThatReadWholeBlock returns the source reader that read the whole block src, or nil.
-func (x *sourceCombiner) findReaderThatReadWholeBlock(src *dfs.BlockSource) *sourceReader {
-	for _, in := range x.inputs {
+func (c *sourceCombiner) findReaderThatReadWholeBlock(src *dfs.BlockSource) *sourceReader {
+	for _, in := range c.inputs {
 		if in.chain == nil && in.src.Block == src.Block && in.wantCRC {
 			return in
 		}
@@ -198,12 +198,12 @@ func (x *sourceCombiner) findReaderThatReadWholeBlock(src *dfs.BlockSource) *sou
 }
 
 // close stops all inputs and waits for them, so that no buffer is reused while it is being filled.
-func (x *sourceCombiner) close() {
-	x.cancel()
-	x.wg.Wait()
-	for _, in := range x.inputs {
+func (c *sourceCombiner) close() {
+	c.cancel()
+	c.wg.Wait()
+	for _, in := range c.inputs {
 		in.releaseBuffers()
 	}
-	putPooledBuffer(x.validation.buf)
-	x.validation.buf = nil
+	putPooledBuffer(c.validation.buf)
+	c.validation.buf = nil
 }

@@ -433,8 +433,8 @@ func (r *remoteStream) close(complete bool) {
 }
 
 // reportCorruptReplica reports a corrupt replica, local or remote, to the NameNodes.
-func (m *Reconstructor) reportCorruptReplica(b dfs.Block, location *dfs.Target, err error) {
-	m.cfg.Log.Error("corrupt replica", "block", b.String(), "node", location.Node.UUID, "storage", location.Storage, "err", err)
-	m.counters.CorruptReplicas.Add(1)
-	m.node.ReportCorrupt(b, location, !dfs.Is(err, dfs.Corrupt)) // dfs.Corrupt means the replica failed its own checksums
+func (re *Reconstructor) reportCorruptReplica(b dfs.Block, location *dfs.Target, err error) {
+	re.cfg.Log.Error("corrupt replica", "block", b.String(), "node", location.Node.UUID, "storage", location.Storage, "err", err)
+	re.counters.CorruptReplicas.Add(1)
+	re.node.ReportCorrupt(b, location, !dfs.Is(err, dfs.Corrupt)) // dfs.Corrupt means the replica failed its own checksums
 }

@@ -85,16 +85,16 @@ func newStripedDecoder(s *dfs.Stripe, want dfs.Block, sources []dfs.BlockSource)
 }
 
 // minSources returns how many internal blocks must be read.
-func (g *stripedDecoder) minSources() int { return g.code.Data() - len(g.empty) }
+func (d *stripedDecoder) minSources() int { return d.code.Data() - len(d.empty) }
 
 // decodeCoefficients returns the coefficients, by block index, that compute the internal block
 // targetIndex from sources. There must be exactly minSources of them.
-func (g *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetIndex int) ([]byte, error) {
-	have := make([]int, 0, g.code.Data())
+func (d *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetIndex int) ([]byte, error) {
+	have := make([]int, 0, d.code.Data())
 	for _, src := range sources {
-		have = append(have, g.holds[src.Block.ID.Index()])
+		have = append(have, d.holds[src.Block.ID.Index()])
 	}
-	f, err := g.code.Coefficients(append(have, g.empty...), targetIndex)
+	f, err := d.code.Coefficients(append(have, d.empty...), targetIndex)
 	if err != nil {
 		return nil, err
 	}
@@ -106,9 +106,9 @@ func (g *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetInd
 }
 
 // parityCheckCoefficients returns the coefficients with which the given blocks sum to zero.
-func (g *stripedDecoder) parityCheckCoefficients(sources []dfs.BlockSource, extra *dfs.BlockSource) ([]byte, error) {
+func (d *stripedDecoder) parityCheckCoefficients(sources []dfs.BlockSource, extra *dfs.BlockSource) ([]byte, error) {
 	i := extra.Block.ID.Index()
-	f, err := g.decodeCoefficients(sources, g.holds[i])
+	f, err := d.decodeCoefficients(sources, d.holds[i])
 	if err == nil {
 		f[i] = 1
 	}
@@ -122,30 +122,30 @@ func (g *stripedDecoder) parityCheckCoefficients(sources []dfs.BlockSource, extr
 // sums to zero) added to the coefficients. If two sources have the same coefficient in that
 // equation, swapping them would go undetected. In that case a second extra block is read, and a
 // multiple of its equation is added to make all coefficients distinct.
-func (g *stripedDecoder) chooseSources() ([]dfs.BlockSource, *control.Factors, error) {
-	n := g.minSources()
+func (d *stripedDecoder) chooseSources() ([]dfs.BlockSource, *control.Factors, error) {
+	n := d.minSources()
 	switch {
-	case len(g.usable) < n:
-		return nil, nil, dfs.Errorf(dfs.Unavailable, "cannot reconstruct %v: %d internal blocks of its block group are readable, and %d are needed", g.target, len(g.usable), n)
-	case len(g.usable) == n && g.validationFailed:
-		return nil, nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, and no spare internal block is left for verification", g.target, errValidationFailed)
+	case len(d.usable) < n:
+		return nil, nil, dfs.Errorf(dfs.Unavailable, "cannot reconstruct %v: %d internal blocks of its block group are readable, and %d are needed", d.target, len(d.usable), n)
+	case len(d.usable) == n && d.validationFailed:
+		return nil, nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, and no spare internal block is left for verification", d.target, errValidationFailed)
 	}
-	first, err := g.decodeCoefficients(g.usable[:n], g.target.ID.Index())
-	if err != nil || len(g.usable) == n {
-		return g.usable, &control.Factors{First: first, Second: first}, err
+	first, err := d.decodeCoefficients(d.usable[:n], d.target.ID.Index())
+	if err != nil || len(d.usable) == n {
+		return d.usable, &control.Factors{First: first, Second: first}, err
 	}
-	second, err := g.parityCheckCoefficients(g.usable[:n], &g.usable[n])
+	second, err := d.parityCheckCoefficients(d.usable[:n], &d.usable[n])
 	if err != nil {
 		return nil, nil, err
 	}
-	sources := g.usable[:n+1]
-	if !hasDistinctCoefficients(second, sources) && len(g.usable) > n+1 {
-		other, err := g.parityCheckCoefficients(g.usable[:n], &g.usable[n+1])
+	sources := d.usable[:n+1]
+	if !hasDistinctCoefficients(second, sources) && len(d.usable) > n+1 {
+		other, err := d.parityCheckCoefficients(d.usable[:n], &d.usable[n+1])
 		for times := 1; times < 256 && err == nil; times++ {
 			both := slices.Clone(second)
 			raid.MulAdd(both, byte(times), other)
-			if hasDistinctCoefficients(both, g.usable[:n+2]) {
-				second, sources = both, g.usable[:n+2]
+			if hasDistinctCoefficients(both, d.usable[:n+2]) {
+				second, sources = both, d.usable[:n+2]
 				break
 			}
 		}
@@ -167,8 +167,8 @@ func hasDistinctCoefficients(factors []byte, sources []dfs.BlockSource) bool {
 	return true
 }
 
-func (g *stripedDecoder) dropSource(id dfs.BlockID) {
-	g.usable = slices.DeleteFunc(slices.Clone(g.usable), func(u dfs.BlockSource) bool { return u.Block.ID == id })
+func (d *stripedDecoder) dropSource(id dfs.BlockID) {
+	d.usable = slices.DeleteFunc(slices.Clone(d.usable), func(u dfs.BlockSource) bool { return u.Block.ID == id })
 }
 
 // decodeWithRetry calls use with a combiner for the target block until use succeeds. use must read
@@ -177,7 +177,7 @@ func (g *stripedDecoder) dropSource(id dfs.BlockID) {
 //	a chain breaks      read each source directly, to find the failing one
 //	a source fails      replace it with the next internal block
 //	validation fails    call locateCorruptSources
-func (m *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecoder, pieceSize int, opt readOptions, use func(*sourceCombiner) error) (validated bool, err error) {
+func (re *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecoder, pieceSize int, opt readOptions, use func(*sourceCombiner) error) (validated bool, err error) {
 	mayChain := opt.chain
 	for {
 		sources, factors, err := dec.chooseSources()
@@ -186,16 +186,16 @@ func (m *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecoder
 		}
 		opt.factors, opt.timeout = factors, 0
 		if len(dec.usable) > len(sources) {
-			opt.timeout = m.cfg.Striped.ReadTimeout
+			opt.timeout = re.cfg.Striped.ReadTimeout
 		}
-		x := m.newSourceCombiner(ctx, sources, 0, dec.target.Length, pieceSize, opt)
+		x := re.newSourceCombiner(ctx, sources, 0, dec.target.Length, pieceSize, opt)
 		err = use(x)
 		x.close()
 		failed := x.failed
 		if errors.Is(err, errValidationFailed) {
 			dec.validationFailed = true
-			m.counters.Striped.Invalid.Add(1)
-			if failed, err = m.locateCorruptSources(ctx, dec, opt); err == nil {
+			re.counters.Striped.Invalid.Add(1)
+			if failed, err = re.locateCorruptSources(ctx, dec, opt); err == nil {
 				continue
 			}
 		}
@@ -203,11 +203,11 @@ func (m *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecoder
 		case failed == nil || ctx.Err() != nil:
 			return err == nil && len(sources) > dec.minSources(), err
 		case failed.chain != nil:
-			m.counters.BrokenChains.Add(1)
-			m.cfg.Log.Info("reconstruction chain failed", "from", failed.chain[0].Block.String(), "links", len(failed.chain), "err", err)
+			re.counters.BrokenChains.Add(1)
+			re.cfg.Log.Info("reconstruction chain failed", "from", failed.chain[0].Block.String(), "links", len(failed.chain), "err", err)
 			opt.chain = false
 		default:
-			m.cfg.Log.Info("excluding internal block from reconstruction", "block", failed.src.Block.String(), "for", dec.target.String(), "err", err)
+			re.cfg.Log.Info("excluding internal block from reconstruction", "block", failed.src.Block.String(), "for", dec.target.String(), "err", err)
 			dec.errs, opt.chain = append(dec.errs, err), mayChain
 			dec.dropSource(failed.src.Block.ID)
 		}
@@ -216,7 +216,7 @@ func (m *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecoder
 
 // reconstructInternalBlock implements EncodeOrReconstructBlock for an internal block of a block
 // group.
-func (m *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd dfs.Command) (res Result, err error) {
+func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd dfs.Command) (res Result, err error) {
 	if p := &cmd.Stripe.Policy; p.Valid() { // derive the generation stamp and length from the block group
 		unit := p.InternalBlock(cmd.Stripe.Group, cmd.Block.ID.Index())
 		cmd.Block.GenStamp, cmd.Block.Length = unit.GenStamp, unit.Length
@@ -225,42 +225,42 @@ func (m *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd dfs.Co
 	if err != nil {
 		return res, err
 	}
-	sum, err := m.probeChecksumType(ctx, g, nil)
+	sum, err := re.probeChecksumType(ctx, g, nil)
 	if err != nil {
 		return res, err
 	}
 	var old *Result // replica that already exists, if the command is a repeat or a repair
-	if r, ok := m.store.Get(cmd.Block.ID); ok && r.Block == cmd.Block && r.State == dfs.ReplicaFinalized {
-		self := dfs.Target{Node: m.node.ID(), Storage: r.Storage}
-		if own, err := m.fetchReplicaCRC(ctx, dfs.BlockSource{Block: r.Block}, &self, true); err == nil {
+	if r, ok := re.store.Get(cmd.Block.ID); ok && r.Block == cmd.Block && r.State == dfs.ReplicaFinalized {
+		self := dfs.Target{Node: re.node.ID(), Storage: r.Storage}
+		if own, err := re.fetchReplicaCRC(ctx, dfs.BlockSource{Block: r.Block}, &self, true); err == nil {
 			old = &Result{Replica: r, CRC: own.CRC}
 		}
 	}
 	opt := readOptions{client: ReconstructClient, chain: true, reportCorrupt: true}
-	validated, err := m.decodeWithRetry(ctx, g, choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize), opt, func(x *sourceCombiner) (err error) {
-		res, err = m.writeComputedReplica(ctx, x, &cmd, sum, old == nil || len(x.sources) > g.minSources(), old)
+	validated, err := re.decodeWithRetry(ctx, g, choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize), opt, func(x *sourceCombiner) (err error) {
+		res, err = re.writeComputedReplica(ctx, x, &cmd, sum, old == nil || len(x.sources) > g.minSources(), old)
 		return err
 	})
 	if err != nil {
 		return res, err
 	}
 	if !validated {
-		m.counters.Striped.Unvalidated.Add(1)
-		m.cfg.Log.Warn("internal block reconstructed without verification: no spare internal block is readable", "block", cmd.Block.String())
+		re.counters.Striped.Unvalidated.Add(1)
+		re.cfg.Log.Warn("internal block reconstructed without verification: no spare internal block is readable", "block", cmd.Block.String())
 	}
-	m.reportCorruptSources(g)
+	re.reportCorruptSources(g)
 	return res, nil
 }
 
 // probeChecksumType asks the sources for their checksum type, because a reconstructed block must
 // have the same checksums as the lost one. An unresponsive source moves to the end of the list.
-func (m *Reconstructor) probeChecksumType(ctx context.Context, dec *stripedDecoder, tokens []*dfs.Token) (datatransfer.Checksum, error) {
+func (re *Reconstructor) probeChecksumType(ctx context.Context, dec *stripedDecoder, tokens []*dfs.Token) (datatransfer.Checksum, error) {
 	errs := []error{dfs.Errorf(dfs.Unavailable, "cannot reconstruct %v: no other internal block of its block group is reachable", dec.target)}
 	for range len(dec.usable) {
 		src := dec.usable[0]
-		q := &datatransfer.ChecksumRequest{Block: m.blockRefWithReadToken(src.Block, tokens), Kind: datatransfer.ChecksumMD5CRC}
+		q := &datatransfer.ChecksumRequest{Block: re.blockRefWithReadToken(src.Block, tokens), Kind: datatransfer.ChecksumMD5CRC}
 		q.Block.Length = 1
-		r, err := m.fetchChecksumFromAnyReplica(ctx, q, src.Targets, m.cfg.Striped.ReadTimeout)
+		r, err := re.fetchChecksumFromAnyReplica(ctx, q, src.Targets, re.cfg.Striped.ReadTimeout)
 		if err == nil {
 			sum := datatransfer.Checksum{Type: r.Type, BytesPer: r.BytesPerCRC}
 			if sum.Type == dfs.ChecksumNull { // the block store needs checksums even if the sources have none
@@ -283,27 +283,27 @@ type validationSum struct {
 
 // decodePiece reconstructs the next piece of the block into dst, as a weighted sum of the sources'
 // data. It also updates the CRC of a second weighted sum, which later validates the result.
-func (x *sourceCombiner) decodePiece(dst []byte) {
+func (c *sourceCombiner) decodePiece(dst []byte) {
 	var first, second [raid.MaxData + 1]byte
 	own := 0
-	for i, in := range x.from {
+	for i, in := range c.from {
 		first[i] = 1
 		// Apply coefficients only to sources that are read directly. A chain of DataNodes has
 		// already applied them to the data that it sends.
 		if in.chain == nil {
 			index := in.src.Block.ID.Index()
-			first[i] = x.opt.factors.First[index]
-			second[i] = x.opt.factors.Second[index]
-			own = max(own, len(x.parts[i]))
+			first[i] = c.opt.factors.First[index]
+			second[i] = c.opt.factors.Second[index]
+			own = max(own, len(c.parts[i]))
 		}
 	}
-	s, start := &x.validation, time.Now()
-	raid.Combine(dst, first[:], x.parts)
+	s, start := &c.validation, time.Now()
+	raid.Combine(dst, first[:], c.parts)
 	s.decoding = time.Since(start)
 	if s.buf == nil {
-		s.buf = getPooledBuffer(x.piece)
+		s.buf = getPooledBuffer(c.piece)
 	}
-	raid.Combine(s.buf[:own], second[:], x.parts)
+	raid.Combine(s.buf[:own], second[:], c.parts)
 	s.CRC, s.Length = crc32.Update(s.CRC, dfs.Castagnoli, s.buf[:own]), s.Length+int64(own)
 	s.validating = time.Since(start) - s.decoding
 }
@@ -311,21 +311,21 @@ func (x *sourceCombiner) decodePiece(dst []byte) {
 // validationCRC returns the CRC32C of the second linear combination of the sources, which a
 // correctly reconstructed block must match. Call it after waitForSourceCRCs. start is the block
 // offset at which reading began.
-func (x *sourceCombiner) validationCRC(start int64) uint32 {
-	sums := []raid.Sum{x.validation.Sum}
-	for _, in := range x.inputs {
+func (c *sourceCombiner) validationCRC(start int64) uint32 {
+	sums := []raid.Sum{c.validation.Sum}
+	for _, in := range c.inputs {
 		if in.chain != nil {
 			sums = append(sums, raid.Sum{CRC: in.validationCRC, Length: in.end - in.start})
 		}
 	}
 	all := raid.ParityCRC(sums...)
-	return raid.ExtendCRC(all.CRC, x.end-start-all.Length)
+	return raid.ExtendCRC(all.CRC, c.end-start-all.Length)
 }
 
 // validateBlock returns an error unless crc, the CRC32C of a reconstructed block, equals that of
 // the same block computed from a different combination of the sources.
-func (x *sourceCombiner) validateBlock(crc uint32) error {
-	if second := x.validationCRC(0); second != crc {
+func (c *sourceCombiner) validateBlock(crc uint32) error {
+	if second := c.validationCRC(0); second != crc {
 		return fmt.Errorf("datanode: %w: they yield one internal block with CRC %08x, and another with %08x", errValidationFailed, crc, second)
 	}
 	return nil
@@ -333,10 +333,10 @@ func (x *sourceCombiner) validateBlock(crc uint32) error {
 
 // updateCountersAndThrottle updates the counters for the last reconstructed piece, and applies the
 // erasure coding rate limits.
-func (m *Reconstructor) updateCountersAndThrottle(ctx context.Context, sc *sourceCombiner, bytesWritten int, computeTime, writeTime time.Duration) error {
-	c := &m.counters.Striped
+func (re *Reconstructor) updateCountersAndThrottle(ctx context.Context, sc *sourceCombiner, bytesWritten int, computeTime, writeTime time.Duration) error {
+	c := &re.counters.Striped
 	read := 0
-	self := m.node.ID().UUID
+	self := re.node.ID().UUID
 	for i, in := range sc.from {
 		read += len(sc.parts[i])
 		if !slices.ContainsFunc(in.src.Targets, func(at dfs.Target) bool { return at.Node.UUID == self }) {
@@ -349,8 +349,8 @@ func (m *Reconstructor) updateCountersAndThrottle(ctx context.Context, sc *sourc
 	c.Decoding.Add(int64(sc.validation.decoding))
 	c.Validating.Add(int64(sc.validation.validating))
 	c.Writing.Add(int64(writeTime))
-	if err := m.stripedReadLimit.Wait(ctx, read); err != nil {
+	if err := re.stripedReadLimit.Wait(ctx, read); err != nil {
 		return err
 	}
-	return m.stripedWriteLimit.Wait(ctx, bytesWritten)
+	return re.stripedWriteLimit.Wait(ctx, bytesWritten)
 }

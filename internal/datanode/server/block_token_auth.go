@@ -14,8 +14,8 @@ import (
 
 const visibleLengthMethod = "getReplicaVisibleLength"
 
-func (p *rpcServer) lookupBlockTokenOwner(identifier []byte) (hadooprpc.TokenOwner, error) {
-	user, password, err := p.dn.TokenChecker().Password(identifier)
+func (s *rpcServer) lookupBlockTokenOwner(identifier []byte) (hadooprpc.TokenOwner, error) {
+	user, password, err := s.dn.TokenChecker().Password(identifier)
 	return hadooprpc.TokenOwner{User: user, Password: password, Kind: token.KindBlock}, err
 }
 
@@ -37,9 +37,9 @@ func restrictBlockTokenProtocols(next func(*hadooprpc.Peer, string) error) func(
 
 // restrictBlockTokenMethods wraps methods so that block tokens can call only
 // getReplicaVisibleLength.
-func (p *rpcServer) restrictBlockTokenMethods(methods hdfsrpc.Methods) hdfsrpc.Methods {
+func (s *rpcServer) restrictBlockTokenMethods(methods hdfsrpc.Methods) hdfsrpc.Methods {
 	for name, method := range methods {
-		if name == visibleLengthMethod || p.cfg.Security == nil {
+		if name == visibleLengthMethod || s.cfg.Security == nil {
 			continue
 		}
 		methods[name] = func(c *hadooprpc.Call) {
@@ -48,7 +48,7 @@ func (p *rpcServer) restrictBlockTokenMethods(methods hdfsrpc.Methods) hdfsrpc.M
 				return
 			}
 			err := kerberosRequiredError(name)
-			p.dn.TokenChecker().RecordRejection(name, c.Caller.Addr, &token.RejectedError{Cause: token.CauseOtherMode, Err: err})
+			s.dn.TokenChecker().RecordRejection(name, c.Caller.Addr, &token.RejectedError{Cause: token.CauseOtherMode, Err: err})
 			hdfsrpc.FailCall(c, err)
 		}
 	}

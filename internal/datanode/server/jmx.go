@@ -140,7 +140,7 @@ func (s *Server) activityJMXAttrs(m web.MetricValues, host string) []web.Attr {
 	return append(attrs, web.ZeroBeanAttrs(unsupportedAttrs)...)
 }
 
-func (p *rpcServer) rpcActivityJMXBean(host, port string) web.Bean {
-	completed, mean := p.calls.Get()
-	return node.NewRPCActivityJMXBean("DataNode", host, port, p.srv, node.CallStats{Completed: completed, Failed: p.failed.Load(), MeanLatency: mean})
+func (s *rpcServer) rpcActivityJMXBean(host, port string) web.Bean {
+	completed, mean := s.calls.Get()
+	return node.NewRPCActivityJMXBean("DataNode", host, port, s.srv, node.CallStats{Completed: completed, Failed: s.failed.Load(), MeanLatency: mean})
 }

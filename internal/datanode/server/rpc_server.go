@@ -55,8 +55,8 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 }
 
 // serve handles RPCs until the port is closed.
-func (p *rpcServer) serve(dn *datanode.DataNode) {
-	if err := p.srv.Serve(p.l); err != nil && !errors.Is(err, hadooprpc.ErrClosed) {
+func (s *rpcServer) serve(dn *datanode.DataNode) {
+	if err := s.srv.Serve(s.l); err != nil && !errors.Is(err, hadooprpc.ErrClosed) {
 		dn.Fail(fmt.Errorf("datanode: RPC port: %w", err))
 	}
 }
@@ -67,23 +67,23 @@ var unsupportedMethods = []string{
 }
 
 // clientDatanodeMethods returns the handlers of ClientDatanodeProtocol.
-func (p *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hdfsrpc.Methods {
+func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hdfsrpc.Methods {
 	m := hdfsrpc.Methods{
-		"getReplicaVisibleLength": hdfsrpc.InlineMethod(p.getReplicaVisibleLength),
-		"getDatanodeInfo":         hdfsrpc.InlineMethod(p.getDatanodeInfo),
-		"triggerBlockReport":      p.requireSuperuser(hdfsrpc.InlineMethod(p.triggerBlockReport)),
-		"getVolumeReport":         p.requireSuperuser(hdfsrpc.InlineMethod(p.getVolumeReport)),
-		"getBalancerBandwidth":    p.requireSuperuser(hdfsrpc.InlineMethod(p.getBalancerBandwidth)),
-		"shutdownDatanode": p.requireSuperuser(func(c *hadooprpc.Call) {
+		"getReplicaVisibleLength": hdfsrpc.InlineMethod(s.getReplicaVisibleLength),
+		"getDatanodeInfo":         hdfsrpc.InlineMethod(s.getDatanodeInfo),
+		"triggerBlockReport":      s.requireSuperuser(hdfsrpc.InlineMethod(s.triggerBlockReport)),
+		"getVolumeReport":         s.requireSuperuser(hdfsrpc.InlineMethod(s.getVolumeReport)),
+		"getBalancerBandwidth":    s.requireSuperuser(hdfsrpc.InlineMethod(s.getBalancerBandwidth)),
+		"shutdownDatanode": s.requireSuperuser(func(c *hadooprpc.Call) {
 			c.Reply(hdfsrpc.Empty) // respond before the shutdown closes the connection
-			p.dn.Shutdown()
+			s.dn.Shutdown()
 		}),
-		"evictWriters":     p.requireSuperuser(hdfsrpc.InlineMethod(p.evictWriters)),
-		"refreshNamenodes": p.requireSuperuser(hdfsrpc.InlineMethod(p.refreshNameNodes)),
-		"deleteBlockPool":  p.requireSuperuser(hdfsrpc.InlineMethod(p.deleteBlockPool)),
+		"evictWriters":     s.requireSuperuser(hdfsrpc.InlineMethod(s.evictWriters)),
+		"refreshNamenodes": s.requireSuperuser(hdfsrpc.InlineMethod(s.refreshNameNodes)),
+		"deleteBlockPool":  s.requireSuperuser(hdfsrpc.InlineMethod(s.deleteBlockPool)),
 	}
 	maps.Copy(m, reconfig.RPCMethods(func(c *hadooprpc.Call) error {
-		if err := p.dn.CheckSuperuser(c.Caller.User); err != nil {
+		if err := s.dn.CheckSuperuser(c.Caller.User); err != nil {
 			return dfs.Errorf(dfs.Permission, "%v", err)
 		}
 		return nil
@@ -95,9 +95,9 @@ func (p *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hdfsrpc.M
 }
 
 // requireSuperuser wraps a method so that only the superuser may call it.
-func (p *rpcServer) requireSuperuser(m hdfsrpc.Method) hdfsrpc.Method {
+func (s *rpcServer) requireSuperuser(m hdfsrpc.Method) hdfsrpc.Method {
 	return func(c *hadooprpc.Call) {
-		if err := p.dn.CheckSuperuser(c.Caller.User); err != nil {
+		if err := s.dn.CheckSuperuser(c.Caller.User); err != nil {
 			c.Fail(hdfsrpc.ExceptionClass(dfs.Permission), err.Error())
 			return
 		}
@@ -105,62 +105,62 @@ func (p *rpcServer) requireSuperuser(m hdfsrpc.Method) hdfsrpc.Method {
 	}
 }
 
-func (p *rpcServer) getDatanodeInfo(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
+func (s *rpcServer) getDatanodeInfo(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	return &hdfspb.GetDatanodeInfoResponse{LocalInfo: &hdfspb.DatanodeLocalInfo{
-		SoftwareVersion: new(datanode.SoftwareVersion), ConfigVersion: new("core-3.0.0,hdfs-1"), Uptime: new(uint64(p.dn.Uptime() / time.Second)),
+		SoftwareVersion: new(datanode.SoftwareVersion), ConfigVersion: new("core-3.0.0,hdfs-1"), Uptime: new(uint64(s.dn.Uptime() / time.Second)),
 	}}, nil
 }
 
-func (p *rpcServer) triggerBlockReport(_ *hadooprpc.Call, q *hdfspb.TriggerBlockReportRequest) (hadooprpc.Marshaler, error) {
-	return hdfsrpc.Empty, p.dn.TriggerBlockReport(!q.GetIncremental(), q.GetNnAddress())
+func (s *rpcServer) triggerBlockReport(_ *hadooprpc.Call, q *hdfspb.TriggerBlockReportRequest) (hadooprpc.Marshaler, error) {
+	return hdfsrpc.Empty, s.dn.TriggerBlockReport(!q.GetIncremental(), q.GetNnAddress())
 }
 
-func (p *rpcServer) evictWriters(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	p.dn.EvictWriters()
+func (s *rpcServer) evictWriters(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
+	s.dn.EvictWriters()
 	return hdfsrpc.Empty, nil
 }
 
 // refreshNameNodes succeeds only if the NameNodes are unchanged. A change needs a restart.
-func (p *rpcServer) refreshNameNodes(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	if p.cfg.NameNodes == nil {
+func (s *rpcServer) refreshNameNodes(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
+	if s.cfg.NameNodes == nil {
 		return hdfsrpc.Empty, nil
 	}
-	now, err := p.cfg.NameNodes()
-	if err == nil && !slices.Equal(now, p.dn.NameNodes()) {
-		err = dfs.Errorf(dfs.Unsupported, "The configuration now lists the NameNodes %s, but this DataNode serves %s. Restart it.", strings.Join(now, ", "), strings.Join(p.dn.NameNodes(), ", "))
+	now, err := s.cfg.NameNodes()
+	if err == nil && !slices.Equal(now, s.dn.NameNodes()) {
+		err = dfs.Errorf(dfs.Unsupported, "The configuration now lists the NameNodes %s, but this DataNode serves %s. Restart it.", strings.Join(now, ", "), strings.Join(s.dn.NameNodes(), ", "))
 	}
 	return hdfsrpc.Empty, err
 }
 
 // deleteBlockPool is a no-op for unused pools, because a DataNode stores only its own block pool.
-func (p *rpcServer) deleteBlockPool(_ *hadooprpc.Call, q *hdfspb.DeleteBlockPoolRequest) (hadooprpc.Marshaler, error) {
-	if pool := p.dn.PoolID(); q.GetBlockPool() == pool {
+func (s *rpcServer) deleteBlockPool(_ *hadooprpc.Call, q *hdfspb.DeleteBlockPoolRequest) (hadooprpc.Marshaler, error) {
+	if pool := s.dn.PoolID(); q.GetBlockPool() == pool {
 		return nil, dfs.Errorf(dfs.Other, "The block pool %s is still running. It belongs to this DataNode's cluster.", pool)
 	}
 	return hdfsrpc.Empty, nil
 }
 
-func (p *rpcServer) getBalancerBandwidth(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	return &hdfspb.GetBalancerBandwidthResponse{Bandwidth: new(uint64(p.dn.BalanceBandwidth()))}, nil
+func (s *rpcServer) getBalancerBandwidth(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
+	return &hdfspb.GetBalancerBandwidthResponse{Bandwidth: new(uint64(s.dn.BalanceBandwidth()))}, nil
 }
 
-func (p *rpcServer) getReplicaVisibleLength(c *hadooprpc.Call, q *hdfspb.GetReplicaVisibleLengthRequest) (hadooprpc.Marshaler, error) {
+func (s *rpcServer) getReplicaVisibleLength(c *hadooprpc.Call, q *hdfspb.GetReplicaVisibleLengthRequest) (hadooprpc.Marshaler, error) {
 	b := hdfsconv.ExtendedBlockFromProto(q.Block)
-	if p.cfg.Security != nil { // without Kerberos, Hadoop clients send no token
-		if err := p.dn.TokenChecker().AuthorizeVisibleLength(&c.Caller, q.Block.GetPoolId(), b.ID); err != nil {
+	if s.cfg.Security != nil { // without Kerberos, Hadoop clients send no token
+		if err := s.dn.TokenChecker().AuthorizeVisibleLength(&c.Caller, q.Block.GetPoolId(), b.ID); err != nil {
 			return nil, err
 		}
 	}
-	length, ok := p.dn.VisibleLength(q.Block.GetPoolId(), b)
+	length, ok := s.dn.VisibleLength(q.Block.GetPoolId(), b)
 	if !ok {
 		return nil, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", q.Block.GetPoolId(), b)
 	}
 	return &hdfspb.GetReplicaVisibleLengthResponse{Length: new(uint64(length))}, nil
 }
 
-func (p *rpcServer) getVolumeReport(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
+func (s *rpcServer) getVolumeReport(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	m := &hdfspb.GetVolumeReportResponse{}
-	for _, v := range p.dn.Volumes() {
+	for _, v := range s.dn.Volumes() {
 		if v.Err != nil {
 			continue
 		}

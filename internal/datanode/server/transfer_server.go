@@ -34,29 +34,29 @@ func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer
 }
 
 // capStreamsByFileLimit lowers the stream limit want to fit the file descriptor limit, and warns.
-func (p *transferServer) capStreamsByFileLimit(want int) int {
-	most := p.share(want)
+func (s *transferServer) capStreamsByFileLimit(want int) int {
+	most := s.share(want)
 	if most < want {
-		p.log.Warn("fewer transfer threads than configured: the file descriptor limit is too low (ulimit -n)", "configured", want, "streams", most)
+		s.log.Warn("fewer transfer threads than configured: the file descriptor limit is too low (ulimit -n)", "configured", want, "streams", most)
 	}
 	return most
 }
 
 // serve accepts connections until the port is closed.
-func (p *transferServer) serve(dn *datanode.DataNode) {
+func (s *transferServer) serve(dn *datanode.DataNode) {
 	delays := backoff.New(time.Millisecond, time.Second)
 	for {
-		nc, err := p.l.Accept()
+		nc, err := s.l.Accept()
 		switch {
 		case err == nil:
 			if !dn.Serve(nc) {
-				p.refuser.Refuse(nc)
+				s.refuser.Refuse(nc)
 			}
 		case errors.Is(err, net.ErrClosed):
 			dn.Fail(fmt.Errorf("datanode: data transfer port: %w", err))
 			return
 		default: // back off and retry, e.g. when out of file descriptors
-			p.log.Warn("accept failed", "err", err)
+			s.log.Warn("accept failed", "err", err)
 			select {
 			case <-dn.Done():
 				return

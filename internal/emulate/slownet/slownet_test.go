@@ -40,55 +40,55 @@ type memConn struct {
 	once          *sync.Once
 }
 
-func (e *memConn) LocalAddr() net.Addr  { return e.local }
-func (e *memConn) RemoteAddr() net.Addr { return e.remote }
+func (c *memConn) LocalAddr() net.Addr  { return c.local }
+func (c *memConn) RemoteAddr() net.Addr { return c.remote }
 
-func (e *memConn) Write(p []byte) (int, error) {
+func (c *memConn) Write(p []byte) (int, error) {
 	select {
-	case e.out <- append([]byte(nil), p...):
+	case c.out <- append([]byte(nil), p...):
 		return len(p), nil
-	case <-e.closed:
+	case <-c.closed:
 		return 0, io.ErrClosedPipe
 	}
 }
 
-func (e *memConn) Close() error {
-	e.once.Do(func() { close(e.closed) })
+func (c *memConn) Close() error {
+	c.once.Do(func() { close(c.closed) })
 	return nil
 }
 
-func (e *memConn) forwardWrites() {
+func (c *memConn) forwardWrites() {
 	for {
 		select {
-		case p := <-e.out:
-			_, _ = e.Conn.Write(p) // ignore errors: the reading end may have closed
+		case p := <-c.out:
+			_, _ = c.Conn.Write(p) // ignore errors: the reading end may have closed
 			continue
 		default:
 		}
 		select {
-		case p := <-e.out:
-			_, _ = e.Conn.Write(p)
-		case <-e.closed:
-			e.Conn.Close()
+		case p := <-c.out:
+			_, _ = c.Conn.Write(p)
+		case <-c.closed:
+			c.Conn.Close()
 			return
 		}
 	}
 }
 
-func (f *memNetwork) nextAddr() memAddr {
-	f.ports++
-	return memAddr("mem:" + strconv.Itoa(f.ports))
+func (n *memNetwork) nextAddr() memAddr {
+	n.ports++
+	return memAddr("mem:" + strconv.Itoa(n.ports))
 }
 
-func (f *memNetwork) dial(_ context.Context, to string) (net.Conn, error) {
-	f.mu.Lock()
-	from, l := f.nextAddr(), f.listeners[to]
-	f.mu.Unlock()
+func (n *memNetwork) dial(_ context.Context, to string) (net.Conn, error) {
+	n.mu.Lock()
+	from, l := n.nextAddr(), n.listeners[to]
+	n.mu.Unlock()
 	a, b := net.Pipe()
 	x := &memConn{a, from, memAddr(to), make(chan []byte, 4), make(chan struct{}), new(sync.Once)}
 	y := &memConn{b, memAddr(to), from, make(chan []byte, 4), make(chan struct{}), new(sync.Once)}
-	f.busy.Go(x.forwardWrites)
-	f.busy.Go(y.forwardWrites)
+	n.busy.Go(x.forwardWrites)
+	n.busy.Go(y.forwardWrites)
 	l <- y
 	return x, nil
 }
@@ -111,14 +111,14 @@ func (l *nodeListener) Close() error {
 }
 func (l *nodeListener) Addr() net.Addr { return l.at }
 
-func (f *memNetwork) listen() *nodeListener {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	l := &nodeListener{f.nextAddr(), make(chan net.Conn, 100)}
-	if f.listeners == nil {
-		f.listeners = map[string]chan net.Conn{}
+func (n *memNetwork) listen() *nodeListener {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l := &nodeListener{n.nextAddr(), make(chan net.Conn, 100)}
+	if n.listeners == nil {
+		n.listeners = map[string]chan net.Conn{}
 	}
-	f.listeners[l.at.String()] = l.conns
+	n.listeners[l.at.String()] = l.conns
 	return l
 }
 

@@ -52,28 +52,28 @@ type arrival struct {
 	at time.Time
 }
 
-func (h *inFlightQueue) recordSend(n int, arrivesAt time.Time) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.sent += int64(n)
-	h.arrivals = append(h.arrivals, arrival{h.sent, arrivesAt})
+func (q *inFlightQueue) recordSend(n int, arrivesAt time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.sent += int64(n)
+	q.arrivals = append(q.arrivals, arrival{q.sent, arrivesAt})
 }
 
 // recordReceive consumes the next n bytes and returns their arrival time. The zero time means that
 // they have already arrived.
-func (h *inFlightQueue) recordReceive(n int) (arrivesAt time.Time) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.received += int64(n)
+func (q *inFlightQueue) recordReceive(n int) (arrivesAt time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.received += int64(n)
 	i := 0
-	for i < len(h.arrivals) && h.arrivals[i].to <= h.received {
-		arrivesAt = h.arrivals[i].at
+	for i < len(q.arrivals) && q.arrivals[i].to <= q.received {
+		arrivesAt = q.arrivals[i].at
 		i++
 	}
-	if i < len(h.arrivals) && (i == 0 || h.arrivals[i-1].to < h.received) {
-		arrivesAt = h.arrivals[i].at // bytes of one Write all share the same arrival time
+	if i < len(q.arrivals) && (i == 0 || q.arrivals[i-1].to < q.received) {
+		arrivesAt = q.arrivals[i].at // bytes of one Write all share the same arrival time
 	}
-	h.arrivals = append(h.arrivals[:0], h.arrivals[i:]...)
+	q.arrivals = append(q.arrivals[:0], q.arrivals[i:]...)
 	return arrivesAt
 }
 

@@ -73,66 +73,66 @@ func (t *Trace) simulateCoordinatedCheckpoints() *Protocol {
 
 // deliverCheckpointMarkers delivers the Chandy-Lamport markers that have no messages ahead of them.
 // Any markers that the receivers then send arrive after the next event.
-func (s *chandyLamport) deliverCheckpointMarkers() {
-	now := s.ready
-	s.ready = nil
+func (l *chandyLamport) deliverCheckpointMarkers() {
+	now := l.ready
+	l.ready = nil
 	for _, c := range now {
-		s.receiveMarker(c)
+		l.receiveMarker(c)
 	}
 }
 
-func (s *chandyLamport) receiveMarker(channel int) {
-	if s.markers[channel].messagesAhead < 0 {
+func (l *chandyLamport) receiveMarker(channel int) {
+	if l.markers[channel].messagesAhead < 0 {
 		return // this checkpoint marker was already delivered early
 	}
-	s.markers[channel].messagesAhead = -1
-	s.pendingMarkers--
-	if to := channel % s.n; s.lastRound[to] < s.round {
-		s.takeCheckpoint(to)
+	l.markers[channel].messagesAhead = -1
+	l.pendingMarkers--
+	if to := channel % l.n; l.lastRound[to] < l.round {
+		l.takeCheckpoint(to)
 	}
 }
 
-func (s *chandyLamport) takeCheckpoint(process int) {
-	s.lastRound[process] = s.round
-	s.cost.Checkpoints++
-	s.to.addEvent(Event{Checkpoint, process, 0})
-	for q := range s.n {
+func (l *chandyLamport) takeCheckpoint(process int) {
+	l.lastRound[process] = l.round
+	l.cost.Checkpoints++
+	l.to.addEvent(Event{Checkpoint, process, 0})
+	for q := range l.n {
 		if q == process {
 			continue
 		}
-		c := process*s.n + q
-		s.markers[c] = marker{s.inTransit[c], s.sent}
-		s.cost.Messages++
-		s.pendingMarkers++
-		if s.inTransit[c] == 0 {
-			s.ready = append(s.ready, c)
+		c := process*l.n + q
+		l.markers[c] = marker{l.inTransit[c], l.sent}
+		l.cost.Messages++
+		l.pendingMarkers++
+		if l.inTransit[c] == 0 {
+			l.ready = append(l.ready, c)
 		}
 	}
 }
 
-func (s *chandyLamport) applyEvent(e Event) {
+func (l *chandyLamport) applyEvent(e Event) {
 	if e.Kind == Step {
-		s.to.copyEvent(e)
+		l.to.copyEvent(e)
 		return
 	}
-	m := s.from.Messages[e.Message]
-	c := m.From*s.n + m.To
+	m := l.from.Messages[e.Message]
+	c := m.From*l.n + m.To
 	if e.Kind == Send {
-		s.inTransit[c]++
-		s.sent++
-		s.to.copyEvent(e)
+		l.inTransit[c]++
+		l.sent++
+		l.to.copyEvent(e)
 		return
 	}
-	s.inTransit[c]--
-	mark := &s.markers[c]
+	l.inTransit[c]--
+	mark := &l.markers[c]
 	if mark.messagesAhead >= 0 && e.Message >= mark.sent {
-		s.receiveMarker(c) // deliver the marker first, since messages must not overtake it
+		l.receiveMarker(c) // deliver the marker first, since messages must not overtake it
 	}
-	s.to.copyEvent(e)
+	l.to.copyEvent(e)
 	if mark.messagesAhead > 0 && e.Message < mark.sent {
 		mark.messagesAhead--
 		if mark.messagesAhead == 0 {
-			s.ready = append(s.ready, c)
+			l.ready = append(l.ready, c)
 		}
 	}
 }

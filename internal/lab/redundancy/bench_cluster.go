@@ -78,11 +78,11 @@ func usesRAIDArrays(s result.Scheme) bool { return s.Layout(dfs.DefaultParityDat
 
 // replicationFactor returns the replication factor for the scheme's files: 1 if they are striped,
 // and otherwise one more than the number of node failures that the scheme tolerates.
-func (l *benchCluster) replicationFactor() uint16 {
-	if l.layout.Striped {
+func (bc *benchCluster) replicationFactor() uint16 {
+	if bc.layout.Striped {
 		return 1
 	}
-	return uint16(1 + l.layout.Spare)
+	return uint16(1 + bc.layout.Spare)
 }
 
 const dataDir = "/data"
@@ -118,15 +118,15 @@ func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, rou
 }
 
 // newMachine creates a node's link and disks, including spares for the disks that a run replaces.
-func (l *benchCluster) newMachine(nodeIndex int) (*machine, error) {
-	s := &l.cfg.Setup
+func (bc *benchCluster) newMachine(nodeIndex int) (*machine, error) {
+	s := &bc.cfg.Setup
 	m := &machine{index: nodeIndex, rack: nodeIndex % s.Racks}
-	m.link = l.net.AddNode("node"+strconv.Itoa(nodeIndex+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)
+	m.link = bc.net.AddNode("node"+strconv.Itoa(nodeIndex+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)
 	disks := map[string]*slowfs.Disk{}
 	newSlot := func(name string) (*diskSlot, error) {
-		b := &diskSlot{dir: path.Join(l.dir, "node"+strconv.Itoa(nodeIndex+1), name), disk: slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency))}
+		b := &diskSlot{dir: path.Join(bc.dir, "node"+strconv.Itoa(nodeIndex+1), name), disk: slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency))}
 		disks[b.dir] = b.disk
-		return b, l.cfg.FS.MkdirAll(b.dir)
+		return b, bc.cfg.FS.MkdirAll(b.dir)
 	}
 	for d := range s.DisksPerNode {
 		b, err := newSlot("disk" + strconv.Itoa(d+1))
@@ -142,26 +142,26 @@ func (l *benchCluster) newMachine(nodeIndex int) (*machine, error) {
 		}
 		m.spare = append(m.spare, b)
 	}
-	m.fs = slowfs.New(l.cfg.FS, disks)
+	m.fs = slowfs.New(bc.cfg.FS, disks)
 	return m, nil
 }
 
 // configureNameNode tunes the NameNode to detect failures quickly and to schedule as much repair
 // work as the links can carry.
-func (l *benchCluster) configureNameNode(c *namenode.Config) {
-	s := &l.cfg.Setup
+func (bc *benchCluster) configureNameNode(c *namenode.Config) {
+	s := &bc.cfg.Setup
 	c.Files.MinBlockSize = 1 << 16
 	c.Files.Defaults.BlockSize = s.BlockBytes
-	c.Files.Defaults.Replication = l.replicationFactor()
-	heartbeat := l.cfg.DeadAfter / 40
-	c.Blocks.Seed = s.Seed + uint64(l.round)<<32 // seed by round, so that each round places blocks differently
-	c.Blocks.Liveness = blockmanager.Liveness{Heartbeat: heartbeat, Recheck: (l.cfg.DeadAfter - 10*heartbeat) / 2, Stale: l.cfg.DeadAfter}
+	c.Files.Defaults.Replication = bc.replicationFactor()
+	heartbeat := bc.cfg.DeadAfter / 40
+	c.Blocks.Seed = s.Seed + uint64(bc.round)<<32 // seed by round, so that each round places blocks differently
+	c.Blocks.Liveness = blockmanager.Liveness{Heartbeat: heartbeat, Recheck: (bc.cfg.DeadAfter - 10*heartbeat) / 2, Stale: bc.cfg.DeadAfter}
 	if !s.Full { // a short run restarts failed nodes without repairing their blocks
 		c.Blocks.Liveness.Recheck = time.Hour
 		c.Blocks.Liveness.Stale = time.Hour
 	}
 	c.Blocks.Repair = blockmanager.RepairConfig{Interval: 50 * time.Millisecond, WorkMultiplier: 4, MaxStreams: 4, MaxStreamsHard: 8, PendingTimeout: 20 * time.Second}
-	c.Blocks.Parity = raidgroup.Config{Idle: l.cfg.parityGroupFillTimeout(), Streams: 2, Retry: 2 * l.cfg.parityGroupFillTimeout()}
+	c.Blocks.Parity = raidgroup.Config{Idle: bc.cfg.parityGroupFillTimeout(), Streams: 2, Retry: 2 * bc.cfg.parityGroupFillTimeout()}
 }
 
 // configureDataNode makes a DataNode use m's emulated disks and link.
@@ -192,45 +192,45 @@ func (m *machine) configureDataNode(l *benchCluster, s *server.Config) {
 }
 
 // openClients connects the clients and creates the data directory.
-func (l *benchCluster) openClients(ctx context.Context) error {
-	s := &l.cfg.Setup
-	st, err := l.cluster.NameNode().FileInfo(&dfs.Caller{User: "redundancy"}, "/", true)
+func (bc *benchCluster) openClients(ctx context.Context) error {
+	s := &bc.cfg.Setup
+	st, err := bc.cluster.NameNode().FileInfo(&dfs.Caller{User: "redundancy"}, "/", true)
 	if err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}
-	l.user = st.Owner
+	bc.user = st.Owner
 	for i := range s.Clients {
-		at := &clientMachine{link: l.net.AddNode("client"+strconv.Itoa(i+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)}
+		at := &clientMachine{link: bc.net.AddNode("client"+strconv.Itoa(i+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)}
 		cfg := client.Config{
-			NameNodes: []string{l.cluster.RPCAddr()}, User: l.user, Dial: at.link.Dial,
+			NameNodes: []string{bc.cluster.RPCAddr()}, User: bc.user, Dial: at.link.Dial,
 			Read:  client.ReadConfig{Attempts: 1, Timeout: 20 * time.Second},
 			Write: client.WriteConfig{Window: 16, BestEffort: true},
 		}
 		if at.client, err = client.Open(cfg); err == nil {
-			cfg.Read.Hedge = l.cfg.Hedge
+			cfg.Read.Hedge = bc.cfg.Hedge
 			at.hedged, err = client.Open(cfg)
 		}
 		if err != nil {
 			return fmt.Errorf("redundancy: %w", err)
 		}
-		l.clients = append(l.clients, at)
+		bc.clients = append(bc.clients, at)
 	}
-	if err := l.createDataDir(ctx, l.clients[0].client); err != nil {
+	if err := bc.createDataDir(ctx, bc.clients[0].client); err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}
 	return nil
 }
 
 // createDataDir creates the data directory with the scheme's storage or erasure coding policy.
-func (l *benchCluster) createDataDir(ctx context.Context, c *client.Client) error {
-	if _, err := c.Mkdirs(ctx, dataDir, 0o755, true); err != nil || l.layout.Data == 1 {
+func (bc *benchCluster) createDataDir(ctx context.Context, c *client.Client) error {
+	if _, err := c.Mkdirs(ctx, dataDir, 0o755, true); err != nil || bc.layout.Data == 1 {
 		return err
 	}
-	if !l.layout.Striped {
-		p, _ := dfs.ParityPolicy(l.layout.Data) // the parity group size has already been validated
+	if !bc.layout.Striped {
+		p, _ := dfs.ParityPolicy(bc.layout.Data) // the parity group size has already been validated
 		return c.SetStoragePolicy(ctx, dataDir, p.Name)
 	}
-	p, err := c.AddECPolicy(ctx, client.ECPolicy{Codec: dfs.CodecRS, Data: l.layout.Data, Parity: l.layout.Spare, CellSize: result.CellBytes})
+	p, err := c.AddECPolicy(ctx, client.ECPolicy{Codec: dfs.CodecRS, Data: bc.layout.Data, Parity: bc.layout.Spare, CellSize: result.CellBytes})
 	if err != nil {
 		return err
 	}
@@ -240,23 +240,23 @@ func (l *benchCluster) createDataDir(ctx context.Context, c *client.Client) erro
 	return c.SetECPolicy(ctx, dataDir, p.Name)
 }
 
-func (l *benchCluster) close() error {
+func (bc *benchCluster) close() error {
 	var errs []error
-	for _, c := range l.clients {
+	for _, c := range bc.clients {
 		errs = append(errs, c.client.Close(), c.hedged.Close())
 	}
-	l.lagMonitor.close()
-	return errors.Join(append(errs, l.cluster.Close())...)
+	bc.lagMonitor.close()
+	return errors.Join(append(errs, bc.cluster.Close())...)
 }
 
 // newRAIDAdminClient returns a client for the array administration RPCs of DataNode i.
-func (l *benchCluster) newRAIDAdminClient(i int) *control.ArrayClient {
-	return control.NewArrayClient(control.ClientConfig{Addr: l.cluster.DataNode(i).RPCAddr().String(), User: l.user})
+func (bc *benchCluster) newRAIDAdminClient(i int) *control.ArrayClient {
+	return control.NewArrayClient(control.ClientConfig{Addr: bc.cluster.DataNode(i).RPCAddr().String(), User: bc.user})
 }
 
 // nonSpareDisks returns the disks of all nodes, excluding spares.
-func (l *benchCluster) nonSpareDisks() (all []*slowfs.Disk) {
-	for _, b := range collectDisks(l.nodes) {
+func (bc *benchCluster) nonSpareDisks() (all []*slowfs.Disk) {
+	for _, b := range collectDisks(bc.nodes) {
 		all = append(all, b.disk)
 	}
 	return all
@@ -264,9 +264,9 @@ func (l *benchCluster) nonSpareDisks() (all []*slowfs.Disk) {
 
 // storedBytes returns the total size of the data and parity files on a disk. For a disk of a RAID
 // array, it counts the stripe files with their checksums, but not the log and reserved space.
-func (l *benchCluster) storedBytes(disk *diskSlot) (sum int64, err error) {
-	err = walkFiles(l.cfg.FS, disk.dir, func(name string, size int64) {
-		if l.isDataOrParityFile(name) {
+func (bc *benchCluster) storedBytes(disk *diskSlot) (sum int64, err error) {
+	err = walkFiles(bc.cfg.FS, disk.dir, func(name string, size int64) {
+		if bc.isDataOrParityFile(name) {
 			sum += size
 		}
 	})
@@ -274,8 +274,8 @@ func (l *benchCluster) storedBytes(disk *diskSlot) (sum int64, err error) {
 }
 
 // isDataOrParityFile reports whether a file on a disk holds user data or parity.
-func (l *benchCluster) isDataOrParityFile(name string) bool {
-	if usesRAIDArrays(l.scheme) {
+func (bc *benchCluster) isDataOrParityFile(name string) bool {
+	if usesRAIDArrays(bc.scheme) {
 		return strings.Contains(name, "/o/")
 	}
 	base := path.Base(name)
@@ -283,9 +283,9 @@ func (l *benchCluster) isDataOrParityFile(name string) bool {
 }
 
 // storedBytesOnDisks returns the sum of storedBytes over several disks.
-func (l *benchCluster) storedBytesOnDisks(disks []*diskSlot) (sum int64, err error) {
+func (bc *benchCluster) storedBytesOnDisks(disks []*diskSlot) (sum int64, err error) {
 	for _, b := range disks {
-		n, err := l.storedBytes(b)
+		n, err := bc.storedBytes(b)
 		if err != nil {
 			return 0, err
 		}
@@ -294,8 +294,8 @@ func (l *benchCluster) storedBytesOnDisks(disks []*diskSlot) (sum int64, err err
 	return sum, nil
 }
 
-func (l *benchCluster) storedBytesOnNodes(nodes []*machine) (int64, error) {
-	return l.storedBytesOnDisks(collectDisks(nodes))
+func (bc *benchCluster) storedBytesOnNodes(nodes []*machine) (int64, error) {
+	return bc.storedBytesOnDisks(collectDisks(nodes))
 }
 
 func collectDisks(nodes []*machine) (all []*diskSlot) {

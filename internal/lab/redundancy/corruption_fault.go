@@ -22,12 +22,12 @@ type corruptByte struct {
 }
 
 // measureCorruptionRepair inverts bytes on a disk and waits until reads and a scrub repair them.
-func (l *benchCluster) measureCorruptionRepair(ctx context.Context, r *result.FaultResult) error {
-	h, err := l.fetchDataDistribution(ctx, l.allFileNumbers())
+func (bc *benchCluster) measureCorruptionRepair(ctx context.Context, r *result.FaultResult) error {
+	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return err
 	}
-	m, diskIndex, err := l.findDiskWithMostData(h)
+	m, diskIndex, err := bc.findDiskWithMostData(h)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (l *benchCluster) measureCorruptionRepair(ctx context.Context, r *result.Fa
 		r.Untested = "no disk holds data of the run"
 		return nil
 	}
-	spots, err := l.corruptFilesOnDisk(m, m.disks[diskIndex], h, 8)
+	spots, err := bc.corruptFilesOnDisk(m, m.disks[diskIndex], h, 8)
 	if err != nil {
 		return err
 	}
@@ -47,35 +47,35 @@ func (l *benchCluster) measureCorruptionRepair(ctx context.Context, r *result.Fa
 		r.Untested = "there was no data to corrupt"
 		return nil
 	}
-	l.reportStep("reading with corrupt blocks")
-	if r.Read, r.Survived, err = l.readFiles(ctx, l.allFileNumbers(), readOptions{}); err != nil {
+	bc.reportStep("reading with corrupt blocks")
+	if r.Read, r.Survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
 		return err
 	}
-	l.reportStep("scrubbing")
-	begun, before := time.Now(), l.sampleCounters()
-	if usesRAIDArrays(l.scheme) {
-		if err := l.verifyRAIDArray(ctx, m); err != nil {
+	bc.reportStep("scrubbing")
+	begun, before := time.Now(), bc.sampleCounters()
+	if usesRAIDArrays(bc.scheme) {
+		if err := bc.verifyRAIDArray(ctx, m); err != nil {
 			return err
 		}
 	}
 	m.scrub = true
-	err = l.restartDataNode(ctx, m)
+	err = bc.restartDataNode(ctx, m)
 	m.scrub = false
 	if err != nil {
 		return err
 	}
 	left := 0
 	// A scrub does not report completion, so poll until the corrupted bytes are repaired.
-	err = l.waitFor(ctx, "the corruption to be repaired", func() (bool, string) {
-		left, err = l.countStillCorruptBytes(spots)
-		return err != nil || left == 0 || l.scheme == result.None, fmt.Sprintf("%d are left", left)
+	err = bc.waitFor(ctx, "the corruption to be repaired", func() (bool, string) {
+		left, err = bc.countStillCorruptBytes(spots)
+		return err != nil || left == 0 || bc.scheme == result.None, fmt.Sprintf("%d are left", left)
 	})
 	var late *unsettledError
 	if err != nil && !errors.As(err, &late) {
 		return err
 	}
 	r.Repair.Needed, r.Repair.Complete = true, left == 0
-	r.Repair.Strain = l.sampleCounters().usageSince(before, l.cfg.Setup.CPUs).strain
+	r.Repair.Strain = bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs).strain
 	if left == 0 {
 		r.Repair.Seconds = time.Since(begun).Seconds()
 	}
@@ -84,9 +84,9 @@ func (l *benchCluster) measureCorruptionRepair(ctx context.Context, r *result.Fa
 }
 
 // countStillCorruptBytes returns how many corrupted bytes have been neither restored nor deleted.
-func (l *benchCluster) countStillCorruptBytes(corrupted []corruptByte) (n int, err error) {
+func (bc *benchCluster) countStillCorruptBytes(corrupted []corruptByte) (n int, err error) {
 	for _, s := range corrupted {
-		got, err := l.readByteAt(s)
+		got, err := bc.readByteAt(s)
 		if isNotExist(err) {
 			continue
 		}
@@ -100,8 +100,8 @@ func (l *benchCluster) countStillCorruptBytes(corrupted []corruptByte) (n int, e
 	return n, nil
 }
 
-func (l *benchCluster) readByteAt(s corruptByte) (byte, error) {
-	f, err := l.cfg.FS.Open(s.name)
+func (bc *benchCluster) readByteAt(s corruptByte) (byte, error) {
+	f, err := bc.cfg.FS.Open(s.name)
 	if err != nil {
 		return 0, fmt.Errorf("redundancy: %w", err)
 	}
@@ -114,8 +114,8 @@ func (l *benchCluster) readByteAt(s corruptByte) (byte, error) {
 }
 
 // verifyRAIDArray asks a DataNode to verify its RAID-5 array.
-func (l *benchCluster) verifyRAIDArray(ctx context.Context, m *machine) error {
-	a := l.newRAIDAdminClient(m.index)
+func (bc *benchCluster) verifyRAIDArray(ctx context.Context, m *machine) error {
+	a := bc.newRAIDAdminClient(m.index)
 	defer a.Close()
 	if _, err := a.ArrayVerify(ctx, &control.ArrayVerifyRequest{}); err != nil {
 		return fmt.Errorf("redundancy: %w", err)
@@ -125,13 +125,13 @@ func (l *benchCluster) verifyRAIDArray(ctx context.Context, m *machine) error {
 
 // findDiskWithMostData returns the disk with the most user data; a random disk might hold none.
 // With RAID arrays, it returns the fullest disk of any node that holds user data.
-func (l *benchCluster) findDiskWithMostData(dist dataDistribution) (at *machine, diskIndex int, err error) {
+func (bc *benchCluster) findDiskWithMostData(dist dataDistribution) (at *machine, diskIndex int, err error) {
 	maxBytes := int64(0)
-	for _, m := range l.nodes {
+	for _, m := range bc.nodes {
 		for i, b := range m.disks {
 			n := dist.disk[b]
-			if usesRAIDArrays(l.scheme) && dist.node[m] > 0 {
-				if n, err = l.storedBytes(b); err != nil {
+			if usesRAIDArrays(bc.scheme) && dist.node[m] > 0 {
+				if n, err = bc.storedBytes(b); err != nil {
 					return nil, 0, err
 				}
 			}
@@ -147,11 +147,11 @@ func (l *benchCluster) findDiskWithMostData(dist dataDistribution) (at *machine,
 
 // corruptFilesOnDisk inverts one byte in each of up to maxFiles files on a disk, data blocks before
 // parity.
-func (l *benchCluster) corruptFilesOnDisk(m *machine, disk *diskSlot, dist dataDistribution, maxFiles int) ([]corruptByte, error) {
-	rng := l.newVictimSelectionRand(result.Corruption)
+func (bc *benchCluster) corruptFilesOnDisk(m *machine, disk *diskSlot, dist dataDistribution, maxFiles int) ([]corruptByte, error) {
+	rng := bc.newVictimSelectionRand(result.Corruption)
 	var all []corruptByte
-	err := walkFiles(l.cfg.FS, disk.dir, func(name string, size int64) {
-		if l.isDataOrParityFile(name) && size > 0 {
+	err := walkFiles(bc.cfg.FS, disk.dir, func(name string, size int64) {
+		if bc.isDataOrParityFile(name) && size > 0 {
 			all = append(all, corruptByte{m: m, name: name, size: size, off: rng.Int64N(size)})
 		}
 	})
@@ -164,7 +164,7 @@ func (l *benchCluster) corruptFilesOnDisk(m *machine, disk *diskSlot, dist dataD
 	})
 	all = all[:min(maxFiles, len(all))]
 	for i := range all {
-		if err := l.invertByteOnDisk(&all[i]); err != nil {
+		if err := bc.invertByteOnDisk(&all[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -179,11 +179,11 @@ func boolToInt(b bool) int {
 }
 
 // invertByteOnDisk corrupts one byte on disk by inverting it, and saves the original value in s.
-func (l *benchCluster) invertByteOnDisk(s *corruptByte) (err error) {
-	if s.original, err = l.readByteAt(*s); err != nil {
+func (bc *benchCluster) invertByteOnDisk(s *corruptByte) (err error) {
+	if s.original, err = bc.readByteAt(*s); err != nil {
 		return err
 	}
-	f, err := l.cfg.FS.OpenWrite(s.name)
+	f, err := bc.cfg.FS.OpenWrite(s.name)
 	if err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}

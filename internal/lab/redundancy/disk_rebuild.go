@@ -11,47 +11,47 @@ import (
 // until its contents are protected again. Meanwhile all disks and links are limited to
 // result.RebuildShare of their rates, as a production cluster throttles rebuilds. At the full rates
 // a rebuild of so little data would take only a few heartbeats.
-func (l *benchCluster) measureDiskRebuild(ctx context.Context) (result.Repair, error) {
-	if l.scheme == result.None {
+func (bc *benchCluster) measureDiskRebuild(ctx context.Context) (result.Repair, error) {
+	if bc.scheme == result.None {
 		return result.Repair{}, nil
 	}
-	m, diskIndex, err := l.findAverageDisk()
+	m, diskIndex, err := bc.findAverageDisk()
 	if err != nil {
 		return result.Repair{}, err
 	}
-	l.reportStep("rebuilding a disk")
+	bc.reportStep("rebuilding a disk")
 	r := result.FaultResult{Title: result.Disk.Title()}
 	victim := m.disks[diskIndex]
-	if usesRAIDArrays(l.scheme) {
+	if usesRAIDArrays(bc.scheme) {
 		victim.disk.Unplug()
-		l.scaleAllRates(result.RebuildShare)
-		defer l.scaleAllRates(1)
-		spare, err := l.replaceFailedRAIDDisk(ctx, m, diskIndex)
+		bc.scaleAllRates(result.RebuildShare)
+		defer bc.scaleAllRates(1)
+		spare, err := bc.replaceFailedRAIDDisk(ctx, m, diskIndex)
 		if err == nil {
-			err = l.measureRepair(ctx, []*diskSlot{spare}, 0, false, &r)
+			err = bc.measureRepair(ctx, []*diskSlot{spare}, 0, false, &r)
 		}
 		return r.Repair, err
 	}
-	l.scaleAllRates(result.RebuildShare)
-	_, err = l.failAndRepairDisk(ctx, m, diskIndex, &r, func() error { return nil })
-	l.scaleAllRates(1)
+	bc.scaleAllRates(result.RebuildShare)
+	_, err = bc.failAndRepairDisk(ctx, m, diskIndex, &r, func() error { return nil })
+	bc.scaleAllRates(1)
 	if err != nil {
 		return r.Repair, err
 	}
-	return r.Repair, l.reinsertFailedDisk(ctx, m, victim)
+	return r.Repair, bc.reinsertFailedDisk(ctx, m, victim)
 }
 
 // findAverageDisk returns the nonempty disk whose stored bytes are closest to the mean of all disks.
-func (l *benchCluster) findAverageDisk() (m *machine, diskIndex int, err error) {
-	total, err := l.storedBytesOnNodes(l.nodes)
+func (bc *benchCluster) findAverageDisk() (m *machine, diskIndex int, err error) {
+	total, err := bc.storedBytesOnNodes(bc.nodes)
 	if err != nil {
 		return nil, 0, err
 	}
-	mean := float64(total) / float64(len(collectDisks(l.nodes)))
+	mean := float64(total) / float64(len(collectDisks(bc.nodes)))
 	closest := math.Inf(1)
-	for _, node := range l.nodes {
+	for _, node := range bc.nodes {
 		for i, disk := range node.disks {
-			stored, err := l.storedBytes(disk)
+			stored, err := bc.storedBytes(disk)
 			if err != nil {
 				return nil, 0, err
 			}
@@ -66,14 +66,14 @@ func (l *benchCluster) findAverageDisk() (m *machine, diskIndex int, err error) 
 
 // scaleAllRates sets every disk and link to factor times its configured rate. A factor of 0 removes
 // the limits.
-func (l *benchCluster) scaleAllRates(factor float64) {
-	s := &l.cfg.Setup
+func (bc *benchCluster) scaleAllRates(factor float64) {
+	s := &bc.cfg.Setup
 	diskRate, linkRate := int64(math.Ceil(s.DiskRate*factor)), int64(math.Ceil(s.LinkRate*factor))
 	diskLatency, linkLatency := secondsToDuration(s.DiskLatency), secondsToDuration(s.LinkLatency)/2
 	if factor == 0 {
 		diskLatency, linkLatency = 0, 0
 	}
-	for _, m := range l.nodes {
+	for _, m := range bc.nodes {
 		m.link.SetLimits(linkRate, linkLatency)
 		for _, d := range m.disks {
 			d.disk.SetLimits(diskRate, diskLatency)
@@ -82,7 +82,7 @@ func (l *benchCluster) scaleAllRates(factor float64) {
 			d.disk.SetLimits(diskRate, diskLatency)
 		}
 	}
-	for _, c := range l.clients {
+	for _, c := range bc.clients {
 		c.link.SetLimits(linkRate, linkLatency)
 	}
 }

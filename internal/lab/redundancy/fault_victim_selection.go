@@ -20,11 +20,11 @@ type dataDistribution struct {
 }
 
 // fetchDataDistribution asks the NameNode where the replicas of the given files are.
-func (l *benchCluster) fetchDataDistribution(ctx context.Context, fileNumbers []int) (dataDistribution, error) {
+func (bc *benchCluster) fetchDataDistribution(ctx context.Context, fileNumbers []int) (dataDistribution, error) {
 	h := dataDistribution{node: map[*machine]int64{}, disk: map[*diskSlot]int64{}, file: map[*diskSlot]map[string]bool{}}
 	machines, disks := map[string]*machine{}, map[string]*diskSlot{}
-	for _, m := range l.nodes {
-		dn := l.cluster.DataNode(m.index)
+	for _, m := range bc.nodes {
+		dn := bc.cluster.DataNode(m.index)
 		if dn == nil {
 			continue
 		}
@@ -38,7 +38,7 @@ func (l *benchCluster) fetchDataDistribution(ctx context.Context, fileNumbers []
 		}
 	}
 	for _, i := range fileNumbers {
-		located, err := l.clients[0].client.BlockLocations(ctx, fileName(i), 0, max(1, l.cfg.fileSize(i)))
+		located, err := bc.clients[0].client.BlockLocations(ctx, fileName(i), 0, max(1, bc.cfg.fileSize(i)))
 		if err != nil {
 			return h, fmt.Errorf("redundancy: %w", err)
 		}
@@ -77,17 +77,17 @@ func dataBlockAtLocation(b *dfs.LocatedBlock, n int, p *dfs.ECPolicy) dfs.Block 
 }
 
 // newVictimSelectionRand returns a deterministic random source for picking the components to fail.
-func (l *benchCluster) newVictimSelectionRand(f result.Fault) *rand.Rand {
+func (bc *benchCluster) newVictimSelectionRand(f result.Fault) *rand.Rand {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(f)) // writing to a hash never fails
-	return rand.New(rand.NewPCG(l.cfg.Setup.Seed+uint64(l.round)<<32, h.Sum64()))
+	return rand.New(rand.NewPCG(bc.cfg.Setup.Seed+uint64(bc.round)<<32, h.Sum64()))
 }
 
 // chooseVictimNodes randomly picks the machines to fail for fault f, among those with user data. If
 // there are too few, untested explains why the fault cannot be tested.
-func (l *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution, rng *rand.Rand) (victims []*machine, untested string) {
+func (bc *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution, rng *rand.Rand) (victims []*machine, untested string) {
 	var candidates []*machine
-	for _, m := range l.nodes {
+	for _, m := range bc.nodes {
 		if dist.node[m] > 0 {
 			candidates = append(candidates, m)
 		}
@@ -117,7 +117,7 @@ func (l *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution, 
 		rng.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
 		return candidates[:4], ""
 	case result.Rack:
-		for _, m := range l.nodes {
+		for _, m := range bc.nodes {
 			if m.rack == first.rack {
 				victims = append(victims, m)
 			}
@@ -128,15 +128,15 @@ func (l *benchCluster) chooseVictimNodes(f result.Fault, dist dataDistribution, 
 }
 
 // chooseVictimDisk picks a random disk with user data, or any disk of an array with user data.
-func (l *benchCluster) chooseVictimDisk(dist dataDistribution, rng *rand.Rand) (m *machine, diskIndex int, untested string) {
+func (bc *benchCluster) chooseVictimDisk(dist dataDistribution, rng *rand.Rand) (m *machine, diskIndex int, untested string) {
 	type candidate struct {
 		m         *machine
 		diskIndex int
 	}
 	var candidates []candidate
-	for _, m := range l.nodes {
+	for _, m := range bc.nodes {
 		for i, b := range m.disks {
-			if dist.disk[b] > 0 || usesRAIDArrays(l.scheme) && dist.node[m] > 0 {
+			if dist.disk[b] > 0 || usesRAIDArrays(bc.scheme) && dist.node[m] > 0 {
 				candidates = append(candidates, candidate{m, i})
 			}
 		}
@@ -149,9 +149,9 @@ func (l *benchCluster) chooseVictimDisk(dist dataDistribution, rng *rand.Rand) (
 }
 
 // recordFailedComponents records the disks or nodes to be failed and how many bytes they hold.
-func (l *benchCluster) recordFailedComponents(r *result.FaultResult, disks []*diskSlot, names ...string) (err error) {
+func (bc *benchCluster) recordFailedComponents(r *result.FaultResult, disks []*diskSlot, names ...string) (err error) {
 	r.Victims = names
-	r.AtRisk, err = l.storedBytesOnDisks(disks)
+	r.AtRisk, err = bc.storedBytesOnDisks(disks)
 	if err == nil && r.AtRisk == 0 {
 		r.Untested = "the failed components held no data"
 	}

@@ -48,30 +48,30 @@ func newLagMonitor() *lagMonitor {
 	return w
 }
 
-func (w *lagMonitor) recordTick(now time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	late := now.Sub(w.last) - lagTick
-	w.last = now
+func (m *lagMonitor) recordTick(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	late := now.Sub(m.last) - lagTick
+	m.last = now
 	if late > lagTolerance {
-		w.late += late
+		m.late += late
 	}
 	if late >= longPause {
-		w.pauses = append(w.pauses, pause{now, late})
+		m.pauses = append(m.pauses, pause{now, late})
 	}
 }
 
-func (w *lagMonitor) totalLag() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.late
+func (m *lagMonitor) totalLag() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.late
 }
 
 // longestPause returns the longest recorded pause that ended after since, or 0 if there is none.
-func (w *lagMonitor) longestPause(since time.Time) (longest time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, p := range w.pauses {
+func (m *lagMonitor) longestPause(since time.Time) (longest time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.pauses {
 		if p.end.After(since) {
 			longest = max(longest, p.duration)
 		}
@@ -79,7 +79,7 @@ func (w *lagMonitor) longestPause(since time.Time) (longest time.Duration) {
 	return longest
 }
 
-func (w *lagMonitor) close() {
-	close(w.stop)
-	w.wg.Wait()
+func (m *lagMonitor) close() {
+	close(m.stop)
+	m.wg.Wait()
 }

@@ -13,17 +13,17 @@ import (
 
 // fetchPlacement asks the NameNode where the blocks of the data set and their parity are stored.
 // All DataNodes must be running.
-func (l *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) {
-	s := &l.cfg.Setup
-	p := &placement{nodes: s.Datanodes, racks: s.Racks, disksPerNode: s.DisksPerNode, arrays: usesRAIDArrays(l.scheme)}
-	volumes := l.volumeLocations()
+func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) {
+	s := &bc.cfg.Setup
+	p := &placement{nodes: s.Datanodes, racks: s.Racks, disksPerNode: s.DisksPerNode, arrays: usesRAIDArrays(bc.scheme)}
+	volumes := bc.volumeLocations()
 
-	nameNode := l.cluster.NameNode()
+	nameNode := bc.cluster.NameNode()
 	// The locations that a client gets for a block in a parity group include DataNodes that could
 	// reconstruct it, so the replicas must come from fsck.
 	fetchBlock := func(id dfs.BlockID, userBytes int64) (placedBlock, error) {
 		block := placedBlock{userBytes: userBytes}
-		health, _, err := nameNode.FsckBlock(&dfs.Caller{User: l.user}, id)
+		health, _, err := nameNode.FsckBlock(&dfs.Caller{User: bc.user}, id)
 		if err != nil {
 			return block, fmt.Errorf("redundancy: %w", err)
 		}
@@ -34,8 +34,8 @@ func (l *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) {
 	}
 
 	ungrouped := map[dfs.BlockID]int64{} // lengths of the contiguous blocks
-	for _, file := range l.allFileNumbers() {
-		located, err := l.clients[0].client.BlockLocations(ctx, fileName(file), 0, l.cfg.fileSize(file))
+	for _, file := range bc.allFileNumbers() {
+		located, err := bc.clients[0].client.BlockLocations(ctx, fileName(file), 0, bc.cfg.fileSize(file))
 		if err != nil {
 			return nil, fmt.Errorf("redundancy: %w", err)
 		}
@@ -77,10 +77,10 @@ func (l *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) {
 }
 
 // volumeLocations maps the storage ID of each volume to its disk.
-func (l *benchCluster) volumeLocations() map[string]location {
+func (bc *benchCluster) volumeLocations() map[string]location {
 	volumes := map[string]location{}
-	for _, m := range l.nodes {
-		for _, v := range l.cluster.DataNode(m.index).DataNode().Volumes() {
+	for _, m := range bc.nodes {
+		for _, v := range bc.cluster.DataNode(m.index).DataNode().Volumes() {
 			disk := slices.IndexFunc(m.disks, func(d *diskSlot) bool { return d.dir == v.Dir })
 			volumes[v.Storage] = location{node: m.index, disk: max(0, disk)} // an array has no single disk
 		}
@@ -112,13 +112,13 @@ func blockGroupStripe(group *dfs.LocatedBlock, policy *dfs.ECPolicy, volumes map
 }
 
 // predictLoss records in r how many bytes the failure of the given disks will make unreadable.
-func (l *benchCluster) predictLoss(ctx context.Context, r *result.FaultResult, disks []*diskSlot) error {
-	p, err := l.fetchPlacement(ctx)
+func (bc *benchCluster) predictLoss(ctx context.Context, r *result.FaultResult, disks []*diskSlot) error {
+	p, err := bc.fetchPlacement(ctx)
 	if err != nil {
 		return err
 	}
 	var failed []location
-	for _, m := range l.nodes {
+	for _, m := range bc.nodes {
 		for i, d := range m.disks {
 			if slices.Contains(disks, d) {
 				failed = append(failed, location{node: m.index, disk: i})
@@ -130,12 +130,12 @@ func (l *benchCluster) predictLoss(ctx context.Context, r *result.FaultResult, d
 }
 
 // observeDiskLoss fails count disks of one node, reads all data, and puts the disks back.
-func (l *benchCluster) observeDiskLoss(ctx context.Context, count int, r *result.FaultResult) error {
-	distribution, err := l.fetchDataDistribution(ctx, l.allFileNumbers())
+func (bc *benchCluster) observeDiskLoss(ctx context.Context, count int, r *result.FaultResult) error {
+	distribution, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return err
 	}
-	m, first, untested := l.chooseVictimDisk(distribution, l.newVictimSelectionRand(r.Fault))
+	m, first, untested := bc.chooseVictimDisk(distribution, bc.newVictimSelectionRand(r.Fault))
 	if untested != "" {
 		r.Untested = untested
 		return nil
@@ -147,28 +147,28 @@ func (l *benchCluster) observeDiskLoss(ctx context.Context, count int, r *result
 		victims = append(victims, m.disks[index])
 		names = append(names, m.diskName(index))
 	}
-	if err := errors.Join(l.recordFailedComponents(r, victims, names...), l.predictLoss(ctx, r, victims)); err != nil {
+	if err := errors.Join(bc.recordFailedComponents(r, victims, names...), bc.predictLoss(ctx, r, victims)); err != nil {
 		return err
 	}
 	for _, d := range victims {
 		d.disk.Unplug()
 	}
-	if err := l.measureDegradedRead(ctx, r); err != nil {
+	if err := bc.measureDegradedRead(ctx, r); err != nil {
 		return err
 	}
 	for _, d := range victims {
 		d.disk.Plug()
 	}
-	if err := l.restartDataNode(ctx, m); err != nil || !usesRAIDArrays(l.scheme) {
+	if err := bc.restartDataNode(ctx, m); err != nil || !usesRAIDArrays(bc.scheme) {
 		return err
 	}
-	return l.replaceEjectedDisk(ctx, m)
+	return bc.replaceEjectedDisk(ctx, m)
 }
 
 // replaceEjectedDisk replaces the disk, if any, that the array of m has marked as failed. An array
 // does not take such a disk back, because it may have missed writes.
-func (l *benchCluster) replaceEjectedDisk(ctx context.Context, m *machine) error {
-	admin := l.newRAIDAdminClient(m.index)
+func (bc *benchCluster) replaceEjectedDisk(ctx context.Context, m *machine) error {
+	admin := bc.newRAIDAdminClient(m.index)
 	defer admin.Close()
 	status, err := admin.ArrayStatus(ctx, &control.ArrayStatusRequest{})
 	if err != nil {
@@ -177,7 +177,7 @@ func (l *benchCluster) replaceEjectedDisk(ctx context.Context, m *machine) error
 	for _, array := range status.Arrays {
 		for _, member := range array.Members {
 			if member.State == "failed" {
-				_, err := l.replaceFailedRAIDDisk(ctx, m, member.Place)
+				_, err := bc.replaceFailedRAIDDisk(ctx, m, member.Place)
 				return err
 			}
 		}

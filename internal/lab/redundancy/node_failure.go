@@ -13,70 +13,70 @@ import (
 
 // measureNodeFailure stops one or more machines together. A full run also measures the repair: on
 // an idle cluster for one node, and under read load for a rack.
-func (l *benchCluster) measureNodeFailure(ctx context.Context, f result.Fault, r *result.FaultResult) error {
-	h, err := l.fetchDataDistribution(ctx, l.allFileNumbers())
+func (bc *benchCluster) measureNodeFailure(ctx context.Context, f result.Fault, r *result.FaultResult) error {
+	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return err
 	}
-	victims, untested := l.chooseVictimNodes(f, h, l.newVictimSelectionRand(f))
+	victims, untested := bc.chooseVictimNodes(f, h, bc.newVictimSelectionRand(f))
 	r.Untested = untested
 	if untested != "" {
 		return nil
 	}
-	if err := l.recordFailedComponents(r, collectDisks(victims), machineNames(victims)...); err != nil || r.Untested != "" {
+	if err := bc.recordFailedComponents(r, collectDisks(victims), machineNames(victims)...); err != nil || r.Untested != "" {
 		return err
 	}
-	if err := l.predictLoss(ctx, r, collectDisks(victims)); err != nil {
+	if err := bc.predictLoss(ctx, r, collectDisks(victims)); err != nil {
 		return err
 	}
-	survivors := slices.DeleteFunc(slices.Clone(l.nodes), func(m *machine) bool {
+	survivors := slices.DeleteFunc(slices.Clone(bc.nodes), func(m *machine) bool {
 		return slices.Contains(victims, m)
 	})
-	bytesBefore, err := l.storedBytesOnNodes(survivors)
+	bytesBefore, err := bc.storedBytesOnNodes(survivors)
 	if err != nil {
 		return err
 	}
 	begin := time.Now()
 	if err := forEachMachine(victims, func(m *machine) error {
 		m.link.Disconnect()
-		return l.cluster.DataNodeHandle(m.index).Stop()
+		return bc.cluster.DataNodeHandle(m.index).Stop()
 	}); err != nil {
 		return err
 	}
-	if err := l.measureDegradedRead(ctx, r); err != nil {
+	if err := bc.measureDegradedRead(ctx, r); err != nil {
 		return err
 	}
-	if l.cfg.Setup.Full && (f == result.Node || f == result.Rack) {
-		if err := l.measureNodeRecovery(ctx, survivors, bytesBefore, begin, r); err != nil {
+	if bc.cfg.Setup.Full && (f == result.Node || f == result.Rack) {
+		if err := bc.measureNodeRecovery(ctx, survivors, bytesBefore, begin, r); err != nil {
 			return err
 		}
 	}
-	l.reportStep("restarting the lost nodes")
+	bc.reportStep("restarting the lost nodes")
 	return forEachMachine(victims, func(m *machine) error {
 		m.link.Reconnect()
-		return l.cluster.DataNodeHandle(m.index).Start(ctx)
+		return bc.cluster.DataNodeHandle(m.index).Start(ctx)
 	})
 }
 
 // measureNodeRecovery measures detection and repair on the surviving machines and, after a single
 // node failure, also writes. bytesBefore is what the survivors stored before the fault.
-func (l *benchCluster) measureNodeRecovery(ctx context.Context, survivors []*machine, bytesBefore int64, failedAt time.Time, r *result.FaultResult) error {
-	err := l.waitFor(ctx, "the loss to be detected", func() (bool, string) {
-		n := l.blockStats().Nodes
+func (bc *benchCluster) measureNodeRecovery(ctx context.Context, survivors []*machine, bytesBefore int64, failedAt time.Time, r *result.FaultResult) error {
+	err := bc.waitFor(ctx, "the loss to be detected", func() (bool, string) {
+		n := bc.blockStats().Nodes
 		return n.Live == len(survivors), fmt.Sprintf("%d nodes are alive", n.Live)
 	})
 	if err != nil {
 		return err
 	}
 	r.Repair.Detect = time.Since(failedAt).Seconds()
-	if err := l.measureRepair(ctx, collectDisks(survivors), bytesBefore, r.Fault == result.Rack, r); err != nil || r.Fault == result.Rack {
+	if err := bc.measureRepair(ctx, collectDisks(survivors), bytesBefore, r.Fault == result.Rack, r); err != nil || r.Fault == result.Rack {
 		return err
 	}
-	if len(survivors) == 0 || l.layout.Striped && len(survivors) < l.layout.Data {
+	if len(survivors) == 0 || bc.layout.Striped && len(survivors) < bc.layout.Data {
 		r.Note = appendNote(r.Note, "too few nodes were left to write")
 		return nil
 	}
-	return l.measureDegradedWrite(ctx, r)
+	return bc.measureDegradedWrite(ctx, r)
 }
 
 // forEachMachine calls do concurrently for all machines and joins the errors.

@@ -14,21 +14,21 @@ import (
 )
 
 // benchmarkRAIDArray measures large reads and writes on one RAID-5 array, without a cluster.
-func (l *benchCluster) benchmarkRAIDArray(ctx context.Context) (*result.Array, error) {
-	s := &l.cfg.Setup
-	l.reportStep("a single array")
-	dir := path.Join(l.dir, "array")
+func (bc *benchCluster) benchmarkRAIDArray(ctx context.Context) (*result.Array, error) {
+	s := &bc.cfg.Setup
+	bc.reportStep("a single array")
+	dir := path.Join(bc.dir, "array")
 	disks := map[string]*slowfs.Disk{}
 	cfg := array.Config{}
 	for i := range s.DisksPerNode {
 		d := path.Join(dir, "disk"+strconv.Itoa(i+1))
-		if err := l.cfg.FS.MkdirAll(d); err != nil {
+		if err := bc.cfg.FS.MkdirAll(d); err != nil {
 			return nil, fmt.Errorf("redundancy: %w", err)
 		}
 		disks[d] = slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency))
 		cfg.Members = append(cfg.Members, array.Member{Dir: d})
 	}
-	cfg.FS = slowfs.New(l.cfg.FS, disks)
+	cfg.FS = slowfs.New(bc.cfg.FS, disks)
 	a, err := array.Open(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("redundancy: %w", err)
@@ -36,7 +36,7 @@ func (l *benchCluster) benchmarkRAIDArray(ctx context.Context) (*result.Array, e
 	defer a.Close()
 	size := max(1<<20, s.DataBytes/8)
 	r := &result.Array{SumRate: s.DiskRate * float64(s.DisksPerNode)}
-	before := l.sampleCounters()
+	before := bc.sampleCounters()
 	if r.WriteRate, err = measureRate(size, func() error { return writeLargeFile(ctx, a, "/large", size) }); err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (l *benchCluster) benchmarkRAIDArray(ctx context.Context) (*result.Array, e
 	if r.Degraded, err = measureRate(size, func() error { return readLargeFile(ctx, a, "/large", size) }); err != nil {
 		return nil, err
 	}
-	r.Strain = l.sampleCounters().usageSince(before, s.CPUs).strain
+	r.Strain = bc.sampleCounters().usageSince(before, s.CPUs).strain
 	return r, nil
 }
 

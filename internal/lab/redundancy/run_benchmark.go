@@ -69,31 +69,31 @@ func runScheme(ctx context.Context, cfg *Config, scheme result.Scheme, round int
 }
 
 // runAllMeasurements fills in r, first for the healthy cluster and then for each fault.
-func (l *benchCluster) runAllMeasurements(ctx context.Context, r *result.SchemeResult, p *progressEstimator) (err error) {
-	if l.cfg.Setup.Full {
-		if usesRAIDArrays(l.scheme) {
-			if r.Array, err = l.benchmarkRAIDArray(ctx); err != nil {
+func (bc *benchCluster) runAllMeasurements(ctx context.Context, r *result.SchemeResult, p *progressEstimator) (err error) {
+	if bc.cfg.Setup.Full {
+		if usesRAIDArrays(bc.scheme) {
+			if r.Array, err = bc.benchmarkRAIDArray(ctx); err != nil {
 				return err
 			}
 		}
-		if err := l.measureSmallFiles(ctx, r); err != nil {
+		if err := bc.measureSmallFiles(ctx, r); err != nil {
 			return err
 		}
 		p.finishStep()
 	}
-	if err := l.writeDataSet(ctx, r, p); err != nil {
+	if err := bc.writeDataSet(ctx, r, p); err != nil {
 		return err
 	}
 	p.finishStep()
-	l.reportStep("reading")
+	bc.reportStep("reading")
 	var survived result.ReadBack
-	if r.Read, survived, err = l.readFiles(ctx, l.allFileNumbers(), readOptions{}); err != nil {
+	if r.Read, survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
 		return err
 	}
 	if survived.LostFiles > 0 || survived.WrongBytes > 0 {
 		return fmt.Errorf("redundancy: without any fault %d files were lost and %d bytes wrong", survived.LostFiles, survived.WrongBytes)
 	}
-	blocks, err := l.fetchPlacement(ctx)
+	blocks, err := bc.fetchPlacement(ctx)
 	if err != nil {
 		return err
 	}
@@ -101,37 +101,37 @@ func (l *benchCluster) runAllMeasurements(ctx context.Context, r *result.SchemeR
 		return err
 	}
 	p.finishStep()
-	if r.Rebuild, err = l.measureDiskRebuild(ctx); err != nil {
+	if r.Rebuild, err = bc.measureDiskRebuild(ctx); err != nil {
 		return err
 	}
 	p.finishStep()
-	for _, f := range l.cfg.Faults {
-		l.reportStep("%s", f.Title())
-		res, err := l.injectAndMeasureFault(ctx, f)
+	for _, f := range bc.cfg.Faults {
+		bc.reportStep("%s", f.Title())
+		res, err := bc.injectAndMeasureFault(ctx, f)
 		r.Faults = append(r.Faults, res)
 		if err != nil {
 			return err
 		}
 		p.finishStep()
 	}
-	return l.verifyAllData(ctx)
+	return bc.verifyAllData(ctx)
 }
 
 // verifyAllData reads and compares all data a final time. It retries if files are missing, because
 // a pause of the host can make the NameNode declare DataNodes dead temporarily.
-func (l *benchCluster) verifyAllData(ctx context.Context) error {
-	l.scaleAllRates(0)
+func (bc *benchCluster) verifyAllData(ctx context.Context) error {
+	bc.scaleAllRates(0)
 	var s result.ReadBack
 	for try := range 3 {
-		l.reportStep("verifying all data again")
+		bc.reportStep("verifying all data again")
 		var err error
-		if _, s, err = l.readFiles(ctx, l.allFileNumbers(), readOptions{}); err != nil {
+		if _, s, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{}); err != nil {
 			return err
 		}
 		if s.LostFiles == 0 || s.WrongBytes > 0 || try == 2 {
 			break
 		}
-		if err := l.restoreClusterAfterFault(ctx); err != nil {
+		if err := bc.restoreClusterAfterFault(ctx); err != nil {
 			return err
 		}
 	}
@@ -142,34 +142,34 @@ func (l *benchCluster) verifyAllData(ctx context.Context) error {
 }
 
 // writeDataSet writes all files and waits until replication and parity encoding have finished.
-func (l *benchCluster) writeDataSet(ctx context.Context, r *result.SchemeResult, p *progressEstimator) (err error) {
-	l.reportStep("writing")
-	before := l.sampleCounters()
-	if r.Write, err = l.writeFiles(ctx, l.allFileNumbers(), l.cfg.fileSize); err != nil {
+func (bc *benchCluster) writeDataSet(ctx context.Context, r *result.SchemeResult, p *progressEstimator) (err error) {
+	bc.reportStep("writing")
+	before := bc.sampleCounters()
+	if r.Write, err = bc.writeFiles(ctx, bc.allFileNumbers(), bc.cfg.fileSize); err != nil {
 		return err
 	}
 	if r.Write.Failed > 0 {
 		return fmt.Errorf("redundancy: %d files could not be written", r.Write.Failed)
 	}
 	closed := time.Now()
-	if r.Space.WrittenBytes, err = l.storedBytesOnNodes(l.nodes); err != nil {
+	if r.Space.WrittenBytes, err = bc.storedBytesOnNodes(bc.nodes); err != nil {
 		return err
 	}
 	p.finishStep()
-	l.reportStep("waiting for encoding to finish")
-	end, err := l.waitUntilClusterIdle(ctx)
+	bc.reportStep("waiting for encoding to finish")
+	end, err := bc.waitUntilClusterIdle(ctx)
 	if err != nil {
 		return err
 	}
-	u := l.sampleCounters().usageSince(before, l.cfg.Setup.CPUs)
-	n := float64(l.cfg.Setup.DataBytes)
+	u := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
+	n := float64(bc.cfg.Setup.DataBytes)
 	r.Write.NetPerByte = float64(u.link.Received+u.client.Received) / n
 	r.Write.CPUPerByte = u.cpuSeconds / n
 	r.Write.DiskReadPerByte = float64(u.disk.BytesRead) / n
 	r.Write.DiskWritePerByte = float64(u.disk.BytesWritten) / n
-	r.Space.UserBytes = l.cfg.Setup.DataBytes
+	r.Space.UserBytes = bc.cfg.Setup.DataBytes
 	r.Space.EncodeSeconds = max(0, end.Sub(closed).Seconds())
-	r.Space.StoredBytes, err = l.storedBytesOnNodes(l.nodes)
+	r.Space.StoredBytes, err = bc.storedBytesOnNodes(bc.nodes)
 	r.Space.Ratio = float64(r.Space.StoredBytes) / n
 	return err
 }

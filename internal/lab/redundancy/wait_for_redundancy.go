@@ -59,8 +59,8 @@ func describePendingWork(s blockmanager.Stats) string {
 
 // waitFor polls check until it returns true. It returns an *unsettledError if the status text from
 // check stops changing or SettleLimit passes.
-func (l *benchCluster) waitFor(ctx context.Context, what string, check func() (bool, string)) error {
-	begun, timeout := time.Now(), l.cfg.noProgressTimeout()
+func (bc *benchCluster) waitFor(ctx context.Context, what string, check func() (bool, string)) error {
+	begun, timeout := time.Now(), bc.cfg.noProgressTimeout()
 	lastChange, last := begun, ""
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -72,8 +72,8 @@ func (l *benchCluster) waitFor(ctx context.Context, what string, check func() (b
 		if status != last {
 			lastChange, last = time.Now(), status
 		}
-		if time.Since(begun) > l.cfg.SettleLimit || time.Since(lastChange) > timeout {
-			l.cfg.Log.Info("redundancy: timed out", "for", what, "how", status, "stats", fmt.Sprintf("%+v", l.blockStats()))
+		if time.Since(begun) > bc.cfg.SettleLimit || time.Since(lastChange) > timeout {
+			bc.cfg.Log.Info("redundancy: timed out", "for", what, "how", status, "stats", fmt.Sprintf("%+v", bc.blockStats()))
 			return &unsettledError{what, status, time.Since(begun).Round(time.Second)}
 		}
 		select {
@@ -94,15 +94,15 @@ func (e *unsettledError) Error() string {
 }
 
 // waitUntilClusterIdle waits until no work is pending, and returns the time at which work ended.
-func (l *benchCluster) waitUntilClusterIdle(ctx context.Context) (since time.Time, err error) {
+func (bc *benchCluster) waitUntilClusterIdle(ctx context.Context) (since time.Time, err error) {
 	// Blocks that fit no parity group stay ungrouped, so wait only until their number is stable.
 	var ungrouped int64
 	var changed time.Time
 	quiet := false
-	err = l.waitFor(ctx, "the cluster to become idle", func() (bool, string) {
-		s := l.blockStats()
+	err = bc.waitFor(ctx, "the cluster to become idle", func() (bool, string) {
+		s := bc.blockStats()
 		what := describePendingWork(s)
-		if what == "" && l.hasDegradedRAIDArray(ctx) {
+		if what == "" && bc.hasDegradedRAIDArray(ctx) {
 			what = "an array is being rebuilt"
 		}
 		if n := s.Parity.Candidates; n != ungrouped {
@@ -117,23 +117,23 @@ func (l *benchCluster) waitUntilClusterIdle(ctx context.Context) (since time.Tim
 		if !quiet {
 			quiet, since = true, time.Now()
 		}
-		if ungrouped > 0 && time.Since(changed) < 4*l.cfg.parityGroupFillTimeout() {
+		if ungrouped > 0 && time.Since(changed) < 4*bc.cfg.parityGroupFillTimeout() {
 			return false, fmt.Sprintf("%d waiting for a parity group", ungrouped)
 		}
-		return time.Since(since) >= l.cfg.requiredIdleDuration(), "nothing is pending at the moment"
+		return time.Since(since) >= bc.cfg.requiredIdleDuration(), "nothing is pending at the moment"
 	})
 	return since, err
 }
 
-func (l *benchCluster) blockStats() blockmanager.Stats { return l.cluster.NameNode().BlockStats() }
+func (bc *benchCluster) blockStats() blockmanager.Stats { return bc.cluster.NameNode().BlockStats() }
 
 // hasDegradedRAIDArray reports whether any running DataNode has a degraded or rebuilding array.
-func (l *benchCluster) hasDegradedRAIDArray(ctx context.Context) bool {
-	if !usesRAIDArrays(l.scheme) {
+func (bc *benchCluster) hasDegradedRAIDArray(ctx context.Context) bool {
+	if !usesRAIDArrays(bc.scheme) {
 		return false
 	}
-	for i := range l.nodes {
-		if l.cluster.DataNode(i) != nil && l.isNodeDegraded(ctx, i) {
+	for i := range bc.nodes {
+		if bc.cluster.DataNode(i) != nil && bc.isNodeDegraded(ctx, i) {
 			return true
 		}
 	}
@@ -141,12 +141,12 @@ func (l *benchCluster) hasDegradedRAIDArray(ctx context.Context) bool {
 }
 
 // isNodeDegraded reports whether DataNode i is unresponsive or has a degraded or rebuilding array.
-func (l *benchCluster) isNodeDegraded(ctx context.Context, i int) bool {
-	a := l.newRAIDAdminClient(i)
+func (bc *benchCluster) isNodeDegraded(ctx context.Context, i int) bool {
+	a := bc.newRAIDAdminClient(i)
 	defer a.Close()
 	s, err := a.ArrayStatus(ctx, &control.ArrayStatusRequest{})
 	if err != nil {
-		l.cfg.Log.Info("redundancy: no array status was returned", "node", i+1, "err", err)
+		bc.cfg.Log.Info("redundancy: no array status was returned", "node", i+1, "err", err)
 		return true
 	}
 	for _, info := range s.Arrays {

@@ -27,9 +27,9 @@ type counterSample struct {
 	late     time.Duration // cumulative scheduling lag
 }
 
-func (l *benchCluster) sampleCounters() counterSample {
-	m := counterSample{at: time.Now(), cpu: cputime.Self(), watch: l.lagMonitor, late: l.lagMonitor.totalLag()}
-	for _, d := range l.nonSpareDisks() {
+func (bc *benchCluster) sampleCounters() counterSample {
+	m := counterSample{at: time.Now(), cpu: cputime.Self(), watch: bc.lagMonitor, late: bc.lagMonitor.totalLag()}
+	for _, d := range bc.nonSpareDisks() {
 		m.disk = m.disk.Add(d.Counters())
 		m.diskBusy = append(m.diskBusy, d.BusyTime())
 	}
@@ -38,10 +38,10 @@ func (l *benchCluster) sampleCounters() counterSample {
 		m.linkBusy = append(m.linkBusy, out, in)
 		return n.Counters()
 	}
-	for _, n := range l.nodes {
+	for _, n := range bc.nodes {
 		m.link = m.link.Add(line(n.link))
 	}
-	for _, c := range l.clients {
+	for _, c := range bc.clients {
 		m.client = m.client.Add(line(c.link))
 	}
 	return m
@@ -59,14 +59,14 @@ type resourceUsage struct {
 	strain      result.HostLoad
 }
 
-func (m counterSample) usageSince(before counterSample, cpus int) resourceUsage {
-	u := resourceUsage{seconds: m.at.Sub(before.at).Seconds(), disk: m.disk.Sub(before.disk), link: m.link.Sub(before.link), client: m.client.Sub(before.client)}
-	u.busiestDisk = maxDurationIncreaseSeconds(m.diskBusy, before.diskBusy)
-	u.busiestLink = maxDurationIncreaseSeconds(m.linkBusy, before.linkBusy)
-	u.cpuSeconds = (m.cpu - before.cpu).Seconds()
+func (s counterSample) usageSince(before counterSample, cpus int) resourceUsage {
+	u := resourceUsage{seconds: s.at.Sub(before.at).Seconds(), disk: s.disk.Sub(before.disk), link: s.link.Sub(before.link), client: s.client.Sub(before.client)}
+	u.busiestDisk = maxDurationIncreaseSeconds(s.diskBusy, before.diskBusy)
+	u.busiestLink = maxDurationIncreaseSeconds(s.linkBusy, before.linkBusy)
+	u.cpuSeconds = (s.cpu - before.cpu).Seconds()
 	if u.seconds > 0 {
-		u.strain = result.HostLoad{CPU: u.cpuSeconds / u.seconds / float64(cpus), Late: (m.late - before.late).Seconds() / u.seconds,
-			Stall: m.watch.longestPause(before.at).Seconds()}.WithOverloadFlag()
+		u.strain = result.HostLoad{CPU: u.cpuSeconds / u.seconds / float64(cpus), Late: (s.late - before.late).Seconds() / u.seconds,
+			Stall: s.watch.longestPause(before.at).Seconds()}.WithOverloadFlag()
 	}
 	return u
 }
@@ -101,7 +101,7 @@ func (w *steadyStateWindow) finishMeasurement(l *benchCluster, before counterSam
 
 // runWorkload measures all clients processing files from a shared queue with the function do.
 // Closing the optional stop channel keeps them from starting more files.
-func (l *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop <-chan struct{}, do fileJob) (result.Workload, *workloadCounters, error) {
+func (bc *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop <-chan struct{}, do fileJob) (result.Workload, *workloadCounters, error) {
 	var (
 		t         workloadCounters
 		w         steadyStateWindow
@@ -110,19 +110,19 @@ func (l *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop 
 		latencies []time.Duration
 		next      atomic.Int64
 	)
-	before := l.sampleCounters()
-	for _, at := range l.clients {
+	before := bc.sampleCounters()
+	for _, at := range bc.clients {
 		wg.Go(func() {
 			var mine []time.Duration
 			for ctx.Err() == nil {
 				i := int(next.Add(1)) - 1
 				if i >= len(fileNumbers) || isChannelClosed(stop) {
-					w.finishMeasurement(l, before, &t)
+					w.finishMeasurement(bc, before, &t)
 					break
 				}
 				if err := do(ctx, at, fileNumbers[i], &t, func(d time.Duration) { mine = append(mine, d) }); err != nil {
 					t.failedFiles.Add(1)
-					l.cfg.Log.Info("redundancy: a file failed", "scheme", l.scheme, "file", fileNumbers[i], "err", err)
+					bc.cfg.Log.Info("redundancy: a file failed", "scheme", bc.scheme, "file", fileNumbers[i], "err", err)
 				}
 			}
 			mu.Lock()
@@ -134,10 +134,10 @@ func (l *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop 
 	if ctx.Err() != nil {
 		return result.Workload{}, &t, ctx.Err()
 	}
-	u := l.sampleCounters().usageSince(before, l.cfg.Setup.CPUs)
-	l.peakCPU = max(l.peakCPU, u.strain.CPU)
+	u := bc.sampleCounters().usageSince(before, bc.cfg.Setup.CPUs)
+	bc.peakCPU = max(bc.peakCPU, u.strain.CPU)
 	r := summarizeWorkload(&t, u, latencies)
-	if int(next.Load()) >= 2*len(l.clients) && w.seconds > 0 {
+	if int(next.Load()) >= 2*len(bc.clients) && w.seconds > 0 {
 		done := float64(w.bytes)
 		// Written bytes are counted only at close, so estimate open files from the bytes sent.
 		if u.client.Sent > r.Bytes {
@@ -179,8 +179,8 @@ func isChannelClosed(ch <-chan struct{}) bool {
 }
 
 // allFileNumbers returns the numbers of all files in the data set.
-func (l *benchCluster) allFileNumbers() []int {
-	files := make([]int, l.cfg.fileCount())
+func (bc *benchCluster) allFileNumbers() []int {
+	files := make([]int, bc.cfg.fileCount())
 	for i := range files {
 		files[i] = i
 	}
@@ -194,25 +194,25 @@ type readOptions struct {
 	stop       <-chan struct{}
 }
 
-func (l *benchCluster) readFiles(ctx context.Context, fileNumbers []int, opts readOptions) (result.Workload, result.ReadBack, error) {
-	r, t, err := l.runWorkload(ctx, fileNumbers, opts.stop, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+func (bc *benchCluster) readFiles(ctx context.Context, fileNumbers []int, opts readOptions) (result.Workload, result.ReadBack, error) {
+	r, t, err := bc.runWorkload(ctx, fileNumbers, opts.stop, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
 		c := at.client
 		if opts.hedged {
 			c = at.hedged
 		}
-		return l.readAndVerifyFile(ctx, c, i, opts.positioned, t, took)
+		return bc.readAndVerifyFile(ctx, c, i, opts.positioned, t, took)
 	})
 	s := result.ReadBack{Files: len(fileNumbers), LostFiles: int(t.lostFiles.Load()), LostBytes: t.lostBytes.Load(), WrongBytes: t.wrongBytes.Load()}
 	for _, i := range fileNumbers {
-		s.Bytes += l.cfg.fileSize(i)
+		s.Bytes += bc.cfg.fileSize(i)
 	}
 	return r, s, err
 }
 
 // writeFiles writes the given files from all clients. size returns each file's length.
-func (l *benchCluster) writeFiles(ctx context.Context, fileNumbers []int, size func(int) int64) (result.Workload, error) {
-	r, t, err := l.runWorkload(ctx, fileNumbers, nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-		return l.writeFile(ctx, at, i, size(i), t, took)
+func (bc *benchCluster) writeFiles(ctx context.Context, fileNumbers []int, size func(int) int64) (result.Workload, error) {
+	r, t, err := bc.runWorkload(ctx, fileNumbers, nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+		return bc.writeFile(ctx, at, i, size(i), t, took)
 	})
 	if err == nil && int(t.failedFiles.Load()) == len(fileNumbers) {
 		err = errors.New("redundancy: no file could be written")

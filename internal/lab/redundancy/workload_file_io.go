@@ -41,12 +41,12 @@ type workloadCounters struct {
 }
 
 // writeFile writes a file with generated content and reports the latency of each write.
-func (l *benchCluster) writeFile(ctx context.Context, host *clientMachine, fileNumber int, size int64, counters *workloadCounters, recordLatency func(time.Duration)) error {
-	w, err := host.client.Create(ctx, fileName(fileNumber), client.CreateOptions{Replication: l.replicationFactor(), Overwrite: true})
+func (bc *benchCluster) writeFile(ctx context.Context, host *clientMachine, fileNumber int, size int64, counters *workloadCounters, recordLatency func(time.Duration)) error {
+	w, err := host.client.Create(ctx, fileName(fileNumber), client.CreateOptions{Replication: bc.replicationFactor(), Overwrite: true})
 	if err != nil {
 		return err
 	}
-	src := l.cfg.newFileContentGenerator(fileNumber)
+	src := bc.cfg.newFileContentGenerator(fileNumber)
 	buf := make([]byte, ioSize)
 	for left := size; left > 0; {
 		p := buf[:min(left, ioSize)]
@@ -68,8 +68,8 @@ func (l *benchCluster) writeFile(ctx context.Context, host *clientMachine, fileN
 
 // readAndVerifyFile reads a file and compares every byte. As in HDFS, a block or block group counts
 // as lost if any part of it is unreadable, and reading resumes at the next one.
-func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, fileNumber int, useReadAt bool, counters *workloadCounters, recordLatency func(time.Duration)) error {
-	size := l.cfg.fileSize(fileNumber)
+func (bc *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, fileNumber int, useReadAt bool, counters *workloadCounters, recordLatency func(time.Duration)) error {
+	size := bc.cfg.fileSize(fileNumber)
 	f, err := c.Open(ctx, fileName(fileNumber))
 	if err != nil {
 		if ctx.Err() == nil {
@@ -81,16 +81,16 @@ func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, 
 	if f.Size() != size {
 		counters.wrongBytes.Add(max(f.Size(), size) - min(f.Size(), size))
 	}
-	src := l.cfg.newFileContentGenerator(fileNumber)
+	src := bc.cfg.newFileContentGenerator(fileNumber)
 	got, want := make([]byte, ioSize), make([]byte, ioSize)
-	span := l.cfg.Setup.BlockBytes // user bytes in a full block or block group
-	if l.layout.Striped {
-		span *= int64(l.layout.Data)
+	span := bc.cfg.Setup.BlockBytes // user bytes in a full block or block group
+	if bc.layout.Striped {
+		span *= int64(bc.layout.Data)
 	}
 	var failed error
 	var lost int64
 	for off := int64(0); off < size; {
-		n := min(size-off, ioSize, l.cfg.Setup.BlockBytes-off%l.cfg.Setup.BlockBytes)
+		n := min(size-off, ioSize, bc.cfg.Setup.BlockBytes-off%bc.cfg.Setup.BlockBytes)
 		begin := time.Now()
 		if useReadAt {
 			_, err = f.ReadAt(got[:n], off)
@@ -126,9 +126,9 @@ func (l *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, 
 	return failed
 }
 
-func (t *workloadCounters) addLostFile(lostBytes int64) {
-	t.lostFiles.Add(1)
-	t.lostBytes.Add(lostBytes)
+func (c *workloadCounters) addLostFile(lostBytes int64) {
+	c.lostFiles.Add(1)
+	c.lostBytes.Add(lostBytes)
 }
 
 func countDifferingBytes(a, b []byte) (n int64) {

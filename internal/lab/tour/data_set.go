@@ -104,39 +104,39 @@ func randomBytes(rng *rand.Rand, n int) []byte {
 	return b
 }
 
-func (t *dataSet) addLocalFile(name string, data []byte) {
+func (s *dataSet) addLocalFile(name string, data []byte) {
 	sum := sha256.Sum256(data)
-	t.local = append(t.local, &localFile{name, data, sum[:]})
-	t.bytes += int64(len(data))
+	s.local = append(s.local, &localFile{name, data, sum[:]})
+	s.bytes += int64(len(data))
 }
 
 // largestFile returns the data set's large file, the only one that spans several blocks.
-func (t *dataSet) largestFile() *localFile { return t.local[len(t.local)-1] }
+func (s *dataSet) largestFile() *localFile { return s.local[len(s.local)-1] }
 
 // uploadAll writes every file into each of redundancyDirs, eight at a time.
-func (t *dataSet) uploadAll(ctx context.Context, c *client.Client) error {
+func (s *dataSet) uploadAll(ctx context.Context, c *client.Client) error {
 	type job struct {
 		kind int
 		file *localFile
 	}
 	var jobs []job
 	for k := range redundancyDirs {
-		for _, f := range t.local {
+		for _, f := range s.local {
 			jobs = append(jobs, job{k, f})
 		}
 	}
 	return runParallel(len(jobs), func(i int) error {
 		j := jobs[i]
 		k := redundancyDirs[j.kind]
-		return t.writeAndRecordForVerification(ctx, c, k.dir+"/"+j.file.name, k.replication, j.file)
+		return s.writeAndRecordForVerification(ctx, c, k.dir+"/"+j.file.name, k.replication, j.file)
 	})
 }
 
 // uploadFile writes f to name, with the replication of name's directory.
-func (t *dataSet) uploadFile(ctx context.Context, c *client.Client, name string, f *localFile) error {
+func (s *dataSet) uploadFile(ctx context.Context, c *client.Client, name string, f *localFile) error {
 	for _, k := range redundancyDirs {
 		if strings.HasPrefix(name, k.dir+"/") {
-			return t.writeAndRecordForVerification(ctx, c, name, k.replication, f)
+			return s.writeAndRecordForVerification(ctx, c, name, k.replication, f)
 		}
 	}
 	return fmt.Errorf("%s is in no directory of the tour", name)
@@ -144,7 +144,7 @@ func (t *dataSet) uploadFile(ctx context.Context, c *client.Client, name string,
 
 // writeAndRecordForVerification writes a file and records it for verification once the write is
 // acknowledged.
-func (t *dataSet) writeAndRecordForVerification(ctx context.Context, c *client.Client, name string, replication uint16, f *localFile) error {
+func (s *dataSet) writeAndRecordForVerification(ctx context.Context, c *client.Client, name string, replication uint16, f *localFile) error {
 	w, err := c.Create(ctx, name, client.CreateOptions{Overwrite: true, Replication: replication, BlockSize: blockSize})
 	if err != nil {
 		return err
@@ -155,32 +155,32 @@ func (t *dataSet) writeAndRecordForVerification(ctx context.Context, c *client.C
 	if err := w.Close(); err != nil {
 		return err
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.acked[name] = f
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.acked[name] = f
 	return nil
 }
 
 // verifyAll reads back every acknowledged file, and returns their number and total size.
-func (t *dataSet) verifyAll(ctx context.Context, c *client.Client) (files int, size int64, err error) {
-	t.mu.Lock()
+func (s *dataSet) verifyAll(ctx context.Context, c *client.Client) (files int, size int64, err error) {
+	s.mu.Lock()
 	var names []string
-	for name, f := range t.acked {
+	for name, f := range s.acked {
 		names = append(names, name)
 		size += int64(len(f.data))
 	}
-	t.mu.Unlock()
+	s.mu.Unlock()
 	err = runParallel(len(names), func(i int) error {
-		t.mu.Lock()
-		want := t.acked[names[i]]
-		t.mu.Unlock()
-		return t.verifyFile(ctx, c, names[i], want)
+		s.mu.Lock()
+		want := s.acked[names[i]]
+		s.mu.Unlock()
+		return s.verifyFile(ctx, c, names[i], want)
 	})
 	return len(names), size, err
 }
 
 // verifyFile reads the named file from the cluster and compares it with the uploaded original.
-func (t *dataSet) verifyFile(ctx context.Context, c *client.Client, name string, want *localFile) error {
+func (s *dataSet) verifyFile(ctx context.Context, c *client.Client, name string, want *localFile) error {
 	f, err := c.Open(ctx, name)
 	if err != nil {
 		return err

@@ -60,27 +60,27 @@ func New(w io.Writer, log *slog.Logger) *Log {
 }
 
 // Add buffers one line, which is written shortly afterwards.
-func (a *Log) Add(now time.Time, c *dfs.Caller, e Entry) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for len(a.buf) >= maxBuffer && !a.stalled && !a.closed {
-		a.changed.Wait()
+func (l *Log) Add(now time.Time, c *dfs.Caller, e Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.buf) >= maxBuffer && !l.stalled && !l.closed {
+		l.changed.Wait()
 	}
-	if a.closed {
+	if l.closed {
 		return
 	}
-	before := len(a.buf)
+	before := len(l.buf)
 	if before >= maxBuffer {
-		a.lost++
-		a.unreported++
+		l.lost++
+		l.unreported++
 		return
 	}
-	a.buf = a.text.appendLine(a.buf, now, c, e)
+	l.buf = l.text.appendLine(l.buf, now, c, e)
 	if before == 0 {
-		signalWithoutBlocking(a.nonEmpty)
+		signalWithoutBlocking(l.nonEmpty)
 	}
-	if before < batchBytes && len(a.buf) >= batchBytes {
-		signalWithoutBlocking(a.full)
+	if before < batchBytes && len(l.buf) >= batchBytes {
+		signalWithoutBlocking(l.full)
 	}
 }
 
@@ -93,110 +93,110 @@ func signalWithoutBlocking(c chan struct{}) {
 }
 
 // run writes the buffer once it holds a full batch, or flushDelay after its first line.
-func (a *Log) run() {
+func (l *Log) run() {
 	wait := time.NewTimer(flushDelay)
 	defer wait.Stop()
 	for open := true; open; {
 		select {
-		case <-a.nonEmpty:
+		case <-l.nonEmpty:
 			wait.Reset(flushDelay)
 			select {
 			case <-wait.C:
-			case <-a.full:
-			case <-a.closing:
+			case <-l.full:
+			case <-l.closing:
 				open = false
 			}
-		case <-a.closing:
+		case <-l.closing:
 			open = false
 		}
-		if lines, reported := a.takeBufferedLines(); len(lines) > 0 {
-			a.writeBatch(lines, reported)
+		if lines, reported := l.takeBufferedLines(); len(lines) > 0 {
+			l.writeBatch(lines, reported)
 		}
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.drained = true
-	a.changed.Broadcast()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.drained = true
+	l.changed.Broadcast()
 }
 
 // takeBufferedLines returns the buffered lines, valid until the next call. If lines were dropped,
 // it appends a notice and also returns the number of dropped lines.
-func (a *Log) takeBufferedLines() (lines []byte, droppedCount int64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	droppedCount = a.unreported
+func (l *Log) takeBufferedLines() (lines []byte, droppedCount int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	droppedCount = l.unreported
 	if droppedCount > 0 {
-		a.buf, a.unreported = a.text.appendDroppedLinesNotice(a.buf, time.Now(), droppedCount), 0
+		l.buf, l.unreported = l.text.appendDroppedLinesNotice(l.buf, time.Now(), droppedCount), 0
 	}
-	lines = a.buf
-	a.buf = a.spare[:0]
-	a.spare = lines
-	a.writing = len(lines) > 0
-	a.changed.Broadcast()
+	lines = l.buf
+	l.buf = l.spare[:0]
+	l.spare = lines
+	l.writing = len(lines) > 0
+	l.changed.Broadcast()
 	return lines, droppedCount
 }
 
-func (a *Log) writeBatch(lines []byte, droppedCount int64) {
-	late := time.AfterFunc(writeTimeout, func() { a.setOutputError("is blocked", true) })
-	n, err := a.w.Write(lines)
+func (l *Log) writeBatch(lines []byte, droppedCount int64) {
+	late := time.AfterFunc(writeTimeout, func() { l.setOutputError("is blocked", true) })
+	n, err := l.w.Write(lines)
 	late.Stop()
 	if err == nil {
-		a.setOutputError("", false)
+		l.setOutputError("", false)
 		return
 	}
-	a.setOutputError("fails: "+err.Error(), false)
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	l.setOutputError("fails: "+err.Error(), false)
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	lost := int64(bytes.Count(lines[n:], []byte("\n")))
 	if droppedCount > 0 {
 		lost-- // the notice about dropped lines is not itself an audit line
 	}
-	a.lost, a.unreported = a.lost+lost, a.unreported+droppedCount+lost
+	l.lost, l.unreported = l.lost+lost, l.unreported+droppedCount+lost
 }
 
 // setOutputError records why audit lines cannot be written; "" means that writes succeed.
-func (a *Log) setOutputError(problem string, stalled bool) {
-	a.mu.Lock()
-	if stalled && !a.writing {
-		a.mu.Unlock()
+func (l *Log) setOutputError(problem string, stalled bool) {
+	l.mu.Lock()
+	if stalled && !l.writing {
+		l.mu.Unlock()
 		return // the write finished just before its timeout, so it is not stalled
 	}
-	before, lost := a.problem, a.lost
-	a.problem = problem
-	a.writing = stalled
-	a.stalled = stalled
-	a.changed.Broadcast()
-	a.mu.Unlock()
+	before, lost := l.problem, l.lost
+	l.problem = problem
+	l.writing = stalled
+	l.stalled = stalled
+	l.changed.Broadcast()
+	l.mu.Unlock()
 	switch {
 	case problem != "" && before == "":
-		a.log.Error("dropping audit log lines until the target recovers", "target", problem)
+		l.log.Error("dropping audit log lines until the target recovers", "target", problem)
 	case problem == "" && before != "":
-		a.log.Info("the audit log target has recovered", "lost", lost)
+		l.log.Info("the audit log target has recovered", "lost", lost)
 	}
 }
 
 // DroppedLinesAndError returns the number of audit lines dropped so far, and the current write
 // error, if any.
-func (a *Log) DroppedLinesAndError() (dropped int64, writeErr string) {
-	if a == nil {
+func (l *Log) DroppedLinesAndError() (dropped int64, writeErr string) {
+	if l == nil {
 		return 0, ""
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.lost, a.problem
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lost, l.problem
 }
 
 // Close flushes the buffered lines. It does not wait for a stalled destination.
-func (a *Log) Close() {
-	if a == nil {
+func (l *Log) Close() {
+	if l == nil {
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.closed = true
-	a.changed.Broadcast()
-	close(a.closing)
-	for !a.drained && !a.stalled {
-		a.changed.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	l.changed.Broadcast()
+	close(l.closing)
+	for !l.drained && !l.stalled {
+		l.changed.Wait()
 	}
 }

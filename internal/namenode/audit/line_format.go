@@ -35,31 +35,31 @@ type lineFormatter struct {
 }
 
 // appendTimestamp appends the timestamp that starts a line.
-func (t *lineFormatter) appendTimestamp(b []byte, now time.Time) []byte {
-	if s := now.Unix(); s != t.second {
-		t.second, t.secondText = s, now.AppendFormat(t.secondText[:0], "2006-01-02 15:04:05,")
+func (f *lineFormatter) appendTimestamp(b []byte, now time.Time) []byte {
+	if s := now.Unix(); s != f.second {
+		f.second, f.secondText = s, now.AppendFormat(f.secondText[:0], "2006-01-02 15:04:05,")
 	}
 	ms := now.Nanosecond() / 1e6
-	return append(append(b, t.secondText...), '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10))
+	return append(append(b, f.secondText...), '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10))
 }
 
 // appendDroppedLinesNotice appends the number of dropped lines, worded like HDFS's AsyncAppender.
-func (t *lineFormatter) appendDroppedLinesNotice(b []byte, now time.Time, dropped int64) []byte {
-	return fmt.Appendf(t.appendTimestamp(b, now), " INFO FSNamesystem.audit: Discarded %d messages\n", dropped)
+func (f *lineFormatter) appendDroppedLinesNotice(b []byte, now time.Time, dropped int64) []byte {
+	return fmt.Appendf(f.appendTimestamp(b, now), " INFO FSNamesystem.audit: Discarded %d messages\n", dropped)
 }
 
 // appendLine appends one audit line: tab-separated key=value pairs in HDFS's order.
-func (t *lineFormatter) appendLine(b []byte, now time.Time, c *dfs.Caller, e Entry) []byte {
-	b = t.appendTimestamp(b, now)
+func (f *lineFormatter) appendLine(b []byte, now time.Time, c *dfs.Caller, e Entry) []byte {
+	b = f.appendTimestamp(b, now)
 	if e.Allowed {
 		b = append(b, " INFO FSNamesystem.audit: allowed=true"...)
 	} else {
 		b = append(b, " INFO FSNamesystem.audit: allowed=false"...)
 	}
-	if len(t.callerText) == 0 || string(t.user) != c.User || string(t.real) != c.RealUser || t.addr != c.Addr || t.proof != c.Auth {
-		t.cacheCallerFields(c)
+	if len(f.callerText) == 0 || string(f.user) != c.User || string(f.real) != c.RealUser || f.addr != c.Addr || f.proof != c.Auth {
+		f.cacheCallerFields(c)
 	}
-	b = append(append(append(b, t.callerText...), "\tcmd="...), e.Cmd...)
+	b = append(append(append(b, f.callerText...), "\tcmd="...), e.Cmd...)
 	b = appendPathOrNull(append(b, "\tsrc="...), e.Src)
 	b = appendPathOrNull(append(b, "\tdst="...), e.Dst)
 	b = append(b, "\tperm="...)
@@ -82,12 +82,12 @@ func (t *lineFormatter) appendLine(b []byte, now time.Time, c *dfs.Caller, e Ent
 	return append(b, '\n')
 }
 
-func (t *lineFormatter) cacheCallerFields(c *dfs.Caller) {
-	t.user = append(t.user[:0], c.User...)
-	t.real = append(t.real[:0], c.RealUser...)
-	t.addr = c.Addr
-	t.proof = c.Auth
-	b, who := append(t.callerText[:0], "\tugi="...), c.User
+func (f *lineFormatter) cacheCallerFields(c *dfs.Caller) {
+	f.user = append(f.user[:0], c.User...)
+	f.real = append(f.real[:0], c.RealUser...)
+	f.addr = c.Addr
+	f.proof = c.Auth
+	b, who := append(f.callerText[:0], "\tugi="...), c.User
 	if c.RealUser != "" {
 		b, who = append(appendEscaped(b, c.User), " (auth:PROXY) via "...), c.RealUser
 	}
@@ -100,7 +100,7 @@ func (t *lineFormatter) cacheCallerFields(c *dfs.Caller) {
 	} else {
 		b = append(b, "127.0.0.1"...)
 	}
-	t.callerText = b
+	f.callerText = b
 }
 
 func appendPathOrNull(b []byte, p string) []byte {

@@ -29,8 +29,8 @@ const wrongPeerMessage = "another peer now has this address"
 var errWrongPeer = errors.New(wrongPeerMessage)
 
 // isHandshakeForThisPeer reports whether a handshake names this peer, or no peer, as its recipient.
-func (s *peerNetwork) isHandshakeForThisPeer(hs *handshake) bool {
-	return (hs.To == "" || hs.To == s.opt.Name) && (hs.ID == "" || hs.ID == string(s.id))
+func (n *peerNetwork) isHandshakeForThisPeer(hs *handshake) bool {
+	return (hs.To == "" || hs.To == n.opt.Name) && (hs.ID == "" || hs.ID == string(n.id))
 }
 
 // encodePeerAddress combines a server ID and address into the key by which raft dials a peer.
@@ -48,11 +48,11 @@ func (s raftStreamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net
 
 // dialPeer connects to one peer at its recorded address or, failing that, its configured one. It
 // tries the second after a short delay, because an unused address may never respond.
-func (s *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerID, addr string) (net.Conn, error) {
+func (n *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerID, addr string) (net.Conn, error) {
 	g := handshake{Stream: kind, To: peerName(id)}
-	configured := s.opt.Peers[g.To]
+	configured := n.opt.Peers[g.To]
 	if configured == "" || configured == addr {
-		return s.connectAndHandshake(ctx, g, addr)
+		return n.connectAndHandshake(ctx, g, addr)
 	}
 	recorded, giveUp := context.WithCancel(ctx)
 	defer giveUp()
@@ -61,17 +61,17 @@ func (s *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerI
 	found := make(chan net.Conn, 1)
 	go func() {
 		defer close(found)
-		_ = backoff.Sleep(recorded, s.opt.ElectionTimeout/8)
+		_ = backoff.Sleep(recorded, n.opt.ElectionTimeout/8)
 		if second.Err() != nil {
 			return
 		}
 		// Require the exact server ID: a new peer with the same name may be running too.
-		if conn, err := s.connectAndHandshake(second, handshake{Stream: kind, ID: string(id)}, configured); err == nil {
+		if conn, err := n.connectAndHandshake(second, handshake{Stream: kind, ID: string(id)}, configured); err == nil {
 			found <- conn
 			giveUp()
 		}
 	}()
-	conn, err := s.connectAndHandshake(recorded, g, addr)
+	conn, err := n.connectAndHandshake(recorded, g, addr)
 	if err == nil {
 		cancel()
 	}

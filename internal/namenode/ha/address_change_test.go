@@ -23,12 +23,12 @@ func skipRacyAddressChangeInShortMode(t *testing.T) {
 }
 
 // reassignAddresses kills all peers and gives them the IP addresses with the listed last octets.
-func (r *testGroup) reassignAddresses(lastOctets string) {
-	for _, m := range r.peers {
-		r.killPeer(m, simnet.Reset)
+func (g *testGroup) reassignAddresses(lastOctets string) {
+	for _, m := range g.peers {
+		g.killPeer(m, simnet.Reset)
 	}
 	for i, last := range strings.Fields(lastOctets) {
-		r.peers[i].addr, r.peers[i].host = "127.0.0."+last+":8485", r.net.NewHost("127.0.0."+last)
+		g.peers[i].addr, g.peers[i].host = "127.0.0."+last+":8485", g.net.NewHost("127.0.0."+last)
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 )
 
 // setSyncLatencies makes each peer's syncs take the given time, and returns their counters.
-func (r *testGroup) setSyncLatencies(latencies ...time.Duration) (syncs []*atomic.Int64) {
-	for i, m := range r.peers {
+func (g *testGroup) setSyncLatencies(latencies ...time.Duration) (syncs []*atomic.Int64) {
+	for i, m := range g.peers {
 		n := new(atomic.Int64)
 		syncs = append(syncs, n)
 		m.faults.SetHook(func(op faultfs.Op) faultfs.Fault {

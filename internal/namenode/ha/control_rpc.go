@@ -112,8 +112,8 @@ func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
 }
 
 // sendControlRequest sends a control request to the NameNode at addr and returns its response.
-func (s *peerNetwork) sendControlRequest(ctx context.Context, addr string, q controlRequest) (resp controlResponse, err error) {
-	conn, err := s.dial(ctx, streamControl, addr)
+func (n *peerNetwork) sendControlRequest(ctx context.Context, addr string, q controlRequest) (resp controlResponse, err error) {
+	conn, err := n.dial(ctx, streamControl, addr)
 	if err != nil {
 		return resp, err
 	}

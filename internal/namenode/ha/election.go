@@ -135,11 +135,11 @@ func (n *Node) countVotersAheadInElection(ctx context.Context, oldLeader raft.Se
 }
 
 // hasElectionPriorityOver reports whether peer a should request votes before peer b.
-func (a *controlResponse) hasElectionPriorityOver(b *controlResponse) bool {
-	if a.Yields != b.Yields {
+func (r *controlResponse) hasElectionPriorityOver(b *controlResponse) bool {
+	if r.Yields != b.Yields {
 		return b.Yields
 	}
-	return cmp.Or(cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.Index, a.Index), cmp.Compare(a.ID, b.ID)) < 0
+	return cmp.Or(cmp.Compare(b.LastTerm, r.LastTerm), cmp.Compare(b.Index, r.Index), cmp.Compare(r.ID, b.ID)) < 0
 }
 
 // hasVotedAfterTerm reports whether this node has voted in a later term. It waits briefly if
@@ -223,12 +223,12 @@ func (n *Node) SetDeferElections(on bool) { n.electionDelay.enabled.Store(on) }
 func (n *Node) electionDeferralPeriod() time.Duration { return 3 * n.opt.ElectionTimeout }
 
 // setLeaderKnown records whether there is a leader, and when it was lost.
-func (y *electionDelay) setLeaderKnown(known bool) {
+func (d *electionDelay) setLeaderKnown(known bool) {
 	if known {
-		y.leaderLostAt.Store(nil)
-	} else if y.leaderLostAt.Load() == nil {
+		d.leaderLostAt.Store(nil)
+	} else if d.leaderLostAt.Load() == nil {
 		now := time.Now()
-		y.leaderLostAt.CompareAndSwap(nil, &now)
+		d.leaderLostAt.CompareAndSwap(nil, &now)
 	}
 }
 

@@ -21,22 +21,22 @@ type foreignPeerLog struct {
 
 // recordDialResult logs an error if a dial failed because the peer has another cluster ID or
 // secret. The same reason is not logged twice in a row for one address.
-func (s *foreignPeerLog) recordDialResult(opt *Options, addr string, err error) {
+func (l *foreignPeerLog) recordDialResult(opt *Options, addr string, err error) {
 	reason := ""
 	if e := new(foreignPeerError); errors.As(err, &e) {
 		reason = e.text
 	} else if err != nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.logged[addr] == reason {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.logged[addr] == reason {
 		return
 	}
-	if s.logged == nil {
-		s.logged = map[string]string{}
+	if l.logged == nil {
+		l.logged = map[string]string{}
 	}
-	s.logged[addr] = reason
+	l.logged[addr] = reason
 	if reason != "" {
 		opt.Logger.Error("a peer does not belong to this NameNode's Raft group", "peer", addr, "reason", reason)
 	}

@@ -55,11 +55,11 @@ func DiscoverGroup(ctx context.Context, opt Options) (shouldFormat bool, err err
 }
 
 // checkPeersHaveNoData returns an error for each peer that has data or does not respond.
-func (s *peerNetwork) checkPeersHaveNoData(ctx context.Context) error {
+func (n *peerNetwork) checkPeersHaveNoData(ctx context.Context) error {
 	var errs []error
-	for _, r := range s.broadcastRequest(ctx, 4*s.opt.ElectionTimeout, controlRequest{What: reqStatus}) {
+	for _, r := range n.broadcastRequest(ctx, 4*n.opt.ElectionTimeout, controlRequest{What: reqStatus}) {
 		if r.err != nil {
-			errs = append(errs, fmt.Errorf("%s does not respond at %s", r.name, s.opt.Peers[r.name]))
+			errs = append(errs, fmt.Errorf("%s does not respond at %s", r.name, n.opt.Peers[r.name]))
 		} else if !r.Blank {
 			errs = append(errs, fmt.Errorf("%s has data", r.name))
 		}

@@ -18,16 +18,16 @@ import (
 )
 
 // startPeerWithoutData starts a peer without data, like a NameNode with --format-if-empty.
-func (r *testGroup) startPeerWithoutData(m *testPeer) (founder bool) {
-	founder, err := ha.DiscoverGroup(background, r.peerOptions(m))
-	require.NoError(r.t, err)
+func (g *testGroup) startPeerWithoutData(m *testPeer) (founder bool) {
+	founder, err := ha.DiscoverGroup(background, g.peerOptions(m))
+	require.NoError(g.t, err)
 	if founder {
-		require.NoError(r.t, journal.Format(m.disk, []string{"/name"}, cluster, false))
+		require.NoError(g.t, journal.Format(m.disk, []string{"/name"}, cluster, false))
 	} else {
-		_, err := ha.Bootstrap(background, m.disk, []string{"/name"}, nil, r.peerOptions(m))
-		require.NoError(r.t, err)
+		_, err := ha.Bootstrap(background, m.disk, []string{"/name"}, nil, g.peerOptions(m))
+		require.NoError(g.t, err)
 	}
-	require.NoError(r.t, r.startPeer(m))
+	require.NoError(g.t, g.startPeer(m))
 	return founder
 }
 
@@ -37,10 +37,10 @@ type warningLog struct {
 	strings.Builder
 }
 
-func (a *warningLog) Write(b []byte) (int, error) {
-	a.Lock()
-	defer a.Unlock()
-	return a.Builder.Write(b)
+func (l *warningLog) Write(b []byte) (int, error) {
+	l.Lock()
+	defer l.Unlock()
+	return l.Builder.Write(b)
 }
 
 // Three NameNodes without data form one cluster, in any start order. A JournalNode is never the

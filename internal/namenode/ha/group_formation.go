@@ -91,15 +91,15 @@ type peerResponse struct {
 }
 
 // broadcastRequest sends q to all configured peers concurrently and sorts the results by name.
-func (s *peerNetwork) broadcastRequest(ctx context.Context, timeout time.Duration, q controlRequest) []peerResponse {
+func (n *peerNetwork) broadcastRequest(ctx context.Context, timeout time.Duration, q controlRequest) []peerResponse {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	names := s.opt.peerNames()
+	names := n.opt.peerNames()
 	replies := make([]peerResponse, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			a, err := s.sendControlRequest(ctx, s.opt.Peers[name], q)
+			a, err := n.sendControlRequest(ctx, n.opt.Peers[name], q)
 			replies[i] = peerResponse{controlResponse: a, name: name, err: err}
 		})
 	}

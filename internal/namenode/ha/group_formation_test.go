@@ -19,20 +19,20 @@ import (
 
 // reformatPeer gives a peer a new disk with a new namespace and the old cluster ID, like format
 // -clusterid.
-func (r *testGroup) reformatPeer(m *testPeer) {
+func (g *testGroup) reformatPeer(m *testPeer) {
 	m.disk = vfs.NewMem()
 	info := dfs.ClusterInfo{ClusterID: cluster.ClusterID, PoolID: "BP-of-" + m.name}
-	require.NoError(r.t, journal.Format(m.disk, []string{"/name"}, info, false))
+	require.NoError(g.t, journal.Format(m.disk, []string{"/name"}, info, false))
 }
 
 // startPeerAsync starts a peer in the background. The channel receives the result.
-func (r *testGroup) startPeerAsync(m *testPeer) <-chan error {
+func (g *testGroup) startPeerAsync(m *testPeer) <-chan error {
 	done := make(chan error, 1)
 	ctx, cancel := context.WithCancel(background)
-	r.t.Cleanup(cancel)
+	g.t.Cleanup(cancel)
 	go func() {
 		state := new(raftStateMachine)
-		node, err := ha.Open(ctx, r.journalOptions(m, state), r.peerOptions(m))
+		node, err := ha.Open(ctx, g.journalOptions(m, state), g.peerOptions(m))
 		if err == nil {
 			m.setNodeAndStateMachine(node, state)
 		}

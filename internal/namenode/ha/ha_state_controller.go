@@ -75,64 +75,64 @@ func NewController(s Service, group *Options, tick time.Duration, log *slog.Logg
 }
 
 // IsStandalone reports whether the NameNode runs without HA.
-func (m *Controller) IsStandalone() bool { return m.group == nil }
+func (co *Controller) IsStandalone() bool { return co.group == nil }
 
 // OpenRaft opens the journal and starts the Raft node. It is the HA counterpart of journal.Open.
-func (m *Controller) OpenRaft(ctx context.Context, journalOpts journal.Options) (*Node, error) {
-	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	opt := *m.group
+func (co *Controller) OpenRaft(ctx context.Context, journalOpts journal.Options) (*Node, error) {
+	co.ctx, co.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	opt := *co.group
 	onRole := opt.OnRole
 	opt.OnRole = func(r Role) {
-		<-m.ready
-		m.handleRoleChange(r)
+		<-co.ready
+		co.handleRoleChange(r)
 		if onRole != nil {
 			onRole(r)
 		}
 	}
 	node, err := Open(ctx, journalOpts, opt)
 	if err != nil {
-		m.cancel()
-		m.MarkStartupDone()
+		co.cancel()
+		co.MarkStartupDone()
 		return nil, err
 	}
-	m.node = node
-	m.observerMode.Store(opt.Observer)
-	m.state = m.State()
-	m.workers.Go(m.runStandbyTicker)
+	co.node = node
+	co.observerMode.Store(opt.Observer)
+	co.state = co.State()
+	co.workers.Go(co.runStandbyTicker)
 	return node, nil
 }
 
 // MarkStartupDone lets role changes proceed, once the NameNode's startup has finished or failed.
-func (m *Controller) MarkStartupDone() { close(m.ready) }
+func (co *Controller) MarkStartupDone() { close(co.ready) }
 
 // handleRoleChange performs the state transition for a new Raft role. Calls are serialized.
-func (m *Controller) handleRoleChange(r Role) {
-	m.transitionLock <- struct{}{}
-	defer func() { <-m.transitionLock }()
-	if m.ctx.Err() != nil {
+func (co *Controller) handleRoleChange(r Role) {
+	co.transitionLock <- struct{}{}
+	defer func() { <-co.transitionLock }()
+	if co.ctx.Err() != nil {
 		return
 	}
-	m.service.StopActive()
-	m.recordStateChange()
-	m.publishRole(r)
-	if r.IsLeader && m.declineLeadershipIfNotReady() {
+	co.service.StopActive()
+	co.recordStateChange()
+	co.publishRole(r)
+	if r.IsLeader && co.declineLeadershipIfNotReady() {
 		return
 	}
-	for r.IsLeader && m.ctx.Err() == nil {
-		epoch, err := m.service.StartActive(m.ctx)
+	for r.IsLeader && co.ctx.Err() == nil {
+		epoch, err := co.service.StartActive(co.ctx)
 		if err == nil {
-			m.log.Info("this NameNode is now active", "term", r.Term, "epoch", dfs.FormatEpoch(epoch))
-			m.recordStateChange()
-			m.publishRole(r)
+			co.log.Info("this NameNode is now active", "term", r.Term, "epoch", dfs.FormatEpoch(epoch))
+			co.recordStateChange()
+			co.publishRole(r)
 			return
 		}
-		if m.node.Role() != r {
+		if co.node.Role() != r {
 			return // the Raft role has changed again, so stop retrying
 		}
-		m.log.Warn("this NameNode was elected, but can't become active", "err", err)
+		co.log.Warn("this NameNode was elected, but can't become active", "err", err)
 		select {
 		case <-time.After(activateRetryDelay):
-		case <-m.ctx.Done():
+		case <-co.ctx.Done():
 		}
 	}
 }
@@ -142,92 +142,92 @@ const activateRetryDelay = 50 * time.Millisecond
 
 // declineLeadershipIfNotReady transfers leadership if this NameNode still lacks block reports and
 // would become active in safe mode. It reports whether another peer took over.
-func (m *Controller) declineLeadershipIfNotReady() bool {
-	if m.declined || m.service.HasEnoughBlockReports() {
+func (co *Controller) declineLeadershipIfNotReady() bool {
+	if co.declined || co.service.HasEnoughBlockReports() {
 		return false
 	}
-	m.declined = true
-	ctx, cancel := context.WithTimeout(m.ctx, electionWait)
+	co.declined = true
+	ctx, cancel := context.WithTimeout(co.ctx, electionWait)
 	defer cancel()
-	err := m.node.TransferLeadership(ctx, "")
-	m.log.Info("this NameNode has not received all block reports yet; transferring leadership", "err", err)
+	err := co.node.TransferLeadership(ctx, "")
+	co.log.Info("this NameNode has not received all block reports yet; transferring leadership", "err", err)
 	return err == nil
 }
 
 // HasOtherLeader reports whether another NameNode is the Raft leader.
-func (m *Controller) HasOtherLeader() bool {
-	r, _ := m.currentRole()
+func (co *Controller) HasOtherLeader() bool {
+	r, _ := co.currentRole()
 	return r.Leader != "" && !r.IsLeader
 }
 
 // publishRole stores the current role and wakes goroutines that wait for a change.
-func (m *Controller) publishRole(r Role) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.role = r
-	close(m.changed)
-	m.changed = make(chan struct{})
+func (co *Controller) publishRole(r Role) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	co.role = r
+	close(co.changed)
+	co.changed = make(chan struct{})
 }
 
-func (m *Controller) currentRole() (r Role, changed <-chan struct{}) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.role, m.changed
+func (co *Controller) currentRole() (r Role, changed <-chan struct{}) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	return co.role, co.changed
 }
 
 // StopTransitions stops reacting to role changes. An active NameNode stays active until stopped.
-func (m *Controller) StopTransitions() {
-	if m.IsStandalone() {
+func (co *Controller) StopTransitions() {
+	if co.IsStandalone() {
 		return
 	}
-	m.cancel()
-	m.workers.Wait()
-	m.transitionLock <- struct{}{} // wait for a running transition, which ends soon
-	<-m.transitionLock
+	co.cancel()
+	co.workers.Wait()
+	co.transitionLock <- struct{}{} // wait for a running transition, which ends soon
+	<-co.transitionLock
 }
 
 // runStandbyTicker calls Service.StandbyTick periodically, so that a standby too detects stale
 // DataNodes and counts reported blocks.
-func (m *Controller) runStandbyTicker() {
-	ticker := time.NewTicker(m.tick)
+func (co *Controller) runStandbyTicker() {
+	ticker := time.NewTicker(co.tick)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			m.service.StandbyTick(m.ctx)
-		case <-m.ctx.Done():
+			co.service.StandbyTick(co.ctx)
+		case <-co.ctx.Done():
 			return
 		}
 	}
 }
 
 // RaftNode returns the Raft node, or nil for a standalone NameNode.
-func (m *Controller) RaftNode() *Node { return m.node }
+func (co *Controller) RaftNode() *Node { return co.node }
 
 // State returns this NameNode's HA state.
-func (m *Controller) State() dfs.HAState {
+func (co *Controller) State() dfs.HAState {
 	switch {
-	case m.service.CheckActive() == nil:
+	case co.service.CheckActive() == nil:
 		return dfs.HAActive
-	case m.observerMode.Load():
+	case co.observerMode.Load():
 		return dfs.HAObserver
 	}
 	return dfs.HAStandby
 }
 
 // recordStateChange records the current time if the HA state has changed since the last call.
-func (m *Controller) recordStateChange() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if s := m.State(); s != m.state {
-		m.state, m.lastTransitionMs = s, time.Now().UnixMilli()
+func (co *Controller) recordStateChange() {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	if s := co.State(); s != co.state {
+		co.state, co.lastTransitionMs = s, time.Now().UnixMilli()
 	}
 }
 
 // LastTransitionMillis returns the time of the last HA state change in Unix milliseconds, or 0 if
 // there was none since startup.
-func (m *Controller) LastTransitionMillis() int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.lastTransitionMs
+func (co *Controller) LastTransitionMillis() int64 {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	return co.lastTransitionMs
 }

@@ -111,16 +111,16 @@ type testPeer struct {
 }
 
 // nodeAndStateMachine returns the peer's Raft node and state machine, or nils if the peer is down.
-func (m *testPeer) nodeAndStateMachine() (*ha.Node, *raftStateMachine) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.node, m.state
+func (p *testPeer) nodeAndStateMachine() (*ha.Node, *raftStateMachine) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.node, p.state
 }
 
-func (m *testPeer) setNodeAndStateMachine(node *ha.Node, state *raftStateMachine) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.node, m.state = node, state
+func (p *testPeer) setNodeAndStateMachine(node *ha.Node, state *raftStateMachine) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.node, p.state = node, state
 }
 
 // testGroup is a Raft group in one process, running in virtual time.
@@ -155,12 +155,12 @@ func newTestGroup(t testing.TB, numPeers int) *testGroup {
 	return r
 }
 
-func (r *testGroup) peerOptions(m *testPeer) ha.Options {
+func (g *testGroup) peerOptions(m *testPeer) ha.Options {
 	peers := map[string]string{}
-	for _, o := range r.peers {
+	for _, o := range g.peers {
 		peers[o.name] = o.addr
 	}
-	opt := ha.Options{Name: m.name, Addr: m.addr, Peers: peers, ElectionTimeout: r.electionTimeout, Secret: r.secret, OldSecret: r.oldSecret, Journal: r.journal, Logger: r.log, ClockOffset: func() time.Duration { return m.clockOffset },
+	opt := ha.Options{Name: m.name, Addr: m.addr, Peers: peers, ElectionTimeout: g.electionTimeout, Secret: g.secret, OldSecret: g.oldSecret, Journal: g.journal, Logger: g.log, ClockOffset: func() time.Duration { return m.clockOffset },
 		Net: ha.Network{Listen: m.host.Listen, Dial: m.host.Dial}}
 	if os.Getenv("HA_LOG") != "" {
 		opt.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("member", m.name)
@@ -168,11 +168,11 @@ func (r *testGroup) peerOptions(m *testPeer) ha.Options {
 	return opt
 }
 
-func (r *testGroup) journalOptions(m *testPeer, state *raftStateMachine) journal.Options {
+func (g *testGroup) journalOptions(m *testPeer, state *raftStateMachine) journal.Options {
 	m.faults = faultfs.New(m.disk)
-	if r.onDisk != nil {
+	if g.onDisk != nil {
 		m.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
-			r.onDisk(op)
+			g.onDisk(op)
 			return faultfs.Fault{}
 		})
 	}
@@ -183,9 +183,9 @@ func (r *testGroup) journalOptions(m *testPeer, state *raftStateMachine) journal
 }
 
 // startPeer opens a peer from its disk.
-func (r *testGroup) startPeer(m *testPeer) error {
+func (g *testGroup) startPeer(m *testPeer) error {
 	state := new(raftStateMachine)
-	node, err := ha.Open(background, r.journalOptions(m, state), r.peerOptions(m))
+	node, err := ha.Open(background, g.journalOptions(m, state), g.peerOptions(m))
 	if err != nil {
 		return fmt.Errorf("%s: %w", m.name, err)
 	}
@@ -194,33 +194,33 @@ func (r *testGroup) startPeer(m *testPeer) error {
 }
 
 // startAllPeers formats the first peer and makes the others join.
-func (r *testGroup) startAllPeers() {
-	r.t.Helper()
+func (g *testGroup) startAllPeers() {
+	g.t.Helper()
 	var journalNode sync.WaitGroup
-	for _, m := range r.peers {
-		if m.name == r.journal { // the JournalNode starts first, as in Hadoop
-			journalNode.Go(func() { r.bootstrapPeer(m) })
+	for _, m := range g.peers {
+		if m.name == g.journal { // the JournalNode starts first, as in Hadoop
+			journalNode.Go(func() { g.bootstrapPeer(m) })
 		}
 	}
-	for i, m := range r.peers {
+	for i, m := range g.peers {
 		switch {
 		case i == 0:
-			require.NoError(r.t, journal.Format(m.disk, []string{"/name"}, cluster, false))
-		case m.name == r.journal:
+			require.NoError(g.t, journal.Format(m.disk, []string{"/name"}, cluster, false))
+		case m.name == g.journal:
 			journalNode.Wait()
 		default:
-			got, err := ha.Bootstrap(background, m.disk, []string{"/name"}, nil, r.peerOptions(m))
-			require.NoError(r.t, err)
-			require.Equal(r.t, cluster, got)
+			got, err := ha.Bootstrap(background, m.disk, []string{"/name"}, nil, g.peerOptions(m))
+			require.NoError(g.t, err)
+			require.Equal(g.t, cluster, got)
 		}
-		require.NoError(r.t, r.startPeer(m))
-		r.waitUntil("a leader", func() bool { return r.leader() != nil })
+		require.NoError(g.t, g.startPeer(m))
+		g.waitUntil("a leader", func() bool { return g.leader() != nil })
 	}
-	r.waitUntil("all vote", func() bool { return r.countVoters() == len(r.peers) })
+	g.waitUntil("all vote", func() bool { return g.countVoters() == len(g.peers) })
 }
 
-func (r *testGroup) countVoters() (n int) {
-	l := r.leader()
+func (g *testGroup) countVoters() (n int) {
+	l := g.leader()
 	if l == nil {
 		return 0
 	}
@@ -233,22 +233,22 @@ func (r *testGroup) countVoters() (n int) {
 }
 
 // waitUntil advances virtual time until cond returns true.
-func (r *testGroup) waitUntil(what string, cond func() bool) {
-	r.t.Helper()
+func (g *testGroup) waitUntil(what string, cond func() bool) {
+	g.t.Helper()
 	for range 10_000 {
 		if cond() {
 			return
 		}
 		<-time.After(testElectionTimeout / 50)
 	}
-	require.Fail(r.t, "never: "+what)
+	require.Fail(g.t, "never: "+what)
 }
 
-func (r *testGroup) leader() *testPeer {
-	for _, m := range r.peers {
+func (g *testGroup) leader() *testPeer {
+	for _, m := range g.peers {
 		if node, _ := m.nodeAndStateMachine(); node != nil && node.Role().IsLeader {
-			if m.name == r.journal {
-				r.t.Errorf("the journal node %s leads", m.name)
+			if m.name == g.journal {
+				g.t.Errorf("the journal node %s leads", m.name)
 			}
 			return m
 		}
@@ -258,60 +258,60 @@ func (r *testGroup) leader() *testPeer {
 
 // proposeUntilCommitted proposes a string to the current leader, retrying like a client until it is
 // committed.
-func (r *testGroup) proposeUntilCommitted(entry string) {
-	r.t.Helper()
-	r.waitUntil("written: "+entry, func() bool {
-		l := r.leader()
+func (g *testGroup) proposeUntilCommitted(entry string) {
+	g.t.Helper()
+	g.waitUntil("written: "+entry, func() bool {
+		l := g.leader()
 		if l == nil {
 			return false
 		}
 		_, _, err := l.node.Propose(background, []byte(entry))
 		if err != nil && !dfs.Is(err, dfs.Standby) && !dfs.Is(err, dfs.Canceled) {
-			require.NoError(r.t, err)
+			require.NoError(g.t, err)
 		}
 		return err == nil
 	})
 }
 
 // killPeer kills a peer's process. Its disk keeps everything that was written.
-func (r *testGroup) killPeer(m *testPeer, mode simnet.FailureMode) {
+func (g *testGroup) killPeer(m *testPeer, mode simnet.FailureMode) {
 	m.disk.SyncAll()
-	r.crashPeer(m, mode, vfs.Choice{})
+	g.crashPeer(m, mode, vfs.Choice{})
 }
 
 // crashPeer kills a peer as in a power failure. choice selects the unsynced data that survives.
-func (r *testGroup) crashPeer(m *testPeer, mode simnet.FailureMode, choice vfs.Choice) {
+func (g *testGroup) crashPeer(m *testPeer, mode simnet.FailureMode, choice vfs.Choice) {
 	m.host.Kill(mode)
 	m.disk = m.disk.CrashClone(choice)
 	node, _ := m.nodeAndStateMachine()
 	m.setNodeAndStateMachine(nil, nil)
 	_ = node.Close() // waits for the disconnected peer's goroutines to exit
-	m.host = r.net.NewHost(strings.TrimSuffix(m.addr, ":8485"))
+	m.host = g.net.NewHost(strings.TrimSuffix(m.addr, ":8485"))
 }
 
 // restartPeersToClearEntryCaches restarts the running peers, so that none has old entries in
 // memory.
-func (r *testGroup) restartPeersToClearEntryCaches() {
+func (g *testGroup) restartPeersToClearEntryCaches() {
 	var up []*testPeer
-	for _, m := range r.peers {
+	for _, m := range g.peers {
 		if m.node != nil {
 			up = append(up, m)
-			r.killPeer(m, simnet.Reset)
+			g.killPeer(m, simnet.Reset)
 		}
 	}
 	for _, m := range up {
-		require.NoError(r.t, r.startPeer(m))
+		require.NoError(g.t, g.startPeer(m))
 	}
-	r.waitUntil("a leader", func() bool { return r.leader() != nil })
+	g.waitUntil("a leader", func() bool { return g.leader() != nil })
 }
 
 // waitForPeersToConverge waits until all running peers have the same state, and returns it.
-func (r *testGroup) waitForPeersToConverge() []string {
-	r.t.Helper()
+func (g *testGroup) waitForPeersToConverge() []string {
+	g.t.Helper()
 	var want []string
-	r.waitUntil("the same state everywhere", func() bool {
+	g.waitUntil("the same state everywhere", func() bool {
 		want = nil
-		for _, m := range r.peers {
+		for _, m := range g.peers {
 			if m.node == nil {
 				continue
 			}
@@ -328,12 +328,12 @@ func (r *testGroup) waitForPeersToConverge() []string {
 	return want
 }
 
-func (r *testGroup) close() {
+func (g *testGroup) close() {
 	var errs []error
-	for _, m := range r.peers {
+	for _, m := range g.peers {
 		if m.node != nil {
 			errs = append(errs, m.node.Close())
 		}
 	}
-	require.NoError(r.t, errors.Join(errs...))
+	require.NoError(g.t, errors.Join(errs...))
 }

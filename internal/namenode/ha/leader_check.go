@@ -11,12 +11,12 @@ import (
 // This file holds the leadership checks for client RPCs, which only the leader serves.
 
 // ActiveTerm returns the Raft term in which this NameNode is active, or 0 if standby or standalone.
-func (m *Controller) ActiveTerm() uint64 {
-	if m.IsStandalone() {
+func (co *Controller) ActiveTerm() uint64 {
+	if co.IsStandalone() {
 		return 0
 	}
-	term := m.node.LeaderTerm()
-	if m.service.CheckActive() != nil {
+	term := co.node.LeaderTerm()
+	if co.service.CheckActive() != nil {
 		return 0
 	}
 	return term
@@ -24,26 +24,26 @@ func (m *Controller) ActiveTerm() uint64 {
 
 // ConfirmTerm returns nil once this NameNode has confirmed that it was still the leader of term at
 // the time of the call. State read earlier in that term is then not stale.
-func (m *Controller) ConfirmTerm(ctx context.Context, term uint64) error {
-	if m.IsStandalone() {
+func (co *Controller) ConfirmTerm(ctx context.Context, term uint64) error {
+	if co.IsStandalone() {
 		return nil
 	}
-	return m.node.ConfirmTerm(ctx, term)
+	return co.node.ConfirmTerm(ctx, term)
 }
 
 // ConfirmActive returns nil once this NameNode has confirmed that it was still active at the time
 // of the call. A later read sees every change that was acknowledged before the call.
-func (m *Controller) ConfirmActive(ctx context.Context) error {
-	if err := m.service.CheckActive(); err != nil {
+func (co *Controller) ConfirmActive(ctx context.Context) error {
+	if err := co.service.CheckActive(); err != nil {
 		return err
 	}
-	return m.ConfirmTerm(ctx, m.ActiveTerm())
+	return co.ConfirmTerm(ctx, co.ActiveTerm())
 }
 
 // IsUpToDate reports whether this NameNode has every acknowledged change. A follower may lag, and a
 // leader may have been deposed.
-func (m *Controller) IsUpToDate(ctx context.Context) bool {
-	return m.IsStandalone() || m.ConfirmActive(ctx) == nil
+func (co *Controller) IsUpToDate(ctx context.Context) bool {
+	return co.IsStandalone() || co.ConfirmActive(ctx) == nil
 }
 
 // electionWait is how long a client call is held while there is no leader. A rejection would make
@@ -56,17 +56,17 @@ const standbyRejectDelay = 15 * time.Millisecond
 
 // AwaitLeader waits up to electionWait until the active NameNode is known. It returns an error of
 // kind dfs.Standby if that is not this one.
-func (m *Controller) AwaitLeader(ctx context.Context) error {
-	return m.awaitLeader(ctx, standbyRejectDelay)
+func (co *Controller) AwaitLeader(ctx context.Context) error {
+	return co.awaitLeader(ctx, standbyRejectDelay)
 }
 
 // ConfirmTermForResponses confirms, before RPC responses are sent, that this NameNode is still the
 // leader of term. If it is not, the error is delayed until the next leader is known, because a
 // client that is rejected earlier would find no active NameNode and back off.
-func (m *Controller) ConfirmTermForResponses(ctx context.Context, term uint64) error {
+func (co *Controller) ConfirmTermForResponses(ctx context.Context, term uint64) error {
 	for begun := time.Now(); ; {
-		err := m.ConfirmTerm(ctx, term)
-		if err == nil || m.awaitLeader(ctx, 0) != nil || m.ActiveTerm() != term || time.Since(begun) >= electionWait {
+		err := co.ConfirmTerm(ctx, term)
+		if err == nil || co.awaitLeader(ctx, 0) != nil || co.ActiveTerm() != term || time.Since(begun) >= electionWait {
 			return err
 		}
 		// No new leader is known yet. Pause before confirming the term again, to avoid a busy loop.
@@ -78,16 +78,16 @@ func (m *Controller) ConfirmTermForResponses(ctx context.Context, term uint64) e
 	}
 }
 
-func (m *Controller) awaitLeader(ctx context.Context, rejectDelay time.Duration) error {
+func (co *Controller) awaitLeader(ctx context.Context, rejectDelay time.Duration) error {
 	begun := time.Now()
 	for {
-		r, changed := m.currentRole()
-		err := m.service.CheckActive()
+		r, changed := co.currentRole()
+		err := co.service.CheckActive()
 		if err == nil {
 			return nil
 		}
 		wait := electionWait
-		if r.Leader != "" && !r.IsLeader && m.pendingTakeovers.Load() == 0 {
+		if r.Leader != "" && !r.IsLeader && co.pendingTakeovers.Load() == 0 {
 			wait = rejectDelay
 		}
 		wait -= time.Since(begun)
@@ -97,7 +97,7 @@ func (m *Controller) awaitLeader(ctx context.Context, rejectDelay time.Duration)
 		select {
 		case <-changed:
 		case <-time.After(wait):
-		case <-m.ctx.Done():
+		case <-co.ctx.Done():
 			return err
 		case <-ctx.Done():
 			return &dfs.Error{Kind: dfs.Canceled, Err: ctx.Err()}
@@ -106,12 +106,12 @@ func (m *Controller) awaitLeader(ctx context.Context, rejectDelay time.Duration)
 }
 
 // IsObserver reports whether this NameNode should serve reads while another is active.
-func (m *Controller) IsObserver() bool {
-	return m.observerMode.Load() && m.node.HistoryConflictError() == nil
+func (co *Controller) IsObserver() bool {
+	return co.observerMode.Load() && co.node.HistoryConflictError() == nil
 }
 
 // AppliedTxID returns the last transaction that this Raft peer has applied.
-func (m *Controller) AppliedTxID() dfs.TxID { return m.node.AppliedTxID() }
+func (co *Controller) AppliedTxID() dfs.TxID { return co.node.AppliedTxID() }
 
 // An observer sends a client to another NameNode if it cannot catch up with the client's state
 // within observerCatchUpTimeout, or immediately if it lags by over maxObserverLag transactions.
@@ -121,27 +121,27 @@ const (
 )
 
 // AwaitApplied waits until transaction id is applied, and fails if that takes too long.
-func (m *Controller) AwaitApplied(ctx context.Context, id dfs.TxID) error {
-	if at := m.AppliedTxID(); id > at && id-at > maxObserverLag {
+func (co *Controller) AwaitApplied(ctx context.Context, id dfs.TxID) error {
+	if at := co.AppliedTxID(); id > at && id-at > maxObserverLag {
 		return dfs.Errorf(dfs.Retriable, "transaction %d is not applied, %d is", id, at)
 	}
 	ctx, cancel := context.WithTimeout(ctx, observerCatchUpTimeout)
 	defer cancel()
-	return m.node.WaitApplied(ctx, id)
+	return co.node.WaitApplied(ctx, id)
 }
 
 // clockQueryTimeout bounds the wait for the peers' clock readings.
 const clockQueryTimeout = time.Second
 
 // MedianClockOffset returns how far the median of the voters' clocks is ahead of this NameNode's.
-func (m *Controller) MedianClockOffset(ctx context.Context) time.Duration {
-	if m.IsStandalone() {
+func (co *Controller) MedianClockOffset(ctx context.Context) time.Duration {
+	if co.IsStandalone() {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, clockQueryTimeout)
 	defer cancel()
 	var ahead []time.Duration
-	for _, m := range m.node.Members(ctx) {
+	for _, m := range co.node.Members(ctx) {
 		if m.Err == nil && m.Voter {
 			ahead = append(ahead, m.Clock)
 		}

@@ -40,13 +40,13 @@ type resignation struct {
 	claimed chan struct{} // signals that a peer's requested leadership transfer has begun
 }
 
-func (w *resignation) init() {
-	w.started = make(chan uint64, 1)
-	w.refused = make(chan uint64)
-	w.claimed = make(chan struct{}, 1)
+func (r *resignation) init() {
+	r.started = make(chan uint64, 1)
+	r.refused = make(chan uint64)
+	r.claimed = make(chan struct{}, 1)
 }
 
-func (w *resignation) isPending() bool { return w.term.Load() > 0 }
+func (r *resignation) isPending() bool { return r.term.Load() > 0 }
 
 // Resign makes this node stop acting as the leader, and returns once it accepts no more proposals
 // or reads. Leadership goes to the next peer that calls RequestLeadership, or else to the next one

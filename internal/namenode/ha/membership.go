@@ -131,14 +131,14 @@ func sendToLeader(ctx context.Context, s *peerNetwork, leaderAddrHint string, pe
 	return a, a.toError()
 }
 
-func (a *controlResponse) toError() error {
+func (r *controlResponse) toError() error {
 	switch {
-	case a.Error == "":
+	case r.Error == "":
 		return nil
-	case a.Moved:
-		return fmt.Errorf("%w: %s", errNoLeader, a.Error)
+	case r.Moved:
+		return fmt.Errorf("%w: %s", errNoLeader, r.Error)
 	}
-	return errors.New(a.Error)
+	return errors.New(r.Error)
 }
 
 // errNoLeader is transient: an election may be in progress.
@@ -359,16 +359,16 @@ func askLeaderIfNameIsFree(ctx context.Context, opt *Options, dirsEmpty bool) (c
 
 // shouldRetryJoin reports whether the leader may yet accept a new peer after err. It returns false
 // if the error points to a misconfiguration.
-func (s *peerNetwork) shouldRetryJoin(ctx context.Context, err error) bool {
+func (n *peerNetwork) shouldRetryJoin(ctx context.Context, err error) bool {
 	if err == nil {
 		return false
 	}
 	if !errors.Is(err, errNoLeader) {
 		// A JournalNode retries, because the one that it replaces may still be running.
-		return s.opt.Name == s.opt.Journal
+		return n.opt.Name == n.opt.Journal
 	}
 	allStopped := true
-	for _, r := range s.broadcastRequest(ctx, s.opt.ElectionTimeout, controlRequest{What: reqStatus}) {
+	for _, r := range n.broadcastRequest(ctx, n.opt.ElectionTimeout, controlRequest{What: reqStatus}) {
 		if r.err == nil {
 			return true
 		}

@@ -28,26 +28,26 @@ type membershipChange struct {
 }
 
 // bootstrapPeer formats the directories of a stopped peer and returns the peer.
-func (r *testGroup) bootstrapPeer(m *testPeer) *testPeer {
+func (g *testGroup) bootstrapPeer(m *testPeer) *testPeer {
 	m.disk = vfs.NewMem()
-	_, err := ha.Bootstrap(background, m.disk, []string{"/name"}, nil, r.peerOptions(m))
-	require.NoError(r.t, err)
+	_, err := ha.Bootstrap(background, m.disk, []string{"/name"}, nil, g.peerOptions(m))
+	require.NoError(g.t, err)
 	m.disk.SyncAll()
 	return m
 }
 
 // addPeer adds one more peer to the configuration and formats its directories.
-func (r *testGroup) addPeer() {
-	ip := fmt.Sprint("127.0.0.", len(r.peers)+1)
-	m := &testPeer{name: fmt.Sprint("nn", len(r.peers)+1), addr: ip + ":8485", host: r.net.NewHost(ip)}
-	r.peers = append(r.peers, m)
-	r.bootstrapPeer(m)
+func (g *testGroup) addPeer() {
+	ip := fmt.Sprint("127.0.0.", len(g.peers)+1)
+	m := &testPeer{name: fmt.Sprint("nn", len(g.peers)+1), addr: ip + ":8485", host: g.net.NewHost(ip)}
+	g.peers = append(g.peers, m)
+	g.bootstrapPeer(m)
 }
 
 // membersKnownToLeader returns the peers in the leader's configuration, or nil if there is no
 // leader.
-func (r *testGroup) membersKnownToLeader() []ha.Member {
-	l := r.leader()
+func (g *testGroup) membersKnownToLeader() []ha.Member {
+	l := g.leader()
 	if l == nil {
 		return nil
 	}
@@ -58,13 +58,13 @@ func (r *testGroup) membersKnownToLeader() []ha.Member {
 
 // startLastPeer starts the last peer and reports whether all peers are voters with the current
 // state.
-func (r *testGroup) startLastPeer() bool {
-	if m := r.peers[len(r.peers)-1]; m.node == nil {
-		_ = r.startPeer(m) // the caller retries if a crash interrupts this start
+func (g *testGroup) startLastPeer() bool {
+	if m := g.peers[len(g.peers)-1]; m.node == nil {
+		_ = g.startPeer(m) // the caller retries if a crash interrupts this start
 	}
-	list := r.membersKnownToLeader()
+	list := g.membersKnownToLeader()
 	unready := func(m ha.Member) bool { return !m.Voter || m.Applied == 0 }
-	return len(list) == len(r.peers) && !slices.ContainsFunc(list, unready)
+	return len(list) == len(g.peers) && !slices.ContainsFunc(list, unready)
 }
 
 // newPeerRemovalAttempt returns a function that tries once to remove the named peer from the Raft

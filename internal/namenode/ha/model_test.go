@@ -77,18 +77,18 @@ func (h *clientHistory) verifyLinearizable(t *testing.T, finalLog []string) {
 }
 
 // runClient writes entries, retrying each until it is acknowledged, and reads in between.
-func (r *testGroup) runClient(ctx context.Context, h *clientHistory, name string, rng *rand.Rand) {
+func (g *testGroup) runClient(ctx context.Context, h *clientHistory, name string, rng *rand.Rand) {
 	for i := 0; ctx.Err() == nil; i++ {
 		<-time.After(time.Duration(rng.Int64N(int64(testElectionTimeout / 10)))) // pause between writes: the test needs many faults, not many writes
 		word := fmt.Sprint(name, "-", i)
 		h.recordSend(word)
 		for ctx.Err() == nil {
-			m := r.peers[rng.IntN(len(r.peers))]
-			if l := r.leader(); l != nil && rng.IntN(4) > 0 {
+			m := g.peers[rng.IntN(len(g.peers))]
+			if l := g.leader(); l != nil && rng.IntN(4) > 0 {
 				m = l
 			}
 			node, state := m.nodeAndStateMachine()
-			if node == nil || !r.readThenWrite(ctx, h, node, state, word) {
+			if node == nil || !g.readThenWrite(ctx, h, node, state, word) {
 				<-time.After(time.Duration(rng.Int64N(int64(testElectionTimeout / 10))))
 				continue
 			}
@@ -99,7 +99,7 @@ func (r *testGroup) runClient(ctx context.Context, h *clientHistory, name string
 
 // readThenWrite does a linearizable read at one peer, then writes an entry there, and reports
 // whether the write was acknowledged.
-func (r *testGroup) readThenWrite(ctx context.Context, h *clientHistory, node *ha.Node, state *raftStateMachine, entry string) bool {
+func (g *testGroup) readThenWrite(ctx context.Context, h *clientHistory, node *ha.Node, state *raftStateMachine, entry string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*testElectionTimeout)
 	defer cancel()
 	h.mu.Lock()
@@ -127,32 +127,32 @@ func (r *testGroup) readThenWrite(ctx context.Context, h *clientHistory, node *h
 }
 
 // injectRandomFault injects or repairs one random fault and describes it.
-func (r *testGroup) injectRandomFault(t *testing.T, rng *rand.Rand) string {
-	m := r.peers[rng.IntN(len(r.peers))]
+func (g *testGroup) injectRandomFault(t *testing.T, rng *rand.Rand) string {
+	m := g.peers[rng.IntN(len(g.peers))]
 	ip := strings.TrimSuffix(m.addr, ":8485")
 	node, _ := m.nodeAndStateMachine()
 	if node == nil {
 		what := "start " + m.name
-		if rng.IntN(4) == 0 && r.allOtherPeersHealthy(m) {
-			r.healPartitions() // a corrupt peer cannot start until it reaches a leader
-			what = r.corruptRandomPeerFile(t, m, rng) + ", " + what
+		if rng.IntN(4) == 0 && g.allOtherPeersHealthy(m) {
+			g.healPartitions() // a corrupt peer cannot start until it reaches a leader
+			what = g.corruptRandomPeerFile(t, m, rng) + ", " + what
 		}
-		require.NoError(t, r.startPeer(m), what)
+		require.NoError(t, g.startPeer(m), what)
 		return what
 	}
 	switch rng.IntN(9) {
 	case 0, 1:
 		how := []simnet.FailureMode{simnet.Reset, simnet.Silent}[rng.IntN(2)]
-		r.killPeer(m, how)
+		g.killPeer(m, how)
 		return fmt.Sprint("kill ", m.name, " ", how)
 	case 2:
-		r.crashPeer(m, simnet.Silent, randomElement(rng, m.disk.Choices(8, rng.Uint64())))
+		g.crashPeer(m, simnet.Silent, randomElement(rng, m.disk.Choices(8, rng.Uint64())))
 		return "power cut at " + m.name
 	case 3:
-		r.net.SetPartitioned(ip, simnet.AllHosts, true)
+		g.net.SetPartitioned(ip, simnet.AllHosts, true)
 		return "nobody hears " + m.name
 	case 4:
-		r.net.SetPartitioned(simnet.AllHosts, ip, true)
+		g.net.SetPartitioned(simnet.AllHosts, ip, true)
 		return m.name + " hears nobody"
 	case 5:
 		_, err := node.Checkpoint(background)
@@ -162,16 +162,16 @@ func (r *testGroup) injectRandomFault(t *testing.T, rng *rand.Rand) string {
 		go func() { _ = node.TransferLeadership(background, "") }()
 		return "hand over from " + m.name
 	default:
-		r.healPartitions()
+		g.healPartitions()
 		return "all lines are whole"
 	}
 }
 
-func (r *testGroup) healPartitions() {
-	for _, m := range r.peers {
+func (g *testGroup) healPartitions() {
+	for _, m := range g.peers {
 		ip := strings.TrimSuffix(m.addr, ":8485")
-		r.net.SetPartitioned(ip, simnet.AllHosts, false)
-		r.net.SetPartitioned(simnet.AllHosts, ip, false)
+		g.net.SetPartitioned(ip, simnet.AllHosts, false)
+		g.net.SetPartitioned(simnet.AllHosts, ip, false)
 	}
 }
 
@@ -179,12 +179,12 @@ func randomElement[T any](rng *rand.Rand, list []T) T { return list[rng.IntN(len
 
 // allOtherPeersHealthy reports whether all peers but m are running and voting, so that m may safely
 // lose data.
-func (r *testGroup) allOtherPeersHealthy(m *testPeer) bool {
-	list := r.membersKnownToLeader()
-	if len(list) < len(r.peers) || slices.ContainsFunc(list, func(m ha.Member) bool { return !m.Voter }) {
+func (g *testGroup) allOtherPeersHealthy(m *testPeer) bool {
+	list := g.membersKnownToLeader()
+	if len(list) < len(g.peers) || slices.ContainsFunc(list, func(m ha.Member) bool { return !m.Voter }) {
 		return false
 	}
-	for _, o := range r.peers {
+	for _, o := range g.peers {
 		if node, _ := o.nodeAndStateMachine(); o != m && (node == nil || !o.canVote()) {
 			return false
 		}
@@ -192,13 +192,13 @@ func (r *testGroup) allOtherPeersHealthy(m *testPeer) bool {
 	return true
 }
 
-func (m *testPeer) canVote() bool {
-	vote, err := vfs.ReadFile(m.disk, "/name/current/vote", 1<<10)
+func (p *testPeer) canVote() bool {
+	vote, err := vfs.ReadFile(p.disk, "/name/current/vote", 1<<10)
 	return err == nil && strings.Contains(string(vote), "state=\n")
 }
 
 // corruptRandomPeerFile corrupts a random file in the name directory of a stopped peer.
-func (r *testGroup) corruptRandomPeerFile(t *testing.T, m *testPeer, rng *rand.Rand) string {
+func (g *testGroup) corruptRandomPeerFile(t *testing.T, m *testPeer, rng *rand.Rand) string {
 	entries, err := m.disk.ReadDir("/name/current")
 	require.NoError(t, err)
 	e := randomElement(rng, entries)

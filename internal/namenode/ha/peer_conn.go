@@ -117,19 +117,19 @@ func newTLSConfig(opt *Options) (*tls.Config, error) {
 	}, nil
 }
 
-func (s *peerNetwork) acceptLoop() {
+func (n *peerNetwork) acceptLoop() {
 	for {
-		conn, err := s.listener.Accept()
+		conn, err := n.listener.Accept()
 		if err != nil {
 			select {
-			case <-s.done:
+			case <-n.done:
 				return
 			case <-time.After(10 * time.Millisecond): // Accept may have run out of file descriptors
 				continue
 			}
 		}
-		if slot := s.connSlots.Acquire(conn); slot != nil {
-			s.workers.Go(func() { s.handleConn(conn, slot) })
+		if slot := n.connSlots.Acquire(conn); slot != nil {
+			n.workers.Go(func() { n.handleConn(conn, slot) })
 		} else {
 			_ = conn.Close() // all connection slots are held by authenticated peers
 		}
@@ -137,31 +137,31 @@ func (s *peerNetwork) acceptLoop() {
 }
 
 // handleConn authenticates an incoming connection and passes it to the handler for its kind.
-func (s *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
-	conn, ok := s.trackConn(raw, slot)
+func (n *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
+	conn, ok := n.trackConn(raw, slot)
 	if !ok {
 		return
 	}
-	_ = conn.SetDeadline(time.Now().Add(4 * s.opt.ElectionTimeout))
-	secure, err := s.encryptAndAuthenticate(conn, false, nil)
+	_ = conn.SetDeadline(time.Now().Add(4 * n.opt.ElectionTimeout))
+	secure, err := n.encryptAndAuthenticate(conn, false, nil)
 	var g handshake
 	if err == nil {
 		err = readJSONFrame(secure, &g)
 	}
 	if err != nil {
-		log := s.opt.Logger.Warn
-		if isPeerDisconnect(err) || !s.refusals.Allow() {
-			log = s.opt.Logger.Debug
+		log := n.opt.Logger.Warn
+		if isPeerDisconnect(err) || !n.refusals.Allow() {
+			log = n.opt.Logger.Debug
 		}
 		log("Raft connection refused", "from", raw.RemoteAddr(), "error", netlimit.TruncateForLog(err.Error()))
 		_ = conn.Close()
 		return
 	}
 	slot.Admit(true, netlimit.Forever)
-	refused := s.history().describeMismatch(s.opt.Name, g.historyID)
+	refused := n.history().describeMismatch(n.opt.Name, g.historyID)
 	if refused != "" {
-		trySignal(s.foreign)
-	} else if !s.isHandshakeForThisPeer(&g) {
+		trySignal(n.foreign)
+	} else if !n.isHandshakeForThisPeer(&g) {
 		refused = wrongPeerMessage
 	}
 	if err := writeJSONFrame(secure, refused); err != nil || refused != "" {
@@ -170,13 +170,13 @@ func (s *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
 	}
 	_ = conn.SetDeadline(time.Time{})
 	if g.Stream != streamRaft {
-		s.serve(g.Stream, secure)
+		n.serve(g.Stream, secure)
 		_ = secure.Close()
 		return
 	}
 	select {
-	case s.accepted <- secure:
-	case <-s.done:
+	case n.accepted <- secure:
+	case <-n.done:
 		_ = secure.Close()
 	}
 }
@@ -190,40 +190,40 @@ func isPeerDisconnect(err error) bool {
 }
 
 // encryptAndAuthenticate secures conn with TLS. A client authenticates with the given secret.
-func (s *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool, secret []byte) (net.Conn, error) {
-	if s.tls == nil {
+func (n *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool, secret []byte) (net.Conn, error) {
+	if n.tls == nil {
 		return conn, nil
 	}
 	var t *tls.Conn
 	if isClient {
-		config := s.tls
+		config := n.tls
 		if config.ServerName == "" && !config.InsecureSkipVerify {
 			config = config.Clone()
 			config.ServerName, _, _ = net.SplitHostPort(conn.RemoteAddr().String())
 		}
 		t = tls.Client(conn, config)
 	} else {
-		t = tls.Server(conn, s.tls)
+		t = tls.Server(conn, n.tls)
 	}
 	if err := t.Handshake(); err != nil {
 		return nil, fmt.Errorf("ha: no encrypted connection: %w", err)
 	}
-	if !s.opt.authenticatesPeers() {
+	if !n.opt.authenticatesPeers() {
 		return t, nil
 	}
-	return t, s.authenticate(t, isClient, secret)
+	return t, n.authenticate(t, isClient, secret)
 }
 
 // authenticate proves to both ends that the other has the secret, without revealing it. Each sends
 // an HMAC of its role and the TLS channel binding, so a proof cannot be relayed or reflected.
-func (s *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) error {
+func (n *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) error {
 	state := t.ConnectionState()
 	binding, err := state.ExportKeyingMaterial("EXPORTER-redoubt-members", nil, 32)
 	if err != nil {
 		return fmt.Errorf("ha: %w", err)
 	}
-	if s.opt.Authenticate != nil {
-		if err = s.opt.Authenticate(t, binding, isClient); dfs.Is(err, dfs.Authentication) {
+	if n.opt.Authenticate != nil {
+		if err = n.opt.Authenticate(t, binding, isClient); dfs.Is(err, dfs.Authentication) {
 			err = &foreignPeerError{err.Error()}
 		}
 		return err
@@ -248,9 +248,9 @@ func (s *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) er
 	// used.
 	if !isClient {
 		peer = "client"
-		secret = s.opt.Secret
-		if len(s.opt.OldSecret) > 0 && hmac.Equal(got, sign(s.opt.OldSecret, peer)) {
-			secret = s.opt.OldSecret
+		secret = n.opt.Secret
+		if len(n.opt.OldSecret) > 0 && hmac.Equal(got, sign(n.opt.OldSecret, peer)) {
+			secret = n.opt.OldSecret
 		}
 		if _, err := t.Write(sign(secret, "server")); err != nil {
 			return fmt.Errorf("ha: %w", err)
@@ -265,36 +265,36 @@ func (s *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) er
 var errOtherSecret error = &foreignPeerError{"the peer has a different shared secret"}
 
 // dial opens a connection of the given kind to whichever peer is at addr.
-func (s *peerNetwork) dial(ctx context.Context, kind, addr string) (net.Conn, error) {
-	return s.connectAndHandshake(ctx, handshake{Stream: kind}, addr)
+func (n *peerNetwork) dial(ctx context.Context, kind, addr string) (net.Conn, error) {
+	return n.connectAndHandshake(ctx, handshake{Stream: kind}, addr)
 }
 
 // connectAndHandshake opens a connection to a peer, retrying with OldSecret if necessary.
 //
 //	TCP -> TLS -> mutual authentication -> handshake -> "" or the reason for refusal
-func (s *peerNetwork) connectAndHandshake(ctx context.Context, hs handshake, addr string) (net.Conn, error) {
-	conn, err := s.connectWithSecret(ctx, hs, addr, s.opt.Secret)
-	if errors.Is(err, errOtherSecret) && len(s.opt.OldSecret) > 0 {
-		conn, err = s.connectWithSecret(ctx, hs, addr, s.opt.OldSecret)
+func (n *peerNetwork) connectAndHandshake(ctx context.Context, hs handshake, addr string) (net.Conn, error) {
+	conn, err := n.connectWithSecret(ctx, hs, addr, n.opt.Secret)
+	if errors.Is(err, errOtherSecret) && len(n.opt.OldSecret) > 0 {
+		conn, err = n.connectWithSecret(ctx, hs, addr, n.opt.OldSecret)
 	}
-	s.foreignPeers.recordDialResult(s.opt, addr, err)
+	n.foreignPeers.recordDialResult(n.opt, addr, err)
 	return conn, err
 }
 
-func (s *peerNetwork) connectWithSecret(ctx context.Context, hs handshake, addr string, secret []byte) (net.Conn, error) {
-	hs.historyID = s.history()
-	hs.From = s.opt.Name
-	raw, err := s.opt.Net.Dial(ctx, addr)
+func (n *peerNetwork) connectWithSecret(ctx context.Context, hs handshake, addr string, secret []byte) (net.Conn, error) {
+	hs.historyID = n.history()
+	hs.From = n.opt.Name
+	raw, err := n.opt.Net.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	conn, ok := s.trackConn(raw, nil)
+	conn, ok := n.trackConn(raw, nil)
 	if !ok {
 		return nil, net.ErrClosed
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	_ = conn.SetDeadline(time.Now().Add(4 * s.opt.ElectionTimeout))
-	secure, err := s.encryptAndAuthenticate(conn, true, secret)
+	_ = conn.SetDeadline(time.Now().Add(4 * n.opt.ElectionTimeout))
+	secure, err := n.encryptAndAuthenticate(conn, true, secret)
 	refused := ""
 	if err == nil {
 		err = writeJSONFrame(secure, hs)
@@ -322,44 +322,44 @@ type trackedConn struct {
 	slot *netlimit.Slot
 }
 
-func (k *trackedConn) Close() error {
-	k.slot.Release()
-	k.s.mu.Lock()
-	delete(k.s.conns, k.Conn)
-	k.s.mu.Unlock()
-	return k.Conn.Close()
+func (c *trackedConn) Close() error {
+	c.slot.Release()
+	c.s.mu.Lock()
+	delete(c.s.conns, c.Conn)
+	c.s.mu.Unlock()
+	return c.Conn.Close()
 }
 
-func (s *peerNetwork) trackConn(conn net.Conn, slot *netlimit.Slot) (net.Conn, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.conns == nil {
+func (n *peerNetwork) trackConn(conn net.Conn, slot *netlimit.Slot) (net.Conn, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.conns == nil {
 		_ = conn.Close()
 		return nil, false
 	}
-	s.conns[conn] = struct{}{}
-	return &trackedConn{conn, s, slot}, true
+	n.conns[conn] = struct{}{}
+	return &trackedConn{conn, n, slot}, true
 }
 
 // closeListenerAndConns disconnects the node from its peers. It sends nothing afterwards.
-func (s *peerNetwork) closeListenerAndConns() {
-	s.mu.Lock()
-	conns := s.conns
-	s.conns = nil
-	s.mu.Unlock()
+func (n *peerNetwork) closeListenerAndConns() {
+	n.mu.Lock()
+	conns := n.conns
+	n.conns = nil
+	n.mu.Unlock()
 	if conns == nil {
 		return
 	}
-	close(s.done)
-	_ = s.listener.Close()
+	close(n.done)
+	_ = n.listener.Close()
 	for conn := range conns {
 		_ = conn.Close()
 	}
 }
 
-func (s *peerNetwork) close() {
-	s.closeListenerAndConns()
-	s.workers.Wait()
+func (n *peerNetwork) close() {
+	n.closeListenerAndConns()
+	n.workers.Wait()
 }
 
 // raftStreamLayer adapts a peerNetwork to raft.StreamLayer.

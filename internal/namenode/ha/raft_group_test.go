@@ -25,9 +25,9 @@ func numberedEntries(from, to int) (list []string) {
 	return list
 }
 
-func (r *testGroup) writeNumberedEntries(from, to int) {
+func (g *testGroup) writeNumberedEntries(from, to int) {
 	for _, word := range numberedEntries(from, to) {
-		r.proposeUntilCommitted(word)
+		g.proposeUntilCommitted(word)
 	}
 }
 
@@ -175,8 +175,8 @@ func TestPartitionedLeaderServesNoStaleReads(t *testing.T) {
 	})
 }
 
-func (r *testGroup) leaderOtherThan(excluded *testPeer) *testPeer {
-	for _, m := range r.peers {
+func (g *testGroup) leaderOtherThan(excluded *testPeer) *testPeer {
+	for _, m := range g.peers {
 		if m != excluded && m.node != nil && m.node.Role().IsLeader {
 			return m
 		}
@@ -218,13 +218,13 @@ func TestLaggingPeerInstallsSnapshot(t *testing.T) {
 	})
 }
 
-func (r *testGroup) checkpointAllPeers() {
-	l := r.leader().node
-	for _, m := range r.peers {
+func (g *testGroup) checkpointAllPeers() {
+	l := g.leader().node
+	for _, m := range g.peers {
 		if m.node != nil {
-			require.NoError(r.t, m.node.WaitApplied(background, l.AppliedTxID()))
+			require.NoError(g.t, m.node.WaitApplied(background, l.AppliedTxID()))
 			_, err := m.node.Checkpoint(background)
-			require.NoError(r.t, err)
+			require.NoError(g.t, err)
 		}
 	}
 }
@@ -280,8 +280,8 @@ func TestCorruptPeerIsRestoredFromOtherPeers(t *testing.T) {
 }
 
 // allPeersCanVote reports whether no peer's hard state marks it as joining or recovering.
-func (r *testGroup) allPeersCanVote() bool {
-	for _, m := range r.peers {
+func (g *testGroup) allPeersCanVote() bool {
+	for _, m := range g.peers {
 		vote, err := vfs.ReadFile(m.disk, "/name/current/vote", 1<<10)
 		if err != nil || !strings.Contains(string(vote), "state=\n") {
 			return false
@@ -290,9 +290,9 @@ func (r *testGroup) allPeersCanVote() bool {
 	return true
 }
 
-func (m *testPeer) forEachFileWithPrefix(t *testing.T, prefix string, do func(name string)) {
+func (p *testPeer) forEachFileWithPrefix(t *testing.T, prefix string, do func(name string)) {
 	found := false
-	for _, name := range listNameDir(t, m) {
+	for _, name := range listNameDir(t, p) {
 		if strings.HasPrefix(name, prefix) {
 			found = true
 			do("/name/current/" + name)
@@ -301,14 +301,14 @@ func (m *testPeer) forEachFileWithPrefix(t *testing.T, prefix string, do func(na
 	require.True(t, found, prefix)
 }
 
-func (m *testPeer) removeFilesWithPrefix(t *testing.T, prefix string) {
-	m.forEachFileWithPrefix(t, prefix, func(name string) { require.NoError(t, m.disk.Remove(name)) })
-	require.NoError(t, m.disk.SyncDir("/name/current"))
+func (p *testPeer) removeFilesWithPrefix(t *testing.T, prefix string) {
+	p.forEachFileWithPrefix(t, prefix, func(name string) { require.NoError(t, p.disk.Remove(name)) })
+	require.NoError(t, p.disk.SyncDir("/name/current"))
 }
 
-func (m *testPeer) flipBitInFiles(t *testing.T, prefix string, offset int64) {
-	m.forEachFileWithPrefix(t, prefix, func(name string) {
-		f, err := m.disk.OpenWrite(name)
+func (p *testPeer) flipBitInFiles(t *testing.T, prefix string, offset int64) {
+	p.forEachFileWithPrefix(t, prefix, func(name string) {
+		f, err := p.disk.OpenWrite(name)
 		require.NoError(t, err)
 		var b [1]byte
 		if _, err := f.ReadAt(b[:], offset); err == nil {

@@ -46,9 +46,9 @@ const (
 	stateRecovering = "recovering"
 )
 
-func (p *hardState) String() string {
+func (s *hardState) String() string {
 	return fmt.Sprintf("id=%s\nterm=%d\nvotedTerm=%d\nvotedFor=%s\nstate=%s\ngroup=%s\n",
-		p.ID, p.Term, p.VotedTerm, p.VotedFor, p.State, p.Group)
+		s.ID, s.Term, s.VotedTerm, s.VotedFor, s.State, s.Group)
 }
 
 func parseHardState(text string) (p hardState, err error) {
@@ -80,34 +80,34 @@ func parseHardState(text string) (p hardState, err error) {
 }
 
 // updateHardState applies modify to the hard state and persists the result.
-func (b *stableStore) updateHardState(modify func(*hardState)) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p := b.state
+func (s *stableStore) updateHardState(modify func(*hardState)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.state
 	modify(&p)
-	if p == b.state {
+	if p == s.state {
 		return nil
 	}
-	if err := b.rep.SaveHardState(p.String()); err != nil {
+	if err := s.rep.SaveHardState(p.String()); err != nil {
 		return err
 	}
-	b.state = p
-	b.group.Store(&p.Group)
+	s.state = p
+	s.group.Store(&p.Group)
 	return nil
 }
 
 // groupID returns the ID of the Raft group, or "" if it is unknown.
-func (b *stableStore) groupID() string {
-	if id := b.group.Load(); id != nil {
+func (s *stableStore) groupID() string {
+	if id := s.group.Load(); id != nil {
 		return *id
 	}
 	return ""
 }
 
-func (b *stableStore) currentHardState() hardState {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.state
+func (s *stableStore) currentHardState() hardState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state
 }
 
 // keyVotedTerm is raft's key for the term of its last vote. The only other values that it stores
@@ -116,42 +116,42 @@ const keyVotedTerm = "LastVoteTerm"
 
 // SetUint64 implements raft.StableStore. raft sets a vote's term before its candidate, so the term
 // is buffered until Set writes both.
-func (b *stableStore) SetUint64(key []byte, value uint64) error {
+func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	if string(key) == keyVotedTerm {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.pendingVoteTerm = value
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.pendingVoteTerm = value
 		return nil
 	}
-	err := b.updateHardState(func(p *hardState) { p.Term = value })
+	err := s.updateHardState(func(p *hardState) { p.Term = value })
 	if err != nil {
-		b.exit(err)
+		s.exit(err)
 	}
 	return err
 }
 
 // Set persists a vote. It fails while the peer is joining or recovering, which prevents voting.
-func (b *stableStore) Set(_, candidate []byte) error {
-	b.mu.Lock()
-	term, state := b.pendingVoteTerm, b.state.State
-	b.mu.Unlock()
+func (s *stableStore) Set(_, candidate []byte) error {
+	s.mu.Lock()
+	term, state := s.pendingVoteTerm, s.state.State
+	s.mu.Unlock()
 	if state != "" {
 		return fmt.Errorf("ha: this peer does not vote while it is %s", state)
 	}
-	return b.updateHardState(func(p *hardState) { p.VotedTerm, p.VotedFor = term, string(candidate) })
+	return s.updateHardState(func(p *hardState) { p.VotedTerm, p.VotedFor = term, string(candidate) })
 }
 
 // Get returns the candidate of the last vote, or nil.
-func (b *stableStore) Get([]byte) ([]byte, error) {
-	if p := b.currentHardState(); p.VotedFor != "" {
+func (s *stableStore) Get([]byte) ([]byte, error) {
+	if p := s.currentHardState(); p.VotedFor != "" {
 		return []byte(p.VotedFor), nil
 	}
 	return nil, nil
 }
 
 // GetUint64 returns the term of the last vote for keyVotedTerm, and otherwise the current term.
-func (b *stableStore) GetUint64(key []byte) (uint64, error) {
-	p := b.currentHardState()
+func (s *stableStore) GetUint64(key []byte) (uint64, error) {
+	p := s.currentHardState()
 	if string(key) == keyVotedTerm {
 		return p.VotedTerm, nil
 	}

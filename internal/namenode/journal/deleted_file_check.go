@@ -29,39 +29,39 @@ func (e *FileRemovedError) Error() string {
 
 // dropDirsWithDeletedFiles drops the directories whose open files were removed. If none remains, it
 // stops the journal and tries to save an image, as acknowledged edits may exist only in memory.
-func (k *logWriter) dropDirsWithDeletedFiles() error {
-	k.lastFileCheck = time.Now()
-	if err := k.s.fatalError(); err != nil {
+func (w *logWriter) dropDirsWithDeletedFiles() error {
+	w.lastFileCheck = time.Now()
+	if err := w.s.fatalError(); err != nil {
 		return err
 	}
 	var in []*nameDir
-	for _, d := range k.s.dirs {
+	for _, d := range w.s.dirs {
 		if d.log != nil {
 			in = append(in, d)
 		}
 	}
-	for _, d := range k.s.dirs {
+	for _, d := range w.s.dirs {
 		if d.joined {
 			if err := d.checkLockFileExists(); err != nil {
-				k.s.dropDir(d, err) // losing an image-only directory does not affect the edit log
+				w.s.dropDir(d, err) // losing an image-only directory does not affect the edit log
 			}
 		}
 	}
-	err := k.forEachLogDir(func(d *nameDir) error { return d.checkOpenFilesExist() }, nil)
+	err := w.forEachLogDir(func(d *nameDir) error { return d.checkOpenFilesExist() }, nil)
 	if err == nil {
-		k.s.reclaimSpaceInActiveDirs()
+		w.s.reclaimSpaceInActiveDirs()
 		return nil
 	}
-	k.s.stopWithFatalError(err) // stop acknowledging transactions
-	k.saveEmergencyImage(in)
+	w.s.stopWithFatalError(err) // stop acknowledging transactions
+	w.saveEmergencyImage(in)
 	return err
 }
 
-func (k *logWriter) checkForDeletedFilesIfDue() error {
-	if time.Since(k.lastFileCheck) < fileCheckInterval {
+func (w *logWriter) checkForDeletedFilesIfDue() error {
+	if time.Since(w.lastFileCheck) < fileCheckInterval {
 		return nil
 	}
-	return k.dropDirsWithDeletedFiles()
+	return w.dropDirsWithDeletedFiles()
 }
 
 // checkLockFileExists returns an error if the directory's lock file was removed or replaced.
@@ -100,30 +100,30 @@ func (d *nameDir) checkOpenFilesExist() error {
 
 // saveEmergencyImage saves the state to the first directory that still belongs to this journal, so
 // that a removed segment loses no acknowledged transaction.
-func (k *logWriter) saveEmergencyImage(dirs []*nameDir) {
+func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 	for _, d := range dirs {
-		if cluster, err := d.readVersionFile(k.s.opt.FS); err != nil || cluster != k.s.cluster || d.lock == nil {
+		if cluster, err := d.readVersionFile(w.s.opt.FS); err != nil || cluster != w.s.cluster || d.lock == nil {
 			continue
 		}
-		txid, err := k.saveEmergencyImageToDir(d)
+		txid, err := w.saveEmergencyImageToDir(d)
 		if err != nil {
-			k.s.opt.Logger.Error("cannot save the namespace", "dir", d.path, "error", err)
+			w.s.opt.Logger.Error("cannot save the namespace", "dir", d.path, "error", err)
 			continue
 		}
-		k.s.opt.Logger.Error("saved the namespace as an image; no acknowledged edit is lost", "dir", d.path, "txid", txid)
+		w.s.opt.Logger.Error("saved the namespace as an image; no acknowledged edit is lost", "dir", d.path, "txid", txid)
 		return
 	}
 }
 
 // saveEmergencyImageToDir waits until all durable edits are applied and saves that state to d.
-func (k *logWriter) saveEmergencyImageToDir(d *nameDir) (dfs.TxID, error) {
+func (w *logWriter) saveEmergencyImageToDir(d *nameDir) (dfs.TxID, error) {
 	result := make(chan checkpointView, 1)
-	k.s.freeze(result)
+	w.s.freeze(result)
 	at := <-result
 	if at.snap == nil {
 		return at.txid, nil
 	}
 	defer at.snap.Release()
-	_, err := fsimage.Write(k.s.opt.FS, d.cur, k.s.imageInfo(at), at.imageSections(), fsimage.WriteOptions{})
+	_, err := fsimage.Write(w.s.opt.FS, d.cur, w.s.imageInfo(at), at.imageSections(), fsimage.WriteOptions{})
 	return at.txid, err
 }

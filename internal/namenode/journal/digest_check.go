@@ -36,14 +36,14 @@ func (e *DivergedError) Error() string {
 
 // verifyAndRecordDigest checks a batch's state digest, if any, against this peer's, and computes a
 // new one when due. It is called under Options.Lock after the batch was applied.
-func (s *digestChecker) verifyAndRecordDigest(r *ReplicatedLog, recs *editlog.Records) error {
+func (c *digestChecker) verifyAndRecordDigest(r *ReplicatedLog, recs *editlog.Records) error {
 	every := dfs.TxID(max(0, r.opt.DigestEvery))
 	if every == 0 {
 		return nil
 	}
 	var err error
 	if m := recs.Mark; m != nil {
-		for _, own := range s.own {
+		for _, own := range c.own {
 			if own.TxID == m.TxID && own.Digest != m.Digest {
 				err = &DivergedError{TxID: m.TxID, Own: own.Digest, Want: m.Digest}
 			}
@@ -51,9 +51,9 @@ func (s *digestChecker) verifyAndRecordDigest(r *ReplicatedLog, recs *editlog.Re
 	}
 	if last := recs.Last(); last/every > (recs.First-1)/every {
 		m := editlog.DigestMark{TxID: last, Digest: r.opt.Machine.Digest()}
-		s.own[s.n%len(s.own)] = m
-		s.n++
-		s.next.Store(&m)
+		c.own[c.n%len(c.own)] = m
+		c.n++
+		c.next.Store(&m)
 	}
 	return err
 }

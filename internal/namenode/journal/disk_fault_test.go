@@ -735,11 +735,11 @@ func TestStartupFailsIfOnlyOutdatedDirIsReadable(t *testing.T) {
 // nondeterministicMachine applies one record differently on replay.
 type nondeterministicMachine struct{ *listMachine }
 
-func (f nondeterministicMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
+func (m nondeterministicMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
 	if txid == 5 {
 		rec = encodeNumberRecord(999)
 	}
-	return f.listMachine.Apply(txid, rec)
+	return m.listMachine.Apply(txid, rec)
 }
 
 func TestReplayDetectsStateDigestMismatch(t *testing.T) {
@@ -755,10 +755,10 @@ func TestReplayDetectsStateDigestMismatch(t *testing.T) {
 // badRestoreMachine restores a different state than was saved.
 type badRestoreMachine struct{ *listMachine }
 
-func (o badRestoreMachine) Restore(src dfs.SectionSource) error {
-	err := o.listMachine.Restore(src)
+func (m badRestoreMachine) Restore(src dfs.SectionSource) error {
+	err := m.listMachine.Restore(src)
 	if err == nil && len(src.Sections()) > 0 {
-		o.add(12345)
+		m.add(12345)
 	}
 	return err
 }

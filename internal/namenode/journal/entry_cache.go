@@ -43,157 +43,157 @@ const maxCachedEntryBytes = 16 << 20
 var ErrNoEntry = errors.New("journal: the log has no such entry")
 
 // initFromRecovery fills the cache with the unapplied entries that recovery found.
-func (t *entryCache) initFromRecovery(g *raftRecovery) {
-	t.resetTo(&g.pos)
+func (c *entryCache) initFromRecovery(g *raftRecovery) {
+	c.resetTo(&g.pos)
 	for _, h := range g.tail {
-		t.recent = append(t.recent, h)
-		t.bytes += len(h.Data)
-		t.last = Entry{Entry: h.Entry.Entry}
+		c.recent = append(c.recent, h)
+		c.bytes += len(h.Data)
+		c.last = Entry{Entry: h.Entry.Entry}
 	}
 }
 
 // resetTo empties the cache for a log that starts after the image at pos.
-func (t *entryCache) resetTo(pos *RaftPosition) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.recent = nil
-	t.bytes = 0
-	t.inFlight = nil
-	t.generation++
-	t.last = Entry{Entry: editlog.Entry{Index: pos.Index, Term: pos.Term}}
-	t.base, t.lastApplied = t.last, pos.Index
+func (c *entryCache) resetTo(pos *RaftPosition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.recent = nil
+	c.bytes = 0
+	c.inFlight = nil
+	c.generation++
+	c.last = Entry{Entry: editlog.Entry{Index: pos.Index, Term: pos.Term}}
+	c.base, c.lastApplied = c.last, pos.Index
 }
 
-func (t *entryCache) lastDurableEntry() (index, term uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.last.Index, t.last.Term
+func (c *entryCache) lastDurableEntry() (index, term uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last.Index, c.last.Term
 }
 
-func (t *entryCache) add(entry cachedEntry) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.recent = append(t.recent, entry)
-	t.bytes += len(entry.Data)
-	t.last = Entry{Entry: entry.Entry.Entry}
-	if len(t.inFlight) > 0 {
-		t.inFlight, t.inFlightSince = t.inFlight[1:], time.Now()
-		t.synced.Broadcast()
+func (c *entryCache) add(entry cachedEntry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.recent = append(c.recent, entry)
+	c.bytes += len(entry.Data)
+	c.last = Entry{Entry: entry.Entry.Entry}
+	if len(c.inFlight) > 0 {
+		c.inFlight, c.inFlightSince = c.inFlight[1:], time.Now()
+		c.synced.Broadcast()
 	}
-	t.evictLocked()
+	c.evictLocked()
 }
 
 // addInFlight records entries that are about to be written to disk.
-func (t *entryCache) addInFlight(entries []Entry) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if len(t.inFlight) == 0 {
-		t.inFlightSince = time.Now()
+func (c *entryCache) addInFlight(entries []Entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.inFlight) == 0 {
+		c.inFlightSince = time.Now()
 	}
-	t.inFlight = append(t.inFlight, entries...)
+	c.inFlight = append(c.inFlight, entries...)
 }
 
 // inFlightEntries returns a copy of the entries that are not yet durable.
-func (t *entryCache) inFlightEntries() []Entry {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.Clone(t.inFlight)
+func (c *entryCache) inFlightEntries() []Entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.inFlight)
 }
 
 // dropInFlight discards the in-flight entries, which will never reach the disk.
-func (t *entryCache) dropInFlight() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.inFlight = nil
-	t.synced.Broadcast()
+func (c *entryCache) dropInFlight() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.inFlight = nil
+	c.synced.Broadcast()
 }
 
 // waitDurable blocks until the entry at index is durable or dropped.
-func (t *entryCache) waitDurable(index uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for len(t.inFlight) > 0 && t.inFlight[0].Index <= index {
-		t.synced.Wait()
+func (c *entryCache) waitDurable(index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for len(c.inFlight) > 0 && c.inFlight[0].Index <= index {
+		c.synced.Wait()
 	}
 }
 
 // pendingWriteDuration returns how long the disk has been writing the oldest in-flight entry.
-func (t *entryCache) pendingWriteDuration() time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if len(t.inFlight) == 0 {
+func (c *entryCache) pendingWriteDuration() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.inFlight) == 0 {
 		return 0
 	}
-	return time.Since(t.inFlightSince)
+	return time.Since(c.inFlightSince)
 }
 
 // evictLocked evicts the oldest entries, but never the last applied one. It frees half the cache's
 // byte limit at a time, because each eviction copies the remaining entries.
-func (t *entryCache) evictLocked() {
-	if t.bytes <= maxCachedEntryBytes {
+func (c *entryCache) evictLocked() {
+	if c.bytes <= maxCachedEntryBytes {
 		return
 	}
 	n := 0
-	for n < len(t.recent)-1 && t.bytes > maxCachedEntryBytes/2 && t.recent[n+1].Index <= t.lastApplied {
-		t.bytes -= len(t.recent[n].Data)
+	for n < len(c.recent)-1 && c.bytes > maxCachedEntryBytes/2 && c.recent[n+1].Index <= c.lastApplied {
+		c.bytes -= len(c.recent[n].Data)
 		n++
 	}
 	if n > 0 {
-		t.recent = append([]cachedEntry(nil), t.recent[n:]...)
+		c.recent = append([]cachedEntry(nil), c.recent[n:]...)
 	}
 }
 
-func (t *entryCache) markApplied(index uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.lastApplied = index
+func (c *entryCache) markApplied(index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastApplied = index
 }
 
 // unappliedEntries returns the cached entries that are not yet applied.
-func (t *entryCache) unappliedEntries() (list []Entry) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, h := range t.recent {
-		if h.Index > t.lastApplied {
+func (c *entryCache) unappliedEntries() (list []Entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, h := range c.recent {
+		if h.Index > c.lastApplied {
 			list = append(list, h.Entry)
 		}
 	}
 	return list
 }
 
-func (t *entryCache) findLocked(index uint64) (h cachedEntry, ok bool) {
-	if n := len(t.recent); n == 0 || index < t.recent[0].Index || index > t.recent[n-1].Index {
+func (c *entryCache) findLocked(index uint64) (h cachedEntry, ok bool) {
+	if n := len(c.recent); n == 0 || index < c.recent[0].Index || index > c.recent[n-1].Index {
 		return cachedEntry{}, false
 	}
-	return t.recent[index-t.recent[0].Index], true
+	return c.recent[index-c.recent[0].Index], true
 }
 
-func (t *entryCache) txidRange(index uint64) (first, last dfs.TxID, ok bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	h, ok := t.findLocked(index)
+func (c *entryCache) txidRange(index uint64) (first, last dfs.TxID, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h, ok := c.findLocked(index)
 	return h.first, h.last, ok
 }
 
 // txidBeforeEntry returns the TxID that precedes a cached entry.
-func (t *entryCache) txidBeforeEntry(index uint64) (dfs.TxID, bool) {
-	first, _, ok := t.txidRange(index)
+func (c *entryCache) txidBeforeEntry(index uint64) (dfs.TxID, bool) {
+	first, _, ok := c.txidRange(index)
 	return first - 1, ok
 }
 
 // truncateFrom drops the entries from index on.
-func (t *entryCache) truncateFrom(index uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for len(t.recent) > 0 && t.recent[len(t.recent)-1].Index >= index {
-		t.bytes -= len(t.recent[len(t.recent)-1].Data)
-		t.recent = t.recent[:len(t.recent)-1]
+func (c *entryCache) truncateFrom(index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for len(c.recent) > 0 && c.recent[len(c.recent)-1].Index >= index {
+		c.bytes -= len(c.recent[len(c.recent)-1].Data)
+		c.recent = c.recent[:len(c.recent)-1]
 	}
-	t.generation++
-	if n := len(t.recent); n > 0 {
-		t.last = Entry{Entry: t.recent[n-1].Entry.Entry}
+	c.generation++
+	if n := len(c.recent); n > 0 {
+		c.last = Entry{Entry: c.recent[n-1].Entry.Entry}
 	} else {
-		t.last = t.base
+		c.last = c.base
 	}
 }
 

@@ -37,9 +37,9 @@ func (c *countingMachine) Restore(src dfs.SectionSource) error {
 
 type listMachineSnapshot struct{ countingMachine }
 
-func (f *listMachineSnapshot) Release() {}
-func (f *listMachineSnapshot) Sections() []dfs.Section {
-	return []dfs.Section{{Name: "sum", Write: func(emit func([]byte) error) error { return emit(f.encodeSum()) }}}
+func (s *listMachineSnapshot) Release() {}
+func (s *listMachineSnapshot) Sections() []dfs.Section {
+	return []dfs.Section{{Name: "sum", Write: func(emit func([]byte) error) error { return emit(s.encodeSum()) }}}
 }
 
 // This example proposes records to a state machine and recovers its state after a restart.

@@ -27,19 +27,19 @@ func (e *FDLimitError) Unwrap() error { return e.Err }
 //
 // It opens and closes as many files as a roll would. Another goroutine can still use up the
 // descriptors before the roll, but that is unlikely.
-func (k *logWriter) checkFreeDescriptors() error {
+func (w *logWriter) checkFreeDescriptors() error {
 	var held []vfs.File
 	defer func() {
 		for _, f := range held {
 			_ = f.Close() // the file was opened read-only, so no data can be lost
 		}
 	}()
-	for _, d := range k.s.dirs {
+	for _, d := range w.s.dirs {
 		if d.log == nil {
 			continue
 		}
 		for range filesPerRoll {
-			f, err := k.s.opt.FS.Open(path.Join(d.cur, versionFile))
+			f, err := w.s.opt.FS.Open(path.Join(d.cur, versionFile))
 			switch {
 			case err == nil:
 				held = append(held, f)

@@ -31,8 +31,8 @@ type hardStateRecord struct {
 	text     string
 }
 
-func (m *hardStateRecord) write(fs vfs.FS, dir string) error {
-	b := fmt.Appendf(nil, "sequence=%d\n%s", m.sequence, m.text)
+func (r *hardStateRecord) write(fs vfs.FS, dir string) error {
+	b := fmt.Appendf(nil, "sequence=%d\n%s", r.sequence, r.text)
 	b = fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, dfs.Castagnoli))
 	err := fs.Publish(path.Join(dir, hardStateFile), func(w io.Writer) error {
 		_, err := w.Write(b)
@@ -111,19 +111,19 @@ func (r *ReplicatedLog) SaveHardState(text string) error {
 	})
 }
 
-func (k *logWriter) saveHardState(text string) error {
+func (w *logWriter) saveHardState(text string) error {
 	m := &hardStateRecord{sequence: 1, text: text}
-	if k.hardState != nil {
-		m.sequence = k.hardState.sequence + 1
+	if w.hardState != nil {
+		m.sequence = w.hardState.sequence + 1
 	}
-	k.hardState = m
+	w.hardState = m
 	left := 0
-	for _, d := range k.s.dirs {
+	for _, d := range w.s.dirs {
 		if !d.isActive() {
 			continue
 		}
-		if err := m.write(k.s.opt.FS, d.cur); err != nil {
-			k.s.dropDir(d, err)
+		if err := m.write(w.s.opt.FS, d.cur); err != nil {
+			w.s.dropDir(d, err)
 			continue
 		}
 		if d.role.holdsLog() {
@@ -131,7 +131,7 @@ func (k *logWriter) saveHardState(text string) error {
 		}
 	}
 	if left == 0 {
-		return k.s.allDirsFailedError()
+		return w.s.allDirsFailedError()
 	}
 	return nil
 }

@@ -167,30 +167,30 @@ func (in *IncomingImage) copyToOtherDirs(name string) error {
 }
 
 // startNewLogAfterImage discards the log and starts a new one after an installed image.
-func (k *logWriter) startNewLogAfterImage(last dfs.TxID) error {
-	if err := k.s.fatalError(); err != nil {
+func (w *logWriter) startNewLogAfterImage(last dfs.TxID) error {
+	if err := w.s.fatalError(); err != nil {
 		return err
 	}
-	if err := k.recordTruncation(last); err != nil {
+	if err := w.recordTruncation(last); err != nil {
 		return err
 	}
-	for _, d := range k.s.dirs {
+	for _, d := range w.s.dirs {
 		if d.joined {
-			if _, err := fsimage.PurgeOldImages(k.s.opt.FS, d.cur, 1); err != nil {
-				k.s.dropDir(d, err)
+			if _, err := fsimage.PurgeOldImages(w.s.opt.FS, d.cur, 1); err != nil {
+				w.s.dropDir(d, err)
 			}
 		}
 	}
-	err := k.forEachLogDir(func(d *nameDir) error {
-		err := discardLogSegments(k.s.opt.FS, d.cur, last)
+	err := w.forEachLogDir(func(d *nameDir) error {
+		err := discardLogSegments(w.s.opt.FS, d.cur, last)
 		if d.role.holdsImages() { // purge the older fsimages, whose edit log has been discarded
-			_, perr := fsimage.PurgeOldImages(k.s.opt.FS, d.cur, 1)
+			_, perr := fsimage.PurgeOldImages(w.s.opt.FS, d.cur, 1)
 			err = errors.Join(err, perr)
 		}
 		return err
 	}, nil)
 	if err == nil {
-		err = k.forEachLogDir(k.startSegment, nil)
+		err = w.forEachLogDir(w.startSegment, nil)
 	}
 	return err
 }

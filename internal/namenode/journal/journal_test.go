@@ -87,11 +87,11 @@ type listMachineSnapshot struct {
 	released bool
 }
 
-func (f *listMachineSnapshot) Digest() dfs.Digest { return f.digest }
-func (f *listMachineSnapshot) Release()           { f.released = true }
-func (f *listMachineSnapshot) Sections() []dfs.Section {
+func (s *listMachineSnapshot) Digest() dfs.Digest { return s.digest }
+func (s *listMachineSnapshot) Release()           { s.released = true }
+func (s *listMachineSnapshot) Sections() []dfs.Section {
 	return []dfs.Section{{Name: "numbers", Write: func(emit func([]byte) error) error {
-		for part := range slices.Chunk(f.list, 16) {
+		for part := range slices.Chunk(s.list, 16) {
 			var b []byte
 			for _, n := range part {
 				b = append(b, encodeNumberRecord(n)...)

@@ -44,31 +44,31 @@ type logWriter struct {
 // waitForWork blocks until there is work. After an idle period it appends a sync marker, an empty
 // batch which proves that the previous batch was durable. Without the marker, corruption of the
 // last batch would be indistinguishable from a torn tail.
-func (k *logWriter) waitForWork() {
-	needsMarker := !k.hasSyncMarker && k.s.opt.SyncMarkerDelay >= 0
+func (w *logWriter) waitForWork() {
+	needsMarker := !w.hasSyncMarker && w.s.opt.SyncMarkerDelay >= 0
 	switch {
-	case k.s.fatalError() != nil:
-		<-k.s.queue.wake
+	case w.s.fatalError() != nil:
+		<-w.s.queue.wake
 		return
 	case needsMarker:
-		k.idleTimer.Reset(k.s.opt.SyncMarkerDelay)
+		w.idleTimer.Reset(w.s.opt.SyncMarkerDelay)
 	default:
-		k.idleTimer.Reset(fileCheckInterval)
+		w.idleTimer.Reset(fileCheckInterval)
 	}
 	select {
-	case <-k.s.queue.wake:
-	case <-k.idleTimer.C:
-		if k.checkForDeletedFilesIfDue() != nil || !needsMarker {
+	case <-w.s.queue.wake:
+	case <-w.idleTimer.C:
+		if w.checkForDeletedFilesIfDue() != nil || !needsMarker {
 			return
 		}
-		k.syncMarker.Reset(k.next)
-		k.hasSyncMarker = true
-		err := k.appendAndSync(&k.syncMarker)
+		w.syncMarker.Reset(w.next)
+		w.hasSyncMarker = true
+		err := w.appendAndSync(&w.syncMarker)
 		if err == nil {
-			err = k.syncWatermarks()
+			err = w.syncWatermarks()
 		}
 		if err != nil {
-			k.s.stopWithFatalError(err)
+			w.s.stopWithFatalError(err)
 		}
 	}
 }
@@ -76,39 +76,39 @@ func (k *logWriter) waitForWork() {
 // appendAndSync appends and syncs batches in all log directories in parallel, then updates the
 // watermark files, which are synced only periodically. It drops a directory that fails, and returns
 // an error if none remains.
-func (k *logWriter) appendAndSync(batches ...*editlog.Batch) error {
-	every := k.s.opt.SyncMarkerDelay
-	due := every > 0 && time.Since(k.lastWatermarkSync) >= every
+func (w *logWriter) appendAndSync(batches ...*editlog.Batch) error {
+	every := w.s.opt.SyncMarkerDelay
+	due := every > 0 && time.Since(w.lastWatermarkSync) >= every
 	if due {
-		k.lastWatermarkSync = time.Now()
+		w.lastWatermarkSync = time.Now()
 	}
-	k.batchBuf = append(k.batchBuf[:0], batches...)
+	w.batchBuf = append(w.batchBuf[:0], batches...)
 	last := batches[len(batches)-1].Last()
-	k.mark.durable = last
-	if k.s.raft.committed != nil {
-		k.mark.applied = k.s.raft.committed()
+	w.mark.durable = last
+	if w.s.raft.committed != nil {
+		w.mark.applied = w.s.raft.committed()
 	}
-	err := k.forEachLogDir(func(d *nameDir) error {
+	err := w.forEachLogDir(func(d *nameDir) error {
 		if due {
 			marked := make(chan error, 1)
 			go func() { marked <- d.mark.sync() }()
-			err := d.log.Append(k.batchBuf...)
+			err := d.log.Append(w.batchBuf...)
 			if err := errors.Join(err, <-marked); err != nil {
 				return err
 			}
-		} else if err := d.log.Append(k.batchBuf...); err != nil {
+		} else if err := d.log.Append(w.batchBuf...); err != nil {
 			return err
 		}
-		return d.updateWatermark(k.mark)
-	}, func(d *nameDir) { d.log.EncodeBatches(k.batchBuf...) })
+		return d.updateWatermark(w.mark)
+	}, func(d *nameDir) { d.log.EncodeBatches(w.batchBuf...) })
 	if err != nil {
 		return err
 	}
-	if last >= k.next {
-		k.hasSyncMarker = false
+	if last >= w.next {
+		w.hasSyncMarker = false
 	}
-	k.next = last + 1
-	k.s.durable.txid.Store(uint64(last))
+	w.next = last + 1
+	w.s.durable.txid.Store(uint64(last))
 	return nil
 }
 
@@ -118,29 +118,29 @@ func (d *nameDir) updateWatermark(w watermark) error {
 	return d.mark.write(&w)
 }
 
-func (k *logWriter) writeAppliedTxIDToWatermarks() error {
-	k.mark.applied = k.s.raft.committed()
-	return k.forEachLogDir(func(d *nameDir) error { return d.updateWatermark(k.mark) }, nil)
+func (w *logWriter) writeAppliedTxIDToWatermarks() error {
+	w.mark.applied = w.s.raft.committed()
+	return w.forEachLogDir(func(d *nameDir) error { return d.updateWatermark(w.mark) }, nil)
 }
 
-func (k *logWriter) syncWatermarks() error {
-	k.lastWatermarkSync = time.Now()
-	return k.forEachLogDir(func(d *nameDir) error { return d.mark.sync() }, nil)
+func (w *logWriter) syncWatermarks() error {
+	w.lastWatermarkSync = time.Now()
+	return w.forEachLogDir(func(d *nameDir) error { return d.mark.sync() }, nil)
 }
 
 // raiseIDFloors durably raises the lower bounds for block IDs and generation stamps. They are kept
 // in the watermark, so no issued ID is reused even if the log's tail is lost.
-func (k *logWriter) raiseIDFloors(f Floors) error {
-	if err := k.s.fatalError(); err != nil {
+func (w *logWriter) raiseIDFloors(f Floors) error {
+	if err := w.s.fatalError(); err != nil {
 		return err
 	}
-	f = k.mark.floors.fieldwiseMax(f)
-	if f == k.mark.floors {
+	f = w.mark.floors.fieldwiseMax(f)
+	if f == w.mark.floors {
 		return nil
 	}
-	k.mark.floors = f
-	err := k.forEachLogDir(func(d *nameDir) error {
-		if err := d.updateWatermark(k.mark); err != nil {
+	w.mark.floors = f
+	err := w.forEachLogDir(func(d *nameDir) error {
+		if err := d.updateWatermark(w.mark); err != nil {
 			return err
 		}
 		return d.mark.sync()
@@ -148,37 +148,37 @@ func (k *logWriter) raiseIDFloors(f Floors) error {
 	if err != nil {
 		return err
 	}
-	k.s.durable.setIDFloors(f)
+	w.s.durable.setIDFloors(f)
 	return nil
 }
 
 // forEachLogDir runs a function on every active log directory in parallel and drops those that
 // fail. If before is not nil, it is called once beforehand, with the first of those directories.
-func (k *logWriter) forEachLogDir(do func(*nameDir) error, before func(*nameDir)) error {
-	in := k.activeBuf[:0]
-	for _, d := range k.s.dirs {
+func (w *logWriter) forEachLogDir(do func(*nameDir) error, before func(*nameDir)) error {
+	in := w.activeBuf[:0]
+	for _, d := range w.s.dirs {
 		if d.log != nil {
 			in = append(in, d)
 		}
 	}
-	k.activeBuf = in
+	w.activeBuf = in
 	if len(in) == 0 {
-		return k.s.allDirsFailedError()
+		return w.s.allDirsFailedError()
 	}
 	if before != nil {
 		before(in[0])
 	}
 	if len(in) == 1 {
 		if err := do(in[0]); err != nil {
-			k.s.dropDir(in[0], err)
-			return k.s.allDirsFailedError()
+			w.s.dropDir(in[0], err)
+			return w.s.allDirsFailedError()
 		}
 		return nil
 	}
-	return k.runOnDirsInParallel(in, do)
+	return w.runOnDirsInParallel(in, do)
 }
 
-func (k *logWriter) runOnDirsInParallel(dirs []*nameDir, do func(*nameDir) error) error {
+func (w *logWriter) runOnDirsInParallel(dirs []*nameDir, do func(*nameDir) error) error {
 	errs := make([]error, len(dirs))
 	var group sync.WaitGroup
 	for i, d := range dirs[1:] {
@@ -189,58 +189,58 @@ func (k *logWriter) runOnDirsInParallel(dirs []*nameDir, do func(*nameDir) error
 	failed := 0
 	for i, err := range errs {
 		if err != nil {
-			k.s.dropDir(dirs[i], err)
+			w.s.dropDir(dirs[i], err)
 			failed++
 		}
 	}
 	if failed == len(dirs) {
-		return k.s.allDirsFailedError()
+		return w.s.allDirsFailedError()
 	}
 	return nil
 }
 
 // roll finalizes the in-progress segment, unless it is empty, and starts the next. A finalized
 // segment can be copied and purged. Any error except a *FDLimitError stops the journal.
-func (k *logWriter) roll() error {
-	if err := k.s.fatalError(); err != nil {
+func (w *logWriter) roll() error {
+	if err := w.s.fatalError(); err != nil {
 		return err
 	}
-	if k.first == k.next {
+	if w.first == w.next {
 		return nil
 	}
-	if err := k.checkFreeDescriptors(); err != nil {
+	if err := w.checkFreeDescriptors(); err != nil {
 		return err
 	}
-	if err := k.switchSegment(); err != nil {
-		k.s.stopWithFatalError(err)
-		return k.s.fatalError()
+	if err := w.switchSegment(); err != nil {
+		w.s.stopWithFatalError(err)
+		return w.s.fatalError()
 	}
 	return nil
 }
 
 // switchSegment finalizes the current segment and starts the next in every directory.
-func (k *logWriter) switchSegment() error {
-	if err := k.forEachLogDir(func(d *nameDir) error { return d.log.Finalize() }, nil); err != nil {
+func (w *logWriter) switchSegment() error {
+	if err := w.forEachLogDir(func(d *nameDir) error { return d.log.Finalize() }, nil); err != nil {
 		return err
 	}
-	k.first, k.hasSyncMarker = k.next, true
-	k.mark.segment = k.first
-	k.s.stats.recordCurrentSegment(k.first)
-	return k.forEachLogDir(k.startSegment, nil)
+	w.first, w.hasSyncMarker = w.next, true
+	w.mark.segment = w.first
+	w.s.stats.recordCurrentSegment(w.first)
+	return w.forEachLogDir(w.startSegment, nil)
 }
 
 // startSegment creates the in-progress segment in d, and a new watermark file if d had failed.
-func (k *logWriter) startSegment(d *nameDir) error {
-	log, err := editlog.Create(k.s.opt.FS, d.cur, editlog.WriterOptions{
-		First: k.first, Epoch: k.epoch, Cluster: k.s.cluster, PreallocSize: k.s.opt.FillChunk, Replicated: k.s.raft.enabled,
+func (w *logWriter) startSegment(d *nameDir) error {
+	log, err := editlog.Create(w.s.opt.FS, d.cur, editlog.WriterOptions{
+		First: w.first, Epoch: w.epoch, Cluster: w.s.cluster, PreallocSize: w.s.opt.FillChunk, Replicated: w.s.raft.enabled,
 	})
 	if err != nil {
 		return err
 	}
-	mark := k.mark
+	mark := w.mark
 	mark.end = log.Size()
 	if d.mark == nil {
-		d.mark, err = newWatermarkWriter(k.s.opt.FS, d.cur, k.s.cluster, &mark)
+		d.mark, err = newWatermarkWriter(w.s.opt.FS, d.cur, w.s.cluster, &mark)
 	} else if err = d.mark.write(&mark); err == nil {
 		err = d.mark.sync()
 	}
@@ -253,25 +253,25 @@ func (k *logWriter) startSegment(d *nameDir) error {
 }
 
 // reactivateFailedDir writes the Raft hard state, if any, to a failed directory and reactivates it.
-func (k *logWriter) reactivateFailedDir(d *nameDir) error {
-	if k.hardState != nil {
-		if err := k.hardState.write(k.s.opt.FS, d.cur); err != nil {
+func (w *logWriter) reactivateFailedDir(d *nameDir) error {
+	if w.hardState != nil {
+		if err := w.hardState.write(w.s.opt.FS, d.cur); err != nil {
 			return err
 		}
 	}
-	return k.activateDir(d)
+	return w.activateDir(d)
 }
 
 // activateDir puts a directory in service and starts its log segment. A directory that holds only
 // images records instead that the log is in other directories, so that a startup without those
 // directories is refused.
-func (k *logWriter) activateDir(d *nameDir) error {
+func (w *logWriter) activateDir(d *nameDir) error {
 	if d.role.holdsLog() {
-		return k.startSegment(d)
+		return w.startSegment(d)
 	}
-	mark := k.mark
+	mark := w.mark
 	mark.logElsewhere, mark.end = true, 0
-	if err := createLogWatermarkFile(k.s.opt.FS, d.cur, k.s.cluster, &mark); err != nil {
+	if err := createLogWatermarkFile(w.s.opt.FS, d.cur, w.s.cluster, &mark); err != nil {
 		return fmt.Errorf("journal: write watermark: %w", err)
 	}
 	d.joined = true

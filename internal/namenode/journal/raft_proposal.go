@@ -109,20 +109,20 @@ type applyNotifier struct {
 	waiting bool
 }
 
-func (p *applyNotifier) notify() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.waiting {
-		close(p.changed)
-		p.changed, p.waiting = make(chan struct{}), false
+func (n *applyNotifier) notify() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.waiting {
+		close(n.changed)
+		n.changed, n.waiting = make(chan struct{}), false
 	}
 }
 
-func (p *applyNotifier) nextApplySignal() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.waiting = true
-	return p.changed
+func (n *applyNotifier) nextApplySignal() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.waiting = true
+	return n.changed
 }
 
 // WaitApplied blocks until transaction txid is applied, ctx ends or the log is closed.

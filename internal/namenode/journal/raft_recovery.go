@@ -31,19 +31,19 @@ type raftRecovery struct {
 var errLogDiverged = errors.New("journal: the edit log does not match the image")
 
 // loadPositionFromImage reads the Raft position at which an image was taken.
-func (g *raftRecovery) loadPositionFromImage(img *fsimage.Reader) (err error) {
-	g.pos, err = readImageRaftPosition(img)
-	g.last = Entry{Entry: editlog.Entry{Index: g.pos.Index, Term: g.pos.Term}}
-	g.tail = nil
+func (rr *raftRecovery) loadPositionFromImage(img *fsimage.Reader) (err error) {
+	rr.pos, err = readImageRaftPosition(img)
+	rr.last = Entry{Entry: editlog.Entry{Index: rr.pos.Index, Term: rr.pos.Term}}
+	rr.tail = nil
 	return err
 }
 
 // loadCommittedTxID finds the last transaction that any watermark file shows as committed.
-func (g *raftRecovery) loadCommittedTxID(h *logHistory) {
+func (rr *raftRecovery) loadCommittedTxID(h *logHistory) {
 	for _, s := range h.scans {
 		if s.mark != nil {
-			g.applied = max(g.applied, s.mark.applied)
-			g.hasRaftEntries = g.hasRaftEntries || s.mark.applied > 0
+			rr.applied = max(rr.applied, s.mark.applied)
+			rr.hasRaftEntries = rr.hasRaftEntries || s.mark.applied > 0
 		}
 	}
 }
@@ -84,23 +84,23 @@ func (r *recovery) replayRaftEntry(recs *editlog.Records) (skip bool, err error)
 
 // rejectBatchAfterUncommittedEntries returns an error if a batch that was written without Raft
 // follows Raft entries that may not have been committed.
-func (g *raftRecovery) rejectBatchAfterUncommittedEntries(recs *editlog.Records) error {
-	if len(g.tail) > 0 && recs.Count > 0 {
-		return dfs.Errorf(dfs.Corrupt, "a batch written outside Raft follows Raft log entry %d, which may not have been committed", g.last.Index)
+func (rr *raftRecovery) rejectBatchAfterUncommittedEntries(recs *editlog.Records) error {
+	if len(rr.tail) > 0 && recs.Count > 0 {
+		return dfs.Errorf(dfs.Corrupt, "a batch written outside Raft follows Raft log entry %d, which may not have been committed", rr.last.Index)
 	}
 	if recs.Count > 0 { // this batch was logged after the NameNode left its Raft group
-		g.pos, g.last = RaftPosition{}, Entry{}
+		rr.pos, rr.last = RaftPosition{}, Entry{}
 	}
 	return nil
 }
 
 // committedTxID returns the last transaction known to be committed, for the watermark, or 0 if Raft
 // was never used. For a NameNode that is now standalone, the whole log counts as committed.
-func (g *raftRecovery) committedTxID(r *recovery) dfs.TxID {
-	if !g.isPeer && g.hasRaftEntries {
+func (rr *raftRecovery) committedTxID(r *recovery) dfs.TxID {
+	if !rr.isPeer && rr.hasRaftEntries {
 		return r.last
 	}
-	return g.applied
+	return rr.applied
 }
 
 // recordLogSupersededByImage durably marks the old log as invalid, before any segment is removed.

@@ -37,12 +37,12 @@ func (r *recovery) progressReportingFS(image string, size int64) vfs.FS {
 }
 
 // Open opens an existing file for reading.
-func (m progressFS) Open(name string) (vfs.File, error) {
-	f, err := m.FS.Open(name)
+func (p progressFS) Open(name string) (vfs.File, error) {
+	f, err := p.FS.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	return progressFile{f, m}, nil
+	return progressFile{f, p}, nil
 }
 
 type progressFile struct {

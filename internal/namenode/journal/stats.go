@@ -50,16 +50,16 @@ type durableState struct {
 	floors Floors
 }
 
-func (r *durableState) setIDFloors(f Floors) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.floors = f
+func (s *durableState) setIDFloors(f Floors) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.floors = f
 }
 
-func (r *durableState) idFloors() Floors {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.floors
+func (s *durableState) idFloors() Floors {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.floors
 }
 
 // Histogram counts durations in power-of-two buckets. Counts[i] covers [2^(i-1), 2^i) microseconds,
@@ -81,73 +81,73 @@ type statsRecorder struct {
 	stats Stats
 }
 
-func (c *statsRecorder) copyStats() Stats {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.stats
-	s.Dirs = append([]DirStats(nil), c.stats.Dirs...)
+func (sr *statsRecorder) copyStats() Stats {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	s := sr.stats
+	s.Dirs = append([]DirStats(nil), sr.stats.Dirs...)
 	return s
 }
 
-func (c *statsRecorder) recordBatch(txns, bytes int, took time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stats.Txns += uint64(txns)
-	c.stats.Batches++
-	c.stats.BatchBytes += uint64(bytes)
-	c.stats.MaxBatch = max(c.stats.MaxBatch, txns)
-	c.stats.SyncTime.add(took)
+func (sr *statsRecorder) recordBatch(txns, bytes int, took time.Duration) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	sr.stats.Txns += uint64(txns)
+	sr.stats.Batches++
+	sr.stats.BatchBytes += uint64(bytes)
+	sr.stats.MaxBatch = max(sr.stats.MaxBatch, txns)
+	sr.stats.SyncTime.add(took)
 }
 
 // recordRecovery initializes the counters from the result of recovery.
-func (c *statsRecorder) recordRecovery(r *recovery, segmentStart dfs.TxID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stats.LastTx = r.last
-	c.stats.Replayed = r.replayedTxns
-	c.stats.Segment = segmentStart
-	c.stats.Checkpoint = CheckpointStats{TxID: r.image.TxID, Bytes: r.image.Size}
+func (sr *statsRecorder) recordRecovery(r *recovery, segmentStart dfs.TxID) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	sr.stats.LastTx = r.last
+	sr.stats.Replayed = r.replayedTxns
+	sr.stats.Segment = segmentStart
+	sr.stats.Checkpoint = CheckpointStats{TxID: r.image.TxID, Bytes: r.image.Size}
 	if file, err := r.fs.Stat(r.image.dir.cur + "/" + r.image.Name); err == nil {
-		c.stats.Checkpoint.At = file.ModTime // if Stat fails, the checkpoint time stays unknown
+		sr.stats.Checkpoint.At = file.ModTime // if Stat fails, the checkpoint time stays unknown
 	}
 }
 
-func (c *statsRecorder) recordCurrentSegment(first dfs.TxID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stats.Segment = first
+func (sr *statsRecorder) recordCurrentSegment(first dfs.TxID) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	sr.stats.Segment = first
 }
 
-func (c *statsRecorder) recordAppliedTxID(last dfs.TxID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stats.LastTx = last
+func (sr *statsRecorder) recordAppliedTxID(last dfs.TxID) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	sr.stats.LastTx = last
 }
 
-func (c *statsRecorder) recordCheckpoint(txid dfs.TxID, start time.Time, bytes int64, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (sr *statsRecorder) recordCheckpoint(txid dfs.TxID, start time.Time, bytes int64, err error) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
 	if err != nil {
-		c.stats.CheckpointErr = err.Error()
+		sr.stats.CheckpointErr = err.Error()
 		return
 	}
-	c.stats.Checkpoints++
-	c.stats.CheckpointErr = ""
-	c.stats.Checkpoint = CheckpointStats{TxID: txid, At: start, Duration: time.Since(start), Bytes: bytes}
+	sr.stats.Checkpoints++
+	sr.stats.CheckpointErr = ""
+	sr.stats.Checkpoint = CheckpointStats{TxID: txid, At: start, Duration: time.Since(start), Bytes: bytes}
 }
 
-func (c *statsRecorder) recordDirStatus(dir string, alive bool, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (sr *statsRecorder) recordDirStatus(dir string, alive bool, err error) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
 	d := DirStats{Dir: dir, Alive: alive}
 	if err != nil {
 		d.Err = err.Error()
 	}
-	for i := range c.stats.Dirs {
-		if c.stats.Dirs[i].Dir == dir {
-			c.stats.Dirs[i] = d
+	for i := range sr.stats.Dirs {
+		if sr.stats.Dirs[i].Dir == dir {
+			sr.stats.Dirs[i] = d
 			return
 		}
 	}
-	c.stats.Dirs = append(c.stats.Dirs, d)
+	sr.stats.Dirs = append(sr.stats.Dirs, d)
 }

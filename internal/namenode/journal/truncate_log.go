@@ -81,43 +81,43 @@ func (c *segmentCopy) invalidateTxnsAfter(last dfs.TxID) {
 
 // truncateAfter removes all transactions after last from the log. A crash at any point leaves
 // either the old log or one that recovery truncates.
-func (k *logWriter) truncateAfter(last dfs.TxID) error {
-	if err := k.s.fatalError(); err != nil {
+func (w *logWriter) truncateAfter(last dfs.TxID) error {
+	if err := w.s.fatalError(); err != nil {
 		return err
 	}
-	unused := k.next == k.first // an empty in-progress segment is simply recreated
-	if err := k.recordTruncation(last); err != nil {
+	unused := w.next == w.first // an empty in-progress segment is simply recreated
+	if err := w.recordTruncation(last); err != nil {
 		return err
 	}
-	err := k.forEachLogDir(func(d *nameDir) error { return truncateSegments(k.s.opt.FS, d.cur, last, unused) }, nil)
+	err := w.forEachLogDir(func(d *nameDir) error { return truncateSegments(w.s.opt.FS, d.cur, last, unused) }, nil)
 	if err == nil {
-		err = k.forEachLogDir(k.startSegment, nil)
+		err = w.forEachLogDir(w.startSegment, nil)
 	}
 	return err
 }
 
 // recordTruncation durably records, in every directory's watermark file, that the log is truncated
 // after transaction last and continues in a new epoch.
-func (k *logWriter) recordTruncation(last dfs.TxID) error {
-	k.epoch = NextEpoch(k.epoch)
-	k.next = last + 1
-	k.first = last + 1
-	k.hasSyncMarker = true
-	k.mark.durable, k.mark.segment = last, last+1
-	k.mark.starts = append(slices.Clip(k.mark.starts), epochStart{epoch: k.epoch, first: last + 1, truncation: true})
-	k.s.durable.txid.Store(uint64(last))
-	for _, d := range k.s.dirs {
+func (w *logWriter) recordTruncation(last dfs.TxID) error {
+	w.epoch = NextEpoch(w.epoch)
+	w.next = last + 1
+	w.first = last + 1
+	w.hasSyncMarker = true
+	w.mark.durable, w.mark.segment = last, last+1
+	w.mark.starts = append(slices.Clip(w.mark.starts), epochStart{epoch: w.epoch, first: last + 1, truncation: true})
+	w.s.durable.txid.Store(uint64(last))
+	for _, d := range w.s.dirs {
 		if d.joined {
-			if err := k.activateDir(d); err != nil {
-				k.s.dropDir(d, err)
+			if err := w.activateDir(d); err != nil {
+				w.s.dropDir(d, err)
 			}
 		}
 	}
-	return k.forEachLogDir(func(d *nameDir) error {
+	return w.forEachLogDir(func(d *nameDir) error {
 		if err := d.log.Close(); err != nil {
 			return err
 		}
-		mark := k.mark
+		mark := w.mark
 		if err := d.mark.write(&mark); err != nil {
 			return err
 		}

@@ -273,29 +273,29 @@ func newWatermarkWriter(fs vfs.FS, dir string, c dfs.ClusterInfo, w *watermark) 
 }
 
 // write writes w without a sync, which is enough to survive a process crash.
-func (m *watermarkWriter) write(w *watermark) error {
-	m.seq++
-	m.buf = w.appendEncodedSlot(m.buf[:0], m.seq, m.owner)
-	if _, err := m.file.WriteAt(m.buf, m.slot); err != nil {
+func (ww *watermarkWriter) write(w *watermark) error {
+	ww.seq++
+	ww.buf = w.appendEncodedSlot(ww.buf[:0], ww.seq, ww.owner)
+	if _, err := ww.file.WriteAt(ww.buf, ww.slot); err != nil {
 		return fmt.Errorf("journal: write watermark: %w", err)
 	}
-	m.dirty = true
+	ww.dirty = true
 	return nil
 }
 
 // sync makes the last watermark durable; later writes go to the file's other copy.
-func (m *watermarkWriter) sync() error {
-	if !m.dirty {
+func (ww *watermarkWriter) sync() error {
+	if !ww.dirty {
 		return nil
 	}
-	if err := m.file.Sync(); err != nil {
+	if err := ww.file.Sync(); err != nil {
 		return fmt.Errorf("journal: sync watermark: %w", err)
 	}
-	m.slot, m.dirty = slotSize-m.slot, false
+	ww.slot, ww.dirty = slotSize-ww.slot, false
 	return nil
 }
 
-func (m *watermarkWriter) close() error { return m.file.Close() }
+func (ww *watermarkWriter) close() error { return ww.file.Close() }
 
 // isMissingWatermark reports whether err means that a directory has no watermark.
 func isMissingWatermark(err error) bool { return errors.Is(err, iofs.ErrNotExist) }

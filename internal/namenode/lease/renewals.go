@@ -29,69 +29,69 @@ func NewRenewalTracker(softLimit, hardLimit time.Duration, now time.Time) *Renew
 }
 
 // Reset marks every lease as renewed at now.
-func (l *RenewalTracker) Reset(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.start = now
-	clear(l.lastRenewal)
+func (r *RenewalTracker) Reset(now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.start = now
+	clear(r.lastRenewal)
 }
 
 // TrackHolderFromBeforeReset tracks a holder whose files were open before the last Reset. Its lease
 // counts as renewed at that time, unless it was renewed since.
-func (l *RenewalTracker) TrackHolderFromBeforeReset(holder string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if _, ok := l.lastRenewal[holder]; !ok {
-		l.lastRenewal[holder] = l.start
+func (r *RenewalTracker) TrackHolderFromBeforeReset(holder string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, ok := r.lastRenewal[holder]; !ok {
+		r.lastRenewal[holder] = r.start
 	}
 }
 
 // RecordOpen records that holder opened a file, which renews its lease.
-func (l *RenewalTracker) RecordOpen(holder string, now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.lastRenewal[holder] = now
+func (r *RenewalTracker) RecordOpen(holder string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lastRenewal[holder] = now
 }
 
 // Renew renews a client's lease. It ignores clients that have opened no file, to save memory.
-func (l *RenewalTracker) Renew(holder string, now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if _, ok := l.lastRenewal[holder]; ok {
-		l.lastRenewal[holder] = now
+func (r *RenewalTracker) Renew(holder string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, ok := r.lastRenewal[holder]; ok {
+		r.lastRenewal[holder] = now
 	}
 }
 
-func (l *RenewalTracker) lastRenewalLocked(holder string) time.Time {
-	if t, ok := l.lastRenewal[holder]; ok {
+func (r *RenewalTracker) lastRenewalLocked(holder string) time.Time {
+	if t, ok := r.lastRenewal[holder]; ok {
 		return t
 	}
-	return l.start
+	return r.start
 }
 
 // IsSoftExpired reports whether a lease is past the soft limit, so that another writer can take it.
-func (l *RenewalTracker) IsSoftExpired(holder string, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return now.Sub(l.lastRenewalLocked(holder)) > l.softLimit
+func (r *RenewalTracker) IsSoftExpired(holder string, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return now.Sub(r.lastRenewalLocked(holder)) > r.softLimit
 }
 
 // HardExpiredHolders returns the lease holders that are past the hard limit.
-func (l *RenewalTracker) HardExpiredHolders(now time.Time) []string {
-	return l.holdersNotRenewedWithin(now, l.hardLimit)
+func (r *RenewalTracker) HardExpiredHolders(now time.Time) []string {
+	return r.holdersNotRenewedWithin(now, r.hardLimit)
 }
 
 // SoftExpiredHolders returns the lease holders that are past the soft limit.
-func (l *RenewalTracker) SoftExpiredHolders(now time.Time) []string {
-	return l.holdersNotRenewedWithin(now, l.softLimit)
+func (r *RenewalTracker) SoftExpiredHolders(now time.Time) []string {
+	return r.holdersNotRenewedWithin(now, r.softLimit)
 }
 
 // holdersNotRenewedWithin returns the lease holders whose last renewal is older than limit.
-func (l *RenewalTracker) holdersNotRenewedWithin(now time.Time, limit time.Duration) []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (r *RenewalTracker) holdersNotRenewedWithin(now time.Time, limit time.Duration) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var out []string
-	for h, t := range l.lastRenewal {
+	for h, t := range r.lastRenewal {
 		if now.Sub(t) > limit {
 			out = append(out, h)
 		}
@@ -100,10 +100,10 @@ func (l *RenewalTracker) holdersNotRenewedWithin(now time.Time, limit time.Durat
 }
 
 // RemoveIdleHolder drops a holder that has no open files, unless it renewed within the soft limit.
-func (l *RenewalTracker) RemoveIdleHolder(holder string, now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if t, ok := l.lastRenewal[holder]; ok && now.Sub(t) >= l.softLimit {
-		delete(l.lastRenewal, holder)
+func (r *RenewalTracker) RemoveIdleHolder(holder string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t, ok := r.lastRenewal[holder]; ok && now.Sub(t) >= r.softLimit {
+		delete(r.lastRenewal, holder)
 	}
 }

@@ -21,42 +21,42 @@ type ReplicaWaiters struct {
 }
 
 // Subscribe signals ch whenever a replica of one of the blocks is finalized. ch must be buffered.
-func (a *ReplicaWaiters) Subscribe(ch chan struct{}, blocks []dfs.Block) {
-	a.count.Add(1)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.byBlock == nil {
-		a.byBlock = map[dfs.BlockID][]chan struct{}{}
+func (w *ReplicaWaiters) Subscribe(ch chan struct{}, blocks []dfs.Block) {
+	w.count.Add(1)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.byBlock == nil {
+		w.byBlock = map[dfs.BlockID][]chan struct{}{}
 	}
 	for _, b := range blocks {
-		a.byBlock[b.ID] = append(a.byBlock[b.ID], ch)
+		w.byBlock[b.ID] = append(w.byBlock[b.ID], ch)
 	}
 }
 
 // Unsubscribe undoes Subscribe.
-func (a *ReplicaWaiters) Unsubscribe(ch chan struct{}, blocks []dfs.Block) {
-	a.count.Add(-1)
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (w *ReplicaWaiters) Unsubscribe(ch chan struct{}, blocks []dfs.Block) {
+	w.count.Add(-1)
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, b := range blocks {
-		list := slices.DeleteFunc(a.byBlock[b.ID], func(c chan struct{}) bool { return c == ch })
+		list := slices.DeleteFunc(w.byBlock[b.ID], func(c chan struct{}) bool { return c == ch })
 		if len(list) == 0 {
-			delete(a.byBlock, b.ID)
+			delete(w.byBlock, b.ID)
 		} else {
-			a.byBlock[b.ID] = list
+			w.byBlock[b.ID] = list
 		}
 	}
 }
 
 // NotifyFinalized wakes the waiters of a block. It is the block manager's OnFinalized callback, so
 // it neither blocks nor calls back.
-func (a *ReplicaWaiters) NotifyFinalized(id dfs.BlockID) {
-	if a.count.Load() == 0 {
+func (w *ReplicaWaiters) NotifyFinalized(id dfs.BlockID) {
+	if w.count.Load() == 0 {
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, ch := range a.byBlock[id] {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, ch := range w.byBlock[id] {
 		select {
 		case ch <- struct{}{}:
 		default:

@@ -24,8 +24,8 @@ type observedInode struct {
 	repl      int64
 }
 
-func (p *observedInode) length() (n int64) {
-	for _, b := range p.blocks {
+func (o *observedInode) length() (n int64) {
+	for _, b := range o.blocks {
 		n += b.Length
 	}
 	return n
@@ -49,24 +49,24 @@ type summaryModel struct {
 	copies []observedSnapshot // observed snapshots, oldest first
 }
 
-func (c *summaryModel) recordTreeFromListings(s *State) {
-	c.now = treeObservation{}
+func (m *summaryModel) recordTreeFromListings(s *State) {
+	m.now = treeObservation{}
 	var walk func(dir dfs.InodeID)
 	walk = func(dir dfs.InodeID) {
 		page, _ := s.ListDir(nil, dir, "", 1000)
 		for _, e := range page {
 			p := &observedInode{dir: dir, name: e.Name, isDir: e.Type == dfs.TypeDirectory, repl: int64(e.Replication)}
-			if old := c.last[e.ID]; old != nil {
+			if old := m.last[e.ID]; old != nil {
 				p.moveCount = old.moveCount + boolToInt(old.dir != dir || old.name != e.Name)
 			}
-			c.now[e.ID], c.last[e.ID] = p, p
+			m.now[e.ID], m.last[e.ID] = p, p
 			if p.isDir {
 				walk(e.ID)
 				continue
 			}
 			p.blocks = s.Blocks(nil, e.ID, 0, 1<<60)
 			for _, b := range p.blocks {
-				c.sizes[b.ID] = b.Length
+				m.sizes[b.ID] = b.Length
 			}
 		}
 	}
@@ -106,17 +106,17 @@ func addToContentSummary(sum *dfs.ContentSummary, usage dfs.SnapshotUsage, snaps
 
 // snapshotOnlyBytes sums the lengths of a file's blocks in all snapshots, skipping the given
 // blocks.
-func (c *summaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.BlockInfo) (bytes int64) {
+func (m *summaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.BlockInfo) (bytes int64) {
 	counted := map[dfs.BlockID]bool{}
 	for _, b := range except {
 		counted[b.ID] = true
 	}
-	for _, s := range c.copies {
+	for _, s := range m.copies {
 		if p := s.all[id]; p != nil && !s.point {
 			for _, b := range p.blocks {
 				if b.Length > 0 && !counted[b.ID] {
 					counted[b.ID] = true
-					bytes += c.sizes[b.ID]
+					bytes += m.sizes[b.ID]
 				}
 			}
 		}
@@ -125,27 +125,27 @@ func (c *summaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.BlockInfo) 
 }
 
 // addLiveInode adds an inode of the current tree to the expected content summary.
-func (c *summaryModel) addLiveInode(sum *dfs.ContentSummary, id dfs.InodeID) {
-	if p := c.now[id]; p != nil && !p.isDir {
+func (m *summaryModel) addLiveInode(sum *dfs.ContentSummary, id dfs.InodeID) {
+	if p := m.now[id]; p != nil && !p.isDir {
 		bytes := p.length()
 		if n := len(p.blocks); n > 0 && p.blocks[n-1].State < dfs.BlockCommitted {
 			bytes += 1<<20 - p.blocks[n-1].Length
 		}
-		addToContentSummary(sum, dfs.SnapshotUsage{Files: 1, Length: p.length(), Space: (bytes + c.snapshotOnlyBytes(id, p.blocks)) * p.repl}, false)
+		addToContentSummary(sum, dfs.SnapshotUsage{Files: 1, Length: p.length(), Space: (bytes + m.snapshotOnlyBytes(id, p.blocks)) * p.repl}, false)
 		return
 	}
 	addToContentSummary(sum, dfs.SnapshotUsage{Directories: 1}, false)
-	for child, p := range c.now {
+	for child, p := range m.now {
 		if p.dir == id {
-			c.addLiveInode(sum, child)
+			m.addLiveInode(sum, child)
 		}
 	}
-	c.addRemovedChildren(sum, id, c.now)
+	m.addRemovedChildren(sum, id, m.now)
 }
 
 // addRemovedChildren adds to sum the children that dir had in a snapshot but no longer has in the
 // given tree.
-func (c *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.InodeID, tree treeObservation) {
+func (m *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.InodeID, tree treeObservation) {
 	type stay struct {
 		id dfs.InodeID
 		n  int
@@ -156,11 +156,11 @@ func (c *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.Inode
 			counted[stay{id, p.moveCount}] = true
 		}
 	}
-	for k, s := range slices.Backward(c.copies) {
+	for k, s := range slices.Backward(m.copies) {
 		for id, p := range s.all {
 			if p.dir == dir && !s.point && !counted[stay{id, p.moveCount}] {
 				counted[stay{id, p.moveCount}] = true
-				c.addSnapshotInode(sum, id, k, true)
+				m.addSnapshotInode(sum, id, k, true)
 			}
 		}
 	}
@@ -168,24 +168,24 @@ func (c *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.Inode
 
 // addSnapshotInode adds an inode, as of the given snapshot, to the expected content summary. A
 // deleted inode counts as it was when deleted.
-func (c *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID, snapshotIndex int, deleted bool) {
-	s := c.copies[snapshotIndex].all
+func (m *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID, snapshotIndex int, deleted bool) {
+	s := m.copies[snapshotIndex].all
 	p := s[id]
-	for _, later := range c.copies[snapshotIndex:] {
+	for _, later := range m.copies[snapshotIndex:] {
 		if q := later.all[id]; q != nil && !later.point && q.moveCount != p.moveCount {
 			deleted = false
 		}
 	}
-	deleted = deleted && c.now[id] == nil
+	deleted = deleted && m.now[id] == nil
 	if p.isDir {
 		addToContentSummary(sum, dfs.SnapshotUsage{Directories: 1}, true)
 		for child, q := range s {
 			if q.dir == id {
-				c.addSnapshotInode(sum, child, snapshotIndex, deleted)
+				m.addSnapshotInode(sum, child, snapshotIndex, deleted)
 			}
 		}
 		if deleted {
-			c.addRemovedChildren(sum, id, s)
+			m.addRemovedChildren(sum, id, s)
 		}
 		return
 	}
@@ -194,26 +194,26 @@ func (c *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID,
 		length = 0
 		shared := p.blocks
 		for i, b := range p.blocks {
-			if end := c.last[id].blocks; b.Length == 0 || i >= len(end) || end[i].ID != b.ID {
+			if end := m.last[id].blocks; b.Length == 0 || i >= len(end) || end[i].ID != b.ID {
 				shared = p.blocks[:i]
 				break
 			}
-			length += c.sizes[b.ID]
+			length += m.sizes[b.ID]
 		}
-		space = length + c.snapshotOnlyBytes(id, shared)
+		space = length + m.snapshotOnlyBytes(id, shared)
 	}
 	addToContentSummary(sum, dfs.SnapshotUsage{Files: 1, Length: length, Space: space * p.repl}, true)
 }
 
 // requireContentSummariesMatch compares the content summary of every inode with the model's.
-func (c *summaryModel) requireContentSummariesMatch(x *snapshotModelTest) {
-	for _, id := range append(slices.Sorted(maps.Keys(c.now)), dfs.RootInodeID) {
+func (m *summaryModel) requireContentSummariesMatch(x *snapshotModelTest) {
+	for _, id := range append(slices.Sorted(maps.Keys(m.now)), dfs.RootInodeID) {
 		got, ok := x.s.StartContentSummary(id)
 		require.True(x.rt, ok)
 		for !got.CountMoreInodes(x.s, 2) {
 		}
 		var want dfs.ContentSummary
-		c.addLiveInode(&want, id)
+		m.addLiveInode(&want, id)
 		path, _ := x.s.Path(id)
 		sum := got.Sum
 		require.Equal(x.rt, []any{want.Directories, want.Files, want.Length, want.Space, want.Snapshot},

@@ -19,13 +19,13 @@ func newEncryptedCreateOp(dir dfs.InodeID, name, key string) *op.Create {
 		Replication: 1, BlockSize: 1 << 20, Key: []byte(key)}
 }
 
-func (h *testNamespace) pathPermissionHash(path string) uint64 {
-	ino, _ := h.s.Inode(h.inodeID(path))
-	return h.s.PathPermissionHash(&ino)
+func (tn *testNamespace) pathPermissionHash(path string) uint64 {
+	ino, _ := tn.s.Inode(tn.inodeID(path))
+	return tn.s.PathPermissionHash(&ino)
 }
 
-func (h *testNamespace) listEncryptionZones() (list []dfs.InodeID) {
-	h.s.tree.ForEachEncryptionZone(0, func(id dfs.InodeID) bool {
+func (tn *testNamespace) listEncryptionZones() (list []dfs.InodeID) {
+	tn.s.tree.ForEachEncryptionZone(0, func(id dfs.InodeID) bool {
 		list = append(list, id)
 		return true
 	})

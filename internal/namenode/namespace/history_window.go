@@ -51,11 +51,11 @@ const rollbackMark = 1 << 53
 const txidNumberFlag = 1 << 52
 
 // nextSnapshotNumber returns the number for a snapshot created now.
-func (s *versionedTree) nextSnapshotNumber(snapshot *snapshotEntry) uint64 {
-	if snapshot.inWindow || s.snap.lastNumber >= txidNumberFlag {
-		return txidNumberFlag | uint64(s.txID)<<1
+func (t *versionedTree) nextSnapshotNumber(snapshot *snapshotEntry) uint64 {
+	if snapshot.inWindow || t.snap.lastNumber >= txidNumberFlag {
+		return txidNumberFlag | uint64(t.txID)<<1
 	}
-	return s.snap.lastNumber + 1
+	return t.snap.lastNumber + 1
 }
 
 // restorePointNumberAt returns the snapshot number for a restore point of the tree as it was just
@@ -64,38 +64,38 @@ func restorePointNumberAt(txid dfs.TxID) uint64 { return txidNumberFlag | uint64
 
 // displayNumber returns the snapshot's number as shown to users. For a number that is derived from
 // a TxID, that is the TxID.
-func (m *snapshotEntry) displayNumber() uint64 {
-	if m.number >= txidNumberFlag {
-		return (m.number - txidNumberFlag) >> 1
+func (e *snapshotEntry) displayNumber() uint64 {
+	if e.number >= txidNumberFlag {
+		return (e.number - txidNumberFlag) >> 1
 	}
-	return m.number
+	return e.number
 }
 
 // updateHistoryWindowStart recomputes the earliest transaction to which the tree can be rolled
 // back, which is that of the history window's oldest restore point.
-func (s *versionedTree) updateHistoryWindowStart() {
-	s.snap.window.startTxID = 0
-	if s.snap.window.pointCount == 0 {
+func (t *versionedTree) updateHistoryWindowStart() {
+	t.snap.window.startTxID = 0
+	if t.snap.window.pointCount == 0 {
 		return
 	}
-	s.snap.snapshots.Ascend(txidNumberFlag, func(_ uint64, m *snapshotEntry) bool {
+	t.snap.snapshots.Ascend(txidNumberFlag, func(_ uint64, m *snapshotEntry) bool {
 		if m.inWindow && !m.deleted {
-			s.snap.window.startTxID = m.pointTxID
+			t.snap.window.startTxID = m.pointTxID
 		}
-		return s.snap.window.startTxID == 0
+		return t.snap.window.startTxID == 0
 	})
 }
 
 // mayBeNeededForRollback reports whether a rollback within the history window could need an inode,
 // which is true if the inode is live or was deleted within the window.
-func (s *versionedTree) mayBeNeededForRollback(slot uint32) bool {
-	if s.snap.window.startTxID == 0 || slot == 0 {
+func (t *versionedTree) mayBeNeededForRollback(slot uint32) bool {
+	if t.snap.window.startTxID == 0 || slot == 0 {
 		return false
 	}
 	for {
-		in := s.tree.InodeAt(slot)
+		in := t.tree.InodeAt(slot)
 		if in.HasFlag(inode.FlagDetached) {
-			_, ok := s.snap.window.deletedAt.Get(in.ID())
+			_, ok := t.snap.window.deletedAt.Get(in.ID())
 			return ok
 		}
 		if in.Parent() == 0 {
@@ -105,31 +105,31 @@ func (s *versionedTree) mayBeNeededForRollback(slot uint32) bool {
 	}
 }
 
-func (s *versionedTree) recordDeleteInHistoryWindow(inodeID uint64) {
-	at := uint64(s.txID)
-	if s.snap.window.deleteTxIDOverride != 0 {
-		at = s.snap.window.deleteTxIDOverride
+func (t *versionedTree) recordDeleteInHistoryWindow(inodeID uint64) {
+	at := uint64(t.txID)
+	if t.snap.window.deleteTxIDOverride != 0 {
+		at = t.snap.window.deleteTxIDOverride
 	}
-	s.setInodeDeletionTxID(inodeID, at)
+	t.setInodeDeletionTxID(inodeID, at)
 }
 
 // setInodeDeletionTxID records the transaction that deleted an inode; 0 removes the entry.
-func (s *versionedTree) setInodeDeletionTxID(inodeID, deletionTxID uint64) {
-	if old, ok := s.snap.window.deletedAt.Get(inodeID); ok {
-		s.snap.window.deletesByTxID.Delete(versionEnd{old, inodeID})
+func (t *versionedTree) setInodeDeletionTxID(inodeID, deletionTxID uint64) {
+	if old, ok := t.snap.window.deletedAt.Get(inodeID); ok {
+		t.snap.window.deletesByTxID.Delete(versionEnd{old, inodeID})
 	}
 	if deletionTxID != 0 {
-		s.snap.window.deletesByTxID.Set(versionEnd{deletionTxID, inodeID})
+		t.snap.window.deletesByTxID.Set(versionEnd{deletionTxID, inodeID})
 	}
-	s.setEntryAndUpdateDigest(&s.snap.window.deletedAt, inode.TagWindowDelete, inodeID, deletionTxID)
+	t.setEntryAndUpdateDigest(&t.snap.window.deletedAt, inode.TagWindowDelete, inodeID, deletionTxID)
 }
 
 // txIDOfFollowingSnapshot returns the TxID at which the snapshot after the given one was taken, or
 // 0 if unknown or none. It serves as the deletion time of inodes that only the given snapshot
 // contains, since they were gone by then.
-func (s *versionedTree) txIDOfFollowingSnapshot(snapshotNumber uint64) (txid uint64) {
+func (t *versionedTree) txIDOfFollowingSnapshot(snapshotNumber uint64) (txid uint64) {
 	if snapshotNumber >= txidNumberFlag {
-		s.snap.snapshots.Ascend(snapshotNumber+1, func(next uint64, _ *snapshotEntry) bool {
+		t.snap.snapshots.Ascend(snapshotNumber+1, func(next uint64, _ *snapshotEntry) bool {
 			txid = (next - txidNumberFlag) >> 1
 			return false
 		})
@@ -137,33 +137,33 @@ func (s *versionedTree) txIDOfFollowingSnapshot(snapshotNumber uint64) (txid uin
 	return txid
 }
 
-func (s *versionedTree) isOlderThanHistoryWindow(deletionTxID uint64) bool {
-	return s.snap.window.startTxID == 0 || deletionTxID <= s.snap.window.startTxID
+func (t *versionedTree) isOlderThanHistoryWindow(deletionTxID uint64) bool {
+	return t.snap.window.startTxID == 0 || deletionTxID <= t.snap.window.startTxID
 }
 
 // hasExpiredDeletedInodes reports whether an inode that is kept for rollbacks was deleted so long
 // ago that no rollback can reach it any more.
-func (s *versionedTree) hasExpiredDeletedInodes() bool {
-	e, ok := s.snap.window.deletesByTxID.Min()
-	return ok && s.isOlderThanHistoryWindow(e.until)
+func (t *versionedTree) hasExpiredDeletedInodes() bool {
+	e, ok := t.snap.window.deletesByTxID.Min()
+	return ok && t.isOlderThanHistoryWindow(e.until)
 }
 
 // retainBlocksForRollback moves blocks removed from a file to a new hidden inode, so that a
 // rollback to an earlier transaction can restore them. The blocks must already have been subtracted
 // from the namespace digest.
-func (s *versionedTree) retainBlocksForRollback(fileID uint64, blockRefs []uint32, r *op.DeleteResult) {
+func (t *versionedTree) retainBlocksForRollback(fileID uint64, blockRefs []uint32, r *op.DeleteResult) {
 	if len(blockRefs) == 0 {
 		return
 	}
-	e := s.tree.CreateParentlessFile(s.tree.SlotByID(fileID))
+	e := t.tree.CreateParentlessFile(t.tree.SlotByID(fileID))
 	e.LinkBlocks(blockRefs...)
 	e.InlineSingleBlock()
 	i := e.Slot()
-	id := s.tree.InodeAt(i).ID()
-	s.recordFilesSharingBlocks(id, fileID)
-	s.recordDeleteInHistoryWindow(id)
-	s.tree.RetainForSnapshot(i, inode.RootSlot)
-	if s.hasExpiredDeletedInodes() {
+	id := t.tree.InodeAt(i).ID()
+	t.recordFilesSharingBlocks(id, fileID)
+	t.recordDeleteInHistoryWindow(id)
+	t.tree.RetainForSnapshot(i, inode.RootSlot)
+	if t.hasExpiredDeletedInodes() {
 		r.Pending = true
 	}
 }
@@ -172,10 +172,10 @@ func (s *versionedTree) retainBlocksForRollback(fileID uint64, blockRefs []uint3
 // the resulting tree. The restore point ensures that inodes which the rollback undeleted have their
 // state saved before they next change. Undo records alone would not do, because they have a gap for
 // the time that those inodes were deleted.
-func (s *versionedTree) recordRollback(timeMillis int64) {
-	at := uint64(s.txID)
-	s.setInodeDeletionTxID(rollbackMark|at, at)
-	s.createSnapshot(&snapshotEntry{number: restorePointNumberAt(s.txID), root: uint64(dfs.RootInodeID), name: autoRestorePointName(s.txID), time: timeMillis, captureOpenFiles: true, pointTxID: at, inWindow: true})
+func (t *versionedTree) recordRollback(timeMillis int64) {
+	at := uint64(t.txID)
+	t.setInodeDeletionTxID(rollbackMark|at, at)
+	t.createSnapshot(&snapshotEntry{number: restorePointNumberAt(t.txID), root: uint64(dfs.RootInodeID), name: autoRestorePointName(t.txID), time: timeMillis, captureOpenFiles: true, pointTxID: at, inWindow: true})
 }
 
 // RollbacksAfter returns the rollbacks that were applied after the given transaction. Only those

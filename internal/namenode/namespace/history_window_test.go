@@ -37,36 +37,36 @@ func newHistoryWindowTest(t *testing.T, rt *rapid.T) *historyWindowTest {
 
 // createAutoRestorePoint creates an automatic restore point, from which on the tree can be rolled
 // back to any transaction.
-func (x *historyWindowTest) createAutoRestorePoint() string {
-	return x.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotWindow}).(*op.SnapshotResult).Name
+func (h *historyWindowTest) createAutoRestorePoint() string {
+	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotWindow}).(*op.SnapshotResult).Name
 }
 
 // collectUndoRecords collects the undo records between a transaction and the next restore point.
-func (x *historyWindowTest) collectUndoRecords(t require.TestingT, tx dfs.TxID, timeMillis int64) *UndoCollector {
-	until := x.s.NextRestorePointTxID(tx)
+func (h *historyWindowTest) collectUndoRecords(t require.TestingT, tx dfs.TxID, timeMillis int64) *UndoCollector {
+	until := h.s.NextRestorePointTxID(tx)
 	c := NewUndoCollector(tx, timeMillis, until)
 	for n := tx + 1; n <= until; n++ {
-		require.NoError(t, c.AddUndoRecord(x.undoRecords[int(n)]))
+		require.NoError(t, c.AddUndoRecord(h.undoRecords[int(n)]))
 	}
 	return c
 }
 
 // createRestorePointAtTxID creates a restore point of the tree after a past transaction, as the
 // NameNode does.
-func (x *historyWindowTest) createRestorePointAtTxID(tx int) string {
-	if x.s.NextRestorePointTxID(dfs.TxID(tx)) == 0 {
-		x.createAutoRestorePoint()
+func (h *historyWindowTest) createRestorePointAtTxID(tx int) string {
+	if h.s.NextRestorePointTxID(dfs.TxID(tx)) == 0 {
+		h.createAutoRestorePoint()
 	}
-	c := x.collectUndoRecords(x.rt, dfs.TxID(tx), int64(tx))
-	for _, n := range x.s.RollbacksAfter(x.s.NextRestorePointTxID(dfs.TxID(tx))) {
-		require.NoError(x.rt, c.AddRollback(n, x.undoRecords[int(n)]))
+	c := h.collectUndoRecords(h.rt, dfs.TxID(tx), int64(tx))
+	for _, n := range h.s.RollbacksAfter(h.s.NextRestorePointTxID(dfs.TxID(tx))) {
+		require.NoError(h.rt, c.AddRollback(n, h.undoRecords[int(n)]))
 	}
-	r, err := x.apply(c.RetroactiveRestorePointOp())
+	r, err := h.apply(c.RetroactiveRestorePointOp())
 	if dfs.Is(err, dfs.Retriable) {
-		x.finishRecoveriesAndDeletes()
-		r, err = x.apply(c.RetroactiveRestorePointOp())
+		h.finishRecoveriesAndDeletes()
+		r, err = h.apply(c.RetroactiveRestorePointOp())
 	}
-	require.NoError(x.rt, err)
+	require.NoError(h.rt, err)
 	return r.(*op.SnapshotResult).Name
 }
 
@@ -129,21 +129,21 @@ func TestPastTransactionsMatchSavedTreeCopies(t *testing.T) {
 }
 
 // readTreeAtRandomTxID reads the tree as of a random past transaction that can still be restored.
-func (x *historyWindowTest) readTreeAtRandomTxID() (name string, want treeCopy) {
+func (h *historyWindowTest) readTreeAtRandomTxID() (name string, want treeCopy) {
 	var list []int
-	for _, n := range slices.Sorted(maps.Keys(x.copies)) {
-		if n >= int(x.s.HistoryWindowStart()) {
+	for _, n := range slices.Sorted(maps.Keys(h.copies)) {
+		if n >= int(h.s.HistoryWindowStart()) {
 			list = append(list, n)
 		}
 	}
 	if len(list) == 0 {
-		x.rt.Skip("nothing in the window")
+		h.rt.Skip("nothing in the window")
 	}
-	tx := rapid.SampledFrom(list).Draw(x.rt, "transaction")
-	want = x.copies[tx]
-	name = x.createRestorePointAtTxID(tx)
-	require.NoError(x.rt, x.s.CheckInvariants())
-	x.requireSameTree(want, readTreeIntoCopy(x.rt, x.s, "/.points/"+name))
+	tx := rapid.SampledFrom(list).Draw(h.rt, "transaction")
+	want = h.copies[tx]
+	name = h.createRestorePointAtTxID(tx)
+	require.NoError(h.rt, h.s.CheckInvariants())
+	h.requireSameTree(want, readTreeIntoCopy(h.rt, h.s, "/.points/"+name))
 	return name, want
 }
 

@@ -176,13 +176,13 @@ func (e *Epoch) encodeOrDecode(c *op.Coder) {
 	op.EncodeOrDecodeUint(c, &e.EndStamp)
 }
 
-func (n *CheckpointView) writeEpochs(emit op.ChunkEmitter) error {
+func (v *CheckpointView) writeEpochs(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
-	for i := range n.epochs.past {
-		n.epochs.past[i].encodeOrDecode(&k.Coder)
+	for i := range v.epochs.past {
+		v.epochs.past[i].encodeOrDecode(&k.Coder)
 		k.EndRecord()
 	}
-	n.epochs.current.encodeOrDecode(&k.Coder)
+	v.epochs.current.encodeOrDecode(&k.Coder)
 	k.EndRecord()
 	k.Flush()
 	return k.Err

@@ -28,18 +28,18 @@ type Meta struct {
 	Digest []byte
 }
 
-func (r *Meta) encodeOrDecode(c *op.Coder) {
+func (m *Meta) encodeOrDecode(c *op.Coder) {
 	c.EncodeOrExpectArrayLen(10)
-	op.EncodeOrDecodeUint(c, &r.Version)
-	op.EncodeOrDecodeUint(c, &r.TxID)
-	op.EncodeOrDecodeUint(c, &r.NextInode)
-	op.EncodeOrDecodeUint(c, &r.NextBlock)
-	op.EncodeOrDecodeUint(c, &r.NextStamp)
-	op.EncodeOrDecodeUint(c, &r.AuthEpoch)
-	op.EncodeOrDecodeUint(c, &r.Inodes)
-	op.EncodeOrDecodeUint(c, &r.Blocks)
-	op.EncodeOrDecodeUint(c, &r.Chunks)
-	c.EncodeOrDecodeBytes(&r.Digest)
+	op.EncodeOrDecodeUint(c, &m.Version)
+	op.EncodeOrDecodeUint(c, &m.TxID)
+	op.EncodeOrDecodeUint(c, &m.NextInode)
+	op.EncodeOrDecodeUint(c, &m.NextBlock)
+	op.EncodeOrDecodeUint(c, &m.NextStamp)
+	op.EncodeOrDecodeUint(c, &m.AuthEpoch)
+	op.EncodeOrDecodeUint(c, &m.Inodes)
+	op.EncodeOrDecodeUint(c, &m.Blocks)
+	op.EncodeOrDecodeUint(c, &m.Chunks)
+	c.EncodeOrDecodeBytes(&m.Digest)
 }
 
 // RetryRecord is a retry cache entry in an fsimage. ID is the inode ID in the call's result, and

@@ -97,61 +97,61 @@ func (s *State) ReleaseCheckpointView(*CheckpointView) {
 }
 
 // Digest returns the state's digest at the time of the view.
-func (n *CheckpointView) Digest() dfs.Digest { return dfs.Digest(n.meta.Digest) }
+func (v *CheckpointView) Digest() dfs.Digest { return dfs.Digest(v.meta.Digest) }
 
 // TxID returns the last transaction that the checkpoint view includes.
-func (n *CheckpointView) TxID() dfs.TxID { return n.meta.TxID }
+func (v *CheckpointView) TxID() dfs.TxID { return v.meta.TxID }
 
 // Sections returns the sections of the image. They must be written in order, because later ones use
 // results of earlier ones.
 //
 // Empty optional sections are omitted, so that older versions can read the images of a cluster that
 // uses no newer features.
-func (n *CheckpointView) Sections() []dfs.Section {
+func (v *CheckpointView) Sections() []dfs.Section {
 	var longFiles []*inode.Inode // files whose blocks do not all fit into their inode record
 	list := []dfs.Section{
-		{Name: SectionMeta, Write: n.writeMetaSection},
-		{Name: SectionStrings, Write: n.tree.WriteStringTable},
+		{Name: SectionMeta, Write: v.writeMetaSection},
+		{Name: SectionStrings, Write: v.tree.WriteStringTable},
 		{Name: SectionTree, Write: func(emit op.ChunkEmitter) (err error) {
-			longFiles, err = n.tree.WriteInodes(emit)
+			longFiles, err = v.tree.WriteInodes(emit)
 			return err
 		}},
-		{Name: SectionBlocks, Write: func(emit op.ChunkEmitter) error { return n.tree.WriteOverflowBlocks(emit, longFiles) }},
-		{Name: SectionWriters, Write: n.tree.WriteOpenFiles},
-		{Name: SectionRetry, Write: n.writeRetryCache},
-		{Name: SectionQuotas, Write: n.tree.WriteQuotas},
-		{Name: SectionACLs, Write: n.tree.WriteACLs},
-		{Name: SectionXAttrs, Write: n.tree.WriteXAttrs},
-		{Name: SectionSettings, Write: n.tree.WriteSettings},
+		{Name: SectionBlocks, Write: func(emit op.ChunkEmitter) error { return v.tree.WriteOverflowBlocks(emit, longFiles) }},
+		{Name: SectionWriters, Write: v.tree.WriteOpenFiles},
+		{Name: SectionRetry, Write: v.writeRetryCache},
+		{Name: SectionQuotas, Write: v.tree.WriteQuotas},
+		{Name: SectionACLs, Write: v.tree.WriteACLs},
+		{Name: SectionXAttrs, Write: v.tree.WriteXAttrs},
+		{Name: SectionSettings, Write: v.tree.WriteSettings},
 	}
-	if n.hasParityGroups {
-		list = append(list, dfs.Section{Name: SectionParityGroups, Write: n.groups.writeImageSection})
+	if v.hasParityGroups {
+		list = append(list, dfs.Section{Name: SectionParityGroups, Write: v.groups.writeImageSection})
 	}
-	if n.epochs.current.Number > 0 {
-		list = append(list, dfs.Section{Name: SectionEpochs, Write: n.writeEpochs})
+	if v.epochs.current.Number > 0 {
+		list = append(list, dfs.Section{Name: SectionEpochs, Write: v.writeEpochs})
 	}
-	if n.tree.HasTypeQuotas() {
-		list = append(list, dfs.Section{Name: SectionTypeQuotas, Write: n.tree.WriteTypeQuotas})
+	if v.tree.HasTypeQuotas() {
+		list = append(list, dfs.Section{Name: SectionTypeQuotas, Write: v.tree.WriteTypeQuotas})
 	}
-	if len(n.ec) > 0 {
-		list = append(list, dfs.Section{Name: SectionECPolicies, Write: func(emit op.ChunkEmitter) error { return writeECPolicies(n.ec, emit) }})
+	if len(v.ec) > 0 {
+		list = append(list, dfs.Section{Name: SectionECPolicies, Write: func(emit op.ChunkEmitter) error { return writeECPolicies(v.ec, emit) }})
 	}
-	if n.snapshots.isInUse() {
-		list = append(list, dfs.Section{Name: SectionSnapshots, Write: n.snapshots.writeImageSection})
+	if v.snapshots.isInUse() {
+		list = append(list, dfs.Section{Name: SectionSnapshots, Write: v.snapshots.writeImageSection})
 	}
 	return list
 }
 
-func (n *CheckpointView) writeMetaSection(emit op.ChunkEmitter) error {
+func (v *CheckpointView) writeMetaSection(emit op.ChunkEmitter) error {
 	c := op.Coder{}
-	n.meta.encodeOrDecode(&c)
+	v.meta.encodeOrDecode(&c)
 	return emit(c.Data)
 }
 
-func (n *CheckpointView) writeRetryCache(emit op.ChunkEmitter) error {
+func (v *CheckpointView) writeRetryCache(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
-	for seq := n.retry[0]; seq < n.retry[1]; seq++ {
-		e := n.ring.At(retryCacheSlotForSequence(seq))
+	for seq := v.retry[0]; seq < v.retry[1]; seq++ {
+		e := v.ring.At(retryCacheSlotForSequence(seq))
 		rec := RetryRecord{Call: e.callID(), Kind: e.kind, OK: e.ok, Time: e.time, ID: e.id, Extra: e.extra}
 		rec.encodeOrDecode(&k.Coder)
 		k.EndRecord()

@@ -23,16 +23,16 @@ type eventLog struct {
 // EnableEvents turns on event recording, which costs a path lookup for each changed inode.
 func (s *State) EnableEvents() { s.events.enabled = true }
 
-func (n *eventLog) isEnabled() bool { return n.enabled }
+func (l *eventLog) isEnabled() bool { return l.enabled }
 
 // resetEvents discards the last op's inotify events but keeps their buffer for reuse.
-func (n *eventLog) resetEvents() {
-	clear(n.events)
-	n.events, n.rolledBack = n.events[:0], false
+func (l *eventLog) resetEvents() {
+	clear(l.events)
+	l.events, l.rolledBack = l.events[:0], false
 }
 
 // recordRollback records that the current operation is a rollback.
-func (n *eventLog) recordRollback() { n.rolledBack = true }
+func (l *eventLog) recordRollback() { l.rolledBack = true }
 
 // AppendEvents appends the encoded events of the last Apply to dst, for DecodeEvents; it appends
 // nothing if there are none. It must be called before the record passed to Apply is reused.
@@ -64,59 +64,59 @@ func DecodeEvents(rec []byte) ([]dfs.Event, error) {
 }
 
 // recordEvent records an inotify event. Callers check isEnabled first, to avoid computing the path.
-func (n *eventLog) recordEvent(e dfs.Event) {
+func (l *eventLog) recordEvent(e dfs.Event) {
 	if e.Path != "" { // a deleted file that is retained for a snapshot has no path
-		n.events = append(n.events, e)
+		l.events = append(l.events, e)
 	}
 }
 
 // pathForEvent returns an inode's current path, or "" if events are disabled.
-func (n *eventLog) pathForEvent(slot uint32) string {
-	if !n.enabled {
+func (l *eventLog) pathForEvent(slot uint32) string {
+	if !l.enabled {
 		return ""
 	}
-	return n.tree.FullPath(slot)
+	return l.tree.FullPath(slot)
 }
 
 // recordCreateEvent records an inotify create event. The inode's attributes must already be set.
-func (n *eventLog) recordCreateEvent(slot uint32, overwrite bool) {
-	if !n.enabled {
+func (l *eventLog) recordCreateEvent(slot uint32, overwrite bool) {
+	if !l.enabled {
 		return
 	}
-	in := n.tree.InodeAt(slot)
-	e := dfs.Event{Kind: dfs.EventCreate, Path: n.tree.FullPath(slot), Time: in.ModTime(), Type: in.Type(), Mode: in.Perm(),
-		Owner: n.tree.OwnerName(in), Group: n.tree.GroupName(in), Overwrite: overwrite}
+	in := l.tree.InodeAt(slot)
+	e := dfs.Event{Kind: dfs.EventCreate, Path: l.tree.FullPath(slot), Time: in.ModTime(), Type: in.Type(), Mode: in.Perm(),
+		Owner: l.tree.OwnerName(in), Group: l.tree.GroupName(in), Overwrite: overwrite}
 	if in.IsFile() {
 		e.Replication = in.Replication()
 		e.BlockSize = in.BlockSize()
 		e.ErasureCoded = in.IsStriped()
 	}
-	n.recordEvent(e)
+	l.recordEvent(e)
 }
 
-func (n *eventLog) recordCloseEvent(slot uint32) {
-	if n.enabled {
-		in := n.tree.InodeAt(slot)
-		n.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: n.tree.FullPath(slot), Size: in.Size(), Time: in.ModTime()})
+func (l *eventLog) recordCloseEvent(slot uint32) {
+	if l.enabled {
+		in := l.tree.InodeAt(slot)
+		l.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: l.tree.FullPath(slot), Size: in.Size(), Time: in.ModTime()})
 	}
 }
 
 // recordUnlinkEvent records that a file or subtree is about to be deleted, or consumed by a concat.
-func (n *eventLog) recordUnlinkEvent(slot uint32, timeMillis int64) {
-	if n.enabled {
-		n.recordEvent(dfs.Event{Kind: dfs.EventUnlink, Path: n.tree.FullPath(slot), Time: timeMillis})
+func (l *eventLog) recordUnlinkEvent(slot uint32, timeMillis int64) {
+	if l.enabled {
+		l.recordEvent(dfs.Event{Kind: dfs.EventUnlink, Path: l.tree.FullPath(slot), Time: timeMillis})
 	}
 }
 
 // recordMetadataEvents records an inotify event for each changed attribute that HDFS reports.
-func (n *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool) {
-	if !n.enabled {
+func (l *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool) {
+	if !l.enabled {
 		return
 	}
-	path := n.tree.FullPath(slot)
+	path := l.tree.FullPath(slot)
 	record := func(e dfs.Event) {
 		e.Kind, e.Path = dfs.EventMetadata, path
-		n.recordEvent(e)
+		l.recordEvent(e)
 	}
 	if o.Mask&(op.AttrModTime|op.AttrAccessTime) != 0 {
 		e := dfs.Event{Meta: dfs.MetaTimes, ModTime: -1, AccessTime: -1}
@@ -147,21 +147,21 @@ func (n *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool)
 }
 
 // recordACLEvent records an inotify event with an inode's full new ACL, empty if it was removed.
-func (n *eventLog) recordACLEvent(slot uint32, o *op.SetACL) {
-	if !n.enabled {
+func (l *eventLog) recordACLEvent(slot uint32, o *op.SetACL) {
+	if !l.enabled {
 		return
 	}
-	e := dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaACL, Path: n.tree.FullPath(slot)}
+	e := dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaACL, Path: l.tree.FullPath(slot)}
 	if len(o.Entries) > 0 {
 		e.ACL = dfs.ExpandACLWithMode(o.Mode, o.Entries)
 	}
-	n.recordEvent(e)
+	l.recordEvent(e)
 }
 
 // recordXAttrEvent records that an extended attribute was set or removed.
-func (n *eventLog) recordXAttrEvent(slot uint32, o *op.SetXAttr) {
-	if n.enabled {
-		n.recordEvent(dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaXAttr, Path: n.tree.FullPath(slot), Removed: o.Flags&op.XAttrRemove != 0,
+func (l *eventLog) recordXAttrEvent(slot uint32, o *op.SetXAttr) {
+	if l.enabled {
+		l.recordEvent(dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaXAttr, Path: l.tree.FullPath(slot), Removed: o.Flags&op.XAttrRemove != 0,
 			XAttr: dfs.XAttr{Space: o.Space, Name: o.Name, Value: o.Value}})
 	}
 }

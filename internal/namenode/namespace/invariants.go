@@ -36,10 +36,10 @@ type invariantChecker struct {
 	sum inode.SetHash
 }
 
-func (k *invariantChecker) checkRetryCache() error {
-	c, age := &k.s.retry, int64(0)
+func (ic *invariantChecker) checkRetryCache() error {
+	c, age := &ic.s.retry, int64(0)
 	for seq := c.head; seq < c.tail; seq++ {
-		k.sum.Add(c.ring.At(retryCacheSlotForSequence(seq)).digestHash())
+		ic.sum.Add(c.ring.At(retryCacheSlotForSequence(seq)).digestHash())
 		age += c.timeSincePreviousEntry(seq)
 	}
 	if age != c.age {
@@ -49,23 +49,23 @@ func (k *invariantChecker) checkRetryCache() error {
 }
 
 // addEpochsToDigest adds the ID ranges of all NameNode runs to the recomputed digest.
-func (k *invariantChecker) addEpochsToDigest() {
-	for i := range k.s.epochs.past {
-		k.sum.Add(hashEpoch(&k.s.epochs.past[i]))
+func (ic *invariantChecker) addEpochsToDigest() {
+	for i := range ic.s.epochs.past {
+		ic.sum.Add(hashEpoch(&ic.s.epochs.past[i]))
 	}
-	k.sum.Add(hashEpoch(&k.s.epochs.current))
+	ic.sum.Add(hashEpoch(&ic.s.epochs.current))
 }
 
 // checkSnapshots adds the snapshot records to the recomputed digest, and checks their indexes and
 // the deleted inodes that are kept for snapshots.
-func (k *invariantChecker) checkSnapshots() (err error) {
-	p := &k.s.history.snap
-	k.sum.Add(hashSnapshotCounters(p.lastNumber, p.sweepCursor))
+func (ic *invariantChecker) checkSnapshots() (err error) {
+	p := &ic.s.history.snap
+	ic.sum.Add(hashSnapshotCounters(p.lastNumber, p.sweepCursor))
 	flagged := map[uint64]bool{}
-	err = k.checkSnapshottableDirs(flagged)
+	err = ic.checkSnapshottableDirs(flagged)
 	deleting := 0
 	p.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
-		k.sum.Add(hashSnapshot(m))
+		ic.sum.Add(hashSnapshot(m))
 		if m.deleted {
 			deleting++
 		}
@@ -77,7 +77,7 @@ func (k *invariantChecker) checkSnapshots() (err error) {
 		for i := range list {
 			v := &list[i]
 			versions++
-			k.sum.Add(hashInodeVersion(id, v))
+			ic.sum.Add(hashInodeVersion(id, v))
 			_, end := p.versionEnds.Get(versionEnd{until: v.until, id: id})
 			_, link := p.childLinks.Get(childLink{dir: v.parent, name: v.name, id: id})
 			if m, _ := p.snapshots.Get(v.until); !end || !link || m == nil || id >= m.nextInodeID || i > 0 && list[i-1].until >= v.until {
@@ -88,7 +88,7 @@ func (k *invariantChecker) checkSnapshots() (err error) {
 	})
 	p.moved.Scan(func(id, since uint64) bool {
 		flagged[id] = true
-		k.sum.Add(inode.HashRecordForDigest(inode.TagMoved, id, since, 0, 0, 0, 0))
+		ic.sum.Add(inode.HashRecordForDigest(inode.TagMoved, id, since, 0, 0, 0, 0))
 		return true
 	})
 	if err == nil && len(p.byName) != p.snapshots.Len()-deleting {
@@ -98,21 +98,21 @@ func (k *invariantChecker) checkSnapshots() (err error) {
 		err = errors.New("the numbers of snapshots or versions do not match their counters")
 	}
 	if err == nil {
-		err = k.checkRetainedInodes(flagged)
+		err = ic.checkRetainedInodes(flagged)
 	}
 	return err
 }
 
 // checkSnapshottableDirs verifies the snapshottable directories and adds them to the digest.
-func (k *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]bool) (err error) {
-	p, subtreeCounts := &k.s.history.snap, map[uint64]snapshottableCount{}
+func (ic *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]bool) (err error) {
+	p, subtreeCounts := &ic.s.history.snap, map[uint64]snapshottableCount{}
 	p.dirs.Scan(func(id uint64, r snapshottableDir) bool {
 		wantSnapshotFlag[id] = true
-		for i := k.s.tree.SlotByID(id); i != 0; i = k.s.tree.InodeAt(i).Parent() {
-			n, up := r.snapshottableDirCounts(), k.s.tree.InodeAt(i).ID()
+		for i := ic.s.tree.SlotByID(id); i != 0; i = ic.s.tree.InodeAt(i).Parent() {
+			n, up := r.snapshottableDirCounts(), ic.s.tree.InodeAt(i).ID()
 			subtreeCounts[up] = snapshottableCount{all: subtreeCounts[up].all + n.all, withSnapshots: subtreeCounts[up].withSnapshots + n.withSnapshots}
 		}
-		k.sum.Add(hashSnapshottableDir(id, r))
+		ic.sum.Add(hashSnapshottableDir(id, r))
 		for _, n := range r.snapshots {
 			if m, _ := p.snapshots.Get(n); m == nil || m.root != id || p.marks[m.mark] != n {
 				err = fmt.Errorf("directory %d lists snapshot %d, which belongs to another directory", id, n)
@@ -127,17 +127,17 @@ func (k *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]bo
 }
 
 // checkRetainedInodes checks that a deleted inode is kept if and only if a snapshot needs it.
-func (k *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool) (err error) {
-	s, p := k.s, &k.s.history.snap
+func (ic *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool) (err error) {
+	s, p := ic.s, &ic.s.history.snap
 	shadows := map[uint64]bool{}
 	p.shadowFiles.Scan(func(file, rest uint64) bool {
 		shadows[rest] = true
-		k.sum.Add(inode.HashRecordForDigest(inode.TagShadowFile, file, rest, 0, 0, 0, 0))
+		ic.sum.Add(inode.HashRecordForDigest(inode.TagShadowFile, file, rest, 0, 0, 0, 0))
 		return true
 	})
 	p.claimants.Scan(func(file uint64, claimants []uint64) bool {
 		for _, h := range claimants {
-			k.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, file, h, 0, 0, 0, 0))
+			ic.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, file, h, 0, 0, 0, 0))
 			if s.tree.SlotByID(file) == 0 || s.tree.SlotByID(h) == 0 || !p.claims[h][file] {
 				err = fmt.Errorf("inode %d has a claimant %d that does not exist", file, h)
 			}
@@ -148,15 +148,15 @@ func (k *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool)
 		return err
 	}
 	p.pruning.Scan(func(id uint64, after string) bool {
-		k.sum.Add(inode.HashRecordForDigest(inode.TagPruning, id, inode.HashString(after), 0, 0, 0, 0))
+		ic.sum.Add(inode.HashRecordForDigest(inode.TagPruning, id, inode.HashString(after), 0, 0, 0, 0))
 		return true
 	})
 	p.truncateSources.Scan(func(file, source uint64) bool {
-		k.sum.Add(inode.HashRecordForDigest(inode.TagTruncateSource, file, source, 0, 0, 0, 0))
+		ic.sum.Add(inode.HashRecordForDigest(inode.TagTruncateSource, file, source, 0, 0, 0, 0))
 		return true
 	})
 	p.window.deletedAt.Scan(func(id, at uint64) bool {
-		k.sum.Add(inode.HashRecordForDigest(inode.TagWindowDelete, id, at, 0, 0, 0, 0))
+		ic.sum.Add(inode.HashRecordForDigest(inode.TagWindowDelete, id, at, 0, 0, 0, 0))
 		if _, ok := p.window.deletesByTxID.Get(versionEnd{until: at, id: id}); !ok || id < rollbackMark && !s.tree.InodeAt(s.tree.SlotByID(id)).HasFlag(inode.FlagDetached) {
 			err = fmt.Errorf("inode %d is marked as deleted but is still in the tree", id)
 		}

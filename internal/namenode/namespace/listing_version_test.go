@@ -20,19 +20,19 @@ type recordedListing struct {
 
 // checkListingVersions asserts that a directory's entries never change without its listing version
 // changing. It runs after every op, to catch inode changes that bypass Tree.EditInode.
-func (h *testNamespace) checkListingVersions() {
-	if h.s.tree.NumInodes() >= 64 {
+func (tn *testNamespace) checkListingVersions() {
+	if tn.s.tree.NumInodes() >= 64 {
 		return // skip this expensive check in tests with large trees
 	}
-	for i := range h.s.tree.AllInodeSlots() {
-		in := h.s.tree.InodeAt(i)
-		if !in.IsDir() || h.s.tree.LookupLiveInode(dfs.InodeID(in.ID())) == 0 {
+	for i := range tn.s.tree.AllInodeSlots() {
+		in := tn.s.tree.InodeAt(i)
+		if !in.IsDir() || tn.s.tree.LookupLiveInode(dfs.InodeID(in.ID())) == 0 {
 			continue
 		}
 		var p ListingPage
-		h.s.ReadListingPage(&p, dfs.InodeID(in.ID()), "", 1000)
+		tn.s.ReadListingPage(&p, dfs.InodeID(in.ID()), "", 1000)
 		version, ok := p.ListingVersion()
-		require.True(h.t, ok)
+		require.True(tn.t, ok)
 		now := []dfs.FileStatus{{ID: dfs.InodeID(p.Remaining)}}
 		for j := range p.Len() {
 			var st dfs.FileStatus
@@ -40,10 +40,10 @@ func (h *testNamespace) checkListingVersions() {
 			st.Name = strings.Clone(st.Name)
 			now = append(now, st)
 		}
-		if was := h.listings[i]; was.state == h.s && was.version == version && !slices.Equal(was.entries, now) {
-			require.Equal(h.t, was.entries, now)
+		if was := tn.listings[i]; was.state == tn.s && was.version == version && !slices.Equal(was.entries, now) {
+			require.Equal(tn.t, was.entries, now)
 		}
-		h.listings[i] = recordedListing{h.s, version, now}
+		tn.listings[i] = recordedListing{tn.s, version, now}
 	}
 }
 

@@ -25,31 +25,31 @@ func newParityGroupModel() parityGroupModel {
 
 // maybeCreateInitialParityGroup, in half of the test runs, writes two files of two blocks each and
 // puts three of those blocks into a parity group.
-func (x *modelTest) maybeCreateInitialParityGroup() {
-	if !rapid.Bool().Draw(x.rt, "start") {
+func (mt *modelTest) maybeCreateInitialParityGroup() {
+	if !rapid.Bool().Draw(mt.rt, "start") {
 		return
 	}
 	var blocks []dfs.Block
 	for _, path := range []string{"/f", "/g"} {
-		id := x.mustApply(&op.Create{Parent: dfs.RootInodeID, Names: []string{path[1:]}, Mode: 0o640, Owner: "u", Holder: "h1", Machine: "m",
+		id := mt.mustApply(&op.Create{Parent: dfs.RootInodeID, Names: []string{path[1:]}, Mode: 0o640, Owner: "u", Holder: "h1", Machine: "m",
 			Flags: dfs.CreateFlagCreate, Replication: modelRepl, BlockSize: modelBlock}).(*op.CreateResult).Status.ID
 		n := &modelNode{mode: 0o640, group: "supergroup", sizes: []int64{modelBlock, 33}, ns: -1, ds: -1, truncateTo: -1}
 		var last dfs.Block
 		for _, size := range n.sizes {
-			last = x.mustApply(&op.AddBlock{File: id, Holder: "h1", Previous: last}).(*op.AddBlockResult).Block
+			last = mt.mustApply(&op.AddBlock{File: id, Holder: "h1", Previous: last}).(*op.AddBlockResult).Block
 			last.Length = size
 			n.ids, blocks = append(n.ids, last.ID), append(blocks, last)
 		}
-		x.m.advanceModTime("/", x.time-int64(len(n.sizes)))
-		x.mustApply(&op.Close{File: id, Holder: "h1", Last: last})
-		n.mtime = x.time
-		x.m[path] = n
+		mt.m.advanceModTime("/", mt.time-int64(len(n.sizes)))
+		mt.mustApply(&op.Close{File: id, Holder: "h1", Last: last})
+		n.mtime = mt.time
+		mt.m[path] = n
 	}
-	o := parityFixture{x.testNamespace}.newCommitParityGroupOp(3, 0, blocks[0], blocks[2], blocks[3])
-	x.mustApply(o)
-	x.g.byParity[o.Parity.ID] = &dfs.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
+	o := parityFixture{mt.testNamespace}.newCommitParityGroupOp(3, 0, blocks[0], blocks[2], blocks[3])
+	mt.mustApply(o)
+	mt.g.byParity[o.Parity.ID] = &dfs.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
 	for _, m := range o.Members {
-		x.g.parityByBlock[m.Block.ID] = o.Parity.ID
+		mt.g.parityByBlock[m.Block.ID] = o.Parity.ID
 	}
 }
 
@@ -86,102 +86,102 @@ func blockIDs(blocks []dfs.Block) []dfs.BlockID {
 
 // removeBlocksAndCheckResult removes blocks from the model's files and compares the effect with the
 // op's result.
-func (x *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, gotFreed []dfs.Block, gotGroups []dfs.BlockID) {
+func (mt *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, gotFreed []dfs.Block, gotGroups []dfs.BlockID) {
 	free, touched := []dfs.BlockID{}, map[dfs.BlockID]bool{}
 	for _, id := range ids {
-		parity := x.g.parityByBlock[id]
+		parity := mt.g.parityByBlock[id]
 		if parity == 0 {
 			free = append(free, id)
 			continue
 		}
 		touched[parity] = true
-		x.g.deleted[id] = true
-		if !slices.ContainsFunc(x.g.byParity[parity].Members, func(m dfs.ParityMember) bool { return !x.g.deleted[m.Block.ID] }) {
-			for _, m := range x.g.removeGroup(parity) {
+		mt.g.deleted[id] = true
+		if !slices.ContainsFunc(mt.g.byParity[parity].Members, func(m dfs.ParityMember) bool { return !mt.g.deleted[m.Block.ID] }) {
+			for _, m := range mt.g.removeGroup(parity) {
 				free = append(free, m.Block.ID)
-				delete(x.g.deleted, m.Block.ID)
+				delete(mt.g.deleted, m.Block.ID)
 			}
 			free = append(free, parity)
 		}
 	}
-	require.ElementsMatch(x.rt, free, blockIDs(gotFreed))
-	require.True(x.rt, slices.Equal(slices.Sorted(maps.Keys(touched)), gotGroups), "groups %v, reported %v", touched, gotGroups)
+	require.ElementsMatch(mt.rt, free, blockIDs(gotFreed))
+	require.True(mt.rt, slices.Equal(slices.Sorted(maps.Keys(touched)), gotGroups), "groups %v, reported %v", touched, gotGroups)
 }
 
 // listBlocksEligibleForParity returns the non-striped file blocks and the deleted data blocks.
-func (x *modelTest) listBlocksEligibleForParity() (list []dfs.Block) {
-	for _, path := range slices.Sorted(maps.Keys(x.m)) {
-		for _, id := range x.m[path].ids {
-			if b, _ := x.s.Block(id); !id.IsStriped() {
+func (mt *modelTest) listBlocksEligibleForParity() (list []dfs.Block) {
+	for _, path := range slices.Sorted(maps.Keys(mt.m)) {
+		for _, id := range mt.m[path].ids {
+			if b, _ := mt.s.Block(id); !id.IsStriped() {
 				list = append(list, b.Block)
 			}
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(x.g.deleted)) {
-		b, _ := x.s.Block(id)
+	for _, id := range slices.Sorted(maps.Keys(mt.g.deleted)) {
+		b, _ := mt.s.Block(id)
 		list = append(list, b.Block)
 	}
 	return list
 }
 
 // drawRandomParityGroup returns the parity block ID of a random parity group, or 0 for none.
-func (x *modelTest) drawRandomParityGroup() dfs.BlockID {
-	return rapid.SampledFrom(append(slices.Sorted(maps.Keys(x.g.byParity)), 0)).Draw(x.rt, "group")
+func (mt *modelTest) drawRandomParityGroup() dfs.BlockID {
+	return rapid.SampledFrom(append(slices.Sorted(maps.Keys(mt.g.byParity)), 0)).Draw(mt.rt, "group")
 }
 
 // createRandomParityGroup tries to create or replace a parity group with random blocks, some of
 // which may be ineligible.
-func (x *modelTest) createRandomParityGroup() {
-	replaces := x.drawRandomParityGroup()
-	known := x.listBlocksEligibleForParity()
-	if rapid.IntRange(0, 3).Draw(x.rt, "any") > 0 { // in 3 of 4 cases, leave out blocks of other parity groups
-		known = slices.DeleteFunc(known, func(b dfs.Block) bool { return x.g.parityByBlock[b.ID] != 0 && x.g.parityByBlock[b.ID] != replaces })
+func (mt *modelTest) createRandomParityGroup() {
+	replaces := mt.drawRandomParityGroup()
+	known := mt.listBlocksEligibleForParity()
+	if rapid.IntRange(0, 3).Draw(mt.rt, "any") > 0 { // in 3 of 4 cases, leave out blocks of other parity groups
+		known = slices.DeleteFunc(known, func(b dfs.Block) bool { return mt.g.parityByBlock[b.ID] != 0 && mt.g.parityByBlock[b.ID] != replaces })
 	}
 	if len(known) == 0 {
 		return
 	}
-	members := rapid.SliceOfNDistinct(rapid.SampledFrom(known), 1, 4, func(b dfs.Block) dfs.BlockID { return b.ID }).Draw(x.rt, "members")
-	o := parityFixture{x.testNamespace}.newCommitParityGroupOp(rapid.IntRange(2, 5).Draw(x.rt, "k"), replaces, members...)
-	r, err := x.apply(o)
+	members := rapid.SliceOfNDistinct(rapid.SampledFrom(known), 1, 4, func(b dfs.Block) dfs.BlockID { return b.ID }).Draw(mt.rt, "members")
+	o := parityFixture{mt.testNamespace}.newCommitParityGroupOp(rapid.IntRange(2, 5).Draw(mt.rt, "k"), replaces, members...)
+	r, err := mt.apply(o)
 	ok, living := len(members) <= int(o.Data), 0
 	for _, b := range members {
-		in := x.g.parityByBlock[b.ID]
-		if info, _ := x.s.Block(b.ID); info.State != dfs.BlockCompleted {
+		in := mt.g.parityByBlock[b.ID]
+		if info, _ := mt.s.Block(b.ID); info.State != dfs.BlockCompleted {
 			ok = false
 		}
 		ok = ok && (in == 0 || in == replaces)
-		if !x.g.deleted[b.ID] {
+		if !mt.g.deleted[b.ID] {
 			living++
 		}
 	}
 	ok = ok && living > 0
-	x.requireSuccessMatchesModel(err, ok, "group %v for %d", members, replaces)
+	mt.requireSuccessMatchesModel(err, ok, "group %v for %d", members, replaces)
 	if !ok {
 		return
 	}
 	var freed, left []dfs.BlockID
 	if replaces != 0 {
-		old := x.g.removeGroup(replaces)
-		freed, left = x.expectedBlocksAfterGroupRemoval(old, members)
+		old := mt.g.removeGroup(replaces)
+		freed, left = mt.expectedBlocksAfterGroupRemoval(old, members)
 		freed = append(freed, replaces)
 	}
-	x.checkParityGroupChange(r.(*dfs.GroupChange), freed, left)
-	x.g.byParity[o.Parity.ID] = &dfs.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
+	mt.checkParityGroupChange(r.(*dfs.GroupChange), freed, left)
+	mt.g.byParity[o.Parity.ID] = &dfs.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
 	for _, b := range members {
-		x.g.parityByBlock[b.ID] = o.Parity.ID
+		mt.g.parityByBlock[b.ID] = o.Parity.ID
 	}
 }
 
 // expectedBlocksAfterGroupRemoval sorts the data blocks of a removed parity group into those that
 // should be freed, because their file is deleted, and those that should merely become ungrouped. It
 // skips the blocks in stay, which join the replacement group.
-func (x *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay []dfs.Block) (freed, ungrouped []dfs.BlockID) {
+func (mt *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay []dfs.Block) (freed, ungrouped []dfs.BlockID) {
 	for _, m := range old {
 		switch id := m.Block.ID; {
 		case slices.Contains(stay, m.Block):
-		case x.g.deleted[id]:
+		case mt.g.deleted[id]:
 			freed = append(freed, id)
-			delete(x.g.deleted, id)
+			delete(mt.g.deleted, id)
 		default:
 			ungrouped = append(ungrouped, id)
 		}
@@ -189,48 +189,48 @@ func (x *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay
 	return freed, ungrouped
 }
 
-func (x *modelTest) checkParityGroupChange(r *dfs.GroupChange, wantFreed, wantUngrouped []dfs.BlockID) {
-	require.ElementsMatch(x.rt, wantFreed, blockIDs(r.Removed))
-	require.ElementsMatch(x.rt, wantUngrouped, blockIDs(r.Left))
+func (mt *modelTest) checkParityGroupChange(r *dfs.GroupChange, wantFreed, wantUngrouped []dfs.BlockID) {
+	require.ElementsMatch(mt.rt, wantFreed, blockIDs(r.Removed))
+	require.ElementsMatch(mt.rt, wantUngrouped, blockIDs(r.Left))
 }
 
-func (x *modelTest) dissolveRandomParityGroup() {
-	parity := x.drawRandomParityGroup()
-	r, err := x.apply(&op.ParityGroup{Action: op.GroupDissolve, Parity: dfs.Block{ID: parity}})
-	x.requireSuccessMatchesModel(err, parity != 0, "dissolve %d", parity)
+func (mt *modelTest) dissolveRandomParityGroup() {
+	parity := mt.drawRandomParityGroup()
+	r, err := mt.apply(&op.ParityGroup{Action: op.GroupDissolve, Parity: dfs.Block{ID: parity}})
+	mt.requireSuccessMatchesModel(err, parity != 0, "dissolve %d", parity)
 	if parity != 0 {
-		freed, left := x.expectedBlocksAfterGroupRemoval(x.g.removeGroup(parity), nil)
-		x.checkParityGroupChange(r.(*dfs.GroupChange), append(freed, parity), left)
+		freed, left := mt.expectedBlocksAfterGroupRemoval(mt.g.removeGroup(parity), nil)
+		mt.checkParityGroupChange(r.(*dfs.GroupChange), append(freed, parity), left)
 	}
 }
 
 // compareParityGroups compares all parity groups with the model, through every accessor.
-func (x *modelTest) compareParityGroups() {
+func (mt *modelTest) compareParityGroups() {
 	seen := 0
-	x.s.ForEachParityGroup(func(g dfs.ParityGroup) bool {
-		want := x.g.byParity[g.Parity.ID]
-		require.NotNil(x.rt, want)
+	mt.s.ForEachParityGroup(func(g dfs.ParityGroup) bool {
+		want := mt.g.byParity[g.Parity.ID]
+		require.NotNil(mt.rt, want)
 		seen++
-		require.Equal(x.rt, []any{want.Parity, want.CRC, want.Data, len(want.Members)}, []any{g.Parity, g.CRC, g.Data, len(g.Members)})
+		require.Equal(mt.rt, []any{want.Parity, want.CRC, want.Data, len(want.Members)}, []any{g.Parity, g.CRC, g.Data, len(g.Members)})
 		for i, m := range want.Members {
-			m.Departed = x.g.deleted[m.Block.ID]
-			require.Equal(x.rt, m, g.Members[i])
-			require.Equal(x.rt, g.Parity.ID, x.s.ParityBlockID(m.Block.ID))
+			m.Departed = mt.g.deleted[m.Block.ID]
+			require.Equal(mt.rt, m, g.Members[i])
+			require.Equal(mt.rt, g.Parity.ID, mt.s.ParityBlockID(m.Block.ID))
 		}
-		have, ok := x.s.LookupParityGroup(g.Parity.ID)
-		require.True(x.rt, ok)
-		require.Equal(x.rt, g, have)
+		have, ok := mt.s.LookupParityGroup(g.Parity.ID)
+		require.True(mt.rt, ok)
+		require.Equal(mt.rt, g, have)
 		return true
 	})
-	require.Len(x.rt, x.g.byParity, seen)
+	require.Len(mt.rt, mt.g.byParity, seen)
 	var page []dfs.ParityGroup
 	for next := uint32(0); ; {
-		page, next = x.s.AppendParityGroupPage(page, next, 2)
+		page, next = mt.s.AppendParityGroupPage(page, next, 2)
 		if next == 0 {
 			break
 		}
 	}
-	require.Len(x.rt, page, seen)
-	c := x.s.Counts()
-	require.EqualValues(x.rt, []int{seen, len(x.g.parityByBlock), len(x.g.deleted)}, []int{int(c.Groups), int(c.Members), int(c.DeletedDataBlocks)})
+	require.Len(mt.rt, page, seen)
+	c := mt.s.Counts()
+	require.EqualValues(mt.rt, []int{seen, len(mt.g.parityByBlock), len(mt.g.deleted)}, []int{int(c.Groups), int(c.Members), int(c.DeletedDataBlocks)})
 }

@@ -81,18 +81,18 @@ func (n *modelNode) truncateQuotaDelta(newLength int64) (deltaBytes int64) {
 	return deltaBytes
 }
 
-func (x *modelTest) setRandomStoragePolicyOrQuota(path string, n *modelNode) {
-	id := x.inodeID(path)
-	if !n.dir || rapid.Bool().Draw(x.rt, "policy") {
-		n.policy = rapid.SampledFrom([]uint8{0, 7, 10, 12, 15, 36}).Draw(x.rt, "id")
-		_, err := x.apply(&op.SetAttr{Target: id, Mask: op.AttrPolicy, Policy: n.policy})
-		x.requireSuccessMatchesModel(err, true, "policy of %s", path)
+func (mt *modelTest) setRandomStoragePolicyOrQuota(path string, n *modelNode) {
+	id := mt.inodeID(path)
+	if !n.dir || rapid.Bool().Draw(mt.rt, "policy") {
+		n.policy = rapid.SampledFrom([]uint8{0, 7, 10, 12, 15, 36}).Draw(mt.rt, "id")
+		_, err := mt.apply(&op.SetAttr{Target: id, Mask: op.AttrPolicy, Policy: n.policy})
+		mt.requireSuccessMatchesModel(err, true, "policy of %s", path)
 		return
 	}
-	k := rapid.IntRange(0, 1).Draw(x.rt, "medium")
-	limit := rapid.SampledFrom([]int64{-1, 0, 150, 400, 1000, 8000}).Draw(x.rt, "limit")
-	_, err := x.apply(&op.SetAttr{Target: id, Mask: op.AttrTypeQuota, DSQuota: limit, QuotaType: uint8(dfs.QuotaTypes[k])})
-	x.requireSuccessMatchesModel(err, true, "quota by storage type of %s", path)
+	k := rapid.IntRange(0, 1).Draw(mt.rt, "medium")
+	limit := rapid.SampledFrom([]int64{-1, 0, 150, 400, 1000, 8000}).Draw(mt.rt, "limit")
+	_, err := mt.apply(&op.SetAttr{Target: id, Mask: op.AttrTypeQuota, DSQuota: limit, QuotaType: uint8(dfs.QuotaTypes[k])})
+	mt.requireSuccessMatchesModel(err, true, "quota by storage type of %s", path)
 	if n.types == nil {
 		n.types = &[2]int64{-1, -1}
 	}
@@ -102,11 +102,11 @@ func (x *modelTest) setRandomStoragePolicyOrQuota(path string, n *modelNode) {
 	}
 }
 
-func (x *modelTest) compareStorageTypeQuotas(path string, n *modelNode, id dfs.InodeID) {
-	q, ok := x.s.storageTypeQuota(id)
-	require.Equal(x.rt, n.types != nil, ok, path)
-	use := x.m.subtreeStorageTypeUsage(path, x.m.effectivePolicy(path))
+func (mt *modelTest) compareStorageTypeQuotas(path string, n *modelNode, id dfs.InodeID) {
+	q, ok := mt.s.storageTypeQuota(id)
+	require.Equal(mt.rt, n.types != nil, ok, path)
+	use := mt.m.subtreeStorageTypeUsage(path, mt.m.effectivePolicy(path))
 	if ok {
-		require.Equal(x.rt, inode.TypeQuota{Limit: dfs.TypeSpace{n.types[0], n.types[1], -1, -1, -1}, Used: dfs.TypeSpace{use[0], use[1]}}, q, path)
+		require.Equal(mt.rt, inode.TypeQuota{Limit: dfs.TypeSpace{n.types[0], n.types[1], -1, -1, -1}, Used: dfs.TypeSpace{use[0], use[1]}}, q, path)
 	}
 }

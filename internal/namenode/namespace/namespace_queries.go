@@ -42,10 +42,10 @@ type Inode struct {
 }
 
 // IsDir reports whether the inode is a directory.
-func (n *Inode) IsDir() bool { return n.Type == dfs.TypeDirectory }
+func (in *Inode) IsDir() bool { return in.Type == dfs.TypeDirectory }
 
 // IsFile reports whether the inode is a file.
-func (n *Inode) IsFile() bool { return n.Type == dfs.TypeFile }
+func (in *Inode) IsFile() bool { return in.Type == dfs.TypeFile }
 
 // ResolvedPath holds the inodes along a path, like HDFS's INodesInPath, and can be reused.
 // Inodes[0] is the root and Inodes[i] is the inode of Names[i-1]. The list ends at a file or before
@@ -62,27 +62,27 @@ type ResolvedPath struct {
 }
 
 // Last returns the inode that the whole path names, or nil if it does not exist.
-func (w *ResolvedPath) Last() *Inode {
-	if len(w.Inodes) != len(w.Names)+1 {
+func (p *ResolvedPath) Last() *Inode {
+	if len(p.Inodes) != len(p.Names)+1 {
 		return nil
 	}
-	return &w.Inodes[len(w.Inodes)-1]
+	return &p.Inodes[len(p.Inodes)-1]
 }
 
 // Parent returns the inode of the parent directory, or nil if it is missing or the path is "/".
-func (w *ResolvedPath) Parent() *Inode {
-	if n := len(w.Names); n > 0 && len(w.Inodes) >= n {
-		return &w.Inodes[n-1]
+func (p *ResolvedPath) Parent() *Inode {
+	if n := len(p.Names); n > 0 && len(p.Inodes) >= n {
+		return &p.Inodes[n-1]
 	}
 	return nil
 }
 
 // PathTo returns the path of Inodes[i].
-func (w *ResolvedPath) PathTo(i int) string { return dfs.JoinPath(w.Names[:i]...) }
+func (p *ResolvedPath) PathTo(i int) string { return dfs.JoinPath(p.Names[:i]...) }
 
 // IsInSnapshot reports whether the path leads into a snapshot or a restore point.
-func (w *ResolvedPath) IsInSnapshot() bool {
-	return len(w.Inodes) > 0 && w.Inodes[len(w.Inodes)-1].ID.InSnapshot()
+func (p *ResolvedPath) IsInSnapshot() bool {
+	return len(p.Inodes) > 0 && p.Inodes[len(p.Inodes)-1].ID.InSnapshot()
 }
 
 // OpenFile is a file that is open for writing.
@@ -142,9 +142,9 @@ func (s *State) copyInodeAttrs(n *Inode, slot uint32) {
 	}
 }
 
-func (w *ResolvedPath) appendInode(s *State, slot uint32) {
-	w.Inodes = append(w.Inodes, Inode{})
-	s.copyInodeAttrs(&w.Inodes[len(w.Inodes)-1], slot)
+func (p *ResolvedPath) appendInode(s *State, slot uint32) {
+	p.Inodes = append(p.Inodes, Inode{})
+	s.copyInodeAttrs(&p.Inodes[len(p.Inodes)-1], slot)
 }
 
 // ResolvePath resolves path components from the root into w, reusing its slices. names may start

@@ -99,79 +99,79 @@ func newTestNamespace(t testing.TB) *testNamespace {
 	return &testNamespace{t: t, s: New(Options{}), time: 1_700_000_000_000, listings: map[uint32]recordedListing{}}
 }
 
-func (h *testNamespace) apply(o op.Op) (any, error) {
+func (tn *testNamespace) apply(o op.Op) (any, error) {
 	if op.CommonHeader(o).Time == 0 {
-		h.time++
-		op.CommonHeader(o).Time = h.time
+		tn.time++
+		op.CommonHeader(o).Time = tn.time
 	}
 	rec := op.Encode(nil, o)
-	h.recs = append(h.recs, rec)
-	pre := h.s.Precheck(o)
-	r, err := h.s.Apply(dfs.TxID(len(h.recs)), rec)
-	if h.mirror != nil {
-		h.mirror.applyEvents(h.t, h.s.AppendEvents(nil))
+	tn.recs = append(tn.recs, rec)
+	pre := tn.s.Precheck(o)
+	r, err := tn.s.Apply(dfs.TxID(len(tn.recs)), rec)
+	if tn.mirror != nil {
+		tn.mirror.applyEvents(tn.t, tn.s.AppendEvents(nil))
 	}
-	if h.afterOp != nil {
-		h.afterOp()
+	if tn.afterOp != nil {
+		tn.afterOp()
 	}
-	h.checkListingVersions()
+	tn.checkListingVersions()
 	if op.CommonHeader(o).Call.IsZero() {
-		require.Equal(h.t, err == nil, pre == nil, "precheck says %v, apply %v", pre, err)
+		require.Equal(tn.t, err == nil, pre == nil, "precheck says %v, apply %v", pre, err)
 	}
 	return r, err
 }
 
-func (h *testNamespace) mustApply(op op.Op) any {
-	h.t.Helper()
-	r, err := h.apply(op)
-	require.NoError(h.t, err)
+func (tn *testNamespace) mustApply(op op.Op) any {
+	tn.t.Helper()
+	r, err := tn.apply(op)
+	require.NoError(tn.t, err)
 	return r
 }
 
-func (h *testNamespace) inodeID(path string) dfs.InodeID {
+func (tn *testNamespace) inodeID(path string) dfs.InodeID {
 	names, err := dfs.PathComponents(path)
-	require.NoError(h.t, err)
+	require.NoError(tn.t, err)
 	var w ResolvedPath
-	require.NoError(h.t, h.s.ResolvePath(&w, names))
+	require.NoError(tn.t, tn.s.ResolvePath(&w, names))
 	if w.Last() == nil {
 		return 0
 	}
 	return w.Last().ID
 }
 
-func (h *testNamespace) mkdir(path string) {
+func (tn *testNamespace) mkdir(path string) {
 	names, _ := dfs.PathComponents(path)
-	h.mustApply(&op.Mkdirs{Parent: dfs.RootInodeID, Names: names, Mode: 0o755, Owner: "u", CreateParent: true})
+	tn.mustApply(&op.Mkdirs{Parent: dfs.RootInodeID, Names: names, Mode: 0o755, Owner: "u", CreateParent: true})
 }
 
 // createOpenFile creates a file that stays open and returns its ID.
-func (h *testNamespace) createOpenFile(path, holder string) dfs.InodeID {
+func (tn *testNamespace) createOpenFile(path, holder string) dfs.InodeID {
 	names, _ := dfs.PathComponents(path)
-	r := h.mustApply(&op.Create{Parent: dfs.RootInodeID, Names: names, Mode: 0o644, Owner: "u", Holder: holder, Machine: "host",
+	r := tn.mustApply(&op.Create{Parent: dfs.RootInodeID, Names: names, Mode: 0o644, Owner: "u", Holder: holder, Machine: "host",
 		Flags: dfs.CreateFlagCreate | dfs.CreateFlagOverwrite, CreateParent: true, Replication: 3, BlockSize: 1 << 20})
 	return r.(*op.CreateResult).Status.ID
 }
 
 // writeFile writes and closes a file of the given size, in 1 MiB blocks.
-func (h *testNamespace) writeFile(path string, size int64) dfs.InodeID {
-	id := h.createOpenFile(path, "writer")
+func (tn *testNamespace) writeFile(path string, size int64) dfs.InodeID {
+	id := tn.createOpenFile(path, "writer")
 	var last dfs.Block
 	for left := size; left > 0; left -= 1 << 20 {
-		last = h.mustApply(&op.AddBlock{File: id, Holder: "writer", Previous: last}).(*op.AddBlockResult).Block
+		last = tn.mustApply(&op.AddBlock{File: id, Holder: "writer", Previous: last}).(*op.AddBlockResult).Block
 		last.Length = min(left, 1<<20)
 	}
-	h.mustApply(&op.Close{File: id, Holder: "writer", Last: last})
+	tn.mustApply(&op.Close{File: id, Holder: "writer", Last: last})
 	return id
 }
 
 // replayAndCompareDigest replays the records into a new State and checks that its digest matches
 // the live one.
-func (h *testNamespace) replayAndCompareDigest() *State {
+func (tn *testNamespace) replayAndCompareDigest() *State {
 	s := New(Options{})
-	for i, rec := range h.recs {
+	for i, rec := range tn.recs {
 		_, _ = s.Apply(dfs.TxID(i+1), rec)
 	}
-	require.Equal(h.t, h.s.Digest(), s.Digest())
+	require.Equal(tn.t, tn.s.Digest(), s.Digest())
 	return s
 }
 

@@ -16,8 +16,8 @@ import (
 // parityFixture adds parity group helpers to the test namespace.
 type parityFixture struct{ *testNamespace }
 
-func (h parityFixture) allocateParityBlock(length int64) dfs.Block {
-	b := h.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*dfs.GroupChange).Parity
+func (f parityFixture) allocateParityBlock(length int64) dfs.Block {
+	b := f.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*dfs.GroupChange).Parity
 	b.Length = length
 	return b
 }
@@ -32,7 +32,7 @@ func newParityDataBlock(b dfs.Block) dfs.ParityMember {
 }
 
 // newCommitParityGroupOp returns the op that groups blocks under a new parity block.
-func (h parityFixture) newCommitParityGroupOp(k int, replaces dfs.BlockID, blocks ...dfs.Block) *op.ParityGroup {
+func (f parityFixture) newCommitParityGroupOp(k int, replaces dfs.BlockID, blocks ...dfs.Block) *op.ParityGroup {
 	o := &op.ParityGroup{Action: op.GroupCommit, Data: uint8(k), Replaces: replaces}
 	longest := int64(0)
 	var sums []raid.Sum
@@ -41,21 +41,21 @@ func (h parityFixture) newCommitParityGroupOp(k int, replaces dfs.BlockID, block
 		longest = max(longest, b.Length)
 		sums = append(sums, raid.Sum{CRC: fakeBlockCRC(b), Length: b.Length})
 	}
-	o.Parity = h.allocateParityBlock(longest)
+	o.Parity = f.allocateParityBlock(longest)
 	sum := raid.ParityCRC(sums...)
 	o.CRC = sum.CRC
 	return o
 }
 
 // createParityGroup groups blocks under a new parity block.
-func (h parityFixture) createParityGroup(k int, replaces dfs.BlockID, blocks ...dfs.Block) *dfs.GroupChange {
-	h.t.Helper()
-	return h.mustApply(h.newCommitParityGroupOp(k, replaces, blocks...)).(*dfs.GroupChange)
+func (f parityFixture) createParityGroup(k int, replaces dfs.BlockID, blocks ...dfs.Block) *dfs.GroupChange {
+	f.t.Helper()
+	return f.mustApply(f.newCommitParityGroupOp(k, replaces, blocks...)).(*dfs.GroupChange)
 }
 
-func (h parityFixture) fileBlocks(paths ...string) (list []dfs.Block) {
+func (f parityFixture) fileBlocks(paths ...string) (list []dfs.Block) {
 	for _, p := range paths {
-		for _, b := range h.s.Blocks(nil, h.inodeID(p), 0, 1<<40) {
+		for _, b := range f.s.Blocks(nil, f.inodeID(p), 0, 1<<40) {
 			list = append(list, b.Block)
 		}
 	}
@@ -171,20 +171,20 @@ func TestParityGroupLifecycle(t *testing.T) {
 	saveAndReloadImage(t, h.s)
 }
 
-func (h parityFixture) blockAndParityGroupCounts() []int64 {
-	c := h.s.Counts()
+func (f parityFixture) blockAndParityGroupCounts() []int64 {
+	c := f.s.Counts()
 	return []int64{c.Blocks, c.Groups, c.Members, c.DeletedDataBlocks, c.ParityBytes}
 }
 
 // requireOpRejected applies an op that must fail without changing the state.
-func (h parityFixture) requireOpRejected(kind dfs.Kind, op op.Op, reason string) {
-	h.t.Helper()
-	before := h.s.Digest()
-	_, err := h.apply(op)
-	require.Error(h.t, err, reason)
-	require.Equal(h.t, kind, dfs.ErrorKind(err), "%s: %v", reason, err)
-	require.Equal(h.t, before, h.s.Digest(), reason)
-	require.NoError(h.t, h.s.CheckInvariants(), reason)
+func (f parityFixture) requireOpRejected(kind dfs.Kind, op op.Op, reason string) {
+	f.t.Helper()
+	before := f.s.Digest()
+	_, err := f.apply(op)
+	require.Error(f.t, err, reason)
+	require.Equal(f.t, kind, dfs.ErrorKind(err), "%s: %v", reason, err)
+	require.Equal(f.t, before, f.s.Digest(), reason)
+	require.NoError(f.t, f.s.CheckInvariants(), reason)
 }
 
 func TestParityCommitIsValidated(t *testing.T) {

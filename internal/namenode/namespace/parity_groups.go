@@ -60,14 +60,14 @@ type dataBlockState = dfs.BlockState
 
 const dataBlockDeleted dataBlockState = 1 << 7
 
-func (m *groupDataBlock) isDeleted() bool { return m.State()&dataBlockDeleted != 0 }
-func (m *groupDataBlock) checksumType() dfs.ChecksumType {
-	return dfs.ChecksumType(m.State() &^ dataBlockDeleted)
+func (b *groupDataBlock) isDeleted() bool { return b.State()&dataBlockDeleted != 0 }
+func (b *groupDataBlock) checksumType() dfs.ChecksumType {
+	return dfs.ChecksumType(b.State() &^ dataBlockDeleted)
 }
 
-func (m *groupDataBlock) toParityMember() dfs.ParityMember {
-	return dfs.ParityMember{Block: m.Block.ToDFSBlock(), CRC: m.crc, Checksum: m.checksumType(), BytesPer: int(m.bytesPer), Departed: m.isDeleted(),
-		Digest: m.digest}
+func (b *groupDataBlock) toParityMember() dfs.ParityMember {
+	return dfs.ParityMember{Block: b.Block.ToDFSBlock(), CRC: b.crc, Checksum: b.checksumType(), BytesPer: int(b.bytesPer), Departed: b.isDeleted(),
+		Digest: b.digest}
 }
 
 // parityRefBit marks an entry in the block ID index as a parity block rather than a data block.
@@ -88,19 +88,19 @@ type parityGroups struct {
 }
 
 // copyOnWriteView returns a view of the groups for a checkpoint. Call releaseView when done.
-func (t *parityGroups) copyOnWriteView() parityGroups {
-	return parityGroups{groups: t.groups.CopyOnWriteView(), dataBlocks: t.dataBlocks.CopyOnWriteView()}
+func (p *parityGroups) copyOnWriteView() parityGroups {
+	return parityGroups{groups: p.groups.CopyOnWriteView(), dataBlocks: p.dataBlocks.CopyOnWriteView()}
 }
 
-func (t *parityGroups) releaseView() {
-	t.groups.ReleaseView()
-	t.dataBlocks.ReleaseView()
+func (p *parityGroups) releaseView() {
+	p.groups.ReleaseView()
+	p.dataBlocks.ReleaseView()
 }
 
-func (t *parityGroups) hasParityGroups() bool { return t.dataBlocks.Len() > 0 }
+func (p *parityGroups) hasParityGroups() bool { return p.dataBlocks.Len() > 0 }
 
-func (t *parityGroups) countParityGroups() (groups, dataBlocks, deleted, bytes int64) {
-	return int64(t.groups.Len()), int64(t.dataBlocks.Len()), t.deletedBlocks, t.parityBytes
+func (p *parityGroups) countParityGroups() (groups, dataBlocks, deleted, bytes int64) {
+	return int64(p.groups.Len()), int64(p.dataBlocks.Len()), p.deletedBlocks, p.parityBytes
 }
 
 // mixBlockDigestIntoTag mixes the hash of a block's contents into the tag with which the block's
@@ -114,24 +114,24 @@ func mixBlockDigestIntoTag(tag uint64, digest *dfs.BlockDigest) uint64 {
 }
 
 // hashGroup returns a parity group's contribution to the state digest, excluding its data blocks.
-func (t *parityGroups) hashGroup(g *parityGroup) inode.SetHash {
-	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroup, &g.digest), g.ID(), g.GenStamp(), g.PackedStateAndLength(), uint64(g.crc)|uint64(g.data)<<32, t.dataBlocks.At(g.first).ID(), 0)
+func (p *parityGroups) hashGroup(g *parityGroup) inode.SetHash {
+	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroup, &g.digest), g.ID(), g.GenStamp(), g.PackedStateAndLength(), uint64(g.crc)|uint64(g.data)<<32, p.dataBlocks.At(g.first).ID(), 0)
 }
 
 // hashDataBlock returns a data block's contribution to the namespace digest. It includes the ID of
 // the parity group's next data block, so that the digest covers their order.
-func (t *parityGroups) hashDataBlock(m *groupDataBlock) inode.SetHash {
+func (p *parityGroups) hashDataBlock(m *groupDataBlock) inode.SetHash {
 	var next uint64
 	if m.next != 0 {
-		next = t.dataBlocks.At(m.next).ID()
+		next = p.dataBlocks.At(m.next).ID()
 	}
-	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest), m.ID(), t.groups.At(m.group).ID(), m.GenStamp(), m.PackedStateAndLength(), uint64(m.crc)|uint64(m.bytesPer)<<32, next)
+	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest), m.ID(), p.groups.At(m.group).ID(), m.GenStamp(), m.PackedStateAndLength(), uint64(m.crc)|uint64(m.bytesPer)<<32, next)
 }
 
 // forEachDataBlock calls fn for each data block of a group, in order. fn may free the block's slot.
-func (t *parityGroups) forEachDataBlock(g *parityGroup, fn func(slot uint32, m *groupDataBlock)) {
+func (p *parityGroups) forEachDataBlock(g *parityGroup, fn func(slot uint32, m *groupDataBlock)) {
 	for i := g.first; i != 0; {
-		m := t.dataBlocks.At(i)
+		m := p.dataBlocks.At(i)
 		next := m.next
 		fn(i, m)
 		i = next
@@ -139,18 +139,18 @@ func (t *parityGroups) forEachDataBlock(g *parityGroup, fn func(slot uint32, m *
 }
 
 // isInParityGroup reports whether a file's block is in a parity group.
-func (t *parityGroups) isInParityGroup(b *inode.Block) bool { return t.byBlock.Get(b.ID()) != 0 }
+func (p *parityGroups) isInParityGroup(b *inode.Block) bool { return p.byBlock.Get(b.ID()) != 0 }
 
 // inParityGroupError returns the error for an op that would modify a block in a parity group.
-func (t *parityGroups) inParityGroupError(b *inode.Block) error {
+func (p *parityGroups) inParityGroupError(b *inode.Block) error {
 	return &dfs.Error{Kind: dfs.Conflict, Msg: "block " + b.ToDFSBlock().String() + " is in a parity group"}
 }
 
 // insertParityGroup adds a validated parity group; isDeleted reports which data blocks are deleted.
 // The blocks are linked last to first, since each record needs its successor's slot.
-func (t *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest dfs.BlockDigest, fullGroupSize uint8, dataBlocks []dfs.ParityMember, isDeleted func(k int) bool) uint32 {
-	slot := t.groups.Alloc()
-	g := t.groups.MutableAt(slot)
+func (p *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest dfs.BlockDigest, fullGroupSize uint8, dataBlocks []dfs.ParityMember, isDeleted func(k int) bool) uint32 {
+	slot := p.groups.Alloc()
+	g := p.groups.MutableAt(slot)
 	g.Block = inode.NewBlock(*parity, dfs.BlockCompleted)
 	g.crc = crc
 	g.data = fullGroupSize
@@ -158,13 +158,13 @@ func (t *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest d
 	g.digest = digest
 	for k := len(dataBlocks) - 1; k >= 0; k-- {
 		from := &dataBlocks[k]
-		i := t.dataBlocks.Alloc()
-		m := t.dataBlocks.MutableAt(i)
+		i := p.dataBlocks.Alloc()
+		m := p.dataBlocks.MutableAt(i)
 		state := dataBlockState(from.Checksum)
 		if isDeleted(k) {
 			state |= dataBlockDeleted
 			g.deleted++
-			t.deletedBlocks++
+			p.deletedBlocks++
 		}
 		m.Block = inode.NewBlock(from.Block, state)
 		m.crc = from.CRC
@@ -172,31 +172,31 @@ func (t *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest d
 		m.group = slot
 		m.next = g.first
 		m.digest = from.Digest
-		t.byBlock.Set(m.ID(), i)
+		p.byBlock.Set(m.ID(), i)
 		g.first = i
-		t.sum.Add(t.hashDataBlock(m))
+		p.sum.Add(p.hashDataBlock(m))
 	}
-	t.byBlock.Set(g.ID(), slot|parityRefBit)
-	t.parityBytes += parity.Length
-	t.sum.Add(t.hashGroup(g))
+	p.byBlock.Set(g.ID(), slot|parityRefBit)
+	p.parityBytes += parity.Length
+	p.sum.Add(p.hashGroup(g))
 	return slot
 }
 
 // removeGroup removes a parity group and its data block records from the table.
-func (t *parityGroups) removeGroup(slot uint32) {
-	g := t.groups.At(slot)
-	t.sum.Sub(t.hashGroup(g))
-	for i := g.first; i != 0; i = t.dataBlocks.At(i).next {
-		t.sum.Sub(t.hashDataBlock(t.dataBlocks.At(i)))
+func (p *parityGroups) removeGroup(slot uint32) {
+	g := p.groups.At(slot)
+	p.sum.Sub(p.hashGroup(g))
+	for i := g.first; i != 0; i = p.dataBlocks.At(i).next {
+		p.sum.Sub(p.hashDataBlock(p.dataBlocks.At(i)))
 	}
-	t.forEachDataBlock(g, func(i uint32, m *groupDataBlock) {
-		t.byBlock.Set(m.ID(), 0)
-		t.dataBlocks.FreeSlot(i)
+	p.forEachDataBlock(g, func(i uint32, m *groupDataBlock) {
+		p.byBlock.Set(m.ID(), 0)
+		p.dataBlocks.FreeSlot(i)
 	})
-	t.byBlock.Set(g.ID(), 0)
-	t.deletedBlocks -= int64(g.deleted)
-	t.parityBytes -= g.Size()
-	t.groups.FreeSlot(slot)
+	p.byBlock.Set(g.ID(), 0)
+	p.deletedBlocks -= int64(g.deleted)
+	p.parityBytes -= g.Size()
+	p.groups.FreeSlot(slot)
 }
 
 // freeOrMarkBlockDeleted handles a block that was removed from its file. A block in no parity group
@@ -206,33 +206,33 @@ func (t *parityGroups) removeGroup(slot uint32) {
 //
 // r.Groups names the group, so that the block manager encodes a new parity without the deleted
 // block, whose replica is then freed too.
-func (t *parityGroups) freeOrMarkBlockDeleted(b *inode.Block, r *op.DeleteResult) {
-	i := t.byBlock.Get(b.ID())
+func (p *parityGroups) freeOrMarkBlockDeleted(b *inode.Block, r *op.DeleteResult) {
+	i := p.byBlock.Get(b.ID())
 	if i == 0 {
 		r.Blocks = append(r.Blocks, b.ToDFSBlock())
 		return
 	}
-	m := t.dataBlocks.MutableAt(i)
-	t.sum.Sub(t.hashDataBlock(m))
+	m := p.dataBlocks.MutableAt(i)
+	p.sum.Sub(p.hashDataBlock(m))
 	m.Block = inode.NewBlock(m.Block.ToDFSBlock(), m.State()|dataBlockDeleted)
-	t.sum.Add(t.hashDataBlock(m))
-	g := t.groups.MutableAt(m.group)
+	p.sum.Add(p.hashDataBlock(m))
+	g := p.groups.MutableAt(m.group)
 	g.deleted++
-	t.deletedBlocks++
+	p.deletedBlocks++
 	r.Groups = append(r.Groups, dfs.BlockID(g.ID()))
 	if g.deleted == g.members {
-		t.forEachDataBlock(g, func(_ uint32, m *groupDataBlock) { r.Blocks = append(r.Blocks, m.Block.ToDFSBlock()) })
+		p.forEachDataBlock(g, func(_ uint32, m *groupDataBlock) { r.Blocks = append(r.Blocks, m.Block.ToDFSBlock()) })
 		r.Blocks = append(r.Blocks, g.Block.ToDFSBlock())
-		t.removeGroup(m.group)
+		p.removeGroup(m.group)
 	}
 }
 
 // validateParityGroupOp validates an op and returns the slot of the parity group that it replaces
 // or dissolves, or 0.
-func (t *parityGroups) validateParityGroupOp(o *op.ParityGroup) (slot uint32, err error) {
+func (p *parityGroups) validateParityGroupOp(o *op.ParityGroup) (slot uint32, err error) {
 	switch o.Action {
 	case op.GroupAllocate:
-		if t.tree.Counters().NextBlock > inode.MaxBlockID || t.tree.Counters().NextGenStamp > inode.MaxGenStamp {
+		if p.tree.Counters().NextBlock > inode.MaxBlockID || p.tree.Counters().NextGenStamp > inode.MaxGenStamp {
 			return 0, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
 		}
 		return 0, nil
@@ -241,21 +241,21 @@ func (t *parityGroups) validateParityGroupOp(o *op.ParityGroup) (slot uint32, er
 			return 0, err
 		}
 		if o.Replaces != 0 {
-			if slot, err = t.findSlotByParityBlock(o.Replaces); err != nil {
+			if slot, err = p.findSlotByParityBlock(o.Replaces); err != nil {
 				return 0, err
 			}
 		}
-		return slot, t.checkDataBlocksUnchanged(o, slot)
+		return slot, p.checkDataBlocksUnchanged(o, slot)
 	case op.GroupDissolve:
-		return t.findSlotByParityBlock(o.Parity.ID)
+		return p.findSlotByParityBlock(o.Parity.ID)
 	}
 	return 0, dfs.Errorf(dfs.IllegalArgument, "unknown parity group action %d", o.Action)
 }
 
 // findSlotByParityBlock looks up a parity group by its parity block. It returns dfs.Conflict if the
 // group was replaced or dissolved meanwhile, so that the caller starts over.
-func (t *parityGroups) findSlotByParityBlock(parity dfs.BlockID) (uint32, error) {
-	i := t.byBlock.Get(uint64(parity))
+func (p *parityGroups) findSlotByParityBlock(parity dfs.BlockID) (uint32, error) {
+	i := p.byBlock.Get(uint64(parity))
 	if i&parityRefBit == 0 {
 		return 0, dfs.Errorf(dfs.Conflict, "no parity group has the parity block blk_%d", parity)
 	}
@@ -302,25 +302,25 @@ func validateParityGroupFields(o *op.ParityGroup) error {
 //
 // It compares ID, generation stamp, length and checksum, because a parity of the wrong data would
 // turn one lost block into two.
-func (t *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot uint32) error {
+func (p *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot uint32) error {
 	conflict := func(b dfs.Block, what string) error {
 		return dfs.Errorf(dfs.Conflict, "parity group of %s: %s %s", o.Parity, b, what)
 	}
 	id := uint64(o.Parity.ID)
-	if id == 0 || id >= t.tree.Counters().NextBlock || uint64(o.Parity.GenStamp) >= t.tree.Counters().NextGenStamp || t.tree.BlockRefByInternalID(id) != 0 || t.byBlock.Get(id) != 0 {
+	if id == 0 || id >= p.tree.Counters().NextBlock || uint64(o.Parity.GenStamp) >= p.tree.Counters().NextGenStamp || p.tree.BlockRefByInternalID(id) != 0 || p.byBlock.Get(id) != 0 {
 		return conflict(o.Parity, "was not allocated for it, or is in use")
 	}
-	if max(t.groups.Len(), t.dataBlocks.Len()) >= parityRefBit-reservedGroupSlots {
+	if max(p.groups.Len(), p.dataBlocks.Len()) >= parityRefBit-reservedGroupSlots {
 		return dfs.Errorf(dfs.Other, "there are too many parity groups")
 	}
 	live := 0
 	for k := range o.Members {
 		m := &o.Members[k]
-		if i := t.byBlock.Get(uint64(m.Block.ID)); i != 0 {
-			if i&parityRefBit != 0 || t.dataBlocks.At(i).group != replacedSlot {
+		if i := p.byBlock.Get(uint64(m.Block.ID)); i != 0 {
+			if i&parityRefBit != 0 || p.dataBlocks.At(i).group != replacedSlot {
 				return conflict(m.Block, "is in another parity group")
 			}
-			have := t.dataBlocks.At(i)
+			have := p.dataBlocks.At(i)
 			if have.Block.ToDFSBlock() != m.Block || have.crc != m.CRC || have.digest.Contradicts(m.Digest) {
 				return conflict(m.Block, "does not match the parity group's record")
 			}
@@ -329,11 +329,11 @@ func (t *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot 
 			}
 			continue
 		}
-		ref := t.tree.BlockRefByInternalID(uint64(m.Block.ID))
+		ref := p.tree.BlockRefByInternalID(uint64(m.Block.ID))
 		if ref == 0 {
 			return conflict(m.Block, "belongs to no file")
 		}
-		if b := t.tree.BlockAt(ref); b.State() != dfs.BlockCompleted || b.ToDFSBlock() != m.Block {
+		if b := p.tree.BlockAt(ref); b.State() != dfs.BlockCompleted || b.ToDFSBlock() != m.Block {
 			return conflict(m.Block, "is not complete, or does not match its file's record")
 		}
 		live++
@@ -347,21 +347,21 @@ func (t *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot 
 // applyParityGroupOp applies an op on a parity group. GroupAllocate issues the parity's ID before a
 // DataNode encodes it, and GroupCommit records the group once the parity is durable. In between,
 // the state holds nothing about it.
-func (t *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
-	slot, err := t.validateParityGroupOp(o)
+func (p *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
+	slot, err := p.validateParityGroupOp(o)
 	if err != nil {
 		return nil, err
 	}
 	r := &dfs.GroupChange{}
 	switch o.Action {
 	case op.GroupAllocate:
-		r.Parity = dfs.Block{ID: t.tree.NewContiguousBlockID(), GenStamp: t.tree.NewGenStamp()}
+		r.Parity = dfs.Block{ID: p.tree.NewContiguousBlockID(), GenStamp: p.tree.NewGenStamp()}
 	case op.GroupCommit:
-		t.commitGroup(o, slot, r)
+		p.commitGroup(o, slot, r)
 	case op.GroupDissolve:
-		r.Parity = t.groups.At(slot).Block.ToDFSBlock()
-		t.releaseBlocksOfRemovedGroup(slot, nil, r)
-		t.removeGroup(slot)
+		r.Parity = p.groups.At(slot).Block.ToDFSBlock()
+		p.releaseBlocksOfRemovedGroup(slot, nil, r)
+		p.removeGroup(slot)
 	}
 	return r, nil
 }
@@ -369,28 +369,28 @@ func (t *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 // commitGroup adds a parity group, replacing the one in replacedSlot. Which data blocks are deleted
 // comes from the old group, not the op, because a file may have been deleted while the op was in
 // flight.
-func (t *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *dfs.GroupChange) {
+func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *dfs.GroupChange) {
 	var wasDeleted [dfs.MaxParityData]bool
 	if replacedSlot != 0 {
 		for k := range o.Members {
-			if i := t.byBlock.Get(uint64(o.Members[k].Block.ID)); i != 0 {
-				wasDeleted[k] = t.dataBlocks.At(i).isDeleted()
+			if i := p.byBlock.Get(uint64(o.Members[k].Block.ID)); i != 0 {
+				wasDeleted[k] = p.dataBlocks.At(i).isDeleted()
 			}
 		}
-		t.releaseBlocksOfRemovedGroup(replacedSlot, o.Members, r)
-		t.removeGroup(replacedSlot)
+		p.releaseBlocksOfRemovedGroup(replacedSlot, o.Members, r)
+		p.removeGroup(replacedSlot)
 	}
-	slot := t.insertParityGroup(&o.Parity, o.CRC, o.Digest, o.Data, o.Members, func(k int) bool { return wasDeleted[k] })
+	slot := p.insertParityGroup(&o.Parity, o.CRC, o.Digest, o.Data, o.Members, func(k int) bool { return wasDeleted[k] })
 	r.Parity = o.Parity
-	t.copyParityGroupInto(&r.Group, slot)
+	p.copyParityGroupInto(&r.Group, slot)
 }
 
 // releaseBlocksOfRemovedGroup records in r what happens to the blocks of a removed parity group.
 // The parity block and the blocks of deleted files are freed, and the other blocks become
 // ungrouped. It skips the blocks in carriedOver, which join the replacement group.
-func (t *parityGroups) releaseBlocksOfRemovedGroup(slot uint32, carriedOver []dfs.ParityMember, r *dfs.GroupChange) {
-	g := t.groups.At(slot)
-	t.forEachDataBlock(g, func(_ uint32, m *groupDataBlock) {
+func (p *parityGroups) releaseBlocksOfRemovedGroup(slot uint32, carriedOver []dfs.ParityMember, r *dfs.GroupChange) {
+	g := p.groups.At(slot)
+	p.forEachDataBlock(g, func(_ uint32, m *groupDataBlock) {
 		b := m.Block.ToDFSBlock()
 		switch {
 		case slices.ContainsFunc(carriedOver, func(e dfs.ParityMember) bool { return e.Block.ID == b.ID }):
@@ -405,13 +405,13 @@ func (t *parityGroups) releaseBlocksOfRemovedGroup(slot uint32, carriedOver []df
 
 // copyParityGroupInto copies the parity group in the given slot into g, reusing g's slice of data
 // blocks.
-func (t *parityGroups) copyParityGroupInto(g *dfs.ParityGroup, slot uint32) {
-	have := t.groups.At(slot)
+func (p *parityGroups) copyParityGroupInto(g *dfs.ParityGroup, slot uint32) {
+	have := p.groups.At(slot)
 	members := g.Members[:0]
 	if cap(members) < int(have.members) {
 		members = make([]dfs.ParityMember, 0, have.members)
 	}
-	t.forEachDataBlock(have, func(_ uint32, m *groupDataBlock) { members = append(members, m.toParityMember()) })
+	p.forEachDataBlock(have, func(_ uint32, m *groupDataBlock) { members = append(members, m.toParityMember()) })
 	*g = dfs.ParityGroup{Parity: have.Block.ToDFSBlock(), CRC: have.crc, Data: int(have.data), Members: members, Digest: have.digest}
 }
 
@@ -440,20 +440,20 @@ func (s *State) ParityBlockID(block dfs.BlockID) dfs.BlockID {
 
 // parityOrDeletedBlockInfo describes a parity block or a deleted data block, which belong to no
 // file.
-func (t *parityGroups) parityOrDeletedBlockInfo(id dfs.BlockID) (b op.BlockInfo, ok bool) {
-	i := t.byBlock.Get(uint64(id))
+func (p *parityGroups) parityOrDeletedBlockInfo(id dfs.BlockID) (b op.BlockInfo, ok bool) {
+	i := p.byBlock.Get(uint64(id))
 	if i == 0 {
 		return b, false
 	}
 	b = op.BlockInfo{State: dfs.BlockCompleted, Replication: 1, Kind: dfs.BlockOfParity, Group: id}
 	if i&parityRefBit != 0 {
-		b.Block = t.groups.At(i &^ parityRefBit).Block.ToDFSBlock()
+		b.Block = p.groups.At(i &^ parityRefBit).Block.ToDFSBlock()
 		return b, true
 	}
-	m := t.dataBlocks.At(i)
+	m := p.dataBlocks.At(i)
 	b.Block = m.Block.ToDFSBlock()
 	b.Kind = dfs.BlockOfDeletedFile
-	b.Group = dfs.BlockID(t.groups.At(m.group).ID())
+	b.Group = dfs.BlockID(p.groups.At(m.group).ID())
 	return b, true
 }
 
@@ -497,17 +497,17 @@ func (s *State) AppendParityGroupPage(dst []dfs.ParityGroup, cursor uint32, limi
 }
 
 // writeImageSection writes the parity groups section of an fsimage.
-func (t *parityGroups) writeImageSection(emit op.ChunkEmitter) error {
+func (p *parityGroups) writeImageSection(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
 	var rec ParityGroupRecord
-	for i := uint32(1); i < t.groups.Next; i++ {
-		g := t.groups.At(i)
+	for i := uint32(1); i < p.groups.Next; i++ {
+		g := p.groups.At(i)
 		if g.ID() == 0 {
 			continue
 		}
 		rec = ParityGroupRecord{Parity: g.Block.ToDFSBlock(), CRC: g.crc, Data: g.data, Members: rec.Members[:0], Digest: g.digest}
-		for m := g.first; m != 0; m = t.dataBlocks.At(m).next {
-			rec.Members = append(rec.Members, t.dataBlocks.At(m).toParityMember())
+		for m := g.first; m != 0; m = p.dataBlocks.At(m).next {
+			rec.Members = append(rec.Members, p.dataBlocks.At(m).toParityMember())
 		}
 		rec.EncodeOrDecode(&k.Coder)
 		k.EndRecord()
@@ -517,28 +517,28 @@ func (t *parityGroups) writeImageSection(emit op.ChunkEmitter) error {
 }
 
 // loadParityGroup validates and adds a parity group from an fsimage. Files must be loaded first.
-func (t *parityGroups) loadParityGroup(rec *ParityGroupRecord) error {
-	if err := t.validateGroupFromImage(rec); err != nil {
+func (p *parityGroups) loadParityGroup(rec *ParityGroupRecord) error {
+	if err := p.validateGroupFromImage(rec); err != nil {
 		return err
 	}
-	t.insertParityGroup(&rec.Parity, rec.CRC, rec.Digest, rec.Data, rec.Members, func(k int) bool { return rec.Members[k].Departed })
+	p.insertParityGroup(&rec.Parity, rec.CRC, rec.Digest, rec.Data, rec.Members, func(k int) bool { return rec.Members[k].Departed })
 	return nil
 }
 
-func (t *parityGroups) validateGroupFromImage(rec *ParityGroupRecord) error {
+func (p *parityGroups) validateGroupFromImage(rec *ParityGroupRecord) error {
 	o := op.ParityGroup{Parity: rec.Parity, CRC: rec.CRC, Data: rec.Data, Members: rec.Members}
 	if err := validateParityGroupFields(&o); err != nil {
 		return inode.CorruptImageError("%v", err)
 	}
 	// Deleted data blocks belong to no file, so only the live ones are checked against their files.
 	o.Members = slices.DeleteFunc(slices.Clone(rec.Members), func(m dfs.ParityMember) bool { return m.Departed })
-	if err := t.checkDataBlocksUnchanged(&o, 0); err != nil {
+	if err := p.checkDataBlocksUnchanged(&o, 0); err != nil {
 		return inode.CorruptImageError("%v", err)
 	}
 	for k := range rec.Members {
 		m := &rec.Members[k]
 		id := uint64(m.Block.ID)
-		if m.Departed && (id >= t.tree.Counters().NextBlock || t.tree.BlockRefByInternalID(id) != 0 || t.byBlock.Get(id) != 0) {
+		if m.Departed && (id >= p.tree.Counters().NextBlock || p.tree.BlockRefByInternalID(id) != 0 || p.byBlock.Get(id) != 0) {
 			return inode.CorruptImageError("deleted block %d belongs to a file or another parity group, or was never allocated", id)
 		}
 	}
@@ -546,31 +546,31 @@ func (t *parityGroups) validateGroupFromImage(rec *ParityGroupRecord) error {
 }
 
 // checkInvariants verifies the parity groups against the files' blocks and hashes them into sum.
-func (t *parityGroups) checkInvariants(sum *inode.SetHash) error {
+func (p *parityGroups) checkInvariants(sum *inode.SetHash) error {
 	var members, totalDeleted, bytes int64
 	groups := 0
-	for i := uint32(1); i < t.groups.Next; i++ {
-		g := t.groups.At(i)
+	for i := uint32(1); i < p.groups.Next; i++ {
+		g := p.groups.At(i)
 		if g.ID() == 0 {
 			continue
 		}
 		groups++
 		bytes += g.Size()
-		sum.Add(t.hashGroup(g))
+		sum.Add(p.hashGroup(g))
 		n := 0
 		deleted := 0
 		longest := int64(0)
-		consistent := t.byBlock.Get(g.ID()) == i|parityRefBit && t.tree.BlockRefByInternalID(g.ID()) == 0
-		t.forEachDataBlock(g, func(slot uint32, m *groupDataBlock) {
+		consistent := p.byBlock.Get(g.ID()) == i|parityRefBit && p.tree.BlockRefByInternalID(g.ID()) == 0
+		p.forEachDataBlock(g, func(slot uint32, m *groupDataBlock) {
 			n++
 			longest = max(longest, m.Size())
-			sum.Add(t.hashDataBlock(m))
-			ref := t.tree.BlockRefByInternalID(m.ID())
-			consistent = consistent && t.byBlock.Get(m.ID()) == slot && m.group == i && m.isDeleted() == (ref == 0)
+			sum.Add(p.hashDataBlock(m))
+			ref := p.tree.BlockRefByInternalID(m.ID())
+			consistent = consistent && p.byBlock.Get(m.ID()) == slot && m.group == i && m.isDeleted() == (ref == 0)
 			if m.isDeleted() {
 				deleted++
 			} else if consistent {
-				b := t.tree.BlockAt(ref)
+				b := p.tree.BlockAt(ref)
 				consistent = b.ToDFSBlock() == m.Block.ToDFSBlock() && b.State() == dfs.BlockCompleted
 			}
 		})
@@ -579,8 +579,8 @@ func (t *parityGroups) checkInvariants(sum *inode.SetHash) error {
 		}
 		members, totalDeleted = members+int64(n), totalDeleted+int64(deleted)
 	}
-	if groups != t.groups.Len() || members != int64(t.dataBlocks.Len()) || totalDeleted != t.deletedBlocks || bytes != t.parityBytes ||
-		t.byBlock.Count() != groups+int(members) {
+	if groups != p.groups.Len() || members != int64(p.dataBlocks.Len()) || totalDeleted != p.deletedBlocks || bytes != p.parityBytes ||
+		p.byBlock.Count() != groups+int(members) {
 		return errors.New("the numbers of parity groups and data blocks do not match their counters")
 	}
 	return nil

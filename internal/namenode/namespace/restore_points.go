@@ -102,33 +102,33 @@ func NoRestorePointError(name string) error {
 }
 
 // tooManySnapshotsError returns the error for exceeding the limit on snapshots and restore points.
-func (s *versionedTree) tooManySnapshotsError() error {
-	return snapshotError("there are already %d snapshots and restore points, and no more are possible", s.snap.snapshots.Len())
+func (t *versionedTree) tooManySnapshotsError() error {
+	return snapshotError("there are already %d snapshots and restore points, and no more are possible", t.snap.snapshots.Len())
 }
 
 // createRestorePoint creates a restore point. An empty name defaults to the TxID, as in @4711.
-func (s *versionedTree) createRestorePoint(o *op.DirSnapshot, name string) *snapshotEntry {
+func (t *versionedTree) createRestorePoint(o *op.DirSnapshot, name string) *snapshotEntry {
 	if name == "" {
-		name = "@" + strconv.FormatUint(uint64(s.txID), 10)
+		name = "@" + strconv.FormatUint(uint64(t.txID), 10)
 	}
-	return s.createSnapshot(&snapshotEntry{root: uint64(dfs.RootInodeID), name: name, time: o.Time, captureOpenFiles: true, pointTxID: max(uint64(s.txID), 1),
+	return t.createSnapshot(&snapshotEntry{root: uint64(dfs.RootInodeID), name: name, time: o.Time, captureOpenFiles: true, pointTxID: max(uint64(t.txID), 1),
 		inWindow: o.Action == op.SnapshotCreate && o.Flags&op.SnapshotWindow != 0})
 }
 
 // restorePointByName returns the restore point with the given name, or nil.
-func (s *versionedTree) restorePointByName(name string) *snapshotEntry {
-	m, _ := s.snap.snapshots.Get(s.snap.byName[snapshotName{name: name}])
+func (t *versionedTree) restorePointByName(name string) *snapshotEntry {
+	m, _ := t.snap.snapshots.Get(t.snap.byName[snapshotName{name: name}])
 	return m
 }
 
 // liveRestorePoints returns the restore points that are not deleted, oldest first.
-func (s *versionedTree) liveRestorePoints() (list []*snapshotEntry) {
-	if s.snap.window.pointCount == 0 {
+func (t *versionedTree) liveRestorePoints() (list []*snapshotEntry) {
+	if t.snap.window.pointCount == 0 {
 		return nil
 	}
-	root, _ := s.snap.dirs.Get(uint64(dfs.RootInodeID))
+	root, _ := t.snap.dirs.Get(uint64(dfs.RootInodeID))
 	for _, number := range root.snapshots {
-		if m, _ := s.snap.snapshots.Get(number); m.pointTxID != 0 && !m.deleted {
+		if m, _ := t.snap.snapshots.Get(number); m.pointTxID != 0 && !m.deleted {
 			list = append(list, m)
 		}
 	}
@@ -136,9 +136,9 @@ func (s *versionedTree) liveRestorePoints() (list []*snapshotEntry) {
 }
 
 // dirHasSnapshots reports whether a directory has snapshots other than restore points.
-func (s *versionedTree) dirHasSnapshots(root snapshottableDir) bool {
+func (t *versionedTree) dirHasSnapshots(root snapshottableDir) bool {
 	return slices.ContainsFunc(root.snapshots, func(number uint64) bool {
-		m, _ := s.snap.snapshots.Get(number)
+		m, _ := t.snap.snapshots.Get(number)
 		return m.pointTxID == 0
 	})
 }
@@ -181,6 +181,6 @@ func (s *State) RestorePointUsage() (inodes, bytes int64) {
 	return inodes, bytes
 }
 
-func (s *versionedTree) snapshotContainsInode(inodeID uint64, snapshot *snapshotEntry) bool {
-	return s.newestSnapshotContainingInode(inodeID, snapshot.number-1, snapshot.number+1) == snapshot.number
+func (t *versionedTree) snapshotContainsInode(inodeID uint64, snapshot *snapshotEntry) bool {
+	return t.newestSnapshotContainingInode(inodeID, snapshot.number-1, snapshot.number+1) == snapshot.number
 }

@@ -14,31 +14,31 @@ import (
 	"redoubt/internal/test/long"
 )
 
-func (h *testNamespace) createRestorePoint(name string) string {
-	h.t.Helper()
-	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint}).(*op.SnapshotResult).Name
+func (tn *testNamespace) createRestorePoint(name string) string {
+	tn.t.Helper()
+	return tn.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint}).(*op.SnapshotResult).Name
 }
 
 // rollback rolls back to a restore point. The result names the restore point that undoes it.
-func (h *testNamespace) rollback(name string) *op.SnapshotResult {
-	h.t.Helper()
-	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint}).(*op.SnapshotResult)
+func (tn *testNamespace) rollback(name string) *op.SnapshotResult {
+	tn.t.Helper()
+	return tn.mustApply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint}).(*op.SnapshotResult)
 }
 
 // finishBlockRecoveries simulates DataNodes completing all pending block copies and recoveries.
-func (x *snapshotModelTest) finishBlockRecoveries() {
+func (s *snapshotModelTest) finishBlockRecoveries() {
 	for again := true; again; {
 		again = false
-		for _, f := range x.s.ListOpenFiles(0, 1000) {
-			b, ok := x.s.LastBlock(f.ID)
+		for _, f := range s.s.ListOpenFiles(0, 1000) {
+			b, ok := s.s.LastBlock(f.ID)
 			if f.Holder != RecoveryHolder || !ok {
 				continue
 			}
-			if src, copied := x.s.TruncateSourceBlock(f.ID); copied && src.State != dfs.BlockCompleted {
+			if src, copied := s.s.TruncateSourceBlock(f.ID); copied && src.State != dfs.BlockCompleted {
 				again = true // a copy-on-truncate must wait until its source block is complete
 				continue
 			}
-			x.mustApply(&op.CommitSync{Block: b.Block, Stamp: x.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true})
+			s.mustApply(&op.CommitSync{Block: b.Block, Stamp: s.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true})
 		}
 	}
 }
@@ -107,51 +107,51 @@ func TestRestorePointsMatchSavedTreeCopies(t *testing.T) {
 
 // rollBackToRandomRestorePoint rolls back to a random restore point and compares the tree with its
 // copy.
-func (x *snapshotModelTest) rollBackToRandomRestorePoint() {
+func (s *snapshotModelTest) rollBackToRandomRestorePoint() {
 	var points []string
-	for _, key := range slices.Sorted(maps.Keys(x.expected)) {
+	for _, key := range slices.Sorted(maps.Keys(s.expected)) {
 		if key[0] == '/' {
 			points = append(points, key)
 		}
 	}
 	if len(points) == 0 {
-		x.rt.Skip("no point")
+		s.rt.Skip("no point")
 	}
-	key := rapid.SampledFrom(points).Draw(x.rt, "point")
-	now := readTreeIntoCopy(x.rt, x.s, "/")
-	r, err := x.apply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: strings.TrimPrefix(key, "/.points/"), Flags: op.SnapshotPoint})
+	key := rapid.SampledFrom(points).Draw(s.rt, "point")
+	now := readTreeIntoCopy(s.rt, s.s, "/")
+	r, err := s.apply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: strings.TrimPrefix(key, "/.points/"), Flags: op.SnapshotPoint})
 	if err != nil {
-		require.True(x.rt, dfs.Is(err, dfs.Snapshot) || dfs.Is(err, dfs.Retriable), err)
-		x.rt.Skip("refused")
+		require.True(s.rt, dfs.Is(err, dfs.Snapshot) || dfs.Is(err, dfs.Retriable), err)
+		s.rt.Skip("refused")
 	}
-	x.expected["/.points/"+r.(*op.SnapshotResult).Name] = now
+	s.expected["/.points/"+r.(*op.SnapshotResult).Name] = now
 	for _, b := range r.(*op.SnapshotResult).Rollback.Copies {
-		info, _ := x.s.Block(b.ID)
-		src, ok := x.s.TruncateSourceBlock(info.File)
-		require.True(x.rt, ok)
-		x.copiedFrom[b.ID] = src.ID
+		info, _ := s.s.Block(b.ID)
+		src, ok := s.s.TruncateSourceBlock(info.File)
+		require.True(s.rt, ok)
+		s.copiedFrom[b.ID] = src.ID
 	}
-	require.NoError(x.rt, x.s.CheckInvariants())
-	x.requireSameTree(x.expected[key], readTreeIntoCopy(x.rt, x.s, "/"))
-	for key, c := range x.expected {
+	require.NoError(s.rt, s.s.CheckInvariants())
+	s.requireSameTree(s.expected[key], readTreeIntoCopy(s.rt, s.s, "/"))
+	for key, c := range s.expected {
 		if dir, name, snapshot := strings.Cut(key, " "); snapshot {
-			c.policies = readTreeIntoCopy(x.rt, x.s, "/.reserved/.inodes/"+dir+"/.snapshot/"+name).policies
-			x.expected[key] = c
+			c.policies = readTreeIntoCopy(s.rt, s.s, "/.reserved/.inodes/"+dir+"/.snapshot/"+name).policies
+			s.expected[key] = c
 		}
 	}
-	if rapid.Bool().Draw(x.rt, "recover") {
-		x.finishBlockRecoveries()
-		x.requireSameTree(x.expected[key], readTreeIntoCopy(x.rt, x.s, "/"))
-		require.Empty(x.rt, x.s.AppendLeasedFiles(nil, RecoveryHolder))
+	if rapid.Bool().Draw(s.rt, "recover") {
+		s.finishBlockRecoveries()
+		s.requireSameTree(s.expected[key], readTreeIntoCopy(s.rt, s.s, "/"))
+		require.Empty(s.rt, s.s.AppendLeasedFiles(nil, RecoveryHolder))
 	}
 }
 
 // requireSameTree asserts that two tree copies have the same attributes, policies and data.
-func (x *snapshotModelTest) requireSameTree(want, got treeCopy) {
-	x.rt.Helper()
-	require.Equal(x.rt, want.lines, got.lines)
-	require.Equal(x.rt, want.policies, got.policies)
-	require.Equal(x.rt, x.fileContents(want), x.fileContents(got))
+func (s *snapshotModelTest) requireSameTree(want, got treeCopy) {
+	s.rt.Helper()
+	require.Equal(s.rt, want.lines, got.lines)
+	require.Equal(s.rt, want.policies, got.policies)
+	require.Equal(s.rt, s.fileContents(want), s.fileContents(got))
 }
 
 // buildGoldenRollbackState builds the state just after a rollback, with block recoveries still

@@ -89,8 +89,8 @@ func (s *State) NextRestorePointTxID(txid dfs.TxID) dfs.TxID {
 	return 0
 }
 
-func (s *versionedTree) firstRestorePointAfterTxID(txid dfs.TxID) (point *snapshotEntry) {
-	s.snap.snapshots.Ascend(restorePointNumberAt(txid), func(_ uint64, m *snapshotEntry) bool {
+func (t *versionedTree) firstRestorePointAfterTxID(txid dfs.TxID) (point *snapshotEntry) {
+	t.snap.snapshots.Ascend(restorePointNumberAt(txid), func(_ uint64, m *snapshotEntry) bool {
 		if m.pointTxID != 0 && !m.deleted {
 			point = m
 		}
@@ -101,26 +101,26 @@ func (s *versionedTree) firstRestorePointAfterTxID(txid dfs.TxID) (point *snapsh
 
 // checkRetroactiveRestorePoint validates an op that creates a restore point of a past transaction,
 // and returns the next later restore point. It returns nil if the requested one already exists.
-func (s *versionedTree) checkRetroactiveRestorePoint(o *op.Recall) (until *snapshotEntry, err error) {
-	if s.snap.window.startTxID == 0 || uint64(o.TxID) < s.snap.window.startTxID || o.TxID > s.txID {
+func (t *versionedTree) checkRetroactiveRestorePoint(o *op.Recall) (until *snapshotEntry, err error) {
+	if t.snap.window.startTxID == 0 || uint64(o.TxID) < t.snap.window.startTxID || o.TxID > t.txID {
 		return nil, NoRestorePointError("@" + strconv.FormatUint(uint64(o.TxID), 10))
 	}
-	if s.restorePointByName(autoRestorePointName(o.TxID)) != nil {
+	if t.restorePointByName(autoRestorePointName(o.TxID)) != nil {
 		return nil, nil
 	}
-	if _, deleting := s.snap.snapshots.Get(restorePointNumberAt(o.TxID)); deleting {
+	if _, deleting := t.snap.snapshots.Get(restorePointNumberAt(o.TxID)); deleting {
 		return nil, &dfs.Error{Kind: dfs.Retriable, Msg: "This restore point is being deleted. Try again in a few seconds."}
 	}
-	if s.snap.snapshots.Len() >= maxMarks {
-		return nil, s.tooManySnapshotsError()
+	if t.snap.snapshots.Len() >= maxMarks {
+		return nil, t.tooManySnapshotsError()
 	}
-	until = s.firstRestorePointAfterTxID(o.TxID)
+	until = t.firstRestorePointAfterTxID(o.TxID)
 	if until == nil || dfs.TxID(until.pointTxID) != o.Until || uint64(o.Next) > until.nextInodeID {
 		return nil, errConflict
 	}
 	for k := range o.Versions {
 		v := &o.Versions[k]
-		if i := s.tree.SlotByID(v.Inode); i != 0 && !s.tree.InodeAt(i).CouldHaveHadRedundancy(v.Replication) {
+		if i := t.tree.SlotByID(v.Inode); i != 0 && !t.tree.InodeAt(i).CouldHaveHadRedundancy(v.Replication) {
 			return nil, dfs.Errorf(dfs.IllegalArgument, "inode %d never had another erasure coding policy", v.Inode)
 		}
 	}
@@ -132,14 +132,14 @@ func autoRestorePointName(txid dfs.TxID) string { return "@" + strconv.FormatUin
 // createRetroactiveRestorePoint creates a restore point of a past transaction, with the same result
 // as if it had been created then. The inode states saved for it are inserted before those of later
 // snapshots.
-func (s *versionedTree) createRetroactiveRestorePoint(o *op.Recall) (any, error) {
-	until, err := s.checkRetroactiveRestorePoint(o)
+func (t *versionedTree) createRetroactiveRestorePoint(o *op.Recall) (any, error) {
+	until, err := t.checkRetroactiveRestorePoint(o)
 	if err != nil {
 		return nil, err
 	}
 	r := &op.SnapshotResult{DeleteResult: op.DeleteResult{OK: true}, Name: autoRestorePointName(o.TxID)}
 	if until == nil {
-		r.Number = s.restorePointByName(r.Name).number
+		r.Number = t.restorePointByName(r.Name).number
 		return r, nil
 	}
 	next := uint64(o.Next)
@@ -147,15 +147,15 @@ func (s *versionedTree) createRetroactiveRestorePoint(o *op.Recall) (any, error)
 		next = until.nextInodeID
 	}
 	m := &snapshotEntry{number: restorePointNumberAt(o.TxID), root: uint64(dfs.RootInodeID), name: r.Name, time: o.When, nextInodeID: next, captureOpenFiles: true, pointTxID: uint64(o.TxID), inWindow: true}
-	c := restorePointBuilder{s: s, m: m, until: until, versions: map[uint64]*op.VersionRecord{}, inTree: map[uint64]bool{uint64(dfs.RootInodeID): true}, quotas: map[uint64]*dirQuotas{}}
+	c := restorePointBuilder{s: t, m: m, until: until, versions: map[uint64]*op.VersionRecord{}, inTree: map[uint64]bool{uint64(dfs.RootInodeID): true}, quotas: map[uint64]*dirQuotas{}}
 	for k := range o.Versions {
 		v := &o.Versions[k]
-		if v.Inode >= next || s.tree.SlotByID(v.Inode) == 0 {
+		if v.Inode >= next || t.tree.SlotByID(v.Inode) == 0 {
 			continue
 		}
 		// A rollback's undo record is needed only for the inodes that it undeleted. Skip an inode
 		// that a snapshot from before the rollback contains, because its state is already saved.
-		if v.Until != 0 && s.newestSnapshotContainingInode(v.Inode, m.number, restorePointNumberAt(dfs.TxID(v.Until))) != 0 {
+		if v.Until != 0 && t.newestSnapshotContainingInode(v.Inode, m.number, restorePointNumberAt(dfs.TxID(v.Until))) != 0 {
 			continue
 		}
 		if first := c.versions[v.Inode]; first == nil {
@@ -171,10 +171,10 @@ func (s *versionedTree) createRetroactiveRestorePoint(o *op.Recall) (any, error)
 			list = append(list, v)
 		}
 	}
-	root, _ := s.snap.dirs.Get(m.root)
+	root, _ := t.snap.dirs.Get(m.root)
 	at, _ := slices.BinarySearch(root.snapshots, m.number)
-	s.setSnapshottableDir(m.root, snapshottableDir{root.allowed, slices.Insert(slices.Clone(root.snapshots), at, m.number)})
-	s.putSnapshot(m)
+	t.setSnapshottableDir(m.root, snapshottableDir{root.allowed, slices.Insert(slices.Clone(root.snapshots), at, m.number)})
+	t.putSnapshot(m)
 	for k := range o.Quotas {
 		q := &o.Quotas[k]
 		c.quotas[q.Inode] = &dirQuotas{q.Limits[0], q.Limits[1], dfs.TypeSpace(q.Limits[2:])}
@@ -198,53 +198,53 @@ type restorePointBuilder struct {
 
 // existedAtRestorePoint reports whether an inode and all its ancestors existed at the point's
 // transaction.
-func (c *restorePointBuilder) existedAtRestorePoint(inodeID uint64) (ok bool) {
-	if ok, known := c.inTree[inodeID]; known {
+func (pb *restorePointBuilder) existedAtRestorePoint(inodeID uint64) (ok bool) {
+	if ok, known := pb.inTree[inodeID]; known {
 		return ok
 	}
-	if v := c.versions[inodeID]; v != nil {
-		ok = v.Parent != 0 && v.Since < c.m.number && c.existedAtRestorePoint(v.Parent)
-	} else if i := c.s.tree.SlotByID(inodeID); i != 0 && inodeID < c.m.nextInodeID {
+	if v := pb.versions[inodeID]; v != nil {
+		ok = v.Parent != 0 && v.Since < pb.m.number && pb.existedAtRestorePoint(v.Parent)
+	} else if i := pb.s.tree.SlotByID(inodeID); i != 0 && inodeID < pb.m.nextInodeID {
 		parent, since := uint64(0), uint64(0)
-		if x := c.s.inodeAtSnapshot(inodeID, c.until); x.version != nil {
+		if x := pb.s.inodeAtSnapshot(inodeID, pb.until); x.version != nil {
 			parent, since = x.version.parent, x.version.since
-		} else if in := c.s.tree.InodeAt(i); in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
-			parent = c.s.tree.InodeAt(in.Parent()).ID()
-			since, _ = c.s.snap.moved.Get(inodeID)
+		} else if in := pb.s.tree.InodeAt(i); in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
+			parent = pb.s.tree.InodeAt(in.Parent()).ID()
+			since, _ = pb.s.snap.moved.Get(inodeID)
 		}
-		ok = parent != 0 && since < c.m.number && c.existedAtRestorePoint(parent)
+		ok = parent != 0 && since < pb.m.number && pb.existedAtRestorePoint(parent)
 	}
-	c.inTree[inodeID] = ok
+	pb.inTree[inodeID] = ok
 	return ok
 }
 
 // insertInodeVersion saves an inode's past state for the new restore point. If the inode was
 // renamed afterwards, it also records that the rename came later, so that the restore point shows
 // the inode only under its old name.
-func (c *restorePointBuilder) insertInodeVersion(r *op.VersionRecord) {
-	s, i := c.s, c.s.tree.SlotByID(r.Inode)
-	r.Until = c.m.number
+func (pb *restorePointBuilder) insertInodeVersion(r *op.VersionRecord) {
+	s, i := pb.s, pb.s.tree.SlotByID(r.Inode)
+	r.Until = pb.m.number
 	v := s.inodeVersionFromRecord(r)
-	v.quotas = c.quotas[r.Inode]
+	v.quotas = pb.quotas[r.Inode]
 	old, _ := s.snap.versions.Get(r.Inode)
-	at := versionIndexForSnapshot(old, c.m.number)
+	at := versionIndexForSnapshot(old, pb.m.number)
 	if s.tree.InodeAt(i).IsFile() {
 		if v.blocks == nil && at < len(old) {
 			v.blocks = old[at].blocks
 		}
-		c.trimBlocksToFileLength(i, &v)
+		pb.trimBlocksToFileLength(i, &v)
 	}
 	next, moved := slices.Insert(slices.Clone(old), at, v), false
 	for k := at + 1; k < len(next); k++ {
 		w := &next[k]
 		moved = moved || w.parent != v.parent || w.name != v.name
 		if moved {
-			w.since = max(w.since, c.m.number)
+			w.since = max(w.since, pb.m.number)
 		}
 	}
 	if in := s.tree.InodeAt(i); in.Parent() != 0 && (moved || s.tree.InodeAt(in.Parent()).ID() != v.parent || string(s.tree.NameBytes(in)) != v.name) {
 		since, _ := s.snap.moved.Get(r.Inode)
-		s.setLastSnapshotBeforeRename(r.Inode, max(since, c.m.number))
+		s.setLastSnapshotBeforeRename(r.Inode, max(since, pb.m.number))
 	}
 	s.setInodeVersions(r.Inode, next)
 }
@@ -252,8 +252,8 @@ func (c *restorePointBuilder) insertInodeVersion(r *op.VersionRecord) {
 // trimBlocksToFileLength drops the blocks beyond the file's length from the saved file state v. If
 // one of the remaining blocks now belongs to another file, it records that this file's snapshots
 // still need the block.
-func (c *restorePointBuilder) trimBlocksToFileLength(slot uint32, v *inodeVersion) {
-	s, remaining := c.s, v.size
+func (pb *restorePointBuilder) trimBlocksToFileLength(slot uint32, v *inodeVersion) {
+	s, remaining := pb.s, v.size
 	if v.blocks == nil {
 		v.size = min(v.size, s.tree.InodeAt(slot).Size())
 		return

@@ -80,59 +80,59 @@ func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntr
 	return nil
 }
 
-func (b *rollback) run() {
-	types := b.s.tree.SuspendStorageTypeQuotas()
-	ids := b.inodesChangedSinceRestorePoint()
-	oldQuotas := b.quotasAtRestorePoint(ids)
+func (r *rollback) run() {
+	types := r.s.tree.SuspendStorageTypeQuotas()
+	ids := r.inodesChangedSinceRestorePoint()
+	oldQuotas := r.quotasAtRestorePoint(ids)
 	for _, id := range ids {
-		i := b.s.tree.SlotByID(id)
-		b.s.history.saveInodeVersion(i)
-		if b.s.tree.InodeAt(i).IsFile() {
-			b.s.history.addBlockListToUndoRecord(i)
+		i := r.s.tree.SlotByID(id)
+		r.s.history.saveInodeVersion(i)
+		if r.s.tree.InodeAt(i).IsFile() {
+			r.s.history.addBlockListToUndoRecord(i)
 		}
 	}
 	var detached []uint64
 	for _, id := range ids {
-		if b.detachIfMoved(id) {
+		if r.detachIfMoved(id) {
 			detached = append(detached, id)
 		}
 	}
 	for _, id := range ids {
-		if i := b.s.tree.SlotByID(id); b.s.tree.InodeAt(i).IsDir() {
-			b.deleteChildrenAddedLater(i)
+		if i := r.s.tree.SlotByID(id); r.s.tree.InodeAt(i).IsDir() {
+			r.deleteChildrenAddedLater(i)
 		}
 	}
 	for _, id := range detached {
-		v := b.versionAtRestorePoint(id)
-		i := b.s.tree.SlotByID(id)
-		b.s.tree.AttachInode(i, b.s.tree.SlotByID(v.parent), v.name)
-		b.s.history.recordRenameForSnapshots(i)
+		v := r.versionAtRestorePoint(id)
+		i := r.s.tree.SlotByID(id)
+		r.s.tree.AttachInode(i, r.s.tree.SlotByID(v.parent), v.name)
+		r.s.history.recordRenameForSnapshots(i)
 	}
 	for _, id := range ids {
-		b.restoreInode(b.s.tree.SlotByID(id))
+		r.restoreInode(r.s.tree.SlotByID(id))
 	}
-	b.clearStaleSnapshotState()
-	b.restoreQuotas(oldQuotas, types)
-	b.s.tree.ResumeStorageTypeQuotas(types)
-	b.s.tree.ForceDeletePermissionRecheck()
-	b.s.freeDeletedInodes(reapLimit, b.deleted)
+	r.clearStaleSnapshotState()
+	r.restoreQuotas(oldQuotas, types)
+	r.s.tree.ResumeStorageTypeQuotas(types)
+	r.s.tree.ForceDeletePermissionRecheck()
+	r.s.freeDeletedInodes(reapLimit, r.deleted)
 }
 
 // inodesChangedSinceRestorePoint returns the inodes of the restore point that may have changed
 // since. They are sorted by ID, because their order determines the IDs of new blocks.
-func (b *rollback) inodesChangedSinceRestorePoint() (ids []uint64) {
+func (r *rollback) inodesChangedSinceRestorePoint() (ids []uint64) {
 	seen := map[uint64]bool{}
 	visit := func(id uint64) {
-		if !seen[id] && b.s.history.snapshotContainsInode(id, b.target) {
+		if !seen[id] && r.s.history.snapshotContainsInode(id, r.target) {
 			ids = append(ids, id)
 		}
 		seen[id] = true
 	}
-	b.s.history.snap.versionEnds.Ascend(versionEnd{until: b.target.number}, func(e versionEnd) bool {
+	r.s.history.snap.versionEnds.Ascend(versionEnd{until: r.target.number}, func(e versionEnd) bool {
 		visit(e.id)
 		return true
 	})
-	for id := b.s.tree.NextOpenFile(0); id != 0; id = b.s.tree.NextOpenFile(id) {
+	for id := r.s.tree.NextOpenFile(0); id != 0; id = r.s.tree.NextOpenFile(id) {
 		visit(id)
 	}
 	slices.Sort(ids)
@@ -140,76 +140,76 @@ func (b *rollback) inodesChangedSinceRestorePoint() (ids []uint64) {
 }
 
 // versionAtRestorePoint returns a changed inode's saved state at the restore point.
-func (b *rollback) versionAtRestorePoint(inodeID uint64) *inodeVersion {
-	list, _ := b.s.history.snap.versions.Get(inodeID)
-	return &list[versionIndexForSnapshot(list, b.target.number)]
+func (r *rollback) versionAtRestorePoint(inodeID uint64) *inodeVersion {
+	list, _ := r.s.history.snap.versions.Get(inodeID)
+	return &list[versionIndexForSnapshot(list, r.target.number)]
 }
 
 // detachIfMoved detaches an inode from its parent unless it has the same parent and name as at the
 // restore point. It reports whether the inode must be reattached.
-func (b *rollback) detachIfMoved(inodeID uint64) bool {
-	i := b.s.tree.SlotByID(inodeID)
-	in, v := b.s.tree.InodeAt(i), b.versionAtRestorePoint(inodeID)
+func (r *rollback) detachIfMoved(inodeID uint64) bool {
+	i := r.s.tree.SlotByID(inodeID)
+	in, v := r.s.tree.InodeAt(i), r.versionAtRestorePoint(inodeID)
 	switch {
 	case i == inode.RootSlot:
 		return false
 	case in.HasFlag(inode.FlagDetached):
-		b.s.tree.StopRetainingForSnapshot(i)
-		b.s.history.setInodeDeletionTxID(inodeID, 0)
-	case b.s.tree.InodeAt(in.Parent()).ID() == v.parent && string(b.s.tree.NameBytes(in)) == v.name:
+		r.s.tree.StopRetainingForSnapshot(i)
+		r.s.history.setInodeDeletionTxID(inodeID, 0)
+	case r.s.tree.InodeAt(in.Parent()).ID() == v.parent && string(r.s.tree.NameBytes(in)) == v.name:
 		return false
 	default:
-		b.s.tree.DetachInode(i)
+		r.s.tree.DetachInode(i)
 	}
 	return true
 }
 
 // deleteChildrenAddedLater deletes the children that a directory did not have at the restore point.
-func (b *rollback) deleteChildrenAddedLater(dir uint32) {
+func (r *rollback) deleteChildrenAddedLater(dir uint32) {
 	var list []uint64
-	b.s.tree.ForEachChild(dir, func(i uint32) bool {
-		if !b.wasChildAtRestorePoint(i, dir) {
-			list = append(list, b.s.tree.InodeAt(i).ID())
+	r.s.tree.ForEachChild(dir, func(i uint32) bool {
+		if !r.wasChildAtRestorePoint(i, dir) {
+			list = append(list, r.s.tree.InodeAt(i).ID())
 		}
 		return true
 	})
 	slices.Sort(list)
 	for _, id := range list {
-		switch i := b.s.tree.SlotByID(id); {
-		case b.s.history.snap.window.startTxID != 0:
-			b.s.history.recordDeleteInHistoryWindow(id)
-			b.s.retainInodeForSnapshots(i, b.deleted)
-		case b.s.history.isNeededForSnapshotOrRollback(id):
-			b.s.retainInodeForSnapshots(i, b.deleted)
-		case b.s.tree.InodeAt(i).IsDir():
-			b.s.tree.QueueSubtreeForDeletion(i)
+		switch i := r.s.tree.SlotByID(id); {
+		case r.s.history.snap.window.startTxID != 0:
+			r.s.history.recordDeleteInHistoryWindow(id)
+			r.s.retainInodeForSnapshots(i, r.deleted)
+		case r.s.history.isNeededForSnapshotOrRollback(id):
+			r.s.retainInodeForSnapshots(i, r.deleted)
+		case r.s.tree.InodeAt(i).IsDir():
+			r.s.tree.QueueSubtreeForDeletion(i)
 		default:
-			b.s.removeFile(i, b.deleted)
+			r.s.removeFile(i, r.deleted)
 		}
 	}
 }
 
 // wasChildAtRestorePoint reports whether the given inode had the same parent and name at the
 // restore point.
-func (b *rollback) wasChildAtRestorePoint(slot, dir uint32) bool {
-	in := b.s.tree.InodeAt(slot)
-	x := b.s.history.inodeAtSnapshot(in.ID(), b.target)
-	if in.ID() >= b.target.nextInodeID || x.version == nil {
-		return b.s.history.hasSameParentAndNameInSnapshot(slot, b.target)
+func (r *rollback) wasChildAtRestorePoint(slot, dir uint32) bool {
+	in := r.s.tree.InodeAt(slot)
+	x := r.s.history.inodeAtSnapshot(in.ID(), r.target)
+	if in.ID() >= r.target.nextInodeID || x.version == nil {
+		return r.s.history.hasSameParentAndNameInSnapshot(slot, r.target)
 	}
-	return x.version.since < b.target.number && x.version.parent == b.s.tree.InodeAt(dir).ID() && x.version.name == string(b.s.tree.NameBytes(in))
+	return x.version.since < r.target.number && x.version.parent == r.s.tree.InodeAt(dir).ID() && x.version.name == string(r.s.tree.NameBytes(in))
 }
 
 // restoreInode restores an inode's attributes and blocks.
-func (b *rollback) restoreInode(slot uint32) {
+func (r *rollback) restoreInode(slot uint32) {
 	// No need to save the inode's state for snapshots; the rollback has done that already.
-	e := b.s.tree.EditInode(slot, inode.Unversioned)
-	id := b.s.tree.InodeAt(slot).ID()
-	v := *b.versionAtRestorePoint(id)
-	if b.s.tree.InodeAt(slot).IsFile() {
-		b.restoreBlocks(e)
-		if b.s.tree.InodeAt(slot).PackedBlockSizeAndRedundancy() != v.layout {
-			b.result.Files = append(b.result.Files, dfs.InodeID(id))
+	e := r.s.tree.EditInode(slot, inode.Unversioned)
+	id := r.s.tree.InodeAt(slot).ID()
+	v := *r.versionAtRestorePoint(id)
+	if r.s.tree.InodeAt(slot).IsFile() {
+		r.restoreBlocks(e)
+		if r.s.tree.InodeAt(slot).PackedBlockSizeAndRedundancy() != v.layout {
+			r.result.Files = append(r.result.Files, dfs.InodeID(id))
 		}
 	}
 	e.SetMetadata(inode.Metadata{
@@ -226,73 +226,73 @@ func (b *rollback) restoreInode(slot uint32) {
 }
 
 // restoreBlocks restores a file's block list and closes it. Snapshots keep any dropped blocks.
-func (b *rollback) restoreBlocks(e inode.Editor) {
+func (r *rollback) restoreBlocks(e inode.Editor) {
 	i := e.Slot()
-	b.cancelCopyOnTruncate(e)
-	id := b.s.tree.InodeAt(i).ID()
-	if v, in := b.versionAtRestorePoint(id), b.s.tree.InodeAt(i); !in.HasFlag(inode.FlagOpen) && v.blocks == nil && v.size == in.Size() {
+	r.cancelCopyOnTruncate(e)
+	id := r.s.tree.InodeAt(i).ID()
+	if v, in := r.versionAtRestorePoint(id), r.s.tree.InodeAt(i); !in.HasFlag(inode.FlagOpen) && v.blocks == nil && v.size == in.Size() {
 		return
 	}
-	b.s.history.copyBlockListToInodeVersions(i)
-	if b.s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
-		b.completeBlockIfCommitted(e, b.s.tree.PenultimateBlockRef(i))
-		b.completeBlockIfCommitted(e, b.s.tree.LastBlockRef(i))
+	r.s.history.copyBlockListToInodeVersions(i)
+	if r.s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
+		r.completeBlockIfCommitted(e, r.s.tree.PenultimateBlockRef(i))
+		r.completeBlockIfCommitted(e, r.s.tree.LastBlockRef(i))
 		e.CloseAndRemoveFromLease()
 	}
 	blocks := e.UnlinkAllBlocks()
-	shadowID, hasShadow := b.s.history.snap.shadowFiles.Get(id)
-	shadowSlot := b.s.tree.SlotByID(shadowID)
+	shadowID, hasShadow := r.s.history.snap.shadowFiles.Get(id)
+	shadowSlot := r.s.tree.SlotByID(shadowID)
 	if hasShadow {
-		b.s.tree.StopRetainingForSnapshot(shadowSlot)
-		blocks = append(blocks, b.s.tree.EditInode(shadowSlot, inode.Unversioned).UnlinkAllBlocks()...)
+		r.s.tree.StopRetainingForSnapshot(shadowSlot)
+		blocks = append(blocks, r.s.tree.EditInode(shadowSlot, inode.Unversioned).UnlinkAllBlocks()...)
 	}
-	blocks = b.s.freeUnreferencedBlocks(id, b.restoreBlockListFromVersion(e, b.versionAtRestorePoint(id), blocks), b.deleted)
+	blocks = r.s.freeUnreferencedBlocks(id, r.restoreBlockListFromVersion(e, r.versionAtRestorePoint(id), blocks), r.deleted)
 	e.InlineSingleBlock()
 	if !hasShadow && len(blocks) > 0 {
-		shadowSlot = b.s.history.createInodeForTruncatedBlocks(i)
+		shadowSlot = r.s.history.createInodeForTruncatedBlocks(i)
 	}
 	if shadowSlot != 0 {
-		b.s.linkBlocksIntoHiddenInode(id, shadowSlot, blocks)
+		r.s.linkBlocksIntoHiddenInode(id, shadowSlot, blocks)
 	}
 	// The file's truncated blocks are kept in a hidden file for snapshots. If that file is open,
 	// its last block is incomplete and needs lease recovery.
-	if shadowID, ok := b.s.history.snap.shadowFiles.Get(id); ok && b.s.tree.InodeAt(shadowSlot).HasFlag(inode.FlagOpen) {
-		b.deleted.Files = append(b.deleted.Files, dfs.InodeID(shadowID))
+	if shadowID, ok := r.s.history.snap.shadowFiles.Get(id); ok && r.s.tree.InodeAt(shadowSlot).HasFlag(inode.FlagOpen) {
+		r.deleted.Files = append(r.deleted.Files, dfs.InodeID(shadowID))
 	}
 }
 
-func (b *rollback) completeBlockIfCommitted(e inode.Editor, ref uint32) {
-	if ref != 0 && b.s.tree.BlockAt(ref).State() == dfs.BlockCommitted {
+func (r *rollback) completeBlockIfCommitted(e inode.Editor, ref uint32) {
+	if ref != 0 && r.s.tree.BlockAt(ref).State() == dfs.BlockCommitted {
 		e.CompleteBlock(ref)
-		b.result.Completed = append(b.result.Completed, b.s.tree.BlockAt(ref).ToDFSBlock())
+		r.result.Completed = append(r.result.Completed, r.s.tree.BlockAt(ref).ToDFSBlock())
 	}
 }
 
 // restoreBlockListFromVersion gives a file the blocks of saved state v and returns those left over.
 // If the last block has grown or is incomplete, DataNodes copy its prefix into a new block.
-func (b *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, blockRefs []uint32) []uint32 {
+func (r *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, blockRefs []uint32) []uint32 {
 	i := e.Slot()
-	file, remaining := b.s.tree.InodeAt(i).ID(), v.size
+	file, remaining := r.s.tree.InodeAt(i).ID(), v.size
 	linked := map[uint32]bool{}
 	isOwnBlock := func(k uint32) bool { return k&inode.InlineRefBit == 0 && slices.Contains(blockRefs, k) }
 	for _, id := range v.blocks {
-		k := b.s.tree.BlockRefByInternalID(id)
-		have := *b.s.tree.BlockAt(k)
+		k := r.s.tree.BlockRefByInternalID(id)
+		have := *r.s.tree.BlockAt(k)
 		// Drop an uncommitted striped block group, because DataNodes cannot copy part of one. A
 		// saved inode state has such a group only after a block recovery.
 		if striped := have.PublicID().IsStriped(); striped && have.State() < dfs.BlockCommitted {
 			break
 		} else if !striped && (have.Size() > remaining || have.State() < dfs.BlockCommitted) {
-			b.s.history.setCopyOnTruncateSource(file, id)
-			copyBlock := dfs.Block{ID: b.s.tree.NewContiguousBlockID(), GenStamp: b.s.tree.NewGenStamp(), Length: remaining}
+			r.s.history.setCopyOnTruncateSource(file, id)
+			copyBlock := dfs.Block{ID: r.s.tree.NewContiguousBlockID(), GenStamp: r.s.tree.NewGenStamp(), Length: remaining}
 			e.OpenForWriting(RecoveryHolder, "", v.size+1|inode.KeepModTimeBit)
 			e.AppendBlock(copyBlock, dfs.BlockUnderRecovery)
-			b.result.Copies = append(b.result.Copies, copyBlock)
+			r.result.Copies = append(r.result.Copies, copyBlock)
 			break
 		}
 		remaining -= have.Size()
 		if !isOwnBlock(k) {
-			k = b.returnBlockToFormerFile(i, id)
+			k = r.returnBlockToFormerFile(i, id)
 		}
 		e.LinkBlocks(k)
 		linked[k] = true
@@ -302,56 +302,56 @@ func (b *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, 
 
 // cancelCopyOnTruncate aborts a pending truncate that is copying a file's last block. The file's
 // states in snapshots then refer to the original block instead of the unfinished copy.
-func (b *rollback) cancelCopyOnTruncate(e inode.Editor) {
+func (r *rollback) cancelCopyOnTruncate(e inode.Editor) {
 	i := e.Slot()
-	id := b.s.tree.InodeAt(i).ID()
-	source, ok := b.s.history.snap.truncateSources.Get(id)
+	id := r.s.tree.InodeAt(i).ID()
+	source, ok := r.s.history.snap.truncateSources.Get(id)
 	if !ok {
 		return
 	}
-	b.s.history.copyBlockListToInodeVersions(i)
-	copyID := b.s.tree.BlockAt(b.s.tree.LastBlockRef(i)).ID()
-	list, _ := b.s.history.snap.versions.Get(id)
+	r.s.history.copyBlockListToInodeVersions(i)
+	copyID := r.s.tree.BlockAt(r.s.tree.LastBlockRef(i)).ID()
+	list, _ := r.s.history.snap.versions.Get(id)
 	next := slices.Clone(list)
 	for k := range next {
 		if n := len(next[k].blocks); n > 0 && next[k].blocks[n-1] == copyID {
 			next[k].blocks = append(slices.Clone(next[k].blocks[:n-1]), source)
 		}
 	}
-	b.s.history.setInodeVersions(id, next)
-	b.s.history.setCopyOnTruncateSource(id, 0)
-	b.s.dropLastBlock(e, b.deleted)
+	r.s.history.setInodeVersions(id, next)
+	r.s.history.setCopyOnTruncateSource(id, 0)
+	r.s.dropLastBlock(e, r.deleted)
 }
 
 // clearStaleSnapshotState tidies the snapshot tables after a rollback. It stops freeing the
 // children of deleted directories that the rollback restored, and drops the records of
 // snapshottable directories that no longer exist.
-func (b *rollback) clearStaleSnapshotState() {
+func (r *rollback) clearStaleSnapshotState() {
 	var list []uint64
-	b.s.history.snap.pruning.Scan(func(id uint64, _ string) bool {
-		if b.s.tree.LookupLiveInode(dfs.InodeID(id)) != 0 {
+	r.s.history.snap.pruning.Scan(func(id uint64, _ string) bool {
+		if r.s.tree.LookupLiveInode(dfs.InodeID(id)) != 0 {
 			list = append(list, id)
 		}
 		return true
 	})
 	for _, id := range list {
-		b.s.history.setDirPruningProgress(id, "", false)
+		r.s.history.setDirPruningProgress(id, "", false)
 	}
 	list = nil
-	b.s.history.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {
-		if b.s.tree.LookupLiveInode(dfs.InodeID(id)) == 0 {
+	r.s.history.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {
+		if r.s.tree.LookupLiveInode(dfs.InodeID(id)) == 0 {
 			list = append(list, id)
 		}
 		return true
 	})
 	for _, id := range list {
-		b.s.history.setSnapshottableDir(id, snapshottableDir{})
+		r.s.history.setSnapshottableDir(id, snapshottableDir{})
 	}
 	// The rollback may have moved directories, so recount the snapshottable directories in each
 	// subtree.
-	clear(b.s.history.snap.subtreeCounts)
-	b.s.history.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
-		b.s.history.adjustSnapshottableDirCounts(b.s.tree.SlotByID(id), root.snapshottableDirCounts())
+	clear(r.s.history.snap.subtreeCounts)
+	r.s.history.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
+		r.s.history.adjustSnapshottableDirCounts(r.s.tree.SlotByID(id), root.snapshottableDirCounts())
 		return true
 	})
 }

@@ -20,26 +20,26 @@ import (
 
 // setTruncatedBlocksInode records the hidden inode that keeps a file's truncated blocks for
 // snapshots. Inode 0 removes the entry.
-func (s *versionedTree) setTruncatedBlocksInode(fileID, hiddenInodeID uint64) {
-	old, _ := s.snap.shadowFiles.Get(fileID)
-	delete(s.snap.shadowOwner, old)
+func (t *versionedTree) setTruncatedBlocksInode(fileID, hiddenInodeID uint64) {
+	old, _ := t.snap.shadowFiles.Get(fileID)
+	delete(t.snap.shadowOwner, old)
 	if hiddenInodeID != 0 {
-		s.snap.shadowOwner[hiddenInodeID] = fileID
+		t.snap.shadowOwner[hiddenInodeID] = fileID
 	}
-	s.setEntryAndUpdateDigest(&s.snap.shadowFiles, inode.TagShadowFile, fileID, hiddenInodeID)
+	t.setEntryAndUpdateDigest(&t.snap.shadowFiles, inode.TagShadowFile, fileID, hiddenInodeID)
 }
 
 // setCopyOnTruncateSource records the block that a truncate copies from; 0 removes the entry.
-func (s *versionedTree) setCopyOnTruncateSource(fileID, sourceBlockID uint64) {
-	s.setEntryAndUpdateDigest(&s.snap.truncateSources, inode.TagTruncateSource, fileID, sourceBlockID)
+func (t *versionedTree) setCopyOnTruncateSource(fileID, sourceBlockID uint64) {
+	t.setEntryAndUpdateDigest(&t.snap.truncateSources, inode.TagTruncateSource, fileID, sourceBlockID)
 }
 
 // blocksNeededBySnapshots returns the blocks that must be kept even if the file drops them: those
 // named in the file's saved states for snapshots, and the one that a pending truncate is copying.
 // The result is nil for most files.
-func (s *versionedTree) blocksNeededBySnapshots(fileID uint64) map[uint64]bool {
-	list, _ := s.snap.versions.Get(fileID)
-	source, truncating := s.snap.truncateSources.Get(fileID)
+func (t *versionedTree) blocksNeededBySnapshots(fileID uint64) map[uint64]bool {
+	list, _ := t.snap.versions.Get(fileID)
+	source, truncating := t.snap.truncateSources.Get(fileID)
 	if len(list) == 0 && !truncating {
 		return nil
 	}
@@ -54,32 +54,32 @@ func (s *versionedTree) blocksNeededBySnapshots(fileID uint64) map[uint64]bool {
 
 // snapshotNeedsBlock reports whether a snapshot needs the file's block at offset. A truncate must
 // then copy the block instead of shortening it.
-func (s *versionedTree) snapshotNeedsBlock(fileSlot uint32, blockID uint64, offset int64) bool {
-	if s.snap.snapshots.Len() == 0 {
+func (t *versionedTree) snapshotNeedsBlock(fileSlot uint32, blockID uint64, offset int64) bool {
+	if t.snap.snapshots.Len() == 0 {
 		return false
 	}
-	if s.mayBeNeededForRollback(fileSlot) {
+	if t.mayBeNeededForRollback(fileSlot) {
 		return true
 	}
-	id := s.tree.InodeAt(fileSlot).ID()
-	list, _ := s.snap.versions.Get(id)
-	return s.newestSnapshotWithUnchangedInode(id) != 0 || slices.ContainsFunc(list, func(v inodeVersion) bool {
+	id := t.tree.InodeAt(fileSlot).ID()
+	list, _ := t.snap.versions.Get(id)
+	return t.newestSnapshotWithUnchangedInode(id) != 0 || slices.ContainsFunc(list, func(v inodeVersion) bool {
 		return v.blocks == nil && v.size > offset || slices.Contains(v.blocks, blockID)
 	})
 }
 
 // anySnapshotNeedsBlock reports whether a snapshot of this or any other file needs the block.
-func (s *versionedTree) anySnapshotNeedsBlock(fileSlot uint32, blockID uint64, offset int64) bool {
-	return s.snapshotNeedsBlock(fileSlot, blockID, offset) || s.findFileSharingBlock(s.tree.InodeAt(fileSlot).ID(), blockID) != 0
+func (t *versionedTree) anySnapshotNeedsBlock(fileSlot uint32, blockID uint64, offset int64) bool {
+	return t.snapshotNeedsBlock(fileSlot, blockID, offset) || t.findFileSharingBlock(t.tree.InodeAt(fileSlot).ID(), blockID) != 0
 }
 
 // copyBlockListToInodeVersions stores a list of block IDs in each state of a file that is saved for
 // snapshots. Such states normally share the live file's list, so it must be called before the file
 // loses a block.
-func (s *versionedTree) copyBlockListToInodeVersions(slot uint32) {
-	s.addBlockListToUndoRecord(slot)
-	in := s.tree.InodeAt(slot)
-	list, _ := s.snap.versions.Get(in.ID())
+func (t *versionedTree) copyBlockListToInodeVersions(slot uint32) {
+	t.addBlockListToUndoRecord(slot)
+	in := t.tree.InodeAt(slot)
+	list, _ := t.snap.versions.Get(in.ID())
 	unlisted := func(v inodeVersion) bool { return v.blocks == nil && v.size > 0 }
 	if !slices.ContainsFunc(list, unlisted) {
 		return
@@ -90,37 +90,37 @@ func (s *versionedTree) copyBlockListToInodeVersions(slot uint32) {
 		if !unlisted(*v) {
 			continue
 		}
-		s.sum.Sub(hashInodeVersion(in.ID(), v))
-		s.tree.WalkBlocks(slot, func(ref uint32) bool {
+		t.sum.Sub(hashInodeVersion(in.ID(), v))
+		t.tree.WalkBlocks(slot, func(ref uint32) bool {
 			if at < v.size {
-				v.blocks = append(v.blocks, s.tree.BlockAt(ref).ID())
+				v.blocks = append(v.blocks, t.tree.BlockAt(ref).ID())
 			}
-			at += s.tree.BlockAt(ref).Size()
+			at += t.tree.BlockAt(ref).Size()
 			return at < v.size
 		})
-		s.sum.Add(hashInodeVersion(in.ID(), v))
+		t.sum.Add(hashInodeVersion(in.ID(), v))
 	}
-	s.snap.versions.Set(in.ID(), next)
+	t.snap.versions.Set(in.ID(), next)
 }
 
 // createInodeForTruncatedBlocks creates a hidden inode for a file's truncated blocks, outside any
 // quota.
-func (s *versionedTree) createInodeForTruncatedBlocks(fileSlot uint32) uint32 {
-	i := s.tree.CreateParentlessFile(fileSlot).Slot()
-	s.setTruncatedBlocksInode(s.tree.InodeAt(fileSlot).ID(), s.tree.InodeAt(i).ID())
+func (t *versionedTree) createInodeForTruncatedBlocks(fileSlot uint32) uint32 {
+	i := t.tree.CreateParentlessFile(fileSlot).Slot()
+	t.setTruncatedBlocksInode(t.tree.InodeAt(fileSlot).ID(), t.tree.InodeAt(i).ID())
 	return i
 }
 
 // chargeTruncatedBlocksToQuota charges a file's truncated blocks, which snapshots still need, to
 // the quota of the directory with the file's newest snapshot.
-func (s *versionedTree) chargeTruncatedBlocksToQuota(fileID uint64, hiddenSlot uint32) {
-	list, _ := s.snap.versions.Get(fileID)
+func (t *versionedTree) chargeTruncatedBlocksToQuota(fileID uint64, hiddenSlot uint32) {
+	list, _ := t.snap.versions.Get(fileID)
 	root := uint32(inode.RootSlot)
 	if len(list) > 0 {
-		m, _ := s.snap.snapshots.Get(list[len(list)-1].until)
-		root = s.tree.SlotByID(m.root)
+		m, _ := t.snap.snapshots.Get(list[len(list)-1].until)
+		root = t.tree.SlotByID(m.root)
 	}
-	s.tree.RetainForSnapshot(hiddenSlot, root)
+	t.tree.RetainForSnapshot(hiddenSlot, root)
 }
 
 // freeTruncatedBlocks frees the blocks that truncates removed from a file, except those that a
@@ -331,8 +331,8 @@ func (s *State) freeBlocksUnlessStillNeeded(fileID uint64, blockRefs []uint32, r
 
 // returnBlockToFormerFile moves a block back to a file during a rollback. Snapshots of the file
 // that loses the block keep their reference to it.
-func (b *rollback) returnBlockToFormerFile(fileSlot uint32, blockID uint64) uint32 {
-	s := b.s
+func (r *rollback) returnBlockToFormerFile(fileSlot uint32, blockID uint64) uint32 {
+	s := r.s
 	owner := s.tree.FileSlotOfBlock(s.tree.BlockRefByInternalID(blockID))
 	file := s.tree.InodeAt(owner).ID()
 	isShadow := s.history.snap.shadowOwner[file] != 0

@@ -127,9 +127,9 @@ func (r *SnapshotCutRecord) EncodeOrDecode(c *op.Coder) {
 }
 
 // EncodeOrDecode encodes or decodes the snapshot counters.
-func (r *SnapshotCounters) EncodeOrDecode(c *op.Coder) {
-	op.EncodeOrDecodeUint(c, &r.Last)
-	op.EncodeOrDecodeUint(c, &r.Sweep)
+func (s *SnapshotCounters) EncodeOrDecode(c *op.Coder) {
+	op.EncodeOrDecodeUint(c, &s.Last)
+	op.EncodeOrDecodeUint(c, &s.Sweep)
 }
 
 // EncodeOrDecode encodes or decodes the snapshottable directory's ID.
@@ -278,20 +278,20 @@ func ReadSnapshotRecord(c *op.Coder) any {
 }
 
 // isInUse reports whether snapshots were ever allowed or created. If not, fsimages omit them.
-func (p *snapshotTables) isInUse() bool { return p.lastNumber > 0 || p.dirs.Len() > 0 }
+func (t *snapshotTables) isInUse() bool { return t.lastNumber > 0 || t.dirs.Len() > 0 }
 
 // copyOnWriteView returns a view of the tables, without the indexes, in constant time.
-func (p *snapshotTables) copyOnWriteView() snapshotTables {
-	p.lastFrozen = p.lastNumber
+func (t *snapshotTables) copyOnWriteView() snapshotTables {
+	t.lastFrozen = t.lastNumber
 	return snapshotTables{
-		lastNumber: p.lastNumber, sweepCursor: p.sweepCursor, snapshots: *p.snapshots.Copy(), dirs: *p.dirs.Copy(), versions: *p.versions.Copy(),
-		moved: *p.moved.Copy(), shadowFiles: *p.shadowFiles.Copy(), pruning: *p.pruning.Copy(), truncateSources: *p.truncateSources.Copy(),
-		claimants: *p.claimants.Copy(), window: historyWindow{deletedAt: *p.window.deletedAt.Copy()},
+		lastNumber: t.lastNumber, sweepCursor: t.sweepCursor, snapshots: *t.snapshots.Copy(), dirs: *t.dirs.Copy(), versions: *t.versions.Copy(),
+		moved: *t.moved.Copy(), shadowFiles: *t.shadowFiles.Copy(), pruning: *t.pruning.Copy(), truncateSources: *t.truncateSources.Copy(),
+		claimants: *t.claimants.Copy(), window: historyWindow{deletedAt: *t.window.deletedAt.Copy()},
 	}
 }
 
 // writeImageSection writes the snapshot section of an fsimage.
-func (p *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
+func (t *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
 	put := func(r Record) bool {
 		kind := snapshotRecordKind(r)
@@ -301,9 +301,9 @@ func (p *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 		k.EndRecord()
 		return k.Err == nil
 	}
-	put(&SnapshotCounters{p.lastNumber, p.sweepCursor})
-	p.dirs.Scan(func(id uint64, r snapshottableDir) bool { return !r.allowed || put(&SnapshotDirRecord{id}) })
-	p.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
+	put(&SnapshotCounters{t.lastNumber, t.sweepCursor})
+	t.dirs.Scan(func(id uint64, r snapshottableDir) bool { return !r.allowed || put(&SnapshotDirRecord{id}) })
+	t.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
 		if p := (PointRecord{m.number, m.name, m.time, m.nextInodeID, m.pointTxID, m.deleted}); m.inWindow {
 			return put(&WindowPointRecord{p})
 		} else if m.pointTxID != 0 {
@@ -311,23 +311,23 @@ func (p *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 		}
 		return put(&SnapshotRecord{m.number, m.root, m.name, m.time, m.nextInodeID, m.captureOpenFiles, m.deleted})
 	})
-	p.versions.Scan(func(id uint64, list []inodeVersion) bool {
+	t.versions.Scan(func(id uint64, list []inodeVersion) bool {
 		for i := range list {
 			put(newVersionRecord(id, &list[i]))
 		}
 		return k.Err == nil
 	})
-	p.moved.Scan(func(id, since uint64) bool { return put(&SnapshotMoveRecord{id, since}) })
-	p.shadowFiles.Scan(func(id, shadowID uint64) bool { return put(&SnapshotLeftoverRecord{id, shadowID}) })
-	p.pruning.Scan(func(id uint64, after string) bool { return put(&SnapshotPruningRecord{id, after}) })
-	p.truncateSources.Scan(func(id, source uint64) bool { return put(&SnapshotCutRecord{id, source}) })
-	p.claimants.Scan(func(id uint64, claimants []uint64) bool {
+	t.moved.Scan(func(id, since uint64) bool { return put(&SnapshotMoveRecord{id, since}) })
+	t.shadowFiles.Scan(func(id, shadowID uint64) bool { return put(&SnapshotLeftoverRecord{id, shadowID}) })
+	t.pruning.Scan(func(id uint64, after string) bool { return put(&SnapshotPruningRecord{id, after}) })
+	t.truncateSources.Scan(func(id, source uint64) bool { return put(&SnapshotCutRecord{id, source}) })
+	t.claimants.Scan(func(id uint64, claimants []uint64) bool {
 		for _, h := range claimants {
 			put(&ClaimantRecord{id, h})
 		}
 		return k.Err == nil
 	})
-	p.versions.Scan(func(id uint64, list []inodeVersion) bool {
+	t.versions.Scan(func(id uint64, list []inodeVersion) bool {
 		for i := range list {
 			if list[i].quotas != nil {
 				put(newVersionQuotaRecord(id, &list[i]))
@@ -335,7 +335,7 @@ func (p *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 		}
 		return k.Err == nil
 	})
-	p.window.deletedAt.Scan(func(id, at uint64) bool { return put(&LeftRecord{id, at}) })
+	t.window.deletedAt.Scan(func(id, at uint64) bool { return put(&LeftRecord{id, at}) })
 	k.Flush()
 	return k.Err
 }
@@ -346,99 +346,99 @@ func invalidSnapshotRecordError(record any, inodeID uint64) error {
 }
 
 // LoadSnapshotRecord loads one record of the snapshot section, after all inodes are loaded.
-func (s *versionedTree) LoadSnapshotRecord(record any) error {
+func (t *versionedTree) LoadSnapshotRecord(record any) error {
 	switch r := record.(type) {
 	case *SnapshotCounters:
-		s.setSnapshotCounters(r.Last, r.Sweep)
+		t.setSnapshotCounters(r.Last, r.Sweep)
 	case *SnapshotDirRecord:
-		if i := s.tree.LookupLiveInode(dfs.InodeID(r.Dir)); i == 0 || !s.tree.InodeAt(i).IsDir() {
+		if i := t.tree.LookupLiveInode(dfs.InodeID(r.Dir)); i == 0 || !t.tree.InodeAt(i).IsDir() {
 			return invalidSnapshotRecordError(record, r.Dir)
 		}
-		s.setSnapshottableDir(r.Dir, snapshottableDir{allowed: true})
+		t.setSnapshottableDir(r.Dir, snapshottableDir{allowed: true})
 	case *SnapshotRecord:
-		if !s.loadSnapshot(&snapshotEntry{number: r.Number, root: r.Dir, name: r.Name, time: r.Time, nextInodeID: r.Next, captureOpenFiles: r.Capture, deleted: r.Gone}) {
+		if !t.loadSnapshot(&snapshotEntry{number: r.Number, root: r.Dir, name: r.Name, time: r.Time, nextInodeID: r.Next, captureOpenFiles: r.Capture, deleted: r.Gone}) {
 			return invalidSnapshotRecordError(record, r.Dir)
 		}
 	case *PointRecord:
-		if !s.loadRestorePoint(r, false) {
+		if !t.loadRestorePoint(r, false) {
 			return invalidSnapshotRecordError(record, uint64(dfs.RootInodeID))
 		}
 	case *WindowPointRecord:
-		if !s.loadRestorePoint(&r.PointRecord, true) {
+		if !t.loadRestorePoint(&r.PointRecord, true) {
 			return invalidSnapshotRecordError(record, uint64(dfs.RootInodeID))
 		}
 	case *LeftRecord:
-		if i := s.tree.SlotByID(r.Inode); r.Inode < rollbackMark && (i == 0 || !s.tree.InodeAt(i).HasFlag(inode.FlagDetached)) || r.TxID == 0 || r.TxID > inode.MaxID {
+		if i := t.tree.SlotByID(r.Inode); r.Inode < rollbackMark && (i == 0 || !t.tree.InodeAt(i).HasFlag(inode.FlagDetached)) || r.TxID == 0 || r.TxID > inode.MaxID {
 			return invalidSnapshotRecordError(record, r.Inode)
 		}
-		s.setInodeDeletionTxID(r.Inode, r.TxID)
+		t.setInodeDeletionTxID(r.Inode, r.TxID)
 	case *op.VersionRecord:
-		return s.loadInodeVersion(r)
+		return t.loadInodeVersion(r)
 	case *SnapshotMoveRecord:
-		if s.tree.SlotByID(r.Inode) == 0 || r.Since == 0 || r.Since > s.snap.lastNumber {
+		if t.tree.SlotByID(r.Inode) == 0 || r.Since == 0 || r.Since > t.snap.lastNumber {
 			return invalidSnapshotRecordError(record, r.Inode)
 		}
-		s.setLastSnapshotBeforeRename(r.Inode, r.Since)
+		t.setLastSnapshotBeforeRename(r.Inode, r.Since)
 	case *SnapshotLeftoverRecord:
-		if shadowSlot := s.tree.SlotByID(r.Leftover); s.tree.SlotByID(r.File) == 0 || shadowSlot == 0 || !s.tree.InodeAt(shadowSlot).IsDeletedButRetained() {
+		if shadowSlot := t.tree.SlotByID(r.Leftover); t.tree.SlotByID(r.File) == 0 || shadowSlot == 0 || !t.tree.InodeAt(shadowSlot).IsDeletedButRetained() {
 			return invalidSnapshotRecordError(record, r.File)
 		}
-		s.setTruncatedBlocksInode(r.File, r.Leftover)
+		t.setTruncatedBlocksInode(r.File, r.Leftover)
 	case *SnapshotCutRecord:
-		if s.tree.SlotByID(r.File) == 0 || s.tree.BlockRefByInternalID(r.Source) == 0 {
+		if t.tree.SlotByID(r.File) == 0 || t.tree.BlockRefByInternalID(r.Source) == 0 {
 			return invalidSnapshotRecordError(record, r.File)
 		}
-		s.setCopyOnTruncateSource(r.File, r.Source)
+		t.setCopyOnTruncateSource(r.File, r.Source)
 	case *ClaimantRecord:
-		if s.tree.SlotByID(r.File) == 0 || s.tree.SlotByID(r.Claimant) == 0 {
+		if t.tree.SlotByID(r.File) == 0 || t.tree.SlotByID(r.Claimant) == 0 {
 			return invalidSnapshotRecordError(record, r.File)
 		}
-		s.recordFilesSharingBlocks(r.File, r.Claimant)
+		t.recordFilesSharingBlocks(r.File, r.Claimant)
 	case *VersionQuotaRecord:
-		return s.loadVersionQuotas(r)
+		return t.loadVersionQuotas(r)
 	case *SnapshotPruningRecord:
-		if i := s.tree.SlotByID(r.Dir); i == 0 || !s.tree.InodeAt(i).IsDir() {
+		if i := t.tree.SlotByID(r.Dir); i == 0 || !t.tree.InodeAt(i).IsDir() {
 			return invalidSnapshotRecordError(record, r.Dir)
 		}
-		s.setDirPruningProgress(r.Dir, strings.Clone(r.After), true)
+		t.setDirPruningProgress(r.Dir, strings.Clone(r.After), true)
 	}
 	return nil
 }
 
-func (s *versionedTree) loadRestorePoint(r *PointRecord, inHistoryWindow bool) bool {
-	return r.TxID != 0 && r.TxID <= inode.MaxID && s.loadSnapshot(&snapshotEntry{number: r.Number, root: uint64(dfs.RootInodeID), name: r.Name, time: r.Time,
+func (t *versionedTree) loadRestorePoint(r *PointRecord, inHistoryWindow bool) bool {
+	return r.TxID != 0 && r.TxID <= inode.MaxID && t.loadSnapshot(&snapshotEntry{number: r.Number, root: uint64(dfs.RootInodeID), name: r.Name, time: r.Time,
 		nextInodeID: r.Next, captureOpenFiles: true, deleted: r.Gone, pointTxID: r.TxID, inWindow: inHistoryWindow})
 }
 
-func (s *versionedTree) loadSnapshot(snapshot *snapshotEntry) bool {
-	root, _ := s.snap.dirs.Get(snapshot.root)
-	if s.tree.LookupLiveInode(dfs.InodeID(snapshot.root)) == 0 || snapshot.number == 0 || snapshot.number > s.snap.lastNumber || snapshot.nextInodeID > s.tree.Counters().NextInode || s.snap.snapshots.Len() >= maxMarks ||
-		len(root.snapshots) > 0 && root.snapshots[len(root.snapshots)-1] >= snapshot.number || s.snap.byName[snapshot.nameIndexKey()] != 0 && !snapshot.deleted {
+func (t *versionedTree) loadSnapshot(snapshot *snapshotEntry) bool {
+	root, _ := t.snap.dirs.Get(snapshot.root)
+	if t.tree.LookupLiveInode(dfs.InodeID(snapshot.root)) == 0 || snapshot.number == 0 || snapshot.number > t.snap.lastNumber || snapshot.nextInodeID > t.tree.Counters().NextInode || t.snap.snapshots.Len() >= maxMarks ||
+		len(root.snapshots) > 0 && root.snapshots[len(root.snapshots)-1] >= snapshot.number || t.snap.byName[snapshot.nameIndexKey()] != 0 && !snapshot.deleted {
 		return false
 	}
 	snapshot.name = strings.Clone(snapshot.name)
-	s.setSnapshottableDir(snapshot.root, snapshottableDir{root.allowed, append(root.snapshots, snapshot.number)})
-	s.putSnapshot(snapshot)
+	t.setSnapshottableDir(snapshot.root, snapshottableDir{root.allowed, append(root.snapshots, snapshot.number)})
+	t.putSnapshot(snapshot)
 	return true
 }
 
-func (s *versionedTree) loadInodeVersion(r *op.VersionRecord) error {
-	i := s.tree.SlotByID(r.Inode)
-	_, known := s.snap.snapshots.Get(r.Until)
-	list, _ := s.snap.versions.Get(r.Inode)
+func (t *versionedTree) loadInodeVersion(r *op.VersionRecord) error {
+	i := t.tree.SlotByID(r.Inode)
+	_, known := t.snap.snapshots.Get(r.Until)
+	list, _ := t.snap.versions.Get(r.Inode)
 	if i == 0 || !known || r.Since >= r.Until || len(list) > 0 && list[len(list)-1].until >= r.Until ||
-		r.Parent != 0 && s.tree.SlotByID(r.Parent) == 0 || r.BlockSize < 0 || r.BlockSize > inode.MaxBlockLength || r.Length < 0 ||
-		!s.tree.InodeAt(i).CouldHaveHadRedundancy(r.Replication) {
+		r.Parent != 0 && t.tree.SlotByID(r.Parent) == 0 || r.BlockSize < 0 || r.BlockSize > inode.MaxBlockLength || r.Length < 0 ||
+		!t.tree.InodeAt(i).CouldHaveHadRedundancy(r.Replication) {
 		return inode.CorruptImageError("snapshots: invalid version of inode %d for snapshot %d", r.Inode, r.Until)
 	}
-	s.addInodeVersion(i, s.inodeVersionFromRecord(r))
+	t.addInodeVersion(i, t.inodeVersionFromRecord(r))
 	return nil
 }
 
 // inodeVersionFromRecord returns a copy that does not alias r.
-func (s *versionedTree) inodeVersionFromRecord(r *op.VersionRecord) inodeVersion {
+func (t *versionedTree) inodeVersionFromRecord(r *op.VersionRecord) inodeVersion {
 	v := inodeVersion{until: r.Until, since: r.Since, parent: r.Parent, name: strings.Clone(r.Name), mode: dfs.Mode(r.Mode), policy: r.Policy,
-		owner: s.tree.InternedOrClonedString(r.Owner), group: s.tree.InternedOrClonedString(r.Group), modTime: r.ModTime, accessTime: r.AccessTime,
+		owner: t.tree.InternedOrClonedString(r.Owner), group: t.tree.InternedOrClonedString(r.Group), modTime: r.ModTime, accessTime: r.AccessTime,
 		layout: uint64(r.BlockSize)<<16 | uint64(r.Replication), size: r.Length, count: r.Children}
 	if len(r.ACL) > 0 {
 		v.acl = inode.CloneACL(r.ACL)
@@ -452,10 +452,10 @@ func (s *versionedTree) inodeVersionFromRecord(r *op.VersionRecord) inodeVersion
 	return v
 }
 
-func (s *versionedTree) setSnapshotCounters(lastSnapshotNumber, sweepCursor uint64) {
-	s.sum.Sub(hashSnapshotCounters(s.snap.lastNumber, s.snap.sweepCursor))
-	s.snap.lastNumber, s.snap.sweepCursor = lastSnapshotNumber, sweepCursor
-	s.sum.Add(hashSnapshotCounters(lastSnapshotNumber, sweepCursor))
+func (t *versionedTree) setSnapshotCounters(lastSnapshotNumber, sweepCursor uint64) {
+	t.sum.Sub(hashSnapshotCounters(t.snap.lastNumber, t.snap.sweepCursor))
+	t.snap.lastNumber, t.snap.sweepCursor = lastSnapshotNumber, sweepCursor
+	t.sum.Add(hashSnapshotCounters(lastSnapshotNumber, sweepCursor))
 }
 
 // hashSnapshotCounters returns the snapshot counters' contribution to the digest.

@@ -13,11 +13,11 @@ import (
 // snapshot diff can report changes. A content summary under .snapshot shows the current quotas.
 
 // quotasAtRestorePoint returns the quotas that the directories in ids had at the restore point.
-func (b *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
+func (r *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
 	was := map[uint64]dirQuotas{}
 	for _, id := range ids {
-		if b.withQuotas && b.s.tree.InodeAt(b.s.tree.SlotByID(id)).IsDir() {
-			was[id] = b.s.history.quotasAtSnapshot(id, b.target)
+		if r.withQuotas && r.s.tree.InodeAt(r.s.tree.SlotByID(id)).IsDir() {
+			was[id] = r.s.history.quotasAtSnapshot(id, r.target)
 		}
 	}
 	return was
@@ -26,17 +26,17 @@ func (b *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
 // restoreQuotas restores directory quotas during a rollback. The rollback has temporarily removed
 // all storage type quotas, so their limits are written to typeLimits, from which it sets them again
 // at the end.
-func (b *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, typeLimits map[uint64]dfs.TypeSpace) {
+func (r *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, typeLimits map[uint64]dfs.TypeSpace) {
 	for _, id := range slices.Sorted(maps.Keys(oldQuotas)) {
-		l, current := oldQuotas[id], b.s.history.currentQuotas(id)
+		l, current := oldQuotas[id], r.s.history.currentQuotas(id)
 		if t, ok := typeLimits[id]; ok {
 			current.types = t
 		}
 		if l == current {
 			continue
 		}
-		b.s.history.saveOldQuotasForSnapshots(id, current)
-		b.s.tree.EditInode(b.s.tree.SlotByID(id), inode.Unversioned).SetQuota(max(l.ns, -1), max(l.ds, -1))
+		r.s.history.saveOldQuotasForSnapshots(id, current)
+		r.s.tree.EditInode(r.s.tree.SlotByID(id), inode.Unversioned).SetQuota(max(l.ns, -1), max(l.ds, -1))
 		delete(typeLimits, id)
 		if l.types != inode.NoTypeLimits {
 			typeLimits[id] = l.types
@@ -51,12 +51,12 @@ type dirQuotas struct {
 }
 
 // currentQuotas returns a directory's current quotas.
-func (s *versionedTree) currentQuotas(inodeID uint64) dirQuotas {
+func (t *versionedTree) currentQuotas(inodeID uint64) dirQuotas {
 	l := dirQuotas{-1, -1, inode.NoTypeLimits}
-	if q, ok := s.tree.Quota(inodeID); ok {
+	if q, ok := t.tree.Quota(inodeID); ok {
 		l.ns, l.ds = q.NSLimit, q.DSLimit
 	}
-	if q, ok := s.tree.StorageTypeQuota(inodeID); ok {
+	if q, ok := t.tree.StorageTypeQuota(inodeID); ok {
 		l.types = q.Limit
 	}
 	return l
@@ -64,35 +64,35 @@ func (s *versionedTree) currentQuotas(inodeID uint64) dirQuotas {
 
 // saveQuotasBeforeChange saves a directory's current quotas for its snapshots and in the undo
 // record. Call it before changing them.
-func (s *versionedTree) saveQuotasBeforeChange(inodeID uint64) {
-	s.saveOldQuotasForSnapshots(inodeID, s.currentQuotas(inodeID))
+func (t *versionedTree) saveQuotasBeforeChange(inodeID uint64) {
+	t.saveOldQuotasForSnapshots(inodeID, t.currentQuotas(inodeID))
 }
 
 // saveOldQuotasForSnapshots is like saveQuotasBeforeChange but saves the given quotas.
-func (s *versionedTree) saveOldQuotasForSnapshots(inodeID uint64, oldQuotas dirQuotas) {
-	if s.snap.window.startTxID != 0 && inodeID < s.undo.nextInodeID {
+func (t *versionedTree) saveOldQuotasForSnapshots(inodeID uint64, oldQuotas dirQuotas) {
+	if t.snap.window.startTxID != 0 && inodeID < t.undo.nextInodeID {
 		q := op.PreviousQuotas{Inode: inodeID, Limits: [7]int64{oldQuotas.ns, oldQuotas.ds}}
 		copy(q.Limits[2:], oldQuotas.types[:])
-		s.undo.add(&q)
+		t.undo.add(&q)
 	}
-	list, _ := s.snap.versions.Get(inodeID)
+	list, _ := t.snap.versions.Get(inodeID)
 	if n := len(list); n > 0 && list[n-1].quotas == nil {
-		s.modifyInodeVersion(inodeID, n-1, func(v *inodeVersion) { v.quotas = &oldQuotas })
+		t.modifyInodeVersion(inodeID, n-1, func(v *inodeVersion) { v.quotas = &oldQuotas })
 	}
 }
 
 // quotasAtSnapshot returns a directory's quotas as of snapshot m, or the current ones if m is nil.
 // Quotas are saved only when they change, so it uses the first ones saved at or after m.
-func (s *versionedTree) quotasAtSnapshot(inodeID uint64, m *snapshotEntry) dirQuotas {
+func (t *versionedTree) quotasAtSnapshot(inodeID uint64, m *snapshotEntry) dirQuotas {
 	if m != nil {
-		list, _ := s.snap.versions.Get(inodeID)
+		list, _ := t.snap.versions.Get(inodeID)
 		for _, v := range list[versionIndexForSnapshot(list, m.number):] {
 			if v.quotas != nil {
 				return *v.quotas
 			}
 		}
 	}
-	return s.currentQuotas(inodeID)
+	return t.currentQuotas(inodeID)
 }
 
 // VersionQuotaRecord holds the directory quotas of an inode version in an fsimage.
@@ -115,13 +115,13 @@ func (r *VersionQuotaRecord) EncodeOrDecode(c *op.Coder) {
 }
 
 // loadVersionQuotas attaches quotas from an fsimage to a directory's already loaded saved state.
-func (s *versionedTree) loadVersionQuotas(r *VersionQuotaRecord) error {
-	list, _ := s.snap.versions.Get(r.Inode)
+func (t *versionedTree) loadVersionQuotas(r *VersionQuotaRecord) error {
+	list, _ := t.snap.versions.Get(r.Inode)
 	k := versionIndexForSnapshot(list, r.Until)
 	if k == len(list) || list[k].until != r.Until || list[k].quotas != nil {
 		return inode.CorruptImageError("snapshots: quotas of inode %d for snapshot %d, which has no version for them", r.Inode, r.Until)
 	}
-	s.modifyInodeVersion(r.Inode, k, func(v *inodeVersion) { v.quotas = &dirQuotas{r.NSQuota, r.DSQuota, r.Types} })
+	t.modifyInodeVersion(r.Inode, k, func(v *inodeVersion) { v.quotas = &dirQuotas{r.NSQuota, r.DSQuota, r.Types} })
 	return nil
 }
 

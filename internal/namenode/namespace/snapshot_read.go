@@ -48,45 +48,45 @@ type snapshotInode struct {
 }
 
 // virtualParentDirIDPrefix returns the high 16 bits of the inode ID of the virtual directory in
-// which m appears: /.points for a restore point, and otherwise .snapshot.
-func (m *snapshotEntry) virtualParentDirIDPrefix() uint16 {
-	if m.pointTxID != 0 {
+// which e appears: /.points for a restore point, and otherwise .snapshot.
+func (e *snapshotEntry) virtualParentDirIDPrefix() uint16 {
+	if e.pointTxID != 0 {
 		return markPointsDir
 	}
 	return markSnapshotDir
 }
 
 // snapshotsInVirtualDir returns the entries of a .snapshot directory or of /.points.
-func (s *versionedTree) snapshotsInVirtualDir(ino snapshotInode) []*snapshotEntry {
+func (t *versionedTree) snapshotsInVirtualDir(ino snapshotInode) []*snapshotEntry {
 	if ino.listMark == markPointsDir {
-		return s.liveRestorePoints()
+		return t.liveRestorePoints()
 	}
-	return s.dirSnapshots(ino.id)
+	return t.dirSnapshots(ino.id)
 }
 
 // resolveSnapshotID resolves a snapshot inode ID, or returns false if it no longer exists.
-func (s *versionedTree) resolveSnapshotID(id dfs.InodeID) (x snapshotInode, ok bool) {
+func (t *versionedTree) resolveSnapshotID(id dfs.InodeID) (x snapshotInode, ok bool) {
 	mark := uint16(id >> markBits)
 	x.id = uint64(id.WithoutSnapshot())
-	x.slot = s.tree.SlotByID(x.id)
+	x.slot = t.tree.SlotByID(x.id)
 	if isDotSnapshotDirID(id) {
 		x.listMark = mark
-		return x, s.tree.LookupLiveInode(id.WithoutSnapshot()) != 0
+		return x, t.tree.LookupLiveInode(id.WithoutSnapshot()) != 0
 	}
-	if x.slot == 0 || int(mark) >= len(s.snap.marks) {
+	if x.slot == 0 || int(mark) >= len(t.snap.marks) {
 		return x, false
 	}
-	x.snapshot, _ = s.snap.snapshots.Get(s.snap.marks[mark])
+	x.snapshot, _ = t.snap.snapshots.Get(t.snap.marks[mark])
 	if x.snapshot == nil || x.snapshot.deleted {
 		return x, false
 	}
-	return s.inodeAtSnapshot(x.id, x.snapshot), true
+	return t.inodeAtSnapshot(x.id, x.snapshot), true
 }
 
-func (s *versionedTree) inodeAtSnapshot(inodeID uint64, snapshot *snapshotEntry) snapshotInode {
-	x := snapshotInode{id: inodeID, slot: s.tree.SlotByID(inodeID), snapshot: snapshot}
-	if s.tree.InodeAt(x.slot).HasFlag(inode.FlagSnapshot) {
-		list, _ := s.snap.versions.Get(inodeID)
+func (t *versionedTree) inodeAtSnapshot(inodeID uint64, snapshot *snapshotEntry) snapshotInode {
+	x := snapshotInode{id: inodeID, slot: t.tree.SlotByID(inodeID), snapshot: snapshot}
+	if t.tree.InodeAt(x.slot).HasFlag(inode.FlagSnapshot) {
+		list, _ := t.snap.versions.Get(inodeID)
 		if k := versionIndexForSnapshot(list, snapshot.number); k < len(list) {
 			x.version = &list[k]
 		}
@@ -95,10 +95,10 @@ func (s *versionedTree) inodeAtSnapshot(inodeID uint64, snapshot *snapshotEntry)
 }
 
 // dirSnapshots returns a directory's snapshots, oldest first.
-func (s *versionedTree) dirSnapshots(inodeID uint64) (list []*snapshotEntry) {
-	root, _ := s.snap.dirs.Get(inodeID)
+func (t *versionedTree) dirSnapshots(inodeID uint64) (list []*snapshotEntry) {
+	root, _ := t.snap.dirs.Get(inodeID)
 	for _, number := range root.snapshots {
-		if m, _ := s.snap.snapshots.Get(number); !m.deleted && m.pointTxID == 0 {
+		if m, _ := t.snap.snapshots.Get(number); !m.deleted && m.pointTxID == 0 {
 			list = append(list, m)
 		}
 	}
@@ -112,49 +112,49 @@ func sortSnapshotsByName(list []*snapshotEntry) []*snapshotEntry {
 }
 
 // snapshotByName returns the named snapshot of a directory, or nil.
-func (s *versionedTree) snapshotByName(dirID uint64, name string) *snapshotEntry {
-	m, _ := s.snap.snapshots.Get(s.snap.byName[snapshotName{dirID, name}])
+func (t *versionedTree) snapshotByName(dirID uint64, name string) *snapshotEntry {
+	m, _ := t.snap.snapshots.Get(t.snap.byName[snapshotName{dirID, name}])
 	return m
 }
 
 // hasSameParentAndNameInSnapshot reports whether child had its current parent and name in snapshot
 // m.
-func (s *versionedTree) hasSameParentAndNameInSnapshot(child uint32, m *snapshotEntry) bool {
-	in := s.tree.InodeAt(child)
+func (t *versionedTree) hasSameParentAndNameInSnapshot(child uint32, m *snapshotEntry) bool {
+	in := t.tree.InodeAt(child)
 	if in.ID() >= m.nextInodeID {
 		return false
 	}
 	if !in.HasFlag(inode.FlagSnapshot) {
 		return true
 	}
-	since, _ := s.snap.moved.Get(in.ID())
+	since, _ := t.snap.moved.Get(in.ID())
 	return since < m.number
 }
 
 // wasFormerChild reports whether an inode, since renamed or deleted, was a child of dir in snapshot
 // m.
-func (s *versionedTree) wasFormerChild(l childLink, dir uint32, m *snapshotEntry) bool {
+func (t *versionedTree) wasFormerChild(l childLink, dir uint32, m *snapshotEntry) bool {
 	if l.id >= m.nextInodeID {
 		return false
 	}
-	x := s.inodeAtSnapshot(l.id, m)
+	x := t.inodeAtSnapshot(l.id, m)
 	if x.version == nil || x.version.parent != l.dir || x.version.name != l.name || x.version.since >= m.number {
 		return false
 	}
-	in := s.tree.InodeAt(x.slot)
-	return in.Parent() != dir || string(s.tree.NameBytes(in)) != l.name || !s.hasSameParentAndNameInSnapshot(x.slot, m)
+	in := t.tree.InodeAt(x.slot)
+	return in.Parent() != dir || string(t.tree.NameBytes(in)) != l.name || !t.hasSameParentAndNameInSnapshot(x.slot, m)
 }
 
 // lookupChildInSnapshot returns the ID of the named child of a directory in a snapshot, or 0.
-func (s *versionedTree) lookupChildInSnapshot(dir snapshotInode, name string) (id uint64) {
-	if i := s.tree.LookupChild(dir.slot, name); i != 0 && s.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
-		return s.tree.InodeAt(i).ID()
+func (t *versionedTree) lookupChildInSnapshot(dir snapshotInode, name string) (id uint64) {
+	if i := t.tree.LookupChild(dir.slot, name); i != 0 && t.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
+		return t.tree.InodeAt(i).ID()
 	}
-	s.snap.childLinks.Ascend(childLink{dir: dir.id, name: name}, func(l childLink) bool {
+	t.snap.childLinks.Ascend(childLink{dir: dir.id, name: name}, func(l childLink) bool {
 		if l.dir != dir.id || l.name != name {
 			return false
 		}
-		if s.wasFormerChild(l, dir.slot, dir.snapshot) {
+		if t.wasFormerChild(l, dir.slot, dir.snapshot) {
 			id = l.id
 		}
 		return id == 0
@@ -170,21 +170,21 @@ type namedChild struct {
 
 // listChildrenInSnapshot returns up to limit children of a directory in a snapshot, in listing
 // order, starting after the given name. more reports that others may follow.
-func (s *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, limit int) (list []namedChild, more bool) {
+func (t *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, limit int) (list []namedChild, more bool) {
 	from := after
 	for more = true; more && len(list) < limit; {
-		page, rest := s.tree.AppendChildPage(nil, dir.slot, from, limit)
+		page, rest := t.tree.AppendChildPage(nil, dir.slot, from, limit)
 		for _, i := range page {
-			in := s.tree.InodeAt(i)
-			from = string(s.tree.NameBytes(in))
-			if s.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
+			in := t.tree.InodeAt(i)
+			from = string(t.tree.NameBytes(in))
+			if t.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
 				list = append(list, namedChild{from, in.ID()})
 			}
 		}
 		more = rest > 0
 	}
 	present := len(list)
-	s.snap.childLinks.Ascend(childLink{dir: dir.id, name: after, id: math.MaxUint64}, func(l childLink) bool {
+	t.snap.childLinks.Ascend(childLink{dir: dir.id, name: after, id: math.MaxUint64}, func(l childLink) bool {
 		if l.dir != dir.id {
 			return false
 		}
@@ -194,7 +194,7 @@ func (s *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, 
 			more = true
 			return false
 		}
-		if s.wasFormerChild(l, dir.slot, dir.snapshot) {
+		if t.wasFormerChild(l, dir.slot, dir.snapshot) {
 			list = append(list, namedChild{l.name, l.id})
 		}
 		return true
@@ -207,17 +207,17 @@ func (s *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, 
 }
 
 // storagePolicyInSnapshot returns the own or inherited storage policy of an inode in a snapshot.
-func (s *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
-	x, ok := s.resolveSnapshotID(id)
+func (t *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
+	x, ok := t.resolveSnapshotID(id)
 	if !ok {
 		return dfs.PolicyUnspecified
 	}
 	for x.snapshot != nil {
-		policy, parent := s.tree.InodeAt(x.slot).StoragePolicy(), uint64(0)
+		policy, parent := t.tree.InodeAt(x.slot).StoragePolicy(), uint64(0)
 		if x.version != nil {
 			policy, parent = x.version.policy, x.version.parent
-		} else if p := s.tree.InodeAt(x.slot).Parent(); p != 0 {
-			parent = s.tree.InodeAt(p).ID()
+		} else if p := t.tree.InodeAt(x.slot).Parent(); p != 0 {
+			parent = t.tree.InodeAt(p).ID()
 		}
 		if policy != dfs.PolicyUnspecified {
 			return policy
@@ -225,23 +225,23 @@ func (s *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
 		if x.id == x.snapshot.root || parent == 0 {
 			break
 		}
-		x = s.inodeAtSnapshot(parent, x.snapshot)
+		x = t.inodeAtSnapshot(parent, x.snapshot)
 	}
 	if x.snapshot == nil {
-		return s.tree.InheritedStoragePolicy(x.slot)
+		return t.tree.InheritedStoragePolicy(x.slot)
 	}
-	return s.tree.InheritedStoragePolicy(s.tree.InodeAt(x.slot).Parent())
+	return t.tree.InheritedStoragePolicy(t.tree.InodeAt(x.slot).Parent())
 }
 
-func (s *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
-	x, ok := s.resolveSnapshotID(id)
+func (t *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
+	x, ok := t.resolveSnapshotID(id)
 	if !ok {
 		return "", false
 	}
 	var names []string
 	for x.snapshot != nil && x.id != x.snapshot.root {
-		name := string(s.tree.NameBytes(s.tree.InodeAt(x.slot)))
-		parent := s.tree.InodeAt(s.tree.InodeAt(x.slot).Parent()).ID()
+		name := string(t.tree.NameBytes(t.tree.InodeAt(x.slot)))
+		parent := t.tree.InodeAt(t.tree.InodeAt(x.slot).Parent()).ID()
 		if x.version != nil {
 			name, parent = x.version.name, x.version.parent
 		}
@@ -249,7 +249,7 @@ func (s *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
 			return "", false
 		}
 		names = append(names, name)
-		x = s.inodeAtSnapshot(parent, x.snapshot)
+		x = t.inodeAtSnapshot(parent, x.snapshot)
 	}
 	if x.snapshot != nil {
 		names = append(names, x.snapshot.name)
@@ -261,14 +261,14 @@ func (s *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
 		names = append(names, dotSnapshot)
 	}
 	slices.Reverse(names)
-	return s.tree.FullPathOfDescendant(x.slot, names...), true
+	return t.tree.FullPathOfDescendant(x.slot, names...), true
 }
 
 // ancestorSnapshots returns the snapshots of a directory and its ancestors, oldest first.
-func (s *versionedTree) ancestorSnapshots(slot uint32) (list []*snapshotEntry) {
-	for ; slot != 0; slot = s.tree.InodeAt(slot).Parent() {
-		if in := s.tree.InodeAt(slot); in.HasFlag(inode.FlagSnapshot) {
-			list = append(list, s.dirSnapshots(in.ID())...)
+func (t *versionedTree) ancestorSnapshots(slot uint32) (list []*snapshotEntry) {
+	for ; slot != 0; slot = t.tree.InodeAt(slot).Parent() {
+		if in := t.tree.InodeAt(slot); in.HasFlag(inode.FlagSnapshot) {
+			list = append(list, t.dirSnapshots(in.ID())...)
 		}
 	}
 	slices.SortFunc(list, func(a, b *snapshotEntry) int { return cmp.Compare(a.number, b.number) })
@@ -276,13 +276,13 @@ func (s *versionedTree) ancestorSnapshots(slot uint32) (list []*snapshotEntry) {
 }
 
 // isInDirSnapshot reports whether a directory snapshot, not a restore point, contains an inode.
-func (s *versionedTree) isInDirSnapshot(slot uint32) bool {
-	id := s.tree.InodeAt(slot).ID()
-	return slices.ContainsFunc(s.ancestorSnapshots(slot), func(m *snapshotEntry) bool { return s.snapshotContainsInode(id, m) })
+func (t *versionedTree) isInDirSnapshot(slot uint32) bool {
+	id := t.tree.InodeAt(slot).ID()
+	return slices.ContainsFunc(t.ancestorSnapshots(slot), func(m *snapshotEntry) bool { return t.snapshotContainsInode(id, m) })
 }
 
-// IsDotSnapshotDir reports whether n is a .snapshot directory or /.points.
-func (n *Inode) IsDotSnapshotDir() bool { return isDotSnapshotDirID(n.ID) }
+// IsDotSnapshotDir reports whether in is a .snapshot directory or /.points.
+func (in *Inode) IsDotSnapshotDir() bool { return isDotSnapshotDirID(in.ID) }
 
 // fillSnapshotInode fills n with the attributes of an inode as of a snapshot.
 func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {

@@ -19,11 +19,11 @@ import (
 // inodeVersion.since and snapshotTables.moved record when an inode arrived at each path.
 
 // allDirSnapshots returns the snapshots of all directories, oldest first, without restore points.
-func (s *versionedTree) allDirSnapshots() (list []*snapshotEntry) {
-	if s.snap.snapshots.Len() == s.snap.window.pointCount {
+func (t *versionedTree) allDirSnapshots() (list []*snapshotEntry) {
+	if t.snap.snapshots.Len() == t.snap.window.pointCount {
 		return nil
 	}
-	s.snap.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
+	t.snap.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
 		if m.pointTxID == 0 && !m.deleted {
 			list = append(list, m)
 		}
@@ -34,14 +34,14 @@ func (s *versionedTree) allDirSnapshots() (list []*snapshotEntry) {
 
 // newestListedSnapshotWithInode returns the newest snapshot in list that contains an inode and
 // whose number is in (lo, hi].
-func (s *versionedTree) newestListedSnapshotWithInode(list []*snapshotEntry, inodeID, lo, hi uint64) *snapshotEntry {
+func (t *versionedTree) newestListedSnapshotWithInode(list []*snapshotEntry, inodeID, lo, hi uint64) *snapshotEntry {
 	for {
 		k, _ := slices.BinarySearchFunc(list, hi+1, func(m *snapshotEntry, n uint64) int { return cmp.Compare(m.number, n) })
 		if k == 0 || list[k-1].number <= lo {
 			return nil
 		}
 		m := list[k-1]
-		hi = s.newestSnapshotContainingInode(inodeID, lo, m.number+1)
+		hi = t.newestSnapshotContainingInode(inodeID, lo, m.number+1)
 		if hi == m.number {
 			return m
 		}
@@ -51,27 +51,27 @@ func (s *versionedTree) newestListedSnapshotWithInode(list []*snapshotEntry, ino
 // forEachRemovedChild calls fn for each child that was deleted or renamed out of dir but is still
 // in one of the snapshots in list. fn gets the child as of the newest such snapshot. If dir is
 // itself in a snapshot, the children that it has there are skipped.
-func (s *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotEntry, fn func(snapshotInode)) {
-	if len(list) == 0 || !s.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot) {
+func (t *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotEntry, fn func(snapshotInode)) {
+	if len(list) == 0 || !t.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot) {
 		return
 	}
-	s.snap.childLinks.Ascend(childLink{dir: dir.id}, func(l childLink) bool {
+	t.snap.childLinks.Ascend(childLink{dir: dir.id}, func(l childLink) bool {
 		if l.dir != dir.id {
 			return false
 		}
-		versions, _ := s.snap.versions.Get(l.id)
-		lastArrival := s.lastSnapshotBeforeChildArrived(l, dir)
+		versions, _ := t.snap.versions.Get(l.id)
+		lastArrival := t.lastSnapshotBeforeChildArrived(l, dir)
 		for k := len(versions) - 1; k >= 0; k-- {
 			v, lo := &versions[k], uint64(0)
 			if k > 0 {
 				lo = versions[k-1].until
 			}
-			if v.parent != l.dir || v.name != l.name || s.normalizeSnapshotNumber(v.since) == lastArrival {
+			if v.parent != l.dir || v.name != l.name || t.normalizeSnapshotNumber(v.since) == lastArrival {
 				continue
 			}
-			if m := s.newestListedSnapshotWithInode(list, l.id, max(lo, v.since), v.until); m != nil {
-				lastArrival = s.normalizeSnapshotNumber(v.since)
-				fn(s.inodeAtSnapshot(l.id, m))
+			if m := t.newestListedSnapshotWithInode(list, l.id, max(lo, v.since), v.until); m != nil {
+				lastArrival = t.normalizeSnapshotNumber(v.since)
+				fn(t.inodeAtSnapshot(l.id, m))
 			}
 		}
 		return true
@@ -80,29 +80,29 @@ func (s *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotE
 
 // lastSnapshotBeforeChildArrived returns the number of the newest snapshot taken before a child
 // arrived in dir under its name, or math.MaxUint64 if the child is not there.
-func (s *versionedTree) lastSnapshotBeforeChildArrived(l childLink, dir snapshotInode) uint64 {
-	x := snapshotInode{slot: s.tree.SlotByID(l.id)}
+func (t *versionedTree) lastSnapshotBeforeChildArrived(l childLink, dir snapshotInode) uint64 {
+	x := snapshotInode{slot: t.tree.SlotByID(l.id)}
 	if dir.snapshot != nil {
-		x = s.inodeAtSnapshot(l.id, dir.snapshot)
+		x = t.inodeAtSnapshot(l.id, dir.snapshot)
 	}
 	if v := x.version; v != nil {
 		if v.parent == l.dir && v.name == l.name && v.since < dir.snapshot.number {
-			return s.normalizeSnapshotNumber(v.since)
+			return t.normalizeSnapshotNumber(v.since)
 		}
 		return math.MaxUint64
 	}
-	in := s.tree.InodeAt(x.slot)
-	if in.Parent() != dir.slot || string(s.tree.NameBytes(in)) != l.name || dir.snapshot != nil && !s.hasSameParentAndNameInSnapshot(x.slot, dir.snapshot) {
+	in := t.tree.InodeAt(x.slot)
+	if in.Parent() != dir.slot || string(t.tree.NameBytes(in)) != l.name || dir.snapshot != nil && !t.hasSameParentAndNameInSnapshot(x.slot, dir.snapshot) {
 		return math.MaxUint64
 	}
-	since, _ := s.snap.moved.Get(l.id)
-	return s.normalizeSnapshotNumber(since)
+	since, _ := t.snap.moved.Get(l.id)
+	return t.normalizeSnapshotNumber(since)
 }
 
 // normalizeSnapshotNumber returns 0 for a snapshot number that is lower than that of every existing
 // snapshot, so that all such numbers compare equal. It returns other numbers unchanged.
-func (s *versionedTree) normalizeSnapshotNumber(snapshotNumber uint64) uint64 {
-	if oldest, _, ok := s.snap.snapshots.Min(); ok && snapshotNumber < oldest {
+func (t *versionedTree) normalizeSnapshotNumber(snapshotNumber uint64) uint64 {
+	if oldest, _, ok := t.snap.snapshots.Min(); ok && snapshotNumber < oldest {
 		return 0
 	}
 	return snapshotNumber
@@ -110,44 +110,44 @@ func (s *versionedTree) normalizeSnapshotNumber(snapshotNumber uint64) uint64 {
 
 // wasDeletedWithoutRename reports whether x, an inode in a snapshot, has since been deleted without
 // being renamed first. A rename counts only if a snapshot in list shows the inode at its new path.
-func (s *versionedTree) wasDeletedWithoutRename(x snapshotInode, list []*snapshotEntry) bool {
-	if s.tree.LookupLiveInode(dfs.InodeID(x.id)) != 0 {
+func (t *versionedTree) wasDeletedWithoutRename(x snapshotInode, list []*snapshotEntry) bool {
+	if t.tree.LookupLiveInode(dfs.InodeID(x.id)) != 0 {
 		return false
 	}
 	v := x.version
 	if v == nil {
 		return true
 	}
-	versions, _ := s.snap.versions.Get(x.id)
+	versions, _ := t.snap.versions.Get(x.id)
 	lo := v.until
 	for _, next := range versions[versionIndexForSnapshot(versions, lo+1):] {
-		if (next.parent != v.parent || next.name != v.name || next.since != v.since) && s.newestListedSnapshotWithInode(list, x.id, lo, next.until) != nil {
+		if (next.parent != v.parent || next.name != v.name || next.since != v.since) && t.newestListedSnapshotWithInode(list, x.id, lo, next.until) != nil {
 			return false
 		}
 		lo = next.until
 	}
-	dir := snapshotInode{id: v.parent, slot: s.tree.SlotByID(v.parent)}
-	return s.lastSnapshotBeforeChildArrived(childLink{dir.id, v.name, x.id}, dir) == s.normalizeSnapshotNumber(v.since) || s.newestListedSnapshotWithInode(list, x.id, lo, math.MaxUint64-1) == nil
+	dir := snapshotInode{id: v.parent, slot: t.tree.SlotByID(v.parent)}
+	return t.lastSnapshotBeforeChildArrived(childLink{dir.id, v.name, x.id}, dir) == t.normalizeSnapshotNumber(v.since) || t.newestListedSnapshotWithInode(list, x.id, lo, math.MaxUint64-1) == nil
 }
 
 // truncatedBytesKeptBySnapshots returns the size of the blocks that a file lost to truncates and
 // that a snapshot in list still has.
-func (s *versionedTree) truncatedBytesKeptBySnapshots(slot uint32, list []*snapshotEntry) (bytes int64) {
-	id := s.tree.InodeAt(slot).ID()
+func (t *versionedTree) truncatedBytesKeptBySnapshots(slot uint32, list []*snapshotEntry) (bytes int64) {
+	id := t.tree.InodeAt(slot).ID()
 	if len(list) == 0 {
 		return 0
 	}
-	if _, ok := s.snap.shadowFiles.Get(id); !ok {
+	if _, ok := t.snap.shadowFiles.Get(id); !ok {
 		return 0
 	}
-	versions, _ := s.snap.versions.Get(id)
+	versions, _ := t.snap.versions.Get(id)
 	counted, lo := map[uint64]bool{}, uint64(0)
 	for _, v := range versions {
-		if s.newestListedSnapshotWithInode(list, id, lo, v.until) != nil {
+		if t.newestListedSnapshotWithInode(list, id, lo, v.until) != nil {
 			for _, b := range v.blocks {
-				if ref := s.tree.BlockRefByInternalID(b); !counted[b] && ref != 0 && s.tree.FileSlotOfBlock(ref) != slot {
+				if ref := t.tree.BlockRefByInternalID(b); !counted[b] && ref != 0 && t.tree.FileSlotOfBlock(ref) != slot {
 					counted[b] = true
-					bytes += s.tree.BlockBytesIncludingParity(s.tree.InodeAt(slot), s.tree.BlockAt(ref).Size())
+					bytes += t.tree.BlockBytesIncludingParity(t.tree.InodeAt(slot), t.tree.BlockAt(ref).Size())
 				}
 			}
 		}

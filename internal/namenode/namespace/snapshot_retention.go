@@ -204,43 +204,43 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 // subtreeMayBeInSnapshot reports whether a subtree could hold an inode that was renamed out of a
 // snapshotted directory. If inodeSlots lists only part of the subtree, it assumes so whenever any
 // directory is snapshottable.
-func (s *versionedTree) subtreeMayBeInSnapshot(inodeSlots []uint32, listIsComplete bool) bool {
-	return s.snap.dirs.Len() > 0 && (!listIsComplete || slices.ContainsFunc(inodeSlots, func(i uint32) bool { return s.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
+func (t *versionedTree) subtreeMayBeInSnapshot(inodeSlots []uint32, listIsComplete bool) bool {
+	return t.snap.dirs.Len() > 0 && (!listIsComplete || slices.ContainsFunc(inodeSlots, func(i uint32) bool { return t.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
 }
 
 // chargeRetainedInodeToQuota charges a deleted inode to the quotas of the directory with its newest
 // snapshot, or to / if the inode is kept only for rollbacks.
-func (s *versionedTree) chargeRetainedInodeToQuota(slot uint32) {
-	s.chargeTruncatedBlocksToQuota(s.tree.InodeAt(slot).ID(), slot)
+func (t *versionedTree) chargeRetainedInodeToQuota(slot uint32) {
+	t.chargeTruncatedBlocksToQuota(t.tree.InodeAt(slot).ID(), slot)
 }
 
 // setDirPruningProgress records the last child visited while a deleted directory's children are
 // freed. If inProgress is false, it removes the record.
-func (s *versionedTree) setDirPruningProgress(dirID uint64, lastChild string, inProgress bool) {
-	if old, ok := s.snap.pruning.Delete(dirID); ok {
-		s.sum.Sub(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(old), 0, 0, 0, 0))
+func (t *versionedTree) setDirPruningProgress(dirID uint64, lastChild string, inProgress bool) {
+	if old, ok := t.snap.pruning.Delete(dirID); ok {
+		t.sum.Sub(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(old), 0, 0, 0, 0))
 	}
 	if inProgress {
-		s.snap.pruning.Set(dirID, lastChild)
-		s.sum.Add(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(lastChild), 0, 0, 0, 0))
+		t.snap.pruning.Set(dirID, lastChild)
+		t.sum.Add(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(lastChild), 0, 0, 0, 0))
 	}
 }
 
 // removeSnapshot removes a deleted snapshot's record. Its saved inode states must already be gone.
-func (s *versionedTree) removeSnapshot(snapshotNumber uint64) {
-	m, _ := s.snap.snapshots.Get(snapshotNumber)
-	oldest, _, _ := s.snap.snapshots.Min()
-	s.snap.deleting.Delete(snapshotNumber)
-	s.snap.snapshots.Delete(snapshotNumber)
-	s.snap.marks[m.mark] = 0
+func (t *versionedTree) removeSnapshot(snapshotNumber uint64) {
+	m, _ := t.snap.snapshots.Get(snapshotNumber)
+	oldest, _, _ := t.snap.snapshots.Min()
+	t.snap.deleting.Delete(snapshotNumber)
+	t.snap.snapshots.Delete(snapshotNumber)
+	t.snap.marks[m.mark] = 0
 	if m.pointTxID != 0 {
-		s.snap.window.pointCount--
+		t.snap.window.pointCount--
 	}
-	s.sum.Sub(hashSnapshot(m))
-	root, _ := s.snap.dirs.Get(m.root)
-	s.setSnapshottableDir(m.root, snapshottableDir{allowed: root.allowed, snapshots: removeFromSortedList(root.snapshots, snapshotNumber)})
-	if oldest == snapshotNumber && s.snap.moved.Len() > 0 {
-		s.setSnapshotCounters(s.snap.lastNumber, 1)
+	t.sum.Sub(hashSnapshot(m))
+	root, _ := t.snap.dirs.Get(m.root)
+	t.setSnapshottableDir(m.root, snapshottableDir{allowed: root.allowed, snapshots: removeFromSortedList(root.snapshots, snapshotNumber)})
+	if oldest == snapshotNumber && t.snap.moved.Len() > 0 {
+		t.setSnapshotCounters(t.snap.lastNumber, 1)
 	}
 }
 
@@ -259,17 +259,17 @@ func removeFromSortedList(list []uint64, number uint64) []uint64 {
 // dropObsoleteRenameRecords forgets renames that happened before the oldest remaining snapshot, as
 // they no longer affect any snapshot. It visits up to limit inodes and returns the unused part of
 // limit.
-func (s *versionedTree) dropObsoleteRenameRecords(limit int) int {
-	if s.snap.sweepCursor == 0 {
+func (t *versionedTree) dropObsoleteRenameRecords(limit int) int {
+	if t.snap.sweepCursor == 0 {
 		return limit
 	}
-	oldest, _, ok := s.snap.snapshots.Min()
+	oldest, _, ok := t.snap.snapshots.Min()
 	if !ok {
 		oldest = math.MaxUint64
 	}
 	var old []uint64
 	next := uint64(0)
-	s.snap.moved.Ascend(s.snap.sweepCursor, func(id, since uint64) bool {
+	t.snap.moved.Ascend(t.snap.sweepCursor, func(id, since uint64) bool {
 		if limit == 0 {
 			next = id
 			return false
@@ -281,25 +281,25 @@ func (s *versionedTree) dropObsoleteRenameRecords(limit int) int {
 		return true
 	})
 	for _, id := range old {
-		s.setLastSnapshotBeforeRename(id, 0)
+		t.setLastSnapshotBeforeRename(id, 0)
 	}
-	s.setSnapshotCounters(s.snap.lastNumber, next)
+	t.setSnapshotCounters(t.snap.lastNumber, next)
 	return limit
 }
 
 // dropInodeSnapshotRecords removes all snapshot records of an inode that is being freed.
-func (s *versionedTree) dropInodeSnapshotRecords(slot uint32) {
-	in := s.tree.InodeAt(slot)
+func (t *versionedTree) dropInodeSnapshotRecords(slot uint32) {
+	in := t.tree.InodeAt(slot)
 	id := in.ID()
-	if in.HasFlag(inode.FlagSnapshot) || s.snap.pruning.Len() > 0 {
-		s.setLastSnapshotBeforeRename(id, 0)
-		s.setDirPruningProgress(id, "", false)
-		s.setSnapshottableDir(id, snapshottableDir{})
+	if in.HasFlag(inode.FlagSnapshot) || t.snap.pruning.Len() > 0 {
+		t.setLastSnapshotBeforeRename(id, 0)
+		t.setDirPruningProgress(id, "", false)
+		t.setSnapshottableDir(id, snapshottableDir{})
 	}
-	if s.snap.claimants.Len() > 0 {
-		s.dropSharedBlockRecords(id)
+	if t.snap.claimants.Len() > 0 {
+		t.dropSharedBlockRecords(id)
 	}
-	if s.snap.window.deletedAt.Len() > 0 {
-		s.setInodeDeletionTxID(id, 0)
+	if t.snap.window.deletedAt.Len() > 0 {
+		t.setInodeDeletionTxID(id, 0)
 	}
 }

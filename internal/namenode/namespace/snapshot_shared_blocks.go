@@ -18,13 +18,13 @@ import (
 
 // findFileSharingBlock returns another file whose snapshots need the given block of fileID, or 0.
 // That happens when a concat has moved the block from one file to the other.
-func (s *versionedTree) findFileSharingBlock(fileID, blockID uint64) uint64 {
-	if s.snap.claimants.Len() == 0 {
+func (t *versionedTree) findFileSharingBlock(fileID, blockID uint64) uint64 {
+	if t.snap.claimants.Len() == 0 {
 		return 0
 	}
-	claimants, _ := s.snap.claimants.Get(fileID)
+	claimants, _ := t.snap.claimants.Get(fileID)
 	for _, h := range claimants {
-		if s.blocksNeededBySnapshots(h)[blockID] {
+		if t.blocksNeededBySnapshots(h)[blockID] {
 			return h
 		}
 	}
@@ -33,8 +33,8 @@ func (s *versionedTree) findFileSharingBlock(fileID, blockID uint64) uint64 {
 
 // recordFilesSharingBlocks records that snapshots of the files in claimantIDs need blocks of the
 // file ownerID.
-func (s *versionedTree) recordFilesSharingBlocks(ownerID uint64, claimantIDs ...uint64) {
-	old, _ := s.snap.claimants.Get(ownerID)
+func (t *versionedTree) recordFilesSharingBlocks(ownerID uint64, claimantIDs ...uint64) {
+	old, _ := t.snap.claimants.Get(ownerID)
 	next := slices.Clone(old)
 	for _, h := range claimantIDs {
 		if h != ownerID && !slices.Contains(next, h) {
@@ -42,47 +42,47 @@ func (s *versionedTree) recordFilesSharingBlocks(ownerID uint64, claimantIDs ...
 		}
 	}
 	slices.Sort(next)
-	s.setFilesSharingBlocks(ownerID, next)
+	t.setFilesSharingBlocks(ownerID, next)
 }
 
-func (s *versionedTree) setFilesSharingBlocks(ownerID uint64, claimantIDs []uint64) {
-	old, _ := s.snap.claimants.Delete(ownerID)
+func (t *versionedTree) setFilesSharingBlocks(ownerID uint64, claimantIDs []uint64) {
+	old, _ := t.snap.claimants.Delete(ownerID)
 	for _, h := range old {
-		s.sum.Sub(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
-		delete(s.snap.claims[h], ownerID)
-		if len(s.snap.claims[h]) == 0 {
-			delete(s.snap.claims, h)
+		t.sum.Sub(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
+		delete(t.snap.claims[h], ownerID)
+		if len(t.snap.claims[h]) == 0 {
+			delete(t.snap.claims, h)
 		}
 	}
 	if len(claimantIDs) == 0 {
 		return
 	}
-	s.snap.claimants.Set(ownerID, claimantIDs)
+	t.snap.claimants.Set(ownerID, claimantIDs)
 	for _, h := range claimantIDs {
-		s.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
-		if s.snap.claims[h] == nil {
-			s.snap.claims[h] = map[uint64]bool{}
+		t.sum.Add(inode.HashRecordForDigest(inode.TagClaimant, ownerID, h, 0, 0, 0, 0))
+		if t.snap.claims[h] == nil {
+			t.snap.claims[h] = map[uint64]bool{}
 		}
-		s.snap.claims[h][ownerID] = true
+		t.snap.claims[h][ownerID] = true
 	}
 }
 
 // dropSharedBlockRecords removes all records of blocks shared with an inode that is being freed.
-func (s *versionedTree) dropSharedBlockRecords(inodeID uint64) {
-	s.setFilesSharingBlocks(inodeID, nil)
-	for _, file := range slices.Sorted(maps.Keys(s.snap.claims[inodeID])) {
-		claimants, _ := s.snap.claimants.Get(file)
-		s.setFilesSharingBlocks(file, removeFromSortedList(claimants, inodeID))
+func (t *versionedTree) dropSharedBlockRecords(inodeID uint64) {
+	t.setFilesSharingBlocks(inodeID, nil)
+	for _, file := range slices.Sorted(maps.Keys(t.snap.claims[inodeID])) {
+		claimants, _ := t.snap.claimants.Get(file)
+		t.setFilesSharingBlocks(file, removeFromSortedList(claimants, inodeID))
 	}
 }
 
 // retainConcatSourceForSnapshots keeps the inode of a concat's source file, without its blocks.
-func (s *versionedTree) retainConcatSourceForSnapshots(sourceSlot, targetSlot uint32) {
-	in := s.tree.InodeAt(sourceSlot)
-	claimants, _ := s.snap.claimants.Get(in.ID())
-	s.recordFilesSharingBlocks(s.tree.InodeAt(targetSlot).ID(), append(slices.Clone(claimants), in.ID())...)
-	if s.snap.window.startTxID != 0 {
-		s.recordDeleteInHistoryWindow(in.ID())
+func (t *versionedTree) retainConcatSourceForSnapshots(sourceSlot, targetSlot uint32) {
+	in := t.tree.InodeAt(sourceSlot)
+	claimants, _ := t.snap.claimants.Get(in.ID())
+	t.recordFilesSharingBlocks(t.tree.InodeAt(targetSlot).ID(), append(slices.Clone(claimants), in.ID())...)
+	if t.snap.window.startTxID != 0 {
+		t.recordDeleteInHistoryWindow(in.ID())
 	}
-	s.chargeRetainedInodeToQuota(sourceSlot)
+	t.chargeRetainedInodeToQuota(sourceSlot)
 }

@@ -93,12 +93,12 @@ type snapshotModelTest struct {
 }
 
 // fileContents describes each file's data by its blocks, replacing a copied block with its source.
-func (x *snapshotModelTest) fileContents(c treeCopy) map[string][]string {
+func (s *snapshotModelTest) fileContents(c treeCopy) map[string][]string {
 	all := map[string][]string{}
 	for path, blocks := range c.files {
 		for _, b := range blocks {
-			for x.copiedFrom[b.ID] != 0 {
-				b.ID = x.copiedFrom[b.ID]
+			for s.copiedFrom[b.ID] != 0 {
+				b.ID = s.copiedFrom[b.ID]
 			}
 			all[path] = append(all[path], fmt.Sprint(b.Length, " bytes of ", b.ID))
 		}
@@ -106,13 +106,13 @@ func (x *snapshotModelTest) fileContents(c treeCopy) map[string][]string {
 	return all
 }
 
-func (x *snapshotModelTest) pickRandomInode(label string, want func(n Inode) bool) (path string, n Inode) {
+func (s *snapshotModelTest) pickRandomInode(label string, want func(n Inode) bool) (path string, n Inode) {
 	var list []string
 	var walk func(path string, dir dfs.InodeID)
 	walk = func(path string, dir dfs.InodeID) {
-		page, _ := x.s.ListDir(nil, dir, "", 1000)
+		page, _ := s.s.ListDir(nil, dir, "", 1000)
 		for _, e := range page {
-			if c, _ := x.s.Inode(e.ID); want(c) {
+			if c, _ := s.s.Inode(e.ID); want(c) {
 				list = append(list, path+"/"+e.Name)
 			}
 			if e.Type == dfs.TypeDirectory {
@@ -122,10 +122,10 @@ func (x *snapshotModelTest) pickRandomInode(label string, want func(n Inode) boo
 	}
 	walk("", dfs.RootInodeID)
 	if len(list) == 0 {
-		x.rt.Skip("nothing there")
+		s.rt.Skip("nothing there")
 	}
-	path = rapid.SampledFrom(list).Draw(x.rt, label)
-	n, _ = x.s.Inode(x.inodeID(path))
+	path = rapid.SampledFrom(list).Draw(s.rt, label)
+	n, _ = s.s.Inode(s.inodeID(path))
 	return path, n
 }
 
@@ -134,11 +134,11 @@ func isClosedFile(n Inode) bool { return n.IsFile() && !n.UnderConstruction }
 func matchAnyInode(Inode) bool  { return true }
 
 // deletedOpenFiles returns the files in snapshots that were deleted while open for writing.
-func (x *snapshotModelTest) deletedOpenFiles() (list []dfs.InodeID) {
-	for _, f := range x.s.ListOpenFiles(0, 1000) {
-		_, live := x.s.Path(f.ID)
-		_, retained := x.s.LookupOpenFile(f.ID)
-		if b, any := x.s.LastBlock(f.ID); !live && retained && any && b.State < dfs.BlockCommitted {
+func (s *snapshotModelTest) deletedOpenFiles() (list []dfs.InodeID) {
+	for _, f := range s.s.ListOpenFiles(0, 1000) {
+		_, live := s.s.Path(f.ID)
+		_, retained := s.s.LookupOpenFile(f.ID)
+		if b, any := s.s.LastBlock(f.ID); !live && retained && any && b.State < dfs.BlockCommitted {
 			list = append(list, f.ID)
 		}
 	}
@@ -146,172 +146,172 @@ func (x *snapshotModelTest) deletedOpenFiles() (list []dfs.InodeID) {
 }
 
 // finishRecoveriesAndDeletes completes all block recoveries and incremental deletes.
-func (x *snapshotModelTest) finishRecoveriesAndDeletes() {
-	for _, f := range x.deletedOpenFiles() {
-		b, ok := x.s.LastBlock(f)
-		require.True(x.rt, ok)
-		x.mustApply(&op.ReassignLease{File: f, OldHolder: "w", Holder: "n"})
-		x.mustApply(&op.CommitSync{Block: b.Block, Stamp: x.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true, Remove: b.Length == 0})
+func (s *snapshotModelTest) finishRecoveriesAndDeletes() {
+	for _, f := range s.deletedOpenFiles() {
+		b, ok := s.s.LastBlock(f)
+		require.True(s.rt, ok)
+		s.mustApply(&op.ReassignLease{File: f, OldHolder: "w", Holder: "n"})
+		s.mustApply(&op.CommitSync{Block: b.Block, Stamp: s.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true, Remove: b.Length == 0})
 	}
-	for x.s.HasPendingDeletes() {
-		x.mustApply(&op.Delete{Reap: uint32(rapid.IntRange(1, 5).Draw(x.rt, "slice"))})
+	for s.s.HasPendingDeletes() {
+		s.mustApply(&op.Delete{Reap: uint32(rapid.IntRange(1, 5).Draw(s.rt, "slice"))})
 	}
 }
 
-func (x *snapshotModelTest) stateMachineActions() map[string]func(*rapid.T) {
-	name := func() string { return rapid.SampledFrom([]string{"a", "b", "c", "é"}).Draw(x.rt, "name") }
+func (s *snapshotModelTest) stateMachineActions() map[string]func(*rapid.T) {
+	name := func() string { return rapid.SampledFrom([]string{"a", "b", "c", "é"}).Draw(s.rt, "name") }
 	return map[string]func(*rapid.T){
 		"mkdir": func(*rapid.T) {
-			if page, _ := x.s.ListDir(nil, dfs.RootInodeID, "", 1); len(page) == 0 {
-				x.mkdir("/a") // the other random actions need a non-empty tree
+			if page, _ := s.s.ListDir(nil, dfs.RootInodeID, "", 1); len(page) == 0 {
+				s.mkdir("/a") // the other random actions need a non-empty tree
 				return
 			}
-			_, d := x.pickRandomInode("in", isDir)
-			_, _ = x.apply(&op.Mkdirs{Parent: d.ID, Names: []string{name()}, Mode: 0o755, Owner: "u"})
+			_, d := s.pickRandomInode("in", isDir)
+			_, _ = s.apply(&op.Mkdirs{Parent: d.ID, Names: []string{name()}, Mode: 0o755, Owner: "u"})
 		},
 		"create": func(*rapid.T) {
-			path, _ := x.pickRandomInode("in", isDir)
+			path, _ := s.pickRandomInode("in", isDir)
 			path += "/" + name()
-			if n, _ := x.s.Inode(x.inodeID(path)); !n.IsDir() && !n.UnderConstruction {
-				x.writeFile(path, rapid.SampledFrom([]int64{0, 7, 1<<20 + 9, 3 << 20}).Draw(x.rt, "size"))
+			if n, _ := s.s.Inode(s.inodeID(path)); !n.IsDir() && !n.UnderConstruction {
+				s.writeFile(path, rapid.SampledFrom([]int64{0, 7, 1<<20 + 9, 3 << 20}).Draw(s.rt, "size"))
 			}
 		},
 		"striped": func(*rapid.T) {
-			path, _ := x.pickRandomInode("in", isDir)
+			path, _ := s.pickRandomInode("in", isDir)
 			path += "/" + name()
-			if x.inodeID(path) != 0 {
+			if s.inodeID(path) != 0 {
 				return
 			}
-			if rapid.Bool().Draw(x.rt, "open") {
-				x.mustApply(&op.AddBlock{File: x.mustApply(newStripedCreateOp(path, rs32)).(*op.CreateResult).Status.ID, Holder: "w"})
+			if rapid.Bool().Draw(s.rt, "open") {
+				s.mustApply(&op.AddBlock{File: s.mustApply(newStripedCreateOp(path, rs32)).(*op.CreateResult).Status.ID, Holder: "w"})
 			} else {
-				x.writeStripedFile(path, rs32, 12<<20, 9)
+				s.writeStripedFile(path, rs32, 12<<20, 9)
 			}
 		},
 		"open": func(*rapid.T) {
-			path, _ := x.pickRandomInode("in", isDir)
+			path, _ := s.pickRandomInode("in", isDir)
 			path += "/" + name()
-			if x.inodeID(path) == 0 {
-				x.createOpenFile(path, "w")
+			if s.inodeID(path) == 0 {
+				s.createOpenFile(path, "w")
 			}
 		},
 		"write": func(*rapid.T) {
-			_, f := x.pickRandomInode("open file", func(n Inode) bool {
-				f, _ := x.s.LookupOpenFile(n.ID)
+			_, f := s.pickRandomInode("open file", func(n Inode) bool {
+				f, _ := s.s.LookupOpenFile(n.ID)
 				return f.Holder == "w"
 			})
 			last := dfs.Block{}
-			if b, ok := x.s.LastBlock(f.ID); ok {
+			if b, ok := s.s.LastBlock(f.ID); ok {
 				last = b.Block
-				last.Length = rapid.Int64Range(max(1, b.Length), 1<<20).Draw(x.rt, "length")
+				last.Length = rapid.Int64Range(max(1, b.Length), 1<<20).Draw(s.rt, "length")
 			}
-			switch step := rapid.IntRange(0, 3).Draw(x.rt, "step"); {
+			switch step := rapid.IntRange(0, 3).Draw(s.rt, "step"); {
 			case step == 0 && last.ID != 0:
-				x.mustApply(&op.UpdateBlocks{File: f.ID, Holder: "w", Action: op.BlockLength, Block: last})
+				s.mustApply(&op.UpdateBlocks{File: f.ID, Holder: "w", Action: op.BlockLength, Block: last})
 			case step == 1 && last.ID != 0:
-				if b, _ := x.s.LastBlock(f.ID); b.Length > 0 {
-					x.rt.Skip("a writer only gives up an empty block")
+				if b, _ := s.s.LastBlock(f.ID); b.Length > 0 {
+					s.rt.Skip("a writer only gives up an empty block")
 				}
-				x.mustApply(&op.AbandonBlock{File: f.ID, Holder: "w", Block: last})
+				s.mustApply(&op.AbandonBlock{File: f.ID, Holder: "w", Block: last})
 			case step == 2:
-				x.mustApply(&op.Close{File: f.ID, Holder: "w", Last: last})
+				s.mustApply(&op.Close{File: f.ID, Holder: "w", Last: last})
 			default:
-				x.mustApply(&op.AddBlock{File: f.ID, Holder: "w", Previous: last})
+				s.mustApply(&op.AddBlock{File: f.ID, Holder: "w", Previous: last})
 			}
 		},
 		"append": func(*rapid.T) {
-			_, f := x.pickRandomInode("file", isClosedFile)
+			_, f := s.pickRandomInode("file", isClosedFile)
 			last := dfs.Block{}
-			if a := x.mustApply(&op.Append{File: f.ID, Holder: "w", Machine: "m", NewBlock: f.EC != nil}).(*op.AppendResult); a.Last != nil {
+			if a := s.mustApply(&op.Append{File: f.ID, Holder: "w", Machine: "m", NewBlock: f.EC != nil}).(*op.AppendResult); a.Last != nil {
 				last = a.Last.Block
 				last.Length += 5
 			}
 			if last.ID == 0 {
-				last = x.mustApply(&op.AddBlock{File: f.ID, Holder: "w"}).(*op.AddBlockResult).Block
+				last = s.mustApply(&op.AddBlock{File: f.ID, Holder: "w"}).(*op.AddBlockResult).Block
 				last.Length = 5
 			}
-			x.mustApply(&op.Close{File: f.ID, Holder: "w", Last: last})
+			s.mustApply(&op.Close{File: f.ID, Holder: "w", Last: last})
 		},
 		"truncate": func(*rapid.T) {
-			_, f := x.pickRandomInode("file", func(n Inode) bool { return isClosedFile(n) && n.EC == nil })
-			r := x.mustApply(&op.Truncate{File: f.ID, Length: rapid.Int64Range(0, f.Length).Draw(x.rt, "to"), Holder: "t", Machine: "m"}).(*op.TruncateResult)
+			_, f := s.pickRandomInode("file", func(n Inode) bool { return isClosedFile(n) && n.EC == nil })
+			r := s.mustApply(&op.Truncate{File: f.ID, Length: rapid.Int64Range(0, f.Length).Draw(s.rt, "to"), Holder: "t", Machine: "m"}).(*op.TruncateResult)
 			if !r.Done {
-				src, treeCopy := x.s.TruncateSourceBlock(f.ID)
-				require.Equal(x.rt, r.Source.ID, src.ID)
-				require.Equal(x.rt, r.Source.ID != 0, treeCopy)
+				src, treeCopy := s.s.TruncateSourceBlock(f.ID)
+				require.Equal(s.rt, r.Source.ID, src.ID)
+				require.Equal(s.rt, r.Source.ID != 0, treeCopy)
 				if treeCopy {
-					x.copiedFrom[r.Last.ID] = r.Source.ID
+					s.copiedFrom[r.Last.ID] = r.Source.ID
 				}
-				x.mustApply(&op.CommitSync{Block: r.Last, Stamp: r.GenStamp, Length: r.NewLength, Close: true})
+				s.mustApply(&op.CommitSync{Block: r.Last, Stamp: r.GenStamp, Length: r.NewLength, Close: true})
 			}
 		},
 		"chmod": func(*rapid.T) {
-			_, n := x.pickRandomInode("of", matchAnyInode)
-			x.mustApply(&op.SetAttr{Target: n.ID, Mask: op.AttrMode | op.AttrModTime, Mode: dfs.Mode(rapid.IntRange(0, 0o777).Draw(x.rt, "mode")), ModTime: x.time})
+			_, n := s.pickRandomInode("of", matchAnyInode)
+			s.mustApply(&op.SetAttr{Target: n.ID, Mask: op.AttrMode | op.AttrModTime, Mode: dfs.Mode(rapid.IntRange(0, 0o777).Draw(s.rt, "mode")), ModTime: s.time})
 		},
 		"xattr": func(*rapid.T) {
-			_, n := x.pickRandomInode("of", matchAnyInode)
-			x.mustApply(&op.SetXAttr{Target: n.ID, Flags: op.XAttrCreate | op.XAttrReplace, Name: "n", Value: []byte{byte(x.time)}})
-			x.mustApply(&op.SetACL{Target: n.ID, Mode: 0o750, Entries: []dfs.ACLEntry{{Type: 1, Perm: dfs.Access(x.time & 7), Name: "ann"}}})
+			_, n := s.pickRandomInode("of", matchAnyInode)
+			s.mustApply(&op.SetXAttr{Target: n.ID, Flags: op.XAttrCreate | op.XAttrReplace, Name: "n", Value: []byte{byte(s.time)}})
+			s.mustApply(&op.SetACL{Target: n.ID, Mode: 0o750, Entries: []dfs.ACLEntry{{Type: 1, Perm: dfs.Access(s.time & 7), Name: "ann"}}})
 		},
 		"policy": func(*rapid.T) {
 			// Do not change the storage policy above a directory with snapshots, because the
 			// snapshots would inherit the new policy and differ from their copies.
-			_, n := x.pickRandomInode("of", func(n Inode) bool {
-				root, _ := x.s.history.snap.dirs.Get(uint64(n.ID))
-				return x.s.history.snap.subtreeCounts[uint64(n.ID)].withSnapshots == root.snapshottableDirCounts().withSnapshots
+			_, n := s.pickRandomInode("of", func(n Inode) bool {
+				root, _ := s.s.history.snap.dirs.Get(uint64(n.ID))
+				return s.s.history.snap.subtreeCounts[uint64(n.ID)].withSnapshots == root.snapshottableDirCounts().withSnapshots
 			})
-			x.mustApply(&op.SetAttr{Target: n.ID, Mask: op.AttrPolicy, Policy: rapid.SampledFrom([]uint8{0, 7, 10, 12}).Draw(x.rt, "id")})
+			s.mustApply(&op.SetAttr{Target: n.ID, Mask: op.AttrPolicy, Policy: rapid.SampledFrom([]uint8{0, 7, 10, 12}).Draw(s.rt, "id")})
 		},
 		// The model does not track quota usage; CheckInvariants verifies it.
 		"quota": func(*rapid.T) {
-			_, d := x.pickRandomInode("of", isDir)
-			x.mustApply(newStorageTypeQuotaOp(d.ID, dfs.QuotaTypes[rapid.IntRange(0, 1).Draw(x.rt, "medium")], rapid.SampledFrom([]int64{-1, 1 << 40}).Draw(x.rt, "limit")))
-			x.mustApply(newSetNamespaceQuotaOp(d.ID, rapid.SampledFrom([]int64{-1, 1 << 40, 1 << 41}).Draw(x.rt, "names")))
+			_, d := s.pickRandomInode("of", isDir)
+			s.mustApply(newStorageTypeQuotaOp(d.ID, dfs.QuotaTypes[rapid.IntRange(0, 1).Draw(s.rt, "medium")], rapid.SampledFrom([]int64{-1, 1 << 40}).Draw(s.rt, "limit")))
+			s.mustApply(newSetNamespaceQuotaOp(d.ID, rapid.SampledFrom([]int64{-1, 1 << 40, 1 << 41}).Draw(s.rt, "names")))
 		},
 		"delete": func(*rapid.T) {
-			path, _ := x.pickRandomInode("of", matchAnyInode)
+			path, _ := s.pickRandomInode("of", matchAnyInode)
 			up, name := dfs.SplitPath(path)
-			_, _ = x.apply(&op.Delete{Parent: x.inodeID(up), Name: name, Recursive: true})
+			_, _ = s.apply(&op.Delete{Parent: s.inodeID(up), Name: name, Recursive: true})
 		},
 		"rename": func(*rapid.T) {
-			path, _ := x.pickRandomInode("from", matchAnyInode)
+			path, _ := s.pickRandomInode("from", matchAnyInode)
 			up, old := dfs.SplitPath(path)
-			_, to := x.pickRandomInode("to", isDir)
-			_, _ = x.apply(&op.Rename{SrcParent: x.inodeID(up), SrcName: old, DstParent: to.ID, DstName: name(), Overwrite: true})
+			_, to := s.pickRandomInode("to", isDir)
+			_, _ = s.apply(&op.Rename{SrcParent: s.inodeID(up), SrcName: old, DstParent: to.ID, DstName: name(), Overwrite: true})
 		},
 		"snapshot": func(*rapid.T) {
-			path, d := x.pickRandomInode("of", isDir)
+			path, d := s.pickRandomInode("of", isDir)
 			// Set an explicit storage policy, because a rollback does not restore an inherited one.
-			x.mustApply(&op.SetAttr{Target: d.ID, Mask: op.AttrPolicy, Policy: 7})
-			x.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: d.ID, Flags: op.SnapshotNested})
-			name := fmt.Sprintf("s%d", len(x.recs))
-			x.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: d.ID, Name: name, Flags: op.SnapshotCapture})
-			x.expected[fmt.Sprint(d.ID, " ", name)] = readTreeIntoCopy(x.rt, x.s, path)
+			s.mustApply(&op.SetAttr{Target: d.ID, Mask: op.AttrPolicy, Policy: 7})
+			s.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: d.ID, Flags: op.SnapshotNested})
+			name := fmt.Sprintf("s%d", len(s.recs))
+			s.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: d.ID, Name: name, Flags: op.SnapshotCapture})
+			s.expected[fmt.Sprint(d.ID, " ", name)] = readTreeIntoCopy(s.rt, s.s, path)
 		},
-		"forget": func(*rapid.T) { x.deleteRandomSnapshot() },
-		"reap":   func(*rapid.T) { x.finishRecoveriesAndDeletes() },
+		"forget": func(*rapid.T) { s.deleteRandomSnapshot() },
+		"reap":   func(*rapid.T) { s.finishRecoveriesAndDeletes() },
 		"restart": func(*rapid.T) {
-			x.s = saveAndReloadImage(x.t, x.s)
+			s.s = saveAndReloadImage(s.t, s.s)
 		},
 	}
 }
 
-func (x *snapshotModelTest) deleteRandomSnapshot() {
-	if len(x.expected) == 0 {
-		x.rt.Skip("no snapshot")
+func (s *snapshotModelTest) deleteRandomSnapshot() {
+	if len(s.expected) == 0 {
+		s.rt.Skip("no snapshot")
 	}
-	key := rapid.SampledFrom(slices.Sorted(maps.Keys(x.expected))).Draw(x.rt, "snapshot")
-	delete(x.expected, key)
+	key := rapid.SampledFrom(slices.Sorted(maps.Keys(s.expected))).Draw(s.rt, "snapshot")
+	delete(s.expected, key)
 	if name, point := strings.CutPrefix(key, "/.points/"); point {
-		x.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint})
+		s.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint})
 		return
 	}
 	var dir dfs.InodeID
 	var name string
 	_, err := fmt.Sscan(key, &dir, &name)
-	require.NoError(x.rt, err)
-	x.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dir, Name: name})
+	require.NoError(s.rt, err)
+	s.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dir, Name: name})
 }
 
 // expectedSnapshotDiff returns the changes from c to another copy: + created, - deleted, R renamed.
@@ -354,25 +354,25 @@ func (c treeCopy) expectedSnapshotDiff(to treeCopy) (list []string) {
 
 // compareSnapshotDiffs checks each snapshot diff against the difference between the saved tree
 // copies.
-func (x *snapshotModelTest) compareSnapshotDiffs() {
-	for key, was := range x.expected {
+func (s *snapshotModelTest) compareSnapshotDiffs() {
+	for key, was := range s.expected {
 		if key[0] == '/' {
 			continue
 		}
 		var dir dfs.InodeID
 		var name string
 		_, err := fmt.Sscan(key, &dir, &name)
-		require.NoError(x.rt, err)
-		path, _ := x.s.Path(dir)
-		others := map[string]treeCopy{"": readTreeIntoCopy(x.rt, x.s, path)}
-		for other, c := range x.expected {
+		require.NoError(s.rt, err)
+		path, _ := s.s.Path(dir)
+		others := map[string]treeCopy{"": readTreeIntoCopy(s.rt, s.s, path)}
+		for other, c := range s.expected {
 			if to, same := strings.CutPrefix(other, fmt.Sprint(dir, " ")); same {
 				others[to] = c
 			}
 		}
 		for to, c := range others {
-			d, err := x.s.SnapshotDiff(dir, name, to)
-			require.NoError(x.rt, err)
+			d, err := s.s.SnapshotDiff(dir, name, to)
+			require.NoError(s.rt, err)
 			var got []string
 			for _, e := range d.Report() {
 				switch line := string(rune(e.Kind)) + e.Path; e.Kind {
@@ -385,47 +385,47 @@ func (x *snapshotModelTest) compareSnapshotDiffs() {
 			slices.Sort(got)
 			// A diff from a later to an earlier snapshot is reported in the forward direction.
 			if d.Reversed {
-				require.Len(x.rt, got, len(c.expectedSnapshotDiff(was)))
+				require.Len(s.rt, got, len(c.expectedSnapshotDiff(was)))
 				continue
 			}
-			require.Equal(x.rt, was.expectedSnapshotDiff(c), got, "%s to %s", key, to)
+			require.Equal(s.rt, was.expectedSnapshotDiff(c), got, "%s to %s", key, to)
 		}
 	}
 }
 
 // compareSnapshots compares the snapshots with their copies, and checks that exactly the blocks
 // needed by the tree and the snapshots exist.
-func (x *snapshotModelTest) compareSnapshots() {
-	require.NoError(x.rt, x.s.CheckInvariants())
-	need := readTreeIntoCopy(x.rt, x.s, "/").all
-	for key, was := range x.expected {
+func (s *snapshotModelTest) compareSnapshots() {
+	require.NoError(s.rt, s.s.CheckInvariants())
+	need := readTreeIntoCopy(s.rt, s.s, "/").all
+	for key, was := range s.expected {
 		path := key // the key of a restore point is already its path
 		if dir, name, snapshot := strings.Cut(key, " "); snapshot {
 			path = "/.reserved/.inodes/" + dir + "/.snapshot/" + name
 		}
-		now := readTreeIntoCopy(x.rt, x.s, path)
+		now := readTreeIntoCopy(s.rt, s.s, path)
 		if path != key {
-			require.Equal(x.rt, was.quotas, now.quotas, key)
+			require.Equal(s.rt, was.quotas, now.quotas, key)
 		}
-		require.Equal(x.rt, was.lines, now.lines, key)
-		require.Equal(x.rt, was.policies, now.policies, key)
-		require.Equal(x.rt, x.fileContents(was), x.fileContents(now), key)
+		require.Equal(s.rt, was.lines, now.lines, key)
+		require.Equal(s.rt, was.policies, now.policies, key)
+		require.Equal(s.rt, s.fileContents(was), s.fileContents(now), key)
 		for b := range now.blocks {
 			need[b] = true
 		}
 	}
-	x.compareSnapshotDiffs()
-	if x.s.HasPendingDeletes() || len(x.deletedOpenFiles()) > 0 || len(x.s.AppendLeasedFiles(nil, RecoveryHolder)) > 0 {
+	s.compareSnapshotDiffs()
+	if s.s.HasPendingDeletes() || len(s.deletedOpenFiles()) > 0 || len(s.s.AppendLeasedFiles(nil, RecoveryHolder)) > 0 {
 		return
 	}
 	have := 0
-	x.s.ForEachBlock(func(b op.BlockInfo) bool {
+	s.s.ForEachBlock(func(b op.BlockInfo) bool {
 		have++
 		_, ok := need[b.ID]
-		require.True(x.rt, ok, "no file needs block %d", b.ID)
+		require.True(s.rt, ok, "no file needs block %d", b.ID)
 		return true
 	})
-	require.Len(x.rt, need, have)
+	require.Len(s.rt, need, have)
 }
 
 func TestSnapshotsMatchSavedTreeCopies(t *testing.T) {

@@ -117,11 +117,11 @@ type snapshotName struct {
 	name string
 }
 
-func (m *snapshotEntry) nameIndexKey() snapshotName {
-	if m.pointTxID != 0 {
-		return snapshotName{name: m.name}
+func (e *snapshotEntry) nameIndexKey() snapshotName {
+	if e.pointTxID != 0 {
+		return snapshotName{name: e.name}
 	}
-	return snapshotName{m.root, m.name}
+	return snapshotName{e.root, e.name}
 }
 
 // snapshottableDir is the snapshot state of a directory, like HDFS's DirectorySnapshottableFeature.
@@ -165,37 +165,37 @@ func newSnapshotTables() snapshotTables {
 
 // saveInodeVersion saves a version of an inode if a snapshot contains the inode in its current
 // state. Without snapshots it costs one comparison; otherwise it visits at least every ancestor.
-func (s *versionedTree) saveInodeVersion(slot uint32) {
-	if s.snap.snapshots.Len() == 0 {
+func (t *versionedTree) saveInodeVersion(slot uint32) {
+	if t.snap.snapshots.Len() == 0 {
 		return
 	}
-	s.addInodeToUndoRecord(slot)
-	if s.tree.MayBeInSnapshot(slot) {
-		s.saveVersionIfInSnapshot(slot)
+	t.addInodeToUndoRecord(slot)
+	if t.tree.MayBeInSnapshot(slot) {
+		t.saveVersionIfInSnapshot(slot)
 	}
 }
 
-func (s *versionedTree) saveVersionIfInSnapshot(slot uint32) {
-	id := s.tree.InodeAt(slot).ID()
-	if until := s.newestSnapshotWithUnchangedInode(id); until != 0 {
-		s.addInodeVersion(slot, s.captureInodeVersion(slot, until))
+func (t *versionedTree) saveVersionIfInSnapshot(slot uint32) {
+	id := t.tree.InodeAt(slot).ID()
+	if until := t.newestSnapshotWithUnchangedInode(id); until != 0 {
+		t.addInodeVersion(slot, t.captureInodeVersion(slot, until))
 	}
 }
 
 // saveOpenFileVersion saves an open file's state before its writer changes it, but only for
 // snapshots that capture open files.
-func (s *versionedTree) saveOpenFileVersion(slot uint32) {
-	if s.snap.snapshots.Len() == 0 {
+func (t *versionedTree) saveOpenFileVersion(slot uint32) {
+	if t.snap.snapshots.Len() == 0 {
 		return
 	}
-	s.addInodeToUndoRecord(slot)
-	if !s.tree.MayBeInSnapshot(slot) {
+	t.addInodeToUndoRecord(slot)
+	if !t.tree.MayBeInSnapshot(slot) {
 		return
 	}
-	id := s.tree.InodeAt(slot).ID()
-	for until := s.newestSnapshotWithUnchangedInode(id); until != 0; until = s.earlierSnapshotWithUnchangedInode(id, until) {
-		if m, _ := s.snap.snapshots.Get(until); m.captureOpenFiles {
-			s.addInodeVersion(slot, s.captureInodeVersion(slot, until))
+	id := t.tree.InodeAt(slot).ID()
+	for until := t.newestSnapshotWithUnchangedInode(id); until != 0; until = t.earlierSnapshotWithUnchangedInode(id, until) {
+		if m, _ := t.snap.snapshots.Get(until); m.captureOpenFiles {
+			t.addInodeVersion(slot, t.captureInodeVersion(slot, until))
 			return
 		}
 	}
@@ -204,38 +204,38 @@ func (s *versionedTree) saveOpenFileVersion(slot uint32) {
 // earlierSnapshotWithUnchangedInode returns the newest snapshot with a number below the given one
 // that contains an inode unchanged from its current state. It returns 0 if there is none, or if the
 // namespace has no restore points.
-func (s *versionedTree) earlierSnapshotWithUnchangedInode(inodeID, snapshotNumber uint64) uint64 {
-	if s.snap.window.pointCount == 0 {
+func (t *versionedTree) earlierSnapshotWithUnchangedInode(inodeID, snapshotNumber uint64) uint64 {
+	if t.snap.window.pointCount == 0 {
 		return 0
 	}
-	list, _ := s.snap.versions.Get(inodeID)
+	list, _ := t.snap.versions.Get(inodeID)
 	lo := uint64(0)
 	if len(list) > 0 {
 		lo = list[len(list)-1].until
 	}
-	return s.newestSnapshotContainingInode(inodeID, lo, snapshotNumber)
+	return t.newestSnapshotContainingInode(inodeID, lo, snapshotNumber)
 }
 
 // newestSnapshotWithUnchangedInode returns the newest snapshot that contains an inode unchanged
 // from its current state, or 0.
-func (s *versionedTree) newestSnapshotWithUnchangedInode(inodeID uint64) uint64 {
-	list, _ := s.snap.versions.Get(inodeID)
+func (t *versionedTree) newestSnapshotWithUnchangedInode(inodeID uint64) uint64 {
+	list, _ := t.snap.versions.Get(inodeID)
 	lo := uint64(0)
 	if len(list) > 0 {
 		lo = list[len(list)-1].until
 	}
-	return s.newestSnapshotContainingInode(inodeID, lo, math.MaxUint64)
+	return t.newestSnapshotContainingInode(inodeID, lo, math.MaxUint64)
 }
 
 // isNeededForSnapshotOrRollback reports whether an inode is in a snapshot, or could be restored by
 // a rollback to an earlier transaction.
-func (s *versionedTree) isNeededForSnapshotOrRollback(inodeID uint64) bool {
-	return s.isInAnySnapshot(inodeID) || s.mayBeNeededForRollback(s.tree.SlotByID(inodeID))
+func (t *versionedTree) isNeededForSnapshotOrRollback(inodeID uint64) bool {
+	return t.isInAnySnapshot(inodeID) || t.mayBeNeededForRollback(t.tree.SlotByID(inodeID))
 }
 
 // isInAnySnapshot reports whether any snapshot or restore point contains an inode.
-func (s *versionedTree) isInAnySnapshot(inodeID uint64) bool {
-	return s.newestSnapshotContainingInode(inodeID, 0, math.MaxUint64) != 0
+func (t *versionedTree) isInAnySnapshot(inodeID uint64) bool {
+	return t.newestSnapshotContainingInode(inodeID, 0, math.MaxUint64) != 0
 }
 
 // newestSnapshotContainingInode returns the newest snapshot strictly between lo and hi that
@@ -245,26 +245,26 @@ func (s *versionedTree) isInAnySnapshot(inodeID uint64) bool {
 // the inode had just before hi. At each step, lo rises to the time at which the child arrived in
 // its parent. Earlier parents need no walk: leaving them saved a version whose until is the newest
 // snapshot there.
-func (s *versionedTree) newestSnapshotContainingInode(inodeID, lo, hi uint64) (best uint64) {
+func (t *versionedTree) newestSnapshotContainingInode(inodeID, lo, hi uint64) (best uint64) {
 	youngest := uint64(0)
 	for inodeID != 0 {
 		youngest = max(youngest, inodeID)
-		in := s.tree.InodeAt(s.tree.SlotByID(inodeID))
+		in := t.tree.InodeAt(t.tree.SlotByID(inodeID))
 		parent, since := uint64(0), uint64(0)
 		if in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
-			parent = s.tree.InodeAt(in.Parent()).ID()
+			parent = t.tree.InodeAt(in.Parent()).ID()
 		}
 		if in.HasFlag(inode.FlagSnapshot) {
 			take := func(number uint64) {
 				if number > lo && number < hi {
-					if m, _ := s.snap.snapshots.Get(number); m.nextInodeID > youngest {
+					if m, _ := t.snap.snapshots.Get(number); m.nextInodeID > youngest {
 						best, lo = number, number
 					}
 				}
 			}
-			root, _ := s.snap.dirs.Get(inodeID)
+			root, _ := t.snap.dirs.Get(inodeID)
 			take(lastSnapshotNumberBelow(root.snapshots, hi))
-			list, _ := s.snap.versions.Get(inodeID)
+			list, _ := t.snap.versions.Get(inodeID)
 			k := versionIndexForSnapshot(list, hi)
 			if k > 0 {
 				take(list[k-1].until)
@@ -273,7 +273,7 @@ func (s *versionedTree) newestSnapshotContainingInode(inodeID, lo, hi uint64) (b
 			if k < len(list) {
 				parent, since = list[k].parent, list[k].since
 			} else {
-				since, _ = s.snap.moved.Get(inodeID)
+				since, _ = t.snap.moved.Get(inodeID)
 			}
 		}
 		lo = max(lo, since)
@@ -302,15 +302,15 @@ func versionIndexForSnapshot(list []inodeVersion, snapshotNumber uint64) int {
 }
 
 // captureInodeVersion returns a copy of an inode's current attributes, for snapshots.
-func (s *versionedTree) captureInodeVersion(slot uint32, newestSnapshot uint64) inodeVersion {
-	in := s.tree.InodeAt(slot)
+func (t *versionedTree) captureInodeVersion(slot uint32, newestSnapshot uint64) inodeVersion {
+	in := t.tree.InodeAt(slot)
 	v := inodeVersion{
-		until: newestSnapshot, name: string(s.tree.NameBytes(in)), mode: in.Perm(), policy: in.StoragePolicy(),
-		owner: s.tree.OwnerName(in), group: s.tree.GroupName(in), modTime: in.ModTime(), accessTime: in.AccessTime(), layout: in.PackedBlockSizeAndRedundancy(),
+		until: newestSnapshot, name: string(t.tree.NameBytes(in)), mode: in.Perm(), policy: in.StoragePolicy(),
+		owner: t.tree.OwnerName(in), group: t.tree.GroupName(in), modTime: in.ModTime(), accessTime: in.AccessTime(), layout: in.PackedBlockSizeAndRedundancy(),
 	}
-	v.since, _ = s.snap.moved.Get(in.ID())
+	v.since, _ = t.snap.moved.Get(in.ID())
 	if in.Parent() != 0 {
-		v.parent = s.tree.InodeAt(in.Parent()).ID()
+		v.parent = t.tree.InodeAt(in.Parent()).ID()
 	}
 	if in.IsDir() {
 		v.count = in.BlockOrChildCount()
@@ -318,70 +318,70 @@ func (s *versionedTree) captureInodeVersion(slot uint32, newestSnapshot uint64) 
 		v.size = in.Size()
 	}
 	if in.HasFlag(inode.FlagACL) {
-		v.acl = s.tree.ACL(in.ID())
+		v.acl = t.tree.ACL(in.ID())
 	}
 	if in.HasFlag(inode.FlagXAttr) {
-		v.xattrs = s.tree.XAttrs(in.ID())
+		v.xattrs = t.tree.XAttrs(in.ID())
 	}
 	return v
 }
 
 // addInodeVersion appends a version to an inode's list and indexes it.
-func (s *versionedTree) addInodeVersion(slot uint32, v inodeVersion) {
-	id := s.tree.InodeAt(slot).ID()
-	list, _ := s.snap.versions.Get(id)
-	s.snap.versions.Set(id, append(list, v))
-	s.snap.versionEnds.Set(versionEnd{v.until, id})
-	s.snap.childLinks.Set(childLink{v.parent, v.name, id})
-	s.sum.Add(hashInodeVersion(id, &v))
-	s.updateInodeSnapshotFlag(id)
+func (t *versionedTree) addInodeVersion(slot uint32, v inodeVersion) {
+	id := t.tree.InodeAt(slot).ID()
+	list, _ := t.snap.versions.Get(id)
+	t.snap.versions.Set(id, append(list, v))
+	t.snap.versionEnds.Set(versionEnd{v.until, id})
+	t.snap.childLinks.Set(childLink{v.parent, v.name, id})
+	t.sum.Add(hashInodeVersion(id, &v))
+	t.updateInodeSnapshotFlag(id)
 }
 
 // mutableInodeVersions returns an inode's saved states, of which those from firstIndex on may be
 // modified. The list is copied only if a running checkpoint may be reading it.
-func (s *versionedTree) mutableInodeVersions(inodeID uint64, firstIndex int) []inodeVersion {
-	list, _ := s.snap.versions.Get(inodeID)
-	if list[firstIndex].until <= s.snap.lastFrozen {
+func (t *versionedTree) mutableInodeVersions(inodeID uint64, firstIndex int) []inodeVersion {
+	list, _ := t.snap.versions.Get(inodeID)
+	if list[firstIndex].until <= t.snap.lastFrozen {
 		list = slices.Clone(list)
-		s.snap.versions.Set(inodeID, list)
+		t.snap.versions.Set(inodeID, list)
 	}
 	return list
 }
 
 // modifyInodeVersion applies change to one version of an inode. change must keep the parent and the
 // name.
-func (s *versionedTree) modifyInodeVersion(inodeID uint64, versionIndex int, change func(*inodeVersion)) {
-	list := s.mutableInodeVersions(inodeID, versionIndex)
+func (t *versionedTree) modifyInodeVersion(inodeID uint64, versionIndex int, change func(*inodeVersion)) {
+	list := t.mutableInodeVersions(inodeID, versionIndex)
 	v := &list[versionIndex]
-	s.snap.versionEnds.Delete(versionEnd{v.until, inodeID})
-	s.sum.Sub(hashInodeVersion(inodeID, v))
+	t.snap.versionEnds.Delete(versionEnd{v.until, inodeID})
+	t.sum.Sub(hashInodeVersion(inodeID, v))
 	change(v)
-	s.snap.versionEnds.Set(versionEnd{v.until, inodeID})
-	s.sum.Add(hashInodeVersion(inodeID, v))
+	t.snap.versionEnds.Set(versionEnd{v.until, inodeID})
+	t.sum.Add(hashInodeVersion(inodeID, v))
 }
 
 // removeInodeVersion removes one of an inode's saved states. Removing the oldest takes constant
 // time.
-func (s *versionedTree) removeInodeVersion(inodeID uint64, versionIndex int) {
-	list, _ := s.snap.versions.Get(inodeID)
+func (t *versionedTree) removeInodeVersion(inodeID uint64, versionIndex int) {
+	list, _ := t.snap.versions.Get(inodeID)
 	v := list[versionIndex]
 	switch {
 	case len(list) == 1:
-		s.setInodeVersions(inodeID, nil)
+		t.setInodeVersions(inodeID, nil)
 		return
 	case versionIndex == 0 && len(list) > shortListLen:
 		list = list[1:]
 	case versionIndex == 0:
 		list = slices.Clone(list[1:])
 	default:
-		list = slices.Delete(s.mutableInodeVersions(inodeID, versionIndex), versionIndex, versionIndex+1)
+		list = slices.Delete(t.mutableInodeVersions(inodeID, versionIndex), versionIndex, versionIndex+1)
 	}
-	s.snap.versions.Set(inodeID, list)
-	s.snap.versionEnds.Delete(versionEnd{v.until, inodeID})
-	s.sum.Sub(hashInodeVersion(inodeID, &v))
+	t.snap.versions.Set(inodeID, list)
+	t.snap.versionEnds.Delete(versionEnd{v.until, inodeID})
+	t.sum.Sub(hashInodeVersion(inodeID, &v))
 	sameLink := func(w inodeVersion) bool { return w.parent == v.parent && w.name == v.name }
 	if !slices.ContainsFunc(list, sameLink) {
-		s.snap.childLinks.Delete(childLink{v.parent, v.name, inodeID})
+		t.snap.childLinks.Delete(childLink{v.parent, v.name, inodeID})
 	}
 }
 
@@ -390,62 +390,62 @@ func (s *versionedTree) removeInodeVersion(inodeID uint64, versionIndex int) {
 const shortListLen = 8
 
 // setInodeVersions replaces an inode's versions and updates the indexes and the digest.
-func (s *versionedTree) setInodeVersions(inodeID uint64, versions []inodeVersion) {
-	list, _ := s.snap.versions.Get(inodeID)
+func (t *versionedTree) setInodeVersions(inodeID uint64, versions []inodeVersion) {
+	list, _ := t.snap.versions.Get(inodeID)
 	for k := range list {
-		s.snap.versionEnds.Delete(versionEnd{list[k].until, inodeID})
-		s.snap.childLinks.Delete(childLink{list[k].parent, list[k].name, inodeID})
-		s.sum.Sub(hashInodeVersion(inodeID, &list[k]))
+		t.snap.versionEnds.Delete(versionEnd{list[k].until, inodeID})
+		t.snap.childLinks.Delete(childLink{list[k].parent, list[k].name, inodeID})
+		t.sum.Sub(hashInodeVersion(inodeID, &list[k]))
 	}
 	for k := range versions {
-		s.snap.versionEnds.Set(versionEnd{versions[k].until, inodeID})
-		s.snap.childLinks.Set(childLink{versions[k].parent, versions[k].name, inodeID})
-		s.sum.Add(hashInodeVersion(inodeID, &versions[k]))
+		t.snap.versionEnds.Set(versionEnd{versions[k].until, inodeID})
+		t.snap.childLinks.Set(childLink{versions[k].parent, versions[k].name, inodeID})
+		t.sum.Add(hashInodeVersion(inodeID, &versions[k]))
 	}
 	if len(versions) == 0 {
-		s.snap.versions.Delete(inodeID)
+		t.snap.versions.Delete(inodeID)
 	} else {
-		s.snap.versions.Set(inodeID, versions)
+		t.snap.versions.Set(inodeID, versions)
 	}
-	s.updateInodeSnapshotFlag(inodeID)
+	t.updateInodeSnapshotFlag(inodeID)
 }
 
 // setLastSnapshotBeforeRename records the last snapshot taken before an inode was renamed into its
 // directory. 0 means that the directory had no snapshot then.
-func (s *versionedTree) setLastSnapshotBeforeRename(inodeID, snapshotNumber uint64) {
-	s.setEntryAndUpdateDigest(&s.snap.moved, inode.TagMoved, inodeID, snapshotNumber)
-	s.updateInodeSnapshotFlag(inodeID)
+func (t *versionedTree) setLastSnapshotBeforeRename(inodeID, snapshotNumber uint64) {
+	t.setEntryAndUpdateDigest(&t.snap.moved, inode.TagMoved, inodeID, snapshotNumber)
+	t.updateInodeSnapshotFlag(inodeID)
 }
 
 // updateInodeSnapshotFlag sets an inode's FlagSnapshot if the snapshot tables have an entry for it,
 // and clears it otherwise. The flag saves table lookups for all other inodes.
-func (s *versionedTree) updateInodeSnapshotFlag(inodeID uint64) {
-	i := s.tree.SlotByID(inodeID)
+func (t *versionedTree) updateInodeSnapshotFlag(inodeID uint64) {
+	i := t.tree.SlotByID(inodeID)
 	if i == 0 {
 		return
 	}
-	_, on := s.snap.versions.Get(inodeID)
+	_, on := t.snap.versions.Get(inodeID)
 	if !on {
-		_, on = s.snap.moved.Get(inodeID)
+		_, on = t.snap.moved.Get(inodeID)
 	}
 	if !on {
-		_, on = s.snap.dirs.Get(inodeID)
+		_, on = t.snap.dirs.Get(inodeID)
 	}
-	s.tree.SetSnapshotFlag(i, on)
+	t.tree.SetSnapshotFlag(i, on)
 }
 
 // recordRenameForSnapshots records that an inode was renamed into its current directory. This
 // matters only if a snapshot contains that directory.
-func (s *versionedTree) recordRenameForSnapshots(slot uint32) {
-	if s.snap.snapshots.Len() == 0 {
+func (t *versionedTree) recordRenameForSnapshots(slot uint32) {
+	if t.snap.snapshots.Len() == 0 {
 		return
 	}
-	in := s.tree.InodeAt(slot)
+	in := t.tree.InodeAt(slot)
 	since := uint64(0)
-	if _, newest, _ := s.snap.snapshots.Max(); in.ID() < newest.nextInodeID && s.isInAnySnapshot(s.tree.InodeAt(in.Parent()).ID()) {
-		since = s.snap.lastNumber
+	if _, newest, _ := t.snap.snapshots.Max(); in.ID() < newest.nextInodeID && t.isInAnySnapshot(t.tree.InodeAt(in.Parent()).ID()) {
+		since = t.snap.lastNumber
 	}
-	s.setLastSnapshotBeforeRename(in.ID(), since)
+	t.setLastSnapshotBeforeRename(in.ID(), since)
 }
 
 // hashInodeVersion hashes a saved inode state. Hashing its encoding ensures no field is missed.

@@ -16,13 +16,13 @@ func snapshotError(format string, args ...any) error {
 }
 
 // checkNestedSnapshottable returns an error if dir has a snapshottable ancestor or descendant.
-func (s *versionedTree) checkNestedSnapshottable(dir uint32, path string) error {
-	if other := s.findSnapshottableDirInSubtree(dir, func(r snapshottableDir) bool { return r.allowed }); other != 0 {
-		return nestedSnapshottableError(path, "subdirectory", s.tree.FullPath(other))
+func (t *versionedTree) checkNestedSnapshottable(dir uint32, path string) error {
+	if other := t.findSnapshottableDirInSubtree(dir, func(r snapshottableDir) bool { return r.allowed }); other != 0 {
+		return nestedSnapshottableError(path, "subdirectory", t.tree.FullPath(other))
 	}
-	for up := s.tree.InodeAt(dir).Parent(); up != 0; up = s.tree.InodeAt(up).Parent() {
-		if root, _ := s.snap.dirs.Get(s.tree.InodeAt(up).ID()); root.allowed {
-			return nestedSnapshottableError(path, "ancestor", s.tree.FullPath(up))
+	for up := t.tree.InodeAt(dir).Parent(); up != 0; up = t.tree.InodeAt(up).Parent() {
+		if root, _ := t.snap.dirs.Get(t.tree.InodeAt(up).ID()); root.allowed {
+			return nestedSnapshottableError(path, "ancestor", t.tree.FullPath(up))
 		}
 	}
 	return nil
@@ -34,12 +34,12 @@ func nestedSnapshottableError(path, relation, other string) error {
 
 // findSnapshottableDirInSubtree returns a snapshottable directory at or below the given inode that
 // satisfies match, or 0. It returns early if the subtree's count of snapshottable directories is 0.
-func (s *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(snapshottableDir) bool) (found uint32) {
-	if s.snap.subtreeCounts[s.tree.InodeAt(slot).ID()] == (snapshottableCount{}) {
+func (t *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(snapshottableDir) bool) (found uint32) {
+	if t.snap.subtreeCounts[t.tree.InodeAt(slot).ID()] == (snapshottableCount{}) {
 		return 0
 	}
-	s.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
-		if r := s.tree.SlotByID(id); match(root) && s.tree.IsAncestorOrSelf(slot, r) {
+	t.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
+		if r := t.tree.SlotByID(id); match(root) && t.tree.IsAncestorOrSelf(slot, r) {
 			found = r
 		}
 		return found == 0
@@ -49,26 +49,26 @@ func (s *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(sn
 
 // adjustSnapshottableDirCounts adds delta to the snapshottable directory counts of the given inode
 // and its ancestors.
-func (s *versionedTree) adjustSnapshottableDirCounts(slot uint32, delta snapshottableCount) {
-	for ; slot != 0 && delta != (snapshottableCount{}); slot = s.tree.InodeAt(slot).Parent() {
-		id := s.tree.InodeAt(slot).ID()
-		n := s.snap.subtreeCounts[id]
+func (t *versionedTree) adjustSnapshottableDirCounts(slot uint32, delta snapshottableCount) {
+	for ; slot != 0 && delta != (snapshottableCount{}); slot = t.tree.InodeAt(slot).Parent() {
+		id := t.tree.InodeAt(slot).ID()
+		n := t.snap.subtreeCounts[id]
 		n.all, n.withSnapshots = n.all+delta.all, n.withSnapshots+delta.withSnapshots
 		if n == (snapshottableCount{}) {
-			delete(s.snap.subtreeCounts, id)
+			delete(t.snap.subtreeCounts, id)
 		} else {
-			s.snap.subtreeCounts[id] = n
+			t.snap.subtreeCounts[id] = n
 		}
 	}
 }
 
 // snapshottableDirCounts returns what this directory adds to the two counts kept for each subtree:
 // of snapshottable directories, and of directories that have snapshots. Each is 0 or 1.
-func (r snapshottableDir) snapshottableDirCounts() (n snapshottableCount) {
-	if r.allowed || len(r.snapshots) > 0 {
+func (d snapshottableDir) snapshottableDirCounts() (n snapshottableCount) {
+	if d.allowed || len(d.snapshots) > 0 {
 		n.all = 1
 	}
-	if len(r.snapshots) > 0 {
+	if len(d.snapshots) > 0 {
 		n.withSnapshots = 1
 	}
 	return n
@@ -76,100 +76,100 @@ func (r snapshottableDir) snapshottableDirCounts() (n snapshottableCount) {
 
 // checkNoSnapshotsBelow fails if the given inode or a descendant has snapshots, which forbids
 // deleting it.
-func (s *versionedTree) checkNoSnapshotsBelow(slot uint32) error {
-	if s.snap.subtreeCounts[s.tree.InodeAt(slot).ID()].withSnapshots == 0 {
+func (t *versionedTree) checkNoSnapshotsBelow(slot uint32) error {
+	if t.snap.subtreeCounts[t.tree.InodeAt(slot).ID()].withSnapshots == 0 {
 		return nil
 	}
-	if r := s.findSnapshottableDirInSubtree(slot, s.dirHasSnapshots); r != 0 {
-		return snapshotError("The directory %s cannot be deleted since %s is snapshottable and already has snapshots", s.tree.FullPath(slot), s.tree.FullPath(r))
+	if r := t.findSnapshottableDirInSubtree(slot, t.dirHasSnapshots); r != 0 {
+		return snapshotError("The directory %s cannot be deleted since %s is snapshottable and already has snapshots", t.tree.FullPath(slot), t.tree.FullPath(r))
 	}
 	return nil
 }
 
 // createSnapshot registers m as a new snapshot of the directory m.root.
-func (s *versionedTree) createSnapshot(m *snapshotEntry) *snapshotEntry {
+func (t *versionedTree) createSnapshot(m *snapshotEntry) *snapshotEntry {
 	if m.number == 0 {
-		m.number = s.nextSnapshotNumber(m)
+		m.number = t.nextSnapshotNumber(m)
 	}
-	s.setSnapshotCounters(m.number, s.snap.sweepCursor)
-	m.nextInodeID, m.name = s.tree.Counters().NextInode, strings.Clone(m.name) // copy the snapshot's name, which points into the reused edit record
-	root, _ := s.snap.dirs.Get(m.root)
-	s.setSnapshottableDir(m.root, snapshottableDir{root.allowed, append(root.snapshots, m.number)})
-	s.putSnapshot(m)
+	t.setSnapshotCounters(m.number, t.snap.sweepCursor)
+	m.nextInodeID, m.name = t.tree.Counters().NextInode, strings.Clone(m.name) // copy the snapshot's name, which points into the reused edit record
+	root, _ := t.snap.dirs.Get(m.root)
+	t.setSnapshottableDir(m.root, snapshottableDir{root.allowed, append(root.snapshots, m.number)})
+	t.putSnapshot(m)
 	return m
 }
 
 // putSnapshot adds a snapshot, or replaces the one with the same number.
-func (s *versionedTree) putSnapshot(snapshot *snapshotEntry) {
-	if old, ok := s.snap.snapshots.Get(snapshot.number); ok {
-		s.sum.Sub(hashSnapshot(old))
+func (t *versionedTree) putSnapshot(snapshot *snapshotEntry) {
+	if old, ok := t.snap.snapshots.Get(snapshot.number); ok {
+		t.sum.Sub(hashSnapshot(old))
 		snapshot.mark = old.mark
-		delete(s.snap.byName, old.nameIndexKey())
+		delete(t.snap.byName, old.nameIndexKey())
 	} else {
-		snapshot.mark = s.allocSnapshotInodeIDPrefix()
-		s.snap.marks[snapshot.mark] = snapshot.number
+		snapshot.mark = t.allocSnapshotInodeIDPrefix()
+		t.snap.marks[snapshot.mark] = snapshot.number
 		if snapshot.pointTxID != 0 {
-			s.snap.window.pointCount++
+			t.snap.window.pointCount++
 		}
 	}
 	if snapshot.deleted {
-		s.snap.deleting.Set(snapshot.number, struct{}{})
+		t.snap.deleting.Set(snapshot.number, struct{}{})
 	} else {
-		s.snap.byName[snapshot.nameIndexKey()] = snapshot.number
+		t.snap.byName[snapshot.nameIndexKey()] = snapshot.number
 	}
-	s.snap.snapshots.Set(snapshot.number, snapshot)
-	s.sum.Add(hashSnapshot(snapshot))
-	if snapshot.inWindow && (snapshot.deleted || s.snap.window.startTxID == 0 || snapshot.pointTxID < s.snap.window.startTxID) {
-		s.updateHistoryWindowStart()
+	t.snap.snapshots.Set(snapshot.number, snapshot)
+	t.sum.Add(hashSnapshot(snapshot))
+	if snapshot.inWindow && (snapshot.deleted || t.snap.window.startTxID == 0 || snapshot.pointTxID < t.snap.window.startTxID) {
+		t.updateHistoryWindowStart()
 	}
 }
 
 // allocSnapshotInodeIDPrefix returns an unused value for the high bits of a snapshot's inode IDs.
-func (s *versionedTree) allocSnapshotInodeIDPrefix() uint16 {
-	if s.snap.snapshots.Len() < len(s.snap.marks)-1 {
-		for k := 1; k < len(s.snap.marks); k++ {
-			if s.snap.marks[k] == 0 {
+func (t *versionedTree) allocSnapshotInodeIDPrefix() uint16 {
+	if t.snap.snapshots.Len() < len(t.snap.marks)-1 {
+		for k := 1; k < len(t.snap.marks); k++ {
+			if t.snap.marks[k] == 0 {
 				return uint16(k)
 			}
 		}
 	}
-	s.snap.marks = append(s.snap.marks, 0)
-	return uint16(len(s.snap.marks) - 1)
+	t.snap.marks = append(t.snap.marks, 0)
+	return uint16(len(t.snap.marks) - 1)
 }
 
 // setSnapshottableDir replaces the record of a snapshottable directory. The zero value removes it.
-func (s *versionedTree) setSnapshottableDir(inodeID uint64, next snapshottableDir) {
-	old, ok := s.snap.dirs.Delete(inodeID)
+func (t *versionedTree) setSnapshottableDir(inodeID uint64, next snapshottableDir) {
+	old, ok := t.snap.dirs.Delete(inodeID)
 	if ok {
-		s.sum.Sub(hashSnapshottableDir(inodeID, old))
+		t.sum.Sub(hashSnapshottableDir(inodeID, old))
 	}
 	oldCounts, newCounts := old.snapshottableDirCounts(), next.snapshottableDirCounts()
-	s.adjustSnapshottableDirCounts(s.tree.SlotByID(inodeID), snapshottableCount{newCounts.all - oldCounts.all, newCounts.withSnapshots - oldCounts.withSnapshots})
+	t.adjustSnapshottableDirCounts(t.tree.SlotByID(inodeID), snapshottableCount{newCounts.all - oldCounts.all, newCounts.withSnapshots - oldCounts.withSnapshots})
 	if newCounts.all > 0 {
-		s.snap.dirs.Set(inodeID, next)
-		s.sum.Add(hashSnapshottableDir(inodeID, next))
+		t.snap.dirs.Set(inodeID, next)
+		t.sum.Add(hashSnapshottableDir(inodeID, next))
 	}
-	s.updateInodeSnapshotFlag(inodeID)
-	if i := s.tree.SlotByID(inodeID); i != 0 { // the parent's cached listing shows the snapshottable flag
-		s.tree.InvalidateCachedListing(s.tree.InodeAt(i).Parent())
+	t.updateInodeSnapshotFlag(inodeID)
+	if i := t.tree.SlotByID(inodeID); i != 0 { // the parent's cached listing shows the snapshottable flag
+		t.tree.InvalidateCachedListing(t.tree.InodeAt(i).Parent())
 	}
 }
 
 // dropSnapshottableDirsInSubtree removes the records of snapshottable directories in a subtree that
 // is being deleted. None of them may have snapshots.
-func (s *versionedTree) dropSnapshottableDirsInSubtree(slot uint32) {
-	if s.snap.subtreeCounts[s.tree.InodeAt(slot).ID()].all == 0 {
+func (t *versionedTree) dropSnapshottableDirsInSubtree(slot uint32) {
+	if t.snap.subtreeCounts[t.tree.InodeAt(slot).ID()].all == 0 {
 		return
 	}
 	var list []uint64
-	s.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {
-		if s.tree.IsAncestorOrSelf(slot, s.tree.SlotByID(id)) {
+	t.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {
+		if t.tree.IsAncestorOrSelf(slot, t.tree.SlotByID(id)) {
 			list = append(list, id)
 		}
 		return true
 	})
 	for _, id := range list {
-		s.setSnapshottableDir(id, snapshottableDir{})
+		t.setSnapshottableDir(id, snapshottableDir{})
 	}
 }
 

@@ -157,9 +157,9 @@ func TestDeleteConflictsWithCreateInSubtree(t *testing.T) {
 	}
 }
 
-func (h *testNamespace) mkdirAsUser(path, owner string) {
+func (tn *testNamespace) mkdirAsUser(path, owner string) {
 	names, _ := dfs.PathComponents(path)
-	h.mustApply(&op.Mkdirs{Parent: dfs.RootInodeID, Names: names, Mode: 0o755, Owner: owner, CreateParent: true})
+	tn.mustApply(&op.Mkdirs{Parent: dfs.RootInodeID, Names: names, Mode: 0o755, Owner: owner, CreateParent: true})
 }
 
 // Quotas are set in a tree of many directories and subtrees are moved; CheckInvariants verifies

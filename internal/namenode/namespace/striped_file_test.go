@@ -36,26 +36,26 @@ func newStripedCreateOp(path string, policy uint8) *op.Create {
 }
 
 // writeStripedFile writes and closes a file with block groups of the given lengths.
-func (h *testNamespace) writeStripedFile(path string, policy uint8, lengths ...int64) dfs.InodeID {
-	id := h.mustApply(newStripedCreateOp(path, policy)).(*op.CreateResult).Status.ID
+func (tn *testNamespace) writeStripedFile(path string, policy uint8, lengths ...int64) dfs.InodeID {
+	id := tn.mustApply(newStripedCreateOp(path, policy)).(*op.CreateResult).Status.ID
 	var last dfs.Block
 	for _, length := range lengths {
-		last = h.mustApply(&op.AddBlock{File: id, Holder: "w", Previous: last}).(*op.AddBlockResult).Block
+		last = tn.mustApply(&op.AddBlock{File: id, Holder: "w", Previous: last}).(*op.AddBlockResult).Block
 		last.Length = length
 	}
-	h.mustApply(&op.Close{File: id, Holder: "w", Last: last})
+	tn.mustApply(&op.Close{File: id, Holder: "w", Last: last})
 	return id
 }
 
-func (h *testNamespace) fileStatus(path string) dfs.FileStatus {
-	n, ok := h.s.Inode(h.inodeID(path))
-	require.True(h.t, ok, path)
-	return h.s.Status(&n)
+func (tn *testNamespace) fileStatus(path string) dfs.FileStatus {
+	n, ok := tn.s.Inode(tn.inodeID(path))
+	require.True(tn.t, ok, path)
+	return tn.s.Status(&n)
 }
 
-func (h *testNamespace) contentSummary(path string) dfs.ContentSummary {
-	c, _ := h.s.StartContentSummary(h.inodeID(path))
-	for !c.CountMoreInodes(h.s, 100) {
+func (tn *testNamespace) contentSummary(path string) dfs.ContentSummary {
+	c, _ := tn.s.StartContentSummary(tn.inodeID(path))
+	for !c.CountMoreInodes(tn.s, 100) {
 	}
 	return c.Sum
 }

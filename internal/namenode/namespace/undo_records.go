@@ -51,24 +51,24 @@ type UndoBlockList struct {
 }
 
 // EncodeOrDecode encodes or decodes the file's ID and block list.
-func (r *UndoBlockList) EncodeOrDecode(c *op.Coder) {
-	op.EncodeOrDecodeUint(c, &r.File)
-	c.EncodeOrDecodeUints(&r.Blocks)
+func (l *UndoBlockList) EncodeOrDecode(c *op.Coder) {
+	op.EncodeOrDecodeUint(c, &l.File)
+	c.EncodeOrDecodeUints(&l.Blocks)
 }
 
 // addInodeToUndoRecord adds an inode that is about to change to the undo record, unless the same op
 // created it. An inode outside the tree is recorded without a parent.
-func (s *versionedTree) addInodeToUndoRecord(slot uint32) {
-	in, b := s.tree.InodeAt(slot), &s.undo
-	if s.snap.window.startTxID == 0 || in.ID() >= b.nextInodeID || in.ID() == b.lastInode {
+func (t *versionedTree) addInodeToUndoRecord(slot uint32) {
+	in, b := t.tree.InodeAt(slot), &t.undo
+	if t.snap.window.startTxID == 0 || in.ID() >= b.nextInodeID || in.ID() == b.lastInode {
 		return
 	}
 	b.lastInode = in.ID()
-	r := op.VersionRecord{Inode: in.ID(), Name: inode.UnsafeString(s.tree.NameBytes(in)), Mode: uint16(in.Perm()), Policy: in.StoragePolicy(),
-		Owner: s.tree.OwnerName(in), Group: s.tree.GroupName(in), ModTime: in.ModTime(), AccessTime: in.AccessTime()}
-	r.Since, _ = s.snap.moved.Get(in.ID())
+	r := op.VersionRecord{Inode: in.ID(), Name: inode.UnsafeString(t.tree.NameBytes(in)), Mode: uint16(in.Perm()), Policy: in.StoragePolicy(),
+		Owner: t.tree.OwnerName(in), Group: t.tree.GroupName(in), ModTime: in.ModTime(), AccessTime: in.AccessTime()}
+	r.Since, _ = t.snap.moved.Get(in.ID())
 	if in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
-		r.Parent = s.tree.InodeAt(in.Parent()).ID()
+		r.Parent = t.tree.InodeAt(in.Parent()).ID()
 	}
 	if in.IsDir() {
 		r.Children = in.BlockOrChildCount()
@@ -78,53 +78,53 @@ func (s *versionedTree) addInodeToUndoRecord(slot uint32) {
 		r.Length = in.Size()
 	}
 	if in.HasFlag(inode.FlagACL) {
-		r.ACL = s.tree.ACL(in.ID())
+		r.ACL = t.tree.ACL(in.ID())
 	}
 	if in.HasFlag(inode.FlagXAttr) {
-		r.XAttrs = s.tree.XAttrs(in.ID())
+		r.XAttrs = t.tree.XAttrs(in.ID())
 	}
 	b.add(&r)
 }
 
 // addOpenFilesToUndoRecord adds the open files under a deleted directory to the undo record,
 // because lease recovery will change them and an earlier restore point needs them as they are now.
-func (s *versionedTree) addOpenFilesToUndoRecord(dir uint32) {
-	if in := s.tree.InodeAt(dir); !in.IsDir() || in.BlockOrChildCount() == 0 || s.tree.NumOpenFiles() == 0 {
+func (t *versionedTree) addOpenFilesToUndoRecord(dir uint32) {
+	if in := t.tree.InodeAt(dir); !in.IsDir() || in.BlockOrChildCount() == 0 || t.tree.NumOpenFiles() == 0 {
 		return
 	}
 	// To find the deleted open files, scan the subtree or all open files, whichever is smaller.
-	if slots, all := s.tree.ListSubtree(dir, s.tree.NumOpenFiles()); all {
+	if slots, all := t.tree.ListSubtree(dir, t.tree.NumOpenFiles()); all {
 		for _, i := range slots {
-			if s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
-				s.addInodeToUndoRecord(i)
+			if t.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
+				t.addInodeToUndoRecord(i)
 			}
 		}
 		return
 	}
-	for id := s.tree.NextOpenFile(0); id != 0; id = s.tree.NextOpenFile(id) {
-		if file := s.tree.SlotByID(id); s.tree.IsAncestorOrSelf(dir, file) {
-			s.addInodeToUndoRecord(file)
+	for id := t.tree.NextOpenFile(0); id != 0; id = t.tree.NextOpenFile(id) {
+		if file := t.tree.SlotByID(id); t.tree.IsAncestorOrSelf(dir, file) {
+			t.addInodeToUndoRecord(file)
 		}
 	}
 }
 
 // addBlockListToUndoRecord adds the block list of a file that is about to lose blocks to the undo
 // record.
-func (s *versionedTree) addBlockListToUndoRecord(slot uint32) {
-	in := s.tree.InodeAt(slot)
-	if s.snap.window.startTxID == 0 || in.ID() >= s.undo.nextInodeID {
+func (t *versionedTree) addBlockListToUndoRecord(slot uint32) {
+	in := t.tree.InodeAt(slot)
+	if t.snap.window.startTxID == 0 || in.ID() >= t.undo.nextInodeID {
 		return
 	}
 	r := UndoBlockList{File: in.ID()}
-	s.tree.WalkBlocks(slot, func(ref uint32) bool {
-		r.Blocks = append(r.Blocks, s.tree.BlockAt(ref).ID())
+	t.tree.WalkBlocks(slot, func(ref uint32) bool {
+		r.Blocks = append(r.Blocks, t.tree.BlockAt(ref).ID())
 		return true
 	})
 	// A pending copy-on-truncate may never complete, so record the original block, not the copy.
-	if source, ok := s.snap.truncateSources.Get(in.ID()); ok && len(r.Blocks) > 0 {
+	if source, ok := t.snap.truncateSources.Get(in.ID()); ok && len(r.Blocks) > 0 {
 		r.Blocks[len(r.Blocks)-1] = source
 	}
-	s.undo.add(&r)
+	t.undo.add(&r)
 }
 
 // AppendUndoRecord appends the last op's undo record to dst: the op's time, the next free inode ID

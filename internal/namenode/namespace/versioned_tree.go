@@ -49,22 +49,22 @@ var errConflict = &dfs.Error{Kind: dfs.Conflict, Msg: "the namespace changed bet
 
 // setEntryAndUpdateDigest sets an inode's entry in one of the snapshot tables, and updates the
 // namespace digest to match. A value of 0 removes the entry.
-func (s *versionedTree) setEntryAndUpdateDigest(table *btree.Map[uint64, uint64], tag, inodeID, value uint64) {
+func (t *versionedTree) setEntryAndUpdateDigest(table *btree.Map[uint64, uint64], tag, inodeID, value uint64) {
 	if old, ok := table.Delete(inodeID); ok {
-		s.sum.Sub(inode.HashRecordForDigest(tag, inodeID, old, 0, 0, 0, 0))
+		t.sum.Sub(inode.HashRecordForDigest(tag, inodeID, old, 0, 0, 0, 0))
 	}
 	if value != 0 {
 		table.Set(inodeID, value)
-		s.sum.Add(inode.HashRecordForDigest(tag, inodeID, value, 0, 0, 0, 0))
+		t.sum.Add(inode.HashRecordForDigest(tag, inodeID, value, 0, 0, 0, 0))
 	}
 }
 
 // saveInodeBeforeChange is the tree's [inode.Hook]. It saves an inode's version if a snapshot needs
 // it.
-func (s *versionedTree) saveInodeBeforeChange(slot uint32, kind inode.ChangeKind) {
+func (t *versionedTree) saveInodeBeforeChange(slot uint32, kind inode.ChangeKind) {
 	if kind == inode.WriterUpdate {
-		s.saveOpenFileVersion(slot)
+		t.saveOpenFileVersion(slot)
 	} else {
-		s.saveInodeVersion(slot)
+		t.saveInodeVersion(slot)
 	}
 }

@@ -22,14 +22,14 @@ const (
 	benchNodes      = 10
 )
 
-func (u groupedNamespace) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (n groupedNamespace) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 	i := int(id - dfs.FirstBlockID)
 	f := dfs.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: testBlockSize, Replication: 3, Policy: raid5Policy(benchDataBlocks), State: dfs.BlockCompleted}
 	switch {
-	case i < 0 || i >= u.n+u.n/benchDataBlocks:
+	case i < 0 || i >= n.n+n.n/benchDataBlocks:
 		return dfs.BlockMeta{}, false
-	case i < u.n:
-		f.Group = u.parityBlockID(i / benchDataBlocks)
+	case i < n.n:
+		f.Group = n.parityBlockID(i / benchDataBlocks)
 	default:
 		f.Group = id
 		f.Kind = dfs.BlockOfParity
@@ -38,13 +38,13 @@ func (u groupedNamespace) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 	return f, true
 }
 
-func (u groupedNamespace) parityBlockID(group int) dfs.BlockID {
-	return dfs.FirstBlockID + dfs.BlockID(u.n+group)
+func (n groupedNamespace) parityBlockID(group int) dfs.BlockID {
+	return dfs.FirstBlockID + dfs.BlockID(n.n+group)
 }
 
-func (u groupedNamespace) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
-	group := int(id-dfs.FirstBlockID) - u.n
-	if group < 0 || group >= u.n/benchDataBlocks {
+func (n groupedNamespace) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
+	group := int(id-dfs.FirstBlockID) - n.n
+	if group < 0 || group >= n.n/benchDataBlocks {
 		return dfs.ParityGroup{}, false
 	}
 	block := func(id dfs.BlockID) dfs.Block {
@@ -57,9 +57,9 @@ func (u groupedNamespace) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
 	return g, true
 }
 
-func (u groupedNamespace) LastBlock() dfs.BlockID                  { return u.parityBlockID(u.n/benchDataBlocks - 1) }
-func (u groupedNamespace) IsGenStampAllocated(s dfs.GenStamp) bool { return s == dfs.FirstGenStamp }
-func (u groupedNamespace) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
+func (n groupedNamespace) LastBlock() dfs.BlockID                  { return n.parityBlockID(n.n/benchDataBlocks - 1) }
+func (n groupedNamespace) IsGenStampAllocated(s dfs.GenStamp) bool { return s == dfs.FirstGenStamp }
+func (n groupedNamespace) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return max(id, dfs.FirstBlockID)
 }
 
@@ -185,15 +185,15 @@ func BenchmarkFormGroups(b *testing.B) {
 }
 
 // encodeAllPlannedGroups executes all parity plans immediately, as if DataNodes took no time.
-func (w *parityCluster) encodeAllPlannedGroups(b *testing.B) (groups int) {
-	for _, p := range w.m.PlanParityGroupChanges(w.now, 100) {
-		w.lastBlockID++
-		w.lastGenStamp++
-		id := dfs.Block{ID: w.lastBlockID, GenStamp: w.lastGenStamp}
-		require.True(b, w.m.ScheduleParityEncode(w.now, p, id))
+func (pc *parityCluster) encodeAllPlannedGroups(b *testing.B) (groups int) {
+	for _, p := range pc.m.PlanParityGroupChanges(pc.now, 100) {
+		pc.lastBlockID++
+		pc.lastGenStamp++
+		id := dfs.Block{ID: pc.lastBlockID, GenStamp: pc.lastGenStamp}
+		require.True(b, pc.m.ScheduleParityEncode(pc.now, p, id))
 		var c dfs.Command
 		for c.Block.ID != id.ID {
-			list := w.sendHeartbeat(w.nodeByUUID(p.Host))
+			list := pc.sendHeartbeat(pc.nodeByUUID(p.Host))
 			c = list[slices.IndexFunc(list, func(c dfs.Command) bool { return c.Kind == dfs.CmdReconstruct })]
 		}
 		r := &dfs.ReconstructionResult{UUID: p.Host, Block: c.Block, Storage: c.Targets[0].Storage}
@@ -203,16 +203,16 @@ func (w *parityCluster) encodeAllPlannedGroups(b *testing.B) (groups int) {
 			sums = append(sums, raid.Sum{Length: s.Block.Length})
 		}
 		r.CRC = raid.ParityCRC(sums...).CRC
-		formed, err := w.m.ProcessEncodeResult(w.now, r)
+		formed, err := pc.m.ProcessEncodeResult(pc.now, r)
 		require.NoError(b, err)
-		w.commitGroup(w.m, formed)
-		for len(w.steps) > 0 {
-			s := w.steps[0]
-			w.steps = w.steps[1:]
+		pc.commitGroup(pc.m, formed)
+		for len(pc.steps) > 0 {
+			s := pc.steps[0]
+			pc.steps = pc.steps[1:]
 			s.run()
 		}
 		groups++
 	}
-	w.trace = nil
+	pc.trace = nil
 	return groups
 }

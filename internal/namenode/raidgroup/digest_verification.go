@@ -18,8 +18,8 @@ import (
 
 // verifiesReplicaOnNode reports whether this parity encoding reads or compares n's replica of the
 // given block, and thus confirms that replica's contents.
-func (f *encodeTask) verifiesReplicaOnNode(id dfs.BlockID, n *planner.Node) bool {
-	return slices.ContainsFunc(f.sources, func(s dfs.BlockSource) bool {
+func (e *encodeTask) verifiesReplicaOnNode(id dfs.BlockID, n *planner.Node) bool {
+	return slices.ContainsFunc(e.sources, func(s dfs.BlockSource) bool {
 		return s.Block.ID == id && slices.ContainsFunc(s.Targets, func(t dfs.Target) bool { return t.Node.UUID == n.ID.UUID })
 	})
 }

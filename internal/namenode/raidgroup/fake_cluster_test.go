@@ -36,22 +36,22 @@ type fakeNode struct {
 	up    bool
 }
 
-func (w *fakeCluster) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
-	f, ok := w.facts[id]
+func (c *fakeCluster) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+	f, ok := c.facts[id]
 	return f, ok
 }
-func (w *fakeCluster) LastBlock() dfs.BlockID { return w.lastBlockID }
+func (c *fakeCluster) LastBlock() dfs.BlockID { return c.lastBlockID }
 
-func (w *fakeCluster) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
-	g, ok := w.groups[id]
+func (c *fakeCluster) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
+	g, ok := c.groups[id]
 	g.Members = slices.Clone(g.Members)
 	return g, ok
 }
-func (w *fakeCluster) IsGenStampAllocated(s dfs.GenStamp) bool {
-	return s >= dfs.FirstGenStamp && s <= w.lastGenStamp
+func (c *fakeCluster) IsGenStampAllocated(s dfs.GenStamp) bool {
+	return s >= dfs.FirstGenStamp && s <= c.lastGenStamp
 }
-func (w *fakeCluster) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
-	if id > w.lastBlockID {
+func (c *fakeCluster) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
+	if id > c.lastBlockID {
 		return 0
 	}
 	return max(id, dfs.FirstBlockID)
@@ -68,67 +68,67 @@ func newFakeCluster(t require.TestingT, cfg blockmanager.Config) *fakeCluster {
 	return w
 }
 
-func (w *fakeCluster) addNode(rack string) *fakeNode {
-	i := len(w.nodes)
+func (c *fakeCluster) addNode(rack string) *fakeNode {
+	i := len(c.nodes)
 	uuid := fmt.Sprintf("DS-%d", i)
 	n := &fakeNode{disks: map[string]map[dfs.BlockID]dfs.Replica{uuid: {}}}
 	n.reg.Node = dfs.DatanodeID{UUID: fmt.Sprintf("uuid-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("h%d", i), XferPort: 9866}
 	n.reg.Location = rack
 	n.reg.Storages = []dfs.StorageReport{{UUID: uuid, Type: dfs.StorageDisk, Capacity: 1 << 40, Remaining: 1 << 39}}
-	w.nodes = append(w.nodes, n)
-	w.startNode(n)
+	c.nodes = append(c.nodes, n)
+	c.startNode(n)
 	return n
 }
 
-func (w *fakeCluster) startNode(n *fakeNode) {
+func (c *fakeCluster) startNode(n *fakeNode) {
 	n.up = true
-	if w.beforeRegister != nil {
-		w.beforeRegister(n)
+	if c.beforeRegister != nil {
+		c.beforeRegister(n)
 	}
-	w.m.RegisterDataNode(w.now, &n.reg)
+	c.m.RegisterDataNode(c.now, &n.reg)
 	for _, s := range n.reg.Storages {
-		w.sendFullReport(n, s.UUID)
+		c.sendFullReport(n, s.UUID)
 	}
-	if w.afterReport != nil {
-		w.afterReport(n)
+	if c.afterReport != nil {
+		c.afterReport(n)
 	}
 }
 
 // sendFullReport sends a volume's full block report in one part.
-func (w *fakeCluster) sendFullReport(n *fakeNode, volume string) {
-	w.lastReportID++
-	p := blockmanager.ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: w.lastReportID, Parts: 1}
-	require.NoError(w.t, w.m.BeginFullReportPart(p))
+func (c *fakeCluster) sendFullReport(n *fakeNode, volume string) {
+	c.lastReportID++
+	p := blockmanager.ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: c.lastReportID, Parts: 1}
+	require.NoError(c.t, c.m.BeginFullReportPart(p))
 	var list []dfs.Replica
 	for _, r := range n.disks[volume] {
 		list = append(list, r)
 	}
 	slices.SortFunc(list, func(a, b dfs.Replica) int { return int(a.Block.ID) - int(b.Block.ID) })
-	require.NoError(w.t, w.m.ProcessFullReportBatch(w.now, p, list))
-	done, err := w.m.EndFullReportPart(w.now, p)
-	require.NoError(w.t, err)
-	require.True(w.t, done)
-	w.tickUntilIdle()
+	require.NoError(c.t, c.m.ProcessFullReportBatch(c.now, p, list))
+	done, err := c.m.EndFullReportPart(c.now, p)
+	require.NoError(c.t, err)
+	require.True(c.t, done)
+	c.tickUntilIdle()
 }
 
-func (w *fakeCluster) tickUntilIdle() {
-	for w.m.Tick(w.now) {
+func (c *fakeCluster) tickUntilIdle() {
+	for c.m.Tick(c.now) {
 	}
 }
 
 // sendHeartbeat sends a DataNode's heartbeat and returns its commands.
-func (w *fakeCluster) sendHeartbeat(n *fakeNode) []dfs.Command {
-	cmds, err := w.m.Heartbeat(w.now, &blockmanager.Heartbeat{UUID: n.reg.Node.UUID, Storages: n.reg.Storages})
+func (c *fakeCluster) sendHeartbeat(n *fakeNode) []dfs.Command {
+	cmds, err := c.m.Heartbeat(c.now, &blockmanager.Heartbeat{UUID: n.reg.Node.UUID, Storages: n.reg.Storages})
 	if err != nil {
-		require.True(w.t, dfs.Is(err, dfs.UnregisteredDatanode), err)
-		w.startNode(n)
+		require.True(c.t, dfs.Is(err, dfs.UnregisteredDatanode), err)
+		c.startNode(n)
 		return nil
 	}
 	return cmds
 }
 
-func (w *fakeCluster) nodeByUUID(uuid string) *fakeNode {
-	for _, n := range w.nodes {
+func (c *fakeCluster) nodeByUUID(uuid string) *fakeNode {
+	for _, n := range c.nodes {
 		if n.reg.Node.UUID == uuid {
 			return n
 		}
@@ -136,33 +136,33 @@ func (w *fakeCluster) nodeByUUID(uuid string) *fakeNode {
 	return nil
 }
 
-func (w *fakeCluster) completeBlock(b dfs.Block) {
-	f := w.facts[b.ID]
+func (c *fakeCluster) completeBlock(b dfs.Block) {
+	f := c.facts[b.ID]
 	f.State = dfs.BlockCompleted
 	f.GenStamp = b.GenStamp
 	f.Length = b.Length
-	w.facts[b.ID] = f
-	w.m.BlockCompleted(w.now, b)
+	c.facts[b.ID] = f
+	c.m.BlockCompleted(c.now, b)
 }
 
-func (w *fakeCluster) removeBlock(b dfs.Block) {
-	delete(w.facts, b.ID)
-	w.m.BlocksDeleted(w.now, []dfs.Block{b})
+func (c *fakeCluster) removeBlock(b dfs.Block) {
+	delete(c.facts, b.ID)
+	c.m.BlocksDeleted(c.now, []dfs.Block{b})
 }
 
-func (w *fakeCluster) checkBlockManagerInvariants() { require.NoError(w.t, w.m.CheckInvariants()) }
+func (c *fakeCluster) checkBlockManagerInvariants() { require.NoError(c.t, c.m.CheckInvariants()) }
 
-func (w *fakeCluster) parityStats() raidgroup.Stats { return w.m.Stats(w.now).Parity }
+func (c *fakeCluster) parityStats() raidgroup.Stats { return c.m.Stats(c.now).Parity }
 
 // killAndExpireNode stops a DataNode and advances time until it is declared dead. Commands for the
 // others stay queued.
-func (w *parityCluster) killAndExpireNode(n *fakeNode) {
+func (pc *parityCluster) killAndExpireNode(n *fakeNode) {
 	n.up = false
-	w.now = w.now.Add(33 * time.Second)
-	for _, o := range w.nodes {
+	pc.now = pc.now.Add(33 * time.Second)
+	for _, o := range pc.nodes {
 		if o.up {
-			w.heartbeatAndQueueCommands(o)
+			pc.heartbeatAndQueueCommands(o)
 		}
 	}
-	w.tickUntilIdle()
+	pc.tickUntilIdle()
 }

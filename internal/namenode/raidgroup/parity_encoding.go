@@ -160,14 +160,14 @@ func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []df
 }
 
 // expectedParityCRC computes the parity block's CRC from the data blocks' CRCs, if all are known.
-func (f *encodeTask) expectedParityCRC() (uint32, bool) {
+func (e *encodeTask) expectedParityCRC() (uint32, bool) {
 	var sums []raid.Sum
-	for _, b := range f.plan.Members {
-		i := slices.IndexFunc(f.old.Members, func(p dfs.ParityMember) bool { return p.Block.ID == b.ID })
+	for _, b := range e.plan.Members {
+		i := slices.IndexFunc(e.old.Members, func(p dfs.ParityMember) bool { return p.Block.ID == b.ID })
 		if i < 0 {
 			return 0, false
 		}
-		sums = append(sums, raid.Sum{CRC: f.old.Members[i].CRC, Length: b.Length})
+		sums = append(sums, raid.Sum{CRC: e.old.Members[i].CRC, Length: b.Length})
 	}
 	return raid.ParityCRC(sums...).CRC, true
 }
@@ -223,32 +223,32 @@ func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *planne
 }
 
 // buildParityGroupRecord validates an encoding result and returns the parity group to log.
-func (f *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group dfs.ParityGroup, err error) {
+func (e *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group dfs.ParityGroup, err error) {
 	if r.Err != "" {
-		return group, dfs.Errorf(dfs.Other, "parity %v was not encoded: %s", f.parity, r.Err)
+		return group, dfs.Errorf(dfs.Other, "parity %v was not encoded: %s", e.parity, r.Err)
 	}
-	if r.Block != f.parity || len(r.Members) != len(f.sources) {
+	if r.Block != e.parity || len(r.Members) != len(e.sources) {
 		return group, dfs.Errorf(dfs.IllegalState, "parity %v of %d bytes was encoded from %d blocks, expected %d bytes from %d",
-			r.Block, r.Block.Length, len(r.Members), f.parity.Length, len(f.sources))
+			r.Block, r.Block.Length, len(r.Members), e.parity.Length, len(e.sources))
 	}
-	for i, s := range f.sources {
+	for i, s := range e.sources {
 		if m := r.Members[i]; m.Block != s.Block || s.HasCRC && m.CRC != s.CRC {
-			return group, dfs.Errorf(dfs.Corrupt, "parity %v was encoded from %v with CRC32C %08x instead of %v with %08x", f.parity, m.Block, m.CRC, s.Block, s.CRC)
+			return group, dfs.Errorf(dfs.Corrupt, "parity %v was encoded from %v with CRC32C %08x instead of %v with %08x", e.parity, m.Block, m.CRC, s.Block, s.CRC)
 		}
 	}
-	group = dfs.ParityGroup{Parity: f.parity, CRC: r.CRC, Data: f.plan.Data, Digest: r.Digest}
+	group = dfs.ParityGroup{Parity: e.parity, CRC: r.CRC, Data: e.plan.Data, Digest: r.Digest}
 	var sums []raid.Sum
-	for _, b := range f.plan.Members {
+	for _, b := range e.plan.Members {
 		same := func(p dfs.ParityMember) bool { return p.Block == b }
 		// Prefer the checksums logged with the old parity group. The encoding result has no
 		// checksum for a block that another DataNode combined with other blocks before sending.
-		i := slices.IndexFunc(f.old.Members, same)
-		from := f.old.Members
+		i := slices.IndexFunc(e.old.Members, same)
+		from := e.old.Members
 		if i < 0 {
 			from = r.Members
 			i = slices.IndexFunc(from, same)
 			if i < 0 {
-				return group, dfs.Errorf(dfs.IllegalState, "parity %v was encoded without %v", f.parity, b)
+				return group, dfs.Errorf(dfs.IllegalState, "parity %v was encoded without %v", e.parity, b)
 			}
 		}
 		p := from[i]
@@ -258,7 +258,7 @@ func (f *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group 
 	}
 	if want := raid.ParityCRC(sums...); want.CRC != r.CRC || want.Length != r.Block.Length {
 		return group, dfs.Errorf(dfs.Corrupt, "parity %v of %d bytes with CRC32C %08x does not match its data blocks: %d bytes with %08x",
-			f.parity, r.Block.Length, r.CRC, want.Length, want.CRC)
+			e.parity, r.Block.Length, r.CRC, want.Length, want.CRC)
 	}
 	return group, nil
 }
@@ -365,9 +365,9 @@ type backoff struct {
 // writes to the edit log, and the cause of a failure may persist.
 const maxBackoff = time.Hour
 
-func (r *backoff) recordFailure(now time.Time, initialDelay time.Duration) {
-	r.delay = max(initialDelay, min(2*r.delay, maxBackoff))
-	r.notBefore = now.Add(r.delay)
+func (b *backoff) recordFailure(now time.Time, initialDelay time.Duration) {
+	b.delay = max(initialDelay, min(2*b.delay, maxBackoff))
+	b.notBefore = now.Add(b.delay)
 }
 
 // backOffEncoding delays the retry of a failed encoding, longer after each consecutive failure.

@@ -30,27 +30,27 @@ func newClusterWithGroup(t *testing.T, nodes, k int, racks ...string) (*parityCl
 }
 
 // requireSingleParityGroup returns the cluster's only parity group.
-func (w *parityCluster) requireSingleParityGroup() dfs.ParityGroup {
-	require.Len(w.t, w.groups, 1)
-	for _, g := range w.groups {
+func (pc *parityCluster) requireSingleParityGroup() dfs.ParityGroup {
+	require.Len(pc.t, pc.groups, 1)
+	for _, g := range pc.groups {
 		return g
 	}
 	return dfs.ParityGroup{}
 }
 
-func (w *parityCluster) replicaLocationUUIDs(id dfs.BlockID) (list []string) {
-	locs, corrupt := w.m.LocateReplicas(nil, id, netip.Addr{})
-	require.False(w.t, corrupt)
+func (pc *parityCluster) replicaLocationUUIDs(id dfs.BlockID) (list []string) {
+	locs, corrupt := pc.m.LocateReplicas(nil, id, netip.Addr{})
+	require.False(pc.t, corrupt)
 	for _, l := range locs {
 		list = append(list, l.Node.UUID)
 	}
 	return list
 }
 
-func (w *parityCluster) requireSingleReplicaHolder(id dfs.BlockID) *fakeNode {
-	at := w.goodReplicaNodeIndexes(id)
-	require.Len(w.t, at, 1)
-	return w.nodes[at[0]]
+func (pc *parityCluster) requireSingleReplicaHolder(id dfs.BlockID) *fakeNode {
+	at := pc.goodReplicaNodeIndexes(id)
+	require.Len(pc.t, at, 1)
+	return pc.nodes[at[0]]
 }
 
 func TestWrittenBlocksFormParityGroups(t *testing.T) {

@@ -49,11 +49,11 @@ type parityNodeState struct {
 type nodeStates map[*planner.Node]*parityNodeState
 
 // stateOf returns the state of n, creating it if needed.
-func (m nodeStates) stateOf(n *planner.Node) *parityNodeState {
-	state := m[n]
+func (s nodeStates) stateOf(n *planner.Node) *parityNodeState {
+	state := s[n]
 	if state == nil {
 		state = new(parityNodeState)
-		m[n] = state
+		s[n] = state
 	}
 	return state
 }
@@ -95,8 +95,8 @@ func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup in
 }
 
 // findUngroupedBlockQueue returns the queue of blocks waiting for groups of k data blocks, or nil.
-func (h *parityNodeState) findUngroupedBlockQueue(k int) *candidateQueue {
-	for _, q := range h.queues {
+func (s *parityNodeState) findUngroupedBlockQueue(k int) *candidateQueue {
+	for _, q := range s.queues {
 		if q.k == k {
 			return q
 		}

@@ -75,11 +75,11 @@ type incompleteCount struct {
 // IncompleteBlockCount returns the number of incomplete blocks at the given transaction ID, which
 // it gets by calling count. Every block report needs this number, so it is cached until the
 // transaction ID changes.
-func (s *Mode) IncompleteBlockCount(at dfs.TxID, count func() int64) int64 {
-	last := s.incomplete.Load()
+func (m *Mode) IncompleteBlockCount(at dfs.TxID, count func() int64) int64 {
+	last := m.incomplete.Load()
 	if last == nil || last.at != at {
 		last = &incompleteCount{at, count()}
-		s.incomplete.Store(last)
+		m.incomplete.Store(last)
 	}
 	return last.blocks
 }
@@ -92,138 +92,138 @@ func New(cfg Config) *Mode {
 }
 
 // ReenterStartupSafeMode turns startup safe mode on again after the namespace was replaced.
-func (s *Mode) ReenterStartupSafeMode() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.startup, s.reached = true, time.Time{}
-	s.updateSafeModeFlagLocked()
+func (m *Mode) ReenterStartupSafeMode() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.startup, m.reached = true, time.Time{}
+	m.updateSafeModeFlagLocked()
 }
 
 // StatusMessageIfStageChanged returns a message to log if startup safe mode has entered a new stage
 // (waiting for block reports, or the extension) since the last call, and otherwise "". It does not
 // cover safe mode that was entered for other reasons.
-func (s *Mode) StatusMessageIfStageChanged(now time.Time) string {
-	s.mu.Lock()
+func (m *Mode) StatusMessageIfStageChanged(now time.Time) string {
+	m.mu.Lock()
 	at := stageNone
-	if s.startup && s.forceExitReason == "" {
+	if m.startup && m.forceExitReason == "" {
 		at = stageReports
-		if !s.reached.IsZero() {
+		if !m.reached.IsZero() {
 			at = stageExtended
 		}
 	}
-	same := at == s.loggedStage
-	s.loggedStage = at
-	s.mu.Unlock()
+	same := at == m.loggedStage
+	m.loggedStage = at
+	m.mu.Unlock()
 	if same || at == stageNone {
 		return ""
 	}
-	return s.StatusMessage(now)
+	return m.StatusMessage(now)
 }
 
 // IsOn reports whether the NameNode is in safe mode.
-func (s *Mode) IsOn() bool { return s.on.Load() }
+func (m *Mode) IsOn() bool { return m.on.Load() }
 
 // IsStartupSafeMode reports whether the NameNode still waits for its first block reports.
-func (s *Mode) IsStartupSafeMode() bool {
-	if !s.on.Load() {
+func (m *Mode) IsStartupSafeMode() bool {
+	if !m.on.Load() {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.startup
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.startup
 }
 
 // LeaveIfThresholdsMet checks the block and DataNode counts and reports whether safe mode ended. If
 // a count drops below its threshold during the extension period, the period restarts.
-func (s *Mode) LeaveIfThresholdsMet(c Counts, now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lastCounts = c
-	if !s.startup {
+func (m *Mode) LeaveIfThresholdsMet(c Counts, now time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lastCounts = c
+	if !m.startup {
 		return false
 	}
-	if !s.thresholdsMetLocked() || s.forceExitReason != "" {
-		s.reached = time.Time{}
+	if !m.thresholdsMetLocked() || m.forceExitReason != "" {
+		m.reached = time.Time{}
 		return false
 	}
-	if s.reached.IsZero() {
-		s.reached = now
+	if m.reached.IsZero() {
+		m.reached = now
 	}
 	// An empty namespace has no block reports to wait for, so it skips the extension.
-	if c.Total > 0 && !c.HasOtherActive && now.Sub(s.reached) < s.extension {
+	if c.Total > 0 && !c.HasOtherActive && now.Sub(m.reached) < m.extension {
 		return false
 	}
-	s.startup, s.ended = false, time.Now()
-	s.updateSafeModeFlagLocked()
-	return !s.on.Load()
+	m.startup, m.ended = false, time.Now()
+	m.updateSafeModeFlagLocked()
+	return !m.on.Load()
 }
 
 // blockReportProgress returns the reported and needed block counts, and when safe mode ended.
-func (s *Mode) blockReportProgress() (reported, needed int64, ended time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return min(s.lastCounts.Safe, s.requiredReportedBlockCount()), s.requiredReportedBlockCount(), s.ended
+func (m *Mode) blockReportProgress() (reported, needed int64, ended time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return min(m.lastCounts.Safe, m.requiredReportedBlockCount()), m.requiredReportedBlockCount(), m.ended
 }
 
 // requiredReportedBlockCount returns the number of blocks that must be reported.
-func (s *Mode) requiredReportedBlockCount() int64 {
-	return int64(float64(s.lastCounts.Total) * s.threshold)
+func (m *Mode) requiredReportedBlockCount() int64 {
+	return int64(float64(m.lastCounts.Total) * m.threshold)
 }
 
-func (s *Mode) thresholdsMetLocked() bool {
-	return s.lastCounts.Safe >= s.requiredReportedBlockCount() && s.lastCounts.Live >= s.minNodes
+func (m *Mode) thresholdsMetLocked() bool {
+	return m.lastCounts.Safe >= m.requiredReportedBlockCount() && m.lastCounts.Live >= m.minNodes
 }
 
-func (s *Mode) updateSafeModeFlagLocked() {
-	s.on.Store(s.manual || s.startup || s.forceExitReason != "")
+func (m *Mode) updateSafeModeFlagLocked() {
+	m.on.Store(m.manual || m.startup || m.forceExitReason != "")
 }
 
 // RequireForceExit keeps safe mode on until an administrator runs "-safemode forceExit". An empty
 // reason lifts the requirement. It reports whether the reason changed.
-func (s *Mode) RequireForceExit(reason string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.forceExitReason == reason {
+func (m *Mode) RequireForceExit(reason string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.forceExitReason == reason {
 		return false
 	}
-	s.forceExitReason = reason
-	s.updateSafeModeFlagLocked()
+	m.forceExitReason = reason
+	m.updateSafeModeFlagLocked()
 	return true
 }
 
 // NeedsForceExit reports whether only forceExit can end safe mode.
-func (s *Mode) NeedsForceExit() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.forceExitReason != ""
+func (m *Mode) NeedsForceExit() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.forceExitReason != ""
 }
 
 // Enter turns safe mode on manually.
-func (s *Mode) Enter() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.manual = true
-	s.updateSafeModeFlagLocked()
+func (m *Mode) Enter() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.manual = true
+	m.updateSafeModeFlagLocked()
 }
 
 // Leave ends safe mode, whatever its reason.
-func (s *Mode) Leave() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.startup {
-		s.ended = time.Now()
+func (m *Mode) Leave() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.startup {
+		m.ended = time.Now()
 	}
-	s.manual = false
-	s.startup = false
-	s.forceExitReason = ""
-	s.updateSafeModeFlagLocked()
+	m.manual = false
+	m.startup = false
+	m.forceExitReason = ""
+	m.updateSafeModeFlagLocked()
 }
 
 // RejectIfInSafeMode returns an error if safe mode is on. The error names the rejected operation
 // and its path. As in HDFS, "create file" and "append to file" are followed by the path without a
 // space, because clients match that text.
-func (s *Mode) RejectIfInSafeMode(operation string, path string, now time.Time) error {
-	if !s.on.Load() {
+func (m *Mode) RejectIfInSafeMode(operation string, path string, now time.Time) error {
+	if !m.on.Load() {
 		return nil
 	}
 	switch {
@@ -233,32 +233,32 @@ func (s *Mode) RejectIfInSafeMode(operation string, path string, now time.Time) 
 		operation += " " + path
 	}
 	return &dfs.Error{Kind: dfs.SafeMode, Path: path,
-		Msg: "Cannot " + operation + ". Name node is in safe mode.\n" + s.StatusMessage(now)}
+		Msg: "Cannot " + operation + ". Name node is in safe mode.\n" + m.StatusMessage(now)}
 }
 
 // StatusMessage describes why safe mode is on and what will end it.
-func (s *Mode) StatusMessage(now time.Time) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.forceExitReason != "" {
-		return s.forceExitReason + ` "dfsadmin -safemode forceExit" ends safe mode anyway.`
+func (m *Mode) StatusMessage(now time.Time) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.forceExitReason != "" {
+		return m.forceExitReason + ` "dfsadmin -safemode forceExit" ends safe mode anyway.`
 	}
-	if s.manual {
+	if m.manual {
 		return `It was turned on manually; "dfsadmin -safemode leave" turns it off.`
 	}
-	if !s.startup {
+	if !m.startup {
 		return "Safe mode is off."
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d of %d blocks are reported, %d are needed (threshold %.4f). ",
-		s.lastCounts.Safe, s.lastCounts.Total, s.requiredReportedBlockCount(), s.threshold)
-	if s.minNodes > 0 {
-		fmt.Fprintf(&b, "%d DataNodes are live, %d are needed. ", s.lastCounts.Live, s.minNodes)
+		m.lastCounts.Safe, m.lastCounts.Total, m.requiredReportedBlockCount(), m.threshold)
+	if m.minNodes > 0 {
+		fmt.Fprintf(&b, "%d DataNodes are live, %d are needed. ", m.lastCounts.Live, m.minNodes)
 	}
-	if s.reached.IsZero() {
+	if m.reached.IsZero() {
 		b.WriteString("It ends automatically once that is reached.")
 	} else {
-		left := max(0, s.extension-now.Sub(s.reached))
+		left := max(0, m.extension-now.Sub(m.reached))
 		fmt.Fprintf(&b, "It ends automatically in %d seconds.", int64(left.Seconds()))
 	}
 	return b.String()

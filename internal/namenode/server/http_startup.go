@@ -25,11 +25,11 @@ type switchableHTTPHandler struct {
 	waitReason atomic.Pointer[string]
 }
 
-func (f *switchableHTTPHandler) setHandler(h http.Handler) { f.handler.Store(&h) }
+func (hh *switchableHTTPHandler) setHandler(h http.Handler) { hh.handler.Store(&h) }
 
 // ServeHTTP forwards the request to the current handler.
-func (f *switchableHTTPHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	(*f.handler.Load()).ServeHTTP(w, r)
+func (hh *switchableHTTPHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	(*hh.handler.Load()).ServeHTTP(w, r)
 }
 
 // startHTTP starts serving the HTTP ports with the startup pages.
@@ -51,17 +51,17 @@ func (s *Server) startHTTP(cfg *Config, ports *node.WebPorts) (err error) {
 
 // authenticationConfig returns the settings for authenticating HTTP requests. Until the NameNode
 // has started, verifying a delegation token or looking up a user's groups fails.
-func (f *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config {
+func (hh *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config {
 	errStarting := dfs.Errorf(dfs.Retriable, "The NameNode is starting")
 	groups := func(user string) ([]string, error) {
-		if nn := f.nn.Load(); nn != nil {
+		if nn := hh.nn.Load(); nn != nil {
 			return nn.Groups(user)
 		}
 		return nil, errStarting
 	}
 	return signin.Config{Owner: cfg.NameNode.Superuser, Groups: groups, AuthorizeProxyUser: func(c *dfs.Caller) error { return authorizeProxyUser(cfg, c, groups) },
 		Verify: func(_ context.Context, t *dfs.Token) (dfs.Caller, error) {
-			if nn := f.nn.Load(); nn != nil {
+			if nn := hh.nn.Load(); nn != nil {
 				return nn.DelegationTokenManager().Verify(t)
 			}
 			return dfs.Caller{}, errStarting
@@ -69,7 +69,7 @@ func (f *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config 
 }
 
 // startupHandler returns the handler for a NameNode that is still starting.
-func (f *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) http.Handler {
+func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) http.Handler {
 	mux := http.NewServeMux()
 	console.Register(mux, console.Config{Server: "namenode", Views: map[string]console.View{"overview": func(*http.Request) (any, error) {
 		return struct{ Starting startupStatus }{newStartupStatus(s.Phases(), time.Now())}, nil
@@ -82,7 +82,7 @@ func (f *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) http
 				what = fmt.Sprintf("%s, %d of %d", p.Description, p.Done, p.Total)
 			}
 		}
-		if reason := f.waitReason.Load(); reason != nil && *reason != "" {
+		if reason := hh.waitReason.Load(); reason != nil && *reason != "" {
 			what = "waiting, because " + *reason
 		}
 		http.Error(w, "The NameNode is starting: "+what, http.StatusServiceUnavailable)

@@ -98,19 +98,19 @@ type streamCursor struct {
 	done int
 }
 
-func (m streamCursor) String() string {
-	if m.done < 0 {
-		return strconv.FormatUint(uint64(m.tx), 10)
+func (c streamCursor) String() string {
+	if c.done < 0 {
+		return strconv.FormatUint(uint64(c.tx), 10)
 	}
-	return fmt.Sprintf("%d.%d", m.tx, m.done)
+	return fmt.Sprintf("%d.%d", c.tx, c.done)
 }
 
 // nextTxID returns the first transaction with events after the cursor.
-func (m streamCursor) nextTxID() dfs.TxID {
-	if m.done < 0 {
-		return m.tx + 1
+func (c streamCursor) nextTxID() dfs.TxID {
+	if c.done < 0 {
+		return c.tx + 1
 	}
-	return m.tx
+	return c.tx
 }
 
 func parseStreamCursor(s string) (streamCursor, error) {

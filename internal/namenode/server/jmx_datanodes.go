@@ -12,8 +12,8 @@ import (
 )
 
 // secondsSinceContact returns the age of a DataNode's last heartbeat in seconds.
-func (f *jmxBeanBuilder) secondsSinceContact(d *dfs.DatanodeInfo) int64 {
-	return max(0, f.now.UnixMilli()/1000-d.LastUpdate/1000)
+func (bb *jmxBeanBuilder) secondsSinceContact(d *dfs.DatanodeInfo) int64 {
+	return max(0, bb.now.UnixMilli()/1000-d.LastUpdate/1000)
 }
 
 // datanodeHostPort returns the key under which HDFS lists a DataNode: host:port.
@@ -24,37 +24,37 @@ func datanodeHostPort(d *dfs.DatanodeInfo) string {
 var adminStateNames = map[dfs.AdminState]string{dfs.AdminNormal: "In Service", dfs.AdminDecommissioning: "Decommission In Progress", dfs.AdminDecommissioned: "Decommissioned",
 	dfs.AdminEnteringMaintenance: "Entering Maintenance", dfs.AdminInMaintenance: "In Maintenance"}
 
-func (f *jmxBeanBuilder) liveNodes() map[string]any {
+func (bb *jmxBeanBuilder) liveNodes() map[string]any {
 	out := map[string]any{}
-	for i := range f.live {
-		d := &f.live[i]
+	for i := range bb.live {
+		d := &bb.live[i]
 		out[datanodeHostPort(d)] = map[string]any{
 			"infoAddr": fmt.Sprintf("%s:%d", d.IP, d.InfoPort), "infoSecureAddr": fmt.Sprintf("%s:%d", d.IP, d.SecurePort),
 			"xferaddr": d.TransferAddr(), "location": d.Location, "uuid": d.UUID,
-			"lastContact": f.secondsSinceContact(d), "adminState": adminStateNames[d.Admin], "version": d.SoftwareVersion, "volfails": d.FailedVolumes,
+			"lastContact": bb.secondsSinceContact(d), "adminState": adminStateNames[d.Admin], "version": d.SoftwareVersion, "volfails": d.FailedVolumes,
 			"capacity": d.Capacity, "used": d.Used, "usedSpace": d.Used, "nonDfsUsedSpace": d.NonDFSUsed, "remaining": d.Remaining,
 			"blockPoolUsed": d.PoolUsed, "blockPoolUsedPercent": percentOf(d.PoolUsed, d.Capacity), "numBlocks": d.Blocks,
-			"lastBlockReport": max(0, f.now.UnixMilli()/60_000-d.LastReport/60_000),
+			"lastBlockReport": max(0, bb.now.UnixMilli()/60_000-d.LastReport/60_000),
 		}
 	}
 	return out
 }
 
-func (f *jmxBeanBuilder) deadNodes() map[string]any {
+func (bb *jmxBeanBuilder) deadNodes() map[string]any {
 	out := map[string]any{}
-	for i := range f.dead {
-		d := &f.dead[i]
-		out[datanodeHostPort(d)] = map[string]any{"lastContact": f.secondsSinceContact(d), "decommissioned": d.Admin == dfs.AdminDecommissioned,
+	for i := range bb.dead {
+		d := &bb.dead[i]
+		out[datanodeHostPort(d)] = map[string]any{"lastContact": bb.secondsSinceContact(d), "decommissioned": d.Admin == dfs.AdminDecommissioned,
 			"adminState": adminStateNames[d.Admin], "xferaddr": d.TransferAddr(), "location": d.Location, "uuid": d.UUID}
 	}
 	return out
 }
 
 // nodesInAdminState lists the live DataNodes in the given state.
-func (f *jmxBeanBuilder) nodesInAdminState(state dfs.AdminState) map[string]any {
+func (bb *jmxBeanBuilder) nodesInAdminState(state dfs.AdminState) map[string]any {
 	out := map[string]any{}
-	for i := range f.live {
-		if d := &f.live[i]; d.Admin == state {
+	for i := range bb.live {
+		if d := &bb.live[i]; d.Admin == state {
 			out[datanodeHostPort(d)] = map[string]any{"xferaddr": d.TransferAddr(), "location": d.Location, "uuid": d.UUID}
 		}
 	}
@@ -81,7 +81,7 @@ func datanodeUsageStats(nodes []dfs.DatanodeInfo, metric func(*dfs.DatanodeInfo)
 }
 
 // storageTypeAttrs returns the capacity and usage totals by storage type.
-func (f *jmxBeanBuilder) storageTypeAttrs() []web.Attr {
+func (bb *jmxBeanBuilder) storageTypeAttrs() []web.Attr {
 	type stats struct {
 		Capacity  int64 `json:"capacityTotal"`
 		Used      int64 `json:"capacityUsed"`
@@ -95,7 +95,7 @@ func (f *jmxBeanBuilder) storageTypeAttrs() []web.Attr {
 		Value *stats `json:"value"`
 	}
 	all := []entry{}
-	for _, n := range f.s.nn.StorageReports(dfs.ReportLive) {
+	for _, n := range bb.s.nn.StorageReports(dfs.ReportLive) {
 		seen := map[string]bool{}
 		for _, v := range n.Storages {
 			name := v.Type.String()
@@ -124,11 +124,11 @@ const (
 )
 
 // rpcDetailAttrs returns the call count and mean time of each RPC method that was called.
-func (f *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
+func (bb *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
 	attrs := web.BeanAttrs("tag.port", port, "tag.Context", "rpcdetailed", "tag.Hostname", hostname())
-	for _, method := range f.m.LabelValues(rpcSeconds, "method") {
+	for _, method := range bb.m.LabelValues(rpcSeconds, "method") {
 		name := strings.ToUpper(method[:1]) + method[1:]
-		attrs = append(attrs, web.BeanAttrs(name+"NumOps", f.m.SumSeriesInt(rpcSeconds, "method", method), name+"AvgTime", f.m.MeanMillis(rpcSeconds, "method", method))...)
+		attrs = append(attrs, web.BeanAttrs(name+"NumOps", bb.m.SumSeriesInt(rpcSeconds, "method", method), name+"AvgTime", bb.m.MeanMillis(rpcSeconds, "method", method))...)
 	}
 	return attrs
 }
@@ -144,25 +144,25 @@ var activityOps = []struct{ name, calls string }{
 	{"BlockReceivedAndDeletedOps", "blockReceived blockReceivedAndDeleted"},
 }
 
-func (f *jmxBeanBuilder) nameNodeActivityAttrs() []web.Attr {
+func (bb *jmxBeanBuilder) nameNodeActivityAttrs() []web.Attr {
 	attrs := web.BeanAttrs("tag.Context", "dfs", "tag.ProcessName", "NameNode", "tag.Hostname", hostname())
 	total := int64(0)
 	for _, op := range activityOps {
 		n := int64(0)
 		for call := range strings.FieldsSeq(op.calls) {
-			n += f.m.SumSeriesInt(rpcSeconds, "method", call)
+			n += bb.m.SumSeriesInt(rpcSeconds, "method", call)
 		}
 		total += n
 		attrs = append(attrs, web.Attr{Name: op.name, Value: n})
 	}
 	mean := func(sum float64, n uint64) float64 { return 1000 * sum / float64(max(n, 1)) }
-	phases := f.s.nn.StartupPhases()
+	phases := bb.s.nn.StartupPhases()
 	took := func(i int) int64 { return phases[i].Ended.Sub(phases[i].Began).Milliseconds() }
-	attrs = append(attrs, web.BeanAttrs("TotalFileOps", total, "TransactionsNumOps", f.j.Txns, "TransactionsAvgTime", f.m.MeanMillis("redoubt_namenode_commit_seconds"),
-		"SyncsNumOps", f.j.Batches, "SyncsAvgTime", mean(f.j.SyncTime.Sum.Seconds(), f.j.Batches), "TransactionsBatchedInSync", f.j.Txns-f.j.Batches,
-		"FsImageLoadTime", took(0), "FilesInGetListingOps", f.s.nn.ListedEntryCount(), "SuccessfulReReplications", f.b.Blocks.Copied, "TimeoutReReplications", f.b.Blocks.Timeouts,
-		"PendingDeleteBlocksCount", f.b.Blocks.PendingDeletion, "PendingEditsCount", f.j.Waiting)...)
-	attrs = append(append(attrs, f.createdAndDeletedFileCountAttrs()...), web.ZeroBeanAttrs(unsupportedActivityAttrs)...)
+	attrs = append(attrs, web.BeanAttrs("TotalFileOps", total, "TransactionsNumOps", bb.j.Txns, "TransactionsAvgTime", bb.m.MeanMillis("redoubt_namenode_commit_seconds"),
+		"SyncsNumOps", bb.j.Batches, "SyncsAvgTime", mean(bb.j.SyncTime.Sum.Seconds(), bb.j.Batches), "TransactionsBatchedInSync", bb.j.Txns-bb.j.Batches,
+		"FsImageLoadTime", took(0), "FilesInGetListingOps", bb.s.nn.ListedEntryCount(), "SuccessfulReReplications", bb.b.Blocks.Copied, "TimeoutReReplications", bb.b.Blocks.Timeouts,
+		"PendingDeleteBlocksCount", bb.b.Blocks.PendingDeletion, "PendingEditsCount", bb.j.Waiting)...)
+	attrs = append(append(attrs, bb.createdAndDeletedFileCountAttrs()...), web.ZeroBeanAttrs(unsupportedActivityAttrs)...)
 	if !phases[len(phases)-1].Ended.IsZero() {
 		attrs = append(attrs, web.Attr{Name: "SafeModeTime", Value: took(len(phases) - 1)})
 	}
@@ -178,15 +178,15 @@ const unsupportedActivityAttrs = `BlockOpsBatched BlockOpsQueued DeleteBlocksQue
 
 // createdAndDeletedFileCountAttrs returns the numbers of inodes created and deleted since startup.
 // Both are derived from the inode ID counter and the current inode count.
-func (f *jmxBeanBuilder) createdAndDeletedFileCountAttrs() []web.Attr {
-	created := int64(f.n.NextInode) - int64(f.initialCounts.NextInode)
-	more := f.n.Files + f.n.Directories - f.initialCounts.Files - f.initialCounts.Directories
+func (bb *jmxBeanBuilder) createdAndDeletedFileCountAttrs() []web.Attr {
+	created := int64(bb.n.NextInode) - int64(bb.initialCounts.NextInode)
+	more := bb.n.Files + bb.n.Directories - bb.initialCounts.Files - bb.initialCounts.Directories
 	return web.BeanAttrs("FilesCreated", created, "FilesDeleted", max(0, created-more))
 }
 
-func (f *jmxBeanBuilder) parityGroupBeanAttrs() []web.Attr {
-	n, p := &f.n, &f.b.Parity
+func (bb *jmxBeanBuilder) parityGroupBeanAttrs() []web.Attr {
+	n, p := &bb.n, &bb.b.Parity
 	return web.BeanAttrs("Groups", n.Groups, "Members", n.Members, "DepartedMembers", n.DeletedDataBlocks, "ParityBytes", n.ParityBytes,
 		"ParityReplicas", p.Parities, "Candidates", p.Candidates, "Forming", p.Forming, "DegradedBlocks", p.Degraded, "LostBlocks", p.Lost, "Leaving", p.Leaving,
-		"WaitingForNodes", p.Waiting, "WaitingWhy", p.WaitReason, "Folds", p.Encodings, "FailedFolds", p.Failed, "Rebuilds", p.Rebuilds, "Scrubs", f.s.nn.ScheduledScrubCount())
+		"WaitingForNodes", p.Waiting, "WaitingWhy", p.WaitReason, "Folds", p.Encodings, "FailedFolds", p.Failed, "Rebuilds", p.Rebuilds, "Scrubs", bb.s.nn.ScheduledScrubCount())
 }

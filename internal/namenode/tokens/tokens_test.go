@@ -26,38 +26,38 @@ type fakeHost struct {
 	changes  int
 }
 
-func (n *fakeHost) ForEachSetting(prefix string, fn func(key, value string) bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, key := range slices.Sorted(maps.Keys(n.settings)) {
-		if strings.HasPrefix(key, prefix) && !fn(key, n.settings[key]) {
+func (h *fakeHost) ForEachSetting(prefix string, fn func(key, value string) bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(h.settings)) {
+		if strings.HasPrefix(key, prefix) && !fn(key, h.settings[key]) {
 			return
 		}
 	}
 }
 
-func (n *fakeHost) SetClusterSetting(_ context.Context, _, key, value string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := n.CheckActive(); err != nil {
+func (h *fakeHost) SetClusterSetting(_ context.Context, _, key, value string) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err := h.CheckActive(); err != nil {
 		return err
 	}
-	n.settings[key], n.changes = value, n.changes+1
+	h.settings[key], h.changes = value, h.changes+1
 	if value == "" {
-		delete(n.settings, key)
+		delete(h.settings, key)
 	}
 	return nil
 }
 
-func (n *fakeHost) CheckActive() error {
-	if n.standby {
+func (h *fakeHost) CheckActive() error {
+	if h.standby {
 		return dfs.Errorf(dfs.Standby, "standby")
 	}
 	return nil
 }
 
-func (n *fakeHost) NowMillis() int64                                 { return 1e12 + n.now.Milliseconds() }
-func (n *fakeHost) LogAuditEntry(*dfs.Caller, string, string, error) {}
+func (h *fakeHost) NowMillis() int64                                 { return 1e12 + h.now.Milliseconds() }
+func (h *fakeHost) LogAuditEntry(*dfs.Caller, string, string, error) {}
 
 const day = 24 * time.Hour
 

@@ -47,29 +47,29 @@ func FindZone(t *namespace.State, chain []namespace.Inode) ResolvedZone {
 }
 
 // ToEncryptionZone converts the zone found on path w to the form that clients receive.
-func (f ResolvedZone) ToEncryptionZone(w *namespace.ResolvedPath) dfs.EncryptionZone {
-	return dfs.EncryptionZone{ID: f.ID, Path: w.PathTo(f.depth), Suite: f.Suite, Protocol: f.Protocol, Key: f.Key}
+func (z ResolvedZone) ToEncryptionZone(w *namespace.ResolvedPath) dfs.EncryptionZone {
+	return dfs.EncryptionZone{ID: z.ID, Path: w.PathTo(z.depth), Suite: z.Suite, Protocol: z.Protocol, Key: z.Key}
 }
 
 // NonSnapshotPath returns the current path of the zone's root outside any snapshot, as HDFS reports
 // it. If the root was deleted, it returns the former path.
-func (f ResolvedZone) NonSnapshotPath(t *namespace.State, w *namespace.ResolvedPath) string {
+func (z ResolvedZone) NonSnapshotPath(t *namespace.State, w *namespace.ResolvedPath) string {
 	var live namespace.ResolvedPath
-	if t.ResolveID(&live, f.ID) {
+	if t.ResolveID(&live, z.ID) {
 		return live.PathTo(len(live.Inodes) - 1)
 	}
-	above, below, found := strings.Cut(w.PathTo(f.depth)+"/", "/.snapshot/")
+	above, below, found := strings.Cut(w.PathTo(z.depth)+"/", "/.snapshot/")
 	_, below, _ = strings.Cut(below, "/")
 	if !found {
-		return w.PathTo(f.depth)
+		return w.PathTo(z.depth)
 	}
 	return path.Join("/", above, below)
 }
 
 // FileEncryptionInfo returns the encryption parameters of a file in the zone. It returns nil if
 // there is no zone or the file has no key, as when the superuser created it under /.reserved/raw.
-func (f ResolvedZone) FileEncryptionInfo(t *namespace.State, file dfs.InodeID) *dfs.FileEncryption {
-	if f.ID == 0 {
+func (z ResolvedZone) FileEncryptionInfo(t *namespace.State, file dfs.InodeID) *dfs.FileEncryption {
+	if z.ID == 0 {
 		return nil
 	}
 	value, ok := inode.FindRawXAttr(t.XAttrs(file), dfs.FileKeyXAttr)
@@ -77,18 +77,18 @@ func (f ResolvedZone) FileEncryptionInfo(t *namespace.State, file dfs.InodeID) *
 		return nil
 	}
 	k, _ := parseFileKey(value) // a malformed key stays empty, so the client fails to decrypt
-	return &dfs.FileEncryption{Suite: f.Suite, Protocol: f.Protocol, Wrapped: k.wrapped, IV: k.iv, Key: f.Key, KeyVersion: k.version}
+	return &dfs.FileEncryption{Suite: z.Suite, Protocol: z.Protocol, Wrapped: k.wrapped, IV: k.iv, Key: z.Key, KeyVersion: k.version}
 }
 
 // AddEncryptionInfoToStatus adds the encrypted flag and file key to st, whose inode ID must be set.
 // Under /.reserved/raw the key is omitted, so that clients read the raw bytes.
-func (f ResolvedZone) AddEncryptionInfoToStatus(t *namespace.State, st *dfs.FileStatus, viaReservedRaw bool) {
-	if f.ID == 0 {
+func (z ResolvedZone) AddEncryptionInfoToStatus(t *namespace.State, st *dfs.FileStatus, viaReservedRaw bool) {
+	if z.ID == 0 {
 		return
 	}
 	st.Flags |= dfs.FlagEncrypted
 	if !viaReservedRaw && st.Type == dfs.TypeFile {
-		st.Encryption = f.FileEncryptionInfo(t, st.ID)
+		st.Encryption = z.FileEncryptionInfo(t, st.ID)
 	}
 }
 

@@ -120,17 +120,17 @@ func checkReverseDNS(ctx context.Context, host string) error {
 	return errors.Join(fmt.Errorf("%s has the addresses %v, and their names are %v: correct DNS or /etc/hosts, or else clients ask for another principal", host, addrs, names), err)
 }
 
-func (n *Requirements) checkPortsAreFree(ctx context.Context) error {
+func (r *Requirements) checkPortsAreFree(ctx context.Context) error {
 	var ports node.Ports
 	defer ports.Close()
-	for what, addr := range n.Ports {
+	for what, addr := range r.Ports {
 		if addr == "" {
 			continue
 		}
-		if _, err := ports.Open(ctx, n.PortPrefix+what, addr); err != nil {
+		if _, err := ports.Open(ctx, r.PortPrefix+what, addr); err != nil {
 			return err
 		}
 	}
-	_, err := ports.OpenWebPorts(ctx, n.PortPrefix, n.HTTP, &n.Web, slog.New(slog.DiscardHandler))
+	_, err := ports.OpenWebPorts(ctx, r.PortPrefix, r.HTTP, &r.Web, slog.New(slog.DiscardHandler))
 	return err
 }

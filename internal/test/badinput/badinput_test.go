@@ -47,10 +47,10 @@ type testEnv struct {
 	env []string
 }
 
-func (s *testEnv) setEnv(name, value string) { s.env = append(s.env, name+"="+value) }
+func (e *testEnv) setEnv(name, value string) { e.env = append(e.env, name+"="+value) }
 
 // runShell runs a shell command in the test environment and returns its output and exit code.
-func (s *testEnv) runShell(t *testing.T, command string) (out string, code int) {
+func (e *testEnv) runShell(t *testing.T, command string) (out string, code int) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", shellPrelude+command)
@@ -58,8 +58,8 @@ func (s *testEnv) runShell(t *testing.T, command string) (out string, code int) 
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
-	cmd.Env = s.env
-	cmd.Dir = s.dir
+	cmd.Env = e.env
+	cmd.Dir = e.dir
 	b, err := cmd.CombinedOutput()
 	if err != nil {
 		require.IsType(t, &exec.ExitError{}, err, command)
@@ -67,17 +67,17 @@ func (s *testEnv) runShell(t *testing.T, command string) (out string, code int) 
 	return string(b), cmd.ProcessState.ExitCode()
 }
 
-func (s *testEnv) mustRunShell(t *testing.T, command string) string {
-	out, code := s.runShell(t, command)
+func (e *testEnv) mustRunShell(t *testing.T, command string) string {
+	out, code := e.runShell(t, command)
 	require.Zero(t, code, "%s\n%s", command, out)
 	return out
 }
 
 // startServer starts a server and waits for output that matches readyPattern. The server is killed
 // at the end of the test at the latest.
-func (s *testEnv) startServer(t *testing.T, readyPattern string, name string, args ...string) (match []string, kill func()) {
-	cmd := exec.Command(filepath.Join(s.dir, "bin", name), args...)
-	cmd.Env = s.env
+func (e *testEnv) startServer(t *testing.T, readyPattern string, name string, args ...string) (match []string, kill func()) {
+	cmd := exec.Command(filepath.Join(e.dir, "bin", name), args...)
+	cmd.Env = e.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
@@ -138,26 +138,26 @@ func newTestEnv(t *testing.T) *testEnv {
 
 // createNameDirsOfKilledNameNode creates base/n1 and base/n2 as a killed NameNode leaves them: an
 // fsimage at transaction 7, a finalized segment up to 11, and a segment in progress.
-func (s *testEnv) createNameDirsOfKilledNameNode(t *testing.T) {
-	base := filepath.Join(s.dir, "base")
+func (e *testEnv) createNameDirsOfKilledNameNode(t *testing.T) {
+	base := filepath.Join(e.dir, "base")
 	dirs := "dfs.namenode.name.dir=" + base + "/n1," + base + "/n2"
-	s.mustRunShell(t, "namenode format -D "+dirs)
-	addr, kill := s.startServer(t, `msg=serving rpc=(\S+)`, "namenode", "run", "-D", dirs, "-D", "dfs.namenode.rpc-address=127.0.0.1:0", "-D", "dfs.namenode.http-address=127.0.0.1:0",
+	e.mustRunShell(t, "namenode format -D "+dirs)
+	addr, kill := e.startServer(t, `msg=serving rpc=(\S+)`, "namenode", "run", "-D", dirs, "-D", "dfs.namenode.rpc-address=127.0.0.1:0", "-D", "dfs.namenode.http-address=127.0.0.1:0",
 		"-D", "dfs.namenode.safemode.extension=0")
 	defer kill()
 	fs := "export HADOOP_CONF_DIR=; nn=hdfs://" + addr[1] + "; "
-	s.mustRunShell(t, fs+"fs -fs $nn -mkdir -p /a/b; fs -fs $nn -touchz /a/1 /a/2; fs dfsadmin -fs $nn -safemode enter; fs dfsadmin -fs $nn -saveNamespace; fs dfsadmin -fs $nn -safemode leave")
-	s.mustRunShell(t, fs+"fs -fs $nn -touchz /a/3 /a/4; fs dfsadmin -fs $nn -rollEdits; fs -fs $nn -touchz /a/5 /a/6; fs -fs $nn -mkdir /z")
-	s.setEnv("IMAGE", "fsimage_0000000000000000007")
-	s.setEnv("SEGMENT", "edits_0000000000000000008-0000000000000000011")
-	s.setEnv("OPEN", "edits_inprogress_0000000000000000012")
+	e.mustRunShell(t, fs+"fs -fs $nn -mkdir -p /a/b; fs -fs $nn -touchz /a/1 /a/2; fs dfsadmin -fs $nn -safemode enter; fs dfsadmin -fs $nn -saveNamespace; fs dfsadmin -fs $nn -safemode leave")
+	e.mustRunShell(t, fs+"fs -fs $nn -touchz /a/3 /a/4; fs dfsadmin -fs $nn -rollEdits; fs -fs $nn -touchz /a/5 /a/6; fs -fs $nn -mkdir /z")
+	e.setEnv("IMAGE", "fsimage_0000000000000000007")
+	e.setEnv("SEGMENT", "edits_0000000000000000008-0000000000000000011")
+	e.setEnv("OPEN", "edits_inprogress_0000000000000000012")
 }
 
 // startHACluster starts a Raft group of three NameNodes and exports the settings that a fourth
 // needs to join it.
-func (s *testEnv) startHACluster(t *testing.T) {
-	data, conf := filepath.Join(s.dir, "group"), filepath.Join(s.dir, "groupconf")
-	web, kill := s.startServer(t, `ready in .* http://(\S+)`, "fs", "minicluster", "--dir", data, "--namenodes", "3", "--datanodes", "0", "--rpc-port", "0", "--http-port", "0", "--write-conf", conf)
+func (e *testEnv) startHACluster(t *testing.T) {
+	data, conf := filepath.Join(e.dir, "group"), filepath.Join(e.dir, "groupconf")
+	web, kill := e.startServer(t, `ready in .* http://(\S+)`, "fs", "minicluster", "--dir", data, "--namenodes", "3", "--datanodes", "0", "--rpc-port", "0", "--http-port", "0", "--write-conf", conf)
 	t.Cleanup(kill)
 	text, err := os.ReadFile(filepath.Join(data, "members"))
 	require.NoError(t, err)
@@ -168,53 +168,53 @@ func (s *testEnv) startHACluster(t *testing.T) {
 	for i, addr := range append(strings.Fields(string(text)), "127.0.0.1:2") {
 		join += " -D redoubt.ha.address.ns.nn" + strconv.Itoa(i+1) + "=" + addr
 	}
-	s.setEnv("FOURTH", join)
-	s.setEnv("HA", conf)
-	s.setEnv("PAGES", web[1])
+	e.setEnv("FOURTH", join)
+	e.setEnv("HA", conf)
+	e.setEnv("PAGES", web[1])
 }
 
 // createVolumeOfOtherCluster creates a volume that belongs to another cluster.
-func (s *testEnv) createVolumeOfOtherCluster(t *testing.T) {
-	dir := filepath.Join(s.dir, "foreign")
+func (e *testEnv) createVolumeOfOtherCluster(t *testing.T) {
+	dir := filepath.Join(e.dir, "foreign")
 	name, volume := "dfs.namenode.name.dir="+dir+"/name", dir+"/data"
-	s.mustRunShell(t, "namenode format --clusterid CID-foreign -D "+name)
-	addr, kill := s.startServer(t, `msg=serving rpc=(\S+)`, "namenode", "run", "-D", name, "-D", "dfs.namenode.rpc-address=127.0.0.1:0", "-D", "dfs.namenode.http-address=127.0.0.1:0")
+	e.mustRunShell(t, "namenode format --clusterid CID-foreign -D "+name)
+	addr, kill := e.startServer(t, `msg=serving rpc=(\S+)`, "namenode", "run", "-D", name, "-D", "dfs.namenode.rpc-address=127.0.0.1:0", "-D", "dfs.namenode.http-address=127.0.0.1:0")
 	defer kill()
-	_, stop := s.startDataNode(t, `msg=registered`, addr[1], volume)
+	_, stop := e.startDataNode(t, `msg=registered`, addr[1], volume)
 	stop()
-	s.setEnv("FOREIGN", volume)
+	e.setEnv("FOREIGN", volume)
 }
 
 // createRAID5Arrays creates two disk arrays whose DataNodes have stopped, and one that is in use.
-func (s *testEnv) createRAID5Arrays(t *testing.T, nameNode string) {
-	own, kill := s.startServer(t, `ready in .*: hdfs://(\S+)`, "fs", "minicluster", "--dir", filepath.Join(s.dir, "lonely"), "--rpc-port", "0", "--http-port", "-1", "--datanodes", "0")
+func (e *testEnv) createRAID5Arrays(t *testing.T, nameNode string) {
+	own, kill := e.startServer(t, `ready in .*: hdfs://(\S+)`, "fs", "minicluster", "--dir", filepath.Join(e.dir, "lonely"), "--rpc-port", "0", "--http-port", "-1", "--datanodes", "0")
 	t.Cleanup(kill)
 	// A disk array records the paths of its disks, so it cannot be moved after creation.
 	for _, name := range []string{"w/a", "w/b"} {
-		_, stop := s.startDataNode(t, `msg=registered`, own[1], s.raid5VolumeSpec(name))
+		_, stop := e.startDataNode(t, `msg=registered`, own[1], e.raid5VolumeSpec(name))
 		stop()
 	}
-	s.mustRunShell(t, "mv w/* base")
-	node, kill := s.startDataNode(t, `transfer=(\S+)`, nameNode, s.raid5VolumeSpec("array/m"))
+	e.mustRunShell(t, "mv w/* base")
+	node, kill := e.startDataNode(t, `transfer=(\S+)`, nameNode, e.raid5VolumeSpec("array/m"))
 	t.Cleanup(kill)
 	for _, place := range []string{"1", "2", "3"} {
-		s.setEnv("M"+place, filepath.Join(s.dir, "array", "m"+place))
-		s.setEnv("A"+place, filepath.Join(s.dir, "w", "a"+place))
-		s.setEnv("B"+place, filepath.Join(s.dir, "w", "b"+place))
+		e.setEnv("M"+place, filepath.Join(e.dir, "array", "m"+place))
+		e.setEnv("A"+place, filepath.Join(e.dir, "w", "a"+place))
+		e.setEnv("B"+place, filepath.Join(e.dir, "w", "b"+place))
 	}
-	s.setEnv("NODE", node[1])
-	s.setEnv("RUN", "datanode run --name-node "+own[1]+" -D dfs.datanode.address=127.0.0.1:0 -D dfs.datanode.ipc.address=127.0.0.1:0 -D dfs.datanode.http.address=127.0.0.1:0")
+	e.setEnv("NODE", node[1])
+	e.setEnv("RUN", "datanode run --name-node "+own[1]+" -D dfs.datanode.address=127.0.0.1:0 -D dfs.datanode.ipc.address=127.0.0.1:0 -D dfs.datanode.http.address=127.0.0.1:0")
 }
 
 // raid5VolumeSpec returns the volume setting of a three-disk array whose directories start with
 // name.
-func (s *testEnv) raid5VolumeSpec(name string) string {
-	name = filepath.Join(s.dir, name)
+func (e *testEnv) raid5VolumeSpec(name string) string {
+	name = filepath.Join(e.dir, name)
 	return "raid5:" + name + "1," + name + "2," + name + "3"
 }
 
-func (s *testEnv) startDataNode(t *testing.T, readyPattern, nameNode, volume string) (match []string, kill func()) {
-	return s.startServer(t, readyPattern, "datanode", "run", "--name-node", nameNode, "--data-dir", volume,
+func (e *testEnv) startDataNode(t *testing.T, readyPattern, nameNode, volume string) (match []string, kill func()) {
+	return e.startServer(t, readyPattern, "datanode", "run", "--name-node", nameNode, "--data-dir", volume,
 		"-D", "dfs.datanode.address=127.0.0.1:0", "-D", "dfs.datanode.ipc.address=127.0.0.1:0", "-D", "dfs.datanode.http.address=127.0.0.1:0")
 }
 

@@ -92,14 +92,14 @@ func QueryFirstBean(t *testing.T, url, query string) map[string]any {
 // omittedAttrRule matches JMX attributes that docs/reference/metrics.md lists as deliberately omitted.
 type omittedAttrRule struct{ beans, attrs []string }
 
-func (e *omittedAttrRule) matches(bean, attr string) bool {
+func (r *omittedAttrRule) matches(bean, attr string) bool {
 	match := func(patterns []string, name string) bool {
 		return slices.ContainsFunc(patterns, func(p string) bool {
 			ok, err := path.Match(p, name)
 			return ok && err == nil
 		})
 	}
-	return match(e.beans, bean) && match(e.attrs, attr)
+	return match(r.beans, bean) && match(r.attrs, attr)
 }
 
 func readOmittedAttrRules(t *testing.T, name string) (list []omittedAttrRule) {

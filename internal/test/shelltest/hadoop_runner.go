@@ -44,31 +44,31 @@ var toolClasses = map[string]string{
 	"storagepolicies": "StoragePolicyAdmin",
 }
 
-func (s *HadoopRunner) run(t *testing.T, user, uri string, args []string) Result {
+func (h *HadoopRunner) run(t *testing.T, user, uri string, args []string) Result {
 	class := "org.apache.hadoop.fs.FsShell"
 	if tool := toolClasses[args[0]]; tool != "" {
 		class, args = "org.apache.hadoop.hdfs.tools."+tool, args[1:]
 	}
-	return s.RunTool(t, user, class, append([]string{"-fs", uri}, args...))
+	return h.RunTool(t, user, class, append([]string{"-fs", uri}, args...))
 }
 
 // RunTool runs the Hadoop tool with the given class name as user.
-func (s *HadoopRunner) RunTool(t *testing.T, user, class string, args []string) Result {
+func (h *HadoopRunner) RunTool(t *testing.T, user, class string, args []string) Result {
 	fields := append([]string{user, class}, args...)
 	escape := strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`)
 	for i, f := range fields {
 		fields[i] = escape.Replace(f)
 	}
-	_, err := fmt.Fprintln(s.in, strings.Join(fields, "\t"))
+	_, err := fmt.Fprintln(h.in, strings.Join(fields, "\t"))
 	require.NoError(t, err)
-	line, err := s.out.ReadString('\n')
+	line, err := h.out.ReadString('\n')
 	require.NoError(t, err)
 	var r Result
 	var out, errOut int
 	_, err = fmt.Sscan(line, &r.Code, &out, &errOut)
 	require.NoError(t, err)
 	buf := make([]byte, out+errOut)
-	_, err = io.ReadFull(s.out, buf)
+	_, err = io.ReadFull(h.out, buf)
 	require.NoError(t, err)
 	r.Out, r.Err = string(buf[:out]), string(buf[out:])
 	return r

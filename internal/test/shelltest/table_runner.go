@@ -130,16 +130,16 @@ type testTarget struct {
 	superuser, localDir string
 }
 
-func (s *testTarget) runCaseGroup(t *testing.T, g caseGroup) []Result {
-	s.deleteAllFiles(t)
+func (tt *testTarget) runCaseGroup(t *testing.T, g caseGroup) []Result {
+	tt.deleteAllFiles(t)
 	for _, words := range g.setup {
-		p := filepath.Join(s.localDir, words[1])
+		p := filepath.Join(tt.localDir, words[1])
 		if words[0] == "%dir" {
 			require.NoError(t, os.MkdirAll(p, 0o755))
 			continue
 		}
 		if words[0] == "%policy" {
-			s.mkdirWithStoragePolicy(t, words[1], words[2])
+			tt.mkdirWithStoragePolicy(t, words[1], words[2])
 			continue
 		}
 		text, err := strconv.Unquote(`"` + strings.ReplaceAll(strings.Join(words[2:], " "), `"`, `\"`) + `"`)
@@ -147,28 +147,28 @@ func (s *testTarget) runCaseGroup(t *testing.T, g caseGroup) []Result {
 		require.NoError(t, os.MkdirAll(filepath.Dir(p), 0o755))
 		require.NoError(t, os.WriteFile(p, []byte(text), 0o644))
 	}
-	uri := "hdfs://" + s.rpcAddr
+	uri := "hdfs://" + tt.rpcAddr
 	if g.useWebHDFS {
-		uri = "webhdfs://" + s.httpAddr
+		uri = "webhdfs://" + tt.httpAddr
 	}
 	results := make([]Result, len(g.lines))
 	for i, l := range g.lines {
 		args := make([]string, len(l.args))
 		for k, a := range l.args {
-			args[k] = strings.NewReplacer("$L", s.localDir, "$FS", uri, "$ADDR", s.rpcAddr, "$WEB", s.httpAddr, "$DN", s.dataNodeAddr).Replace(a)
+			args[k] = strings.NewReplacer("$L", tt.localDir, "$FS", uri, "$ADDR", tt.rpcAddr, "$WEB", tt.httpAddr, "$DN", tt.dataNodeAddr).Replace(a)
 		}
 		on := uri
 		if !strings.HasPrefix(args[0], "-") { // tools other than the shell use RPC, even in WebHDFS cases
-			on = "hdfs://" + s.rpcAddr
+			on = "hdfs://" + tt.rpcAddr
 		}
-		results[i] = s.runCommand(t, cmp.Or(l.user, s.superuser), on, args)
-		results[i].Out, results[i].Err = s.normalizeOutput(results[i].Out), s.normalizeOutput(results[i].Err)
+		results[i] = tt.runCommand(t, cmp.Or(l.user, tt.superuser), on, args)
+		results[i].Out, results[i].Err = tt.normalizeOutput(results[i].Out), tt.normalizeOutput(results[i].Err)
 	}
 	return results
 }
 
-func (s *testTarget) mkdirWithStoragePolicy(t *testing.T, name, path string) {
-	c, err := client.Open(client.Config{NameNodes: []string{s.rpcAddr}, User: s.superuser})
+func (tt *testTarget) mkdirWithStoragePolicy(t *testing.T, name, path string) {
+	c, err := client.Open(client.Config{NameNodes: []string{tt.rpcAddr}, User: tt.superuser})
 	require.NoError(t, err)
 	defer c.Close()
 	_, err = c.Mkdirs(context.Background(), path, 0o755, true)
@@ -177,8 +177,8 @@ func (s *testTarget) mkdirWithStoragePolicy(t *testing.T, name, path string) {
 }
 
 // deleteAllFiles empties the cluster and the local directory.
-func (s *testTarget) deleteAllFiles(t *testing.T) {
-	c, err := client.Open(client.Config{NameNodes: []string{s.rpcAddr}, User: s.superuser})
+func (tt *testTarget) deleteAllFiles(t *testing.T) {
+	c, err := client.Open(client.Config{NameNodes: []string{tt.rpcAddr}, User: tt.superuser})
 	require.NoError(t, err)
 	defer c.Close()
 	ctx := context.Background()
@@ -200,13 +200,13 @@ func (s *testTarget) deleteAllFiles(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, c.SetPermission(ctx, "/", 0o755))
-	require.NoError(t, c.SetOwner(ctx, "/", s.superuser, "root")) // new files inherit the root directory's group
-	local, err := os.ReadDir(s.localDir)
+	require.NoError(t, c.SetOwner(ctx, "/", tt.superuser, "root")) // new files inherit the root directory's group
+	local, err := os.ReadDir(tt.localDir)
 	require.NoError(t, err)
 	for _, e := range local {
-		require.NoError(t, os.RemoveAll(filepath.Join(s.localDir, e.Name())))
+		require.NoError(t, os.RemoveAll(filepath.Join(tt.localDir, e.Name())))
 	}
-	for _, user := range []string{"alice", "bob", s.superuser} {
+	for _, user := range []string{"alice", "bob", tt.superuser} {
 		_, err := c.Mkdirs(ctx, "/user/"+user, 0o755, true)
 		require.NoError(t, err)
 		require.NoError(t, c.SetOwner(ctx, "/user/"+user, user, ""))
@@ -230,7 +230,7 @@ var (
 	progressDots = regexp.MustCompile(`(?m)^(Waiting for .* \.\.\.)\.+ done$`)
 )
 
-func (s *testTarget) normalizeOutput(text string) string {
+func (tt *testTarget) normalizeOutput(text string) string {
 	text = logLines.ReplaceAllString(text, "")
 	text = stack.ReplaceAllString(text, "")
 	text = usage.ReplaceAllString(text, "Usage")
@@ -238,8 +238,8 @@ func (s *testTarget) normalizeOutput(text string) string {
 	text = minutes.ReplaceAllString(text, "MINUTES")
 	text = millis.ReplaceAllString(text, "MILLIS")
 	text = progressDots.ReplaceAllString(text, "$1 done")
-	known := []string{s.rpcAddr, "$ADDR", s.localDir, "$L"}
-	for name, addr := range map[string]string{"$WEB": s.httpAddr, "$DN": s.dataNodeAddr} {
+	known := []string{tt.rpcAddr, "$ADDR", tt.localDir, "$L"}
+	for name, addr := range map[string]string{"$WEB": tt.httpAddr, "$DN": tt.dataNodeAddr} {
 		if addr != "" {
 			known = append(known, addr, name)
 		}

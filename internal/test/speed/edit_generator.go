@@ -35,10 +35,10 @@ func (m stateMachine) Snapshot() journal.Snapshot {
 }
 
 // Release frees the view after the checkpoint.
-func (f checkpointView) Release() {
-	f.owner.lock.Lock()
-	defer f.owner.lock.Unlock()
-	f.owner.State.ReleaseCheckpointView(f.CheckpointView)
+func (v checkpointView) Release() {
+	v.owner.lock.Lock()
+	defer v.owner.lock.Unlock()
+	v.owner.State.ReleaseCheckpointView(v.CheckpointView)
 }
 
 // editGenerator produces the edits that create single-block files. It predicts IDs as the namespace
@@ -60,9 +60,9 @@ func newEditGenerator(apply func(record []byte)) *editGenerator {
 
 const blockLength = 1000
 
-func (m *editGenerator) emitEdit(o op.Op) {
-	m.buf = op.Encode(m.buf[:0], o)
-	m.apply(m.buf)
+func (g *editGenerator) emitEdit(o op.Op) {
+	g.buf = op.Encode(g.buf[:0], o)
+	g.apply(g.buf)
 }
 
 func generatedDirName(i int) string { return fmt.Sprintf("dir%06d", i) }
@@ -78,39 +78,39 @@ func generatedFileName(i int) string {
 func parentDirIndexOfFile(i int) int { return i/(64*filesPerDir)*64 + i%64 }
 
 // advanceIDsPastExistingFiles skips the inode and block IDs that n existing files use.
-func (m *editGenerator) advanceIDsPastExistingFiles(n int) {
+func (g *editGenerator) advanceIDsPastExistingFiles(n int) {
 	for range n {
-		m.head.Time++
-		if parentDirIndexOfFile(m.fileCount) >= len(m.dirs) {
-			m.lastInode++
-			m.dirs = append(m.dirs, m.lastInode)
+		g.head.Time++
+		if parentDirIndexOfFile(g.fileCount) >= len(g.dirs) {
+			g.lastInode++
+			g.dirs = append(g.dirs, g.lastInode)
 		}
-		m.advanceIDsToNextFile()
+		g.advanceIDsToNextFile()
 	}
 }
 
-func (m *editGenerator) advanceIDsToNextFile() {
-	m.lastInode++
-	m.nextBlock.ID++
-	m.nextBlock.GenStamp++
-	m.fileCount++
+func (g *editGenerator) advanceIDsToNextFile() {
+	g.lastInode++
+	g.nextBlock.ID++
+	g.nextBlock.GenStamp++
+	g.fileCount++
 }
 
 // createFiles emits the edits for n more files and returns the number of edits.
-func (m *editGenerator) createFiles(n int) int {
-	before := len(m.dirs)
+func (g *editGenerator) createFiles(n int) int {
+	before := len(g.dirs)
 	for range n {
-		m.head.Time++
-		if parentDirIndexOfFile(m.fileCount) >= len(m.dirs) {
-			m.emitEdit(&op.Mkdirs{Head: m.head, Parent: dfs.RootInodeID, Names: []string{generatedDirName(len(m.dirs))}, Mode: 0o755, Owner: "u"})
-			m.lastInode++
-			m.dirs = append(m.dirs, m.lastInode)
+		g.head.Time++
+		if parentDirIndexOfFile(g.fileCount) >= len(g.dirs) {
+			g.emitEdit(&op.Mkdirs{Head: g.head, Parent: dfs.RootInodeID, Names: []string{generatedDirName(len(g.dirs))}, Mode: 0o755, Owner: "u"})
+			g.lastInode++
+			g.dirs = append(g.dirs, g.lastInode)
 		}
-		m.emitEdit(&op.Create{Head: m.head, Parent: m.dirs[parentDirIndexOfFile(m.fileCount)], Names: []string{generatedFileName(m.fileCount)}, Mode: 0o644, Owner: "u",
+		g.emitEdit(&op.Create{Head: g.head, Parent: g.dirs[parentDirIndexOfFile(g.fileCount)], Names: []string{generatedFileName(g.fileCount)}, Mode: 0o644, Owner: "u",
 			Holder: "holder", Machine: "m", Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
-		m.emitEdit(&op.AddBlock{Head: m.head, File: m.lastInode + 1, Holder: "holder"})
-		m.emitEdit(&op.Close{Head: m.head, File: m.lastInode + 1, Holder: "holder", Last: m.nextBlock})
-		m.advanceIDsToNextFile()
+		g.emitEdit(&op.AddBlock{Head: g.head, File: g.lastInode + 1, Holder: "holder"})
+		g.emitEdit(&op.Close{Head: g.head, File: g.lastInode + 1, Holder: "holder", Last: g.nextBlock})
+		g.advanceIDsToNextFile()
 	}
-	return 3*n + len(m.dirs) - before
+	return 3*n + len(g.dirs) - before
 }

@@ -75,25 +75,25 @@ func (s *scaleBenchmark) newEditGeneratorAfterImage() *editGenerator {
 
 // appendToJournal logs the edits that create replayedFiles more files, without waiting for each
 // sync. It returns the number of edits.
-func (m *editGenerator) appendToJournal(j *journal.Journal) (records int, err error) {
-	m.apply = func(record []byte) {
+func (g *editGenerator) appendToJournal(j *journal.Journal) (records int, err error) {
+	g.apply = func(record []byte) {
 		if err == nil {
 			err = j.Post(slices.Clone(record))
 		}
 	}
-	records = m.createFiles(replayedFiles)
+	records = g.createFiles(replayedFiles)
 	return records, err
 }
 
 // maxDuration tracks the longest observed duration, in nanoseconds. It is safe for concurrent use.
 type maxDuration struct{ atomic.Int64 }
 
-func (s *maxDuration) observe(d time.Duration) {
-	for old := s.Load(); int64(d) > old && !s.CompareAndSwap(old, int64(d)); old = s.Load() {
+func (m *maxDuration) observe(d time.Duration) {
+	for old := m.Load(); int64(d) > old && !m.CompareAndSwap(old, int64(d)); old = m.Load() {
 	}
 }
 
-func (s *maxDuration) millis() float64 { return float64(s.Load()) / 1e6 }
+func (m *maxDuration) millis() float64 { return float64(m.Load()) / 1e6 }
 
 // backgroundWriters creates empty files from 64 goroutines and tracks the slowest edit.
 type backgroundWriters struct {

@@ -66,11 +66,11 @@ func startCluster(program string) (*miniclusterProcess, error) {
 }
 
 // stop interrupts the cluster, which then removes its files.
-func (c *miniclusterProcess) stop() error {
-	if err := c.cmd.Process.Signal(os.Interrupt); err != nil {
+func (p *miniclusterProcess) stop() error {
+	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
 		return err
 	}
-	_ = c.cmd.Wait() // the interrupt makes Wait return an error
+	_ = p.cmd.Wait() // the interrupt makes Wait return an error
 	return nil
 }
 
@@ -87,9 +87,9 @@ type benchResults []benchResult
 func median(list []float64) float64 { return slices.Sorted(slices.Values(list))[len(list)/2] }
 
 // medians returns the median results for op and the number of samples.
-func (f benchResults) medians(op string) (result benchResult, samples int) {
+func (r benchResults) medians(op string) (result benchResult, samples int) {
 	var rate, last, used []float64
-	for _, x := range f {
+	for _, x := range r {
 		if x.Op == op {
 			rate = append(rate, x.PerSecond)
 			last = append(last, x.P99Nanos)

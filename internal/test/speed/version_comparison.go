@@ -16,11 +16,11 @@ type versionComparison struct {
 }
 
 // appendToCSV appends one row per operation to file.
-func (r versionComparison) appendToCSV(file string) error {
+func (v versionComparison) appendToCSV(file string) error {
 	var lines [][]string
 	for _, op := range allBenchmarkOps() {
-		c := r.Ops[op]
-		lines = append(lines, []string{r.Time.Format(time.RFC3339), r.Version, r.Against, op, fmt.Sprintf("%.2f", c.before), fmt.Sprintf("%.2f", c.now)})
+		c := v.Ops[op]
+		lines = append(lines, []string{v.Time.Format(time.RFC3339), v.Version, v.Against, op, fmt.Sprintf("%.2f", c.before), fmt.Sprintf("%.2f", c.now)})
 	}
 	return appendCSVRows(file, lines)
 }

@@ -113,12 +113,12 @@ func (h *MetricHistory) takeSample(now time.Time) {
 // chartValue is a number that is encoded as null if it is NaN or infinite.
 type chartValue float64
 
-// MarshalJSON encodes n with six significant digits, enough for a chart.
-func (n chartValue) MarshalJSON() ([]byte, error) {
-	if math.IsNaN(float64(n)) || math.IsInf(float64(n), 0) {
+// MarshalJSON encodes v with six significant digits, enough for a chart.
+func (v chartValue) MarshalJSON() ([]byte, error) {
+	if math.IsNaN(float64(v)) || math.IsInf(float64(v), 0) {
 		return []byte("null"), nil
 	}
-	return json.Marshal(json.Number(strconv.FormatFloat(float64(n), 'g', 6, 64)))
+	return json.Marshal(json.Number(strconv.FormatFloat(float64(v), 'g', 6, 64)))
 }
 
 type lineJSON struct {

@@ -117,8 +117,8 @@ func (c *checker) printCountWithPercent(name string, n int64) {
 }
 
 // averageReplication formats the mean number of replicas per block, or blocks per block group.
-func (t *sectionCounts) averageReplication() string {
-	return formatJavaFloat(float32(t.replicas) / float32(max(1, t.blocks)))
+func (c *sectionCounts) averageReplication() string {
+	return formatJavaFloat(float32(c.replicas) / float32(max(1, c.blocks)))
 }
 
 // printReplicaTotals prints the replica counts at the end of a section of the fsck summary.

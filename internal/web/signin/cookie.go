@@ -22,16 +22,16 @@ const (
 	tokenCookieName = "redoubt.token"
 )
 
-func (g *Filter) computeCookieSignature(text string) string {
-	mac := hmac.New(sha256.New, g.cfg.Secret)
+func (f *Filter) computeCookieSignature(text string) string {
+	mac := hmac.New(sha256.New, f.cfg.Secret)
 	mac.Write([]byte(text))
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
 // signCookie returns the signed value of a hadoop.auth cookie.
-func (g *Filter) signCookie(user, principal string, expires time.Time) string {
+func (f *Filter) signCookie(user, principal string, expires time.Time) string {
 	text := fmt.Sprintf("u=%s&p=%s&t=kerberos&e=%d", escapeCookieField(user), escapeCookieField(principal), expires.UnixMilli())
-	return text + "&s=" + g.computeCookieSignature(text)
+	return text + "&s=" + f.computeCookieSignature(text)
 }
 
 // escapeCookieField escapes a user name so that it cannot inject a cookie field. Ordinary names are
@@ -41,9 +41,9 @@ func escapeCookieField(name string) string {
 }
 
 // verifyCookie checks a cookie and returns its principal. Errors never contain the cookie's value.
-func (g *Filter) verifyCookie(value string, now time.Time) (principal string, err error) {
+func (f *Filter) verifyCookie(value string, now time.Time) (principal string, err error) {
 	at := strings.LastIndex(value, "&s=")
-	if at < 0 || !hmac.Equal([]byte(value[at+len("&s="):]), []byte(g.computeCookieSignature(value[:at]))) {
+	if at < 0 || !hmac.Equal([]byte(value[at+len("&s="):]), []byte(f.computeCookieSignature(value[:at]))) {
 		return "", errors.New("the cookie's signature is invalid: it is forged, or a server with a different secret has signed it")
 	}
 	fields := map[string]string{}
@@ -66,10 +66,10 @@ func (g *Filter) verifyCookie(value string, now time.Time) (principal string, er
 
 // setCookie sets a cookie, or removes it if value is "". It writes the header directly, because
 // http.SetCookie would drop the quotes that Java's client needs.
-func (g *Filter) setCookie(w http.ResponseWriter, r *http.Request, name, value string) {
+func (f *Filter) setCookie(w http.ResponseWriter, r *http.Request, name, value string) {
 	line := name + "=" + value + "; Path=/"
-	if g.cfg.Domain != "" && name == cookieName {
-		line += "; Domain=" + g.cfg.Domain
+	if f.cfg.Domain != "" && name == cookieName {
+		line += "; Domain=" + f.cfg.Domain
 	}
 	if value == "" {
 		line += "; Expires=Thu, 01 Jan 1970 00:00:00 GMT"

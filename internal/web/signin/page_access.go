@@ -67,27 +67,27 @@ func ValidatePublicPath(path string) error {
 }
 
 // requiredAccessLevel returns the access level of path, with Options.RestrictMetrics applied.
-func (g *Filter) requiredAccessLevel(path string) accessLevel {
+func (f *Filter) requiredAccessLevel(path string) accessLevel {
 	n := defaultAccessLevel(path)
 	if n == accessMetrics {
 		n = accessUser
-		if g.cfg.RestrictMetrics {
+		if f.cfg.RestrictMetrics {
 			n = accessAdmin
 		}
 	}
-	if n == accessUser && slices.Contains(g.cfg.PublicPaths, path) {
+	if n == accessUser && slices.Contains(f.cfg.PublicPaths, path) {
 		return accessPublic
 	}
 	return n
 }
 
 // requireAdmin rejects a caller who lacks the administrator access that a page needs.
-func (g *Filter) requireAdmin(c *dfs.Caller, required accessLevel, path string) *rejection {
-	ok := c.User == g.cfg.Owner
+func (f *Filter) requireAdmin(c *dfs.Caller, required accessLevel, path string) *rejection {
+	ok := c.User == f.cfg.Owner
 	reason := fmt.Errorf("%s is not in dfs.cluster.administrators", c.User)
-	if !ok && g.cfg.IsAdmin != nil {
+	if !ok && f.cfg.IsAdmin != nil {
 		var err error
-		if ok, err = g.cfg.IsAdmin(c.User, g.cfg.Groups); err != nil {
+		if ok, err = f.cfg.IsAdmin(c.User, f.cfg.Groups); err != nil {
 			ok, reason = false, fmt.Errorf("the groups of %s are not known: %w", c.User, err)
 		}
 	}

@@ -28,16 +28,16 @@ func InvalidTokenError(err error) error {
 		"Failed to obtain user group information: org.apache.hadoop.security.token.SecretManager$InvalidToken: "+text)
 }
 
-func (g *Filter) reject(w http.ResponseWriter, r *http.Request, rej *rejection) {
+func (f *Filter) reject(w http.ResponseWriter, r *http.Request, rej *rejection) {
 	if rej.cause != "" {
-		g.cfg.Refusals.Record(rej.cause, rej.reason.Error(), "from", r.RemoteAddr, "path", r.URL.Path[:min(len(r.URL.Path), 200)])
+		f.cfg.Refusals.Record(rej.cause, rej.reason.Error(), "from", r.RemoteAddr, "path", r.URL.Path[:min(len(r.URL.Path), 200)])
 	}
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	if rej.status == http.StatusUnauthorized {
 		h.Set("WWW-Authenticate", negotiateScheme)
-		g.setCookie(w, r, cookieName, "")
+		f.setCookie(w, r, cookieName, "")
 	}
 	switch {
 	case rej.exception != nil:
@@ -50,7 +50,7 @@ func (g *Filter) reject(w http.ResponseWriter, r *http.Request, rej *rejection) 
 		h.Set("Content-Type", "text/html; charset=utf-8")
 		h.Set("Content-Security-Policy", "default-src 'none'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
 		w.WriteHeader(rej.status)
-		data := map[string]any{"reason": rej.message, "acceptsTokens": g.cfg.Verify != nil}
+		data := map[string]any{"reason": rej.message, "acceptsTokens": f.cfg.Verify != nil}
 		_ = signInTemplate.Execute(w, data) // the template fails only if the client has disconnected
 	default:
 		http.Error(w, rej.message, rej.status)
@@ -77,23 +77,23 @@ var signInTemplate = template.Must(template.New("signin").Parse(signInHTML))
 
 // handleSignInForm handles the forms for signing in with a delegation token and for signing out. It
 // relies on web.OriginCheck to reject cross-site requests.
-func (g *Filter) handleSignInForm(w http.ResponseWriter, r *http.Request) {
+func (f *Filter) handleSignInForm(w http.ResponseWriter, r *http.Request) {
 	text := ""
 	if r.URL.Path == signInPath {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
-		c, rej := g.authenticateDelegationToken(r, strings.TrimSpace(r.PostFormValue("token")))
+		c, rej := f.authenticateDelegationToken(r, strings.TrimSpace(r.PostFormValue("token")))
 		if rej != nil {
 			rej.message, rej.exception = "The token is not accepted", nil
 			if rej.cause == "" {
 				rej.message = "This NameNode can't check tokens now"
 			}
-			g.reject(w, r, rej)
+			f.reject(w, r, rej)
 			return
 		}
 		text = token.EncodeURLString(c.Auth.Token)
 	}
-	g.setCookie(w, r, cookieName, "")
-	g.setCookie(w, r, tokenCookieName, text)
+	f.setCookie(w, r, cookieName, "")
+	f.setCookie(w, r, tokenCookieName, text)
 	w.Header().Set("Location", "./") // a relative redirect also works behind a proxy prefix
 	w.WriteHeader(http.StatusSeeOther)
 }

@@ -77,32 +77,32 @@ func New(cfg Config) *Filter {
 }
 
 // Wrap returns a handler that passes only authorized requests to next.
-func (g *Filter) Wrap(next http.Handler) http.Handler {
+func (f *Filter) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		need := g.requiredAccessLevel(r.URL.Path)
+		need := f.requiredAccessLevel(r.URL.Path)
 		switch {
 		case need == accessPublic:
 			next.ServeHTTP(w, web.WithAuthenticatedUser(r, &web.AuthenticatedUser{Caller: dfs.Caller{User: web.StaticUser}}))
 			return
 		case r.Method == http.MethodPost && (r.URL.Path == signInPath || r.URL.Path == signOutPath):
-			g.handleSignInForm(w, r)
+			f.handleSignInForm(w, r)
 			return
 		}
-		c, ok := g.Authenticate(w, r)
+		c, ok := f.Authenticate(w, r)
 		if !ok {
 			return
 		}
 		v := &web.AuthenticatedUser{Caller: c}
-		rej := g.impersonateDoAsUser(r, &v.Caller)
+		rej := f.impersonateDoAsUser(r, &v.Caller)
 		if rej == nil && need != accessUser {
-			rej = g.requireAdmin(&v.Caller, need, r.URL.Path)
+			rej = f.requireAdmin(&v.Caller, need, r.URL.Path)
 			v.Admin = rej == nil
 		} else if rej == nil && r.URL.Path == "/jmx" { // /jmx shows file names only to administrators
-			v.Admin = g.requireAdmin(&v.Caller, accessAdmin, r.URL.Path) == nil
+			v.Admin = f.requireAdmin(&v.Caller, accessAdmin, r.URL.Path) == nil
 		}
 		switch {
 		case rej != nil:
-			g.reject(w, r, rej)
+			f.reject(w, r, rej)
 		case r.Method == http.MethodOptions: // Hadoop's client authenticates with OPTIONS and expects 200
 			w.Header().Set("Allow", "GET, HEAD, PUT, POST, DELETE, OPTIONS")
 		default:
@@ -113,17 +113,17 @@ func (g *Filter) Wrap(next http.Handler) http.Handler {
 
 // Authenticate returns the user who sent the request, ignoring doas. If ok is false, it has already
 // written an error response.
-func (g *Filter) Authenticate(w http.ResponseWriter, r *http.Request) (c dfs.Caller, ok bool) {
+func (f *Filter) Authenticate(w http.ResponseWriter, r *http.Request) (c dfs.Caller, ok bool) {
 	var rej *rejection
 	if text := queryParam(r, "delegation"); text != "" {
-		c, rej = g.authenticateDelegationToken(r, text)
+		c, rej = f.authenticateDelegationToken(r, text)
 	} else if header := r.Header.Get("Authorization"); hasNegotiateScheme(header) {
-		c, rej = g.authenticateKerberosTicket(w, r, header)
+		c, rej = f.authenticateKerberosTicket(w, r, header)
 	} else {
-		c, rej = g.authenticateCookie(r)
+		c, rej = f.authenticateCookie(r)
 	}
 	if rej != nil {
-		g.reject(w, r, rej)
+		f.reject(w, r, rej)
 		return dfs.Caller{}, false
 	}
 	c.Addr = web.RemoteAddr(r)
@@ -148,23 +148,23 @@ func queryParam(r *http.Request, name string) (value string) {
 	return value
 }
 
-func (g *Filter) authenticateKerberosTicket(w http.ResponseWriter, r *http.Request, header string) (dfs.Caller, *rejection) {
-	principal, reply, err := g.cfg.Accept(header)
+func (f *Filter) authenticateKerberosTicket(w http.ResponseWriter, r *http.Request, header string) (dfs.Caller, *rejection) {
+	principal, reply, err := f.cfg.Accept(header)
 	if err != nil {
 		return dfs.Caller{}, &rejection{cause: "ticket", reason: err, status: http.StatusForbidden, message: "GSS initiate failed"}
 	}
 	if reply != "" {
 		w.Header().Set("WWW-Authenticate", reply)
 	}
-	c, rej := g.kerberosCaller(principal)
+	c, rej := f.kerberosCaller(principal)
 	if rej == nil {
-		g.setCookie(w, r, cookieName, `"`+g.signCookie(c.User, principal, time.Now().Add(g.cfg.Validity))+`"`)
+		f.setCookie(w, r, cookieName, `"`+f.signCookie(c.User, principal, time.Now().Add(f.cfg.Validity))+`"`)
 	}
 	return c, rej
 }
 
-func (g *Filter) kerberosCaller(principal string) (dfs.Caller, *rejection) {
-	name, err := g.cfg.ShortName(principal)
+func (f *Filter) kerberosCaller(principal string) (dfs.Caller, *rejection) {
+	name, err := f.cfg.ShortName(principal)
 	if err != nil {
 		return dfs.Caller{}, &rejection{cause: "name", reason: err, status: http.StatusForbidden, message: err.Error()}
 	}
@@ -173,10 +173,10 @@ func (g *Filter) kerberosCaller(principal string) (dfs.Caller, *rejection) {
 
 // authenticateCookie tries the delegation token cookie, then the Kerberos cookie. An invalid cookie
 // results in a new challenge.
-func (g *Filter) authenticateCookie(r *http.Request) (dfs.Caller, *rejection) {
+func (f *Filter) authenticateCookie(r *http.Request) (dfs.Caller, *rejection) {
 	rej := &rejection{status: http.StatusUnauthorized, message: "Authentication required"}
-	if cookie, err := r.Cookie(tokenCookieName); err == nil && cookie.Value != "" && g.cfg.Verify != nil {
-		c, bad := g.authenticateDelegationToken(r, cookie.Value)
+	if cookie, err := r.Cookie(tokenCookieName); err == nil && cookie.Value != "" && f.cfg.Verify != nil {
+		c, bad := f.authenticateDelegationToken(r, cookie.Value)
 		if bad == nil || bad.cause == "" {
 			return c, bad
 		}
@@ -186,25 +186,25 @@ func (g *Filter) authenticateCookie(r *http.Request) (dfs.Caller, *rejection) {
 		if cookie.Value == "" {
 			continue
 		}
-		principal, err := g.verifyCookie(cookie.Value, time.Now())
+		principal, err := f.verifyCookie(cookie.Value, time.Now())
 		if err == nil {
-			return g.kerberosCaller(principal)
+			return f.kerberosCaller(principal)
 		}
 		rej.cause, rej.reason = "cookie", err
 	}
 	return dfs.Caller{}, rej
 }
 
-func (g *Filter) authenticateDelegationToken(r *http.Request, encodedToken string) (c dfs.Caller, _ *rejection) {
+func (f *Filter) authenticateDelegationToken(r *http.Request, encodedToken string) (c dfs.Caller, _ *rejection) {
 	t, err := token.ParseURLString(encodedToken)
 	switch {
 	case err != nil:
-	case g.cfg.RelayPath != "" && hasPathPrefix(r.URL.Path, g.cfg.RelayPath):
-		c, err = g.unverifiedTokenOwner(t)
-	case g.cfg.Verify == nil:
+	case f.cfg.RelayPath != "" && hasPathPrefix(r.URL.Path, f.cfg.RelayPath):
+		c, err = f.unverifiedTokenOwner(t)
+	case f.cfg.Verify == nil:
 		err = errors.New("this page does not accept delegation tokens: sign in with Kerberos")
 	default:
-		c, err = g.cfg.Verify(r.Context(), t)
+		c, err = f.cfg.Verify(r.Context(), t)
 	}
 	switch {
 	case err == nil:
@@ -216,27 +216,27 @@ func (g *Filter) authenticateDelegationToken(r *http.Request, encodedToken strin
 }
 
 // unverifiedTokenOwner returns the owner named in a token, without verifying the token.
-func (g *Filter) unverifiedTokenOwner(t *dfs.Token) (dfs.Caller, error) {
+func (f *Filter) unverifiedTokenOwner(t *dfs.Token) (dfs.Caller, error) {
 	id, err := token.ParseDelegationIdentifier(t.Identifier)
 	if err != nil {
 		return dfs.Caller{}, err
 	}
-	name, err := g.cfg.ShortName(id.Owner)
+	name, err := f.cfg.ShortName(id.Owner)
 	return dfs.Caller{User: name, Auth: &dfs.AuthInfo{Method: dfs.AuthToken, Principal: id.Owner, Token: t}}, err
 }
 
 // impersonateDoAsUser switches the caller to the doas user if allowed. A delegation token never
 // allows it.
-func (g *Filter) impersonateDoAsUser(r *http.Request, c *dfs.Caller) *rejection {
+func (f *Filter) impersonateDoAsUser(r *http.Request, c *dfs.Caller) *rejection {
 	as := queryParam(r, "doas")
 	if as == "" || as == c.User {
 		return nil
 	}
 	err := error(dfs.Errorf(dfs.Authorization, "User: %s is not allowed to impersonate %s", c.Auth.Principal, as))
-	if c.Auth.Method == dfs.AuthKerberos && g.cfg.AuthorizeProxyUser != nil {
+	if c.Auth.Method == dfs.AuthKerberos && f.cfg.AuthorizeProxyUser != nil {
 		c.RealUser = c.User
-		if c.User, err = g.cfg.ShortName(as); err == nil { // map the doas principal to a user name before authorizing it
-			err = g.cfg.AuthorizeProxyUser(c)
+		if c.User, err = f.cfg.ShortName(as); err == nil { // map the doas principal to a user name before authorizing it
+			err = f.cfg.AuthorizeProxyUser(c)
 		}
 	}
 	if err != nil {

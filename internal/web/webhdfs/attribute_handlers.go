@@ -9,8 +9,8 @@ import (
 	"redoubt/dfs"
 )
 
-func (q *request) handleGetACLStatus() error {
-	st, err := q.namesystem.ACLStatus(&q.caller, q.path)
+func (re *request) handleGetACLStatus() error {
+	st, err := re.namesystem.ACLStatus(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
@@ -18,7 +18,7 @@ func (q *request) handleGetACLStatus() error {
 	for _, e := range st.Entries {
 		entries = append(entries, e.String())
 	}
-	return q.replyJSON("AclStatus", struct {
+	return re.replyJSON("AclStatus", struct {
 		Entries []string `json:"entries"`
 		Group   string   `json:"group"`
 		Owner   string   `json:"owner"`
@@ -39,9 +39,9 @@ var xattrEncoders = map[string]func([]byte) string{
 	"BASE64": func(v []byte) string { return "0s" + base64.StdEncoding.EncodeToString(v) },
 }
 
-func (q *request) handleGetXAttrs() error {
+func (re *request) handleGetXAttrs() error {
 	var names []dfs.XAttr
-	for _, full := range q.args["xattr.name"].values {
+	for _, full := range re.args["xattr.name"].values {
 		if full == "" {
 			continue
 		}
@@ -51,11 +51,11 @@ func (q *request) handleGetXAttrs() error {
 		}
 		names = append(names, x)
 	}
-	found, err := q.namesystem.XAttrs(&q.caller, q.path, names)
+	found, err := re.namesystem.XAttrs(&re.caller, re.path, names)
 	if err != nil {
 		return err
 	}
-	encode := xattrEncoders[strings.ToUpper(q.args.getString("encoding"))]
+	encode := xattrEncoders[strings.ToUpper(re.args.getString("encoding"))]
 	list := []xattrJSON{}
 	for i := range found {
 		x := xattrJSON{Name: found[i].FullName()}
@@ -64,12 +64,12 @@ func (q *request) handleGetXAttrs() error {
 		}
 		list = append(list, x)
 	}
-	return q.replyJSON("XAttrs", list)
+	return re.replyJSON("XAttrs", list)
 }
 
 // handleListXAttrs responds with the names as a JSON array inside a string, as HDFS does.
-func (q *request) handleListXAttrs() error {
-	found, err := q.namesystem.ListXAttrs(&q.caller, q.path)
+func (re *request) handleListXAttrs() error {
+	found, err := re.namesystem.ListXAttrs(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (q *request) handleListXAttrs() error {
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("XAttrNames", string(text))
+	return re.replyJSON("XAttrNames", string(text))
 }
 
 // decodeXAttrValue decodes text, quoted text, hexadecimal or base64, as the shell does.
@@ -105,43 +105,43 @@ func decodeXAttrValue(s string) ([]byte, error) {
 	return []byte(s), nil
 }
 
-func (q *request) handleSetXAttr() error {
-	x, err := dfs.ParseXAttrName(q.args.getString("xattr.name"))
+func (re *request) handleSetXAttr() error {
+	x, err := dfs.ParseXAttrName(re.args.getString("xattr.name"))
 	if err != nil {
 		return err
 	}
-	if value := q.args.getString("xattr.value"); value != "" {
+	if value := re.args.getString("xattr.value"); value != "" {
 		if x.Value, err = decodeXAttrValue(value); err != nil {
 			return err
 		}
 	}
 	var flags uint8
-	for _, word := range q.args.getEnumSet("flag") {
+	for _, word := range re.args.getEnumSet("flag") {
 		flags |= map[string]uint8{"CREATE": dfs.XAttrCreate, "REPLACE": dfs.XAttrReplace}[word]
 	}
-	return q.replyOK(q.namesystem.SetXAttr(q.ctx, &q.caller, q.path, x, flags))
+	return re.replyOK(re.namesystem.SetXAttr(re.ctx, &re.caller, re.path, x, flags))
 }
 
-func (q *request) handleRemoveXAttr() error {
-	x, err := dfs.ParseXAttrName(q.args.getString("xattr.name"))
+func (re *request) handleRemoveXAttr() error {
+	x, err := dfs.ParseXAttrName(re.args.getString("xattr.name"))
 	if err != nil {
 		return err
 	}
-	return q.replyOK(q.namesystem.RemoveXAttr(q.ctx, &q.caller, q.path, x))
+	return re.replyOK(re.namesystem.RemoveXAttr(re.ctx, &re.caller, re.path, x))
 }
 
-func (q *request) handleGetAllStoragePolicy() error {
+func (re *request) handleGetAllStoragePolicy() error {
 	list := make([]storagePolicyJSON, len(dfs.Policies))
 	for i := range dfs.Policies {
 		list[i] = toStoragePolicyJSON(&dfs.Policies[i])
 	}
-	return q.replyJSON("BlockStoragePolicies", map[string]any{"BlockStoragePolicy": list})
+	return re.replyJSON("BlockStoragePolicies", map[string]any{"BlockStoragePolicy": list})
 }
 
-func (q *request) handleGetStoragePolicy() error {
-	p, err := q.namesystem.StoragePolicy(&q.caller, q.path)
+func (re *request) handleGetStoragePolicy() error {
+	p, err := re.namesystem.StoragePolicy(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("BlockStoragePolicy", toStoragePolicyJSON(&p))
+	return re.replyJSON("BlockStoragePolicy", toStoragePolicyJSON(&p))
 }

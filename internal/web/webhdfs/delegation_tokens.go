@@ -71,19 +71,19 @@ func (t *TokenCache) getOrIssueToken(ctx context.Context, c *dfs.Caller) (*dfs.T
 }
 
 // tokenService returns the service that issues the caller's tokens, or nil if tokens are disabled.
-func (q *request) tokenService() TokenService {
+func (re *request) tokenService() TokenService {
 	switch {
-	case q.caller.Auth == nil && q.h.Tokens == nil:
+	case re.caller.Auth == nil && re.h.Tokens == nil:
 		return nil
-	case q.caller.Auth != nil && q.client != nil:
-		return remoteNamesystem{q.ctx, q.client}
+	case re.caller.Auth != nil && re.client != nil:
+		return remoteNamesystem{re.ctx, re.client}
 	}
-	return q.h.Tokens
+	return re.h.Tokens
 }
 
 // tokenKind returns the token kind for the request's scheme, WebHDFS or SWebHDFS.
-func (q *request) tokenKind() string {
-	if q.r.TLS != nil {
+func (re *request) tokenKind() string {
+	if re.r.TLS != nil {
 		return token.KindSWebHDFS
 	}
 	return token.KindWebHDFS
@@ -97,79 +97,79 @@ func encodeToken(t dfs.Token, kind, service string) string {
 }
 
 // handleGetDelegationToken issues a token. Without security it responds with null, as HDFS does.
-func (q *request) handleGetDelegationToken() error {
-	if q.args.hasParam("delegation") {
+func (re *request) handleGetDelegationToken() error {
+	if re.args.hasParam("delegation") {
 		return illegalArgumentError("delegation parameter is not null.")
 	}
-	issuer := q.tokenService()
+	issuer := re.tokenService()
 	if issuer == nil {
-		return q.replyJSON("Token", nil)
+		return re.replyJSON("Token", nil)
 	}
-	t, err := issuer.Issue(q.ctx, &q.caller, q.args.getStringOrDefault("renewer", q.caller.User))
+	t, err := issuer.Issue(re.ctx, &re.caller, re.args.getStringOrDefault("renewer", re.caller.User))
 	if t == nil {
-		return cmp.Or(err, q.tokensDisabledError())
+		return cmp.Or(err, re.tokensDisabledError())
 	}
-	kind := q.args.getStringOrDefault("kind", q.tokenKind())
-	service := q.args.getStringOrDefault("service", cmp.Or(q.nameNodeAddr(), q.r.Host))
-	return q.replyJSON("Token", map[string]string{"urlString": encodeToken(*t, kind, service)})
+	kind := re.args.getStringOrDefault("kind", re.tokenKind())
+	service := re.args.getStringOrDefault("service", cmp.Or(re.nameNodeAddr(), re.r.Host))
+	return re.replyJSON("Token", map[string]string{"urlString": encodeToken(*t, kind, service)})
 }
 
-func (q *request) tokensDisabledError() error {
+func (re *request) tokensDisabledError() error {
 	return dfs.Errorf(dfs.InvalidToken, "delegation tokens are not issued with simple authentication")
 }
 
 // parseTokenParam returns the token to renew or cancel.
-func (q *request) parseTokenParam() (*dfs.Token, error) {
-	if q.tokenService() == nil {
-		return nil, q.tokensDisabledError()
+func (re *request) parseTokenParam() (*dfs.Token, error) {
+	if re.tokenService() == nil {
+		return nil, re.tokensDisabledError()
 	}
-	return token.ParseURLString(q.args.getString("token"))
+	return token.ParseURLString(re.args.getString("token"))
 }
 
-func (q *request) handleRenewDelegationToken() error {
-	t, err := q.parseTokenParam()
+func (re *request) handleRenewDelegationToken() error {
+	t, err := re.parseTokenParam()
 	if err != nil {
 		return err
 	}
-	end, err := q.tokenService().Renew(q.ctx, &q.caller, t)
+	end, err := re.tokenService().Renew(re.ctx, &re.caller, t)
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("long", end)
+	return re.replyJSON("long", end)
 }
 
-func (q *request) handleCancelDelegationToken() error {
-	t, err := q.parseTokenParam()
+func (re *request) handleCancelDelegationToken() error {
+	t, err := re.parseTokenParam()
 	if err != nil {
 		return err
 	}
-	return q.replyOK(q.tokenService().Cancel(q.ctx, &q.caller, t))
+	return re.replyOK(re.tokenService().Cancel(re.ctx, &re.caller, t))
 }
 
 // attachDelegationTokenIfNeeded obtains a delegation token for a caller who authenticated with
 // Kerberos, so that the server's HDFS client can act as that caller. No token is needed if the
 // client has its own Kerberos login and impersonates the caller instead.
-func (q *request) attachDelegationTokenIfNeeded() error {
-	switch proof := q.caller.Auth; {
-	case proof == nil || proof.Token != nil || q.h.Clients.cfg.Security.Login != nil:
+func (re *request) attachDelegationTokenIfNeeded() error {
+	switch proof := re.caller.Auth; {
+	case proof == nil || proof.Token != nil || re.h.Clients.cfg.Security.Login != nil:
 		return nil
-	case q.h.Tokens == nil:
+	case re.h.Tokens == nil:
 		return dfs.Errorf(dfs.Permission, "A DataNode needs the parameter delegation. Send the request to the NameNode, whose redirect has a token.")
 	}
-	t, err := q.h.Tokens.getOrIssueToken(q.ctx, &q.caller)
-	q.caller.Auth = &dfs.AuthInfo{Method: dfs.AuthToken, Principal: q.caller.Auth.Principal, Token: t}
+	t, err := re.h.Tokens.getOrIssueToken(re.ctx, &re.caller)
+	re.caller.Auth = &dfs.AuthInfo{Method: dfs.AuthToken, Principal: re.caller.Auth.Principal, Token: t}
 	return err
 }
 
 // verifyTokenAtNameNode verifies the caller's delegation token up front, because some operations
 // never contact the NameNode, and clients expect a specific error for an invalid token.
-func (q *request) verifyTokenAtNameNode() error {
-	if q.caller.Auth == nil || q.caller.Auth.Token == nil || q.h.Tokens != nil {
+func (re *request) verifyTokenAtNameNode() error {
+	if re.caller.Auth == nil || re.caller.Auth.Token == nil || re.h.Tokens != nil {
 		return nil
 	}
-	_, err := q.client.Stat(q.ctx, "/")
+	_, err := re.client.Stat(re.ctx, "/")
 	if dfs.Is(err, dfs.InvalidToken) || dfs.Is(err, dfs.Authentication) {
-		q.h.Refusals.Record("token", err.Error(), "from", q.r.RemoteAddr)
+		re.h.Refusals.Record("token", err.Error(), "from", re.r.RemoteAddr)
 		return signin.InvalidTokenError(err)
 	}
 	return err

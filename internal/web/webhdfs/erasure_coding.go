@@ -61,19 +61,19 @@ func toFullECPolicyJSON(p *dfs.ECPolicy) *fullECPolicyJSON {
 	return whole
 }
 
-func (q *request) handleGetECPolicy() error {
-	p, err := q.namesystem.PathECPolicy(&q.caller, q.path)
+func (re *request) handleGetECPolicy() error {
+	p, err := re.namesystem.PathECPolicy(&re.caller, re.path)
 	if err == nil {
-		err = q.confirmActive()
+		err = re.confirmActive()
 	}
 	if err == nil {
-		q.writeJSON(http.StatusOK, toFullECPolicyJSON(p))
+		re.writeJSON(http.StatusOK, toFullECPolicyJSON(p))
 	}
 	return err
 }
 
-func (q *request) handleGetECPolicies() error {
-	all, err := q.namesystem.ECPolicies(&q.caller)
+func (re *request) handleGetECPolicies() error {
+	all, err := re.namesystem.ECPolicies(&re.caller)
 	if err != nil {
 		return err
 	}
@@ -81,31 +81,31 @@ func (q *request) handleGetECPolicies() error {
 	for i := range all {
 		list[i] = map[string]any{"policy": toFullECPolicyJSON(&all[i]), "state": all[i].State.String()}
 	}
-	return q.replyJSON("ErasureCodingPolicies", map[string]any{"ErasureCodingPolicyInfo": list})
+	return re.replyJSON("ErasureCodingPolicies", map[string]any{"ErasureCodingPolicyInfo": list})
 }
 
-func (q *request) handleGetECCodecs() error {
-	codecs, err := q.namesystem.ECCodecs(q.ctx)
+func (re *request) handleGetECCodecs() error {
+	codecs, err := re.namesystem.ECCodecs(re.ctx)
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("ErasureCodingCodecs", codecs)
+	return re.replyJSON("ErasureCodingCodecs", codecs)
 }
 
-func (q *request) handleEnableECPolicy() error {
-	return q.replyOK(q.namesystem.SetECPolicyState(q.ctx, &q.caller, q.args.getString("ecpolicy"), dfs.ECEnabled))
+func (re *request) handleEnableECPolicy() error {
+	return re.replyOK(re.namesystem.SetECPolicyState(re.ctx, &re.caller, re.args.getString("ecpolicy"), dfs.ECEnabled))
 }
 
-func (q *request) handleDisableECPolicy() error {
-	return q.replyOK(q.namesystem.SetECPolicyState(q.ctx, &q.caller, q.args.getString("ecpolicy"), dfs.ECDisabled))
+func (re *request) handleDisableECPolicy() error {
+	return re.replyOK(re.namesystem.SetECPolicyState(re.ctx, &re.caller, re.args.getString("ecpolicy"), dfs.ECDisabled))
 }
 
-func (q *request) handleSetECPolicy() error {
-	return q.replyOK(q.namesystem.SetECPolicy(q.ctx, &q.caller, q.path, q.args.getString("ecpolicy")))
+func (re *request) handleSetECPolicy() error {
+	return re.replyOK(re.namesystem.SetECPolicy(re.ctx, &re.caller, re.path, re.args.getString("ecpolicy")))
 }
 
-func (q *request) handleUnsetECPolicy() error {
-	return q.replyOK(hdfsrpc.ToNoECPolicyException(q.namesystem.UnsetECPolicy(q.ctx, &q.caller, q.path)))
+func (re *request) handleUnsetECPolicy() error {
+	return re.replyOK(hdfsrpc.ToNoECPolicyException(re.namesystem.UnsetECPolicy(re.ctx, &re.caller, re.path)))
 }
 
 func (localNamesystem) ECCodecs(context.Context) (map[string]string, error) {

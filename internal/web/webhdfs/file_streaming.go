@@ -34,11 +34,11 @@ const (
 // limitedCounter counts the uses of a limited resource, like a non-blocking semaphore.
 type limitedCounter struct{ atomic.Int32 }
 
-func (t *limitedCounter) tryAcquire(n, limit int32) bool {
-	if t.Add(n) <= limit {
+func (c *limitedCounter) tryAcquire(n, limit int32) bool {
+	if c.Add(n) <= limit {
 		return true
 	}
-	t.Add(-n)
+	c.Add(-n)
 	return false
 }
 
@@ -75,17 +75,17 @@ type deadlineWriter struct {
 	control *http.ResponseController
 }
 
-func (q *request) newDeadlineWriter() deadlineWriter {
-	return deadlineWriter{q.w, http.NewResponseController(q.w)}
+func (re *request) newDeadlineWriter() deadlineWriter {
+	return deadlineWriter{re.w, http.NewResponseController(re.w)}
 }
 
-func (p deadlineWriter) Write(b []byte) (int, error) {
-	_ = p.control.SetWriteDeadline(time.Now().Add(clientIOTimeout)) // test response recorders do not support deadlines
-	return p.w.Write(b)
+func (w deadlineWriter) Write(b []byte) (int, error) {
+	_ = w.control.SetWriteDeadline(time.Now().Add(clientIOTimeout)) // test response recorders do not support deadlines
+	return w.w.Write(b)
 }
 
 // clearDeadline keeps the write deadline from affecting the connection's next request.
-func (p deadlineWriter) clearDeadline() { _ = p.control.SetWriteDeadline(time.Time{}) }
+func (w deadlineWriter) clearDeadline() { _ = w.control.SetWriteDeadline(time.Time{}) }
 
 // readResult is a chunk read from a file.
 type readResult struct {

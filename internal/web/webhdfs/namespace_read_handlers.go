@@ -16,53 +16,53 @@ func notFoundError(format string, args ...any) error {
 	return dfs.Errorf(dfs.NotFound, format, args...)
 }
 
-func (q *request) handleGetFileStatus() error     { return q.replyFileStatus(true) }
-func (q *request) handleGetFileLinkStatus() error { return q.replyFileStatus(false) }
+func (re *request) handleGetFileStatus() error     { return re.replyFileStatus(true) }
+func (re *request) handleGetFileLinkStatus() error { return re.replyFileStatus(false) }
 
-func (q *request) replyFileStatus(followLink bool) error {
-	st, err := q.namesystem.FileInfo(&q.caller, q.path, followLink)
+func (re *request) replyFileStatus(followLink bool) error {
+	st, err := re.namesystem.FileInfo(&re.caller, re.path, followLink)
 	if err == nil && st == nil {
-		err = notFoundError("File does not exist: %s", q.path)
+		err = notFoundError("File does not exist: %s", re.path)
 	}
 	if err != nil {
 		return err
 	}
 	s := toFileStatusJSON(st)
 	s.Snapshots = s.Snapshots || st.ID == dfs.RootInodeID // HDFS always reports the root directory as snapshottable
-	return q.replyJSON("FileStatus", s)
+	return re.replyJSON("FileStatus", s)
 }
 
-func (q *request) handleGetLinkTarget() error {
-	st, err := q.namesystem.FileInfo(&q.caller, q.path, false)
+func (re *request) handleGetLinkTarget() error {
+	st, err := re.namesystem.FileInfo(&re.caller, re.path, false)
 	switch {
 	case err != nil:
 		return err
 	case st == nil:
-		return notFoundError("File does not exist: %s", q.path)
+		return notFoundError("File does not exist: %s", re.path)
 	case st.Type != dfs.TypeSymlink:
-		return dfs.Errorf(dfs.Other, "Path %s is not a symbolic link", q.path)
+		return dfs.Errorf(dfs.Other, "Path %s is not a symbolic link", re.path)
 	}
-	return q.replyJSON("Path", st.Symlink)
+	return re.replyJSON("Path", st.Symlink)
 }
 
 // listDirPageAfter returns one page of the directory's entries, starting after the given name.
-func (q *request) listDirPageAfter(after string) (*dfs.Listing, error) {
-	l, err := q.namesystem.Listing(&q.caller, q.path, after, false)
+func (re *request) listDirPageAfter(after string) (*dfs.Listing, error) {
+	l, err := re.namesystem.Listing(&re.caller, re.path, after, false)
 	if err == nil && l == nil {
-		err = notFoundError("File %s does not exist.", q.path)
+		err = notFoundError("File %s does not exist.", re.path)
 	}
-	return l, errors.Join(err, q.confirmActive())
+	return l, errors.Join(err, re.confirmActive())
 }
 
 // handleListStatus streams a listing page by page. An error after the first page aborts it.
-func (q *request) handleListStatus() error {
-	l, err := q.listDirPageAfter("")
+func (re *request) handleListStatus() error {
+	l, err := re.listDirPageAfter("")
 	if err != nil {
 		return err
 	}
-	q.setCommonHeaders(q.w.Header(), "application/json")
-	q.headerSent = true
-	client := q.newDeadlineWriter()
+	re.setCommonHeaders(re.w.Header(), "application/json")
+	re.headerSent = true
+	client := re.newDeadlineWriter()
 	defer client.clearDeadline()
 	out := bufio.NewWriterSize(client, 32<<10)
 	_, _ = out.WriteString(`{"FileStatuses":{"FileStatus":[` + "\n")
@@ -83,7 +83,7 @@ func (q *request) handleListStatus() error {
 		if l.Remaining == 0 || len(l.Entries) == 0 {
 			break
 		}
-		if l, err = q.listDirPageAfter(l.Entries[len(l.Entries)-1].Name); err != nil {
+		if l, err = re.listDirPageAfter(l.Entries[len(l.Entries)-1].Name); err != nil {
 			return err
 		}
 	}
@@ -91,8 +91,8 @@ func (q *request) handleListStatus() error {
 	return out.Flush()
 }
 
-func (q *request) handleListStatusBatch() error {
-	l, err := q.listDirPageAfter(q.args.getString("startafter"))
+func (re *request) handleListStatusBatch() error {
+	l, err := re.listDirPageAfter(re.args.getString("startafter"))
 	if err != nil {
 		return err
 	}
@@ -101,103 +101,103 @@ func (q *request) handleListStatusBatch() error {
 		list[i] = toFileStatusJSON(&l.Entries[i].FileStatus)
 	}
 	statuses := map[string]any{"FileStatuses": map[string]any{"FileStatus": list}}
-	return q.replyJSON("DirectoryListing", map[string]any{"partialListing": statuses, "remainingEntries": l.Remaining})
+	return re.replyJSON("DirectoryListing", map[string]any{"partialListing": statuses, "remainingEntries": l.Remaining})
 }
 
-func (q *request) handleGetContentSummary() error {
-	s, err := q.namesystem.ContentSummary(&q.caller, q.path)
+func (re *request) handleGetContentSummary() error {
+	s, err := re.namesystem.ContentSummary(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("ContentSummary", contentSummary{Directories: s.Directories, Policy: s.ECPolicyLabel(), Files: s.Files, Length: s.Length, Quota: s.NSQuota,
+	return re.replyJSON("ContentSummary", contentSummary{Directories: s.Directories, Policy: s.ECPolicyLabel(), Files: s.Files, Length: s.Length, Quota: s.NSQuota,
 		SnapshotDirectories: s.Snapshot.Directories, SnapshotFiles: s.Snapshot.Files, SnapshotLength: s.Snapshot.Length, SnapshotSpace: s.Snapshot.Space,
 		Space: s.Space, SpaceQuota: s.DSQuota, TypeQuota: toTypeQuotasJSON(&s.TypeQuota, &s.TypeSpace)})
 }
 
-func (q *request) handleGetQuotaUsage() error {
-	s, err := q.namesystem.ContentSummary(&q.caller, q.path)
+func (re *request) handleGetQuotaUsage() error {
+	s, err := re.namesystem.ContentSummary(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("QuotaUsage", quotaUsage{Count: s.Files + s.Directories, Quota: s.NSQuota, Space: s.Space, SpaceQuota: s.DSQuota,
+	return re.replyJSON("QuotaUsage", quotaUsage{Count: s.Files + s.Directories, Quota: s.NSQuota, Space: s.Space, SpaceQuota: s.DSQuota,
 		TypeQuota: toTypeQuotasJSON(&s.TypeQuota, &s.TypeUsed)})
 }
 
 // locateBlocksInRequestedRange returns the located blocks of the requested range, or of the whole
 // file.
-func (q *request) locateBlocksInRequestedRange() (*dfs.LocatedBlocks, error) {
-	offset, length := q.args.getInt("offset"), q.args.getInt("length")
+func (re *request) locateBlocksInRequestedRange() (*dfs.LocatedBlocks, error) {
+	offset, length := re.args.getInt("offset"), re.args.getInt("length")
 	if length < 0 {
 		length = math.MaxInt64
 	}
-	l, err := q.namesystem.BlockLocations(&q.caller, q.path, offset, min(length, math.MaxInt64-offset))
+	l, err := re.namesystem.BlockLocations(&re.caller, re.path, offset, min(length, math.MaxInt64-offset))
 	if err == nil && l == nil {
-		err = notFoundError("File does not exist: %s", q.path)
+		err = notFoundError("File does not exist: %s", re.path)
 	}
 	return l, err
 }
 
-func (q *request) handleGetFileBlockLocations() error {
-	l, err := q.locateBlocksInRequestedRange()
+func (re *request) handleGetFileBlockLocations() error {
+	l, err := re.locateBlocksInRequestedRange()
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("BlockLocations", map[string]any{"BlockLocation": toBlockLocationsJSON(l)})
+	return re.replyJSON("BlockLocations", map[string]any{"BlockLocation": toBlockLocationsJSON(l)})
 }
 
-func (q *request) handleGetBlockLocations() error {
-	l, err := q.locateBlocksInRequestedRange()
+func (re *request) handleGetBlockLocations() error {
+	l, err := re.locateBlocksInRequestedRange()
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("LocatedBlocks", toLocatedBlocksJSON(l))
+	return re.replyJSON("LocatedBlocks", toLocatedBlocksJSON(l))
 }
 
-func (q *request) homeDir(user string) string { return "/user/" + user }
+func (re *request) homeDir(user string) string { return "/user/" + user }
 
-func (q *request) handleGetHomeDirectory() error {
-	return q.replyJSON("Path", q.homeDir(q.caller.User))
+func (re *request) handleGetHomeDirectory() error {
+	return re.replyJSON("Path", re.homeDir(re.caller.User))
 }
 
 // handleGetTrashRoot returns a path's trash directory. For a path in an encryption zone or, if
 // enabled, a snapshottable directory, the trash lies inside that zone or directory.
-func (q *request) handleGetTrashRoot() error {
-	d, err := q.namesystem.Defaults(q.ctx)
+func (re *request) handleGetTrashRoot() error {
+	d, err := re.namesystem.Defaults(re.ctx)
 	if err != nil {
 		return err
 	}
-	zone, root := "/", q.homeDir(q.caller.User)+"/.Trash"
+	zone, root := "/", re.homeDir(re.caller.User)+"/.Trash"
 	if d.KeyProvider != "" {
-		z, err := q.namesystem.ZoneForPath(&q.caller, "getEZForPath", path.Dir(q.path))
+		z, err := re.namesystem.ZoneForPath(&re.caller, "getEZForPath", path.Dir(re.path))
 		if err != nil {
 			return err
 		}
 		if z != nil {
-			zone, root = z.Path, path.Join(z.Path, ".Trash", q.caller.User)
+			zone, root = z.Path, path.Join(z.Path, ".Trash", re.caller.User)
 		}
 	}
-	names, err := dfs.PathComponents(q.path)
+	names, err := dfs.PathComponents(re.path)
 	for ; d.SnapshotTrash && err == nil && len(dfs.JoinPath(names...)) > len(zone); names = names[:len(names)-1] {
-		st, err := q.namesystem.FileInfo(&q.caller, dfs.JoinPath(names...), true)
+		st, err := re.namesystem.FileInfo(&re.caller, dfs.JoinPath(names...), true)
 		if err != nil {
 			return err
 		}
 		if st != nil && st.Flags&dfs.FlagSnapshotEnabled != 0 {
-			return q.replyJSON("Path", dfs.JoinPath(append(names, ".Trash", q.caller.User)...))
+			return re.replyJSON("Path", dfs.JoinPath(append(names, ".Trash", re.caller.User)...))
 		}
 	}
-	return q.replyJSON("Path", root)
+	return re.replyJSON("Path", root)
 }
 
 // handleGetTrashRoots lists the existing trash directories of the caller, or of all users.
-func (q *request) handleGetTrashRoots() error {
-	users, err := q.listTrashOwners("/user")
+func (re *request) handleGetTrashRoots() error {
+	users, err := re.listTrashOwners("/user")
 	if err != nil {
 		return err
 	}
 	var list []map[string]any // nil, because an empty result must encode as JSON null
 	add := func(dir string) error {
-		st, err := q.namesystem.FileInfo(&q.caller, dir, true)
+		st, err := re.namesystem.FileInfo(&re.caller, dir, true)
 		if st != nil {
 			s := toFileStatusJSON(st) // GETTRASHROOTS uses other field names than FileStatus
 			list = append(list, map[string]any{"path": dir, "isdir": st.Type == dfs.TypeDirectory, "length": s.Length, "owner": s.Owner, "group": s.Group, "permission": s.Mode,
@@ -206,14 +206,14 @@ func (q *request) handleGetTrashRoots() error {
 		return err
 	}
 	for _, user := range users {
-		if err := add(q.homeDir(user) + "/.Trash"); err != nil {
+		if err := add(re.homeDir(user) + "/.Trash"); err != nil {
 			return err
 		}
 	}
-	zones, err := q.listEncryptionZones()
+	zones, err := re.listEncryptionZones()
 	for i := 0; i < len(zones) && err == nil; i++ {
 		trash := path.Join(zones[i].Path, ".Trash")
-		users, err = q.listTrashOwners(trash)
+		users, err = re.listTrashOwners(trash)
 		for k := 0; k < len(users) && err == nil; k++ {
 			err = add(trash + "/" + users[k])
 		}
@@ -221,16 +221,16 @@ func (q *request) handleGetTrashRoots() error {
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("Paths", list)
+	return re.replyJSON("Paths", list)
 }
 
 // listTrashOwners returns the caller's name, or all names in dir if the allusers parameter is set.
-func (q *request) listTrashOwners(dir string) (users []string, err error) {
-	if !q.args.getBool("allusers") {
-		return []string{q.caller.User}, nil
+func (re *request) listTrashOwners(dir string) (users []string, err error) {
+	if !re.args.getBool("allusers") {
+		return []string{re.caller.User}, nil
 	}
 	for after := ""; ; {
-		l, err := q.namesystem.Listing(&q.caller, dir, after, false)
+		l, err := re.namesystem.Listing(&re.caller, dir, after, false)
 		if err != nil || l == nil {
 			return users, err
 		}
@@ -245,9 +245,9 @@ func (q *request) listTrashOwners(dir string) (users []string, err error) {
 }
 
 // listEncryptionZones returns all zones to the superuser, and none to others, as in HDFS.
-func (q *request) listEncryptionZones() (all []dfs.EncryptionZone, err error) {
+func (re *request) listEncryptionZones() (all []dfs.EncryptionZone, err error) {
 	for after := dfs.InodeID(0); ; after = all[len(all)-1].ID {
-		page, more, err := q.namesystem.ListZones(&q.caller, after)
+		page, more, err := re.namesystem.ListZones(&re.caller, after)
 		if dfs.Is(err, dfs.Permission) {
 			return nil, nil
 		}
@@ -258,33 +258,33 @@ func (q *request) listEncryptionZones() (all []dfs.EncryptionZone, err error) {
 	}
 }
 
-func (q *request) handleCheckAccess() error {
+func (re *request) handleCheckAccess() error {
 	var want dfs.Access
-	for i, c := range q.args.getString("fsaction") {
+	for i, c := range re.args.getString("fsaction") {
 		if c != '-' {
 			want |= 4 >> i
 		}
 	}
-	if err := errors.Join(q.namesystem.CheckAccess(&q.caller, q.path, want), q.confirmActive()); err != nil {
+	if err := errors.Join(re.namesystem.CheckAccess(&re.caller, re.path, want), re.confirmActive()); err != nil {
 		return err
 	}
-	return q.replyOK(nil)
+	return re.replyOK(nil)
 }
 
-func (q *request) handleGetServerDefaults() error {
-	d, err := q.namesystem.Defaults(q.ctx)
+func (re *request) handleGetServerDefaults() error {
+	d, err := re.namesystem.Defaults(re.ctx)
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("FsServerDefaults", toServerDefaultsJSON(&d))
+	return re.replyJSON("FsServerDefaults", toServerDefaultsJSON(&d))
 }
 
-func (q *request) handleGetStatus() error {
-	s, err := q.namesystem.Stats(q.ctx)
+func (re *request) handleGetStatus() error {
+	s, err := re.namesystem.Stats(re.ctx)
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("FsStatus", map[string]int64{"used": s.Used, "remaining": s.Remaining, "capacity": s.Capacity})
+	return re.replyJSON("FsStatus", map[string]int64{"used": s.Used, "remaining": s.Remaining, "capacity": s.Capacity})
 }
 
 // NewLocalNamesystem adapts a NameNode in this process to the Namesystem interface.

@@ -12,8 +12,8 @@ import (
 )
 
 // permissionParam returns the named permission parameter, or nil if it is missing.
-func (q *request) permissionParam(name string) *dfs.Mode {
-	if n := q.args.getInt(name); n >= 0 {
+func (re *request) permissionParam(name string) *dfs.Mode {
+	if n := re.args.getInt(name); n >= 0 {
 		return new(dfs.Mode(n))
 	}
 	return nil
@@ -27,105 +27,105 @@ func newPathOnlyWriteHandler(change func(Namesystem, context.Context, *dfs.Calle
 	return func(q *request) error { return q.replyOK(change(q.namesystem, q.ctx, &q.caller, q.path)) }
 }
 
-func (q *request) handleMkdirs() error {
-	req := &dfs.MkdirsRequest{Path: q.path, Mode: *cmp.Or(q.permissionParam("permission"), new(defaultDirMode)), CreateParent: true}
-	if unmasked := q.permissionParam("unmaskedpermission"); unmasked != nil {
+func (re *request) handleMkdirs() error {
+	req := &dfs.MkdirsRequest{Path: re.path, Mode: *cmp.Or(re.permissionParam("permission"), new(defaultDirMode)), CreateParent: true}
+	if unmasked := re.permissionParam("unmaskedpermission"); unmasked != nil {
 		req.Unmasked, req.HasUnmasked = *unmasked, true
 	}
-	return q.replyBool(q.namesystem.Mkdirs(q.ctx, &q.caller, req))
+	return re.replyBool(re.namesystem.Mkdirs(re.ctx, &re.caller, req))
 }
 
-func (q *request) handleDelete() error {
-	return q.replyBool(q.namesystem.Delete(q.ctx, &q.caller, q.path, q.args.getBool("recursive")))
+func (re *request) handleDelete() error {
+	return re.replyBool(re.namesystem.Delete(re.ctx, &re.caller, re.path, re.args.getBool("recursive")))
 }
 
 // handleRename renames the path, moving it into the destination if that is a directory. With the
 // renameoptions parameter, the destination is always the exact new path.
-func (q *request) handleRename() error {
-	to := q.args.getString("destination")
+func (re *request) handleRename() error {
+	to := re.args.getString("destination")
 	if !strings.HasPrefix(to, "/") {
 		return illegalArgumentError("Invalid value for webhdfs parameter \"destination\": Invalid parameter value: destination = \"%s\" is not an absolute path.", to)
 	}
-	options := q.args.getEnumSet("renameoptions")
+	options := re.args.getEnumSet("renameoptions")
 	if len(options) == 0 {
-		return q.replyBool(q.namesystem.Rename(q.ctx, &q.caller, q.path, to))
+		return re.replyBool(re.namesystem.Rename(re.ctx, &re.caller, re.path, to))
 	}
 	var opt dfs.RenameOptions
 	for _, o := range options {
 		opt.Overwrite = opt.Overwrite || o == "OVERWRITE"
 		opt.ToTrash = opt.ToTrash || o == "TO_TRASH"
 	}
-	return q.replyOK(q.namesystem.Rename2(q.ctx, &q.caller, q.path, to, opt))
+	return re.replyOK(re.namesystem.Rename2(re.ctx, &re.caller, re.path, to, opt))
 }
 
-func (q *request) handleSetReplication() error {
-	n := uint16(q.args.getInt("replication"))
+func (re *request) handleSetReplication() error {
+	n := uint16(re.args.getInt("replication"))
 	if n == 0 {
-		d, err := q.namesystem.Defaults(q.ctx)
+		d, err := re.namesystem.Defaults(re.ctx)
 		if err != nil {
 			return err
 		}
 		n = d.Replication
 	}
-	return q.replyBool(q.namesystem.SetReplication(q.ctx, &q.caller, q.path, n))
+	return re.replyBool(re.namesystem.SetReplication(re.ctx, &re.caller, re.path, n))
 }
 
-func (q *request) handleSetOwner() error {
-	owner, group := q.args.getString("owner"), q.args.getString("group")
+func (re *request) handleSetOwner() error {
+	owner, group := re.args.getString("owner"), re.args.getString("group")
 	if owner == "" && group == "" {
 		return illegalArgumentError("Both owner and group are empty.")
 	}
-	return q.replyOK(q.namesystem.SetOwner(q.ctx, &q.caller, q.path, owner, group))
+	return re.replyOK(re.namesystem.SetOwner(re.ctx, &re.caller, re.path, owner, group))
 }
 
-func (q *request) handleSetPermission() error {
-	return q.replyOK(q.namesystem.SetPermission(q.ctx, &q.caller, q.path, *cmp.Or(q.permissionParam("permission"), new(defaultDirMode))))
+func (re *request) handleSetPermission() error {
+	return re.replyOK(re.namesystem.SetPermission(re.ctx, &re.caller, re.path, *cmp.Or(re.permissionParam("permission"), new(defaultDirMode))))
 }
 
-func (q *request) handleSetTimes() error {
-	return q.replyOK(q.namesystem.SetTimes(q.ctx, &q.caller, q.path, q.args.getInt("modificationtime"), q.args.getInt("accesstime")))
+func (re *request) handleSetTimes() error {
+	return re.replyOK(re.namesystem.SetTimes(re.ctx, &re.caller, re.path, re.args.getInt("modificationtime"), re.args.getInt("accesstime")))
 }
 
-func (q *request) handleSetQuota() error {
-	return q.replyOK(q.namesystem.SetQuota(q.ctx, &q.caller, q.path, q.args.getInt("namespacequota"), q.args.getInt("storagespacequota"), 0))
+func (re *request) handleSetQuota() error {
+	return re.replyOK(re.namesystem.SetQuota(re.ctx, &re.caller, re.path, re.args.getInt("namespacequota"), re.args.getInt("storagespacequota"), 0))
 }
 
-func (q *request) handleSetQuotaByStorageType() error {
-	typ, ok := dfs.ParseStorageType(q.args.getString("storagetype"))
+func (re *request) handleSetQuotaByStorageType() error {
+	typ, ok := dfs.ParseStorageType(re.args.getString("storagetype"))
 	if !ok {
-		return illegalArgumentError("No enum constant org.apache.hadoop.fs.StorageType.%s", strings.ToUpper(q.args.getString("storagetype")))
+		return illegalArgumentError("No enum constant org.apache.hadoop.fs.StorageType.%s", strings.ToUpper(re.args.getString("storagetype")))
 	}
-	return q.replyOK(q.namesystem.SetQuota(q.ctx, &q.caller, q.path, quotaDontSet, q.args.getInt("storagespacequota"), typ))
+	return re.replyOK(re.namesystem.SetQuota(re.ctx, &re.caller, re.path, quotaDontSet, re.args.getInt("storagespacequota"), typ))
 }
 
 // quotaDontSet leaves a quota unchanged, like HDFS's QUOTA_DONT_SET.
 const quotaDontSet = math.MaxInt64
 
-func (q *request) handleConcat() error {
-	sources := strings.Split(q.args.getString("sources"), ",")
+func (re *request) handleConcat() error {
+	sources := strings.Split(re.args.getString("sources"), ",")
 	for _, s := range sources {
 		if !strings.HasPrefix(s, "/") {
 			return illegalArgumentError("Invalid value for webhdfs parameter \"sources\": Invalid parameter value: \"%s\" is not an absolute path.", s)
 		}
 	}
-	return q.replyOK(q.namesystem.Concat(q.ctx, &q.caller, q.path, sources))
+	return re.replyOK(re.namesystem.Concat(re.ctx, &re.caller, re.path, sources))
 }
 
 // handleTruncate truncates a file. As in HDFS, each request uses a new client name.
-func (q *request) handleTruncate() error {
-	return q.replyBool(q.namesystem.Truncate(q.ctx, &q.caller, q.path, q.args.getInt("newlength"), "DFSClient_"+rand.Text()))
+func (re *request) handleTruncate() error {
+	return re.replyBool(re.namesystem.Truncate(re.ctx, &re.caller, re.path, re.args.getInt("newlength"), "DFSClient_"+rand.Text()))
 }
 
-func (q *request) handleSetStoragePolicy() error {
-	policy := q.args.getString("storagepolicy")
+func (re *request) handleSetStoragePolicy() error {
+	policy := re.args.getString("storagepolicy")
 	if policy == "" {
 		return illegalArgumentError("Storage policy name is empty.")
 	}
-	return q.replyOK(q.namesystem.SetStoragePolicy(q.ctx, &q.caller, q.path, policy))
+	return re.replyOK(re.namesystem.SetStoragePolicy(re.ctx, &re.caller, re.path, policy))
 }
 
-func (q *request) handleUnsetStoragePolicy() error {
-	return q.replyOK(q.namesystem.SetStoragePolicy(q.ctx, &q.caller, q.path, ""))
+func (re *request) handleUnsetStoragePolicy() error {
+	return re.replyOK(re.namesystem.SetStoragePolicy(re.ctx, &re.caller, re.path, ""))
 }
 
 // newACLChangeHandler returns the handler for an operation that changes an ACL. If withPermissions
@@ -140,23 +140,23 @@ func newACLChangeHandler(withPermissions bool, change func(Namesystem, context.C
 	}
 }
 
-func (q *request) handleCreateSnapshot() error {
-	path, err := q.namesystem.CreateSnapshot(q.ctx, &q.caller, q.path, q.args.getString("snapshotname"))
+func (re *request) handleCreateSnapshot() error {
+	path, err := re.namesystem.CreateSnapshot(re.ctx, &re.caller, re.path, re.args.getString("snapshotname"))
 	if err != nil {
 		return err
 	}
-	q.writeJSON(http.StatusOK, map[string]string{"Path": path})
+	re.writeJSON(http.StatusOK, map[string]string{"Path": path})
 	return nil
 }
 
-func (q *request) handleRenameSnapshot() error {
-	return q.replyOK(q.namesystem.RenameSnapshot(q.ctx, &q.caller, q.path, q.args.getString("oldsnapshotname"), q.args.getString("snapshotname")))
+func (re *request) handleRenameSnapshot() error {
+	return re.replyOK(re.namesystem.RenameSnapshot(re.ctx, &re.caller, re.path, re.args.getString("oldsnapshotname"), re.args.getString("snapshotname")))
 }
 
-func (q *request) handleDeleteSnapshot() error {
-	return q.replyOK(q.namesystem.DeleteSnapshot(q.ctx, &q.caller, q.path, q.args.getString("snapshotname")))
+func (re *request) handleDeleteSnapshot() error {
+	return re.replyOK(re.namesystem.DeleteSnapshot(re.ctx, &re.caller, re.path, re.args.getString("snapshotname")))
 }
 
-func (q *request) handleCreateSymlink() error {
+func (re *request) handleCreateSymlink() error {
 	return dfs.Errorf(dfs.Unsupported, "Symlinks not supported")
 }

@@ -194,7 +194,7 @@ type invalidParamError struct {
 	err  error
 }
 
-func (b *invalidParamError) Error() string { return b.err.Error() }
+func (e *invalidParamError) Error() string { return e.err.Error() }
 
 func (p *paramSpec) isNumber() bool {
 	return p.kind == kindLong || p.kind == kindInt || p.kind == kindShort || p.kind == kindOctal
@@ -274,13 +274,13 @@ func isRWXPermissionString(s string) bool {
 }
 
 // parseOperation sets the request's operation and arguments from its query.
-func (q *request) parseOperation() (err error) {
-	method := q.r.Method
+func (re *request) parseOperation() (err error) {
+	method := re.r.Method
 	if method == "HEAD" {
 		method = "GET"
 	}
-	datanode := q.h.Namesystem == nil && !q.h.Gateway
-	q.args, err = parseQuery(method, q.r.URL.RawQuery)
+	datanode := re.h.Namesystem == nil && !re.h.Gateway
+	re.args, err = parseQuery(method, re.r.URL.RawQuery)
 	switch bad := (*invalidParamError)(nil); {
 	case errors.As(err, &bad) && datanode:
 		return illegalArgumentError("%s", bad) // a DataNode omits the parameter name from the error, as in Hadoop
@@ -291,25 +291,25 @@ func (q *request) parseOperation() (err error) {
 	case !slices.Contains(httpMethods, method):
 		return illegalArgumentError("the method %s is not supported", method)
 	}
-	name := strings.ToUpper(q.args.getString("op"))
-	q.op = operations[method+" "+name]
+	name := strings.ToUpper(re.args.getString("op"))
+	re.op = operations[method+" "+name]
 	switch {
-	case q.op != nil && (!datanode || q.op.needsData):
+	case re.op != nil && (!datanode || re.op.needsData):
 	case datanode && name == "":
 		return illegalArgumentError("Invalid operation null")
 	case datanode:
-		return illegalArgumentError("Invalid operation %s", q.args.getString("op"))
+		return illegalArgumentError("Invalid operation %s", re.args.getString("op"))
 	case name == "" || name == "NULL":
 		return dfs.Errorf(dfs.Unsupported, "op=NULL is not supported")
 	default:
 		return illegalArgumentError("Invalid value for webhdfs parameter \"op\": %s is not a valid %s operation.", name, method)
 	}
-	if user := q.args.getString("user.name"); user != "" && q.h.Users.FindString(user) != user {
-		return illegalArgumentError("Invalid value for webhdfs parameter \"user.name\": Invalid value: \"%s\" does not belong to the domain %s", user, q.h.Users)
+	if user := re.args.getString("user.name"); user != "" && re.h.Users.FindString(user) != user {
+		return illegalArgumentError("Invalid value for webhdfs parameter \"user.name\": Invalid value: \"%s\" does not belong to the domain %s", user, re.h.Users)
 	}
-	for name := range strings.FieldsSeq(q.op.params) {
-		if name, ok := strings.CutSuffix(name, "!"); ok && !q.args.hasParam(name) {
-			return illegalArgumentError("Required param %s for op: %s is null or empty", name, q.op.name)
+	for name := range strings.FieldsSeq(re.op.params) {
+		if name, ok := strings.CutSuffix(name, "!"); ok && !re.args.hasParam(name) {
+			return illegalArgumentError("Required param %s for op: %s is null or empty", name, re.op.name)
 		}
 	}
 	return nil

@@ -18,101 +18,101 @@ import (
 
 // redirectToDataNode redirects a data operation to a DataNode that holds the data or, for a new
 // file, to the client's local one.
-func (q *request) redirectToDataNode() error {
-	node, st, err := q.chooseDataNode()
+func (re *request) redirectToDataNode() error {
+	node, st, err := re.chooseDataNode()
 	if err != nil {
 		return err
 	}
-	path, err := q.prepareRedirectPath(st)
+	path, err := re.prepareRedirectPath(st)
 	if err != nil {
 		return err
 	}
 	if node == nil {
 		excluded := "null"
-		if q.args.hasParam("excludedatanodes") {
-			excluded = q.args.getString("excludedatanodes")
+		if re.args.hasParam("excludedatanodes") {
+			excluded = re.args.getString("excludedatanodes")
 		}
 		return dfs.Errorf(dfs.Other, "Failed to find datanode, suggest to check cluster health. excludeDatanodes=%s", excluded)
 	}
-	if err := q.confirmActive(); err != nil {
+	if err := re.confirmActive(); err != nil {
 		return err
 	}
 	var delegationToken *dfs.Token
-	if q.caller.Auth != nil {
-		if delegationToken, err = q.h.Tokens.getOrIssueToken(q.ctx, &q.caller); err != nil {
+	if re.caller.Auth != nil {
+		if delegationToken, err = re.h.Tokens.getOrIssueToken(re.ctx, &re.caller); err != nil {
 			return err
 		}
 	}
 	host := node.Host
 	host = cmp.Or(host, node.IP)
-	to := url.URL{Scheme: web.RequestScheme(q.r), Host: net.JoinHostPort(host, strconv.Itoa(int(q.dataNodeWebPort(node)))), Path: Prefix + path, RawQuery: q.buildRedirectQuery(delegationToken)}
-	return q.writeRedirect(to.String())
+	to := url.URL{Scheme: web.RequestScheme(re.r), Host: net.JoinHostPort(host, strconv.Itoa(int(re.dataNodeWebPort(node)))), Path: Prefix + path, RawQuery: re.buildRedirectQuery(delegationToken)}
+	return re.writeRedirect(to.String())
 }
 
 // prepareRedirectPath returns the file path for a redirect. A client that decrypts files itself
 // gets a /.reserved/raw path and the EDEK in a header, so no server sees the plaintext.
-func (q *request) prepareRedirectPath(st *dfs.FileStatus) (string, error) {
-	if q.op.name != "OPEN" || st.Encryption == nil || !strings.EqualFold(q.r.Header.Get("X-Hadoop-Accept-EZ"), "true") {
-		return q.path, nil
+func (re *request) prepareRedirectPath(st *dfs.FileStatus) (string, error) {
+	if re.op.name != "OPEN" || st.Encryption == nil || !strings.EqualFold(re.r.Header.Get("X-Hadoop-Accept-EZ"), "true") {
+		return re.path, nil
 	}
 	key, err := hdfsconv.FileEncryptionToProto(st.Encryption).MarshalVT()
-	q.w.Header().Set("X-Hadoop-feInfo", base64.StdEncoding.EncodeToString(key))
-	return "/.reserved/raw" + q.path, err
+	re.w.Header().Set("X-Hadoop-feInfo", base64.StdEncoding.EncodeToString(key))
+	return "/.reserved/raw" + re.path, err
 }
 
 // writeRedirect responds with a 307 to location, or with the location as JSON if noredirect is set.
-func (q *request) writeRedirect(location string) error {
-	if q.args.getBool("noredirect") {
-		q.writeJSON(http.StatusOK, map[string]string{"Location": location})
+func (re *request) writeRedirect(location string) error {
+	if re.args.getBool("noredirect") {
+		re.writeJSON(http.StatusOK, map[string]string{"Location": location})
 		return nil
 	}
-	q.w.Header().Set("Location", location)
-	q.writeEmptyResponse(http.StatusTemporaryRedirect)
+	re.w.Header().Set("Location", location)
+	re.writeEmptyResponse(http.StatusTemporaryRedirect)
 	return nil
 }
 
 // buildRedirectQuery returns the query of a redirect URL: the NameNode's address and, as in HDFS,
 // the operation's parameters. A delegation token, if given, replaces the user names.
-func (q *request) buildRedirectQuery(delegationToken *dfs.Token) string {
-	query := "op=" + q.op.name
+func (re *request) buildRedirectQuery(delegationToken *dfs.Token) string {
+	query := "op=" + re.op.name
 	add := func(name, value string) { query += "&" + name + "=" + url.QueryEscape(value) }
 	for _, name := range []string{"doas", "user.name"} {
-		if q.args.hasParam(name) && delegationToken == nil {
-			add(name, q.args.getString(name))
+		if re.args.hasParam(name) && delegationToken == nil {
+			add(name, re.args.getString(name))
 		}
 	}
 	if delegationToken != nil {
-		add("delegation", encodeToken(*delegationToken, q.tokenKind(), cmp.Or(delegationToken.Service, q.nameNodeAddr(), q.r.Host)))
+		add("delegation", encodeToken(*delegationToken, re.tokenKind(), cmp.Or(delegationToken.Service, re.nameNodeAddr(), re.r.Host)))
 	}
-	add("namenoderpcaddress", q.nameNodeAddr())
-	for _, name := range slices.Sorted(strings.FieldsSeq(q.op.params)) {
+	add("namenoderpcaddress", re.nameNodeAddr())
+	for _, name := range slices.Sorted(strings.FieldsSeq(re.op.params)) {
 		switch p := paramSpecs[name]; {
 		case name == "data":
 		case p.kind == kindBool:
-			add(name, strconv.FormatBool(q.args.getBool(name)))
+			add(name, strconv.FormatBool(re.args.getBool(name)))
 		case name == "offset":
-			add(name, strconv.FormatInt(q.args.getInt(name), 10))
-		case p.kind == kindOctal && q.args.hasParam(name):
-			add(name, strconv.FormatInt(q.args.getInt(name), 8))
-		case q.args.hasParam(name) || name == "createflag":
-			add(name, strings.ToUpper(q.args.getString(name)))
+			add(name, strconv.FormatInt(re.args.getInt(name), 10))
+		case p.kind == kindOctal && re.args.hasParam(name):
+			add(name, strconv.FormatInt(re.args.getInt(name), 8))
+		case re.args.hasParam(name) || name == "createflag":
+			add(name, strings.ToUpper(re.args.getString(name)))
 		}
 	}
 	return query
 }
 
 // nameNodeAddr returns the NameNode's RPC address as clients can reach it.
-func (q *request) nameNodeAddr() string {
-	host, port, err := net.SplitHostPort(q.h.RPCAddr)
+func (re *request) nameNodeAddr() string {
+	host, port, err := net.SplitHostPort(re.h.RPCAddr)
 	if err != nil || !isUnspecifiedHost(host) {
-		return q.h.RPCAddr
+		return re.h.RPCAddr
 	}
-	if local, ok := q.ctx.Value(http.LocalAddrContextKey).(net.Addr); ok {
+	if local, ok := re.ctx.Value(http.LocalAddrContextKey).(net.Addr); ok {
 		if host, _, err := net.SplitHostPort(local.String()); err == nil {
 			return net.JoinHostPort(host, port) // use the local IP address that the client connected to
 		}
 	}
-	return q.h.RPCAddr
+	return re.h.RPCAddr
 }
 
 func isUnspecifiedHost(host string) bool {
@@ -122,49 +122,49 @@ func isUnspecifiedHost(host string) bool {
 
 // chooseDataNode returns the DataNode to redirect to, or nil if there is none, and the file's
 // status, which is nil for CREATE.
-func (q *request) chooseDataNode() (*dfs.DatanodeInfo, *dfs.FileStatus, error) {
-	if q.op.name == "CREATE" {
-		return q.chooseLocalOrRandomNode(), nil, nil
+func (re *request) chooseDataNode() (*dfs.DatanodeInfo, *dfs.FileStatus, error) {
+	if re.op.name == "CREATE" {
+		return re.chooseLocalOrRandomNode(), nil, nil
 	}
-	st, err := q.namesystem.FileInfo(&q.caller, q.path, true)
+	st, err := re.namesystem.FileInfo(&re.caller, re.path, true)
 	if err == nil && st == nil {
-		err = notFoundError("File %s not found.", q.path)
+		err = notFoundError("File %s not found.", re.path)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	offset := max(0, st.Length-1)
-	if q.op.name == "OPEN" {
-		offset = q.args.getInt("offset")
+	if re.op.name == "OPEN" {
+		offset = re.args.getInt("offset")
 		if offset >= st.Length && st.Length > 0 {
-			return nil, nil, dfs.Errorf(dfs.Other, "Offset=%d out of the range [0, %d); OPEN, path=%s", offset, st.Length, q.path)
+			return nil, nil, dfs.Errorf(dfs.Other, "Offset=%d out of the range [0, %d); OPEN, path=%s", offset, st.Length, re.path)
 		}
 	}
 	if st.Length == 0 {
-		return q.chooseLocalOrRandomNode(), st, nil
+		return re.chooseLocalOrRandomNode(), st, nil
 	}
-	l, err := q.namesystem.BlockLocations(&q.caller, q.path, offset, 1)
+	l, err := re.namesystem.BlockLocations(&re.caller, re.path, offset, 1)
 	if err != nil {
 		return nil, nil, err
 	}
 	if l != nil && len(l.Blocks) > 0 {
 		for _, r := range l.Blocks[0].Locs {
-			if q.canRedirectToNode(r.Node) {
+			if re.canRedirectToNode(r.Node) {
 				return r.Node, st, nil
 			}
 		}
 	}
-	return q.chooseLocalOrRandomNode(), st, nil // any DataNode will do: it reads the data remotely or reports the error
+	return re.chooseLocalOrRandomNode(), st, nil // any DataNode will do: it reads the data remotely or reports the error
 }
 
 // chooseLocalOrRandomNode prefers a usable DataNode on the client's host. It may return nil.
-func (q *request) chooseLocalOrRandomNode() *dfs.DatanodeInfo {
-	nodes := slices.DeleteFunc(slices.Clone(q.h.Datanodes()), func(d dfs.DatanodeInfo) bool { return !q.canRedirectToNode(&d) })
+func (re *request) chooseLocalOrRandomNode() *dfs.DatanodeInfo {
+	nodes := slices.DeleteFunc(slices.Clone(re.h.Datanodes()), func(d dfs.DatanodeInfo) bool { return !re.canRedirectToNode(&d) })
 	if len(nodes) == 0 {
 		return nil
 	}
-	from := q.caller.Addr.String()
-	if i := slices.IndexFunc(nodes, func(d dfs.DatanodeInfo) bool { return d.IP == from }); i >= 0 && !q.caller.Addr.IsLoopback() {
+	from := re.caller.Addr.String()
+	if i := slices.IndexFunc(nodes, func(d dfs.DatanodeInfo) bool { return d.IP == from }); i >= 0 && !re.caller.Addr.IsLoopback() {
 		return &nodes[i]
 	}
 	return &nodes[rand.IntN(len(nodes))]
@@ -172,24 +172,24 @@ func (q *request) chooseLocalOrRandomNode() *dfs.DatanodeInfo {
 
 // dataNodeWebPort returns the DataNode's port for the request's scheme, or 0 if it has none. An
 // HTTPS request is never redirected to HTTP.
-func (q *request) dataNodeWebPort(d *dfs.DatanodeInfo) uint16 {
-	if q.r.TLS != nil {
+func (re *request) dataNodeWebPort(d *dfs.DatanodeInfo) uint16 {
+	if re.r.TLS != nil {
 		return d.SecurePort
 	}
 	return d.InfoPort
 }
 
 // canRedirectToNode reports whether d is in service, not excluded and serves this URL scheme.
-func (q *request) canRedirectToNode(d *dfs.DatanodeInfo) bool {
-	if q.dataNodeWebPort(d) == 0 || d.Admin == dfs.AdminDecommissioned || d.Admin == dfs.AdminInMaintenance {
+func (re *request) canRedirectToNode(d *dfs.DatanodeInfo) bool {
+	if re.dataNodeWebPort(d) == 0 || d.Admin == dfs.AdminDecommissioned || d.Admin == dfs.AdminInMaintenance {
 		return false
 	}
 	// excludedatanodes may name a DataNode by its data transfer port or by its HTTP port.
 	var names []string
 	for _, host := range []string{d.IP, d.Host} {
-		names = append(names, host, net.JoinHostPort(host, strconv.Itoa(int(d.XferPort))), net.JoinHostPort(host, strconv.Itoa(int(q.dataNodeWebPort(d)))))
+		names = append(names, host, net.JoinHostPort(host, strconv.Itoa(int(d.XferPort))), net.JoinHostPort(host, strconv.Itoa(int(re.dataNodeWebPort(d)))))
 	}
-	for name := range strings.SplitSeq(q.args.getString("excludedatanodes"), ",") {
+	for name := range strings.SplitSeq(re.args.getString("excludedatanodes"), ",") {
 		name = strings.TrimSpace(name)
 		if name != "" && slices.Contains(names, name) {
 			return false

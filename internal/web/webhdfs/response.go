@@ -42,22 +42,22 @@ var pathExceptionSuffixes = map[string]string{
 }
 
 // writeJSON writes a JSON response, with HTML characters escaped.
-func (q *request) writeJSON(status int, v any) {
+func (re *request) writeJSON(status int, v any) {
 	body, err := json.Marshal(v)
 	if err != nil { // marshaling cannot fail for the response types
 		status, body = http.StatusInternalServerError, []byte("{}")
 	}
-	h := q.w.Header()
-	q.setCommonHeaders(h, "application/json")
+	h := re.w.Header()
+	re.setCommonHeaders(h, "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
-	q.headerSent = true
-	q.w.WriteHeader(status)
-	_, _ = q.w.Write(body) // the write fails only if the client has disconnected
+	re.headerSent = true
+	re.w.WriteHeader(status)
+	_, _ = re.w.Write(body) // the write fails only if the client has disconnected
 }
 
 // setCommonHeaders sets the headers of every response. They keep browsers from rendering file
 // contents as a page of this server.
-func (q *request) setCommonHeaders(h http.Header, contentType string) {
+func (re *request) setCommonHeaders(h http.Header, contentType string) {
 	h.Set("Content-Type", contentType)
 	h.Set("Cache-Control", "no-cache")
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -65,34 +65,34 @@ func (q *request) setCommonHeaders(h http.Header, contentType string) {
 }
 
 // replyJSON confirms that this NameNode is still active and responds with {"name": v}.
-func (q *request) replyJSON(name string, v any) error {
-	if err := q.confirmActive(); err != nil {
+func (re *request) replyJSON(name string, v any) error {
+	if err := re.confirmActive(); err != nil {
 		return err
 	}
-	q.writeJSON(http.StatusOK, map[string]any{name: v})
+	re.writeJSON(http.StatusOK, map[string]any{name: v})
 	return nil
 }
 
 // replyBool responds with the boolean result of a write operation, or returns err if not nil.
-func (q *request) replyBool(b bool, err error) error {
+func (re *request) replyBool(b bool, err error) error {
 	if err == nil {
-		q.writeJSON(http.StatusOK, map[string]bool{"boolean": b})
+		re.writeJSON(http.StatusOK, map[string]bool{"boolean": b})
 	}
 	return err
 }
 
 // replyOK sends an empty 200 response if err is nil, and otherwise returns err.
-func (q *request) replyOK(err error) error {
+func (re *request) replyOK(err error) error {
 	if err != nil {
 		return err
 	}
-	q.writeEmptyResponse(http.StatusOK)
+	re.writeEmptyResponse(http.StatusOK)
 	return nil
 }
 
-func (q *request) writeEmptyResponse(status int) {
-	q.setCommonHeaders(q.w.Header(), "application/octet-stream")
-	q.w.Header().Set("Content-Length", "0")
-	q.headerSent = true
-	q.w.WriteHeader(status)
+func (re *request) writeEmptyResponse(status int) {
+	re.setCommonHeaders(re.w.Header(), "application/octet-stream")
+	re.w.Header().Set("Content-Length", "0")
+	re.headerSent = true
+	re.w.WriteHeader(status)
 }

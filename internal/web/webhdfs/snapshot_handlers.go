@@ -13,8 +13,8 @@ type snapshottableDir struct {
 	Quota  int        `json:"snapshotQuota"`
 }
 
-func (q *request) handleGetSnapshottableDirectoryList() error {
-	found, err := q.namesystem.SnapshottableDirs(&q.caller)
+func (re *request) handleGetSnapshottableDirectoryList() error {
+	found, err := re.namesystem.SnapshottableDirs(&re.caller)
 	if err != nil {
 		return err
 	}
@@ -24,7 +24,7 @@ func (q *request) handleGetSnapshottableDirectoryList() error {
 		d.Status.Flags &^= dfs.FlagSnapshotEnabled // every directory in this listing is snapshottable
 		list[i] = snapshottableDir{toFileStatusJSON(&d.Status), d.Parent, d.Snapshots, d.Quota}
 	}
-	return q.replyJSON("SnapshottableDirectoryList", list)
+	return re.replyJSON("SnapshottableDirectoryList", list)
 }
 
 type snapshotJSON struct {
@@ -34,8 +34,8 @@ type snapshotJSON struct {
 	ID       uint64     `json:"snapshotID"`
 }
 
-func (q *request) handleGetSnapshotList() error {
-	found, err := q.namesystem.SnapshotListing(&q.caller, q.path)
+func (re *request) handleGetSnapshotList() error {
+	found, err := re.namesystem.SnapshotListing(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
@@ -43,12 +43,12 @@ func (q *request) handleGetSnapshotList() error {
 	for i := range found {
 		s := &found[i]
 		s.Status.Flags &^= dfs.FlagSnapshotEnabled
-		list[i] = snapshotJSON{"ACTIVE", toFileStatusJSON(&s.Status), strings.TrimSuffix(q.path, "/") + "/.snapshot/" + s.Status.Name, s.Number - 1}
+		list[i] = snapshotJSON{"ACTIVE", toFileStatusJSON(&s.Status), strings.TrimSuffix(re.path, "/") + "/.snapshot/" + s.Status.Name, s.Number - 1}
 		if s.Deleted {
 			list[i].Deletion = "DELETED"
 		}
 	}
-	return q.replyJSON("SnapshotList", list)
+	return re.replyJSON("SnapshotList", list)
 }
 
 type diffEntryJSON struct {
@@ -60,8 +60,8 @@ type diffEntryJSON struct {
 // diffTypeNames maps the kinds of snapshot diff entries to their names in HDFS's JSON.
 var diffTypeNames = map[byte]string{dfs.SnapshotModified: "MODIFY", dfs.SnapshotCreated: "CREATE", dfs.SnapshotDeleted: "DELETE", dfs.SnapshotRenamed: "RENAME"}
 
-func (q *request) handleGetSnapshotDiff() error {
-	d, err := q.namesystem.SnapshotDiff(&q.caller, q.path, q.args.getString("oldsnapshotname"), q.args.getString("snapshotname"))
+func (re *request) handleGetSnapshotDiff() error {
+	d, err := re.namesystem.SnapshotDiff(&re.caller, re.path, re.args.getString("oldsnapshotname"), re.args.getString("snapshotname"))
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (q *request) handleGetSnapshotDiff() error {
 	for _, c := range d.Report() {
 		list = append(list, diffEntryJSON{c.Path, c.Target, diffTypeNames[c.Kind]})
 	}
-	return q.replyJSON("SnapshotDiffReport", map[string]any{"diffList": list, "fromSnapshot": d.From, "snapshotRoot": d.Root, "toSnapshot": d.To})
+	return re.replyJSON("SnapshotDiffReport", map[string]any{"diffList": list, "fromSnapshot": d.From, "snapshotRoot": d.Root, "toSnapshot": d.To})
 }
 
 // diffListingEntryJSON is an entry of a paged snapshot diff.
@@ -88,23 +88,23 @@ type diffPager interface {
 }
 
 // handleGetSnapshotDiffListing responds with one page of a diff and the next page's index.
-func (q *request) handleGetSnapshotDiffListing() (err error) {
-	from := q.args.getString("oldsnapshotname")
-	to := q.args.getString("snapshotname")
-	index := int(q.args.getInt("snapshotdiffindex"))
+func (re *request) handleGetSnapshotDiffListing() (err error) {
+	from := re.args.getString("oldsnapshotname")
+	to := re.args.getString("snapshotname")
+	index := int(re.args.getInt("snapshotdiffindex"))
 	var p *dfs.SnapshotDiffPage
-	if gateway, ok := q.namesystem.(diffPager); ok {
-		p, err = gateway.SnapshotDiffPage(q.path, from, to, q.args.getString("snapshotdiffstartpath"), index)
+	if gateway, ok := re.namesystem.(diffPager); ok {
+		p, err = gateway.SnapshotDiffPage(re.path, from, to, re.args.getString("snapshotdiffstartpath"), index)
 	} else {
 		var d *dfs.SnapshotDiff
-		if d, err = q.namesystem.SnapshotDiff(&q.caller, q.path, from, to); err == nil {
+		if d, err = re.namesystem.SnapshotDiff(&re.caller, re.path, from, to); err == nil {
 			p = d.Page(index)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return q.replyJSON("SnapshotDiffReportListing", map[string]any{"isFromEarlier": !p.Reversed, "lastIndex": p.Index, "lastPath": strings.TrimPrefix(p.Path, "/"),
+	return re.replyJSON("SnapshotDiffReportListing", map[string]any{"isFromEarlier": !p.Reversed, "lastIndex": p.Index, "lastPath": strings.TrimPrefix(p.Path, "/"),
 		"createList": toDiffListingJSON(p.Created), "deleteList": toDiffListingJSON(p.Deleted), "modifyList": toDiffListingJSON(p.Modified)})
 }
 

@@ -153,101 +153,101 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q.writeJSON(httpStatusForException(e.Class), map[string]any{"RemoteException": e})
 }
 
-func (q *request) serve() (err error) {
-	q.path = strings.TrimPrefix(q.r.URL.Path, Prefix)
-	q.path = cmp.Or(q.path, "/")
-	if err := q.parseOperation(); err != nil {
+func (re *request) serve() (err error) {
+	re.path = strings.TrimPrefix(re.r.URL.Path, Prefix)
+	re.path = cmp.Or(re.path, "/")
+	if err := re.parseOperation(); err != nil {
 		return err
 	}
-	if err := q.identifyCaller(); err != nil {
+	if err := re.identifyCaller(); err != nil {
 		return err
 	}
-	if q.h.Clients != nil {
-		if err := q.attachDelegationTokenIfNeeded(); err != nil {
+	if re.h.Clients != nil {
+		if err := re.attachDelegationTokenIfNeeded(); err != nil {
 			return err
 		}
-		clients := q.h.Clients
-		if address := q.args.getString("namenoderpcaddress"); address != "" && q.h.Route != nil {
-			clients, err = q.h.Route(address)
+		clients := re.h.Clients
+		if address := re.args.getString("namenoderpcaddress"); address != "" && re.h.Route != nil {
+			clients, err = re.h.Route(address)
 			if err != nil {
 				return err
 			}
 		}
-		c, err := clients.acquireClient(&q.caller)
+		c, err := clients.acquireClient(&re.caller)
 		if err != nil {
 			return err
 		}
-		q.client, q.namesystem = c, remoteNamesystem{q.ctx, c}
-		run := q.op.run
-		if upload := q.r.Method == http.MethodPut || q.r.Method == http.MethodPost; q.h.Gateway && q.op.needsData && (q.args.getBool("noredirect") || upload && !q.args.getBool("data")) {
+		re.client, re.namesystem = c, remoteNamesystem{re.ctx, c}
+		run := re.op.run
+		if upload := re.r.Method == http.MethodPut || re.r.Method == http.MethodPost; re.h.Gateway && re.op.needsData && (re.args.getBool("noredirect") || upload && !re.args.getBool("data")) {
 			run = (*request).redirectToSameGateway
 		}
 		reuse := false // don't reuse the client after a failure; it may still hold a lease
-		defer func() { clients.releaseClient(&q.caller, c, reuse) }()
-		if err = q.verifyTokenAtNameNode(); err == nil {
-			err = q.runOperation(run)
+		defer func() { clients.releaseClient(&re.caller, c, reuse) }()
+		if err = re.verifyTokenAtNameNode(); err == nil {
+			err = re.runOperation(run)
 		}
-		reuse = err == nil || !q.op.needsData || q.r.Method == http.MethodGet
+		reuse = err == nil || !re.op.needsData || re.r.Method == http.MethodGet
 		return err
 	}
-	q.namesystem = q.h.Namesystem
-	if q.confirmActive, err = q.h.BeginRead(q.ctx); err != nil {
-		q.confirmActive = func() error { return nil }
+	re.namesystem = re.h.Namesystem
+	if re.confirmActive, err = re.h.BeginRead(re.ctx); err != nil {
+		re.confirmActive = func() error { return nil }
 		return err
 	}
-	run := q.op.run
-	if q.op.needsData {
+	run := re.op.run
+	if re.op.needsData {
 		run = (*request).redirectToDataNode
 	}
-	err = q.runOperation(run)
-	if err != nil && !q.headerSent {
-		err = errors.Join(q.confirmActive(), err) // if this NameNode is no longer active, report that error first
+	err = re.runOperation(run)
+	if err != nil && !re.headerSent {
+		err = errors.Join(re.confirmActive(), err) // if this NameNode is no longer active, report that error first
 	}
 	return err
 }
 
 // runOperation runs a WebHDFS operation. As in HDFS, an invalid path is an error only for MKDIRS
 // and operations on file data. All other operations treat the path as not found.
-func (q *request) runOperation(op func(*request) error) error {
-	err := op(q)
-	if !dfs.Is(err, dfs.InvalidPath) || q.op.needsData || q.op.name == "MKDIRS" {
+func (re *request) runOperation(op func(*request) error) error {
+	err := op(re)
+	if !dfs.Is(err, dfs.InvalidPath) || re.op.needsData || re.op.name == "MKDIRS" {
 		return err
 	}
-	if _, own := dfs.PathComponents(q.path); own == nil {
+	if _, own := dfs.PathComponents(re.path); own == nil {
 		return err // the request's path is valid, so the error concerns another path
 	}
-	if q.op.name == "DELETE" || q.op.name == "SETREPLICATION" || q.op.name == "RENAME" && !q.args.hasParam("renameoptions") {
-		return q.replyBool(false, nil)
+	if re.op.name == "DELETE" || re.op.name == "SETREPLICATION" || re.op.name == "RENAME" && !re.args.hasParam("renameoptions") {
+		return re.replyBool(false, nil)
 	}
-	return notFoundError("File does not exist: %s", q.path)
+	return notFoundError("File does not exist: %s", re.path)
 }
 
 // identifyCaller determines the request's user and any impersonated user.
-func (q *request) identifyCaller() error {
-	if q.h.Kerberos { // with Kerberos, signin.Filter has already handled doas
-		v := web.AuthenticatedUserFromRequest(q.r)
+func (re *request) identifyCaller() error {
+	if re.h.Kerberos { // with Kerberos, signin.Filter has already handled doas
+		v := web.AuthenticatedUserFromRequest(re.r)
 		if v == nil || v.Auth == nil {
 			return dfs.Errorf(dfs.Permission, "Authentication required")
 		}
-		q.caller = v.Caller
-		q.caller.Protocol = "webhdfs"
+		re.caller = v.Caller
+		re.caller.Protocol = "webhdfs"
 		return nil
 	}
-	user, as := q.args.getString("user.name"), q.args.getString("doas")
+	user, as := re.args.getString("user.name"), re.args.getString("doas")
 	if user == "" {
-		user = web.DefaultUserForRequest(q.r)
+		user = web.DefaultUserForRequest(re.r)
 	}
-	q.caller = dfs.Caller{User: user, Addr: web.RemoteAddr(q.r), Protocol: "webhdfs"}
+	re.caller = dfs.Caller{User: user, Addr: web.RemoteAddr(re.r), Protocol: "webhdfs"}
 	if as == "" || as == user {
 		return nil
 	}
-	q.caller.User, q.caller.RealUser = as, user
-	if q.h.Clients != nil {
+	re.caller.User, re.caller.RealUser = as, user
+	if re.h.Clients != nil {
 		return nil
 	}
 	err := error(dfs.Errorf(dfs.Authorization, "User: %s is not allowed to impersonate %s", user, as))
-	if q.h.Authorize != nil {
-		err = q.h.Authorize(&q.caller)
+	if re.h.Authorize != nil {
+		err = re.h.Authorize(&re.caller)
 	}
 	return err
 }

@@ -93,9 +93,9 @@ func parseHostList(text string, resolve func(host string) ([]netip.Addr, error))
 	return m, nil
 }
 
-func (m *hostList) contains(addr netip.Addr) bool {
+func (l *hostList) contains(addr netip.Addr) bool {
 	addr = addr.Unmap().WithZone("")
-	return m.all || slices.ContainsFunc(m.nets, func(p netip.Prefix) bool { return p.Contains(addr) })
+	return l.all || slices.ContainsFunc(l.nets, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 func resolveHost(host string) ([]netip.Addr, error) {

@@ -44,38 +44,38 @@ func New(conf *site.Conf, log *slog.Logger) (*Authorizer, error) {
 	return g, nil
 }
 
-func (g *Authorizer) loadServiceACLs(conf *site.Conf) error {
+func (a *Authorizer) loadServiceACLs(conf *site.Conf) error {
 	s, unresolved, err := readServiceACLs(conf)
 	if err != nil {
 		return err
 	}
-	g.warnUnresolvedHosts(unresolved)
-	g.services.Store(&s)
+	a.warnUnresolvedHosts(unresolved)
+	a.services.Store(&s)
 	return nil
 }
 
-func (g *Authorizer) loadProxyUsers(conf *site.Conf) error {
+func (a *Authorizer) loadProxyUsers(conf *site.Conf) error {
 	p, unresolved, err := readProxyRules(conf, ProxyPrefix)
 	if err != nil {
 		return err
 	}
-	g.warnUnresolvedHosts(unresolved)
-	g.proxies.Store(&p)
+	a.warnUnresolvedHosts(unresolved)
+	a.proxies.Store(&p)
 	return nil
 }
 
-func (g *Authorizer) warnUnresolvedHosts(hosts []string) {
+func (a *Authorizer) warnUnresolvedHosts(hosts []string) {
 	if len(hosts) > 0 {
-		g.log.Warn("cannot resolve allowed hosts; they will be refused", "hosts", hosts)
+		a.log.Warn("cannot resolve allowed hosts; they will be refused", "hosts", hosts)
 	}
 }
 
 // Authorize returns an error like Hadoop's AuthorizationException if p may not use protocol.
-func (g *Authorizer) Authorize(p *hadooprpc.Peer, protocol string, groups Groups) error {
-	if err := checkImpersonation(*g.proxies.Load(), p, groups); err != nil {
+func (a *Authorizer) Authorize(p *hadooprpc.Peer, protocol string, groups Groups) error {
+	if err := checkImpersonation(*a.proxies.Load(), p, groups); err != nil {
 		return err
 	}
-	if !g.serviceAuthEnabled {
+	if !a.serviceAuthEnabled {
 		return nil
 	}
 	// Check the protocol, the user and the host, in Hadoop's order.
@@ -86,7 +86,7 @@ func (g *Authorizer) Authorize(p *hadooprpc.Peer, protocol string, groups Groups
 	if !ok {
 		return errors.New("Unknown protocol: " + protocol)
 	}
-	s := (*g.services.Load())[key]
+	s := (*a.services.Load())[key]
 	user := hadooprpc.ShortUserName(p.User)
 	in, err := s.users.containsUser(user, groups)
 	if err == nil && in {
@@ -107,29 +107,29 @@ func (g *Authorizer) Authorize(p *hadooprpc.Peer, protocol string, groups Groups
 }
 
 // RefreshServiceACLs reloads hadoop-policy.xml for new connections. On error the old ACLs stay.
-func (g *Authorizer) RefreshServiceACLs() error {
-	if !g.serviceAuthEnabled {
+func (a *Authorizer) RefreshServiceACLs() error {
+	if !a.serviceAuthEnabled {
 		return ErrServiceAuthDisabled
 	}
-	return g.reloadSettings("service ACLs", g.loadServiceACLs)
+	return a.reloadSettings("service ACLs", a.loadServiceACLs)
 }
 
 // RefreshProxyUsers reloads the proxy user settings.
-func (g *Authorizer) RefreshProxyUsers() error {
-	return g.reloadSettings("proxy users", g.loadProxyUsers)
+func (a *Authorizer) RefreshProxyUsers() error {
+	return a.reloadSettings("proxy users", a.loadProxyUsers)
 }
 
-func (g *Authorizer) reloadSettings(description string, load func(*site.Conf) error) error {
-	if g.conf == nil {
+func (a *Authorizer) reloadSettings(description string, load func(*site.Conf) error) error {
+	if a.conf == nil {
 		return nil // this Authorizer has no configuration files to reload
 	}
-	conf, err := g.conf.Reload()
+	conf, err := a.conf.Reload()
 	if err == nil {
 		err = load(conf)
 	}
 	if err != nil {
 		return fmt.Errorf("refresh of %s: %w", description, err)
 	}
-	g.log.Info("reloaded", "what", description)
+	a.log.Info("reloaded", "what", description)
 	return nil
 }

@@ -19,8 +19,8 @@ import (
 // fakeFiles holds the files from GenerateTestFiles and their JKS equivalents.
 type fakeFiles map[string][]byte
 
-func (d fakeFiles) readFile(name string) ([]byte, error) {
-	if data, ok := d[name]; ok {
+func (f fakeFiles) readFile(name string) ([]byte, error) {
+	if data, ok := f[name]; ok {
 		return data, nil
 	}
 	return nil, fs.ErrNotExist
@@ -50,8 +50,8 @@ func newTestCertFile(path string) File {
 	return File{Path: path, Setting: "the.setting", Password: StorePassword}
 }
 
-func (d fakeFiles) openCertSource(t *testing.T, cfg Config) *Source {
-	cfg.ReadFile = d.readFile
+func (f fakeFiles) openCertSource(t *testing.T, cfg Config) *Source {
+	cfg.ReadFile = f.readFile
 	s, err := Open(cfg, nil)
 	require.NoError(t, err)
 	return s

@@ -263,24 +263,24 @@ func newBenchNameNode() *benchNameNode {
 	return q
 }
 
-func (q *benchNameNode) FileInfo(*dfs.Caller, string, bool) (*dfs.FileStatus, error) {
-	return &q.status, nil
+func (n *benchNameNode) FileInfo(*dfs.Caller, string, bool) (*dfs.FileStatus, error) {
+	return &n.status, nil
 }
-func (q *benchNameNode) Listing(*dfs.Caller, string, string, bool) (*dfs.Listing, error) {
-	return &q.list, nil
+func (n *benchNameNode) Listing(*dfs.Caller, string, string, bool) (*dfs.Listing, error) {
+	return &n.list, nil
 }
-func (q *benchNameNode) VisitListing(_ *dfs.Caller, _, _ string, _ bool, visit func(dfs.ListingView)) error {
-	visit(&q.list)
+func (n *benchNameNode) VisitListing(_ *dfs.Caller, _, _ string, _ bool, visit func(dfs.ListingView)) error {
+	visit(&n.list)
 	return nil
 }
-func (q *benchNameNode) BlockLocations(*dfs.Caller, string, int64, int64) (*dfs.LocatedBlocks, error) {
-	return q.blocks, nil
+func (n *benchNameNode) BlockLocations(*dfs.Caller, string, int64, int64) (*dfs.LocatedBlocks, error) {
+	return n.blocks, nil
 }
-func (q *benchNameNode) Mkdirs(context.Context, *dfs.Caller, *dfs.MkdirsRequest) (bool, error) {
+func (n *benchNameNode) Mkdirs(context.Context, *dfs.Caller, *dfs.MkdirsRequest) (bool, error) {
 	return true, nil
 }
-func (q *benchNameNode) Create(context.Context, *dfs.Caller, *dfs.CreateRequest) (*dfs.FileStatus, error) {
-	return &q.status, nil
+func (n *benchNameNode) Create(context.Context, *dfs.Caller, *dfs.CreateRequest) (*dfs.FileStatus, error) {
+	return &n.status, nil
 }
 
 // BenchmarkPipelinedRPCs measures complete calls over loopback, with 64 in flight on one

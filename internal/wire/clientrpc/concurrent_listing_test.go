@@ -23,13 +23,13 @@ type barrierNameNode struct {
 	longest    atomic.Int32
 }
 
-func (m *barrierNameNode) VisitListing(c *dfs.Caller, path, after string, withLocations bool, visit func(dfs.ListingView)) error {
-	if n := m.running.Add(1); n == 2 && m.longest.CompareAndSwap(0, 2) {
-		close(m.twoRunning)
+func (b *barrierNameNode) VisitListing(c *dfs.Caller, path, after string, withLocations bool, visit func(dfs.ListingView)) error {
+	if n := b.running.Add(1); n == 2 && b.longest.CompareAndSwap(0, 2) {
+		close(b.twoRunning)
 	}
-	<-m.twoRunning
-	defer m.running.Add(-1)
-	return m.benchNameNode.VisitListing(c, path, after, withLocations, visit)
+	<-b.twoRunning
+	defer b.running.Add(-1)
+	return b.benchNameNode.VisitListing(c, path, after, withLocations, visit)
 }
 
 // A listing does not block later calls on its connection, and every response is complete.

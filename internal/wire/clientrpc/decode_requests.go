@@ -75,24 +75,24 @@ func decodeFields(b []byte, numRequired int, targets ...fieldTarget) error {
 	return nil
 }
 
-func (s *fieldTarget) storeValue(typ protowire.Type, v uint64, bytes []byte) bool {
+func (t *fieldTarget) storeValue(typ protowire.Type, v uint64, bytes []byte) bool {
 	switch {
-	case s.text != nil:
+	case t.text != nil:
 		if typ == protowire.BytesType {
-			*s.text = string(bytes)
+			*t.text = string(bytes)
 			return true
 		}
-	case s.data != nil:
+	case t.data != nil:
 		if typ == protowire.BytesType {
-			*s.data = bytes
+			*t.data = bytes
 			return true
 		}
 	case typ != protowire.VarintType:
-	case s.number != nil:
-		*s.number = v
+	case t.number != nil:
+		*t.number = v
 		return true
 	default:
-		*s.flag = v != 0
+		*t.flag = v != 0
 		return true
 	}
 	return false

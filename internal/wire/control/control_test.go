@@ -27,49 +27,49 @@ type fakeControlService struct {
 	addr netip.Addr
 }
 
-func (e *fakeControlService) recordRequest(ctx context.Context, req any) error {
-	e.got, e.addr = req, CallerAddr(ctx)
-	return e.err
+func (s *fakeControlService) recordRequest(ctx context.Context, req any) error {
+	s.got, s.addr = req, CallerAddr(ctx)
+	return s.err
 }
 
-func (e *fakeControlService) Handshake(ctx context.Context, r *HandshakeRequest) (*HandshakeReply, error) {
-	return &HandshakeReply{Cluster: dfs.ClusterInfo{ClusterID: "c", PoolID: "p", NamespaceID: 7}, SoftwareVersion: r.SoftwareVersion, HeartbeatMS: 3000}, e.recordRequest(ctx, r)
+func (s *fakeControlService) Handshake(ctx context.Context, r *HandshakeRequest) (*HandshakeReply, error) {
+	return &HandshakeReply{Cluster: dfs.ClusterInfo{ClusterID: "c", PoolID: "p", NamespaceID: 7}, SoftwareVersion: r.SoftwareVersion, HeartbeatMS: 3000}, s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) Register(ctx context.Context, r *RegisterRequest) (*RegisterReply, error) {
-	return &RegisterReply{Node: r.Node, Location: "/rack"}, e.recordRequest(ctx, r)
+func (s *fakeControlService) Register(ctx context.Context, r *RegisterRequest) (*RegisterReply, error) {
+	return &RegisterReply{Node: r.Node, Location: "/rack"}, s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) Heartbeat(ctx context.Context, r *HeartbeatRequest) (*HeartbeatReply, error) {
-	return &HeartbeatReply{Active: true, Commands: []dfs.Command{{Kind: dfs.CmdTransfer, NewLength: -1, Targets: []dfs.Target{{Storage: "s"}}}}}, e.recordRequest(ctx, r)
+func (s *fakeControlService) Heartbeat(ctx context.Context, r *HeartbeatRequest) (*HeartbeatReply, error) {
+	return &HeartbeatReply{Active: true, Commands: []dfs.Command{{Kind: dfs.CmdTransfer, NewLength: -1, Targets: []dfs.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) BlockReport(ctx context.Context, r *BlockReportRequest) (*BlockReportReply, error) {
-	return &BlockReportReply{}, e.recordRequest(ctx, r)
+func (s *fakeControlService) BlockReport(ctx context.Context, r *BlockReportRequest) (*BlockReportReply, error) {
+	return &BlockReportReply{}, s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) IncrementalReport(ctx context.Context, r *IncrementalRequest) error {
-	return e.recordRequest(ctx, r)
+func (s *fakeControlService) IncrementalReport(ctx context.Context, r *IncrementalRequest) error {
+	return s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) BadBlocks(ctx context.Context, r *BadBlocksRequest) error {
-	return e.recordRequest(ctx, r)
+func (s *fakeControlService) BadBlocks(ctx context.Context, r *BadBlocksRequest) error {
+	return s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) CommitBlockSync(ctx context.Context, r *CommitSyncRequest) error {
-	return e.recordRequest(ctx, r)
+func (s *fakeControlService) CommitBlockSync(ctx context.Context, r *CommitSyncRequest) error {
+	return s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) ReportParityResult(ctx context.Context, r *dfs.ReconstructionResult) error {
-	return e.recordRequest(ctx, r)
+func (s *fakeControlService) ReportParityResult(ctx context.Context, r *dfs.ReconstructionResult) error {
+	return s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) CheckReplicaMove(ctx context.Context, r *CheckMoveRequest) error {
-	return e.recordRequest(ctx, r)
+func (s *fakeControlService) CheckReplicaMove(ctx context.Context, r *CheckMoveRequest) error {
+	return s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) AuthorizeWrite(ctx context.Context, r *AuthorizeWriteRequest) (*AuthorizeWriteReply, error) {
-	return &AuthorizeWriteReply{MaxLength: r.Block.Length}, e.recordRequest(ctx, r)
+func (s *fakeControlService) AuthorizeWrite(ctx context.Context, r *AuthorizeWriteRequest) (*AuthorizeWriteReply, error) {
+	return &AuthorizeWriteReply{MaxLength: r.Block.Length}, s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) ReconstructionSources(ctx context.Context, r *SourcesRequest) (*SourcesReply, error) {
-	return &SourcesReply{Block: r.Block, Sum: dfs.BlockSum{CRC: 9, HasCRC: true}, Sources: []dfs.BlockSource{{Block: r.Block, Targets: []dfs.Target{{Storage: "s"}}}}}, e.recordRequest(ctx, r)
+func (s *fakeControlService) ReconstructionSources(ctx context.Context, r *SourcesRequest) (*SourcesReply, error) {
+	return &SourcesReply{Block: r.Block, Sum: dfs.BlockSum{CRC: 9, HasCRC: true}, Sources: []dfs.BlockSource{{Block: r.Block, Targets: []dfs.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) InitRecovery(ctx context.Context, r *InitRecoveryRequest) (*dfs.Replica, error) {
-	return &dfs.Replica{Block: r.Block, State: dfs.ReplicaRWR}, e.recordRequest(ctx, r)
+func (s *fakeControlService) InitRecovery(ctx context.Context, r *InitRecoveryRequest) (*dfs.Replica, error) {
+	return &dfs.Replica{Block: r.Block, State: dfs.ReplicaRWR}, s.recordRequest(ctx, r)
 }
-func (e *fakeControlService) UpdateReplica(ctx context.Context, r *UpdateReplicaRequest) (*UpdateReplicaReply, error) {
-	return &UpdateReplicaReply{Storage: "DS-1"}, e.recordRequest(ctx, r)
+func (s *fakeControlService) UpdateReplica(ctx context.Context, r *UpdateReplicaRequest) (*UpdateReplicaReply, error) {
+	return &UpdateReplicaReply{Storage: "DS-1"}, s.recordRequest(ctx, r)
 }
 
 // startFakeControlServer serves both protocols on addr, and returns the bound address and a stop

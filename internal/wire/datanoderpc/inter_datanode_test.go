@@ -22,19 +22,19 @@ type fakeDataNode struct {
 	last control.UpdateReplicaRequest
 }
 
-func (r *fakeDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
-	r.init = *q
+func (n *fakeDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
+	n.init = *q
 	switch {
-	case q.Block.ID != r.info.Block.ID:
+	case q.Block.ID != n.info.Block.ID:
 		return nil, dfs.Errorf(dfs.ReplicaNotFound, "no %v", q.Block)
-	case q.RecoveryID <= r.info.Block.GenStamp:
-		return nil, dfs.Errorf(dfs.RecoveryInProgress, "stamp %d", r.info.Block.GenStamp)
+	case q.RecoveryID <= n.info.Block.GenStamp:
+		return nil, dfs.Errorf(dfs.RecoveryInProgress, "stamp %d", n.info.Block.GenStamp)
 	}
-	return &r.info, nil
+	return &n.info, nil
 }
 
-func (r *fakeDataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
-	r.last = *q
+func (n *fakeDataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
+	n.last = *q
 	return &control.UpdateReplicaReply{Storage: "DS-9"}, nil
 }
 

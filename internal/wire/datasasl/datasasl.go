@@ -233,21 +233,21 @@ func newHandshakeConn(nc net.Conn) *handshakeConn {
 	return &handshakeConn{nc, bufio.NewReaderSize(nc, 1<<10)}
 }
 
-func (d *handshakeConn) send(prefix []byte, m *message) error {
-	_, err := d.nc.Write(m.appendTo(prefix))
+func (c *handshakeConn) send(prefix []byte, m *message) error {
+	_, err := c.nc.Write(m.appendTo(prefix))
 	return err
 }
 
-func (d *handshakeConn) sendAndReceive(prefix []byte, m *message) (*message, error) {
-	if err := d.send(prefix, m); err != nil {
+func (c *handshakeConn) sendAndReceive(prefix []byte, m *message) (*message, error) {
+	if err := c.send(prefix, m); err != nil {
 		return nil, err
 	}
-	return d.receive()
+	return c.receive()
 }
 
 // receive reads the peer's next message, and converts a failure status to an error.
-func (d *handshakeConn) receive() (*message, error) {
-	m, err := readMessage(d.in)
+func (c *handshakeConn) receive() (*message, error) {
+	m, err := readMessage(c.in)
 	switch {
 	case err != nil:
 		return nil, err
@@ -257,7 +257,7 @@ func (d *handshakeConn) receive() (*message, error) {
 		return nil, &dfs.Error{Kind: dfs.InvalidToken, Msg: m.text}
 	case m.status != statusSuccess:
 		return nil, &dfs.Error{Kind: dfs.Authentication, Msg: m.text}
-	case d.in.Buffered() > 0:
+	case c.in.Buffered() > 0:
 		return nil, dfs.Errorf(dfs.Authentication, "The peer sent data before the SASL handshake was complete")
 	}
 	return m, nil

@@ -196,7 +196,7 @@ func (*TransferRequest) Op() Op { return OpTransferBlock }
 func (*ChecksumRequest) Op() Op { return OpBlockChecksum }
 
 // Op returns the received operation code.
-func (q *OtherRequest) Op() Op { return q.Code }
+func (r *OtherRequest) Op() Op { return r.Code }
 
 // Response is the response to an operation (BlockOpResponseProto).
 type Response struct {

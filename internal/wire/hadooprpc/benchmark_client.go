@@ -236,8 +236,8 @@ type unbatchedResponse struct {
 }
 
 // runWorkload sends the calls of one workload, one at a time.
-func (s *unbatchedRun) runWorkload(loadIndex int32, l Load) error {
-	defer s.markWorkloadFinished()
+func (r *unbatchedRun) runWorkload(loadIndex int32, l Load) error {
+	defer r.markWorkloadFinished()
 	var body []byte
 	for {
 		target, b := l.Next(0, body[:0])
@@ -246,10 +246,10 @@ func (s *unbatchedRun) runWorkload(loadIndex int32, l Load) error {
 		}
 		body = b
 		start := time.Now()
-		if err := s.sendCall(target, loadIndex, body); err != nil {
+		if err := r.sendCall(target, loadIndex, body); err != nil {
 			return err
 		}
-		a, ok := <-s.responses[loadIndex]
+		a, ok := <-r.responses[loadIndex]
 		if !ok {
 			return nil // the connection failed; readLoop reports the error
 		}
@@ -259,49 +259,49 @@ func (s *unbatchedRun) runWorkload(loadIndex int32, l Load) error {
 	}
 }
 
-func (s *unbatchedRun) sendCall(t *Target, loadIndex int32, body []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.p.appendCall(t, int32(len(s.responses)), loadIndex, body)
-	return s.p.flush()
+func (r *unbatchedRun) sendCall(t *Target, loadIndex int32, body []byte) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.p.appendCall(t, int32(len(r.responses)), loadIndex, body)
+	return r.p.flush()
 }
 
 // markWorkloadFinished counts a finished workload, and stops readLoop after the last one.
-func (s *unbatchedRun) markWorkloadFinished() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.live--
-	if s.live == 0 {
-		_ = s.p.nc.SetReadDeadline(time.Unix(1, 0)) // ignore the error: a closed connection also stops readLoop
+func (r *unbatchedRun) markWorkloadFinished() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.live--
+	if r.live == 0 {
+		_ = r.p.nc.SetReadDeadline(time.Unix(1, 0)) // ignore the error: a closed connection also stops readLoop
 	}
 }
 
 // readLoop delivers responses until all loads have finished or the connection fails.
-func (s *unbatchedRun) readLoop() error {
+func (r *unbatchedRun) readLoop() error {
 	defer func() {
-		for _, a := range s.responses {
+		for _, a := range r.responses {
 			close(a)
 		}
 	}()
 	for {
-		frame, ok, err := s.p.in.nextFrame()
+		frame, ok, err := r.p.in.nextFrame()
 		if err != nil {
 			return err
 		}
 		if !ok {
 			var ne net.Error
-			if err := s.p.in.fillBuffer(); errors.As(err, &ne) && ne.Timeout() {
+			if err := r.p.in.fillBuffer(); errors.As(err, &ne) && ne.Timeout() {
 				return nil
 			} else if err != nil {
 				return fmt.Errorf("%w: %w", ErrBroken, err)
 			}
 			continue
 		}
-		id, body, remote, err := s.p.parseResponse(frame)
+		id, body, remote, err := r.p.parseResponse(frame)
 		if err != nil {
 			return err
 		}
-		s.responses[int(id)%len(s.responses)] <- unbatchedResponse{append([]byte(nil), body...), remote}
+		r.responses[int(id)%len(r.responses)] <- unbatchedResponse{append([]byte(nil), body...), remote}
 		if remote != nil && remote.Fatal {
 			return remote
 		}

@@ -24,18 +24,18 @@ type unconfirmedFrames struct {
 	offsets []int  // start offset of each frame
 }
 
-func (d *unconfirmedFrames) add(frameOffset int, term uint64) {
-	if len(d.offsets) == 0 || term < d.term {
-		d.term = term
+func (f *unconfirmedFrames) add(frameOffset int, term uint64) {
+	if len(f.offsets) == 0 || term < f.term {
+		f.term = term
 	}
-	d.offsets = append(d.offsets, frameOffset)
+	f.offsets = append(f.offsets, frameOffset)
 }
 
 // replaceWithStandbyErrors replaces each unconfirmed response in frames with a StandbyException.
-func (d *unconfirmedFrames) replaceWithStandbyErrors(frames []byte, cause error) []byte {
+func (f *unconfirmedFrames) replaceWithStandbyErrors(frames []byte, cause error) []byte {
 	var out []byte
 	from := 0
-	for _, at := range d.offsets {
+	for _, at := range f.offsets {
 		end := at + 4 + int(binary.BigEndian.Uint32(frames[at:]))
 		head, _, err := cutDelimitedMessage(frames[at+4 : end])
 		var h responseHeader

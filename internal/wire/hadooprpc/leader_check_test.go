@@ -15,19 +15,19 @@ import (
 // check of Raft leadership.
 type leaderCheckHandler struct{ term atomic.Uint64 }
 
-func (d *leaderCheckHandler) ServeRPC(c *Call) {
+func (h *leaderCheckHandler) ServeRPC(c *Call) {
 	switch c.Method {
 	case "read":
-		c.RequireLeaderCheck(CheckAll, d.term.Load())
+		c.RequireLeaderCheck(CheckAll, h.term.Load())
 		c.ReplyBytes(c.Body)
 	case "change":
-		c.RequireLeaderCheck(CheckErrors, d.term.Load())
+		c.RequireLeaderCheck(CheckErrors, h.term.Load())
 		c.ReplyBytes(c.Body)
 	case "refuse":
-		c.RequireLeaderCheck(CheckErrors, d.term.Load())
+		c.RequireLeaderCheck(CheckErrors, h.term.Load())
 		c.Fail("java.io.IOException", "no")
 	case "standby":
-		c.RequireLeaderCheck(CheckErrors, d.term.Load())
+		c.RequireLeaderCheck(CheckErrors, h.term.Load())
 		c.Fail(classStandby, "ask another")
 	}
 }

@@ -42,36 +42,36 @@ type readerWatchdog struct {
 }
 
 // beginCall records that the reader is starting a handler, and returns the call's number.
-func (s *readerWatchdog) beginCall() uint64 {
-	call := s.calls + 1
-	s.calls = call
-	s.current.Store(call) // from now on the watchdog can replace this reader goroutine
-	if !s.armed.Load() {
-		s.armed.Store(true)
-		s.timer.Reset(inlineTimeout)
+func (w *readerWatchdog) beginCall() uint64 {
+	call := w.calls + 1
+	w.calls = call
+	w.current.Store(call) // from now on the watchdog can replace this reader goroutine
+	if !w.armed.Load() {
+		w.armed.Store(true)
+		w.timer.Reset(inlineTimeout)
 	}
 	return call
 }
 
 // endCall records that a handler has returned. It returns false if the reader was replaced.
-func (s *readerWatchdog) endCall(callNumber uint64) bool {
-	return s.current.CompareAndSwap(callNumber, 0)
+func (w *readerWatchdog) endCall(callNumber uint64) bool {
+	return w.current.CompareAndSwap(callNumber, 0)
 }
 
 // takeOverIfHandlerBlocked reports whether one handler has blocked the reader goroutine since the
 // last timer tick. If so, the calling goroutine becomes the connection's reader.
-func (s *readerWatchdog) takeOverIfHandlerBlocked() bool {
-	call := s.current.Load()
+func (w *readerWatchdog) takeOverIfHandlerBlocked() bool {
+	call := w.current.Load()
 	if call == 0 {
-		s.armed.Store(false)
-		if s.current.Load() == 0 || !s.armed.CompareAndSwap(false, true) {
+		w.armed.Store(false)
+		if w.current.Load() == 0 || !w.armed.CompareAndSwap(false, true) {
 			return false // no call is running, or a new call has already rearmed the timer
 		}
-	} else if s.lastSeen.Swap(call) == call && s.endCall(call) {
-		s.armed.Store(false)
+	} else if w.lastSeen.Swap(call) == call && w.endCall(call) {
+		w.armed.Store(false)
 		return true
 	}
-	s.timer.Reset(inlineTimeout)
+	w.timer.Reset(inlineTimeout)
 	return false
 }
 

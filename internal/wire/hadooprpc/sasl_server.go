@@ -122,16 +122,16 @@ func (c *serverConn) authenticate() error {
 	return nil
 }
 
-func (d *saslServer) receiveMessage() (*hdfspb.RpcSasl, error) {
-	frame, err := d.conn.in.readFrame()
+func (ss *saslServer) receiveMessage() (*hdfspb.RpcSasl, error) {
+	frame, err := ss.conn.in.readFrame()
 	if err != nil {
 		return nil, err
 	}
-	body, err := d.conn.decodeRequestHeader(frame)
-	switch id := d.conn.request.callID; {
+	body, err := ss.conn.decodeRequestHeader(frame)
+	switch id := ss.conn.request.callID; {
 	case err != nil:
 		return nil, err
-	case id >= 0 && d.auth != nil:
+	case id >= 0 && ss.auth != nil:
 		return nil, newFatalError(id, FatalInvalidHeader, classRPCServer, "Connection context not established")
 	case id != callSASL:
 		return nil, newFatalError(id, FatalInvalidHeader, classRPCServer, "Connection header sent during SASL negotiation")
@@ -145,66 +145,66 @@ func (d *saslServer) receiveMessage() (*hdfspb.RpcSasl, error) {
 
 // sendMessage writes a SASL handshake message straight to the socket. It bypasses batchWriter,
 // which would apply the SASL security layer to it.
-func (d *saslServer) sendMessage(state hdfspb.RpcSasl_State, token []byte, auths ...*hdfspb.RpcSasl_Auth) error {
-	if err := d.conn.nc.SetWriteDeadline(time.Now().Add(d.conn.server.handshakeTimeout())); err != nil {
+func (ss *saslServer) sendMessage(state hdfspb.RpcSasl_State, token []byte, auths ...*hdfspb.RpcSasl_Auth) error {
+	if err := ss.conn.nc.SetWriteDeadline(time.Now().Add(ss.conn.server.handshakeTimeout())); err != nil {
 		return err
 	}
-	_, err := d.conn.nc.Write(appendSASLFrame(nil, saslResponseHeader, &hdfspb.RpcSasl{State: &state, Token: token, Auths: auths}))
+	_, err := ss.conn.nc.Write(appendSASLFrame(nil, saslResponseHeader, &hdfspb.RpcSasl{State: &state, Token: token, Auths: auths}))
 	return err
 }
 
-func (d *saslServer) allowedLevels() dfs.Protection {
-	return cmp.Or(d.auth.Levels, dfs.ProtectAuthentication)
+func (ss *saslServer) allowedLevels() dfs.Protection {
+	return cmp.Or(ss.auth.Levels, dfs.ProtectAuthentication)
 }
 
-func (d *saslServer) newDigestServer() *sasl.DigestServer {
-	return &sasl.DigestServer{Realm: tokenRealm, URI: tokenURI, Levels: d.allowedLevels(), Password: d.lookupTokenPassword}
+func (ss *saslServer) newDigestServer() *sasl.DigestServer {
+	return &sasl.DigestServer{Realm: tokenRealm, URI: tokenURI, Levels: ss.allowedLevels(), Password: ss.lookupTokenPassword}
 }
 
 // offerAuthMethods sends the supported authentication methods. TOKEN is always listed first,
 // because colinmarc/hdfs reads the protection levels from the TOKEN challenge.
-func (d *saslServer) offerAuthMethods() error {
-	d.digest = d.newDigestServer()
-	challenge, _, _ := d.digest.Step(nil) // the first DIGEST-MD5 step cannot fail
+func (ss *saslServer) offerAuthMethods() error {
+	ss.digest = ss.newDigestServer()
+	challenge, _, _ := ss.digest.Step(nil) // the first DIGEST-MD5 step cannot fail
 	other := &hdfspb.RpcSasl_Auth{Method: new(methodSimple), Mechanism: new("")}
-	if a := d.auth.Acceptor; a != nil {
+	if a := ss.auth.Acceptor; a != nil {
 		service, host := kerberos.ServiceAndHost(a.Principal())
 		other = &hdfspb.RpcSasl_Auth{Method: new(methodKerberos), Mechanism: new("GSSAPI"), Protocol: &service, ServerId: &host}
 	}
-	return d.sendMessage(hdfspb.RpcSasl_NEGOTIATE, nil,
+	return ss.sendMessage(hdfspb.RpcSasl_NEGOTIATE, nil,
 		&hdfspb.RpcSasl_Auth{Method: new(methodToken), Mechanism: new("DIGEST-MD5"), Protocol: new(""), ServerId: new(tokenRealm), Challenge: challenge}, other)
 }
 
-func (d *saslServer) handleSASLInitiate(method string, token []byte) (done bool, err error) {
-	d.method = method
+func (ss *saslServer) handleSASLInitiate(method string, token []byte) (done bool, err error) {
+	ss.method = method
 	switch {
 	case method == methodToken:
-		d.mechanism = cmp.Or(d.digest, d.newDigestServer())
-	case method == methodKerberos && d.auth.Acceptor != nil:
-		d.mechanism = &sasl.GSSAPIServer{Acceptor: d.auth.Acceptor, Levels: d.allowedLevels()}
+		ss.mechanism = cmp.Or(ss.digest, ss.newDigestServer())
+	case method == methodKerberos && ss.auth.Acceptor != nil:
+		ss.mechanism = &sasl.GSSAPIServer{Acceptor: ss.auth.Acceptor, Levels: ss.allowedLevels()}
 	case method == methodSimple:
-		return true, d.conn.checkSimpleAuthAllowed(callSASL)
-	case d.digest == nil:
-		return false, d.offerAuthMethods()
+		return true, ss.conn.checkSimpleAuthAllowed(callSASL)
+	case ss.digest == nil:
+		return false, ss.offerAuthMethods()
 	default:
 		return false, newFatalError(callSASL, FatalUnauthorized, classAccessControl, "%.40s authentication is not enabled.", method)
 	}
-	return d.handleSASLToken(token)
+	return ss.handleSASLToken(token)
 }
 
 // lookupTokenPassword returns the password of the token named by a DIGEST-MD5 user name.
-func (d *saslServer) lookupTokenPassword(user string) (_ string, err error) {
-	if d.ownerID, err = base64.StdEncoding.DecodeString(user); err != nil || d.auth.Token == nil {
+func (ss *saslServer) lookupTokenPassword(user string) (_ string, err error) {
+	if ss.ownerID, err = base64.StdEncoding.DecodeString(user); err != nil || ss.auth.Token == nil {
 		return "", dfs.Errorf(dfs.InvalidToken, "Can't de-serialize tokenIdentifier")
 	}
-	d.owner, err = d.auth.Token(d.ownerID)
-	return base64.StdEncoding.EncodeToString(d.owner.Password), err
+	ss.owner, err = ss.auth.Token(ss.ownerID)
+	return base64.StdEncoding.EncodeToString(ss.owner.Password), err
 }
 
-func (d *saslServer) handleSASLToken(token []byte) (done bool, err error) {
-	out, session, err := d.mechanism.Step(token)
+func (ss *saslServer) handleSASLToken(token []byte) (done bool, err error) {
+	out, session, err := ss.mechanism.Step(token)
 	if err == nil && session != nil {
-		err = d.setCallerIdentity(session)
+		err = ss.setCallerIdentity(session)
 	}
 	switch {
 	case dfs.Is(err, dfs.Standby):
@@ -212,34 +212,34 @@ func (d *saslServer) handleSASLToken(token []byte) (done bool, err error) {
 	case dfs.Is(err, dfs.Retriable):
 		return false, newFatalError(callSASL, FatalUnauthorized, classRetriable, "%v", err)
 	case dfs.Is(err, dfs.InvalidToken):
-		return false, d.conn.reportAuthFailure(err, callSASL, classInvalidToken, err.Error())
+		return false, ss.conn.reportAuthFailure(err, callSASL, classInvalidToken, err.Error())
 	case dfs.Is(err, dfs.Permission):
-		return false, d.conn.reportAuthFailure(err, callSASL, classAccessControl, err.Error())
-	case err != nil && d.method == methodKerberos:
-		return false, d.conn.reportAuthFailure(err, callSASL, classSASL, "GSS initiate failed")
+		return false, ss.conn.reportAuthFailure(err, callSASL, classAccessControl, err.Error())
+	case err != nil && ss.method == methodKerberos:
+		return false, ss.conn.reportAuthFailure(err, callSASL, classSASL, "GSS initiate failed")
 	case err != nil:
-		return false, d.conn.reportAuthFailure(err, callSASL, classSASL, err.Error())
+		return false, ss.conn.reportAuthFailure(err, callSASL, classSASL, err.Error())
 	case session == nil:
-		return false, d.sendMessage(hdfspb.RpcSasl_CHALLENGE, out)
+		return false, ss.sendMessage(hdfspb.RpcSasl_CHALLENGE, out)
 	}
-	d.conn.server.stats.authSuccesses.Add(1)
+	ss.conn.server.stats.authSuccesses.Add(1)
 	if session.Layer != nil {
-		d.conn.in.wrapped = &frameUnwrapper{layer: session.Layer, onUnwrapped: func() error { return d.conn.checkUnprotectedRequestAllowed(session.OneWay && !d.auth.Strict) }}
-		d.conn.in.wrapped.allowUnwrappedContext = d.method == methodToken && !d.auth.Strict
-		d.conn.out.wrapped = &frameWrapper{layer: session.Layer, header: saslResponseHeader}
+		ss.conn.in.wrapped = &frameUnwrapper{layer: session.Layer, onUnwrapped: func() error { return ss.conn.checkUnprotectedRequestAllowed(session.OneWay && !ss.auth.Strict) }}
+		ss.conn.in.wrapped.allowUnwrappedContext = ss.method == methodToken && !ss.auth.Strict
+		ss.conn.out.wrapped = &frameWrapper{layer: session.Layer, header: saslResponseHeader}
 	}
-	return true, d.sendMessage(hdfspb.RpcSasl_SUCCESS, out)
+	return true, ss.sendMessage(hdfspb.RpcSasl_SUCCESS, out)
 }
 
 // setCallerIdentity records the authenticated user on the connection.
-func (d *saslServer) setCallerIdentity(s *sasl.Session) (err error) {
+func (ss *saslServer) setCallerIdentity(s *sasl.Session) (err error) {
 	proof := &dfs.AuthInfo{Method: dfs.AuthKerberos, Principal: s.Peer}
-	if d.method == methodToken {
-		proof = &dfs.AuthInfo{Method: dfs.AuthToken, Principal: d.owner.User, Token: &dfs.Token{Identifier: slices.Clone(d.ownerID), Password: d.owner.Password, Kind: d.owner.Kind}}
+	if ss.method == methodToken {
+		proof = &dfs.AuthInfo{Method: dfs.AuthToken, Principal: ss.owner.User, Token: &dfs.Token{Identifier: slices.Clone(ss.ownerID), Password: ss.owner.Password, Kind: ss.owner.Kind}}
 	}
-	d.conn.caller.Auth = proof
-	if d.conn.caller.User, err = d.auth.ShortName(proof.Principal); err == nil && d.owner.RealUser != "" {
-		d.conn.caller.RealUser, err = d.auth.ShortName(d.owner.RealUser)
+	ss.conn.caller.Auth = proof
+	if ss.conn.caller.User, err = ss.auth.ShortName(proof.Principal); err == nil && ss.owner.RealUser != "" {
+		ss.conn.caller.RealUser, err = ss.auth.ShortName(ss.owner.RealUser)
 	}
 	return err
 }

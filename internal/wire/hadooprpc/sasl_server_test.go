@@ -55,8 +55,8 @@ func newKerberosFixture(t testing.TB) *kerberosFixture {
 	return s
 }
 
-func (s *kerberosFixture) newServer(levels dfs.Protection) *Server {
-	auth := s.auth
+func (f *kerberosFixture) newServer(levels dfs.Protection) *Server {
+	auth := f.auth
 	auth.Levels = levels
 	return &Server{Auth: &auth, Budget: membudget.New(64 << 20)}
 }
@@ -211,18 +211,18 @@ func newRawClient(t *testing.T, addr string, c Credentials) *rawClient {
 }
 
 // wrapFrame returns a SASL WRAP frame that carries b.
-func (h *rawClient) wrapFrame(b []byte) []byte {
-	token, err := h.out.layer.Wrap(nil, b)
-	require.NoError(h.t, err)
+func (c *rawClient) wrapFrame(b []byte) []byte {
+	token, err := c.out.layer.Wrap(nil, b)
+	require.NoError(c.t, err)
 	return appendSASLFrame(nil, saslRequestHeader, &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_WRAP), Token: token})
 }
 
 // roundTrip sends frames and returns the response's body or error text.
-func (h *rawClient) roundTrip(frames ...[]byte) string {
-	_, err := h.nc.Write(slices.Concat(frames...))
-	require.NoError(h.t, err)
-	frame, err := h.in.readFrame()
-	require.NoError(h.t, err)
+func (c *rawClient) roundTrip(frames ...[]byte) string {
+	_, err := c.nc.Write(slices.Concat(frames...))
+	require.NoError(c.t, err)
+	frame, err := c.in.readFrame()
+	require.NoError(c.t, err)
 	_, body, remote, err := new(Pipeline).parseResponse(frame)
 	if remote != nil {
 		err = remote

@@ -45,15 +45,15 @@ func newDecryptedTicket(part messages.EncTicketPart) (*decryptedTicket, error) {
 	return &decryptedTicket{Ticket: messages.Ticket{DecryptedEncPart: part}, keys: keys}, err
 }
 
-func (o *decryptedTicket) clientPrincipal() string {
-	return o.DecryptedEncPart.CName.PrincipalNameString() + "@" + o.DecryptedEncPart.CRealm
+func (t *decryptedTicket) clientPrincipal() string {
+	return t.DecryptedEncPart.CName.PrincipalNameString() + "@" + t.DecryptedEncPart.CRealm
 }
 
 // decryptAuthenticator decrypts a request's authenticator, proving the client has the session key.
-func (o *decryptedTicket) decryptAuthenticator(req *messages.APReq) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	plaintext, err := o.keys.decrypt(req.EncryptedAuthenticator.Cipher, keyusage.AP_REQ_AUTHENTICATOR)
+func (t *decryptedTicket) decryptAuthenticator(req *messages.APReq) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	plaintext, err := t.keys.decrypt(req.EncryptedAuthenticator.Cipher, keyusage.AP_REQ_AUTHENTICATOR)
 	if err != nil {
 		return err
 	}
@@ -62,20 +62,20 @@ func (o *decryptedTicket) decryptAuthenticator(req *messages.APReq) error {
 
 // buildAPRep returns the AP-REP (RFC 4120, section 5.5.2) that proves that the service decrypted
 // the authenticator. It uses encoding/asn1, which is several times faster than gokrb5's encoder.
-func (o *decryptedTicket) buildAPRep(auth *types.Authenticator) ([]byte, error) {
+func (t *decryptedTicket) buildAPRep(auth *types.Authenticator) ([]byte, error) {
 	// The service numbers its own messages starting from the client's initial sequence number, as
 	// it also does when it sends no AP-REP.
 	plaintext, err := asn1.MarshalWithParams(messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: auth.SeqNumber}, "application,explicit,tag:27")
 	if err != nil {
 		return nil, err
 	}
-	o.mu.Lock()
-	secret, err := o.keys.encrypt(plaintext, keyusage.AP_REP_ENCPART)
-	o.mu.Unlock()
+	t.mu.Lock()
+	secret, err := t.keys.encrypt(plaintext, keyusage.AP_REP_ENCPART)
+	t.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	part := types.EncryptedData{EType: o.keys.GetETypeID(), Cipher: secret}
+	part := types.EncryptedData{EType: t.keys.GetETypeID(), Cipher: secret}
 	message, err := asn1.MarshalWithParams(messages.APRep{PVNO: iana.PVNO, MsgType: msgtype.KRB_AP_REP, EncPart: part}, "application,explicit,tag:15")
 	return encodeGSSToken(krb5MechOID+tokenTypeAPRep, message), err
 }

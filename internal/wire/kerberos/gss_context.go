@@ -69,43 +69,43 @@ func newCachedKey(key types.EncryptionKey) (cachedKey, error) {
 	return cachedKey{typ, key.KeyValue, map[string][]byte{}}, err
 }
 
-func (d cachedKey) encrypt(plaintext []byte, keyUsage uint32) (ciphertext []byte, err error) {
+func (c cachedKey) encrypt(plaintext []byte, keyUsage uint32) (ciphertext []byte, err error) {
 	encrypt := rfc3962.EncryptMessage
-	if d.isSHA2() {
+	if c.isSHA2() {
 		encrypt = rfc8009.EncryptMessage
 	}
-	_, ciphertext, err = encrypt(d.base, plaintext, keyUsage, d)
+	_, ciphertext, err = encrypt(c.base, plaintext, keyUsage, c)
 	return ciphertext, err
 }
 
 // decrypt returns the plaintext. It panics if ciphertext is shorter than Kerberos's random prefix
 // (the confounder) plus the checksum.
-func (d cachedKey) decrypt(ciphertext []byte, keyUsage uint32) ([]byte, error) {
-	if d.isSHA2() {
-		return rfc8009.DecryptMessage(d.base, ciphertext, keyUsage, d)
+func (c cachedKey) decrypt(ciphertext []byte, keyUsage uint32) ([]byte, error) {
+	if c.isSHA2() {
+		return rfc8009.DecryptMessage(c.base, ciphertext, keyUsage, c)
 	}
-	return rfc3962.DecryptMessage(d.base, ciphertext, keyUsage, d)
+	return rfc3962.DecryptMessage(c.base, ciphertext, keyUsage, c)
 }
 
 // DeriveKey implements etype.EType.
-func (d cachedKey) DeriveKey(key, usage []byte) (k []byte, err error) {
-	k = d.keys[string(usage)]
+func (c cachedKey) DeriveKey(key, usage []byte) (k []byte, err error) {
+	k = c.keys[string(usage)]
 	if k == nil {
-		k, err = d.EType.DeriveKey(key, usage)
-		d.keys[string(usage)] = k
+		k, err = c.EType.DeriveKey(key, usage)
+		c.keys[string(usage)] = k
 	}
 	return k, err
 }
 
 // isSHA2 reports whether the encryption type is from RFC 8009 instead of RFC 3962.
-func (d cachedKey) isSHA2() bool { return d.GetETypeID() >= etypeID.AES128_CTS_HMAC_SHA256_128 }
+func (c cachedKey) isSHA2() bool { return c.GetETypeID() >= etypeID.AES128_CTS_HMAC_SHA256_128 }
 
 // VerifyIntegrity implements etype.EType.
-func (d cachedKey) VerifyIntegrity(key, ciphertext, plaintext []byte, usage uint32) bool {
-	if d.isSHA2() {
-		return rfc8009.VerifyIntegrity(key, ciphertext, usage, d)
+func (c cachedKey) VerifyIntegrity(key, ciphertext, plaintext []byte, usage uint32) bool {
+	if c.isSHA2() {
+		return rfc8009.VerifyIntegrity(key, ciphertext, usage, c)
 	}
-	return rfc3961.VerifyIntegrity(key, ciphertext, plaintext, usage, d)
+	return rfc3961.VerifyIntegrity(key, ciphertext, plaintext, usage, c)
 }
 
 // newGSSContext returns a security context whose first outgoing token has sequence number firstSeq.

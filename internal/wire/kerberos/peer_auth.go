@@ -99,20 +99,20 @@ type messageStream struct {
 	err  error
 }
 
-func (c *messageStream) writeMessage(message []byte) {
-	if c.err == nil {
-		_, c.err = c.conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...))
+func (s *messageStream) writeMessage(message []byte) {
+	if s.err == nil {
+		_, s.err = s.conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...))
 	}
 }
 
-func (c *messageStream) readMessage() []byte {
-	return c.readBytes(binary.BigEndian.Uint16(c.readBytes(2)))
+func (s *messageStream) readMessage() []byte {
+	return s.readBytes(binary.BigEndian.Uint16(s.readBytes(2)))
 }
 
-func (c *messageStream) readBytes(n uint16) []byte {
+func (s *messageStream) readBytes(n uint16) []byte {
 	b := make([]byte, n)
-	if c.err == nil {
-		_, c.err = io.ReadFull(c.conn, b)
+	if s.err == nil {
+		_, s.err = io.ReadFull(s.conn, b)
 	}
 	return b
 }

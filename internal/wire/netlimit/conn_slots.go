@@ -56,65 +56,65 @@ func NewSlots(maxConns int) *Slots {
 }
 
 // SetMax changes the connection limit. It evicts no connections.
-func (p *Slots) SetMax(maxConns int) {
-	p.max.Store(int64(maxConns))
-	p.reserve.Store(int64(maxConns / reserveDivisor))
+func (s *Slots) SetMax(maxConns int) {
+	s.max.Store(int64(maxConns))
+	s.reserve.Store(int64(maxConns / reserveDivisor))
 }
 
 // Max returns the connection limit.
-func (p *Slots) Max() int { return int(p.max.Load()) }
+func (s *Slots) Max() int { return int(s.max.Load()) }
 
 // InUse returns the number of connections that count toward the limit.
-func (p *Slots) InUse() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.open)
+func (s *Slots) InUse() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.open)
 }
 
 // EvictedCount returns how many connections were evicted to admit new ones.
-func (p *Slots) EvictedCount() int64 { return p.dropped.Load() }
+func (s *Slots) EvictedCount() int64 { return s.dropped.Load() }
 
-func (p *Slots) nanosSinceCreation() int64 { return int64(time.Since(p.createdAt)) }
+func (s *Slots) nanosSinceCreation() int64 { return int64(time.Since(s.createdAt)) }
 
 // Acquire returns a slot for a new connection, evicting another if needed, or nil if it can't.
-func (p *Slots) Acquire(conn io.Closer) *Slot {
-	p.mu.Lock()
+func (s *Slots) Acquire(conn io.Closer) *Slot {
+	s.mu.Lock()
 	var victim *Slot
-	if len(p.open) >= p.Max() {
-		victim = p.evictOldestIdleLocked(false)
+	if len(s.open) >= s.Max() {
+		victim = s.evictOldestIdleLocked(false)
 		if victim == nil {
-			p.mu.Unlock()
+			s.mu.Unlock()
 			return nil
 		}
 	}
-	l := p.addSlotLocked(conn, 0)
-	p.mu.Unlock()
+	l := s.addSlotLocked(conn, 0)
+	s.mu.Unlock()
 	victim.closeEvictedConn()
 	return l
 }
 
 // AcquireOutbound returns a slot for an outgoing connection, even beyond the limit. Outgoing
 // connections are never evicted.
-func (p *Slots) AcquireOutbound(conn io.Closer) *Slot {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.addSlotLocked(conn, Forever)
+func (s *Slots) AcquireOutbound(conn io.Closer) *Slot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.addSlotLocked(conn, Forever)
 }
 
-func (p *Slots) addSlotLocked(conn io.Closer, protectFor time.Duration) *Slot {
-	l := &Slot{owner: p, conn: conn}
+func (s *Slots) addSlotLocked(conn io.Closer, protectFor time.Duration) *Slot {
+	l := &Slot{owner: s, conn: conn}
 	l.DeferEviction(protectFor)
-	p.open[l] = struct{}{}
+	s.open[l] = struct{}{}
 	return l
 }
 
 // evictOldestIdleLocked frees and returns the slot that has been evictable longest, or nil. The
 // caller must close its connection. If normalOnly is set, it considers only connections that have
 // had a request admitted without priority.
-func (p *Slots) evictOldestIdleLocked(normalOnly bool) *Slot {
+func (s *Slots) evictOldestIdleLocked(normalOnly bool) *Slot {
 	var victim *Slot
-	now := p.nanosSinceCreation()
-	for l := range p.open {
+	now := s.nanosSinceCreation()
+	for l := range s.open {
 		until := l.deadline.Load()
 		if until > now || normalOnly && !l.normal || victim != nil && until >= victim.deadline.Load() || l.normal && l.Busy != nil && l.Busy() {
 			continue
@@ -129,55 +129,55 @@ func (p *Slots) evictOldestIdleLocked(normalOnly bool) *Slot {
 
 // closeEvictedConn closes an evicted connection; it does nothing for a nil Slot. A connection that
 // was never admitted counts as rejected.
-func (l *Slot) closeEvictedConn() {
-	if l == nil {
+func (s *Slot) closeEvictedConn() {
+	if s == nil {
 		return
 	}
-	_ = l.conn.Close() // ignore the error; the connection's handler notices the close
-	nc, ok := l.conn.(net.Conn)
-	if r := l.owner.Refuser; r != nil && ok && !l.admitted {
+	_ = s.conn.Close() // ignore the error; the connection's handler notices the close
+	nc, ok := s.conn.(net.Conn)
+	if r := s.owner.Refuser; r != nil && ok && !s.admitted {
 		r.RecordRejection(nc.RemoteAddr())
 		return
 	}
-	l.owner.dropped.Add(1)
+	s.owner.dropped.Add(1)
 }
 
 // Admit lets a request proceed, and protects its connection from eviction until protectFor has
 // passed. It returns false if the request has no priority and only the slots reserved for priority
 // requests, such as health checks, are left.
-func (l *Slot) Admit(priority bool, protectFor time.Duration) bool {
-	if l == nil {
+func (s *Slot) Admit(priority bool, protectFor time.Duration) bool {
+	if s == nil {
 		return true
 	}
-	p := l.owner
+	p := s.owner
 	p.mu.Lock()
 	var victim *Slot
-	ok := !l.released
-	if ok && !priority && !l.normal && p.normal >= p.Max()-int(p.reserve.Load()) {
+	ok := !s.released
+	if ok && !priority && !s.normal && p.normal >= p.Max()-int(p.reserve.Load()) {
 		victim = p.evictOldestIdleLocked(true)
 		ok = victim != nil
 	}
 	if ok {
-		l.admitted = true
-		l.updateNonPriorityCountLocked(!priority)
-		l.DeferEviction(protectFor)
+		s.admitted = true
+		s.updateNonPriorityCountLocked(!priority)
+		s.DeferEviction(protectFor)
 	}
 	p.mu.Unlock()
 	victim.closeEvictedConn()
 	return ok
 }
 
-func (l *Slot) updateNonPriorityCountLocked(nonPriority bool) {
-	if l.normal != nonPriority {
-		l.normal = nonPriority
-		l.owner.normal += map[bool]int{true: 1, false: -1}[nonPriority]
+func (s *Slot) updateNonPriorityCountLocked(nonPriority bool) {
+	if s.normal != nonPriority {
+		s.normal = nonPriority
+		s.owner.normal += map[bool]int{true: 1, false: -1}[nonPriority]
 	}
 }
 
 // DeferEviction protects the connection from eviction for the duration d from now.
-func (l *Slot) DeferEviction(d time.Duration) {
-	if l != nil {
-		l.deadline.Store(l.owner.nanosSinceCreation() + int64(d))
+func (s *Slot) DeferEviction(d time.Duration) {
+	if s != nil {
+		s.deadline.Store(s.owner.nanosSinceCreation() + int64(d))
 	}
 }
 
@@ -185,29 +185,29 @@ func (l *Slot) DeferEviction(d time.Duration) {
 const Forever = time.Duration(math.MaxInt64 / 2)
 
 // MarkIdle makes the connection evictable again after its request has finished.
-func (l *Slot) MarkIdle() {
-	if l == nil {
+func (s *Slot) MarkIdle() {
+	if s == nil {
 		return
 	}
-	l.DeferEviction(0)
-	l.owner.mu.Lock()
-	l.updateNonPriorityCountLocked(false)
-	l.owner.mu.Unlock()
+	s.DeferEviction(0)
+	s.owner.mu.Lock()
+	s.updateNonPriorityCountLocked(false)
+	s.owner.mu.Unlock()
 }
 
 // Release frees the connection's slot, so that it no longer counts toward the limit.
-func (l *Slot) Release() {
-	if l != nil {
-		l.owner.mu.Lock()
-		l.releaseLocked()
-		l.owner.mu.Unlock()
+func (s *Slot) Release() {
+	if s != nil {
+		s.owner.mu.Lock()
+		s.releaseLocked()
+		s.owner.mu.Unlock()
 	}
 }
 
-func (l *Slot) releaseLocked() {
-	if !l.released {
-		l.updateNonPriorityCountLocked(false)
-		l.released = true
-		delete(l.owner.open, l)
+func (s *Slot) releaseLocked() {
+	if !s.released {
+		s.updateNonPriorityCountLocked(false)
+		s.released = true
+		delete(s.owner.open, s)
 	}
 }

@@ -13,8 +13,8 @@ import (
 // fakeConn is a connection that only records Close.
 type fakeConn struct{ closed bool }
 
-func (l *fakeConn) Close() error {
-	l.closed = true
+func (c *fakeConn) Close() error {
+	c.closed = true
 	return nil
 }
 
@@ -24,10 +24,10 @@ type slotsFixture struct {
 	*netlimit.Slots
 }
 
-func (p slotsFixture) connect() (*netlimit.Slot, *fakeConn) {
+func (f slotsFixture) connect() (*netlimit.Slot, *fakeConn) {
 	time.Sleep(time.Millisecond)
 	l := new(fakeConn)
-	return p.Acquire(l), l
+	return f.Acquire(l), l
 }
 
 // A port full of idle clients accepts every new connection, and evicts the one that has been idle

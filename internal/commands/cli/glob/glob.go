@@ -177,50 +177,50 @@ type regexpTranslator struct {
 }
 
 // translateClassChar translates a character inside a [class].
-func (g *regexpTranslator) translateClassChar(pos int) {
-	first := g.glob[pos-1] == '['
-	switch c := g.glob[pos]; {
+func (t *regexpTranslator) translateClassChar(pos int) {
+	first := t.glob[pos-1] == '['
+	switch c := t.glob[pos]; {
 	case (c == '!' || c == '^') && first:
-		g.out.WriteByte('^')
+		t.out.WriteByte('^')
 	case c == '[' || c == '^':
-		g.out.WriteString(`\` + string(c))
+		t.out.WriteString(`\` + string(c))
 	default:
-		g.out.WriteByte(c)
+		t.out.WriteByte(c)
 	}
 }
 
 // translateChar translates a character outside a [class], or the closing bracket.
-func (g *regexpTranslator) translateChar(pos int) {
-	switch c := g.glob[pos]; {
+func (t *regexpTranslator) translateChar(pos int) {
+	switch c := t.glob[pos]; {
 	case c == '*':
-		g.writeWildcard(".*")
+		t.writeWildcard(".*")
 	case c == '?':
-		g.writeWildcard(".")
+		t.writeWildcard(".")
 	case c == '{':
-		g.writeWildcard("(?:")
-		g.braceDepth++
-	case c == ',' && g.braceDepth > 0:
-		g.out.WriteByte('|')
-	case c == '}' && g.braceDepth > 0:
-		g.braceDepth--
-		g.out.WriteByte(')')
+		t.writeWildcard("(?:")
+		t.braceDepth++
+	case c == ',' && t.braceDepth > 0:
+		t.out.WriteByte('|')
+	case c == '}' && t.braceDepth > 0:
+		t.braceDepth--
+		t.out.WriteByte(')')
 	case c == '[':
-		g.writeWildcard("[")
-		g.inClass = true
-	case c == ']' && g.inClass:
-		g.inClass = false
-		g.out.WriteByte(']')
+		t.writeWildcard("[")
+		t.inClass = true
+	case c == ']' && t.inClass:
+		t.inClass = false
+		t.out.WriteByte(']')
 	case c < 0x80:
-		g.out.WriteString(regexp.QuoteMeta(g.glob[pos : pos+1]))
+		t.out.WriteString(regexp.QuoteMeta(t.glob[pos : pos+1]))
 	default:
-		g.out.WriteByte(c) // copy a byte of a multibyte UTF-8 character unchanged
+		t.out.WriteByte(c) // copy a byte of a multibyte UTF-8 character unchanged
 	}
 }
 
 // writeWildcard appends the regular expression for a wildcard and records that the glob has one.
-func (g *regexpTranslator) writeWildcard(re string) {
-	g.wild = true
-	g.out.WriteString(re)
+func (t *regexpTranslator) writeWildcard(re string) {
+	t.wild = true
+	t.out.WriteString(re)
 }
 
 // newPatternSyntaxError returns an error in Hadoop's wording, positioned at the pattern's end.

@@ -77,23 +77,23 @@ type schemaRewriter struct {
 }
 
 // rewriteSchemaNode rewrites one part of a parsed JSON schema: a type, a field or a list.
-func (w *schemaRewriter) rewriteSchemaNode(node any) any {
+func (r *schemaRewriter) rewriteSchemaNode(node any) any {
 	type object = map[string]any
 	switch node := node.(type) {
 	case []any:
 		for i := range node {
-			node[i] = w.rewriteSchemaNode(node[i])
+			node[i] = r.rewriteSchemaNode(node[i])
 		}
 	case object:
 		for key, value := range node {
 			switch key {
 			case "name", "namespace", "symbols", "size":
 			case "type", "fields", "items":
-				node[key] = w.rewriteSchemaNode(value)
+				node[key] = r.rewriteSchemaNode(value)
 			case "values":
-				field := object{"name": mapValueField, "type": w.rewriteSchemaNode(value)}
-				w.wrappers++
-				name := fmt.Sprint(mapValueField, w.wrappers)
+				field := object{"name": mapValueField, "type": r.rewriteSchemaNode(value)}
+				r.wrappers++
+				name := fmt.Sprint(mapValueField, r.wrappers)
 				node[key] = object{"type": "record", "name": name, "fields": []any{field}}
 			default:
 				delete(node, key)

@@ -86,9 +86,9 @@ type notifyingBuffer struct {
 	onWrite func()
 }
 
-func (w *notifyingBuffer) Write(p []byte) (int, error) {
-	defer w.onWrite()
-	return w.Buffer.Write(p)
+func (b *notifyingBuffer) Write(p []byte) (int, error) {
+	defer b.onWrite()
+	return b.Buffer.Write(p)
 }
 
 // After Ctrl-C, the report contains the finished scheme but not the unfinished one.

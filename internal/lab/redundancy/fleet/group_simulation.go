@@ -347,16 +347,16 @@ func (s *redundancyGroupSimulator) markUnitsLost(units []int, cause int, kind Lo
 // sampleStats accumulates the count, sum and sum of squares of samples.
 type sampleStats struct{ n, sum, squares float64 }
 
-func (m *sampleStats) add(x float64) {
-	m.n++
-	m.sum += x
-	m.squares += x * x
+func (s *sampleStats) add(x float64) {
+	s.n++
+	s.sum += x
+	s.squares += x * x
 }
 
-func (m *sampleStats) mean() float64 { return m.sum / m.n }
+func (s *sampleStats) mean() float64 { return s.sum / s.n }
 
 // relativeError returns the standard error of the mean, divided by the mean.
-func (m *sampleStats) relativeError() float64 {
-	mean := m.mean()
-	return math.Sqrt(max(0, m.squares/m.n-mean*mean)/m.n) / mean
+func (s *sampleStats) relativeError() float64 {
+	mean := s.mean()
+	return math.Sqrt(max(0, s.squares/s.n-mean*mean)/s.n) / mean
 }

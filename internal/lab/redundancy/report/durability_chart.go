@@ -47,8 +47,8 @@ func (r *Report) durabilityCostChart() Chart {
 // box is a rectangle on a canvas.
 type box struct{ left, top, right, bottom float64 }
 
-func (a box) overlaps(b box) bool {
-	return a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom
+func (bo box) overlaps(b box) bool {
+	return bo.left < b.right && b.left < bo.right && bo.top < b.bottom && b.top < bo.bottom
 }
 
 // drawLabelNear draws text at the nearest position around the marker at (x, y) that lies within

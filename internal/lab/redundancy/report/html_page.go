@@ -147,16 +147,16 @@ func (r *Report) indexTablesAndCharts() contentIndex {
 }
 
 // sectionItemsForCharts returns the named charts, each with its explanation and tables.
-func (p contentIndex) sectionItemsForCharts(names ...string) (items []sectionItem) {
+func (ci contentIndex) sectionItemsForCharts(names ...string) (items []sectionItem) {
 	for _, name := range names {
-		c, ok := p.charts[name]
+		c, ok := ci.charts[name]
 		if !ok {
 			continue
 		}
 		// The chart's SVG text is already escaped, so it is safe to embed as HTML.
 		it := sectionItem{Title: c.Title, Text: chartGuides[name].text, Chart: c.inlineSVG()}
 		for _, t := range chartGuides[name].tables {
-			if table, ok := p.tables[t]; ok {
+			if table, ok := ci.tables[t]; ok {
 				it.Tables = append(it.Tables, table)
 			}
 		}
@@ -166,9 +166,9 @@ func (p contentIndex) sectionItemsForCharts(names ...string) (items []sectionIte
 }
 
 // sectionItemsForTables returns the named tables, omitting empty ones.
-func (p contentIndex) sectionItemsForTables(names ...string) (items []sectionItem) {
+func (ci contentIndex) sectionItemsForTables(names ...string) (items []sectionItem) {
 	for _, name := range names {
-		if t, ok := p.tables[name]; ok && len(t.Rows) > 0 {
+		if t, ok := ci.tables[name]; ok && len(t.Rows) > 0 {
 			items = append(items, sectionItem{Tables: []Table{t}})
 		}
 	}
@@ -176,8 +176,8 @@ func (p contentIndex) sectionItemsForTables(names ...string) (items []sectionIte
 }
 
 // sectionItemWithoutHeading returns the named table without a heading of its own.
-func (p contentIndex) sectionItemWithoutHeading(name string) []sectionItem {
-	return []sectionItem{{Tables: []Table{p.tables[name]}, Bare: true}}
+func (ci contentIndex) sectionItemWithoutHeading(name string) []sectionItem {
+	return []sectionItem{{Tables: []Table{ci.tables[name]}, Bare: true}}
 }
 
 // Warnings returns a run's caveats, such as an interruption, failed schemes or host overload.

@@ -64,8 +64,8 @@ func TaskFaults() []TaskFault {
 }
 
 // Title returns the fault's display name.
-func (m TaskFault) Title() string {
-	switch m {
+func (f TaskFault) Title() string {
+	switch f {
 	case Healthy:
 		return "healthy"
 	case Crash:
@@ -79,7 +79,7 @@ func (m TaskFault) Title() string {
 	case CoordinatorCrash:
 		return "coordinator crashes"
 	}
-	return string(m)
+	return string(f)
 }
 
 // Tasks holds the results of running the same job on each kind of process group.

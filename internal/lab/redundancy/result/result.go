@@ -281,10 +281,10 @@ const (
 	MaxStall = 0.4
 )
 
-// WithOverloadFlag returns s with Busy set if CPU use, lag or pause length reaches its limit.
-func (s HostLoad) WithOverloadFlag() HostLoad {
-	s.Busy = s.CPU >= MaxCPU || s.Late >= MaxLate || s.Stall >= MaxStall
-	return s
+// WithOverloadFlag returns l with Busy set if CPU use, lag or pause length reaches its limit.
+func (l HostLoad) WithOverloadFlag() HostLoad {
+	l.Busy = l.CPU >= MaxCPU || l.Late >= MaxLate || l.Stall >= MaxStall
+	return l
 }
 
 // Array holds the throughput of large reads and writes on a single RAID-5 array, without a network.

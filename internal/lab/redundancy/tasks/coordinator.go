@@ -113,40 +113,40 @@ func newScheduler(j *job, results map[int]uint32) *scheduler {
 }
 
 // wakeWaiters wakes all goroutines blocked in acquireTask.
-func (b *scheduler) wakeWaiters() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.changed.Broadcast()
+func (s *scheduler) wakeWaiters() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changed.Broadcast()
 }
 
 // acquireTask waits for a task to assign. It returns nil once the job is done or ctx is canceled.
-func (b *scheduler) acquireTask(ctx context.Context) *task {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for len(b.results) < b.blocks && ctx.Err() == nil {
-		if block := b.nextBlockToAssign(); block >= 0 {
+func (s *scheduler) acquireTask(ctx context.Context) *task {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.results) < s.blocks && ctx.Err() == nil {
+		if block := s.nextBlockToAssign(); block >= 0 {
 			t := &task{block: block}
 			t.ctx, t.stop = context.WithCancel(ctx)
-			b.running = append(b.running, t)
+			s.running = append(s.running, t)
 			return t
 		}
-		b.changed.Wait()
+		s.changed.Wait()
 	}
 	return nil
 }
 
 // nextBlockToAssign returns the next block to assign, or -1. With speculative execution, once all
 // blocks are assigned it returns the block of the oldest running task, to be processed again.
-func (b *scheduler) nextBlockToAssign() int {
-	if len(b.todo) > 0 {
-		block := b.todo[0]
-		b.todo = b.todo[1:]
+func (s *scheduler) nextBlockToAssign() int {
+	if len(s.todo) > 0 {
+		block := s.todo[0]
+		s.todo = s.todo[1:]
 		return block
 	}
-	if b.j.group == result.Hybrid {
-		for _, t := range b.running {
-			_, done := b.results[t.block] // don't speculate on a block that another worker has finished
-			if !done && !slices.ContainsFunc(b.running, func(o *task) bool { return o != t && o.block == t.block }) {
+	if s.j.group == result.Hybrid {
+		for _, t := range s.running {
+			_, done := s.results[t.block] // don't speculate on a block that another worker has finished
+			if !done && !slices.ContainsFunc(s.running, func(o *task) bool { return o != t && o.block == t.block }) {
 				return t.block
 			}
 		}
@@ -156,27 +156,27 @@ func (b *scheduler) nextBlockToAssign() int {
 
 // finishTask records the result of t. If the worker failed, it requeues the block and returns
 // false.
-func (b *scheduler) finishTask(t *task, sum uint32, err error) bool {
+func (s *scheduler) finishTask(t *task, sum uint32, err error) bool {
 	t.stop()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	defer b.changed.Broadcast()
-	b.running = slices.DeleteFunc(b.running, func(o *task) bool { return o == t })
-	if _, done := b.results[t.block]; done {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.changed.Broadcast()
+	s.running = slices.DeleteFunc(s.running, func(o *task) bool { return o == t })
+	if _, done := s.results[t.block]; done {
 		return true // another worker finished the block first
 	}
 	if err != nil {
-		if !slices.ContainsFunc(b.running, func(o *task) bool { return o.block == t.block }) {
-			b.todo = append([]int{t.block}, b.todo...)
+		if !slices.ContainsFunc(s.running, func(o *task) bool { return o.block == t.block }) {
+			s.todo = append([]int{t.block}, s.todo...)
 		}
 		return false
 	}
-	b.results[t.block] = sum
-	for _, o := range b.running {
+	s.results[t.block] = sum
+	for _, o := range s.running {
 		if o.block == t.block {
 			o.stop()
 		}
 	}
-	b.j.incrementResultCount()
+	s.j.incrementResultCount()
 	return true
 }

@@ -24,36 +24,36 @@ func (e Editor) PutXAttrs(list []dfs.XAttr) {
 }
 
 // dropACLXAttrsAndQuotas removes an inode's ACL, xattrs and quotas, if its flags say it has any.
-func (s *Tree) dropACLXAttrsAndQuotas(in *Inode) {
+func (tr *Tree) dropACLXAttrsAndQuotas(in *Inode) {
 	if in.group&(FlagACL|FlagXAttr|FlagQuota|flagTypeQuota) == 0 && !in.HasFlag(FlagDetached) {
 		return
 	}
-	if s.IsEncryptionZone(in) {
-		s.SetClusterSetting(encryptionZoneSettingKey(in.id), "")
+	if tr.IsEncryptionZone(in) {
+		tr.SetClusterSetting(encryptionZoneSettingKey(in.id), "")
 	}
-	if old, ok := s.features.acls.Delete(in.id); ok {
-		s.sum.Sub(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(old)))
+	if old, ok := tr.features.acls.Delete(in.id); ok {
+		tr.sum.Sub(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(old)))
 	}
-	if old, ok := s.features.xattrs.Delete(in.id); ok {
-		s.sum.Sub(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(old)))
+	if old, ok := tr.features.xattrs.Delete(in.id); ok {
+		tr.sum.Sub(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(old)))
 	}
-	if q, ok := s.features.quotas.Delete(in.id); ok {
-		s.sum.Sub(hashQuota(in.id, q))
+	if q, ok := tr.features.quotas.Delete(in.id); ok {
+		tr.sum.Sub(hashQuota(in.id, q))
 	}
-	if q, ok := s.features.typeQuotas.Delete(in.id); ok {
-		s.sum.Sub(hashStorageTypeQuota(in.id, q))
+	if q, ok := tr.features.typeQuotas.Delete(in.id); ok {
+		tr.sum.Sub(hashStorageTypeQuota(in.id, q))
 	}
 }
 
 // SetClusterSetting stores a cluster-wide setting; an empty value removes it.
-func (s *Tree) SetClusterSetting(key, value string) {
-	if old, ok := s.features.settings.Delete(key); ok {
-		s.sum.Sub(hashClusterSetting(key, old))
+func (tr *Tree) SetClusterSetting(key, value string) {
+	if old, ok := tr.features.settings.Delete(key); ok {
+		tr.sum.Sub(hashClusterSetting(key, old))
 	}
 	if value != "" {
 		key, value = string(append([]byte(nil), key...)), string(append([]byte(nil), value...))
-		s.features.settings.Set(key, value)
-		s.sum.Add(hashClusterSetting(key, value))
+		tr.features.settings.Set(key, value)
+		tr.sum.Add(hashClusterSetting(key, value))
 	}
 }
 
@@ -76,9 +76,9 @@ func (e Editor) PutACL(acl []dfs.ACLEntry) {
 
 // MayBeInSnapshot reports whether an inode or one of its ancestors has snapshot records. If not, no
 // snapshot contains the inode.
-func (s *Tree) MayBeInSnapshot(slot uint32) bool {
+func (tr *Tree) MayBeInSnapshot(slot uint32) bool {
 	for slot != 0 {
-		in := s.inodes.At(slot)
+		in := tr.inodes.At(slot)
 		if in.HasFlag(FlagSnapshot) {
 			return true
 		}
@@ -126,11 +126,11 @@ func CloneACL(acl []dfs.ACLEntry) []dfs.ACLEntry {
 //
 // A default ACL with only the three base entries becomes plain permission bits. Otherwise the
 // mode's group bits are the mask, and the group entry is kept as is.
-func (s *Tree) inheritDefaultACL(dir, child uint32, mode, unmasked dfs.Mode) {
-	if !s.inodes.At(dir).HasFlag(FlagACL) {
+func (tr *Tree) inheritDefaultACL(dir, child uint32, mode, unmasked dfs.Mode) {
+	if !tr.inodes.At(dir).HasFlag(FlagACL) {
 		return
 	}
-	parent, _ := s.features.acls.Get(s.inodes.At(dir).id)
+	parent, _ := tr.features.acls.Get(tr.inodes.At(dir).id)
 	_, defaults := dfs.SplitACLByScope(parent)
 	if len(defaults) == 0 {
 		return
@@ -151,13 +151,13 @@ func (s *Tree) inheritDefaultACL(dir, child uint32, mode, unmasked dfs.Mode) {
 			perm |= dfs.Mode(e.Perm) << 3 & unmasked
 		}
 	}
-	in := s.inodes.mutableInode(child)
+	in := tr.inodes.mutableInode(child)
 	in.setPerm(perm)
 	if in.IsDir() {
 		access = append(access, defaults...)
 	}
 	if extended || in.IsDir() {
-		Editor{s, child}.PutACL(access)
+		Editor{tr, child}.PutACL(access)
 	}
 }
 
@@ -173,30 +173,30 @@ func CloneXAttrs(list []dfs.XAttr) []dfs.XAttr {
 }
 
 // ACL returns the ACL of an inode, or nil. The caller must not modify it.
-func (s *Tree) ACL(inodeID uint64) []dfs.ACLEntry {
-	list, _ := s.features.acls.Get(inodeID)
+func (tr *Tree) ACL(inodeID uint64) []dfs.ACLEntry {
+	list, _ := tr.features.acls.Get(inodeID)
 	return list
 }
 
 // XAttrs returns the extended attributes of an inode, or nil. The caller must not modify them.
-func (s *Tree) XAttrs(inodeID uint64) []dfs.XAttr {
-	list, _ := s.features.xattrs.Get(inodeID)
+func (tr *Tree) XAttrs(inodeID uint64) []dfs.XAttr {
+	list, _ := tr.features.xattrs.Get(inodeID)
 	return list
 }
 
 // ForEachXAttrList calls fn with the extended attributes of each inode that has some, in ID order
 // starting at from, until fn returns false.
-func (s *Tree) ForEachXAttrList(from uint64, fn func(id uint64, list []dfs.XAttr) bool) {
-	s.features.xattrs.Ascend(from, fn)
+func (tr *Tree) ForEachXAttrList(from uint64, fn func(id uint64, list []dfs.XAttr) bool) {
+	tr.features.xattrs.Ascend(from, fn)
 }
 
 // ClusterSetting returns the value of a cluster-wide setting, and whether it is set.
-func (s *Tree) ClusterSetting(key string) (string, bool) { return s.features.settings.Get(key) }
+func (tr *Tree) ClusterSetting(key string) (string, bool) { return tr.features.settings.Get(key) }
 
 // ForEachSetting calls fn for each cluster setting with the prefix, in key order, until it returns
 // false.
-func (s *Tree) ForEachSetting(prefix string, fn func(key, value string) bool) {
-	s.features.settings.Ascend(prefix, func(key, value string) bool {
+func (tr *Tree) ForEachSetting(prefix string, fn func(key, value string) bool) {
+	tr.features.settings.Ascend(prefix, func(key, value string) bool {
 		return strings.HasPrefix(key, prefix) && fn(key, value)
 	})
 }

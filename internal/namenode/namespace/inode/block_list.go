@@ -18,77 +18,77 @@ import "redoubt/dfs"
 // means no block.
 
 // BlockAt returns the block that ref refers to.
-func (s *Tree) BlockAt(ref uint32) *Block {
+func (tr *Tree) BlockAt(ref uint32) *Block {
 	if ref&InlineRefBit != 0 {
-		return &s.inodes.At(ref &^ InlineRefBit).body
+		return &tr.inodes.At(ref &^ InlineRefBit).body
 	}
-	return &s.linkedBlocks.At(ref).Block
+	return &tr.linkedBlocks.At(ref).Block
 }
 
 // FileSlotOfBlock returns the inode slot of a block's file.
-func (s *Tree) FileSlotOfBlock(ref uint32) uint32 {
+func (tr *Tree) FileSlotOfBlock(ref uint32) uint32 {
 	if ref&InlineRefBit != 0 {
 		return ref &^ InlineRefBit
 	}
-	return s.linkedBlocks.At(ref).file
+	return tr.linkedBlocks.At(ref).file
 }
 
 // penultimateBlockSlot returns the slot of a file's penultimate block, or of its only block, or 0
 // if it has none. It must not be called for a file whose single block is stored in the inode
 // itself.
-func (s *Tree) penultimateBlockSlot(in *Inode) uint32 {
+func (tr *Tree) penultimateBlockSlot(in *Inode) uint32 {
 	if in.HasFlag(FlagOpen) {
-		return s.writers.At(in.blocksOrChildrenIndex()).tail
+		return tr.writers.At(in.blocksOrChildrenIndex()).tail
 	}
 	return in.blocksOrChildrenIndex()
 }
 
 // setPenultimateBlockSlot records a file's penultimate block, in its inode or its writer record.
-func (s *Tree) setPenultimateBlockSlot(fileSlot, blockSlot uint32) {
-	in := s.inodes.mutableInode(fileSlot)
+func (tr *Tree) setPenultimateBlockSlot(fileSlot, blockSlot uint32) {
+	in := tr.inodes.mutableInode(fileSlot)
 	if in.HasFlag(FlagOpen) {
-		s.writers.MutableAt(in.blocksOrChildrenIndex()).tail = blockSlot
+		tr.writers.MutableAt(in.blocksOrChildrenIndex()).tail = blockSlot
 		return
 	}
 	in.setBlocksOrChildrenIndex(blockSlot)
 }
 
 // LastBlockRef returns a reference to a file's last block, or 0.
-func (s *Tree) LastBlockRef(fileSlot uint32) uint32 {
-	in := s.inodes.At(fileSlot)
+func (tr *Tree) LastBlockRef(fileSlot uint32) uint32 {
+	in := tr.inodes.At(fileSlot)
 	if in.HasFlag(flagInlineBlock) {
 		return fileSlot | InlineRefBit
 	}
-	if t := s.penultimateBlockSlot(in); t != 0 {
-		return s.linkedBlocks.At(t).next
+	if t := tr.penultimateBlockSlot(in); t != 0 {
+		return tr.linkedBlocks.At(t).next
 	}
 	return 0
 }
 
 // PenultimateBlockRef returns a reference to the block before a file's last, or 0.
-func (s *Tree) PenultimateBlockRef(fileSlot uint32) uint32 {
-	in := s.inodes.At(fileSlot)
+func (tr *Tree) PenultimateBlockRef(fileSlot uint32) uint32 {
+	in := tr.inodes.At(fileSlot)
 	if in.BlockOrChildCount() < 2 {
 		return 0
 	}
-	return s.penultimateBlockSlot(in)
+	return tr.penultimateBlockSlot(in)
 }
 
 // moveBlockOutOfInode moves a file's only block, if it is stored in the inode itself, to a record
 // of its own. It must be called before the file is opened or gets more blocks, because the inode
 // then needs that space to refer to its writer or block list. The digest does not change.
-func (s *Tree) moveBlockOutOfInode(fileSlot uint32) {
-	if !s.inodes.At(fileSlot).HasFlag(flagInlineBlock) {
+func (tr *Tree) moveBlockOutOfInode(fileSlot uint32) {
+	if !tr.inodes.At(fileSlot).HasFlag(flagInlineBlock) {
 		return
 	}
-	in := s.inodes.mutableInode(fileSlot)
-	i := s.linkedBlocks.Alloc()
-	*s.linkedBlocks.MutableAt(i) = linkedBlock{Block: in.body, file: fileSlot, next: i}
-	s.byBlock.Set(in.body.ID(), i)
+	in := tr.inodes.mutableInode(fileSlot)
+	i := tr.linkedBlocks.Alloc()
+	*tr.linkedBlocks.MutableAt(i) = linkedBlock{Block: in.body, file: fileSlot, next: i}
+	tr.byBlock.Set(in.body.ID(), i)
 	in.body = Block{low: uint64(in.body.Size()), high: 1}
 	in.setBlocksOrChildrenIndex(i)
 	in.setFlag(flagInlineBlock, false)
-	s.counters.InlineBlocks--
+	tr.counters.InlineBlocks--
 }
 
 // InlineSingleBlock moves the block of a closed one-block file into its inode, to save memory.
@@ -112,17 +112,17 @@ func (e Editor) AppendBlock(b dfs.Block, state dfs.BlockState) {
 }
 
 // allocBlock allocates a record for a block that is in no file yet, and returns its slot.
-func (s *Tree) allocBlock(b Block) uint32 {
-	ref := s.linkedBlocks.Alloc()
-	s.linkedBlocks.MutableAt(ref).Block = b
-	s.byBlock.Set(b.ID(), ref)
+func (tr *Tree) allocBlock(b Block) uint32 {
+	ref := tr.linkedBlocks.Alloc()
+	tr.linkedBlocks.MutableAt(ref).Block = b
+	tr.byBlock.Set(b.ID(), ref)
 	return ref
 }
 
 // FreeBlock frees a block that UnlinkAllBlocks or TruncateBlocks has returned.
-func (s *Tree) FreeBlock(ref uint32) {
-	s.byBlock.Set(s.linkedBlocks.At(ref).ID(), 0)
-	s.linkedBlocks.FreeSlot(ref)
+func (tr *Tree) FreeBlock(ref uint32) {
+	tr.byBlock.Set(tr.linkedBlocks.At(ref).ID(), 0)
+	tr.linkedBlocks.FreeSlot(ref)
 }
 
 // LinkBlocks appends blocks that UnlinkAllBlocks or TruncateBlocks has returned to the file.
@@ -135,11 +135,11 @@ func (e Editor) LinkBlocks(refs ...uint32) {
 }
 
 // blockQuotaBytes returns the space quota that one replica of a block uses.
-func (s *Tree) blockQuotaBytes(in *Inode, b *Block, isLastBlock bool) int64 {
+func (tr *Tree) blockQuotaBytes(in *Inode, b *Block, isLastBlock bool) int64 {
 	if b.State() < dfs.BlockCommitted && (isLastBlock || in.IsStriped()) {
-		return s.UnderConstructionBlockQuotaBytes(in)
+		return tr.UnderConstructionBlockQuotaBytes(in)
 	}
-	return s.BlockBytesIncludingParity(in, b.Size())
+	return tr.BlockBytesIncludingParity(in, b.Size())
 }
 
 // linkBlock appends a block, which must be in no file, to a file's circular block list. It returns
@@ -148,26 +148,26 @@ func (s *Tree) blockQuotaBytes(in *Inode, b *Block, isLastBlock bool) int64 {
 //
 //	before:  ... -> last -> first        after:  ... -> last -> new -> first
 //	                (tail: the one before last)         (tail: last)
-func (s *Tree) linkBlock(fileSlot, blockSlot uint32) (bytes int64) {
-	s.moveBlockOutOfInode(fileSlot)
-	in := s.inodes.mutableInode(fileSlot)
-	b := s.linkedBlocks.MutableAt(blockSlot)
+func (tr *Tree) linkBlock(fileSlot, blockSlot uint32) (bytes int64) {
+	tr.moveBlockOutOfInode(fileSlot)
+	in := tr.inodes.mutableInode(fileSlot)
+	b := tr.linkedBlocks.MutableAt(blockSlot)
 	b.file, b.next = fileSlot, blockSlot
 	tail := blockSlot
-	if last := s.LastBlockRef(fileSlot); last != 0 {
-		l := s.linkedBlocks.MutableAt(last)
-		s.sum.Sub(s.hashBlock(last, true))
+	if last := tr.LastBlockRef(fileSlot); last != 0 {
+		l := tr.linkedBlocks.MutableAt(last)
+		tr.sum.Sub(tr.hashBlock(last, true))
 		b.next = l.next
 		l.next = blockSlot
 		tail = last
-		s.sum.Add(s.hashBlock(last, false))
-		bytes = s.blockQuotaBytes(in, &l.Block, false) - s.blockQuotaBytes(in, &l.Block, true)
+		tr.sum.Add(tr.hashBlock(last, false))
+		bytes = tr.blockQuotaBytes(in, &l.Block, false) - tr.blockQuotaBytes(in, &l.Block, true)
 	}
 	in.body.high++
 	in.body.low += uint64(b.Size())
-	s.setPenultimateBlockSlot(fileSlot, tail)
-	s.sum.Add(s.hashBlock(blockSlot, true))
-	return bytes + s.blockQuotaBytes(in, &b.Block, true)
+	tr.setPenultimateBlockSlot(fileSlot, tail)
+	tr.sum.Add(tr.hashBlock(blockSlot, true))
+	return bytes + tr.blockQuotaBytes(in, &b.Block, true)
 }
 
 // UpdateBlock sets the generation stamp, length and state of one of an open file's last two blocks.
@@ -198,16 +198,16 @@ func (e Editor) CompleteBlock(ref uint32) {
 }
 
 // WalkBlocks calls fn for each block of a file, in order, until fn returns false.
-func (s *Tree) WalkBlocks(fileSlot uint32, fn func(ref uint32) bool) {
-	last := s.LastBlockRef(fileSlot)
+func (tr *Tree) WalkBlocks(fileSlot uint32, fn func(ref uint32) bool) {
+	last := tr.LastBlockRef(fileSlot)
 	if last == 0 || last&InlineRefBit != 0 {
 		if last != 0 {
 			fn(last)
 		}
 		return
 	}
-	for i := s.linkedBlocks.At(last).next; ; {
-		next := s.linkedBlocks.At(i).next
+	for i := tr.linkedBlocks.At(last).next; ; {
+		next := tr.linkedBlocks.At(i).next
 		if !fn(i) || i == last {
 			return
 		}
@@ -220,19 +220,19 @@ func (s *Tree) WalkBlocks(fileSlot uint32, fn func(ref uint32) bool) {
 //
 // As in HDFS, a one-byte file with 128 MiB blocks and three replicas thus counts 384 MiB until its
 // block is committed.
-func (s *Tree) SpaceConsumed(fileSlot uint32) int64 {
-	return s.FileBytesPerReplica(fileSlot) * int64(s.inodes.At(fileSlot).Replication())
+func (tr *Tree) SpaceConsumed(fileSlot uint32) int64 {
+	return tr.FileBytesPerReplica(fileSlot) * int64(tr.inodes.At(fileSlot).Replication())
 }
 
 // FileBytesPerReplica returns a file's quota usage for one replica, including any striped parity.
-func (s *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
-	in := s.inodes.At(fileSlot)
+func (tr *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
+	in := tr.inodes.At(fileSlot)
 	if in.IsStriped() {
-		return s.stripedFileQuotaBytes(fileSlot)
+		return tr.stripedFileQuotaBytes(fileSlot)
 	}
 	size := in.Size()
-	if last := s.LastBlockRef(fileSlot); last != 0 {
-		if b := s.BlockAt(last); b.State() < dfs.BlockCommitted {
+	if last := tr.LastBlockRef(fileSlot); last != 0 {
+		if b := tr.BlockAt(last); b.State() < dfs.BlockCommitted {
 			size += in.BlockSize() - b.Size()
 		}
 	}
@@ -259,12 +259,12 @@ func (e Editor) UnlinkAllBlocks() (all []uint32) {
 
 // TruncateQuotaDelta returns the change in one replica's quota usage if a file is truncated to
 // length. It can be positive: a partly truncated block counts at full size until it is recovered.
-func (s *Tree) TruncateQuotaDelta(slot uint32, length int64) (deltaBytes int64) {
-	in := s.inodes.At(slot)
+func (tr *Tree) TruncateQuotaDelta(slot uint32, length int64) (deltaBytes int64) {
+	in := tr.inodes.At(slot)
 	end := int64(0)
-	s.WalkBlocks(slot, func(ref uint32) bool {
+	tr.WalkBlocks(slot, func(ref uint32) bool {
 		start := end
-		end += s.BlockAt(ref).Size()
+		end += tr.BlockAt(ref).Size()
 		if start < length && length < end {
 			deltaBytes = start + in.BlockSize()
 		} else if end == length {

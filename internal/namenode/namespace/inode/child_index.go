@@ -98,48 +98,48 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 }
 
 // convertToSortedRuns splits a directory's child list into sorted slices once it has grown large.
-func (x *childIndex) convertToSortedRuns(s *Tree) {
-	x.nonASCII = 0
-	for _, c := range x.small {
+func (ci *childIndex) convertToSortedRuns(s *Tree) {
+	ci.nonASCII = 0
+	for _, c := range ci.small {
 		if !isASCII(s.NameBytes(s.inodes.At(c))) {
-			x.nonASCII++
+			ci.nonASCII++
 		}
 	}
-	s.sortChildren(x.small, x.order)
-	for c := range slices.Chunk(x.small, maxRunLength) {
-		x.runs = append(x.runs, append(make([]uint32, 0, maxRunLength), c...))
+	s.sortChildren(ci.small, ci.order)
+	for c := range slices.Chunk(ci.small, maxRunLength) {
+		ci.runs = append(ci.runs, append(make([]uint32, 0, maxRunLength), c...))
 	}
-	x.small = nil
+	ci.small = nil
 }
 
 // changeNameOrder re-sorts a large directory in another name order, unless all names are ASCII.
-func (x *childIndex) changeNameOrder(s *Tree, order nameOrder) {
-	if x.order == order {
+func (ci *childIndex) changeNameOrder(s *Tree, order nameOrder) {
+	if ci.order == order {
 		return
 	}
-	x.order = order
-	if x.nonASCII > 0 {
-		x.small = slices.Concat(x.runs...)
-		x.runs = nil
-		x.convertToSortedRuns(s)
+	ci.order = order
+	if ci.nonASCII > 0 {
+		ci.small = slices.Concat(ci.runs...)
+		ci.runs = nil
+		ci.convertToSortedRuns(s)
 	}
 }
 
 // searchSortedRuns returns the position of a large directory's first child not before name.
-func (x *childIndex) searchSortedRuns(s *Tree, name []byte) (run, at int, found bool) {
+func (ci *childIndex) searchSortedRuns(s *Tree, name []byte) (run, at int, found bool) {
 	byName := func(child uint32, name []byte) int {
-		return x.order.compare(s.NameBytes(s.inodes.At(child)), name)
+		return ci.order.compare(s.NameBytes(s.inodes.At(child)), name)
 	}
 	// Find the first sorted slice that starts after name; the child can only be in the slice
 	// before.
-	run, _ = slices.BinarySearchFunc(x.runs, name, func(r []uint32, name []byte) int {
+	run, _ = slices.BinarySearchFunc(ci.runs, name, func(r []uint32, name []byte) int {
 		if byName(r[0], name) <= 0 {
 			return -1
 		}
 		return 1
 	})
 	run = max(run-1, 0)
-	at, found = slices.BinarySearchFunc(x.runs[run], name, byName)
+	at, found = slices.BinarySearchFunc(ci.runs[run], name, byName)
 	return run, at, found
 }
 
@@ -264,14 +264,14 @@ func (t *dirTable) forEachChild(dir uint32, fn func(child uint32) bool) bool {
 
 // sortChildren sorts siblings by name. It skips their common prefix and compares the next eight
 // bytes as one cached integer. Only ties read the names, which are scattered in memory.
-func (s *Tree) sortChildren(children []uint32, order nameOrder) {
+func (tr *Tree) sortChildren(children []uint32, order nameOrder) {
 	if len(children) < 2 {
 		return
 	}
-	first := s.NameBytes(s.inodes.At(children[0]))
+	first := tr.NameBytes(tr.inodes.At(children[0]))
 	common := len(first)
 	for _, k := range children[1:] {
-		name := s.NameBytes(s.inodes.At(k))
+		name := tr.NameBytes(tr.inodes.At(k))
 		common = min(common, len(name))
 		for i := range common {
 			if name[i] != first[i] {
@@ -286,13 +286,13 @@ func (s *Tree) sortChildren(children []uint32, order nameOrder) {
 	}
 	keys := make([]keyed, len(children))
 	for i, k := range children {
-		keys[i] = keyed{order.sortKeyForNamePrefix(s.NameBytes(s.inodes.At(k))[common:]), k}
+		keys[i] = keyed{order.sortKeyForNamePrefix(tr.NameBytes(tr.inodes.At(k))[common:]), k}
 	}
 	slices.SortFunc(keys, func(a, b keyed) int {
 		if a.key != b.key {
 			return cmp.Compare(a.key, b.key)
 		}
-		return order.compare(s.NameBytes(s.inodes.At(a.slot)), s.NameBytes(s.inodes.At(b.slot)))
+		return order.compare(tr.NameBytes(tr.inodes.At(a.slot)), tr.NameBytes(tr.inodes.At(b.slot)))
 	})
 	for i := range keys {
 		children[i] = keys[i].slot
@@ -300,29 +300,29 @@ func (s *Tree) sortChildren(children []uint32, order nameOrder) {
 }
 
 // ForEachChild calls fn with the slot of each child of dir, in any order, until fn returns false.
-func (s *Tree) ForEachChild(dir uint32, fn func(child uint32) bool) {
-	s.dirs.forEachChild(s.inodes.At(dir).blocksOrChildrenIndex(), fn)
+func (tr *Tree) ForEachChild(dir uint32, fn func(child uint32) bool) {
+	tr.dirs.forEachChild(tr.inodes.At(dir).blocksOrChildrenIndex(), fn)
 }
 
 // AppendChildPage appends to dst the slots of up to n children of dir whose names come after the
 // given one, in listing order. rest is the number of further children.
-func (s *Tree) AppendChildPage(dst []uint32, dir uint32, after string, n int) (page []uint32, rest int) {
-	return s.dirs.appendChildPage(s, dst, s.inodes.At(dir).blocksOrChildrenIndex(), after, n)
+func (tr *Tree) AppendChildPage(dst []uint32, dir uint32, after string, n int) (page []uint32, rest int) {
+	return tr.dirs.appendChildPage(tr, dst, tr.inodes.At(dir).blocksOrChildrenIndex(), after, n)
 }
 
 // AppendChildrenInDeletionOrder appends to dst the slots of the first n children of a deleted
 // directory, in the order in which they must be freed. It needs exclusive access.
-func (s *Tree) AppendChildrenInDeletionOrder(dst []uint32, dir uint32, n int) []uint32 {
-	return s.dirs.appendChildrenInDeletionOrder(s, dst, s.inodes.At(dir).blocksOrChildrenIndex(), n)
+func (tr *Tree) AppendChildrenInDeletionOrder(dst []uint32, dir uint32, n int) []uint32 {
+	return tr.dirs.appendChildrenInDeletionOrder(tr, dst, tr.inodes.At(dir).blocksOrChildrenIndex(), n)
 }
 
 // AreChildrenSorted reports whether AppendChildPage can list dir without sorting its children.
-func (s *Tree) AreChildrenSorted(dir uint32) bool {
-	x := &s.dirs.list[s.inodes.At(dir).blocksOrChildrenIndex()]
+func (tr *Tree) AreChildrenSorted(dir uint32) bool {
+	x := &tr.dirs.list[tr.inodes.At(dir).blocksOrChildrenIndex()]
 	return x.runs != nil || x.sorted
 }
 
 // SortDirChildren sorts dir's children in place for later listings. It needs exclusive access.
-func (s *Tree) SortDirChildren(dir uint32) {
-	s.dirs.sortChildren(s, s.inodes.At(dir).blocksOrChildrenIndex())
+func (tr *Tree) SortDirChildren(dir uint32) {
+	tr.dirs.sortChildren(tr, tr.inodes.At(dir).blocksOrChildrenIndex())
 }

@@ -33,29 +33,29 @@ func FindRawXAttr(list []dfs.XAttr, name string) (value []byte, ok bool) {
 }
 
 // IsEncryptionZone reports whether an inode is the root of an encryption zone.
-func (s *Tree) IsEncryptionZone(in *Inode) bool {
-	_, ok := s.encryptionZoneXAttr(in)
+func (tr *Tree) IsEncryptionZone(in *Inode) bool {
+	_, ok := tr.encryptionZoneXAttr(in)
 	return ok
 }
 
-func (s *Tree) encryptionZoneXAttr(in *Inode) (value []byte, ok bool) {
+func (tr *Tree) encryptionZoneXAttr(in *Inode) (value []byte, ok bool) {
 	if !in.HasFlag(FlagXAttr) || !in.IsDir() {
 		return nil, false
 	}
-	list, _ := s.features.xattrs.Get(in.id)
+	list, _ := tr.features.xattrs.Get(in.id)
 	return FindRawXAttr(list, dfs.ZoneXAttr)
 }
 
 // RegisterEncryptionZone registers a directory as an encryption zone.
-func (s *Tree) RegisterEncryptionZone(inodeID uint64) {
-	s.SetClusterSetting(encryptionZoneSettingKey(inodeID), "1")
+func (tr *Tree) RegisterEncryptionZone(inodeID uint64) {
+	tr.SetClusterSetting(encryptionZoneSettingKey(inodeID), "1")
 }
 
 // hashEncryptionZoneXAttr returns what an encryption zone adds to a path's permission hash, or 0.
-func (s *Tree) hashEncryptionZoneXAttr(in *Inode) uint64 {
-	value, ok := s.encryptionZoneXAttr(in)
+func (tr *Tree) hashEncryptionZoneXAttr(in *Inode) uint64 {
+	value, ok := tr.encryptionZoneXAttr(in)
 	if ok {
-		_, ok = s.features.settings.Get(encryptionZoneSettingKey(in.id))
+		_, ok = tr.features.settings.Get(encryptionZoneSettingKey(in.id))
 	}
 	if !ok {
 		return 0
@@ -65,8 +65,8 @@ func (s *Tree) hashEncryptionZoneXAttr(in *Inode) uint64 {
 
 // ForEachEncryptionZone calls fn for each registered zone with an ID above after, in order, until
 // fn returns false. A zone may since have been deleted, or have lost its xattr in a rollback.
-func (s *Tree) ForEachEncryptionZone(after dfs.InodeID, fn func(dfs.InodeID) bool) {
-	s.features.settings.Ascend(encryptionZoneSettingKey(uint64(after)+1), func(key, _ string) bool {
+func (tr *Tree) ForEachEncryptionZone(after dfs.InodeID, fn func(dfs.InodeID) bool) {
+	tr.features.settings.Ascend(encryptionZoneSettingKey(uint64(after)+1), func(key, _ string) bool {
 		number, ok := strings.CutPrefix(key, zonePrefix)
 		id, err := strconv.ParseUint(number, 16, 64)
 		return ok && err == nil && fn(dfs.InodeID(id))

@@ -19,15 +19,15 @@ type idSetNode struct {
 	used [1 << idMidBits]uint16 // number of IDs in each page of the bitmap
 }
 
-func (t *idSet) add(id uint64) {
+func (s *idSet) add(id uint64) {
 	hi, at := id>>(idLeafBits+idMidBits), id>>idLeafBits&(1<<idMidBits-1)
-	for uint64(len(t.top)) <= hi {
-		t.top = append(t.top, nil)
+	for uint64(len(s.top)) <= hi {
+		s.top = append(s.top, nil)
 	}
-	if t.top[hi] == nil {
-		t.top[hi] = new(idSetNode)
+	if s.top[hi] == nil {
+		s.top[hi] = new(idSetNode)
 	}
-	mid := t.top[hi]
+	mid := s.top[hi]
 	if mid.leaf[at] == nil {
 		mid.leaf[at] = new([idSetLeafWords]uint64)
 	}
@@ -35,31 +35,31 @@ func (t *idSet) add(id uint64) {
 	if *word&bit == 0 {
 		*word |= bit
 		mid.used[at]++
-		t.n++
+		s.n++
 	}
 }
 
-func (t *idSet) has(id uint64) bool { return id > 0 && t.nextAfter(id-1) == id }
+func (s *idSet) has(id uint64) bool { return id > 0 && s.nextAfter(id-1) == id }
 
-func (t *idSet) remove(id uint64) {
-	if !t.has(id) {
+func (s *idSet) remove(id uint64) {
+	if !s.has(id) {
 		return
 	}
-	mid, at := t.top[id>>(idLeafBits+idMidBits)], id>>idLeafBits&(1<<idMidBits-1)
+	mid, at := s.top[id>>(idLeafBits+idMidBits)], id>>idLeafBits&(1<<idMidBits-1)
 	mid.leaf[at][id>>6&(idSetLeafWords-1)] &^= 1 << (id & 63)
 	mid.used[at]--
-	t.n--
+	s.n--
 }
 
 // nextAfter returns the smallest ID in the set that is greater than after, or 0.
-func (t *idSet) nextAfter(after uint64) uint64 {
+func (s *idSet) nextAfter(after uint64) uint64 {
 	id := after + 1
 	for id > after {
 		hi := id >> (idLeafBits + idMidBits)
-		if hi >= uint64(len(t.top)) {
+		if hi >= uint64(len(s.top)) {
 			return 0
 		}
-		mid, at := t.top[hi], id>>idLeafBits&(1<<idMidBits-1)
+		mid, at := s.top[hi], id>>idLeafBits&(1<<idMidBits-1)
 		switch {
 		case mid == nil:
 			id = (hi + 1) << (idLeafBits + idMidBits)

@@ -12,25 +12,25 @@ import (
 
 // LoadIDCounters sets the ID counters and the count of permission changes (Counters.AccessEpoch)
 // from an fsimage.
-func (s *Tree) LoadIDCounters(nextInode, nextBlock, nextGenStamp, accessEpoch uint64) {
-	s.counters = Counters{NextInode: nextInode, NextBlock: nextBlock, NextGenStamp: nextGenStamp, AccessEpoch: accessEpoch}
+func (tr *Tree) LoadIDCounters(nextInode, nextBlock, nextGenStamp, accessEpoch uint64) {
+	tr.counters = Counters{NextInode: nextInode, NextBlock: nextBlock, NextGenStamp: nextGenStamp, AccessEpoch: accessEpoch}
 }
 
 // LoadInternedString loads the next user, group or host name of an fsimage; "" is an unused entry.
-func (s *Tree) LoadInternedString(text string) error {
-	n := len(s.strings.text)
+func (tr *Tree) LoadInternedString(text string) error {
+	n := len(tr.strings.text)
 	if n < StringIDMask && text == "" {
-		s.strings.skipUnusedStringID()
+		tr.strings.skipUnusedStringID()
 		return nil
 	}
-	if n >= StringIDMask || !s.strings.loadNextString(text) {
+	if n >= StringIDMask || !tr.strings.loadNextString(text) {
 		return CorruptImageError("string %q twice, or too many strings", text)
 	}
 	return nil
 }
 
 // FinishImageLoad frees the interned strings that no inode or writer refers to.
-func (s *Tree) FinishImageLoad() { s.strings.freeUnreferenced() }
+func (tr *Tree) FinishImageLoad() { tr.strings.freeUnreferenced() }
 
 // DecodedChunk is the decoded form of one chunk of SectionTree. Chunks are decoded in parallel into
 // private pages, which the state then adopts without copying:
@@ -56,7 +56,7 @@ type DecodedChunk struct {
 }
 
 // DecodeInodeChunk decodes one chunk of inodes. The first chunk leaves slot 0 unused.
-func (s *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) (p DecodedChunk, err error) {
+func (tr *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) (p DecodedChunk, err error) {
 	packed := inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
 	c := &packed.c
 	var count uint64
@@ -75,7 +75,7 @@ func (s *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) (
 		if c.Failed {
 			return p, CorruptImageError("corrupt inode record")
 		}
-		if err := s.decodeInode(&p, &rec); err != nil {
+		if err := tr.decodeInode(&p, &rec); err != nil {
 			return p, err
 		}
 	}
@@ -87,15 +87,15 @@ func (s *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) (
 
 // decodeInode adds an inode record to the chunk and hashes it. Parents, names and block IDs are
 // checked once all chunks are decoded.
-func (s *Tree) decodeInode(p *DecodedChunk, r *InodeRecord) error {
+func (tr *Tree) decodeInode(p *DecodedChunk, r *InodeRecord) error {
 	typ := dfs.FileType(r.Type)
-	switch n := uint32(len(s.strings.text)); {
-	case r.ID == 0 || r.ID >= s.counters.NextInode || len(r.Name) > MaxName || typ != dfs.TypeFile && typ != dfs.TypeDirectory,
-		r.Owner >= n || r.Group >= n || r.Owner != 0 && s.strings.text[r.Owner] == "" || r.Group != 0 && s.strings.text[r.Group] == "",
+	switch n := uint32(len(tr.strings.text)); {
+	case r.ID == 0 || r.ID >= tr.counters.NextInode || len(r.Name) > MaxName || typ != dfs.TypeFile && typ != dfs.TypeDirectory,
+		r.Owner >= n || r.Group >= n || r.Owner != 0 && tr.strings.text[r.Owner] == "" || r.Group != 0 && tr.strings.text[r.Group] == "",
 		dfs.Mode(r.Mode)&^dfs.ModeMask != 0,
 		r.ModTime < 0 || r.ModTime > MaxTime || r.AccessTime < 0 || r.AccessTime > MaxTime,
 		r.BlockSize < 0 || r.BlockSize > MaxBlockLength, (r.Parent == 0) != (r.Name == "") && !r.Detached, r.Detached && r.Name != "", len(r.Blocks) > MaxRecordBlocks,
-		!s.ec.isValidRedundancy(r.Replication):
+		!tr.ec.isValidRedundancy(r.Replication):
 		return CorruptImageError("inode %d has invalid fields", r.ID)
 	}
 	if int(p.inodeSlots)>>pageBits >= len(p.inodes) {
@@ -123,28 +123,28 @@ func (s *Tree) decodeInode(p *DecodedChunk, r *InodeRecord) error {
 		in.layout = 1
 	}
 	p.sum.Add(hashInodeAtLocation(in, r.Parent, r.Name))
-	p.sum.Add(s.hashInodeAttrs(in))
+	p.sum.Add(tr.hashInodeAttrs(in))
 	p.parents = append(p.parents, r.Parent)
 	p.inodeSlots++
 	return nil
 }
 
-func (p *DecodedChunk) storeName(name string) uint32 {
+func (c *DecodedChunk) storeName(name string) uint32 {
 	n := allocationUnitsForName(len(name))
-	if left := uint32(nameUnits) - p.nameUnits&(nameUnits-1); left < n {
-		p.nameUnits += left
+	if left := uint32(nameUnits) - c.nameUnits&(nameUnits-1); left < n {
+		c.nameUnits += left
 	}
-	at := p.nameUnits
-	p.nameUnits += n
-	if int(at>>nameBits) >= len(p.names) {
-		p.names = append(p.names, new(namePage))
+	at := c.nameUnits
+	c.nameUnits += n
+	if int(at>>nameBits) >= len(c.names) {
+		c.names = append(c.names, new(namePage))
 	}
-	copy(p.names[at>>nameBits].b[int(at&(nameUnits-1))*nameUnit:], name)
+	copy(c.names[at>>nameBits].b[int(at&(nameUnits-1))*nameUnit:], name)
 	return at
 }
 
 // storeBlocks stores a single block inline in the inode, and several in a circular list.
-func (p *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecord) error {
+func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecord) error {
 	if len(list) == 1 {
 		if err := list[0].validate(); err != nil {
 			return err
@@ -152,34 +152,34 @@ func (p *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecor
 		in.body.initID(list[0].ID)
 		in.body.setGenStampLengthState(list[0].Stamp, list[0].Size, dfs.BlockState(list[0].State))
 		in.setFlag(flagInlineBlock, true)
-		p.inlineBlockCount++
-		p.sum.Add(hashBlockFields(&in.body, in.id, 0))
+		c.inlineBlockCount++
+		c.sum.Add(hashBlockFields(&in.body, in.id, 0))
 		return nil
 	}
-	first := p.blockSlots
+	first := c.blockSlots
 	for k := range list {
 		r := &list[k]
 		if err := r.validate(); err != nil {
 			return err
 		}
-		if int(p.blockSlots)>>pageBits >= len(p.blocks) {
-			p.blocks = append(p.blocks, new(page[linkedBlock]))
+		if int(c.blockSlots)>>pageBits >= len(c.blocks) {
+			c.blocks = append(c.blocks, new(page[linkedBlock]))
 		}
-		b := &p.blocks[p.blockSlots>>pageBits].rec[p.blockSlots&(PageSize-1)]
+		b := &c.blocks[c.blockSlots>>pageBits].rec[c.blockSlots&(PageSize-1)]
 		b.initID(r.ID)
-		b.file, b.next = fileSlot, p.blockSlots+1
+		b.file, b.next = fileSlot, c.blockSlots+1
 		b.setGenStampLengthState(r.Stamp, r.Size, dfs.BlockState(r.State))
 		in.body.low += uint64(r.Size)
 		in.body.high++
 		next := uint64(0)
 		if k < len(list)-1 {
 			next = list[k+1].ID & MaxBlockID
-			in.setBlocksOrChildrenIndex(p.blockSlots)
+			in.setBlocksOrChildrenIndex(c.blockSlots)
 		} else {
 			b.next = first
 		}
-		p.sum.Add(hashBlockFields(&b.Block, in.id, next))
-		p.blockSlots++
+		c.sum.Add(hashBlockFields(&b.Block, in.id, next))
+		c.blockSlots++
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (r *BlockRecord) validate() error {
 }
 
 // MergeInodeChunks moves the chunks' pages into the tree and indexes IDs, names and children.
-func (s *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
+func (tr *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 	total := 0
 	bases := make([]uint32, len(chunks))
 	for k, p := range chunks {
@@ -202,109 +202,109 @@ func (s *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 		if len(p.inodes) == 0 {
 			continue
 		}
-		base := s.appendDecodedChunk(p)
+		base := tr.appendDecodedChunk(p)
 		bases[k] = base
 		total += int(p.files + p.dirs)
 		for i := uint32(0); i < p.inodeSlots; i++ {
-			in := s.inodes.At(base + i)
+			in := tr.inodes.At(base + i)
 			if in.id == 0 {
 				continue
 			}
-			if s.byID.Get(in.id) != 0 {
+			if tr.byID.Get(in.id) != 0 {
 				return CorruptImageError("inode %d twice", in.id)
 			}
 			// Index the IDs first, because inodes refer to their parents by ID.
-			s.byID.Set(in.id, base+i)
+			tr.byID.Set(in.id, base+i)
 			if in.IsDir() {
-				in.setBlocksOrChildrenIndex(s.dirs.allocChildIndex())
+				in.setBlocksOrChildrenIndex(tr.dirs.allocChildIndex())
 			}
 		}
 		p.inodes = nil
 		p.names = nil
 		p.blocks = nil
 	}
-	if total == 0 || s.inodes.At(RootSlot).id != uint64(dfs.RootInodeID) || !s.inodes.At(RootSlot).IsDir() {
+	if total == 0 || tr.inodes.At(RootSlot).id != uint64(dfs.RootInodeID) || !tr.inodes.At(RootSlot).IsDir() {
 		return CorruptImageError("no root directory")
 	}
-	s.names.reserveCapacity(total)
-	if err := s.linkInodesToParents(chunks, bases); err != nil {
+	tr.names.reserveCapacity(total)
+	if err := tr.linkInodesToParents(chunks, bases); err != nil {
 		return err
 	}
-	return s.buildChildIndexes()
+	return tr.buildChildIndexes()
 }
 
 // appendDecodedChunk moves a decoded chunk's pages into the tree and returns its first inode slot.
-func (s *Tree) appendDecodedChunk(p *DecodedChunk) uint32 {
-	base := s.inodes.appendLoadedPages(p.inodeSlots, p.inodes)
-	baseN := s.arena.appendPages(p.nameUnits, p.names)
+func (tr *Tree) appendDecodedChunk(p *DecodedChunk) uint32 {
+	base := tr.inodes.appendLoadedPages(p.inodeSlots, p.inodes)
+	baseN := tr.arena.appendPages(p.nameUnits, p.names)
 	baseB := uint32(0)
 	if len(p.blocks) > 0 {
-		baseB = s.linkedBlocks.appendLoadedPages(p.blockSlots, p.blocks)
+		baseB = tr.linkedBlocks.appendLoadedPages(p.blockSlots, p.blocks)
 		// Every decoded chunk leaves its first block slot unused, because slot 0 means no block.
 		// Free that slot in all chunks but the first.
 		if baseB > 0 {
-			s.linkedBlocks.free = append(s.linkedBlocks.free, baseB)
+			tr.linkedBlocks.free = append(tr.linkedBlocks.free, baseB)
 		}
 	}
 	for i := uint32(0); i < p.inodeSlots; i++ {
-		in := s.inodes.At(base + i)
+		in := tr.inodes.At(base + i)
 		if in.length > 0 {
 			in.name += baseN
 		}
 		if in.id != 0 {
-			s.strings.addRef(in.ownerID())
-			s.strings.addRef(in.groupID())
+			tr.strings.addRef(in.ownerID())
+			tr.strings.addRef(in.groupID())
 		}
 		if in.IsFile() && !in.HasFlag(flagInlineBlock) && in.blocksOrChildrenIndex() != 0 {
 			in.setBlocksOrChildrenIndex(in.blocksOrChildrenIndex() + baseB)
 		}
 	}
 	for i := uint32(0); i < p.blockSlots && len(p.blocks) > 0; i++ {
-		if b := s.linkedBlocks.At(baseB + i); b.ID() != 0 {
+		if b := tr.linkedBlocks.At(baseB + i); b.ID() != 0 {
 			b.file += base
 			b.next += baseB
 		}
 	}
-	s.counters.Files += p.files
-	s.counters.DirCount += p.dirs
-	s.counters.InlineBlocks += p.inlineBlockCount
-	s.sum.Add(p.sum)
+	tr.counters.Files += p.files
+	tr.counters.DirCount += p.dirs
+	tr.counters.InlineBlocks += p.inlineBlockCount
+	tr.sum.Add(p.sum)
 	return base
 }
 
 // linkInodesToParents converts parent IDs to slots and indexes blocks and names. Siblings are
 // adjacent in an image, so caching the last parent saves most lookups.
-func (s *Tree) linkInodesToParents(chunks []*DecodedChunk, firstSlots []uint32) error {
-	if err := s.buildBlockIDIndex(); err != nil {
+func (tr *Tree) linkInodesToParents(chunks []*DecodedChunk, firstSlots []uint32) error {
+	if err := tr.buildBlockIDIndex(); err != nil {
 		return err
 	}
 	var lastID uint64
 	var last uint32
-	names := nameBatchInserter{table: &s.names}
+	names := nameBatchInserter{table: &tr.names}
 	defer names.flush()
 	for k, p := range chunks {
 		for i, parent := range p.parents {
 			slot := firstSlots[k] + uint32(i)
 			if parent == 0 {
-				if err := s.validateParentlessInode(slot); err != nil {
+				if err := tr.validateParentlessInode(slot); err != nil {
 					return err
 				}
 				continue
 			}
 			if parent != lastID {
-				lastID, last = parent, s.byID.Get(parent)
+				lastID, last = parent, tr.byID.Get(parent)
 			}
-			if last == 0 || !s.inodes.At(last).IsDir() {
+			if last == 0 || !tr.inodes.At(last).IsDir() {
 				return CorruptImageError("parent %d is not a directory", parent)
 			}
-			in := s.inodes.At(slot)
+			in := tr.inodes.At(slot)
 			in.parent = last
 			if in.HasFlag(FlagDetached) {
-				s.retained.add(in.id)
+				tr.retained.add(in.id)
 				continue // a deleted inode kept for a snapshot is not its parent's child
 			}
-			s.inodes.At(last).body.high++
-			names.insert(HashName(s.seed, last, s.NameBytes(in)), slot)
+			tr.inodes.At(last).body.high++
+			names.insert(HashName(tr.seed, last, tr.NameBytes(in)), slot)
 		}
 		p.parents = nil
 	}
@@ -312,24 +312,24 @@ func (s *Tree) linkInodesToParents(chunks []*DecodedChunk, firstSlots []uint32) 
 }
 
 // validateParentlessInode rejects an inode without a parent, unless it is / or a deleted subtree.
-func (s *Tree) validateParentlessInode(slot uint32) error {
+func (tr *Tree) validateParentlessInode(slot uint32) error {
 	if slot == 0 || slot == RootSlot {
 		return nil
 	}
-	in := s.inodes.At(slot)
+	in := tr.inodes.At(slot)
 	if !in.HasFlag(FlagDetached) || !in.IsDir() {
 		return CorruptImageError("inode %d has no parent", in.id)
 	}
-	s.detached.Set(in.id, struct{}{})
+	tr.detached.Set(in.id, struct{}{})
 	return nil
 }
 
 // LoadFeatureRecord loads a *BlocksRecord, *WriterRecord, *QuotaRecord, *ACLRecord, *XAttrRecord or
 // *SettingRecord. The recorded usage of a quota must match the tree.
-func (s *Tree) LoadFeatureRecord(r any) error {
+func (tr *Tree) LoadFeatureRecord(r any) error {
 	owner := func(id uint64, flag uint32) (uint32, error) {
-		i := s.byID.Get(id)
-		if i == 0 || s.inodes.At(i).HasFlag(flag) {
+		i := tr.byID.Get(id)
+		if i == 0 || tr.inodes.At(i).HasFlag(flag) {
 			return 0, CorruptImageError("feature of inode %d, which does not exist or already has it", id)
 		}
 		return i, nil
@@ -337,41 +337,41 @@ func (s *Tree) LoadFeatureRecord(r any) error {
 	switch r := r.(type) {
 	case *QuotaRecord:
 		i, err := owner(r.Inode, FlagQuota)
-		if err != nil || !s.inodes.At(i).IsDir() {
+		if err != nil || !tr.inodes.At(i).IsDir() {
 			return CorruptImageError("quota of inode %d, which is not a directory or has one", r.Inode)
 		}
-		if ns, ds := s.QuotaUsage(i); ns != r.Quota.NSUsed || ds != r.Quota.DSUsed {
+		if ns, ds := tr.QuotaUsage(i); ns != r.Quota.NSUsed || ds != r.Quota.DSUsed {
 			return CorruptImageError("quota of inode %d counts %d inodes and %d bytes, there are %d and %d", r.Inode, r.Quota.NSUsed, r.Quota.DSUsed, ns, ds)
 		}
-		s.inodes.mutableInode(i).setFlag(FlagQuota, true)
-		s.features.quotas.Set(r.Inode, r.Quota)
-		s.sum.Add(hashQuota(r.Inode, r.Quota))
+		tr.inodes.mutableInode(i).setFlag(FlagQuota, true)
+		tr.features.quotas.Set(r.Inode, r.Quota)
+		tr.sum.Add(hashQuota(r.Inode, r.Quota))
 	case *ACLRecord:
 		i, err := owner(r.Inode, FlagACL)
 		if err != nil {
 			return err
 		}
-		Editor{s, i}.PutACL(r.Entries)
+		Editor{tr, i}.PutACL(r.Entries)
 	case *XAttrRecord:
 		i, err := owner(r.Inode, FlagXAttr)
 		if err != nil {
 			return err
 		}
-		Editor{s, i}.PutXAttrs(CloneXAttrs(r.Attrs))
+		Editor{tr, i}.PutXAttrs(CloneXAttrs(r.Attrs))
 	case *SettingRecord:
-		s.SetClusterSetting(r.Key, r.Value)
+		tr.SetClusterSetting(r.Key, r.Value)
 	case *BlocksRecord:
-		return s.loadOverflowBlocks(r)
+		return tr.loadOverflowBlocks(r)
 	case *WriterRecord:
-		return s.loadOpenFile(r)
+		return tr.loadOpenFile(r)
 	}
 	return nil
 }
 
 // loadOverflowBlocks appends the blocks that did not fit into their files' inode records.
-func (s *Tree) loadOverflowBlocks(rec *BlocksRecord) error {
-	file := s.byID.Get(rec.File)
-	if file == 0 || !s.inodes.At(file).IsFile() {
+func (tr *Tree) loadOverflowBlocks(rec *BlocksRecord) error {
+	file := tr.byID.Get(rec.File)
+	if file == 0 || !tr.inodes.At(file).IsFile() {
 		return CorruptImageError("blocks of inode %d, which is not a file", rec.File)
 	}
 	for k := range rec.Blocks {
@@ -379,47 +379,47 @@ func (s *Tree) loadOverflowBlocks(rec *BlocksRecord) error {
 		if err := b.validate(); err != nil {
 			return err
 		}
-		if serial := b.ID & MaxBlockID; serial >= s.counters.NextBlock || s.byBlock.Get(serial) != 0 {
+		if serial := b.ID & MaxBlockID; serial >= tr.counters.NextBlock || tr.byBlock.Get(serial) != 0 {
 			return CorruptImageError("block %d twice, or never allocated", b.ID)
 		}
 		block := dfs.Block{ID: dfs.BlockID(b.ID), GenStamp: dfs.GenStamp(b.Stamp), Length: b.Size}
-		s.linkBlock(file, s.allocBlock(NewBlock(block, dfs.BlockState(b.State))))
+		tr.linkBlock(file, tr.allocBlock(NewBlock(block, dfs.BlockState(b.State))))
 	}
 	return nil
 }
 
 // loadOpenFile marks an already loaded file as open, with the lease holder from the fsimage.
-func (s *Tree) loadOpenFile(rec *WriterRecord) error {
-	file := s.byID.Get(rec.File)
-	if file == 0 || !s.inodes.At(file).IsFile() || s.inodes.At(file).HasFlag(FlagOpen) || rec.Truncate < -1 {
+func (tr *Tree) loadOpenFile(rec *WriterRecord) error {
+	file := tr.byID.Get(rec.File)
+	if file == 0 || !tr.inodes.At(file).IsFile() || tr.inodes.At(file).HasFlag(FlagOpen) || rec.Truncate < -1 {
 		return CorruptImageError("writer of inode %d, which is not a closed file", rec.File)
 	}
-	if s.strings.lacksRoomForString(rec.Machine) {
+	if tr.strings.lacksRoomForString(rec.Machine) {
 		return CorruptImageError("too many strings")
 	}
-	Editor{s, file}.OpenForWriting(rec.Holder, rec.Machine, rec.Truncate+1)
+	Editor{tr, file}.OpenForWriting(rec.Holder, rec.Machine, rec.Truncate+1)
 	return nil
 }
 
 // LoadTypeQuotas loads the storage type quotas, after the files. Their usage must match the tree.
-func (s *Tree) LoadTypeQuotas(records []*TypeQuotaRecord) error {
+func (tr *Tree) LoadTypeQuotas(records []*TypeQuotaRecord) error {
 	if len(records) == 0 {
 		return nil
 	}
-	retained := s.snapshotOnlyStorageTypeUsage()
+	retained := tr.snapshotOnlyStorageTypeUsage()
 	for _, rec := range records {
 		q, err := rec.toTypeQuota()
 		if err != nil {
 			return err
 		}
-		i := s.LookupLiveInode(dfs.InodeID(rec.Inode))
-		if i == 0 || !s.inodes.At(i).IsDir() || s.inodes.At(i).HasFlag(flagTypeQuota) {
+		i := tr.LookupLiveInode(dfs.InodeID(rec.Inode))
+		if i == 0 || !tr.inodes.At(i).IsDir() || tr.inodes.At(i).HasFlag(flagTypeQuota) {
 			return CorruptImageError("quota by storage type of inode %d, which is not a directory or has one", rec.Inode)
 		}
-		if use := s.CurrentStorageTypeUsage(i).Plus(retained[i]); use != q.Used {
+		if use := tr.CurrentStorageTypeUsage(i).Plus(retained[i]); use != q.Used {
 			return CorruptImageError("quota by storage type of inode %d counts %v bytes, there are %v", rec.Inode, q.Used, use)
 		}
-		s.putStorageTypeQuota(i, q)
+		tr.putStorageTypeQuota(i, q)
 	}
 	return nil
 }
@@ -442,14 +442,14 @@ func (r *TypeQuotaRecord) toTypeQuota() (TypeQuota, error) {
 }
 
 // buildBlockIDIndex builds the index by block ID after an image is loaded.
-func (s *Tree) buildBlockIDIndex() (err error) {
-	s.ForEachBlockRef(func(ref uint32) bool {
-		id := s.BlockAt(ref).ID()
-		if id >= s.counters.NextBlock || s.byBlock.Get(id) != 0 {
+func (tr *Tree) buildBlockIDIndex() (err error) {
+	tr.ForEachBlockRef(func(ref uint32) bool {
+		id := tr.BlockAt(ref).ID()
+		if id >= tr.counters.NextBlock || tr.byBlock.Get(id) != 0 {
 			err = CorruptImageError("block %d twice, or never allocated", id)
 			return false
 		}
-		s.byBlock.Set(id, ref)
+		tr.byBlock.Set(id, ref)
 		return true
 	})
 	return err
@@ -457,31 +457,31 @@ func (s *Tree) buildBlockIDIndex() (err error) {
 
 // buildChildIndexes builds the child indexes and checks that every directory is reachable from a
 // root.
-func (s *Tree) buildChildIndexes() error {
-	reachable := make([]bool, len(s.dirs.list))
-	for i := uint32(1); i < s.inodes.Next; i++ {
-		in := s.inodes.At(i)
+func (tr *Tree) buildChildIndexes() error {
+	reachable := make([]bool, len(tr.dirs.list))
+	for i := uint32(1); i < tr.inodes.Next; i++ {
+		in := tr.inodes.At(i)
 		if in.id == 0 {
 			continue
 		}
 		if in.IsDir() {
-			if !s.markAncestorsReachable(i, reachable) {
+			if !tr.markAncestorsReachable(i, reachable) {
 				return CorruptImageError("directory %d is its own ancestor", in.id)
 			}
 		}
 		if in.parent == 0 || in.HasFlag(FlagDetached) {
 			continue
 		}
-		d := s.inodes.At(in.parent)
-		x := &s.dirs.list[d.blocksOrChildrenIndex()]
+		d := tr.inodes.At(in.parent)
+		x := &tr.dirs.list[d.blocksOrChildrenIndex()]
 		if x.small == nil {
 			x.small = make([]uint32, 0, d.BlockOrChildCount())
 		}
 		x.small = append(x.small, i)
 	}
-	for i := range s.dirs.list {
-		if x := &s.dirs.list[i]; len(x.small) >= SortedDirThreshold {
-			x.convertToSortedRuns(s)
+	for i := range tr.dirs.list {
+		if x := &tr.dirs.list[i]; len(x.small) >= SortedDirThreshold {
+			x.convertToSortedRuns(tr)
 		}
 	}
 	return nil
@@ -489,16 +489,16 @@ func (s *Tree) buildChildIndexes() error {
 
 // markAncestorsReachable walks up from a directory to one that is known to be reachable, and marks
 // the path as reachable. It returns false on a cycle, which a corrupt image may contain.
-func (s *Tree) markAncestorsReachable(slot uint32, reachable []bool) bool {
+func (tr *Tree) markAncestorsReachable(slot uint32, reachable []bool) bool {
 	steps := 0
-	for p := slot; p != 0 && !reachable[s.inodes.At(p).blocksOrChildrenIndex()]; p = s.inodes.At(p).parent {
+	for p := slot; p != 0 && !reachable[tr.inodes.At(p).blocksOrChildrenIndex()]; p = tr.inodes.At(p).parent {
 		steps++
 		if steps > len(reachable) {
 			return false
 		}
 	}
-	for p := slot; p != 0 && !reachable[s.inodes.At(p).blocksOrChildrenIndex()]; p = s.inodes.At(p).parent {
-		reachable[s.inodes.At(p).blocksOrChildrenIndex()] = true
+	for p := slot; p != 0 && !reachable[tr.inodes.At(p).blocksOrChildrenIndex()]; p = tr.inodes.At(p).parent {
+		reachable[tr.inodes.At(p).blocksOrChildrenIndex()] = true
 	}
 	return true
 }
@@ -510,35 +510,35 @@ func (s *Tree) markAncestorsReachable(slot uint32, reachable []bool) bool {
 //	pending subdirectories:   /  2      /a  1      /a/b  0      /c  0
 //	/a/b is done: add it to /a, which then has 0 pending
 //	/a is added next, and the root is done once /c is added too
-func (s *Tree) ComputeSubtreeCounts() error {
-	pendingSubdirs := make([]uint32, len(s.dirs.list)) // each directory's number of subdirectories not yet counted
-	for i := uint32(1); i < s.inodes.Next; i++ {
-		in := s.inodes.At(i)
+func (tr *Tree) ComputeSubtreeCounts() error {
+	pendingSubdirs := make([]uint32, len(tr.dirs.list)) // each directory's number of subdirectories not yet counted
+	for i := uint32(1); i < tr.inodes.Next; i++ {
+		in := tr.inodes.At(i)
 		if in.id == 0 {
 			continue
 		}
 		if in.IsFile() {
-			if err := s.checkBlockStates(i, in); err != nil {
+			if err := tr.checkBlockStates(i, in); err != nil {
 				return err
 			}
-			d := s.inodes.At(in.parent)
+			d := tr.inodes.At(in.parent)
 			d.layout++
-			d.body.low += uint64(s.SpaceConsumed(i))
+			d.body.low += uint64(tr.SpaceConsumed(i))
 		} else if in.parent != 0 {
-			pendingSubdirs[s.inodes.At(in.parent).blocksOrChildrenIndex()]++
+			pendingSubdirs[tr.inodes.At(in.parent).blocksOrChildrenIndex()]++
 		}
 	}
 	const counted = 1<<32 - 1
-	for i := uint32(1); i < s.inodes.Next; i++ {
+	for i := uint32(1); i < tr.inodes.Next; i++ {
 		for p := i; p != 0; {
-			in := s.inodes.At(p)
+			in := tr.inodes.At(p)
 			if in.id == 0 || !in.IsDir() || pendingSubdirs[in.blocksOrChildrenIndex()] != 0 {
 				break
 			}
 			pendingSubdirs[in.blocksOrChildrenIndex()] = counted
 			p = in.parent
 			if p != 0 {
-				d := s.inodes.At(p)
+				d := tr.inodes.At(p)
 				d.layout += in.layout
 				d.body.low += in.body.low
 				pendingSubdirs[d.blocksOrChildrenIndex()]--
@@ -550,19 +550,19 @@ func (s *Tree) ComputeSubtreeCounts() error {
 
 // checkBlockStates rejects a striped file with a non-striped block, and vice versa. It also rejects
 // incomplete blocks, except for the last two of an open file.
-func (s *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
+func (tr *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
 	mayBeIncomplete := uint32(0)
 	if in.HasFlag(FlagOpen) {
 		mayBeIncomplete = 2
 	}
 	at := uint32(0)
-	s.WalkBlocks(slot, func(ref uint32) bool {
-		if s.BlockAt(ref).PublicID().IsStriped() != in.IsStriped() {
-			err = CorruptImageError("block %d does not have the layout of inode %d", s.BlockAt(ref).ID(), in.id)
+	tr.WalkBlocks(slot, func(ref uint32) bool {
+		if tr.BlockAt(ref).PublicID().IsStriped() != in.IsStriped() {
+			err = CorruptImageError("block %d does not have the layout of inode %d", tr.BlockAt(ref).ID(), in.id)
 		}
 		at++
-		if at+mayBeIncomplete <= in.BlockOrChildCount() && s.BlockAt(ref).State() != dfs.BlockCompleted {
-			err = CorruptImageError("block %d of inode %d is %s", s.BlockAt(ref).ID(), in.id, s.BlockAt(ref).State())
+		if at+mayBeIncomplete <= in.BlockOrChildCount() && tr.BlockAt(ref).State() != dfs.BlockCompleted {
+			err = CorruptImageError("block %d of inode %d is %s", tr.BlockAt(ref).ID(), in.id, tr.BlockAt(ref).State())
 		}
 		return err == nil
 	})
@@ -570,14 +570,14 @@ func (s *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
 }
 
 // ForEachBlockRef calls fn for every inline block, then every linked one, until fn returns false.
-func (s *Tree) ForEachBlockRef(fn func(ref uint32) bool) {
-	for i := uint32(1); i < s.inodes.Next; i++ {
-		if s.inodes.At(i).HasFlag(flagInlineBlock) && !fn(i|InlineRefBit) {
+func (tr *Tree) ForEachBlockRef(fn func(ref uint32) bool) {
+	for i := uint32(1); i < tr.inodes.Next; i++ {
+		if tr.inodes.At(i).HasFlag(flagInlineBlock) && !fn(i|InlineRefBit) {
 			return
 		}
 	}
-	for i := uint32(1); i < s.linkedBlocks.Next; i++ {
-		if s.linkedBlocks.At(i).ID() != 0 && !fn(i) {
+	for i := uint32(1); i < tr.linkedBlocks.Next; i++ {
+		if tr.linkedBlocks.At(i).ID() != 0 && !fn(i) {
 			return
 		}
 	}
@@ -594,25 +594,25 @@ type nameBatchInserter struct {
 }
 
 // insert queues a name, and inserts the batch when it is full.
-func (r *nameBatchInserter) insert(hash uint64, slot uint32) {
-	r.hash[r.n], r.slot[r.n] = hash, slot
-	r.n++
-	if r.n == len(r.hash) {
-		r.flush()
+func (n *nameBatchInserter) insert(hash uint64, slot uint32) {
+	n.hash[n.n], n.slot[n.n] = hash, slot
+	n.n++
+	if n.n == len(n.hash) {
+		n.flush()
 	}
 }
 
-func (r *nameBatchInserter) flush() {
-	for _, h := range r.hash[:r.n] {
-		g := &r.table.segments[h>>(64-SegmentBits)]
+func (n *nameBatchInserter) flush() {
+	for _, h := range n.hash[:n.n] {
+		g := &n.table.segments[h>>(64-SegmentBits)]
 		if len(g.slot) > 0 {
-			r.sum += g.slot[g.firstProbeIndex(uint32(h))]
+			n.sum += g.slot[g.firstProbeIndex(uint32(h))]
 		}
 	}
-	for i, h := range r.hash[:r.n] {
-		r.table.Insert(h, r.slot[i])
+	for i, h := range n.hash[:n.n] {
+		n.table.Insert(h, n.slot[i])
 	}
-	r.n = 0
+	n.n = 0
 }
 
 // CorruptImageError returns an error of kind dfs.Corrupt for an invalid image.

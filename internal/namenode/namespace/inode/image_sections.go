@@ -227,45 +227,45 @@ type TreeView struct {
 
 // CopyOnWriteView returns an immutable view of the tree. Until ReleaseView is called, the tree
 // copies each page before modifying it. Both methods need exclusive access to the tree.
-func (s *Tree) CopyOnWriteView() *TreeView {
-	s.strings.frozen = true
+func (tr *Tree) CopyOnWriteView() *TreeView {
+	tr.strings.frozen = true
 	return &TreeView{
-		inodes:  s.inodes.CopyOnWriteView(),
-		blocks:  s.linkedBlocks.CopyOnWriteView(),
-		writers: s.writers.CopyOnWriteView(),
-		leases:  s.leases.CopyOnWriteView(),
-		arena:   s.arena.copyOnWriteView(),
-		text:    s.strings.text,
-		quotas:  s.features.quotas.Copy(),
-		types:   s.features.typeQuotas.Copy(),
-		acls:    s.features.acls.Copy(),
-		xattrs:  s.features.xattrs.Copy(),
-		setting: s.features.settings.Copy(),
+		inodes:  tr.inodes.CopyOnWriteView(),
+		blocks:  tr.linkedBlocks.CopyOnWriteView(),
+		writers: tr.writers.CopyOnWriteView(),
+		leases:  tr.leases.CopyOnWriteView(),
+		arena:   tr.arena.copyOnWriteView(),
+		text:    tr.strings.text,
+		quotas:  tr.features.quotas.Copy(),
+		types:   tr.features.typeQuotas.Copy(),
+		acls:    tr.features.acls.Copy(),
+		xattrs:  tr.features.xattrs.Copy(),
+		setting: tr.features.settings.Copy(),
 	}
 }
 
 // ReleaseView releases a view from CopyOnWriteView, which must not be used afterwards.
-func (s *Tree) ReleaseView() {
-	s.inodes.ReleaseView()
-	s.linkedBlocks.ReleaseView()
-	s.writers.ReleaseView()
-	s.leases.ReleaseView()
-	s.arena.releaseView()
+func (tr *Tree) ReleaseView() {
+	tr.inodes.ReleaseView()
+	tr.linkedBlocks.ReleaseView()
+	tr.writers.ReleaseView()
+	tr.leases.ReleaseView()
+	tr.arena.releaseView()
 }
 
 // NumInodeChunks returns the number of chunks that WriteInodes emits.
-func (n *TreeView) NumInodeChunks() uint64 {
-	return uint64((n.inodes.Next + chunkSlots - 1) / chunkSlots)
+func (v *TreeView) NumInodeChunks() uint64 {
+	return uint64((v.inodes.Next + chunkSlots - 1) / chunkSlots)
 }
 
 // HasTypeQuotas reports whether any directory has a storage type quota.
-func (n *TreeView) HasTypeQuotas() bool { return n.types.Len() > 0 }
+func (v *TreeView) HasTypeQuotas() bool { return v.types.Len() > 0 }
 
 // WriteStringTable writes the interned user, group and host names to an fsimage, in index order.
-func (n *TreeView) WriteStringTable(emit op.ChunkEmitter) error {
+func (v *TreeView) WriteStringTable(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
-	for i := range n.text {
-		k.Coder.String(&n.text[i])
+	for i := range v.text {
+		k.Coder.String(&v.text[i])
 		k.EndRecord()
 	}
 	k.Flush()
@@ -278,24 +278,24 @@ func (n *TreeView) WriteStringTable(emit op.ChunkEmitter) error {
 //
 // It returns the files with more than MaxRecordBlocks blocks, so that WriteOverflowBlocks need not
 // scan all inodes again.
-func (n *TreeView) WriteInodes(emit op.ChunkEmitter) (longFiles []*Inode, err error) {
+func (v *TreeView) WriteInodes(emit op.ChunkEmitter) (longFiles []*Inode, err error) {
 	var rec InodeRecord
 	var b []byte
-	for first := uint32(0); first < n.inodes.Next; first += chunkSlots {
+	for first := uint32(0); first < v.inodes.Next; first += chunkSlots {
 		p := inodeDeltaCodec{c: op.Coder{Data: b[:0]}}
 		var count uint64
-		for i := first; i < min(first+chunkSlots, n.inodes.Next); i++ {
-			if n.inodes.At(i).id != 0 {
+		for i := first; i < min(first+chunkSlots, v.inodes.Next); i++ {
+			if v.inodes.At(i).id != 0 {
 				count++
 			}
 		}
 		op.EncodeOrDecodeUint(&p.c, &count)
-		for i := first; i < min(first+chunkSlots, n.inodes.Next); i++ {
-			in := n.inodes.At(i)
+		for i := first; i < min(first+chunkSlots, v.inodes.Next); i++ {
+			in := v.inodes.At(i)
 			if in.id == 0 {
 				continue
 			}
-			n.fillInodeRecord(&rec, in)
+			v.fillInodeRecord(&rec, in)
 			p.encodeOrDecodeInode(&rec)
 			if in.IsFile() && in.BlockOrChildCount() > MaxRecordBlocks {
 				longFiles = append(longFiles, in)
@@ -310,7 +310,7 @@ func (n *TreeView) WriteInodes(emit op.ChunkEmitter) (longFiles []*Inode, err er
 }
 
 // fillInodeRecord fills rec with an inode and its first MaxRecordBlocks blocks.
-func (n *TreeView) fillInodeRecord(rec *InodeRecord, in *Inode) {
+func (v *TreeView) fillInodeRecord(rec *InodeRecord, in *Inode) {
 	blocks := rec.Blocks[:0]
 	*rec = InodeRecord{
 		ID: in.id, Type: uint8(in.Type()), Name: "", Mode: uint16(in.Perm()), Owner: in.ownerID(), Group: in.groupID(),
@@ -318,13 +318,13 @@ func (n *TreeView) fillInodeRecord(rec *InodeRecord, in *Inode) {
 		Replication: in.Redundancy(), BlockSize: in.BlockSize(),
 	}
 	if in.parent != 0 {
-		rec.Parent = n.inodes.At(in.parent).id
+		rec.Parent = v.inodes.At(in.parent).id
 	}
 	if in.nameLen() > 0 {
-		rec.Name = UnsafeString(n.arena.nameAt(in.name, in.nameLen()))
+		rec.Name = UnsafeString(v.arena.nameAt(in.name, in.nameLen()))
 	}
 	if in.IsFile() {
-		n.forEachBlock(in, func(b *Block) bool {
+		v.forEachBlock(in, func(b *Block) bool {
 			if len(blocks) == MaxRecordBlocks {
 				return false
 			}
@@ -336,32 +336,32 @@ func (n *TreeView) fillInodeRecord(rec *InodeRecord, in *Inode) {
 }
 
 // forEachBlock is like Tree.WalkBlocks, but reads the view's pages.
-func (n *TreeView) forEachBlock(in *Inode, fn func(b *Block) bool) {
+func (v *TreeView) forEachBlock(in *Inode, fn func(b *Block) bool) {
 	if in.HasFlag(flagInlineBlock) {
 		fn(&in.body)
 		return
 	}
 	tail := in.blocksOrChildrenIndex()
 	if in.HasFlag(FlagOpen) {
-		tail = n.writers.At(tail).tail
+		tail = v.writers.At(tail).tail
 	}
 	if tail == 0 {
 		return
 	}
-	last := n.blocks.At(tail).next
-	for i := n.blocks.At(last).next; fn(&n.blocks.At(i).Block) && i != last; {
-		i = n.blocks.At(i).next
+	last := v.blocks.At(tail).next
+	for i := v.blocks.At(last).next; fn(&v.blocks.At(i).Block) && i != last; {
+		i = v.blocks.At(i).next
 	}
 }
 
 // WriteOverflowBlocks emits the blocks that did not fit into their inode records, at most
 // MaxRecordBlocks per record.
-func (n *TreeView) WriteOverflowBlocks(emit op.ChunkEmitter, longFiles []*Inode) error {
+func (v *TreeView) WriteOverflowBlocks(emit op.ChunkEmitter, longFiles []*Inode) error {
 	k := op.ChunkWriter{Emit: emit}
 	for _, in := range longFiles {
 		at := 0
 		rec := BlocksRecord{File: in.id}
-		n.forEachBlock(in, func(b *Block) bool {
+		v.forEachBlock(in, func(b *Block) bool {
 			at++
 			if at <= MaxRecordBlocks {
 				return true
@@ -380,14 +380,14 @@ func (n *TreeView) WriteOverflowBlocks(emit op.ChunkEmitter, longFiles []*Inode)
 }
 
 // WriteOpenFiles emits a record for each open file.
-func (n *TreeView) WriteOpenFiles(emit op.ChunkEmitter) error {
+func (v *TreeView) WriteOpenFiles(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
-	for i := uint32(1); i < n.writers.Next; i++ {
-		w := n.writers.At(i)
+	for i := uint32(1); i < v.writers.Next; i++ {
+		w := v.writers.At(i)
 		if w.file == 0 {
 			continue
 		}
-		rec := WriterRecord{File: n.inodes.At(w.file).id, Holder: n.leases.At(w.lease).holder, Machine: n.text[w.machine], Truncate: w.truncate - 1}
+		rec := WriterRecord{File: v.inodes.At(w.file).id, Holder: v.leases.At(w.lease).holder, Machine: v.text[w.machine], Truncate: w.truncate - 1}
 		rec.EncodeOrDecode(&k.Coder)
 		k.EndRecord()
 	}
@@ -408,40 +408,40 @@ func writeMapAsImageSection[K uint64 | string, V any](m *btree.Map[K, V], emit o
 }
 
 // WriteQuotas emits the namespace and storage space quotas.
-func (n *TreeView) WriteQuotas(emit op.ChunkEmitter) error {
-	return writeMapAsImageSection(n.quotas, emit, func(c *op.Coder, id uint64, q Quota) {
+func (v *TreeView) WriteQuotas(emit op.ChunkEmitter) error {
+	return writeMapAsImageSection(v.quotas, emit, func(c *op.Coder, id uint64, q Quota) {
 		rec := QuotaRecord{Inode: id, Quota: q}
 		rec.EncodeOrDecode(c)
 	})
 }
 
 // WriteACLs writes the ACL section of an fsimage.
-func (n *TreeView) WriteACLs(emit op.ChunkEmitter) error {
-	return writeMapAsImageSection(n.acls, emit, func(c *op.Coder, id uint64, acl []dfs.ACLEntry) {
+func (v *TreeView) WriteACLs(emit op.ChunkEmitter) error {
+	return writeMapAsImageSection(v.acls, emit, func(c *op.Coder, id uint64, acl []dfs.ACLEntry) {
 		rec := ACLRecord{Inode: id, Entries: acl}
 		rec.EncodeOrDecode(c)
 	})
 }
 
 // WriteXAttrs writes the extended attributes section of an fsimage.
-func (n *TreeView) WriteXAttrs(emit op.ChunkEmitter) error {
-	return writeMapAsImageSection(n.xattrs, emit, func(c *op.Coder, id uint64, list []dfs.XAttr) {
+func (v *TreeView) WriteXAttrs(emit op.ChunkEmitter) error {
+	return writeMapAsImageSection(v.xattrs, emit, func(c *op.Coder, id uint64, list []dfs.XAttr) {
 		rec := XAttrRecord{Inode: id, Attrs: list}
 		rec.EncodeOrDecode(c)
 	})
 }
 
 // WriteSettings writes the cluster settings section of an fsimage.
-func (n *TreeView) WriteSettings(emit op.ChunkEmitter) error {
-	return writeMapAsImageSection(n.setting, emit, func(c *op.Coder, key, value string) {
+func (v *TreeView) WriteSettings(emit op.ChunkEmitter) error {
+	return writeMapAsImageSection(v.setting, emit, func(c *op.Coder, key, value string) {
 		rec := SettingRecord{Key: key, Value: value}
 		rec.EncodeOrDecode(c)
 	})
 }
 
 // WriteTypeQuotas writes the storage type quota section of an fsimage.
-func (n *TreeView) WriteTypeQuotas(emit op.ChunkEmitter) error {
-	return writeMapAsImageSection(n.types, emit, func(c *op.Coder, id uint64, q TypeQuota) {
+func (v *TreeView) WriteTypeQuotas(emit op.ChunkEmitter) error {
+	return writeMapAsImageSection(v.types, emit, func(c *op.Coder, id uint64, q TypeQuota) {
 		rec := TypeQuotaRecord{Inode: id}
 		for m, t := range dfs.QuotaTypes {
 			if q.Limit[m] >= 0 || q.Used[m] != 0 {

@@ -129,12 +129,12 @@ const (
 
 // hashInodeLocation returns the hash of an inode's parent and name. It is separate from
 // hashInodeAttrs so that a rename need not rehash the attributes.
-func (s *Tree) hashInodeLocation(in *Inode) SetHash {
+func (tr *Tree) hashInodeLocation(in *Inode) SetHash {
 	var parent uint64
 	if in.parent != 0 {
-		parent = s.inodes.At(in.parent).id
+		parent = tr.inodes.At(in.parent).id
 	}
-	return hashInodeAtLocation(in, parent, s.NameBytes(in))
+	return hashInodeAtLocation(in, parent, tr.NameBytes(in))
 }
 
 // hashInodeAtLocation is like hashInodeLocation, with an explicit parent ID and name. The only
@@ -145,9 +145,9 @@ func hashInodeAtLocation[T string | []byte](in *Inode, parent uint64, name T) Se
 
 // hashInodeAttrs returns the hash of an inode's owner, group, mode, times, layout and storage
 // policy.
-func (s *Tree) hashInodeAttrs(in *Inode) SetHash {
-	return HashRecordForDigest(tagAttrs, in.id, uint64(in.mode)|uint64(in.StoragePolicy())<<16, s.strings.hash[in.ownerID()],
-		s.strings.hash[in.groupID()]*MixD+in.PackedBlockSizeAndRedundancy(), uint64(in.ModTime()), uint64(in.AccessTime()))
+func (tr *Tree) hashInodeAttrs(in *Inode) SetHash {
+	return HashRecordForDigest(tagAttrs, in.id, uint64(in.mode)|uint64(in.StoragePolicy())<<16, tr.strings.hash[in.ownerID()],
+		tr.strings.hash[in.groupID()]*MixD+in.PackedBlockSizeAndRedundancy(), uint64(in.ModTime()), uint64(in.AccessTime()))
 }
 
 // hashBlock returns the hash of a block. The caller says whether it is the file's last, because the
@@ -157,12 +157,12 @@ func (s *Tree) hashInodeAttrs(in *Inode) SetHash {
 //	hashes     (A, next B) (B, next C) (C, next 0)
 //
 // The digest thus covers the order of the blocks, and an append changes two hashes.
-func (s *Tree) hashBlock(ref uint32, isLastBlock bool) SetHash {
+func (tr *Tree) hashBlock(ref uint32, isLastBlock bool) SetHash {
 	var next uint64
 	if !isLastBlock {
-		next = s.linkedBlocks.At(s.linkedBlocks.At(ref).next).ID()
+		next = tr.linkedBlocks.At(tr.linkedBlocks.At(ref).next).ID()
 	}
-	return hashBlockFields(s.BlockAt(ref), s.inodes.At(s.FileSlotOfBlock(ref)).id, next)
+	return hashBlockFields(tr.BlockAt(ref), tr.inodes.At(tr.FileSlotOfBlock(ref)).id, next)
 }
 
 // hashBlockFields is like hashBlock, with explicit IDs of the file and the next block (0 if none).
@@ -172,15 +172,15 @@ func hashBlockFields(b *Block, fileID, nextBlockID uint64) SetHash {
 
 // hashOpenFileWriter returns the hash of an open file's writer. It covers the holder's name rather
 // than the lease's slot, which differs between processes.
-func (s *Tree) hashOpenFileWriter(w *fileWriter) SetHash {
-	return HashRecordForDigest(tagWriter, s.inodes.At(w.file).id, s.leases.At(w.lease).hash, s.strings.hash[w.machine], uint64(w.truncate), 0, 0)
+func (tr *Tree) hashOpenFileWriter(w *fileWriter) SetHash {
+	return HashRecordForDigest(tagWriter, tr.inodes.At(w.file).id, tr.leases.At(w.lease).hash, tr.strings.hash[w.machine], uint64(w.truncate), 0, 0)
 }
 
 // IncrementalDigest returns the tree's part of the namespace's digest, in constant time. The ID
 // counters are hashed only here, so that allocating an ID costs no hashing.
-func (s *Tree) IncrementalDigest() SetHash {
-	c := &s.counters
-	sum := s.sum
+func (tr *Tree) IncrementalDigest() SetHash {
+	c := &tr.counters
+	sum := tr.sum
 	sum.Add(HashRecordForDigest(tagCounters, c.NextInode, c.NextBlock, c.NextGenStamp, c.AccessEpoch, 0, 0))
 	return sum
 }

@@ -309,106 +309,106 @@ func newStringTable() stringTable {
 }
 
 // intern returns the ID of text, adding it if necessary. The caller must then call addRef.
-func (n *stringTable) intern(text string) uint32 {
-	if id, ok := n.byText[text]; ok {
+func (t *stringTable) intern(text string) uint32 {
+	if id, ok := t.byText[text]; ok {
 		return id
 	}
 	text = strings.Clone(text)
-	id := uint32(len(n.text))
-	if k := len(n.free); k > 0 {
-		id, n.free = n.free[k-1], n.free[:k-1]
-		n.setText(id, text)
+	id := uint32(len(t.text))
+	if k := len(t.free); k > 0 {
+		id, t.free = t.free[k-1], t.free[:k-1]
+		t.setText(id, text)
 	} else {
-		n.appendString(text)
+		t.appendString(text)
 	}
-	n.byText[text] = id
+	t.byText[text] = id
 	return id
 }
 
 // loadNextString adds the next string of an image. It returns false for a duplicate.
-func (n *stringTable) loadNextString(text string) bool {
-	if _, had := n.byText[text]; had {
+func (t *stringTable) loadNextString(text string) bool {
+	if _, had := t.byText[text]; had {
 		return false
 	}
 	text = strings.Clone(text)
-	n.byText[text] = uint32(len(n.text))
-	n.appendString(text)
+	t.byText[text] = uint32(len(t.text))
+	t.appendString(text)
 	return true
 }
 
 // skipUnusedStringID marks the next string ID as free while an fsimage is loaded.
-func (n *stringTable) skipUnusedStringID() {
-	n.free = append(n.free, uint32(len(n.text)))
-	n.appendString("")
+func (t *stringTable) skipUnusedStringID() {
+	t.free = append(t.free, uint32(len(t.text)))
+	t.appendString("")
 }
 
-func (n *stringTable) appendString(text string) {
-	n.text = append(n.text, text)
-	n.hash = append(n.hash, HashString(text))
-	n.refs = append(n.refs, 0)
+func (t *stringTable) appendString(text string) {
+	t.text = append(t.text, text)
+	t.hash = append(t.hash, HashString(text))
+	t.refs = append(t.refs, 0)
 }
 
 // setText replaces the string with the given ID.
-func (n *stringTable) setText(id uint32, text string) {
-	if n.frozen {
-		n.text = slices.Clone(n.text)
-		n.hash = slices.Clone(n.hash)
-		n.frozen = false
+func (t *stringTable) setText(id uint32, text string) {
+	if t.frozen {
+		t.text = slices.Clone(t.text)
+		t.hash = slices.Clone(t.hash)
+		t.frozen = false
 	}
-	n.text[id], n.hash[id] = text, HashString(text)
+	t.text[id], t.hash[id] = text, HashString(text)
 }
 
 // internedOrClonedString returns the interned string equal to text, or else a copy of text.
-func (n *stringTable) internedOrClonedString(text string) string {
-	if id, ok := n.byText[text]; ok {
-		return n.text[id]
+func (t *stringTable) internedOrClonedString(text string) string {
+	if id, ok := t.byText[text]; ok {
+		return t.text[id]
 	}
 	return strings.Clone(text)
 }
 
-func (n *stringTable) addRef(id uint32) { n.refs[id]++ }
+func (t *stringTable) addRef(id uint32) { t.refs[id]++ }
 
 // dropRef decrements the reference count of an ID, and frees it at zero.
-func (n *stringTable) dropRef(id uint32) {
-	n.refs[id]--
-	if n.refs[id] == 0 && id != 0 {
-		n.freeID(id)
+func (t *stringTable) dropRef(id uint32) {
+	t.refs[id]--
+	if t.refs[id] == 0 && id != 0 {
+		t.freeID(id)
 	}
 }
 
 // replaceRef moves one reference from the string old to text, and returns the ID of text.
-func (n *stringTable) replaceRef(old uint32, text string) uint32 {
-	if n.text[old] == text {
+func (t *stringTable) replaceRef(old uint32, text string) uint32 {
+	if t.text[old] == text {
 		return old
 	}
-	id := n.intern(text)
-	n.addRef(id)
-	n.dropRef(old)
+	id := t.intern(text)
+	t.addRef(id)
+	t.dropRef(old)
 	return id
 }
 
-func (n *stringTable) freeID(id uint32) {
-	delete(n.byText, n.text[id])
-	n.setText(id, "")
-	n.free = append(n.free, id)
+func (t *stringTable) freeID(id uint32) {
+	delete(t.byText, t.text[id])
+	t.setText(id, "")
+	t.free = append(t.free, id)
 }
 
 // freeUnreferenced frees all strings without references. Only loading needs it, because an image
 // lists the strings before the inodes.
-func (n *stringTable) freeUnreferenced() {
-	for id := 1; id < len(n.text); id++ {
-		if n.refs[id] == 0 && n.text[id] != "" {
-			n.freeID(uint32(id))
+func (t *stringTable) freeUnreferenced() {
+	for id := 1; id < len(t.text); id++ {
+		if t.refs[id] == 0 && t.text[id] != "" {
+			t.freeID(uint32(id))
 		}
 	}
 }
 
 // lacksRoomForString reports whether text is not yet interned and all string IDs are taken.
-func (n *stringTable) lacksRoomForString(text string) bool {
-	if len(n.text)-len(n.free) < StringIDMask {
+func (t *stringTable) lacksRoomForString(text string) bool {
+	if len(t.text)-len(t.free) < StringIDMask {
 		return false
 	}
-	_, ok := n.byText[text]
+	_, ok := t.byText[text]
 	return !ok
 }
 

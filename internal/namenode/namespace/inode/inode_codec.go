@@ -61,23 +61,23 @@ func NewInodeRecordReader(chunk []byte, legacy bool) (*op.Coder, func() any) {
 }
 
 // readInode decodes the next inode of SectionTree, or of SectionInodes in an old image.
-func (p *inodeDeltaCodec) readInode(legacy bool, r *InodeRecord) {
+func (dc *inodeDeltaCodec) readInode(legacy bool, r *InodeRecord) {
 	if legacy {
-		r.decodeLegacyFormat(&p.c)
+		r.decodeLegacyFormat(&dc.c)
 		return
 	}
-	p.encodeOrDecodeInode(r)
+	dc.encodeOrDecodeInode(r)
 }
 
 // encodeOrDecodeInode encodes or decodes one inode. A decoded record is valid until the next call.
-func (p *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
-	c := &p.c
+func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
+	c := &dc.c
 	var a commonAttrs
 	var fields uint8
 	if !c.Decoding {
 		a = commonAttrs{r.Mode, r.Owner, r.Group, r.Policy, r.Detached, r.Replication, r.BlockSize}
 		fields = flagOrZero(r.Type == uint8(dfs.TypeDirectory), packedDir)
-		fields |= flagOrZero(r.ID != p.id+1, packedID) | flagOrZero(r.Parent != p.parent, packedParent) | flagOrZero(a != p.lastAttrs[fields], packedAttributes) |
+		fields |= flagOrZero(r.ID != dc.id+1, packedID) | flagOrZero(r.Parent != dc.parent, packedParent) | flagOrZero(a != dc.lastAttrs[fields], packedAttributes) |
 			flagOrZero(r.AccessTime != r.ModTime, packedAccess) | flagOrZero(fields == 0 && len(r.Blocks) != 1, packedBlocks)
 	}
 	op.EncodeOrDecodeUint(c, &fields)
@@ -85,28 +85,28 @@ func (p *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 		c.MarkInputInvalid()
 		return
 	}
-	p.id++
+	dc.id++
 	if fields&packedID != 0 {
-		encodeOrDecodeDelta(c, &p.id, r.ID)
+		encodeOrDecodeDelta(c, &dc.id, r.ID)
 	}
 	if fields&packedParent != 0 {
-		encodeOrDecodeDelta(c, &p.parent, r.Parent)
+		encodeOrDecodeDelta(c, &dc.parent, r.Parent)
 	}
-	lastAttrs := &p.lastAttrs[fields&packedDir]
+	lastAttrs := &dc.lastAttrs[fields&packedDir]
 	if fields&packedAttributes != 0 {
 		a.encodeOrDecode(c, fields&packedDir == 0)
 		*lastAttrs = a
 	}
-	encodeOrDecodeDelta(c, &p.modTime, r.ModTime)
-	accessTime := p.modTime
+	encodeOrDecodeDelta(c, &dc.modTime, r.ModTime)
+	accessTime := dc.modTime
 	if fields&packedAccess != 0 {
 		encodeOrDecodeDelta(c, &accessTime, r.AccessTime)
 	}
-	p.encodeOrDecodeName(r.Name)
+	dc.encodeOrDecodeName(r.Name)
 	if c.Decoding {
 		*r = InodeRecord{
-			ID: p.id, Parent: p.parent, Type: uint8(dfs.TypeFile), Name: UnsafeString(p.name), Mode: lastAttrs.mode, Owner: lastAttrs.owner, Group: lastAttrs.group,
-			ModTime: p.modTime, AccessTime: accessTime, Policy: lastAttrs.policy, Detached: lastAttrs.detached,
+			ID: dc.id, Parent: dc.parent, Type: uint8(dfs.TypeFile), Name: UnsafeString(dc.name), Mode: lastAttrs.mode, Owner: lastAttrs.owner, Group: lastAttrs.group,
+			ModTime: dc.modTime, AccessTime: accessTime, Policy: lastAttrs.policy, Detached: lastAttrs.detached,
 			Replication: lastAttrs.replication, BlockSize: lastAttrs.blockSize, Blocks: r.Blocks[:0],
 		}
 	}
@@ -114,7 +114,7 @@ func (p *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 		r.Type = uint8(dfs.TypeDirectory)
 		return
 	}
-	p.encodeOrDecodeBlocks(r, fields&packedBlocks != 0)
+	dc.encodeOrDecodeBlocks(r, fields&packedBlocks != 0)
 }
 
 func (a *commonAttrs) encodeOrDecode(c *op.Coder, isFile bool) {
@@ -138,30 +138,30 @@ func encodeOrDecodeDelta[T int64 | uint64](c *op.Coder, last *T, value T) {
 
 // encodeOrDecodeName represents a name as the length of the prefix shared with the previous name,
 // followed by the remaining bytes.
-func (p *inodeDeltaCodec) encodeOrDecodeName(name string) {
-	c := &p.c
+func (dc *inodeDeltaCodec) encodeOrDecodeName(name string) {
+	c := &dc.c
 	same := uint64(0)
 	if !c.Decoding {
-		for int(same) < min(len(name), len(p.name)) && name[same] == p.name[same] {
+		for int(same) < min(len(name), len(dc.name)) && name[same] == dc.name[same] {
 			same++
 		}
 		name = name[same:]
 	}
 	op.EncodeOrDecodeUint(c, &same)
 	c.String(&name)
-	if same > uint64(len(p.name)) {
+	if same > uint64(len(dc.name)) {
 		c.MarkInputInvalid()
 		return
 	}
-	p.name = append(p.name[:same], name...)
+	dc.name = append(dc.name[:same], name...)
 }
 
 // encodeOrDecodeBlocks handles a file's blocks, preceded by their count if withCount is set. Each
 // block starts with its length times four, plus two flags. Flag 1 means that the ID is not the
 // previous ID + 1; the delta follows. Flag 2 means that the block is incomplete or its generation
 // stamp did not advance like its ID; the stamp's delta and the state follow.
-func (p *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) {
-	c := &p.c
+func (dc *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) {
+	c := &dc.c
 	n := uint64(1)
 	if withCount {
 		n = uint64(len(r.Blocks))
@@ -172,7 +172,7 @@ func (p *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) {
 			r.Blocks = append(r.Blocks, BlockRecord{})
 		}
 		b := &r.Blocks[i]
-		last := p.block
+		last := dc.block
 		last.ID++
 		last.Stamp++
 		var head uint64
@@ -193,6 +193,6 @@ func (p *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) {
 			op.EncodeOrDecodeUint(c, &last.State)
 		}
 		last.Size = int64(head >> 2)
-		*b, p.block = last, last
+		*b, dc.block = last, last
 	}
 }

@@ -9,10 +9,10 @@ import "redoubt/dfs"
 //	RootSlot                    the inode is live
 //	FlagDetached, no parent     a deleted subtree that is not yet freed
 //	FlagDetached, a parent      a deleted subtree that is retained for a snapshot
-func (s *Tree) LookupLiveInode(id dfs.InodeID) uint32 {
-	i := s.byID.Get(uint64(id))
+func (tr *Tree) LookupLiveInode(id dfs.InodeID) uint32 {
+	i := tr.byID.Get(uint64(id))
 	for p := i; p != 0; {
-		in := s.inodes.At(p)
+		in := tr.inodes.At(p)
 		if in.parent == 0 || in.HasFlag(FlagDetached) {
 			if p == RootSlot {
 				return i
@@ -25,29 +25,29 @@ func (s *Tree) LookupLiveInode(id dfs.InodeID) uint32 {
 }
 
 // FullPath returns an inode's absolute path, or "" if it is in a deleted subtree.
-func (s *Tree) FullPath(slot uint32) string {
+func (tr *Tree) FullPath(slot uint32) string {
 	if slot == RootSlot {
 		return "/"
 	}
 	var chain []uint32
 	n := 0
-	for p := slot; p != RootSlot; p = s.inodes.At(p).parent {
-		if p == 0 || s.inodes.At(p).HasFlag(FlagDetached) {
+	for p := slot; p != RootSlot; p = tr.inodes.At(p).parent {
+		if p == 0 || tr.inodes.At(p).HasFlag(FlagDetached) {
 			return ""
 		}
 		chain = append(chain, p)
-		n += 1 + s.inodes.At(p).nameLen()
+		n += 1 + tr.inodes.At(p).nameLen()
 	}
 	b := make([]byte, 0, n)
 	for k := len(chain) - 1; k >= 0; k-- {
-		b = append(append(b, '/'), s.NameBytes(s.inodes.At(chain[k]))...)
+		b = append(append(b, '/'), tr.NameBytes(tr.inodes.At(chain[k]))...)
 	}
 	return string(b)
 }
 
 // FullPathOfDescendant returns the absolute path of names under dir.
-func (s *Tree) FullPathOfDescendant(dir uint32, names ...string) string {
-	p := s.FullPath(dir)
+func (tr *Tree) FullPathOfDescendant(dir uint32, names ...string) string {
+	p := tr.FullPath(dir)
 	if len(names) == 0 {
 		return p
 	}
@@ -59,27 +59,27 @@ func (s *Tree) FullPathOfDescendant(dir uint32, names ...string) string {
 
 // hasSamePermissionsAsParent reports whether a directory grants exactly the same access as its
 // parent.
-func (s *Tree) hasSamePermissionsAsParent(d *Inode) bool {
+func (tr *Tree) hasSamePermissionsAsParent(d *Inode) bool {
 	if d.parent == 0 {
 		return true // the answer does not matter for the root, which cannot be deleted
 	}
-	p := s.inodes.At(d.parent)
+	p := tr.inodes.At(d.parent)
 	return d.ownerID() == p.ownerID() && d.groupID() == p.groupID() && d.Perm() == p.Perm() && !d.HasFlag(FlagACL) && !p.HasFlag(FlagACL)
 }
 
 // ListSubtree returns an inode and its descendants, parents first. complete is false if there are
 // more than limit. It visits at most limit inodes, so a huge tree is rejected quickly.
-func (s *Tree) ListSubtree(slot uint32, limit int) (slots []uint32, complete bool) {
+func (tr *Tree) ListSubtree(slot uint32, limit int) (slots []uint32, complete bool) {
 	slots = append(slots, slot)
 	for k := 0; k < len(slots); k++ {
-		in := s.inodes.At(slots[k])
+		in := tr.inodes.At(slots[k])
 		if !in.IsDir() {
 			continue
 		}
 		if len(slots)+int(in.BlockOrChildCount()) > limit {
 			return nil, false
 		}
-		s.dirs.forEachChild(in.blocksOrChildrenIndex(), func(child uint32) bool {
+		tr.dirs.forEachChild(in.blocksOrChildrenIndex(), func(child uint32) bool {
 			slots = append(slots, child)
 			return true
 		})
@@ -88,9 +88,9 @@ func (s *Tree) ListSubtree(slot uint32, limit int) (slots []uint32, complete boo
 }
 
 // InheritedStoragePolicy returns the policy of the inode or its nearest ancestor that has one.
-func (s *Tree) InheritedStoragePolicy(slot uint32) uint8 {
-	for ; slot != 0; slot = s.inodes.At(slot).parent {
-		if p := s.inodes.At(slot).StoragePolicy(); p != dfs.PolicyUnspecified {
+func (tr *Tree) InheritedStoragePolicy(slot uint32) uint8 {
+	for ; slot != 0; slot = tr.inodes.At(slot).parent {
+		if p := tr.inodes.At(slot).StoragePolicy(); p != dfs.PolicyUnspecified {
 			return p
 		}
 	}
@@ -99,17 +99,17 @@ func (s *Tree) InheritedStoragePolicy(slot uint32) uint8 {
 
 // inodePermissionHash hashes an inode's ID, mode, owner, group and ACL. Except in older logs, it
 // hashes the name too, so that an op authorized for /a/x fails once /a is renamed.
-func (s *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
-	h := MixHashWords(in.id^MixA, uint64(in.mode)^MixB) ^ MixHashWords(s.strings.hash[in.ownerID()]^MixC, s.strings.hash[in.groupID()]^MixD)
+func (tr *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
+	h := MixHashWords(in.id^MixA, uint64(in.mode)^MixB) ^ MixHashWords(tr.strings.hash[in.ownerID()]^MixC, tr.strings.hash[in.groupID()]^MixD)
 	if in.HasFlag(FlagACL) {
-		acl, _ := s.features.acls.Get(in.id)
+		acl, _ := tr.features.acls.Get(in.id)
 		h ^= hashACL(acl).lo
 	}
 	if in.HasFlag(FlagXAttr) {
-		h ^= s.hashEncryptionZoneXAttr(in)
+		h ^= tr.hashEncryptionZoneXAttr(in)
 	}
 	if withName {
-		h ^= HashBytes(MixC, s.NameBytes(in))
+		h ^= HashBytes(MixC, tr.NameBytes(in))
 	}
 	return MixHashWords(h, MixE)
 }
@@ -119,11 +119,11 @@ func (s *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
 //
 // Summing the components' hashes is enough, because each includes the inode ID and an inode has
 // only one path.
-func (s *Tree) PathPermissionHash(slot uint32, withNames bool) uint64 {
+func (tr *Tree) PathPermissionHash(slot uint32, withNames bool) uint64 {
 	var h uint64
 	for slot != 0 {
-		in := s.inodes.At(slot)
-		h += s.inodePermissionHash(in, withNames)
+		in := tr.inodes.At(slot)
+		h += tr.inodePermissionHash(in, withNames)
 		slot = in.parent
 	}
 	return max(h, 1)

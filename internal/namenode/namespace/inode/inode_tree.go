@@ -133,29 +133,29 @@ func NewTree(seed uint64, beforeChange Hook) Tree {
 }
 
 // NewEmptyTreeWithSameSeed returns a tree without a root that has the same hash seed and change
-// hook as s. Listings cached from s are never valid for the new tree.
-func (s *Tree) NewEmptyTreeWithSameSeed() Tree {
-	t := NewTree(s.seed, s.beforeChange)
-	t.inodes.resets = s.inodes.resets + 1
+// hook as tr. Listings cached from tr are never valid for the new tree.
+func (tr *Tree) NewEmptyTreeWithSameSeed() Tree {
+	t := NewTree(tr.seed, tr.beforeChange)
+	t.inodes.resets = tr.inodes.resets + 1
 	return t
 }
 
 // InodeAt returns the inode in a slot. The pointer is valid until the tree changes.
-func (s *Tree) InodeAt(slot uint32) *Inode { return s.inodes.At(slot) }
+func (tr *Tree) InodeAt(slot uint32) *Inode { return tr.inodes.At(slot) }
 
 // SlotByID returns the slot of the inode with the given ID, or 0 if there is none. Unlike
 // LookupLiveInode, it also finds deleted inodes that have not been freed yet.
-func (s *Tree) SlotByID(id uint64) uint32 { return s.byID.Get(id) }
+func (tr *Tree) SlotByID(id uint64) uint32 { return tr.byID.Get(id) }
 
 // BlockRefByInternalID looks up a block by its ID without the striped bit. It returns 0 if unknown.
-func (s *Tree) BlockRefByInternalID(id uint64) uint32 { return s.byBlock.Get(id) }
+func (tr *Tree) BlockRefByInternalID(id uint64) uint32 { return tr.byBlock.Get(id) }
 
 // AllInodeSlots returns the slots of all inodes, including deleted ones that have not been freed
 // yet.
-func (s *Tree) AllInodeSlots() iter.Seq[uint32] {
+func (tr *Tree) AllInodeSlots() iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
-		for i := uint32(1); i < s.inodes.Next; i++ {
-			if s.inodes.At(i).id != 0 && !yield(i) {
+		for i := uint32(1); i < tr.inodes.Next; i++ {
+			if tr.inodes.At(i).id != 0 && !yield(i) {
 				return
 			}
 		}
@@ -163,68 +163,68 @@ func (s *Tree) AllInodeSlots() iter.Seq[uint32] {
 }
 
 // Counters returns the ID counters and the numbers of files and directories.
-func (s *Tree) Counters() Counters { return s.counters }
+func (tr *Tree) Counters() Counters { return tr.counters }
 
 // NumInodes returns the number of inodes, including deleted ones that have not been freed yet.
-func (s *Tree) NumInodes() int { return s.inodes.Len() }
+func (tr *Tree) NumInodes() int { return tr.inodes.Len() }
 
 // NumBlocks returns the number of blocks and block groups in files.
-func (s *Tree) NumBlocks() int64 { return int64(s.linkedBlocks.Len()) + s.counters.InlineBlocks }
+func (tr *Tree) NumBlocks() int64 { return int64(tr.linkedBlocks.Len()) + tr.counters.InlineBlocks }
 
 // NumInternedStrings returns the number of distinct user, group and machine names.
-func (s *Tree) NumInternedStrings() int { return len(s.strings.text) - len(s.strings.free) }
+func (tr *Tree) NumInternedStrings() int { return len(tr.strings.text) - len(tr.strings.free) }
 
 // HasRoomForInodes reports whether n more inodes fit into the tree.
-func (s *Tree) HasRoomForInodes(n int) bool { return s.inodes.Len()+n < InlineRefBit-chunkSlots }
+func (tr *Tree) HasRoomForInodes(n int) bool { return tr.inodes.Len()+n < InlineRefBit-chunkSlots }
 
 // HasRoomForBlock reports whether one more block fits into the tree.
-func (s *Tree) HasRoomForBlock() bool { return s.linkedBlocks.Len() < InlineRefBit-chunkSlots }
+func (tr *Tree) HasRoomForBlock() bool { return tr.linkedBlocks.Len() < InlineRefBit-chunkSlots }
 
 // HasRoomForString reports whether a user, group or machine name is known or can be added.
-func (s *Tree) HasRoomForString(text string) bool { return !s.strings.lacksRoomForString(text) }
+func (tr *Tree) HasRoomForString(text string) bool { return !tr.strings.lacksRoomForString(text) }
 
 // OwnerName returns the name of an inode's owner.
-func (s *Tree) OwnerName(in *Inode) string { return s.strings.text[in.ownerID()] }
+func (tr *Tree) OwnerName(in *Inode) string { return tr.strings.text[in.ownerID()] }
 
 // GroupName returns the name of an inode's group.
-func (s *Tree) GroupName(in *Inode) string { return s.strings.text[in.groupID()] }
+func (tr *Tree) GroupName(in *Inode) string { return tr.strings.text[in.groupID()] }
 
 // InternedOrClonedString returns a string equal to text that does not share its memory.
-func (s *Tree) InternedOrClonedString(text string) string {
-	return s.strings.internedOrClonedString(text)
+func (tr *Tree) InternedOrClonedString(text string) string {
+	return tr.strings.internedOrClonedString(text)
 }
 
 // NewGenStamp allocates a generation stamp.
-func (s *Tree) NewGenStamp() dfs.GenStamp {
-	s.counters.NextGenStamp++
-	return dfs.GenStamp(s.counters.NextGenStamp - 1)
+func (tr *Tree) NewGenStamp() dfs.GenStamp {
+	tr.counters.NextGenStamp++
+	return dfs.GenStamp(tr.counters.NextGenStamp - 1)
 }
 
 // NewContiguousBlockID allocates the ID of a block that is not striped.
-func (s *Tree) NewContiguousBlockID() dfs.BlockID {
-	s.counters.NextBlock++
-	return dfs.BlockID(s.counters.NextBlock - 1)
+func (tr *Tree) NewContiguousBlockID() dfs.BlockID {
+	tr.counters.NextBlock++
+	return dfs.BlockID(tr.counters.NextBlock - 1)
 }
 
 // AdvanceIDCounters advances the counters so that no block ID below block and no generation stamp
 // below genStamp is allocated from now on.
-func (s *Tree) AdvanceIDCounters(block dfs.BlockID, genStamp dfs.GenStamp) {
-	s.counters.NextBlock = max(s.counters.NextBlock, uint64(block))
-	s.counters.NextGenStamp = max(s.counters.NextGenStamp, uint64(genStamp))
+func (tr *Tree) AdvanceIDCounters(block dfs.BlockID, genStamp dfs.GenStamp) {
+	tr.counters.NextBlock = max(tr.counters.NextBlock, uint64(block))
+	tr.counters.NextGenStamp = max(tr.counters.NextGenStamp, uint64(genStamp))
 }
 
 // ForceDeletePermissionRecheck makes pending recursive deletes check their permissions again.
-func (s *Tree) ForceDeletePermissionRecheck() { s.counters.AccessEpoch++ }
+func (tr *Tree) ForceDeletePermissionRecheck() { tr.counters.AccessEpoch++ }
 
 // ListingVersion identifies the state of a directory's listing. If two versions of a directory are
 // equal, so are the listings.
 type ListingVersion struct{ resets, changes uint64 }
 
 // ListingVersion returns the current version of a directory's listing.
-func (s *Tree) ListingVersion(dir uint32) ListingVersion {
-	return ListingVersion{s.inodes.resets, s.inodes.changes[dir%changeCounterCount]}
+func (tr *Tree) ListingVersion(dir uint32) ListingVersion {
+	return ListingVersion{tr.inodes.resets, tr.inodes.changes[dir%changeCounterCount]}
 }
 
 // InvalidateCachedListing changes a directory's ListingVersion. Call it when a listed attribute
 // that is stored outside the tree changes, such as the snapshottable flag.
-func (s *Tree) InvalidateCachedListing(dir uint32) { s.inodes.markListingChanged(dir) }
+func (tr *Tree) InvalidateCachedListing(dir uint32) { tr.inodes.markListingChanged(dir) }

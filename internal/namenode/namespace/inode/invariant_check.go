@@ -9,18 +9,18 @@ import (
 
 // CheckInvariants recomputes the digest, counters, quota usage, indexes and reference counts, and
 // returns the first inconsistency. It visits the whole tree.
-func (s *Tree) CheckInvariants() error {
-	k := invariantChecker{s: s, refs: make([]uint32, len(s.strings.text)), charged: map[uint32][2]int64{}}
-	for i := range s.AllInodeSlots() {
-		if in := s.inodes.At(i); in.IsDeletedButRetained() {
-			ns, ds := s.QuotaUsage(i)
+func (tr *Tree) CheckInvariants() error {
+	k := invariantChecker{s: tr, refs: make([]uint32, len(tr.strings.text)), charged: map[uint32][2]int64{}}
+	for i := range tr.AllInodeSlots() {
+		if in := tr.inodes.At(i); in.IsDeletedButRetained() {
+			ns, ds := tr.QuotaUsage(i)
 			old := k.charged[in.parent]
 			k.charged[in.parent] = [2]int64{old[0] + ns, old[1] + ds}
 		}
 	}
-	for i := range s.AllInodeSlots() {
+	for i := range tr.AllInodeSlots() {
 		if err := k.checkInode(i); err != nil {
-			return fmt.Errorf("inode %d: %w", s.inodes.At(i).id, err)
+			return fmt.Errorf("inode %d: %w", tr.inodes.At(i).id, err)
 		}
 	}
 	for _, check := range []func() error{k.checkCountersMatchRecount, k.checkLeases, k.checkInternedStrings, k.checkStorageTypeQuotas} {
@@ -29,8 +29,8 @@ func (s *Tree) CheckInvariants() error {
 		}
 	}
 	k.addFeaturesToDigest()
-	if k.sum != s.sum {
-		return fmt.Errorf("digest of the tree is %x, recomputed %x", s.sum, k.sum)
+	if k.sum != tr.sum {
+		return fmt.Errorf("digest of the tree is %x, recomputed %x", tr.sum, k.sum)
 	}
 	return nil
 }
@@ -51,12 +51,12 @@ type invariantChecker struct {
 }
 
 // checkInode checks that an inode is reachable by ID and name, and is a valid file or directory.
-func (k *invariantChecker) checkInode(slot uint32) error {
-	s, in := k.s, k.s.inodes.At(slot)
-	k.sum.Add(s.hashInodeLocation(in))
-	k.sum.Add(s.hashInodeAttrs(in))
-	k.refs[in.ownerID()]++
-	k.refs[in.groupID()]++
+func (c *invariantChecker) checkInode(slot uint32) error {
+	s, in := c.s, c.s.inodes.At(slot)
+	c.sum.Add(s.hashInodeLocation(in))
+	c.sum.Add(s.hashInodeAttrs(in))
+	c.refs[in.ownerID()]++
+	c.refs[in.groupID()]++
 	if s.byID.Get(in.id) != slot {
 		return fmt.Errorf("not found by its id")
 	}
@@ -65,7 +65,7 @@ func (k *invariantChecker) checkInode(slot uint32) error {
 	}
 	switch {
 	case in.IsDeletedButRetained():
-		k.retained++
+		c.retained++
 		if !s.retained.has(in.id) {
 			return errors.New("retained but not indexed")
 		}
@@ -77,7 +77,7 @@ func (k *invariantChecker) checkInode(slot uint32) error {
 			return fmt.Errorf("its parent is not a directory")
 		}
 	case in.HasFlag(FlagDetached):
-		k.detached++
+		c.detached++
 		if _, ok := s.detached.Get(in.id); !ok {
 			return fmt.Errorf("detached but not queued")
 		}
@@ -85,18 +85,18 @@ func (k *invariantChecker) checkInode(slot uint32) error {
 		return fmt.Errorf("no parent")
 	}
 	if in.IsDir() {
-		k.dirs++
-		return k.checkDirectory(slot, in)
+		c.dirs++
+		return c.checkDirectory(slot, in)
 	}
-	k.files++
-	return k.checkFile(slot, in)
+	c.files++
+	return c.checkFile(slot, in)
 }
 
 // checkDirectory checks a directory's index, sort order and subtree counters against its children.
-func (k *invariantChecker) checkDirectory(slot uint32, in *Inode) error {
-	s, n := k.s, uint32(0)
+func (c *invariantChecker) checkDirectory(slot uint32, in *Inode) error {
+	s, n := c.s, uint32(0)
 	var err error
-	ns, ds := 1+k.charged[slot][0], k.charged[slot][1]
+	ns, ds := 1+c.charged[slot][0], c.charged[slot][1]
 	s.dirs.forEachChild(in.blocksOrChildrenIndex(), func(child uint32) bool {
 		n++
 		cn, cd := s.QuotaUsage(child)
@@ -112,7 +112,7 @@ func (k *invariantChecker) checkDirectory(slot uint32, in *Inode) error {
 	if cn, cd := s.QuotaUsage(slot); err == nil && (cn != ns || cd != ds) {
 		err = fmt.Errorf("subtree of %d inodes and %d bytes, counts %d and %d", ns, ds, cn, cd)
 	}
-	k.children += int64(n)
+	c.children += int64(n)
 	order := s.dirs.list[in.blocksOrChildrenIndex()].order
 	page, rest := s.dirs.appendChildPage(s, nil, in.blocksOrChildrenIndex(), "", int(in.BlockOrChildCount())+1)
 	for j := 1; j < len(page); j++ {
@@ -124,7 +124,7 @@ func (k *invariantChecker) checkDirectory(slot uint32, in *Inode) error {
 		return fmt.Errorf("lists %d of %d children", len(page), n)
 	}
 	if q, ok := s.features.quotas.Get(in.id); ok {
-		k.quotaDirs++
+		c.quotaDirs++
 		if ns, ds := s.QuotaUsage(slot); ns != q.NSUsed || ds != q.DSUsed {
 			return fmt.Errorf("quota counts %d inodes and %d bytes, there are %d and %d", q.NSUsed, q.DSUsed, ns, ds)
 		}
@@ -137,14 +137,14 @@ func (k *invariantChecker) checkDirectory(slot uint32, in *Inode) error {
 
 // checkFile checks a file's circular block list. A broken list may never end, so the walk is
 // bounded by the block count.
-func (k *invariantChecker) checkFile(slot uint32, in *Inode) error {
-	s := k.s
+func (c *invariantChecker) checkFile(slot uint32, in *Inode) error {
+	s := c.s
 	n := uint32(0)
 	size := int64(0)
 	var err error
 	last := s.LastBlockRef(slot)
 	if in.HasFlag(flagInlineBlock) {
-		k.inlineBlocks++
+		c.inlineBlocks++
 	}
 	s.WalkBlocks(slot, func(b uint32) bool {
 		bl := s.BlockAt(b)
@@ -163,18 +163,18 @@ func (k *invariantChecker) checkFile(slot uint32, in *Inode) error {
 		if n+1 == in.BlockOrChildCount() && b != s.PenultimateBlockRef(slot) {
 			err = fmt.Errorf("block %d is not found as the penultimate block", bl.ID())
 		}
-		k.sum.Add(s.hashBlock(b, b == last))
+		c.sum.Add(s.hashBlock(b, b == last))
 		return n <= in.BlockOrChildCount()
 	})
-	k.blocks += int64(n)
+	c.blocks += int64(n)
 	if err == nil && (n != in.BlockOrChildCount() || size != in.Size()) {
 		err = fmt.Errorf("%d blocks of %d bytes, counts %d of %d", n, size, in.BlockOrChildCount(), in.Size())
 	}
 	if in.HasFlag(FlagOpen) {
-		k.writers++
+		c.writers++
 		w := s.writers.At(in.blocksOrChildrenIndex())
-		k.sum.Add(s.hashOpenFileWriter(w))
-		k.refs[w.machine]++
+		c.sum.Add(s.hashOpenFileWriter(w))
+		c.refs[w.machine]++
 		if w.file != slot || !s.openFileIDs.has(in.id) {
 			return fmt.Errorf("its writer belongs to another file")
 		}
@@ -183,32 +183,32 @@ func (k *invariantChecker) checkFile(slot uint32, in *Inode) error {
 }
 
 // checkCountersMatchRecount compares the tree's counters and table sizes with the recount.
-func (k *invariantChecker) checkCountersMatchRecount() error {
-	s := k.s
+func (c *invariantChecker) checkCountersMatchRecount() error {
+	s := c.s
 	switch {
-	case k.files != s.counters.Files || k.dirs != s.counters.DirCount:
-		return fmt.Errorf("%d files and %d directories, counted %d and %d", k.files, k.dirs, s.counters.Files, s.counters.DirCount)
-	case k.blocks != s.NumBlocks() || k.inlineBlocks != s.counters.InlineBlocks:
-		return fmt.Errorf("%d blocks in files, %d in use", k.blocks, s.NumBlocks())
-	case k.files+k.dirs != int64(s.inodes.Len()):
-		return fmt.Errorf("%d inodes, %d in use", k.files+k.dirs, s.inodes.Len())
-	case k.detached != int64(s.detached.Len()):
-		return fmt.Errorf("%d detached inodes, %d queued", k.detached, s.detached.Len())
-	case k.retained != int64(s.retained.n):
-		return fmt.Errorf("%d retained inodes, %d indexed", k.retained, s.retained.n)
-	case k.children != k.files+k.dirs-k.detached-k.retained-1:
-		return fmt.Errorf("%d children of %d inodes", k.children, k.files+k.dirs)
-	case k.writers != int64(s.writers.Len()) || k.writers != int64(s.openFileIDs.n):
-		return fmt.Errorf("%d open files, %d writers", k.writers, s.writers.Len())
-	case k.quotaDirs != s.features.quotas.Len():
-		return fmt.Errorf("%d quotas on directories of %d", k.quotaDirs, s.features.quotas.Len())
+	case c.files != s.counters.Files || c.dirs != s.counters.DirCount:
+		return fmt.Errorf("%d files and %d directories, counted %d and %d", c.files, c.dirs, s.counters.Files, s.counters.DirCount)
+	case c.blocks != s.NumBlocks() || c.inlineBlocks != s.counters.InlineBlocks:
+		return fmt.Errorf("%d blocks in files, %d in use", c.blocks, s.NumBlocks())
+	case c.files+c.dirs != int64(s.inodes.Len()):
+		return fmt.Errorf("%d inodes, %d in use", c.files+c.dirs, s.inodes.Len())
+	case c.detached != int64(s.detached.Len()):
+		return fmt.Errorf("%d detached inodes, %d queued", c.detached, s.detached.Len())
+	case c.retained != int64(s.retained.n):
+		return fmt.Errorf("%d retained inodes, %d indexed", c.retained, s.retained.n)
+	case c.children != c.files+c.dirs-c.detached-c.retained-1:
+		return fmt.Errorf("%d children of %d inodes", c.children, c.files+c.dirs)
+	case c.writers != int64(s.writers.Len()) || c.writers != int64(s.openFileIDs.n):
+		return fmt.Errorf("%d open files, %d writers", c.writers, s.writers.Len())
+	case c.quotaDirs != s.features.quotas.Len():
+		return fmt.Errorf("%d quotas on directories of %d", c.quotaDirs, s.features.quotas.Len())
 	}
 	return nil
 }
 
 // checkLeases checks that every writer is in the circular list of exactly one lease.
-func (k *invariantChecker) checkLeases() error {
-	s, n := k.s, int64(0)
+func (c *invariantChecker) checkLeases() error {
+	s, n := c.s, int64(0)
 	for holder, l := range s.leaseByHolder {
 		le := s.leases.At(l)
 		if le.holder != holder || le.first == 0 {
@@ -231,17 +231,17 @@ func (k *invariantChecker) checkLeases() error {
 		}
 		n += int64(files)
 	}
-	if n != k.writers {
-		return fmt.Errorf("%d open files, %d under leases", k.writers, n)
+	if n != c.writers {
+		return fmt.Errorf("%d open files, %d under leases", c.writers, n)
 	}
 	return nil
 }
 
 // checkInternedStrings compares the stored reference counts with the recounted ones.
-func (k *invariantChecker) checkInternedStrings() error {
-	n := &k.s.strings
+func (c *invariantChecker) checkInternedStrings() error {
+	n := &c.s.strings
 	for id, text := range n.text[1:] {
-		if refs := k.refs[id+1]; refs != n.refs[id+1] || refs == 0 && text != "" {
+		if refs := c.refs[id+1]; refs != n.refs[id+1] || refs == 0 && text != "" {
 			return fmt.Errorf("string %q has %d references, counts %d", text, refs, n.refs[id+1])
 		}
 	}
@@ -251,52 +251,52 @@ func (k *invariantChecker) checkInternedStrings() error {
 	return nil
 }
 
-func (k *invariantChecker) addFeaturesToDigest() {
-	s := k.s
+func (c *invariantChecker) addFeaturesToDigest() {
+	s := c.s
 	for _, row := range s.ec {
-		k.sum.Add(row.hash())
+		c.sum.Add(row.hash())
 	}
 	s.features.quotas.Scan(func(id uint64, q Quota) bool {
-		k.sum.Add(hashQuota(id, q))
+		c.sum.Add(hashQuota(id, q))
 		return true
 	})
 	s.features.acls.Scan(func(id uint64, acl []dfs.ACLEntry) bool {
-		k.sum.Add(hashACLOrXAttrsOfInode(tagACL, id, hashACL(acl)))
+		c.sum.Add(hashACLOrXAttrsOfInode(tagACL, id, hashACL(acl)))
 		return true
 	})
 	s.features.xattrs.Scan(func(id uint64, list []dfs.XAttr) bool {
-		k.sum.Add(hashACLOrXAttrsOfInode(tagXAttr, id, HashXAttrs(list)))
+		c.sum.Add(hashACLOrXAttrsOfInode(tagXAttr, id, HashXAttrs(list)))
 		return true
 	})
 	s.features.settings.Scan(func(key, value string) bool {
-		k.sum.Add(hashClusterSetting(key, value))
+		c.sum.Add(hashClusterSetting(key, value))
 		return true
 	})
 }
 
 // checkStorageTypeQuotas compares the usage of each storage type quota with its subtree.
-func (k *invariantChecker) checkStorageTypeQuotas() (err error) {
-	retained := k.s.snapshotOnlyStorageTypeUsage()
+func (c *invariantChecker) checkStorageTypeQuotas() (err error) {
+	retained := c.s.snapshotOnlyStorageTypeUsage()
 	flags := 0
-	for i := uint32(1); i < k.s.inodes.Next; i++ {
-		if in := k.s.inodes.At(i); in.id != 0 && in.HasFlag(flagTypeQuota) {
+	for i := uint32(1); i < c.s.inodes.Next; i++ {
+		if in := c.s.inodes.At(i); in.id != 0 && in.HasFlag(flagTypeQuota) {
 			flags++
 		}
 	}
-	k.s.features.typeQuotas.Scan(func(id uint64, q TypeQuota) bool {
-		k.sum.Add(hashStorageTypeQuota(id, q))
-		i := k.s.LookupLiveInode(dfs.InodeID(id))
-		use := func() dfs.TypeSpace { return k.s.CurrentStorageTypeUsage(i).Plus(retained[i]) }
+	c.s.features.typeQuotas.Scan(func(id uint64, q TypeQuota) bool {
+		c.sum.Add(hashStorageTypeQuota(id, q))
+		i := c.s.LookupLiveInode(dfs.InodeID(id))
+		use := func() dfs.TypeSpace { return c.s.CurrentStorageTypeUsage(i).Plus(retained[i]) }
 		switch {
-		case i == 0 || !k.s.inodes.At(i).HasFlag(flagTypeQuota) || !k.s.inodes.At(i).IsDir() || q.Limit == NoTypeLimits:
+		case i == 0 || !c.s.inodes.At(i).HasFlag(flagTypeQuota) || !c.s.inodes.At(i).IsDir() || q.Limit == NoTypeLimits:
 			err = fmt.Errorf("quota by storage type of %d, which is not a live directory that has one", id)
 		case use() != q.Used:
 			err = fmt.Errorf("quota by storage type of %d counts %v bytes, there are %v", id, q.Used, use())
 		}
 		return err == nil
 	})
-	if err == nil && flags != k.s.features.typeQuotas.Len() {
-		err = fmt.Errorf("%d quotas by storage type on directories of %d", flags, k.s.features.typeQuotas.Len())
+	if err == nil && flags != c.s.features.typeQuotas.Len() {
+		err = fmt.Errorf("%d quotas by storage type on directories of %d", flags, c.s.features.typeQuotas.Len())
 	}
 	return err
 }

@@ -29,17 +29,17 @@ func (e Editor) OpenForWriting(holder, machine string, pendingTruncate int64) {
 
 // addFileToLease adds an open file's writer to holder's lease, creating the lease if necessary. As
 // in HDFS, one lease covers all of a client's files.
-func (s *Tree) addFileToLease(writerSlot uint32, holder string) {
-	l, ok := s.leaseByHolder[holder]
+func (tr *Tree) addFileToLease(writerSlot uint32, holder string) {
+	l, ok := tr.leaseByHolder[holder]
 	if !ok {
 		holder = string(append([]byte(nil), holder...))
-		l = s.leases.Alloc()
-		*s.leases.MutableAt(l) = lease{holder: holder, hash: HashString(holder)}
-		s.leaseByHolder[holder] = l
+		l = tr.leases.Alloc()
+		*tr.leases.MutableAt(l) = lease{holder: holder, hash: HashString(holder)}
+		tr.leaseByHolder[holder] = l
 	}
-	le := s.leases.MutableAt(l)
+	le := tr.leases.MutableAt(l)
 	le.files++
-	w := s.writers.MutableAt(writerSlot)
+	w := tr.writers.MutableAt(writerSlot)
 	w.lease = l
 	w.prev = writerSlot
 	w.next = writerSlot
@@ -47,25 +47,25 @@ func (s *Tree) addFileToLease(writerSlot uint32, holder string) {
 		le.first = writerSlot
 		return
 	}
-	first := s.writers.MutableAt(le.first)
+	first := tr.writers.MutableAt(le.first)
 	w.prev, w.next = first.prev, le.first
-	s.writers.MutableAt(first.prev).next = writerSlot
-	s.writers.MutableAt(le.first).prev = writerSlot
+	tr.writers.MutableAt(first.prev).next = writerSlot
+	tr.writers.MutableAt(le.first).prev = writerSlot
 }
 
 // removeFileFromLease removes an open file's writer from its lease, and drops the lease if it has
 // no files left.
-func (s *Tree) removeFileFromLease(writerSlot uint32) {
-	w := *s.writers.At(writerSlot)
-	le := s.leases.MutableAt(w.lease)
+func (tr *Tree) removeFileFromLease(writerSlot uint32) {
+	w := *tr.writers.At(writerSlot)
+	le := tr.leases.MutableAt(w.lease)
 	le.files--
 	if le.files == 0 {
-		delete(s.leaseByHolder, le.holder)
-		s.leases.FreeSlot(w.lease)
+		delete(tr.leaseByHolder, le.holder)
+		tr.leases.FreeSlot(w.lease)
 		return
 	}
-	s.writers.MutableAt(w.prev).next = w.next
-	s.writers.MutableAt(w.next).prev = w.prev
+	tr.writers.MutableAt(w.prev).next = w.next
+	tr.writers.MutableAt(w.next).prev = w.prev
 	if le.first == writerSlot {
 		le.first = w.next
 	}
@@ -108,53 +108,53 @@ func (e Editor) ClearPendingTruncate() {
 }
 
 // LeaseHolder returns the lease holder of an open file.
-func (s *Tree) LeaseHolder(in *Inode) string {
-	return s.leases.At(s.writers.At(in.blocksOrChildrenIndex()).lease).holder
+func (tr *Tree) LeaseHolder(in *Inode) string {
+	return tr.leases.At(tr.writers.At(in.blocksOrChildrenIndex()).lease).holder
 }
 
 // ClientMachine returns the host of the client that is writing an open file.
-func (s *Tree) ClientMachine(in *Inode) string {
-	return s.strings.text[s.writers.At(in.blocksOrChildrenIndex()).machine]
+func (tr *Tree) ClientMachine(in *Inode) string {
+	return tr.strings.text[tr.writers.At(in.blocksOrChildrenIndex()).machine]
 }
 
 // PendingTruncate returns 0 if an open file has no pending truncate, and otherwise the target
 // length plus one, possibly with KeepModTimeBit set.
-func (s *Tree) PendingTruncate(in *Inode) int64 {
-	return s.writers.At(in.blocksOrChildrenIndex()).truncate
+func (tr *Tree) PendingTruncate(in *Inode) int64 {
+	return tr.writers.At(in.blocksOrChildrenIndex()).truncate
 }
 
 // NumOpenFiles returns the number of open files, including deleted ones.
-func (s *Tree) NumOpenFiles() int { return s.openFileIDs.n }
+func (tr *Tree) NumOpenFiles() int { return tr.openFileIDs.n }
 
 // NextOpenFile returns the smallest inode ID of an open file above after, or 0 if there is none.
-func (s *Tree) NextOpenFile(after uint64) uint64 { return s.openFileIDs.nextAfter(after) }
+func (tr *Tree) NextOpenFile(after uint64) uint64 { return tr.openFileIDs.nextAfter(after) }
 
 // NumLeases returns the number of clients that have a file open.
-func (s *Tree) NumLeases() int { return len(s.leaseByHolder) }
+func (tr *Tree) NumLeases() int { return len(tr.leaseByHolder) }
 
 // LeaseHolders returns the names of the clients that have a file open, sorted.
-func (s *Tree) LeaseHolders() []string { return slices.Sorted(maps.Keys(s.leaseByHolder)) }
+func (tr *Tree) LeaseHolders() []string { return slices.Sorted(maps.Keys(tr.leaseByHolder)) }
 
 // NumLeasedFiles returns the number of files that holder has open.
-func (s *Tree) NumLeasedFiles(holder string) int {
-	l, ok := s.leaseByHolder[holder]
+func (tr *Tree) NumLeasedFiles(holder string) int {
+	l, ok := tr.leaseByHolder[holder]
 	if !ok {
 		return 0
 	}
-	return int(s.leases.At(l).files)
+	return int(tr.leases.At(l).files)
 }
 
 // ForEachLeasedFile calls fn with the ID of each file that holder has open, in no particular order.
-func (s *Tree) ForEachLeasedFile(holder string, fn func(dfs.InodeID)) {
-	l, ok := s.leaseByHolder[holder]
+func (tr *Tree) ForEachLeasedFile(holder string, fn func(dfs.InodeID)) {
+	l, ok := tr.leaseByHolder[holder]
 	if !ok {
 		return
 	}
-	lease := s.leases.At(l)
+	lease := tr.leases.At(l)
 	i := lease.first
 	for range lease.files {
-		w := s.writers.At(i)
-		fn(dfs.InodeID(s.inodes.At(w.file).id))
+		w := tr.writers.At(i)
+		fn(dfs.InodeID(tr.inodes.At(w.file).id))
 		i = w.next
 	}
 }

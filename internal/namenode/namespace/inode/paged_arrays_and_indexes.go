@@ -355,8 +355,8 @@ type hashSegment struct {
 
 // firstProbeIndex returns where linear probing starts for a 32-bit hash. It multiplies instead of
 // masking, so the table's length need not be a power of two.
-func (g *hashSegment) firstProbeIndex(tag uint32) int {
-	return int(uint64(tag) * uint64(len(g.slot)) >> 32)
+func (s *hashSegment) firstProbeIndex(tag uint32) int {
+	return int(uint64(tag) * uint64(len(s.slot)) >> 32)
 }
 
 // Insert adds inodeSlot under a name's hash.
@@ -390,23 +390,23 @@ func (t *NameTable) Find(hash uint64, match func(slot uint32) bool) uint32 {
 }
 
 // insertEntry stores an entry in the hash table, which must not be full.
-func (g *hashSegment) insertEntry(e uint64) {
-	i := g.firstProbeIndex(uint32(e >> 32))
-	for g.slot[i] != 0 {
+func (s *hashSegment) insertEntry(e uint64) {
+	i := s.firstProbeIndex(uint32(e >> 32))
+	for s.slot[i] != 0 {
 		i++
-		if i == len(g.slot) {
+		if i == len(s.slot) {
 			i = 0
 		}
 	}
-	g.slot[i] = e
+	s.slot[i] = e
 }
 
-func (g *hashSegment) resize(n int) {
-	old := g.slot
-	g.slot = make([]uint64, n)
+func (s *hashSegment) resize(n int) {
+	old := s.slot
+	s.slot = make([]uint64, n)
 	for _, e := range old {
 		if e != 0 {
-			g.insertEntry(e)
+			s.insertEntry(e)
 		}
 	}
 }
@@ -472,9 +472,9 @@ func (t *NameTable) Remove(hash uint64, inodeSlot uint32) {
 //
 // Names are compared only if 32 bits of the hash match, so a miss rarely reads an inode and a hit
 // reads one.
-func (s *Tree) LookupChild(dir uint32, name string) uint32 {
-	hash := HashName(s.seed, dir, name)
-	g := &s.names.segments[hash>>(64-SegmentBits)]
+func (tr *Tree) LookupChild(dir uint32, name string) uint32 {
+	hash := HashName(tr.seed, dir, name)
+	g := &tr.names.segments[hash>>(64-SegmentBits)]
 	n := len(g.slot)
 	if n == 0 {
 		return 0
@@ -486,8 +486,8 @@ func (s *Tree) LookupChild(dir uint32, name string) uint32 {
 			return 0
 		}
 		if uint32(e>>32) == tag {
-			in := s.inodes.At(uint32(e))
-			if in.parent == dir && int(in.nameLen()) == len(name) && string(s.arena.nameAt(in.name, len(name))) == name {
+			in := tr.inodes.At(uint32(e))
+			if in.parent == dir && int(in.nameLen()) == len(name) && string(tr.arena.nameAt(in.name, len(name))) == name {
 				return uint32(e)
 			}
 		}
@@ -500,9 +500,9 @@ func (s *Tree) LookupChild(dir uint32, name string) uint32 {
 
 // NameBytes returns an inode's name, or nil if it has none. A later op may overwrite the bytes, so
 // the caller must copy the name to keep it.
-func (s *Tree) NameBytes(in *Inode) []byte {
+func (tr *Tree) NameBytes(in *Inode) []byte {
 	if in.nameLen() == 0 {
 		return nil
 	}
-	return s.arena.nameAt(in.name, in.nameLen())
+	return tr.arena.nameAt(in.name, in.nameLen())
 }

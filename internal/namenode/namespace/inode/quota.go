@@ -11,32 +11,32 @@ import (
 // tree walk.
 //
 // It costs one write per path component, on pages that are usually in the CPU cache.
-func (s *Tree) addQuotaUsage(dir uint32, inodes, bytes int64) {
+func (tr *Tree) addQuotaUsage(dir uint32, inodes, bytes int64) {
 	if inodes == 0 && bytes == 0 {
 		return
 	}
 	var in *Inode
 	for ; dir != 0; dir = in.parent {
-		in = s.inodes.mutableInode(dir)
+		in = tr.inodes.mutableInode(dir)
 		// Negative quota deltas work too, because unsigned addition wraps around.
 		in.layout += uint64(inodes)
 		in.body.low += uint64(bytes)
 		if !in.HasFlag(FlagQuota) {
 			continue
 		}
-		q, _ := s.features.quotas.Get(in.id)
-		s.sum.Sub(hashQuota(in.id, q))
+		q, _ := tr.features.quotas.Get(in.id)
+		tr.sum.Sub(hashQuota(in.id, q))
 		q.NSUsed += inodes
 		q.DSUsed += bytes
-		s.features.quotas.Set(in.id, q)
-		s.sum.Add(hashQuota(in.id, q))
+		tr.features.quotas.Set(in.id, q)
+		tr.sum.Add(hashQuota(in.id, q))
 	}
 }
 
 // VerifyQuotaForFileGrowth returns an error if growing a file by extraBytes would exceed a quota.
-func (s *Tree) VerifyQuotaForFileGrowth(fileSlot uint32, extraBytes int64) error {
-	in := s.inodes.At(fileSlot)
-	return s.VerifyQuota(in.parent, QuotaDelta{DS: extraBytes * int64(in.Replication()), Types: s.StorageTypeUsageOfFileGrowth(fileSlot, extraBytes)}, 0)
+func (tr *Tree) VerifyQuotaForFileGrowth(fileSlot uint32, extraBytes int64) error {
+	in := tr.inodes.At(fileSlot)
+	return tr.VerifyQuota(in.parent, QuotaDelta{DS: extraBytes * int64(in.Replication()), Types: tr.StorageTypeUsageOfFileGrowth(fileSlot, extraBytes)}, 0)
 }
 
 // VerifyQuota returns an error if adding delta would exceed a quota of dir or an ancestor. For a
@@ -47,34 +47,34 @@ func (s *Tree) VerifyQuotaForFileGrowth(fileSlot uint32, extraBytes int64) error
 //	       /  |
 //	/a/src    /a/dst        checked
 //	(srcDir)  (dir)
-func (s *Tree) VerifyQuota(dir uint32, delta QuotaDelta, srcDir uint32) error {
+func (tr *Tree) VerifyQuota(dir uint32, delta QuotaDelta, srcDir uint32) error {
 	// Most namespaces have no quotas at all; then skip checking the ancestors.
-	if !s.HasStorageTypeQuotas() && (s.features.quotas.Len() == 0 || delta.NS <= 0 && delta.DS <= 0) {
+	if !tr.HasStorageTypeQuotas() && (tr.features.quotas.Len() == 0 || delta.NS <= 0 && delta.DS <= 0) {
 		return nil
 	}
 	ns, ds := delta.NS, delta.DS
-	for ; dir != 0; dir = s.inodes.At(dir).parent {
-		in := s.inodes.At(dir)
-		if srcDir != 0 && s.IsAncestorOrSelf(dir, srcDir) {
+	for ; dir != 0; dir = tr.inodes.At(dir).parent {
+		in := tr.inodes.At(dir)
+		if srcDir != 0 && tr.IsAncestorOrSelf(dir, srcDir) {
 			return nil
 		}
 		if in.group&(FlagQuota|flagTypeQuota) == 0 {
 			continue
 		}
-		q, ok := s.features.quotas.Get(in.id)
+		q, ok := tr.features.quotas.Get(in.id)
 		if !ok {
 			q = Quota{NSLimit: -1, DSLimit: -1}
 		}
 		if ns > 0 && q.NSLimit >= 0 && q.NSUsed+ns > q.NSLimit {
 			return dfs.Errorf(dfs.NSQuotaExceeded, "The NameSpace quota (directories and files) of directory %s is exceeded: quota=%d file count=%d",
-				s.FullPath(dir), q.NSLimit, q.NSUsed+ns)
+				tr.FullPath(dir), q.NSLimit, q.NSUsed+ns)
 		}
 		if ds > 0 && q.DSLimit >= 0 && q.DSUsed+ds > q.DSLimit {
 			return dfs.Errorf(dfs.DSQuotaExceeded, "The DiskSpace quota of %s is exceeded: quota = %d B = %s but diskspace consumed = %d B = %s",
-				s.FullPath(dir), q.DSLimit, formatBinarySize(q.DSLimit), q.DSUsed+ds, formatBinarySize(q.DSUsed+ds))
+				tr.FullPath(dir), q.DSLimit, formatBinarySize(q.DSLimit), q.DSUsed+ds, formatBinarySize(q.DSUsed+ds))
 		}
 		if in.HasFlag(flagTypeQuota) {
-			if err := s.verifyStorageTypeQuota(dir, &delta.Types); err != nil {
+			if err := tr.verifyStorageTypeQuota(dir, &delta.Types); err != nil {
 				return err
 			}
 		}
@@ -83,8 +83,8 @@ func (s *Tree) VerifyQuota(dir uint32, delta QuotaDelta, srcDir uint32) error {
 }
 
 // IsAncestorOrSelf reports whether dir is the given inode or one of its ancestors.
-func (s *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
-	for ; slot != 0; slot = s.inodes.At(slot).parent {
+func (tr *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
+	for ; slot != 0; slot = tr.inodes.At(slot).parent {
 		if slot == dir {
 			return true
 		}
@@ -93,11 +93,11 @@ func (s *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
 }
 
 // QuotaUsage returns the namespace and space usage of an inode's subtree.
-func (s *Tree) QuotaUsage(slot uint32) (inodes, bytes int64) {
-	if in := s.inodes.At(slot); in.IsDir() {
+func (tr *Tree) QuotaUsage(slot uint32) (inodes, bytes int64) {
+	if in := tr.inodes.At(slot); in.IsDir() {
 		return int64(in.layout), int64(in.body.low)
 	}
-	return 1, s.SpaceConsumed(slot)
+	return 1, tr.SpaceConsumed(slot)
 }
 
 // Quota is a directory's limits (-1 for none) and usage, like HDFS's DirectoryWithQuotaFeature.
@@ -133,10 +133,10 @@ func formatBinarySize(n int64) string {
 }
 
 // Quota returns the quota of a directory, and whether it has one.
-func (s *Tree) Quota(inodeID uint64) (Quota, bool) { return s.features.quotas.Get(inodeID) }
+func (tr *Tree) Quota(inodeID uint64) (Quota, bool) { return tr.features.quotas.Get(inodeID) }
 
 // HasQuotas reports whether any directory has a quota of any kind.
-func (s *Tree) HasQuotas() bool { return s.features.quotas.Len() > 0 || s.HasStorageTypeQuotas() }
+func (tr *Tree) HasQuotas() bool { return tr.features.quotas.Len() > 0 || tr.HasStorageTypeQuotas() }
 
 // SetQuota sets a directory's namespace and storage space quotas; -1 means no limit. Every
 // directory already counts its usage, so no subtree walk is needed.
@@ -159,22 +159,22 @@ func (e Editor) SetQuota(nsLimit, dsLimit int64) {
 }
 
 // addSubtreeQuotaUsage charges (sign 1) or refunds (-1) a subtree to dir and its ancestors.
-func (s *Tree) addSubtreeQuotaUsage(dir, slot uint32, sign int64) {
-	ns, ds := s.QuotaUsage(slot)
-	s.addQuotaUsage(dir, sign*ns, sign*ds)
-	if ds != 0 && s.HasStorageTypeQuotas() {
-		s.chargeSubtreeToStorageTypeQuotas(dir, slot, sign)
+func (tr *Tree) addSubtreeQuotaUsage(dir, slot uint32, sign int64) {
+	ns, ds := tr.QuotaUsage(slot)
+	tr.addQuotaUsage(dir, sign*ns, sign*ds)
+	if ds != 0 && tr.HasStorageTypeQuotas() {
+		tr.chargeSubtreeToStorageTypeQuotas(dir, slot, sign)
 	}
 }
 
 // addFileBytesToQuotas charges a change in a file's bytes per replica to its ancestors' quotas.
-func (s *Tree) addFileBytesToQuotas(fileSlot uint32, bytes int64) {
+func (tr *Tree) addFileBytesToQuotas(fileSlot uint32, bytes int64) {
 	if bytes == 0 {
 		return
 	}
-	in := s.inodes.At(fileSlot)
-	s.addQuotaUsage(in.parent, 0, bytes*int64(in.Replication()))
-	if s.HasStorageTypeQuotas() {
-		s.addStorageTypeQuotaUsage(in.parent, s.StorageTypeUsageOfFileGrowth(fileSlot, bytes))
+	in := tr.inodes.At(fileSlot)
+	tr.addQuotaUsage(in.parent, 0, bytes*int64(in.Replication()))
+	if tr.HasStorageTypeQuotas() {
+		tr.addStorageTypeQuotaUsage(in.parent, tr.StorageTypeUsageOfFileGrowth(fileSlot, bytes))
 	}
 }

@@ -16,12 +16,12 @@ import (
 // and when it is renamed into or out of a directory with one; other ops cost nothing extra.
 
 // HasStorageTypeQuotas reports whether any directory has a storage type quota.
-func (s *Tree) HasStorageTypeQuotas() bool { return s.features.typeQuotas.Len() > 0 }
+func (tr *Tree) HasStorageTypeQuotas() bool { return tr.features.typeQuotas.Len() > 0 }
 
 // HasStorageTypeQuotaOnPath reports whether dir or an ancestor has a storage type quota.
-func (s *Tree) HasStorageTypeQuotaOnPath(dir uint32) bool {
-	for ; dir != 0; dir = s.inodes.At(dir).parent {
-		if s.inodes.At(dir).HasFlag(flagTypeQuota) {
+func (tr *Tree) HasStorageTypeQuotaOnPath(dir uint32) bool {
+	for ; dir != 0; dir = tr.inodes.At(dir).parent {
+		if tr.inodes.At(dir).HasFlag(flagTypeQuota) {
 			return true
 		}
 	}
@@ -30,7 +30,7 @@ func (s *Tree) HasStorageTypeQuotaOnPath(dir uint32) bool {
 
 // StorageTypeUsageUnderPolicy returns the bytes that a subtree uses on each storage type if it
 // inherits the given policy. It uses an explicit stack, since a tree may be very deep.
-func (s *Tree) StorageTypeUsageUnderPolicy(slot uint32, inheritedPolicy uint8) (use dfs.TypeSpace) {
+func (tr *Tree) StorageTypeUsageUnderPolicy(slot uint32, inheritedPolicy uint8) (use dfs.TypeSpace) {
 	type frame struct {
 		slot      uint32
 		inherited uint8
@@ -38,14 +38,14 @@ func (s *Tree) StorageTypeUsageUnderPolicy(slot uint32, inheritedPolicy uint8) (
 	for stack := []frame{{slot, inheritedPolicy}}; len(stack) > 0; {
 		p := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
-		in := s.inodes.At(p.slot)
+		in := tr.inodes.At(p.slot)
 		if own := in.StoragePolicy(); own != dfs.PolicyUnspecified {
 			p.inherited = own
 		}
 		if in.IsFile() {
-			AddFileStorageTypeUsage(&use, p.inherited, s.FileBytesPerReplica(p.slot), in.Redundancy())
+			AddFileStorageTypeUsage(&use, p.inherited, tr.FileBytesPerReplica(p.slot), in.Redundancy())
 		} else if in.body.low != 0 { // skip subdirectories that consume no space
-			s.dirs.forEachChild(in.blocksOrChildrenIndex(), func(child uint32) bool {
+			tr.dirs.forEachChild(in.blocksOrChildrenIndex(), func(child uint32) bool {
 				stack = append(stack, frame{child, p.inherited})
 				return true
 			})
@@ -56,52 +56,52 @@ func (s *Tree) StorageTypeUsageUnderPolicy(slot uint32, inheritedPolicy uint8) (
 
 // CurrentStorageTypeUsage returns the bytes that a subtree uses on each storage type under its
 // current storage policies.
-func (s *Tree) CurrentStorageTypeUsage(slot uint32) dfs.TypeSpace {
-	return s.StorageTypeUsageUnderPolicy(slot, s.InheritedStoragePolicy(slot))
+func (tr *Tree) CurrentStorageTypeUsage(slot uint32) dfs.TypeSpace {
+	return tr.StorageTypeUsageUnderPolicy(slot, tr.InheritedStoragePolicy(slot))
 }
 
 // StorageTypeUsageOfFileGrowth returns the space that delta more bytes of a file use on each
 // storage type.
-func (s *Tree) StorageTypeUsageOfFileGrowth(fileSlot uint32, delta int64) (use dfs.TypeSpace) {
-	if s.HasStorageTypeQuotas() {
-		AddFileStorageTypeUsage(&use, s.InheritedStoragePolicy(fileSlot), delta, s.inodes.At(fileSlot).Redundancy())
+func (tr *Tree) StorageTypeUsageOfFileGrowth(fileSlot uint32, delta int64) (use dfs.TypeSpace) {
+	if tr.HasStorageTypeQuotas() {
+		AddFileStorageTypeUsage(&use, tr.InheritedStoragePolicy(fileSlot), delta, tr.inodes.At(fileSlot).Redundancy())
 	}
 	return use
 }
 
 // chargeSubtreeToStorageTypeQuotas charges (sign 1) or refunds (-1) a subtree to dir and above.
-func (s *Tree) chargeSubtreeToStorageTypeQuotas(dir, slot uint32, sign int64) {
-	if !s.HasStorageTypeQuotaOnPath(dir) {
+func (tr *Tree) chargeSubtreeToStorageTypeQuotas(dir, slot uint32, sign int64) {
+	if !tr.HasStorageTypeQuotaOnPath(dir) {
 		return
 	}
-	use := s.StorageTypeUsageUnderPolicy(slot, s.InheritedStoragePolicy(dir))
+	use := tr.StorageTypeUsageUnderPolicy(slot, tr.InheritedStoragePolicy(dir))
 	for k := range use {
 		use[k] *= sign
 	}
-	s.addStorageTypeQuotaUsage(dir, use)
+	tr.addStorageTypeQuotaUsage(dir, use)
 }
 
 // addStorageTypeQuotaUsage adds delta to the storage type quotas of dir and its ancestors.
-func (s *Tree) addStorageTypeQuotaUsage(dir uint32, delta dfs.TypeSpace) {
+func (tr *Tree) addStorageTypeQuotaUsage(dir uint32, delta dfs.TypeSpace) {
 	if delta == (dfs.TypeSpace{}) {
 		return
 	}
-	for ; dir != 0; dir = s.inodes.At(dir).parent {
-		in := s.inodes.At(dir)
+	for ; dir != 0; dir = tr.inodes.At(dir).parent {
+		in := tr.inodes.At(dir)
 		if !in.HasFlag(flagTypeQuota) {
 			continue
 		}
-		q, _ := s.features.typeQuotas.Get(in.id)
+		q, _ := tr.features.typeQuotas.Get(in.id)
 		q.Used = q.Used.Plus(delta)
-		s.putStorageTypeQuota(dir, q)
+		tr.putStorageTypeQuota(dir, q)
 	}
 }
 
 // findDirsWithStorageTypeQuota returns the directories at and below the given inode that have a
 // storage type quota.
-func (s *Tree) findDirsWithStorageTypeQuota(slot uint32) (list []uint32) {
-	s.features.typeQuotas.Scan(func(id uint64, _ TypeQuota) bool {
-		if t := s.byID.Get(id); s.IsAncestorOrSelf(slot, t) {
+func (tr *Tree) findDirsWithStorageTypeQuota(slot uint32) (list []uint32) {
+	tr.features.typeQuotas.Scan(func(id uint64, _ TypeQuota) bool {
+		if t := tr.byID.Get(id); tr.IsAncestorOrSelf(slot, t) {
 			list = append(list, t)
 		}
 		return true
@@ -111,39 +111,39 @@ func (s *Tree) findDirsWithStorageTypeQuota(slot uint32) (list []uint32) {
 
 // dropStorageTypeQuotasInSubtree removes the storage type quotas from a subtree being deleted. Once
 // detached, its files inherit no storage policy, so their usage could not be tracked.
-func (s *Tree) dropStorageTypeQuotasInSubtree(slot uint32) {
-	for _, t := range s.findDirsWithStorageTypeQuota(slot) {
-		s.putStorageTypeQuota(t, TypeQuota{Limit: NoTypeLimits})
+func (tr *Tree) dropStorageTypeQuotasInSubtree(slot uint32) {
+	for _, t := range tr.findDirsWithStorageTypeQuota(slot) {
+		tr.putStorageTypeQuota(t, TypeQuota{Limit: NoTypeLimits})
 	}
 }
 
 // putStorageTypeQuota replaces a directory's storage type quotas, or removes them if q has no
 // limit.
-func (s *Tree) putStorageTypeQuota(dir uint32, q TypeQuota) {
-	in := s.inodes.At(dir)
-	if old, ok := s.features.typeQuotas.Get(in.id); ok {
-		s.sum.Sub(hashStorageTypeQuota(in.id, old))
+func (tr *Tree) putStorageTypeQuota(dir uint32, q TypeQuota) {
+	in := tr.inodes.At(dir)
+	if old, ok := tr.features.typeQuotas.Get(in.id); ok {
+		tr.sum.Sub(hashStorageTypeQuota(in.id, old))
 	}
 	set := q.Limit != NoTypeLimits
 	if in.HasFlag(flagTypeQuota) != set {
-		in = s.inodes.mutableInode(dir)
+		in = tr.inodes.mutableInode(dir)
 		in.setFlag(flagTypeQuota, set)
 	}
 	if !set {
-		s.features.typeQuotas.Delete(in.id)
+		tr.features.typeQuotas.Delete(in.id)
 		return
 	}
-	s.features.typeQuotas.Set(in.id, q)
-	s.sum.Add(hashStorageTypeQuota(in.id, q))
+	tr.features.typeQuotas.Set(in.id, q)
+	tr.sum.Add(hashStorageTypeQuota(in.id, q))
 }
 
 // verifyStorageTypeQuota checks that a directory's storage type quotas allow delta more bytes.
-func (s *Tree) verifyStorageTypeQuota(dir uint32, delta *dfs.TypeSpace) error {
-	q, _ := s.features.typeQuotas.Get(s.inodes.At(dir).id)
+func (tr *Tree) verifyStorageTypeQuota(dir uint32, delta *dfs.TypeSpace) error {
+	q, _ := tr.features.typeQuotas.Get(tr.inodes.At(dir).id)
 	for k, t := range dfs.QuotaTypes {
 		if used := q.Used[k] + delta[k]; delta[k] > 0 && q.Limit[k] >= 0 && used > q.Limit[k] {
 			return dfs.Errorf(dfs.TypeQuotaExceeded, "Quota by storage type : %s on path : %s is exceeded. quota = %s but space consumed = %s",
-				t, s.FullPath(dir), formatBinarySize(q.Limit[k]), formatBinarySize(used))
+				t, tr.FullPath(dir), formatBinarySize(q.Limit[k]), formatBinarySize(used))
 		}
 	}
 	return nil
@@ -202,15 +202,15 @@ func hashStorageTypeQuota(inodeID uint64, q TypeQuota) (total SetHash) {
 // snapshotOnlyStorageTypeUsage returns, for each directory, the bytes per storage type of the
 // deleted files under it that are kept for snapshots. It scans all such files, so it runs only for
 // a new quota or a changed storage policy.
-func (s *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
+func (tr *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
 	charged, all := map[uint32]dfs.TypeSpace{}, map[uint32]dfs.TypeSpace{}
-	for id := s.retained.nextAfter(0); id != 0; id = s.retained.nextAfter(id) {
-		i := s.byID.Get(id)
-		dir := s.inodes.At(i).parent
-		charged[dir] = charged[dir].Plus(s.StorageTypeUsageUnderPolicy(i, s.InheritedStoragePolicy(dir)))
+	for id := tr.retained.nextAfter(0); id != 0; id = tr.retained.nextAfter(id) {
+		i := tr.byID.Get(id)
+		dir := tr.inodes.At(i).parent
+		charged[dir] = charged[dir].Plus(tr.StorageTypeUsageUnderPolicy(i, tr.InheritedStoragePolicy(dir)))
 	}
 	for dir, use := range charged {
-		for ; dir != 0; dir = s.inodes.At(dir).parent {
+		for ; dir != 0; dir = tr.inodes.At(dir).parent {
 			all[dir] = all[dir].Plus(use)
 		}
 	}
@@ -220,42 +220,42 @@ func (s *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
 // withStorageTypeQuotaUpdate runs change, which alters an inode's replication or storage policy,
 // and updates the storage type quotas. Ancestors are charged the difference. Quotas at and below
 // the inode are recounted, because files there may inherit the new policy.
-func (s *Tree) withStorageTypeQuotaUpdate(slot uint32, change func()) {
-	parent := s.inodes.At(slot).parent
-	above := s.HasStorageTypeQuotaOnPath(parent)
+func (tr *Tree) withStorageTypeQuotaUpdate(slot uint32, change func()) {
+	parent := tr.inodes.At(slot).parent
+	above := tr.HasStorageTypeQuotaOnPath(parent)
 	var before, after dfs.TypeSpace
 	if above {
-		before = s.CurrentStorageTypeUsage(slot).Plus(s.snapshotOnlyStorageTypeUsage()[slot])
+		before = tr.CurrentStorageTypeUsage(slot).Plus(tr.snapshotOnlyStorageTypeUsage()[slot])
 	}
 	change()
 	if above {
-		after = s.CurrentStorageTypeUsage(slot).Plus(s.snapshotOnlyStorageTypeUsage()[slot])
+		after = tr.CurrentStorageTypeUsage(slot).Plus(tr.snapshotOnlyStorageTypeUsage()[slot])
 		for k := range after {
 			after[k] -= before[k]
 		}
-		s.addStorageTypeQuotaUsage(parent, after)
+		tr.addStorageTypeQuotaUsage(parent, after)
 	}
-	s.recountStorageTypeQuotas(slot)
+	tr.recountStorageTypeQuotas(slot)
 }
 
 // recountStorageTypeQuotas recounts the storage type quotas at and below the given inode after a
 // policy change.
-func (s *Tree) recountStorageTypeQuotas(slot uint32) {
-	list := s.findDirsWithStorageTypeQuota(slot)
+func (tr *Tree) recountStorageTypeQuotas(slot uint32) {
+	list := tr.findDirsWithStorageTypeQuota(slot)
 	if len(list) == 0 {
 		return
 	}
-	retained := s.snapshotOnlyStorageTypeUsage()
+	retained := tr.snapshotOnlyStorageTypeUsage()
 	for _, t := range list {
-		q, _ := s.features.typeQuotas.Get(s.inodes.At(t).id)
-		q.Used = s.CurrentStorageTypeUsage(t).Plus(retained[t])
-		s.putStorageTypeQuota(t, q)
+		q, _ := tr.features.typeQuotas.Get(tr.inodes.At(t).id)
+		q.Used = tr.CurrentStorageTypeUsage(t).Plus(retained[t])
+		tr.putStorageTypeQuota(t, q)
 	}
 }
 
 // StorageTypeQuota returns a directory's storage type quotas, and whether it has any.
-func (s *Tree) StorageTypeQuota(inodeID uint64) (TypeQuota, bool) {
-	return s.features.typeQuotas.Get(inodeID)
+func (tr *Tree) StorageTypeQuota(inodeID uint64) (TypeQuota, bool) {
+	return tr.features.typeQuotas.Get(inodeID)
 }
 
 // SetStorageTypeQuotas sets a directory's storage type quotas; -1 means no limit. If the directory
@@ -272,26 +272,26 @@ func (e Editor) SetStorageTypeQuotas(limits dfs.TypeSpace) {
 
 // SuspendStorageTypeQuotas removes all storage type quotas and returns their limits by inode ID. A
 // rollback needs this, as detached directories have no inherited storage policy to count usage by.
-func (s *Tree) SuspendStorageTypeQuotas() map[uint64]dfs.TypeSpace {
+func (tr *Tree) SuspendStorageTypeQuotas() map[uint64]dfs.TypeSpace {
 	limits := map[uint64]dfs.TypeSpace{}
-	for _, id := range s.features.typeQuotas.Keys() {
-		q, _ := s.features.typeQuotas.Get(id)
+	for _, id := range tr.features.typeQuotas.Keys() {
+		q, _ := tr.features.typeQuotas.Get(id)
 		limits[id] = q.Limit
-		s.putStorageTypeQuota(s.byID.Get(id), TypeQuota{Limit: NoTypeLimits})
+		tr.putStorageTypeQuota(tr.byID.Get(id), TypeQuota{Limit: NoTypeLimits})
 	}
 	return limits
 }
 
 // ResumeStorageTypeQuotas restores the storage type quotas that SuspendStorageTypeQuotas removed,
 // and recounts their usage. It skips deleted directories.
-func (s *Tree) ResumeStorageTypeQuotas(limits map[uint64]dfs.TypeSpace) {
+func (tr *Tree) ResumeStorageTypeQuotas(limits map[uint64]dfs.TypeSpace) {
 	if len(limits) == 0 {
 		return
 	}
-	retained := s.snapshotOnlyStorageTypeUsage()
+	retained := tr.snapshotOnlyStorageTypeUsage()
 	for _, id := range slices.Sorted(maps.Keys(limits)) {
-		if i := s.LookupLiveInode(dfs.InodeID(id)); i != 0 {
-			s.putStorageTypeQuota(i, TypeQuota{Limit: limits[id], Used: s.CurrentStorageTypeUsage(i).Plus(retained[i])})
+		if i := tr.LookupLiveInode(dfs.InodeID(id)); i != 0 {
+			tr.putStorageTypeQuota(i, TypeQuota{Limit: limits[id], Used: tr.CurrentStorageTypeUsage(i).Plus(retained[i])})
 		}
 	}
 }

@@ -42,9 +42,9 @@ type ECPolicyEntry struct {
 }
 
 // hash returns the erasure coding policy's contribution to the namespace digest.
-func (r ECPolicyEntry) hash() SetHash {
-	p := r.Policy
-	return HashRecordForDigest(tagECPolicy, uint64(p.ID), HashString(p.Codec), uint64(p.Data), uint64(p.Parity), uint64(p.CellSize), uint64(r.State))
+func (e ECPolicyEntry) hash() SetHash {
+	p := e.Policy
+	return HashRecordForDigest(tagECPolicy, uint64(p.ID), HashString(p.Codec), uint64(p.Data), uint64(p.Parity), uint64(p.CellSize), uint64(e.State))
 }
 
 // ECPolicyTable lists policies, sorted by ID. Entries are never removed, and the slice is replaced
@@ -54,8 +54,8 @@ type ECPolicyTable []ECPolicyEntry
 
 // ByID returns the erasure coding policy with the given ID. If the table lacks it, the entry holds
 // the built-in policy with that ID, or a nil Policy.
-func (l ECPolicyTable) ByID(id uint8) (row ECPolicyEntry, found bool) {
-	for _, row := range l {
+func (t ECPolicyTable) ByID(id uint8) (row ECPolicyEntry, found bool) {
+	for _, row := range t {
 		if row.Policy.ID == id {
 			return row, true
 		}
@@ -64,8 +64,8 @@ func (l ECPolicyTable) ByID(id uint8) (row ECPolicyEntry, found bool) {
 }
 
 // ByName returns the named erasure coding policy, from the table or the built-in ones, or nil.
-func (l ECPolicyTable) ByName(name []byte) *dfs.ECPolicy {
-	for _, row := range l {
+func (t ECPolicyTable) ByName(name []byte) *dfs.ECPolicy {
+	for _, row := range t {
 		if row.Policy.Name == string(name) {
 			return row.Policy
 		}
@@ -79,52 +79,52 @@ func (l ECPolicyTable) ByName(name []byte) *dfs.ECPolicy {
 }
 
 // PolicyForRedundancy returns a file's erasure coding policy, or nil if the file is replicated.
-func (l ECPolicyTable) PolicyForRedundancy(r Redundancy) *dfs.ECPolicy {
+func (t ECPolicyTable) PolicyForRedundancy(r Redundancy) *dfs.ECPolicy {
 	if r&Striped == 0 {
 		return nil
 	}
-	row, _ := l.ByID(uint8(r))
+	row, _ := t.ByID(uint8(r))
 	return row.Policy
 }
 
 // isValidRedundancy reports whether r is a replication factor or a known erasure coding policy.
-func (l ECPolicyTable) isValidRedundancy(r Redundancy) bool {
+func (t ECPolicyTable) isValidRedundancy(r Redundancy) bool {
 	if r&Striped == 0 {
 		return true
 	}
-	_, found := l.ByID(uint8(r))
+	_, found := t.ByID(uint8(r))
 	return found && r == Striped|Redundancy(uint8(r))
 }
 
 // PutECPolicy adds an erasure coding policy to the table, or replaces its entry.
-func (s *Tree) PutECPolicy(row ECPolicyEntry) {
-	list := slices.Clone(s.ec)
+func (tr *Tree) PutECPolicy(row ECPolicyEntry) {
+	list := slices.Clone(tr.ec)
 	at := 0
 	for at < len(list) && list[at].Policy.ID < row.Policy.ID {
 		at++
 	}
 	if at < len(list) && list[at].Policy.ID == row.Policy.ID {
-		s.sum.Sub(list[at].hash())
+		tr.sum.Sub(list[at].hash())
 	} else {
 		list = append(list, row)
 		copy(list[at+1:], list[at:])
 	}
-	list[at], s.ec = row, list
-	s.sum.Add(row.hash())
+	list[at], tr.ec = row, list
+	tr.sum.Add(row.hash())
 }
 
 // MarkECPolicyUsed adds a built-in erasure coding policy to the table if it is not yet there.
-func (s *Tree) MarkECPolicyUsed(id uint8) {
-	if row, found := s.ec.ByID(id); !found {
-		s.PutECPolicy(row)
+func (tr *Tree) MarkECPolicyUsed(id uint8) {
+	if row, found := tr.ec.ByID(id); !found {
+		tr.PutECPolicy(row)
 	}
 }
 
 // InheritedECPolicyName returns the EC policy name set on dir or its nearest ancestor, or nil.
-func (s *Tree) InheritedECPolicyName(dir uint32) []byte {
-	for ; dir != 0; dir = s.inodes.At(dir).parent {
-		if in := s.inodes.At(dir); in.HasFlag(FlagXAttr) {
-			list, _ := s.features.xattrs.Get(in.id)
+func (tr *Tree) InheritedECPolicyName(dir uint32) []byte {
+	for ; dir != 0; dir = tr.inodes.At(dir).parent {
+		if in := tr.inodes.At(dir); in.HasFlag(FlagXAttr) {
+			list, _ := tr.features.xattrs.Get(in.id)
 			if name := ECPolicyNameInXAttrs(list); name != nil {
 				return name
 			}
@@ -134,22 +134,22 @@ func (s *Tree) InheritedECPolicyName(dir uint32) []byte {
 }
 
 // EffectiveECPolicy returns the policy that new files in dir get, or nil if they are replicated.
-func (s *Tree) EffectiveECPolicy(dir uint32) *dfs.ECPolicy {
-	if len(s.ec) == 0 {
+func (tr *Tree) EffectiveECPolicy(dir uint32) *dfs.ECPolicy {
+	if len(tr.ec) == 0 {
 		return nil
 	}
-	return s.ec.ByName(s.InheritedECPolicyName(dir))
+	return tr.ec.ByName(tr.InheritedECPolicyName(dir))
 }
 
 // AddECPolicyToFileStatus sets the erasure coding policy in st, the status of the given inode.
 // inherited is the policy of the inode's parent, which applies to a directory that has none of its
 // own.
-func (s *Tree) AddECPolicyToFileStatus(st *dfs.FileStatus, slot uint32, inherited *dfs.ECPolicy) {
-	switch in := s.inodes.At(slot); {
+func (tr *Tree) AddECPolicyToFileStatus(st *dfs.FileStatus, slot uint32, inherited *dfs.ECPolicy) {
+	switch in := tr.inodes.At(slot); {
 	case in.IsFile():
-		SetFileStatusECPolicy(st, s.ec.PolicyForRedundancy(in.Redundancy()))
+		SetFileStatusECPolicy(st, tr.ec.PolicyForRedundancy(in.Redundancy()))
 	case in.HasFlag(FlagXAttr):
-		SetFileStatusECPolicy(st, s.EffectiveECPolicy(slot))
+		SetFileStatusECPolicy(st, tr.EffectiveECPolicy(slot))
 	default:
 		SetFileStatusECPolicy(st, inherited)
 	}
@@ -195,38 +195,38 @@ func policyAndReplicationForQuota(policy uint8, r Redundancy) (uint8, uint16) {
 
 // BlockBytesIncludingParity returns the size of one replica of a block of the given length. For a
 // block group, that is the size of all internal blocks.
-func (s *Tree) BlockBytesIncludingParity(in *Inode, length int64) int64 {
+func (tr *Tree) BlockBytesIncludingParity(in *Inode, length int64) int64 {
 	if in.IsStriped() {
-		return s.ec.PolicyForRedundancy(in.Redundancy()).SpaceConsumed(length)
+		return tr.ec.PolicyForRedundancy(in.Redundancy()).SpaceConsumed(length)
 	}
 	return length
 }
 
 // UnderConstructionBlockQuotaBytes returns the space charged for a block under construction: its
 // full size, because the writer may fill it without another RPC.
-func (s *Tree) UnderConstructionBlockQuotaBytes(in *Inode) int64 {
+func (tr *Tree) UnderConstructionBlockQuotaBytes(in *Inode) int64 {
 	if in.IsStriped() {
-		return in.BlockSize() * int64(s.ec.PolicyForRedundancy(in.Redundancy()).TotalUnits())
+		return in.BlockSize() * int64(tr.ec.PolicyForRedundancy(in.Redundancy()).TotalUnits())
 	}
 	return in.BlockSize()
 }
 
 // IsValidBlockLength reports whether a block of the file can have the given length.
-func (s *Tree) IsValidBlockLength(in *Inode, length int64) bool {
+func (tr *Tree) IsValidBlockLength(in *Inode, length int64) bool {
 	if in.IsStriped() {
-		return length >= 0 && length <= in.BlockSize()*int64(s.ec.PolicyForRedundancy(in.Redundancy()).Data)
+		return length >= 0 && length <= in.BlockSize()*int64(tr.ec.PolicyForRedundancy(in.Redundancy()).Data)
 	}
 	return length >= 0 && length <= MaxBlockLength
 }
 
 // stripedFileQuotaBytes returns a striped file's quota usage, including parity. It visits every
 // block group, because the parity size depends on each group's length.
-func (s *Tree) stripedFileQuotaBytes(fileSlot uint32) (bytes int64) {
-	in := s.inodes.At(fileSlot)
-	p := s.ec.PolicyForRedundancy(in.Redundancy())
-	s.WalkBlocks(fileSlot, func(ref uint32) bool {
-		if b := s.BlockAt(ref); b.State() < dfs.BlockCommitted {
-			bytes += s.UnderConstructionBlockQuotaBytes(in)
+func (tr *Tree) stripedFileQuotaBytes(fileSlot uint32) (bytes int64) {
+	in := tr.inodes.At(fileSlot)
+	p := tr.ec.PolicyForRedundancy(in.Redundancy())
+	tr.WalkBlocks(fileSlot, func(ref uint32) bool {
+		if b := tr.BlockAt(ref); b.State() < dfs.BlockCommitted {
+			bytes += tr.UnderConstructionBlockQuotaBytes(in)
 		} else {
 			bytes += p.SpaceConsumed(b.Size())
 		}
@@ -236,23 +236,23 @@ func (s *Tree) stripedFileQuotaBytes(fileSlot uint32) (bytes int64) {
 }
 
 // AllocBlockID allocates a file's next block ID. A block group reserves IDs for internal blocks.
-func (s *Tree) AllocBlockID(in *Inode) dfs.BlockID {
+func (tr *Tree) AllocBlockID(in *Inode) dfs.BlockID {
 	if !in.IsStriped() {
-		return s.NewContiguousBlockID()
+		return tr.NewContiguousBlockID()
 	}
-	first := (s.counters.NextBlock + dfs.MaxBlocksInGroup - 1) &^ (dfs.MaxBlocksInGroup - 1)
-	s.counters.NextBlock = first + dfs.MaxBlocksInGroup
+	first := (tr.counters.NextBlock + dfs.MaxBlocksInGroup - 1) &^ (dfs.MaxBlocksInGroup - 1)
+	tr.counters.NextBlock = first + dfs.MaxBlocksInGroup
 	return dfs.StripedBit | dfs.BlockID(first)
 }
 
 // LookupBlockRef returns a reference to the block with the given ID, or 0. A striped block group is
 // found only by the ID of its first internal block.
-func (s *Tree) LookupBlockRef(id dfs.BlockID) uint32 {
-	if ref := s.byBlock.Get(uint64(id.SequenceNumber())); ref != 0 && s.BlockAt(ref).PublicID() == id {
+func (tr *Tree) LookupBlockRef(id dfs.BlockID) uint32 {
+	if ref := tr.byBlock.Get(uint64(id.SequenceNumber())); ref != 0 && tr.BlockAt(ref).PublicID() == id {
 		return ref
 	}
 	return 0
 }
 
 // ECPolicies returns the erasure coding policies that were used or changed. The list is read-only.
-func (s *Tree) ECPolicies() ECPolicyTable { return s.ec }
+func (tr *Tree) ECPolicies() ECPolicyTable { return tr.ec }

@@ -46,11 +46,11 @@ type Editor struct {
 }
 
 // EditInode returns an Editor for an inode, after letting the Hook save its state for snapshots.
-func (s *Tree) EditInode(slot uint32, kind ChangeKind) Editor {
+func (tr *Tree) EditInode(slot uint32, kind ChangeKind) Editor {
 	if kind != Unversioned {
-		s.beforeChange(slot, kind)
+		tr.beforeChange(slot, kind)
 	}
-	return Editor{s, slot}
+	return Editor{tr, slot}
 }
 
 // Slot returns the slot of the inode being edited.
@@ -68,12 +68,12 @@ type Metadata struct {
 }
 
 // InodeMetadata returns the attributes of an inode.
-func (s *Tree) InodeMetadata(in *Inode) Metadata {
+func (tr *Tree) InodeMetadata(in *Inode) Metadata {
 	return Metadata{
 		Mode:       in.Perm(),
 		Policy:     in.StoragePolicy(),
-		Owner:      s.OwnerName(in),
-		Group:      s.GroupName(in),
+		Owner:      tr.OwnerName(in),
+		Group:      tr.GroupName(in),
 		ModTime:    in.ModTime(),
 		AccessTime: in.AccessTime(),
 		Layout:     in.PackedBlockSizeAndRedundancy(),
@@ -92,21 +92,21 @@ func (e Editor) SetMetadata(m Metadata) {
 }
 
 // storeMetadata is like SetMetadata but does not update storage type quotas.
-func (s *Tree) storeMetadata(slot uint32, m *Metadata) {
-	in := s.inodes.mutableInode(slot)
-	s.sum.Sub(s.hashInodeAttrs(in))
+func (tr *Tree) storeMetadata(slot uint32, m *Metadata) {
+	in := tr.inodes.mutableInode(slot)
+	tr.sum.Sub(tr.hashInodeAttrs(in))
 	in.setPerm(m.Mode)
 	in.setStoragePolicy(m.Policy)
-	in.setOwner(s.strings.replaceRef(in.ownerID(), m.Owner))
-	in.setGroup(s.strings.replaceRef(in.groupID(), m.Group))
+	in.setOwner(tr.strings.replaceRef(in.ownerID(), m.Owner))
+	in.setGroup(tr.strings.replaceRef(in.groupID(), m.Group))
 	in.setModTime(m.ModTime)
 	in.setAccessTime(m.AccessTime)
 	if in.IsFile() && in.layout != m.Layout {
-		before := s.SpaceConsumed(slot)
+		before := tr.SpaceConsumed(slot)
 		in.layout = m.Layout
-		s.addQuotaUsage(in.parent, 0, s.SpaceConsumed(slot)-before)
+		tr.addQuotaUsage(in.parent, 0, tr.SpaceConsumed(slot)-before)
 	}
-	s.sum.Add(s.hashInodeAttrs(in))
+	tr.sum.Add(tr.hashInodeAttrs(in))
 }
 
 // SetModTime sets the inode's modification time in Unix milliseconds.
@@ -119,42 +119,42 @@ func (e Editor) SetModTime(timeMillis int64) {
 }
 
 // SetSnapshotFlag records whether an inode has snapshot records. The digest does not change.
-func (s *Tree) SetSnapshotFlag(slot uint32, on bool) {
-	if s.inodes.At(slot).HasFlag(FlagSnapshot) != on {
-		s.inodes.mutableInode(slot).setFlag(FlagSnapshot, on)
+func (tr *Tree) SetSnapshotFlag(slot uint32, on bool) {
+	if tr.inodes.At(slot).HasFlag(FlagSnapshot) != on {
+		tr.inodes.mutableInode(slot).setFlag(FlagSnapshot, on)
 	}
 }
 
 // Format initializes the counters of an empty tree and creates its root directory.
-func (s *Tree) Format(owner, group string, mode dfs.Mode, timeMillis int64) {
-	s.counters.NextInode = uint64(dfs.RootInodeID)
-	s.counters.NextBlock = uint64(dfs.FirstBlockID)
-	s.counters.NextGenStamp = uint64(dfs.FirstGenStamp)
-	i := s.allocInode(dfs.TypeDirectory, mode, s.strings.intern(owner), s.strings.intern(group), timeMillis)
-	in := s.inodes.At(i)
-	s.sum.Add(s.hashInodeLocation(in))
-	s.sum.Add(s.hashInodeAttrs(in))
+func (tr *Tree) Format(owner, group string, mode dfs.Mode, timeMillis int64) {
+	tr.counters.NextInode = uint64(dfs.RootInodeID)
+	tr.counters.NextBlock = uint64(dfs.FirstBlockID)
+	tr.counters.NextGenStamp = uint64(dfs.FirstGenStamp)
+	i := tr.allocInode(dfs.TypeDirectory, mode, tr.strings.intern(owner), tr.strings.intern(group), timeMillis)
+	in := tr.inodes.At(i)
+	tr.sum.Add(tr.hashInodeLocation(in))
+	tr.sum.Add(tr.hashInodeAttrs(in))
 }
 
 // allocInode allocates an inode that is in no directory yet. The caller must add it to the digest.
-func (s *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32, timeMillis int64) uint32 {
-	i := s.inodes.Alloc()
-	in := s.inodes.mutableInode(i)
-	in.id = s.counters.NextInode
-	s.counters.NextInode++
+func (tr *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32, timeMillis int64) uint32 {
+	i := tr.inodes.Alloc()
+	in := tr.inodes.mutableInode(i)
+	in.id = tr.counters.NextInode
+	tr.counters.NextInode++
 	in.mode = uint16(typ) << typeShift
 	in.setPerm(mode)
 	in.owner, in.group = owner, group
-	s.strings.addRef(owner)
-	s.strings.addRef(group)
+	tr.strings.addRef(owner)
+	tr.strings.addRef(group)
 	in.setModTime(timeMillis)
-	s.byID.Set(in.id, i)
+	tr.byID.Set(in.id, i)
 	if typ == dfs.TypeDirectory {
 		in.layout = 1
-		in.setBlocksOrChildrenIndex(s.dirs.allocChildIndex())
-		s.counters.DirCount++
+		in.setBlocksOrChildrenIndex(tr.dirs.allocChildIndex())
+		tr.counters.DirCount++
 	} else {
-		s.counters.Files++
+		tr.counters.Files++
 	}
 	return i
 }
@@ -173,188 +173,188 @@ type Template struct {
 }
 
 // CreateInode creates an inode in dir, with dir's default ACL. The name must not exist in dir.
-func (s *Tree) CreateInode(dir uint32, name string, t *Template) Editor {
-	i := s.allocInode(t.Type, t.Mode, s.strings.intern(t.Owner), s.inodes.At(dir).groupID(), t.Time)
-	s.AttachInode(i, dir, name)
-	s.AdvanceModTime(dir, t.Time)
-	in := s.inodes.mutableInode(i)
+func (tr *Tree) CreateInode(dir uint32, name string, t *Template) Editor {
+	i := tr.allocInode(t.Type, t.Mode, tr.strings.intern(t.Owner), tr.inodes.At(dir).groupID(), t.Time)
+	tr.AttachInode(i, dir, name)
+	tr.AdvanceModTime(dir, t.Time)
+	in := tr.inodes.mutableInode(i)
 	if t.Type == dfs.TypeFile {
 		in.setAccessTime(t.Time)
 		in.setStoragePolicy(t.Policy)
 		in.layout = t.Layout
 	}
-	s.inheritDefaultACL(dir, i, t.Mode, t.Unmasked)
-	s.sum.Add(s.hashInodeAttrs(in))
-	return Editor{s, i}
+	tr.inheritDefaultACL(dir, i, t.Mode, t.Unmasked)
+	tr.sum.Add(tr.hashInodeAttrs(in))
+	return Editor{tr, i}
 }
 
 // CreateParentlessFile creates an empty hidden file to hold blocks removed from another file, whose
 // permissions, block size, redundancy and effective storage policy it copies.
-func (s *Tree) CreateParentlessFile(templateSlot uint32) Editor {
-	from := s.inodes.At(templateSlot)
-	i := s.allocInode(dfs.TypeFile, from.Perm(), from.ownerID(), from.groupID(), from.ModTime())
-	in := s.inodes.mutableInode(i)
+func (tr *Tree) CreateParentlessFile(templateSlot uint32) Editor {
+	from := tr.inodes.At(templateSlot)
+	i := tr.allocInode(dfs.TypeFile, from.Perm(), from.ownerID(), from.groupID(), from.ModTime())
+	in := tr.inodes.mutableInode(i)
 	in.layout = from.layout
-	in.setStoragePolicy(s.InheritedStoragePolicy(templateSlot))
+	in.setStoragePolicy(tr.InheritedStoragePolicy(templateSlot))
 	in.setFlag(FlagDetached, true)
-	s.sum.Add(s.hashInodeAttrs(in))
-	return Editor{s, i}
+	tr.sum.Add(tr.hashInodeAttrs(in))
+	return Editor{tr, i}
 }
 
 // AttachInode links a detached inode into dir under name. It sets name and parent first, because
 // the child index and the digest read them from the inode.
-func (s *Tree) AttachInode(slot, dir uint32, name string) {
-	s.beforeChange(dir, Update)
-	in := s.inodes.mutableInode(slot)
+func (tr *Tree) AttachInode(slot, dir uint32, name string) {
+	tr.beforeChange(dir, Update)
+	in := tr.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, false)
-	in.name, in.length = s.arena.storeName(name), uint16(len(name))
+	in.name, in.length = tr.arena.storeName(name), uint16(len(name))
 	in.parent = dir
-	s.names.Insert(HashName(s.seed, dir, name), slot)
-	d := s.inodes.mutableInode(dir)
+	tr.names.Insert(HashName(tr.seed, dir, name), slot)
+	d := tr.inodes.mutableInode(dir)
 	// An empty directory can be deleted regardless of its own permissions, but a non-empty one
 	// cannot. So adding the first child makes pending recursive deletes recheck permissions.
 	d.body.high++
-	if d.BlockOrChildCount() == 1 && !s.hasSamePermissionsAsParent(d) {
-		s.counters.AccessEpoch++
+	if d.BlockOrChildCount() == 1 && !tr.hasSamePermissionsAsParent(d) {
+		tr.counters.AccessEpoch++
 	}
-	s.dirs.addChild(s, d.blocksOrChildrenIndex(), slot)
-	s.sum.Add(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(dir, slot, 1)
+	tr.dirs.addChild(tr, d.blocksOrChildrenIndex(), slot)
+	tr.sum.Add(tr.hashInodeLocation(in))
+	tr.addSubtreeQuotaUsage(dir, slot, 1)
 }
 
 // DetachInode unlinks an inode from its parent and clears its name.
-func (s *Tree) DetachInode(slot uint32) {
-	s.beforeChange(slot, Update)
-	s.beforeChange(s.inodes.At(slot).parent, Update)
-	in := s.inodes.mutableInode(slot)
-	s.sum.Sub(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(in.parent, slot, -1)
-	d := s.inodes.mutableInode(in.parent)
-	s.dirs.removeChild(s, d.blocksOrChildrenIndex(), slot)
+func (tr *Tree) DetachInode(slot uint32) {
+	tr.beforeChange(slot, Update)
+	tr.beforeChange(tr.inodes.At(slot).parent, Update)
+	in := tr.inodes.mutableInode(slot)
+	tr.sum.Sub(tr.hashInodeLocation(in))
+	tr.addSubtreeQuotaUsage(in.parent, slot, -1)
+	d := tr.inodes.mutableInode(in.parent)
+	tr.dirs.removeChild(tr, d.blocksOrChildrenIndex(), slot)
 	d.body.high--
 	// Clear the name last, because the child index and the name table need it to find the inode.
-	s.freeInodeName(slot, in)
+	tr.freeInodeName(slot, in)
 	in.name, in.length = 0, 0
 	in.parent = 0
 }
 
 // AdvanceModTime sets a directory's modification time, unless it is already later.
-func (s *Tree) AdvanceModTime(dir uint32, timeMillis int64) {
-	if timeMillis > s.inodes.At(dir).ModTime() {
-		s.EditInode(dir, Update).SetModTime(timeMillis)
+func (tr *Tree) AdvanceModTime(dir uint32, timeMillis int64) {
+	if timeMillis > tr.inodes.At(dir).ModTime() {
+		tr.EditInode(dir, Update).SetModTime(timeMillis)
 	}
 }
 
 // freeInodeName frees the name of the given inode.
-func (s *Tree) freeInodeName(slot uint32, in *Inode) {
-	s.names.Remove(HashName(s.seed, in.parent, s.NameBytes(in)), slot)
-	s.arena.freeName(in.name, in.nameLen())
+func (tr *Tree) freeInodeName(slot uint32, in *Inode) {
+	tr.names.Remove(HashName(tr.seed, in.parent, tr.NameBytes(in)), slot)
+	tr.arena.freeName(in.name, in.nameLen())
 }
 
 // RenameInode renames an inode into dir, which must have no child of that name.
-func (s *Tree) RenameInode(slot, dir uint32, name string) {
-	from := s.inodes.At(slot).parent
+func (tr *Tree) RenameInode(slot, dir uint32, name string) {
+	from := tr.inodes.At(slot).parent
 	// The subtree's ancestors change, so pending recursive deletes must recheck their permissions.
-	if s.inodes.At(slot).IsDir() {
-		s.ForceDeletePermissionRecheck()
+	if tr.inodes.At(slot).IsDir() {
+		tr.ForceDeletePermissionRecheck()
 	}
-	s.DetachInode(slot)
-	s.AttachInode(slot, dir, name)
-	if s.HasStorageTypeQuotas() && s.InheritedStoragePolicy(from) != s.InheritedStoragePolicy(dir) {
-		s.recountStorageTypeQuotas(slot)
+	tr.DetachInode(slot)
+	tr.AttachInode(slot, dir, name)
+	if tr.HasStorageTypeQuotas() && tr.InheritedStoragePolicy(from) != tr.InheritedStoragePolicy(dir) {
+		tr.recountStorageTypeQuotas(slot)
 	}
 }
 
 // DetachInodeKeepingStoragePolicy is like DetachInode, for a deleted inode that stays in memory. An
 // inherited storage policy becomes the inode's own, because replica placement and quotas depend on
 // it. Storage type quotas in its subtree are removed.
-func (s *Tree) DetachInodeKeepingStoragePolicy(slot uint32) {
-	s.dropStorageTypeQuotasInSubtree(slot)
-	policy := s.InheritedStoragePolicy(slot)
-	s.DetachInode(slot)
-	in := s.inodes.mutableInode(slot)
-	s.sum.Sub(s.hashInodeAttrs(in))
+func (tr *Tree) DetachInodeKeepingStoragePolicy(slot uint32) {
+	tr.dropStorageTypeQuotasInSubtree(slot)
+	policy := tr.InheritedStoragePolicy(slot)
+	tr.DetachInode(slot)
+	in := tr.inodes.mutableInode(slot)
+	tr.sum.Sub(tr.hashInodeAttrs(in))
 	in.setStoragePolicy(policy)
-	s.sum.Add(s.hashInodeAttrs(in))
+	tr.sum.Add(tr.hashInodeAttrs(in))
 }
 
 // RetainForSnapshot keeps a deleted inode for a snapshot and charges it to dir's quotas.
-func (s *Tree) RetainForSnapshot(slot, dir uint32) {
-	in := s.inodes.mutableInode(slot)
+func (tr *Tree) RetainForSnapshot(slot, dir uint32) {
+	in := tr.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, true)
 	in.parent = dir
-	s.retained.add(in.id)
-	s.sum.Add(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(dir, slot, 1)
+	tr.retained.add(in.id)
+	tr.sum.Add(tr.hashInodeLocation(in))
+	tr.addSubtreeQuotaUsage(dir, slot, 1)
 }
 
 // StopRetainingForSnapshot undoes RetainForSnapshot: the inode is no longer charged to any quota.
-func (s *Tree) StopRetainingForSnapshot(slot uint32) {
-	in := s.inodes.mutableInode(slot)
-	s.sum.Sub(s.hashInodeLocation(in))
-	s.addSubtreeQuotaUsage(in.parent, slot, -1)
-	s.retained.remove(in.id)
+func (tr *Tree) StopRetainingForSnapshot(slot uint32) {
+	in := tr.inodes.mutableInode(slot)
+	tr.sum.Sub(tr.hashInodeLocation(in))
+	tr.addSubtreeQuotaUsage(in.parent, slot, -1)
+	tr.retained.remove(in.id)
 	in.parent = 0
 }
 
 // QueueSubtreeForDeletion removes a directory from the tree, if it is still there, and queues its
 // subtree to be freed incrementally.
-func (s *Tree) QueueSubtreeForDeletion(slot uint32) {
-	if s.HasStorageTypeQuotas() && s.LookupLiveInode(dfs.InodeID(s.inodes.At(slot).id)) != 0 {
-		s.dropStorageTypeQuotasInSubtree(slot)
+func (tr *Tree) QueueSubtreeForDeletion(slot uint32) {
+	if tr.HasStorageTypeQuotas() && tr.LookupLiveInode(dfs.InodeID(tr.inodes.At(slot).id)) != 0 {
+		tr.dropStorageTypeQuotasInSubtree(slot)
 	}
-	if s.inodes.At(slot).parent != 0 {
-		s.DetachInode(slot)
+	if tr.inodes.At(slot).parent != 0 {
+		tr.DetachInode(slot)
 	}
-	in := s.inodes.mutableInode(slot)
+	in := tr.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, true)
-	s.sum.Add(s.hashInodeLocation(in))
-	s.detached.Set(in.id, struct{}{})
+	tr.sum.Add(tr.hashInodeLocation(in))
+	tr.detached.Set(in.id, struct{}{})
 }
 
 // NumDeletedSubtrees returns the number of deleted subtrees that wait to be freed.
-func (s *Tree) NumDeletedSubtrees() int { return s.detached.Len() }
+func (tr *Tree) NumDeletedSubtrees() int { return tr.detached.Len() }
 
 // NextDeletedSubtree returns the slot of the queued directory with the smallest ID, or 0.
-func (s *Tree) NextDeletedSubtree() uint32 {
-	id, _, _ := s.detached.Min()
-	return s.byID.Get(id)
+func (tr *Tree) NextDeletedSubtree() uint32 {
+	id, _, _ := tr.detached.Min()
+	return tr.byID.Get(id)
 }
 
 // FreeInode frees an inode that is already out of the tree and has no blocks, children or writer.
-func (s *Tree) FreeInode(slot uint32) {
-	in := s.inodes.At(slot)
+func (tr *Tree) FreeInode(slot uint32) {
+	in := tr.inodes.At(slot)
 	if in.HasFlag(FlagDetached) {
-		_, queued := s.detached.Delete(in.id)
+		_, queued := tr.detached.Delete(in.id)
 		if queued {
-			s.sum.Sub(s.hashInodeLocation(in))
+			tr.sum.Sub(tr.hashInodeLocation(in))
 		}
 	}
-	s.sum.Sub(s.hashInodeAttrs(in))
-	s.dropACLXAttrsAndQuotas(in)
-	s.strings.dropRef(in.ownerID())
-	s.strings.dropRef(in.groupID())
-	s.byID.Set(in.id, 0)
+	tr.sum.Sub(tr.hashInodeAttrs(in))
+	tr.dropACLXAttrsAndQuotas(in)
+	tr.strings.dropRef(in.ownerID())
+	tr.strings.dropRef(in.groupID())
+	tr.byID.Set(in.id, 0)
 	if in.IsDir() {
-		s.dirs.freeChildIndex(in.blocksOrChildrenIndex())
-		s.counters.DirCount--
+		tr.dirs.freeChildIndex(in.blocksOrChildrenIndex())
+		tr.counters.DirCount--
 	} else {
-		s.counters.Files--
+		tr.counters.Files--
 	}
-	s.inodes.FreeSlot(slot)
+	tr.inodes.FreeSlot(slot)
 }
 
 // FreeSubtree detaches and frees the inodes that ListSubtree has returned, children before their
 // directory. It first calls release with each, which must free a file's blocks and end its writer.
 // The child indexes and counters inside the subtree are not updated, since they are freed too.
-func (s *Tree) FreeSubtree(slots []uint32, release func(slot uint32)) {
-	s.DetachInode(slots[0])
+func (tr *Tree) FreeSubtree(slots []uint32, release func(slot uint32)) {
+	tr.DetachInode(slots[0])
 	for _, i := range slices.Backward(slots) {
 		release(i)
-		if in := s.inodes.At(i); in.parent != 0 {
-			s.sum.Sub(s.hashInodeLocation(in))
-			s.freeInodeName(i, in)
+		if in := tr.inodes.At(i); in.parent != 0 {
+			tr.sum.Sub(tr.hashInodeLocation(in))
+			tr.freeInodeName(i, in)
 		}
-		s.FreeInode(i)
+		tr.FreeInode(i)
 	}
 }

@@ -15,16 +15,16 @@ type ChunkWriter struct {
 }
 
 // EndRecord must be called after each record is encoded. It emits the current chunk once full.
-func (k *ChunkWriter) EndRecord() {
-	if len(k.Coder.Data) >= targetChunkBytes {
-		k.Flush()
+func (w *ChunkWriter) EndRecord() {
+	if len(w.Coder.Data) >= targetChunkBytes {
+		w.Flush()
 	}
 }
 
 // Flush emits any buffered records as a chunk.
-func (k *ChunkWriter) Flush() {
-	if k.Err == nil && len(k.Coder.Data) > 0 {
-		k.Err = k.Emit(k.Coder.Data)
+func (w *ChunkWriter) Flush() {
+	if w.Err == nil && len(w.Coder.Data) > 0 {
+		w.Err = w.Emit(w.Coder.Data)
 	}
-	k.Coder.Data = k.Coder.Data[:0]
+	w.Coder.Data = w.Coder.Data[:0]
 }

@@ -27,7 +27,7 @@ type ECPolicyRecord struct {
 // Kind returns KindECPolicy, the op's type in the edit log.
 func (*ECPolicy) Kind() Kind { return KindECPolicy }
 
-func (o *ECPolicy) encodeOrDecodeFields(c *Coder) { o.EncodeOrDecode(c) }
+func (p *ECPolicy) encodeOrDecodeFields(c *Coder) { p.EncodeOrDecode(c) }
 
 // ECPolicyFields is the number of fields of an ECPolicyRecord.
 const ECPolicyFields = 6

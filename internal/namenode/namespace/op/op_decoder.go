@@ -13,15 +13,15 @@ type Decoder struct {
 	setAttr      SetAttr
 }
 
-// Decode decodes a record or fails with dfs.Corrupt. The op is valid until rec or x is reused.
-func (x *Decoder) Decode(rec []byte) (Op, error) {
-	c := &x.coder
+// Decode decodes a record or fails with dfs.Corrupt. The op is valid until rec or d is reused.
+func (d *Decoder) Decode(rec []byte) (Op, error) {
+	c := &d.coder
 	*c = Coder{Data: rec, Decoding: true}
 	kind, err := decodeKindAndVersion(c)
 	if err != nil {
 		return nil, err
 	}
-	op := x.emptyOpOfKind(kind)
+	op := d.emptyOpOfKind(kind)
 	if err := decodeOpFields(c, op); err != nil {
 		return nil, err
 	}
@@ -29,32 +29,32 @@ func (x *Decoder) Decode(rec []byte) (Op, error) {
 }
 
 // emptyOpOfKind returns a cleared op of the given kind, reusing one if possible.
-func (x *Decoder) emptyOpOfKind(kind Kind) Op {
+func (d *Decoder) emptyOpOfKind(kind Kind) Op {
 	switch kind {
 	case KindMkdirs:
-		x.mkdirs = Mkdirs{Names: x.mkdirs.Names[:0]}
-		return &x.mkdirs
+		d.mkdirs = Mkdirs{Names: d.mkdirs.Names[:0]}
+		return &d.mkdirs
 	case KindCreate:
-		x.create = Create{Names: x.create.Names[:0]}
-		return &x.create
+		d.create = Create{Names: d.create.Names[:0]}
+		return &d.create
 	case KindAddBlock:
-		x.addBlock = AddBlock{}
-		return &x.addBlock
+		d.addBlock = AddBlock{}
+		return &d.addBlock
 	case KindUpdateBlocks:
-		x.updateBlocks = UpdateBlocks{}
-		return &x.updateBlocks
+		d.updateBlocks = UpdateBlocks{}
+		return &d.updateBlocks
 	case KindClose:
-		x.close = Close{}
-		return &x.close
+		d.close = Close{}
+		return &d.close
 	case KindDelete:
-		x.delete = Delete{}
-		return &x.delete
+		d.delete = Delete{}
+		return &d.delete
 	case KindRename:
-		x.rename = Rename{}
-		return &x.rename
+		d.rename = Rename{}
+		return &d.rename
 	case KindSetAttr:
-		x.setAttr = SetAttr{}
-		return &x.setAttr
+		d.setAttr = SetAttr{}
+		return &d.setAttr
 	}
 	return New(kind)
 }

@@ -219,184 +219,184 @@ func encodeOrDecodeCommonFields(c *Coder, h *Head) {
 // encodeOrDecodeFields encodes or decodes the op's fields in record order, as for all ops below.
 // These lists define the log format: a new field needs a new record version and an entry in
 // docs/contributing/formats/records.md.
-func (o *Mkdirs) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Parent)
-	c.EncodeOrDecodeStrings(&o.Names)
-	EncodeOrDecodeUint(c, &o.Mode)
-	EncodeOrDecodeUint(c, &o.Unmasked)
-	c.EncodeOrDecodeBool(&o.HasUnmasked)
-	c.String(&o.Owner)
-	c.EncodeOrDecodeBool(&o.CreateParent)
+func (m *Mkdirs) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &m.Parent)
+	c.EncodeOrDecodeStrings(&m.Names)
+	EncodeOrDecodeUint(c, &m.Mode)
+	EncodeOrDecodeUint(c, &m.Unmasked)
+	c.EncodeOrDecodeBool(&m.HasUnmasked)
+	c.String(&m.Owner)
+	c.EncodeOrDecodeBool(&m.CreateParent)
 }
 
-func (o *Create) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Parent)
-	c.EncodeOrDecodeStrings(&o.Names)
-	EncodeOrDecodeUint(c, &o.Mode)
-	EncodeOrDecodeUint(c, &o.Unmasked)
-	c.EncodeOrDecodeBool(&o.HasUnmasked)
-	c.String(&o.Owner)
-	c.String(&o.Holder)
-	c.String(&o.Machine)
-	EncodeOrDecodeUint(c, &o.Flags)
-	c.EncodeOrDecodeBool(&o.CreateParent)
-	EncodeOrDecodeUint(c, &o.Replication)
-	EncodeOrDecodeInt(c, &o.BlockSize)
-	EncodeOrDecodeUint(c, &o.Policy)
-	EncodeOrDecodeUint(c, &o.ECPolicy)
-	EncodeOrDecodeUint(c, &o.Existing)
-	if len(o.Key) > 0 || o.ECPolicy != 0 || c.Decoding && c.Version >= zoneVersion {
-		c.EncodeOrDecodeBytes(&o.Key)
+func (cr *Create) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &cr.Parent)
+	c.EncodeOrDecodeStrings(&cr.Names)
+	EncodeOrDecodeUint(c, &cr.Mode)
+	EncodeOrDecodeUint(c, &cr.Unmasked)
+	c.EncodeOrDecodeBool(&cr.HasUnmasked)
+	c.String(&cr.Owner)
+	c.String(&cr.Holder)
+	c.String(&cr.Machine)
+	EncodeOrDecodeUint(c, &cr.Flags)
+	c.EncodeOrDecodeBool(&cr.CreateParent)
+	EncodeOrDecodeUint(c, &cr.Replication)
+	EncodeOrDecodeInt(c, &cr.BlockSize)
+	EncodeOrDecodeUint(c, &cr.Policy)
+	EncodeOrDecodeUint(c, &cr.ECPolicy)
+	EncodeOrDecodeUint(c, &cr.Existing)
+	if len(cr.Key) > 0 || cr.ECPolicy != 0 || c.Decoding && c.Version >= zoneVersion {
+		c.EncodeOrDecodeBytes(&cr.Key)
 	}
-	if c.Decoding && c.Version != RecordVersion(o) {
+	if c.Decoding && c.Version != RecordVersion(cr) {
 		c.MarkInputInvalid()
 	}
 }
 
-func (o *AddBlock) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.File)
-	c.String(&o.Holder)
-	c.EncodeOrDecodeBlock(&o.Previous)
+func (b *AddBlock) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &b.File)
+	c.String(&b.Holder)
+	c.EncodeOrDecodeBlock(&b.Previous)
 }
 
-func (o *AbandonBlock) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.File)
-	c.String(&o.Holder)
-	c.EncodeOrDecodeBlock(&o.Block)
+func (b *AbandonBlock) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &b.File)
+	c.String(&b.Holder)
+	c.EncodeOrDecodeBlock(&b.Block)
 }
 
-func (o *UpdateBlocks) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.File)
-	c.String(&o.Holder)
-	EncodeOrDecodeUint(c, &o.Action)
-	EncodeOrDecodeUint(c, &o.Old)
-	c.EncodeOrDecodeBlock(&o.Block)
+func (b *UpdateBlocks) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &b.File)
+	c.String(&b.Holder)
+	EncodeOrDecodeUint(c, &b.Action)
+	EncodeOrDecodeUint(c, &b.Old)
+	c.EncodeOrDecodeBlock(&b.Block)
 }
 
-func (o *Close) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.File)
-	c.String(&o.Holder)
-	c.EncodeOrDecodeBlock(&o.Last)
+func (cl *Close) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &cl.File)
+	c.String(&cl.Holder)
+	c.EncodeOrDecodeBlock(&cl.Last)
 }
 
-func (o *Append) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.File)
-	c.String(&o.Holder)
-	c.String(&o.Machine)
-	c.EncodeOrDecodeBool(&o.NewBlock)
+func (a *Append) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &a.File)
+	c.String(&a.Holder)
+	c.String(&a.Machine)
+	c.EncodeOrDecodeBool(&a.NewBlock)
 }
 
-func (o *Delete) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Parent)
-	c.String(&o.Name)
-	EncodeOrDecodeUint(c, &o.Target)
-	c.EncodeOrDecodeBool(&o.Recursive)
-	EncodeOrDecodeUint(c, &o.Epoch)
-	EncodeOrDecodeUint(c, &o.Reap)
+func (d *Delete) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &d.Parent)
+	c.String(&d.Name)
+	EncodeOrDecodeUint(c, &d.Target)
+	c.EncodeOrDecodeBool(&d.Recursive)
+	EncodeOrDecodeUint(c, &d.Epoch)
+	EncodeOrDecodeUint(c, &d.Reap)
 }
 
-func (o *Rename) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.SrcParent)
-	c.String(&o.SrcName)
-	EncodeOrDecodeUint(c, &o.Source)
-	EncodeOrDecodeUint(c, &o.DstParent)
-	c.String(&o.DstName)
-	EncodeOrDecodeUint(c, &o.DstAuth)
-	c.EncodeOrDecodeBool(&o.Legacy)
-	c.EncodeOrDecodeBool(&o.Overwrite)
-	c.EncodeOrDecodeBool(&o.ToTrash)
+func (r *Rename) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &r.SrcParent)
+	c.String(&r.SrcName)
+	EncodeOrDecodeUint(c, &r.Source)
+	EncodeOrDecodeUint(c, &r.DstParent)
+	c.String(&r.DstName)
+	EncodeOrDecodeUint(c, &r.DstAuth)
+	c.EncodeOrDecodeBool(&r.Legacy)
+	c.EncodeOrDecodeBool(&r.Overwrite)
+	c.EncodeOrDecodeBool(&r.ToTrash)
 }
 
-func (o *Concat) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Target)
-	c.EncodeOrDecodeInodeIDs(&o.Sources)
+func (co *Concat) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &co.Target)
+	c.EncodeOrDecodeInodeIDs(&co.Sources)
 }
 
-func (o *Truncate) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.File)
-	EncodeOrDecodeInt(c, &o.Length)
-	c.String(&o.Holder)
-	c.String(&o.Machine)
+func (t *Truncate) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &t.File)
+	EncodeOrDecodeInt(c, &t.Length)
+	c.String(&t.Holder)
+	c.String(&t.Machine)
 }
 
-func (o *SetAttr) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Target)
-	EncodeOrDecodeUint(c, &o.Mask)
-	EncodeOrDecodeUint(c, &o.Mode)
-	c.String(&o.Owner)
-	c.String(&o.Group)
-	EncodeOrDecodeInt(c, &o.ModTime)
-	EncodeOrDecodeInt(c, &o.AccessTime)
-	EncodeOrDecodeUint(c, &o.Replication)
-	EncodeOrDecodeUint(c, &o.Policy)
-	EncodeOrDecodeInt(c, &o.NSQuota)
-	EncodeOrDecodeInt(c, &o.DSQuota)
-	EncodeOrDecodeUint(c, &o.QuotaType)
+func (a *SetAttr) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &a.Target)
+	EncodeOrDecodeUint(c, &a.Mask)
+	EncodeOrDecodeUint(c, &a.Mode)
+	c.String(&a.Owner)
+	c.String(&a.Group)
+	EncodeOrDecodeInt(c, &a.ModTime)
+	EncodeOrDecodeInt(c, &a.AccessTime)
+	EncodeOrDecodeUint(c, &a.Replication)
+	EncodeOrDecodeUint(c, &a.Policy)
+	EncodeOrDecodeInt(c, &a.NSQuota)
+	EncodeOrDecodeInt(c, &a.DSQuota)
+	EncodeOrDecodeUint(c, &a.QuotaType)
 	// The record version must be the one that Encode chooses for this attribute mask. Otherwise one
 	// op would have two encodings, or older software could silently ignore a quota.
-	if c.Decoding && c.Version != RecordVersion(o) {
+	if c.Decoding && c.Version != RecordVersion(a) {
 		c.MarkInputInvalid()
 	}
 }
 
-func (o *SetACL) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Target)
-	EncodeOrDecodeUint(c, &o.Mode)
-	EncodeOrDecodeACL(c, &o.Entries)
+func (a *SetACL) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &a.Target)
+	EncodeOrDecodeUint(c, &a.Mode)
+	EncodeOrDecodeACL(c, &a.Entries)
 }
 
-func (o *SetXAttr) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Target)
-	EncodeOrDecodeUint(c, &o.Flags)
-	EncodeOrDecodeUint(c, &o.Space)
-	c.String(&o.Name)
-	c.EncodeOrDecodeBytes(&o.Value)
-	if c.Decoding && c.Version != RecordVersion(o) {
+func (a *SetXAttr) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &a.Target)
+	EncodeOrDecodeUint(c, &a.Flags)
+	EncodeOrDecodeUint(c, &a.Space)
+	c.String(&a.Name)
+	c.EncodeOrDecodeBytes(&a.Value)
+	if c.Decoding && c.Version != RecordVersion(a) {
 		c.MarkInputInvalid()
 	}
 }
 
-func (o *NextStamp) encodeOrDecodeFields(*Coder) {}
+func (s *NextStamp) encodeOrDecodeFields(*Coder) {}
 
-func (o *ReassignLease) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.File)
-	c.String(&o.OldHolder)
-	c.String(&o.Holder)
+func (l *ReassignLease) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &l.File)
+	c.String(&l.OldHolder)
+	c.String(&l.Holder)
 }
 
-func (o *CommitSync) encodeOrDecodeFields(c *Coder) {
-	c.EncodeOrDecodeBlock(&o.Block)
-	EncodeOrDecodeUint(c, &o.Stamp)
-	EncodeOrDecodeInt(c, &o.Length)
-	c.EncodeOrDecodeBool(&o.Close)
-	c.EncodeOrDecodeBool(&o.Remove)
+func (s *CommitSync) encodeOrDecodeFields(c *Coder) {
+	c.EncodeOrDecodeBlock(&s.Block)
+	EncodeOrDecodeUint(c, &s.Stamp)
+	EncodeOrDecodeInt(c, &s.Length)
+	c.EncodeOrDecodeBool(&s.Close)
+	c.EncodeOrDecodeBool(&s.Remove)
 }
 
-func (o *ParityGroup) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Action)
-	c.EncodeOrDecodeBlock(&o.Parity)
-	EncodeOrDecodeUint(c, &o.CRC)
-	EncodeOrDecodeUint(c, &o.Data)
-	EncodeOrDecodeUint(c, &o.Replaces)
-	EncodeOrDecodeDataBlocks(c, &o.Members)
+func (g *ParityGroup) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &g.Action)
+	c.EncodeOrDecodeBlock(&g.Parity)
+	EncodeOrDecodeUint(c, &g.CRC)
+	EncodeOrDecodeUint(c, &g.Data)
+	EncodeOrDecodeUint(c, &g.Replaces)
+	EncodeOrDecodeDataBlocks(c, &g.Members)
 	if c.Decoding {
-		o.Digest = dfs.BlockDigest{}
+		g.Digest = dfs.BlockDigest{}
 	}
-	if c.Version == digestVersion || !o.Digest.IsZero() {
-		c.EncodeOrDecodeBlockDigest(&o.Digest)
+	if c.Version == digestVersion || !g.Digest.IsZero() {
+		c.EncodeOrDecodeBlockDigest(&g.Digest)
 	}
 }
 
-func (o *BeginEpoch) encodeOrDecodeFields(c *Coder) {
+func (e *BeginEpoch) encodeOrDecodeFields(c *Coder) {
 	if c.Decoding {
-		o.Paced = c.Version == pacedVersion
+		e.Paced = c.Version == pacedVersion
 	}
-	EncodeOrDecodeUint(c, &o.Number)
-	EncodeOrDecodeUint(c, &o.Block)
-	EncodeOrDecodeUint(c, &o.Stamp)
+	EncodeOrDecodeUint(c, &e.Number)
+	EncodeOrDecodeUint(c, &e.Block)
+	EncodeOrDecodeUint(c, &e.Stamp)
 }
 
-func (o *Cluster) encodeOrDecodeFields(c *Coder) {
-	c.String(&o.Key)
-	c.String(&o.Value)
+func (cl *Cluster) encodeOrDecodeFields(c *Coder) {
+	c.String(&cl.Key)
+	c.String(&cl.Value)
 }

@@ -100,48 +100,48 @@ type VersionRecord struct {
 	Blocks      []uint64 // block IDs; empty if the version shares the live file's blocks
 }
 
-func (o *DirSnapshot) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.Action)
-	EncodeOrDecodeUint(c, &o.Dir)
-	c.String(&o.Name)
-	c.String(&o.NewName)
-	EncodeOrDecodeUint(c, &o.Flags)
-	if c.Decoding && c.Version != RecordVersion(o) {
+func (s *DirSnapshot) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &s.Action)
+	EncodeOrDecodeUint(c, &s.Dir)
+	c.String(&s.Name)
+	c.String(&s.NewName)
+	EncodeOrDecodeUint(c, &s.Flags)
+	if c.Decoding && c.Version != RecordVersion(s) {
 		c.MarkInputInvalid()
 	}
 }
 
 // EncodeOrDecode encodes or decodes the directory's ID and quota limits.
-func (r *PreviousQuotas) EncodeOrDecode(c *Coder) {
-	EncodeOrDecodeUint(c, &r.Inode)
-	for k := range r.Limits {
-		EncodeOrDecodeInt(c, &r.Limits[k])
+func (q *PreviousQuotas) EncodeOrDecode(c *Coder) {
+	EncodeOrDecodeUint(c, &q.Inode)
+	for k := range q.Limits {
+		EncodeOrDecodeInt(c, &q.Limits[k])
 	}
 }
 
 // Kind returns KindRecall, the op's type in the edit log.
 func (*Recall) Kind() Kind { return KindRecall }
 
-func (o *Recall) encodeOrDecodeFields(c *Coder) {
-	EncodeOrDecodeUint(c, &o.TxID)
-	EncodeOrDecodeInt(c, &o.When)
-	EncodeOrDecodeUint(c, &o.Next)
-	EncodeOrDecodeUint(c, &o.Until)
-	n := c.EncodeOrDecodeArrayLen(len(o.Versions))
+func (r *Recall) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &r.TxID)
+	EncodeOrDecodeInt(c, &r.When)
+	EncodeOrDecodeUint(c, &r.Next)
+	EncodeOrDecodeUint(c, &r.Until)
+	n := c.EncodeOrDecodeArrayLen(len(r.Versions))
 	if c.Decoding {
-		o.Versions = make([]VersionRecord, n)
+		r.Versions = make([]VersionRecord, n)
 	}
-	for i := range o.Versions {
+	for i := range r.Versions {
 		c.EncodeOrExpectArrayLen(18)
-		o.Versions[i].EncodeOrDecode(c)
+		r.Versions[i].EncodeOrDecode(c)
 	}
-	n = c.EncodeOrDecodeArrayLen(len(o.Quotas))
+	n = c.EncodeOrDecodeArrayLen(len(r.Quotas))
 	if c.Decoding {
-		o.Quotas = make([]PreviousQuotas, n)
+		r.Quotas = make([]PreviousQuotas, n)
 	}
-	for i := range o.Quotas {
+	for i := range r.Quotas {
 		c.EncodeOrExpectArrayLen(8)
-		o.Quotas[i].EncodeOrDecode(c)
+		r.Quotas[i].EncodeOrDecode(c)
 	}
 }
 
