@@ -437,8 +437,8 @@ func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, keepMetaInd
 // reportIfReplicaEndFailsChecksum calls Config.OnTruncated for an unfinalized replica whose files
 // extend past the last byte that matches its checksum.
 func (s *Store) reportIfReplicaEndFailsChecksum(r *replica, dataFileSize, numChecksums int64) {
-	r.cut = dataFileSize > r.written || numChecksums > r.sum.chunkCount(r.written)
-	if s.cfg.OnTruncated == nil || !r.cut {
+	r.endFailsChecksum = dataFileSize > r.written || numChecksums > r.sum.chunkCount(r.written)
+	if s.cfg.OnTruncated == nil || !r.endFailsChecksum {
 		return
 	}
 	bad := CorruptReplica{Block: dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.written}, Storage: r.vol.storage,

@@ -121,7 +121,7 @@ type status struct {
 	stateBeforeRecovery dfs.ReplicaState
 	corrupt             bool  // the replica was found corrupt and has been reported
 	refuted             bool  // the replica's data is known to be wrong despite valid checksums
-	cut                 bool  // startup found trailing bytes that fail their checksums
+	endFailsChecksum    bool  // startup found trailing bytes that fail their checksums
 	broken              error // I/O error that makes the replica unusable until it is reloaded
 	// removed means that the replica has left the replica map. A goroutine that was waiting for the
 	// replica's lock must look the block up again.
@@ -139,7 +139,7 @@ func (r *replica) info() Replica {
 
 func (r *replica) infoLocked() Replica {
 	return Replica{Block: dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.received},
-		State: r.state, Storage: r.vol.storage, Visible: r.acked, Cut: r.cut, Corrupt: r.corrupt}
+		State: r.state, Storage: r.vol.storage, Visible: r.acked, Cut: r.endFailsChecksum, Corrupt: r.corrupt}
 }
 
 func (e finalizedEntry) info(s *Store, id dfs.BlockID) Replica {

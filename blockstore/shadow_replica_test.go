@@ -42,11 +42,11 @@ func TestFinalizedReplacementSupersedesOldReplica(t *testing.T) {
 	used := s.Volumes()[0].Used
 
 	for _, c := range []struct {
-		id       uint64
-		replace  bool
-		ok       bool
-		reported int // expected number of replicas in the block report before Finalize
-		aside    int // expected number of quarantined files after Finalize
+		id              uint64
+		replace         bool
+		ok              bool
+		reported        int // expected number of replicas in the block report before Finalize
+		wantQuarantined int // expected number of quarantined files after Finalize
 	}{{1, false, false, 3, 0}, {2, false, true, 3, 2}, {3, false, true, 3, 2}, {4, false, true, 3, 2}, {1, true, true, 4, 4}} {
 		w, err := createReplacementReplica(s, c.id, 10, c.replace)
 		require.NoError(t, err)
@@ -70,7 +70,7 @@ func TestFinalizedReplacementSupersedesOldReplica(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, data, got)
 		require.NoError(t, s.Verify(context.Background(), x.Block.ID))
-		require.Equal(t, c.aside, s.Volumes()[0].Quarantined)
+		require.Equal(t, c.wantQuarantined, s.Volumes()[0].Quarantined)
 	}
 	require.Greater(t, s.Volumes()[0].Used, used)
 	require.Equal(t, 4, s.Volumes()[0].Replicas)

@@ -324,7 +324,7 @@ func TestBatchAtWrongOffsetOrSegmentIsRejected(t *testing.T) {
 type faultyFS struct {
 	vfs.FS
 	read, write, sync error
-	short             int // number of bytes that a failing write still stores
+	shortWriteLen     int // number of bytes that a failing write still stores
 	onRead            func() error
 }
 
@@ -357,7 +357,7 @@ func (f *faultyFile) ReadAt(b []byte, off int64) (int, error) {
 
 func (f *faultyFile) WriteAt(b []byte, off int64) (int, error) {
 	if f.fs.write != nil {
-		n, _ := f.File.WriteAt(b[:min(f.fs.short, len(b))], off)
+		n, _ := f.File.WriteAt(b[:min(f.fs.shortWriteLen, len(b))], off)
 		return n, f.fs.write
 	}
 	return f.File.WriteAt(b, off)
@@ -373,8 +373,8 @@ func (f *faultyFile) Sync() error {
 // After a partial write, nothing may be appended and no acknowledged record may be lost.
 func TestWriterStaysFailedAfterError(t *testing.T) {
 	for _, fault := range []faultyFS{
-		{write: syscall.EIO, short: 30},
-		{write: syscall.ENOSPC, short: 70},
+		{write: syscall.EIO, shortWriteLen: 30},
+		{write: syscall.ENOSPC, shortWriteLen: 70},
 		{sync: syscall.EIO},
 	} {
 		mem := vfs.NewMem()
@@ -417,7 +417,7 @@ func TestReadErrorIsNotEOF(t *testing.T) {
 // report a torn tail or corruption.
 func TestEveryReadErrorIsReturned(t *testing.T) {
 	mem := vfs.NewMem()
-	w := newTestSegmentWriter(t, mem, 4*readAhead)
+	w := newTestSegmentWriter(t, mem, 4*readAheadSize)
 	for range 3 {
 		require.NoError(t, appendBatches(w, 2))
 	}

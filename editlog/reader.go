@@ -12,8 +12,8 @@ import (
 	"redoubt/vfs"
 )
 
-// readAhead is the number of bytes that a Reader reads from disk at a time.
-const readAhead = 1 << 20
+// readAheadSize is the number of bytes that a Reader reads from disk at a time.
+const readAheadSize = 1 << 20
 
 // Reader reads one segment, like EditLogFileInputStream. It is not safe for concurrent use.
 type Reader struct {
@@ -59,7 +59,7 @@ func OpenReader(fs vfs.FS, dir string, seg Segment, want *dfs.ClusterInfo) (*Rea
 
 // newSegmentReader reads and validates the segment header, and returns a Reader for the batches.
 func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster *dfs.ClusterInfo) (*Reader, error) {
-	r := &Reader{file: file, seg: seg, size: fileSize, readSize: readAhead}
+	r := &Reader{file: file, seg: seg, size: fileSize, readSize: readAheadSize}
 	head := make([]byte, min(fileSize, headerSize))
 	if err := vfs.ReadFull(file, head, 0); err != nil {
 		return nil, fmt.Errorf("editlog: read %s: %w", seg.Name, err)
@@ -236,7 +236,7 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, err error) {
 	var h batchHeader
 	for at := r.offset; at < r.size; {
-		n := int(min(readAhead, r.size-at))
+		n := int(min(readAheadSize, r.size-at))
 		b, err := r.readBufferedRange(at, n)
 		if err != nil {
 			return 0, marker, err

@@ -31,12 +31,12 @@ const (
 //	 .      zeroes
 //	508  4  CRC32C of bytes 0..507
 const (
-	headerSize = 512
-	headerCRC  = headerSize - 4
-	fillOffset = 44
-	idsOffset  = 52
-	idsOffset1 = 44                        // offset of the cluster and block pool IDs in a version 1 header
-	maxIDs     = headerCRC - idsOffset - 2 // maximum combined length of the cluster and pool IDs
+	headerSize   = 512
+	headerCRC    = headerSize - 4
+	fillOffset   = 44
+	idsOffset    = 52
+	idsOffsetV1  = 44                        // offset of the cluster and block pool IDs in a version 1 header
+	maxIDsLength = headerCRC - idsOffset - 2 // maximum combined length of the cluster and pool IDs
 )
 
 var segmentMagic = [8]byte{'R', 'D', 'B', 'T', 'E', 'D', 'I', 'T'}
@@ -132,7 +132,7 @@ func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) 
 	h.Epoch = le.Uint64(b[24:])
 	h.Cluster.NamespaceID = le.Uint32(b[32:])
 	h.Cluster.CTime = int64(le.Uint64(b[36:]))
-	p := idsOffset1
+	p := idsOffsetV1
 	if h.Version >= 2 {
 		h.Fill = int64(le.Uint64(b[fillOffset:]))
 		p = idsOffset
@@ -152,7 +152,7 @@ func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) 
 }
 
 func validateClusterIDLengths(c dfs.ClusterInfo) error {
-	if len(c.ClusterID) > 255 || len(c.PoolID) > 255 || len(c.ClusterID)+len(c.PoolID) >= maxIDs {
+	if len(c.ClusterID) > 255 || len(c.PoolID) > 255 || len(c.ClusterID)+len(c.PoolID) >= maxIDsLength {
 		return dfs.Errorf(dfs.IllegalArgument, "editlog: cluster id and pool id have %d and %d bytes: too long",
 			len(c.ClusterID), len(c.PoolID))
 	}

@@ -69,7 +69,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		}
 	}
 	if n > 0 {
-		f.writeLocked(p[:n], off)
+		f.applyUnsyncedWriteLocked(p[:n], off)
 	}
 	if n < len(p) {
 		return n, newPathError("write", f.name, syscall.ENOSPC)
@@ -77,7 +77,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-func (f *memFile) writeLocked(p []byte, off int64) {
+func (f *memFile) applyUnsyncedWriteLocked(p []byte, off int64) {
 	before := f.n.live.size
 	f.n.live.writeAt(p, off)
 	f.m.used += f.n.live.size - before

@@ -68,14 +68,14 @@ type logState struct {
 	gen, seq uint64
 	// durable is the number of metadata log records that have been synced. A caller that needs the
 	// first n records waits until durable reaches n.
-	durable         uint64
-	needCheckpoint  bool // a log write failed, so the next flush must start a new log file
-	sinceCheckpoint int64
-	checkpointSize  int64
-	checkpointAfter int64
-	batch           []byte // reusable buffer for encoding log batches
-	hasBallast      bool   // every disk has the file that reserves space for logging deletions
-	closing         bool   // Array.Close has been called
+	durable          uint64
+	needCheckpoint   bool // a log write failed, so the next flush must start a new log file
+	sinceCheckpoint  int64
+	checkpointSize   int64
+	checkpointAfter  int64
+	batch            []byte // reusable buffer for encoding log batches
+	hasReservedSpace bool   // every disk has the file that reserves space for logging deletions
+	closing          bool   // Array.Close has been called
 }
 
 // namespace is the array's in-memory file metadata. Changes are applied to it and then logged.

@@ -44,9 +44,9 @@ type Config struct {
 	// OnEvent, if not nil, is called for every Event, serially. It must not call into the array.
 	OnEvent func(Event)
 
-	// ballast lets tests set how many bytes each disk reserves for logging deletions; 0 means the
+	// reservedSpace lets tests set how many bytes each disk reserves for logging deletions; 0 means the
 	// default.
-	ballast int64
+	reservedSpace int64
 }
 
 // EventKind is the type of an Event.

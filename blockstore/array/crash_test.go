@@ -208,7 +208,7 @@ type crashScenario struct {
 
 func (c crashScenario) arrayConfig(f vfs.FS) Config {
 	cfg := configWithDisksOnOneFS(f, c.n)
-	cfg.Unit, cfg.ballast = 512, 700
+	cfg.Unit, cfg.reservedSpace = 512, 700
 	if c.spare {
 		cfg.Spares = []Member{{Dir: "/spare"}}
 	}

@@ -198,7 +198,7 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, 
 	if have == 0 || offInStripe == 0 && length >= have {
 		return g, nil
 	}
-	var infos [maxRows]rowInfo
+	var infos [maxRows]stripeReadResult
 	a.readAndVerifyStripes(n, state, g, r, r+1, fileView{slotMap: state.slotMap, size: n.size.Load(), off: stripe * sb, end: stripe*sb + have}, &infos)
 	if err := infos[r].err; err != nil {
 		return nil, err
@@ -395,7 +395,7 @@ func (a *Array) readStripeGroupLocked(n *inode, state *fileState, p []byte, off,
 	cached := state.groups[first]
 	g := a.newStripeGroup(first)
 	defer a.freeStripeGroup(g)
-	var infos [maxRows]rowInfo
+	var infos [maxRows]stripeReadResult
 	// Read the stripes that are not in memory from disk, adjacent ones with a single call.
 	for r := from; r < end; {
 		to := r

@@ -302,8 +302,8 @@ func (a *Array) dropFileReference(n *inode, state *fileState) error {
 }
 
 func (s *fileState) closeStripeUnitFiles() {
-	for i := range s.columns {
-		c := &s.columns[i]
+	for i := range s.unitFiles {
+		c := &s.unitFiles[i]
 		c.mu.Lock()
 		c.close()
 		c.mu.Unlock()

@@ -190,28 +190,28 @@ func (a *Array) reclaimDeletedFiles() {
 	a.createReservedSpaceFilesLocked()
 }
 
-// ballastFile reserves a little space on each disk. It is deleted when a disk fills up, to make
+// reservedSpaceFile reserves a little space on each disk. It is deleted when a disk fills up, to make
 // room for the log records that deleting other files requires.
 const (
-	ballastFile = metaDir + "/ballast"
-	ballastSize = 1 << 20
+	reservedSpaceFile = metaDir + "/ballast"
+	ballastSize       = 1 << 20
 )
 
 // createReservedSpaceFilesLocked creates the file that reserves log space on each disk that lacks
 // one. A disk with no room for the file is skipped. The caller must hold Array.logMu.
 func (a *Array) createReservedSpaceFilesLocked() {
-	if a.hasBallast || a.closing {
+	if a.hasReservedSpace || a.closing {
 		return
 	}
 	size := int64(ballastSize)
-	if a.cfg.ballast != 0 {
-		size = a.cfg.ballast
+	if a.cfg.reservedSpace != 0 {
+		size = a.cfg.reservedSpace
 	}
-	a.hasBallast = a.forEachWritableDisk(func(m *memberDisk) error { return m.createReservedSpaceFile(size) }) == nil
+	a.hasReservedSpace = a.forEachWritableDisk(func(m *memberDisk) error { return m.createReservedSpaceFile(size) }) == nil
 }
 
 func (m *memberDisk) createReservedSpaceFile(size int64) error {
-	name := path.Join(m.dir, ballastFile)
+	name := path.Join(m.dir, reservedSpaceFile)
 	f, err := m.fs.Create(name)
 	if errors.Is(err, fs.ErrExist) {
 		f, err = m.fs.OpenWrite(name)
@@ -234,9 +234,9 @@ func (m *memberDisk) createReservedSpaceFile(size int64) error {
 // deleteReservedSpaceFilesLocked deletes the file that reserves space on each disk, so that a full
 // array has enough free space to log deletions.
 func (a *Array) deleteReservedSpaceFilesLocked() {
-	a.hasBallast = false
+	a.hasReservedSpace = false
 	_ = a.forEachWritableDisk(func(m *memberDisk) error { // ignore disk-full errors: they do not prevent deleting files
-		if err := m.fs.Remove(path.Join(m.dir, ballastFile)); err != nil && !isNotExist(err) {
+		if err := m.fs.Remove(path.Join(m.dir, reservedSpaceFile)); err != nil && !isNotExist(err) {
 			return err
 		}
 		return nil

@@ -37,7 +37,7 @@ type prefetch struct {
 	g *stripeGroup
 	// version is the file's change counter when the prefetch began; a later write makes it stale.
 	version uint64
-	infos   [maxRows]rowInfo
+	infos   [maxRows]stripeReadResult
 	// done is closed when the prefetch has finished reading.
 	done chan struct{}
 }

@@ -358,7 +358,7 @@ const rebuildBatchGroups = 8
 // rebuildInput holds consecutive stripes that were read from the other disks to rebuild a new one.
 type rebuildInput struct {
 	g     *stripeGroup
-	infos [maxRows]rowInfo
+	infos [maxRows]stripeReadResult
 }
 
 // rebuildNextStripesOfFile rebuilds the next part of a file on the new disk, overlapping reads with

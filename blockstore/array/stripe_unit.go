@@ -174,8 +174,8 @@ func (a *Array) encodeStripe(g *stripeGroup, fileID uint64, row int) error {
 	return nil
 }
 
-// rowInfo is the result of reading a stripe's units, indexed by disk.
-type rowInfo struct {
+// stripeReadResult is the result of reading a stripe's units, indexed by disk.
+type stripeReadResult struct {
 	units    [MaxMembers]unitInfo
 	writeSeq uint64 // highest write sequence number among the stripe's units
 	fill     int64
@@ -184,7 +184,7 @@ type rowInfo struct {
 
 // markBadStripeUnits marks the units of a stripe that fail their checksum, and the units whose
 // write sequence number is outdated because their disk lost a write (TestLostWriteIsDetected).
-func (a *Array) markBadStripeUnits(g *stripeGroup, fileID uint64, row int, result *rowInfo) {
+func (a *Array) markBadStripeUnits(g *stripeGroup, fileID uint64, row int, result *stripeReadResult) {
 	result.writeSeq, result.fill = 0, 0
 	for p := range a.geo.Members() {
 		if u := &result.units[p]; u.state == unitGood && u.writeSeq > result.writeSeq {
@@ -214,7 +214,7 @@ var (
 // reconstructStripeUnit rebuilds a stripe's one bad or missing unit as the XOR of the other units.
 // It returns that unit's disk index, or -1 if all units are good. It fails if more than one unit is
 // bad or the stripe is shorter than the required length.
-func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, result *rowInfo, minStripeLen int64) (int, error) {
+func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, result *stripeReadResult, minStripeLen int64) (int, error) {
 	if result.writeSeq == 0 || result.fill < minStripeLen {
 		return -1, fmt.Errorf("stripe %d has %d of %d bytes: %w", g.first+int64(row), result.fill, minStripeLen, errTooManyBadUnits)
 	}
@@ -284,14 +284,14 @@ func (a *Array) stripeUnitFileAndOffset(stripe, slot int64) (fileKind int, off i
 // readStripes reads the stripe units selected by want into the buffer g. It reads all disks in
 // parallel, and adjacent units with one call. The entries of infos must be zero.
 func (a *Array) readStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
-	want func(r, diskIndex int) bool, infos *[maxRows]rowInfo) {
+	want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult) {
 	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, slotMap, want, infos, nil, nil)
 }
 
 // readStripesInDiskOrder is like readStripes, but on each disk it first waits for the read of the
 // preceding stripes, so that the disk reads sequentially.
 func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
-	want func(r, diskIndex int) bool, infos *[maxRows]rowInfo, prevIO, thisIO diskIOSequencer) {
+	want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult, prevIO, thisIO diskIOSequencer) {
 	defer thisIO.unblockNextIOOnAllDisks()
 	var wg sync.WaitGroup
 	for p, m := range a.memberDisks() {
@@ -318,7 +318,7 @@ func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGrou
 // readStripeUnitsFromDisk reads one disk's stripe units and validates their headers, but not their
 // data.
 func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
-	m *memberDisk, want func(r, diskIndex int) bool, infos *[maxRows]rowInfo) {
+	m *memberDisk, want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult) {
 	stride := stripeUnitSizeWithHeader(a.geo.Unit)
 	for r := firstRow; r < endRow; {
 		if !want(r, m.diskIndex) {
@@ -382,7 +382,7 @@ func (v *fileView) readOverlapsStripeUnit(a *Array, stripe int64, dataIndex int)
 //
 // It reads the rest of a stripe only if a needed unit is bad, so a healthy 64 KiB read touches only
 // one or two disks.
-func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, v fileView, infos *[maxRows]rowInfo) {
+func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, v fileView, infos *[maxRows]stripeReadResult) {
 	// With a disk missing, a wanted unit may need reconstruction, which requires all other units.
 	healthy := true
 	for _, m := range a.memberDisks() {
@@ -405,7 +405,7 @@ func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup,
 // reconstructLostStripeUnits uses parity to restore a stripe unit that a read needs but that is
 // missing or corrupt. If partial is set, only some units of the stripe have been read, so it first
 // reads the rest.
-func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripeGroup, row int, v *fileView, partial bool, infos *[maxRows]rowInfo) {
+func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripeGroup, row int, v *fileView, partial bool, infos *[maxRows]stripeReadResult) {
 	x, stripe := &infos[row], g.first+int64(row)
 	need := v.stripeLength(a, stripe)
 	if need == 0 {
@@ -424,7 +424,7 @@ func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripe
 		return
 	}
 	if partial {
-		*x = rowInfo{}
+		*x = stripeReadResult{}
 		a.readStripes(n, state, g, row, row+1, v.slotMap, func(int, int) bool { return true }, infos)
 		a.markBadStripeUnits(g, n.id, row, x)
 	}

@@ -28,7 +28,7 @@ type diskUnitFiles struct {
 // The files stay open until the fileState is freed, because a block is written in thousands of
 // packets and an open would cost more than each write.
 func (s *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, write bool) (vfs.File, error) {
-	c := &s.columns[m.diskIndex]
+	c := &s.unitFiles[m.diskIndex]
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// If the disk was replaced since the last call, close the old disk's files.
@@ -107,7 +107,7 @@ func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []
 	if err != nil {
 		return err
 	}
-	c := &s.columns[m.diskIndex]
+	c := &s.unitFiles[m.diskIndex]
 	c.mu.Lock()
 	c.dirty[fileKind] = true
 	c.mu.Unlock()
@@ -124,7 +124,7 @@ func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []
 // The dirty flags are read before the sync and cleared after it. No write can intervene, because
 // writers either hold fileState.io or are background writes that have been waited for.
 func (s *fileState) syncStripeUnitsOnDiskLocked(n *inode, m *memberDisk) error {
-	c := &s.columns[m.diskIndex]
+	c := &s.unitFiles[m.diskIndex]
 	c.mu.Lock()
 	same := c.m == m
 	files := c.file

@@ -71,14 +71,14 @@ type fileState struct {
 	// version counts changes to the contents, so that readers can detect stale buffers.
 	version uint64
 
-	columns []diskUnitFiles // open files holding this file's stripe units, by disk index
+	unitFiles []diskUnitFiles // open files holding this file's stripe units, by disk index
 
 	writeErrMu sync.Mutex
 	writeErr   error // error of a background write
 }
 
 func newFileState(a *Array, n *inode) *fileState {
-	return &fileState{slotMap: n.slotMap, window: make(chan struct{}, maxWritesPerFile), columns: make([]diskUnitFiles, a.geo.Members())}
+	return &fileState{slotMap: n.slotMap, window: make(chan struct{}, maxWritesPerFile), unitFiles: make([]diskUnitFiles, a.geo.Members())}
 }
 
 // chooseStripeLocationLocked chooses where to write a stripe: at its normal offset ("home"), or in

@@ -88,7 +88,7 @@ func (a *Array) verifyStripeGroup(n *inode, state *fileState, firstStripe int64,
 	v, need := a.onDiskStripeLayoutLocked(n, state)
 	g := a.newStripeGroup(firstStripe)
 	defer a.freeStripeGroup(g)
-	var infos [maxRows]rowInfo
+	var infos [maxRows]stripeReadResult
 	a.readStripes(n, state, g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(firstStripe+int64(r)) > 0 }, &infos)
 	for r := range a.rows {
 		if length := need(firstStripe + int64(r)); length > 0 {
@@ -103,7 +103,7 @@ func (a *Array) verifyStripeGroup(n *inode, state *fileState, firstStripe int64,
 
 // verifyStripe checks a stripe that has been read, and repairs a single bad unit in place. The
 // overwrite is crash-safe: the unit is already bad, so a torn write makes nothing worse.
-func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int, minStripeLen int64, v fileView, result *rowInfo, rep *Report) error {
+func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int, minStripeLen int64, v fileView, result *stripeReadResult, rep *Report) error {
 	stripe := g.first + int64(row)
 	a.markBadStripeUnits(g, n.id, row, result)
 	for p := range result.units {
@@ -148,7 +148,7 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 // parityChecksumMatchesData reports whether a stripe's parity agrees with its data, using only the
 // checksums of the stripe units. This works because the CRC of an XOR can be computed from the CRCs
 // and lengths of its inputs.
-func (a *Array) parityChecksumMatchesData(fileID uint64, stripe int64, result *rowInfo) bool {
+func (a *Array) parityChecksumMatchesData(fileID uint64, stripe int64, result *stripeReadResult) bool {
 	col := a.stripeIndexForParityRotation(fileID, stripe)
 	sums := make([]raid.Sum, 0, raid.MaxData)
 	for i := range a.geo.Data {

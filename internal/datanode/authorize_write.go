@@ -59,7 +59,7 @@ func (p *pipeline) checkAuthorizedLength(length int64) error {
 //
 // During a failover it retries, but gives up before the writer would time out.
 func (dn *DataNode) authorizeWrite(b datatransfer.BlockRef, kind control.WriteKind, newNodes ...dfs.DatanodeID) (int64, error) {
-	if dn.guard == nil {
+	if dn.portSecurity == nil {
 		return 0, nil
 	}
 	id, err := token.ParseBlockIdentifier(b.Token.Identifier)

@@ -32,9 +32,9 @@ const (
 	drainBytes = 64 << 20
 )
 
-// maxBatch limits the packets forwarded in one write. Batching saves system calls, which dominate
+// maxPacketsPerBatch limits the packets forwarded in one write. Batching saves system calls, which dominate
 // the cost of small packets.
-const maxBatch = 64
+const maxPacketsPerBatch = 64
 
 // pendingAck is a packet that this node has stored and must acknowledge.
 type pendingAck struct {
@@ -197,7 +197,7 @@ func (r *blockReceiver) readPacketBatch() error {
 			r.batch = r.batch[:len(r.batch)-1]
 			return err
 		}
-		if p.Last || len(r.batch) == maxBatch || !r.up.HasBufferedPacket() {
+		if p.Last || len(r.batch) == maxPacketsPerBatch || !r.up.HasBufferedPacket() {
 			return nil
 		}
 	}

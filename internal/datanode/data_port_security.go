@@ -231,7 +231,7 @@ func (d *dataPortSecurity) Rejections() map[string]int64 {
 }
 
 // TokenChecker returns the block token checker, or nil if block tokens are disabled.
-func (dn *DataNode) TokenChecker() *dataPortSecurity { return dn.guard }
+func (dn *DataNode) TokenChecker() *dataPortSecurity { return dn.portSecurity }
 
 // tokenErrorTimeout is how long a peer with an invalid token has to read the error response.
 const tokenErrorTimeout = 5 * time.Second
@@ -239,11 +239,11 @@ const tokenErrorTimeout = 5 * time.Second
 // checkBlockToken reports whether the request's block token is valid, and sends an error response
 // if not. The response names this DataNode, so that a writer learns which node rejected it.
 func (dn *DataNode) checkBlockToken(c *datatransfer.Conn, q datatransfer.Request) bool {
-	err := dn.guard.authorizeRequest(q)
+	err := dn.portSecurity.authorizeRequest(q)
 	if err == nil {
 		return true
 	}
-	dn.guard.RecordRejection(q.Op().String(), c.Net.RemoteAddr(), err)
+	dn.portSecurity.RecordRejection(q.Op().String(), c.Net.RemoteAddr(), err)
 	self := dn.ID()
 	if c.Net.SetWriteDeadline(time.Now().Add(tokenErrorTimeout)) == nil {
 		// The connection is closed whether or not the send succeeds.

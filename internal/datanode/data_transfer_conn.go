@@ -70,7 +70,7 @@ func (dn *DataNode) dialContext(ctx context.Context, addr string) (net.Conn, err
 	defer cancel()
 	nc, err := dn.cfg.Dial(ctx, addr)
 	if err == nil {
-		nc, err = dn.guard.clientSASLHandshake(ctx, nc, addr)
+		nc, err = dn.portSecurity.clientSASLHandshake(ctx, nc, addr)
 	}
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ func (dn *DataNode) Serve(nc net.Conn) bool {
 		return true
 	}
 	started := dn.tasks.trySpawn(func() {
-		secured, err := dn.guard.Accept(nc, dn.cfg.Address.XferPort)
+		secured, err := dn.portSecurity.Accept(nc, dn.cfg.Address.XferPort)
 		if err != nil {
 			dn.tasks.closeConn(nc)
 			return

@@ -40,9 +40,9 @@ type DataNode struct {
 	// the time between such reports. Both can be changed at run time.
 	reportPartSize, reportInterval atomic.Int64
 	// parity encodes parity, reconstructs lost blocks and serves degraded reads.
-	parity    *reconstruct.Reconstructor
-	guard     *dataPortSecurity // nil if block tokens are disabled
-	closeOnce func()            // runs the shutdown only once, however often Close is called
+	parity       *reconstruct.Reconstructor
+	portSecurity *dataPortSecurity // nil if block tokens are disabled
+	closeOnce    func()            // runs the shutdown only once, however often Close is called
 }
 
 // sharedState holds the replicas and running tasks that all NameNode sessions share. The store and

@@ -26,7 +26,7 @@ func newParityGroupWithLostBlock(t *testing.T, lostIndex int, checksumTypes []da
 // A degraded read of any range returns the same data, checksums and chunk offset as the lost
 // replica did, and so do checksum requests.
 func TestDegradedReadMatchesLostReplica(t *testing.T) {
-	for _, shape := range groupShapes {
+	for _, shape := range parityGroupCases {
 		t.Run(shape.name, func(t *testing.T) {
 			g := newParityGroupWithLostBlock(t, 0, shape.sums, shape.lengths...)
 			for lost := range shape.lengths {

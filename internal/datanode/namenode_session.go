@@ -134,7 +134,7 @@ func (s *session) register(ctx context.Context) error {
 		return dfs.Errorf(dfs.IncorrectVersion, "NameNode %s belongs to cluster %s, pool %s; this DataNode's volumes belong to cluster %s, pool %s (Incompatible clusterIDs).%s",
 			s.addr, hs.Cluster.ClusterID, hs.Cluster.PoolID, mine.ClusterID, mine.PoolID, s.dn.clusterMismatchAdvice())
 	}
-	if err := hs.Data.CheckMatchesDataNode(s.dn.guard.settingsToReportToNameNode()); err != nil {
+	if err := hs.Data.CheckMatchesDataNode(s.dn.portSecurity.settingsToReportToNameNode()); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -146,7 +146,7 @@ func (s *session) register(ctx context.Context) error {
 	served := s.dn.state.fence.latestEpochAndTxID()
 	reply, err := s.nn.Register(ctx, &control.RegisterRequest{
 		Node: s.dn.ID(), Cluster: s.dn.state.cluster, SoftwareVersion: SoftwareVersion, Storages: storageReports(s.dn.Volumes()),
-		Process: s.dn.state.fence.processID, ServedEpoch: served.Epoch, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, SupportsMove: true, Data: s.dn.guard.settingsToReportToNameNode(),
+		Process: s.dn.state.fence.processID, ServedEpoch: served.Epoch, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, SupportsMove: true, Data: s.dn.portSecurity.settingsToReportToNameNode(),
 		SupportsVerify: true,
 	})
 	// A standby NameNode (Raft follower) has epoch 0: it gets reports but issues no commands.
@@ -156,7 +156,7 @@ func (s *session) register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.dn.guard.updateBlockKeys(s.addr, hs.Cluster.PoolID, reply.Keys, hs.Epoch != 0)
+	s.dn.portSecurity.updateBlockKeys(s.addr, hs.Cluster.PoolID, reply.Keys, hs.Epoch != 0)
 	if err := s.dn.fenceOlderNameNodes(hs.Epoch); err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
 		UUID: s.dn.ID().UUID, Storages: storageReports(volumes), Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
 		Process: s.dn.state.fence.processID, SettledEpoch: s.epochIfOldCommandsDone(), Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
-		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.unhealthyRAIDArrays(), BlockKey: s.dn.guard.currentBlockKeyID(s.addr),
+		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.unhealthyRAIDArrays(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()
@@ -219,7 +219,7 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 		s.unregister()
 		return 0
 	}
-	s.dn.guard.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
+	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	if s.processCommands(reply.Commands, reply.Active) {
 		return 0 // re-register immediately
 	}

@@ -20,8 +20,8 @@ var (
 	large64k = datatransfer.Checksum{Type: dfs.ChecksumCRC32C, BytesPer: 64 << 10}
 )
 
-// groupShapes lists the test cases: the block lengths and checksum types of each parity group.
-var groupShapes = []struct {
+// parityGroupCases lists the test cases: the block lengths and checksum types of each parity group.
+var parityGroupCases = []struct {
 	name    string
 	lengths []int
 	sums    []datatransfer.Checksum
@@ -39,7 +39,7 @@ var groupShapes = []struct {
 // blocks. Each block of the group can then be reconstructed on another DataNode, with identical
 // data and checksums.
 func TestEncodeParityThenReconstructEachBlock(t *testing.T) {
-	for _, shape := range groupShapes {
+	for _, shape := range parityGroupCases {
 		t.Run(shape.name, func(t *testing.T) {
 			nn, nodes := startCluster(t, len(shape.lengths)+2)
 			fresh := nodes[len(nodes)-1]

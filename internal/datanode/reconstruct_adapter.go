@@ -27,7 +27,7 @@ func (a reconstructAdapter) Dial(ctx context.Context, addr string) (net.Conn, er
 
 // Token signs a block token. It returns nil if block tokens are disabled.
 func (a reconstructAdapter) Token(id dfs.BlockID, modes token.Modes) *dfs.Token {
-	return a.dn.guard.signBlockToken(id, modes)
+	return a.dn.portSecurity.signBlockToken(id, modes)
 }
 
 // CloseConn closes a connection that Dial returned.

@@ -63,7 +63,7 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 	typ, per := r.Checksum()
 	self := dn.ID()
 	q := &datatransfer.WriteRequest{
-		Block:  datatransfer.BlockRef{PoolID: dn.state.cluster.PoolID, Block: rep.Block, Token: dn.guard.signBlockToken(b.ID, copyModes)},
+		Block:  datatransfer.BlockRef{PoolID: dn.state.cluster.PoolID, Block: rep.Block, Token: dn.portSecurity.signBlockToken(b.ID, copyModes)},
 		Client: clientName, Source: &self, Stage: stage, PipelineSize: 1, NewStamp: rep.Block.GenStamp,
 		Checksum:    datatransfer.Checksum{Type: typ, BytesPer: uint32(per)},
 		StorageType: to.Type, StorageID: to.Storage,

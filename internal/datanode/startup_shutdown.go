@@ -39,7 +39,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 			suspects:  make(chan struct{}, maxSuspects),
 		},
 	}
-	dn.guard = newDataPortSecurity(cfg.Data, dn.rpcUser(), cfg.Log)
+	dn.portSecurity = newDataPortSecurity(cfg.Data, dn.rpcUser(), cfg.Log)
 	dn.tasks.slots = netlimit.NewSlots(cfg.Limits.Streams)
 	dn.reportPartSize.Store(int64(cfg.Limits.ReportReplicas))
 	dn.reportInterval.Store(int64(cfg.Timeouts.Report))
@@ -76,7 +76,7 @@ func (dn *DataNode) handshakeAndOpenStore() error {
 				s.logNameNodeOutageOnce("NameNode can't be reached", err)
 				continue
 			}
-			if err := reply.Data.CheckMatchesDataNode(dn.guard.settingsToReportToNameNode()); err != nil {
+			if err := reply.Data.CheckMatchesDataNode(dn.portSecurity.settingsToReportToNameNode()); err != nil {
 				return fmt.Errorf("datanode: NameNode %s: %w", s.addr, err)
 			}
 			return dn.openStore(reply.Cluster)

@@ -36,9 +36,9 @@ type backupSet struct {
 }
 
 const (
-	olderVersions = 3
-	olderNodes    = 3
-	olderFiles    = 6 // two files each with replication 1, 2 and 3
+	olderVersions   = 3
+	backupDataNodes = 3
+	filesPerBackup  = 6 // two files each with replication 1, 2 and 3
 )
 
 // uniqueContent returns file content derived from its arguments, so that no two files or backup
@@ -75,7 +75,7 @@ func newBackupSet(t *testing.T) *backupSet {
 func (s *backupSet) startCluster(dir string) *Cluster {
 	c, err := New(s.t.Context(), WithoutChildProcesses(Config{Dir: dir, Datanodes: -1, HTTPPort: -1}))
 	require.NoError(s.t, err)
-	for i := range olderNodes {
+	for i := range backupDataNodes {
 		c.dataNodes = append(c.dataNodes, c.newDataNode(i))
 		require.NoError(s.t, c.dataNodes[i].startAsync(s.t.Context()))
 	}
@@ -91,7 +91,7 @@ func (s *backupSet) openClient(c *Cluster) *client.Client {
 func (s *backupSet) writeFiles(c *Cluster, contents map[string][]byte, pathPrefix string) {
 	cl := s.openClient(c)
 	defer cl.Close()
-	for i := range olderFiles {
+	for i := range filesPerBackup {
 		p := fmt.Sprintf("%s-%d", pathPrefix, i)
 		data := uniqueContent(p, rand.Uint64())
 		w, err := cl.Create(s.t.Context(), p, client.CreateOptions{Replication: uint16(i/2 + 1)})
@@ -131,7 +131,7 @@ func (s *backupSet) removeFile(c *Cluster, contents map[string][]byte, p string)
 func TestRestoreFromMismatchedBackups(t *testing.T) {
 	t.Parallel()
 	h := newBackupSet(t)
-	var all [][olderNodes + 1]int
+	var all [][backupDataNodes + 1]int
 	for n := range 81 {
 		all = append(all, [...]int{n / 27, n / 9 % 3, n / 3 % 3, n % 3})
 	}
@@ -143,7 +143,7 @@ func TestRestoreFromMismatchedBackups(t *testing.T) {
 		rng := rand.New(rand.NewPCG(*olderSeed, 0))
 		rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		// Always include the worst case: an old name directory with new volumes.
-		all = append([][olderNodes + 1]int{{0, 2, 2, 2}, {1, 2, 1, 0}, {2, 0, 0, 0}}, all...)[:runs]
+		all = append([][backupDataNodes + 1]int{{0, 2, 2, 2}, {1, 2, 1, 0}, {2, 0, 0, 0}}, all...)[:runs]
 	}
 	reads := 0
 	wrong := 0
@@ -169,7 +169,7 @@ type restoreResult struct {
 // restoreClusterAndVerifyFiles starts each node from the given backup version, the NameNode's
 // first. It reads the old files, writes new files, reads again and checks which replicas remain on
 // disk.
-func (s *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [olderNodes + 1]int) (out restoreResult) {
+func (s *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [backupDataNodes + 1]int) (out restoreResult) {
 	dir := t.TempDir()
 	nameNodeIsOlder := false
 	for i, part := range []string{"name", "data1", "data2", "data3"} {
@@ -192,7 +192,7 @@ func (s *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [olderNo
 			require.NoError(t, c.WaitReady(t.Context()))
 			require.False(t, leaveSafeMode(t, c), "what was accepted holds up no later start")
 		}
-		s.readFilesFromEveryReplica(c, known, ours, &out)
+		s.verifyRestoredFiles(c, known, ours, &out)
 	}
 	if nameNodeIsOlder {
 		require.Subset(t, listReplicas(t, dir), s.replicasNewerThanNameNode(t, versions, before), "what only newer histories know was removed")
@@ -209,8 +209,8 @@ func leaveSafeMode(t *testing.T, c *Cluster) (neededForceExit bool) {
 	for tick := time.NewTicker(5 * time.Millisecond); ; <-tick.C {
 		require.NoError(t, ctx.Err(), nn.Warnings())
 		nodes := nn.BlockStats().Nodes
-		ready := nodes.Live == olderNodes && nodes.ReportsPending == 0
-		for i := range olderNodes {
+		ready := nodes.Live == backupDataNodes && nodes.ReportsPending == 0
+		for i := range backupDataNodes {
 			select {
 			case <-c.DataNode(i).Ready():
 			default:
@@ -236,7 +236,7 @@ func leaveSafeMode(t *testing.T, c *Cluster) (neededForceExit bool) {
 
 // verifyRestoredFiles reads each file twice and checks that no read returns wrong bytes. Files from
 // before the restore may be unreadable, but newFiles must be readable.
-func (s *backupSet) readFilesFromEveryReplica(c *Cluster, oldFiles, newFiles map[string][]byte, out *restoreResult) {
+func (s *backupSet) verifyRestoredFiles(c *Cluster, oldFiles, newFiles map[string][]byte, out *restoreResult) {
 	cl := s.openClient(c)
 	defer cl.Close()
 	for _, files := range []map[string][]byte{oldFiles, newFiles} {
@@ -284,7 +284,7 @@ func listReplicas(t *testing.T, dir string) (list []string) {
 
 // replicasNewerThanNameNode returns the replicas that were written after the NameNode's backup was
 // taken.
-func (s *backupSet) replicasNewerThanNameNode(t *testing.T, versions [olderNodes + 1]int, replicas []string) (list []string) {
+func (s *backupSet) replicasNewerThanNameNode(t *testing.T, versions [backupDataNodes + 1]int, replicas []string) (list []string) {
 	issued := map[string]bool{}
 	for v := range versions[0] + 1 {
 		for _, r := range listReplicas(t, filepath.Join(s.backupDir, fmt.Sprint(v))) {

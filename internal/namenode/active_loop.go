@@ -81,7 +81,7 @@ func (n *NameNode) rebuildLeasesAndWorkQueues(now time.Time) {
 	defer n.nsMu.RUnlock()
 	// Only the last two blocks of an open file can be in the committed state.
 	var after dfs.InodeID
-	for page := n.ns.ListOpenFiles(after, openFilesPage); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPage) {
+	for page := n.ns.ListOpenFiles(after, openFilesPageSize); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPageSize) {
 		for _, f := range page {
 			after = f.ID
 			a.leases.TrackHolderFromBeforeReset(f.Holder)

@@ -122,5 +122,5 @@ func signalWithoutBlocking(ch chan struct{}) {
 	}
 }
 
-// openFilesPage is the maximum number of open files per response.
-const openFilesPage = 1000
+// openFilesPageSize is the maximum number of open files per response.
+const openFilesPageSize = 1000

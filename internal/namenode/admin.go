@@ -157,19 +157,19 @@ func (n *NameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, bloc
 		only = n.findFilesDelayingDecommissionLocked()
 	}
 	for {
-		page := n.ns.ListOpenFiles(after, openFilesPage)
+		page := n.ns.ListOpenFiles(after, openFilesPageSize)
 		for _, o := range page {
 			after = o.ID
 			p, ok := n.ns.Path(o.ID)
 			if !ok || blockingOnly && !only[o.ID] || !isPathWithin(p, path) {
 				continue
 			}
-			if len(files) == openFilesPage {
+			if len(files) == openFilesPageSize {
 				return files, true, nil
 			}
 			files = append(files, dfs.OpenFile{ID: o.ID, Path: p, Holder: o.Holder, Machine: o.Machine})
 		}
-		if len(page) < openFilesPage {
+		if len(page) < openFilesPageSize {
 			r.addAuditEntry(nil, "listOpenFiles", path, "", nil)
 			return files, false, nil
 		}

@@ -295,7 +295,7 @@ func (n *NameNode) hasOpenBlockWithDeadPipeline() bool {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	var after dfs.InodeID
-	for page := n.ns.ListOpenFiles(after, openFilesPage); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPage) {
+	for page := n.ns.ListOpenFiles(after, openFilesPageSize); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPageSize) {
 		for _, f := range page {
 			after = f.ID
 			b, ok := n.ns.LastBlock(f.ID)

@@ -14,7 +14,7 @@ import (
 func (n *NameNode) countCompleteBlocksLocked() int64 {
 	return n.ns.Counts().Blocks - n.safeMode.IncompleteBlockCount(n.ns.LastAppliedTxID(), func() (count int64) {
 		var after dfs.InodeID
-		for page := n.ns.ListOpenFiles(after, openFilesPage); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPage) {
+		for page := n.ns.ListOpenFiles(after, openFilesPageSize); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPageSize) {
 			for _, f := range page {
 				after = f.ID
 				if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State != dfs.BlockCompleted {

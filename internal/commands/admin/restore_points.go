@@ -61,8 +61,8 @@ func listRestorePoints(ctx context.Context, a *adminSession) error {
 	return nil
 }
 
-func (a *adminSession) fetchRestorePoints(ctx context.Context) (*control.PointsReply, error) {
-	return callActiveNameNode(a, func(c *control.AdminClient) (*control.PointsReply, error) { return c.ListRestorePoints(ctx) })
+func (a *adminSession) fetchRestorePoints(ctx context.Context) (*control.ListRestorePointsReply, error) {
+	return callActiveNameNode(a, func(c *control.AdminClient) (*control.ListRestorePointsReply, error) { return c.ListRestorePoints(ctx) })
 }
 
 func (a *adminSession) formatRestorePointTime(p dfs.RestorePoint) string {

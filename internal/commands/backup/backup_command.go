@@ -64,8 +64,8 @@ type backupCommand struct {
 	mu sync.Mutex // serializes the printing of warnings
 }
 
-// verbs lists, for each subcommand, its argument count limits and the flags it accepts.
-var verbs = map[string]struct {
+// subcommands lists, for each subcommand, its argument count limits and the flags it accepts.
+var subcommands = map[string]struct {
 	minArgs, maxArgs int
 	flags            string
 }{
@@ -124,7 +124,7 @@ func (c *backupCommand) validateArgs(set *pflag.FlagSet) error {
 		return cli.Usagef("want create, list, verify, restore or delete")
 	}
 	c.verb, c.args = set.Arg(0), set.Args()[1:]
-	v, ok := verbs[c.verb]
+	v, ok := subcommands[c.verb]
 	switch {
 	case !ok:
 		return cli.Usagef("unknown command %q: want create, list, verify, restore or delete", c.verb)

@@ -43,9 +43,9 @@ func TestCommandsSurviveEachDiskError(t *testing.T) {
 		step = 7
 	}
 	for _, x := range []struct {
-		name string
-		had  int // number of existing backups
-		do   func(ctx context.Context, s store) error
+		name            string
+		existingBackups int // number of existing backups
+		do              func(ctx context.Context, s store) error
 	}{
 		{"create", 0, create},
 		{"create another", 1, create},
@@ -89,7 +89,7 @@ func TestCommandsSurviveEachDiskError(t *testing.T) {
 			for at, ended := 0, false; !ended; at += step {
 				disk := faultfs.New(vfs.NewMem())
 				s := &localStore{disk, "/b"}
-				for range x.had {
+				for range x.existingBackups {
 					require.NoError(t, create(t.Context(), s))
 				}
 				disk.SetHook(faultfs.FailAt(disk.OpCount()+at, false))

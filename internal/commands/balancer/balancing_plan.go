@@ -19,8 +19,8 @@ type storageGroup struct {
 	free        int64 // free space in bytes
 	// deviation is the utilization minus the average, in percent of capacity.
 	deviation float64
-	// budget is the bytes that the storage group may send or receive to reach average utilization.
-	budget int64
+	// movableBytes is the bytes that the storage group may send or receive to reach average utilization.
+	movableBytes int64
 	// overThreshold is true if utilization deviates from the average by more than -threshold. A
 	// block moves only if this is true of its source or its target.
 	overThreshold bool
@@ -125,7 +125,7 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent 
 		if g.overThreshold {
 			beyond = max(1, bytes(math.Abs(g.deviation)-o.threshold))
 		}
-		g.budget = min(bytes(math.Abs(g.deviation)), o.MaxMove)
+		g.movableBytes = min(bytes(math.Abs(g.deviation)), o.MaxMove)
 		if g.deviation > 0 {
 			over += beyond
 			if len(o.source) > 0 && !o.source.contains(g.node) {
@@ -136,7 +136,7 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent 
 			continue
 		}
 		under += beyond
-		g.budget = min(g.budget, g.free)
+		g.movableBytes = min(g.movableBytes, g.free)
 		p.targets = append(p.targets, g)
 		tallyMovableBytes(g, &sum.under, &sum.below)
 	}
@@ -151,8 +151,8 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent 
 // on whether g's utilization differs from the average by more than the threshold.
 func tallyMovableBytes(g *storageGroup, overThreshold, withinThreshold *int64) {
 	if g.overThreshold {
-		*overThreshold += g.budget
+		*overThreshold += g.movableBytes
 	} else {
-		*withinThreshold += g.budget
+		*withinThreshold += g.movableBytes
 	}
 }

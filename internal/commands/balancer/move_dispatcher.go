@@ -126,7 +126,7 @@ func (it *moveDispatcher) run(ctx context.Context) error {
 // nextMove returns the next move to start, or nil if none is possible now.
 func (it *moveDispatcher) nextMove(ctx context.Context) (*pendingMove, error) {
 	for _, g := range it.plan.sources {
-		for g.budget > 0 {
+		for g.movableBytes > 0 {
 			if len(g.blocks) == 0 {
 				if g.emptyFetches == maxEmptyFetches {
 					break
@@ -157,7 +157,7 @@ const maxEmptyFetches = 3
 // fetchMovableBlocks requests more blocks of an over-utilized storage group from the NameNode.
 func (it *moveDispatcher) fetchMovableBlocks(ctx context.Context, g *storageGroup) error {
 	// Request twice the bytes needed, since not every block has an eligible target.
-	q := &dfs.GetBlocksRequest{Node: g.node.DatanodeID, Size: min(it.b.PageBytes, 2*g.budget), MinSize: it.b.MinBlock, Interval: it.b.Hot.Milliseconds(), Type: g.storageType}
+	q := &dfs.GetBlocksRequest{Node: g.node.DatanodeID, Size: min(it.b.PageBytes, 2*g.movableBytes), MinSize: it.b.MinBlock, Interval: it.b.Hot.Milliseconds(), Type: g.storageType}
 	held, err := it.b.c.GetBlocks(ctx, q)
 	if err != nil {
 		return err
@@ -214,9 +214,9 @@ func (it *moveDispatcher) chooseMove(source *storageGroup, b *candidateBlock) (m
 // placement policy.
 func (it *moveDispatcher) isUsefulAndAllowedMove(source, target *storageGroup, b *candidateBlock) bool {
 	switch {
-	case target.storageType != source.storageType, !source.overThreshold && !target.overThreshold, target.budget <= 0, b.Length > target.free:
+	case target.storageType != source.storageType, !source.overThreshold && !target.overThreshold, target.movableBytes <= 0, b.Length > target.free:
 		return false
-	case b.Length >= 2*source.budget, b.Length >= 2*target.budget: // the block is so large that the move would worsen the balance
+	case b.Length >= 2*source.movableBytes, b.Length >= 2*target.movableBytes: // the block is so large that the move would worsen the balance
 		return false
 	case it.loads[target.node.UUID].unreachable, slices.Contains(b.Nodes, target.node.UUID), slices.Contains(b.failedTargets, target.node.UUID):
 		return false
@@ -319,7 +319,7 @@ func (it *moveDispatcher) adjustActiveMoveCounts(move *pendingMove, delta int) {
 // may still receive.
 func (m *pendingMove) reserveBytes(bytes int64) {
 	m.to.free -= bytes
-	m.from.budget, m.to.budget = m.from.budget-bytes, m.to.budget-bytes
+	m.from.movableBytes, m.to.movableBytes = m.from.movableBytes-bytes, m.to.movableBytes-bytes
 }
 
 // finishMove records a move's result. A failed block is requeued to try another proxy or target.

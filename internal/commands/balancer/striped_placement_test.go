@@ -16,7 +16,7 @@ func TestInternalBlockMoveRespectsPlacement(t *testing.T) {
 		p.nodes[id] = &dfs.DatanodeInfo{DatanodeID: dfs.DatanodeID{UUID: id}, Location: id[:1]}
 	}
 	at := func(id string) *storageGroup {
-		return &storageGroup{node: p.nodes[id], budget: 1 << 30, free: 1 << 30, overThreshold: true}
+		return &storageGroup{node: p.nodes[id], movableBytes: 1 << 30, free: 1 << 30, overThreshold: true}
 	}
 	it := newMoveDispatcher(&balancer{options: new(options)}, p)
 	it.b.MovesPerNode = 1

@@ -23,20 +23,20 @@ import (
 
 // ioBench is one run of fs bench io.
 type ioBench struct {
-	c       *client.Client
-	files   int
-	size    int64
-	repl    uint16
-	ec      string // erasure coding policy; "" for replicas
-	threads int
-	sync    bool
-	dir     string
-	block   []byte // random data repeated to fill the files
-	reads   int    // number of times that every file is read
-	preads  int    // number of positional reads at random offsets
-	psize   int    // bytes per positional read
-	pids    []int  // server process IDs
-	json    bool
+	c         *client.Client
+	files     int
+	size      int64
+	repl      uint16
+	ec        string // erasure coding policy; "" for replicas
+	threads   int
+	sync      bool
+	dir       string
+	block     []byte // random data repeated to fill the files
+	reads     int    // number of times that every file is read
+	preads    int    // number of positional reads at random offsets
+	preadSize int    // bytes per positional read
+	pids      []int  // server process IDs
+	json      bool
 }
 
 func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
@@ -54,7 +54,7 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	flags.StringVar(&b.dir, "dir", "", "directory to create, fill and remove; default: a new one in /tmp")
 	flags.IntVar(&b.reads, "reads", 2, "number of times to read the files; later rounds hit warm caches")
 	flags.IntVar(&b.preads, "preads", 0, "positional reads at random offsets, after the sequential reads")
-	flags.IntVar(&b.psize, "pread-kib", 64, "size of each positional read in KiB")
+	flags.IntVar(&b.preadSize, "pread-kib", 64, "size of each positional read in KiB")
 	flags.BoolVar(&b.json, "json", false, "print one JSON object per line instead of a table")
 	keep := flags.Bool("keep", false, "keep the files afterwards")
 	flags.IntSliceVar(&b.pids, "server-pid", nil, "process ids of the servers, to show their CPU time")
@@ -67,11 +67,11 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	}
 	b.size = *mib << 20
 	b.repl = *repl
-	b.psize <<= 10
+	b.preadSize <<= 10
 	if *kib != 0 {
 		b.size = *kib << 10
 	}
-	if b.files < 1 || b.size < 1 || b.repl < 1 || b.threads < 1 || b.reads < 0 || b.preads < 0 || b.psize < 1 || int64(b.psize) > b.size {
+	if b.files < 1 || b.size < 1 || b.repl < 1 || b.threads < 1 || b.reads < 0 || b.preads < 0 || b.preadSize < 1 || int64(b.preadSize) > b.size {
 		fmt.Fprintln(e.Stderr, "fs bench io: files, their size, replication and threads have to be at least 1, and a positional read no larger than a file")
 		return cli.ExitUsage
 	}
@@ -162,13 +162,13 @@ func (b *ioBench) measurePositionalReads(ctx context.Context, e *cli.Env) error 
 		files[i] = f
 	}
 	buffers := sync.Pool{New: func() any {
-		b := make([]byte, b.psize)
+		b := make([]byte, b.preadSize)
 		return &b
 	}}
-	return b.measureThroughput(ctx, e, "pread", b.preads, int64(b.psize), func(_ context.Context, i int) error {
+	return b.measureThroughput(ctx, e, "pread", b.preads, int64(b.preadSize), func(_ context.Context, i int) error {
 		at, into := rand.New(rand.NewPCG(uint64(i), 3)), buffers.Get().(*[]byte)
 		defer buffers.Put(into)
-		_, err := files[i%len(files)].ReadAt(*into, at.Int64N(b.size-int64(b.psize)+1))
+		_, err := files[i%len(files)].ReadAt(*into, at.Int64N(b.size-int64(b.preadSize)+1))
 		return err
 	})
 }

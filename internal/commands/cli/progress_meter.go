@@ -33,9 +33,9 @@ type progressSample struct {
 }
 
 const (
-	meterDelay = time.Second
-	meterStep  = 200 * time.Millisecond
-	meterSpan  = 50 // number of samples (10 s in all) used to compute the rate
+	meterDelay        = time.Second
+	meterStep         = 200 * time.Millisecond
+	rateWindowSamples = 50 // number of samples (10 s in all) used to compute the rate
 )
 
 // NewProgressMeter starts a meter on standard error. It returns nil if that is not a terminal.
@@ -58,7 +58,7 @@ func (m *ProgressMeter) run() {
 		case now := <-tick.C:
 			m.mu.Lock()
 			m.samples = append(m.samples, progressSample{now, m.bytes, m.files})
-			if len(m.samples) > meterSpan {
+			if len(m.samples) > rateWindowSamples {
 				m.samples = m.samples[1:]
 			}
 			if now.Sub(m.start) >= meterDelay {

@@ -166,7 +166,7 @@ func TestMissingConfigDirectories(t *testing.T) {
 func TestVariablesAreExpanded(t *testing.T) {
 	env := map[string]string{"SET": "s", "EMPTY": ""}
 	c, err := Load(newFakeConfigSources(nil, env, "a=1${b}", "b=2", "loop=x${loop}", "l1=${l2}", "l2=${l1}", "user.name=bob",
-		"many="+strings.Repeat("${b}", maxExpansions+1), "big="+strings.Repeat("x", maxExpanded), "name=b"), table)
+		"many="+strings.Repeat("${b}", maxExpansions+1), "big="+strings.Repeat("x", maxExpandedLen), "name=b"), table)
 	require.NoError(t, err)
 	for in, want := range map[string]string{
 		"${a}": "12", "${user.name}": "ann", "-${nope}-${b}": "-${nope}-${b}",

@@ -8,8 +8,8 @@ import (
 // maxExpansions limits the ${name} substitutions in one value, as Hadoop does.
 const maxExpansions = 20
 
-// maxExpanded limits the length of an expanded value, to stop exponential growth.
-const maxExpanded = 1 << 20
+// maxExpandedLen limits the length of an expanded value, to stop exponential growth.
+const maxExpandedLen = 1 << 20
 
 // expandVariables replaces each ${name}, innermost first, with a system property, an environment
 // variable (${env.NAME}, ${env.NAME-default}, ${env.NAME:-default}) or another key. It stops at the
@@ -29,8 +29,8 @@ func (c *Conf) expandVariables(text string) (string, error) {
 		if !ok || seen[text] || strings.Contains(value, self) {
 			return text, nil
 		}
-		if len(text)+len(value) > maxExpanded {
-			return "", fmt.Errorf("at most %d characters once ${} is replaced", maxExpanded)
+		if len(text)+len(value) > maxExpandedLen {
+			return "", fmt.Errorf("at most %d characters once ${} is replaced", maxExpandedLen)
 		}
 		if seen == nil {
 			seen = map[string]bool{}

@@ -14,10 +14,10 @@ import (
 
 // These limits bound the cost of parsing a malicious configuration file.
 const (
-	maxFileSize = 16 << 20 // maximum size of a configuration file, in bytes
-	maxDepth    = 32       // maximum nesting depth of XML elements
-	maxIncludes = 100      // maximum total number of included files
-	maxNesting  = 10       // maximum depth of nested includes
+	maxFileSize     = 16 << 20 // maximum size of a configuration file, in bytes
+	maxDepth        = 32       // maximum nesting depth of XML elements
+	maxIncludes     = 100      // maximum total number of included files
+	maxIncludeDepth = 10       // maximum depth of nested includes
 )
 
 // property is one <property> of a file.
@@ -247,8 +247,8 @@ func (d *document) parseXInclude(start *xml.StartElement) error {
 		href = path.Join(path.Dir(d.file), href)
 	}
 	d.includes++
-	if d.includes > maxIncludes || d.nesting >= maxNesting {
-		return fmt.Errorf("more than %d included files or %d levels of them", maxIncludes, maxNesting)
+	if d.includes > maxIncludes || d.nesting >= maxIncludeDepth {
+		return fmt.Errorf("more than %d included files or %d levels of them", maxIncludes, maxIncludeDepth)
 	}
 	props, missing := d.parser.parseSiteXML(href, d.nesting+1)
 	if missing != nil && !errors.Is(missing, fs.ErrNotExist) {

@@ -150,5 +150,5 @@ func (s *stripeSample) locateCorruption() bool {
 func (d *stripedDecoder) swapBlockIndexes(pairMask uint) {
 	a := d.usable[bits.TrailingZeros(pairMask)].Block.ID.Index()
 	b := d.usable[bits.Len(pairMask)-1].Block.ID.Index()
-	d.holds[a], d.holds[b] = d.holds[b], d.holds[a]
+	d.actualIndex[a], d.actualIndex[b] = d.actualIndex[b], d.actualIndex[a]
 }

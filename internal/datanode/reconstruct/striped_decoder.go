@@ -39,9 +39,9 @@ type stripedDecoder struct {
 	empty []int
 	// usable lists the other internal blocks that have not failed, in order of preference.
 	usable []dfs.BlockSource
-	// holds maps the block index that a source claims to the index of the data it really contains.
+	// actualIndex maps the block index that a source claims to the index of the data it really contains.
 	// The two differ if internal blocks were swapped.
-	holds [dfs.MaxBlocksInGroup]int
+	actualIndex [dfs.MaxBlocksInGroup]int
 	// validationFailed is set after a failed validation; unvalidated results are then rejected.
 	validationFailed bool
 	corrupt          []dfs.BlockSource // corrupt sources found by locateCorruptSources
@@ -65,7 +65,7 @@ func newStripedDecoder(s *dfs.Stripe, want dfs.Block, sources []dfs.BlockSource)
 	}
 	g := &stripedDecoder{code: code, target: want}
 	for i := range p.TotalUnits() {
-		g.holds[i] = i
+		g.actualIndex[i] = i
 		if p.InternalBlockLength(s.Group.Length, i) == 0 {
 			g.empty = append(g.empty, i)
 		}
@@ -92,7 +92,7 @@ func (d *stripedDecoder) minSources() int { return d.code.Data() - len(d.empty) 
 func (d *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetIndex int) ([]byte, error) {
 	have := make([]int, 0, d.code.Data())
 	for _, src := range sources {
-		have = append(have, d.holds[src.Block.ID.Index()])
+		have = append(have, d.actualIndex[src.Block.ID.Index()])
 	}
 	f, err := d.code.Coefficients(append(have, d.empty...), targetIndex)
 	if err != nil {
@@ -108,7 +108,7 @@ func (d *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetInd
 // parityCheckCoefficients returns the coefficients with which the given blocks sum to zero.
 func (d *stripedDecoder) parityCheckCoefficients(sources []dfs.BlockSource, extra *dfs.BlockSource) ([]byte, error) {
 	i := extra.Block.ID.Index()
-	f, err := d.decodeCoefficients(sources, d.holds[i])
+	f, err := d.decodeCoefficients(sources, d.actualIndex[i])
 	if err == nil {
 		f[i] = 1
 	}

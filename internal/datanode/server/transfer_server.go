@@ -16,14 +16,14 @@ import (
 // transferServer accepts data transfer connections, like DataXceiverServer in HDFS. Its limit
 // includes outgoing connections, which also take file descriptors that the disks need.
 type transferServer struct {
-	l       net.Listener
-	log     *slog.Logger
-	share   func(want int) int // lowers a connection limit to fit the available file descriptors
-	refuser netlimit.Refuser
+	l            net.Listener
+	log          *slog.Logger
+	capByFDLimit func(want int) int // lowers a connection limit to fit the available file descriptors
+	refuser      netlimit.Refuser
 }
 
 func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer {
-	p := &transferServer{l: l, log: cfg.DataNode.Log, share: func(want int) int { return netlimit.PortConnLimit(want, fdLimit, 70, filesPerStream) }}
+	p := &transferServer{l: l, log: cfg.DataNode.Log, capByFDLimit: func(want int) int { return netlimit.PortConnLimit(want, fdLimit, 70, filesPerStream) }}
 	limit := p.capStreamsByFileLimit(cfg.DataNode.WithDefaults().Limits.Streams)
 	cfg.DataNode.Limits.Streams = limit
 	if word, err := datatransfer.AppendResponse(nil, datanode.TooManyStreamsResponse()); err == nil { // if this response can't be encoded, rejected clients get none
@@ -35,7 +35,7 @@ func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer
 
 // capStreamsByFileLimit lowers the stream limit want to fit the file descriptor limit, and warns.
 func (s *transferServer) capStreamsByFileLimit(want int) int {
-	most := s.share(want)
+	most := s.capByFDLimit(want)
 	if most < want {
 		s.log.Warn("fewer transfer threads than configured: the file descriptor limit is too low (ulimit -n)", "configured", want, "streams", most)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// silence is how long a test listens to conclude that nothing arrives.
-const silence = 100 * time.Millisecond
+// noTrafficWait is how long a test listens to conclude that nothing arrives.
+const noTrafficWait = 100 * time.Millisecond
 
 // startProxyAndHost returns a proxy and a listener that is registered with it as the host "b".
 func startProxyAndHost(t *testing.T) (*Proxy, net.Listener) {
@@ -47,9 +47,9 @@ func assertByteArrives(t *testing.T, from, to net.Conn) {
 	assert.NoError(t, err)
 }
 
-func assertSilent(t *testing.T, conn net.Conn) {
+func assertNothingArrives(t *testing.T, conn net.Conn) {
 	t.Helper()
-	require.NoError(t, conn.SetReadDeadline(time.Now().Add(silence)))
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(noTrafficWait)))
 	_, err := conn.Read(make([]byte, 1))
 	assert.ErrorIs(t, err, os.ErrDeadlineExceeded)
 	require.NoError(t, conn.SetReadDeadline(time.Time{}))
@@ -68,9 +68,9 @@ func TestCutHoldsOneDirectionUntilRestored(t *testing.T) {
 	_, err := a.Write([]byte("held"))
 	require.NoError(t, err)
 	require.NoError(t, a.Close())
-	assertSilent(t, b)
+	assertNothingArrives(t, b)
 	restoreFirst()
-	assertSilent(t, b)
+	assertNothingArrives(t, b)
 	restoreSecond()
 	got, err := io.ReadAll(b)
 	require.NoError(t, err)
@@ -81,7 +81,7 @@ func TestDialTimesOutIfEitherDirectionIsCut(t *testing.T) {
 	for _, link := range []Link{{"a", "b"}, {"b", "a"}} {
 		p, l := startProxyAndHost(t)
 		p.Cut(link)
-		ctx, cancel := context.WithTimeout(t.Context(), silence)
+		ctx, cancel := context.WithTimeout(t.Context(), noTrafficWait)
 		_, err := p.Dialer("a")(ctx, l.Addr().String())
 		cancel()
 		assert.ErrorIs(t, err, context.DeadlineExceeded, link)

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func blockOn(userBytes int64, nodes ...int) placedBlock {
+func newBlockOnNodes(userBytes int64, nodes ...int) placedBlock {
 	b := placedBlock{userBytes: userBytes}
 	for _, n := range nodes {
 		b.replicas = append(b.replicas, location{node: n})
@@ -18,8 +18,8 @@ func blockOn(userBytes int64, nodes ...int) placedBlock {
 }
 
 func TestLostBytesOfEachKindOfStripe(t *testing.T) {
-	replicated := stripe{blocks: []placedBlock{blockOn(10, 0, 1)}}
-	parityGroup := stripe{parity: 1, blocks: []placedBlock{blockOn(10, 0), blockOn(20, 1), blockOn(0, 2)}}
+	replicated := stripe{blocks: []placedBlock{newBlockOnNodes(10, 0, 1)}}
+	parityGroup := stripe{parity: 1, blocks: []placedBlock{newBlockOnNodes(10, 0), newBlockOnNodes(20, 1), newBlockOnNodes(0, 2)}}
 	blockGroup := parityGroup
 	blockGroup.interleaved = true
 	for name, c := range map[string]struct {

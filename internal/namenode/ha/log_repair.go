@@ -43,7 +43,7 @@ func (n *Node) openReplicatedLog(ctx context.Context, journalOpts journal.Option
 func (n *Node) saveImageOnDemandLoop() {
 	for {
 		select {
-		case <-n.log.renew:
+		case <-n.log.imageRequests:
 		case <-n.ctx.Done():
 			return
 		}

@@ -31,10 +31,10 @@ type logStore struct {
 	//	phantomIndex  950: 921 to 950 have term 0, and raft truncates them
 	phantomIndex atomic.Uint64
 	// appendStart is the start time of the append in progress, or nil.
-	appendStart atomic.Pointer[time.Time]
-	logger      *slog.Logger
-	onAppend    func()        // called after each append to the Raft log
-	renew       chan struct{} // requests a new fsimage to replace an unreadable entry; capacity 1
+	appendStart   atomic.Pointer[time.Time]
+	logger        *slog.Logger
+	onAppend      func()        // called after each append to the Raft log
+	imageRequests chan struct{} // requests a new fsimage to replace an unreadable entry; capacity 1
 }
 
 // isDiskStalled reports whether a log write has been in progress for longer than timeout.
@@ -147,7 +147,7 @@ func (s *logStore) mayBeReplicatingEntry(index uint64) bool {
 // requestNewImage requests a new fsimage without waiting for it.
 func (s *logStore) requestNewImage() {
 	select {
-	case s.renew <- struct{}{}:
+	case s.imageRequests <- struct{}{}:
 	default:
 	}
 }

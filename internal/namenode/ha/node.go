@@ -95,7 +95,7 @@ func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node,
 }
 
 func (n *Node) start(ctx context.Context) (err error) {
-	n.log.rep, n.log.renew = n.rep, make(chan struct{}, 1)
+	n.log.rep, n.log.imageRequests = n.rep, make(chan struct{}, 1)
 	n.log.onAppend, n.log.logger = n.refetchCommitIndexIfEntryArrived, n.opt.Logger
 	n.stable.rep, n.stable.exit = n.rep, n.log.exitRaftGoroutine
 	if err := n.initServerID(ctx); err != nil {

@@ -26,11 +26,11 @@ type transport struct {
 // because new entries are batched into the next request.
 const maxRPCsInFlight = 1
 
-const maxPool = 3 // idle connections kept per peer
+const maxIdleConnsPerPeer = 3 // idle connections kept per peer
 
 func newTransport(s *peerNetwork, stable *stableStore, log *logStore) *transport {
 	return &transport{stable: stable, log: log, diskTimeout: 4 * s.opt.ElectionTimeout, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: raftStreamLayer{s}, Logger: newRaftLogger(s.opt.Logger), MaxPool: maxPool, MaxRPCsInFlight: maxRPCsInFlight,
+		Stream: raftStreamLayer{s}, Logger: newRaftLogger(s.opt.Logger), MaxPool: maxIdleConnsPerPeer, MaxRPCsInFlight: maxRPCsInFlight,
 		Timeout: max(4*s.opt.ElectionTimeout, 2*time.Second),
 	})}
 }
@@ -85,7 +85,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *raf
 // and those to a restarted peer are dead. A lost vote request would split the vote and prolong a
 // failover from 0.1 s to between 1 and 3 s.
 func retryOnDeadConn(call func() error) (err error) {
-	for range maxPool + 1 {
+	for range maxIdleConnsPerPeer + 1 {
 		if err = call(); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			break
 		}

@@ -57,17 +57,17 @@ type Log struct {
 	mu sync.Mutex
 	// first and last are the oldest and newest known transactions. Their records have no gaps, and
 	// are in the event files, the unwritten chunks and the open chunk, in that order.
-	first, last dfs.TxID
-	dropped     dfs.TxID // files of transactions before this one may be deleted
-	files       []txRange
-	pending     []*chunk // full chunks that are not yet written to files
-	open        chunk
-	cached      *chunk        // cache of the most recently read event file
-	added       chan struct{} // closed by the next Add; nil if there is no waiter
-	cluster     string        // cluster ID; empty before Open
-	closed      bool
-	writeFailed bool      // whether writing the last event file failed
-	changed     sync.Cond // signaled when a chunk is finished or written, and on Close
+	first, last     dfs.TxID
+	deletableBefore dfs.TxID // files of transactions before this one may be deleted
+	files           []txRange
+	pending         []*chunk // full chunks that are not yet written to files
+	open            chunk
+	cached          *chunk        // cache of the most recently read event file
+	added           chan struct{} // closed by the next Add; nil if there is no waiter
+	cluster         string        // cluster ID; empty before Open
+	closed          bool
+	writeFailed     bool      // whether writing the last event file failed
+	changed         sync.Cond // signaled when a chunk is finished or written, and on Close
 }
 
 // New returns an empty Log. It writes no files until Open is called.
@@ -296,7 +296,7 @@ func (l *Log) recordChunkWritten(c *chunk, writeErr error) (expiredFiles []txRan
 	}
 	l.cached, l.writeFailed = c, false
 	l.files = append(l.files, txRange{c.first, c.lastTxID()})
-	for len(l.files) > l.opt.Files || len(l.files) > 1 && (l.files[0].last+dfs.TxID(l.opt.Keep) < l.last || l.files[0].last < l.dropped) {
+	for len(l.files) > l.opt.Files || len(l.files) > 1 && (l.files[0].last+dfs.TxID(l.opt.Keep) < l.last || l.files[0].last < l.deletableBefore) {
 		expiredFiles = append(expiredFiles, l.files[0])
 		l.files = slices.Delete(l.files, 0, 1)
 		l.first = l.files[0].first
@@ -309,7 +309,7 @@ func (l *Log) recordChunkWritten(c *chunk, writeErr error) (expiredFiles []txRan
 func (l *Log) AllowDeletingFilesBefore(before dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.dropped = before
+	l.deletableBefore = before
 }
 
 // Flush waits until writing the records up to tx has succeeded or failed. tx must end a chunk.

@@ -139,7 +139,7 @@ func (s *store) rollLogAndCaptureState() checkpointView {
 			result <- checkpointView{err: err}
 			return
 		}
-		s.freeze(result)
+		s.captureState(result)
 	})
 	if !ok {
 		return checkpointView{err: errClosed}

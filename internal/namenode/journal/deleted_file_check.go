@@ -41,7 +41,7 @@ func (w *logWriter) dropDirsWithDeletedFiles() error {
 		}
 	}
 	for _, d := range w.s.dirs {
-		if d.joined {
+		if d.imageOnlyActive {
 			if err := d.checkLockFileExists(); err != nil {
 				w.s.dropDir(d, err) // losing an image-only directory does not affect the edit log
 			}
@@ -118,7 +118,7 @@ func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 // saveEmergencyImageToDir waits until all durable edits are applied and saves that state to d.
 func (w *logWriter) saveEmergencyImageToDir(d *nameDir) (dfs.TxID, error) {
 	result := make(chan checkpointView, 1)
-	w.s.freeze(result)
+	w.s.captureState(result)
 	at := <-result
 	if at.snap == nil {
 		return at.txid, nil

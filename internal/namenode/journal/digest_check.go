@@ -18,9 +18,9 @@ import (
 // A mismatch means a bug or faulty memory, and stops the follower so that clients cannot keep
 // reading wrong data.
 type digestChecker struct {
-	own  [4]editlog.DigestMark // this peer's latest state digests; used by the applying goroutine only
-	n    int
-	next atomic.Pointer[editlog.DigestMark] // state digest to log with the next batch that this peer proposes
+	ownDigests [4]editlog.DigestMark // this peer's latest state digests; used by the applying goroutine only
+	n          int
+	next       atomic.Pointer[editlog.DigestMark] // state digest to log with the next batch that this peer proposes
 }
 
 // DivergedError reports that a peer's state digest differs from the leader's. The peer stops and
@@ -43,7 +43,7 @@ func (c *digestChecker) verifyAndRecordDigest(r *ReplicatedLog, recs *editlog.Re
 	}
 	var err error
 	if m := recs.Mark; m != nil {
-		for _, own := range c.own {
+		for _, own := range c.ownDigests {
 			if own.TxID == m.TxID && own.Digest != m.Digest {
 				err = &DivergedError{TxID: m.TxID, Own: own.Digest, Want: m.Digest}
 			}
@@ -51,7 +51,7 @@ func (c *digestChecker) verifyAndRecordDigest(r *ReplicatedLog, recs *editlog.Re
 	}
 	if last := recs.Last(); last/every > (recs.First-1)/every {
 		m := editlog.DigestMark{TxID: last, Digest: r.opt.Machine.Digest()}
-		c.own[c.n%len(c.own)] = m
+		c.ownDigests[c.n%len(c.ownDigests)] = m
 		c.n++
 		c.next.Store(&m)
 	}

@@ -47,10 +47,10 @@ type segmentCopy struct {
 	lastDurable dfs.TxID
 	// lastAcked is the last transaction that must be presumed acknowledged. It excludes the last
 	// batch of an in-progress segment, unless a sync marker follows it.
-	lastAcked dfs.TxID
-	readErr   error // an *editlog.CorruptError or a read error, if any
-	stale     bool  // the segment is from an earlier run, and a later run's log has replaced it
-	void      bool  // the segment was entirely removed by a Raft truncation
+	lastAcked      dfs.TxID
+	readErr        error // an *editlog.CorruptError or a read error, if any
+	stale          bool  // the segment is from an earlier run, and a later run's log has replaced it
+	fullyTruncated bool  // the segment was entirely removed by a Raft truncation
 	// truncated means that Raft has cut the segment short, so the rest of the file is invalid.
 	truncated bool
 	badHeader bool // the header is corrupt, so the contents are unknown

@@ -135,8 +135,8 @@ func listRepairsForCorruptLog(hist *logHistory, newDryRun func(*logHistory) *rec
 		}
 		_ = r.replayLog(group[0].TxID) // errors are expected; only the last replayed TxID matters
 		keep := r.last
-		if r.failedLink != nil {
-			keep = max(keep, r.failedLink.last)
+		if r.failedSegment != nil {
+			keep = max(keep, r.failedSegment.last)
 		}
 		if len(list) > 0 && list[0].keep >= keep {
 			continue // skip an older fsimage whose replay gets no further
@@ -297,7 +297,7 @@ func (c *RecoveryChoice) quarantineHardState(fs vfs.FS) error {
 // with a smaller loss.
 func (c *RecoveryChoice) apply(fs vfs.FS) error {
 	salvaged := ""
-	if st := c.run.failedLink; st != nil && st.last >= st.first && st.last == c.keep {
+	if st := c.run.failedSegment; st != nil && st.last >= st.first && st.last == c.keep {
 		salvaged = editlog.FinalizedSegmentName(st.first, st.last)
 		for _, s := range c.run.hist.scans {
 			if !s.dir.role.holdsLog() {

@@ -175,7 +175,7 @@ func (w *logWriter) startNewLogAfterImage(last dfs.TxID) error {
 		return err
 	}
 	for _, d := range w.s.dirs {
-		if d.joined {
+		if d.imageOnlyActive {
 			if _, err := fsimage.PurgeOldImages(w.s.opt.FS, d.cur, 1); err != nil {
 				w.s.dropDir(d, err)
 			}

@@ -37,7 +37,7 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 	}
 	j := &Journal{toApply: make(chan applyTask, 1)}
 	j.init(opt.withDefaults())
-	j.freeze = j.captureCheckpointState
+	j.captureState = j.captureCheckpointState
 	j.committer = committer{j: j, pace: newBatchPacer(), free: make(chan []*proposal, 4)}
 	if err := j.recoverOrUnlockDirs(ctx); err != nil {
 		return nil, err

@@ -151,7 +151,7 @@ func (s *dirScan) markStaleSegments(mostCurrent *dirScan) {
 			slices.ContainsFunc(line, func(e epochStart) bool { return e.epoch == epoch })
 	}
 	for _, c := range s.segments {
-		c.stale = c.void || s != mostCurrent && !c.badHeader && !known(c.epoch)
+		c.stale = c.fullyTruncated || s != mostCurrent && !c.badHeader && !known(c.epoch)
 	}
 }
 

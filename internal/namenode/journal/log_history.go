@@ -121,8 +121,8 @@ func assumeEditsBehindCorruptHeaders(scans []*dirScan) {
 // imageCopy is one directory's copy of an image.
 type imageCopy struct {
 	fsimage.Image
-	dir *nameDir
-	bad error // why the copy cannot be loaded
+	dir     *nameDir
+	loadErr error // why the copy cannot be loaded
 }
 
 // imageCopies returns the copies of each image, newest image first. All copies of an image are

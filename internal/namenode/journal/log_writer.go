@@ -274,7 +274,7 @@ func (w *logWriter) activateDir(d *nameDir) error {
 	if err := createLogWatermarkFile(w.s.opt.FS, d.cur, w.s.cluster, &mark); err != nil {
 		return fmt.Errorf("journal: write watermark: %w", err)
 	}
-	d.joined = true
+	d.imageOnlyActive = true
 	return nil
 }
 
@@ -288,7 +288,7 @@ func (d *nameDir) closeLog() {
 	}
 	d.log = nil
 	d.mark = nil
-	d.joined = false
+	d.imageOnlyActive = false
 }
 
 // allDirsFailedError returns an error that lists the failure of every name directory.

@@ -40,8 +40,8 @@ type nameDir struct {
 	mark *watermarkWriter // watermark writer; open whenever the edit log writer is
 	err  error            // why the directory failed; it is not written until restored
 	role dirRole
-	// joined is set while a directory that holds only fsimages, and no log, is in service.
-	joined bool
+	// imageOnlyActive is set while a directory that holds only fsimages, and no log, is in service.
+	imageOnlyActive bool
 }
 
 // dirRole says whether a name directory holds images, the edit log, or both.
@@ -82,7 +82,7 @@ func newNameDirs(imageDirs, editsDirs []string) (dirs []*nameDir) {
 }
 
 // isActive reports whether the directory is in service.
-func (d *nameDir) isActive() bool { return d.log != nil || d.joined }
+func (d *nameDir) isActive() bool { return d.log != nil || d.imageOnlyActive }
 
 // acquireLock locks the directory against a second NameNode, which would assign the same TxIDs. The
 // lock is released when the process exits, although the lock file remains.

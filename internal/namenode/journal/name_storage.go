@@ -18,14 +18,14 @@ import (
 // recovery and checkpoints. It corresponds to HDFS's NNStorage.
 type store struct {
 	queue *proposalQueue // queue of functions to run on the log writer's goroutine
-	// freeze takes a copy-on-write view of the state with all committed edits, for a checkpoint,
+	// captureState takes a copy-on-write view of the state with all committed edits, for a checkpoint,
 	// and sends it to result. It is called on the log writer's goroutine, which may wait for the
 	// view.
-	freeze  func(result chan<- checkpointView)
-	raft    raftState
-	cluster dfs.ClusterInfo
-	dirs    []*nameDir
-	opt     Options
+	captureState func(result chan<- checkpointView)
+	raft         raftState
+	cluster      dfs.ClusterInfo
+	dirs         []*nameDir
+	opt          Options
 
 	// Fields written for every batch come after the read-mostly ones, in separate cache lines.
 	log         logWriter

@@ -77,7 +77,7 @@ func (r *recovery) quarantineAndFinalizeFiles(s *dirScan, report func(dir, what 
 		if err != nil {
 			return err
 		}
-		report(s.dir.path, "corrupt image quarantined as "+to+": "+bad.bad.Error())
+		report(s.dir.path, "corrupt image quarantined as "+to+": "+bad.loadErr.Error())
 	}
 	if s.watermarkErr != nil {
 		if err := quarantineFile(r.fs, s.dir.cur, watermarkFile, corruptSuffix); err != nil {
@@ -153,7 +153,7 @@ func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, repor
 
 // findReplayedSegment returns the replayed segment that c is a copy of, or nil.
 func (r *recovery) findReplayedSegment(c *segmentCopy) *replayedSegment {
-	for _, l := range r.links {
+	for _, l := range r.replayedSegments {
 		if l.first == c.First && l.intactCopy.epoch == c.epoch {
 			return l
 		}
@@ -197,7 +197,7 @@ func (r *recovery) copyLoadedImageToDir(dir *nameDir, report func(dir, what stri
 }
 
 func (r *recovery) copyReplayedSegmentsToDir(dir *nameDir, report func(dir, what string)) error {
-	for _, l := range r.links {
+	for _, l := range r.replayedSegments {
 		name := editlog.FinalizedSegmentName(l.first, l.last)
 		have, err := fileExists(r.fs, dir.cur, name)
 		if err != nil {

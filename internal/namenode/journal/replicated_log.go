@@ -69,7 +69,7 @@ func OpenReplicatedLog(ctx context.Context, opt Options) (*ReplicatedLog, error)
 	r := &ReplicatedLog{proposals: newProposalQueue(), pacer: newBatchPacer()}
 	r.init(opt.withDefaults())
 	r.raft.enabled = true
-	r.freeze = r.captureAppliedState
+	r.captureState = r.captureAppliedState
 	r.raft.committed = func() dfs.TxID { return r.applied.Load().TxID }
 	r.applyNotifier.changed = make(chan struct{})
 	r.entries.synced.L = &r.entries.mu

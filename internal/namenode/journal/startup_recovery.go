@@ -37,14 +37,14 @@ type recovery struct {
 	// progress, if not nil, is called from several goroutines.
 	progress func(Progress)
 
-	image        imageCopy          // the image that was loaded
-	badImages    []imageCopy        // fsimage copies that turned out to be corrupt
-	links        []*replayedSegment // the replayed log segments after the image, in order
-	last         dfs.TxID           // last replayed transaction; earlier ones are not applied again
-	failedLink   *replayedSegment   // the segment that could not be read to its end
-	replayedTxns int64
-	digests      digestRing
-	raft         raftRecovery
+	image            imageCopy          // the image that was loaded
+	badImages        []imageCopy        // fsimage copies that turned out to be corrupt
+	replayedSegments []*replayedSegment // the replayed log segments after the image, in order
+	last             dfs.TxID           // last replayed transaction; earlier ones are not applied again
+	failedSegment    *replayedSegment   // the segment that could not be read to its end
+	replayedTxns     int64
+	digests          digestRing
+	raft             raftRecovery
 }
 
 // replayedSegment is a log segment with the result of replaying it.
@@ -103,7 +103,7 @@ func (r *recovery) loadFirstUsableImageCopy(copies []imageCopy) error {
 			return nil
 		case dfs.Is(err, dfs.Corrupt) || errors.Is(err, fsimage.ErrNotImage):
 			corrupt = append(corrupt, err)
-			c.bad = err
+			c.loadErr = err
 			r.badImages = append(r.badImages, c)
 		default:
 			failed = append(failed, err)
@@ -179,15 +179,15 @@ func (r *recovery) replaySegment(l *segmentToReplay) error {
 			return stop.err
 		}
 		if err == nil && last == l.last {
-			r.links = append(r.links, &replayedSegment{segmentToReplay: l, intactCopy: c, last: last, end: end})
+			r.replayedSegments = append(r.replayedSegments, &replayedSegment{segmentToReplay: l, intactCopy: c, last: last, end: end})
 			return nil
 		}
 		if err != nil {
 			if c.readErr == nil {
 				c.readErr = err
 			}
-			if r.failedLink == nil || r.failedLink.segmentToReplay != l || last > r.failedLink.last {
-				r.failedLink = &replayedSegment{segmentToReplay: l, intactCopy: c, last: last, end: end}
+			if r.failedSegment == nil || r.failedSegment.segmentToReplay != l || last > r.failedSegment.last {
+				r.failedSegment = &replayedSegment{segmentToReplay: l, intactCopy: c, last: last, end: end}
 			}
 			firstErr = errors.Join(firstErr, err)
 		}

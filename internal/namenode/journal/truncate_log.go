@@ -62,7 +62,7 @@ func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxI
 func (c *segmentCopy) invalidateTxnsAfter(last dfs.TxID) {
 	switch {
 	case c.First > last:
-		c.void = true
+		c.fullyTruncated = true
 		c.last = 0
 		c.lastDurable = 0
 		c.lastAcked = 0
@@ -107,7 +107,7 @@ func (w *logWriter) recordTruncation(last dfs.TxID) error {
 	w.mark.starts = append(slices.Clip(w.mark.starts), epochStart{epoch: w.epoch, first: last + 1, truncation: true})
 	w.s.durable.txid.Store(uint64(last))
 	for _, d := range w.s.dirs {
-		if d.joined {
+		if d.imageOnlyActive {
 			if err := w.activateDir(d); err != nil {
 				w.s.dropDir(d, err)
 			}

@@ -224,9 +224,9 @@ func (m *summaryModel) requireContentSummariesMatch(x *snapshotModelTest) {
 // A tree with snapshots and restore points changes at random. After each change, every content
 // summary must match the model's.
 func TestContentSummaryMatchesSnapshotModel(t *testing.T) {
-	defer func(n int) { reapLimit = n }(reapLimit)
+	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
 	rapid.Check(t, func(rt *rapid.T) {
-		reapLimit = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
+		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		c := &summaryModel{last: treeObservation{}, sizes: map[dfs.BlockID]int64{}}
 		x.afterOp = func() { c.recordTreeFromListings(x.s) }

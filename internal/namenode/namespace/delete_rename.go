@@ -18,9 +18,9 @@ import (
 // Detached inodes remain in the tables but are invisible to clients. The queue of detached roots is
 // part of the state, so freeing continues after a restart or failover.
 
-// reapLimit is the most inodes that a delete frees in one op, during which all other operations
+// maxInodesFreedPerOp is the most inodes that a delete frees in one op, during which all other operations
 // wait. Edit log replay depends on this limit, so only tests may change it.
-var reapLimit = 4096
+var maxInodesFreedPerOp = 4096
 
 // freeInode frees a detached inode that has no blocks, children or writer left.
 func (s *State) freeInode(slot uint32) {
@@ -120,7 +120,7 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 		s.removeFile(i, r)
 		return
 	}
-	slots, all := s.tree.ListSubtree(i, reapLimit)
+	slots, all := s.tree.ListSubtree(i, maxInodesFreedPerOp)
 	if s.history.subtreeMayBeInSnapshot(slots, all) {
 		s.removeTreeWithSnapshots(i, false, r)
 		return

@@ -28,7 +28,7 @@ import (
 // transaction. Of its fields, only deletedAt is saved in the fsimage.
 type historyWindow struct {
 	// deletedAt maps each inode deleted within the history window, the period to which the tree can
-	// be rolled back, to the TxID of its deletion. A key with rollbackMark set stands for a
+	// be rolled back, to the TxID of its deletion. A key with rollbackKeyBit set stands for a
 	// rollback rather than an inode.
 	deletedAt     btree.Map[uint64, uint64]
 	deletesByTxID *btree.BTreeG[versionEnd] // the entries of deletedAt, ordered by transaction
@@ -41,9 +41,9 @@ type historyWindow struct {
 	pointCount         int // number of restore points
 }
 
-// rollbackMark is set in those keys of historyWindow.deletedAt that stand for a rollback rather
+// rollbackKeyBit is set in those keys of historyWindow.deletedAt that stand for a rollback rather
 // than a deleted inode. No inode ID is this high.
-const rollbackMark = 1 << 53
+const rollbackKeyBit = 1 << 53
 
 // txidNumberFlag is set in snapshot numbers that are derived from a TxID. Such numbers leave gaps,
 // so that a restore point of a past transaction can be inserted in order later. Until rollback to
@@ -174,14 +174,14 @@ func (t *versionedTree) retainBlocksForRollback(fileID uint64, blockRefs []uint3
 // the time that those inodes were deleted.
 func (t *versionedTree) recordRollback(timeMillis int64) {
 	at := uint64(t.txID)
-	t.setInodeDeletionTxID(rollbackMark|at, at)
+	t.setInodeDeletionTxID(rollbackKeyBit|at, at)
 	t.createSnapshot(&snapshotEntry{number: restorePointNumberAt(t.txID), root: uint64(dfs.RootInodeID), name: autoRestorePointName(t.txID), time: timeMillis, captureOpenFiles: true, pointTxID: at, inWindow: true})
 }
 
 // RollbacksAfter returns the rollbacks that were applied after the given transaction. Only those
 // within the history window, the period that can still be undone, are known.
 func (s *State) RollbacksAfter(after dfs.TxID) (list []dfs.TxID) {
-	s.history.snap.window.deletedAt.Ascend(rollbackMark|uint64(after+1), func(_, at uint64) bool {
+	s.history.snap.window.deletedAt.Ascend(rollbackKeyBit|uint64(after+1), func(_, at uint64) bool {
 		list = append(list, dfs.TxID(at))
 		return true
 	})

@@ -74,9 +74,9 @@ func (h *historyWindowTest) createRestorePointAtTxID(tx int) string {
 // any transaction, or rolling back to it, must match that copy, down to the blocks.
 func TestPastTransactionsMatchSavedTreeCopies(t *testing.T) {
 	long.ReducePropertyTestCases(t)
-	defer func(n int) { reapLimit = n }(reapLimit)
+	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
 	rapid.Check(t, func(rt *rapid.T) {
-		reapLimit = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
+		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := newHistoryWindowTest(t, rt)
 		x.mkdir("/a/b")
 		x.mkdir("/b")

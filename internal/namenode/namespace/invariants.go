@@ -114,7 +114,7 @@ func (ic *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]b
 		}
 		ic.sum.Add(hashSnapshottableDir(id, r))
 		for _, n := range r.snapshots {
-			if m, _ := p.snapshots.Get(n); m == nil || m.root != id || p.marks[m.mark] != n {
+			if m, _ := p.snapshots.Get(n); m == nil || m.root != id || p.numberByIDPrefix[m.idPrefix] != n {
 				err = fmt.Errorf("directory %d lists snapshot %d, which belongs to another directory", id, n)
 			}
 		}
@@ -157,7 +157,7 @@ func (ic *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool
 	})
 	p.window.deletedAt.Scan(func(id, at uint64) bool {
 		ic.sum.Add(inode.HashRecordForDigest(inode.TagWindowDelete, id, at, 0, 0, 0, 0))
-		if _, ok := p.window.deletesByTxID.Get(versionEnd{until: at, id: id}); !ok || id < rollbackMark && !s.tree.InodeAt(s.tree.SlotByID(id)).HasFlag(inode.FlagDetached) {
+		if _, ok := p.window.deletesByTxID.Get(versionEnd{until: at, id: id}); !ok || id < rollbackKeyBit && !s.tree.InodeAt(s.tree.SlotByID(id)).HasFlag(inode.FlagDetached) {
 			err = fmt.Errorf("inode %d is marked as deleted but is still in the tree", id)
 		}
 		return err == nil

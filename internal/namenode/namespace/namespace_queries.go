@@ -482,7 +482,7 @@ func (s *State) SnapshotInodeForBlock(b op.BlockInfo) (id dfs.InodeID, ok bool) 
 	if m == nil || m.deleted {
 		return 0, false
 	}
-	return snapshotInodeID(m.mark, file), true
+	return snapshotInodeID(m.idPrefix, file), true
 }
 
 // Blocks appends to dst the blocks of a file that overlap the given byte range, with their offsets.

@@ -233,7 +233,7 @@ func TestImageKeepsManyBlockAndOpenFiles(t *testing.T) {
 func TestLargeDeleteIsFreedIncrementally(t *testing.T) {
 	h := newTestNamespace(t)
 	h.mkdir("/d/e")
-	for i := range 3 * reapLimit {
+	for i := range 3 * maxInodesFreedPerOp {
 		h.createOpenFile(fmt.Sprintf("/d/e/f%d", i), "w")
 	}
 	keep := h.inodeID("/d/e/f17")

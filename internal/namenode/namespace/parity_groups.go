@@ -46,12 +46,12 @@ type parityGroup struct {
 //
 //	parity = A xor B xor C        B deleted:  A = parity xor B xor C still needs B
 type groupDataBlock struct {
-	inode.Block        // the block's state bits hold the checksum type and the deleted flag
-	crc         uint32 // CRC of the block's data
-	group       uint32 // slot of the block's parity group
-	next        uint32 // slot of the parity group's next data block, or 0
-	bytesPer    uint32 // bytes per checksum
-	digest      dfs.BlockDigest
+	inode.Block             // the block's state bits hold the checksum type and the deleted flag
+	crc              uint32 // CRC of the block's data
+	group            uint32 // slot of the block's parity group
+	next             uint32 // slot of the parity group's next data block, or 0
+	bytesPerChecksum uint32 // bytes per checksum
+	digest           dfs.BlockDigest
 }
 
 // dataBlockState packs a data block's checksum type and deleted flag. It reuses the block state
@@ -66,7 +66,7 @@ func (b *groupDataBlock) checksumType() dfs.ChecksumType {
 }
 
 func (b *groupDataBlock) toParityMember() dfs.ParityMember {
-	return dfs.ParityMember{Block: b.Block.ToDFSBlock(), CRC: b.crc, Checksum: b.checksumType(), BytesPer: int(b.bytesPer), Departed: b.isDeleted(),
+	return dfs.ParityMember{Block: b.Block.ToDFSBlock(), CRC: b.crc, Checksum: b.checksumType(), BytesPer: int(b.bytesPerChecksum), Departed: b.isDeleted(),
 		Digest: b.digest}
 }
 
@@ -125,7 +125,7 @@ func (p *parityGroups) hashDataBlock(m *groupDataBlock) inode.SetHash {
 	if m.next != 0 {
 		next = p.dataBlocks.At(m.next).ID()
 	}
-	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest), m.ID(), p.groups.At(m.group).ID(), m.GenStamp(), m.PackedStateAndLength(), uint64(m.crc)|uint64(m.bytesPer)<<32, next)
+	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest), m.ID(), p.groups.At(m.group).ID(), m.GenStamp(), m.PackedStateAndLength(), uint64(m.crc)|uint64(m.bytesPerChecksum)<<32, next)
 }
 
 // forEachDataBlock calls fn for each data block of a group, in order. fn may free the block's slot.
@@ -168,7 +168,7 @@ func (p *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest d
 		}
 		m.Block = inode.NewBlock(from.Block, state)
 		m.crc = from.CRC
-		m.bytesPer = uint32(from.BytesPer)
+		m.bytesPerChecksum = uint32(from.BytesPer)
 		m.group = slot
 		m.next = g.first
 		m.digest = from.Digest

@@ -39,7 +39,7 @@ func (s *State) validateRestorePointOp(o *op.DirSnapshot) (m *snapshotEntry, err
 		case s.history.snap.window.startTxID == 0:
 		case o.NewName == "":
 			return nil, dfs.Errorf(dfs.IllegalArgument, "the restore point that undoes a rollback needs a name")
-		case s.history.snap.snapshots.Len()+2 > maxMarks:
+		case s.history.snap.snapshots.Len()+2 > maxSnapshotCount:
 			return nil, s.history.tooManySnapshotsError()
 		}
 		return m, s.validateRollbackOp(m)
@@ -49,7 +49,7 @@ func (s *State) validateRestorePointOp(o *op.DirSnapshot) (m *snapshotEntry, err
 
 func (s *State) validateNewRestorePoint(name string) error {
 	switch {
-	case s.history.snap.snapshots.Len() >= maxMarks:
+	case s.history.snap.snapshots.Len() >= maxSnapshotCount:
 		return s.history.tooManySnapshotsError()
 	case name == "":
 		return nil

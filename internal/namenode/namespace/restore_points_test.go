@@ -47,9 +47,9 @@ func (s *snapshotModelTest) finishBlockRecoveries() {
 // Reading or rolling back to any restore point must match its copy, down to the blocks.
 func TestRestorePointsMatchSavedTreeCopies(t *testing.T) {
 	long.ReducePropertyTestCases(t)
-	defer func(n int) { reapLimit = n }(reapLimit)
+	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
 	rapid.Check(t, func(rt *rapid.T) {
-		reapLimit = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
+		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		x.mkdir("/a/b")
 		x.mkdir("/b")

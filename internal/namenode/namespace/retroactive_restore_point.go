@@ -111,7 +111,7 @@ func (t *versionedTree) checkRetroactiveRestorePoint(o *op.Recall) (until *snaps
 	if _, deleting := t.snap.snapshots.Get(restorePointNumberAt(o.TxID)); deleting {
 		return nil, &dfs.Error{Kind: dfs.Retriable, Msg: "This restore point is being deleted. Try again in a few seconds."}
 	}
-	if t.snap.snapshots.Len() >= maxMarks {
+	if t.snap.snapshots.Len() >= maxSnapshotCount {
 		return nil, t.tooManySnapshotsError()
 	}
 	until = t.firstRestorePointAfterTxID(o.TxID)

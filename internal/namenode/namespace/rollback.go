@@ -115,7 +115,7 @@ func (r *rollback) run() {
 	r.restoreQuotas(oldQuotas, types)
 	r.s.tree.ResumeStorageTypeQuotas(types)
 	r.s.tree.ForceDeletePermissionRecheck()
-	r.s.freeDeletedInodes(reapLimit, r.deleted)
+	r.s.freeDeletedInodes(maxInodesFreedPerOp, r.deleted)
 }
 
 // inodesChangedSinceRestorePoint returns the inodes of the restore point that may have changed

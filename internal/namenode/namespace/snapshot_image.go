@@ -81,7 +81,7 @@ type WindowPointRecord struct{ PointRecord }
 // LeftRecord names a deleted inode that is kept so that a rollback can restore it, and the
 // transaction that deleted it.
 type LeftRecord struct {
-	// Inode is the deleted inode's ID. If rollbackMark is set in it, the record stands for a
+	// Inode is the deleted inode's ID. If rollbackKeyBit is set in it, the record stands for a
 	// rollback instead of a deletion.
 	Inode uint64
 	TxID  uint64
@@ -282,7 +282,7 @@ func (t *snapshotTables) isInUse() bool { return t.lastNumber > 0 || t.dirs.Len(
 
 // copyOnWriteView returns a view of the tables, without the indexes, in constant time.
 func (t *snapshotTables) copyOnWriteView() snapshotTables {
-	t.lastFrozen = t.lastNumber
+	t.lastInCheckpoint = t.lastNumber
 	return snapshotTables{
 		lastNumber: t.lastNumber, sweepCursor: t.sweepCursor, snapshots: *t.snapshots.Copy(), dirs: *t.dirs.Copy(), versions: *t.versions.Copy(),
 		moved: *t.moved.Copy(), shadowFiles: *t.shadowFiles.Copy(), pruning: *t.pruning.Copy(), truncateSources: *t.truncateSources.Copy(),
@@ -368,7 +368,7 @@ func (t *versionedTree) LoadSnapshotRecord(record any) error {
 			return invalidSnapshotRecordError(record, uint64(dfs.RootInodeID))
 		}
 	case *LeftRecord:
-		if i := t.tree.SlotByID(r.Inode); r.Inode < rollbackMark && (i == 0 || !t.tree.InodeAt(i).HasFlag(inode.FlagDetached)) || r.TxID == 0 || r.TxID > inode.MaxID {
+		if i := t.tree.SlotByID(r.Inode); r.Inode < rollbackKeyBit && (i == 0 || !t.tree.InodeAt(i).HasFlag(inode.FlagDetached)) || r.TxID == 0 || r.TxID > inode.MaxID {
 			return invalidSnapshotRecordError(record, r.Inode)
 		}
 		t.setInodeDeletionTxID(r.Inode, r.TxID)
@@ -412,7 +412,7 @@ func (t *versionedTree) loadRestorePoint(r *PointRecord, inHistoryWindow bool) b
 
 func (t *versionedTree) loadSnapshot(snapshot *snapshotEntry) bool {
 	root, _ := t.snap.dirs.Get(snapshot.root)
-	if t.tree.LookupLiveInode(dfs.InodeID(snapshot.root)) == 0 || snapshot.number == 0 || snapshot.number > t.snap.lastNumber || snapshot.nextInodeID > t.tree.Counters().NextInode || t.snap.snapshots.Len() >= maxMarks ||
+	if t.tree.LookupLiveInode(dfs.InodeID(snapshot.root)) == 0 || snapshot.number == 0 || snapshot.number > t.snap.lastNumber || snapshot.nextInodeID > t.tree.Counters().NextInode || t.snap.snapshots.Len() >= maxSnapshotCount ||
 		len(root.snapshots) > 0 && root.snapshots[len(root.snapshots)-1] >= snapshot.number || t.snap.byName[snapshot.nameIndexKey()] != 0 && !snapshot.deleted {
 		return false
 	}

@@ -52,7 +52,7 @@ func (s *State) checkSnapshotOpNames(o *op.DirSnapshot, snapshot *snapshotEntry,
 		if snapshot != nil {
 			return snapshotError("Failed to add snapshot: there is already a snapshot with the same name %q.", o.Name)
 		}
-		if s.history.snap.snapshots.Len() >= maxMarks {
+		if s.history.snap.snapshots.Len() >= maxSnapshotCount {
 			return snapshotError("there are already %d snapshots, and no more are possible", s.history.snap.snapshots.Len())
 		}
 		return s.checkSnapshotName(o.Name)
@@ -142,7 +142,7 @@ func (s *State) deleteSnapshot(snapshot *snapshotEntry, r *op.SnapshotResult) {
 	next := *snapshot
 	next.deleted = true
 	s.history.putSnapshot(&next)
-	s.freeDeletedInodes(reapLimit, &r.DeleteResult)
+	s.freeDeletedInodes(maxInodesFreedPerOp, &r.DeleteResult)
 	r.DedupParityGroups()
 }
 

@@ -21,14 +21,14 @@ import (
 // State.ResolvePath returns such IDs for paths under .snapshot and /.points, and every query by ID
 // accepts them. Ops do not, because snapshots are read-only. Clients see IDs without the prefix.
 const (
-	markBits        = 48
-	markSnapshotDir = 0xffff              // high inode ID bits of a .snapshot directory
-	markPointsDir   = markSnapshotDir - 1 // high inode ID bits of /.points, which lists restore points
-	maxMarks        = markPointsDir - 1   // maximum number of snapshots and restore points
+	markBits            = 48
+	snapshotDirIDPrefix = 0xffff                  // high inode ID bits of a .snapshot directory
+	pointsDirIDPrefix   = snapshotDirIDPrefix - 1 // high inode ID bits of /.points, which lists restore points
+	maxSnapshotCount    = pointsDirIDPrefix - 1   // maximum number of snapshots and restore points
 )
 
 // isDotSnapshotDirID reports whether id denotes a .snapshot directory or /.points.
-func isDotSnapshotDirID(id dfs.InodeID) bool { return id>>markBits >= markPointsDir }
+func isDotSnapshotDirID(id dfs.InodeID) bool { return id>>markBits >= pointsDirIDPrefix }
 
 // snapshotInodeID returns the ID that addresses an inode inside a snapshot: its own ID, with
 // snapshotPrefix, which identifies the snapshot, in the high 16 bits.
@@ -42,23 +42,23 @@ type snapshotInode struct {
 	slot     uint32
 	snapshot *snapshotEntry // the snapshot; nil for a .snapshot directory and for /.points
 	version  *inodeVersion  // saved inode state; nil if unchanged since the snapshot
-	// listMark is set if the inode is a virtual directory that lists snapshots (.snapshot or
+	// virtualDirIDPrefix is set if the inode is a virtual directory that lists snapshots (.snapshot or
 	// /.points). It holds the high 16 bits of the inode ID, which say which of the two it is.
-	listMark uint16
+	virtualDirIDPrefix uint16
 }
 
 // virtualParentDirIDPrefix returns the high 16 bits of the inode ID of the virtual directory in
 // which e appears: /.points for a restore point, and otherwise .snapshot.
 func (e *snapshotEntry) virtualParentDirIDPrefix() uint16 {
 	if e.pointTxID != 0 {
-		return markPointsDir
+		return pointsDirIDPrefix
 	}
-	return markSnapshotDir
+	return snapshotDirIDPrefix
 }
 
 // snapshotsInVirtualDir returns the entries of a .snapshot directory or of /.points.
 func (t *versionedTree) snapshotsInVirtualDir(ino snapshotInode) []*snapshotEntry {
-	if ino.listMark == markPointsDir {
+	if ino.virtualDirIDPrefix == pointsDirIDPrefix {
 		return t.liveRestorePoints()
 	}
 	return t.dirSnapshots(ino.id)
@@ -70,13 +70,13 @@ func (t *versionedTree) resolveSnapshotID(id dfs.InodeID) (x snapshotInode, ok b
 	x.id = uint64(id.WithoutSnapshot())
 	x.slot = t.tree.SlotByID(x.id)
 	if isDotSnapshotDirID(id) {
-		x.listMark = mark
+		x.virtualDirIDPrefix = mark
 		return x, t.tree.LookupLiveInode(id.WithoutSnapshot()) != 0
 	}
-	if x.slot == 0 || int(mark) >= len(t.snap.marks) {
+	if x.slot == 0 || int(mark) >= len(t.snap.numberByIDPrefix) {
 		return x, false
 	}
-	x.snapshot, _ = t.snap.snapshots.Get(t.snap.marks[mark])
+	x.snapshot, _ = t.snap.snapshots.Get(t.snap.numberByIDPrefix[mark])
 	if x.snapshot == nil || x.snapshot.deleted {
 		return x, false
 	}
@@ -253,9 +253,9 @@ func (t *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
 	}
 	if x.snapshot != nil {
 		names = append(names, x.snapshot.name)
-		x.listMark = x.snapshot.virtualParentDirIDPrefix()
+		x.virtualDirIDPrefix = x.snapshot.virtualParentDirIDPrefix()
 	}
-	if x.listMark == markPointsDir {
+	if x.virtualDirIDPrefix == pointsDirIDPrefix {
 		names = append(names, dotPoints)
 	} else {
 		names = append(names, dotSnapshot)
@@ -288,17 +288,17 @@ func (in *Inode) IsDotSnapshotDir() bool { return isDotSnapshotDirID(in.ID) }
 func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {
 	s.copyInodeAttrs(n, ino.slot)
 	if ino.snapshot == nil { // a .snapshot directory has its parent's attributes
-		n.ID, n.Children = snapshotInodeID(ino.listMark, ino.id), len(s.history.snapshotsInVirtualDir(ino))
+		n.ID, n.Children = snapshotInodeID(ino.virtualDirIDPrefix, ino.id), len(s.history.snapshotsInVirtualDir(ino))
 		n.HasQuota = false
 		return
 	}
-	n.ID = snapshotInodeID(ino.snapshot.mark, ino.id)
+	n.ID = snapshotInodeID(ino.snapshot.idPrefix, ino.id)
 	n.UnderConstruction = false
 	n.HasQuota = false
 	if ino.id == ino.snapshot.root {
 		n.Parent = snapshotInodeID(ino.snapshot.virtualParentDirIDPrefix(), ino.id)
 	} else {
-		n.Parent = snapshotInodeID(ino.snapshot.mark, uint64(n.Parent))
+		n.Parent = snapshotInodeID(ino.snapshot.idPrefix, uint64(n.Parent))
 	}
 	v := ino.version
 	if v == nil {
@@ -312,7 +312,7 @@ func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {
 	n.Policy = v.policy
 	n.HasACL, n.HasXAttrs = len(v.acl) > 0, len(v.xattrs) > 0
 	if ino.id != ino.snapshot.root {
-		n.Parent = snapshotInodeID(ino.snapshot.mark, v.parent)
+		n.Parent = snapshotInodeID(ino.snapshot.idPrefix, v.parent)
 	}
 	if n.Type == dfs.TypeDirectory {
 		n.Children = int(v.count)
@@ -327,9 +327,9 @@ func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {
 // resolvePathIntoSnapshot resolves names from a live directory into a snapshot. The first name is
 // .snapshot, or .points in the root.
 func (s *State) resolvePathIntoSnapshot(w *ResolvedPath, dir uint32, names []string) {
-	id, list := s.tree.InodeAt(dir).ID(), uint16(markSnapshotDir)
+	id, list := s.tree.InodeAt(dir).ID(), uint16(snapshotDirIDPrefix)
 	if names[0] == dotPoints {
-		list = markPointsDir
+		list = pointsDirIDPrefix
 	}
 	// The root always has a .snapshot, as in HDFS.
 	if root, _ := s.history.snap.dirs.Get(id); !root.allowed && dir != inode.RootSlot {
@@ -339,12 +339,12 @@ func (s *State) resolvePathIntoSnapshot(w *ResolvedPath, dir uint32, names []str
 		w.Inodes = append(w.Inodes, Inode{})
 		s.fillSnapshotInode(&w.Inodes[len(w.Inodes)-1], x)
 	}
-	push(snapshotInode{id: id, slot: dir, listMark: list})
+	push(snapshotInode{id: id, slot: dir, virtualDirIDPrefix: list})
 	if len(names) < 2 {
 		return
 	}
 	m := s.history.snapshotByName(id, names[1])
-	if list == markPointsDir {
+	if list == pointsDirIDPrefix {
 		m = s.history.restorePointByName(names[1])
 	}
 	if m == nil {

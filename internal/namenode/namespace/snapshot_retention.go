@@ -39,7 +39,7 @@ func (s *State) removeTreeWithSnapshots(slot uint32, inSnapshot bool, r *op.Dele
 		s.tree.DetachInodeKeepingStoragePolicy(slot)
 		s.tree.QueueSubtreeForDeletion(slot)
 	}
-	s.freeDeletedInodes(reapLimit, r)
+	s.freeDeletedInodes(maxInodesFreedPerOp, r)
 }
 
 // retainInodeForSnapshots removes an inode from the tree but keeps it for the snapshots that
@@ -193,7 +193,7 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 	for limit > 0 && s.history.hasExpiredDeletedInodes() {
 		e, _ := s.history.snap.window.deletesByTxID.Min()
 		s.history.setInodeDeletionTxID(e.id, 0)
-		if e.id < rollbackMark {
+		if e.id < rollbackKeyBit {
 			s.pruneOrFreeRetainedInode(e.id, r)
 		}
 		limit--
@@ -232,7 +232,7 @@ func (t *versionedTree) removeSnapshot(snapshotNumber uint64) {
 	oldest, _, _ := t.snap.snapshots.Min()
 	t.snap.deleting.Delete(snapshotNumber)
 	t.snap.snapshots.Delete(snapshotNumber)
-	t.snap.marks[m.mark] = 0
+	t.snap.numberByIDPrefix[m.idPrefix] = 0
 	if m.pointTxID != 0 {
 		t.snap.window.pointCount--
 	}

@@ -430,9 +430,9 @@ func (s *snapshotModelTest) compareSnapshots() {
 
 func TestSnapshotsMatchSavedTreeCopies(t *testing.T) {
 	long.ReducePropertyTestCases(t)
-	defer func(n int) { reapLimit = n }(reapLimit)
+	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
 	rapid.Check(t, func(rt *rapid.T) {
-		reapLimit = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit") // vary how many inodes one delete op frees
+		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit") // vary how many inodes one delete op frees
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		x.mkdir("/a/b")
 		x.mkdir("/b")

@@ -32,9 +32,9 @@ type snapshotEntry struct {
 	// inWindow is set for a restore point in the history window, the period within which the tree
 	// can be rolled back to any transaction.
 	inWindow bool
-	// mark identifies the snapshot in the high 16 bits of the IDs by which its inodes are
+	// idPrefix identifies the snapshot in the high 16 bits of the IDs by which its inodes are
 	// addressed. It may change at a restart.
-	mark uint16
+	idPrefix uint16
 }
 
 // inodeVersion is an earlier state of an inode, saved for the snapshots whose numbers are in
@@ -91,10 +91,10 @@ type snapshotTables struct {
 	// The following snapshot indexes are not saved; loading an fsimage rebuilds them.
 	versionEnds *btree.BTreeG[versionEnd]
 	childLinks  *btree.BTreeG[childLink]
-	// marks maps the high 16 bits of an inode ID, which select a snapshot, to that snapshot's
+	// numberByIDPrefix maps the high 16 bits of an inode ID, which select a snapshot, to that snapshot's
 	// number.
-	marks  []uint64
-	byName map[snapshotName]uint64
+	numberByIDPrefix []uint64
+	byName           map[snapshotName]uint64
 	// shadowOwner maps a hidden inode with truncated blocks back to the file that lost them. claims
 	// maps a file to the other files that own blocks which its snapshots need.
 	shadowOwner map[uint64]uint64
@@ -103,8 +103,8 @@ type snapshotTables struct {
 	// subtreeCounts holds the number of snapshottable directories in each subtree that has any, so
 	// that a delete or rename needs only one lookup.
 	subtreeCounts map[uint64]snapshottableCount
-	// lastFrozen is the newest snapshot whose data a running checkpoint may be reading.
-	lastFrozen uint64
+	// lastInCheckpoint is the newest snapshot whose data a running checkpoint may be reading.
+	lastInCheckpoint uint64
 }
 
 // snapshottableCount counts snapshottable directories, and those among them that have snapshots.
@@ -155,11 +155,11 @@ func newSnapshotTables() snapshotTables {
 			}
 			return a.id < b.id
 		}, opt),
-		marks:         make([]uint64, 1),
-		byName:        map[snapshotName]uint64{},
-		shadowOwner:   map[uint64]uint64{},
-		claims:        map[uint64]map[uint64]bool{},
-		subtreeCounts: map[uint64]snapshottableCount{},
+		numberByIDPrefix: make([]uint64, 1),
+		byName:           map[snapshotName]uint64{},
+		shadowOwner:      map[uint64]uint64{},
+		claims:           map[uint64]map[uint64]bool{},
+		subtreeCounts:    map[uint64]snapshottableCount{},
 	}
 }
 
@@ -341,7 +341,7 @@ func (t *versionedTree) addInodeVersion(slot uint32, v inodeVersion) {
 // modified. The list is copied only if a running checkpoint may be reading it.
 func (t *versionedTree) mutableInodeVersions(inodeID uint64, firstIndex int) []inodeVersion {
 	list, _ := t.snap.versions.Get(inodeID)
-	if list[firstIndex].until <= t.snap.lastFrozen {
+	if list[firstIndex].until <= t.snap.lastInCheckpoint {
 		list = slices.Clone(list)
 		t.snap.versions.Set(inodeID, list)
 	}

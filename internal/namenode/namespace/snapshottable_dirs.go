@@ -103,11 +103,11 @@ func (t *versionedTree) createSnapshot(m *snapshotEntry) *snapshotEntry {
 func (t *versionedTree) putSnapshot(snapshot *snapshotEntry) {
 	if old, ok := t.snap.snapshots.Get(snapshot.number); ok {
 		t.sum.Sub(hashSnapshot(old))
-		snapshot.mark = old.mark
+		snapshot.idPrefix = old.idPrefix
 		delete(t.snap.byName, old.nameIndexKey())
 	} else {
-		snapshot.mark = t.allocSnapshotInodeIDPrefix()
-		t.snap.marks[snapshot.mark] = snapshot.number
+		snapshot.idPrefix = t.allocSnapshotInodeIDPrefix()
+		t.snap.numberByIDPrefix[snapshot.idPrefix] = snapshot.number
 		if snapshot.pointTxID != 0 {
 			t.snap.window.pointCount++
 		}
@@ -126,15 +126,15 @@ func (t *versionedTree) putSnapshot(snapshot *snapshotEntry) {
 
 // allocSnapshotInodeIDPrefix returns an unused value for the high bits of a snapshot's inode IDs.
 func (t *versionedTree) allocSnapshotInodeIDPrefix() uint16 {
-	if t.snap.snapshots.Len() < len(t.snap.marks)-1 {
-		for k := 1; k < len(t.snap.marks); k++ {
-			if t.snap.marks[k] == 0 {
+	if t.snap.snapshots.Len() < len(t.snap.numberByIDPrefix)-1 {
+		for k := 1; k < len(t.snap.numberByIDPrefix); k++ {
+			if t.snap.numberByIDPrefix[k] == 0 {
 				return uint16(k)
 			}
 		}
 	}
-	t.snap.marks = append(t.snap.marks, 0)
-	return uint16(len(t.snap.marks) - 1)
+	t.snap.numberByIDPrefix = append(t.snap.numberByIDPrefix, 0)
+	return uint16(len(t.snap.numberByIDPrefix) - 1)
 }
 
 // setSnapshottableDir replaces the record of a snapshottable directory. The zero value removes it.

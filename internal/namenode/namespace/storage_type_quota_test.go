@@ -124,7 +124,7 @@ func TestDeleteRemovesTypeQuotasImmediately(t *testing.T) {
 		h.mustApply(newStorageTypeQuotaOp(dir, dfs.StorageSSD, 1<<40))
 	}
 	h.writeFile("/top/big/in/f", 5)
-	for i := range reapLimit + 1 {
+	for i := range maxInodesFreedPerOp + 1 {
 		h.createOpenFile(fmt.Sprintf("/top/big/%d", i), "h")
 	}
 	q, _ := h.s.storageTypeQuota(top)

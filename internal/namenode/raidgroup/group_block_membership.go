@@ -19,9 +19,9 @@ type leaveReason struct {
 // leavingBlocks tracks the blocks that must leave their parity groups or stay ungrouped.
 type leavingBlocks struct {
 	reasons map[dfs.BlockID]leaveReason
-	// holds lists when each block that must stay ungrouped may join a parity group again, earliest
+	// exclusionExpiries lists when each block that must stay ungrouped may join a parity group again, earliest
 	// first.
-	holds fifo.Queue[exclusionExpiry]
+	exclusionExpiries fifo.Queue[exclusionExpiry]
 }
 
 // exclusionExpiry is the time until which a block must stay ungrouped.
@@ -99,7 +99,7 @@ func (g *Groups) mustLeaveGroup(id dfs.BlockID) bool {
 func (g *Groups) excludeBlockFromGrouping(id dfs.BlockID) {
 	until := g.cluster.Now.Add(g.cfg.Hold)
 	g.leavers.reasons[id] = leaveReason{until: until}
-	g.leavers.holds.Push(exclusionExpiry{id, until})
+	g.leavers.exclusionExpiries.Push(exclusionExpiry{id, until})
 }
 
 func (g *Groups) clearGroupingExclusion(id dfs.BlockID) {
@@ -118,8 +118,8 @@ func (g *Groups) evictBlockFromGroup(id dfs.BlockID) {
 // expireGroupingExclusions lets blocks that were kept ungrouped for a client's modification join
 // parity groups again, once the period Config.Hold has passed.
 func (g *Groups) expireGroupingExclusions() {
-	for g.leavers.holds.Len() > 0 && !g.cluster.Now.Before(g.leavers.holds.Peek().until) {
-		h := g.leavers.holds.Pop()
+	for g.leavers.exclusionExpiries.Len() > 0 && !g.cluster.Now.Before(g.leavers.exclusionExpiries.Peek().until) {
+		h := g.leavers.exclusionExpiries.Pop()
 		if l, ok := g.leavers.reasons[h.id]; ok && !l.evicted && !l.until.After(h.until) {
 			g.clearGroupingExclusion(h.id)
 			if f, _ := g.log.Block(h.id); f.Group != 0 {

@@ -52,13 +52,13 @@ type issuedPlan struct {
 // The work limits of one PlanGroupChanges call, which keep it under about a millisecond.
 const (
 	changeBudget = 128 // maximum parity groups examined per planning round
-	// hostBudget limits the queues of ungrouped blocks that one planning round examines.
-	hostBudget = 4096
-	// viewCost is how many queues of ungrouped blocks cost as much to examine as one parity group.
-	viewCost = 64
-	// maxUnfilledProbes limits how many of a DataNode's partial parity groups are examined when
+	// queueBudget limits the queues of ungrouped blocks that one planning round examines.
+	queueBudget = 4096
+	// groupCostInQueues is how many queues of ungrouped blocks cost as much to examine as one parity group.
+	groupCostInQueues = 64
+	// maxPartialGroupProbes limits how many of a DataNode's partial parity groups are examined when
 	// looking for one to add blocks to.
-	maxUnfilledProbes = 4
+	maxPartialGroupProbes = 4
 )
 
 // maxGroupsAwaitingLengthMatch limits the wait for blocks of similar length. Once the blocks queued
@@ -257,29 +257,29 @@ func (g *Groups) planGroupDissolution(s *planner.Stripe) {
 // planGroupsFromQueuedBlocks plans new parity groups and fills partial ones with queued blocks.
 func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 	capable := g.ParityCapableNodeCount()
-	for n, budget := len(g.hosts.list), hostBudget; n > 0 && budget > 0 && len(g.planned) < limit; n-- {
-		if g.hosts.next >= len(g.hosts.list) {
-			g.hosts.next = 0
+	for n, budget := len(g.parityNodes.list), queueBudget; n > 0 && budget > 0 && len(g.planned) < limit; n-- {
+		if g.parityNodes.next >= len(g.parityNodes.list) {
+			g.parityNodes.next = 0
 		}
-		h := g.hosts.list[g.hosts.next]
+		h := g.parityNodes.list[g.parityNodes.next]
 		if !h.InService() {
 			g.StopGroupingOnNode(h)
 		}
-		if len(g.nodes.stateOf(h).queues) == 0 && len(g.nodes.stateOf(h).openGroups) == 0 {
+		if len(g.nodes.stateOf(h).queues) == 0 && len(g.nodes.stateOf(h).partialGroups) == 0 {
 			g.nodes.stateOf(h).listed = false
-			g.hosts.list[g.hosts.next] = g.hosts.list[len(g.hosts.list)-1]
-			g.hosts.list = g.hosts.list[:len(g.hosts.list)-1]
+			g.parityNodes.list[g.parityNodes.next] = g.parityNodes.list[len(g.parityNodes.list)-1]
+			g.parityNodes.list = g.parityNodes.list[:len(g.parityNodes.list)-1]
 			continue
 		}
-		g.hosts.next++
+		g.parityNodes.next++
 		for _, q := range slices.Clone(g.nodes.stateOf(h).queues) {
-			g.effort = 0
+			g.groupsExamined = 0
 			budget -= 1 + len(q.buckets)
 			g.pruneUngroupedBlockQueue(h, q)
 			for len(g.planned) < limit && g.canEncodeParityOnNode(h) && g.planGroupOnParityNode(h, q, capable) {
 				budget -= q.k
 			}
-			budget -= g.effort * viewCost
+			budget -= g.groupsExamined * groupCostInQueues
 		}
 	}
 }
@@ -294,7 +294,7 @@ func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, q *candidate
 		}
 		return b.ids.Len() == 0 && b.reserved == 0
 	})
-	if len(q.buckets) == 0 && len(g.nodes.stateOf(parityNode).openGroups) == 0 {
+	if len(q.buckets) == 0 && len(g.nodes.stateOf(parityNode).partialGroups) == 0 {
 		g.nodes.stateOf(parityNode).queues = slices.DeleteFunc(g.nodes.stateOf(parityNode).queues, func(o *candidateQueue) bool { return o == q })
 	}
 }
@@ -317,7 +317,7 @@ func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *candidateQue
 			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, parityNode)
 			return true
 		}
-		g.effort++
+		g.groupsExamined++
 		q.requeueUngroupedBlocks(got) // wait for blocks of similar length
 	}
 	if g.planAddingBlocksToPartialGroup(parityNode, q, full, idle) {
@@ -341,10 +341,10 @@ func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *candidateQue
 // planAddingBlocksToPartialGroup plans to add queued blocks to a parity group that has room for
 // more. It does so only if they fill the group, or if no new blocks have been queued for a while.
 func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *candidateQueue, fullGroupSize int, queueIsIdle bool) bool {
-	for n := min(len(g.nodes.stateOf(parityNode).openGroups), maxUnfilledProbes); n > 0; n-- {
-		parity := g.nodes.stateOf(parityNode).openGroups[0]
-		g.nodes.stateOf(parityNode).openGroups = append(g.nodes.stateOf(parityNode).openGroups[:0], g.nodes.stateOf(parityNode).openGroups[1:]...)
-		g.effort++
+	for n := min(len(g.nodes.stateOf(parityNode).partialGroups), maxPartialGroupProbes); n > 0; n-- {
+		parity := g.nodes.stateOf(parityNode).partialGroups[0]
+		g.nodes.stateOf(parityNode).partialGroups = append(g.nodes.stateOf(parityNode).partialGroups[:0], g.nodes.stateOf(parityNode).partialGroups[1:]...)
+		g.groupsExamined++
 		s := g.LoadStripe(parity)
 		if s == nil {
 			continue
@@ -358,8 +358,8 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *can
 			}
 			continue
 		}
-		g.nodes.stateOf(parityNode).openGroups = append(g.nodes.stateOf(parityNode).openGroups, parity)
-		g.nodes.stateOf(parityNode).openGroupSize = living
+		g.nodes.stateOf(parityNode).partialGroups = append(g.nodes.stateOf(parityNode).partialGroups, parity)
+		g.nodes.stateOf(parityNode).firstPartialGroupSize = living
 		if s.Parity.Data != q.k || !s.IsHealthy() {
 			continue
 		}
@@ -390,9 +390,9 @@ func (g *Groups) trackPartialGroup(s *planner.Stripe) {
 		return
 	}
 	h := g.nodes.stateOf(p.Home.Node)
-	h.openGroups = append(h.openGroups, p.ID)
-	if len(h.openGroups) == 1 {
-		h.openGroupSize = len(s.Blocks) - 1
+	h.partialGroups = append(h.partialGroups, p.ID)
+	if len(h.partialGroups) == 1 {
+		h.firstPartialGroupSize = len(s.Blocks) - 1
 	}
 	g.getOrCreateUngroupedBlockQueue(p.Home.Node, s.Parity.Data)
 }

@@ -25,22 +25,22 @@ type Config struct {
 
 // Groups holds all soft state about parity groups. It has no lock; see the package comment.
 type Groups struct {
-	cfg      Config
-	cluster  *planner.Cluster // owned by the block manager
-	log      Namespace
-	replicas Replicas
-	rng      *rand.Rand
-	nodes    nodeStates
-	effort   int // number of parity groups examined, which bounds a round of planning
-	stats    Stats
+	cfg            Config
+	cluster        *planner.Cluster // owned by the block manager
+	log            Namespace
+	replicas       Replicas
+	rng            *rand.Rand
+	nodes          nodeStates
+	groupsExamined int // number of parity groups examined, which bounds a round of planning
+	stats          Stats
 
 	// State of the blocks that are not in a group yet.
-	hosts parityNodeList
-	// homeless holds ungrouped blocks for which a new DataNode must be chosen to encode their
+	parityNodes parityNodeList
+	// needParityNode holds ungrouped blocks for which a new DataNode must be chosen to encode their
 	// parity.
-	homeless     []*candidateBucket
-	reservations reservationSet
-	extras       map[dfs.BlockID]extraReplica
+	needParityNode []*candidateBucket
+	reservations   reservationSet
+	extras         map[dfs.BlockID]extraReplica
 
 	// State of the existing parity groups and of their data blocks.
 	changes pendingChanges

@@ -78,9 +78,9 @@ func (g *Groups) pickNodeScanStartIndex(n int) int {
 func (g *Groups) nodesWithPartialGroup(k int, avoidBusy bool) []*planner.Node {
 	var list []*planner.Node
 	var fill []int
-	start := g.pickNodeScanStartIndex(len(g.hosts.list))
-	for i := range min(len(g.hosts.list), maxNodeProbes) {
-		n := g.hosts.list[(start+i)%len(g.hosts.list)]
+	start := g.pickNodeScanStartIndex(len(g.parityNodes.list))
+	for i := range min(len(g.parityNodes.list), maxNodeProbes) {
+		n := g.parityNodes.list[(start+i)%len(g.parityNodes.list)]
 		q := g.nodes.stateOf(n).findUngroupedBlockQueue(k)
 		if !n.AcceptsParityGroups() || q == nil || avoidBusy && q.reserved > 1 {
 			continue
@@ -100,18 +100,18 @@ func (g *Groups) nodesWithPartialGroup(k int, avoidBusy bool) []*planner.Node {
 // forming on DataNode n.
 func (g *Groups) partialGroupSize(n *planner.Node, k int) int {
 	base := 0
-	if len(g.nodes.stateOf(n).openGroups) > 0 {
-		base = g.nodes.stateOf(n).openGroupSize
+	if len(g.nodes.stateOf(n).partialGroups) > 0 {
+		base = g.nodes.stateOf(n).firstPartialGroupSize
 	}
 	return (base + g.nodes.stateOf(n).findUngroupedBlockQueue(k).total) % k
 }
 
 // firstPartialGroupOnNode returns n's first parity group with fewer than k data blocks, or nil.
 func (g *Groups) firstPartialGroupOnNode(n *planner.Node, k int) *planner.Stripe {
-	if len(g.nodes.stateOf(n).openGroups) == 0 {
+	if len(g.nodes.stateOf(n).partialGroups) == 0 {
 		return nil
 	}
-	s := g.LoadStripe(g.nodes.stateOf(n).openGroups[0])
+	s := g.LoadStripe(g.nodes.stateOf(n).partialGroups[0])
 	if s == nil || s.Parity.Data != k || len(s.Blocks) > k {
 		return nil
 	}

@@ -71,8 +71,8 @@ func (g *Groups) scheduleExtraReplica(parityNode *planner.Node, q *candidateQueu
 // findAlternativeParityNode returns a DataNode, other than the two that hold a block, on which the
 // block could join a parity group, or nil.
 func (g *Groups) findAlternativeParityNode(parityNode, dataNode *planner.Node, dataPerGroup int) *planner.Node {
-	for i := range min(len(g.hosts.list), maxExtraTargetProbes) {
-		to := g.hosts.list[(g.hosts.next+i)%len(g.hosts.list)]
+	for i := range min(len(g.parityNodes.list), maxExtraTargetProbes) {
+		to := g.parityNodes.list[(g.parityNodes.next+i)%len(g.parityNodes.list)]
 		q := g.nodes.stateOf(to).findUngroupedBlockQueue(dataPerGroup)
 		if q == nil || to == parityNode || to == dataNode || !to.InService() {
 			continue

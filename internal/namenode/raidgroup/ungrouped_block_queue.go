@@ -32,12 +32,12 @@ type parityNodeList struct {
 // parityNodeState is a DataNode's state in its role as a parity node, one that encodes and stores
 // parity blocks.
 type parityNodeState struct {
-	queues     []*candidateQueue
-	openGroups []dfs.BlockID // parity groups on this DataNode with room for more data blocks
-	// openGroupSize is the approximate number of data blocks in the first parity group of
-	// openGroups.
-	openGroupSize int
-	encodings     int // number of parity blocks being encoded on the node
+	queues        []*candidateQueue
+	partialGroups []dfs.BlockID // parity groups on this DataNode with room for more data blocks
+	// firstPartialGroupSize is the approximate number of data blocks in the first parity group of
+	// partialGroups.
+	firstPartialGroupSize int
+	encodings             int // number of parity blocks being encoded on the node
 	// dataCandidates counts the blocks waiting for a parity group whose replica on this DataNode is
 	// the one that will be kept.
 	dataCandidates int
@@ -89,7 +89,7 @@ func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup in
 	g.nodes.stateOf(n).queues = append(g.nodes.stateOf(n).queues, q)
 	if !g.nodes.stateOf(n).listed {
 		g.nodes.stateOf(n).listed = true
-		g.hosts.list = append(g.hosts.list, n)
+		g.parityNodes.list = append(g.parityNodes.list, n)
 	}
 	return q
 }
@@ -444,13 +444,13 @@ func (g *Groups) StopGroupingOnNode(n *planner.Node) {
 			}
 		}
 	}
-	g.nodes.stateOf(n).queues, g.nodes.stateOf(n).openGroups = nil, nil
+	g.nodes.stateOf(n).queues, g.nodes.stateOf(n).partialGroups = nil, nil
 }
 
 // setAsideBlocksForReassignment empties a bucket of blocks waiting for a parity group, and sets
 // them aside so that other DataNodes are chosen to encode their parity.
 func (g *Groups) setAsideBlocksForReassignment(q *candidateQueue, b *candidateBucket) {
-	g.homeless = append(g.homeless, &candidateBucket{ids: b.ids})
+	g.needParityNode = append(g.needParityNode, &candidateBucket{ids: b.ids})
 	q.total -= b.ids.Len()
 	q.nodes.stateOf(b.dataNode).dataCandidates -= b.ids.Len()
 	b.ids = fifo.Queue[dfs.BlockID]{}
@@ -459,15 +459,15 @@ func (g *Groups) setAsideBlocksForReassignment(q *candidateQueue, b *candidateBu
 // assignNewParityNodes requeues up to budget blocks that need another DataNode to encode their
 // parity, and reports whether more remain.
 func (g *Groups) assignNewParityNodes(budget int) bool {
-	for len(g.homeless) > 0 {
-		b := g.homeless[0]
+	for len(g.needParityNode) > 0 {
+		b := g.needParityNode[0]
 		for ; b.ids.Len() > 0; budget-- {
 			if budget == 0 {
 				return true
 			}
 			g.requeueBlockForGrouping(b.ids.Pop())
 		}
-		g.homeless = g.homeless[1:]
+		g.needParityNode = g.needParityNode[1:]
 	}
 	return false
 }

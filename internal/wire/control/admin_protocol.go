@@ -16,11 +16,11 @@ type WarningsRequest struct{}
 // WarningsReply has one sentence for each problem that needs an administrator's action.
 type WarningsReply struct{ Warnings []string }
 
-// PagesRequest asks for the port of a NameNode's web UI.
-type PagesRequest struct{}
+// WebPortRequest asks for the port of a NameNode's web UI.
+type WebPortRequest struct{}
 
-// PagesReply holds the web UI's port, or "" if there is none.
-type PagesReply struct{ Port string }
+// WebPortReply holds the web UI's port, or "" if there is none.
+type WebPortReply struct{ Port string }
 
 // MembersRequest asks for the status of the NameNodes in the Raft group.
 type MembersRequest struct{}
@@ -45,18 +45,18 @@ type RemoveMemberRequest struct{ Name string }
 // RejoinRequest asks a NameNode that was removed from its Raft group to join it again.
 type RejoinRequest struct{}
 
-// PointsRequest asks for the list of restore points.
-type PointsRequest struct{}
+// ListRestorePointsRequest asks for the list of restore points.
+type ListRestorePointsRequest struct{}
 
-// PointsReply lists the restore points, oldest first. A restore point is a saved state of the whole
+// ListRestorePointsReply lists the restore points, oldest first. A restore point is a saved state of the whole
 // namespace. Held is the disk space in bytes that deleting all of them would free.
-type PointsReply struct {
+type ListRestorePointsReply struct {
 	Points []dfs.RestorePoint
 	Held   int64
 }
 
-// PointRequest names a restore point (a saved state of the whole namespace) to create or delete.
-type PointRequest struct{ Name string }
+// RestorePointRequest names a restore point (a saved state of the whole namespace) to create or delete.
+type RestorePointRequest struct{ Name string }
 
 // RollbackRequest rolls the namespace back to a restore point: the named one, or the last one at or
 // before a transaction or a time.
@@ -111,7 +111,7 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 				return &WarningsReply{nn.Warnings()}, nil
 			})
 		case "pages":
-			serveCallOnWorker(c, func(context.Context, *PagesRequest) (*PagesReply, error) { return &PagesReply{webPort}, nil })
+			serveCallOnWorker(c, func(context.Context, *WebPortRequest) (*WebPortReply, error) { return &WebPortReply{webPort}, nil })
 		case "members":
 			serveCallOnWorker(c, func(ctx context.Context, _ *MembersRequest) (*MembersReply, error) {
 				return &MembersReply{nn.PeerStatuses(ctx)}, nil
@@ -123,14 +123,18 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 		case "rejoin":
 			serveCallOnWorker(c, adaptHandlerWithoutResult(func(context.Context, *RejoinRequest) error { return nn.RejoinRaftGroup(&c.Caller) }))
 		case "points":
-			serveCallOnWorker(c, func(context.Context, *PointsRequest) (*PointsReply, error) {
+			serveCallOnWorker(c, func(context.Context, *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
 				list, err := nn.ListRestorePoints(&c.Caller)
-				return &PointsReply{list, nn.RestorePointBytes()}, err
+				return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
 			})
 		case "createPoint":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(func(ctx context.Context, r *PointRequest) error { return nn.CreateRestorePoint(ctx, &c.Caller, r.Name) }))
+			serveCallOnWorker(c, adaptHandlerWithoutResult(func(ctx context.Context, r *RestorePointRequest) error {
+				return nn.CreateRestorePoint(ctx, &c.Caller, r.Name)
+			}))
 		case "deletePoint":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(func(ctx context.Context, r *PointRequest) error { return nn.DeleteRestorePoint(ctx, &c.Caller, r.Name) }))
+			serveCallOnWorker(c, adaptHandlerWithoutResult(func(ctx context.Context, r *RestorePointRequest) error {
+				return nn.DeleteRestorePoint(ctx, &c.Caller, r.Name)
+			}))
 		case "rollback":
 			serveCallOnWorker(c, func(ctx context.Context, r *RollbackRequest) (*RollbackReply, error) {
 				return nn.Rollback(ctx, &c.Caller, r)
@@ -160,7 +164,7 @@ func (c *AdminClient) Warnings(ctx context.Context) ([]string, error) {
 
 // WebPort returns the port of the NameNode's web UI, or "" if there is none.
 func (c *AdminClient) WebPort(ctx context.Context) (port string, err error) {
-	reply, err := callRPC[PagesReply](ctx, c.client, "pages", &PagesRequest{})
+	reply, err := callRPC[WebPortReply](ctx, c.client, "pages", &WebPortRequest{})
 	if err != nil {
 		return "", err
 	}
@@ -189,20 +193,20 @@ func (c *AdminClient) RemoveMember(ctx context.Context, name string) error {
 }
 
 // ListRestorePoints returns the restore points, oldest first.
-func (c *AdminClient) ListRestorePoints(ctx context.Context) (*PointsReply, error) {
-	return callRPC[PointsReply](ctx, c.client, "points", &PointsRequest{})
+func (c *AdminClient) ListRestorePoints(ctx context.Context) (*ListRestorePointsReply, error) {
+	return callRPC[ListRestorePointsReply](ctx, c.client, "points", &ListRestorePointsRequest{})
 }
 
 // CreateRestorePoint creates a restore point of the whole namespace.
 func (c *AdminClient) CreateRestorePoint(ctx context.Context, name string) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "createPoint", &PointRequest{name})
+	_, err := callRPC[emptyReply](ctx, c.client, "createPoint", &RestorePointRequest{name})
 	return err
 }
 
 // DeleteRestorePoint deletes a restore point (a saved state of the namespace), and frees the data
 // that nothing else refers to.
 func (c *AdminClient) DeleteRestorePoint(ctx context.Context, name string) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "deletePoint", &PointRequest{name})
+	_, err := callRPC[emptyReply](ctx, c.client, "deletePoint", &RestorePointRequest{name})
 	return err
 }
 

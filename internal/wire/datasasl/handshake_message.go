@@ -33,8 +33,8 @@ const (
 	suiteAES = 2
 	// maxMessage limits a handshake message's size in bytes; DIGEST-MD5 needs up to 4 KiB.
 	maxMessage = 6 << 10
-	// maxText is the maximum length of a peer's error message, which gets logged.
-	maxText = 500
+	// maxErrorTextLen is the maximum length of a peer's error message, which gets logged.
+	maxErrorTextLen = 500
 )
 
 func appendVarintField(b []byte, num protowire.Number, v uint64) []byte {
@@ -89,7 +89,7 @@ func readMessage(in *bufio.Reader) (*message, error) {
 		case 2:
 			m.payload = bytes
 		case 3:
-			m.text = string(bytes[:min(len(bytes), maxText)])
+			m.text = string(bytes[:min(len(bytes), maxErrorTextLen)])
 		case 4:
 			options = m.parseCipherOption(bytes) && options
 		case 6:

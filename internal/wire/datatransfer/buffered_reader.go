@@ -18,10 +18,10 @@ var ErrFrame = errors.New("malformed frame")
 // larger ones as packets arrive. Only a packet larger than packetBuffer is charged to the memory
 // budget.
 const (
-	messageBuffer = 4 << 10
-	firstBuffer   = 64 << 10 // initial packet buffer size, used until it first fills up
-	packetBuffer  = 512 << 10
-	maxMessage    = 1 << 20 // maximum size of one length-prefixed protobuf message
+	messageBuffer       = 4 << 10
+	initialPacketBuffer = 64 << 10 // initial packet buffer size, used until it first fills up
+	packetBuffer        = 512 << 10
+	maxMessage          = 1 << 20 // maximum size of one length-prefixed protobuf message
 )
 
 var (
@@ -30,7 +30,7 @@ var (
 		return &b
 	}}
 	firstPool = sync.Pool{New: func() any {
-		b := make([]byte, firstBuffer)
+		b := make([]byte, initialPacketBuffer)
 		return &b
 	}}
 	packetPool = sync.Pool{New: func() any {
@@ -83,7 +83,7 @@ func (r *Reader) returnBufferToPool() {
 	switch cap(*r.owner) {
 	case messageBuffer:
 		messagePool.Put(r.owner)
-	case firstBuffer:
+	case initialPacketBuffer:
 		firstPool.Put(r.owner)
 	case packetBuffer:
 		packetPool.Put(r.owner)
@@ -108,7 +108,7 @@ func (r *Reader) fillAtLeast(n, sizeHint int) error {
 		}
 		m, err := r.src.Read(r.buf[r.end:])
 		r.end += m
-		r.backlogged = r.backlogged || r.end >= firstBuffer
+		r.backlogged = r.backlogged || r.end >= initialPacketBuffer
 		if m == 0 && err != nil {
 			if err == io.EOF && r.end != r.pos {
 				return io.ErrUnexpectedEOF
@@ -123,7 +123,7 @@ func (r *Reader) fillAtLeast(n, sizeHint int) error {
 func (r *Reader) compactOrGrowBuffer(minBytes, sizeHint int) error {
 	have := r.end - r.pos
 	if !r.backlogged {
-		sizeHint = min(sizeHint, firstBuffer) // keep the buffer small until the sender outpaces the receiver
+		sizeHint = min(sizeHint, initialPacketBuffer) // keep the buffer small until the sender outpaces the receiver
 	}
 	if r.pos > 0 && (minBytes <= len(r.buf) || have < len(r.buf)) && len(r.buf) >= sizeHint {
 		copy(r.buf, r.buf[r.pos:r.end])
@@ -137,7 +137,7 @@ func (r *Reader) compactOrGrowBuffer(minBytes, sizeHint int) error {
 	switch size := max(sizeHint, 2*have); {
 	case size <= messageBuffer:
 		owner = messagePool.Get().(*[]byte)
-	case size <= firstBuffer:
+	case size <= initialPacketBuffer:
 		owner = firstPool.Get().(*[]byte)
 	case size <= packetBuffer:
 		owner = packetPool.Get().(*[]byte)

@@ -17,7 +17,7 @@ func TestReaderAllocatesOnlyForReceivedData(t *testing.T) {
 
 	r := NewReader(bytes.NewReader(b[:40]))
 	require.Error(t, r.ReadPacket(new(Packet)))
-	require.LessOrEqual(t, len(r.buf), firstBuffer)
+	require.LessOrEqual(t, len(r.buf), initialPacketBuffer)
 	r.ReleaseBuffer()
 
 	budget := membudget.New(1 << 20)

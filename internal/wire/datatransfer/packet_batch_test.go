@@ -42,7 +42,7 @@ func TestBufferedPacketsAreReadInBatches(t *testing.T) {
 	require.Equal(t, packetBuffer/(len(all)/20), most)
 
 	slow := NewReader(io.MultiReader(singly...))
-	readPacketBatches(t, slow, func([]Packet) { require.Len(t, slow.buf, firstBuffer) })
+	readPacketBatches(t, slow, func([]Packet) { require.Len(t, slow.buf, initialPacketBuffer) })
 }
 
 func TestAdjacentPacketsAreMerged(t *testing.T) {

@@ -44,7 +44,7 @@ func (c Checksum) AppendSmallBlock(dst, data []byte) []byte {
 // ReadSmallBlock reads the two packets of a block that is written in a single round trip: the data
 // packet and the empty last packet. They are contiguous in memory.
 func (r *Reader) ReadSmallBlock(data, last *Packet) error {
-	if err := r.fillAtLeast(packetPrefixSize, firstBuffer); err != nil {
+	if err := r.fillAtLeast(packetPrefixSize, initialPacketBuffer); err != nil {
 		return toUnexpectedEOF(err)
 	}
 	n := packetPrefixSize + int64(binary.BigEndian.Uint32(r.buf[r.pos:])) - 4 + int64(binary.BigEndian.Uint16(r.buf[r.pos+4:]))

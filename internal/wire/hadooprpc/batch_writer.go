@@ -46,11 +46,11 @@ type batchWriter struct {
 	unconfirmed  unconfirmedFrames
 	spareOffsets []int
 	writing      bool // a write is in progress and will pick up new frames
-	// held is set by pauseFlushing, and makes frames queue up unwritten until resumeFlushing.
-	held     bool
-	err      error
-	deadline time.Time // the last write deadline set
-	flushers sync.WaitGroup
+	// flushPaused is set by pauseFlushing, and makes frames queue up unwritten until resumeFlushing.
+	flushPaused bool
+	err         error
+	deadline    time.Time // the last write deadline set
+	flushers    sync.WaitGroup
 }
 
 func (b *batchWriter) init(nc net.Conn, timeout time.Duration, onError func(error)) {
@@ -72,7 +72,7 @@ func (b *batchWriter) growBufferLocked(n int) []byte {
 // flushLocked writes the pending frames unless another goroutine will. It releases mu while
 // writing. If yieldFirst is set, it first lets other runnable goroutines add frames.
 func (b *batchWriter) flushLocked(yieldFirst bool) {
-	if b.writing || b.held || len(b.buf) == 0 || b.err != nil {
+	if b.writing || b.flushPaused || len(b.buf) == 0 || b.err != nil {
 		return
 	}
 	b.writing = true
@@ -81,7 +81,7 @@ func (b *batchWriter) flushLocked(yieldFirst bool) {
 		runtime.Gosched()
 		b.mu.Lock()
 	}
-	b.writeLocked()
+	b.writeBatchLocked()
 	b.writing = len(b.buf) > 0 && b.err == nil
 	if b.writing { // write the newly queued frames in the background
 		b.flushers.Add(1)
@@ -93,15 +93,15 @@ func (b *batchWriter) writePendingFrames() {
 	defer b.flushers.Done()
 	b.mu.Lock()
 	for len(b.buf) > 0 && b.err == nil {
-		b.writeLocked()
+		b.writeBatchLocked()
 	}
 	b.writing = false
 	b.drained.Broadcast()
 	b.mu.Unlock()
 }
 
-// writeLocked writes the pending frames, releasing mu during the write.
-func (b *batchWriter) writeLocked() {
+// writeBatchLocked writes the pending frames, releasing mu during the write.
+func (b *batchWriter) writeBatchLocked() {
 	out := b.buf
 	box := b.pooled
 	unconfirmed := b.unconfirmed
@@ -146,7 +146,7 @@ func (b *batchWriter) writeLocked() {
 // pauseFlushing makes frames queue up unwritten until resumeFlushing is called.
 func (b *batchWriter) pauseFlushing() {
 	b.mu.Lock()
-	b.held = true
+	b.flushPaused = true
 	b.mu.Unlock()
 }
 
@@ -154,7 +154,7 @@ func (b *batchWriter) pauseFlushing() {
 // does not read, it then waits until at most maxQueuedBytes are queued.
 func (b *batchWriter) resumeFlushing(maxQueuedBytes int) {
 	b.mu.Lock()
-	b.held = false
+	b.flushPaused = false
 	b.flushLocked(false)
 	for len(b.buf) > maxQueuedBytes && b.writing && b.err == nil {
 		b.drained.Wait()

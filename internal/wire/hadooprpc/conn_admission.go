@@ -27,11 +27,11 @@ func (c *serverConn) authorizeProtocol(callID int32, protocol string) error {
 // enforceConnLimit counts the connection against MaxConns, and fails if the limit is reached.
 func (c *serverConn) enforceConnLimit(protocol string) error {
 	keep := idleEvictionTime
-	c.in.vital = c.server.IsPriority != nil && c.server.IsPriority(&c.peer, protocol)
-	if c.in.vital {
+	c.in.hasPriority = c.server.IsPriority != nil && c.server.IsPriority(&c.peer, protocol)
+	if c.in.hasPriority {
 		keep = netlimit.Forever
 	}
-	if !c.slot.Admit(c.in.vital, keep) {
+	if !c.slot.Admit(c.in.hasPriority, keep) {
 		c.server.sockets.refuser.RecordRejection(c.nc.RemoteAddr())
 		return c.server.tooManyConnsError()
 	}

@@ -23,10 +23,10 @@ type frameReader struct {
 	src    io.Reader
 	max    int // maximum frame size
 	budget *membudget.Budget
-	// vital lets the connection use the part of the memory budget reserved for priority requests.
-	vital bool
-	buf   []byte
-	r, w  int
+	// hasPriority lets the connection use the part of the memory budget reserved for priority requests.
+	hasPriority bool
+	buf         []byte
+	r, w        int
 	// wrapped removes the SASL layer. It is nil unless integrity or privacy was negotiated.
 	wrapped *frameUnwrapper
 }
@@ -113,7 +113,7 @@ func (f *frameReader) largeFrameBytesReceived() int {
 
 // chargeMemoryBudget takes n bytes from the memory budget, or returns an error.
 func (f *frameReader) chargeMemoryBudget(n int) error {
-	if f.vital {
+	if f.hasPriority {
 		return f.budget.AcquirePriority(n)
 	}
 	return f.budget.Acquire(n)

@@ -161,7 +161,7 @@ func (c *serverConn) readLoop() error {
 			}
 			return err
 		}
-		if c.ready && !c.in.vital {
+		if c.ready && !c.in.hasPriority {
 			c.slot.DeferEviction(idleEvictionTime)
 		}
 	}

@@ -188,8 +188,8 @@ func quoteDirectiveValue(s string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(s) + `"`
 }
 
-// maxDirectives is the maximum size in bytes of a challenge or a response.
-const maxDirectives = 4096
+// maxDirectivesBytes is the maximum size in bytes of a challenge or a response.
+const maxDirectivesBytes = 4096
 
 // parseDirectives parses name=value,name="value",... A name must not be repeated.
 func parseDirectives(b []byte) (map[string]string, error) {
@@ -200,7 +200,7 @@ func parseDirectives(b []byte) (map[string]string, error) {
 		_, twice := directives[name]
 		var complete bool
 		directives[name], text, complete = cutDirectiveValue(strings.TrimSpace(rest))
-		if !named || twice || !complete || len(b) > maxDirectives {
+		if !named || twice || !complete || len(b) > maxDirectivesBytes {
 			return nil, authErrorf("DIGEST-MD5: the message is malformed")
 		}
 	}

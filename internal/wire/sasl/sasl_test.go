@@ -72,7 +72,7 @@ func TestTamperedHandshakesAreRejected(t *testing.T) {
 		{"secret", `nonce="`, `nonce="old`, "It does not answer this challenge."},
 		{"secret", "nc=00000001", "nc=00000002", "It does not answer this challenge."},
 		{"secret", "nc=", "qop=auth,nc=", "malformed"},
-		{"secret", "nc=", "x=" + strings.Repeat("x", maxDirectives) + ",nc=", "malformed"},
+		{"secret", "nc=", "x=" + strings.Repeat("x", maxDirectivesBytes) + ",nc=", "malformed"},
 		{"secret", "rspauth=", "rspauth=0", "the server failed to authenticate"},
 	} {
 		_, _, err := runHandshake(&DigestServer{Levels: dfs.ProtectIntegrity | dfs.ProtectPrivacy}, &DigestClient{Password: c.password, Levels: allLevels}, c.old, c.new)

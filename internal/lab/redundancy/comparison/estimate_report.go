@@ -126,7 +126,7 @@ func (r *estimateReport) conclusion() string {
 	if !slices.ContainsFunc(rows, func(row estimateRow) bool { return row.LossProbability > 0 }) {
 		return "Nothing fails at these rates, so no scheme loses data."
 	}
-	sentences := slices.Concat(recommendation(rows), r.arrayVerdict(rows), r.rackVerdict(rows))
+	sentences := slices.Concat(recommendation(rows), r.describeLocalRAIDLoss(rows), r.describeRackFailureRisk(rows))
 	sentences = append(sentences, "Site-wide failures, bugs and operator errors are not included.")
 	return strings.Join(sentences, " ")
 }
@@ -140,7 +140,7 @@ func recommendation(rows []estimateRow) []string {
 		return cmp.Compare(a.lostShare(), b.lostShare())
 	})
 	var sentences []string
-	best := cheapestWithin(rows, rarest.LossProbability, smallest.lostShare())
+	best := cheapestWithinLossLimits(rows, rarest.LossProbability, smallest.lostShare())
 	switch {
 	case rarest.LossProbability > 0.5:
 		return []string{"Every scheme is likely to lose data within a year; " +
@@ -157,7 +157,7 @@ func recommendation(rows []estimateRow) []string {
 		if three.name != threeReplicasName {
 			continue
 		}
-		cheap := cheapestWithin(rows, three.LossProbability, three.lostShare())
+		cheap := cheapestWithinLossLimits(rows, three.LossProbability, three.lostShare())
 		if cheap != best && cheap.name != three.name {
 			sentences = append(sentences, fmt.Sprintf(
 				"The cheapest scheme that is as safe as 3 replicas is %s, at %s.",
@@ -167,9 +167,9 @@ func recommendation(rows []estimateRow) []string {
 	return sentences
 }
 
-// cheapestWithin returns the row with the least overhead that exceeds neither the given loss
+// cheapestWithinLossLimits returns the row with the least overhead that exceeds neither the given loss
 // probability nor the given share of lost data by more than 10%. It returns nil if there is none.
-func cheapestWithin(rows []estimateRow, maxLossProb, maxLostShare float64) *estimateRow {
+func cheapestWithinLossLimits(rows []estimateRow, maxLossProb, maxLostShare float64) *estimateRow {
 	const tolerance = 1.1
 	var best *estimateRow
 	for i, row := range rows {
@@ -181,8 +181,8 @@ func cheapestWithin(rows []estimateRow, maxLossProb, maxLostShare float64) *esti
 	return best
 }
 
-// arrayVerdict says how much RAID-5 inside a node loses without replicas, and why.
-func (r *estimateReport) arrayVerdict(rows []estimateRow) []string {
+// describeLocalRAIDLoss says how much RAID-5 inside a node loses without replicas, and why.
+func (r *estimateReport) describeLocalRAIDLoss(rows []estimateRow) []string {
 	array := rows[0]
 	if array.name != arrayName {
 		return nil
@@ -201,8 +201,8 @@ func (r *estimateReport) arrayVerdict(rows []estimateRow) []string {
 		arrayName, formatProbability(share), cause)}
 }
 
-// rackVerdict names the schemes that survive a node failure, but not a rack failure.
-func (r *estimateReport) rackVerdict(rows []estimateRow) []string {
+// describeRackFailureRisk names the schemes that survive a node failure, but not a rack failure.
+func (r *estimateReport) describeRackFailureRisk(rows []estimateRow) []string {
 	if r.cluster.Racks == 1 {
 		return []string{"With one rack, no scheme survives a rack failure."}
 	}

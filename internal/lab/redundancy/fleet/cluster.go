@@ -82,23 +82,23 @@ func (c Cluster) Estimate(l result.Layout) (Estimate, error) {
 	}
 	e := Estimate{Overhead: m.overhead, UserBytes: m.userBytes, SurvivesRack: m.survivesRack()}
 	if l.Spare > 0 {
-		e.DiskRebuild = m.rebuild(volumeFailure, m.bytesOn(volumeFailure))
-		e.NodeRebuild = m.rebuild(nodeFailure, m.bytesOn(nodeFailure))
+		e.DiskRebuild = m.estimateRebuild(volumeFailure, m.bytesPerComponent(volumeFailure))
+		e.NodeRebuild = m.estimateRebuild(nodeFailure, m.bytesPerComponent(nodeFailure))
 	}
 	if l.ArrayData > 0 {
 		e.DiskRebuild = Rebuild{Hours: m.array.rebuildHours}
 	}
 	loss := m.lossRates()
-	e.LossProbability = atLeastOne(loss.incidents * HoursPerYear)
-	e.LostBytes = m.userBytes * atLeastOne(loss.share*HoursPerYear)
+	e.LossProbability = probAtLeastOneEvent(loss.incidents * HoursPerYear)
+	e.LostBytes = m.userBytes * probAtLeastOneEvent(loss.share*HoursPerYear)
 	return e, nil
 }
 
 // ArraysPerNode returns the number of RAID-5 arrays that a node's disks form: as few as possible.
 func (c Cluster) ArraysPerNode() int { return (c.DisksPerNode + maxArrayDisks - 1) / maxArrayDisks }
 
-// atLeastOne returns the probability that a Poisson variable with the given mean is not zero.
-func atLeastOne(mean float64) float64 { return -math.Expm1(-mean) }
+// probAtLeastOneEvent returns the probability that a Poisson variable with the given mean is not zero.
+func probAtLeastOneEvent(mean float64) float64 { return -math.Expm1(-mean) }
 
 // failureKind is the kind of component that fails.
 type failureKind int
@@ -178,9 +178,9 @@ func (m *clusterModel) applyArrays() {
 	a.disks = float64(m.DisksPerNode) / m.volumesPerNode
 	a.rebuildRate = a.disks * diskRate
 	a.rebuildHours = m.DetectionTime.Hours() + m.DiskBytes*m.Fill/m.diskThroughput()
-	m.failureRate[volumeFailure] = a.rebuildRate * atLeastOne((a.disks-1)*diskRate*a.rebuildHours)
+	m.failureRate[volumeFailure] = a.rebuildRate * probAtLeastOneEvent((a.disks-1)*diskRate*a.rebuildHours)
 	m.overhead *= 1 + parityBytes(m.blockBytes, a.disks-1, arrayUnit)/m.blockBytes
-	m.errorsPerByte *= atLeastOne(a.rebuildRate * a.rebuildHours)
+	m.errorsPerByte *= probAtLeastOneEvent(a.rebuildRate * a.rebuildHours)
 }
 
 // parityBytes returns the length of one parity block for dataBytes of striped data. The parity of a
@@ -199,14 +199,14 @@ func (m *clusterModel) nodesPerRack() float64 { return float64(m.Nodes) / float6
 
 // sizeInNodes returns the size of one volume, node or rack, measured in nodes. A volume is a
 // fraction of a node.
-func (m *clusterModel) nodesPer(kind failureKind) float64 {
+func (m *clusterModel) sizeInNodes(kind failureKind) float64 {
 	return [...]float64{1 / m.volumesPerNode, 1, m.nodesPerRack()}[kind]
 }
 
 // bytesPerComponent returns the total size of the blocks on one volume, node or rack.
-func (m *clusterModel) bytesOn(kind failureKind) float64 {
+func (m *clusterModel) bytesPerComponent(kind failureKind) float64 {
 	all := m.groups * float64(m.layout.NodesPerStripe()) * m.blockBytes
-	return all / float64(m.Nodes) * m.nodesPer(kind)
+	return all / float64(m.Nodes) * m.sizeInNodes(kind)
 }
 
 // rebuildThroughput returns the bytes per hour that the given number of nodes rebuild together.
@@ -222,15 +222,15 @@ func (m *clusterModel) rebuildThroughput(nodes float64) float64 {
 
 // writeThroughput returns the bytes per hour that one component can receive during a rebuild.
 func (m *clusterModel) writeThroughput(kind failureKind) float64 {
-	nodes := m.nodesPer(kind)
+	nodes := m.sizeInNodes(kind)
 	disks := nodes * float64(m.DisksPerNode) * m.diskThroughput()
 	return m.RebuildShare * min(max(1, nodes)*3600*m.LinkSpeed, disks)
 }
 
-// rebuild returns how long it takes to rebuild the given bytes after a failure. All remaining nodes
+// estimateRebuild returns how long it takes to rebuild the given bytes after a failure. All remaining nodes
 // share the work. What they cannot hold is written to the component's replacement.
-func (m *clusterModel) rebuild(kind failureKind, bytes float64) Rebuild {
-	failed := m.nodesPer(kind)
+func (m *clusterModel) estimateRebuild(kind failureKind, bytes float64) Rebuild {
+	failed := m.sizeInNodes(kind)
 	remaining := float64(m.Nodes) - math.Floor(failed)
 	r := Rebuild{Hours: bytes / m.rebuildThroughput(remaining)}
 
@@ -243,7 +243,7 @@ func (m *clusterModel) rebuild(kind failureKind, bytes float64) Rebuild {
 		targets = 1 - failed
 		r.Hours = max(r.Hours, bytes/m.writeThroughput(nodeFailure))
 	}
-	free := targets * m.bytesOn(nodeFailure) / m.Fill * (1 - m.Fill)
+	free := targets * m.bytesPerComponent(nodeFailure) / m.Fill * (1 - m.Fill)
 	if bytes > free {
 		r.NeedsReplacement = true
 		r.Hours = max(r.Hours, m.ReplacementTime.Hours()+(bytes-free)/m.writeThroughput(kind))
@@ -258,5 +258,5 @@ func (m *clusterModel) rebuildLoad() float64 {
 		return 0
 	}
 	rate := m.failureRate[volumeFailure] + m.failureRate[nodeFailure] + m.failureRate[rackFailure]
-	return rate * m.bytesOn(nodeFailure) / m.rebuildThroughput(1)
+	return rate * m.bytesPerComponent(nodeFailure) / m.rebuildThroughput(1)
 }

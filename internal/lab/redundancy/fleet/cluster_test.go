@@ -189,7 +189,7 @@ func TestLayoutsThatDoNotFit(t *testing.T) {
 	require.EqualError(t, err, "rebuilds cannot keep up with failures")
 }
 
-func drawCluster(t *rapid.T) Cluster {
+func generateRandomCluster(t *rapid.T) Cluster {
 	between := func(low, high float64, name string) float64 {
 		return low * math.Pow(high/low, float64(rapid.IntRange(0, 20).Draw(t, name))/20)
 	}
@@ -216,7 +216,7 @@ func drawCluster(t *rapid.T) Cluster {
 // Worse hardware never shortens a rebuild or reduces the loss, on any cluster.
 func TestEstimateIsMonotonic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := drawCluster(t)
+		c := generateRandomCluster(t)
 		l := rapid.SampledFrom(allLayouts).Draw(t, "layout")
 		before, err := c.Estimate(l)
 		if err != nil {

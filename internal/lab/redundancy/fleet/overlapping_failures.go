@@ -25,11 +25,11 @@ type failureSequence struct {
 	repairRate float64 // rate at which a sequence ends, per hour
 	// hitNodes holds, for each rack that has had a failure, the number of its nodes that had one.
 	hitNodes []float64
-	groups   []groupClass // the groups that lost a block to every failure, but are still readable
+	groups   []affectedGroups // the groups that lost a block to every failure, but are still readable
 }
 
 // affectedGroups is a set of redundancy groups to which a failureSequence has done the same harm.
-type groupClass struct {
+type affectedGroups struct {
 	share      float64 // fraction of all groups
 	lost       int     // number of lost blocks
 	onHitRacks []int   // remaining blocks on each rack that has had a failure
@@ -40,7 +40,7 @@ type groupClass struct {
 func (m *clusterModel) lossRates() hourlyLoss {
 	healthy := &failureSequence{concurrent: 1}
 	for _, s := range m.rackSpreads() {
-		healthy.groups = append(healthy.groups, groupClass{share: s.share, elsewhere: s.blocks})
+		healthy.groups = append(healthy.groups, affectedGroups{share: s.share, elsewhere: s.blocks})
 	}
 	loss := m.arrayReadErrorLoss()
 	loss.add(m.lossAfter(healthy))
@@ -56,7 +56,7 @@ func (m *clusterModel) arrayReadErrorLoss() hourlyLoss {
 	rebuilds := float64(m.Nodes) * m.volumesPerNode * m.array.rebuildRate
 	readErrors := (m.array.disks - 1) * m.DiskBytes * m.Fill * 8 * m.ReadErrorRate
 	return hourlyLoss{
-		incidents: rebuilds * atLeastOne(readErrors),
+		incidents: rebuilds * probAtLeastOneEvent(readErrors),
 		share:     rebuilds * readErrors / m.groups,
 	}
 }
@@ -106,7 +106,7 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 			rebuildBytes += m.groups * g.share * float64(g.lost-before.lost) * m.blockBytes
 			if g.lost == m.layout.Spare { // a read error during the rebuild loses one block
 				data := float64(m.layout.Data)
-				unreadable := g.share * atLeastOne(data*m.blockBytes*m.errorsPerByte)
+				unreadable := g.share * probAtLeastOneEvent(data*m.blockBytes*m.errorsPerByte)
 				lostGroups += m.groups * unreadable
 				lostShare += unreadable / data
 			}
@@ -114,12 +114,12 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 	}
 
 	rate := components * m.failureRate[kind]
-	fatal := atLeastOne(lostGroups)
+	fatal := probAtLeastOneEvent(lostGroups)
 	loss := hourlyLoss{incidents: rate * fatal, share: s.concurrent * rate * lostShare}
 	if len(next.groups) > 0 {
 		// The NameNode rebuilds the groups with the most lost blocks first, so only their bytes
 		// count. The sequence ends when the blocks of any one of its failures have been rebuilt.
-		next.repairRate = s.repairRate + 1/m.rebuild(kind, rebuildBytes).Hours
+		next.repairRate = s.repairRate + 1/m.estimateRebuild(kind, rebuildBytes).Hours
 		next.concurrent = s.concurrent * rate / next.repairRate
 		later := m.lossAfter(next)
 		lossBeforeRepair := later.incidents / (later.incidents + next.repairRate)
@@ -133,7 +133,7 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 // s another block. For a rack that has had no failure, it counts the components on all such racks.
 func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, rack int) float64 {
 	if rack == len(s.hitNodes) {
-		return float64(m.Racks-rack) * m.nodesPerRack() / m.nodesPer(kind)
+		return float64(m.Racks-rack) * m.nodesPerRack() / m.sizeInNodes(kind)
 	}
 	var blocks, share float64
 	for _, g := range s.groups {
@@ -147,12 +147,12 @@ func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, ra
 		return 1
 	}
 	// A rack can be larger than average, and it has at least one node for each block on it.
-	return max(m.nodesPerRack()-s.hitNodes[rack], blocks/share) / m.nodesPer(kind)
+	return max(m.nodesPerRack()-s.hitNodes[rack], blocks/share) / m.sizeInNodes(kind)
 }
 
 // afterFailure returns the redundancy groups of g that lose a block when one of numAtRisk volumes,
 // nodes or racks fails on the given rack.
-func (g groupClass) afterFailure(kind failureKind, rack int, numAtRisk float64) []groupClass {
+func (g affectedGroups) afterFailure(kind failureKind, rack int, numAtRisk float64) []affectedGroups {
 	if rack < len(g.onHitRacks) {
 		blocks := g.onHitRacks[rack]
 		if blocks == 0 {
@@ -167,10 +167,10 @@ func (g groupClass) afterFailure(kind failureKind, rack int, numAtRisk float64) 
 		g.lost += lost
 		g.onHitRacks = slices.Clone(g.onHitRacks)
 		g.onHitRacks[rack] -= lost
-		return []groupClass{g}
+		return []affectedGroups{g}
 	}
 	// The failure is on one of the group's other racks. Those with equally many blocks are alike.
-	var all []groupClass
+	var all []affectedGroups
 	for i, blocks := range g.elsewhere {
 		if i > 0 && blocks == g.elsewhere[i-1] {
 			continue
@@ -179,7 +179,7 @@ func (g groupClass) afterFailure(kind failureKind, rack int, numAtRisk float64) 
 		for i+alike < len(g.elsewhere) && g.elsewhere[i+alike] == blocks {
 			alike++
 		}
-		hit := groupClass{
+		hit := affectedGroups{
 			share:      g.share * float64(alike),
 			lost:       g.lost,
 			onHitRacks: append(slices.Clone(g.onHitRacks), blocks),

@@ -19,7 +19,7 @@ func (m *clusterModel) rackSpreads() []rackSpread {
 		all := []rackSpread{{[]int{2, 1}, paired}, {[]int{1, 1, 1}, 1 - paired}}
 		return slices.DeleteFunc(all, func(s rackSpread) bool { return s.share == 0 })
 	case m.hasParityGroupsOnFewRacks() && float64(m.Nodes)-m.nodesPerRack() >= float64(blocks-1):
-		return m.randomDataSpreads(make([]int, m.Racks-1), m.layout.Data, 1, nil)
+		return m.appendRandomSpreads(make([]int, m.Racks-1), m.layout.Data, 1, nil)
 	}
 	even := make([]int, min(blocks, m.Racks))
 	for i := range blocks {
@@ -37,7 +37,7 @@ func (m *clusterModel) hasParityGroupsOnFewRacks() bool {
 // appendRandomSpreads adds to spreads each way in which the remaining data blocks can fall on the
 // racks of random nodes. blocksPerRack is the placement so far, without the parity block's rack,
 // and has the given probability.
-func (m *clusterModel) randomDataSpreads(
+func (m *clusterModel) appendRandomSpreads(
 	blocksPerRack []int, remaining int, probability float64, spreads []rackSpread,
 ) []rackSpread {
 	if remaining == 0 {
@@ -59,7 +59,7 @@ func (m *clusterModel) randomDataSpreads(
 	for rack, n := range blocksPerRack {
 		if free := m.nodesPerRack() - float64(n); free > 0 {
 			blocksPerRack[rack]++
-			spreads = m.randomDataSpreads(blocksPerRack, remaining-1, probability*free/freeNodes, spreads)
+			spreads = m.appendRandomSpreads(blocksPerRack, remaining-1, probability*free/freeNodes, spreads)
 			blocksPerRack[rack]--
 		}
 	}

@@ -19,8 +19,8 @@ import (
 	"redoubt/internal/test/long"
 )
 
-// spreadOf returns the number of replicas on each rack, in descending order.
-func spreadOf(replicas []dfs.ReplicaHealth) []int {
+// countReplicasPerRack returns the number of replicas on each rack, in descending order.
+func countReplicasPerRack(replicas []dfs.ReplicaHealth) []int {
 	perRack := map[string]int{}
 	for _, r := range replicas {
 		perRack[r.Node.Location]++
@@ -97,7 +97,7 @@ func TestRackSpreadsMatchNameNode(t *testing.T) {
 					var unexpected [][]int
 					groups := observeGroups(t, c, dir, x.layout.NodesPerStripe())
 					for _, g := range groups {
-						spread := spreadOf(g)
+						spread := countReplicasPerRack(g)
 						if !slices.ContainsFunc(want, func(w []int) bool { return slices.Equal(w, spread) }) {
 							unexpected = append(unexpected, spread)
 						}

@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// failure is a number of simultaneous failures of one kind, shown as a column of the summary.
-type failure struct {
+// failureScenario is a number of simultaneous failures of one kind, shown as a column of the summary.
+type failureScenario struct {
 	heading string
 	noun    string // what fails, for use in sentences, such as "disk" or "node"
 	count   int
@@ -24,14 +24,14 @@ func nodeLossShares(l result.ExpectedLoss) []float64 { return l.Nodes }
 func rackLossShares(l result.ExpectedLoss) []float64 { return l.Racks }
 
 var (
-	oneDisk  = failure{"Disk lost", "disk", 1, diskLossShares}
-	oneNode  = failure{"Node lost", "node", 1, nodeLossShares}
-	oneRack  = failure{"Rack lost", "rack", 1, rackLossShares}
-	twoNodes = failure{"2 nodes lost", "two nodes", 2, nodeLossShares}
+	oneDisk  = failureScenario{"Disk lost", "disk", 1, diskLossShares}
+	oneNode  = failureScenario{"Node lost", "node", 1, nodeLossShares}
+	oneRack  = failureScenario{"Rack lost", "rack", 1, rackLossShares}
+	twoNodes = failureScenario{"2 nodes lost", "two nodes", 2, nodeLossShares}
 )
 
 // expectedLoss returns the share of the data that s loses on average, and whether it is known.
-func (f failure) expectedLoss(s *result.SchemeResult) (share float64, ok bool) {
+func (f failureScenario) expectedLoss(s *result.SchemeResult) (share float64, ok bool) {
 	shares := f.shares(s.ExpectedLoss)
 	if len(shares) < f.count {
 		return 0, false
@@ -40,7 +40,7 @@ func (f failure) expectedLoss(s *result.SchemeResult) (share float64, ok bool) {
 }
 
 // isSurvivedBy reports whether s loses no data, whichever components fail.
-func (f failure) isSurvivedBy(s *result.SchemeResult) bool {
+func (f failureScenario) isSurvivedBy(s *result.SchemeResult) bool {
 	share, ok := f.expectedLoss(s)
 	return ok && share == 0
 }
@@ -74,7 +74,7 @@ var softwareSchemes = []result.Scheme{result.Two, result.Three, result.RAIDClust
 
 // summaryTable returns the table that compares the schemes under the same failures.
 func (r *Report) summaryTable() Table {
-	failures := []failure{oneDisk, oneNode, oneRack, twoNodes}
+	failures := []failureScenario{oneDisk, oneNode, oneRack, twoNodes}
 	t := Table{Name: "summary", Title: "Summary", Head: []string{"Scheme"}, Groups: map[int]string{}}
 	for _, f := range failures {
 		t.Head = append(t.Head, f.heading)
@@ -122,17 +122,17 @@ func formatSummaryRate(w result.Workload) string {
 	case len(text) > 4:
 		text = "9999+"
 	}
-	return markIfBusy(text, w.Strain)
+	return markIfHostOverloaded(text, w.Strain)
 }
 
 func formatRebuildTime(p result.Repair) string {
 	if !p.Needed || !p.Complete {
 		return emptyCell
 	}
-	return markIfBusy(fmt.Sprintf("%.1f s", p.Seconds), p.Strain)
+	return markIfHostOverloaded(fmt.Sprintf("%.1f s", p.Seconds), p.Strain)
 }
 
-func markIfBusy(text string, load result.HostLoad) string {
+func markIfHostOverloaded(text string, load result.HostLoad) string {
 	if load.Busy {
 		return text + busyMark
 	}
@@ -199,7 +199,7 @@ func describeHardwareRedundancy(s *result.SchemeResult) string {
 		return ""
 	}
 	var survived, lost []string
-	for _, f := range []failure{oneDisk, oneNode, oneRack} {
+	for _, f := range []failureScenario{oneDisk, oneNode, oneRack} {
 		switch share, _ := f.expectedLoss(s); {
 		case share == 0:
 			survived = append(survived, f.noun)
@@ -222,7 +222,7 @@ func describeHardwareRedundancy(s *result.SchemeResult) string {
 // describeSoftwareRedundancy names the single failures that a software scheme can survive, and the
 // cheapest such scheme.
 func describeSoftwareRedundancy(byCost []*result.SchemeResult) string {
-	for failures := []failure{oneDisk, oneNode, oneRack}; len(failures) > 0; failures = failures[:len(failures)-1] {
+	for failures := []failureScenario{oneDisk, oneNode, oneRack}; len(failures) > 0; failures = failures[:len(failures)-1] {
 		survivors := filterSurvivors(byCost, failures...)
 		if len(survivors) == 0 {
 			continue
@@ -257,9 +257,9 @@ func describeTwoNodeTolerance(byCost []*result.SchemeResult) string {
 }
 
 // filterSurvivors returns the schemes that survive each of the failures.
-func filterSurvivors(schemes []*result.SchemeResult, failures ...failure) []*result.SchemeResult {
+func filterSurvivors(schemes []*result.SchemeResult, failures ...failureScenario) []*result.SchemeResult {
 	return slices.DeleteFunc(slices.Clone(schemes), func(s *result.SchemeResult) bool {
-		return slices.ContainsFunc(failures, func(f failure) bool { return !f.isSurvivedBy(s) })
+		return slices.ContainsFunc(failures, func(f failureScenario) bool { return !f.isSurvivedBy(s) })
 	})
 }
 
@@ -319,7 +319,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 func (r *Report) expectedLossTables() []Table {
 	const maxColumns = 6
 	var tables []Table
-	for _, f := range []failure{oneDisk, oneNode, oneRack} {
+	for _, f := range []failureScenario{oneDisk, oneNode, oneRack} {
 		t := Table{
 			Name:  "loss-" + f.noun,
 			Title: "Expected data loss by number of failed " + f.noun + "s",

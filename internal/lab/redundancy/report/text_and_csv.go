@@ -303,7 +303,7 @@ func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 	put(part, name, "", "survives any disks", float64(s.Guaranteed.Disks), "disks")
 	put(part, name, "", "survives any nodes", float64(s.Guaranteed.Nodes), "nodes")
 	put(part, name, "", "survives any racks", float64(s.Guaranteed.Racks), "racks")
-	for _, f := range []failure{oneDisk, oneNode, oneRack} {
+	for _, f := range []failureScenario{oneDisk, oneNode, oneRack} {
 		for i, share := range f.shares(s.ExpectedLoss) {
 			put(part, name, fmt.Sprintf("%d %ss lost", i+1, f.noun), "expected loss", share, "share")
 		}
