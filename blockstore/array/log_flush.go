@@ -118,6 +118,9 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 		a.needCheckpoint = true // the records may be half written, so switch to a new log file
 		return err
 	}
+	for _, m := range a.memberDisks() {
+		m.logEnd += int64(len(b))
+	}
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ type memberDisk struct {
 
 	log vfs.File // the disk's metadata log file; guarded by Array.logMu
 	// logEnd is the offset at which the next batch is appended to the metadata log. It advances
-	// only when a batch is durable, so a retry overwrites a failed batch.
+	// only when a batch is durable on all disks, so a retry overwrites a failed batch.
 	logEnd int64
 
 	mu sync.Mutex

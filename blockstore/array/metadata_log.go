@@ -229,7 +229,8 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 	return nil
 }
 
-// appendToMetadataLog durably appends a batch to the disk's log.
+// appendToMetadataLog durably writes a batch at the end of the disk's log. The caller advances
+// logEnd.
 //
 // After a crash, two disks may differ by the last batch, which was then never acknowledged. The
 // next startup uses the longer log.
@@ -240,11 +241,7 @@ func (m *memberDisk) appendToMetadataLog(b []byte) error {
 	if _, err := m.log.WriteAt(b, m.logEnd); err != nil {
 		return err
 	}
-	if err := m.log.Sync(); err != nil {
-		return err
-	}
-	m.logEnd += int64(len(b))
-	return nil
+	return m.log.Sync()
 }
 
 // removeOldMetadataLogs deletes all of the disk's metadata log files except generation keepGen.
