@@ -81,8 +81,8 @@ func TestReplicaReloadRewritesDataAfterFailedFsync(t *testing.T) {
 	require.NoError(t, recoverReplicaToLength(s, 2, 3000))
 }
 
-// After a disk-full error on a file, a RAID-5 array refuses all writes to it, so its replica cannot
-// be reloaded. Deleting the replica must still work, or the DataNode could never get a new one.
+// While a disk is full, a replica whose sync has failed cannot be reloaded.
+// It must still be possible to delete it, or the DataNode could never get a new replica.
 func TestReplicaThatCannotBeReloadedCanBeDeleted(t *testing.T) {
 	f := faultfs.New(vfs.NewMem())
 	s := openTestStore(t, testConfig(f, "/v"))

@@ -40,3 +40,59 @@ func TestRetriedLogBatchIsNotDuplicated(t *testing.T) {
 	mustWriteFile(t, a, "/b", randomBytes(2, 3000))
 	requireDurableFile(t, m, "/b", randomBytes(2, 3000))
 }
+
+// fillDirectory makes all writes below dir fail with ENOSPC.
+func fillDirectory(x *faultfs.FS, dir string) {
+	x.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+		return op.Kind == faultfs.Write && faultfs.MatchOpsUnderDir(dir)(op)
+	}))
+}
+
+func TestFileIsWritableAgainAfterFullDisk(t *testing.T) {
+	for _, full := range []string{"/m0/o", "/m0/meta"} {
+		m := newFSWithArrayAndOneFile(t, 3)
+		x := faultfs.New(m)
+		a := mustOpen(t, configWithDisksOnOneFS(x, 3))
+		want := append(randomBytes(1, 10_000), randomBytes(2, 4000)...)
+		f, err := a.OpenWrite("/a")
+		require.NoError(t, err)
+		_, err = f.WriteAt(want[10_000:12_000], 10_000)
+		require.NoError(t, err)
+		fillDirectory(x, full)
+		require.ErrorIs(t, f.Sync(), syscall.ENOSPC)
+		_, err = f.WriteAt(want[12_000:], 12_000)
+		require.ErrorIs(t, err, syscall.ENOSPC)
+
+		x.SetHook(nil)
+		_, err = f.WriteAt(want[12_000:], 12_000)
+		require.NoError(t, err)
+		require.NoError(t, f.Sync())
+		require.NoError(t, f.Close())
+		requireDurableFile(t, m, "/a", want)
+	}
+}
+
+// A file that cannot be synced may revert to its old contents, or be synced later.
+func TestRebuildCoversBothVersionsOfUnsyncedFile(t *testing.T) {
+	m := newFSWithArrayAndOneFile(t, 3)
+	require.NoError(t, simulateDiskLoss(m, "/m1"))
+	require.NoError(t, m.Rename("/away", "/old"))
+	x := faultfs.New(m)
+	a := mustOpen(t, configWithDisksOnOneFS(x, 3))
+	want := randomBytes(2, 20_000)
+	f, err := a.OpenWrite("/a")
+	require.NoError(t, err)
+	_, err = f.WriteAt(want, 0)
+	require.NoError(t, err)
+	require.NoError(t, f.Truncate(int64(len(want)))) // waits for the write-back
+	fillDirectory(x, "/m0/o")
+	require.ErrorIs(t, f.Sync(), syscall.ENOSPC)
+	require.NoError(t, a.Replace("/m1", "/m1"))
+	require.NoError(t, a.WaitRebuild(t.Context()))
+	requireDurableFile(t, m, "/a", randomBytes(1, 10_000))
+
+	x.SetHook(nil)
+	require.NoError(t, f.Sync())
+	require.NoError(t, f.Close())
+	requireDurableFile(t, m, "/a", want)
+}

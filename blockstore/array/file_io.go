@@ -63,7 +63,7 @@ var zeroes [256 << 10]byte
 // writeFileRangeLocked writes p into the file's stripe buffers, zero-filling any gap before off.
 // Full buffers are flushed to disk immediately. The caller must hold fileState.io.
 func (a *Array) writeFileRangeLocked(n *inode, state *fileState, p []byte, off int64) (int, error) {
-	if err := a.checkWritableLocked(state); err != nil {
+	if err := a.resumeWritesLocked(n, state); err != nil {
 		return 0, err
 	}
 	for size := n.size.Load(); size < off; size = n.size.Load() {
@@ -87,6 +87,24 @@ func (a *Array) checkWritableLocked(state *fileState) error {
 		return state.err
 	}
 	return nil
+}
+
+// resumeWritesLocked is like checkWritableLocked, but first repeats the writes that failed because
+// a disk was full. Their stripes and log records are still in memory. It requires fileState.io.
+func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
+	if err := a.checkWritableLocked(state); !isDiskFull(err) || state.syncFailed {
+		return err
+	}
+	// The locations that the file's last commit has freed may be reused only once it is durable.
+	if err := a.flushMetadataLog(); err != nil {
+		return err
+	}
+	state.pendingWrites.Wait()
+	state.err = nil
+	state.writeErrMu.Lock()
+	state.writeErr = nil
+	state.writeErrMu.Unlock()
+	return a.flushAllBufferedStripesLocked(n, state)
 }
 
 // writeWithoutGapLocked writes data that starts at or before the end of the file. It requires
@@ -226,6 +244,9 @@ func (h *fileHandle) Truncate(size int64) error {
 // truncateLocked changes a file's size in memory only. The data stays on disk until the next sync,
 // because a crash would restore the old size. The caller must hold fileState.io.
 func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
+	if err := a.resumeWritesLocked(n, state); err != nil {
+		return err
+	}
 	if err := state.waitForWritesLocked(); err != nil {
 		return err
 	}

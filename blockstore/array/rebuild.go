@@ -246,24 +246,24 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 // the file go to m directly.
 //
 // It also syncs the file. Otherwise a crash could revert the file to old stripes that the rebuild
-// skipped because they were being overwritten (TestDiskReplacementDuringOverwrite).
+// skipped because they were being overwritten (TestDiskReplacementDuringOverwrite). If the sync
+// fails, it rebuilds those old stripes as well.
 func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64) error {
 	n, w := a.acquireFileReference(fileID)
 	if n == nil {
 		return nil // the file was removed concurrently
 	}
 	defer func() { _ = a.dropFileReference(n, w) }() // ignore the error: the file's next sync tries again
-	for {
-		before := a.fileHasWriteError(w)
-		if err := a.rebuildStripes(b, m, n, w); err != nil {
+	if err := a.rebuildStripes(b, m, n, w, a.writtenStripeLayoutLocked); err != nil {
+		return err
+	}
+	if a.syncFileIfDirty(n, w) != nil { // the file's writer gets the error too
+		if err := a.flushMetadataLog(); err != nil {
 			return err
 		}
-		a.syncFileIfDirty(n, w)
-		if a.fileHasWriteError(w) == before {
-			break
+		if err := a.rebuildStripes(b, m, n, w, a.loggedStripeLayoutLocked); err != nil {
+			return err
 		}
-		// A write has just failed, so the file's buffered stripes will never reach the disks.
-		// Rebuild the file again, this time from its last synced state.
 	}
 	w.io.Lock()
 	defer w.io.Unlock()
@@ -274,12 +274,6 @@ func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64)
 		return m.failureCause()
 	}
 	return nil
-}
-
-func (a *Array) fileHasWriteError(state *fileState) bool {
-	state.io.Lock()
-	defer state.io.Unlock()
-	return a.checkWritableLocked(state) != nil
 }
 
 // checkCanRebuild returns an error if the disk being rebuilt was replaced or another has failed.
@@ -295,7 +289,9 @@ func (a *Array) checkCanRebuild(m *memberDisk) error {
 
 // rebuildStripes rebuilds a file in batches, releasing the file's lock between batches so that
 // writes can proceed. Corrupt stripes are reported once per file and do not stop the rebuild.
-func (a *Array) rebuildStripes(b *rebuilder, m *memberDisk, n *inode, state *fileState) error {
+func (a *Array) rebuildStripes(
+	b *rebuilder, m *memberDisk, n *inode, state *fileState, layout stripeLayout,
+) error {
 	corrupt := false
 	for stripe := int64(0); ; stripe += rebuildBatchGroups * int64(a.rows) {
 		if err := b.ctx.Err(); err != nil {
@@ -304,7 +300,7 @@ func (a *Array) rebuildStripes(b *rebuilder, m *memberDisk, n *inode, state *fil
 		if err := a.checkCanRebuild(m); err != nil {
 			return err
 		}
-		count, more, bad, err := a.rebuildNextStripesOfFile(n, state, m, stripe)
+		count, more, bad, err := a.rebuildNextStripesOfFile(n, state, m, layout, stripe)
 		if err != nil {
 			return err
 		}
@@ -327,14 +323,15 @@ func (a *Array) rebuildStripes(b *rebuilder, m *memberDisk, n *inode, state *fil
 }
 
 // syncFileIfDirty syncs a file's pending changes, so that the rebuild copies the state that would
-// survive a crash. Any error is saved and returned to the file's writer.
-func (a *Array) syncFileIfDirty(n *inode, state *fileState) {
+// survive a crash.
+func (a *Array) syncFileIfDirty(n *inode, state *fileState) error {
 	state.io.Lock()
-	dirty := state.err == nil && (state.changed || state.dirty || n.size.Load() != n.loggedSize)
+	dirty := state.changed || state.dirty || n.size.Load() != n.loggedSize
 	state.io.Unlock()
-	if dirty {
-		_ = a.syncFile(n, state) // the error is saved and returned by the file's next write or sync
+	if !dirty {
+		return nil
 	}
+	return a.syncFile(n, state)
 }
 
 // throttle sleeps to keep the rebuild within the configured rate. The rate is averaged over the
@@ -364,10 +361,12 @@ type rebuildInput struct {
 // rebuildNextStripesOfFile rebuilds the next part of a file on the new disk, overlapping reads with
 // writes. It reports whether the file has more stripes, and whether any stripe was too corrupt to
 // rebuild.
-func (a *Array) rebuildNextStripesOfFile(n *inode, state *fileState, m *memberDisk, firstStripe int64) (written int64, more, corrupt bool, err error) {
+func (a *Array) rebuildNextStripesOfFile(
+	n *inode, state *fileState, m *memberDisk, layout stripeLayout, firstStripe int64,
+) (written int64, more, corrupt bool, err error) {
 	state.io.Lock()
 	defer state.io.Unlock()
-	v, need := a.onDiskStripeLayoutLocked(n, state)
+	v, need := layout(n, state)
 	sb := a.geo.StripeBytes()
 	end := firstStripe + rebuildBatchGroups*int64(a.rows)
 	read := make(chan *rebuildInput, 1)
@@ -419,17 +418,24 @@ func (a *Array) rebuildStripeGroup(n *inode, state *fileState, m *memberDisk, in
 	return written, corrupt, nil
 }
 
-// onDiskStripeLayoutLocked returns where a file's stripes are on disk. It also returns a function
-// that reports how many bytes of a stripe must be rebuilt. That is 0 for a stripe with buffered
-// changes, which will be rewritten anyway. After a write error, both results describe the file's
-// last synced state. The caller must hold fileState.io.
-func (a *Array) onDiskStripeLayoutLocked(n *inode, state *fileState) (v fileView, bytesToRebuild func(stripe int64) int64) {
+// A stripeLayout returns where a file's stripes are on disk, and a function that returns how many
+// bytes of a stripe are there. The caller must hold fileState.io.
+type stripeLayout func(*inode, *fileState) (v fileView, need func(stripe int64) int64)
+
+// loggedStripeLayoutLocked is the stripeLayout of a file's last commit.
+func (a *Array) loggedStripeLayoutLocked(n *inode, _ *fileState) (fileView, func(int64) int64) {
+	v := fileView{slotMap: n.slotMap, size: n.loggedSize}
+	return v, func(stripe int64) int64 { return v.stripeLength(a, stripe) }
+}
+
+// writtenStripeLayoutLocked is the stripeLayout of a file's current contents. It omits the stripes
+// with buffered changes, which will be rewritten anyway.
+func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView, func(int64) int64) {
 	state.pendingWrites.Wait()
-	if a.checkWritableLocked(state) != nil {
-		v = fileView{slotMap: n.slotMap, size: n.loggedSize}
-		return v, func(stripe int64) int64 { return v.stripeLength(a, stripe) }
+	if state.syncFailed {
+		return a.loggedStripeLayoutLocked(n, state)
 	}
-	v = fileView{slotMap: state.slotMap, size: n.size.Load()}
+	v := fileView{slotMap: state.slotMap, size: n.size.Load()}
 	state.mu.RLock()
 	defer state.mu.RUnlock()
 	inMemory := map[int64]bool{}

@@ -44,9 +44,11 @@ const (
 // Until the commit, a crash reverts the file to its logged state.
 type fileState struct {
 	io sync.Mutex // held to modify the file's data, or to keep it from changing
-	// err is the file's first write error. It blocks further changes, because the data on disk is
-	// in an unknown state until a restart recovers the file from the log.
+	// err is the file's first write error. It blocks further changes until a restart recovers the
+	// file from the log, unless a disk was merely full; see resumeWritesLocked.
 	err error
+	// syncFailed means that a sync of the stripe units has failed, so they may never be durable.
+	syncFailed bool
 	// changed reports that the file was modified since its last sync, so the next Sync must write a
 	// log record.
 	changed bool
@@ -222,14 +224,15 @@ func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, written
 	if err == nil {
 		err = a.checkAtMostOneDiskLost()
 	}
-	if err != nil {
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	g.writeDone = nil
+	if err != nil { // the stripes stay dirty
 		state.writeErrMu.Lock()
 		state.writeErr = err
 		state.writeErrMu.Unlock()
 		return
 	}
-	state.mu.Lock()
-	defer state.mu.Unlock()
 	// A partial stripe will probably be extended, so keep it buffered.
 	keep := false
 	for r := range a.rows {
@@ -238,7 +241,6 @@ func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, written
 		}
 		keep = keep || g.dirty[r] || g.fill[r] >= 0 && g.fill[r] < a.geo.StripeBytes()
 	}
-	g.writeDone = nil
 	if !keep && state.groups[g.first] == g {
 		delete(state.groups, g.first)
 		a.freeStripeGroup(g)
@@ -343,7 +345,7 @@ func (a *Array) freeStripeGroupsLocked(state *fileState) {
 func (a *Array) syncFile(n *inode, state *fileState) error {
 	state.io.Lock()
 	defer state.io.Unlock()
-	if err := state.waitForWritesLocked(); err != nil {
+	if err := a.resumeWritesLocked(n, state); err != nil {
 		return err
 	}
 	if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
@@ -359,6 +361,7 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 	}
 	if err != nil {
 		state.err = err
+		state.syncFailed = true
 		return err
 	}
 	a.mu.Lock()
@@ -370,7 +373,7 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 		err = a.flushMetadataLog()
 	}
 	if err != nil {
-		state.err = err // the log record may or may not be durable, so refuse all further writes
+		state.err = err // the log record may or may not be durable, so both layouts must stay intact
 		return err
 	}
 	state.changed, state.usedSlots = false, nil

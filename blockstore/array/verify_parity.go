@@ -85,7 +85,10 @@ func (a *Array) verifyFile(ctx context.Context, n *inode, state *fileState, rep 
 func (a *Array) verifyStripeGroup(n *inode, state *fileState, firstStripe int64, rep *Report) (more bool, err error) {
 	state.io.Lock()
 	defer state.io.Unlock()
-	v, need := a.onDiskStripeLayoutLocked(n, state)
+	v, need := a.writtenStripeLayoutLocked(n, state)
+	if a.checkWritableLocked(state) != nil {
+		v, need = a.loggedStripeLayoutLocked(n, state)
+	}
 	g := a.newStripeGroup(firstStripe)
 	defer a.freeStripeGroup(g)
 	var infos [maxRows]stripeReadResult
