@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -95,4 +97,24 @@ func TestRebuildCoversBothVersionsOfUnsyncedFile(t *testing.T) {
 	require.NoError(t, f.Sync())
 	require.NoError(t, f.Close())
 	requireDurableFile(t, m, "/a", want)
+}
+
+func TestRebuildContinuesAfterFullDisk(t *testing.T) {
+	for _, full := range []string{"/m1/o", "/m0"} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newFSWithArrayAndOneFile(t, 3)
+			require.NoError(t, m.Rename("/m1", "/old"))
+			x := faultfs.New(m)
+			a := mustOpen(t, configWithDisksOnOneFS(x, 3))
+			fillDirectory(x, full)
+			require.NoError(t, a.Replace("/m1", "/m1"))
+			time.Sleep(time.Minute)
+			require.True(t, a.Status().Degraded)
+
+			x.SetHook(nil)
+			require.NoError(t, a.WaitRebuild(t.Context()))
+			require.False(t, a.Status().Degraded)
+			requireDurableFile(t, m, "/a", randomBytes(1, 10_000))
+		})
+	}
 }

@@ -164,6 +164,9 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 		defer r.wg.Done()
 		r.a.emitEvent(Event{Kind: RebuildStarted, Dir: m.dir})
 		err := r.rebuildAllFiles(m)
+		for isDiskFull(err) && r.waitForFreeSpace(err) {
+			err = r.rebuildAllFiles(m)
+		}
 		r.mu.Lock()
 		if r.idle == idle { // record the result only if no newer rebuild has started
 			r.lastErr = err
@@ -184,6 +187,17 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 	}()
 }
 
+// diskFullRetryInterval is the time between attempts to continue a rebuild while a disk is full.
+const diskFullRetryInterval = 10 * time.Second
+
+// waitForFreeSpace pauses the rebuild, with the cause in its status, and reports whether to go on.
+func (r *rebuilder) waitForFreeSpace(cause error) bool {
+	r.mu.Lock()
+	r.status.Err = cause.Error()
+	r.mu.Unlock()
+	return backoff.Sleep(r.ctx, diskFullRetryInterval) == nil
+}
+
 // rebuildAllFiles rebuilds all files in ID order. Files created meanwhile go to the new disk
 // directly.
 func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
@@ -196,7 +210,8 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 	})
 	slices.Sort(ids)
 	r.mu.Lock()
-	r.status.TotalFiles, r.status.TotalBytes = len(ids), total
+	r.status.TotalFiles, r.status.TotalBytes = r.status.Files+len(ids), total
+	r.status.Err = ""
 	r.mu.Unlock()
 	saved, files := int64(0), 0
 	for _, id := range ids {
@@ -233,12 +248,11 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 		return err
 	}
 	// The disk may have failed since the last check.
-	if !m.state.CompareAndSwap(uint32(Rebuilding), uint32(Active)) {
+	m.state.CompareAndSwap(uint32(Rebuilding), uint32(Active))
+	if m.hasState(Failed) {
 		return m.failureCause()
 	}
-	if err := a.writeSuperblocksLocked(a.events + 1); err != nil {
-		return err
-	}
+	a.superblocksStale.Store(true)
 	return a.persistDiskFailuresLocked()
 }
 

@@ -136,9 +136,14 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	a.disks.Store(&set)
 	a.superblocksStale.Store(true)
 	a.mu.Unlock()
-	if err := a.persistDiskFailuresLocked(); err != nil {
-		return err
-	}
 	old.close()
-	return a.checkpointMetadataLogLocked()
+	a.needCheckpoint = true
+	err := a.persistDiskFailuresLocked()
+	if err == nil {
+		err = a.checkpointMetadataLogLocked()
+	}
+	if isDiskFull(err) {
+		return nil // m has joined, and the next flush of the log repeats these steps
+	}
+	return err
 }
