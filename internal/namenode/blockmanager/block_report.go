@@ -216,7 +216,9 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	switch {
 	case current && (state == dfs.ReplicaRBW || state == dfs.ReplicaRUR) && sl == nil:
-		// Ignore the unfinished replica: it is reported again when its pipeline or recovery ends.
+		m.awaitUnfinishedReplica(s, b, state, r)
+	case sl != nil && *sl&slotCorrupt != 0:
+		m.processMismatchedReplica(s, b, state, r, f, kind) // its generation stamp may have changed
 	case current && (state == dfs.ReplicaRUR || state == dfs.ReplicaRBW && kind != fullBlockReport):
 		// The replica stays valid despite a late RBW report or a running recovery.
 		m.markReplicaReported(sl, s)

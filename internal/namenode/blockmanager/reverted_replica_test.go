@@ -3,6 +3,7 @@ package blockmanager
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -106,5 +107,28 @@ func TestFullReportOverridesInterruptedReports(t *testing.T) {
 		require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(listed.ID))
 		require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(unlisted.ID))
 		require.Len(t, w.blockLocationUUIDs(retained.ID), 2)
+	}
+}
+
+// A block recovery or pipeline can fail on one DataNode after it has set the new generation stamp.
+func TestUnfinishedReplicaOfCompleteBlockIsReplaced(t *testing.T) {
+	for _, knownAsStale := range []bool{false, true} {
+		w := newCluster(t, 2)
+		w.genStamp++
+		b := w.createBlock(2)
+		n := w.nodes[0]
+		volume := n.volumeWithBlock(b).UUID
+		if knownAsStale {
+			w.revertReplica(n, b, earlierStates["older, being written"])
+		} else {
+			w.sendIncrementalReport(n, volume, dfs.EventDeleted, b)
+		}
+		n.disks[volume][b.ID] = dfs.Replica{Block: b, State: dfs.ReplicaRBW}
+		w.sendIncrementalReport(n, volume, dfs.EventReceiving, b)
+		w.advanceTime(w.m.cfg.Repair.PendingTimeout + time.Minute)
+		w.waitForRepairs()
+		require.Equal(t, dfs.Replica{Block: b}, n.disks[volume][b.ID], "stale: %v", knownAsStale)
+		require.Len(t, w.blockLocationUUIDs(b.ID), 2)
+		w.checkInvariants()
 	}
 }

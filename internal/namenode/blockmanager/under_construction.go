@@ -385,6 +385,30 @@ func (m *Manager) stopAwaitingPipeline(o *openBlock) {
 	}
 }
 
+// awaitUnfinishedReplica records an unfinished replica that has the generation stamp of its
+// complete block. It becomes stale unless its pipeline or recovery finalizes it in time.
+func (m *Manager) awaitUnfinishedReplica(
+	s *storage, b dfs.Block, state dfs.ReplicaState, r *blockRecord,
+) {
+	o := m.open[b.ID]
+	if o == nil {
+		o = &openBlock{id: b.ID, complete: true, completedAt: m.now}
+		m.open[b.ID] = o
+		r.flags |= flagOpen
+		m.awaitPipeline(o)
+	}
+	o.movePipelineTargetToStorage(s)
+	p := o.findReplica(s)
+	if p == nil {
+		o.replicas = append(o.replicas, openReplica{storage: s})
+		p = &o.replicas[len(o.replicas)-1]
+	}
+	*p = openReplica{
+		storage: s, target: p.target, reported: true, lastReportID: s.fullReport.id,
+		state: state, genStamp: b.GenStamp, length: b.Length,
+	}
+}
+
 // stopAwaitingReplica removes the replica on s from the awaited replicas of a complete block.
 func (m *Manager) stopAwaitingReplica(id dfs.BlockID, r *blockRecord, s *storage) {
 	if r.flags&flagOpen == 0 {
