@@ -17,8 +17,8 @@ type diskUnitFiles struct {
 	file  [2]vfs.File // the main file and the copy-on-write file, opened lazily
 	write [2]bool
 	dirty [2]bool // whether each file was written since the last sync
-	// needDirSync reports that a file was newly created, so the next sync must also sync its
-	// directory.
+	// needDirSync reports that a file was opened for writing, so the next sync must also sync its
+	// directory. Even an existing file may stem from a write that was never synced.
 	needDirSync bool
 }
 
@@ -53,9 +53,7 @@ func (s *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, wr
 	f, err := m.fs.OpenWrite(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = m.createStripeUnitDirIfMissing(n.id); err == nil {
-			if f, err = m.fs.Create(name); err == nil {
-				c.needDirSync = true
-			}
+			f, err = m.fs.Create(name)
 		}
 	}
 	if err != nil {
@@ -66,6 +64,7 @@ func (s *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, wr
 		defer old.Close() // concurrent readers get ErrClosed and retry; see readStripeUnits
 	}
 	c.file[fileKind], c.write[fileKind] = f, true
+	c.needDirSync = true
 	return f, nil
 }
 
