@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	firstSeed  = flag.Uint64("plan.seed", 6, "first seed of TestRandomPlans")
+	firstSeed  = flag.Uint64("plan.seed", 1, "first seed of TestRandomPlans")
 	seedCount  = flag.Uint64("plan.seeds", 4, "number of seeds of TestRandomPlans")
 	planFiles  = flag.String("plan.files", "testdata/plans/*.plan", "plans that TestRegressionPlans runs")
 	shrinkRuns = flag.Int("plan.shrink", 300, "maximum number of runs to shrink a failing plan")
@@ -50,9 +50,6 @@ func TestRandomPlans(t *testing.T) {
 		fmt.Printf("trace %016x, %d steps, %d faults, %.0f s %s\n", result.Trace, plan.StepCount(),
 			sumCounts(result.Coverage.Faults), result.Coverage.VirtualTime.Seconds(), result.Symptom())
 		total.Add(result.Coverage)
-		if result.Class() == "liveness" && isUnseededDefaultSample() {
-			t.Skipf("seed %d has met a repair bug that is still open: %v", plan.Seed, result.Violations[0])
-		}
 		if result.Class() != "" {
 			failures++
 			reportFailingSeed(t, plan, result)
@@ -67,17 +64,6 @@ func TestRandomPlans(t *testing.T) {
 	if total.Runs >= longRun {
 		assert.Empty(t, total.Gaps(), "never exercised")
 	}
-}
-
-// isUnseededDefaultSample reports whether this is a plain "go test", whose schedule varies from run
-// to run. Until the known failures in docs/contributing/simulation.md are fixed, any seed can meet
-// one of them by chance, so such a run enforces only the safety checks.
-func isUnseededDefaultSample() bool {
-	seedsGiven := false
-	flag.Visit(func(f *flag.Flag) {
-		seedsGiven = seedsGiven || strings.HasPrefix(f.Name, "plan.seed")
-	})
-	return !seedsGiven && !deterministic.Enabled()
 }
 
 // reportFailingSeed shrinks a generated plan that has failed, and fails the test with the result.
