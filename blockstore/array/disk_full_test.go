@@ -118,3 +118,19 @@ func TestRebuildContinuesAfterFullDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestVerifySucceedsAfterFullDisk(t *testing.T) {
+	x := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+	a := mustOpen(t, configWithDisksOnOneFS(x, 3))
+	f, err := a.OpenWrite("/a")
+	require.NoError(t, err)
+	_, err = f.WriteAt(randomBytes(2, 2000), 10_000)
+	require.NoError(t, err)
+	fillDirectory(x, "/m0")
+	require.ErrorIs(t, f.Close(), syscall.ENOSPC)
+
+	x.SetHook(nil)
+	report, err := a.Verify(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, report.Corrupt)
+}

@@ -275,7 +275,10 @@ func (a *Array) dropFileReference(n *inode, state *fileState) error {
 	case !linked:
 		state.pendingWrites.Wait()
 	case state.small == nil:
-		if err = a.flushAllBufferedStripesLocked(n, state); err == nil {
+		if err = a.resumeWritesLocked(n, state); err == nil {
+			err = a.flushAllBufferedStripesLocked(n, state)
+		}
+		if err == nil {
 			a.freeStripeGroupsLocked(state)
 		}
 	}
