@@ -27,7 +27,9 @@ type inbox struct {
 	endErr       error     // error returned once all data is read; nil while open
 	endAt        time.Time // time at which the reader gets the end-of-stream error
 	readDeadline time.Time
-	wake         chan struct{} // wakes blocked readers; closed and replaced on every change
+	readers      int           // number of blocked readers
+	wake         chan struct{} // wakes a blocked reader now; capacity 1
+	timer        *time.Timer   // wakes one later
 }
 
 type segment struct {
@@ -36,22 +38,52 @@ type segment struct {
 	id        int // message ID passed to the network's observer
 }
 
-func newInbox() *inbox { return &inbox{wake: make(chan struct{})} }
+func newInbox() *inbox { return &inbox{wake: make(chan struct{}, 1), timer: time.NewTimer(0)} }
 
-func (b *inbox) wakeReadersLocked() {
-	close(b.wake)
-	b.wake = make(chan struct{})
+// nextReadLocked returns the time from which a read will not block. It returns false if a read
+// would block until something changes.
+func (c *conn) nextReadLocked() (due time.Time, ok bool) {
+	b := c.in
+	switch {
+	case c.closed:
+		return time.Now(), true
+	case c.host.down == 0 && c.n.isPartitionedLocked(c.peer.host.ip, c.host.ip):
+	case len(b.segments) > 0:
+		due = b.segments[0].arrivesAt
+	case b.endErr != nil:
+		due = b.endAt
+	}
+	if !b.readDeadline.IsZero() && (due.IsZero() || b.readDeadline.Before(due)) {
+		due = b.readDeadline
+	}
+	return due, !due.IsZero()
+}
+
+// scheduleReaderLocked makes a blocked reader wake up when it can proceed. It must be called after
+// every change that may bring that time forward.
+func (c *conn) scheduleReaderLocked() {
+	if c.in.readers == 0 {
+		return
+	}
+	switch due, ok := c.nextReadLocked(); {
+	case !ok:
+	case time.Until(due) > 0:
+		c.in.timer.Reset(time.Until(due))
+	case len(c.in.wake) == 0:
+		c.in.wake <- struct{}{} // a virtual timer would not fire while a goroutine waits for a mutex
+	}
 }
 
 // endStreamLocked makes reads fail with err once the data already in flight has been read.
-func (b *inbox) endStreamLocked(err error) {
+func (c *conn) endStreamLocked(err error) {
+	b := c.in
 	if b.endErr == nil {
 		b.endErr, b.endAt = err, time.Now()
 		if k := len(b.segments); k > 0 {
 			b.endAt = b.segments[k-1].arrivesAt
 		}
 	}
-	b.wakeReadersLocked()
+	c.scheduleReaderLocked()
 }
 
 // connectLocked creates both ends of a connection and returns the dialer's.
@@ -74,9 +106,9 @@ func (c *conn) closeLocked() {
 	}
 	c.closed = true
 	if c.host.down == 0 {
-		c.peer.in.endStreamLocked(io.EOF)
+		c.peer.endStreamLocked(io.EOF)
 	}
-	c.in.wakeReadersLocked()
+	c.scheduleReaderLocked()
 	delete(c.n.conns, c)
 }
 
@@ -84,7 +116,7 @@ func (c *conn) closeLocked() {
 func (c *conn) resetLocked() {
 	c.in.segments = nil
 	c.in.endErr, c.in.endAt = syscall.ECONNRESET, time.Now()
-	c.in.wakeReadersLocked()
+	c.scheduleReaderLocked()
 }
 
 // resetWithDataLossLocked resets this end of the connection. Incoming data still in flight is
@@ -106,69 +138,54 @@ func (c *conn) resetWithDataLossLocked(late time.Duration) {
 		}
 	}
 	c.broken, b.endErr = true, nil
-	b.endStreamLocked(syscall.ECONNRESET)
+	c.endStreamLocked(syscall.ECONNRESET)
 }
 
 // Read blocks until data or an error arrives, or the deadline passes.
 func (c *conn) Read(p []byte) (int, error) {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	defer c.scheduleReaderLocked() // another reader may be waiting
 	for {
-		n, wake, until, err := c.tryRead(p)
-		if n > 0 || err != nil {
-			return n, err
+		now := time.Now()
+		if due, ok := c.nextReadLocked(); ok && !now.Before(due) || c.closed {
+			return c.readLocked(p, now)
 		}
-		if until.IsZero() {
-			<-wake
-			continue
-		}
-		t := time.NewTimer(time.Until(until))
+		c.in.readers++
+		c.scheduleReaderLocked()
+		c.n.mu.Unlock()
 		select {
-		case <-wake:
-		case <-t.C:
+		case <-c.in.wake:
+		case <-c.in.timer.C:
 		}
-		t.Stop()
+		c.n.mu.Lock()
+		c.in.readers--
 	}
 }
 
-// tryRead is a non-blocking Read. If no data has arrived, the caller should try again when wake is
-// closed or, if until is not zero, at that time.
-func (c *conn) tryRead(p []byte) (n int, wake chan struct{}, until time.Time, err error) {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
-	b, now := c.in, time.Now()
-	held := c.n.isPartitionedLocked(c.remote.IP.String(), c.local.IP.String()) && c.host.down == 0
-	due := time.Time{}
+// readLocked completes a read that is due.
+func (c *conn) readLocked(p []byte, now time.Time) (int, error) {
+	b := c.in
 	switch {
 	case c.closed:
-		return 0, nil, due, newNetOpError("read", net.ErrClosed)
+		return 0, newNetOpError("read", net.ErrClosed)
 	case !b.readDeadline.IsZero() && !now.Before(b.readDeadline):
-		return 0, nil, due, newNetOpError("read", os.ErrDeadlineExceeded)
-	case held:
-	case len(b.segments) > 0:
-		if s := &b.segments[0]; !now.Before(s.arrivesAt) {
-			n = copy(p, s.data)
-			s.data = s.data[n:]
-			if len(s.data) == 0 {
-				b.segments = b.segments[1:]
-				if c.n.tap.Received != nil {
-					c.n.tap.Received(s.id)
-				}
-			}
-			return n, nil, due, nil
-		}
-		due = b.segments[0].arrivesAt
-	case b.endErr != nil:
-		if !now.Before(b.endAt) {
-			if b.endErr == io.EOF {
-				return 0, nil, due, io.EOF
-			}
-			return 0, nil, due, newNetOpError("read", b.endErr)
-		}
-		due = b.endAt
+		return 0, newNetOpError("read", os.ErrDeadlineExceeded)
+	case len(b.segments) == 0 && b.endErr == io.EOF:
+		return 0, io.EOF
+	case len(b.segments) == 0:
+		return 0, newNetOpError("read", b.endErr)
 	}
-	if !b.readDeadline.IsZero() && (due.IsZero() || b.readDeadline.Before(due)) {
-		due = b.readDeadline
+	s := &b.segments[0]
+	n := copy(p, s.data)
+	s.data = s.data[n:]
+	if len(s.data) == 0 {
+		b.segments = b.segments[1:]
+		if c.n.tap.Received != nil {
+			c.n.tap.Received(s.id)
+		}
 	}
-	return 0, b.wake, due, nil
+	return n, nil
 }
 
 // Write queues p for the peer. It never blocks.
@@ -202,7 +219,7 @@ func (c *conn) Write(p []byte) (int, error) {
 		sent.id = c.n.tap.Sent(c.host.ip, c.peer.host.ip, len(p))
 	}
 	b.segments = append(b.segments, sent)
-	b.wakeReadersLocked()
+	c.peer.scheduleReaderLocked()
 	return len(p), nil
 }
 
@@ -236,7 +253,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 		return newNetOpError("set", net.ErrClosed)
 	}
 	c.in.readDeadline = t
-	c.in.wakeReadersLocked()
+	c.scheduleReaderLocked()
 	return nil
 }
 

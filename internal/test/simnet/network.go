@@ -81,8 +81,8 @@ func (n *Network) NewHost(ip string) *Host {
 	h := &Host{n: n, ip: ip}
 	n.hosts[ip] = h
 	for c := range n.conns {
-		if c.remote.IP.String() == ip && c.peer.host.down != 0 { // a rebooted machine resets its old connections
-			c.in.endStreamLocked(syscall.ECONNRESET)
+		if c.peer.host.ip == ip && c.peer.host.down != 0 { // a rebooted machine resets its old connections
+			c.endStreamLocked(syscall.ECONNRESET)
 		}
 	}
 	n.notifyChangeLocked()
@@ -110,7 +110,7 @@ func (h *Host) Kill(mode FailureMode) {
 		case c.host == h:
 			c.resetLocked()
 		case c.peer.host == h && mode == Reset:
-			c.in.endStreamLocked(syscall.ECONNRESET)
+			c.endStreamLocked(syscall.ECONNRESET)
 		}
 	}
 	n.notifyChangeLocked()
@@ -162,6 +162,9 @@ func (n *Network) randomInjectedDelayLocked(from, to string) time.Duration {
 
 // isPartitionedLocked reports whether traffic in the given direction is blocked.
 func (n *Network) isPartitionedLocked(from, to string) bool {
+	if len(n.partitioned) == 0 {
+		return false
+	}
 	return n.partitioned[[2]string{from, to}] || n.partitioned[[2]string{from, AllHosts}] || n.partitioned[[2]string{AllHosts, to}]
 }
 
@@ -169,7 +172,7 @@ func (n *Network) notifyChangeLocked() {
 	close(n.changed)
 	n.changed = make(chan struct{})
 	for c := range n.conns {
-		c.in.wakeReadersLocked()
+		c.scheduleReaderLocked()
 	}
 }
 
