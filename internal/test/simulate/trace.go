@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"encoding/binary"
 	"fmt"
 	"hash"
 	"hash/fnv"
@@ -14,6 +15,7 @@ import (
 type trace struct {
 	mu   sync.Mutex
 	hash hash.Hash64
+	buf  []byte
 }
 
 func newTrace() *trace { return &trace{hash: fnv.New64a()} }
@@ -22,7 +24,10 @@ func newTrace() *trace { return &trace{hash: fnv.New64a()} }
 func (t *trace) record(who, what string, n int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	fmt.Fprintln(t.hash, time.Now().UnixNano(), who, what, n)
+	b := binary.AppendVarint(t.buf[:0], time.Now().UnixNano())
+	b = binary.AppendVarint(b, n)
+	t.buf = append(append(b, who...), what...)
+	t.hash.Write(t.buf)
 }
 
 func (t *trace) sum() uint64 {
