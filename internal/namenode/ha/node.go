@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -147,8 +146,8 @@ func (n *Node) raftConfig(notify chan<- bool) *raft.Config {
 	c.HeartbeatTimeout = n.opt.ElectionTimeout
 	c.ElectionTimeout = n.opt.ElectionTimeout
 	c.LeaderLeaseTimeout = n.opt.ElectionTimeout
-	c.CommitTimeout = 20 * time.Millisecond // bounds how long an idle follower waits to learn of a commit
-	c.MaxAppendEntries = 16                 // keeps messages small, as one entry can be megabytes
+	c.CommitTimeout = n.opt.CommitTimeout
+	c.MaxAppendEntries = 16 // keeps messages small, as one entry can be megabytes
 	c.SnapshotInterval, c.SnapshotThreshold = math.MaxInt64/4, math.MaxUint64
 	c.NoSnapshotRestoreOnStart = true
 	c.ShutdownOnRemove = false

@@ -47,6 +47,10 @@ type Options struct {
 	// immediately. The default is DefaultElectionTimeout.
 	ElectionTimeout time.Duration
 
+	// CommitTimeout is how long an idle leader waits, at least, before it tells the followers of a
+	// commit. The default is 20 ms.
+	CommitTimeout time.Duration
+
 	// Overwrite makes Bootstrap delete the contents of the directories.
 	Overwrite bool
 
@@ -104,6 +108,7 @@ func (o *Options) authenticatesPeers() bool { return len(o.Secret) > 0 || o.Auth
 
 func (o Options) withDefaults() Options {
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, DefaultElectionTimeout)
+	o.CommitTimeout = cmp.Or(o.CommitTimeout, 20*time.Millisecond)
 	if o.OnRole == nil {
 		o.OnRole = func(Role) {}
 	}
