@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -26,6 +27,15 @@ func runAdminCommand(n *Node, command func(context.Context, *namenode.NameNode) 
 	ctx, cancel := context.WithTimeout(l.ctx, adminTimeout)
 	defer cancel()
 	return command(ctx, s.NameNode())
+}
+
+// runOnLeader runs a command on the active NameNode, if there is one.
+func (c *Cluster) runOnLeader(command func(context.Context, *namenode.NameNode) error) error {
+	leader := c.Leader()
+	if leader == nil {
+		return errors.New("no NameNode is active")
+	}
+	return runAdminCommand(leader, command)
 }
 
 // failOver moves the leadership to another NameNode, as haadmin does.
@@ -65,11 +75,9 @@ func removeRaftPeer(in *injection, n *Node) {
 		// An attempt that fails may still take effect. So the operator tries until the outcome is
 		// known, even after the fault has ended.
 		for {
-			if leader := c.Leader(); leader != nil {
-				err := runAdminCommand(leader, remove)
-				if err == nil || dfs.Is(err, dfs.IllegalArgument) { // removed now or before
-					break
-				}
+			err := c.runOnLeader(remove)
+			if err == nil || dfs.Is(err, dfs.IllegalArgument) { // removed now or before
+				break
 			}
 			if backoff.Sleep(c.ctx, ElectionTimeout) != nil {
 				return

@@ -176,10 +176,9 @@ func TestReadsAndWritesSurviveBlockTokenExpiry(t *testing.T) {
 // RAID-5 parity, to serve a degraded read, to reconstruct a block and to move one for the balancer.
 func TestDatanodesSignTheirOwnTokens(t *testing.T) {
 	const size = 300 << 10
-	cfg := configWithShortParityTimers(6, 6)
-	change := cfg.NameNode
+	cfg := Config{Datanodes: 6, Racks: 6}
 	cfg.NameNode = func(nn *namenode.Config) {
-		change(nn)
+		shortenParityTimers(nn)
 		nn.Files.Parity.ScrubPeriod, nn.Files.Defaults.WritePacketSize = 5*time.Second, 64<<10
 	}
 	runWithAndWithoutEncryption(t, cfg, func(g *tokenCluster) {

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -99,7 +97,6 @@ type Cluster struct {
 	nameNodeWrites      int // disk writes by all NameNodes
 	leaderByTerm        map[uint64]string
 	lastLeaderTerm      map[*Node]uint64 // last term in which each NameNode was leader
-	commandsExecuted    int              // number of commands executed by all DataNodes
 	violations          []error          // safety violations, such as two leaders in one term
 }
 
@@ -338,20 +335,15 @@ func (c *Cluster) beforeCommand(l *incarnation, epoch uint64, cmd dfs.Command) {
 	}
 }
 
-// NewClient opens a client on host h. If any DataNodes are given, it cannot reach the other
-// DataNodes.
-func (c *Cluster) NewClient(h *simnet.Host, allowed ...*Node) (*client.Client, error) {
-	return client.Open(client.Config{NameNodes: c.nameNodeAddrs(), User: User, RetryTimeout: 2 * time.Minute, StripeBufferSize: CellSize,
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			ok := len(allowed) == 0 || slices.Contains(c.nameNodeAddrs(), addr)
-			for _, p := range allowed {
-				ok = ok || strings.HasPrefix(addr, p.IP+":")
-			}
-			if !ok {
-				return nil, fmt.Errorf("simulate: %s is not to be reached from here", addr)
-			}
-			return h.Dial(ctx, addr)
-		}})
+// NewClient opens a client on host h.
+func (c *Cluster) NewClient(h *simnet.Host) (*client.Client, error) {
+	return client.Open(client.Config{
+		NameNodes:        c.nameNodeAddrs(),
+		User:             User,
+		Dial:             h.Dial,
+		RetryTimeout:     2 * time.Minute,
+		StripeBufferSize: CellSize,
+	})
 }
 
 // runTask runs f in a goroutine that Heal and Close wait for.

@@ -196,7 +196,7 @@ func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
 				s.requireWrittenDataReadable()
 				block := s.lastBlock().Block
 				require.True(s.t, s.recoverLease(15*time.Second))
-				require.Len(s.t, replicasOnDisk(s.t, s.Cluster, block), 3, "redundancy is kept at every instant")
+				require.Len(s.t, s.listHolders(block), 3, "redundancy is kept at every instant")
 				s.requireWrittenDataReadable()
 			})
 			runRecoveryTest(t, name+"others return late", Config{Datanodes: 3}, func(s *recoveryFixture) {
@@ -420,7 +420,7 @@ func TestEmptyAppendLeavesReplicasUnchanged(t *testing.T) {
 		s.createOrAppendFile()
 		require.EqualValues(s.t, 100, s.writer.Size())
 		require.NoError(s.t, s.writer.Sync(true))
-		require.Len(s.t, replicasOnDisk(s.t, s.Cluster, before), 3, "all are still finalized")
+		require.Len(s.t, s.listHolders(before), 3, "all are still finalized")
 		require.NoError(s.t, s.writer.Close())
 		require.Equal(s.t, before, s.lastBlock().Block)
 		s.requireWrittenDataReadable()

@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/test/long"
 )
 
 // Several clients create, rename, delete and stat a few paths, and each response is recorded with
@@ -199,30 +201,30 @@ func randomOperation(rng *rand.Rand, file int) operation {
 	return operation{verb: "stat", at: any}
 }
 
-// runContendingClients is a scenario in which several clients operate on the same paths.
-func runContendingClients(s *scenarioRun) {
+// runContendingClients lets several clients operate on the same paths, and returns their history.
+func runContendingClients(s *recoveryFixture) *operationHistory {
 	const clients, each = 5, 25
+	history := &operationHistory{}
 	var work sync.WaitGroup
 	for id := range clients {
-		cl, err := s.c.NewClient(s.c.Net.NewHost(fmt.Sprintf("10.0.3.%d", id+1)))
-		s.recordSetupErrorAsViolation(err)
-		rng := rand.New(rand.NewPCG(s.spec.seed, uint64(100+id)))
+		cl, err := s.NewClient(s.Net.NewHost(fmt.Sprintf("10.0.3.%d", id+1)))
+		require.NoError(s.t, err)
+		rng := rand.New(rand.NewPCG(s.cfg.Seed, uint64(100+id)))
 		work.Go(func() {
 			defer cl.Close()
 			for i := range each {
-				s.history.executeAndRecord(s.ctx, cl, id, randomOperation(rng, 1+id*each+i))
+				history.executeAndRecord(s.ctx, cl, id, randomOperation(rng, 1+id*each+i))
 				if rng.IntN(3) == 0 {
-					s.sleep(time.Duration(rng.IntN(100)) * time.Millisecond)
+					time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond)
 				}
 			}
 		})
 	}
 	work.Wait()
 	for at := range len(namespaceModel{}) {
-		s.history.executeAndRecord(s.ctx, s.cl, clients, operation{verb: "stat", at: at})
+		history.executeAndRecord(s.ctx, s.client, clients, operation{verb: "stat", at: at})
 	}
-	_, err := s.cl.Delete(s.ctx, "/n", true)
-	s.recordErrorIfAny("delete", err)
+	return history
 }
 
 // checkerTimeout bounds the linearizability check, in real time. It normally takes milliseconds.
@@ -280,16 +282,24 @@ func describeOperation(o *porcupine.Operation) string {
 	return text + fmt.Sprintf(" %v %v", out.ok, out.err)
 }
 
-// TestNamespaceIsLinearizable injects every NameNode fault while several clients use the same
-// paths.
+// TestNamespaceIsLinearizable injects a NameNode fault while several clients use the same paths.
+// Unlike the contests of random plans, these clients also rename and delete directories.
 func TestNamespaceIsLinearizable(t *testing.T) {
-	for _, members := range []int{3, 5} {
-		sc := &faultScenario{name: fmt.Sprint("names-", members), cfg: Config{NameNodes: members, Datanodes: 1}, runs: 30,
-			victims: append(allNameNodeFaultNames(), "all"), setup: func(s *scenarioRun) {
-				_, err := s.cl.Mkdirs(s.ctx, "/n", 0o755, true)
-				s.recordSetupErrorAsViolation(err)
-			}, run: runContendingClients}
-		sum := runScenarioAtManyKillPoints(t, sc)
-		sum.print(t, sc.name)
+	kinds := []FaultKind{"kill-namenode", "power-cluster", "drop-responses-namenode", "failover",
+		"partition-raft-peer", "pause-namenode", "break-connections-namenode"}
+	for i := range long.CaseCount(1, 8) * len(kinds) {
+		cfg := Config{NameNodes: 3 + i&2, Datanodes: 1, Seed: uint64(i)}
+		fault := Fault{Kind: kinds[i%len(kinds)], Pick: cfg.Seed, Duration: 2 * time.Second}
+		history := &operationHistory{}
+		runRecoveryTest(t, fmt.Sprint(fault.Kind, ",seed=", i), cfg, func(s *recoveryFixture) {
+			_, err := s.client.Mkdirs(s.ctx, "/n", 0o755, true)
+			require.NoError(s.t, err)
+			cancel := s.injectAtEvent(1+rand.New(rand.NewPCG(cfg.Seed, 0)).IntN(200), fault)
+			history = runContendingClients(s)
+			require.False(s.t, cancel(), "the fault was not injected")
+			require.NoError(s.t, s.Heal(s.ctx))
+			require.NoError(s.t, s.SafetyViolations())
+		})
+		require.NoError(t, history.checkLinearizable(), "seed %d", i)
 	}
 }

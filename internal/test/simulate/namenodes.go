@@ -187,9 +187,6 @@ func (c *Cluster) checkCommandEpochNotStale(p *Node, epoch uint64, cmd dfs.Comma
 		c.violations = append(c.violations, fmt.Errorf("%s obeys %v of epoch %s, and has met %s", p.Name, cmd.Kind, dfs.FormatEpoch(epoch), dfs.FormatEpoch(p.highestEpoch)))
 	}
 	p.highestEpoch = max(p.highestEpoch, epoch)
-	if cmd.Kind != 0 {
-		c.commandsExecuted++
-	}
 }
 
 // SafetyViolations returns an error if two NameNodes were leader in the same term, or a DataNode
@@ -250,31 +247,4 @@ func (c *Cluster) isFaultInjectionPoint(p *Node, to string) bool {
 	}
 	c.writesAtLastMessage[p] = c.nameNodeWrites
 	return true
-}
-
-// CheckNamespaceDigestsMatch waits until all NameNodes have applied the same transaction, and
-// returns an error if their namespace digests differ.
-func (c *Cluster) CheckNamespaceDigestsMatch(ctx context.Context) error {
-	var differ error
-	err := c.waitUntil(ctx, "the NameNodes do not get to the same transaction", func() bool {
-		var at dfs.TxID
-		var as dfs.Digest
-		for i, p := range c.NameNodes {
-			nn := p.NameNode()
-			if nn == nil {
-				return false
-			}
-			txid, digest := nn.NamespaceDigest()
-			switch {
-			case i == 0:
-				at, as = txid, digest
-			case txid != at:
-				return false
-			case digest != as:
-				differ = errors.Join(differ, fmt.Errorf("simulate: %s differs from %s after transaction %d", p.Name, c.NameNodes[0].Name, at))
-			}
-		}
-		return true
-	})
-	return errors.Join(err, differ)
 }

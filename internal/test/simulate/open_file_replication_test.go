@@ -27,7 +27,6 @@ func TestOpenFileBlocksAreRereplicated(t *testing.T) {
 			cl, err := c.NewClient(c.Net.NewHost("10.0.1.1"))
 			require.NoError(t, err)
 			defer cl.Close()
-			s := &scenarioRun{t: t, ctx: ctx, c: c, oracle: NewOracle(), wiped: map[*Node]bool{}}
 			_, err = cl.Mkdirs(ctx, "/r", 0o755, true)
 			require.NoError(t, err)
 			require.NoError(t, cl.SetStoragePolicy(ctx, "/r", "RAID5-2"))
@@ -50,7 +49,7 @@ func TestOpenFileBlocksAreRereplicated(t *testing.T) {
 			// two replicas alive.
 			lost := false
 			lose := func() {
-				for p := range replicasOnDisk(t, c, first) {
+				for _, p := range c.listHolders(first) {
 					ofOpen := slices.ContainsFunc(writing, func(l dfs.ReplicaLoc) bool { return l.Node.IP == p.IP })
 					if p.IsAlive() && !(ofOpen && lost) {
 						lost = lost || ofOpen
@@ -62,27 +61,12 @@ func TestOpenFileBlocksAreRereplicated(t *testing.T) {
 			}
 			lose()
 			time.Sleep(10 * time.Minute) // allow ample time for re-replication
-			require.Equal(t, 2, countLiveReplicas(replicasOnDisk(t, c, first)), "%s", s.describeReplicas())
+			require.Equal(t, 2, countFunc(c.listHolders(first), (*Node).IsAlive))
 			lose()
 			got, err := readFile(ctx, cl, "/r/log")
 			require.NoError(t, err)
-			require.NoError(t, OutcomeWithExactContents(data).checkFileContents(got))
+			require.Equal(t, data, got)
 			require.NoError(t, w.Close())
 		})
 	}
-}
-
-func replicasOnDisk(t *testing.T, c *Cluster, b dfs.Block) map[*Node][]byte {
-	disks, err := c.ScanReplicas()
-	require.NoError(t, err)
-	return disks[b.ID]
-}
-
-func countLiveReplicas(on map[*Node][]byte) (n int) {
-	for p := range on {
-		if p.IsAlive() {
-			n++
-		}
-	}
-	return n
 }

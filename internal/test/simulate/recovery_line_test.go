@@ -30,7 +30,7 @@ func TestEditLogPreventsRollbackAfterCrash(t *testing.T) {
 	var trace *recoveryline.Trace
 	deterministic.Run(t, 1, func(t *testing.T) {
 		c, err := Start(t.Context(), Config{
-			Datanodes: 3, Seed: *seed,
+			Datanodes: 3, Seed: 1,
 			NameNode: func(cfg *namenode.Config) { cfg.Durable.CheckpointTxns = 12 },
 			Tap: simnet.Tap{
 				Sent:     func(from, to string, bytes int) int { return r.RecordSend(hosts[from], hosts[to], bytes) },

@@ -187,8 +187,7 @@ func (r *runner) clusterConfig() Config {
 	cfg.NameNode = func(nn *namenode.Config) {
 		nn.Leases.Soft = r.plan.Shape.Lease / 2
 		nn.Leases.Hard = r.plan.Shape.Lease
-		nn.Blocks.Parity = raidgroup.Config{Idle: 3 * time.Second, Retry: 2 * time.Second, Hold: 10 * time.Second}
-		nn.Files.Parity.ScrubPeriod = time.Minute
+		shortenParityTimers(nn)
 	}
 	cfg.Tap = simnet.Tap{Sent: func(from, to string, bytes int) int {
 		r.trace.record(from, to, int64(bytes))
@@ -200,6 +199,14 @@ func (r *runner) clusterConfig() Config {
 		}
 	}
 	return cfg
+}
+
+// shortenParityTimers makes a NameNode form parity groups within seconds, and scrub them often.
+func shortenParityTimers(nn *namenode.Config) {
+	nn.Blocks.Parity = raidgroup.Config{
+		Idle: 3 * time.Second, Retry: 2 * time.Second, Hold: 10 * time.Second,
+	}
+	nn.Files.Parity.ScrubPeriod = time.Minute
 }
 
 // clientConfig returns the configuration of client i, and gives the client a host of its own.

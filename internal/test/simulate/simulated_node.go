@@ -324,18 +324,6 @@ func (c *Cluster) Restart(ctx context.Context, p *Node, choice uint64) error {
 	return c.startNode(ctx, p)
 }
 
-// RestartWithEmptyDisk starts a dead DataNode on empty disks.
-func (c *Cluster) RestartWithEmptyDisk(p *Node) error {
-	if p.IsAlive() || c.isNameNode(p) {
-		return fmt.Errorf("simulate: %s is not a dead DataNode", p.Name)
-	}
-	for _, d := range p.Disks {
-		c.reportDamage(d, "")
-		d.erase(false)
-	}
-	return c.startNode(c.ctx, p)
-}
-
 // close stops the process's server. If the process was killed, close only releases resources,
 // since the server can no longer reach the disks or the network.
 func (l *incarnation) close() error {
