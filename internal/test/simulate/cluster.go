@@ -266,11 +266,20 @@ func (c *Cluster) readExcludeFile(string) ([]byte, error) {
 }
 
 func (c *Cluster) resolveRack(d dfs.DatanodeID) string {
-	var i int
-	if _, err := fmt.Sscanf(d.IP, "10.0.0.%d", &i); err != nil || c.cfg.Racks == 0 {
+	i := slices.IndexFunc(c.DataNodes, func(n *Node) bool { return n.IP == d.IP })
+	if i < 0 || c.cfg.Racks == 0 {
 		return "/default-rack"
 	}
-	return fmt.Sprintf("/rack%d", (i-1)%c.cfg.Racks+1)
+	return fmt.Sprintf("/rack%d", i%c.cfg.Racks+1)
+}
+
+// countRacks returns the number of racks that the given DataNodes are in.
+func (c *Cluster) countRacks(nodes []*Node) int {
+	racks := map[string]bool{}
+	for _, n := range nodes {
+		racks[c.resolveRack(dfs.DatanodeID{IP: n.IP})] = true
+	}
+	return len(racks)
 }
 
 // WaitForDataNode waits until a DataNode has registered and reported.

@@ -1,10 +1,14 @@
 package simulate
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"redoubt/dfs"
@@ -22,6 +26,10 @@ const (
 	checkDurableEdits = "durable-edits"
 	// No deletion or quarantine makes a block unreadable.
 	checkDeletion = "safe-deletion"
+	// Only a fault reduces the redundancy of a block below what its scheme promises.
+	checkProtection = "protection"
+	// A file is synced before it replaces another, and a replica's generation stamp only grows.
+	checkRename = "safe-rename"
 	// fsck stops counting a bad replica within the time that detection may take.
 	checkFsck = "fsck"
 	// The redundant data structures of the namespace and the block manager are consistent.
@@ -63,18 +71,22 @@ type Inspector struct {
 	counts     map[string]int
 	// active is the NameNode that was active most recently. It may have died since, but it still
 	// has the newest namespace on which anyone has acted.
-	active     *namenode.NameNode
-	activeTerm uint64
-	committed  dfs.TxID                // highest transaction that a NameNode has applied
-	digests    map[dfs.TxID]dfs.Digest // the digests that NameNodes have had
-	synced     map[dfs.BlockID]dfs.Block
-	nodes      map[*Node]*nodeState
-	miscounts  map[miscount]time.Time // when each was first seen
+	active      *namenode.NameNode
+	activeTerm  uint64
+	committed   dfs.TxID                // highest transaction that a NameNode has applied
+	digests     map[dfs.TxID]dfs.Digest // the digests that NameNodes have had
+	synced      map[dfs.BlockID]dfs.Block
+	nodes       map[*Node]*nodeState
+	miscounts   map[miscount]time.Time   // when each was first seen
+	tolerance   int                      // see ExpectTolerance
+	protections map[dfs.Block]protection // as last measured
 }
 
 // nodeState is what the inspector knows about one node.
 type nodeState struct {
-	damaged bool // a fault has destroyed synced data on one of the node's disks
+	damaged  bool            // a fault has destroyed synced data on one of the node's disks
+	faulty   bool            // a disk was damaged or has returned an error; see ForgetFaults
+	unsynced map[string]bool // temporary files that were written after their last sync
 
 	// The following fields apply to DataNodes.
 	current   map[*Disk]*volumeView // by the volume's first disk
@@ -82,6 +94,10 @@ type nodeState struct {
 	deleting  map[string]bool      // files whose removal is in progress
 	unchecked map[dfs.BlockID]bool // finalized replicas that the NameNode has yet to count
 	epoch     uint64               // highest epoch that the DataNode has accepted
+	// genStamps holds the highest generation stamp that each replica has had, except on arrays.
+	genStamps map[dfs.BlockID]dfs.GenStamp
+	// knownCorrupt holds the number of good bytes of each replica that fsck has shown as corrupt.
+	knownCorrupt map[dfs.Block]int
 
 	// The following fields apply to NameNodes.
 	nameDirs  map[*Disk]*nameDirView
@@ -103,16 +119,17 @@ func (v Violation) Error() string { return v.Check + ": " + v.Detail }
 func NewInspector(c *Cluster) *Inspector {
 	active := c.NameNode()
 	in := &Inspector{
-		c:          c,
-		cluster:    active.ClusterInfo(),
-		stop:       make(chan struct{}),
-		stopped:    make(chan struct{}),
-		counts:     map[string]int{},
-		active:     active,
-		activeTerm: active.ActiveTerm(),
-		digests:    map[dfs.TxID]dfs.Digest{},
-		synced:     map[dfs.BlockID]dfs.Block{},
-		nodes:      map[*Node]*nodeState{},
+		c:           c,
+		cluster:     active.ClusterInfo(),
+		stop:        make(chan struct{}),
+		stopped:     make(chan struct{}),
+		counts:      map[string]int{},
+		active:      active,
+		activeTerm:  active.ActiveTerm(),
+		digests:     map[dfs.TxID]dfs.Digest{},
+		synced:      map[dfs.BlockID]dfs.Block{},
+		nodes:       map[*Node]*nodeState{},
+		protections: map[dfs.Block]protection{},
 	}
 	c.Observe(Observer{
 		BeforeDiskOp: in.checkFileRemoval,
@@ -177,11 +194,14 @@ func (in *Inspector) withLock(fn func()) {
 func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
 	if in.nodes[n] == nil {
 		in.nodes[n] = &nodeState{
-			current:   map[*Disk]*volumeView{},
-			durable:   map[*Disk]*volumeView{},
-			deleting:  map[string]bool{},
-			unchecked: map[dfs.BlockID]bool{},
-			nameDirs:  map[*Disk]*nameDirView{},
+			current:      map[*Disk]*volumeView{},
+			durable:      map[*Disk]*volumeView{},
+			deleting:     map[string]bool{},
+			unchecked:    map[dfs.BlockID]bool{},
+			nameDirs:     map[*Disk]*nameDirView{},
+			unsynced:     map[string]bool{},
+			genStamps:    map[dfs.BlockID]dfs.GenStamp{},
+			knownCorrupt: map[dfs.Block]int{},
 		}
 	}
 	return in.nodes[n]
@@ -232,22 +252,64 @@ func (in *Inspector) observeMessage(from, to string) {
 	}
 }
 
-// recordDiskOp notes the end of a removal, and the finalization of a replica.
-func (in *Inspector) recordDiskOp(d *Disk, op faultfs.Op, _ error) {
-	if op.Kind != faultfs.Remove && op.Kind != faultfs.Rename {
+// recordDiskOp notes what a disk operation has done to replicas and temporary files.
+func (in *Inspector) recordDiskOp(d *Disk, op faultfs.Op, err error) {
+	if err == nil && !op.IsMutation() {
 		return
 	}
 	in.withLock(func() {
 		state := in.nodeStateLocked(d.Node)
-		delete(state.deleting, op.Name)
-		if file, ok := parseReplicaPath(op.To); ok && file.finalized {
-			state.unchecked[file.id] = true
+		if op.Kind == faultfs.Remove || op.Kind == faultfs.Rename {
+			delete(state.deleting, op.Name)
+		}
+		switch {
+		case errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC):
+			state.faulty = true
+		case err != nil:
+		case op.Kind == faultfs.Write && strings.HasPrefix(path.Base(op.Name), "."):
+			state.unsynced[op.Name] = true
+		case op.Kind == faultfs.Sync:
+			delete(state.unsynced, op.Name)
+		case op.Kind == faultfs.Create:
+			state.recordReplicaFile(op.Name)
+		case op.Kind == faultfs.Rename:
+			state.recordReplicaFile(op.To)
+			in.checkRenameLocked(d.Node, op)
 		}
 	})
 }
 
+// recordReplicaFile notes a new name on a disk, if it is that of a replica.
+func (s *nodeState) recordReplicaFile(name string) {
+	file, ok := parseReplicaPath(name)
+	if !ok {
+		return
+	}
+	s.genStamps[file.id] = max(s.genStamps[file.id], file.genStamp)
+	if file.finalized {
+		s.unchecked[file.id] = true
+	}
+}
+
+// checkRenameLocked checks a rename that has succeeded.
+func (in *Inspector) checkRenameLocked(n *Node, op faultfs.Op) {
+	in.counts[checkRename]++
+	if in.nodeStateLocked(n).unsynced[op.Name] {
+		in.reportLocked(checkRename, "%v publishes %s before it has synced it", n, op.To)
+	}
+	from, wasReplica := parseReplicaPath(op.Name)
+	to, isReplica := parseReplicaPath(op.To)
+	if wasReplica && isReplica && to.genStamp < from.genStamp {
+		in.reportLocked(checkRename, "%v lowers the stamp of %s to %d", n, op.Name, to.genStamp)
+	}
+}
+
 func (in *Inspector) recordDamage(d *Disk, _ string) {
-	in.withLock(func() { in.nodeStateLocked(d.Node).damaged = true })
+	in.withLock(func() {
+		state := in.nodeStateLocked(d.Node)
+		state.damaged = true
+		state.faulty = true
+	})
 }
 
 // findNode returns the node with the given IP address, or nil.

@@ -258,9 +258,12 @@ func (in *Inspector) checkFileRemoval(d *Disk, op faultfs.Op) {
 // an array, where the removal of a file cannot be observed.
 func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 	in.withLock(func() {
-		if state := in.nodeStateLocked(n); epoch > state.epoch {
+		switch state := in.nodeStateLocked(n); {
+		case epoch > state.epoch:
 			state.epoch = epoch
 			in.checkDurableEpochLocked(n)
+		case cmd.Kind == dfs.CmdNone && !state.damaged && !state.faulty:
+			in.reportLocked(checkEpoch, "%v had forgotten epoch %s", n, dfs.FormatEpoch(state.epoch))
 		}
 	})
 	if cmd.Kind != dfs.CmdInvalidate || !in.hasArrays() {
@@ -303,8 +306,15 @@ func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskR
 	} else if b, path, err := nn.FsckBlock(fsckCaller, id); err == nil && path != "" {
 		affected = append(affected, b)
 	}
+	isGone := func(r diskReplica) bool { return r.node == n && r.id == id && isDeleted(r) }
 	in.withLock(func() {
 		for _, b := range affected {
+			in.checkProtectionLocked(&b, g, isGone)
+			for _, r := range in.readReplicasLocked(n, id, currentState) {
+				if isGone(r) {
+					in.checkNoCorruptReplicaCountsLocked(&b, r)
+				}
+			}
 			if synced := in.synced[b.ID]; !b.Complete && synced.GenStamp == b.GenStamp {
 				b.Length = max(b.Length, synced.Length)
 			}
@@ -313,11 +323,7 @@ func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskR
 			}
 			in.counts[checkDeletion]++
 			before := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, nil) }
-			after := func(stored dfs.Block) bool {
-				return in.hasSafeReplicaLocked(stored, func(r diskReplica) bool {
-					return r.node == n && stored.ID == id && isDeleted(r)
-				})
-			}
+			after := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, isGone) }
 			if !isReadable(&b, g, after) && isReadable(&b, g, before) {
 				in.reportLocked(checkDeletion, "%s deletes %v, without which %v is unreadable: %s",
 					n.Name, id, b.Block, in.describeLocked(&b, currentState))
@@ -362,6 +368,8 @@ func (in *Inspector) auditFsck() {
 	nn := in.lastActive()
 	isActive := nn == in.c.NameNode()
 	blocks, err := listBlocks(context.Background(), nn)
+	groups := nn.ParityGroups()
+	isGone := func(diskReplica) bool { return false }
 	in.withLock(func() {
 		previous := in.miscounts
 		in.miscounts = map[miscount]time.Time{}
@@ -369,12 +377,19 @@ func (in *Inspector) auditFsck() {
 			return
 		}
 		for _, b := range blocks {
+			if b.path != "" {
+				in.checkProtectionLocked(&b.BlockHealth, findParityGroup(groups, b.ID), isGone)
+				in.checkDecommissionedLocked(&b)
+			}
 			for _, r := range b.Replicas {
 				n := findNode(in.c.DataNodes, r.Node.IP)
+				stored := storedBlockOfReplica(&b.BlockHealth, r)
+				if n != nil && !r.Condition.IsReadable() {
+					in.recordCorruptReplicaLocked(n, stored)
+				}
 				if n == nil || !b.Complete || !r.Condition.IsReadable() || r.NodeStale {
 					continue
 				}
-				stored := storedBlockOfReplica(&b.BlockHealth, r)
 				in.auditReplicaLocked(miscount{nameNode: nn, node: n, block: stored}, previous)
 				// For a committed block group, fsck lists all targets, including failed ones that
 				// never finalize their replicas.

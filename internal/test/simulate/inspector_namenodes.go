@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"redoubt/dfs"
@@ -82,19 +83,25 @@ func readLastTxID(disk vfs.FS, dir string, segment editlog.Segment) (last dfs.Tx
 	}
 }
 
-// readNameDirsLocked returns the newest durable transaction and hard state of a NameNode.
+// readNameDirsLocked returns the newest durable transaction and hard state of a NameNode. Unless one
+// of its disks has had a fault, a transaction counts only if every name directory has it.
 func (in *Inspector) readNameDirsLocked(n *Node) (last dfs.TxID, newest hardState) {
-	cache := in.nodeStateLocked(n).nameDirs
+	state := in.nodeStateLocked(n)
+	cache := state.nameDirs
+	var lasts []dfs.TxID
 	for _, d := range n.Disks {
 		if cache[d] == nil || cache[d].version != d.version() {
 			cache[d] = readNameDir(d)
 		}
-		last = max(last, cache[d].lastTxID)
+		lasts = append(lasts, cache[d].lastTxID)
 		if cache[d].hardState.sequence > newest.sequence {
 			newest = cache[d].hardState
 		}
 	}
-	return last, newest
+	if state.faulty {
+		return slices.Max(lasts), newest
+	}
+	return slices.Min(lasts), newest
 }
 
 // findMajorityLocked returns the NameNodes whose disks satisfy f, and whether they are a majority.
@@ -188,6 +195,7 @@ func (in *Inspector) auditNameNodes() {
 			// A NameNode that died or failed while it loaded an fsimage has half a namespace.
 			if n.NameNode() == nn && nn.Err() == nil {
 				in.withLock(func() { in.checkNamespaceLocked(n, txid, digest, err) })
+				in.auditGenStamps(n, nn)
 			}
 		}
 		if len(in.c.NameNodes) > 1 {

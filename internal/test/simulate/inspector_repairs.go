@@ -49,6 +49,9 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 			s.surveyArrays()
 		}
 	})
+	if len(s.pending) == 0 {
+		s.surveyStandbys(nn)
+	}
 	return s.pending
 }
 
@@ -57,9 +60,8 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 type repairSurvey struct {
 	in        *Inspector
 	ctx       context.Context
-	running   []*Node // DataNodes that run and have a working volume
-	inService []*Node // those of them that are neither decommissioning nor in maintenance
-	racks     map[*Node]string
+	running   []*Node              // DataNodes that run and have a working volume
+	inService []*Node              // those of them that are neither decommissioning nor in maintenance
 	known     map[dfs.BlockID]bool // the blocks that DataNodes may store
 	pending   []string
 }
@@ -70,7 +72,6 @@ func (s *repairSurvey) addPending(format string, args ...any) {
 
 // surveyNodes finds the usable DataNodes, and the NameNodes that are behind.
 func (s *repairSurvey) surveyNodes(active *namenode.NameNode) {
-	s.racks = map[*Node]string{}
 	live := active.Datanodes(dfs.ReportLive)
 	for _, n := range s.in.c.DataNodes {
 		dn := openedDataNode(n)
@@ -78,7 +79,6 @@ func (s *repairSurvey) surveyNodes(active *namenode.NameNode) {
 			continue
 		}
 		s.running = append(s.running, n)
-		s.racks[n] = s.in.c.resolveRack(dfs.DatanodeID{IP: n.IP})
 		i := slices.IndexFunc(live, func(d dfs.DatanodeInfo) bool { return d.IP == n.IP })
 		if i < 0 {
 			s.addPending("%s runs, but is not live", n.Name)
@@ -90,6 +90,28 @@ func (s *repairSurvey) surveyNodes(active *namenode.NameNode) {
 		if nn := n.NameNode(); nn != nil && nn.LastTxID() < active.LastTxID() {
 			s.addPending("%s is at transaction %d of %d", n.Name, nn.LastTxID(), active.LastTxID())
 		}
+	}
+}
+
+// surveyStandbys checks that the other NameNodes also count exactly the intact replicas.
+func (s *repairSurvey) surveyStandbys(active *namenode.NameNode) {
+	for _, n := range s.in.c.NameNodes {
+		nn := n.NameNode()
+		if nn == nil || nn == active {
+			continue
+		}
+		blocks, err := listBlocks(s.ctx, nn)
+		if err != nil {
+			s.addPending("fsck on %v: %v", n, err)
+		}
+		s.in.withLock(func() {
+			for _, b := range blocks {
+				if b.Complete {
+					b.path = "standby " + n.Name + ": " + b.path
+					s.surveyFsck(&b)
+				}
+			}
+		})
 	}
 }
 
@@ -145,19 +167,11 @@ func (s *repairSurvey) surveyReplicas(owner string, b dfs.Block) (holders []*Nod
 
 // surveyRacks checks that the holders of a block span as many racks as wanted and as exist.
 func (s *repairSurvey) surveyRacks(owner string, b dfs.Block, holders []*Node, want int) {
-	want = min(want, len(holders), s.countRacks(s.inService))
-	if n := s.countRacks(holders); n < want {
+	want = min(want, len(holders), s.in.c.countRacks(s.inService))
+	if n := s.in.c.countRacks(holders); n < want {
 		s.addPending("%s: %v is on %v, in %d racks instead of %d",
 			owner, b, listNodeNames(holders), n, want)
 	}
-}
-
-func (s *repairSurvey) countRacks(nodes []*Node) int {
-	racks := map[string]bool{}
-	for _, n := range nodes {
-		racks[s.racks[n]] = true
-	}
-	return len(racks)
 }
 
 func listNodeNames(nodes []*Node) (names []string) {
@@ -301,7 +315,7 @@ func (s *repairSurvey) surveyParityGroup(g *dfs.ParityGroup) {
 		}
 		return
 	}
-	if s.countRacks(s.inService) >= len(blocks) {
+	if s.in.c.countRacks(s.inService) >= len(blocks) {
 		s.surveyRacks(owner, g.Parity, holders, len(blocks))
 	}
 	sum := make([]byte, g.Parity.Length)

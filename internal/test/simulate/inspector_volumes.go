@@ -29,6 +29,7 @@ const (
 
 // diskReplica is a data file and a meta file of one block.
 type diskReplica struct {
+	id        dfs.BlockID
 	node      *Node
 	volume    *Disk // the volume's first disk
 	dataFile  string
@@ -227,6 +228,7 @@ const maxFileSize = 1 << 24
 
 func (v *volumeView) readReplica(dataFile, metaFile replicaFile) diskReplica {
 	r := diskReplica{
+		id:        dataFile.id,
 		node:      v.disks[0].Node,
 		volume:    v.disks[0],
 		dataFile:  dataFile.path,

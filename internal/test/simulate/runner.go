@@ -119,6 +119,7 @@ func (r *runner) run(ctx context.Context) error {
 	}()
 	for i, round := range r.plan.Rounds {
 		r.log.Info("PLAN: round begins", "round", i+1)
+		r.inspector.ForgetFaults()
 		for _, step := range round {
 			if step.isFault() {
 				r.startFault(step)
@@ -157,6 +158,7 @@ func (r *runner) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.inspector = NewInspector(r.cluster)
+	r.inspector.ExpectTolerance(r.plan.Shape.tolerance())
 	r.workload = workload.New(workload.Config{
 		Dirs:           dirs,
 		BlockSize:      BlockSize,

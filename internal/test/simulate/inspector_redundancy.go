@@ -1,0 +1,189 @@
+package simulate
+
+import (
+	"context"
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode"
+)
+
+// The checks in this file notice a loss of redundancy when it happens. A repair would soon hide it,
+// and a second fault would rarely strike the same block in time.
+
+// protection describes the failures that a complete block would survive.
+type protection struct {
+	spares int // number of replicas that can be lost
+	racks  int // number of racks that have a replica, at most 2; 0 if the block has parity
+}
+
+// ExpectTolerance declares that every file's scheme tolerates the loss of n replicas. Once a block
+// has that much redundancy, only a fault may take it away.
+func (in *Inspector) ExpectTolerance(n int) {
+	in.withLock(func() { in.tolerance = n })
+}
+
+// ForgetFaults declares that the past faults of DataNodes explain no further loss of redundancy.
+// Call it once DescribePendingRepairs returns nil.
+func (in *Inspector) ForgetFaults() {
+	in.withLock(func() {
+		clear(in.protections)
+		for _, n := range in.c.DataNodes {
+			in.nodeStateLocked(n).faulty = false
+		}
+	})
+	in.auditFsck()
+}
+
+// checkProtectionLocked checks that a block of a file is as well protected as it has been, if the
+// replicas for which isGone returns true do not count. g is the block's parity group, or nil.
+func (in *Inspector) checkProtectionLocked(
+	b *dfs.BlockHealth, g *dfs.ParityGroup, isGone func(diskReplica) bool,
+) {
+	if in.tolerance == 0 {
+		return
+	}
+	related := listStoredBlocks(b)
+	if g != nil {
+		related = listGroupBlocks(g)
+	}
+	if !b.Complete || b.Length == 0 || slices.ContainsFunc(related, in.mayBeDamagedLocked) {
+		delete(in.protections, b.Block)
+		return
+	}
+	in.counts[checkProtection]++
+	now := in.measureProtection(b, g, func(stored dfs.Block) (holders []*Node) {
+		for _, r := range in.readAllReplicasLocked(in.c.DataNodes, stored.ID, currentState) {
+			if r.matches(stored) && !isGone(r) && !slices.Contains(holders, r.node) {
+				holders = append(holders, r.node)
+			}
+		}
+		return holders
+	})
+	before, ok := in.protections[b.Block]
+	if ok && (now.spares < before.spares || now.racks == 1 && before.racks == 2) {
+		in.reportLocked(checkProtection, "without a fault, %v goes from %+v to %+v: %s",
+			b.Block, before, now, in.describeLocked(b, currentState))
+	}
+	in.protections[b.Block] = now
+}
+
+// mayBeDamagedLocked reports whether a disk fault, or an append or recovery that did not finish,
+// may have made a replica of b useless.
+func (in *Inspector) mayBeDamagedLocked(b dfs.Block) bool {
+	isNewer := func(r diskReplica) bool { return r.genStamp > b.GenStamp }
+	return slices.ContainsFunc(in.c.DataNodes, func(n *Node) bool {
+		state := in.nodeStateLocked(n)
+		if n.hasArray {
+			return state.faulty ||
+				slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), isNewer)
+		}
+		return state.genStamps[b.ID] > b.GenStamp || state.genStamps[b.ID] > 0 && state.faulty
+	})
+}
+
+// measureProtection returns a block's protection, but no more than its scheme promises.
+func (in *Inspector) measureProtection(
+	b *dfs.BlockHealth, g *dfs.ParityGroup, listHolders func(dfs.Block) []*Node,
+) protection {
+	exists := func(stored dfs.Block) bool { return len(listHolders(stored)) > 0 }
+	if b.EC != nil {
+		stored := countFunc(listStoredBlocks(b), exists)
+		return protection{spares: stored - b.EC.RequiredBlocks(b.Length)}
+	}
+	holders := listHolders(b.Block)
+	p := protection{spares: len(holders) - 1}
+	if g == nil {
+		p.racks = min(2, in.c.countRacks(holders))
+	} else if countFunc(cloneWithout(listGroupBlocks(g), b.Block), exists) == len(g.Members) {
+		p.spares++
+	}
+	p.spares = min(p.spares, in.tolerance)
+	return p
+}
+
+// checkDecommissionedLocked checks that a block no longer depends on the DataNodes that
+// the NameNode calls decommissioned, since the operator may now switch them off.
+func (in *Inspector) checkDecommissionedLocked(b *namespaceBlock) {
+	p, ok := in.protections[b.Block]
+	if !ok || b.Group != nil || b.CountReplicas(dfs.ReplicaDecommissioned) == 0 {
+		return
+	}
+	others := in.c.DataNodes
+	for _, r := range b.Replicas {
+		if r.Condition == dfs.ReplicaDecommissioned {
+			others = cloneWithout(others, findNode(others, r.Node.IP))
+		}
+	}
+	left := in.measureProtection(&b.BlockHealth, nil, func(stored dfs.Block) (holders []*Node) {
+		for _, r := range in.readAllReplicasLocked(others, stored.ID, currentState) {
+			if r.matches(stored) {
+				holders = append(holders, r.node)
+			}
+		}
+		return holders
+	})
+	if left.spares < p.spares {
+		in.reportLocked(checkProtection, "a decommissioned DataNode is still needed for %v: %s",
+			b.Block, in.describeLocked(&b.BlockHealth, currentState))
+	}
+}
+
+// recordCorruptReplicaLocked remembers a replica that fsck has rightly shown as corrupt.
+func (in *Inspector) recordCorruptReplicaLocked(n *Node, b dfs.Block) {
+	for _, r := range in.readReplicasLocked(n, b.ID, currentState) {
+		if r.corrupt {
+			in.nodeStateLocked(n).knownCorrupt[b] = len(r.data)
+		}
+	}
+}
+
+// checkNoCorruptReplicaCountsLocked checks that an intact replica of b is not being deleted in
+// favor of one whose corruption the cluster has known and forgotten.
+func (in *Inspector) checkNoCorruptReplicaCountsLocked(b *dfs.BlockHealth, deleted diskReplica) {
+	for _, counted := range b.Replicas {
+		n := findNode(in.c.DataNodes, counted.Node.IP)
+		stored := storedBlockOfReplica(b, counted)
+		if n == nil || !counted.Condition.IsLive() || !deleted.matches(stored) {
+			continue
+		}
+		goodBytes, isKnown := in.nodeStateLocked(n).knownCorrupt[stored]
+		for _, r := range in.readReplicasLocked(n, stored.ID, currentState) {
+			if isKnown && r.corrupt && len(r.data) == goodBytes && r.id == deleted.id {
+				in.reportLocked(checkDeletion, "a replica known to be corrupt displaces that of "+
+					"%v on %v: %v", stored, deleted.volume, r)
+			}
+		}
+	}
+}
+
+// auditGenStamps checks that a NameNode counts no replica whose DataNode has never had the block's
+// generation stamp. No delay of a report excuses that, so it also holds for open blocks and on a
+// standby, which may become active at any time.
+func (in *Inspector) auditGenStamps(owner *Node, nn *namenode.NameNode) {
+	var blocks []dfs.BlockHealth
+	// The walk fails only if the NameNode has stopped.
+	_ = nn.FsckTree(context.Background(), fsckCaller, "/", func(f *dfs.FileHealth) error {
+		for _, b := range f.Blocks {
+			if b.EC == nil || !f.Open { // fsck lists the failed targets of an open block group
+				blocks = append(blocks, b)
+			}
+		}
+		return nil
+	})
+	in.withLock(func() {
+		for _, b := range blocks {
+			for _, r := range b.Replicas {
+				n := findNode(in.c.DataNodes, r.Node.IP)
+				if n == nil || !r.Condition.IsReadable() {
+					continue
+				}
+				stored := storedBlockOfReplica(&b, r)
+				if had := in.nodeStateLocked(n).genStamps[stored.ID]; had != 0 && had < b.GenStamp {
+					in.reportLocked(checkFsck, "a stale replica counts: %v lists %v on %v, which "+
+						"has only reached stamp %d (complete: %t)", owner, stored, n, had, b.Complete)
+				}
+			}
+		}
+	})
+}
