@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode"
@@ -110,16 +111,23 @@ func reformatNameNode(in *injection, n *Node) {
 		c.Kill(n, simnet.Reset)
 		n.setPreparation(prepareByBootstrap)
 	})
-	// If all others are stopped, a formatted NameNode starts a new cluster, as documented.
+	// If all others are stopped, the first NameNode starts a new cluster, as documented. Any other
+	// must wait for them.
+	isFirst := n == c.NameNodes[0]
 	others := cloneWithout(c.NameNodes, n)
-	if !slices.ContainsFunc(others, func(o *Node) bool { return o.NameNode() == nil }) {
+	if !isFirst && in.intN(2) == 0 {
+		for _, o := range others {
+			killProcess(in, o)
+		}
+	}
+	if !isFirst || !slices.ContainsFunc(others, func(o *Node) bool { return o.NameNode() == nil }) {
 		n.mu.Lock()
 		n.preparation = prepareByFormat
 		l := c.newIncarnationLocked(n)
 		n.mu.Unlock()
 		l.mayExit.Store(true)
 		in.observe(Observer{Stop: func(o *Node) {
-			if slices.Contains(others, o) {
+			if isFirst && slices.Contains(others, o) {
 				abort()
 			}
 		}})
@@ -191,4 +199,94 @@ func (c *Cluster) isDecommissioned(n *Node) bool {
 	return slices.ContainsFunc(nn.Datanodes(dfs.ReportLive), func(d dfs.DatanodeInfo) bool {
 		return d.IP == n.IP && d.Admin == dfs.AdminDecommissioned
 	})
+}
+
+// runWithClient runs a procedure of the operator in the background.
+func (c *Cluster) runWithClient(procedure func(*client.Client)) {
+	c.runTask(func() {
+		cl, err := c.NewClient(c.operator)
+		if err != nil {
+			c.recordFailure(err)
+			return
+		}
+		defer cl.Close()
+		procedure(cl)
+	})
+}
+
+// pickBlock returns a complete block that has a replica, or nil if the active NameNode knows none.
+// It calls the NameNode, so it must run in a task.
+func (in *injection) pickBlock(nn *namenode.NameNode) *namespaceBlock {
+	if nn == nil {
+		return nil
+	}
+	blocks, _ := listBlocks(in.ctx, nn) // after an error there are none
+	blocks = slices.DeleteFunc(blocks, func(b namespaceBlock) bool {
+		return !b.Complete || len(b.Replicas) == 0
+	})
+	if len(blocks) == 0 {
+		return nil
+	}
+	return &blocks[in.intN(len(blocks))]
+}
+
+// moveReplicas moves a few replicas to random DataNodes, like a balancer that ignores placement.
+func moveReplicas(in *injection) {
+	in.c.runWithClient(func(cl *client.Client) {
+		for range 4 {
+			nn := in.c.NameNode()
+			b := in.pickBlock(nn)
+			if b == nil {
+				return
+			}
+			from := pickOne(in, b.Replicas)
+			to := pickOne(in, nn.Datanodes(dfs.ReportLive))
+			err := cl.MoveReplica(in.ctx, &client.Move{
+				PoolID: nn.ClusterInfo().PoolID,
+				Block:  storedBlockOfReplica(&b.BlockHealth, from),
+				From:   from.Node.UUID,
+				Copy:   &from.Node.DatanodeID,
+				To:     &to.DatanodeID,
+				Type:   dfs.StorageDisk,
+			})
+			if err == nil { // the target may have a replica, and other faults may prevent it
+				in.report("%v from %s to %s", b.Block, from.Node.Host, to.Host)
+			}
+		}
+	})
+}
+
+// convertRAID5 converts the directories of the RAID-5 schemes to replication, and back when the
+// fault ends.
+func convertRAID5(in *injection) {
+	c := in.c
+	for _, scheme := range schemes {
+		if scheme.family != familyRAID5 {
+			continue
+		}
+		dir := "/" + string(scheme.name)
+		c.runTask(func() {
+			if c.changeStoragePolicy(dir, "HOT") {
+				in.report("%s", dir)
+				<-in.ctx.Done()
+				c.changeStoragePolicy(dir, scheme.storagePolicy)
+			}
+		})
+	}
+}
+
+// changeStoragePolicy sets a directory's storage policy and has its blocks converted. It tries
+// until that is acknowledged, and returns false if there is no such directory.
+func (c *Cluster) changeStoragePolicy(dir, policy string) bool {
+	for {
+		err := c.runOnLeader(func(ctx context.Context, nn *namenode.NameNode) error {
+			if err := nn.SetStoragePolicy(ctx, &dfs.Caller{User: User}, dir, policy); err != nil {
+				return err
+			}
+			return nn.SatisfyStoragePolicy(ctx, &dfs.Caller{User: User}, dir)
+		})
+		if err == nil || dfs.Is(err, dfs.NotFound) || backoff.Sleep(c.ctx, time.Second) != nil {
+			return err == nil
+		}
+	}
 }

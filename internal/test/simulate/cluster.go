@@ -41,10 +41,14 @@ type Config struct {
 	// SlowClock makes the Raft timers of the first NameNode run slowly, until it restarts. As after
 	// a suspension of its machine, it still believes that it leads when it has a successor.
 	SlowClock bool
-	Observer  Observer      // observes the cluster from its start
-	Seed      uint64        // random seed for network delays and crash states
-	Latency   time.Duration // network delay per message; default 100 µs
-	Log       *slog.Logger  // logger; the default discards all output
+	// JournalNode makes the last peer of a Raft group a JournalNode, which is never active.
+	JournalNode bool
+	// FormationCrashes cuts the power of NameNodes while they form their Raft group.
+	FormationCrashes bool
+	Observer         Observer      // observes the cluster from its start
+	Seed             uint64        // random seed for network delays and crash states
+	Latency          time.Duration // network delay per message; default 100 µs
+	Log              *slog.Logger  // logger; the default discards all output
 	// NameNode and DataNode, if set, adjust the configuration of each server before it starts.
 	NameNode func(*namenode.Config)
 	DataNode func(i int, cfg *dataserver.Config)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
@@ -370,6 +371,56 @@ func revertDisk(in *injection, d *Disk) {
 		in.c.Kill(d.Node, simnet.Reset)
 		in.c.reportDamage(d, "")
 		d.setContents(old.CrashClone(vfs.Choice{}))
+	})
+}
+
+// loseSyncedTail cuts the power of all DataNodes. One disk has lied about its syncs, and loses the
+// end of a replica that was being written.
+func loseSyncedTail(in *injection) {
+	isOpenReplica := func(name string) bool {
+		file, ok := parseReplicaPath(name)
+		return ok && !file.finalized && file.genStamp == 0
+	}
+	var disks []*Disk
+	for _, n := range in.c.DataNodes {
+		defer in.onEnd(in.powerOff(n))
+		disks = append(disks, n.Disks...)
+	}
+	disks = slices.DeleteFunc(disks, func(d *Disk) bool { return d.listFiles(isOpenReplica) == nil })
+	if len(disks) > 0 {
+		in.damageFile(pickOne(in, disks), isOpenReplica, cutTail)
+	}
+}
+
+// crashAfterCorruption corrupts a replica, and has a client report it. As soon as the NameNode has
+// learned of the corruption, the DataNode is killed, so that it returns after the repair.
+func crashAfterCorruption(in *injection, n *Node) {
+	c := in.c
+	d := pickOne(in, n.Disks)
+	name := pickOne(in, d.listFiles(func(name string) bool {
+		file, ok := parseReplicaPath(name)
+		return ok && file.finalized && file.genStamp == 0
+	}))
+	nn := c.NameNode()
+	if nn == nil || !in.damageFile(d, func(other string) bool { return other == name }, flipOneBit) {
+		return
+	}
+	file, _ := parseReplicaPath(name)
+	c.runWithClient(func(cl *client.Client) {
+		// The fault may end first, and the scrub then finds the replica.
+		_ = c.waitUntil(in.ctx, "", func() bool {
+			b, _, _ := nn.FsckBlock(fsckCaller, file.id)
+			i := slices.IndexFunc(b.Replicas, func(r dfs.ReplicaHealth) bool {
+				return r.Node.IP == n.IP
+			})
+			if i < 0 || !b.Replicas[i].Condition.IsReadable() {
+				killProcess(in, n)
+				return true
+			}
+			located := &dfs.LocatedBlock{PoolID: nn.ClusterInfo().PoolID, Block: b.Block}
+			locs := []dfs.ReplicaLoc{b.Replicas[i].ReplicaLoc}
+			return cl.ReportBadBlocks(in.ctx, located, locs) != nil
+		})
 	})
 }
 

@@ -54,6 +54,8 @@ type FaultInfo struct {
 	DestroysNode bool
 	// DelaysDamage is set if the ReplicaDamage can occur at any time until the fault ends.
 	DelaysDamage bool
+	// StopsDataNodes is set if a fault with ReplicaDamage also stops DataNodes that it spares.
+	StopsDataNodes bool
 	// NeedsOverlay is set if the fault has no effect unless [deterministic.Enabled] is true.
 	NeedsOverlay bool
 
@@ -115,13 +117,18 @@ func (c *Cluster) Inject(f Fault) (end func()) {
 	if faultKinds[i].NeedsOverlay && !deterministic.Enabled() {
 		return func() {}
 	}
+	in := c.newInjection(f)
+	faultKinds[i].begin(in)
+	return in.end
+}
+
+func (c *Cluster) newInjection(f Fault) *injection {
 	in := &injection{c: c, kind: f.Kind, rng: rand.New(rand.NewPCG(f.Pick, 3))}
 	in.ctx, in.cancel = context.WithCancel(c.ctx)
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.injections = append(c.injections, in)
-	c.mu.Unlock()
-	faultKinds[i].begin(in)
-	return in.end
+	return in
 }
 
 func (c *Cluster) endFaults() {

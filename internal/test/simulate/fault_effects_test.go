@@ -434,6 +434,47 @@ func decommissions(lab *faultLab, inject func() func()) {
 	require.False(lab.t, slices.ContainsFunc(lab.DataNodes, lab.isDecommissioned))
 }
 
+func shortensOpenReplica(lab *faultLab, inject func() func()) {
+	w, err := lab.client.Create(lab.ctx, "/open", client.CreateOptions{})
+	require.NoError(lab.t, err)
+	defer w.Abort()
+	_, err = w.Write(pseudoRandomBytes(2000))
+	require.NoError(lab.t, errors.Join(err, w.Sync(false)))
+	corrupts(func(t *testing.T, before, after []byte) {
+		require.Less(t, len(after), len(before))
+	})(lab, inject)
+	require.Zero(lab.t, countFunc(lab.DataNodes, (*Node).IsAlive))
+}
+
+func movesReplicas(lab *faultLab, inject func() func()) {
+	before := lab.NameNode().BlockStats().Blocks.Replicas
+	inject()
+	require.NoError(lab.t, lab.waitForTasks(lab.ctx))
+	time.Sleep(10 * time.Millisecond)
+	if lab.reported {
+		require.Greater(lab.t, lab.NameNode().BlockStats().Blocks.Replicas, before)
+	}
+}
+
+func convertsFiles(lab *faultLab, inject func() func()) {
+	scheme, _ := lookUpScheme("raid5-2")
+	dir, err := scheme.createDir(lab.ctx, lab.client, len(lab.DataNodes))
+	require.NoError(lab.t, err)
+	require.NoError(lab.t, lab.writeFile(lab.ctx, dir.Path+"/file"))
+	requireParity := func(want bool) {
+		ctx, cancel := context.WithTimeout(lab.ctx, SettleBound)
+		defer cancel()
+		require.NoError(lab.t, lab.waitUntil(ctx, "the file is not converted", func() bool {
+			return len(lab.NameNode().ParityGroups()) > 0 == want
+		}))
+	}
+	requireParity(true)
+	end := inject()
+	requireParity(false)
+	end()
+	requireParity(true)
+}
+
 // findFaultTest returns the test of a kind of fault in a cluster from labConfig.
 func findFaultTest(kind FaultKind, cfg Config) faultTest {
 	nodes := cfg.NameNodes + cfg.Datanodes
@@ -509,6 +550,14 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return shrinksRaftGroup
 	case "reformat":
 		return rejectsFormattedNameNode
+	case "lose-synced-tail":
+		return shortensOpenReplica
+	case "crash-after-corruption":
+		return stops(1, 0)
+	case "move-replicas":
+		return movesReplicas
+	case "convert-raid5":
+		return convertsFiles
 	case "decommission":
 		return decommissions
 	}

@@ -7,6 +7,8 @@ func hasArrays(cfg Config) bool        { return cfg.ArrayDisks > 0 }
 func hasVolumes(cfg Config) bool       { return !hasArrays(cfg) }
 func hasScrubbing(cfg Config) bool     { return cfg.ScrubPeriod > 0 }
 
+func hasScrubbedVolumes(cfg Config) bool { return hasVolumes(cfg) && hasScrubbing(cfg) }
+
 // faultKinds is the fault library. The function that begins a fault documents it.
 var faultKinds = []FaultInfo{
 	// Crashes. A process that is killed loses unsynced data only if it has an array.
@@ -165,6 +167,14 @@ var faultKinds = []FaultInfo{
 		requires: hasNamespaceCopy, begin: onRole(roleNameNode, loseWrite),
 	},
 	{
+		Kind: "lose-synced-tail", Classes: []int{2, 12, 13}, Damage: ReplicaDamage,
+		StopsDataNodes: true, requires: hasVolumes, begin: loseSyncedTail,
+	},
+	{
+		Kind: "crash-after-corruption", Classes: []int{9}, Damage: ReplicaDamage,
+		requires: hasScrubbedVolumes, begin: onNode(roleDataNode, crashAfterCorruption),
+	},
+	{
 		Kind: "stray-end-of-log", Classes: []int{14}, Damage: NamespaceDamage,
 		requires: hasNamespaceCopy, begin: corruptFile(roleNameNode, isEditLog, markEndOfLog),
 	},
@@ -283,6 +293,8 @@ var faultKinds = []FaultInfo{
 		Kind: "reformat-namenode", Classes: []int{22}, Damage: NamespaceDamage,
 		requires: hasRaftGroup, begin: onNode(roleNameNode, reformatNameNode),
 	},
+	{Kind: "move-replicas", begin: moveReplicas},
+	{Kind: "convert-raid5", begin: convertRAID5},
 	{Kind: "decommission", begin: onNode(roleDataNode, decommission)},
 	{
 		Kind: "retire-datanode", Damage: ReplicaDamage,

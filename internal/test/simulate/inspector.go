@@ -42,6 +42,8 @@ const (
 	checkOneActive = "one-active"
 	// Equal transaction IDs imply equal digests, on all NameNodes and after a replay.
 	checkDigest = "digest"
+	// An operation succeeds if the plan requires it to.
+	checkAvailable = "available"
 	// The disks have full redundancy; see DescribePendingRepairs.
 	checkRedundancy = "redundancy"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/test/simnet"
+	"redoubt/vfs/faultfs"
 )
 
 // nameDir is the first name directory of every NameNode.
@@ -47,20 +48,45 @@ func (c *Cluster) startNameNodes(ctx context.Context) error {
 	if len(c.NameNodes) == 1 {
 		return c.startNode(ctx, first)
 	}
+	if c.cfg.FormationCrashes {
+		defer c.endFaults()
+		c.crashDuringFormation()
+	}
 	// Start all at once, because the first may wait for the others before it forms the Raft group.
-	errs := make([]error, len(c.NameNodes))
-	var starts sync.WaitGroup
-	for i, p := range c.NameNodes {
+	for _, p := range c.NameNodes {
 		if p != first {
 			p.setPreparation(prepareByBootstrap)
 		}
-		starts.Go(func() { errs[i] = c.startNode(ctx, p) })
+		c.startInBackground(p)
 	}
-	starts.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return err
+	ctx, cancel := context.WithTimeout(ctx, SettleBound)
+	defer cancel()
+	return c.keepTrying(ctx, func(ctx context.Context) error {
+		if !c.allNameNodesAreVoters(ctx) || c.Leader() == nil || c.tasks.Load() > 0 {
+			return errors.New("the NameNodes do not form a Raft group")
+		}
+		return nil
+	})
+}
+
+// crashDuringFormation cuts the power of each NameNode for a while, when it is about to write its
+// Raft hard state or its edit log. While a group grows from one voter, it needs every one of them.
+func (c *Cluster) crashDuringFormation() {
+	in := c.newInjection(Fault{Pick: c.cfg.Seed})
+	for _, n := range c.NameNodes {
+		isDue := in.countdown(8)
+		in.observe(Observer{BeforeDiskOp: func(d *Disk, op faultfs.Op) {
+			isState := isEditLog(op.Name) || strings.Contains(op.Name, "vote")
+			if d != n.Disks[0] || op.Kind != faultfs.Sync || !isState || !isDue() {
+				return
+			}
+			restore := in.powerOff(n)
+			c.runTask(func() {
+				time.Sleep(time.Duration(in.intN(6)) * ElectionTimeout)
+				restore()
+			})
+		}})
 	}
-	return c.waitForVoters(ctx)
 }
 
 // prepareNameDirs formats or bootstraps a NameNode's directories, if that is due.
@@ -97,13 +123,6 @@ func (c *Cluster) prepareNameDirs(l *incarnation) error {
 	return nil
 }
 
-// waitForVoters waits until one NameNode is active and all are voters.
-func (c *Cluster) waitForVoters(ctx context.Context) error {
-	return c.waitUntil(ctx, "a NameNode is not a voter", func() bool {
-		return c.Leader() != nil && c.allNameNodesAreVoters(ctx)
-	})
-}
-
 // allNameNodesAreVoters reports whether every NameNode sees all of its peers as Raft voters.
 func (c *Cluster) allNameNodesAreVoters(ctx context.Context) bool {
 	for _, p := range c.NameNodes {
@@ -137,8 +156,13 @@ func (c *Cluster) raftOptions(p *Node, h *simnet.Host) ha.Options {
 	for _, o := range c.NameNodes {
 		peers[o.Name] = o.raftAddr()
 	}
+	var journal string
+	if c.cfg.JournalNode {
+		journal = c.NameNodes[len(c.NameNodes)-1].Name
+	}
 	return ha.Options{
-		Name: p.Name, Addr: p.raftAddr(), Peers: peers, ElectionTimeout: ElectionTimeout, Logger: c.log.With("node", p.Name),
+		Journal: journal,
+		Name:    p.Name, Addr: p.raftAddr(), Peers: peers, ElectionTimeout: ElectionTimeout, Logger: c.log.With("node", p.Name),
 		Net: ha.Network{Listen: h.Listen, Dial: h.Dial}, OnRole: func(r ha.Role) { c.onRoleChange(p, r) },
 		// The standbys lag further than by default, and an idle group sends far fewer messages.
 		CommitTimeout: ElectionTimeout,

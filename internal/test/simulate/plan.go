@@ -19,14 +19,17 @@ type Plan struct {
 
 // Shape describes the cluster of a plan and its clients. See [Config] for the fields that it shares.
 type Shape struct {
-	NameNodes   int
-	NameDirs    int
-	SlowClock   bool
-	DataNodes   int
-	Racks       int
-	Volumes     int
-	ArrayDisks  int
-	BlockTokens bool
+	NameNodes        int
+	NameDirs         int
+	SlowClock        bool
+	JournalNode      bool
+	FormationCrashes bool
+	DataNodes        int
+	Racks            int
+	Volumes          int
+	ArrayDisks       int
+	BlockTokens      bool
+	SlowScrub        bool // whether scrubs are rare, so that they hide fewer mistakes
 
 	Clients     int
 	SmallBlocks bool          // whether clients send a block in one message if they can
@@ -45,7 +48,12 @@ type Step struct {
 	Fault Fault
 	// Event delays a fault until the n-th event from now, counted from 1. See [Cluster.AtEvent].
 	Event int
-	Pause time.Duration // time until the next step
+	// AfterCommand counts the events from the next command that a DataNode executes, so that the
+	// fault strikes within a repair, a recovery or a deletion.
+	AfterCommand bool
+	// Required makes it a violation if the operation fails.
+	Required bool
+	Pause    time.Duration // time until the next step
 }
 
 func (s Step) isFault() bool { return s.Fault.Kind != "" }
@@ -129,16 +137,22 @@ func (s Shape) validate() error {
 
 // config returns the part of a cluster's configuration that determines which faults apply to it.
 func (s Shape) config() Config {
+	scrubPeriod := 20 * time.Second
+	if s.SlowScrub {
+		scrubPeriod = 80 * time.Second
+	}
 	return Config{
-		NameNodes:   s.NameNodes,
-		NameDirs:    s.NameDirs,
-		SlowClock:   s.SlowClock,
-		Datanodes:   s.DataNodes,
-		Racks:       s.Racks,
-		Volumes:     s.Volumes,
-		ArrayDisks:  s.ArrayDisks,
-		BlockTokens: s.BlockTokens,
-		ScrubPeriod: scrubPeriod,
+		NameNodes:        s.NameNodes,
+		NameDirs:         s.NameDirs,
+		SlowClock:        s.SlowClock,
+		JournalNode:      s.JournalNode,
+		FormationCrashes: s.FormationCrashes,
+		Datanodes:        s.DataNodes,
+		Racks:            s.Racks,
+		Volumes:          s.Volumes,
+		ArrayDisks:       s.ArrayDisks,
+		BlockTokens:      s.BlockTokens,
+		ScrubPeriod:      scrubPeriod,
 	}
 }
 
@@ -194,6 +208,9 @@ func (b *damageBudget) spend(info FaultInfo) {
 	switch info.Damage {
 	case ReplicaDamage:
 		b.replicas--
+		if info.StopsDataNodes {
+			b.replicas = 0
+		}
 	case NamespaceDamage:
 		b.namespaces--
 		b.replicas = 0

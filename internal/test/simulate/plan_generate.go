@@ -18,9 +18,12 @@ func GeneratePlan(seed uint64) *Plan {
 	for _, kind := range drawSubset(g.rng, workload.Kinds()) {
 		g.ops = append(g.ops, slices.Repeat([]workload.Kind{kind}, kind.Weight())...)
 	}
-	g.faults = drawSubset(g.rng, slices.DeleteFunc(FaultKinds(), func(f FaultInfo) bool {
-		return !f.AppliesTo(g.shape.config())
-	}))
+	for _, info := range drawSubset(g.rng, FaultKinds()) {
+		if info.AppliesTo(g.shape.config()) {
+			weight := max(1, faultHints[info.Kind].weight)
+			g.faults = append(g.faults, slices.Repeat([]FaultInfo{info}, weight)...)
+		}
+	}
 
 	plan := &Plan{Seed: seed, Shape: g.shape, Rounds: []Round{g.drawInitialFiles()}}
 	for range drawOne(g.rng, 1, 2, 2) {
@@ -34,7 +37,31 @@ type planGenerator struct {
 	rng    *rand.Rand
 	shape  Shape
 	ops    []workload.Kind // each kind as often as its weight says
-	faults []FaultInfo
+	faults []FaultInfo     // likewise
+}
+
+// faultHint helps a kind of fault to meet the state in which it matters.
+type faultHint struct {
+	weight      int           // how often the kind is drawn, relative to the others; default 1
+	minDuration time.Duration // time that the cluster needs to react
+	after       workload.Kind // an operation that creates the state
+}
+
+var faultHints = map[FaultKind]faultHint{
+	"convert-raid5":           {weight: 2, minDuration: 2 * time.Second},
+	"crash-after-corruption":  {weight: 3, minDuration: 18 * time.Second},
+	"crash-in-block-recovery": {minDuration: 2 * time.Second, after: workload.RecoverLease},
+	"crash-in-reconstruction": {minDuration: 6 * time.Second},
+	"crash-in-repair":         {minDuration: 18 * time.Second},
+	"decommission":            {weight: 2, minDuration: 6 * time.Second},
+	"lose-synced-tail":        {weight: 2, after: workload.Open},
+	"move-replicas":           {weight: 2},
+	"old-disk-datanode":       {weight: 3, after: workload.Open},
+	"partition-raft-peer":     {weight: 3, minDuration: 2 * time.Second},
+	"reformat-namenode":       {weight: 3},
+	"retire-datanode":         {minDuration: 6 * time.Second},
+	"sync-error-datanode":     {weight: 3},
+	"write-error-datanode":    {weight: 2},
 }
 
 func (g *planGenerator) drawShape() Shape {
@@ -43,11 +70,16 @@ func (g *planGenerator) drawShape() Shape {
 		NameDirs:    drawOne(g.rng, 1, 2),
 		Racks:       drawOne(g.rng, 0, 0, 2, 3),
 		BlockTokens: g.rng.IntN(3) == 0,
+		SlowScrub:   g.rng.IntN(3) == 0,
 		Clients:     drawOne(g.rng, 2, 3, 4),
 		SmallBlocks: g.rng.IntN(2) == 0,
 		Lease:       drawOne(g.rng, 10*time.Second, 10*time.Second, 40*time.Second),
 	}
-	s.SlowClock = s.NameNodes > 1 && g.rng.IntN(3) == 0
+	if s.NameNodes > 1 {
+		s.SlowClock = g.rng.IntN(3) == 0
+		s.FormationCrashes = !s.SlowClock && g.rng.IntN(2) == 0
+		s.JournalNode = !s.SlowClock && g.rng.IntN(4) == 0
+	}
 	if g.rng.IntN(4) == 0 {
 		s.ArrayDisks = drawOne(g.rng, 3, 4)
 	} else {
@@ -66,13 +98,22 @@ func (g *planGenerator) drawShape() Shape {
 	return s
 }
 
-// drawInitialFiles returns a round without faults, which gives later faults data to damage.
+// drawInitialFiles returns a round that gives later faults data to damage. It has at most one
+// crash, which the cluster must hide from its clients.
 func (g *planGenerator) drawInitialFiles() Round {
 	var round Round
 	for range 2 + 2*len(g.shape.Schemes) {
-		round = append(round, g.drawOp(workload.Create))
+		step := g.drawOp(workload.Create)
+		step.Required = true
+		round = append(round, step)
 	}
-	return round
+	if g.shape.tolerance() == 0 || g.shape.SlowClock || g.rng.IntN(3) > 0 {
+		return round
+	}
+	info, _ := findFaultInfo(drawOne[FaultKind](g.rng, "kill-datanode", "kill-namenode"))
+	crash := g.drawFault(info)
+	crash.Fault.Duration = min(crash.Fault.Duration, 2*time.Second)
+	return slices.Insert(round, 1+g.rng.IntN(len(round)), crash)
 }
 
 func (g *planGenerator) drawRound() Round {
@@ -85,7 +126,7 @@ func (g *planGenerator) drawRound() Round {
 		}
 		if info, ok := g.drawFaultKind(budget); ok {
 			budget.spend(info)
-			round = append(round, g.drawFault(info))
+			round = append(round, g.drawAimedFault(info)...)
 		}
 	}
 	for range g.rng.IntN(4) {
@@ -107,7 +148,7 @@ func (g *planGenerator) drawFaultKind(budget *damageBudget) (FaultInfo, bool) {
 			allowed = append(allowed, info)
 		}
 	}
-	if len(destructive) > 0 && g.rng.IntN(5) > 0 {
+	if len(destructive) > 0 && g.rng.IntN(4) > 0 {
 		allowed = destructive
 	}
 	if len(allowed) == 0 {
@@ -120,11 +161,30 @@ func (g *planGenerator) drawOp(kind workload.Kind) Step {
 	return Step{Op: workload.Op{Kind: kind, Client: g.rng.IntN(g.shape.Clients), Pick: g.rng.Uint64()}}
 }
 
+// drawAimedFault returns a fault, which may follow an operation that gives it a target. The events
+// of repairs and recoveries are few and come late, so a fault rarely hits one unless it waits.
+func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
+	fault := g.drawFault(info)
+	if kind := faultHints[info.Kind].after; kind != "" {
+		op := g.drawOp(kind)
+		op.Pause = drawOne(g.rng, 0, 100*time.Millisecond, 100*time.Millisecond)
+		return []Step{op, fault}
+	}
+	if g.rng.IntN(4) > 0 {
+		return []Step{fault}
+	}
+	fault.AfterCommand = true
+	fault.Event = 1 + g.rng.IntN(1<<(2+g.rng.IntN(4)))
+	kind := drawOne(g.rng, workload.RecoverLease, workload.Truncate, workload.SetReplication)
+	return []Step{g.drawOp(kind), fault}
+}
+
 func (g *planGenerator) drawFault(info FaultInfo) Step {
 	const ms = time.Millisecond
 	// The durations lie on both sides of an election timeout (0.5 s), and of the times after which
 	// a DataNode is stale (4 s) and dead (14 s).
 	duration := drawOne(g.rng, 50*ms, 300*ms, 300*ms, 2000*ms, 2000*ms, 6000*ms, 6000*ms, 17000*ms)
+	duration = max(duration, faultHints[info.Kind].minDuration)
 	if info.DelaysDamage {
 		duration = min(duration, 2*time.Second) // the other faults wait for its end
 	}

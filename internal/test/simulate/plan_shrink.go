@@ -53,6 +53,8 @@ func (s *shrinker) removeSteps() {
 
 func (s *shrinker) simplifyShape() {
 	s.try(func(p *Plan) { p.Shape.SlowClock = false })
+	s.try(func(p *Plan) { p.Shape.JournalNode = false })
+	s.try(func(p *Plan) { p.Shape.FormationCrashes = false })
 	s.try(func(p *Plan) { p.Shape.NameNodes = min(p.Shape.NameNodes, 3) })
 	s.try(func(p *Plan) { p.Shape.NameNodes = 1 })
 	s.try(func(p *Plan) { p.Shape.NameDirs = 1 })

@@ -112,11 +112,14 @@ func (s *Shape) textFields() []textField {
 		{"namenodes", &s.NameNodes},
 		{"name-dirs", &s.NameDirs},
 		{"slow-clock", &s.SlowClock},
+		{"journalnode", &s.JournalNode},
+		{"formation-crashes", &s.FormationCrashes},
 		{"datanodes", &s.DataNodes},
 		{"racks", &s.Racks},
 		{"volumes", &s.Volumes},
 		{"array-disks", &s.ArrayDisks},
 		{"block-tokens", &s.BlockTokens},
+		{"slow-scrub", &s.SlowScrub},
 		{"clients", &s.Clients},
 		{"small-blocks", &s.SmallBlocks},
 		{"lease", &s.Lease},
@@ -127,13 +130,19 @@ func (s *Shape) textFields() []textField {
 func (s *Step) textFields() []textField {
 	if s.isFault() {
 		return []textField{
+			{"after-command", &s.AfterCommand},
 			{"event", &s.Event},
 			{"duration", &s.Fault.Duration},
 			{"pick", &s.Fault.Pick},
 			{"pause", &s.Pause},
 		}
 	}
-	return []textField{{"client", &s.Op.Client}, {"pick", &s.Op.Pick}, {"pause", &s.Pause}}
+	return []textField{
+		{"client", &s.Op.Client},
+		{"pick", &s.Op.Pick},
+		{"required", &s.Required},
+		{"pause", &s.Pause},
+	}
 }
 
 func writePlanLine(b *strings.Builder, head string, fields []textField) {

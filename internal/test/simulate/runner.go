@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/client"
+	"redoubt/dfs"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/raidgroup"
@@ -21,9 +22,10 @@ import (
 const SettleBound = 5 * time.Minute
 
 const (
-	scrubPeriod = 20 * time.Second
 	// eventWait is how long a fault waits for its event. In a quiet cluster it then strikes anyway.
 	eventWait = time.Second
+	// commandWait is how much longer a fault waits if its events are counted from a command.
+	commandWait = 2 * time.Second
 	// clientWait is how long a step waits for its client's previous operation. Without the wait, a
 	// round's faults could be over before its operations begin.
 	clientWait = time.Second
@@ -135,6 +137,9 @@ func (r *runner) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, hangBound)
 	defer cancel()
 	r.inspector.CheckDigests(ctx)
+	// A cluster that has settled must accept new data.
+	r.startOp(ctx, Step{Op: workload.Op{Kind: workload.Create, Pick: r.plan.Seed}, Required: true})
+	<-r.lastOp[0]
 	return nil
 }
 
@@ -275,6 +280,11 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 		r.counter.countOp(step.Op.Kind, result.Outcome)
 		if result.Outcome == workload.OK {
 			r.inspector.CheckDurableEdits()
+		} else if step.Required {
+			r.inspector.withLock(func() {
+				r.inspector.reportLocked(checkAvailable, "%s of %s failed: %v",
+					step.Op.Kind, result.Path, result.Err)
+			})
 		}
 	}()
 }
@@ -292,6 +302,9 @@ func (r *runner) startFault(step Step) {
 		end = r.cluster.Inject(step.Fault)
 		close(injected)
 	}
+	if step.AfterCommand {
+		r.waitForCommand()
+	}
 	cancel := r.cluster.AtEvent(step.Event, inject)
 	if !waitForClose(injected, eventWait) && cancel() {
 		inject()
@@ -308,6 +321,14 @@ func (r *runner) startFault(step Step) {
 		r.log.Info("PLAN: fault ends", "kind", step.Fault.Kind)
 		end()
 	})
+}
+
+// waitForCommand waits until a DataNode executes a command, for at most commandWait.
+func (r *runner) waitForCommand() {
+	executed := make(chan struct{})
+	signal := sync.OnceFunc(func() { close(executed) })
+	defer r.cluster.addObserver(Observer{Command: func(*Node, uint64, dfs.Command) { signal() }})()
+	waitForClose(executed, commandWait)
 }
 
 // settle ends a round as described at [Plan.Run].

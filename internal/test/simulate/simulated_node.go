@@ -176,7 +176,7 @@ func (c *Cluster) startInBackground(p *Node) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.holds > 0 || !p.incarnation.dead.Load() {
+	if p.holds > 0 || p.incarnation != nil && !p.incarnation.dead.Load() {
 		return
 	}
 	l := c.newIncarnationLocked(p)
