@@ -117,7 +117,12 @@ func newPathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
-func cleanPath(name string) string { return path.Clean("/" + name) }
+func cleanPath(name string) string {
+	if !path.IsAbs(name) {
+		name = "/" + name
+	}
+	return path.Clean(name)
+}
 
 // lookupParentLocked returns the parent directory and the last component of name.
 func (m *Mem) lookupParentLocked(name string) (*memInode, string, error) {

@@ -17,9 +17,10 @@ func (m *Mem) lookupLocked(name string) (*memInode, error) {
 // counts the links followed, to stop cycles.
 func (m *Mem) resolvePathLocked(name string, follow bool, depth int) (*memInode, error) {
 	n := m.root
-	at := ""
 	inside := m.roots["/"]
-	rest := cleanPath(name)[1:]
+	name = cleanPath(name)
+	rest := name[1:]
+	at := ""
 	for rest != "" {
 		var part string
 		part, rest, _ = strings.Cut(rest, "/")
@@ -30,7 +31,7 @@ func (m *Mem) resolvePathLocked(name string, follow bool, depth int) (*memInode,
 		if n == nil {
 			return nil, fs.ErrNotExist
 		}
-		at += "/" + part
+		at = name[:len(at)+1+len(part)]
 		if n.link != "" {
 			if inside || depth > 40 || rest == "" && !follow && !m.roots[at] {
 				return nil, ErrLink
