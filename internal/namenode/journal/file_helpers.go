@@ -51,7 +51,8 @@ func copyFile(fs vfs.FS, fromDir, toDir, name string) error {
 	size, err := file.Size()
 	if err == nil {
 		err = fs.Publish(path.Join(toDir, name), func(w io.Writer) error {
-			_, err := io.CopyBuffer(onlyWriter{w}, io.NewSectionReader(file, 0, size), make([]byte, 1<<20))
+			buf := make([]byte, min(size+1, 1<<20))
+			_, err := io.CopyBuffer(onlyWriter{w}, io.NewSectionReader(file, 0, size), buf)
 			return err
 		})
 	}
