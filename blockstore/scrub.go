@@ -26,7 +26,7 @@ func (s *Store) Verify(ctx context.Context, id dfs.BlockID) error {
 		return err
 	}
 	defer r.Close()
-	if err := r.readToEnd(ctx, make([]byte, scrubBufferSize), nil); err != nil {
+	if err := r.readToEnd(ctx, make([]byte, min(r.end, scrubBufferSize)), nil); err != nil {
 		return err
 	}
 	if !r.cacheKey.corrupt {
