@@ -28,11 +28,12 @@ import (
 
 // Config describes a simulated cluster. The zero value of a field selects its default.
 type Config struct {
-	NameNodes int // number of NameNodes; default 1, more form a Raft group
-	Datanodes int // number of DataNodes; default 4
-	Racks     int // spreads DataNodes over /rack1 to /rackN; 0 uses the default rack
-	NameDirs  int // name directories of each NameNode, each on its own disk; default 1
-	Volumes   int // volumes of each DataNode, each on its own disk; default 1
+	NameNodes      int // number of NameNodes; default 1, more form a Raft group
+	Datanodes      int // number of DataNodes; default 4
+	Racks          int // spreads DataNodes over /rack1 to /rackN; 0 uses the default rack
+	NameDirs       int // name directories of each NameNode, each on its own disk; default 1
+	Volumes        int // volumes of each DataNode, each on its own disk; default 1
+	CheckpointTxns int // transactions between two checkpoints; default 25
 	// ArrayDisks, if not 0, gives each DataNode one RAID-5 array of that many disks (at least 3)
 	// instead of Volumes. Its stripe unit is ArrayUnit.
 	ArrayDisks  int
@@ -61,6 +62,7 @@ func (cfg Config) withDefaults() Config {
 	cfg.Datanodes = cmp.Or(cfg.Datanodes, 4)
 	cfg.NameDirs = cmp.Or(cfg.NameDirs, 1)
 	cfg.Volumes = cmp.Or(cfg.Volumes, 1)
+	cfg.CheckpointTxns = cmp.Or(cfg.CheckpointTxns, 25)
 	cfg.Latency = cmp.Or(cfg.Latency, 100*time.Microsecond)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -191,7 +193,9 @@ func (c *Cluster) nameNodeConfig(l *incarnation) nameserver.Config {
 			WritePacketSize:  2048,
 		}},
 		SafeMode: safemode.Config{Extension: -1},
-		Durable:  namenode.DurableConfig{CheckpointTxns: 25, FillChunk: 16 << 10, DigestEvery: 5},
+		Durable: namenode.DurableConfig{
+			CheckpointTxns: int64(c.cfg.CheckpointTxns), FillChunk: 4 << 10, DigestEvery: 5,
+		},
 		Blocks: blockmanager.Config{
 			Seed: c.cfg.Seed,
 			Liveness: blockmanager.Liveness{

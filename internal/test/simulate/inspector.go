@@ -65,6 +65,9 @@ type Inspector struct {
 	cluster dfs.ClusterInfo
 	stop    chan struct{}
 	stopped chan struct{}
+	// seenAllReplicas is set if the inspector observes the creation of every replica. It then knows
+	// which DataNodes it need not search.
+	seenAllReplicas bool
 
 	// mu is never held during a call to a NameNode that takes the namespace lock.
 	mu         sync.Mutex
@@ -78,7 +81,7 @@ type Inspector struct {
 	committed   dfs.TxID                // highest transaction that a NameNode has applied
 	digests     map[dfs.TxID]dfs.Digest // the digests that NameNodes have had
 	synced      map[dfs.BlockID]dfs.Block
-	nodes       map[*Node]*nodeState
+	nodes       map[string]*nodeState
 	miscounts   map[miscount]time.Time   // when each was first seen
 	tolerance   int                      // see ExpectTolerance
 	protections map[dfs.Block]protection // as last measured
@@ -130,9 +133,10 @@ func NewInspector(c *Cluster) *Inspector {
 		activeTerm:  active.ActiveTerm(),
 		digests:     map[dfs.TxID]dfs.Digest{},
 		synced:      map[dfs.BlockID]dfs.Block{},
-		nodes:       map[*Node]*nodeState{},
+		nodes:       map[string]*nodeState{},
 		protections: map[dfs.Block]protection{},
 	}
+	in.seenAllReplicas = !in.hasArrays() && active.BlockStats().Blocks.Replicas == 0
 	c.Observe(Observer{
 		BeforeDiskOp: in.checkFileRemoval,
 		AfterDiskOp:  in.recordDiskOp,
@@ -194,8 +198,8 @@ func (in *Inspector) withLock(fn func()) {
 }
 
 func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
-	if in.nodes[n] == nil {
-		in.nodes[n] = &nodeState{
+	if in.nodes[n.Name] == nil {
+		in.nodes[n.Name] = &nodeState{
 			current:      map[*Disk]*volumeView{},
 			durable:      map[*Disk]*volumeView{},
 			deleting:     map[string]bool{},
@@ -206,7 +210,7 @@ func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
 			knownCorrupt: map[dfs.Block]int{},
 		}
 	}
-	return in.nodes[n]
+	return in.nodes[n.Name]
 }
 
 // lastActive returns the NameNode that was active most recently.

@@ -198,7 +198,8 @@ func (v *volumeView) readReplicas(id dfs.BlockID) []diskReplica {
 		return replicas
 	}
 	var dataFiles, metaFiles []replicaFile
-	finalized := fmt.Sprintf("%s/finalized/subdir%d/subdir%d", v.pool, id>>16&31, id>>8&31)
+	finalized := v.pool + "/finalized/subdir" + strconv.Itoa(int(id>>16&31)) +
+		"/subdir" + strconv.Itoa(int(id>>8&31))
 	prefix := id.String()
 	for _, dir := range []string{finalized, v.pool + "/rbw"} {
 		for _, e := range v.listDir(dir) {
@@ -347,6 +348,9 @@ func (in *Inspector) volumeViewsLocked(n *Node, state diskState) (views []*volum
 
 // readReplicasLocked returns a DataNode's replicas of a block.
 func (in *Inspector) readReplicasLocked(n *Node, id dfs.BlockID, state diskState) []diskReplica {
+	if in.seenAllReplicas && in.nodeStateLocked(n).genStamps[id] == 0 {
+		return nil
+	}
 	if in.hasArrays() && state == currentState && in.isUnknownToDataNode(n, dfs.Block{ID: id}) {
 		return nil // an array logs a removal with its next sync
 	}

@@ -20,7 +20,7 @@ import (
 const nameDir = "/name"
 
 // ElectionTimeout is the Raft election timeout of the simulated NameNodes.
-const ElectionTimeout = 500 * time.Millisecond
+const ElectionTimeout = ha.DefaultElectionTimeout
 
 // slowElectionTimeout is the election timeout of a NameNode with [Config].SlowClock.
 const slowElectionTimeout = 2 * time.Minute

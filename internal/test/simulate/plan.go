@@ -24,6 +24,7 @@ type Shape struct {
 	SlowClock        bool
 	JournalNode      bool
 	FormationCrashes bool
+	CheckpointTxns   int
 	DataNodes        int
 	Racks            int
 	Volumes          int
@@ -147,6 +148,7 @@ func (s Shape) config() Config {
 		SlowClock:        s.SlowClock,
 		JournalNode:      s.JournalNode,
 		FormationCrashes: s.FormationCrashes,
+		CheckpointTxns:   s.CheckpointTxns,
 		Datanodes:        s.DataNodes,
 		Racks:            s.Racks,
 		Volumes:          s.Volumes,

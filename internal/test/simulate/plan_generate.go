@@ -26,7 +26,7 @@ func GeneratePlan(seed uint64) *Plan {
 	}
 
 	plan := &Plan{Seed: seed, Shape: g.shape, Rounds: []Round{g.drawInitialFiles()}}
-	for range drawOne(g.rng, 1, 2, 2) {
+	for range drawOne(g.rng, 1, 1, 1, 1, 2) {
 		plan.Rounds = append(plan.Rounds, g.drawRound())
 	}
 	return plan
@@ -57,7 +57,7 @@ var faultHints = map[FaultKind]faultHint{
 	"lose-synced-tail":        {weight: 2, after: workload.Open},
 	"move-replicas":           {weight: 2},
 	"old-disk-datanode":       {weight: 3, after: workload.Open},
-	"partition-raft-peer":     {weight: 3, minDuration: 2 * time.Second},
+	"partition-raft-peer":     {weight: 3, minDuration: 6 * time.Second},
 	"reformat-namenode":       {weight: 3},
 	"retire-datanode":         {minDuration: 6 * time.Second},
 	"sync-error-datanode":     {weight: 3},
@@ -66,21 +66,24 @@ var faultHints = map[FaultKind]faultHint{
 
 func (g *planGenerator) drawShape() Shape {
 	s := Shape{
-		NameNodes:   drawOne(g.rng, 1, 1, 1, 1, 1, 1, 3, 3, 3, 5),
-		NameDirs:    drawOne(g.rng, 1, 2),
-		Racks:       drawOne(g.rng, 0, 0, 2, 3),
-		BlockTokens: g.rng.IntN(3) == 0,
-		SlowScrub:   g.rng.IntN(3) == 0,
-		Clients:     drawOne(g.rng, 2, 3, 4),
-		SmallBlocks: g.rng.IntN(2) == 0,
-		Lease:       drawOne(g.rng, 10*time.Second, 10*time.Second, 40*time.Second),
+		NameNodes:      1,
+		NameDirs:       drawOne(g.rng, 1, 2),
+		Racks:          drawOne(g.rng, 0, 0, 2, 3),
+		BlockTokens:    g.rng.IntN(3) == 0,
+		SlowScrub:      g.rng.IntN(3) == 0,
+		Clients:        drawOne(g.rng, 2, 3, 4),
+		SmallBlocks:    g.rng.IntN(2) == 0,
+		Lease:          drawOne[time.Duration](g.rng, 6, 10, 10, 10, 30) * time.Second,
+		CheckpointTxns: drawOne(g.rng, 25, 100, 100),
 	}
-	if s.NameNodes > 1 {
+	// Raft groups and arrays take several times as much CPU time, so fewer plans have them.
+	if g.rng.IntN(10) < 3 {
+		s.NameNodes = drawOne(g.rng, 3, 3, 3, 3, 3, 3, 3, 5)
 		s.SlowClock = g.rng.IntN(3) == 0
 		s.FormationCrashes = !s.SlowClock && g.rng.IntN(2) == 0
 		s.JournalNode = !s.SlowClock && g.rng.IntN(4) == 0
 	}
-	if g.rng.IntN(4) == 0 {
+	if g.rng.IntN(6) == 0 {
 		s.ArrayDisks = drawOne(g.rng, 3, 4)
 	} else {
 		s.Volumes = drawOne(g.rng, 1, 2)
@@ -102,7 +105,7 @@ func (g *planGenerator) drawShape() Shape {
 // crash, which the cluster must hide from its clients.
 func (g *planGenerator) drawInitialFiles() Round {
 	var round Round
-	for range 2 + 2*len(g.shape.Schemes) {
+	for range 2 + len(g.shape.Schemes) {
 		step := g.drawOp(workload.Create)
 		step.Required = true
 		round = append(round, step)
@@ -119,9 +122,9 @@ func (g *planGenerator) drawInitialFiles() Round {
 func (g *planGenerator) drawRound() Round {
 	var round Round
 	budget := newDamageBudget(g.shape)
-	for range 5 + g.rng.IntN(6) {
+	for range 6 + g.rng.IntN(10) {
 		// The fault's events are counted from the start of these operations.
-		for range 1 + g.rng.IntN(4) {
+		for range drawOne(g.rng, 1, 1, 1, 2, 3) {
 			round = append(round, g.drawOp(drawOne(g.rng, g.ops...)))
 		}
 		if info, ok := g.drawFaultKind(budget); ok {
@@ -129,7 +132,7 @@ func (g *planGenerator) drawRound() Round {
 			round = append(round, g.drawAimedFault(info)...)
 		}
 	}
-	for range g.rng.IntN(4) {
+	for range g.rng.IntN(3) {
 		round = append(round, g.drawOp(drawOne(g.rng, g.ops...)))
 	}
 	return round
@@ -181,9 +184,10 @@ func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
 
 func (g *planGenerator) drawFault(info FaultInfo) Step {
 	const ms = time.Millisecond
-	// The durations lie on both sides of an election timeout (0.5 s), and of the times after which
+	// The durations lie on both sides of an election timeout (0.75 s), and of the times after which
 	// a DataNode is stale (4 s) and dead (14 s).
-	duration := drawOne(g.rng, 50*ms, 300*ms, 300*ms, 2000*ms, 2000*ms, 6000*ms, 6000*ms, 17000*ms)
+	duration := drawOne(g.rng, 50*ms, 300*ms, 300*ms, 2500*ms, 2500*ms, 2500*ms, 6000*ms,
+		6000*ms, 17000*ms)
 	duration = max(duration, faultHints[info.Kind].minDuration)
 	if info.DelaysDamage {
 		duration = min(duration, 2*time.Second) // the other faults wait for its end

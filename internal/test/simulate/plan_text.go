@@ -114,6 +114,7 @@ func (s *Shape) textFields() []textField {
 		{"slow-clock", &s.SlowClock},
 		{"journalnode", &s.JournalNode},
 		{"formation-crashes", &s.FormationCrashes},
+		{"checkpoint-txns", &s.CheckpointTxns},
 		{"datanodes", &s.DataNodes},
 		{"racks", &s.Racks},
 		{"volumes", &s.Volumes},
