@@ -23,7 +23,7 @@ const (
 //	healthy          the full redundancy of the whole stripe
 //	corrupt          a healthy replica, or enough blocks to reconstruct one
 //
-// A corrupt replica is usually intact for the most part, so the last one is never deleted.
+// A corrupt replica is usually intact for the most part, so an unrecoverable block keeps it.
 func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	if r.State.IsCorrupt() {
 		return s.checkCorruptDeletion(b, r)
@@ -95,8 +95,9 @@ func (s *Stripe) chooseDeletions(b *Block, want int) (chosen []*Volume) {
 	})
 	kept := b.LiveVolumes()
 	for len(kept) > max(1, b.Replication) && len(candidates) > 0 {
+		surplus, _ := MatchStorageTypes(b.Policy, len(kept)-1, kept)
 		worst := slices.MaxFunc(candidates, func(x, y Replica) int {
-			return cmp.Compare(s.deletionScore(b, x, kept), s.deletionScore(b, y, kept))
+			return cmp.Compare(s.deletionScore(b, x, kept, surplus), s.deletionScore(b, y, kept, surplus))
 		})
 		chosen = append(chosen, worst.Volume)
 		candidates = slices.DeleteFunc(candidates, func(r Replica) bool { return r == worst })
@@ -116,13 +117,12 @@ const (
 	weightUnverifiable = 2 // it is unverified, and its DataNode cannot verify it
 )
 
-// deletionScore rates replica r of b, whose live replicas are on the given volumes. The replica
-// with the highest score is the first to be deleted.
-func (s *Stripe) deletionScore(b *Block, r Replica, live []*Volume) (score float64) {
-	if b.Replication > 1 && spansTwoRacks(live, r.Volume) {
+// deletionScore rates replica r of b, given the volumes of the live replicas and those of an
+// unneeded storage type. The replica with the highest score is the first to be deleted.
+func (s *Stripe) deletionScore(b *Block, r Replica, live, surplus []*Volume) (score float64) {
+	if b.Replication > 1 && len(s.Cluster.Racks) > 1 && spansTwoRacks(live, r.Volume) {
 		score += weightSpareRack
 	}
-	surplus, _ := MatchStorageTypes(b.Policy, len(live)-1, live)
 	if slices.ContainsFunc(surplus, func(v *Volume) bool { return v.Report.Type == r.Report.Type }) {
 		score += weightSurplusType
 	}

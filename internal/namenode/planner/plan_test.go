@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
 )
 
 var (
@@ -76,4 +78,12 @@ func TestHadoopDataNodeGetsNoBlockOfAParityGroup(t *testing.T) {
 	p := s.Plan(s.subject, Options{Repair: true})
 	require.Empty(t, p.Targets)
 	require.True(t, p.ShrinkGroup)
+}
+
+func TestCopyOnABetterRackIsKeptDespiteItsStorageType(t *testing.T) {
+	s := newECStripe(2, 1)
+	s.setNodes(2, emptyNode, emptyNode, healthyNode, nodeCase{"other rack", "healthy"})
+	s.volumes[3].Report.Type = dfs.StorageArchive
+	s.Analyze()
+	require.Same(t, &s.volumes[2], s.Plan(s.subject, Options{}).Delete[0])
 }

@@ -218,10 +218,10 @@ func (b *Block) countReplicas() {
 func (s *Stripe) assignNode(b *Block, visited *[]*Node) bool {
 	replicas := b.Replicas
 	if len(s.Blocks) > 1 && b.Count(Live) > 1 {
-		live := b.LiveVolumes()
+		// Storage types are ignored, or a copy made for a better rack could be deleted again.
 		replicas = slices.Clone(replicas)
 		slices.SortStableFunc(replicas, func(x, y Replica) int {
-			return cmp.Compare(s.deletionScore(b, x, live), s.deletionScore(b, y, live))
+			return cmp.Compare(s.deletionScore(b, x, nil, nil), s.deletionScore(b, y, nil, nil))
 		})
 	}
 	for _, r := range replicas {
