@@ -87,3 +87,11 @@ func TestCopyOnABetterRackIsKeptDespiteItsStorageType(t *testing.T) {
 	s.Analyze()
 	require.Same(t, &s.volumes[2], s.Plan(s.subject, Options{}).Delete[0])
 }
+
+func TestRAID5BlockIsReconstructedBeforeItsStaleReplicaIsDeleted(t *testing.T) {
+	s := newParityStripe(1)
+	s.setNodes(2, emptyNode, emptyNode, nodeCase{"normal", "outdated"})
+	p := s.Plan(s.subject, Options{Repair: true})
+	require.Len(t, p.Targets, 1)
+	require.Empty(t, p.Delete)
+}

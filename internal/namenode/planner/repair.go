@@ -178,6 +178,8 @@ func (r *repair) reuseNodeOfUnusableReplica() WaitReason {
 		case replica.State == Deleting, replica.State == Invalidated, slices.Contains(r.plan.Delete, replica.Volume):
 			wait = WaitDeletion
 		case replica.State != Corrupt:
+		case replica.Stale && r.s.Parity != nil && b.Kind == dfs.BlockOfFile && !b.Readable && !r.mayShareNode:
+			// Shrinking the group is safer: the data is reconstructed before anything is deleted.
 		case b.Readable || replica.Stale || n.IsHadoop: // cannot be replaced in place
 			if !r.opts.NoDeletion && r.s.CheckDeletion(b, replica) != Unsafe {
 				obstacles = append(obstacles, replica.Volume)
