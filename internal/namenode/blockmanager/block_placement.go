@@ -161,22 +161,27 @@ func (p *placement) chooseTargets(count int) []*storage {
 	}
 }
 
+// busyThreshold returns the number of open streams above which a DataNode is avoided as a target, or
+// 0 if there is no limit.
+func (m *Manager) busyThreshold() float64 {
+	if m.cfg.Place.IgnoreLoad {
+		return 0
+	}
+	var streams, nodes float64
+	for _, n := range m.registry.live {
+		if n.InService() {
+			streams += float64(n.Xceivers)
+			nodes++
+		}
+	}
+	return m.cfg.Place.LoadFactor * streams / max(1, nodes)
+}
+
 // computeLoadAndRackLimits computes the load above which a node is busy, and the maximum replicas
 // per rack.
 func (p *placement) computeLoadAndRackLimits(total int) {
 	m := p.m
-	if !m.cfg.Place.IgnoreLoad {
-		var sum, n float64
-		for _, d := range m.registry.live {
-			if d.InService() {
-				sum += float64(d.xceivers)
-				n++
-			}
-		}
-		if n > 0 {
-			p.maxLoad = m.cfg.Place.LoadFactor * sum / n
-		}
-	}
+	p.maxLoad = m.busyThreshold()
 	// As in HDFS, a rack gets an even share of the replicas plus one, and never all of them.
 	p.maxPerRack = total
 	if len(m.cluster.Racks) > 1 && total > 1 {
@@ -272,7 +277,7 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 	if inRack >= p.maxPerRack && p.strict {
 		return false
 	}
-	if p.strict && (p.maxLoad > 0 && float64(n.xceivers) > p.maxLoad || p.shouldAvoidStaleNode(n)) {
+	if p.strict && (p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad || p.shouldAvoidStaleNode(n)) {
 		return false
 	}
 	for i, t := range p.types {

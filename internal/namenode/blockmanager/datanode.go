@@ -44,7 +44,6 @@ type node struct {
 	planner.Node
 	addr          netip.Addr
 	rack          *rack
-	xceivers      uint32
 	storages      []*storage // the DataNode's storages, excluding failed ones
 	failedVolumes int        // number of failed volumes, as reported by the DataNode
 	lostCapacity  int64      // bytes on failed volumes

@@ -225,7 +225,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 	}
 	n.LastHeartbeat = now
 	more, before := h.FailedVolumes > n.failedVolumes, n.info.Capacity
-	n.xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
+	n.Xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
 	// Request a block report for a new or returned storage, since the DataNode may not know that
 	// the NameNode dropped it. A Hadoop DataNode sends one unprompted.
 	if m.updateStorages(n, h.Storages) && !n.IsHadoop {
@@ -255,7 +255,7 @@ func (m *Manager) refreshDatanodeInfo(n *node) *dfs.DatanodeInfo {
 	info.DatanodeID = n.ID
 	info.Location = n.Rack
 	info.Admin = n.Admin
-	info.Xceivers = n.xceivers
+	info.Xceivers = n.Xceivers
 	info.FailedVolumes = n.failedVolumes
 	info.LastUpdate, info.LastUpdateMono = n.LastHeartbeat.UnixMilli(), m.monotonicMillis(n.LastHeartbeat)
 	info.Capacity = 0

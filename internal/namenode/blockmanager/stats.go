@@ -98,7 +98,7 @@ func (m *Manager) addNodeStats(st *Stats, n *node, now time.Time) {
 	st.NonDFSUsed += n.info.NonDFSUsed
 	st.Remaining += n.info.Remaining
 	st.PoolUsed += n.info.PoolUsed
-	st.Xceivers += int64(n.xceivers)
+	st.Xceivers += int64(n.Xceivers)
 }
 
 func (m *Manager) parityStats() raidgroup.Stats {

@@ -10,9 +10,10 @@ import (
 // Cluster holds the live DataNodes and the settings that planning depends on.
 type Cluster struct {
 	Settings
-	Now   time.Time
-	Nodes []*Node        // live DataNodes, in no particular order
-	Racks map[string]int // in-service DataNodes per rack; racks without any are omitted
+	Now     time.Time
+	Nodes   []*Node        // live DataNodes, in no particular order
+	Racks   map[string]int // in-service DataNodes per rack; racks without any are omitted
+	MaxLoad float64        // Node.Xceivers above which a DataNode is busy; 0 for no limit
 }
 
 // Settings holds the configuration properties that planning depends on.
@@ -38,9 +39,10 @@ type Node struct {
 	CanVerify     bool // the DataNode verifies a replica on request and reports the result
 	LastHeartbeat time.Time
 	RegisteredAt  time.Time
-	Transfers     int  // number of scheduled or running transfers and reconstructions
-	Parities      int  // number of RAID-5 parity blocks on the DataNode
-	Reporting     bool // a volume has not sent its full block report yet
+	Xceivers      uint32 // number of open data transfer streams
+	Transfers     int    // number of scheduled or running transfers and reconstructions
+	Parities      int    // number of RAID-5 parity blocks on the DataNode
+	Reporting     bool   // a volume has not sent its full block report yet
 	// Unsettled is set while the DataNode may still execute deletions that a previous NameNode
 	// commanded, so its replicas cannot be relied on.
 	Unsettled bool

@@ -95,3 +95,16 @@ func TestRAID5BlockIsReconstructedBeforeItsStaleReplicaIsDeleted(t *testing.T) {
 	require.Len(t, p.Targets, 1)
 	require.Empty(t, p.Delete)
 }
+
+func TestRepairAvoidsBusyDataNodesAndFallbackStorage(t *testing.T) {
+	s := newReplicatedStripe(3)
+	s.setNodes(0, healthyNode, healthyNode, emptyNode, emptyNode)
+	s.Cluster.MaxLoad = 1
+	s.nodes[2].Xceivers = 2
+	for seed := range uint64(20) {
+		require.Same(t, &s.volumes[3], s.Plan(s.subject, Options{Repair: true, Seed: seed}).Targets[0])
+	}
+	s.volumes[2].Report.Type = dfs.StorageArchive
+	s.nodes[3].Reporting = true
+	require.Equal(t, WaitBlockReport, s.Plan(s.subject, Options{Repair: true}).Wait)
+}

@@ -102,7 +102,10 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 			case !b.Readable && n.Transfers >= c.MaxStreamsHard:
 				wait = WaitStreamLimit
 			default:
-				probes++
+				// Keep looking as long as the block would stay on a single rack.
+				if len(kept) == 0 || len(c.Racks) < 2 || countVolumesOnRack(kept, n.Rack) < len(kept) {
+					probes++
+				}
 				if cost := r.rankTarget(n, kept); best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
 					best, bestCost = v, cost
 				}
@@ -110,6 +113,9 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 		}
 		if best != nil {
 			return best, NotWaiting
+		}
+		if wait != WaitNoTarget && r.plan.Priority != PriorityHighest {
+			break // wait for the right storage type
 		}
 	}
 	return nil, wait
@@ -141,10 +147,11 @@ func (s *Stripe) isNodeTaken(n *Node) bool {
 }
 
 // targetCost ranks a target DataNode. Costs compare lexicographically, and the lowest wins.
-type targetCost [5]int
+type targetCost [6]int
 
-// rankTarget prefers, in this order: a DataNode that is not stale, a rack with little of the stripe,
-// a DataNode without any of it, few parity blocks if the block is one, and few transfers.
+// rankTarget prefers, in this order: a DataNode that is not stale, a rack with little of the
+// stripe, a DataNode without any of it, one that is not busy, few parity blocks if the block is
+// one, and few transfers.
 func (r *repair) rankTarget(n *Node, kept []*Volume) (cost targetCost) {
 	if r.s.Cluster.IsStale(n) {
 		cost[0] = 1
@@ -156,10 +163,13 @@ func (r *repair) rankTarget(n *Node, kept []*Volume) (cost targetCost) {
 	if r.mayShareNode && r.s.isNodeTaken(n) {
 		cost[2] = 1
 	}
-	if r.b.Kind == dfs.BlockOfParity {
-		cost[3] = n.Parities
+	if limit := r.s.Cluster.MaxLoad; limit > 0 && float64(n.Xceivers) > limit {
+		cost[3] = 1
 	}
-	cost[4] = n.Transfers
+	if r.b.Kind == dfs.BlockOfParity {
+		cost[4] = n.Parities
+	}
+	cost[5] = n.Transfers
 	return cost
 }
 
