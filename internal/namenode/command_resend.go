@@ -8,8 +8,7 @@ import (
 )
 
 // heartbeatResponseCache keeps the commands last sent to each DataNode until it acknowledges them.
-// Transfers and recoveries are rescheduled after a timeout anyway, but a lost invalidate command
-// would be noticed only at the next full block report, hours later.
+// Otherwise a lost command would be repeated only after its deadline, minutes later.
 //
 //	heartbeat 7, acks 6  ->  delete A      the connection breaks
 //	heartbeat 8, acks 6  ->  delete A      nothing new until that is acknowledged

@@ -149,7 +149,7 @@ func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
 		return dfs.Block{}, false
 	}
 	s, b := m.loadBlock(id)
-	// While lost replicas are still being removed, the planner would count too many.
+	// Until the replicas that a block report omitted are removed, the planner counts too many.
 	if b == nil || m.sweep.dirtyStorages > 0 {
 		m.requeueDeletion(id, sl)
 		return dfs.Block{}, false

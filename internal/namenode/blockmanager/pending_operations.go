@@ -17,9 +17,10 @@ import (
 //   - Its deadline passes.
 type operation struct {
 	operationKey
-	id       uint64 // the dfs.Command.ID, or 0 if there is no command
-	deadline time.Time
-	index    int // position in operationTable.byDeadline
+	id        uint64 // the dfs.Command.ID, or 0 if there is no command
+	deadline  time.Time
+	hasResult bool // the command has finished without success, and is retried at the deadline
+	index     int  // position in operationTable.byDeadline
 
 	targets    []*storage    // for a repair, the storages that have not reported the new replica yet
 	deleteFrom *node         // for a move between DataNodes, the one that gives up its replica
@@ -144,9 +145,13 @@ func (m *Manager) failOperation(op *operation) {
 	case op.kind == dfs.CmdReconstruct:
 		m.groups.AbortEncode(op.block)
 	case op.kind == dfs.CmdInvalidate:
-		// The deletions could still be running, so only a block report can show what is left.
 		for _, id := range op.deletions {
-			if m.findDeletion(op.node, id, slotExcess|slotSent) != nil {
+			switch sl := m.findDeletion(op.node, id, slotExcess|slotSent); {
+			case sl == nil:
+			case op.hasResult:
+				m.requeueDeletion(id, sl)
+			case !op.node.IsHadoop: // a Hadoop DataNode would have to register again
+				// The deletion could still be running, so only a block report can show what is left.
 				op.node.needsFullReport = true
 			}
 		}
@@ -186,13 +191,10 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 	for _, result := range results {
 		switch op := m.pending.byID[result.ID]; {
 		case op == nil || op.node.ID.UUID != nodeUUID:
-		case op.kind == dfs.CmdInvalidate:
-			m.removeOperation(op)
-			for _, id := range op.deletions {
-				if sl := m.findDeletion(op.node, id, slotExcess|slotSent); sl != nil && result.Err != "" {
-					m.requeueDeletion(id, sl)
-				}
-			}
+		case op.kind == dfs.CmdVerify, op.kind == dfs.CmdInvalidate && result.Err != "":
+			// The verification had no verdict, or a replica remains. Delay the next attempt.
+			op.hasResult = true
+			m.pending.shortenDeadline(op, m.now.Add(m.cfg.Liveness.Stale))
 		case result.Err != "":
 			m.failOperation(op)
 		case len(op.targets) > 0: // the targets have the replica, so their reports are on the way

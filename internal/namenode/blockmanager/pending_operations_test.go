@@ -49,6 +49,7 @@ func TestUnsuccessfulDeletionIsRepeated(t *testing.T) {
 		for _, n := range w.nodes {
 			if commands := w.sendHeartbeat(n); len(commands) > 0 && hasResult {
 				w.m.ProcessCommandResults(w.now, n.reg.Node.UUID, []dfs.CommandResult{{ID: commands[0].ID, Err: "disk error"}})
+				require.Empty(t, w.sendHeartbeat(n), "the retry is delayed")
 			}
 		}
 		w.ignoreCommands = false
