@@ -21,7 +21,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	if old := m.registry.byAddr[dataNodeAddressKey(r.Node)]; old != nil && old.ID.UUID != r.Node.UUID {
-		m.removeNode(now, old)
+		m.removeNode(old)
 	}
 	n := m.registry.nodes[r.Node.UUID]
 	if n == nil {
@@ -51,7 +51,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 		s.FullyReported, s.fullReport.inProgress = false, false
 	}
 	n.updateAwaitingBlockReportFlag()
-	m.setAdminState(now, n, r.Admin)
+	m.setAdminState(n, r.Admin)
 	m.refreshDatanodeInfo(n)
 }
 
@@ -190,7 +190,7 @@ func (m *Manager) markDataNodeDead(n *node) {
 }
 
 // removeNode declares a DataNode dead and removes it from the registry.
-func (m *Manager) removeNode(now time.Time, n *node) {
+func (m *Manager) removeNode(n *node) {
 	n.Admin = dfs.AdminNormal
 	m.markDataNodeDead(n)
 	delete(m.registry.nodes, n.ID.UUID)
@@ -207,7 +207,7 @@ func (m *Manager) RemoveNodes(now time.Time, match func(dfs.DatanodeID) bool) []
 	for _, n := range m.registry.nodes {
 		if match(n.ID) {
 			removed = append(removed, n.ID)
-			m.removeNode(now, n)
+			m.removeNode(n)
 		}
 	}
 	return removed
@@ -288,14 +288,14 @@ func (m *Manager) SetAdminStates(now time.Time, want func(dfs.DatanodeID) dfs.Ad
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	for _, n := range m.registry.nodes {
-		m.setAdminState(now, n, want(n.ID))
+		m.setAdminState(n, want(n.ID))
 		m.refreshDatanodeInfo(n)
 	}
 }
 
 // setAdminState returns a node to service, or starts its decommissioning or maintenance.
 // finishRedundancyScan completes the transition once no block depends on the node.
-func (m *Manager) setAdminState(now time.Time, n *node, want dfs.AdminState) {
+func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 	switch {
 	case want == n.Admin,
 		want == dfs.AdminDecommissioning && n.Admin == dfs.AdminDecommissioned,

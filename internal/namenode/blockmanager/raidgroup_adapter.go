@@ -37,7 +37,7 @@ func (v groupAdapter) ScheduleEncode(n *planner.Node, c dfs.Command) {
 // AddReplica records a new replica of b on the volume, as corrupt unless good is true.
 func (v groupAdapter) AddReplica(vol *planner.Volume, b dfs.Block, good bool) {
 	s := v.m.registry.storageOf(vol)
-	if s == nil || s.Lost {
+	if s == nil {
 		return
 	}
 	v.m.processReportedReplica(s, b, dfs.ReplicaFinalized, incrementalReport)
