@@ -200,3 +200,21 @@ func BenchmarkTick(b *testing.B) {
 	b.ReportMetric(float64(sum.Microseconds())/float64(slices), "us/slice")
 	b.ReportMetric(float64(longest.Microseconds()), "longest-us")
 }
+
+// BenchmarkReturningDataNode measures the block report of a DataNode whose 150,000 blocks are all
+// under-replicated, so that each is planned again.
+func BenchmarkReturningDataNode(b *testing.B) {
+	m, reports, now := newManagerAndBlockReports(b, 500_000)
+	for d, list := range reports {
+		sendFullBlockReport(b, m, now, d, 1, list)
+	}
+	m.SetStartupMode(now, false)
+	for id := uint64(2); b.Loop(); id += 2 {
+		b.StopTimer()
+		sendFullBlockReport(b, m, now, 0, id, nil)
+		for m.Tick(now) {
+		}
+		b.StartTimer()
+		sendFullBlockReport(b, m, now, 0, id+1, reports[0])
+	}
+}

@@ -209,7 +209,7 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 	}
 	current := b.GenStamp == f.GenStamp
 	if current && state == dfs.ReplicaFinalized && b.Length == f.Length {
-		m.processUpToDateFinalizedReplica(s, b, r, kind)
+		m.processUpToDateFinalizedReplica(s, b, r, &f, kind)
 		m.replicas.freeRecordIfEmpty(b.ID, r)
 		return
 	}
@@ -238,7 +238,7 @@ func (m *Manager) catchUpOnBlockCompletion(id dfs.BlockID, r *blockRecord, f dfs
 
 // processUpToDateFinalizedReplica processes a finalized replica with the right generation stamp and
 // length.
-func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *blockRecord, kind reportKind) {
+func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *blockRecord, f *dfs.BlockMeta, kind reportKind) {
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	if sl == nil {
 		m.addReplica(b.ID, r, s)
@@ -248,8 +248,9 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 		m.stopAwaitingReplica(b.ID, r, s)
 		deleteFrom := m.markRepairTargetDone(b.ID, r, s)
 		// A block in a parity group or block group is evaluated with its whole group instead.
-		if r.flags&flagGroup == 0 {
-			m.evaluateBlockRedundancy(b.ID)
+		// Excess replicas are chosen by the scan that follows a storage's first block report.
+		if !m.startup && r.flags&flagGroup == 0 && (s.FullyReported || r.flags&(flagPriority|flagWait) != 0) {
+			m.evaluateCompleteBlock(b.ID, *f)
 		}
 		if deleteFrom != nil {
 			m.applyBalancerDeleteHint(b.ID, deleteFrom.ID.UUID)

@@ -131,6 +131,11 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 		m.catchUpOnBlockCompletion(id, r, f)
 		m.updateParityGroupMembershipFlags(id, r, f)
 	}
+	m.evaluateCompleteBlock(id, f)
+}
+
+// evaluateCompleteBlock is evaluateBlockRedundancy for a complete block whose metadata is f.
+func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, f dfs.BlockMeta) {
 	s, b := m.loadBlockWithMeta(id, f, &m.scratch)
 	if b == nil {
 		return
