@@ -96,6 +96,9 @@ func TestReplicaThatCannotBeReloadedCanBeDeleted(t *testing.T) {
 	require.Error(t, w.Sync())
 	w.Close()
 	require.Error(t, recoverReplicaToLength(s, 2, 3000))
+	reported := s.Replicas(w.Storage())
+	require.Len(t, reported, 1)
+	require.Equal(t, dfs.ReplicaRWR, reported[0].State)
 
 	require.NoError(t, s.Invalidate(testBlock(1, 1)))
 

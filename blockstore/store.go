@@ -333,7 +333,13 @@ func (r *replica) blockReportEntry() (Replica, bool) {
 	if x.State == dfs.ReplicaRUR {
 		x.State = r.stateBeforeRecovery
 	}
-	return x, x.State != dfs.ReplicaTemporary && r.broken == nil && !r.removed
+	if x.State == dfs.ReplicaTemporary {
+		return x, false
+	}
+	if r.broken != nil {
+		x.State = dfs.ReplicaRWR // it cannot be read, but the NameNode must recover or delete it
+	}
+	return x, !r.removed
 }
 
 // chooseVolume picks the volume for a new replica: the preferred one if it has space, otherwise the
