@@ -134,8 +134,7 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 		err = s.replaceReplicaWithMovedCopyLocked(old, to)
 	}
 	if err != nil {
-		_ = to.vol.fs.Remove(to.dataPath()) // if removal fails, startup keeps one of the two identical copies
-		_ = to.vol.fs.Remove(to.metaPath())
+		_ = to.removeFilesLocked() // RetryDeletions repeats what fails
 		s.unlockReplica(old)
 		s.unlockReplica(r)
 		return Replica{}, err

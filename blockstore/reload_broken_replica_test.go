@@ -108,3 +108,33 @@ func TestReplicaThatCannotBeReloadedCanBeDeleted(t *testing.T) {
 	f.SetHook(nil)
 	writeReplica(t, s, 1, 3, data)
 }
+
+// No block report lists a failed copy, so the NameNode would never have its files deleted.
+func TestFailedCopyLeavesNoFiles(t *testing.T) {
+	for _, shadow := range []bool{false, true} {
+		for step := 0; ; step++ {
+			f := faultfs.New(vfs.NewMem())
+			s := openTestStore(t, testConfig(f, "/v"))
+			first := f.OpCount() + step
+			f.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+				return op.Index >= first && op.IsMutation()
+			}))
+			w, err := s.Create(CreateOptions{Block: testBlock(1, 1), Temporary: true, Shadow: shadow})
+			if err == nil {
+				if err = writePackets(w, patternBytes(1000), 0, 1024); err == nil {
+					_, err = w.Finalize()
+				}
+				require.NoError(t, w.Close())
+			}
+			f.SetHook(nil)
+			if err == nil {
+				break
+			}
+			s.RetryDeletions()
+			for _, dir := range []replicaDir{inTmp, inFinalized} {
+				entries, _ := f.ReadDir(s.volumes()[0].replicaDirPath(1, dir)) // it may not exist
+				require.Empty(t, entries, "step %d, shadow %v", step, shadow)
+			}
+		}
+	}
+}

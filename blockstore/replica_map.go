@@ -290,10 +290,14 @@ func (s *Store) unlockReplica(r *replica) {
 		delete(sh.active, r.id)
 		sh.final[r.id] = finalizedEntry{genStamp: r.genStamp, length: r.received, vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
 	}
-	dead := r.broken != nil && r.writer == nil && (r.removed || r.state == dfs.ReplicaTemporary)
+	removed := r.removed
+	dead := r.broken != nil && r.writer == nil && (removed || r.state == dfs.ReplicaTemporary)
 	r.mu.Unlock()
 	sh.mu.Unlock()
 	if dead {
+		if !removed {
+			r.removeTemporaryFilesLocked()
+		}
 		s.removeFromReplicaMap(r)
 		return
 	}

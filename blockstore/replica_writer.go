@@ -86,8 +86,7 @@ func (s *Store) Create(o CreateOptions) (*Writer, error) {
 	}
 	if err := r.createFiles(); err != nil {
 		err = s.handleIOError(v, "create "+r.id.String(), err)
-		_ = v.fs.Remove(r.dataPath()) // if removal fails, startup quarantines the files
-		_ = v.fs.Remove(r.metaPath())
+		_ = r.removeFilesLocked() // RetryDeletions repeats what fails
 		s.removeFromReplicaMap(r)
 		return nil, err
 	}
@@ -442,6 +441,15 @@ func (w *Writer) Close() error {
 	}
 	r.io.Unlock()
 	return nil
+}
+
+// removeTemporaryFilesLocked deletes the files of a temporary replica after an I/O error, which may
+// have interrupted their move to another directory.
+func (r *replica) removeTemporaryFilesLocked() {
+	for _, dir := range []replicaDir{inFinalized, inRBW, inTmp} {
+		r.dir = dir
+		_ = r.removeFilesLocked() // RetryDeletions repeats what fails
+	}
 }
 
 // removeFilesLocked deletes a replica's files, data file first. After a crash, a meta file without

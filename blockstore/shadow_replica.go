@@ -34,7 +34,7 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 	}
 	if err := renameReplacementFiles(r, to); err != nil {
 		err = s.markReplicaUnusableLocked(r, "finalize", err)
-		_ = to.vol.fs.Remove(to.metaPath()) // if removal fails, startup quarantines the file
+		_ = to.removeFilesLocked() // RetryDeletions repeats what fails
 		s.removeFromReplicaMap(to)
 		s.unlockReplica(r)
 		return Replica{}, err
