@@ -174,22 +174,38 @@ func (m *Manager) ExpectedLocations(id dfs.BlockID) (list []dfs.Target) {
 }
 
 // HasAbsentPipelineNode reports whether a DataNode of the block's write pipeline is dead or has not
-// sent its full block reports. Such a DataNode could hold a longer replica than the known ones. An
-// open block group holds no acknowledged data, so its absent DataNodes are ignored after twice the
-// heartbeat expiry time.
+// sent its full block reports. Such a DataNode could hold a longer replica than the known ones. Absent
+// DataNodes are ignored after twice the heartbeat expiry time, unless they may have the only copy
+// of acknowledged data.
 func (m *Manager) HasAbsentPipelineNode(id dfs.BlockID) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return slices.ContainsFunc(m.underConstructionStates(id), func(o *openBlock) bool {
 		return slices.ContainsFunc(o.replicas, func(p openReplica) bool {
 			n := p.storage.node
-			if id.IsStriped() && m.now.Sub(n.LastHeartbeat) > 2*m.cfg.heartbeatExpiry() {
+			if m.now.Sub(n.LastHeartbeat) > 2*m.cfg.heartbeatExpiry() && !m.dependsOnAbsentNodes(o) {
 				return false
 			}
 			return m.registry.nodes[n.ID.UUID] == n && // ignore a DataNode whose address now belongs to another DataNode
 				(!n.Alive || slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.FullyReported }))
 		})
 	})
+}
+
+// dependsOnAbsentNodes reports whether an open block may have acknowledged bytes that no live
+// DataNode has. An open block group has none. Otherwise, either the edit log shows such bytes, or
+// the write had begun and no DataNode of its pipeline, all of which received them, is left.
+func (m *Manager) dependsOnAbsentNodes(o *openBlock) bool {
+	if o.id.IsStriped() {
+		return false
+	}
+	f, _ := m.src.Block(o.id)
+	begun, reachable := false, false
+	for _, p := range o.replicas {
+		begun = begun || p.reported || p.missing
+		reachable = reachable || (p.target || p.genStamp >= f.GenStamp) && p.storage.node.Alive
+	}
+	return f.Length > 0 || begun && !reachable
 }
 
 // IsPipelineAlive reports whether all DataNodes of the block's pipeline are known and alive, so

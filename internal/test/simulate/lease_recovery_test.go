@@ -16,6 +16,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/namenode"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/web/fsck"
@@ -424,5 +425,24 @@ func TestEmptyAppendLeavesReplicasUnchanged(t *testing.T) {
 		require.NoError(s.t, s.writer.Close())
 		require.Equal(s.t, before, s.lastBlock().Block)
 		s.requireWrittenDataReadable()
+	})
+}
+
+func TestUnwrittenBlockIsDroppedAfterLossOfDataNode(t *testing.T) {
+	cfg := Config{Datanodes: 2, NameNode: func(nn *namenode.Config) {
+		nn.Leases.Soft = 5 * time.Second
+		nn.Leases.Hard = 10 * time.Second
+	}}
+	runRecoveryTest(t, "", cfg, func(s *recoveryFixture) {
+		root := &dfs.Caller{User: User}
+		_, err := s.NameNode().Create(s.ctx, root, &dfs.CreateRequest{
+			Path: "/f", Holder: "writer", Flags: dfs.CreateFlagCreate, Replication: 2, BlockSize: BlockSize})
+		require.NoError(s.t, err)
+		_, err = s.NameNode().AddBlock(s.ctx, root, &dfs.AddBlockRequest{Path: "/f", Holder: "writer"})
+		require.NoError(s.t, err)
+		s.killNodes(s.DataNodes[0])
+		require.False(s.t, s.recoverLease(20*time.Second))
+		require.True(s.t, s.recoverLease(time.Minute))
+		require.Zero(s.t, s.fileLength())
 	})
 }
