@@ -474,3 +474,28 @@ func TestAckedDataSurvivesVolumeUnplug(t *testing.T) {
 	}
 	t.Logf("pulled at %d operations", tried-1)
 }
+
+func TestReplicaFoundAfterKillSurvivesPowerFailure(t *testing.T) {
+	m := vfs.NewMem()
+	f := faultfs.New(m)
+	s := openTestStore(t, testConfig(f, "/v"))
+	data := patternBytes(1000)
+	w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, data, 0, 1024))
+	killed := false
+	f.SetHook(faultfs.FailOn(vfs.ErrPowerOff, func(op faultfs.Op) bool {
+		killed = killed || op.Kind == faultfs.SyncDir
+		return killed && op.IsMutation()
+	}))
+	_, err = w.Finalize()
+	require.Error(t, err)
+	require.NoError(t, s.Close())
+
+	found, _ := openTestStore(t, testConfig(m, "/v")).Get(1)
+	require.Equal(t, dfs.ReplicaFinalized, found.State)
+	s = openTestStore(t, testConfig(m.CrashClone(vfs.Choice{}), "/v"))
+	got, err := readRange(s, testBlock(1, 1), 0, 1000)
+	require.NoError(t, err)
+	require.Equal(t, data, got)
+}

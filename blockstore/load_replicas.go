@@ -164,7 +164,12 @@ func indexFileByBlockID(blocks map[dfs.BlockID]*blockFiles, e vfs.Entry, dir rep
 // It checks only names and sizes, so that a DataNode with millions of replicas starts in seconds.
 // The scrub verifies the contents.
 func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex) error {
-	entries, err := v.fs.ReadDir(v.pool + "/finalized/" + subdir)
+	// A killed process may have left names that are not durable, and the NameNode will count them.
+	dir := v.pool + "/finalized/" + subdir
+	if err := v.fs.SyncDir(dir); err != nil {
+		return err
+	}
+	entries, err := v.fs.ReadDir(dir)
 	if err != nil {
 		return err
 	}

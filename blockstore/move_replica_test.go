@@ -193,6 +193,9 @@ func TestMoveSurvivesDiskErrors(t *testing.T) {
 
 func TestCrashDuringReplicaMove(t *testing.T) {
 	runCrashTest(t, []string{"/v", "/a"}, func(o *crashOracle, s *Store) error {
+		if err := errors.Join(s.volumes()[0].failureCause(), s.volumes()[1].failureCause()); err != nil {
+			return err // power failed during startup
+		}
 		for id := uint64(1); id <= 2; id++ {
 			x, ok := s.Get(dfs.BlockID(id))
 			if !ok {
@@ -203,11 +206,9 @@ func TestCrashDuringReplicaMove(t *testing.T) {
 				other = s.volumes()[1].storage
 			}
 			o.phase = "move"
-			if _, _, err := s.Move(context.Background(), MoveOptions{Block: x.Block, Type: dfs.StorageDisk, Storage: other}); err != nil {
-				return err
-			}
-			if err := errors.Join(s.volumes()[0].failureCause(), s.volumes()[1].failureCause()); err != nil {
-				return err // power failed after the move, before deleting the original
+			_, _, err := s.Move(context.Background(), MoveOptions{Block: x.Block, Type: dfs.StorageDisk, Storage: other})
+			if err := errors.Join(err, s.volumes()[0].failureCause(), s.volumes()[1].failureCause()); err != nil {
+				return err // a power failure may show only as a failed volume
 			}
 			if y, ok := s.Get(dfs.BlockID(id)); !ok || y.Storage != other {
 				return errors.New("not moved")
