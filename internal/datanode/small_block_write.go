@@ -73,7 +73,12 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) (err error) {
 	if err != nil {
 		return err
 	}
-	defer r.closeWriter()
+	defer func() {
+		r.closeWriter()
+		if err != nil { // the NameNode must learn of the unfinished replica to have it deleted
+			r.dn.reportReplicaEvent(dfs.EventReceiving, r.w.Block(), r.w.Storage())
+		}
+	}()
 	r.dn.counters.Clients.Writes.Add(1)
 	if r.localWriter {
 		r.dn.counters.Clients.LocalWrites.Add(1)

@@ -446,3 +446,24 @@ func TestUnwrittenBlockIsDroppedAfterLossOfDataNode(t *testing.T) {
 		require.Zero(s.t, s.fileLength())
 	})
 }
+
+func TestUnfinishedSmallInternalBlockIsReplaced(t *testing.T) {
+	runRecoveryTest(t, "", Config{Datanodes: 4}, func(s *recoveryFixture) {
+		scheme, _ := lookUpScheme("xor-2-1")
+		dir, err := scheme.createDir(s.ctx, s.client, 4)
+		require.NoError(s.t, err)
+		s.killNodes(s.DataNodes[3])
+		time.Sleep(20 * time.Second)
+		freeSpace := s.failWithENOSPC(faultfs.Sync, s.DataNodes[0])
+		s.writer, err = s.client.Create(s.ctx, dir.Path+"/f", client.CreateOptions{})
+		require.NoError(s.t, err)
+		s.write(CellSize + 1)
+		require.NoError(s.t, s.writer.Close())
+		isUnfinished := func(name string) bool { return strings.Contains(name, "/rbw/") }
+		require.NotEmpty(s.t, s.DataNodes[0].Disks[0].listFiles(isUnfinished))
+		s.restartNodes(s.DataNodes[3])
+		time.Sleep(2 * time.Minute)
+		freeSpace()
+		require.Empty(s.t, s.DataNodes[0].Disks[0].listFiles(isUnfinished))
+	})
+}
