@@ -155,6 +155,9 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 		m.sweep.dirtyStorages++
 	}
 	n := s.node
+	if first {
+		n.decommission.pass = m.sweep.pass + 1 // a running scan may have missed these replicas
+	}
 	info := m.refreshDatanodeInfo(n)
 	info.LastReport, info.LastReportMono = now.UnixMilli(), m.monotonicMillis(now)
 	// Excess replicas are chosen only once all storages have reported, so rescan the blocks now.

@@ -31,6 +31,9 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 		m.registry.removeFromAddrIndexes(n)
 		m.failCommands(func(other *node) bool { return other == n })
 		n.needsFullReport = false // it reports after registering anyway
+		if !n.Alive && n.Admin == dfs.AdminDecommissioned {
+			n.Admin = dfs.AdminNormal // it may have died before its blocks were copied, so start over
+		}
 		m.removeLiveNode(n)
 	}
 	n.ID = r.Node

@@ -247,6 +247,9 @@ func (m *Manager) finishRedundancyScan() {
 		}
 	}
 	for _, n := range m.registry.nodes {
+		if n.Alive && n.Reporting {
+			continue // its blocks are not known yet
+		}
 		if n.decommission.pass > m.sweep.pass || n.decommission.underReplicated > 0 || hasOpenBlock[n] {
 			continue
 		}

@@ -442,3 +442,20 @@ func TestPublishedNodeInfoIsImmutable(t *testing.T) {
 	require.EqualValues(t, 9, locs[0].Node.CacheUsed)
 	require.Greater(t, locs[0].Node.LastReport, before.LastReport)
 }
+
+func TestReturningDataNodeIsNotDecommissionedWhileNeeded(t *testing.T) {
+	for _, before := range []dfs.AdminState{dfs.AdminNormal, dfs.AdminDecommissioning} {
+		w := newCluster(t, 1)
+		w.createBlock(1)
+		n := w.nodes[0]
+		w.m.SetAdminStates(w.now, func(dfs.DatanodeID) dfs.AdminState { return before })
+		w.stopNodeUntilDeclaredDead(n)
+		n.reg.Admin = dfs.AdminDecommissioning
+		w.m.RegisterDataNode(w.now, &n.reg)
+		w.tickUntilIdle()
+		require.Equal(t, dfs.AdminDecommissioning, w.m.Node(n.reg.Node.UUID).Admin)
+		w.startNode(n)
+		w.waitForRepairs()
+		require.Equal(t, dfs.AdminDecommissioning, w.m.Node(n.reg.Node.UUID).Admin)
+	}
+}
