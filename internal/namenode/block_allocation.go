@@ -124,9 +124,10 @@ func (r *request) prepareAddBlockLocked(req *dfs.AddBlockRequest) (op.Op, []dfs.
 	})
 	if len(targets) < minTargets {
 		_, live := n.blocks.SafeModeCounts()
-		if began, _ := n.active.activeSince(); !n.IsStandalone() && live == 0 && r.now.Sub(began) < reportGracePeriod {
-			// This NameNode became active before any DataNode re-registered with it.
-			return nil, nil, &dfs.Error{Kind: dfs.Retriable, Path: req.Path, Msg: "No DataNode has registered yet with this NameNode, which has just become active"}
+		expectsMore := !n.IsStandalone() && live == 0 || !n.volumes.HaveAllReturned()
+		if began, _ := n.active.activeSince(); expectsMore && r.now.Sub(began) < reportGracePeriod {
+			// This NameNode became active before the DataNodes re-registered with it.
+			return nil, nil, &dfs.Error{Kind: dfs.Retriable, Path: req.Path, Msg: "Too few DataNodes have registered yet with this NameNode, which has just become active"}
 		}
 		excluded := "no"
 		if len(req.Exclude) > 0 {

@@ -34,8 +34,9 @@ type KnownVolumes struct {
 	fs   vfs.FS
 	name string
 
-	mu  sync.Mutex
-	ids map[string]bool
+	mu      sync.Mutex
+	ids     map[string]bool
+	awaited map[string]bool // the volumes that were loaded and have not been added again
 }
 
 // LoadKnownVolumes reads the list of known DataNode volumes from the name directory dir.
@@ -50,7 +51,16 @@ func LoadKnownVolumes(fs vfs.FS, dir string) *KnownVolumes {
 	if err != nil || string(text) != v.encodeLocked() {
 		v.ids = map[string]bool{unknownVolumes: true}
 	}
+	v.awaited = maps.Clone(v.ids)
+	delete(v.awaited, unknownVolumes)
 	return v
+}
+
+// HaveAllReturned reports whether Add has been called for every volume that was loaded.
+func (v *KnownVolumes) HaveAllReturned() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.awaited) == 0
 }
 
 // Add adds a volume to the list by its storage ID. The list may hold a placeholder for volumes that
@@ -59,6 +69,7 @@ func LoadKnownVolumes(fs vfs.FS, dir string) *KnownVolumes {
 func (v *KnownVolumes) Add(storageID string, noOpenFiles bool) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	delete(v.awaited, storageID)
 	if v.ids[storageID] && !(noOpenFiles && v.ids[unknownVolumes]) {
 		return nil
 	}

@@ -467,3 +467,16 @@ func TestUnfinishedSmallInternalBlockIsReplaced(t *testing.T) {
 		require.Empty(s.t, s.DataNodes[0].Disks[0].listFiles(isUnfinished))
 	})
 }
+
+// A NameNode without complete blocks leaves safe mode before any DataNode has registered.
+func TestWriterWaitsForDataNodesAfterNameNodeRestart(t *testing.T) {
+	runRecoveryTest(t, "", Config{Datanodes: 1}, func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.killNodes(s.NameNodes[0], s.DataNodes[0])
+		s.restartNodes(s.NameNodes[0])
+		time.AfterFunc(time.Second, func() { s.startInBackground(s.DataNodes[0]) })
+		s.write(100)
+		require.NoError(s.t, s.writer.Close())
+		s.requireWrittenDataReadable()
+	})
+}
