@@ -40,12 +40,11 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 		return
 	}
 	m.standby.enabled = on
+	// A deposed leader may have applied its successor's edits, so it too rechecks these replicas.
+	m.standby.toRecheck = slices.Collect(maps.Keys(m.foreign.byStorage))
 	if on {
 		m.standby.cancelRepairsAndCommands()
 		return
-	}
-	for s := range m.foreign.byStorage {
-		m.standby.toRecheck = append(m.standby.toRecheck, s)
 	}
 	m.standby.activeSince = now
 	for _, n := range m.registry.nodes {
@@ -62,15 +61,17 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 // leader.
 func (b *standbyState) cancelRepairsAndCommands() {
 	m := b.m
-	b.toRecheck = nil
+	for _, op := range m.pending.byID {
+		if op.kind == dfs.CmdInvalidate {
+			op.node.needsFullReport = true // the DataNode may have fenced the command
+		}
+	}
 	m.failCommands(func(*node) bool { return true })
 	for _, n := range m.registry.nodes {
 		for n.invalidations.Len() > 0 {
 			m.removals--
 			if r := n.invalidations.Pop(); r.genStamp&knownBlockBit == 0 {
-				// This deletion is dropped. A full block report after a failover will schedule it
-				// again.
-				n.reportedUnknownBlocks = true
+				n.needsFullReport = true // nothing else records this replica
 			} else if sl := m.findDeletion(n, r.id, slotExcess); sl != nil {
 				m.cancelInvalidation(r.id, sl)
 			}

@@ -79,3 +79,28 @@ func TestStandbyDefersReportsAheadOfEditLog(t *testing.T) {
 	require.Contains(t, n.disks[v], early.ID)
 	w.checkInvariants()
 }
+
+// A leader that has not stepped down yet takes its successor's blocks for foreign or deleted ones.
+func TestDeposedLeaderLocatesBlocksOfItsSuccessor(t *testing.T) {
+	for _, stage := range []string{"foreign", "deletion queued", "deletion sent"} {
+		w := newCluster(t, 1)
+		n := w.nodes[0]
+		volume := n.reg.Storages[0].UUID
+		b := dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1, Length: testBlock}
+		if stage != "foreign" {
+			w.last, w.genStamp = b.ID, b.GenStamp
+		}
+		w.storeAndReportReplica(dfs.Target{Node: n.reg.Node, Storage: volume}, b)
+		if stage == "deletion sent" {
+			w.ignoreCommands = true
+			requireSingleCommand(t, w.sendHeartbeat(n), dfs.CmdInvalidate)
+			w.ignoreCommands = false
+		}
+		w.last, w.genStamp = b.ID, b.GenStamp
+		w.facts[b.ID] = dfs.BlockMeta{Replication: 1, Policy: dfs.PolicyHot}
+		w.completeBlock(b)
+		w.m.SetStandby(w.now, true)
+		w.runHeartbeatRound()
+		require.Len(t, w.blockLocationUUIDs(b.ID), 1, stage)
+	}
+}
