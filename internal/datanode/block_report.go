@@ -66,3 +66,12 @@ func encodeReplicasForBlockReport(dst []byte, replicas []blockstore.Replica) []b
 	}
 	return dst
 }
+
+// reportReplica queues an incremental block report of a finalized or unfinished replica.
+func (dn *DataNode) reportReplica(r blockstore.Replica) {
+	kind := dfs.EventReceived
+	if r.State != dfs.ReplicaFinalized {
+		kind = dfs.EventReceiving
+	}
+	dn.reportReplicaEvent(kind, r.Block, r.Storage)
+}

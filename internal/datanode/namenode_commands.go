@@ -76,9 +76,8 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 			if kept, exists := dn.state.store.Get(b.ID); exists {
 				// A failed append or recovery can raise the generation stamp of a replica without a
 				// report. The NameNode must learn the new stamp to be able to delete the replica.
-				unfinished := kept.State != dfs.ReplicaFinalized && kept.State != dfs.ReplicaTemporary
-				if unfinished && kept.Block.GenStamp > b.GenStamp {
-					dn.reportReplicaEvent(dfs.EventReceiving, kept.Block, kept.Storage)
+				if kept.State != dfs.ReplicaTemporary && kept.Block.GenStamp > b.GenStamp {
+					dn.reportReplica(kept)
 				}
 				failure = err
 				continue

@@ -418,3 +418,19 @@ func TestCloseReturnsWhenNameNodeIsUnreachable(t *testing.T) {
 	require.NoError(t, dn.Err())
 	require.Less(t, time.Since(start), 5*time.Second)
 }
+
+func TestRefusedDeletionReportsNewerFinalizedReplica(t *testing.T) {
+	nn, nodes := startCluster(t, 1)
+	old := newBlockWithUniqueID()
+	newer := dfs.Block{ID: old.ID, GenStamp: old.GenStamp + 1}
+	w, err := nodes[0].state.store.Create(blockstore.CreateOptions{Block: newer})
+	require.NoError(t, err)
+	_, err = w.Finalize()
+	require.NoError(t, err)
+
+	nn.queueCommand(nodes[0].ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{old}})
+
+	nn.waitUntil(t, "the newer stamp", func() bool {
+		return len(nn.events) > 0 && nn.events[0].Kind == dfs.EventReceived && nn.events[0].Block == newer
+	})
+}

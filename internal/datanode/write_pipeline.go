@@ -55,6 +55,8 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 	}
 	if p.w != nil {
 		defer p.closeWriter()
+	} else {
+		dn.reportReplica(closed)
 	}
 	if errResp := p.connectMirror(); errResp != nil {
 		p.deleteReplicaAfterFailedSetup()
@@ -65,7 +67,6 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 		defer p.down.ReleaseBuffer()
 	}
 	if p.w == nil { // stage PIPELINE_CLOSE_RECOVERY: there is no data to receive
-		dn.reportReplicaEvent(dfs.EventReceived, closed.Block, closed.Storage)
 		return dn.sendResponse(c, &datatransfer.Response{})
 	}
 	if !p.isCopy {
@@ -221,10 +222,6 @@ func (p *pipeline) finalizeReplica() error {
 		return err
 	}
 	p.dn.counters.BlocksWritten.Add(1)
-	event := dfs.EventReceived
-	if r.State != dfs.ReplicaFinalized {
-		event = dfs.EventReceiving
-	}
-	p.dn.reportReplicaEvent(event, r.Block, r.Storage)
+	p.dn.reportReplica(r)
 	return nil
 }
