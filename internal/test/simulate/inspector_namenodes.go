@@ -122,7 +122,13 @@ func (in *Inspector) findMajorityLocked(f func(dfs.TxID, hardState) bool) ([]str
 // CheckDurableEdits checks that every edit that a NameNode has ever applied would survive if every
 // machine lost power now. Call it at the acknowledgement of a namespace change.
 func (in *Inspector) CheckDurableEdits() {
-	applied := in.lastActive().LastTxID()
+	nn := in.lastActive()
+	applied := nn.LastTxID()
+	if len(in.c.NameNodes[0].Disks) > 1 && nn != in.c.NameNode() {
+		// A dead process, which acknowledges nothing, may go on without the name directory that it
+		// had not synced yet.
+		applied = 0
+	}
 	in.withLock(func() {
 		in.counts[checkDurableEdits]++
 		in.committed = max(in.committed, applied)
