@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"redoubt/dfs"
 	"redoubt/editlog"
@@ -783,4 +784,28 @@ func TestCheckpointIOOrderMatchesGolden(t *testing.T) {
 	require.NoError(t, j.Close())
 	got := fs.TraceText()
 	require.Equal(t, string(golden.ReadOrUpdateFile(t, "testdata/checkpoint.trace", []byte(got))), got)
+}
+
+// A batch that only the corrupt directory has was never acknowledged, and must not prevent startup.
+func TestSlowDirectoryRepairsCorruptOneAfterKill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := newFormattedFS(t, "/a", "/b")
+		fs := faultfs.New(mem)
+		j := mustOpen(t, testOptions(fs, newListMachine(), "/a", "/b"))
+		proposeNumberedRecords(t, j, 1, 10)
+		var killed *vfs.Mem
+		fs.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind == faultfs.Write && strings.HasPrefix(op.Name, "/b/current/edits_") && killed == nil {
+				synctest.Wait() // for /a
+				killed = cloneDiskAfterKill(mem)
+			}
+			return faultfs.Fault{}
+		})
+		proposeNumberedRecords(t, j, 11, 11)
+		require.NoError(t, j.Close())
+
+		corruptByte(t, killed, "/a/current/edits_inprogress_0000000000000000001", 800)
+		j = mustOpen(t, testOptions(killed, newListMachine(), "/a", "/b"))
+		require.NoError(t, j.Close())
+	})
 }

@@ -89,18 +89,19 @@ func (w *logWriter) appendAndSync(batches ...*editlog.Batch) error {
 		w.mark.applied = w.s.raft.committed()
 	}
 	err := w.forEachLogDir(func(d *nameDir) error {
-		if due {
-			marked := make(chan error, 1)
-			go func() { marked <- d.mark.sync() }()
-			err := d.log.Append(w.batchBuf...)
-			if err := errors.Join(err, <-marked); err != nil {
-				return err
-			}
-		} else if err := d.log.Append(w.batchBuf...); err != nil {
-			return err
+		if !due {
+			return d.log.Append(w.batchBuf...)
 		}
-		return d.updateWatermark(w.mark)
+		marked := make(chan error, 1)
+		go func() { marked <- d.mark.sync() }()
+		err := d.log.Append(w.batchBuf...)
+		return errors.Join(err, <-marked)
 	}, func(d *nameDir) { d.log.EncodeBatches(w.batchBuf...) })
+	if err != nil {
+		return err
+	}
+	// Startup insists on what any watermark promises, so every directory must have it by now.
+	err = w.forEachLogDir(func(d *nameDir) error { return d.updateWatermark(w.mark) }, nil)
 	if err != nil {
 		return err
 	}
