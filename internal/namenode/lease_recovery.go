@@ -38,7 +38,9 @@ func (n *NameNode) scheduleBlockRecovery(b dfs.Block, recoveryID dfs.GenStamp, n
 	case newLength >= 0:
 		next.TruncateBytes = b.Length - newLength
 	}
-	n.active.recoveries.RecordScheduled(b.ID, next, n.cfg.Leases.Retry)
+	if !n.active.recoveries.RecordScheduled(b.ID, next, n.cfg.Leases.Retry) {
+		return
+	}
 	if newLength >= 0 {
 		n.blocks.BlockReopened(now, b) // after a restart, the block manager doesn't know this block yet
 	}
@@ -364,9 +366,10 @@ func (n *NameNode) CommitBlockSync(ctx context.Context, req *control.CommitSyncR
 	if stored.State == dfs.BlockCompleted && stored.GenStamp == req.NewStamp && stored.Length == req.NewLength {
 		return nil // the DataNode has already reported this recovery
 	}
-	if r, ok := n.active.recoveries.LastRecovery(req.Block.ID); !ok || r.GenStamp != req.NewStamp {
-		return dfs.Errorf(dfs.Other, "the recovery of %s with generation stamp %d is not the most recently scheduled one (%d)", req.Block, req.NewStamp, r.GenStamp)
+	if !n.active.recoveries.BeginCommit(req.Block.ID, req.NewStamp) {
+		return dfs.Errorf(dfs.Other, "the recovery of %s with generation stamp %d is not the most recently scheduled one", req.Block, req.NewStamp)
 	}
+	defer n.active.recoveries.EndCommit(req.Block.ID, req.NewStamp)
 	if stored.EC != nil {
 		// Delete a block group that was recovered to length 0. Hadoop DataNodes do not ask for
 		// that.

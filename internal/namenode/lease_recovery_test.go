@@ -489,3 +489,29 @@ func TestFsyncOfFileWithoutBlocksRequiresLease(t *testing.T) {
 		require.Error(t, r.Fsync(ctx, root, "/f", "w", 100, file))
 	})
 }
+
+// If a second recovery ran after the first was logged, every replica would count as corrupt.
+func TestNoRecoveryIsScheduledWhileAnotherIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3)
+		defer r.stop()
+		r.createFile("root", "/f", "w")
+		lb := r.addBlock("/f", "w", nil)
+		r.reportReplicasBeingWritten(lb)
+		_, err := r.RecoverLease(ctx, asUser("root"), "/f", "other")
+		require.NoError(t, err)
+		r.sendHeartbeats()
+		_, first := r.findRecoveryCommand(lb.ID)
+
+		r.scheduleBlockRecovery(lb.Block, first.RecoveryID-1, -1)
+		require.True(t, r.active.recoveries.BeginCommit(lb.ID, first.RecoveryID), "replaced by an older one")
+		r.advanceTime(time.Minute)
+		_, last := r.findRecoveryCommand(lb.ID)
+		require.Equal(t, first.RecoveryID, last.RecoveryID)
+
+		r.active.recoveries.EndCommit(lb.ID, first.RecoveryID)
+		r.advanceTime(time.Minute)
+		_, last = r.findRecoveryCommand(lb.ID)
+		require.Greater(t, last.RecoveryID, first.RecoveryID)
+	})
+}

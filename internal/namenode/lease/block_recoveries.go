@@ -28,6 +28,8 @@ type Recovery struct {
 	// backoff is the delay before the NameNode automatically retries this recovery. It doubles each
 	// time, because every attempt writes to the edit log and the failure may persist.
 	backoff time.Duration
+	// commits counts the calls that are logging the result of this recovery.
+	commits int
 }
 
 // maxRecoveryBackoff caps Recovery.backoff.
@@ -42,10 +44,17 @@ func (r *BlockRecoveries) Reset() {
 }
 
 // RecordScheduled records a scheduled block recovery and the minimum delay before it is retried.
-func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, minRetryDelay time.Duration) {
+//
+// It returns false if a newer recovery exists, or if the result of an older one is being logged.
+// The recovery must then not run, because its replicas and the block would end up with different
+// generation stamps.
+func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, minRetryDelay time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.byBlock[id]
+	if old.commits > 0 || old.GenStamp > recovery.GenStamp {
+		return false
+	}
 	recovery.backoff = max(minRetryDelay, min(2*old.backoff, maxRecoveryBackoff))
 	if recovery.Source == 0 {
 		recovery.TruncateBytes = max(recovery.TruncateBytes, old.TruncateBytes)
@@ -54,6 +63,30 @@ func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, min
 		r.byBlock = map[dfs.BlockID]Recovery{}
 	}
 	r.byBlock[id] = recovery
+	return true
+}
+
+// BeginCommit reports whether a block's most recent recovery has the given generation stamp. If so,
+// no other recovery of the block can be scheduled until EndCommit.
+func (r *BlockRecoveries) BeginCommit(id dfs.BlockID, genStamp dfs.GenStamp) bool {
+	return r.addCommits(id, genStamp, 1)
+}
+
+// EndCommit undoes a successful BeginCommit.
+func (r *BlockRecoveries) EndCommit(id dfs.BlockID, genStamp dfs.GenStamp) {
+	r.addCommits(id, genStamp, -1)
+}
+
+func (r *BlockRecoveries) addCommits(id dfs.BlockID, genStamp dfs.GenStamp, delta int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last, ok := r.byBlock[id]
+	if !ok || last.GenStamp != genStamp {
+		return false
+	}
+	last.commits += delta
+	r.byBlock[id] = last
+	return true
 }
 
 // Remove forgets the recovery of a block.
