@@ -196,10 +196,19 @@ func (n *NameNode) trackCommittedBlockReplicationLocked(b op.BlockInfo, now time
 }
 
 // needsRecoveryToFinalizeLocked reports whether a committed block has too few finalized replicas,
-// but has unfinalized replicas that a block recovery would finalize.
+// but has unfinalized replicas that a block recovery would finalize. A recovery that may have begun
+// must also be finished, because it changes the generation stamp of the replicas.
 func (n *NameNode) needsRecoveryToFinalizeLocked(b op.BlockInfo) bool {
 	count := n.blocks.CountOpenReplicas(b.ID)
-	return b.EC == nil && count.Writing+count.Restarted > 0 && !n.hasMinReplicationLocked([]dfs.Block{b.Block})
+	return n.mayBeUnderRecoveryLocked(b) ||
+		b.EC == nil && count.Writing+count.Restarted > 0 && !n.hasMinReplicationLocked([]dfs.Block{b.Block})
+}
+
+// mayBeUnderRecoveryLocked reports whether a NameNode may have begun to recover a committed block.
+func (n *NameNode) mayBeUnderRecoveryLocked(b op.BlockInfo) bool {
+	open, _ := n.ns.LookupOpenFile(b.File)
+	last, _ := n.ns.LastBlock(b.File)
+	return b.EC == nil && b.ID == last.ID && open.Holder == recoveryHolder
 }
 
 // shouldPostponeBlockRecoveryLocked reports whether block recovery should wait for absent
@@ -467,6 +476,7 @@ func (n *NameNode) completeCommittedBlocks(ctx context.Context, now time.Time) {
 		b, ok := n.ns.Block(id)
 		if ok && b.State == dfs.BlockCommitted {
 			replicated, overdue = n.trackCommittedBlockReplicationLocked(b, now)
+			overdue = overdue && !n.mayBeUnderRecoveryLocked(b)
 		} else {
 			n.active.committed.Remove(id)
 		}

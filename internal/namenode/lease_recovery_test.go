@@ -515,3 +515,30 @@ func TestNoRecoveryIsScheduledWhileAnotherIsLogged(t *testing.T) {
 		require.Greater(t, last.RecoveryID, first.RecoveryID)
 	})
 }
+
+func TestInterruptedRecoveryOfCommittedBlockIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3)
+		defer r.stop()
+		r.createFile("root", "/f", "w")
+		lb := r.addBlock("/f", "w", nil)
+		r.reportReplicasBeingWritten(lb)
+		lb.Length = 1234
+		next := r.addBlock("/f", "w", &lb.Block)
+		require.NoError(t, r.AbandonBlock(ctx, asUser("root"), next.Block, "/f", "w", 0))
+		r.advanceTime(20 * time.Second)
+		_, err := r.RecoverLease(ctx, asUser("root"), "/f", "other")
+		require.NoError(t, err)
+		r.sendHeartbeats()
+		_, first := r.findRecoveryCommand(lb.ID)
+		require.Len(t, first.Targets, 3)
+		for _, d := range r.nodes {
+			d.sendIncrementalReport(dfs.EventReceived, dfs.Block{ID: lb.ID, GenStamp: first.RecoveryID, Length: 1234})
+		}
+
+		r.advanceTime(time.Minute)
+		_, last := r.findRecoveryCommand(lb.ID)
+		require.Greater(t, last.RecoveryID, first.RecoveryID)
+		require.NoError(t, r.commitBlockRecovery(last, 1234))
+	})
+}
