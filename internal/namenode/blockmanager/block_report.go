@@ -201,6 +201,9 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 	if state == dfs.ReplicaTemporary {
 		return // a temporary replica is a transfer in progress
 	}
+	if m.foreign.count > 0 && m.foreign.byStorage[s][b.ID].Block.GenStamp <= b.GenStamp {
+		m.foreign.remove(s, b.ID) // a deferred report must not be replayed after this one
+	}
 	if f.State != dfs.BlockCompleted {
 		m.processOpenBlockReplicaReport(s, b, state, f, kind)
 		return

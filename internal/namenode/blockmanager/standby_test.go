@@ -104,3 +104,17 @@ func TestDeposedLeaderLocatesBlocksOfItsSuccessor(t *testing.T) {
 		require.Len(t, w.blockLocationUUIDs(b.ID), 1, stage)
 	}
 }
+
+func TestDeferredReportDoesNotOverrideLaterOne(t *testing.T) {
+	w := newCluster(t, 1)
+	b, targets := w.allocateBlock(1)
+	w.m.SetStandby(w.now, true)
+	b.GenStamp++ // of a recovery that the standby has not applied yet
+	w.storeAndReportReplica(targets[0], b)
+	b.GenStamp++
+	w.genStamp = b.GenStamp
+	w.storeAndReportReplica(targets[0], b)
+	w.completeBlock(b)
+	require.Equal(t, []string{"uuid-0"}, w.blockLocationUUIDs(b.ID))
+	w.checkInvariants()
+}
