@@ -2,8 +2,6 @@ package simulate
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -81,7 +79,7 @@ func (c *Coverage) Gaps() []string {
 			gaps = append(gaps, "operation "+string(kind))
 		}
 	}
-	for _, check := range slices.Sorted(maps.Keys(c.Checks)) {
+	for _, check := range countedChecks {
 		if c.Checks[check] == 0 {
 			gaps = append(gaps, "check "+check)
 		}

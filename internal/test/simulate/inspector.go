@@ -48,6 +48,13 @@ const (
 	checkRedundancy = "redundancy"
 )
 
+// countedChecks lists the checks that appear in [Inspector.Counts].
+var countedChecks = []string{
+	checkDurableData, checkDurableReplica, checkDurableEdits, checkDeletion, checkProtection,
+	checkRename, checkFsck, checkInvariants, checkHardState, checkEpoch, checkOneActive,
+	checkDigest, checkRedundancy,
+}
+
 // auditInterval is the time between two audits of the whole cluster.
 const auditInterval = 4 * time.Second
 

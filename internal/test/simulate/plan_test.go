@@ -122,6 +122,7 @@ func TestCoverageCountsOnlySchemesThatHoldData(t *testing.T) {
 	assert.Equal(t, 2, total.Cells[cell("HA EC")])
 	gaps := total.Gaps()
 	assert.Subset(t, gaps, []string{cell("EC"), cell("HA replicas"), "operation create"})
+	assert.Contains(t, gaps, "check "+checkDeletion)
 	assert.NotContains(t, gaps, cell("HA EC"))
 	assert.NotContains(t, gaps, "fault "+string(fault.Kind))
 }
