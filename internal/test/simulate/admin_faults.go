@@ -65,6 +65,23 @@ func failOver(in *injection) {
 	})
 }
 
+// delayCommandsPastFailover holds back the leader's responses to the next heartbeats, and then
+// moves the leadership. When the fault ends, the DataNodes receive commands of a fenced NameNode.
+func delayCommandsPastFailover(in *injection) {
+	leader := in.c.Leader()
+	if leader == nil {
+		return
+	}
+	for _, n := range in.c.DataNodes {
+		in.blockLink(leader.IP, n.IP)
+	}
+	in.c.runTask(func() {
+		if backoff.Sleep(in.ctx, time.Second) == nil {
+			failOver(in)
+		}
+	})
+}
+
 // removeRaftPeer removes a NameNode from the Raft group and stops it. When the fault ends, the
 // NameNode is bootstrapped and joins as a new peer.
 func removeRaftPeer(in *injection, n *Node) {

@@ -446,6 +446,14 @@ func shortensOpenReplica(lab *faultLab, inject func() func()) {
 	require.Zero(lab.t, countFunc(lab.DataNodes, (*Node).IsAlive))
 }
 
+func pausesPrimary(lab *faultLab, inject func() func()) {
+	lab.connectAllHosts()
+	inject()
+	require.Empty(lab.t, lab.findBadLinks())
+	lab.runLoad(3 * time.Second)
+	require.NotEmpty(lab.t, lab.findBadLinks())
+}
+
 func movesReplicas(lab *faultLab, inject func() func()) {
 	before := lab.NameNode().BlockStats().Blocks.Replicas
 	inject()
@@ -544,7 +552,9 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return cutsLinks(4, 4)
 	case "split-cluster":
 		return cutsLinks(2, nodes*nodes/2)
-	case "failover":
+	case "pause-in-block-recovery":
+		return pausesPrimary
+	case "failover", "late-commands":
 		return changesLeader
 	case "remove-raft-peer":
 		return shrinksRaftGroup

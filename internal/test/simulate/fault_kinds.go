@@ -78,6 +78,7 @@ var faultKinds = []FaultInfo{
 
 	// Time.
 	{Kind: "pause-datanode", Classes: []int{20}, begin: onNode(roleDataNode, pauseProcess)},
+	{Kind: "pause-in-block-recovery", Classes: []int{20}, begin: pauseDuringBlockRecovery},
 	{Kind: "pause-namenode", Classes: []int{20}, begin: onNode(roleNameNode, pauseProcess)},
 	{
 		Kind: "clock-jump-namenode", Classes: []int{19},
@@ -245,6 +246,10 @@ var faultKinds = []FaultInfo{
 	{
 		Kind: "drop-responses-namenode", Classes: []int{17},
 		begin: onNode(roleNameNode, dropResponses),
+	},
+	{
+		Kind: "late-commands", Classes: []int{17},
+		requires: hasRaftGroup, begin: delayCommandsPastFailover,
 	},
 	{Kind: "isolate-datanode", Classes: []int{18}, begin: onNode(roleDataNode, isolate)},
 	{Kind: "isolate-namenode", Classes: []int{18}, begin: onNode(roleNameNode, isolate)},

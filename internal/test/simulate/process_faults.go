@@ -148,6 +148,19 @@ func crashDuringBlockRecovery(in *injection) {
 	}, dfs.CmdRecover)
 }
 
+// pauseDuringBlockRecovery pauses the primary DataNode of a block recovery, so that a later
+// recovery can overtake it.
+func pauseDuringBlockRecovery(in *injection) {
+	in.onCommand(func(primary *Node, _ dfs.Command) {
+		isDue := in.countdown(6)
+		in.observe(Observer{Message: func(from, _ string) {
+			if from == primary.IP && isDue() {
+				pauseProcess(in, primary)
+			}
+		}})
+	}, dfs.CmdRecover)
+}
+
 // crashDuringReconstruction cuts the power of a DataNode while it writes a parity block or a
 // reconstructed block.
 func crashDuringReconstruction(in *injection) {
