@@ -246,6 +246,47 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.in.checkCommand(c.replicas(b.ID)[0].node, 0, cmd)
 			c.expectViolation(checkDeletion, b.ID.String())
 		}},
+		{"deletion of the last spare replica", Config{}, func(c *inspectedCluster) {
+			c.in.ExpectTolerance(1)
+			replicas := c.replicas(c.firstBlock("/plain/f"))
+			c.remove(replicas[0])
+			require.Empty(c.t, c.in.Violations())
+			c.remove(replicas[1])
+			c.expectViolation(checkProtection, "to {spares:0")
+		}},
+		{"deletion of spare parity", Config{}, func(c *inspectedCluster) {
+			c.in.ExpectTolerance(1)
+			c.in.audit()
+			c.remove(c.replicas(c.NameNode().ParityGroups()[0].Parity.ID)[0])
+			c.expectViolation(checkProtection, "to {spares:0")
+		}},
+		{"deletion in favor of a corrupt replica", Config{}, func(c *inspectedCluster) {
+			replicas := c.replicas(c.firstBlock("/plain/f"))
+			bad := replicas[0]
+			c.writeFile(bad.volume, bad.dataFile, c.data[1:BlockSize+1])
+			b := dfs.Block{ID: bad.id, GenStamp: bad.genStamp, Length: BlockSize}
+			c.in.withLock(func() { c.in.recordCorruptReplicaLocked(bad.node, b) })
+			c.remove(replicas[1])
+			c.expectViolation(checkDeletion, "known to be corrupt")
+		}},
+		{"fsck counts a stale replica", Config{}, func(c *inspectedCluster) {
+			r := c.replicas(c.firstBlock("/plain/f"))[0]
+			c.in.withLock(func() { c.in.nodeStateLocked(r.node).genStamps[r.id]-- })
+			c.in.audit()
+			c.expectViolation(checkFsck, "a stale replica counts")
+		}},
+		{"unsynced file in a rename", Config{}, func(c *inspectedCluster) {
+			d := c.NameNodes[0].Disks[0]
+			c.in.recordDiskOp(d, faultfs.Op{Kind: faultfs.Write, Name: "/.f1"}, nil)
+			c.in.recordDiskOp(d, faultfs.Op{Kind: faultfs.Rename, Name: "/.f1", To: "/f"}, nil)
+			c.expectViolation(checkRename, "publishes /f")
+		}},
+		{"edit in one of two name directories", Config{NameDirs: 2}, func(c *inspectedCluster) {
+			c.unsyncNameDir(c.NameNodes[0], "edits")
+			c.unsyncNameDir(c.NameNodes[0], "fsimage")
+			c.in.CheckDurableEdits()
+			c.expectViolation(checkDurableEdits, "durable only on []")
+		}},
 		{"fsck counts a replica that is marked as corrupt", Config{}, func(c *inspectedCluster) {
 			id := c.firstBlock("/plain/f")
 			r := c.replicas(id)[0]
