@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -19,7 +21,7 @@ import (
 
 var (
 	firstSeed  = flag.Uint64("plan.seed", 1, "first seed of TestRandomPlans")
-	seedCount  = flag.Uint64("plan.seeds", 4, "number of seeds of TestRandomPlans")
+	seedCount  = flag.Uint64("plan.seeds", 50, "number of seeds of TestRandomPlans")
 	planFiles  = flag.String("plan.files", "testdata/plans/*.plan", "plans that TestRegressionPlans runs")
 	shrinkRuns = flag.Int("plan.shrink", 300, "maximum number of runs to shrink a failing plan")
 	failLimit  = flag.Int("plan.failures", 3, "number of failing seeds that ends TestRandomPlans")
@@ -34,6 +36,9 @@ const longRun = 3000
 
 // runPlan runs a plan in a new bubble.
 func runPlan(t *testing.T, p *Plan) (result *Result) {
+	// Few goroutines are runnable at a time, so more threads would only spin.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	deterministic.Run(t, p.Seed, func(*testing.T) { result = p.Run() })
 	return result
 }
@@ -42,7 +47,11 @@ func runPlan(t *testing.T, p *Plan) (result *Result) {
 func TestRandomPlans(t *testing.T) {
 	var total Coverage
 	failures := 0
-	for i := uint64(0); i < *seedCount && failures < *failLimit; i++ {
+	count := *seedCount
+	if testing.Short() { // the race detector is ten times slower
+		count = min(count, 5)
+	}
+	for i := uint64(0); i < count && failures < *failLimit; i++ {
 		plan := GeneratePlan(*firstSeed + i)
 		// Print the seed first, and unbuffered, because a server that panics ends the process.
 		fmt.Printf("seed %d: ", plan.Seed)
