@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode"
@@ -177,6 +178,39 @@ func (c *Cluster) onRoleChange(p *Node, r ha.Role) {
 		defer c.mu.Unlock()
 		c.recordLeaderLocked(p, r.Term)
 		c.lastLeaderTerm[p] = r.Term
+		for _, other := range cloneWithout(c.NameNodes, p) {
+			c.goroutines.Go(func() { c.checkDeposedLeaderRefusesReads(other, r.Term) })
+		}
+	}
+}
+
+// checkDeposedLeaderRefusesReads sends a read to a NameNode, if it has not noticed that a later
+// term has a leader. A response from its old term could be stale.
+func (c *Cluster) checkDeposedLeaderRefusesReads(p *Node, newTerm uint64) {
+	nn := p.NameNode()
+	if nn == nil {
+		return
+	}
+	term := nn.ActiveTerm()
+	if term == 0 || term >= newTerm {
+		return
+	}
+	cl, err := client.Open(client.Config{
+		NameNodes: []string{p.rpcAddr()}, User: User, Dial: c.operator.Dial, RetryTimeout: -1,
+	})
+	if err != nil {
+		c.recordFailure(err)
+		return
+	}
+	defer cl.Close()
+	if _, err := cl.Stat(c.ctx, "/"); err != nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.lastLeaderTerm[p] == term {
+		c.violations = append(c.violations,
+			fmt.Errorf("%v serves a read in term %d, after term %d has begun", p, term, newTerm))
 	}
 }
 
