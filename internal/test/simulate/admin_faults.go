@@ -115,8 +115,9 @@ func removeRaftPeer(in *injection, n *Node) {
 
 // reformatNameNode formats a NameNode of a Raft group by mistake and starts it, which must fail.
 // When the fault ends, the operator bootstraps the NameNode from the others.
-func reformatNameNode(in *injection, n *Node) {
+func reformatNameNode(in *injection) {
 	c := in.c
+	n := pickOne(in, c.nodesWithRole(roleNameNode))
 	in.report("%v", n)
 	release := c.holdDown(n)
 	c.Kill(n, simnet.Reset)
@@ -132,7 +133,7 @@ func reformatNameNode(in *injection, n *Node) {
 	// must wait for them.
 	isFirst := n == c.NameNodes[0]
 	others := cloneWithout(c.NameNodes, n)
-	if !isFirst && in.intN(2) == 0 {
+	if !isFirst && in.intN(4) > 0 {
 		for _, o := range others {
 			killProcess(in, o)
 		}

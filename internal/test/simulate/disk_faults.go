@@ -359,7 +359,7 @@ func (c *Cluster) destroyMachine(n *Node) {
 // began or at the last call of ReplaceLost.
 func revertDisk(in *injection, d *Disk) {
 	serial, old := d.history()
-	if old == nil || in.intN(2) == 0 {
+	if old == nil || in.intN(4) > 0 {
 		old = d.CloneCurrent()
 	}
 	in.onEnd(func() {
@@ -375,7 +375,7 @@ func revertDisk(in *injection, d *Disk) {
 }
 
 // loseSyncedTail cuts the power of all DataNodes. One disk has lied about its syncs, and loses the
-// end of a replica that was being written.
+// ends of the replicas that were being written.
 func loseSyncedTail(in *injection) {
 	isOpenReplica := func(name string) bool {
 		file, ok := parseReplicaPath(name)
@@ -387,8 +387,10 @@ func loseSyncedTail(in *injection) {
 		disks = append(disks, n.Disks...)
 	}
 	disks = slices.DeleteFunc(disks, func(d *Disk) bool { return d.listFiles(isOpenReplica) == nil })
-	if len(disks) > 0 {
-		in.damageFile(pickOne(in, disks), isOpenReplica, cutTail)
+	if d := pickOne(in, disks); d != nil {
+		for _, name := range d.listFiles(isOpenReplica) {
+			in.damageFile(d, func(other string) bool { return other == name }, cutTail)
+		}
 	}
 }
 

@@ -417,10 +417,9 @@ func rejectsFormattedNameNode(lab *faultLab, inject func() func()) {
 	inject()
 	time.Sleep(time.Second)
 	lab.mu.Lock()
-	stops := lab.stops
+	n := lab.stops[0]
 	lab.mu.Unlock()
-	require.Len(lab.t, stops, 2, "one kill and one refusal to start")
-	n := stops[0]
+	require.Nil(lab.t, n.NameNode(), "it has refused to start, or waits for its peers")
 	_, err := namenode.Format(n.Disks[0].CloneCurrent(), n.dirs()[:1], "", false)
 	require.Error(lab.t, err, "the directory is formatted")
 }

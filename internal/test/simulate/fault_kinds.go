@@ -296,7 +296,7 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "reformat-namenode", Classes: []int{22}, Damage: NamespaceDamage,
-		requires: hasRaftGroup, begin: onNode(roleNameNode, reformatNameNode),
+		requires: hasRaftGroup, begin: reformatNameNode,
 	},
 	{Kind: "move-replicas", begin: moveReplicas},
 	{Kind: "convert-raid5", begin: convertRAID5},

@@ -44,25 +44,29 @@ type planGenerator struct {
 type faultHint struct {
 	weight      int           // how often the kind is drawn, relative to the others; default 1
 	minDuration time.Duration // time that the cluster needs to react
-	after       workload.Kind // an operation that creates the state
+	before      workload.Kind // an operation to run before the fault
+	during      workload.Kind // an operation to run while it lasts
 }
 
 var faultHints = map[FaultKind]faultHint{
 	"convert-raid5":           {weight: 2, minDuration: 2 * time.Second},
 	"crash-after-corruption":  {weight: 3, minDuration: 18 * time.Second},
-	"crash-in-block-recovery": {minDuration: 2 * time.Second, after: workload.RecoverLease},
+	"crash-in-block-recovery": {minDuration: 2 * time.Second, during: workload.RecoverLease},
 	"crash-in-reconstruction": {minDuration: 6 * time.Second},
 	"crash-in-repair":         {minDuration: 18 * time.Second},
 	"decommission":            {weight: 2, minDuration: 6 * time.Second},
-	"late-commands":           {weight: 3, minDuration: 4 * time.Second, after: workload.Truncate},
-	"lose-synced-tail":        {weight: 2, after: workload.Open},
+	"late-commands":           {weight: 3, minDuration: 4 * time.Second, before: workload.Delete},
+	"lose-synced-tail":        {weight: 3, before: workload.Open},
 	"move-replicas":           {weight: 2},
-	"old-disk-datanode":       {weight: 3, after: workload.Open},
+	"old-disk-datanode": {
+		weight: 3, minDuration: 2 * time.Second,
+		before: workload.Open, during: workload.RecoverLease,
+	},
 	"partition-raft-peer":     {weight: 3, minDuration: 6 * time.Second},
-	"pause-in-block-recovery": {minDuration: 18 * time.Second, after: workload.RecoverLease},
-	"reformat-namenode":       {weight: 3},
+	"pause-in-block-recovery": {minDuration: 18 * time.Second, during: workload.RecoverLease},
+	"reformat-namenode":       {weight: 4},
 	"retire-datanode":         {minDuration: 6 * time.Second},
-	"sync-error-datanode":     {weight: 3},
+	"sync-error-datanode":     {weight: 3, during: workload.Write},
 	"write-error-datanode":    {weight: 2},
 }
 
@@ -170,10 +174,10 @@ func (g *planGenerator) drawOp(kind workload.Kind) Step {
 // of repairs and recoveries are few and come late, so a fault rarely hits one unless it waits.
 func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
 	fault := g.drawFault(info)
-	if kind := faultHints[info.Kind].after; kind != "" {
-		op := g.drawOp(kind)
-		op.Pause = drawOne(g.rng, 0, 100*time.Millisecond, 100*time.Millisecond)
-		return []Step{op, fault}
+	if hint := faultHints[info.Kind]; hint.before != "" || hint.during != "" {
+		fault.Event = 1 + g.rng.IntN(4)
+		fault.Pause = 0
+		return slices.Concat(g.drawHintedOps(hint.before), []Step{fault}, g.drawHintedOps(hint.during))
 	}
 	if g.rng.IntN(4) > 0 {
 		return []Step{fault}
@@ -182,6 +186,19 @@ func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
 	fault.Event = 1 + g.rng.IntN(1<<(2+g.rng.IntN(4)))
 	kind := drawOne(g.rng, workload.RecoverLease, workload.Truncate, workload.SetReplication)
 	return []Step{g.drawOp(kind), fault}
+}
+
+// drawHintedOps returns one or two operations of a kind, or none if the kind is "".
+func (g *planGenerator) drawHintedOps(kind workload.Kind) (steps []Step) {
+	if kind == "" {
+		return nil
+	}
+	for range drawOne(g.rng, 1, 2, 2) {
+		op := g.drawOp(kind)
+		op.Pause = drawOne[time.Duration](g.rng, 10, 100, 100) * time.Millisecond
+		steps = append(steps, op)
+	}
+	return steps
 }
 
 func (g *planGenerator) drawFault(info FaultInfo) Step {
