@@ -34,7 +34,7 @@ func (s *Store) MarkCorrupt(b dfs.Block) {
 	}
 	e.corrupt = true
 	e.refuted = true
-	sh.final[b.ID] = e
+	s.putFinalizedReplicaLocked(sh, b.ID, e)
 	s.scheduleCorruptMarkerUpdate(s.volumes()[e.vol], b.ID)
 }
 
@@ -47,7 +47,7 @@ func (s *Store) markVerifiedReplicaHealthy(id dfs.BlockID, verified finalizedEnt
 		return
 	}
 	verified.corrupt = false
-	sh.final[id] = verified
+	s.putFinalizedReplicaLocked(sh, id, verified)
 	s.scheduleCorruptMarkerUpdate(s.volumes()[verified.vol], id)
 }
 

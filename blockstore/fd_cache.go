@@ -60,7 +60,8 @@ func (sh *shard) cacheFiles(h cachedFiles) (old cachedFiles) {
 
 // removeFinalizedReplicaLocked removes a finalized replica from the map and closes its cached
 // files.
-func (sh *shard) removeFinalizedReplicaLocked(id dfs.BlockID) {
+func (s *Store) removeFinalizedReplicaLocked(sh *shard, id dfs.BlockID) {
+	s.toggleInDigest(id, sh.final[id])
 	delete(sh.final, id)
 	for i := range sh.fileCache {
 		if x := &sh.fileCache[i]; x.data != nil && x.id == id {

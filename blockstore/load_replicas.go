@@ -237,7 +237,8 @@ func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenS
 	}
 	sh := s.shardForBlock(id)
 	sh.mu.Lock()
-	sh.final[id] = finalizedEntry{genStamp: genStamp, length: length, vol: v.index, corrupt: corrupt}
+	e := finalizedEntry{genStamp: genStamp, length: length, vol: v.index, corrupt: corrupt}
+	s.putFinalizedReplicaLocked(sh, id, e)
 	sh.mu.Unlock()
 	v.replicas.Add(1)
 	v.used.Add(dataAndMetaFileSize(length))

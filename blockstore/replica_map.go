@@ -256,7 +256,7 @@ func (s *Store) lookupAndLockReplicaEvenIfBroken(id dfs.BlockID) (*replica, erro
 				status: status{genStamp: e.genStamp, state: dfs.ReplicaFinalized, received: e.length, acked: e.length, corrupt: e.corrupt, refuted: e.refuted}}
 			r.io.Lock()
 			sh.active[id] = r
-			sh.removeFinalizedReplicaLocked(id)
+			s.removeFinalizedReplicaLocked(sh, id)
 			sh.mu.Unlock()
 			return r, nil
 		}
@@ -288,7 +288,8 @@ func (s *Store) unlockReplica(r *replica) {
 		r.removed = true
 		r.usedBytes, r.reservedBytes = 0, 0 // the replica's finalizedEntry now accounts for its disk space
 		delete(sh.active, r.id)
-		sh.final[r.id] = finalizedEntry{genStamp: r.genStamp, length: r.received, vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
+		e := finalizedEntry{genStamp: r.genStamp, length: r.received, vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
+		s.putFinalizedReplicaLocked(sh, r.id, e)
 	}
 	removed := r.removed
 	dead := r.broken != nil && r.writer == nil && (removed || r.state == dfs.ReplicaTemporary)

@@ -368,7 +368,7 @@ func (s *Store) markReplicaCorruptIfUnchanged(asRead Replica, cause error) bool 
 	same := ok && e.genStamp == asRead.Block.GenStamp && e.length == asRead.Block.Length && s.volumes()[e.vol].storage == asRead.Storage
 	if same {
 		e.corrupt = true
-		sh.final[asRead.Block.ID] = e
+		s.putFinalizedReplicaLocked(sh, asRead.Block.ID, e)
 	}
 	sh.mu.Unlock()
 	if same {

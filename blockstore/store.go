@@ -260,7 +260,7 @@ func (s *Store) dropVolumeReplicas(v *volume, err error) {
 		sh.mu.Lock()
 		for id, e := range sh.final {
 			if e.vol == v.index {
-				sh.removeFinalizedReplicaLocked(id)
+				s.removeFinalizedReplicaLocked(sh, id)
 			}
 		}
 		for id, r := range sh.active {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"redoubt/dfs"
+	"redoubt/internal/replicadigest"
 	"redoubt/vfs"
 )
 
@@ -52,6 +53,7 @@ type volume struct {
 	mu        sync.Mutex
 	err       error // why the volume failed; never reset
 	undeleted []undeletedFile
+	digest    replicadigest.Digest // the volume's entries of shard.final that are not corrupt
 }
 
 // finalizedDir is the state of one subdirectory of finalized/.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/replicadigest"
 	"redoubt/internal/wire/control"
 )
 
@@ -74,4 +76,21 @@ func (dn *DataNode) reportReplica(r blockstore.Replica) {
 		kind = dfs.EventReceiving
 	}
 	dn.reportReplicaEvent(kind, r.Block, r.Storage)
+}
+
+// encodeReplicaDigests returns the volumes' digests for a heartbeat. It returns nil while reports
+// or deletions are behind: the digests would differ, and a full block report would add to the load.
+func (s *session) encodeReplicaDigests(storages []dfs.StorageReport) []byte {
+	s.mu.Lock()
+	behind := s.needFullReport || len(s.events) > control.MaxEvents ||
+		s.reporting && time.Since(s.reportStart) > s.heartbeatInterval
+	s.mu.Unlock()
+	if behind || !s.dn.state.deletions.isIdle() {
+		return nil
+	}
+	digests := make([]byte, 0, len(storages)*replicadigest.Size)
+	for _, storage := range storages {
+		digests = s.dn.state.store.AppendReplicaDigest(digests, storage.UUID)
+	}
+	return digests
 }

@@ -44,7 +44,8 @@ type session struct {
 	// needFullReport requests a full block report. The full report is sent before the queued
 	// incremental reports, because some of those may be newer.
 	needFullReport bool
-	reporting      bool // a block report is in flight
+	reporting      bool      // a block report is in flight
+	reportStart    time.Time // when that report began
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
 	events            []dfs.ReplicaEvent
 	results           []dfs.CommandResult // kept until the NameNode has acknowledged them
@@ -196,10 +197,12 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	s.heartbeatsSent++
 	begun := time.Now()
 	slow := s.dn.latency.slowPeersAndDisks(begun)
+	storages := storageReports(volumes)
 	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
-		UUID: s.dn.ID().UUID, Storages: storageReports(volumes), Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
+		UUID: s.dn.ID().UUID, Storages: storages, Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
 		Process: s.dn.state.fence.processID, SettledEpoch: s.epochIfOldCommandsDone(), Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.unhealthyRAIDArrays(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
+		Digests: s.encodeReplicaDigests(storages),
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()
@@ -422,6 +425,7 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	}
 	s.badBlocks = nil
 	s.reporting = full || len(events) > 0
+	s.reportStart = time.Now()
 	s.mu.Unlock()
 	uuid := s.dn.ID().UUID
 	pool := s.dn.state.cluster.PoolID

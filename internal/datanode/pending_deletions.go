@@ -69,6 +69,13 @@ func (t *deletionTracker) oldNameNodeDeletionsFinished() bool {
 	return t.n == t.byTerm[t.term]
 }
 
+// isIdle reports whether no deletion is running.
+func (r *deletionTracker) isIdle() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.n == 0
+}
+
 // waitIdle blocks until no deletion is running or ctx is done.
 func (t *deletionTracker) waitIdle(ctx context.Context) error {
 	t.mu.Lock()

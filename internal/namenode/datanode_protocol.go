@@ -134,7 +134,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	lost, late := last.unacknowledgedCommands(req, reply.Epoch)
 	sendCommands := reply.Active && !req.Lifeline && !late && len(lost) == 0
 	commands, err := n.blocks.Heartbeat(now, &blockmanager.Heartbeat{
-		UUID: req.UUID, Storages: req.Storages, Xceivers: req.Xceivers,
+		UUID: req.UUID, Storages: req.Storages, Digests: req.Digests, Xceivers: req.Xceivers,
 		CacheCapacity: req.CacheCapacity, CacheUsed: req.CacheUsed, FailedVolumes: len(req.FailedVolumes), Lifeline: !sendCommands,
 		Settled: req.SettledEpoch >= n.ns.CurrentEpoch().Number,
 	})

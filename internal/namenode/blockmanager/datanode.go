@@ -19,6 +19,7 @@ type storage struct {
 	node       *node
 	blocks     int64 // number of replicas recorded on this storage
 	fullReport fullReportState
+	digest     digestState
 }
 
 // maxVolumes limits the storages per DataNode. Additional ones are ignored.

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/replicadigest"
 )
 
 // CheckInvariants recomputes all of the Manager's counters from its records and returns an error
@@ -14,6 +15,7 @@ func (m *Manager) CheckInvariants() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := invariantChecker{m: m, slots: map[*storage]int64{}, unseen: map[*storage]int64{}}
+	c.digests = make([]replicadigest.Digest, len(m.replicas.storages))
 	for i, p := range m.replicas.pages {
 		for j := 0; p != nil && j < pageSize; j++ {
 			r := &p.records[j]
@@ -40,6 +42,7 @@ type invariantChecker struct {
 	waiting                   [planner.NumWaitReasons]int64
 	total, safe, excess, used int64
 	slots, unseen             map[*storage]int64
+	digests                   []replicadigest.Digest // by storage number - 1
 }
 
 func (c *invariantChecker) expectEqual(what string, counted, found any) {
@@ -71,6 +74,8 @@ func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
 		}
 		if sl&slotCorrupt != 0 {
 			bad++
+		} else {
+			c.digests[s.num-1].Toggle(id)
 		}
 	}
 	c.expectEqual(fmt.Sprint(id, " corrupt"), len(m.replicas.corrupt[id]), bad)
@@ -105,6 +110,7 @@ func (c *invariantChecker) checkStorageCounters() {
 			continue
 		}
 		c.expectEqual("replicas on "+s.Report.UUID, s.blocks, c.slots[s])
+		c.expectEqual("digest of "+s.Report.UUID, s.digest.healthy, c.digests[s.num-1])
 		if !s.Lost {
 			c.expectEqual("replicas not reported yet on "+s.Report.UUID, s.fullReport.unconfirmed, c.unseen[s])
 		}

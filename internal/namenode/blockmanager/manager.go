@@ -55,6 +55,8 @@ type blockCounters struct {
 	expired  int64 // DataNodes declared dead
 	copied   int64 // completed re-replications
 	timeouts int64 // repairs that timed out
+
+	digestMismatches int64
 }
 
 // pendingWork holds the outstanding repairs and invalidations.

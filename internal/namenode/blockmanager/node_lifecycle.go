@@ -248,6 +248,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 	if n.Unsettled && (n.IsHadoop || now.Sub(m.standby.activeSince) > settleTimeout) {
 		return []dfs.Command{{Kind: dfs.CmdRegister, NewLength: -1}}, nil
 	}
+	m.compareDigests(n, h)
 	return m.takeHeartbeatCommands(n), nil
 }
 

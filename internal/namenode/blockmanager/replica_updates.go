@@ -17,6 +17,7 @@ func (m *Manager) addReplica(id dfs.BlockID, r *blockRecord, s *storage) bool {
 	}
 	m.replicas.addReplicaSlot(r, s.num|s.fullReport.epoch)
 	s.blocks++
+	s.digest.healthy.Toggle(id)
 	m.totalReplicas++
 	s.decScheduledBlocks()
 	if r.flags&flagGroup != 0 {
@@ -52,6 +53,7 @@ func (m *Manager) removeReplica(id dfs.BlockID, r *blockRecord, sl *replicaSlot)
 	}
 	m.replicas.removeReplicaSlot(r, sl)
 	s.blocks--
+	s.digest.healthy.Toggle(id)
 	m.totalReplicas--
 	m.finishReplicaRemovalIfDone(s)
 	if r.flags&kindFlags != 0 {
@@ -65,6 +67,7 @@ func (m *Manager) removeReplica(id dfs.BlockID, r *blockRecord, sl *replicaSlot)
 
 // forgetCorruptReplica drops the entry of a corrupt replica that was deleted or is healthy again.
 func (m *Manager) forgetCorruptReplica(id dfs.BlockID, r *blockRecord, s *storage) {
+	s.digest.healthy.Toggle(id)
 	list := slices.DeleteFunc(m.replicas.corrupt[id], func(b corruptReplica) bool { return b.storage == s })
 	if len(list) > 0 {
 		m.replicas.corrupt[id] = list
@@ -96,6 +99,7 @@ func (m *Manager) addCorruptReplica(id dfs.BlockID, r *blockRecord, b corruptRep
 	}
 	if *sl&slotCorrupt == 0 {
 		*sl |= slotCorrupt
+		b.storage.digest.healthy.Toggle(id)
 		if id.IsStriped() && r.flags&flagCorrupt == 0 {
 			m.replicas.corruptInternalBlocks++
 		}
@@ -186,6 +190,8 @@ func (m *Manager) removeBlock(b dfs.Block) {
 		s, stamp := m.replicas.storageOfReplica(sl), b.GenStamp
 		if bad, ok := m.replicas.findCorruptReplica(b.ID, s); sl&slotCorrupt != 0 && ok {
 			stamp = bad.genStamp
+		} else {
+			s.digest.deleted.Toggle(b.ID)
 		}
 		m.queueInvalidation(s, b.ID, stamp, false)
 		m.removeReplica(b.ID, r, &r.slots[0])

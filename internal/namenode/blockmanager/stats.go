@@ -46,6 +46,7 @@ func (m *Manager) Stats(now time.Time) Stats {
 	b.Copied = m.copied
 	b.Timeouts = m.timeouts
 	st.Nodes.Expired = m.expired
+	st.Nodes.DigestMismatches = m.digestMismatches
 	b.Capacity = int64(len(m.replicas.pages)) << pageBits
 	b.PendingRepair, b.PendingDeletion = int64(len(m.repairs)), m.removals
 	for _, o := range m.open {

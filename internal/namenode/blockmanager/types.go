@@ -51,6 +51,7 @@ type Registration struct {
 type Heartbeat struct {
 	UUID          string
 	Storages      []dfs.StorageReport // all of the DataNode's volumes; an unlisted one counts as failed
+	Digests       []byte              // the replica digest of each of Storages, or none
 	Xceivers      uint32
 	CacheCapacity int64
 	CacheUsed     int64
@@ -183,6 +184,7 @@ type NodeStats struct {
 	PendingTransfers, PendingDead int
 	Expired                       int64 // DataNodes declared dead since the start
 	Lost                          int64 // bytes on failed volumes, as last reported
+	DigestMismatches              int64 // lasting differences of replica digests since the start
 }
 
 // BlockStats counts blocks and replicas.

@@ -112,6 +112,7 @@ var (
 	descObjects           = newMetricDesc("objects", "Objects in the namespace, by kind: file, directory, block, open file, lease, snapshot, encryption zone, retry cache entry, or point in time (a restore point).", "kind")
 	descAuditLost         = newMetricDesc("audit_lines_lost_total", "Audit log lines dropped because the file, disk or pipe failed or blocked.")
 	descRetriedCalls      = newMetricDesc("retry_cache_hits_total", "Retried RPCs that were answered from the retry cache.")
+	descDigestMismatches  = newMetricDesc("replica_digest_mismatches_total", "Times that a volume's replicas differed from the NameNode's record, so that a full block report was requested.")
 	descKeyServer         = newMetricDesc("key_server_failures_total", "KMS requests that were refused or got no response.")
 	descSafeMode          = newMetricDesc("safe_mode", "1 while safe mode is on.")
 	descWarnings          = newMetricDesc("warnings", "Number of problems that need an administrator; /healthz and dfsadmin -report list them.")
@@ -128,7 +129,7 @@ var (
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descKeyServer, descSafeMode, descWarnings, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
+	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descKeyServer, descSafeMode, descWarnings, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
 		ch <- d
 	}
 	describeParityMetrics(ch)
@@ -152,6 +153,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descRetriedCalls, prometheus.CounterValue, float64(c.nn.RetryCacheHits()))
 	gauge(descRetainedBytes, float64(c.nn.RestorePointBytes()))
 	b := c.nn.BlockStats()
+	ch <- prometheus.MustNewConstMetric(descDigestMismatches, prometheus.CounterValue, float64(b.Nodes.DigestMismatches))
 	collectParityMetrics(ch, n, &b, c.nn.ScheduledScrubCount())
 	for reason := planner.NotWaiting + 1; reason < planner.NumWaitReasons; reason++ {
 		gauge(descAwaitingRepair, float64(b.Waiting[reason]), reason.String())

@@ -39,6 +39,7 @@ var sameLayerImports = map[string][]string{
 	"datanode/server":      {"web/webhdfs"},
 	"config":               {"namenode/server", "datanode/server", "web/webhdfs"},
 	"config/site":          {"config/number", "manual"},
+	"replicadigest":        {"dfs"},
 	"vfs":                  {"dfs"},
 	"vfs/faultfs":          {"vfs", "dfs"},
 	"emulate/slowfs":       {"vfs", "emulate/pace"},

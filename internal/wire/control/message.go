@@ -133,6 +133,9 @@ type HeartbeatRequest struct {
 	SlowDisks         []string          // IDs of slow storages
 	Arrays            []dfs.ArrayStatus // RAID-5 volumes that need repair
 	BlockKey          int32             // ID of the newest block token key from this NameNode
+	// Digests holds an encoded replicadigest.Digest for each of Storages. It is empty while the
+	// DataNode is behind with reports or deletions, and for Hadoop's and older DataNodes.
+	Digests []byte
 }
 
 // HeartbeatReply carries commands for the DataNode.
