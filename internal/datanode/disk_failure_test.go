@@ -11,6 +11,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
 	"redoubt/vfs/faultfs"
 )
@@ -19,6 +20,32 @@ import (
 func startNodeWithFaultyDisks(t *testing.T, nn *fakeNameNode) (*testDataNode, *faultfs.FS) {
 	disks := faultfs.New(vfs.NewMem())
 	return startTestDataNode(t, newTestDataNodeConfig(disks, nn.addr)), disks
+}
+
+// A write that must be durable gets no success if the sync fails. This also shows, without a race,
+// that the acknowledgement waits for the sync: an earlier one could not know of the failure.
+func TestWriteIsNotAckedIfItsSyncFails(t *testing.T) {
+	for _, kind := range []faultfs.Kind{faultfs.Sync, faultfs.SyncDir} {
+		nn, other := startCluster(t, 1)
+		n, disks := startNodeWithFaultyDisks(t, nn)
+		var armed atomic.Bool
+		disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			return op.Kind == kind && armed.Swap(false)
+		}))
+		for _, nodes := range [][]*testDataNode{{n}, {other[0], n}, {n, other[0]}} {
+			for _, h := range []datatransfer.Header{{Sync: true}, {Last: true}} {
+				q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
+				p := openPipeline(t, q, nodes)
+				p.sendAndAwaitAck(randomBytes(1024, 1))
+				armed.Store(true)
+				p.sendPacket(nil, h)
+				var ack datatransfer.Ack
+				err := p.c.ReadAck(&ack)
+				require.False(t, err == nil && ack.AllSuccess(), "%s failed for %+v", kind, h)
+				require.False(t, armed.Load(), "no %s for %+v", kind, h)
+			}
+		}
+	}
 }
 
 // A replica is reported as deleted even if removing its files fails. Otherwise the NameNode would
