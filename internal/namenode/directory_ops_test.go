@@ -173,10 +173,30 @@ func TestRename2(t *testing.T) {
 	require.Equal(t, id, r.stat("/g").ID)
 	require.False(t, r.exists("/f"))
 	require.NoError(t, rename("/d/full", "/e", over))
+}
 
-	r.mkdir("root", "/p", 0o755)
-	r.mkdir("alice", "/", 0o755)
-	require.Equal(t, dfs.Permission, dfs.ErrorKind(r.Rename2(ctx, asUser("alice"), "/g", "/p/g", dfs.RenameOptions{})))
+// Each refused rename lacks exactly one permission, so that no other check can refuse it.
+func TestRenameChecksPermissionsOfSourceAndDestination(t *testing.T) {
+	r := newTestCluster(t, 0)
+	for dir, mode := range map[string]dfs.Mode{"/open": 0o777, "/shut": 0o755, "/sticky": 0o1777} {
+		r.mkdir("root", dir, mode)
+		r.createFile("root", dir+"/f", "w")
+	}
+	alice := asUser("alice")
+	overwrite := dfs.RenameOptions{Overwrite: true}
+	for _, c := range []struct{ src, dst string }{
+		{"/shut/f", "/open/new"},
+		{"/sticky/f", "/open/new"},
+		{"/open/f", "/shut/new"},
+	} {
+		_, err := r.Rename(ctx, alice, c.src, c.dst)
+		require.Equal(t, dfs.Permission, dfs.ErrorKind(err), c)
+		err = r.Rename2(ctx, alice, c.src, c.dst, dfs.RenameOptions{})
+		require.Equal(t, dfs.Permission, dfs.ErrorKind(err), c)
+	}
+	err := r.Rename2(ctx, alice, "/open/f", "/sticky/f", overwrite)
+	require.Equal(t, dfs.Permission, dfs.ErrorKind(err))
+	require.NoError(t, r.Rename2(ctx, alice, "/open/f", "/sticky/new", overwrite))
 }
 
 func TestSetFileAttributes(t *testing.T) {
