@@ -526,6 +526,15 @@ func TestLostWriteIsDetected(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 	require.Equal(t, randomBytes(3, 1024), mustReadFile(t, a, "/a"))
+	f, err = a.Open("/a")
+	require.NoError(t, err)
+	for _, off := range []int64{600, 100} { // each of these reads needs only one unit
+		got := make([]byte, 10)
+		_, err = f.ReadAt(got, off)
+		require.NoError(t, err)
+		require.Equal(t, randomBytes(3, 1024)[off:off+10], got)
+	}
+	require.NoError(t, f.Close())
 	rep, err := a.Verify(context.Background())
 	require.NoError(t, err)
 	require.EqualValues(t, 1, rep.Repaired)

@@ -377,6 +377,20 @@ func (v *fileView) readOverlapsStripeUnit(a *Array, stripe int64, dataIndex int)
 	return dataIndex >= 0 && start < min(v.end, v.size) && start+a.geo.Unit > v.off
 }
 
+// needsParityAsWitness reports whether a read must include a stripe's parity to detect a lost
+// write. An outdated unit matches its checksum, and only another unit's sequence number exposes it.
+// That matters for stripes that get rewritten: those in slots, and the last one of a file.
+func (v *fileView) needsParityAsWitness(a *Array, stripe int64) bool {
+	units := 0
+	for i := range a.geo.Data {
+		if v.readOverlapsStripeUnit(a, stripe, i) {
+			units++
+		}
+	}
+	isLast := v.stripeLength(a, stripe+1) == 0
+	return units == 1 && (isLast || lookupStripeLocation(v.slotMap, stripe) != homeSlot)
+}
+
 // readAndVerifyStripes reads and verifies the stripe units that a read needs, and reconstructs lost
 // ones. It records unreadable stripes in infos, whose entries must start out as zero.
 //
@@ -393,7 +407,11 @@ func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup,
 	if healthy && !v.readParity {
 		want = func(r, diskIndex int) bool {
 			stripe := g.first + int64(r)
-			return v.readOverlapsStripeUnit(a, stripe, a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), diskIndex))
+			index := a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), diskIndex)
+			if index < 0 {
+				return v.needsParityAsWitness(a, stripe)
+			}
+			return v.readOverlapsStripeUnit(a, stripe, index)
 		}
 	}
 	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, v.slotMap, want, infos, v.before, v.mine)
