@@ -137,9 +137,11 @@ func TestRAID5ArraySurvivesCorruptionOfOneDisk(t *testing.T) {
 		for _, d := range v.allCorruptions(r.current) {
 			o, reason := r.corruptDiskThenReadReplicas(t, v, d)
 			tb.add(1, v.kind, d.class, o)
-			if o == silent || o == vague || o == lost || o == reported || *showDetails {
-				t.Logf("%s: %s, %s: %s", o, v.name, d.description, reason)
+			allowed := []outcome{harmless, repaired}
+			if v.kind == "array superblock" && d.class == "swapped" {
+				allowed = []outcome{refused} // this corrupts two disks
 			}
+			checkOutcome(t, v.name+", "+d.description, o, reason, allowed...)
 		}
 	}
 	tb.print(t)

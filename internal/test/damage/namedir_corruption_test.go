@@ -261,9 +261,8 @@ func TestNameDirCorruptionIsNeverSilent(t *testing.T) {
 			for _, dirs := range [][]string{{"/n1"}, {"/n1", "/n2"}} {
 				o, reason := r.corruptFileThenStartNameNode(t, v, d, dirs...)
 				tb.add(len(dirs), v.kind, d.class, o)
-				if o == silent || o == vague || o == lost || testing.Verbose() && *showDetails {
-					t.Logf("%s: %s, %s, %d directories: %s", o, v.name, d.description, len(dirs), strings.TrimSpace(reason))
-				}
+				name := fmt.Sprintf("%s, %s, in %v", v.name, d.description, dirs)
+				checkOutcome(t, name, o, reason, harmless, repaired, refused)
 			}
 		}
 	}
@@ -274,9 +273,8 @@ func TestNameDirCorruptionIsNeverSilent(t *testing.T) {
 			}
 			o, reason := r.corruptFileThenStartNameNode(t, targetFile{name: "/n1"}, d, dirs...)
 			tb.add(len(dirs), "whole directory", d.class, o)
-			if o == silent || o == vague || o == lost || *showDetails {
-				t.Logf("%s: %s, %d directories: %s", o, d.description, len(dirs), strings.TrimSpace(reason))
-			}
+			name := fmt.Sprintf("%s, in %v", d.description, dirs)
+			checkOutcome(t, name, o, reason, harmless, repaired, refused)
 		}
 	}
 	tb.print(t)

@@ -28,6 +28,16 @@ const (
 
 var outcomes = []outcome{harmless, repaired, refused, reported, lost, vague, silent}
 
+// checkOutcome fails the test unless a case has one of the allowed outcomes.
+func checkOutcome(t *testing.T, name string, o outcome, reason string, allowed ...outcome) {
+	t.Helper()
+	if !slices.Contains(allowed, o) {
+		t.Errorf("%s: %s, want one of %v: %s", name, o, allowed, reason)
+	} else if *showDetails {
+		t.Logf("%s: %s: %s", name, o, reason)
+	}
+}
+
 // resultTable counts test outcomes by kind of file, kind of corruption, and whether the corrupted
 // data had a second copy.
 type resultTable struct {

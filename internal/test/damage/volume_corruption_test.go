@@ -190,8 +190,8 @@ func (r *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Store
 }
 
 // corruptFileThenOpenStore corrupts a file of the volume, opens the store and classifies the
-// outcome. With two copies, another DataNode has the same blocks.
-func (r *volumeFixture) corruptFileThenOpenStore(t *testing.T, v targetFile, d corruption, copies int) (outcome, string) {
+// outcome.
+func (r *volumeFixture) corruptFileThenOpenStore(t *testing.T, d corruption) (outcome, string) {
 	mem := r.current.toMemFS(t)
 	d.apply(t, mem)
 	mem.SyncAll()
@@ -203,16 +203,7 @@ func (r *volumeFixture) corruptFileThenOpenStore(t *testing.T, v targetFile, d c
 		}
 		return refused, err.Error()
 	}
-	o, reason := r.readAndClassifyOutcome(t, s, w)
-	if copies == 2 && (o == reported || o == lost) {
-		other, err := openStore(r.current.toMemFS(t), new(storeReports))
-		require.NoError(t, err)
-		if now, reason := r.readAndClassifyOutcome(t, other, new(storeReports)); now != harmless {
-			return now, reason
-		}
-		return repaired, reason
-	}
-	return o, reason
+	return r.readAndClassifyOutcome(t, s, w)
 }
 
 // filesToCorrupt returns the files of the volume, by kind.
@@ -262,21 +253,24 @@ func (r *volumeFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	}
 }
 
-// TestVolumeCorruptionIsNeverSilent corrupts each file of a DataNode's volume. In the "two copies"
-// cases another DataNode has the same blocks.
+// TestVolumeCorruptionIsNeverSilent corrupts each file of a DataNode's volume. A block store can
+// only detect that. Package simulate tests the repair from other DataNodes.
 func TestVolumeCorruptionIsNeverSilent(t *testing.T) {
 	mem := vfs.NewMem()
 	r := newVolumeFixture(t, mem, mem, "/v")
 	tb := newResultTable()
 	for _, v := range r.filesToCorrupt(t) {
+		allowed := []outcome{harmless, reported}
+		switch {
+		case path.Base(v.name) == "VERSION" || path.Base(v.name) == "in_use.lock":
+			allowed = []outcome{harmless, refused}
+		case strings.Contains(v.name, "/rbw/"):
+			allowed = append(allowed, lost) // the replica is truncated to the bytes that verify
+		}
 		for _, d := range v.allCorruptions(r.current) {
-			for copies := 1; copies <= 2; copies++ {
-				o, reason := r.corruptFileThenOpenStore(t, v, d, copies)
-				tb.add(copies, v.kind, d.class, o)
-				if o == silent || o == vague || *showDetails {
-					t.Logf("%s: %s, %s, %d copies: %s", o, v.name, d.description, copies, reason)
-				}
-			}
+			o, reason := r.corruptFileThenOpenStore(t, d)
+			tb.add(1, v.kind, d.class, o)
+			checkOutcome(t, v.name+", "+d.description, o, reason, allowed...)
 		}
 	}
 	tb.print(t)
