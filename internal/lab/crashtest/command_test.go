@@ -4,7 +4,6 @@ package crashtest
 
 import (
 	"context"
-	"flag"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,12 +17,11 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/test/long"
 	"redoubt/internal/test/parallel"
 )
 
 // TestMain lets the test binary stand in for fs, which starts itself to run the servers.
-var runAllSchemes = flag.Bool("crashtest.all", false, "run TestEverySchemeSurvivesItsDefaultFaults")
-
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == process.ServerCommand {
 		os.Exit(process.RunServer(context.Background(), cli.NewProcessEnv(), os.Args[2:]))
@@ -104,8 +102,8 @@ func TestRAID5AcrossNodesSurvivesTheLossOfANode(t *testing.T) {
 }
 
 func TestEverySchemeSurvivesItsDefaultFaults(t *testing.T) {
-	if !*runAllSchemes {
-		t.Skip("takes minutes of real time, and its outcome depends on timing: pass -crashtest.all")
+	if !long.Enabled() {
+		t.Skip("takes minutes of real time: set REDOUBT_LONG=1")
 	}
 	for _, s := range []result.Scheme{result.Three, result.RAIDNode, result.RS32} {
 		t.Run(string(s), func(t *testing.T) {
