@@ -352,7 +352,7 @@ func (s *store) refillFailedDir(d, imageSource, logSource *nameDir) error {
 		if !blank {
 			return dfs.Errorf(dfs.Corrupt, "journal: name directory %s holds files but no VERSION", d.path)
 		}
-		if err := fs.MkdirAll(d.cur); err != nil {
+		if err := d.beginCopy(fs, s.cluster); err != nil {
 			return err
 		}
 	case err != nil:
@@ -385,7 +385,7 @@ func (s *store) refillFailedDir(d, imageSource, logSource *nameDir) error {
 		}
 	}
 	if isNew {
-		return d.writeVersionFile(fs, s.cluster)
+		return d.finishCopy(fs)
 	}
 	return nil
 }

@@ -809,3 +809,21 @@ func TestSlowDirectoryRepairsCorruptOneAfterKill(t *testing.T) {
 		require.NoError(t, j.Close())
 	})
 }
+
+func TestCrashWhileFillingBlankDirectory(t *testing.T) {
+	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+		o := &durabilityOracle{phase: "start"}
+		restart := func(fs vfs.FS) error { return unwrapPowerOffError(openAndCloseJournal(fs, "/a", "/b")) }
+		return crashtest.Scenario{
+			Setup: func(fs vfs.FS) error {
+				if err := Format(fs, []string{"/a"}, cluster, false); err != nil {
+					return err
+				}
+				j := mustOpen(t, testOptions(fs, newListMachine(), "/a"))
+				return errors.Join(o.proposeNumberedRecords(j, 2), j.Close(), fs.MkdirAll("/b"))
+			},
+			Run:   restart,
+			Check: func(fs vfs.FS) error { return o.verifyRecovery(fs, "/a", "/b") },
+		}
+	})
+}

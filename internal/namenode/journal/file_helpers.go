@@ -72,7 +72,7 @@ func removeTempFiles(fs vfs.FS, dir string) error {
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	bases := []string{versionFile, watermarkFile, hardStateFile, formattingFile, "fsimage_", "edits_inprogress_"}
+	bases := []string{versionFile, watermarkFile, hardStateFile, formattingFile, copyingFile, "fsimage_", "edits_inprogress_"}
 	const finished = len("edits_0000000000000000001-")
 	for _, e := range entries {
 		// Temporary copies of finalized segments are named .edits_FIRST-LASTnnn, with numeric LAST.

@@ -22,6 +22,7 @@ const LayoutVersion = 1
 const (
 	currentDir         = "current"
 	versionFile        = "VERSION"
+	copyingFile        = "copying" // the future VERSION file of a directory that is being filled
 	lockFile           = "in_use.lock"
 	maxVersionFileSize = 64 << 10 // size limit of a VERSION file, in bytes
 )
@@ -221,10 +222,43 @@ func (d *nameDir) readVersionFile(fs vfs.FS) (dfs.ClusterInfo, error) {
 }
 
 func (d *nameDir) writeVersionFile(fs vfs.FS, c dfs.ClusterInfo) error {
-	return fs.Publish(path.Join(d.cur, versionFile), func(w io.Writer) error {
+	return d.writeClusterInfo(fs, versionFile, c)
+}
+
+func (d *nameDir) writeClusterInfo(fs vfs.FS, name string, c dfs.ClusterInfo) error {
+	return fs.Publish(path.Join(d.cur, name), func(w io.Writer) error {
 		_, err := w.Write(encodeVersionFile(c))
 		return err
 	})
+}
+
+// beginCopy prepares a blank directory for copies of another's files, and removes those of an
+// interrupted attempt. The directory counts as blank until finishCopy.
+func (d *nameDir) beginCopy(fs vfs.FS, c dfs.ClusterInfo) error {
+	if err := fs.MkdirAll(d.cur); err != nil {
+		return err
+	}
+	entries, err := fs.ReadDir(d.cur)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.Name == copyingFile || strings.HasPrefix(e.Name, ".") {
+			continue
+		}
+		if err := fs.Remove(path.Join(d.cur, e.Name)); err != nil {
+			return err
+		}
+	}
+	return d.writeClusterInfo(fs, copyingFile, c)
+}
+
+// finishCopy gives a directory its VERSION file, after beginCopy.
+func (d *nameDir) finishCopy(fs vfs.FS) error {
+	if err := fs.Rename(path.Join(d.cur, copyingFile), path.Join(d.cur, versionFile)); err != nil {
+		return err
+	}
+	return fs.SyncDir(d.cur)
 }
 
 // MissingDirError reports that a name directory cannot be read at startup. That directory may hold
@@ -259,13 +293,15 @@ func (s *store) hasOtherNonEmptyDir(d *nameDir) bool {
 	})
 }
 
-// isBlank reports whether the directory exists and holds no trace of a namespace.
+// isBlank reports whether the directory exists and holds no trace of a namespace, or only an
+// unfinished copy of another directory.
 func (d *nameDir) isBlank(fs vfs.FS) (bool, error) {
 	if _, err := fs.Stat(d.path); err != nil {
 		return false, err
 	}
 	entries, err := fs.ReadDir(d.cur)
-	if errors.Is(err, iofs.ErrNotExist) {
+	isCopying := func(e vfs.Entry) bool { return e.Name == copyingFile }
+	if errors.Is(err, iofs.ErrNotExist) || slices.ContainsFunc(entries, isCopying) {
 		return true, nil
 	}
 	for _, e := range entries {

@@ -54,10 +54,10 @@ func collectNameDirErrors(scans []*dirScan) (errs []error) {
 }
 
 // removeLeftoverFiles removes temporary files and the marker of a format that had already written
-// VERSION. In a blank directory it creates the current subdirectory.
+// VERSION. In a blank directory it begins the copy.
 func (r *recovery) removeLeftoverFiles(s *dirScan) error {
 	if s.blank {
-		if err := r.fs.MkdirAll(s.dir.cur); err != nil {
+		if err := s.dir.beginCopy(r.fs, r.cluster); err != nil {
 			return fmt.Errorf("journal: %w", err)
 		}
 	}
@@ -176,7 +176,7 @@ func (r *recovery) copyMissingImageAndSegments(s *dirScan, report func(dir, what
 		}
 	}
 	if s.blank {
-		return dir.writeVersionFile(r.fs, r.cluster)
+		return dir.finishCopy(r.fs)
 	}
 	return nil
 }
