@@ -23,7 +23,7 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 	}
 	to := &replica{id: r.id &^ shadowBit, vol: r.vol,
 		onDisk: onDisk{dir: inFinalized, sum: r.sum, written: r.written},
-		status: status{genStamp: r.genStamp, state: dfs.ReplicaFinalized, received: r.written, acked: r.written}}
+		status: status{genStamp: r.genStamp, state: dfs.ReplicaTemporary, received: r.written, acked: r.written}}
 	err := s.evictReplica(to.id, to.genStamp, w.replace)
 	if err == nil {
 		err = s.insertReplica(to)
@@ -45,7 +45,10 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 	w.done = true
 	s.removeFromReplicaMap(r)
 	to.updateSpaceUsageLocked(to.written, to.written)
-	x := to.info()
+	to.mu.Lock()
+	to.state = dfs.ReplicaFinalized // only now may a block report list it
+	x := to.infoLocked()
+	to.mu.Unlock()
 	s.unlockReplica(to)
 	return x, nil
 }

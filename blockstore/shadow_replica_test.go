@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 )
 
 func createReplacementReplica(s *Store, id, genStamp uint64, replaceHealthy bool) (*Writer, error) {
@@ -149,4 +150,22 @@ func TestAbandonedInternalBlockIsReplaced(t *testing.T) {
 	for _, name := range []string{"blk_-0", "blk_-01", "blk_+1", "blk_-", "blk_", "blk_9223372036854775824"} {
 		require.Zero(t, parseBlockFileName(name), name)
 	}
+}
+
+func TestShadowReplicaIsNotReportedBeforeItIsDurable(t *testing.T) {
+	f := faultfs.New(vfs.NewMem())
+	s := openTestStore(t, testConfig(f, "/v"))
+	w, err := s.Create(CreateOptions{Block: testBlock(1, 1), Shadow: true})
+	require.NoError(t, err)
+	var early []Replica
+	f.SetHook(func(op faultfs.Op) faultfs.Fault {
+		if op.Kind == faultfs.SyncDir {
+			early = append(early, s.Replicas(w.Storage())...)
+		}
+		return faultfs.Fault{}
+	})
+	_, err = w.Finalize()
+	require.NoError(t, err)
+	require.Empty(t, early)
+	require.Len(t, s.Replicas(w.Storage()), 1)
 }
