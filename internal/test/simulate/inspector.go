@@ -88,6 +88,7 @@ type Inspector struct {
 	committed   dfs.TxID                // highest transaction that a NameNode has applied
 	digests     map[dfs.TxID]dfs.Digest // the digests that NameNodes have had
 	synced      map[dfs.BlockID]dfs.Block
+	copies      map[dfs.Block]bool // the blocks that a truncate copies from another
 	nodes       map[string]*nodeState
 	miscounts   map[miscount]time.Time   // when each was first seen
 	tolerance   int                      // see ExpectTolerance
@@ -140,6 +141,7 @@ func NewInspector(c *Cluster) *Inspector {
 		activeTerm:  active.ActiveTerm(),
 		digests:     map[dfs.TxID]dfs.Digest{},
 		synced:      map[dfs.BlockID]dfs.Block{},
+		copies:      map[dfs.Block]bool{},
 		nodes:       map[string]*nodeState{},
 		protections: map[dfs.Block]protection{},
 	}

@@ -258,6 +258,9 @@ func (in *Inspector) checkFileRemoval(d *Disk, op faultfs.Op) {
 // an array, where the removal of a file cannot be observed.
 func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 	in.withLock(func() {
+		if cmd.Kind == dfs.CmdRecover && cmd.Stripe == nil && len(cmd.Sources) > 0 {
+			in.copies[cmd.Block] = true
+		}
 		switch state := in.nodeStateLocked(n); {
 		case epoch > state.epoch:
 			state.epoch = epoch
@@ -318,7 +321,7 @@ func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskR
 			if synced := in.synced[b.ID]; !b.Complete && synced.GenStamp == b.GenStamp {
 				b.Length = max(b.Length, synced.Length)
 			}
-			if b.Length == 0 {
+			if b.Length == 0 || !b.Complete && in.copies[b.Block] { // the original still has the bytes
 				continue
 			}
 			in.counts[checkDeletion]++
