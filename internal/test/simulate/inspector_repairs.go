@@ -150,6 +150,9 @@ func (s *repairSurvey) hasGoodReplica(b dfs.Block) bool { return s.readGoodData(
 // replica on them must be deleted, and intact replicas must be equal.
 func (s *repairSurvey) surveyReplicas(owner string, b dfs.Block) (holders []*Node) {
 	good := s.readGoodData(b)
+	if good == nil {
+		return nil // a bad replica is kept until a DataNode is free to replace it
+	}
 	for _, r := range s.in.readAllReplicasLocked(s.inService, b.ID, currentState) {
 		switch {
 		case !r.matches(b) || r.marked:
