@@ -68,8 +68,9 @@ func (n *NameNode) StopActive() {
 	}
 	s.acceptsWrites.Store(false)
 	s.cancel()
-	<-s.done
+	// The background goroutine may wait long for an edit, while the successor's edits are applied.
 	n.setDataNodeCommandsEnabled(false)
+	<-s.done
 	n.active.period.Store(nil)
 }
 

@@ -151,6 +151,9 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	}
 	if !sendCommands {
 		reply.Commands = lost
+		if !reply.Active && !req.Lifeline && n.blocks.TakeStandbyReportRequest(req.UUID) {
+			reply.Commands = []dfs.Command{{Kind: dfs.CmdReport, PoolID: n.cluster.PoolID, NewLength: -1}}
+		}
 		return reply, nil
 	}
 	for i := range commands {

@@ -79,6 +79,19 @@ func (b *standbyState) cancelRepairsAndCommands() {
 	}
 }
 
+// TakeStandbyReportRequest reports, once, that a standby needs a DataNode's full block report.
+func (m *Manager) TakeStandbyReportRequest(nodeUUID string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.registry.nodes[nodeUUID]
+	if n == nil || !n.needsFullReport || !m.standby.enabled {
+		return false
+	}
+	n.needsFullReport = false
+	n.reportedUnknownBlocks = true // the request may get lost, so repeat it after a failover
+	return true
+}
+
 // processDeferredReports processes the deferred reports of a block, once the edit log has created
 // it or given it a new generation stamp.
 func (b *standbyState) processDeferredReports(id dfs.BlockID) {

@@ -100,7 +100,10 @@ func TestDeposedLeaderLocatesBlocksOfItsSuccessor(t *testing.T) {
 		w.facts[b.ID] = dfs.BlockMeta{Replication: 1, Policy: dfs.PolicyHot}
 		w.completeBlock(b)
 		w.m.SetStandby(w.now, true)
-		w.runHeartbeatRound()
+		if w.m.TakeStandbyReportRequest(n.reg.Node.UUID) {
+			w.sendFullReport(n, volume)
+		}
+		w.tickUntilIdle()
 		require.Len(t, w.blockLocationUUIDs(b.ID), 1, stage)
 	}
 }
