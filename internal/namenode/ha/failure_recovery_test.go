@@ -308,3 +308,29 @@ func TestRecoveringPeerDoesNotFormQuorum(t *testing.T) {
 		r.close()
 	})
 }
+
+func TestRepeatedTransferToUnreachablePeerBlocksNoProposal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestGroup(t, 3)
+		r.startAllPeers()
+		r.proposeUntilCommitted("word 1")
+		leader, away := r.leader(), r.peers[0]
+		if away == leader {
+			away = r.peers[1]
+		}
+		r.killPeer(away, simnet.Silent)
+		r.proposeUntilCommitted("word 2")
+		time.Sleep(time.Minute)
+		for range 3 {
+			require.Error(t, leader.node.TransferLeadership(background, away.name))
+			synctest.Wait()
+		}
+		_, _, err := leader.node.Propose(background, []byte("word 3"))
+		require.NoError(t, err)
+
+		require.NoError(t, r.startPeer(away))
+		r.waitForPeersToConverge()
+		require.NoError(t, leader.node.TransferLeadership(background, away.name))
+		r.close()
+	})
+}

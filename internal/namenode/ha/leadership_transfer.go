@@ -211,12 +211,31 @@ func (n *Node) transferLeadershipTo(ctx context.Context, name string) error {
 		if s.ID == n.id {
 			return nil
 		}
+		if n.lagsSinceFailedTransfer(ctx, s) {
+			return dfs.Errorf(dfs.IllegalState, "NameNode %s has not caught up since it failed to take over", name)
+		}
+		delete(n.failedTransfers, s.ID)
 		if err := waitForRaftFuture(ctx, failFutureOnShutdown(r.LeadershipTransferToServer(s.ID, s.Address), n.raftDone)); err != nil {
+			n.failedTransfers[s.ID] = r.LastIndex()
 			return fmt.Errorf("ha: NameNode %s stays active, because %s did not take over: %w", n.opt.Name, name, err)
 		}
 		return nil
 	}
 	return dfs.Errorf(dfs.IllegalArgument, "the Raft group has no NameNode %s", name)
+}
+
+// lagsSinceFailedTransfer reports whether replication to s may have been stuck since a transfer to
+// it failed. Another transfer would then block inside hashicorp/raft v1.8.0, possibly forever, and
+// this node would reject all proposals whenever it leads.
+func (n *Node) lagsSinceFailedTransfer(ctx context.Context, s raft.Server) bool {
+	index, failed := n.failedTransfers[s.ID]
+	if !failed {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/2)
+	defer cancel()
+	status, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+	return err != nil || status.Index < min(index, n.raft.Load().LastIndex())
 }
 
 // RequestLeadership asks the current leader to transfer leadership to this node, and returns when

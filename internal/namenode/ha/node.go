@@ -37,7 +37,10 @@ type Node struct {
 	results chan batchResult           // results of proposed batches, in log order
 	// proposeLock is held during a proposal or leadership transfer. It is a channel of capacity 1.
 	proposeLock chan struct{}
-	roles       roleTracker
+	// failedTransfers holds, for each peer whose last leadership transfer failed, the last log index
+	// at that time. It is guarded by proposeLock.
+	failedTransfers map[raft.ServerID]uint64
+	roles           roleTracker
 
 	ctx      context.Context // cancelled when the node stops communicating
 	cancel   context.CancelFunc
@@ -61,6 +64,7 @@ func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node,
 		return nil, err
 	}
 	n := &Node{opt: opt.withDefaults(), results: make(chan batchResult, 16), proposeLock: make(chan struct{}, 1), raftDone: make(chan struct{})}
+	n.failedTransfers = map[raft.ServerID]uint64{}
 	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	n.roles.init(n)
 	n.commitFetcher.wake = make(chan struct{}, 1)
