@@ -140,7 +140,7 @@ func (s Shape) validate() error {
 func (s Shape) config() Config {
 	scrubPeriod := 20 * time.Second
 	if s.SlowScrub {
-		scrubPeriod = 80 * time.Second
+		scrubPeriod = 45 * time.Second
 	}
 	return Config{
 		NameNodes:        s.NameNodes,

@@ -194,6 +194,7 @@ func (r *runner) clusterConfig() Config {
 	cfg.NameNode = func(nn *namenode.Config) {
 		nn.Leases.Soft = r.plan.Shape.Lease / 2
 		nn.Leases.Hard = r.plan.Shape.Lease
+		nn.Leases.Retry = 3 * time.Second // shorter than most faults, so that recoveries overlap
 		shortenParityTimers(nn)
 	}
 	cfg.Tap = simnet.Tap{Sent: func(from, to string, bytes int) int {
