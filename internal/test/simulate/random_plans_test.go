@@ -114,7 +114,8 @@ func describeFailure(result *Result, testFlags string) string {
 		strings.Join(tail, ""), errors.Join(result.Violations...), command, testFlags)
 }
 
-// TestRegressionPlans runs the saved plans, each of which has once revealed a bug.
+// TestRegressionPlans runs the saved plans, each of which has once revealed a bug or requires more
+// than a random plan does.
 func TestRegressionPlans(t *testing.T) {
 	files, err := filepath.Glob(*planFiles)
 	require.NoError(t, err)
