@@ -81,7 +81,8 @@ func (n *Network) NewHost(ip string) *Host {
 	h := &Host{n: n, ip: ip}
 	n.hosts[ip] = h
 	for c := range n.conns {
-		if c.peer.host.ip == ip && c.peer.host.down != 0 { // a rebooted machine resets its old connections
+		// A rebooted machine resets its old connections.
+		if c.peer.host.ip == ip && c.peer.host.down != 0 {
 			c.endStreamLocked(syscall.ECONNRESET)
 		}
 	}

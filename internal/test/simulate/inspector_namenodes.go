@@ -83,8 +83,8 @@ func readLastTxID(disk vfs.FS, dir string, segment editlog.Segment) (last dfs.Tx
 	}
 }
 
-// readNameDirsLocked returns the newest durable transaction and hard state of a NameNode. Unless one
-// of its disks has had a fault, a transaction counts only if every name directory has it.
+// readNameDirsLocked returns the newest durable transaction and hard state of a NameNode. Unless
+// one of its disks has had a fault, a transaction counts only if every name directory has it.
 func (in *Inspector) readNameDirsLocked(n *Node) (last dfs.TxID, newest hardState) {
 	state := in.nodeStateLocked(n)
 	cache := state.nameDirs

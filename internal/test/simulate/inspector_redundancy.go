@@ -181,7 +181,8 @@ func (in *Inspector) auditGenStamps(owner *Node, nn *namenode.NameNode) {
 				stored := storedBlockOfReplica(&b, r)
 				if had := in.nodeStateLocked(n).genStamps[stored.ID]; had != 0 && had < b.GenStamp {
 					in.reportLocked(checkFsck, "a stale replica counts: %v lists %v on %v, which "+
-						"has only reached stamp %d (complete: %t)", owner, stored, n, had, b.Complete)
+						"has only reached stamp %d (complete: %t)",
+						owner, stored, n, had, b.Complete)
 				}
 			}
 		}

@@ -61,7 +61,7 @@ type repairSurvey struct {
 	in        *Inspector
 	ctx       context.Context
 	running   []*Node              // DataNodes that run and have a working volume
-	inService []*Node              // those of them that are neither decommissioning nor in maintenance
+	inService []*Node              // those that are neither decommissioning nor in maintenance
 	known     map[dfs.BlockID]bool // the blocks that DataNodes may store
 	pending   []string
 }

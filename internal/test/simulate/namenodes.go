@@ -162,9 +162,14 @@ func (c *Cluster) raftOptions(p *Node, h *simnet.Host) ha.Options {
 		journal = c.NameNodes[len(c.NameNodes)-1].Name
 	}
 	return ha.Options{
-		Journal: journal,
-		Name:    p.Name, Addr: p.raftAddr(), Peers: peers, ElectionTimeout: ElectionTimeout, Logger: c.log.With("node", p.Name),
-		Net: ha.Network{Listen: h.Listen, Dial: h.Dial}, OnRole: func(r ha.Role) { c.onRoleChange(p, r) },
+		Journal:         journal,
+		Name:            p.Name,
+		Addr:            p.raftAddr(),
+		Peers:           peers,
+		ElectionTimeout: ElectionTimeout,
+		Logger:          c.log.With("node", p.Name),
+		Net:             ha.Network{Listen: h.Listen, Dial: h.Dial},
+		OnRole:          func(r ha.Role) { c.onRoleChange(p, r) },
 		// The standbys lag further than by default, and an idle group sends far fewer messages.
 		CommitTimeout: ElectionTimeout,
 		ClockOffset:   func() time.Duration { return time.Duration(p.clockOffset.Load()) },

@@ -177,7 +177,8 @@ func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
 	if hint := faultHints[info.Kind]; hint.before != "" || hint.during != "" {
 		fault.Event = 1 + g.rng.IntN(4)
 		fault.Pause = 0
-		return slices.Concat(g.drawHintedOps(hint.before), []Step{fault}, g.drawHintedOps(hint.during))
+		steps := append(g.drawHintedOps(hint.before), fault)
+		return append(steps, g.drawHintedOps(hint.during)...)
 	}
 	if g.rng.IntN(4) > 0 {
 		return []Step{fault}
