@@ -212,7 +212,10 @@ func (in *Inspector) checkNewReplicas(n *Node) {
 	var ids []dfs.BlockID
 	in.withLock(func() { ids = slices.Sorted(maps.Keys(in.nodeStateLocked(n).unchecked)) })
 	for _, id := range ids {
-		b, _, err := in.lastActive().FsckBlock(fsckCaller, id)
+		b, path, err := in.lastActive().FsckBlock(fsckCaller, id)
+		if b.Complete && b.EC != nil && isFileOpen(in.lastActive(), path) {
+			continue // fsck may still list failed targets; see auditFsck
+		}
 		in.withLock(func() {
 			i := slices.IndexFunc(b.Replicas, func(r dfs.ReplicaHealth) bool {
 				return r.Node.IP == n.IP && r.Index == id.Index() && r.Condition.IsReadable()
@@ -225,6 +228,15 @@ func (in *Inspector) checkNewReplicas(n *Node) {
 			}
 		})
 	}
+}
+
+// isFileOpen reports whether a file exists and is under construction.
+func isFileOpen(nn *namenode.NameNode, path string) (open bool) {
+	err := nn.FsckTree(context.Background(), fsckCaller, path, func(f *dfs.FileHealth) error {
+		open = f.Open
+		return nil
+	})
+	return err == nil && open
 }
 
 // checkDurableReplicaLocked checks a replica of a complete block that the NameNode counts.
