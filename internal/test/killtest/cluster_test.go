@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,52 +18,19 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/lab/process"
 	"redoubt/internal/node"
 	"redoubt/internal/test/parallel"
 	"redoubt/internal/test/testbin"
 )
 
-// serverProcess is a server that can be killed and restarted with the same arguments.
-type serverProcess struct {
-	name   string
-	args   []string
-	log    *os.File
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when cmd exits
-}
+// serverProcess is a server whose failure to start or stop fails the test.
+type serverProcess struct{ process.Process }
 
-func (p *serverProcess) start(t *testing.T) {
-	p.cmd = exec.Command(p.args[0], p.args[1:]...)
-	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
-	// Kill the servers if the test process dies.
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	require.NoError(t, p.cmd.Start())
-	cmd, over := p.cmd, make(chan struct{})
-	p.exited = over
-	go func() {
-		_ = cmd.Wait() // Wait returns an error because the process is killed
-		close(over)
-	}()
-}
+func (p *serverProcess) start(t *testing.T) { require.NoError(t, p.Start()) }
 
-// kill sends SIGKILL and waits for the process to exit.
-func (p *serverProcess) kill() {
-	if p.cmd == nil {
-		return
-	}
-	_ = p.cmd.Process.Kill() // the process may have exited already
-	<-p.exited
-	p.cmd = nil
-}
-
-func (p *serverProcess) isRunning() bool {
-	select {
-	case <-p.exited:
-		return false
-	default:
-		return true
-	}
-}
+// terminate sends SIGTERM and waits for a clean exit.
+func (p *serverProcess) terminate(t *testing.T) { require.NoError(t, p.Terminate()) }
 
 // testCluster is a NameNode and DataNodes, each in its own process.
 type testCluster struct {
@@ -97,12 +63,12 @@ func startClusterWithSettings(t *testing.T, datanodes int, dirs func(c *testClus
 	name = append(name, settings...)
 	out, err := exec.Command(bin+"namenode", set([]string{"format"}, name...)...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	c.nameNode = c.newServerProcess(t, "namenode", set([]string{bin + "namenode", "run"}, name...))
+	c.nameNode = c.newServerProcess("namenode", set([]string{bin + "namenode", "run"}, name...))
 	for i := range datanodes {
 		id := fmt.Sprintf("data%d", i+1)
 		data := append(common, "dfs.datanode.data.dir="+dirs(c, id), "dfs.datanode.failed.volumes.tolerated=1",
 			"dfs.datanode.address=127.0.0.1:0", "dfs.datanode.ipc.address=127.0.0.1:0", "dfs.datanode.http.address=127.0.0.1:0")
-		c.dataNodes = append(c.dataNodes, c.newServerProcess(t, id, set([]string{bin + "datanode", "run"}, data...)))
+		c.dataNodes = append(c.dataNodes, c.newServerProcess(id, set([]string{bin + "datanode", "run"}, data...)))
 	}
 	killOnCleanup(t, append(c.dataNodes, c.nameNode)...)
 	c.nameNode.start(t)
@@ -121,7 +87,7 @@ func startMinicluster(t *testing.T, datanodes int) *testCluster {
 	require.NoError(t, err)
 	_, http, err := net.SplitHostPort(c.http)
 	require.NoError(t, err)
-	c.nameNode = c.newServerProcess(t, "minicluster", []string{bin + "fs", "minicluster", "-v", "--dir", c.path("cluster"), "--rpc-port", rpc, "--http-port", http,
+	c.nameNode = c.newServerProcess("minicluster", []string{bin + "fs", "minicluster", "-v", "--dir", c.path("cluster"), "--rpc-port", rpc, "--http-port", http,
 		"--datanodes", fmt.Sprint(datanodes), "-D", "dfs.heartbeat.interval=1", "-D", "dfs.namenode.safemode.extension=0"})
 	killOnCleanup(t, c.nameNode)
 	c.nameNode.start(t)
@@ -156,10 +122,10 @@ func buildPrograms(t *testing.T) string {
 func killOnCleanup(t *testing.T, all ...*serverProcess) {
 	t.Cleanup(func() {
 		for _, p := range all {
-			p.kill()
+			p.Kill()
 			if t.Failed() {
-				text, _ := os.ReadFile(p.log.Name())
-				t.Logf("the end of %s's log:\n%s", p.name, text[max(0, len(text)-3000):])
+				text, _ := os.ReadFile(p.Log)
+				t.Logf("the end of %s's log:\n%s", p.Name, text[max(0, len(text)-3000):])
 			}
 		}
 	})
@@ -181,10 +147,9 @@ func tempDirKeptOnFailure(t *testing.T) string {
 
 func (c *testCluster) path(name string) string { return filepath.Join(c.dir, name) }
 
-func (c *testCluster) newServerProcess(t *testing.T, name string, args []string) *serverProcess {
-	log, err := os.Create(c.path(name + ".log"))
-	require.NoError(t, err)
-	return &serverProcess{name: name, args: args, log: log}
+func (c *testCluster) newServerProcess(name string, args []string) *serverProcess {
+	log := c.path(name + ".log")
+	return &serverProcess{process.Process{Name: name, Path: args[0], Args: args[1:], Log: log}}
 }
 
 func freeAddress(t *testing.T) string {
@@ -193,8 +158,12 @@ func freeAddress(t *testing.T) string {
 	return addr
 }
 
+func (c *testCluster) clientConfig(t *testing.T) client.Config {
+	return client.Config{NameNodes: c.rpcAddrs, User: currentUser(t), RetryTimeout: opTimeout}
+}
+
 func (c *testCluster) newClient(t *testing.T) *client.Client {
-	cl, err := client.Open(client.Config{NameNodes: c.rpcAddrs, User: currentUser(t), RetryTimeout: opTimeout})
+	cl, err := client.Open(c.clientConfig(t))
 	require.NoError(t, err)
 	t.Cleanup(func() { cl.Close() })
 	return cl

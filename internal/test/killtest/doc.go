@@ -1,4 +1,5 @@
-// Package killtest runs a cluster of real processes under load, kills them with SIGKILL one after
-// another, and checks that no acknowledged change is lost. It contains only tests:
-// kill_under_load_test.go has the loop, and oracle_test.go defines the states allowed afterwards.
+// Package killtest runs the namenode, datanode and fs programs under load, kills them with SIGKILL,
+// and checks that no acknowledged change is lost. Package workload provides the load and the
+// checks. Unlike fs crashtest, these tests follow scripts, and also cover name directories,
+// JournalNodes and the death of all servers at once. The package contains only tests.
 package killtest

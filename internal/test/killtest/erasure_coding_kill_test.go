@@ -37,9 +37,9 @@ func TestKillTwoDataNodesWithErasureCoding(t *testing.T) {
 		require.NoError(t, err)
 		for _, l := range located.Last.Locs[:2] {
 			c.dataNodes[slices.IndexFunc(c.dataNodes, func(p *serverProcess) bool {
-				version, err := os.ReadFile(c.path(p.name + "/a/current/VERSION"))
+				version, err := os.ReadFile(c.path(p.Name + "/a/current/VERSION"))
 				return err == nil && strings.Contains(string(version), l.Storage)
-			})].kill()
+			})].Kill()
 		}
 	}
 	check := func() {
@@ -56,7 +56,7 @@ func TestKillTwoDataNodesWithErasureCoding(t *testing.T) {
 	_, err = w.Write(data[len(data)*3/4:])
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
-	c.nameNode.kill()
+	c.nameNode.Kill()
 	c.nameNode.start(t)
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, cl, 5)

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -59,12 +58,12 @@ type leaderFault struct {
 
 var leaderFaults = []leaderFault{
 	{"killed", func(g *haCluster, t *testing.T, i int) func() {
-		g.nameNodes[i].kill()
+		g.nameNodes[i].Kill()
 		return func() { g.nameNodes[i].start(t) }
 	}, false},
 	{"stopped", func(g *haCluster, t *testing.T, i int) func() {
-		require.NoError(t, g.nameNodes[i].cmd.Process.Signal(syscall.SIGSTOP))
-		return func() { require.NoError(t, g.nameNodes[i].cmd.Process.Signal(syscall.SIGCONT)) }
+		require.NoError(t, g.nameNodes[i].Pause())
+		return func() { require.NoError(t, g.nameNodes[i].Resume()) }
 	}, true},
 	{"cut off", func(g *haCluster, t *testing.T, i int) func() {
 		g.network.disconnect(t, i+1)
@@ -84,7 +83,7 @@ func TestLeaderFailoverLosesNoData(t *testing.T) {
 	g := startHACluster(t, 3, 3)
 	super := g.newClient(t)
 	g.waitForLiveDataNodes(t, super, 3)
-	l := startWorkload(t, g.testCluster, 3, 1)
+	l := startLoad(t, g.testCluster, "HOT")
 	ways := slices.DeleteFunc(slices.Clone(leaderFaults), func(f leaderFault) bool { return f.name == "cut off" && g.network == nil })
 	rng := rand.New(rand.NewPCG(*seed, 1))
 	if !long.Enabled() && *leaders == 0 {
@@ -93,7 +92,7 @@ func TestLeaderFailoverLosesNoData(t *testing.T) {
 	gaps := map[string][]time.Duration{}
 	for round := range max(*leaders, len(ways)) {
 		way := ways[round%len(ways)]
-		l.waitForMoreAckedOps(t, int64(10+rng.IntN(20)))
+		l.waitForMoreAckedOps(t, 10+rng.IntN(20))
 		leader := g.waitForLeader(t)
 		w := g.newStaleReadProbe(t, super, leader, fmt.Sprint("/witnessed", round))
 		l.progressGaps.longestStall(true)
@@ -110,12 +109,11 @@ func TestLeaderFailoverLosesNoData(t *testing.T) {
 		}
 	}
 	l.waitForMoreAckedOps(t, 20)
-	l.stop()
+	l.Pause()
 	g.waitForLiveDataNodes(t, super, 3)
 	g.waitForFullRedundancy(t, super)
-	l.verifyAllFiles(t, super)
+	l.verifyAllFiles(t)
 	g.checkAllFSImagesMatch(t)
-	l.logFailures(t)
 	for what, all := range gaps {
 		t.Logf("a leader %s: longest time without a success %v", what, all)
 	}
@@ -130,21 +128,20 @@ func TestFailoverWithJournalNode(t *testing.T) {
 	super := g.newClient(t)
 	g.waitForLiveDataNodes(t, super, 3)
 	g.waitForVoters(t, 3)
-	l := startWorkload(t, g.testCluster, 3, 1)
+	l := startLoad(t, g.testCluster, "HOT")
 	for range long.CaseCount(1, 2) {
 		l.waitForMoreAckedOps(t, 15)
 		for _, p := range []*serverProcess{g.nameNodes[g.waitForLeader(t)], g.journalNode} {
-			p.kill()
+			p.Kill()
 			l.waitForMoreAckedOps(t, 20) // the workload must progress while the node is down
 			p.start(t)
 			l.waitForMoreAckedOps(t, 10)
 		}
 	}
-	l.stop()
+	l.Pause()
 	g.waitForFullRedundancy(t, super)
-	l.verifyAllFiles(t, super)
+	l.verifyAllFiles(t)
 	g.checkAllFSImagesMatch(t)
-	l.logFailures(t)
 }
 
 // staleReadProbe holds connections to a leader that is about to be deposed, to check later that it

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -60,16 +59,16 @@ func startHACluster(t *testing.T, members, datanodes int) *haCluster {
 		}
 		formats = append(formats, append(append(on, bin+"namenode", verb), own...))
 		runs = append(runs, append(append(on, bin+"namenode", "run"), own...))
-		g.nameNodes = append(g.nameNodes, g.newServerProcess(t, fmt.Sprint("nn", i+1), runs[i]))
+		g.nameNodes = append(g.nameNodes, g.newServerProcess(fmt.Sprint("nn", i+1), runs[i]))
 	}
 	for i := range datanodes {
 		id := fmt.Sprint("data", i+1)
-		g.dataNodes = append(g.dataNodes, g.newServerProcess(t, id, append([]string{bin + "datanode", "run", "-D", "dfs.datanode.data.dir=" + g.path(id),
+		g.dataNodes = append(g.dataNodes, g.newServerProcess(id, append([]string{bin + "datanode", "run", "-D", "dfs.datanode.data.dir=" + g.path(id),
 			"-D", "dfs.datanode.address=" + here + ":0", "-D", "dfs.datanode.ipc.address=" + here + ":0", "-D", "dfs.datanode.http.address=" + here + ":0"}, common...)))
 	}
 	killOnCleanup(t, append(g.dataNodes, g.nameNodes...)...)
 	if members == 2 { // as in Hadoop, the JournalNode starts first
-		g.journalNode = g.newServerProcess(t, "journalnode", append(append(g.network.addHost(t, 3), bin+"namenode", "journalnode", "-D", "dfs.journalnode.edits.dir="+g.path("journal")), common...))
+		g.journalNode = g.newServerProcess("journalnode", append(append(g.network.addHost(t, 3), bin+"namenode", "journalnode", "-D", "dfs.journalnode.edits.dir="+g.path("journal")), common...))
 		killOnCleanup(t, g.journalNode)
 		g.journalNode.start(t)
 	}
@@ -157,14 +156,6 @@ func (g *haCluster) waitForVoters(t *testing.T, n int) {
 	})
 }
 
-// terminate sends SIGTERM and waits for a clean exit.
-func (p *serverProcess) terminate(t *testing.T) {
-	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
-	<-p.exited
-	require.Equal(t, 0, p.cmd.ProcessState.ExitCode(), p.name)
-	p.cmd = nil
-}
-
 // checkAllFSImagesMatch stops all NameNodes and compares the fsimages that they save. The followers
 // stop first, so that no failover changes the namespace in between.
 func (g *haCluster) checkAllFSImagesMatch(t *testing.T) {
@@ -188,7 +179,7 @@ func (g *haCluster) checkAllFSImagesMatch(t *testing.T) {
 	})
 	leader := g.waitForLeader(t)
 	for i, p := range g.nameNodes {
-		require.True(t, p.isRunning(), p.name)
+		require.True(t, p.IsRunning(), p.Name)
 		if i != leader {
 			p.terminate(t)
 		}

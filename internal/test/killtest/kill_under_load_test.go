@@ -10,8 +10,6 @@ import (
 	"os"
 	"os/user"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,90 +26,11 @@ var (
 	seed     = flag.Uint64("killtest.seed", 0, "seed of the load and of the victims; 0 takes one from the clock")
 )
 
-// workload is the set of clients that use the cluster while its processes are killed.
-type workload struct {
-	oracle       *oracle
-	pauseLock    sync.RWMutex // write-locked to pause the workload
-	acked        atomic.Int64
-	reads        atomic.Int64
-	progressGaps stallMeter
-	cancel       context.CancelFunc
-	wg           sync.WaitGroup
-}
-
-// waitForMoreAckedOps waits until the given number of further operations have been acknowledged.
-func (l *workload) waitForMoreAckedOps(t *testing.T, more int64) {
-	want := l.acked.Load() + more
-	pollUntil(t, 2*time.Minute, "progress of the load", func(context.Context) (bool, string) {
-		return l.acked.Load() >= want, fmt.Sprint(l.acked.Load(), " of ", want)
-	})
-}
-
-// stop cancels the workload and waits for its goroutines.
-func (l *workload) stop() {
-	l.cancel()
-	l.wg.Wait()
-}
-
-// startWorkload starts workers, readers and clients that append to a shared file.
-func startWorkload(t *testing.T, c *testCluster, workers, readers int) *workload {
-	l := &workload{oracle: newOracle()}
-	var ctx context.Context
-	ctx, l.cancel = context.WithCancel(context.Background())
-	t.Cleanup(l.stop)
-	done := func() {
-		l.acked.Add(1)
-		l.progressGaps.recordProgress()
-	}
-	source := func(i int) *rand.Rand { return rand.New(rand.NewPCG(*seed, uint64(i))) }
-	for i := range workers {
-		cl := c.newClient(t)
-		dir := fmt.Sprintf("/load/%d", i)
-		_, err := cl.Mkdirs(ctx, dir, 0o755, true)
-		require.NoError(t, err)
-		w := &workloadClient{dir: dir, client: cl, oracle: l.oracle, rng: source(i + 1), pauseLock: &l.pauseLock, onAck: done}
-		l.wg.Go(func() { w.run(ctx) })
-	}
-	for i := range readers {
-		r := &randomReader{client: c.newClient(t), oracle: l.oracle, rng: source(100 + i), pauseLock: &l.pauseLock, verified: &l.reads}
-		l.wg.Go(func() { r.run(ctx) })
-	}
-	s := &sharedAppenders{path: "/load/shared", clients: []*client.Client{c.newClient(t), c.newClient(t), c.newClient(t)}, oracle: l.oracle,
-		rng: source(200), pauseLock: &l.pauseLock, onAck: done, state: fileState{parts: []contentRange{}}}
-	l.oracle.beginPendingOp("create", map[string]fileState{s.path: s.state})
-	f, err := s.clients[0].Create(ctx, s.path, client.CreateOptions{BlockSize: 1 << 20, Replication: 3})
-	require.NoError(t, err)
-	require.NoError(t, f.Close())
-	l.oracle.recordKnownFileState(s.path, s.state)
-	l.wg.Go(func() { s.run(ctx) })
-	return l
-}
-
-// verifyAllFiles reads every file back and checks it against the oracle.
-func (l *workload) verifyAllFiles(t *testing.T, cl *client.Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-	defer cancel()
-	files, total, err := l.oracle.verifyAllPaths(ctx, cl)
-	require.NoError(t, err)
-	unsent, err := l.oracle.findUnexpectedPaths(ctx, cl, "/load")
-	require.NoError(t, err)
-	require.Empty(t, unsent, "no client created these")
-	t.Logf("%d acknowledgements and %d reads meanwhile; %d paths and %d bytes as they must be, %d of them in doubt",
-		l.oracle.acked, l.reads.Load(), files, total, len(l.oracle.pending))
-}
-
-// logFailures logs the operations that failed, which is expected while servers are killed.
-func (l *workload) logFailures(t *testing.T) {
-	for _, text := range slices.Sorted(maps.Keys(l.oracle.failures)) {
-		t.Logf("%3d failed: %s", l.oracle.failures[text], text)
-	}
-}
-
 // faultInjector kills servers and removes directories in a cluster under load.
 type faultInjector struct {
 	t     *testing.T
 	c     *testCluster
-	l     *workload
+	l     *load
 	rng   *rand.Rand
 	admin *client.Client
 	round int
@@ -137,18 +56,17 @@ func TestKillMinicluster(t *testing.T) {
 	super := c.newClient(t)
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, super, 4)
-	l := startWorkload(t, c, 3, 1)
+	l := startLoad(t, c, "HOT")
 	for range cmp.Or(*restarts, long.CaseCount(1, 2)) {
 		l.waitForMoreAckedOps(t, 30)
-		c.nameNode.kill()
+		c.nameNode.Kill()
 		c.nameNode.start(t)
 	}
 	l.waitForMoreAckedOps(t, 30)
-	l.stop()
+	l.Pause()
 	c.waitForLiveDataNodes(t, super, 4)
 	c.waitForFullRedundancy(t, super)
-	l.verifyAllFiles(t, super)
-	l.logFailures(t)
+	l.verifyAllFiles(t)
 }
 
 // TestKillUnderLoad kills real processes and removes their volumes and name directories while
@@ -160,18 +78,17 @@ func TestKillUnderLoad(t *testing.T) {
 	k := &faultInjector{t: t, c: c, rng: rand.New(rand.NewPCG(*seed, 0)), admin: c.newClient(t), count: map[string]int{}}
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, k.admin, 5)
-	k.l = startWorkload(t, c, 4, 2)
+	k.l = startLoad(t, c, "HOT")
 	for k.round = range cmp.Or(*rounds, long.CaseCount(3, 6)) {
 		k.l.waitForMoreAckedOps(t, 20)
 		k.injectRandomFault()
 	}
 	k.l.waitForMoreAckedOps(t, 20)
-	k.l.stop()
+	k.l.Pause()
 	k.verifyCluster()
 	// Verify again after killing all processes simultaneously.
 	k.killAllServers()
 	k.verifyCluster()
-	k.l.logFailures(t)
 	kinds := slices.Sorted(maps.Keys(k.count))
 	for _, kind := range kinds {
 		t.Logf("%3d times: %s", k.count[kind], kind)
@@ -182,7 +99,7 @@ func (k *faultInjector) verifyCluster() {
 	k.c.waitForNameNode(k.t)
 	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
 	k.c.waitForFullRedundancy(k.t, k.admin)
-	k.l.verifyAllFiles(k.t, k.admin)
+	k.l.verifyAllFiles(k.t)
 }
 
 func (k *faultInjector) injectRandomFault() {
@@ -210,7 +127,7 @@ func (k *faultInjector) injectRandomFault() {
 }
 
 func (k *faultInjector) killNameNode() {
-	k.c.nameNode.kill()
+	k.c.nameNode.Kill()
 	k.c.nameNode.start(k.t)
 	if k.rng.IntN(3) > 0 { // sometimes don't wait, so the next fault hits during startup
 		k.c.waitForNameNode(k.t)
@@ -223,7 +140,7 @@ func (k *faultInjector) killTwoDataNodes() { k.killDataNodes(k.rng.Perm(len(k.c.
 
 func (k *faultInjector) killDataNodes(victims []int) {
 	for _, i := range victims {
-		k.c.dataNodes[i].kill()
+		k.c.dataNodes[i].Kill()
 	}
 	if k.rng.IntN(2) == 0 {
 		k.l.waitForMoreAckedOps(k.t, 20) // let the workload run without the killed DataNodes
@@ -235,7 +152,7 @@ func (k *faultInjector) killDataNodes(victims []int) {
 
 func (k *faultInjector) killAllDataNodes() {
 	for _, p := range k.c.dataNodes {
-		p.kill()
+		p.Kill()
 	}
 	for _, p := range k.c.dataNodes {
 		p.start(k.t)
@@ -244,18 +161,12 @@ func (k *faultInjector) killAllDataNodes() {
 
 func (k *faultInjector) killAllServers() {
 	for _, p := range append(k.c.dataNodes[:len(k.c.dataNodes):len(k.c.dataNodes)], k.c.nameNode) {
-		p.kill()
+		p.Kill()
 	}
 	k.c.nameNode.start(k.t)
 	for _, p := range k.c.dataNodes {
 		p.start(k.t)
 	}
-}
-
-// pauseWorkload blocks new operations until the returned function is called.
-func (k *faultInjector) pauseWorkload() (resume func()) {
-	k.l.pauseLock.Lock()
-	return k.l.pauseLock.Unlock
 }
 
 // removeVolume removes a volume directory from under a running DataNode. The DataNode must continue
@@ -270,16 +181,17 @@ func (k *faultInjector) removeVolume() {
 	require.NoError(k.t, err)
 	require.NoError(k.t, os.Rename(volume, fmt.Sprintf("%s.pulled%d", volume, k.round)))
 	k.l.waitForMoreAckedOps(k.t, 10)
-	resume := k.pauseWorkload()
+	k.l.Pause()
 	pollUntil(k.t, time.Minute, "that the volume is reported to the NameNode", func(ctx context.Context) (bool, string) {
 		now, err := k.totalCapacity(ctx)
 		return err == nil && now < before, fmt.Sprint(now, " of ", before, " bytes, ", err)
 	})
-	require.True(k.t, k.c.dataNodes[i].isRunning(), "the datanode goes on with its other volume")
+	require.True(k.t, k.c.dataNodes[i].IsRunning(), "the datanode goes on with its other volume")
+	k.l.verifyAllFiles(k.t) // closes the open files, whose last blocks are not repaired before that
 	k.c.waitForFullRedundancy(k.t, k.admin)
-	require.True(k.t, k.c.dataNodes[i].isRunning())
-	resume()
-	k.c.dataNodes[i].kill()
+	require.True(k.t, k.c.dataNodes[i].IsRunning())
+	k.l.Resume()
+	k.c.dataNodes[i].Kill()
 	k.c.dataNodes[i].start(k.t)
 	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
 }
@@ -302,7 +214,7 @@ func (k *faultInjector) removeNameDir() {
 	away := fmt.Sprintf("%s.pulled%d", dir, k.round)
 	require.NoError(k.t, os.Rename(dir, away))
 	k.l.waitForMoreAckedOps(k.t, 20)
-	k.c.nameNode.kill()
+	k.c.nameNode.Kill()
 	if k.rng.IntN(2) == 0 {
 		require.NoError(k.t, os.Rename(away, dir))
 	} else {
@@ -312,8 +224,8 @@ func (k *faultInjector) removeNameDir() {
 	k.c.waitForNameNode(k.t)
 	k.l.waitForMoreAckedOps(k.t, 20)
 	// A checkpoint brings both directories back into use.
-	resume := k.pauseWorkload()
-	defer resume()
+	k.l.Pause()
+	defer k.l.Resume()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	_, err := k.admin.SetSafeMode(ctx, dfs.SafeModeEnter)

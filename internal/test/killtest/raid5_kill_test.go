@@ -5,16 +5,14 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net/http"
-	"regexp"
-	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/lab/process"
 	"redoubt/internal/test/long"
 )
 
@@ -46,22 +44,16 @@ func runRAID5KillTest(t *testing.T, dirs func(c *testCluster, id string) string)
 	ctx := context.Background()
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, k.admin, 6)
-	for dir, policy := range map[string]string{"/load": "RAID5-2", "/load/1": "RAID5", "/load/2": "HOT"} {
-		_, err := k.admin.Mkdirs(ctx, dir, 0o755, true)
-		require.NoError(t, err)
-		require.NoError(t, k.admin.SetStoragePolicy(ctx, dir, policy))
-	}
-	k.l = startWorkload(t, c, 3, 2)
+	k.l = startLoad(t, c, "RAID5-2", "RAID5", "HOT")
 	for range cmp.Or(*raidRounds, long.CaseCount(1, 2)) {
 		k.l.waitForMoreAckedOps(t, 30)
 		k.waitForParityGroups()
 		k.killAndRestartOneServer()
 	}
 	k.l.waitForMoreAckedOps(t, 20)
-	k.l.stop()
+	k.l.Pause()
 	k.waitForHealthyParityGroups()
-	k.l.verifyAllFiles(t, k.admin)
-	k.l.logFailures(t)
+	k.l.verifyAllFiles(t)
 	k.waitForParityGroups()
 	t.Logf("in the end: %v", c.parityMetrics(ctx))
 }
@@ -82,13 +74,13 @@ func (k *faultInjector) killAndRestartOneServer() {
 	if i := k.rng.IntN(len(k.c.dataNodes) + 2); i < len(k.c.dataNodes) {
 		p = k.c.dataNodes[i]
 	}
-	k.l.waitForMoreAckedOps(k.t, int64(k.rng.IntN(20))) // kill at a random moment
-	p.kill()
+	k.l.waitForMoreAckedOps(k.t, k.rng.IntN(20)) // kill at a random moment
+	p.Kill()
 	if p != k.c.nameNode {
 		k.l.waitForMoreAckedOps(k.t, 10)
-		resume := k.pauseWorkload()
-		k.l.verifyAllFiles(k.t, k.admin)
-		resume()
+		k.l.Pause()
+		require.Empty(k.t, k.l.workload.VerifyReadable(k.t.Context()))
+		k.l.Resume()
 		if k.rng.IntN(2) == 0 { // sometimes wait until the node's blocks are reconstructed
 			k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes)-1)
 			k.l.waitForMoreAckedOps(k.t, 20)
@@ -97,9 +89,12 @@ func (k *faultInjector) killAndRestartOneServer() {
 	p.start(k.t)
 	k.c.waitForNameNode(k.t)
 	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
-	resume := k.pauseWorkload()
+	k.l.Pause()
+	// An open block that has lost one of its two replicas is repaired only once its file is closed,
+	// which the verification does. Until then the next kill would be a second failure.
+	k.l.verifyAllFiles(k.t)
 	k.waitForHealthyParityGroups()
-	resume()
+	k.l.Resume()
 }
 
 // waitForHealthyParityGroups waits until no group is lost or degraded and no block is
@@ -114,26 +109,14 @@ func (k *faultInjector) waitForHealthyParityGroups() {
 	})
 }
 
-var parityMetricPattern = regexp.MustCompile(`(?m)^redoubt_namenode_parity_(\w+) (\d+)$`)
-
-// parityMetrics returns the NameNode's parity group metrics, or nil if it does not respond.
-func (c *testCluster) parityMetrics(ctx context.Context) map[string]int {
-	req, err := http.NewRequestWithContext(ctx, "GET", "http://"+c.http+"/metrics", nil)
-	if err != nil {
-		return nil
+// parityMetrics returns the NameNode's parity group metrics, or none if it does not respond.
+func (c *testCluster) parityMetrics(ctx context.Context) map[string]int64 {
+	all, _ := process.FetchMetrics(ctx, "http://"+c.http)
+	metrics := map[string]int64{}
+	for name, value := range all {
+		if short, ok := strings.CutPrefix(name, "parity_"); ok {
+			metrics[short] = value
+		}
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK {
-		return nil
-	}
-	counts := map[string]int{}
-	for _, m := range parityMetricPattern.FindAllStringSubmatch(string(text), -1) {
-		counts[m[1]], _ = strconv.Atoi(m[2]) // the pattern matches only digits
-	}
-	return counts
+	return metrics
 }
