@@ -44,9 +44,10 @@ func (m *Manager) compareDigests(n *node, h *Heartbeat) {
 		}
 		d := &s.digest
 		reporting := !s.FullyReported || s.fullReport.inProgress || s.fullReport.sweeping
-		if deletionsLag || reporting || m.now.Before(d.notBefore) {
-			clear(d.repeats[:])
-		} else if m.detectMismatch(s, replicadigest.Decode(h.Digests[i*replicadigest.Size:])) {
+		reported := replicadigest.Decode(h.Digests[i*replicadigest.Size:])
+		if reported == d.healthy || deletionsLag || reporting || m.now.Before(d.notBefore) {
+			clear(d.difference[:])
+		} else if m.detectMismatch(s, reported) {
 			if m.now.Sub(d.notBefore) > d.backoff {
 				d.backoff = 0
 			}
