@@ -21,7 +21,18 @@ import (
 //	subtree counters   recomputed
 //	retry ... epochs   checked against all of the above
 //	digest             compared with the recorded one
+//
+// After an error the namespace has only an inaccessible root, so that it can still be queried.
 func (s *State) Restore(src dfs.SectionSource) error {
+	err := s.loadImage(src)
+	if err != nil {
+		s.reset()
+		s.tree.Format("hdfs", "supergroup", 0, 0)
+	}
+	return err
+}
+
+func (s *State) loadImage(src dfs.SectionSource) error {
 	s.reset()
 	meta, err := s.loadIDCounters(src)
 	if err != nil {

@@ -353,3 +353,12 @@ func stringTableSize(t *testing.T, s *State) (n int) {
 	}
 	return n
 }
+
+// A running Raft peer installs images, and its readers must not meet half a tree.
+func TestFailedRestoreLeavesValidNamespace(t *testing.T) {
+	s := New(Options{})
+	require.Error(t, s.Restore(&memImage{}))
+	_, ok := s.Inode(dfs.RootInodeID)
+	require.True(t, ok)
+	require.NoError(t, s.CheckInvariants())
+}
