@@ -121,3 +121,21 @@ func TestDeferredReportDoesNotOverrideLaterOne(t *testing.T) {
 	require.Equal(t, []string{"uuid-0"}, w.blockLocationUUIDs(b.ID))
 	w.checkInvariants()
 }
+
+func TestStandbyDoesNotExpectReplicaThatMissedRecovery(t *testing.T) {
+	w := newCluster(t, 2)
+	b, targets := w.allocateBlock(2)
+	w.storeAndReportReplica(targets[1], b)
+	w.m.SetStandby(w.now, true)
+	w.genStamp++
+	b.GenStamp = w.genStamp
+	w.storeAndReportReplica(targets[0], b)
+	w.completeBlock(b)
+
+	f := w.facts[b.ID]
+	f.State = dfs.BlockUnderConstruction
+	w.facts[b.ID] = f
+	w.m.BlockReopened(w.now, b)
+	require.Equal(t, targets[:1], w.m.ExpectedLocations(b.ID))
+	w.checkInvariants()
+}

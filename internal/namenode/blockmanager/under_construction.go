@@ -337,6 +337,8 @@ func (m *Manager) completeBlock(b dfs.Block) {
 	}
 	waiting := o.replicas[:0]
 	for _, p := range o.replicas {
+		// A standby is not told which DataNodes took part in a block recovery.
+		p.target = p.target && (!m.standby.enabled || p.genStamp >= b.GenStamp)
 		switch {
 		case p.storage.Lost:
 		case p.reported && p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp && p.length == b.Length:
