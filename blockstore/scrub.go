@@ -86,6 +86,7 @@ type ScrubStats struct{ Replicas, Bytes, Corrupt int64 }
 // check that redundancy, so the scrub verifies it explicitly.
 type redundantFS interface {
 	VerifyFile(ctx context.Context, name string, wait func(context.Context, int) error) error
+	VerifyMetadata() error
 }
 
 // Scrub verifies the finalized replicas of all volumes once, sequentially. See Scrubber.Verify. An
@@ -134,6 +135,14 @@ func (s *Store) Scrubber(storageID string) *Scrubber {
 
 // Err returns an error once the volume has failed or was removed.
 func (sc *Scrubber) Err() error { return sc.v.failureCause() }
+
+// VerifyMetadata verifies and repairs the file system's own metadata, if the volume is an array.
+func (sc *Scrubber) VerifyMetadata() error {
+	if redundant, ok := sc.v.fs.(redundantFS); ok {
+		return redundant.VerifyMetadata()
+	}
+	return nil
+}
 
 // UsedBytes returns the number of bytes used by the volume's replicas.
 func (sc *Scrubber) UsedBytes() int64 { return sc.v.used.Load() }

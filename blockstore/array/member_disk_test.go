@@ -539,3 +539,12 @@ func TestLostWriteIsDetected(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 1, rep.Repaired)
 }
+
+func TestVerifyRepairsCorruptMetadataLog(t *testing.T) {
+	m := newFSWithArrayAndOneFile(t, 3)
+	a := mustOpen(t, configWithDisksOnOneFS(m, 3))
+	corruptByte(t, m, metadataLogPath("/m1", a.gen), 40)
+	_, err := a.Verify(t.Context())
+	require.NoError(t, err)
+	requireDurableFile(t, m, "/a", randomBytes(1, 10_000))
+}

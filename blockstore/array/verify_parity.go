@@ -24,6 +24,9 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 			}
 		}
 	}
+	if err := a.VerifyMetadata(); err != nil {
+		return rep, err
+	}
 	var ids []uint64
 	a.estimateBytesPerDisk(func(id uint64) { ids = append(ids, id) })
 	slices.Sort(ids)
@@ -42,6 +45,29 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 		rep.Files++
 	}
 	return rep, a.flushMetadataLog() // flush the log to persist any disk failures that the scan found
+}
+
+// VerifyMetadata reads each disk's metadata log, which is otherwise read only at startup. If one is
+// corrupt, it writes a new log to all disks.
+func (a *Array) VerifyMetadata() error {
+	a.logMu.Lock()
+	defer a.logMu.Unlock()
+	if a.closing {
+		return errClosed
+	}
+	for _, m := range a.memberDisks() {
+		if !m.isWritable() {
+			continue
+		}
+		if log, _, err := readNewestMetadataLog(m.fs, m.dir, a.id); err == nil && log.seq == a.seq {
+			continue
+		}
+		if err := a.persistDiskFailuresLocked(); err != nil {
+			return err
+		}
+		return a.checkpointMetadataLogLocked()
+	}
+	return nil
 }
 
 // VerifyFile is like Verify for a single file, and reports repairs and corruption as events. After

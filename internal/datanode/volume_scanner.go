@@ -113,6 +113,9 @@ func (s *volumeScanner) continueScanPass() {
 	begin := s.isNextPassDue()
 	if begin {
 		s.cursor = blockstore.ScrubCursor{Started: time.Now()}
+		if err := s.volume.VerifyMetadata(); err != nil {
+			s.log.Warn("cannot verify the metadata of an array", "err", err)
+		}
 	}
 	ids := s.volume.ReplicasCreatedAfter(s.cursor.Done)
 	if begin && len(ids) > 0 {
