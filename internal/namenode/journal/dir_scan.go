@@ -37,11 +37,12 @@ type dirScan struct {
 // unknown.
 type segmentCopy struct {
 	editlog.Segment
-	dir   *nameDir
-	epoch uint64
-	last  dfs.TxID // last readable transaction; taken from the name if finalized
-	end   int64    // end offset of the last readable transaction, if in progress
-	torn  *editlog.TornError
+	dir    *nameDir
+	epoch  uint64
+	last   dfs.TxID // last readable transaction; taken from the name if finalized
+	end    int64    // end offset of the last readable transaction, if in progress
+	synced int64    // offset up to which an in-progress segment is known to have been synced
+	torn   *editlog.TornError
 	// lastDurable is the last transaction that this segment copy proves was once durable. After
 	// corruption, it can be later than the last readable transaction.
 	lastDurable dfs.TxID
@@ -128,7 +129,9 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 	}
 	for err == nil {
 		var recs *editlog.Records
+		offset := r.Offset()
 		if recs, err = r.Next(); err == nil && recs.AfterSync {
+			c.synced = offset
 			c.lastAcked = recs.First - 1
 		}
 	}

@@ -3,10 +3,13 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"io"
+	"path"
 
 	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/fsimage"
+	"redoubt/vfs"
 )
 
 // After recovery the directories may still differ: one had failed, one has a torn tail, one is
@@ -131,6 +134,9 @@ func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, repor
 		if c.torn != nil {
 			report(s.dir.path, "torn tail truncated: "+c.torn.Error())
 		}
+		if err := c.rewriteUnsyncedTail(r.fs); err != nil {
+			return fmt.Errorf("journal: sync %s: %w", c, err)
+		}
 		if err := editlog.FinalizeAt(r.fs, s.dir.cur, c.Segment, c.end, c.last); err != nil {
 			return err
 		}
@@ -149,6 +155,20 @@ func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, repor
 		report(s.dir.path, fmt.Sprintf("segment %s quarantined: the edit log continued without it", c.Name))
 	}
 	return nil
+}
+
+// rewriteUnsyncedTail makes the last batches of an in-progress segment durable. Syncing is not
+// enough: after a failed fsync the kernel still serves their pages, but considers them clean.
+func (c *segmentCopy) rewriteUnsyncedTail(fs vfs.FS) error {
+	f, err := fs.OpenWrite(path.Join(c.dir.cur, c.Name))
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(f, c.synced), io.NewSectionReader(f, c.synced, c.end-c.synced))
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 // findReplayedSegment returns the replayed segment that c is a copy of, or nil.
