@@ -189,6 +189,12 @@ const (
 //	complete               finalized, same genstamp and length     live
 //	                       older, or of another length             stale: invalidated once enough are live
 func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind) {
+	if kind == incrementalReport && state != dfs.ReplicaFinalized {
+		known, ok := m.foreign.byStorage[s][b.ID]
+		if ok && known.State == dfs.ReplicaFinalized && known.Block.GenStamp >= b.GenStamp {
+			return // this report is older than the deferred one
+		}
+	}
 	f, ok := m.src.Block(b.ID)
 	if !ok || !isBlockIDInTableRange(b.ID) {
 		m.processReplicaOfUnknownBlock(s, b, state)

@@ -139,3 +139,17 @@ func TestStandbyDoesNotExpectReplicaThatMissedRecovery(t *testing.T) {
 	require.Equal(t, targets[:1], w.m.ExpectedLocations(b.ID))
 	w.checkInvariants()
 }
+
+func TestLateReportDoesNotRevertDeferredReplica(t *testing.T) {
+	w := newCluster(t, 1)
+	w.m.SetStandby(w.now, true)
+	n := w.nodes[0]
+	volume := n.reg.Storages[0].UUID
+	b := dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1, Length: testBlock}
+	n.disks[volume][b.ID] = dfs.Replica{Block: b}
+	w.sendFullReport(n, volume)
+	w.sendIncrementalReport(n, volume, dfs.EventReceiving, b)
+	w.allocateBlock(1)
+	w.completeBlock(b)
+	require.Len(t, w.blockLocationUUIDs(b.ID), 1)
+}
