@@ -109,6 +109,13 @@ func (n *NameNode) releaseLease(ctx context.Context, file dfs.InodeID) (closed b
 // executeLeaseRelease closes the file or starts its recovery, as planned, and reports whether the
 // file is closed.
 func (n *NameNode) executeLeaseRelease(ctx context.Context, file dfs.InodeID, plan leaseReleasePlan) (closed bool, err error) {
+	if _, losesBlock := plan.op.(*op.CommitSync); losesBlock && plan.holder != recoveryHolder {
+		// The writer may just have begun to use the block. Fence it, and then look again.
+		if err := n.takeOverLease(ctx, file, plan.holder); err != nil {
+			return false, err
+		}
+		return n.releaseLease(ctx, file)
+	}
 	if plan.op != nil {
 		_, err := n.Propose(ctx, plan.op)
 		if _, isClose := plan.op.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
@@ -180,7 +187,7 @@ func (n *NameNode) planLeaseReleaseLocked(file dfs.InodeID) (v leaseReleasePlan,
 	case copied:
 	case len(n.blocks.ExpectedLocations(last.ID)) == 0 || last.EC != nil && !n.blocks.CanRecoverBlockGroup(last.Block):
 		if o := n.closeFileWithLostBlockLocked(last, now); o != nil {
-			return leaseReleasePlan{op: o, last: last}, nil
+			return leaseReleasePlan{op: o, last: last, holder: open.Holder}, nil
 		}
 		return leaseReleasePlan{}, nil
 	case open.TruncateLength < 0 && n.shouldPostponeBlockRecoveryLocked(last, now):
@@ -318,6 +325,14 @@ func (n *NameNode) hasOpenBlockWithDeadPipeline() bool {
 	return false
 }
 
+// takeOverLease reassigns a file's lease from holder to recoveryHolder.
+func (n *NameNode) takeOverLease(ctx context.Context, file dfs.InodeID, holder string) error {
+	_, err := n.Propose(ctx, &op.ReassignLease{
+		Head: op.Head{Time: n.NowMillis()}, File: file, OldHolder: holder, Holder: recoveryHolder,
+	})
+	return err
+}
+
 // startLeaseRecovery logs a new generation stamp, reassigns the lease to recoveryHolder and
 // schedules the block recovery.
 //
@@ -334,8 +349,7 @@ func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, pla
 		return unexpectedResultError("nextStamp")
 	}
 	if plan.holder != recoveryHolder {
-		o := &op.ReassignLease{Head: head, File: file, OldHolder: plan.holder, Holder: recoveryHolder}
-		if _, err := n.Propose(ctx, o); err != nil {
+		if err := n.takeOverLease(ctx, file, plan.holder); err != nil {
 			return err
 		}
 	}

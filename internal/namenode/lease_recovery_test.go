@@ -542,3 +542,27 @@ func TestInterruptedRecoveryOfCommittedBlockIsRepeated(t *testing.T) {
 		require.NoError(t, r.commitBlockRecovery(last, 1234))
 	})
 }
+
+// A new block has no locations between its edit and the response to addBlock.
+func TestLeaseReleaseKeepsBlockThatWriterHasJustBegun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3)
+		defer r.stop()
+		file := r.createFile("root", "/f", "w").ID
+		_, err := r.Propose(ctx, &op.AddBlock{File: file, Holder: "w"})
+		require.NoError(t, err)
+		r.nsMu.RLock()
+		plan, err := r.planLeaseReleaseLocked(file)
+		r.nsMu.RUnlock()
+		require.NoError(t, err)
+		require.IsType(t, &op.CommitSync{}, plan.op)
+		r.nodes[0].sendIncrementalReport(dfs.EventReceiving, plan.last.Block)
+
+		closed, err := r.executeLeaseRelease(ctx, file, plan)
+		require.NoError(t, err)
+		require.False(t, closed)
+		r.sendHeartbeats()
+		primary, _ := r.findRecoveryCommand(plan.last.ID)
+		require.NotNil(t, primary)
+	})
+}
