@@ -636,3 +636,21 @@ func TestTruncatedSegmentIsDetected(t *testing.T) {
 	require.NoError(t, err, "a disk that was full is no damage")
 	require.EqualValues(t, 4, last)
 }
+
+// The disk fills up in a batch or in the zeros after it, depending on its capacity.
+func TestAckedRecordsSurvivePowerFailureOnFullDisk(t *testing.T) {
+	for capacity := int64(1000); capacity < 3000; capacity += 97 {
+		fs := vfs.NewMem()
+		w := newTestSegmentWriter(t, fs, 512)
+		fs.SyncAll()
+		fs.SetCapacity(capacity)
+		for appendBatches(w, 1) == nil {
+			after := fs.CrashClone(vfs.Choice{})
+			last, _, err := readWholeSegment(after, requireSingleSegment(t, after))
+			require.NoError(t, err, "capacity %d", capacity)
+			require.Equal(t, w.NextTxID()-1, last, "capacity %d", capacity)
+		}
+		require.Greater(t, w.NextTxID(), dfs.TxID(1))
+		require.ErrorIs(t, appendBatches(w, 1), syscall.ENOSPC)
+	}
+}
