@@ -48,7 +48,8 @@ func (s *Store) SetWatermark(mark Watermark) error {
 	var errs []error
 	written := false
 	for _, v := range s.volumes() {
-		if v.failureCause() != nil {
+		if err := v.failureCause(); err != nil {
+			errs = append(errs, err)
 			continue
 		}
 		if err := v.writeProperties(v.epochAndTxIDFilePath(), mark.toJavaProperties()); err != nil {
