@@ -1,0 +1,99 @@
+package datanode
+
+import (
+	"context"
+	"log/slog"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/wire/control"
+)
+
+// fakeRecoveryPeer is a DataNode with fixed responses to the calls of a block recovery.
+type fakeRecoveryPeer struct {
+	replica            dfs.Replica
+	initErr, updateErr error
+	updated            bool
+}
+
+func (p *fakeRecoveryPeer) InitRecovery(
+	context.Context, *control.InitRecoveryRequest,
+) (*dfs.Replica, error) {
+	return &p.replica, p.initErr
+}
+
+func (p *fakeRecoveryPeer) UpdateReplica(
+	context.Context, *control.UpdateReplicaRequest,
+) (*control.UpdateReplicaReply, error) {
+	p.updated = p.updateErr == nil
+	return new(control.UpdateReplicaReply), p.updateErr
+}
+
+func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
+	type peers = []fakeRecoveryPeer
+	const retry, lost = -2, -1
+	peer := func(state dfs.ReplicaState, length int64) fakeRecoveryPeer {
+		b := dfs.Block{ID: 1, GenStamp: 5, Length: length}
+		return fakeRecoveryPeer{replica: dfs.Replica{Block: b, State: state}}
+	}
+	rbw := peer(dfs.ReplicaRBW, 20)
+	rwr := peer(dfs.ReplicaRWR, 10)
+	stale := peer(dfs.ReplicaRBW, 5)
+	stale.replica.Block.GenStamp--
+	failing := fakeRecoveryPeer{replica: rbw.replica, updateErr: syscall.EIO}
+	down := fakeRecoveryPeer{initErr: syscall.ECONNREFUSED}
+	absent := fakeRecoveryPeer{initErr: dfs.Errorf(dfs.ReplicaNotFound, "no replica")}
+	taken := fakeRecoveryPeer{initErr: dfs.Errorf(dfs.RecoveryInProgress, "newer recovery")}
+
+	_, nodes := startCluster(t, 1)
+	for _, c := range []struct {
+		name    string
+		peers   peers
+		logged  int64 // the length that the NameNode has logged
+		want    int64 // the recovered length, retry or lost
+		updated int
+	}{
+		{"one RWR, one down", peers{rwr, down}, 0, retry, 0},
+		{"one RWR, one stale, one down", peers{rwr, stale, down}, 0, retry, 0},
+		{"two RWR, one down", peers{rwr, down, rwr}, 0, 10, 2},
+		{"only an RWR", peers{rwr, absent}, 0, 10, 1},
+		{"only an empty RWR", peers{peer(dfs.ReplicaRWR, 0)}, 0, lost, 0},
+		{"only an empty RBW", peers{peer(dfs.ReplicaRBW, 0)}, 0, 0, 0},
+		{"logged length, one down", peers{down, rbw}, 20, 20, 1},
+		{"below the logged length, one down", peers{down, rbw}, 21, retry, 0},
+		{"below the logged length", peers{rbw, rbw}, 21, lost, 0},
+		{"stale replica", peers{stale, rbw}, 0, 20, 1},
+		{"short replica", peers{rwr, rbw}, 0, 20, 1},
+		{"newer recovery", peers{rbw, taken}, 0, retry, 0},
+		{"one update fails", peers{failing, rbw}, 0, 20, 1},
+		{"all updates fail", peers{failing, failing}, 0, retry, 0},
+	} {
+		b := dfs.Block{ID: 1, GenStamp: 5, Length: c.logged}
+		cmd := dfs.Command{Block: b, RecoveryID: 6, NewLength: -1}
+		for i := range c.peers {
+			cmd.Targets = append(cmd.Targets, dfs.Target{Node: dfs.DatanodeID{IPCPort: uint16(i)}})
+		}
+		clientFor := func(to *dfs.Target) control.DataNode { return &c.peers[to.Node.IPCPort] }
+		var commit control.CommitSyncRequest
+		log := slog.New(slog.DiscardHandler)
+		err := nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log)
+		var updated []dfs.Target
+		for i, p := range c.peers {
+			if p.updated {
+				updated = append(updated, cmd.Targets[i])
+			}
+		}
+		require.Len(t, updated, c.updated, c.name)
+		if c.want == retry {
+			require.Error(t, err, c.name)
+			continue
+		}
+		require.NoError(t, err, c.name)
+		require.Equal(t, c.want, commit.NewLength, c.name)
+		require.Equal(t, c.want <= 0, commit.Delete, c.name)
+		require.Equal(t, updated, commit.Targets, c.name)
+	}
+}
