@@ -55,8 +55,11 @@ type fakeNameNode struct {
 	registerErr        error // error that Register returns
 	incrementalErr     error // error that IncrementalReport returns
 	failedIncrementals int
+	onReport           func() // called while a full or incremental block report is in flight
+	lastRegistration   control.RegisterRequest
 
 	epoch      uint64
+	txID       dfs.TxID
 	standby    bool
 	heartbeats int
 	// settledEpoch is from the DataNode's last heartbeat. It is the active NameNode's epoch once
@@ -68,6 +71,7 @@ func startFakeNameNode(t testing.TB, addr string) *fakeNameNode {
 	nn := &fakeNameNode{
 		cluster: testCluster, changed: make(chan struct{}), nodes: map[string]dfs.DatanodeID{}, registered: map[string]int{}, reports: map[string]int{},
 		replicas: map[string]map[dfs.BlockID]dfs.Replica{}, commands: map[string][]dfs.Command{}, failed: map[string][]string{}, sources: map[dfs.BlockID]*control.SourcesReply{},
+		onReport: func() {},
 	}
 	nn.serve(t, addr)
 	return nn
@@ -138,6 +142,7 @@ func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) 
 	nn.updateStateAndWakeWaiters(func() {
 		nn.nodes[q.Node.UUID] = q.Node
 		nn.registered[q.Node.UUID]++
+		nn.lastRegistration = *q
 	})
 	return &control.RegisterReply{Node: q.Node, Location: "/default-rack"}, nil
 }
@@ -146,6 +151,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 	reply := new(control.HeartbeatReply)
 	nn.updateStateAndWakeWaiters(func() {
 		reply.Active, reply.Epoch = !nn.standby, nn.epoch
+		reply.TxID = nn.txID
 		nn.heartbeats++
 		nn.settledEpoch = q.SettledEpoch
 		if nn.registered[q.UUID] == 0 {
@@ -166,6 +172,7 @@ func (nn *fakeNameNode) BlockReport(_ context.Context, q *control.BlockReportReq
 		return nil
 	})
 	nn.updateStateAndWakeWaiters(func() {
+		nn.onReport()
 		if q.Part == 0 {
 			nn.replicas[q.Storage] = map[dfs.BlockID]dfs.Replica{}
 		}
@@ -182,6 +189,7 @@ func (nn *fakeNameNode) BlockReport(_ context.Context, q *control.BlockReportReq
 func (nn *fakeNameNode) IncrementalReport(_ context.Context, q *control.IncrementalRequest) error {
 	var err error
 	nn.updateStateAndWakeWaiters(func() {
+		nn.onReport()
 		if err = nn.incrementalErr; err != nil {
 			nn.failedIncrementals++
 		} else {
@@ -319,6 +327,13 @@ func startDataNodeOnListener(t testing.TB, cfg Config, transfer net.Listener) *t
 func (n *testDataNode) restart(t *testing.T) *testDataNode {
 	require.NoError(t, n.Close())
 	return startTestDataNode(t, n.cfg)
+}
+
+// cloneAfterPowerFailure starts another DataNode on a copy of what n has synced.
+func (n *testDataNode) cloneAfterPowerFailure(t *testing.T) *testDataNode {
+	cfg := n.cfg
+	cfg.FS = n.fs.CrashClone(vfs.Choice{})
+	return startTestDataNode(t, cfg)
 }
 
 func (n *testDataNode) asCommandTarget() dfs.Target { return dfs.Target{Node: n.ID()} }

@@ -427,3 +427,27 @@ func TestOnlyLazyPersistMayOmitChecksums(t *testing.T) {
 		}
 	}
 }
+
+// Packets that arrive together are stored as one batch. Any of them can request the sync.
+func TestSyncPacketInABatchIsDurableBeforeAck(t *testing.T) {
+	const packets, size = 3, 512
+	_, nodes := startCluster(t, 2)
+	for synced := range int64(packets) {
+		b := newBlockWithUniqueID()
+		p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, nodes), nodes)
+		var batch []byte
+		for i := range int64(packets) {
+			h := datatransfer.Header{Offset: i * size, Seqno: i, Sync: i == synced}
+			batch = datatransfer.DefaultChecksum.AppendDataPacket(batch, &h, randomBytes(size, 1))
+		}
+		_, err := p.c.Write(batch)
+		require.NoError(t, err)
+		for range synced + 1 {
+			require.True(t, p.readAck().AllSuccess())
+		}
+		for _, n := range nodes {
+			r, _ := n.cloneAfterPowerFailure(t).state.store.Get(b.ID)
+			require.GreaterOrEqual(t, r.Block.Length, (synced+1)*size)
+		}
+	}
+}

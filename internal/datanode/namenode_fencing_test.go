@@ -1,0 +1,123 @@
+package datanode
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/wire/control"
+	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
+)
+
+// startDataNodeWithStandby starts a DataNode that has seen no active NameNode.
+func startDataNodeWithStandby(t *testing.T, fs vfs.FS) *testDataNode {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	nn.updateStateAndWakeWaiters(func() { nn.standby = true })
+	return startTestDataNode(t, newTestDataNodeConfig(fs, nn.addr))
+}
+
+// newManualSession returns an active NameNode, and a session with it whose steps the test runs.
+func newManualSession(t *testing.T, n *testDataNode, epoch uint64) (*fakeNameNode, *session) {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	nn.updateStateAndWakeWaiters(func() { nn.epoch = epoch })
+	s := newSession(n.DataNode, nn.addr)
+	t.Cleanup(func() { require.NoError(t, s.nn.Close()) })
+	return nn, s
+}
+
+// obeysDeletion reports whether n deletes a replica when nn's next heartbeat response says so.
+func obeysDeletion(t *testing.T, n *testDataNode, nn *fakeNameNode, s *session) bool {
+	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(10, 1), []*testDataNode{n})
+	cmd := dfs.Command{Kind: dfs.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
+	nn.queueCommand(n.ID().UUID, cmd)
+	s.sendHeartbeat(t.Context())
+	require.NoError(t, n.state.deletions.waitIdle(t.Context()))
+	_, exists := n.state.store.Get(b.ID)
+	return !exists
+}
+
+func TestOldNameNodeStaysFencedAfterPowerFailure(t *testing.T) {
+	n := startDataNodeWithStandby(t, newMemFS())
+	nn, older := newManualSession(t, n, 5)
+	require.NoError(t, older.register(t.Context()))
+	require.True(t, obeysDeletion(t, n, nn, older))
+	_, newer := newManualSession(t, n, 6)
+	require.NoError(t, newer.register(t.Context()))
+	require.False(t, obeysDeletion(t, n, nn, older))
+	require.False(t, older.isRegistered())
+
+	_, older = newManualSession(t, n.cloneAfterPowerFailure(t), 5)
+	require.Equal(t, dfs.Fenced, dfs.ErrorKind(older.register(t.Context())))
+}
+
+func TestNameNodeIsNotObeyedUntilItsEpochIsDurable(t *testing.T) {
+	faults := faultfs.New(newMemFS())
+	n := startDataNodeWithStandby(t, faults)
+	nn, s := newManualSession(t, n, 5)
+	require.NoError(t, s.register(t.Context()))
+
+	isWatermark := func(op faultfs.Op) bool { return strings.Contains(op.Name, "served") }
+	faults.SetHook(faultfs.FailOn(syscall.ENOSPC, isWatermark))
+	nn.updateStateAndWakeWaiters(func() { nn.epoch = 6 })
+	require.False(t, obeysDeletion(t, n, nn, s))
+	require.ErrorIs(t, s.register(t.Context()), syscall.ENOSPC)
+
+	faults.SetHook(nil)
+	require.NoError(t, s.register(t.Context()))
+	require.True(t, obeysDeletion(t, n, nn, s))
+}
+
+// The transaction ID tells a NameNode whether it has lost the end of its edit log.
+func TestRegistrationReportsHighestTxIDAfterRestart(t *testing.T) {
+	n := startDataNodeWithStandby(t, newMemFS())
+	for _, seen := range []control.HeartbeatReply{
+		{Epoch: 5, TxID: 100}, {Epoch: 6, TxID: 120}, {Epoch: 6, TxID: 110},
+	} {
+		nn, s := newManualSession(t, n, seen.Epoch)
+		nn.updateStateAndWakeWaiters(func() { nn.txID = seen.TxID })
+		require.NoError(t, s.register(t.Context()))
+		s.sendHeartbeat(t.Context())
+	}
+	nn, s := newManualSession(t, n.restart(t), 7)
+	for _, served := range []uint64{6, 7} {
+		require.NoError(t, s.register(t.Context()))
+		var got control.RegisterRequest
+		nn.updateStateAndWakeWaiters(func() { got = nn.lastRegistration })
+		require.Equal(t, served, got.ServedEpoch)
+		require.EqualValues(t, 6, got.TxIDEpoch)
+		require.EqualValues(t, 120, got.TxID)
+	}
+}
+
+func TestDataNodeIsNotSettledUntilItsReportsAreAcknowledged(t *testing.T) {
+	nn, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
+	var settledInFlight atomic.Uint64
+	nn.updateStateAndWakeWaiters(func() {
+		nn.onReport = func() { settledInFlight.Or(s.epochIfOldCommandsDone()) }
+	})
+	sendReport := func(response error) {
+		t.Helper()
+		nn.updateStateAndWakeWaiters(func() { nn.incrementalErr = response })
+		require.Zero(t, s.epochIfOldCommandsDone(), "a report is queued")
+		_, err := s.sendNextReport(t.Context(), time.NewTimer(time.Hour))
+		require.Equal(t, response == nil, err == nil, err)
+		require.Zero(t, settledInFlight.Load(), "a report is in flight")
+	}
+	require.NoError(t, s.register(t.Context()))
+	sendReport(nil)
+	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
+
+	s.events = []dfs.ReplicaEvent{{Kind: dfs.EventDeleted, Block: newBlockWithUniqueID()}}
+	sendReport(errors.New("injected error"))
+	sendReport(nil)
+	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
+	s.unregister()
+	require.Zero(t, s.epochIfOldCommandsDone())
+}
