@@ -578,3 +578,47 @@ func TestNewestImageLeaksNoFileWithoutRaftPosition(t *testing.T) {
 	require.Equal(t, before, fs.open.Load())
 	require.NoError(t, r.Close())
 }
+
+// A peer's image covers only the applied entries, so it can end in the middle of a segment.
+func TestPurgeKeepsSegmentWithUnappliedEntries(t *testing.T) {
+	fs := newFormattedFS(t, "/a")
+	r, at := bootstrapReplicatedLog(t, fs, newListMachine(), "/a")
+	var entries []Entry
+	for i := uint64(1); i <= 5; i++ {
+		entries = append(entries, newRecordsEntry(at+i, 1, i))
+	}
+	require.NoError(t, r.Append(entries...))
+	for i, e := range entries {
+		r.Apply(e)
+		_, err := r.Checkpoint(background)
+		require.NoError(t, err)
+		after := mustOpenReplicatedLog(t, cloneDiskAfterKill(fs), newListMachine(), "/a")
+		for _, want := range entries[i+1:] {
+			got, err := after.Entry(want.Index)
+			require.NoError(t, err)
+			require.Equal(t, want.Data, got.Data)
+		}
+		require.NoError(t, after.Close())
+	}
+	require.NoError(t, r.Close())
+}
+
+// The entries after an installed image stay only if the log has the image's last entry. The peer
+// may have acknowledged them.
+func TestInstallKeepsOnlyALogThatMatchesTheImage(t *testing.T) {
+	image, pos, _ := buildImageToInstall(t, 3)
+	for term, want := range map[uint64]uint64{pos.Term: pos.Index + 2, pos.Term - 1: pos.Index} {
+		fs := newFormattedFS(t, "/a")
+		r, at := bootstrapReplicatedLog(t, fs, newListMachine(), "/a")
+		for i := range uint64(5) {
+			require.NoError(t, r.Append(newRecordsEntry(at+1+i, term, 100+2*i, 101+2*i)))
+		}
+		require.NoError(t, installImage(r, image, pos))
+		after := mustOpenReplicatedLog(t, fs.CrashClone(vfs.Choice{}), newListMachine(), "/a")
+		for _, log := range []*ReplicatedLog{r, after} {
+			last, _ := log.LastEntry()
+			require.NoError(t, log.Close())
+			require.Equal(t, want, last, "term %d", term)
+		}
+	}
+}

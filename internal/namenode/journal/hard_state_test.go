@@ -1,0 +1,71 @@
+package journal
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
+)
+
+func TestNewestHardStateWinsOverThatOfFailedDir(t *testing.T) {
+	for _, failed := range []string{"/a", "/b"} {
+		disk := newFormattedFS(t, "/a", "/b")
+		faults := faultfs.New(disk)
+		r, _ := bootstrapReplicatedLog(t, faults, newListMachine(), "/a", "/b")
+		require.NoError(t, r.SaveHardState("term=1\n"))
+		require.NoError(t, r.SaveHardState("term=2\n"))
+		require.NoError(t, r.Close())
+
+		r = mustOpenReplicatedLog(t, faults, newListMachine(), "/a", "/b")
+		faults.SetHook(newIOErrorHook(matchWritesUnderDir(failed)))
+		require.NoError(t, r.SaveHardState("term=3\n"))
+		after := disk.CrashClone(vfs.Choice{})
+		require.NoError(t, r.Close())
+		requireHardState(t, "term=3\n", after, "/a", "/b")
+		requireHardState(t, "term=3\n", after, failed) // the last start has repaired it
+	}
+}
+
+func TestCorruptHardStateIsReadFromOtherDir(t *testing.T) {
+	for i := range 2 {
+		disk := newFormattedFS(t, "/a", "/b")
+		r, _ := bootstrapReplicatedLog(t, disk, newListMachine(), "/a", "/b")
+		require.NoError(t, r.SaveHardState("term=1\n"))
+		require.NoError(t, r.Close())
+		corruptByte(t, disk, r.dirs[i].cur+"/"+hardStateFile, int64(len("sequence=1\nterm=")))
+		requireHardState(t, "term=1\n", disk, "/a", "/b")
+	}
+}
+
+// A directory that missed a whole run may lack a vote, so it cannot stand in for a lost copy.
+func TestHardStateOfAnEarlierRunIsIgnored(t *testing.T) {
+	disk := newFormattedFS(t, "/a", "/b")
+	r, _ := bootstrapReplicatedLog(t, disk, newListMachine(), "/a", "/b")
+	require.NoError(t, r.SaveHardState("term=1\n"))
+	require.NoError(t, r.Close())
+	r = mustOpenReplicatedLog(t, disk, newListMachine(), "/a")
+	require.NoError(t, r.SaveHardState("term=2\n"))
+	require.NoError(t, r.Close())
+	require.NoError(t, disk.Remove(r.dirs[0].cur+"/"+hardStateFile))
+	requireHardState(t, "", disk, "/a", "/b")
+}
+
+func TestLogStopsIfHardStateCannotBeSaved(t *testing.T) {
+	faults := faultfs.New(newFormattedFS(t, "/a"))
+	r, at := bootstrapReplicatedLog(t, faults, newListMachine(), "/a")
+	faults.SetHook(newIOErrorHook(matchWritesUnderDir("/a")))
+	require.Error(t, r.SaveHardState("term=1\n"))
+	faults.SetHook(nil)
+	require.Error(t, r.Append(newRecordsEntry(at+1, 1, 1)))
+	require.Error(t, r.Close())
+}
+
+func requireHardState(t *testing.T, want string, fs vfs.FS, dirs ...string) {
+	t.Helper()
+	r := mustOpenReplicatedLog(t, fs, newListMachine(), dirs...)
+	got, _ := r.HardState()
+	require.NoError(t, r.Close())
+	require.Equal(t, want, got)
+}
