@@ -5,6 +5,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/namenode/journal"
 )
 
 // CountSendableEntries returns how many entries the leader can send to a follower. An entry known
@@ -25,4 +27,16 @@ func (n *Node) CountSendableEntries(t *testing.T) (count int) {
 		count++
 	}
 	return count
+}
+
+// OpenStableStore returns the raft.StableStore of a log. The peer is in the given state.
+func OpenStableStore(t *testing.T, log *journal.ReplicatedLog, state string) raft.StableStore {
+	s := &stableStore{rep: log, state: hardState{ID: "nn1"}, exit: func(error) {}}
+	if text, ok := log.HardState(); ok {
+		var err error
+		s.state, err = parseHardState(text)
+		require.NoError(t, err)
+	}
+	s.state.State = state
+	return s
 }

@@ -88,3 +88,20 @@ func TestDelayedProbeResponseConfirmsNoLaterRead(t *testing.T) {
 		require.True(t, dfs.Is(<-first, dfs.Standby))
 	})
 }
+
+func TestReadIsConfirmedByAMajorityOfVoters(t *testing.T) {
+	others := []raft.ServerID{"nn2", "nn3", "nn4", "nn5"}
+	for size := 1; size <= 5; size++ {
+		for acks := range size {
+			l := (&Node{ctx: t.Context()}).newLeadership(1)
+			l.voters = others[:size-1]
+			l.lastRead = 1
+			l.acked["removed"] = 1
+			for _, id := range others[:acks] {
+				l.acked[id] = 1
+			}
+			l.updateConfirmedReadSeqLocked()
+			require.Equal(t, 2*(acks+1) > size, l.confirmed == 1, "%d of %d", acks+1, size)
+		}
+	}
+}
