@@ -2,6 +2,7 @@ package planner
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -107,4 +108,27 @@ func TestRepairAvoidsBusyDataNodesAndFallbackStorage(t *testing.T) {
 	s.volumes[2].Report.Type = dfs.StorageArchive
 	s.nodes[3].Reporting = true
 	require.Equal(t, WaitBlockReport, s.Plan(s.subject, Options{Repair: true}).Wait)
+}
+
+// A block with one replica, or none that is healthy, depends on every other block of its stripe.
+func TestDeletionWaitsForTheOtherBlocksOfTheStripe(t *testing.T) {
+	lastNodes := map[string]nodeCase{"excess": healthyNode, "corrupt": emptyNode}
+	for name, change := range map[string]func(*Volume){
+		"unreported":       func(v *Volume) { v.FullyReported = false },
+		"after a failover": func(v *Volume) { v.Node.Unsettled = true },
+		"just registered":  func(v *Volume) { v.Node.RegisteredAt = v.Node.LastHeartbeat },
+		"stale":            func(v *Volume) { v.Node.LastHeartbeat = time.Unix(1, 0) },
+	} {
+		for _, s := range []*testStripe{newParityStripe(0), newParityStripe(1), newECStripe(2, 1)} {
+			for doomed, other := range lastNodes {
+				for peer := range 2 {
+					s.setNodes(2, emptyNode, emptyNode, nodeCase{"normal", doomed}, other)
+					r := s.subject.Replicas[0]
+					require.Equal(t, Safe, s.CheckDeletion(s.subject, r))
+					change(&s.volumes[peer])
+					require.Equal(t, Unconfirmed, s.CheckDeletion(s.subject, r), name+", "+doomed)
+				}
+			}
+		}
+	}
 }
