@@ -117,3 +117,44 @@ func TestLostTransactionHoldsSafeModeUntilAccepted(t *testing.T) {
 	require.NoError(t, f.CheckRegistration(lost))
 	require.False(t, f.Safe.NeedsForceExit(), "the acceptance survives a restart")
 }
+
+func TestTransactionIsLostUnlessItsEpochHasIt(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		epoch uint64
+		txID  dfs.TxID
+		lost  bool
+	}{
+		{"new DataNode", 0, 0, false},
+		{"end of an earlier epoch", 1, 1, false},
+		{"beyond an earlier epoch", 1, 2, true},
+		{"epoch that the log lacks", 2, 1, true},
+		{"current epoch", 3, 2, false},
+	} {
+		j := newFakeJournal()
+		startFence(t, j, 1)
+		f := startFence(t, j, 3)
+		req := &control.RegisterRequest{TxIDEpoch: c.epoch, TxID: c.txID}
+		require.NoError(t, f.CheckRegistration(req), c.name)
+		require.Equal(t, c.lost, f.Safe.NeedsForceExit(), c.name)
+	}
+}
+
+func TestTakeoverAcceptsOnlyKnownLosses(t *testing.T) {
+	j := newFakeJournal()
+	f := startFence(t, j, 3)
+	require.NoError(t, f.CheckRegistration(&control.RegisterRequest{TxIDEpoch: 1, TxID: 9}))
+	require.NoError(t, f.ForceTakeover(t.Context()))
+	f = startFence(t, j, 4)
+	require.NoError(t, f.CheckRegistration(&control.RegisterRequest{TxIDEpoch: 2, TxID: 9}))
+	require.True(t, f.Safe.NeedsForceExit())
+}
+
+func TestEpochGrowsAtEveryStart(t *testing.T) {
+	j := newFakeJournal()
+	for _, proposed := range []uint64{5, 5, 4} {
+		before := j.tree.CurrentEpoch().Number
+		startFence(t, j, proposed)
+		require.Greater(t, j.tree.CurrentEpoch().Number, before)
+	}
+}
