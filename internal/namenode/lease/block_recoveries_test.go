@@ -1,0 +1,36 @@
+package lease
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+)
+
+func TestOnlyTheNewestRecoveryCommits(t *testing.T) {
+	var r BlockRecoveries
+	require.False(t, r.BeginCommit(1, 5), "none is scheduled")
+	require.True(t, r.RecordScheduled(1, Recovery{GenStamp: 5}, 0))
+	require.True(t, r.RecordScheduled(1, Recovery{GenStamp: 7}, 0))
+	require.False(t, r.RecordScheduled(1, Recovery{GenStamp: 6}, 0))
+	for _, genStamp := range []dfs.GenStamp{5, 6, 8} {
+		require.False(t, r.BeginCommit(1, genStamp))
+	}
+	require.True(t, r.BeginCommit(1, 7))
+	r.Reset()
+	require.False(t, r.BeginCommit(1, 7), "another leader may have scheduled a newer one")
+}
+
+func TestRecoveryWaitsForEveryCommitOfThePreviousOne(t *testing.T) {
+	var r BlockRecoveries
+	require.True(t, r.RecordScheduled(1, Recovery{GenStamp: 5}, 0))
+	for range 2 { // the DataNode retries its call
+		require.True(t, r.BeginCommit(1, 5))
+	}
+	for range 2 {
+		require.False(t, r.RecordScheduled(1, Recovery{GenStamp: 6}, 0))
+		r.EndCommit(1, 5)
+	}
+	require.True(t, r.RecordScheduled(1, Recovery{GenStamp: 6}, 0))
+}
