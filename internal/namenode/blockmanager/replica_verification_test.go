@@ -165,3 +165,20 @@ func TestFailoverRequestsReportIfStandbyMissedCorruption(t *testing.T) {
 	w.m.SetStandby(w.now.Add(time.Second), false)
 	require.True(t, w.receivesCommand(w.nodes[0], dfs.CmdReport))
 }
+
+// A replica can rot during a restart that is too short for its DataNode to be declared dead.
+func TestReplicaIsVerifiedAgainAfterDataNodeRestart(t *testing.T) {
+	for i := range 2 {
+		w := newClusterReportingVerifyResults(t, 2)
+		b := w.createBlock(2)
+		restarted, healthy := w.nodes[i], w.nodes[1-i]
+		restarted.corrupt = map[dfs.BlockID]bool{b.ID: true}
+		restarted.reg.Storages[0].Remaining = 1 << 40 // so the healthy replica is chosen as excess
+		w.startNode(restarted)
+		w.waitForRepairs()
+		w.setReplication(b.ID, 1)
+		w.waitForRepairs()
+		require.Equal(t, []string{healthy.reg.Node.UUID}, w.blockLocationUUIDs(b.ID))
+		w.checkInvariants()
+	}
+}
