@@ -32,6 +32,7 @@ type parityCluster struct {
 	repairPending     bool
 	undetectableUntil time.Time   // a DataNode's death cannot be detected before this time
 	rejectEdit        func() bool // reports whether to reject the next edit
+	holdTransfers     bool        // makes runFor stop at each DataNode's first transfer command
 	trace             []string
 }
 
@@ -562,6 +563,9 @@ func (pc *parityCluster) runFor(d time.Duration) {
 		}
 		for _, n := range pc.nodes {
 			for n.up && len(pc.inbox[n]) > 0 {
+				if pc.holdTransfers && pc.inbox[n][0].Kind == dfs.CmdTransfer {
+					break
+				}
 				pc.executeNextCommand(n)
 			}
 		}

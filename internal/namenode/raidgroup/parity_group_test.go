@@ -588,3 +588,32 @@ func TestDigestVerificationIsRepeatedAfterDataNodeRestart(t *testing.T) {
 	require.Zero(t, w.m.Stats(w.now).Blocks.Excess)
 	w.requireSteadyStateReplicaLayout()
 }
+
+// Parity protects a leaving block until its copies exist. Scheduling them is not enough.
+func TestBlockStaysInItsGroupWhileItsCopyIsPending(t *testing.T) {
+	for name, leave := range map[string]func(*parityCluster, []dfs.ParityMember){
+		"removal": func(w *parityCluster, members []dfs.ParityMember) {
+			w.m.RequestRemovalFromParityGroup(w.now, members[0].Block.ID)
+		},
+		"policy change": func(w *parityCluster, members []dfs.ParityMember) {
+			w.setStoragePolicy(members[0].Block.ID, dfs.PolicyHot)
+		},
+		"dissolution": func(w *parityCluster, members []dfs.ParityMember) {
+			for _, m := range members {
+				w.setStoragePolicy(m.Block.ID, dfs.PolicyHot)
+			}
+		},
+	} {
+		w, g := newClusterWithGroup(t, 6, 4)
+		id := g.Members[0].Block.ID
+		w.holdTransfers = true
+		leave(w, g.Members)
+		w.runFor(15 * time.Second)
+		require.NotEmpty(t, w.inbox[w.requireSingleReplicaHolder(id)], name)
+		require.Equal(t, g.Parity.ID, w.facts[id].Group, name)
+		w.holdTransfers = false
+		leave(w, g.Members) // a request for removal expires unless it is repeated
+		w.runFor(15 * time.Second)
+		require.Zero(t, w.facts[id].Group, name)
+	}
+}
