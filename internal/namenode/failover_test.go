@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/wire/control"
 )
 
 // haadmin first makes the old leader a standby, then activates the new one. In between, calls to
@@ -117,5 +118,39 @@ func TestWaitingWriterIsRedirectedOnFailover(t *testing.T) {
 		require.True(t, dfs.Is(err, dfs.Standby), "%v", err)
 		require.Less(t, time.Since(begun), 100*time.Millisecond)
 		r.haCluster.waitForLeader()
+	})
+}
+
+// A DataNode that has not heard of the failover may still be deleting replicas for the old leader.
+func TestNewLeaderDeletesNothingUntilDataNodesSettleInItsEpoch(t *testing.T) {
+	runHATest(t, 3, func(r *testCluster) {
+		countDeletions := func(settledEpoch uint64) (count int) {
+			for range 15 {
+				time.Sleep(time.Second)
+				for _, d := range r.nodes {
+					reply, err := r.Heartbeat(ctx, &control.HeartbeatRequest{
+						UUID:         d.id.UUID,
+						Storages:     []dfs.StorageReport{d.disk},
+						SettledEpoch: settledEpoch,
+					})
+					require.NoError(r.t, err)
+					for _, c := range reply.Commands {
+						if c.Kind == dfs.CmdInvalidate {
+							count++
+						}
+					}
+				}
+			}
+			return count
+		}
+		r.writeFile("/f", 10)
+		r.advanceTime(5 * time.Second)
+		oldEpoch := r.currentEpoch()
+		r.haCluster.failOver()
+		_, err := r.SetReplication(ctx, asUser("root"), "/f", 2)
+		require.NoError(r.t, err)
+		require.Zero(r.t, countDeletions(0))
+		require.Zero(r.t, countDeletions(oldEpoch))
+		require.Equal(r.t, 1, countDeletions(r.currentEpoch()))
 	})
 }
