@@ -273,8 +273,8 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 		s.quarantineDuplicateReplica(v, dfs.Block{ID: id, GenStamp: genStamp, Length: length}, dir)
 		return false
 	}
-	old, err := s.lookupAndLockReplica(id)
-	if err != nil {
+	old, _ := s.lookupAndLockReplicaEvenIfBroken(id)
+	if old == nil {
 		return true // the existing replica is gone, because its volume failed
 	}
 	s.quarantineDuplicateReplica(old.vol, have.Block, old.dir)
@@ -473,16 +473,17 @@ func (s *Store) recoverRBW(v *volume, f *blockFiles, metaIndex int, dataDir repl
 		}
 	}
 	r := &replica{id: f.id, vol: v, onDisk: onDisk{dir: inRBW, mayHaveExcess: true}, status: status{genStamp: m.genStamp, state: dfs.ReplicaRWR}}
-	err := r.recoverLengthFromChecksums()
-	if err != nil {
-		var io *fs.PathError
-		if errors.As(err, &io) {
-			s.reportCorruptReplica(v, dfs.Block{ID: f.id, GenStamp: m.genStamp}, err)
-			return nil // leave the unreadable files on disk, so the next startup can retry
-		}
+	switch err := r.recoverLengthFromChecksums(); {
+	case errors.As(err, new(*fs.PathError)):
+		// Each access tries to read it again. Until that succeeds, recovery proceeds without it.
+		s.reportCorruptReplica(v, dfs.Block{ID: f.id, GenStamp: m.genStamp}, err)
+		r.broken = &dfs.Error{Kind: dfs.ReplicaNotFound, Op: "load", Path: r.dataPath(), Err: err}
+		r.received, r.acked = f.data[inRBW], f.data[inRBW]
+	case err != nil:
 		return s.quarantineUnpairedBlockFiles(v, f) // the meta file has no valid header, so the replica was never synced
+	default:
+		s.reportIfReplicaEndFailsChecksum(r, f.data[inRBW], (m.size-metaHeaderSize)/checksumSize)
 	}
-	s.reportIfReplicaEndFailsChecksum(r, f.data[inRBW], (m.size-metaHeaderSize)/checksumSize)
 	if err := s.removeOutdatedReplicaFiles(v, f, metaIndex, inRBW, r.written); err != nil {
 		return err
 	}

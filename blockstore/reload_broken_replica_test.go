@@ -2,7 +2,9 @@ package blockstore
 
 import (
 	"fmt"
+	"io/fs"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -137,4 +139,23 @@ func TestFailedCopyLeavesNoFiles(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestReplicaThatWasUnreadableAtStartupIsNotForgotten(t *testing.T) {
+	f := faultfs.New(vfs.NewMem())
+	s := openTestStore(t, testConfig(f, "/v"))
+	w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, patternBytes(3000), 0, 1024))
+	require.NoError(t, w.Close())
+	require.NoError(t, s.Close())
+
+	f.SetHook(faultfs.FailOn(&fs.PathError{Op: "read", Err: syscall.EIO}, func(op faultfs.Op) bool {
+		return op.Kind == faultfs.Read && strings.Contains(op.Name, "/rbw/")
+	}))
+	s = openTestStore(t, testConfig(f, "/v"))
+	require.Len(t, s.Replicas(w.Storage()), 1)
+	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(recoverReplicaToLength(s, 2, 3000)))
+	f.SetHook(nil)
+	require.NoError(t, recoverReplicaToLength(s, 3, 3000))
 }
