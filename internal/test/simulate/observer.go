@@ -73,6 +73,9 @@ func (c *Cluster) reportDamage(d *Disk, file string) {
 		d.Node.highestEpoch = 0 // the disk may have held the only record of it
 		c.mu.Unlock()
 	}
+	if n := d.Node; isEditLog(file) && len(n.Disks) == 1 {
+		n.currentIncarnation().mayExit.Store(true) // a Raft peer reads its log to truncate it
+	}
 	for _, o := range c.currentObservers() {
 		if o.Damage != nil {
 			o.Damage(d, file)
