@@ -20,6 +20,8 @@ type dirScan struct {
 	cluster  dfs.ClusterInfo
 	images   []fsimage.Image // the directory's fsimages, newest first
 	segments []*segmentCopy
+	// shortSegments lists the segments that recovery replaces with a longer copy.
+	shortSegments []*segmentCopy
 	// mark is the directory's watermark, which records how far its log reached. It is nil if the
 	// file is missing or corrupt.
 	mark         *watermark

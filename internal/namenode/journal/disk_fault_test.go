@@ -853,3 +853,28 @@ func TestBatchOfFailedSyncIsDurableAfterRestart(t *testing.T) {
 	require.NoError(t, mustOpen(t, testOptions(crashed, again, "/a")).Close())
 	require.Equal(t, replayed, again)
 }
+
+// A directory that lacks only the last batch must stay usable while it is brought up to date.
+func TestCrashWhileReplacingShortSegment(t *testing.T) {
+	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+		o := &durabilityOracle{phase: "start"}
+		return crashtest.Scenario{
+			Setup: func(mem vfs.FS) error {
+				require.NoError(t, Format(mem, []string{"/a", "/b"}, cluster, false))
+				fs := faultfs.New(mem)
+				opt := testOptions(fs, newListMachine(), "/a", "/b")
+				opt.SyncMarkerDelay = -1
+				j := mustOpen(t, opt)
+				require.NoError(t, o.proposeNumberedRecords(j, 2))
+				fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+					return op.Kind == faultfs.Sync || matchWritesUnderDir("/b")(op)
+				}))
+				require.Error(t, o.proposeNumberedRecords(j, 1))
+				_ = j.Close() // the journal has already failed
+				return nil
+			},
+			Run:   func(fs vfs.FS) error { return unwrapPowerOffError(openAndCloseJournal(fs, "/a", "/b")) },
+			Check: func(fs vfs.FS) error { return o.verifyRecovery(fs, "/b") },
+		}
+	})
+}

@@ -109,7 +109,7 @@ func (r *recovery) quarantineAndFinalizeFiles(s *dirScan, report func(dir, what 
 //	truncated by Raft             shortened
 //	in progress, fully replayed   torn tail removed, then finalized
 //	finalized, fully replayed     kept
-//	shorter than other copies     renamed to .stale; replaced by copyMissingImageAndSegments
+//	shorter than other copies     replaced by copyMissingImageAndSegments, and renamed to .stale
 func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, report func(dir, what string)) error {
 	l := r.findReplayedSegment(c)
 	switch {
@@ -142,6 +142,8 @@ func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, repor
 		}
 	case l != nil && !c.InProgress && c.Last == l.last:
 		// The segment is finalized and complete.
+	case l != nil && c.InProgress && c.last < l.last && s.dir.role.holdsLog():
+		s.shortSegments = append(s.shortSegments, c) // its edits are needed until the full copy exists
 	case c.First > r.last && c.InProgress && c.last < c.First:
 		// An empty in-progress segment is overwritten by the next segment, or else quarantined.
 		if c.First == r.last+1 {
@@ -149,11 +151,16 @@ func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, repor
 		}
 		fallthrough
 	case l != nil, c.InProgress, c.Last > r.last:
-		if err := quarantineFile(r.fs, s.dir.cur, c.Name, staleSuffix); err != nil {
-			return err
-		}
-		report(s.dir.path, fmt.Sprintf("segment %s quarantined: the edit log continued without it", c.Name))
+		return r.quarantineSupersededSegment(c, report)
 	}
+	return nil
+}
+
+func (r *recovery) quarantineSupersededSegment(c *segmentCopy, report func(dir, what string)) error {
+	if err := quarantineFile(r.fs, c.dir.cur, c.Name, staleSuffix); err != nil {
+		return err
+	}
+	report(c.dir.path, fmt.Sprintf("segment %s quarantined: the edit log continued without it", c.Name))
 	return nil
 }
 
@@ -192,6 +199,11 @@ func (r *recovery) copyMissingImageAndSegments(s *dirScan, report func(dir, what
 	}
 	if dir.role.holdsLog() {
 		if err := r.copyReplayedSegmentsToDir(dir, report); err != nil {
+			return err
+		}
+	}
+	for _, c := range s.shortSegments {
+		if err := r.quarantineSupersededSegment(c, report); err != nil {
 			return err
 		}
 	}
