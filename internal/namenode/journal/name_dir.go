@@ -255,10 +255,7 @@ func (d *nameDir) beginCopy(fs vfs.FS, c dfs.ClusterInfo) error {
 
 // finishCopy gives a directory its VERSION file, after beginCopy.
 func (d *nameDir) finishCopy(fs vfs.FS) error {
-	if err := fs.Rename(path.Join(d.cur, copyingFile), path.Join(d.cur, versionFile)); err != nil {
-		return err
-	}
-	return fs.SyncDir(d.cur)
+	return renameTempFileAndSyncDir(fs, d.cur, copyingFile, versionFile)
 }
 
 // MissingDirError reports that a name directory cannot be read at startup. That directory may hold
