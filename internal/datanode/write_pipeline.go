@@ -111,6 +111,11 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	case q.Stage == datatransfer.StageSetupAppend:
 		p.w, err = store.Append(q.Block.Block, newStamp, q.MinBytes)
 	case q.Stage == datatransfer.StageSetupAppendRecovery:
+		if q.PipelineSize == 1 { // all other replicas are about to become stale
+			if err := store.Verify(p.dn.ctx, q.Block.ID); dfs.Is(err, dfs.Corrupt) {
+				return blockstore.Replica{}, err
+			}
+		}
 		p.w, err = store.RecoverAppend(q.Block.Block, newStamp, q.MinBytes)
 	case q.Stage == datatransfer.StageStreamingRecovery:
 		p.w, err = store.RecoverWriter(q.Block.Block, newStamp, q.MinBytes, q.MaxBytes)

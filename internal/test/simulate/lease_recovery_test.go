@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -477,6 +478,26 @@ func TestWriterWaitsForDataNodesAfterNameNodeRestart(t *testing.T) {
 		time.AfterFunc(time.Second, func() { s.startInBackground(s.DataNodes[0]) })
 		s.write(100)
 		require.NoError(s.t, s.writer.Close())
+		s.requireWrittenDataReadable()
+	})
+}
+
+func TestAppendDoesNotContinueOnCorruptReplicaAlone(t *testing.T) {
+	runRecoveryTest(t, "", Config{Datanodes: 2}, func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.write(825)
+		require.NoError(s.t, s.writer.Close())
+		disk := s.DataNodes[0].Disks[0].Current()
+		corrupt := slices.Clone(s.data)
+		corrupt[0]++
+		require.NoError(s.t, overwriteChanges(disk, findReplica(s.t, disk, "finalized"), s.data, corrupt))
+		s.killNodes(s.DataNodes[1])
+
+		s.createOrAppendFile()
+		_, err := s.writer.Write([]byte("more"))
+		require.Error(s.t, errors.Join(err, s.writer.Close()))
+		s.restartNodes(s.DataNodes[1])
+		require.True(s.t, s.recoverLease(time.Minute))
 		s.requireWrittenDataReadable()
 	})
 }
