@@ -34,10 +34,11 @@ const (
 
 // daemonUser returns the user that a server started by root runs as, or "" for the current user.
 func (in *invocation) daemonUser(server string) string {
-	if os.Geteuid() != 0 {
+	name := in.getenv("HDFS_" + strings.ToUpper(server) + "_USER")
+	if os.Geteuid() != 0 || name == "root" {
 		return ""
 	}
-	return strings.TrimPrefix(in.getenv("HDFS_"+strings.ToUpper(server)+"_USER"), "root")
+	return name
 }
 
 // hadoopIdentString returns the HADOOP_IDENT_STRING used in the names of pid and log files.

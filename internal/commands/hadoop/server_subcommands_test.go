@@ -2,6 +2,7 @@ package hadoop
 
 import (
 	"bytes"
+	"os"
 	"strings"
 	"testing"
 
@@ -70,4 +71,14 @@ func TestServerCommandLineIsRecognized(t *testing.T) {
 	} {
 		require.Equal(t, want, isServerCommandLine(strings.Fields(line), "namenode"), line)
 	}
+}
+
+func TestDaemonUserMayBeginWithRoot(t *testing.T) {
+	in, _ := newTestInvocation("HDFS_NAMENODE_USER=rootless HDFS_DATANODE_USER=root")
+	want := "" // only root can switch users
+	if os.Geteuid() == 0 {
+		want = "rootless"
+	}
+	require.Equal(t, want, in.daemonUser("namenode"))
+	require.Empty(t, in.daemonUser("datanode"))
 }
