@@ -87,11 +87,11 @@ func (s *Store) UpdateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 	return s.finalizeLocked(r)
 }
 
-// Invalidate deletes a replica, or quarantines it if it is corrupt, since it may be the last one. A
-// missing replica is not an error.
+// Invalidate deletes the replica of b, if there is one. A corrupt replica is quarantined instead,
+// because it may be the block's last copy.
 //
-// It fails if the replica's generation stamp is newer than b's: an append has happened since the
-// NameNode sent the command.
+// Invalidate fails if the replica's generation stamp is newer than b's, as after an append that
+// followed the NameNode's command.
 func (s *Store) Invalidate(b dfs.Block) error {
 	r, broken := s.lookupAndLockReplicaEvenIfBroken(b.ID)
 	if r == nil {
@@ -102,7 +102,8 @@ func (s *Store) Invalidate(b dfs.Block) error {
 	temporary := r.state == dfs.ReplicaTemporary
 	r.mu.Unlock()
 	if broken != nil && (bad || temporary) {
-		// A corrupt replica must not be deleted, and a temporary one is left to its writer.
+		// The replica had an I/O error. Leave its files alone if it is corrupt (it may be the
+		// block's last copy) or temporary (its writer cleans it up).
 		r.io.Unlock()
 		return broken
 	}

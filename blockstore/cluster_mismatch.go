@@ -42,8 +42,8 @@ func countBlocks(f vfs.FS, dir string, total *int) error {
 	return err
 }
 
-// ClusterMismatchHint returns advice for volumes that belong to a different cluster than the
-// NameNode: how many blocks are at stake and what the operator can do.
+// ClusterMismatchHint returns advice for an operator whose volumes belong to a different cluster
+// than the NameNode. It says how many blocks the volumes hold and how to proceed.
 func ClusterMismatchHint(volumes []string, blocks int) string {
 	dirs, remove := strings.Join(volumes, ", "), strings.Join(volumes, "/current ")+"/current"
 	if blocks == 0 {

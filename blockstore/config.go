@@ -33,8 +33,9 @@ type Config struct {
 	OnVolumeFailed func(VolumeState)
 }
 
-// A Reservation is the space on a volume that replicas must leave free. It is the larger of Bytes
-// and Percent of the capacity, or the smaller of the two if Smaller is set.
+// A Reservation is the disk space on a volume that is reserved for non-DFS use. It is given both as
+// a number of bytes and as a percentage of the capacity. The larger amount applies, unless Smaller
+// is set.
 type Reservation struct {
 	Bytes   int64
 	Percent int64 // reserved percentage of the volume's capacity
@@ -100,15 +101,15 @@ func (v VolumeState) Report() dfs.StorageReport {
 		Capacity: v.Capacity, Used: v.Used, Remaining: v.Free, PoolUsed: v.Used, NonDFS: v.NonDFS}
 }
 
-// Replica describes a replica.
+// Replica is a snapshot of the state of one block replica in the store.
 type Replica struct {
 	Block   dfs.Block // Block.Length is the replica's size on disk in bytes
 	State   dfs.ReplicaState
 	Storage string
 	Visible int64 // bytes visible to readers; during a write, the acknowledged bytes
-	// Cut reports that the replica may have lost its end, because startup found trailing bytes that
-	// fail their checksums. Block recovery does not take the block's length from such a replica.
-	// See Config.OnTruncated.
+	// Cut reports that startup shortened the replica, because its last bytes failed their
+	// checksums. Block recovery ignores such a replica when it chooses the block's length. See
+	// Config.OnTruncated.
 	Cut     bool
 	Corrupt bool // the replica is known to be corrupt
 }

@@ -38,7 +38,8 @@ func (s *Store) MarkCorrupt(b dfs.Block) {
 	s.scheduleCorruptMarkerUpdate(s.volumes()[e.vol], b.ID)
 }
 
-// markVerifiedReplicaHealthy clears a replica's corrupt flag, unless the replica changed meanwhile.
+// markVerifiedReplicaHealthy clears the corrupt flag of a replica that has passed checksum
+// verification. It does nothing if the replica changed during the verification.
 func (s *Store) markVerifiedReplicaHealthy(id dfs.BlockID, verified finalizedEntry) {
 	sh := s.shardForBlock(id)
 	sh.mu.Lock()
@@ -67,8 +68,8 @@ func (s *Store) CorruptReplicas() []dfs.Block {
 	return blocks
 }
 
-// corruptionMarkerFileSuffix returns the suffix of a replica's corruption marker file, or "" if
-// healthy.
+// corruptionMarkerFileSuffix returns the name suffix of the file that should mark a block's replica
+// on v as corrupt, or "" if the replica is not corrupt.
 func (s *Store) corruptionMarkerFileSuffix(v *volume, id dfs.BlockID) string {
 	sh := s.shardForBlock(id)
 	sh.mu.RLock()
@@ -97,7 +98,8 @@ func (s *Store) scheduleCorruptMarkerUpdate(v *volume, id dfs.BlockID) {
 			return // keep the corruption marker files of a failed volume
 		}
 		if err := v.updateCorruptionMarkerFile(id, want); err != nil {
-			// If the marker cannot be written, the replica still counts as corrupt in memory.
+			// Ignore the error: even without its marker file, the replica stays flagged as corrupt
+			// in memory.
 			_ = s.handleIOError(v, "mark "+id.String(), err)
 		}
 	})

@@ -41,7 +41,7 @@ func TestCorruptionSurvivesARestart(t *testing.T) {
 	name := s.volumes()[0].dataPath(1, inFinalized)
 	flipByte(t, disk, name, 100)
 	require.Error(t, s.Verify(t.Context(), 1))
-	s.MarkCorrupt(testBlock(2, 4)) // has no effect: the generation stamp is not the replica's
+	s.MarkCorrupt(testBlock(2, 4)) // no effect: the replica has generation stamp 5, not 4
 	require.Equal(t, []dfs.BlockID{1}, corruptAfterRestart())
 	s.MarkCorrupt(testBlock(2, 5))
 	require.ElementsMatch(t, []dfs.BlockID{1, 2}, corruptAfterRestart())

@@ -84,8 +84,8 @@ func (o *crashOracle) reopenStore(f vfs.FS) error {
 	return s.Close()
 }
 
-// verifyBlocksAfterCrash opens the store and checks every block, then runs block recovery on each,
-// restarts, and checks again.
+// verifyBlocksAfterCrash opens the store and checks that every replica is in a state allowed after
+// a crash. It then runs block recovery on each, reopens the store, and checks again.
 func (o *crashOracle) verifyBlocksAfterCrash(f vfs.FS) error {
 	s, bad, err := o.openStore(f)
 	if err != nil {
@@ -571,8 +571,8 @@ func (f delayedDirSyncFS) SyncDir(dir string) error {
 	return f.FS.SyncDir(dir)
 }
 
-// TestCrashDuringSharedDirectorySync finalizes several blocks concurrently, so that they share
-// directory syncs. No block may rely on a sync that started before its rename.
+// Several blocks are finalized concurrently and share directory syncs. To survive a crash, each
+// block must wait for a sync that starts after its files were renamed.
 func TestCrashDuringSharedDirectorySync(t *testing.T) {
 	const writers, each = 4, 2
 	var syncs, named atomic.Int64
@@ -613,10 +613,9 @@ func (s slowRenameFS) Rename(from, to string) error {
 	return s.FS.Rename(from, to)
 }
 
-// TestCrashDuringSharedWholeDiskSync finalizes many blocks concurrently, so that they share syncs
-// of the whole disk. A block must not rely on a sync that took effect before the block was written.
-// To check this, the test simulates a power failure as each block is finalized and looks for the
-// block.
+// Many blocks are finalized concurrently and share syncs of the whole disk. Each block must wait
+// for a sync that includes its data. The test simulates a power failure as each block is finalized,
+// and checks that the block survives.
 func TestCrashDuringSharedWholeDiskSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { crashtest.ForEachCrashPoint(t, newSharedSyncCrashScenario) })
 }

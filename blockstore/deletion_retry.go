@@ -7,15 +7,16 @@ import (
 	"redoubt/dfs"
 )
 
-// undeletedFile is a file of a deleted replica that could not be removed. No block report lists it,
-// so the NameNode will not request its deletion again.
+// undeletedFile is a replica file whose deletion failed and must be retried. Block reports no
+// longer list the replica, so the NameNode will not request the deletion again.
 type undeletedFile struct {
 	id         dfs.BlockID
 	name       string
 	quarantine bool // move the file to the quarantine directory instead of deleting it
 }
 
-// deleteOrQuarantineFile disposes of a replica's file. RetryDeletions tries again if that fails.
+// deleteOrQuarantineFile deletes one of a replica's files, or moves it to the quarantine directory.
+// If that fails, RetryDeletions tries again later.
 func (r *replica) deleteOrQuarantineFile(name string, quarantine bool) error {
 	return r.vol.removeOrQuarantineFile(undeletedFile{id: r.id, name: name, quarantine: quarantine})
 }
@@ -71,6 +72,6 @@ func (s *Store) retryFileDeletion(v *volume, f undeletedFile) {
 		}
 		defer s.removeFromReplicaMap(placeholder)
 	}
-	// Ignore the error: the file's first failed deletion was reported.
+	// Ignore the error: it was already reported when the deletion first failed.
 	_ = v.removeOrQuarantineFile(f)
 }

@@ -71,7 +71,8 @@ func writeBlocksDespiteErrors(o *crashOracle, s *Store) error {
 			}
 			defer w.Close()
 			for _, n := range []int64{700, 900, 1500} {
-				// After an error, the next write must not falsely report success.
+				// Keep writing after an error, to check that later writes do not falsely report
+				// success.
 				if err := o.writeReplicaToLength(w, n); err != nil {
 					errs = append(errs, err)
 				}
@@ -270,7 +271,7 @@ func TestAppendAndRecoveryPreconditions(t *testing.T) {
 	require.True(t, dfs.Is(err, dfs.RecoveryInProgress))
 	_, err = s.UpdateReplica(x.Block, 21, 1001)
 	require.True(t, dfs.Is(err, dfs.IllegalState))
-	for range 2 { // repeat the call, as after a lost response
+	for range 2 { // call twice, to simulate a retry after a lost response
 		x, err = s.UpdateReplica(dfs.Block{ID: 1, GenStamp: 10, Length: 1000}, 21, 900)
 		require.NoError(t, err)
 		require.EqualValues(t, 900, x.Block.Length)
@@ -427,8 +428,8 @@ func FuzzDecoders(f *testing.F) {
 	})
 }
 
-// A volume is unplugged at each of its operations in turn. The other volume keeps working, and all
-// acknowledged data is present once the disk returns.
+// One of two volumes is unplugged, at a different disk operation in each test run. The other volume
+// keeps working, and all acknowledged data is present once the disk returns.
 func TestAckedDataSurvivesVolumeUnplug(t *testing.T) {
 	tried := 0
 	for i := 0; ; i++ {

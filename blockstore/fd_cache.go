@@ -32,7 +32,8 @@ func (f *cachedFiles) close() error {
 	return errors.Join(f.data.Close(), f.meta.Close())
 }
 
-// takeCachedFiles removes and returns a replica's files from the cache, if present.
+// takeCachedFiles removes a replica's open data and meta files from the file descriptor cache and
+// returns them, if they are cached.
 func (sh *shard) takeCachedFiles(id dfs.BlockID, e finalizedEntry) (h cachedFiles, ok bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -71,7 +72,8 @@ func (s *Store) removeFinalizedReplicaLocked(sh *shard, id dfs.BlockID) {
 	}
 }
 
-// closeFileCache closes all cached files and disables the cache.
+// closeFileCache closes the replica files that the shard keeps open for readers, and stops caching
+// files.
 func (sh *shard) closeFileCache() {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -41,8 +41,9 @@ func (s *Store) finalizeLocked(r *replica) (Replica, error) {
 	return r.infoLocked(), nil
 }
 
-// moveToFinalizedLocked moves the meta file, then the data file, to finalized/ and syncs only that
-// directory. If a power failure restores the old names in rbw/, startup deletes them.
+// moveToFinalizedLocked moves a replica's meta file and then its data file to finalized/. It syncs
+// only finalized/: if the files reappear in rbw/ after a power failure, startup deletes those
+// names.
 func (s *Store) moveToFinalizedLocked(r *replica) error {
 	v := r.vol
 	if err := v.createFinalizedDirIfMissing(r.id); err != nil {

@@ -208,7 +208,7 @@ func isFileOfBlock(name string, id dfs.BlockID) bool {
 }
 
 // addReplicaIfMetaSizeMatches loads a finalized replica if the block has exactly one data file and
-// one meta file, and the meta file has the right size for the data. It reports whether that is so.
+// one meta file, and their sizes agree. Otherwise it returns false.
 func (s *Store) addReplicaIfMetaSizeMatches(v *volume, filesOfBlock []vfs.Entry, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex) bool {
 	if len(filesOfBlock) != 2 {
 		return false
@@ -264,7 +264,7 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 			wins = s.isDuplicateReplicaNewer(v, have)
 		}
 	}
-	// When a volume is added at run time, an existing unfinalized replica wins over its duplicate.
+	// A replica on a volume added at run time never replaces an existing unfinalized replica.
 	if !wins || v.lifecycle.Load() == volumeLoading && have.State != dfs.ReplicaFinalized {
 		dir := inFinalized
 		if state != dfs.ReplicaFinalized {
@@ -440,8 +440,8 @@ func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, keepMetaInd
 	return nil
 }
 
-// reportIfReplicaEndFailsChecksum calls Config.OnTruncated for an unfinalized replica whose files
-// extend past the last byte that matches its checksum.
+// reportUnverifiedTrailingData calls Config.OnTruncated if an unfinalized replica's files end in
+// bytes that could not be verified against checksums.
 func (s *Store) reportIfReplicaEndFailsChecksum(r *replica, dataFileSize, numChecksums int64) {
 	r.endFailsChecksum = dataFileSize > r.written || numChecksums > r.sum.chunkCount(r.written)
 	if s.cfg.OnTruncated == nil || !r.endFailsChecksum {

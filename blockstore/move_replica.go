@@ -16,7 +16,7 @@ type MoveOptions struct {
 	Throttle func(context.Context, int) error // if not nil, throttles the copy; called with each buffer's size
 }
 
-// moveBufferSize is the number of bytes that a move copies at a time.
+// moveBufferSize is the size in bytes of the buffer for copying a replica to another volume.
 const moveBufferSize = 128 << 10
 
 // Move copies a finalized replica to another volume of the requested storage type and deletes the
@@ -157,8 +157,9 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 	return x, nil
 }
 
-// replaceReplicaWithMovedCopyLocked replaces a moved replica with its copy in the replica map. The
-// caller must hold the io locks of both. If the source volume has failed, the copy is simply added.
+// switchToMovedReplicaLocked makes the replica map refer to a replica's copy on its new volume
+// instead of the original. The caller must hold the io locks of both. If the source volume has
+// failed, the copy is simply added.
 func (s *Store) replaceReplicaWithMovedCopyLocked(old, moved *replica) error {
 	sh := s.shardForBlock(moved.id)
 	sh.mu.Lock()

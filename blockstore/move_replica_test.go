@@ -61,7 +61,7 @@ func TestMoveChangesStorageType(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, data, append([]byte{}, got...))
 		buf := make([]byte, (n/512+1)*512)
-		if n > 0 { // a reader opened before the move keeps working
+		if n > 0 { // a reader opened before the replica was moved keeps working
 			k, err := before.Read(buf, nil)
 			require.NoError(t, err)
 			require.Equal(t, data, buf[:k])
@@ -170,7 +170,8 @@ func TestMoveAbortsIfReplicaChanges(t *testing.T) {
 	}
 }
 
-// A disk error at any step of a move leaves one healthy replica in the map.
+// If a disk error hits any step of moving a replica between volumes, the store still has one
+// healthy replica of the block.
 func TestMoveSurvivesDiskErrors(t *testing.T) {
 	for k := 0; ; k++ {
 		f := faultfs.New(vfs.NewMem())

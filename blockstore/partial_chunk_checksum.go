@@ -34,7 +34,7 @@ type tail struct {
 	dirty  bool
 	crc    uint32
 	file   vfs.File
-	exists bool // the .tail file exists on disk
+	exists bool // the partial chunk's checksum file, blk_<id>.tail, may exist
 }
 
 const tailSize = 16
@@ -75,8 +75,8 @@ func (r *replica) savePartialChunkChecksumLocked(crc uint32) error {
 	return nil
 }
 
-// commitPartialChunkChecksumLocked copies the checksum held in the replica's .tail file to the meta
-// file. The data that the checksum covers must already be synced.
+// commitPartialChunkChecksumLocked writes the updated checksum of a partly synced chunk to the meta
+// file; until now it was kept in the separate .tail file. The chunk's data must already be synced.
 func (r *replica) commitPartialChunkChecksumLocked() error {
 	if !r.tail.dirty {
 		return nil
@@ -95,8 +95,9 @@ func (r *replica) writeChunkChecksumLocked(chunkIndex int64, crc uint32) error {
 	return err
 }
 
-// protectSyncedChecksumLocked is called after a sync. If the last chunk is partial, it keeps later
-// writes from overwriting that chunk's checksum in the meta file.
+// protectSyncedChecksumLocked keeps later writes from overwriting the meta file's checksum of a
+// partial last chunk. It is called after a sync, so that the synced bytes stay verifiable after a
+// crash.
 func (r *replica) protectSyncedChecksumLocked() {
 	r.tail.pinned = r.written%r.sum.chunk != 0
 	r.tail.chunk = r.written / r.sum.chunk

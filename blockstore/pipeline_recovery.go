@@ -25,8 +25,8 @@ func (s *Store) Append(b dfs.Block, newGenStamp dfs.GenStamp, length int64) (*Wr
 	})
 }
 
-// RecoverAppend is like Append, but accepts a replica that an earlier attempt has already reopened
-// (PIPELINE_SETUP_APPEND_RECOVERY).
+// RecoverAppend retries a failed Append (PIPELINE_SETUP_APPEND_RECOVERY). Unlike Append, it accepts
+// a replica that is already reopened for writing.
 func (s *Store) RecoverAppend(b dfs.Block, newGenStamp dfs.GenStamp, length int64) (*Writer, error) {
 	return s.replaceReplicaWriter(b, newGenStamp, newReplicaLengthValidator(length))
 }
@@ -220,8 +220,8 @@ func (s *Store) openDataAndMetaFilesLocked(r *replica) error {
 	return nil
 }
 
-// markActiveReplicaCorrupt marks a locked replica as corrupt, reports it, and returns the resulting
-// error.
+// markLockedReplicaCorrupt marks a replica as corrupt and reports it to Config.OnCorrupt. It
+// returns err wrapped in a *dfs.Error. The caller must hold r.io.
 func (s *Store) markActiveReplicaCorrupt(r *replica, err error) error {
 	err = s.handleIOError(r.vol, "open "+r.id.String(), err)
 	r.mu.Lock()

@@ -74,8 +74,8 @@ func TestStoreOnRAID5SurvivesCrash(t *testing.T) {
 							err = errors.Join(c.run(o, s), s.Close())
 						}
 						if err != nil && f.(*vfs.Mem).Stopped() {
-							// Report the simulated power failure even if the array changed the
-							// error.
+							// Return ErrPowerOff even if the RAID-5 array turned the simulated
+							// power failure into another error.
 							return vfs.ErrPowerOff
 						}
 						return err

@@ -44,7 +44,8 @@ func (r *replica) recoverLengthFromChecksums() error {
 	if err != nil {
 		return err
 	}
-	// Assume that a .tail checksum file exists; removing a missing one is harmless.
+	// Assume that the partial chunk's checksum file (.tail) exists, so that it is deleted later.
+	// Deleting a missing file is harmless.
 	r.tail.exists = true
 	p := lengthVerifier{r: r, data: data, meta: meta}
 	if hasTail {
@@ -68,8 +69,9 @@ type lengthVerifier struct {
 	tailCRC    uint32
 }
 
-// verifyChunks checks a replica's chunks in order and stops at the first mismatch. If a crash lost
-// the meta file's last checksum, the copy in the .tail file is used instead.
+// verifyChunks checks a replica's chunks against their checksums and stops at the first mismatch.
+// If a crash lost the meta file's last checksum, it uses the one saved in the separate
+// blk_<id>.tail file.
 func (v *lengthVerifier) verifyChunks() error {
 	size, err := v.data.Size()
 	if err != nil {

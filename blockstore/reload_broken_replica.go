@@ -10,10 +10,10 @@ import (
 )
 
 // reloadBrokenReplicaLocked reloads a replica from its files after an I/O error, and reports
-// whether it did. The replica is not discarded, because it could be the only copy of acknowledged
-// data: a full disk can hit all replicas of a block at once.
+// whether it did. Discarding the replica could lose acknowledged data, because the disks of all of
+// a block's replicas can fill up together.
 //
-// Nothing happens while the failed writer is still open. A failed reload is retried on the next
+// It does nothing while the failed writer is still open. A failed reload is retried on the next
 // access. Until then, block recovery gets an error rather than "replica not found".
 func (s *Store) reloadBrokenReplicaLocked(r *replica) bool {
 	r.mu.Lock()
@@ -95,7 +95,8 @@ func (r *replica) reloadStateFromFilesLocked() error {
 	return nil
 }
 
-// removeFoundFilesLocked removes the files that findBlockFiles has found for the replica.
+// removeListedFilesLocked closes the replica's open files and deletes all the block files listed in
+// the argument.
 func (r *replica) removeFoundFilesLocked(files *blockFiles) error {
 	r.closeFilesLocked()
 	var names []string

@@ -83,8 +83,8 @@ func TestReplicaReloadRewritesDataAfterFailedFsync(t *testing.T) {
 	require.NoError(t, recoverReplicaToLength(s, 2, 3000))
 }
 
-// While a disk is full, a replica whose sync has failed cannot be reloaded.
-// It must still be possible to delete it, or the DataNode could never get a new replica.
+// After a failed sync, a replica is unusable for as long as its disk is full. Deleting it must
+// still work, or the DataNode could never store a new replica of that block.
 func TestReplicaThatCannotBeReloadedCanBeDeleted(t *testing.T) {
 	f := faultfs.New(vfs.NewMem())
 	s := openTestStore(t, testConfig(f, "/v"))

@@ -93,13 +93,13 @@ type onDisk struct {
 	synced        int64 // bytes that are known to be durable
 	// syncFailed means that an fsync failed, so the kernel might never write the unsynced bytes.
 	syncFailed bool
-	// partial is the checksum of the last chunk if that chunk is partial. The next packet extends
-	// it, so no data has to be reread.
+	// partial is the checksum of the replica's last chunk, if that chunk is not full. It is updated
+	// with the next packet's bytes, so the chunk need not be reread.
 	partial         uint32
 	tail            tail
 	writebackOffset int64 // kernel write-back of the data file has started up to this offset
-	// usedBytes and reservedBytes are this replica's share of its volume's used and reserved space.
-	// They are stored so that the volume's totals can be adjusted exactly.
+	// usedBytes is the amount that this replica has added to its volume's used space. It is stored
+	// so that the same amount can be subtracted later.
 	usedBytes int64
 	// reservedBytes is disk space reserved for the rest of the block until the writer ends.
 	reservedBytes int64
@@ -127,8 +127,9 @@ type status struct {
 	// replica's lock must look the block up again.
 	removed bool
 	// writer is the replica's current Writer. Calls on any earlier Writer fail.
-	writer   *Writer
-	progress chan struct{} // closed when the write advances, to wake readers; nil if none waits
+	writer *Writer
+	// Closed to wake readers when more data is written; nil if none is waiting.
+	progress chan struct{}
 }
 
 func (r *replica) info() Replica {
@@ -159,7 +160,8 @@ func (r *replica) wakeReadersLocked() {
 	}
 }
 
-// writeProgressChannelLocked returns a channel that is closed when the replica's write advances.
+// writeProgressChannelLocked returns a channel on which a reader can wait for more of the replica
+// to be written.
 func (r *replica) writeProgressChannelLocked() <-chan struct{} {
 	if r.progress == nil {
 		r.progress = make(chan struct{})
@@ -187,8 +189,9 @@ func (r *replica) closeFilesLocked() {
 	r.tail.file = nil
 }
 
-// updateSpaceUsageLocked charges the replica's length to its volume and reserves space for the rest
-// of the expected block size, so that a volume never accepts more blocks than it can hold.
+// updateSpaceUsageLocked updates the volume's used space for the replica's new length. It also
+// reserves space for the rest of expectedLength, so that the volume never accepts more blocks than
+// it can hold.
 func (r *replica) updateSpaceUsageLocked(length, expectedLength int64) {
 	size := dataAndMetaFileSize(length)
 	reserved := max(0, dataAndMetaFileSize(expectedLength)-size)
@@ -238,8 +241,8 @@ func (s *Store) lookupAndLockReplica(id dfs.BlockID) (*replica, error) {
 	return r, err
 }
 
-// lookupAndLockReplicaEvenIfBroken is like lookupAndLockReplica. But if the replica had an I/O error
-// and cannot be reloaded, it returns both the locked replica and that error.
+// lookupAndLockReplicaEvenIfBroken returns a block's replica with its io lock held. If an I/O error
+// has left the replica unusable, it returns both the locked replica and that error.
 func (s *Store) lookupAndLockReplicaEvenIfBroken(id dfs.BlockID) (*replica, error) {
 	sh := s.shardForBlock(id)
 	for {
@@ -286,7 +289,8 @@ func (s *Store) unlockReplica(r *replica) {
 	r.mu.Lock()
 	if r.state == dfs.ReplicaFinalized && !r.removed && r.broken == nil {
 		r.removed = true
-		r.usedBytes, r.reservedBytes = 0, 0 // the replica's finalizedEntry now accounts for its disk space
+		// The finalizedEntry created below takes over the space accounting.
+		r.usedBytes, r.reservedBytes = 0, 0
 		delete(sh.active, r.id)
 		e := finalizedEntry{genStamp: r.genStamp, length: r.received, vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
 		s.putFinalizedReplicaLocked(sh, r.id, e)
@@ -333,7 +337,8 @@ func (s *Store) removeFromReplicaMap(r *replica) {
 		delete(sh.active, r.id)
 		r.vol.replicas.Add(-1)
 	}
-	// After an I/O error the files stay on disk, so keep their corruption marker.
+	// Delete the file that marks this replica as corrupt, unless an I/O error left the replica's
+	// files on disk.
 	if r.corrupt && r.broken == nil {
 		s.scheduleCorruptMarkerUpdate(r.vol, r.id)
 	}

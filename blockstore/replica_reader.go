@@ -48,9 +48,9 @@ type Reader struct {
 	cacheKey finalizedEntry // key for caching the open files on Close; zero if not cacheable
 	scratch  []byte         // checksum buffer, used if the caller passes none
 
-	// last and pending override checksums in the meta file. The field last is for a partial last
-	// chunk, whose stored checksum an append could change. The field pending is for a chunk whose
-	// new checksum has not been written to the meta file yet (see partial_chunk_checksum.go).
+	// last and pending are chunk checksums to use instead of those in the meta file. The former is
+	// for a partial last chunk, whose stored checksum an append could change. The latter is for a
+	// chunk whose new checksum is not in the meta file yet (see partial_chunk_checksum.go).
 	last, pending checksumOverride
 }
 
@@ -59,7 +59,7 @@ type checksumOverride struct {
 	crc   uint32
 }
 
-// errMoved indicates that the replica changed while it was being opened. Callers retry.
+// errReplicaChanged indicates that the replica changed while it was being opened. Callers retry.
 var errMoved = errors.New("blockstore: the replica moved")
 
 // OpenReader opens a range of a finalized or unfinalized replica. If a writer has not yet reached
@@ -147,7 +147,8 @@ func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exactEnd bo
 	return rd, nil
 }
 
-// openActiveReplicaReader opens a replica that may be changing, under its io lock.
+// openActiveReplicaReader opens a reader for a replica that is being written, recovered or
+// otherwise changed. It holds r.io while it opens the files.
 func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool) (*Reader, <-chan struct{}, error) {
 	r.io.Lock()
 	defer r.io.Unlock()
@@ -220,8 +221,9 @@ func (r *Reader) openFiles(dir replicaDir) (err error) {
 	return nil
 }
 
-// setRange sets the byte range to read, ending at limit at the latest. It computes the checksum of
-// a partial last chunk now, because an append could replace the stored checksum.
+// setRange sets the byte range to read, which never extends past the offset limit. If the range
+// ends inside a chunk, it computes that chunk's checksum now, because an append could replace the
+// stored one.
 func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
 	r.start = r.sum.alignDownToChunk(o.Offset)
 	r.next = r.start
@@ -319,7 +321,7 @@ func (r *Reader) readChecksums(sums []byte, firstChunk int64) error {
 	return nil
 }
 
-// shortReadError returns the error for a file that ends too early.
+// shortReadError returns the error for a replica whose data or meta file is shorter than expected.
 func (r *Reader) shortReadError(offset int64, err error) error {
 	if err != nil && err != io.EOF {
 		return r.classifyReadError(err)
@@ -331,11 +333,11 @@ func (r *Reader) checksumError(offset int64) error {
 	return r.classifyReadError(dfs.Errorf(dfs.Corrupt, "Checksum error in %v at offset %d", r.replica.Block, offset))
 }
 
-// classifyReadError maps a read error to the error to return. If the replica has changed since it
-// was opened, that explains the error. Otherwise the replica is reported as corrupt.
+// classifyReadError decides whether a failed read means that the replica is corrupt, reports it if
+// so, and returns the error for the caller.
 //
-// A corruption report makes the client switch replicas and the NameNode replace this one, so a
-// replica that merely moved must never be reported.
+// A replica that was changed or moved since it was opened is not reported, because the NameNode
+// would then replace a healthy replica.
 func (r *Reader) classifyReadError(err error) error {
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
@@ -378,7 +380,8 @@ func (s *Store) markReplicaCorruptIfUnchanged(asRead Replica, cause error) bool 
 	return same
 }
 
-// Close closes the files or caches them for the next reader.
+// Close closes the replica's data and meta files, or keeps them open in a cache for the next
+// reader.
 func (r *Reader) Close() error {
 	h := cachedFiles{r.replica.Block.ID, r.cacheKey, r.sum, r.data, r.meta}
 	if r.cacheKey != (finalizedEntry{}) {

@@ -28,10 +28,9 @@ type CreateOptions struct {
 	Block     dfs.Block // the new replica's ID and generation stamp; Length is ignored
 	Temporary bool      // the replica is copied from another DataNode, not written by a client
 	Replace   bool      // replace an older replica even if it is finalized
-	// Shadow writes the new replica beside the block's existing one, which stays in use until
-	// Finalize. Finalize replaces the existing replica if that is older or corrupt. With Replace,
-	// it also replaces a healthy one of the same generation stamp. Otherwise it fails with
-	// AlreadyExists.
+	// Shadow keeps the block's existing replica in use while the new one is written. Finalize then
+	// replaces the existing replica if it is older or corrupt, or if Replace is set and the
+	// generation stamps are equal. Otherwise Finalize fails with AlreadyExists.
 	Shadow           bool
 	Type             dfs.StorageType  // required storage type; 0 means any
 	Storage          string           // storage ID of the preferred volume; may be empty
@@ -55,8 +54,8 @@ type Writer struct {
 	scratch [checksumSize]byte
 }
 
-// Create creates a replica and returns its writer, for a new pipeline (PIPELINE_SETUP_CREATE) or,
-// with Temporary, for a transfer.
+// Create creates a replica and returns its writer. It serves a new write pipeline
+// (PIPELINE_SETUP_CREATE) or, if o.Temporary is set, a block transfer from another DataNode.
 func (s *Store) Create(o CreateOptions) (*Writer, error) {
 	o.Checksum = cmp.Or(o.Checksum, dfs.ChecksumCRC32C)
 	o.BytesPerChecksum = cmp.Or(o.BytesPerChecksum, dfs.BytesPerChecksum)
@@ -211,7 +210,8 @@ func (w *Writer) Checksum() (dfs.ChecksumType, int) { return w.r.sum.kind, int(w
 // a deletion, a volume failure or Store.Close.
 func (w *Writer) Stopped() <-chan struct{} { return w.stopped }
 
-// checkStillWritableLocked returns an error if the replica is broken or the writer was stopped.
+// checkStillWritableLocked returns an error if the replica had an I/O error or the writer was
+// stopped.
 func (w *Writer) checkStillWritableLocked() error {
 	w.r.mu.Lock()
 	defer w.r.mu.Unlock()
@@ -326,7 +326,8 @@ func (w *Writer) packetChecksumsForMetaFile(offset int64, data, sums []byte) ([]
 	boundary := r.written - at
 	out := sums[(boundary-offset)/r.sum.chunk*checksumSize:]
 	if at != 0 {
-		// The packet repeats the start of this chunk, so its checksum must match the stored bytes.
+		// The packet resends the start of this chunk. Use its checksum to confirm that the resent
+		// bytes equal the stored ones.
 		rest := data[r.written-offset : min(int64(len(data)), boundary+r.sum.chunk-offset)]
 		if r.sum.extendCRC(r.partial, rest) != chunkChecksumAt(out, 0) {
 			return nil, dfs.Errorf(dfs.Corrupt, "%s: a packet at %d resends bytes from offset %d that differ from the stored ones", r.id, offset, boundary)
@@ -386,8 +387,9 @@ func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 	return nil
 }
 
-// SetAcked advances the length visible to readers to n, but not past the received length. Acks
-// arrive asynchronously, so it may be called out of order and concurrently with Write.
+// SetAcked records that the pipeline has acknowledged the replica's first n bytes, which makes them
+// visible to readers. It caps n at the received length. It may be called out of order and
+// concurrently with Write.
 func (w *Writer) SetAcked(n int64) {
 	w.r.mu.Lock()
 	defer w.r.mu.Unlock()

@@ -46,7 +46,8 @@ func (s *Store) Verify(ctx context.Context, id dfs.BlockID) error {
 	return nil
 }
 
-// openReplicaForVerification opens a whole replica, bypassing the file cache.
+// openReplicaForVerification opens a reader for a whole replica. It reopens the files instead of
+// using cached file descriptors.
 func (s *Store) openReplicaForVerification(ctx context.Context, id dfs.BlockID) (*Reader, error) {
 	x, ok := s.Get(id)
 	if !ok {
@@ -55,7 +56,8 @@ func (s *Store) openReplicaForVerification(ctx context.Context, id dfs.BlockID) 
 	return s.OpenReader(ctx, ReadOptions{Block: dfs.Block{ID: id}, Length: x.Visible, Verify: true, bypassCache: true})
 }
 
-// readToEnd reads and discards the remaining bytes. It calls throttle, if not nil, for each read.
+// readToEnd reads the rest of the replica and discards the data. It calls throttle, if not nil, for
+// each read.
 func (r *Reader) readToEnd(ctx context.Context, buf []byte, throttle func(context.Context, int) error) error {
 	if r.sum.chunk > int64(len(buf)) {
 		buf = make([]byte, r.sum.chunk)
@@ -133,7 +135,7 @@ func (s *Store) Scrubber(storageID string) *Scrubber {
 	return &Scrubber{s: s, v: v}
 }
 
-// Err returns an error once the volume has failed or was removed.
+// Err returns an error if the volume being scrubbed has failed or was removed.
 func (sc *Scrubber) Err() error { return sc.v.failureCause() }
 
 // VerifyMetadata verifies and repairs the file system's own metadata, if the volume is an array.
@@ -147,8 +149,8 @@ func (sc *Scrubber) VerifyMetadata() error {
 // UsedBytes returns the number of bytes used by the volume's replicas.
 func (sc *Scrubber) UsedBytes() int64 { return sc.v.used.Load() }
 
-// ReplicasCreatedAfter returns the block IDs of the volume's finalized replicas whose
-// dfs.BlockID.SequenceNumber is greater than sequenceNumber, oldest first.
+// ReplicasCreatedAfter returns the IDs of the volume's finalized blocks that were allocated after
+// the block with the given dfs.BlockID.SequenceNumber, oldest first.
 func (sc *Scrubber) ReplicasCreatedAfter(sequenceNumber dfs.BlockID) []dfs.BlockID {
 	var ids []dfs.BlockID
 	for i := range sc.s.shards {

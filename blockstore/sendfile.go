@@ -8,16 +8,16 @@ import (
 	"redoubt/vfs"
 )
 
-// CanSendDirect reports whether data can be sent to the connection without copying it through this
-// process. If so, PeekChecksums and Send are faster than Read; otherwise they are slower.
+// CanSendDirect reports whether replica data can be sent to conn with sendfile, without a copy in
+// user space. If so, use PeekChecksums and Send; otherwise Read is faster.
 func (r *Reader) CanSendDirect(conn net.Conn) bool { return !r.verify && vfs.CanSendfile(conn, r.data) }
 
 // PeekChecksums fills sums with the checksums of the next chunks, four bytes each. It does not
 // advance the reader; Send does.
 func (r *Reader) PeekChecksums(sums []byte) error { return r.readChecksums(sums, r.next/r.sum.chunk) }
 
-// Send writes the next n bytes to the connection and advances the reader. Except at the end, n must
-// be a multiple of the chunk size. See CanSendDirect.
+// Send writes the replica's next n bytes to conn, with sendfile if possible, and advances the
+// reader. Except at the end of the range, n must be a multiple of the checksum chunk size.
 func (r *Reader) Send(conn net.Conn, n int64) error {
 	if n > r.end-r.next || n%r.sum.chunk != 0 && r.next+n != r.end {
 		return dfs.Errorf(dfs.IllegalArgument, "cannot send %d bytes from %d starting at %d, with chunks of %d", n, r.next, r.end, r.sum.chunk)

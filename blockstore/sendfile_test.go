@@ -42,7 +42,8 @@ func TestSendfileReturnsSameBytesAsRead(t *testing.T) {
 	}
 }
 
-// A truncated file is reported as corruption, and a closed connection as a network error.
+// Reader.Send reports a truncated block file as corruption, and a closed connection as a network
+// error.
 func TestSendClassifiesErrors(t *testing.T) {
 	s := openTestStore(t, testConfig(vfs.OS(), t.TempDir()))
 	x := writeReplica(t, s, 1, 1, patternBytes(300_000))

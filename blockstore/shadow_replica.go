@@ -2,9 +2,9 @@ package blockstore
 
 import "redoubt/dfs"
 
-// shadowBit is set in the block ID of a shadow replica, in the map and on disk. A shadow is a
-// temporary replica written beside an existing one, so that a corrupt replica is kept until its
-// replacement is complete. No real block or internal block has this bit.
+// replacementIDBit is set in the temporary block ID under which a replacement replica is written.
+// That lets the block's old, possibly corrupt, replica stay until the replacement is complete. No
+// real block ID has this bit.
 const shadowBit = 1 << 62
 
 func isReplacementReplicaID(id dfs.BlockID) bool { return id&shadowBit != 0 }
@@ -97,7 +97,8 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, replace bool
 	return err
 }
 
-// renameReplacementFiles durably renames a replacement replica's files to the block's real names.
+// renameReplacementFiles durably renames the files of a replica that was written under a temporary
+// block ID, giving them the block's real ID.
 func renameReplacementFiles(shadow, final *replica) error {
 	v := shadow.vol
 	if err := v.createFinalizedDirIfMissing(final.id); err != nil {

@@ -92,7 +92,8 @@ func TestFinalizedReplacementSupersedesOldReplica(t *testing.T) {
 	require.Empty(t, entries)
 }
 
-// Power fails at every I/O of a reconstruction, with and without an existing replica to replace.
+// A reconstructed replica is written, both for a new block and in place of an existing replica. The
+// test simulates a power failure at every I/O.
 func TestCrashWhileReplacingReplica(t *testing.T) {
 	runCrashTest(t, []string{"/v"}, func(o *crashOracle, s *Store) error {
 		for _, c := range []struct {
@@ -103,7 +104,7 @@ func TestCrashWhileReplacingReplica(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			// A crash may leave no replica until the replacement is finalized.
+			// Until the new replica is finalized, a crash may leave the block with no replica.
 			o.getOrCreateBlockExpectation(c.id).mayBeMissing = true
 			if err := errors.Join(o.writeReplicaToLength(w, c.n), o.finalizeReplica(w), w.Close()); err != nil {
 				return err
@@ -113,8 +114,8 @@ func TestCrashWhileReplacingReplica(t *testing.T) {
 	})
 }
 
-// An internal block of a block group that its writer has abandoned is replaced by the reconstructed
-// one. Its files are named after its negative block ID, as in HDFS.
+// If a striped write abandons an internal block, a reconstructed copy may replace the unfinalized
+// replica. The files are named after the negative block ID, as in HDFS.
 func TestAbandonedInternalBlockIsReplaced(t *testing.T) {
 	f := vfs.NewMem()
 	s := openTestStore(t, testConfig(f, "/v"))

@@ -29,7 +29,7 @@ type Store struct {
 	shards [shardCount]shard
 	// nextVolume is the counter for round-robin volume selection.
 	nextVolume atomic.Uint64
-	// notifier runs the callbacks in Config.
+	// notifier runs Config's callbacks, such as OnCorrupt, on a separate goroutine.
 	notifier notifier
 	closed   atomic.Bool
 
@@ -83,7 +83,7 @@ func (s *Store) openVolumes() error {
 	var first *volume
 	for _, v := range s.volumes() {
 		if v.err != nil {
-			continue // skip a volume that is configured as failed
+			continue // skip a volume whose VolumeConfig.Err is set
 		}
 		// Read all volumes before formatting any, so that a misconfiguration changes nothing.
 		uuid, err := v.open(s.cfg.Cluster)
@@ -236,8 +236,8 @@ func CheckFailedVolumes(failed []error, numVolumes, tolerated int) error {
 	return fmt.Errorf("blockstore: %d of %d volumes failed: %w", len(failed), numVolumes, errors.Join(failed...))
 }
 
-// failVolume marks a volume as failed and drops its replicas from the map. The failure is
-// permanent: a disk that comes back must be scanned again.
+// failVolume marks a volume as failed and removes its replicas from the replica map. The volume
+// stays failed even if its disk recovers, until it is added again or the store is reopened.
 func (s *Store) failVolume(v *volume, err error) {
 	v.mu.Lock()
 	if v.err != nil {
@@ -253,7 +253,7 @@ func (s *Store) failVolume(v *volume, err error) {
 	}
 }
 
-// dropVolumeReplicas removes a volume's replicas from the map and stops their writers.
+// dropVolumeReplicas removes a volume's replicas from the replica map and stops their writers.
 func (s *Store) dropVolumeReplicas(v *volume, err error) {
 	for i := range s.shards {
 		sh := &s.shards[i]
@@ -379,8 +379,8 @@ func (s *Store) chooseVolume(o CreateOptions) (*volume, error) {
 	if len(list) == 0 {
 		return nil, dfs.Errorf(dfs.NoSpace, "Out of space: the block needs %d bytes, but the volumes have only %d free", need, best)
 	}
-	// Round-robin among volumes with ample space, so that one disk does not limit concurrent
-	// writers.
+	// Rotate among all volumes with ample space instead of always taking the emptiest, so that
+	// concurrent writes spread over the disks.
 	list = slices.DeleteFunc(list, func(c candidate) bool { return c.available < most/2 })
 	return list[s.nextVolume.Add(1)%uint64(len(list))].v, nil
 }

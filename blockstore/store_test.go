@@ -161,14 +161,14 @@ func TestFinalizedReplicaIsReadableAfterRestart(t *testing.T) {
 	require.Len(t, append(s.Replicas(vols[0].Storage), s.Replicas(vols[1].Storage)...), 7)
 }
 
-// A pipeline drops a DataNode and later selects it again. The replica left behind is replaced, but
-// only by a newer copy.
+// A write pipeline drops a DataNode and later adds it again. The DataNode's leftover replica is
+// replaced, but only by one with a newer generation stamp.
 func TestStaleReplicaIsReplacedByTransfer(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		final bool
-		// scheduled and client say whether the stale replica may be replaced by a re-replication
-		// that the NameNode scheduled, and by a copy for a client's pipeline.
+		// Whether the stale replica may be overwritten: by a re-replication (scheduled), or by a
+		// block transfer during a client's pipeline recovery (client).
 		scheduled, client bool
 	}{{"being written", false, true, true}, {"finalized", true, false, true}} {
 		t.Run(c.name, func(t *testing.T) {
@@ -248,7 +248,8 @@ remove blk_1.tail
 `)))
 }
 
-// Write handles the packets that real clients send: overlaps, rewinds and partial chunks.
+// Write accepts the irregular packets that real clients send: those that repeat stored bytes,
+// restart at an earlier chunk boundary, or end inside a chunk.
 func TestWriteHandlesOverlappingPackets(t *testing.T) {
 	s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
 	data := patternBytes(3000)
@@ -499,8 +500,8 @@ func TestStoreSurvivesUnpluggedVolume(t *testing.T) {
 	require.Equal(t, len(byVolume[vols[0].Storage])+1, len(s.Replicas(vols[0].Storage)), "back with all it had, and what was being written")
 }
 
-// The "Incompatible clusterIDs" error explains what is at stake and what to do, and the volume is
-// not modified.
+// The "Incompatible clusterIDs" error says how many blocks the volume holds and what the operator
+// can do. The volume is not modified.
 func TestClusterMismatchErrorHasHint(t *testing.T) {
 	m := vfs.NewMem()
 	s := openTestStore(t, testConfig(m, "/a"))

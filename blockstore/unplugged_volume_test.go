@@ -10,8 +10,8 @@ import (
 	"redoubt/vfs"
 )
 
-// Finalizing a replica does not re-create a volume directory that vanished during the write, which
-// would leave a partial volume for the next startup.
+// If a volume's directory vanishes during a write, finalizing the replica must not re-create it.
+// The next startup would otherwise find an incomplete volume there.
 func TestUnpluggedVolumeIsNotRecreated(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "volume")
 	v := &volume{fs: vfs.OS(), dir: dir, pool: dir + "/current/BP-1/current"}

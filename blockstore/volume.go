@@ -31,7 +31,8 @@ type volume struct {
 	storage     string
 	pool        string // directory that holds the block pool's replicas
 	tmp         string
-	// lock keeps a second DataNode off the volume, where each would delete the other's replicas.
+	// lock is the held in_use.lock file. It prevents two DataNodes from sharing the volume and
+	// deleting each other's replicas.
 	lock io.Closer
 	// unformatted reports that the volume has no VERSION file yet.
 	unformatted bool
@@ -40,7 +41,7 @@ type volume struct {
 
 	capacity          int64        // usable bytes; 0 means the whole disk
 	used              atomic.Int64 // bytes used by replicas
-	reservedForWrites atomic.Int64 // bytes reserved for the unwritten rest of open replicas
+	reservedForWrites atomic.Int64 // bytes reserved for the remainder of replicas being written
 	replicas          atomic.Int64
 	// quarantined counts the files quarantined since startup. An increase suggests a failing disk.
 	quarantined   atomic.Int64
@@ -249,7 +250,8 @@ func (v *volume) syncFinalizedDir(id dfs.BlockID) error {
 	return v.finalizedDirs[finalizedSubdirIndex(id)].syncs.Join().Wait(func() error { return v.fs.SyncDir(v.replicaDirPath(id, inFinalized)) })
 }
 
-// quarantineFile moves a file to aside/ without overwriting any file there.
+// quarantineFile moves a file to the volume's quarantine directory, aside/, without overwriting any
+// file there.
 func (v *volume) quarantineFile(name string) error {
 	to := v.pool + "/aside/" + path.Base(name)
 	for n := 1; ; n++ {
@@ -274,8 +276,8 @@ func (v *volume) failureCause() error {
 }
 
 // probeDiskHealth checks that the volume still works by creating, writing, syncing and removing a
-// file. It distinguishes a bad sector, which must not cost the DataNode a whole disk of replicas,
-// from a dead disk, which must not be retried for every block.
+// file. After an I/O error, this shows whether the whole disk is dead or only one sector is bad.
+// Only a dead disk should make the volume fail.
 func (v *volume) probeDiskHealth() error {
 	v.probeMu.Lock()
 	defer v.probeMu.Unlock()

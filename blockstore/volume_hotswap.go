@@ -50,7 +50,8 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 		return nil
 	}
 	if old != nil {
-		old.lifecycle.Store(volumeInService) // adding the volume again failed, so keep listing it as failed
+		// Re-adding a failed volume did not work, so list the old entry again.
+		old.lifecycle.Store(volumeInService)
 	}
 	return errors.Join(err, s.removeVolume(v, errVolumeRemoved))
 }
@@ -79,7 +80,8 @@ func (v *volume) checkHealth() error {
 	return v.probeDiskHealth()
 }
 
-// openAddedVolume opens, validates and if necessary formats a volume, as startup does.
+// openAddedVolume opens a volume that is added at run time. It checks the volume's identity, and
+// formats the volume if it is empty.
 func (s *Store) openAddedVolume(v *volume) error {
 	uuid, err := v.open(s.cfg.Cluster)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"redoubt/vfs"
 )
 
-// Removing a volume drops its replicas, and adding it back restores them. If a block then has two
-// replicas, the better one is kept.
+// Removing a volume drops its replicas, and adding it back restores them. A restored replica does
+// not replace one that is newer or is being written on another volume.
 func TestAddAndRemoveVolume(t *testing.T) {
 	m := vfs.NewMem()
 	s := openTestStore(t, testConfig(m, "/a", "/b"))

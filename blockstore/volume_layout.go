@@ -73,7 +73,7 @@ func metaFileName(id dfs.BlockID, genStamp dfs.GenStamp) string {
 	return dfs.Block{ID: id, GenStamp: genStamp}.String() + metaSuffix
 }
 
-// parsedName is the information in a replica file name.
+// parsedBlockFileName is the result of parsing a file name such as blk_12_1001.meta.
 type parsedName struct {
 	id       dfs.BlockID
 	genStamp dfs.GenStamp // only meta file names contain a generation stamp
@@ -89,8 +89,9 @@ const (
 	tailFile
 )
 
-// parseBlockFileName parses the name of a data, meta or tail file, or returns the zero value. It
-// rejects leading zeros, so each block has one name. Internal blocks have negative IDs.
+// parseBlockFileName parses blk_<id>, blk_<id>_<genStamp>.meta or blk_<id>.tail, and returns the
+// zero value for any other name. It rejects leading zeros, so each block has one name. The IDs of
+// erasure-coded internal blocks are negative.
 func parseBlockFileName(name string) parsedName {
 	rest, ok := strings.CutPrefix(name, "blk_")
 	if !ok {

@@ -15,9 +15,9 @@ type NameNodeResult struct {
 	Err error
 }
 
-// ForEachNameNode runs call once per NameNode, with a client connected to only that NameNode. Use
-// it for per-NameNode state such as host lists, safe mode and checkpoints. The timeout limits each
-// call, in case a NameNode hangs; 0 means no limit.
+// ForEachNameNode runs the given function once per NameNode, with a client connected to only that
+// NameNode. Use it for per-NameNode state such as host lists, safe mode and checkpoints. The
+// timeout limits each call, in case a NameNode hangs; 0 means no limit.
 func (c *Client) ForEachNameNode(ctx context.Context, timeout time.Duration, call func(ctx context.Context, one *Client) error) []NameNodeResult {
 	list := make([]NameNodeResult, len(c.cfg.NameNodes))
 	for i, addr := range c.cfg.NameNodes {

@@ -79,7 +79,7 @@ func (c *Client) MoveReplica(ctx context.Context, m *Move) error {
 		return err
 	}
 	if err = c.replaceBlock(ctx, m, t); dfs.Is(err, dfs.InvalidToken) {
-		c.mover.set(nil, time.Time{}) // clear the cached block keys, so the next move refetches them
+		c.mover.set(nil, time.Time{}) // drop the cached block token keys, so they are fetched again
 	}
 	return err
 }
@@ -93,7 +93,8 @@ func (c *Client) replaceBlock(ctx context.Context, m *Move, t *dfs.Token) error 
 		return &dfs.Error{Op: "replaceBlock", Path: c.peers.dataTransferAddress(m.To), Kind: dfs.Unavailable, Err: err}
 	}
 	defer conn.CloseAndReleaseBuffer()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // canceling stops the wait, not the DataNode's copy
+	// Canceling ctx only stops waiting for the response; the DataNode keeps copying the replica.
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	req := &datatransfer.ReplaceRequest{
 		Block: datatransfer.BlockRef{PoolID: m.PoolID, Block: m.Block, Token: t}, DeleteHint: m.From, Source: *m.Copy, Type: m.Type,
 	}

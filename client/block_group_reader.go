@@ -36,8 +36,8 @@ type internalBlockReader struct {
 // readPlan says which ranges of which internal blocks to read, and which to reconstruct.
 type readPlan struct {
 	need [dfs.MaxBlocksInGroup]byteRange // range to read from each internal block
-	// repair is the byte range to reconstruct; lost and sources are the indices of the internal
-	// blocks to reconstruct and to read. All are empty if nothing is lost.
+	// repair is the byte range to reconstruct in the internal blocks listed in lost, by decoding
+	// those listed in sources. All three fields are empty if nothing is lost.
 	repair        byteRange
 	lost, sources []int
 }
@@ -45,13 +45,13 @@ type readPlan struct {
 // errTooFewBlocks indicates that too few internal blocks are readable to reconstruct the data.
 var errTooFewBlocks = errors.New("client: too few internal blocks")
 
-// readStripeBatch reads the stripes that cover the file range want. It stops early at the end of
+// readStripeBatch reads the stripes that cover the given file range. It stops early at the end of
 // the block group or at unreadable data. The caller expects to continue reading up to the file
 // offset readAheadEnd.
 //
 // If too few internal blocks are readable, it retries with only the first cell, because the
-// corruption might be in a later stripe. If that fails too, it retries as for a replicated block:
-// first the same DataNodes, and then, with backoff, locations fetched again from the NameNode.
+// corruption might be in a later stripe. If that fails too, it retries the same DataNodes, and then
+// backs off and fetches new locations from the NameNode.
 func (r *blockGroupReader) readStripeBatch(want byteRange, readAheadEnd int64) (*stripeBatch, error) {
 	f := r.f
 	group, err := f.locateBlockAtOffset(r.ctx, want.from)
@@ -212,8 +212,8 @@ func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *
 	}
 }
 
-// recordFailedInternalBlockReads records failed reads and reports corrupt internal blocks to the
-// NameNode. It reports whether all reads succeeded.
+// recordFailedInternalBlockReads excludes the DataNodes whose reads failed from the next attempt,
+// and reports corrupt internal blocks to the NameNode. It returns true if all reads succeeded.
 func (r *blockGroupReader) recordFailedInternalBlockReads(errs []error, alreadyRead []byteRange) bool {
 	ok := true
 	for index, err := range errs {

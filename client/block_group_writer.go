@@ -44,8 +44,9 @@ func (g *blockGroupWriter) internalBlockHasData(index int) bool {
 	return g.ec.InternalBlockLength(g.block.Length, index) > 0
 }
 
-// forEachInternalBlockWriter runs step in parallel for each non-empty internal block, and stops
-// writing any block whose step fails. It reports whether any failed.
+// forEachInternalBlockWriter calls the given function in parallel for each non-empty internal
+// block. An internal block for which it fails is dropped from the write. The result reports whether
+// any was dropped.
 func (g *blockGroupWriter) forEachInternalBlockWriter(step func(index int, u *blockWriter) error) (dropped bool) {
 	var errs [dfs.MaxBlocksInGroup]error
 	var wg sync.WaitGroup
@@ -84,9 +85,9 @@ func (g *blockGroupWriter) checkEnoughInternalBlocksRemain() error {
 		len(lost), g.ec.Parity, lost, g.block, g.settings.path, formatMissingBlockCause(g.cause))}
 }
 
-// encodeAndWriteStripes computes parity for a batch of stripes and sends data and parity. If
-// endGroup is set it ends the block group; only then can the batch be empty or end in a partial
-// stripe.
+// encodeAndWriteStripes computes parity for a batch of stripes and sends all cells to the
+// DataNodes. If endGroup is set, it also finishes the block group. Only that last batch may be
+// empty or end in a partial stripe.
 func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, endGroup bool) error {
 	parts := make([][]byte, len(g.writers))
 	for i := range parts {
@@ -110,8 +111,8 @@ func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, endGroup bool) 
 		}
 	}
 	if endGroup {
-		// A failure while closing needs no new generation stamp, because all data has been sent and
-		// the NameNode counts only finalized internal blocks.
+		// If an internal block fails to finish, the group needs no new generation stamp: all data
+		// has been sent, and the NameNode counts only finalized internal blocks.
 		g.forEachInternalBlockWriter(func(_ int, u *blockWriter) error { return u.finishBlock() })
 	}
 	return g.checkEnoughInternalBlocksRemain()

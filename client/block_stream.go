@@ -22,8 +22,7 @@ type blockStream struct {
 }
 
 // openBlockReadStream starts reading a block range from a DataNode. It tries cached connections
-// first and a new one last, because the failure of an idle connection says nothing about the
-// replica.
+// first. If they fail, it dials a new one, because they may just have been closed while idle.
 func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DatanodeID, q *datatransfer.ReadRequest) (*blockStream, error) {
 	for conn := c.peers.takeIdleConn(node); conn != nil; conn = c.peers.takeIdleConn(node) {
 		s, err := c.startBlockReadOnConn(ctx, conn, node, q)
@@ -55,7 +54,8 @@ func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Co
 	return s, nil
 }
 
-// extendDeadline renews the read deadline, at most once per half timeout to save system calls.
+// extendDeadline renews the DataNode connection's read deadline. To save system calls, it does so
+// only after half of the timeout has passed.
 func (s *blockStream) extendDeadline() error {
 	now := time.Now()
 	if s.deadline.Sub(now) > s.timeout/2 {

@@ -12,7 +12,8 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// blockRefWithToken returns the data transfer reference to b, including its block token.
+// blockRefWithToken returns the fields that identify b in a request to a DataNode: block pool ID,
+// block and block token.
 func blockRefWithToken(b *dfs.LocatedBlock) datatransfer.BlockRef {
 	return datatransfer.BlockRef{PoolID: b.PoolID, Block: b.Block, Token: b.Token}
 }
@@ -24,7 +25,8 @@ type blockKeyCache struct {
 	expiry time.Time        // when to refetch the keys
 }
 
-// signBlockMoveToken returns a block token for a move, or nil if block tokens are disabled.
+// signBlockMoveToken returns a block token that authorizes moving a replica between DataNodes, or
+// nil if block tokens are disabled.
 func (c *Client) signBlockMoveToken(ctx context.Context, m *Move) (*dfs.Token, error) {
 	c.mover.mu.Lock()
 	keys, until := c.mover.keys, c.mover.expiry
@@ -53,9 +55,10 @@ func (k *blockKeyCache) set(keys *token.BlockKeys, expiry time.Time) {
 	k.keys, k.expiry = keys, expiry
 }
 
-// fetchBlockKeys fetches the keys that sign block tokens. It uses a separate client, because
-// Redoubt's NameNode assumes that a client that requests the keys is Hadoop's Mover, and hides the
-// RAID5 storage policies from that client.
+// fetchBlockKeys fetches the keys that sign block tokens.
+//
+// It opens a temporary Client for the RPC. Redoubt's NameNode treats any client that requests these
+// keys as Hadoop's Mover, and then hides the RAID5 storage policies from it.
 func (c *Client) fetchBlockKeys(ctx context.Context) (*token.BlockKeys, error) {
 	own, err := Open(c.cfg)
 	if err != nil {

@@ -19,8 +19,8 @@ type writeSettings struct {
 	packetDataSize int // data bytes per packet
 	blockSize      int64
 	replication    int // requested number of replicas
-	// synced reports that the file was flushed or appended to, so readers could depend on its data.
-	// The default ReplacePolicy then replaces a failed pipeline DataNode more readily.
+	// flushedOrAppended means that readers may already depend on the file's data. ReplaceDefault
+	// then replaces a failed pipeline DataNode even if more than half of the replicas remain.
 	synced bool
 }
 

@@ -18,8 +18,8 @@ type CachePool struct {
 	MaxAge             time.Duration // maximum directive lifetime; negative means unlimited
 }
 
-// noCacheLimit is the smallest byte limit of a cache pool that means "unlimited". For expiry times,
-// the threshold is a quarter of this value.
+// unlimitedCacheThreshold is the value at or above which a cache pool's byte limit means
+// "unlimited". An expiry time of at least a quarter of it means "never".
 const noCacheLimit = 1 << 62
 
 // CachePools returns all cache pools.
@@ -91,7 +91,8 @@ func (c *Client) RemoveCacheDirective(ctx context.Context, id int64) error {
 	return c.names.callClientProtocol(ctx, "removeCacheDirective", &hdfspb.Int64Request{Id: &id}, nil)
 }
 
-// RollingAction is an action of RollingUpgrade. The values are HDFS's wire values.
+// RollingAction selects whether RollingUpgrade queries, prepares or finalizes an upgrade. The
+// values are HDFS's wire values.
 type RollingAction uint32
 
 const (

@@ -48,7 +48,7 @@ func runWithClientConfig(t *testing.T, numNodes, replication int, blockSize int6
 	})
 }
 
-// writeFile writes data in uneven pieces.
+// writeFile writes the given data to the test file, using Write calls of varying sizes.
 func writeFile(t *testing.T, cl *Client, data []byte) {
 	w, err := cl.Create(t.Context(), "/f", CreateOptions{})
 	require.NoError(t, err)
@@ -83,8 +83,9 @@ func TestWriteThenReadRoundTrip(t *testing.T) {
 	}
 }
 
-// Each pipeline DataNode fails at each packet, with an error status or a dropped connection. The
-// file must be intact on all DataNodes that the NameNode lists.
+// The test makes one DataNode fail during a write, for every pipeline position and packet, with an
+// error status or a dropped connection. The file must be intact on all DataNodes that the NameNode
+// lists.
 func TestWriteSurvivesDatanodeFailureAtAnyPacket(t *testing.T) {
 	const blockSize, n = 8192, 12000
 	cases := 0
@@ -168,7 +169,8 @@ func TestFailedDatanodeIsReplaced(t *testing.T) {
 	})
 }
 
-// Each pipeline DataNode in turn is unreachable during setup, and is excluded.
+// A DataNode that is unreachable during pipeline setup is excluded from the write, whatever its
+// position in the pipeline.
 func TestUnreachableNodeIsExcludedAtSetup(t *testing.T) {
 	for down := range 3 {
 		runWithFakeCluster(t, 4, 3, 8192, func(t *testing.T, c *fakeCluster, cl *Client) {
@@ -184,7 +186,8 @@ func TestUnreachableNodeIsExcludedAtSetup(t *testing.T) {
 	}
 }
 
-// Each replica fails at each packet of a read, with a dropped connection or corrupt data.
+// A read succeeds if a replica drops the connection or sends corrupt data. The test tries this for
+// every replica and packet.
 func TestReadSurvivesReplicaFailureAtAnyPacket(t *testing.T) {
 	data := randomBytes(12000)
 	for _, corrupt := range []bool{false, true} {

@@ -59,11 +59,11 @@ type FailoverConfig struct {
 
 // ObserverConfig controls the use of observer NameNodes, which offload reads from the active one.
 type ObserverConfig struct {
-	// Read sends reads to an observer if there is one, else to the active NameNode. The client
+	// Read, if true, sends read-only RPCs to an observer NameNode when one is available. The client
 	// always sees its own changes. Other clients' changes may appear late, but never out of order.
 	Read bool
-	// Sync is the interval between msync calls, which bounds the staleness of observer reads. A
-	// negative value means before every read, and 0 means only before the first.
+	// Sync is the interval between msync calls, which bounds the staleness of observer reads. If it
+	// is negative, msync precedes every read. If it is 0, msync precedes only the first read.
 	Sync time.Duration
 }
 
@@ -83,22 +83,23 @@ type ReadConfig struct {
 type WriteConfig struct {
 	// PacketSize is in bytes, including header and checksums; 0 uses the server default.
 	PacketSize int
-	// SmallBlockSize is the maximum size of a block that is sent as a single message when its file
-	// is closed. Zero means 128 KiB, which is also the upper limit. If it is negative, every block
-	// opens a pipeline at its first byte.
+	// SmallBlockSize is the size in bytes up to which a file's last block is buffered and sent in
+	// one message on Close, instead of being streamed in packets. Zero means 128 KiB, which is also
+	// the maximum. A negative value disables this.
 	SmallBlockSize int
 	// Window is the maximum number of unacknowledged packets; 0 means 80.
 	Window int
-	// Timeout is how long a pipeline of one DataNode waits for an acknowledgement; 0 means 65
-	// seconds. Each further DataNode adds Timeout/13. That way a hung DataNode's upstream neighbor
-	// times out first and can report which DataNode failed.
+	// Timeout is how long to wait for a packet acknowledgement from a one-DataNode pipeline; 0
+	// means 65 seconds. Each further DataNode adds Timeout/13 (5 seconds by default), so that a
+	// hung DataNode's upstream neighbor times out first and can report which DataNode failed.
 	Timeout time.Duration
 	// Heartbeat is how long a pipeline may be idle before the client sends an empty packet to keep
 	// it open; 0 means 30 seconds.
 	Heartbeat time.Duration
 	// Replace controls when a failed pipeline DataNode is replaced.
 	Replace ReplacePolicy
-	// Checksum and BytesPerChecksum apply to new blocks; 0 uses the server default.
+	// Checksum and BytesPerChecksum set the checksum type and chunk size of new blocks; 0 means the
+	// server default.
 	Checksum         dfs.ChecksumType
 	BytesPerChecksum uint32
 	// BestEffort continues a write with fewer DataNodes if a failed one cannot be replaced.

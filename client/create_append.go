@@ -24,8 +24,9 @@ type CreateOptions struct {
 	LazyPersist   bool
 	StoragePolicy string
 	Checksum      dfs.ChecksumType
-	// ECPolicy, such as "RS-6-3-1024k", overrides the erasure coding policy inherited from the
-	// directory, and Replicated forces replication. A striped file ignores Replication.
+	// ECPolicy, such as "RS-6-3-1024k", overrides the directory's erasure coding policy. If
+	// Replicated is set, the file is replicated even in an erasure-coded directory. A striped file
+	// ignores the Replication field.
 	ECPolicy   string
 	Replicated bool
 }

@@ -71,7 +71,7 @@ func (c *Client) CheckECTopology(ctx context.Context, policies []string) (ok boo
 // AddECPolicy registers a new erasure coding policy, initially disabled, and returns it with its
 // assigned name and ID. If the NameNode rejects the policy, the error is dfs.IllegalArgument.
 func (c *Client) AddECPolicy(ctx context.Context, p ECPolicy) (*ECPolicy, error) {
-	// Hadoop uses -1 for an unassigned ID
+	// The ID 0xff is the byte -1, which Hadoop uses for a policy that has no ID yet.
 	p.Name = dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
 	p.ID = 0xff
 	p.State = 0

@@ -27,10 +27,9 @@ type KeyConfig struct {
 	TLS func() (*tls.Config, error)
 	// Tokens may contain a KMS delegation token, which is used instead of a Kerberos ticket.
 	Tokens []dfs.Token
-	// Proxy is for gateways that act for Config.User but hold only that user's NameNode delegation
-	// token. It is the gateway's own Kerberos login, with which the client impersonates the user at
-	// the KMS. The token's owner must be Config.User, and the client contacts the KMS only after
-	// the NameNode has accepted the token.
+	// Proxy is a gateway's own Kerberos login, used to impersonate Config.User at the KMS. Set it
+	// if the gateway holds a NameNode delegation token owned by that user, but no KMS token. The
+	// client contacts the KMS only after the NameNode has accepted the token.
 	Proxy *Login
 }
 
@@ -86,7 +85,8 @@ func (c *Client) closeKMSClient() {
 	}
 }
 
-// newCipherForFile has the KMS decrypt a file's key and returns its cipher, or nil if unencrypted.
+// newCipherForFile asks the KMS to decrypt a file's key, and returns a cipher that uses the key. It
+// returns nil for an unencrypted file.
 func (c *Client) newCipherForFile(ctx context.Context, e *dfs.FileEncryption) (*kms.Cipher, error) {
 	if e == nil {
 		return nil, nil
@@ -104,7 +104,8 @@ func haveSameEncryptionKey(a, b *dfs.FileEncryption) bool {
 	return (a == nil) == (b == nil) && (a == nil || bytes.Equal(a.IV, b.IV))
 }
 
-// decrypt decrypts p, which is at file offset off, in place if the file is encrypted.
+// decrypt decrypts in place the bytes p that were read from file offset off. It does nothing for an
+// unencrypted file.
 func (f *File) decrypt(p []byte, off int64) {
 	if f.cipher != nil {
 		f.cipher.XOR(p, p, off)

@@ -48,7 +48,8 @@ func errorKindToFSError(k dfs.Kind) error {
 	return nil
 }
 
-// pathNotFoundError returns the error for a path for which the NameNode returned no result.
+// pathNotFoundError returns a "File does not exist" error, for RPCs that indicate a missing path
+// with an empty response.
 func pathNotFoundError(op, path string) error {
 	return &dfs.Error{Op: op, Path: path, Kind: dfs.NotFound, Msg: "File does not exist: " + path, Err: fs.ErrNotExist}
 }

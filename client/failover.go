@@ -47,7 +47,7 @@ func chooseRetryAction(err error) retryAction {
 }
 
 // isStartupSafeMode reports whether err comes from startup safe mode rather than manual safe mode.
-// In both Redoubt and Hadoop, only the message text differs.
+// It has to inspect the message, because the two errors differ in nothing else.
 func isStartupSafeMode(err error) bool {
 	var e *dfs.Error
 	return errors.As(err, &e) && (strings.Contains(e.Msg, "by itself") || strings.Contains(e.Msg, "automatically"))

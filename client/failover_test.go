@@ -267,8 +267,8 @@ func (n *fakeNameNodes) serve(addr string, arrivedAt time.Duration, c *hadooprpc
 	}
 }
 
-// getAndClearCalledAddresses returns the NameNodes that received RPCs since it was last called. It
-// checks that all those RPCs were retries of one call.
+// takeContactedNameNodes returns the addresses of the NameNodes that have received RPCs, and clears
+// that record. It checks that all those RPCs had the same call ID.
 func (n *fakeNameNodes) getAndClearCalledAddresses() (addrs []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -41,12 +41,12 @@ type fakeCluster struct {
 	// ec, if set, makes the file striped. Then locations[group][i] is the DataNode that stores
 	// internal block i, or -1 if none does.
 	ec *dfs.ECPolicy
-	// editFileInfo modifies the file status in responses, to simulate files that another server
-	// created.
+	// editFileInfo, if set, alters the file metadata in the fake NameNode's responses, to simulate
+	// files that Redoubt's own NameNode would not create.
 	editFileInfo func(*hdfspb.HdfsFileStatus, *hdfspb.LocatedBlocks)
 
-	// failAck injects write faults. It returns the index of a DataNode to fail, or -1, and whether
-	// to drop the connection.
+	// failAck, if set, is called for each packet written, to inject faults. It returns the pipeline
+	// position of the DataNode that fails (-1 for none), and whether to drop the connection.
 	failAck func(block dfs.BlockID, seqno int64, nodes []int) (bad int, cut bool)
 	// failRead is called before each packet of a read, and may drop the connection or corrupt the
 	// packet.

@@ -63,8 +63,8 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 	return sum, nil
 }
 
-// fetchBlockChecksum returns a block's checksum from the first replica that responds. For a block
-// group, any DataNode computes it for the whole group.
+// fetchBlockChecksum returns a block's checksum from the first DataNode that provides it. For an
+// erasure-coded block group, that one DataNode computes the checksum of the whole group.
 func (c *Client) fetchBlockChecksum(ctx context.Context, path string, b *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatransfer.ChecksumKind) (*datatransfer.ChecksumResult, error) {
 	var last error
 	q := newBlockChecksumRequest(b, ec, kind)

@@ -40,7 +40,7 @@ type File struct {
 	cipher *kms.Cipher
 	ec     *stripeLayout // nil unless the file is striped
 
-	// mu guards the state shared by all reads.
+	// mu guards size, blocks and failed, which concurrent reads of the file share.
 	mu sync.Mutex
 	// size is the file's length when it was opened. It does not grow, so the reader has a
 	// consistent view of a file that is being written.
@@ -49,15 +49,15 @@ type File struct {
 	// failed maps each failed DataNode's UUID to when it failed. Reads avoid it for a minute.
 	failed map[string]time.Time
 
-	// The remaining fields are used by Read, Seek and WriteTo, which stream one block from pos.
+	// pos is the file offset of the next Read. It and the fields below are used only by Read, Seek
+	// and WriteTo.
 	pos             int64
 	cur             *blockStream // stream of the current block; nil between blocks
 	loc             *dfs.LocatedBlock
 	node            *dfs.DatanodeID // the DataNode of the current stream
 	buffered        []byte          // bytes received from the DataNode but not yet returned to the caller
 	streamRemaining int64           // bytes left in the current stream
-	// ahead reads and prefetches the stripes of a striped file, which has no single DataNode
-	// stream.
+	// stripeReader serves sequential reads of a striped file, and prefetches the next stripes.
 	ahead *stripedReadAhead
 }
 
@@ -69,8 +69,9 @@ const (
 	// openRetryDelay is how long Open waits before it retries if the DataNodes do not have the
 	// file's newly allocated last block yet.
 	openRetryDelay = 400 * time.Millisecond
-	// maxDrainBytes is the most unread data that is discarded to keep a DataNode connection
-	// reusable. Beyond that, a new connection is cheaper.
+	// maxDrainBytes is how many remaining bytes of an abandoned block read the client will receive
+	// and discard in order to reuse the DataNode connection. Beyond that, a new connection is
+	// cheaper.
 	maxDrainBytes = 64 << 10
 	// Backoff before refreshing a block's locations after all its replicas have failed.
 	initialRefreshBackoff = time.Second
@@ -148,7 +149,8 @@ func (f *File) initFromLocatedBlocks(l *dfs.LocatedBlocks) (err error) {
 	return nil
 }
 
-// cacheBlockLocationsLocked adds blocks to the known blocks, replacing older locations.
+// cacheBlockLocationsLocked adds the given blocks to the file's location cache, replacing older
+// entries for them.
 func (f *File) cacheBlockLocationsLocked(blocks []dfs.LocatedBlock) {
 	fresh := map[dfs.BlockID]bool{}
 	for i := range blocks {
@@ -208,7 +210,8 @@ func (f *File) locateBlockAtOffset(ctx context.Context, off int64) (*dfs.Located
 	return nil, &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Other, Msg: fmt.Sprintf("%s has no block at %d: the file changed while it was being read", f.path, off)}
 }
 
-// refreshBlockLocations fetches the current locations of the blocks from off on.
+// refreshBlockLocations fetches the file's block locations from the NameNode again, starting at
+// file offset off.
 func (f *File) refreshBlockLocations(ctx context.Context, off int64) error {
 	l, err := f.c.BlockLocations(ctx, f.path, off, locationPrefetchSize)
 	if err != nil {
@@ -292,7 +295,8 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 	return nil
 }
 
-// openBlockStream opens a stream from pos to the end of its block.
+// openBlockStream starts reading from a DataNode, from the current file position to the end of the
+// block that contains it.
 func (f *File) openBlockStream() error {
 	return f.readWithReplicaFailover(f.pos, func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
 		n := min(b.Offset+b.Length, f.Size()) - f.pos // the block may have grown since Open
@@ -338,7 +342,8 @@ func (f *File) handleBlockStreamFailure(err error) {
 	}
 }
 
-// closeBlockStream closes the DataNode stream, keeping its connection if little data is left.
+// closeBlockStream ends the current read from a DataNode. If few bytes remain, it discards them so
+// that the connection can be reused.
 func (f *File) closeBlockStream() {
 	if f.ahead != nil {
 		f.ahead.shutdown()
@@ -369,7 +374,8 @@ func (f *File) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// WriteTo writes the rest of the file to w directly from the receive buffer.
+// WriteTo writes the rest of the file to w, without copying the received data to an intermediate
+// buffer.
 func (f *File) WriteTo(w io.Writer) (int64, error) {
 	var total int64
 	for {

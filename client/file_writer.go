@@ -43,14 +43,15 @@ type Writer struct {
 	block       *blockWriter // writer of the current block; nil between blocks
 	smallBlock  *[]byte      // data buffered until the block's pipeline is opened; nil if none
 	latestBlock *blockWriter // writer of the most recent block, kept for its block pool ID
-	// partial is the unfilled last block of a file opened for append, until Write reopens it.
+	// partial is the partly filled last block of a file opened for append. The first Write opens a
+	// pipeline to it and clears this field.
 	partial *dfs.LocatedBlock
 	format  fileFormat
 }
 
 // fileFormat holds the encryption and striping state of a file being written.
 type fileFormat struct {
-	unsupported error       // error that makes this file unwritable for the client, or nil
+	unsupported error       // why this client cannot write the file; nil if it can
 	cipher      *kms.Cipher // nil unless the file is encrypted
 	cipherBuf   []byte      // scratch buffer for ciphertext
 	// stripes writes the data of a striped file, for which Writer.block and Writer.smallBlock are
@@ -115,7 +116,7 @@ func (w *Writer) writeLocked(p []byte) (int, error) {
 				return done, w.recordFirstError(err)
 			}
 			if w.block == nil {
-				continue // the buffered data filled the new block, so start another
+				continue // data buffered earlier has already filled the new block; start the next
 			}
 		}
 		n, err := w.block.write(p[done:])
@@ -184,8 +185,8 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		w.synced = true
 		length = w.block.length()
 	}
-	// On a block's first sync, have the NameNode log the block's length. Lease recovery then knows
-	// that the block holds acknowledged data, even if its DataNodes are down.
+	// On a block's first hsync, have the NameNode record the block's length in the edit log. Lease
+	// recovery then knows that the block holds acknowledged data, even if its DataNodes are down.
 	if sync && w.block != nil && !w.block.lengthLogged {
 		updateLength = true
 	}
@@ -215,7 +216,8 @@ func (w *Writer) finishBlock() error {
 	return nil
 }
 
-// recordFinishedBlock records a finished block as the file's last and advances the offset past it.
+// recordFinishedBlock remembers the block just written for the next addBlock or complete RPC, and
+// advances the Writer's file offset past it.
 func (w *Writer) recordFinishedBlock() {
 	w.blockOffset += w.block.length()
 	b := w.block.ref.Block
@@ -249,7 +251,8 @@ func (w *Writer) Close() error {
 	if w.err == nil {
 		w.err = w.completeFile()
 	} else if w.err == w.format.unsupported {
-		_ = w.completeFile() // close the empty file on the NameNode, so that its lease is released
+		// This client cannot write the file's format. Close the file anyway, to release its lease.
+		_ = w.completeFile()
 	}
 	w.releaseResources()
 	return w.err
@@ -280,8 +283,8 @@ func (w *Writer) releaseResources() {
 	w.c.leases.removeOpenFile()
 }
 
-// completeFile asks the NameNode to close the file. As in HDFS, the NameNode returns false instead
-// of waiting until the last block's replicas are reported, so completeFile retries with backoff.
+// completeFile asks the NameNode to close the file. The complete RPC returns false until the
+// DataNodes have reported the last block, so it is retried with backoff.
 func (w *Writer) completeFile() error {
 	req := &hdfspb.CompleteRequest{Src: &w.path, ClientName: &w.c.holder, FileId: new(uint64(w.file))}
 	if w.last != nil {
@@ -303,7 +306,8 @@ func (w *Writer) completeFile() error {
 	}
 }
 
-// blockPoolID returns the block pool ID, or "" before the first block.
+// blockPoolID returns the block pool ID of the file's blocks, or "" if the Writer has had no block
+// yet.
 func (w *Writer) blockPoolID() string {
 	if w.latestBlock != nil {
 		return w.latestBlock.ref.PoolID
@@ -311,8 +315,8 @@ func (w *Writer) blockPoolID() string {
 	return ""
 }
 
-// allocateBlockAndOpenPipeline allocates a block that avoids the DataNodes in exclude and opens a
-// pipeline to it. If a DataNode is unreachable, it abandons the block and retries with that
+// allocateBlockAndOpenPipeline allocates a block on DataNodes other than the excluded ones, and
+// opens a pipeline to them. If one is unreachable, it abandons the block and retries with that
 // DataNode excluded too.
 func (w *Writer) allocateBlockAndOpenPipeline(exclude ...*dfs.DatanodeInfo) error {
 	var last error

@@ -40,8 +40,8 @@ func FuzzNameNodeResponses(f *testing.F) {
 	})
 }
 
-// callAllClientMethods calls every Client method that decodes a NameNode response, against a server
-// that responds to every RPC with body.
+// callAllClientMethods calls every Client method that decodes a NameNode response. The fake
+// NameNode returns the given body as the response to every RPC.
 func callAllClientMethods(t *testing.T, body []byte) {
 	server := &hadooprpc.Server{}
 	server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(call *hadooprpc.Call) { call.ReplyBytes(body) }))

@@ -7,7 +7,8 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
-// The calls in this file address a single NameNode; configure the client with only that one.
+// The HA admin methods in this file act on one NameNode. Call them on a Client whose
+// Config.NameNodes lists only that NameNode.
 
 // HAStatus is a NameNode's HA state and whether it can become active.
 type HAStatus struct {

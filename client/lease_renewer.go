@@ -9,7 +9,8 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
-// leaseRenewalInterval is half of the lease's soft limit, after which the lease can be preempted.
+// leaseRenewalInterval is how often the client renews its lease. It is half of the soft limit,
+// after which another client may take over the lease.
 const leaseRenewalInterval = 30 * time.Second
 
 // leaseRenewer renews the client's lease while any file is open for writing, like LeaseRenewer in

@@ -35,11 +35,13 @@ type nameService struct {
 	// closing the client or using a working connection never waits for a dial.
 	dialing chan struct{}
 
-	ctx    context.Context // canceled when the client is closed, which stops NameNode probes
+	// Canceled when the client closes, to stop searches for the active NameNode.
+	ctx    context.Context
 	stop   context.CancelFunc
 	probes sync.WaitGroup
 
-	// mu is never held while dialing, making an RPC or closing a connection.
+	// mu guards the fields below. It is never held while dialing, making an RPC or closing a
+	// connection.
 	mu sync.Mutex
 	// current is the index of the NameNode that all callers use. It is guarded by mu.
 	current int
@@ -139,7 +141,7 @@ func (n *nameService) getOrDialNameNode(ctx context.Context) (*hadooprpc.Conn, i
 	defer func() { <-n.dialing }()
 	conn, at, err := n.currentNameNodeConn()
 	if conn != nil || err != nil {
-		return conn, at, err // another goroutine has connected meanwhile
+		return conn, at, err // another goroutine has already connected to a NameNode
 	}
 	if n.cfg.Failover.Probe && len(n.cfg.NameNodes) > 1 {
 		if conn, to := n.findNameNodeInHAState(ctx, -1, dfs.HAActive, n.opts); conn != nil {
@@ -175,8 +177,8 @@ func (n *nameService) currentNameNodeConn() (*hadooprpc.Conn, int, error) {
 	return conn, at, nil
 }
 
-// installNameNodeConn installs a newly dialed NameNode connection for all callers, unless the
-// client has failed over or reconnected since the dial began.
+// setCurrentNameNodeConn makes a newly dialed NameNode connection the one that all RPCs use, unless
+// the client has failed over or reconnected since the dial began.
 func (n *nameService) installNameNodeConn(conn *hadooprpc.Conn, oldIndex, newIndex int) (*hadooprpc.Conn, int, error) {
 	n.mu.Lock()
 	closed, current := n.closed, !n.closed && n.current == oldIndex && n.conn == nil
@@ -234,7 +236,7 @@ func (n *nameService) findNameNodeInHAState(ctx context.Context, skipIndex int, 
 			found = a
 			cancel()
 		default:
-			closeConn(a.conn) // another NameNode matched first, so close this connection
+			closeConn(a.conn) // not needed: another NameNode in the wanted HA state responded first
 		}
 	}
 	return found.conn, found.at
@@ -276,7 +278,8 @@ func (n *nameService) failOverIfAnotherIsActive() {
 			conn = unresponsive
 		}
 		n.mu.Unlock()
-		closeConn(conn) // close the unresponsive NameNode's connection, or the unneeded new one
+		// After a failover, conn is the old connection; otherwise the unused new one.
+		closeConn(conn)
 	})
 }
 
@@ -308,8 +311,9 @@ func (n *nameService) close() error {
 
 func newClientClosedError() error { return &dfs.Error{Kind: dfs.Canceled, Msg: "Filesystem closed"} }
 
-// wrapDialError wraps the error of a failed dial. It preserves the kind of rejections and
-// authentication failures, so that they are not retried.
+// wrapDialError wraps the error of a failed attempt to connect to a NameNode. If the server
+// rejected the client or authentication failed, the error keeps its dfs.Kind, so that the RPC is
+// not retried.
 func wrapDialError(addr string, err error) error {
 	if errors.As(err, new(*hadooprpc.RemoteError)) || dfs.Is(err, dfs.Authentication) {
 		return convertRPCError("connect", err)

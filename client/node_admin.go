@@ -14,7 +14,7 @@ import (
 type Node struct {
 	c     *Client
 	addr  string     // server address as host:port
-	token *dfs.Token // block token for a DataNode call about a block; otherwise nil
+	token *dfs.Token // block token, for DataNode RPCs that concern a block; otherwise nil
 }
 
 // Node returns a handle for the server at an RPC address.
@@ -94,8 +94,8 @@ func (n *Node) BalancerBandwidth(ctx context.Context) (int64, error) {
 	return int64(resp.GetBandwidth()), err
 }
 
-// Shutdown stops a DataNode. If upgrade is set, the DataNode may ask its writing clients to wait
-// for it to restart.
+// Shutdown stops a DataNode. If upgrade is true, the DataNode may ask clients that are writing to
+// it to wait for its restart.
 func (n *Node) Shutdown(ctx context.Context, upgrade bool) error {
 	return n.callClientDatanodeProtocol(ctx, "shutdownDatanode", &hdfspb.ShutdownDatanodeRequest{ForUpgrade: &upgrade}, nil)
 }
@@ -121,7 +121,8 @@ type RefreshResponse struct {
 	Text, Sender string
 }
 
-// Refresh invokes the refresh handlers registered under name on the server.
+// Refresh runs the server's refresh handlers that have the given name, like "hdfs dfsadmin
+// -refresh".
 func (n *Node) Refresh(ctx context.Context, name string, args []string) (out []RefreshResponse, err error) {
 	var resp hdfspb.GenericRefreshResponses
 	err = n.callRPC(ctx, hdfspb.GenericRefreshProtocol, "refresh", &hdfspb.GenericRefreshRequest{Identifier: &name, Args: args}, &resp)

@@ -28,7 +28,8 @@ type observerRouter struct {
 	// the router was created, or 0. Reads from an observer see all changes made before that time.
 	lastSync atomic.Int64
 
-	// mu is never held while dialing, making an RPC or closing a connection.
+	// mu guards the fields below. It is never held while dialing, making an RPC or closing a
+	// connection.
 	mu         sync.Mutex
 	conn       *hadooprpc.Conn // connection to an observer; nil if none is known
 	searching  bool            // a goroutine is looking for an observer
@@ -44,13 +45,14 @@ func newObserverRouter(n *nameService) *observerRouter {
 	n.opts.TrackOnly = &o.seen
 	o.opts = n.opts
 	o.opts.Seen, o.opts.OnPing = &o.seen, o.disconnectUnresponsiveObserver
-	// Wait long before treating an observer as unresponsive, because it may delay a read for a
-	// second while it catches up with the active NameNode.
+	// Give an observer at least four seconds before treating it as unresponsive. It may hold a read
+	// for a second while it catches up with the active NameNode.
 	o.opts.PingInterval = 4 * max(n.cfg.Failover.ProbeAfter, time.Second)
 	return o
 }
 
-// tryCallOnObserver sends a read to an observer. If it returns false, use the active NameNode.
+// tryCallOnObserver sends a read-only RPC to an observer NameNode. If handled is false, the caller
+// must send the RPC to the active NameNode instead.
 func (o *observerRouter) tryCallOnObserver(ctx context.Context, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) (handled bool, err error) {
 	conn := o.getObserverConnOrStartSearch()
 	if conn == nil || !o.msyncIfDue(ctx) {
@@ -92,7 +94,8 @@ func (o *observerRouter) msyncIfDue(ctx context.Context) bool {
 	return true
 }
 
-// getObserverConnOrStartSearch returns the observer's connection, or nil while searching for one.
+// getObserverConnOrStartSearch returns the connection to an observer NameNode. If there is none, it
+// returns nil and may start a background search for an observer.
 func (o *observerRouter) getObserverConnOrStartSearch() *hadooprpc.Conn {
 	o.mu.Lock()
 	defer o.mu.Unlock()

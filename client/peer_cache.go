@@ -24,7 +24,8 @@ func (p *peerCache) dataTransferAddress(n *dfs.DatanodeID) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(n.XferPort)))
 }
 
-// dial opens a new connection and secures it with handshake, if that is not nil.
+// dial opens a new connection to a DataNode. If the handshake function is not nil, it is run to
+// secure the connection.
 func (p *peerCache) dial(ctx context.Context, n *dfs.DatanodeID, handshake func(net.Conn) (net.Conn, error)) (*datatransfer.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.DialTimeout)
 	defer cancel()

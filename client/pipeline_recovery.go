@@ -26,7 +26,8 @@ import (
 //
 // A failure at any step restarts at step 1 without the DataNode that caused it.
 
-// maxRecoveries limits consecutive pipeline recoveries without an acknowledgement.
+// maxPipelineRecoveries is how many times in a row a pipeline is recovered without any packet being
+// acknowledged before the write fails.
 const maxRecoveries = 5
 
 var errTooManyRecoveries = errors.New("client: the pipeline failed repeatedly without progress")
@@ -66,8 +67,9 @@ func returnPacketsToPool(packets []*packet) {
 	}
 }
 
-// rebuildPipelineAndResend retries pipeline setup, dropping failed DataNodes, until it succeeds. It
-// then resends packets, which it takes ownership of, with their original sequence numbers.
+// rebuildPipelineAndResend sets up a new pipeline, dropping failed DataNodes until that succeeds.
+// It then resends the given packets with their original sequence numbers. It takes ownership of the
+// packets.
 func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, packets []*packet) error {
 	for {
 		b.recoveries++
@@ -85,8 +87,8 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 			return err
 		}
 		if b.stage == datatransfer.StageClose {
-			// Skip the block's final empty packet: all data was acknowledged, and the DataNodes
-			// finalize their replicas during close recovery.
+			// Do not resend the block's final empty packet. All data was acknowledged, and
+			// PIPELINE_CLOSE_RECOVERY already makes the DataNodes finalize their replicas.
 			b.pipe.close()
 			b.pipe = nil
 			returnPacketsToPool(packets)
@@ -134,7 +136,8 @@ func (b *blockWriter) resendPackets(packets []*packet) error {
 	return failure
 }
 
-// chooseBlockConstructionStage returns the block construction stage for the new pipeline.
+// chooseBlockConstructionStage returns the BlockConstructionStage with which to reopen a block's
+// pipeline: append, or recovery from a failure during append, streaming or close.
 func (b *blockWriter) chooseBlockConstructionStage(cause error) datatransfer.Stage {
 	switch {
 	case b.stage == datatransfer.StageClose:
@@ -167,7 +170,8 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 	}
 	known := len(b.failed)
 	err := b.addReplacementDatanode()
-	// If the replacement DataNode is down too, it is now excluded, so ask for another.
+	// A replacement DataNode that also fails is added to b.failed. Keep requesting other
+	// replacements for as long as that happens.
 	for err != nil && len(b.failed) > known && b.settings.ctx.Err() == nil {
 		known = len(b.failed)
 		err = b.addReplacementDatanode()
@@ -178,8 +182,9 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 	return err
 }
 
-// needsReplacementDatanode reports whether the replacement policy requires another DataNode. It
-// returns false if the block is empty or fully written, since the NameNode re-replicates it later.
+// needsReplacementDatanode reports whether the ReplacePolicy requires adding a DataNode to the
+// pipeline. It returns false if none or all of the block's data has been sent; the NameNode then
+// restores the replication later.
 func (b *blockWriter) needsReplacementDatanode() bool {
 	if b.stage == datatransfer.StageClose || b.acked == 0 && b.pos == 0 {
 		return false
@@ -230,7 +235,8 @@ func (b *blockWriter) addReplacementDatanode() error {
 		Msg: "Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try."}
 }
 
-// transferReplica makes src copy its replica to target, authorized by a separate block token.
+// transferReplica asks the DataNode src to copy its replica to the DataNode target. The request is
+// authorized by the block token copyToken.
 func (b *blockWriter) transferReplica(src, target *dfs.ReplicaLoc, copyToken *dfs.Token) error {
 	ref := b.ref
 	ref.Token = copyToken

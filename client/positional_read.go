@@ -9,7 +9,8 @@ import (
 )
 
 // ReadAt implements io.ReaderAt and is safe for concurrent use. If ReadConfig.Hedge is set and a
-// replica is slower than that, it also reads from a second replica. Striped reads are not hedged.
+// replica takes longer than that, ReadAt also reads from a second replica. Striped reads are not
+// hedged.
 func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	size := f.Size()
 	if off < 0 {

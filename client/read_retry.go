@@ -36,9 +36,10 @@ func (f *File) clearFailedDatanodes() {
 	f.mu.Unlock()
 }
 
-// readWithReplicaFailover calls read with each replica of the block at off until one succeeds. When
-// all have failed, it refreshes the block locations and retries, up to Read.Attempts times, with
-// backoff after the first refresh. The final error wraps the last failure.
+// readWithReplicaFailover tries the given read function on each replica of the block at file offset
+// off, until one succeeds. If all fail, it refreshes the block locations and retries, up to
+// ReadConfig.Attempts times, with backoff after the first refresh. The final error wraps the last
+// failure.
 func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error) error {
 	var last error
 	delays := backoff.New(initialRefreshBackoff, maxRefreshBackoff)

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOpenFileOperationsOnRealCluster flushes, syncs, reads, appends to (in mid-chunk) and
-// checksums a file on the real cluster named by LIVE_HDFS.
+// The test flushes, syncs, reads, appends to and checksums a file on the cluster named by the
+// environment variable LIVE_HDFS. The append starts in the middle of a checksum chunk.
 func TestOpenFileOperationsOnRealCluster(t *testing.T) {
 	addr := os.Getenv("LIVE_HDFS")
 	if addr == "" {

@@ -38,8 +38,9 @@ type SecurityConfig struct {
 	Fallback bool
 }
 
-// Credentials returns the credentials for authenticating to a server, or nil without security. It
-// omits the delegation token for a DataNode. It is exported for RPCs made without a Client.
+// Credentials returns the credentials for authenticating an RPC connection, or nil if security is
+// off. If forDataNode is true, they omit the delegation token. It is exported for code that makes
+// RPCs without a Client.
 func (s *SecurityConfig) Credentials(forDataNode bool) *hadooprpc.Credentials {
 	if s.Login == nil && s.Token == nil {
 		return nil
@@ -64,8 +65,8 @@ func (s *SecurityConfig) shortUserName() string {
 	return ""
 }
 
-// Login is a Kerberos principal with its tickets. Several Clients may share a Login, which must be
-// closed after all of them.
+// Login is a Kerberos principal with its tickets. Several Clients may share a Login; close it only
+// after closing all of them.
 type Login kerberos.Login
 
 // LoginFromKeytab logs in with a keytab and obtains new tickets as needed. The argument krb5Conf is
@@ -79,9 +80,9 @@ func LoginFromKeytab(krb5Conf, principal, keytab string) (*Login, error) {
 	return (*Login)(l), err
 }
 
-// LoginFromCache logs in with a credential cache written by kinit; "" means KRB5CCNAME, or else
-// kinit's default. The login renews the ticket as long as the KDC allows, and picks up newer
-// tickets from the file. The argument krb5Conf is as for LoginFromKeytab.
+// LoginFromCache logs in with a Kerberos credential cache written by kinit. An empty cache path
+// means $KRB5CCNAME, or else kinit's default. The login renews the ticket as long as the KDC
+// allows, and picks up newer tickets from the file. For krb5Conf, see LoginFromKeytab.
 func LoginFromCache(krb5Conf, cache string) (*Login, error) {
 	c, err := kerberos.ReadConfig(krb5Conf)
 	if err != nil {

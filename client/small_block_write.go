@@ -18,11 +18,12 @@ import (
 // pipeline recovery cannot handle. The block is then abandoned, and the data is written to a new
 // block through a normal pipeline.
 
-// smallBlockPool recycles the buffers that hold a block's data while it still fits in one message.
+// smallBlockPool recycles the buffers for blocks that are small enough to be sent to the DataNodes
+// in a single message.
 var smallBlockPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// tryBufferForSingleMessage buffers p if the block still fits in one message, and reports whether
-// it did.
+// tryBufferSmallBlock buffers p if the block is still small enough to be sent to the DataNodes in a
+// single message. It reports whether it buffered p.
 func (w *Writer) tryBufferForSingleMessage(p []byte) bool {
 	if w.bufferedSmallBlockSize()+int64(len(p)) > min(int64(w.c.cfg.Write.SmallBlockSize), w.blockSize) {
 		return false
@@ -65,7 +66,8 @@ func (w *Writer) startBlockWithBufferedData(exclude ...*dfs.DatanodeInfo) error 
 	return err
 }
 
-// writeBufferedDataAsBlock writes the buffered data as a complete block.
+// writeBufferedDataAsBlock allocates and writes a file's small last block, whose data is still
+// entirely in the client's buffer.
 func (w *Writer) writeBufferedDataAsBlock() error {
 	b, err := w.allocateBlockWithoutPipeline(nil)
 	if err != nil {

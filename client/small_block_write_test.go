@@ -9,8 +9,8 @@ import (
 	"redoubt/dfs"
 )
 
-// A small file is sent to the pipeline in one message. Each DataNode fails in turn, on the data
-// packet or on the empty last packet. The client must then write the file intact to a new block.
+// A small file's block is sent to the DataNodes in a single message. If any DataNode fails, on the
+// data packet or on the empty last packet, the client must write the data again to a new block.
 func TestSmallFileWriteSurvivesDatanodeFailure(t *testing.T) {
 	for bad := -1; bad < 3; bad++ { // index of the failing DataNode; -1 cuts the connection instead
 		for at := range 2 {

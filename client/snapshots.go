@@ -63,7 +63,8 @@ func (c *Client) Snapshots(ctx context.Context, path string) ([]dfs.DirSnapshot,
 	return list, err
 }
 
-// SnapshotDiff returns the changes between two snapshots of a directory; "" is the current state.
+// SnapshotDiff returns the changes between two snapshots of a directory. An empty snapshot name
+// means the directory's current state.
 func (c *Client) SnapshotDiff(ctx context.Context, path, fromSnapshot, toSnapshot string) ([]dfs.SnapshotChange, error) {
 	var resp hdfspb.GetSnapshotDiffReportResponse
 	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReport", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot}, &resp)

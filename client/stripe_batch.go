@@ -15,8 +15,8 @@ import (
 //	         [0]   [1]   [2]  |        [p]   [q]     a stripe
 //	         [3]   [4]   [5]  |        [p]   [q]     a column's cells are adjacent in its buffer
 
-// maxCellSize bounds the memory that a NameNode response can make the client allocate. HDFS allows
-// cells of 4 MiB by default.
+// maxCellSize is the largest erasure coding cell, in bytes, that the client accepts from a
+// NameNode. It bounds the client's buffers. HDFS's default limit is 4 MiB.
 const maxCellSize = 64 << 20
 
 // stripeBufferPool recycles the buffers of stripe batches.
@@ -30,8 +30,8 @@ type stripeLayout struct {
 	bufferSize int64 // buffer size per internal block; a multiple of the cell size
 }
 
-// newStripeLayout returns the layout for p, nil for a replicated file, or an error if the client
-// does not support the policy.
+// newStripeLayout returns the codec and buffer size for erasure coding policy p. It returns nil for
+// a replicated file, and an error if the client does not support the policy.
 func (c *Client) newStripeLayout(op, path string, p *dfs.ECPolicy) (*stripeLayout, error) {
 	if p == nil {
 		return nil, nil
@@ -43,7 +43,8 @@ func (c *Client) newStripeLayout(op, path string, p *dfs.ECPolicy) (*stripeLayou
 	return &stripeLayout{p, code, int64(max(1, c.cfg.StripeBufferSize/p.CellSize) * p.CellSize)}, nil
 }
 
-// matchesECPolicy reports whether s is the layout of p. Either may be nil.
+// matchesECPolicy reports whether s describes the erasure coding policy p. Both are nil for a
+// replicated file.
 func (s *stripeLayout) matchesECPolicy(p *dfs.ECPolicy) bool {
 	return s == nil && p == nil || s != nil && s.Name == p.String()
 }
@@ -79,8 +80,8 @@ type stripeBatch struct {
 	buffers     [dfs.MaxBlocksInGroup]*[]byte // buffers by block index; allocated lazily
 }
 
-// newStripeBatch returns a batch of stripes that covers the file range want, shortened to fit the
-// batch's buffers. The block group starts at the file offset groupOffset.
+// newStripeBatch returns an empty buffer for the stripes that cover the given file range, or as
+// much of it as fits. Their block group starts at file offset groupOffset.
 func (s *stripeLayout) newStripeBatch(groupOffset int64, want byteRange) *stripeBatch {
 	stripes := (want.from - groupOffset) / s.StripeSize()
 	want.to = min(want.to, groupOffset+stripes*s.StripeSize()+s.maxBytesPerStripeBatch())

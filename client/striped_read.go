@@ -41,8 +41,8 @@ func (f *File) ECPolicy() *dfs.ECPolicy {
 // fillBufferFromStripes refills the read buffer of a striped file, up to the end of one cell.
 func (f *File) fillBufferFromStripes(sizeHint int64) error {
 	if a := f.ahead; a != nil && a.next != nil && f.pos > a.cur.to && f.pos < a.cur.to+f.ec.maxBytesPerStripeBatch() {
-		// Seek moved a little past the current stripes, so use the ones being prefetched. Ignore
-		// errors, which might concern only the skipped bytes.
+		// A short forward Seek may have landed in the stripes being prefetched, so load those.
+		// Ignore errors, which might concern only the skipped bytes.
 		_ = a.loadStripesAtOffset(a.cur.to)
 	}
 	if a := f.ahead; a != nil && (a.cur == nil || f.pos < a.cur.from || f.pos > a.cur.to) {
@@ -90,7 +90,7 @@ func (a *stripedReadAhead) loadStripesAtOffset(from int64) (err error) {
 	return err
 }
 
-// shutdown closes the streams and releases the buffers.
+// shutdown stops a striped file's read-ahead, closes its DataNode streams and frees its buffers.
 func (a *stripedReadAhead) shutdown() {
 	a.stop()
 	if a.next != nil {

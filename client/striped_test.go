@@ -31,7 +31,7 @@ func runStripedTest(t *testing.T, codec string, dataUnits, parityUnits int, f fu
 }
 
 // requireInternalBlocksMatchData checks that every internal block known to the NameNode holds the
-// bytes that striping data would produce.
+// right bytes for a striped file with the given contents.
 func (c *fakeCluster) requireInternalBlocksMatchData(data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,8 +57,8 @@ func (c *fakeCluster) requireInternalBlocksMatchData(data []byte) {
 	require.Empty(c.t, data)
 }
 
-// loseInternalBlock makes an internal block of g unreadable. The NameNode has no location for it
-// (mode 0), its DataNode has lost it (1), or it is truncated (otherwise).
+// loseInternalBlock makes one internal block of block group g unreadable. Mode 0 removes its
+// location from the NameNode, mode 1 deletes it from its DataNode, and higher modes truncate it.
 func (c *fakeCluster) loseInternalBlock(g dfs.Block, blockIndex, mode int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,8 +119,8 @@ func TestStripedFileBehavesLikeReplicatedFile(t *testing.T) {
 	}
 }
 
-// DataNodes fail at each packet of a striped write in turn. The write survives as many failures as
-// there are parity blocks, but no more.
+// A striped write survives as many DataNode failures as there are parity blocks, but no more. The
+// test injects the failures at each packet in turn.
 func TestStripedWriteToleratesDatanodeFailures(t *testing.T) {
 	data := randomBytes(4*3*testCell + 1500)
 	for _, units := range [][]int{{0}, {4}, {1, 3}, {0, 2, 4}} {
@@ -160,8 +160,8 @@ func TestStripedWriteToleratesDatanodeFailures(t *testing.T) {
 	}
 }
 
-// The next block group excludes a failed DataNode and is written with fewer than k+m internal
-// blocks.
+// After a DataNode fails, later block groups exclude it, even if that leaves too few DataNodes to
+// store every parity block.
 func TestStripedWriteWithTooFewDatanodes(t *testing.T) {
 	runStripedTest(t, "rs", 3, 2, func(t *testing.T, c *fakeCluster, cl *Client) {
 		c.down[1] = true
@@ -232,7 +232,8 @@ func TestStripedReadWithTooManyLostBlocks(t *testing.T) {
 	})
 }
 
-// Close does not wait for the read-ahead's pending request for block locations.
+// Closing a striped file does not block while its read-ahead is waiting for block locations from
+// the NameNode.
 func TestStripedCloseCancelsReadAhead(t *testing.T) {
 	runStripedTest(t, "xor", 2, 1, func(t *testing.T, c *fakeCluster, cl *Client) {
 		const group = 5 * 2 * testCell
@@ -258,8 +259,8 @@ func TestStripedCloseCancelsReadAhead(t *testing.T) {
 	})
 }
 
-// A corrupt internal block is reported under its own ID, and VerifyBlockGroup detects wrong parity
-// that has valid checksums.
+// Corruption is reported with the internal block's ID, not the block group's. Also,
+// VerifyBlockGroup detects a wrong parity block whose checksums are valid.
 func TestStripedCorruptionIsDetected(t *testing.T) {
 	runStripedTest(t, "rs", 3, 2, func(t *testing.T, c *fakeCluster, cl *Client) {
 		data := randomBytes(4*3*testCell + 7)

@@ -27,8 +27,9 @@ type stripeWriter struct {
 	groupCapacity int64        // data bytes in a full block group; a whole number of stripes
 	written       int64        // bytes written to the current block group
 	filling       *stripeBatch // stripes being filled by Write; nil between batches
-	// sent delivers the result of the background send, and is nil if none is running. During a
-	// send, only its goroutine may use the fields below, Writer.last and Writer.latestBlock.
+	// sent delivers the result of the goroutine that is sending stripes to the DataNodes, and is
+	// nil if none is running. While that goroutine runs, only it may use the fields below,
+	// Writer.last and Writer.latestBlock.
 	sent chan error
 
 	group    *blockGroupWriter // writer of the current block group; nil between groups
@@ -67,8 +68,8 @@ func (s *stripeWriter) write(p []byte) (done int, err error) {
 	return done, err
 }
 
-// sendStripeBatchAsync waits for the previous batch and then sends the current one in the
-// background. If endGroup is set, it ends the block group.
+// sendStripeBatchAsync sends the buffered stripes to the DataNodes in the background, after waiting
+// for the previous send. If endGroup is set, it also finishes the block group.
 func (s *stripeWriter) sendStripeBatchAsync(endGroup bool) error {
 	if err := s.waitForInFlightStripes(); err != nil {
 		return err

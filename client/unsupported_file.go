@@ -14,8 +14,8 @@ func unsupportedFileError(op, path, reason string) error {
 	return &dfs.Error{Op: op, Path: path, Kind: dfs.Unsupported, Msg: path + " can't be " + op + ": " + reason}
 }
 
-// checkCipherSupported rejects a file encrypted with a cipher other than AES, which only other
-// servers create. Reading it anyway would silently return ciphertext.
+// checkCipherSupported returns an error if a file is encrypted with a cipher other than AES.
+// Redoubt's NameNode creates no such files, but other NameNodes can.
 func checkCipherSupported(op, path string, e *dfs.FileEncryption) error {
 	if e != nil && (e.Suite != dfs.SuiteAES || e.Protocol != dfs.CryptoProtocol) {
 		return unsupportedFileError(op, path, "it is in an encryption zone whose cipher this client does not know")
@@ -35,9 +35,9 @@ func (c *Client) checkCipherAndECPolicySupported(op, path string, st *dfs.FileSt
 	return checkCipherSupported(op, path, st.Encryption)
 }
 
-// checkSafeToOverwrite returns an error if overwriting a non-empty file would destroy its data
-// although this client cannot write the new file. That happens if the erasure coding policy or the
-// cipher is unsupported, or if the encryption key is inaccessible.
+// checkSafeToOverwrite returns an error if the named file holds data and this client could not
+// write its replacement. That happens if the erasure coding policy or the cipher is unsupported, or
+// if the encryption key is inaccessible.
 func (c *Client) checkSafeToOverwrite(ctx context.Context, name string) error {
 	dir, err := c.Stat(ctx, path.Dir(name))
 	if err != nil {

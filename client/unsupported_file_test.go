@@ -44,7 +44,7 @@ func TestUnsupportedFilesAreRejected(t *testing.T) {
 				require.Zero(t, c.calls["append"])
 				require.Equal(t, int64(5000), c.length, "nothing is lost")
 
-				c.length = 0 // an empty file may be replaced by an empty file
+				c.length = 0 // overwriting an empty file is allowed, since no data can be lost
 				w, err := cl.Create(t.Context(), "/f", CreateOptions{Overwrite: true})
 				require.NoError(t, err)
 				_, err = w.Write([]byte("x"))

@@ -30,7 +30,8 @@ func (c *Client) VerifyBlockGroup(ctx context.Context, path string, policy *dfs.
 	return err
 }
 
-// verifyParityOfStripes checks the parity of one batch of stripes at the start of the given range.
+// verifyParityOfStripes reads as many stripes of the given range as fit in one buffer, and checks
+// that their parity matches their data.
 func (r *blockGroupReader) verifyParityOfStripes(want byteRange, locations []int) error {
 	ec := r.f.ec
 	stored, computed := ec.newStripeBatch(0, want), ec.newStripeBatch(0, want)

@@ -8,8 +8,8 @@ import (
 // ReplicaCondition is the health of a complete block's replica (StoredReplicaState in HDFS).
 type ReplicaCondition uint8
 
-// Replica conditions, best first; IsLive and IsReadable depend on this order. Replicas on dead
-// DataNodes are not listed.
+// Replica conditions, from healthiest to least healthy; IsLive and IsReadable depend on this order.
+// There is none for dead DataNodes, whose replicas are not reported.
 const (
 	ReplicaLive                ReplicaCondition = 0
 	ReplicaStaleContent        ReplicaCondition = 1 // the replica's volume has sent no block report since its DataNode rejoined
@@ -47,12 +47,13 @@ type BlockHealth struct {
 	Replicas  []ReplicaHealth
 	Misplaced string       // description of the placement policy violation; "" if there is none
 	Group     *GroupHealth // the RAID-5 parity group that protects the block; nil if there is none
-	// EC is set for a block group. Replicas then lists the replicas of all internal blocks, and
-	// Expected is the number of internal blocks.
+	// EC is the erasure coding policy if the block is a striped block group, and nil otherwise. For
+	// a block group, Replicas covers all internal blocks, and Expected is the number of internal
+	// blocks.
 	EC     *ECPolicy
 	Offset int64 // offset of the block in the file
-	// WaitReason says why the block, or the parity block that protects it, has not been repaired yet.
-	// It is "" if no repair is needed.
+	// WaitReason explains why the block, or its RAID-5 parity block, is still waiting to be
+	// repaired. It is "" if no repair is needed.
 	WaitReason string
 }
 
@@ -100,8 +101,8 @@ func (b *BlockHealth) ReadableInternalBlocks(excludeStale bool) int {
 	return bits.OnesCount(set)
 }
 
-// CriticalNodes returns the addresses of the DataNodes whose failure would leave the block group
-// with too few internal blocks. Replicas on stale DataNodes are ignored.
+// CriticalNodes returns the address of each DataNode whose failure alone would make an
+// erasure-coded block group unreadable. Replicas on stale DataNodes count as already lost.
 func (b *BlockHealth) CriticalNodes() (nodes []string) {
 	for _, r := range b.Replicas {
 		without := BlockHealth{Replicas: slices.DeleteFunc(slices.Clone(b.Replicas), func(o ReplicaHealth) bool { return o.Node.UUID == r.Node.UUID })}
@@ -140,14 +141,16 @@ func (b *BlockHealth) IsAtRisk() bool {
 // GroupHealth describes the redundancy of a RAID-5 parity group: several data blocks and a parity
 // block that is their XOR.
 type GroupHealth struct {
-	Parity        Block
-	Data          int // maximum number of data blocks in the parity group
-	Members       int // number of data blocks in the parity group, including those of deleted files
+	Parity Block
+	Data   int // maximum number of data blocks in the parity group
+	// Data blocks in the parity group, including those kept after their file's deletion.
+	Members       int
 	DeletedBlocks int
 	Replicas      []ReplicaHealth // replicas of the parity block
 	// Missing counts the parity group's data and parity blocks that have no readable replica.
 	Missing int
-	// StaleOnly is the number of blocks whose readable replicas are all on stale DataNodes.
+	// StaleOnly counts the parity group's blocks whose readable replicas are all on stale
+	// DataNodes.
 	StaleOnly int
 	// Shared, if set, names two blocks of the parity group whose only replicas are on the same
 	// DataNode. Losing that DataNode would lose both, which one parity block cannot repair.
@@ -173,8 +176,7 @@ type ClusterHealth struct {
 	// Waiting counts the blocks whose RAID-5 encoding or repair has to wait until the cluster has
 	// more suitable DataNodes.
 	Waiting int64
-	// WaitReason tells the operator why the blocks counted in Waiting cannot be encoded or
-	// repaired.
+	// WaitReason explains to the operator why RAID-5 encoding or repair is blocked; see Waiting.
 	WaitReason string
 }
 

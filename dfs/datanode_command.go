@@ -10,12 +10,13 @@ const (
 	CmdInvalidate CommandKind = 3 // delete the replicas in Blocks
 	CmdRecover    CommandKind = 4 // recover Block as the primary DataNode; Targets lists all replicas
 	CmdReport     CommandKind = 5 // the DataNode must send full block reports for all volumes
-	CmdBandwidth  CommandKind = 6 // set the balancer bandwidth to Value bytes/s
+	CmdBandwidth  CommandKind = 6 // set the balancer bandwidth to Command.Value bytes/s
 	CmdShutdown   CommandKind = 7
-	// CmdReconstruct creates a replica of Block as the XOR of Sources, padding short sources with
-	// zeros. It is used both to encode a parity block and to reconstruct a lost data block. The
-	// result is truncated or padded to Block.Length (-1 means the longest source) and must match
-	// Sum. The command also succeeds if such a replica already exists.
+	// CmdReconstruct makes a DataNode create a replica of Command.Block as the XOR of the source
+	// blocks, padding short ones with zeros. That either computes a RAID-5 parity block or restores
+	// a lost data block. The result has Block.Length bytes (-1 means the longest source's length)
+	// and must match the checksums in Command.Sum. The command also succeeds if such a replica
+	// already exists.
 	CmdReconstruct CommandKind = 8
 	// CmdScrubGroup makes a DataNode check that its RAID-5 parity block is the XOR of the data
 	// blocks in Sources. It compares only checksums; the command carries the CRCs that the NameNode
@@ -27,8 +28,8 @@ const (
 	// CmdVerify makes a DataNode verify the checksums of its replicas of Blocks. It reports each
 	// replica to all NameNodes as corrupt, verified or deleted.
 	CmdVerify CommandKind = 11
-	// CmdMarkCorrupt makes a DataNode mark its replica of Block as corrupt, even if the replica's
-	// checksums match, as when it has failed a parity check. See BadBlock.Refuted.
+	// CmdMarkCorrupt makes a DataNode mark its replica of Command.Block as corrupt, even if the
+	// replica's checksums match. An example is a replica that has failed a parity check.
 	CmdMarkCorrupt CommandKind = 12
 	// CmdVerifyDigest makes a DataNode check its replica of Block against the expected SHA-256 and
 	// send a ReconstructionResult. A replica that differs is also reported as corrupt.
@@ -45,8 +46,8 @@ type Command struct {
 	RecoveryID GenStamp
 	NewLength  int64 // new block length if the recovery is for a truncate; otherwise -1
 	Value      int64
-	// Sources are the inputs of CmdReconstruct and CmdScrubGroup. A CmdRecover with a source is a
-	// copy-on-truncate: it creates Block from the source's first NewLength bytes.
+	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
+	// source requests a copy-on-truncate: Block is created from the source's first NewLength bytes.
 	Sources []BlockSource
 	// Sum holds the expected checksums of Block, for CmdReconstruct, CmdScrubGroup and
 	// CmdVerifyDigest.
@@ -56,18 +57,19 @@ type Command struct {
 	// checks samples of Block against Sources. For CmdRecover, Block is the whole block group and
 	// Sources lists its internal blocks.
 	Stripe *Stripe
-	// ID identifies the command in its CommandResult. It is 0 if the NameNode expects no result.
+	// ID is echoed in the DataNode's CommandResult, to match the result to this command. It is 0 if
+	// the NameNode expects no result.
 	ID uint64
 }
 
-// CommandResult reports that a DataNode has finished a command. CmdReconstruct and CmdVerifyDigest
-// have a ReconstructionResult instead.
+// CommandResult reports to the NameNode that a DataNode has finished a command. For CmdReconstruct
+// and CmdVerifyDigest, the DataNode sends a ReconstructionResult instead.
 type CommandResult struct {
-	ID  uint64 // the Command.ID
+	ID  uint64 // ID of the command that has finished
 	Err string // cause of the failure; "" on success
 }
 
-// Target is a DataNode and one of its volumes.
+// Target identifies a DataNode and one of its volumes, such as the destination of a block transfer.
 type Target struct {
 	Node    DatanodeID
 	Storage string // UUID of the DataNode's volume
@@ -89,13 +91,15 @@ type BlockSource struct {
 // write it with, and the checksums that its data must have.
 type BlockSum struct {
 	Checksum ChecksumType
-	BytesPer int         // bytes per checksum; 0 means CRC32C per 512 bytes, ignoring Checksum
+	// BytesPer is the checksum chunk size in bytes. If it is 0, the Checksum field is ignored and
+	// the replica gets one CRC32C per 512 bytes.
+	BytesPer int
 	CRC      uint32      // CRC32C of the block's data
 	HasCRC   bool        // whether CRC is known; a new replica with another CRC is discarded
 	Digest   BlockDigest // expected SHA-256, if known; a new replica that differs is discarded
 }
 
-// ReconstructionResult is a DataNode's response to a CmdReconstruct.
+// ReconstructionResult is a DataNode's response to a CmdReconstruct or CmdVerifyDigest command.
 type ReconstructionResult struct {
 	UUID    string // UUID of the DataNode that executed the command
 	PoolID  string
@@ -113,8 +117,8 @@ type ReconstructionResult struct {
 type Replica struct {
 	Block Block
 	State ReplicaState
-	// Cut reports, during block recovery, that the replica could be shorter than its acknowledged
-	// length, because its end failed checksum verification at DataNode startup.
+	// Cut reports that DataNode startup shortened the replica, because its last bytes failed their
+	// checksums. Block recovery must then assume that the replica may lack acknowledged data.
 	Cut bool
 }
 

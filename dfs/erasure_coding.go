@@ -14,13 +14,15 @@ import (
 // MaxBlocksInGroup is the maximum number of internal blocks, and so of block IDs, per block group.
 const MaxBlocksInGroup = 16
 
-// StripedBit is set in the IDs of block groups and internal blocks, which are negative in HDFS.
+// StripedBit is set in the IDs of erasure-coded block groups and their internal blocks. It is the
+// sign bit, so HDFS shows these IDs as negative.
 const StripedBit BlockID = 1 << 63
 
 // IsStriped reports whether the ID belongs to a block group or an internal block.
 func (b BlockID) IsStriped() bool { return b&StripedBit != 0 }
 
-// SequenceNumber returns the block ID without StripedBit, that is, its allocation order.
+// SequenceNumber returns the block ID without the bit that marks erasure-coded blocks. Blocks that
+// were allocated later have higher numbers.
 func (b BlockID) SequenceNumber() BlockID { return b &^ StripedBit }
 
 // Group returns the ID of an internal block's block group, which is also the ID of internal block
@@ -35,8 +37,8 @@ func (b BlockID) Index() int {
 	return int(b % MaxBlocksInGroup)
 }
 
-// ECState is the state of an erasure coding policy, which determines whether the policy can be set.
-// The values are HDFS's wire values.
+// ECState says whether an erasure coding policy is enabled, disabled or removed. The values are
+// HDFS's wire values.
 type ECState uint8
 
 // Erasure coding policy states. Disabling or removing a policy does not affect existing files.
@@ -63,7 +65,8 @@ const (
 	CodecXOR      = "xor"
 )
 
-// ECCoder returns the name of a codec's implementation, as shown in codec listings.
+// ECCoder returns the name of Redoubt's implementation of an erasure codec, such as "rs_go" for
+// "rs".
 func ECCoder(codec string) string { return codec + "_go" }
 
 // ECPolicy is an erasure coding policy, which defines the layout of a striped file
@@ -74,7 +77,8 @@ type ECPolicy struct {
 	Codec        string
 	Data, Parity int // k data units and m parity units
 	CellSize     int // cell size in bytes
-	// State is set only in responses that list erasure coding policies.
+	// State says whether the policy is enabled. It is set only in responses that list erasure
+	// coding policies.
 	State ECState
 }
 
@@ -103,8 +107,9 @@ func ECPolicyName(codec string, dataUnits, parityUnits, cellSize int) string {
 	return fmt.Sprintf("%s-%d-%d-%dk", strings.ToUpper(codec), dataUnits, parityUnits, cellSize>>10)
 }
 
-// ParseECPolicy returns the policy that name describes, or nil for "". A policy that is not built
-// in has ID 0. If name is not in the format of ECPolicyName, only Name is set.
+// ParseECPolicy parses an erasure coding policy name such as RS-6-3-1024k, and returns nil for "".
+// A policy that is not built in gets ID 0. For a name in any other format, only the result's Name
+// is set.
 func ParseECPolicy(name string) *ECPolicy {
 	for i := range SystemECPolicies {
 		if SystemECPolicies[i].Name == name {
@@ -136,8 +141,9 @@ func (p *ECPolicy) String() string {
 	return p.Name
 }
 
-// Valid reports whether p's unit counts and cell size are in range. The other methods assume so, so
-// call Valid on any policy received from the network.
+// Valid reports whether the policy's cell size and its numbers of data and parity units are in
+// range. The other methods require a valid policy, so call Valid on any policy received from the
+// network.
 func (p *ECPolicy) Valid() bool {
 	return p != nil && p.Data > 0 && p.Parity > 0 && p.Data < MaxBlocksInGroup && p.Parity <= MaxBlocksInGroup-p.Data && p.CellSize > 0
 }
@@ -158,13 +164,13 @@ func (p *ECPolicy) InternalBlockLength(groupLength int64, blockIndex int) int64 
 	return groupLength/p.StripeSize()*cell + min(cell, max(0, groupLength%p.StripeSize()-int64(blockIndex)*cell))
 }
 
-// InternalBlock returns the internal block of group at index, with its own ID and length.
+// InternalBlock returns the ID, generation stamp and length of one internal block of a block group.
 func (p *ECPolicy) InternalBlock(group Block, index int) Block {
 	return Block{ID: group.ID + BlockID(index), GenStamp: group.GenStamp, Length: p.InternalBlockLength(group.Length, index)}
 }
 
 // RequiredBlocks returns how many internal blocks are needed to read a block group of the given
-// length. A block group shorter than one stripe needs fewer than the policy's data units.
+// length. That is p.Data, or fewer if the group is too short to have a cell in every data block.
 func (p *ECPolicy) RequiredBlocks(groupLength int64) int {
 	if groupLength >= p.StripeSize() {
 		return p.Data
@@ -177,10 +183,10 @@ func (p *ECPolicy) SpaceConsumed(groupLength int64) int64 {
 	return groupLength + int64(p.Parity)*p.InternalBlockLength(groupLength, 0)
 }
 
-// MinRacks returns how many racks a block group needs to survive the loss of any one.
+// MinRacks returns how many racks a block group must span to survive the loss of any one rack.
 func (p *ECPolicy) MinRacks() int { return (p.TotalUnits() + p.Parity - 1) / p.Parity }
 
-// Stripe identifies a block group in a DataNode command.
+// Stripe describes the erasure-coded block group that a DataNode command applies to.
 type Stripe struct {
 	Policy ECPolicy
 	Group  Block // the block group; its Length excludes parity

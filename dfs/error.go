@@ -52,8 +52,8 @@ const (
 	NotLink              Kind = 39 // java.io.IOException: path is not a symbolic link
 	// java.lang.IllegalArgumentException, as opposed to Hadoop's subclass.
 	RuntimeIllegal Kind = 40
-	// Conflict is internal. It means that the NameNode's state changed after an edit was validated,
-	// so the edit must be validated again.
+	// Conflict is used only within the NameNode. It means that the namespace changed between
+	// validating an edit and applying it, so the edit must be validated again.
 	Conflict              Kind = 41
 	Unavailable           Kind = 42 // internal: no DataNode or NameNode could be reached
 	Canceled              Kind = 43 // internal: the caller's context was canceled or expired
@@ -63,8 +63,8 @@ const (
 	UnknownCryptoProtocol Kind = 47 // hdfs.UnknownCryptoProtocolVersionException: the client cannot write to an encryption zone
 )
 
-// Error is the type of all errors that a user's operation can cause. Clients receive only the text
-// from Message, without a prefix, because HDFS clients print and compare that text.
+// Error is the type of all errors that a user's operation can cause. The text sent to clients is
+// exactly what the Message method returns, because HDFS clients print it and match against it.
 type Error struct {
 	Op   string // operation, such as "create"; may be empty
 	Path string // path or object concerned; may be empty

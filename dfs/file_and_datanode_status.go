@@ -163,7 +163,7 @@ var QuotaTypes = [...]StorageType{StorageSSD, StorageDisk, StorageArchive, Stora
 // TypeSpace holds a byte count for each storage type in QuotaTypes, in that order.
 type TypeSpace [len(QuotaTypes)]int64
 
-// Plus returns the element-wise sum of t and more.
+// Plus adds two sets of byte counts, storage type by storage type.
 func (t TypeSpace) Plus(more TypeSpace) TypeSpace {
 	for k := range t {
 		t[k] += more[k]
@@ -185,7 +185,8 @@ const (
 	AdminInMaintenance       AdminState = 4
 )
 
-// DatanodeID holds a DataNode's UUID and addresses. IP is the numeric address for clients.
+// DatanodeID holds a DataNode's UUID, host and ports. Its IP field is the numeric address that
+// clients connect to.
 type DatanodeID struct {
 	UUID       string
 	IP         string
@@ -201,7 +202,7 @@ func (d DatanodeID) TransferAddr() string {
 	return net.JoinHostPort(d.IP, strconv.Itoa(int(d.XferPort)))
 }
 
-// AddrAndUUID returns the DataNode's address and UUID in the form that messages use.
+// AddrAndUUID formats the DataNode as "IP:PORT (UUID)", with its data transfer port.
 func (d DatanodeID) AddrAndUUID() string {
 	return d.IP + ":" + strconv.Itoa(int(d.XferPort)) + " (" + d.UUID + ")"
 }
@@ -261,8 +262,9 @@ type LocatedBlock struct {
 	Corrupt bool // every replica is known to be corrupt
 	Locs    []ReplicaLoc
 	Token   *Token // block token; nil if block tokens are disabled
-	// Indices holds, for a block group, the block index of each entry of Locs; an index can repeat.
-	// In a response to updateBlockForPipeline, it lists all indices and Locs is empty.
+	// Indices is set for an erasure-coded block group: Locs[i] stores the internal block with index
+	// Indices[i]. An index can repeat. In an updateBlockForPipeline response, it lists all indices
+	// and Locs is empty.
 	Indices []byte
 	Tokens  []*Token // block token for each entry of Indices; nil if tokens are disabled
 }

@@ -15,7 +15,8 @@ type TxID uint64
 // IDs sent to clients.
 type InodeID uint64
 
-// WithoutSnapshot returns the ID with its snapshot bits cleared.
+// WithoutSnapshot returns the plain inode ID, clearing the upper 16 bits that can identify a
+// snapshot.
 func (i InodeID) WithoutSnapshot() InodeID { return i & (1<<48 - 1) }
 
 // InSnapshot reports whether the ID refers to a snapshot's version of an inode.
@@ -73,8 +74,8 @@ func (b BlockState) String() string {
 	return "COMPLETE"
 }
 
-// FormatEpoch formats a NameNode epoch, the number that identifies one startup of a NameNode. The
-// result shows the epoch's counter and its random part, as "COUNTER.RANDOM".
+// FormatEpoch formats a NameNode epoch, the number that identifies one startup of a NameNode, as
+// "COUNTER.RANDOM". An epoch's upper 32 bits are a counter, and its lower 32 bits are random.
 func FormatEpoch(epoch uint64) string { return fmt.Sprintf("%d.%08x", epoch>>32, uint32(epoch)) }
 
 // ReplicaState is the state of a replica on a DataNode, with HDFS's wire values.

@@ -24,7 +24,8 @@ func (k ChangeKind) String() string {
 	return "UNKNOWN"
 }
 
-// MetadataKind identifies the attribute changed by an EventMetadata, with HDFS's wire values.
+// MetadataKind says which file attribute changed in an inotify metadata event. The values are
+// HDFS's wire values.
 type MetadataKind uint8
 
 // Attributes reported by inotify. As in HDFS, quotas and storage policies are not reported.

@@ -16,7 +16,7 @@ const (
 	MaxListing           = 1000      // entries per listing page; dfs.ls.limit
 	MaxPacket            = 16 << 20  // maximum bytes in one data transfer packet
 	MaxRecord            = 64 << 20  // maximum bytes in one edit log record
-	MaxFileLength        = 1 << 62   // a byte length larger than any file, to request a whole file
+	MaxFileLength        = 1 << 62   // exceeds any file's length; use it to request a whole file
 	DefaultBlockSize     = 128 << 20
 	DefaultReplication   = 3
 	BytesPerChecksum     = 512

@@ -11,10 +11,11 @@ import (
 // computed by older releases.
 type BlockDigest [sha256.Size]byte
 
-// IsZero reports whether the digest is unknown.
+// IsZero reports whether d is the zero value, which means that the block's SHA-256 is unknown.
 func (d BlockDigest) IsZero() bool { return d == BlockDigest{} }
 
-// Contradicts reports whether both digests are known and differ.
+// Contradicts reports whether two block digests differ. It returns false if either is unknown
+// (zero).
 func (d BlockDigest) Contradicts(other BlockDigest) bool {
 	return !d.IsZero() && !other.IsZero() && d != other
 }
@@ -38,8 +39,8 @@ type ParityMember struct {
 	CRC      uint32 // CRC32C of the block's data, whatever its chunk checksum type
 	Checksum ChecksumType
 	BytesPer int
-	// Departed means that the block's file was deleted, but the block is kept because the parity
-	// block still includes it. The field's name appears in the output of fs oiv.
+	// Departed means that the block's file was deleted. The block is kept, because reconstructing
+	// the parity group's other blocks requires it. The "fs oiv" command prints this field's name.
 	Departed bool
 	Digest   BlockDigest `json:",omitzero"`
 }
@@ -63,7 +64,7 @@ type GroupChange struct {
 	Left    []Block     // file blocks that the edit removed from their parity group
 }
 
-// BlockMeta holds the namespace metadata of a block that replica management depends on.
+// BlockMeta is the information about a block that the block manager needs from the namespace.
 type BlockMeta struct {
 	GenStamp    GenStamp
 	Length      int64 // block length; final only once the block is committed or complete
@@ -80,8 +81,8 @@ type BlockKind uint8
 
 const (
 	BlockOfFile BlockKind = 0 // the block belongs to a file, and possibly to a parity group
-	// BlockOfDeletedFile is a deleted file's block that is kept because a RAID-5 parity block was
-	// computed from it.
+	// BlockOfDeletedFile is a block that outlives its file, because it is still needed to
+	// reconstruct the other blocks of its RAID-5 parity group.
 	BlockOfDeletedFile BlockKind = 1
 	BlockOfParity      BlockKind = 2 // a RAID-5 parity block: the XOR of several data blocks
 )

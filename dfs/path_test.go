@@ -63,8 +63,8 @@ func FuzzPath(f *testing.F) {
 	})
 }
 
-// FuzzACL checks that a parsed ACL survives a format round trip, and that the cost of parsing is
-// bounded by the input length.
+// FuzzACL checks that formatting a parsed ACL and parsing it again yields the same ACL, and that
+// the cost of parsing is bounded by the input length.
 func FuzzACL(f *testing.F) {
 	f.Add("user::rwx,user:a:r--,group::r-x,mask::rwx,other::---,default:user::rwx", true)
 	f.Add("user:a,group:b,default:mask:", false)
@@ -84,7 +84,8 @@ func FuzzACL(f *testing.F) {
 	})
 }
 
-// FuzzXAttrName checks that a parsed name survives a format round trip.
+// FuzzXAttrName checks that formatting a parsed extended attribute name and parsing it again yields
+// the same name.
 func FuzzXAttrName(f *testing.F) {
 	f.Add("user.a")
 	f.Add("RAW.x.y")

@@ -17,10 +17,10 @@ type ArrayStatus struct {
 	CorruptStripes int64 `json:"Damaged"` // unrepairable stripes found since startup
 }
 
-// IsHealthy reports whether the array needs no repair.
+// IsHealthy reports whether the RAID-5 array needs no repair.
 func (s *ArrayStatus) IsHealthy() bool { return !s.Lost && !s.Degraded && s.CorruptStripes == 0 }
 
-// ArrayMember describes one disk (directory) of an array.
+// ArrayMember describes one disk of a DataNode's RAID-5 volume. Each disk is a directory.
 type ArrayMember struct {
 	Place int // the disk's position in the array, starting at 0
 	Dir   string
@@ -28,7 +28,8 @@ type ArrayMember struct {
 	Err   string // cause of the failure, if known
 }
 
-// ArrayRebuild is the progress of an array rebuild, or the zero value if none is running.
+// ArrayRebuild is the progress of rebuilding a replaced disk of a RAID-5 volume. It is the zero
+// value if no rebuild is running.
 type ArrayRebuild struct {
 	Dir        string // directory of the new disk
 	Place      int

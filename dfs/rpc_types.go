@@ -117,13 +117,15 @@ type ListingView interface {
 // ResponseCache is a ListingView that can cache its encoded RPC response until the listing changes.
 type ResponseCache interface {
 	ListingView
-	// CachedResponse returns the cached response, or nil. The result hot reports whether the page
-	// is read often enough to be worth caching.
+	// CachedResponse returns the encoded RPC response for this page of the listing, or nil if none
+	// is cached. The second result reports whether the page is read often enough to be worth
+	// caching.
 	CachedResponse() (response []byte, hot bool)
 	CacheResponse(response []byte) // CacheResponse caches the encoded response and takes ownership of it
 }
 
-// CopyListing returns a copy of p that remains valid after the callback returns.
+// CopyListing copies a directory listing page out of a ListingView, which is valid only
+// temporarily. The copy may be kept.
 func CopyListing(p ListingView) *Listing {
 	l := &Listing{Entries: make([]ListEntry, p.Len()), Remaining: p.RemainingEntries()}
 	total := 0
@@ -163,7 +165,7 @@ type FsStats struct {
 	BlocksInFuture            int64
 	PendingDeletion           int64
 	HighestPriority           int64 // under-replicated blocks that cannot tolerate another loss
-	// Groups holds the same block counts for erasure-coded block groups alone.
+	// Groups holds the low-redundancy, corrupt and missing counts of erasure-coded block groups.
 	Groups GroupStats
 }
 
@@ -174,10 +176,11 @@ type GroupStats struct {
 	Corrupt int64 // block groups with a corrupt internal block
 	Missing int64 // block groups with too few internal blocks to be read
 
-	// FutureBytes is the total size of internal blocks whose ID or generation stamp this namespace
-	// never issued.
-	FutureBytes     int64
-	PendingDeletion int64 // internal blocks whose deletion has not been sent yet
+	// FutureBytes is the total size of reported internal blocks whose ID or generation stamp the
+	// NameNode has not issued yet (BytesInFutureBlockGroups in HDFS).
+	FutureBytes int64
+	// Internal blocks queued for deletion, with no command sent to a DataNode yet.
+	PendingDeletion int64
 }
 
 // DatanodeReportType selects the DataNodes in a report. The values are HDFS's wire values.
@@ -263,8 +266,8 @@ type BadBlock struct {
 // Digest is a hash of the namespace state. Applying the same edits yields the same digest.
 type Digest [16]byte
 
-// Section is a named part of a checkpoint. Its Write function passes the contents to emit, one
-// chunk at a time; emit must not retain the chunk. Each chunk holds whole records and is at most a
+// Section is a named part of an fsimage. Its Write function produces the contents by calling emit
+// once per chunk; emit must not retain the chunk. Each chunk holds whole records and is at most a
 // few MiB, so that chunks can be compressed, verified and decoded in parallel.
 type Section struct {
 	Name  string
@@ -278,6 +281,7 @@ type SectionSource interface {
 	// Chunks calls fn with each chunk of a section, in order, on the caller's goroutine. A missing
 	// section has no chunks. The function fn must not retain chunk.
 	Chunks(name string, fn func(chunk []byte) error) error
-	// Parallel calls fn with each chunk of a section and its index, concurrently and unordered.
+	// Parallel calls fn concurrently, in no fixed order, for each chunk of the named fsimage
+	// section. The index is the chunk's position in the section.
 	Parallel(name string, fn func(index int, chunk []byte) error) error
 }

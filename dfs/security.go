@@ -69,7 +69,7 @@ next:
 	return set, nil
 }
 
-// Strongest returns the highest level of the set, 0 if the set is empty.
+// Strongest returns the strongest SASL protection level in the set p, or 0 if p is empty.
 func (p Protection) Strongest() Protection {
 	level := ProtectPrivacy
 	for level != 0 && p&level == 0 {

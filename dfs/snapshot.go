@@ -56,7 +56,7 @@ func (d *SnapshotDiff) Report() []SnapshotChange {
 	return list
 }
 
-// Kinds of SnapshotChange, with HDFS's letters.
+// Kinds of SnapshotChange. Each is the character that "hdfs snapshotDiff" prints for it.
 const (
 	SnapshotModified = 'M'
 	SnapshotCreated  = '+'
@@ -64,7 +64,8 @@ const (
 	SnapshotRenamed  = 'R'
 )
 
-// SnapshotChange is one entry of a SnapshotDiff. Paths are relative to the snapshot root ("").
+// SnapshotChange is one entry of a SnapshotDiff. Paths are relative to the snapshotted directory,
+// whose own path is "".
 type SnapshotChange struct {
 	Kind   byte
 	Path   string
@@ -84,19 +85,20 @@ type SnapshotDiffPage struct {
 	Index                      int
 }
 
-// SnapshotDiffEntry is one entry of a SnapshotDiffPage. In a modified entry, Reference is true for
-// a directory. In a deleted entry, it is true if the path was renamed to Target.
+// SnapshotDiffEntry is one changed path in a SnapshotDiffPage. For a modified path, the Reference
+// field means that it is a directory. For a deleted path, it means that the path was renamed to
+// Target.
 type SnapshotDiffEntry struct {
 	Path, Target string
 	Dir, ID      InodeID
 	Reference    bool
 }
 
-// diffPageSize is the number of changes per page. It is larger than in HDFS because each page
-// recomputes the whole diff.
+// diffPageSize is the number of changes per page of a snapshot diff. It is larger than in HDFS,
+// because the whole diff is recomputed for each page.
 const diffPageSize = 50_000
 
-// Page returns the page of changes that starts at index.
+// Page returns one page of the snapshot diff, starting with the change at the given index.
 func (d *SnapshotDiff) Page(index int) *SnapshotDiffPage {
 	from := min(max(index, 0), len(d.Changes))
 	to := min(from+diffPageSize, len(d.Changes))

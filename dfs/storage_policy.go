@@ -6,12 +6,14 @@ import (
 )
 
 // Policy is a block storage policy, like BlockStoragePolicy in HDFS. It selects the storage types
-// of a block's replicas, and replication or RAID-5. The RAID5 policies are specific to Redoubt.
+// of a block's replicas. Redoubt adds RAID5 policies, which protect blocks with parity instead of
+// replication.
 type Policy struct {
 	ID       uint8
 	Name     string
 	Creation []StorageType // storage type for each replica; the last repeats for further replicas
-	// Fallbacks for creation and re-replication, used when the preferred storage type is full.
+	// The storage types to use when the preferred type is full: for new blocks and for
+	// re-replication, respectively.
 	CreationFallback    []StorageType
 	ReplicationFallback []StorageType
 	// Group is the number of data blocks per RAID-5 parity group; 0 means replication.
@@ -35,7 +37,8 @@ func formatStorageTypes(types []StorageType) string {
 	return "[" + strings.Join(names, ", ") + "]"
 }
 
-// Well-known policy IDs. PolicyUnspecified inherits from the parent; the root defaults to HOT.
+// Well-known storage policy IDs. A path with PolicyUnspecified inherits its parent's policy; the
+// root defaults to HOT.
 const (
 	PolicyUnspecified uint8 = 0
 	PolicyHot         uint8 = 7
@@ -46,7 +49,8 @@ const (
 // directory are replicated regardless of its ancestors' policy. HDFS ignores the case of the name.
 const ReplicationEC = "replication"
 
-// IsReplicationEC reports whether name is ReplicationEC, ignoring case.
+// IsReplicationEC reports whether an erasure coding policy name is "replication", the special
+// policy that turns erasure coding off. It ignores case.
 func IsReplicationEC(name string) bool { return strings.EqualFold(name, ReplicationEC) }
 
 // MinParityData and MaxParityData bound the number of data blocks that share one RAID-5 parity
@@ -92,7 +96,8 @@ func allRAID5StoragePolicies() []Policy {
 // uses replication.
 func (p Policy) ParityGroupSize() int { return p.Group }
 
-// ParityGroupSize returns a storage policy's data blocks per parity group, or 0 if it is not RAID5.
+// ParityGroupSize returns how many data blocks share one parity block under the given storage
+// policy, or 0 if it is not a RAID5 policy.
 func ParityGroupSize(policyID uint8) int {
 	if policyID < parityPolicyBase+MinParityData || policyID > parityPolicyBase+MaxParityData {
 		return 0
@@ -109,7 +114,7 @@ func ParityPolicy(dataBlocks int) (Policy, bool) {
 	return PolicyByID(uint8(parityPolicyBase + dataBlocks))
 }
 
-// PolicyByName looks up a policy by name, ignoring case. RAID5-4 is an alias for RAID5.
+// PolicyByName looks up a storage policy by name, ignoring case. RAID5-4 is an alias for RAID5.
 func PolicyByName(name string) (Policy, bool) {
 	if strings.EqualFold(name, "RAID5-"+strconv.Itoa(DefaultParityData)) {
 		name = "RAID5"
@@ -122,7 +127,7 @@ func PolicyByName(name string) (Policy, bool) {
 	return Policy{}, false
 }
 
-// PolicyByID looks up a policy by ID.
+// PolicyByID looks up a storage policy by ID.
 func PolicyByID(id uint8) (Policy, bool) {
 	for i := range Policies {
 		if Policies[i].ID == id {

@@ -5,8 +5,9 @@ import "strings"
 // XAttrNamespace is the namespace of an extended attribute. The values are HDFS's wire values.
 type XAttrNamespace uint8
 
-// Extended attribute namespaces. Users set user attributes, and the superuser trusted ones.
-// Security and system ones belong to the file system; raw ones appear only under /.reserved/raw.
+// Extended attribute namespaces. "user" is for ordinary users and "trusted" for the superuser.
+// "security" and "system" are for the file system's own use. "raw" is visible only under
+// /.reserved/raw.
 const (
 	XAttrUser     XAttrNamespace = 0
 	XAttrTrusted  XAttrNamespace = 1

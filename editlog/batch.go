@@ -26,11 +26,11 @@ type Entry struct {
 	Voters uint16
 }
 
-// Batch collects records to be appended together. Reset reuses its memory, and must be called on a
-// zero Batch before use.
+// Batch collects edit log records to be appended together. Call Reset first, even on a zero Batch.
+// Then call SetRaftEntry and SetDigestMark if needed, in that order, and finally Add.
 //
-// Call Reset, SetRaftEntry, SetDigestMark and Add in that order. Writing a batch encodes a header
-// that is valid only for one segment and offset. Adding a record afterwards discards that header.
+// Writing a batch encodes a header that is valid only for one segment and offset. Adding a record
+// afterwards discards that header.
 type Batch struct {
 	buf      []byte // batch header followed by the payload, padded once encoded for writing
 	first    dfs.TxID
@@ -41,15 +41,16 @@ type Batch struct {
 	position segmentPosition
 }
 
-// segmentPosition is the segment and offset for which a batch's header was encoded.
+// segmentPosition holds the inputs of a batch header that depend on where the batch is written: in
+// which segment file, and at which offset.
 type segmentPosition struct {
 	seed       uint32 // CRC of the segment header, which ties the batch to its segment
-	flags      uint32 // batch header flags that the segment's Writer adds
+	flags      uint32 // header flags that describe the segment file, such as flagEndOfSegment
 	offset     int64
 	syncMarker int64 // offset up to which the segment was synced before the batch is written
 }
 
-// Reset empties the batch. Its first record will have transaction ID first.
+// Reset empties the batch and sets the transaction ID that its first record will have.
 func (b *Batch) Reset(first dfs.TxID) {
 	if cap(b.buf) < batchHeaderSize {
 		b.buf = make([]byte, batchHeaderSize, 4096)
@@ -101,8 +102,8 @@ func (b *Batch) Add(rec []byte) error {
 	return nil
 }
 
-// AppendContents appends the batch's records and its hash of the namespace state, if any, to dst.
-// The result is what a leader proposes to Raft. It omits transaction IDs and Raft metadata, which
+// AppendContents serializes the batch's records and optional namespace hash, and appends them to
+// dst. A leader proposes these bytes to Raft. They omit transaction IDs and Raft metadata, which
 // are assigned later.
 func (b *Batch) AppendContents(dst []byte) []byte {
 	b.stripPadding()
@@ -119,7 +120,7 @@ func appendEncodedBatchContents(dst []byte, flags, numRecords uint32, body []byt
 	return append(dst, body...)
 }
 
-// SetContents fills a batch that has no records yet from the output of AppendContents.
+// SetContents fills an empty batch with the records that AppendContents serialized.
 func (b *Batch) SetContents(contents []byte) error {
 	var r Records
 	if err := r.SetContents(b.first, contents); err != nil {
@@ -144,7 +145,8 @@ func (b *Batch) Size() int {
 	return len(b.buf) - batchHeaderSize
 }
 
-// Last returns the transaction ID of the last record, or first-1 if the batch is empty.
+// Last returns the transaction ID of the batch's last record. For an empty batch, it returns one
+// less than the ID passed to Reset.
 func (b *Batch) Last() dfs.TxID { return b.first + dfs.TxID(b.count) - 1 }
 
 // padAndEncodeHeader pads the batch and encodes its header for writing at the given position.
@@ -182,9 +184,10 @@ type Records struct {
 	AfterSync bool
 	Entry     *Entry      // nil unless the log is replicated with Raft
 	Mark      *DigestMark // hash of the namespace state; nil if the batch has none
-	// rest holds the encoded hash of the namespace state, if any, followed by the records.
+	// digestAndRecords is the batch's payload without its Raft metadata: an optional namespace
+	// hash, followed by the records.
 	rest  []byte
-	body  []byte // the encoded records alone
+	body  []byte // the encoded records, without Raft metadata or namespace hash
 	entry Entry
 	mark  DigestMark
 }
@@ -235,8 +238,8 @@ func (r *Records) AppendContents(dst []byte) []byte {
 	return appendEncodedBatchContents(dst, flags, uint32(r.Count), r.rest)
 }
 
-// SetContents parses the output of AppendContents without copying it. The first record gets
-// transaction ID first.
+// SetContents parses records serialized by AppendContents, without copying them. It numbers them
+// starting at the given transaction ID.
 func (r *Records) SetContents(first dfs.TxID, contents []byte) error {
 	*r = Records{First: first}
 	if len(contents) < 2 {

@@ -370,7 +370,8 @@ func (f *faultyFile) Sync() error {
 	return f.File.Sync()
 }
 
-// After a partial write, nothing may be appended and no acknowledged record may be lost.
+// After a write fails partway, the Writer must reject further appends, and no acknowledged record
+// may be lost.
 func TestWriterStaysFailedAfterError(t *testing.T) {
 	for _, fault := range []faultyFS{
 		{write: syscall.EIO, shortWriteLen: 30},
@@ -413,8 +414,8 @@ func TestReadErrorIsNotEOF(t *testing.T) {
 	require.Equal(t, before, readSegmentFile(t, fs, seg))
 }
 
-// Each disk read of a corrupt log fails in turn. The reader must return the I/O error rather than
-// report a torn tail or corruption.
+// While a corrupt log is read, the test injects an I/O error into each disk read in turn. The
+// reader must return that error rather than report a torn tail or corruption.
 func TestEveryReadErrorIsReturned(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newTestSegmentWriter(t, mem, 4*readAheadSize)
@@ -488,7 +489,8 @@ func TestSegmentFileNameFormat(t *testing.T) {
 	}
 }
 
-// Power fails at every I/O of create, append, finalize and tail recovery.
+// Acknowledged records survive a power failure at any I/O while a segment is created, appended to,
+// finalized or recovered.
 func TestAckedRecordsSurviveCrashAtEveryIO(t *testing.T) {
 	for _, fill := range []int64{-1, 512, 4096} {
 		crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
@@ -614,8 +616,8 @@ func TestTruncatedSegmentIsDetected(t *testing.T) {
 	}
 	for i, end := range ends {
 		err := cut(end)
-		// This early in the segment, a reader cannot know that the preallocated zeros were synced,
-		// so it cannot detect the truncation.
+		// A truncation after one of the first two batches is undetectable: the remaining batches do
+		// not show that the file's preallocated length was ever synced.
 		if i < 2 {
 			require.NoError(t, err)
 			continue

@@ -41,7 +41,8 @@ func makeRaftEntryBatches(last dfs.TxID, n int) (batches []*Batch) {
 	return batches
 }
 
-// appendRaftEntriesAndFinalize appends n batches with two syncs and finalizes the segment.
+// appendRaftEntriesAndFinalize appends one batch, then n-1 batches that share a sync, and finalizes
+// the segment.
 func appendRaftEntriesAndFinalize(w *Writer, n int) error {
 	for _, part := range []int{1, n - 1} {
 		if err := w.Append(makeRaftEntryBatches(w.NextTxID()-1, part)...); err != nil {
@@ -51,7 +52,8 @@ func appendRaftEntriesAndFinalize(w *Writer, n int) error {
 	return w.Finalize()
 }
 
-// An entry's index, term and kind are read back, both sequentially and by offset.
+// A Raft entry's index, term and kind read back unchanged, both in a sequential read and when the
+// batch is read by its offset.
 func TestRaftEntryRoundTrip(t *testing.T) {
 	fs := vfs.NewMem()
 	w := newReplicatedLog(t, fs)

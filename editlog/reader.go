@@ -138,7 +138,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	if sum := crc32.Checksum(body, dfs.Castagnoli); sum != h.checksum {
 		return nil, r.classifyEndOfLog(fmt.Sprintf("batch checksum is %08x, computed %08x", h.checksum, sum))
 	}
-	// The checksum matches, so a parse error means that the batch was written wrongly, not torn.
+	// The checksum matches, so any error from here on is corruption rather than a torn write.
 	if h.first != r.next {
 		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("batch begins with transaction %d", h.first))
 	}
@@ -178,8 +178,8 @@ type preallocTracker struct {
 	chunk   int64
 	size    int64 // expected file length, including preallocation not yet synced
 	durable int64 // minimum file length that must survive a crash
-	// known reports that the file's length can be predicted. It is false once preallocation has
-	// failed or the segment has ended.
+	// known reports whether the segment file's minimum length can be computed. It becomes false
+	// after a batch that records a failed preallocation or marks the end of the segment.
 	known bool
 }
 
@@ -227,10 +227,10 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 	return &TornError{Segment: r.seg.Name, Offset: r.offset, Bytes: garbage, TxID: r.next}
 }
 
-// scanTailForSyncMarker scans the part of a segment that follows the last valid batch, and returns
-// the length of the non-zero data there. Each batch header records up to which offset the file had
-// been synced. If headers in that part show that the invalid data had been synced, it also returns
-// the last of them, and otherwise the zero header.
+// scanTailForSyncMarker looks for evidence that the invalid data at r.offset was once synced, and
+// is therefore corrupt rather than torn. The evidence is a later batch header whose synced-up-to
+// offset (its sync marker) is past r.offset. It returns the last such header, or the zero header,
+// and the length of the non-zero data from r.offset on.
 //
 // It runs only once, at the end of an in-progress segment.
 func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, err error) {

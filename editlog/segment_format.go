@@ -8,8 +8,9 @@ import (
 	"redoubt/dfs"
 )
 
-// Version is the newest format version that this package reads and writes. A non-HA edit log is
-// written in the older versionStandalone, so that older releases can read it.
+// Version is the newest segment format version that this package reads and writes. A non-HA
+// NameNode writes the older version 2 (versionStandalone), so that older releases can read its edit
+// log.
 const (
 	Version           = 3
 	versionStandalone = 2
@@ -88,8 +89,8 @@ type Header struct {
 	Fill    int64 // preallocation chunk size in bytes; 0 if none or unknown
 }
 
-// encodeSegmentHeader returns the headerSize-byte encoding of h. The IDs must have passed
-// validateClusterIDLengths.
+// encodeSegmentHeader encodes h in headerSize bytes. Its cluster and block pool IDs must have
+// passed validateClusterIDLengths.
 func encodeSegmentHeader(h Header) []byte {
 	b := make([]byte, headerSize)
 	copy(b, segmentMagic[:])
@@ -111,7 +112,7 @@ func encodeSegmentHeader(h Header) []byte {
 }
 
 // decodeSegmentHeader checks the magic number, the version and the checksum, in that order, and
-// decodes the header. The caller checks the cluster.
+// decodes the header. It does not check which cluster the segment belongs to.
 func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) {
 	le := binary.LittleEndian
 	if len(b) < 12 || !bytes.Equal(b[:8], segmentMagic[:]) {

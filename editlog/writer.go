@@ -60,7 +60,7 @@ type Writer struct {
 	err   error
 }
 
-// zeroes is the data that all Writers preallocate with. It is never modified.
+// zeroes is written to segment files to preallocate space. It is shared and never modified.
 var zeroes [DefaultPreallocSize]byte
 
 // Create atomically creates an empty in-progress segment and opens it for appending. It overwrites
@@ -153,8 +153,8 @@ func (w *Writer) Append(batches ...*Batch) error {
 	return nil
 }
 
-// writeBatchesAndSync appends encoded batches and syncs once. It preallocates more zeros whenever a
-// batch reaches the end of the file; preallocTracker relies on this rule.
+// writeBatchesAndSync appends encoded batches and syncs once. Whenever a batch reaches the end of
+// the file, it extends the file with zeros. preallocTracker assumes exactly this growth rule.
 func (w *Writer) writeBatchesAndSync(bufs [][]byte) error {
 	end, filled := w.offset, w.preallocEnd
 	for _, buf := range bufs {
@@ -241,8 +241,8 @@ func (w *Writer) Close() error {
 // Name returns the path of the in-progress segment.
 func (w *Writer) Name() string { return path.Join(w.dir, InProgressSegmentName(w.first)) }
 
-// FinalizeAt finalizes a non-empty in-progress segment whose valid data ends at offset end. It
-// truncates the file there and renames it. It is safe to repeat after a crash.
+// FinalizeAt finalizes a non-empty in-progress segment. It truncates the file at the given offset,
+// where the valid data ends, and renames it. It is safe to repeat after a crash.
 func FinalizeAt(fs vfs.FS, dir string, seg Segment, end int64, last dfs.TxID) error {
 	if !seg.InProgress || last < seg.First || end < headerSize {
 		return fmt.Errorf("editlog: cannot finalize %s at transaction %d, offset %d", seg.Name, last, end)
@@ -310,8 +310,8 @@ func finalizeSegment(fs vfs.FS, dir string, seg Segment, file vfs.File, seed uin
 	return nil
 }
 
-// CopySegmentPrefix copies a segment up to transaction last, which must end a batch, to a new
-// finalized segment.
+// CopySegmentPrefix copies the records of seg, up to and including the given transaction, to a new
+// finalized segment. That transaction must be the last one in its batch.
 func CopySegmentPrefix(fs vfs.FS, dir string, seg Segment, last dfs.TxID) error {
 	r, err := OpenReader(fs, dir, seg, nil)
 	if err != nil {

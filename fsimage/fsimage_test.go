@@ -26,8 +26,8 @@ var cluster = dfs.ClusterInfo{ClusterID: "CID-1", PoolID: "BP-1", NamespaceID: 9
 
 type sectionData map[string][][]byte
 
-// sampleSections returns sections with compressible, incompressible, empty and small chunks, and
-// their names.
+// sampleSections returns fsimage sections for tests, and the sections' names. They contain
+// compressible, incompressible, empty and small chunks.
 func sampleSections() (sectionData, []string) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	noise := make([]byte, 5000)
@@ -48,7 +48,8 @@ func (s sectionData) toSections(names []string) []dfs.Section {
 		list = append(list, dfs.Section{Name: name, Write: func(emit func([]byte) error) error {
 			var scratch []byte
 			for _, c := range s[name] {
-				scratch = append(scratch[:0], c...) // reuse one buffer, to check that emit does not retain chunks
+				// Reuse one buffer, to check that the image writer does not retain chunks.
+				scratch = append(scratch[:0], c...)
 				if err := emit(scratch); err != nil {
 					return err
 				}
@@ -163,7 +164,7 @@ func verifyImage(fs vfs.FS, name string) error {
 	return r.Verify()
 }
 
-// Flipping any byte of an image is reported, and a file truncated at any offset is rejected.
+// The reader detects a flipped byte anywhere in an fsimage, and truncation at any offset.
 func TestCorruptionOfAnyByteIsDetected(t *testing.T) {
 	want, names := sampleSections()
 	fs := newMemFS(t)
@@ -272,8 +273,8 @@ func TestPurgeOldAndQuarantineCorruptImages(t *testing.T) {
 	require.Empty(t, list)
 }
 
-// A power failure at any I/O of Write leaves the old image, or both the old and the new one, but
-// never a partial image.
+// A power failure at any point while an fsimage is written never leaves a partial image. The old
+// image survives, and the new one is either complete or absent.
 func TestCrashDuringWriteLeavesNoPartialImage(t *testing.T) {
 	want, names := sampleSections()
 	want["inodes"] = want["inodes"][:2]
@@ -406,7 +407,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// newBenchmarkSections returns about mib MiB of data that resembles inode records.
+// newBenchmarkSections returns fsimage sections of about the given size, with inode-like data.
 func newBenchmarkSections(mib int) []dfs.Section {
 	rng := rand.New(rand.NewPCG(3, 4))
 	chunks := make([][]byte, 16)

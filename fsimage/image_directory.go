@@ -85,8 +85,8 @@ func Quarantine(fs vfs.FS, dir, name string) (string, error) {
 	return to, nil
 }
 
-// PurgeOldImages removes old images, keeping the given number (at least one). It returns the
-// retained images, newest first. An error leaves those intact, so the caller can continue.
+// PurgeOldImages removes all but the newest numToKeep images (at least one is kept). It returns the
+// retained images, newest first. They are intact even if it returns an error.
 func PurgeOldImages(fs vfs.FS, dir string, numToKeep int) (retained []Image, err error) {
 	list, err := ListImages(fs, dir)
 	if err != nil {

@@ -71,7 +71,7 @@ type index struct {
 	Sections  []section
 }
 
-// section is one section's entry in the index.
+// section is the entry in an fsimage's index that lists the chunks of one section.
 type section struct {
 	_struct bool `codec:",toarray"` //lint:ignore U1000 the codec reads its tag
 	Name    string

@@ -29,10 +29,12 @@ type Reader struct {
 	decoders sync.Pool // pool of *zstd.Decoder
 }
 
-// Open opens the image name in dir, reads its index, and checks that every byte of the file is
-// accounted for. Chunks are checked when they are read. If want is not nil, the image must
-// belong to that cluster. The errors are ErrNotImage, *VersionError, *CorruptError,
-// *ClusterError, or the file system's own.
+// Open opens the named fsimage in dir and reads its index of chunks. It checks that the chunks
+// leave no gaps in the file; their contents are verified only when read. If want is not nil, the
+// image must belong to that cluster.
+//
+// The errors are ErrNotImage, *VersionError, *CorruptError, *ClusterError, or the file system's
+// own.
 func Open(fs vfs.FS, dir, name string, want *dfs.ClusterInfo) (*Reader, error) {
 	full := path.Join(dir, name)
 	file, err := fs.Open(full)

@@ -17,7 +17,7 @@ import (
 	"redoubt/vfs"
 )
 
-// Info identifies the state that an image holds.
+// Info identifies an fsimage by its cluster, its last transaction and a hash of the saved state.
 type Info struct {
 	TxID    dfs.TxID   // last transaction included in the image
 	Digest  dfs.Digest // hash of the state machine's state as of TxID
@@ -29,7 +29,7 @@ type WriteOptions struct {
 	// Parallel is the number of goroutines that compress chunks. 0 means 1: all work runs on the
 	// caller's goroutine, which leaves the other CPUs free to serve requests.
 	Parallel int
-	// Raw stores chunks uncompressed.
+	// Raw disables the compression of chunks.
 	Raw bool
 }
 
@@ -101,8 +101,8 @@ func encodeImage(file io.Writer, info Info, sections []dfs.Section, opt WriteOpt
 	return Result{Bytes: w.end + int64(len(idx)) + footerSize, Raw: w.raw}, w.out.Flush()
 }
 
-// writeSections writes the sections sequentially. One section makes up nearly all of an image, so
-// only the chunks within a section are compressed concurrently.
+// writeSections writes an fsimage's sections one after another. Writing them concurrently would
+// gain little, because a single section makes up nearly all of an image.
 func (w *writer) writeSections(sections []dfs.Section, indexEntries []section) error {
 	for i, s := range sections {
 		indexEntries[i].Name = s.Name
@@ -142,7 +142,8 @@ func (w *writer) writeSection(s dfs.Section, indexEntry *section) error {
 		}
 		owned := buffers.Get().(*[]byte)
 		*owned = append((*owned)[:0], b...)
-		workers.Go(func() error { // blocks until a worker is free, which bounds the buffered chunks
+		// Block until a compression worker is free. This limits the chunks held in memory.
+		workers.Go(func() error {
 			defer buffers.Put(owned)
 			return store(i, *owned)
 		})
@@ -166,8 +167,8 @@ func (w *writer) firstError() error {
 // the sleep, up to 15 ms without Gosched, and up to 9 ms with both.
 const yieldSleep = 50 * time.Microsecond
 
-// yieldChunkSize is the minimum size of a chunk before which the image writer yields the CPU to
-// other goroutines.
+// yieldChunkSize is a threshold in bytes. Before writing a chunk at least this large, the image
+// writer yields the CPU to other goroutines.
 const yieldChunkSize = 16 << 10
 
 // compressAndWriteChunk compresses and writes one chunk. In single-goroutine mode it first yields

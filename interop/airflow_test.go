@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// airflowPython returns the Python of a virtual environment with Airflow. Airflow pins many
-// packages, so other tests don't share it.
+// airflowPython returns the path of a Python interpreter with Airflow installed. It has its own
+// virtual environment, because Airflow pins many package versions.
 func airflowPython(t *testing.T) string {
 	cache, err := os.UserCacheDir()
 	require.NoError(t, err)

@@ -82,7 +82,7 @@ func createPopulatedClusterDir(t *testing.T, fill func(c cluster), args ...strin
 	return dir
 }
 
-// startRedoubtInDir is startRedoubt on a directory that may already hold a cluster.
+// startRedoubtInDir starts a Redoubt minicluster in dir, which may hold an earlier cluster's data.
 func startRedoubtInDir(t *testing.T, dir string, args ...string) cluster {
 	args = append([]string{"minicluster", "--dir", dir, "--rpc-port", "0", "--http-port", "0", "-D", "dfs.namenode.fs-limits.min-block-size=0"}, args...)
 	out := startProcess(t, exec.Command(programPath(t, "fs"), args...))

@@ -56,7 +56,7 @@ var buildPrograms = sync.OnceValues(func() (string, error) {
 	return dir, nil
 })
 
-// programPath returns the path of one of Redoubt's commands.
+// programPath returns the path of a Redoubt binary, such as "fs".
 func programPath(t testing.TB, name string) string {
 	dir, err := buildPrograms()
 	require.NoError(t, err)

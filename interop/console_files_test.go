@@ -37,7 +37,7 @@ func (b *browser) submitForm(button string, values map[string]string) string {
 	})`, text, button))
 }
 
-// checkFileBrowser exercises the console's file operations.
+// checkFileBrowser exercises the file operations of the web console.
 func (b *browser) checkFileBrowser(t *testing.T, dir string) {
 	text := b.visitPage("#/files/h")
 	for _, name := range []string{"<script>document.title='owned'<", "U+0009", "U+0007", "U+202E", "' onclick='x"} {
@@ -98,7 +98,7 @@ func (b *browser) checkErasureCodedFile(uri string) {
 	require.Regexp(b.t, `Erasure-coded block groups\s+1\n`, overview)
 }
 
-// checkPagination pages through a long directory to its end and back.
+// checkPagination pages through a long directory listing in the web console, to its end and back.
 func (b *browser) checkPagination() {
 	text := b.visitPage("#/files/many")
 	for _, from := range []int{0, listingPageSize, 2 * listingPageSize} {

@@ -18,8 +18,8 @@ import (
 
 var updateScreenshots = flag.Bool("pictures", false, "keep how the console looks now")
 
-// checkScreenshots compares pages with golden screenshots at three widths, using the fixed data in
-// testdata/console.
+// checkScreenshots compares the web console's pages with golden screenshots at three window widths.
+// The pages show the fixed data in testdata/console.
 func (b *browser) checkScreenshots(t *testing.T, url string) {
 	responses, err := os.ReadFile("testdata/console/responses.json")
 	require.NoError(t, err)
@@ -60,7 +60,7 @@ func (b *browser) checkChartTimeAxis() {
 	require.Greater(b.t, width, 950.)
 }
 
-// checkStartupProgress checks the page of a NameNode that is loading its namespace.
+// checkStartupProgress checks the web console of a NameNode that is still loading its namespace.
 func (b *browser) checkStartupProgress() {
 	b.visitPage("#/activity")
 	evalJS[int](b, `said.overview = { Starting: { percentComplete: 0.5, phases: [
@@ -91,8 +91,8 @@ func downsampleScreenshot(full image.Image) *image.Gray {
 	return small
 }
 
-// compareScreenshot compares an image with a golden file. To allow for other fonts, the mean
-// difference may be 1% of the range from black to white.
+// compareScreenshot compares an image with a golden file. To allow for other fonts, pixel
+// brightness may differ by 1% on average.
 func compareScreenshot(t *testing.T, file string, got *image.Gray) {
 	t.Helper()
 	if *updateScreenshots {

@@ -16,8 +16,8 @@ import (
 
 var consoleAt = flag.String("console", "", "address of a large NameNode's console, for TestConsoleSpeed")
 
-// timingScript is JavaScript that measures the milliseconds until the first screen and until the
-// whole page are painted, after an action (drawn) or a navigation (loaded).
+// timingScript is JavaScript that measures two times in milliseconds: until a page's first paint,
+// and until it is complete. Its function drawn times a user action, and loaded times a navigation.
 const timingScript = `
 const painted = () => new Promise((done) => requestAnimationFrame(() => // behind the frame, and before what the page does next
 	scheduler.postTask(() => done(performance.now()), { priority: 'user-blocking' })));
@@ -78,8 +78,8 @@ func TestConsoleSpeed(t *testing.T) {
 	}
 }
 
-// paintTimes holds, by action, the times until the first screen and until the whole page is
-// painted.
+// paintTimes maps each web console action to its measurements. A measurement is two times in
+// milliseconds: until the page's first paint, and until the page is complete.
 type paintTimes map[string][][]float64
 
 const speedRounds = 5

@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// browser is a page in a real Chromium, with the errors that it has logged.
+// browser drives one tab of a real Chromium, and collects the errors that the page logs.
 type browser struct {
 	t   testing.TB
 	ctx context.Context
@@ -95,7 +95,7 @@ func evalJS[T any](b *browser, expression string) T {
 	return result
 }
 
-// pageTextPromise is a JavaScript promise of the current page's text once it has loaded.
+// pageTextPromise is JavaScript that waits for the current page to load and returns its text.
 const pageTextPromise = `new Promise((done, fail) => {
 	const end = Date.now() + 10000;
 	const look = () => document.querySelector('main h1') && !document.querySelector('main[aria-busy]') ? done(document.querySelector('main').innerText)
@@ -111,11 +111,11 @@ func (b *browser) visitPage(fragment string) string {
 	return evalJS[string](b, fmt.Sprintf("location.hash = %s; %s", address, pageTextPromise))
 }
 
-// hostileNames are file names that must be rendered as plain text.
+// hostileNames are file names with HTML or control characters, which the console must escape.
 var hostileNames = []string{"<script>document.title='owned'</script>", `"><img src=x onerror=document.title='owned'>`, "tab\tand\x07bell", "\u202etxt.exe", "' onclick='x"}
 
-// TestConsole checks every page on narrow, medium and wide screens, in light and dark mode. All
-// checks share one cluster and one browser.
+// TestConsole checks every page of the web console at three screen widths, in light and dark mode.
+// All checks share one cluster and one browser.
 func TestConsole(t *testing.T) {
 	chromium, dir := findBrowser(t), t.TempDir()
 	var axe string
@@ -180,7 +180,8 @@ func (b *browser) checkHadoopURLRedirects(server string) {
 // listingPageSize is the number of entries per directory page in these tests.
 const listingPageSize = 8
 
-// checkAllPages opens a server's console, checks every page of its menu, and returns their links.
+// checkAllConsolePages checks every page in the menu of a server's web console, and returns their
+// links.
 func (b *browser) checkAllPages(url string) []string {
 	b.t.Helper()
 	b.runActions(chromedp.Navigate(url))
@@ -201,7 +202,7 @@ func (b *browser) checkAllPages(url string) []string {
 	return pages
 }
 
-// setColorScheme makes the browser prefer a colour scheme and reduced motion.
+// setColorScheme switches the browser to "light" or "dark" mode. It also requests reduced motion.
 func (b *browser) setColorScheme(scheme string) {
 	b.t.Helper()
 	_, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
@@ -239,7 +240,8 @@ func (b *browser) checkKeyboardNavigation() {
 	evalJS[int](b, "document.querySelector('[type=search]').focus(); 0")
 	press("listen")
 	require.Equal(b.t, "#/log?level=WARN&find=listen", evalJS[string](b, "location.hash"))
-	evalJS[int](b, "document.querySelector('.menu').focus(); 0") // narrow screens have a menu button
+	// focus the button that opens the menu on narrow screens.
+	evalJS[int](b, "document.querySelector('.menu').focus(); 0")
 	press(kb.Enter)
 	require.Equal(b.t, "Overview", press(kb.Tab))
 	press(kb.Enter)

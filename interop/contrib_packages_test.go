@@ -16,15 +16,15 @@ import (
 var rust = flag.Bool("rust", false, "run the recipe for Rust, whose client takes a minute to compile")
 var docker = flag.Bool("docker", false, "run TestTestcontainersRunsDockerImage, which makes an image and starts it")
 
-// copyContribDir copies a directory of contrib to a temporary one, so that builds leave the source
-// tree clean.
+// copyContribDir makes a temporary copy of a subdirectory of contrib/, so that building there
+// leaves the source tree clean.
 func copyContribDir(t *testing.T, name string) (dir string) {
 	dir = t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join("..", "contrib", name))))
 	return dir
 }
 
-// runInDir runs a command in dir, with REDOUBT_FS naming the fs binary, and returns its output.
+// runInDir runs a command in dir and returns its output. It sets REDOUBT_FS to the fs binary.
 func runInDir(t *testing.T, dir string, env []string, command ...string) (string, error) {
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	cmd.Dir = dir
@@ -73,8 +73,8 @@ func TestRustContribTestsPass(t *testing.T) {
 	require.Contains(t, out, "2 passed")
 }
 
-// TestTestcontainersRunsDockerImage builds the Docker image, saves it as make dist does, loads it
-// from that file and runs the cluster in a real container.
+// TestTestcontainersRunsDockerImage builds the Docker image and saves it to a file, as "make dist"
+// does. It then loads that file and runs a cluster in a real container.
 func TestTestcontainersRunsDockerImage(t *testing.T) {
 	if !*docker {
 		t.Skip("makes an image and starts it, for minutes: -docker runs it")

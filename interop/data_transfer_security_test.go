@@ -73,7 +73,7 @@ func (s *secureTransferCluster) newCommand(program, tool string, args ...string)
 	return cmd
 }
 
-// mustRun runs a tool of "./hadoop" or of Redoubt's binary, and requires it to succeed.
+// mustRun runs a subcommand of program ("./hadoop" or a Redoubt binary), which must succeed.
 func (s *secureTransferCluster) mustRun(program, tool string, args ...string) string {
 	cmd, stderr := s.newCommand(program, tool, args...), &bytes.Buffer{}
 	cmd.Stderr = stderr
@@ -115,8 +115,8 @@ func (s *secureTransferCluster) newGoClient() *hdfs.Client {
 	return c
 }
 
-// TestDataTransferAtEachSASLProtectionLevel has several HDFS clients take turns at each protection
-// level. Each reads the file that the previous one wrote through a pipeline of two DataNodes.
+// TestDataTransferAtEachSASLProtectionLevel runs several HDFS clients at each protection level.
+// Each client reads a file that the previous client wrote through a pipeline of two DataNodes.
 func TestDataTransferAtEachSASLProtectionLevel(t *testing.T) {
 	for _, c := range []struct {
 		name     string

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPythonDocExamplesRun runs the examples in docs/guides/python.md and docs/guides/spark.md verbatim,
-// each page against a cluster on the ports that it names.
+// TestPythonDocExamplesRun runs the examples in docs/guides/python.md and docs/guides/spark.md
+// verbatim. Each document gets a cluster on the ports that its examples use.
 func TestPythonDocExamplesRun(t *testing.T) {
 	ownNetwork := []string{"unshare", "-rn", "sh", "-c", `ip link set lo up && exec "$@"`, "sh"}
 	if exec.Command(ownNetwork[0], append(ownNetwork[1:], "true")...).Run() != nil {
@@ -41,8 +41,8 @@ func TestPythonDocExamplesRun(t *testing.T) {
 
 var codeFence = regexp.MustCompile("(?m)^ *```.*$")
 
-// writeDoctestFile copies a page without its code fences, which doctest would take for expected
-// output, and returns the copy's path. Line numbers stay the same.
+// writeDoctestFile copies a Markdown file for Python's doctest, and returns the copy's path. It
+// blanks the code fence lines, which doctest would take for expected output.
 func writeDoctestFile(t *testing.T, page string) string {
 	text, err := os.ReadFile(filepath.Join("..", "docs", page))
 	require.NoError(t, err)
@@ -52,8 +52,8 @@ func writeDoctestFile(t *testing.T, page string) string {
 	return file
 }
 
-// TestHadoopDocExamplesRun runs the sessions in docs/getting-started/clients.md in a shell with Hadoop's
-// commands.
+// TestHadoopDocExamplesRun runs the shell examples in docs/getting-started/clients.md, with the
+// hadoop and hdfs commands on the PATH.
 func TestHadoopDocExamplesRun(t *testing.T) {
 	skipWithoutHadoop(t)
 	script, err := filepath.Abs("hadoop")

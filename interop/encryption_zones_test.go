@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newKMSConfigDir creates the configuration that both KMS implementations read. The user eve is
-// denied all keys.
+// newKMSConfigDir creates a configuration directory for Hadoop's or Redoubt's key server. Its ACLs
+// deny the user "eve" access to all keys.
 func newKMSConfigDir(t *testing.T) string {
 	dir := t.TempDir()
 	writeSiteXML(t, filepath.Join(dir, "core-site.xml"))

@@ -28,8 +28,8 @@ type haBenchCluster struct {
 	conf, uri   string
 	rpc, web    []string
 	startupTime time.Duration // cluster startup time, including formatting
-	// hostPIDs returns the PIDs of NameNode i and of the daemons that would share its host. allPIDs
-	// returns the PIDs of the whole nameservice.
+	// hostPIDs returns the PIDs of NameNode i and of the daemons that run on its machine in a real
+	// deployment. allPIDs returns the PIDs of the whole nameservice.
 	hostPIDs func(i int) []int
 	allPIDs  func() []int
 	restart  func(i int) // restarts NameNode i and waits until it could become active

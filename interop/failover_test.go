@@ -55,8 +55,7 @@ func (p *loadProcess) readLine(t testing.TB) string {
 	return strings.TrimSpace(line)
 }
 
-// sendControlCommand sends a command to the load generator process and parses the numbers in its
-// reply.
+// sendControlCommand sends a line to the load generator process, and scans its reply into results.
 func (p *loadProcess) sendControlCommand(t testing.TB, request string, results ...any) {
 	_, err := io.WriteString(p.in, request+"\n")
 	require.NoError(t, err)
@@ -74,8 +73,7 @@ func (p *loadProcess) waitForProgress(t testing.TB, opCount int) {
 	})
 }
 
-// stopAndVerify stops the workload, which then checks the cluster against its acknowledged
-// operations.
+// stopAndVerify stops the load generator, which then verifies all its acknowledged operations.
 func (p *loadProcess) stopAndVerify(t testing.TB) {
 	require.NoError(t, p.in.Close())
 	rest, err := io.ReadAll(p.out)
@@ -85,7 +83,7 @@ func (p *loadProcess) stopAndVerify(t testing.TB) {
 }
 
 // TestClientsSurviveNameNodeFailoverUnderLoad runs unmodified clients while the active NameNode is
-// killed, transfers leadership and is suspended. They must see nothing worse than a pause.
+// killed, transfers leadership or is suspended. The clients may stall, but must not fail.
 func TestClientsSurviveNameNodeFailoverUnderLoad(t *testing.T) {
 	skipWithoutHadoop(t)
 	n := startHACluster(t, 3, 3)
@@ -210,7 +208,8 @@ func (c *haCluster) startGoClientLoad(t *testing.T) (end func(killed int)) {
 	}
 }
 
-// isNoAvailableNameNodes reports whether colinmarc/hdfs is currently avoiding all NameNodes.
+// isNoAvailableNameNodesError reports whether err is the Go client's "no available namenodes"
+// error.
 func isNoAvailableNameNodes(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "no available namenodes")
 }

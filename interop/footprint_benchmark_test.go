@@ -17,8 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// firstWriteCost is the time and memory that a NameNode and a DataNode need from empty directories
-// to their first file.
+// firstWriteCost is the time and memory needed to set up a new cluster and write its first file.
 type firstWriteCost struct {
 	took, cpu time.Duration
 	memoryMB  int

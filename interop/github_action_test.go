@@ -29,8 +29,8 @@ type actionManifest struct {
 	}
 }
 
-// TestGitHubAction emulates GitHub's runner: it runs the steps of contrib/action and then a step
-// that uses the cluster, once with a released binary and once built from source.
+// TestGitHubAction runs the GitHub Action in contrib/action on an emulated runner, and then uses
+// the cluster that it started. It tests both a released binary and a build from source.
 func TestGitHubAction(t *testing.T) {
 	t.Run("release", func(t *testing.T) {
 		dir, err := distDir()
@@ -71,7 +71,7 @@ func runGitHubActionSteps(t *testing.T, host, ref string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, f), nil, 0o644))
 		env = append(env, "GITHUB_"+f+"="+filepath.Join(dir, f))
 	}
-	// The steps' processes inherit this pipe, so it stays open until the last of them has exited.
+	// Every process that the GitHub Action starts inherits this pipe, so EOF means that all exited.
 	ended, alive, err := os.Pipe()
 	require.NoError(t, err)
 	var groups []int

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// goClientModules are the directories of modules that require an old and the newest release of
-// colinmarc/hdfs.
+// goClientModules lists two Go module directories. One pins an old release of the client
+// colinmarc/hdfs, and the other pins the newest.
 var goClientModules = map[string]string{"old": ".", "newest": "goclient"}
 
 // TestGoClientSuite runs colinmarc/hdfs's own test suite from the module cache against Redoubt,
@@ -27,8 +27,8 @@ func TestGoClientSuite(t *testing.T) {
 
 const goClientModule = "github.com/colinmarc/hdfs/v2"
 
-// goClientSourceDir downloads the release of colinmarc/hdfs that a module requires, and returns its
-// directory.
+// goClientSourceDir downloads the version of colinmarc/hdfs that moduleDir's go.mod pins, and
+// returns the directory of its source.
 func goClientSourceDir(t *testing.T, moduleDir string) string {
 	dir, err := exec.Command("go", "list", "-C", moduleDir, "-f", "{{.Dir}}", goClientModule).Output()
 	require.NoError(t, err)

@@ -83,8 +83,7 @@ func TestGoClientSupportsEveryCall(t *testing.T) {
 	require.Positive(t, fs.Capacity)
 }
 
-// closeWriterWithRetry closes w, retrying while replication is pending, as the client's own tool
-// does.
+// closeWriterWithRetry closes w, and retries while the file's last block is still replicating.
 func closeWriterWithRetry(t *testing.T, w *hdfs.FileWriter) {
 	for range 200 {
 		err := w.Close()

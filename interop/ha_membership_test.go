@@ -30,7 +30,8 @@ func TestStandaloneNameNodeConvertsToHAAndBack(t *testing.T) {
 		_, err := n.nameNodes[i].Process.Wait()
 		require.NoError(t, err)
 	}
-	file := func(name string) { // writes a file, and checks that the pre-HA file is readable
+	// This helper writes a file, and checks that the file written before enabling HA is readable.
+	file := func(name string) {
 		r := n.runHadoopWithHAConf(t, "fs", "-put", "/etc/hostname", name)
 		require.Zero(t, r.code, r.err)
 		r = n.runHadoopWithHAConf(t, "fs", "-cat", "/alone")

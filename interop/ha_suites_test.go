@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The HDFS HA tests that run against Redoubt, in the syntax of Suites.java: "-" excludes tests that
-// use Hadoop's server internals, and "+" selects only the named ones. docs/contributing/testing.md
-// states the reason for each class.
+// The HDFS HA test classes that run against Redoubt. "Class-a,b" skips the methods a and b, which
+// use Hadoop's server internals, and "Class+a,b" runs only those methods.
+// docs/contributing/testing.md states the reason for each class.
 var (
 	haSuites = []string{
 		"TestMultiObserverNode",
@@ -36,9 +36,9 @@ var (
 	allHA = flag.Bool("suites.ha", false, "run all of HDFS's tests of several NameNodes that can run, not only the quick ones")
 )
 
-// TestHASuitesFromHadoopPass runs haSuites in one JVM. Hadoop's ObserverReadProxyProvider must
-// never get a stale read from Redoubt's observers, whichever NameNodes are active, observing or
-// down. A failover must be invisible to writers, lease recovery and retried calls.
+// TestHASuitesFromHadoopPass runs Hadoop's own HA tests against Redoubt, in one JVM. They check
+// that observer reads are never stale, and that a failover does not disturb writers, lease recovery
+// or retried calls.
 func TestHASuitesFromHadoopPass(t *testing.T) {
 	t.Parallel()
 	args := append(slices.Clone(jvmFlags), "-Dminidfs.binary="+programPath(t, "fs"), "-cp", compileTestClasses(t, "minidfs-ha"), "Suites")

@@ -18,10 +18,9 @@ var (
 	keyInTable    = regexp.MustCompile(`\{Name: "([^"]+)"`)
 )
 
-// TestConstantsFileMatchesHadoop reads from Hadoop's classes the constants that Redoubt also has:
-// enum values, names, classes and defaults. They are stored in testdata/constants.txt, so that
-// internal/wire/clientrpc and config can check them without a JVM. REDOUBT_UPDATE=1 rewrites the
-// file.
+// TestConstantsFileMatchesHadoop checks testdata/constants.txt against the enum values, names and
+// defaults in Hadoop's jars. Other packages compare Redoubt's constants with that file, so they
+// need no JVM. REDOUBT_UPDATE=1 rewrites the file.
 func TestConstantsFileMatchesHadoop(t *testing.T) {
 	skipWithoutHadoop(t)
 	args := append([]string{"java", "PrintConstants.java"}, referencedJavaClasses(t)...)

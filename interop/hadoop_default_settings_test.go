@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSettingsAreAllKnown checks that the generated docs/reference/configuration.md classifies each key in
-// Hadoop's default configuration files exactly once.
+// TestSettingsAreAllKnown checks that each key in Hadoop's default configuration files is listed
+// exactly once in docs/reference/configuration.md.
 func TestSettingsAreAllKnown(t *testing.T) {
 	skipWithoutHadoop(t)
 	jars, err := hadoopJars()
@@ -43,14 +43,14 @@ func TestSettingsAreAllKnown(t *testing.T) {
 	t.Logf("%d keys have a verdict", counted)
 }
 
-// documentedKey matches a key in the first column of a table or alone in a list item.
+// documentedKey matches a configuration key that starts a Markdown table row or is a list item.
 var documentedKey = regexp.MustCompile("(?m)^(?:\\| |- )`([^`]+)`(?: \\||$)")
 
 // otherFileSystemKeys matches the keys in core-default.xml for file systems other than HDFS, which
 // are not listed individually.
 var otherFileSystemKeys = regexp.MustCompile(`^(fs\.(s3a|azure|abfss?|wasbs?|adl|gs|obs|ftp|har|viewfs|AbstractFileSystem)\b.*|fs\..*\.impl|adl\..*|ftp\..*|fs\.client\.htrace.*|hadoop\.htrace.*)$`)
 
-// deprecatedKeys are keys in the default files that are documented under their new names.
+// deprecatedKeys are old keys in Hadoop's defaults that Redoubt documents under their new names.
 var deprecatedKeys = map[string]bool{"dfs.web.ugi": true, "fs.default.name": true, "io.bytes.per.checksum": true, "hadoop.ssl.server.conf": true, "hadoop.ssl.client.conf": true}
 
 func readConfigKeysFromJar(t *testing.T, dir, jar, file string) map[string]bool {

@@ -53,8 +53,9 @@ func TestHDFSStripedSuites(t *testing.T) {
 	require.GreaterOrEqual(t, requireJUnitSuitesPass(t, miniDFSClassPath(t), stripedSuites, ""), 70)
 }
 
-// requireJUnitSuitesPass runs each suite in its own JVM, to isolate Kerberos logins, and fails on
-// any test failure. It returns the number of tests that passed. flags are passed to fs minicluster.
+// requireJUnitSuitesPass runs each suite in its own JVM, to isolate Kerberos logins, and requires
+// success. It returns the number of tests passed. flags are options for the "fs minicluster"
+// command.
 func requireJUnitSuitesPass(t *testing.T, classPath, suites, flags string) (passed int) {
 	for _, suite := range strings.Fields(suites) {
 		out, err := newJUnitCommand(t, classPath, "org.apache.hadoop.hdfs.SuiteRunner", []string{"org.apache.hadoop.hdfs." + suite},

@@ -88,8 +88,8 @@ func miniDFSClassPath(t *testing.T) string { return compileTestClasses(t, "minid
 // testHDFSSite is the hdfs-site.xml that Hadoop's tests run with.
 const testHDFSSite = `<configuration><property><name>dfs.namenode.fs-limits.min-block-size</name><value>0</value></property></configuration>`
 
-// compileTestClasses compiles the sources in dir and returns a class path with them ahead of
-// Hadoop's jars.
+// compileTestClasses compiles the Java sources in dir. It returns a class path on which the
+// compiled classes precede Hadoop's jars.
 func compileTestClasses(t *testing.T, dir string) string {
 	skipWithoutHadoop(t)
 	jars, err := hadoopJars()
@@ -109,8 +109,7 @@ func compileTestClasses(t *testing.T, dir string) string {
 	return classes + ":" + jars + "/*"
 }
 
-// newJUnitCommand returns a java command that runs a main class, with Redoubt's fs binary for its
-// clusters.
+// newJUnitCommand returns a java command for JUnit tests that start Redoubt miniclusters.
 func newJUnitCommand(t *testing.T, classPath, mainClass string, arguments []string, jvmOptions ...string) *exec.Cmd {
 	args := slices.Concat(jvmFlags, []string{"-Dredoubt.fs=" + programPath(t, "fs")}, jvmOptions, []string{"-cp", classPath, mainClass}, arguments)
 	run := exec.Command("java", args...)

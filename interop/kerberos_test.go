@@ -74,7 +74,7 @@ func (s userShell) mustFail(name string, args ...string) string {
 	return out
 }
 
-// secureCluster is a running `fs minicluster --secure` with its superuser's shell.
+// secureCluster is a minicluster with Kerberos. It runs commands as the superuser.
 type secureCluster struct {
 	userShell
 	URI, HTTP, Dir, Conf, User string
@@ -101,13 +101,15 @@ func (c *secureCluster) shellWithTokenFile(file string) userShell {
 
 var protectionLevels = []string{"authentication", "integrity", "privacy"}
 
-// Hadoop's shell works with a ticket and with a token, and Hadoop and Redoubt can renew and cancel
-// each other's tokens.
+// Hadoop's shell works with a Kerberos ticket and with a delegation token. Hadoop's and Redoubt's
+// tools can renew and cancel each other's tokens.
 func TestKerberosWithHadoop(t *testing.T) {
 	skipWithoutHadoop(t)
 	t.Parallel()
 	for _, setup := range []struct{ level, nameNodes string }{{"privacy", "3"}, {"integrity", "1"}, {"authentication,integrity", "1"}, {"authentication", "1"}} {
-		t.Run(strings.ReplaceAll(setup.level, ",", " or "), func(t *testing.T) { // avoid a comma in the token file's path, where Hadoop splits it
+		// Keep commas out of the subtest's name: it ends up in a token file path, which Hadoop
+		// splits at commas.
+		t.Run(strings.ReplaceAll(setup.level, ",", " or "), func(t *testing.T) {
 			if setup.level != "privacy" {
 				skipUnlessSecureTestsEnabled(t)
 			}

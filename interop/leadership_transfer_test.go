@@ -14,9 +14,10 @@ import (
 
 var handovers = flag.Int("leaders.handovers", 0, "measure so many handovers under Hadoop's client for each way to hand over; 0: not at all")
 
-// TestClientStallDuringLeadershipTransfer prints how long Hadoop's client stalls when leadership is
-// transferred by Redoubt's haadmin, by Hadoop's, or by stopping the leader. Hadoop's haadmin runs
-// in a warm JVM, because starting one takes all CPUs for a second. The test asserts nothing.
+// TestClientStallDuringLeadershipTransfer prints how long Hadoop's client stalls during a Raft
+// leadership transfer. It tries three triggers: Redoubt's haadmin, Hadoop's haadmin, and stopping
+// the leader. Hadoop's haadmin reuses a JVM, whose startup would skew the result. It asserts
+// nothing.
 func TestClientStallDuringLeadershipTransfer(t *testing.T) {
 	if *handovers == 0 {
 		t.Skip("-leaders.handovers N measures, for a minute")

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestMapReduceJobRuns submits a job with Hadoop's own code: JobResourceUploader stages it on the
-// cluster as for YARN, and LocalJobRunner runs it with its input and output there.
+// TestMapReduceJobRuns runs a MapReduce job whose input and output are in Redoubt. Hadoop uploads
+// the job's resources as it would for YARN, but runs the job with LocalJobRunner.
 func TestMapReduceJobRuns(t *testing.T) {
 	t.Parallel()
 	classPath := mapReduceClassPath(t)
@@ -31,7 +31,7 @@ func TestMapReduceJobRuns(t *testing.T) {
 	require.Equal(t, "output [_SUCCESS, part-r-00000]\na=3 is=2 rose=3\n", submit("local"))
 }
 
-// mapReduceClassPath returns the class path of the job submitter.
+// mapReduceClassPath compiles the program that submits a MapReduce job, and returns its class path.
 func mapReduceClassPath(t *testing.T) string {
 	skipWithoutHadoop(t)
 	jars, err := hadoopJars()

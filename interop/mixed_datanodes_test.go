@@ -127,8 +127,8 @@ func TestMixedHadoopAndRedoubtDataNodes(t *testing.T) {
 	t.Run("Kill", m.testDataNodeKills)
 }
 
-// testBlockRecovery leaves files unclosed until a Hadoop DataNode and a Redoubt DataNode have each
-// been the primary of a block recovery that involves both kinds.
+// testBlockRecovery recovers blocks that have replicas on both Hadoop and Redoubt DataNodes. It
+// repeats until each kind of DataNode has been the primary of a recovery.
 func (m *mixedCluster) testBlockRecovery(t *testing.T) {
 	shell := hadoopFsShell{t, m.cluster}
 	const most = 24
@@ -162,8 +162,8 @@ func (m *mixedCluster) writeFileWithoutClosing(t *testing.T, name string, data [
 	require.NoError(t, c.Close())
 }
 
-// testDataNodeKills kills a DataNode of each kind with SIGKILL while a writer and a reader are
-// active.
+// testIOSurvivesDataNodeKills kills a Hadoop and a Redoubt DataNode with SIGKILL during a write and
+// a read.
 func (m *mixedCluster) testDataNodeKills(t *testing.T) {
 	read := randomBytes(9 << 20)
 	require.Zero(t, m.runRedoubtTool(t, currentUser(t), string(read), "fs", "-D", "dfs.replication=4", "-put", "-", "/read").code)
@@ -240,8 +240,8 @@ func (m *mixedCluster) verifyFileWithBothShells(t *testing.T, name string, want 
 	hadoopFsShell{t, m.cluster}.requireFileContents(want, name)
 }
 
-// testReplication checks that replicas are copied from each kind of DataNode to the other, and that
-// both delete excess ones.
+// testReplication checks that Hadoop and Redoubt DataNodes copy replicas to each other, and that
+// both delete excess replicas.
 func (m *mixedCluster) testReplication(t *testing.T) {
 	shell := hadoopFsShell{t, m.cluster}
 	want := map[string][]byte{}

@@ -36,8 +36,8 @@ func TestNNThroughputBenchmark(t *testing.T) {
 	}
 }
 
-// writeBenchmarkConf writes a configuration with which the benchmark logs its result, and returns
-// its directory.
+// writeNNThroughputConf returns a new configuration directory that makes NNThroughputBenchmark log
+// its results.
 func writeBenchmarkConf(t *testing.T) string {
 	dir := t.TempDir()
 	for name, text := range map[string]string{

@@ -28,8 +28,8 @@ type benchmarkResults map[string][]float64
 
 const cpuKeyPrefix = "CPU of "
 
-// runNameNodeBench runs fs bench namenode and records its results. The pids are those of the
-// NameNodes under load.
+// runNameNodeBench runs the "fs bench namenode" command and records its results. pids lists the
+// NameNode processes whose CPU time is measured.
 func (b benchmarkResults) runNameNodeBench(t testing.TB, uri string, pids []int, ops string, args ...string) {
 	args = append([]string{"bench", "namenode", "--client", "batch", "--json", "--fs", uri, "--ops", ops, "--server-pid", strings.Trim(strings.ReplaceAll(fmt.Sprint(pids), " ", ","), "[]")}, args...)
 	out, err := exec.Command(programPath(t, "fs"), args...).Output()

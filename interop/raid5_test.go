@@ -19,7 +19,7 @@ import (
 
 var raid5All = flag.Bool("raid5", false, "run all suites of the contract under RAID5 too, not only those that write, and HDFS's own")
 
-// raid5ContractSuites are the contract suites that create, modify and delete blocks.
+// raid5ContractSuites are the Hadoop file system contract suites that write or delete blocks.
 var raid5ContractSuites = []string{"Append", "Concat", "Create", "Delete", "MultipartUploader", "Open", "Rename", "RootDirectory", "VectoredRead"}
 
 // fastEncodingSettings make the cluster encode parity immediately.
@@ -70,8 +70,8 @@ func waitForCondition(t testing.TB, description string, timeout time.Duration, d
 	}
 }
 
-// TestRAID5PassesFileSystemContract runs the file system contract while the cluster encodes blocks
-// into parity groups.
+// TestRAID5PassesFileSystemContract runs Hadoop's file system contract suites while the cluster
+// computes RAID-5 parity for their blocks.
 func TestRAID5PassesFileSystemContract(t *testing.T) {
 	t.Parallel()
 	classes := buildContractTestClassPath(t)
@@ -126,8 +126,8 @@ func (s hadoopFsShell) run(tool string, args ...string) (code int, out string) {
 	return r.code, r.out + r.err
 }
 
-// fsckParitySection requires a healthy fsck of the whole namespace and returns its section on
-// parity groups.
+// fsckParityGroupReport runs fsck on the whole namespace, which must be healthy, and returns the
+// report's section on RAID-5 parity groups.
 func (s hadoopFsShell) fsckParitySection() string {
 	out := s.mustRun("fsck", "/", "-files", "-blocks", "-locations")
 	require.Contains(s.t, out, "The filesystem under path '/' is HEALTHY")

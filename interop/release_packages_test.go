@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// distDir returns a directory with the output of make dist for this machine, or $DIST if it is set.
+// distDir returns $DIST if it is set, or else a directory of release packages from "make dist".
 var distDir = sync.OnceValues(func() (string, error) {
 	if made := os.Getenv("DIST"); made != "" {
 		return made, nil
@@ -46,7 +46,7 @@ exec chroot . sh -euc 'cd; ! command -v go; '"$1"
 `
 
 // runScriptWithoutGoToolchain runs a script with no Go toolchain and an empty home directory. The
-// packages are in /dist, and the repository directory tests is at /tests.
+// script sees the release packages at /dist, and the given repository directory at /tests.
 func runScriptWithoutGoToolchain(t *testing.T, tests, script string) string {
 	if err := exec.Command("unshare", "--mount", "true").Run(); err != nil || os.Getuid() != 0 {
 		t.Skip("only root can make a machine to install packages on")
@@ -135,8 +135,8 @@ const installGuideScript = `
 		echo hello | runuser -u hdfs -- fs -put - /greeting
 		fs -cat /greeting'`
 
-// TestSystemPackages installs Redoubt system-wide with dpkg, with rpm, and with make when Go is not
-// on the PATH, as is common under sudo.
+// TestSystemPackages installs Redoubt system-wide with dpkg, rpm and make. The make command must
+// work without Go on the PATH, as is common under sudo.
 func TestSystemPackages(t *testing.T) {
 	for name, install := range map[string]string{
 		"make": "make -s -C /tests install install-systemd | grep 'in /usr/local/bin'",

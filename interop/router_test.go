@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestRouterFederatesTwoClusters puts Hadoop's router in front of two clusters, with mount points
-// that change the path.
+// TestRouterFederatesTwoClusters puts Hadoop's federation router in front of two Redoubt clusters.
+// Its mount points differ from the paths that they map to.
 func TestRouterFederatesTwoClusters(t *testing.T) {
 	skipWithoutHadoop(t)
 	jars, err := exec.Command("./hadoop", "fetch-router").Output()

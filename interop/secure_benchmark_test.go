@@ -108,8 +108,8 @@ func (c *secureBenchCluster) writeConfig(t *testing.T, realm *secureCluster) {
 	c.userShell, c.samples = realm.withEnv("HADOOP_CONF_DIR="+dir), map[string][]float64{}
 }
 
-// serverCommand returns the command for Hadoop's NameNode or DataNode class, or for the
-// corresponding Redoubt binary.
+// serverCommand returns the command that formats or runs a Hadoop or Redoubt server. javaClass is
+// "NameNode" or "DataNode", and subcommand is "format" or "run".
 func (c *secureBenchCluster) serverCommand(javaClass, subcommand string) *exec.Cmd {
 	name := strings.ToLower(javaClass)
 	if strings.HasPrefix(c.name, "Redoubt") {

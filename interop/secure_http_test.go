@@ -37,8 +37,8 @@ func (c *secureWebCluster) runCurl(args ...string) string {
 	return c.mustRun("curl", append([]string{"-sS", "--noproxy", "*", "--cacert", filepath.Join(c.dir, "tls", "ca.pem")}, args...)...)
 }
 
-// withoutKerberosTicket returns a view of the cluster for a user with extra environment variables
-// and no ticket.
+// withoutKerberosTicket returns a copy of c that runs commands with no Kerberos ticket, and with
+// the given extra environment variables.
 func (c *secureWebCluster) withoutKerberosTicket(env ...string) *secureWebCluster {
 	other := *c
 	other.userShell = c.withEnv("KRB5CCNAME=FILE:" + filepath.Join(c.dir, "none")).withEnv(env...)
@@ -133,8 +133,8 @@ func TestTLSWorksWithJavaKeyStores(t *testing.T) {
 	}
 }
 
-// A browser signs in with a token, signs out, and signs in automatically with a ticket. The console
-// must show the user.
+// A browser signs in to the web console with a token, signs out, and signs in automatically with a
+// Kerberos ticket. The console must show who is signed in.
 func TestSecureConsoleSignInAndOut(t *testing.T) {
 	chromium := findBrowser(t)
 	c := startSecureWebCluster(t)

@@ -34,8 +34,8 @@ func TestShell(t *testing.T) {
 	t.Run("BlockFiles", func(t *testing.T) { verifyBlockFilesWithHadoop(t, ours) })
 }
 
-// runShellCompatibilityCases runs the command cases of package shelltest. Hadoop's shell must give
-// the same results on both clusters, and Redoubt's shell must match them.
+// runShellCompatibilityCases runs the test cases of package shelltest. Hadoop's shell must get the
+// same results from a Hadoop and a Redoubt cluster, and Redoubt's shell must match them.
 func runShellCompatibilityCases(t *testing.T, hadoop, redoubt cluster) {
 	oracle, err := filepath.Abs("hadoop")
 	require.NoError(t, err)
@@ -56,8 +56,8 @@ func runShellCompatibilityCases(t *testing.T, hadoop, redoubt cluster) {
 	t.Logf("%d lines compared", lines)
 }
 
-// compareDataAndChecksums writes with one shell and reads with the other, and compares file
-// checksums with those of Hadoop's cluster.
+// compareDataAndChecksums checks that Hadoop's and Redoubt's shells can read each other's files,
+// and that file checksums match those of a Hadoop cluster.
 func compareDataAndChecksums(t *testing.T, hadoop, redoubt cluster) {
 	const block = 1 << 20
 	dir := t.TempDir()
@@ -108,8 +108,8 @@ func compareDataAndChecksums(t *testing.T, hadoop, redoubt cluster) {
 	}
 }
 
-// compareDFSAdminReport compares the labels of dfsadmin -report, line by line, across shells and
-// clusters.
+// compareDFSAdminReport checks that "dfsadmin -report" prints the same field names with Hadoop's
+// and Redoubt's shells and clusters.
 func compareDFSAdminReport(t *testing.T, hadoop, redoubt cluster) {
 	labels := func(r commandResult) []string {
 		require.Zero(t, r.code, "%s%s", r.out, r.err)

@@ -15,7 +15,8 @@ import (
 
 var runEngines = flag.Bool("engines", false, "run the programs that take half a minute of processor time or more, each: YARN, Flink, Iceberg, Hive, Spark's streams, Airflow, NiFi, Trino")
 
-// skipUnlessEngineTestsEnabled skips a test that is too slow for CI, unless -engines is set.
+// skipUnlessEngineTestsEnabled skips a slow test of a compute engine, such as Flink or Hive, unless
+// the -engines flag is set.
 func skipUnlessEngineTestsEnabled(t *testing.T) {
 	if !*runEngines {
 		t.Skip("takes half a minute of processor time or more: -engines runs it")
@@ -25,8 +26,8 @@ func skipUnlessEngineTestsEnabled(t *testing.T) {
 // sparkPackage is the PySpark pip package that docs/guides/spark.md installs.
 const sparkPackage = "pyspark==4.3.0"
 
-// buildComputeEngineClassPath fetches the jars of a program that runs on HDFS, compiles its test
-// class, and returns the class path.
+// buildComputeEngineClassPath fetches the jars of a compute engine such as Flink, compiles javaFile
+// against them, and returns the class path.
 func buildComputeEngineClassPath(t *testing.T, engine, javaFile string, artifacts ...string) string {
 	jars, err := exec.Command("./hadoop", append([]string{"fetch-jars", engine}, artifacts...)...).Output()
 	if err != nil {

@@ -20,7 +20,7 @@ var (
 	stripedSync = flag.Bool("striped-sync", false, "with -striped-speed: Hadoop's datanodes sync each block at its end, as Redoubt's always do")
 )
 
-// stripedBenchmark is one client on one cluster of nine DataNodes, with its measurements.
+// stripedBenchmark measures one client's erasure-coded reads and writes on a nine-DataNode cluster.
 type stripedBenchmark struct {
 	name string
 	shellPair
@@ -31,8 +31,8 @@ type stripedBenchmark struct {
 }
 
 // TestStripedSpeed prints the throughput of writing, reading and degraded reading (three DataNodes
-// down) of one RS-6-3 file. It alternates both clients on both clusters, whose servers are separate
-// processes. The first round warms up the JVMs and is discarded. It asserts nothing.
+// down) of one RS-6-3 file. It runs Hadoop's and Redoubt's clients against a cluster of each kind.
+// The first round warms up the JVMs and is discarded. It asserts nothing.
 func TestStripedSpeed(t *testing.T) {
 	if *stripedMiB == 0 {
 		t.Skip("-striped-speed MIB measures")

@@ -109,8 +109,8 @@ func (s shellPair) createECDir(l ecLayout) string {
 	return dir
 }
 
-// writeFilesWithBothShells has each shell write files of the given sizes and append to a file that
-// the other shell wrote.
+// writeFilesWithBothShells writes files of the given sizes with Hadoop's shell and with Redoubt's.
+// Each shell also appends to a file that the other wrote.
 func (s shellPair) writeFilesWithBothShells(dir string, sizes []int) {
 	for _, size := range sizes {
 		data := randomBytes(size)
@@ -137,8 +137,8 @@ func (s shellPair) verifyFilesWithBothShells() {
 	}
 }
 
-// compareFileChecksums returns each file's MD5 and composite CRC checksums. Both shells must report
-// the same values, and the composite CRC must match the data.
+// compareFileChecksums returns each file's MD5 and composite CRC checksums. Hadoop's and Redoubt's
+// shells must report the same values, and the composite CRC must match the data.
 func (s shellPair) compareFileChecksums() string {
 	s.t.Helper()
 	names := slices.Sorted(maps.Keys(s.files))
@@ -179,8 +179,8 @@ func (l ecLayout) expectedMD5Checksum(data []byte) string {
 	return fmt.Sprintf("%x", padded(groups))
 }
 
-// verifyECParityAndChecksums has both shells verify the parity of all files, and compares their
-// checksums with expectedMD5Checksum.
+// verifyECParityAndChecksums verifies the parity of all erasure-coded files with Hadoop's and
+// Redoubt's shells. It also compares each file's checksum with a locally computed one.
 func (s shellPair) verifyECParityAndChecksums(l ecLayout) {
 	s.t.Helper()
 	for path, data := range s.files {
@@ -194,8 +194,8 @@ func (s shellPair) verifyECParityAndChecksums(l ecLayout) {
 	}
 }
 
-// checkDistCpAndBackup copies an erasure-coded directory with a replicated subdirectory, by distcp
-// and by backup.
+// checkDistCpAndBackup checks that the distcp and backup commands correctly copy an erasure-coded
+// directory that has a replicated subdirectory.
 func (s shellPair) checkDistCpAndBackup(dir string) {
 	s.requireSuccess(s.runRedoubtShell("fs -mkdir %s/plain %[1]s/below", dir))
 	s.requireSuccess(s.runHadoopShell("ec -setPolicy -path %s/plain -replicate", dir))
@@ -310,8 +310,8 @@ func TestRedoubtClientStripesFilesOnHadoop(t *testing.T) {
 	t.Log(r.err)
 }
 
-// compareStripedCommandErrors compares the output of both shells for commands that are unsupported
-// or invalid on striped files.
+// compareStripedCommandErrors checks that Hadoop's and Redoubt's shells print the same errors for
+// commands that are invalid on striped files.
 func (s shellPair) compareStripedCommandErrors(dir string) {
 	s.requireSuccess(s.runRedoubtShell("fs -touchz /replicated"))
 	for _, line := range []string{
@@ -339,9 +339,8 @@ func TestStripedReadWithMissingBlocks(t *testing.T) {
 	require.True(t, s.requireSuccess(s.runRedoubtShell("fs -cat %s/f", dir)) == string(data))
 }
 
-// Hadoop's, Redoubt's and the Rust client write files with each erasure coding policy and read each
-// other's files. Then m of the k+m DataNodes are killed during a write, and all files must stay
-// readable.
+// The Hadoop, Redoubt and Rust clients read each other's files under each erasure coding policy.
+// Then one DataNode per parity unit is killed during a write, and all files must stay readable.
 func TestThreeClientsReadEachOthersStripedFiles(t *testing.T) {
 	skipUnlessStripedTestsEnabled(t)
 	for _, l := range []ecLayout{{"rs", 6, 3, 1 << 20}, {"rs", 3, 2, 1 << 20}, {"rs-legacy", 6, 3, 1 << 20}, {"xor", 2, 1, 1 << 20}, {"rs", 10, 4, 1 << 20}, {"rs", 4, 3, 64 << 10}} {
@@ -368,8 +367,8 @@ func TestThreeClientsReadEachOthersStripedFiles(t *testing.T) {
 	}
 }
 
-// runRustClient has hdfs-native read all files, optionally after writing one of each size. It
-// supports only the "rs" codec.
+// runRustClient reads all test files with the Rust client hdfs-native. If mode is "write", it first
+// writes files of several sizes. It does nothing for codecs other than "rs".
 func (s shellPair) runRustClient(l ecLayout, mode string) {
 	if l.codec != "rs" {
 		return
@@ -389,8 +388,8 @@ func (s shellPair) runRustClient(l ecLayout, mode string) {
 	require.NoError(s.t, err, "%s", out)
 }
 
-// TestStripedFilesWithTransferTools tests the commands and HTTP endpoints that transfer data, with
-// striped files on Redoubt.
+// TestStripedFilesWithTransferTools checks that distcp, backup, WebHDFS and HttpFS work with
+// erasure-coded files on Redoubt.
 func TestStripedFilesWithTransferTools(t *testing.T) {
 	skipUnlessStripedTestsEnabled(t)
 	p := startProcessCluster(t, 5)

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// runTwoTableWriters runs two programs that concurrently add rows to a table, and returns their
-// output and the names of all rows. Each row is committed by a rename, which must fail if the
-// target exists.
+// runConcurrentTableWriters runs two programs that concurrently add rows to an Iceberg or Delta
+// table. It returns their output and the names of the expected rows. Their commits rely on a rename
+// failing if its target exists.
 func runTwoTableWriters(t *testing.T, newWriter func(name, commits string) *exec.Cmd) (outputs []string, rowNames string) {
 	const commits = 15
 	var rows []string

@@ -101,8 +101,8 @@ func megabytesPerSecondSince(since time.Time) float64 {
 	return webSpeedMiB << 20 / 1e6 / time.Since(since).Seconds()
 }
 
-// measureRedoubtClientThroughput is like measureWebHDFSThroughput, but runs Redoubt's client as a
-// separate process.
+// measureRedoubtClientThroughput returns the write and read speed, in MB/s, of Redoubt's client
+// running as a separate process.
 func measureRedoubtClientThroughput(t *testing.T, uri string) (write, read float64) {
 	bench := exec.Command(programPath(t, "fs"), "bench", "io", "-fs", uri, "--files", "1", "--mib", strconv.Itoa(webSpeedMiB), "--replication", "1", "--reads", "2")
 	bench.Stderr = os.Stderr

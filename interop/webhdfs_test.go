@@ -55,8 +55,8 @@ func TestRecordedWebHDFSResponses(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 }
 
-// TestWebHDFSFromPython runs the common Python clients against a NameNode with DataNodes, and
-// against an HttpFS gateway.
+// TestWebHDFSFromPython runs popular Python WebHDFS clients against a cluster, both directly and
+// through an HttpFS gateway.
 func TestWebHDFSFromPython(t *testing.T) {
 	py := pipInstall(t, "hdfs==2.7.3", "fsspec", "requests")
 	c := startRedoubt(t, "--datanodes", "2")

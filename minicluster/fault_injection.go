@@ -22,7 +22,7 @@ func (n *Node) Start(ctx context.Context) error { return n.in.Start(ctx) }
 // Restart stops the node and starts it again.
 func (n *Node) Restart(ctx context.Context) error { return n.in.Restart(ctx) }
 
-// Pause blocks the node's traffic until Resume. Connections stay open, so peers only time out.
+// Pause blocks the node's network traffic until Resume. Peers see timeouts, not closed connections.
 func (n *Node) Pause() { n.in.Pause() }
 
 // Resume undoes Pause.
@@ -47,7 +47,7 @@ func (n *Node) Disk(i int) Disk { return n.in.Disk(i) }
 type Link interface {
 	Disconnect() // Disconnect breaks all connections and refuses new ones
 	Reconnect()  // Reconnect restores a link that was cut
-	// SetLimits limits the link's bandwidth and delays each direction. Zero means no limit.
+	// SetLimits limits the link's bandwidth and adds latency in each direction. Zero means none.
 	SetLimits(bytesPerSecond int64, latency time.Duration)
 }
 

@@ -47,7 +47,7 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// Config configures a cluster. The zero value is a temporary one with a NameNode and 4 DataNodes.
+// Config configures a cluster. The zero value means one NameNode, 4 DataNodes and temporary data.
 type Config struct {
 	// Dir is the data directory; a cluster restarted on the same Dir keeps its files. If Dir is
 	// empty, the cluster uses a temporary directory that is never synced and that Close removes.

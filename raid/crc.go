@@ -14,7 +14,7 @@ import (
 // concatenation therefore follows from the CRCs and lengths of its parts, with a few dozen
 // multiplications for any n.
 
-// Polynomial is a 32-bit CRC's generator, bit-reversed as in hash/crc32: bit 31 represents x^0.
+// Polynomial is the generator polynomial of a 32-bit CRC, bit-reversed as in hash/crc32.
 type Polynomial uint32
 
 // The polynomials of the supported replica checksums.
@@ -89,11 +89,11 @@ func (p Polynomial) Join(firstCRC, secondCRC uint32, secondLen int64) uint32 {
 	return p.multiplyModulo(p.zeroPaddingMultiplier(secondLen), firstCRC) ^ secondCRC
 }
 
-// Joiner combines CRCs quickly, with four table lookups, when the appended part has a fixed length.
-// A 128 MiB block with 512-byte chunks needs 262144 such combinations.
+// Joiner is a lookup table that quickly computes the CRC of two concatenated parts from their CRCs.
+// The second part has a fixed length, such as the 512 bytes of a checksum chunk.
 type Joiner [4][256]uint32
 
-// NewJoiner returns a Joiner that appends the CRCs of parts of the given length in bytes.
+// NewJoiner returns a lookup table for combining a CRC with the CRC of the next partLen bytes.
 func (p Polynomial) NewJoiner(partLen int64) *Joiner {
 	f, t := p.zeroPaddingMultiplier(partLen), new(Joiner)
 	for i := range t {
@@ -110,7 +110,8 @@ func (p Polynomial) NewJoiner(partLen int64) *Joiner {
 	return t
 }
 
-// Join returns the CRC of two concatenated parts. The second must have the Joiner's length.
+// Join returns the CRC of two concatenated parts, given their CRCs. The second part must have the
+// length that was passed to NewJoiner.
 func (jo *Joiner) Join(firstCRC, secondCRC uint32) uint32 {
 	return jo[0][firstCRC&255] ^ jo[1][firstCRC>>8&255] ^ jo[2][firstCRC>>16&255] ^ jo[3][firstCRC>>24] ^ secondCRC
 }
@@ -129,8 +130,8 @@ type Sum struct {
 	Length int64
 }
 
-// ParityCRC computes the CRC32C and the length of a parity block from those of its data blocks. The
-// NameNode, scrubs and reconstructions use it to check a parity block without reading the data.
+// ParityCRC computes the CRC32C and the length of a parity block from those of its data blocks. A
+// parity block can thus be verified without reading the data blocks.
 func ParityCRC(dataBlocks ...Sum) Sum {
 	var n int64
 	for _, m := range dataBlocks {

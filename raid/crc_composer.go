@@ -10,7 +10,8 @@ type CRCComposer struct {
 	chunkJoiner   *Joiner // joins the CRCs of full chunks
 	chunk, stripe int64
 	crc           uint32
-	// stripeBytes counts the bytes that the unfinished CRC covers, and totalBytes all bytes added.
+	// stripeBytes counts the data bytes since the last CRC was output. totalBytes counts all of
+	// them.
 	stripeBytes, totalBytes int64
 	out                     []byte
 }
@@ -22,7 +23,8 @@ func (p Polynomial) NewCRCComposer(chunkSize, stripeSize int64) *CRCComposer {
 	return &CRCComposer{poly: p, chunkJoiner: p.NewJoiner(chunkSize), chunk: chunkSize, stripe: stripeSize}
 }
 
-// Add adds the big-endian chunk CRCs of the next n bytes. Only the final chunk can be partial.
+// Add extends the composed CRC by n bytes of data. sums holds one big-endian CRC for each chunk of
+// that data. Only the final chunk can be partial.
 func (c *CRCComposer) Add(sums []byte, n int64) {
 	for ; n > 0; sums, n = sums[4:], n-c.chunk {
 		next, m := binary.BigEndian.Uint32(sums), min(n, c.chunk)
@@ -51,7 +53,8 @@ func (c *CRCComposer) Reset() {
 // result covers only the current, incomplete stripe.
 func (c *CRCComposer) CRC() uint32 { return c.crc }
 
-// Sum returns the big-endian CRCs, one per full or partial stripe. Empty input yields one CRC.
+// Sum returns the composed CRCs in big-endian form: one for every stripeSize bytes of data (see
+// NewCRCComposer), and one for any remainder. Empty input yields one CRC.
 func (c *CRCComposer) Sum() []byte {
 	if c.stripeBytes > 0 || c.stripe <= 0 || c.totalBytes == 0 {
 		return binary.BigEndian.AppendUint32(c.out[:len(c.out):len(c.out)], c.crc)

@@ -24,7 +24,7 @@ type Code struct {
 	rows [][MaxUnits]byte
 }
 
-// NewCode returns the code for an HDFS codec ("rs", "rs-legacy" or "xor") and the unit counts.
+// NewCode returns the erasure code of an HDFS codec: "rs", "rs-legacy" or "xor".
 func NewCode(codec string, dataUnits, parityUnits int) (*Code, error) {
 	if dataUnits < 1 || parityUnits < 1 || dataUnits > MaxUnits || parityUnits > MaxUnits-dataUnits {
 		return nil, fmt.Errorf("raid: %d data units and %d parity units: a code needs one of each, and has at most %d in all", dataUnits, parityUnits, MaxUnits)
@@ -55,8 +55,8 @@ func NewCode(codec string, dataUnits, parityUnits int) (*Code, error) {
 	return c, nil
 }
 
-// fillRSLegacyMatrix fills the m parity rows of the cyclic rs-legacy code. Column j holds the
-// coefficients of x^(m+j) modulo (x+1)(x+2)(x+4)...
+// fillRSLegacyMatrix fills the m parity rows of the generator matrix for Hadoop's rs-legacy codec.
+// Column j holds the coefficients of x^(m+j) modulo the generator polynomial (x+1)(x+2)(x+4)...
 func fillRSLegacyMatrix(rows [][MaxUnits]byte, dataUnits int) {
 	m := len(rows)
 	g := [MaxUnits]byte{1} // generator polynomial, lowest power first
@@ -66,7 +66,7 @@ func fillRSLegacyMatrix(rows [][MaxUnits]byte, dataUnits int) {
 		}
 		g[0] = gfMul(g[0], root)
 	}
-	rest := g // start with x^m mod g, which is g without its leading term
+	rest := g // x^m modulo the generator polynomial g is g without its leading term
 	for j := range dataUnits {
 		top := rest[m-1]
 		for i := m - 1; i >= 0; i-- {
@@ -140,8 +140,8 @@ func (c *Code) Reconstruct(units [][]byte, have, want []int) error {
 	return nil
 }
 
-// Coefficients returns the factors that reconstruct a lost unit as a linear combination of k
-// others; see Combine. want is the index of the lost unit, and have lists those of the others.
+// Coefficients returns the factors with which Combine reconstructs a lost unit of an erasure-coded
+// stripe. The lost unit's index is in want, and the indices of the available units are in have.
 func (c *Code) Coefficients(have []int, want int) ([]byte, error) {
 	var factors [1][MaxUnits]byte
 	if err := c.solveDecodingCoefficients(factors[:], have, []int{want}); err != nil {
@@ -150,8 +150,8 @@ func (c *Code) Coefficients(have []int, want int) ([]byte, error) {
 	return factors[0][:c.data], nil
 }
 
-// solveDecodingCoefficients computes, for each missing unit in want, the factors that reconstruct
-// it as a linear combination of the available units in have.
+// solveDecodingCoefficients computes how to reconstruct lost units of an erasure-coded stripe. It
+// sets factors[i][j] to the coefficient of the available unit have[j] in the lost unit want[i].
 func (c *Code) solveDecodingCoefficients(factors [][MaxUnits]byte, have, want []int) error {
 	if len(have) != c.data {
 		return fmt.Errorf("raid: %d units are available, but the code needs %d", len(have), c.data)
@@ -207,15 +207,15 @@ func gaussJordanEliminate(eq [][2 * MaxUnits]byte) bool {
 	return true
 }
 
-// MulAdd adds factor times src to dst in GF(256), up to the shorter length. Factor 1 is XOR.
+// MulAdd computes dst[i] ^= factor*src[i] in GF(256), up to the end of the shorter slice.
 func MulAdd(dst []byte, factor byte, src []byte) {
 	if n := min(len(dst), len(src)); n > 0 && factor != 0 {
 		reedsolomon.LowLevel{}.GalMulSliceXor(factor, src[:n], dst)
 	}
 }
 
-// Combine sets dst to the linear combination of parts with the given factors. Short parts are
-// treated as zero-padded and long ones are truncated. The slice dst must not overlap any part.
+// Combine sets dst to the sum of factors[i]*parts[i] in GF(256). Parts shorter than dst count as
+// zero-padded, and longer ones are truncated. The slice dst must not overlap any part.
 func Combine(dst, factors []byte, parts [][]byte) {
 	for at := 0; at < len(dst); at += xorChunkSize {
 		computeLinearCombinationRange(dst, at, xorChunkSize, factors, parts)
@@ -226,8 +226,8 @@ func Combine(dst, factors []byte, parts [][]byte) {
 // that one chunk of every source fits in the L1 cache.
 const combineChunkSize = 2 << 10
 
-// computeLinearCombinations sets each result to a linear combination of parts, with its own row of
-// factors. It reads each part from memory only once.
+// computeLinearCombinations sets each results[i] to the sum over j of factors[i][j]*parts[j] in
+// GF(256). It works in cache-sized chunks, so that each part is read from memory only once.
 func computeLinearCombinations(results [][]byte, factors [][MaxUnits]byte, parts [][]byte) {
 	longest := 0
 	for _, dst := range results {
@@ -242,8 +242,8 @@ func computeLinearCombinations(results [][]byte, factors [][MaxUnits]byte, parts
 	}
 }
 
-// computeLinearCombinationRange sets at most n bytes of dst, starting at offset, to the linear
-// combination of the same bytes of parts.
+// combineByteRange sets dst to the sum of factors[i]*parts[i] in GF(256), but only for up to n
+// bytes starting at offset.
 func computeLinearCombinationRange(dst []byte, offset, n int, factors []byte, parts [][]byte) {
 	dst = dst[offset:min(len(dst), offset+n)]
 	begun := false

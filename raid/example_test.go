@@ -7,8 +7,8 @@ import (
 	"redoubt/raid"
 )
 
-// A lost block is reconstructed from the parity and the other blocks, and the parity's checksum is
-// derived from theirs.
+// A lost block is reconstructed from the parity and the other data blocks. The parity's CRC is
+// computed from the CRCs of the data blocks.
 func Example() {
 	members := [][]byte{[]byte("first"), []byte("the second"), []byte("third")}
 	parity := make([]byte, len("the second")) // the parity is as long as the longest block

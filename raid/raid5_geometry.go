@@ -42,7 +42,7 @@ func (g Geometry) Members() int { return g.Data + 1 }
 // StripeBytes returns the number of data bytes in a full stripe.
 func (g Geometry) StripeBytes() int64 { return int64(g.Data) * g.Unit }
 
-// Location is the position on disk of a contiguous range of a volume.
+// Location says on which disk, and where on it, a byte range of a RAID-5 volume is stored.
 type Location struct {
 	Stripe int64
 	Index  int   // index of the data unit in its stripe, 0 to Data-1
@@ -76,8 +76,8 @@ func (g Geometry) DataIndex(stripe int64, disk int) int {
 	return i
 }
 
-// Locate maps the volume range of length bytes at off to its disk location. The result ends at the
-// stripe unit's boundary, so call Locate again for the rest of the range.
+// Locate returns the disk location of length bytes at offset off of a RAID-5 volume. The result
+// ends at the stripe unit's boundary, so call Locate again for the rest of the range.
 func (g Geometry) Locate(off, length int64) Location {
 	unit, within := off/g.Unit, off%g.Unit
 	stripe, index := unit/int64(g.Data), int(unit%int64(g.Data))

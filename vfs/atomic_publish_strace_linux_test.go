@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// recordingFS records the file system operations of a Publish.
+// recordingFS records the file system operations of an atomic file replacement (Publish).
 type recordingFS struct {
 	FS
 	steps []string
@@ -68,8 +68,8 @@ func writeContentsInTwoCalls(w io.Writer) error {
 
 const publishDirEnv = "REDOUBT_PUBLISH_HERE"
 
-// The test traces Publish on the real disk with strace. The system calls must match the operations
-// of PublishWith, which is the version that the crash tests cover.
+// The crash tests cover PublishWith, but a real disk uses another implementation of atomic file
+// replacement. This test checks with strace that both perform the same operations.
 func TestPublishSyscallsMatchCrashTestedSteps(t *testing.T) {
 	if dir := os.Getenv(publishDirEnv); dir != "" {
 		fs := OS()
@@ -102,7 +102,7 @@ func TestPublishSyscallsMatchCrashTestedSteps(t *testing.T) {
 	require.Equal(t, r.steps, parseOperationsFromStrace(string(trace), dir))
 }
 
-// parseOperationsFromStrace extracts the steps of a Publish in dir from strace output.
+// parseOperationsFromStrace extracts the file operations in dir from the output of strace.
 func parseOperationsFromStrace(trace, dir string) (steps []string) {
 	d := regexp.QuoteMeta(dir)
 	kinds := []struct {

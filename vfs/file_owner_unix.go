@@ -31,7 +31,7 @@ func checkLockFile(f *os.File) error {
 	return nil
 }
 
-// isTrustedUID reports whether files owned by uid are as trustworthy as the process's own.
+// isTrustedUID reports whether uid is root or the process's user, or ownership checks are off.
 func isTrustedUID(uid int) bool { return uid == 0 || uid == os.Geteuid() || skipOwnershipChecks() }
 
 // skipOwnershipChecks reports whether REDOUBT_TRUST_LOCAL_USERS disables the file ownership checks.

@@ -34,7 +34,7 @@ func (g *SyncGroup) Busy() bool {
 	}
 }
 
-// SharedSync is one sync on behalf of all callers that have joined it.
+// SharedSync is one disk sync whose result several concurrent callers share (group commit).
 type SharedSync struct {
 	group   *SyncGroup
 	prev    *SharedSync
@@ -89,7 +89,7 @@ type deviceSyncer struct {
 	SyncGroup
 	threshold    int64        // number of waiters that triggers a whole-device sync; 0 is never
 	waiting      atomic.Int64 // files and directories waiting for a sync
-	backoffUntil atomic.Int64 // end of the backoff, in nanoseconds since clockBase
+	backoffUntil atomic.Int64 // when whole-device syncs may resume, in ns since clockBase
 }
 
 // beginSync returns a function that makes a file or directory durable, normally by calling
@@ -126,12 +126,13 @@ func (d *deviceSyncer) syncAndBackOffIfSlow(sync func() error) error {
 
 // GroupSyncer is a File that can share a sync with other files synced at about the same time.
 type GroupSyncer interface {
-	// BeginSync joins a sync and returns a function that waits for it, which the caller must call.
+	// BeginSync requests a sync of the file, possibly shared with other files. The caller must call
+	// wait, which blocks until the file is durable.
 	BeginSync() (wait func() error)
 }
 
-// SyncFiles makes files durable, like calling Sync on each. Many concurrent callers on one disk
-// share whole-disk syncs, because each separate sync would flush the disk's cache.
+// SyncFiles makes files durable, like calling Sync on each. If many files on one disk are waiting,
+// it syncs the whole disk once instead, which saves flushing the disk's cache for each file.
 func SyncFiles(files ...File) (err error) {
 	waits := make([]func() error, len(files))
 	for i, f := range files {
@@ -150,9 +151,9 @@ func SyncFiles(files ...File) (err error) {
 	return err
 }
 
-// ShareSyncs makes a Mem sync the whole disk once, as the OS file system does, when at least
-// threshold files and directories are waiting for a sync. Each such sync is passed to the function
-// wrap, so that a test can delay it.
+// ShareSyncs enables whole-disk syncs, like Linux's syncfs: once threshold files and directories
+// are waiting, one sync serves them all. Each such sync runs through the function wrap, so that a
+// test can delay it.
 func (m *Mem) ShareSyncs(threshold int, wrap func(sync func() error) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -29,7 +29,8 @@ func deviceSyncerForFD(fd int) *deviceSyncer {
 	return known.(*deviceSyncer)
 }
 
-// BeginSync joins the next syncfs if many files are waiting. Otherwise the file is synced alone.
+// BeginSync returns a function that makes f durable. If many files are waiting for a sync, they
+// share one syncfs call.
 func (f osFile) BeginSync() func() error {
 	var d *deviceSyncer
 	if err := f.withFD(func(fd int) error {

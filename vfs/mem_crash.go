@@ -131,8 +131,8 @@ const (
 )
 
 // dirSyncEffectsLocked returns, for each unsynced change, whether syncing directory d makes it
-// durable. If a change to a name becomes durable, all earlier changes to that name must too, or a
-// crash could bring back an older state.
+// durable. If a change to a directory entry becomes durable, so do all earlier changes to that
+// entry. Otherwise a crash could bring back an older state.
 func (m *Mem) dirSyncEffectsLocked(d *memInode) []int {
 	durableNames := map[dirName]bool{}
 	outcomes := make([]int, len(m.pending))
@@ -163,8 +163,8 @@ func (m *Mem) dirSyncEffectsLocked(d *memInode) []int {
 	return outcomes
 }
 
-// applyToDirEntries applies an add, remove or rename to the directory entries that entriesOf
-// returns: this file system's durable entries, or those of a crash clone.
+// applyToDirEntries applies a file's creation, removal or rename to the affected directories. The
+// function entriesOf returns the map of entries to update for a directory.
 func (c *unsyncedChange) applyToDirEntries(entriesOf func(dir *memInode) map[string]*memInode) {
 	switch c.kind {
 	case effectAdd:
@@ -204,19 +204,20 @@ type Fate uint8
 const (
 	Lost Fate = iota
 	Kept
-	// Torn keeps some sectors of a write. For a cross-directory rename, it keeps the new name
-	// without removing the old one.
+	// Torn means that a change survives in part: only some sectors of a write, or a cross-directory
+	// rename's new name without the removal of the old one.
 	Torn
 )
 
-// Choice is one outcome of a power failure: the Fate of each unsynced change, oldest first. Changes
-// beyond the list are lost. Seed selects the sectors of torn writes.
+// Choice is one outcome of a simulated power failure. Fates says whether each unsynced change,
+// oldest first, is lost, kept or torn; unlisted changes are lost. Seed selects the sectors that
+// survive in torn writes.
 type Choice struct {
 	Fates []Fate
 	Seed  uint64
 }
 
-// String returns one letter per change: - for lost, k for kept, t for torn.
+// String returns one letter per unsynced change: - for lost, k for kept, t for torn.
 func (c Choice) String() string {
 	var b strings.Builder
 	for _, f := range c.Fates {
@@ -324,9 +325,9 @@ func randomCrashOutcome(tearable []bool, rng *rand.Rand) Choice {
 	return c
 }
 
-// CrashClone returns a copy of the disk as it could be found after a power failure now. The
-// original is unaffected, so one run of a program can be crashed at every step. In the clone
-// everything is durable, nothing is locked, and steps count from 0.
+// CrashClone returns a copy of the disk as a power failure at this moment would leave it; choice
+// selects the unsynced changes that survive. The original is unaffected. In the copy everything is
+// durable, nothing is locked, and Steps restarts from 0.
 func (m *Mem) CrashClone(choice Choice) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()

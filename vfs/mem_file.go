@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// memFile is an open file of a Mem.
+// memFile is an open file of the in-memory file system.
 type memFile struct {
 	m      *Mem
 	n      *memInode
@@ -125,7 +125,8 @@ func (f *memFile) Sync() error {
 	return nil
 }
 
-// BeginSync joins a whole-disk sync if ShareSyncs has enabled them.
+// BeginSync returns a function that makes f durable, possibly together with other files; see
+// Mem.ShareSyncs.
 func (f *memFile) BeginSync() func() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()

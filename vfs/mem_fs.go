@@ -18,7 +18,7 @@ import (
 // a step, and CrashClone returns a possible state of the disk afterwards. Relative names are
 // resolved from the root. It is safe for concurrent use.
 type Mem struct {
-	mu       sync.Mutex // guards all fields, nodes and open files
+	mu       sync.Mutex // guards all fields, inodes and open files
 	root     *memInode
 	pending  []*unsyncedChange // unsynced changes, oldest first
 	steps    int
@@ -33,15 +33,15 @@ type Mem struct {
 	wrapSync func(sync func() error) error
 }
 
-// ErrPowerOff is returned by every operation on a Mem after its power has been cut.
+// ErrPowerOff is returned by every operation on a Mem after a simulated power failure.
 var ErrPowerOff = errors.New("vfs: the power is off")
 
-// memInode is a file or a directory of a Mem.
+// memInode is a file or a directory of the in-memory file system.
 type memInode struct {
 	dir     bool
 	link    string // target of a symbolic link
 	links   int
-	mod     int64 // modification time: the step count at the last change
+	mod     int64 // logical modification time: Mem.Steps at the last change
 	entries map[string]*memInode
 	durable map[string]*memInode // synced directory entries, which survive a power failure
 	live    pagedBytes
@@ -65,14 +65,15 @@ func (m *Mem) SetCapacity(bytes int64) {
 	m.capacity = bytes
 }
 
-// Steps returns the number of changes and syncs so far.
+// Steps returns how many operations have modified or synced the file system so far.
 func (m *Mem) Steps() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.steps
 }
 
-// StopAfter cuts the power after n changes and syncs in total; see Steps and ErrPowerOff.
+// StopAfter schedules a simulated power failure after a total of n modifications and syncs (see
+// Steps). Later operations return ErrPowerOff.
 func (m *Mem) StopAfter(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,7 +87,8 @@ func (m *Mem) Stopped() bool {
 	return m.stopped
 }
 
-// countIOStepLocked counts one change or sync, or returns ErrPowerOff if the power is cut.
+// countIOStepLocked counts one modification or sync toward the simulated power failure. It returns
+// ErrPowerOff once the limit set by StopAfter is exceeded.
 func (m *Mem) countIOStepLocked() error {
 	if err := m.cutPowerIfStepLimitExceededLocked(m.steps + 1); err != nil {
 		return err
@@ -95,8 +97,8 @@ func (m *Mem) countIOStepLocked() error {
 	return nil
 }
 
-// cutPowerIfStepLimitExceededLocked simulates a power failure and returns ErrPowerOff if steps, a
-// count of changes and syncs, exceeds the limit set by StopAfter.
+// cutPowerIfDueLocked simulates a power failure and returns ErrPowerOff if the given number of
+// modifications and syncs exceeds the limit set by StopAfter.
 func (m *Mem) cutPowerIfStepLimitExceededLocked(steps int) error {
 	if m.stopAt >= 0 && steps > m.stopAt {
 		m.stopped = true
@@ -405,7 +407,7 @@ func (m *Mem) syncDir(dir string) error {
 	return nil
 }
 
-// Publish atomically replaces a file. The power can be cut between any of its operations.
+// Publish atomically replaces a file. A simulated power failure can interrupt it at any step.
 func (m *Mem) Publish(name string, write func(w io.Writer) error) error {
 	m.mu.Lock()
 	m.temp++
@@ -414,7 +416,7 @@ func (m *Mem) Publish(name string, write func(w io.Writer) error) error {
 	return PublishWith(m, name, temp, write)
 }
 
-// Lock locks a file against other Lock calls on this Mem. A crash clone has no locks.
+// Lock takes an exclusive lock on an in-memory file. Locks do not survive a simulated crash.
 func (m *Mem) Lock(name string) (io.Closer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// lookupLocked returns the node for name. It fails if the last component is a symbolic link.
+// lookupLocked returns the inode for name. It fails if the last component is a symbolic link.
 func (m *Mem) lookupLocked(name string) (*memInode, error) {
 	return m.resolvePathLocked(name, false, 0)
 }
@@ -63,7 +63,7 @@ func (m *Mem) Symlink(target, name string) error {
 	return nil
 }
 
-// SecureDataDir forbids symbolic links below a directory. A Mem has no owners or modes to check.
+// SecureDataDir forbids symbolic links below dir. In-memory files have no owners or modes to check.
 func (m *Mem) SecureDataDir(dir string) (warning string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 )
 
-// NoSync is like OS but never syncs. It is for data that need not survive a power failure.
+// NoSync returns the operating system's file system with syncs disabled, for disposable data.
 func NoSync() FS { return noSyncFS{osFS{perm: DefaultPerm, volatile: true}} }
 
 type noSyncFS struct{ osFS }

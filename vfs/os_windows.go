@@ -76,8 +76,8 @@ func hasFileAncestor(name string) bool {
 	}
 }
 
-// rename renames a file and can replace an open one. MoveFileEx cannot, so it falls back to a
-// rename with POSIX semantics (NTFS since Windows 10 1607).
+// rename renames a file, even if the target is open. If MoveFileEx fails, as it does for an open
+// target, rename retries with POSIX semantics (NTFS since Windows 10 1607).
 func rename(oldName, newName string) error {
 	err := moveFile(oldName, newName)
 	if err != nil {

@@ -47,9 +47,9 @@ func TempFileName(name string, n uint64) string {
 	return dir + "." + base + strconv.FormatUint(n, 10)
 }
 
-// RemoveStaleTempFiles removes the temporary files that a crash during Publish left in dir.
-// baseNames lists the files that were being replaced; see TempFileName. Call it at startup, before
-// any Publish in dir.
+// RemoveStaleTempFiles removes the temporary files that interrupted atomic replacements (Publish)
+// left in dir. baseNames lists the files that were being replaced. Call it at startup, before any
+// call of Publish in dir.
 func RemoveStaleTempFiles(f FS, dir string, baseNames ...string) error {
 	entries, err := f.ReadDir(dir)
 	if err != nil {
@@ -131,7 +131,7 @@ type FlushHinter interface {
 	FlushHint(off, n int64) error
 }
 
-// FlushHint starts write-back of n bytes at off if f can do so.
+// FlushHint starts writing n bytes at offset off to disk without waiting, if f supports that.
 func FlushHint(f File, off, n int64) error {
 	if h, ok := f.(FlushHinter); ok {
 		return h.FlushHint(off, n)

@@ -12,9 +12,9 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// Publish uses renameio with a temporary file in the target's directory, and adds the directory
-// sync that renameio omits. Its steps are those of PublishWith, which the crash tests use;
-// TestPublishSyscallsMatchCrashTestedSteps compares the two.
+// Publish atomically replaces a file. It uses the renameio library, and adds the directory sync
+// that renameio omits. Its steps must match those of PublishWith, which the crash tests cover; see
+// TestPublishSyscallsMatchCrashTestedSteps.
 func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
 	dir, err := openDir("publish", filepath.Dir(name))
 	if err != nil {
@@ -43,8 +43,8 @@ func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
 	return dir.Sync()
 }
 
-// pathOfOpenDir returns a path to an open directory. On Linux it refers to the file descriptor, so
-// the directory cannot be swapped meanwhile.
+// pathOfOpenDir returns a path to an open directory. On Linux the path goes through the file
+// descriptor, so an attacker cannot redirect it by replacing the directory.
 func pathOfOpenDir(dir *os.File) string {
 	if runtime.GOOS == "linux" {
 		byFD := fmt.Sprintf("/proc/self/fd/%d", dir.Fd())

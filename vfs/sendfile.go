@@ -12,11 +12,10 @@ func CanSendfile(conn net.Conn, f File) bool {
 	return own && direct
 }
 
-// Sendfile sends n bytes of f from offset off directly from the page cache, where the OS can, and
-// returns the number of bytes sent. That is less than n if CanSendfile is false or an error occurs.
-// The caller then sends the rest itself, which surfaces the error.
-//
-// Sendfile must not be called concurrently for the same File.
+// Sendfile sends n bytes of f, starting at off, to conn straight from the page cache. It returns
+// the number of bytes sent, which is less than n if CanSendfile is false or an error occurs. The
+// caller should send the rest with ordinary writes, which will report any error. Sendfile must not
+// be called concurrently for the same File.
 func Sendfile(conn net.Conn, f File, off, n int64) int64 {
 	if !CanSendfile(conn, f) {
 		return 0

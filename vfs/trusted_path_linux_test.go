@@ -11,8 +11,8 @@ import (
 	"redoubt/vfs"
 )
 
-// The owner of an ancestor directory swaps an already checked component for a symbolic link. The
-// swap must have no effect.
+// During path resolution, an attacker replaces an already checked directory with a symbolic link.
+// The link must not be followed.
 func TestPathWalkResistsSymlinkSwap(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make a link of another user")

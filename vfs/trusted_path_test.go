@@ -17,8 +17,8 @@ import (
 // otherUID is the ID of another local user.
 const otherUID = 54321
 
-// createDirTreeFromSpec creates files under dir. Each line has a name, an owner and a mode, and for
-// a symbolic link "-> " and its target under dir.
+// createDirTreeFromSpec creates a file tree under dir. Each line of the spec is "NAME OWNER MODE",
+// or "NAME OWNER -> TARGET" for a symbolic link, with paths relative to dir.
 func createDirTreeFromSpec(t *testing.T, dir, tree string) {
 	for line := range strings.Lines(tree) {
 		name, rest, found := strings.Cut(strings.TrimSpace(line), " ")

@@ -222,7 +222,8 @@ func openAtWithRetry(dirFD int, name string, flags int, perm uint32) (fd int, er
 	}
 }
 
-// mkdirAllOnTrustedPath creates a directory and its missing parents, with the checks of pathWalker.
+// mkdirAllOnTrustedPath creates a directory and its missing parents. It rejects a path that an
+// untrusted local user could have created.
 func (o osFS) mkdirAllOnTrustedPath(dir string) error {
 	sync := syncOpenDir
 	if o.volatile {
@@ -259,7 +260,8 @@ func (o osFS) secureDir(dir string) (resolved, warning string, err error) {
 	}
 	if have := fs.FileMode(w.mode) & fs.ModePerm; have != o.perm {
 		err := w.withCurrentDirOpen(func(d *os.File) error { return d.Chmod(o.perm) })
-		// Chmod fails on a root-owned directory, but its mode may already be strict enough.
+		// Tolerate a failed chmod, as on a root-owned directory, if the mode is already strict
+		// enough.
 		if err != nil && have&^o.perm != 0 && !skipOwnershipChecks() {
 			return "", "", fmt.Errorf("%s has mode %04o but must have %04o: %w", dir, have, o.perm, err)
 		}

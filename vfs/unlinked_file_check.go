@@ -6,7 +6,7 @@ import (
 	"os"
 )
 
-// linkChecker is a file or lock that can report whether its name still refers to it.
+// linkChecker is an open file or lock that can detect that it was removed, renamed or replaced.
 type linkChecker interface{ IsLinked() (bool, error) }
 
 // IsLinked reports whether the path under which a File or lock was opened still refers to that
@@ -49,7 +49,7 @@ func (m *Mem) isLinked(name string, n *memInode) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped {
-		return true, nil // the power is off, so the next write fails anyway
+		return true, nil // after a simulated power failure, the next write fails anyway
 	}
 	now, err := m.lookupLocked(name)
 	return err == nil && now == n, nil

@@ -40,17 +40,17 @@ type FS interface {
 	Stat(name string) (Entry, error)
 	// SyncDir makes the entries of a directory durable.
 	SyncDir(dir string) error
-	// Publish atomically and durably replaces the file name with the output of write. It writes and
-	// syncs a temporary file, renames it, and syncs the directory. On failure, name is unchanged
-	// and the temporary file is removed if possible.
+	// Publish atomically and durably replaces the named file with the output of the function write.
+	// It writes and syncs a temporary file, renames it, and syncs the directory. After a failure
+	// before the rename, the file is unchanged and the temporary file is removed if possible.
 	Publish(name string, write func(w io.Writer) error) error
-	// Lock takes an exclusive lock on the file name, creating it if needed. The lock lasts until it
-	// is closed or the process exits. If it is already held, Lock returns ErrLocked.
+	// Lock takes an exclusive lock on the named file, which it creates if needed. The lock lasts
+	// until it is closed or the process exits. If it is already held, Lock returns ErrLocked.
 	Lock(name string) (io.Closer, error)
-	// SecureDataDir prepares an existing directory for durable files. Other users lose access to
-	// it, and no symbolic link below it is followed from then on; the directory itself may be a
-	// link. It rejects a directory that is owned by neither root nor the process's user, or that
-	// remains accessible to others. A non-empty warning describes a weakness in its ancestors.
+	// SecureDataDir protects an existing directory from other local users. They lose access to it,
+	// and no symbolic link below it is followed from then on; the directory itself may be a link.
+	// It rejects a directory that is owned by neither root nor the process's user, or that remains
+	// accessible to others. It returns a warning if another user could replace a parent directory.
 	SecureDataDir(dir string) (warning string, err error)
 	// Usage returns the capacity and the free bytes of the device that holds name.
 	Usage(name string) (Usage, error)

@@ -38,9 +38,9 @@ type Array struct {
 	// superblocks. No write may be acknowledged until it is; otherwise a restart would treat the
 	// failed disk as up to date.
 	superblocksStale atomic.Bool
-	// writeSeq is the sequence number of the last stripe write. It keeps increasing across
-	// restarts, because its upper bits hold the number of the metadata log file, and every startup
-	// begins a new one.
+	// writeSeq is the sequence number of the last stripe write. Its upper bits hold the number of
+	// the current metadata log file. Every startup begins a new log file, so writeSeq keeps
+	// increasing across restarts.
 	writeSeq       atomic.Uint64
 	repaired       atomic.Int64
 	corruptStripes atomic.Int64
@@ -60,7 +60,7 @@ type Array struct {
 	eventMu sync.Mutex // serializes calls of Config.OnEvent
 }
 
-// logState is the position and state of the metadata log.
+// logState tracks how much of the array's metadata log has been written and synced.
 type logState struct {
 	// events counts the changes to the array's disk membership. Each superblock stores it, and at
 	// startup a higher count identifies the newer superblock.
@@ -74,11 +74,12 @@ type logState struct {
 	checkpointSize   int64
 	checkpointAfter  int64
 	batch            []byte // reusable buffer for encoding log batches
-	hasReservedSpace bool   // every disk has the file that reserves space for logging deletions
+	hasReservedSpace bool   // every disk has a placeholder file to delete when the disk fills up
 	closing          bool   // Array.Close has been called
 }
 
-// namespace is the array's in-memory file metadata. Changes are applied to it and then logged.
+// namespace is the array's in-memory file metadata. A change is applied here first, and then
+// written to the metadata log.
 type namespace struct {
 	tree             *dirTree
 	pending          []byte // encoded metadata changes that are not yet written to the log
@@ -92,7 +93,7 @@ type namespace struct {
 	temp        uint64
 	closed      bool
 	spares      []*dirInfo
-	nameLookups int // directory tree walks made to find a file's path; see maxNameLookups
+	nameLookups int // number of file paths looked up for error messages; see maxNameLookups
 }
 
 var errClosed = errors.New("array: closed")

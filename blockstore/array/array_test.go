@@ -235,7 +235,7 @@ func TestReadAhead(t *testing.T) {
 		})
 	}
 	wg.Go(func() {
-		for i := range 50 { // rewriting the same bytes relocates the stripes by copy-on-write
+		for i := range 50 { // each rewrite keeps the contents but moves the stripes on disk
 			off := (i * 100_003) % (4 << 20)
 			if _, err := f.WriteAt(data[off:off+30_000], int64(off)); err != nil {
 				t.Error(err)
@@ -291,7 +291,8 @@ func TestDiskReplacementDuringOverwrite(t *testing.T) {
 	}
 }
 
-// One handle reads all lengths at all offsets, alternating between sequential and random access.
+// One open file returns correct data for reads of many lengths and offsets, while access alternates
+// between sequential and random.
 func TestMixedSequentialAndRandomReads(t *testing.T) {
 	c := configWithDisksOnOneFS(vfs.NewMem(), 3)
 	c.Unit = 512
@@ -305,7 +306,8 @@ func TestMixedSequentialAndRandomReads(t *testing.T) {
 	at := 0
 	for i := range 4000 {
 		if i == 3000 {
-			a.prefetched.Add(maxTotalReadAheadGroups - 2) // simulate other readers using up the read-ahead budget
+			// Pretend that other readers hold nearly all read-ahead buffers.
+			a.prefetched.Add(maxTotalReadAheadGroups - 2)
 		}
 		if r.IntN(5) == 0 {
 			at = r.IntN(len(data))

@@ -44,8 +44,8 @@ type Config struct {
 	// OnEvent, if not nil, is called for every Event, serially. It must not call into the array.
 	OnEvent func(Event)
 
-	// reservedSpace lets tests set how many bytes each disk reserves for logging deletions; 0 means the
-	// default.
+	// reservedSpace overrides, for tests, the bytes that each disk keeps free so that the metadata
+	// log can still record deletions when the disk is full. 0 means the default.
 	reservedSpace int64
 }
 
@@ -54,10 +54,11 @@ type EventKind string
 
 // The kinds of events.
 const (
-	MemberFailed    EventKind = "member failed"    // a disk has failed and is no longer used
-	MemberMissing   EventKind = "member missing"   // a disk was not found at startup
-	MemberStale     EventKind = "member stale"     // a disk was found at startup to have missed writes
-	MemberMoved     EventKind = "member moved"     // a disk was found at startup in a different directory
+	MemberFailed  EventKind = "member failed"  // a disk has failed and is no longer used
+	MemberMissing EventKind = "member missing" // a disk was not found at startup
+	MemberStale   EventKind = "member stale"   // startup found a disk that has missed writes
+	// Startup found a disk at a different path than before.
+	MemberMoved     EventKind = "member moved"
 	RebuildStarted  EventKind = "rebuild started"  // a rebuild onto a replacement or spare disk began
 	RebuildFinished EventKind = "rebuild finished" // the array is fully redundant again
 	RebuildStopped  EventKind = "rebuild stopped"  // an error stopped the rebuild

@@ -199,11 +199,11 @@ type crashScenario struct {
 	run             func(p *crashOracle, a *Array) error
 	anyWriteDurable bool
 	short           bool // run this scenario even under go test -short
-	nested          bool // also simulate crashes during recovery, even without -array.long
-	// secondLoss lists the disks whose loss exceeds the array's redundancy. Reads may then fail,
-	// but must not return wrong data.
+	nested          bool // also crash during crash recovery, even without the -array.long flag
+	// secondLoss lists the disks whose removal would be the array's second lost disk. Reads may
+	// then fail, but must not return wrong data.
 	secondLoss []int
-	diskFails  bool // a disk fails during the run
+	diskFails  bool // a disk fails while the workload runs
 }
 
 func (c crashScenario) arrayConfig(f vfs.FS) Config {
@@ -280,8 +280,8 @@ func (c crashScenario) runCrashTest(t *testing.T) {
 	require.Greater(t, count, int64(50))
 }
 
-// checkAfterCrash checks the array with all disks present, and then with each disk in c.lose
-// missing in turn. Without the flag -array.long, each call removes only one of those disks.
+// checkAfterCrash checks the recovered array with all disks present, and then without one of the
+// disks listed in c.lose. With the -array.long flag, it tries each of those disks in turn.
 func (c crashScenario) checkAfterCrash(p *crashOracle, disk *vfs.Mem, crashIndex int) error {
 	lostDir := ""
 	if _, err := disk.Stat("/away"); err == nil {
@@ -434,8 +434,9 @@ func TestCrashAfterMemberDiskFails(t *testing.T) {
 	crashScenario{n: 3, lose: []int{1}, secondLoss: []int{0, 2}, diskFails: true, setup: writeInitialFiles, run: runFileWorkload, wrap: withFailingDisk(3)}.runCrashTest(t)
 }
 
-// withFailingDisk returns a file system wrapper that makes disk /m1 fail. Each use of the wrapper
-// fails opsPerStep operations later than the one before, modulo 150.
+// withFailingDisk returns a function that wraps a file system so that disk /m1 fails after 40 to
+// 189 operations. Each call of that function delays the failure by opsPerStep more operations,
+// wrapping around within that range.
 func withFailingDisk(opsPerStep int) func(f vfs.FS) vfs.FS {
 	k := 0
 	return func(f vfs.FS) vfs.FS {

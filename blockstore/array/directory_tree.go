@@ -59,7 +59,7 @@ const (
 	recRename recordKind = 4 // rename an entry; fields: old path, new path, time
 	recLink   recordKind = 5 // add a hard link; fields: old path, new path, time
 	recCommit recordKind = 6 // file sync; fields: ID, size, time, locations of moved stripes
-	recNextID recordKind = 7 // set the next file ID; the last record of a log checkpoint
+	recNextID recordKind = 7 // set the next file ID to allocate; ends a checkpoint of the tree
 )
 
 // logRecord is one change to the directory tree, as stored in the metadata log.
@@ -73,7 +73,8 @@ type logRecord struct {
 	moves []int64 // pairs of stripe number and new location, for rewritten stripes
 }
 
-// homeSlot is the location of a stripe stored at its normal offset, not in the copy-on-write area.
+// homeSlot is a special slot number. It means that a stripe is stored at its normal offset, rather
+// than in a slot of the file's copy-on-write area.
 const homeSlot = -1
 
 func newDirTree() *dirTree {
@@ -342,9 +343,9 @@ func (t *dirTree) applyFileSyncRecord(r *logRecord) error {
 	return nil
 }
 
-// applyStripeRelocations returns a copy of slotMap with the given moves applied. The map holds the
-// location of each rewritten stripe in a file's copy-on-write area. It is cheap to copy, because
-// most stripes are never rewritten.
+// applyStripeRelocations returns a copy of slotMap updated with moves, a flat list of pairs: stripe
+// number, new slot. A slot is a position in the file's copy-on-write area. Copying the map is
+// cheap, because most stripes are never rewritten.
 func applyStripeRelocations(slotMap map[int64]int64, moves []int64) map[int64]int64 {
 	next := maps.Clone(slotMap)
 	if next == nil {

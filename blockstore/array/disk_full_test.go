@@ -14,8 +14,8 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// requireDurableFile checks a file of a three-disk array after a power failure and the loss of
-// each disk in turn.
+// requireDurableFile checks that a file in a three-disk array still has the wanted contents after a
+// power failure, whichever single disk is lost.
 func requireDurableFile(t *testing.T, m *vfs.Mem, name string, want []byte) {
 	t.Helper()
 	for _, lost := range []string{"/m0", "/m1", "/m2"} {
@@ -27,7 +27,8 @@ func requireDurableFile(t *testing.T, m *vfs.Mem, name string, want []byte) {
 	}
 }
 
-// When one disk is full, a log batch is written again. A duplicate would end the other disks' logs.
+// If one disk is full, the write of a batch of metadata log records is retried. The other disks
+// must not get the batch twice, because log replay would stop at the duplicate.
 func TestRetriedLogBatchIsNotDuplicated(t *testing.T) {
 	m := newFSWithArrayAndOneFile(t, 3)
 	x := faultfs.New(m)
@@ -74,7 +75,8 @@ func TestFileIsWritableAgainAfterFullDisk(t *testing.T) {
 	}
 }
 
-// A file that cannot be synced may revert to its old contents, or be synced later.
+// After a failed sync, a file may revert to its old contents in a crash, or get its new contents
+// from a later sync. A disk rebuild must therefore reconstruct both versions.
 func TestRebuildCoversBothVersionsOfUnsyncedFile(t *testing.T) {
 	m := newFSWithArrayAndOneFile(t, 3)
 	require.NoError(t, simulateDiskLoss(m, "/m1"))
@@ -86,7 +88,7 @@ func TestRebuildCoversBothVersionsOfUnsyncedFile(t *testing.T) {
 	require.NoError(t, err)
 	_, err = f.WriteAt(want, 0)
 	require.NoError(t, err)
-	require.NoError(t, f.Truncate(int64(len(want)))) // waits for the write-back
+	require.NoError(t, f.Truncate(int64(len(want)))) // Truncate waits for background writes
 	fillDirectory(x, "/m0/o")
 	require.ErrorIs(t, f.Sync(), syscall.ENOSPC)
 	require.NoError(t, a.Replace("/m1", "/m1"))

@@ -16,8 +16,8 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// Each operation on a disk fails in turn, either once or permanently. Callers must not see an
-// error.
+// The test injects an error into each disk operation in turn, as a one-time or a permanent fault.
+// The array must hide the error from its callers.
 func TestSingleDiskErrorsAreMasked(t *testing.T) {
 	checked, step := 0, 1
 	if testing.Short() {
@@ -305,7 +305,8 @@ func (am *arrayModel) replaceFailedDisk(t *rapid.T) {
 	am.failedDir = ""
 }
 
-// checkMatchesReference compares names and sizes, and the contents of files that are not open.
+// checkMatchesReference checks that the array has the same file names and sizes as the in-memory
+// reference file system. It also compares the contents of files that are not open.
 func (am *arrayModel) checkMatchesReference(t *rapid.T) {
 	for _, dir := range []string{"/", "/d"} {
 		a, err := am.a.ReadDir(dir)

@@ -74,7 +74,7 @@ func (a *Array) writeFileRangeLocked(n *inode, state *fileState, p []byte, off i
 	return a.writeWithoutGapLocked(n, state, p, off)
 }
 
-// checkWritableLocked returns an error if the file can no longer be written. It requires
+// checkWritableLocked returns an error if the file can no longer be written. The caller must hold
 // fileState.io.
 func (a *Array) checkWritableLocked(state *fileState) error {
 	if state.err != nil {
@@ -89,13 +89,14 @@ func (a *Array) checkWritableLocked(state *fileState) error {
 	return nil
 }
 
-// resumeWritesLocked is like checkWritableLocked, but first repeats the writes that failed because
-// a disk was full. Their stripes and log records are still in memory. It requires fileState.io.
+// resumeWritesLocked retries the file's writes that failed because a disk was full. It returns an
+// error if the file is still not writable. The caller must hold fileState.io.
 func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
 	if err := a.checkWritableLocked(state); !isDiskFull(err) || state.syncFailed {
 		return err
 	}
-	// The locations that the file's last commit has freed may be reused only once it is durable.
+	// Flush the metadata log first. The stripe locations that the file's last sync freed must not
+	// be reused until that sync's log record is durable.
 	if err := a.flushMetadataLog(); err != nil {
 		return err
 	}
@@ -107,8 +108,8 @@ func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
 	return a.flushAllBufferedStripesLocked(n, state)
 }
 
-// writeWithoutGapLocked writes data that starts at or before the end of the file. It requires
-// fileState.io.
+// writeWithoutGapLocked writes p at an offset that is not past the end of the file. The caller must
+// hold fileState.io.
 func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off int64) (done int, err error) {
 	n.mod.Store(nowNanos())
 	state.changed = true
@@ -158,7 +159,7 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 }
 
 // convertSmallFileToStripesLocked moves a small file's contents from a plain byte slice into a
-// regular stripe buffer. It requires fileState.io.
+// regular stripe buffer. The caller must hold fileState.io.
 func (a *Array) convertSmallFileToStripesLocked(n *inode, state *fileState) {
 	g := a.newStripeGroup(0)
 	g.fill[0], g.dirty[0] = int64(len(state.small)), state.dirty
@@ -183,7 +184,8 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, 
 	}
 	count := len(state.groups)
 	state.mu.RUnlock()
-	// Wait until the stripe group is on disk; changing it now would invalidate its parity.
+	// These buffered stripes are being written to disk. Wait, because changing them now would
+	// invalidate their parity.
 	if flight != nil {
 		<-flight
 		if err := a.checkWritableLocked(state); err != nil {
@@ -192,7 +194,7 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, 
 		return a.prepareStripeForWriteLocked(n, state, stripe, offInStripe, length)
 	}
 	if g == nil {
-		// Random writes have buffered many stripe groups. Flush them to bound memory use.
+		// Random writes have filled many stripe buffers. Flush them to bound memory use.
 		if count >= maxBufferedGroups {
 			if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
 				return nil, err
@@ -445,5 +447,6 @@ func (a *Array) readStripeGroupLocked(n *inode, state *fileState, p []byte, off,
 	return done, nil
 }
 
-// FlushHint does nothing, because the array writes full stripe buffers to disk immediately.
+// FlushHint ignores the request to start writing a byte range to disk. The array already writes
+// each stripe buffer as soon as it is full.
 func (h *fileHandle) FlushHint(off, n int64) error { return nil }

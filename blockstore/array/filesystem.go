@@ -225,8 +225,8 @@ func (a *Array) Lock(name string) (io.Closer, error) {
 	return &fileLock{a: a, name: clean}, nil
 }
 
-// SecureDataDir only checks that the directory exists. The array's files are stored in the member
-// directories, which Open has protected.
+// SecureDataDir implements vfs.FS by checking only that dir exists. The array's own directories
+// have no permissions to restrict; opening the array already secured the member disks' directories.
 func (a *Array) SecureDataDir(dir string) (warning string, err error) {
 	st, err := a.Stat(dir)
 	if err == nil && !st.Dir {

@@ -87,7 +87,8 @@ func dumpTree(t *dirTree) map[string]string {
 	return m
 }
 
-// Truncating a log or changing any byte of it yields a prefix of the log, or an error.
+// If a metadata log is truncated or has any byte changed, parsing it returns either a prefix of the
+// original records or an error.
 func TestCorruptLogParsesAsValidPrefix(t *testing.T) {
 	var id uuid
 	b := sampleTree(t).encodeCheckpoint(id, 5, 3)

@@ -23,7 +23,8 @@ func TestGoldenFormats(t *testing.T) {
 	requireGolden(t, "superblock", sampleSuperblock().encode())
 	var id uuid
 	id[7] = 5
-	// Use one entry per directory, because the order of siblings is unspecified.
+	// Put only one entry in each directory, because a checkpoint encodes a directory's entries in
+	// no fixed order.
 	tr := newDirTree()
 	for _, r := range []logRecord{
 		{kind: recMkdir, path: "/d", time: 1}, {kind: recCreate, path: "/d/a", id: 1, time: 2},
@@ -67,7 +68,8 @@ func TestDiskIOOrderMatchesFormatDoc(t *testing.T) {
 	x.ResetTrace()
 	f, err := a.Create("/a")
 	require.NoError(t, err)
-	// The three syncs store the stripe in place, in the copy-on-write area, and in place again.
+	// Extend and sync one stripe three times. It is written at its normal offset, then in the
+	// copy-on-write area, and then at its normal offset again.
 	for i, n := range []int{700, 200, 400} {
 		_, err = f.WriteAt(randomBytes(uint64(i), n), []int64{0, 700, 900}[i])
 		require.NoError(t, err)

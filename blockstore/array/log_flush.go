@@ -19,8 +19,8 @@ import (
 // flushMetadataLogUpTo writes everything that is pending, so the longer a sync takes, the more
 // callers the next one serves.
 
-// applyAndQueueLogRecordLocked applies a metadata change and queues its record. It requires
-// Array.mu.
+// applyAndQueueLogRecordLocked applies a change to the in-memory directory tree and queues it for
+// the metadata log. The caller must hold Array.mu.
 func (a *Array) applyAndQueueLogRecordLocked(r *logRecord) error {
 	if a.closed {
 		return errClosed
@@ -156,7 +156,8 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	return a.forEachWritableDisk(func(m *memberDisk) error { return m.removeOldMetadataLogs(a.gen) })
 }
 
-// reclaimThreshold is the number of deleted files that forces a log flush to free their space.
+// reclaimThreshold is how many deleted files may accumulate before the metadata log is flushed so
+// that their disk space can be freed.
 const reclaimThreshold = 64
 
 // reclaimDeletedFiles deletes the stripe units of files whose unlink is durable. Deleting them
@@ -193,15 +194,15 @@ func (a *Array) reclaimDeletedFiles() {
 	a.createReservedSpaceFilesLocked()
 }
 
-// reservedSpaceFile reserves a little space on each disk. It is deleted when a disk fills up, to make
-// room for the log records that deleting other files requires.
+// reservedSpaceFile names a small placeholder file on each disk. When a disk fills up, the
+// placeholder is removed, so that the metadata log has space to record file deletions.
 const (
 	reservedSpaceFile = metaDir + "/ballast"
 	ballastSize       = 1 << 20
 )
 
-// createReservedSpaceFilesLocked creates the file that reserves log space on each disk that lacks
-// one. A disk with no room for the file is skipped. The caller must hold Array.logMu.
+// createReservedSpaceFilesLocked creates any missing placeholder files, which reserve space for the
+// metadata log on each disk. It skips full disks. The caller must hold Array.logMu.
 func (a *Array) createReservedSpaceFilesLocked() {
 	if a.hasReservedSpace || a.closing {
 		return
@@ -234,8 +235,8 @@ func (m *memberDisk) createReservedSpaceFile(size int64) error {
 	return err
 }
 
-// deleteReservedSpaceFilesLocked deletes the file that reserves space on each disk, so that a full
-// array has enough free space to log deletions.
+// deleteReservedSpaceFilesLocked deletes each disk's placeholder file, so that the metadata log can
+// still record file deletions when the array is full.
 func (a *Array) deleteReservedSpaceFilesLocked() {
 	a.hasReservedSpace = false
 	_ = a.forEachWritableDisk(func(m *memberDisk) error { // ignore disk-full errors: they do not prevent deleting files

@@ -15,7 +15,7 @@ import (
 const (
 	lockFile  = "in_use.lock"
 	objectDir = "o"
-	// objectsPerDir is the number of array files stored in each subdirectory of a member disk.
+	// filesPerSubdir is the number of array files stored in each subdirectory of a member disk.
 	objectsPerDir = 1 << 12
 )
 
@@ -42,7 +42,7 @@ type memberDisk struct {
 	logEnd int64
 
 	mu sync.Mutex
-	// err is the first error that failed the disk. Later errors are only consequences.
+	// err is the error that caused the disk to be marked as failed. Later errors are not stored.
 	err       error
 	knownDirs map[string]bool // stripe unit directories that are known to exist
 }
@@ -113,8 +113,8 @@ func (m *memberDisk) createStripeUnitDirIfMissing(fileID uint64) error {
 	return nil
 }
 
-// checkStillMounted reads the disk's superblock. This distinguishes an unplugged disk, whose mount
-// point is empty, from one with a bad sector.
+// checkStillMounted returns an error if the disk's superblock cannot be read. After an I/O error,
+// this shows whether the whole disk is gone or only a sector is bad.
 func (m *memberDisk) checkStillMounted() error {
 	if m.joining.Load() {
 		return nil // a newly added disk has no superblock yet

@@ -33,7 +33,8 @@ const (
 	batchMagic      = "RLOG"
 	metaDir         = "meta"
 	logPrefix       = "log."
-	// checkpointBatchSize is the size in bytes at which a log checkpoint starts a new batch.
+	// checkpointBatchSize is the approximate size in bytes of the record batches into which a
+	// checkpoint of the directory tree is split.
 	checkpointBatchSize = 1 << 20
 	maxBatchSize        = 1 << 30
 )
@@ -65,7 +66,8 @@ func writeLogBatchHeader(b []byte, arrayID uuid, seq, gen uint64, kind uint32) {
 	binary.BigEndian.PutUint32(b[28:], logBatchChecksum(arrayID, b, b[batchHeaderSize:]))
 }
 
-// logBatch is a complete batch read from the log.
+// logBatch is a group of records that were written to the metadata log together, under one
+// checksum.
 type logBatch struct {
 	seq     uint64
 	kind    uint32
@@ -199,8 +201,8 @@ func (t *dirTree) encodeCheckpoint(arrayID uuid, seq, gen uint64) []byte {
 	return out
 }
 
-// createMetadataLogFile durably creates a new metadata log file on the disk, numbered by the given
-// generation.
+// createMetadataLogFile durably creates the disk's metadata log file number gen, which starts with
+// the given checkpoint.
 func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error {
 	name := metadataLogPath(m.dir, gen)
 	f, err := m.fs.Create(name)
@@ -244,7 +246,8 @@ func (m *memberDisk) appendToMetadataLog(b []byte) error {
 	return m.log.Sync()
 }
 
-// removeOldMetadataLogs deletes all of the disk's metadata log files except generation keepGen.
+// removeOldMetadataLogs deletes all of the disk's metadata log files except the one numbered
+// keepGen.
 func (m *memberDisk) removeOldMetadataLogs(keepGen uint64) error {
 	entries, err := m.fs.ReadDir(path.Join(m.dir, metaDir))
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 // defaultCheckpointThreshold is the minimum log size in bytes that triggers a checkpoint.
 const defaultCheckpointThreshold = 4 << 20
 
-// degradedStartEventBump is added to the superblocks' count of disk membership changes when the
-// array starts with a disk missing. If that disk returns, its superblock has a lower count and is
-// recognized as outdated.
+// degradedStartCountIncrement is added to the superblocks' count of disk membership changes when
+// the array starts with a disk missing. If that disk returns, its superblock has a lower count and
+// is recognized as outdated.
 const degradedStartEventBump = 1000
 
 // Open opens an array, or creates one if all its directories are missing or empty, and resumes any
@@ -205,7 +205,7 @@ func (m *memberDisk) createAndLockDir() (err error) {
 	if err := vfs.RemoveStaleTempFiles(m.fs, m.dir, superblockFile); err != nil {
 		return err
 	}
-	// A killed process may have left directory entries that are not durable.
+	// Sync the directory even if it already existed: a killed process may have left it unsynced.
 	return m.fs.SyncDir(m.dir)
 }
 

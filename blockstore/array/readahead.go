@@ -27,7 +27,7 @@ type readAhead struct {
 	next int64 // end offset of the last read
 	// run is the number of bytes read sequentially. A read at any other offset resets it.
 	run int64
-	// parts holds the prefetched stripe groups in file order, starting with the one being read.
+	// parts holds the prefetched ranges of the file in order, starting with the one being read.
 	parts []*prefetch
 	last  diskIOSequencer // makes the next prefetch wait for the previous one on each disk
 }
@@ -90,7 +90,8 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize
 	a, w := h.a, h.w
 	sb := a.geo.StripeBytes()
 	first := off / sb / int64(a.rows) * int64(a.rows)
-	// Drop prefetched stripe groups that the reader has passed or that predate the last write.
+	// Drop prefetched stripes that lie before the read offset, or that a later write has made
+	// stale.
 	retained := r.parts[:0]
 	for _, x := range r.parts {
 		if x.version != w.version || x.g.first != first+int64(len(retained))*int64(a.rows) {
@@ -106,7 +107,7 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize
 			break
 		}
 		if int(i) < len(r.parts) {
-			continue // this stripe group is already being prefetched
+			continue // these stripes are already being prefetched
 		}
 		if a.prefetched.Add(1) > maxTotalReadAheadGroups {
 			a.prefetched.Add(-1)

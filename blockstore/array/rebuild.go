@@ -190,7 +190,8 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 // diskFullRetryInterval is the time between attempts to continue a rebuild while a disk is full.
 const diskFullRetryInterval = 10 * time.Second
 
-// waitForFreeSpace pauses the rebuild, with the cause in its status, and reports whether to go on.
+// waitForFreeSpace records a disk-full error in the rebuild's status and sleeps until the next
+// retry. It returns false if the rebuild is stopped during the sleep.
 func (r *rebuilder) waitForFreeSpace(cause error) bool {
 	r.mu.Lock()
 	r.status.Err = cause.Error()
@@ -198,8 +199,8 @@ func (r *rebuilder) waitForFreeSpace(cause error) bool {
 	return backoff.Sleep(r.ctx, diskFullRetryInterval) == nil
 }
 
-// rebuildAllFiles rebuilds all files in ID order. Files created meanwhile go to the new disk
-// directly.
+// rebuildAllFiles reconstructs every file's stripe units on the new disk m, in file ID order. Files
+// created during the rebuild are skipped, because they are written to m directly.
 func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 	a := r.a
 	var ids []uint64
@@ -247,7 +248,7 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 	if err := a.checkCanRebuild(m); err != nil {
 		return err
 	}
-	// The disk may have failed since the last check.
+	// Use compare-and-swap, so that a disk that has just failed is not made active.
 	m.state.CompareAndSwap(uint32(Rebuilding), uint32(Active))
 	if m.hasState(Failed) {
 		return m.failureCause()
@@ -271,7 +272,7 @@ func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64)
 	if err := a.rebuildStripes(b, m, n, w, a.writtenStripeLayoutLocked); err != nil {
 		return err
 	}
-	if a.syncFileIfDirty(n, w) != nil { // the file's writer gets the error too
+	if a.syncFileIfDirty(n, w) != nil { // no need to return this error: the file's writer gets it
 		if err := a.flushMetadataLog(); err != nil {
 			return err
 		}
@@ -290,7 +291,8 @@ func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64)
 	return nil
 }
 
-// checkCanRebuild returns an error if the disk being rebuilt was replaced or another has failed.
+// checkCanRebuild returns an error if the rebuild of disk m must stop, because m was replaced or a
+// second disk has failed.
 func (a *Array) checkCanRebuild(m *memberDisk) error {
 	if a.memberDisks()[m.diskIndex] != m {
 		return fmt.Errorf("array: another directory has replaced %s", m.dir)
@@ -432,18 +434,20 @@ func (a *Array) rebuildStripeGroup(n *inode, state *fileState, m *memberDisk, in
 	return written, corrupt, nil
 }
 
-// A stripeLayout returns where a file's stripes are on disk, and a function that returns how many
-// bytes of a stripe are there. The caller must hold fileState.io.
+// A stripeLayoutFunc describes one version of a file for a disk rebuild. It returns the stripes'
+// locations, and a function for the number of bytes to rebuild in each stripe. The caller must hold
+// fileState.io.
 type stripeLayout func(*inode, *fileState) (v fileView, need func(stripe int64) int64)
 
-// loggedStripeLayoutLocked is the stripeLayout of a file's last commit.
+// loggedStripeLayoutLocked returns the locations and lengths of a file's stripes as of its last
+// sync.
 func (a *Array) loggedStripeLayoutLocked(n *inode, _ *fileState) (fileView, func(int64) int64) {
 	v := fileView{slotMap: n.slotMap, size: n.loggedSize}
 	return v, func(stripe int64) int64 { return v.stripeLength(a, stripe) }
 }
 
-// writtenStripeLayoutLocked is the stripeLayout of a file's current contents. It omits the stripes
-// with buffered changes, which will be rewritten anyway.
+// writtenStripeLayoutLocked returns the locations and lengths of a file's stripes on disk,
+// including unsynced ones. It omits stripes with buffered changes, which will be rewritten anyway.
 func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView, func(int64) int64) {
 	state.pendingWrites.Wait()
 	if state.syncFailed {

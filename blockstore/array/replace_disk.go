@@ -40,8 +40,8 @@ func (a *Array) ReplaceWithMember(oldDir string, replacement Member) error {
 	return a.replaceMemberDisk(target, replacement, f)
 }
 
-// replaceMemberDisk replaces old with the directory next and starts the rebuild. The old disk
-// leaves the array even if it still works.
+// replaceMemberDisk replaces a member disk with a new directory and starts the rebuild. The old
+// disk leaves the array even if it still works.
 func (a *Array) replaceMemberDisk(old *memberDisk, next Member, f vfs.FS) error {
 	x := inspectDiskDir(f, next, false)
 	switch {
@@ -143,7 +143,7 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 		err = a.checkpointMetadataLogLocked()
 	}
 	if isDiskFull(err) {
-		return nil // m has joined, and the next flush of the log repeats these steps
+		return nil // the new disk is already a member; the next log flush retries the failed writes
 	}
 	return err
 }

@@ -264,7 +264,8 @@ func xorStripeUnitsInto(dst []byte, others [][]byte) error {
 	return raid.Encode(dst, others...)
 }
 
-// lookupStripeLocation returns a stripe's index in the copy-on-write area, or homeSlot if none.
+// lookupStripeLocation returns a stripe's slot in the file's copy-on-write area, or homeSlot if the
+// stripe is at its normal offset.
 func lookupStripeLocation(slotMap map[int64]int64, stripe int64) int64 {
 	if slot, ok := slotMap[stripe]; ok {
 		return slot
@@ -281,8 +282,9 @@ func (a *Array) stripeUnitFileAndOffset(stripe, slot int64) (fileKind int, off i
 	return 1, slot * stripeUnitSizeWithHeader(a.geo.Unit)
 }
 
-// readStripes reads the stripe units selected by want into the buffer g. It reads all disks in
-// parallel, and adjacent units with one call. The entries of infos must be zero.
+// readStripes reads into g the stripe units for which want returns true. It reads all disks in
+// parallel, and adjacent units with one call. The per-stripe results go to infos, which must be
+// zeroed.
 func (a *Array) readStripes(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
 	want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult) {
 	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, slotMap, want, infos, nil, nil)
@@ -353,7 +355,8 @@ func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGro
 	}
 }
 
-// fileView is a snapshot of a file's size and stripe locations, with the byte range to read.
+// fileView describes a read of a file: the byte range, and the file's size and stripe locations
+// when the read began.
 type fileView struct {
 	slotMap  map[int64]int64
 	size     int64
@@ -361,8 +364,8 @@ type fileView struct {
 	// readParity makes a read include the parity units that lie between the wanted data units. For
 	// sequential reads, that is cheaper than seeking past them.
 	readParity bool
-	// On each disk, this read waits for prevIO and then signals thisIO. That keeps the file's reads
-	// in order and avoids seeks.
+	// On each disk, the read waits for prevRead and signals thisRead when it is done. That keeps
+	// the file's reads in order and avoids seeks.
 	before, mine diskIOSequencer
 }
 

@@ -17,8 +17,9 @@ type diskUnitFiles struct {
 	file  [2]vfs.File // the main file and the copy-on-write file, opened lazily
 	write [2]bool
 	dirty [2]bool // whether each file was written since the last sync
-	// needDirSync reports that a file was opened for writing, so the next sync must also sync its
-	// directory. Even an existing file may stem from a write that was never synced.
+	// needDirSync means that the next sync must also sync the files' directory. It is set whenever
+	// a file is opened for writing, because even an existing file's directory entry may be
+	// unsynced.
 	needDirSync bool
 }
 

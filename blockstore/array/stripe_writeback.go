@@ -29,7 +29,8 @@ const (
 	// maxTotalWrites limits how many stripe buffers of all files are written concurrently. That
 	// bounds their memory to 64 MiB.
 	maxTotalWrites = 64
-	// minFlushHintSize is the smallest write that starts kernel write-back to speed up a sync.
+	// minFlushHintSize is the smallest write, in bytes, after which the kernel is asked to start
+	// writing to disk, so that a later sync is faster.
 	minFlushHintSize = 64 << 10
 	// maxBufferedGroups is the number of stripe buffers that a file may hold before they are
 	// flushed. A sequential writer needs one; only random writes need more.
@@ -44,8 +45,8 @@ const (
 // Until the commit, a crash reverts the file to its logged state.
 type fileState struct {
 	io sync.Mutex // held to modify the file's data, or to keep it from changing
-	// err is the file's first write error. It blocks further changes until a restart recovers the
-	// file from the log, unless a disk was merely full; see resumeWritesLocked.
+	// err is the file's first write error. While it is set, the file cannot be changed. A disk-full
+	// error can be cleared by resumeWritesLocked; any other lasts until a restart.
 	err error
 	// syncFailed means that a sync of the stripe units has failed, so they may never be durable.
 	syncFailed bool
@@ -56,7 +57,7 @@ type fileState struct {
 	// computed yet. Each sync resets it, because a sync frees the locations of old stripe versions.
 	usedSlots     map[int64]bool
 	pendingWrites sync.WaitGroup
-	// window is a semaphore that limits this file's concurrent writes.
+	// writeLimiter is a semaphore that limits this file's concurrent disk writes.
 	window chan struct{}
 	last   diskIOSequencer // makes the next write wait for the previous one on each disk
 
@@ -70,7 +71,7 @@ type fileState struct {
 	// slotMap maps each rewritten stripe to its location in the copy-on-write area. The map is
 	// never modified, only replaced, so readers can keep a reference to it.
 	slotMap map[int64]int64
-	// version counts changes to the contents, so that readers can detect stale buffers.
+	// version counts changes to the file's contents, so that readers can detect stale cached data.
 	version uint64
 
 	unitFiles []diskUnitFiles // open files holding this file's stripe units, by disk index
@@ -99,7 +100,7 @@ func (s *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64,
 		return homeSlot
 	}
 	if current != homeSlot && lookupStripeLocation(n.slotMap, stripe) != current {
-		return current // no log record refers to this copy yet, so it is safe to overwrite
+		return current // this copy of the stripe was never synced, so it is safe to overwrite
 	}
 	if s.usedSlots == nil {
 		s.usedSlots = map[int64]bool{}
@@ -128,11 +129,12 @@ func (s *fileState) canWriteInPlaceLocked(a *Array, n *inode, stripe int64) bool
 	return away
 }
 
-// flushStripeGroupLocked starts writing a buffer's modified full stripes in the background, and
-// also its partial ones if partial is set. The caller must hold fileState.io.
+// flushStripeGroupLocked starts a background write of the dirty stripes in buffer g. Stripes that
+// are not full are included only if the partial argument is true. The caller must hold
+// fileState.io.
 //
-// The writer can fill the next buffer meanwhile. Another write to the same buffer must wait,
-// because it would invalidate the parity being written.
+// Until the write ends, g must not be modified, because that would invalidate its parity. Other
+// buffers can still be filled.
 func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGroup, partial bool) error {
 	sb := a.geo.StripeBytes()
 	var rows [maxRows]bool
@@ -184,9 +186,9 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 	return nil
 }
 
-// diskIOSequencer makes each disk read or write a file's stripe buffers in order: a buffer's I/O
-// starts on a disk when the previous buffer's is done there. The disks still work independently,
-// but goroutine scheduling cannot make their heads seek back and forth.
+// diskIOSequencer keeps a file's concurrent reads or writes in order on each disk, to avoid seeks.
+// It has one channel per disk, which signals that an I/O is done on that disk and the next may
+// start there.
 type diskIOSequencer []chan struct{}
 
 func newDiskIOSequencer(a *Array) diskIOSequencer {
@@ -227,7 +229,7 @@ func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, written
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	g.writeDone = nil
-	if err != nil { // the stripes stay dirty
+	if err != nil { // the write failed, so the buffered stripes stay dirty
 		state.writeErrMu.Lock()
 		state.writeErr = err
 		state.writeErrMu.Unlock()
@@ -286,8 +288,8 @@ func (a *Array) stripeUnitSizeOnDisk(g *stripeGroup, fileID uint64, row, diskInd
 	return 0
 }
 
-// waitForWritesLocked awaits all background writes and records their error. It requires
-// fileState.io.
+// waitForWritesLocked waits for the file's background writes, and records and returns any error.
+// The caller must hold fileState.io.
 func (s *fileState) waitForWritesLocked() error {
 	s.pendingWrites.Wait()
 	s.writeErrMu.Lock()
@@ -328,8 +330,8 @@ func (a *Array) flushAllBufferedStripesLocked(n *inode, state *fileState) error 
 	return state.waitForWritesLocked()
 }
 
-// freeStripeGroupsLocked frees a file's stripe buffers, which must be flushed. It requires
-// fileState.io.
+// freeStripeGroupsLocked frees a file's stripe buffers, which must already be flushed. The caller
+// must hold fileState.io.
 func (a *Array) freeStripeGroupsLocked(state *fileState) {
 	state.mu.Lock()
 	defer state.mu.Unlock()
@@ -339,9 +341,9 @@ func (a *Array) freeStripeGroupsLocked(state *fileState) {
 	}
 }
 
-// syncFile makes a file's data and size durable. It syncs the stripe units and their directory
-// entries on all disks before it logs the commit record. A crash in between leaves unreferenced
-// units, which later writes overwrite.
+// syncFile makes a file's data and size durable. It first syncs the stripe units on all disks, and
+// then records their locations in the metadata log. A crash in between leaves unreferenced units,
+// which later writes overwrite.
 func (a *Array) syncFile(n *inode, state *fileState) error {
 	state.io.Lock()
 	defer state.io.Unlock()
@@ -367,13 +369,17 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 	a.mu.Lock()
 	r := &logRecord{kind: recCommit, id: n.id, size: n.size.Load(), time: n.mod.Load(), moves: diffStripeLocations(n.slotMap, state.slotMap)}
 	err = a.applyAndQueueLogRecordLocked(r)
-	n.loggedSize, n.slotMap = r.size, state.slotMap // set these here too, because applying the record skips a deleted file
+	// Update the inode directly too, because applying the log record does nothing if the file was
+	// deleted.
+	n.loggedSize, n.slotMap = r.size, state.slotMap
 	a.mu.Unlock()
 	if err == nil {
 		err = a.flushMetadataLog()
 	}
 	if err != nil {
-		state.err = err // the log record may or may not be durable, so both layouts must stay intact
+		// Block further writes. The log record may or may not be durable, so neither the old nor
+		// the new stripe locations may be overwritten.
+		state.err = err
 		return err
 	}
 	state.changed, state.usedSlots = false, nil

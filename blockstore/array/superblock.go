@@ -45,8 +45,9 @@ type diskEntry struct {
 	id    uuid
 	dir   string
 	state State
-	// A rebuilding disk holds the files with IDs from firstNewID on, which were created after it
-	// joined, and those up to rebuiltID, which have been rebuilt.
+	// firstNewID and rebuiltID are file IDs that track a disk's rebuild. Files up to rebuiltID are
+	// already rebuilt. Files from firstNewID on were created after the disk joined, and need no
+	// rebuild.
 	firstNewID, rebuiltID uint64
 }
 
@@ -135,7 +136,7 @@ func haveSameMemberDisks(a, b *superblock) bool {
 	return true
 }
 
-// findDisk returns the table entry for a disk, or nil.
+// findDisk returns the superblock's entry for the member disk with the given ID, or nil.
 func (s *superblock) findDisk(id uuid) *diskEntry {
 	for i := range s.table {
 		if s.table[i].id == id {
@@ -224,10 +225,11 @@ type dirInfo struct {
 	spare bool
 	super *superblock
 	empty bool  // the directory is missing or empty
-	err   error // the directory is unreadable or holds foreign files
+	err   error // set if the directory is unreadable or holds unrelated files
 }
 
-// inspectDiskDir determines what a directory holds without modifying it.
+// inspectDiskDir determines whether a directory is a disk of some array, empty, or unusable. It
+// modifies nothing.
 func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {
 	x := &dirInfo{Member: m, fs: f, spare: spare}
 	b, err := vfs.ReadFile(f, path.Join(m.Dir, superblockFile), maxSuperblockSize)
@@ -258,8 +260,8 @@ func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {
 	return x
 }
 
-// isIgnorableDirEntry reports whether a directory that contains this entry still counts as empty.
-// An example is a file left by an interrupted format.
+// isIgnorableDirEntry reports whether e can be ignored when deciding if a disk's directory is
+// empty. An example is a file left by an interrupted attempt to create the array.
 func isIgnorableDirEntry(f vfs.FS, dir string, e vfs.Entry) bool {
 	if e.Dir && (e.Name == objectDir || e.Name == metaDir) {
 		units, err := f.ReadDir(path.Join(dir, objectDir))

@@ -14,8 +14,8 @@ import (
 	"redoubt/vfs"
 )
 
-// measureInVirtualTime runs do on an array of n emulated disks (100 MiB/s, 1 ms latency) and
-// returns the elapsed virtual time and the disks' counters.
+// measureInVirtualTime times the function do on an array of n emulated disks (100 MiB/s, 1 ms
+// latency). It returns the elapsed time on synctest's fake clock and the disks' I/O counters.
 func measureInVirtualTime(t *testing.T, n int, prepare, do func(a *Array, list []*slowfs.Disk)) (spent time.Duration, c slowfs.Counters) {
 	synctest.Test(t, func(t *testing.T) {
 		on := map[string]*slowfs.Disk{}
@@ -72,9 +72,9 @@ func writeWithPeriodicSyncs(t *testing.T, f vfs.FS, writeSize int, bytesPerSync 
 	require.NoError(t, file.Close())
 }
 
-// The baseline times below were measured with an earlier array that updated stripes in place. The
-// tests compare against them to limit the cost of copy-on-write; virtual time makes this
-// machine-independent.
+// The baseline times below come from an earlier implementation of the array, which overwrote
+// stripes in place. The tests use them to bound the overhead of copy-on-write. They run on a fake
+// clock, so the times are the same on every machine.
 
 // Writing and syncing a large file in packets uses at least 70% of the disks' total bandwidth,
 // including parity, and is at most 10% slower than in-place updates.

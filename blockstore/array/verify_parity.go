@@ -44,7 +44,7 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 		}
 		rep.Files++
 	}
-	return rep, a.flushMetadataLog() // flush the log to persist any disk failures that the scan found
+	return rep, a.flushMetadataLog() // persist any disk failures found during verification
 }
 
 // VerifyMetadata reads each disk's metadata log, which is otherwise read only at startup. If one is
@@ -70,8 +70,9 @@ func (a *Array) VerifyMetadata() error {
 	return nil
 }
 
-// VerifyFile is like Verify for a single file, and reports repairs and corruption as events. After
-// each stripe group it calls throttle, if not nil, with the number of bytes read.
+// VerifyFile checks and repairs one file's checksums and parity, and reports its findings to
+// Config.OnEvent. After every few stripes it calls throttle, if not nil, with the number of bytes
+// read.
 func (a *Array) VerifyFile(ctx context.Context, name string, throttle func(context.Context, int) error) error {
 	a.mu.Lock()
 	e, err := a.tree.lookup(name)

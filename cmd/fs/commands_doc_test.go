@@ -49,7 +49,8 @@ Hadoop also accept ''-fs'', ''-D'' and ''-conf'' after the name.
 [File system shell](shell.md) describes paths, users and exit codes.
 `
 
-// docSection is a group of commands of one program.
+// docSection is one section of the generated command reference. It covers related commands of one
+// program.
 type docSection struct {
 	title    string
 	program  string
@@ -79,8 +80,8 @@ func collectDocSections(t *testing.T) []docSection {
 	return sections
 }
 
-// nestedCommands returns the commands, such as "bench io", that the help of parent mentions and
-// that have a help text of their own.
+// nestedCommands returns a command's subcommands, such as "bench io" for "bench". It includes those
+// that appear in the parent's help and have their own help text.
 func nestedCommands(t *testing.T, parent manual.Command) (nested []manual.Command) {
 	seen := map[string]bool{parent.Help: true}
 	mention := regexp.MustCompile(`fs (` + parent.Name + `) ([a-z]+)`)

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// hadoopHome is a temporary HADOOP_HOME directory in which this program stands in for Hadoop's
-// scripts.
+// hadoopHome is a temporary HADOOP_HOME directory in which the fs program is installed in place of
+// Hadoop's scripts.
 type hadoopHome struct {
 	t   *testing.T
 	dir string
@@ -50,7 +50,7 @@ func (h *hadoopHome) writeSiteXML(name string, settings ...string) {
 	require.NoError(h.t, os.WriteFile(filepath.Join(h.dir, "etc/hadoop", name), []byte(text+"</configuration>"), 0o600))
 }
 
-// runShell runs line with sh and returns the exit code and the combined output.
+// runShell runs a command line with sh and returns its exit code and combined output.
 func (h *hadoopHome) runShell(line string) (code int, output string) {
 	cmd := exec.CommandContext(h.t.Context(), "sh", "-c", line)
 	cmd.Env, cmd.Dir = h.env, h.dir
@@ -122,9 +122,9 @@ func TestHadoopTutorialCommandsWork(t *testing.T) {
 	require.Len(t, logs, 1)
 }
 
-// The hdfs and hadoop symlinks that this program installs in a shared PATH directory do not hide a
-// real Hadoop installation. Commands that only Hadoop implements are passed on to that
-// installation.
+// If Redoubt's hdfs and hadoop symlinks are in a general directory such as /usr/bin, a real Hadoop
+// installation on PATH still takes precedence. Commands that only Hadoop implements are passed on
+// to that installation.
 func TestRealHadoopTakesPrecedence(t *testing.T) {
 	h := newHadoopHome(t)
 	public := t.TempDir()
@@ -137,10 +137,11 @@ func TestRealHadoopTakesPrecedence(t *testing.T) {
 	}
 	path := func(dirs ...string) string { return "PATH=" + strings.Join(dirs, ":") + ":$PATH HADOOP_HOME= " }
 	for line, want := range map[string]string{
-		path(public) + "hdfs getconf -confKey dfs.replication":                        "^3\n",
-		path(public, real+"/bin") + "hdfs dfs -ls /":                                  "^the real hdfs dfs -ls /\n$",
-		path(real+"/bin", public) + "hdfs dfs -ls /":                                  "^the real hdfs dfs -ls /\n$",
-		path(h.dir+"/bin", real+"/bin") + "hdfs getconf -confKey dfs.replication":     "^1\n$", // our hdfs link wins when its own bin directory is first on PATH
+		path(public) + "hdfs getconf -confKey dfs.replication": "^3\n",
+		path(public, real+"/bin") + "hdfs dfs -ls /":           "^the real hdfs dfs -ls /\n$",
+		path(real+"/bin", public) + "hdfs dfs -ls /":           "^the real hdfs dfs -ls /\n$",
+		// Redoubt's hdfs command wins if Redoubt's own bin directory is first on PATH.
+		path(h.dir+"/bin", real+"/bin") + "hdfs getconf -confKey dfs.replication":     "^1\n$",
 		path(h.dir+"/bin", real+"/bin") + "hadoop jar x.jar a":                        `^the real hadoop --config \S+/etc/hadoop jar x.jar a\n$`,
 		path(h.dir+"/bin") + "HADOOP_HOME=" + real + " yarn node -list":               `^the real yarn --config \S+/etc/hadoop node -list\n$`,
 		path(h.dir+"/bin", real+"/bin") + "HADOOP_CONF_DIR=/tmp hadoop classpath x y": "^the real hadoop classpath x y\n$",

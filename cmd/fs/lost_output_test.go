@@ -32,7 +32,8 @@ func TestCommandFailsIfItsOutputIsLost(t *testing.T) {
 		"-fs file:/// -ls main.go":         {1, "fs" + lost},
 		"getconf -confKey dfs.replication": {1, "fs" + lost},
 		"version":                          {1, "fs" + lost},
-		// The cat command reports the write error itself, so fs does not repeat it.
+		// The -cat command reports the write error itself, so the error must not be printed a
+		// second time on exit.
 		"-fs file:/// -cat main.go": {1, "cat" + lost},
 		// A command without output still succeeds.
 		"-fs file:/// -test -e main.go": {0, ""},
@@ -56,8 +57,8 @@ func TestServerCommandFailsIfItsOutputIsLost(t *testing.T) {
 	require.Equal(t, "namenode: write /dev/full: no space left on device\n", stderr.String())
 }
 
-// A command run by "fs minicluster -- COMMAND" writes directly to the standard output of fs, not
-// through a pipe.
+// In "fs minicluster -- COMMAND", the child process inherits standard output directly instead of
+// writing to a pipe.
 func TestChildCommandInheritsStandardOutput(t *testing.T) {
 	installTestBinaryOnPath(t)
 	cmd := exec.Command("fs", "minicluster", "--temp", "--datanodes", "0", "--",

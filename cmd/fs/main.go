@@ -112,8 +112,8 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second Ctrl-C kills a command that hangs in cleanup
 	e := cli.NewProcessEnv()
 	stdout := program.NewCheckedOutput(e.Stdout)
-	// Check the output for write errors, unless it is a terminal: commands would no longer
-	// recognize a terminal once it is wrapped.
+	// Wrap stdout to detect write errors. Leave a terminal unwrapped, so that commands can still
+	// detect that it is a terminal.
 	if !cli.IsTerminal(e.Stdout) {
 		e.Stdout = stdout
 	}
@@ -124,8 +124,9 @@ func main() {
 	os.Exit(stdout.ExitCode(code, "fs", e.Stderr))
 }
 
-// run executes one invocation and returns its exit code. Shell commands begin with a dash and
-// subcommands do not; --conf DIR and the generic options may precede either.
+// run executes one fs command line and returns its exit code. File system shell commands begin with
+// a dash (-ls), and other subcommands do not (fsck). Either may be preceded by --conf DIR and
+// Hadoop's generic options.
 func run(ctx context.Context, e *cli.Env, args []string) int {
 	for len(args) > 0 && (args[0] == "--conf" || strings.HasPrefix(args[0], "--conf=")) {
 		dir, joined := strings.CutPrefix(args[0], "--conf=")

@@ -37,7 +37,7 @@ func runFSAsUser(t *testing.T, user string, args ...string) (code int, out, errO
 	return code, o.String(), e.String()
 }
 
-// Generic options are accepted before and after the name of any kind of command.
+// Hadoop's generic options, such as -fs, are accepted both before and after the command name.
 func TestGenericOptionsInAnyPosition(t *testing.T) {
 	const reason = "FileSystem file:// is not an HDFS file system"
 	for _, line := range []string{
@@ -94,7 +94,8 @@ func TestCommonMistakesPrintHints(t *testing.T) {
 	require.Contains(t, errOut, "that port belongs to a web server. NameNodes serve RPC on another port, usually 8020")
 
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})
-	t.Setenv("HADOOP_CONF_DIR", t.TempDir()) // no default cluster: only fully qualified paths resolve
+	// Without a configured fs.defaultFS, only fully qualified paths work.
+	t.Setenv("HADOOP_CONF_DIR", t.TempDir())
 	for path, want := range map[string]int{c.URI() + "/": 0, "file:///": 0, "/": 1} {
 		code, _, errOut := runFS(t, "-ls", "-d", path)
 		require.Equal(t, want, code, "%s: %s", path, errOut)

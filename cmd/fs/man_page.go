@@ -10,7 +10,8 @@ import (
 	"redoubt/internal/manual"
 )
 
-// collectHelpForManAndCompletion collects the commands' help output for completion and man pages.
+// collectCommandHelp gathers the help text of every fs command. The man page and tab completion are
+// generated from it.
 func collectHelpForManAndCompletion(ctx context.Context, e *cli.Env) *manual.Program {
 	helpText := func(name string) string {
 		var b bytes.Buffer

@@ -18,7 +18,7 @@ import (
 
 const runAsFSEnv = "REDOUBT_TEST_AS_FS"
 
-// installTestBinaryOnPath makes this test binary available on PATH as fs.
+// installTestBinaryOnPath puts this test binary on PATH under the name "fs".
 func installTestBinaryOnPath(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
@@ -29,8 +29,8 @@ func installTestBinaryOnPath(t *testing.T) {
 	t.Setenv("HADOOP_CONF_DIR", "")
 }
 
-// shells maps each shell to a command that prints the tab completions of "fs LINE", as the shell
-// would offer them interactively. For bash, words are also split at colons.
+// completionArgsByShell maps a shell's name to a function that builds arguments for that shell.
+// They make it print its tab completions for "fs LINE". For bash, words are also split at colons.
 var shells = map[string]func(line string) []string{
 	"bash": func(line string) []string {
 		words := "fs " + strings.NewReplacer(":", " : ").Replace(line)

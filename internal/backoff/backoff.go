@@ -1,5 +1,5 @@
-// Package backoff provides the delays between retries. It configures the exponential backoff of
-// github.com/cenkalti/backoff the way Redoubt uses it, and has a sleep that a context can cancel.
+// Package backoff provides exponentially growing delays between retries, based on
+// github.com/cenkalti/backoff. It also provides a sleep that a context can cancel.
 package backoff
 
 import (

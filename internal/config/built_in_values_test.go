@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/config/site"
 )
 
-// An unsupported setting causes a warning only if its value differs from the built-in behaviour.
+// An unsupported setting causes no warning if its value asks for what Redoubt does anyway.
 func TestNoWarningIfUnsupportedSettingMatchesBehavior(t *testing.T) {
 	const key = "dfs.namenode.datanode.registration.ip-hostname-check"
 	for value, remarks := range map[string]int{"false": 0, "FALSE": 0, "true": 1} {

@@ -14,7 +14,8 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 )
 
-// ClientConfig returns the client configuration, without a user, for a nameservice or HOST[:PORT].
+// ClientConfig returns the client configuration for a nameservice or HOST[:PORT]. The caller must
+// fill in the user.
 func (c *Conf) ClientConfig(authority string) (client.Config, error) {
 	var cfg client.Config
 	var hedge hedgedReadSettings
@@ -87,8 +88,8 @@ type BalancerSettings struct {
 	Idle         time.Duration // an iteration ends after this long without a move
 	Heartbeat    time.Duration // DataNode heartbeat interval
 	Repair       time.Duration // the NameNode's redundancy check interval
-	Service      time.Duration // interval between runs with -asService
-	Retries      int           // consecutive failed runs allowed with -asService
+	Service      time.Duration // interval between balancer runs in -asService mode
+	Retries      int           // consecutive balancer failures allowed in -asService mode
 }
 
 // BalancerSettings returns the balancer's settings, with defaults applied.

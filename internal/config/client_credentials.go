@@ -29,9 +29,9 @@ func (c *Conf) kerberosLogin() (*kerberos.Login, error) {
 	return kerberos.LoginFromTicketCache(r.Config, cmp.Or(c.String("hadoop.security.kerberos.ticket.cache.path"), c.env("KRB5CCNAME")))
 }
 
-// LoadTokens returns the delegation tokens named by the configuration and the environment. If a
-// service has several, the one that Hadoop would use comes first. As in Hadoop, missing token files
-// are skipped.
+// LoadTokens returns the delegation tokens named by the configuration and the environment. Among
+// tokens for the same service, the one that Hadoop would use comes first. As in Hadoop, missing
+// token files are skipped.
 func (c *Conf) LoadTokens() ([]dfs.Token, error) {
 	var all []dfs.Token
 	for _, file := range c.tokenFiles() {
@@ -88,8 +88,8 @@ func (c *Conf) TokenServiceNames(authority string) (names []string) {
 	return append(names, addr)
 }
 
-// setClientCredentials stores in s the client's delegation token, Kerberos ticket, or both, for the
-// cluster at a URI authority.
+// setClientCredentials fills s with the client's credentials for the given cluster: a delegation
+// token, a Kerberos ticket, or both.
 func (c *Conf) setClientCredentials(s *client.SecurityConfig, authority string) error {
 	tokens, err := c.LoadTokens()
 	levels, protectionErr := c.rpcProtectionLevels()
@@ -167,5 +167,6 @@ func (c *Conf) AuthenticatedUser() string {
 			return user
 		}
 	}
-	return hadooprpc.ShortUserName(principal) // clients need no auth_to_local rules; just shorten the name
+	// A client applies no auth_to_local rules; it just drops the principal's host and realm.
+	return hadooprpc.ShortUserName(principal)
 }

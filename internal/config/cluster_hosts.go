@@ -18,8 +18,9 @@ import (
 	"redoubt/internal/wire/kerberos"
 )
 
-// ReadWorkerHosts returns the DataNode hosts in the first readable file among file, dir/workers and
-// dir/slaves (Hadoop 2's name), or else localhost. Either argument may be "".
+// ReadWorkerHosts returns the DataNode hosts listed in the given file, or else in dir/workers or
+// dir/slaves (Hadoop 2's name). If none is readable, it returns localhost. Either argument may be
+// "".
 func ReadWorkerHosts(file, dir string) (list []string) {
 	files := []string{file}
 	if dir != "" {
@@ -78,8 +79,8 @@ func (c *Conf) ServerHTTPAddresses(confDir string, hostFiles *namenode.HostsConf
 	return dropDuplicateAndPortlessAddresses(nameNodes), dropDuplicateAndPortlessAddresses(dataNodes)
 }
 
-// ServerHTTPClient returns a function that sends requests to ServerHTTPAddresses without following
-// redirects. Under Kerberos it presents the user's ticket, or else the NameNode's.
+// ServerHTTPClient returns a function that sends HTTP requests to NameNodes and DataNodes without
+// following redirects. Under Kerberos it presents the user's ticket, or else the NameNode's.
 func (c *Conf) ServerHTTPClient() func(*http.Request) (*http.Response, error) {
 	transport := &http.Transport{DisableKeepAlives: true} // this transport bypasses any HTTP proxy
 	scheme, tlsErr := "http", error(nil)

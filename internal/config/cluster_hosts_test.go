@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/namenode"
 )
 
-// The format command probes every configured server exactly once.
+// The "namenode format" command, when looking for running servers, queries each one exactly once.
 func TestFormatProbesEachServerOnce(t *testing.T) {
 	for _, tc := range []struct{ settings, workers, admitted, names, data string }{
 		{names: "127.0.0.1:9870", data: "127.0.0.1:9864"},

@@ -29,8 +29,8 @@ func mustLoadConf(t *testing.T, overrides ...string) *config.Conf {
 	return conf
 }
 
-// loadServerConf loads a NameNode and DataNode configuration from overrides alone, without site
-// files.
+// loadServerConf loads a NameNode and DataNode configuration from the given KEY=VALUE settings,
+// without reading any *-site.xml file.
 func loadServerConf(overrides ...string) (*config.Conf, error) {
 	return config.Load(site.Sources{Set: overrides, LookupEnv: emptyEnvLookup}, config.NameNode, config.DataNode)
 }
@@ -129,8 +129,8 @@ func TestRAIDArraysInDataDirs(t *testing.T) {
 	}
 }
 
-// TestEveryReadByNameSettingIsLookedUp checks that every setting not bound to a field is looked up
-// by name in the code, or referenced by another setting's default.
+// TestEveryReadByNameSettingIsLookedUp finds unused settings. A setting that is not stored in a
+// struct field must be looked up by name in the code, or appear in another setting's default.
 func TestEveryReadByNameSettingIsLookedUp(t *testing.T) {
 	var rows, code strings.Builder
 	for _, pattern := range []string{"*.go", "../wire/authorize/*.go", "../commands/namenodecmd/*.go"} {
@@ -235,7 +235,7 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 	require.Empty(t, dn.DataNode.Volumes)
 }
 
-// An explicit zero must not be replaced by the default.
+// A setting that is explicitly 0 must not be replaced by its default.
 func TestExplicitZeroOverridesDefault(t *testing.T) {
 	zero := func(keys ...string) *config.Conf {
 		for i := range keys {

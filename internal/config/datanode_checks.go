@@ -22,8 +22,8 @@ func (c *Conf) CheckDataNodeReachable(cfg *server.Config) error {
 	}
 	check("dfs.datanode.address", cfg.Transfer)
 	check("dfs.datanode.ipc.address", cfg.RPC)
-	// Check the HTTP and HTTPS addresses only if they are not configured. An operator may bind them
-	// to loopback on purpose, since only WebHDFS needs them to be reachable.
+	// Reject a loopback HTTP or HTTPS address only if it is the default. An operator may configure
+	// one on purpose, since only WebHDFS needs these ports to be reachable.
 	if key := "dfs.datanode.http.address"; !c.IsSet(key) && c.HTTPPolicy() != node.HTTPSOnly {
 		check(key, cfg.HTTP)
 	}

@@ -24,7 +24,8 @@ func (c *Conf) DataNodeServerConfig(log *slog.Logger, nameNodes []string) (serve
 	cfg := server.Config{DataNode: datanode.Config{Superuser: c.user, Log: log}, Hosts: c.AllowedHTTPHosts()}
 	fillErr := errors.Join(c.FillStruct(&cfg), c.FillStruct(&cfg.DataNode), c.applyReservedSpaceSettings(&cfg.DataNode), c.applyKerberosToDataNode(&cfg))
 	if cfg.DataNode.Address.Host == "" {
-		cfg.DataNode.Address.Host = canonicalHostname() // without a host name, the NameNode would use the IP address
+		// Register with a host name, or the NameNode would list this DataNode by IP address.
+		cfg.DataNode.Address.Host = canonicalHostname()
 	}
 	var groupsErr, accessErr, webErr, nameNodesErr, invalid error
 	cfg.Groups, groupsErr = c.CachedGroupMapping()
@@ -56,8 +57,8 @@ func (c *Conf) DataNodeServerConfig(log *slog.Logger, nameNodes []string) (serve
 	return cfg, joinDistinctErrors(fillErr, groupsErr, accessErr, webErr, nameNodesErr, invalid)
 }
 
-// ApplySettingsToDataNode applies the explicitly set settings to a minicluster DataNode's cfg. The
-// DataNode's directories, addresses and superuser stay unchanged.
+// ApplySettingsToDataNode copies the explicitly configured settings into cfg, the configuration of
+// a minicluster's DataNode. Its directories, addresses and superuser stay unchanged.
 func (c *Conf) ApplySettingsToDataNode(cfg *server.Config) error {
 	mine := *cfg
 	if err := errors.Join(c.FillStruct(cfg), c.FillStruct(&cfg.DataNode), c.applyReservedSpaceSettings(&cfg.DataNode), c.applyKerberosToDataNode(cfg)); err != nil {
@@ -102,7 +103,8 @@ var storageTypesByName = map[string]dfs.StorageType{
 	"RAM_DISK": dfs.StorageRAMDisk, "NVDIMM": dfs.StorageNVDIMM,
 }
 
-// arrayPrefix matches the start of a RAID-5 array item: an optional storage type, then "raid5:".
+// arrayPrefix matches an entry of dfs.datanode.data.dir that starts a RAID-5 array: an optional
+// storage type, then "raid5:".
 var arrayPrefix = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\[[^\]]*\]\s*)?raid5:`) })
 
 // parseDataDirsAndRAIDArrays parses the items of dfs.datanode.data.dir. An item with "raid5:"
@@ -144,8 +146,8 @@ func parseDataDirsAndRAIDArrays(items []string) (dirs []blockstore.VolumeConfig,
 	return dirs, arrays, nil
 }
 
-// FormatDataDirValue joins volumes into one value for dfs.datanode.data.dir. It prefixes untyped
-// directories with [DISK] so that they are not taken for disks of a preceding array.
+// FormatDataDirValue joins volumes into one value for dfs.datanode.data.dir. A directory without a
+// storage type gets the prefix [DISK], or it would be parsed as a disk of a preceding RAID-5 array.
 func FormatDataDirValue(volumes []string) string {
 	var out []string
 	for _, v := range volumes {

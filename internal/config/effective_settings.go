@@ -12,8 +12,8 @@ import (
 // site.EffectiveSetting value.
 type reconfiguredSettings struct{ sync.Map }
 
-// EffectiveSettings returns the effective settings of the configured programs, including changes
-// made at run time. Secrets are redacted.
+// EffectiveSettings returns the current value and origin of each setting, including defaults and
+// changes made at run time. Secrets are redacted.
 func (c *Conf) EffectiveSettings() []web.Setting {
 	list := c.DescribeAllSettings(func(k *site.Key) bool {
 		return slices.ContainsFunc(c.programs, func(p Program) bool { return p.ReadsKey(k) })

@@ -65,7 +65,8 @@ func readUserGroupMappingConfig(conf *site.Conf) (usergroups.GroupSource, usergr
 	return usergroups.StaticGroups{Table: s.static, Next: source}, s.ttl, err
 }
 
-// CachedGroupMapping returns a cached lookup of users' groups. The NameNode has its own cache.
+// CachedGroupMapping returns a function that looks up a user's groups and caches the results. The
+// NameNode does not use it, because it has its own cache.
 func (c *Conf) CachedGroupMapping() (authorize.Groups, error) {
 	source, ttl, err := readUserGroupMappingConfig(c.Conf)
 	return usergroups.NewGroupCache(source, ttl).Groups, err
@@ -98,7 +99,7 @@ func (s *groupSettings) newCompositeUserGroupLookup(conf *site.Conf) (usergroups
 	return composite, nil
 }
 
-// newUserGroupLookupForProvider returns the group source for one provider of a
+// newProviderGroupMapping returns the user-to-groups mapping for one provider of Hadoop's
 // CompositeGroupsMapping.
 func newUserGroupLookupForProvider(conf *site.Conf) (usergroups.GroupSource, error) {
 	var s groupSettings
@@ -188,8 +189,8 @@ func readLDAPKeyStore(passwords *passwordSource, key string) (certs.File, error)
 }
 
 // unusedGroupMappingKeyWarning returns the warning for a hadoop.security.group.mapping.* key that
-// has no effect, or "" if the key is used. It returns false if it cannot tell; the caller then
-// checks the key like any other.
+// has no effect, or "" if the key is used. It returns false if that is unknown, in which case the
+// caller applies the general checks for unused keys.
 func (c *Conf) unusedGroupMappingKeyWarning(key string) (string, bool) {
 	var s groupSettings
 	if !strings.HasPrefix(key, mappingKey+".") || !c.isServer() || c.FillStruct(&s) != nil {

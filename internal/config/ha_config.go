@@ -20,7 +20,7 @@ import (
 // JournalNodes, which Raft replaces.
 const defaultRaftPort = "8485"
 
-// haIdentity identifies the NameNode that a configuration applies to.
+// haIdentity holds the nameservice ID and NameNode ID of the local NameNode.
 type haIdentity struct {
 	service string   // nameservice ID, or "" if there is none
 	id      string   // this NameNode's ID; "" for a single unnamed NameNode
@@ -71,7 +71,8 @@ func (c *Conf) localNameservice() string {
 	return ""
 }
 
-// resolveNameNodeID takes this NameNode's ID from dfs.ha.namenode.id or the local RPC address.
+// resolveNameNodeID sets this NameNode's ID from dfs.ha.namenode.id. If that is unset, it picks the
+// NameNode whose RPC address is on this machine.
 func (c *Conf) resolveNameNodeID() error {
 	me := &c.self
 	list := "dfs.ha.namenodes." + me.service

@@ -30,7 +30,7 @@ func loadHAOptions(overrides ...string) (*ha.Options, error) {
 	return c.HAOptions(log)
 }
 
-// A NameNode finds its own ID in the nameservice and uses the settings with that suffix.
+// A NameNode determines its NameNode ID and uses the settings whose keys end in that ID.
 func TestNameNodeFindsItselfInNameservice(t *testing.T) {
 	c, err := loadThreeNameNodeConfig()
 	require.NoError(t, err)

@@ -42,8 +42,8 @@ func settingValuesEqual(t *testing.T, k *site.Key, a, b string) bool {
 	return a == b
 }
 
-// TestDefaultsMatchHadoop compares the defaults in Table with those that
-// interop.TestConstantsFileMatchesHadoop recorded from Hadoop.
+// TestDefaultsMatchHadoop compares each setting's default with Hadoop's, as recorded by
+// interop.TestConstantsFileMatchesHadoop.
 func TestDefaultsMatchHadoop(t *testing.T) {
 	text, err := os.ReadFile("../../interop/testdata/constants.txt")
 	require.NoError(t, err)

@@ -21,8 +21,8 @@ var kerberosHTTPKeys = []string{"dfs.cluster.administrators", "dfs.web.authentic
 	"hadoop.http.authentication.kerberos.principal", "hadoop.http.authentication.kerberos.keytab", "hadoop.http.authentication.kerberos.endpoint.whitelist",
 	"hadoop.http.authentication.signature.secret.file", "hadoop.http.authentication.token.validity", "hadoop.http.authentication.cookie.domain"}
 
-// HTTPAuthKeys names the server-specific settings for the HTTP principal and keytab, which override
-// those in hadoop.http.authentication.
+// HTTPAuthKeys holds the names of a server's own settings for its HTTP Kerberos principal and
+// keytab. They override the hadoop.http.authentication.* settings.
 type HTTPAuthKeys struct{ Principal, Keytab string }
 
 // HTTPAuthOptions returns the options for SPNEGO authentication on a server's HTTP ports. keytab is
@@ -90,7 +90,8 @@ func (c *Conf) configureSPNEGO(o *signin.Options, r realm, serverKeys HTTPAuthKe
 // the secret can forge a superuser cookie.
 const minCookieSecretLen = 16
 
-// readCookieSecret returns the file's contents including any trailing newline, as Hadoop does.
+// readCookieSecret reads the secret that signs HTTP authentication cookies. As in Hadoop, a
+// trailing newline is part of the secret.
 func readCookieSecret(file string) ([]byte, error) {
 	if file == "" {
 		return nil, nil
@@ -141,8 +142,8 @@ func (c *Conf) spnegoAuthorizationHeader(host string) (string, error) {
 	return header, err
 }
 
-// WebUICredentials returns a client's credentials for the NameNodes' web pages. It prefers a
-// Kerberos ticket, which some pages need, to a token. It returns nil without Kerberos.
+// WebUICredentials returns a client's credentials for the NameNodes' web pages, or nil without
+// Kerberos. Some pages reject delegation tokens, so a Kerberos ticket is preferred.
 func (c *Conf) WebUICredentials(authority string) (*signin.Credentials, error) {
 	if !c.KerberosEnabled() {
 		return nil, nil

@@ -12,8 +12,8 @@ import (
 
 const crossOriginInitializer = "org.apache.hadoop.security.HttpCrossOriginFilterInitializer"
 
-// builtInFilters lists the Hadoop servlet filters whose behavior Redoubt has built in. Without
-// Kerberos, Hadoop's authentication filters trust user.name, as Redoubt does.
+// builtInFilters lists the Hadoop servlet filters whose behavior Redoubt has built in. This
+// includes the authentication filters, which without Kerberos just trust the user.name parameter.
 var builtInFilters = []string{
 	"org.apache.hadoop.http.lib.StaticUserWebFilter",
 	"org.apache.hadoop.security.AuthenticationFilterInitializer",
@@ -31,7 +31,8 @@ func (c *Conf) applyHTTPFilterSettings(w *node.WebConfig) error {
 		}
 	}
 	if key := "hadoop.http.staticuser.user"; c.IsSet(key) {
-		w.StaticUser, _, _ = strings.Cut(c.String(key), ",") // the deprecated form of this key took USER,GROUP
+		// Drop the group from a value in the deprecated form USER,GROUP.
+		w.StaticUser, _, _ = strings.Cut(c.String(key), ",")
 	}
 	if c.isCORSEnabled() {
 		w.CrossOrigin = &web.CrossOrigin{

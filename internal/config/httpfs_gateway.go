@@ -22,14 +22,14 @@ type GatewayConfig struct {
 	// Client configures the gateway's HDFS client. With Kerberos, its RealUser is the gateway's own
 	// user, which impersonates the callers.
 	Client   client.Config
-	Security *node.Security // HTTP authentication only; nil without Kerberos
+	Security *node.Security // only its HTTP authentication is set; nil without Kerberos
 	Gate     signin.Config
 	Warnings []string // non-fatal problems in the Kerberos files
 }
 
-// HTTPFSGatewayConfig returns the configuration of an HttpFS gateway that listens on addr and
-// serves the cluster at the URI authority. With forceHTTPS, it uses HTTPS regardless of the
-// settings. Like Hadoop's HttpFS, it also reads httpfs-site.xml.
+// HTTPFSGatewayConfig returns the configuration of an HttpFS gateway that listens on addr.
+// authority is the nameservice or HOST:PORT of the cluster to serve. forceHTTPS enables HTTPS
+// regardless of the settings. Like Hadoop's HttpFS, it also reads httpfs-site.xml.
 func (c *Conf) HTTPFSGatewayConfig(authority, addr string, forceHTTPS bool) (g GatewayConfig, err error) {
 	own := *c
 	if own.Conf, err = c.WithKeysFromExtraFile("httpfs-site.xml", ""); err != nil {
@@ -53,7 +53,8 @@ func (c *Conf) HTTPFSGatewayConfig(authority, addr string, forceHTTPS bool) (g G
 	return g, c.enableGatewayKerberos(&g)
 }
 
-// checkGatewayAuthTypes fails if the gateway's authentication types differ from the cluster's.
+// checkHTTPFSAuthTypes fails if HttpFS and the cluster disagree on simple or Kerberos
+// authentication.
 func (c *Conf) checkGatewayAuthTypes() error {
 	want := strings.ToLower(c.String("hadoop.security.authentication"))
 	for _, key := range []string{"httpfs.authentication.type", "httpfs.hadoop.authentication.type"} {

@@ -105,11 +105,12 @@ var (
 		key:   "redoubt.https.client.key", keyPassword: "ssl.client.keystore.keypassword"}
 )
 
-// certFileKeys names the settings for a PEM file, a fallback Java keystore and its password.
+// certFileKeys holds the names of three TLS settings: a PEM file, a Java keystore to use if no PEM
+// file is set, and the keystore's password.
 type certFileKeys struct{ pem, store, password string }
 
-// loadCertConfig reads the TLS settings of a client or a server. It also returns the configuration
-// extended by ssl-client.xml or ssl-server.xml.
+// loadCertConfig reads the TLS settings of a client or a server. The result ssl is a copy of c that
+// also has the settings from ssl-client.xml or ssl-server.xml.
 func (c *Conf) loadCertConfig(keys tlsKeys) (cfg certs.Config, ssl *site.Conf, err error) {
 	if ssl, err = c.WithKeysFromExtraFile(c.String(keys.resource), keys.prefix); err != nil {
 		return cfg, nil, fmt.Errorf("%s: %w", keys.resource, err)
@@ -129,8 +130,8 @@ func (c *Conf) loadCertConfig(keys tlsKeys) (cfg certs.Config, ssl *site.Conf, e
 	return cfg, ssl, err
 }
 
-// readStorePasswords adds the passwords of the Java stores that cfg uses. Credential providers may
-// be named in ssl-server.xml or ssl-client.xml, as well as in the site files.
+// readKeystorePasswords fills in the passwords of the Java keystore and truststore in cfg. It
+// searches the credential providers named in ssl-server.xml or ssl-client.xml and in *-site.xml.
 func (c *Conf) readStorePasswords(cfg *certs.Config, keys tlsKeys, ssl *site.Conf) error {
 	ssl, err := ssl.WithKeysFromExtraFile(c.String(keys.resource), credentialPrefix)
 	if err != nil {
@@ -148,7 +149,7 @@ func (c *Conf) readStorePasswords(cfg *certs.Config, keys tlsKeys, ssl *site.Con
 		{&cfg.Trust, keys.trust.store, keys.trust.password, &cfg.Trust.Password},
 	} {
 		if store.file.Path == "" || store.file.Setting != store.location {
-			continue // skip a store that is unused or is a PEM file
+			continue // no password is needed for an unused keystore or a PEM file
 		}
 		*store.password, err = passwords.findPassword(store.key)
 		if err != nil {

@@ -20,9 +20,9 @@ var ignoredKeysText string
 type IgnoredKeyIndex struct {
 	Reasons      []string            // reasons for ignoring keys, in file order
 	Keys         map[string][]string // ignored keys by reason, in file order
-	Topics       map[string]string   // headings for the documentation, by reason
+	Topics       map[string]string   // documentation heading for each reason to ignore keys
 	reason       map[string]string
-	prefixes     map[string]string // reasons by key prefix
+	prefixes     map[string]string // why keys with a given prefix are ignored
 	currentNames map[string]string // current key names by deprecated name
 }
 

@@ -59,8 +59,8 @@ func (c *Conf) nameNodeHosts() (list []string) {
 	return list
 }
 
-// votingJournalNodeAddr returns the address of the JournalNode that joins the Raft group, or "" if
-// the number of NameNodes is odd.
+// votingJournalNodeAddr returns the address of the JournalNode that joins the Raft group as a
+// tie-breaker. It returns "" if the number of NameNodes is odd, so that none is needed.
 func (c *Conf) votingJournalNodeAddr() (string, error) {
 	n := len(c.self.allIDs)
 	if n%2 == 1 {
@@ -94,11 +94,10 @@ func isSameHost(a, b string) bool {
 	return slices.ContainsFunc(lookupIPs(a), func(ip net.IP) bool { return slices.ContainsFunc(ipsOfB, ip.Equal) })
 }
 
-// derivedRaftSecret returns the secret that Raft peers use if the configuration lists JournalNodes
-// but no secret file. Anyone who can read the configuration can compute it, just as anyone can
-// write to Hadoop's JournalNodes without Kerberos.
-//
-// It depends only on the nameservice, so that the list of JournalNodes can change.
+// derivedRaftSecret returns the default shared secret of the Raft peers, used if JournalNodes are
+// configured but no secret file is. It is derived from the nameservice alone, so the JournalNode
+// list can change. Anyone who can read the configuration can compute it, but Hadoop's JournalNodes
+// are just as unprotected without Kerberos.
 func (c *Conf) derivedRaftSecret() []byte {
 	if c.journalNodeAddrs() == nil {
 		return nil
@@ -116,8 +115,8 @@ func (c *Conf) legacyDerivedRaftSecret() []byte {
 	return sum[:]
 }
 
-// IdleJournalNodeConfig returns the configuration for the local JournalNode if the Raft group does
-// not need it, so that it stays idle. It returns nil if this JournalNode is a Raft voter.
+// IdleJournalNodeConfig returns nil if the local JournalNode is a Raft voter. Otherwise the
+// JournalNode is not needed, and the result configures it to run idle.
 func (c *Conf) IdleJournalNodeConfig() (*server.IdleJournalNode, error) {
 	voter, err := c.votingJournalNodeAddr()
 	if err != nil {

@@ -45,15 +45,15 @@ var secretFileKeys = []string{
 	"hadoop.http.authentication.signature.secret.file",
 }
 
-// KerberosWarnings returns the non-fatal problems in a server's Kerberos files. World-readable
-// secrets are only a warning, because Hadoop accepts them and Kubernetes mounts secrets that way.
+// KerberosWarnings returns warnings about a server's Kerberos files, such as a world-readable
+// keytab. That is not an error, because Hadoop accepts it and Kubernetes mounts secrets that way.
 func (c *Conf) KerberosWarnings() []string {
 	if !c.KerberosEnabled() {
 		return nil
 	}
 	var warnings []string
 	r, err := c.realm()
-	if err == nil { // an unreadable realm is reported at server startup
+	if err == nil { // errors in the Kerberos configuration are reported at server startup
 		warnings = slices.Clone(r.Warnings)
 	}
 	for _, key := range secretFileKeys {
@@ -73,8 +73,8 @@ type kerberosIdentity struct {
 	keytab          string // name of the setting for the keytab file
 }
 
-// readKerberosIdentity returns a server's identity, given the names of its principal and keytab
-// settings. host is the server's configured host, if any, and replaces _HOST.
+// readKerberosIdentity returns a server's Kerberos identity, given the names of its principal and
+// keytab settings. The given host replaces _HOST in the principal; "" means this machine.
 func (c *Conf) readKerberosIdentity(principalKey, keytabKey, host string) (id kerberosIdentity, err error) {
 	if id.realm, err = c.realm(); err != nil {
 		return id, err

@@ -13,7 +13,8 @@ import (
 	"redoubt/internal/namenode/ha"
 )
 
-// Table returns all supported and explicitly rejected settings. The caller must not modify them.
+// Table returns the definition of every setting that Redoubt supports or explicitly rejects. The
+// caller must not modify the result.
 var Table = sync.OnceValue(func() []site.Key {
 	name := namenode.Config{}.WithDefaults()
 	data := datanode.Config{}.WithDefaults()
@@ -35,5 +36,5 @@ func (p Program) SupportedKeys() (rows []site.Key) {
 	return rows
 }
 
-// allowedValues returns the sorted keys of m, for use as Key.OneOf.
+// allowedValues returns the sorted keys of m, as the list of values that a setting accepts.
 func allowedValues[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

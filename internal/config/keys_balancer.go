@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/config/site"
 )
 
-// balancerKeys are the settings of fs balancer.
+// balancerKeys are the settings of the "fs balancer" command.
 var balancerKeys = []site.Key{
 	{Name: "dfs.balancer.max-size-to-move", Kind: site.Size, Min: 1, Default: "10g",
 		Doc: "maximum number of bytes that the balancer moves to or from a DataNode in one iteration, for each storage type",

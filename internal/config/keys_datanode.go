@@ -111,8 +111,8 @@ var dataNodeKeys = []site.Key{
 	{Name: "dfs.block.scanner.volume.bytes.per.second", Kind: site.Size,
 		Doc: "maximum rate at which each volume is scrubbed (bytes per second); 0: no scrubbing",
 		To:  to{site.BindWithZeroSubstitute(-1, func(c *dn) *int64 { return &c.Limits.ScrubBandwidth })}},
-	// Keys are applied in order. This one must follow the scan bandwidth, which it overrides to
-	// disable scanning if the period is negative.
+	// Settings are applied in order. The scan period must come after the scan bandwidth, because a
+	// negative period disables the block scanner by overriding the bandwidth.
 	{Name: "dfs.datanode.scan.period.hours", Kind: site.Duration, Unit: time.Hour, Min: -1, Max: 1 << 20,
 		Doc: "period in which every block is read and verified once (h); 0: the default, -1: never",
 		To:  to{site.Bind(func(c *dn) *time.Duration { return &c.Limits.ScrubPeriod }), site.BindFunc(disableScrubIfPeriodNegative)}},

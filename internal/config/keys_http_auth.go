@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/web/signin"
 )
 
-// httpAuthKeys are the settings for HTTP authentication and CORS. fs httpfs reads them too.
+// httpAuthKeys are the settings for HTTP authentication and CORS, also used by the HttpFS gateway.
 var httpAuthKeys = []site.Key{
 	{Name: "hadoop.http.authentication.type",
 		Doc: "authentication on the HTTP ports; with hadoop.security.authentication=kerberos, they always require Kerberos",

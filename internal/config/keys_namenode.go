@@ -10,13 +10,13 @@ import (
 	"redoubt/internal/namenode/raidgroup"
 )
 
-// hostsFormats maps HDFS's hosts file provider classes to whether the file is JSON.
+// hostsFormats lists HDFS's hosts file provider classes. The value is true if the class reads JSON.
 var hostsFormats = map[string]bool{
 	"org.apache.hadoop.hdfs.server.blockmanagement.HostFileManager": false,
 	namenode.CombinedHosts: true,
 }
 
-// checksumTypes are the values of dfs.checksum.type. NULL is absent: every block has checksums.
+// checksumTypes are the allowed values of dfs.checksum.type. Hadoop's NULL type is not supported.
 var checksumTypes = map[string]dfs.ChecksumType{"CRC32": dfs.ChecksumCRC32, "CRC32C": dfs.ChecksumCRC32C}
 
 // namespaceKeys are the settings for the namespace, its limits and its access control.
@@ -255,8 +255,8 @@ var blockKeys = []site.Key{
 	{Name: "dfs.namenode.hosts.provider.classname", OneOf: allowedValues(hostsFormats),
 		Doc: "format of the dfs.hosts file: one host per line with HostFileManager, or JSON with CombinedHostFileManager",
 		To:  to{site.BindChoice(hostsFormats, func(c *nn) *bool { return &c.Hosts.JSON })}},
-	// The topology script key must precede the table file key, so that the table wins if both are
-	// set.
+	// Later settings override earlier ones. The topology script comes first, so that a topology
+	// table file wins if both are set.
 	{Name: "net.topology.script.file.name", Deprecated: []string{"topology.script.file.name"},
 		Doc: "program that prints the rack of each host in its arguments",
 		To:  to{site.BindFunc(configureRackLookupFromScript)}},

@@ -162,8 +162,8 @@ var sharedKeys = []site.Key{
 		Doc: "timeout for reads from a DataNode (ms); 0: none",
 		To: to{
 			site.BindWithZeroSubstitute(infiniteTimeout, func(c *cl) *time.Duration { return &c.Read.Timeout }),
-			// A DataNode waits 15 s longer for a read than the client's configured timeout, so that
-			// the node closer to a failure detects it first.
+			// A DataNode's read timeout is 15 s longer than the client's, so that the node closer
+			// to a failure detects it first.
 			site.BindFunc(func(c *dn, v time.Duration) error {
 				c.Timeouts.Read = infiniteTimeoutIfZero(v) + 15*time.Second
 				return nil
@@ -215,8 +215,8 @@ var clientKeys = []site.Key{
 	{Name: "dfs.client.block.write.replace-datanode-on-failure.policy", OneOf: allowedValues(replacePolicies),
 		Doc: "when to replace a DataNode that failed during a write",
 		To:  to{site.BindChoice(replacePolicies, func(c *cl) *client.ReplacePolicy { return &c.Write.Replace })}},
-	// Keys are applied in order. This one must follow replace-datanode-on-failure.policy, because
-	// setting it to false overrides that policy.
+	// Settings are applied in order. This switch must come after
+	// replace-datanode-on-failure.policy, because turning it off overrides the policy.
 	{Name: "dfs.client.block.write.replace-datanode-on-failure.enable", Kind: site.Bool, Default: "true",
 		Doc: "replace DataNodes that fail during a write",
 		To: to{site.BindFunc(func(c *cl, on bool) error {

@@ -16,7 +16,7 @@ import (
 	"redoubt/internal/wire/kms"
 )
 
-// The settings of kms-site.xml that fs kms reads.
+// Names of the settings in kms-site.xml that the key management server (KMS) reads.
 const (
 	kmsHost      = "hadoop.kms.http.host"
 	kmsPort      = "hadoop.kms.http.port"
@@ -87,7 +87,8 @@ func (c *Conf) KMSAuthOptions() (*signin.Options, error) {
 		return nil, nil
 	}
 	o, err := c.HTTPAuthOptions(HTTPAuthKeys{kmsPrincipal, kmsKeytab}, "")
-	o.Secret, o.Domain = nil, "" // use no shared cookie secret, or HDFS admins could forge KMS cookies
+	// Don't reuse HDFS's cookie secret, or HDFS admins could forge KMS login cookies.
+	o.Secret, o.Domain = nil, ""
 	if text := c.trimmedValue(kmsRules); err == nil && text != "" {
 		r, _ := c.realm() // cannot fail: the Kerberos realm is already loaded
 		rules, err := kerberos.ParseRules(text, r.Realm())
@@ -99,8 +100,8 @@ func (c *Conf) KMSAuthOptions() (*signin.Options, error) {
 	return &o, err
 }
 
-// KMSClientOptions returns the options of a KMS client that administers keys as user. realUser is
-// the proxy user that impersonates user, or "".
+// KMSClientOptions returns the options for a KMS client that manages keys as the given user. If
+// that user is being impersonated, realUser is the impersonating user; otherwise it is "".
 func (c *Conf) KMSClientOptions(user, realUser string) (kms.Options, error) {
 	var cfg cl
 	err := c.FillStruct(&cfg)

@@ -39,7 +39,7 @@ type (
 	to        = []site.Field
 )
 
-// Program identifies a program that reads the configuration.
+// Program names a reader of the configuration, such as the NameNode, the DataNode or the shell.
 type Program string
 
 // The programs that read the configuration.
@@ -62,18 +62,18 @@ func (p Program) emptyConfigStructs() []any {
 	return []any{&cl{}, &hedgedReadSettings{}, &FileCreationSettings{}, &DeleteSettings{}, &BalancerSettings{}, &kms.NewKey{}}
 }
 
-// ReadsKey reports whether the program reads the key or rejects some of its values.
+// ReadsKey reports whether program p uses setting k, even if only to reject unsupported values.
 func (p Program) ReadsKey(k *site.Key) bool {
 	return slices.ContainsFunc(p.emptyConfigStructs(), k.IsBoundTo)
 }
 
-// Bindings for settings that are read by name instead of being stored in a struct field.
+// These values declare which programs look up a setting by name, without a struct field for it.
 var (
 	servers     = to{site.ReadByName[nn](), site.ReadByName[dn]()}
 	allPrograms = to{site.ReadByName[nn](), site.ReadByName[dn](), site.ReadByName[cl]()}
 )
 
-// Conf is a loaded configuration, with methods that derive each program's settings from it.
+// Conf is a loaded Hadoop configuration. Its methods build NameNode, DataNode and client configs.
 type Conf struct {
 	*site.Conf
 	programs []Program
@@ -122,7 +122,8 @@ func Load(from site.Sources, programs ...Program) (*Conf, error) {
 // isServer reports whether the configuration was loaded for a server.
 func (c *Conf) isServer() bool { return !slices.Equal(c.programs, []Program{Shell}) }
 
-// validateServerSettings returns the errors that appear only when a server's settings are combined.
+// validateServerSettings reports server settings that are valid individually but not in
+// combination.
 func (c *Conf) validateServerSettings() error {
 	log := slog.New(slog.DiscardHandler)
 	var err error

@@ -15,18 +15,18 @@ import (
 // DefaultRPCPort is the NameNode's RPC port for addresses that have none.
 const DefaultRPCPort = "8020"
 
-// DefaultFS is the default of fs.defaultFS: the address that fs minicluster listens on.
+// DefaultFS is the default of fs.defaultFS. The "fs minicluster" command listens on this address.
 const DefaultFS = "hdfs://" + loopback + DefaultRPCPort
 
-// loopback is the host part of every default listen address, so a server is exposed to other
-// machines only on request. HDFS listens on all interfaces.
+// loopback is the host part of every default listen address. Unlike in HDFS, other machines cannot
+// reach a server unless its address is configured.
 const loopback = "127.0.0.1:"
 
 // DefaultHTTPPort is the NameNode's default HTTP port.
 const DefaultHTTPPort = "9870"
 
-// NameNodeRPCAddresses returns the RPC addresses for an authority: one for a HOST[:PORT], or all
-// NameNodes of a nameservice in the order of dfs.ha.namenodes.NAME.
+// NameNodeRPCAddresses returns the RPC addresses for a URI authority. A HOST[:PORT] yields one
+// address. A nameservice yields one per NameNode, in the order of dfs.ha.namenodes.NAME.
 func (c *Conf) NameNodeRPCAddresses(authority string) ([]string, error) {
 	return c.nameNodeAddressesForAuthority(authority, "dfs.namenode.rpc-address")
 }
@@ -74,8 +74,8 @@ func httpAddressKeyAndDefaultPort(useHTTPS bool) (key, port string) {
 	return "dfs.namenode.http-address", DefaultHTTPPort
 }
 
-// WebHDFSAddresses returns the server addresses for the authority of a webhdfs: URI, or of an
-// swebhdfs: URI if useHTTPS is set: one for a HOST[:PORT], or all of a nameservice.
+// WebHDFSAddresses returns the HTTP or HTTPS addresses for the authority of a WebHDFS URI. A
+// HOST[:PORT] yields one address, and a nameservice yields one per NameNode.
 func (c *Conf) WebHDFSAddresses(authority string, useHTTPS bool) ([]string, error) {
 	if c.isNameservice(authority) {
 		return c.NameNodeHTTPAddresses(authority, useHTTPS)
@@ -124,8 +124,8 @@ func (c *Conf) serviceRPCAddresses() ([]string, error) {
 	return c.defaultFSNameNodeAddresses(keys...)
 }
 
-// defaultFSNameNodeAddresses returns the addresses of the NameNodes of fs.defaultFS. In a
-// nameservice, each NameNode's address comes from the first of keys that is set for it.
+// defaultFSNameNodeAddresses returns the addresses of the NameNodes of fs.defaultFS. For each
+// NameNode of a nameservice, it tries the given configuration keys in order until one is set.
 func (c *Conf) defaultFSNameNodeAddresses(keys ...string) ([]string, error) {
 	u, err := url.Parse(c.DefaultFS())
 	if err != nil || u.Scheme != "hdfs" || u.Host == "" {
@@ -161,7 +161,8 @@ func (c *Conf) isNameservice(name string) bool {
 	return slices.Contains(c.List("dfs.nameservices"), name) || c.IsSet("dfs.ha.namenodes."+name)
 }
 
-// DefaultNameservice returns the only nameservice configured, or else that of fs.defaultFS.
+// DefaultNameservice returns the nameservice if exactly one is configured, or else the one that
+// fs.defaultFS names.
 func (c *Conf) DefaultNameservice() string { return c.localNameservice() }
 
 // NameNodeIDs returns the IDs of a nameservice's NameNodes, in the order of NameNodeRPCAddresses.
@@ -179,7 +180,8 @@ func (c *Conf) nameNodeIDs(nameservice string) (list []string) {
 	return list
 }
 
-// nameNodeKeySuffixes returns each NameNode's key suffix: .SERVICE.ID, or .SERVICE without HA.
+// nameNodeKeySuffixes returns the suffix of each NameNode's own configuration keys:
+// .NAMESERVICE.ID, or .NAMESERVICE without HA.
 func (c *Conf) nameNodeKeySuffixes(nameservice string) (list []string) {
 	for _, id := range c.nameNodeIDs(nameservice) {
 		list = append(list, "."+nameservice+"."+id)

@@ -169,8 +169,8 @@ func newOSFileSystem(mode string) (vfs.FS, error) {
 	return vfs.OSPerm(fs.FileMode(m)), nil
 }
 
-// bindParityGroupField binds a setting to a field of the block manager's configuration for RAID-5
-// across DataNodes.
+// bindParityGroupField makes a setting store its value in a field of raidgroup.Config, which
+// configures RAID-5 across DataNodes.
 func bindParityGroupField[V site.Value](field func(*raidgroup.Config) *V) site.Field {
 	return site.Bind(func(c *nn) *V { return field(&c.Blocks.Parity) })
 }
@@ -180,8 +180,8 @@ const infiniteTimeout = 10 * 365 * 24 * time.Hour
 
 func infiniteTimeoutIfZero(d time.Duration) time.Duration { return cmp.Or(d, infiniteTimeout) }
 
-// CheckFormatAllowed returns an error if the configuration forbids formatting or, when force is
-// set, forbids overwriting an existing namespace.
+// CheckFormatAllowed returns an error if the configuration forbids formatting the NameNode. If
+// force is set, the configuration must also allow overwriting an existing namespace.
 func (c *Conf) CheckFormatAllowed(force bool) error {
 	if !c.Bool("dfs.namenode.support.allow.format") {
 		return errors.New("dfs.namenode.support.allow.format is false: nothing is formatted")

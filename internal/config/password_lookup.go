@@ -92,7 +92,7 @@ func (p *passwordSource) findPasswordOrReadFile(key, fileKey string) (string, er
 	return strings.TrimSpace(string(text)), nil
 }
 
-// findSecretByAlias returns the alias's secret from the first provider that has it, or "".
+// findSecretByAlias returns the named secret from the first credential provider that has it, or "".
 func (p *passwordSource) findSecretByAlias(alias string) (string, error) {
 	if alias == "" {
 		return "", nil
@@ -178,7 +178,8 @@ func (p *passwordSource) recordUnusableCredentialProvider(format string, args ..
 	}
 }
 
-// describeUnusableCredentialProviders returns text to append to a missing-password error.
+// describeSkippedProviders returns the reasons why credential providers were skipped, for appending
+// to a missing-password error. It returns "" if none was skipped.
 func (p *passwordSource) describeUnusableCredentialProviders() string {
 	if len(p.skipped) == 0 {
 		return ""

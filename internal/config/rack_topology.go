@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 )
 
-// configureRackLookupFromTable resolves the racks of DataNodes from a table file. The file is
-// reread when it changes, so that DataNodes can be added.
+// configureRackLookupFromTable makes the NameNode look up racks in a host-to-rack table file. The
+// file is reread when it changes, so that DataNodes can be added without a restart.
 func configureRackLookupFromTable(c *nn, file string) error {
 	if file == "" {
 		return nil
@@ -61,7 +61,7 @@ func configureRackLookupFromScript(c *nn, script string) error {
 		return nil
 	}
 	log := c.Log
-	// A missing script may be installed later, so each DataNode registration retries it.
+	// Only warn if the topology script is missing. It is tried again whenever a DataNode registers.
 	if _, err := exec.LookPath(script); err != nil && log != nil {
 		log.Warn("cannot run net.topology.script.file.name; DataNodes get the default rack until it works", "err", err)
 	}

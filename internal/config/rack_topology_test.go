@@ -12,7 +12,8 @@ import (
 	"redoubt/internal/namenode"
 )
 
-// The rack table is reloaded for a DataNode that registers later. An invalid table is ignored.
+// Changes to the host-to-rack table file apply to DataNodes that register later, unless the file is
+// invalid.
 func TestRackTableIsReloaded(t *testing.T) {
 	file, written := filepath.Join(t.TempDir(), "racks"), time.Now()
 	write := func(text string) {

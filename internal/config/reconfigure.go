@@ -14,14 +14,15 @@ import (
 	"redoubt/internal/node"
 )
 
-// reconfigurableKey is a setting that can be changed on a running server. Its apply function gets a
-// configuration with the new value, or the default if the setting was removed.
+// reconfigurableKey is a setting that can be changed on a running server of type S. Its apply
+// function receives a config struct C with the new value, or with the default if the setting was
+// removed.
 type reconfigurableKey[S, C any] struct {
 	name  string
 	apply func(s S, c *C) error
 }
 
-// adaptInfallibleSetter adapts a setter that cannot fail for use in a reconfigurableKey.
+// withNilError wraps a function that has no result in one that always returns a nil error.
 func adaptInfallibleSetter[S, C any](apply func(S, *C)) func(S, *C) error {
 	return func(s S, c *C) error {
 		apply(s, c)
@@ -44,8 +45,8 @@ var reconfigurableDataNodeKeys = []reconfigurableKey[*dataserver.Server, dn]{
 	{"dfs.datanode.data.transfer.bandwidthPerSec", adaptInfallibleSetter(func(s *dataserver.Server, c *dn) { s.DataNode().SetTransferBandwidth(c.Limits.TransferBandwidth) })},
 }
 
-// dropFailedVolumesFromDataDirs removes failed volumes from the active dfs.datanode.data.dir, as
-// HDFS does. The next reconfiguration then sees them as new and tries to add them again.
+// dropFailedVolumesFromDataDirs removes failed volumes from a running DataNode's value of
+// dfs.datanode.data.dir, as HDFS does. The next reconfiguration then tries to add them again.
 func dropFailedVolumesFromDataDirs(s *dataserver.Server, current map[string]string) {
 	broken := s.DataNode().FailedVolumeDirs()
 	if len(broken) == 0 {
@@ -61,7 +62,8 @@ func dropFailedVolumesFromDataDirs(s *dataserver.Server, current map[string]stri
 // reconfigurableNameNodeKeys are the NameNode settings that dfsadmin -reconfig can change.
 var reconfigurableNameNodeKeys = []reconfigurableKey[*namenode.NameNode, nn]{
 	{"dfs.block.invalidate.limit", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Repair.InvalidateLimit = to.Repair.InvalidateLimit })},
-	{"dfs.heartbeat.interval", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Liveness.Heartbeat = to.Liveness.Heartbeat })}, // DataNodes get the new interval when they next register
+	// DataNodes learn a new heartbeat interval when they next register.
+	{"dfs.heartbeat.interval", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Liveness.Heartbeat = to.Liveness.Heartbeat })},
 	{"dfs.namenode.block-placement.min-blocks-for.write", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Place.MinBlocks = to.Place.MinBlocks })},
 	{"dfs.namenode.heartbeat.recheck-interval", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Liveness.Recheck = to.Liveness.Recheck })},
 	{"dfs.namenode.reconstruction.pending.timeout-sec", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Repair.PendingTimeout = to.Repair.PendingTimeout })},
@@ -85,9 +87,9 @@ func (c *Conf) NameNodeReconfigurer(n *namenode.NameNode) *node.LiveSettings {
 	return newReconfigurer(c, n, reconfigurableNameNodeKeys, nil)
 }
 
-// newReconfigurer returns the hook that rereads the given keys and applies them to server s. Values
-// from the command line stay in force. beforeReload, if not nil, may adjust the active values
-// before they are compared with the new ones.
+// newReconfigurer returns the handler for dfsadmin -reconfig, which rereads the given settings and
+// applies them to server s. Values from the command line stay in force. beforeReload, if not nil,
+// may adjust the current values before they are compared with the new ones.
 func newReconfigurer[S any, C interface{ WithDefaults() C }](c *Conf, s S, keys []reconfigurableKey[S, C], beforeReload func(s S, current map[string]string)) *node.LiveSettings {
 	l := &node.LiveSettings{}
 	current := map[string]string{}
@@ -104,8 +106,8 @@ func newReconfigurer[S any, C interface{ WithDefaults() C }](c *Conf, s S, keys 
 		}
 		fresh, err := c.ReloadUnchecked()
 		for _, k := range keys {
-			// The configuration could not be reread at all. Report that as an error of the first
-			// key.
+			// The configuration files could not be read. Errors are reported per setting, so
+			// attribute this one to the first setting.
 			if err != nil {
 				return append(changes, node.SettingChange{Name: k.name, Old: current[k.name], New: current[k.name], Err: err})
 			}
@@ -130,8 +132,8 @@ func newReconfigurer[S any, C interface{ WithDefaults() C }](c *Conf, s S, keys 
 	return l
 }
 
-// reloadNameNodeKeys rereads the named settings and passes them to apply, for dfsadmin's refresh
-// commands. Errors in other settings are ignored.
+// reloadNameNodeSettings rereads the named settings for a dfsadmin refresh command and passes them
+// to the callback. Errors in other settings are ignored.
 func (c *Conf) reloadNameNodeKeys(apply func(*nn) error, names ...string) error {
 	fresh, err := c.ReloadUnchecked()
 	if err != nil {

@@ -26,9 +26,10 @@ const (
 	calculatorAggressive   = calculatorPrefix + "Aggressive"
 )
 
-// reservedScope identifies a reserved-space setting. A zero dir or storageType matches any volume.
+// reservedScope says which volumes a dfs.datanode.du.reserved* setting applies to. An empty
+// directory or storage type matches any volume.
 type reservedScope struct {
-	key         string // base setting: reservedBytesKey or reservedPercentKey
+	key         string // setting name without its directory and storage type suffixes
 	dir         string
 	storageType dfs.StorageType
 }
@@ -56,8 +57,8 @@ func parseReservedSpaceKey(name string) (scope reservedScope, ok bool) {
 	return scope, suffix == ""
 }
 
-// usesReservedSpaceKey reports whether name is a setting of reserved space that the configured
-// calculator reads. As in HDFS, the default calculator ignores percentages.
+// usesReservedSpaceKey reports whether the named setting affects the space reserved on DataNode
+// volumes. That depends on dfs.datanode.du.reserved.calculator, whose default ignores percentages.
 func (c *Conf) usesReservedSpaceKey(name string) bool {
 	scope, ok := parseReservedSpaceKey(name)
 	if !ok {

@@ -16,14 +16,14 @@ import (
 // SettingWarning describes settings that are set but have no effect.
 type SettingWarning struct {
 	Keys    []string
-	Message string // text that follows the key names: "unknown property"
+	Message string // why the settings have no effect, such as "unknown property"
 }
 
 func (w SettingWarning) String() string { return strings.Join(w.Keys, ", ") + ": " + w.Message }
 
-// SettingWarnings returns the settings that have no effect on the configured programs, grouped by
-// reason. Settings of other products are skipped unless they were passed with -D. For a client only
-// -D settings are checked, because it would otherwise repeat the same warnings on every command.
+// SettingWarnings returns the settings that are set but have no effect, grouped by reason. Settings
+// for other products, such as YARN, are skipped unless passed with -D. A client checks only -D
+// settings, because it would otherwise repeat the same warnings on every command.
 func (c *Conf) SettingWarnings() (out []SettingWarning) {
 	indexByMessage := map[string]int{}
 	for _, key := range c.NamesWithPrefix("") {
@@ -43,7 +43,7 @@ func (c *Conf) SettingWarnings() (out []SettingWarning) {
 	return out
 }
 
-// LogWarnings logs the setting warnings and the Kerberos warnings, one per line.
+// LogWarnings logs a line for each warning about ineffective settings or Kerberos files.
 func (c *Conf) LogWarnings(log *slog.Logger) {
 	for _, r := range c.SettingWarnings() {
 		log.Warn("setting has no effect", "keys", strings.Join(r.Keys, " "), "reason", r.Message)
@@ -62,8 +62,8 @@ func (c *Conf) LogWarnings(log *slog.Logger) {
 // TempDirWarning is the message that LogDataDirs logs for data in the temporary directory.
 const TempDirWarning = "data is stored in the temporary directory and may be lost on reboot: configure another directory"
 
-// LogDataDirs logs the directories in the setting key. It warns if the setting is unset and the
-// default is in the temporary directory, as in Hadoop, because a reboot may delete the data.
+// LogDataDirs logs the data directories that the given setting lists. It warns if they default to
+// the temporary directory, as they do in Hadoop, because a reboot may delete the data.
 func (c *Conf) LogDataDirs(log *slog.Logger, key string) {
 	dirs := c.List(key)
 	log.Info("storage directories", "dirs", dirs)
@@ -133,7 +133,8 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	return unknownSettingMessage + "; did you mean " + near + "?", meantForRedoubt || strings.HasPrefix(key, "security.")
 }
 
-// builtInValues holds, for some unsupported settings, the value that matches Redoubt's behavior.
+// builtInValues maps some unsupported Hadoop settings to the value that describes what Redoubt
+// always does. Setting that value causes no warning.
 var builtInValues = map[string]string{
 	"dfs.namenode.datanode.registration.ip-hostname-check": "false",
 	"dfs.datanode.use.datanode.hostname":                   "false",
@@ -161,8 +162,8 @@ var miniclusterFixedKeys = []string{
 	"dfs.namenode.https-address", "dfs.namenode.https-bind-host", "dfs.datanode.https.address",
 }
 
-// isKeyReadByPrograms reports whether any of the programs reads key. base is key without its
-// .NAMESERVICE or .NAMESERVICE.ID suffix.
+// anyProgramUsesSetting reports whether any of the given programs uses a setting. key is the
+// setting's full name, and base is that name without a .NAMESERVICE or .NAMESERVICE.ID suffix.
 func (c *Conf) isKeyReadByPrograms(key, base string, programs []Program) bool {
 	if !slices.Equal(programs, []Program{Shell}) && (authorize.IsProxyUserSetting(key) || isServiceACLKey(key)) {
 		return true
@@ -178,7 +179,7 @@ func (c *Conf) isKeyReadByPrograms(key, base string, programs []Program) bool {
 		slices.ContainsFunc(programs, func(p Program) bool { return key != base || p.ReadsKey(k) })
 }
 
-// findKeyDefinition returns the entry for name in Table, or nil if there is none.
+// findKeyDefinition returns the definition of the named setting, or nil if it is unknown.
 func findKeyDefinition(name string) *site.Key {
 	table := Table()
 	if i := slices.IndexFunc(table, func(k site.Key) bool { return k.Name == name }); i >= 0 {
@@ -222,6 +223,6 @@ func isHDFSKey(key string) bool {
 	return false
 }
 
-// foreignKeyPrefixes are the prefixes of other file systems and services within Hadoop's key space.
+// nonHDFSKeyPrefixes are the prefixes of Hadoop settings for other file systems and services.
 var foreignKeyPrefixes = []string{"fs.s3", "fs.azure.", "fs.abfs", "fs.wasb", "fs.adl.", "fs.gs.", "fs.obs.", "fs.oss.", "fs.cos", "fs.ofs.", "fs.o3fs.", "fs.har.",
 	"fs.ftp.", "fs.sftp.", "fs.viewfs.", "fs.AbstractFileSystem.", "fs.client.htrace.", "hadoop.htrace.", "hadoop.registry.", "hadoop.kms.", "hadoop.proxyuser.kms.", "dfs.federation.router."}

@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/config/site"
 )
 
-// Every key in the table is read by some program, and no key is listed as both supported and
+// Every defined setting is read by some program, and none is listed as both supported and
 // unsupported.
 func TestEveryKeyIsReadAndListedOnce(t *testing.T) {
 	classification := map[string]string{}
@@ -134,7 +134,7 @@ func TestRenamedSettingsKeepTheirOldNames(t *testing.T) {
 	}
 }
 
-// The edit log has its own directories if they differ from the fsimage directories.
+// The edits directories count as separate only if they differ from the name directories.
 func TestEditsDirsEqualToNameDirsAreIgnored(t *testing.T) {
 	dirs := "dfs.namenode.name.dir=/a,file:///b"
 	for value, want := range map[string][]string{

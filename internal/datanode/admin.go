@@ -99,14 +99,15 @@ func (dn *DataNode) OpenStreamCount() int64 { return dn.tasks.streams.Load() }
 // SetMaxStreams changes the limit on data transfer connections at run time.
 func (dn *DataNode) SetMaxStreams(n int) { dn.tasks.slots.SetMax(n) }
 
-// SetEvictedConnCounter makes r count evicted connections: those that the DataNode closes to admit
-// new ones before they have sent a request. Call it before Serve.
+// SetEvictedConnCounter sets the counter for evicted connections. To admit a new connection, the
+// DataNode may evict (close) one that has not yet sent a request. Call it before Serve.
 func (dn *DataNode) SetEvictedConnCounter(r *netlimit.Refuser) { dn.tasks.slots.Refuser = r }
 
 // EvictedConnCount returns how many slow or idle connections were closed to admit new ones.
 func (dn *DataNode) EvictedConnCount() int64 { return dn.tasks.slots.EvictedCount() }
 
-// PendingParityTasks returns the number of unfinished encoding, reconstruction and scrub tasks.
+// PendingParityTasks returns the number of unfinished parity encoding, block reconstruction and
+// scrub tasks.
 func (dn *DataNode) PendingParityTasks() int { return dn.parity.PendingJobs() }
 
 // DegradedReadCount returns the number of degraded reads in progress.

@@ -24,7 +24,8 @@ const (
 	authorizeRetryInterval = 100 * time.Millisecond
 )
 
-// authorizeWrite asks the NameNode whether the pipeline may write, and records the length limit.
+// authorizeWrite asks the NameNode whether this pipeline may write its block, and stores the
+// maximum replica length that the NameNode allows.
 func (p *pipeline) authorizeWrite() (err error) {
 	q := p.req
 	block := q.Block
@@ -33,7 +34,7 @@ func (p *pipeline) authorizeWrite() (err error) {
 	case p.isCopy:
 		p.maxLength, err = p.dn.authorizeWrite(block, control.WriteCopy)
 	case q.SmallBlock:
-		// The block arrives whole in one request, so there is no pipeline stage or new generation
+		// A small block is sent in a single request, which has no pipeline stage or new generation
 		// stamp.
 		p.maxLength, err = p.dn.authorizeWrite(q.Block, control.WriteCreate, p.dn.ID())
 	case q.Stage == datatransfer.StageSetupCreate:
@@ -105,8 +106,8 @@ func (dn *DataNode) askNameNodesToAuthorizeWrite(ctx context.Context, req *contr
 	return 0, errors.Join(errs...)
 }
 
-// sessionsMostRecentlyActiveFirst returns the connections to the NameNodes, starting with the one
-// that became active most recently (the highest epoch).
+// sessionsByNewestEpoch returns the connections to the NameNodes, starting with the NameNode that
+// became active most recently.
 func (dn *DataNode) sessionsMostRecentlyActiveFirst() []*session {
 	sessions := slices.Clone(dn.sessions)
 	slices.SortStableFunc(sessions, func(a, b *session) int { return cmp.Compare(b.epochIfNameNodeActive(), a.epochIfNameNodeActive()) })

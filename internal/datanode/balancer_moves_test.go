@@ -66,7 +66,8 @@ func TestReplaceBlockCopiesReplica(t *testing.T) {
 	}
 }
 
-// An invalid move is rejected with its reason and leaves no replica behind.
+// An invalid REPLACE_BLOCK request gets an error that states the reason, and leaves no replica
+// behind.
 func TestReplaceBlockIsRefused(t *testing.T) {
 	nn, nodes := startCluster(t, 2)
 	data := randomBytes(3000, 1)
@@ -104,7 +105,8 @@ func TestReplaceBlockIsRefused(t *testing.T) {
 	nn.waitUntil(t, "the corruption is reported", func() bool { return len(nn.bad) > 0 })
 }
 
-// Both the source and the target reject moves beyond the quota with HDFS's message.
+// Both the source and the target DataNode limit concurrent replica moves, and reject further moves
+// with the same message as HDFS.
 func TestConcurrentMoveLimit(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	var nodes []*testDataNode

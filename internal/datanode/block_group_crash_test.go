@@ -71,8 +71,8 @@ func (g *blockGroupScenario) internalBlockSources(l *offlineDataNode) (list []df
 	return list
 }
 
-// recoverAndReconstruct recovers the group if necessary, and reconstructs the missing internal
-// blocks.
+// recoverAndReconstruct runs block recovery on the block group if necessary, and then reconstructs
+// its missing internal blocks.
 func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recoveryID dfs.GenStamp) error {
 	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
 	if !g.committed {

@@ -58,7 +58,7 @@ type blockReceiver struct {
 	mirrorDown atomic.Bool // the next DataNode in the pipeline is unreachable
 	batch      []datatransfer.Packet
 	sum        datatransfer.Checksum
-	sums       []byte // reusable buffer for the checksums of merged packets
+	sums       []byte // reusable buffer for the checksums of packets that are stored in one write
 	// readDeadline and mirrorDeadline are extended only once half the timeout has elapsed, because
 	// extending them for every packet would be too expensive.
 	readDeadline   time.Time
@@ -273,7 +273,8 @@ func (r *blockReceiver) countStoredPackets(packets int, bytes int64, took time.D
 	}
 }
 
-// checksumTypeMatches reports whether writer and replica have the same checksum and chunk size.
+// checksumTypeMatches reports whether the incoming packets use the replica's checksum type and
+// chunk size.
 func (r *blockReceiver) checksumTypeMatches() bool {
 	typ, per := r.w.Checksum()
 	return typ == r.sum.Type && uint32(per) == r.sum.BytesPer
@@ -316,7 +317,8 @@ func (r *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
 	if err := r.checkAuthorizedLength(p.Offset + int64(len(p.Data))); err != nil {
 		return err
 	}
-	// After an unaligned append, a packet may only fill the rest of its chunk.
+	// A packet that starts inside a checksum chunk, as after an append, must not extend past that
+	// chunk.
 	if rest := p.Offset % int64(r.sum.BytesPer); rest != 0 && r.sum.Type != dfs.ChecksumNull && rest+int64(len(p.Data)) > int64(r.sum.BytesPer) {
 		return fmt.Errorf("datanode: packet of %d bytes at unaligned %d: %w", len(p.Data), p.Offset, datatransfer.ErrFrame)
 	}

@@ -134,8 +134,8 @@ func (dn *DataNode) runRecovery(s *session, cmd dfs.Command) error {
 	return s.nn.CommitBlockSync(ctx, commit)
 }
 
-// recoverReplicas truncates a block's replicas to a common length and fills in the commit request.
-// It changes nothing unless some replica reaches the length that the NameNode has logged.
+// recoverReplicas truncates a block's replicas to a common length and stores the outcome in commit.
+// It changes no replica unless one is at least as long as the length recorded by the NameNode.
 func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
 	found, unreachable := initReplicaRecoveries(ctx, cmd, clientFor)
 	if dfs.Is(unreachable, dfs.RecoveryInProgress) {
@@ -195,8 +195,8 @@ func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, client
 	return nil
 }
 
-// replaceTimeout limits the time that a block recovery spends on replacing replicas that are too
-// short, so that the recovery ends before the NameNode retries it.
+// replaceShortReplicasTimeout limits the time that a block recovery spends on replacing replicas
+// that are too short, so that the recovery ends before the NameNode retries it.
 const replaceTimeout = 5 * time.Second
 
 // replaceTooShortReplicas copies the recovered block b to the DataNodes whose replicas were too

@@ -19,8 +19,9 @@ import (
 
 // Packet and write buffer sizes, in bytes.
 const (
-	packetDataSize     = 64 << 10
-	sendfilePacketSize = 128 << 10 // sendfile packet size; matches a common io.file.buffer.size
+	packetDataSize = 64 << 10
+	// Bytes per packet sent with sendfile; a common io.file.buffer.size.
+	sendfilePacketSize = 128 << 10
 	sendBatchSize      = 512 << 10
 	maxFrameOverhead   = 64 // upper bound of a packet header's size
 	sendBuffer         = sendBatchSize + 2*packetDataSize
@@ -128,9 +129,9 @@ func (dn *DataNode) openOrReconstructBlock(q *datatransfer.ReadRequest) (blockSo
 	return d, nil
 }
 
-// degradedReadTimeout limits how long a read of a lost block waits before its reconstruction
-// starts: for the NameNode's response, and behind other such reads. It must be under a minute,
-// after which clients give up and try the next DataNode.
+// degradedReadTimeout limits how long a read of a lost block may wait for reconstruction to start.
+// This includes querying the NameNode and queuing behind other degraded reads. It must be under a
+// minute, after which clients give up and try the next DataNode.
 const degradedReadTimeout = 30 * time.Second
 
 // canServeDegradedRead reports whether a missing replica can be reconstructed on the fly from its
@@ -158,7 +159,8 @@ type blockSender struct {
 	background bool           // background transfers yield to client traffic
 	lastWrite  time.Time      // time of the last write; only for background transfers
 	packetSize int64          // data bytes per packet; 0 means packetDataSize
-	// flushEachPacket disables batching, for a reader that computes parity as packets arrive.
+	// flushEachPacket sends each packet immediately instead of in batches. It is set when the
+	// receiving DataNode computes parity as the packets arrive.
 	flushEachPacket bool
 }
 
@@ -232,7 +234,7 @@ func (s *blockSender) sendWithSendfile(buf []byte, r *blockstore.Reader, h *data
 		if err := r.Send(s.c.Net, n); err != nil {
 			return buf, err
 		}
-		// Add the time of this send but no operation, because flush has already counted the packet.
+		// Record only the duration of this send. The flush call has already counted the packet.
 		s.dn.counters.Times.Sends.Add(0, time.Since(begun))
 		h.Offset += n
 	}
@@ -278,7 +280,7 @@ func (s *blockSender) flush(b []byte) error {
 // appendNextPacket appends a packet with the next n bytes of r, and advances h past it.
 func appendNextPacket(buf []byte, r blockSource, h *datatransfer.Header, n int64, sum datatransfer.Checksum) ([]byte, error) {
 	h.Length = int32(n)
-	// The store reads whole chunks, so the buffer needs space for one extra chunk.
+	// Replicas are read in whole checksum chunks, so the buffer needs space for one extra chunk.
 	if need := len(buf) + maxFrameOverhead + sum.Size(int(n)) + int(n) + int(sum.BytesPer); cap(buf) < need {
 		grown := make([]byte, len(buf), need)
 		copy(grown, buf)

@@ -54,8 +54,8 @@ type Config struct {
 	// FailedVolumesTolerated is how many volumes may fail. A negative value means all but one.
 	FailedVolumesTolerated int
 
-	// Superuser is the user who may administer the DataNode and as whom it makes RPCs. If it is
-	// empty, administration is disabled and RPCs are made as "datanode".
+	// Superuser is the user who may administer the DataNode. The DataNode also makes its own RPCs
+	// as this user. If it is empty, administration is disabled and RPCs are made as "datanode".
 	Superuser string
 	// ToNameNodes and ToPeers are the credentials for the DataNode's own RPCs. If they are nil,
 	// simple authentication is used.
@@ -74,7 +74,8 @@ type Config struct {
 
 // Timeouts holds a DataNode's timeouts and intervals. Zero selects the default.
 type Timeouts struct {
-	Read      time.Duration // idle timeout for writers, mirrors, new connections; default 75 s
+	// Timeout for reading from a writer, downstream node or new connection; default 75 s.
+	Read      time.Duration
 	Write     time.Duration // timeout for a blocked write to a peer; default 480 s
 	KeepAlive time.Duration // idle timeout between a connection's operations; default 4 s
 	Dial      time.Duration // timeout for connecting to a peer; default 20 s
@@ -91,7 +92,7 @@ type Limits struct {
 	BalanceMoves      int           // maximum concurrent balancer moves; default 100
 	ScrubBandwidth    int64         // scrub bytes/s per volume; default 1 MiB; negative disables it
 	ScrubPeriod       time.Duration // time between the starts of scrub passes; default 3 weeks
-	ReportReplicas    int           // replicas per part of a full block report
+	ReportReplicas    int           // replicas per RPC of a full block report
 	GroupBandwidth    int64         // bytes/s read for parity encoding and reconstruction; 0 is unlimited
 	DegradedStreams   int           // maximum concurrent degraded reads; default 16
 	// Rebuilds limits concurrent parity encoding, reconstruction and parity scrub tasks. The
@@ -212,7 +213,7 @@ type ArrayConfig struct {
 	RebuildRate int64
 }
 
-// Name returns the array's volume name in configuration syntax.
+// Name returns the RAID-5 array's volume name, written as in the configuration file.
 func (a ArrayConfig) Name() string {
 	var b strings.Builder
 	b.WriteString("raid5:")
@@ -232,7 +233,8 @@ func (a ArrayConfig) toRAIDArrayConfig(c *Config) array.Config {
 	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit, RebuildRate: a.RebuildRate}
 }
 
-// validateRAIDArrays checks the RAID-5 configurations, including directories that are used twice.
+// validateRAIDArrays returns the errors in the RAID-5 configurations, such as a directory used
+// twice.
 func (c *Config) validateRAIDArrays() []error {
 	var errs []error
 	volumeDirs := map[string]bool{}

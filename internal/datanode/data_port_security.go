@@ -184,7 +184,8 @@ func (d *dataPortSecurity) authorizeChainedParityRequest(q *datatransfer.CustomR
 	return nil
 }
 
-// Password returns the user and password of a block token, to authenticate an RPC client.
+// Password returns the user name and SASL password for a block token identifier, so that an RPC
+// client can authenticate with the token.
 func (d *dataPortSecurity) Password(identifier []byte) (user string, password []byte, err error) {
 	b, password, err := d.ring.SASLPassword(identifier, time.Now())
 	if err != nil {
@@ -206,7 +207,7 @@ func (d *dataPortSecurity) AuthorizeVisibleLength(c *dfs.Caller, pool string, id
 	return errors.Unwrap(err)
 }
 
-// RecordRejection logs and counts a rejected operation.
+// RecordRejection logs and counts an operation that failed authentication or authorization.
 func (d *dataPortSecurity) RecordRejection(op string, peer any, err error) {
 	cause := "handshake"
 	if r, ok := errors.AsType[*token.RejectedError](err); ok {
@@ -220,7 +221,7 @@ func (d *dataPortSecurity) RecordRejection(op string, peer any, err error) {
 	}
 }
 
-// Rejections returns the number of rejections by cause.
+// Rejections returns the number of rejected block tokens and SASL handshakes, by cause.
 func (d *dataPortSecurity) Rejections() map[string]int64 {
 	if d == nil {
 		return nil
@@ -304,7 +305,8 @@ func (d *dataPortSecurity) clientSASLHandshake(ctx context.Context, nc net.Conn,
 	}
 	if err != nil {
 		_ = nc.Close() // no data was sent, so a close error is harmless
-		// Don't wrap the SASL error: callers would mistake its kind for a problem with the replica.
+		// Don't wrap the SASL error: callers would take its error code for a problem with the
+		// replica.
 		return nil, dfs.Errorf(dfs.Unavailable, "SASL with DataNode %s: %v", addr, err)
 	}
 	return secured, nil

@@ -20,7 +20,7 @@ func (dn *DataNode) checkBlockPoolID(b datatransfer.BlockRef) error {
 	return nil
 }
 
-// sendResponse sends resp with the write timeout.
+// sendResponse sends resp on c, and fails if that takes longer than the configured write timeout.
 func (dn *DataNode) sendResponse(c *datatransfer.Conn, resp *datatransfer.Response) error {
 	if err := c.Net.SetWriteDeadline(time.Now().Add(dn.cfg.Timeouts.Write)); err != nil {
 		return err

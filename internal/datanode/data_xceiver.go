@@ -44,8 +44,9 @@ func (dn *DataNode) Serve(nc net.Conn) bool {
 // a new connection. The reader can reconnect and resume at the same offset.
 const readerStallTimeout = 30 * time.Second
 
-// isReplicationRequest reports whether q is another DataNode's request to restore redundancy. Some
-// connections are reserved for such requests, so that clients can't starve them.
+// isReplicationRequest reports whether q comes from a DataNode that is re-replicating or
+// reconstructing a block. Some connections are reserved for these, so that clients can't starve
+// them.
 func isReplicationRequest(q datatransfer.Request) bool {
 	switch q := q.(type) {
 	case *datatransfer.WriteRequest:
@@ -103,7 +104,8 @@ func (dn *DataNode) serveConn(nc net.Conn, slot *netlimit.Slot) {
 	}
 }
 
-// TooManyStreamsResponse returns the response that rejects a connection over the limit.
+// TooManyStreamsResponse returns the error response sent when the DataNode has too many data
+// transfer connections.
 func TooManyStreamsResponse() *datatransfer.Response {
 	return &datatransfer.Response{Status: datatransfer.StatusError, Message: "too many connections: the DataNode has reached dfs.datanode.max.transfer.threads"}
 }

@@ -39,7 +39,8 @@ type DataNode struct {
 	// reportPartSize is the number of replicas per RPC of a full block report, and reportInterval
 	// the time between such reports. Both can be changed at run time.
 	reportPartSize, reportInterval atomic.Int64
-	// parity encodes parity, reconstructs lost blocks and serves degraded reads.
+	// parity is the worker that computes parity blocks, reconstructs lost blocks and serves
+	// degraded reads.
 	parity       *reconstruct.Reconstructor
 	portSecurity *dataPortSecurity // nil if block tokens are disabled
 	closeOnce    func()            // runs the shutdown only once, however often Close is called

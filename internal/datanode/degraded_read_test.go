@@ -66,15 +66,15 @@ func TestDegradedReadMatchesLostReplica(t *testing.T) {
 	}
 }
 
-// waitForDegradedReadsToEnd waits until n has no degraded reads. A reader may finish before its
-// slot is released.
+// waitForDegradedReadsToEnd waits until DataNode n has no degraded read in progress. A read may
+// still count as in progress after its client has finished.
 func waitForDegradedReadsToEnd(t *testing.T, n *testDataNode) {
 	t.Helper()
 	require.Eventually(t, func() bool { return n.parity.ActiveReaders() == 0 }, waitTimeout, time.Millisecond)
 }
 
-// readMergedPackets reads a range and returns the response, and the offset, checksums and data of
-// all packets combined. Packet boundaries are up to the sender.
+// readAndConcatenatePackets reads a range of block b and returns the response header, all checksums
+// and all data. The result does not depend on how the DataNode split the data into packets.
 func readMergedPackets(t *testing.T, n *testDataNode, b dfs.Block, off, length int64, noChecksums bool) []any {
 	t.Helper()
 	c := dialDataNode(t, n)
@@ -222,7 +222,8 @@ func TestDegradedReadDetectsWrongSourceData(t *testing.T) {
 	})
 }
 
-// A degraded reader that disconnects frees its slot, and readers beyond the limit wait in a queue.
+// Degraded reads beyond the concurrency limit wait in a queue. When a reader disconnects, another
+// read can start.
 func TestDegradedReadSlotsAreLimitedAndFreed(t *testing.T) {
 	g := newParityGroupWithLostBlock(t, 0, nil, 3_000_000, 3_000_000)
 	p := g.parityNode()

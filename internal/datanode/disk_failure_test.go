@@ -75,7 +75,8 @@ func TestCopyAbortsWhenSourceDiskFails(t *testing.T) {
 	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventNotCopied, Block: b})
 }
 
-// A volume that briefly fails to report its capacity during a full block report is reported later.
+// If a volume can't return its capacity and is left out of a full block report, its replicas are
+// reported once it recovers.
 func TestVolumeSkippedInBlockReportIsRetried(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	n, disks := startNodeWithFaultyDisks(t, nn)

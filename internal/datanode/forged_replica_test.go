@@ -28,8 +28,8 @@ func (g *testParityGroup) forgeReplica(i int) {
 	g.writeBlock(b, data, g.checksumType(i), g.nodes[i])
 }
 
-// addBlockDigestsToCommand returns c with the SHA-256 digests that the NameNode would have
-// recorded.
+// commandWithDigests returns c with the blocks' SHA-256 digests filled in, as the NameNode would
+// do.
 func (g *testParityGroup) addBlockDigestsToCommand(c dfs.Command) dfs.Command {
 	digest := func(b dfs.Block) dfs.BlockDigest {
 		if i := slices.Index(g.blocks, b); i >= 0 {
@@ -44,8 +44,8 @@ func (g *testParityGroup) addBlockDigestsToCommand(c dfs.Command) dfs.Command {
 	return c
 }
 
-// A replica with altered data but the same CRC must be detected wherever it could corrupt another
-// block.
+// A replica with altered data but an unchanged CRC must be rejected as input to parity encoding and
+// reconstruction.
 func TestForgedReplicaIsRefused(t *testing.T) {
 	const victim, forged, parity = 0, 1, 2
 	reencode := func(g *testParityGroup) dfs.ReconstructionResult { // re-encodes the parity without the forged block

@@ -39,8 +39,8 @@ type fakeNameNode struct {
 	changed            chan struct{} // closed and replaced on every state change, to wake waiters
 	cluster            dfs.ClusterInfo
 	nodes              map[string]dfs.DatanodeID
-	registered         map[string]int // registrations by UUID
-	reports            map[string]int // full block reports by UUID
+	registered         map[string]int // number of registrations, by DataNode UUID
+	reports            map[string]int // number of full block reports, by DataNode UUID
 	replicas           map[string]map[dfs.BlockID]dfs.Replica
 	events             []dfs.ReplicaEvent
 	results            []dfs.CommandResult

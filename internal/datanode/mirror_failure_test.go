@@ -184,8 +184,8 @@ func waitForAck(p *testPipeline, seqno int64) *datatransfer.Ack {
 // second.
 func TestAckBlamesUnresponsiveLastPipelineNode(t *testing.T) {
 	t.Parallel()
-	// The timeouts of adjacent pipeline nodes differ by only a fraction of this value. That
-	// difference must exceed goroutine scheduling delays.
+	// Adjacent DataNodes in a pipeline time out only a fraction of this duration apart. It must be
+	// long enough that goroutine scheduling can't change which one times out first.
 	const timeout = 1500 * time.Millisecond
 	nodes := []*testDataNode{startDataNodeWithIOTimeout(t, timeout), startDataNodeWithIOTimeout(t, timeout)}
 	q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)

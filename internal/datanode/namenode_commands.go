@@ -35,7 +35,8 @@ func (dn *DataNode) executeCommand(s *session, c dfs.Command) {
 			finish(nil)
 		})
 	case dfs.CmdMarkCorrupt:
-		dn.state.store.MarkCorrupt(c.Block) // do this synchronously, before a later command replaces the replica
+		// Mark the replica now, before a later command can replace it.
+		dn.state.store.MarkCorrupt(c.Block)
 		finish(nil)
 	case dfs.CmdRecover:
 		dn.tasks.trySpawn(func() { finish(dn.recoverBlock(s, c)) })
@@ -68,7 +69,8 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 		}
 		r, ok := dn.state.store.Get(b.ID)
 		if !ok {
-			dn.reportReplicaEvent(dfs.EventDeleted, b, "") // already deleted; the NameNode may have missed that report
+			// Already deleted; report it again in case the NameNode missed that.
+			dn.reportReplicaEvent(dfs.EventDeleted, b, "")
 			continue
 		}
 		if err := dn.state.store.Invalidate(b); err != nil {

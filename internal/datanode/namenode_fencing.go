@@ -77,7 +77,8 @@ func (s *session) newNameNodeFencedError(epoch uint64) error {
 		s.addr, dfs.FormatEpoch(epoch), dfs.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch))
 }
 
-// fenceOlderNameNodes durably fences NameNodes older than epoch, and ends their sessions.
+// fenceOlderNameNodes saves epoch to the volumes, so that the DataNode permanently rejects commands
+// from NameNodes with a lower epoch.
 func (dn *DataNode) fenceOlderNameNodes(epoch uint64) error {
 	f := &dn.state.fence
 	f.mu.Lock()
@@ -153,8 +154,9 @@ func (dn *DataNode) saveFencingState() {
 	dn.saveTxIDLocked(time.Now())
 }
 
-// recordNameNodeEpoch records the epoch and durable transaction ID from the active NameNode's
-// heartbeat response; a standby's values may lag. It fails if a newer NameNode has been seen.
+// recordNameNodeEpoch records the epoch and durable transaction ID from a heartbeat response. It
+// ignores a standby's values, which may lag. It fails if a NameNode with a newer epoch has been
+// seen.
 func (s *session) recordNameNodeEpoch(reply *control.HeartbeatReply) error {
 	if !reply.Active {
 		s.mu.Lock()

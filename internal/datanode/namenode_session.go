@@ -36,8 +36,8 @@ type session struct {
 	heartbeatsSent, lastAckedHeartbeat uint64
 
 	mu sync.Mutex
-	// registered is false initially and whenever the NameNode or the fence requires a new
-	// registration. Nothing is reported meanwhile, because the NameNode would ignore it.
+	// registered is true while the DataNode's registration with this NameNode is valid. No block
+	// reports are sent otherwise, because the NameNode would ignore them.
 	registered    bool
 	epoch         uint64 // the epoch in which the NameNode became active
 	clientAddress string // the NameNode's client address, from the handshake
@@ -47,8 +47,9 @@ type session struct {
 	reporting      bool      // a block report is in flight
 	reportStart    time.Time // when that report began
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
-	events            []dfs.ReplicaEvent
-	results           []dfs.CommandResult // kept until the NameNode has acknowledged them
+	events []dfs.ReplicaEvent
+	// Command results that the NameNode has not yet acknowledged.
+	results           []dfs.CommandResult
 	badBlocks         []dfs.BadBlock
 	parityResults     []*dfs.ReconstructionResult
 	heartbeatInterval time.Duration
@@ -229,9 +230,9 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	return interval
 }
 
-// epochIfOldCommandsDone tells a NameNode that has just become active whether the commands of its
-// predecessors have finished. It returns the newest known epoch if they have and their results have
-// been reported to this NameNode, and otherwise 0.
+// epochIfOldCommandsDone returns the newest NameNode epoch once all replica deletions requested by
+// earlier NameNodes have finished and been reported to this one. Until then it returns 0. A newly
+// active NameNode receives the value in heartbeats.
 func (s *session) epochIfOldCommandsDone() uint64 {
 	epoch := s.dn.state.fence.latestEpochAndTxID().Epoch
 	if !s.dn.state.deletions.oldNameNodeDeletionsFinished() {
@@ -245,7 +246,8 @@ func (s *session) epochIfOldCommandsDone() uint64 {
 	return epoch
 }
 
-// processCommands starts the commands, and reports whether one requests a new registration.
+// processCommands starts executing a NameNode's commands, and reports whether one of them asks the
+// DataNode to register again.
 func (s *session) processCommands(commands []dfs.Command, fromActive bool) (reregister bool) {
 	s.mu.Lock()
 	epoch := s.epoch
@@ -323,8 +325,8 @@ const (
 	maxResultErrorBytes = 512
 )
 
-// queueCommandResult queues the result of a command behind the pending block reports. It does
-// nothing for ID 0.
+// queueCommandResult queues the outcome of the NameNode command with the given ID, to be sent after
+// the pending block reports. It does nothing if id is 0.
 func (s *session) queueCommandResult(id uint64, err error) {
 	if id == 0 {
 		return
@@ -342,7 +344,8 @@ func (s *session) queueCommandResult(id uint64, err error) {
 	signalWithoutBlocking(s.reportNow)
 }
 
-// queueParityResult queues an encoding or reconstruction result behind all pending reports.
+// queueParityResult queues the result of a parity encoding or reconstruction, to be sent to the
+// NameNode after all pending block reports.
 func (s *session) queueParityResult(f *dfs.ReconstructionResult) {
 	s.mu.Lock()
 	if len(s.parityResults) < maxQueuedEvents {
@@ -417,10 +420,11 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	}
 	s.events = s.events[len(events):]
 	if len(s.events) == 0 {
-		s.events = nil // keep append from overwriting the reports being sent
+		s.events = nil // start a new slice, so that new reports don't overwrite those being sent
 	}
 	var results []dfs.CommandResult
-	if !full && len(s.events) == 0 { // a result must not overtake the events of its command
+	// Send a command's result only after the block reports it caused.
+	if !full && len(s.events) == 0 {
 		results = s.results[:min(len(s.results), maxResultsPerReport)]
 	}
 	s.badBlocks = nil
@@ -531,7 +535,8 @@ func (dn *DataNode) rpcUser() string {
 // too old to report that address.
 const AnyAddress = "*"
 
-// NameNodeClientAddresses returns the addresses that the known NameNodes use in WebHDFS redirects.
+// NameNodeClientAddresses returns the client RPC addresses that the NameNodes have reported. A
+// NameNode identifies itself by this address when it redirects a WebHDFS request.
 func (dn *DataNode) NameNodeClientAddresses() []string {
 	var addrs []string
 	for _, s := range dn.sessions {

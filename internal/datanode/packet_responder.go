@@ -22,7 +22,7 @@ func (r *blockReceiver) runResponder() {
 type ackWriter struct {
 	out       []byte // encoded acks not yet sent
 	ack, down datatransfer.Ack
-	failed    bool // upstream is unreachable, so the receiver must stop
+	failed    bool // sending an ack upstream failed, so the block write must stop
 }
 
 // sendAck acknowledges a packet upstream. If moreFollow is set, another ack comes next, so this one

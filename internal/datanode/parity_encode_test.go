@@ -83,7 +83,8 @@ func fetchBlockChecksums(t *testing.T, n *testDataNode, b dfs.Block) (md5, compo
 	return md5, composite
 }
 
-// A repeated encode command gets the same result and changes nothing, even after a restart.
+// Repeating a command to encode a parity block returns the same result and changes nothing, even
+// after a DataNode restart.
 func TestRepeatedEncodeCommandChangesNothing(t *testing.T) {
 	nn, nodes := startCluster(t, 4)
 	g := newTestParityGroup(t, nn, nodes, []datatransfer.Checksum{ieee512}, 200_000, 100, 50_000)

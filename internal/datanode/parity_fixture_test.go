@@ -71,8 +71,8 @@ func (g *testParityGroup) writeBlock(b dfs.Block, data []byte, sum datatransfer.
 	return b
 }
 
-// sourcesExceptBlock returns the parity group's blocks as sources, except the one at the given
-// index.
+// sourcesExceptBlock returns every block of the parity group, with its location, except the block
+// at the given index.
 func (g *testParityGroup) sourcesExceptBlock(index int) (list []dfs.BlockSource) {
 	for i, b := range g.blocks {
 		if i == index {
@@ -161,7 +161,8 @@ func (g *testParityGroup) removeReplicas(n *testDataNode, blocks ...dfs.Block) {
 	}
 }
 
-// setReconstructionSources makes the NameNode return the sources for reconstructing block i.
+// setReconstructionSources makes the fake NameNode list the parity group's other blocks when asked
+// how to reconstruct block i.
 func (g *testParityGroup) setReconstructionSources(i int) {
 	sum := dfs.BlockSum{Checksum: g.checksumType(i).Type, BytesPer: int(g.checksumType(i).BytesPer), CRC: g.crcs[i], HasCRC: true}
 	g.nn.updateStateAndWakeWaiters(func() {

@@ -26,8 +26,8 @@ func (g *testParityGroup) scrubAndWait() {
 	require.Eventually(t, func() bool { return counterValue(&m.Scrubs) > before && p.parity.PendingJobs() == 0 }, waitTimeout, time.Millisecond)
 }
 
-// Scrubbing a healthy group with CRC32C checksums reports nothing and reads no data. A data or
-// parity block whose CRC differs from the recorded one is reported.
+// Scrubbing a parity group reports each block whose CRC differs from the one that the NameNode
+// recorded. For a healthy group with CRC32C checksums, it reports nothing and reads no block data.
 func TestParityScrubReportsCRCMismatch(t *testing.T) {
 	nn, nodes := startCluster(t, 4)
 	g := newTestParityGroup(t, nn, nodes, []datatransfer.Checksum{{Type: dfs.ChecksumCRC32C, BytesPer: 512}, odd1000}, 300_000, 123_456, 70_000)
@@ -109,8 +109,8 @@ func TestEncodingResultsAreReportedAfterNameNodeOutage(t *testing.T) {
 	require.ElementsMatch(t, want, got)
 }
 
-// After a crash at any step of an encoding, the parity block is either complete or absent, and the
-// command can be repeated.
+// After a crash at any step of parity encoding, the parity block is either complete or absent, and
+// the encoding can be repeated.
 func TestEncodeParityCrashAtEveryStep(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	const n = 200_000
@@ -147,8 +147,8 @@ func TestEncodeParityCrashAtEveryStep(t *testing.T) {
 	}
 }
 
-// Without any reader, the volume scanner finds and reports a corrupt replica, which is then
-// reconstructed and quarantined.
+// The volume scanner finds and reports a corrupt replica that no client reads. The block is then
+// reconstructed, and the corrupt replica is quarantined.
 func TestReplicaFoundCorruptByScannerIsReconstructed(t *testing.T) {
 	nn, nodes := startCluster(t, 3)
 	g := newTestParityGroup(t, nn, nodes, nil, 100_000, 100_000)

@@ -98,14 +98,15 @@ func (dn *DataNode) listRAIDArrays() []*array.Array {
 	return slices.Clone(dn.arrays.list)
 }
 
-// ArrayStatus handles the RPC that returns the status of every array.
+// ArrayStatus handles the RPC that returns the status of the DataNode's RAID-5 arrays.
 func (dn *DataNode) ArrayStatus(context.Context, *control.ArrayStatusRequest) (*control.ArrayStatusReply, error) {
 	reply := &control.ArrayStatusReply{}
 	reply.Arrays = append(reply.Arrays, dn.RAIDArrayStatuses()...)
 	return reply, nil
 }
 
-// ArrayReplace handles the superuser's RPC that replaces a disk of an array with a new directory.
+// ArrayReplace handles the RPC that replaces a disk of a RAID-5 array with a new directory. Only
+// the superuser may call it.
 func (dn *DataNode) ArrayReplace(ctx context.Context, req *control.ArrayReplaceRequest) (*control.ArrayReplaceReply, error) {
 	if err := dn.CheckSuperuser(control.CallerUser(ctx)); err != nil {
 		return nil, dfs.Errorf(dfs.Permission, "%v", err)
@@ -149,7 +150,8 @@ func (dn *DataNode) checkReplacementDirUnused(oldDir, newDir string) error {
 	return nil
 }
 
-// ArrayVerify handles the superuser's RPC that verifies and repairs every stripe of every array.
+// ArrayVerify handles the RPC that verifies and repairs every stripe of the DataNode's RAID-5
+// arrays. Only the superuser may call it.
 func (dn *DataNode) ArrayVerify(ctx context.Context, _ *control.ArrayVerifyRequest) (*control.ArrayVerifyReply, error) {
 	if err := dn.CheckSuperuser(control.CallerUser(ctx)); err != nil {
 		return nil, dfs.Errorf(dfs.Permission, "%v", err)

@@ -17,7 +17,7 @@ import (
 // SetMaxBalancerMoves changes the limit on concurrent balancer moves at run time.
 func (dn *DataNode) SetMaxBalancerMoves(n int) { dn.moves.maxMoves.Store(int64(n)) }
 
-// SetTransferBandwidth changes Limits.TransferBandwidth at run time.
+// SetTransferBandwidth changes the bandwidth limit for re-replication at run time.
 func (dn *DataNode) SetTransferBandwidth(bytesPerSecond int64) {
 	dn.transferThrottle.Set(bytesPerSecond)
 }
@@ -39,16 +39,17 @@ func (dn *DataNode) SetReportInterval(interval time.Duration) {
 	}
 }
 
-// nonRAIDVolumes returns the configured volumes that are not arrays.
+// nonRAIDVolumes returns the configured volumes that are not RAID-5 arrays.
 func (dn *DataNode) nonRAIDVolumes() []blockstore.VolumeConfig {
 	dn.state.mu.Lock()
 	defer dn.state.mu.Unlock()
 	return dn.state.volumes
 }
 
-// SetVolumes changes the data directories; arrays are not affected. It first adds new and
-// previously failed directories, with their replicas. If that succeeds, it removes the directories
-// that are not in want. Their replicas stay on disk and are re-replicated by the cluster.
+// SetVolumes changes the data directories to want; RAID-5 arrays are not affected. It first adds
+// new and previously failed directories, with their replicas. If that succeeds, it removes the
+// directories that are not in want. Their replicas stay on disk and are re-replicated by the
+// cluster.
 func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 	select {
 	case <-dn.state.opened:

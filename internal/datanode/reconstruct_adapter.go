@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// reconstructAdapter implements reconstruct.Node for this DataNode.
+// reconstructAdapter gives package reconstruct access to this DataNode, as a reconstruct.Node.
 type reconstructAdapter struct{ dn *DataNode }
 
 // ID returns the DataNode's identity.

@@ -261,7 +261,7 @@ func TestTransferCopiesOnlyHealthyReplicas(t *testing.T) {
 	require.Empty(t, findReplicaFiles(t, nodes[1].fs, bad.ID))
 }
 
-// The writer has died and the replicas differ in length. The primary truncates them to the
+// After a writer has died, its replicas differ in length. Block recovery truncates them to the
 // shortest, which holds every acknowledged byte.
 func TestBlockRecoveryKeepsAckedBytes(t *testing.T) {
 	for _, c := range []struct {

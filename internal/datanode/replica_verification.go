@@ -45,7 +45,8 @@ func (dn *DataNode) claimBlocksForVerification(blocks []dfs.Block) []dfs.Block {
 	return begun
 }
 
-// verifyAndReportReplica verifies a replica. If it is corrupt, the store calls onCorruptReplica.
+// verifyAndReportReplica verifies a replica's checksums. A corrupt replica is reported to the
+// NameNodes through the block store's callback, onCorruptReplica.
 func (dn *DataNode) verifyAndReportReplica(b dfs.Block) {
 	select {
 	case dn.state.verifiers <- struct{}{}:

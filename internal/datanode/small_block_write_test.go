@@ -65,7 +65,8 @@ func TestSmallBlockIsDurable(t *testing.T) {
 	}
 }
 
-// The response names the failed node at any position in the pipeline.
+// When a single-packet block write fails, the response names the failed DataNode, wherever it is in
+// the pipeline.
 func TestSmallBlockWriteIdentifiesFailedNode(t *testing.T) {
 	_, nodes := startCluster(t, 3)
 	data := randomBytes(1000, 1)

@@ -121,7 +121,8 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 	return nil
 }
 
-// startBackgroundTasks starts the sessions and maintenance tasks. The store must be open.
+// startBackgroundTasks starts the NameNode sessions and maintenance tasks. The block store must be
+// open.
 func (dn *DataNode) startBackgroundTasks() {
 	for _, s := range dn.sessions {
 		dn.tasks.spawn(s.heartbeatLoop)

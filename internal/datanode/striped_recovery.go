@@ -107,9 +107,9 @@ func forEachReplicaParallel(replicas []*stripedReplica, fn func(*stripedReplica)
 	wg.Wait()
 }
 
-// initStripedRecovery calls InitRecovery on every location and records the results in blocks. It
-// returns the usable replicas and the other locations' errors. It uses at most half of the
-// remaining time, to leave the rest for the later steps.
+// initStripedRecovery starts recovery on every replica of a block group, and records each internal
+// block's state in blocks. It returns the usable replicas and the errors of the others. It uses at
+// most half of ctx's remaining time, to leave the rest for the later steps.
 func initStripedRecovery(ctx context.Context, cmd dfs.Command, replicas []*stripedReplica, blocks []internalBlockState) (found []*stripedReplica, errs []error) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc

@@ -73,7 +73,7 @@ func (dn *DataNode) startVolumeScanners(volumes []blockstore.VolumeState) {
 	}
 }
 
-// run scrubs until the DataNode stops or the volume is out of service.
+// run verifies the volume's replicas until the DataNode stops or the volume is out of service.
 func (s *volumeScanner) run() {
 	cursor, err := s.volume.LoadCursor()
 	if err != nil {
@@ -102,13 +102,13 @@ func (s *volumeScanner) timeUntilNextPass() time.Duration {
 	return s.period - elapsed
 }
 
-// isNextPassDue reports whether the current pass is complete and its period has ended.
+// isNextPassDue reports whether the volume has been fully scanned and it is time to scan it again.
 func (s *volumeScanner) isNextPassDue() bool {
 	return s.cursor.Done >= s.cursor.End && s.timeUntilNextPass() <= 0
 }
 
-// continueScanPass verifies the replicas after the cursor. It first begins a new pass if one is
-// due.
+// continueScanPass verifies the volume's replicas from the current scan position on, or from the
+// start if a new scan is due.
 func (s *volumeScanner) continueScanPass() {
 	begin := s.isNextPassDue()
 	if begin {
@@ -146,7 +146,8 @@ func (s *volumeScanner) continueScanPass() {
 	}
 }
 
-// warnIfScanBehindSchedule warns if the pass has outlasted its period or the scan rate is too low.
+// warnIfScanBehindSchedule logs a warning if the volume scan has taken longer than the scan period,
+// or if its rate is too low.
 func (s *volumeScanner) warnIfScanBehindSchedule() {
 	used := s.volume.UsedBytes()
 	needed := int64(float64(used) / s.period.Seconds())

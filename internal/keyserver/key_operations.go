@@ -280,8 +280,8 @@ func handleGenerateEDEKs(c *request) (any, error) {
 	return list, nil
 }
 
-// decryptEDEK decrypts a file's encrypted data encryption key (EDEK). The version must belong to
-// the key whose ACL was checked.
+// decryptEDEK decrypts a file's encrypted data encryption key (EDEK). It fails unless version
+// belongs to key, so that access to one key can't be used to decrypt with another.
 func decryptEDEK(keyName string, key *keystore.Key, version string, iv, edek []byte) ([]byte, error) {
 	v, ok := findKeyVersion(keyName, key, version)
 	switch {

@@ -21,8 +21,8 @@ type Program struct {
 	Settings string // description of the configuration settings
 	// Options maps each global option to whether it takes a value.
 	Options map[string]bool
-	// Path, if set, returns the completions for a remote path that starts with prefix. The argument
-	// before holds the global options typed so far.
+	// Path, if set, returns the completions for a remote path that starts with prefix. Its second
+	// argument holds the global options typed so far.
 	Path func(ctx context.Context, before []string, prefix string) []string
 }
 
@@ -46,8 +46,8 @@ Prints a script that completes commands, options and paths. To use it in this sh
 "make install" installs the script for all new shells.
 `
 
-// RunCompletion implements the program's completion command. The generated scripts call it with
-// "words" followed by the command line so far.
+// RunCompletion implements the "completion" subcommand. Given a shell's name, it prints a script
+// for that shell. Given "words" and a partial command line, it prints the possible completions.
 func (p *Program) RunCompletion(ctx context.Context, args []string, out, errOut io.Writer) error {
 	switch {
 	case len(args) > 1 && args[0] == "words":

@@ -42,8 +42,8 @@ func (c *Cluster) CorruptBlock(ctx context.Context, path string, blockIndex int,
 	return ctx.Err()
 }
 
-// corruptBlockFile flips the middle byte of the file called name below dir, and reports whether it
-// found such a nonempty file.
+// corruptBlockFile searches dir recursively for a nonempty file with the given name and flips its
+// middle byte. It reports whether it found one.
 func corruptBlockFile(dir, name string) (done bool, err error) {
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if os.IsNotExist(err) || err == nil && d.Name() != name {

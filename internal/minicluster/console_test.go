@@ -66,7 +66,7 @@ func TestConsole(t *testing.T) {
 	}
 }
 
-// /conf must show the values that the cluster uses, with or without a configuration.
+// The /conf page must show the settings in effect, whether they were configured or are defaults.
 func TestConfShowsEffectiveSettings(t *testing.T) {
 	t.Parallel()
 	for replication, settings := range map[string][]string{"1": nil, "2": {"dfs.replication=2"}} {
@@ -111,7 +111,7 @@ func requireDegradedRAIDReported(t *testing.T, addr, nodeDescription string) {
 	require.Contains(t, jsonPath(t, found, 0, "Do"), "Replace the disk")
 }
 
-// getConsoleView returns the decoded JSON and the status code of a console view.
+// getConsoleView fetches /console/v1/<view> and returns the decoded JSON and the HTTP status code.
 func getConsoleView(t *testing.T, addr, view string, headers ...string) (reply map[string]any, code int) {
 	t.Helper()
 	r, err := http.NewRequest("GET", "http://"+addr+"/console/v1/"+view, nil)
@@ -128,8 +128,7 @@ func getConsoleView(t *testing.T, addr, view string, headers ...string) (reply m
 	return reply, resp.StatusCode
 }
 
-// jsonPath returns the element of a decoded JSON value at a sequence of object keys and array
-// indexes.
+// lookupJSONValue returns the part of a decoded JSON value at a path of keys and array indexes.
 func jsonPath(t *testing.T, value any, keys ...any) any {
 	t.Helper()
 	for _, k := range keys {

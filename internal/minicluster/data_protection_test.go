@@ -59,8 +59,7 @@ func TestReadWriteAtEveryProtectionLevel(t *testing.T) {
 	assert.ErrorContains(t, err, "this client has dfs.encrypt.data.transfer=true, but the NameNode does not")
 }
 
-// A client authenticates to a DataNode's RPC port with the superuser's block token for an open
-// file.
+// A block token, even the superuser's, authorizes only a few calls on a DataNode's RPC port.
 func TestBlockTokenAllowsOnlyLimitedRPCs(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, minicluster.Config{Secure: true, Datanodes: 1})

@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/web"
 )
 
-// settingsSource is the source that /conf reports for values that the cluster chose.
+// settingsSource is the origin that the /conf page shows for settings chosen by the minicluster.
 const settingsSource = "minicluster"
 
 // nameNodeSettings returns the function that lists NameNode i's settings for /conf and the console.
@@ -51,8 +51,8 @@ func (c *Cluster) dataNodeSettings(cfg dataserver.Config, n *Node) func() []web.
 	}
 }
 
-// effectiveSettings returns the settings in effect for a NameNode or DataNode. The values in fixed
-// override the configuration, and those in defaults apply to settings that are not configured.
+// effectiveSettings returns the settings in effect for a NameNode or DataNode. The fixed map
+// overrides the configuration; the defaults map fills in settings that are not configured.
 func (c *Cluster) effectiveSettings(
 	program config.Program, fixed, defaults map[string]string,
 ) []web.Setting {

@@ -406,8 +406,8 @@ func checkClientSideDecryption(t *testing.T, c *minicluster.Cluster, path string
 	require.Equal(t, st.Encryption, hdfsconv.FileEncryptionFromProto(&encryptionInfo))
 }
 
-// A zone is reported under its own path, even when it is reached through a snapshot or has been
-// moved or deleted.
+// For a file in a snapshot, the encryption zone is reported under its current path, or under its
+// original path once the zone has been deleted.
 func TestSnapshotReportsEncryptionZoneRootPath(t *testing.T) {
 	_, cl, _ := startWithEncryptionZone(t, minicluster.Config{})
 	ctx := t.Context()

@@ -12,9 +12,9 @@ import (
 	"redoubt/internal/wire/authorize"
 )
 
-// ApplyHadoopConf applies the files in dirs, and settings of the form KEY=VALUE, to the nodes that
-// will be started. HADOOP_CONF_DIR is ignored because it describes another cluster. It overwrites
-// the fields NameNode, DataNode and Server.
+// ApplyHadoopConf configures the cluster's nodes from the Hadoop XML files in dirs and the given
+// KEY=VALUE settings. It overwrites c.NameNode, c.DataNode and c.Server. It ignores
+// HADOOP_CONF_DIR, which describes another cluster.
 func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 	if len(dirs)+len(settings) == 0 {
 		return nil
@@ -68,7 +68,7 @@ func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 	return nil
 }
 
-// loadConf loads the configuration of both kinds of node, ignoring HADOOP_CONF_DIR.
+// loadConf loads the NameNode and DataNode configuration, ignoring HADOOP_CONF_DIR.
 func loadConf(dirs, settings []string) (*config.Conf, error) {
 	env := func(name string) (string, bool) {
 		if name == site.ConfDirEnv {

@@ -42,8 +42,8 @@ func (r *versionRecorder) recordContent(path string, data []byte) {
 	r.versions = append(r.versions, recordedVersion{r.c.NameNode().LastTxID(), maps.Clone(r.current)})
 }
 
-// mutateFiles creates, modifies and deletes two files and records each version. Neither file is
-// left when the next restore point is taken.
+// mutateFiles creates, modifies and finally deletes two files in dir, recording their expected
+// contents after each step.
 func (r *versionRecorder) mutateFiles(dir string, waitEncoded func()) {
 	ctx := r.t.Context()
 	f := dir + "/f"

@@ -83,8 +83,8 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 	return source.ClientTLSConfig(), nil
 }
 
-// configureHTTPS sets a node's HTTPS port, where "" disables it, and uses the cluster's certificate
-// unless another is configured.
+// configureHTTPS sets a node's HTTPS address and, if it has no certificate, the generated one. An
+// empty port disables HTTPS.
 func (c *Cluster) configureHTTPS(w *node.WebConfig, port string) error {
 	if c.cfg.Secure && !c.cfg.conf.IsSet("dfs.http.policy") {
 		w.Policy = node.HTTPAndHTTPS

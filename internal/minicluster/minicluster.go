@@ -1,6 +1,6 @@
-// Package minicluster runs a whole cluster in one process, like HDFS's MiniDFSCluster. It backs fs
-// minicluster, the project's own tests, and the public package redoubt/minicluster. Unlike the
-// public package, it also exposes the servers.
+// Package minicluster runs a whole cluster in one process, like HDFS's MiniDFSCluster. It backs the
+// "fs minicluster" command, the project's own tests, and the public package redoubt/minicluster.
+// Unlike the public package, it also exposes the servers.
 package minicluster
 
 import (
@@ -71,7 +71,7 @@ type Config struct {
 
 	Log   *slog.Logger // nil discards logs; Start still prints warnings if the test fails
 	Audit io.Writer    // destination of the audit log; nil disables it
-	// Profiles, if set, serves /debug/pprof/, such as http.DefaultServeMux with net/http/pprof.
+	// Profiles is an optional handler for /debug/pprof/, such as http.DefaultServeMux.
 	Profiles http.Handler
 	// NameNode and DataNode, if set, adjust a node's configuration before it starts.
 	NameNode func(*namenode.Config)
@@ -218,7 +218,7 @@ func (c *Cluster) dataNodeName(d dfs.DatanodeID) string {
 	return c.names[strconv.Itoa(int(d.XferPort))]
 }
 
-// newDataNode returns DataNode i, not yet started. Its volumes are dataN, dataN-2 and so on.
+// newDataNode returns DataNode i, not yet started, with one volume directory per storage type.
 func (c *Cluster) newDataNode(i int) *Node {
 	dirs := []string{filepath.Join(c.cfg.Dir, "data"+strconv.Itoa(i+1))}
 	for k := 2; k <= len(c.cfg.StorageTypes); k++ {
@@ -326,7 +326,8 @@ func (c *Cluster) runningDataNodeCount() (n int) {
 	return n
 }
 
-// hasAllBlockReports reports whether all running NameNodes have all running DataNodes' reports.
+// hasAllBlockReports reports whether every running DataNode has sent its full block reports to
+// every running NameNode.
 func (c *Cluster) hasAllBlockReports() bool {
 	for i := range c.nameNodes {
 		if n := c.NameNodeAt(i); n != nil {
@@ -353,10 +354,10 @@ func (c *Cluster) Close() error {
 	return errors.Join(errs...)
 }
 
-// DataNodeHandle returns the handle to stop, start or inject faults into DataNode i, from 0.
+// DataNodeHandle returns a handle to stop, start or inject faults into DataNode i (zero-based).
 func (c *Cluster) DataNodeHandle(i int) *Node { return c.dataNodes[i] }
 
-// NameNodeHandle returns the handle to stop, start or inject faults into NameNode i, from 0.
+// NameNodeHandle returns a handle to stop, start or inject faults into NameNode i (zero-based).
 func (c *Cluster) NameNodeHandle(i int) *Node { return c.nameNodes[i].Node }
 
 // DataNode returns the server of DataNode i, or nil while it is stopped.

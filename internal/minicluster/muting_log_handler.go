@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// mutingHandler is the log handler for one run of a node. It is muted when the node is killed,
-// because the node's remaining goroutines would otherwise log errors that a dead process could not.
+// mutingHandler is a log handler that discards a node's output once the node is killed. The node's
+// remaining goroutines would otherwise log errors that a dead process could not.
 type mutingHandler struct {
 	slog.Handler
 	muted *atomic.Bool
@@ -28,7 +28,7 @@ func (h mutingHandler) WithGroup(name string) slog.Handler {
 	return mutingHandler{h.Handler.WithGroup(name), h.muted}
 }
 
-// newLogger returns the logger for the node's next run, which is muted when the node is killed.
+// newLogger returns a logger for a node that is about to start. Killing the node mutes it.
 func (n *Node) newLogger(base *slog.Logger) *slog.Logger {
 	muted := new(atomic.Bool)
 	n.mu.Lock()

@@ -171,8 +171,8 @@ func (n *Node) Resume() { n.link.UnblockTraffic() }
 // Link returns the node's network link, which a test can cut, restore or throttle.
 func (n *Node) Link() *slownet.Node { return n.link }
 
-// Disk returns the node's i-th disk, from 0, which a test can remove, reinsert or throttle. A
-// DataNode has one per entry of Config.StorageTypes and stops when all have failed.
+// Disk returns the node's disk i (zero-based), which a test can remove, reinsert or throttle. A
+// DataNode has one disk per entry of Config.StorageTypes and stops when all have failed.
 func (n *Node) Disk(i int) *slowfs.Disk { return n.disks[n.dirs[i]] }
 
 // Dirs returns the directories that back the node's disks.

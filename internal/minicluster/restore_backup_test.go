@@ -56,7 +56,7 @@ func newBackupSet(t *testing.T) *backupSet {
 		require.NoError(t, c.WaitReady(t.Context()))
 		h.writeFiles(c, known, fmt.Sprintf("/v%d", v))
 		if v > 0 {
-			// Modify older files, to produce a new generation stamp and deleted block IDs.
+			// Append to one older file and delete another, so that earlier backups are outdated.
 			h.appendToFile(c, known, fmt.Sprintf("/v%d-2", v-1))
 			h.removeFile(c, known, fmt.Sprintf("/v%d-5", v-1))
 		}
@@ -166,9 +166,8 @@ type restoreResult struct {
 	heldInSafeMode bool
 }
 
-// restoreClusterAndVerifyFiles starts each node from the given backup version, the NameNode's
-// first. It reads the old files, writes new files, reads again and checks which replicas remain on
-// disk.
+// restoreClusterAndVerifyFiles restores the NameNode from backup versions[0] and the DataNodes from
+// the other versions. It then checks old and newly written files, and the replicas left on disk.
 func (s *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [backupDataNodes + 1]int) (out restoreResult) {
 	dir := t.TempDir()
 	nameNodeIsOlder := false

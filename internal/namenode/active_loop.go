@@ -59,8 +59,8 @@ func (n *NameNode) refreshHostsOnFailover() {
 	n.refreshAdminStates(n.now())
 }
 
-// StopActive stops the active services in reverse order and waits for them. New mutations fail with
-// a Standby error; those already proposed complete normally.
+// StopActive stops the services that only the active NameNode runs, and waits for them. New
+// mutations fail with a Standby error; those already proposed complete normally.
 func (n *NameNode) StopActive() {
 	s := n.active.period.Load()
 	if s == nil {
@@ -74,8 +74,8 @@ func (n *NameNode) StopActive() {
 	n.active.period.Store(nil)
 }
 
-// rebuildLeasesAndWorkQueues rebuilds leases, committed blocks, storage policy work and pending
-// deletes from the namespace. It scans all open files, so it runs in the background.
+// rebuildLeasesAndWorkQueues scans the namespace to restore the in-memory tracking of leases,
+// committed blocks, storage policy moves and pending deletes. It runs in the background.
 func (n *NameNode) rebuildLeasesAndWorkQueues(now time.Time) {
 	a := &n.active
 	n.nsMu.RLock()

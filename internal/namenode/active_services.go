@@ -20,8 +20,8 @@ import (
 // None of this state is logged. startActive rebuilds it from the namespace and treats every lease
 // as just renewed, so that a failover costs no client its lease.
 type activeServices struct {
-	// period describes the current period as the active NameNode, and is nil on a standby. Every
-	// mutation checks it first.
+	// period holds the state that lasts until this NameNode stops being active. It is nil on a
+	// standby. Every mutation checks it first.
 	period         atomic.Pointer[activePeriod]
 	leases         *lease.RenewalTracker
 	recoveries     lease.BlockRecoveries

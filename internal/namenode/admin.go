@@ -32,7 +32,8 @@ func (n *NameNode) FsStats() dfs.FsStats {
 	}
 }
 
-// beginSuperuserRequest starts a superuser-only request. cmd is its name in the audit log.
+// beginSuperuserRequest starts a request that only a superuser may make. cmd names the operation in
+// the audit log.
 func (n *NameNode) beginSuperuserRequest(c *dfs.Caller, cmd string) (*request, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {

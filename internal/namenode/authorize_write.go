@@ -39,8 +39,8 @@ func (n *NameNode) AuthorizeWrite(ctx context.Context, req *control.AuthorizeWri
 }
 
 // requireDataNodeOrSuperuser returns an error unless the caller is a superuser or the user that
-// DataNodes run as. The user name is the only way to tell a Hadoop DataNode's block token for a
-// replica copy from a client's token.
+// DataNodes run as. When a Hadoop DataNode copies a replica, only the user name distinguishes its
+// block token from a client's.
 func (r *request) requireDataNodeOrSuperuser(dataNodeUser string) error {
 	if r.n.isSuperuser(&r.who) || r.who.User == dataNodeUser {
 		return nil

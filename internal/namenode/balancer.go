@@ -115,7 +115,8 @@ func (s *balancerScan) isFileRecentlyUsedLocked(id dfs.BlockID) bool {
 	return ok && (f.ModTime > s.coldBefore || f.AccessTime > s.coldBefore)
 }
 
-// CheckReplicaMove returns an error if the calling DataNode must not accept a replica of the block.
+// CheckReplicaMove returns an error if the calling DataNode must refuse a replica that the balancer
+// wants to move to it.
 func (n *NameNode) CheckReplicaMove(_ context.Context, req *control.CheckMoveRequest) error {
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return err

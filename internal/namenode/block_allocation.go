@@ -84,8 +84,8 @@ func (n *NameNode) blocksAwaitingMinReplicationLocked(file dfs.InodeID, previous
 	return []dfs.Block{b.Block}
 }
 
-// prepareAddBlockLocked validates an addBlock request and chooses the targets. Placement precedes
-// logging, so that a placement failure does not leave the file with a block that cannot be written.
+// prepareAddBlockLocked validates an addBlock request and returns its edit and target DataNodes.
+// Targets are chosen before the edit is written, so that a placement failure adds no block.
 func (r *request) prepareAddBlockLocked(req *dfs.AddBlockRequest) (op.Op, []dfs.Target, error) {
 	n := r.n
 	f, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)

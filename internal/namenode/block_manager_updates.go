@@ -7,10 +7,9 @@ import (
 
 // updateBlockManagerLocked passes the effects of an applied edit to the block manager. Every
 // NameNode calls it for every edit, in log order and before readers see the new state, so all
-// NameNodes derive the same block state from the same block reports.
-//
-// The pipeline of a new block and the primary DataNode of a block recovery are not logged, so only
-// the NameNode that chose them knows them.
+// NameNodes derive the same block state from the same block reports. The edit log does not record a
+// new block's pipeline or a block recovery's primary DataNode, so only the NameNode that chose them
+// knows them.
 //
 // The clock is read only for edits that affect blocks. Reading it for every edit cost followers 2 %
 // of their CPU time.
@@ -102,7 +101,8 @@ func (n *NameNode) notifyParityGroupChangedLocked(c *dfs.GroupChange) {
 	n.wakeParityEncoder()
 }
 
-// notifyRollbackLocked tells the block manager which surviving blocks a rollback has changed.
+// notifyRollbackLocked notifies the block manager of the blocks that a namespace rollback has
+// changed but not deleted.
 func (n *NameNode) notifyRollbackLocked(r *op.RollbackResult) {
 	if r == nil {
 		return

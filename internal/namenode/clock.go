@@ -6,14 +6,14 @@ import (
 )
 
 // The NameNode uses two clocks. Durations such as lease expiry and heartbeat timeouts use the
-// monotonic reading of now, so setting the system clock does not affect them. Wall time is only for
-// values that users see: edit timestamps, trash and maintenance expiry. It can jump and can differ
-// on the next leader, so nothing else may depend on it.
+// monotonic clock, so setting the system clock does not affect them. Wall time is only for values
+// that users see: edit timestamps, trash and maintenance expiry. It can jump and can differ on the
+// next leader, so nothing else may depend on it.
 
 // now returns the current time, for measuring durations.
 func (n *NameNode) now() time.Time { return time.Now() }
 
-// wallTime returns this NameNode's wall time at the instant now.
+// wallTime returns the given time plus this NameNode's simulated clock skew, if any.
 func (n *NameNode) wallTime(now time.Time) time.Time {
 	if g := n.cfg.Group; g != nil && g.ClockOffset != nil { // simulated clock skew
 		return now.Add(g.ClockOffset())

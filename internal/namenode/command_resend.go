@@ -49,17 +49,16 @@ func (c *heartbeatResponseCache) LockLastResponse(req *control.HeartbeatRequest)
 	return last
 }
 
-// forgetDataNode discards the state of a DataNode that is registering and will send full block
-// reports.
+// forgetDataNode drops the cached commands of a registering DataNode, whose full block reports will
+// show what remains to be done.
 func (c *heartbeatResponseCache) forgetDataNode(uuid string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.byNode, uuid)
 }
 
-// unacknowledgedCommands returns the commands that the DataNode has not acknowledged. late reports
-// that a newer heartbeat has already been answered, so the DataNode will not read the response to
-// this one.
+// unacknowledgedCommands returns the commands to resend to a DataNode. The late result is true if a
+// newer heartbeat has already been answered, so the DataNode will not read this response.
 func (r *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (commands []dfs.Command, late bool) {
 	switch {
 	case r == nil || r.epoch != epoch:

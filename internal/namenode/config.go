@@ -251,12 +251,12 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// ProtectionConfig holds the settings that protect the namespace from its users.
+// ProtectionConfig configures undeletable directories and limits on objects and storage policies.
 type ProtectionConfig struct {
 	// Protected lists directories that cannot be deleted or renamed unless empty
 	// (fs.protected.directories).
 	Protected []string
-	// ProtectBelow extends the protection to their subdirectories
+	// ProtectBelow also protects the subdirectories of the directories in Protected
 	// (dfs.protected.subdirectories.enable).
 	ProtectBelow bool
 	// MaxObjects limits the total number of files, directories and blocks

@@ -13,8 +13,8 @@ import (
 // DataLossRisk describes the data that would be lost if one DataNode failed now and no stale
 // DataNode came back.
 type DataLossRisk struct {
-	// Node is the DataNode on which the data depends. It is "" for the data that only stale
-	// DataNodes have.
+	// Node is the DataNode whose failure would lose the blocks. It is "" for blocks that exist only
+	// on stale DataNodes.
 	Node   string
 	Blocks int // file blocks that would be lost
 	Bytes  int64
@@ -141,7 +141,8 @@ func (v *healthView) addDataLossRiskLocked(byNode map[string]*DataLossRisk, addr
 	}
 }
 
-// StaleNodeWarning describes the data, if any, that is lost unless the stale DataNodes return.
+// StaleNodeWarning returns a warning about the blocks that are missing or at risk unless the stale
+// DataNodes return, or "" if there are none.
 func StaleNodeWarning(s *blockmanager.Stats) string {
 	if s.Nodes.Stale == 0 {
 		return ""

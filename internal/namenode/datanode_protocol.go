@@ -163,7 +163,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	return reply, nil
 }
 
-// SetBalancerBandwidth sets the balancer's bytes per second, sent with the next heartbeats.
+// SetBalancerBandwidth sets each DataNode's bandwidth limit for balancing, at its next heartbeat.
 func (n *NameNode) SetBalancerBandwidth(c *dfs.Caller, bytesPerSecond int64) error {
 	r, err := n.beginSuperuserRequest(c, "setBalancerBandwidth")
 	if err != nil {

@@ -131,7 +131,7 @@ func (n *NameNode) EncryptionZoneStats() (numZones, kmsFailures int64) {
 }
 
 // Reencrypt starts or cancels the re-encryption of a zone's file keys with the latest version of
-// the zone key. It returns once the request is logged.
+// the zone key. It returns once the request is in the edit log.
 func (n *NameNode) Reencrypt(ctx context.Context, c *dfs.Caller, path string, cancel bool) (err error) {
 	if n.zones == nil {
 		return dfs.Errorf(dfs.Other, "No key provider configured, re-encryption operation is rejected")

@@ -102,7 +102,7 @@ func (n *NameNode) findEnabledECPolicyLocked(name string) (*dfs.ECPolicy, error)
 }
 
 // chooseECPolicyLocked returns a new file's erasure coding policy ID, or 0 for replication. dir is
-// the file's deepest existing ancestor, whose policy applies even if since disabled or removed.
+// the file's deepest existing ancestor. An inherited policy applies even if disabled or removed.
 func (n *NameNode) chooseECPolicyLocked(req *dfs.CreateRequest, dir dfs.InodeID) (id uint8, err error) {
 	var p *dfs.ECPolicy
 	switch replicate := req.Flags&dfs.CreateFlagShouldReplicate != 0; {
@@ -317,8 +317,8 @@ func (n *NameNode) runECPolicyQuery(call ecPolicyCall, fn func(*namespace.Inode)
 	})
 }
 
-// runECPolicyMutation authorizes an erasure coding RPC, then logs and applies the edit that fn
-// builds, and returns the edit's result.
+// runECPolicyMutation authorizes an erasure coding RPC, commits the edit that fn builds, and
+// returns the edit's result.
 func (n *NameNode) runECPolicyMutation(ctx context.Context, call ecPolicyCall, fn func(*namespace.Inode) (op.Op, error)) (any, error) {
 	r, err := n.beginRequest(call.Caller)
 	if err != nil {

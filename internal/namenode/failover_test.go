@@ -15,8 +15,8 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-// haadmin first makes the old leader a standby, then activates the new one. In between, calls to
-// either wait, and no third NameNode becomes leader.
+// A manual failover first makes the old leader a standby, then activates the new one. In between,
+// client calls to either NameNode wait, and no third NameNode becomes leader.
 func TestCallsWaitDuringManualFailover(t *testing.T) {
 	runHATest(t, 1, func(r *testCluster) {
 		old, others := r.NameNode, r.haCluster.followers()

@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/namenode/permission"
 )
 
-// setInodeAttributes changes the attributes of path that the fill callback sets. The path must
-// exist unless access.Optional is set. It returns the changed inode's ID, or 0 if nothing changed.
+// setInodeAttributes commits an attribute change for path, whose new values the fill callback sets.
+// The path must exist unless access.Optional is set. It returns the inode's ID, or 0 if unchanged.
 func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, auditCmd, action, path string, access permission.RequiredAccess,
 	fill func(r *request, ino *namespace.Inode, o *op.SetAttr) error) (dfs.InodeID, error) {
 	r, err := n.beginRequest(c)
@@ -150,7 +150,8 @@ func (n *NameNode) SetStoragePolicy(ctx context.Context, c *dfs.Caller, path, po
 	return err
 }
 
-// rejectCreateOnlyPolicyChange refuses to set or unset a create-only policy on an existing file.
+// rejectCreateOnlyPolicyChange returns an error if a file's old or new storage policy is one that
+// can be chosen only at file creation.
 func rejectCreateOnlyPolicyChange(ino *namespace.Inode, p dfs.Policy) error {
 	if ino.IsDir() {
 		return nil

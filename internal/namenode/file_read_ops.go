@@ -161,8 +161,8 @@ func (n *NameNode) isUnreadableBySuperuserLocked(f *namespace.Inode) bool {
 	return slices.ContainsFunc(n.ns.XAttrs(f.ID), func(x dfs.XAttr) bool { return x.FullName() == dfs.UnreadableBySuperuser })
 }
 
-// updateAccessTime logs a new access time for f without waiting for the commit. This is rare,
-// because access times have a coarse precision.
+// updateAccessTime writes an edit with f's new access time, without waiting for the commit. It does
+// nothing if the stored time is within the configured precision.
 func (n *NameNode) updateAccessTime(r *request, f namespace.Inode) {
 	if !r.needsAccessTimeUpdate(&f) || n.safeMode.IsOn() || n.failed.Load() != nil || n.active.checkAcceptsMutations() != nil {
 		return
@@ -200,8 +200,8 @@ func (r *request) locateBlocksLocked(f *namespace.Inode, offset, length int64) *
 	}
 	var buf [8]op.BlockInfo
 	for _, b := range ns.Blocks(buf[:0], f.ID, offset, length) {
-		// A block under construction may have no logged length yet. HDFS still lists it, unless the
-		// range starts at the end of a non-empty file.
+		// A block under construction may have no length in the edit log yet. HDFS still lists it,
+		// unless the range starts at the end of a non-empty file.
 		if b.ID == last.ID && !lb.LastComplete && b.Length == 0 && b.Offset > 0 && offset >= b.Offset {
 			continue
 		}

@@ -143,9 +143,8 @@ func (r *request) prepareCreateLocked(req *dfs.CreateRequest, policy uint8) (op.
 	return o, nil, err
 }
 
-// renewLeaseBeforeGrant renews holder's lease before the edit that opens a file for it. Other
-// clients see the file as soon as the edit is applied, and would take a lease that has never been
-// renewed for expired.
+// renewLeaseBeforeGrant renews holder's lease before the edit that opens a file is applied.
+// Otherwise another client could see the open file first and treat its lease as expired.
 func (r *request) renewLeaseBeforeGrant(holder string) {
 	r.n.active.leases.RecordOpen(holder, r.now)
 }
@@ -253,8 +252,9 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 		Machine: r.clientMachine(), NewBlock: newBlock}, nil, nil
 }
 
-// checkLastBlockReplicatedLocked returns a Retriable error if the last block has no known replica
-// or, shortly after activation, too few. Appended data would reach only the known replicas.
+// checkLastBlockReplicatedLocked returns a Retriable error if the block to append to has no known
+// replica. Just after startup or failover it requires full replication, because appended data would
+// miss the replicas that are not reported yet.
 func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string) error {
 	n := r.n
 	last, ok := n.ns.LastBlock(f.ID)

@@ -20,8 +20,8 @@ func Format(fs vfs.FS, dirs []string, clusterID string, force bool) (dfs.Cluster
 	return FormatWithCallback(fs, dirs, nil, clusterID, force, func(dfs.ClusterInfo) {})
 }
 
-// FormatWithCallback is like Format, but also takes edits directories and calls beforeCommit just
-// before the final step. A format interrupted earlier can be repeated without force.
+// FormatWithCallback is like Format, but also formats editsDirs and calls beforeCommit just before
+// the final step. If interrupted before that step, it can be repeated without force.
 func FormatWithCallback(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, force bool, beforeCommit func(dfs.ClusterInfo)) (dfs.ClusterInfo, error) {
 	cluster := NewClusterIdentity(clusterID, time.Now())
 	if strings.ContainsAny(clusterID, " \t/\\=") {
@@ -33,7 +33,8 @@ func FormatWithCallback(fs vfs.FS, nameDirs, editsDirs []string, clusterID strin
 	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, &privateCheckpointView{root.NewCheckpointView(), root}, force, func() { beforeCommit(cluster) })
 }
 
-// privateCheckpointView is a checkpoint view of an unshared namespace, so it needs no locking.
+// privateCheckpointView supplies the fsimage content of a newly formatted namespace. No other
+// goroutine uses that namespace, so it needs no locking.
 type privateCheckpointView struct {
 	*namespace.CheckpointView
 	state *namespace.State

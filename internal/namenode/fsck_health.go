@@ -166,15 +166,15 @@ func formatTooFewRacksMessage(missingRacks, totalRacks int) string {
 	return fmt.Sprintf("Block should be additionally replicated on %d more rack(s). Total number of racks in the cluster: %d", missingRacks, totalRacks)
 }
 
-// parityGroupHealthLocked returns the health of a block's parity group. It marks block as misplaced
-// if one DataNode has the only replicas of two blocks of the group.
+// parityGroupHealthLocked returns the health of a block's parity group. It marks the given block as
+// misplaced if one DataNode has the only replicas of two blocks of the group.
 func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *dfs.BlockHealth) *dfs.GroupHealth {
 	g, ok := v.n.ns.LookupParityGroup(parity)
 	if !ok {
 		return nil
 	}
 	h := &dfs.GroupHealth{Parity: g.Parity, Data: g.Data, Members: len(g.Members), Replicas: v.n.blocks.AppendReplicaHealth(nil, parity)}
-	soleCopy := map[string]dfs.BlockID{} // maps a DataNode to the parity group's block that only it stores
+	soleCopy := map[string]dfs.BlockID{} // by DataNode: a block whose only replica is there
 	add := func(b dfs.Block, reps []dfs.ReplicaHealth) {
 		nodes := nodesWithReadableReplica(reps)
 		if len(nodes) > 0 && len(nodesWithReadableReplica(withoutStaleNodes(reps))) == 0 {
@@ -294,7 +294,8 @@ func (v *healthView) missingBlocksLocked(limit int) []MissingBlock {
 	return list
 }
 
-// fillBlockGroupHealth fills in the expected count and the placement status of a block group.
+// fillBlockGroupHealth returns h with the block group's expected number of internal blocks and any
+// mis-replication message set.
 func (v *healthView) fillBlockGroupHealth(h dfs.BlockHealth) dfs.BlockHealth {
 	h.Expected = h.EC.RequiredBlocks(h.Length) + h.EC.Parity
 	h.Misplaced = v.describeBlockGroupMisreplication(&h)

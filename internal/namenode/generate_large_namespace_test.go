@@ -20,9 +20,9 @@ var (
 	manyFiles = flag.Int("many.files", 1000, "files in it")
 )
 
-// TestManyFiles generates a name directory with -many.files empty files in seconds, bypassing the
-// edit log. Benchmarks start NameNodes on it; creating five million files over RPC would take a
-// minute.
+// TestManyFiles generates a name directory for benchmarks, with as many empty files as the
+// -many.files flag says. It bypasses RPC and the edit log, which would take a minute for five
+// million files.
 func TestManyFiles(t *testing.T) {
 	dir := *manyDir
 	if dir == "" {

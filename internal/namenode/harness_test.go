@@ -41,7 +41,7 @@ type testCluster struct {
 	fs           *vfs.Mem
 	cfg          Config
 	nodes        []*fakeDataNode
-	nodeCapacity int64          // capacity of newly added DataNodes
+	nodeCapacity int64          // disk capacity in bytes of DataNodes added from now on
 	haCluster    *haTestCluster // the HA peers; nil for a standalone NameNode
 }
 

@@ -7,7 +7,8 @@ import (
 	"redoubt/dfs"
 )
 
-// setDataNodeCommandsEnabled turns command scheduling on or off. It stays on without HA.
+// setDataNodeCommandsEnabled sets whether the block manager schedules commands for DataNodes. It
+// does nothing on a standalone NameNode, which always schedules them.
 func (n *NameNode) setDataNodeCommandsEnabled(enabled bool) {
 	if n.IsStandalone() {
 		return

@@ -37,7 +37,7 @@ type HostsConfig struct {
 type hostEntries struct {
 	include, exclude map[string]bool
 	allowAll         bool                 // whether every DataNode may register
-	maintenance      map[string]time.Time // maintenance expiry per host; zero means no expiry
+	maintenance      map[string]time.Time // when each host's maintenance ends; zero means never
 }
 
 // HostLists holds the parsed and resolved hosts files. It corresponds to HDFS's HostFileManager.
@@ -241,8 +241,8 @@ func (n *NameNode) loadHostFiles(c *HostsConfig) error {
 	return nil
 }
 
-// loadHostsAtStartup reads the hosts files for the first time. Distributions configure an exclude
-// file that need not exist until a DataNode is decommissioned, so its absence is not an error.
+// loadHostsAtStartup reads the hosts files for the first time. A missing exclude file is not an
+// error, because Hadoop distributions configure one without creating it.
 func (n *NameNode) loadHostsAtStartup(c HostsConfig) error {
 	err := n.loadHostFiles(&c)
 	if errors.Is(err, errExcludeFile) && errors.Is(err, fs.ErrNotExist) {

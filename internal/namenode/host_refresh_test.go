@@ -13,7 +13,8 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-// withHostsFile configures a JSON hosts file with the content *text, which the test may change.
+// withHostsFile returns an option that configures a JSON hosts file. The test can edit the file by
+// changing the string that text points to.
 func withHostsFile(text *string) func(*Config) {
 	return func(c *Config) {
 		c.Hosts = HostsConfig{Include: "/hosts.json", JSON: true, ReadFile: func(string) ([]byte, error) { return []byte(*text), nil }}

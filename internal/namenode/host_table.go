@@ -60,8 +60,8 @@ func normalizeHost(host string) string {
 type HostTable[V any] struct {
 	literal  map[hostEndpoint]V // entries keyed by host as written in the file
 	resolved map[hostEndpoint]V // entries keyed by the resolved addresses of their host names
-	// short holds host names that resolve to nothing or only to loopback, as is common on Debian.
-	// Each is compared with the first label of a DataNode's host name.
+	// short holds the entries whose host names resolve to nothing or only to loopback, as is common
+	// on Debian. They are matched against a DataNode's host name up to its first dot.
 	short map[hostEndpoint]V
 
 	// Unresolved lists the entries whose names have no address.

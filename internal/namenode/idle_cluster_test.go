@@ -16,7 +16,7 @@ import (
 var idleCases = []struct {
 	name string
 	do   func(r *raidTestCluster)
-	// tries is the number of edits, and of log lines, that the idle NameNode may still write.
+	// tries is the most edits, and the most log messages, that the NameNode may write while idle.
 	tries int
 }{
 	{name: "empty", do: func(*raidTestCluster) {}},

@@ -67,8 +67,8 @@ func (n *NameNode) enableInotify() {
 	}
 }
 
-// EditsFromTxID returns the inotify events of the transactions starting at from. A page holds
-// dfs.namenode.inotify.max.events.per.rpc events, or a few more to finish a transaction.
+// EditsFromTxID returns the inotify events of the transactions with IDs >= from. One call returns
+// up to dfs.namenode.inotify.max.events.per.rpc events, or a few more to finish a transaction.
 func (n *NameNode) EditsFromTxID(c *dfs.Caller, from dfs.TxID) (*dfs.EventList, error) {
 	if err := n.CheckSuperuser(c, "getEditsFromTxid"); err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (n *NameNode) EditsFromTxID(c *dfs.Caller, from dfs.TxID) (*dfs.EventList, 
 	return out, nil
 }
 
-// AwaitEdits blocks until a transaction later than after is available, or ctx ends.
+// AwaitEdits blocks until inotify events are available past the given transaction ID, or ctx ends.
 func (n *NameNode) AwaitEdits(ctx context.Context, after dfs.TxID) error {
 	return n.inotify.Wait(ctx, after)
 }

@@ -17,8 +17,8 @@ import (
 // the lease fences the original writer, which might only have been slow.
 const recoveryHolder = namespace.RecoveryHolder
 
-// scheduleBlockRecovery schedules the recovery of b to the already logged generation stamp
-// recoveryID.
+// scheduleBlockRecovery schedules a recovery that gives b the generation stamp recoveryID, which
+// must already be in the edit log. newLength is the block length to truncate to, or -1.
 func (n *NameNode) scheduleBlockRecovery(b dfs.Block, recoveryID dfs.GenStamp, newLength int64) {
 	now := n.now()
 	n.nsMu.RLock()
@@ -33,7 +33,7 @@ func (n *NameNode) scheduleBlockRecovery(b dfs.Block, recoveryID dfs.GenStamp, n
 	case copied:
 		next.Source, next.TruncateBytes = source.ID, source.Length-newLength
 		if f, _ := n.ns.LookupOpenFile(stored.File); f.RolledBack {
-			next.TruncateBytes = 0 // a rolled-back file has no client waiting for the truncate
+			next.TruncateBytes = 0 // a rollback started this truncate, so no client waits for it
 		}
 	case newLength >= 0:
 		next.TruncateBytes = b.Length - newLength
@@ -77,7 +77,8 @@ func (n *NameNode) RecoverLease(ctx context.Context, c *dfs.Caller, path, holder
 	return closed, err
 }
 
-// leaseReleasePlan is a lease release, planned under the read lock and executed without it.
+// leaseReleasePlan says how to release a file's lease: by closing the file or by recovering its
+// last block. It is computed under the namespace read lock and executed without it.
 type leaseReleasePlan struct {
 	closed bool         // the file is already closed
 	op     op.Op        // if not nil, the edit that closes the file
@@ -119,7 +120,8 @@ func (n *NameNode) executeLeaseRelease(ctx context.Context, file dfs.InodeID, pl
 	if plan.op != nil {
 		_, err := n.Propose(ctx, plan.op)
 		if _, isClose := plan.op.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
-			return n.releaseLease(ctx, file) // the writer has opened a block since, so plan again
+			// The writer has opened a block meanwhile, so start over.
+			return n.releaseLease(ctx, file)
 		}
 		if err != nil {
 			return false, err
@@ -253,11 +255,11 @@ func (n *NameNode) haveAllReplicaVolumesReportedLocked(id dfs.BlockID, now time.
 }
 
 // closeFileWithLostBlockLocked returns the edit that closes a file whose last block has no usable
-// replica, or nil while an absent DataNode might still have a replica.
+// replica, or nil while an absent DataNode might still have one.
 //
-// A block with a logged length is kept and reported as missing, because dropping it would hide the
-// loss of acknowledged data. Any other block is dropped: it holds no synced data, provided that the
-// client reported its first sync.
+// If the edit log records a length for the block, the block is kept and reported as missing, so
+// that the data loss is visible. Otherwise the client never reported a sync, and the block is
+// dropped.
 func (n *NameNode) closeFileWithLostBlockLocked(b op.BlockInfo, now time.Time) op.Op {
 	head := op.Head{Time: n.NowMillis()}
 	known := n.haveAllReplicaVolumesReportedLocked(b.ID, now)
@@ -292,9 +294,8 @@ func (n *NameNode) persistReportedVolumeID(storageID string) {
 	}
 }
 
-// pruneAbsentVolumes removes the DataNode volumes that have stopped reporting from the list that
-// lease recovery waits for, unless an open file might have a replica there. It does so at most once
-// per lease hard limit.
+// pruneAbsentVolumes makes lease recovery stop waiting for DataNode volumes that no longer report,
+// unless an open file might have a replica there. It runs at most once per lease hard limit.
 func (n *NameNode) pruneAbsentVolumes(now time.Time) {
 	if now.Sub(n.active.lastPrune) < n.cfg.Leases.Hard {
 		return
@@ -333,11 +334,9 @@ func (n *NameNode) takeOverLease(ctx context.Context, file dfs.InodeID, holder s
 	return err
 }
 
-// startLeaseRecovery logs a new generation stamp, reassigns the lease to recoveryHolder and
-// schedules the block recovery.
-//
-// If the NameNode crashes after these edits, recoveryHolder still has the lease, so checkLeases
-// restarts the recovery.
+// startLeaseRecovery writes edits that allocate a generation stamp and reassign the file's lease to
+// the NameNode, and then schedules the block recovery. If the NameNode crashes after these edits,
+// checkLeases restarts the recovery.
 func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, plan leaseReleasePlan) error {
 	head := op.Head{Time: n.NowMillis()}
 	result, err := n.Propose(ctx, &op.NextStamp{Head: head})
@@ -353,8 +352,9 @@ func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, pla
 			return err
 		}
 	}
-	// Until now the writer could still add a block or update its pipeline. A recovery from the old
-	// generation stamp would accept stale replicas, so leave it to the next call of checkLeases.
+	// The writer may have added a block or updated its pipeline just before it lost the lease. If
+	// so, let checkLeases retry: a recovery from the old generation stamp would accept stale
+	// replicas.
 	n.nsMu.RLock()
 	last, _ := n.ns.LastBlock(file)
 	n.nsMu.RUnlock()

@@ -417,7 +417,8 @@ func TestLeasesSurviveRestart(t *testing.T) {
 	})
 }
 
-// A writer may update its pipeline after a lease release is planned and before it is fenced.
+// If a writer updates its pipeline just before lease recovery revokes its lease, the block recovery
+// must start from the new generation stamp.
 func TestRecoveryUsesGenStampOfLastPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestCluster(t, 3)

@@ -20,15 +20,17 @@ import (
 const (
 	listingCacheSlots = 64
 	maxCachedDirBytes = 512 << 10 // enough for about 5,000 directory entries
-	maxCachedPages    = 64        // page limit per directory, including pages seen but not yet cached
+	// Maximum listing pages tracked per directory, with or without a cached response.
+	maxCachedPages = 64
 )
 
 // listingCache caches encoded getListing responses.
 type listingCache [listingCacheSlots]atomic.Pointer[cachedDir]
 
-// cachedDir holds the cached pages of one directory. It is immutable, so readers need no lock.
+// cachedDir holds one directory's cached getListing responses. It is immutable, so readers need no
+// lock.
 type cachedDir struct {
-	version namespace.ListingVersion // version of the directory when its pages were cached
+	version namespace.ListingVersion // version of the directory when its listing was cached
 	size    int                      // total bytes of the responses
 	pages   []cachedPage
 }
@@ -53,13 +55,13 @@ func (c *listingCache) get(version namespace.ListingVersion) (response []byte, s
 	return nil, false
 }
 
-// matchesVersion reports whether the cached pages belong to the given directory version.
+// matchesVersion reports whether the cached listing belongs to the given version of the directory.
 func (d *cachedDir) matchesVersion(version namespace.ListingVersion) bool {
 	version.After = ""
 	return d != nil && d.version == version
 }
 
-// put caches a response, taking ownership of the slice.
+// put caches an encoded getListing response, taking ownership of the slice.
 func (c *listingCache) put(version namespace.ListingVersion, response []byte) {
 	slot := &c[version.Dir%listingCacheSlots]
 	old := slot.Load()

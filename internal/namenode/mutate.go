@@ -111,8 +111,8 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 	return o, nil, nil
 }
 
-// Propose logs an edit durably and applies it. It ignores cancellation of ctx, because a logged
-// edit must reach the block manager even if the caller has gone.
+// Propose writes an edit to the edit log, syncs and applies it. It ignores cancellation of ctx,
+// because a durable edit must reach the block manager even if the caller has gone.
 func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
 	if n.active.period.Load() == nil {
 		return nil, n.active.checkAcceptsMutations()
@@ -135,7 +135,8 @@ func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
 	return result, err
 }
 
-// maxPooledRecordSize is the largest capacity, in bytes, of a pooled record buffer.
+// maxPooledRecordSize is the capacity in bytes above which a buffer for encoding edits is not
+// reused.
 const maxPooledRecordSize = 64 << 10
 
 // journalFailedError returns the error for all calls after the journal has failed. It is a Standby
@@ -154,7 +155,7 @@ func opResultToBool(result any, err error) (bool, error) {
 	return ok, nil
 }
 
-// commitHistogram is a journal.Histogram that is safe for concurrent use.
+// commitHistogram counts the commit latencies of edits. It is safe for concurrent use.
 type commitHistogram struct {
 	counts [len(journal.Histogram{}.Counts)]atomic.Uint64
 	sum    atomic.Int64

@@ -73,7 +73,7 @@ type NameNode struct {
 	// diskSpace deletes inotify event files and rollback history when the edit log needs their disk
 	// space.
 	diskSpace      *journal.SpaceReclaimer
-	listedEntries  atomic.Int64           // directory entries returned by listings
+	listedEntries  atomic.Int64           // total number of directory entries returned by listings
 	rollbackTarget atomic.Pointer[string] // restore point being rolled back to, or nil
 
 	requestPool requestPool
@@ -89,8 +89,8 @@ type editLog interface {
 	Propose(ctx context.Context, rec []byte) (result any, txid dfs.TxID, err error)
 	Post(rec []byte) error
 	Cluster() dfs.ClusterInfo
-	// Epoch returns the epoch, a number that grows with each failover, for this NameNode to use
-	// when it becomes active. Zero means one more than the last epoch in the edit log.
+	// Epoch returns the fencing epoch for this NameNode to use when it becomes active. If it
+	// returns 0, the NameNode derives the epoch from the last one in the edit log.
 	Epoch() uint64
 	Floors() journal.Floors
 	SetFloors(ctx context.Context, f journal.Floors) error
@@ -172,8 +172,8 @@ func (n *NameNode) ForEachSetting(prefix string, fn func(key, value string) bool
 	n.ns.ForEachSetting(prefix, fn)
 }
 
-// SetClusterSetting logs and applies a cluster setting. It fails on a standby and in safe mode,
-// where the error names operation.
+// SetClusterSetting stores a cluster-wide setting by writing an edit. It fails on a standby and in
+// safe mode. The operation string is used only in the safe mode error.
 func (n *NameNode) SetClusterSetting(ctx context.Context, operation, key, value string) error {
 	err := cmp.Or(n.CheckActive(), n.safeMode.RejectIfInSafeMode(operation, "", time.Now()))
 	if err == nil {

@@ -65,14 +65,16 @@ func (n *NameNode) applyPlannedParityGroupChanges(ctx context.Context) {
 			return
 		default:
 		}
-		if len(plans) < plansPerRound || done.Load() == 0 { // stop until the next tick if no plans remain or all of them failed
+		// Wait for the next tick if no parity group changes remain or all failed.
+		if len(plans) < plansPerRound || done.Load() == 0 {
 			return
 		}
 	}
 }
 
-// executeParityGroupPlan either logs that a parity group is dissolved, or allocates a parity block
-// and schedules its encoding. It returns false if the plan is outdated.
+// executeParityGroupPlan starts a planned change of a parity group. To dissolve the group, it
+// writes an edit. Otherwise it allocates a parity block and has a DataNode compute it. It returns
+// false if the plan is outdated.
 func (n *NameNode) executeParityGroupPlan(ctx context.Context, p raidgroup.Plan) (bool, error) {
 	head := op.Head{Time: n.NowMillis()}
 	if p.Dissolve {
@@ -188,7 +190,8 @@ func replicationForNewBlock(policy uint8, replication uint16) int {
 	return int(replication)
 }
 
-// blockInParityGroupError makes an operation wait for a block to leave its parity group.
+// blockInParityGroupError reports that an operation cannot modify a block until the block has been
+// removed from its parity group.
 type blockInParityGroupError struct{ id dfs.BlockID }
 
 func (e *blockInParityGroupError) Error() string {

@@ -8,15 +8,15 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 )
 
-// groupScrubber schedules the verification of all parity groups and block groups, spread evenly
-// over the scrub period.
+// groupScrubber schedules the verification of all RAID-5 parity groups and erasure-coded block
+// groups, spread evenly over the scrub period.
 //
-// Its position follows from the wall clock: a third of the way through the period, it is a third of
-// the way through the groups. So it resumes after a restart or failover without stored state.
+// After a restart or failover, the wall clock determines where it resumes: if a third of the period
+// has passed, it skips a third of the groups. So it needs no persistent state.
 type groupScrubber struct {
 	cursor      uint32
 	skip        int       // parity groups to skip when resuming an interrupted scrub round
-	backlog     float64   // number of groups due for a scrub but not yet scheduled
+	backlog     float64   // parity groups that are due for a scrub but not yet scheduled
 	lastStep    time.Time // when scrubs were last scheduled; zero just after becoming active
 	lastWarning time.Time
 	stripes     blockmanager.BlockGroupScrubber
@@ -27,12 +27,14 @@ type groupScrubber struct {
 const (
 	// maxScrubs limits the parity group scrubs scheduled at a time.
 	maxScrubs = 64
-	// maxScrubSkip limits the parity groups skipped at a time when resuming a scrub round.
+	// maxScrubSkip limits how many parity groups the scrubber passes over in one step while it
+	// seeks to its position from before a restart.
 	maxScrubSkip = 4096
 	// scrubOverlap is the fraction of a scrub round that is repeated after a restart or failover,
 	// to cover the downtime. With the default scrub period, that is seven hours.
 	scrubOverlap = 1.0 / 24
-	// scrubBehind is how far the scrubber can lag, as a fraction of a round, before it warns.
+	// maxOverdueScrubFraction is the fraction of all groups that may be overdue for a scrub before
+	// a warning is logged.
 	scrubBehind = 0.25
 )
 
@@ -92,5 +94,6 @@ func (n *NameNode) warnIfScrubIsBehind(now time.Time, parityGroups float64) {
 	}
 }
 
-// ScheduledScrubCount returns the number of group scrubs scheduled so far.
+// ScheduledScrubCount returns how many scrubs of parity groups and block groups have been
+// scheduled.
 func (n *NameNode) ScheduledScrubCount() int64 { return n.active.scrub.scheduled.Load() }

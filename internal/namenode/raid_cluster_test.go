@@ -71,9 +71,9 @@ func (r *raidTestCluster) putFile(p string, lengths ...int64) []dfs.Block {
 	return r.addBlocksAndClose(p, nil, lengths...)
 }
 
-// putFileTwoBlocksAtATime is like putFile, but closes and reopens the file after every two blocks.
-// This is needed because block placement sends at most two unfinished blocks to the same parity
-// node, the DataNode that will compute their parity.
+// putFileTwoBlocksAtATime writes a file with blocks of the given lengths, closing and reopening it
+// after every two. That lets the blocks join one parity group, because block placement assigns at
+// most two unfinished blocks to the DataNode that will compute the parity.
 func (r *raidTestCluster) putFileTwoBlocksAtATime(p string, lengths ...int64) (blocks []dfs.Block) {
 	r.t.Helper()
 	for i := 0; i < len(lengths); i += 2 {

@@ -226,8 +226,8 @@ func TestFsckReportsDegradedParityGroups(t *testing.T) {
 		risks, _ := r.BlockHealthView().DataLossRisks(100)
 		require.Empty(t, risks)
 		r.killDataNode(r.nodesWithReplica(blocks[0])[0])
-		// One data block of the parity group is now missing. Losing another data block would lose
-		// both; losing the parity block would lose only the missing one.
+		// One data block of the parity group is now missing but reconstructible. If a second data
+		// block failed, two data blocks would be lost. If the parity block failed, one would be.
 		requireOneLost := func() {
 			risks, all := r.BlockHealthView().DataLossRisks(100)
 			require.True(t, all)

@@ -4,7 +4,7 @@ import "redoubt/internal/namenode/blockmanager"
 
 // This file implements the settings that administrators can change at run time.
 
-// reloadSettings calls apply with the current configured values of the named settings.
+// reloadSettings rereads the named settings from the configuration and passes the result to apply.
 func (n *NameNode) reloadSettings(apply func(*Config) error, names ...string) error {
 	if n.cfg.Reread == nil {
 		return apply(&n.cfg)

@@ -127,8 +127,8 @@ func (r *request) prepareRenameLocked(src, dst string, legacy bool, opt dfs.Rena
 }
 
 // rejectMissingOrRootRenamePaths rejects a rename if the source or the destination's parent does
-// not exist, or if either path is the root. For the legacy rename it sets refused instead of
-// returning an error.
+// not exist, or if either path is the root. For HDFS's legacy rename, it returns true instead of an
+// error.
 func (r *request) rejectMissingOrRootRenamePaths(src string, legacy bool) (refused bool, err error) {
 	s, d := &r.walk, &r.dstWalk
 	fail := func(kind dfs.Kind, msg string) (bool, error) {

@@ -26,8 +26,8 @@ func TestOtherUserCannotRenewLease(t *testing.T) {
 	})
 }
 
-// Another client may find a file after the edit that opens it is applied, but before the call that
-// proposed the edit has returned.
+// A new lease must not look expired to another client in the moment after the edit that opens the
+// file is applied, but before the writer's RPC returns.
 func TestNewLeaseIsNotExpired(t *testing.T) {
 	for path, prepare := range map[string]prepareFunc{
 		"/new": func(r *request) (op.Op, any, error) {

@@ -199,8 +199,8 @@ func requireFileInode(w *namespace.ResolvedPath, path string) (*namespace.Inode,
 	return f, nil
 }
 
-// addAuditEntry counts an operation and queues its audit entry, which endRequest writes. The
-// optional file status supplies the entry's owner, group and mode.
+// addAuditEntry queues an operation's audit log entry, which endRequest writes, and counts it in
+// the top-users statistics. If st is not nil, it supplies the entry's owner, group and mode.
 func (r *request) addAuditEntry(err error, cmd, src, dst string, st *dfs.FileStatus) {
 	r.n.top.RecordOperation(r.now, cmd, r.who.User)
 	if r.n.audit == nil || r.cached {
@@ -243,8 +243,9 @@ func (r *request) expandReservedPathLocked(names []string, path string) ([]strin
 	return names, nil
 }
 
-// reservedName is the virtual root entry for alternative paths. /.reserved/raw/PATH is PATH,
-// writable only by a superuser. /.reserved/.inodes/ID/REST resolves REST relative to an inode.
+// reservedName is the name of the virtual directory /.reserved. /.reserved/raw/PATH refers to PATH,
+// and only a superuser may write through it. /.reserved/.inodes/ID/REST resolves REST relative to
+// an inode.
 const reservedName = ".reserved"
 
 // pointsName is the name of the virtual directory under / that lists the restore points.

@@ -73,8 +73,8 @@ func (n *NameNode) Rollback(ctx context.Context, c *dfs.Caller, req *control.Rol
 	return reply, nil
 }
 
-// RollbackTarget returns the name of the restore point of the rollback in progress, or "".
-// Namespace operations block until the rollback ends.
+// RollbackTarget returns the name of the restore point to which the namespace is being rolled back,
+// or "" if no rollback is running. Namespace operations block until the rollback ends.
 func (n *NameNode) RollbackTarget() string {
 	if p := n.rollbackTarget.Load(); p != nil {
 		return *p
@@ -113,7 +113,8 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *dfs.Caller, req
 	return reply, nil
 }
 
-// runRestorePointMutation logs and applies a restore point op. It requires superuser privilege.
+// commitRestorePointEdit commits an edit that creates, deletes or rolls back to a restore point. It
+// requires superuser privilege.
 func (n *NameNode) runRestorePointMutation(ctx context.Context, c *dfs.Caller, cmd string, o *op.DirSnapshot, check func() error) (*op.SnapshotResult, error) {
 	r, err := n.beginSuperuserRequest(c, cmd)
 	if err != nil {
@@ -159,7 +160,8 @@ func (n *NameNode) updateLeasesAfterRestorePointOp(ctx context.Context, d *op.Sn
 	n.wakePeriodicTasks()
 }
 
-// RestorePointBytes returns the bytes, including replication, that only restore points retain.
+// RestorePointBytes returns the size, including replication, of the deleted data kept for restore
+// points.
 func (n *NameNode) RestorePointBytes() int64 {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()

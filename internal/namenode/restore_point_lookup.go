@@ -38,7 +38,8 @@ func (m *restorePointManager) discardUndoLog() {
 	m.undoLog.ResetToImageTxID(m.n.ns.LastAppliedTxID())
 }
 
-// storeUndoRecord stores the undo record of an applied transaction, under the namespace lock.
+// storeUndoRecord saves the previous state of the inodes that a transaction has just changed, so
+// that it can be rolled back. The caller must hold the namespace lock.
 func (m *restorePointManager) storeUndoRecord(txid dfs.TxID) {
 	begin := m.n.ns.HistoryWindowStart()
 	if begin == 0 {
@@ -56,7 +57,8 @@ func (m *restorePointManager) storeUndoRecord(txid dfs.TxID) {
 	m.undoLog.Add(txid, m.rec)
 }
 
-// markUsedAndEvictExpired marks a restore point as used, and returns the expired restore points.
+// markUsedAndEvictExpired marks the on-demand restore point at txid, unless 0, as just used. It
+// removes and returns those that have been idle too long or exceed the limit on their number.
 func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) (expired []dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -80,7 +80,8 @@ func (m *restorePointManager) createAndExpireRestorePoints(ctx context.Context) 
 		m.createAutomaticRestorePoint(ctx)
 		m.persistPeakClusterCapacity(ctx)
 	}
-	// Recheck expiry by the Raft peers' median clock, so one bad clock cannot erase history.
+	// Check again with the median of the HA NameNodes' clocks, so that one wrong clock cannot
+	// expire all restore points.
 	if expired := h.expiredRestorePoints(points, rollbacks, now); len(expired) > 0 {
 		for _, name := range h.expiredRestorePoints(points, rollbacks, m.n.medianWallTime(ctx, time.Now()).UnixMilli()) {
 			m.deleteRestorePoint(ctx, name)
@@ -104,17 +105,17 @@ func (m *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, nowMi
 	return true
 }
 
-// expiredRestorePoints returns the automatic restore points to delete: those older than Window, and
-// those that exceed the density of one per Step. The density limit spares restore points created by
-// a rollback, because nothing else records what the rollback restored.
+// expiredRestorePoints returns the automatic restore points to delete: those older than c.Window,
+// and any beyond one per c.Step interval. The second rule does not apply to restore points created
+// by a rollback, because nothing else records what the rollback restored.
 func (c *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rollbacks []dfs.TxID, nowMillis int64) (names []string) {
 	var last dfs.RestorePoint
 	for k, p := range points {
 		if !p.Auto {
 			continue
 		}
-		// Keep the newest restore point before the window, so that the window's start stays
-		// readable.
+		// Keep the newest restore point that is older than the retention period, because it is
+		// needed to read the namespace as of that period's start.
 		next := nowMillis
 		for _, q := range points[k+1:] {
 			if q.Auto {
@@ -142,7 +143,8 @@ func (m *restorePointManager) deleteRestorePoint(ctx context.Context, name strin
 	_ = m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}) // the error was already logged by proposeRestorePointOp
 }
 
-// proposeRestorePointOp proposes a restore point op on the NameNode's own behalf.
+// proposeRestorePointOp commits a restore point edit that the NameNode itself initiates, not a
+// client.
 func (m *restorePointManager) proposeRestorePointOp(ctx context.Context, o *op.DirSnapshot) error {
 	o.Head = op.Head{Time: m.n.NowMillis()}
 	o.Dir = dfs.RootInodeID
@@ -166,7 +168,7 @@ func (m *restorePointManager) proposeRestorePointOp(ctx context.Context, o *op.D
 	return nil
 }
 
-// logErrorOnce logs a failure to maintain the history, unless it repeats the previous one.
+// logErrorOnce logs an error from maintaining restore points, unless it equals the previous one.
 func (m *restorePointManager) logErrorOnce(err error) {
 	text := ""
 	if err != nil {
@@ -178,7 +180,7 @@ func (m *restorePointManager) logErrorOnce(err error) {
 }
 
 // createRestorePointBeforeDelete creates a restore point just before a non-empty directory is
-// deleted, since users often want to undo such deletes. It calls hasChildren under the lock.
+// deleted, since users often want to undo that. It calls hasChildren under the namespace read lock.
 func (m *restorePointManager) createRestorePointBeforeDelete(ctx context.Context, hasChildren func() bool) {
 	if m.n.cfg.Files.History.Window == 0 || m.n.active.checkAcceptsMutations() != nil || m.n.safeMode.IsOn() {
 		return
@@ -195,11 +197,11 @@ func (m *restorePointManager) createRestorePointBeforeDelete(ctx context.Context
 // restorePointSpaceLimiter holds the state for limiting the space that restore points retain. All
 // fields but lastError belong to the goroutine that calls createAndExpireRestorePoints.
 type restorePointSpaceLimiter struct {
-	capacity      int64     // the cluster's peak capacity within the last window
+	capacity      int64     // peak cluster capacity during the restore points' retention period
 	capacitySeen  time.Time // when the cluster last had its peak capacity
 	lastDrop      time.Time // when a restore point was last dropped for space
 	nextDiskCheck uint64    // skip disk space checks until this many checkpoints have been saved
-	warnedShort   bool      // whether the shortened rollback history has been warned about
+	warnedShort   bool      // a warning that restore points were dropped early has been logged
 	lastError     atomic.Pointer[string]
 }
 
@@ -214,9 +216,9 @@ func (r *restorePointSpaceLimiter) trackPeakCapacity(liveCapacity int64, now tim
 	}
 }
 
-// exceedsSpaceLimit reports whether restore points retain more than percent of the capacity, or
-// more than the free space. If over 10 % of the capacity is offline, both conditions must hold,
-// because deleting a restore point is irreversible.
+// exceedsSpaceLimit reports whether the data kept for restore points exceeds the given percentage
+// of the cluster's capacity, or its free space. If over 10 % of the capacity is offline, it must
+// exceed both, because deleting a restore point is irreversible.
 func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, stats *blockmanager.Stats, percent int, now time.Time) bool {
 	over, full := retainedBytes > r.capacity/100*int64(percent), retainedBytes > stats.Remaining
 	switch {

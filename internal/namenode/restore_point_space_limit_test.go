@@ -91,7 +91,7 @@ func TestRollbackHistoryIsTrimmedWhenDiskFills(t *testing.T) {
 			require.NoError(t, r.SetPermission(ctx, asUser("root"), "/d", dfs.Mode(0o700+i%8)))
 		}
 	}
-	change(2000) // generate 30 MB of history
+	change(2000) // generate 30 MB of rollback history
 	u, err := r.fs.Usage("/name")
 	require.NoError(t, err)
 	require.Greater(t, u.Free, u.Capacity/16)
@@ -124,7 +124,7 @@ func TestRestorePointsAreDroppedToFitCheckpoints(t *testing.T) {
 			cfg.Durable.CheckpointTxns = 500
 		})
 		defer r.stop()
-		r.fs.SetCapacity(1 << 20) // so small that the edit log fits only if history is dropped
+		r.fs.SetCapacity(1 << 20) // the edit log fits only if old restore points are dropped
 		rng := rand.New(rand.NewPCG(1, 2))
 		for round := range 60 {
 			for range 200 {

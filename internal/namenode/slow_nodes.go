@@ -23,7 +23,8 @@ type slowReport struct {
 	at           time.Time
 }
 
-// slowReportTTL is how long a report stays valid without a new heartbeat.
+// slowReportTTL is how long a DataNode's report of slow peers and disks stays valid without a new
+// heartbeat.
 const slowReportTTL = time.Minute
 
 // recordHeartbeatReport stores the slow peers, slow disks and RAID-5 states from a heartbeat.

@@ -126,8 +126,8 @@ func (n *NameNode) checkSnapshotLimitsLocked(dir dfs.InodeID) error {
 	return nil
 }
 
-// runSnapshotMutation logs and applies a snapshot op on a directory that the caller owns, and
-// returns the name of a new snapshot. The optional check function adds a precondition.
+// commitSnapshotEdit commits a snapshot edit on a directory that the caller owns, and returns the
+// name of the snapshot created, if any. The check callback, if not nil, can reject the edit.
 func (n *NameNode) runSnapshotMutation(ctx context.Context, c *dfs.Caller, cmd, path, dst string, o *op.DirSnapshot, check func(*namespace.Inode) error) (name string, err error) {
 	r, err := n.beginRequest(c)
 	if err != nil {

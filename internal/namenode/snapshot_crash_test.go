@@ -16,8 +16,8 @@ import (
 	"redoubt/vfs"
 )
 
-// snapshotScenario logs a fixed sequence of edits that exercises every kind of snapshot state in
-// the edit log and fsimage.
+// snapshotScenario writes a fixed sequence of edits that puts every kind of snapshot state into the
+// edit log and the fsimage.
 type snapshotScenario struct {
 	s           *namespace.State
 	j           *journal.Journal
@@ -49,8 +49,8 @@ func (s *snapshotScenario) lastBlock(path string, length int64) dfs.Block {
 	return b.Block
 }
 
-// buildSteps returns the scenario's steps. Each builds an op from the current state; a nil step is
-// a checkpoint.
+// buildSteps returns the steps of the snapshot crash test. Each returns the next op to apply. A nil
+// step means that a checkpoint is saved.
 func (s *snapshotScenario) buildSteps() []func() op.Op {
 	create := func(name string) func() op.Op {
 		return func() op.Op {

@@ -22,8 +22,8 @@ func (m stateMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
 	return result, err
 }
 
-// recordEventsAndUndoRecord notifies inotify and the restore point manager of an applied
-// transaction.
+// appendToInotifyAndUndoLogs stores the inotify events of a transaction that was just applied, and
+// the information needed to roll it back.
 func (n *NameNode) recordEventsAndUndoRecord(txid dfs.TxID) {
 	n.inotify.recordEvents(txid, n.ns)
 	n.restorePoints.storeUndoRecord(txid)
@@ -52,7 +52,8 @@ func (m stateMachine) Snapshot() journal.Snapshot {
 	return &checkpointView{m.n, m.n.ns.NewCheckpointView()}
 }
 
-// checkpointView wraps a namespace checkpoint view so that it is released under the namespace lock.
+// checkpointView is the frozen view of the namespace from which an fsimage is written. Its Release
+// method takes the namespace lock.
 type checkpointView struct {
 	n *NameNode
 	*namespace.CheckpointView
@@ -89,7 +90,8 @@ func (s blockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 	return f, true
 }
 
-// PrefetchBlocks implements blockmanager.Prefetcher.
+// PrefetchBlocks loads the metadata of the replicas' blocks into the CPU cache, to speed up the
+// lookups that follow. The result is meaningless.
 func (s blockSource) PrefetchBlocks(replicas []dfs.Replica) uint64 {
 	return s.n.ns.PrefetchBlocks(replicas)
 }

@@ -16,9 +16,9 @@ import (
 // This file applies changed storage policies to existing blocks. It walks the requested
 // subtrees and has the block manager move or group their replicas.
 
-// satisfierXAttr is HDFS's system.hdfs.sps xattr, which marks an inode whose subtree still has to
-// be satisfied. It is persistent, so an acknowledged request survives restarts, and it follows its
-// inode through renames and deletes.
+// satisfierXAttr is HDFS's system.hdfs.sps xattr, which marks an inode with a pending
+// satisfyStoragePolicy request. Stored as an xattr, the request survives restarts and renames, and
+// is deleted with the inode.
 const satisfierXAttr = "hdfs.sps"
 
 // policySatisfier processes the inodes that are marked with satisfierXAttr, like HDFS's
@@ -44,15 +44,16 @@ type satisfyRequest struct {
 	id             dfs.InodeID
 	since          time.Time
 	requestedAgain bool // whether a client resubmitted this request while it was in progress
-	walked         bool // whether every block has been evaluated
+	walked         bool // every block in the subtree has been checked against its storage policy
 	walk           *treeWalker
 	files          int64
 }
 
-// gateWeight is the total weight of policySatisfier.gate, far above any number of concurrent RPCs.
+// gateWeight is the capacity of the semaphore policySatisfier.gate. Each RPC acquires 1, and
+// acquiring all of it locks out the RPCs.
 const gateWeight = 1 << 30
 
-// maxSatisfyRequests limits the number of pending requests.
+// maxSatisfyRequests limits the number of pending satisfyStoragePolicy requests.
 const maxSatisfyRequests = 1000
 
 // Limits on the inodes and blocks that the storage policy satisfier visits per lock acquisition,
@@ -63,8 +64,8 @@ const (
 	maxPendingMoves   = 10_000
 )
 
-// submitRequest calls markInode to set the satisfier xattr, and queues the inode that it returns.
-// An inode ID of 0 means that there is nothing to do.
+// submitRequest queues a satisfyStoragePolicy request. markInode must persist the request as an
+// xattr and return the subtree's root, or 0 if there is nothing to do.
 func (s *policySatisfier) submitRequest(ctx context.Context, now time.Time, markInode func() (dfs.InodeID, error)) error {
 	if err := s.gate.Acquire(ctx, 1); err != nil {
 		return &dfs.Error{Kind: dfs.Canceled, Err: err}
@@ -77,8 +78,8 @@ func (s *policySatisfier) submitRequest(ctx context.Context, now time.Time, mark
 	return err
 }
 
-// newSatisfierXAttrOpLocked returns the op that sets the xattr on an inode, or nil if it is already
-// set.
+// newSatisfierXAttrOpLocked returns the op that marks an inode as having a pending
+// satisfyStoragePolicy request, or nil if it is already marked.
 func (s *policySatisfier) newSatisfierXAttrOpLocked(id dfs.InodeID, head op.Head) (op.Op, error) {
 	switch {
 	case slices.ContainsFunc(s.n.ns.XAttrs(id), func(x dfs.XAttr) bool { return x.Space == dfs.XAttrSystem && x.Name == satisfierXAttr }):
@@ -89,7 +90,8 @@ func (s *policySatisfier) newSatisfierXAttrOpLocked(id dfs.InodeID, head op.Head
 	return &op.SetXAttr{Head: head, Target: id, Space: dfs.XAttrSystem, Name: satisfierXAttr, Flags: dfs.XAttrCreate | dfs.XAttrReplace}, nil
 }
 
-// requeuePendingRequestsLocked queues the requests that were pending before the NameNode started.
+// requeuePendingRequestsLocked queues the satisfyStoragePolicy requests left from before this
+// NameNode started.
 func (s *policySatisfier) requeuePendingRequestsLocked(now time.Time) {
 	s.n.ns.ForEachInodeWithXAttr(dfs.XAttrSystem, satisfierXAttr, func(id dfs.InodeID) bool {
 		s.requeuePersistedRequest(id, now)
@@ -112,8 +114,8 @@ func (s *policySatisfier) addRequest(id dfs.InodeID, now time.Time) {
 	s.requests = append(s.requests, &satisfyRequest{id: id, since: now})
 }
 
-// requeuePersistedRequest queues a subtree whose satisfier xattr was found in the namespace, unless
-// the subtree is already queued.
+// requeuePersistedRequest queues a satisfyStoragePolicy request that was found as an xattr on the
+// given inode, unless it is already queued.
 func (s *policySatisfier) requeuePersistedRequest(id dfs.InodeID, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,21 +124,22 @@ func (s *policySatisfier) requeuePersistedRequest(id dfs.InodeID, now time.Time)
 	}
 }
 
-// pendingCount returns the number of unfinished requests.
+// pendingCount returns the number of unfinished satisfyStoragePolicy requests.
 func (s *policySatisfier) pendingCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.requests)
 }
 
-// pendingRequests returns the requests in order of submission.
+// pendingRequests returns the unfinished satisfyStoragePolicy requests, oldest first.
 func (s *policySatisfier) pendingRequests() []*satisfyRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.requests)
 }
 
-// restartWalkIfResubmitted restarts a resubmitted request's tree walk, and reports whether it did.
+// restartWalkIfResubmitted starts the scan of req's subtree over if a client has called
+// satisfyStoragePolicy on it again, and reports whether it did.
 func (s *policySatisfier) restartWalkIfResubmitted(req *satisfyRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,8 +158,8 @@ func (s *policySatisfier) removeRequest(req *satisfyRequest) {
 	s.requests = slices.DeleteFunc(s.requests, func(o *satisfyRequest) bool { return o == req })
 }
 
-// processPendingRequests works on the first request that can progress, finishes completed requests,
-// and reports whether more work is ready. Do not call it in safe mode.
+// processPendingRequests advances the first satisfyStoragePolicy request that can progress, and
+// removes the completed ones. It reports whether more work is ready. Do not call it in safe mode.
 func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool) {
 	for _, t := range s.pendingRequests() {
 		progress := s.n.blocks.MoveProgress(uint64(t.id))
@@ -170,7 +173,8 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 	return false
 }
 
-// visitNextInodes continues the walk of a request's subtree.
+// scanNextFilesInSubtree checks the next batch of files in req's subtree against their storage
+// policies.
 func (s *policySatisfier) visitNextInodes(req *satisfyRequest) (more bool) {
 	s.n.nsMu.RLock()
 	if req.walk == nil {
@@ -197,7 +201,8 @@ func (s *policySatisfier) visitNextInodes(req *satisfyRequest) (more bool) {
 	return true
 }
 
-// queueFileBlocksForMoves has the block manager re-evaluate a file's blocks, in batches.
+// queueFileBlocksForMoves asks the block manager to move a file's replicas to the storage types
+// that its policy requires. It releases the namespace lock between batches of blocks.
 func (s *policySatisfier) queueFileBlocksForMoves(root dfs.InodeID, ino *namespace.Inode) {
 	span := int64(satisfyStepBlocks) * max(1, ino.BlockSize)
 	for offset := int64(0); offset <= ino.Length && offset >= 0; offset += span {
@@ -210,8 +215,8 @@ func (s *policySatisfier) queueFileBlocksForMoves(root dfs.InodeID, ino *namespa
 	}
 }
 
-// finishRequest removes the satisfier xattr once a subtree is done. It excludes concurrent
-// satisfyStoragePolicy calls, which could otherwise lose their request with the xattr.
+// finishRequest removes the xattr of a completed satisfyStoragePolicy request. It blocks new
+// requests meanwhile, because one for the same inode would be lost along with the xattr.
 func (s *policySatisfier) finishRequest(ctx context.Context, req *satisfyRequest, failedBlocks int64) {
 	if s.gate.Acquire(ctx, gateWeight) != nil {
 		return // this NameNode is becoming a standby

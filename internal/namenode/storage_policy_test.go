@@ -94,8 +94,8 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 	})
 }
 
-// A request for a storage type that the cluster lacks is abandoned after a few attempts, which is
-// logged and counted. A request for a deleted subtree is dropped.
+// A satisfyStoragePolicy request that needs a storage type the cluster lacks is abandoned after a
+// few attempts, and the failure is logged and counted. A request for a deleted subtree is dropped.
 func TestUnsatisfiablePolicyIsAbandoned(t *testing.T) {
 	runRAIDTest(t, 4, func(t *testing.T, r *raidTestCluster) {
 		for _, p := range []string{"/cold", "/gone", "/empty"} {

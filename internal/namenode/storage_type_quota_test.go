@@ -41,7 +41,8 @@ func TestStorageTypeQuotaMatchesHDFS(t *testing.T) {
 	ok, err := r.SetReplication(ctx, asUser("root"), "/d/f", 4) // the SSD quota is full, but the fourth replica goes on DISK
 	require.NoError(t, err)
 	require.True(t, ok)
-	// As in HDFS, the value that leaves other quotas unchanged clears a storage type quota.
+	// As in HDFS, math.MaxInt64 clears a storage type quota, although it means "no change" for
+	// other quotas.
 	require.NoError(t, set("root", "/d", keep, keep, dfs.StorageSSD))
 	sum, err = r.ContentSummary(asUser("root"), "/d")
 	require.NoError(t, err)

@@ -38,7 +38,8 @@ func withTrash(interval, checkpoint time.Duration) func(*Config) {
 	}
 }
 
-// Virtual time begins at 2000-01-01 00:00:00.
+// Trash checkpoints are created and deleted on schedule. Their names follow from the test's virtual
+// clock, which starts at 2000-01-01 00:00:00.
 func TestTrashIsEmptied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestCluster(t, 3, withTrash(10*time.Minute, 4*time.Minute))

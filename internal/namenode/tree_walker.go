@@ -20,7 +20,7 @@ type treeWalkDir struct {
 	path  string // directory path; "" for the root, so "/"+name can be appended
 	after string // name of the last child visited
 	page  []dfs.FileStatus
-	done  bool // whether the current page is the directory's last
+	done  bool // whether the directory's last batch of entries has been listed
 }
 
 // visitedInode is an inode and its path, as returned by appendNextInodes.

@@ -15,7 +15,8 @@ import (
 // StartTime returns the time at which startup began.
 func (n *NameNode) StartTime() time.Time { return n.started }
 
-// StorageReports returns the DataNodes of a report type with their storages, sorted by address.
+// StorageReports returns the storage reports of the DataNodes that typ selects, such as the live or
+// the dead ones, sorted by address.
 func (n *NameNode) StorageReports(typ dfs.DatanodeReportType) []dfs.DatanodeStorageReport {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
@@ -48,7 +49,8 @@ type SnapshotInfo struct {
 	ID     uint64 `json:"-"` // snapshot ID; zero-based, as in HDFS
 }
 
-// SnapshotSummary returns the snapshottable directories with up to limit newest snapshots in all.
+// SnapshotSummary returns all snapshottable directories with their snapshots. It lists at most
+// limit snapshots across all directories.
 func (n *NameNode) SnapshotSummary(limit int) []SnapshottableDirInfo {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
@@ -113,7 +115,8 @@ func (n *NameNode) SlowDatanodes() []dfs.DatanodeInfo {
 	return out
 }
 
-// Warnings returns PersistentProblems, plus a warning if data depends on stale DataNodes.
+// Warnings returns the problems that need an administrator's attention, plus a warning if losing
+// the stale DataNodes would endanger data.
 func (n *NameNode) Warnings() []string {
 	list := n.PersistentProblems()
 	b := n.BlockStats()

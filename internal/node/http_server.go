@@ -39,7 +39,7 @@ type HTTPServer struct {
 	wg      sync.WaitGroup
 }
 
-// Serve serves both ports in the background, under one connection limit, until closed.
+// Serve starts serving the HTTP and HTTPS ports in the background. They share one connection limit.
 func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	httpListener := netlimit.NewHTTPListener(w.Plain, cfg.MaxConns, "the HTTP port", cfg.Log)
 	// HTTPS connections beyond the limit are closed without an error response, because sending one
@@ -80,7 +80,7 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 
 func (h *HTTPServer) serve(name string, l net.Listener, onFailure func(error)) {
 	h.wg.Go(func() {
-		// net.ErrClosed is no failure: the listener may be closed before the server.
+		// Ignore net.ErrClosed, since shutdown may close the listener before the server.
 		if err := h.srv.Serve(l); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			onFailure(fmt.Errorf("%s port: %w", name, err))
 		}

@@ -27,7 +27,7 @@ const (
 // WebConfig holds the TLS and access settings of the web ports. The zero value is plain HTTP.
 type WebConfig struct {
 	Policy Policy
-	HTTPS  string // host:port, ignored for HTTPOnly; port 0 picks one; "-" disables
+	HTTPS  string // HTTPS listen address, or "-" for none; ignored for HTTPOnly
 	Certs  certs.Config
 
 	StaticUser  string           // hadoop.http.staticuser.user; the default is web.StaticUser

@@ -46,7 +46,8 @@ func (r *Reconfigurer) Close() {
 	r.wg.Wait()
 }
 
-// RPCMethods returns the three RPCs of ReconfigurationProtocol. allowed authorizes each call.
+// RPCMethods returns the handlers of ReconfigurationProtocol. The given function authorizes each
+// call.
 func (r *Reconfigurer) RPCMethods(allowed func(c *hadooprpc.Call) error) hdfsrpc.Methods {
 	guard := func(do func() (hadooprpc.Marshaler, error)) hdfsrpc.Method {
 		return hdfsrpc.InlineMethod(func(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {

@@ -21,7 +21,7 @@ type Security struct {
 	Login *kerberos.Login
 	// RPC authenticates RPC clients. Each kind of server adds its own token verifier.
 	RPC hadooprpc.Auth
-	// Data is dfs.data.transfer.protection, used when the server acts as a client of the cluster.
+	// Data is the dfs.data.transfer.protection level for transfers in which the server is a client.
 	Data dfs.Protection
 	// HTTP configures the authentication of HTTP clients.
 	HTTP signin.Options

@@ -40,8 +40,8 @@ func (r *Rate) Set(bytesPerSecond int64) {
 // Get returns the rate in bytes per second.
 func (r *Rate) Get() int64 { return r.bytesPerSecond.Load() }
 
-// Wait blocks until n more bytes are allowed or ctx is done, and returns ctx.Err(). At most a tenth
-// of a second's worth of bytes passes at once, so a larger n waits in steps.
+// Wait blocks until n more bytes are allowed or ctx is done, and returns ctx.Err(). n may exceed
+// the burst size, which is a tenth of the bytes allowed per second.
 func (r *Rate) Wait(ctx context.Context, n int) error {
 	for r != nil && n > 0 && ctx.Err() == nil {
 		limiter := r.limiter.Load()

@@ -34,8 +34,8 @@ func String() string {
 	return versionFromBuildInfo(build)
 }
 
-// versionFromBuildInfo expands the version that the build recorded. A build from an untagged
-// repository has only a revision, which is appended to the release: 0.1.0+abcdef.
+// versionFromBuildInfo returns the version to display for the one recorded at build time. For an
+// untagged build, that is the latest release plus the Git revision, as in 0.1.0+abcdef.
 func versionFromBuildInfo(build string) string {
 	suffix := build
 	switch {

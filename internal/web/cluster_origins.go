@@ -24,8 +24,8 @@ func (c OriginCheck) isFromClusterWebPage(r *http.Request) bool {
 	})
 }
 
-// originMatchesServerAddr reports whether a request's Origin is the configured host:port. Only the
-// configured name is resolved, because an attacker controls what the origin's name resolves to.
+// originMatchesServerAddr reports whether a request's Origin refers to serverAddr (host:port). It
+// never looks up the origin's host name, because an attacker may control its DNS records.
 func originMatchesServerAddr(ctx context.Context, origin *url.URL, serverAddr string) bool {
 	host, port, err := net.SplitHostPort(serverAddr)
 	if err != nil || origin.Port() != port {

@@ -39,7 +39,7 @@ func parseObjectName(text string) (objectName, error) {
 	return n, nil
 }
 
-// matches reports whether the pattern n matches the bean name text.
+// matches reports whether the given bean name matches the pattern n.
 func (n objectName) matches(text string) bool {
 	name, err := parseObjectName(text)
 	if err != nil || !matchWildcard(n.domain, name.domain) || len(name.keys) < len(n.keys) || len(name.keys) > len(n.keys) && !n.allowsExtraKeys {

@@ -27,8 +27,7 @@ type JVMMetrics struct {
 // cpuSample is the cumulative CPU time at one moment.
 type cpuSample struct {
 	at time.Time
-	// own is the CPU time used by this process, busy the time used by all processes, and all the
-	// total including idle time, in seconds.
+	// CPU seconds of this process (own), of all processes (busy), and including idle time (all).
 	own, busy, all          float64
 	processLoad, systemLoad float64 // CPU load since the previous sample
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// NewLazyCollector returns a collector that creates the given collectors on the first scrape. Most
-// small clusters are never scraped, and creating them would take a tenth of the startup time. The
-// registry checks their names on each scrape instead of at registration.
+// NewLazyCollector returns a collector that calls the given function on the first scrape to create
+// the real collectors. That saves about a tenth of a server's startup time. Metric names are then
+// validated on each scrape instead of at registration.
 func NewLazyCollector(collectors func() []prometheus.Collector) prometheus.Collector {
 	return lazyCollector(sync.OnceValue(collectors))
 }

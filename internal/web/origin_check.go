@@ -36,7 +36,7 @@ type OriginCheck struct {
 // Hadoop's RestCsrfPreventionFilter, and its value is ignored.
 const CSRFHeader = "X-XSRF-HEADER"
 
-// HostsKey is the setting that extends OriginCheck.Hosts.
+// HostsKey is the configuration key that lists additional host names for OriginCheck.Hosts.
 const HostsKey = "redoubt.http.hosts"
 
 // HostNames returns the host parts of host:port addresses.
@@ -84,7 +84,7 @@ func (c OriginCheck) rejectionReason(r *http.Request) (code int, reason string) 
 	return 0, ""
 }
 
-// isAllowedHost reports whether a request may use this Host header, which is empty in HTTP/1.0.
+// isAllowedHost reports whether a request may use the given Host header. HTTP/1.0 may omit it.
 func (c OriginCheck) isAllowedHost(host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {

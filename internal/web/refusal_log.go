@@ -17,8 +17,8 @@ type RefusalLog struct {
 	lines netlimit.LogLimiter
 }
 
-// NewRefusalLog returns a RefusalLog that counts in redoubt_http_refused_total. All instances on
-// one registry share that metric.
+// NewRefusalLog returns a RefusalLog that increments the redoubt_http_refused_total metric. All
+// instances on one registry share that metric.
 func NewRefusalLog(log *slog.Logger, reg prometheus.Registerer) *RefusalLog {
 	r := &RefusalLog{log: log, total: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "redoubt", Subsystem: "http", Name: "refused_total",
 		Help: "Requests and TLS handshakes that were refused for security reasons, by cause."}, []string{"cause"})}

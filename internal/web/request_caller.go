@@ -15,7 +15,7 @@ const StaticUser = "dr.who"
 
 type staticUserKey struct{}
 
-// WithStaticUser returns a context in which requests without a user name act as user.
+// WithStaticUser returns a context in which anonymous HTTP requests run as the given user.
 func WithStaticUser(ctx context.Context, user string) context.Context {
 	return context.WithValue(ctx, staticUserKey{}, user)
 }
@@ -47,7 +47,8 @@ func AuthenticatedUserFromRequest(r *http.Request) *AuthenticatedUser {
 	return v
 }
 
-// CallerFromRequest identifies the caller. Simple authentication trusts the URL's user name.
+// CallerFromRequest returns the user and address behind r. With simple authentication, the user
+// comes unverified from the ugi or user.name query parameter.
 func CallerFromRequest(r *http.Request) dfs.Caller {
 	if v := AuthenticatedUserFromRequest(r); v != nil {
 		c := v.Caller

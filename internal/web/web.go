@@ -13,7 +13,7 @@ import (
 
 // Config supplies the data for a server's endpoints. A nil field disables its endpoint.
 type Config struct {
-	// Health implements /healthz, which returns 200 with "ok" and the note, or 503 with the error.
+	// Health backs /healthz. The response is 503 with err, or else 200 with "ok" and the note text.
 	Health func() (note string, err error)
 	// Metrics is served at /metrics, in Prometheus or OpenMetrics format as requested.
 	Metrics prometheus.Gatherer

@@ -54,7 +54,8 @@ func binDir(t *testing.T) string {
 	return filepath.Join(dir, "bin")
 }
 
-// startServer runs a server until the test ends, and waits for output that matches readyPattern.
+// startServer runs a server until the test ends. It waits for output that matches readyPattern, and
+// returns the submatches.
 func startServer(t *testing.T, readyPattern, program string, args ...string) []string {
 	cmd := exec.Command(filepath.Join(binDir(t), program), args...)
 	r, w := io.Pipe()
@@ -82,7 +83,7 @@ func startServer(t *testing.T, readyPattern, program string, args ...string) []s
 	}
 }
 
-// scrapeMetrics returns the series lines of a server's /metrics page.
+// scrapeMetrics returns one line for each Prometheus time series on a server's /metrics page.
 func scrapeMetrics(t *testing.T, address string) (series []string) {
 	reply, err := http.Get("http://" + address + "/metrics")
 	if err != nil {

@@ -66,8 +66,8 @@ echo a1 | grep -oP 'a\K\d'; date -d '1 day ago'; hostname -I; perl -e 1; ps aux;
 sudo su - hdfs -c 'hdfs version'; test -s /etc/ssl/certs/ca-certificates.crt
 for command in kinit klist curl wget jq awk which; do command -v $command; done`
 
-// offlineBaseImageArchive returns a Debian root archive with the image's packages. It stands in for
-// the base image, which the test's offline Docker daemon cannot pull.
+// buildDebianRootTarball returns the path of a tar file with a Debian root file system. It replaces
+// the Dockerfile's base image, which the test's offline Docker daemon cannot pull.
 func offlineBaseImageArchive(t *testing.T) string {
 	list, err := os.ReadFile(deployDir + "/hadoop/packages")
 	if err != nil {
@@ -97,7 +97,8 @@ func fetchJars(t *testing.T, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// rerunTestWithDockerDaemon reruns the test in a process that has Docker and the image.
+// rerunTestWithDockerDaemon reruns the test in a subprocess, with a Docker daemon that has
+// Redoubt's image.
 func rerunTestWithDockerDaemon(t *testing.T) {
 	script := `"$0" redoubt:hadoop > /dev/null; exec "$@"`
 	if exec.Command("docker", "info").Run() != nil {
@@ -160,8 +161,8 @@ func (p *composeProject) execShell(t *testing.T, service, line string) string {
 	return p.runCompose(t, "exec", "-T", service, "timeout", "60", "bash", "-c", line)
 }
 
-// inspectContainers returns a docker inspect value for each container of the given services, or of
-// all services.
+// inspectContainers runs "docker inspect" with the given format on each container of the listed
+// Compose services (by default, all), and returns the results.
 func (p *composeProject) inspectContainers(t *testing.T, format string, services ...string) []string {
 	containers := strings.Fields(p.runCompose(t, append([]string{"ps", "--all", "--quiet"}, services...)...))
 	return strings.Fields(mustRun(t, "docker", append([]string{"inspect", "--format", format}, containers...)...))

@@ -50,7 +50,7 @@ for dir in bin sbin lib lib64; do ln -s usr/$dir $dir; done
 cp -a /etc/{alternatives,pam.d,security,ld.so.cache,login.defs,profile,sudoers} etc
 echo root:x:0:0::/root:/bin/bash > etc/passwd; echo 'root:*:::::::' > etc/shadow; echo root:x:0: > etc/group`
 
-// dockerStage holds the Dockerfile's settings for one image tag.
+// dockerStage holds the ENV, ENTRYPOINT, CMD, USER and WORKDIR of one Dockerfile stage.
 type dockerStage struct {
 	env, entrypoint, cmd []string
 	user, workdir        string
@@ -229,9 +229,9 @@ func (c *composeCluster) commandPrefixForService(service string) []string {
 	return prefix
 }
 
-// containerInitScript sets up a container and runs its command. Its arguments are the root, the
-// image's /usr, the host name, mounts of three words each, "--" and the command. A new volume gets
-// the owner and mode of its directory in the image.
+// containerInitScript sets up an emulated container and runs a command in it. Its arguments are
+// ROOT IMAGE_USR HOSTNAME [SOURCE TARGET MODE]... -- COMMAND, where each triple is a bind mount. A
+// new volume starts as a copy of its target directory in the image.
 const containerInitScript = `mkdir -p "$0/usr"; mount -t overlay overlay -o "lowerdir=$1:/usr" "$0/usr"
 hostname "$2"; mount -t proc proc "$0/proc"; mount --rbind /dev "$0/dev"; shift 2
 while [ "$1" != -- ]; do

@@ -125,7 +125,7 @@ func checkSettingsAreKnown(t *testing.T, sourceName, configXML string) {
 	if err := xml.Unmarshal([]byte(configXML), &conf); err != nil || len(conf.Property) == 0 {
 		t.Errorf("%s: %d properties, %v", sourceName, len(conf.Property), err)
 	}
-	// The help lists dfs.ha.namenodes only with a nameservice suffix, so add the bare key here.
+	// Add dfs.ha.namenodes by hand: "help settings" prints it only with a nameservice suffix.
 	known := map[string]bool{"dfs.ha.namenodes": true}
 	for _, help := range [][]string{{"namenode", "help", "settings"}, {"datanode", "help", "settings"}, {"fs", "help", "settings"}} {
 		out, err := exec.Command(filepath.Join(binDir(t), help[0]), help[1:]...).Output()

@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-// TestMonitoringQueriesMatchRealSeries loads the alert rules as Prometheus does, and the
-// dashboard's queries. Every series they select must exist in a running cluster, because an alert
-// on a missing name or label would never fire.
+// TestMonitoringQueriesMatchRealSeries checks the Prometheus alert rules and the Grafana dashboard.
+// Every time series that they query must exist in a running cluster, because an alert on a missing
+// name or label would never fire.
 func TestMonitoringQueriesMatchRealSeries(t *testing.T) {
 	dir := t.TempDir()
 	name := startServer(t, `ready in .*: hdfs://(\S+) http://(\S+)`, "fs", "minicluster", "--dir", filepath.Join(dir, "nn"), "--rpc-port", "0", "--http-port", "0", "--datanodes", "0")

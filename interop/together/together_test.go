@@ -24,8 +24,8 @@ import (
 	"redoubt/minicluster"
 )
 
-// TestGoClientAndMiniclusterShareOneBinary checks that colinmarc/hdfs and minicluster work in one
-// binary, which requires distinct protobuf registry names.
+// TestGoClientAndMiniclusterShareOneBinary checks that one program can import both colinmarc/hdfs
+// and package minicluster, without conflicts between their protobuf message names.
 func TestGoClientAndMiniclusterShareOneBinary(t *testing.T) {
 	cluster := minicluster.Start(t, minicluster.Config{})
 	client, err := hdfs.NewClient(hdfs.ClientOptions{Addresses: []string{cluster.RPCAddr()}, User: cluster.User()})

@@ -21,7 +21,7 @@ import (
 // Kind is the type of a file system operation.
 type Kind string
 
-// Operation kinds, as printed in traces.
+// The kinds of file system operations, named as in the output of TraceText.
 const (
 	Open     Kind = "open"
 	Create   Kind = "create"
@@ -42,7 +42,8 @@ const (
 	Close    Kind = "close"
 )
 
-// Op describes an operation that is about to run. A Publish appears as its individual operations.
+// Op describes a file system operation that is about to run. An atomic file replacement (Publish)
+// appears as separate create, write, sync and rename operations.
 type Op struct {
 	Index int // sequence number of the operation in this FS, from 0
 	Kind  Kind
@@ -61,7 +62,7 @@ func (o Op) IsMutation() bool {
 	return false
 }
 
-// String returns the operation's line in a trace, without its index.
+// String formats the operation as one line of text, without its sequence number.
 func (o Op) String() string {
 	switch o.Kind {
 	case Rename:
@@ -106,7 +107,7 @@ type FS struct {
 // New returns an FS that wraps inner. It injects no faults until SetHook is called.
 func New(inner vfs.FS) *FS { return &FS{inner: inner} }
 
-// SetHook replaces the hook; nil disables fault injection.
+// SetHook sets the function that chooses each operation's fault; nil disables fault injection.
 func (f *FS) SetHook(h Hook) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -127,7 +128,7 @@ func (f *FS) Trace() []Op {
 	return append([]Op(nil), f.trace...)
 }
 
-// ResetTrace clears the trace without resetting the operation count.
+// ResetTrace discards the recorded operations. It does not reset OpCount.
 func (f *FS) ResetTrace() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -172,7 +173,8 @@ func MatchOpsUnderDir(dir string) func(Op) bool {
 	}
 }
 
-// recordOpAndChooseFault records an operation and returns its fault, after waiting out any stall.
+// recordOpAndChooseFault records op and returns the fault to inject. It blocks if Fault.Stall is
+// set.
 func (f *FS) recordOpAndChooseFault(op Op) Fault {
 	f.mu.Lock()
 	op.Index = f.next
@@ -203,17 +205,17 @@ type injectedError struct {
 func (e *injectedError) Error() string { return e.op.String() + ": " + e.err.Error() + " (injected)" }
 func (e *injectedError) Unwrap() error { return e.err }
 
-// Open implements vfs.FS.
+// Open opens a file for reading, unless a fault is injected.
 func (f *FS) Open(name string) (vfs.File, error) {
 	return f.open(Op{Kind: Open, Name: name}, f.inner.Open)
 }
 
-// OpenWrite implements vfs.FS.
+// OpenWrite opens an existing file for reading and writing, unless a fault is injected.
 func (f *FS) OpenWrite(name string) (vfs.File, error) {
 	return f.open(Op{Kind: Open, Name: name}, f.inner.OpenWrite)
 }
 
-// Create implements vfs.FS.
+// Create creates and opens a new file, unless a fault is injected.
 func (f *FS) Create(name string) (vfs.File, error) {
 	return f.open(Op{Kind: Create, Name: name}, f.inner.Create)
 }
@@ -269,7 +271,7 @@ func (f *FS) Stat(name string) (vfs.Entry, error) {
 	return f.inner.Stat(name)
 }
 
-// SyncDir implements vfs.FS.
+// SyncDir makes a directory's entries durable, unless a fault is injected.
 func (f *FS) SyncDir(dir string) error {
 	if fault := f.recordOpAndChooseFault(Op{Kind: SyncDir, Name: dir}); fault.Err != nil {
 		return fault.Err
@@ -277,7 +279,7 @@ func (f *FS) SyncDir(dir string) error {
 	return f.inner.SyncDir(dir)
 }
 
-// Publish implements vfs.FS. A fault can be injected into each of its operations.
+// Publish atomically replaces a file. A fault can be injected into each step, such as the rename.
 func (f *FS) Publish(name string, write func(w io.Writer) error) error {
 	f.mu.Lock()
 	f.temp++
@@ -286,7 +288,7 @@ func (f *FS) Publish(name string, write func(w io.Writer) error) error {
 	return vfs.PublishWith(f, name, temp, write)
 }
 
-// Lock implements vfs.FS.
+// Lock takes an exclusive lock on a file, unless a fault is injected.
 func (f *FS) Lock(name string) (io.Closer, error) {
 	if fault := f.recordOpAndChooseFault(Op{Kind: Lock, Name: name}); fault.Err != nil {
 		return nil, fault.Err
@@ -294,7 +296,7 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 	return f.inner.Lock(name)
 }
 
-// SecureDataDir implements vfs.FS.
+// SecureDataDir protects a directory from other local users, unless a fault is injected.
 func (f *FS) SecureDataDir(dir string) (string, error) {
 	if fault := f.recordOpAndChooseFault(Op{Kind: Protect, Name: dir}); fault.Err != nil {
 		return "", fault.Err
@@ -302,7 +304,7 @@ func (f *FS) SecureDataDir(dir string) (string, error) {
 	return f.inner.SecureDataDir(dir)
 }
 
-// Usage implements vfs.FS.
+// Usage returns the disk's capacity and free space, unless a fault is injected.
 func (f *FS) Usage(name string) (vfs.Usage, error) {
 	if fault := f.recordOpAndChooseFault(Op{Kind: Usage, Name: name}); fault.Err != nil {
 		return vfs.Usage{}, fault.Err
@@ -310,8 +312,8 @@ func (f *FS) Usage(name string) (vfs.Usage, error) {
 	return f.inner.Usage(name)
 }
 
-// CompareTrace compares a trace with the contents of a golden file, and returns an error that
-// describes the first difference.
+// CompareTrace compares recorded file operations (see TraceText) with the contents of a golden
+// file. It returns an error that describes the first difference.
 func CompareTrace(got string, want []byte) error {
 	if got == string(want) {
 		return nil
@@ -334,8 +336,8 @@ func CompareTrace(got string, want []byte) error {
 
 var _ vfs.FS = (*FS)(nil)
 
-// StripDirsFromTrace removes the directories from the file names in a trace, for tests in which
-// they vary.
+// StripDirsFromTrace shortens each path in the output of TraceText to its base name, for tests
+// whose directories vary.
 func StripDirsFromTrace(trace string) string {
 	var out []string
 	for line := range strings.SplitSeq(trace, "\n") {

@@ -20,8 +20,8 @@ func TestPublishOperationsAreTraced(t *testing.T) {
 	require.ErrorContains(t, CompareTrace(f.TraceText(), []byte("create /.p1\n")), "line 2")
 }
 
-// If any operation of Publish fails before the rename, the file keeps its old contents. No failure
-// leaves a temporary file.
+// If an atomic file replacement fails before its rename, the file keeps its old contents. No
+// failure leaves a temporary file behind.
 func TestPublishIsAtomicUnderFaults(t *testing.T) {
 	for i := 0; ; i++ {
 		mem := vfs.NewMem()

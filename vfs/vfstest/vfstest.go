@@ -319,7 +319,7 @@ func testConcurrentIO(t *testing.T, f vfs.FS, dir string) {
 	wg.Wait()
 }
 
-// testSecureDataDir checks that only existing directories are accepted, and that they stay usable.
+// testSecureDataDir checks that SecureDataDir needs an existing directory, and leaves it usable.
 func testSecureDataDir(t *testing.T, f vfs.FS, dir string) {
 	_, err := f.SecureDataDir(dir + "/none")
 	require.ErrorIs(t, err, fs.ErrNotExist)

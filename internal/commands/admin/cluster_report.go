@@ -118,8 +118,8 @@ func (a *adminSession) printPriorityAndDeletionBlockCounts(s client.BlockStats) 
 	fmt.Fprintf(a.out, "\tLow redundancy blocks with highest priority to recover: %d\n\tPending deletion blocks: %d\n", s.HighestPriority, s.PendingDeletion)
 }
 
-// printDatanodeReports prints the DataNode categories selected in args, even empty ones. With no
-// selection it prints all nonempty categories except slow nodes.
+// printDatanodeReports prints the DataNodes in each category that args selects, such as -live or
+// -dead. By default it prints all nonempty categories except slow nodes.
 func (a *adminSession) printDatanodeReports(ctx context.Context, args []string) error {
 	sections := []struct {
 		flag, title string

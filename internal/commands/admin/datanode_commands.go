@@ -25,7 +25,8 @@ func (a *adminSession) newNodeAdminClient(addr string) (*client.Node, error) {
 	return nil, cli.Usagef("Does not contain a valid host:port authority: %s", addr)
 }
 
-// newDatanodeCommand returns a dfsadmin command that runs against the DataNode its argument names.
+// newDatanodeCommand returns a dfsadmin command whose first argument is a DataNode's address. The
+// command passes a client for that DataNode to the callback.
 func newDatanodeCommand(do func(ctx context.Context, a *adminSession, n *client.Node, args []string) error) func(context.Context, *adminSession, []string) error {
 	return func(ctx context.Context, a *adminSession, args []string) error {
 		n, err := a.newNodeAdminClient(args[0])

@@ -44,7 +44,8 @@ func printTopology(ctx context.Context, a *adminSession, _ []string) error {
 	return nil
 }
 
-// setBalancerBandwidth sends the limit to the NameNode, which relays it in heartbeat responses.
+// setBalancerBandwidth sends a bandwidth limit for balancing to the NameNode, which passes it on to
+// the DataNodes in heartbeat responses.
 func setBalancerBandwidth(ctx context.Context, a *adminSession, args []string) error {
 	n, err := parseSizeArg(args[0])
 	if err != nil {

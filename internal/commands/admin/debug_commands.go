@@ -22,7 +22,7 @@ import (
 	"redoubt/internal/wire/datatransfer"
 )
 
-// debugCommand is a command of fs debug.
+// debugCommand describes a subcommand of "fs debug", such as recoverLease.
 type debugCommand struct {
 	name, args, help string
 	options          []string
@@ -156,8 +156,8 @@ func verifyBlockMetaFile(_ context.Context, e *cli.Env, opts map[string]string) 
 	return 0
 }
 
-// verifyBlockChecksums checks block against the checksums in sums. Unlike Hadoop's command, it also
-// detects a truncated block.
+// verifyBlockChecksums checks a block's data against the checksums from its meta file. Unlike
+// Hadoop's verifyMeta command, it also detects a truncated block.
 func verifyBlockChecksums(block, sums io.Reader, format datatransfer.Checksum, blockFile string) error {
 	chunk := make([]byte, format.BytesPer)
 	want := make([]byte, 4)
@@ -184,7 +184,7 @@ func verifyBlockChecksums(block, sums io.Reader, format datatransfer.Checksum, b
 	}
 }
 
-// Exit codes of debug computeMeta, as in Hadoop.
+// Exit codes of the "fs debug computeMeta" command, as in Hadoop.
 const (
 	exitNoBlockName = 2
 	exitNoBlockFile = 3

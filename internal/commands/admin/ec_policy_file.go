@@ -32,7 +32,8 @@ func (e *xmlElement) findChild(name string) *xmlElement {
 	return nil
 }
 
-// requiredChildTexts returns the named children's text. It rejects empty, missing or extra ones.
+// requiredChildTexts returns the text of each named child element. It fails if one of them is
+// missing or empty, or if e has any other child.
 func (e *xmlElement) requiredChildTexts(names ...string) ([]string, error) {
 	for _, c := range e.Children {
 		if !slices.Contains(names, c.XMLName.Local) {
@@ -50,7 +51,8 @@ func (e *xmlElement) requiredChildTexts(names ...string) ([]string, error) {
 	return texts, nil
 }
 
-// parseECSchemas returns each schema's codec and data and parity unit counts, by schema ID.
+// parseECSchemas returns the erasure coding schemas of a policy file, by schema ID. Each has a
+// codec and the numbers of data and parity units.
 func parseECSchemas(all *xmlElement) (map[string]*dfs.ECPolicy, error) {
 	schemas := map[string]*dfs.ECPolicy{}
 	for _, s := range all.Children {

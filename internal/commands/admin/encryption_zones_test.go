@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/wire/kms"
 )
 
-// TestCryptoRejectsInvalidUse covers user errors in fs crypto. Package keys tests the successful
-// path.
+// TestCryptoRejectsInvalidUse checks how the "fs crypto" command reports user errors. Its
+// successful use is tested in the keys package.
 func TestCryptoRejectsInvalidUse(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1, KMS: true})
 	keys, err := kms.Open(c.KeyProvider(), kms.Options{User: c.User()})

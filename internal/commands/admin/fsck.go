@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/config"
 )
 
-// fsckFlags maps the options of fs fsck to the query parameters of /fsck.
+// fsckFlags maps the fsck command's options to query parameters of the NameNode's /fsck page.
 var fsckFlags = []struct{ flag, param, help string }{
 	{"-files", "files", "one line for each file and directory"},
 	{"-blocks", "blocks", "with -files: one line for each block, and its parity group"},

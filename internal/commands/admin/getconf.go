@@ -95,7 +95,8 @@ func newConfigValueGetter(key string) func(context.Context, *config.Conf, []stri
 	}
 }
 
-// configuredNameNodeAddresses lists the RPC addresses in all nameservices or in fs.defaultFS.
+// configuredNameNodeAddresses lists the NameNode RPC addresses of all nameservices. If there is no
+// nameservice, it uses fs.defaultFS.
 func configuredNameNodeAddresses(ctx context.Context, c *config.Conf, _ []string) (string, error) {
 	services := c.List("dfs.nameservices")
 	if len(services) == 0 {

@@ -62,7 +62,8 @@ type haSession struct {
 	forced bool
 }
 
-// haError is an error whose text already has Hadoop's prefix and is printed verbatim.
+// haError is an haadmin error that is printed verbatim, because its text is already in Hadoop's
+// format.
 type haError struct{ text string }
 
 func (e *haError) Error() string { return e.text }

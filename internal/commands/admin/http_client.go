@@ -58,7 +58,7 @@ func newWebClient(ctx context.Context, e *cli.Env, authority string) (p *webClie
 }
 
 // findActiveNameNode returns the first address whose /healthz reports an active NameNode, or else
-// the first healthy one. Probes run concurrently, so a hung NameNode does not hide the active.
+// the first healthy one. It queries all addresses concurrently, in case a NameNode hangs.
 func (c *webClient) findActiveNameNode(ctx context.Context, addrs []string) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -104,8 +104,8 @@ func discoverHTTPAddress(ctx context.Context, e *cli.Env, authority, fallback st
 	return net.JoinHostPort(host, port)
 }
 
-// httpConnectTimeout bounds the wait for the start of a response. The body has no timeout, since
-// its size grows with the namespace.
+// httpConnectTimeout limits the wait for a NameNode's HTTP response headers. Reading the body has
+// no timeout, since its size grows with the namespace.
 const httpConnectTimeout = time.Minute
 
 // forEachResponseLine fetches target and calls fn for each line of the response body.
@@ -142,7 +142,7 @@ func (c *webClient) get(ctx context.Context, target string, headerTimeout time.D
 	req.Header.Set(web.CSRFHeader, "fs") // pass the NameNode's CSRF check; a browser page cannot set this header
 	tr := &http.Transport{ResponseHeaderTimeout: headerTimeout, DisableKeepAlives: true, TLSClientConfig: c.tls, TLSHandshakeTimeout: httpConnectTimeout,
 		DialContext: (&net.Dialer{Timeout: httpConnectTimeout}).DialContext}
-	// Send follows no redirects; the NameNode's pages use none.
+	// Redirects are not followed, which is fine because the NameNode's web pages never redirect.
 	resp, err := c.credentials.Send(tr, req)
 	if err != nil {
 		return nil, fmt.Errorf("the NameNode's %s address %s can't be reached: %w", strings.ToUpper(c.scheme), req.URL.Host, err)

@@ -78,8 +78,7 @@ func setSpaceQuota(ctx context.Context, a *adminSession, args []string) error {
 		return cli.Usagef("Not enough arguments: expected 2 but got %d", len(args))
 	}
 	n, err := parseSizeArg(args[0])
-	// This prefix means that the argument is not a number. It is the text of Java's
-	// NumberFormatException.
+	// Recognize a non-numeric quota by its error text, which imitates Java's NumberFormatException.
 	if err != nil && strings.HasPrefix(err.Error(), "For input string") {
 		return cli.Usagef("\"%s\" is not a valid value for a quota.", number.TrimLikeJava(args[0]))
 	}
@@ -128,7 +127,8 @@ func parseSizeArg(s string) (int64, error) {
 	return n, nil
 }
 
-// parsePositionalArgs returns args, or an error if they start with an option or negative number.
+// parsePositionalArgs returns the arguments of a command that takes no options. It fails if there
+// are too few, or if the first looks like an option, as a negative number does.
 func parsePositionalArgs(args []string, minArgs int) ([]string, error) {
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:] // as in Hadoop, drop a leading "--" but keep parsing options
@@ -179,7 +179,7 @@ func (a *adminSession) checkPathInCluster(p cli.URI) error {
 		}
 	}
 	if p.Authority != "" {
-		return nil // openAdminSession has already checked the authority
+		return nil // the path's URI authority was checked when the session was opened
 	}
 	authority, err := a.DefaultHDFSAuthority()
 	if err != nil {

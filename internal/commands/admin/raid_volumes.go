@@ -93,7 +93,8 @@ func printRAIDStatus(ctx context.Context, a *adminSession, args []string) error 
 	return err
 }
 
-// describeRAIDArrayHealth returns a short description of an array's state.
+// describeRAIDArrayHealth returns a one-line status of a RAID-5 array, such as "DEGRADED,
+// rebuilding".
 func describeRAIDArrayHealth(s *dfs.ArrayStatus) string {
 	switch {
 	case s.Lost:

@@ -14,7 +14,8 @@ import (
 
 // TestRAIDVolumeCommands checks the commands and output for administering RAID-5 volumes.
 func TestRAIDVolumeCommands(t *testing.T) {
-	disk, fresh := dfs.StorageDisk, t.TempDir() // create the spare directory first, so it outlives the cluster
+	// Create the replacement disk's directory first, so that it is removed after the cluster stops.
+	disk, fresh := dfs.StorageDisk, t.TempDir()
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, Array: true, StorageTypes: []dfs.StorageType{disk, disk, disk}, HTTPPort: -1})
 	withoutRAID := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})
 	node, old := c.DataNode(0).TransferAddr().String(), ""

@@ -101,7 +101,8 @@ func rollBackNamespace(ctx context.Context, a *adminSession, args []string) erro
 	return nil
 }
 
-// parseRollbackArgs parses the arguments of -rollback. Relative times are based on now.
+// parseRollbackArgs parses the arguments of dfsadmin -rollback. A relative time in them is measured
+// from the given current time.
 func (a *adminSession) parseRollbackArgs(args []string, now time.Time) (*control.RollbackRequest, error) {
 	req := new(control.RollbackRequest)
 	to := ""

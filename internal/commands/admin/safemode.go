@@ -9,8 +9,8 @@ import (
 	"redoubt/dfs"
 )
 
-// setSafeMode runs -safemode and prints the resulting state. After "leave" safe mode can still be
-// on if the NameNode has lost data; the reason then goes to standard error.
+// setSafeMode runs dfsadmin -safemode and prints the resulting state. A NameNode that has lost data
+// may refuse to leave safe mode; its reason is then printed to standard error.
 func setSafeMode(ctx context.Context, a *adminSession, args []string) error {
 	actions := map[string]dfs.SafeModeAction{
 		"enter": dfs.SafeModeEnter, "leave": dfs.SafeModeLeave, "get": dfs.SafeModeGet, "wait": dfs.SafeModeGet, "forceExit": dfs.SafeModeForceExit,

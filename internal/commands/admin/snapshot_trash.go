@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-// trashMode lets every user move files into a trash; the sticky bit protects other users' files.
+// trashMode is the mode of a shared .Trash directory: writable by all, with the sticky bit.
 const trashMode = 0o777 | dfs.Sticky
 
 // provisionSnapshotTrash creates a .Trash directory inside one or all snapshottable directories.

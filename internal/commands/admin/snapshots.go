@@ -31,7 +31,7 @@ func (a *adminSession) runSnapshotAdminOp(pathArg, successFormat string, do func
 	return err
 }
 
-// snapshotTool is a standalone snapshot command with a fixed number of arguments.
+// snapshotTool describes a top-level snapshot command, such as lsSnapshot or snapshotDiff.
 type snapshotTool struct {
 	name, usage string
 	args        int
@@ -194,8 +194,8 @@ func (t *textTable) print(a *adminSession) {
 	}
 }
 
-// formatFileStatusColumns formats a directory's status like Hadoop's snapshot tools, plus extra
-// columns.
+// formatFileStatusColumns returns the table cells that Hadoop's snapshot commands print for a
+// directory (mode, owner and so on), followed by extraColumns.
 func (a *adminSession) formatFileStatusColumns(st *dfs.FileStatus, extraColumns ...string) []string {
 	mode := []byte(fs.FileMode(st.Mode & 0o777).String())
 	mode[0] = 'd'

@@ -22,7 +22,7 @@ type adminTool struct {
 	commands []toolCommand
 }
 
-// toolCommand describes one subcommand of a tool.
+// toolCommand describes one subcommand of an admin command, such as -setPolicy of "fs ec".
 type toolCommand struct {
 	name, args, help string
 	// required lists the mandatory options, each with the error message to print if it is missing.
@@ -42,7 +42,7 @@ type toolInput struct {
 	operands []string
 }
 
-// Exit codes of tools such as ec and crypto. They differ from those of dfsadmin.
+// Exit codes of admin commands such as "fs ec" and "fs crypto". They differ from dfsadmin's.
 const (
 	exitToolUsage  = 1
 	exitToolFailed = 2

@@ -64,7 +64,7 @@ func TestCommandsAcceptFullURIs(t *testing.T) {
 	require.Contains(t, text, "is not an HDFS file system")
 }
 
-// A path without an authority must not be resolved in the cluster named by another argument.
+// A quota command rejects a bare path if another argument is the URI of a non-default cluster.
 func TestQuotaRejectsPathsInDifferentClusters(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: -1})
 	_, err := c.Client().Mkdirs(t.Context(), "/d", 0o755, true)

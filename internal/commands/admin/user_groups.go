@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-// Groups prints the groups of users as the NameNode sees them.
+// Groups runs the "fs groups" command, which asks the NameNode which groups users belong to.
 func Groups(ctx context.Context, e *cli.Env, args []string) int {
 	e, args, err := e.ParseGenericOptions(args)
 	if err == nil && len(args) > 0 && (args[0] == "--help" || args[0] == "-help") {

@@ -51,7 +51,7 @@ restore.
 
 `
 
-// backupCommand holds the parsed command line and the state of one fs backup invocation.
+// backupCommand holds the parsed arguments and the state of a running "fs backup" command.
 type backupCommand struct {
 	e                       *cli.Env
 	verb, path, to, frozen  string
@@ -72,7 +72,7 @@ var subcommands = map[string]struct {
 	"create": {1, 1, "path forget frozen"}, "list": {1, 3, ""}, "verify": {1, 2, ""}, "restore": {1, 2, "path to overwrite"}, "delete": {2, 2, ""},
 }
 
-// Run runs fs backup and returns its exit code.
+// Run runs the "fs backup" command and returns its exit code.
 func Run(ctx context.Context, e *cli.Env, args []string) int {
 	e, args, err := e.ParseGenericOptions(args)
 	c := &backupCommand{e: e}

@@ -75,7 +75,8 @@ func TestCommandExitCodesAndOutput(t *testing.T) {
 	}
 }
 
-// An unreadable file does not keep other files from being saved, and every subcommand reports it.
+// A backup skips an unreadable file and saves the others. Every subcommand reports the skipped
+// file.
 func TestUnreadableFileIsSkippedAndReported(t *testing.T) {
 	t.Parallel()
 	r := newTestCluster(t)

@@ -23,7 +23,7 @@ type backupMetadata struct {
 	Source       string    `json:"source"` // source cluster, as hdfs://HOST:PORT
 	Path         string    `json:"path"`   // root of the saved subtree
 	Taken        time.Time `json:"taken"`
-	Snapshot     string    `json:"snapshot,omitempty"` // snapshot of Path that was copied
+	Snapshot     string    `json:"snapshot,omitempty"` // name of the HDFS snapshot backed up
 	ReadOnlyPath string    `json:"frozen,omitempty"`   // read-only directory backed up in place of a snapshot
 	// RestorePoint names the restore point (a snapshot of the whole file system) that was created
 	// for this backup, if any.
@@ -41,7 +41,7 @@ type backupMetadata struct {
 	Parts       int       `json:"parts"`   // number of files the manifest is split into
 }
 
-// openSourceTree returns the immutable tree that the backup copies.
+// openSourceTree returns the snapshot or read-only directory that the backup copies.
 func (m *backupMetadata) openSourceTree(c *client.Client) *sourceTree {
 	root := cmp.Or(m.ReadOnlyPath, path.Join(m.Path, ".snapshot", m.Snapshot))
 	return &sourceTree{c: c, root: root, path: m.Path}

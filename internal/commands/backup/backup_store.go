@@ -15,9 +15,9 @@ import (
 	"redoubt/vfs"
 )
 
-// store is the directory that holds backups; file names are relative to it. A file is durable once
-// closed or written atomically, and a rename once its directory is synced. Errors for a missing
-// file satisfy errors.Is(err, fs.ErrNotExist).
+// store is the local or HDFS directory that holds backups; file names are relative to it. A file is
+// durable once it is closed or written atomically. A rename is durable once its directory is
+// synced. Errors for a missing file satisfy errors.Is(err, fs.ErrNotExist).
 type store interface {
 	String() string
 	open(ctx context.Context, name string) (io.ReadCloser, error)
@@ -31,7 +31,7 @@ type store interface {
 	rename(ctx context.Context, from, to string) error // rename replaces an existing destination
 	sync(ctx context.Context, dir string) error
 	remove(ctx context.Context, name string) error // remove is recursive and ignores a missing file
-	// lock excludes other writers from the store until the returned Closer is closed.
+	// lock keeps other writers out of the backup directory until the returned Closer is closed.
 	lock(ctx context.Context) (io.Closer, error)
 }
 
@@ -41,10 +41,11 @@ type writableFile interface {
 	sync() error
 }
 
-// errBusy means that another process holds the store's lock.
+// errBusy means that another process has locked the backup directory.
 var errBusy = errors.New("another fs backup is using it")
 
-// openStore opens the backup directory argument, which is local unless it has the hdfs scheme.
+// openBackupStore opens the directory that holds the backups. dirArg is a local path or an hdfs://
+// URI.
 func openStore(e *cli.Env, dirArg string) (s store, closeStore func(), err error) {
 	u := cli.SplitURI(dirArg)
 	switch u.Scheme {
@@ -69,7 +70,7 @@ func openStore(e *cli.Env, dirArg string) (s store, closeStore func(), err error
 	return &hdfsStore{c, p.Authority, p.Path}, func() { _ = c.Close() }, nil // a close error is harmless: all written files are closed
 }
 
-// localStore is a store in a local directory.
+// localStore stores backups in a local directory.
 type localStore struct {
 	disk vfs.FS
 	root string

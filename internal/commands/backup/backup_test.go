@@ -62,7 +62,7 @@ func (c *testCluster) writeFile(t *testing.T, name, text string) {
 }
 
 // dumpTree returns one line per path below dir, with everything that a restore must reproduce.
-// Snapshots lack quotas, so these come from the live directory quotaDir; "" omits them.
+// Snapshots do not record quotas, so quotas are read from quotaDir, or omitted if that is "".
 func dumpTree(t *testing.T, c *client.Client, dir, quotaDir string) string {
 	ctx, all := t.Context(), new(strings.Builder)
 	var visit func(name string, st *dfs.FileStatus)
@@ -98,11 +98,11 @@ func dumpTree(t *testing.T, c *client.Client, dir, quotaDir string) string {
 	return all.String()
 }
 
-// dropRootFromTreeDump removes the root from a tree dump, because its mtime changes with its
-// snapshots.
+// dropRootFromTreeDump removes the root directory's line from the output of dumpTree, because
+// snapshot operations change the root's mtime.
 func dropRootFromTreeDump(dump string) string { return dump[strings.IndexByte(dump, '\n'):] }
 
-// restoreAndDumpTree restores a backup into a new cluster and returns that cluster's tree dump.
+// restoreAndDumpTree restores a backup into a new cluster and returns a listing of its files.
 func (c *testCluster) restoreAndDumpTree(t *testing.T, quotaDir string, args ...string) string {
 	to := newTestCluster(t)
 	to.mustRunBackup(t, append([]string{"restore", c.dir}, args...)...)
@@ -145,8 +145,8 @@ func (w *randomWriter) applyRandomChange(ctx context.Context) {
 
 var backupNameRE = regexp.MustCompile(`^\d{8}-\d{6}`)
 
-// Each of several backups made while clients write restores exactly the state of the cluster at
-// that moment.
+// The test takes several backups while clients write. Restoring one must reproduce exactly the
+// state that the cluster had when that backup was taken.
 func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 	t.Parallel()
 	r := newTestCluster(t)
@@ -183,7 +183,8 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 		open, _, err := r.c.OpenFiles(t.Context(), 0, "/", false)
 		return err == nil && len(open) == 0
 	}, time.Minute, 10*time.Millisecond)
-	dumpTree(t, r.c, "/", "") // read once first, because reading updates access times
+	// Read all files beforehand, because a first read updates access times.
+	dumpTree(t, r.c, "/", "")
 	before := dropRootFromTreeDump(dumpTree(t, r.c, "/", "/"))
 	r.mustRunBackup(t, "create", "--forget", r.dir)
 	list, err := r.c.SnapshottableDirs(t.Context())

@@ -11,11 +11,12 @@ import (
 	"sync/atomic"
 )
 
-// blobStore stores file contents under their SHA-256. It is safe for concurrent use.
+// blobStore stores the contents of each backed-up file as a blob: a file named after its SHA-256.
+// It is safe for concurrent use.
 type blobStore struct {
 	s store
-	// progressInterval is how many bytes of a file are copied between saves of the copy's progress.
-	// A file longer than this counts as large.
+	// progressInterval is the number of bytes after which a file copy saves its progress, so that
+	// it can be resumed. Files longer than this are called large.
 	progressInterval int64
 	tempSeq          atomic.Int64 // counter for temporary file names
 	files            atomic.Int64 // number of files copied
@@ -27,7 +28,7 @@ type blobStore struct {
 
 var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
-// blobFileName returns the name of the blob with the given hex SHA-256.
+// blobFileName returns the name under which file contents with the given SHA-256 are stored.
 func blobFileName(sha256Hex string) string { return "data/" + sha256Hex[:2] + "/" + sha256Hex }
 
 // sourceError wraps an error from reading the source, as opposed to writing the backup.
@@ -77,7 +78,7 @@ func (b *blobStore) storeFileContents(ctx context.Context, in io.ReadSeeker, ino
 	return sha256Hex, c.crc.Sum32(), err
 }
 
-// hasBlob reports whether a blob with the given checksum and length exists.
+// hasBlob reports whether file contents with the given SHA-256 and length are already stored.
 func (b *blobStore) hasBlob(ctx context.Context, sha256Hex string, length int64) (bool, error) {
 	size, err := b.s.fileSize(ctx, blobFileName(sha256Hex))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -86,7 +87,7 @@ func (b *blobStore) hasBlob(ctx context.Context, sha256Hex string, length int64)
 	return err == nil && size == length, err
 }
 
-// sync makes all stored blobs durable.
+// sync makes all file contents stored so far durable.
 func (b *blobStore) sync(ctx context.Context) error {
 	b.mu.Lock()
 	dirs := b.unsyncedDirs

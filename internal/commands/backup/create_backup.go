@@ -47,7 +47,7 @@ type backupCreator struct {
 	resumeAfter    string        // when resuming, the last path already backed up
 	previous       *storedBackup // newest finished backup of the same directory, or nil
 	previousInodes inodeIndex
-	reused         atomic.Int64 // number of unchanged files
+	reused         atomic.Int64 // files unchanged since the previous backup
 }
 
 // newBackupCreator returns a backupCreator. It starts a new manifest file after maxPartEntries
@@ -88,7 +88,7 @@ func (b *backupCreator) run(ctx context.Context) (err error) {
 			b.meta.addEntryToTotals(&e.manifestEntry)
 			return b.manifest.add(ctx, &e.manifestEntry)
 		})
-	if ctx.Err() != nil { // on interrupt, save progress for the next run
+	if ctx.Err() != nil { // if interrupted, save progress so that the backup can be resumed
 		return errors.Join(ctx.Err(), b.manifest.flushManifestPart(context.WithoutCancel(ctx)))
 	}
 	if err != nil {
@@ -159,8 +159,8 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	if err := b.s.mkdir(ctx, unfinishedDir); err != nil {
 		return err
 	}
-	// Record the name of the snapshot or restore point before creating it, so that a later run can
-	// delete it if this run is interrupted.
+	// Record the name of the snapshot or restore point before creating it, so that the next backup
+	// can delete it if this backup is interrupted.
 	if _, err := b.meta.save(ctx, b.s); err != nil || b.request.ReadOnlyPath != "" {
 		return err
 	}
@@ -270,7 +270,8 @@ func (b *backupCreator) backUpFileOrDir(ctx context.Context, e *walkEntry) error
 	if !errors.As(err, &readErr) || ctx.Err() != nil {
 		return err
 	}
-	if _, statErr := b.c.Stat(ctx, e.sourcePath); statErr != nil { // if even Stat fails, the cluster is down: abort
+	// If Stat fails too, assume that the cluster is down and abort the backup.
+	if _, statErr := b.c.Stat(ctx, e.sourcePath); statErr != nil {
 		return statErr
 	}
 	e.Sum, e.CRC = sumMissing, 0
@@ -314,7 +315,7 @@ func fetchFileCRC(ctx context.Context, c *client.Client, file string) (uint32, b
 	return binary.BigEndian.Uint32(sum.Value), true
 }
 
-// finish writes the last manifest part and the metadata, and renames the backup to its final name.
+// finish writes the rest of the manifest and the metadata, and gives the backup its final name.
 func (b *backupCreator) finish(ctx context.Context) error {
 	if err := b.manifest.flushManifestPart(ctx); err != nil {
 		return err
@@ -381,7 +382,8 @@ func (b *backupCreator) deleteOldSnapshots(ctx context.Context) error {
 	return nil
 }
 
-// loadOrCreateStoreID returns the store's ID, which prefixes the names of its snapshots.
+// loadOrCreateStoreID returns the random ID of a backup directory. The ID is the name prefix of the
+// HDFS snapshots that are taken for backups to that directory.
 func loadOrCreateStoreID(ctx context.Context, s store) (string, error) {
 	text, err := readFileFromStore(ctx, s, "id")
 	if errors.Is(err, fs.ErrNotExist) {

@@ -43,7 +43,7 @@ func deleteBackup(ctx context.Context, s store, name string) (blobsRemoved int, 
 		}
 		for _, file := range files {
 			if sum, err := hex.DecodeString(file); err != nil || used[string(sum)] {
-				continue // skip files that are not blobs or are still referenced
+				continue // keep unrelated files, and contents that another backup still uses
 			}
 			if err := s.remove(ctx, path.Join("data", dir, file)); err != nil {
 				return blobsRemoved, err
@@ -54,8 +54,8 @@ func deleteBackup(ctx context.Context, s store, name string) (blobsRemoved int, 
 	return blobsRemoved, err
 }
 
-// collectReferencedBlobs returns the blob checksums in all backups but the excluded one. It fails
-// if any manifest is unreadable, since the result would be incomplete.
+// collectReferencedBlobs returns the SHA-256 sums of the file contents in all backups except the
+// excluded one. It fails if any manifest is unreadable, since the result would be incomplete.
 func collectReferencedBlobs(ctx context.Context, s store, excluded string) (map[string]bool, error) {
 	used := map[string]bool{}
 	use := func(e *manifestEntry) error {

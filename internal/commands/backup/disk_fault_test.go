@@ -39,7 +39,7 @@ func TestCommandsSurviveEachDiskError(t *testing.T) {
 		return openBackup(ctx, s, names[len(names)-1])
 	}
 	restores, step := 0, long.CaseCount(3, 1)
-	if testing.Short() { // test fewer faults with -short, which race detector runs use
+	if testing.Short() { // inject fewer faults in -short mode, which is used with -race
 		step = 7
 	}
 	for _, x := range []struct {

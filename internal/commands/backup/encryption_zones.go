@@ -22,7 +22,7 @@ const (
 
 func reservedRawPath(path string) string { return rawPrefix + strings.TrimPrefix(path, rawPrefix) }
 
-// hasRawXAttrs reports whether a has raw.* xattrs, which can be set only via /.reserved/raw.
+// hasRawXAttrs reports whether there are raw.* xattrs, which can be set only via /.reserved/raw.
 func (a *extraAttrs) hasRawXAttrs() bool {
 	for name := range a.XAttrs {
 		if strings.HasPrefix(name, "raw.") {
@@ -32,8 +32,8 @@ func (a *extraAttrs) hasRawXAttrs() bool {
 	return false
 }
 
-// checkRestoredFileDecryptable fails if an encrypted file was restored where clients could not
-// decrypt it.
+// checkRestoredFileDecryptable fails if an encrypted file was restored outside an encryption zone
+// that has its key.
 func checkRestoredFileDecryptable(ctx context.Context, c *client.Client, e *manifestEntry, file string) error {
 	if _, ok := e.Extra.XAttrs[keyXAttr]; !ok {
 		return nil
@@ -51,8 +51,8 @@ func checkRestoredFileDecryptable(ctx context.Context, c *client.Client, e *mani
 	return nil
 }
 
-// computePlaintextCRC reads an encrypted file for its plaintext's CRC32C, which DataNodes cannot
-// compute.
+// computePlaintextCRC reads an encrypted file and returns the CRC32C of its plaintext. DataNodes
+// cannot supply this checksum, because they see only ciphertext.
 func computePlaintextCRC(ctx context.Context, c *client.Client, file string) (uint32, bool) {
 	in, err := c.Open(ctx, file)
 	if err != nil {

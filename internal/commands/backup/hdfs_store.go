@@ -13,7 +13,7 @@ import (
 	"redoubt/dfs"
 )
 
-// hdfsStore is a store in a directory of an HDFS cluster.
+// hdfsStore stores backups in a directory of an HDFS cluster.
 type hdfsStore struct {
 	c         *client.Client
 	authority string
@@ -143,7 +143,8 @@ func (s *hdfsStore) remove(ctx context.Context, name string) error {
 	return err
 }
 
-// lock locks the store by holding a file's lease, which expires a minute after the holder dies.
+// lock locks the backup directory by holding the HDFS lease on a lock file. If this process dies,
+// the lease expires after a minute.
 func (s *hdfsStore) lock(ctx context.Context) (io.Closer, error) {
 	name := s.fullPath("lock")
 	w, err := s.c.Create(ctx, name, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Replicated: true})

@@ -16,7 +16,7 @@ type manifestEntry struct {
 	// directory, and sumMissing for a file that could not be read.
 	Sum         string
 	Length      int64
-	CRC         uint32 // CRC32C of the contents, which a cluster can also compute
+	CRC         uint32 // CRC32C of the contents, comparable with the HDFS file checksum
 	Mode        dfs.Mode
 	Owner       string
 	Group       string
@@ -33,7 +33,7 @@ const (
 	sumMissing   = "?" // checksum placeholder for an unreadable file
 )
 
-// extraAttrs holds the attributes that few files and directories have.
+// extraAttrs holds the rarely used attributes of a file or directory, such as ACLs and quotas.
 type extraAttrs struct {
 	Policy     string            `json:"policy,omitempty"` // storage policy, if it differs from the parent's
 	ACL        string            `json:"acl,omitempty"`    // ACL entries other than those implied by the file mode

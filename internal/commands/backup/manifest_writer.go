@@ -13,14 +13,14 @@ import (
 // The manifest is split into several files, called parts.
 type manifestWriter struct {
 	blobs *blobStore
-	// A manifest part is written after partEntries entries, partBytes copied bytes, or 30 seconds.
+	// A new manifest file starts after partEntries entries, partBytes copied bytes, or 30 seconds.
 	partEntries   int
 	partBytes     int64
-	lastPublished time.Time // when the last manifest part was written
+	lastPublished time.Time // when the last manifest file was written
 
-	text    []byte // contents of the next manifest part
-	entries int    // number of entries in the next manifest part
-	copied  int64  // bytes copied when the last manifest part was written
+	text    []byte // buffered contents of the next manifest file
+	entries int    // number of entries buffered for the next manifest file
+	copied  int64  // total bytes backed up when the last manifest file was written
 	sums    []string
 }
 
@@ -29,7 +29,8 @@ func formatSHA256SumsLine(text []byte, name string) string {
 	return fmt.Sprintf("%x  %s\n", sha256.Sum256(text), name)
 }
 
-// add appends e to the manifest, and writes out a manifest part if a size or time limit is reached.
+// add buffers manifest entry e. At a size or time limit, it writes the buffer to a new manifest
+// file.
 func (w *manifestWriter) add(ctx context.Context, e *manifestEntry) (err error) {
 	if w.text, err = e.appendManifestLine(w.text); err != nil {
 		return err
@@ -62,8 +63,8 @@ func (w *manifestWriter) flushManifestPart(ctx context.Context) error {
 	return nil
 }
 
-// loadInterruptedManifest loads the manifest parts that an interrupted run wrote and calls f for
-// each entry.
+// loadInterruptedManifest loads the manifest files of an interrupted backup and calls f for each
+// entry.
 func (w *manifestWriter) loadInterruptedManifest(ctx context.Context, f func(*manifestEntry)) error {
 	return forEachUnfinishedManifestPart(ctx, w.blobs.s, func(name string, text []byte, entries []*manifestEntry) {
 		w.sums = append(w.sums, formatSHA256SumsLine(text, name))
@@ -73,7 +74,7 @@ func (w *manifestWriter) loadInterruptedManifest(ctx context.Context, f func(*ma
 	})
 }
 
-// forEachUnfinishedManifestPart calls f for each manifest part of the unfinished backup.
+// forEachUnfinishedManifestPart calls f for each manifest file of the unfinished backup.
 func forEachUnfinishedManifestPart(ctx context.Context, s store, f func(name string, text []byte, entries []*manifestEntry)) error {
 	for n := 1; ; n++ {
 		name := manifestPartName(n)

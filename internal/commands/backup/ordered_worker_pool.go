@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// processConcurrentlyKeepingOrder calls do concurrently on the items from produce, then passes them
-// to consume in their original order. It stops at the first error.
+// parallelForEachOrdered is a three-stage pipeline: produce yields items, workers process them
+// concurrently, and consume receives them in their original order. It stops at the first error.
 func processConcurrentlyKeepingOrder[T any](ctx context.Context, workers int, produce func(yield func(T) error) error, do func(T) error, consume func(T) error) error {
 	type job struct {
 		item T

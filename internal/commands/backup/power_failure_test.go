@@ -12,8 +12,8 @@ import (
 	"redoubt/vfs"
 )
 
-// TestBackupSurvivesPowerFailure simulates a power failure at every write to the backup disk. The
-// next run completes the backup, and every file that a finished backup refers to is intact.
+// TestBackupSurvivesPowerFailure simulates a power failure at every write to the backup disk.
+// Rerunning the command must complete the backup, with all of its files intact.
 func TestBackupSurvivesPowerFailure(t *testing.T) {
 	t.Parallel()
 	r := newTestCluster(t)
@@ -58,7 +58,7 @@ func TestBackupSurvivesPowerFailure(t *testing.T) {
 	}
 }
 
-// Any entry survives formatting as a manifest line and parsing it back.
+// Formatting a manifest entry as a line and parsing that line yields the same entry.
 func TestManifestLineRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringOf(rapid.SampledFrom([]rune("a\\\tn\n\rtü \"-")))

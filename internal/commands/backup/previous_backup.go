@@ -24,9 +24,9 @@ type previousInode struct {
 // inodeIndex holds the inodes of the previous backup, sorted by ID.
 type inodeIndex []previousInode
 
-// loadInodeIndex indexes a backup's manifest by inode ID, and marks each inode for whose path
-// isUnmodified is true. A corrupt manifest file is reported to onError and skipped, so the files
-// that it lists are copied again.
+// loadInodeIndex indexes a backup's manifest by inode ID. It calls isUnmodified with each path and
+// records the result. A corrupt manifest file is reported to onError and skipped, so the files that
+// it lists are copied again.
 func loadInodeIndex(ctx context.Context, p *storedBackup, isUnmodified func(name string) bool, onError func(error)) (inodeIndex, error) {
 	var h inodeIndex
 	err := p.forEachEntry(ctx, func(e *manifestEntry) error {
@@ -64,8 +64,8 @@ func (ii inodeIndex) find(inodeID uint64) *previousInode {
 	return &ii[i]
 }
 
-// unchangedACLAndXAttrs returns the previous ACL and extended attributes, or nil if they may have
-// changed.
+// unchangedACLAndXAttrs returns the inode's ACL and extended attributes from the previous backup,
+// or nil if they may have changed since.
 func (p *previousInode) unchangedACLAndXAttrs() *extraAttrs {
 	if p == nil || !p.unmodified {
 		return nil
@@ -77,11 +77,13 @@ func (p *previousInode) unchangedACLAndXAttrs() *extraAttrs {
 	return x
 }
 
-// newUnmodifiedPathFilter returns a predicate for paths not modified in the snapshot diff.
+// newUnmodifiedPathFilter returns a function that reports whether a path is unmodified according to
+// the given snapshot diff.
 func newUnmodifiedPathFilter(root string, changes []dfs.SnapshotChange) func(name string) bool {
 	changed := map[string]bool{}
 	for _, c := range changes {
-		if c.Kind == dfs.SnapshotModified { // the diff lists modified files under their pre-rename paths
+		// a snapshot diff lists a modified file under the path it had before any rename.
+		if c.Kind == dfs.SnapshotModified {
 			changed[path.Join(root, c.Path)] = true
 		}
 	}

@@ -89,8 +89,8 @@ func (r *restorer) destPath(e *manifestEntry) string {
 	return joinPath(r.dest, strings.TrimPrefix(e.Path[len(strings.TrimSuffix(r.subtree, "/")):], "/"))
 }
 
-// tryRestoreEntry runs a restore step for one path. It only logs errors, unless the cluster is
-// down.
+// tryRestoreEntry calls the given function to restore one file or directory. A failure is only
+// printed, so that the restore continues, unless the cluster is down.
 func (r *restorer) tryRestoreEntry(ctx context.Context, e *manifestEntry, do func(ctx context.Context, e *manifestEntry, to string) error) error {
 	to := r.destPath(e)
 	if e.Extra.hasRawXAttrs() {
@@ -153,7 +153,8 @@ func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, dest strin
 			return errors.New("the target exists and differs; --overwrite replaces files")
 		}
 	}
-	temp := path.Join(path.Dir(dest), fmt.Sprintf(".restoring.%x", sha256.Sum256([]byte(dest)))[:30]) // a fixed temporary name lets a rerun overwrite leftovers
+	// Use a predictable temporary name, so that a retry overwrites any partial file.
+	temp := path.Join(path.Dir(dest), fmt.Sprintf(".restoring.%x", sha256.Sum256([]byte(dest)))[:30])
 	if err = r.writeContents(ctx, e, temp); err == nil {
 		if err := r.restoreAttributes(ctx, e, temp); err != nil {
 			return err

@@ -28,11 +28,11 @@ type blobCopy struct {
 	crc   hash.Hash32
 	n     int64 // bytes stored so far
 
-	sum    string // the file's SHA-256, if an earlier run completed the copy
+	sum    string // the file's SHA-256, if an interrupted backup already copied all of it
 	sumCRC uint32
 }
 
-// startCopy starts the copy of an inode, or resumes an interrupted one.
+// startCopy starts copying a file's contents into the backup, or resumes an interrupted copy.
 func (b *blobStore) startCopy(ctx context.Context, inodeID uint64, length int64) (*blobCopy, error) {
 	c := &blobCopy{b: b, sha: sha256.New(), crc: crc32.New(dfs.Castagnoli), large: length > b.progressInterval}
 	if c.large {
@@ -60,8 +60,8 @@ func (c *blobCopy) saveProgress(ctx context.Context, sum string) error {
 	return c.b.s.writeFileAtomically(ctx, c.name+".mark", fmt.Appendf(nil, "%d %08x %s\n", c.n, c.crc.Sum32(), sum))
 }
 
-// tryResume continues from the partial copy that an interrupted run left. It reports false if there
-// is none, or if it does not match the length and checksum which that run recorded.
+// tryResume continues a file copy that an interrupted backup began. It reports false if there is no
+// partial copy, or if that copy does not have the recorded length and checksum.
 func (c *blobCopy) tryResume(ctx context.Context, length int64) (bool, error) {
 	text, err := readFileFromStore(ctx, c.b.s, c.name+".mark")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,7 +96,7 @@ func (c *blobCopy) tryResume(ctx context.Context, length int64) (bool, error) {
 	return false, errors.Join(err, out.Close())
 }
 
-// hashAlreadyCopiedBytes feeds the first n stored bytes into the checksums.
+// hashAlreadyCopiedBytes adds the first n bytes of a partial copy to the file's running checksums.
 func (c *blobCopy) hashAlreadyCopiedBytes(ctx context.Context, n int64) error {
 	old, err := c.b.s.open(ctx, c.name)
 	if err != nil {

@@ -33,8 +33,8 @@ func (r *interruptedReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p[:min(int64(len(p)), r.end-at)])
 }
 
-// An interrupted copy of a large file resumes after the stored prefix, provided that the prefix is
-// intact.
+// An interrupted copy of a large file resumes where it stopped, provided that the bytes already
+// copied are intact.
 func TestLargeFileCopyResumes(t *testing.T) {
 	t.Parallel()
 	other := newTestCluster(t)

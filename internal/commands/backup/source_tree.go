@@ -179,7 +179,7 @@ func (t *sourceTree) fetchQuotas(ctx context.Context, e *walkEntry) error {
 	if err != nil {
 		return err
 	}
-	// Do not save the root directory's default quota, whose value equals KeepQuota.
+	// Skip the root directory's default namespace quota. Its value is client.KeepQuota.
 	if sum.NSQuota >= 0 && sum.NSQuota != client.KeepQuota {
 		e.Extra.NSQuota = &sum.NSQuota
 	}

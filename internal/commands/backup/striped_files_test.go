@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// Files and directories are restored with their erasure coding policies, and the backup directory
-// may itself have such a policy.
+// Files and directories are restored with their erasure coding policies. This also works if the
+// backup is stored in an erasure-coded directory.
 func TestRestoreKeepsECPolicies(t *testing.T) {
 	const xor = "XOR-2-1-1024k"
 	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 3, HTTPPort: -1})

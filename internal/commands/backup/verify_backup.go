@@ -21,14 +21,14 @@ type verifier struct {
 	meter   *cli.ProgressMeter
 
 	mu           sync.Mutex
-	corruptBlobs map[string]error // verification errors, by blob checksum
+	corruptBlobs map[string]error // verification errors, by SHA-256 of the file contents
 	corruptParts int              // corrupt metadata and manifest files
-	files        int              // number of blobs read
+	files        int              // number of distinct file contents verified
 	bytes        int64
 }
 
-// run verifies the named backups. It reads each blob once, however many backups share it, and
-// reports every path whose blob is corrupt.
+// run verifies the named backups and reports every path whose stored contents are corrupt. Contents
+// that several backups share are read only once.
 func (v *verifier) run(ctx context.Context, names []string) error {
 	v.corruptBlobs = map[string]error{}
 	var list []*storedBackup
@@ -78,7 +78,8 @@ func (v *verifier) run(ctx context.Context, names []string) error {
 	return nil
 }
 
-// recordCorruption prints and counts a corruption or not-found error, and returns other errors.
+// recordCorruption prints and counts err if it means that a backup file is corrupt or missing. Any
+// other error is returned.
 func (v *verifier) recordCorruption(err error) error {
 	var d *corruptionError
 	if !errors.As(err, &d) && !errors.Is(err, fs.ErrNotExist) {

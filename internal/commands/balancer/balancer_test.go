@@ -48,8 +48,8 @@ func newUnbalancedCluster(t *testing.T, policy string, racks, filledNodes, total
 	cfg := minicluster.Config{Dir: t.TempDir(), Capacity: 64 * blockSize, Racks: racks, NameNode: func(cfg *namenode.Config) {
 		cfg.Files.Defaults.BlockSize, cfg.Files.MinBlockSize = blockSize, 1
 		cfg.Blocks.Liveness = blockmanager.Liveness{Heartbeat: 100 * time.Millisecond, Recheck: time.Second, Stale: time.Second}
-		// Look up user groups without a child process, which would inherit other tests' directory
-		// locks.
+		// Read user groups from local files. A child process started for the lookup would inherit
+		// the directory locks of parallel tests.
 		cfg.Groups = usergroups.LocalFileGroups{}
 		cfg.Blocks.Repair.Interval = 100 * time.Millisecond
 		cfg.Blocks.Parity = raidgroup.Config{Idle: 300 * time.Millisecond, Retry: 300 * time.Millisecond}
@@ -89,7 +89,7 @@ func (c *testCluster) start(t *testing.T, cfg minicluster.Config) {
 	require.NoError(t, err)
 }
 
-// runCommand runs fs balancer against the cluster and returns its exit code and output.
+// runCommand runs the balancer command against the cluster and returns its exit code and output.
 func (c *testCluster) runCommand(ctx context.Context, args ...string) (code int, out string) {
 	var b bytes.Buffer
 	e := &cli.Env{Stdout: &b, Stderr: &b, User: c.user}
@@ -178,7 +178,7 @@ func TestBalancerSurvivesDatanodeFailure(t *testing.T) {
 	}, 20*time.Second, 20*time.Millisecond)
 }
 
-// A second balancer is rejected with Hadoop's message.
+// While a balancer is running, a second one fails with the same message as in Hadoop.
 func TestSecondBalancerIsRejected(t *testing.T) {
 	t.Parallel()
 	r := newUnbalancedCluster(t, "HOT", 0, 2, 2, func(*testCluster) bool { return true })

@@ -17,12 +17,12 @@ type storageGroup struct {
 	capacity    int64
 	used        int64
 	free        int64 // free space in bytes
-	// deviation is the utilization minus the average, in percent of capacity.
+	// deviation is the storage group's utilization minus the cluster average, in percentage points.
 	deviation float64
 	// movableBytes is the bytes that the storage group may send or receive to reach average utilization.
 	movableBytes int64
-	// overThreshold is true if utilization deviates from the average by more than -threshold. A
-	// block moves only if this is true of its source or its target.
+	// overThreshold is true if utilization differs from the cluster average by more than the
+	// -threshold option. A block moves only if its source or its target is over the threshold.
 	overThreshold bool
 
 	// These fields are used only if blocks move off this storage group. blocks holds the blocks
@@ -33,7 +33,7 @@ type storageGroup struct {
 	emptyFetches int
 }
 
-// plan holds the sources and targets of one iteration.
+// plan lists the storages that should send and receive blocks in one balancer iteration.
 type plan struct {
 	nodes   map[string]*dfs.DatanodeInfo // DataNodes with recent heartbeats, by UUID
 	sources []*storageGroup              // storage groups above average utilization, fullest first
@@ -88,7 +88,8 @@ func dropStaleDataNodes(reports []dfs.DatanodeStorageReport, heartbeat time.Dura
 	})
 }
 
-// newStorageGroup combines a DataNode's storages of one type, or returns nil if all are excluded.
+// newStorageGroup sums a DataNode's storages of one type. It returns nil if they take no part in
+// balancing, for example because the DataNode is excluded or decommissioning.
 func (o *options) newStorageGroup(r *dfs.DatanodeStorageReport, storageType dfs.StorageType) *storageGroup {
 	if r.Node.Admin != dfs.AdminNormal || o.exclude.contains(&r.Node) || len(o.include) > 0 && !o.include.contains(&r.Node) {
 		return nil
@@ -141,8 +142,8 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent 
 		tallyMovableBytes(g, &sum.under, &sum.below)
 	}
 	p.bytesLeftToMove += max(over, under)
-	// Over-utilized storages send to any storage below the average. Storages that are still
-	// under-utilized then receive from any above the average.
+	// Estimate the bytes to move in two steps. First, over-utilized storages send to any below the
+	// average. Then storages that are still under-utilized receive from any above the average.
 	first := min(sum.over, sum.under+sum.below)
 	p.bytesToMove += first + min(sum.above, max(0, sum.under-first))
 }

@@ -18,7 +18,7 @@ import (
 	"redoubt/internal/manual"
 )
 
-// options selects the participating DataNodes and the stopping conditions.
+// options holds the balancer's parsed command line: which DataNodes to balance, and when to stop.
 type options struct {
 	config.BalancerSettings
 	threshold         float64  // allowed deviation from the average utilization, in percent
@@ -131,7 +131,7 @@ func unknownOptionError(word string) error {
 // hostList lists DataNodes by host name or IP address, each with an optional data transfer port.
 type hostList []string
 
-// fromFilePrefix marks an option value as the name of a file that contains the list.
+// fromFilePrefix is prepended to an option's value if that names a file of hosts, not a host list.
 const fromFilePrefix = "\x00"
 
 // parse sets h from a comma-separated list, or a file of space-separated names with # comments.
@@ -173,7 +173,7 @@ func printUsage(w io.Writer) {
 	_, _ = io.WriteString(w, b.String()) // ignore the error: there is nowhere left to report it
 }
 
-// Run runs fs balancer and returns its exit code.
+// Run runs the "fs balancer" command and returns its exit code.
 func Run(ctx context.Context, e *cli.Env, args []string) int {
 	e, args, err := e.ParseGenericOptions(args)
 	if err == nil && len(args) > 0 && (args[0] == "-help" || args[0] == "--help" || args[0] == "-h") {

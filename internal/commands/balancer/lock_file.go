@@ -39,8 +39,9 @@ func acquireLock(ctx context.Context, c *client.Client) (unlock func(), err erro
 	unlock = func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		_, _ = c.Delete(ctx, lockPath, false) // if the deletion fails, the lease eventually expires
-		_ = w.Abort()                         // abort the writer: a deleted file cannot be closed normally
+		// If the lock file can't be deleted, its lease eventually expires.
+		_, _ = c.Delete(ctx, lockPath, false)
+		_ = w.Abort() // abort the writer: a deleted file cannot be closed normally
 	}
 	host, _ := os.Hostname() // the host name is only informational
 	if _, err = io.WriteString(w, host); err == nil {

@@ -17,20 +17,20 @@ import (
 // group.
 type candidateBlock struct {
 	dfs.BlockWithLocations
-	holders       []string // DataNodes that hold this block, or this internal block
+	holders       []string // DataNodes that have a replica of the block to move
 	failedTargets []string // target DataNodes that failed to accept the block
 	failedProxies []string // proxy DataNodes that failed to send the block
 }
 
-// newCandidateBlock returns a candidate for the replica of b at location i. It returns nil for a
-// block group whose layout the NameNode did not supply.
+// newCandidateBlock describes the replica of b on DataNode b.Nodes[i] as a block that could be
+// moved. It returns nil for an erasure-coded block group whose layout the NameNode did not supply.
 func newCandidateBlock(b dfs.BlockWithLocations, i int) *candidateBlock {
 	c := &candidateBlock{BlockWithLocations: b, holders: b.Nodes}
 	if !b.ID.IsStriped() {
 		return c
 	}
-	// The policy is needed only to compute the internal block's length, which does not depend on
-	// the number of parity units.
+	// Build an erasure coding policy just to compute the internal block's length. The number of
+	// parity units is arbitrary, since it does not affect that length.
 	layout := &dfs.ECPolicy{Data: b.Data, Parity: 1, CellSize: b.CellSize}
 	if !layout.Valid() || len(b.Indices) != len(b.Nodes) {
 		return nil
@@ -55,8 +55,8 @@ type nodeLoad struct {
 // otherwise be moved forever.
 const maxMovesPerBlock = 3
 
-// moveDispatcher executes a plan, like HDFS's Dispatcher. One goroutine schedules all moves; each
-// move has its own goroutine that only waits for the result.
+// moveDispatcher moves the replicas of one balancer iteration, like HDFS's Dispatcher. One
+// goroutine schedules all moves; each move has its own goroutine that only waits for the result.
 type moveDispatcher struct {
 	b          *balancer
 	plan       *plan
@@ -164,7 +164,8 @@ func (it *moveDispatcher) fetchMovableBlocks(ctx context.Context, g *storageGrou
 	}
 	for _, b := range held {
 		i := slices.Index(b.Nodes, g.node.UUID)
-		if g.seen[b.ID] || i < 0 || i < len(b.Types) && b.Types[i] != g.storageType { // older NameNodes return all storage types
+		// Check the storage type here, because older NameNodes return blocks of all types.
+		if g.seen[b.ID] || i < 0 || i < len(b.Types) && b.Types[i] != g.storageType {
 			continue
 		}
 		g.seen[b.ID] = true
@@ -292,7 +293,8 @@ func (it *moveDispatcher) startMove(ctx context.Context, move *pendingMove) {
 	}()
 }
 
-// moveReplica asks the target DataNode to copy the replica from the proxy, and waits for it.
+// moveReplica asks the target DataNode to copy a replica from the sending DataNode (HDFS's proxy
+// source), and waits for the copy to finish.
 func (b *balancer) moveReplica(ctx context.Context, move *pendingMove) error {
 	if b.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -322,7 +324,7 @@ func (m *pendingMove) reserveBytes(bytes int64) {
 	m.from.movableBytes, m.to.movableBytes = m.from.movableBytes-bytes, m.to.movableBytes-bytes
 }
 
-// finishMove records a move's result. A failed block is requeued to try another proxy or target.
+// finishMove records the result of a block move. A failed move is retried with other DataNodes.
 func (it *moveDispatcher) finishMove(move *pendingMove) {
 	it.adjustActiveMoveCounts(move, -1)
 	if move.err == nil {

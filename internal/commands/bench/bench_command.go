@@ -18,7 +18,7 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-// benchmarkCommands lists what fs bench can measure.
+// benchmarkCommands returns the subcommands of "fs bench", one for each benchmark.
 func benchmarkCommands() []cli.Command {
 	return []cli.Command{
 		{Name: "namenode", Summary: "operations per second of a NameNode, over raw RPC", Run: runNameNodeBenchCommand},
@@ -51,7 +51,8 @@ func printUsage(w io.Writer) {
 	}
 }
 
-// setUsage makes a benchmark's --help print to standard output, and its errors to standard error.
+// setFlagUsageOutput makes the flag set print --help to standard output and errors to standard
+// error.
 func setUsage(e *cli.Env, flags *pflag.FlagSet) {
 	flags.SetOutput(e.Stderr)
 	flags.Usage = func() {
@@ -59,7 +60,7 @@ func setUsage(e *cli.Env, flags *pflag.FlagSet) {
 	}
 }
 
-// runNameNodeBenchCommand parses the flags of fs bench namenode and runs it.
+// runNameNodeBenchCommand runs the "fs bench namenode" command and returns its exit code.
 func runNameNodeBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	var o NameNodeOptions
 	flags := pflag.NewFlagSet("fs bench namenode", pflag.ContinueOnError)
@@ -130,8 +131,8 @@ func runNameNodeBenchCommand(ctx context.Context, e *cli.Env, args []string) int
 // errFailed means that some operations failed; they have already been reported.
 var errFailed = errors.New("operations failed")
 
-// runBenchmarkInEachClientMode runs the NameNode benchmark once for each given client mode ("batch"
-// or "call") and prints the results.
+// runNameNodeBenchmarks runs the NameNode benchmark and prints the results, once for each given way
+// of sending RPCs: "batch" (many per write) or "call" (one per write).
 func runBenchmarkInEachClientMode(ctx context.Context, e *cli.Env, o NameNodeOptions, clientModes []string, asJSON bool) (err error) {
 	show := newResultTablePrinter(e)
 	if asJSON {
@@ -167,7 +168,7 @@ func normalizeFSFlag(args []string) []string {
 	return out
 }
 
-// nameNodeAddress returns the RPC address for a URI, or of the first NameNode of a nameservice.
+// nameNodeAddress returns the RPC address of the first NameNode of the cluster at fsURI.
 func nameNodeAddress(e *cli.Env, fsURI string) (string, error) {
 	if fsURI == "" {
 		fsURI = e.Config.DefaultFS()

@@ -21,13 +21,13 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-// ioBench is one run of fs bench io.
+// ioBench holds the options and state of the read and write benchmark, "fs bench io".
 type ioBench struct {
 	c         *client.Client
 	files     int
 	size      int64
 	repl      uint16
-	ec        string // erasure coding policy; "" for replicas
+	ec        string // erasure coding policy; "" means replication
 	threads   int
 	sync      bool
 	dir       string
@@ -35,7 +35,7 @@ type ioBench struct {
 	reads     int    // number of times that every file is read
 	preads    int    // number of positional reads at random offsets
 	preadSize int    // bytes per positional read
-	pids      []int  // server process IDs
+	pids      []int  // server processes whose CPU time is measured
 	json      bool
 }
 
@@ -104,7 +104,7 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	return 0
 }
 
-// run creates the directory, runs the measurements and cleans up.
+// run creates the benchmark's HDFS directory, measures writes and reads, and cleans up.
 func (b *ioBench) run(ctx context.Context, e *cli.Env, keepFiles bool) (err error) {
 	if b.dir == "" {
 		b.dir = fmt.Sprintf("/tmp/bench-io-%x", rand.Uint64())

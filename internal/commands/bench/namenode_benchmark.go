@@ -20,9 +20,9 @@ import (
 	"redoubt/internal/wire/hadooprpc"
 )
 
-// Ops lists the operations that the NameNode benchmark can measure, in execution order. Each
-// operation works on the files that earlier ones created. If those were not run, the files are
-// created before the measurement starts.
+// Ops lists the operations that the NameNode benchmark can measure, in execution order. Later
+// operations use the files that earlier operations create. If an earlier operation is skipped, its
+// files are created before the measurement starts.
 var Ops = []string{"mkdirs", "create", "stat", "open", "list", "chmod", "rename", "delete"}
 
 // Clients lists the benchmark's client modes. "batch" uses little CPU: one goroutine per connection
@@ -44,7 +44,8 @@ type NameNodeOptions struct {
 	N     int                    // operations of each kind, over all connections; 0 means 10000
 	Ops   []string               // operations to measure; nil means all
 	Keep  bool                   // do not remove Dir afterwards
-	// Client is the client mode, "batch" (the default) or "call"; see Clients.
+	// Client selects how RPCs are sent: "batch" (many per write, the default) or "call" (one per
+	// write).
 	Client string
 	// Readers lists the NameNodes to send reads to; nil means Addr. Each gets Conns connections.
 	// They can be observers, because each call carries the client's last seen state ID.
@@ -88,8 +89,8 @@ func (o *NameNodeOptions) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Result is the measurement of one kind of operation. Creating a file (create plus complete) counts
-// as one operation, with the latency of both calls.
+// Result holds the benchmark results for one kind of NameNode operation. Creating a file counts as
+// one operation, although it takes two RPCs ("create" and "complete").
 type Result struct {
 	Client     string        `json:"client"`
 	Op         string        `json:"op"`
@@ -104,7 +105,7 @@ type Result struct {
 	CPU        time.Duration `json:"serverCPUNanosPerOp,omitempty"` // server CPU time per operation; -1 if unknown
 }
 
-// RunNameNodeBenchmark measures the operations in the order of Ops and reports each as it ends.
+// RunNameNodeBenchmark measures each selected NameNode operation in turn and reports its result.
 func RunNameNodeBenchmark(ctx context.Context, o NameNodeOptions, report func(Result)) (err error) {
 	if err := o.Validate(); err != nil {
 		return err
@@ -252,8 +253,8 @@ func (n *nameNodeBench) makeDirs() error {
 
 func (n *nameNodeBench) dirPath(dirIndex int) string { return fmt.Sprintf("%s/d%d", n.o.Dir, dirIndex) }
 
-// measureOperation runs op N times and summarizes the latencies. Each connection starts another
-// operation as soon as it has room for a call.
+// measureOperation runs op the configured number of times and summarizes the latencies. Each
+// connection keeps as many RPCs in flight as it is allowed to.
 func (n *nameNodeBench) measureOperation(op string) (Result, error) {
 	conns := n.conns
 	if slices.Contains([]string{"stat", "open", "list"}, op) {

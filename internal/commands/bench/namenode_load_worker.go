@@ -45,7 +45,7 @@ type loadWorker struct {
 // callSlot is the state of one in-flight call.
 type callSlot struct {
 	item          int
-	needsComplete bool          // the file was created; send the complete RPC next
+	needsComplete bool          // the file was created; the next RPC is "complete", to close it
 	firstLatency  time.Duration // latency of the create call
 }
 

@@ -53,8 +53,8 @@ const (
 	ExitUsage       = 255 // invalid command line, or any dfsadmin failure
 )
 
-// Env is a command's view of its process, so that tests can substitute the standard streams, user
-// and configuration. It is immutable; ParseGenericOptions returns a modified copy.
+// Env holds the standard streams, user and configuration that a command runs with, so that tests
+// can substitute them. It is immutable; ParseGenericOptions returns a modified copy.
 type Env struct {
 	Stdin  io.Reader
 	Stdout io.Writer // on a terminal, Stdout and Stderr are *TerminalWriter

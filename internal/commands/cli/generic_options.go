@@ -15,7 +15,7 @@ var genericOptions = map[string]string{
 	"-jt": "fs does not run jobs", "-libjars": "fs does not run in a JVM", "-archives": "fs does not run jobs",
 }
 
-// IsGenericOption reports whether an argument is one of the generic options.
+// IsGenericOption reports whether arg is one of Hadoop's generic options, such as -D or -fs.
 func IsGenericOption(arg string) bool {
 	name, _, _ := splitOptionNameAndValue(arg)
 	_, ok := genericOptions[name]
@@ -33,7 +33,8 @@ func splitOptionNameAndValue(arg string) (name, value string, hasValue bool) {
 	return arg, "", false
 }
 
-// MoveGenericOptionsFirst moves all generic options before "--" to the front of args.
+// MoveGenericOptionsFirst moves Hadoop's generic options, such as -fs, to the front of args.
+// Arguments after "--" stay in place.
 func MoveGenericOptionsFirst(args []string) []string {
 	var first, rest []string
 	for len(args) > 0 && args[0] != "--" {
@@ -72,7 +73,8 @@ func HoistLeadingAndTrailingGenericOptions(args []string) []string {
 	return slices.Concat(args[min(1, len(args)):begin], args[end:], args[:min(1, len(args))], args[begin:end])
 }
 
-// genericOptionArgCount returns how many leading arguments form a complete generic option, or 0.
+// genericOptionArgCount returns how many arguments (1 or 2) the Hadoop generic option at the start
+// of args occupies, or 0 if there is no such option with a valid value.
 func genericOptionArgCount(args []string) int {
 	name, value, joined := splitOptionNameAndValue(args[0])
 	switch _, ok := genericOptions[name]; {
@@ -207,7 +209,7 @@ func (f *Flags) Parse(args []string) ([]string, error) {
 	return args, nil
 }
 
-// ExtractOptionValue removes an option and its value from the arguments before "--".
+// ExtractOptionValue removes an option and its value from args. It does not look past "--".
 func ExtractOptionValue(args []string, option string) (rest []string, value string, given bool, err error) {
 	for i, a := range args {
 		if a == "--" {

@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/commands/cli/glob"
 )
 
-// URI is a path on any file system, split into parts but not decoded. Only the colon after the
-// scheme and the slashes are special.
+// URI is a path argument split into scheme, authority and path. Unlike in a URL, characters such as
+// %, ? and # have no special meaning.
 type URI struct {
 	Scheme    string // URI scheme; "" if not given
 	Authority string

@@ -38,7 +38,8 @@ const (
 	rateWindowSamples = 50 // number of samples (10 s in all) used to compute the rate
 )
 
-// NewProgressMeter starts a meter on standard error. It returns nil if that is not a terminal.
+// NewProgressMeter starts a progress bar on standard error, or returns nil if that is not a
+// terminal.
 func (e *Env) NewProgressMeter() *ProgressMeter {
 	if TerminalWidth(e.Stderr) == 0 {
 		return nil
@@ -70,8 +71,8 @@ func (m *ProgressMeter) run() {
 	}
 }
 
-// AddTotal adds to the expected totals. final means that the totals are complete, which enables the
-// percentage and the time estimate.
+// AddTotal adds to the number of files and bytes that the progress bar expects. Set final in the
+// last call, to enable the percentage and the time estimate.
 func (m *ProgressMeter) AddTotal(files, bytes int64, final bool) {
 	if m != nil {
 		m.mu.Lock()
@@ -91,7 +92,7 @@ func (m *ProgressMeter) AddCompleted(files, bytes int64) {
 	}
 }
 
-// WhileHidden erases the meter's line and calls print, which may write to the terminal.
+// WhileHidden erases the progress bar and runs the callback, which may write to the terminal.
 func (m *ProgressMeter) WhileHidden(print func()) {
 	if m != nil {
 		m.mu.Lock()
@@ -108,7 +109,7 @@ func (m *ProgressMeter) hideLocked() {
 	}
 }
 
-// Close stops the meter and erases its line.
+// Close stops and erases the progress bar.
 func (m *ProgressMeter) Close() {
 	if m != nil {
 		close(m.stop)

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Settings from -D and from files are accepted under deprecated names, and ineffective or invalid
-// ones cause a warning or an error.
+// Deprecated setting names work both with -D and in files. A setting that is invalid or has no
+// effect causes an error or a warning.
 func TestShellSettingsAreValidated(t *testing.T) {
 	var errOut bytes.Buffer
 	options := func(args ...string) (*Env, error) {

@@ -63,7 +63,7 @@ func SupportsColor(w io.Writer) bool {
 	return IsTerminal(w) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }
 
-// TerminalWidth returns the width of the terminal w, or 0 if w cannot redraw a line.
+// TerminalWidth returns the width of w in columns, or 0 if w is not a terminal or TERM is "dumb".
 func TerminalWidth(w io.Writer) int {
 	s, ok := w.(*TerminalWriter)
 	if !ok || os.Getenv("TERM") == "dumb" {

@@ -36,7 +36,7 @@ const (
 	roleEnv = "REDOUBT_ROLE"
 )
 
-// Timeouts for waiting on other containers, as in the bde2020 and apache/hadoop images.
+// Timeouts for waiting on other containers, as in the bde2020 and apache/hadoop Docker images.
 const (
 	// How long to wait for the addresses in $SERVICE_PRECONDITION.
 	preconditionTimeout = 500 * time.Second
@@ -91,11 +91,11 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	return 0
 }
 
-// WithImageDefaults returns a copy of e with the container image's default settings. Outside a
+// WithContainerDefaults returns a copy of e with the container image's default settings. Outside a
 // container of that image it returns e.
 //
-// The defaults are not left to the entry point to write into the site files, because a container
-// may bypass the entry point, mount those files read-only, or replace them in a start script.
+// Writing these defaults to the *-site.xml files at container start would not be enough: a
+// container may bypass the entry point, mount the files read-only, or replace them in a script.
 func WithImageDefaults(e *cli.Env) *cli.Env {
 	if os.Getenv(MarkerEnv) == "" {
 		return e
@@ -124,7 +124,8 @@ func (e *environment) defaultSettings() []string {
 	}
 	const groupsKey = "hadoop.user.group.static.mapping.overrides"
 	if !conf.IsSet(groupsKey) && !conf.KerberosEnabled() {
-		// Clients of Hadoop's images run as root, hadoop or hdfs, and expect to be the superuser.
+		// Clients of Hadoop's Docker images run as root, hadoop or hdfs, and expect superuser
+		// rights.
 		defaults = append(defaults, groupsKey+"=root=supergroup;hadoop=supergroup;hdfs=supergroup")
 	}
 	prefixed := slices.ContainsFunc(list, func(s setting) bool { return s.prefixed })
@@ -190,15 +191,16 @@ func (e *environment) writeSettingsAndAwaitServices(ctx context.Context) error {
 	return e.waitUntilAddressesReachable(ctx, "WAITFOR", timeout)
 }
 
-// writeSiteFile writes settings to a *-site.xml file. A read-only file is not an error, because the
-// settings also take effect as defaults.
+// writeSiteFile writes settings from environment variables to a *-site.xml file. A read-only file
+// is not an error, because each command also loads these settings as defaults.
 func (e *environment) writeSiteFile(name string, list []setting) error {
 	file := filepath.Join(e.confDir, name)
 	var written, skipped []setting
 	for _, s := range list {
 		switch {
 		case s.file != name:
-		case s.prefixed && e.isMountPoint(file): // like bde2020's Hadoop images, leave a mounted file alone
+		case s.prefixed && e.isMountPoint(file):
+			// Like bde2020's Hadoop images, don't edit a mounted *-site.xml file.
 			skipped = append(skipped, s)
 		default:
 			written = append(written, s)

@@ -20,8 +20,8 @@ import (
 	"redoubt/internal/config/site"
 )
 
-// TestParseSettingsFromEnvVars checks the settings derived from variables found in public compose
-// files.
+// TestParseSettingsFromEnvVars parses environment variables taken from public Docker Compose files,
+// and checks the resulting Hadoop settings.
 func TestParseSettingsFromEnvVars(t *testing.T) {
 	for _, tc := range []struct{ environ, want, remark, err string }{
 		{environ: "CORE_CONF_fs_defaultFS=hdfs://namenode:9000", want: "core-site.xml fs.defaultFS=hdfs://namenode:9000"},
@@ -52,8 +52,8 @@ func TestParseSettingsFromEnvVars(t *testing.T) {
 	}
 }
 
-// Merged settings override the file's existing entries, and merging again leaves the file
-// unchanged.
+// Settings merged into a *-site.xml file override its existing entries. Merging them a second time
+// changes nothing.
 func TestMergeSettingsIntoSiteXML(t *testing.T) {
 	list := []setting{{key: "fs.defaultFS", value: "hdfs://new?a&b<c"}}
 	for _, old := range []string{

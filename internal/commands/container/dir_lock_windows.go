@@ -1,6 +1,6 @@
 package container
 
-// lockDir is a stub, since the image runs only on Linux.
+// These functions are stubs, since the container image runs only on Linux.
 
 func lockDir(string) (unlock func()) { return func() {} }
 

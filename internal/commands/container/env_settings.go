@@ -86,8 +86,8 @@ func isStorageDirPresetByImage(environ []string, s setting) bool {
 	})
 }
 
-// mergeSettingsIntoSiteXML appends settings to a *-site.xml file, replacing those added at the last
-// start. Each server role has its own section, since containers may share the file.
+// mergeSettingsIntoSiteXML appends settings to a *-site.xml file, replacing those from the
+// container's last start. Containers may share the file, so each server role has its own section.
 func mergeSettingsIntoSiteXML(old []byte, role string, list []setting) []byte {
 	owner := cmp.Or(role, "container")
 	begin := "<!-- from the " + owner + "'s variables -->"

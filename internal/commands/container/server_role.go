@@ -90,7 +90,8 @@ func nameNodeAddresses(conf *config.Conf) []string {
 	return addresses
 }
 
-// waitsForNameNode reports whether $SERVICE_PRECONDITION or $WAITFOR names a NameNode port.
+// waitsForNameNode reports whether the container is configured to wait for a NameNode's port at
+// startup, through $SERVICE_PRECONDITION or $WAITFOR.
 func (e *environment) waitsForNameNode(nameNode string) bool {
 	_, rpcPort, _ := net.SplitHostPort(nameNode)
 	awaited := strings.Fields(e.getenv("SERVICE_PRECONDITION") + " " + e.getenv("WAITFOR"))

@@ -76,8 +76,8 @@ func configuredStorageDirs(conf *config.Conf, key string) (dirs []string) {
 	return dirs
 }
 
-// WarnIfDataNotOnVolume warns if a server's data is not on a volume although the container has one.
-// It does nothing outside the image.
+// WarnIfDataNotOnVolume warns if the container has a persistent volume but the server stores its
+// data elsewhere. It does nothing outside Redoubt's container image.
 func WarnIfDataNotOnVolume(log io.Writer, from site.Sources, server string) {
 	if os.Getenv(MarkerEnv) == "" {
 		return
@@ -117,7 +117,8 @@ func (e *environment) warnIfDataNotOnVolume(conf *config.Conf, server string) {
 	}
 }
 
-// isPossibleDataMount reports whether a mount is a directory that is not for configuration or logs.
+// isPossibleDataMount reports whether a mount point could be meant for HDFS data: it must be a
+// directory, and not one for configuration or logs.
 func (e *environment) isPossibleDataMount(dir string) bool {
 	info, err := os.Stat(dir)
 	if err == nil && !info.IsDir() {
@@ -154,7 +155,7 @@ func parseMounts(mountinfo string) (mounts []mount) {
 	return mounts
 }
 
-// isOnVolume reports whether the innermost mount that contains dir is a volume.
+// isOnVolume reports whether dir is on a writable mount that outlives the container.
 func (e *environment) isOnVolume(dir string) bool {
 	dir = resolveSymlinks(dir)
 	var innermost mount

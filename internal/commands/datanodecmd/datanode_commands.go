@@ -1,5 +1,5 @@
-// Package datanodecmd implements the subcommands of the DataNode program, such as run and health.
-// The fs program also includes them when it acts as Hadoop's hdfs command.
+// Package datanodecmd implements the subcommands of the DataNode program, such as "run" and
+// "health". The fs program also includes them when it acts as Hadoop's hdfs command.
 package datanodecmd
 
 import (
@@ -17,8 +17,8 @@ import (
 	"redoubt/internal/node/program"
 )
 
-// New returns the DataNode program. If started is not nil, the "run" command calls it with the
-// running server.
+// New returns the DataNode's command-line application. The optional callback is called with the
+// server once that has started.
 func New(started func(*server.Server)) *program.App {
 	return &program.App{
 		Name: "datanode", Summary: "the DataNode of an HDFS cluster", Reads: config.DataNode,

@@ -132,7 +132,7 @@ func TestMessagesUseInvokedProgramName(t *testing.T) {
 	}
 }
 
-// fakeNameNode accepts every DataNode of its cluster.
+// fakeNameNode is a NameNode stub that lets any DataNode of its cluster register.
 type fakeNameNode struct {
 	control.NameNode // embedded interface; supplies the methods that tests never call
 	cluster          dfs.ClusterInfo
@@ -168,8 +168,8 @@ func startFakeNameNode(t *testing.T, clusterIDSuffix string) string {
 	return l.Addr().String()
 }
 
-// A DataNode runs until it is stopped, keeps its identity across restarts, and exits with an error
-// message if the NameNode belongs to another cluster.
+// A DataNode keeps its identity across restarts. It exits with an error message if the NameNode
+// belongs to another cluster.
 func TestDataNodeKeepsIdentityAcrossRestarts(t *testing.T) {
 	dir := t.TempDir()
 	runOn := func(addr string, stopWhenReady bool) (code int, stderr string) {

@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// Fetching, renewing and cancelling need a secure cluster: see internal/test/webports.
+// Fetching, renewing and canceling tokens need Kerberos, so internal/test/webports tests them.
 
 func runCommand(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	var out, errOut strings.Builder

@@ -29,10 +29,10 @@ const (
 const (
 	startTimeout       = 10 * time.Second // how long to wait for a daemon to become ready
 	defaultStopTimeout = time.Minute
-	// How long to wait for a daemon to stop, unless HADOOP_STOP_TIMEOUT (in seconds) is set.
 )
 
-// daemonUser returns the user that a server started by root runs as, or "" for the current user.
+// daemonUser returns the user to run a server as, or "" for the current user. Only root switches
+// users, to the one in $HDFS_<SERVER>_USER.
 func (in *invocation) daemonUser(server string) string {
 	name := in.getenv("HDFS_" + strings.ToUpper(server) + "_USER")
 	if os.Geteuid() != 0 || name == "root" {
@@ -82,8 +82,8 @@ func (in *invocation) openServerLog(server string) (f *os.File, err error) {
 	return nil, err
 }
 
-// writePIDFile writes the server's pid file and returns a function that removes the file. As in
-// Hadoop, foreground servers have one too. A write failure is ignored.
+// writePIDFile writes the server's pid file and returns a function that removes it. Write errors
+// are ignored. As in Hadoop, even a server in the foreground gets a pid file.
 func (in *invocation) writePIDFile(server string) (remove func()) {
 	file := in.pidFile(server)
 	if err := os.WriteFile(file, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
@@ -209,8 +209,8 @@ func (in *invocation) startDaemon(ctx context.Context, s *serverCommand, args []
 	}
 }
 
-// printTempDataDirWarning repeats on standard error a daemon's logged warning that its data is in a
-// temporary directory, so that the user sees the warning before data is lost.
+// printTempDataDirWarning searches a daemon's log for the warning that its data is in a temporary
+// directory. It copies the warning to standard error, where the user will see it.
 func (in *invocation) printTempDataDirWarning(server string, log io.Reader) {
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		if _, where, ok := strings.Cut(lines.Text(), config.TempDirWarning+`" `); ok {
@@ -227,7 +227,8 @@ func (in *invocation) confDirArgs() []string {
 	return []string{"--config", in.confDir}
 }
 
-// stopDaemon sends SIGTERM to a server, and SIGKILL if it has not exited by the timeout.
+// stopDaemon sends SIGTERM to a server, and SIGKILL if it has not exited in time. The timeout is
+// $HADOOP_STOP_TIMEOUT seconds, or else defaultStopTimeout.
 func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) int {
 	timeout := defaultStopTimeout
 	if seconds, err := strconv.Atoi(in.getenv("HADOOP_STOP_TIMEOUT")); err == nil {

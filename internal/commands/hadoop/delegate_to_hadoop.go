@@ -50,8 +50,9 @@ func (in *invocation) runChildProcess(cmd *exec.Cmd) int {
 	return 0
 }
 
-// findApacheHadoopCommand returns the path of this command in an Apache Hadoop installation, or "".
-// An installation must contain bin/hadoop, so that JavaScript's yarn is not mistaken for Hadoop's.
+// findApacheHadoopCommand returns the path of the invoked command in an Apache Hadoop installation,
+// or "". An installation must contain bin/hadoop, so that the JavaScript package manager yarn is
+// not mistaken for Hadoop's yarn.
 func (in *invocation) findApacheHadoopCommand() string {
 	homes := []string{in.getenv("HADOOP_HOME")}
 	for _, dir := range filepath.SplitList(in.getenv("PATH")) {

@@ -33,7 +33,7 @@ type invocation struct {
 	fs      FS
 	name    string // command name, such as hdfs or start-dfs.sh
 	path    string // path by which the program was started
-	confDir string // configuration directory: --config, the default, or ""
+	confDir string // configuration directory, from --config or by default; "" if none
 
 	envFileVars map[string]string // variables set by hadoop-env.sh
 
@@ -70,8 +70,8 @@ func Run(ctx context.Context, argv0 string, fs FS, e *cli.Env, args []string) in
 	return fs(ctx, container.WithImageDefaults(e), args)
 }
 
-// entryPointForProgramName returns the entry point for a Hadoop command name, or nil for any other
-// name.
+// entryPointForProgramName returns the function that emulates the Hadoop command named by argv0,
+// such as hdfs, or nil if argv0 names no Hadoop command.
 func entryPointForProgramName(argv0 string, fs FS) func(ctx context.Context, e *cli.Env, args []string) int {
 	name := strings.TrimSuffix(filepath.Base(argv0), ".exe")
 	run := lookupHadoopCommandHandler(name)
@@ -150,8 +150,8 @@ func (in *invocation) parseScriptOptions(args []string) ([]string, error) {
 	return args, nil
 }
 
-// defaultConfDir returns the configuration directory that Hadoop's scripts use without --config and
-// HADOOP_CONF_DIR, or "" if that directory has no *-site.xml files.
+// defaultConfDir returns the configuration directory that Hadoop's scripts use if neither --config
+// nor HADOOP_CONF_DIR is set. It returns "" if that directory has no *-site.xml files.
 func (in *invocation) defaultConfDir(argv0 string) string {
 	if in.getenv(site.ConfDirEnv) != "" {
 		return "" // the configuration loader reads HADOOP_CONF_DIR itself
@@ -183,13 +183,14 @@ All commands of fs work too:
 
 `
 
-// runSubcommand runs a subcommand of hdfs or hadoop, which share most of them.
+// runSubcommand runs a subcommand of "hdfs" or "hadoop". Most subcommands are the same for both.
 func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 	if len(args) == 0 || args[0] == "--help" || args[0] == "-help" || args[0] == "-h" {
 		fmt.Fprintf(in.Stdout, usage, in.name)
 		return in.fs(ctx, in.Env, []string{"--help"})
 	}
-	if other := entryPointForProgramName(args[0], in.fs); other != nil { // a subcommand may itself be the name of a Hadoop command
+	// The first argument may name another Hadoop command, as in "hadoop hdfs dfs -ls".
+	if other := entryPointForProgramName(args[0], in.fs); other != nil {
 		return other(ctx, in.Env, args[1:])
 	}
 	if s := findServerCommand(args[0]); s != nil {

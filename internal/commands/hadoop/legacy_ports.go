@@ -7,7 +7,8 @@ import (
 	"net"
 )
 
-// legacyPortsEnv is set in the container image, where clients may still use the Hadoop 2 ports.
+// legacyPortsEnv is the environment variable that makes servers also listen on Hadoop 2's HTTP
+// ports. The container image sets it.
 const legacyPortsEnv = "HADOOP_2_PORTS"
 
 // forwardLegacyHTTPPort forwards a Hadoop 2 port to the server's HTTP port until ctx is done. It

@@ -12,8 +12,8 @@ import (
 )
 
 // newPlaceholderServer returns a stand-in for a Hadoop server that Redoubt does not need. The
-// stand-in only responds on its HTTP port, so that scripts waiting for the server proceed. Given an
-// option, it prints a notice and exits.
+// stand-in only responds on its HTTP port, so that scripts waiting for the server proceed. If run
+// with a startup option, it prints that there is nothing to do and exits.
 func newPlaceholderServer(server, whyNotNeeded, httpAddrKey, defaultHTTPAddr string) func(*invocation, context.Context, []string) int {
 	return func(c *invocation, ctx context.Context, args []string) int {
 		if len(args) > 0 && args[0] != "-regular" {

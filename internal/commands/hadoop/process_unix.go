@@ -11,10 +11,10 @@ import (
 	"syscall"
 )
 
-// readyEnv tells a daemon to signal readiness on file descriptor 3.
+// readyEnv is the environment variable that makes a daemon signal readiness on file descriptor 3.
 const readyEnv = "REDOUBT_DAEMON"
 
-// launchDaemon starts cmd in a new session. The returned channel is closed once it is ready.
+// launchDaemon starts cmd in a new Unix session. The channel is closed when the daemon is ready.
 func launchDaemon(cmd *exec.Cmd) (ready <-chan struct{}, err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -57,7 +57,7 @@ func isProcessAlive(pid int) bool {
 func terminateProcess(pid int) error { return syscall.Kill(pid, syscall.SIGTERM) }
 func killProcess(pid int) error      { return syscall.Kill(pid, syscall.SIGKILL) }
 
-// setDaemonUser makes a daemon started by root run as the user in $HDFS_<SERVER>_USER.
+// setDaemonUser makes cmd run as the user in $HDFS_<SERVER>_USER if the current user is root.
 func (in *invocation) setDaemonUser(cmd *exec.Cmd, server string, log *os.File) error {
 	name := in.daemonUser(server)
 	if name == "" {

@@ -45,7 +45,7 @@ func findServerCommand(name string) *serverCommand {
 	return nil
 }
 
-// startupOption describes an option of hdfs namenode or hdfs datanode.
+// startupOption describes an option of "hdfs namenode" or "hdfs datanode", such as -format.
 type startupOption struct {
 	option string
 	args   []string // Redoubt's equivalent arguments; nil means start no server
@@ -102,8 +102,8 @@ func (in *invocation) runNameNode(ctx context.Context, args []string) int {
 	if option.option == "-format" {
 		args = in.dropIgnoredFormatArgs(args)
 	}
-	// Ignore -force in -recover. Unlike Hadoop, Redoubt never chooses a repair by itself, because a
-	// repair may lose changes.
+	// Ignore the -force option of "namenode -recover". Unlike Hadoop, Redoubt always makes the user
+	// choose the repair, because a repair may lose edits.
 	if i := slices.Index(args, "-force"); i >= 0 && option.option == "-recover" {
 		fmt.Fprintf(in.Stderr, "%s namenode -recover: -force has no effect: a repair may lose changes, so you choose it with --choice NAME\n", in.name)
 		args = slices.Delete(args, i, i+1)
@@ -220,13 +220,13 @@ func (in *invocation) translateGenericOptions(confFiles *[]string, args []string
 	return out, nil
 }
 
-// isMultihomed reports whether MULTIHOMED_NETWORK is 1. In Hadoop's images it means that clients
-// connect through addresses other than that of fs.defaultFS.
+// isMultihomed reports whether $MULTIHOMED_NETWORK is 1. In Hadoop's Docker images, that means that
+// clients may connect through addresses other than the one in fs.defaultFS.
 func (in *invocation) isMultihomed() bool { return in.getenv("MULTIHOMED_NETWORK") == "1" }
 
 // bindAddressOverrides returns -D options that make a server listen on Hadoop's default addresses,
-// which other machines can reach. Redoubt's own defaults are loopback addresses, for safety. They
-// are kept if fs.defaultFS is a loopback address too, unless MULTIHOMED_NETWORK is 1.
+// which other machines can reach, instead of on loopback. The server stays on loopback if
+// fs.defaultFS is a loopback address and $MULTIHOMED_NETWORK is not 1.
 func (in *invocation) bindAddressOverrides(args, confFiles []string, defaultAddrs map[string]string) (overrides []string) {
 	from := addCommandLineOverrides(in.Sources, args)
 	from.Files = confFiles

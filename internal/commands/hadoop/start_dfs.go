@@ -94,12 +94,14 @@ func (in *invocation) hdfsCommandPath() string {
 	return "hdfs"
 }
 
-// runDaemonActionOverSSH runs --daemon on another host, which needs this program at the same path.
+// runDaemonActionOverSSH starts or stops a server on another host through ssh. This program must be
+// installed at the same path there.
 func (in *invocation) runDaemonActionOverSSH(ctx context.Context, host string, args []string) int {
 	options := strings.Fields(cmp.Or(in.getenv("HADOOP_SSH_OPTS"), "-o BatchMode=yes -o StrictHostKeyChecking=no -o ConnectTimeout=10s"))
 	var conf []string
 	if dir := cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)); dir != "" {
-		if abs, err := filepath.Abs(dir); err == nil { // the remote shell has a different working directory
+		// Make the path absolute, since ssh starts in another directory.
+		if abs, err := filepath.Abs(dir); err == nil {
 			dir = abs
 		}
 		conf = []string{"--config", dir}

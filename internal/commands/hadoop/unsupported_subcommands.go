@@ -1,7 +1,7 @@
 package hadoop
 
-// UnsupportedSubcommands maps the subcommands of Hadoop's hdfs that fs lacks to advice on what to
-// use instead.
+// UnsupportedSubcommands lists the subcommands of Hadoop's hdfs that Redoubt lacks. Each value says
+// what to use instead.
 var UnsupportedSubcommands = map[string]string{
 	"classpath":         "fs does not run in a JVM",
 	"datanode":          "it is a separate program: datanode run",

@@ -1,5 +1,5 @@
-// Package keys implements the commands that manage the keys of encryption zones. fs kms runs a key
-// management server (KMS), and fs key is the counterpart of hadoop key.
+// Package keys implements the commands that manage the keys of encryption zones. "fs kms" runs a
+// key management server (KMS), and "fs key" is the counterpart of "hadoop key".
 package keys
 
 import (
@@ -36,7 +36,7 @@ hadoop.security.key.provider.path, or from the NameNode.
       Discards the file keys that the KMS has generated in advance.
 `
 
-// keyCommand holds the parsed command line of fs key.
+// keyCommand holds the parsed arguments of the "fs key" command.
 type keyCommand struct {
 	*cli.Env
 	verb, provider  string
@@ -45,7 +45,7 @@ type keyCommand struct {
 	server          *kms.Client
 }
 
-// RunKeyCommand runs fs key. Like Hadoop's KeyShell, it exits with 1 on any error.
+// RunKeyCommand runs the "fs key" command. Like Hadoop's KeyShell, it exits with 1 on any error.
 func RunKeyCommand(ctx context.Context, e *cli.Env, args []string) int {
 	if slices.Contains(args, "-help") || slices.Contains(args, "--help") {
 		fmt.Fprint(e.Stdout, keyUsage)
@@ -158,7 +158,8 @@ func (kc *keyCommand) connectToKMS(ctx context.Context) error {
 	return err
 }
 
-// printKeyChangeResult prints a success message about the key, or returns err with context.
+// printKeyChangeResult prints that an encryption key was created, rolled or otherwise changed. If
+// err is not nil, it instead returns an error saying that the change failed.
 func (kc *keyCommand) printKeyChangeResult(err error, pastTenseVerb, details string) error {
 	if err != nil {
 		return fmt.Errorf("%s has not been %s. %s", kc.key.Name, pastTenseVerb, cli.ErrorMessage(err))

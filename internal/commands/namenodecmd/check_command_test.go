@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/minicluster/kdc"
 )
 
-// The check command finds and names every problem that would keep a secure NameNode from working.
+// The "namenode check" command reports every problem that would break a secure NameNode.
 func TestCheckReportsSecureSetupProblems(t *testing.T) {
 	realm, err := kdc.Start(kdc.Config{Realm: "EXAMPLE.COM"})
 	require.NoError(t, err)
@@ -48,7 +48,8 @@ func TestCheckReportsSecureSetupProblems(t *testing.T) {
 	}
 }
 
-// If hadoop.security.authentication is misspelled, check reports the typo and that Kerberos is off.
+// If hadoop.security.authentication is misspelled, the "namenode check" command reports the typo
+// and says that Kerberos is off.
 func TestCheckReportsMisspelledKey(t *testing.T) {
 	code, out, errText := runCommand(t, nil, "check", nameDirFlag(t.TempDir()), "-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0",
 		"-Dhadoop.security.authenticaton=kerberos") //nolint:misspell // the test needs a typo

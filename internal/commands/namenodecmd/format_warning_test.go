@@ -16,8 +16,8 @@ import (
 	"redoubt/vfs"
 )
 
-// The format command asks running servers for their file and block counts, so it can warn about
-// data in directories that it cannot see.
+// The "namenode format" command asks running servers for their file and block counts. It can thus
+// warn about existing data even without access to those servers' directories.
 func TestFormatWarnsOfRunningServers(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1})
 	cluster, dn := c.DataNode(0).DataNode().Cluster().ClusterID, c.DataNode(0).HTTPAddr().String()

@@ -23,7 +23,8 @@ const (
 	maxDatanodesInWarning = 10
 )
 
-// jmxReport is the part of a Redoubt or Hadoop server's /jmx response that the warnings use.
+// jmxReport holds the file and block counts from a Redoubt or Hadoop server's /jmx page. The format
+// command uses them to warn about existing data.
 type jmxReport struct {
 	ClusterID   string
 	TotalFiles  int64  // files and directories; reported only by NameNodes
@@ -31,14 +32,14 @@ type jmxReport struct {
 	LiveNodes   string // NameNode only: JSON with each DataNode's block count
 	VolumeInfo  string // DataNode only: JSON with each volume's block count
 
-	queryErr error // why a running server returned no report
+	queryErr error // set if the server is running but the JMX query failed
 }
 
 // HTTPSender sends a request with the TLS settings and Kerberos ticket that the cluster's servers
 // require. It follows no redirects.
 type HTTPSender func(*http.Request) (*http.Response, error)
 
-// blockInventory describes the blocks on a DataNode or one of its volumes.
+// jmxBlockCount holds the block count that JMX reports for a DataNode or one of its volumes.
 type blockInventory struct {
 	NumBlocks      int64
 	ClusterID      string // set for a volume whose DataNode is waiting for a NameNode
@@ -46,15 +47,15 @@ type blockInventory struct {
 	InfoSecureAddr string // the DataNode's HTTPS address
 }
 
-// WarnOfRunningServers warns that running servers hold files and blocks that a newly formatted
-// cluster will not own. It queries the given HTTP addresses and ignores unreachable ones.
+// WarnOfRunningServers prints a warning if running servers still hold files or blocks, which
+// formatting would orphan. It queries the given HTTP addresses and ignores unreachable ones.
 func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, nameNodes, dataNodes []string) {
 	ctx, cancel := context.WithTimeout(ctx, jmxQueryTimeout)
 	defer cancel()
 	var named []jmxReport
 	var wg sync.WaitGroup
 	wg.Go(func() { named = send.queryJMXOfAllServers(ctx, dataNodes, "DataNode") })
-	inventories := map[string]blockInventory{} // block inventories by DataNode HTTP address
+	inventories := map[string]blockInventory{} // block counts by DataNode HTTP address
 	for i, r := range send.queryJMXOfAllServers(ctx, nameNodes, "NameNode") {
 		t.warnOfQueryError(nameNodes[i], r)
 		if r.TotalFiles > 1 { // the root directory always counts as one file
@@ -116,16 +117,16 @@ func blockCountsByDataNode(addresses []string, reports []jmxReport) map[string]b
 	return inventories
 }
 
-// isDataNodeAlreadyCountedByIP reports whether the blocks of the DataNode at address are already
-// listed in inventories under one of its IP addresses.
+// isDataNodeAlreadyCounted reports whether the map of block counts already has an entry for the
+// given DataNode under one of its IP addresses.
 func isDataNodeAlreadyCountedByIP(ctx context.Context, inventories map[string]blockInventory, address string) bool {
 	host, port, _ := net.SplitHostPort(address)         // cannot fail: a server has responded at this address
 	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // if DNS fails, the warning just lists the DataNode twice
 	return slices.ContainsFunc(ips, func(ip string) bool { return inventories[net.JoinHostPort(ip, port)].NumBlocks > 0 })
 }
 
-// parseBlockInventories parses a JSON table from a jmxReport. It returns nil if the text is
-// invalid.
+// parseJMXBlockCounts parses a JMX attribute that holds block counts per DataNode or per volume as
+// JSON. It returns nil if the text is invalid.
 func parseBlockInventories(text string) (all map[string]blockInventory) {
 	if json.Unmarshal([]byte(text), &all) != nil {
 		return nil

@@ -176,8 +176,9 @@ func TestHelpListsConfigKeys(t *testing.T) {
 	}
 }
 
-// TestNameNodeProcessLifeCycle follows a process through its life cycle: configured by a file,
-// serving with its directory locked and port bound, stopped by a signal and checkpointed offline.
+// TestNameNodeProcessLifeCycle starts a NameNode process from a configuration file, and checks that
+// it locks its directory and binds its port. It then stops the process with a signal and saves a
+// checkpoint offline.
 func TestNameNodeProcessLifeCycle(t *testing.T) {
 	dir, conf := filepath.Join(t.TempDir(), "name"), t.TempDir()
 	site := `<configuration><property><name>dfs.namenode.name.dir</name><value>file://` + dir + `</value></property>
@@ -272,8 +273,8 @@ func TestRecoverAppliesOnlyChosenRepair(t *testing.T) {
 	require.Equal(t, data, now, "looking changes nothing")
 }
 
-// With missing name directories, formatting a new cluster is suggested only if no other directory
-// holds data.
+// If a name directory is missing, the error message suggests formatting only if no other name
+// directory holds data.
 func TestAdviceForMissingDirectories(t *testing.T) {
 	top := t.TempDir()
 	names := filepath.Join(top, "names")
@@ -301,7 +302,7 @@ func TestAdviceForMissingDirectories(t *testing.T) {
 	}
 }
 
-// The messages of a service authorization refresh go to the NameNode's log.
+// Refreshing the service ACLs writes its messages to the NameNode's log.
 func TestServiceACLRefreshIsLogged(t *testing.T) {
 	conf, err := config.Load(site.Sources{Set: []string{"dfs.namenode.name.dir=" + t.TempDir(), "fs.defaultFS=hdfs://127.0.0.1:0"}}, config.NameNode)
 	require.NoError(t, err)

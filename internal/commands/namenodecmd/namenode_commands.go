@@ -28,8 +28,8 @@ const exitJournal = 3
 // MetadataVersion is the layout version of the name directories.
 const MetadataVersion = journal.LayoutVersion
 
-// New returns the namenode program. If started is not nil, it is called with the server once that
-// is running. Its argument is nil for a JournalNode that is idle or has no data yet.
+// New returns the NameNode's command-line application. The optional callback is called with the
+// server once that has started, or with nil for a JournalNode that is idle or has no data yet.
 func New(started func(*server.Server)) *program.App {
 	return &program.App{
 		Name: "namenode", Summary: "the NameNode of an HDFS cluster", Reads: config.NameNode,
@@ -83,8 +83,8 @@ func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (c
 	return conf, cfg, exitCode, mustExit
 }
 
-// parseFormatCommandArgs parses the flags and loads the configuration for a format. It reports
-// every error that would stop the NameNode later, before anything is written.
+// parseFormatCommandArgs parses the flags of "namenode format" and loads the configuration. It
+// reports every configuration error that would later keep the NameNode from starting.
 func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
 	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, nil)
 	if mustExit {

@@ -26,8 +26,8 @@ func listTree(t *testing.T, dir string) (list []string) {
 	return list
 }
 
-// A directory that does not belong to a Redoubt NameNode is refused and left unchanged, even if a
-// script answers yes.
+// A name directory that holds another program's files is rejected and left unchanged, even if a
+// script answers yes to the confirmation prompt.
 func TestNonRedoubtDirectoryIsRefused(t *testing.T) {
 	ports := []string{"-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0", "-Ddfs.datanode.http.address=127.0.0.1:0"}
 	all := []string{"run", "run --format-if-empty", "format", "format -nonInteractive", "bootstrapStandby", "checkpoint", "recover"}

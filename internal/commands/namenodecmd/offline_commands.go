@@ -26,10 +26,11 @@ import (
 // bootstrapTimeout is how long bootstrapStandby waits for an active NameNode.
 const bootstrapTimeout = time.Minute
 
-// maxFormatPrompts limits how often a format repeats its prompt, since piped input may be endless.
+// maxFormatPrompts limits how often "namenode format" asks for confirmation, since piped input may
+// be endless.
 const maxFormatPrompts = 10
 
-// offlineTool runs the offline commands, and prints what was done and what to run next.
+// offlineTool runs the commands that work on a stopped NameNode's directories, such as format.
 type offlineTool struct {
 	Program string // command that starts the NameNode, shown in hints to the user
 	Out     io.Writer
@@ -48,8 +49,8 @@ func (t offlineTool) Format(cfg *namenode.Config, clusterID string, force bool) 
 
 const keepBlocksHint = "  To keep their files, don't format: start the NameNode with its old directory (dfs.namenode.name.dir).\n"
 
-// WarnOfLocalBlocks prints a warning for each local DataNode volume with blocks, which will not
-// belong to a newly formatted cluster.
+// WarnOfLocalBlocks prints a warning for each local DataNode volume that holds blocks, because
+// formatting the NameNode orphans them.
 func (t offlineTool) WarnOfLocalBlocks(fs vfs.FS, volumes []string) {
 	for _, dir := range volumes {
 		if cluster, blocks, err := blockstore.InspectVolume(fs, dir); err == nil && blocks > 0 {
@@ -127,8 +128,8 @@ func checkNameDirsUnused(cfg *namenode.Config) error {
 	return nil
 }
 
-// BootstrapStandby initializes the directories of an additional NameNode of cfg.Group, which
-// receives the namespace when it starts.
+// BootstrapStandby initializes the directories of a NameNode that is to join an HA cluster. The
+// NameNode receives the namespace later, when it starts.
 func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config, force bool) error {
 	if cfg.Group == nil {
 		return fmt.Errorf("only one NameNode is configured: list the others in dfs.ha.namenodes.NAME, or create a new cluster with: %s format", t.Program)
@@ -145,7 +146,7 @@ func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config,
 	return t.bootstrapFromActive(ctx, cfg, opt)
 }
 
-// bootstrapFromActive initializes a new peer's directories. It waits for an active NameNode.
+// bootstrapFromActive waits for an active NameNode and initializes a new standby's directories.
 func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Config, opt ha.Options) error {
 	cluster, err := ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, opt)
 	if dfs.Is(err, dfs.AlreadyExists) {
@@ -159,8 +160,8 @@ func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Conf
 	return nil
 }
 
-// Checkpoint starts a stopped NameNode without listeners, saves an image and stops it, which
-// shortens the next startup's replay.
+// Checkpoint loads the namespace of a stopped NameNode and saves a new fsimage, so that the next
+// startup replays fewer edits. It opens no ports.
 func (t offlineTool) Checkpoint(ctx context.Context, cfg namenode.Config) error {
 	nn, err := namenode.Start(ctx, cfg)
 	if err != nil {
@@ -174,7 +175,8 @@ func (t offlineTool) Checkpoint(ctx context.Context, cfg namenode.Config) error 
 	return nil
 }
 
-// leaveGroupChoice is the recovery choice that makes an HA NameNode continue without its peers.
+// leaveGroupChoice is the value of "namenode recover --choice" that makes a NameNode leave its Raft
+// group and continue alone.
 const leaveGroupChoice = "leave-group"
 
 const leaveGroupPrompt = `
@@ -187,7 +189,7 @@ This NameNode is part of an HA cluster. If a majority of its Raft group is perma
 
 `
 
-// Recover implements "namenode recover". An HA NameNode may also choose to leave its Raft group.
+// Recover implements "namenode recover". For an HA NameNode, one repair is to leave the Raft group.
 func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice string, in io.Reader) error {
 	dirs := journal.Repairer{FS: cfg.FS, Names: cfg.NameDirs, Edits: cfg.Durable.EditsDirs}
 	if cfg.Group == nil {

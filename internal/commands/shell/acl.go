@@ -25,8 +25,8 @@ const (
 	aclSet
 )
 
-// fetchCompleteACL returns the complete ACL of an existing path. The file system stores only the
-// entries that the mode does not imply, so a path without the ACL flag needs no RPC.
+// fetchCompleteACL returns the ACL of an existing path, including the entries implied by its mode.
+// It makes an RPC only if the file status says that there are further entries.
 func (it *pathItem) fetchCompleteACL(ctx context.Context) ([]dfs.ACLEntry, error) {
 	if it.stat.Flags&dfs.FlagACL == 0 {
 		return dfs.ExpandACLWithMode(it.stat.Mode, nil), nil

@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-// FuzzMode checks that a mode argument changes only permission bits and is idempotent.
+// FuzzMode checks that applying a chmod argument changes only permission bits and is idempotent.
 func FuzzMode(f *testing.F) {
 	f.Add("u+x,go-w", uint16(0o644), true)
 	f.Add("1777", uint16(0), false)
@@ -32,7 +32,7 @@ func FuzzMode(f *testing.F) {
 	})
 }
 
-// FuzzFind checks that an expression is either rejected or parsed into terms.
+// FuzzFind checks that parsing an arbitrary expression of the -find command does not panic.
 func FuzzFind(f *testing.F) {
 	f.Add("/a\x00-name\x00*.x\x00-a\x00-print")
 	f.Add("-iname\x00[a\x00-and\x00-print0")

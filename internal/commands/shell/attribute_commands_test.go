@@ -75,7 +75,7 @@ func TestAttributeCommands(t *testing.T) {
 	}
 }
 
-// TestSortLikeJavaHashMap checks the order against what Hadoop's shell printed for the same names.
+// TestSortLikeJavaHashMap checks that xattr names are sorted as Hadoop's shell prints them.
 func TestSortLikeJavaHashMap(t *testing.T) {
 	var list []dfs.XAttr
 	for _, name := range []string{"a", "b", "c", "d"} {

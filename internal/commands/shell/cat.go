@@ -30,7 +30,7 @@ var textCommand = &command{
 	},
 }
 
-// printFileContents decodes the files named in args and writes them to standard output.
+// printFileContents implements -cat and -text. It prints each file through the decode function.
 func (sh *shell) printFileContents(ctx context.Context, args []string, decode func(r io.Reader, name string) (io.Reader, error)) error {
 	f := cli.Flags{Min: 1, Max: -1, Names: []string{"ignoreCrc"}}
 	args, err := f.Parse(args)

@@ -17,8 +17,8 @@ var chmodCommand = &command{
 	run: runChmod,
 }
 
-// runChmod implements -chmod. It skips paths that already have the mode, so the user needs no
-// permission on those.
+// runChmod implements -chmod. It skips paths that already have the requested mode, so these cause
+// no permission errors.
 func runChmod(ctx context.Context, sh *shell, args []string) error {
 	f := cli.Flags{Min: 2, Max: -1, Names: []string{"R"}, Lenient: true} // accept unknown options: "-w" means remove write permission
 	args, err := f.Parse(args)
@@ -48,21 +48,21 @@ func attributeChangeError(attribute string, it *pathItem, err error) error {
 	return fmt.Errorf("changing %s of '%s': %s", attribute, it, errorMessage(err))
 }
 
-// modeChange is a parsed mode argument: the change to each of the four octal digits, in the order
-// sticky, user, group, others.
+// modeChange is a parsed chmod argument. It holds the change to each of the mode's four octal
+// digits, in the order sticky, user, group, others.
 type modeChange struct {
 	octal bool
 	parts [4]modePart
 }
 
-// modePart is the change to one octal digit.
+// modePart is the change that chmod makes to one octal digit of a file mode.
 type modePart struct {
 	op   byte // operator: '+', '-' or '='
 	bits dfs.Mode
 	exec bool // the mode argument contains X (conditional execute)
 }
 
-// Patterns for one symbolic clause of a mode and of a umask.
+// Regular expressions for one clause, such as u+x, of a symbolic file mode or umask.
 const (
 	modeClausePattern  = `^\s*([ugoa]*)([+=-]+)([rwxXt]+)\s*$`
 	umaskClausePattern = `^\s*([ugoa]*)([+=-]+)([rwx]*)\s*$`
@@ -105,8 +105,8 @@ func parseOctalOrSymbolicMode(s string, clauseRegexp string) *modeChange {
 	return c
 }
 
-// addSymbolicClause records a symbolic clause such as u+x, replacing an earlier one for the same
-// digit.
+// addSymbolicClause records a chmod clause such as u+x. It replaces any earlier clause for the same
+// class (user, group or others).
 func (c *modeChange) addSymbolicClause(userClasses string, op byte, permLetters string) {
 	p := modePart{op: op}
 	sticky := false

@@ -137,7 +137,8 @@ var moveToLocalCommand = &command{
 	},
 }
 
-// parseCopyFlags parses a copy command's options. -t and -q values below 1 select the defaults.
+// parseCopyFlags parses a copy command's options. A thread count (-t) or queue size (-q) below 1
+// selects the default.
 func parseCopyFlags(f *cli.Flags, args []string) ([]string, poolSize, error) {
 	size := poolSize{workers: 1, queue: 1024}
 	args, err := f.Parse(args)
@@ -195,8 +196,8 @@ func (sh *shell) resolveCopyArgs(ctx context.Context, args []string, expand argE
 	return sources, dst, err
 }
 
-// resolveDestination resolves a copy's last argument, or "." if it has only a source. A glob must
-// match exactly one path.
+// resolveDestination returns the destination of a copy command: the last argument, or "." if there
+// is only one argument. A glob must match exactly one path.
 func (sh *shell) resolveDestination(ctx context.Context, args []string) (rest []string, dst *pathItem, err error) {
 	if len(args) < 2 {
 		dst, err = sh.resolvePath(ctx, ".")
@@ -372,7 +373,7 @@ func (c *copier) copyDir(ctx context.Context, src, dst *pathItem) error {
 	return nil
 }
 
-// copyFile copies a file's contents first and its attributes last, as the mode may be read-only.
+// copyFile copies a file. It sets the attributes last, since they may make the copy read-only.
 func (c *copier) copyFile(ctx context.Context, src, target *pathItem) (err error) {
 	defer c.sh.meter.AddCompleted(1, 0)
 	raw, err := isReservedRawCopy(src, target)
@@ -392,7 +393,7 @@ func (c *copier) copyFile(ctx context.Context, src, target *pathItem) (err error
 	return c.preserveAttributes(ctx, src, target, raw)
 }
 
-// copyStream copies everything from the reader in to the target file.
+// copyStream writes all data from a reader to the target file.
 func (c *copier) copyStream(ctx context.Context, in io.Reader, target *pathItem) error {
 	return c.writeViaTempFile(ctx, target, func(out io.Writer) error {
 		return c.pool.runWithinConcurrencyLimit(func() error { return c.sh.copyBytes(ctx, out, in) })

@@ -19,10 +19,10 @@ type copyPool struct {
 	ordered       chan *copyTask     // all tasks in submission order
 	transferSlots chan struct{}      // semaphore for copies that are transferring data
 	wg            sync.WaitGroup
-	fatal         error // usage error that stopped the command; read only after close()
+	fatal         error // usage error that stopped the command; valid once the pool is closed
 }
 
-// copyTask is a copy, or an action that runs once all earlier tasks have finished.
+// copyTask is a task for a copyPool: a file copy, or an action to run after all earlier tasks.
 type copyTask struct {
 	do     func() error
 	result chan error // receives the copy's error; nil if the task is not a copy
@@ -77,7 +77,8 @@ func (c *copyPool) submit(do func() error) {
 // runAfterQueuedCopies schedules an action to run once all earlier copies have finished.
 func (c *copyPool) runAfterQueuedCopies(do func() error) { c.ordered <- &copyTask{do: do} }
 
-// runWithinConcurrencyLimit waits for a free transfer slot and calls do. A nil pool never waits.
+// runWithinConcurrencyLimit runs the callback once the pool allows another concurrent data
+// transfer. A nil pool has no limit.
 func (c *copyPool) runWithinConcurrencyLimit(do func() error) error {
 	if c == nil {
 		return do()

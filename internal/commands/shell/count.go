@@ -51,7 +51,8 @@ var (
 		}}
 )
 
-// runCount implements -count. With -t and either -q or -u, it prints only the storage type quotas.
+// runCount implements -count. If a quota option (-q or -u) is combined with -t, it prints only the
+// storage type quotas.
 func runCount(ctx context.Context, sh *shell, args []string) error {
 	f := cli.Flags{Min: 1, Max: -1, Names: []string{"q", "h", "v", "x", "u", "e", "s"}, Valued: []string{"t"}}
 	given := args
@@ -105,7 +106,7 @@ func runCount(ctx context.Context, sh *shell, args []string) error {
 	})
 }
 
-// formatQuotaCells formats the namespace and space quotas and the remainder of each.
+// formatQuotaCells formats the namespace and space quotas, and how much of each is unused.
 func formatQuotaCells(_ *pathItem, s *dfs.ContentSummary, humanReadable bool) string {
 	ns := "none"
 	nsLeft := "inf"

@@ -19,8 +19,8 @@ import (
 const (
 	exitNotCopied = 25  // some file could not be copied
 	exitDuplicate = 254 // two sources map to the same target
-	exitNoACLs    = 253 // -pa was given for a file system without ACLs
-	exitNoXAttrs  = 252 // -px on a file system without extended attributes
+	exitNoACLs    = 253 // ACLs must be preserved (-pa) but are unsupported
+	exitNoXAttrs  = 252 // xattrs must be preserved (-px) but are unsupported
 )
 
 // distcpFlag describes an option of fs distcp. The names are Hadoop's.
@@ -45,7 +45,7 @@ type distcpOptions struct {
 	target                                       string
 }
 
-// snapshotPair holds the snapshots named by -diff, or by -rdiff if reverse is set.
+// snapshotPair names the two snapshots that distcp -diff or -rdiff (reverse diff) compares.
 type snapshotPair struct {
 	from, to string // snapshot names; "" means the current state
 	reverse  bool
@@ -298,7 +298,8 @@ func (sh *shell) readLines(ctx context.Context, pathArg string) (lines []string,
 	}
 }
 
-// readFiltersFile compiles the patterns in the -filters file, which is local without a scheme.
+// readFiltersFile compiles the exclusion patterns in the file named by distcp -filters. A name
+// without a URI scheme refers to a local file.
 func (d *distcp) readFiltersFile(ctx context.Context) error {
 	if d.o.filters == "" {
 		return nil

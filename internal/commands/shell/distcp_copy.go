@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/throttle"
 )
 
-// fileTransfer is one file for a worker to copy.
+// fileTransfer is one file for a distcp worker to copy.
 type fileTransfer struct {
 	copyPair
 	bytesWritten atomic.Int64 // progress of the first, non-speculative copy attempt
@@ -25,19 +25,20 @@ type fileTransfer struct {
 
 	// The fields below are guarded by distcp.mu while the copy runs.
 	start       time.Time
-	ctx         context.Context // context shared by both copy attempts
+	ctx         context.Context // shared by the original and the speculative copy
 	stop        context.CancelFunc
 	speculative chan error // result of the speculative attempt; nil if there is none
 }
 
 const (
 	maxCopyAttempts = 3
-	// speculationDelay is how long a copy must run before it can count as a straggler.
+	// speculationDelay is how long a file copy must run before distcp may start a second,
+	// speculative copy.
 	speculationDelay = 10 * time.Second
 )
 
-// runCopyWorker copies files until the queue is closed, then makes speculative copies of
-// stragglers.
+// runCopyWorker copies distcp's queued files. Once the queue is closed, it starts speculative
+// second copies of files that other workers are copying slowly.
 func (d *distcp) runCopyWorker(ctx context.Context) {
 	limiter := throttle.New(int64(d.o.bandwidth * (1 << 20)))
 	for t := range d.jobs {
@@ -60,8 +61,8 @@ func (d *distcp) runCopyWorker(ctx context.Context) {
 	}
 }
 
-// copyFileIfNeeded skips, appends to or copies one file, preserves its attributes and records the
-// outcome.
+// copyFileIfNeeded copies one file for distcp unless the target can be kept. It then preserves the
+// file's attributes and records the outcome.
 func (d *distcp) copyFileIfNeeded(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) {
 	defer d.sh.meter.AddCompleted(1, 0)
 	skip, err := d.canSkipCopy(ctx, t)
@@ -115,8 +116,8 @@ func (d *distcp) canSkipCopy(ctx context.Context, t *fileTransfer) (bool, error)
 	return want == have, err
 }
 
-// hasDifferentECPolicy reports whether -pe was given and the target's erasure coding policy differs
-// from the source's. The target must then be rewritten.
+// hasDifferentECPolicy reports whether distcp must recopy a file to preserve its erasure coding
+// policy (-pe), because the existing target has a different policy.
 func (d *distcp) hasDifferentECPolicy(t *fileTransfer) bool {
 	return strings.Contains(d.o.preserve, "e") && t.dst.stat.ECPolicy.String() != t.src.stat.ECPolicy.String()
 }
@@ -171,8 +172,8 @@ func (d *distcp) copyAllowingSpeculativeRetry(ctx context.Context, t *fileTransf
 	return err
 }
 
-// pickStragglerCopy returns the running copy that would gain most from a speculative attempt, or
-// nil. A copy qualifies only if starting over would take under half its remaining time.
+// pickStragglerCopy returns the slow file copy that would gain most from a second, speculative
+// copy, or nil. A copy qualifies only if starting over would take under half its remaining time.
 func (d *distcp) pickStragglerCopy(now time.Time) (slow *fileTransfer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -198,16 +199,16 @@ func (d *distcp) pickStragglerCopy(now time.Time) (slow *fileTransfer) {
 // errLostRace means that the other attempt of a speculative copy finished first.
 var errLostRace = errors.New("another copy finished first")
 
-// tempFileName returns the temporary name for one attempt at copying the file named base. The name
-// is deterministic, so that a later run can find leftovers.
+// tempFileName returns the temporary name for one attempt at copying a file. The name is
+// deterministic, so that the next distcp can find the files that an interrupted one left.
 func tempFileName(base string, attempt int) string {
 	h := fnv.New64a()
 	_, _ = io.WriteString(h, base) // writing to a hash never fails
 	return fmt.Sprintf(".distcp.tmp.%016x.%d", h.Sum64(), attempt)
 }
 
-// collectStaleTempFiles finds the temporary files that an interrupted run left in a target
-// directory, and schedules them for removal at the end.
+// collectStaleTempFiles finds the temporary files that an interrupted distcp left in a target
+// directory, and schedules them for removal after the copy.
 func (d *distcp) collectStaleTempFiles(entries []*pathItem, existing map[string]*pathItem) {
 	hasTemps := false
 	for name := range existing {
@@ -224,7 +225,8 @@ func (d *distcp) collectStaleTempFiles(entries []*pathItem, existing map[string]
 	}
 }
 
-// attemptCopy copies a file (attempt is 1, or 2 if speculative) and keeps the copy if it finishes first.
+// attemptCopy makes the original (attempt 1) or speculative (attempt 2) copy of a file. Only the
+// copy that finishes first is kept.
 func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, attempt int, limiter *throttle.Rate) error {
 	if d.o.direct {
 		return d.copyFileAndVerifyChecksum(ctx, t, t.dst, attempt, limiter)
@@ -243,7 +245,8 @@ func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, attempt int, 
 			t.committed.Store(false)
 		}
 	}
-	_, _ = temp.fs.remove(context.WithoutCancel(ctx), temp.path, false) // on failure, the next run removes the temporary file
+	// If this fails, the next distcp removes the temporary file.
+	_, _ = temp.fs.remove(context.WithoutCancel(ctx), temp.path, false)
 	return err
 }
 
@@ -288,8 +291,8 @@ func (d *distcp) copyFileAndVerifyChecksum(ctx context.Context, t *fileTransfer,
 	return d.copyRemainderAndVerifyChecksum(ctx, t, to, out, sum, in)
 }
 
-// copyRemainderAndVerifyChecksum copies the rest of the source, closes the target and verifies it.
-// Data appended to the source since the listing is left for the next run.
+// finishCopyAndVerify copies the rest of the source file, closes the target and verifies its
+// checksum. Data appended to the source after distcp listed it is not copied.
 func (d *distcp) copyRemainderAndVerifyChecksum(ctx context.Context, t *fileTransfer, to *pathItem, out io.WriteCloser, sum *checksumWriter, in io.Reader) error {
 	length := t.src.stat.Length
 	err := d.sh.copyBytes(ctx, sum, io.LimitReader(sourceReader{in}, length-sum.n))

@@ -177,7 +177,7 @@ func TestDistCpDiffResumesAfterFailure(t *testing.T) {
 		put /s/long longer
 		put /s/d/f f
 		snap /s s2`)
-	// step runs a command with an injected fault, and again without one if the command failed.
+	// step runs distcp with an injected fault. If distcp fails, it reruns it without the fault.
 	step := func(at int64, dead bool, want, way, from, to string) (hit bool) {
 		args := []string{way, from, to, "/s", "/t"}
 		if at%2 == 0 {
@@ -200,8 +200,8 @@ func TestDistCpDiffResumesAfterFailure(t *testing.T) {
 		require.Equal(t, dumpHDFSTree(t, c, "/s/.snapshot/"+want), dumpHDFSTree(t, c, "/t"), "%s, failed at operation %d, dead %v: %s", args, at, dead, errOut)
 		return hit
 	}
-	// step uses full URIs for even operation numbers and bare paths for odd ones, so the stride
-	// must be odd to test both.
+	// Inject a fault at every nth operation. n must be odd, because the test passes full URIs for
+	// even operation numbers and bare paths for odd ones.
 	stride := int64(long.CaseCount(5, 1))
 	for _, dead := range []bool{false, true} {
 		for at, hit := int64(1), true; hit; at += stride {

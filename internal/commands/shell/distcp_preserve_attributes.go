@@ -92,8 +92,8 @@ func (d *distcp) preserveOwner(ctx context.Context, src, dst *pathItem) error {
 	return dst.fs.chown(ctx, dst.path, owner, group)
 }
 
-// reportCopyFailure prints and logs that src could not be copied, and counts the error as fatal
-// unless -i ignores it.
+// reportCopyFailure prints and logs that src could not be copied. The error makes distcp fail,
+// unless the -i (ignore failures) option covers it.
 func (d *distcp) reportCopyFailure(ctx context.Context, src *pathItem, messagePrefix string, err error) {
 	if ctx.Err() != nil {
 		return
@@ -109,7 +109,7 @@ func (d *distcp) reportCopyFailure(ctx context.Context, src *pathItem, messagePr
 	d.logf("FAIL: %s - %s", src.qualifiedPath(), text)
 }
 
-// openLog creates the log file in the -log directory.
+// openLog creates distcp's log file in the directory given with -log.
 func (d *distcp) openLog(ctx context.Context) error {
 	if d.o.log == "" {
 		return nil

@@ -13,7 +13,8 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-// snapshotDiffer is a file system that can diff two snapshots. The name "" is the current state.
+// snapshotDiffer is a file system that can diff two snapshots. An empty snapshot name stands for
+// the directory's current state.
 type snapshotDiffer interface {
 	snapshotDiff(ctx context.Context, dir, from, to string) ([]dfs.SnapshotChange, error)
 }
@@ -26,7 +27,8 @@ func (f *hdfsFS) snapshotDiff(ctx context.Context, dir, from, to string) ([]dfs.
 // destination means a deletion.
 type diffMove struct{ from, to, tmp string }
 
-// diffPlan lists the steps from one snapshot of a tree to another. Paths are relative to its root.
+// diffPlan lists the renames, deletions and copies with which distcp -diff updates the target.
+// Paths are relative to the snapshot root.
 type diffPlan struct {
 	moves    []diffMove
 	modified []string        // modified paths, which are updated non-recursively
@@ -34,9 +36,9 @@ type diffPlan struct {
 	moved    map[string]bool // destination paths of the renames
 }
 
-// planSnapshotDiffSync converts a snapshot diff into the renames, deletions and copies that sync
-// the target. reverse is set for -rdiff. Even then, the paths in the diff use the names that their
-// parent directories had in the earlier snapshot.
+// planSyncFromSnapshotDiff converts a snapshot diff into the renames, deletions and copies that
+// update distcp's target. reverse is set for -rdiff. In both directions, the diff's paths name
+// parent directories as they were in the earlier snapshot.
 func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, isIncluded func(string) bool) *diffPlan {
 	p := &diffPlan{moved: map[string]bool{}}
 	renamed, dropped := map[string]string{}, map[string]bool{} // both maps are keyed by the path in the earlier snapshot
@@ -80,8 +82,8 @@ func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, isIncluded
 	return p
 }
 
-// pathAfterRenames returns the path of name after the given renames. Renames of its ancestors
-// always apply; a rename of name itself applies only if includeSelf is set.
+// pathAfterRenames returns where a path ends up after the given renames. Renames of its ancestors
+// always apply; a rename of the path itself applies only if includeSelf is set.
 func pathAfterRenames(renamed map[string]string, name string, includeSelf bool) string {
 	for dir := name; dir != "." && dir != ""; dir = path.Dir(dir) {
 		if to, ok := renamed[dir]; ok && (includeSelf || dir != name) {
@@ -101,8 +103,8 @@ func isUnderAnyDir(dirs map[string]bool, name string) bool {
 	return false
 }
 
-// diffTempDir is a directory in the target that stages renames and deletions. It exists from the
-// first change of a -diff until everything is copied, so its presence reveals an interrupted run.
+// diffTempDir is the directory in the target where distcp -diff parks the paths that it renames or
+// deletes. It is removed last, so finding it means that an earlier distcp was interrupted.
 const diffTempDir = ".distcp.diff.tmp"
 
 // syncSnapshotDiff replays the renames and deletions between two snapshots in the target, like
@@ -173,7 +175,8 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	return pairs, nil
 }
 
-// parseSnapshotName returns the snapshot name in an argument, or "" for ".", the current state.
+// parseSnapshotName returns the snapshot name in a distcp argument. It returns "" if the argument
+// is ".", which stands for the directory's current state.
 func parseSnapshotName(arg string) string {
 	if arg == "." {
 		return ""
@@ -188,13 +191,14 @@ func snapshotPath(dir, name string) string {
 	return strings.TrimSuffix(dir, "/") + "/.snapshot/" + name
 }
 
-// outOfSyncError reports a target that does not match the snapshot, and suggests a repair command.
+// outOfSyncError returns the error for a distcp -diff target that does not match its snapshot. The
+// message suggests a full distcp -update -delete.
 func (d *distcp) outOfSyncError(reason string, snapshotRoot *pathItem) error {
 	return &abortError{exitNotCopied, fmt.Sprintf("%s\nDistCp sync failed; this compares everything: fs distcp -update -delete %s %s", reason, snapshotRoot, d.target)}
 }
 
-// checkTargetUnchanged verifies that the target still matches the diff's starting snapshot. If an
-// earlier run was interrupted, it returns that run's changes instead of failing.
+// checkTargetUnchanged verifies that the target of distcp -diff still matches the starting
+// snapshot. If an interrupted distcp changed the target, it returns those changes instead.
 func (d *distcp) checkTargetUnchanged(ctx context.Context, temp, snapshotRoot *pathItem) ([]dfs.SnapshotChange, error) {
 	for what, it := range map[string]*pathItem{"source": snapshotRoot, "target": d.target} {
 		if _, ok := it.fs.(snapshotDiffer); !ok {
@@ -284,9 +288,9 @@ func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, 
 	return nil
 }
 
-// adjustRenamesAfterInterruptedRun adapts the planned renames to the changes that an interrupted
-// distcp run has already made. It updates the source path of a rename if that run moved it, and
-// drops the rename if that run deleted it.
+// remainingRenames returns the renames that are still needed after an interrupted distcp -diff. If
+// that distcp moved a rename's source, the source path is updated. If it deleted the source, the
+// rename is dropped.
 func adjustRenamesAfterInterruptedRun(moves []diffMove, alreadyApplied []dfs.SnapshotChange) (remaining []diffMove) {
 	renamed, deleted := map[string]string{}, map[string]bool{}
 	for _, c := range alreadyApplied {

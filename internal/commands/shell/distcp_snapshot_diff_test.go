@@ -20,8 +20,8 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// TestDistCpDiffSyncsTargetToSnapshot syncs a copy with -diff while the source changes randomly,
-// then reverts it with -rdiff. After each step the copy equals the snapshot.
+// TestDistCpDiffSyncsTargetToSnapshot changes a source tree randomly, updates its copy with distcp
+// -diff, and then reverts the copy with -rdiff. After each step the copy must equal the snapshot.
 func TestDistCpDiffSyncsTargetToSnapshot(t *testing.T) {
 	ctx := t.Context()
 	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})

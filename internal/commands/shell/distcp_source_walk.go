@@ -34,10 +34,10 @@ type distcp struct {
 	// planned maps target paths to their sources; it is used only with several sources.
 	planned map[string]string
 	renamed map[string]bool // destinations of the renames that -diff has replayed
-	// With -diff, the -filters patterns are also matched against paths relative to these roots.
+	// distcp -diff also matches its exclusion filters against paths relative to these directories.
 	roots      []string
 	temp       *pathItem   // staging directory for the renames and deletions of -diff
-	staleTemps []*pathItem // temporary files of an interrupted run
+	staleTemps []*pathItem // temporary files left by an interrupted distcp
 	log        io.WriteCloser
 	logErr     error // first error writing the log
 	stats      distcpStats
@@ -280,7 +280,8 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
-	for i := len(d.dirs) - 1; i >= 0; i-- { // handle children first, as they affect their parent's times
+	// Handle subdirectories first, as they affect their parent's timestamps.
+	for i := len(d.dirs) - 1; i >= 0; i-- {
 		if err := d.preserveAttributes(ctx, d.dirs[i].src, d.dirs[i].dst); err != nil {
 			d.reportCopyFailure(ctx, d.dirs[i].src, "", err)
 		}
@@ -298,7 +299,8 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 	return nil
 }
 
-// markSourcelessTargetsForDeletion marks for deletion the target's entries that no source maps to.
+// markExtraneousTopLevelEntries marks for deletion each entry of distcp's target directory to which
+// no source is copied.
 func (d *distcp) markSourcelessTargetsForDeletion(ctx context.Context, pairs []copyPair) error {
 	entries, err := d.target.listChildren(ctx)
 	existing := map[string]*pathItem{}
@@ -342,7 +344,7 @@ func (d *distcp) walkSource(ctx context.Context, p copyPair, contentsOnly bool) 
 			}
 		}
 		if d.renamed[dst.path] {
-			continue // -diff renamed this path in the target; do not recopy it
+			continue // distcp -diff has already renamed this path in the target, so don't copy it
 		}
 		if err := d.walkSource(ctx, copyPair{e, dst}, !d.isIncludedByFilters(e)); err != nil {
 			return err
@@ -354,8 +356,7 @@ func (d *distcp) walkSource(ctx context.Context, p copyPair, contentsOnly bool) 
 	return nil
 }
 
-// markTargetsForDeletion marks for deletion the entries of a target directory that its source
-// lacks.
+// markTargetsForDeletion schedules target paths that have no source for removal by distcp -delete.
 func (d *distcp) markTargetsForDeletion(existing map[string]*pathItem) {
 	for _, it := range existing {
 		if d.temp != nil && it.path == d.temp.path {
@@ -459,7 +460,7 @@ func (d *distcp) deleteExtraneousTargets(ctx context.Context) error {
 	return nil
 }
 
-// tempPathForAtomicCopy returns the temporary path into which -atomic copies.
+// tempPathForAtomicCopy returns the path that distcp -atomic copies to before the final rename.
 func (d *distcp) tempPathForAtomicCopy(ctx context.Context) (*pathItem, error) {
 	name := "._WIP_" + baseName(d.target.path) + rand.Text()[:8]
 	dir := parentPath(d.target.path)

@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// distcp -pe preserves erasure coding policies. Without -pe, a copy inherits its directory's
-// policy, and -pr does not give it the striped source's replication factor of 1.
+// distcp -pe preserves erasure coding policies; without it, a copy inherits its directory's policy.
+// Preserving replication (-pr) must not copy a striped file's nominal replication factor of 1.
 func TestDistCpPreservesECPolicies(t *testing.T) {
 	const xor = "XOR-2-1-1024k"
 	ctx := t.Context()

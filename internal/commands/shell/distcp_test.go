@@ -41,9 +41,8 @@ func runDistCp(ctx context.Context, args ...string) (code int, out, errOut strin
 // TestDistCpLayoutMatchesHadoop checks that the copied tree and the exit code match those recorded
 // from Hadoop's distcp.
 //
-// If DISTCP_ORACLE names a command for Hadoop's tools, the test runs Hadoop's distcp instead, and
-// -update records its results; see interop's TestDistCpMatchesGoldenTrees. DISTCP_STEP=n runs only
-// every nth case.
+// To record new results, set $DISTCP_ORACLE to a command that runs Hadoop's tools and pass the test
+// flag -update; see interop's TestDistCpMatchesGoldenTrees. DISTCP_STEP=n runs only every nth case.
 func TestDistCpLayoutMatchesHadoop(t *testing.T) {
 	run := func(args []string) int {
 		code, _, _ := runDistCp(t.Context(), args...)
@@ -172,7 +171,7 @@ func TestDistCpDeleteToleratesVanishedFiles(t *testing.T) {
 	require.NoFileExists(t, dir+"/extra")
 }
 
-// slowFS is a local file system in which the first reader of the file "slow" blocks.
+// slowFS is a local file system that hangs the first attempt to read the file named "slow".
 type slowFS struct {
 	localFS
 	opened atomic.Int32
@@ -196,7 +195,7 @@ func (f *slowFS) open(ctx context.Context, path string, verify bool) (fileReader
 	return in, err
 }
 
-// A copy that hangs is overtaken by a speculative second copy.
+// If a file copy hangs, distcp starts a speculative second copy, which finishes in its place.
 func TestDistCpSpeculativeCopyOvertakesHungCopy(t *testing.T) {
 	dir := t.TempDir()
 	writeLocalFileTree(t, dir, map[string]string{"S/slow": "slow but whole", "S/quick": strings.Repeat("quick", 1000)})

@@ -14,7 +14,7 @@ type usageReporter interface {
 	diskUsage(ctx context.Context, path string) (dfs.FsStats, error)
 }
 
-// contentSummary returns the counts and sizes of the subtree at the item's path.
+// contentSummary returns the file and directory counts and the total size of the path's subtree.
 func (it *pathItem) contentSummary(ctx context.Context) (*dfs.ContentSummary, error) {
 	m, err := requireFileSystemFeature[usageReporter](it, "content summaries")
 	if err != nil {

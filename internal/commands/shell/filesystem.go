@@ -36,7 +36,7 @@ type fileSystem interface {
 	setTimes(ctx context.Context, path string, mtime, atime int64) error
 }
 
-// schemes maps URI schemes to the functions that open their file systems, without connecting.
+// schemes maps each URI scheme to the constructor of its file system, which connects lazily.
 var schemes = map[string]func(e *cli.Env, authority string) (fileSystem, error){
 	"file": func(e *cli.Env, _ string) (fileSystem, error) { return &localFS{dir: e.Dir}, nil },
 	"hdfs": openHDFS,
@@ -45,8 +45,8 @@ var schemes = map[string]func(e *cli.Env, authority string) (fileSystem, error){
 	"swebhdfs": openSWebHDFS,
 }
 
-// requireFileSystemFeature returns the item's file system as the optional interface T, or an error
-// saying that the feature is not supported.
+// requireFileSystemFeature returns a path's file system as the optional interface T. If the file
+// system does not implement T, the error says that featureName is not supported.
 func requireFileSystemFeature[T any](it *pathItem, featureName string) (T, error) {
 	f, ok := it.fs.(T)
 	if !ok {
@@ -127,9 +127,9 @@ func errorMessage(err error) string {
 	return cli.ErrorMessage(err)
 }
 
-// getFileSystem returns the file system for a scheme and authority; empty parts come from the
-// default file system. Instances are cached per command, so two paths are on the same file system
-// if their fileSystem values are equal.
+// getFileSystem returns the file system for a URI scheme and authority. If either is empty, it is
+// taken from the default file system. Results are cached for the duration of the command, so they
+// can be compared with ==.
 func (sh *shell) getFileSystem(scheme, authority string) (fileSystem, error) {
 	def, err := sh.DefaultURI()
 	if err != nil && scheme == "" { // only a path without a scheme needs the default file system

@@ -16,10 +16,10 @@ var findCommand = &command{
 	run: runFind,
 }
 
-// findTerm is one term of a -find expression.
+// findTerm evaluates one test or action of the -find command, such as -name or -print, on a path.
 type findTerm func(it *pathItem) (bool, error)
 
-// runFind implements -find. Unlike the options of other commands, its expression follows the paths.
+// runFind implements -find. Its arguments are the paths, followed by the search expression.
 func runFind(ctx context.Context, sh *shell, args []string) error {
 	if len(args) == 0 {
 		return cli.Usagef("Not enough arguments: expected 1 but got 0")
@@ -61,8 +61,8 @@ func runFind(ctx context.Context, sh *shell, args []string) error {
 	return sh.forEachExistingPath(ctx, paths, visit)
 }
 
-// parseFindExpression parses the terms of a -find expression. prints is true if a term prints,
-// which disables the implicit -print.
+// parseFindExpression parses the tests and actions of a -find expression. prints is true if there
+// is an explicit print action, which disables the implicit -print.
 func (sh *shell) parseFindExpression(args []string) (terms []findTerm, prints, depthFirst bool, err error) {
 	needTerm := false
 	for len(args) > 0 {
@@ -98,7 +98,7 @@ func (sh *shell) parseFindExpression(args []string) (terms []findTerm, prints, d
 	return terms, prints, depthFirst, nil
 }
 
-// newFindPrintTerm returns a term that prints the path followed by end, and is always true.
+// newFindPrintTerm returns the -find action that prints each path and the given terminator.
 func (sh *shell) newFindPrintTerm(end string) findTerm {
 	return func(it *pathItem) (bool, error) {
 		_, err := fmt.Fprint(sh.out, it.String(), end)
@@ -106,7 +106,7 @@ func (sh *shell) newFindPrintTerm(end string) findTerm {
 	}
 }
 
-// newFindNameTerm returns a term that matches the base name against a glob.
+// newFindNameTerm returns the -find test that matches a path's base name against a glob.
 func newFindNameTerm(pattern string, ignoreCase bool) (findTerm, error) {
 	if ignoreCase {
 		pattern = strings.ToLower(pattern)

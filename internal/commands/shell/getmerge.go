@@ -70,7 +70,7 @@ func runGetmerge(ctx context.Context, sh *shell, args []string) error {
 	return err
 }
 
-// isRegularFile reports whether a local path is a regular file, unlike /dev/stdout or a symlink.
+// isRegularFile reports whether a local path is a regular file. It does not follow symlinks.
 func isRegularFile(path string) bool {
 	info, err := os.Lstat(cli.ToOSPath(path))
 	return err == nil && info.Mode().IsRegular()

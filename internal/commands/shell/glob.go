@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/commands/cli/glob"
 )
 
-// expandGlob returns the paths that match arg, in path order. A missing path without wildcards
-// yields an item with a nil stat; a glob without matches is an error.
+// expandGlob returns the sorted paths that match arg. A glob without matches is an error. A path
+// without wildcards is returned even if it does not exist, with a nil file status.
 func (sh *shell) expandGlob(ctx context.Context, arg string) ([]*pathItem, error) {
 	items, err := sh.matchGlob(ctx, arg)
 	if err == nil && len(items) == 0 {
@@ -45,7 +45,8 @@ func (sh *shell) matchGlob(ctx context.Context, arg string) ([]*pathItem, error)
 	return items, nil
 }
 
-// formatGlobMatchForDisplay formats a glob match like its pattern: as a URI, absolute or relative.
+// formatGlobMatchForDisplay returns a matched path in the form in which the user typed the glob: as
+// a URI, an absolute path or a relative path.
 func formatGlobMatchForDisplay(f fileSystem, pattern cli.URI, it *pathItem) cli.URI {
 	switch {
 	case pattern.Scheme != "":

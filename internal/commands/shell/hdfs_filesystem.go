@@ -94,7 +94,7 @@ func (f *hdfsFS) create(ctx context.Context, path string, opt createOptions) (io
 		ECPolicy: opt.ecPolicy, Replicated: opt.replicated,
 	}
 	if opt.lazyPersist {
-		o.Replication = 1 // lazy persist uses a single in-memory replica
+		o.Replication = 1 // a LAZY_PERSIST file has a single replica, in memory
 	}
 	w, err := f.c.Create(ctx, path, o)
 	if errors.Is(err, client.ErrUnevenBlock) {
@@ -228,7 +228,7 @@ func (f *hdfsFS) compositeCRC(ctx context.Context, path string) (dfs.ChecksumTyp
 	return kind, binary.BigEndian.Uint32(s.Value), nil
 }
 
-// errCiphertext means that the DataNodes' checksum covers an encrypted file's ciphertext.
+// errCiphertext means that a file is encrypted, so DataNodes cannot checksum its plaintext.
 var errCiphertext = errors.New("the checksum covers encrypted data")
 
 // renameOverwriting atomically renames src to dst, overwriting dst if it exists.

@@ -41,12 +41,12 @@ func isCRCFile(name string) bool {
 	return strings.HasPrefix(name, ".") && strings.HasSuffix(name, ".crc") && len(name) > 5
 }
 
-// crcFilePath returns the path of the checksum file for an operating system path.
+// crcFilePath returns the path of the .NAME.crc checksum file that belongs to a local file.
 func crcFilePath(path string) string {
 	return filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".crc")
 }
 
-// stat follows symbolic links, as list does, because the shell has no notion of links.
+// stat returns a local file's status. It follows symlinks, as the shell has no notion of them.
 func (l *localFS) stat(_ context.Context, path string) (*dfs.FileStatus, error) {
 	info, err := os.Stat(cli.ToOSPath(path))
 	if errors.Is(err, syscall.ENOTDIR) {
@@ -63,7 +63,7 @@ func (l *localFS) stat(_ context.Context, path string) (*dfs.FileStatus, error) 
 	return st, nil
 }
 
-// toFileStatus converts the FileInfo of the operating system path name to a FileStatus.
+// toFileStatus converts a local file's FileInfo to an HDFS FileStatus.
 func (l *localFS) toFileStatus(name string, info fs.FileInfo) *dfs.FileStatus {
 	st := &dfs.FileStatus{
 		Type:        dfs.TypeFile,
@@ -153,7 +153,8 @@ func (l *localFS) contentSummary(ctx context.Context, path string) (*dfs.Content
 	return sum, nil
 }
 
-// create creates a local file and removes its stale .crc file, which Hadoop's shell would check.
+// create creates a local file. It removes any old .crc checksum file, which would make Hadoop's
+// shell report the new file as corrupt.
 func (l *localFS) create(_ context.Context, path string, opt createOptions) (io.WriteCloser, error) {
 	path = cli.ToOSPath(path)
 	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
@@ -265,7 +266,7 @@ func (l *localFS) chown(_ context.Context, path, owner, group string) error {
 }
 
 func (l *localFS) setTimes(_ context.Context, path string, mtime, atime int64) error {
-	var m, a time.Time // a zero time is left unchanged
+	var m, a time.Time // os.Chtimes leaves a timestamp unchanged if given the zero Time
 	if mtime >= 0 {
 		m = time.UnixMilli(mtime)
 	}

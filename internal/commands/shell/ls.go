@@ -37,7 +37,8 @@ var lsrCommand = &command{
 	},
 }
 
-// runLs implements -ls. It lists the contents of directories, or with -d only the directories.
+// runLs implements -ls. It lists the contents of directories, or with -d the directories
+// themselves.
 func runLs(ctx context.Context, sh *shell, args []string) error {
 	f := cli.Flags{Max: -1, Names: []string{"C", "d", "h", "q", "R", "r", "t", "S", "u", "e"}}
 	args, err := f.Parse(args)
@@ -102,7 +103,7 @@ func (l *lister) listDir(ctx context.Context, dir *pathItem) error {
 	return nil
 }
 
-// compareForSorting orders items by time, size or path, reversed with -r.
+// compareForSorting orders the entries of an -ls listing by time, size or path; -r reverses it.
 func (l *lister) compareForSorting(a, b *pathItem) int {
 	var c int
 	switch {
@@ -126,7 +127,7 @@ func (l *lister) timeToDisplay(it *pathItem) int64 {
 	return it.stat.ModTime
 }
 
-// printItems prints items with common column widths, descending into directories with -R.
+// printEntries prints -ls lines in aligned columns. With -R it also lists subdirectories.
 func (l *lister) printItems(ctx context.Context, items []*pathItem) error {
 	l.policy = 0 // recompute the width of the EC policy column for each batch of lines
 	for _, it := range items {
@@ -146,7 +147,7 @@ func (l *lister) printItems(ctx context.Context, items []*pathItem) error {
 	})
 }
 
-// printItemLine prints the listing line for one item.
+// printEntry prints the -ls line for one file or directory.
 func (l *lister) printItemLine(it *pathItem) error {
 	name := it.String()
 	if l.maskNames && !l.pathOnly || l.terminal {
@@ -188,7 +189,8 @@ func (l *lister) printItemLine(it *pathItem) error {
 	b.WriteString(formatListTime(l.timeToDisplay(it), l.sh.zone) + " ")
 	line := b.String()
 	if l.terminal {
-		line = maskUnprintable(line) // owner and group names may contain escape sequences too
+		// mask the whole line: owner and group names may hold terminal escapes too.
+		line = maskUnprintable(line)
 	}
 	_, err := l.sh.out.WriteString(line + name + "\n")
 	return err

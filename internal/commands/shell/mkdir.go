@@ -12,7 +12,8 @@ var mkdirCommand = &command{
 	run:  runMkdir,
 }
 
-// runMkdir implements -mkdir. Without -p it checks that the parent exists, as the RPC does not.
+// runMkdir implements -mkdir. Without -p it first checks that the parent exists, because the mkdirs
+// RPC would create it.
 func runMkdir(ctx context.Context, sh *shell, args []string) error {
 	f := cli.Flags{Min: 1, Max: -1, Names: []string{"p"}}
 	args, err := f.Parse(args)

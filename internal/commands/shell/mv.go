@@ -29,7 +29,7 @@ func runMv(ctx context.Context, sh *shell, args []string) error {
 		if err != nil {
 			return err
 		}
-		// Check both paths first, because a failed HDFS rename returns only false.
+		// Check for common errors first, because a failed HDFS rename does not say why it failed.
 		if src.fs != target.fs {
 			return &pathError{path: src.String(), reason: "Does not match target filesystem"}
 		}

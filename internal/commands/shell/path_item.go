@@ -34,7 +34,7 @@ func (it *pathItem) qualifiedPath() string {
 func (it *pathItem) isDir() bool  { return it.stat != nil && it.stat.Type == dfs.TypeDirectory }
 func (it *pathItem) isFile() bool { return it.stat != nil && it.stat.Type == dfs.TypeFile }
 
-// newPathItem returns an item for a path on f without looking it up, so its stat is nil.
+// newPathItem returns a pathItem for a path on file system f, without fetching its file status.
 func newPathItem(f fileSystem, pathArg string) (*pathItem, error) {
 	u := cli.SplitURI(pathArg)
 	p, err := cli.ParsePath(pathArg)
@@ -44,7 +44,7 @@ func newPathItem(f fileSystem, pathArg string) (*pathItem, error) {
 	return &pathItem{fs: f, typed: u, path: cli.JoinPath(f.homeDirectory(), p.Path)}, nil
 }
 
-// refreshStatus reloads the item's status from the file system.
+// refreshStatus fetches the path's file status again.
 func (it *pathItem) refreshStatus(ctx context.Context) error {
 	stat, err := it.fs.stat(ctx, it.path)
 	it.stat = nil
@@ -57,7 +57,7 @@ func (it *pathItem) refreshStatus(ctx context.Context) error {
 	return err
 }
 
-// resolvePath looks up a path argument without glob expansion.
+// resolvePath finds the file system and file status of a path argument. It does not expand globs.
 func (sh *shell) resolvePath(ctx context.Context, pathArg string) (*pathItem, error) {
 	p, err := cli.ParsePath(pathArg)
 	if err != nil {
@@ -70,7 +70,8 @@ func (sh *shell) resolvePath(ctx context.Context, pathArg string) (*pathItem, er
 	return lookupPathItem(ctx, f, pathArg)
 }
 
-// lookupPathItem returns the item for a path on f. A missing path is not an error.
+// lookupPathItem fetches the file status of a path on file system f. If the path does not exist,
+// the result has a nil status and there is no error.
 func lookupPathItem(ctx context.Context, f fileSystem, pathArg string) (*pathItem, error) {
 	it, err := newPathItem(f, pathArg)
 	if err != nil {
@@ -95,13 +96,14 @@ func (sh *shell) resolveLocalPath(ctx context.Context, pathArg string) (*pathIte
 	return lookupPathItem(ctx, f, u.Path)
 }
 
-// expandLocalPath resolves a local path argument to a single item, without glob expansion.
+// expandLocalPath looks up a local path and returns it as a one-element list. Globs are not
+// expanded.
 func (sh *shell) expandLocalPath(ctx context.Context, arg string) ([]*pathItem, error) {
 	it, err := sh.resolveLocalPath(ctx, arg)
 	return []*pathItem{it}, err
 }
 
-// childURI returns the displayed path of the directory entry with the given name.
+// childURI returns the path to show the user for the named child of this directory.
 func (it *pathItem) childURI(base string) cli.URI {
 	u := it.typed
 	if it.String() == "." {
@@ -119,8 +121,8 @@ func (it *pathItem) lookupRelativePath(ctx context.Context, rel string) (*pathIt
 	return lookupPathItem(ctx, it.fs, it.childURI(rel).String())
 }
 
-// lookupChildWithSameName looks up the entry of this directory whose name is the last path
-// component of the given item.
+// lookupChildWithSameName looks up the child of this directory that has the same base name as the
+// other path. For directory /d and path /a/f, that is /d/f.
 func (it *pathItem) lookupChildWithSameName(ctx context.Context, other *pathItem) (*pathItem, error) {
 	if it.stat == nil {
 		return nil, notFoundError(it.String())
@@ -131,13 +133,14 @@ func (it *pathItem) lookupChildWithSameName(ctx context.Context, other *pathItem
 	return lookupPathItem(ctx, it.fs, it.childURI(baseName(other.path)).String())
 }
 
-// newChildWithSameName is like lookupChildWithSameName, but skips the lookup. It is for directories
-// known to be empty.
+// newChildWithSameName returns the path in this directory that has the same base name as the other
+// path. It fetches no file status, so use it only if the directory is known to be empty.
 func (it *pathItem) newChildWithSameName(_ context.Context, other *pathItem) (*pathItem, error) {
 	return newPathItem(it.fs, it.childURI(baseName(other.path)).String())
 }
 
-// listChildren returns a directory's entries, displayed below the path that the user typed.
+// listChildren returns a directory's entries. Their display paths start with the directory's path
+// as the user typed it.
 func (it *pathItem) listChildren(ctx context.Context) ([]*pathItem, error) {
 	if it.stat == nil {
 		return nil, notFoundError(it.String())
@@ -171,7 +174,7 @@ func (it *pathItem) parentExists(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// requireParent returns an error unless the directory that would contain the item exists.
+// requireParent returns an error unless the path's parent directory exists.
 func (it *pathItem) requireParent(ctx context.Context) error {
 	ok, err := it.parentExists(ctx)
 	if err == nil && !ok {
@@ -180,8 +183,8 @@ func (it *pathItem) requireParent(ctx context.Context) error {
 	return err
 }
 
-// endsInSlashOrDot reports whether the typed path can only name a directory. A copy to "x/" always
-// goes into x, and fails if x does not exist.
+// endsInSlashOrDot reports whether the user typed the path in a form that must name a directory,
+// such as "x/" or "x/.". A copy to such a path fails if x does not exist.
 func (it *pathItem) endsInSlashOrDot() bool {
 	switch baseName(it.typed.Path) {
 	case "", ".", "..":

@@ -62,7 +62,7 @@ func lastCommonSlash(cwd, target string, targetIsDir bool) int {
 	return last
 }
 
-// pathSortKey returns the key by which Hadoop's shell sorts paths: a Java URI's encoded path.
+// pathSortKey percent-encodes p as java.net.URI does. Hadoop's shell sorts paths in this form.
 func pathSortKey(p string) string {
 	if strings.IndexFunc(p, needsURIEscape) < 0 {
 		return p

@@ -35,7 +35,7 @@ func runRm(ctx context.Context, sh *shell, args []string) error {
 	}
 	recursive, expand := f.Given["r"] || f.Given["R"], sh.expandGlob
 	if f.Given["f"] {
-		expand = sh.matchGlob // an unmatched glob is not an error with -f
+		expand = sh.matchGlob // with rm -f, a glob without matches is not an error
 	}
 	items, err := sh.expandArgs(ctx, args, expand)
 	if err != nil {
@@ -105,7 +105,8 @@ var rmdirCommand = &command{
 	run:  runRmdir,
 }
 
-// runRmdir implements -rmdir. It checks emptiness itself, for the same error on all file systems.
+// runRmdir implements -rmdir. It checks that the directory is empty before removing it, so that the
+// error message is the same on all file systems.
 func runRmdir(ctx context.Context, sh *shell, args []string) error {
 	f := cli.Flags{Min: 1, Max: -1, Names: []string{"-ignore-fail-on-non-empty"}}
 	args, err := f.Parse(args)

@@ -38,7 +38,7 @@ func runSetrep(ctx context.Context, sh *shell, args []string) error {
 	if n < 1 {
 		return cli.Usagef("replication must be >= 1")
 	}
-	var changed []*pathItem // files to wait for with -w
+	var changed []*pathItem // files whose replication setrep -w must wait for
 	set := func(it *pathItem) error {
 		if !it.isFile() {
 			return nil
@@ -70,8 +70,8 @@ func runSetrep(ctx context.Context, sh *shell, args []string) error {
 	return nil
 }
 
-// waitForReplicas polls until each block of a file has want replicas. The NameNode responds to
-// setReplication immediately and replicates later.
+// waitForReplicas polls until each block of a file has the wanted number of replicas. The NameNode
+// responds to setReplication immediately and replicates later.
 func (sh *shell) waitForReplicas(ctx context.Context, it *pathItem, want int) error {
 	if p, ok := dfs.PolicyByID(it.stat.StoragePolicy); ok && p.ParityGroupSize() > 0 {
 		sh.warn(fmt.Sprintf("%s has the policy %s, which ignores the replication factor: there is nothing to wait for", it, p.Name))

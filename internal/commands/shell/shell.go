@@ -17,13 +17,14 @@ import (
 
 // command describes one shell command.
 type command struct {
-	name       string // command name without the leading dash
-	args       string // argument synopsis
-	help       string
-	rawOutput  bool   // do not mask control characters in the command's output
-	replacedBy string // set for deprecated commands, which usage omits
-	// run receives the arguments after the name. A usage error prints the usage; any other error is
-	// printed and makes the exit code 1.
+	name      string // command name without the leading dash
+	args      string // argument synopsis
+	help      string
+	rawOutput bool // do not mask control characters in the command's output
+	// Replacement of a deprecated command; if set, the usage text omits the command.
+	replacedBy string
+	// run executes the command with the arguments that follow its name. If it returns a usage
+	// error, the shell prints the usage. Any other error is printed and causes exit code 1.
 	run func(ctx context.Context, sh *shell, args []string) error
 }
 
@@ -66,7 +67,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 // reportUnknownCommand prints an unknown-command error and returns the exit code. missingDash means
-// that the command exists with a leading dash.
+// that the user only forgot the dash, as in "ls" for "-ls".
 func (sh *shell) reportUnknownCommand(name string, missingDash bool) int {
 	near := ""
 	if c := cli.ClosestMatch(strings.TrimPrefix(name, "-"), CommandNames()); c != "" && !missingDash {
@@ -167,11 +168,11 @@ func (sh *shell) close() {
 	}
 }
 
-// argExpander resolves an argument to the paths that it names.
+// argExpander converts a command-line argument, such as a glob, to the paths that it names.
 type argExpander func(ctx context.Context, arg string) ([]*pathItem, error)
 
-// expandArgs resolves all arguments before the command processes any, as Hadoop does. An argument
-// that fails to resolve is reported and skipped.
+// expandArgs converts all arguments to paths up front, as Hadoop's shell does. If an argument
+// cannot be resolved, it prints the error and skips that argument.
 func (sh *shell) expandArgs(ctx context.Context, args []string, expand argExpander) ([]*pathItem, error) {
 	var items []*pathItem
 	for _, arg := range args {
@@ -233,7 +234,7 @@ func requireExistingPath(f func(*pathItem) error) func(*pathItem) error {
 	}
 }
 
-// walkTree calls f for an item and, if recursive, for all its descendants in preorder.
+// walkTree calls f for a path and, if recursive is set, for all its descendants in preorder.
 func (sh *shell) walkTree(ctx context.Context, it *pathItem, recursive bool, f func(*pathItem) error) error {
 	if err := f(it); err != nil || !recursive || !it.isDir() {
 		return err
@@ -250,8 +251,8 @@ func (sh *shell) forEachChild(ctx context.Context, dir *pathItem, f func(*pathIt
 	return sh.forEachPathItem(ctx, items, f)
 }
 
-// startProgressMeter starts a progress meter for reading all of items, and returns a function that
-// stops it. The total size is computed in the background.
+// startProgressMeter starts a progress bar for reading the given files and directories, and returns
+// a function that stops it. Their total size is computed in the background.
 func (sh *shell) startProgressMeter(ctx context.Context, items []*pathItem) (stopMeter func()) {
 	sh.meter = sh.NewProgressMeter()
 	if sh.meter == nil {
@@ -266,7 +267,7 @@ func (sh *shell) startProgressMeter(ctx context.Context, items []*pathItem) (sto
 			}
 			sum, err := it.contentSummary(ctx)
 			if err != nil {
-				return // without the total size, the meter shows no percentage
+				return // without the total size, the progress bar just shows no percentage
 			}
 			sh.meter.AddTotal(sum.Files, sum.Length, false)
 		}

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// runLocalShell runs fs on the local file system and returns its exit code and output.
+// runLocalShell runs a shell command on the local file system and returns its exit code and output.
 func runLocalShell(t *testing.T, stdin string, args ...string) (code int, out, errOut string) {
 	t.Helper()
 	var o, e bytes.Buffer

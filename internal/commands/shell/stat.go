@@ -39,7 +39,7 @@ func runStat(ctx context.Context, sh *shell, args []string) error {
 	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error { return sh.walkTree(ctx, it, recursive, show) })
 }
 
-// formatStat expands the % directives in format with the item's status.
+// formatStat expands the % directives of a -stat format string with a path's file status.
 func formatStat(format string, it *pathItem) string {
 	st := it.stat
 	var b strings.Builder
@@ -126,7 +126,8 @@ func runTest(ctx context.Context, sh *shell, args []string) error {
 	})
 }
 
-// evalTestFlag evaluates one flag of -test for the item. Every test is false for a missing path.
+// evalTestFlag evaluates a condition of the -test command, such as -d, for the path. Every
+// condition is false if the path does not exist.
 func (it *pathItem) evalTestFlag(ctx context.Context, flag string) (bool, error) {
 	if it.stat == nil {
 		return false, nil
@@ -153,8 +154,8 @@ type accessChecker interface {
 	checkAccess(ctx context.Context, path string, want dfs.Access) error
 }
 
-// canAccess asks the file system whether the user has the wanted access. The mode is not enough,
-// because of ACLs and superusers.
+// canAccess asks the file system whether the user has the wanted access to the path. Checking the
+// permission bits locally would overlook ACLs and superusers.
 func (it *pathItem) canAccess(ctx context.Context, want dfs.Access) (bool, error) {
 	c, ok := it.fs.(accessChecker)
 	if !ok {

@@ -74,7 +74,7 @@ func runTouch(ctx context.Context, sh *shell, args []string) error {
 			}
 		}
 		mtime, atime := at.UnixMilli(), at.UnixMilli()
-		switch { // a negative time is left unchanged
+		switch { // pass -1 for the timestamp that must stay unchanged
 		case f.Given["a"] && !f.Given["m"]:
 			mtime = -1
 		case f.Given["m"] && !f.Given["a"]:

@@ -81,7 +81,7 @@ func (sh *shell) moveToTrash(ctx context.Context, it *pathItem) (bool, error) {
 	return true, nil
 }
 
-// effectiveTrashInterval returns the server's trash interval or, if that is 0, the configured one.
+// effectiveTrashInterval returns the NameNode's trash interval or, if that is 0, the client's.
 func (sh *shell) effectiveTrashInterval(ctx context.Context, t trashFileSystem) (time.Duration, error) {
 	d, err := t.trashInterval(ctx)
 	if err != nil || d > 0 {
@@ -119,7 +119,7 @@ var expungeCommand = &command{
 const checkpointLayout = "060102150405"
 
 // runExpunge implements -expunge. It deletes the trash checkpoints older than the trash interval
-// and turns Current into a new checkpoint, as the NameNode also does periodically.
+// and turns .Trash/Current into a new checkpoint, as the NameNode also does periodically.
 func runExpunge(ctx context.Context, sh *shell, args []string) error {
 	flags := cli.Flags{Max: 1, Names: []string{"immediate"}, Valued: []string{"fs"}}
 	if _, err := flags.Parse(args); err != nil {

@@ -136,7 +136,7 @@ func (w *webHDFSFileSystem) setTimes(ctx context.Context, path string, mtime, at
 	return w.c.CallOpWithoutResult(ctx, "PUT", path, "SETTIMES", url.Values{"modificationtime": {fmt.Sprint(max(mtime, -1))}, "accesstime": {fmt.Sprint(max(atime, -1))}})
 }
 
-// webHDFSFile is a file read over WebHDFS. One request streams from pos until the next Seek.
+// webHDFSFile reads a file over WebHDFS. Sequential reads share one HTTP request until a Seek.
 type webHDFSFile struct {
 	fs   *webHDFSFileSystem
 	ctx  context.Context

@@ -12,7 +12,7 @@ import (
 	"redoubt/dfs"
 )
 
-// The optional file system capabilities that WebHDFS supports.
+// This file implements optional file system features, such as ACLs and snapshots, for WebHDFS.
 
 func (w *webHDFSFileSystem) checkAccess(ctx context.Context, path string, want dfs.Access) error {
 	return w.c.CallOpWithoutResult(ctx, "GET", path, "CHECKACCESS", url.Values{"fsaction": {want.RWXString()}})

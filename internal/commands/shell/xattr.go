@@ -21,8 +21,8 @@ type xattrFileSystem interface {
 	removeXAttr(ctx context.Context, path, name string) error
 }
 
-// extractBoolFlag removes a valueless option from the arguments before "--". The option may follow
-// the paths, as Hadoop's xattr commands allow.
+// extractBoolFlag removes an option without a value from args, not looking past "--". The option
+// may follow the paths, as Hadoop's xattr commands allow.
 func extractBoolFlag(args []string, option string) (rest []string, given bool) {
 	for i, a := range args {
 		if a == "--" {
@@ -53,7 +53,7 @@ var getfattrCommand = &command{
 	run: runGetfattr,
 }
 
-// runGetfattr implements -getfattr. With -n it fails for a path that lacks the attribute.
+// runGetfattr implements -getfattr. It fails if a path lacks the attribute requested with -n.
 func runGetfattr(ctx context.Context, sh *shell, args []string) error {
 	args, name, named, err := cli.ExtractOptionValue(args, "-n")
 	if err != nil {
@@ -96,7 +96,8 @@ func runGetfattr(ctx context.Context, sh *shell, args []string) error {
 	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error { return sh.walkTree(ctx, it, recursive, show) })
 }
 
-// fetchXAttrs returns an item's named attribute, or all attributes in the order of Hadoop's shell.
+// fetchXAttrs returns the named extended attribute of a path. If all is true, it returns every
+// attribute, in the order in which Hadoop's shell prints them.
 func (it *pathItem) fetchXAttrs(ctx context.Context, name string, all bool) ([]dfs.XAttr, error) {
 	if all {
 		k, err := requireFileSystemFeature[xattrFileSystem](it, "extended attributes")
@@ -117,7 +118,8 @@ func (it *pathItem) fetchXAttrs(ctx context.Context, name string, all bool) ([]d
 	return k.getXAttrs(ctx, it.path, name)
 }
 
-// valueFormats maps the encodings of -e to formatters. As in Java, invalid UTF-8 becomes U+FFFD.
+// xattrValueFormatters holds a formatter for each encoding that getfattr -e accepts. As in Java,
+// invalid UTF-8 becomes U+FFFD.
 var valueFormats = map[string]func(v []byte) string{
 	"text":   func(v []byte) string { return `"` + string([]rune(string(v))) + `"` },
 	"hex":    func(v []byte) string { return "0x" + hex.EncodeToString(v) },
@@ -192,7 +194,7 @@ func runSetfattr(ctx context.Context, sh *shell, args []string) error {
 	})
 }
 
-// parseXAttrValue decodes plain or quoted text, hex after 0x, or base64 after 0s.
+// parseXAttrValue decodes plain or quoted text, hex (prefix "0x") or base64 (prefix "0s").
 func parseXAttrValue(text string) ([]byte, error) {
 	if len(text) < 2 {
 		return []byte(text), nil

@@ -21,7 +21,8 @@ import (
 	"redoubt/vfs"
 )
 
-// clusterInfo is the JSON in the --json output and the ready file. Never remove a field.
+// clusterInfo describes a running minicluster in the --json output and in the file that signals
+// readiness. Other programs parse it, so never remove a field.
 type clusterInfo struct {
 	URI  string `json:"uri"`  // cluster URI; with HA, clients also need the site files
 	Host string `json:"host"` // host of the NameNode's RPC address
@@ -36,7 +37,9 @@ type clusterInfo struct {
 	DataNodes []string `json:"datanodes"` // data transfer host:port of each DataNode
 	ReadyMS   int64    `json:"ready_ms"`  // startup duration in milliseconds
 
-	Env []string `json:"env,omitempty"` // environment variables for Kerberos as the superuser, if secure
+	// Env holds the environment variables with which a client of a Kerberos cluster authenticates
+	// as the superuser.
+	Env []string `json:"env,omitempty"`
 }
 
 func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Duration) (d clusterInfo, err error) {
@@ -58,8 +61,8 @@ func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Dura
 	return d, err
 }
 
-// announceReady tells the user that the cluster is ready, through files and standard output as the
-// flags request. It writes the files first.
+// announceReady reports that the minicluster is ready. It writes any files that the command line
+// requested, and then prints to standard output.
 func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.Cluster, startupTime time.Duration) error {
 	if !o.noHome {
 		if err := c.MakeHome(ctx); err != nil {
@@ -98,7 +101,8 @@ func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.
 	switch {
 	case o.json:
 		_, err = e.Stdout.Write(line)
-	// Print the banner only if there is no child command, whose output it would mix with.
+	// Skip the startup banner if the user gave a command to run, to keep that command's output
+	// clean.
 	case len(o.command) == 0:
 		fmt.Fprintf(e.Stdout, "ready in %d ms: %s %s\n", d.ReadyMS, d.URI, cmp.Or(d.HTTP, "http://-"))
 		o.printNextSteps(e.Stdout, c, &d)
@@ -106,8 +110,8 @@ func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.
 	return err
 }
 
-// warnIfSecurityFlagsOmitted warns if the data directory was used with --secure or --kms before but
-// this run omits the flag. The directory does not remember flags.
+// warnIfSecurityFlagsOmitted warns if a minicluster is restarted on a data directory without the
+// --secure or --kms flag that it had before. These flags must be repeated at every start.
 func (o *options) warnIfSecurityFlagsOmitted(w io.Writer, dir string) {
 	used := func(name string) bool {
 		_, err := os.Stat(filepath.Join(dir, name))

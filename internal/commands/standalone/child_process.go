@@ -31,7 +31,7 @@ func (o *options) runChildCommand(ctx context.Context, e *cli.Env, c *minicluste
 		return 0, err
 	}
 	cmd := exec.CommandContext(ctx, resolveCommandPath(o.command[0]), o.command[1:]...)
-	// Pass the underlying files so that the command still sees a terminal.
+	// Pass the unwrapped stdout and stderr, so that the child process can detect a terminal.
 	cmd.Stdout = cli.UnfilteredWriter(program.UncheckedOutput(e.Stdout))
 	cmd.Stderr = cli.UnfilteredWriter(e.Stderr)
 	cmd.Stdin = e.Stdin
@@ -55,7 +55,7 @@ func (o *options) runChildCommand(ctx context.Context, e *cli.Env, c *minicluste
 }
 
 // appendExecutableDirToPath appends this program's directory to a PATH value, so that a child
-// command finds fs even if fs is not installed. As the last entry it shadows nothing.
+// process finds the fs program even if it is not installed. Existing entries take precedence.
 func appendExecutableDirToPath(path string) string {
 	self, err := os.Executable()
 	if err != nil {
@@ -64,8 +64,8 @@ func appendExecutableDirToPath(path string) string {
 	return path + string(filepath.ListSeparator) + filepath.Dir(self)
 }
 
-// resolveCommandPath returns name, or its full path if it is found only in this program's
-// directory. This is needed because exec.Command ignores the child's PATH.
+// resolveCommandPath returns the full path of a command that exists only in this program's
+// directory, and any other name unchanged. exec.Command would not search the child's PATH for it.
 func resolveCommandPath(name string) string {
 	_, notFound := exec.LookPath(name)
 	self, err := os.Executable()

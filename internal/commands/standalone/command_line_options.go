@@ -16,7 +16,7 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// options holds the parsed command line of fs minicluster.
+// options holds the parsed arguments of the "fs minicluster" command.
 type options struct {
 	cfg                  minicluster.Config
 	temp, withParent     bool

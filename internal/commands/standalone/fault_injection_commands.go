@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// faultCommandsHelp lists the commands that --commands reads from standard input, one per line.
-// Each gets a one-line response: "ok", or "error: " and the reason.
+// faultCommandsHelp lists the fault injection commands that "fs minicluster --commands" reads from
+// standard input, one per line. Each gets a one-line response: "ok", or "error: " and the reason.
 const faultCommandsHelp = `  kill | stop | start | restart | pause | resume NODE
   disconnect | reconnect NODE (its network)
   unplug | plug NODE (its first disk)
@@ -22,7 +22,7 @@ const faultCommandsHelp = `  kill | stop | start | restart | pause | resume NODE
   settle (wait until all blocks are repaired)
   NODE is nn1, dn1, dn2, ...`
 
-// deprecatedFaultCommands maps the command names of release 0.1.0 to the current ones.
+// deprecatedFaultCommands maps the fault injection commands of release 0.1.0 to their new names.
 var deprecatedFaultCommands = map[string]string{
 	"cut": "disconnect", "mend": "reconnect", "pull": "unplug", "spoil": "corrupt",
 }

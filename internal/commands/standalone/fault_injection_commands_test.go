@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// TestFaultInjectionCommands injects and repairs faults through --commands, and checks that each
-// input line gets one response. The command mend is a deprecated name of reconnect.
+// TestFaultInjectionCommands injects and repairs faults through a minicluster's standard input, and
+// checks that each line gets one response. "mend" is a deprecated alias of "reconnect".
 func TestFaultInjectionCommands(t *testing.T) {
 	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 2}}
 	c := minicluster.Start(t, o.cfg)

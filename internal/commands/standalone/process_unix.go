@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// parentPollInterval is how often the parent process is checked.
+// parentPollInterval is how often to check whether the parent process has exited.
 const parentPollInterval = 100 * time.Millisecond
 
 // cancelOnParentExit returns a context that is canceled when the parent process exits. It polls,
-// because Linux's parent-death signal already fires when the parent's spawning thread exits.
+// because Linux's PR_SET_PDEATHSIG fires as soon as the thread that started this process exits.
 func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, stop := context.WithCancel(ctx)
 	// Catch SIGPIPE, so that logging to a dead parent's pipe does not kill this process before

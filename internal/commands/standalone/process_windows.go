@@ -13,7 +13,7 @@ func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFun
 		stop()
 		return ctx, stop
 	}
-	go func() { // the goroutine exits with the parent process
+	go func() { // this goroutine ends when the parent process exits
 		_, _ = parent.Wait() // wait for the parent to exit; its status is irrelevant
 		stop()
 	}()

@@ -28,7 +28,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if code, done := o.parseArgs(e, args); done {
 		return code
 	}
-	if !signal.Ignored(syscall.SIGHUP) { // under nohup, SIGHUP is ignored and must stay so
+	if !signal.Ignored(syscall.SIGHUP) { // don't handle SIGHUP if it is ignored, as under nohup
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP) // SIGHUP means that the terminal was closed
 		defer stop()

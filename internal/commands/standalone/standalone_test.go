@@ -22,7 +22,7 @@ import (
 	"redoubt/internal/node"
 )
 
-// helperProcessEnv makes the test binary run as fs minicluster.
+// helperProcessEnv is the environment variable that makes the test binary act as "fs minicluster".
 const helperProcessEnv = "REDOUBT_TEST_ACT"
 
 func TestMain(m *testing.M) {
@@ -42,8 +42,8 @@ func runMinicluster(t *testing.T, args ...string) (code int, out, errOut string)
 	return code, o.String(), e.String()
 }
 
-// A child command runs against the cluster, and only the child writes to standard output. The ready
-// file exists while the child runs, and everything is removed afterwards.
+// "fs minicluster" runs a user's command against the cluster and leaves standard output to it. The
+// file that signals readiness exists while the command runs. All files are removed afterwards.
 func TestChildCommandRunsAgainstCluster(t *testing.T) {
 	ready, conf := filepath.Join(t.TempDir(), "ready"), filepath.Join(t.TempDir(), "conf")
 	code, out, errOut := runMinicluster(t, "--ready-file", ready, "--write-conf", conf, "--", "sh", "-c", `cat "$0"; echo $REDOUBT_URI; cat $HADOOP_CONF_DIR/core-site.xml; exit 7`, ready)
@@ -69,7 +69,7 @@ func TestChildCommandRunsAgainstCluster(t *testing.T) {
 	require.Equal(t, 128+9, code, errOut)
 }
 
-// The banner of a secure cluster shows how to switch users without any Kerberos tools installed.
+// A Kerberos minicluster's startup message shows how to switch users without tools such as kinit.
 func TestSecureBannerNeedsNoKinit(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -109,7 +109,7 @@ func TestAdditionalNameNodesListenOnConfiguredPorts(t *testing.T) {
 	require.Contains(t, errOut, "more ports than there are other NameNodes")
 }
 
-// Starting without --secure or --kms in a directory that used them prints a warning.
+// Restarting a minicluster without its earlier --secure or --kms flag prints a warning.
 func TestWarnsIfSecureDataDirIsReusedInsecurely(t *testing.T) {
 	dir := t.TempDir()
 	start := func(flags ...string) string {
@@ -122,7 +122,7 @@ func TestWarnsIfSecureDataDirIsReusedInsecurely(t *testing.T) {
 	require.Regexp(t, `was used with --secure .*\n.* was used with --kms `, start())
 }
 
-// A cluster removes its data when its parent is killed or its terminal is closed.
+// A minicluster removes its data when its parent process is killed or its terminal is closed.
 func TestCleansUpOnParentExitOrHangup(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("needs a Unix shell as the parent")

@@ -14,8 +14,8 @@ import (
 	"redoubt/vfs"
 )
 
-// dumpEditLog prints a log segment record by record. A torn tail is reported but is not an error,
-// since the next startup truncates it.
+// dumpEditLog prints an edit log segment record by record. A torn write at the end is reported but
+// is not an error, since the NameNode truncates it at the next startup.
 func (d *fileDumper) dumpEditLog() error {
 	seg, ok := editlog.ParseSegmentName(d.name)
 	if !ok {

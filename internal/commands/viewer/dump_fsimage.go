@@ -128,7 +128,8 @@ func clusterInfoToPrintValue(c dfs.ClusterInfo) (v printValue) {
 	return v
 }
 
-// recordKindName returns the name of a record's Go type or, for a plain string, of its section.
+// recordKindName returns the label to print for an fsimage record: the name of its Go type, or the
+// section name if the record is a plain string.
 func recordKindName(rec any, section string) string {
 	t := reflect.TypeOf(rec)
 	for t.Kind() == reflect.Pointer {

@@ -16,7 +16,8 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 )
 
-// printValue is a record in generic form for printing: a literal, a list, or ordered named fields.
+// printableValue is an fsimage or edit log value in a form that can be printed as text, JSON or
+// XML. It is a scalar, a list, or a sequence of named fields.
 type printValue struct {
 	kind    valueKind
 	text    string // text of a literal or string value
@@ -116,8 +117,8 @@ func reflectToPrintValue(r reflect.Value) printValue {
 	return printValue{kind: kindString, text: fmt.Sprint(r.Interface())}
 }
 
-// printer streams a document: a header, then sections of records. Write errors stay in the
-// bufio.Writer until its Flush.
+// printer writes the viewer's output as text, JSON or XML: a header, then sections of records.
+// Write errors are reported only when the underlying bufio.Writer is flushed.
 type printer interface {
 	beginDocument(kind string, head printValue)
 	beginSection(name string)

@@ -22,7 +22,7 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-// viewerOptions holds the arguments of one run of oiv or oev.
+// viewerOptions holds the arguments of the offline image viewer (oiv) or edits viewer (oev).
 type viewerOptions struct {
 	command   string
 	input     string
@@ -40,8 +40,8 @@ func RunEditsViewer(ctx context.Context, e *cli.Env, args []string) int {
 	return runViewer(ctx, e, "oev", args)
 }
 
-// runViewer implements oiv and oev, with the flags of HDFS's viewers. It detects the file type from
-// its first bytes, so either command accepts any Redoubt file.
+// runViewer implements the offline image and edits viewers (oiv and oev), with HDFS's flags. It
+// detects the file type from the first bytes, so either command accepts any Redoubt file.
 func runViewer(ctx context.Context, e *cli.Env, command string, args []string) int {
 	v := viewerOptions{command: command}
 	set := pflag.NewFlagSet(command, pflag.ContinueOnError)
@@ -123,7 +123,8 @@ func readMagicBytes(name string) ([]byte, error) {
 	return b[:n], err
 }
 
-// fileDumper prints, counts or checks one file's records. Its out field is set only for printing.
+// fileDumper prints, counts or verifies the records of an fsimage, edit log segment or block meta
+// file. Its printer is nil when it only counts or verifies.
 type fileDumper struct {
 	ctx       context.Context
 	dir, name string
@@ -177,8 +178,8 @@ func (d *fileDumper) countRecord(kind string, size int) {
 	s.bytes += int64(size)
 }
 
-// finishDump ends the output: it closes the document, prints the summary of a check, or lists the
-// counts, most frequent first.
+// finishDump ends the viewer's output. Depending on the mode, it ends the printed document, prints
+// the verification summary, or lists the record counts, most frequent first.
 func (d *fileDumper) finishDump(summary string) {
 	switch {
 	case d.out != nil:

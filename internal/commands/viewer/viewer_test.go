@@ -95,8 +95,8 @@ func runViewerCommand(t *testing.T, run func(context.Context, *cli.Env, []string
 	return code, stdout.String(), stderr.String()
 }
 
-// Text output shows modes in octal, wall-clock times, owner names and the positions of batches, and
-// omits zero values.
+// The viewers' text format shows octal modes, readable times, owner names and the offsets of edit
+// log batches. It omits fields that are zero.
 func TestTextOutputIsHumanReadable(t *testing.T) {
 	image, segment := writeFSImageAndEditLog(t)
 	code, out, errOut := runViewerCommand(t, RunEditsViewer, "-i", segment)

@@ -3,7 +3,7 @@ package jceks
 import "fmt"
 
 // This file reads the subset of Java's object serialization format that a key store needs: objects
-// of strings and byte arrays. A stream has no length prefix, so it must be parsed.
+// whose fields are strings and byte arrays. The only way to find an object's end is to parse it.
 
 const (
 	streamHeader = "\xac\xed\x00\x05"
@@ -30,7 +30,8 @@ type class struct {
 	fields []string // field names in stream order, superclass fields first
 }
 
-// javaStreamReader consumes big-endian data. After the first error, its methods return zero values.
+// javaStreamReader reads Java's big-endian serialization format. After the first error, its methods
+// return zero values.
 type javaStreamReader struct {
 	data    []byte
 	err     error
@@ -65,7 +66,7 @@ func (r *javaStreamReader) readUint(size int) int {
 
 func (r *javaStreamReader) readString() string { return string(r.readBytes(r.readUint(2))) }
 
-// readSerializedObject reads a stream that holds one object.
+// readSerializedObject reads a Java serialization stream that holds one object.
 func (r *javaStreamReader) readSerializedObject() object {
 	if string(r.readBytes(len(streamHeader))) != streamHeader {
 		r.setErrorf("an entry is not a serialized Java object")
@@ -75,7 +76,7 @@ func (r *javaStreamReader) readSerializedObject() object {
 	return o
 }
 
-// readValue returns a string, a []byte, an object, a *class, or nil.
+// readValue reads one serialized Java value: a string, a []byte, an object, a *class, or nil.
 func (r *javaStreamReader) readValue(depth int) any {
 	if depth > maxDepth {
 		r.setErrorf("serialized objects are nested too deeply")

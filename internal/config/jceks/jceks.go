@@ -31,13 +31,13 @@ const (
 	maxIterations = 5_000_000 // Java's limit on key derivation iterations
 )
 
-// ErrPassword is returned when a store or a secret fails verification.
+// ErrPassword means that a key store or a secret could not be verified with the given password.
 var ErrPassword = errors.New("the password is wrong, or the store is corrupt")
 
 // Store is a parsed key store.
 type Store struct {
 	password string
-	sealed   map[string]object // sealed secrets by alias
+	sealed   map[string]object // encrypted secrets (Java SealedObjects) by alias
 }
 
 // Parse verifies and parses a key store.
@@ -80,7 +80,7 @@ func (r *javaStreamReader) skipCertificates(n int) {
 	}
 }
 
-// computeStoreDigest returns the integrity check at the end of a store.
+// computeStoreDigest computes the SHA-1 digest with which a JCEKS key store ends.
 func computeStoreDigest(body []byte, password string) []byte {
 	var prefix []byte
 	for _, unit := range utf16.Encode([]rune(password)) {
@@ -90,7 +90,8 @@ func computeStoreDigest(body []byte, password string) []byte {
 	return sum[:]
 }
 
-// DecryptSecret returns the secret with a case-insensitive alias, and reports whether it exists.
+// DecryptSecret returns the secret stored under alias, ignoring case, and reports whether it
+// exists.
 func (s *Store) DecryptSecret(alias string) (secret string, found bool, err error) {
 	sealed, found := s.sealed[strings.ToLower(alias)]
 	if !found {

@@ -37,7 +37,8 @@ func TestDecryptsSecretsWrittenByHadoop(t *testing.T) {
 	}
 }
 
-// appendKeyStoreDigest appends a valid digest, so that the parser goes on to read the body.
+// appendKeyStoreDigest appends a valid digest to a key store, so that it passes the integrity
+// check.
 func appendKeyStoreDigest(body []byte) []byte {
 	return slices.Concat(body, computeStoreDigest(body, mixedPassword))
 }
@@ -60,7 +61,7 @@ func TestInvalidStoresAreRejected(t *testing.T) {
 	require.ErrorIs(t, err, ErrPassword)
 }
 
-// FuzzParse checks that no store makes the reader panic.
+// FuzzParse checks that parsing an arbitrary key store does not panic.
 func FuzzParse(f *testing.F) {
 	data := readTestKeyStore(f, "mixed.jceks")
 	f.Add(data[:len(data)-sha1.Size])

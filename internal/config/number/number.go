@@ -20,8 +20,8 @@ func TrimLikeJava(s string) string {
 	return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })
 }
 
-// ParseInt parses a decimal integer of 16, 32 or 64 bits like Java: an optional sign, then digits
-// of any script in the Basic Multilingual Plane. White space is not allowed.
+// ParseInt parses a decimal integer of 16, 32 or 64 bits like Java: an optional sign, then any
+// Unicode decimal digits up to U+FFFF. White space is not allowed.
 func ParseInt(s string, bitSize int) (int64, error) {
 	if bitSize == 16 {
 		n, err := parseDigits(s, 10, 32)
@@ -83,7 +83,7 @@ func ParseFloat(s string) (float64, error) {
 	}
 	word := strings.TrimLeft(text, "+-")
 	if word != "NaN" && word != "Infinity" && (word == "" || strings.ContainsAny(word, "_iInN")) {
-		return 0, bad // Go accepts more spellings than Java
+		return 0, bad // reject forms that only Go accepts, such as "inf" and "1_000"
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	if errors.Is(err, strconv.ErrSyntax) {
@@ -92,7 +92,7 @@ func ParseFloat(s string) (float64, error) {
 	return f, err
 }
 
-// durationUnits lists the unit suffixes in the order in which they must be matched.
+// durationUnits lists the suffixes of a duration. Order matters: "ms" must be tried before "s".
 var durationUnits = []struct {
 	suffix string
 	unit   time.Duration
@@ -101,8 +101,8 @@ var durationUnits = []struct {
 	{"s", time.Second}, {"m", time.Minute}, {"h", time.Hour}, {"d", 24 * time.Hour},
 }
 
-// ParseDuration parses a 64-bit integer with an optional unit suffix; unit applies if there is
-// none. Values beyond 292 years saturate, because Hadoop's defaults use Long.MAX_VALUE for "never".
+// ParseDuration parses a 64-bit integer with an optional suffix such as "ms"; the given unit is the
+// default. Values beyond 292 years are clamped, because Hadoop uses Long.MAX_VALUE for "never".
 func ParseDuration(s string, unit time.Duration) (time.Duration, error) {
 	text := strings.ToLower(TrimLikeJava(s))
 	for _, u := range durationUnits {
@@ -123,7 +123,7 @@ func ParseDuration(s string, unit time.Duration) (time.Duration, error) {
 	return time.Duration(n) * unit, nil
 }
 
-// parseDigits is like Java's Long.parseLong with a radix, but checks that the value fits in bits.
+// parseDigits is like Java's Long.parseLong with a radix, but for an integer of the given bit size.
 func parseDigits(s string, radix, bits int) (int64, error) {
 	bad := fmt.Errorf("For input string: \"%s\"", s)
 	if radix != 10 {
@@ -155,8 +155,8 @@ func parseDigits(s string, radix, bits int) (int64, error) {
 	return int64(n), nil
 }
 
-// digitValue returns the value of r in the radix, or -1, like Java's Character.digit. It accepts
-// digits of all scripts in the Basic Multilingual Plane, and ASCII and full-width letters.
+// digitValue returns the value of digit r in the given radix, or -1. Like Java's Character.digit,
+// it accepts all Unicode digits up to U+FFFF, and ASCII and full-width letters.
 func digitValue(r rune, radix int) int {
 	d := -1
 	switch {
@@ -171,7 +171,8 @@ func digitValue(r rune, radix int) int {
 	case r >= 'Ａ' && r <= 'Ｚ':
 		d = int(r-'Ａ') + 10
 	case r >= 0x80 && r <= 0xffff:
-		for _, t := range unicode.Nd.R16 { // each script's digits 0 to 9 are consecutive code points
+		// Unicode assigns consecutive code points to each set of digits 0 to 9.
+		for _, t := range unicode.Nd.R16 {
 			if rune(t.Lo) <= r && r <= rune(t.Hi) {
 				d = int(r-rune(t.Lo)) % 10
 			}

@@ -35,16 +35,16 @@ func (k Kind) String() string {
 type Key struct {
 	Name string
 	Kind Kind
-	// Default is the default value as it would appear in a file. Omit it if the bound struct field
-	// has its own default, which WithDefaults then uses for the help text.
+	// Default is the setting's default, written as in a configuration file. Omit it if the struct
+	// field that receives the value has its own default; the help text then shows that one.
 	Default string
 	Doc     string // one-line description of the key
-	// Unit is the unit of a Duration that has no suffix.
+	// Unit is the time unit of a duration setting whose value has no suffix such as "ms".
 	Unit time.Duration
-	// Min and Max are the allowed range of a numeric setting; for a Duration they are in Unit. If
-	// both are 0, any value is allowed except a negative Size or Duration.
+	// Min and Max are the allowed range of a numeric setting, in multiples of Unit for a duration.
+	// If both are 0, any value is allowed except a negative size or duration.
 	Min, Max float64
-	// OneOf lists the allowed values of a String. If it is empty, any value is allowed.
+	// OneOf lists the allowed values of a string setting. If it is empty, any value is allowed.
 	OneOf []string
 	// Unsupported, if set, explains which unimplemented feature the setting enables. Only a blank
 	// or a value in OneOf is then accepted.
@@ -54,14 +54,14 @@ type Key struct {
 	PerNode bool
 	// Deprecated lists former names that still work.
 	Deprecated []string
-	// To lists the struct fields that receive the value. A program reads the key if one of these
-	// fields is in its configuration struct.
+	// To lists the fields of configuration structs in which the setting's value is stored. It
+	// thereby also determines which programs (NameNode, DataNode, shell) use the setting.
 	To []Field
 
 	structDefault string // default from the config struct; set by WithDefaults
 }
 
-// maxDuration caps a Duration, so that adding a few of them does not overflow.
+// maxDuration is the upper limit of duration settings, so that adding a few does not overflow.
 const maxDuration = 50 * 365 * 24 * time.Hour
 
 // AllowedValues describes the valid values, for error messages.

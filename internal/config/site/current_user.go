@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// User returns the user that a program acts as, which for a server is the superuser:
-// HADOOP_USER_NAME if it is set, otherwise the process owner.
+// User returns the HDFS user of this process: $HADOOP_USER_NAME if it is set, otherwise the process
+// owner. A server's user is the superuser.
 func User(lookupEnv func(string) (string, bool)) string {
 	if name, _ := lookupEnv("HADOOP_USER_NAME"); name != "" {
 		return name
@@ -18,12 +18,12 @@ func User(lookupEnv func(string) (string, bool)) string {
 		return stripWindowsDomain(u.Username)
 	}
 	if name, _ := lookupEnv("USER"); name != "" {
-		return name // a container's /etc/passwd may lack the process owner
+		return name // fall back to $USER: in a container, /etc/passwd may lack the process owner
 	}
 	return strconv.Itoa(os.Getuid())
 }
 
-// CurrentUser returns the result of User for this process's environment.
+// CurrentUser returns $HADOOP_USER_NAME if it is set, and otherwise the name of the process owner.
 func CurrentUser() string { return User(os.LookupEnv) }
 
 // stripWindowsDomain removes the domain prefix from a Windows user name, as Java does.

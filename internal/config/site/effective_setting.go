@@ -9,7 +9,7 @@ import (
 // EffectiveSetting is the effective value and origin of a setting, for display.
 type EffectiveSetting struct {
 	Name, Value string
-	Source      string // origin: FILE:LINE, CommandLine or "default"
+	Source      string // where the value was set: FILE:LINE, "-D" or "default"
 	Final       bool   // the property is <final>: later files cannot override it
 }
 
@@ -24,7 +24,8 @@ func (c *Conf) DescribeSetting(name string) EffectiveSetting {
 	return s
 }
 
-// DescribeAllSettings describes, sorted by name, all set keys and the unset keys that pass include.
+// DescribeAllSettings returns the value and origin of each setting, sorted by name. An unset
+// setting is listed only if the include function accepts it.
 func (c *Conf) DescribeAllSettings(include func(*Key) bool) []EffectiveSetting {
 	names := c.NamesWithPrefix("")
 	for i := range c.table {

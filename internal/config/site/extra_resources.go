@@ -10,10 +10,10 @@ import (
 	"strings"
 )
 
-// WithKeysFromExtraFile returns a copy of c plus the named file's keys that start with prefix. It
-// is for files that Load does not read, such as ssl-server.xml with its passwords. Values set with
-// -D take precedence. A relative name is resolved against the configuration directories, and a
-// missing file is ignored. Invalid values yield *Errors.
+// WithKeysFromExtraFile returns a copy of c that also has the settings from an extra file, such as
+// ssl-server.xml. Only keys that start with prefix are added, and values set with -D take
+// precedence. A relative file name is resolved against the configuration directories. A missing
+// file is ignored. Invalid values yield *Errors.
 func (c *Conf) WithKeysFromExtraFile(name, prefix string) (*Conf, error) {
 	own := *c
 	own.values = maps.Clone(c.values)
@@ -74,8 +74,9 @@ func (c *Conf) FindFile(name string) string {
 // LookupEnv returns a variable of the environment that the configuration was loaded in.
 func (c *Conf) LookupEnv(name string) (string, bool) { return c.getenv(name) }
 
-// WithKeyPrefixRemapped returns a copy of c in which each key FROM.x overrides the key TO.x. The
-// values are not checked until FillStruct reads them.
+// WithKeyPrefixRemapped returns a copy of c in which each setting with the first prefix overrides
+// the matching setting with the second prefix. Values are not validated until FillStruct reads
+// them.
 func (c *Conf) WithKeyPrefixRemapped(from, to string) *Conf {
 	own := *c
 	own.values = maps.Clone(c.values)

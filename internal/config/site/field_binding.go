@@ -12,24 +12,25 @@ import (
 	"redoubt/internal/config/number"
 )
 
-// Field binds a Key to a field of a program's configuration struct, which Conf.FillStruct sets.
-// Bindings use functions instead of field names, so that the compiler checks them.
+// Field is a binding: it says in which field of a configuration struct Conf.FillStruct stores a
+// setting. It uses functions instead of field names, so that the compiler checks it.
 type Field struct {
-	matches func(target any) bool                 // reports whether this binding applies to target's type
+	// matches reports whether target points to the struct type that has this field.
+	matches func(target any) bool
 	store   func(target any, v parsedValue) error // writes a parsed value into target's field
-	anyText bool                                  // pass the raw text even if it does not parse
+	anyText bool                                  // store the setting's text without validating it
 	byName  bool                                  // the key is looked up by name, so no field is set
 	// format returns the field's value as text, or "". It is used to read defaults from a struct,
 	// and is nil if the field can't be read.
 	format func(target any, k *Key) string
 }
 
-// Value is the set of types that a bound field can have.
+// Value is the set of Go types in which a setting can be stored.
 type Value interface {
 	string | bool | int | int64 | uint16 | uint32 | float64 | time.Duration | []string
 }
 
-// Bind binds a key to the struct field that an accessor returns. The value is stored unchanged.
+// Bind makes a setting store its value in a field of struct T. The callback selects the field.
 func Bind[T any, V Value](field func(*T) *V) Field {
 	return Field{matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
@@ -54,7 +55,7 @@ func BindWithZeroSubstitute[T any, V int | int64 | uint32 | float64 | time.Durat
 	return f
 }
 
-// BindNegated binds a Bool key to a field that stores its negation, so the zero value means "on".
+// BindNegated makes a boolean setting store its negation, so that a zero field means "enabled".
 func BindNegated[T any](field func(*T) *bool) Field {
 	return Field{matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
@@ -64,8 +65,8 @@ func BindNegated[T any](field func(*T) *bool) Field {
 		format: func(target any, k *Key) string { return strconv.FormatBool(!*field(target.(*T))) }}
 }
 
-// BindChoice binds a key to an enum field, using a map from the allowed words to their values.
-// Matching is case-insensitive, as in Key.OneOf.
+// BindChoice makes a setting store an enum value in a struct field. choices maps each allowed word
+// to its enum value. Matching is case-insensitive.
 func BindChoice[T any, V comparable](choices map[string]V, field func(*T) *V) Field {
 	return Field{matches: isPointerTo[T],
 		store: func(target any, v parsedValue) error {
@@ -86,7 +87,7 @@ func BindChoice[T any, V comparable](choices map[string]V, field func(*T) *V) Fi
 		}}
 }
 
-// BindFunc binds a key to a setter. The key's name is added to the setter's errors.
+// BindFunc makes a setting pass its value to a setter. The setter's errors get the setting's name.
 func BindFunc[T any, V Value](set func(*T, V) error) Field {
 	return Field{matches: isPointerTo[T], store: func(target any, v parsedValue) error {
 		var value V
@@ -95,15 +96,16 @@ func BindFunc[T any, V Value](set func(*T, V) error) Field {
 	}}
 }
 
-// BindRawText is like BindFunc, but passes the unvalidated text, for programs that parse it
-// differently from the key's Kind. Hadoop's shell does so with some server settings.
+// BindRawText makes a setting pass its unvalidated text to a setter that does its own parsing. This
+// is needed because Hadoop's shell parses some settings differently from the servers.
 func BindRawText[T any](set func(*T, string) error) Field {
 	f := BindFunc(set)
 	f.anyText = true
 	return f
 }
 
-// ReadByName declares that the program reads the key by name, or through ${name} in other values.
+// ReadByName marks a setting as used by the program that struct T configures, although no field
+// stores it. The program looks it up by name, or another setting refers to it as ${name}.
 func ReadByName[T any]() Field {
 	return Field{matches: isPointerTo[T], store: func(any, parsedValue) error { return nil }, byName: true}
 }
@@ -113,18 +115,18 @@ func isPointerTo[T any](target any) bool {
 	return ok
 }
 
-// IsBoundTo reports whether k is bound to the struct that target points to.
+// IsBoundTo reports whether setting k belongs to the configuration struct that target points to.
 func (k *Key) IsBoundTo(target any) bool {
 	return slices.ContainsFunc(k.To, func(f Field) bool { return f.matches(target) })
 }
 
-// IsReadByName reports whether a program reads the key by name. Load must validate such keys,
-// because Conf's getters can't return errors.
+// IsReadByName reports whether the setting is read through a getter such as Conf.String rather than
+// from a struct field. Load must validate such settings, because getters can't return errors.
 func (k *Key) IsReadByName() bool {
 	return slices.ContainsFunc(k.To, func(f Field) bool { return f.byName })
 }
 
-// parsedValue is a parsed value of any Kind.
+// parsedValue is the parsed value of a setting of any type.
 type parsedValue struct {
 	text  string
 	num   int64
@@ -176,8 +178,8 @@ func (k *Key) formatValue(value any) string {
 	return fmt.Sprint(value)
 }
 
-// WithDefaults returns a copy of keys whose defaults are read from the given pointers to the
-// programs' default configuration structs. Each default is thus defined only once.
+// WithDefaults returns a copy of the setting definitions with their defaults filled in. It reads
+// them from defaultConfigs, which point to configuration structs holding the default values.
 func WithDefaults(keys []Key, defaultConfigs ...any) []Key {
 	keys = slices.Clone(keys)
 	for i := range keys {
@@ -194,7 +196,8 @@ func WithDefaults(keys []Key, defaultConfigs ...any) []Key {
 	return keys
 }
 
-// defaultWithSizeInBytes is like DefaultText, but returns sizes in bytes, as in Hadoop's defaults.
+// defaultWithSizeInBytes returns the setting's default as text. Like Hadoop, it writes a size as a
+// plain byte count.
 func (k *Key) defaultWithSizeInBytes() string {
 	if n, err := number.ParseSize(k.DefaultText()); err == nil && k.Kind == Size {
 		return strconv.FormatInt(n, 10)

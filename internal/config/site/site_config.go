@@ -36,12 +36,12 @@ type Sources struct {
 	// Properties are the Java system properties that values may reference, such as user.name. They
 	// take precedence over configuration keys.
 	Properties map[string]string
-	// Deprecated maps deprecated names to current names, for keys that are not in the table.
+	// Deprecated maps deprecated names to current names, for settings that have no Key definition.
 	Deprecated map[string]string
 	// RejectBlanks makes a blank numeric value an error, as in Hadoop, instead of "unset".
 	RejectBlanks bool
-	// Lazy selects the keys that Load does not validate. They are validated later, when FillStruct
-	// reads them.
+	// Lazy reports whether a setting's validation is deferred from Load until FillStruct reads the
+	// setting.
 	Lazy func(*Key) bool
 }
 
@@ -51,7 +51,7 @@ const ConfDirEnv = "HADOOP_CONF_DIR"
 // CommandLine is the origin reported for settings given with -D (Sources.Set).
 const CommandLine = "-D"
 
-// Environment is the origin reported for the settings in Sources.Defaults.
+// Environment is shown in place of a file name as the origin of settings from Sources.Defaults.
 const Environment = "environment"
 
 // siteFiles are read from each directory in this order.
@@ -63,22 +63,23 @@ type Conf struct {
 	table        []Key
 	keys         map[string]*Key   // known keys by name
 	currentNames map[string]string // maps each deprecated key name to the current one
-	// values holds every key that a source sets, whether or not it is in the table. Deprecated
-	// names are stored under the current name, so the two cannot conflict.
+	// values holds every setting that was set, including unknown ones. A value set under a
+	// deprecated name is stored under the current name.
 	values   map[string]setting
 	emptyDir string // HADOOP_CONF_DIR, if it contains no site files
 }
 
-// setting is an unexpanded value and its origin.
+// setting holds a configured value, before ${name} expansion, and where it was set.
 type setting struct {
 	raw   string
-	file  string // source file, or CommandLine for Sources.Set
+	file  string // file that set the value, or "-D" for the command line
 	line  int    // line number in the file; 0 if unknown
 	final bool
 	alias string // deprecated key name under which the value was set, if any
 }
 
-// Load reads and validates the sources. It returns *Errors if any value is invalid.
+// Load reads a configuration and validates it against the setting definitions in table. It returns
+// *Errors if any value is invalid.
 func Load(from Sources, table []Key) (*Conf, error) {
 	c := &Conf{sources: from, table: table, values: map[string]setting{}, keys: map[string]*Key{}, currentNames: map[string]string{}}
 	maps.Copy(c.currentNames, from.Deprecated)
@@ -140,8 +141,8 @@ func (c *Conf) resetInvalidKeysToDefaults(invalid []ValueError) *Conf {
 	return c
 }
 
-// ResolvePerNodeKeys returns the configuration of one server of a nameservice. For each PerNode key
-// it uses the first KEY+suffix that is set. Invalid values yield *Errors.
+// ResolvePerNodeKeys returns a copy of c in which per-NameNode settings such as KEY.ns1.nn1
+// override KEY. The suffixes are tried in order. Invalid values yield *Errors.
 func (c *Conf) ResolvePerNodeKeys(suffixes ...string) (*Conf, error) {
 	own := *c
 	own.values = maps.Clone(c.values)
@@ -182,8 +183,9 @@ func (c *Conf) getenv(name string) (string, bool) {
 	return c.sources.LookupEnv(name)
 }
 
-// checkEmptyConfDir rejects a configuration directory without *-site.xml files, since defaults
-// could select the wrong cluster. As in Hadoop, HADOOP_CONF_DIR only has to exist.
+// checkEmptyConfDir returns an error for a configuration directory without *-site.xml files, since
+// defaults could select the wrong cluster. As in Hadoop, $HADOOP_CONF_DIR may be an empty
+// directory.
 func (c *Conf) checkEmptyConfDir(dir string) error {
 	if len(c.sources.Dirs) > 0 {
 		return fmt.Errorf("site: %s holds neither %s", dir, strings.Join(siteFiles, " nor "))
@@ -287,7 +289,7 @@ func (c *Conf) newValueError(k *Key, value, reason string) *ValueError {
 	return f
 }
 
-// unexpandedValue returns the unexpanded value of k, or its default if it is unset.
+// unexpandedValue returns the value or default of setting k, without expanding ${name} references.
 func (c *Conf) unexpandedValue(k *Key) string {
 	if c.IsSet(k.Name) {
 		return c.values[k.Name].raw
@@ -295,14 +297,14 @@ func (c *Conf) unexpandedValue(k *Key) string {
 	return k.DefaultText()
 }
 
-// FillStruct stores the settings in the struct that target points to. Keys are applied in table
-// order, so a later key can override an earlier one. An unset key leaves its field unchanged unless
-// the table has a default for it. Invalid values yield *Errors.
+// FillStruct stores the settings in the struct that target points to. They are applied in the order
+// of their definitions, so a later one can override an earlier one. An unset setting leaves its
+// field unchanged unless it has a Key.Default. Invalid values yield *Errors.
 func (c *Conf) FillStruct(target any) error {
 	return c.fillStructFromSelectedKeys(target, func(*Key) bool { return true })
 }
 
-// FillStructFromOneKey is like FillStruct for a single key.
+// FillStructFromOneKey stores only the named setting in the struct that target points to.
 func (c *Conf) FillStructFromOneKey(name string, target any) error {
 	return c.fillStructFromSelectedKeys(target, func(k *Key) bool { return k.Name == name })
 }
@@ -357,8 +359,8 @@ func (c *Conf) Bool(name string) bool { return c.mustGetParsedValue(name, Bool).
 // List returns the trimmed, non-empty items of a comma-separated List key.
 func (c *Conf) List(name string) []string { return c.mustGetParsedValue(name, List).list }
 
-// Lookup returns the expanded value of any key, and whether the key is set. For an unset key of the
-// table it returns the default. Deprecated names are accepted.
+// Lookup returns a setting's value with ${name} references expanded, and whether it is set. An
+// unset setting yields its default, if it has one. Deprecated names are accepted.
 func (c *Conf) Lookup(name string) (string, bool) {
 	name = c.currentKeyName(name)
 	s, ok := c.values[name]
@@ -379,14 +381,14 @@ func (c *Conf) IsSet(name string) bool {
 	s, ok := c.values[name]
 	k := c.keys[name]
 	if k != nil && len(k.OneOf) > 0 && k.DefaultText() == "" && number.TrimLikeJava(s.raw) == "" {
-		// A key with a fixed set of values and no default counts as unset if it is blank, as such
-		// keys are in Hadoop's files.
+		// Treat a blank enum setting without a default as unset, because Hadoop's configuration
+		// files leave such settings blank.
 		return false
 	}
 	return ok && (k == nil || k.Kind == String || number.TrimLikeJava(s.raw) != "" || c.sources.RejectBlanks && k.Kind != Bool && k.Kind != List)
 }
 
-// Origin returns the source of a key's value: a file name, CommandLine or "default".
+// Origin returns where a setting's value comes from: a file name, "-D" or "default".
 func (c *Conf) Origin(name string) string {
 	if s, ok := c.values[name]; ok {
 		return s.file

@@ -296,7 +296,8 @@ func newTestKeysWithFieldBindings() []Key {
 	}
 }
 
-// FillStruct stores values in the bound struct, and WithDefaults reads defaults from it.
+// FillStruct stores settings in a configuration struct, and WithDefaults reads their defaults from
+// one.
 func TestFillStructSetsBoundFields(t *testing.T) {
 	table := WithDefaults(newTestKeysWithFieldBindings(), &testConfig{count: 4, wait: 90 * time.Second, kind: 2})
 	for i, want := range []string{"4", "true", "90", "x,${count}", "b", ""} {

@@ -62,7 +62,7 @@ type includeError struct{ err error }
 func (e *includeError) Error() string { return e.err.Error() }
 func (e *includeError) Unwrap() error { return e.err }
 
-// newCharsetReader decodes UTF-8, ASCII and Latin-1, which need no conversion table.
+// newCharsetReader converts XML input to UTF-8. It supports only UTF-8, ASCII and Latin-1.
 func newCharsetReader(label string, r io.Reader) (io.Reader, error) {
 	switch strings.ToLower(label) {
 	case "utf-8", "utf8", "us-ascii", "ascii":
@@ -231,8 +231,8 @@ func (d *document) readText() (string, error) {
 	}
 }
 
-// parseXInclude handles <xi:include href="FILE"><xi:fallback>...</xi:fallback></xi:include>. A
-// missing file requires a fallback; otherwise the fallback is skipped.
+// parseXInclude handles <xi:include href="FILE"><xi:fallback>...</xi:fallback></xi:include>. The
+// fallback is used only if FILE is missing. A missing file without a fallback is an error.
 func (d *document) parseXInclude(start *xml.StartElement) error {
 	href := ""
 	for _, a := range start.Attr {

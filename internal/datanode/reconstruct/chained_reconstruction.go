@@ -24,8 +24,8 @@ import (
 // A chain has a higher startup latency, because each hop waits for the next.
 const MinChainLength = 256 << 10
 
-// splitLocalAndRemoteSources partitions sources into those with a local replica and the rest. A
-// local replica is always preferred, because a chain's purpose is to save network traffic.
+// splitLocalAndRemoteSources separates the source blocks that have a replica on this DataNode from
+// the rest. A local replica is always preferred, to save network traffic.
 func (re *Reconstructor) splitLocalAndRemoteSources(sources []dfs.BlockSource) (local, remote []dfs.BlockSource) {
 	self := re.node.ID().UUID
 next:
@@ -41,8 +41,9 @@ next:
 	return local, remote
 }
 
-// newChainReader returns a sourceReader for the sum of several remote blocks. Their DataNodes
-// compute it in a chain: each adds its own block to the stream and forwards the result.
+// newChainReader returns a reader for the XOR (or, with erasure coding, the weighted sum) of
+// several remote blocks. Their DataNodes form a chain: each adds its own block to the stream and
+// forwards it.
 func newChainReader(m *Reconstructor, sources []dfs.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
 	virtual := dfs.BlockSource{Block: sources[0].Block}
 	for _, src := range sources {
@@ -53,8 +54,8 @@ func newChainReader(m *Reconstructor, sources []dfs.BlockSource, off, end int64,
 	return in
 }
 
-// openChain asks the first source's DataNode for the sum of all the reader's source blocks. That
-// DataNode in turn asks the next one.
+// openChain requests one stream that combines all of the reader's source blocks. It asks the
+// DataNode of the first block, which in turn asks the DataNode of the next.
 func (in *sourceReader) openChain(ctx context.Context) (replicaStream, error) {
 	var tokens []*dfs.Token
 	for i := range in.chain {
@@ -115,7 +116,7 @@ func (re *Reader) ValidationTrailer() *datatransfer.Response {
 //	request to A:   sources B         rejected: no local source
 func (re *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, string, error) {
 	req, err := control.DecodeXORChainRequest(body)
-	if err != nil { // the request is an unknown custom op, maybe of a newer release
+	if err != nil { // an unknown kind of request, perhaps from a newer release
 		return nil, "", dfs.Errorf(dfs.Unsupported, "%s is not supported: %v", datatransfer.OpCustom, err)
 	}
 	if req.PoolID != re.pool {

@@ -14,23 +14,22 @@ import (
 	"redoubt/internal/wire/datatransfer"
 )
 
-// Reader reconstructs a range of a lost block from its parity group. Sources are verified against
-// their checksums. A read of the whole block ends with an error if its CRC differs from the
-// recorded one.
-//
-// Clients get the same packets, checksums and errors as from a replica, and can't tell that the
-// replica is lost.
+// Reader reconstructs a range of a lost block from the other blocks of its parity group, whose
+// checksums it verifies. A read of the whole block ends with an error if its CRC differs from the
+// one that the NameNode recorded. Clients get the same packets, checksums and errors as from a
+// replica.
 type Reader struct {
 	m     *Reconstructor
 	block dfs.Block
 	sum   datatransfer.Checksum
-	// want holds the NameNode's recorded checksums, checked only if the whole block is read.
+	// want holds the block's checksums as recorded by the NameNode. They are checked only if the
+	// whole block is read.
 	want  dfs.BlockSum
 	x     *sourceCombiner
 	start int64
 	at    int64
 	crc   uint32
-	hash  hash.Hash // SHA-256 of the output, if a recorded digest is to be checked
+	hash  hash.Hash // SHA-256 of the reconstructed data; nil if it is not checked
 	buf   []byte    // holds the most recently computed piece of the block
 	rest  []byte
 	err   error
@@ -135,10 +134,9 @@ func (re *Reader) fillBuffer() error {
 	return re.computePiece(re.rest)
 }
 
-// computePiece computes the next piece into p, which must have the piece's length.
-//
-// The last piece is returned only after the CRC has been checked, so a client that receives the end
-// of a block knows that all of it was correct.
+// computePiece reconstructs the next bytes of the block into p, whose length must be nextPieceLen.
+// It checks the block's CRC before returning the final bytes, so a client that receives the end of
+// a block knows that all of it was correct.
 func (re *Reader) computePiece(p []byte) error {
 	if _, err := re.x.nextPiece(p); err != nil {
 		return err
@@ -277,5 +275,5 @@ func (re *Reader) computeChecksum(q *datatransfer.ChecksumRequest) (*datatransfe
 	return r, nil
 }
 
-// PieceSize returns the number of bytes that are computed at a time.
+// PieceSize returns how many bytes of the block the Reader reconstructs at a time.
 func (re *Reader) PieceSize() int { return re.x.piece }

@@ -31,7 +31,7 @@ import (
 // The NameNode records no CRCs for internal blocks. Step 3 validates them with an extra block
 // instead (striped_decoder.go).
 
-// Result describes an encoded or reconstructed replica and its sources.
+// Result describes a newly encoded or reconstructed replica and the blocks it was computed from.
 type Result struct {
 	Replica blockstore.Replica
 	CRC     uint32
@@ -39,9 +39,9 @@ type Result struct {
 	Digest  dfs.BlockDigest
 }
 
-// executeReconstructCommand executes a dfs.CmdReconstruct and returns its result, or nil if the
-// DataNode is closing. If chained reconstruction yields a corrupt block, it reads each source
-// directly to find the corrupt replica, and retries with other replicas while there are any.
+// executeReconstructCommand encodes or reconstructs the block that cmd specifies. It returns nil if
+// the DataNode is closing. If other DataNodes combined the source blocks and the result is corrupt,
+// it reads each source block itself to find the corrupt replica, and retries with other replicas.
 func (re *Reconstructor) executeReconstructCommand(cmd dfs.Command) *dfs.ReconstructionResult {
 	start := time.Now()
 	// Let other DataNodes XOR the sources only if the result can be verified against a checksum
@@ -50,7 +50,7 @@ func (re *Reconstructor) executeReconstructCommand(cmd dfs.Command) *dfs.Reconst
 	chain := hasExpectedBlockChecksum(&cmd)
 	res, err := re.EncodeOrReconstructBlock(re.ctx, cmd, chain)
 	if chain && dfs.Is(err, dfs.Corrupt) {
-		chain = false // direct reads reveal which source is corrupt
+		chain = false // read each source block separately to find the corrupt one
 		res, err = re.EncodeOrReconstructBlock(re.ctx, cmd, chain)
 	}
 	for range len(cmd.Sources) {
@@ -258,7 +258,8 @@ func newCRCAccumulator(sum datatransfer.Checksum) *crcAccumulator {
 	return &crcAccumulator{stripes: raid.CRC32C.NewCRCComposer(int64(sum.BytesPer), 0)}
 }
 
-// add appends data and its checksums. Only the last call may end in a partial chunk.
+// add extends the CRC with data, whose chunk checksums are sums. Only the last call may end in a
+// partial chunk.
 func (a *crcAccumulator) add(data, sums []byte) {
 	if a.stripes != nil {
 		a.stripes.Add(sums, int64(len(data)))
@@ -274,11 +275,12 @@ func (a *crcAccumulator) crc() uint32 {
 	return a.sum
 }
 
-// verifyResultCRC checks the result's CRC against the recorded one and, if all sources were read in
-// full, against the CRC derived from theirs. It returns the checksums of the sources.
+// verifyResultCRC checks the CRC of a computed block against want, and returns the checksums of the
+// source blocks.
 //
-// CRCs are affine: the CRC of an XOR follows from the CRCs and lengths of its operands. This check
-// therefore also catches errors in the XOR itself or in memory.
+// If all source blocks were read in full, it also checks crc against theirs: the CRC of an XOR
+// follows from the CRCs and lengths of its operands. This catches errors in the XOR itself or in
+// memory.
 func (c *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.ParityMember, error) {
 	if want.HasCRC && want.CRC != crc {
 		return nil, dfs.Errorf(dfs.Corrupt, "the XOR has the CRC %08x instead of %08x", crc, want.CRC)

@@ -56,7 +56,8 @@ func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSourc
 	return sum, nil
 }
 
-// fetchFirstValidReplicaCRC returns the CRC of the first replica that matches the recorded CRC.
+// fetchFirstValidReplicaCRC tries the replicas of src in turn, and returns the first CRC that
+// matches the one recorded by the NameNode.
 func (re *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.BlockSource) (dfs.ParityMember, error) {
 	errs := []error{fmt.Errorf("datanode: no good replica of %v was found", src.Block)}
 	for i := range src.Targets {
@@ -72,8 +73,8 @@ func (re *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.
 	return dfs.ParityMember{}, errors.Join(errs...)
 }
 
-// fetchCompositeCRC returns a replica's checksum type, its bytes per checksum, and the CRC of that
-// type that results from combining all its chunk checksums.
+// fetchCompositeCRC returns a replica's checksum type, its bytes per checksum, and its whole-block
+// CRC, which is composed from the chunk checksums.
 func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.ChecksumType, int, uint32, error) {
 	if location.Node.UUID == re.node.ID().UUID {
 		x, ok := re.store.Get(b.ID)
@@ -123,11 +124,13 @@ func (re *Reconstructor) executeScrubCommand(cmd dfs.Command) {
 	}
 }
 
-// scrubBlockGroup scrubs an erasure-coded block group. The CRC of an internal block is neither
-// recorded nor derivable from the others, and comparing all data would send it over the network in
-// every round. The volume scanner already finds data that fails its checksums. It only misses a
-// block that was replaced together with its checksums, and such a block is wrong almost everywhere.
-// So two samples suffice: the first piece, which every block has, and a random one.
+// scrubBlockGroup checks that the data and parity of an erasure-coded block group agree. To save
+// network traffic it compares only two ranges: the start of the internal blocks and a random range.
+//
+// Sampling is enough because the volume scanner finds data that fails its checksums. The scanner
+// misses only a block that was replaced together with its checksums, and such a block is wrong
+// almost everywhere. Comparing CRCs is not possible, as an internal block's CRC is neither recorded
+// nor derivable.
 func (re *Reconstructor) scrubBlockGroup(cmd dfs.Command, self dfs.Target) error {
 	g, err := newStripedDecoder(cmd.Stripe, cmd.Block, cmd.Sources)
 	if err != nil {
@@ -159,15 +162,16 @@ func (re *Reconstructor) scrubBlockGroup(cmd dfs.Command, self dfs.Target) error
 	return nil
 }
 
-// reportSourcesWithWrongCRC reports the sources whose CRC differs from the recorded one.
+// reportSourcesWithWrongCRC reports replicas of the given blocks as corrupt if their CRC differs
+// from the one that the NameNode recorded.
 func (re *Reconstructor) reportSourcesWithWrongCRC(sources []dfs.BlockSource) {
 	for _, src := range sources {
 		re.verifySourceReplicas(re.ctx, src)
 	}
 }
 
-// verifySourceReplicas checks all replicas of a source and reports the corrupt ones. ok is true if
-// at least one has the recorded CRC and digest.
+// verifySourceReplicas checks all replicas of the block src and reports the corrupt ones. ok is
+// true if at least one has the CRC and SHA-256 digest that the NameNode recorded.
 func (re *Reconstructor) verifySourceReplicas(ctx context.Context, src dfs.BlockSource) (good dfs.ParityMember, ok bool) {
 	for i := range src.Targets {
 		at := &src.Targets[i]

@@ -12,7 +12,8 @@ import (
 	"redoubt/raid"
 )
 
-// maxCorruptSources is the most corrupt internal blocks that can be located in one byte range.
+// maxCorruptSources is the largest number of corrupt internal blocks that comparing data with
+// parity can identify in one byte range.
 const maxCorruptSources = 3
 
 // locateCorruptSources finds out which source blocks made a reconstruction fail validation. It
@@ -68,7 +69,7 @@ func (re *Reconstructor) reportCorruptSources(dec *stripedDecoder) {
 	}
 }
 
-// stripeSample holds the same byte range of all usable internal blocks.
+// stripeSample holds the same byte range from each readable internal block of a block group.
 type stripeSample struct {
 	g       *stripedDecoder
 	byIndex [dfs.MaxBlocksInGroup][]byte // sampled data by block index
@@ -98,13 +99,13 @@ func (s *stripeSample) isConsistent(ignoreMask uint) bool {
 	return true
 }
 
-// locateCorruption looks for the simplest cause of an inconsistency: one corrupt source or a
-// swapped pair, then two corrupt sources, then three. Only if exactly one cause fits, it drops the
-// corrupt sources or corrects the swapped pair's block indexes, and returns true.
+// locateCorruption finds out why the sampled data and parity disagree. It tries the simplest causes
+// first: one corrupt internal block or two swapped ones, then two corrupt blocks, then three. If
+// exactly one cause fits, it excludes the corrupt blocks or undoes the swap, and returns true.
 func (s *stripeSample) locateCorruption() bool {
 	g := s.g
 	all := uint(1) << len(g.usable)
-	var swapped, wrong []uint // candidate sets of sources, as bit masks over g.usable
+	var swapped, wrong []uint // suspect sets of internal blocks; bit i stands for g.usable[i]
 	for set := range all {
 		if bits.OnesCount(set) == 2 && !g.located {
 			g.swapBlockIndexes(set)

@@ -19,15 +19,15 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// packetSize is the most bytes that are reconstructed at a time for a reader.
+// packetSize is the maximum number of bytes that a degraded read reconstructs at a time.
 const packetSize = 64 << 10
 
 // maxQueue limits the queued encoding, reconstruction and scrub jobs.
 const maxQueue = 256
 
-// Background work yields to clients, which count as active until clientIdleAfter has passed without
-// traffic. While they are active, each step of work is followed by a pause of its duration times a
-// pause factor. Reconstruction has the lower factor, because it is more urgent than encoding.
+// Background work slows down if there was client traffic within the last clientIdleAfter. A step of
+// work that took time t is then followed by a pause of t times the pause factor. Reconstruction has
+// the lower factor, because it is more urgent than parity encoding.
 const (
 	clientIdleAfter        = 200 * time.Millisecond
 	encodePauseFactor      = 3
@@ -49,7 +49,8 @@ type Node interface {
 	// ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes. refuted means
 	// that the replica matches its own checksums but holds the wrong data.
 	ReportCorrupt(b dfs.Block, at *dfs.Target, refuted bool)
-	// Sources asks the NameNodes for a block's sources, or returns nil if there are none.
+	// Sources asks the NameNodes for the blocks from which b can be reconstructed. It returns nil
+	// if there are none.
 	Sources(ctx context.Context, b dfs.Block) (*control.SourcesReply, error)
 }
 
@@ -90,8 +91,8 @@ type Reconstructor struct {
 	stripedReadLimit, stripedWriteLimit *throttle.Rate
 	createdAt                           time.Time
 	lastClientActivity                  atomic.Int64 // time of the last client traffic, in ns since createdAt
-	// readSlots is a semaphore for degraded reads. Each one reads every other block of its group,
-	// so without a limit one lost disk would overload the rest.
+	// readSlots is a semaphore that limits concurrent degraded reads. Each reads all remaining
+	// blocks of a parity group, so without a limit one lost disk would overload the other disks.
 	readSlots chan struct{}
 	// checksumSlots is a semaphore for reconstructions that serve block group checksum requests. It
 	// is separate from readSlots because the client names the source DataNodes, and slow ones must
@@ -112,11 +113,12 @@ type Reconstructor struct {
 type jobKind uint8
 
 const (
-	jobCompute jobKind = iota // executes dfs.CmdReconstruct
-	jobScrub                  // executes dfs.CmdScrubGroup
-	// jobCheckSources looks for the corrupt source after a result had a wrong SHA-256 digest.
+	jobCompute jobKind = iota // encodes parity or reconstructs a block (dfs.CmdReconstruct)
+	jobScrub                  // scrubs a parity group or block group (dfs.CmdScrubGroup)
+	// jobCheckSources looks for the corrupt input block after a computed block had a wrong SHA-256
+	// digest.
 	jobCheckSources
-	jobVerifyDigest // executes dfs.CmdVerifyDigest
+	jobVerifyDigest // checks a replica's SHA-256 digest (dfs.CmdVerifyDigest)
 )
 
 type jobKey struct {
@@ -173,8 +175,8 @@ func (re *Reconstructor) SubmitReconstructCommand(cmd dfs.Command, done func(*df
 	re.enqueue(job{jobCompute, done, cmd})
 }
 
-// SubmitScrub queues a dfs.CmdScrubGroup, unless it is already pending. It calls done when the scrub
-// has ended, or with an error if the queue is full.
+// SubmitScrub queues a command to scrub a parity group or block group, unless it is already
+// pending. It calls done when the scrub has ended, or with an error if the queue is full.
 func (re *Reconstructor) SubmitScrub(cmd dfs.Command, done func(error)) {
 	re.enqueue(job{jobScrub, func(result *dfs.ReconstructionResult) {
 		if result.Err != "" {
@@ -284,7 +286,8 @@ func (re *Reconstructor) pauseIfClientsAreActive(ctx context.Context, took time.
 	return ctx.Err()
 }
 
-// YieldToClients pauses if clients are active. took is the duration of the work just done.
+// YieldToClients slows down background work while clients are using the DataNode. It sleeps in
+// proportion to took, the duration of the work just done.
 func (re *Reconstructor) YieldToClients(ctx context.Context, took time.Duration) error {
 	return re.pauseIfClientsAreActive(ctx, took, reconstructPauseFactor)
 }
@@ -292,5 +295,6 @@ func (re *Reconstructor) YieldToClients(ctx context.Context, took time.Duration)
 // Counters returns the Reconstructor's activity counters.
 func (re *Reconstructor) Counters() *Counters { return &re.counters }
 
-// ActiveReaders returns the number of reconstructions for degraded reads and group checksums.
+// ActiveReaders returns how many degraded reads and block group checksum requests are currently
+// reconstructing a block.
 func (re *Reconstructor) ActiveReaders() int { return len(re.readSlots) + len(re.checksumSlots) }

@@ -26,7 +26,8 @@ func digestFromHash(sha hash.Hash) (digest dfs.BlockDigest) {
 	return digest
 }
 
-// verifyAgainstRecordedDigest returns a dfs.Corrupt error if got contradicts the recorded digest.
+// verifyAgainstRecordedDigest returns a dfs.Corrupt error if two SHA-256 digests of block b are
+// both known and differ: the computed one and the one that the NameNode recorded.
 func verifyAgainstRecordedDigest(b dfs.Block, got, recorded dfs.BlockDigest) error {
 	if got.Contradicts(recorded) {
 		return &dfs.Error{Kind: dfs.Corrupt, Op: "verify " + b.String(), Err: errWrongDigest}
@@ -41,7 +42,7 @@ func hasExpectedBlockChecksum(cmd *dfs.Command) bool {
 	return !cmd.Sum.Digest.IsZero() || cmd.Sum.HasCRC && !slices.ContainsFunc(cmd.Sources, hasDigest)
 }
 
-// hashLocalReplica reads the local replica of b and returns its CRC and digest.
+// hashLocalReplica reads the local replica of b and returns its CRC and SHA-256 digest.
 func (re *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (dfs.ParityMember, error) {
 	return re.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, &dfs.Target{Node: re.node.ID()}, true)
 }
@@ -116,7 +117,8 @@ func (re *Reconstructor) compareReplicaDigests(ctx context.Context, src *dfs.Blo
 	return nil
 }
 
-// VerifyDigest queues a dfs.CmdVerifyDigest and calls done with the result.
+// VerifyDigest queues a job that checks a local replica against the SHA-256 digest in cmd, and
+// calls done with the result.
 func (re *Reconstructor) VerifyDigest(cmd dfs.Command, done func(*dfs.ReconstructionResult)) {
 	re.enqueue(job{jobVerifyDigest, done, cmd})
 }

@@ -9,19 +9,21 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-// Limits of the cache of source lookups.
+// Limits for asking the NameNode which blocks can reconstruct a lost block, and for caching its
+// responses.
 const (
 	sourceCacheTTL      = 2 * time.Second
 	sourceCacheSize     = 4096
 	sourceLookupTimeout = 5 * time.Second // lookup timeout; short, as the client can try other DataNodes
 )
 
-// sourceCache briefly caches the NameNode's responses about the sources of lost blocks, so that
-// hundreds of readers of one block cause a single RPC.
+// sourceCache briefly caches, for each lost block, the NameNode's list of blocks from which to
+// reconstruct it. Hundreds of readers of one block then cause a single RPC.
 type sourceCache struct {
 	mu      sync.Mutex
 	entries map[dfs.BlockID]sourceCacheEntry
-	// inFlight holds the running lookups. All readers of a block share one.
+	// inFlight holds the NameNode RPCs in progress, by lost block. All readers of a block share one
+	// RPC.
 	inFlight map[dfs.BlockID]*sourceLookup
 }
 
@@ -32,15 +34,16 @@ type sourceCacheEntry struct {
 	expires time.Time
 }
 
-// sourceLookup is a Sources RPC in progress.
+// sourceLookup is a pending RPC that asks the NameNode which blocks can reconstruct a lost block.
 type sourceLookup struct {
 	done  chan struct{} // closed when reply and err are set
 	reply *control.SourcesReply
 	err   error
 }
 
-// lookupSources returns the sources of a block, and whether they came from the cache. Concurrent
-// callers share one RPC. It returns dfs.ReplicaNotFound if the block can't be reconstructed.
+// lookupSources returns the blocks from which b can be reconstructed, from the cache or the
+// NameNode. Concurrent callers share one RPC. It returns dfs.ReplicaNotFound if there are no such
+// blocks.
 func (re *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply *control.SourcesReply, cached bool, err error) {
 	c := &re.sourceCache
 	c.mu.Lock()
@@ -79,8 +82,8 @@ func (re *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply 
 	return reply, cached, nil
 }
 
-// fetchSources asks the NameNodes for a block's sources and caches the response. A nil response
-// means that there are none.
+// fetchSources asks the NameNodes for the blocks from which b can be reconstructed, and caches the
+// response. A nil response means that there are none.
 func (re *Reconstructor) fetchSources(b dfs.Block) (*control.SourcesReply, error) {
 	re.counters.SourceLookups.Add(1)
 	ctx, cancel := context.WithTimeout(re.ctx, min(re.cfg.DialTimeout, sourceLookupTimeout))
@@ -111,7 +114,8 @@ func (c *sourceCache) put(id dfs.BlockID, reply *control.SourcesReply) {
 	c.entries[id] = sourceCacheEntry{reply, now.Add(sourceCacheTTL)}
 }
 
-// invalidate removes an entry, so that the next reader asks the NameNode again.
+// invalidate drops the cached response for a block, so that the next reader asks the NameNode
+// again.
 func (c *sourceCache) invalidate(id dfs.BlockID) {
 	c.mu.Lock()
 	delete(c.entries, id)

@@ -41,33 +41,35 @@ type sourceCombiner struct {
 }
 
 // choosePieceSize returns how many bytes to compute at a time, as a multiple of chunkSize. Short
-// ranges get small pieces, because each DataNode of a chain forwards only complete pieces.
+// ranges get a small size to cut latency, as a DataNode must compute that many bytes before it
+// forwards any.
 func choosePieceSize(length, chunkSize, maxSize int64) int {
 	n := min(max(length/64, minPieceSize), maxSize)
 	return int(max(chunkSize, n/chunkSize*chunkSize))
 }
 
-// readOptions controls how sources are read.
+// readOptions controls how the input blocks of a parity encoding or reconstruction are read.
 type readOptions struct {
 	client       string
-	chain        bool // let remote DataNodes combine sources, unless the range is short
+	chain        bool // let other DataNodes combine the source blocks, unless the range is short
 	strict       bool // if a chain of DataNodes fails, don't fall back to direct reads
 	verifyCRC    bool // check fully read sources against their recorded CRCs
 	verifyDigest bool // also check the sources' SHA-256 digests; requires verifyCRC
-	// reportCorrupt reports corrupt remote replicas to the NameNodes. Hadoop DataNodes don't verify
-	// a replica when a reader complains.
+	// reportCorrupt makes this DataNode report corrupt remote replicas to the NameNodes. A Hadoop
+	// DataNode would not, because it ignores a reader's checksum error.
 	reportCorrupt bool
 	// factors holds the coefficients for the internal blocks of a block group. Nil selects XOR.
 	factors *control.Factors
-	// timeout is how long a source may stay idle. Zero selects the configured value.
+	// timeout is how long a read from another DataNode may stall. Zero selects the configured
+	// value.
 	timeout time.Duration
 	// tokens are the client's block tokens, by block index. If they are set, this DataNode signs no
 	// tokens itself: the client chose the locations and could steal tokens sent to them.
 	tokens []*dfs.Token
 }
 
-// newSourceCombiner starts reading the sources. Shorter sources are padded with zeros. All pieces
-// except the last have the given size.
+// newSourceCombiner starts reading the range [off, end) of the source blocks, to combine them
+// pieceSize bytes at a time. Shorter blocks are padded with zeros.
 func (re *Reconstructor) newSourceCombiner(ctx context.Context, sources []dfs.BlockSource, off, end int64, pieceSize int, opt readOptions) *sourceCombiner {
 	x := &sourceCombiner{m: re, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
 	x.ctx, x.cancel = context.WithCancel(ctx)
@@ -101,7 +103,8 @@ func (c *sourceCombiner) startSourceReader(in *sourceReader) {
 	c.wg.Go(func() { in.run(c.ctx) })
 }
 
-// nextPieceLen returns the length of the next piece, or 0 at the end.
+// nextPieceLen returns how many bytes the next call to nextPiece computes, or 0 at the end of the
+// range.
 func (c *sourceCombiner) nextPieceLen() int { return int(min(int64(c.piece), c.end-c.at)) }
 
 // nextPiece computes the next piece into dst and returns the number of source bytes read for it.
@@ -175,8 +178,8 @@ func (c *sourceCombiner) fallBackToDirectReads(in *sourceReader) bool {
 	return true
 }
 
-// waitForSourceCRCs waits, after the last piece, until every input has checked its CRC against the
-// recorded one. The result must not be used earlier, as a corrupt source yields a corrupt sum.
+// waitForSourceCRCs waits until the source blocks have been checked against the CRCs that the
+// NameNode recorded. Call it after computing the last bytes and before using the result.
 func (c *sourceCombiner) waitForSourceCRCs() error {
 	for _, in := range c.inputs {
 		if _, more := <-in.pieces; !more && in.err != nil {
@@ -187,7 +190,7 @@ func (c *sourceCombiner) waitForSourceCRCs() error {
 	return nil
 }
 
-// findReaderThatReadWholeBlock returns the source reader that read the whole block src, or nil.
+// findWholeBlockReader returns the sourceReader that read all of the block src, or nil.
 func (c *sourceCombiner) findReaderThatReadWholeBlock(src *dfs.BlockSource) *sourceReader {
 	for _, in := range c.inputs {
 		if in.chain == nil && in.src.Block == src.Block && in.wantCRC {
@@ -197,7 +200,8 @@ func (c *sourceCombiner) findReaderThatReadWholeBlock(src *dfs.BlockSource) *sou
 	return nil
 }
 
-// close stops all inputs and waits for them, so that no buffer is reused while it is being filled.
+// close stops the readers of all source blocks and waits for them, so that no buffer is reused
+// while it is being filled.
 func (c *sourceCombiner) close() {
 	c.cancel()
 	c.wg.Wait()

@@ -32,7 +32,7 @@ import (
 const (
 	maxPieceSize = 128 << 10 // largest piece read at a time, in bytes
 	minPieceSize = 16 << 10  // smallest piece read at a time, in bytes
-	readAhead    = 4         // buffered pieces per source
+	readAhead    = 4         // read-ahead buffers per source block
 )
 
 // The client names with which DataNodes read source blocks from each other. A DataNode never
@@ -43,8 +43,8 @@ const (
 	DegradedReadClient = "redoubt-degraded-read"
 )
 
-// sourceReader reads and verifies a range of one source, piece by piece and ahead of its consumer.
-// If a location fails, it resumes at the next one.
+// sourceReader prefetches and verifies a range of one input block of a parity encoding or
+// reconstruction. If a replica fails, it continues with the next replica.
 type sourceReader struct {
 	m   *Reconstructor
 	src dfs.BlockSource
@@ -52,7 +52,7 @@ type sourceReader struct {
 	// start is the block offset at which reading began.
 	start   int64
 	at, end int64 // the range still to be read
-	piece   int   // size of every piece but the last
+	piece   int   // bytes per read, except for the last read
 	pieces  chan []byte
 	// free holds the buffers to fill. A nil entry is allocated on demand.
 	free chan []byte
@@ -161,7 +161,8 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// locationsLocalFirst returns the indexes of the source's locations, the local one first.
+// locationsLocalFirst returns the indexes of the source block's replica locations, with this
+// DataNode first.
 func (in *sourceReader) locationsLocalFirst() (order []int) {
 	self := in.m.node.ID().UUID
 	for i := range in.src.Targets {
@@ -243,7 +244,7 @@ type replicaStream interface {
 	fill(p []byte) error
 	// updateCRC extends crc with p, which must be the buffer of the last fill.
 	updateCRC(crc uint32, p []byte) uint32
-	// close releases the stream. complete reports that the whole range was read.
+	// close releases the stream. Set complete if the whole requested range was read.
 	close(complete bool)
 }
 
@@ -386,7 +387,8 @@ type remoteStream struct {
 	stop    func() bool
 }
 
-// fill renews the deadline for each piece, so that a slow DataNode is not mistaken for a dead one.
+// fill reads exactly len(p) bytes. Each call renews the read deadline, so that a slow DataNode is
+// not mistaken for a dead one.
 func (r *remoteStream) fill(p []byte) error {
 	if err := r.c.Net.SetReadDeadline(time.Now().Add(r.timeout)); err != nil {
 		return err

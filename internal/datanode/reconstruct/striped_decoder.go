@@ -42,7 +42,8 @@ type stripedDecoder struct {
 	// actualIndex maps the block index that a source claims to the index of the data it really contains.
 	// The two differ if internal blocks were swapped.
 	actualIndex [dfs.MaxBlocksInGroup]int
-	// validationFailed is set after a failed validation; unvalidated results are then rejected.
+	// validationFailed is set once a reconstruction of this block has failed validation. From then
+	// on, a result that can't be validated is rejected.
 	validationFailed bool
 	corrupt          []dfs.BlockSource // corrupt sources found by locateCorruptSources
 	errs             []error           // errors that caused sources to be dropped
@@ -84,7 +85,7 @@ func newStripedDecoder(s *dfs.Stripe, want dfs.Block, sources []dfs.BlockSource)
 	return g, nil
 }
 
-// minSources returns how many internal blocks must be read.
+// minSources returns how many internal blocks must be read to reconstruct a lost one.
 func (d *stripedDecoder) minSources() int { return d.code.Data() - len(d.empty) }
 
 // decodeCoefficients returns the coefficients, by block index, that compute the internal block
@@ -154,7 +155,8 @@ func (d *stripedDecoder) chooseSources() ([]dfs.BlockSource, *control.Factors, e
 	return sources, &control.Factors{First: first, Second: second}, nil
 }
 
-// hasDistinctCoefficients reports whether the sources' coefficients are nonzero and distinct.
+// hasDistinctCoefficients reports whether factors assigns each source block a different, nonzero
+// erasure coding coefficient.
 func hasDistinctCoefficients(factors []byte, sources []dfs.BlockSource) bool {
 	seen := [256]bool{0: true}
 	for _, src := range sources {
@@ -273,7 +275,8 @@ func (re *Reconstructor) probeChecksumType(ctx context.Context, dec *stripedDeco
 	return datatransfer.Checksum{}, errors.Join(errs...)
 }
 
-// validationSum is a second linear combination of the sources, used to check a reconstructed block.
+// validationSum computes a reconstructed block a second time, from a different combination of
+// internal blocks, to check the first result.
 type validationSum struct {
 	raid.Sum
 	buf []byte
@@ -308,9 +311,9 @@ func (c *sourceCombiner) decodePiece(dst []byte) {
 	s.validating = time.Since(start) - s.decoding
 }
 
-// validationCRC returns the CRC32C of the second linear combination of the sources, which a
-// correctly reconstructed block must match. Call it after waitForSourceCRCs. start is the block
-// offset at which reading began.
+// validationCRC returns the CRC32C that the reconstructed data must have, computed independently
+// from a different combination of internal blocks. Call it after waitForSourceCRCs. start is the
+// block offset at which reading began.
 func (c *sourceCombiner) validationCRC(start int64) uint32 {
 	sums := []raid.Sum{c.validation.Sum}
 	for _, in := range c.inputs {

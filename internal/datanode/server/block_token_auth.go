@@ -8,9 +8,9 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// visibleLengthMethod is the only RPC open to a caller that authenticates with a block token,
-// because such a token can name the superuser and could have been sniffed. Tasks without a Kerberos
-// ticket need this RPC to read files that are still open.
+// visibleLengthMethod is the only RPC that a caller authenticated by block token may use. Jobs
+// without a Kerberos ticket need it to read files that are still open. Other RPCs are refused
+// because a block token can name the superuser and could have been sniffed.
 
 const visibleLengthMethod = "getReplicaVisibleLength"
 
@@ -25,7 +25,8 @@ func kerberosRequiredError(operation string) error {
 	return dfs.Errorf(dfs.Permission, "A block token allows only %s: %s needs Kerberos", visibleLengthMethod, operation)
 }
 
-// restrictBlockTokenProtocols wraps an authorizer to limit block tokens to ClientDatanodeProtocol.
+// restrictBlockTokenProtocols wraps an authorizer so that callers authenticated by block token can
+// use only ClientDatanodeProtocol.
 func restrictBlockTokenProtocols(next func(*hadooprpc.Peer, string) error) func(*hadooprpc.Peer, string) error {
 	return func(p *hadooprpc.Peer, protocol string) error {
 		if isTokenAuth(p.Proof) && protocol != "" && protocol != hdfspb.ClientDatanodeProtocol {

@@ -51,8 +51,8 @@ func (s *Server) newJMXBeanSource(cfg *Config) func() []web.Bean {
 	}
 }
 
-// inspectVolumesBeforeStartup returns the cluster ID and block count of each unopened volume. The
-// "namenode format" command asks for them while no NameNode is running.
+// inspectVolumesBeforeStartup returns each volume's cluster ID and block count before the DataNode
+// has opened it. The "namenode format" command asks for these while no NameNode is running.
 func inspectVolumesBeforeStartup(cfg *datanode.Config) map[string]any {
 	volumes := map[string]any{}
 	for _, v := range cfg.Volumes {

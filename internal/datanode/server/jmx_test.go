@@ -17,7 +17,7 @@ func TestJMXBeansMatchHadoop(t *testing.T) {
 	jmx := "http://" + s.HTTPAddr().String() + "/jmx"
 	beans.CompareWithHadoop(t, jmx, "testdata/hadoop-jmx.txt", "../../../docs/reference/metrics.md")
 
-	// Common exporters parse these attributes first.
+	// Common JMX-to-Prometheus exporters parse these attributes first.
 	require.Regexp(t, `^\d+@.+$`, beans.QueryFirstBean(t, jmx, "java.lang:type=Runtime")["Name"])
 	require.Regexp(t, `^\d+$`, beans.QueryFirstBean(t, jmx, "Hadoop:service=DataNode,name=DataNodeInfo")["DataPort"])
 }

@@ -85,9 +85,9 @@ func (m *metrics) registerCollectors(dn *datanode.DataNode) error {
 	lazy := web.NewLazyCollector(func() []prometheus.Collector {
 		return newDataNodeMetricCollectors(dn)
 	})
-	// Register the RAID array and authentication collectors eagerly. They often have no samples, so
-	// docs/reference/metrics.md can list their metrics only if they describe them to the registry,
-	// which a lazy collector does not do.
+	// Register the RAID array and authentication collectors directly, not lazily, so that the
+	// registry knows their metrics even when they have no samples. The list in
+	// docs/reference/metrics.md depends on that.
 	return m.register(lazy, newRAIDArrayCollector(dn), newAuthFailureCollector(dn))
 }
 

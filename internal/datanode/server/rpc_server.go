@@ -24,7 +24,7 @@ import (
 )
 
 // rpcServer serves the DataNode's RPC port: ClientDatanodeProtocol, block recovery between
-// DataNodes, and array administration.
+// DataNodes, and RAID array administration.
 type rpcServer struct {
 	dn  *datanode.DataNode
 	cfg *Config
@@ -120,7 +120,8 @@ func (s *rpcServer) evictWriters(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Mars
 	return hdfsrpc.Empty, nil
 }
 
-// refreshNameNodes succeeds only if the NameNodes are unchanged. A change needs a restart.
+// refreshNameNodes rereads the configured list of NameNodes and fails if it has changed, because a
+// change needs a DataNode restart.
 func (s *rpcServer) refreshNameNodes(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	if s.cfg.NameNodes == nil {
 		return hdfsrpc.Empty, nil
@@ -132,7 +133,8 @@ func (s *rpcServer) refreshNameNodes(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.
 	return hdfsrpc.Empty, err
 }
 
-// deleteBlockPool is a no-op for unused pools, because a DataNode stores only its own block pool.
+// deleteBlockPool refuses to delete the DataNode's own block pool. For any other pool it does
+// nothing, because a DataNode stores only one.
 func (s *rpcServer) deleteBlockPool(_ *hadooprpc.Call, q *hdfspb.DeleteBlockPoolRequest) (hadooprpc.Marshaler, error) {
 	if pool := s.dn.PoolID(); q.GetBlockPool() == pool {
 		return nil, dfs.Errorf(dfs.Other, "The block pool %s is still running. It belongs to this DataNode's cluster.", pool)

@@ -58,8 +58,8 @@ type Config struct {
 	Buffered int64
 	// Live returns the settings that can be reconfigured at run time. If Live is nil, none can be.
 	Live func(*Server) *node.LiveSettings
-	// NameNodes returns the currently configured NameNodes. It is nil if DataNode.NameNodes did not
-	// come from the configuration.
+	// NameNodes rereads the NameNode addresses from the configuration. The field is nil if the
+	// addresses did not come from the configuration.
 	NameNodes func() ([]string, error)
 	// Listen opens the listeners. If it is nil, TCP is used.
 	Listen func(ctx context.Context, addr string) (net.Listener, error)
@@ -232,8 +232,8 @@ func portNumber(a net.Addr) uint16 {
 	return uint16(n)
 }
 
-// run serves the ports from when the volumes are open until the DataNode stops. Earlier connections
-// wait in the listen backlog, so peers see a slow DataNode and not a failed one.
+// run waits until the volumes are open, and then serves the ports until the DataNode stops. Earlier
+// connections wait in the listen backlog, so peers see a slow DataNode and not a failed one.
 func (s *Server) run() {
 	select {
 	case <-s.dn.Opened():

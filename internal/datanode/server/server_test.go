@@ -94,8 +94,8 @@ func dialTransferPort(t *testing.T, s *Server) *datatransfer.Conn {
 	return datatransfer.NewConn(nc)
 }
 
-// A writer beyond the stream limit gets an error response. Neither writers nor idle clients can
-// lock out other DataNodes.
+// A writer that exceeds the limit on data transfer connections gets an error response. Other
+// DataNodes can still connect, however many writers or idle clients there are.
 func TestStreamLimitReservesSlotsForDataNodes(t *testing.T) {
 	s, _ := startTestServer(t, func(c *Config) { c.DataNode.Limits.Streams = 8 })
 	for i := range dfs.BlockID(7) {

@@ -33,7 +33,8 @@ func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer
 	return p
 }
 
-// capStreamsByFileLimit lowers the stream limit want to fit the file descriptor limit, and warns.
+// capStreamsByFileLimit returns want, or fewer if there are too few file descriptors for that many
+// data transfer connections. In that case it logs a warning.
 func (s *transferServer) capStreamsByFileLimit(want int) int {
 	most := s.capByFDLimit(want)
 	if most < want {

@@ -100,7 +100,8 @@ func (r *webHDFSRoutes) isSameServer(a, b string) bool {
 	return slices.ContainsFunc(ipsA, func(ip string) bool { return slices.Contains(ipsB, ip) })
 }
 
-// close closes all clients. A DataNode without an HTTP port has nil routes.
+// close closes the HDFS clients that serve WebHDFS requests. It does nothing if r is nil, as on a
+// DataNode without an HTTP port.
 func (r *webHDFSRoutes) close() {
 	if r == nil {
 		return

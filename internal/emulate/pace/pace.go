@@ -31,23 +31,24 @@ const (
 // It is safe for concurrent use.
 type Line struct {
 	rate atomic.Int64 // rate in bytes per second; 0 means unlimited
-	busy atomic.Int64 // total reserved time in ns
+	busy atomic.Int64 // total duration of all transfers, in ns
 
 	mu   sync.Mutex
-	free time.Time // end of the last reservation
+	free time.Time // when the last queued transfer ends
 }
 
-// SetRate changes the rate for future reservations. Zero is unlimited.
+// SetRate changes the bandwidth for future transfers. Zero is unlimited.
 func (l *Line) SetRate(bytesPerSecond int64) { l.rate.Store(max(0, bytesPerSecond)) }
 
 // Rate returns the current rate in bytes per second. Zero is unlimited.
 func (l *Line) Rate() int64 { return l.rate.Load() }
 
-// BusyTime returns the total reserved time, including reservations that lie in the future.
+// BusyTime returns the total duration of all transfers on the emulated disk or link, including
+// those still queued.
 func (l *Line) BusyTime() time.Duration { return time.Duration(l.busy.Load()) }
 
-// ReserveTransfer reserves the time for n bytes plus the duration extra. It returns how long the
-// caller must wait for the reservation to end.
+// ReserveTransfer queues a transfer of n bytes on the emulated disk or link. extra is an added
+// delay, such as a seek. It returns how long the caller must wait for the transfer to end.
 func (l *Line) ReserveTransfer(n int, extra time.Duration) time.Duration {
 	rate := l.rate.Load()
 	if rate == 0 && extra == 0 {

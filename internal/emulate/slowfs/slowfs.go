@@ -242,7 +242,8 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 	return f.inner.Lock(name)
 }
 
-// SecureDataDir forwards to the underlying file system, unless the disk is unplugged.
+// SecureDataDir makes dir inaccessible to other users; see [vfs.FS]. It fails if the emulated disk
+// is unplugged.
 func (f *FS) SecureDataDir(dir string) (string, error) {
 	if err := f.diskForPath(dir).failIfUnplugged(); err != nil {
 		return "", pathError("protect", dir, err)
@@ -304,7 +305,8 @@ func (f *file) Sync() error {
 	return f.inner.Sync()
 }
 
-// BeginSync starts a sync that can be batched with others, unless the disk emulates latency.
+// BeginSync starts syncing the file and returns a function that waits for the sync. Several files
+// can share one sync only if the emulated disk has no latency.
 func (f *file) BeginSync() func() error {
 	inner, ok := f.inner.(vfs.GroupSyncer)
 	if !ok || f.disk.latency.Load() > 0 {
@@ -344,7 +346,8 @@ func (f *file) DropUnsynced() {
 	}
 }
 
-// IsLinked forwards to the underlying file, unless the disk is unplugged.
+// IsLinked reports whether the file's name still refers to this open file. It fails if the emulated
+// disk is unplugged.
 func (f *file) IsLinked() (bool, error) {
 	if err := f.disk.failIfUnplugged(); err != nil {
 		return false, pathError("stat", f.name, err)

@@ -31,7 +31,7 @@ const (
 	socketBufferSize = 128 << 10
 )
 
-// Net is a set of nodes. The zero value is ready to use. It must not be copied.
+// Net is an emulated network of nodes. The zero value is ready to use. It must not be copied.
 type Net struct {
 	// Under opens the underlying connections. If Under is nil, TCP is used.
 	Under func(ctx context.Context, addr string) (net.Conn, error)
@@ -201,7 +201,7 @@ func (n *Node) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-// latencyTo returns the one-way latency to peer, or 0 if the peer is outside the Net.
+// latencyTo returns the one-way latency to peer, or 0 if the peer is outside the emulated network.
 func (n *Node) latencyTo(peer *Node) time.Duration {
 	if peer == nil {
 		return 0

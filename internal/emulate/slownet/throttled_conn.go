@@ -77,8 +77,9 @@ func (q *inFlightQueue) recordReceive(n int) (arrivesAt time.Time) {
 	return arrivesAt
 }
 
-// lookupSharedLinkState returns the state shared by both ends, which is empty for a peer outside
-// the Net. The accepting end looks it up when the first bytes arrive, after Dial has returned.
+// lookupSharedLinkState returns the state shared by both ends of the connection, or an empty one if
+// the peer is outside the emulated network. The accepting end calls it when the first bytes arrive,
+// after Dial has returned.
 func (c *conn) lookupSharedLinkState() *link {
 	if l := c.link.Load(); l != nil {
 		return l
@@ -95,7 +96,8 @@ func (c *conn) lookupSharedLinkState() *link {
 	return l
 }
 
-// inFlightQueues returns the queues to and from the other end, or nil if the link has no latency.
+// inFlightQueues returns the queues of bytes in transit to and from the peer, or nil if the link
+// has no latency.
 func (c *conn) inFlightQueues(l *link) (to, from *inFlightQueue) {
 	if l.latency == 0 {
 		return nil, nil

@@ -16,14 +16,14 @@ import (
 	"redoubt/internal/node"
 )
 
-// clientHost is the name by which the proxy knows the workload's clients.
+// clientHost is the host name of the test's clients in the proxy that simulates network partitions.
 const clientHost = "clients"
 
 // server is a NameNode or a DataNode. Its addresses stay the same when it restarts.
 type server struct {
 	process.Process
 	rpcAddr  string
-	httpAddr string    // NameNodes only
+	httpAddr string    // empty for a DataNode
 	disks    []string  // directories of a DataNode's disks
 	started  time.Time // when the process was last started
 	// corrupt lists the replicas that the last corruption fault overwrote.
@@ -35,7 +35,8 @@ func (s *server) start() error {
 	return s.Start()
 }
 
-// cluster is a set of server processes that communicate through a proxy.
+// cluster is the set of NameNode and DataNode processes under test. They communicate through a
+// proxy that can simulate network partitions.
 type cluster struct {
 	dir       string
 	user      string
@@ -43,7 +44,7 @@ type cluster struct {
 	proxy     *process.Proxy
 	nameNodes []*server
 	dataNodes []*server
-	admin     *client.Client // connects directly, so that no partition affects it
+	admin     *client.Client // bypasses the proxy, so that network partitions don't affect it
 }
 
 // newCluster configures a cluster in dir, but starts no server. The caller must close it.
@@ -140,8 +141,8 @@ func (c *cluster) configureServers(o *options) error {
 	return nil
 }
 
-// assignDisks gives a DataNode two plain disks or an array of three, and returns its value of
-// dfs.datanode.data.dir.
+// assignDisks configures a DataNode with two plain disks or a RAID-5 array of three, and returns
+// its value of dfs.datanode.data.dir.
 func (c *cluster) assignDisks(s *server) string {
 	disk := func(name string) string { return filepath.Join(c.dir, s.Name, name) }
 	s.disks = []string{disk("disk1"), disk("disk2")}
@@ -188,7 +189,8 @@ func (c *cluster) start(ctx context.Context) error {
 	return c.waitUntil(ctx, c.checkRedundancy)
 }
 
-// formatNameNode runs a subcommand of the namenode program with the settings of s.
+// formatNameNode initializes the storage of the NameNode s. command is "format" or
+// "bootstrapStandby".
 func formatNameNode(ctx context.Context, s *server, command string) error {
 	var output strings.Builder
 	app := namenodecmd.New(nil)
@@ -203,16 +205,17 @@ func formatNameNode(ctx context.Context, s *server, command string) error {
 	return nil
 }
 
-// clientConfig returns the configuration of the workload's client i.
+// clientConfig returns the configuration of the i-th client that generates load. A negative i
+// selects the client that verifies the files.
 func (c *cluster) clientConfig(i int) client.Config {
 	cfg := client.Config{NameNodes: c.nameNodeAddrs(), User: c.user, RetryTimeout: recoveryTimeout}
 	if i < 0 {
-		// Verification repeats reads by itself. It keeps the default timeouts, so that it does not
-		// mistake a slow machine for lost data.
+		// The code that verifies files does its own retries. Its client keeps the default timeouts,
+		// so that a slow machine is not mistaken for lost data.
 		cfg.Read.Attempts = 1
 		return cfg
 	}
-	// Timeouts are shorter than the longer faults, so that clients have to fail over.
+	// Use short timeouts, so that a long-lasting fault makes clients fail over.
 	cfg.Dial = c.proxy.Dialer(clientHost)
 	cfg.DialTimeout = 2 * time.Second
 	cfg.Read.Timeout = 2 * time.Second
@@ -224,7 +227,7 @@ func (c *cluster) clientConfig(i int) client.Config {
 
 // close kills all servers.
 func (c *cluster) close() {
-	_ = c.admin.Close() // it has no open files
+	_ = c.admin.Close() // the admin client has no open files, so errors don't matter
 	for _, s := range c.servers() {
 		s.Kill()
 	}

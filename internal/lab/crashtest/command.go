@@ -59,7 +59,7 @@ type options struct {
 	nameNodes int
 	dataNodes int
 	kinds     []faultKind
-	failures  int // DataNodes hit in each round; 0 means a random number that the scheme tolerates
+	failures  int // DataNodes to fail per round; 0 picks a random, survivable number
 	out       string
 	keep      string
 }
@@ -78,7 +78,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		return fail(errors.New("Windows can't pause processes or remove their disks; use WSL"),
 			cli.ExitFailed)
 	}
-	// Find out now, rather than after the run, whether the timeline can be written.
+	// Check that the HTML report can be written before spending time on the test.
 	timeline, err := os.OpenFile(o.out, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err == nil {
 		err = timeline.Close()
@@ -162,8 +162,8 @@ func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
 	return o, 0, false
 }
 
-// resolve sets the scheme and the kinds of faults, fills in the defaults that depend on them, and
-// validates the result.
+// resolveSchemeAndFaults parses the names of the redundancy scheme and the fault kinds, fills in
+// the defaults that depend on them, and validates the options.
 func (o *options) resolve(schemeName string, kinds []string) (err error) {
 	if o.scheme, err = parseScheme(schemeName); err != nil {
 		return err
@@ -196,7 +196,8 @@ func (o *options) resolve(schemeName string, kinds []string) (err error) {
 	return nil
 }
 
-// exceedsTolerance reports whether a round may destroy more than the scheme can repair.
+// exceedsTolerance reports whether the selected faults may destroy more data than the redundancy
+// scheme can repair.
 func (o *options) exceedsTolerance() bool {
 	return slices.ContainsFunc(o.kinds, func(kind faultKind) bool {
 		return !o.scheme.tolerates(kind, max(1, o.failures))
@@ -208,7 +209,8 @@ func (o *options) describe() string {
 		formatCount(o.nameNodes, "NameNode"), formatCount(o.dataNodes, "DataNode"), o.seed)
 }
 
-// formatCommand returns a command line that injects the same faults.
+// commandToReproduce returns an "fs crashtest" command line that repeats this test with the same
+// faults.
 func (o *options) formatCommand() string {
 	command := fmt.Sprintf("fs crashtest --duration %v --seed %d --scheme %s"+
 		" --namenodes %d --datanodes %d --faults %s",

@@ -21,7 +21,7 @@ import (
 	"redoubt/internal/test/parallel"
 )
 
-// TestMain lets the test binary stand in for fs, which starts itself to run the servers.
+// runAllSchemes enables the test that injects faults under every redundancy scheme.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == process.ServerCommand {
 		os.Exit(process.RunServer(context.Background(), cli.NewProcessEnv(), os.Args[2:]))
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// outcome is what a run of the command has produced.
+// outcome holds the exit code, output and HTML report of the "fs crashtest" command.
 type outcome struct {
 	code             int
 	output, timeline string
@@ -42,7 +42,7 @@ func runCommand(ctx context.Context, t *testing.T, args ...string) outcome {
 	out := filepath.Join(t.TempDir(), "timeline.html")
 	code := Run(ctx, e, append([]string{"--out", out}, args...))
 	t.Log(output.String())
-	timeline, _ := os.ReadFile(out) // there is none after a usage error
+	timeline, _ := os.ReadFile(out) // the file is missing after a usage error
 	return outcome{code, output.String(), string(timeline)}
 }
 
@@ -132,7 +132,7 @@ func TestInterruptedRunHasNoVerdictAndLeavesNothing(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var output strings.Builder
-	// The first round is reported on the standard error.
+	// Interrupt the command when it prints its first progress line to standard error.
 	e := &cli.Env{Stdout: &output, Stderr: cancelingWriter{cancel}, User: cli.EffectiveUser()}
 	code := Run(ctx, e, []string{"--scheme", "none", "--datanodes", "1", "--faults", "kill",
 		"--duration", "1h", "--seed", "1", "--out", out})

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	maxCorruptFiles = 8  // files that one fault corrupts
-	corruptBytes    = 16 // bytes that it inverts in each
+	maxCorruptFiles = 8  // maximum files corrupted by one injected fault
+	corruptBytes    = 16 // bytes inverted in each corrupted file
 )
 
 // Patterns for the paths, relative to a disk, of the files that hold users' data or its parity.
@@ -45,7 +45,7 @@ func (c *cluster) corruptDisk(s *server, rng *rand.Rand) (injection, error) {
 	description := fmt.Sprintf("%s corrupt on %s",
 		formatCount(len(ranges), "file"), filepath.Base(disk))
 	if !c.scheme.hasArrays() {
-		s.corrupt = ranges // readers or the scrub must find them
+		s.corrupt = ranges // remembered to check later that they were repaired
 		return injection{description, func(context.Context) error { return nil }}, err
 	}
 	return injection{description, func(ctx context.Context) error {
@@ -63,7 +63,7 @@ func corruptFiles(disk string, pattern *regexp.Regexp, rng *rand.Rand) ([]corrup
 	var paths []string
 	err := fs.WalkDir(os.DirFS(disk), ".", func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // the DataNode has just removed it
+			return nil // the DataNode has just removed this file or directory
 		}
 		if err == nil && !d.IsDir() && pattern.MatchString(path) {
 			paths = append(paths, filepath.Join(disk, path))
@@ -113,7 +113,8 @@ func invertBytes(path string, rng *rand.Rand) (corruptRange, error) {
 	return r, err
 }
 
-// isRepaired reports whether the file has been removed or holds other bytes by now.
+// isRepaired reports whether the corrupted bytes are gone, because their file was removed or
+// rewritten.
 func (r corruptRange) isRepaired() bool {
 	data, err := os.ReadFile(r.path)
 	if err != nil {

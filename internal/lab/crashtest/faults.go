@@ -12,14 +12,14 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-// injection is a fault that has begun.
+// activeFault is a fault that has been injected and not yet ended.
 type injection struct {
 	description string
-	// end ends the fault, or does what an operator would do about it.
+	// end stops the fault or repairs it like an operator, for example by restarting the server.
 	end func(context.Context) error
 }
 
-// inject begins the fault f on the server s.
+// injectFault starts the fault f on the server s.
 func (c *cluster) inject(f fault, s *server) (injection, error) {
 	rng := rand.New(rand.NewPCG(f.seed, 0))
 	restart := func(context.Context) error { return s.start() }
@@ -42,13 +42,14 @@ func (c *cluster) inject(f fault, s *server) (injection, error) {
 	return injection{}, fmt.Errorf("unknown fault %q", f.kind)
 }
 
-// partition cuts s off from all hosts, in one or both directions, or from one kind of server.
+// partition starts a random network partition. It cuts s off from all hosts (in one or both
+// directions), from the DataNodes, or from the NameNodes.
 func (c *cluster) partition(s *server, rng *rand.Rand) injection {
 	everyone := append(serverNames(c.servers()), clientHost)
 	shapes := []struct {
 		description string
 		peers       []string
-		in, out     bool // the directions that are cut
+		in, out     bool // whether incoming and outgoing traffic is blocked
 	}{
 		{"cut off", everyone, true, true},
 		{"can't receive", everyone, true, false},
@@ -83,7 +84,8 @@ func serverNames(servers []*server) (names []string) {
 	return names
 }
 
-// removeDisk takes a disk away from a running DataNode. An empty disk replaces it at the end.
+// removeDisk takes a disk away from a running DataNode. Ending the returned fault installs an empty
+// replacement disk.
 func (c *cluster) removeDisk(s *server, disk string) (injection, error) {
 	removed := disk + ".removed"
 	replace := func(ctx context.Context) error {

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// recoveryTimeout limits each wait for the cluster. Recovery takes seconds on an idle machine.
+	// recoveryTimeout limits how long the test waits for the cluster to start or recover. Recovery
+	// takes seconds on an idle machine.
 	recoveryTimeout = 2 * time.Minute
 	pollInterval    = 100 * time.Millisecond
 )
@@ -52,7 +53,7 @@ func (c *cluster) waitUntil(ctx context.Context, check func(context.Context) err
 	return clusterFailure{fmt.Errorf("after %v: %w", recoveryTimeout, last)}
 }
 
-// checkProcesses returns a clusterFailure if a server has exited without being killed.
+// checkNoServerCrashed returns a clusterFailure if a server has exited without being killed.
 func (c *cluster) checkProcesses() error {
 	for _, s := range c.servers() {
 		if err := s.Err(); err != nil {
@@ -62,8 +63,8 @@ func (c *cluster) checkProcesses() error {
 	return nil
 }
 
-// findActiveNameNode returns the index and the metrics of the active NameNode. No NameNode may be
-// paused.
+// findActiveNameNode returns the index and the metrics of the active NameNode. Don't call it while
+// a NameNode process is suspended.
 func (c *cluster) findActiveNameNode(ctx context.Context) (int, map[string]int64, error) {
 	for i, s := range c.nameNodes {
 		metrics, err := process.FetchMetrics(ctx, "http://"+s.httpAddr)
@@ -74,8 +75,8 @@ func (c *cluster) findActiveNameNode(ctx context.Context) (int, map[string]int64
 	return 0, nil, errors.New("no NameNode is active")
 }
 
-// checkDataNodes returns an error unless every DataNode is live and has sent a block report since
-// it started.
+// checkDataNodesReported returns an error unless every DataNode is live and has sent a block report
+// since it started.
 func (c *cluster) checkDataNodes(ctx context.Context) error {
 	live, err := c.admin.DatanodeReport(ctx, dfs.ReportLive)
 	if err != nil {
@@ -132,7 +133,7 @@ func (c *cluster) checkRedundancy(ctx context.Context) error {
 	return nil
 }
 
-// checkArray returns an error if the DataNode has a RAID-5 array that needs repair.
+// checkRAIDArrayHealthy returns an error if the DataNode has a RAID-5 array that needs repair.
 func (c *cluster) checkArray(ctx context.Context, s *server) error {
 	if !c.scheme.hasArrays() {
 		return nil

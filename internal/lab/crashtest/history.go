@@ -11,27 +11,28 @@ import (
 	"redoubt/internal/lab/workload"
 )
 
-// history records what happened in a run. Times are measured from the start of the workload, and
-// the time of an event that has not happened is zero.
+// history records the faults, client operations and results of a crash test. Times are measured
+// from the start of the workload, and are zero for events that have not happened.
 type history struct {
 	begun   time.Time
 	servers []string
 	rounds  []*round
 
-	// These fields are set when the run ends.
+	// These fields are set when the crash test ends.
 	length     time.Duration
 	counts     workload.Counts
 	violations []workload.Violation
-	failure    string // the text of a clusterFailure, if there was one
+	failure    string // error message if a server crashed or the cluster did not recover
 
 	mu      sync.Mutex
-	seconds []opCounts // operations by the second in which they ended
-	errors  []*opError // in the order of their first occurrence
+	seconds []opCounts // client operations that ended in each second of the test
+	errors  []*opError // distinct client errors, in order of first occurrence
 }
 
 type opCounts struct{ acked, failed int }
 
-// opError counts the operations that failed with the same message, apart from numbers.
+// opError counts the client operations that failed with the same error message. Numbers in the
+// messages are ignored.
 type opError struct {
 	pattern string
 	example string
@@ -43,7 +44,7 @@ type opError struct {
 type round struct {
 	faults                   []*faultRecord
 	begun, faultsEnded       time.Duration
-	recovered                time.Duration // when full redundancy was back
+	recovered                time.Duration // when full redundancy was restored
 	verifyBegan, verifyEnded time.Duration
 }
 
@@ -51,7 +52,7 @@ type round struct {
 type faultRecord struct {
 	kind        faultKind
 	server      string
-	active      bool // whether the server was the active one of several NameNodes
+	active      bool // whether the server was the active NameNode of an HA cluster
 	description string
 	begin, end  time.Duration
 }
@@ -93,7 +94,8 @@ func (h *history) recordOp(_ workload.Op, result workload.Result) {
 	}
 }
 
-// countOps returns the operations so far. It is safe for concurrent use.
+// countOps returns how many client operations have succeeded and failed so far. It is safe for
+// concurrent use.
 func (h *history) countOps() (total opCounts) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -104,7 +106,8 @@ func (h *history) countOps() (total opCounts) {
 	return total
 }
 
-// passed reports whether no guarantee was violated.
+// passed reports whether the crash test found no violated guarantee, server crash or failed
+// recovery.
 func (h *history) passed() bool { return len(h.violations) == 0 && h.failure == "" }
 
 func (f *faultRecord) String() string {

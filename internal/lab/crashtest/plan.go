@@ -26,33 +26,35 @@ func (k faultKind) destroysData() bool { return k == corruption || k == diskLoss
 type fault struct {
 	kind     faultKind
 	nameNode bool // whether the victim is a NameNode
-	// victim is the index of a DataNode. NameNodes are counted from the one that is active when the
-	// round begins.
+	// victim is the index of the server to fail. For NameNodes, index 0 is the one that is active
+	// when the round of faults begins.
 	victim     int
-	begin, end time.Duration // since the beginning of the round
-	seed       uint64        // selects the disk, the corrupt files or the shape of the partition
+	begin, end time.Duration // measured from the start of the round of faults
+	seed       uint64        // random seed for choosing the disk, files or network links to fail
 }
 
 const (
 	maxFaultDelay  = 2 * time.Second
 	minFaultLength = 500 * time.Millisecond
-	// maxFaultLength is twice the time after which a silent DataNode is declared dead.
+	// maxFaultLength is the longest that a fault lasts: twice the time without heartbeats after
+	// which a DataNode is declared dead.
 	maxFaultLength = 7 * time.Second
 )
 
-// planner draws rounds of overlapping faults. The rounds depend only on the options.
+// faultPlanner generates random rounds of overlapping faults. The same options, including the seed,
+// always produce the same faults.
 type planner struct {
 	*options
 	rng  *rand.Rand
-	deck []faultKind // kinds that have not yet led a round, so that short runs see all of them
+	deck []faultKind // each round takes its first fault from here, so that every kind occurs early
 }
 
 func newPlanner(o *options) *planner {
 	return &planner{options: o, rng: rand.New(rand.NewPCG(o.seed, 0))}
 }
 
-// planRound returns the faults of the next round. Each has a different victim, and a majority of
-// several NameNodes is left alone.
+// planRound returns the next set of overlapping faults, each on a different server. In an HA
+// cluster they affect only a minority of the NameNodes.
 func (p *planner) planRound() []fault {
 	if len(p.deck) == 0 {
 		for _, i := range p.rng.Perm(len(p.kinds)) {
@@ -91,8 +93,9 @@ func (p *planner) planRound() []fault {
 	return faults
 }
 
-// planFault draws the times of a fault. Data is destroyed only at the beginning of a round, when it
-// has full redundancy: a block that is written during a partition may have a single replica.
+// planFault returns a fault with random start and end times. A fault that destroys data starts
+// before the other faults of its round, while all blocks are fully redundant. Later, a block
+// written during a network partition might have only one replica.
 func (p *planner) planFault(kind faultKind, victim int) fault {
 	f := fault{kind: kind, victim: victim, seed: p.rng.Uint64()}
 	if !kind.destroysData() {
@@ -102,7 +105,8 @@ func (p *planner) planFault(kind faultKind, victim int) fault {
 	return f
 }
 
-// drawDuration returns a duration between low and high, but at most that of the whole run.
+// randomDuration returns a random duration between low and high, capped at the duration of the
+// whole crash test.
 func (p *planner) drawDuration(low, high time.Duration) time.Duration {
 	return min(low+time.Duration(p.rng.Int64N(int64(high-low))), p.duration)
 }

@@ -13,8 +13,8 @@ import (
 
 const redrawInterval = 200 * time.Millisecond
 
-// progress shows the state of a run. On a terminal it redraws one line. Elsewhere it prints a line
-// for each round.
+// progress displays the status of a running crash test. On a terminal it redraws one line.
+// Elsewhere it prints a line after each round of faults.
 type progress struct {
 	w        io.Writer
 	duration time.Duration
@@ -48,14 +48,15 @@ func startProgress(w io.Writer, duration time.Duration) *progress {
 	return p
 }
 
-// close erases the line from a terminal.
+// close stops updating the progress line and erases it from the terminal.
 func (p *progress) close() {
 	if p.stop != nil {
 		p.stop()
 	}
 }
 
-// watch adds the time and the counts of h to the line.
+// showStatsFrom makes the progress line show the elapsed time and the operation counts recorded in
+// h.
 func (p *progress) watch(h *history) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

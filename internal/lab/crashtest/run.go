@@ -15,15 +15,18 @@ import (
 
 const (
 	clients = 6
-	// opsBetweenFaults is the number of operations that must succeed before and after each round.
+	// opsBetweenFaults is the number of client operations that must succeed before and after each
+	// round of faults.
 	opsBetweenFaults = 100
-	// opTimeout limits an operation, and how long verification tries to read a file. If a loss is
-	// expected, opTimeoutForLoss applies, so that the verdict does not take minutes.
+	// opTimeout limits each client operation, and the time spent trying to read a file back. The
+	// shorter opTimeoutForLoss applies if data loss is expected, so that lost files don't stall the
+	// test for minutes.
 	opTimeout        = time.Minute
 	opTimeoutForLoss = 5 * time.Second
 )
 
-// errViolation ends a run in which the workload has found a violation.
+// errViolation stops the crash test when a file system guarantee is violated, for example by lost
+// or wrong data.
 var errViolation = errors.New("a guarantee was violated")
 
 // runner runs one crash test.
@@ -36,8 +39,9 @@ type runner struct {
 	progress *progress
 }
 
-// runTest runs a crash test in dir and returns its history. No server is left running. An error
-// means that the test could not be completed; violations are in the history.
+// runTest runs a crash test in dir, stops all servers and returns a record of what happened. An
+// error means that the test could not be completed. Lost or wrong data is reported in the record
+// instead.
 func runTest(ctx context.Context, o *options, dir, user string, p *progress) (*history, error) {
 	c, err := newCluster(dir, user, o)
 	if err != nil {
@@ -76,7 +80,7 @@ func runTest(ctx context.Context, o *options, dir, user string, p *progress) (*h
 	r.driver.Stop()
 	h.violations = w.Violations()
 	if ctx.Err() != nil {
-		// An interrupted verification reports itself as stuck.
+		// Interrupting the file verification causes false "stuck" violations, so drop those.
 		isStuck := func(v workload.Violation) bool { return v.Class == workload.Stuck }
 		h.violations = slices.DeleteFunc(h.violations, isStuck)
 	}
@@ -117,7 +121,8 @@ func (r *runner) runRounds(ctx context.Context) error {
 	}
 }
 
-// checkParityGroupsExist keeps the first round from hitting only blocks that are still replicated.
+// checkParityGroupsExist returns an error until a parity group has been encoded. Faults injected
+// earlier would test only replication.
 func (r *runner) checkParityGroupsExist(ctx context.Context) error {
 	_, metrics, err := r.cluster.findActiveNameNode(ctx)
 	if err == nil && metrics["parity_groups"] == 0 {
@@ -126,7 +131,7 @@ func (r *runner) checkParityGroupsExist(ctx context.Context) error {
 	return err
 }
 
-// waitForProgress waits until opsBetweenFaults more operations have been acknowledged.
+// waitForSuccessfulOps waits until opsBetweenFaults more client operations have succeeded.
 func (r *runner) waitForProgress(ctx context.Context) error {
 	before := r.workload.Counts().OK
 	return r.cluster.waitUntil(ctx, func(context.Context) error {
@@ -184,7 +189,7 @@ func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round)
 		if err := backoff.Sleep(ctx, s.at-time.Since(begun)); err != nil {
 			return err
 		}
-		// Otherwise a kill would hide that its victim had crashed.
+		// Check for crashed servers first: killing a server would hide that it had already crashed.
 		if err := r.cluster.checkProcesses(); err != nil {
 			return err
 		}
@@ -197,23 +202,24 @@ func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round)
 	return nil
 }
 
-// recordLostFlushes tells the workload if f may lose bytes that were flushed but not synced. An
-// array holds them in the DataNode's memory, and hflush promises no more than the pipeline's
-// redundancy.
+// allowUnsyncedDataLoss makes the checker accept the loss of flushed but unsynced bytes, if fault f
+// can cause it. A RAID-5 array buffers such bytes in the DataNode's memory, so killing every
+// DataNode of a pipeline loses them.
 func (r *runner) recordLostFlushes(f fault) {
 	if f.kind == kill && !f.nameNode && r.scheme.hasArrays() && max(1, r.failures) > r.scheme.Spare {
 		r.workload.RecordPowerLoss()
 	}
 }
 
-// recoverAndVerify waits until the cluster has recovered from a round, and reads all files back. It
-// leaves the workload paused, with all files closed and fully redundant.
+// recoverAndVerify waits until the cluster has recovered from a round of faults, and reads all
+// files back. It leaves the clients paused, with all files closed and fully redundant.
 func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 	r.progress.setStatus("recovering")
 	if err := r.cluster.waitUntil(ctx, r.cluster.checkDataNodes); err != nil {
 		return err
 	}
-	// Repair is timed in the background, because it never ends if data has been lost.
+	// Wait for full redundancy in the background, because it is never reached if data has been
+	// lost.
 	repairCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	repaired := make(chan error)
@@ -233,14 +239,15 @@ func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 	if err := <-repaired; err != nil {
 		return err
 	}
-	// The files that have just been closed may lack replicas too.
+	// Wait again: files that were closed for verification may still be under-replicated.
 	return r.cluster.waitUntil(ctx, r.cluster.checkRedundancy)
 }
 
-// verifyFiles pauses the workload, once it makes progress again, and checks all its files.
+// verifyFiles pauses the clients and checks all their files. Unless data loss is expected, it first
+// waits until client operations succeed again.
 func (r *runner) verifyFiles(ctx context.Context, round *round) error {
 	if r.exceedsTolerance() {
-		// A restarted NameNode would wait for the lost blocks forever.
+		// Leave safe mode, where a restarted NameNode would wait forever for the lost blocks.
 		if _, err := r.cluster.admin.SetSafeMode(ctx, dfs.SafeModeLeave); err != nil {
 			return err
 		}

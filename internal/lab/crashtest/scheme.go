@@ -14,12 +14,12 @@ import (
 
 const (
 	dataDir = "/crashtest" // the directory in which the workload runs
-	// Blocks and cells are small, so that files have several of them and can be read back quickly.
+	// Blocks and erasure coding cells are small, so that even a small file has several of them.
 	blockSize = 128 << 10
 	cellSize  = 32 << 10
 )
 
-// scheme is a redundancy scheme of fs redundancy.
+// scheme is the redundancy scheme under test, such as replication, RAID-5 or erasure coding.
 type scheme struct {
 	result.Scheme
 	result.Layout
@@ -53,21 +53,24 @@ func joinNames[S ~string](names []S, separator string) string {
 	return strings.Join(words, separator)
 }
 
-// hasArrays reports whether each DataNode stores its blocks on a RAID-5 array.
+// usesRAIDArrays reports whether each DataNode stores its blocks on a RAID-5 array.
 func (s scheme) hasArrays() bool { return s.ArraySpare > 0 }
 
 // hasParityGroups reports whether s uses RAID-5 across nodes.
 func (s scheme) hasParityGroups() bool { return s.Data > 1 && !s.Striped }
 
-// defaultDataNodes returns a cluster size that leaves room for repair after the tolerated failures.
+// defaultDataNodes returns enough DataNodes to restore full redundancy after as many have failed as
+// the redundancy scheme tolerates.
 func (s scheme) defaultDataNodes() int { return max(3, s.NodesPerStripe()+s.Spare) }
 
-// tolerates reports whether s keeps all data if a fault of the given kind hits n DataNodes at once.
+// tolerates reports whether the redundancy scheme loses no data if a fault of the given kind hits n
+// DataNodes simultaneously.
 func (s scheme) tolerates(kind faultKind, n int) bool {
 	return !kind.destroysData() || n <= s.Spare || s.hasArrays() && kind != nodeLoss
 }
 
-// createDir creates dataDir with the scheme's policy.
+// createDir creates the test's HDFS directory, with the storage or erasure coding policy that the
+// redundancy scheme needs.
 func (s scheme) createDir(ctx context.Context, c *client.Client) (workload.Dir, error) {
 	dir := workload.Dir{Path: dataDir, Scheme: string(s.Scheme), Striped: s.Striped}
 	if _, err := c.Mkdirs(ctx, dir.Path, 0o755, true); err != nil {

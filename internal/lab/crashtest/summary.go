@@ -12,13 +12,15 @@ import (
 	"redoubt/internal/lab/workload"
 )
 
-// maxViolationsPrinted limits the violations in the summary. The timeline has all in full.
+// maxViolationsPrinted limits how many violated guarantees the text summary lists. The HTML report
+// lists all of them.
 const maxViolationsPrinted = 3
 
-// summaryRow is one line of the final counts.
+// summaryRow is one line of a crash test's summary, such as the number of files lost.
 type summaryRow struct{ Label, Value string }
 
-// summarize returns the final counts of a run.
+// summarize returns a crash test's totals: operations, faults, lost and wrong files, and recovery
+// times.
 func (h *history) summarize() []summaryRow {
 	return []summaryRow{
 		{"Operations acknowledged", fmt.Sprintf("%d (%sB written, %sB read and checked)", h.counts.OK,
@@ -52,7 +54,8 @@ func (h *history) summarizeFaults() string {
 	return fmt.Sprintf("%d (%s)", total, strings.Join(parts, ", "))
 }
 
-// countPaths returns the number of files with a violation of the given class.
+// countFilesWithViolation returns how many files have the given kind of violation, such as lost or
+// wrong data.
 func (h *history) countPaths(class workload.Class) int {
 	paths := map[string]bool{}
 	for _, v := range h.violations {
@@ -78,7 +81,8 @@ func (h *history) summarizeRecovery() string {
 		formatSeconds(times[len(times)/2]), formatSeconds(times[len(times)-1]))
 }
 
-// listViolations returns a line for each violation.
+// listViolations returns a message for each guarantee that the cluster violated during the crash
+// test.
 func (h *history) listViolations() (lines []string) {
 	for _, v := range h.violations {
 		lines = append(lines, v.Error())
@@ -89,7 +93,8 @@ func (h *history) listViolations() (lines []string) {
 	return lines
 }
 
-// formatVerdict returns the verdict on a run. complete says whether the run reached its end.
+// formatVerdict returns a sentence that says whether the crash test passed. complete is false if
+// the test did not finish.
 func (h *history) formatVerdict(complete bool) string {
 	switch {
 	case !complete:
@@ -106,7 +111,8 @@ func (h *history) formatVerdict(complete bool) string {
 	return "PASSED: no acknowledged operation was lost, and no read was wrong."
 }
 
-// printSummary prints the counts, the verdict and the first violations.
+// printSummary prints a crash test's totals, whether it passed, and the first few violated
+// guarantees.
 func (h *history) printSummary(w io.Writer, complete bool) {
 	fmt.Fprintln(w)
 	for _, row := range h.summarize() {

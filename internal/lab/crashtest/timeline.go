@@ -13,8 +13,8 @@ import (
 //go:embed timeline.html
 var timelineHTML string
 
-// maxColumns limits the columns of the chart of operations. In a long run, each spans several
-// seconds.
+// maxColumns limits the bars in a chart of operations per second. In a long test, each bar spans
+// several seconds.
 const maxColumns = 240
 
 // timelinePage is the data of timeline.html. Positions and sizes are percentages.
@@ -30,26 +30,27 @@ type timelinePage struct {
 	Rounds, Errors                [][3]string
 }
 
-// chart shows a rate over time.
+// chart is a bar chart of client operations per second over time.
 type chart struct {
 	Name, Peak string
 	Columns    []bar
 }
 
-// lane shows the periods in which something was the case.
+// timelineRow is a row of the HTML timeline. It shows one server's faults, or the periods of
+// recovery or verification.
 type lane struct {
 	Name string
 	Bars []bar
 }
 
-// bar is a rectangle that spans a period.
+// bar is a rectangle that marks a period of time in the HTML timeline.
 type bar struct {
 	Class, Text         string
 	Left, Width, Height float64
 }
 
-// writeTimeline writes a self-contained HTML page about a run to o.out. complete says whether the
-// run reached its end.
+// writeTimeline writes a crash test's self-contained HTML report to the file o.out. complete is
+// false if the test did not finish.
 func writeTimeline(o *options, h *history, complete bool) error {
 	tmpl, err := template.New("timeline").Parse(timelineHTML)
 	if err != nil {
@@ -88,7 +89,8 @@ func writeTimeline(o *options, h *history, complete bool) error {
 	return os.WriteFile(o.out, html.Bytes(), 0o644)
 }
 
-// drawBar returns a bar from begin to end. If end is zero, the bar lasts until the end of the run.
+// newTimelineBar returns a bar for the period from begin to end. An end of zero means the end of
+// the test.
 func (h *history) drawBar(class, text string, begin, end time.Duration) bar {
 	end = min(cmp.Or(end, h.length), h.length)
 	percent := func(d time.Duration) float64 { return float64(10_000*d/max(1, h.length)) / 100 }
@@ -100,7 +102,8 @@ func (h *history) drawBar(class, text string, begin, end time.Duration) bar {
 	}
 }
 
-// drawChart returns a chart of the operations per second that count selects.
+// newOpsPerSecondChart charts client operations over time. The count function selects the
+// successful or the failed ones.
 func (h *history) drawChart(name string, count func(opCounts) int) chart {
 	span := len(h.seconds)/maxColumns + 1
 	sums := make([]int, len(h.seconds)/span+1)
@@ -121,7 +124,8 @@ func (h *history) drawChart(name string, count func(opCounts) int) chart {
 	return c
 }
 
-// drawLanes returns a lane with the faults of each server, and lanes for recovery and verification.
+// buildTimelineRows returns one row per server with its faults, and rows for the periods of
+// recovery and verification.
 func (h *history) drawLanes() []lane {
 	bars := map[string][]bar{}
 	var recovery, verification []bar
@@ -152,7 +156,7 @@ func (h *history) drawLanes() []lane {
 	return append(lanes, lane{"recovery", recovery}, lane{"verification", verification})
 }
 
-// drawTicks returns at most twelve labels for the time axis.
+// timeAxisLabels returns at most twelve labels for the timeline's axis.
 func (h *history) drawTicks() (ticks []bar) {
 	step := 5 * time.Second
 	if h.length > time.Minute {

@@ -32,7 +32,7 @@ type Process struct {
 // child is one execution of a Process.
 type child struct {
 	cmd     *exec.Cmd
-	printed chan struct{} // closed when line is set
+	printed chan struct{} // closed once the first line of output has been read
 	line    string        // first line of the standard output; empty if there is none
 	exited  chan struct{} // closed when cmd.ProcessState is set
 }
@@ -91,8 +91,8 @@ func (c *child) run(stdout io.Reader, started chan<- error) {
 	close(c.exited)
 }
 
-// WaitForAddrs returns the addresses that a started server prints as its first line when it is
-// ready.
+// WaitForAddrs waits until the server is ready and returns its listen addresses, which it prints as
+// its first line of output.
 func (p *Process) WaitForAddrs(ctx context.Context) ([]string, error) {
 	select {
 	case <-ctx.Done():
@@ -119,7 +119,8 @@ func (p *Process) IsRunning() bool {
 	}
 }
 
-// Err returns an error with the last line of the log if the process has exited by itself.
+// Err returns nil unless the process has exited on its own. The error then includes the last line
+// of its log.
 func (p *Process) Err() error {
 	if p.child == nil || p.IsRunning() {
 		return nil

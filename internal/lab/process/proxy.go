@@ -12,7 +12,7 @@ import (
 // DialFunc opens a TCP connection to addr.
 type DialFunc = func(ctx context.Context, addr string) (net.Conn, error)
 
-// Link is the direction from one named host to another.
+// Link is one direction of the network path between two named hosts.
 type Link struct{ From, To string }
 
 // Proxy relays the TCP connections between named hosts on this machine, so that the network can be
@@ -67,7 +67,8 @@ func (p *Proxy) AddHost(name string, addrs ...string) {
 	}
 }
 
-// ServerFlags returns the flags with which RunServer connects through p as the named host.
+// ServerFlags returns the command-line flags that make a child server connect through the proxy,
+// under the given host name.
 func (p *Proxy) ServerFlags(name string) []string {
 	return []string{"--proxy", p.listener.Addr().String(), "--name", name}
 }
@@ -77,7 +78,8 @@ func (p *Proxy) Dialer(name string) DialFunc {
 	return newProxyDialer(p.listener.Addr().String(), name)
 }
 
-// Cut stops the traffic on links until restore is called. Partitions may overlap.
+// Cut blocks the traffic on the given links until restore is called. A link that is cut several
+// times stays blocked until every cut is restored.
 func (p *Proxy) Cut(links ...Link) (restore func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,7 +163,7 @@ func (p *Proxy) relay(dst, src net.Conn, l Link) {
 			return
 		}
 		if _, err := dst.Write(buf[:n]); err != nil {
-			return // the opposite relay also ends, once it has delivered dst's data
+			return // the other direction stops too, after forwarding what dst has sent
 		}
 		switch {
 		case err == io.EOF:

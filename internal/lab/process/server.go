@@ -34,7 +34,7 @@ func FastTimingSettings() []string {
 	}
 }
 
-// DefineFlags returns a -D flag for each KEY=VALUE setting.
+// SettingsToFlags returns a -D flag for each KEY=VALUE setting.
 func DefineFlags(settings ...string) []string {
 	var args []string
 	for _, s := range settings {

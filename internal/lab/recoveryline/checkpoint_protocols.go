@@ -2,7 +2,7 @@ package recoveryline
 
 import "slices"
 
-// Cost is the overhead that a protocol adds to a trace.
+// Cost is the overhead of a checkpointing protocol: its checkpoints, extra messages and log size.
 type Cost struct {
 	Checkpoints int   // total checkpoints taken
 	Forced      int   // extra checkpoints that the checkpointing protocol forced
@@ -63,8 +63,9 @@ func (t *Trace) simulateMessageLogging(numCheckpoints int) *Protocol {
 	return p
 }
 
-// recoveryLineWithMessageLogging returns the recovery line under message logging: the current cut.
-// The failed process replays its work since its last checkpoint, so nothing is lost.
+// recoveryLineWithMessageLogging returns the state after recovery with a message log, which is
+// every process's current state. The failed process replays its work since its last checkpoint, so
+// nothing is lost.
 func (t *Trace) recoveryLineWithMessageLogging(failedProcess int) *Line {
 	return &Line{Cut: t.CurrentCut(), Steps: []Rollback{{failedProcess, len(t.checkpoints[failedProcess]) - 1, -1}}}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Size limits of a trace. A trace within them is analyzed in seconds.
+// Size limits of an event trace, chosen so that its analysis takes only seconds.
 const (
 	MaxEvents    = 2_000_000
 	MaxProcesses = 1000

@@ -57,7 +57,8 @@ type ProtocolResult struct {
 	MaxRolledBack int     `json:"mostOthersThatGoBack"`
 }
 
-// Analyze computes the rollback caused by the process named failed, or by each one if it is "".
+// Analyze computes how far all processes must roll back when the named process fails. If the name
+// is empty, it analyzes the failure of each process in turn.
 func Analyze(t *Trace, failed string) (*Analysis, error) {
 	protocols := t.SimulateCheckpointProtocols()
 	a := &Analysis{Processes: t.Processes, Events: len(t.Events) - protocols[0].Cost.Checkpoints, Messages: len(t.Messages), trace: t}

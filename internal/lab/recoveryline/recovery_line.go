@@ -67,8 +67,8 @@ func (t *Trace) RecoveryLine(failedProcess int) *Line {
 		line.Cut[p] = saved[p][i]
 		line.Steps = append(line.Steps, Rollback{p, i, cause})
 	}
-	// The events after the cut seen have already been checked for orphan messages: messages whose
-	// send is rolled back but whose receive is not.
+	// seen[p] is the earliest undone event of process p that has been checked for orphan messages:
+	// messages whose send is rolled back but whose receive is not.
 	seen := t.CurrentCut()
 	rollBack(failedProcess, line.Cut[failedProcess], -1)
 	for next := 0; next < len(line.Steps); next++ {

@@ -31,8 +31,8 @@ func (r *Recorder) RecordSend(from, to string, bytes int) int {
 	return r.b.t.addSend(Message{Name: fmt.Sprintf("m%d", len(r.b.t.Messages)+1), From: p, To: q, Bytes: int64(bytes)})
 }
 
-// RecordReceive records the arrival of a message that RecordSend numbered. It ignores a negative
-// msgIndex.
+// RecordReceive records the arrival of a message. msgIndex is the result of RecordSend; a negative
+// one is ignored.
 func (r *Recorder) RecordReceive(msgIndex int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -26,12 +26,13 @@ import (
 	"redoubt/vfs"
 )
 
-// benchCluster is a minicluster on emulated machines that benchmarks one scheme.
+// benchCluster is an in-process cluster on emulated machines, used to benchmark one redundancy
+// scheme.
 type benchCluster struct {
 	cfg        *Config
 	scheme     result.Scheme
 	layout     result.Layout
-	round      int // zero-based round number
+	round      int // which repetition of the benchmark this is, from 0
 	dir        string
 	cluster    *minicluster.Cluster
 	net        slownet.Net
@@ -42,8 +43,9 @@ type benchCluster struct {
 
 	user string // name of the superuser
 
-	// missing and lost are the NameNode's counts of such blocks before the current fault. They can
-	// be nonzero, because a replica stays marked corrupt even after its RAID array repairs it.
+	// missing and lost are the NameNode's counts of missing and lost blocks before the current
+	// fault. They can be nonzero, because a replica stays marked corrupt even after its RAID array
+	// repairs it.
 	missing, lost int64
 
 	peakCPU float64 // highest CPU utilization so far
@@ -66,7 +68,7 @@ type diskSlot struct {
 	disk *slowfs.Disk
 }
 
-// clientMachine is an emulated client host that runs one stream at a time.
+// clientMachine is an emulated client host that reads or writes one file at a time.
 type clientMachine struct {
 	link   *slownet.Node
 	client *client.Client
@@ -87,7 +89,8 @@ func (bc *benchCluster) replicationFactor() uint16 {
 
 const dataDir = "/data"
 
-// newBenchCluster starts a cluster for scheme below the run's directory.
+// newBenchCluster starts a cluster that uses the given redundancy scheme, with its disks below
+// cfg.Dir.
 func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, round int, reportStep func(string, ...any)) (*benchCluster, error) {
 	l := &benchCluster{cfg: cfg, scheme: scheme, layout: scheme.Layout(cfg.Setup.Parity), round: round, dir: path.Join(cfg.Dir, string(scheme)), reportStep: reportStep}
 	for i := range cfg.Setup.Datanodes {
@@ -117,7 +120,8 @@ func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, rou
 	return l, nil
 }
 
-// newMachine creates a node's link and disks, including spares for the disks that a run replaces.
+// newMachine creates a node's emulated network link and disks, including spares to replace failed
+// disks.
 func (bc *benchCluster) newMachine(nodeIndex int) (*machine, error) {
 	s := &bc.cfg.Setup
 	m := &machine{index: nodeIndex, rack: nodeIndex % s.Racks}
@@ -156,7 +160,7 @@ func (bc *benchCluster) configureNameNode(c *namenode.Config) {
 	heartbeat := bc.cfg.DeadAfter / 40
 	c.Blocks.Seed = s.Seed + uint64(bc.round)<<32 // seed by round, so that each round places blocks differently
 	c.Blocks.Liveness = blockmanager.Liveness{Heartbeat: heartbeat, Recheck: (bc.cfg.DeadAfter - 10*heartbeat) / 2, Stale: bc.cfg.DeadAfter}
-	if !s.Full { // a short run restarts failed nodes without repairing their blocks
+	if !s.Full { // without --full, failed nodes restart and their blocks are not repaired
 		c.Blocks.Liveness.Recheck = time.Hour
 		c.Blocks.Liveness.Stale = time.Hour
 	}

@@ -82,8 +82,8 @@ func (c *Config) schemes() []result.Scheme {
 	})
 }
 
-// faults returns the faults to inject. A short run omits the slower ones, and any run omits those
-// that need more nodes or racks than the cluster has.
+// faults returns the faults to inject. It omits those that need more nodes or racks than the
+// cluster has and, without --full, the slower ones.
 func (c *Config) faults() []result.Fault {
 	if len(c.Faults) > 0 {
 		return c.Faults

@@ -36,7 +36,7 @@ func (bc *benchCluster) injectAndMeasureFault(ctx context.Context, f result.Faul
 		err = bc.observeDiskLoss(ctx, 2, &r)
 	case result.Node, result.TwoNodes, result.FourNodes, result.Rack:
 		err = bc.measureNodeFailure(ctx, f, &r)
-		needsRepair = bc.cfg.Setup.Full // a short run restarts the nodes before any repair
+		needsRepair = bc.cfg.Setup.Full // without --full, the nodes restart before any repair
 	}
 	if err == nil && needsRepair {
 		err = bc.restoreClusterAfterFault(ctx)
@@ -47,8 +47,8 @@ func (bc *benchCluster) injectAndMeasureFault(ctx context.Context, f result.Faul
 	return r, err
 }
 
-// measureDegradedRead reads all data immediately after a fault. A short run needs only the amount
-// of lost data, so it reads without rate limits and records no throughput.
+// measureDegradedRead reads all data immediately after a fault. Without --full, only the amount of
+// lost data is needed, so it reads without rate limits and records no throughput.
 func (bc *benchCluster) measureDegradedRead(ctx context.Context, r *result.FaultResult) (err error) {
 	bc.reportStep("reading with %s", r.Title)
 	if !bc.cfg.Setup.Full {
@@ -186,7 +186,8 @@ func (bc *benchCluster) measureDiskFailure(ctx context.Context, r *result.FaultR
 	return nil
 }
 
-// failAndRepairRandomDisk calls failAndRepairDisk for a random disk with data, and reinserts it.
+// failAndRepairRandomDisk unplugs a random disk that holds data, measures the repair, and plugs the
+// disk back in. It returns how long the failure took to detect.
 func (bc *benchCluster) failAndRepairRandomDisk(ctx context.Context, rng *rand.Rand, r *result.FaultResult, workload func() error) (detection time.Duration, err error) {
 	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
@@ -266,7 +267,7 @@ func (bc *benchCluster) readOneByteOfEachBlock(ctx context.Context) error {
 	return err
 }
 
-// measureRAIDDiskFailure is measureDiskFailure for a disk in a RAID-5 array.
+// measureRAIDDiskFailure fails a disk of a RAID-5 array and measures the rebuild.
 func (bc *benchCluster) measureRAIDDiskFailure(ctx context.Context, rng *rand.Rand, r *result.FaultResult) error {
 	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {

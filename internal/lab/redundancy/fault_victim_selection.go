@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// dataDistribution holds the bytes of user data on each node and, without arrays, on each disk.
-// Parity is excluded, because losing only parity affects no read.
+// dataDistribution holds the bytes of user data on each node, and on each disk that is not in a
+// RAID array. Parity is excluded, because losing only parity affects no read.
 type dataDistribution struct {
 	node map[*machine]int64
 	disk map[*diskSlot]int64
@@ -64,8 +64,8 @@ func (bc *benchCluster) fetchDataDistribution(ctx context.Context, fileNumbers [
 	return h, nil
 }
 
-// dataBlockAtLocation returns the block or internal block at location n of b, or zero if it is
-// parity.
+// dataBlockAtLocation returns the block or internal block that the n-th DataNode of b stores. It
+// returns the zero Block if that DataNode stores parity.
 func dataBlockAtLocation(b *dfs.LocatedBlock, n int, p *dfs.ECPolicy) dfs.Block {
 	switch {
 	case p == nil:

@@ -33,7 +33,8 @@ func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) 
 		return block, nil
 	}
 
-	ungrouped := map[dfs.BlockID]int64{} // lengths of the contiguous blocks
+	// Lengths of the non-striped blocks not yet matched to a parity group.
+	ungrouped := map[dfs.BlockID]int64{}
 	for _, file := range bc.allFileNumbers() {
 		located, err := bc.clients[0].client.BlockLocations(ctx, fileName(file), 0, bc.cfg.fileSize(file))
 		if err != nil {
@@ -82,14 +83,15 @@ func (bc *benchCluster) volumeLocations() map[string]location {
 	for _, m := range bc.nodes {
 		for _, v := range bc.cluster.DataNode(m.index).DataNode().Volumes() {
 			disk := slices.IndexFunc(m.disks, func(d *diskSlot) bool { return d.dir == v.Dir })
-			volumes[v.Storage] = location{node: m.index, disk: max(0, disk)} // an array has no single disk
+			// a RAID array spans several disks, so use disk 0.
+			volumes[v.Storage] = location{node: m.index, disk: max(0, disk)}
 		}
 	}
 	return volumes
 }
 
-// blockGroupStripe returns the stripe of an erasure-coded block group. It omits the empty internal
-// blocks of a short group, which are not stored and cannot be lost.
+// stripeFromBlockGroup returns the sizes and disks of an erasure-coded block group's internal
+// blocks. It omits empty internal blocks, which are not stored and cannot be lost.
 func blockGroupStripe(group *dfs.LocatedBlock, policy *dfs.ECPolicy, volumes map[string]location) stripe {
 	s := stripe{parity: policy.Parity, interleaved: true}
 	for index := range policy.Data + policy.Parity {
@@ -129,7 +131,8 @@ func (bc *benchCluster) predictLoss(ctx context.Context, r *result.FaultResult, 
 	return nil
 }
 
-// observeDiskLoss fails count disks of one node, reads all data, and puts the disks back.
+// measureLossFromFailedDisks unplugs the given number of disks on one node, reads all data to see
+// how much is lost, and plugs the disks back in.
 func (bc *benchCluster) observeDiskLoss(ctx context.Context, count int, r *result.FaultResult) error {
 	distribution, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
@@ -165,8 +168,8 @@ func (bc *benchCluster) observeDiskLoss(ctx context.Context, count int, r *resul
 	return bc.replaceEjectedDisk(ctx, m)
 }
 
-// replaceEjectedDisk replaces the disk, if any, that the array of m has marked as failed. An array
-// does not take such a disk back, because it may have missed writes.
+// replaceEjectedDisk replaces the disk, if any, that the RAID array on machine m has marked as
+// failed. An array does not reuse such a disk, because it may have missed writes.
 func (bc *benchCluster) replaceEjectedDisk(ctx context.Context, m *machine) error {
 	admin := bc.newRAIDAdminClient(m.index)
 	defer admin.Close()

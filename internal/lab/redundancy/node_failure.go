@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// measureNodeFailure stops one or more machines together. A full run also measures the repair: on
-// an idle cluster for one node, and under read load for a rack.
+// measureNodeFailure stops one or more machines together and measures the effects. With --full it
+// also measures the repair: on an idle cluster for one node, and under read load for a rack.
 func (bc *benchCluster) measureNodeFailure(ctx context.Context, f result.Fault, r *result.FaultResult) error {
 	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {

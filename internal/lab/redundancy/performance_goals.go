@@ -7,7 +7,8 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// evaluatePerformanceGoals checks a run against every goal, and notes why any goal is unmeasured.
+// evaluatePerformanceGoals checks benchmark results against every performance goal. For a goal that
+// was not measured, it records the reason.
 func evaluatePerformanceGoals(r *result.Run) []result.Goal {
 	g := goalChecker{r: r}
 	k := r.Setup.Parity
@@ -102,7 +103,8 @@ func (g *goalChecker) checkStorageOverhead(dataPerParity int) {
 	g.all = append(g.all, c)
 }
 
-// checkDegradedReadRate checks the goal for read throughput during a fault, relative to healthy.
+// checkDegradedReadRate checks the performance goal that compares read throughput during fault f
+// with that of a healthy cluster.
 func (g *goalChecker) checkDegradedReadRate(s result.Scheme, f result.Fault, goalText string, baselineFactor float64) {
 	x, degraded, missing := g.faultResult(s, f)
 	if missing == "" && (x.Read.Rate == 0 || !degraded.Read.Measured) {

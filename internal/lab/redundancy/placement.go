@@ -18,7 +18,8 @@ type placement struct {
 	stripes []stripe
 }
 
-// location identifies a disk. The disk of a replica on an array is ignored.
+// location identifies a disk by its node and its index there. The disk index is ignored for a
+// replica on a RAID array.
 type location struct{ node, disk int }
 
 // stripe is a set of blocks that protect each other: a replicated block, a parity group, or an
@@ -37,8 +38,8 @@ type placedBlock struct {
 	replicas  []location
 }
 
-// lostBytes returns the user bytes of s that are unreadable without the replicas for which isLost
-// returns true.
+// lostBytes returns how many of the stripe's user bytes are unreadable. isLost reports whether the
+// replicas on a disk are gone.
 func (s *stripe) lostBytes(isLost func(location) bool) int64 {
 	var lostBlocks int
 	var lost, total int64
@@ -89,14 +90,14 @@ func (p *placement) userBytes() int64 {
 	return total
 }
 
-// failureDomains divides a cluster into the sets of disks whose replicas are lost together when
-// components of one kind fail. A domain is one component, except that an array is a domain of
-// several disks.
+// failureDomains divides a cluster into parts whose replicas are lost together. Each domain is one
+// disk, node or rack, or all the disks of one RAID array.
 type failureDomains struct {
-	components int                // disks, nodes or racks in the cluster
-	size       int                // disks, nodes or racks per failure domain
-	tolerated  int                // failed components that a domain survives
-	domainOf   func(location) int // returns a number that identifies the domain of a replica
+	components int // disks, nodes or racks in the cluster
+	size       int // disks, nodes or racks per failure domain
+	// Failures that a domain survives: 1 for a RAID-5 array, otherwise 0.
+	tolerated int
+	domainOf  func(location) int // returns a number that identifies the domain of a replica
 }
 
 // expectedLoss computes the expected share of lost data for every number of failed disks, nodes
@@ -124,18 +125,20 @@ func (p *placement) expectedLoss() (loss result.ExpectedLoss, err error) {
 	return loss, err
 }
 
-// maxDomainsPerStripe bounds the enumeration in averageLoss. The widest stripe has 17 blocks.
+// maxDomainsPerStripe limits the disks, nodes or racks that a stripe may span, because averageLoss
+// tries every subset of them. The widest stripe has 17 blocks.
 const maxDomainsPerStripe = 22
 
-// averageLoss returns, at index n-1, the share of user data that is lost when n components fail,
-// averaged over all combinations of n components.
+// averageLoss returns, at index n-1, the mean fraction of user data lost when n disks, nodes or
+// racks fail.
 //
-// There are too many combinations to list, but the average is a sum over the stripes, and a stripe
-// depends only on the few domains that hold it. So averageLoss enumerates the subsets of those
-// domains, and weights each by the probability that exactly that subset is lost. The result is
+// There are too many combinations of failures to list, but each stripe depends only on the few
+// failure domains that hold it. So averageLoss tries every subset of those domains, weights its
+// loss by the probability that exactly that subset fails, and sums over the stripes. The result is
 // exact.
 func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
-	// lostBySubsets[r][s] sums, over the stripes on r domains, the loss of each subset of size s.
+	// lostBySubsets[r][s] is the bytes lost when s of a stripe's r failure domains fail, summed
+	// over all such stripes and all choices of the s domains.
 	var lostBySubsets [maxDomainsPerStripe + 1][maxDomainsPerStripe + 1]float64
 	for _, s := range p.stripes {
 		bitOf := map[int]int{}
@@ -171,16 +174,18 @@ func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
 	return shares, nil
 }
 
-// countCombinations considers a stripe that spans stripeDomains failure domains, and one fixed
-// subset of lostDomains of them. It returns, at index n, how many combinations of n failed
-// components lose that subset and none of the stripe's other domains.
+// countFailureCombinations returns, at index n, the number of ways in which n failed disks, nodes
+// or racks destroy exactly one given subset of a stripe's failure domains. The stripe spans
+// stripeDomains domains, and the subset has lostDomains.
 func (d failureDomains) countCombinations(stripeDomains, lostDomains int) []float64 {
-	// Begin with the components outside the stripe, which may fail in any combination.
+	// Begin with the disks, nodes or racks that the stripe does not use, which may fail in any
+	// combination.
 	ways := make([]float64, result.MaxFailures+1)
 	for n := range ways {
 		ways[n] = binomial(d.components-stripeDomains*d.size, n)
 	}
-	// Add one domain at a time, with each number of failed components that is consistent with it.
+	// Add the stripe's failure domains one by one. A lost domain must have more failures than it
+	// tolerates, and a surviving one must not.
 	for domain := range stripeDomains {
 		next := make([]float64, len(ways))
 		for failed := 0; failed <= d.size; failed++ {

@@ -69,7 +69,8 @@ func TestExpectedLossEqualsAverageOverAllCombinations(t *testing.T) {
 	})
 }
 
-// tryAllCombinations returns, at index n-1, the mean share of data lost with n failed components.
+// bruteForceAverageLoss returns, at index n-1, the mean fraction of data lost over all combinations
+// of n failed disks, nodes or racks.
 func tryAllCombinations(p *placement, components int, componentOf func(location) int) []float64 {
 	sum, count := make([]float64, components), make([]float64, components)
 	for set := uint(1); set < 1<<components; set++ {

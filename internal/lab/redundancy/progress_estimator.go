@@ -57,7 +57,7 @@ func newProgressEstimator(cfg *Config) *progressEstimator {
 	return p
 }
 
-// EstimateDuration estimates how long Run takes with cfg.
+// EstimateDuration estimates how long the benchmark takes with cfg.
 func EstimateDuration(cfg Config) time.Duration {
 	cfg.applyDefaults()
 	p := newProgressEstimator(&cfg)

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// smallBenchmarkConfig returns a full run with little data on unthrottled disks and links.
+// smallBenchmarkConfig configures the full benchmark with little data and no rate limits.
 func smallBenchmarkConfig(t *testing.T) redundancy.Config {
 	s := redundancy.FullDefaults()
 	s.DiskRate = 0
@@ -155,8 +155,8 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 	require.Len(t, goals, 17, "every run has every goal")
 }
 
-// In a short run, the losses to live faults must match the predictions, and the expected loss with
-// two failed nodes must match its closed form.
+// In the short benchmark, each injected fault must lose exactly the predicted amount of data. The
+// expected loss with two failed nodes must match the value from a formula.
 func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 	t.Parallel()
 	for scheme, want := range map[result.Scheme]struct{ loss, delta float64 }{

@@ -12,10 +12,11 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// maxSmallFiles caps the number of small files, which otherwise equals the number of large ones.
+// maxSmallFiles is the maximum number of files that the small-file benchmark writes.
 const maxSmallFiles = 256
 
-// measureSmallFiles measures small files and appended logs on an empty cluster, then deletes them.
+// measureSmallFiles measures the storage cost of small files and of logs built by appending. It
+// needs an empty cluster and deletes the files afterward.
 func (bc *benchCluster) measureSmallFiles(ctx context.Context, r *result.SchemeResult) (err error) {
 	bc.reportStep("writing small files")
 	if r.Small, err = bc.measureAppendedFiles(ctx, 1); err != nil {

@@ -57,8 +57,8 @@ func describePendingWork(s blockmanager.Stats) string {
 	return strings.Join(what, ", ")
 }
 
-// waitFor polls check until it returns true. It returns an *unsettledError if the status text from
-// check stops changing or SettleLimit passes.
+// waitFor calls check until it returns true. It fails with an *unsettledError after
+// Config.SettleLimit, or earlier if the status text that check returns stops changing.
 func (bc *benchCluster) waitFor(ctx context.Context, what string, check func() (bool, string)) error {
 	begun, timeout := time.Now(), bc.cfg.noProgressTimeout()
 	lastChange, last := begun, ""

@@ -99,8 +99,8 @@ func (w *steadyStateWindow) finishMeasurement(l *benchCluster, before counterSam
 	})
 }
 
-// runWorkload measures all clients processing files from a shared queue with the function do.
-// Closing the optional stop channel keeps them from starting more files.
+// runWorkload calls do for each file, spreading the files over all clients, and returns the
+// measurements. Once the optional stop channel is closed, no further file is started.
 func (bc *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop <-chan struct{}, do fileJob) (result.Workload, *workloadCounters, error) {
 	var (
 		t         workloadCounters
@@ -139,7 +139,7 @@ func (bc *benchCluster) runWorkload(ctx context.Context, fileNumbers []int, stop
 	r := summarizeWorkload(&t, u, latencies)
 	if int(next.Load()) >= 2*len(bc.clients) && w.seconds > 0 {
 		done := float64(w.bytes)
-		// Written bytes are counted only at close, so estimate open files from the bytes sent.
+		// Writes are counted only at close, so estimate progress from the bytes that clients sent.
 		if u.client.Sent > r.Bytes {
 			done = float64(r.Bytes) * float64(w.sent) / float64(u.client.Sent)
 		}

@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/minicluster"
 )
 
-// failoverWrites is the number of files written both before and after the failover.
+// failoverWrites is the number of files written before the failover, and again after it.
 const failoverWrites = 100
 
 // killActiveNameNode starts a second cluster with three NameNodes and kills the active one during

@@ -1,5 +1,6 @@
-// Package tour implements fs tour, a demonstration for new users. It starts a cluster of real
-// processes and injects a series of faults. After each fault it reads back every acknowledged byte.
+// Package tour implements the "fs tour" command, a demonstration for new users. It starts a cluster
+// of real processes and injects a series of faults. After each fault it reads back every
+// acknowledged byte.
 package tour
 
 import (
@@ -101,7 +102,7 @@ func (t *tour) printf(format string, args ...any) {
 	fmt.Fprintf(t.e.Stdout, "   "+format+"\n", args...)
 }
 
-// formatElapsed formats the time since from, in milliseconds or seconds.
+// formatElapsed formats the time since the given instant, in milliseconds or seconds.
 func formatElapsed(from time.Time) string {
 	d := time.Since(from)
 	if d < time.Second {

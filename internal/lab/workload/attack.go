@@ -22,7 +22,7 @@ var errNoEffect = dfs.Errorf(dfs.Permission, "the request had no effect")
 type attacker struct {
 	*client.Client
 	cfg    client.Config
-	owner  *client.Client // the client of the victim's owner
+	owner  *client.Client // client of the user who owns the attacked file
 	victim string         // path of the file under attack
 	own    string         // an unused path in the attacker's own directory
 }
@@ -30,7 +30,7 @@ type attacker struct {
 // attack is one way to attack a file. It succeeds if run returns nil.
 type attack struct {
 	name       string
-	onDataNode bool // whether only block tokens can stop it
+	onDataNode bool // whether the attack bypasses the NameNode
 	run        func(a *attacker, ctx context.Context) error
 }
 
@@ -93,8 +93,8 @@ var attacks = []attack{
 	{name: "overwrite a replica of", onDataNode: true, run: (*attacker).reopenReplica},
 }
 
-// attackFile lets the malicious user try several attacks on a file. An attack that
-// fails but has an effect shows in later reads.
+// attackFile tries several unauthorized operations on a file, and reports a violation if one
+// succeeds. Later reads detect any damage from an attempt that returned an error.
 func (r *opRun) attackFile(ctx context.Context) error {
 	f, err := r.claimOrCreateFile(ctx, func(f *file) bool { return len(f.state.data) > 0 })
 	if err != nil {
@@ -178,8 +178,8 @@ func (a *attacker) reportCorruption(ctx context.Context) error {
 	return err
 }
 
-// callDataNode sends a request about a replica of the victim to its DataNode. The request carries a
-// valid block token, but for a block of the attacker's own.
+// callDataNode sends a DataNode a request for the attacked file's last block. The request carries a
+// valid block token that was issued for one of the attacker's own blocks.
 func (a *attacker) callDataNode(ctx context.Context,
 	build func(datatransfer.BlockRef) datatransfer.Request) error {
 	if err := a.createOwnFile(ctx, []byte{0}); err != nil {
@@ -216,7 +216,8 @@ func (a *attacker) readReplica(ctx context.Context) error {
 	})
 }
 
-// reopenReplica opens a replica for an append with a new generation stamp, which makes it useless.
+// reopenReplica tries to invalidate a replica of the attacked file by opening it for append with a
+// new generation stamp.
 func (a *attacker) reopenReplica(ctx context.Context) error {
 	return a.callDataNode(ctx, func(b datatransfer.BlockRef) datatransfer.Request {
 		return &datatransfer.WriteRequest{

@@ -16,17 +16,18 @@ import (
 	"redoubt/internal/backoff"
 )
 
-// The size of a contest. A contestant stops at its first unknown answer, which keeps the search for
-// a linearization small.
+// The number of clients that race on the same two paths, and of operations per client. To keep the
+// linearizability check fast, a client also stops at its first call with an unknown outcome.
 const (
 	contestants        = 3
 	movesPerContestant = 5
 )
 
-// contest is a history of calls by several clients on two names that nothing else uses.
+// contest is a race between several clients on two paths that nothing else uses. It records their
+// calls for a linearizability check.
 type contest struct {
 	dir       *Dir
-	prefix    string // the names are prefix+"a" and prefix+"b"
+	prefix    string // the two paths are prefix+"a" and prefix+"b"
 	blockSize int64
 	expiry    time.Time // the earliest time at which a lease can expire
 
@@ -39,8 +40,8 @@ type contest struct {
 
 func (t *contest) path(name int) string { return fmt.Sprintf("%s%c", t.prefix, 'a'+name) }
 
-// record runs send, which may fill in the call's results, and adds the call to the history. It
-// returns the answer, and send's error if the answer is unknown.
+// runAndRecordCall runs send, which may fill in c's results, and records c for the linearizability
+// check. It returns send's error only if the call's outcome is unknown.
 func (t *contest) record(c call, send func(*call) error) (answer, error) {
 	t.mu.Lock()
 	t.clock++
@@ -62,7 +63,7 @@ func (t *contest) record(c call, send func(*call) error) (answer, error) {
 	return c.answer, nil
 }
 
-// classifyAnswer returns the answer that err stands for.
+// classifyAnswer maps a client call's error to a response that the sequential model can check.
 func classifyAnswer(v verb, err error) answer {
 	switch kind := dfs.ErrorKind(err); {
 	case err == nil:
@@ -90,14 +91,14 @@ func (t *contest) newLease() int {
 	return t.leases
 }
 
-// allowRecovery records that leases may be revoked from now on.
+// markLeasesRevocable records that lease recovery may close a writer's file from now on.
 func (t *contest) allowRecovery() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.recovered = true
 }
 
-// check returns a violation unless the history so far is linearizable.
+// check returns a violation unless the client calls recorded so far are linearizable.
 func (t *contest) check() *Violation {
 	t.mu.Lock()
 	calls := slices.Clone(t.calls)
@@ -105,8 +106,8 @@ func (t *contest) check() *Violation {
 	return checkHistory(t.prefix, calls)
 }
 
-// runContest lets several clients make random calls on two new names, and checks their history.
-// Verify later extends the history by reading both names.
+// runContest has several clients make concurrent random calls on two new paths, and checks that the
+// calls are linearizable. Verify later reads both paths and repeats the check.
 func (r *opRun) runContest(ctx context.Context) error {
 	dir := r.pickDir()
 	t := &contest{
@@ -131,7 +132,7 @@ func (r *opRun) runContest(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// contestant is one client in a contest.
+// contestant is one of the clients that race on the same two paths.
 type contestant struct {
 	contest *contest
 	id      int
@@ -139,7 +140,7 @@ type contestant struct {
 	client  *client.Client
 }
 
-// play makes the contestant's moves, the first of which tries to create a file.
+// createFileAndRunOps opens a client, tries to create the shared file, and runs random operations.
 func (p *contestant) play(ctx context.Context, cfg client.Config) (err error) {
 	if p.client, err = client.Open(cfg); err != nil {
 		return err
@@ -157,8 +158,8 @@ func (p *contestant) play(ctx context.Context, cfg client.Config) (err error) {
 	return err
 }
 
-// errWriteFailed ends the play of a contestant whose write has failed. That does not make the
-// contest Unavailable, because it is normal when a rival takes or deletes the file.
+// errWriteFailed stops a racing client whose write has failed. It does not count as Unavailable,
+// because another client may have recovered the lease or deleted the file.
 var errWriteFailed = errors.New("the write has failed")
 
 // hesitate waits for a random time of up to 64 ms, so that calls overlap in many ways.
@@ -169,7 +170,7 @@ func (p *contestant) hesitate(ctx context.Context) error {
 
 func (p *contestant) move(ctx context.Context) error {
 	t := p.contest
-	name := p.rng.IntN(4) / 3 // mostly the first name
+	name := p.rng.IntN(4) / 3 // pick the first path 3 times out of 4
 	c := call{client: p.id, name: name}
 	var send func(*call) error
 	switch choice := p.rng.IntN(16); {
@@ -229,8 +230,8 @@ func (p *contestant) inspect(ctx context.Context, name int) error {
 	return err
 }
 
-// write opens a file as v says. If it gets the lease, it writes and syncs some bytes, and then
-// writes more and closes the file. Both steps write, so both need the lease.
+// write creates, overwrites or appends to a file, depending on v. If the open succeeds, it writes
+// and syncs some bytes, then writes more and closes the file. Both steps need the lease.
 func (p *contestant) write(ctx context.Context, v verb, name int) error {
 	t := p.contest
 	data := generateData(p.rng, t.prefix, 2+p.rng.IntN(2*checksumChunk))

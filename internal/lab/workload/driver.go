@@ -13,14 +13,14 @@ import (
 // on the same machine.
 const thinkTime = 20 * time.Millisecond
 
-// Driver runs random operations in the background, for tests on real time. It is not safe for
-// concurrent use.
+// Driver runs random operations in the background, for tests that use the real clock. It is not
+// safe for concurrent use.
 type Driver struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	paused bool
 
-	gate sync.RWMutex // held for reading during each operation, and for writing in a pause
+	gate sync.RWMutex // read-locked by each operation, write-locked by Pause
 }
 
 // StartDriver starts the given number of clients. Each runs a sequence of operations that depends
@@ -61,7 +61,7 @@ func (d *Driver) Pause() {
 	}
 }
 
-// Resume ends a pause.
+// Resume lets the clients start operations again after Pause.
 func (d *Driver) Resume() {
 	if d.paused {
 		d.paused = false

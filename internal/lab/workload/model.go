@@ -10,7 +10,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// verb is the kind of a call in a contest.
+// verb is the type of a recorded client call, such as create or append.
 type verb string
 
 const (
@@ -20,14 +20,14 @@ const (
 	verbSync      verb = "write and sync"
 	verbClose     verb = "write and close"
 	verbTruncate  verb = "truncate"
-	verbRename    verb = "rename away" // to the other name, replacing any file there
+	verbRename    verb = "rename away" // onto the other of the two paths, overwriting it
 	verbDelete    verb = "delete"
 	verbStat      verb = "stat"
 	verbIsClosed  verb = "ask if closed"
 	verbRead      verb = "read"
 )
 
-// answer is the cluster's answer to a call in a contest.
+// answer classifies the cluster's response to a client call, for the linearizability check.
 type answer string
 
 const (
@@ -39,29 +39,30 @@ const (
 	answerUnknown  answer = "unknown"
 )
 
-// call is one call in a contest, with its result.
+// call is a client call and its result, as recorded for the linearizability check.
 type call struct {
 	client int
 	verb   verb
-	name   int // index of the path
+	name   int // which of the two shared paths: 0 or 1
 	lease  int // number of the lease that the call acquires or uses, from 1
 	// data holds all bytes that a new writer will send, or the bytes that a read returned.
 	data string
-	// length is the length to truncate to, or the file's length as a stat or append returned it or
-	// as a sync left it.
+	// length is the requested length for a truncate, the returned file length for a stat or append,
+	// and the resulting file length for a sync.
 	length int
 
 	answer answer
 	// revocable says that a lease may have been revoked or expired by the time the call returned.
 	revocable bool
-	// begin and end are logical times. A call with an unknown answer never ends.
+	// begin and end are logical times. The checker ignores end if the call's outcome is unknown.
 	begin, end int64
 }
 
 // recoveryLease is the lease that the NameNode holds while DataNodes truncate a block.
 const recoveryLease = -1
 
-// modelFile is the state of one name. The file holds a prefix of data, of at least minLength bytes.
+// modelFile is the modeled state of one path. The file's content is a prefix of the data field, at
+// least minLength bytes long.
 type modelFile struct {
 	exists    bool
 	lease     int // 0 if the file is closed
@@ -69,19 +70,19 @@ type modelFile struct {
 	minLength int
 }
 
-// model is the sequential specification of a contest's two names.
+// model is a sequential file system with two paths, against which linearizability is checked.
 type model struct {
 	files [2]modelFile
-	// unlinked has a bit for each lease whose file was deleted. DataNodes learn of that later, so
-	// its writer may still get acknowledgements.
+	// unlinked is a bit set of the leases whose files were deleted. Their writers may still get
+	// acknowledgements, because DataNodes learn of a deletion later.
 	unlinked uint64
 }
 
-// canBeClosed reports whether call c can find the file closed. The model does not include lease
-// recovery as a call, because it completes at an unknown time.
+// canBeClosed reports whether the file may be closed when call c runs, possibly by a lease
+// recovery. Recovery completes at an unknown time, so it is not modeled as a call.
 func (f *modelFile) canBeClosed(c *call) bool { return f.lease <= 0 || c.revocable }
 
-// closeAt closes the file, and reports whether it can have the given length.
+// closeAtLength closes the modeled file, or returns false if it cannot have the given length.
 func (f *modelFile) closeAt(length int) bool {
 	if length < f.minLength || length > len(f.data) {
 		return false
@@ -97,8 +98,8 @@ func (m *model) unlink(f *modelFile) {
 	*f = modelFile{}
 }
 
-// apply applies a call, and reports whether its answer is possible. A call with an unknown answer
-// is applied as if it succeeded. The checker can always undo that by ordering it last.
+// apply updates the model with call c and reports whether c's recorded response is possible. A call
+// with an unknown outcome counts as successful; ordering it last covers the case that it failed.
 func (m *model) apply(c *call) bool {
 	f := &m.files[c.name]
 	switch c.answer {
@@ -197,8 +198,8 @@ var contestModel = porcupine.Model{
 	},
 }
 
-// checkHistory returns a violation unless some sequential order of the calls, consistent with their
-// times, explains all answers. A contest has few calls, so the search needs no time limit.
+// checkHistory returns a violation unless the given calls are linearizable. There are few calls, so
+// the search needs no time limit.
 func checkHistory(path string, calls []call) *Violation {
 	var history []porcupine.Operation
 	for i := range calls {

@@ -28,7 +28,7 @@ func TestCheckHistory(t *testing.T) {
 
 	for _, test := range []struct {
 		name  string
-		calls []call // in sequence
+		calls []call // calls that run one after another
 		legal bool
 	}{
 		{"write and read", []call{create, sync, finish, stat(4), read("abcd")}, true},

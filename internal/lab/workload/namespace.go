@@ -11,7 +11,8 @@ import (
 	"redoubt/internal/backoff"
 )
 
-// applyChange sends a namespace operation that makes the given updates, and records its outcome.
+// applyChange runs a namespace operation by calling send, and records its outcome in the oracle.
+// updates lists the state that each affected file has if the operation succeeds.
 func (r *opRun) applyChange(send func() error, updates ...update) error {
 	c := r.w.oracle.beginChange(updates...)
 	err := send()
@@ -59,7 +60,7 @@ func (r *opRun) renameFile(ctx context.Context) error {
 		abandonWriter(src)
 		return err
 	}
-	dst.writer = src.writer // a writer follows its file
+	dst.writer = src.writer // an open writer stays valid across a rename
 	src.writer = nil
 	return nil
 }
@@ -197,7 +198,7 @@ func awaitClosed(ctx context.Context, path string, poll pollFunc) error {
 	}
 }
 
-// The bounds of the delay between polls, which doubles.
+// The delay between polls starts at minPollDelay and doubles up to maxPollDelay.
 const (
 	minPollDelay = 50 * time.Millisecond
 	maxPollDelay = 2 * time.Second
@@ -207,7 +208,8 @@ const (
 	// maxSnapshotFiles is the number of files whose copies in a snapshot are checked. The snapshot
 	// also contains the directory's other files, but these may be changing when it is taken.
 	maxSnapshotFiles = 3
-	// maxSnapshotCopies bounds the snapshots of a long run by the number of checked copies.
+	// maxSnapshotCopies is the number of tracked files in all snapshots at which the workload
+	// deletes a snapshot instead of creating one.
 	maxSnapshotCopies = 15
 )
 
@@ -229,7 +231,7 @@ func (r *opRun) createSnapshot(ctx context.Context) error {
 		copyPath := path.Join(root, ".snapshot", name, path.Base(f.path))
 		copied := r.addClaim(r.w.oracle.claimNew(dir, copyPath, name))
 		copied.replicationUnknown = f.replicationUnknown
-		// The original is part of the change, so that it stays as it is if the outcome is unknown.
+		// Include the live file, so that nothing modifies it while the snapshot may still be taken.
 		updates = append(updates, update{copied, f.state}, update{f, f.state})
 		if i == maxSnapshotFiles {
 			break

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Op is one operation. Pick selects its file, sizes and options when it runs, so that an Op stays
-// meaningful when others are removed from a plan. Every value of Client and Pick is valid.
+// Op is one client operation. Pick seeds the choice of file, sizes and options at run time, so an
+// Op can still run when earlier ones are removed. Every value of Client and Pick is valid.
 type Op struct {
 	Kind   Kind
 	Client int
@@ -26,8 +26,8 @@ const (
 	Open           Kind = "open"            // create or append, and keep the writer open
 	Write          Kind = "write"           // write more with an open writer
 	Close          Kind = "close"           // close an open writer
-	Abandon        Kind = "abandon"         // let an open writer die
-	RecoverLease   Kind = "recover-lease"   // take a file from its writer, dead or alive
+	Abandon        Kind = "abandon"         // abort a writer without closing its file
+	RecoverLease   Kind = "recover-lease"   // revoke the lease of a live or dead writer
 	Truncate       Kind = "truncate"        // shorten a file
 	Concat         Kind = "concat"          // move one file's blocks to the end of another
 	Rename         Kind = "rename"          // rename a file, perhaps over another
@@ -36,13 +36,13 @@ const (
 	Snapshot       Kind = "snapshot"        // create a snapshot
 	DeleteSnapshot Kind = "delete-snapshot" // delete a snapshot
 	Read           Kind = "read"            // read a whole file, which may be open or changing
-	ReadAt         Kind = "read-at"         // read a range of such a file
+	ReadAt         Kind = "read-at"         // like Read, but only a random byte range
 	Contend        Kind = "contend"         // let several clients compete for the same files
-	Probe          Kind = "probe"           // ask each NameNode, active or not, about a new change
+	Probe          Kind = "probe"           // check each NameNode for stale reads
 	Attack         Kind = "attack"          // let a malicious user attack a file
 )
 
-// kindSpec defines a kind of operation.
+// kindSpec holds the relative frequency and the implementation of one kind of operation.
 type kindSpec struct {
 	kind   Kind
 	weight int
@@ -81,7 +81,7 @@ func Kinds() []Kind {
 	return kinds
 }
 
-// Weight returns how often the kind should be drawn, relative to the others, or 0 if it is unknown.
+// Weight returns the relative frequency of k among random operations, or 0 for an unknown kind.
 func (k Kind) Weight() int {
 	spec, _ := k.lookUp()
 	return spec.weight
@@ -113,7 +113,7 @@ func (r *opRun) run(ctx context.Context, operation func(*opRun, context.Context)
 	return err
 }
 
-// setSubject names the path in the operation's Result, unless it has one.
+// setResultPath sets the path and scheme in the operation's Result, unless they are already set.
 func (r *opRun) setSubject(dir *Dir, path string) {
 	if r.result.Path == "" {
 		r.result.Path = path
@@ -127,12 +127,13 @@ func (r *opRun) addClaim(f *file) *file {
 	return f
 }
 
-// claimNewFile claims an unused path in dir.
+// claimNewFile reserves an unused path in dir for this operation.
 func (r *opRun) claimNewFile(dir *Dir) *file {
 	return r.addClaim(r.w.oracle.claimNew(dir, path.Join(dir.Path, filesDir, r.w.newName()), ""))
 }
 
-// claimFile claims a live file for which suits returns true. It returns nil if there is none.
+// claimFile reserves for this operation a random file, outside snapshots, for which suits returns
+// true. It returns nil if there is none.
 func (r *opRun) claimFile(suits func(*file) bool) *file {
 	f := r.w.oracle.claim(r.rng, func(f *file) bool { return f.snapshot == "" && suits(f) })
 	if f == nil {
@@ -141,8 +142,8 @@ func (r *opRun) claimFile(suits func(*file) bool) *file {
 	return r.addClaim(f)
 }
 
-// claimOrCreateFile is like claimFile, but if no file suits, it writes a new one, which is not
-// empty, in a directory for which suits returns true.
+// claimOrCreateFile is like claimFile, but if no file matches, it writes a nonempty one that does.
+// It returns errNoFile if a new file would not match in any directory.
 func (r *opRun) claimOrCreateFile(ctx context.Context, suits func(*file) bool) (*file, error) {
 	if f := r.claimFile(suits); f != nil {
 		return f, nil
@@ -186,8 +187,8 @@ func (r *opRun) pickSize(dir *Dir) int {
 	return 1 + r.rng.IntN(blocks*block)
 }
 
-// generateData returns n random bytes. Different labels give different bytes even if two
-// operations have the same Pick, so that a stale or misplaced block cannot pass for the right one.
+// generateData returns n random bytes. Different labels produce different bytes even from the same
+// rng state, so that a stale or misplaced block cannot be mistaken for the right one.
 func generateData(rng *rand.Rand, label string, n int) []byte {
 	var seed [32]byte
 	binary.LittleEndian.PutUint64(seed[:], rng.Uint64())

@@ -7,27 +7,27 @@ import (
 	"sync"
 )
 
-// state is one state that a path may be in: absent, or a file that holds a prefix of data. States
-// share their data, so it is never modified.
+// state is one possible state of a path: absent, or a file whose content is a prefix of the data
+// field. That slice is shared between states and must not be modified.
 type state struct {
 	exists bool
 	data   []byte // all bytes that were sent
 	synced int    // length of the prefix that must survive every fault
-	// flushed is the length of the prefix that must survive as long as the oracle's count of power
-	// losses equals powerLosses.
+	// flushed is the number of bytes acknowledged by hflush. They must survive unless the power
+	// fails, which raises the oracle's count above powerLosses.
 	flushed     int
 	powerLosses int
 	open        bool // whether the file may be under construction
-	truncating  bool // whether the file will have exactly synced bytes once it is closed
+	truncating  bool // whether a truncate to the synced length is in progress
 	replication int  // replication factor; 0 if it is not checked
 }
 
-// closedWith returns the state of the same file when it is closed and holds exactly data.
+// closedWithContent returns the file's state once it is closed with the given content.
 func (s state) closedWith(data []byte) state {
 	return state{exists: true, data: data, synced: len(data), replication: s.replication}
 }
 
-// minLength returns the number of bytes that the file must have after this many power losses.
+// minLength returns how many bytes of the file must survive, given the total power losses so far.
 func (s state) minLength(powerLosses int) int {
 	if s.powerLosses == powerLosses {
 		return max(s.synced, s.flushed)
@@ -43,7 +43,7 @@ type observation struct {
 	data   []byte
 }
 
-// check returns a violation unless a file in state s explains what was seen.
+// check returns a violation unless a reader's observation is consistent with file state s.
 func (s state) check(path string, seen observation, minLength int) *Violation {
 	switch {
 	case !s.exists && !seen.exists:
@@ -73,8 +73,8 @@ func (s state) check(path string, seen observation, minLength int) *Violation {
 	return nil
 }
 
-// file is a path that the workload has used. An operation that has claimed a file may use its
-// writer, and read its state until it begins a change, without the oracle's mutex.
+// file is a path that the workload has used. An operation claims a file to be its only modifier. It
+// then needs no lock to use the writer, or to read the state before calling beginChange.
 type file struct {
 	path     string
 	dir      *Dir
@@ -82,13 +82,13 @@ type file struct {
 
 	state  state
 	writer *writer // writer that stays open between operations, or nil
-	// replicationUnknown says that a failed call may set the replication factor at any time.
+	// replicationUnknown is set if a failed call may still change the replication factor.
 	replicationUnknown bool
 	claimed            bool
 	pending            *change // change that is in flight or has an unknown outcome, or nil
 	reads              []*read // reads in progress
-	// earlierReads overlapped the last change. The file cannot be claimed until they end, because
-	// HDFS lets a read that spans a truncate and an append return a mixture of both contents.
+	// earlierReads are the reads that overlapped the file's last change. The next change must wait
+	// for them, because in HDFS a read that spans a truncate and an append can mix both contents.
 	earlierReads []*read
 }
 
@@ -97,22 +97,22 @@ func (f *file) isClaimable() bool {
 	return !f.claimed && f.pending == nil && !slices.ContainsFunc(f.earlierReads, inProgress)
 }
 
-// allow makes s a valid result for the reads in progress.
+// allowStateInReads adds s to the file states that the reads in progress may observe.
 func (f *file) allow(s state) {
 	for _, r := range f.reads {
 		r.allowed = append(r.allowed, s)
 	}
 }
 
-// update is a file's part in a change.
+// fileUpdate is the state in which a namespace operation leaves one file.
 type update struct {
 	file  *file
 	after state
 }
 
-// change is a namespace operation, which updates all of its files or none. If its outcome is
-// unknown it may take effect at any later time, so its files stay unclaimable until a read shows
-// that it did.
+// change is a namespace operation that updates one or more files atomically. If its outcome is
+// unknown, it may still take effect, so nothing may modify those files until a read shows that it
+// did.
 type change struct {
 	updates []update
 	unknown bool
@@ -124,7 +124,7 @@ func (c *change) stateAfter(f *file) state {
 	return c.updates[i].after
 }
 
-// read is a read in progress.
+// read tracks the results that are valid for a client's read in progress.
 type read struct {
 	file    *file
 	allowed []state // every state that the file may have had since the read began
@@ -144,11 +144,11 @@ func (r *read) overlapChange(c *change) {
 type oracle struct {
 	mu          sync.Mutex
 	files       []*file // files that may exist
-	removed     []*file // files that certainly do not
+	removed     []*file // files known not to exist
 	powerLosses int
 }
 
-// claimNew adds a path that does not exist yet, and claims it.
+// claimNewPath starts tracking a path that does not exist yet, and reserves it for the caller.
 func (o *oracle) claimNew(dir *Dir, path, snapshot string) *file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -157,8 +157,7 @@ func (o *oracle) claimNew(dir *Dir, path, snapshot string) *file {
 	return f
 }
 
-// claim claims a random existing file for which suits returns true. It returns nil if there is
-// none.
+// claimRandomFile reserves and returns a file for which suits returns true, or nil if none is free.
 func (o *oracle) claim(rng *rand.Rand, suits func(*file) bool) *file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -200,7 +199,7 @@ func (o *oracle) claimSnapshot(rng *rand.Rand) []*file {
 	return files
 }
 
-// release ends the claims on files.
+// release makes the given claimed files available to other operations.
 func (o *oracle) release(files ...*file) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -210,7 +209,7 @@ func (o *oracle) release(files ...*file) {
 	o.sortOutRemovedLocked()
 }
 
-// sortOutRemovedLocked moves the files that certainly do not exist from files to removed.
+// pruneRemovedFilesLocked moves the files known not to exist from o.files to o.removed.
 func (o *oracle) sortOutRemovedLocked() {
 	o.files = slices.DeleteFunc(o.files, func(f *file) bool {
 		removed := !f.claimed && f.pending == nil && !f.state.exists
@@ -238,14 +237,14 @@ func (o *oracle) pickToRead(rng *rand.Rand) *file {
 	if len(o.files) == 0 {
 		return nil
 	}
-	// Files that are being changed are the interesting ones, so they get a second chance.
+	// Favor files that are being changed: draw again if the first pick is idle.
 	if f := o.files[rng.IntN(len(o.files))]; f.claimed || f.state.open {
 		return f
 	}
 	return o.files[rng.IntN(len(o.files))]
 }
 
-// setState records the progress of a claimed file's writer.
+// setState sets the expected state of the claimed file f, which reads in progress may also see.
 func (o *oracle) setState(f *file, s state) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -286,7 +285,7 @@ func (o *oracle) countPowerLosses() int {
 	return o.powerLosses
 }
 
-// beginChange records a change to claimed files before it is sent.
+// beginChange records the expected effects of a namespace operation that is about to be sent.
 func (o *oracle) beginChange(updates ...update) *change {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -300,7 +299,7 @@ func (o *oracle) beginChange(updates ...update) *change {
 	return c
 }
 
-// endChange records the outcome of a change.
+// endChange commits or discards a namespace change, or leaves it pending if its outcome is unknown.
 func (o *oracle) endChange(c *change, outcome Outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -332,14 +331,14 @@ func (c *change) discard() {
 	}
 }
 
-// listUncertainFiles returns the files of the changes whose outcome is unknown.
+// listUncertainFiles returns the files affected by a namespace operation with an unknown outcome.
 func (o *oracle) listUncertainFiles() []*file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(o.files), func(f *file) bool { return f.pending == nil })
 }
 
-// discardPendingChange records that the change of f, if it still has one, never took effect.
+// discardPendingChange records that the pending operation on f, if any, never took effect.
 func (o *oracle) discardPendingChange(f *file) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -361,8 +360,8 @@ func (o *oracle) beginRead(f *file) *read {
 	return r
 }
 
-// endRead records that a read has ended. It returns a violation if no state that the file may have
-// had during the read explains what was seen, which is nil if the read saw nothing.
+// endRead ends r and returns a violation if the observation matches no state that the file may have
+// had during the read. A nil observation is not checked.
 func (o *oracle) endRead(r *read, seen *observation) *Violation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -376,7 +375,7 @@ func (o *oracle) endRead(r *read, seen *observation) *Violation {
 	for i, s := range r.allowed {
 		v := s.check(f.path, *seen, s.minLength(o.powerLosses))
 		if v == nil {
-			// A read that only the pending change explains proves that it has taken effect.
+			// If the read matches only the state after the pending change, that change took effect.
 			if c := f.pending; c != nil && c.unknown && i == len(r.allowed)-1 {
 				c.commit()
 				o.sortOutRemovedLocked()
@@ -388,7 +387,7 @@ func (o *oracle) endRead(r *read, seen *observation) *Violation {
 		}
 	}
 	// As in HDFS, if an open file is deleted between a reader's calls to the NameNode and to the
-	// DataNodes, the reader takes its last block for empty.
+	// DataNodes, the reader treats the last block as empty.
 	holdsPrefix := func(s state) bool { return s.open && s.check(f.path, *seen, 0) == nil }
 	if r.mayBeDeleted && slices.ContainsFunc(r.allowed, holdsPrefix) {
 		return nil

@@ -29,7 +29,7 @@ func addFile(o *oracle, s state) *file {
 	return f
 }
 
-// checkRead returns the class of the violation that a read of f with this result is.
+// checkRead simulates a read of f with the given result and returns the class of any violation.
 func checkRead(o *oracle, f *file, seen observation) Class {
 	return classOf(o.endRead(o.beginRead(f), &seen))
 }

@@ -10,8 +10,8 @@ import (
 	"redoubt/dfs"
 )
 
-// probeTimeout is how long a probe waits for a NameNode. A paused leader answers when it resumes,
-// which is when it is most likely to believe that it still leads.
+// probeTimeout is how long the check for stale reads waits for a NameNode. It is long, because a
+// paused leader is most likely to serve a stale read just after it resumes.
 const probeTimeout = 30 * time.Second
 
 // probeNameNodes creates a marker directory, and then asks every NameNode about it through a client

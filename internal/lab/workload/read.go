@@ -17,8 +17,8 @@ func readAll(f *client.File) (int, []byte, error) {
 	return 0, data, err
 }
 
-// observe opens and reads path. A missing file is an observation, not an error. After an error it
-// returns what was seen until then, or nil.
+// observeFile opens and reads path, and returns its existence, size and bytes. A missing file is
+// not an error. On error it returns the partial result, or nil if the open failed.
 func observe(ctx context.Context, c *client.Client, path string,
 	read readFunc) (*observation, error) {
 	f, err := c.Open(ctx, path)
@@ -34,7 +34,7 @@ func observe(ctx context.Context, c *client.Client, path string,
 	return seen, err
 }
 
-// readAndCheck reads f and reports a violation if the oracle cannot explain the result.
+// readAndCheck reads f and reports a violation if the result matches none of f's possible states.
 func (w *Workload) readAndCheck(ctx context.Context, c *client.Client, f *file,
 	read readFunc) error {
 	r := w.oracle.beginRead(f)

@@ -64,7 +64,7 @@ func (c *Counts) add(outcome Outcome) {
 	}
 }
 
-// Class is the class of a violation.
+// Class identifies the kind of guarantee that was violated, such as by lost or wrong data.
 type Class string
 
 const (
@@ -75,7 +75,7 @@ const (
 	Stuck           Class = "stuck"            // a call still fails after the faults have ended
 )
 
-// Violation is a broken guarantee.
+// Violation describes incorrect behavior of the cluster at one path, such as lost data.
 type Violation struct {
 	Class  Class
 	Path   string

@@ -15,23 +15,23 @@ import (
 // verifyConcurrency is the number of files that Verify checks at a time.
 const verifyConcurrency = 16
 
-// verifier is one execution of Verify.
+// verifier holds the client and retry deadline for one call of Workload.Verify.
 type verifier struct {
 	w        *Workload
 	client   *client.Client
 	deadline time.Time // after this, a call that fails is not repeated
 }
 
-// Verify abandons open writers, recovers their leases, reads every file back and checks the whole
-// history. Call it when no Do is running and the faults have ended. It repeats calls that fail
-// until Config.Timeout has passed, and returns Violations.
+// Verify abandons open writers, recovers their leases, checks every file and returns all violations
+// so far. It retries failed calls for up to Config.Timeout. Call it only after all faults and all
+// calls to Do have ended.
 func (w *Workload) Verify(ctx context.Context) []Violation {
 	w.AbandonWriters()
 	return w.runVerifier(ctx, (*verifier).verifyAll)
 }
 
-// VerifyReadable is like Verify, but only reads the files that hold acknowledged bytes. It can be
-// called while a DataNode is down, for which lease recovery might have to wait.
+// VerifyReadable is like Verify, but only reads the files that hold acknowledged bytes. It recovers
+// no leases, so it can be called while a DataNode is down.
 func (w *Workload) VerifyReadable(ctx context.Context) []Violation {
 	return w.runVerifier(ctx, (*verifier).readAcknowledgedFiles)
 }
@@ -61,15 +61,15 @@ func (v *verifier) readAcknowledgedFiles(ctx context.Context) {
 }
 
 func (v *verifier) verifyAll(ctx context.Context) {
-	// Without a NameNode nothing can be said about any file.
+	// No file can be checked until a NameNode responds.
 	if !v.retry(ctx, Stuck, "/", func(ctx context.Context) error {
 		_, err := v.client.Stat(ctx, "/")
 		return err
 	}) {
 		return
 	}
-	// A change with an unknown outcome has taken effect if any of its files shows that. Otherwise
-	// it has not. Checking all files against the result checks that the change was atomic.
+	// Resolve each operation with an unknown outcome: it took effect if any of its files shows the
+	// new state. Checking all files afterward then verifies that it was atomic.
 	uncertain := v.w.oracle.listUncertainFiles()
 	forEach(uncertain, func(f *file) { v.resolveChange(ctx, f) })
 	for _, f := range uncertain {
@@ -78,7 +78,7 @@ func (v *verifier) verifyAll(ctx context.Context) {
 	files := v.w.oracle.listFiles()
 	forEach(files, func(f *file) { v.verifyFile(ctx, f) })
 	forEach(v.w.contests, func(t *contest) { v.verifyContest(ctx, t) })
-	v.w.contests = nil // their histories are complete
+	v.w.contests = nil // fully checked; a later Verify skips them
 	forEach(v.w.markers, func(marker string) { v.verifyMarker(ctx, marker) })
 	for _, dir := range v.w.cfg.Dirs {
 		v.verifyListing(ctx, path.Join(dir.Path, filesDir), files)
@@ -149,7 +149,7 @@ func (v *verifier) verifyFile(ctx context.Context, f *file) {
 	v.retry(ctx, Stuck, f.path, func(ctx context.Context) error {
 		status, err := v.client.Stat(ctx, f.path)
 		if dfs.Is(err, dfs.NotFound) {
-			return nil // the read reports it
+			return nil // the read below reports the missing file
 		}
 		if err != nil {
 			return err
@@ -169,7 +169,8 @@ func (v *verifier) verifyFile(ctx context.Context, f *file) {
 	})
 }
 
-// verifyContest adds a read of each name to a contest's history, and checks it again.
+// verifyContest reads both paths that t's clients raced on, and checks that these reads and the
+// earlier calls are linearizable.
 func (v *verifier) verifyContest(ctx context.Context, t *contest) {
 	t.allowRecovery()
 	for name := range len(model{}.files) {

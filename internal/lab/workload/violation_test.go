@@ -25,7 +25,7 @@ func (r *rig) do(kind workload.Kind) string {
 	return result.Path
 }
 
-// replaceFile overwrites a file with n zeros behind the workload's back.
+// replaceFile overwrites a file with n zeros, without updating the workload's expected content.
 func (r *rig) replaceFile(path string, n int64) {
 	w, err := r.admin.Create(r.t.Context(), path, client.CreateOptions{Overwrite: true})
 	require.NoError(r.t, err)
@@ -34,7 +34,7 @@ func (r *rig) replaceFile(path string, n int64) {
 	require.NoError(r.t, w.Close())
 }
 
-// remove deletes a path behind the workload's back.
+// remove deletes a path without updating the workload's expected state.
 func (r *rig) remove(path string) {
 	_, err := r.admin.Delete(r.t.Context(), path, true)
 	require.NoError(r.t, err)

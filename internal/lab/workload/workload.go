@@ -19,19 +19,19 @@ import (
 // Dir is an existing directory whose files use one redundancy scheme.
 type Dir struct {
 	Path        string
-	Scheme      string // name of the scheme, for Ack and Result
+	Scheme      string // redundancy scheme's name, copied into Ack and Result
 	Striped     bool   // whether the directory has an erasure coding policy
 	Replication int    // replication factor of new files; 0 means the cluster's default
-	// MaxReplication is the highest factor that an operation may set. The lowest is Replication.
-	// If either is 0, the factor is never changed.
+	// MaxReplication and Replication are the highest and lowest replication factors that an
+	// operation may set. If either is 0, a file's factor is never changed.
 	MaxReplication int
 }
 
 // The subdirectories that Setup creates in each Dir.
 const (
 	filesDir    = "files"    // files that the oracle tracks; snapshottable
-	contestsDir = "contests" // files of contests
-	markersDir  = "markers"  // directories that probe NameNodes for stale answers
+	contestsDir = "contests" // files that several clients race on
+	markersDir  = "markers"  // directories created to detect stale NameNode reads
 	attackerDir = "attacker" // files of the malicious user
 )
 
@@ -39,8 +39,8 @@ const (
 type Config struct {
 	Dirs      []Dir
 	BlockSize int64 // block size of new files; files have up to a few blocks
-	// ClientConfig returns the configuration of client i, which must be the superuser's and list
-	// all NameNodes. It is called at most once for each i. Setup and Verify use client -1.
+	// ClientConfig returns the configuration of client i, and is called at most once per client.
+	// The result must name the superuser and all NameNodes. Setup and Verify use client -1.
 	ClientConfig func(i int) client.Config
 	// BlockTokens says that DataNodes require block tokens. Without them anyone can access any
 	// block, so the malicious user attacks only the NameNode.
@@ -72,21 +72,21 @@ type Workload struct {
 
 	mu         sync.Mutex
 	sessions   map[int]*session
-	names      int // number of names handed out
+	names      int // counter for generating unique file names
 	contests   []*contest
 	markers    []string // marker directories whose creation was acknowledged
 	violations []Violation
 	counts     Counts
 }
 
-// session is the state of one numbered client.
+// session holds one workload client and serializes its operations.
 type session struct {
 	cfg client.Config
-	// turn holds a value while an operation runs, and guards the other fields. Unlike a mutex, a
-	// channel lets virtual time advance while a goroutine waits for it.
+	// turn is a lock that guards the other fields and is held during each operation. It is a
+	// channel because waiting for a mutex would keep virtual time from advancing.
 	turn   chan struct{}
 	client *client.Client
-	pinned []*client.Client // for each NameNode, a client that uses no other
+	pinned []*client.Client // one client per NameNode, without failover
 }
 
 // New returns a Workload. It does not contact the cluster.
@@ -178,13 +178,13 @@ func (w *Workload) Do(ctx context.Context, op Op) Result {
 	return r.result
 }
 
-// RecordPowerLoss records that DataNodes have lost, or are about to lose, unsynced writes. Bytes
-// that were flushed but not synced by a writer that is open now need not survive. Call it when the
-// power fails, and again when the DataNodes restart.
+// RecordPowerLoss records that DataNodes may lose unsynced writes. For currently open writers, only
+// synced bytes must then survive. Call it when the power fails, and again when the DataNodes
+// restart.
 func (w *Workload) RecordPowerLoss() { w.oracle.recordPowerLoss() }
 
-// AbandonWriters makes every writer that is still open die without closing its file. Its lease then
-// expires. No Do may be running.
+// AbandonWriters aborts all open writers without closing their files, so that their leases expire.
+// It must not run concurrently with Do.
 func (w *Workload) AbandonWriters() {
 	files := w.oracle.listFiles()
 	for _, f := range files {
@@ -212,8 +212,8 @@ func (w *Workload) report(v *Violation) {
 	}
 }
 
-// reportNameError reports a violation if err denies what the oracle knows about a claimed file:
-// that it exists, or that a new name does not.
+// reportExistenceError records a violation if err is NotFound or AlreadyExists. The caller has
+// exclusive use of path and knows whether it exists, so neither error is legitimate.
 func (w *Workload) reportNameError(path string, err error) {
 	switch dfs.ErrorKind(err) {
 	case dfs.NotFound:
@@ -223,7 +223,7 @@ func (w *Workload) reportNameError(path string, err error) {
 	}
 }
 
-// Counts returns the counts so far.
+// Counts returns the number of operations by outcome, and the bytes written and read so far.
 func (w *Workload) Counts() Counts {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -25,13 +25,13 @@ var (
 	raid5      = workload.Dir{Path: "/p", Scheme: "raid5"}
 )
 
-// rig is a workload on a simulated cluster.
+// testEnv holds a Workload and the simulated cluster that it runs against.
 type rig struct {
 	*workload.Workload
 	t       *testing.T
 	cluster *simulate.Cluster
-	admin   *client.Client // a client of which the workload knows nothing
-	// adjustClient changes the configuration of the workload's next clients.
+	admin   *client.Client // client for changes that the workload does not track
+	// adjustClient modifies the configuration of each client that the workload opens from now on.
 	adjustClient func(*client.Config)
 }
 

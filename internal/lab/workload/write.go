@@ -9,24 +9,24 @@ import (
 )
 
 const (
-	// maxFiles and maxFileBlocks bound the data of a long run. Once there are maxFiles files, a
-	// create overwrites one, and a file with maxFileBlocks blocks is no longer appended to.
+	// maxFiles and maxFileBlocks limit how much data the workload stores. At maxFiles files,
+	// creates become overwrites. At maxFileBlocks blocks, a file gets no more appends.
 	maxFiles      = 100
 	maxFileBlocks = 10
 	// fileMode denies the malicious user all access.
 	fileMode dfs.Mode = 0o600
 )
 
-// writer is an open file. It has its own client, and so its own lease, which expires when it dies.
+// writer is a file open for writing. It has its own client, so that its lease can expire alone.
 type writer struct {
 	*client.Writer
 	client      *client.Client
 	cancel      context.CancelFunc // makes the Writer's calls fail
 	fileID      dfs.InodeID
-	powerLosses int // the oracle's count when the file was opened
+	powerLosses int // number of power losses before the file was opened
 }
 
-// abandonWriter lets the writer of a claimed file die, if it has one.
+// abandonWriter aborts f's writer, if any, without closing the file.
 func abandonWriter(f *file) {
 	if wr := f.writer; wr != nil {
 		f.writer = nil
@@ -61,7 +61,7 @@ func (r *opRun) newWriter(ctx context.Context, open openFunc) (*writer, error) {
 	return wr, nil
 }
 
-// attachWriter makes wr the writer of f.
+// attachWriter stores wr in f and, if Config.OnAck is set, looks up the file's inode ID.
 func (r *opRun) attachWriter(ctx context.Context, f *file, wr *writer) error {
 	f.writer = wr
 	if r.w.cfg.OnAck == nil {
@@ -100,7 +100,7 @@ func (r *opRun) beginCreate(ctx context.Context, f *file) error {
 	}, update{f, created})
 	r.dismissWriter(ctx, f)
 	if err != nil {
-		f.replicationUnknown = true // no read can tell an empty file from its replacement
+		f.replicationUnknown = true // reads cannot show if an empty file was overwritten
 		return err
 	}
 	return r.attachWriter(ctx, f, wr)
@@ -110,7 +110,7 @@ func (r *opRun) beginCreate(ctx context.Context, f *file) error {
 func (r *opRun) beginAppend(ctx context.Context, f *file) error {
 	opt := client.AppendOptions{NewBlock: f.dir.Striped || r.rng.IntN(5) == 0}
 	s := f.state
-	s.open = true // even if the call fails
+	s.open = true // even a failed append may have reopened the file
 	r.w.oracle.setState(f, s)
 	open := func(ctx context.Context, c *client.Client) (*client.Writer, error) {
 		return c.Append(ctx, f.path, opt)
@@ -124,17 +124,17 @@ func (r *opRun) beginAppend(ctx context.Context, f *file) error {
 	return r.attachWriter(ctx, f, wr)
 }
 
-// ending is what follows a write.
+// postWriteAction selects what follows a write: nothing, hflush, hsync or close.
 type ending int
 
 const (
-	endBuffered ending = iota // nothing
+	endBuffered ending = iota // leave the data in the client's buffer
 	endFlush
 	endSync
 	endClose
 )
 
-// pickEnding returns an ending that keeps f open.
+// pickFlushMode randomly chooses whether a write to f is left buffered, flushed or synced.
 func (r *opRun) pickEnding(f *file) ending {
 	if f.dir.Striped {
 		return endBuffered // a striped file cannot be flushed
@@ -142,7 +142,8 @@ func (r *opRun) pickEnding(f *file) ending {
 	return []ending{endBuffered, endFlush, endFlush, endSync, endSync}[r.rng.IntN(5)]
 }
 
-// send writes data and ends the write. It gives up when ctx is done.
+// writeAndFinish writes data and then does the requested flush, sync or close, if any. It gives up
+// when ctx is done.
 func (r *opRun) send(ctx context.Context, wr *writer, data []byte, end ending) error {
 	defer context.AfterFunc(ctx, wr.cancel)()
 	if _, err := wr.Write(data); err != nil {
@@ -210,8 +211,8 @@ func (r *opRun) writeAndClose(ctx context.Context, f *file, n int) error {
 	return r.write(ctx, f, n, endClose)
 }
 
-// dismissWriter ends the writer of f, if it has one, after its file may have been deleted or
-// replaced. The writer first tries to go on, which must not harm any file; its result is ignored.
+// closeStaleWriter closes f's writer, if any, after the file may have been deleted or replaced. The
+// close is allowed to fail, but must not damage any file.
 func (r *opRun) dismissWriter(ctx context.Context, f *file) {
 	if f.writer != nil {
 		_ = r.send(ctx, f.writer, nil, endClose)
@@ -276,7 +277,7 @@ func (r *opRun) openAndWrite(ctx context.Context) (*file, error) {
 	return f, r.write(ctx, f, max(1, r.pickSize(f.dir)), r.pickEnding(f))
 }
 
-// claimWriter claims a file that has a writer, and opens one if there is none.
+// claimFileWithWriter reserves a file that is open for writing, opening one if necessary.
 func (r *opRun) claimWriter(ctx context.Context) (*file, error) {
 	if f := r.claimFile(func(f *file) bool { return f.writer != nil }); f != nil {
 		return f, nil

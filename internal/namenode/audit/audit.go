@@ -59,7 +59,7 @@ func New(w io.Writer, log *slog.Logger) *Log {
 	return a
 }
 
-// Add buffers one line, which is written shortly afterwards.
+// Add buffers an audit line for caller c's operation. A background goroutine writes it shortly.
 func (l *Log) Add(now time.Time, c *dfs.Caller, e Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,7 +92,8 @@ func signalWithoutBlocking(c chan struct{}) {
 	}
 }
 
-// run writes the buffer once it holds a full batch, or flushDelay after its first line.
+// run writes buffered audit lines until the Log is closed. It writes when a batch is full, or
+// flushDelay after the batch's first line was added.
 func (l *Log) run() {
 	wait := time.NewTimer(flushDelay)
 	defer wait.Stop()

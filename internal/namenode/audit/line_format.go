@@ -141,8 +141,8 @@ func appendUnicodeEscape(b []byte, r rune) []byte {
 	return append(b, '\\', 'u', hex[r>>12&15], hex[r>>8&15], hex[r>>4&15], hex[r&15])
 }
 
-// AppendPermissionString appends a mode as ls prints it, such as rwxr-x--T, after the type letter,
-// if any.
+// AppendPermissionString appends mode m as ls prints it, such as "rwxr-x--T". A nonzero typeLetter,
+// such as 'd', comes first.
 func AppendPermissionString(b []byte, m dfs.Mode, typeLetter byte) []byte {
 	if typeLetter != 0 {
 		b = append(b, typeLetter)

@@ -50,7 +50,7 @@ func (t *TopCounter) Init(now time.Time) {
 	t.counts.Store(&map[opUserKey]*rollingCounter{})
 }
 
-// RecordOperation records one operation.
+// RecordOperation counts one operation of type op by the given user.
 func (t *TopCounter) RecordOperation(now time.Time, op, user string) {
 	if step := int64(now.Sub(t.start) / topBucketWidth); step > t.bucket.Load() {
 		t.advanceToBucket(step)
@@ -118,13 +118,14 @@ type OpCount struct {
 // AllOps denotes the total of all operations, as in HDFS.
 const AllOps = "*"
 
-// TopWindow holds one time window's operation counts: the total first, then by frequency.
+// TopWindow holds the operation counts of one time window. The total comes first, followed by each
+// operation type from most to least frequent.
 type TopWindow struct {
 	LengthMs int64     `json:"windowLenMs"`
 	Ops      []OpCount `json:"ops"`
 }
 
-// CountsByTimeWindow returns the counts for the last 1, 5 and 25 minutes.
+// CountsByTimeWindow returns the operation counts and top users of the last 1, 5 and 25 minutes.
 func (t *TopCounter) CountsByTimeWindow(now time.Time) []TopWindow {
 	if step := int64(now.Sub(t.start) / topBucketWidth); step > t.bucket.Load() {
 		t.advanceToBucket(step)

@@ -34,10 +34,9 @@ func (m *Manager) LocateBlockGroup(b *dfs.LocatedBlock, policy *dfs.ECPolicy, re
 	}
 }
 
-// CanRecoverBlockGroup reports whether lease recovery of an open block group is possible. That
-// takes as many internal blocks on live DataNodes as the policy has data units. If all those
-// DataNodes are Hadoop's and one recovery attempt has already failed, an internal block counts only
-// if a DataNode has reported it.
+// CanRecoverBlockGroup reports whether live DataNodes hold enough internal blocks of an open block
+// group for lease recovery: one per data unit. If they are all Hadoop DataNodes and recovery has
+// already been tried, only internal blocks that they have reported count.
 func (m *Manager) CanRecoverBlockGroup(group dfs.Block) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -94,9 +93,8 @@ func (s *BlockGroupScrubber) IsBehind(m *Manager, fraction, minBacklog float64) 
 	return s.backlog > max(minBacklog, fraction*float64(m.replicas.groups))
 }
 
-// ScheduleScrubs schedules scrubs for a further fraction of all block groups, and returns how many
-// it scheduled. It examines at most limit block groups, and skips any that has lost an internal
-// block.
+// ScheduleScrubs schedules integrity checks for the next given fraction of all block groups, and
+// returns how many. It examines at most limit groups, and skips any that lack an internal block.
 func (s *BlockGroupScrubber) ScheduleScrubs(m *Manager, now time.Time, fraction float64, limit int) (scheduled int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -43,8 +43,8 @@ func (w *testCluster) internalBlocks(g dfs.Block) []dfs.Block {
 	return slices.DeleteFunc(w.m.src.expandToInternalBlocks(nil, g), func(u dfs.Block) bool { return u.Length == 0 })
 }
 
-// executeReconstructCommand executes the command to reconstruct an internal block, if enough of its
-// sources really exist.
+// executeReconstructCommand makes fake DataNode n reconstruct an internal block, if enough of the
+// command's source blocks exist.
 func (w *testCluster) executeReconstructCommand(n *fakeDataNode, c dfs.Command) {
 	require.Equal(w.t, c.Stripe.Policy.InternalBlock(c.Stripe.Group, c.Block.ID.Index()), c.Block)
 	need := c.Stripe.Policy.RequiredBlocks(c.Stripe.Group.Length)

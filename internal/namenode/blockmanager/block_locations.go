@@ -117,7 +117,8 @@ func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) ui
 	return key
 }
 
-// insertLocationSorted inserts loc into dst[from:], which is sorted by keys.
+// insertLocationSorted inserts loc into dst[from:] and key into the parallel slice keys, keeping
+// both in ascending key order.
 func insertLocationSorted(dst []dfs.ReplicaLoc, keys []uint64, from int, loc dfs.ReplicaLoc, key uint64) ([]dfs.ReplicaLoc, []uint64) {
 	dst, keys = append(dst, loc), append(keys, key)
 	for i := len(keys) - 1; i > 0 && keys[i] < keys[i-1]; i-- {
@@ -144,7 +145,8 @@ func (m *Manager) appendReconstructingDataNode(dst []dfs.ReplicaLoc, from int, i
 	return append(dst, s.location())
 }
 
-// TargetsToLocations converts targets for a client, omitting unregistered DataNodes.
+// TargetsToLocations converts placement targets to the replica locations that are sent to clients.
+// It omits unregistered DataNodes.
 func (m *Manager) TargetsToLocations(targets []dfs.Target) []dfs.ReplicaLoc {
 	locs := make([]dfs.ReplicaLoc, 0, len(targets))
 	for _, t := range targets {

@@ -103,9 +103,9 @@ func (p *placement) chooseStripedTargets(count int) []*storage {
 }
 
 // chooseDataAndParityNodes chooses the two DataNodes that a new RAID-5 block is written to, and
-// reports whether it found them. One will store the parity; it is preferably a DataNode whose next
-// parity group still has fewer than k data blocks. The other keeps the data block; it is the
-// writer's DataNode, unless that already holds a block of the same parity group.
+// reports whether it found them. For the parity it prefers a DataNode whose next parity group still
+// has fewer than k data blocks. For the data it prefers the writer's DataNode, unless that already
+// holds a block of the same parity group.
 func (p *placement) chooseDataAndParityNodes(k int) bool {
 	g := p.m.groups
 	p.grouped = true
@@ -192,8 +192,8 @@ func (p *placement) computeLoadAndRackLimits(total int) {
 	}
 }
 
-// addTargetsUntilEnough adds targets, favored nodes first, until the total is reached or none is
-// left.
+// addTargetsUntilEnough chooses replica targets, favored nodes first, until the block has the given
+// total or no suitable DataNode is left.
 func (p *placement) addTargetsUntilEnough(total int) {
 	for _, f := range p.favored {
 		if len(p.chosen) < total {
@@ -206,7 +206,8 @@ func (p *placement) addTargetsUntilEnough(total int) {
 	}
 }
 
-// chooseNextTarget chooses one storage by the rule for its position in the pipeline.
+// chooseNextTarget chooses the next replica's storage by HDFS's rack placement rules, and reports
+// whether it found one.
 func (p *placement) chooseNextTarget() bool {
 	switch len(p.chosen) {
 	case 0:

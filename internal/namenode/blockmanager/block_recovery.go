@@ -63,8 +63,8 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 	return count, longer
 }
 
-// underConstructionStates returns the under-construction state of a block or a group's internal
-// blocks.
+// lookupOpenBlocks returns the openBlock of a replicated block, or those of a block group's
+// internal blocks.
 func (m *Manager) underConstructionStates(id dfs.BlockID) (list []*openBlock) {
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
@@ -244,8 +244,8 @@ func storagesWithHealthyReplica(t *blocksMap, id dfs.BlockID) (list []*storage) 
 }
 
 // StartBlockRecovery sends a block recovery command to a primary DataNode, a different one on each
-// attempt. It returns false if no live DataNode has a replica, or if fewer than k internal blocks
-// of a block group are on live DataNodes.
+// attempt. It returns false if no live DataNode has a replica, or if live DataNodes have too few
+// internal blocks to decode a block group.
 func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

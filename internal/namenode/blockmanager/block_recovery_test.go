@@ -8,8 +8,8 @@ import (
 	"redoubt/dfs"
 )
 
-// A Hadoop primary picks the shortest replica, so the recovery command must not include a stale
-// one.
+// A Hadoop DataNode that leads a block recovery truncates to the shortest replica, so the recovery
+// command must not list a stale one.
 func TestRecoveryOfRestartedReplicas(t *testing.T) {
 	for _, c := range []struct {
 		name    string

@@ -72,8 +72,8 @@ func (m *Manager) stopRemovingUnreportedReplicas(s *storage) {
 	}
 }
 
-// ProcessFullReportBatch processes some replicas of a report part that has begun. Batches of about
-// 1000 keep the lock hold time short.
+// ProcessFullReportBatch processes a batch of replicas from a full block report, after
+// BeginFullReportPart. Batches of about 1000 keep the lock hold time short.
 func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas []dfs.Replica) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,8 +108,8 @@ func prefetchBlockRecords(src Source, t *blockTable, replicas []dfs.Replica) {
 	runtime.KeepAlive(sum) // keep the compiler from eliding the reads
 }
 
-// EndFullReportPart ends one part and reports whether the full block report is complete. If so,
-// Tick removes the unlisted replicas in batches.
+// EndFullReportPart ends one part of a full block report and reports whether all parts have
+// arrived. If so, later calls to Tick remove the replicas that the report did not list.
 func (m *Manager) EndFullReportPart(now time.Time, p ReportPart) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -230,7 +230,8 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 	case current && (state == dfs.ReplicaRBW || state == dfs.ReplicaRUR) && sl == nil:
 		m.awaitUnfinishedReplica(s, b, state, r)
 	case sl != nil && *sl&slotCorrupt != 0:
-		m.processMismatchedReplica(s, b, state, r, f, kind) // its generation stamp may have changed
+		// The corrupt replica may have a new generation stamp.
+		m.processMismatchedReplica(s, b, state, r, f, kind)
 	case current && (state == dfs.ReplicaRUR || state == dfs.ReplicaRBW && kind != fullBlockReport):
 		// The replica stays valid despite a late RBW report or a running recovery.
 		m.markReplicaReported(sl, s)
@@ -240,8 +241,8 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 	m.replicas.freeBlockRecordIfEmpty(b.ID)
 }
 
-// catchUpOnBlockCompletion handles a block report that arrives after the namespace has completed a
-// block, but before the BlockCompleted notification.
+// ensureBlockCompleted marks a block as complete in the Manager once it is complete in the
+// namespace. A block report can arrive before the call to BlockCompleted.
 func (m *Manager) catchUpOnBlockCompletion(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) {
 	if r.flags&flagOpen != 0 && !m.open[id].complete {
 		m.completeBlock(dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length})

@@ -23,7 +23,7 @@ const (
 	epochs                = 16
 )
 
-// maxStorages is the number of storages that a slot can identify, about four million.
+// maxStorages is the most storages that a replicaSlot can distinguish, about four million.
 const maxStorages = int(slotStorage) - 1
 
 // Block IDs are sequential, so the table needs no hashing:
@@ -58,14 +58,15 @@ const (
 	flagAtRisk   uint32 = 1 << 13 // the block is at risk because of stale DataNodes
 	flagInternal uint32 = 1 << 14 // an internal block: its ID has dfs.StripedBit
 
-	flagStuck uint32 = 1 << 15 // the block of a group needs a replica, but no DataNode is eligible
+	flagStuck uint32 = 1 << 15 // no DataNode is eligible to repair this parity-protected block
 	flagGroup uint32 = 1 << 16 // the block belongs to a parity group or block group
-	// flagNoFile is set if no file owns the block: it is a parity block or a deleted data block.
-	flagNoFile      uint32 = 1 << 17
-	flagParity      uint32 = 1 << 18 // the block is a parity block
-	flagDegraded    uint32 = 1 << 19 // the block has no replica but can be reconstructed from parity
-	flagLost        uint32 = 1 << 20 // the block has no replica and cannot be reconstructed
-	flagCheckQueued uint32 = 1 << 21 // the group with this block's ID is queued for evaluation
+	// flagNoFile marks a parity block, or a deleted file's block that is still in a parity group.
+	flagNoFile   uint32 = 1 << 17
+	flagParity   uint32 = 1 << 18 // the block is a parity block
+	flagDegraded uint32 = 1 << 19 // the block has no replica but can be reconstructed from parity
+	flagLost     uint32 = 1 << 20 // the block has no replica and cannot be reconstructed
+	// The parity group or block group with this ID is queued for a redundancy check.
+	flagCheckQueued uint32 = 1 << 21
 
 	waitShift        = 22
 	flagWait  uint32 = 15 << waitShift // mask for the block's planner.WaitReason
@@ -236,7 +237,7 @@ func (t *blockTable) overflowSlotsAt(n uint32) *overflowSlots {
 	return &t.overflow[n>>overflowChunkBits][n&(1<<overflowChunkBits-1)]
 }
 
-// findReplicaSlot returns r's slot for the given storage number, or nil.
+// findReplicaSlot returns block record r's replica on the storage with the given number, or nil.
 func (t *blockTable) findReplicaSlot(r *blockRecord, storage replicaSlot) *replicaSlot {
 	if r == nil {
 		return nil
@@ -258,7 +259,7 @@ func (t *blockTable) findReplicaSlot(r *blockRecord, storage replicaSlot) *repli
 	return nil
 }
 
-// addReplicaSlot adds a slot to r, which must not have one for that storage yet.
+// addReplicaSlot adds replica s to block record r, which must have none on the same storage.
 func (t *blockTable) addReplicaSlot(r *blockRecord, s replicaSlot) {
 	for i := range r.slots {
 		if r.slots[i] == 0 {
@@ -300,7 +301,7 @@ func (t *blockTable) freeFirstOverflowSlots(r *blockRecord) {
 	t.free = n
 }
 
-// removeReplicaSlot removes s from r by moving the last slot into its place.
+// removeReplicaSlot removes replica s from block record r, moving the last replica into its slot.
 func (t *blockTable) removeReplicaSlot(r *blockRecord, s *replicaSlot) {
 	slots := &r.slots
 	if r.next != 0 {
@@ -317,7 +318,7 @@ func (t *blockTable) removeReplicaSlot(r *blockRecord, s *replicaSlot) {
 	}
 }
 
-// appendReplicaSlots appends all non-empty slots of r to dst.
+// appendReplicaSlots appends the slot of each replica in block record r to dst.
 func (t *blockTable) appendReplicaSlots(dst []replicaSlot, r *blockRecord) []replicaSlot {
 	if r == nil {
 		return dst

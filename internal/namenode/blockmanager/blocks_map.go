@@ -94,8 +94,8 @@ func (rs *blocksMap) hasReplicaOnNode(r *blockRecord, n *node) bool {
 	return false
 }
 
-// findInternalBlockOnNode maps a block group ID to the internal block that the DataNode holds, as
-// Hadoop clients report corruption by the group's ID. Other IDs are returned unchanged.
+// findInternalBlockOnNode maps a block group ID to the ID of the internal block on DataNode n, and
+// returns other IDs unchanged. Hadoop clients report corruption by block group ID.
 func (rs *blocksMap) findInternalBlockOnNode(id dfs.BlockID, n *node) dfs.BlockID {
 	if id.IsStriped() && id == id.Group() {
 		for internal := id; internal < id+dfs.MaxBlocksInGroup; internal++ {
@@ -123,5 +123,5 @@ type corruptReplica struct {
 	refuted bool
 }
 
-// slotBuffer holds a block's slots on the stack, to avoid an allocation.
+// slotBuffer is a stack buffer for listing a block's replicas without an allocation.
 type slotBuffer [12]replicaSlot

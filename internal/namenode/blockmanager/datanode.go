@@ -33,8 +33,8 @@ type fullReportState struct {
 	seen       []uint64 // bit set of the report's finished parts
 	partsLeft  int
 	epoch      replicaSlot // counter value that marks a replica as listed by this block report
-	// earlier is the number of earlier block reports whose marks may remain on the storage's
-	// replicas.
+	// earlier counts the previous block reports whose epoch values the storage's replicas may still
+	// carry. Those values cannot be reused yet.
 	earlier     int
 	unconfirmed int64 // number of known replicas that this block report has not listed
 	sweeping    bool  // replicas omitted from the finished block report are being removed
@@ -50,7 +50,7 @@ type node struct {
 	lostCapacity  int64      // bytes on failed volumes
 	// info describes the node to clients. It is copy-on-write, as responses read it without a lock.
 	info *dfs.DatanodeInfo
-	// commands go out in the next heartbeat response. If one is lost, its operation times out.
+	// commands are queued for the next heartbeat response. A lost one is detected by its timeout.
 	commands []dfs.Command
 	// invalidations holds the pending replica deletions, which are rechecked before sending. There
 	// can be millions, so they are stored compactly and not as commands.
@@ -78,7 +78,7 @@ type decommissionProgress struct {
 // rack holds the live nodes of one network location.
 type rack struct{ nodes []*node }
 
-// addressKey returns the node's key in nodeRegistry.byAddr.
+// addressKey returns the DataNode's data transfer ip:port, its key in nodeRegistry.byAddr.
 func (n *node) addressKey() string { return dataNodeAddressKey(n.ID) }
 
 func dataNodeAddressKey(id dfs.DatanodeID) string {

@@ -64,9 +64,8 @@ func (f *foreignReplicas) clearStorage(s *storage) {
 	delete(f.byStorage, s)
 }
 
-// storagesWithBlock returns the storages that hold a replica with this block ID which this
-// namespace never issued. They cannot be replication targets for the namespace's own block of the
-// same ID.
+// storagesWithBlock returns the storages on which a replica that this namespace never issued has
+// the given block ID. They cannot be targets for the namespace's own block with that ID.
 func (f *foreignReplicas) storagesWithBlock(id dfs.BlockID) (list []*storage) {
 	if f.copies[id] == 0 {
 		return nil

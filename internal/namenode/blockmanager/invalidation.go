@@ -49,7 +49,8 @@ func (m *Manager) cancelInvalidation(id dfs.BlockID, sl *replicaSlot) {
 	m.queueGroupCheck(id)
 }
 
-// requeueDeletion handles a replica that still exists although its deletion was sent.
+// requeueDeletion queues a replica's deletion again after the first command did not remove it. A
+// standby cancels the deletion instead.
 func (m *Manager) requeueDeletion(id dfs.BlockID, sl *replicaSlot) {
 	*sl &^= slotSent
 	if m.standby.enabled {
@@ -59,8 +60,8 @@ func (m *Manager) requeueDeletion(id dfs.BlockID, sl *replicaSlot) {
 	m.queueInvalidation(m.replicas.storageOfReplica(*sl), id, 0, true)
 }
 
-// findDeletion returns n's replica of a block whose deletion is at the given stage, or nil. The
-// stage is slotExcess for a queued deletion, and slotExcess|slotSent for one that has been sent.
+// findReplicaPendingDeletion returns DataNode n's replica of a block if its deletion is at the
+// given stage, or else nil. The stage is slotExcess (queued) or slotExcess|slotSent (sent).
 func (m *Manager) findDeletion(n *node, id dfs.BlockID, stage replicaSlot) *replicaSlot {
 	r := m.replicas.lookupRecord(id)
 	for _, s := range n.storages {
@@ -84,7 +85,7 @@ func (m *Manager) applyBalancerDeleteHint(id dfs.BlockID, hintUUID string) {
 		return
 	}
 	for _, r := range b.Replicas {
-		if r.State == planner.Excess { // it was chosen without the hint
+		if r.State == planner.Excess { // marked as excess before the balancer's hint arrived
 			m.cancelInvalidation(id, m.findDeletion(m.registry.nodeOf(r.Node), id, slotExcess))
 		}
 	}
@@ -101,8 +102,8 @@ func (m *Manager) applyBalancerDeleteHint(id dfs.BlockID, hintUUID string) {
 // heartbeat, to confirm that queued deletions are still safe.
 const maxGroupChecksPerHeartbeat = 256
 
-// scheduleQueuedDeletions builds the command with a DataNode's queued deletions, which must be sent
-// immediately. It rechecks each deletion first, and requeues those that are not safe yet.
+// scheduleQueuedDeletions turns a DataNode's queued deletions into an invalidate command, which the
+// caller must send immediately. Deletions that are not safe yet stay queued.
 func (m *Manager) scheduleQueuedDeletions(n *node) {
 	if n.invalidations.Len() == 0 || m.areRepairsAndDeletionsSuspended() || m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay {
 		return
@@ -140,9 +141,9 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 	}
 }
 
-// confirmDeletion rechecks the deletion of n's replica of an existing block. If it is safe, it is
-// marked as sent, and the block is returned with the replica's generation stamp. Otherwise the
-// deletion is cancelled or queued again.
+// confirmDeletion checks that DataNode n's replica of an existing block is still safe to delete. If
+// so, it marks the deletion as sent and returns the block with the replica's generation stamp.
+// Otherwise it cancels or requeues the deletion.
 func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
 	sl := m.findDeletion(n, id, slotExcess)
 	if sl == nil {

@@ -25,10 +25,11 @@ type BlockFilter uint8
 
 // The filters for ListBlocksByHealth.
 const (
-	FilterMissing         BlockFilter = iota // complete blocks with no healthy replica
-	FilterDegraded                           // blocks with no healthy replica that parity can reconstruct
-	FilterHighestPriority                    // blocks in the planner.PriorityHighest queue
-	FilterStaleRisk                          // blocks that depend on stale DataNodes (see StaleRisk)
+	FilterMissing BlockFilter = iota // complete blocks with no healthy replica
+	// Blocks that lack a healthy replica but can be rebuilt from parity.
+	FilterDegraded
+	FilterHighestPriority // blocks in the planner.PriorityHighest queue
+	FilterStaleRisk       // blocks that depend on stale DataNodes (see StaleRisk)
 )
 
 // listScanLimit is the number of records that one ListBlocksByHealth call examines.
@@ -88,9 +89,10 @@ type lowRedundancyQueues struct {
 	levels [planner.NumPriorities]fifo.Queue[dfs.BlockID] // blocks by repair priority; may include outdated entries
 	// counts holds the number of queued blocks per repair priority.
 	counts         [planner.NumPriorities]int64
-	missingReplOne int64                         // missing blocks with replication 1
-	internalBlocks [planner.NumPriorities]int64  // number of queued internal blocks per priority
-	waiting        [planner.NumWaitReasons]int64 // number of blocks per wait reason
+	missingReplOne int64                        // missing blocks with replication 1
+	internalBlocks [planner.NumPriorities]int64 // number of queued internal blocks per priority
+	// Number of blocks, by the reason that delays their repair.
+	waiting [planner.NumWaitReasons]int64
 }
 
 func (q *lowRedundancyQueues) adjustQueuedBlockCount(id dfs.BlockID, level int, delta int64) {
@@ -132,8 +134,8 @@ func (q *lowRedundancyQueues) setWaitReason(r *blockRecord, reason planner.WaitR
 	r.flags = r.flags&^flagWait | uint32(reason)<<waitShift
 }
 
-// RepairWaitReason returns why a block, or an internal block of a block group, does not have its full
-// redundancy yet. It is the result of the latest plan for the block.
+// RepairWaitReason returns why a block or block group has not been restored to full redundancy yet,
+// as of its latest evaluation.
 func (m *Manager) RepairWaitReason(id dfs.BlockID) (reason planner.WaitReason) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -146,7 +148,8 @@ func (m *Manager) RepairWaitReason(id dfs.BlockID) (reason planner.WaitReason) {
 	return m.effectiveWaitReason(reason)
 }
 
-// effectiveWaitReason replaces a queued block's wait reason while no repair rounds are running.
+// effectiveWaitReason returns planner.WaitSuspended for a block that is queued for repair while
+// repairs are suspended or disabled. Otherwise it returns reason unchanged.
 func (m *Manager) effectiveWaitReason(reason planner.WaitReason) planner.WaitReason {
 	if reason >= planner.WaitQueued && (m.areRepairsAndDeletionsSuspended() || m.cfg.Repair.MaxStreams < 0) {
 		return planner.WaitSuspended

@@ -21,8 +21,8 @@ type Manager struct {
 	cfg Config
 	src internalBlockSource
 
-	// mu guards all fields below. groups has no lock of its own: it is called with mu held and
-	// calls back through groupAdapter.
+	// mu guards all fields below, including m.groups, whose methods run with mu held and call back
+	// into the Manager through groupAdapter.
 	mu       sync.RWMutex
 	registry nodeRegistry
 	cluster  planner.Cluster // the live DataNodes, as the planner sees them
@@ -40,11 +40,11 @@ type Manager struct {
 	standby   standbyState
 	staleScan staleScanner
 	rng       *rand.Rand
-	// randState is the state of nextRandom, for use under the read lock, where rng is not safe.
+	// randState is nextRandom's generator state. Unlike rng, it is safe to use under the read lock.
 	randState atomic.Uint64
 }
 
-// blockCounters holds the incrementally maintained counters.
+// blockCounters holds the Manager's running counts of blocks, replicas and repairs.
 type blockCounters struct {
 	// safe is the number of blocks that count toward the threshold for leaving safe mode. It is
 	// cached because it is read often.
@@ -64,7 +64,7 @@ type pendingWork struct {
 	startup  bool // whether startup safe mode suspends repairs and invalidations
 	paused   bool // whether manual safe mode suspends repairs and invalidations
 	queues   lowRedundancyQueues
-	repairs  map[dfs.BlockID]*operation // the pending operations that are repairs, by block
+	repairs  map[dfs.BlockID]*operation // repairs in progress, by block
 	pending  operationTable
 	sweep    blockSweep
 	removals int64 // total queued invalidations of all nodes
@@ -83,8 +83,8 @@ type blockSweep struct {
 
 // timers holds the schedule of the periodic work.
 type timers struct {
-	startTime             time.Time // time of the first event; the Manager reads no clock itself
-	now                   time.Time // time of the most recent event
+	startTime             time.Time // first time passed to the Manager, which has no clock
+	now                   time.Time // latest time passed to the Manager
 	lastTick              time.Time
 	nextRound             time.Time
 	nextDecommissionCheck time.Time
@@ -184,8 +184,8 @@ func (c *Config) plannerSettings() planner.Settings {
 	}
 }
 
-// Reconfigure applies change to the Liveness, Place and Repair settings. If the result is invalid,
-// it returns an error and changes nothing.
+// Reconfigure lets the given function modify the Liveness, Place and Repair settings. If the result
+// is invalid, it returns an error and changes nothing.
 func (m *Manager) Reconfigure(change func(*Config)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -240,7 +240,7 @@ func (m *Manager) Reset() {
 	m.startup = true
 }
 
-// advanceClock records the time of the current event. The Manager's clock never goes backwards.
+// advanceClock sets the Manager's current time to now, unless that would move it backwards.
 func (m *Manager) advanceClock(now time.Time) {
 	if m.startTime.IsZero() {
 		m.startTime = now
@@ -257,9 +257,9 @@ func (m *Manager) areRepairsAndDeletionsSuspended() bool {
 	return m.startup || m.paused || m.standby.enabled
 }
 
-// SetStartupMode turns startup mode on or off. A new Manager is in this mode. It schedules no
-// repairs or invalidations, because most blocks look under-replicated until they are reported. When
-// the mode ends, every block is evaluated.
+// SetStartupMode turns startup mode on or off; it is initially on. In this mode the Manager
+// schedules no repairs or invalidations, because most blocks look under-replicated until they are
+// reported. When the mode ends, every block's redundancy is checked.
 func (m *Manager) SetStartupMode(now time.Time, on bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

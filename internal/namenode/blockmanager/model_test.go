@@ -16,8 +16,8 @@ import (
 
 var modelSteps = flag.Int("model.steps", 60, "operations per run of the model test")
 
-// chaosCluster is a testCluster with random faults and a naive reference model of what was
-// reported.
+// chaosCluster is a testCluster that injects random faults. It keeps a simple model of the reported
+// replicas to compare with the Manager's state.
 type chaosCluster struct {
 	*testCluster
 	t       *rapid.T

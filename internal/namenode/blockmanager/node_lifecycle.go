@@ -30,7 +30,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	} else {
 		m.registry.removeFromAddrIndexes(n)
 		m.failCommands(func(other *node) bool { return other == n })
-		n.needsFullReport = false // it reports after registering anyway
+		n.needsFullReport = false // a DataNode always sends a full report after registering
 		if !n.Alive && n.Admin == dfs.AdminDecommissioned {
 			n.Admin = dfs.AdminNormal // it may have died before its blocks were copied, so start over
 		}
@@ -83,7 +83,8 @@ func (m *Manager) addLiveNode(n *node, name string) {
 	}
 }
 
-// removeLiveNode undoes addLiveNode. It must be called before replacement targets are chosen.
+// removeLiveNode removes a DataNode from the live set and from its rack. Call it before choosing
+// new targets for the DataNode's blocks.
 func (m *Manager) removeLiveNode(n *node) {
 	if !n.Alive {
 		return
@@ -155,7 +156,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 }
 
 // finishReplicaRemovalIfDone ends the cleanup of a storage once its lost or unreported replicas are
-// all removed. The number of a failed storage can then be reused.
+// all removed. If the storage has failed, its numeric ID can then be reused.
 func (m *Manager) finishReplicaRemovalIfDone(s *storage) {
 	switch {
 	case s.Lost && s.blocks == 0:
@@ -282,7 +283,7 @@ func (m *Manager) refreshDatanodeInfo(n *node) *dfs.DatanodeInfo {
 	return n.info
 }
 
-// monotonicMillis returns t in milliseconds since the Manager's first event.
+// monotonicMillis returns t in milliseconds since the Manager's start time.
 func (m *Manager) monotonicMillis(t time.Time) int64 { return t.Sub(m.startTime).Milliseconds() }
 
 // SetAdminStates sets each DataNode's admin state to what the callback returns. A DataNode that is
@@ -320,7 +321,8 @@ func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 	m.startRedundancyScan()
 }
 
-// Nodes returns the DataNodes of a report type, sorted by address. The result is read-only.
+// Nodes returns the DataNodes that typ selects, such as the live ones, sorted by address. The
+// result must not be modified.
 func (m *Manager) Nodes(typ dfs.DatanodeReportType) []*dfs.DatanodeInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -92,7 +92,8 @@ func (m *Manager) DataBlocksDeleted(now time.Time, groups []dfs.BlockID) {
 	g.OnDataBlocksDeleted(groups)
 }
 
-// ScheduleScrub schedules the verification of a group's checksums, or returns false if it cannot.
+// ScheduleScrub schedules an integrity check of a parity group or block group. It returns false if
+// repairs are suspended, the group has lost a block, or no DataNode can run the check.
 func (m *Manager) ScheduleScrub(now time.Time, id dfs.BlockID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

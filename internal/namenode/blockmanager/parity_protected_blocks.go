@@ -13,7 +13,7 @@ type groupState struct {
 	// inPlace holds the blocks that are being reconstructed over a corrupt replica, on the same
 	// storage. That replica counts as healthy once the reconstruction succeeds.
 	inPlace    map[dfs.BlockID]*storage
-	checkQueue fifo.Queue[dfs.BlockID] // groups to evaluate because their replicas have changed
+	checkQueue fifo.Queue[dfs.BlockID] // parity groups and block groups whose replicas changed
 }
 
 // groupCounters counts the unhealthy blocks of either parity groups or block groups.
@@ -102,8 +102,8 @@ func (g *groupState) clearHealthFlags(r *blockRecord) {
 	}
 }
 
-// updateGroupHealthFlags updates the record r of a block in a parity group or block group, after
-// its repair priority and wait reason have been set.
+// updateGroupHealthFlags recomputes flags such as flagDegraded and flagLost for a block of a parity
+// group or block group. The repair priority and wait reason in r must be up to date.
 func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r *blockRecord) {
 	g := &m.grouped
 	m.updateGroupSafeFlag(s, b, r)
@@ -122,8 +122,8 @@ func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r 
 	g.setHealthFlag(r, flagMissing, !s.IsRecoverable())
 }
 
-// updateGroupSafeFlag records that b belongs to a group, and whether it counts toward leaving safe
-// mode. A block group counts once, through its first internal block.
+// updateGroupSafeFlag marks b as part of a parity group or block group, and records whether it
+// counts toward leaving safe mode. In a block group, only the first internal block counts.
 func (m *Manager) updateGroupSafeFlag(s *planner.Stripe, b *planner.Block, r *blockRecord) {
 	m.updateParityGroupMembershipFlags(b.ID, r, dfs.BlockMeta{Group: s.Blocks[0].ID, Kind: b.Kind, State: dfs.BlockCompleted})
 	if s.EC != nil {
@@ -141,7 +141,8 @@ func (m *Manager) queueGroupCheck(id dfs.BlockID) {
 	}
 }
 
-// runQueuedGroupChecks evaluates up to budget queued groups and reports whether more remain.
+// runQueuedGroupChecks checks the redundancy of at most budget queued parity groups and block
+// groups, and reports whether more remain.
 func (m *Manager) runQueuedGroupChecks(budget int) bool {
 	q := &m.grouped.checkQueue
 	for ; q.Len() > 0 && budget > 0; budget-- {
@@ -152,7 +153,8 @@ func (m *Manager) runQueuedGroupChecks(budget int) bool {
 	return q.Len() > 0
 }
 
-// evaluateGroup evaluates every block of a parity group or block group.
+// evaluateGroupRedundancy queues the repairs and deletions that a parity group or block group
+// needs. During startup it only updates the safe mode counts.
 func (m *Manager) evaluateGroup(id dfs.BlockID) {
 	s := m.loadGroup(id)
 	if s == nil {
@@ -170,9 +172,9 @@ func (m *Manager) evaluateGroup(id dfs.BlockID) {
 	}
 }
 
-// scheduleScrub commands a DataNode to check a group's consistency: the one with the parity block,
-// or any non-Hadoop one with an internal block. It returns false if there is none, or if the group
-// has lost a block.
+// scheduleScrub has a non-Hadoop DataNode check the consistency of a parity group or block group.
+// The DataNode must hold the parity block or an internal block. It returns false if there is no
+// such DataNode, or if the group has lost a block.
 func (m *Manager) scheduleScrub(id dfs.BlockID) bool {
 	s := m.loadGroup(id)
 	if s == nil || s.Lost > 0 {
@@ -190,19 +192,19 @@ func (m *Manager) scheduleScrub(id dfs.BlockID) bool {
 	return true
 }
 
-// matchesLoggedBlock reports whether a DataNode has successfully computed or verified a block with
-// the length, generation stamp and checksums that the edit log records.
+// resultMatchesBlockMetadata reports whether a DataNode's reconstruction or verification succeeded
+// and found the length, generation stamp and checksums that the namespace records for the block.
 func (m *Manager) matchesLoggedBlock(res *dfs.ReconstructionResult) bool {
 	s, b := m.loadBlock(res.Block.ID)
 	if res.Err != "" || b == nil || b.Block != res.Block {
 		return false
 	}
-	sum := s.LoggedChecksums(b) // an internal block has none; its DataNode has validated it
+	sum := s.LoggedChecksums(b) // empty for an internal block, which its DataNode validates
 	return s.EC != nil || sum.HasCRC && sum.CRC == res.CRC && !sum.Digest.Contradicts(res.Digest)
 }
 
-// processReconstructionResult processes n's result of a reconstruction. op is nil if the operation
-// has already ended. A corrupt replica that was replaced in place counts as healthy again.
+// processReconstructionResult handles DataNode n's result for the reconstruction op, which is nil
+// if no longer pending. A corrupt replica that was rebuilt in place counts as healthy again.
 func (m *Manager) processReconstructionResult(n *node, op *operation, res *dfs.ReconstructionResult) {
 	id := res.Block.ID
 	r := m.replicas.lookupRecord(id)

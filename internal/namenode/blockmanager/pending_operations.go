@@ -27,15 +27,15 @@ type operation struct {
 	deletions  []dfs.BlockID // for dfs.CmdInvalidate, the listed blocks that still belong to files
 }
 
-// operationKey identifies an operation on a single block.
+// operationKey identifies a pending DataNode command by its kind, DataNode and block.
 type operationKey struct {
-	kind  dfs.CommandKind // dfs.CmdNone for the reports of a write pipeline
+	kind  dfs.CommandKind // dfs.CmdNone when awaiting a write pipeline's block reports
 	node  *node           // the DataNode that executes the command
 	block dfs.BlockID     // 0 if the command is not about a single block
 }
 
-// operationTable holds all pending operations. It takes the place of HDFS's
-// PendingReconstructionBlocks and PendingRecoveryBlocks.
+// operationTable tracks the DataNode commands and block reports that the Manager is waiting for,
+// like HDFS's PendingReconstructionBlocks and PendingRecoveryBlocks.
 type operationTable struct {
 	lastID     uint64
 	byID       map[uint64]*operation
@@ -76,7 +76,8 @@ func (h *deadlineHeap) Pop() any {
 	return op
 }
 
-// addOperation adds a pending operation, which replaces any that has the same key and a block.
+// addPendingOperation starts the timeout for a DataNode command or an expected block report. If key
+// names a block, any earlier operation with the same key is removed.
 func (m *Manager) addOperation(key operationKey, timeout time.Duration) *operation {
 	t := &m.pending
 	op := &operation{operationKey: key, deadline: m.now.Add(timeout)}
@@ -92,7 +93,7 @@ func (m *Manager) addOperation(key operationKey, timeout time.Duration) *operati
 // scheduleCommand assigns a command its ID and queues it for n's next heartbeat.
 func (m *Manager) scheduleCommand(n *node, c dfs.Command) *operation {
 	op := m.addOperation(operationKey{c.Kind, n, c.Block.ID}, m.cfg.Repair.PendingTimeout)
-	// IDs follow the clock, so that a result for an earlier NameNode process matches nothing.
+	// Derive command IDs from the clock, so that they are not reused after a NameNode restart.
 	op.id = max(m.pending.lastID+1, uint64(m.now.UnixNano()))
 	m.pending.lastID = op.id
 	m.pending.byID[op.id] = op
@@ -101,8 +102,8 @@ func (m *Manager) scheduleCommand(n *node, c dfs.Command) *operation {
 	return op
 }
 
-// removeOperation ends an operation and releases what it holds. It withdraws the command if that
-// has not been sent. It does nothing if op is nil.
+// removePendingOperation stops waiting for op and releases the space reserved on its targets. It
+// withdraws op's DataNode command if that has not been sent. It does nothing if op is nil.
 func (m *Manager) removeOperation(op *operation) {
 	if op == nil {
 		return
@@ -128,8 +129,8 @@ func (m *Manager) removeOperation(op *operation) {
 	}
 }
 
-// failOperation ends an operation that has failed or whose outcome is unknown, so that its work is
-// planned again. Verifications, scrubs and recoveries are repeated by those who need them.
+// failPendingOperation gives up on a DataNode command or an expected block report, so that the work
+// is planned again. It does not retry verifications, scrubs or block recoveries.
 func (m *Manager) failOperation(op *operation) {
 	isRepair := m.repairs[op.block] == op
 	m.removeOperation(op)
@@ -158,7 +159,7 @@ func (m *Manager) failOperation(op *operation) {
 	}
 }
 
-// failCommands fails the pending commands of the DataNodes that match.
+// failPendingCommands gives up on the commands of each DataNode for which match returns true.
 func (m *Manager) failCommands(match func(*node) bool) {
 	for _, op := range slices.Clone(m.pending.byDeadline) {
 		if m.pending.byID[op.id] == op && match(op.node) {
@@ -167,7 +168,8 @@ func (m *Manager) failCommands(match func(*node) bool) {
 	}
 }
 
-// expireOperations fails up to budget overdue operations and reports whether more remain.
+// expirePendingOperations fails at most budget timed-out operations and reports whether more
+// remain.
 func (m *Manager) expireOperations(budget int) bool {
 	for range budget {
 		if len(m.pending.byDeadline) == 0 || m.now.Before(m.pending.byDeadline[0].deadline) {
@@ -182,8 +184,8 @@ func (m *Manager) expireOperations(budget int) bool {
 	return true
 }
 
-// ProcessCommandResults processes a DataNode's results, which must follow its block reports about
-// the same commands. Results of operations that have already ended are ignored.
+// ProcessCommandResults handles the results of commands that a DataNode has executed. Their block
+// reports must be processed first. It ignores commands that are no longer pending.
 func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results []dfs.CommandResult) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -26,13 +26,14 @@ type repairRound struct {
 	work   int // remaining quota of blocks to schedule
 }
 
-// entriesToScanPerRound limits the queue entries that one repair round examines, relative to its
-// remaining quota, so that many unrepairable blocks do not slow the round down.
+// entriesToScanPerRound returns how many entries of one low-redundancy queue a repair round may
+// examine. The limit keeps a large number of unrepairable blocks from slowing the round.
 func (q *lowRedundancyQueues) entriesToScanPerRound(level, work int) int {
 	return min(q.levels[level].Len(), max(1000, 20*work))
 }
 
-// continueRepairRound examines up to budget queue entries and reports whether more remain.
+// continueRepairRound schedules repairs for at most budget entries of the low-redundancy queues,
+// and reports whether the round has more to examine.
 func (m *Manager) continueRepairRound(budget int) bool {
 	w := &m.round
 	for w.active && budget > 0 {
@@ -96,8 +97,8 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 	return nil
 }
 
-// processTransferFailure handles a source's report that its transfer to a storage failed. The block
-// is rescheduled immediately instead of after the five-minute timeout.
+// processTransferFailure handles a DataNode's report that it could not copy a replica to a volume.
+// The block is rescheduled immediately instead of after the five-minute timeout.
 func (m *Manager) processTransferFailure(source *node, id dfs.BlockID, volume string) {
 	p := m.repairs[id]
 	if p == nil || p.node != source {

@@ -10,13 +10,14 @@ import (
 // The work limits of one Tick, which keep it well under a millisecond, because readers and
 // heartbeats wait for the same lock. The NameNode calls Tick again immediately while work remains.
 const (
-	sweepBudget      = 16384            // block records that one Tick scans for lost replicas
-	evaluateBudget   = 1024             // blocks whose redundancy one Tick evaluates
-	repairBudget     = 128              // repair queue entries that one Tick examines
-	groupCheckBudget = 48               // parity groups and block groups that one Tick evaluates
-	expireBudget     = 256              // overdue operations that one Tick ends
-	groupEffort      = 64               // examining a group costs as much as scanning this many blocks
-	rollInterval     = 10 * time.Minute // how often unused space reservations on storages are expired
+	sweepBudget      = 16384 // block records that one Tick scans for lost replicas
+	evaluateBudget   = 1024  // blocks whose redundancy one Tick evaluates
+	repairBudget     = 128   // repair queue entries that one Tick examines
+	groupCheckBudget = 48    // parity groups and block groups that one Tick evaluates
+	expireBudget     = 256   // overdue operations that one Tick ends
+	// Cost of checking a parity or block group, in scanned blocks.
+	groupEffort  = 64
+	rollInterval = 10 * time.Minute // how often unused space reservations on storages are expired
 )
 
 // Tick does one batch of periodic work: it declares DataNodes dead, schedules repairs and removes
@@ -205,7 +206,8 @@ func (m *Manager) removeLostAndUnreportedReplicas(id dfs.BlockID) (changed bool)
 	return changed
 }
 
-// evaluateRedundancyAndDecommission evaluates a block and notes if it delays a decommission.
+// evaluateRedundancyAndDecommission checks a block's redundancy. If it is too low, the DataNodes
+// that hold the block cannot finish decommissioning yet.
 func (m *Manager) evaluateRedundancyAndDecommission(id dfs.BlockID) {
 	m.evaluateBlockRedundancy(id)
 	r := m.replicas.lookupRecord(id)

@@ -10,7 +10,7 @@ import (
 // with the Manager's lock held.
 type groupAdapter struct{ m *Manager }
 
-// AppendReplicas appends a block's existing and incoming replicas to dst.
+// AppendReplicas appends a block's replicas to dst, including those still being transferred.
 func (v groupAdapter) AppendReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica {
 	return v.m.appendReplicas(dst, id)
 }

@@ -8,7 +8,7 @@ import (
 // This file connects the Manager to package planner: it builds the planner's input from the block
 // table, and executes the resulting plans.
 
-// appendReplicas appends the existing and the incoming replicas of a complete block to dst.
+// appendReplicas appends a complete block's replicas to dst, including those being transferred.
 func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica {
 	r := m.replicas.lookupRecord(id)
 	var buf slotBuffer
@@ -45,8 +45,8 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 	return dst
 }
 
-// loadBlock returns the planner's view of a block and of the stripe that protects it. Both are nil
-// unless the block exists and is complete. It needs only the read lock.
+// loadPlannerBlock builds the repair planner's input for a block: its stripe and its entry in that
+// stripe. Both are nil unless the block exists and is complete. It needs only the read lock.
 func (m *Manager) loadBlock(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
 	f, ok := m.src.Block(id)
 	if !ok || f.State != dfs.BlockCompleted {
@@ -55,7 +55,7 @@ func (m *Manager) loadBlock(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
 	return m.loadBlockWithMeta(id, f, nil)
 }
 
-// stripeBuffer holds the stripe of a replicated block, so that its memory can be reused.
+// stripeBuffer is reusable memory for the one-block planner.Stripe of a replicated block.
 type stripeBuffer struct {
 	stripe planner.Stripe
 	blocks [1]planner.Block
@@ -153,8 +153,8 @@ func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, f dfs.BlockMeta) {
 	}
 }
 
-// planAndExecute plans block b of stripe s, executes the plan and returns it. A transfer or
-// reconstruction starts only if repair is set.
+// planAndApplyRedundancy asks the planner which replicas of b to add or delete, applies the plan
+// and returns it. A transfer or reconstruction starts only if repair is true.
 func (m *Manager) planAndExecute(s *planner.Stripe, b *planner.Block, repair bool) planner.Plan {
 	opts := planner.Options{Repair: repair, NoDeletion: m.areRepairsAndDeletionsSuspended()}
 	if repair {
@@ -162,7 +162,7 @@ func (m *Manager) planAndExecute(s *planner.Stripe, b *planner.Block, repair boo
 	}
 	plan := s.Plan(b, opts)
 	r := m.replicas.getOrCreateRecord(b.ID)
-	// What the last repair round found is more informative than "queued".
+	// Don't overwrite the last repair round's specific wait reason with the generic WaitQueued.
 	if plan.Wait != planner.WaitQueued || r.waitReason() < planner.WaitQueued {
 		m.queues.setWaitReason(r, plan.Wait)
 	}

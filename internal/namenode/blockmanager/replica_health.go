@@ -5,9 +5,9 @@ import (
 	"redoubt/internal/namenode/planner"
 )
 
-// AppendReplicaHealth appends the state of every replica of a block on a live DataNode, including
-// corrupt and excess replicas. For a block group it covers all internal blocks. A replica under
-// construction also counts as corrupt if it is shorter than the logged length.
+// AppendReplicaHealth appends the state of each replica that live DataNodes hold of a block,
+// including corrupt and excess ones. For a block group it covers all internal blocks. A replica
+// under construction also counts as corrupt if it is shorter than the edit log says.
 func (m *Manager) AppendReplicaHealth(dst []dfs.ReplicaHealth, id dfs.BlockID) []dfs.ReplicaHealth {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

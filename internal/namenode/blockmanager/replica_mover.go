@@ -139,7 +139,8 @@ func countMisplacedReplicas(b *planner.Block) int {
 	return min(len(surplus), len(missing))
 }
 
-// scheduleMoves schedules one round of moves, limited like a round of repairs.
+// scheduleMoves schedules a batch of storage policy moves, at most Repair.WorkMultiplier times the
+// number of live DataNodes.
 func (v *replicaMover) scheduleMoves(now time.Time) {
 	q := &v.queue
 	work := len(v.m.registry.live) * v.m.cfg.Repair.WorkMultiplier
@@ -160,7 +161,8 @@ func (v *replicaMover) scheduleMoves(now time.Time) {
 	}
 }
 
-// tryScheduleReplicaMove examines a queued block and reports whether it scheduled a move.
+// tryScheduleReplicaMove tries to schedule the move of one replica to the storage type that the
+// block's policy requires, and reports whether it did.
 func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *pendingMove) bool {
 	f, ok := v.m.src.Block(id)
 	r := v.m.replicas.lookupRecord(id)

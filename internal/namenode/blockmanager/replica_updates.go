@@ -39,7 +39,7 @@ func (m *Manager) markReplicaReported(sl *replicaSlot, s *storage) {
 	}
 }
 
-// removeReplica removes a slot and updates all counters. The block's record stays.
+// removeReplica removes replica sl from block record r and updates all counters. It never frees r.
 func (m *Manager) removeReplica(id dfs.BlockID, r *blockRecord, sl *replicaSlot) {
 	s := m.replicas.storageOfReplica(*sl)
 	if *sl&slotExcess != 0 {

@@ -124,8 +124,8 @@ func (m *Manager) hasFullRedundancy(id dfs.BlockID) bool {
 	return b != nil && s.IsHealthy() && b.Count(planner.Live) >= max(b.Replication, 2-s.Tolerance())
 }
 
-// verifyRemainingReplicas requests the verifications that the deletion of an excess replica of b
-// waits for.
+// verifyRemainingReplicas asks DataNodes to check b's unverified replicas, so that an excess
+// replica can then be deleted safely.
 func (m *Manager) verifyRemainingReplicas(s *planner.Stripe, b *planner.Block) {
 	for _, r := range b.Replicas {
 		n := m.registry.nodeOf(r.Node)
@@ -139,12 +139,14 @@ func (m *Manager) verifyRemainingReplicas(s *planner.Stripe, b *planner.Block) {
 	}
 }
 
-// processDigestVerification processes a result from n, if n has a dfs.CmdVerifyDigest for the block.
+// processDigestVerification handles DataNode n's result for a pending dfs.CmdVerifyDigest command,
+// which checks a replica against its recorded hash.
 func (m *Manager) processDigestVerification(n *node, res *dfs.ReconstructionResult) {
 	switch op := m.pending.find(dfs.CmdVerifyDigest, n, res.Block.ID); {
 	case op == nil:
 	case res.Digest.IsZero() || !m.matchesLoggedBlock(res):
-		m.pending.shortenDeadline(op, m.now.Add(m.cfg.Parity.Retry)) // then it is requested again
+		// Time out early, so that the verification is retried.
+		m.pending.shortenDeadline(op, m.now.Add(m.cfg.Parity.Retry))
 	default:
 		m.removeOperation(op)
 		m.groups.MarkDigestVerified(res.Block.ID, n.ID.UUID)
@@ -160,8 +162,8 @@ func (m *Manager) scheduleReplicaVerification(n *node, b dfs.Block, limit int) {
 	}
 }
 
-// processVerifiedReplica processes a dfs.EventVerified. If the DataNode had reported the replica as
-// corrupt, for example after a transient read error, the replica counts again.
+// processVerifiedReplica handles a DataNode's report that a replica passed verification. This
+// undoes the DataNode's earlier corruption report, such as one after a transient read error.
 func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
 	m.removeOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)

@@ -10,8 +10,8 @@ import (
 // staleRescanInterval is how often the blocks at risk on stale DataNodes are recounted.
 const staleRescanInterval = 30 * time.Second
 
-// detectStaleNodes checks at most once a second which DataNodes are stale. It starts a scan when
-// that set has changed, or after staleRescanInterval.
+// detectStaleNodes checks at most once a second which DataNodes are stale. It starts recounting the
+// blocks at risk when that set has changed, or after staleRescanInterval.
 func (s *staleScanner) detectStaleNodes(m *Manager, now time.Time) {
 	if now.Sub(s.lastCheck) < time.Second {
 		return
@@ -32,7 +32,8 @@ func (s *staleScanner) detectStaleNodes(m *Manager, now time.Time) {
 	}
 }
 
-// continueScan scans one batch of blocks and reports whether more remain.
+// continueScan checks the next batch of blocks for dependence on stale DataNodes, and reports
+// whether more remain.
 func (s *staleScanner) continueScan(m *Manager, now time.Time) bool {
 	if m.startup {
 		return false // during startup, replica counts are still incomplete

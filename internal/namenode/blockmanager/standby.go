@@ -26,8 +26,8 @@ type standbyState struct {
 // old leader's commands. A DataNode that does not confirm must re-register and report all blocks.
 const settleTimeout = time.Minute
 
-// maxDeferredReplicas limits the deferred replicas per storage. If it is exceeded, the DataNode
-// must send a full block report after a failover.
+// maxDeferredReplicas limits the replica reports per storage that a standby holds until its edit
+// log catches up. Beyond it, the DataNode must send a full block report after a failover.
 const maxDeferredReplicas = 1 << 18
 
 // SetStandby switches between standby and active. It is fast for any number of blocks, because Tick
@@ -115,8 +115,8 @@ func (b *standbyState) deferReplicaReport(s *storage, r dfs.Block, state dfs.Rep
 	b.m.foreign.add(s, r, state)
 }
 
-// recheckDeferredReports processes a batch of the replicas that were still deferred at failover,
-// and reports whether more remain.
+// recheckDeferredReports processes a batch of the replica reports that this NameNode deferred as a
+// standby, and reports whether more remain.
 func (b *standbyState) recheckDeferredReports(budget int) bool {
 	f := &b.m.foreign
 	for len(b.toRecheck) > 0 && budget > 0 {

@@ -12,8 +12,8 @@ import (
 // Source gives the Manager read access to the namespace. It is called with the Manager's lock and
 // the namespace lock held, and must not call the Manager.
 type Source interface {
-	// Block returns the metadata of a file's block or block group, a deleted data block of a parity
-	// group, or a parity block. It returns false for any other ID.
+	// Block returns the metadata of a file's block or block group, a parity block, or a deleted
+	// block that is still in a parity group. It returns false for any other ID.
 	Block(id dfs.BlockID) (dfs.BlockMeta, bool)
 	// Group returns the parity group of a parity block. The caller owns the result.
 	Group(parity dfs.BlockID) (dfs.ParityGroup, bool)
@@ -119,7 +119,7 @@ type Liveness struct {
 	MaxPause time.Duration
 }
 
-// PlacementConfig configures the choice of targets.
+// PlacementConfig configures how DataNodes are chosen for new replicas.
 type PlacementConfig struct {
 	IgnoreLoad      bool    // opposite of dfs.namenode.redundancy.considerLoad
 	LoadFactor      float64 // dfs.namenode.redundancy.considerLoad.factor
@@ -152,9 +152,10 @@ type Stats struct {
 	Groups  int64 // number of block groups; during startup only the reported ones
 	Moves   MoveStats
 	// Waiting counts the blocks and internal blocks that lack redundancy, by planner.WaitReason.
-	Waiting           [planner.NumWaitReasons]int64 `json:"-"`
-	PendingOperations int                           // unfinished DataNode commands, and blocks that await their pipeline
-	StaleRisk         StaleRisk                     `json:"Silent"` // blocks at risk because their replicas are on stale DataNodes
+	Waiting [planner.NumWaitReasons]int64 `json:"-"`
+	// Unfinished DataNode commands plus blocks awaiting replica reports.
+	PendingOperations int
+	StaleRisk         StaleRisk `json:"Silent"` // blocks at risk because their replicas are on stale DataNodes
 
 	Capacity, Used, NonDFSUsed, Remaining, PoolUsed int64
 	Xceivers                                        int64
@@ -233,7 +234,8 @@ type staleScanner struct {
 	current      StaleRisk // at-risk block counts of the running scan so far
 }
 
-// countBlocksAtRisk returns the larger of each count from the last and the running scan.
+// countBlocksAtRisk returns how many blocks depend on stale DataNodes. Each count is the larger of
+// those from the previous scan and the scan in progress.
 func (s *staleScanner) countBlocksAtRisk() StaleRisk {
 	return StaleRisk{Lost: max(s.previous.Lost, s.current.Lost), Last: max(s.previous.Last, s.current.Last), Degraded: max(s.previous.Degraded, s.current.Degraded)}
 }

@@ -175,7 +175,7 @@ func (b *openBlock) addPipelineTarget(s *storage) {
 	}
 }
 
-// removeUnreportedNonTargetReplicas removes the replicas that are neither targets nor reported.
+// removeUnreportedNonTargetReplicas keeps only pipeline targets and replicas that were reported.
 func (b *openBlock) removeUnreportedNonTargetReplicas() {
 	b.replicas = slices.DeleteFunc(b.replicas, func(p openReplica) bool {
 		if p.target || p.reported {
@@ -374,12 +374,13 @@ func (m *Manager) completeBlock(b dfs.Block) {
 	}
 }
 
-// awaitPipeline sets the deadline for the outstanding reports of a complete block's pipeline.
+// startPipelineReportTimeout sets a deadline for a complete block's DataNodes to report it.
 func (m *Manager) awaitPipeline(o *openBlock) {
 	m.addOperation(operationKey{block: o.id}, min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout))
 }
 
-// stopAwaitingPipeline undoes awaitPipeline. It does nothing if o is nil or under construction.
+// cancelPipelineReportTimeout stops waiting for a complete block's replica reports, and clears
+// o.complete. It does nothing if o is nil or under construction.
 func (m *Manager) stopAwaitingPipeline(o *openBlock) {
 	if o != nil && o.complete {
 		o.complete = false
@@ -411,7 +412,7 @@ func (m *Manager) awaitUnfinishedReplica(
 	}
 }
 
-// stopAwaitingReplica removes the replica on s from the awaited replicas of a complete block.
+// stopAwaitingReplica stops expecting storage s to report its replica of a complete block.
 func (m *Manager) stopAwaitingReplica(id dfs.BlockID, r *blockRecord, s *storage) {
 	if r.flags&flagOpen == 0 {
 		return

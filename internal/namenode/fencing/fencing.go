@@ -1,6 +1,6 @@
-// Package fencing keeps diverged histories of one cluster apart. They arise when a NameNode starts
-// from an older copy of its directory, or from an edit log that has lost its tail. The package
-// ensures that no block ID is issued twice and that only one NameNode commands the DataNodes.
+// Package fencing protects a cluster from a NameNode whose edit log has diverged, because it
+// started from an older copy of its directory or lost the log's tail. The package ensures that no
+// block ID is issued twice and that only one NameNode commands the DataNodes.
 package fencing
 
 import (
@@ -24,13 +24,13 @@ import (
 
 // Journal is the part of the NameNode's edit log that a Fence uses.
 type Journal interface {
-	// Propose logs an operation and applies it.
+	// Propose writes an operation to the edit log and applies it to the namespace.
 	Propose(ctx context.Context, o op.Op) (any, error)
 	// Floors returns the highest block ID and generation stamp that may have been issued. After a
 	// restart, the NameNode allocates only higher ones.
 	Floors() journal.Floors
 	SetFloors(ctx context.Context, f journal.Floors) error
-	// NowMillis returns the timestamp for an op, in Unix milliseconds.
+	// NowMillis returns the timestamp for a new edit, in Unix milliseconds.
 	NowMillis() int64
 }
 
@@ -77,19 +77,20 @@ type Fence struct {
 // New returns a Fence for a NameNode.
 func New(o Options) *Fence { return &Fence{Options: o} }
 
-// Every start skips a random number of block IDs, between gapBlocks and twice that, and likewise
-// for generation stamps. Two diverged histories then give one block ID the same generation stamp
-// with a probability of at most 1 in gapStamps. Generation stamps run out after 2^40 / (1.5
-// gapStamps), about 175,000 starts.
+// Each NameNode start skips between gapBlocks and 2*gapBlocks block IDs at random, and likewise for
+// generation stamps. Two NameNodes with diverged edit logs then give one block ID the same
+// generation stamp with a probability of at most 1/gapStamps. Generation stamps run out after 2^40
+// / (1.5*gapStamps), about 175,000 starts.
 const (
 	gapBlocks = 1 << 16
 	gapStamps = 1 << 22
-	// maxIDJump limits how far the ID counters jump to pass another history's IDs, so that a
-	// corrupt block file name cannot use up the ID space.
+	// maxIDJump limits how far the block ID and generation stamp counters skip to pass a reported
+	// replica, so that a corrupt block file name cannot use up the ID space.
 	maxIDJump = 1 << 28
 )
 
-// BeginEpoch logs the start of a new epoch. It must be called before any ID is issued.
+// BeginEpoch writes an edit that starts a new epoch and skips a random range of block IDs and
+// generation stamps. A NameNode must call it on becoming active, before it issues any.
 func (f *Fence) BeginEpoch(ctx context.Context, epoch uint64) error {
 	f.Lock.Lock()
 	c, now := f.Tree.Counts(), f.Tree.CurrentEpoch().Number
@@ -125,7 +126,7 @@ func (f *Fence) CheckRegistration(req *control.RegisterRequest) error {
 	return nil
 }
 
-// markSupersededByNewerNameNode records a takeover of the DataNodes and enters safe mode.
+// markSupersededByNewerNameNode records that DataNodes obey a newer NameNode and enters safe mode.
 func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownEpoch uint64) {
 	f.mu.Lock()
 	if req.ServedEpoch > f.newerEpoch { // keep the first DataNode that reported the newer epoch
@@ -250,8 +251,8 @@ func (f *Fence) SkipForeignReplicaIDs(ctx context.Context) {
 	}
 }
 
-// ForceTakeover makes this NameNode authoritative whatever the DataNodes have seen. It implements
-// the forced exit from safe mode, by an administrator who has lost or rejects the other history.
+// ForceTakeover makes this NameNode authoritative even if DataNodes have seen a newer NameNode or
+// edits that this one lacks. It runs when an administrator forces the exit from safe mode.
 func (f *Fence) ForceTakeover(ctx context.Context) error {
 	f.mu.Lock()
 	newer := f.newerEpoch
@@ -273,8 +274,9 @@ func (f *Fence) ForceTakeover(ctx context.Context) error {
 	return nil
 }
 
-// acceptDivergedHistories durably accepts the known diverged histories, so that they do not keep a
-// later start in safe mode. If newer is not 0, that epoch is accepted too.
+// acceptDivergedHistories writes an edit that acknowledges the known lost transactions and
+// never-issued replicas, so that they do not keep a restarted NameNode in safe mode. A nonzero
+// newer is another NameNode's epoch to acknowledge as well.
 func (f *Fence) acceptDivergedHistories(ctx context.Context, newer uint64) error {
 	f.mu.Lock()
 	forks := slices.Clone(f.forkEpochs)
@@ -298,8 +300,8 @@ func (f *Fence) acceptDivergedHistories(ctx context.Context, newer uint64) error
 	return err
 }
 
-// acceptedDivergence is the evidence of other histories that has been accepted: their epochs, and
-// the highest block ID and generation stamp of their replicas. It is stored as a cluster setting.
+// acceptedDivergence identifies the diverged edit logs that no longer keep safe mode on, by their
+// epochs and their highest block ID and generation stamp. It is stored as a cluster setting.
 type acceptedDivergence struct {
 	epochs []uint64
 	block  dfs.BlockID
@@ -346,7 +348,8 @@ func (f *Fence) CheckNotSuperseded() error {
 	return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one is fenced and accepts no more writes", f.reportedBy, dfs.FormatEpoch(f.newerEpoch))
 }
 
-// DivergenceWarnings describes the evidence of diverged histories, one sentence each.
+// DivergenceWarnings returns warnings about replicas, epochs and transactions that DataNodes have
+// seen but this NameNode's edit log lacks.
 func (f *Fence) DivergenceWarnings() (list []string) {
 	if replicas, bytes, _, _ := f.Blocks.ForeignReplicaStats(); replicas > 0 {
 		list = append(list, fmt.Sprintf("%d replicas (%d bytes) have ids or generation stamps that this edit log has never assigned; they are kept, and never read or deleted", replicas, bytes))

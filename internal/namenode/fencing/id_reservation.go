@@ -30,8 +30,8 @@ func (f *Fence) reserveIDs(ctx context.Context) error {
 	return nil
 }
 
-// extendIDReservation renews the reservation if a newly issued block ID or generation stamp is
-// close to its end. A zero value is ignored.
+// reserveIDsIfNearLimit durably reserves more block IDs and generation stamps if a newly issued one
+// is close to the reserved limit. A zero argument is ignored.
 func (f *Fence) extendIDReservation(ctx context.Context, block dfs.BlockID, genStamp dfs.GenStamp) error {
 	if !f.reserved.isNearLimit(block.SequenceNumber(), genStamp, reserveAhead/4) {
 		return nil
@@ -39,7 +39,8 @@ func (f *Fence) extendIDReservation(ctx context.Context, block dfs.BlockID, genS
 	return f.reserveIDs(ctx)
 }
 
-// RenewIDReservation renews the ID reservation early, so that no mutation has to wait for it.
+// RenewIDReservation durably reserves more block IDs and generation stamps once half of the
+// reserved range is used, so that no mutation has to wait for it.
 func (f *Fence) RenewIDReservation(ctx context.Context) {
 	f.Lock.Lock()
 	c := f.Tree.Counts()
@@ -52,9 +53,8 @@ func (f *Fence) RenewIDReservation(ctx context.Context) {
 	}
 }
 
-// advanceIDCounterPast returns the new value of the ID counter next, so that it is above seen, an
-// ID that a diverged NameNode has issued. It returns next unchanged if the jump would exceed
-// maxIDJump.
+// advanceIDCounterPast returns max(next, seen+1), where seen is an ID that a diverged NameNode has
+// issued. It returns next unchanged if the jump would exceed maxIDJump.
 func advanceIDCounterPast[T ~uint64](next, seen T) T {
 	if seen >= next && seen-next < maxIDJump {
 		return seen + 1
@@ -62,8 +62,8 @@ func advanceIDCounterPast[T ~uint64](next, seen T) T {
 	return next
 }
 
-// EnsureIDsReserved ensures that the IDs in an op's result are reserved before the result is
-// returned.
+// EnsureIDsReserved durably reserves the block ID and generation stamp in an edit's result, so that
+// a restart cannot reissue them. Call it before sending the result to a client.
 func (f *Fence) EnsureIDsReserved(ctx context.Context, result any) error {
 	switch a := result.(type) {
 	case *op.AddBlockResult:

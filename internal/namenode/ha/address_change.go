@@ -23,7 +23,7 @@ import (
 // The peers can therefore elect a leader even if all addresses have changed. The leader then
 // updates the configuration; see admitPeer.
 
-// wrongPeerMessage is the refusal for a connection that is intended for another peer.
+// wrongPeerMessage is the error text for a connection that was meant for another Raft peer.
 const wrongPeerMessage = "another peer now has this address"
 
 var errWrongPeer = errors.New(wrongPeerMessage)
@@ -46,8 +46,8 @@ func (s raftStreamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net
 	return s.dialPeer(ctx, streamRaft, raft.ServerID(id), addr)
 }
 
-// dialPeer connects to one peer at its recorded address or, failing that, its configured one. It
-// tries the second after a short delay, because an unused address may never respond.
+// dialPeer connects to a peer at addr, its address in the Raft configuration. After a short delay
+// it also tries the address in Options.Peers, because an outdated one may never respond.
 func (n *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerID, addr string) (net.Conn, error) {
 	g := handshake{Stream: kind, To: peerName(id)}
 	configured := n.opt.Peers[g.To]

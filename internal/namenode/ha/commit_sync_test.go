@@ -12,7 +12,8 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// setSyncLatencies makes each peer's syncs take the given time, and returns their counters.
+// setSyncLatencies makes each disk sync of peer i take latencies[i], and returns a sync counter for
+// each peer.
 func (g *testGroup) setSyncLatencies(latencies ...time.Duration) (syncs []*atomic.Int64) {
 	for i, m := range g.peers {
 		n := new(atomic.Int64)

@@ -13,7 +13,8 @@ import (
 	"redoubt/dfs"
 )
 
-// controlRequest is a request from a current or prospective peer. Each connection carries one.
+// controlRequest is a status, join or leadership request between NameNodes, sent outside the Raft
+// protocol on a connection of its own.
 type controlRequest struct {
 	What    string // reqStatus, reqCheckName, reqJoin or reqTransferLeadership
 	ID      string // server ID of the peer that wants to join or lead
@@ -128,8 +129,8 @@ func (n *peerNetwork) sendControlRequest(ctx context.Context, addr string, q con
 	return resp, nil
 }
 
-// maxPromotionLag is how many entries a new peer may be behind when it is promoted, to allow for
-// those that arrive during the request.
+// maxPromotionLag is how many log entries a new peer may be behind and still become a voter. It
+// allows for entries that are committed during the join request.
 const maxPromotionLag = 64
 
 // admitPeer takes one step towards making the requester a voter. The requester repeats its request

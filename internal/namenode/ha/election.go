@@ -134,7 +134,8 @@ func (n *Node) countVotersAheadInElection(ctx context.Context, oldLeader raft.Se
 	return int(earlier.Load()), canVote
 }
 
-// hasElectionPriorityOver reports whether peer a should request votes before peer b.
+// hasElectionPriorityOver reports whether the peer with status r should campaign before the one
+// with status b.
 func (r *controlResponse) hasElectionPriorityOver(b *controlResponse) bool {
 	if r.Yields != b.Yields {
 		return b.Yields
@@ -142,8 +143,8 @@ func (r *controlResponse) hasElectionPriorityOver(b *controlResponse) bool {
 	return cmp.Or(cmp.Compare(b.LastTerm, r.LastTerm), cmp.Compare(b.Index, r.Index), cmp.Compare(r.ID, b.ID)) < 0
 }
 
-// hasVotedAfterTerm reports whether this node has voted in a later term. It waits briefly if
-// necessary, because raft syncs a new term before the vote.
+// hasVotedAfterTerm reports whether this node has voted in a term later than the given one. If a
+// later term has begun without a vote, it waits briefly, because raft persists the term first.
 func (n *Node) hasVotedAfterTerm(ctx context.Context, term uint64) bool {
 	p := n.stable.currentHardState()
 	if p.Term > term && p.VotedTerm < p.Term {
@@ -153,8 +154,8 @@ func (n *Node) hasVotedAfterTerm(ctx context.Context, term uint64) bool {
 	return p.VotedTerm > term
 }
 
-// startElection sends raft a TimeoutNow request, as in a leadership transfer, so that peers vote
-// even if they have not yet missed the old leader.
+// startElection makes this node a candidate by sending its own raft instance a TimeoutNow request.
+// As in a leadership transfer, peers then vote even if they still believe in the old leader.
 func (n *Node) startElection() {
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	if err := n.transport.TimeoutNow(n.id, raft.ServerAddress(n.opt.Addr), req, new(raft.TimeoutNowResponse)); err != nil {
@@ -207,22 +208,22 @@ func (n *Node) campaignAtStartup() {
 	}
 }
 
-// electionDelay makes a peer leave elections to the others. An observer votes like any peer, but
-// should not spend its time leading while another peer could.
+// electionDelay holds the state for postponing a peer's candidacy after the leader is lost. An
+// observer NameNode uses it so that another peer, if there is one, wins the election.
 type electionDelay struct {
 	enabled      atomic.Bool
 	leaderLostAt atomic.Pointer[time.Time] // time at which the leader was lost; nil while a leader is known
 }
 
-// SetDeferElections sets whether this node campaigns only if no other peer becomes leader. It still
-// votes, and accepts a leadership transfer.
+// SetDeferElections sets whether this node waits for another peer to win an election before it
+// becomes a candidate itself. A node that defers still votes and accepts leadership transfers.
 func (n *Node) SetDeferElections(on bool) { n.electionDelay.enabled.Store(on) }
 
 // electionDeferralPeriod returns how long the other peers have to elect a leader: enough for each
 // to detect the loss and campaign twice.
 func (n *Node) electionDeferralPeriod() time.Duration { return 3 * n.opt.ElectionTimeout }
 
-// setLeaderKnown records whether there is a leader, and when it was lost.
+// setLeaderKnown records whether a Raft leader is known and, if not, the time when it was lost.
 func (d *electionDelay) setLeaderKnown(known bool) {
 	if known {
 		d.leaderLostAt.Store(nil)

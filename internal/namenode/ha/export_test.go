@@ -9,9 +9,9 @@ import (
 	"redoubt/internal/namenode/journal"
 )
 
-// CountSendableEntries returns how many entries the leader can send to a follower. An entry known
-// only from a snapshot has a term but no data, so a follower could not store it. The test fails
-// unless such an entry is the oldest in the log.
+// CountSendableEntries returns how many log entries the leader can replicate to a follower. It
+// skips an entry that has no data because only a snapshot records it, and fails the test unless
+// that entry is the oldest in the log.
 func (n *Node) CountSendableEntries(t *testing.T) (count int) {
 	last, err := n.log.LastIndex()
 	require.NoError(t, err)

@@ -165,8 +165,8 @@ func TestRaftGroupShrinksToStandaloneNameNode(t *testing.T) {
 	})
 }
 
-// A peer whose address changes informs the others. The only peer of a group keeps all its data
-// after losing its hard state.
+// A peer whose address changes informs the other peers. The test also checks that a single-peer
+// Raft group keeps all its data after losing its hard state.
 func TestGroupSurvivesAddressChangeAndLostHardState(t *testing.T) {
 	skipRacyAddressChangeInShortMode(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -274,8 +274,8 @@ func TestInvalidRaftPeerOperationsAreRejected(t *testing.T) {
 	require.ErrorContains(t, opt.Validate(), "a host name may resolve differently later")
 }
 
-// A follower loses the only other copy of an acknowledged entry, and then the leader dies. The two
-// remaining peers must not form a quorum, but wait for the old leader.
+// An acknowledged entry is on the leader and one follower. That follower loses it, and the leader
+// dies. The two followers must then wait for the old leader instead of electing a new one.
 func TestRecoveringPeerDoesNotFormQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestGroup(t, 3)

@@ -7,7 +7,7 @@ import (
 	"redoubt/dfs"
 )
 
-// foreignPeerError means that another NameNode has a different cluster or a different secret.
+// foreignPeerError means that a peer belongs to another cluster or has a different shared secret.
 type foreignPeerError struct{ text string }
 
 func (e *foreignPeerError) Error() string { return e.text }

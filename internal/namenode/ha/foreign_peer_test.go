@@ -49,7 +49,8 @@ func TestPeerWithWrongSecretOrClusterIsRefused(t *testing.T) {
 	})
 }
 
-// A peer of this version and peers that have only the old secret interoperate in both directions.
+// While the shared secret is being changed, peers that have both the new and the old secret can
+// communicate with peers that have only the old one.
 func TestPeersWithOldSecretInteroperate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestGroup(t, 3)
@@ -72,7 +73,7 @@ func TestPeersWithOldSecretInteroperate(t *testing.T) {
 	})
 }
 
-// Members reports each peer's clock offset, for administrators.
+// Node.Members reports how far each peer's clock is from the local one.
 func TestMembersReportClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestGroup(t, 3)

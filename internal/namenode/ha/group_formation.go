@@ -41,7 +41,8 @@ type founderPromise struct {
 	expires time.Time
 }
 
-// promiseTimeouts is the lifetime of a founderPromise, in election timeouts.
+// promiseLifetimeInTimeouts is how many election timeouts a peer's consent to the start of a new
+// Raft group stays valid.
 const promiseTimeouts = 80
 
 // allowPeerToStartGroup promises the named peer that it alone may start the Raft group, unless an
@@ -83,7 +84,7 @@ func listenAsUnformattedPeer(ctx context.Context, opt *Options) (*peerNetwork, e
 	})
 }
 
-// peerResponse is a peer's control response, or the error that prevented it.
+// peerResponse is one peer's response to a control request, or the error if the request failed.
 type peerResponse struct {
 	controlResponse
 	name string
@@ -165,7 +166,8 @@ func (n *Node) startNewGroup(ctx context.Context, state hardState, leftOldGroup 
 	return nil
 }
 
-// awaitConsentToStartGroup waits for the peers' promises. It fails if one is in a Raft group.
+// awaitConsentToStartGroup waits until enough peers agree that this node starts a new Raft group.
+// It fails if a peer already belongs to a group.
 func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own *founderPromise, leftOldGroup bool) error {
 	defer n.opt.OnWait("")
 	for logged := ""; ; {
@@ -215,7 +217,8 @@ func (n *Node) checkConsentToStartGroup(replies []peerResponse, leftOldGroup boo
 		case !r.Blank && !r.Founder:
 			members = append(members, r.name)
 		case r.Promised == n.opt.Name, r.Blank && r.Promised == "":
-			// An unformatted peer of an older version makes no promises, so its consent is assumed.
+			// An unformatted peer of an older version cannot consent to a new Raft group, so assume
+			// that it does.
 			promises++
 			journalAgrees = journalAgrees || r.name == n.opt.Journal
 		case r.Founder:

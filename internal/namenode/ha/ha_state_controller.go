@@ -24,8 +24,7 @@ type Service interface {
 	CheckActive() error
 	// StandbyTick runs periodic work while another NameNode is active.
 	StandbyTick(ctx context.Context)
-	// HasEnoughBlockReports is false while blocks are missing only because the NameNode has just
-	// started.
+	// HasEnoughBlockReports reports whether enough blocks are reported to leave startup safe mode.
 	HasEnoughBlockReports() bool
 	// SafeModeText returns why safe mode is on, or "" if it is off.
 	SafeModeText() string
@@ -42,7 +41,7 @@ type Service interface {
 type Controller struct {
 	service Service
 	log     *slog.Logger
-	group   *Options // nil for a standalone NameNode
+	group   *Options // Raft options; nil for a standalone NameNode
 	tick    time.Duration
 	node    *Node
 	// ready is closed when the NameNode's startup has finished or failed. Role changes wait for it.
@@ -68,8 +67,8 @@ type Controller struct {
 	changed          chan struct{} // closed and replaced on a role change and on becoming active
 }
 
-// NewController returns a Controller for s. group is nil for a standalone NameNode. A follower
-// calls Service.StandbyTick every tick.
+// NewController returns a Controller that manages the HA state of s. The Raft options in group are
+// nil for a standalone NameNode. tick is the interval at which a follower calls s.StandbyTick.
 func NewController(s Service, group *Options, tick time.Duration, log *slog.Logger) *Controller {
 	return &Controller{service: s, group: group, tick: tick, log: log, ready: make(chan struct{}), transitionLock: make(chan struct{}, 1), changed: make(chan struct{})}
 }
@@ -186,8 +185,8 @@ func (co *Controller) StopTransitions() {
 	<-co.transitionLock
 }
 
-// runStandbyTicker calls Service.StandbyTick periodically, so that a standby too detects stale
-// DataNodes and counts reported blocks.
+// runStandbyTicker calls Service.StandbyTick periodically. This lets a standby NameNode detect
+// stale DataNodes and count reported blocks.
 func (co *Controller) runStandbyTicker() {
 	ticker := time.NewTicker(co.tick)
 	defer ticker.Stop()

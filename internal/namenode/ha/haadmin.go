@@ -46,8 +46,9 @@ func (co *Controller) TransitionToActive(ctx context.Context) error {
 	}
 }
 
-// TransitionToStandby gives up leadership and observer mode. The successor is the peer told to
-// become active next, as in haadmin -failover, or else any other. Client calls wait meanwhile.
+// TransitionToStandby gives up leadership and observer mode. Leadership goes to the peer that next
+// receives TransitionToActive, as in "haadmin -failover", or else to any other peer. Client calls
+// wait during the transfer.
 func (co *Controller) TransitionToStandby(ctx context.Context) error {
 	if co.IsStandalone() {
 		return errHANotEnabled
@@ -83,7 +84,8 @@ func (co *Controller) NotReadyReason(ctx context.Context) string {
 	if co.IsStandalone() || co.State() == dfs.HAActive {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, electionWait) // ignore unresponsive peers
+	// Limit the wait for peers that do not respond.
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
 	var own, newest dfs.TxID
 	for _, x := range co.node.Members(ctx) {

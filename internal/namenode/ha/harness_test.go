@@ -182,7 +182,7 @@ func (g *testGroup) journalOptions(m *testPeer, state *raftStateMachine) journal
 	}
 }
 
-// startPeer opens a peer from its disk.
+// startPeer starts m's Raft node from the data on its simulated disk.
 func (g *testGroup) startPeer(m *testPeer) error {
 	state := new(raftStateMachine)
 	node, err := ha.Open(background, g.journalOptions(m, state), g.peerOptions(m))
@@ -193,7 +193,7 @@ func (g *testGroup) startPeer(m *testPeer) error {
 	return nil
 }
 
-// startAllPeers formats the first peer and makes the others join.
+// startAllPeers formats and starts the first peer, and then joins the others to its Raft group.
 func (g *testGroup) startAllPeers() {
 	g.t.Helper()
 	var journalNode sync.WaitGroup
@@ -279,7 +279,8 @@ func (g *testGroup) killPeer(m *testPeer, mode simnet.FailureMode) {
 	g.crashPeer(m, mode, vfs.Choice{})
 }
 
-// crashPeer kills a peer as in a power failure. choice selects the unsynced data that survives.
+// crashPeer simulates a power failure of m. The choice argument selects which unsynced data
+// survives.
 func (g *testGroup) crashPeer(m *testPeer, mode simnet.FailureMode, choice vfs.Choice) {
 	m.host.Kill(mode)
 	m.disk = m.disk.CrashClone(choice)

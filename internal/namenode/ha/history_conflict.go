@@ -32,7 +32,8 @@ func newHistoryID(cluster dfs.ClusterInfo, raftGroupID string) historyID {
 
 func (n *Node) historyID() historyID { return newHistoryID(n.rep.Cluster(), n.stable.groupID()) }
 
-// describeMismatch describes how a NameNode's history ID differs from other, or returns "".
+// describeMismatch returns a message saying that the named NameNode, whose ID is h, differs from
+// other in its cluster, block pool or Raft group. It returns "" if they match.
 func (h historyID) describeMismatch(name string, other historyID) string {
 	differ := func(a, b string) bool { return a != b && a != "" && b != "" }
 	switch {
@@ -51,8 +52,9 @@ func (h historyID) describeMismatch(name string, other historyID) string {
 type conflictTracker struct {
 	// prober dials peers without naming this node's Raft group or block pool, so that peers of
 	// another one respond too.
-	prober  *peerNetwork
-	changed chan struct{} // signals that a history conflict has begun or ended; capacity 1
+	prober *peerNetwork
+	// Signaled when this node stops or resumes serving because of diverged peers; capacity 1.
+	changed chan struct{}
 	err     atomic.Pointer[error]
 
 	mu sync.Mutex
@@ -99,7 +101,8 @@ func (n *Node) findHistoryMismatch(r *peerResponse) string {
 	return newHistoryID(r.Cluster, r.Group).describeMismatch(r.name, n.historyID())
 }
 
-// updateHistoryConflicts records the peers' responses and decides whether this node may serve.
+// updateHistoryConflicts records which peers report another Raft group or block pool, and decides
+// whether this node may keep serving clients.
 func (n *Node) updateHistoryConflicts(replies []peerResponse) {
 	c := &n.conflicts
 	c.mu.Lock()
@@ -134,9 +137,9 @@ func (n *Node) updateHistoryConflicts(replies []peerResponse) {
 	trySignal(c.changed)
 }
 
-// checkHistoryConflictsLocked returns an error if this node must not serve. A Raft group with a
-// majority of the configured peers keeps serving, so that one reformatted NameNode cannot stop a
-// cluster.
+// checkHistoryConflictsLocked returns an error if this node must stop serving because peers belong
+// to another Raft group or block pool. A group with a majority of the configured peers continues,
+// unless a second group with the same DataNodes has a leader.
 func (n *Node) checkHistoryConflictsLocked() error {
 	peers := n.conflicts.peers
 	if len(peers) == 0 {
@@ -162,7 +165,8 @@ func (n *Node) checkHistoryConflictsLocked() error {
 		n.opt.Name, strings.Join(reasons, "; "))
 }
 
-// HistoryConflictError returns an error if this node cannot serve because peers have diverged.
+// HistoryConflictError returns an error if this node has stopped serving because its peers belong
+// to another Raft group or block pool.
 func (n *Node) HistoryConflictError() error {
 	if err := n.conflicts.err.Load(); err != nil {
 		return *err

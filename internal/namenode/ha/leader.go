@@ -122,7 +122,7 @@ func (n *Node) watchRole(r *raft.Raft, notify <-chan bool) {
 	}
 }
 
-// startLeadership runs activateLeadership in the background.
+// startLeadership begins making this newly elected leader active, in the background.
 func (n *Node) startLeadership(r *raft.Raft, l *leadership) {
 	n.workers.Go(func() { n.activateLeadership(r, l) })
 }
@@ -226,10 +226,10 @@ func describeServers(c raft.Configuration) (list []string) {
 	return list
 }
 
-// batchResult is the outcome of proposing one batch.
+// batchResult is the outcome of proposing one batch of edits to Raft.
 type batchResult struct {
 	batch   *journal.ProposedBatch
-	outcome any // result of Apply
+	outcome any // result of applying the batch to the state machine
 	err     error
 }
 
@@ -289,8 +289,8 @@ func (n *Node) deliverProposalResults() {
 	}
 }
 
-// ErrOutcomeUnknown means that this node lost leadership while a proposal was being replicated. The
-// next leader may or may not have it; a retry with the same client and call ID finds out.
+// ErrOutcomeUnknown means that this node lost leadership while a proposal was being replicated, so
+// the proposal may or may not be committed. A retry with the same client ID and call ID is safe.
 var ErrOutcomeUnknown = errors.New("ha: outcome unknown")
 
 // notLeaderError returns the dfs.Standby error of a node that is not the leader.

@@ -22,8 +22,8 @@ func (co *Controller) ActiveTerm() uint64 {
 	return term
 }
 
-// ConfirmTerm returns nil once this NameNode has confirmed that it was still the leader of term at
-// the time of the call. State read earlier in that term is then not stale.
+// ConfirmTerm checks with a Raft majority that this NameNode is still the leader in the given term.
+// If it returns nil, state that was read earlier in that term was not stale.
 func (co *Controller) ConfirmTerm(ctx context.Context, term uint64) error {
 	if co.IsStandalone() {
 		return nil
@@ -50,12 +50,13 @@ func (co *Controller) IsUpToDate(ctx context.Context) bool {
 // Hadoop clients back off for a second or more, which is longer than an election.
 const electionWait = time.Second
 
-// standbyRejectDelay is how long a standby that knows the leader holds a client call. The leader
-// may just have died, and a client rejected immediately would be sent back to it.
+// standbyRejectDelay is how long a standby waits before it rejects a client call while a leader is
+// known. That leader may just have died, and an immediate rejection would send the client back to
+// it.
 const standbyRejectDelay = 15 * time.Millisecond
 
 // AwaitLeader waits up to electionWait until the active NameNode is known. It returns an error of
-// kind dfs.Standby if that is not this one.
+// kind dfs.Standby unless this NameNode is the active one.
 func (co *Controller) AwaitLeader(ctx context.Context) error {
 	return co.awaitLeader(ctx, standbyRejectDelay)
 }

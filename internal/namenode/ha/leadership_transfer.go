@@ -28,15 +28,15 @@ import (
 // resignGracePeriod is how long a resigned leader waits for a peer to request leadership.
 const resignGracePeriod = 250 * time.Millisecond
 
-// maxCandidateLag is the lag in transactions beyond which a transfer candidate is tried last,
-// because clients would wait while it catches up.
+// maxCandidateLag is how many transactions a peer may lag and still be a preferred target of a
+// leadership transfer. Clients have to wait while the target catches up.
 const maxCandidateLag = 10_000
 
 // resignation is the state of a leader that has resigned but not yet transferred leadership.
 type resignation struct {
 	term    atomic.Uint64 // the term in which this leader resigned; 0 if it has not
 	started chan uint64   // receives the term when the leader resigns; capacity 1
-	refused chan uint64   // receives the resigned term if no peer took over leadership
+	refused chan uint64   // receives the Raft term if the leader resigned but no peer took over
 	claimed chan struct{} // signals that a peer's requested leadership transfer has begun
 }
 
@@ -79,7 +79,8 @@ func (n *Node) Resign(ctx context.Context) error {
 	return nil
 }
 
-// transferAfterResignLoop gives leadership to another peer after each Resign, or else resumes it.
+// transferAfterResignLoop transfers leadership to another peer after each call to Resign. If no
+// peer takes over, this node becomes active again.
 func (n *Node) transferAfterResignLoop() {
 	for {
 		var term uint64

@@ -10,12 +10,11 @@ import (
 	"redoubt/internal/namenode/journal"
 )
 
-// openReplicatedLog opens the directories. If they are corrupt, it waits for a leader that can
-// restore the lost entries before it truncates or quarantines anything.
+// openReplicatedLog opens the Raft log in the name directories. If the log is corrupt, it first
+// waits for a leader that can resend the lost entries, and then discards the corrupt part.
 //
-// Such a node keeps its ID, because it still has its hard state. But it may have lost acknowledged
-// entries on which a majority relied. It therefore does not vote until its log has everything that
-// a leader had after it returned.
+// The repaired node keeps its server ID. It may have lost entries that it had acknowledged, so it
+// does not vote until it has caught up with a leader.
 func (n *Node) openReplicatedLog(ctx context.Context, journalOpts journal.Options) (*journal.ReplicatedLog, error) {
 	rep, err := journal.OpenReplicatedLog(ctx, journalOpts)
 	if err == nil || !journal.IsSalvageable(err) || !n.hasPeers() {
@@ -39,7 +38,8 @@ func (n *Node) openReplicatedLog(ctx context.Context, journalOpts journal.Option
 	return journal.OpenReplicatedLog(ctx, journalOpts)
 }
 
-// saveImageOnDemandLoop saves a new fsimage to send to a follower in place of unreadable data.
+// saveImageOnDemandLoop saves a new fsimage whenever a follower needs a log entry or an fsimage
+// that is unreadable on this node.
 func (n *Node) saveImageOnDemandLoop() {
 	for {
 		select {
@@ -52,7 +52,8 @@ func (n *Node) saveImageOnDemandLoop() {
 	}
 }
 
-// checkServerIDNotInUse refuses a copy of a running peer's directory: one ID would vote twice.
+// checkServerIDNotInUse returns an error if a running peer has this node's Raft server ID, as
+// happens when a name directory is copied. The two peers could vote twice under one ID.
 func (n *Node) checkServerIDNotInUse(ctx context.Context) error {
 	for _, s := range toSnapshotMeta(n.rep.AppliedPosition(), 0).Configuration.Servers {
 		if s.ID != n.id || string(s.Address) == n.opt.Addr {

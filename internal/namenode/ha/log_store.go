@@ -43,7 +43,8 @@ func (s *logStore) isDiskStalled(timeout time.Duration) bool {
 	return since != nil && time.Since(*since) > timeout || s.rep.PendingWriteDuration() > timeout
 }
 
-// controlEntryMark is the first byte of a control entry's data. No batch of edits starts with it.
+// controlEntryMark is the first byte of a Raft command that holds journal metadata instead of
+// edits. No batch of edits starts with this byte.
 const controlEntryMark = 0xf0
 
 func toJournalEntry(l *raft.Log) (journal.Entry, error) {
@@ -212,8 +213,8 @@ func (s *logStore) DeleteRange(from, to uint64) error {
 	return s.rep.TruncateFrom(from)
 }
 
-// exitRaftGoroutine ends the calling raft goroutine after a storage failure, on which raft would
-// panic. The node has already disconnected.
+// exitRaftGoroutine terminates the calling goroutine of the raft library, which would panic if it
+// saw the storage error. The node has already disconnected from its peers.
 func (s *logStore) exitRaftGoroutine(error) {
 	if s.raft.Load() != nil {
 		runtime.Goexit()

@@ -57,11 +57,12 @@ func (n *Node) becomeVoter() {
 	}
 }
 
-// requestMembership takes one step towards membership and reports whether this node is a voter.
+// requestMembership performs the next step of joining the Raft group and reports whether this node
+// is a voter.
 //
-// The order matters. A node first catches up and records that it may vote, and only then asks for
-// promotion. A voter that refused to vote until a leader had responded would block the election of
-// that leader.
+// The node first catches up and enables voting locally, and only then asks to be promoted. In the
+// opposite order, it would count toward the quorum while refusing to vote, and could block an
+// election.
 func (n *Node) requestMembership() (bool, error) {
 	p := n.stable.currentHardState()
 	q := controlRequest{What: reqJoin, ID: string(n.id), Addr: n.opt.Addr, Group: p.Group}
@@ -141,7 +142,7 @@ func (r *controlResponse) toError() error {
 	return errors.New(r.Error)
 }
 
-// errNoLeader is transient: an election may be in progress.
+// errNoLeader means that no Raft leader was found. An election may be in progress, so retry.
 var errNoLeader = errors.New("ha: no active NameNode was found")
 
 // findLeader returns the leader's status and address. It queries all addresses, and any leader

@@ -77,7 +77,8 @@ func newPeerRemovalAttempt(name string) func(*testGroup) bool {
 		}
 		ctx, cancel := context.WithTimeout(background, 4*testElectionTimeout)
 		defer cancel()
-		_ = l.node.RemovePeer(ctx, name) // the test checks the membership instead of this error
+		// Ignore the error: the test checks the resulting membership.
+		_ = l.node.RemovePeer(ctx, name)
 		list := r.membersKnownToLeader()
 		return list != nil && !slices.ContainsFunc(list, func(m ha.Member) bool { return m.Name == name })
 	}
@@ -121,8 +122,8 @@ func TestCrashDuringMembershipChange(t *testing.T) {
 	}
 }
 
-// crashDuringMembershipChange runs a membership change and cuts the power of peer victim (all peers
-// if empty) at the given sync. It returns false if the change has no such sync or peer.
+// crashDuringMembershipChange runs c and cuts the power of the peer named victim (all peers if
+// empty) at disk sync number crashAtSync. It reports whether that crash happened.
 func crashDuringMembershipChange(t *testing.T, c membershipChange, victim string, crashAtSync int) (crashed bool) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex

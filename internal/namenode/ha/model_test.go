@@ -215,7 +215,7 @@ func (g *testGroup) corruptRandomPeerFile(t *testing.T, m *testPeer, rng *rand.R
 	require.NoError(t, err)
 	at := rng.Int64N(e.Size)
 	if at >= 8 && at < 12 {
-		at = 0 // spare the format version: a peer refuses to open a newer format
+		at = 0 // do not corrupt the format version: a peer refuses to open a newer format
 	}
 	var b [1]byte
 	_, err = f.ReadAt(b[:], at)

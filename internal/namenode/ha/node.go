@@ -251,7 +251,8 @@ func (n *Node) Roll(ctx context.Context) (dfs.TxID, error) { return n.rep.Roll(c
 // Checkpoint saves an fsimage of this node's current state and returns its transaction ID.
 func (n *Node) Checkpoint(ctx context.Context) (dfs.TxID, error) { return n.rep.Checkpoint(ctx) }
 
-// Epoch always returns 0, because under Raft each leader derives its fencing epoch from the log.
+// Epoch exists to match journal.Journal and always returns 0. Under Raft, each leader derives its
+// fencing epoch from the log.
 func (n *Node) Epoch() uint64 { return 0 }
 
 // AppliedTxID returns the last transaction that this node has applied.
@@ -279,7 +280,8 @@ func (n *Node) LeaderTerm() uint64 {
 	return 0
 }
 
-// ConfirmTerm is ConfirmLeadership for state read during term. It fails if the term has changed.
+// ConfirmTerm is like ConfirmLeadership, but also fails if the current Raft term is not the given
+// one.
 func (n *Node) ConfirmTerm(ctx context.Context, term uint64) error {
 	l := n.leader.Load()
 	if l == nil || l.term != term {

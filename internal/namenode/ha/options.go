@@ -30,7 +30,8 @@ type Options struct {
 	// running: the one that the configuration lists first. The default is the first by name.
 	First string
 
-	// Secret authenticates the peers over TLS. Without authentication, Addr must be loopback.
+	// Secret is the shared key with which peers authenticate each other over TLS. If no
+	// authentication is configured, Addr must be a loopback address.
 	Secret []byte
 	// TLS configures mutual TLS with the operator's certificates. If it is nil, a certificate is
 	// generated.
@@ -63,7 +64,8 @@ type Options struct {
 	// OnRole is called for each role change, in order, on a dedicated goroutine.
 	OnRole func(Role)
 
-	// OnWait is called with the reason while Open or Bootstrap waits for peers, then with "".
+	// OnWait is called with the reason when Open or Bootstrap has to wait for peers. It is called
+	// with "" when the wait ends.
 	OnWait func(reason string)
 
 	// ClockOffset, if set, returns the wall clock's offset from time.Now, to simulate clock jumps.
@@ -73,8 +75,8 @@ type Options struct {
 	Logger *slog.Logger // nil disables logging
 }
 
-// DefaultElectionTimeout avoids false elections on a busy two-core machine, yet does not keep
-// clients waiting long for a paused leader.
+// DefaultElectionTimeout is long enough to avoid needless elections on a busy two-core machine, and
+// short enough to replace a paused leader quickly.
 const DefaultElectionTimeout = 750 * time.Millisecond
 
 // Network provides the connections between peers.

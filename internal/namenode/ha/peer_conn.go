@@ -31,7 +31,7 @@ import (
 const (
 	streamRaft    = "raft"
 	streamControl = "ask"     // connection for one control request and its response
-	streamConfirm = "confirm" // connection for the leader's term probes (read_index.go)
+	streamConfirm = "confirm" // connection on which the leader asks for a peer's term before a read
 	streamCommit  = "commit"  // connection for a follower's commit index requests
 	streamWatch   = "watch"   // idle connection whose closing shows that the peer has exited
 )
@@ -52,7 +52,8 @@ type peerNetwork struct {
 	id      raft.ServerID // this peer's server ID; empty if not listening as a peer
 	history func() historyID
 	tls     *tls.Config
-	serve   func(kind string, conn net.Conn) // handles the connections that are not raft's
+	// Handles incoming connections that do not carry Raft RPCs.
+	serve func(kind string, conn net.Conn)
 
 	listener net.Listener
 	accepted chan net.Conn
@@ -214,8 +215,9 @@ func (n *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool, secre
 	return t, n.authenticate(t, isClient, secret)
 }
 
-// authenticate proves to both ends that the other has the secret, without revealing it. Each sends
-// an HMAC of its role and the TLS channel binding, so a proof cannot be relayed or reflected.
+// authenticate verifies that both ends of t know the shared secret, without revealing it. Each end
+// sends an HMAC of its role (client or server) and the TLS channel binding, which prevents relay
+// and reflection attacks.
 func (n *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) error {
 	state := t.ConnectionState()
 	binding, err := state.ExportKeyingMaterial("EXPORTER-redoubt-members", nil, 32)

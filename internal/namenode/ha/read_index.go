@@ -29,18 +29,20 @@ type leadership struct {
 	term      uint64
 	ctx       context.Context // cancelled when the term ends
 	cancel    context.CancelFunc
-	admitLock chan struct{} // lock held while a peer is being admitted; a channel of capacity 1
+	admitLock chan struct{} // held while a peer is added to the Raft group; a channel of capacity 1
 
-	mu        sync.Mutex
-	lastRead  uint64          // sequence number of the newest read that asked for a leadership check
-	voters    []raft.ServerID // the Raft voters other than this leader
-	acked     map[raft.ServerID]uint64
-	probers   map[raft.ServerID]*termProber
-	changed   chan struct{} // closed and replaced when a majority confirms the term for a newer read
-	confirmed uint64        // newest read for which a majority has confirmed the leader's term
+	mu       sync.Mutex
+	lastRead uint64          // sequence number of the newest read that asked for a leadership check
+	voters   []raft.ServerID // the Raft voters other than this leader
+	acked    map[raft.ServerID]uint64
+	probers  map[raft.ServerID]*termProber
+	changed  chan struct{} // closed and replaced when a majority confirms the term for a newer read
+	// Sequence number of the newest read for which a majority confirmed leadership.
+	confirmed uint64
 }
 
-// termProber keeps a connection to one peer and probes its term whenever a read is waiting.
+// termProber is the leader's handle on a goroutine that asks one peer for its current Raft term
+// whenever a read waits for leadership to be confirmed.
 type termProber struct {
 	addr raft.ServerAddress
 	wake chan struct{} // wakes the prober for a new read; capacity 1
@@ -53,7 +55,8 @@ func (n *Node) newLeadership(term uint64) *leadership {
 	return l
 }
 
-// updateTermProbers starts and stops the term probers so that each other Raft voter has one.
+// updateTermProbers ensures that there is one goroutine per other voter to ask for that voter's
+// Raft term. It stops the goroutines of removed voters.
 func (l *leadership) updateTermProbers() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,7 +136,8 @@ func (l *leadership) updateConfirmedReadSeqLocked() {
 	}
 }
 
-// runTermProber connects to one peer and probes its term whenever a read is waiting.
+// runTermProber connects to s and asks for its current Raft term whenever a read waits for
+// leadership to be confirmed.
 func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *termProber) {
 	for ctx.Err() == nil {
 		select {
@@ -161,8 +165,9 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *t
 	}
 }
 
-// sendTermProbes sends probes over conn. A probe is a read's sequence number, and the response
-// echoes it with the peer's term.
+// queryPeerTermLoop asks the peer on conn for its Raft term whenever a read is waiting. Each
+// request carries the newest read's sequence number. A higher term in the response ends this
+// leadership.
 func (l *leadership) sendTermProbes(ctx context.Context, id raft.ServerID, prober *termProber, conn net.Conn) error {
 	var b [16]byte
 	for {
@@ -192,7 +197,8 @@ func (l *leadership) sendTermProbes(ctx context.Context, id raft.ServerID, probe
 	}
 }
 
-// serveTermProbes is the server side of sendTermProbes.
+// respondWithCurrentTerm responds to each of the leader's requests on conn with this node's Raft
+// term.
 func (n *Node) serveTermProbes(conn net.Conn) {
 	var b [16]byte
 	for {

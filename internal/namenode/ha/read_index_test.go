@@ -18,8 +18,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// newLeadershipWithFakePeer returns a leadership and the peer's end of its probe connection, on
-// which the test responds manually.
+// newLeadershipWithFakePeer returns the state of a leader with one fake follower. The test plays
+// that follower by responding on peerConn to the requests for its Raft term.
 func newLeadershipWithFakePeer(t *testing.T, term uint64) (l *leadership, peerConn net.Conn) {
 	here, there := net.Pipe()
 	opt := Options{Name: "nn1", Addr: "127.0.0.1:1", Net: Network{Dial: func(context.Context, string) (net.Conn, error) { return here, nil }}}.withDefaults()
@@ -58,8 +58,8 @@ func writeProbeResponse(t *testing.T, conn net.Conn, readSeq, term uint64) {
 	require.NoError(t, err)
 }
 
-// A delayed response to an earlier probe confirms only the earlier read. A response with a newer
-// term ends the leadership.
+// A follower's delayed confirmation of leadership counts only for reads that began before it was
+// requested. A response with a newer term deposes the leader.
 func TestDelayedProbeResponseConfirmsNoLaterRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, conn := newLeadershipWithFakePeer(t, 7)

@@ -33,8 +33,8 @@ type hardState struct {
 	Term      uint64
 	VotedTerm uint64
 	VotedFor  string
-	// State is empty for a normal peer. A joining peer has never been part of the group, and a
-	// recovering one may have lost entries that it acknowledged. Neither votes.
+	// State is "" for a normal peer, stateJoining for one that is new to the Raft group, or
+	// stateRecovering for one that may have lost acknowledged entries. Only a normal peer votes.
 	State string
 	// Group is the Raft group's random ID. It is empty if an old version started the group, or if
 	// the peer has lost its hard state and not yet rejoined.

@@ -11,9 +11,8 @@ import (
 	"redoubt/vfs"
 )
 
-// chunk holds the records of consecutive transactions.
-//
-// It is append-only, so a copy of the struct taken under the lock may be read without the lock.
+// chunk holds the encoded events of consecutive transactions, one record per transaction. It is
+// append-only, so a copy of the struct taken under Log.mu may be read without that lock.
 type chunk struct {
 	first dfs.TxID
 	count int
@@ -28,7 +27,7 @@ func (c *chunk) appendRecord(rec []byte) {
 	c.count++
 }
 
-// recordsFrom returns an iterator over the records starting at transaction tx.
+// recordsFrom returns an iterator over each transaction's encoded events, starting at tx.
 func (c *chunk) recordsFrom(tx dfs.TxID) func(yield func(dfs.TxID, []byte) bool) {
 	return func(yield func(dfs.TxID, []byte) bool) {
 		data := c.data

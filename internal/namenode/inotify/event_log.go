@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// chunkSize is the number of record bytes that fill a chunk. A chunk file is always read whole.
+	// chunkSize is how many bytes of events are buffered before they are written out as one file.
 	chunkSize = 1 << 20
-	// maxPendingChunks limits the chunks waiting to be written, also during an edit log replay. If
-	// the limit is exceeded, inotify readers lose events, but nothing else is affected.
+	// maxPendingChunks limits the full event buffers that wait to be written to files, including
+	// during edit log replay. Beyond it, events are dropped, which affects only inotify readers.
 	maxPendingChunks = 256
-	// maxFiles limits the number of event files on an idle cluster, where each checkpoint adds one.
+	// maxFiles limits the number of event files. Even on an idle cluster, each checkpoint adds one.
 	maxFiles = 2000
 	// keepAll is the Options.Keep value that never expires events; only AllowDeletingFilesBefore
 	// removes them.
 	keepAll = 1 << 60
-	// maxMemoryOnlyChunks is the number of full chunks kept by a log that writes no files.
+	// maxMemoryOnlyChunks is how many full event buffers a Log retains if it writes no files.
 	maxMemoryOnlyChunks = 8
 	// maxGap is the largest gap between TxIDs that is attributed to Raft's own log entries, which
 	// have no events. A larger gap means that events were lost.
@@ -41,8 +41,8 @@ type Options struct {
 	// Keep is the minimum number of past transactions to retain. If 0, no files are written.
 	Keep int64
 	Log  *slog.Logger
-	// Files, if positive, limits the number of event files and overrides Keep. See
-	// AllowDeletingFilesBefore.
+	// Files, if positive, is the maximum number of event files. Keep is then ignored, and the
+	// caller expires events with AllowDeletingFilesBefore.
 	Files int
 	// HasSpace reports whether a file of size bytes may be written, and may delete the oldest files
 	// to make room. If nil, writes are always allowed.
@@ -55,8 +55,8 @@ type Log struct {
 	wg  sync.WaitGroup
 
 	mu sync.Mutex
-	// first and last are the oldest and newest known transactions. Their records have no gaps, and
-	// are in the event files, the unwritten chunks and the open chunk, in that order.
+	// first and last are the oldest and newest transactions whose events are available. The range
+	// has no gaps, and is stored in event files followed by in-memory chunks.
 	first, last     dfs.TxID
 	deletableBefore dfs.TxID // files of transactions before this one may be deleted
 	files           []txRange
@@ -67,7 +67,7 @@ type Log struct {
 	cluster         string        // cluster ID; empty before Open
 	closed          bool
 	writeFailed     bool      // whether writing the last event file failed
-	changed         sync.Cond // signaled when a chunk is finished or written, and on Close
+	changed         sync.Cond // signaled when a chunk of events is queued or written, and on Close
 }
 
 // New returns an empty Log. It writes no files until Open is called.
@@ -96,8 +96,8 @@ func (l *Log) Enable() {
 	}
 }
 
-// discardBufferedRecordsLocked empties the log's memory, so that the next transaction is
-// lastTxID+1.
+// discardBufferedRecordsLocked drops the events held in memory and makes the log continue with
+// transaction lastTxID+1.
 func (l *Log) discardBufferedRecordsLocked(lastTxID dfs.TxID) {
 	l.first, l.last = lastTxID+1, lastTxID
 	l.pending = nil
@@ -106,9 +106,9 @@ func (l *Log) discardBufferedRecordsLocked(lastTxID dfs.TxID) {
 	l.changed.Broadcast() // wake Flush callers waiting for discarded chunks
 }
 
-// ResetToImageTxID records that the fsimage of the given transaction was loaded. Later records are
-// discarded, as they will be replayed. Earlier ones are kept if they lead up to the fsimage without
-// a gap.
+// ResetToImageTxID repositions the log after the fsimage of imageTxID was loaded. It discards later
+// events, which edit log replay will regenerate. Earlier events are kept if they reach imageTxID
+// without a gap.
 func (l *Log) ResetToImageTxID(imageTxID dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,8 +118,8 @@ func (l *Log) ResetToImageTxID(imageTxID dfs.TxID) {
 	}
 }
 
-// DiscardEventsThroughTxID discards all records up to and including tx, so that readers see a gap.
-// It is for a transaction whose effects cannot be expressed as events.
+// DiscardEventsThroughTxID discards all events up to and including transaction tx, so that readers
+// see a gap. Use it when no event can describe a change, such as a namespace rollback.
 func (l *Log) DiscardEventsThroughTxID(tx dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -240,7 +240,7 @@ func (l *Log) removeFile(s txRange) {
 	}
 }
 
-// writeLoop writes finished chunks to files until Close.
+// writeLoop writes each queued chunk of events to its own file, until the Log is closed.
 func (l *Log) writeLoop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -279,8 +279,8 @@ func (l *Log) writeChunkFile(c *chunk) error {
 	})
 }
 
-// recordChunkWritten records the result of writing c and returns the files that are no longer
-// needed.
+// recordChunkWritten updates the list of event files after an attempt to write c. It returns the
+// files that the caller should delete.
 func (l *Log) recordChunkWritten(c *chunk, writeErr error) (expiredFiles []txRange) {
 	if len(l.pending) == 0 || l.pending[0] != c {
 		return []txRange{{c.first, c.lastTxID()}} // the log was reset during the write
@@ -312,7 +312,8 @@ func (l *Log) AllowDeletingFilesBefore(before dfs.TxID) {
 	l.deletableBefore = before
 }
 
-// Flush waits until writing the records up to tx has succeeded or failed. tx must end a chunk.
+// Flush waits until the events up to transaction tx are written to files, or the write has failed.
+// EndChunk must have been called after tx was added.
 func (l *Log) Flush(tx dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -324,7 +325,7 @@ func (l *Log) Flush(tx dfs.TxID) {
 	}
 }
 
-// Close writes the finished chunks and stops the background writer.
+// Close writes the queued chunks of events to files and stops the background writer.
 func (l *Log) Close() {
 	l.mu.Lock()
 	l.closed = true
@@ -333,9 +334,9 @@ func (l *Log) Close() {
 	l.wg.Wait()
 }
 
-// Read passes the records from transaction from onward to the callback, until that returns false or
-// no record is left. It returns the range of transactions visited, which starts after from if
-// earlier records were discarded. Both results are 0 if from is in the future.
+// Read passes the encoded events of every transaction with an ID >= from to the callback, until it
+// returns false. It returns the range of transactions visited. If some were already discarded,
+// first > from. Both results are 0 if the requested transaction does not exist yet.
 func (l *Log) Read(from dfs.TxID, each func(tx dfs.TxID, rec []byte) bool) (first, last dfs.TxID) {
 	for {
 		c, ok := l.findChunkForTxID(max(from, 1), first == 0)

@@ -26,7 +26,7 @@ func openTestLog(t *testing.T, fs vfs.FS, imageTxID dfs.TxID, keepTxns int64) *L
 	return l
 }
 
-// addTransactions adds transactions up to last. Every third one has a non-empty record.
+// addTransactions adds transactions to l up to the given ID. Only every third one has events.
 func addTransactions(l *Log, last dfs.TxID, paddingBytes int) {
 	for tx := l.LastTxID() + 1; tx <= last; tx++ {
 		if tx%3 == 0 {
@@ -37,7 +37,7 @@ func addTransactions(l *Log, last dfs.TxID, paddingBytes int) {
 	}
 }
 
-// requireReadRange reads starting at from and expects the transactions wantFirst to wantLast.
+// requireReadRange checks that l.Read(from) visits the transactions wantFirst through wantLast.
 func requireReadRange(t *testing.T, l *Log, from, wantFirst, wantLast dfs.TxID) {
 	t.Helper()
 	next := wantFirst
@@ -79,8 +79,8 @@ func TestReadReturnsRangesAndGaps(t *testing.T) {
 	requireReadRange(t, l, 161, 162, 162)
 }
 
-// Records before an fsimage are read from files, later ones are replayed, and another cluster's
-// files are ignored.
+// After a restart, events up to the fsimage come from event files, and later ones from edit log
+// replay. Event files of another cluster are ignored.
 func TestEventsSurviveRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openTestLog(t, fs, 0, 1000)
@@ -124,7 +124,7 @@ func TestEventsSurviveRestart(t *testing.T) {
 	require.Empty(t, entries)
 }
 
-// Memory and files are bounded, and a reader that has fallen too far behind sees a gap.
+// Old events are discarded to limit memory and disk use. A reader that still wants them sees a gap.
 func TestOldEventsAreDiscarded(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openTestLog(t, fs, 0, 60)
@@ -153,7 +153,7 @@ type fullDiskFS struct{ vfs.FS }
 
 func (fullDiskFS) Publish(string, func(io.Writer) error) error { return errors.New("the disk is full") }
 
-// Records that cannot be written or read appear as a gap, and no caller blocks on them.
+// If an event file cannot be written or read, readers see a gap in the TxIDs and no call blocks.
 func TestLostEventFilesAppearAsGaps(t *testing.T) {
 	l := openTestLog(t, fullDiskFS{vfs.NewMem()}, 0, 1000)
 	addTransactions(l, 50, 0)
@@ -187,7 +187,7 @@ func TestWaitWakesOnNewEvents(t *testing.T) {
 		woken := make(chan error)
 		go func() { woken <- l.Wait(t.Context(), 3) }()
 		synctest.Wait()
-		l.Add(4, nil) // an empty record wakes no reader
+		l.Add(4, nil) // a transaction without events wakes no reader
 		synctest.Wait()
 		l.Add(5, []byte("x"))
 		require.NoError(t, <-woken)

@@ -11,12 +11,13 @@ import "time"
 type batchPacer struct {
 	lastCommitTime time.Duration // how long the last batch took to become durable
 	batchStart     time.Time     // when the last batch was proposed to Raft
-	// expectedCallers is the number of callers in the last batch, plus those queued behind it.
+	// expectedCallers is how many proposals the next batch waits for: the size of the last batch
+	// plus the proposals queued behind it.
 	expectedCallers int
-	// skipBatches is the number of batches still to commit without waiting for callers. It is set
-	// after a wait in which fewer than half of the awaited callers arrived.
+	// skipBatches is how many more batches are committed without a delay to collect proposals. It
+	// is set when such a delay brought fewer than half of the expected proposals.
 	skipBatches int
-	timer       *time.Timer // limits the wait for callers; reused for every batch
+	timer       *time.Timer // limits the wait for more proposals; reused for every batch
 }
 
 func newBatchPacer() batchPacer {
@@ -29,8 +30,9 @@ func newBatchPacer() batchPacer {
 // more proposals. On a faster disk, waiting for callers would take longer than a sync.
 const slowSyncThreshold = 500 * time.Microsecond
 
-// waitForCallers waits up to timeout for the previous batch's callers to propose again. It never
-// delays a single caller, and is skipped for a while if callers stop proposing.
+// waitForMoreProposals waits up to timeout for the previous batch's proposers to propose again, so
+// that they share one sync. It never delays a lone proposer. If few proposals arrive, the next 16
+// calls do not wait.
 func (p *batchPacer) waitForCallers(q *proposalQueue, timeout time.Duration) {
 	if p.skipBatches > 0 {
 		p.skipBatches--
@@ -41,6 +43,6 @@ func (p *batchPacer) waitForCallers(q *proposalQueue, timeout time.Duration) {
 		p.skipBatches = 16
 	}
 	if had > 0 {
-		p.lastCommitTime = 0 // disables pacing until the next batch is committed
+		p.lastCommitTime = 0 // do not wait for proposals again until a batch is committed
 	}
 }

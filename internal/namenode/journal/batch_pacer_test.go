@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newSlowDisk returns a file system whose syncs take the given synctest time.
+// newSlowDisk returns a file system on which each sync takes syncLatency of virtual time.
 func newSlowDisk(syncLatency time.Duration) vfs.FS {
 	fs := faultfs.New(vfs.NewMem())
 	fs.SetHook(func(op faultfs.Op) faultfs.Fault {
@@ -24,8 +24,8 @@ func newSlowDisk(syncLatency time.Duration) vfs.FS {
 	return fs
 }
 
-// Callers that propose again immediately share one sync per round instead of alternating in two
-// halves. A single caller is not delayed.
+// On a slow disk, goroutines that propose in a loop all share each sync, instead of splitting into
+// two groups that take turns. A lone proposer is not delayed.
 func TestProposersShareSyncsOnSlowDisk(t *testing.T) {
 	const sync1, rounds = 4 * time.Millisecond, 50
 	for _, callers := range []int{1, 8} {
@@ -60,8 +60,8 @@ func TestProposersShareSyncsOnSlowDisk(t *testing.T) {
 	}
 }
 
-// Runnable callers share a batch even on an instant disk. Otherwise the committer and one caller
-// could wake each other indefinitely and starve the rest.
+// All goroutines that are ready to propose share one batch, even if syncs take no time. Otherwise
+// one proposer and the committer goroutine could keep waking each other and starve the rest.
 func TestRunnableProposersShareOneBatch(t *testing.T) {
 	const callers, rounds = 64, 100
 	fs := vfs.NewMem()

@@ -30,7 +30,7 @@ func openBenchJournal(b *testing.B, dirs ...string) (*Journal, *countingMachine)
 	return j, c
 }
 
-// proposeConcurrently logs n records from the given number of goroutines.
+// proposeConcurrently writes n records to the journal from the given number of goroutines.
 func proposeConcurrently(b *testing.B, j *Journal, callers, n int) {
 	var group sync.WaitGroup
 	for c := range callers {

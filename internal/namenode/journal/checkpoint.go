@@ -28,7 +28,7 @@ import (
 // A failure in step 3 leaves the old images and their log. A failure in step 4 or 5 leaves extra
 // files, which the next checkpoint removes. Neither stops the journal.
 
-// checkpointView is a view of the state machine at a segment boundary of the log.
+// checkpointView is the copy-on-write snapshot of the state that a checkpoint saves as an fsimage.
 type checkpointView struct {
 	// txid is the last transaction that the checkpoint includes. It ends a log segment.
 	txid dfs.TxID
@@ -259,7 +259,7 @@ func (s *store) purgeOldImagesAndSegments(d *nameDir, activeDirs []*nameDir, ima
 	return errors.Join(errs...)
 }
 
-// restoreFailedDir makes a failed directory a complete copy again and reactivates it.
+// restoreFailedDir copies the missing files to a failed name directory and puts it back in service.
 func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	if len(activeDirs) == 0 {
 		return errors.New("journal: no directory to copy from")
@@ -290,8 +290,8 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	if err != nil {
 		return err
 	}
-	// Copy the segments that were written while the failed directory was being refilled. It
-	// receives all later segments directly.
+	// Copy the segments that were written while the older files were being copied. The restored
+	// directory receives all later segments directly.
 	if err := s.copySegments(d, log, joined); err != nil {
 		s.queue.runOnCommitter(func() { s.dropDir(d, err) })
 		return err
@@ -331,11 +331,9 @@ func (s *store) reactivateImageOnlyDir(d *nameDir) error {
 	return nil
 }
 
-// refillFailedDir copies images and finalized segments to a failed directory, and quarantines its
-// outdated in-progress segment.
-//
-// A blank replacement disk is accepted. A disk with another cluster's files is rejected with a
-// ClusterMismatchError.
+// resyncFailedDir copies images and finalized segments to a failed name directory, and quarantines
+// its outdated in-progress segment. The directory may be blank. If it has another cluster's files,
+// the error is a ClusterMismatchError.
 func (s *store) refillFailedDir(d, imageSource, logSource *nameDir) error {
 	fs := s.opt.FS
 	if err := d.acquireLock(fs); err != nil {
@@ -408,7 +406,8 @@ func (s *store) copyImages(d, from *nameDir) error {
 	return nil
 }
 
-// copySegments copies the finalized segments before transaction end that d is missing.
+// copySegments copies to d the finalized log segments that it lacks, stopping before the given
+// TxID.
 func (s *store) copySegments(d, from *nameDir, end dfs.TxID) error {
 	segs, err := editlog.ListSegments(s.opt.FS, from.cur)
 	if err != nil {

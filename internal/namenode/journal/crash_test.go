@@ -33,8 +33,8 @@ func (o *durabilityOracle) proposeNumberedRecords(j *Journal, n int) error {
 	return nil
 }
 
-// verifyRecovery opens the directories and checks the recovered state. It then writes more, closes
-// and reopens them.
+// verifyRecovery reopens the journal and checks that it has every acknowledged record. It then
+// checks that the journal accepts a new record and can be reopened once more.
 func (o *durabilityOracle) verifyRecovery(fs vfs.FS, dirs ...string) error {
 	m := newListMachine()
 	j, err := Open(background, testOptions(fs, m, dirs...))
@@ -61,7 +61,7 @@ func (o *durabilityOracle) verifyRecovery(fs vfs.FS, dirs ...string) error {
 	if err := j.Close(); err != nil {
 		return err
 	}
-	for _, d := range dirs { // each directory must be a complete copy
+	for _, d := range dirs { // each name directory must be able to start the journal alone
 		again := newListMachine()
 		j, err := Open(background, testOptions(fs, again, d))
 		if err != nil {
@@ -85,7 +85,7 @@ func openAndCloseJournal(fs vfs.FS, dirs ...string) error {
 	return j.Close()
 }
 
-// newCrashScenario returns a crash scenario that runs work against an open journal in dirs.
+// newCrashScenario returns a factory for a crash test that opens a journal in dirs and calls work.
 func newCrashScenario(dirs []string, work func(o *durabilityOracle, j *Journal) error) func() crashtest.Scenario {
 	return func() crashtest.Scenario {
 		o := &durabilityOracle{phase: "start"}

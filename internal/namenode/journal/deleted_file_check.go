@@ -77,7 +77,8 @@ func (d *nameDir) checkLockFileExists() error {
 	return nil
 }
 
-// checkOpenFilesExist fails if the lock file, watermark or open segment was removed or replaced.
+// checkOpenFilesExist returns an error if a file that the journal holds open in d was removed or
+// replaced.
 func (d *nameDir) checkOpenFilesExist() error {
 	for _, f := range []struct {
 		name  string

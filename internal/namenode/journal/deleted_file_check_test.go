@@ -28,8 +28,8 @@ func removeDirRecursively(t *testing.T, fs vfs.FS, dir string) {
 
 const firstSegment = "/current/edits_inprogress_0000000000000000001"
 
-// removalCases are the ways in which a name directory can disappear under a running journal. saved
-// means that an emergency image can still be written there.
+// removalCases lists ways to delete a name directory or its files while the journal runs. The saved
+// field is true if the journal can still save its in-memory state there as an fsimage.
 var removalCases = []struct {
 	what  string
 	name  string // the path reported as missing
@@ -57,8 +57,8 @@ var removalCases = []struct {
 	}},
 }
 
-// When the only directory is removed, acknowledgments stop within a second. Acknowledged data
-// remains recoverable unless the files themselves are gone.
+// When the only name directory is removed, the journal stops acknowledging edits within a second.
+// If only a log segment was removed, the acknowledged edits remain recoverable.
 func TestRemovingLastNameDirStopsJournal(t *testing.T) {
 	for _, v := range removalCases {
 		for _, busy := range []bool{false, true} {
@@ -102,7 +102,7 @@ func TestRemovingLastNameDirStopsJournal(t *testing.T) {
 	}
 }
 
-// With a second directory, the journal continues and later restores the removed one.
+// When one of two name directories is removed, the journal continues and later restores it.
 func TestJournalSurvivesRemovalOfOneDir(t *testing.T) {
 	for _, v := range removalCases {
 		synctest.Test(t, func(t *testing.T) {

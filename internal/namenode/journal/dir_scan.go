@@ -41,18 +41,18 @@ type segmentCopy struct {
 	editlog.Segment
 	dir    *nameDir
 	epoch  uint64
-	last   dfs.TxID // last readable transaction; taken from the name if finalized
-	end    int64    // end offset of the last readable transaction, if in progress
+	last   dfs.TxID // last readable transaction; from the file name if the segment is finalized
+	end    int64    // for an in-progress segment, file offset after the last readable transaction
 	synced int64    // offset up to which an in-progress segment is known to have been synced
 	torn   *editlog.TornError
 	// lastDurable is the last transaction that this segment copy proves was once durable. After
 	// corruption, it can be later than the last readable transaction.
 	lastDurable dfs.TxID
-	// lastAcked is the last transaction that must be presumed acknowledged. It excludes the last
-	// batch of an in-progress segment, unless a sync marker follows it.
+	// lastAcked is the last transaction presumed to have been acknowledged to a client. The final
+	// batch of an in-progress segment counts only if a marker after it shows that it was synced.
 	lastAcked      dfs.TxID
 	readErr        error // an *editlog.CorruptError or a read error, if any
-	stale          bool  // the segment is from an earlier run, and a later run's log has replaced it
+	stale          bool  // superseded by a segment written after a later NameNode restart
 	fullyTruncated bool  // the segment was entirely removed by a Raft truncation
 	// truncated means that Raft has cut the segment short, so the rest of the file is invalid.
 	truncated bool

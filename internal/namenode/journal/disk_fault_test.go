@@ -131,7 +131,8 @@ func TestCrashWhileRestoringFailedDirectory(t *testing.T) {
 	})
 }
 
-// runEveryJournalOperation is the workload of the fault injection tests.
+// runWriteAndCheckpointWorkload opens a journal, alternates proposals and checkpoints, and closes
+// it.
 func runEveryJournalOperation(fs vfs.FS, o *durabilityOracle, dirs ...string) error {
 	j, err := Open(background, testOptions(fs, newListMachine(), dirs...))
 	if err != nil {
@@ -151,9 +152,9 @@ func runEveryJournalOperation(fs vfs.FS, o *durabilityOracle, dirs ...string) er
 	return errors.Join(err, j.Close())
 }
 
-// Each I/O operation is made to fail in turn: once, permanently, and halfway. After a restart on a
-// healthy disk, every acknowledged record and no unsent one is present, and nothing follows a
-// partial write.
+// The test fails each I/O operation in turn, in three ways: once, permanently, and after a partial
+// write. After a restart on a healthy disk, the journal must have every acknowledged record, and
+// only records that were proposed.
 func TestAnyIOFailureLosesNoEdits(t *testing.T) {
 	step := long.CaseCount(3, 1)
 	for _, dirs := range [][]string{{"/a"}, {"/a", "/b"}} {
@@ -568,8 +569,8 @@ func newDivergedDirs(t *testing.T, last uint64, resetWatermark bool) *vfs.Mem {
 	return atThree
 }
 
-// Recovery prefers the directory that was used later over one with a longer log of unacknowledged
-// transactions.
+// Recovery prefers the most recently used name directory, even if another one has a longer log that
+// ends in unacknowledged transactions.
 func TestNewerEpochWinsOverLongerLog(t *testing.T) {
 	mem := newDivergedDirs(t, 4, true)
 	again := newListMachine()
@@ -579,8 +580,8 @@ func TestNewerEpochWinsOverLongerLog(t *testing.T) {
 	require.Contains(t, listFiles(t, mem, "/b"), "edits_inprogress_0000000000000000001.stale")
 }
 
-// If two directories each acknowledged transactions that the other lacks, startup picks neither.
-// Inspect reports what each choice would lose, and Recover accepts either.
+// Startup fails if two name directories each hold acknowledged transactions that the other lacks.
+// Inspect reports what keeping either one would lose, and Recover can keep either.
 func TestDivergedDirsRequireManualRecovery(t *testing.T) {
 	ofA, ofB := []uint64{1, 2, 3, 50, 51, 52}, numbersUpTo(9)
 	for _, c := range []struct {
@@ -633,8 +634,8 @@ func TestDivergedDirsRequireManualRecovery(t *testing.T) {
 	}
 }
 
-// Directories that were started separately but acknowledged nothing have not diverged: the longer
-// log wins, whichever started last.
+// Starting the journal on each name directory alone, without edits, does not make them diverge.
+// Recovery then uses the longer log, regardless of which directory was used last.
 func TestSeparatelyStartedDirsWithoutEditsDoNotDiverge(t *testing.T) {
 	for _, idle := range []string{"/a", "/b"} {
 		mem := newFormattedFS(t, "/a", "/b")
@@ -681,7 +682,8 @@ func TestDirAbsentDuringRepairIsReportedAsDiverged(t *testing.T) {
 	require.ErrorContains(t, err, "/b has transactions up to 13")
 }
 
-// A blank name directory is filled and used at startup; one that holds unrelated files is not.
+// Startup copies the images and log into a blank name directory, but not into one with unrelated
+// files.
 func TestBlankDirectoryIsFilledAtStartup(t *testing.T) {
 	mem, m := newDiskWithCheckpoints(t, "/a")
 	require.NoError(t, mem.MkdirAll("/b"))

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A dropped directory on a replaced disk is restored if the new disk is blank, but not if it
-// belongs to another cluster.
+// After a failed name directory's disk is replaced, the directory is restored if the new disk is
+// blank, but not if it holds another cluster's files.
 func TestOnlyBlankReplacementDiskIsRestored(t *testing.T) {
 	mem := newFormattedFS(t, "/a", "/b")
 	fs := faultfs.New(mem)

@@ -25,7 +25,7 @@ type SpaceReclaimer struct {
 	mu sync.Mutex // held while files are removed
 }
 
-// minFreeBytes is the minimum space to keep free, capped at a sixteenth of the disk.
+// minFreeBytes is the disk space to keep free, or a sixteenth of the disk if that is less.
 const minFreeBytes = 1 << 30
 
 // NewSpaceReclaimer returns a reclaimer that deletes the files matching the patterns, in pattern

@@ -22,7 +22,7 @@ func formatImageAndEditsDirs(t testing.TB, fs vfs.FS, imageDirs, editsDirs []str
 	require.NoError(t, FormatWithCallback(fs, imageDirs, editsDirs, cluster, nil, false, func() {}))
 }
 
-// describeDirContents reports whether a directory holds images, a log or both.
+// describeDirContents returns "images", "log", "images+log" or "", according to the files in dir.
 func describeDirContents(t testing.TB, fs vfs.FS, dir string) string {
 	var has []string
 	all := strings.Join(listFiles(t, fs, dir), " ")
@@ -171,7 +171,7 @@ func TestSeparateEditsDirsSurviveCrash(t *testing.T) {
 	})
 }
 
-// The power fails at every I/O operation of a format; repeating it needs no force.
+// A format that a power failure interrupts at any I/O operation can be repeated without forcing it.
 func TestCrashedFormatWithEditsDirsIsRepeatable(t *testing.T) {
 	images, edits := []string{"/a"}, []string{"/c"}
 	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {

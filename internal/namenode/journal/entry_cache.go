@@ -23,7 +23,7 @@ type entryCache struct {
 	// already be replicated, but are not applied until they are durable.
 	inFlight      []Entry
 	inFlightSince time.Time // when the write of the oldest unsynced entry began
-	synced        sync.Cond // signaled when inFlight shrinks
+	synced        sync.Cond // signaled when unsynced entries become durable or are dropped
 	lastApplied   uint64    // index of the last applied entry
 	last          Entry     // index and term of the last log entry, even if it is not cached
 	base          Entry     // index and term of the Raft entry that precedes those cached at startup
@@ -36,7 +36,8 @@ type cachedEntry struct {
 	first, last dfs.TxID
 }
 
-// maxCachedEntryBytes limits the applied entries that stay cached for slightly lagging followers.
+// maxCachedEntryBytes limits the total size of applied Raft entries kept in memory for lagging
+// followers.
 const maxCachedEntryBytes = 16 << 20
 
 // ErrNoEntry is returned for an entry that the log never had or has purged.
@@ -100,7 +101,7 @@ func (c *entryCache) inFlightEntries() []Entry {
 	return slices.Clone(c.inFlight)
 }
 
-// dropInFlight discards the in-flight entries, which will never reach the disk.
+// dropUnsyncedEntries discards the Raft entries that are not yet durable and will never be written.
 func (c *entryCache) dropInFlight() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,7 +118,7 @@ func (c *entryCache) waitDurable(index uint64) {
 	}
 }
 
-// pendingWriteDuration returns how long the disk has been writing the oldest in-flight entry.
+// pendingWriteDuration returns how long the oldest unsynced Raft entry has waited for the disk.
 func (c *entryCache) pendingWriteDuration() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -175,7 +176,8 @@ func (c *entryCache) txidRange(index uint64) (first, last dfs.TxID, ok bool) {
 	return h.first, h.last, ok
 }
 
-// txidBeforeEntry returns the TxID that precedes a cached entry.
+// txidBeforeEntry returns the last TxID before the Raft entry at index, or false if it is not
+// cached.
 func (c *entryCache) txidBeforeEntry(index uint64) (dfs.TxID, bool) {
 	first, _, ok := c.txidRange(index)
 	return first - 1, ok

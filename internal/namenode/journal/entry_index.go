@@ -22,7 +22,7 @@ type diskEntryIndex struct {
 // segmentOffsets holds the file offsets of one segment's entries.
 type segmentOffsets struct {
 	seg     dfs.TxID // the segment's first TxID, as in its name
-	epoch   uint64   // distinguishes segments that have the same name in diverged logs
+	epoch   uint64   // the segment's epoch; segments of diverged logs can share a file name
 	index   uint64   // Raft index of the first entry
 	offsets []int64  // file offset of each entry in the segment
 }
@@ -86,8 +86,7 @@ func (r *ReplicatedLog) editLogDirPaths() (dirs []string) {
 	return dirs
 }
 
-// findSegmentStartingAt returns the finalized or in-progress segment that starts at transaction
-// first.
+// findSegmentStartingAt returns the finalized or in-progress segment that starts at the given TxID.
 func findSegmentStartingAt(r *ReplicatedLog, dir string, first dfs.TxID) (editlog.Segment, error) {
 	segs, err := editlog.ListSegments(r.opt.FS, dir)
 	for _, seg := range segs {

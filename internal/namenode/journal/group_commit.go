@@ -37,8 +37,8 @@ import (
 // switches, so the committer applies a batch itself when the queue is empty. Taking the next batch
 // immediately after a slow sync splits the callers into two halves that sync alternately.
 
-// committer batches proposals, logs them and passes them to the applier. Its fields are owned by
-// its goroutine, which also runs the log writer.
+// committer implements group commit: it writes queued proposals to the edit log in batches and
+// passes them on to be applied. Only its own goroutine uses its fields and the logWriter.
 type committer struct {
 	j     *Journal
 	batch editlog.Batch
@@ -47,8 +47,9 @@ type committer struct {
 	pace batchPacer
 }
 
-// applyTask is a durable batch to apply, or a barrier function to run between two batches. Both
-// share one channel, so a checkpoint sees exactly what was durable before it, without a lock.
+// applyTask is work for the goroutine that applies edits: either a durable batch, or a function to
+// run between two batches. A checkpoint uses the function to see exactly the batches queued before
+// it.
 type applyTask struct {
 	first   dfs.TxID
 	props   []*proposal
@@ -198,7 +199,8 @@ func (j *Journal) applyBatch(b applyTask) {
 	j.triggerCheckpointIfDue(last)
 }
 
-// captureCheckpointState sends a view of the state, with all durable transactions, to result.
+// captureCheckpointState snapshots the state machine once all durable transactions are applied, and
+// sends the snapshot on the result channel.
 func (j *Journal) captureCheckpointState(result chan<- checkpointView) {
 	txid := j.log.next - 1
 	if uint64(txid) == j.checkpoints.lastImageTxID.Load() {

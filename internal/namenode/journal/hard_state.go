@@ -87,7 +87,7 @@ func (h *logHistory) newestHardState() (newest *hardStateRecord) {
 	return newest
 }
 
-// HardState returns the text last saved by SaveHardState. ok is false if no directory has any.
+// HardState returns the Raft hard state last saved by SaveHardState. ok is false if there is none.
 func (r *ReplicatedLog) HardState() (text string, ok bool) {
 	_ = r.runOnLogWriter(func() error {
 		if m := r.log.hardState; m != nil {
@@ -98,7 +98,8 @@ func (r *ReplicatedLog) HardState() (text string, ok bool) {
 	return text, ok
 }
 
-// SaveHardState durably stores key=value lines in every directory. An error stops the log.
+// SaveHardState durably stores the Raft hard state, given as key=value lines, in every name
+// directory. An error stops the log permanently.
 func (r *ReplicatedLog) SaveHardState(text string) error {
 	return r.runOnLogWriter(func() error {
 		err := r.fatalError()

@@ -16,12 +16,12 @@ import (
 	"redoubt/vfs"
 )
 
-// Report is the result of Inspect.
+// Report is Inspect's diagnosis of the name directories, with the possible repairs.
 type Report struct {
 	Dirs []DirReport
-	// LastDurable is the last transaction that any file shows was once durable.
+	// LastDurable is the highest TxID known to have been synced, even if it is no longer readable.
 	LastDurable dfs.TxID
-	// Recoverable reports whether Open will recover up to LastDurable without help.
+	// Recoverable reports whether Open can recover up to LastDurable without a manual repair.
 	Recoverable bool
 	// Problem explains why Open would fail.
 	Problem string
@@ -49,7 +49,7 @@ type FileReport struct {
 // RecoveryChoice is one way to repair the name directories by discarding durable transactions. It
 // is never applied automatically: an administrator must accept the loss.
 type RecoveryChoice struct {
-	ID    string // identifies the choice to Recover
+	ID    string // passed to Recover to select this repair
 	What  string
 	Loses string
 	keep  dfs.TxID
@@ -107,7 +107,8 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 	return rep, nil
 }
 
-// unusableDirsError returns the directory errors that make Open fail regardless of the others.
+// unusableDirsError joins the errors of the name directories that could not be scanned. Such a
+// directory makes Open fail even if the others are healthy.
 func (r *Report) unusableDirsError() error {
 	var errs []error
 	for _, d := range r.Dirs {
@@ -152,8 +153,8 @@ func listRepairsForCorruptLog(hist *logHistory, newDryRun func(*logHistory) *rec
 	return list
 }
 
-// listRepairsForDivergedLogs offers to keep each of the diverged edit logs: in full if it is
-// intact, and otherwise truncated.
+// listRepairsForDivergedLogs returns the repairs that keep one of the diverged edit logs and
+// discard the others. If the kept log is corrupt, only its readable prefix survives.
 func listRepairsForDivergedLogs(hist *logHistory, newDryRun func(*logHistory) *recovery) (list []RecoveryChoice) {
 	heads := append([]*dirScan{hist.mostCurrent}, hist.diverged...)
 	for n := range heads {
@@ -277,8 +278,8 @@ func Recover(fs vfs.FS, dirs []string, choiceID string, editsDirs ...string) (er
 	return dfs.Errorf(dfs.IllegalArgument, "journal: the repair %q is not available", choiceID)
 }
 
-// quarantineHardState quarantines a Raft peer's hard state. The peer may now lack entries that it
-// acknowledged, so it must rejoin as a new peer.
+// quarantineHardState moves a Raft peer's hard state file aside, so that it rejoins as a new peer.
+// After a lossy repair, the peer may lack entries that it had acknowledged.
 func (c *RecoveryChoice) quarantineHardState(fs vfs.FS) error {
 	for _, s := range c.run.hist.all {
 		if s.hardState != nil {
@@ -361,9 +362,11 @@ func (c *RecoveryChoice) quarantineDivergedDirFiles(fs vfs.FS) error {
 	return nil
 }
 
-// writeNewEpochToWatermarks records in every watermark file that the repaired log continues in a
-// new epoch. A directory that is absent now, and has more transactions, is then detected as
-// diverged when it returns. This is the repair's last step, so startup never sees a partial repair.
+// writeNewEpochToWatermarks records in every name directory that the repaired log continues in a
+// new epoch. If a directory with the discarded transactions is reattached later, it is detected as
+// diverged.
+//
+// This is the repair's last step, so startup never sees a partial repair.
 func (c *RecoveryChoice) writeNewEpochToWatermarks(fs vfs.FS) error {
 	hist := c.run.hist
 	mark := hist.newWatermark(c.keep, epochStart{epoch: NextEpoch(hist.newestEpoch()), first: c.keep + 1})

@@ -54,8 +54,8 @@ func (r *ReplicatedLog) ReceiveImage() (*IncomingImage, error) {
 	return at, nil
 }
 
-// imageSyncBytes bounds the unsynced bytes of an incoming image. A single sync at the end would
-// stall the disk, and its other users, for a second. Syncs overlap with receiving.
+// imageSyncBytes is how many bytes of an fsimage are received between background syncs. A single
+// sync at the end would stall the disk for about a second.
 const imageSyncBytes = 8 << 20
 
 // Write appends b to the image.
@@ -88,8 +88,9 @@ func (in *IncomingImage) Cancel() error {
 	return errors.Join(in.waitForSync(), in.file.Close(), in.r.opt.FS.Remove(in.temp))
 }
 
-// Install makes the image the newest one and restarts the log after it. The image must have been
-// taken at the given Raft index and term. An error leaves the peer unchanged, unless it is fatal.
+// Install makes the received fsimage this peer's newest one and continues the log from it. The
+// image must have been taken at the given Raft index and term. After a non-fatal error, the peer's
+// state is unchanged.
 func (in *IncomingImage) Install(index, term uint64) error {
 	r := in.r
 	err := in.waitForSync()
@@ -147,7 +148,8 @@ func (in *IncomingImage) verify() (RaftPosition, error) {
 	return readImageRaftPosition(img)
 }
 
-// copyToOtherDirs copies the image to the other image directories and drops any that fails.
+// copyToOtherDirs copies the fsimage to the other image directories. A directory in which the copy
+// fails is taken out of service.
 func (in *IncomingImage) copyToOtherDirs(name string) error {
 	dirs, _ := in.r.activeAndFailedDirs()
 	for _, d := range dirs {
@@ -195,7 +197,8 @@ func (w *logWriter) startNewLogAfterImage(last dfs.TxID) error {
 	return err
 }
 
-// discardLogSegments removes the segments that the image at last covers, and quarantines the rest.
+// discardLogSegments deletes the finalized log segments that end at or before the given TxID, and
+// quarantines all others.
 func discardLogSegments(fs vfs.FS, dir string, last dfs.TxID) error {
 	segs, err := editlog.ListSegments(fs, dir)
 	for _, seg := range segs {
@@ -248,7 +251,8 @@ type OutgoingImage struct {
 	Size     int64
 }
 
-// NewestImage opens the newest image for a peer, or returns ErrNoEntry if none has a Raft position.
+// NewestImage opens the newest fsimage so that it can be sent to a follower. It returns ErrNoEntry
+// if no image has been saved since the Raft group was formed.
 func (r *ReplicatedLog) NewestImage() (*OutgoingImage, error) {
 	in, _ := r.activeAndFailedDirs()
 	err := ErrNoEntry
@@ -290,8 +294,8 @@ func (r *ReplicatedLog) openOutgoingImage(dir string, image fsimage.Image) (*Out
 	return &OutgoingImage{Reader: io.NewSectionReader(file, 0, img.Size()), Closer: file, Position: pos, Size: img.Size()}, nil
 }
 
-// SaveFreshImage saves an image of the current state, for followers that need data this peer can no
-// longer read. It first quarantines each directory's newest image if that is corrupt.
+// SaveFreshImage saves a new fsimage to send to followers when the log entries or image that they
+// need are unreadable. It first quarantines each directory's newest image if that is corrupt.
 func (r *ReplicatedLog) SaveFreshImage(ctx context.Context) error {
 	in, _ := r.activeAndFailedDirs()
 	for _, d := range in {

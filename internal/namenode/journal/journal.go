@@ -18,10 +18,11 @@ var (
 type Journal struct {
 	store
 	committer committer
-	// toApply buffers one batch for the applier, so that syncing and applying overlap.
+	// toApply passes synced batches to the goroutine that applies them. It buffers one batch.
 	toApply  chan applyTask
-	inflight atomic.Int64 // tasks handed to the applier and not yet finished
-	// pendingDigest is set by the applier, for the committer to log with the next batch.
+	inflight atomic.Int64 // number of tasks sent on toApply that have not finished
+	// pendingDigest is a hash of the applied state, to be written to the edit log with the next
+	// batch.
 	pendingDigest atomic.Pointer[editlog.DigestMark]
 	// lastDigestTxID is the transaction of the last logged digest. The applying goroutine owns it.
 	lastDigestTxID dfs.TxID

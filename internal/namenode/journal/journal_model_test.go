@@ -146,8 +146,8 @@ func TestCheckpointIsTriggeredByTxnCountOrTime(t *testing.T) {
 	})
 }
 
-// An idle journal appends a sync marker, so that corruption of its last batch is not mistaken for a
-// torn tail.
+// An idle journal appends an empty batch to show that the previous one was synced. Corruption of
+// that previous batch is then not mistaken for a torn write.
 func TestIdleJournalWritesSyncMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newFormattedFS(t, "/a")

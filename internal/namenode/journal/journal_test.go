@@ -104,8 +104,8 @@ func (s *listMachineSnapshot) Sections() []dfs.Section {
 	}}}
 }
 
-// testOptions returns options without timers and with small chunks, so that the order of I/O is
-// deterministic.
+// testOptions returns journal options with timers disabled and little log preallocation, so that
+// the order of I/O is deterministic.
 func testOptions(fs vfs.FS, m Machine, dirs ...string) Options {
 	return Options{
 		FS: fs, Dirs: dirs, Machine: m, FillChunk: 512, DigestEvery: 3,
@@ -424,7 +424,7 @@ func TestUndecodableRecordStopsJournal(t *testing.T) {
 	require.True(t, dfs.Is(err, dfs.Corrupt))
 }
 
-// Open loads the state saved by the format, whatever state the new state machine started with.
+// Open replaces the state machine's contents with the initial state that formatting saved.
 func TestFormatSavesInitialState(t *testing.T) {
 	fs := vfs.NewMem()
 	first := newListMachine()

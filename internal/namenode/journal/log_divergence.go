@@ -35,8 +35,8 @@ func (s *dirScan) epochHistory() (starts []epochStart) {
 	return starts
 }
 
-// newWatermark returns the initial contents of the watermark file for a new epoch, whose log begins
-// after transaction last.
+// newWatermark returns the initial watermark (the record of how far the log reached) for a new
+// epoch, whose log begins after the given TxID.
 func (h *logHistory) newWatermark(last dfs.TxID, start epochStart) watermark {
 	w := watermark{durable: last, segment: start.first}
 	for _, s := range h.all {
@@ -53,9 +53,8 @@ func (h *logHistory) newWatermark(last dfs.TxID, start epochStart) watermark {
 	return w
 }
 
-// startupCountOfEpoch returns the high half of an epoch number, which counts the NameNode's
-// startups. The low half is random, so two runs that start from copies of one directory have the
-// same count but different epochs.
+// startupCountOfEpoch returns the high 32 bits of an epoch number, which count NameNode startups.
+// The low 32 bits are random.
 func startupCountOfEpoch(epoch uint64) uint64 { return epoch >> 32 }
 
 // lastAcknowledgedTxID returns the directory's last transaction that a client may have seen.
@@ -102,11 +101,11 @@ func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
 	if startupCountOfEpoch(la[0].epoch) <= startupCountOfEpoch(newB) && startupCountOfEpoch(lb[0].epoch) <= startupCountOfEpoch(newA) {
 		return min(la[0].first, lb[0].first) - 1
 	}
-	return noForkPoint // one directory lags too far for the epoch histories to overlap
+	return noForkPoint // one directory lags so far that the two record no epoch in common
 }
 
-// isLogPrefixOf reports whether directory b has every transaction that directory s is known to have
-// acknowledged. If so, s merely lags and can be refilled.
+// isLogPrefixOf reports whether name directory b has every transaction that s is known to have
+// acknowledged. If so, s has not diverged and can catch up by copying b's files.
 func isLogPrefixOf(s, b *dirScan) bool {
 	at := lastTxIDBeforeDivergence(s, b)
 	return at == noForkPoint || s.lastAcknowledgedTxID() <= at
@@ -155,7 +154,7 @@ func (s *dirScan) markStaleSegments(mostCurrent *dirScan) {
 	}
 }
 
-// checkDivergence returns an error if the directories have diverged.
+// checkDivergence returns an error if the name directories hold conflicting acknowledged edits.
 func (h *logHistory) checkDivergence() error {
 	if len(h.diverged) == 0 {
 		return nil
@@ -168,7 +167,8 @@ func (h *logHistory) checkDivergence() error {
 		h.lastCommonTxID(), strings.Join(parts, "; "))
 }
 
-// checkLogDirsConfigured fails if the directories that last held the log are not configured.
+// checkLogDirsConfigured returns an error if the NameNode last wrote its edit log to separate edits
+// directories that are no longer in the configuration.
 func (h *logHistory) checkLogDirsConfigured() error {
 	for _, s := range h.all {
 		if s.mark == nil || !s.mark.logElsewhere {
@@ -185,8 +185,8 @@ func (h *logHistory) checkLogDirsConfigured() error {
 	return nil
 }
 
-// checkLogExists returns an error if the directories hold only images. A NameNode that has run
-// always leaves a log and a watermark, so an unknown number of edits has been deleted.
+// checkLogExists returns an error if the name directories were used but now hold only fsimages. The
+// edit log must then have been deleted, with an unknown number of edits.
 func (h *logHistory) checkLogExists() error {
 	var newest dfs.TxID
 	for _, s := range h.all {

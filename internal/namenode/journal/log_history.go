@@ -29,18 +29,17 @@ type logHistory struct {
 	lastDurable dfs.TxID // last transaction proven durable, which recovery must reach
 }
 
-// newLogHistory finds the directory that has every transaction the others are known to have
-// acknowledged. If there is none, the result lists the diverged directories.
-//
-// Transactions that Raft has truncated do not count in the comparison.
+// newLogHistory merges the scans of all name directories into one view of the edit log, based on
+// the directory that has every acknowledged transaction. If no directory has them all, the result
+// lists the diverged ones. Transactions that Raft truncated are ignored.
 func newLogHistory(scans []*dirScan) *logHistory {
 	applyRaftTruncationsToScans(scans)
 	assumeEditsBehindCorruptHeaders(scans)
 	return newLogHistoryFromDir(mostCurrentDirs(scans), 0, scans)
 }
 
-// newLogHistoryFromDir combines the log of the directory candidates[chosen] with those that lag it.
-// The other candidates count as diverged.
+// newLogHistoryFromDir builds a view of the edit log from the name directory candidates[chosen] and
+// those whose logs are a prefix of its log. The other candidates count as diverged.
 func newLogHistoryFromDir(candidates []*dirScan, chosen int, all []*dirScan) *logHistory {
 	h := &logHistory{all: all}
 	if len(candidates) == 0 {
@@ -99,9 +98,9 @@ func (h *logHistory) newestEpoch() (epoch uint64) {
 	return epoch
 }
 
-// assumeEditsBehindCorruptHeaders assumes that an in-progress segment holds a transaction if its
-// header is corrupt in every copy. A crash cannot explain that corruption, because the header is
-// synced before the file gets its name. The segment may therefore hold acknowledged edits.
+// markBadHeaderSegmentsNonEmpty treats an in-progress segment as holding an acknowledged
+// transaction if its header is corrupt in every copy. Recovery then cannot skip it as empty. A
+// crash cannot tear a header, which is synced before the file gets its name.
 func assumeEditsBehindCorruptHeaders(scans []*dirScan) {
 	hasReadableCopy := make(map[dfs.TxID]bool)
 	for _, s := range scans {
@@ -218,7 +217,8 @@ func (h *logHistory) nextSegmentToReplay(tx dfs.TxID, minEpoch uint64) *segmentT
 	return l
 }
 
-// lastContiguousTxID returns the last TxID of the gapless log from tx, or tx-1 if tx is missing.
+// lastContiguousTxID returns how far the log continues from tx without a gap, or tx-1 if tx is
+// missing.
 func (h *logHistory) lastContiguousTxID(tx dfs.TxID) dfs.TxID {
 	for epoch := uint64(0); ; {
 		l := h.nextSegmentToReplay(tx, epoch)
@@ -244,7 +244,7 @@ func (h *logHistory) missingTransactionsError(from, to dfs.TxID) error {
 	return errors.Join(append([]error{err}, errs...)...)
 }
 
-// describeDurabilityProof describes the file that proves that transaction tx was durable.
+// describeEvidenceOfTxID says which file shows that tx was once on disk, for an error message.
 func (h *logHistory) describeDurabilityProof(tx dfs.TxID) string {
 	for _, s := range h.scans {
 		if s.mark != nil && s.newestEpoch() == h.epoch && s.mark.durable >= tx {
@@ -262,7 +262,8 @@ func (h *logHistory) describeDurabilityProof(tx dfs.TxID) string {
 	return "no file shows which one held them"
 }
 
-// describeMissingLogTail says where the last durable transaction should be, and what is there.
+// describeMissingLogTail returns error text that compares the log's recorded end with the segment
+// that was actually found in the name directory.
 func (s *dirScan) describeMissingLogTail() string {
 	m := s.mark
 	text := fmt.Sprintf("%s/%s records that transaction %d was durable", s.dir.cur, watermarkFile, m.durable)

@@ -20,8 +20,9 @@ import (
 // may lag the log, but it is never ahead: a watermark beyond the log's end would look like
 // corruption.
 
-// logWriter owns the log and the watermarks of all directories. A single goroutine calls its
-// methods; other goroutines submit control functions through store.queue.
+// logWriter writes the edit log to all name directories, along with the watermark files that record
+// how far it reached. One goroutine calls its methods; others queue functions for it on
+// store.queue.
 type logWriter struct {
 	s     *store
 	next  dfs.TxID // TxID of the next record; all earlier ones are durable
@@ -32,18 +33,19 @@ type logWriter struct {
 	mark      watermark
 	hardState *hardStateRecord // the Raft hard state in every directory, or nil
 
-	batchBuf          []*editlog.Batch // scratch list of the batches to append, to avoid allocation
-	hasSyncMarker     bool             // no edit was logged since the last sync marker (an empty batch)
-	syncMarker        editlog.Batch    // the empty batch that is appended as a sync marker
+	batchBuf []*editlog.Batch // scratch list of the batches to append, to avoid allocation
+	// The log ends with an empty batch that marks all edits as synced.
+	hasSyncMarker     bool
+	syncMarker        editlog.Batch // the empty batch that is appended as a sync marker
 	idleTimer         *time.Timer
 	lastWatermarkSync time.Time  // when the watermarks were last synced
 	lastFileCheck     time.Time  // when the open files were last checked to exist
 	activeBuf         []*nameDir // scratch list of the active log directories
 }
 
-// waitForWork blocks until there is work. After an idle period it appends a sync marker, an empty
-// batch which proves that the previous batch was durable. Without the marker, corruption of the
-// last batch would be indistinguishable from a torn tail.
+// waitForWork blocks until a proposal or function is queued. After an idle period it appends a sync
+// marker, an empty batch which proves that the previous batch was durable. Without the marker,
+// corruption of the last batch would look like a torn write.
 func (w *logWriter) waitForWork() {
 	needsMarker := !w.hasSyncMarker && w.s.opt.SyncMarkerDelay >= 0
 	switch {
@@ -129,8 +131,8 @@ func (w *logWriter) syncWatermarks() error {
 	return w.forEachLogDir(func(d *nameDir) error { return d.mark.sync() }, nil)
 }
 
-// raiseIDFloors durably raises the lower bounds for block IDs and generation stamps. They are kept
-// in the watermark, so no issued ID is reused even if the log's tail is lost.
+// raiseIDFloors durably raises the lower bounds for new block IDs and generation stamps. They are
+// stored outside the edit log, so no ID is reused even if the log's tail is lost.
 func (w *logWriter) raiseIDFloors(f Floors) error {
 	if err := w.s.fatalError(); err != nil {
 		return err
@@ -153,8 +155,8 @@ func (w *logWriter) raiseIDFloors(f Floors) error {
 	return nil
 }
 
-// forEachLogDir runs a function on every active log directory in parallel and drops those that
-// fail. If before is not nil, it is called once beforehand, with the first of those directories.
+// forEachLogDir calls do(d) in parallel for every active edit log directory d, and takes those that
+// fail out of service. The optional second callback runs once beforehand, on the first directory.
 func (w *logWriter) forEachLogDir(do func(*nameDir) error, before func(*nameDir)) error {
 	in := w.activeBuf[:0]
 	for _, d := range w.s.dirs {
@@ -263,9 +265,9 @@ func (w *logWriter) reactivateFailedDir(d *nameDir) error {
 	return w.activateDir(d)
 }
 
-// activateDir puts a directory in service and starts its log segment. A directory that holds only
-// images records instead that the log is in other directories, so that a startup without those
-// directories is refused.
+// activateDir puts a name directory in service and starts a log segment in it. In an image-only
+// directory it instead records that the log is stored elsewhere, so that a startup without the log
+// fails.
 func (w *logWriter) activateDir(d *nameDir) error {
 	if d.role.holdsLog() {
 		return w.startSegment(d)

@@ -38,7 +38,7 @@ type nameDir struct {
 	lock io.Closer
 	warn string           // warning about the name directory's file permissions, if any
 	log  *editlog.Writer  // edit log writer; nil while the directory is failed
-	mark *watermarkWriter // watermark writer; open whenever the edit log writer is
+	mark *watermarkWriter // records how far the log has reached; open whenever log is
 	err  error            // why the directory failed; it is not written until restored
 	role dirRole
 	// imageOnlyActive is set while a directory that holds only fsimages, and no log, is in service.

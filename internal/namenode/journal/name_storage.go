@@ -37,11 +37,11 @@ type store struct {
 	fatal       fatalState
 }
 
-// raftState is what a store knows about the Raft group that replicates its log.
+// raftState holds the fields of a store that are used when Raft replicates the log.
 type raftState struct {
 	enabled   bool            // whether the log is replicated by Raft
 	recovered raftRecovery    // the Raft log state found by startup recovery
-	committed func() dfs.TxID // last committed and applied transaction; nil without Raft
+	committed func() dfs.TxID // returns the last committed and applied TxID; nil without Raft
 }
 
 type checkpointerState struct {
@@ -143,7 +143,8 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	return nil
 }
 
-// checkActiveDirs records each directory's status. It fails if no image or no log directory works.
+// checkActiveDirs records each name directory's status in the stats. It returns an error unless at
+// least one working directory holds fsimages and at least one holds the edit log.
 func (s *store) checkActiveDirs() error {
 	images, logs := 0, 0
 	for _, d := range s.dirs {
@@ -168,8 +169,8 @@ func (s *store) checkActiveDirs() error {
 	return nil
 }
 
-// reportDirsWithoutWatermarkFile logs the directories of an older version that have no watermark
-// yet.
+// reportDirsWithoutWatermarkFile logs a message for each name directory written by an older
+// release, which did not record how far the edit log reached.
 func (s *store) reportDirsWithoutWatermarkFile(scans []*dirScan) {
 	for _, found := range scans {
 		if found.isFromVersionWithoutWatermarkFile() {
@@ -194,8 +195,8 @@ func (s *store) adoptRecoveredRaftState(r *recovery) error {
 	return nil
 }
 
-// activateAllDirs puts the working name directories in service. Log directories go first, because
-// image-only directories record that this epoch's log exists.
+// activateAllDirs puts the working name directories in service. It starts with those that hold the
+// edit log, because the image-only ones record that the new log already exists.
 func (s *store) activateAllDirs() {
 	for _, log := range []bool{true, false} {
 		for _, d := range s.dirs {
@@ -293,10 +294,12 @@ func (s *store) Roll(ctx context.Context) (dfs.TxID, error) {
 	}
 }
 
-// Epoch returns the epoch of this run, which is greater than any found in the directories.
+// Epoch returns the number that identifies this opening of the journal. It is greater than any
+// epoch that the name directories recorded before.
 func (s *store) Epoch() uint64 { return s.log.epoch }
 
-// Floors returns the durable lower bounds for block IDs and generation stamps at the next start.
+// Floors returns the highest block ID and generation stamp that may have been issued. After a
+// restart, new ones must be higher.
 func (s *store) Floors() Floors { return s.durable.idFloors() }
 
 // SetFloors durably raises the lower bounds for block IDs and generation stamps. The bounds are

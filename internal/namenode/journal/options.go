@@ -55,8 +55,10 @@ type Options struct {
 	// SpaceReclaimer, if not nil, deletes expendable files when a directory's disk fills up.
 	SpaceReclaimer *SpaceReclaimer
 
-	Logger  *slog.Logger // nil disables logging
-	OnFatal func(error)  // called once on a fatal error, in a goroutine that Close does not wait for
+	Logger *slog.Logger // nil disables logging
+	// OnFatal is called once if the journal fails permanently. Close does not wait for it to
+	// return.
+	OnFatal func(error)
 }
 
 // Defaults for zero fields of Options.

@@ -42,9 +42,9 @@ func (p *proposal) returnToPool() {
 	q.pool.Put(p)
 }
 
-// proposalQueue holds proposals and control functions for the committer. Callers never wait for a
-// sync to enqueue, only for space, so that a hung disk cannot exhaust memory. The committer is
-// woken only when the queue becomes non-empty or reaches wakeThreshold.
+// proposalQueue holds the records to log, and the functions to run, for the goroutine that writes
+// the edit log. It is bounded, so a hung disk blocks proposers instead of exhausting memory. The
+// goroutine is woken only when the queue becomes non-empty or reaches wakeThreshold.
 type proposalQueue struct {
 	wake chan struct{} // capacity 1; signals that there is work
 	// pool holds proposals for reuse. It is not global, because a proposal's channel must not be
@@ -56,7 +56,7 @@ type proposalQueue struct {
 	waiting       []*proposal // queued proposals, in log order
 	bytes         int         // total size of the waiting records
 	wakeThreshold int         // queue length at which the committer is woken
-	controls      []func()    // control functions to run after the proposals queued before them
+	controls      []func()    // functions for the log writer to run after the queued proposals
 	closed        error       // error returned for new proposals once the queue is closed
 }
 
@@ -178,8 +178,8 @@ func (q *proposalQueue) wakeCommitter() {
 	}
 }
 
-// takeBatch moves up to limit proposals into buf. It returns the queued control functions only once
-// no proposal is left, so that a requested checkpoint includes all earlier proposals.
+// takeBatch moves up to limit proposals into buf. If no proposal remains, it also returns the
+// functions queued by runOnCommitter. A checkpoint request thus runs after all earlier proposals.
 func (q *proposalQueue) takeBatch(buf []*proposal, limit int) (props []*proposal, controls []func(), closed error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -212,8 +212,9 @@ func (q *proposalQueue) size() int {
 	return len(q.waiting)
 }
 
-// waitForProposals blocks until n proposals are queued, a control function arrives or timeout has passed.
-// It returns the queue length before and after the wait, and does not wait on an empty queue.
+// waitForProposals blocks until n proposals are queued, runOnCommitter is called or timeout passes.
+// It returns immediately if the queue is empty. The results are the queue's length before and
+// after.
 func (q *proposalQueue) waitForProposals(n int, timeout time.Duration, timer *time.Timer) (lenBefore, lenAfter int) {
 	timer.Reset(timeout)
 	defer timer.Stop()

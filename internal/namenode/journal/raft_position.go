@@ -35,7 +35,8 @@ func (p *RaftPosition) encode() []byte {
 	return append(b, p.Members...)
 }
 
-// Decode parses GroupSection into p. It does not set TxID, which comes from the image.
+// Decode parses an fsimage's Raft position section into p. The caller sets p.TxID to the image's
+// TxID.
 func (p *RaftPosition) Decode(b []byte) error {
 	if len(b) == 0 || b[0] != positionVersion {
 		return dfs.Errorf(dfs.Corrupt, "journal: section %s has an unknown version", GroupSection)
@@ -54,7 +55,8 @@ func (p *RaftPosition) Decode(b []byte) error {
 	return nil
 }
 
-// readImageRaftPosition returns an image's Raft position. Without Raft, only TxID is set.
+// readImageRaftPosition returns the Raft log position at which an fsimage was saved. For a
+// standalone NameNode's image, only TxID is set.
 func readImageRaftPosition(img *fsimage.Reader) (p RaftPosition, err error) {
 	err = img.Chunks(GroupSection, p.Decode)
 	p.TxID = img.Info().TxID

@@ -21,12 +21,13 @@ type ProposedBatch struct {
 	props []*proposal
 }
 
-// Propose is Journal.Propose for the Raft leader. On success the record is durable on a majority.
+// Propose replicates rec through Raft and returns the result of applying it. Only the leader may
+// call it. On success the record is durable on a majority. See Journal.Propose.
 func (r *ReplicatedLog) Propose(ctx context.Context, rec []byte) (result any, txid dfs.TxID, err error) {
 	return r.proposals.propose(ctx, rec)
 }
 
-// Post is Journal.Post for the Raft leader.
+// Post is like Propose but does not wait for the outcome. rec must never be modified again.
 func (r *ReplicatedLog) Post(rec []byte) error { return r.proposals.proposeAsync(rec) }
 
 // Stats returns a snapshot of the log's counters. Waiting is the number of proposals that the
@@ -78,7 +79,7 @@ func (r *ReplicatedLog) encodeBatch(props []*proposal) *ProposedBatch {
 	return &ProposedBatch{Data: b.AppendContents(make([]byte, 0, size)), props: props}
 }
 
-// Complete wakes the proposers with the outcome that Apply returned for the batch's entry.
+// Complete delivers the result of ReplicatedLog.Apply for this batch to the waiting proposers.
 func (p *ProposedBatch) Complete(outcome any) {
 	a, ok := outcome.(*appliedEntry)
 	if !ok || len(a.results) != len(p.props) {

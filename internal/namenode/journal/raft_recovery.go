@@ -15,7 +15,7 @@ import (
 //	applied               ^ committed according to the watermark
 //	tail                    81, 82: kept in memory, not applied
 type raftRecovery struct {
-	isPeer bool // opened by a Raft peer, so the log's tail may be uncommitted
+	isPeer bool // whether this NameNode is a Raft peer, whose log may end in uncommitted entries
 	// applied is the last transaction known to be committed. Later ones may still be truncated.
 	applied dfs.TxID
 	pos     RaftPosition // position of the last applied entry
@@ -48,8 +48,8 @@ func (rr *raftRecovery) loadCommittedTxID(h *logHistory) {
 	}
 }
 
-// replayRaftEntry handles a Raft entry during replay. If skip is true, the caller must not apply
-// it.
+// replayRaftEntry records a Raft entry read during startup replay. skip is true if the caller must
+// not apply it: the entry is already applied, may be uncommitted, or holds no edits.
 func (r *recovery) replayRaftEntry(recs *editlog.Records) (skip bool, err error) {
 	g, last := &r.raft, recs.Last()
 	g.hasRaftEntries = true
@@ -94,8 +94,8 @@ func (rr *raftRecovery) rejectBatchAfterUncommittedEntries(recs *editlog.Records
 	return nil
 }
 
-// committedTxID returns the last transaction known to be committed, for the watermark, or 0 if Raft
-// was never used. For a NameNode that is now standalone, the whole log counts as committed.
+// committedTxID returns the last transaction known to be committed by Raft, or 0 if Raft was never
+// used. For a NameNode that is now standalone, the whole log counts as committed.
 func (rr *raftRecovery) committedTxID(r *recovery) dfs.TxID {
 	if !rr.isPeer && rr.hasRaftEntries {
 		return r.last
@@ -103,8 +103,9 @@ func (rr *raftRecovery) committedTxID(r *recovery) dfs.TxID {
 	return rr.applied
 }
 
-// recordLogSupersededByImage durably marks the old log as invalid, before any segment is removed.
-// Otherwise a crash would leave an image whose log appears to be lost.
+// recordLogSupersededByImage durably records that the leader's fsimage has replaced the old edit
+// log. It must run before the old segments are removed, or after a crash they would appear to be
+// lost.
 func (r *recovery) recordLogSupersededByImage() {
 	mark := r.hist.newWatermark(r.last, epochStart{epoch: NextEpoch(r.hist.newestEpoch()), first: r.last + 1, truncation: true})
 	for _, s := range r.hist.scans {

@@ -188,8 +188,9 @@ func (r *recovery) findReplayedSegment(c *segmentCopy) *replayedSegment {
 	return nil
 }
 
-// copyMissingImageAndSegments gives a directory the loaded image and the log after it. VERSION is
-// written last, so a blank directory counts as formatted only when it is complete.
+// copyMissingImageAndSegments copies the loaded fsimage and the later log segments to a name
+// directory that lacks them. It writes VERSION last, so a partly filled directory stays
+// unformatted.
 func (r *recovery) copyMissingImageAndSegments(s *dirScan, report func(dir, what string)) error {
 	dir := s.dir
 	if dir.role.holdsImages() {

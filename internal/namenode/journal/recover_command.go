@@ -27,8 +27,8 @@ type Repairer struct {
 	Names, Edits []string
 }
 
-// RunRecoveryTool prints a diagnosis of the name directories. If the NameNode cannot start, it
-// applies the repair named by choice, or prompts for one. An unknown choice is IllegalArgument.
+// RunRecoveryTool prints a diagnosis of the name directories. If they need repair, it applies the
+// repair whose ID is choice, or prompts for one. An unknown ID yields a dfs.IllegalArgument error.
 func RunRecoveryTool(d Repairer, choice string, in io.Reader, out io.Writer) error {
 	report, err := Inspect(d.FS, d.Names, d.Edits...)
 	if err != nil {

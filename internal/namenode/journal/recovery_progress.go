@@ -9,7 +9,7 @@ import (
 // Progress reports how far Open is in loading an image or replaying the log.
 type Progress struct {
 	Image string // the image being loaded; empty during log replay
-	// Done and Total are bytes of the image, or transactions of the log.
+	// Done and Total count bytes while an fsimage is loaded, and transactions during log replay.
 	Done, Total int64
 }
 

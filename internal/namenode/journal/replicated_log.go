@@ -59,9 +59,9 @@ type ReplicatedLog struct {
 	digests       digestChecker
 }
 
-// OpenReplicatedLog is Open for a Raft peer. It recovers the state up to the last entry known to be
-// committed, which may lag the log. It can also open a standalone NameNode's directories; call
-// Bootstrap afterwards to make that NameNode the first peer.
+// OpenReplicatedLog opens a Raft peer's journal and replays it up to the last entry known to be
+// committed. It can also open a standalone NameNode's directories; call Bootstrap afterwards to
+// start a Raft group from them.
 func OpenReplicatedLog(ctx context.Context, opt Options) (*ReplicatedLog, error) {
 	if err := opt.Validate(); err != nil {
 		return nil, err
@@ -167,11 +167,10 @@ func (r *ReplicatedLog) syncInFlightEntries() {
 	}
 }
 
-// WaitDurable blocks until the entry at index, which Entry has returned, is synced.
+// WaitDurable blocks until the already appended Raft entry at index is synced to the local disk.
 func (r *ReplicatedLog) WaitDurable(index uint64) { r.entries.waitDurable(index) }
 
-// PendingWriteDuration returns how long the disk has been writing the oldest entry from
-// AppendAsync.
+// PendingWriteDuration returns how long the oldest unsynced Raft entry has waited for the disk.
 func (r *ReplicatedLog) PendingWriteDuration() time.Duration { return r.entries.pendingWriteDuration() }
 
 // encodeEntries assigns TxIDs to entries and checks that they are contiguous and decodable.
@@ -213,7 +212,7 @@ func (r *ReplicatedLog) append(entries []Entry, batches []*editlog.Batch) error 
 	return nil
 }
 
-// toBatch encodes e as a log batch that starts at transaction first.
+// toBatch encodes e as an edit log batch that starts at the given TxID.
 func (e *Entry) toBatch(first dfs.TxID) (*editlog.Batch, error) {
 	b := new(editlog.Batch)
 	b.Reset(first)
@@ -333,7 +332,8 @@ func (r *ReplicatedLog) applyEntryRecords(e *Entry, pos *RaftPosition, outcome *
 	return errors.Join(broken, r.digests.verifyAndRecordDigest(r, &recs))
 }
 
-// captureAppliedState takes a checkpoint view of the applied state, which may lag the Raft log.
+// captureAppliedState snapshots the state machine for a checkpoint and sends the snapshot on the
+// channel. Raft entries that are not yet applied are not included.
 func (r *ReplicatedLog) captureAppliedState(outcome chan<- checkpointView) {
 	r.opt.Lock.Lock()
 	defer r.opt.Lock.Unlock()

@@ -52,7 +52,8 @@ func bootstrapReplicatedLog(t testing.TB, fs vfs.FS, m Machine, dirs ...string) 
 	return r, r.AppliedPosition().Index
 }
 
-// A peer applies committed entries, keeps the rest, and recovers both after a restart.
+// A Raft peer applies only committed entries. A restart recovers both the applied state and the
+// uncommitted entries.
 func TestReplicatedLogAppendsAppliesAndRecovers(t *testing.T) {
 	fs := newFormattedFS(t, "/a", "/b")
 	m := newListMachine()
@@ -128,8 +129,8 @@ func TestConvertStandaloneToRaftAndBack(t *testing.T) {
 // raftLogOracle tracks the two states that a peer's log is allowed to have after a crash: before
 // the interrupted call, and after it.
 type raftLogOracle struct {
-	baseIndex   uint64  // index of the bootstrap image
-	log         []Entry // expected Raft entries after the bootstrap image
+	baseIndex   uint64  // Raft index of the fsimage that started the Raft group
+	log         []Entry // expected Raft entries after baseIndex
 	next        []Entry // expected Raft entries if the call in progress succeeds
 	allowPrefix bool    // the call in progress is not atomic, so a crash can leave part of it
 	applied     int     // number of Raft entries known to be applied
@@ -182,8 +183,8 @@ func entriesEqual(a, b []Entry) bool {
 	return slices.EqualFunc(a, b, func(a, b Entry) bool { return a.Entry == b.Entry && string(a.Data) == string(b.Data) })
 }
 
-// verifyRecovery opens the directories, checks the log, the state and the vote, and then writes
-// more.
+// verifyRecovery reopens the Raft log after a crash and checks its entries, applied state and hard
+// state against o. It then checks that the log is still writable.
 func (o *raftLogOracle) verifyRecovery(fs vfs.FS, dirs ...string) error {
 	m := newListMachine()
 	r, err := OpenReplicatedLog(background, testOptions(fs, m, dirs...))
@@ -235,7 +236,8 @@ func (o *raftLogOracle) verifyRecovery(fs vfs.FS, dirs ...string) error {
 	return r.Close()
 }
 
-// newRaftCrashScenario returns a crash scenario that runs work on a bootstrapped peer.
+// newRaftCrashScenario returns a factory for a crash test that starts a Raft log in dirs and calls
+// work.
 func newRaftCrashScenario(dirs []string, work func(o *raftLogOracle, r *ReplicatedLog) error) func() crashtest.Scenario {
 	return func() crashtest.Scenario {
 		o := &raftLogOracle{phase: "start"}
@@ -412,7 +414,8 @@ func TestInstallImageIsAtomicAcrossCrash(t *testing.T) {
 	}
 }
 
-// An incoming image must be intact, match the announced entry, and be newer than the applied state.
+// Install rejects an fsimage that is corrupt, has a different Raft index or term than the leader
+// announced, or is not newer than the applied state.
 func TestInstallRejectsBadImages(t *testing.T) {
 	image, pos, _ := buildImageToInstall(t, 3)
 	fs := newFormattedFS(t, "/a")

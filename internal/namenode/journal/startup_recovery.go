@@ -34,7 +34,7 @@ type recovery struct {
 	cluster dfs.ClusterInfo
 	hist    *logHistory
 	dryRun  bool // only read and verify; leave the state machine untouched
-	// progress, if not nil, is called from several goroutines.
+	// progress, if not nil, receives progress updates, possibly from several goroutines.
 	progress func(Progress)
 
 	image            imageCopy          // the image that was loaded
@@ -142,8 +142,8 @@ func (r *recovery) loadImageCopy(c imageCopy) error {
 	return r.raft.loadPositionFromImage(img)
 }
 
-// replayLog applies the log after transaction start. The operations' own errors are ignored: they
-// are deterministic and were already returned to their callers.
+// replayLog applies the edit log after the given TxID. It ignores failures of individual
+// operations, such as "file exists", which failed in the same way when they were first applied.
 func (r *recovery) replayLog(start dfs.TxID) error {
 	r.last = start
 	r.raft.loadCommittedTxID(r.hist)
@@ -198,7 +198,8 @@ func (r *recovery) replaySegment(l *segmentToReplay) error {
 	return r.hist.missingTransactionsError(max(from, r.last)+1, l.last)
 }
 
-// fatalReplayError wraps an error that trying another copy cannot fix.
+// fatalReplayError wraps a replay error that another directory's copy of the segment would not
+// avoid.
 type fatalReplayError struct{ err error }
 
 func (e *fatalReplayError) Error() string { return e.err.Error() }

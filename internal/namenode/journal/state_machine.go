@@ -35,7 +35,7 @@ type Snapshot interface {
 	Sections() []dfs.Section
 	// Digest returns the machine's digest at the time of the snapshot.
 	Digest() dfs.Digest
-	// Release ends copy-on-write. It is called exactly once, after the last use, from any goroutine
-	// and without Options.Lock held.
+	// Release frees the snapshot, so that later changes need no copy-on-write. It is called exactly
+	// once, after the last use, from any goroutine and without Options.Lock held.
 	Release()
 }

@@ -24,7 +24,8 @@ import (
 // From then on, transactions of older epochs from 231 on are void in every directory, including one
 // whose files are not truncated yet and one that had failed at the time.
 
-// applyRaftTruncationsToScans makes every directory's scan ignore the transactions Raft truncated.
+// applyRaftTruncationsToScans removes from each name directory's scan result the transactions that
+// Raft has truncated. Their files may still be on disk.
 func applyRaftTruncationsToScans(scans []*dirScan) {
 	for _, witness := range scans {
 		if witness.mark == nil {
@@ -41,8 +42,8 @@ func applyRaftTruncationsToScans(scans []*dirScan) {
 	}
 }
 
-// invalidateTruncatedTxns makes the directory's scan ignore the transactions that a Raft truncation
-// removed: those after last that were written in one of the older epochs.
+// invalidateTruncatedTxns makes recovery ignore the directory's transactions that Raft truncated:
+// those with a TxID > last that were written in one of olderEpochs.
 func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxID) {
 	isOlder := func(epoch uint64) bool {
 		return slices.ContainsFunc(olderEpochs, func(e epochStart) bool { return e.epoch == epoch })
@@ -57,8 +58,8 @@ func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxI
 	}
 }
 
-// invalidateTxnsAfter makes recovery ignore this segment copy's transactions after last. If last is
-// 230, segment 201-260 keeps 201-230, and segment 231-260 is entirely void.
+// invalidateTxnsAfter makes recovery ignore this segment copy's transactions with a TxID > last.
+// For example, with last = 230, segment 201-260 keeps 201-230 and segment 231-260 keeps nothing.
 func (c *segmentCopy) invalidateTxnsAfter(last dfs.TxID) {
 	switch {
 	case c.First > last:
@@ -79,8 +80,8 @@ func (c *segmentCopy) invalidateTxnsAfter(last dfs.TxID) {
 	}
 }
 
-// truncateAfter removes all transactions after last from the log. A crash at any point leaves
-// either the old log or one that recovery truncates.
+// truncateAfter removes the transactions with a TxID > last from the log. After a crash, either the
+// old log is intact or recovery finishes the truncation.
 func (w *logWriter) truncateAfter(last dfs.TxID) error {
 	if err := w.s.fatalError(); err != nil {
 		return err
@@ -125,9 +126,8 @@ func (w *logWriter) recordTruncation(last dfs.TxID) error {
 	}, nil)
 }
 
-// truncateSegments makes a directory's log end with transaction last. A segment that spans last is
-// replaced by its prefix. A segment entirely after last is quarantined as stale, so that it can
-// still be inspected, unless it is empty.
+// truncateSegments makes the edit log in dir end at the given TxID. A segment that spans that TxID
+// is shortened. Later segments are quarantined for inspection, unless they are empty.
 func truncateSegments(fs vfs.FS, dir string, last dfs.TxID, inProgressIsEmpty bool) error {
 	segs, err := editlog.ListSegments(fs, dir)
 	if err != nil {
@@ -150,7 +150,7 @@ func truncateSegments(fs vfs.FS, dir string, last dfs.TxID, inProgressIsEmpty bo
 	return nil
 }
 
-// shortenSegment replaces a segment with its prefix up to transaction last.
+// shortenSegment replaces a log segment with a copy that ends at the given TxID.
 func shortenSegment(fs vfs.FS, dir string, seg editlog.Segment, last dfs.TxID) error {
 	if err := editlog.CopySegmentPrefix(fs, dir, seg, last); err != nil {
 		return err

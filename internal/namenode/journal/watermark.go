@@ -38,8 +38,8 @@ const (
 	watermarkFile    = "watermark"
 	watermarkVersion = 2 // the newest supported format version of the watermark file
 	truncationBit    = 1 << 63
-	// slotSize is the distance between the watermark file's two copies. It keeps them in separate
-	// pages and sectors.
+	// watermarkSlotSize is the distance in bytes between the two copies of the record within a
+	// watermark file. It keeps them in separate pages and sectors.
 	slotSize         = 4096
 	watermarkSize    = 2 * slotSize
 	startsOffset     = 80
@@ -81,7 +81,7 @@ type watermark struct {
 	end          int64    // offset after the in-progress segment's last durable batch
 	floors       Floors
 	starts       []epochStart
-	logElsewhere bool // the newest epoch wrote its edit log to other directories
+	logElsewhere bool // this directory holds only fsimages; the edit log is in others
 	// applied is a lower bound for the last transaction that Raft committed and this peer applied.
 	// It is 0 for a standalone NameNode.
 	applied dfs.TxID
@@ -103,13 +103,14 @@ func (w *watermark) lastEpoch() uint64 {
 	return 0
 }
 
-// clusterFingerprint returns the value that ties a watermark to its cluster.
+// clusterFingerprint returns a hash of a cluster's identity, used to detect another cluster's
+// watermark file.
 func clusterFingerprint(c dfs.ClusterInfo) uint64 {
 	sum := crc32.Checksum(fmt.Appendf(nil, "%s\n%s\n%d", c.ClusterID, c.PoolID, c.CTime), dfs.Castagnoli)
 	return uint64(sum)<<32 | uint64(c.NamespaceID)
 }
 
-// appendEncodedSlot appends the watermark to b in the file's slot format, without padding.
+// appendEncodedSlot appends the on-disk encoding of w, without padding, to b.
 func (w *watermark) appendEncodedSlot(b []byte, seq, fingerprint uint64) []byte {
 	le := binary.LittleEndian
 	starts := w.starts[max(0, len(w.starts)-maxStarts):]
@@ -148,7 +149,8 @@ func (w *watermark) appendEncodedSlot(b []byte, seq, fingerprint uint64) []byte 
 	return le.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
 }
 
-// decodeWatermarkSlot decodes one watermark copy. A newer format yields dfs.IncorrectVersion.
+// decodeWatermarkSlot decodes one of the two records in a watermark file. It returns a
+// dfs.IncorrectVersion error if the format is too new.
 func decodeWatermarkSlot(b []byte, wantFingerprint uint64) (w watermark, seq uint64, err error) {
 	le := binary.LittleEndian
 	if len(b) < startsOffset+4 || [8]byte(b[:8]) != watermarkMagic {
@@ -190,7 +192,7 @@ func decodeWatermarkSlot(b []byte, wantFingerprint uint64) (w watermark, seq uin
 	return w, le.Uint64(b[16:]), nil
 }
 
-// decodeWatermarkFile returns the newest valid one of the file's two watermark copies.
+// decodeWatermarkFile decodes both records in a watermark file and returns the newest valid one.
 func decodeWatermarkFile(b []byte, wantFingerprint uint64) (*watermark, error) {
 	if len(b) != watermarkSize {
 		return nil, dfs.Errorf(dfs.Corrupt, "it has %d bytes, not %d", len(b), watermarkSize)
@@ -283,7 +285,8 @@ func (ww *watermarkWriter) write(w *watermark) error {
 	return nil
 }
 
-// sync makes the last watermark durable; later writes go to the file's other copy.
+// sync makes the last write durable. Later writes go to the other of the file's two slots, so that
+// a torn write cannot destroy the synced record.
 func (ww *watermarkWriter) sync() error {
 	if !ww.dirty {
 		return nil

@@ -169,8 +169,8 @@ func TestStartupDetectsLogCutAtBatchBoundary(t *testing.T) {
 	require.NoError(t, j.Close())
 }
 
-// A truncated log is detected even if a power failure lost the unsynced watermark, because the
-// segment file is shorter than its batches imply.
+// Startup detects a shortened log even if a power failure lost the record of how far the log
+// reached. The segment file is then smaller than its preallocated size.
 func TestStartupDetectsLogCutAfterPowerFailure(t *testing.T) {
 	const name = "/a/current/edits_inprogress_0000000000000000001"
 	mem := newFormattedFS(t, "/a")
@@ -197,7 +197,7 @@ func TestStartupDetectsLogCutAfterPowerFailure(t *testing.T) {
 	require.NoError(t, j.Close())
 }
 
-// A directory from an older version has no watermark. It is accepted as is and gets one.
+// Startup accepts a name directory from an older release, and creates its missing watermark file.
 func TestDirectoryWithoutAWatermarkGetsOne(t *testing.T) {
 	mem, want := newDiskWithCheckpoints(t, "/a")
 	require.NoError(t, mem.Remove("/a/current/watermark"))
@@ -312,8 +312,8 @@ func TestWatermarkIsSyncedWhenBusyOrIdle(t *testing.T) {
 	})
 }
 
-// Startup without a log and a watermark is refused, and Recover continues from the image. A freshly
-// formatted directory starts normally.
+// Startup fails if a used name directory has only its fsimages left, and Recover can then continue
+// from the image. A freshly formatted directory, which has no log either, starts normally.
 func TestStartupFailsWithImagesButNoLog(t *testing.T) {
 	fs := newFormattedFS(t, "/a")
 	opt := testOptions(fs, newListMachine(), "/a")

@@ -23,7 +23,7 @@ type Recovery struct {
 	GenStamp      dfs.GenStamp
 	StartTime     time.Time
 	TruncateBytes int64 // bytes that a truncate removes
-	// Source is the block whose prefix is copied in a copy-on-truncate, or 0.
+	// Source is the original block if a truncate copies it to preserve a snapshot, and otherwise 0.
 	Source dfs.BlockID
 	// backoff is the delay before the NameNode automatically retries this recovery. It doubles each
 	// time, because every attempt writes to the edit log and the failure may persist.
@@ -32,10 +32,10 @@ type Recovery struct {
 	commits int
 }
 
-// maxRecoveryBackoff caps Recovery.backoff.
+// maxRecoveryBackoff is the longest delay between automatic retries of a block recovery.
 const maxRecoveryBackoff = time.Hour
 
-// Reset forgets all recoveries, so that those still needed are scheduled again.
+// Reset forgets all scheduled block recoveries, so that those still needed are scheduled again.
 func (r *BlockRecoveries) Reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -148,9 +148,9 @@ func (r *BlockRecoveries) FileRecoveryStatus(file dfs.InodeID) (truncateBytes in
 	return truncateBytes, recovering
 }
 
-// CopyOnTruncateTarget returns the ID of the new block into which a truncate is copying the start
-// of the block source, or source if there is no such copy. Hadoop DataNodes report the finished
-// copy under the source's ID, so the NameNode has to translate it.
+// CopyOnTruncateTarget returns the ID of the new block that a pending truncate is copying from the
+// given block, or the given ID if there is no such copy. Hadoop DataNodes report the finished copy
+// under the original block's ID, so the NameNode has to translate it.
 func (r *BlockRecoveries) CopyOnTruncateTarget(source dfs.BlockID) dfs.BlockID {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -16,8 +16,9 @@ import (
 // A slow writer may not return for hours, and the block manager repairs only complete blocks. A
 // block that stays committed for too long is therefore completed by an edit of its own.
 
-// committedWait is how long a block may stay committed before the NameNode logs an edit just to
-// complete it. Lease recovery waits equally long for DataNodes to report a committed block.
+// committedBlockTimeout is how long a block may stay COMMITTED before the NameNode writes an edit
+// just to make it COMPLETE. Lease recovery waits equally long for the block's replicas to be
+// reported.
 const committedWait = 10 * time.Second
 
 // CommittedBlocks tracks committed blocks that may not be complete. It is safe for concurrent use.
@@ -57,7 +58,7 @@ func (c *CommittedBlocks) Remove(id dfs.BlockID) {
 	delete(c.blocks, id)
 }
 
-// List returns the recorded blocks in order of id.
+// List returns the IDs of the tracked committed blocks in ascending order.
 func (c *CommittedBlocks) List() []dfs.BlockID {
 	c.mu.Lock()
 	defer c.mu.Unlock()

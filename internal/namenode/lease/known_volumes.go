@@ -63,9 +63,9 @@ func (v *KnownVolumes) HaveAllReturned() bool {
 	return len(v.awaited) == 0
 }
 
-// Add adds a volume to the list by its storage ID. The list may hold a placeholder for volumes that
-// were in use before it was created. If noOpenFiles is set, those cannot hold a block under
-// construction, so Add drops the placeholder.
+// Add records the storage ID of a DataNode volume. If noOpenFiles is set, no unlisted volume can
+// hold a block under construction, so Add also marks the list as complete by removing
+// unknownVolumes.
 func (v *KnownVolumes) Add(storageID string, noOpenFiles bool) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -92,8 +92,8 @@ func (v *KnownVolumes) IsSubsetOf(storageIDs map[string]bool) bool {
 	return true
 }
 
-// RemoveUnreported removes the volumes that have not been reported. The callback that lists the
-// reported volumes runs under the lock, so that a concurrent Add is not undone.
+// RemoveUnreported keeps only the DataNode volumes whose storage IDs the callback returns. The
+// callback runs under v's lock, so that a concurrent Add is not undone.
 func (v *KnownVolumes) RemoveUnreported(reported func() map[string]bool) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()

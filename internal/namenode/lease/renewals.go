@@ -36,8 +36,8 @@ func (r *RenewalTracker) Reset(now time.Time) {
 	clear(r.lastRenewal)
 }
 
-// TrackHolderFromBeforeReset tracks a holder whose files were open before the last Reset. Its lease
-// counts as renewed at that time, unless it was renewed since.
+// TrackExistingHolder starts tracking a client whose lease predates the last Reset, as after a
+// NameNode restart. Unless it has been renewed since, the lease counts as renewed at the Reset.
 func (r *RenewalTracker) TrackHolderFromBeforeReset(holder string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +99,8 @@ func (r *RenewalTracker) holdersNotRenewedWithin(now time.Time, limit time.Durat
 	return out
 }
 
-// RemoveIdleHolder drops a holder that has no open files, unless it renewed within the soft limit.
+// RemoveIdleHolder stops tracking a lease holder, which must have no open files. It does nothing if
+// the lease was renewed within the soft limit.
 func (r *RenewalTracker) RemoveIdleHolder(holder string, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -48,8 +48,8 @@ func (w *ReplicaWaiters) Unsubscribe(ch chan struct{}, blocks []dfs.Block) {
 	}
 }
 
-// NotifyFinalized wakes the waiters of a block. It is the block manager's OnFinalized callback, so
-// it neither blocks nor calls back.
+// NotifyFinalized wakes the goroutines that wait for a finalized replica of the block. It runs
+// under the block manager's lock, so it must not block or call the block manager.
 func (w *ReplicaWaiters) NotifyFinalized(id dfs.BlockID) {
 	if w.count.Load() == 0 {
 		return

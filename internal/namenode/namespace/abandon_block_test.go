@@ -39,8 +39,8 @@ func TestCloseAcceptsAbandonedLastBlock(t *testing.T) {
 	}
 }
 
-// Lease recovery decides under the read lock to close a file that has no block under construction.
-// The writer may add one before the edit is applied.
+// If a writer adds a block after lease recovery has decided to close the file, but before that edit
+// is applied, the close must fail.
 func TestLeaseRecoveryDoesNotCloseOverNewBlock(t *testing.T) {
 	h := newTestNamespace(t)
 	file := h.createOpenFile("/f", "writer")

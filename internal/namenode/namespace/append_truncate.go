@@ -19,7 +19,8 @@ import (
 // A block in a parity group is immutable. An append starts a new block, and a truncate inside it
 // waits until it has left the group.
 
-// resolveClosedFile returns the slot of the closed file that an append or truncate wants to reopen.
+// resolveClosedFile returns the inode slot of the closed file that an append or truncate will
+// reopen.
 func (s *State) resolveClosedFile(opName string, id dfs.InodeID, permHash uint64, holder, machine string) (uint32, error) {
 	i, err := s.resolveIfStillAuthorized(id, permHash)
 	if err != nil {
@@ -54,8 +55,8 @@ func (s *State) alreadyBeingCreatedError(opName string, fileSlot uint32, holder,
 		Msg: "Failed to " + opName + " " + path + " for " + holder + " on " + machine + " because " + reason}
 }
 
-// checkAppend validates an append. An open block counts at full size, so reopening the last block
-// needs quota for its unused part. A block that is full or in a parity group stays closed.
+// checkAppend validates an append and returns the file's inode slot. Reopening a partial last block
+// needs quota for the full block size. A block that is full or in a parity group is not reopened.
 func (s *State) checkAppend(o *op.Append) (uint32, error) {
 	i, err := s.resolveClosedFile("APPEND_FILE", o.File, o.Auth, o.Holder, o.Machine)
 	if err != nil {
@@ -185,7 +186,8 @@ func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
 	return i, s.tree.VerifyQuota(s.tree.InodeAt(i).Parent(), inode.QuotaDelta{Types: s.tree.StorageTypeUsageOfFileGrowth(i, s.tree.TruncateQuotaDelta(i, o.Length))}, 0)
 }
 
-// TruncateSplitsSnapshotBlock reports whether length falls inside a block that a snapshot needs.
+// TruncateSplitsSnapshotBlock reports whether truncating the file to the given length would cut
+// through a block that a snapshot still needs.
 func (s *State) TruncateSplitsSnapshotBlock(file dfs.InodeID, length int64) (splits bool) {
 	i, end := s.tree.LookupLiveInode(file), int64(0)
 	if i == 0 || s.history.snap.snapshots.Len() == 0 {
@@ -310,8 +312,8 @@ func (s *State) TruncateSourceBlock(file dfs.InodeID) (b op.BlockInfo, ok bool) 
 	return s.Block(dfs.BlockID(source))
 }
 
-// checkCommitBlockSync validates a commitBlockSynchronization and returns the file and the block.
-// Both are 0 for a DataNode's retry of a recovery that has already finished.
+// checkCommitBlockSync validates a commitBlockSynchronization and returns the file's inode slot and
+// a reference to the block. Both are 0 if the block recovery has already finished.
 func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, err error) {
 	blockRef = s.tree.LookupBlockRef(o.Block.ID)
 	if blockRef == 0 {

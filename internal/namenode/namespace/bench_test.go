@@ -26,8 +26,8 @@ func benchFileName(buf []byte, i int) []byte {
 	return fmt.Appendf(buf[:0], "f%016x", x)
 }
 
-// generateFileWriteOps passes the ops that write numFiles single-block files to apply: create, add block
-// and close.
+// generateFileWriteOps calls apply with the Create, AddBlock and Close ops for numFiles one-block
+// files.
 func generateFileWriteOps(s *State, numFiles int, apply func(op op.Op) any) {
 	time := int64(1_700_000_000_000)
 	dirs := make([]dfs.InodeID, max(numFiles/benchFilesPerDir, 1))
@@ -81,7 +81,7 @@ func heapInUse() uint64 {
 	return m.HeapInuse
 }
 
-// BenchmarkReplay applies recorded create, add block and close ops.
+// BenchmarkReplay measures the replay of an edit log of Create, AddBlock and Close ops.
 func BenchmarkReplay(b *testing.B) {
 	n := *benchFiles
 	var recs []byte
@@ -215,7 +215,7 @@ func measureFileLifecycleOps(b *testing.B, s *State) {
 	step("delete-ns", func(i int) op.Op { return &op.Delete{Parent: parent(i), Name: names[i]} }, none)
 }
 
-// BenchmarkOpsDuringCheckpoint reports the slowest op while a checkpoint view is held.
+// BenchmarkOpsDuringCheckpoint reports the slowest op while a checkpoint forces copy-on-write.
 func BenchmarkOpsDuringCheckpoint(b *testing.B) {
 	s := newBenchTree(b, *benchFiles)
 	snap := s.NewCheckpointView()
@@ -237,8 +237,8 @@ func BenchmarkOpsDuringCheckpoint(b *testing.B) {
 	b.ReportMetric(float64(took[len(took)-1].Microseconds()), "max-us")
 }
 
-// BenchmarkHugeTree fills one directory with as many files as -files says, lists a page, then
-// deletes the directory and frees its inodes. It reports the slowest step of each phase.
+// BenchmarkHugeTree fills one directory with files (see the -files flag), lists part of it, then
+// deletes it and frees its inodes. It reports the slowest step of each phase.
 func BenchmarkHugeTree(b *testing.B) {
 	s := New(Options{})
 	if _, err := s.applyWithRetryCache(&op.Mkdirs{Parent: dfs.RootInodeID, Names: []string{"d"}, Mode: 0o755, Owner: "u"}); err != nil {

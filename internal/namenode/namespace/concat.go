@@ -6,8 +6,8 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// checkConcat validates a concat and returns the slots of the target and the sources. The
-// restrictions and messages match HDFS.
+// checkConcat validates a concat and returns the inode slots of the target and source files. The
+// restrictions and error messages match HDFS.
 func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err error) {
 	if target, err = s.resolveIfStillAuthorized(o.Target, o.Auth); err != nil {
 		return 0, nil, err

@@ -60,7 +60,8 @@ func (s *State) StartContentSummary(id dfs.InodeID) (*SummaryComputation, bool) 
 	return c, true
 }
 
-// addInode counts an inode and queues its children. policy is the inherited storage policy.
+// addInode adds an inode to the content summary and queues its children for counting. policy is the
+// storage policy that the inode inherits.
 func (c *SummaryComputation) addInode(s *State, slot uint32, policy uint8) {
 	in := s.tree.InodeAt(slot)
 	if own := in.StoragePolicy(); own != dfs.PolicyUnspecified {
@@ -104,8 +105,8 @@ func (c *SummaryComputation) CountMoreInodes(s *State, limit int) bool {
 			continue
 		}
 		in := s.tree.InodeAt(i)
-		// A small directory is counted in one step, in any order. A large one is paged by name, so
-		// that the scan can resume after a change.
+		// Count a small directory in one step, in any order. Count a large one in batches in name
+		// order, so that the scan can resume even if the directory changes.
 		if in.BlockOrChildCount() < inode.SortedDirThreshold/4 && d.after == "" {
 			limit -= int(in.BlockOrChildCount()) + 1
 			s.tree.ForEachChild(i, func(child uint32) bool {
@@ -155,7 +156,8 @@ func (s *State) startSnapshotSummary(id dfs.InodeID) (*SummaryComputation, bool)
 	c := &SummaryComputation{Sum: dfs.ContentSummary{NSQuota: -1, DSQuota: -1, TypeQuota: inode.NoTypeLimits}}
 	x, ok := s.history.resolveSnapshotID(id)
 	if ok {
-		// HDFS shows the current quotas, and none for the snapshot's root.
+		// Like HDFS, report the live directory's quotas, except for the snapshot's root, which
+		// shows none.
 		if x.snapshot != nil && x.id != x.snapshot.root {
 			l := s.history.currentQuotas(x.id)
 			c.Sum.NSQuota = l.ns
@@ -167,7 +169,7 @@ func (s *State) startSnapshotSummary(id dfs.InodeID) (*SummaryComputation, bool)
 	return c, ok
 }
 
-// addSnapshotInode is like addInode for an inode in a snapshot.
+// addSnapshotInode adds an inode, as it was in a snapshot, to the content summary.
 func (c *SummaryComputation) addSnapshotInode(s *State, ino snapshotInode, reason removalReason, policy uint8) {
 	var n Inode
 	s.fillSnapshotInode(&n, ino)
@@ -213,8 +215,8 @@ func (c *SummaryComputation) addSnapshotInode(s *State, ino snapshotInode, reaso
 	}
 }
 
-// addRemovedChildren counts the former children of dir that are still in a snapshot. dir is live,
-// or is a deleted directory as of its newest snapshot.
+// addRemovedChildren adds to the content summary the children that were removed from dir but are
+// still in a snapshot. dir is a live directory, or a deleted one as of its newest snapshot.
 func (c *SummaryComputation) addRemovedChildren(s *State, dir snapshotInode, policy uint8) {
 	s.history.forEachRemovedChild(dir, c.snapshots, func(x snapshotInode) { c.addSnapshotInode(s, x, removedByDelete, policy) })
 }
@@ -235,8 +237,8 @@ func bytesSharedWithSnapshot(s *State, ino snapshotInode) (length, stored int64)
 	return length, stored
 }
 
-// countSnapshotDirChildren adds up to limit children to the summary and returns their number plus
-// one, which is the cost of the step.
+// countSnapshotDirChildren adds up to limit children of a snapshot's directory to the content
+// summary. It returns the number of inodes visited, including the directory.
 func (c *SummaryComputation) countSnapshotDirChildren(s *State, d pendingDir, limit int) int {
 	x, ok := s.history.resolveSnapshotID(d.id)
 	if !ok || x.snapshot == nil {

@@ -33,7 +33,7 @@ func (o *observedInode) length() (n int64) {
 
 type treeObservation map[dfs.InodeID]*observedInode
 
-// observedSnapshot is the model's copy of a directory tree from when a snapshot was taken.
+// observedSnapshot is the test's own copy of a directory tree, made when a snapshot was taken.
 type observedSnapshot struct {
 	key   string
 	point bool
@@ -104,8 +104,8 @@ func addToContentSummary(sum *dfs.ContentSummary, usage dfs.SnapshotUsage, snaps
 	}
 }
 
-// snapshotOnlyBytes sums the lengths of a file's blocks in all snapshots, skipping the given
-// blocks.
+// snapshotOnlyBytes returns the total length of the distinct blocks that a file has in any
+// snapshot, not counting the given blocks.
 func (m *summaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.BlockInfo) (bytes int64) {
 	counted := map[dfs.BlockID]bool{}
 	for _, b := range except {

@@ -75,8 +75,8 @@ func parentNotDirectoryError(path string) error {
 	return &dfs.Error{Kind: dfs.ParentNotDirectory, Path: path, Msg: path + " (is not a directory)"}
 }
 
-// validateNewInodeNames rejects invalid names, and more inodes than the inode table can hold. The
-// caller checks configurable limits, so that replay under other settings cannot fail.
+// validateNewInodeNames returns an error if a name is invalid or the inode table is too full.
+// Configurable limits are left to the caller, so that changing them cannot break edit log replay.
 func (s *State) validateNewInodeNames(dir uint32, names []string) error {
 	if !s.tree.HasRoomForInodes(len(names)) {
 		return dfs.Errorf(dfs.Other, "there are too many files and directories")
@@ -147,8 +147,8 @@ func (s *State) mkdirs(o *op.Mkdirs) (any, error) {
 	return true, nil
 }
 
-// createNestedDirs creates a chain of directories and returns the innermost, which gets mode. The
-// intermediate directories get parentMode, which always includes u+wx.
+// createNestedDirs creates the path components in names below dir and returns the last one's inode
+// slot. The last directory's permissions are mode; the others' are parentMode, which includes u+wx.
 func (s *State) createNestedDirs(dir uint32, names []string, owner string, parentMode, mode, unmasked dfs.Mode, hasUnmasked bool, timeMillis int64) uint32 {
 	for i, name := range names {
 		m := parentMode

@@ -22,7 +22,7 @@ import (
 // wait. Edit log replay depends on this limit, so only tests may change it.
 var maxInodesFreedPerOp = 4096
 
-// freeInode frees a detached inode that has no blocks, children or writer left.
+// freeInode frees a deleted inode that is closed and has no blocks or children left.
 func (s *State) freeInode(slot uint32) {
 	s.history.dropInodeSnapshotRecords(slot)
 	s.tree.FreeInode(slot)
@@ -141,10 +141,11 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 	})
 }
 
-// freeDeletedInodes frees up to limit inodes of deleted subtrees, including deleted inodes that
-// were kept for snapshots and are no longer needed. The order is deterministic: the root with the
-// smallest ID first, and its children in byte order of their names. A child directory becomes a
-// root itself, so there is no recursion.
+// freeDeletedInodes frees up to limit inodes of deleted subtrees, including those that snapshots no
+// longer need.
+//
+// The order is deterministic: subtrees by their root's inode ID, and children by name. A child
+// directory is queued as a subtree of its own, which avoids recursion.
 func (s *State) freeDeletedInodes(limit int, r *op.DeleteResult) {
 	limit = s.freeInodesPastHistoryWindow(limit, r)
 	limit = s.cleanUpDeletedSnapshots(limit, r)
@@ -202,7 +203,7 @@ func (s *State) freeFileOrQueueDirForDeletion(slot uint32, r *op.DeleteResult) {
 
 // renamePlan is the result of validating a rename.
 type renamePlan struct {
-	src, dst, dir uint32 // source inode, overwritten inode (0 if none) and new parent
+	src, dst, dir uint32 // inode slots: source, overwritten target (or 0), new parent
 	isNoop        bool   // the rename's source and destination are the same
 	// The rename fails, and the legacy rename RPC reports that by returning false.
 	returnFalse bool
@@ -322,10 +323,8 @@ func (s *State) checkRenameOverwrite(o *op.Rename, plan renamePlan) *dfs.Error {
 	return nil
 }
 
-// rename changes an inode's parent and name. Its cost is independent of the subtree's size, unless
-// storage type quotas must be recounted for a new inherited policy.
-//
-// An overwritten inode is removed first, so the digest never has two inodes at one path.
+// rename changes an inode's parent and name, after removing any inode that it overwrites. Its cost
+// is independent of the subtree's size, unless storage type quotas must be recounted.
 func (s *State) rename(o *op.Rename) (any, error) {
 	m, err := s.validateRenameOp(o)
 	if err != nil {

@@ -102,7 +102,8 @@ type ListingVersion struct {
 	ec        *dfs.ECPolicy // erasure coding policy inherited from the ancestors
 }
 
-// ListingVersion returns the page's version. ok is false if the path is a file or in a snapshot.
+// ListingVersion returns the key under which this part of a directory listing can be cached. ok is
+// false if the listed path is a file or is in a snapshot.
 func (p *ListingPage) ListingVersion() (e ListingVersion, ok bool) {
 	return p.version, p.version.Dir != 0
 }

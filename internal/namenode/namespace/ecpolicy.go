@@ -47,7 +47,8 @@ func buildECPolicy(r *op.ECPolicyRecord) (*dfs.ECPolicy, error) {
 	return p, nil
 }
 
-// validateECPolicyOp checks an op and returns the policy table entry that it would produce.
+// validateECPolicyOp checks an op that adds or changes an erasure coding policy, and returns the
+// resulting policy table entry.
 func validateECPolicyOp(t *inode.Tree, o *op.ECPolicy) (row inode.ECPolicyEntry, err error) {
 	if o.ID != 0 {
 		row, _ = t.ECPolicies().ByID(o.ID)
@@ -113,7 +114,7 @@ func validateNewFileRedundancy(t *inode.Tree, o *op.Create) error {
 	return nil
 }
 
-// validateReplicationFactor rejects a factor so large that it would set the inode's striped flag.
+// validateReplicationFactor rejects a replication factor that is too large to store in an inode.
 func validateReplicationFactor(replication uint16) error {
 	if replication&inode.Striped != 0 {
 		return illegalArgumentError("replication %d is out of range", replication)
@@ -121,7 +122,8 @@ func validateReplicationFactor(replication uint16) error {
 	return nil
 }
 
-// assignNewFileRedundancy returns a new file's replication or EC policy, which it marks as used.
+// assignNewFileRedundancy returns the replication factor or erasure coding policy to store in a new
+// file's inode. If it is a policy, the policy is marked as used.
 func assignNewFileRedundancy(t *inode.Tree, o *op.Create) inode.Redundancy {
 	if o.ECPolicy == 0 {
 		return o.Replication
@@ -210,7 +212,8 @@ func loadECPolicyFromImage(t *inode.Tree, r *op.ECPolicyRecord) error {
 	return nil
 }
 
-// ECPolicyState returns an EC policy's state. The default policy starts out enabled.
+// ECPolicyState returns an erasure coding policy's state, such as enabled. Until its state is first
+// set, a policy is enabled only if its name is defaultName.
 func (s *State) ECPolicyState(p *dfs.ECPolicy, defaultName string) dfs.ECState {
 	row, _ := s.tree.ECPolicies().ByID(p.ID)
 	if p.Name == defaultName {

@@ -39,7 +39,7 @@ func buildGoldenEncryptionZoneState(t *testing.T) *testNamespace {
 	}
 	h.mustApply(newCreateZoneOp(h.inodeID("/zone")))
 	h.mustApply(newCreateZoneOp(h.inodeID("/gone")))
-	// Log the op in the form that releases without encryption zones used.
+	// Set the zone's xattr without registering the zone, as older releases did.
 	older := newCreateZoneOp(h.inodeID("/older"))
 	older.Flags = op.XAttrCreate
 	h.mustApply(older)

@@ -54,8 +54,9 @@ func (s *State) leaseError(kind dfs.Kind, msgPrefix, path string, file dfs.Inode
 	return &dfs.Error{Kind: kind, Path: path, Msg: msg}
 }
 
-// resolveWritableFile returns the slot of a file that holder has open. The lease is checked before
-// the authorization, as clients expect a lease error for a deleted or taken-over file.
+// resolveWritableFile returns the inode slot of a file that holder has open. It checks the lease
+// before permHash, because clients expect a lease error if the file was deleted or has a new
+// writer.
 func (s *State) resolveWritableFile(file dfs.InodeID, holder string, permHash uint64) (uint32, error) {
 	if err := s.checkLease("", file, holder); err != nil {
 		return 0, err
@@ -359,8 +360,8 @@ func (s *State) closeFile(o *op.Close) (any, error) {
 	return r, nil
 }
 
-// completeBlocksAndClose completes the last two blocks, the only incomplete ones, and removes the
-// writer.
+// completeBlocksAndClose marks a file's last two blocks complete, closes it and releases its lease.
+// Earlier blocks are already complete.
 func (s *State) completeBlocksAndClose(e inode.Editor, timeMillis int64) {
 	file := e.Slot()
 	e.CompleteBlock(s.tree.PenultimateBlockRef(file))

@@ -16,8 +16,8 @@ import (
 	"redoubt/internal/test/golden"
 )
 
-// Directories of golden files: one for the first format, and one for each feature added since. Each
-// kind of op appears in one of them.
+// Directories of golden files: one for the original edit log and fsimage format, and one for each
+// feature added since. Together they cover every kind of op.
 const (
 	goldenFirst     = "v1"
 	goldenGroups    = "v1-groups"
@@ -254,7 +254,7 @@ func TestGoldenImageWithBlockDigests(t *testing.T) {
 	loadGoldenImage(t, compareGoldenImage(t, g, h), h)
 }
 
-// Replaying a golden log must always yield the same digests.
+// Replaying the checked-in edit log must yield the namespace digests that were recorded with it.
 func TestGoldenLogReplaysToSameDigests(t *testing.T) {
 	t.Run(goldenFirst, func(t *testing.T) { checkGoldenLogReplay(t, goldenFirst, buildNamespaceWithAllSections(t)) })
 	t.Run(goldenGroups, func(t *testing.T) { checkGoldenLogReplay(t, goldenGroups, buildGoldenParityState(t)) })
@@ -337,7 +337,8 @@ func compareGoldenImage(t *testing.T, g *goldenFile, h *testNamespace) [][]strin
 	return g.requireMatchAndParse()
 }
 
-// loadGoldenImage loads an fsimage, checks that it yields the test namespace, and saves it again.
+// loadGoldenImage loads the fsimage in a golden file's lines and returns its state. It checks that
+// the state equals h's, and that saving it reproduces the fsimage.
 func loadGoldenImage(t *testing.T, lines [][]string, h *testNamespace) *State {
 	frozen := &memImage{chunks: map[string][][]byte{}}
 	for _, l := range lines {

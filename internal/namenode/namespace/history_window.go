@@ -27,9 +27,8 @@ import (
 // historyWindow tracks the recent period within which the tree can be rolled back to any
 // transaction. Of its fields, only deletedAt is saved in the fsimage.
 type historyWindow struct {
-	// deletedAt maps each inode deleted within the history window, the period to which the tree can
-	// be rolled back, to the TxID of its deletion. A key with rollbackKeyBit set stands for a
-	// rollback rather than an inode.
+	// deletedAt maps the ID of each deleted inode that a rollback can still restore to the TxID of
+	// its deletion. A key with rollbackKeyBit set records a rollback instead of an inode.
 	deletedAt     btree.Map[uint64, uint64]
 	deletesByTxID *btree.BTreeG[versionEnd] // the entries of deletedAt, ordered by transaction
 	// startTxID is the earliest transaction to which the tree can be rolled back, that of the
@@ -45,12 +44,13 @@ type historyWindow struct {
 // than a deleted inode. No inode ID is this high.
 const rollbackKeyBit = 1 << 53
 
-// txidNumberFlag is set in snapshot numbers that are derived from a TxID. Such numbers leave gaps,
-// so that a restore point of a past transaction can be inserted in order later. Until rollback to
-// any transaction is first enabled, snapshots are numbered consecutively instead.
+// txidNumberFlag marks a snapshot sequence number as derived from a TxID rather than counted up
+// from 1. Such numbers leave gaps, so a restore point of a past transaction can be inserted in
+// order. They are used once rollback to arbitrary transactions has been enabled.
 const txidNumberFlag = 1 << 52
 
-// nextSnapshotNumber returns the number for a snapshot created now.
+// nextSnapshotNumber returns the sequence number that orders a new snapshot after all existing
+// ones.
 func (t *versionedTree) nextSnapshotNumber(snapshot *snapshotEntry) uint64 {
 	if snapshot.inWindow || t.snap.lastNumber >= txidNumberFlag {
 		return txidNumberFlag | uint64(t.txID)<<1
@@ -58,12 +58,12 @@ func (t *versionedTree) nextSnapshotNumber(snapshot *snapshotEntry) uint64 {
 	return t.snap.lastNumber + 1
 }
 
-// restorePointNumberAt returns the snapshot number for a restore point of the tree as it was just
-// after transaction txid.
+// restorePointNumberAt returns the sequence number that orders a restore point among all snapshots,
+// if it shows the tree just after transaction txid.
 func restorePointNumberAt(txid dfs.TxID) uint64 { return txidNumberFlag | uint64(txid)<<1 | 1 }
 
-// displayNumber returns the snapshot's number as shown to users. For a number that is derived from
-// a TxID, that is the TxID.
+// displayNumber returns the snapshot number shown to users: the TxID if the snapshot's sequence
+// number is derived from one, and otherwise the sequence number itself.
 func (e *snapshotEntry) displayNumber() uint64 {
 	if e.number >= txidNumberFlag {
 		return (e.number - txidNumberFlag) >> 1
@@ -71,8 +71,8 @@ func (e *snapshotEntry) displayNumber() uint64 {
 	return e.number
 }
 
-// updateHistoryWindowStart recomputes the earliest transaction to which the tree can be rolled
-// back, which is that of the history window's oldest restore point.
+// updateHistoryWindowStart recomputes the first TxID of the period within which the tree can be
+// rolled back to any transaction.
 func (t *versionedTree) updateHistoryWindowStart() {
 	t.snap.window.startTxID = 0
 	if t.snap.window.pointCount == 0 {
@@ -86,8 +86,8 @@ func (t *versionedTree) updateHistoryWindowStart() {
 	})
 }
 
-// mayBeNeededForRollback reports whether a rollback within the history window could need an inode,
-// which is true if the inode is live or was deleted within the window.
+// mayBeNeededForRollback reports whether an inode is live, or was deleted recently enough that
+// rolling the namespace back to an earlier transaction could restore it.
 func (t *versionedTree) mayBeNeededForRollback(slot uint32) bool {
 	if t.snap.window.startTxID == 0 || slot == 0 {
 		return false
@@ -168,18 +168,19 @@ func (t *versionedTree) retainBlocksForRollback(fileID uint64, blockRefs []uint3
 	}
 }
 
-// recordRollback records that the current transaction is a rollback, and creates a restore point of
-// the resulting tree. The restore point ensures that inodes which the rollback undeleted have their
-// state saved before they next change. Undo records alone would not do, because they have a gap for
-// the time that those inodes were deleted.
+// recordRollback records that the current transaction is a namespace rollback, and creates a
+// restore point of the resulting tree.
+//
+// The restore point preserves the state of the inodes that the rollback brought back. The
+// per-transaction undo records do not cover the time during which those inodes were deleted.
 func (t *versionedTree) recordRollback(timeMillis int64) {
 	at := uint64(t.txID)
 	t.setInodeDeletionTxID(rollbackKeyBit|at, at)
 	t.createSnapshot(&snapshotEntry{number: restorePointNumberAt(t.txID), root: uint64(dfs.RootInodeID), name: autoRestorePointName(t.txID), time: timeMillis, captureOpenFiles: true, pointTxID: at, inWindow: true})
 }
 
-// RollbacksAfter returns the rollbacks that were applied after the given transaction. Only those
-// within the history window, the period that can still be undone, are known.
+// RollbacksAfter returns the TxIDs of the namespace rollbacks applied after the given transaction.
+// Rollbacks before HistoryWindowStart may have been forgotten.
 func (s *State) RollbacksAfter(after dfs.TxID) (list []dfs.TxID) {
 	s.history.snap.window.deletedAt.Ascend(rollbackKeyBit|uint64(after+1), func(_, at uint64) bool {
 		list = append(list, dfs.TxID(at))

@@ -15,7 +15,8 @@ import (
 	"redoubt/internal/test/long"
 )
 
-// historyWindowTest keeps each transaction's undo record, and a full copy of the tree after it.
+// historyWindowTest is a fixture for testing rollback to any past transaction. For each
+// transaction, it keeps the undo record and a full copy of the resulting tree.
 type historyWindowTest struct {
 	snapshotModelTest
 	undoRecords map[int][]byte
@@ -35,13 +36,14 @@ func newHistoryWindowTest(t *testing.T, rt *rapid.T) *historyWindowTest {
 	return x
 }
 
-// createAutoRestorePoint creates an automatic restore point, from which on the tree can be rolled
-// back to any transaction.
+// createAutoRestorePoint creates an automatic restore point and returns its name. The tree can then
+// be rolled back to any later transaction.
 func (h *historyWindowTest) createAutoRestorePoint() string {
 	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotWindow}).(*op.SnapshotResult).Name
 }
 
-// collectUndoRecords collects the undo records between a transaction and the next restore point.
+// collectUndoRecords gathers the undo records needed to rebuild the tree as of tx, working
+// backwards from the next restore point.
 func (h *historyWindowTest) collectUndoRecords(t require.TestingT, tx dfs.TxID, timeMillis int64) *UndoCollector {
 	until := h.s.NextRestorePointTxID(tx)
 	c := NewUndoCollector(tx, timeMillis, until)
@@ -51,8 +53,8 @@ func (h *historyWindowTest) collectUndoRecords(t require.TestingT, tx dfs.TxID, 
 	return c
 }
 
-// createRestorePointAtTxID creates a restore point of the tree after a past transaction, as the
-// NameNode does.
+// createRestorePointAtTxID creates a restore point of the tree as it was just after the past
+// transaction tx.
 func (h *historyWindowTest) createRestorePointAtTxID(tx int) string {
 	if h.s.NextRestorePointTxID(dfs.TxID(tx)) == 0 {
 		h.createAutoRestorePoint()

@@ -18,8 +18,8 @@ import (
 // A replica with an ID in a gap is foreign: it stems from a lost tail of the log, or from a
 // NameNode that ran on a copy of the name directory.
 type Epoch struct {
-	// Number identifies the NameNode run in the edit log. It is 0 for IDs issued by releases that
-	// did not record epochs.
+	// Number is the epoch number, which increases each time a NameNode becomes active. It is 0 for
+	// IDs issued by releases that did not record epochs.
 	Number     uint64
 	Began      dfs.TxID // first transaction of the epoch
 	FirstBlock uint64
@@ -28,8 +28,9 @@ type Epoch struct {
 	EndStamp   uint64 // end of the generation stamp range; 0 in the current epoch
 }
 
-// epochHistory lists all epochs, the ID ranges that each NameNode run issued. past is append-only,
-// so checkpoint views share it. The current epoch ends at the state's ID counters.
+// epochHistory lists the block IDs and generation stamps issued in each epoch, a period in which
+// one NameNode was active. The finished epochs are append-only, so a checkpoint can share them. The
+// current epoch's ranges end at the namespace's ID counters.
 type epochHistory struct {
 	// past holds the finished epochs. Their numbers, TxIDs and IDs all ascend, allowing binary
 	// search.
@@ -42,9 +43,8 @@ func newEpochHistory() epochHistory {
 	return epochHistory{current: Epoch{FirstBlock: uint64(dfs.FirstBlockID), FirstStamp: uint64(dfs.FirstGenStamp)}}
 }
 
-// hashEpoch returns the contribution of an epoch, one NameNode run's ID ranges, to the namespace
-// digest. It is zero before the first BeginEpoch op, so that states from older releases keep their
-// digest.
+// hashEpoch returns what an epoch's ID ranges contribute to the namespace digest. The result is
+// zero before the first BeginEpoch op, so that namespaces from older releases keep their digest.
 func hashEpoch(e *Epoch) inode.SetHash {
 	if e.Number == 0 && e.EndBlock == 0 {
 		return inode.SetHash{}
@@ -67,8 +67,9 @@ func (s *State) beginEpoch(o *op.BeginEpoch) error {
 	return nil
 }
 
-// startNextEpoch closes the ID ranges of the previous NameNode run at the counters in end, and
-// opens those of the new run at the counters in first.
+// startNextEpoch ends the current ranges of block IDs and generation stamps and starts new ones.
+// The parameters end and first hold the ID counters at which the old ranges stop and the new ones
+// begin.
 func (e *epochHistory) startNextEpoch(epochNumber uint64, txid dfs.TxID, end, first inode.Counters) {
 	e.sum.Sub(hashEpoch(&e.current))
 	e.current.EndBlock, e.current.EndStamp = end.NextBlock, end.NextGenStamp
@@ -78,7 +79,8 @@ func (e *epochHistory) startNextEpoch(epochNumber uint64, txid dfs.TxID, end, fi
 	e.sum.Add(hashEpoch(&e.current))
 }
 
-// newEpochHistoryFromList builds the history from a non-empty list ending with the current epoch.
+// newEpochHistoryFromList returns an epochHistory of the given epochs. The last one, which must
+// exist, becomes the current epoch.
 func newEpochHistoryFromList(list []Epoch) epochHistory {
 	n := len(list) - 1
 	e := epochHistory{past: list[:n:n], current: list[n]}
@@ -144,7 +146,8 @@ func (s *State) NextIssuedBlockID(id dfs.BlockID) dfs.BlockID {
 	return 0
 }
 
-// CurrentEpoch returns the ID ranges of the current NameNode run.
+// CurrentEpoch returns the active NameNode's epoch number and its first block ID and generation
+// stamp.
 func (s *State) CurrentEpoch() Epoch { return s.epochs.current }
 
 // LastTxIDOfEpoch returns the last transaction of an epoch, one run of the NameNode, or 0 for the
@@ -188,7 +191,7 @@ func (v *CheckpointView) writeEpochs(emit op.ChunkEmitter) error {
 	return k.Err
 }
 
-// loadEpochs loads the ID ranges of all NameNode runs from an fsimage. Old images have none.
+// loadEpochs loads the ranges of issued block IDs and generation stamps. Old fsimages have none.
 func (s *State) loadEpochs(src dfs.SectionSource) error {
 	var list []Epoch
 	err := loadImageSections(src, func(r any) error {

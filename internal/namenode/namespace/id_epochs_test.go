@@ -16,9 +16,9 @@ func buildGoldenEpochState(t *testing.T) *testNamespace {
 	h.writeFile("/before", 3<<20)
 	h.mustApply(&op.BeginEpoch{Number: 1<<32 | 77, Block: dfs.FirstBlockID + 1000, Stamp: 5000})
 	h.writeFile("/first", 2<<20)
-	// A NameNode run whose IDs follow the previous run's without a gap.
+	// Simulate a NameNode restart that leaves no gap in the block IDs.
 	h.mustApply(&op.BeginEpoch{Number: 2<<32 | 1})
-	// A restart after a NameNode run that issued no IDs.
+	// Simulate another NameNode restart before any ID was issued.
 	h.mustApply(&op.BeginEpoch{Number: 2<<32 | 2, Block: dfs.FirstBlockID + 1<<20, Stamp: 1 << 22})
 	h.writeFile("/second", 1)
 	return h

@@ -80,7 +80,8 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 	return nil
 }
 
-// loadIDCounters loads the next inode and block IDs, against which later records are checked.
+// loadIDCounters loads the next inode ID and block ID from an fsimage. They are needed first, to
+// validate the IDs in the other sections.
 func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 	for _, name := range src.Sections() {
 		if slices.Contains(reservedSections, name) {
@@ -150,7 +151,7 @@ func (s *State) loadRetryCache(src dfs.SectionSource) error {
 	}, SectionRetry)
 }
 
-// loadImageSections passes each record of the named sections to load.
+// loadImageSections decodes the named fsimage sections and calls load(record) for each record.
 func loadImageSections(src dfs.SectionSource, load func(record any) error, names ...string) error {
 	for _, name := range names {
 		err := src.Chunks(name, func(chunk []byte) error { return DecodeImageSection(name, chunk, load) })
@@ -161,7 +162,8 @@ func loadImageSections(src dfs.SectionSource, load func(record any) error, names
 	return nil
 }
 
-// loadBlocksAndInodeFeatures loads the fsimage sections that refer to the loaded inodes.
+// loadBlocksAndInodeFeatures loads an fsimage's remaining blocks, open files, quotas, ACLs, xattrs
+// and cluster settings. The inodes must already be loaded.
 func (s *State) loadBlocksAndInodeFeatures(src dfs.SectionSource) error {
 	if err := loadImageSections(src, s.tree.LoadFeatureRecord, SectionBlocks, SectionWriters); err != nil {
 		return err

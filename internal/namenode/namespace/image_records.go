@@ -11,7 +11,7 @@ import (
 // other by inode and block ID, and to strings by their index in SectionStrings. Indexes, child
 // lists and subtree counters are not stored, because package inode recomputes them.
 
-// Meta is the only record of SectionMeta.
+// Meta is the fsimage's header record: its TxID, ID counters, table sizes and namespace digest.
 type Meta struct {
 	Version uint8
 	// TxID is the last transaction in the image. Replay starts with the next one.
@@ -63,9 +63,9 @@ func (r *RetryRecord) encodeOrDecode(c *op.Coder) {
 	op.EncodeOrDecodeUint(c, &r.Extra)
 }
 
-// DecodeImageSection calls fn with each record of one chunk of a section: a string, or a pointer to
-// the section's record type in this package, package inode or package op. Records share memory with
-// the chunk and are valid only until fn returns. Errors are fn's own or dfs.Corrupt.
+// DecodeImageSection decodes one chunk of the named fsimage section and calls fn for each record. A
+// record is a string or a pointer to the section's record type, and is valid only until fn returns.
+// The error is either fn's or of kind dfs.Corrupt.
 func DecodeImageSection(name string, chunk []byte, fn func(record any) error) error {
 	c := &op.Coder{Data: chunk, Decoding: true}
 	var readRecord func() any

@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// Names of the fsimage sections. An fsimage that contains a reserved section is rejected.
+// Names of the fsimage sections. Some are reserved for future use; an fsimage with one is rejected.
 const (
 	SectionMeta     = "meta"     // ID counters and table sizes
 	SectionStrings  = "strings"  // interned user, group and host names
@@ -20,12 +20,13 @@ const (
 	SectionSettings = "settings" // cluster-wide settings
 
 	SectionParityGroups = "paritygroups" // parity groups; omitted if there are none
-	SectionEpochs       = "epochs"       // ID ranges issued by each NameNode run; omitted if none
-	SectionTypeQuotas   = "typequotas"   // storage type quotas; omitted if there are none
-	SectionSnapshots    = "snapshots"    // snapshots and restore points; omitted if never used
-	SectionECPolicies   = "ecpolicies"   // erasure coding policies; omitted until one is used or changed
+	// Ranges of issued block IDs and generation stamps; may be omitted.
+	SectionEpochs     = "epochs"
+	SectionTypeQuotas = "typequotas" // storage type quotas; omitted if there are none
+	SectionSnapshots  = "snapshots"  // snapshots and restore points; omitted if never used
+	SectionECPolicies = "ecpolicies" // erasure coding policies; omitted until one is used or changed
 
-	// SectionInodes is the predecessor of SectionTree in image versions 1 and 2.
+	// SectionInodes holds the inodes in fsimage versions 1 and 2. Later versions use SectionTree.
 	SectionInodes = "inodes"
 
 	SectionSymlinks = "symlinks" // section name reserved for symbolic links
@@ -37,8 +38,8 @@ var reservedSections = []string{SectionSymlinks, SectionCache, SectionSecrets}
 
 const (
 	minImageVersion = 1 // oldest fsimage format version that can be loaded
-	// imageVersion is the usual fsimage format version. Version 4 is written instead once the retry
-	// cache expires its entries by age, which older releases do not support.
+	// imageVersion is the fsimage format version written by default. Version 4 is written instead
+	// if the retry cache expires entries by age, a feature that older releases lack.
 	imageVersion = 3
 )
 
@@ -61,9 +62,8 @@ type CheckpointView struct {
 	meta            Meta
 }
 
-// NewCheckpointView returns a view of the current state, which can be read without a lock. It
-// copies only page lists, so it needs the write lock for about 50 µs. Call ReleaseCheckpointView
-// after use.
+// NewCheckpointView returns a copy-on-write view of the namespace, which can be read without a
+// lock. The call needs the write lock and takes about 50 µs. Call ReleaseCheckpointView after use.
 func (s *State) NewCheckpointView() *CheckpointView {
 	n := &CheckpointView{
 		tree:            s.tree.CopyOnWriteView(),
@@ -88,15 +88,15 @@ func (s *State) NewCheckpointView() *CheckpointView {
 	return n
 }
 
-// ReleaseCheckpointView ends copy-on-write for a view. The caller must hold the write lock. Once
-// all views are released, pages are modified in place again.
+// ReleaseCheckpointView releases a view returned by NewCheckpointView. Copy-on-write stops once all
+// views are released. The caller must hold the write lock.
 func (s *State) ReleaseCheckpointView(*CheckpointView) {
 	s.tree.ReleaseView()
 	s.retry.ring.ReleaseView()
 	s.groups.releaseView()
 }
 
-// Digest returns the state's digest at the time of the view.
+// Digest returns the hash of the namespace at the time when v was created.
 func (v *CheckpointView) Digest() dfs.Digest { return dfs.Digest(v.meta.Digest) }
 
 // TxID returns the last transaction that the checkpoint view includes.

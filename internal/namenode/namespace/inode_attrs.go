@@ -115,7 +115,8 @@ func (s *State) setQuota(e inode.Editor, o *op.SetAttr) {
 	e.SetQuota(limits.ns, limits.ds)
 }
 
-// validateStorageTypeQuota rejects an unsupported type, or a type quota mixed with other quotas.
+// validateStorageTypeQuota rejects an op that sets a quota for an unsupported storage type, or that
+// sets a storage type quota together with another quota.
 func validateStorageTypeQuota(o *op.SetAttr) error {
 	switch t := dfs.StorageType(o.QuotaType); {
 	case o.Mask&op.AttrTypeQuota == 0 && o.Mask&(op.AttrNSQuota|op.AttrDSQuota) != 0 && t != 0,
@@ -149,8 +150,8 @@ func (s *State) validateSetXAttrOp(o *op.SetXAttr) (uint32, error) {
 	return i, nil
 }
 
-// findXAttr returns the position at which an attribute is, or would be, in a list sorted by
-// namespace and name. The order is part of the digest.
+// findXAttr returns the index at which an xattr is, or would be inserted, in a list sorted by
+// namespace and name, and whether it is there. The namespace digest depends on this sort order.
 func findXAttr(list []dfs.XAttr, space dfs.XAttrNamespace, name string) (int, bool) {
 	return slices.BinarySearchFunc(list, dfs.XAttr{Space: space, Name: name}, func(a, b dfs.XAttr) int {
 		if a.Space != b.Space {

@@ -20,7 +20,8 @@ type eventLog struct {
 	rolledBack bool
 }
 
-// EnableEvents turns on event recording, which costs a path lookup for each changed inode.
+// EnableEvents turns on the recording of inotify events, which costs a path lookup per changed
+// inode.
 func (s *State) EnableEvents() { s.events.enabled = true }
 
 func (l *eventLog) isEnabled() bool { return l.enabled }
@@ -34,8 +35,8 @@ func (l *eventLog) resetEvents() {
 // recordRollback records that the current operation is a rollback.
 func (l *eventLog) recordRollback() { l.rolledBack = true }
 
-// AppendEvents appends the encoded events of the last Apply to dst, for DecodeEvents; it appends
-// nothing if there are none. It must be called before the record passed to Apply is reused.
+// AppendEvents appends the encoded inotify events of the last applied op, if any, to dst. The
+// events point into that op's edit record, so call it before the record's buffer is reused.
 func (s *State) AppendEvents(dst []byte) []byte {
 	if len(s.events.events) == 0 {
 		return dst
@@ -45,11 +46,11 @@ func (s *State) AppendEvents(dst []byte) []byte {
 	return c.Data
 }
 
-// LastOpWasRollback reports whether the last Apply was a rollback. A rollback has no events, so
-// subscribers must read the tree again.
+// LastOpWasRollback reports whether the last applied op rolled the namespace back to a restore
+// point. That produces no inotify events, so subscribers must read the tree again.
 func (s *State) LastOpWasRollback() bool { return s.events.rolledBack }
 
-// DecodeEvents decodes the output of AppendEvents. The events do not alias rec.
+// DecodeEvents decodes the inotify events that AppendEvents encoded. They share no memory with rec.
 func DecodeEvents(rec []byte) ([]dfs.Event, error) {
 	if len(rec) == 0 {
 		return nil, nil
@@ -70,7 +71,7 @@ func (l *eventLog) recordEvent(e dfs.Event) {
 	}
 }
 
-// pathForEvent returns an inode's current path, or "" if events are disabled.
+// pathForEvent returns an inode's current path, or "" if inotify events are disabled.
 func (l *eventLog) pathForEvent(slot uint32) string {
 	if !l.enabled {
 		return ""
@@ -166,8 +167,8 @@ func (l *eventLog) recordXAttrEvent(slot uint32, o *op.SetXAttr) {
 	}
 }
 
-// encodeOrDecodeEvents encodes or decodes a list of events, each an array that starts with kind and
-// path. The encoding is persisted, so adding a field requires a new kind.
+// encodeOrDecodeEvents encodes or decodes inotify events, each as an array that starts with its
+// kind and path. Events are stored on disk, so adding a field requires a new event kind.
 func encodeOrDecodeEvents(c *op.Coder, p *[]dfs.Event) {
 	n := c.EncodeOrDecodeArrayLen(len(*p))
 	if c.Decoding {

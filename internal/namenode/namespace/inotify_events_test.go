@@ -22,7 +22,7 @@ type mirrorNode struct {
 	size      int64 // file size; -1 if no event reported it
 }
 
-// applyEvents applies the events of one transaction.
+// applyEvents updates this copy of the tree with the encoded inotify events of one transaction.
 func (m eventMirror) applyEvents(t require.TestingT, rec []byte) {
 	list, err := DecodeEvents(rec)
 	require.NoError(t, err)

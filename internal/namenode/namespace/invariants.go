@@ -48,7 +48,8 @@ func (ic *invariantChecker) checkRetryCache() error {
 	return nil
 }
 
-// addEpochsToDigest adds the ID ranges of all NameNode runs to the recomputed digest.
+// addEpochsToDigest hashes all epochs into the recomputed namespace digest. An epoch is the range
+// of IDs that were issued between two NameNode startups.
 func (ic *invariantChecker) addEpochsToDigest() {
 	for i := range ic.s.epochs.past {
 		ic.sum.Add(hashEpoch(&ic.s.epochs.past[i]))
@@ -103,7 +104,8 @@ func (ic *invariantChecker) checkSnapshots() (err error) {
 	return err
 }
 
-// checkSnapshottableDirs verifies the snapshottable directories and adds them to the digest.
+// checkSnapshottableDirs verifies the records of the snapshottable directories, hashes them into
+// the recomputed namespace digest, and adds their inode IDs to wantSnapshotFlag.
 func (ic *invariantChecker) checkSnapshottableDirs(wantSnapshotFlag map[uint64]bool) (err error) {
 	p, subtreeCounts := &ic.s.history.snap, map[uint64]snapshottableCount{}
 	p.dirs.Scan(func(id uint64, r snapshottableDir) bool {

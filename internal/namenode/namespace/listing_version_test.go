@@ -13,7 +13,7 @@ import (
 
 // recordedListing is the listing page last seen for a directory, with its version.
 type recordedListing struct {
-	state   *State // the namespace listed; versions from different States don't compare
+	state   *State // the namespace listed; listing versions are comparable only within one
 	version ListingVersion
 	entries []dfs.FileStatus
 }

@@ -53,7 +53,7 @@ func (mt *modelTest) maybeCreateInitialParityGroup() {
 	}
 }
 
-// removeGroup removes a group and returns its data blocks.
+// removeGroup removes a parity group from the model and returns its data blocks.
 func (g *parityGroupModel) removeGroup(parity dfs.BlockID) []dfs.ParityMember {
 	members := g.byParity[parity].Members
 	for _, m := range members {
@@ -84,8 +84,8 @@ func blockIDs(blocks []dfs.Block) []dfs.BlockID {
 	return ids
 }
 
-// removeBlocksAndCheckResult removes blocks from the model's files and compares the effect with the
-// op's result.
+// removeBlocksAndCheckResult deletes the given blocks in the reference model. It asserts that the
+// real op freed the same blocks (gotFreed) and affected the same parity groups (gotGroups).
 func (mt *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, gotFreed []dfs.Block, gotGroups []dfs.BlockID) {
 	free, touched := []dfs.BlockID{}, map[dfs.BlockID]bool{}
 	for _, id := range ids {
@@ -108,7 +108,8 @@ func (mt *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, gotFreed []df
 	require.True(mt.rt, slices.Equal(slices.Sorted(maps.Keys(touched)), gotGroups), "groups %v, reported %v", touched, gotGroups)
 }
 
-// listBlocksEligibleForParity returns the non-striped file blocks and the deleted data blocks.
+// listBlocksEligibleForParity returns the blocks that the test may put into a parity group: those
+// of replicated files, and those of deleted files that a parity group still keeps.
 func (mt *modelTest) listBlocksEligibleForParity() (list []dfs.Block) {
 	for _, path := range slices.Sorted(maps.Keys(mt.m)) {
 		for _, id := range mt.m[path].ids {
@@ -172,9 +173,9 @@ func (mt *modelTest) createRandomParityGroup() {
 	}
 }
 
-// expectedBlocksAfterGroupRemoval sorts the data blocks of a removed parity group into those that
-// should be freed, because their file is deleted, and those that should merely become ungrouped. It
-// skips the blocks in stay, which join the replacement group.
+// expectedBlocksAfterGroupRemoval predicts what happens to the data blocks of a removed parity
+// group: those of deleted files are freed, and the others become ungrouped. It skips the blocks
+// listed in the stay argument, which join the replacement group.
 func (mt *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay []dfs.Block) (freed, ungrouped []dfs.BlockID) {
 	for _, m := range old {
 		switch id := m.Block.ID; {
@@ -204,7 +205,7 @@ func (mt *modelTest) dissolveRandomParityGroup() {
 	}
 }
 
-// compareParityGroups compares all parity groups with the model, through every accessor.
+// compareParityGroups asserts that every query for parity groups agrees with the reference model.
 func (mt *modelTest) compareParityGroups() {
 	seen := 0
 	mt.s.ForEachParityGroup(func(g dfs.ParityGroup) bool {

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// modelReplicasByType maps a storage policy to how many of two replicas are on SSD and on DISK, the
-// only types in the model.
+// modelReplicasByType maps a storage policy ID to the number of replicas on SSD and on DISK. The
+// reference model has only these storage types, and two replicas per block.
 var modelReplicasByType = map[uint8][2]int64{0: {0, 0}, 7: {0, 2}, 10: {1, 1}, 12: {2, 0}, 15: {0, 2}, 36: {0, 2}}
 
 // replicasByType returns how many of the file's replicas are on SSD and on DISK. A striped file is
@@ -25,7 +25,7 @@ func (n *modelNode) replicasByType(policy uint8) [2]int64 {
 	return [2]int64{0, 1}
 }
 
-// effectivePolicy returns the own or inherited storage policy of a path, or 0.
+// effectivePolicy returns the storage policy set on a path or its nearest ancestor, or 0 for none.
 func (m model) effectivePolicy(path string) uint8 {
 	for p := path; ; p, _ = dfs.SplitPath(p) {
 		if n := m[p]; n != nil && n.policy != 0 || p == "/" {
@@ -64,8 +64,8 @@ func (m model) subtreeStorageTypeUsage(root string, inheritedPolicy uint8) (use 
 	return use
 }
 
-// truncateQuotaDelta returns the change in a replica's quota usage when a closed file is truncated.
-// A partly truncated block counts at full size.
+// truncateQuotaDelta returns the change in quota usage, per replica, when a closed file is
+// truncated. A block that is cut in the middle is charged as a full block.
 func (n *modelNode) truncateQuotaDelta(newLength int64) (deltaBytes int64) {
 	end := int64(0)
 	for _, s := range n.sizes {

@@ -51,8 +51,9 @@ func TestNamesAreListedAsHDFSDoes(t *testing.T) {
 	}
 }
 
-// A directory large enough for a sorted index must be listed in HDFS's order too. Its children must
-// be freed in unsigned byte order, as replay of old logs requires.
+// A very large directory keeps its children in a sorted index, and must still be listed in HDFS's
+// order. Deleting it must free the children in unsigned byte order, so that old edit logs replay
+// identically.
 func TestHugeDirectorySortsUnicodeNames(t *testing.T) {
 	h := newTestNamespace(t)
 	h.mkdir("/d")

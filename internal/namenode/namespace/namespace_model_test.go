@@ -70,7 +70,7 @@ func (n *modelNode) replicationFactor() int64 {
 
 func (n *modelNode) spaceConsumed() (space int64) {
 	for i, s := range n.sizes {
-		if n.striped { // each stripe adds as much parity as its first cell has data
+		if n.striped { // a stripe's parity cell is as long as its first data cell
 			space += s + min(s, modelCell) + min(max(s-2*modelCell, 0), modelCell)
 			continue
 		}
@@ -113,7 +113,7 @@ func (m model) fitsQuotas(dir string, inodes, bytes int64, renameSource string, 
 	}
 }
 
-// modelTest applies random ops to both a State and the model.
+// modelTest applies the same random ops to a real namespace and to a simple reference model of it.
 type modelTest struct {
 	*testNamespace
 	rt    *rapid.T
@@ -556,7 +556,7 @@ func TestRandomOpsMatchModel(t *testing.T) {
 					frozen, was = h.s.NewCheckpointView(), h.s.Digest()
 					return
 				}
-				// A checkpoint view must be unaffected by later ops.
+				// The frozen view from which an fsimage is written must not see later ops.
 				r := New(Options{})
 				require.NoError(rt, r.Restore(saveToMemImage(t, frozen)))
 				require.Equal(rt, was, r.Digest())

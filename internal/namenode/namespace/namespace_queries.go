@@ -99,17 +99,18 @@ type OpenFile struct {
 
 // Counts holds the namespace's object counts and ID counters. The web console reads it as JSON.
 type Counts struct {
-	Files             int64 // number of files, including deleted ones not yet freed
-	Directories       int64
-	Blocks            int64
-	OpenFiles         int64
-	Leases            int64
-	Retries           int64
-	RetriesCached     int64 `json:"Remembered"` // calls added to the retry cache since the state was loaded
-	Detached          int64 // roots of deleted subtrees that are not yet freed
-	Groups            int64 // number of parity groups
-	Members           int64 // data blocks in parity groups, including deleted ones
-	DeletedDataBlocks int64 `json:"Departed"` // data blocks of deleted files; not counted in Blocks
+	Files         int64 // number of files, including deleted ones not yet freed
+	Directories   int64
+	Blocks        int64
+	OpenFiles     int64
+	Leases        int64
+	Retries       int64
+	RetriesCached int64 `json:"Remembered"` // calls added to the retry cache since the state was loaded
+	Detached      int64 // roots of deleted subtrees that are not yet freed
+	Groups        int64 // number of parity groups
+	Members       int64 // data blocks in parity groups, including deleted ones
+	// Blocks of deleted files that parity groups still keep; not in Blocks.
+	DeletedDataBlocks int64 `json:"Departed"`
 	ParityBytes       int64 // total length of the parity blocks
 	Snapshots         int64 // number of directory snapshots
 	Points            int64 // number of restore points
@@ -119,7 +120,7 @@ type Counts struct {
 	NextStamp         dfs.GenStamp
 }
 
-// copyInodeAttrs copies the attributes of the given inode into n.
+// copyInodeAttrs fills n with the attributes of the inode in the given slot of the inode table.
 func (s *State) copyInodeAttrs(n *Inode, slot uint32) {
 	in := s.tree.InodeAt(slot)
 	*n = Inode{
@@ -249,7 +250,8 @@ func (s *State) Path(id dfs.InodeID) (string, bool) {
 }
 
 // EffectiveStoragePolicy returns the storage policy of the inode or its nearest ancestor that has
-// one, or else the default. A striped file ignores some; see inode.ApplicableStoragePolicy.
+// one, or else the default. Striped files support only some policies; see
+// inode.ApplicableStoragePolicy.
 func (s *State) EffectiveStoragePolicy(id dfs.InodeID) uint8 {
 	i := s.tree.SlotByID(uint64(id.WithoutSnapshot()))
 	policy := s.tree.InheritedStoragePolicy(i)
@@ -334,8 +336,9 @@ func (s *State) LookupOpenFile(id dfs.InodeID) (f OpenFile, ok bool) {
 	}, true
 }
 
-// ListOpenFiles returns up to limit open files with IDs above after, in ID order. Its cost is
-// proportional to the result, plus any open files in deleted subtrees that are not yet freed.
+// ListOpenFiles returns up to limit open files in inode ID order, starting after the given ID. Its
+// cost is proportional to the result, plus any open files in deleted subtrees that are not yet
+// freed.
 func (s *State) ListOpenFiles(after dfs.InodeID, limit int) []OpenFile {
 	var list []OpenFile
 	for id := s.tree.NextOpenFile(uint64(after)); id != 0 && len(list) < limit; id = s.tree.NextOpenFile(id) {
@@ -362,7 +365,7 @@ func (s *State) AppendLeasedFiles(dst []dfs.InodeID, holder string) []dfs.InodeI
 // LeaseCount returns the number of files that holder has open.
 func (s *State) LeaseCount(holder string) int { return s.tree.NumLeasedFiles(holder) }
 
-// Counts returns the current object counts.
+// Counts returns the current numbers of files, directories, blocks and other namespace objects.
 func (s *State) Counts() Counts {
 	groups, members, departed, bytes := s.groups.countParityGroups()
 	return Counts{
@@ -402,7 +405,8 @@ func (s *State) ACL(id dfs.InodeID) []dfs.ACLEntry {
 // Quota returns a directory's quota, and false if it has none.
 func (s *State) Quota(id dfs.InodeID) (inode.Quota, bool) { return s.tree.Quota(uint64(id)) }
 
-// ClusterSetting returns a cluster-wide setting that was stored by an op.Cluster.
+// ClusterSetting returns the value of a cluster-wide setting stored in the namespace, and whether
+// it is set.
 func (s *State) ClusterSetting(key string) (string, bool) { return s.tree.ClusterSetting(key) }
 
 // ForEachSetting calls fn for each cluster setting with the prefix, in key order, until fn returns
@@ -411,15 +415,15 @@ func (s *State) ForEachSetting(prefix string, fn func(key, value string) bool) {
 	s.tree.ForEachSetting(prefix, fn)
 }
 
-// ForEachXAttrList calls fn with the extended attributes of each inode that has some, in ID order
-// starting at from, until fn returns false. It includes deleted inodes that have not been freed.
+// ForEachXAttrList calls fn for each inode that has extended attributes, in ID order starting at
+// the given ID, until fn returns false. It includes deleted inodes that have not been freed.
 func (s *State) ForEachXAttrList(from uint64, fn func(id uint64, list []dfs.XAttr) bool) {
 	s.tree.ForEachXAttrList(from, fn)
 }
 
-// ForEachEncryptionZone calls fn for each encryption zone with an ID above after, in ID order,
-// until fn returns false. A zone's directory may have been deleted, or may have lost its attribute
-// in a rollback.
+// ForEachEncryptionZone calls fn with the inode ID of each encryption zone, in order starting after
+// the given ID, until fn returns false. It may include directories that were deleted, or that a
+// namespace rollback has turned back into ordinary directories.
 func (s *State) ForEachEncryptionZone(after dfs.InodeID, fn func(dfs.InodeID) bool) {
 	s.tree.ForEachEncryptionZone(after, fn)
 }
@@ -461,8 +465,8 @@ func (s *State) lookupLiveOrSnapshotFile(id dfs.InodeID) uint32 {
 	return s.lookupSnapshotOnlyFile(id)
 }
 
-// SnapshotInodeForBlock returns the file in a snapshot that contains a block which no live file
-// has. ok is false if no snapshot has the block.
+// SnapshotInodeForBlock finds a file in a snapshot that contains block b, and returns its inode ID.
+// It is for blocks that no current file has. ok is false if no snapshot has the block either.
 func (s *State) SnapshotInodeForBlock(b op.BlockInfo) (id dfs.InodeID, ok bool) {
 	file := uint64(b.File)
 	if owner := s.history.snap.shadowOwner[file]; owner != 0 {

@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// memImage is an in-memory fsimage. Its Parallel method uses several goroutines.
+// memImage is an in-memory fsimage, stored as a list of chunks for each section.
 type memImage struct {
 	names  []string
 	chunks map[string][][]byte
@@ -84,7 +84,8 @@ func saveAndReloadImage(t testing.TB, s *State) *State {
 	return r
 }
 
-// testNamespace applies ops to a State and keeps their records.
+// testNamespace applies ops to a State and keeps their edit log records, so that tests can replay
+// them.
 type testNamespace struct {
 	t        testing.TB
 	s        *State
@@ -164,8 +165,8 @@ func (tn *testNamespace) writeFile(path string, size int64) dfs.InodeID {
 	return id
 }
 
-// replayAndCompareDigest replays the records into a new State and checks that its digest matches
-// the live one.
+// replayAndCompareDigest replays the edits applied so far into a new namespace, asserts that its
+// digest equals the original's, and returns it.
 func (tn *testNamespace) replayAndCompareDigest() *State {
 	s := New(Options{})
 	for i, rec := range tn.recs {
@@ -286,7 +287,7 @@ func TestCheckpointIsConsistentDuringEdits(t *testing.T) {
 	require.EqualValues(t, 3000, r.Counts().Files)
 }
 
-// A directory with a sorted index lists its names in order.
+// A directory so large that it keeps a sorted index of its children lists their names in order.
 func TestHugeDirectoryListsInOrder(t *testing.T) {
 	h := newTestNamespace(t)
 	h.mkdir("/d")

@@ -121,8 +121,8 @@ func TestUnknownRecordsAreCorrupt(t *testing.T) {
 	}
 }
 
-// FuzzApply feeds records to a state with a small tree. Nothing may panic or break the state,
-// and a record that is accepted must be valid msgpack.
+// FuzzApply applies arbitrary edit log records to a small namespace. No record may cause a panic or
+// break an invariant, and a record that is accepted must be valid MessagePack.
 func FuzzApply(f *testing.F) {
 	for _, o := range sampleOps() {
 		f.Add(op.Encode(nil, o))
@@ -161,7 +161,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// FuzzSections feeds chunks to the section decoders and to Restore.
+// FuzzSections decodes and loads fsimage sections that contain arbitrary bytes.
 func FuzzSections(f *testing.F) {
 	h := newTestNamespace(f)
 	h.mkdir("/a/b")

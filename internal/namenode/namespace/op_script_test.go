@@ -212,7 +212,7 @@ func (s *scriptRunner) runModifyCommand(args []string) string {
 		return s.applyAndFormatResult(&op.SetACL{Target: s.inodeID(args[1]), Mode: 0o770, Entries: []dfs.ACLEntry{{Type: 0, Scope: scope, Perm: 7, Name: "bob"}, {Type: 2, Scope: scope, Perm: 7}}})
 	case "reassign":
 		return s.applyAndFormatResult(&op.ReassignLease{File: s.inodeID(args[1]), OldHolder: args[2], Holder: args[3]})
-	case "as": // authorize the next op against the path's current state
+	case "as": // "as PATH" puts PATH's current permission hash into the next op
 		_, _, w := s.resolvePath(args[1])
 		s.auth = s.s.PathPermissionHash(&w.Inodes[len(w.Inodes)-1])
 		return "ok\n"

@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// putAllBlocksInParityGroups puts all blocks into parity groups of k. A group's blocks are far
-// apart, as they are with many concurrent writers.
+// putAllBlocksInParityGroups puts all blocks into parity groups of k data blocks each. It groups
+// blocks that were allocated far apart, as happens with many concurrent writers.
 func putAllBlocksInParityGroups(tb testing.TB, s *State, k int) (groups int) {
 	blocks := make([]dfs.Block, 0, s.tree.NumBlocks())
 	s.ForEachBlock(func(b op.BlockInfo) bool {
@@ -39,8 +39,8 @@ func putAllBlocksInParityGroups(tb testing.TB, s *State, k int) (groups int) {
 	return groups
 }
 
-// BenchmarkParityGroups reports what grouping all blocks of a tree costs in memory, ops, image save
-// and load, and a full delete.
+// BenchmarkParityGroups puts all blocks of a namespace into parity groups. It reports their memory
+// use and the time to create them, to save and load an fsimage, and to delete all files.
 func BenchmarkParityGroups(b *testing.B) {
 	n := *benchFiles
 	s := newBenchTree(b, n)
@@ -102,8 +102,8 @@ func deleteWholeTree(tb testing.TB, s *State) (freedBlocks int, slowestOp time.D
 	return freedBlocks, slowestOp
 }
 
-// Deleting a tree of 100,000 grouped blocks frees each data and parity block exactly once, in the
-// op that frees the last file of its group.
+// The test deletes a tree with 100,000 blocks in parity groups. Each data and parity block must be
+// freed exactly once, when the last data block of its parity group is deleted.
 func TestDeleteLargeTreeFreesParityGroups(t *testing.T) {
 	const n = 100_000
 	s := New(Options{})
@@ -124,7 +124,8 @@ func TestDeleteLargeTreeFreesParityGroups(t *testing.T) {
 	groups := putAllBlocksInParityGroups(t, s, 8)
 	require.NoError(t, s.CheckInvariants())
 
-	// Truncate blocks out of the parity groups, then delete the rest.
+	// Truncate the file so that half of the parity groups lose one data block, and then delete the
+	// file.
 	r, err := s.applyWithRetryCache(&op.Truncate{File: file, Length: 10 * n / 16 * 15, Holder: "h"})
 	require.NoError(t, err)
 	tr := r.(*op.TruncateResult)

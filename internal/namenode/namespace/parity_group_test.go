@@ -31,7 +31,8 @@ func newParityDataBlock(b dfs.Block) dfs.ParityMember {
 	return dfs.ParityMember{Block: b, CRC: fakeBlockCRC(b), Checksum: dfs.ChecksumCRC32C, BytesPer: 512}
 }
 
-// newCommitParityGroupOp returns the op that groups blocks under a new parity block.
+// newCommitParityGroupOp returns the op that creates a parity group of the given blocks. k is the
+// number of data blocks in a full group.
 func (f parityFixture) newCommitParityGroupOp(k int, replaces dfs.BlockID, blocks ...dfs.Block) *op.ParityGroup {
 	o := &op.ParityGroup{Action: op.GroupCommit, Data: uint8(k), Replaces: replaces}
 	longest := int64(0)
@@ -47,7 +48,8 @@ func (f parityFixture) newCommitParityGroupOp(k int, replaces dfs.BlockID, block
 	return o
 }
 
-// createParityGroup groups blocks under a new parity block.
+// createParityGroup creates a parity group of the given blocks, with a newly allocated parity
+// block.
 func (f parityFixture) createParityGroup(k int, replaces dfs.BlockID, blocks ...dfs.Block) *dfs.GroupChange {
 	f.t.Helper()
 	return f.mustApply(f.newCommitParityGroupOp(k, replaces, blocks...)).(*dfs.GroupChange)
@@ -62,7 +64,7 @@ func (f parityFixture) fileBlocks(paths ...string) (list []dfs.Block) {
 	return list
 }
 
-// buildGoldenParityState builds a state with all kinds of parity groups.
+// buildGoldenParityState builds the namespace for the golden fsimage test of parity groups.
 func buildGoldenParityState(t *testing.T) *testNamespace {
 	h := parityFixture{newTestNamespace(t)}
 	for _, name := range []string{"/a", "/b", "/c", "/d", "/e"} {
@@ -137,8 +139,8 @@ func TestParityGroupLifecycle(t *testing.T) {
 	require.Equal(t, op.BlockInfo{Block: r.Parity, State: dfs.BlockCompleted, Replication: 1, Kind: dfs.BlockOfParity, Group: r.Parity.ID}, info)
 	require.EqualValues(t, []int64{4, 1, 3, 0, 1 << 20}, h.blockAndParityGroupCounts())
 
-	// Delete the file of one data block. The block must be kept until a parity that excludes it is
-	// logged.
+	// Delete the file of one data block. The block must be kept until its parity group is replaced
+	// by one without it.
 	d := h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "b"}).(*op.DeleteResult)
 	require.Empty(t, d.Blocks)
 	require.Equal(t, []dfs.BlockID{r.Parity.ID}, d.Groups)
@@ -339,8 +341,9 @@ func TestParityGroupBlocksAreImmutable(t *testing.T) {
 	h.requireOpRejected(dfs.Conflict, &op.Truncate{File: id, Length: 2<<20 + 1, Holder: "h"}, "truncate inside the last block")
 	h.requireOpRejected(dfs.Conflict, &op.Truncate{File: one, Length: 1, Holder: "h"}, "truncate inside an only block")
 
-	// An append starts a new block rather than reopening one in a parity group, even if the group
-	// changes meanwhile.
+	// If a file's last block is in a parity group, an append starts a new block instead of
+	// reopening it. That holds even if the parity group is dissolved before the writer calls
+	// addBlock.
 	for _, file := range []struct {
 		id   dfs.InodeID
 		last dfs.Block
@@ -370,7 +373,8 @@ func TestParityGroupBlocksAreImmutable(t *testing.T) {
 	saveAndReloadImage(t, h.s)
 }
 
-// A block that is reopened between the encoding of its parity and the commit cannot join the group.
+// A parity group is rejected if one of its blocks was reopened for an append or a truncate after
+// the parity was computed.
 func TestReopenedBlockCannotJoinParityGroup(t *testing.T) {
 	h := parityFixture{newTestNamespace(t)}
 	h.writeFile("/a", 9)
@@ -413,7 +417,7 @@ func TestMovedBlocksStayInTheirParityGroups(t *testing.T) {
 }
 
 // An fsimage is saved while parity groups are created, replaced and dissolved. The race detector
-// verifies that no page that the checkpoint reads is modified.
+// verifies that these ops do not modify memory that the checkpoint is reading.
 func TestCheckpointViewIsStableWhileGroupsChange(t *testing.T) {
 	h := parityFixture{newTestNamespace(t)}
 	const files = 400

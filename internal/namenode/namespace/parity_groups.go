@@ -22,7 +22,8 @@ import (
 // Parity blocks are immutable, so every change commits a new group with a new parity block. Only
 // the "deleted" flag changes in place. A group exists until all its data blocks are deleted.
 
-// parityGroup is the 64-byte record of a group. Block is the parity block; ID 0 marks a free slot.
+// parityGroup is the 64-byte in-memory record of a RAID-5 parity group. The embedded Block is its
+// parity block, whose ID is 0 if the record is unused.
 type parityGroup struct {
 	inode.Block
 	// crc is the CRC32C of the parity block. With the data blocks' CRCs, this checksum lets a
@@ -73,7 +74,8 @@ func (b *groupDataBlock) toParityMember() dfs.ParityMember {
 // parityRefBit marks an entry in the block ID index as a parity block rather than a data block.
 const parityRefBit = 1 << 31
 
-// reservedGroupSlots is the number of slots left unused, so that no slot number sets parityRefBit.
+// reservedGroupSlots is a safety margin that keeps indexes into the parity group tables below
+// 1<<31, because that bit is used as a flag (parityRefBit).
 const reservedGroupSlots = 4 * inode.PageSize
 
 // parityGroups is the table of all parity groups. While empty, it takes no memory.
@@ -84,10 +86,11 @@ type parityGroups struct {
 	byBlock       inode.IDTable // maps the IDs of data and parity blocks to their slots
 	deletedBlocks int64
 	parityBytes   int64
-	sum           inode.SetHash // digest of the groups and their data blocks
+	sum           inode.SetHash // the parity groups' contribution to the namespace digest
 }
 
-// copyOnWriteView returns a view of the groups for a checkpoint. Call releaseView when done.
+// copyOnWriteView returns a frozen view of the parity groups, from which a checkpoint is written.
+// Call releaseView when done.
 func (p *parityGroups) copyOnWriteView() parityGroups {
 	return parityGroups{groups: p.groups.CopyOnWriteView(), dataBlocks: p.dataBlocks.CopyOnWriteView()}
 }
@@ -103,9 +106,9 @@ func (p *parityGroups) countParityGroups() (groups, dataBlocks, deleted, bytes i
 	return int64(p.groups.Len()), int64(p.dataBlocks.Len()), p.deletedBlocks, p.parityBytes
 }
 
-// mixBlockDigestIntoTag mixes the hash of a block's contents into the tag with which the block's
-// record is hashed for the namespace digest. If the block has no content hash, the tag is
-// unchanged, as in older releases.
+// mixBlockDigestIntoTag combines tag, the hash seed for a type of record, with the hash of a
+// block's contents, so that the namespace digest covers that hash. A zero content hash leaves tag
+// unchanged, which keeps the digests of older releases valid.
 func mixBlockDigestIntoTag(tag uint64, digest *dfs.BlockDigest) uint64 {
 	if digest.IsZero() {
 		return tag
@@ -128,7 +131,8 @@ func (p *parityGroups) hashDataBlock(m *groupDataBlock) inode.SetHash {
 	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest), m.ID(), p.groups.At(m.group).ID(), m.GenStamp(), m.PackedStateAndLength(), uint64(m.crc)|uint64(m.bytesPerChecksum)<<32, next)
 }
 
-// forEachDataBlock calls fn for each data block of a group, in order. fn may free the block's slot.
+// forEachDataBlock calls fn for each data block of a parity group, in order. fn may free the
+// block's record.
 func (p *parityGroups) forEachDataBlock(g *parityGroup, fn func(slot uint32, m *groupDataBlock)) {
 	for i := g.first; i != 0; {
 		m := p.dataBlocks.At(i)
@@ -296,12 +300,10 @@ func validateParityGroupFields(o *op.ParityGroup) error {
 	return nil
 }
 
-// checkDataBlocksUnchanged validates a new group's blocks against the state. The parity was encoded
-// minutes ago, and a block may since have been deleted, appended to or grouped elsewhere.
-// replacedSlot is the slot of the group being replaced, or 0.
-//
-// It compares ID, generation stamp, length and checksum, because a parity of the wrong data would
-// turn one lost block into two.
+// checkDataBlocksUnchanged fails if a data block of a new parity group was deleted, modified or put
+// into another group since the parity was computed. It compares ID, generation stamp, length and
+// checksum, because outdated parity would reconstruct wrong data. replacedSlot is the slot of the
+// parity group being replaced, or 0.
 func (p *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot uint32) error {
 	conflict := func(b dfs.Block, what string) error {
 		return dfs.Errorf(dfs.Conflict, "parity group of %s: %s %s", o.Parity, b, what)
@@ -344,9 +346,9 @@ func (p *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot 
 	return nil
 }
 
-// applyParityGroupOp applies an op on a parity group. GroupAllocate issues the parity's ID before a
-// DataNode encodes it, and GroupCommit records the group once the parity is durable. In between,
-// the state holds nothing about it.
+// applyParityGroupOp allocates a parity block ID, or commits or dissolves a parity group. The ID is
+// allocated before a DataNode computes the parity, but the namespace stores nothing about the group
+// until the commit.
 func (p *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 	slot, err := p.validateParityGroupOp(o)
 	if err != nil {
@@ -366,9 +368,8 @@ func (p *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 	return r, nil
 }
 
-// commitGroup adds a parity group, replacing the one in replacedSlot. Which data blocks are deleted
-// comes from the old group, not the op, because a file may have been deleted while the op was in
-// flight.
+// commitGroup adds a parity group, replacing the one in replacedSlot. It copies the data blocks'
+// deleted flags from the old group, because a file may have been deleted after the op was built.
 func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *dfs.GroupChange) {
 	var wasDeleted [dfs.MaxParityData]bool
 	if replacedSlot != 0 {
@@ -415,7 +416,7 @@ func (p *parityGroups) copyParityGroupInto(g *dfs.ParityGroup, slot uint32) {
 	*g = dfs.ParityGroup{Parity: have.Block.ToDFSBlock(), CRC: have.crc, Data: int(have.data), Members: members, Digest: have.digest}
 }
 
-// LookupParityGroup returns a copy of the group with the given parity block.
+// LookupParityGroup returns a copy of the parity group that has the given parity block.
 func (s *State) LookupParityGroup(parity dfs.BlockID) (g dfs.ParityGroup, ok bool) {
 	i := s.groups.byBlock.Get(uint64(parity))
 	if i&parityRefBit == 0 {
@@ -425,8 +426,8 @@ func (s *State) LookupParityGroup(parity dfs.BlockID) (g dfs.ParityGroup, ok boo
 	return g, true
 }
 
-// ParityBlockID returns the ID of the parity block of a block's group, or 0 if the block is
-// ungrouped. For a parity block, that is its own ID.
+// ParityBlockID returns the ID of the parity block that protects the given block, or 0 if the block
+// is in no parity group. Given a parity block, it returns the same ID.
 func (s *State) ParityBlockID(block dfs.BlockID) dfs.BlockID {
 	switch i := s.groups.byBlock.Get(uint64(block)); {
 	case i == 0:
@@ -472,9 +473,9 @@ func (s *State) ForEachParityGroup(fn func(dfs.ParityGroup) bool) {
 	}
 }
 
-// AppendParityGroupPage appends up to limit groups from cursor to dst and returns the next cursor.
-// A scan starts at 0 and ends when next is 0. A group that exists throughout the scan is returned
-// exactly once. Free slots count toward limit, which bounds the time per call.
+// AppendParityGroupPage appends up to limit parity groups to dst, starting at cursor. A scan starts
+// with cursor 0 and ends when next is 0. A group that exists throughout the scan is returned
+// exactly once. Unused table entries count toward limit, so a page may be short or empty.
 func (s *State) AppendParityGroupPage(dst []dfs.ParityGroup, cursor uint32, limit int) (page []dfs.ParityGroup, next uint32) {
 	i := cursor
 	if i == 0 {

@@ -15,8 +15,8 @@ import (
 //
 // Automatic restore points are named after their transaction, for example @4711.
 
-// validateRestorePointOp validates an op and returns the restore point it names, or nil for a new
-// one.
+// validateRestorePointOp validates an op and returns the existing restore point that it names. It
+// returns nil if the op creates a restore point.
 func (s *State) validateRestorePointOp(o *op.DirSnapshot) (m *snapshotEntry, err error) {
 	if o.Dir != dfs.RootInodeID {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "a restore point must be of the root, not of inode %d", o.Dir)

@@ -19,7 +19,8 @@ func (tn *testNamespace) createRestorePoint(name string) string {
 	return tn.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint}).(*op.SnapshotResult).Name
 }
 
-// rollback rolls back to a restore point. The result names the restore point that undoes it.
+// rollback rolls the namespace back to the named restore point. The result names a new restore
+// point, which holds the state from before the rollback.
 func (tn *testNamespace) rollback(name string) *op.SnapshotResult {
 	tn.t.Helper()
 	return tn.mustApply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, Flags: op.SnapshotPoint}).(*op.SnapshotResult)
@@ -105,8 +106,8 @@ func TestRestorePointsMatchSavedTreeCopies(t *testing.T) {
 	})
 }
 
-// rollBackToRandomRestorePoint rolls back to a random restore point and compares the tree with its
-// copy.
+// rollBackToRandomRestorePoint rolls back to a random restore point, and asserts that the tree
+// equals the copy that the test saved when it created that restore point.
 func (s *snapshotModelTest) rollBackToRandomRestorePoint() {
 	var points []string
 	for _, key := range slices.Sorted(maps.Keys(s.expected)) {

@@ -13,22 +13,22 @@ import (
 // records of later transactions, which hold the previous state of each changed inode.
 type UndoCollector struct {
 	op op.Recall
-	// seen maps each inode whose state was collected to its index in op.Versions, plus 1.
+	// seen holds, for each inode already found in an undo record, 1 plus its index in op.Versions.
 	seen         map[undoKey]int
 	blocks       map[undoKey][]uint64
 	quotas       map[uint64]bool
 	rollbackTxID dfs.TxID // TxID of the rollback whose undo record is being added
 }
 
-// undoKey identifies an inode's state collected from undo records. A state from a rollback's undo
-// record is kept apart from one saved by an ordinary op.
+// undoKey is the map key for an inode's earlier state, as read from undo records. An inode can have
+// two such states: one from before an ordinary op, and one from before a rollback.
 type undoKey struct {
 	inode        uint64
 	fromRollback bool
 }
 
-// NewUndoCollector returns a collector for a restore point of the past transaction txid. until is
-// the TxID of the next existing restore point.
+// NewUndoCollector returns an UndoCollector that rebuilds the namespace as of the past transaction
+// txid. The until argument is the transaction ID of the first restore point after txid.
 func NewUndoCollector(txid dfs.TxID, timeMillis int64, until dfs.TxID) *UndoCollector {
 	return &UndoCollector{op: op.Recall{TxID: txid, When: timeMillis, Until: until}, seen: map[undoKey]int{}, blocks: map[undoKey][]uint64{}, quotas: map[uint64]bool{}}
 }
@@ -65,9 +65,9 @@ func (c *UndoCollector) AddUndoRecord(rec []byte) error {
 	return err
 }
 
-// AddRollback adds the undo record of a rollback that was applied after the next restore point.
-// Call it for each such rollback, in order. A rollback may have undeleted inodes that existed at
-// the target transaction, and its undo record has their state.
+// AddRollback adds the undo record of a namespace rollback. Call it, in order, for each rollback
+// later than the restore point that follows the transaction being rebuilt. Such a rollback may have
+// undeleted inodes that existed at that transaction, and its undo record has their state.
 func (c *UndoCollector) AddRollback(txid dfs.TxID, rec []byte) error {
 	c.rollbackTxID = txid
 	return c.AddUndoRecord(rec)
@@ -196,8 +196,8 @@ type restorePointBuilder struct {
 	quotas   map[uint64]*dirQuotas // old quotas of directories whose quotas changed later
 }
 
-// existedAtRestorePoint reports whether an inode and all its ancestors existed at the point's
-// transaction.
+// existedAtRestorePoint reports whether an inode and all its ancestors existed at the past
+// transaction for which a restore point is being built.
 func (pb *restorePointBuilder) existedAtRestorePoint(inodeID uint64) (ok bool) {
 	if ok, known := pb.inTree[inodeID]; known {
 		return ok
@@ -249,9 +249,9 @@ func (pb *restorePointBuilder) insertInodeVersion(r *op.VersionRecord) {
 	s.setInodeVersions(r.Inode, next)
 }
 
-// trimBlocksToFileLength drops the blocks beyond the file's length from the saved file state v. If
-// one of the remaining blocks now belongs to another file, it records that this file's snapshots
-// still need the block.
+// trimBlocksToFileLength drops the blocks beyond the file length from v, a file's state in a
+// restore point. If a remaining block has since moved to another file, it records that both files
+// need it.
 func (pb *restorePointBuilder) trimBlocksToFileLength(slot uint32, v *inodeVersion) {
 	s, remaining := pb.s, v.size
 	if v.blocks == nil {

@@ -20,11 +20,10 @@ import (
 // evicted before their ten minutes are up, which is harmless because clients retry within seconds.
 const maxRetryEntries = 1 << 18
 
-// maxRetryGapMS caps how much one new call ages the earlier entries.
-//
-// Ops carry the leader's time, which can jump by days at a failover, just when clients are about to
-// retry. An entry's age is therefore the sum of the capped gaps between later calls. If calls are
-// rare, entries live longer than ten minutes.
+// maxRetryGapMS caps the time that the retry cache counts between two consecutive calls. An entry's
+// age is the sum of these intervals. Without the cap, a new leader whose clock is days ahead would
+// expire all entries just when clients retry. As a side effect, entries live longer than ten
+// minutes if calls are rare.
 const maxRetryGapMS = 1000
 
 // retryEntry records a successful call. It holds only the IDs from which the result is rebuilt.
@@ -68,8 +67,9 @@ func hashCallID(call *dfs.CallID) uint64 {
 	return inode.MixHashWords(inode.MixHashWords(a^inode.MixA, b^inode.MixB)^inode.MixC, uint64(uint32(call.Call))^inode.MixD)
 }
 
-// indexHash returns a call's hash for the index. It maps 16 consecutive calls of a client to the
-// same table segment, which is then likely to be in the CPU cache.
+// indexHash returns the hash under which the retry cache indexes a call ID. Runs of 16 consecutive
+// calls of a client hash to the same part of the table, which is then likely to be in the CPU
+// cache.
 func (c *retryCache) indexHash(call *dfs.CallID) uint64 {
 	const shift = 64 - inode.SegmentBits
 	client, number := inode.HashBytes(c.seed, call.Client[:]), uint64(uint32(call.Call))
@@ -98,7 +98,8 @@ func (c *retryCache) find(call *dfs.CallID) *retryEntry {
 	return c.ring.At(slot)
 }
 
-// timeSincePreviousEntry returns the ms between a cached call and the one before, up to a cap.
+// timeSincePreviousEntry returns the milliseconds between retry cache entry number seq and its
+// predecessor, at most maxRetryGapMS.
 func (c *retryCache) timeSincePreviousEntry(seq uint64) int64 {
 	if seq == c.head {
 		return 0
@@ -132,8 +133,8 @@ func (c *retryCache) add(e retryEntry) {
 		return
 	}
 	if c.head < c.tail {
-		// Concurrent calls are logged out of time order. Never let an entry's time go backward, or
-		// the jump forward again would age the cache.
+		// Concurrent calls reach the edit log out of time order. Keep the retry cache's timestamps
+		// monotonic, or the same interval would be counted twice and entries would expire early.
 		if last := c.ring.At(retryCacheSlotForSequence(c.tail - 1)).time; e.time < last && last-e.time < dfs.RetryCacheLifetimeMS {
 			e.time = last
 		}

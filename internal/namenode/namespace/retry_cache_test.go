@@ -69,8 +69,8 @@ func TestGoldenImageWithAgeBasedRetryCache(t *testing.T) {
 	require.EqualValues(t, 5*300, s.retry.age)
 }
 
-// Concurrent calls are logged out of time order. The back-and-forth of their times must not make
-// retry cache entries expire early.
+// Concurrent calls reach the edit log with their timestamps out of order. That must not make retry
+// cache entries expire early.
 func TestOutOfOrderCallsDoNotAgeRetryCache(t *testing.T) {
 	for _, apart := range []int64{900, 20_000} {
 		c := &retryCacheFixture{testNamespace: newTestNamespace(t), now: 1 << 40}

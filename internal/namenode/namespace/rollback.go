@@ -268,8 +268,9 @@ func (r *rollback) completeBlockIfCommitted(e inode.Editor, ref uint32) {
 	}
 }
 
-// restoreBlockListFromVersion gives a file the blocks of saved state v and returns those left over.
-// If the last block has grown or is incomplete, DataNodes copy its prefix into a new block.
+// restoreSavedBlockList resets a file's block list to that of v, its state at the restore point,
+// and returns the blockRefs that the file no longer uses. If the last block has grown or is
+// incomplete, DataNodes copy its old contents into a new block.
 func (r *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, blockRefs []uint32) []uint32 {
 	i := e.Slot()
 	file, remaining := r.s.tree.InodeAt(i).ID(), v.size
@@ -279,7 +280,7 @@ func (r *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, 
 		k := r.s.tree.BlockRefByInternalID(id)
 		have := *r.s.tree.BlockAt(k)
 		// Drop an uncommitted striped block group, because DataNodes cannot copy part of one. A
-		// saved inode state has such a group only after a block recovery.
+		// restore point contains such a block group only after a block recovery.
 		if striped := have.PublicID().IsStriped(); striped && have.State() < dfs.BlockCommitted {
 			break
 		} else if !striped && (have.Size() > remaining || have.State() < dfs.BlockCommitted) {
@@ -323,9 +324,9 @@ func (r *rollback) cancelCopyOnTruncate(e inode.Editor) {
 	r.s.dropLastBlock(e, r.deleted)
 }
 
-// clearStaleSnapshotState tidies the snapshot tables after a rollback. It stops freeing the
-// children of deleted directories that the rollback restored, and drops the records of
-// snapshottable directories that no longer exist.
+// clearStaleSnapshotState removes the snapshot records that a rollback has made obsolete: pending
+// cleanups of deleted directories that now exist again, and entries of snapshottable directories
+// that no longer exist.
 func (r *rollback) clearStaleSnapshotState() {
 	var list []uint64
 	r.s.history.snap.pruning.Scan(func(id uint64, _ string) bool {

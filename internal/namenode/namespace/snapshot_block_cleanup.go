@@ -68,14 +68,14 @@ func (t *versionedTree) snapshotNeedsBlock(fileSlot uint32, blockID uint64, offs
 	})
 }
 
-// anySnapshotNeedsBlock reports whether a snapshot of this or any other file needs the block.
+// anySnapshotNeedsBlock reports whether a file's block is in a snapshot, either as part of that
+// file or of another file that owned the block earlier, as before a concat.
 func (t *versionedTree) anySnapshotNeedsBlock(fileSlot uint32, blockID uint64, offset int64) bool {
 	return t.snapshotNeedsBlock(fileSlot, blockID, offset) || t.findFileSharingBlock(t.tree.InodeAt(fileSlot).ID(), blockID) != 0
 }
 
-// copyBlockListToInodeVersions stores a list of block IDs in each state of a file that is saved for
-// snapshots. Such states normally share the live file's list, so it must be called before the file
-// loses a block.
+// copyBlockListForSnapshots gives the snapshots of a file their own copies of its block list. They
+// normally share the current file's list, so call it before removing a block from the file.
 func (t *versionedTree) copyBlockListToInodeVersions(slot uint32) {
 	t.addBlockListToUndoRecord(slot)
 	in := t.tree.InodeAt(slot)
@@ -103,8 +103,8 @@ func (t *versionedTree) copyBlockListToInodeVersions(slot uint32) {
 	t.snap.versions.Set(in.ID(), next)
 }
 
-// createInodeForTruncatedBlocks creates a hidden inode for a file's truncated blocks, outside any
-// quota.
+// createInodeForTruncatedBlocks creates a hidden inode that keeps a file's truncated blocks for
+// snapshots. The inode is not charged to any quota yet.
 func (t *versionedTree) createInodeForTruncatedBlocks(fileSlot uint32) uint32 {
 	i := t.tree.CreateParentlessFile(fileSlot).Slot()
 	t.setTruncatedBlocksInode(t.tree.InodeAt(fileSlot).ID(), t.tree.InodeAt(i).ID())
@@ -239,8 +239,8 @@ func (s *State) freeUnreferencedBlocks(fileID uint64, blockRefs []uint32, r *op.
 	return retained
 }
 
-// freeBlocksAddedAfterSnapshot frees the trailing blocks of a deleted file that were appended after
-// its last snapshot. A snapshot version always holds a prefix of the file's blocks.
+// freeBlocksAddedAfterSnapshot frees the blocks that were appended to a deleted file after its last
+// snapshot. It keeps all blocks up to the last one that a snapshot needs.
 func (s *State) freeBlocksAddedAfterSnapshot(slot uint32, r *op.DeleteResult) {
 	keep := 0
 	at := 0
@@ -329,8 +329,9 @@ func (s *State) freeBlocksUnlessStillNeeded(fileID uint64, blockRefs []uint32, r
 	s.history.retainBlocksForRollback(fileID, forWindow, r)
 }
 
-// returnBlockToFormerFile moves a block back to a file during a rollback. Snapshots of the file
-// that loses the block keep their reference to it.
+// returnBlockToFormerFile takes a block from its current file during a rollback, for the file in
+// fileSlot, which owned it at the restore point. Snapshots of the current file still contain the
+// block.
 func (r *rollback) returnBlockToFormerFile(fileSlot uint32, blockID uint64) uint32 {
 	s := r.s
 	owner := s.tree.FileSlotOfBlock(s.tree.BlockRefByInternalID(blockID))

@@ -103,7 +103,8 @@ func (d *snapshotDiffer) inodeAsOfSnapshot(inodeID uint64, m *snapshotEntry) (n 
 	return n
 }
 
-// relativePathInSnapshot returns an inode's path below the diffed directory, or false if outside.
+// relativePathInSnapshot returns an inode's path in a snapshot, relative to the directory being
+// compared. ok is false if the inode is not under that directory.
 func (d *snapshotDiffer) relativePathInSnapshot(inodeID uint64, snapshot *snapshotEntry) (names []string, ok bool) {
 	for inodeID != d.dir {
 		x := snapshotInode{slot: d.s.tree.SlotByID(inodeID)}

@@ -104,7 +104,8 @@ type SnapshotLeftoverRecord struct{ File, Leftover uint64 }
 // needs the original intact.
 type SnapshotCutRecord struct{ File, Source uint64 }
 
-// SnapshotPruningRecord saves the progress of freeing a deleted directory's unneeded children.
+// SnapshotPruningRecord saves how far the cleanup of a deleted directory has come. The cleanup
+// frees those of its children that are in no snapshot.
 type SnapshotPruningRecord struct {
 	Dir   uint64
 	After string
@@ -158,13 +159,15 @@ func (r *SnapshotLeftoverRecord) EncodeOrDecode(c *op.Coder) {
 	op.EncodeOrDecodeUint(c, &r.Leftover)
 }
 
-// EncodeOrDecode encodes or decodes the directory's ID and the last child visited.
+// EncodeOrDecode encodes or decodes a deleted directory's ID and the child name after which its
+// cleanup resumes.
 func (r *SnapshotPruningRecord) EncodeOrDecode(c *op.Coder) {
 	op.EncodeOrDecodeUint(c, &r.Dir)
 	c.String(&r.After)
 }
 
-// newVersionRecord returns the serializable form of a version of an inode.
+// inodeVersionToRecord converts an inode state that is saved for snapshots to its serializable
+// form.
 func newVersionRecord(inodeID uint64, v *inodeVersion) *op.VersionRecord {
 	r := &op.VersionRecord{Inode: inodeID}
 	r.Until = v.until
@@ -260,7 +263,7 @@ func snapshotRecordKind(r Record) uint8 {
 	return 0
 }
 
-// ReadSnapshotRecord decodes one record of SectionSnapshots.
+// ReadSnapshotRecord decodes one record of an fsimage's snapshot section.
 func ReadSnapshotRecord(c *op.Coder) any {
 	n := c.EncodeOrDecodeArrayLen(0)
 	var kind uint8
@@ -280,7 +283,8 @@ func ReadSnapshotRecord(c *op.Coder) any {
 // isInUse reports whether snapshots were ever allowed or created. If not, fsimages omit them.
 func (t *snapshotTables) isInUse() bool { return t.lastNumber > 0 || t.dirs.Len() > 0 }
 
-// copyOnWriteView returns a view of the tables, without the indexes, in constant time.
+// copyOnWriteView returns a frozen view of the snapshot tables for a checkpoint, in constant time.
+// It omits the indexes, which an fsimage does not store.
 func (t *snapshotTables) copyOnWriteView() snapshotTables {
 	t.lastInCheckpoint = t.lastNumber
 	return snapshotTables{
@@ -340,7 +344,8 @@ func (t *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 	return k.Err
 }
 
-// invalidSnapshotRecordError returns the error for an fsimage record that does not fit its inode.
+// invalidSnapshotRecordError returns the error for a snapshot record in an fsimage that is
+// inconsistent with the inode it refers to.
 func invalidSnapshotRecordError(record any, inodeID uint64) error {
 	return inode.CorruptImageError("snapshots: %T of inode %d, which can't have it", record, inodeID)
 }
@@ -435,7 +440,8 @@ func (t *versionedTree) loadInodeVersion(r *op.VersionRecord) error {
 	return nil
 }
 
-// inodeVersionFromRecord returns a copy that does not alias r.
+// inodeVersionFromRecord converts the serialized form of an inode's earlier state to its in-memory
+// form. The result shares no memory with r.
 func (t *versionedTree) inodeVersionFromRecord(r *op.VersionRecord) inodeVersion {
 	v := inodeVersion{until: r.Until, since: r.Since, parent: r.Parent, name: strings.Clone(r.Name), mode: dfs.Mode(r.Mode), policy: r.Policy,
 		owner: t.tree.InternedOrClonedString(r.Owner), group: t.tree.InternedOrClonedString(r.Group), modTime: r.ModTime, accessTime: r.AccessTime,

@@ -9,7 +9,8 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// validateSnapshotOp validates an op, with HDFS's messages, and returns its directory and snapshot.
+// validateSnapshotOp validates a snapshot op and returns the directory and the snapshot that it
+// refers to. Its error messages match those of HDFS.
 func (s *State) validateSnapshotOp(o *op.DirSnapshot) (dir uint32, m *snapshotEntry, err error) {
 	if dir, err = s.resolveIfStillAuthorized(o.Dir, o.Auth); err != nil {
 		return 0, nil, err

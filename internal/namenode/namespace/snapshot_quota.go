@@ -9,8 +9,9 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// Inode versions record earlier quotas so that a rollback can restore them and, as in HDFS, a
-// snapshot diff can report changes. A content summary under .snapshot shows the current quotas.
+// A directory's old quotas are saved with its other snapshot state, so that a rollback can restore
+// them and a snapshot diff can report changes. A content summary under .snapshot shows the current
+// quotas.
 
 // quotasAtRestorePoint returns the quotas that the directories in ids had at the restore point.
 func (r *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
@@ -23,9 +24,9 @@ func (r *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
 	return was
 }
 
-// restoreQuotas restores directory quotas during a rollback. The rollback has temporarily removed
-// all storage type quotas, so their limits are written to typeLimits, from which it sets them again
-// at the end.
+// restoreQuotas resets directory quotas to oldQuotas during a rollback. Storage type quotas are
+// suspended until the rollback ends, so it only stores their limits in typeLimits, for the caller
+// to apply.
 func (r *rollback) restoreQuotas(oldQuotas map[uint64]dirQuotas, typeLimits map[uint64]dfs.TypeSpace) {
 	for _, id := range slices.Sorted(maps.Keys(oldQuotas)) {
 		l, current := oldQuotas[id], r.s.history.currentQuotas(id)
@@ -68,7 +69,8 @@ func (t *versionedTree) saveQuotasBeforeChange(inodeID uint64) {
 	t.saveOldQuotasForSnapshots(inodeID, t.currentQuotas(inodeID))
 }
 
-// saveOldQuotasForSnapshots is like saveQuotasBeforeChange but saves the given quotas.
+// saveOldQuotasForSnapshots saves oldQuotas as a directory's quotas before the current op, for its
+// snapshots and in the op's undo record.
 func (t *versionedTree) saveOldQuotasForSnapshots(inodeID uint64, oldQuotas dirQuotas) {
 	if t.snap.window.startTxID != 0 && inodeID < t.undo.nextInodeID {
 		q := op.PreviousQuotas{Inode: inodeID, Limits: [7]int64{oldQuotas.ns, oldQuotas.ds}}
@@ -95,14 +97,14 @@ func (t *versionedTree) quotasAtSnapshot(inodeID uint64, m *snapshotEntry) dirQu
 	return t.currentQuotas(inodeID)
 }
 
-// VersionQuotaRecord holds the directory quotas of an inode version in an fsimage.
+// VersionQuotaRecord is the fsimage record of the quotas that a directory had in a snapshot.
 type VersionQuotaRecord struct {
 	Inode, Until     uint64
 	NSQuota, DSQuota int64
 	Types            [len(dfs.QuotaTypes)]int64
 }
 
-// EncodeOrDecode encodes or decodes the quotas of an inode version.
+// EncodeOrDecode encodes or decodes the quotas that a directory had in a snapshot.
 func (r *VersionQuotaRecord) EncodeOrDecode(c *op.Coder) {
 	op.EncodeOrDecodeUint(c, &r.Inode)
 	op.EncodeOrDecodeUint(c, &r.Until)
@@ -114,7 +116,8 @@ func (r *VersionQuotaRecord) EncodeOrDecode(c *op.Coder) {
 	}
 }
 
-// loadVersionQuotas attaches quotas from an fsimage to a directory's already loaded saved state.
+// loadDirQuotasInSnapshot loads the fsimage record of the quotas that a directory had in a
+// snapshot. The directory's other attributes in that snapshot must be loaded first.
 func (t *versionedTree) loadVersionQuotas(r *VersionQuotaRecord) error {
 	list, _ := t.snap.versions.Get(r.Inode)
 	k := versionIndexForSnapshot(list, r.Until)

@@ -64,7 +64,8 @@ func (t *versionedTree) snapshotsInVirtualDir(ino snapshotInode) []*snapshotEntr
 	return t.dirSnapshots(ino.id)
 }
 
-// resolveSnapshotID resolves a snapshot inode ID, or returns false if it no longer exists.
+// lookupSnapshotInodeByID looks up an inode in a snapshot by an ID whose high 16 bits select the
+// snapshot. ok is false if it no longer exists.
 func (t *versionedTree) resolveSnapshotID(id dfs.InodeID) (x snapshotInode, ok bool) {
 	mark := uint16(id >> markBits)
 	x.id = uint64(id.WithoutSnapshot())
@@ -188,8 +189,8 @@ func (t *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, 
 		if l.dir != dir.id {
 			return false
 		}
-		// If the page is full, a removed child that sorts after its last entry goes on a later
-		// page.
+		// This child is in the snapshot but no longer in the directory. If it sorts after the end
+		// of a full listing page, leave it for a later page.
 		if more && inode.CompareFileNames(l.name, from) > 0 || len(list)-present > limit {
 			more = true
 			return false
@@ -206,7 +207,8 @@ func (t *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, 
 	return list, more
 }
 
-// storagePolicyInSnapshot returns the own or inherited storage policy of an inode in a snapshot.
+// storagePolicyInSnapshot returns the storage policy of an inode in a snapshot, which may be
+// inherited.
 func (t *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
 	x, ok := t.resolveSnapshotID(id)
 	if !ok {
@@ -365,7 +367,8 @@ func (s *State) resolvePathIntoSnapshot(w *ResolvedPath, dir uint32, names []str
 	}
 }
 
-// listDirInSnapshot implements ListDir for .snapshot and for directories in a snapshot.
+// listDirInSnapshot returns a page of the listing of a .snapshot directory or of a directory in a
+// snapshot.
 func (s *State) listDirInSnapshot(dst []dfs.FileStatus, id dfs.InodeID, after string, limit int) (page []dfs.FileStatus, remaining int) {
 	x, ok := s.history.resolveSnapshotID(id)
 	if !ok || !s.tree.InodeAt(x.slot).IsDir() {
@@ -421,8 +424,8 @@ func (s *State) snapshotFileStatus(n *Inode) dfs.FileStatus {
 	return st
 }
 
-// appendSnapshotBlocks implements Blocks for a file in a snapshot. The last block has the length
-// that it had at the snapshot.
+// appendSnapshotBlocks appends to dst the blocks of a file in a snapshot that overlap the given
+// byte range. The last block has the length that it had at the snapshot.
 func (s *State) appendSnapshotBlocks(dst []op.BlockInfo, ino snapshotInode, offset, end int64) []op.BlockInfo {
 	size := s.tree.InodeAt(ino.slot).Size()
 	if ino.version != nil {

@@ -78,8 +78,8 @@ func (t *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotE
 	})
 }
 
-// lastSnapshotBeforeChildArrived returns the number of the newest snapshot taken before a child
-// arrived in dir under its name, or math.MaxUint64 if the child is not there.
+// lastSnapshotBeforeChildArrived returns the number of the newest snapshot taken before a child got
+// its name in dir, or math.MaxUint64 if dir has no such child.
 func (t *versionedTree) lastSnapshotBeforeChildArrived(l childLink, dir snapshotInode) uint64 {
 	x := snapshotInode{slot: t.tree.SlotByID(l.id)}
 	if dir.snapshot != nil {

@@ -30,7 +30,8 @@ import (
 //
 // The work depends on the changes since the previous snapshot, not on the size of the tree.
 
-// removeTreeWithSnapshots removes a subtree whose inodes may be in snapshots.
+// deleteSubtreeKeepingSnapshots deletes a subtree, but keeps the inodes that snapshots need.
+// inSnapshot says whether the subtree's root is one of them.
 func (s *State) removeTreeWithSnapshots(slot uint32, inSnapshot bool, r *op.DeleteResult) {
 	s.history.dropSnapshottableDirsInSubtree(slot)
 	if inSnapshot {
@@ -177,7 +178,8 @@ func (s *State) moveVersionToEarlierSnapshot(inodeID, snapshotNumber uint64, r *
 		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) { v.until = until })
 	} else {
 		limits := list[k].quotas
-		// The preceding saved state relies on the quotas stored in this one, so move them there.
+		// An older saved state of the directory has no quotas of its own if they equal the next
+		// state's. So give it the quotas of the state being removed.
 		if limits != nil && k > 0 && list[k-1].quotas == nil {
 			s.history.modifyInodeVersion(inodeID, k-1, func(v *inodeVersion) { v.quotas = limits })
 		}
@@ -226,7 +228,8 @@ func (t *versionedTree) setDirPruningProgress(dirID uint64, lastChild string, in
 	}
 }
 
-// removeSnapshot removes a deleted snapshot's record. Its saved inode states must already be gone.
+// removeSnapshot removes a deleted snapshot from the snapshot tables. The inode states that were
+// saved for it must already be dropped or reassigned.
 func (t *versionedTree) removeSnapshot(snapshotNumber uint64) {
 	m, _ := t.snap.snapshots.Get(snapshotNumber)
 	oldest, _, _ := t.snap.snapshots.Min()

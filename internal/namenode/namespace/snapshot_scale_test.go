@@ -38,8 +38,8 @@ func TestSnapshotCostIsLinear(t *testing.T) {
 	}
 }
 
-// measureSnapshotAllocations returns the bytes that each phase in the life of n snapshots
-// allocates.
+// measureSnapshotAllocations creates, saves, loads and deletes n snapshots, and returns the bytes
+// allocated by each of these phases.
 func measureSnapshotAllocations(t *testing.T, template op.DirSnapshot, n int) map[string]uint64 {
 	h := newTestNamespace(t)
 	h.mkdir("/x")
@@ -73,8 +73,8 @@ func measureSnapshotAllocations(t *testing.T, template op.DirSnapshot, n int) ma
 	return cost
 }
 
-// Saved inode states are normally modified in place, but must not be while a checkpoint is reading
-// them.
+// The inode states that are saved for snapshots are normally modified in place. A running
+// checkpoint must not see such modifications.
 func TestCheckpointViewKeepsItsInodeVersions(t *testing.T) {
 	h := newTestNamespace(t)
 	h.mkdir("/x")

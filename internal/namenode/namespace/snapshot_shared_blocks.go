@@ -76,7 +76,8 @@ func (t *versionedTree) dropSharedBlockRecords(inodeID uint64) {
 	}
 }
 
-// retainConcatSourceForSnapshots keeps the inode of a concat's source file, without its blocks.
+// retainConcatSourceForSnapshots keeps a concat's source inode because snapshots contain it, and
+// records that they still need the blocks that move to the target file.
 func (t *versionedTree) retainConcatSourceForSnapshots(sourceSlot, targetSlot uint32) {
 	in := t.tree.InodeAt(sourceSlot)
 	claimants, _ := t.snap.claimants.Get(in.ID())

@@ -92,7 +92,8 @@ type snapshotModelTest struct {
 	copiedFrom map[dfs.BlockID]dfs.BlockID
 }
 
-// fileContents describes each file's data by its blocks, replacing a copied block with its source.
+// describeFileBlocks returns each file's blocks as strings, for comparing contents. A block that a
+// truncate created by copying is listed as the block that it was copied from.
 func (s *snapshotModelTest) fileContents(c treeCopy) map[string][]string {
 	all := map[string][]string{}
 	for path, blocks := range c.files {
@@ -393,13 +394,13 @@ func (s *snapshotModelTest) compareSnapshotDiffs() {
 	}
 }
 
-// compareSnapshots compares the snapshots with their copies, and checks that exactly the blocks
-// needed by the tree and the snapshots exist.
+// compareSnapshots asserts that each snapshot equals the copy of the tree saved when it was taken,
+// and that the namespace has exactly the blocks that current files and snapshots need.
 func (s *snapshotModelTest) compareSnapshots() {
 	require.NoError(s.rt, s.s.CheckInvariants())
 	need := readTreeIntoCopy(s.rt, s.s, "/").all
 	for key, was := range s.expected {
-		path := key // the key of a restore point is already its path
+		path := key // s.expected is keyed by path for restore points
 		if dir, name, snapshot := strings.Cut(key, " "); snapshot {
 			path = "/.reserved/.inodes/" + dir + "/.snapshot/" + name
 		}
@@ -530,8 +531,8 @@ func TestSnapshotKeepsParityGroupBlocks(t *testing.T) {
 	require.Empty(t, r.Groups)
 	require.Zero(t, h.s.Counts().DeletedDataBlocks)
 	require.Equal(t, b[:2], h.fileBlocks("/a/.snapshot/s/f"))
-	// Truncating inside a grouped block that a snapshot needs copies the block and leaves the group
-	// unchanged.
+	// If a block is in both a snapshot and a parity group, a truncate inside it copies the block
+	// and leaves the parity group unchanged.
 	h.writeFile("/a/g", 2<<20)
 	g := h.fileBlocks("/a/g")
 	h.createParityGroup(4, 0, g...)
@@ -602,8 +603,8 @@ func TestTypeQuotasCountFilesInSnapshots(t *testing.T) {
 	h.replayAndCompareDigest()
 }
 
-// With a thousand snapshotted directories, changes elsewhere save no versions and allocate no extra
-// memory. BenchmarkDirSnapshots measures the time.
+// A thousand directories have snapshots. Changes outside them must not save inode states or
+// allocate extra memory. BenchmarkDirSnapshots measures the time.
 func TestSnapshotsDoNotSlowOtherDirs(t *testing.T) {
 	costs := map[int]float64{}
 	for _, snapshots := range []int{0, 1000} {

@@ -57,9 +57,11 @@ type inodeVersion struct {
 	count      uint32 // number of children of a directory
 	acl        []dfs.ACLEntry
 	xattrs     []dfs.XAttr
-	// blocks lists the file's block IDs, but only if the live file has since lost some of them.
+	// blocks lists the file's block IDs in the snapshot. It is nil if the current file still has
+	// them all.
 	blocks []uint64
-	// quotas holds the directory's old quotas, if they changed before its next saved state.
+	// quotas holds the directory's quotas in the snapshot. If it is nil, they are the same as in
+	// the next newer saved state, or else the current ones.
 	quotas *dirQuotas
 }
 
@@ -110,8 +112,8 @@ type snapshotTables struct {
 // snapshottableCount counts snapshottable directories, and those among them that have snapshots.
 type snapshottableCount struct{ all, withSnapshots int }
 
-// snapshotName is the key for looking up a snapshot by name. A restore point's key has no root,
-// because it may share its name with a snapshot of /.
+// snapshotName is the key for looking up a snapshot by directory and name. For a restore point the
+// directory ID is 0, so that it cannot collide with a snapshot of / that has the same name.
 type snapshotName struct {
 	root uint64
 	name string
@@ -130,10 +132,13 @@ type snapshottableDir struct {
 	snapshots []uint64 // snapshot numbers, oldest first; never modified in place
 }
 
-// versionEnd is an index key that finds saved inode states by the newest snapshot that shows them.
+// versionEnd is a key in the index of inode states saved for snapshots: the number of the newest
+// snapshot that shows the state, and the inode's ID.
 type versionEnd struct{ until, id uint64 }
 
-// childLink is an index key that finds, by directory and name, the children with a saved state.
+// snapshotDirEntry is a directory entry as a snapshot shows it: the directory's ID, and the child's
+// name and ID. It is the index key for finding children that have since changed, moved or been
+// deleted.
 type childLink struct {
 	dir  uint64
 	name string
@@ -163,8 +168,8 @@ func newSnapshotTables() snapshotTables {
 	}
 }
 
-// saveInodeVersion saves a version of an inode if a snapshot contains the inode in its current
-// state. Without snapshots it costs one comparison; otherwise it visits at least every ancestor.
+// saveInodeVersion saves a copy of an inode that is about to change, if a snapshot still shows its
+// current state. It visits the inode's ancestors, unless there are no snapshots at all.
 func (t *versionedTree) saveInodeVersion(slot uint32) {
 	if t.snap.snapshots.Len() == 0 {
 		return
@@ -201,9 +206,9 @@ func (t *versionedTree) saveOpenFileVersion(slot uint32) {
 	}
 }
 
-// earlierSnapshotWithUnchangedInode returns the newest snapshot with a number below the given one
-// that contains an inode unchanged from its current state. It returns 0 if there is none, or if the
-// namespace has no restore points.
+// earlierSnapshotWithUnchangedInode returns the newest snapshot before snapshotNumber in which the
+// given inode is the same as it is now. It returns 0 if there is none, or if the namespace has no
+// restore points.
 func (t *versionedTree) earlierSnapshotWithUnchangedInode(inodeID, snapshotNumber uint64) uint64 {
 	if t.snap.window.pointCount == 0 {
 		return 0
@@ -216,8 +221,8 @@ func (t *versionedTree) earlierSnapshotWithUnchangedInode(inodeID, snapshotNumbe
 	return t.newestSnapshotContainingInode(inodeID, lo, snapshotNumber)
 }
 
-// newestSnapshotWithUnchangedInode returns the newest snapshot that contains an inode unchanged
-// from its current state, or 0.
+// newestSnapshotWithUnchangedInode returns the number of the newest snapshot in which the given
+// inode is the same as it is now, or 0.
 func (t *versionedTree) newestSnapshotWithUnchangedInode(inodeID uint64) uint64 {
 	list, _ := t.snap.versions.Get(inodeID)
 	lo := uint64(0)
@@ -326,7 +331,8 @@ func (t *versionedTree) captureInodeVersion(slot uint32, newestSnapshot uint64) 
 	return v
 }
 
-// addInodeVersion appends a version to an inode's list and indexes it.
+// addInodeVersion appends v to the earlier states of an inode that are kept for snapshots, and
+// indexes it.
 func (t *versionedTree) addInodeVersion(slot uint32, v inodeVersion) {
 	id := t.tree.InodeAt(slot).ID()
 	list, _ := t.snap.versions.Get(id)
@@ -348,8 +354,8 @@ func (t *versionedTree) mutableInodeVersions(inodeID uint64, firstIndex int) []i
 	return list
 }
 
-// modifyInodeVersion applies change to one version of an inode. change must keep the parent and the
-// name.
+// modifyInodeVersion calls the given function to modify one of the inode states saved for
+// snapshots. The function must not alter the parent or the name.
 func (t *versionedTree) modifyInodeVersion(inodeID uint64, versionIndex int, change func(*inodeVersion)) {
 	list := t.mutableInodeVersions(inodeID, versionIndex)
 	v := &list[versionIndex]
@@ -389,7 +395,8 @@ func (t *versionedTree) removeInodeVersion(inodeID uint64, versionIndex int) {
 // Copying releases the memory of a formerly long list.
 const shortListLen = 8
 
-// setInodeVersions replaces an inode's versions and updates the indexes and the digest.
+// setInodeVersions replaces all of an inode's states that are saved for snapshots, and updates the
+// indexes and the namespace digest.
 func (t *versionedTree) setInodeVersions(inodeID uint64, versions []inodeVersion) {
 	list, _ := t.snap.versions.Get(inodeID)
 	for k := range list {
@@ -448,7 +455,8 @@ func (t *versionedTree) recordRenameForSnapshots(slot uint32) {
 	t.setLastSnapshotBeforeRename(in.ID(), since)
 }
 
-// hashInodeVersion hashes a saved inode state. Hashing its encoding ensures no field is missed.
+// hashInodeVersion returns the namespace digest's hash of an inode state that is saved for
+// snapshots. It hashes the serialized form, so that no field can be missed.
 func hashInodeVersion(inodeID uint64, v *inodeVersion) inode.SetHash {
 	c := op.Coder{}
 	newVersionRecord(inodeID, v).EncodeOrDecode(&c)

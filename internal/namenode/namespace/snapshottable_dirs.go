@@ -62,8 +62,8 @@ func (t *versionedTree) adjustSnapshottableDirCounts(slot uint32, delta snapshot
 	}
 }
 
-// snapshottableDirCounts returns what this directory adds to the two counts kept for each subtree:
-// of snapshottable directories, and of directories that have snapshots. Each is 0 or 1.
+// snapshottableDirCounts counts this one directory for its ancestors' totals: n.all is 1 if it is
+// snapshottable or has snapshots, and n.withSnapshots is 1 if it has snapshots.
 func (d snapshottableDir) snapshottableDirCounts() (n snapshottableCount) {
 	if d.allowed || len(d.snapshots) > 0 {
 		n.all = 1

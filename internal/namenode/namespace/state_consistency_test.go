@@ -28,8 +28,8 @@ func TestHashSeedDoesNotAffectState(t *testing.T) {
 	}
 }
 
-// The string table holds only the user names in use, however many come and go. A checkpoint view
-// still sees names that were freed after it was taken.
+// A user name is dropped from the table of interned strings once no inode uses it. A checkpoint
+// that began earlier must still see the name.
 func TestUnusedUserNamesAreFreed(t *testing.T) {
 	h := newTestNamespace(t)
 	id := h.writeFile("/f", 1)
@@ -116,7 +116,8 @@ func TestBlocksBecomeCompleteInOrder(t *testing.T) {
 	saveAndReloadImage(t, h.s)
 }
 
-// A subtree changes after its delete is authorized. Changes that may deny access conflict.
+// A subtree changes between the permission check for its deletion and the delete op. The op must
+// fail with a conflict if the change could have made that check fail.
 func TestDeleteConflictsWithCreateInSubtree(t *testing.T) {
 	for _, c := range []struct {
 		what  string

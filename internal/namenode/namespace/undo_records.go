@@ -56,8 +56,9 @@ func (l *UndoBlockList) EncodeOrDecode(c *op.Coder) {
 	c.EncodeOrDecodeUints(&l.Blocks)
 }
 
-// addInodeToUndoRecord adds an inode that is about to change to the undo record, unless the same op
-// created it. An inode outside the tree is recorded without a parent.
+// addInodeToUndoRecord saves an inode's state in the current op's undo record before the op changes
+// it. It skips inodes that the op created. An inode that is in no directory is saved without a
+// parent.
 func (t *versionedTree) addInodeToUndoRecord(slot uint32) {
 	in, b := t.tree.InodeAt(slot), &t.undo
 	if t.snap.window.startTxID == 0 || in.ID() >= b.nextInodeID || in.ID() == b.lastInode {
@@ -141,7 +142,8 @@ func (s *State) AppendUndoRecord(dst []byte) []byte {
 	return append(c.Data, b.c.Data...)
 }
 
-// DecodeUndoRecord calls fn for every entry of AppendUndoRecord's output. The entries alias rec.
+// DecodeUndoRecord calls fn for each entry of an undo record, which holds the state of inodes
+// before an op changed them. The entries share memory with rec.
 func DecodeUndoRecord(rec []byte, fn func(record any)) (time int64, nextInodeID uint64, err error) {
 	c := op.Coder{Data: rec, Decoding: true}
 	n := c.EncodeOrDecodeArrayLen(0)

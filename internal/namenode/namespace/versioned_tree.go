@@ -59,8 +59,8 @@ func (t *versionedTree) setEntryAndUpdateDigest(table *btree.Map[uint64, uint64]
 	}
 }
 
-// saveInodeBeforeChange is the tree's [inode.Hook]. It saves an inode's version if a snapshot needs
-// it.
+// saveInodeBeforeChange saves an inode's current state if a snapshot needs it. The inode tree calls
+// it before every change, as its [inode.Hook].
 func (t *versionedTree) saveInodeBeforeChange(slot uint32, kind inode.ChangeKind) {
 	if kind == inode.WriterUpdate {
 		t.saveOpenFileVersion(slot)

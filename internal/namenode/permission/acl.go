@@ -15,9 +15,10 @@ import (
 type aclBuilder struct {
 	list  []dfs.ACLEntry
 	scope [2]struct {
-		mask      *dfs.ACLEntry // each scope's mask entry, from the spec or else the existing ACL
-		dirty     bool          // the caller's ACL spec changed this scope (access or default)
-		maskDirty bool          // the caller's ACL spec set or removed the mask entry
+		// The access or default mask, from the caller's entries or the old ACL.
+		mask      *dfs.ACLEntry
+		dirty     bool // the caller's ACL spec changed this scope (access or default)
+		maskDirty bool // the caller's ACL spec set or removed the mask entry
 	}
 }
 
@@ -60,7 +61,8 @@ func MergeACL(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	return b.buildACL()
 }
 
-// binarySearchACLEntry finds e in a sorted ACL. Among equal entries, it picks the one Java would.
+// binarySearchACLEntry finds e in a sorted ACL. If several entries match, it picks the same one as
+// Java's binary search, so that results match those of HDFS.
 func binarySearchACLEntry(sorted []dfs.ACLEntry, e dfs.ACLEntry) (at int, found bool) {
 	for low, high := 0, len(sorted)-1; low <= high; {
 		at = (low + high) / 2
@@ -179,8 +181,9 @@ func (b *aclBuilder) addMissingDefaultEntries() {
 	}
 }
 
-// addMasks adds the access and default masks. Each comes from the spec, or is kept if its scope is
-// unchanged, or else is the union of the permissions it limits. Named entries require a mask.
+// addMasks adds the mask entries of the access ACL and the default ACL. It uses the caller's mask
+// if there is one, or the old mask if that ACL is unchanged. Otherwise the mask is the union of the
+// permissions that it limits. An ACL with named users or groups requires a mask.
 func (b *aclBuilder) addMasks() error {
 	for i := range b.scope {
 		s := &b.scope[i]

@@ -1,4 +1,5 @@
-// Package permission checks path access, with HDFS's errors. Callers must hold the namespace lock.
+// Package permission checks a user's access to paths, and returns the same errors as HDFS. Callers
+// must hold the namespace lock.
 package permission
 
 import (

@@ -7,7 +7,8 @@ import (
 	"redoubt/dfs"
 )
 
-// Cluster holds the live DataNodes and the settings that planning depends on.
+// Cluster holds the live DataNodes and the settings needed to plan block repairs and replica
+// deletions.
 type Cluster struct {
 	Settings
 	Now     time.Time
@@ -16,7 +17,7 @@ type Cluster struct {
 	MaxLoad float64        // Node.Xceivers above which a DataNode is busy; 0 for no limit
 }
 
-// Settings holds the configuration properties that planning depends on.
+// Settings holds the configuration properties that affect block repairs and replica deletions.
 type Settings struct {
 	Heartbeat      time.Duration // dfs.heartbeat.interval
 	Stale          time.Duration // dfs.namenode.stale.datanode.interval
@@ -42,7 +43,7 @@ type Node struct {
 	Xceivers      uint32 // number of open data transfer streams
 	Transfers     int    // number of scheduled or running transfers and reconstructions
 	Parities      int    // number of RAID-5 parity blocks on the DataNode
-	Reporting     bool   // a volume has not sent its full block report yet
+	Reporting     bool   // some volume of the DataNode has yet to send its full block report
 	// Unsettled is set while the DataNode may still execute deletions that a previous NameNode
 	// commanded, so its replicas cannot be relied on.
 	Unsettled bool
@@ -91,11 +92,14 @@ func (c *Cluster) CountNodes(match func(*Node) bool) (count int) {
 }
 
 // IsStale reports whether n has missed heartbeats for so long that it may be dead. Its replicas
-// still count as live, but readers try them last and no other replica is deleted in their favor.
+// still count as live, but readers try them last, and they do not make other replicas safe to
+// delete.
 func (c *Cluster) IsStale(n *Node) bool { return c.Now.Sub(n.LastHeartbeat) > c.Stale }
 
-// isReliable reports whether the replicas recorded for v can justify a deletion elsewhere. Its
-// DataNode must have had time to execute and report the deletions of earlier NameNodes.
+// hasCurrentReplicaList reports whether the NameNode's list of replicas on v is current enough to
+// rely on when deleting other replicas. The volume must have sent a full block report. Its DataNode
+// must not be stale, and must have had time to report any deletions that a previous NameNode
+// commanded.
 func (c *Cluster) isReliable(v *Volume) bool {
 	n := v.Node
 	settled := !n.Unsettled && c.Now.Sub(n.RegisteredAt) >= 2*c.Heartbeat

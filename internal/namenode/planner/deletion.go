@@ -5,14 +5,17 @@ import (
 	"slices"
 )
 
-// DeletionSafety is the result of CheckDeletion.
+// DeletionSafety says whether a replica can be deleted without reducing its block's required
+// redundancy.
 type DeletionSafety uint8
 
-// A deletion may be queued unless it is Unsafe, and may be sent only if it is Safe.
+// A replica may be queued for deletion unless that is Unsafe. The command may be sent to the
+// DataNode only once the deletion is Safe.
 const (
-	Unsafe      DeletionSafety = iota // the replica is needed
-	Unconfirmed                       // it depends on DataNodes that are stale or still reporting
-	Unverified                        // the replicas that would remain must be verified first
+	Unsafe DeletionSafety = iota // the replica is needed
+	// The remaining replicas are on stale or not fully reported DataNodes.
+	Unconfirmed
+	Unverified // the replicas that would remain must be verified first
 	Safe
 )
 
@@ -33,7 +36,8 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	reliable := 0
 	verified := true
 	for _, other := range b.Replicas {
-		// The command names no volume, so it could delete any replica on the DataNode.
+		// Ignore the other replicas on r's DataNode: a delete command names no volume, so it could
+		// hit them.
 		if other.State != Live || other.Node == r.Node {
 			continue
 		}
@@ -51,7 +55,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	case len(remaining) < need, s.homeless > 0, grouped && b.Home.Node == r.Node:
 		return Unsafe
 	case need > 1 && r.Node.InService() && !spansTwoRacks(remaining, nil) && r.Node.Rack != remaining[0].Node.Rack:
-		return Unsafe // it is the only replica on a second rack
+		return Unsafe // all remaining replicas would be on one rack
 	case reliable < need, grouped && s.FindBlock(func(o *Block) bool { return !c.isReliable(o.Home) }) != nil:
 		return Unconfirmed
 	case !verified:
@@ -68,7 +72,7 @@ func (s *Stripe) checkCorruptDeletion(b *Block, r Replica) DeletionSafety {
 	isDoubtful := func(o *Block) bool { return !o.IsReadableFrom(s.Cluster.isReliable) }
 	switch {
 	case r.GenStamp == b.GenStamp && b.IsReadableFrom(func(v *Volume) bool { return v.Node == r.Node }):
-		return Unsafe // the command would match the DataNode's healthy replica too
+		return Unsafe // the delete command would also match this DataNode's healthy replica
 	case !isDoubtful(b), s.CountBlocks(isDoubtful) <= s.Tolerance():
 		return Safe
 	case b.Readable, s.IsRecoverable():
@@ -77,7 +81,8 @@ func (s *Stripe) checkCorruptDeletion(b *Block, r Replica) DeletionSafety {
 	return Unsafe
 }
 
-// chooseDeletions returns the corrupt and the excess replicas of a block that needs want live ones.
+// chooseReplicasToDelete returns the volumes from which a corrupt or excess replica of b should be
+// deleted. want is the number of live replicas that b needs.
 func (s *Stripe) chooseDeletions(b *Block, want int) (chosen []*Volume) {
 	live := b.Count(Live)
 	for _, r := range b.Replicas {
@@ -106,15 +111,15 @@ func (s *Stripe) chooseDeletions(b *Block, want int) (chosen []*Volume) {
 	return chosen
 }
 
-// The reasons to delete one replica rather than another, most important first. The used fraction of
-// the replica's volume, at most 1, breaks ties.
+// Weights for choosing which excess replica to delete; the replica with the highest sum goes first.
+// In a tie, the one on the fuller volume goes first.
 const (
 	weightSpareRack    = 1024 // the other replicas still span two racks
-	weightSurplusType  = 512  // the storage policy does not need its storage type
-	weightHinted       = 256  // a balancer has moved it
+	weightSurplusType  = 512  // the storage policy does not need the replica's storage type
+	weightHinted       = 256  // a balancer has copied the replica elsewhere
 	weightStaleNode    = 128
-	weightRackNeighbor = 4 // for each other block of the stripe that has only this rack
-	weightUnverifiable = 2 // it is unverified, and its DataNode cannot verify it
+	weightRackNeighbor = 4 // per other block of the stripe whose only replica is on the same rack
+	weightUnverifiable = 2 // the replica is unverified, and its DataNode cannot verify it
 )
 
 // deletionScore rates replica r of b, given the volumes of the live replicas and those of an

@@ -12,10 +12,10 @@ import (
 	"redoubt/internal/test/long"
 )
 
-// nodeCase describes a DataNode, and what it has of the block under test.
+// nodeCase describes a DataNode's condition and the state of its replica of the block under test.
 type nodeCase struct {
-	condition string // one of nodeConditions
-	replica   string // one of replicaCases
+	condition string // the DataNode's condition, such as "normal", "stale" or "full"
+	replica   string // the replica's state, such as "none", "healthy" or "corrupt"
 }
 
 var (
@@ -32,7 +32,8 @@ func combineNodeCases(conditions, replicas []string) (cases []nodeCase) {
 	return cases
 }
 
-// forEachMultiset calls fn with prefix plus each multiset of at most size elements of cases.
+// forEachNodeCombination calls fn for every way to extend prefix by up to size elements of cases.
+// Elements may repeat, and their order does not matter.
 func forEachMultiset(prefix, cases []nodeCase, size int, fn func([]nodeCase)) {
 	fn(prefix)
 	for i := 0; size > 0 && i < len(cases); i++ {
@@ -44,7 +45,7 @@ func forEachMultiset(prefix, cases []nodeCase, size int, fn func([]nodeCase)) {
 type testStripe struct {
 	Stripe
 	cases   []nodeCase
-	subject *Block // the block whose replicas the cases describe
+	subject *Block // the block under test
 	nodes   [5]Node
 	volumes [5]Volume
 }
@@ -71,8 +72,8 @@ func newECStripe(data, parity int) *testStripe {
 	return newTestStripe(Stripe{EC: ec, Blocks: slices.Repeat([]Block{{Replication: 1}}, data+parity)}, 1)
 }
 
-// setNodes rebuilds the cluster from cases. Each of the first peers DataNodes also has a healthy
-// replica of one of the stripe's other blocks.
+// setNodes rebuilds the cluster with one DataNode per element of cases. peers is how many of them,
+// counted from the first, also hold a healthy replica of another block of the stripe.
 func (s *testStripe) setNodes(peers int, cases ...nodeCase) {
 	s.cases = cases
 	c := s.Cluster
@@ -118,11 +119,11 @@ func (s *testStripe) setNodes(peers int, cases ...nodeCase) {
 	s.Analyze()
 }
 
-// The following methods are the oracle. They look only at the replicas, and not at what Analyze has
-// computed.
+// The following methods compute the expected results independently of the planner. They use only
+// the replicas, and not the fields that Stripe.Analyze sets.
 
-// canReadSubject reports whether the subject can be read or reconstructed from the healthy replicas
-// that satisfy counts.
+// canReadBlockUnderTest reports whether the block under test can be read or reconstructed using
+// only the healthy replicas that the given predicate accepts.
 func (s *testStripe) canReadSubject(counts func(Replica) bool) bool {
 	isLost := func(b *Block) bool {
 		return !slices.ContainsFunc(b.Replicas, func(r Replica) bool { return r.State <= Excess && counts(r) })
@@ -130,8 +131,8 @@ func (s *testStripe) canReadSubject(counts func(Replica) bool) bool {
 	return !isLost(s.subject) || s.CountBlocks(isLost) <= s.Tolerance()
 }
 
-// countIndependentReplicas counts the subject's live replicas that satisfy counts and share their
-// DataNode with no other block.
+// countReplicasOnUnsharedNodes counts the live replicas of the block under test that the given
+// predicate accepts and whose DataNode holds no other block of the stripe.
 func (s *testStripe) countIndependentReplicas(counts func(Replica) bool) (n int) {
 	for _, r := range s.subject.Replicas {
 		if r.State == Live && counts(r) && !s.hasOtherBlock(r.Node) {
@@ -147,8 +148,8 @@ func (s *testStripe) hasOtherBlock(n *Node) bool {
 
 func anyReplica(Replica) bool { return true }
 
-// findUnsafeAction describes how a plan for the subject, or a deletion that may be sent, would cost
-// readability or redundancy. It returns "" if none would.
+// findUnsafeAction checks p, and every deletion that the planner considers safe, for an action that
+// is invalid or endangers the block under test. It returns a description of the first one, or "".
 func (s *testStripe) findUnsafeAction(p Plan) string {
 	b := s.subject
 	isFresh := func(r Replica) bool { return r.Node.LastHeartbeat.Equal(s.Cluster.Now) }
@@ -188,8 +189,8 @@ func (s *testStripe) findUnsafeAction(p Plan) string {
 	return ""
 }
 
-// isRepairPossible reports whether the subject lacks a replica or a second rack, and the cluster
-// could provide one.
+// isRepairPossible reports whether the block under test needs another replica or a second rack, and
+// the cluster could provide it.
 func (s *testStripe) isRepairPossible() bool {
 	want := s.subject.Replication
 	for _, r := range s.subject.Replicas {
@@ -205,18 +206,20 @@ func (s *testStripe) isRepairPossible() bool {
 			return s.canReadSubject(anyReplica)
 		}
 	}
-	// A parity group without a spare DataNode can still shrink.
+	// Without a spare DataNode, a parity group can still be repaired by removing blocks from it.
 	return s.Parity != nil && lacksReplica && s.canReadSubject(anyReplica)
 }
 
-// makesProgress reports whether a plan starts a repair, or clears the way for one.
+// planAdvancesRepair reports whether a plan starts to repair the block, or waits for a replica
+// deletion that will free a DataNode for the repair.
 func (s *testStripe) makesProgress(p Plan) bool {
 	isDeleting := func(c nodeCase) bool { return c.replica == "deleting" }
 	return len(p.Targets) > 0 || len(p.Restore) > 0 || p.ShrinkGroup ||
 		p.Wait == WaitDeletion && (len(p.Delete) > 0 || slices.ContainsFunc(s.cases, isDeleting))
 }
 
-// findViolation plans the subject and describes what is wrong with the plan, if anything.
+// findRepairPlanError plans the repair of the block under test. It returns a description of the
+// problem if the plan is unsafe or misses a possible repair, and otherwise "".
 func (s *testStripe) findViolation(seed uint64) string {
 	opts := Options{Repair: true, Seed: seed}
 	p := s.Plan(s.subject, opts)
@@ -229,16 +232,16 @@ func (s *testStripe) findViolation(seed uint64) string {
 	if s.makesProgress(p) || !s.isRepairPossible() {
 		return ""
 	}
-	// Of two blocks on one DataNode, either may move.
+	// If two blocks of the stripe share a DataNode, a plan that moves either of them is acceptable.
 	if s.subject.Home != nil && s.FindBlock(func(b *Block) bool { return s.makesProgress(s.Plan(b, opts)) }) != nil {
 		return ""
 	}
 	return fmt.Sprintf("a repair is possible, but the plan is %+v", p)
 }
 
-// TestAllStatesOfABlock enumerates the states of a block on up to five DataNodes, or four in the
-// short form. No action may cost readability or redundancy, and if a repair is possible, the plan
-// must contain one.
+// TestAllStatesOfABlock plans a block's repair for every combination of DataNode and replica states
+// on up to four DataNodes, or five if long tests are enabled. No plan may reduce readability or
+// redundancy, or miss a possible repair.
 func TestAllStatesOfABlock(t *testing.T) {
 	nodes := 4
 	if long.Enabled() {
@@ -258,7 +261,8 @@ func TestAllStatesOfABlock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var states uint64
 			others := len(s.Blocks) - 1
-			// The DataNodes of the stripe's other blocks come first. A lost block's DataNode is dead.
+			// The outer loop picks the DataNodes that hold the stripe's other blocks; a block that
+			// gets none is lost. The inner loop adds the remaining DataNodes.
 			forEachMultiset(nil, peerCases, others, func(peers []nodeCase) {
 				forEachMultiset(peers, cases, nodes-others, func(all []nodeCase) {
 					states++

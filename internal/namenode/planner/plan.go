@@ -20,7 +20,7 @@ const (
 // WaitReason says why a block does not have its full redundancy yet.
 type WaitReason uint8
 
-// The wait reasons. Description explains each of them.
+// The reasons why a block's repair is not finished. WaitReason.Description explains each of them.
 const (
 	NotWaiting WaitReason = iota
 	WaitInProgress
@@ -28,7 +28,8 @@ const (
 	WaitNoSource
 	WaitSuspended
 	WaitQueued
-	// The remaining reasons are found only when Options.Repair is set.
+	// The following reasons arise while choosing source and target DataNodes, which needs
+	// Options.Repair.
 	WaitStreamLimit
 	WaitBlockReport
 	WaitDeletion
@@ -55,7 +56,7 @@ func (w WaitReason) String() string { return waitReasonTexts[w].label }
 // Description returns the reason as a phrase for operators, or "" for NotWaiting.
 func (w WaitReason) Description() string { return waitReasonTexts[w].description }
 
-// Options limits what a Plan may contain.
+// Options selects which actions, such as repairs and replica deletions, may be planned for a block.
 type Options struct {
 	// Repair allows transfers and reconstructions. The block manager sets it when the block reaches
 	// the front of its low-redundancy queue.
@@ -66,17 +67,19 @@ type Options struct {
 
 // Plan holds the state of a block and the actions to take for it now.
 type Plan struct {
-	Priority int        // repair priority before the actions
-	Wait     WaitReason // what the block waits for after the actions
+	Priority int        // the block's repair priority before the plan is executed
+	Wait     WaitReason // why the block will still lack redundancy once the plan is started
 
-	// Restore lists excess replicas that are needed again. If there are any, the plan has no other
-	// action, and the block must be planned again afterwards.
+	// Restore lists the volumes whose replica is queued for deletion but is needed again. If there
+	// are any, the plan has no other action, and the caller must ask for a new plan after keeping
+	// them.
 	Restore []*Volume
 	Delete  []*Volume // replicas to queue for deletion
 	Targets []*Volume // volumes that get a new replica
 	Source  *Node     // DataNode that copies the block; if nil, the single target reconstructs it
-	// ShrinkGroup is set if a RAID-5 parity group has no spare DataNode for the block. A data block
-	// must then leave the group and be replicated. For the parity block, all data blocks must.
+	// ShrinkGroup is set if the block is in a RAID-5 parity group and no spare DataNode can hold
+	// it. If it is a data block, it must leave the group and be replicated. If it is the parity
+	// block, all data blocks must.
 	ShrinkGroup bool
 }
 
@@ -127,7 +130,8 @@ func (s *Stripe) expectedLiveReplicas(b *Block) int {
 	return b.Replication
 }
 
-// repairPriority returns the low-redundancy queue for a block that needs want live replicas.
+// repairPriority returns how urgently b needs repair, as one of the Priority constants. want is the
+// number of live replicas that b needs.
 func (s *Stripe) repairPriority(b *Block, want int) int {
 	live := b.Count(Live)
 	incoming := b.Count(Pending) + b.Count(Awaited)
@@ -139,7 +143,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	case live+incoming < want:
 	case incoming > 0 || b.Leaving || b.IsDeleted():
 		return PriorityNone
-	case b.Home == nil: // it shares its DataNode with another block of the stripe
+	case b.Home == nil: // b shares its DataNode with another block of the stripe
 	case s.isMisreplicated(b):
 		return PriorityMisreplicated
 	default:
@@ -147,7 +151,8 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	}
 	spareBlocks := max(0, s.Tolerance()-s.homeless)
 	switch {
-	case live <= 1 && (spareBlocks == 0 || b.Leaving): // a writer may be waiting for a leaving block
+	case live <= 1 && (spareBlocks == 0 || b.Leaving):
+		// a client may be waiting for b to leave its parity group.
 		return PriorityHighest
 	case 3*(live+spareBlocks) < want+s.Tolerance():
 		return PriorityVeryLowRedundancy
@@ -155,8 +160,9 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	return PriorityLowRedundancy
 }
 
-// unrecoverablePriority returns the priority of a block that cannot be read or reconstructed. Only
-// what users see as a block counts as missing: a file's block, or a block group as a whole.
+// priorityOfLostBlock returns the repair priority of a block that cannot be read or reconstructed.
+// So that users see a meaningful count of missing blocks, an erasure-coded block group counts as
+// missing only once, and RAID-5 parity blocks and deleted blocks not at all.
 func (s *Stripe) unrecoverablePriority(b *Block) int {
 	switch {
 	case s.EC != nil:
@@ -171,8 +177,9 @@ func (s *Stripe) unrecoverablePriority(b *Block) int {
 	return PriorityMissing
 }
 
-// HasLowRedundancy reports whether some block lacks a DataNode of its own or should move to another
-// rack. Blocks that the write pipeline has yet to report are ignored.
+// HasLowRedundancy reports whether a block of the stripe has no live replica on a separate
+// DataNode, or should move to another rack. Blocks that the write pipeline has yet to report are
+// ignored.
 func (s *Stripe) HasLowRedundancy() bool {
 	return s.FindBlock(func(b *Block) bool {
 		if b.Home == nil {

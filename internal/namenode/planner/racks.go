@@ -37,7 +37,8 @@ func (s *Stripe) isMisreplicated(b *Block) bool {
 	return false
 }
 
-// countOtherBlocksOnRack counts the blocks, except b, whose Home is on the rack.
+// countOtherBlocksOnRack counts the stripe's blocks, other than b, whose assigned DataNode is on
+// the rack.
 func (s *Stripe) countOtherBlocksOnRack(b *Block, rack string) int {
 	return s.CountBlocks(func(o *Block) bool {
 		return o != b && o.Home != nil && o.Home.Node.Rack == rack
@@ -53,7 +54,8 @@ func countVolumesOnRack(volumes []*Volume, rack string) (count int) {
 	return count
 }
 
-// spansTwoRacks reports whether the volumes, ignoring except, are on more than one rack.
+// spansTwoRacks reports whether the volumes are on more than one rack. It skips the volume passed
+// as except, which may be nil.
 func spansTwoRacks(volumes []*Volume, except *Volume) bool {
 	var first *Volume
 	for _, v := range volumes {
@@ -68,8 +70,8 @@ func spansTwoRacks(volumes []*Volume, except *Volume) bool {
 	return false
 }
 
-// CanMove reports whether the replica of b on from may move to the DataNode to. The stripe must be
-// healthy, and must tolerate the same DataNode and rack failures afterwards.
+// CanMove reports whether b's replica may move from the given volume to the given DataNode. The
+// stripe must be healthy, and must tolerate the same DataNode and rack failures afterwards.
 func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
 	if !s.IsHealthy() || !to.InService() || b.HasReplicaOn(to) || s.isNodeTaken(to) {
 		return false
@@ -81,7 +83,7 @@ func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
 	case s.Parity != nil && to.IsHadoop:
 		return false
 	case s.Parity != nil && len(s.Cluster.Racks) < len(s.Blocks):
-		return true // no placement survives a rack failure
+		return true // with fewer racks than blocks, no placement survives a rack failure anyway
 	}
 	return s.countOtherBlocksOnRack(b, to.Rack) <= s.countOtherBlocksOnRack(b, from.Node.Rack)
 }

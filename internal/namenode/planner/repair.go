@@ -7,14 +7,16 @@ import (
 	"redoubt/dfs"
 )
 
-// repair holds the state of the search for a block's source and targets.
+// repair holds the working state for choosing the source and target DataNodes of a block's new
+// replicas.
 type repair struct {
 	s    *Stripe
 	b    *Block
 	opts Options
 	rng  *rand.Rand
 	plan Plan
-	// mayShareNode allows targets that hold another block of the stripe.
+	// mayShareNode allows a new replica on a DataNode that already holds another block of the
+	// stripe.
 	mayShareNode bool
 }
 
@@ -48,7 +50,8 @@ func (r *repair) chooseActions(count int) WaitReason {
 	return r.chooseTargets(count)
 }
 
-// chooseTargets takes steps 1 to 3 of chooseActions.
+// chooseTargets adds up to count volumes for new replicas to the plan, and returns what the block
+// then waits for. As a last resort, it uses a DataNode that has a corrupt replica of the block.
 func (r *repair) chooseTargets(count int) WaitReason {
 	b := r.b
 	kept := b.LiveVolumes()
@@ -78,8 +81,8 @@ func (r *repair) chooseTargets(count int) WaitReason {
 // maxTargetProbes limits how many suitable DataNodes are compared for one new replica.
 const maxTargetProbes = 32
 
-// chooseTarget returns the best volume for one more of total replicas, given the volumes of those
-// that are kept or already chosen. If there is none, it returns nil and the reason.
+// chooseTarget returns the best volume for a new replica, or nil and the reason why there is none.
+// kept lists the volumes of the block's other replicas, and total is its final replica count.
 func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 	c, b := r.s.Cluster, r.b
 	_, types := MatchStorageTypes(b.Policy, total, kept)
@@ -97,7 +100,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 			v := c.ChooseVolume(n, t, b.Length, r.rng.Uint64())
 			switch {
 			case v == nil:
-			case n.Reporting: // it may already have the block
+			case n.Reporting: // until its block report arrives, n may have an unknown replica
 				wait = WaitBlockReport
 			case !b.Readable && n.Transfers >= c.MaxStreamsHard:
 				wait = WaitStreamLimit
@@ -138,7 +141,8 @@ func (r *repair) isEligible(n *Node) bool {
 	return n.Rack != here && s.countOtherBlocksOnRack(b, n.Rack) < max(1, s.countOtherBlocksOnRack(b, here))
 }
 
-// isNodeTaken reports whether n is home to a block of the stripe, or is receiving one.
+// isNodeUsedByStripe reports whether DataNode n is assigned to a block of the stripe, or is
+// receiving one.
 func (s *Stripe) isNodeTaken(n *Node) bool {
 	isIncoming := func(r Replica) bool { return r.Node == n && r.State.IsIncoming() }
 	return s.FindBlock(func(b *Block) bool {
@@ -173,8 +177,9 @@ func (r *repair) rankTarget(n *Node, kept []*Volume) (cost targetCost) {
 	return cost
 }
 
-// reuseNodeOfUnusableReplica plans a repair on a DataNode that would be a target if it did not have
-// a corrupt or half-deleted replica of the block.
+// planReplacingBadReplica plans a new replica on a DataNode whose existing replica is corrupt or
+// being deleted. The DataNode either reconstructs the block in place or must delete that replica
+// first.
 func (r *repair) reuseNodeOfUnusableReplica() WaitReason {
 	c, b := r.s.Cluster, r.b
 	wait := WaitNoTarget
@@ -190,13 +195,15 @@ func (r *repair) reuseNodeOfUnusableReplica() WaitReason {
 		case replica.State != Corrupt:
 		case replica.Stale && r.s.Parity != nil && b.Kind == dfs.BlockOfFile && !b.Readable && !r.mayShareNode:
 			// Shrinking the group is safer: the data is reconstructed before anything is deleted.
-		case b.Readable || replica.Stale || n.IsHadoop: // cannot be replaced in place
+		case b.Readable || replica.Stale || n.IsHadoop:
+			// The corrupt replica must be deleted before n can get a new one.
 			if !r.opts.NoDeletion && r.s.CheckDeletion(b, replica) != Unsafe {
 				obstacles = append(obstacles, replica.Volume)
 				wait = WaitDeletion
 			}
 		case c.ChooseVolume(n, replica.Report.Type, b.Length, 0) == nil:
-			// The DataNode quarantines the corrupt replica, so deleting it would free no space.
+			// Skip a full DataNode. Deleting its corrupt replica would only quarantine it and free
+			// no space.
 		case n.Transfers >= c.MaxStreamsHard:
 			wait = WaitStreamLimit
 		default:

@@ -10,7 +10,7 @@ import (
 // State classifies a replica, like HDFS's StoredReplicaState.
 type State uint8
 
-// The replica states. Those up to Excess are readable.
+// The replica states. Replicas in the states from Live through Excess are readable.
 const (
 	Live            State = iota // healthy, on an in-service DataNode
 	Duplicate                    // healthy, but its DataNode has another live replica
@@ -53,7 +53,7 @@ type Replica struct {
 	DigestUnverified bool
 }
 
-// Block is a complete block with its replicas, none of which is Gone.
+// Block is a complete block with its replicas, excluding those on failed volumes or dead DataNodes.
 type Block struct {
 	dfs.Block
 	Kind        dfs.BlockKind
@@ -64,8 +64,9 @@ type Block struct {
 	OnlyTarget  *Node // if set, the only DataNode that may receive a new replica
 	DeleteHint  *Node // if set, the DataNode whose replica a balancer wants deleted
 
-	// Home is the volume of a live replica whose DataNode is home to no other block of the stripe,
-	// or nil if there is none. It is set by Stripe.Analyze, as is Readable.
+	// Home is the volume of the live replica that counts toward the stripe's fault tolerance, or
+	// nil. No two blocks of a stripe have their Home on the same DataNode. Stripe.Analyze sets it
+	// and Readable.
 	Home     *Volume
 	Readable bool // some replica is readable
 	counts   [numStates]uint16
@@ -117,7 +118,7 @@ type Stripe struct {
 	Blocks  []Block
 
 	Lost     int // number of blocks without a readable replica; set by Analyze
-	homeless int // number of blocks without a DataNode of their own
+	homeless int // number of blocks with no live replica on a separate DataNode
 }
 
 // Tolerance returns how many blocks the stripe can lose without losing data.
@@ -165,7 +166,7 @@ func (s *Stripe) BlockByID(id dfs.BlockID) *Block {
 	return s.FindBlock(func(b *Block) bool { return b.ID == id })
 }
 
-// BlockAssignedTo returns the block whose Home is on n, or nil.
+// BlockAssignedTo returns the block of the stripe that Analyze assigned to DataNode n, or nil.
 func (s *Stripe) BlockAssignedTo(n *Node) *Block {
 	return s.FindBlock(func(b *Block) bool { return b.Home != nil && b.Home.Node == n })
 }
@@ -184,7 +185,7 @@ func (s *Stripe) Analyze() {
 			s.Lost++
 		}
 	}
-	// Blocks that stay in the stripe choose first.
+	// Assign DataNodes first to the blocks that are neither deleted nor leaving the parity group.
 	for _, departing := range [...]bool{false, true} {
 		for i := range s.Blocks {
 			b := &s.Blocks[i]
@@ -196,7 +197,8 @@ func (s *Stripe) Analyze() {
 	}
 }
 
-// countReplicas recomputes the block's counts. Two live replicas on one DataNode count as one.
+// countReplicas recounts the block's replicas by state. Two live replicas on one DataNode count as
+// one.
 func (b *Block) countReplicas() {
 	b.counts = [numStates]uint16{}
 	b.Home = nil
@@ -213,8 +215,9 @@ func (b *Block) countReplicas() {
 	}
 }
 
-// assignNode sets b.Home by an augmenting path, reassigning other blocks if necessary, and reports
-// whether it succeeded. visited holds the contested DataNodes that the search has already tried.
+// assignDistinctNodeToBlock sets b.Home to a replica on a DataNode that no other block of the
+// stripe is assigned to, and reports whether it could. To free a DataNode, it recursively reassigns
+// other blocks. visited holds the DataNodes that it has already tried to free.
 func (s *Stripe) assignNode(b *Block, visited *[]*Node) bool {
 	replicas := b.Replicas
 	if len(s.Blocks) > 1 && b.Count(Live) > 1 {

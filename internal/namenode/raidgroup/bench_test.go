@@ -63,7 +63,8 @@ func (n groupedNamespace) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return max(id, dfs.FirstBlockID)
 }
 
-// newBlockManagerWithParityGroups returns a started Manager with n grouped blocks on ten DataNodes.
+// newBlockManagerWithParityGroups returns a running block manager with ten DataNodes and n blocks
+// in parity groups.
 func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manager, [][]dfs.Replica, time.Time) {
 	now := time.Unix(1e9, 0)
 	src := groupedNamespace{n}
@@ -110,7 +111,8 @@ func sendFullReports(tb testing.TB, m *blockmanager.Manager, now time.Time, repo
 	}
 }
 
-// BenchmarkGroupedReport measures a periodic full block report of a million grouped blocks.
+// BenchmarkGroupedReport measures a periodic full block report of a million blocks in parity
+// groups.
 func BenchmarkGroupedReport(b *testing.B) {
 	const n = 1_000_000
 	m, reports, now := newBlockManagerWithParityGroups(b, n)
@@ -125,7 +127,8 @@ func BenchmarkGroupedReport(b *testing.B) {
 	b.ReportMetric(float64(times[len(times)-1].Microseconds()), "longest-lock-us")
 }
 
-// BenchmarkParityTick measures the ticks that process a dead DataNode's parity groups.
+// BenchmarkParityTick measures the block manager's periodic work after the death of a DataNode that
+// held blocks of many parity groups.
 func BenchmarkParityTick(b *testing.B) {
 	var longest, sum time.Duration
 	slices := 0
@@ -157,8 +160,8 @@ func sendBenchHeartbeat(tb testing.TB, m *blockmanager.Manager, now time.Time, u
 	require.NoError(tb, err)
 }
 
-// BenchmarkFormGroups measures the NameNode's work to place, write and encode blocks in groups of
-// four. One op is one block.
+// BenchmarkFormGroups measures the NameNode's work, per block, to place new blocks and form parity
+// groups of four from them.
 func BenchmarkFormGroups(b *testing.B) {
 	w := newParityCluster(b, 10, "/a", "/b")
 	var plans, groups int
@@ -184,7 +187,8 @@ func BenchmarkFormGroups(b *testing.B) {
 	b.ReportMetric(float64(4*groups)/float64(plans), "folded")
 }
 
-// encodeAllPlannedGroups executes all parity plans immediately, as if DataNodes took no time.
+// encodeAllPlannedGroups creates all planned parity groups, as if DataNodes computed parity
+// instantly.
 func (pc *parityCluster) encodeAllPlannedGroups(b *testing.B) (groups int) {
 	for _, p := range pc.m.PlanParityGroupChanges(pc.now, 100) {
 		pc.lastBlockID++

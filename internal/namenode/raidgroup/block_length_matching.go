@@ -23,7 +23,8 @@ func (g *Groups) longestQueuedBlockLength(list []*candidateBucket) (longest int6
 	return longest
 }
 
-// moveBestLengthMatchToQueueFront moves the queued block nearest to length to the queue's front.
+// moveClosestLengthBlockFirst finds the block in b, a queue of blocks waiting for a parity group,
+// whose length is closest to the given one, and moves it to the front.
 func (g *Groups) moveBestLengthMatchToQueueFront(b *candidateBucket, length int64) {
 	best, at := int64(-1), 0
 	for i := range min(b.ids.Len(), maxLengthProbes) {
@@ -40,8 +41,9 @@ func (g *Groups) moveBestLengthMatchToQueueFront(b *candidateBucket, length int6
 	}
 }
 
-// haveSimilarBlockLengths reports whether the longest block, and thus the parity, exceeds the
-// average by at most 25 %. That limits the overhead of a parity group of four to 31 %.
+// haveSimilarBlockLengths reports whether the longest block exceeds the average by at most 25 %. A
+// parity block is as long as the longest data block, so with four data blocks it then adds at most
+// 31 %.
 func haveSimilarBlockLengths(list []selectedCandidate) bool {
 	var sum, longest int64
 	for _, p := range list {

@@ -5,14 +5,15 @@ import (
 	"redoubt/internal/namenode/planner"
 )
 
-// Replicas is how this package calls the block manager. Its methods may call back into Groups.
+// Replicas is the part of the block manager that this package uses. Its methods may call back into
+// Groups.
 type Replicas interface {
 	// AppendReplicas appends a block's existing and incoming replicas to dst. It is safe for
 	// concurrent readers.
 	AppendReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica
 	// EvaluateRedundancy re-evaluates a block's redundancy now.
 	EvaluateRedundancy(id dfs.BlockID)
-	// QueueGroupCheck has all blocks of a parity group re-evaluated soon.
+	// QueueGroupCheck schedules a check of the redundancy of all blocks in a parity group.
 	QueueGroupCheck(parity dfs.BlockID)
 	// SetBlockFlag sets or clears a flag in a block's record and reports whether it changed.
 	SetBlockFlag(id dfs.BlockID, flag BlockFlag, on bool) (changed bool)

@@ -16,8 +16,8 @@ import (
 //   - Before an excess replica is deleted, the remaining one is verified, unless that was just
 //     done. It may have been absent during the encoding, or be a copy of one that was.
 
-// verifiesReplicaOnNode reports whether this parity encoding reads or compares n's replica of the
-// given block, and thus confirms that replica's contents.
+// verifiesReplicaOnNode reports whether n's replica of a data block is among the inputs of this
+// parity computation, which verifies the contents of its inputs.
 func (e *encodeTask) verifiesReplicaOnNode(id dfs.BlockID, n *planner.Node) bool {
 	return slices.ContainsFunc(e.sources, func(s dfs.BlockSource) bool {
 		return s.Block.ID == id && slices.ContainsFunc(s.Targets, func(t dfs.Target) bool { return t.Node.UUID == n.ID.UUID })
@@ -45,7 +45,8 @@ func (g *Groups) isReplicaDigestVerified(id dfs.BlockID, n *planner.Node) bool {
 	return slices.Contains(g.digestVerified[id], n.ID.UUID)
 }
 
-// MarkDigestVerified records that a DataNode's replica of a data block has the logged digest.
+// MarkDigestVerified records that a DataNode's replica of a data block matches the content hash
+// stored with its parity group.
 func (g *Groups) MarkDigestVerified(id dfs.BlockID, nodeUUID string) {
 	g.digestVerified[id] = append(g.digestVerified[id], nodeUUID)
 }

@@ -154,8 +154,8 @@ func (c *fakeCluster) checkBlockManagerInvariants() { require.NoError(c.t, c.m.C
 
 func (c *fakeCluster) parityStats() raidgroup.Stats { return c.m.Stats(c.now).Parity }
 
-// killAndExpireNode stops a DataNode and advances time until it is declared dead. Commands for the
-// others stay queued.
+// killAndExpireNode stops a DataNode and advances time until it is declared dead. The other
+// DataNodes receive commands meanwhile, but do not execute them yet.
 func (pc *parityCluster) killAndExpireNode(n *fakeNode) {
 	n.up = false
 	pc.now = pc.now.Add(33 * time.Second)

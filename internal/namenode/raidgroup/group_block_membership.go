@@ -31,8 +31,8 @@ type exclusionExpiry struct {
 }
 
 // QueueChangeIfNeeded queues a parity group to be re-encoded or dissolved if data blocks were
-// deleted or are leaving it. Blocks that were to leave only for lack of a spare DataNode may stay
-// once every block has its own DataNode again. Call it whenever the group has been evaluated.
+// deleted or must leave it. If all its blocks are on separate DataNodes again, it cancels removals
+// that were due to a shortage of DataNodes. Call it after each check of the group's redundancy.
 func (g *Groups) QueueChangeIfNeeded(s *planner.Stripe) {
 	var evicted []dfs.BlockID
 	for _, b := range s.Blocks[1:] {
@@ -89,13 +89,15 @@ func (g *Groups) RequestRemovalFromGroup(id dfs.BlockID) bool {
 	return false
 }
 
-// mustLeaveGroup reports whether a block must leave its group or stay ungrouped.
+// mustLeaveGroup reports whether a block must be removed from its parity group, or may not join
+// one.
 func (g *Groups) mustLeaveGroup(id dfs.BlockID) bool {
 	_, ok := g.leavers.reasons[id]
 	return ok
 }
 
-// excludeBlockFromGrouping keeps a block ungrouped for Config.Hold, so a client can modify it.
+// excludeBlockFromGrouping keeps a block out of parity groups for the period Config.Hold, so that a
+// client can modify it.
 func (g *Groups) excludeBlockFromGrouping(id dfs.BlockID) {
 	until := g.cluster.Now.Add(g.cfg.Hold)
 	g.leavers.reasons[id] = leaveReason{until: until}

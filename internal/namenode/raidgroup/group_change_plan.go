@@ -24,7 +24,8 @@ type pendingChange struct {
 	// encodeFromScratch selects encoding from all data blocks instead of updating the old parity
 	// block. Each failure toggles it, as the other method may avoid an unreadable block.
 	encodeFromScratch bool
-	// dropped lists the data blocks that will leave the parity group. They keep their replicas.
+	// dropped lists the data blocks that this change removes from the parity group. None of their
+	// replicas may be deleted while the change is in progress.
 	dropped []dfs.BlockID
 }
 
@@ -43,7 +44,7 @@ type Plan struct {
 	Dissolve bool        // whether to dissolve the old group instead of replacing it
 }
 
-// issuedPlan is a plan that PlanGroupChanges has returned and that has not been executed yet.
+// issuedPlan is a planned parity group change that was handed to the NameNode but not yet executed.
 type issuedPlan struct {
 	plan Plan
 	host *planner.Node
@@ -54,7 +55,8 @@ const (
 	changeBudget = 128 // maximum parity groups examined per planning round
 	// queueBudget limits the queues of ungrouped blocks that one planning round examines.
 	queueBudget = 4096
-	// groupCostInQueues is how many queues of ungrouped blocks cost as much to examine as one parity group.
+	// groupCostInQueues weighs the work of planning: examining one parity group counts as much as
+	// examining this many queues of ungrouped blocks.
 	groupCostInQueues = 64
 	// maxPartialGroupProbes limits how many of a DataNode's partial parity groups are examined when
 	// looking for one to add blocks to.
@@ -66,8 +68,8 @@ const (
 // differ.
 const maxGroupsAwaitingLengthMatch = 16
 
-// PlanGroupChanges returns up to limit changes that are due, most urgent first. It cancels the
-// unexecuted plans of the previous call, so there must be only one caller.
+// PlanGroupChanges returns up to limit plans to create, replace or dissolve parity groups, most
+// urgent first. It cancels the previous call's unexecuted plans, so there must be only one caller.
 func (g *Groups) PlanGroupChanges(limit int) []Plan {
 	for _, p := range g.planned {
 		g.abandonGroupChangePlan(p)
@@ -95,7 +97,8 @@ func (g *Groups) PlanGroupChanges(limit int) []Plan {
 	return list
 }
 
-// queueGroupChange queues a change of a parity group, if none is pending, and returns it.
+// queueGroupChange queues a parity group to be re-encoded or dissolved, unless it is queued
+// already, and returns its queue entry.
 func (g *Groups) queueGroupChange(parity dfs.BlockID) *pendingChange {
 	c := g.changes.byParity[parity]
 	if c == nil {
@@ -183,7 +186,8 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 		b := &s.Blocks[i]
 		switch {
 		case b.IsDeleted():
-			urgent = urgent || !b.Readable // an unreadable deleted block uses up the group's fault tolerance
+			// Until re-encoded without this lost block, the group tolerates no failure.
+			urgent = urgent || !b.Readable
 			continue
 		case b.Leaving && g.hasEnoughReplicasToLeave(b):
 			left++
@@ -227,7 +231,8 @@ func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Nod
 	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: dataBlocks, Data: k}, parityNode)
 }
 
-// hasEnoughReplicasToLeave reports whether a block is replicated well enough to leave its group.
+// hasEnoughReplicasToUngroup reports whether a block has enough replicas to do without its parity
+// group.
 func (g *Groups) hasEnoughReplicasToLeave(b *planner.Block) bool {
 	need := max(1, min(b.Replication, g.cluster.CountNodes((*planner.Node).InService)))
 	return b.Count(planner.Pending) == 0 && b.Count(planner.Live) >= need
@@ -254,7 +259,8 @@ func (g *Groups) planGroupDissolution(s *planner.Stripe) {
 	}
 }
 
-// planGroupsFromQueuedBlocks plans new parity groups and fills partial ones with queued blocks.
+// planGroupsFromQueuedBlocks assigns the blocks that are waiting for a parity group to new groups,
+// or to existing ones that are not full.
 func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 	capable := g.ParityCapableNodeCount()
 	for n, budget := len(g.parityNodes.list), queueBudget; n > 0 && budget > 0 && len(g.planned) < limit; n-- {
@@ -284,9 +290,9 @@ func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 	}
 }
 
-// pruneUngroupedBlockQueue tidies parityNode's queue of blocks waiting for a parity group, which has one
-// bucket for each DataNode that will keep the data. It drops empty buckets. Blocks whose DataNode
-// is out of service are set aside to be queued elsewhere.
+// pruneUngroupedBlockQueue cleans up the queue of blocks whose parity parityNode is to compute. The
+// queue has one bucket per DataNode that will keep the data. Empty buckets are dropped, and the
+// blocks of out-of-service DataNodes are set aside to be queued again.
 func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, q *candidateQueue) {
 	q.buckets = slices.DeleteFunc(q.buckets, func(b *candidateBucket) bool {
 		if !b.dataNode.InService() && b.ids.Len() > 0 {
@@ -309,8 +315,8 @@ func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *candidateQue
 	}
 	idle := g.cluster.Now.Sub(q.lastArrival) >= g.cfg.Idle
 	w := candidateConstraints{usedNodes: []*planner.Node{parityNode}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
-	// Require one rack per block while the queue is short and still growing, because blocks on the
-	// missing racks are likely to arrive soon.
+	// Insist on a separate rack for each block of the parity group while few blocks are waiting and
+	// more keep arriving, because blocks on the other racks are likely to come soon.
 	w.enforceRacks = len(g.cluster.Racks) > q.k && waiting < 4*q.k && !idle
 	if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
 		if idle || waiting >= maxGroupsAwaitingLengthMatch*full || haveSimilarBlockLengths(got) {
@@ -352,8 +358,9 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *can
 		living, stay, departed := countDataBlocks(s)
 		if s.Blocks[0].Home == nil || s.Blocks[0].Home.Node != parityNode || living >= s.Parity.Data || g.changes.byParity[parity] != nil || departed > 0 || stay < living {
 			if g.replicas.SetBlockFlag(parity, flagUnfilled, false) {
-				// The group no longer belongs on this DataNode's list of partial groups; a health
-				// check lists it again where appropriate.
+				// The parity group was dropped from this DataNode's list of groups with room for
+				// more blocks. Have it rechecked, which adds it to the right DataNode's list if it
+				// still has room.
 				g.replicas.QueueGroupCheck(parity)
 			}
 			continue
@@ -382,8 +389,8 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *can
 	return false
 }
 
-// trackPartialGroup records that a group has room for more data blocks, in the state of the
-// DataNode that stores its parity.
+// trackPartialGroup remembers a parity group that has room for more data blocks. Such groups are
+// listed under the DataNode that stores their parity block.
 func (g *Groups) trackPartialGroup(s *planner.Stripe) {
 	p := &s.Blocks[0]
 	if p.Home == nil || !g.replicas.SetBlockFlag(p.ID, flagUnfilled, true) {

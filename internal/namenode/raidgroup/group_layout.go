@@ -47,16 +47,16 @@ func (g *Groups) loadBlock(id dfs.BlockID) planner.Block {
 	}
 }
 
-// countDataBlocks counts a parity group's data blocks: those not deleted, those neither deleted nor
-// leaving, and those deleted.
+// countDataBlocks counts a parity group's data blocks: those whose files still exist, the subset of
+// them that will stay in the group, and those whose files were deleted.
 func countDataBlocks(s *planner.Stripe) (living, stay, departed int) {
 	departed = s.CountBlocks((*planner.Block).IsDeleted)
 	living = len(s.Parity.Members) - departed
 	return living, living - s.CountBlocks(func(b *planner.Block) bool { return b.Leaving }), departed
 }
 
-// loadForDegradedRead returns a block and its parity group, or nils unless all other blocks of the
-// group are readable.
+// loadGroupForDegradedRead returns a block's parity group and the block itself, if the block can be
+// reconstructed from the rest of the group. Otherwise it returns nil, nil.
 func (g *Groups) loadForDegradedRead(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
 	f, ok := g.log.Block(id)
 	if !ok || f.Group == 0 || f.EC != nil {
@@ -82,9 +82,9 @@ func (g *Groups) ReconstructionSources(id dfs.BlockID) ([]dfs.BlockSource, dfs.B
 	return c.Sources, c.Sum, true
 }
 
-// DegradedReadVolume returns the location of last resort for reading a data block: the parity
-// block's volume, whose DataNode can reconstruct it. It returns nil if reconstruction is not
-// possible. It is safe for concurrent readers.
+// DegradedReadVolume returns the volume of the parity block that protects a data block, or nil if
+// the data block cannot be reconstructed. If no replica is readable, clients read from that
+// volume's DataNode, which reconstructs the data. It is safe for concurrent readers.
 func (g *Groups) DegradedReadVolume(id dfs.BlockID) *planner.Volume {
 	s, b := g.loadForDegradedRead(id)
 	if b == nil || b.Kind != dfs.BlockOfFile {

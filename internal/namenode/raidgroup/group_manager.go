@@ -11,19 +11,22 @@ import (
 
 // Config configures the forming of parity groups. The block manager supplies the defaults.
 type Config struct {
-	// Idle is how long blocks wait for a full group before a smaller one is formed
-	// (redoubt.raid.encode.delay).
+	// Idle is how long blocks wait for enough others to fill a parity group before a smaller group
+	// is formed (redoubt.raid.encode.delay).
 	Idle time.Duration
-	// Streams limits the concurrent encodings per DataNode (redoubt.raid.encode.streams).
+	// Streams limits how many parity blocks a DataNode computes concurrently
+	// (redoubt.raid.encode.streams).
 	Streams int
-	// Retry is the initial delay after a failed encoding (redoubt.raid.encode.retry.interval).
+	// Retry is the initial delay before a failed parity computation is retried
+	// (redoubt.raid.encode.retry.interval).
 	Retry time.Duration
 	// Hold is how long a block that was asked to leave its parity group stays ungrouped
 	// (redoubt.raid.exclusion.period).
 	Hold time.Duration
 }
 
-// Groups holds all soft state about parity groups. It has no lock; see the package comment.
+// Groups decides which blocks form RAID-5 parity groups, and holds the in-memory state for that. It
+// has no lock of its own; callers hold the block manager's.
 type Groups struct {
 	cfg            Config
 	cluster        *planner.Cluster // owned by the block manager
@@ -31,10 +34,10 @@ type Groups struct {
 	replicas       Replicas
 	rng            *rand.Rand
 	nodes          nodeStates
-	groupsExamined int // number of parity groups examined, which bounds a round of planning
+	groupsExamined int // parity groups examined so far; limits the work per planning call
 	stats          Stats
 
-	// State of the blocks that are not in a group yet.
+	// State of the blocks that are not in a parity group yet.
 	parityNodes parityNodeList
 	// needParityNode holds ungrouped blocks for which a new DataNode must be chosen to encode their
 	// parity.
@@ -45,11 +48,11 @@ type Groups struct {
 	// State of the existing parity groups and of their data blocks.
 	changes pendingChanges
 	leavers leavingBlocks
-	// digestVerified holds the UUIDs of the DataNodes whose replica of a data block is known to match
-	// its logged digest. It has an entry only while the block has several replicas.
+	// digestVerified maps a data block to the UUIDs of the DataNodes whose replica is known to
+	// match the block's content hash. It has an entry only while the block has several replicas.
 	digestVerified map[dfs.BlockID][]string
 
-	// State of the groups being formed.
+	// State of the parity groups being formed.
 	planned   []*issuedPlan               // encoding plans from the last PlanGroupChanges call
 	encodings map[dfs.BlockID]*encodeTask // encodings in progress, by parity block ID
 }
@@ -72,7 +75,8 @@ func New(cfg Config, cluster *planner.Cluster, seed uint64, ns Namespace, replic
 	}
 }
 
-// ResetEncodeBackoff restarts the delays between failed encodings on a newly registered DataNode.
+// ResetEncodeBackoff resets a DataNode's retry delay for failed parity computations, when it
+// registers.
 func (g *Groups) ResetEncodeBackoff(n *planner.Node) { g.nodes.stateOf(n).retry.delay = 0 }
 
 // ParityCapableNodeCount returns the number of in-service DataNodes that support parity groups.
@@ -83,7 +87,7 @@ func (g *Groups) ParityCapableNodeCount() int {
 // requeueBudget limits how many ungrouped blocks one Tick moves to another DataNode's queue.
 const requeueBudget = 256
 
-// Tick does one batch of the periodic work and reports whether more is due now.
+// Tick does one batch of periodic parity group maintenance, and reports whether more is due now.
 func (g *Groups) Tick() (more bool) {
 	more = g.assignNewParityNodes(requeueBudget)
 	g.expireGroupingExclusions()
@@ -126,12 +130,12 @@ func (g *Groups) ForgetBlock(id dfs.BlockID) {
 	delete(g.changes.byParity, id)
 }
 
-// Stats holds the soft-state counters of parity groups. The namespace counts the logged groups,
-// their data blocks and the parity bytes.
+// Stats holds the in-memory counters for parity groups. The totals of existing groups, data blocks
+// and parity bytes are in namespace.Counts instead.
 type Stats struct {
 	Parities   int64 // number of replicas of parity blocks
 	Candidates int64 // blocks waiting to join a parity group
-	Forming    int64 // encodings in progress
+	Forming    int64 // parity blocks being computed
 	Degraded   int64 // data and parity blocks without a replica, but reconstructible
 	Lost       int64 // data blocks that cannot be reconstructed
 	Leaving    int64 // data blocks asked to leave their parity group
@@ -143,7 +147,7 @@ type Stats struct {
 	Waiting    int64
 	WaitReason string `json:"Why"`
 	Rebuilds   int64  // total blocks reconstructed
-	Encodings  int64  `json:"Folds"` // total parity blocks encoded and logged
+	Encodings  int64  `json:"Folds"` // total parity blocks computed and committed to the edit log
 	Failed     int64  // total failed encodings and reconstructions
 	Dissolved  int64  // total parity groups dissolved
 }

@@ -60,8 +60,8 @@ func newParityCluster(t require.TestingT, nodes int, racks ...string) *parityClu
 	return w
 }
 
-// executePendingInvalidations executes a DataNode's queued invalidations before it registers, so
-// that its block report stays accurate.
+// executePendingInvalidations executes the replica deletions queued for a DataNode. It is called
+// before the DataNode registers, so that its block report lists no replica that is about to vanish.
 func (pc *parityCluster) executePendingInvalidations(n *fakeNode) {
 	pc.inbox[n] = slices.DeleteFunc(pc.inbox[n], func(c dfs.Command) bool {
 		for _, b := range c.Blocks {
@@ -185,7 +185,8 @@ func (pc *parityCluster) failWithTrace(format string, args ...any) {
 	require.Fail(pc.t, fmt.Sprintf(format, args...))
 }
 
-// writeBlock writes an acknowledged block through a full pipeline. It returns 0 if placement fails.
+// writeBlock simulates a client's successful write of a block to all DataNodes of its pipeline. It
+// returns the block's ID, or 0 if block placement fails.
 func (pc *parityCluster) writeBlock(policy uint8, replication, size int, writer *fakeNode) dfs.BlockID {
 	count := replication
 	if dfs.ParityGroupSize(policy) > 0 {
@@ -230,7 +231,8 @@ func (pc *parityCluster) storeReplica(n *fakeNode, volume string, b dfs.Block) {
 	delete(pc.corrupt, replicaKey(n, b.ID))
 }
 
-// sendIncrementalReport reports a replica event. An unregistered DataNode registers instead.
+// sendIncrementalReport sends an incremental block report for one replica. If the NameNode does not
+// know the DataNode, the DataNode registers instead.
 func (pc *parityCluster) sendIncrementalReport(n *fakeNode, volume string, kind dfs.EventKind, b dfs.Block) {
 	err := pc.m.ProcessIncrementalReport(pc.now, n.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: kind, Storage: volume, Block: b}})
 	if err != nil {
@@ -384,7 +386,7 @@ func (pc *parityCluster) executeVerifyDigestCommand(n *fakeNode, c dfs.Command) 
 	})
 }
 
-// commitGroup simulates the namespace's handling of a GroupCommit op.
+// commitGroup simulates applying the edit that adds a newly encoded parity group to the namespace.
 func (pc *parityCluster) commitGroup(m *blockmanager.Manager, formed *raidgroup.EncodedGroup) {
 	if m != pc.m {
 		return // the edit was lost in a NameNode restart
@@ -425,7 +427,8 @@ func (pc *parityCluster) notifyGroupChange(m *blockmanager.Manager, c *dfs.Group
 	})
 }
 
-// removeGroup removes an old parity group. The data blocks in stay move to the new parity group.
+// removeGroup removes a parity group from the fake namespace. The stay argument lists the data
+// blocks that move to its replacement.
 func (pc *parityCluster) removeGroup(old dfs.ParityGroup, stay []dfs.ParityMember, c *dfs.GroupChange) {
 	for _, p := range old.Members {
 		if slices.ContainsFunc(stay, func(s dfs.ParityMember) bool { return s.Block.ID == p.Block.ID }) {
@@ -470,7 +473,8 @@ func (pc *parityCluster) schedulePlannedGroupChanges() {
 	}
 }
 
-// removeFile deletes a block's file. A grouped block is marked as deleted.
+// removeFile simulates deleting a block's file. A block in a parity group is only marked as
+// deleted.
 func (pc *parityCluster) removeFile(id dfs.BlockID) {
 	f := pc.facts[id]
 	b := dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}

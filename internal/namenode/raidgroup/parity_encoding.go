@@ -20,7 +20,7 @@ import (
 // The data blocks keep all their replicas until the last step, so a failure costs work but never
 // redundancy.
 
-// encodeTask is the encoding of one parity block in progress.
+// encodeTask tracks a parity block that a DataNode has been told to compute.
 type encodeTask struct {
 	parity     dfs.Block
 	plan       Plan
@@ -28,12 +28,13 @@ type encodeTask struct {
 	sources    []dfs.BlockSource
 	old        dfs.ParityGroup // the parity group being replaced
 	volume     *planner.Volume // location of the parity block, once known
-	// corrupt is set if the new parity block was found corrupt before its group was logged. After
-	// logging, the parity block is reconstructed as if it were lost.
+	// corrupt is set if the new parity block was found corrupt before its group was committed to
+	// the edit log. After the commit, the parity block is reconstructed as if it were lost.
 	corrupt bool
 }
 
-// EncodedGroup is a parity group that has been encoded and is ready to be logged.
+// EncodedGroup is a parity group whose parity block is on disk, ready to be committed to the edit
+// log.
 type EncodedGroup struct {
 	Group    dfs.ParityGroup
 	Replaces dfs.BlockID // parity block of the replaced group, or 0
@@ -172,8 +173,8 @@ func (e *encodeTask) expectedParityCRC() (uint32, bool) {
 	return raid.ParityCRC(sums...).CRC, true
 }
 
-// RecordParityLocation records the volume of a parity block that is not logged yet. It returns
-// false for any other block.
+// RecordParityLocation records the volume of a new parity block whose group is not in the edit log
+// yet. It returns false for any other block.
 func (g *Groups) RecordParityLocation(v *planner.Volume, id dfs.BlockID) bool {
 	f := g.encodings[id]
 	if f == nil || f.parityNode != v.Node {
@@ -183,22 +184,23 @@ func (g *Groups) RecordParityLocation(v *planner.Volume, id dfs.BlockID) bool {
 	return true
 }
 
-// MarkPendingParityCorrupt records that n's replica of a parity block that is not logged yet is
-// corrupt. It ignores other blocks.
+// MarkPendingParityCorrupt marks n's replica of a new parity block as corrupt. It applies only to
+// parity blocks whose group is not in the edit log yet.
 func (g *Groups) MarkPendingParityCorrupt(n *planner.Node, id dfs.BlockID) {
 	if f := g.encodings[id]; f != nil && f.parityNode == n {
 		f.corrupt = true
 	}
 }
 
-// ProcessEncodeResult handles a DataNode's report that it has encoded a parity block and stored it
-// on volume. It returns the new parity group if that can be logged, which requires two things.
-// Every data block must have a healthy replica on its own DataNode, other than the parity's. And
-// the parity's checksum must match the one computed from the data blocks' checksums, which detects
-// a faulty encoding before any replica is deleted.
+// ProcessEncodeResult handles a DataNode's report that it has computed a parity block and stored it
+// on volume. It returns the new parity group, or an error that says why the parity is rejected.
+// Both results are nil if no report was expected.
 //
-// An error says why the parity is rejected. Both results are nil if no result was awaited. The
-// caller logs the group and calls GroupChanged, or AbortEncode if that fails.
+// Each data block must have a healthy replica on a separate DataNode, other than the parity's. The
+// parity's checksum must match the one derived from the data blocks' checksums, which detects
+// faulty parity before any replica is deleted.
+//
+// The caller writes the group to the edit log and calls GroupChanged, or AbortEncode if that fails.
 func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *planner.Volume) (*EncodedGroup, error) {
 	f := g.encodings[r.Block.ID]
 	if f == nil || f.parityNode.ID.UUID != r.UUID {
@@ -222,7 +224,8 @@ func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *planne
 	return &EncodedGroup{Group: group, Replaces: f.plan.Replaces}, nil
 }
 
-// buildParityGroupRecord validates an encoding result and returns the parity group to log.
+// buildParityGroupRecord validates a DataNode's result of computing a parity block, and returns the
+// parity group to write to the edit log.
 func (e *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group dfs.ParityGroup, err error) {
 	if r.Err != "" {
 		return group, dfs.Errorf(dfs.Other, "parity %v was not encoded: %s", e.parity, r.Err)
@@ -240,8 +243,8 @@ func (e *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group 
 	var sums []raid.Sum
 	for _, b := range e.plan.Members {
 		same := func(p dfs.ParityMember) bool { return p.Block == b }
-		// Prefer the checksums logged with the old parity group. The encoding result has no
-		// checksum for a block that another DataNode combined with other blocks before sending.
+		// Take the block's checksum from the old parity group if possible. The DataNode's result
+		// lacks it if the DataNode received the block only XORed with others.
 		i := slices.IndexFunc(e.old.Members, same)
 		from := e.old.Members
 		if i < 0 {
@@ -263,8 +266,9 @@ func (e *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group 
 	return group, nil
 }
 
-// canCommitEncodedGroup reports whether a new parity group may be logged. Its data blocks must be
-// unchanged and healthy, each block on its own DataNode, and leaving blocks re-replicated.
+// canCommitEncodedGroup reports whether a new parity group may be written to the edit log. Its data
+// blocks must be unchanged, healthy and on separate DataNodes. Any blocks that it drops from the
+// old group must have been re-replicated.
 func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
 	s := planner.Stripe{Cluster: g.cluster}
 	for _, b := range task.plan.Members {
@@ -289,7 +293,8 @@ func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
 	}) == nil
 }
 
-// GroupChanged records a parity group change that has been logged.
+// GroupChanged updates the in-memory state after an edit has created, replaced or dissolved a
+// parity group.
 func (g *Groups) GroupChanged(c *dfs.GroupChange) {
 	if c.Group.Parity.ID != 0 {
 		g.trackCommittedGroup(&c.Group)
@@ -312,7 +317,7 @@ func (g *Groups) GroupChanged(c *dfs.GroupChange) {
 	}
 }
 
-// trackCommittedGroup starts tracking a newly logged group, whose parity block is now valid.
+// trackCommittedGroup starts tracking a parity group that was just committed to the edit log.
 func (g *Groups) trackCommittedGroup(group *dfs.ParityGroup) {
 	g.stats.Encodings++
 	parity := group.Parity.ID
@@ -331,15 +336,15 @@ func (g *Groups) trackCommittedGroup(group *dfs.ParityGroup) {
 	g.replicas.QueueGroupCheck(parity)
 }
 
-// AbortEncode deletes the parity block of a group whose encoding or logging has failed, and
-// schedules a retry.
+// AbortEncode deletes a new parity block that could not be computed or committed to the edit log,
+// and schedules a retry.
 func (g *Groups) AbortEncode(parity dfs.BlockID) {
 	if f := g.encodings[parity]; f != nil {
 		g.failEncodeTask(f)
 	}
 }
 
-// failEncodeTask abandons an encoding and schedules a retry.
+// failEncodeTask abandons the computation of a parity block and schedules a retry.
 func (g *Groups) failEncodeTask(task *encodeTask) {
 	g.stats.Failed++
 	g.endEncodeTask(task)

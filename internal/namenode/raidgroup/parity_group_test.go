@@ -197,8 +197,9 @@ func TestEachBlockOfAGroupIsReconstructed(t *testing.T) {
 	}
 }
 
-// Without a spare DataNode, a lost data block gets two replicas and leaves its group, and a lost
-// parity dissolves the group. The remaining blocks form smaller groups.
+// The cluster has no spare DataNode. A lost data block must then get two replicas and leave its
+// parity group, and losing the parity block must dissolve the group. The remaining blocks form
+// smaller groups.
 func TestGroupShrinksWithoutSpareNode(t *testing.T) {
 	for _, lost := range []string{"member", "parity"} {
 		w, g := newClusterWithGroup(t, 5, 4)
@@ -246,7 +247,7 @@ func TestDeletedBlockIsRemovedFromGroup(t *testing.T) {
 	w.requireSteadyStateReplicaLayout()
 	require.Empty(t, w.goodReplicaNodeIndexes(id))
 	require.Len(t, w.requireSingleParityGroup().Members, 3)
-	// Delete all blocks but one, which ends the group.
+	// Delete all data blocks but one, which dissolves the parity group.
 	w.removeFile(g.Members[1].Block.ID)
 	w.removeFile(g.Members[2].Block.ID)
 	w.runFor(2 * time.Minute)
@@ -432,8 +433,8 @@ func TestUnansweredEncodingTimesOut(t *testing.T) {
 	require.Len(t, w.requireSingleParityGroup().Members, 4)
 }
 
-// A group that was logged but never passed to the block manager, as after a NameNode restart, is
-// recovered from block reports.
+// The NameNode restarts after writing a parity group to the edit log, but before notifying the
+// block manager. The group's replicas must be found again from block reports.
 func TestCommittedGroupSurvivesRestart(t *testing.T) {
 	w := newParityCluster(t, 5)
 	for i := range 4 {
@@ -513,8 +514,8 @@ func TestChooseTargetsWithASingleNode(t *testing.T) {
 	require.Zero(t, w.parityStats().Candidates)
 }
 
-// If a new parity block is found corrupt right after its group is logged, the data blocks must keep
-// all their replicas.
+// If a new parity block is found corrupt right after its group is committed to the edit log, the
+// data blocks must keep all their replicas.
 func TestCorruptNewParityKeepsDataReplicas(t *testing.T) {
 	w := newParityCluster(t, 6)
 	for i := range 4 {
@@ -560,8 +561,9 @@ func TestRolledBackBlockOfAGroupIsReconstructed(t *testing.T) {
 	}
 }
 
-// A DataNode that restarts loses its commands. If one was the digest verification that precedes
-// the deletion of an excess replica, the NameNode must ask again without waiting for a timeout.
+// Before it deletes an excess replica, the NameNode asks a DataNode to verify the remaining one. If
+// that DataNode restarts and loses the command, the NameNode must ask again without waiting for a
+// timeout.
 func TestDigestVerificationIsRepeatedAfterDataNodeRestart(t *testing.T) {
 	w, g := newClusterWithGroup(t, 6, 4)
 	id := g.Members[2].Block.ID

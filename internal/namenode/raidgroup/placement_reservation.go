@@ -37,9 +37,10 @@ const reservationTimeout = time.Minute
 // parity.
 const maxNodeProbes = 32
 
-// RankParityNodes returns the DataNodes that could store the parity for a new block, best first:
-// those closest to a full group of k, then those with the fewest parity blocks. If avoidBusy is
-// set, nodes that already have several blocks in flight are not preferred.
+// RankParityNodes returns the DataNodes that could store the parity for a new block, best first.
+// Those that have nearly gathered the k data blocks of a parity group lead, followed by those with
+// the fewest parity blocks. With avoidBusy, nodes that are already receiving several blocks do not
+// lead.
 func (g *Groups) RankParityNodes(k int, writer *planner.Node, avoidBusy bool) []*planner.Node {
 	list := g.nodesWithPartialGroup(k, avoidBusy)
 	from, start := len(list), g.pickNodeScanStartIndex(len(g.cluster.Nodes))
@@ -48,8 +49,9 @@ func (g *Groups) RankParityNodes(k int, writer *planner.Node, avoidBusy bool) []
 			list = append(list, n)
 		}
 	}
-	// Rank the DataNodes by load, counting a parity block as four ungrouped blocks because it is
-	// permanent. Penalize the writer's DataNode, which should keep the data for local reads.
+	// Rank the DataNodes by load. A parity block weighs four times as much as a block waiting for a
+	// group, whose replica there is temporary. The writer's DataNode gets a penalty, because it
+	// should keep the data for local reads.
 	load := func(n *planner.Node) int {
 		x := 4 * (n.Parities + g.nodes.stateOf(n).encodings)
 		if q := g.nodes.stateOf(n).findUngroupedBlockQueue(k); q != nil {
@@ -118,8 +120,9 @@ func (g *Groups) firstPartialGroupOnNode(n *planner.Node, k int) *planner.Stripe
 	return s
 }
 
-// DataBlockNodeFilter returns a predicate for the DataNodes that can store a data block of the
-// group forming on parityNode: they hold no block of that group, and their rack has room.
+// DataBlockNodeFilter returns a predicate for the DataNodes that may store another data block of
+// the parity group forming on parityNode. It rejects those that hold a block of the group, or whose
+// rack holds too many.
 func (g *Groups) DataBlockNodeFilter(parityNode *planner.Node, dataPerGroup int) func(*planner.Node) bool {
 	q, s := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(dataPerGroup), g.firstPartialGroupOnNode(parityNode, dataPerGroup)
 	full := dataPerGroup
@@ -160,7 +163,8 @@ func (g *Groups) DataBlockNodeFilter(parityNode *planner.Node, dataPerGroup int)
 	}
 }
 
-// ReservePlacement records the parity node and data node chosen for a block about to be written.
+// ReservePlacement records the two DataNodes chosen for a block that is about to be written:
+// parityNode will compute its parity, and dataNode will keep its replica.
 func (g *Groups) ReservePlacement(parityNode, dataNode *planner.Node, dataPerGroup int) {
 	for len(g.reservations.unbound) > 0 && g.cluster.Now.Sub(g.reservations.unbound[0].at) > reservationTimeout {
 		g.reservations.unbound[0].cancel()

@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 )
 
-// Hadoop DataNodes cannot encode parity, so they get neither data nor parity blocks. With too few
-// other nodes, a block is replicated anywhere.
+// Hadoop DataNodes cannot compute parity, so they get no blocks of parity groups. If there are too
+// few Redoubt DataNodes, a block is replicated on DataNodes of either kind instead.
 func TestHadoopDatanodesGetNoGroupBlocks(t *testing.T) {
 	w := newParityCluster(t, 6)
 	policy, ok := dfs.PolicyByName("RAID5-2")
@@ -75,8 +75,8 @@ func TestMovesKeepGroupBlocksOnDistinctNodes(t *testing.T) {
 	}
 }
 
-// A replica that was absent during encoding may have different data. It must not replace the
-// verified one, and degraded reads must not use it.
+// A replica that was offline while its block's parity was computed may hold different data. It must
+// not replace the verified replica, and degraded reads must not use it.
 func TestReplicaAbsentDuringEncodingIsVerified(t *testing.T) {
 	for _, forged := range []bool{false, true} {
 		w := newParityCluster(t, 4)
@@ -92,7 +92,8 @@ func TestReplicaAbsentDuringEncodingIsVerified(t *testing.T) {
 		volume := node.reg.Storages[0].UUID
 		w.storeReplica(node, volume, b)
 		w.forged = map[string]bool{replicaKey(node, id): forged}
-		// The delete hint makes the NameNode prefer the late replica to the original.
+		// The delete hint asks the NameNode to delete the original replica and keep the newly
+		// reported one.
 		require.NoError(t, w.m.ProcessIncrementalReport(w.now, node.reg.Node.UUID, []dfs.ReplicaEvent{
 			{Kind: dfs.EventReceived, Storage: volume, Block: b, DeleteHint: w.nodes[original].reg.Node.UUID}}))
 

@@ -14,7 +14,8 @@ import (
 
 var modelSteps = flag.Int("model.steps", 60, "operations per run of the model test")
 
-// chaosDriver draws random events for a parity test cluster.
+// chaosDriver applies random client operations and faults to a simulated cluster with parity
+// groups.
 type chaosDriver struct {
 	*parityCluster
 	t          *rapid.T
@@ -118,7 +119,8 @@ func (c *chaosDriver) opScheduleGroupChanges() {
 	c.schedulePlannedGroupChanges()
 }
 
-// opAdvanceTime advances the clock with only heartbeats arriving.
+// advanceTimeWithHeartbeats advances the clock. DataNodes send heartbeats but execute no commands
+// meanwhile.
 func (c *chaosDriver) opAdvanceTime() {
 	for range 4 {
 		c.now = c.now.Add(3 * time.Second)
@@ -204,8 +206,9 @@ func (c *chaosDriver) applyAdminState() {
 	c.adminNode.reg.Admin = c.adminState
 }
 
-// opBalancerMove moves a replica as a balancer would, with the NameNode's approval or without,
-// since some DataNodes do not ask. The report is a separate step.
+// moveRandomReplica moves a random replica as a balancer would. It sometimes skips asking the
+// NameNode for approval, as some DataNodes do. The new replica is reported in a later simulation
+// step.
 func (c *chaosDriver) opBalancerMove() {
 	var ids []dfs.BlockID
 	for id := range c.facts {
@@ -336,7 +339,8 @@ func (c *chaosDriver) clearFaultsAndSettle() {
 	c.requireNoGroupableBlocksLeft()
 }
 
-// requireNoGroupableBlocksLeft asserts that no two waiting blocks could form a group.
+// requireNoGroupableBlocksLeft asserts that no two of the ungrouped blocks could form a parity
+// group.
 func (c *chaosDriver) requireNoGroupableBlocksLeft() {
 	type pair struct {
 		host int

@@ -15,8 +15,8 @@ type extraReplica struct {
 	until      time.Time
 }
 
-// ExtraReplicaTarget returns the DataNode chosen for an ungrouped block's third replica, or
-// nil.
+// ExtraReplicaTarget returns the DataNode that should get a temporary third replica of a block, so
+// that the block can join a parity group there. It returns nil if there is none.
 func (g *Groups) ExtraReplicaTarget(id dfs.BlockID) *planner.Node {
 	if len(g.extras) == 0 {
 		return nil
@@ -28,7 +28,8 @@ func (g *Groups) ExtraReplicaTarget(id dfs.BlockID) *planner.Node {
 // elsewhere. That costs a network copy, so only a few are pending at a time, and a block whose copy
 // did not help stays replicated for a while.
 const (
-	// maxExtraReplicas limits the blocks that are getting a third replica or waiting to retry one.
+	// maxExtraReplicas limits how many blocks are being copied to a third DataNode to join a parity
+	// group there, including those that wait to retry.
 	maxExtraReplicas     = 64
 	extraReplicaBackoff  = 30 * time.Minute
 	maxExtraTargetProbes = 64 // DataNodes examined as targets for one block's third replica
@@ -89,13 +90,14 @@ func (g *Groups) findAlternativeParityNode(parityNode, dataNode *planner.Node, d
 	return nil
 }
 
-// AbandonExtraReplica stops trying to place a third replica of an ungrouped block for a while.
+// AbandonExtraReplica gives up, for a while, copying a block to a third DataNode on which it could
+// join a parity group.
 func (g *Groups) AbandonExtraReplica(id dfs.BlockID) {
 	g.extras[id] = extraReplica{until: g.cluster.Now.Add(extraReplicaBackoff)}
 }
 
-// expireExtraReplicas abandons the third replicas, requested so that a block can join a parity
-// group, that have timed out. It also forgets failed attempts once their backoff is over.
+// expireExtraReplicas abandons timed-out attempts to copy a block to a third DataNode on which it
+// could join a parity group. It also forgets failed attempts once their backoff is over.
 func (g *Groups) expireExtraReplicas() {
 	for id, x := range g.extras {
 		switch {

@@ -38,8 +38,8 @@ type parityNodeState struct {
 	// partialGroups.
 	firstPartialGroupSize int
 	encodings             int // number of parity blocks being encoded on the node
-	// dataCandidates counts the blocks waiting for a parity group whose replica on this DataNode is
-	// the one that will be kept.
+	// dataCandidates counts the ungrouped blocks that will keep their only replica on this DataNode
+	// once they join a parity group.
 	dataCandidates int
 	retry          backoff // backoff after failed encodings
 	listed         bool
@@ -67,7 +67,7 @@ type candidateQueue struct {
 	// total counts the queued blocks, plus the blocks still being written that will join the queue.
 	// Block placement uses it to prefer a DataNode whose next parity group is nearly full.
 	total    int
-	reserved int // blocks reserved for this queue that are still being written
+	reserved int // blocks still being written that will join this queue
 	// lastArrival is when the last block was queued. After Config.Idle, a smaller parity group
 	// forms.
 	lastArrival time.Time
@@ -143,7 +143,8 @@ func (q *candidateQueue) pop(b *candidateBucket) dfs.BlockID {
 	return b.ids.Pop()
 }
 
-// setAwaitingGroupFlag marks a block as queued for grouping, or not, and reports any change.
+// setAwaitingGroupFlag records whether a block is waiting for a parity group, and reports whether
+// that changed.
 func (g *Groups) setAwaitingGroupFlag(id dfs.BlockID, on bool) bool {
 	if !g.replicas.SetBlockFlag(id, flagCandidate, on) {
 		return false
@@ -182,9 +183,9 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta dfs.BlockMeta) {
 	q.lastArrival = g.cluster.Now
 }
 
-// bucketPruneThreshold is the length from which a list of blocks waiting for a parity group is
-// pruned: each push then checks two old entries and drops those that no longer need a group.
-// Otherwise the lists would grow forever on a standby NameNode, which forms no groups.
+// bucketPruneThreshold keeps the lists of blocks waiting for a parity group from growing forever on
+// a standby NameNode, which forms no groups. Once a list is this long, each push checks two old
+// entries and drops them if they no longer need a group.
 const bucketPruneThreshold = 64
 
 // appendGroupableNodes appends the DataNodes that have a live replica of a block and support parity
@@ -264,8 +265,8 @@ type selectedCandidate struct {
 	dataNode *planner.Node
 }
 
-// lookUpGroupableBlock returns a queued block and the DataNodes that could keep its data. It
-// returns no nodes if the block can no longer be grouped on parityNode.
+// lookUpGroupableBlock returns a block that is waiting for a parity group, and the DataNodes that
+// could keep its replica. It returns no DataNodes if parityNode can no longer compute its parity.
 func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parityNode *planner.Node, dataPerGroup int) (dfs.Block, []*planner.Node) {
 	f, ok := g.log.Block(id)
 	if !ok || f.State != dfs.BlockCompleted || f.Kind != dfs.BlockOfFile || f.Group != 0 || dfs.ParityGroupSize(f.Policy) != dataPerGroup || g.mustLeaveGroup(id) {
@@ -418,7 +419,8 @@ func (g *Groups) requeueBlocksOnOtherReplicaNode(n *planner.Node, q *candidateQu
 	}
 }
 
-// recheckQueuedBlocks requeues or drops the oldest queued blocks if their replicas have changed.
+// recheckQueuedBlocks examines the blocks that have waited longest for a parity group, and requeues
+// or drops those whose replicas have changed.
 func (g *Groups) recheckQueuedBlocks(n *planner.Node, q *candidateQueue, b *candidateBucket) {
 	var buf [8]*planner.Node
 	for range min(b.ids.Len(), maxBucketProbes) {

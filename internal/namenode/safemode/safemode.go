@@ -52,17 +52,19 @@ type Mode struct {
 type startupStage int
 
 const (
-	stageNone     startupStage = iota // startup has not been logged yet, or has finished
-	stageReports                      // waiting for block reports
-	stageExtended                     // thresholds reached; the extension is running
+	// No startup safe mode message was logged yet, or startup is over.
+	stageNone    startupStage = iota
+	stageReports              // waiting for block reports
+	// Enough blocks are reported; waiting out the safe mode extension.
+	stageExtended
 )
 
-// Counts holds the inputs for leaving safe mode.
+// Counts holds the block and DataNode counts that decide when startup safe mode ends.
 type Counts struct {
 	Safe           int64 // complete blocks with at least the minimum of replicas
 	Total          int64 // number of complete blocks
 	Live           int   // number of live DataNodes
-	HasOtherActive bool  // another NameNode is active, so the extension is unnecessary
+	HasOtherActive bool  // another NameNode is active, so skip the safe mode extension
 }
 
 // incompleteCount caches the number of blocks that were still being written or recovered at a given

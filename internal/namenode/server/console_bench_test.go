@@ -126,8 +126,8 @@ type checkpointViewAdapter struct{ *namespace.CheckpointView }
 
 func (checkpointViewAdapter) Release() {}
 
-// registerFakeDatanodes registers DataNodes that exist only as block reports, in which some blocks
-// have one replica or none. It returns a function that sends their heartbeats.
+// registerFakeDatanodes registers simulated DataNodes and sends their block reports, leaving some
+// blocks with one replica or none. It returns a function that sends their heartbeats.
 func registerFakeDatanodes(b *testing.B, n *namenode.NameNode, blocks []dfs.Block) (sendHeartbeats func()) {
 	type node struct {
 		id     dfs.DatanodeID

@@ -2,7 +2,8 @@ package server
 
 import "redoubt/internal/web/console"
 
-// clientProtocolLabel selects the RPCs of clients, excluding those of DataNodes.
+// clientProtocolLabel is the metric label that limits a chart to the RPCs of clients, not
+// DataNodes.
 var clientProtocolLabel = []string{"protocol", "ClientProtocol"}
 
 // consoleCharts are the web console's charts of the NameNode's metrics of the last few hours.

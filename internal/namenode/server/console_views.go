@@ -53,7 +53,7 @@ type consoleState struct {
 	clients      *webhdfs.ClientPool         // HDFS clients used by the console's file browser
 }
 
-// captureLogTails copies the server log and the audit log into the console's tail buffers.
+// captureLogTails keeps the latest lines of the server log and the audit log for the web console.
 func (s *Server) captureLogTails(cfg *namenode.Config) {
 	s.log = s.console.log.Tee(s.log)
 	cfg.Log = s.log
@@ -176,7 +176,8 @@ func addHAProblems(problems *console.Problems, peers []control.Member) {
 	if slices.ContainsFunc(peers, func(m control.Member) bool { return m.Problem != "" }) || !slices.ContainsFunc(peers, func(m control.Member) bool { return m.IsLeader }) {
 		level = console.Critical
 	}
-	for _, w := range slices.Backward(control.RaftGroupWarnings(peers)) { // the console lists a consequence before its causes
+	// Reversed, so that the overall HA problem precedes its causes.
+	for _, w := range slices.Backward(control.RaftGroupWarnings(peers)) {
 		do := ""
 		if strings.Contains(w, " is unreachable: ") {
 			do = "Restart it. It catches up automatically."
@@ -185,7 +186,8 @@ func addHAProblems(problems *console.Problems, peers []control.Member) {
 	}
 }
 
-// datanodesView returns the storage reports of the live and dead DataNodes.
+// datanodesPageData returns the data of the web console's DataNodes page: the live and dead nodes'
+// storage reports.
 func (s *Server) datanodesView(*http.Request) (any, error) {
 	live, dead := s.nn.StorageReports(dfs.ReportLive), s.nn.StorageReports(dfs.ReportDead)
 	names := map[string]string{}
@@ -202,7 +204,7 @@ func (s *Server) datanodesView(*http.Request) (any, error) {
 	}{time.Now().UnixMilli(), s.nn.DataNodeStaleInterval().Milliseconds(), live, dead, names}, nil
 }
 
-// Limits on the entries that a page lists.
+// Limits on how many entries a page of the web console lists.
 const (
 	maxShownMissing   = 100
 	maxShownSnapshots = 1000
@@ -212,7 +214,8 @@ const (
 	maxRiskBlocks = 2000
 )
 
-// redundancyView reports the missing blocks, and what another failure would lose.
+// redundancyPageData returns the data of the web console's redundancy page: missing blocks, why
+// repairs are waiting, and the data that one more failure would lose.
 func (s *Server) redundancyView(*http.Request) (any, error) {
 	risks, all := s.nn.BlockHealthView().DataLossRisks(maxRiskBlocks)
 	stats := s.nn.BlockStats()
@@ -248,7 +251,8 @@ func (s *Server) snapshotsView(*http.Request) (any, error) {
 	}{time.Now().UnixMilli(), s.nn.SnapshotSummary(maxShownSnapshots), points, held}, nil
 }
 
-// nameNodesView returns the view that lists the HA NameNodes, their roles and their consoles.
+// nameNodesView returns the data source of the web console's page that lists the HA NameNodes with
+// their roles and web addresses.
 func (s *Server) nameNodesView(cfg *Config) console.View {
 	return func(r *http.Request) (any, error) {
 		consoles := map[string]string{}
@@ -262,9 +266,10 @@ func (s *Server) nameNodesView(cfg *Config) console.View {
 		}
 		role, _ := s.nn.Role()
 		return struct {
-			Term     uint64
-			Members  []control.Member
-			Consoles map[string]string // console host:port by NameNode name, if it has one
+			Term    uint64
+			Members []control.Member
+			// Web console host:port of each NameNode that has one, by name.
+			Consoles map[string]string
 		}{role.Term, queryPeerStatuses(s.nn), consoles}, nil
 	}
 }

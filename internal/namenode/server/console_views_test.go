@@ -29,7 +29,8 @@ func TestConsoleUsesDefaultStaleInterval(t *testing.T) {
 	require.Equal(t, 30_000, d.StaleAfterMs)
 }
 
-// The console lists an HA problem's consequence before its causes.
+// The web console lists a problem of the whole HA cluster before the NameNode failures that cause
+// it.
 func TestConsoleListsHAProblemBeforeItsCauses(t *testing.T) {
 	problems := func(members ...control.Member) console.Problems {
 		list := console.Problems{}

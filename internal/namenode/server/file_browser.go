@@ -15,7 +15,8 @@ import (
 // the NameNode, because a page may not follow a redirect to a DataNode and often cannot reach one.
 const browserPath = "/console" + webhdfs.Prefix
 
-// withFileBrowser returns a handler that serves the file browser and passes the rest to next.
+// withFileBrowser returns a handler that serves the web console's file browser and passes all other
+// requests to the next handler.
 func (s *Server) withFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache, next http.Handler) http.Handler {
 	if cfg.WebHDFS.Disabled {
 		return next
@@ -41,7 +42,8 @@ func (s *Server) withFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache, ne
 	})
 }
 
-// peerRPCAddrs returns the other HA NameNodes' RPC addresses, for a standby's file browser.
+// peerRPCAddrs returns the other HA NameNodes' RPC addresses, through which a standby's web file
+// browser reaches the active NameNode.
 func peerRPCAddrs(cfg *Config) (list []string) {
 	for _, p := range cfg.Peers() {
 		if p.Name != cfg.NameNode.Group.Name {

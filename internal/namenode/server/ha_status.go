@@ -22,7 +22,8 @@ var (
 	descPeerLag  = newMetricDesc("peer_lag_transactions", "Transactions by which a NameNode lags behind the most up-to-date one in the Raft group.", "name")
 )
 
-// peerStatusTimeout bounds how long metrics and pages wait for other NameNodes.
+// peerStatusTimeout is how long a metrics scrape or a console page waits for the other NameNodes'
+// status.
 const peerStatusTimeout = 500 * time.Millisecond
 
 func queryPeerStatuses(nn *namenode.NameNode) []control.Member {

@@ -51,7 +51,8 @@ func (s *Server) newHTTPHandler(cfg *Config) http.Handler {
 	return s.newWebHDFSHandler(cfg, issued).Wrap(s.withFileBrowser(cfg, issued, mux))
 }
 
-// newOriginCheck returns the host and origin checks that precede all HTTP handlers.
+// newOriginCheck returns the check of the Host and Origin headers that every HTTP request must
+// pass.
 func (s *Server) newOriginCheck(cfg *Config) web.OriginCheck {
 	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.RPC), cfg.Hosts...)
 	isWrite := func(r *http.Request) bool {

@@ -27,12 +27,13 @@ type switchableHTTPHandler struct {
 
 func (hh *switchableHTTPHandler) setHandler(h http.Handler) { hh.handler.Store(&h) }
 
-// ServeHTTP forwards the request to the current handler.
+// ServeHTTP serves the startup pages while the NameNode is starting, and the regular ones
+// afterwards.
 func (hh *switchableHTTPHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	(*hh.handler.Load()).ServeHTTP(w, r)
 }
 
-// startHTTP starts serving the HTTP ports with the startup pages.
+// startHTTP starts the HTTP servers, which show the startup progress until the namespace is loaded.
 func (s *Server) startHTTP(cfg *Config, ports *node.WebPorts) (err error) {
 	d := &cfg.NameNode.Durable
 	if d.Startup == nil {

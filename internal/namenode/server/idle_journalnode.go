@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/node"
 )
 
-// IdleJournalNode stands in for a JournalNode and does nothing. It keeps its ports open, because
-// scripts and compose files wait for them.
+// IdleJournalNode is a placeholder for HDFS's JournalNode, which Redoubt does not need. It only
+// keeps its ports open, because existing scripts and Docker Compose files wait for them.
 type IdleJournalNode struct {
 	Reason string
 	RPC    string // address of the RPC port, or "" to leave that port free for a NameNode
@@ -16,7 +16,8 @@ type IdleJournalNode struct {
 	Web    node.WebConfig
 }
 
-// Run serves the ports until ctx ends. It calls ready once they are bound.
+// Run listens on the JournalNode's ports until ctx ends. It calls the ready callback once they are
+// bound.
 func (j *IdleJournalNode) Run(ctx context.Context, ready func()) error {
 	var ports node.Ports
 	defer ports.Close()

@@ -170,8 +170,8 @@ func eventStreamHandler(nn eventSource) http.HandlerFunc {
 	}
 }
 
-// initFromRequest sets the stream's path filter and starting position from the request. The stream
-// starts after the last event that the client received or, for a new client, at the present.
+// initFromRequest sets the inotify stream's path filter and starting position from the request. A
+// reconnecting client resumes after its last event. A new client gets only future events.
 func (s *eventStream) initFromRequest(r *http.Request) error {
 	q := r.URL.Query()
 	if p := q.Get("path"); p != "" {
@@ -265,7 +265,8 @@ func (s *eventStream) matchesPathFilter(path string) bool {
 	return s.pathPrefix == "" || path == s.pathPrefix || strings.HasPrefix(path, s.pathPrefix+"/")
 }
 
-// writeServerSentEvent buffers an event as JSON, which escapes newlines that would end it early.
+// writeServerSentEvent adds one server-sent event to the output buffer. The data is encoded as
+// JSON, so it contains no newline that would end the event early.
 func (s *eventStream) writeServerSentEvent(id streamCursor, kind string, data any) {
 	text, err := json.Marshal(data)
 	if err != nil {

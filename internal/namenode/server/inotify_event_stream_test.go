@@ -15,7 +15,7 @@ import (
 	"redoubt/dfs"
 )
 
-// A client follows /changes, disconnects, and resumes from its last event ID.
+// A client streams inotify events from /changes, disconnects, and resumes from its last event ID.
 func TestEventStreamResumesAfterDisconnect(t *testing.T) {
 	nn, _ := startTestNameNode(t, 0)
 	srv := httptest.NewServer(eventStreamHandler(nn))
@@ -77,7 +77,7 @@ func TestEventStreamResumesAfterDisconnect(t *testing.T) {
 	}
 }
 
-// purgedEventSource has no events before transaction 10.
+// purgedEventSource is a fake NameNode whose inotify events before transaction 10 have been purged.
 type purgedEventSource struct{}
 
 func (purgedEventSource) AwaitEdits(ctx context.Context, _ dfs.TxID) error {

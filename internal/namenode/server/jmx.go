@@ -25,7 +25,7 @@ import (
 // This file implements Hadoop's JMX beans, with the data of /metrics, for HDFS exporters and
 // dashboards. A test compares them with Hadoop's; docs/reference/metrics.md explains what is omitted.
 
-// jmxBeanBuilder holds the data from which the beans of one request are built.
+// jmxBeanBuilder holds the NameNode statistics from which one /jmx response is built.
 type jmxBeanBuilder struct {
 	s             *Server
 	n             namespace.Counts
@@ -97,7 +97,8 @@ func (bb *jmxBeanBuilder) datanodeCountAttrs() []web.Attr {
 		"NumStaleStorages", bb.b.Nodes.ReportsPending, "EstimatedCapacityLostTotal", bb.b.Nodes.Lost)
 }
 
-// namesystemTotalsAttrs returns the totals that FSNamesystem and FSNamesystemState share.
+// sharedNamesystemAttrs returns the JMX attributes common to the FSNamesystem and FSNamesystemState
+// beans.
 func (bb *jmxBeanBuilder) namesystemTotalsAttrs() []web.Attr {
 	zones, _ := bb.s.nn.EncryptionZoneStats()
 	b := &bb.b.Blocks
@@ -156,7 +157,7 @@ func hostname() string {
 	return name
 }
 
-// replicatedBlockAttrs returns the block counts without erasure-coded block groups.
+// replicatedBlockAttrs returns the JMX attributes that count replicated, not erasure-coded, blocks.
 func (bb *jmxBeanBuilder) replicatedBlockAttrs() []web.Attr {
 	b, g := &bb.b.Blocks, &bb.b.Stripes
 	return web.BeanAttrs("LowRedundancyReplicatedBlocks", b.LowRedundancy-g.Low, "CorruptReplicatedBlocks", b.Corrupt-g.Corrupt, "MissingReplicatedBlocks", b.Missing-g.Missing,

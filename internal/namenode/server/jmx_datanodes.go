@@ -133,7 +133,8 @@ func (bb *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
 	return attrs
 }
 
-// activityOps maps HDFS's operation counters to the RPC methods that they count.
+// rpcMethodsByJMXCounter maps each counter of HDFS's NameNodeActivity JMX bean to the RPC methods
+// that it counts.
 var activityOps = []struct{ name, calls string }{
 	{"CreateFileOps", "create"}, {"FilesAppended", "append"}, {"GetBlockLocations", "getBlockLocations"}, {"FilesRenamed", "rename rename2"},
 	{"FilesTruncated", "truncate"}, {"GetListingOps", "getListing"}, {"DeleteFileOps", "delete"}, {"FileInfoOps", "getFileInfo getFileLinkInfo"},

@@ -35,7 +35,7 @@ func newAdminService(nn *namenode.NameNode, cfg *namenode.Config) *adminService 
 	return a
 }
 
-// maxMetaSaveMissing limits the missing blocks that a report lists.
+// maxMetaSaveMissing limits how many missing blocks a dfsadmin -metasave report lists.
 const maxMetaSaveMissing = 10_000
 
 // MetaSave writes a report on pending block work and on the DataNodes to the named file in the log
@@ -84,7 +84,7 @@ func (a *adminService) writeMetaSaveFile(name, text string) error {
 	return nil
 }
 
-// writeMetaSaveReport formats a report as HDFS does.
+// writeMetaSaveReport writes the report of dfsadmin -metasave to w, in HDFS's format.
 func writeMetaSaveReport(w io.Writer, r *namenode.MetaSaveReport) {
 	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	counts, s := &r.Counts, &r.Blocks

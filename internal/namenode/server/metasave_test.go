@@ -61,7 +61,7 @@ func TestMetaSaveWritesReport(t *testing.T) {
 	}
 }
 
-// A report must not replace other files, such as the lock file that keeps a second NameNode out.
+// A metaSave report must not overwrite other files, such as the name directory's lock file.
 func TestMetaSaveDoesNotOverwriteOtherFiles(t *testing.T) {
 	_, a := startTestNameNode(t, 1)
 	require.NoError(t, a.MetaSave(rootCaller, "m.txt"))

@@ -28,7 +28,7 @@ type rpcMetrics struct {
 	methods atomic.Pointer[map[methodKey]*methodMetrics]
 }
 
-// methodKey identifies an RPC method as the client named it.
+// methodKey identifies an RPC method by the protocol and method names in the client's request.
 type methodKey struct{ protocol, name string }
 
 type methodMetrics struct {

@@ -50,12 +50,13 @@ type Config struct {
 	// IPProxyUsers lists the users, such as routers, that may forward a client's call along with
 	// that client's IP address (dfs.namenode.ip-proxy-users).
 	IPProxyUsers []string
-	// Hosts lists additional host names that HTTP requests may use for this server.
+	// Hosts lists additional names that are accepted in the Host header of HTTP requests.
 	Hosts []string
 	// Buffered limits the total bytes of buffered RPC requests; 0 means dfs.MaxBuffered.
 	Buffered int64
-	// Prepare, if set, is called after the ports are bound and before any directory is opened.
-	// Formatting belongs here, so that a startup that fails on a busy port leaves nothing behind.
+	// Prepare, if set, is called after the ports are bound and before the name directories are
+	// opened. Format them here, so that they stay untouched if startup fails because a port is in
+	// use.
 	Prepare func(ctx context.Context) error
 	WebHDFS webhdfs.Options
 	// Peers lists all HA NameNodes, including this one, and is nil without HA. It is a function
@@ -185,7 +186,7 @@ func (s *Server) bindPorts(ctx context.Context, cfg *Config) (rpc []net.Listener
 	return rpc, web, err
 }
 
-// serve registers all handlers before it accepts connections, so no call finds one missing.
+// serve registers all handlers and then starts accepting RPC connections.
 func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 	metrics, err := newMetrics(s.nn, cfg.Registry)
 	if err != nil {

@@ -35,7 +35,8 @@ type stepProgress struct {
 	Elapsed int64   `json:"elapsedTime"`
 }
 
-// stepNames maps a startup phase to HDFS's name and description of its only step.
+// stepNames holds the step name and description that /startupProgress shows for each startup phase.
+// HDFS divides phases into steps; here a phase has only one.
 var stepNames = map[string][2]string{
 	"LoadingFsImage": {"Inodes", "inodes"}, "LoadingEdits": {"Edits", "edits"}, "SafeMode": {"AwaitingReportedBlocks", "awaiting reported blocks"},
 }

@@ -14,10 +14,11 @@ const (
 	sweepBatchSize = 256
 )
 
-// sweepState is owned by the goroutine that calls RemoveExpired.
+// expiryScanState is the progress of removing expired tokens and master keys. Only the goroutine
+// that calls RemoveExpired uses it.
 type sweepState struct {
 	next    int64    // time of the next scan, in Unix ms
-	expired []string // names under which the expired tokens and keys still to be removed are stored
+	expired []string // setting names of the expired tokens and master keys not yet removed
 }
 
 // RemoveExpired removes a batch of expired tokens and master keys, and reports whether more remain.

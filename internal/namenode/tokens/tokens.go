@@ -48,12 +48,12 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Host is the NameNode, as seen by a Manager.
+// Host is the part of the NameNode that the delegation token Manager uses.
 type Host interface {
 	// ForEachSetting calls fn, in key order, for the keys with prefix until fn returns false.
 	ForEachSetting(prefix string, fn func(key, value string) bool)
 	// SetClusterSetting durably stores a key and value in the namespace, or removes the key if
-	// value is "". In safe mode it fails with an error that names the operation given by what.
+	// value is "". It fails in safe mode; the what argument names the operation in that error.
 	SetClusterSetting(ctx context.Context, what, key, value string) error
 	// CheckActive returns a dfs.Standby error unless this NameNode is active.
 	CheckActive() error
@@ -113,7 +113,8 @@ func issuedTokenSettingName(identifier []byte) string {
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(identifier)
 }
 
-// RedactMasterKey returns a setting's value for display, without the secret of a master key.
+// RedactMasterKey returns a cluster setting's value for display. If the setting stores a master key
+// for delegation tokens, the secret is left out.
 func RedactMasterKey(name, value string) string {
 	if !strings.HasPrefix(name, keyPrefix) || value == "" {
 		return value
@@ -121,7 +122,8 @@ func RedactMasterKey(name, value string) string {
 	return value[:strings.LastIndexByte(value, ' ')+1] + "<redacted>"
 }
 
-// parseExpiry returns the expiry time that starts a stored token or master key, or 0.
+// parseExpiry returns the expiry time, in Unix ms, from the stored value of a token or master key,
+// or 0.
 func parseExpiry(value string) int64 {
 	word, _, _ := strings.Cut(value, " ")
 	end, _ := strconv.ParseInt(word, 10, 64)
@@ -169,8 +171,9 @@ func (m *Manager) getOrCreateSigningKey(ctx context.Context, nowMillis int64) (m
 	return k, m.node.SetClusterSetting(ctx, "issue delegation token", masterKeySettingName(k.id), fmt.Sprintf("%d %d %s", k.expiry, k.signUntil, base64.StdEncoding.EncodeToString(k.secret)))
 }
 
-// requireKerberos rejects callers without a ticket, so a token cannot be used to extend itself. The
-// error message uses pastParticiple, such as "issued".
+// requireKerberos rejects a caller who did not authenticate with Kerberos, if that is enabled, so
+// that a token cannot be used to renew itself. pastParticiple, such as "issued", goes into the
+// error message.
 func (m *Manager) requireKerberos(c *dfs.Caller, pastParticiple string) error {
 	if m.cfg.Kerberos && (c.Auth == nil || c.Auth.Method != dfs.AuthKerberos) {
 		return dfs.Errorf(dfs.Other, "Delegation Token can be %s only with kerberos or web authentication", pastParticiple)

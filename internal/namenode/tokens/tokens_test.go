@@ -104,8 +104,8 @@ func TestRenewalExtendsTokenUpToMaxLifetime(t *testing.T) {
 	requireErrorKind(t, err, dfs.InvalidToken, "bob tried to renew an expired token (token for alice: HDFS_DELEGATION_TOKEN owner=alice@EXAMPLE.COM, renewer=bob, realUser=, issueDate=1000000000000")
 }
 
-// An idle NameNode logs no edits. All tokens and master keys are eventually removed, except for a
-// token that is renewed in time.
+// All tokens and master keys are eventually removed, except for a token that is renewed in time.
+// While nothing has expired, no edits are written.
 func TestExpiredTokensAndKeysAreRemoved(t *testing.T) {
 	m, n := newTestManager()
 	require.False(t, m.RemoveExpired(t.Context()))

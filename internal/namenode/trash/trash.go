@@ -13,7 +13,8 @@ import (
 	"redoubt/dfs"
 )
 
-// Names within a user's trash, and the time formats of its checkpoints.
+// Directory names in a user's trash, time formats of trash checkpoint names, and the emptier's
+// limits.
 const (
 	trashDirName        = ".Trash"
 	currentDirName      = "Current"
@@ -83,8 +84,9 @@ func (e *Emptier) nextCheckpointTime(now time.Time) time.Time {
 	return now.Add(e.cfg.Checkpoint - time.Duration(now.UnixNano())%e.cfg.Checkpoint)
 }
 
-// RunNextEmptyingStep continues the pass over all trash directories, if one is due, and reports
-// whether more remains. wallClock supplies the time of a pass that starts now.
+// EmptyNextBatch empties the trash of the next batch of users, if that is due, and reports whether
+// more remain. wallClock is called at the start of each pass over all users, for the time by which
+// trash checkpoints are named and expired.
 func (e *Emptier) RunNextEmptyingStep(ctx context.Context, now time.Time, wallClock func(context.Context, time.Time) time.Time) (more bool) {
 	if e.cfg.Interval <= 0 {
 		return false
@@ -209,7 +211,8 @@ func (e *Emptier) deleteCheckpointIfExpired(ctx context.Context, root, name stri
 	return err
 }
 
-// createCheckpoint renames .Trash/Current to a checkpoint named after the current pass's time.
+// createCheckpoint renames .Trash/Current to a timestamp: the time at which this pass over the
+// trash began.
 func (e *Emptier) createCheckpoint(ctx context.Context, root string) error {
 	name := e.roundTime.In(e.cfg.Zone).Format(checkpointLayout)
 	target := path.Join(root, name)
@@ -226,8 +229,8 @@ func (e *Emptier) createCheckpoint(ctx context.Context, root string) error {
 	}
 }
 
-// parseCheckpointTime parses a checkpoint's name: a time in seconds, or in minutes from old
-// clients, with an optional uniqueness suffix.
+// parseCheckpointTime parses a trash checkpoint's name: yyMMddHHmmss, or yyMMddHHmm from old
+// clients, optionally followed by a suffix that makes it unique.
 func parseCheckpointTime(name string, zone *time.Location) (time.Time, bool) {
 	digits := name[:len(name)-len(strings.TrimLeft(name, "0123456789"))]
 	for _, layout := range []string{checkpointLayout, oldCheckpointLayout} {

@@ -29,7 +29,7 @@ func (t GroupCacheTTL) WithDefaults() GroupCacheTTL {
 // GroupCache caches the results of a GroupSource, like Hadoop's Groups class. Looking up a cached
 // user neither locks nor allocates. The caller that finds an entry expired reloads it.
 type GroupCache struct {
-	source atomic.Pointer[GroupSource] // group source, replaced by each refresh
+	source atomic.Pointer[GroupSource] // where users' groups are looked up; replaced by Refresh
 	ttl    GroupCacheTTL
 	flight singleflight.Group
 	slots  chan struct{} // semaphore that limits concurrent source lookups
@@ -65,7 +65,7 @@ func NewGroupCache(source GroupSource, ttl GroupCacheTTL) *GroupCache {
 	return c
 }
 
-// Groups returns a user's groups, as Lookup does at the current time.
+// Groups returns a user's groups, from the cache if possible. It is Lookup with the current time.
 func (c *GroupCache) Groups(user string) ([]string, error) { return c.Lookup(user, time.Now()) }
 
 // Lookup returns a user's groups. If the group source fails or is slow, Lookup returns the last
@@ -92,7 +92,7 @@ func (c *GroupCache) Lookup(user string, now time.Time) ([]string, error) {
 	return e.groups, e.err
 }
 
-// loadFromSource queries the source and caches the result.
+// loadFromSource looks up a user's groups in the given source and caches the result.
 func (c *GroupCache) loadFromSource(source *GroupSource, user string, now time.Time) groupCacheEntry {
 	c.slots <- struct{}{}
 	groups, err := (*source).Groups(user)

@@ -22,7 +22,7 @@ type StaticGroups struct {
 	Next  GroupSource // source for users not in the table; if nil, they have no groups
 }
 
-// Groups returns the user's entry in the table, or else the result of Next.
+// Groups returns a user's groups from the static table, or from s.Next if the user is not listed.
 func (s StaticGroups) Groups(user string) ([]string, error) {
 	if g, ok := s.Table[user]; ok {
 		return g, nil
@@ -65,10 +65,11 @@ func ParseStaticGroups(spec string) (map[string][]string, error) {
 // CompositeGroups queries several sources in order, like Hadoop's CompositeGroupsMapping.
 type CompositeGroups struct {
 	Sources  []GroupSource
-	Combined bool // merge all results instead of using the first non-empty one
+	Combined bool // merge the groups from all sources instead of using the first that has any
 }
 
-// Groups returns the groups from the working sources, with the errors of the failed ones.
+// Groups returns a user's groups from the sources that responded, and the errors of those that
+// failed.
 func (c CompositeGroups) Groups(user string) ([]string, error) {
 	var groups []string
 	var errs []error

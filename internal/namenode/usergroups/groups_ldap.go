@@ -105,8 +105,9 @@ func expandLDAPFilter(filter string, values ...string) string {
 	return strings.NewReplacer(pairs...).Replace(filter)
 }
 
-// Groups returns a user's groups. It tries every server, even if that exceeds the configured number
-// of attempts. It tries a rejected bind user only once, so as not to lock the account.
+// Groups looks up a user's groups in LDAP. It fails over to every server, even if that exceeds the
+// configured number of attempts. Rejected bind credentials are not retried, so as not to lock the
+// account.
 func (l *LDAPGroups) Groups(user string) ([]string, error) {
 	perServer := max(l.cfg.AttemptsBeforeFailover, 1)
 	attempts := max(l.cfg.Attempts, perServer*(len(l.servers)-1)+1)
@@ -220,7 +221,8 @@ func (s *ldapSession) groupsFromMemberOfAttr(user *ldap.Entry) []string {
 	return groups
 }
 
-// usesPosixSchema reports whether the filters select the RFC 2307 schema.
+// usesPosixSchema reports whether the LDAP search filters use posixAccount and posixGroup (RFC
+// 2307).
 func (s *ldapSession) usesPosixSchema() bool {
 	return strings.Contains(s.UserFilter, "posixAccount") &&
 		strings.Contains(s.GroupFilter, "posixGroup")

@@ -29,7 +29,7 @@ type Options struct {
 	Lock   sync.Locker // the namespace's read lock
 	Tree   *namespace.State
 	Log    *slog.Logger
-	// Propose logs an edit and applies it.
+	// Propose writes an op to the edit log and applies it to the namespace.
 	Propose func(ctx context.Context, o op.Op) (any, error)
 	// NowMillis returns the timestamp for an edit, in milliseconds.
 	NowMillis func() int64
@@ -42,7 +42,7 @@ type Options struct {
 // must not hold the namespace lock.
 type KeyManager struct {
 	Options
-	wake     chan struct{} // signals a re-encryption request
+	wake     chan struct{} // signaled when a zone's re-encryption is requested
 	running  atomic.Uint64 // ID of the zone being re-encrypted
 	failures atomic.Int64
 	fetching singleflight.Group // merges concurrent KMS requests for the same zone key
@@ -146,7 +146,8 @@ func (k *KeyManager) invalidateEDEKCache(keyName string) {
 // LatestKeyVersion returns the name of the latest version of a key, and invalidates the cache so
 // that new files use that version.
 func (k *KeyManager) LatestKeyVersion(ctx context.Context, keyName string) (string, error) {
-	// Learn the version from a new EDEK, since a direct query needs read access to the key.
+	// Get the key's version from a newly generated EDEK, because asking the KMS for it directly
+	// would require permission to read the key.
 	keys, err := k.Server.GenerateEDEKs(ctx, keyName, 1)
 	if err == nil {
 		keys, err = k.Server.ReencryptEDEKs(ctx, keyName, keys)

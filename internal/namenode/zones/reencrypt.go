@@ -22,14 +22,15 @@ import (
 const (
 	inodesPerLockHold = 2000 // inodes scanned per lock acquisition
 	filesPerBatch     = 500  // files per KMS request
-	// maxConcurrentEdits limits the edits logged concurrently, which can share one edit log sync.
+	// maxConcurrentEdits limits how many re-encryption edits are in flight. Concurrent edits can
+	// share one edit log sync.
 	maxConcurrentEdits = 64
 	// retryInterval is the time between attempts to resume re-encryption, for example after safe
 	// mode or a KMS outage.
 	retryInterval = 10 * time.Second
 )
 
-// NotifyReencryptionRequested notifies RunReencryption that a re-encryption was requested.
+// NotifyReencryptionRequested wakes RunReencryption to look for new requests. It never blocks.
 func (k *KeyManager) NotifyReencryptionRequested() {
 	select {
 	case k.wake <- struct{}{}:
@@ -42,7 +43,8 @@ func (k *KeyManager) IsReencrypting(zone dfs.InodeID) bool {
 	return k != nil && k.running.Load() == uint64(zone)
 }
 
-// RunReencryption executes pending requests one at a time on the active NameNode until ctx ends.
+// RunReencryption re-encrypts the zones that have a pending request, one at a time, until ctx is
+// done. It runs on the active NameNode.
 func (k *KeyManager) RunReencryption(ctx context.Context) {
 	ticker := time.NewTicker(retryInterval)
 	defer ticker.Stop()
@@ -63,7 +65,7 @@ func (k *KeyManager) RunReencryption(ctx context.Context) {
 	}
 }
 
-// nextZoneToReencrypt returns the next zone, in ID order, that has a pending re-encryption.
+// nextZoneToReencrypt returns the first zone above the given ID that has a pending re-encryption.
 func (k *KeyManager) nextZoneToReencrypt(after dfs.InodeID) (found ResolvedZone) {
 	k.Lock.Lock()
 	defer k.Lock.Unlock()
@@ -107,7 +109,8 @@ func (k *KeyManager) reencryptZone(ctx context.Context, f ResolvedZone) error {
 	return nil
 }
 
-// collectFilesToReencrypt adds to the pass the next files whose EDEKs use an old key version.
+// collectFilesToReencrypt resumes scanning the zone, and adds to p the files whose encrypted keys
+// (EDEKs) use an old version of the zone's key.
 func (k *KeyManager) collectFilesToReencrypt(p *reencryptionPass) {
 	k.Lock.Lock()
 	defer k.Lock.Unlock()
@@ -160,8 +163,8 @@ func (k *KeyManager) reencryptBatch(ctx context.Context, p *reencryptionPass) (n
 	return int64(len(keys)), group.Wait()
 }
 
-// commitReencryptionProgress logs a zone's re-encryption progress. proceed is false if the
-// re-encryption was canceled or the zone deleted.
+// commitReencryptionProgress writes a zone's re-encryption progress to the edit log. proceed is
+// false if the re-encryption was canceled or the zone deleted.
 func (k *KeyManager) commitReencryptionProgress(ctx context.Context, p *reencryptionPass, numReencrypted int64) (proceed bool, err error) {
 	for ctx.Err() == nil {
 		o := k.newReencryptionProgressOp(p, numReencrypted)

@@ -51,8 +51,8 @@ func (z ResolvedZone) ToEncryptionZone(w *namespace.ResolvedPath) dfs.Encryption
 	return dfs.EncryptionZone{ID: z.ID, Path: w.PathTo(z.depth), Suite: z.Suite, Protocol: z.Protocol, Key: z.Key}
 }
 
-// NonSnapshotPath returns the current path of the zone's root outside any snapshot, as HDFS reports
-// it. If the root was deleted, it returns the former path.
+// NonSnapshotPath returns the current path of the zone's root, even if w reaches it through a
+// snapshot, as HDFS does. If the root was deleted, it returns the former path.
 func (z ResolvedZone) NonSnapshotPath(t *namespace.State, w *namespace.ResolvedPath) string {
 	var live namespace.ResolvedPath
 	if t.ResolveID(&live, z.ID) {
@@ -109,9 +109,9 @@ func CheckRename(t *namespace.State, src, dst *namespace.ResolvedPath) error {
 	return dfs.Errorf(dfs.Other, "%s can't be moved from encryption zone %s to encryption zone %s.", path, src.PathTo(from.depth), dst.PathTo(to.depth))
 }
 
-// CheckXAttrChange validates a user's change to an encryption attribute. If the change creates a
-// zone, it records that in o. Users may set these attributes, as copying /.reserved/raw does, but
-// no change may take away the key that a file's data is encrypted with.
+// CheckXAttrChange validates a user's change to an encryption attribute, and marks o if it creates
+// a zone. Setting these attributes is allowed, because copying /.reserved/raw requires it. A change
+// that would lose a file's encryption key is rejected.
 func CheckXAttrChange(t *namespace.State, ino *namespace.Inode, o *op.SetXAttr) error {
 	if o.Space != dfs.XAttrRaw || o.Name != dfs.ZoneXAttr && o.Name != dfs.FileKeyXAttr {
 		return nil

@@ -84,7 +84,8 @@ func NewCheckCommand(requirements func(*config.Conf) (Requirements, error)) Comm
 	}}
 }
 
-// checkKeytab verifies that the keytab is current, by having the server accept its own ticket.
+// checkKeytab verifies that the server's keytab is current. It requests a ticket for the server's
+// own principal and validates that ticket with the keytab.
 func checkKeytab(s *node.Security) error {
 	initiated, err := s.Login.InitiateGSSContext(s.Login.Principal())
 	if err == nil {
@@ -93,7 +94,8 @@ func checkKeytab(s *node.Security) error {
 	return err
 }
 
-// maxClockSkew is below Kerberos's five-minute limit, because other hosts' clocks drift too.
+// maxClockSkew is the largest accepted difference between the local clock and the KDC's. It is
+// below Kerberos's five-minute limit, because other hosts' clocks drift too.
 const maxClockSkew = 2 * time.Minute
 
 func checkClockSkew(skewFromKDC time.Duration) error {

@@ -26,8 +26,8 @@ func (o *CheckedOutput) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// ExitCode returns the exit code for a command that returned code. If the command succeeded but a
-// write failed, ExitCode prints the error to stderr and returns ExitFailed.
+// ExitCode returns the given exit code unchanged, unless it is ExitOK and a write has failed. In
+// that case it prints the write error to stderr and returns ExitFailed.
 func (o *CheckedOutput) ExitCode(code int, name string, stderr io.Writer) int {
 	err := o.err.Load()
 	if code != ExitOK || err == nil {
@@ -37,8 +37,8 @@ func (o *CheckedOutput) ExitCode(code int, name string, stderr io.Writer) int {
 	return ExitFailed
 }
 
-// UncheckedOutput returns the underlying writer if w is a CheckedOutput, and w otherwise. A child
-// process needs it to inherit the file instead of a pipe.
+// UncheckedOutput returns the underlying writer if w is a CheckedOutput, and w otherwise. Use it
+// for a child process's output, so that os/exec passes the file itself instead of a pipe.
 func UncheckedOutput(w io.Writer) io.Writer {
 	if checked, ok := w.(*CheckedOutput); ok {
 		return checked.w

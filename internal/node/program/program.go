@@ -220,13 +220,13 @@ func (a *App) ParseFlagsAndLoadConfig(f *pflag.FlagSet, args []string, override 
 	return conf, ExitOK, false
 }
 
-// ReportFailure prints an error of a command and returns the exit code.
+// ReportFailure prints err to stderr, prefixed with the command's name, and returns the given code.
 func (a *App) ReportFailure(command string, err error, code int) int {
 	fmt.Fprintf(a.Stderr, "%s %s: %v\n", a.InvocationName(), command, err)
 	return code
 }
 
-// reportErrorAndGetExitCode returns ExitOK if err is nil, and otherwise calls ReportFailure.
+// reportIfFailed calls ReportFailure if err is not nil, and otherwise returns ExitOK.
 func (a *App) reportErrorAndGetExitCode(command string, err error, code int) int {
 	if err != nil {
 		return a.ReportFailure(command, err, code)

@@ -12,7 +12,8 @@ import (
 	"redoubt/internal/node"
 )
 
-// runApp runs a program with two commands: check, and format, which prints its --clusterid.
+// runApp runs a test program with the commands "check" and "format". The latter only prints the
+// value of its --clusterid flag.
 func runApp(t *testing.T, needs Requirements, args ...string) (code int, stdout, stderr string) {
 	format := func(_ context.Context, a *App, args []string) int {
 		flags := a.NewFlagSet("format", "Formats.")

@@ -41,7 +41,8 @@ flip() { b=$(od -An -tu1 -j$2 -N1 "$1"); printf "\\$(printf %o $((255 - b)))" | 
 cut() { dd of="$1" bs=1 seek=$2 count=0 2>/dev/null </dev/null; }
 `
 
-// testEnv provides the binaries, a running cluster and template name directories.
+// testEnv is the environment of the tested commands: the built binaries, a running cluster, and
+// name directories to copy.
 type testEnv struct {
 	dir string
 	env []string
@@ -206,8 +207,8 @@ func (e *testEnv) createRAID5Arrays(t *testing.T, nameNode string) {
 	e.setEnv("RUN", "datanode run --name-node "+own[1]+" -D dfs.datanode.address=127.0.0.1:0 -D dfs.datanode.ipc.address=127.0.0.1:0 -D dfs.datanode.http.address=127.0.0.1:0")
 }
 
-// raid5VolumeSpec returns the volume setting of a three-disk array whose directories start with
-// name.
+// raid5VolumeSpec returns the --data-dir value for a RAID-5 array on the directories <name>1,
+// <name>2 and <name>3.
 func (e *testEnv) raid5VolumeSpec(name string) string {
 	name = filepath.Join(e.dir, name)
 	return "raid5:" + name + "1," + name + "2," + name + "3"
@@ -221,7 +222,7 @@ func (e *testEnv) startDataNode(t *testing.T, readyPattern, nameNode, volume str
 var only = flag.String("only", "", "run only the lines whose command matches this expression")
 
 var (
-	// usesWorkDir matches the commands that need a new copy of the directory $W.
+	// usesWorkDir matches the test commands that need a fresh copy of the work directory, $W.
 	usesWorkDir = regexp.MustCompile(`\$\{?(W|ONE|TWO|[AB][123])\b`)
 	// waitsForTimeout matches the commands that take seconds. They run only with REDOUBT_LONG=1.
 	waitsForTimeout = regexp.MustCompile(`timeout \d|=\$PAGES|--fault two-nodes`)

@@ -77,8 +77,8 @@ func jsonTypeName(v any) string {
 	return "null"
 }
 
-// QueryFirstBean returns the first bean that matches query. Exporters make such a query at startup
-// and exit if there is no match.
+// QueryFirstBean returns the first JMX bean that matches query. It fails the test if there is none,
+// because metrics exporters exit at startup in that case.
 func QueryFirstBean(t *testing.T, url, query string) map[string]any {
 	resp, err := http.Get(url + "?qry=" + query)
 	require.NoError(t, err)

@@ -43,8 +43,8 @@ type Scenario struct {
 	// must return nil or that error; any other error fails the test. Run records for Check which
 	// changes were started and which were acknowledged.
 	Run func(fs vfs.FS) error
-	// Recover is the program's startup recovery. It is itself crashed at every step, and any error
-	// other than vfs.ErrPowerOff fails the test. If it is nil, there are no nested crashes.
+	// Recover, if not nil, is the program's startup recovery. The test also cuts the power at each
+	// of its I/O steps. Any error other than vfs.ErrPowerOff fails the test.
 	Recover func(fs vfs.FS) error
 	// Check runs recovery and returns an error if the result is invalid. It is called many times,
 	// each with a different disk.
@@ -113,7 +113,7 @@ type crashExplorer struct {
 	found          int              // number of crash states generated, checked or not
 }
 
-// countIOSteps returns the number of I/O steps in a run without a crash.
+// countIOSteps returns the number of I/O steps that the workload takes if it does not crash.
 func (e *crashExplorer) countIOSteps(s Scenario) int {
 	disk := e.prepareDisk(s)
 	if err := s.Run(disk); err != nil {
@@ -122,7 +122,7 @@ func (e *crashExplorer) countIOSteps(s Scenario) int {
 	return disk.Steps()
 }
 
-// prepareDisk returns the disk on which a run starts.
+// prepareDisk returns a new in-memory disk with the synced results of the scenario's Setup.
 func (e *crashExplorer) prepareDisk(s Scenario) *vfs.Mem {
 	disk := vfs.NewMem()
 	if s.Setup == nil {
@@ -182,7 +182,7 @@ func (e *crashExplorer) crashAtStep(s Scenario, step int) (finished bool) {
 	return finished
 }
 
-// crashDuringRecovery crashes the recovery at each of its steps and checks the results.
+// crashDuringRecovery cuts the power at each I/O step of s.Recover and checks the resulting disks.
 func (e *crashExplorer) crashDuringRecovery(s Scenario, disk *vfs.Mem, c vfs.Choice, crashLabel string, seedOffset uint64) {
 	e.t.Helper()
 	for j := 0; ; j++ {

@@ -73,7 +73,7 @@ func (r *volumeFixture) corruptDiskThenReadReplicas(t *testing.T, v targetFile, 
 	return repaired, fmt.Sprint(e.lines, rep.Repaired)
 }
 
-// filesOnFirstArrayDisk returns the files of the array's first disk, by kind.
+// filesOnFirstArrayDisk returns the files to corrupt on the RAID-5 array's first disk.
 func (r *volumeFixture) filesOnFirstArrayDisk() (list []targetFile) {
 	var units, logs []string
 	for name := range r.current {

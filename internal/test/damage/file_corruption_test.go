@@ -146,7 +146,7 @@ func (v targetFile) allCorruptions(f diskImage) (list []corruption) {
 	return append(sampleCorruptions(list), v.wholeFileCorruptions(b)...)
 }
 
-// sampleCorruptions returns every third corruption of each class, or all of them with
+// sampleCorruptions returns every third corruption of each kind, or all of them with
 // REDOUBT_LONG=1.
 func sampleCorruptions(list []corruption) []corruption {
 	step, seen := long.CaseCount(3, 1), map[string]int{}

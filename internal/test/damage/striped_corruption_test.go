@@ -60,8 +60,8 @@ type stripedCluster struct {
 	files  int
 }
 
-// startStripedCluster starts a cluster whose block groups have six internal blocks, m of them
-// parity.
+// startStripedCluster starts a cluster whose block groups have six internal blocks, including the
+// given number of parity blocks.
 func startStripedCluster(t *testing.T, m int, settings ...string) *stripedCluster {
 	c := &stripedCluster{Cluster: minicluster.Start(t, minicluster.Config{Datanodes: 7, HTTPPort: -1, Settings: append(settings,
 		"dfs.heartbeat.interval=50ms", "dfs.namenode.redundancy.interval.seconds=20ms", "redoubt.raid.encode.retry.interval=50ms",
@@ -307,8 +307,8 @@ func TestScrubDetectsCorruptInternalBlocks(t *testing.T) {
 	}
 }
 
-// withDataNodesStopped calls do while all DataNodes are stopped. It leaves safe mode on, so that no
-// reconstruction starts before all are back.
+// withDataNodesStopped stops all DataNodes, calls the given function and restarts them. It enters
+// safe mode first, so that no reconstruction starts, and does not leave it.
 func (c *stripedCluster) withDataNodesStopped(t *testing.T, do func()) {
 	_, err := c.Client().SetSafeMode(t.Context(), dfs.SafeModeEnter)
 	require.NoError(t, err)

@@ -206,7 +206,7 @@ func (r *volumeFixture) corruptFileThenOpenStore(t *testing.T, d corruption) (ou
 	return r.readAndClassifyOutcome(t, s, w)
 }
 
-// filesToCorrupt returns the files of the volume, by kind.
+// filesToCorrupt returns the files of the DataNode volume, each labeled with its kind.
 func (r *volumeFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	at := func(suffix string) string {
 		for name := range r.current {

@@ -30,8 +30,8 @@ func requireOverlay(t *testing.T) {
 	}
 }
 
-// recordOrder calls step in 20 goroutines, five times in each, and returns the order in which the
-// calls return.
+// recordGoroutineOrder calls the given function five times in each of 20 goroutines. It returns the
+// goroutines' indexes in the order in which the calls finished.
 func recordOrder(step func()) []int {
 	var (
 		mu    sync.Mutex
@@ -71,7 +71,8 @@ var globalMap = func() map[string]int {
 	return m
 }()
 
-// choices has a function for each kind of choice that the seed determines.
+// choices maps each source of nondeterminism, such as timer order, to a function whose result
+// depends on it.
 var choices = map[string]func() any{
 	"goroutines": func() any { return recordOrder(func() {}) },
 	"yields":     func() any { return recordOrder(runtime.Gosched) },
@@ -196,7 +197,7 @@ func TestSideEffectsDoNotChangeChoices(t *testing.T) {
 			recordMapOrder(func(i int) int { return i })
 		}),
 		"preemption": sync.OnceFunc(func() {
-			for i := range 1_000_000 { // much longer than a time slice of 10 ms
+			for i := range 1_000_000 { // runs much longer than the Go scheduler's 10 ms time slice
 				fmt.Fprint(io.Discard, i)
 			}
 		}),

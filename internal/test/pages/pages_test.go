@@ -21,7 +21,8 @@ const repositoryRoot = "../../.."
 var withHadoop = flag.Bool("hadoop", false,
 	"run only the pages that need Hadoop; its commands must be in PATH")
 
-// pageVariable names the page that the test binary runs when it is started in new namespaces.
+// pageEnvVar is the environment variable that tells a child test process which documentation page
+// to run.
 const pageVariable = "REDOUBT_DOC_PAGE"
 
 func TestMain(m *testing.M) {
@@ -72,7 +73,8 @@ func readPage(t *testing.T, page string) string {
 	return string(text)
 }
 
-// runPage performs the steps of a page in order, and stops at the first unexpected output.
+// runPage runs the shell commands of a documentation page, and stops at the first unexpected
+// output.
 func runPage(t *testing.T, page string) {
 	require.NoError(t, exec.Command("ip", "link", "set", "lo", "up").Run())
 	dir, err := os.MkdirTemp("", "") // the parent test process removes this directory
@@ -82,7 +84,7 @@ func runPage(t *testing.T, page string) {
 		if terminals[s.terminal] == nil {
 			terminals[s.terminal] = openTerminal(t, dir)
 		}
-		s.input = strings.ReplaceAll(s.input, "go run ./cmd/fs", "fs") // the README's way to run fs
+		s.input = strings.ReplaceAll(s.input, "go run ./cmd/fs", "fs") // use the prebuilt fs binary
 		t.Logf("line %d: %s", s.line, s.input)
 		output, ok := terminals[s.terminal].perform(t, s)
 		if s.eventually {

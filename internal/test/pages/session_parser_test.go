@@ -8,20 +8,20 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// step is one documented input with its expected output.
+// step is one input of a shell session in the documentation, with its expected output.
 type step struct {
 	line       int    // line number in the page, counted from 1
-	terminal   string // title of the block; empty for the reader's main terminal
+	terminal   string // title of the console block; "" means the default terminal
 	input      string
 	typed      bool // input goes to the running command, not to the shell
-	mayRun     bool // the command may still be running when it has printed output
+	mayRun     bool // the command need not exit after printing the expected output
 	eventually bool
 	output     []string
 }
 
 var consoleFence = regexp.MustCompile("^( *)```console(?: title=\"([^\"]+)\")?$")
 
-// parseSessions returns the steps of all console blocks in a page.
+// parseSessions returns the inputs and expected outputs in a Markdown page's "console" code blocks.
 func parseSessions(page string) []step {
 	var steps []step
 	lines := strings.Split(page, "\n")
@@ -74,14 +74,14 @@ func (s step) outputPattern() string {
 	return pattern
 }
 
-// matches reports whether output is what the page shows.
+// matches reports whether the given output is what the documentation shows for this step.
 func (s step) matches(output string) bool { return matchOutput(s.outputPattern()+"$", output) }
 
-// matchesPrefix reports whether output begins with what the page shows.
+// matchesPrefix reports whether the given output begins with what the documentation shows.
 func (s step) matchesPrefix(output string) bool { return matchOutput(s.outputPattern(), output) }
 
-// matchOutput reports whether output matches pattern, either with or without its logged warnings.
-// On a busy machine, servers log warnings that a page cannot predict, such as of a slow sync.
+// matchOutput reports whether a command's output matches pattern, either as is or with logged
+// warnings removed. On a busy machine, servers log unpredictable warnings, such as for slow syncs.
 func matchOutput(pattern, output string) bool {
 	re := regexp.MustCompile(pattern)
 	return re.MatchString(output) || re.MatchString(removeWarnings(output))

@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// stepTimeout bounds the wait for the output of one step.
+// stepTimeout is how long to wait for the output of one documented command.
 const stepTimeout = 2 * time.Minute
 
 // endMarker is what a terminal prints after each command.
 const endMarker = "--- the command has exited ---"
 
-// terminal is a running shell, like one window on the reader's screen.
+// terminal is a shell process that runs the commands of one terminal window in the documentation.
 type terminal struct {
 	shell   *exec.Cmd
 	stdin   io.Writer
@@ -30,7 +30,7 @@ type terminal struct {
 	running bool // a command has started and has not been seen to exit
 }
 
-// openTerminal starts a shell in dir. The shell is killed with the test's PID namespace.
+// openTerminal starts a shell in dir. The shell dies when the test's PID namespace is destroyed.
 func openTerminal(t *testing.T, dir string) *terminal {
 	shell := exec.Command("bash", "--norc")
 	shell.Dir = dir
@@ -54,20 +54,20 @@ func openTerminal(t *testing.T, dir string) *terminal {
 	return term
 }
 
-// start sends a command to the shell. The code that prints endMarker goes on the same line, or a
-// command that reads standard input would consume it.
+// start sends a command to the shell, followed by code that prints endMarker. Both go on one line,
+// because the command might read a second line as its own input.
 func (term *terminal) start(t *testing.T, command string) {
 	_, err := fmt.Fprintf(term.stdin, "{ %s\n}; echo '%s'\n", command, endMarker)
 	require.NoError(t, err)
 	term.running = true
 }
 
-// wait returns the output of the running command when it has exited.
+// wait waits for the running command to exit and returns its output.
 func (term *terminal) wait(t *testing.T) string {
 	return term.readUntil(t, func(string) bool { return false })
 }
 
-// readUntil returns the running command's output as soon as done accepts it or the command exits.
+// readUntil collects the running command's output until done returns true or the command exits.
 func (term *terminal) readUntil(t *testing.T, done func(output string) bool) string {
 	require.NoError(t, term.output.SetReadDeadline(time.Now().Add(stepTimeout)))
 	output := ""
@@ -86,7 +86,7 @@ func (term *terminal) readUntil(t *testing.T, done func(output string) bool) str
 	return output
 }
 
-// perform enters a step's input and reports whether the output is the documented one.
+// runStep types the input of s into the terminal and reports whether the output is as documented.
 func (term *terminal) perform(t *testing.T, s step) (output string, ok bool) {
 	switch {
 	case !s.typed:

@@ -66,7 +66,8 @@ var layout = []struct {
 	{"victim", "dstTop/dstParent/victim", false},
 }
 
-// fixture is a fresh tree that belongs to alice:staff. All modes start as 0777.
+// fixture is a directory tree for one test case. It is owned by alice:staff, with initial mode
+// 0777.
 type fixture struct {
 	*testCluster
 	t      *testing.T

@@ -23,8 +23,8 @@ type operation struct {
 	wantErr string
 }
 
-// The permissions needed to traverse to an inode in the fixture's $parent and $dstParent
-// directories.
+// The execute permissions needed to reach the entries of the test directories $parent and
+// $dstParent.
 const (
 	traverse    = "top:x parent:x "
 	traverseDst = "dstTop:x dstParent:x "
@@ -41,9 +41,9 @@ const (
 	diff = `snapshotRoot:"$dir" fromSnapshot:"s" toSnapshot:""`
 )
 
-// newLeaseHolderOperation returns an operation called by the lease holder of $file. HDFS checks
-// only the client name, which is not secret. With block tokens, Redoubt also requires that the user
-// owns the file or may write it.
+// newLeaseHolderOperation returns a test case for an RPC that requires the lease on the test file.
+// HDFS checks only the client name, which is not secret. With block tokens, Redoubt also requires
+// that the user owns the file or may write it.
 func newLeaseHolderOperation(rpc string, setup func(*fixture)) operation {
 	return operation{rpc: rpc, needs: traverse + "file:w", ownerExempt: true, setup: setup}
 }

@@ -33,7 +33,7 @@ const (
 	nobody    = "nobody" // a user that never makes a call
 )
 
-// modeShift is the position of the permission bits that apply to each user.
+// modeShift maps each test user to the bit offset of the rwx bits that apply to that user.
 var modeShift = map[string]int{alice: 6, bob: 3, eve: 0}
 
 func TestPermissionTableCoversEveryOperation(t *testing.T) {
@@ -146,7 +146,8 @@ func (c *testCluster) checkOperationPermissions(t *testing.T, op operation, requ
 	allowed(superuser)
 }
 
-// parseRequiredPermissions returns the permission bits of each inode in operation.needs.
+// parseRequiredPermissions parses text such as "parent:wx file:r" into permission bits by inode
+// name.
 func parseRequiredPermissions(text string) map[string]dfs.Mode {
 	needs := map[string]dfs.Mode{}
 	for need := range strings.FieldsSeq(text) {

@@ -41,20 +41,20 @@ import (
 	"redoubt/internal/test/golden"
 )
 
-// Commands maps the first word of a line to Redoubt's command. The key "" is the file system shell,
-// which runs all other lines.
+// Commands maps a tool's name, such as "dfsadmin", to Redoubt's implementation of it. The key "" is
+// the file system shell, which runs the command lines that name no other tool.
 type Commands map[string]func(ctx context.Context, e *cli.Env, args []string) int
 
-// Superuser is the name of the superuser in the tables.
+// Superuser is the superuser's name in the test command lines and their expected output.
 const Superuser = "root"
 
-// The command tables use UTC. The zone is set at init, because changing it later would race with
-// other goroutines.
+// The expected output shows times in UTC. The time zone is set at init, because changing it later
+// would race with other goroutines.
 func init() { time.Local = time.UTC }
 
-// RunCommandTables runs a package's tables against an in-process cluster. The expected output has
-// been verified against Hadoop's commands; after rewriting it with -update, verify it again with
-// interop's TestShell.
+// RunCommandTables runs the command lines in testdata/compat against an in-process cluster and
+// checks their output. The expected output has been verified against Hadoop. After rewriting it
+// with -update, verify it again with TestShell in package interop.
 func RunCommandTables(t *testing.T, redoubtCommands Commands) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 3, NameNode: func(cfg *namenode.Config) {
 		cfg.Superuser, cfg.Files.MinBlockSize = Superuser, 1
@@ -164,8 +164,8 @@ var (
 	unprintable = regexp.MustCompile(`[\x00-\x08\x0b-\x1f\x7f]`)
 )
 
-// formatResultForGoldenFile renders a line and its result for the golden file: the exit code unless
-// it is 0, the output, and the error output prefixed with "!".
+// formatResultForGoldenFile returns the command line followed by its exit code (if not 0), its
+// standard output, and its standard error with each line prefixed by "!".
 func (l *commandLine) formatResultForGoldenFile(r Result) string {
 	text := l.text
 	if l.mayDiffer != "" {

@@ -122,7 +122,7 @@ func splitShellWords(s string) []string {
 // commandRunner runs a command as user against the file system at uri.
 type commandRunner func(t *testing.T, user, uri string, args []string) Result
 
-// testTarget pairs one implementation of the commands with one cluster.
+// testTarget is a cluster together with the shell, Hadoop's or Redoubt's, that is run against it.
 type testTarget struct {
 	runCommand          commandRunner
 	rpcAddr, httpAddr   string // addresses of the NameNode

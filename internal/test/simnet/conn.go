@@ -86,7 +86,7 @@ func (c *conn) endStreamLocked(err error) {
 	c.scheduleReaderLocked()
 }
 
-// connectLocked creates both ends of a connection and returns the dialer's.
+// connectLocked creates a connection from h to l and returns h's end. The other end awaits Accept.
 func (n *Network) connectLocked(h *Host, from *net.TCPAddr, l *listener) *conn {
 	a := &conn{n: n, host: h, local: from, remote: l.addr, in: newInbox()}
 	b := &conn{n: n, host: l.host, local: l.addr, remote: from, in: newInbox()}

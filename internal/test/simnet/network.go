@@ -120,8 +120,8 @@ func (h *Host) Kill(mode FailureMode) {
 // AllHosts is the wildcard address for SetPartitioned.
 const AllHosts = ""
 
-// SetPartitioned blocks or unblocks traffic in one direction. Blocked messages are delayed, not
-// lost.
+// SetPartitioned blocks traffic from one IP address to another if cut is true, and otherwise
+// unblocks it. Blocked messages are delayed, not lost.
 func (n *Network) SetPartitioned(from, to string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

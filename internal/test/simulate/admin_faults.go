@@ -15,10 +15,10 @@ import (
 	"redoubt/internal/test/simnet"
 )
 
-// adminTimeout is how long an administrator waits for a command.
+// adminTimeout is the time limit for one simulated dfsadmin or haadmin command.
 const adminTimeout = 10 * time.Second
 
-// runAdminCommand runs a command on a NameNode, if that is running.
+// runAdminCommand calls command with the NameNode on n. It returns an error if none is running.
 func runAdminCommand(n *Node, command func(context.Context, *namenode.NameNode) error) error {
 	l := n.currentIncarnation()
 	s := l.nameServer.Load()
@@ -59,7 +59,7 @@ func failOver(in *injection) {
 				return nn.TransitionToActive(ctx)
 			})
 		}
-		if err == nil { // other faults may prevent it
+		if err == nil { // other faults may prevent the failover
 			in.report("%v", leader)
 		}
 	})
@@ -90,11 +90,12 @@ func removeRaftPeer(in *injection, n *Node) {
 		remove := func(ctx context.Context, nn *namenode.NameNode) error {
 			return nn.RemoveMember(ctx, &dfs.Caller{User: User}, n.Name)
 		}
-		// An attempt that fails may still take effect. So the operator tries until the outcome is
+		// A removal that returns an error may still take effect, so retry until the outcome is
 		// known, even after the fault has ended.
 		for {
 			err := c.runOnLeader(remove)
-			if err == nil || dfs.Is(err, dfs.IllegalArgument) { // removed now or before
+			// This attempt or an earlier one worked.
+			if err == nil || dfs.Is(err, dfs.IllegalArgument) {
 				break
 			}
 			if backoff.Sleep(c.ctx, ElectionTimeout) != nil {
@@ -113,8 +114,8 @@ func removeRaftPeer(in *injection, n *Node) {
 	})
 }
 
-// reformatNameNode formats a NameNode of a Raft group by mistake and starts it, which must fail.
-// When the fault ends, the operator bootstraps the NameNode from the others.
+// reformatNameNode simulates an operator who formats an HA NameNode by mistake. The NameNode must
+// then refuse to start. When the fault ends, it is bootstrapped from its peers.
 func reformatNameNode(in *injection) {
 	c := in.c
 	n := pickOne(in, c.nodesWithRole(roleNameNode))
@@ -173,7 +174,7 @@ func (c *Cluster) refreshNodes() {
 	}
 }
 
-// exclude lists a DataNode in the exclude file until the fault ends.
+// excludeDataNode lists a DataNode in the exclude file until the fault ends.
 func (in *injection) exclude(n *Node) {
 	c := in.c
 	c.mu.Lock()
@@ -195,7 +196,8 @@ func decommission(in *injection, n *Node) {
 	in.exclude(n)
 }
 
-// retire decommissions a DataNode. If that finishes before the fault ends, it discards the machine.
+// decommissionAndDestroy decommissions a DataNode. If that finishes before the fault ends, it
+// destroys the node and its disks.
 func retire(in *injection, n *Node) {
 	in.exclude(n)
 	in.c.runTask(func() {

@@ -39,8 +39,8 @@ type Config struct {
 	ArrayDisks  int
 	BlockTokens bool          // whether DataNodes require block tokens
 	ScrubPeriod time.Duration // time between the scrubs of a volume; 0 disables scrubbing
-	// SlowClock makes the Raft timers of the first NameNode run slowly, until it restarts. As after
-	// a suspension of its machine, it still believes that it leads when it has a successor.
+	// SlowClock gives the first NameNode a very long election timeout until it restarts. Like a
+	// suspended machine, it can then still act as leader after another one has been elected.
 	SlowClock bool
 	// JournalNode makes the last peer of a Raft group a JournalNode, which is never active.
 	JournalNode bool
@@ -81,7 +81,7 @@ type Cluster struct {
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
-	tasks      atomic.Int64 // goroutines that Heal waits for
+	tasks      atomic.Int64 // number of running goroutines started by runTask
 	links      linkFaults
 	operator   *simnet.Host
 
@@ -93,10 +93,10 @@ type Cluster struct {
 	diskRules    []*diskRule
 	diskDelays   *rand.Rand
 	injections   []*injection // the faults that have not ended
-	excluded     []*Node      // the exclude file; a DataNode appears once for each fault
-	lastWriter   *Node        // the DataNode that changed a disk last
-	lastClient   string       // the address of the client that sent a message last
-	failures     []error      // unjustified exits and failed procedures, which Heal returns
+	excluded     []*Node      // DataNodes in the exclude file, once per fault that excludes them
+	lastWriter   *Node        // DataNode that most recently wrote to a disk
+	lastClient   string       // IP address of the client that most recently sent a message
+	failures     []error      // errors that no injected fault explains; returned by Heal
 	// writesAtLastMessage holds, for each NameNode, the value of nameNodeWrites when it last sent a
 	// message to a Raft peer.
 	writesAtLastMessage map[*Node]int

@@ -9,17 +9,18 @@ import (
 	"redoubt/internal/lab/workload"
 )
 
-// Coverage counts what one or more runs have exercised. It can be stored as JSON.
+// Coverage counts the faults, operations and checks that simulation runs have exercised. It can be
+// stored as JSON.
 type Coverage struct {
 	Runs          int
 	VirtualTime   time.Duration
-	LongestSettle time.Duration // longest wait for the repairs after a round
+	LongestSettle time.Duration // longest time to restore redundancy after faults ended
 
 	Faults map[string]int // faults that took effect, by kind
 	Ops    map[string]int // operations that the cluster acknowledged or refused, by kind
-	Checks map[string]int // see Inspector.Counts
-	// Cells counts, for each cell of the coverage table, the faults of the cell's class that took
-	// effect while the cluster held acknowledged data in a scheme of the cell's family.
+	Checks map[string]int // times that each Inspector check ran, by name
+	// Cells holds the fault counts that Table prints, keyed by row and column. A fault counts once
+	// for each type of redundancy, such as erasure coding, that held acknowledged data at the time.
 	Cells map[string]int
 }
 
@@ -52,14 +53,14 @@ func sumCounts(counts map[string]int) int {
 	return sum
 }
 
-// Summary returns the totals in one sentence.
+// Summary returns a sentence with the total runs, operations, faults and virtual time.
 func (c *Coverage) Summary() string {
 	return fmt.Sprintf("%d plans ran %d operations and %d faults in %.1f hours of virtual time.",
 		c.Runs, sumCounts(c.Ops), sumCounts(c.Faults), c.VirtualTime.Hours())
 }
 
-// Gaps returns the cells of the table, the kinds of faults and operations, and the checks whose
-// count is zero.
+// Gaps lists what the simulation never exercised: cells of [Coverage.Table], fault kinds, operation
+// kinds and checks.
 func (c *Coverage) Gaps() []string {
 	var gaps []string
 	for class := 1; class <= NumFaultClasses; class++ {
@@ -87,7 +88,7 @@ func (c *Coverage) Gaps() []string {
 	return gaps
 }
 
-// Table returns the coverage table in Markdown.
+// Table returns a Markdown table of fault counts, by fault class and type of redundancy.
 func (c *Coverage) Table() string {
 	var b strings.Builder
 	columns := coverageColumns()
@@ -110,7 +111,7 @@ func (c *Coverage) Table() string {
 	return b.String()
 }
 
-// coverageColumn is a column of the coverage table.
+// coverageColumn is a column of [Coverage.Table]: one type of redundancy, with or without HA.
 type coverageColumn struct {
 	family string
 	ha     bool // whether the cluster has several NameNodes
@@ -133,12 +134,12 @@ func (col coverageColumn) String() string {
 	return col.family
 }
 
-// hasClass reports whether faults of a class can occur in the column.
+// allowsFaultClass reports whether a class of faults can occur in this column's kind of cluster.
 func (col coverageColumn) hasClass(class int) bool {
 	const clockJump, writeHole = 19, 24
 	switch class {
 	case clockJump:
-		return col.ha // only the NameNodes of a Raft group have clocks that can be set
+		return col.ha // clock jumps are injected only into HA NameNodes
 	case writeHole:
 		return col.family != familyReplicas
 	default:
@@ -150,13 +151,13 @@ func (col coverageColumn) cellKey(class int) string {
 	return fmt.Sprintf("class %d, %v", class, col)
 }
 
-// coverageCounter counts what one run exercises. It is safe for concurrent use.
+// coverageCounter collects the Coverage of one simulation run. It is safe for concurrent use.
 type coverageCounter struct {
 	shape Shape
 
 	mu       sync.Mutex
 	coverage Coverage
-	families map[string]bool // the families in which data has been acknowledged
+	families map[string]bool // types of redundancy that hold acknowledged data
 }
 
 func newCoverageCounter(shape Shape) *coverageCounter {
@@ -167,8 +168,8 @@ func newCoverageCounter(shape Shape) *coverageCounter {
 	}
 }
 
-// recordData records that data has been acknowledged in a scheme. If the DataNodes have arrays,
-// the data is also in the family of arrays, whatever its scheme is.
+// markSchemeUsed records that a write with the given redundancy scheme was acknowledged. If the
+// DataNodes have RAID-5 arrays, the write also counts as a use of arrays.
 func (c *coverageCounter) recordData(name Scheme) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -213,7 +214,7 @@ func (c *coverageCounter) recordSettleTime(d time.Duration) {
 	c.coverage.LongestSettle = max(c.coverage.LongestSettle, d)
 }
 
-// finish returns a copy of the counts of a run that took the given virtual time.
+// finish returns the Coverage collected so far, with elapsed as its virtual time.
 func (c *coverageCounter) finish(elapsed time.Duration) Coverage {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,9 +12,9 @@ import (
 // fails.
 type Disk struct {
 	Node *Node
-	Dir  string // the directory that the disk holds; file names on the disk begin with it
+	Dir  string // mount point, which prefixes every path on the disk
 
-	mu     sync.Mutex // also held while a process executes an operation
+	mu     sync.Mutex // also held during each I/O operation on the disk
 	mem    *vfs.Mem
 	lost   bool
 	serial int      // number of times that the disk was replaced by an empty one
@@ -43,9 +43,9 @@ func newMemWithDir(dir string) *vfs.Mem {
 // String returns the names of the disk's node and directory, such as "data3:/data2".
 func (d *Disk) String() string { return d.Node.Name + ":" + d.Dir }
 
-// Current returns the contents that a process sees, including unsynced changes. Access through it
-// is not observed, takes no time and never fails. A power failure or a replacement of the disk
-// makes the result obsolete.
+// Current returns the disk's live file system, including unsynced changes. Using it bypasses
+// observers, latency and injected faults. It becomes stale after a power failure or a disk
+// replacement.
 func (d *Disk) Current() *vfs.Mem {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -59,7 +59,7 @@ func (d *Disk) CloneDurable() *vfs.Mem { return d.Current().CrashClone(vfs.Choic
 // sync has dropped.
 func (d *Disk) CloneCurrent() *vfs.Mem {
 	mem := d.Current()
-	choices := mem.Choices(2, 0) // the second choice, if there is one, keeps everything
+	choices := mem.Choices(2, 0) // the last of these crash states keeps all unsynced changes
 	return mem.CrashClone(choices[len(choices)-1])
 }
 
@@ -70,14 +70,15 @@ func (d *Disk) IsLost() bool {
 	return d.lost
 }
 
-// setContents replaces the contents. Files that a process has opened before stop working.
+// setContents replaces the disk's file system with mem. I/O on files that are already open then
+// fails.
 func (d *Disk) setContents(mem *vfs.Mem) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mem = mem
 }
 
-// losePower applies one outcome of a power failure. If choice is a multiple of 16, all unsynced
+// losePower simulates a power failure of the disk. If choice is a multiple of 16, all unsynced
 // changes are lost. Other values keep, tear and reorder them in different ways.
 func (d *Disk) losePower(choice uint64) {
 	d.mu.Lock()
@@ -86,7 +87,7 @@ func (d *Disk) losePower(choice uint64) {
 	d.mem = d.mem.CrashClone(choices[choice%uint64(len(choices))])
 }
 
-// erase discards the contents, and leaves the disk either lost or as good as new.
+// erase empties the disk. If lost is true, the disk has failed permanently; otherwise it works.
 func (d *Disk) erase(lost bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -96,7 +97,7 @@ func (d *Disk) erase(lost bool) {
 	d.backup = nil
 }
 
-// saveBackup remembers the contents for a later fault that reverts the disk.
+// saveBackup saves a copy of the disk, which the revertDisk fault may later restore.
 func (d *Disk) saveBackup() {
 	backup := d.CloneCurrent()
 	d.mu.Lock()
@@ -104,7 +105,7 @@ func (d *Disk) saveBackup() {
 	d.backup = backup
 }
 
-// history returns the disk's serial number and its backup.
+// history returns how often the disk was erased, and the copy from saveBackup, if any.
 func (d *Disk) history() (serial int, backup *vfs.Mem) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -19,14 +19,12 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// addDiskRule applies a rule until the fault ends.
+// addDiskRule lets rule delay or fail disk operations until the fault ends.
 func (in *injection) addDiskRule(rule diskRule) { in.onEnd(in.c.addDiskRule(rule)) }
 
-// claimFaultyDisk reports whether a fault may make a disk fail or damage it.
-//
-// An array, or a pair of name directories, tolerates only one bad disk, and even a single error
-// takes a disk out of service. So all faults on such a node hit the same disk, until ReplaceLost
-// has restored the node's redundancy.
+// claimFaultyDisk reports whether a fault may be injected into d. A RAID-5 array or a pair of name
+// directories tolerates only one bad disk. On such a node, the first call selects the only disk
+// that faults may affect until ReplaceLost restores the node's redundancy.
 func (c *Cluster) claimFaultyDisk(d *Disk) bool {
 	n := d.Node
 	if !n.hasArray && !c.isNameNode(n) {
@@ -40,7 +38,7 @@ func (c *Cluster) claimFaultyDisk(d *Disk) bool {
 	return n.faultyDisk == d
 }
 
-// pickDisk returns a disk of the node that may fail and is not lost, or nil if there is none.
+// pickDiskToFail returns a random working disk of n that claimFaultyDisk permits, or nil.
 func (in *injection) pickDisk(n *Node) *Disk {
 	first := in.intN(len(n.Disks))
 	for i := range n.Disks {
@@ -51,7 +49,8 @@ func (in *injection) pickDisk(n *Node) *Disk {
 	return nil
 }
 
-// onDisk returns a fault that calls begin with a disk of a node of the given role.
+// faultOnRandomDisk returns a fault that picks a disk on a node of the given role and passes it to
+// begin.
 func onDisk(role nodeRole, begin func(*injection, *Disk)) func(*injection) {
 	return onNode(role, func(in *injection, n *Node) {
 		if d := in.pickDisk(n); d != nil {
@@ -60,7 +59,8 @@ func onDisk(role nodeRole, begin func(*injection, *Disk)) func(*injection) {
 	})
 }
 
-// strikeDiskOp applies an outcome to one of the next few matching operations of a role's nodes.
+// interceptOneDiskOp picks one of the next few matching disk operations on nodes of the given role,
+// and calls strike to decide how it fails.
 func (in *injection) strikeDiskOp(role nodeRole, match func(faultfs.Op) bool,
 	strike func(*Disk, faultfs.Op) diskOutcome,
 ) {
@@ -81,7 +81,7 @@ func isSync(op faultfs.Op) bool { return op.Kind == faultfs.Sync || op.Kind == f
 
 func isEditLog(name string) bool { return strings.HasPrefix(path.Base(name), "edits_") }
 
-// isArrayUnitFile reports whether a file holds stripe units of an array.
+// isStripeUnitFile reports whether a file holds stripe units of a RAID-5 array.
 func isArrayUnitFile(name string) bool { return strings.Contains(name, "/o/") }
 
 // holdsData reports whether a file holds replicas, checksums, stripe units, edits or an fsimage.
@@ -89,21 +89,22 @@ func holdsData(name string) bool {
 	base := path.Base(name)
 	if strings.HasSuffix(base, ".corrupt") || strings.HasSuffix(base, ".stale") ||
 		strings.Contains(name, "/aside/") {
-		return false // quarantined
+		return false // quarantined files are no longer in use
 	}
 	return strings.HasPrefix(base, "blk_") || strings.HasPrefix(base, "fsimage_") ||
 		isEditLog(name) || isArrayUnitFile(name)
 }
 
-// holdsDataOrState is like holdsData, but includes the other files from whose corruption a node
-// must recover by itself.
+// holdsDataOrState is like holdsData, but also matches watermark files, Raft vote files and the
+// logs of RAID-5 arrays. A node must recover from their corruption without help.
 func holdsDataOrState(name string) bool {
 	base := path.Base(name)
 	return holdsData(name) || base == "watermark" || base == "vote" ||
 		strings.HasPrefix(base, "log.")
 }
 
-// failWrite makes one change to a disk fail. A write may be applied in part.
+// failWrite makes one modifying disk operation fail with EIO or ENOSPC. A failed write may be
+// partial.
 func failWrite(in *injection, role nodeRole) {
 	in.strikeDiskOp(role, func(op faultfs.Op) bool {
 		return op.IsMutation() && !isSync(op)
@@ -136,7 +137,8 @@ func failReads(in *injection, role nodeRole) {
 	})
 }
 
-// failReadsAtStartup restarts a NameNode, which reads its files only then, with one unreadable.
+// failReadsAtStartup restarts a NameNode and makes one of its files unreadable. The restart is
+// needed because a NameNode reads its files only at startup.
 func failReadsAtStartup(in *injection, n *Node) {
 	failReads(in, roleNameNode)
 	in.c.restartProcess(n)
@@ -199,8 +201,8 @@ func stallDisk(in *injection, n *Node) {
 	})
 }
 
-// recheckAfterDamage restarts a NameNode when the fault ends, since it finds damage only then.
-// DataNodes find it by reading and scrubbing.
+// restartToDetectCorruption restarts n when the fault ends if n is a NameNode, which detects
+// corruption only at startup. DataNodes detect it while reading and scrubbing.
 func (in *injection) recheckAfterDamage(n *Node) {
 	if in.c.isNameNode(n) {
 		in.onEnd(func() { in.c.restartProcess(n) })
@@ -217,7 +219,7 @@ func loseWrite(in *injection, role nodeRole) {
 	})
 }
 
-// misdirectWrite makes a disk put one write into a wrong sector, which belongs to any file.
+// misdirectWrite sends one write to a random sector of a random data file on the same disk.
 func misdirectWrite(in *injection, role nodeRole) {
 	in.strikeDiskOp(role, isDataWrite, func(d *Disk, op faultfs.Op) diskOutcome {
 		in.c.reportDamage(d, op.Name)
@@ -231,10 +233,10 @@ func misdirectWrite(in *injection, role nodeRole) {
 	})
 }
 
-// corruption changes the contents of a file, which are not all zero, and returns them.
+// corruption corrupts a file's contents and returns the result. The input must not be all zeros.
 type corruption func(in *injection, contents []byte) []byte
 
-// pickOffset returns the offset of a byte that is not zero, and so is not in preallocated space.
+// pickNonZeroOffset returns the offset of a random nonzero byte, which avoids preallocated space.
 func (in *injection) pickOffset(contents []byte) int {
 	at := in.intN(len(bytes.TrimRight(contents, "\x00")))
 	for contents[at] == 0 {
@@ -266,8 +268,8 @@ func cutTail(in *injection, contents []byte) []byte {
 	return contents[:in.pickOffset(contents)]
 }
 
-// markEndOfLog makes a batch of an edit log look like the log's end. That is a byte 0xff in HDFS
-// (see HDFS-3540), and preallocated zeros in Redoubt.
+// forgeEndOfLog corrupts a batch in an edit log so that it looks like the end of the log. It writes
+// either HDFS's end marker, 0xff (see HDFS-3540), or zeros, which end a Redoubt log.
 func markEndOfLog(in *injection, contents []byte) []byte {
 	const batchHeaderSize = 40
 	at := max(0, bytes.LastIndex(contents[:in.pickOffset(contents)+1], []byte("BTCH")))
@@ -291,7 +293,7 @@ func corruptFile(role nodeRole, match func(string) bool, corrupt corruption) fun
 	})
 }
 
-// damageFile durably corrupts one matching file on a disk, and reports whether it found one.
+// corruptRandomFile durably corrupts one matching file on d, and reports whether it found one.
 func (in *injection) damageFile(d *Disk, match func(string) bool, corrupt corruption) bool {
 	name := pickOne(in, d.listFiles(match))
 	mem := d.Current()
@@ -309,7 +311,8 @@ func (in *injection) damageFile(d *Disk, match func(string) bool, corrupt corrup
 	return true
 }
 
-// overwriteChanges durably changes a file from its old contents to new ones that are not longer.
+// rewriteChangedSectors writes the sectors in which a file's new contents differ from the old, and
+// syncs the file. The file may shrink but not grow.
 func overwriteChanges(mem *vfs.Mem, name string, old, contents []byte) error {
 	f, err := mem.OpenWrite(name)
 	if err != nil {
@@ -335,7 +338,7 @@ func (c *Cluster) destroyDisk(d *Disk) {
 	d.erase(true)
 }
 
-// loseDisk makes a disk fail permanently under the running process.
+// loseDisk makes a disk fail permanently without stopping its node's process.
 func loseDisk(in *injection, d *Disk) {
 	in.report("%v", d)
 	in.c.destroyDisk(d)
@@ -355,8 +358,8 @@ func (c *Cluster) destroyMachine(n *Node) {
 	}
 }
 
-// revertDisk restarts a node when the fault ends, with the contents that a disk had when the fault
-// began or at the last call of ReplaceLost.
+// revertDisk rolls a disk back and restarts its node when the fault ends. The restored contents
+// date from either the start of the fault or the last call of ReplaceLost.
 func revertDisk(in *injection, d *Disk) {
 	serial, old := d.history()
 	if old == nil || in.intN(4) > 0 {
@@ -441,8 +444,8 @@ func failSourceDuringRepair(in *injection, n *Node) {
 	}, dfs.CmdTransfer, dfs.CmdReconstruct)
 }
 
-// openWriteHole cuts the power when an array has written part of a stripe, and destroys one of its
-// disks, so that it starts degraded.
+// triggerRAID5WriteHole cuts the power when a disk array has written part of a stripe. It also
+// destroys one disk, so that the array restarts degraded.
 func openWriteHole(in *injection) {
 	in.afterDiskOp(6, func(_ *Disk, op faultfs.Op) bool {
 		return op.Kind == faultfs.Write && isArrayUnitFile(op.Name)
@@ -459,7 +462,8 @@ func openWriteHole(in *injection) {
 	})
 }
 
-// failArrayRebuild replaces a disk of an array, and calls second while that disk is rebuilt.
+// failArrayRebuild returns a fault that replaces a disk of a RAID-5 array and injects the given
+// second fault during the rebuild.
 func failArrayRebuild(second func(*injection, *Disk)) func(*injection) {
 	return onDisk(roleDataNode, func(in *injection, replaced *Disk) {
 		c := in.c

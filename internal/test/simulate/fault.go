@@ -15,58 +15,60 @@ import (
 // FaultKind names a kind of fault, such as "kill-datanode". [FaultKinds] lists them.
 type FaultKind string
 
-// Fault describes a fault as plain data.
+// Fault is a serializable description of a fault to inject with [Cluster.Inject].
 type Fault struct {
 	Kind FaultKind
-	// Pick selects the victim and all other details when the fault is injected. It names the victim
-	// by role, such as the leader or the DataNode that wrote last, so any value is valid.
+	// Pick seeds the fault's random choices, such as the affected node. The choices are made at
+	// injection time from the cluster's current state, so any value is valid.
 	Pick uint64
 	// Duration is how long the caller of [Cluster.Inject] waits before it ends the fault.
 	Duration time.Duration
 }
 
-// Damage is the worst that a kind of fault can do to stored data.
+// Damage classifies a kind of fault by the worst data loss that it can cause.
 type Damage int
 
 const (
 	// NoDamage means that the fault destroys nothing that was acknowledged.
 	NoDamage Damage = iota
 	// UnsyncedDamage means that any number of DataNodes can lose data that was flushed but not
-	// synced. Every scheme tolerates any number of these faults. See [Observer].UnsyncedLoss.
+	// synced. A cluster tolerates any number of these faults. See [Observer].UnsyncedLoss.
 	UnsyncedDamage
-	// ReplicaDamage means that one DataNode can lose any of its data. Between two calls of
-	// [Cluster.ReplaceLost], a scheme tolerates as many of these faults as it does lost DataNodes.
+	// ReplicaDamage means that one DataNode can lose any of its data. Each such fault counts as one
+	// lost DataNode until the next call of [Cluster.ReplaceLost].
 	ReplicaDamage
-	// NamespaceDamage means that one copy of the namespace can be lost. Such a kind applies only to
-	// clusters that have another copy. They tolerate one such fault between two calls of
-	// [Cluster.ReplaceLost], in addition to the faults with ReplicaDamage.
+	// NamespaceDamage means that one copy of the namespace can be lost, so the cluster must have
+	// another. One such fault is tolerated between calls of [Cluster.ReplaceLost], independently of
+	// faults with ReplicaDamage.
 	NamespaceDamage
 )
 
 // FaultInfo describes a kind of fault.
 type FaultInfo struct {
 	Kind    FaultKind
-	Classes []int // the fault classes that it belongs to, from 1 to NumFaultClasses; may be empty
+	Classes []int // categories for coverage reports (see FaultClassName); may be empty
 	Damage  Damage
 	// RemovesDataNode is set if a DataNode can be out of service until [Cluster.ReplaceLost].
 	RemovesDataNode bool
-	// DestroysNode is set if the ReplicaDamage exceeds one disk, so that an array cannot mask it.
+	// DestroysNode is set if the fault destroys more than one disk of a DataNode, which a RAID-5
+	// array cannot survive.
 	DestroysNode bool
-	// DelaysDamage is set if the ReplicaDamage can occur at any time until the fault ends.
+	// DelaysDamage is set if the fault may destroy replicas at any time until it ends.
 	DelaysDamage bool
 	// StopsDataNodes is set if a fault with ReplicaDamage also stops DataNodes that it spares.
 	StopsDataNodes bool
 	// NeedsOverlay is set if the fault has no effect unless [deterministic.Enabled] is true.
 	NeedsOverlay bool
 
-	requires func(Config) bool // nil if the kind applies to every cluster
+	requires func(Config) bool // reports whether a cluster supports the fault; nil if all do
 	begin    func(*injection)
 }
 
-// NumFaultClasses is the number of fault classes.
+// NumFaultClasses is the number of fault categories, such as "torn write". They are numbered from
+// 1.
 const NumFaultClasses = 24
 
-// faultClassNames describes the classes, which are drawn from the literature on storage faults.
+// faultClassNames names the categories of faults, which come from the literature on storage faults.
 var faultClassNames = [NumFaultClasses + 1]string{
 	1:  "process kill at any I/O",
 	2:  "power failure",
@@ -97,7 +99,7 @@ var faultClassNames = [NumFaultClasses + 1]string{
 // FaultClassName returns a short description of a fault class.
 func FaultClassName(class int) string { return faultClassNames[class] }
 
-// AppliesTo reports whether the fault can be injected into a cluster of the given shape.
+// AppliesTo reports whether the fault can be injected into a cluster with the given configuration.
 func (k FaultInfo) AppliesTo(cfg Config) bool {
 	return k.requires == nil || k.requires(cfg.withDefaults())
 }
@@ -140,7 +142,8 @@ func (c *Cluster) endFaults() {
 	}
 }
 
-// injection is one fault, from its beginning to its end. It is safe for concurrent use.
+// injection holds the state of one injected fault while it is active. It is safe for concurrent
+// use.
 type injection struct {
 	c        *Cluster
 	kind     FaultKind
@@ -154,8 +157,8 @@ type injection struct {
 	ended bool
 }
 
-// onEnd makes the end of the fault call undo, in reverse order of registration. If the fault has
-// already ended, it calls undo immediately.
+// onEnd registers undo to run when the fault ends, or runs it immediately if the fault has already
+// ended. Registered functions run in reverse order, like deferred calls.
 func (in *injection) onEnd(undo func()) {
 	in.mu.Lock()
 	ended := in.ended
@@ -183,7 +186,8 @@ func (in *injection) end() {
 	in.c.injections = cloneWithout(in.c.injections, in)
 }
 
-// report tells the observers that the fault takes effect. Only the first call counts.
+// reportInjected notifies the observers that the fault has taken effect. The arguments describe its
+// target. Later calls do nothing.
 func (in *injection) report(format string, args ...any) {
 	if !in.reported.CompareAndSwap(false, true) {
 		return
@@ -200,21 +204,22 @@ func (in *injection) report(format string, args ...any) {
 // observe adds an observer until the fault ends.
 func (in *injection) observe(o Observer) { in.onEnd(in.c.addObserver(o)) }
 
-// intN returns a number from 0 to n-1 that is derived from the fault's Pick.
+// intN returns a pseudo-random number in [0, n), from a generator seeded with Fault.Pick.
 func (in *injection) intN(n int) int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.rng.IntN(n)
 }
 
-// countdown returns a function that returns true for exactly one of its first n calls.
+// newRandomCountdown returns a function that returns true only once, on a random one of its first n
+// calls.
 func (in *injection) countdown(n int) func() bool {
 	var left atomic.Int64
 	left.Store(int64(1 + in.intN(n)))
 	return func() bool { return left.Add(-1) == 0 }
 }
 
-// pickOne returns an element of list, or the zero value if it is empty.
+// pickOne returns a random element of list, or the zero value if it is empty.
 func pickOne[T any](in *injection, list []T) (element T) {
 	if len(list) > 0 {
 		element = list[in.intN(len(list))]
@@ -230,7 +235,7 @@ const (
 	roleNameNode
 )
 
-// nodesWithRole returns the nodes of a role that are not lost.
+// nodesWithRole returns the NameNodes or the DataNodes, except those that have failed permanently.
 func (c *Cluster) nodesWithRole(role nodeRole) []*Node {
 	nodes := c.DataNodes
 	if role == roleNameNode {
@@ -243,8 +248,8 @@ func (c *Cluster) hasRole(n *Node, role nodeRole) bool {
 	return c.isNameNode(n) == (role == roleNameNode)
 }
 
-// pickNode returns a node that is not lost, or nil if there is none. It favors the node that
-// matters most at this moment: the leader, or the DataNode that wrote last.
+// pickNode returns a random node of the given role that has not failed permanently, or nil. It
+// favors the active NameNode, or the DataNode that most recently wrote to disk.
 func (in *injection) pickNode(role nodeRole) *Node {
 	c := in.c
 	c.mu.Lock()
@@ -259,7 +264,7 @@ func (in *injection) pickNode(role nodeRole) *Node {
 	return pickOne(in, c.nodesWithRole(role))
 }
 
-// onNode returns a fault that calls begin with a node of the given role.
+// faultOnRandomNode returns a fault that picks a node of the given role and passes it to begin.
 func onNode(role nodeRole, begin func(*injection, *Node)) func(*injection) {
 	return func(in *injection) {
 		if n := in.pickNode(role); n != nil {
@@ -268,7 +273,7 @@ func onNode(role nodeRole, begin func(*injection, *Node)) func(*injection) {
 	}
 }
 
-// onRole returns a fault that calls begin with the given role.
+// faultForRole binds the role argument of begin, so that it can be listed in faultKinds.
 func onRole(role nodeRole, begin func(*injection, nodeRole)) func(*injection) {
 	return func(in *injection) { begin(in, role) }
 }

@@ -9,9 +9,9 @@ func hasScrubbing(cfg Config) bool     { return cfg.ScrubPeriod > 0 }
 
 func hasScrubbedVolumes(cfg Config) bool { return hasVolumes(cfg) && hasScrubbing(cfg) }
 
-// faultKinds is the fault library. The function that begins a fault documents it.
+// faultKinds lists every fault that can be injected. Each is documented at its begin function.
 var faultKinds = []FaultInfo{
-	// Crashes. A process that is killed loses unsynced data only if it has an array.
+	// Crashes. Killing a process loses unsynced data only on RAID-5 arrays, which buffer writes.
 	{
 		Kind: "kill-datanode", Classes: []int{1}, Damage: UnsyncedDamage,
 		begin: onNode(roleDataNode, killProcess),
@@ -76,7 +76,7 @@ var faultKinds = []FaultInfo{
 		requires: hasVolumes, begin: crashDuringStripeWrite,
 	},
 
-	// Time.
+	// Timing faults, such as process pauses and clock jumps.
 	{Kind: "pause-datanode", Classes: []int{20}, begin: onNode(roleDataNode, pauseProcess)},
 	{Kind: "pause-in-block-recovery", Classes: []int{20}, begin: pauseDuringBlockRecovery},
 	{Kind: "pause-namenode", Classes: []int{20}, begin: onNode(roleNameNode, pauseProcess)},
@@ -180,8 +180,8 @@ var faultKinds = []FaultInfo{
 		requires: hasNamespaceCopy, begin: corruptFile(roleNameNode, isEditLog, markEndOfLog),
 	},
 
-	// Lost disks and machines. Raft assumes that a peer does not forget its log and its vote
-	// unnoticed, so only one of two name directories may be reverted.
+	// Lost disks and machines. A name directory is rolled back only if the NameNode has a second
+	// one, because Raft assumes that a peer never silently loses its log or vote.
 	{
 		Kind: "lose-disk-datanode", Classes: []int{22}, Damage: ReplicaDamage,
 		RemovesDataNode: true, begin: onDisk(roleDataNode, loseDisk),
@@ -228,7 +228,7 @@ var faultKinds = []FaultInfo{
 		RemovesDataNode: true, requires: hasArrays, begin: failArrayRebuild(loseSecondDisk),
 	},
 
-	// The network.
+	// Network faults.
 	{Kind: "delay-datanode", Classes: []int{17}, begin: onNode(roleDataNode, delayMessages)},
 	{Kind: "delay-namenode", Classes: []int{17}, begin: onNode(roleNameNode, delayMessages)},
 	{
@@ -285,7 +285,7 @@ var faultKinds = []FaultInfo{
 	},
 	{Kind: "split-cluster", Classes: []int{18}, begin: onNode(roleNameNode, splitCluster)},
 
-	// Administration. A Raft group without one of its peers tolerates no further loss.
+	// Administrator actions. Removing a Raft peer counts as losing a copy of the namespace.
 	{Kind: "stop-datanode", begin: onNode(roleDataNode, stopProcess)},
 	{Kind: "stop-namenode", begin: onNode(roleNameNode, stopProcess)},
 	{Kind: "rolling-restart", begin: restartOneByOne},

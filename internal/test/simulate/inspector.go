@@ -20,9 +20,9 @@ import (
 const (
 	// An acknowledged hsync or close survives a power failure of every machine.
 	checkDurableData = "durable-data"
-	// So does every finalized replica that the NameNode counts.
+	// Every finalized replica that the NameNode counts as live survives a power failure.
 	checkDurableReplica = "durable-replica"
-	// So does every applied edit, in a name directory or on a Raft majority.
+	// Every applied edit survives a power failure, in a name directory or on a Raft majority.
 	checkDurableEdits = "durable-edits"
 	// No deletion or quarantine makes a block unreadable.
 	checkDeletion = "safe-deletion"
@@ -30,17 +30,17 @@ const (
 	checkProtection = "protection"
 	// A file is synced before it replaces another, and a replica's generation stamp only grows.
 	checkRename = "safe-rename"
-	// fsck stops counting a bad replica within the time that detection may take.
+	// fsck stops listing a missing or corrupt replica as live within a time limit.
 	checkFsck = "fsck"
 	// The redundant data structures of the namespace and the block manager are consistent.
 	checkInvariants = "invariants"
 	// A Raft peer keeps its term and vote, and a leader has the durable votes of a majority.
 	checkHardState = "raft-hard-state"
-	// A DataNode keeps the highest epoch that it has seen.
+	// A DataNode durably stores the highest NameNode fencing epoch that it has seen.
 	checkEpoch = "fencing-epoch"
 	// No term has two active NameNodes, and no DataNode executes a command of a fenced NameNode.
 	checkOneActive = "one-active"
-	// Equal transaction IDs imply equal digests, on all NameNodes and after a replay.
+	// The namespace digest at a given transaction is the same on all NameNodes and after a replay.
 	checkDigest = "digest"
 	// An operation succeeds if the plan requires it to.
 	checkAvailable = "available"
@@ -55,7 +55,7 @@ var countedChecks = []string{
 	checkDigest, checkRedundancy,
 }
 
-// auditInterval is the time between two audits of the whole cluster.
+// auditInterval is the time between the Inspector's periodic checks of the whole cluster.
 const auditInterval = 4 * time.Second
 
 // maxViolations limits the violations that are recorded. Later ones mostly follow from the first.
@@ -81,16 +81,16 @@ type Inspector struct {
 	closed     bool
 	violations []error
 	counts     map[string]int
-	// active is the NameNode that was active most recently. It may have died since, but it still
-	// has the newest namespace on which anyone has acted.
+	// active is the most recently active NameNode. Even if it has died, no client or DataNode has
+	// seen a newer namespace than the one that it holds.
 	active      *namenode.NameNode
 	activeTerm  uint64
 	committed   dfs.TxID                // highest transaction that a NameNode has applied
-	digests     map[dfs.TxID]dfs.Digest // the digests that NameNodes have had
+	digests     map[dfs.TxID]dfs.Digest // namespace digest observed at each transaction
 	synced      map[dfs.BlockID]dfs.Block
 	copies      map[dfs.Block]bool // the blocks that a truncate copies from another
 	nodes       map[string]*nodeState
-	miscounts   map[miscount]time.Time   // when each was first seen
+	miscounts   map[miscount]time.Time   // when fsck first listed each bad replica as live
 	tolerance   int                      // see ExpectTolerance
 	protections map[dfs.Block]protection // as last measured
 }
@@ -102,10 +102,10 @@ type nodeState struct {
 	unsynced map[string]bool // temporary files that were written after their last sync
 
 	// The following fields apply to DataNodes.
-	current   map[*Disk]*volumeView // by the volume's first disk
+	current   map[*Disk]*volumeView // views with unsynced data, keyed by each volume's first disk
 	durable   map[*Disk]*volumeView
 	deleting  map[string]bool      // files whose removal is in progress
-	unchecked map[dfs.BlockID]bool // finalized replicas that the NameNode has yet to count
+	unchecked map[dfs.BlockID]bool // newly finalized replicas that await a durability check
 	epoch     uint64               // highest epoch that the DataNode has accepted
 	// genStamps holds the highest generation stamp that each replica has had, except on arrays.
 	genStamps map[dfs.BlockID]dfs.GenStamp
@@ -114,10 +114,10 @@ type nodeState struct {
 
 	// The following fields apply to NameNodes.
 	nameDirs  map[*Disk]*nameDirView
-	hardState hardState // as last seen on disk
+	hardState hardState // Raft term and vote last read from disk
 }
 
-// Violation is a broken guarantee.
+// Violation is the error recorded when one of the Inspector's checks fails.
 type Violation struct {
 	Check  string // name of the check that failed, such as "durable-data"
 	Detail string
@@ -182,14 +182,14 @@ func (in *Inspector) Violations() []error {
 	return list
 }
 
-// Counts returns how often each check has examined something, by the name of the check.
+// Counts returns the number of times that each check has run, keyed by its name.
 func (in *Inspector) Counts() map[string]int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return maps.Clone(in.counts)
 }
 
-// reportLocked records a violation, unless an equal one has been recorded.
+// addViolationLocked records a failure of the named check, unless it is a duplicate.
 func (in *Inspector) reportLocked(check, format string, args ...any) {
 	var v error = Violation{Check: check, Detail: fmt.Sprintf(format, args...)}
 	if len(in.violations) < maxViolations && !slices.Contains(in.violations, v) {
@@ -222,7 +222,7 @@ func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
 	return in.nodes[n.Name]
 }
 
-// lastActive returns the NameNode that was active most recently.
+// lastActiveNameNode returns the most recently active NameNode, which may have died since.
 func (in *Inspector) lastActive() *namenode.NameNode {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -243,7 +243,7 @@ func (in *Inspector) runAudits() {
 	}
 }
 
-// audit runs the checks that no event triggers.
+// audit runs the periodic checks of NameNode state, edit durability, fsck and fencing epochs.
 func (in *Inspector) audit() {
 	in.auditNameNodes()
 	in.CheckDurableEdits()

@@ -13,7 +13,7 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// fsckCaller is the caller in the inspector's queries.
+// fsckCaller is the superuser identity with which the Inspector queries NameNodes.
 var fsckCaller = &dfs.Caller{User: User}
 
 // listStoredBlocks returns the blocks that DataNodes store for b: b itself, or the internal blocks
@@ -30,7 +30,7 @@ func listStoredBlocks(b *dfs.BlockHealth) (blocks []dfs.Block) {
 	return blocks
 }
 
-// listGroupBlocks returns the data blocks of a parity group, followed by its parity block.
+// listParityGroupBlocks returns the data blocks of g, followed by its parity block.
 func listGroupBlocks(g *dfs.ParityGroup) (blocks []dfs.Block) {
 	for _, m := range g.Members {
 		blocks = append(blocks, m.Block)
@@ -59,8 +59,8 @@ func countFunc[E any](list []E, f func(E) bool) (n int) {
 	return n
 }
 
-// isReadable reports whether a file's block can be read or reconstructed from the stored blocks for
-// which has returns true. g is the block's parity group, or nil.
+// isReadable reports whether b can be read or reconstructed. The callback reports whether a block
+// or internal block is available. g is b's parity group, or nil.
 func isReadable(b *dfs.BlockHealth, g *dfs.ParityGroup, has func(dfs.Block) bool) bool {
 	switch {
 	case b.EC != nil:
@@ -71,7 +71,8 @@ func isReadable(b *dfs.BlockHealth, g *dfs.ParityGroup, has func(dfs.Block) bool
 	return g != nil && countFunc(listGroupBlocks(g), has) >= len(g.Members)
 }
 
-// splitIntoStoredBlocks returns the contents of the blocks that store data, except parity.
+// splitIntoStoredBlocks stripes the given data over the internal data blocks of b, and returns each
+// one's contents. If b is not erasure-coded, it gets all of the data.
 func splitIntoStoredBlocks(b *dfs.BlockHealth, data []byte) map[dfs.BlockID][]byte {
 	if b.EC == nil {
 		return map[dfs.BlockID][]byte{b.ID: data}
@@ -84,9 +85,9 @@ func splitIntoStoredBlocks(b *dfs.BlockHealth, data []byte) map[dfs.BlockID][]by
 	return contents
 }
 
-// CheckDurableData checks that a file would still begin with data if every machine lost power now.
-// It also checks that each DataNode of the pipeline has synced the data. Call it at the
-// acknowledgement of an hsync or a close.
+// CheckDurableData checks that a file would still begin with the given bytes if every machine lost
+// power now. It also checks that each DataNode of the pipeline has synced them. Call it when an
+// hsync or a close is acknowledged.
 func (in *Inspector) CheckDurableData(path string, data []byte) {
 	nn := in.lastActive()
 	var blocks []dfs.BlockHealth
@@ -166,18 +167,19 @@ func storedBlockOfReplica(b *dfs.BlockHealth, r dfs.ReplicaHealth) dfs.Block {
 }
 
 // hasUnsyncedReplicaLocked reports whether a DataNode has the bytes of b, but would not have them
-// after a power failure. A replica that a fault has destroyed is in neither state.
+// after a power failure. It returns false for a replica that a fault has destroyed.
 func (in *Inspector) hasUnsyncedReplicaLocked(n *Node, b dfs.Block) bool {
 	covers := func(r diskReplica) bool { return r.covers(b) }
 	if b.Length == 0 {
 		return false
 	}
 	if !in.hasArrays() {
-		// The current state is read first, because the DataNode may be syncing it.
+		// Read the current contents before the durable ones, because a sync may be in progress.
 		return slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), covers) &&
 			!slices.ContainsFunc(in.readReplicasLocked(n, b.ID, durableState), covers)
 	}
-	// Only the DataNode knows the current state of an array, and it does not know of all damage.
+	// A RAID-5 array buffers unsynced data in memory, so ask the DataNode. Skip nodes with injected
+	// corruption, which the DataNode may not have detected.
 	dn := openedDataNode(n)
 	if dn == nil || in.nodeStateLocked(n).damaged {
 		return false
@@ -187,7 +189,7 @@ func (in *Inspector) hasUnsyncedReplicaLocked(n *Node, b dfs.Block) bool {
 		!slices.ContainsFunc(in.readReplicasLocked(n, b.ID, durableState), covers)
 }
 
-// describeLocked lists the replicas of a block or block group, for messages.
+// describeReplicasLocked formats the replicas of a block or block group for error messages.
 func (in *Inspector) describeLocked(b *dfs.BlockHealth, state diskState) string {
 	var parts []string
 	for _, stored := range listStoredBlocks(b) {
@@ -205,9 +207,11 @@ func describeDiskReplicas(replicas []diskReplica) string {
 	return "[" + strings.Join(parts, "; ") + "]"
 }
 
-// checkNewReplicas checks the replicas that a DataNode has recently finalized, if the NameNode
-// counts them by now. It is called when a NameNode responds to the DataNode. Finalization cannot be
-// observed inside an array, so the replicas there are left to CheckDurableData and auditFsck.
+// checkNewReplicas checks that a DataNode's newly finalized replicas are durable once the NameNode
+// lists them as live. It is called when a NameNode responds to the DataNode.
+//
+// Finalization cannot be observed inside a RAID-5 array, so CheckDurableData and auditFsck check
+// the replicas there.
 func (in *Inspector) checkNewReplicas(n *Node) {
 	var ids []dfs.BlockID
 	in.withLock(func() { ids = slices.Sorted(maps.Keys(in.nodeStateLocked(n).unchecked)) })
@@ -239,7 +243,7 @@ func isFileOpen(nn *namenode.NameNode, path string) (open bool) {
 	return err == nil && open
 }
 
-// checkDurableReplicaLocked checks a replica of a complete block that the NameNode counts.
+// checkDurableReplicaLocked records a violation if a power failure would lose n's replica of b.
 func (in *Inspector) checkDurableReplicaLocked(n *Node, b dfs.Block) {
 	in.counts[checkDurableReplica]++
 	if in.hasUnsyncedReplicaLocked(n, b) {
@@ -250,7 +254,7 @@ func (in *Inspector) checkDurableReplicaLocked(n *Node, b dfs.Block) {
 	}
 }
 
-// checkFileRemoval checks a disk operation that deletes or quarantines a file of a replica.
+// checkFileRemoval records a violation if op deletes or quarantines a replica that is still needed.
 func (in *Inspector) checkFileRemoval(d *Disk, op faultfs.Op) {
 	isQuarantine := op.Kind == faultfs.Rename && strings.Contains(op.To, "/aside/")
 	if op.Kind != faultfs.Remove && !isQuarantine {
@@ -266,8 +270,8 @@ func (in *Inspector) checkFileRemoval(d *Disk, op faultfs.Op) {
 	in.withLock(func() { in.nodeStateLocked(d.Node).deleting[op.Name] = true })
 }
 
-// checkCommand checks a DataNode's fencing epoch, and the deletions that it is about to execute in
-// an array, where the removal of a file cannot be observed.
+// checkCommand runs before a DataNode executes cmd, and checks that its fencing epoch is durable.
+// On RAID-5 arrays, whose file removals cannot be observed, it also checks that deletions are safe.
 func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 	in.withLock(func() {
 		if cmd.Kind == dfs.CmdRecover && cmd.Stripe == nil && len(cmd.Sources) > 0 {
@@ -306,8 +310,8 @@ func (in *Inspector) checkDurableEpochLocked(n *Node) {
 	}
 }
 
-// checkDeletion checks that a DataNode may delete those of its replicas of a block for which
-// isDeleted returns true. Every block that would now survive a power failure must still do so.
+// checkDeletion records a violation if deleting replicas would leave a block without enough durable
+// data to be read. isDeleted selects which of n's replicas of the given block are being deleted.
 func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskReplica) bool) {
 	nn := in.lastActive()
 	g := findParityGroup(nn.ParityGroups(), id)
@@ -364,21 +368,20 @@ func (in *Inspector) hasSafeReplicaLocked(b dfs.Block, ignore func(diskReplica) 
 	return false
 }
 
-// reportingBound is how long fsck may count a replica after its DataNode has died, or has learned
-// that the replica is gone, stale or corrupt. It allows for the stale interval, for a restart with
-// its block report, and for a slow disk or network. For corruption that nobody has noticed, two
-// scrub periods are added.
+// maxFsckLag is how long fsck may list a replica as live after its DataNode has died, or has found
+// it missing, stale or corrupt. It allows for the stale interval, a restart with its block report,
+// and a slow disk or network. Undetected corruption is allowed two more scrub periods.
 const reportingBound = 45 * time.Second
 
-// miscount is a bad replica that a NameNode counts as good.
+// miscountedReplica is a missing or corrupt replica that a NameNode counts as live.
 type miscount struct {
 	nameNode *namenode.NameNode
 	node     *Node
 	block    dfs.Block
-	noticed  bool // whether the DataNode is dead or knows about it
+	noticed  bool // whether the DataNode is dead or knows that the replica is bad
 }
 
-// auditFsck compares the replicas that the active NameNode counts with the disks.
+// auditFsck checks that the replicas that fsck lists as live are intact on the DataNodes' disks.
 func (in *Inspector) auditFsck() {
 	nn := in.lastActive()
 	isActive := nn == in.c.NameNode()
@@ -416,8 +419,8 @@ func (in *Inspector) auditFsck() {
 	})
 }
 
-// auditReplicaLocked checks one replica that fsck counts. previous holds the miscounts of the
-// previous audit.
+// auditReplicaLocked records a violation if fsck has listed a bad replica as live for too long. The
+// map holds the time at which earlier audits first found each such replica.
 func (in *Inspector) auditReplicaLocked(m miscount, previous map[miscount]time.Time) {
 	in.counts[checkFsck]++
 	replicas := in.readReplicasLocked(m.node, m.block.ID, currentState)
@@ -449,11 +452,11 @@ func (in *Inspector) auditReplicaLocked(m miscount, previous map[miscount]time.T
 // namespaceBlock is a block of a file or of a parity group.
 type namespaceBlock struct {
 	dfs.BlockHealth
-	path string // "" for a parity block, and for a block that only its parity group keeps
-	// replication is the number of replicas that the file asks for outside a parity group.
+	path string // path of the block's file; "" if only a parity group refers to the block
+	// replication is the number of replicas required while the block is in no parity group.
 	replication int
-	// onlyInSnapshot is set if the current file no longer has the block. The block may then keep a
-	// replication factor that was set after the snapshot, and that fsck does not show.
+	// onlyInSnapshot is set if only snapshots refer to the block. Its replication factor may then
+	// be higher than fsck shows, if it was raised after the snapshot.
 	onlyInSnapshot bool
 	fileIsOpen     bool
 }

@@ -15,17 +15,17 @@ import (
 	"redoubt/vfs"
 )
 
-// hardState is what a Raft peer must not forget.
+// hardState is a Raft peer's persistent term and vote, as read from its vote file.
 type hardState struct {
 	sequence  uint64 // identifies the newest copy among the name directories
 	id        string
 	term      uint64
 	votedTerm uint64
 	votedFor  string
-	state     string // not empty while the peer is joining or recovering, and must not vote
+	state     string // set while the peer may not vote because it is joining or recovering
 }
 
-// nameDirView is the durable state of one version of a name directory.
+// nameDirView caches what a name directory durably holds. It is valid until the disk changes.
 type nameDirView struct {
 	version   diskVersion
 	lastTxID  dfs.TxID // the last transaction in the edit log or an fsimage
@@ -104,9 +104,9 @@ func (in *Inspector) readNameDirsLocked(n *Node) (last dfs.TxID, newest hardStat
 	return slices.Min(lasts), newest
 }
 
-// findMajorityLocked returns the NameNodes whose disks satisfy f, and whether they are a majority.
-// A Raft peer that has lost data, or that is rejoining the group, may have satisfied f before, so
-// it is included.
+// findMajorityLocked returns the NameNodes whose last durable transaction and Raft hard state
+// satisfy f, and whether they are a majority. Peers that have lost data or are rejoining are always
+// included, because they may have satisfied f before.
 func (in *Inspector) findMajorityLocked(f func(dfs.TxID, hardState) bool) ([]string, bool) {
 	var names []string
 	for _, n := range in.c.NameNodes {
@@ -142,8 +142,8 @@ func (in *Inspector) CheckDurableEdits() {
 	})
 }
 
-// recordActiveNameNode checks a NameNode that has just become active, and makes it the source of
-// the namespace. It does nothing for any other NameNode.
+// recordActiveNameNode does nothing unless n has just become active. It then checks that n has all
+// committed edits and enough votes, and directs the Inspector's later queries to n.
 func (in *Inspector) recordActiveNameNode(n *Node) {
 	nn := n.NameNode()
 	if nn == nil || nn.State() != dfs.HAActive || nn.ClusterInfo() != in.cluster {
@@ -198,7 +198,8 @@ func (in *Inspector) auditNameNodes() {
 			term = role.Term
 			err := nn.CheckInvariants()
 			txid, digest := nn.NamespaceDigest()
-			// A NameNode that died or failed while it loaded an fsimage has half a namespace.
+			// Skip a NameNode that has died or failed, as it may have loaded only part of an
+			// fsimage.
 			if n.NameNode() == nn && nn.Err() == nil {
 				in.withLock(func() { in.checkNamespaceLocked(n, txid, digest, err) })
 				in.auditGenStamps(n, nn)
@@ -210,8 +211,8 @@ func (in *Inspector) auditNameNodes() {
 	}
 }
 
-// checkNamespaceLocked checks a NameNode's digest against those that NameNodes have had at the same
-// transaction. invariantErr is the result of the NameNode's check of its own invariants.
+// checkNamespaceLocked records a violation if a different namespace digest was seen earlier for
+// txid, or if invariantErr, the result of NameNode.CheckInvariants, is not nil.
 func (in *Inspector) checkNamespaceLocked(
 	n *Node, txid dfs.TxID, digest dfs.Digest, invariantErr error,
 ) {
@@ -227,8 +228,8 @@ func (in *Inspector) checkNamespaceLocked(
 	in.digests[txid] = digest
 }
 
-// checkHardStateLocked checks that a Raft peer's durable term and vote have only advanced, and that
-// they include the term in which it acts.
+// checkHardStateLocked checks that a Raft peer's durable term and vote never go backward, and that
+// the durable term is at least the given in-memory term.
 func (in *Inspector) checkHardStateLocked(n *Node, term uint64) {
 	state := in.nodeStateLocked(n)
 	old := state.hardState
@@ -270,7 +271,7 @@ func (in *Inspector) CheckDigests(ctx context.Context) {
 		}
 		in.withLock(func() {
 			in.counts[checkDigest]++
-			// A peer finds corruption of its only name directory when it restarts.
+			// Tolerate injected corruption of a sole name directory, which only a restart detects.
 			isExcused := len(n.Disks) == 1 && in.nodeStateLocked(n).damaged
 			if len(errs) > 0 && !isExcused {
 				in.reportLocked(checkDigest, "replay: %v", errors.Join(errs...))
@@ -309,21 +310,21 @@ type replayMachine struct {
 	digests map[dfs.TxID]dfs.Digest
 }
 
-// Apply implements journal.Machine.
+// Apply applies one edit and records the resulting namespace digest.
 func (m *replayMachine) Apply(txid dfs.TxID, record []byte) (any, error) {
 	result, err := m.State.Apply(txid, record)
 	m.digests[m.LastAppliedTxID()] = m.Digest()
 	return result, err
 }
 
-// Restore implements journal.Machine.
+// Restore loads the namespace from an fsimage and records its digest.
 func (m *replayMachine) Restore(src dfs.SectionSource) error {
 	err := m.State.Restore(src)
 	m.digests[m.LastAppliedTxID()] = m.Digest()
 	return err
 }
 
-// Snapshot implements journal.Machine.
+// Snapshot returns a frozen view of the namespace for a checkpoint.
 func (m *replayMachine) Snapshot() journal.Snapshot {
 	return replaySnapshot{m.NewCheckpointView(), m.State}
 }
@@ -333,5 +334,5 @@ type replaySnapshot struct {
 	state *namespace.State
 }
 
-// Release implements journal.Snapshot.
+// Release frees the frozen view of the namespace after a checkpoint.
 func (s replaySnapshot) Release() { s.state.ReleaseCheckpointView(s.CheckpointView) }

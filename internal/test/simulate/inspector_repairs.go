@@ -13,13 +13,13 @@ import (
 	"redoubt/raid"
 )
 
-// DescribePendingRepairs returns what keeps the cluster from being at rest with full redundancy,
-// judged from the disks, or nil if nothing does. Poll it after the faults have ended.
+// DescribePendingRepairs reads the disks and returns a message for each repair that the cluster
+// still has to make, or nil if there is none. Poll it after the faults have ended.
 //
-// Every file must be closed. Each block must have the replicas and the rack spread that its file
-// asks for, as far as the DataNodes in service allow, and its parity must be right. No DataNode may
-// have a replica that is corrupt, stale, excess or of an unknown block, and fsck must count exactly
-// the replicas on the disks. A block that the running DataNodes cannot reconstruct is ignored.
+// Every file must be closed. Each block must have correct parity, and as many of its required
+// replicas and racks as the DataNodes in service allow. No DataNode may have a corrupt, stale,
+// excess or orphaned replica, and fsck must list exactly the replicas on the disks. Blocks that the
+// running DataNodes cannot reconstruct are ignored.
 func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 	nn := in.c.NameNode()
 	if nn == nil {
@@ -55,7 +55,7 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 	return s.pending
 }
 
-// repairSurvey collects the result of DescribePendingRepairs. Its methods require the inspector's
+// repairChecker collects the result of DescribePendingRepairs. Its methods require the inspector's
 // lock, except those that take a NameNode.
 type repairSurvey struct {
 	in        *Inspector
@@ -70,7 +70,8 @@ func (s *repairSurvey) addPending(format string, args ...any) {
 	s.pending = append(s.pending, fmt.Sprintf(format, args...))
 }
 
-// surveyNodes finds the usable DataNodes, and the NameNodes that are behind.
+// checkNodeStates records which DataNodes are usable, and reports NameNodes that lag the active
+// one.
 func (s *repairSurvey) surveyNodes(active *namenode.NameNode) {
 	live := active.Datanodes(dfs.ReportLive)
 	for _, n := range s.in.c.DataNodes {
@@ -115,7 +116,8 @@ func (s *repairSurvey) surveyStandbys(active *namenode.NameNode) {
 	}
 }
 
-// surveyOpenFiles finds the open files that have no block under construction.
+// reportOpenFiles adds a pending repair for each file that is open although all its blocks are
+// complete.
 func (s *repairSurvey) surveyOpenFiles(nn *namenode.NameNode) {
 	isOpen := func(b dfs.BlockHealth) bool { return !b.Complete }
 	err := nn.FsckTree(s.ctx, fsckCaller, "/", func(f *dfs.FileHealth) error {
@@ -146,8 +148,8 @@ func (s *repairSurvey) readGoodData(b dfs.Block) []byte {
 
 func (s *repairSurvey) hasGoodReplica(b dfs.Block) bool { return s.readGoodData(b) != nil }
 
-// surveyReplicas returns the DataNodes in service that have an intact replica of b. Any other
-// replica on them must be deleted, and intact replicas must be equal.
+// checkReplicasIntact returns the in-service DataNodes that have an intact replica of b. It adds a
+// pending repair for each corrupt, stale, differing or duplicate replica.
 func (s *repairSurvey) surveyReplicas(owner string, b dfs.Block) (holders []*Node) {
 	good := s.readGoodData(b)
 	if good == nil {
@@ -168,7 +170,8 @@ func (s *repairSurvey) surveyReplicas(owner string, b dfs.Block) (holders []*Nod
 	return holders
 }
 
-// surveyRacks checks that the holders of a block span as many racks as wanted and as exist.
+// checkRackSpread adds a pending repair if the DataNodes that hold b span fewer racks than wanted,
+// unless no wider spread is possible.
 func (s *repairSurvey) surveyRacks(owner string, b dfs.Block, holders []*Node, want int) {
 	want = min(want, len(holders), s.in.c.countRacks(s.inService))
 	if n := s.in.c.countRacks(holders); n < want {
@@ -184,7 +187,8 @@ func listNodeNames(nodes []*Node) (names []string) {
 	return names
 }
 
-// surveyBlock checks a block or block group. g is the block's parity group, or nil.
+// checkBlockRedundancy records the repairs that a block or block group still needs. g is the
+// block's parity group, or nil.
 func (s *repairSurvey) surveyBlock(b *namespaceBlock, g *dfs.ParityGroup) {
 	s.known[b.ID] = true
 	for _, stored := range listStoredBlocks(&b.BlockHealth) {
@@ -210,8 +214,8 @@ func (s *repairSurvey) surveyBlock(b *namespaceBlock, g *dfs.ParityGroup) {
 	}
 }
 
-// surveyOpenBlock reports a block that is still under construction, unless recovery is impossible
-// because no replica has the bytes that the NameNode has logged.
+// reportUnrecoveredBlock adds a pending repair for a block under construction. It skips a block
+// that cannot be recovered because no replica has the length that the NameNode recorded.
 func (s *repairSurvey) surveyOpenBlock(b *namespaceBlock) {
 	if b.EC != nil {
 		for i := range b.EC.TotalUnits() {
@@ -225,7 +229,7 @@ func (s *repairSurvey) surveyOpenBlock(b *namespaceBlock) {
 	}
 }
 
-// surveyFsck checks that fsck counts the intact replicas of a block, and no others.
+// checkFsckMatchesDisks checks that fsck lists exactly the intact replicas of b as live.
 func (s *repairSurvey) surveyFsck(b *namespaceBlock) {
 	for _, stored := range listStoredBlocks(&b.BlockHealth) {
 		var counted, found []string
@@ -248,8 +252,8 @@ func (s *repairSurvey) surveyFsck(b *namespaceBlock) {
 	}
 }
 
-// surveyBlockGroup checks that the internal blocks of a block group are on distinct DataNodes, in
-// as many racks as possible, and that the parity is right.
+// checkStripedBlockGroup checks that the internal blocks of b are on distinct DataNodes, in as many
+// racks as possible, and that the parity is correct.
 func (s *repairSurvey) surveyBlockGroup(b *namespaceBlock) {
 	stored := listStoredBlocks(&b.BlockHealth)
 	holders := s.surveyStripe(b.path, b.Block, stored)
@@ -280,9 +284,8 @@ func (s *repairSurvey) surveyBlockGroup(b *namespaceBlock) {
 	}
 }
 
-// surveyStripe checks the blocks of a block group or parity group, and returns the DataNodes in
-// service that hold them. Each block needs one replica and a DataNode of its own, as long as there
-// are enough DataNodes.
+// checkOnDistinctNodes checks that each block of a block group or parity group has one replica, on
+// its own DataNode if there are enough. It returns the in-service DataNodes that hold the blocks.
 func (s *repairSurvey) surveyStripe(owner string, group dfs.Block, blocks []dfs.Block) []*Node {
 	var holders []*Node
 	var placement [][]string
@@ -303,8 +306,8 @@ func (s *repairSurvey) surveyStripe(owner string, group dfs.Block, blocks []dfs.
 	return holders
 }
 
-// surveyParityGroup checks the placement and the contents of a parity group. A group that has more
-// blocks than the cluster has DataNodes must be dissolved.
+// checkParityGroupHealth checks the placement and contents of g. A group with more blocks than
+// there are DataNodes counts as a pending repair until the NameNode dissolves it.
 func (s *repairSurvey) surveyParityGroup(g *dfs.ParityGroup) {
 	const owner = "parity group"
 	blocks := listGroupBlocks(g)
@@ -334,13 +337,13 @@ func (s *repairSurvey) surveyParityGroup(g *dfs.ParityGroup) {
 	}
 }
 
-// surveyOrphans finds the files of blocks that the namespace does not have.
+// reportOrphanReplicas adds a pending repair for each replica file of a block not in the namespace.
 func (s *repairSurvey) surveyOrphans() {
 	for _, n := range s.running {
 		for _, v := range s.in.volumeViewsLocked(n, currentState) {
 			files := v.listReplicaFiles(v.pool + "/finalized")
 			for _, file := range append(files, v.listReplicaFiles(v.pool+"/rbw")...) {
-				// An array logs a removal with its next sync.
+				// A deleted file stays on a RAID-5 array's disks until the array's next sync.
 				isRemoved := v.array != nil && s.in.isUnknownToDataNode(n, dfs.Block{ID: file.id})
 				if !s.known[file.id] && !isRemoved {
 					s.addPending("%s has the orphan %s", n.Name, file.path)
@@ -350,7 +353,7 @@ func (s *repairSurvey) surveyOrphans() {
 	}
 }
 
-// surveyArrays checks the parity of the files of all replicas on arrays.
+// checkArrayParity verifies the parity of all finalized replicas on RAID-5 arrays.
 func (s *repairSurvey) surveyArrays() {
 	for _, n := range s.running {
 		for _, v := range s.in.volumeViewsLocked(n, currentState) {
@@ -372,7 +375,7 @@ func (s *repairSurvey) surveyArrays() {
 					s.addPending("the array of %s: %v", n.Name, err)
 				}
 			}
-			// The array has repaired only the copies of its disks.
+			// Verification ran on copies of the disks, so the originals are still corrupt.
 			if repaired := v.array.Status().Repaired; repaired > 0 {
 				s.addPending("the array of %s has %d corrupt stripe units", n.Name, repaired)
 			}

@@ -16,15 +16,15 @@ import (
 	"redoubt/vfs"
 )
 
-// This file reads replicas from the disks. A history has thousands of checks, so a check reads only
-// the blocks that it needs, and the results are cached until the disk changes.
+// This file reads replicas from the simulated disks. A simulation runs thousands of checks, so each
+// reads only the blocks that it needs, and results are cached until the disk changes.
 
-// diskState selects which contents of a disk are read.
+// diskState selects whether a disk is read with or without its unsynced changes.
 type diskState int
 
 const (
-	currentState diskState = iota // what a process sees
-	durableState                  // what is left if everything unsynced is lost
+	currentState diskState = iota // disk contents including unsynced changes
+	durableState                  // synced disk contents only
 )
 
 // diskReplica is a data file and a meta file of one block.
@@ -37,7 +37,7 @@ type diskReplica struct {
 	genStamp  dfs.GenStamp
 	finalized bool
 	data      []byte // the longest prefix of the data file that matches its checksums
-	corrupt   bool   // a file is unreadable, or the data file is longer than data
+	corrupt   bool   // whether a file is unreadable or some bytes fail checksum verification
 	marked    bool   // the DataNode has marked the replica as corrupt
 }
 
@@ -56,7 +56,7 @@ func (r diskReplica) String() string {
 	return text
 }
 
-// covers reports whether the replica can supply all bytes of b. An append may have extended it.
+// hasAllBytesOf reports whether the replica can supply all of b. An append may have made it longer.
 func (r diskReplica) covers(b dfs.Block) bool {
 	return r.genStamp >= b.GenStamp && int64(len(r.data)) >= b.Length
 }
@@ -66,7 +66,8 @@ func (r diskReplica) matches(b dfs.Block) bool {
 	return r.finalized && !r.corrupt && r.genStamp == b.GenStamp && int64(len(r.data)) == b.Length
 }
 
-// hasPrefix reports whether the replica belongs to b or a later version, and begins with data.
+// hasPrefix reports whether the replica has at least b's generation stamp and starts with the given
+// bytes.
 func (r diskReplica) hasPrefix(b dfs.Block, data []byte) bool {
 	return r.genStamp >= b.GenStamp && bytes.HasPrefix(r.data, data)
 }
@@ -75,7 +76,7 @@ func (r diskReplica) hasPrefix(b dfs.Block, data []byte) bool {
 type replicaFile struct {
 	path      string
 	id        dfs.BlockID
-	genStamp  dfs.GenStamp // 0 for a data file
+	genStamp  dfs.GenStamp // generation stamp in a meta file's name; 0 for a data file
 	finalized bool
 }
 
@@ -109,7 +110,7 @@ func (d *Disk) version() diskVersion {
 	return diskVersion{mem: mem, steps: mem.Steps()}
 }
 
-// volumeView reads the replicas of one version of a volume.
+// volumeView reads replicas directly from a volume's disks. It is valid until one of them changes.
 type volumeView struct {
 	disks    []*Disk
 	versions []diskVersion
@@ -121,8 +122,8 @@ type volumeView struct {
 	replicas map[dfs.BlockID][]diskReplica
 }
 
-// openVolumeView opens a volume. An array is opened on copies of its disks, because opening it
-// writes to them. If that fails, the volume has no replicas.
+// openVolumeView opens a volume for inspection. A RAID-5 array is opened on copies of its disks,
+// because opening it writes to them. An array that fails to open appears empty.
 func openVolumeView(disks []*Disk, state diskState, poolID string) *volumeView {
 	v := &volumeView{
 		disks:    slices.Clone(disks),
@@ -156,7 +157,7 @@ func openVolumeView(disks []*Disk, state diskState, poolID string) *volumeView {
 
 func (v *volumeView) close() {
 	if v != nil && v.array != nil {
-		_ = v.array.Close() // the array is on copies of the disks
+		_ = v.array.Close() // errors are harmless, as the array uses copies of the disks
 	}
 }
 
@@ -241,7 +242,8 @@ func (v *volumeView) readReplica(dataFile, metaFile replicaFile) diskReplica {
 	meta, metaErr := vfs.ReadFile(v.fs, metaFile.path, maxFileSize)
 	var tail []byte
 	if !r.finalized {
-		tail, _ = vfs.ReadFile(v.fs, dataFile.path+".tail", maxFileSize) // usually missing
+		// Most replicas have no .tail file.
+		tail, _ = vfs.ReadFile(v.fs, dataFile.path+".tail", maxFileSize)
 	}
 	r.data = data[:countVerifiedBytes(data, meta, tail)]
 	r.corrupt = len(r.data) < len(data) || dataErr != nil || metaErr != nil
@@ -352,14 +354,14 @@ func (in *Inspector) readReplicasLocked(n *Node, id dfs.BlockID, state diskState
 		return nil
 	}
 	if in.hasArrays() && state == currentState && in.isUnknownToDataNode(n, dfs.Block{ID: id}) {
-		return nil // an array logs a removal with its next sync
+		return nil // deleted, but on the array's disks until its next sync
 	}
 	for {
 		var replicas []diskReplica
 		consistent := true
 		for _, v := range in.volumeViewsLocked(n, state) {
 			replicas = append(replicas, v.readReplicas(id)...)
-			// The current state is not a copy, and the DataNode may be changing it.
+			// currentState reads the live disk, which the DataNode may change during the read.
 			consistent = consistent && (state == durableState || v.isUpToDate())
 		}
 		if consistent {
@@ -378,8 +380,8 @@ func (in *Inspector) readAllReplicasLocked(
 	return replicas
 }
 
-// isUnknownToDataNode reports whether a DataNode runs on n, and knows that it has no replica of b
-// or of a later version.
+// isUnknownToDataNode reports whether the DataNode on n has no record of a replica of b with the
+// same or a newer generation stamp. It returns false if the DataNode is not running.
 func (in *Inspector) isUnknownToDataNode(n *Node, b dfs.Block) bool {
 	dn := openedDataNode(n)
 	if dn == nil {

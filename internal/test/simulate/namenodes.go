@@ -53,7 +53,7 @@ func (c *Cluster) startNameNodes(ctx context.Context) error {
 		defer c.endFaults()
 		c.crashDuringFormation()
 	}
-	// Start all at once, because the first may wait for the others before it forms the Raft group.
+	// Start the NameNodes concurrently: the first may wait for the others to form the Raft group.
 	for _, p := range c.NameNodes {
 		if p != first {
 			p.setPreparation(prepareByBootstrap)
@@ -90,7 +90,7 @@ func (c *Cluster) crashDuringFormation() {
 	}
 }
 
-// prepareNameDirs formats or bootstraps a NameNode's directories, if that is due.
+// prepareNameDirs formats or bootstraps a NameNode's directories if setPreparation requested it.
 func (c *Cluster) prepareNameDirs(l *incarnation) error {
 	p := l.node
 	p.mu.Lock()
@@ -106,7 +106,7 @@ func (c *Cluster) prepareNameDirs(l *incarnation) error {
 	case prepareByBootstrap:
 		opt := c.raftOptions(p, l.host)
 		opt.Overwrite = true
-		for { // the operator repeats the command until it reaches the leader
+		for { // retry bootstrapStandby until it reaches the leader
 			_, err := ha.Bootstrap(l.ctx, l.fs, p.dirs(), nil, opt)
 			if err == nil {
 				break

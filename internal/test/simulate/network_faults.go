@@ -9,11 +9,11 @@ import (
 	"redoubt/internal/test/simnet"
 )
 
-// linkFaults counts the faults that affect each link, so that they can overlap.
+// linkFaults tracks the active network faults, so that ending one does not undo an overlapping one.
 type linkFaults struct {
 	mu     sync.Mutex
-	blocks map[[2]string]int        // by sender and receiver
-	delays map[string]time.Duration // by host
+	blocks map[[2]string]int        // number of faults blocking each (sender, receiver) pair
+	delays map[string]time.Duration // maximum injected message delay, by IP address
 }
 
 // blockLink holds back the messages from one address to another until the fault ends.
@@ -38,7 +38,7 @@ func (in *injection) blockBothWays(a, b string) {
 	in.blockLink(b, a)
 }
 
-// isolate cuts a node off from all other hosts.
+// isolateNode blocks all traffic to and from n until the fault ends.
 func isolate(in *injection, n *Node) {
 	in.report("%v", n)
 	in.blockBothWays(n.IP, simnet.AllHosts)

@@ -7,9 +7,10 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// Observer receives what happens in a cluster. Any of its functions may be nil. They are called
-// concurrently on the goroutines of the nodes, which may hold locks. They must therefore neither
-// block nor call a server, but they may read disks and call [Cluster.Inject].
+// Observer holds callbacks for the events in a simulated cluster. Any of them may be nil.
+//
+// They are called concurrently on the goroutines of the nodes, which may hold locks. They must
+// therefore neither block nor call a server, but they may read disks and call [Cluster.Inject].
 type Observer struct {
 	// BeforeDiskOp is called when a process issues a disk operation, including a read.
 	BeforeDiskOp func(d *Disk, op faultfs.Op)
@@ -22,11 +23,11 @@ type Observer struct {
 	Command func(n *Node, epoch uint64, cmd dfs.Command)
 	// Start is called before a node's process starts, and Stop after it has died or exited.
 	Start, Stop func(n *Node)
-	// Fault is called when a fault takes effect. A fault that finds no victim, or that waits in
-	// vain for an operation to fail, never does. The victim is a description for logs.
+	// Fault is called when a fault takes effect, with a description of its target. It is not called
+	// if the fault finds no node, disk or operation to affect.
 	Fault func(kind FaultKind, victim string)
-	// UnsyncedLoss is called before a DataNode may lose data that it has not synced: in a power
-	// failure, in a failed sync, or when a process dies that buffers the writes of an array.
+	// UnsyncedLoss is called before a DataNode may lose unsynced data: on a power failure, on a
+	// failed sync, or when a DataNode with a RAID-5 array is killed.
 	UnsyncedLoss func(n *Node)
 	// Damage is called before a fault changes or destroys synced data in a file. The file is ""
 	// if the whole disk is lost, emptied, or reverted to older contents.
@@ -70,7 +71,7 @@ func (c *Cluster) reportUnsyncedLoss(n *Node) {
 func (c *Cluster) reportDamage(d *Disk, file string) {
 	if file == "" {
 		c.mu.Lock()
-		d.Node.highestEpoch = 0 // the disk may have held the only record of it
+		d.Node.highestEpoch = 0 // the disk may have held the only record of the epoch
 		c.mu.Unlock()
 	}
 	if n := d.Node; isEditLog(file) && len(n.Disks) == 1 {
@@ -83,7 +84,7 @@ func (c *Cluster) reportDamage(d *Disk, file string) {
 	}
 }
 
-// trigger is a function that waits for an event.
+// eventTrigger is a callback that Cluster.AtEvent has scheduled for a given event number.
 type trigger struct {
 	event int
 	do    func()
@@ -97,8 +98,8 @@ func (c *Cluster) EventCount() int {
 	return c.events
 }
 
-// AtEvent calls do just before the n-th event from now, under the rules for an [Observer]. The
-// returned function cancels the call, and reports whether it was in time to do so.
+// AtEvent schedules a callback just before the n-th event from now (see EventCount). The callback
+// must not block or call a server. cancel reports whether it prevented the call.
 func (c *Cluster) AtEvent(n int, do func()) (cancel func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,7 +116,7 @@ func (c *Cluster) AtEvent(n int, do func()) (cancel func() bool) {
 	}
 }
 
-// countEvent counts an event and runs the triggers that are due.
+// countEvent counts a disk change, dial or message, and runs the AtEvent callbacks that are due.
 func (c *Cluster) countEvent() {
 	var due []*trigger
 	c.mu.Lock()

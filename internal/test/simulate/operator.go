@@ -33,10 +33,12 @@ func (c *Cluster) recordedFailures() error {
 	return errors.Join(c.failures...)
 }
 
-// Heal ends all faults, and does what the documentation tells an operator to do: it starts stopped
-// nodes, and returns disks to service that work again. What is lost stays lost. Heal returns once
-// a NameNode is active and the remaining DataNodes have registered. It returns an error if that
-// does not happen, or if a node has exited or refused to start without a fault to justify it.
+// Heal ends all faults, starts stopped nodes and returns working disks to service, as an operator
+// would. It does not replace destroyed disks or machines.
+//
+// Heal returns once a NameNode is active and the remaining DataNodes have registered. It returns an
+// error if that does not happen, or if a node has exited or failed to start for a reason other than
+// an injected fault.
 func (c *Cluster) Heal(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, operatorTimeout)
 	defer cancel()
@@ -47,7 +49,7 @@ func (c *Cluster) Heal(ctx context.Context) error {
 	if err := c.keepTrying(ctx, c.returnNodesToService); err != nil {
 		return err
 	}
-	c.refreshNodes() // a NameNode that was starting may have missed a change
+	c.refreshNodes() // a starting NameNode may have missed a change to the exclude file
 	return c.waitForTasks(ctx)
 }
 
@@ -57,8 +59,8 @@ func (c *Cluster) waitForTasks(ctx context.Context) error {
 	})
 }
 
-// keepTrying repeats step until it succeeds. It gives up when a failure has been recorded, or with
-// the step's last error when ctx is done.
+// retryUntilSuccess calls step until it returns nil. It returns an error early if ctx is done or
+// recordFailure has been called.
 func (c *Cluster) keepTrying(ctx context.Context, step func(context.Context) error) error {
 	var last error
 	err := c.waitUntil(ctx, "the cluster does not recover", func() bool {
@@ -74,8 +76,8 @@ func (c *Cluster) keepTrying(ctx context.Context, step func(context.Context) err
 	return c.recordedFailures()
 }
 
-// returnNodesToService starts the nodes that are not lost, and returns their working disks to
-// service. It returns an error as long as one of them does not serve.
+// returnNodesToService starts all nodes that have not failed permanently, and puts their working
+// disks back in use. It returns an error until all of these nodes are serving.
 func (c *Cluster) returnNodesToService(ctx context.Context) error {
 	var errs []error
 	for _, n := range c.allNodes() {
@@ -118,8 +120,8 @@ func (c *Cluster) isServing(n *Node) bool {
 	}
 }
 
-// reloadFailedVolumes does what "dfsadmin -reconfig datanode" does, if a DataNode has given up a
-// volume whose disk works.
+// reloadFailedVolumes makes a DataNode reopen failed volumes whose disks work again, as "dfsadmin
+// -reconfig datanode" does.
 func reloadFailedVolumes(n *Node) error {
 	dn := n.DataNode()
 	if dn == nil {
@@ -131,7 +133,7 @@ func reloadFailedVolumes(n *Node) error {
 	if !slices.ContainsFunc(n.Disks, isUnused) {
 		return nil
 	}
-	err := dn.SetVolumes(n.volumes()) // this also fails for the lost disks
+	err := dn.SetVolumes(n.volumes()) // an error is expected if some disks are destroyed
 	if slices.ContainsFunc(n.Disks, isUnused) {
 		return errors.Join(fmt.Errorf("%v does not accept a working volume", n), err)
 	}
@@ -148,8 +150,8 @@ func arrayStatus(n *Node) (dfs.ArrayStatus, error) {
 	return dfs.ArrayStatus{}, fmt.Errorf("%v has not opened its array", n)
 }
 
-// replaceFailedArrayDisks empties the working disks that an array has given up, and starts their
-// rebuild.
+// replaceFailedArrayDisks erases a working disk that n's RAID-5 array has marked as failed, and
+// starts rebuilding it.
 func (c *Cluster) replaceFailedArrayDisks(ctx context.Context, n *Node) error {
 	status, err := arrayStatus(n)
 	if err != nil {
@@ -187,7 +189,8 @@ func (c *Cluster) runArrayCommand(ctx context.Context, n *Node,
 	return nil
 }
 
-// replaceArrayDisk does what "dfsadmin -raidReplace" does for an empty disk at the old path.
+// replaceArrayDisk makes a RAID-5 array rebuild onto the emptied disk d, like "dfsadmin
+// -raidReplace".
 func (c *Cluster) replaceArrayDisk(ctx context.Context, d *Disk) error {
 	return c.runArrayCommand(ctx, d.Node, func(ctx context.Context, a *control.ArrayClient) error {
 		_, err := a.ArrayReplace(ctx, &control.ArrayReplaceRequest{Old: d.Dir, New: d.Dir})
@@ -265,8 +268,8 @@ func (c *Cluster) restoreLocalRedundancy(ctx context.Context, n *Node) error {
 	return nil
 }
 
-// checkArray returns an error while an array is degraded. If verify is set, it then does what
-// "dfsadmin -raidVerify" does.
+// checkArray returns an error if n's RAID-5 array is degraded. If verify is set, it also checks the
+// parity, like "dfsadmin -raidVerify".
 func (c *Cluster) checkArray(ctx context.Context, n *Node, verify bool) error {
 	status, err := arrayStatus(n)
 	switch {
@@ -284,10 +287,10 @@ func (c *Cluster) checkArray(ctx context.Context, n *Node, verify bool) error {
 		}
 		return err
 	})
-	return errors.Join(err, c.checkArray(ctx, n, false)) // verifying may have failed a disk
+	return errors.Join(err, c.checkArray(ctx, n, false)) // verification may mark a disk as failed
 }
 
-// refillNameDirs writes a checkpoint, which returns failed name directories to service.
+// restoreFailedNameDirs saves the namespace, which returns failed name directories to service.
 func refillNameDirs(ctx context.Context, nn *namenode.NameNode) error {
 	caller := &dfs.Caller{User: User}
 	if _, err := nn.SetSafeMode(ctx, caller, dfs.SafeModeEnter); err != nil {

@@ -17,7 +17,7 @@ type Plan struct {
 	Rounds []Round
 }
 
-// Shape describes the cluster of a plan and its clients. See [Config] for the fields that it shares.
+// Shape is the cluster and client configuration of a Plan. Most fields are documented in [Config].
 type Shape struct {
 	NameNodes        int
 	NameDirs         int
@@ -38,16 +38,16 @@ type Shape struct {
 	Schemes     []Scheme
 }
 
-// Round is a sequence of steps that begins with full redundancy. After the last step the cluster
-// must settle: see [Plan.Run].
+// Round is a sequence of operations and faults in a Plan. The cluster begins it with full
+// redundancy and must repair itself afterwards; see [Plan.Run].
 type Round []Step
 
-// Step starts an operation or a fault, and does not wait for its end. Exactly one of Op and Fault
-// has a Kind.
+// Step is an entry of a Plan that starts a client operation or a fault in the background. Exactly
+// one of Op and Fault is set.
 type Step struct {
 	Op    workload.Op
 	Fault Fault
-	// Event delays a fault until the n-th event from now, counted from 1. See [Cluster.AtEvent].
+	// Event delays the fault by this many disk changes, dials or messages. See [Cluster.AtEvent].
 	Event int
 	// AfterCommand counts the events from the next command that a DataNode executes, so that the
 	// fault strikes within a repair, a recovery or a deletion.
@@ -68,8 +68,8 @@ func (p *Plan) StepCount() int {
 	return n
 }
 
-// Validate reports an error if the plan cannot run, or if it destroys more data than its schemes
-// tolerate.
+// Validate returns an error if the plan cannot run, or if its faults could destroy more data than
+// the files' redundancy tolerates.
 func (p *Plan) Validate() error {
 	if err := p.Shape.validate(); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (s Shape) config() Config {
 	}
 }
 
-// width returns the number of DataNodes that the widest scheme needs.
+// width returns the number of DataNodes needed to give all of s.Schemes full redundancy.
 func (s Shape) width() int {
 	width := 0
 	for _, name := range s.Schemes {
@@ -168,7 +168,7 @@ func (s Shape) width() int {
 	return width
 }
 
-// tolerance returns the number of DataNodes whose loss every scheme tolerates.
+// tolerance returns how many lost DataNodes the weakest redundancy scheme in s survives.
 func (s Shape) tolerance() int {
 	tolerance := s.DataNodes
 	for _, name := range s.Schemes {
@@ -178,22 +178,21 @@ func (s Shape) tolerance() int {
 	return tolerance
 }
 
-// damageBudget decides which faults may still begin in a round.
+// damageBudget limits the faults in a Round so that acknowledged data remains recoverable.
 //
-// A write succeeds with less than full redundancy if DataNodes are unreachable, and no scheme
-// protects such data until it is repaired. Faults that destroy replicas therefore come before all
-// others in a round. The other faults then overlap with the repair.
+// Faults that destroy replicas must come first. Other faults can make DataNodes unreachable, and
+// data written during that time has too little redundancy to survive a loss.
 type damageBudget struct {
-	replicas   int  // remaining faults with ReplicaDamage
-	namespaces int  // remaining faults with NamespaceDamage
-	onlyDisks  bool // whether some data has only an array to protect it
+	replicas   int  // how many more faults may destroy replicas
+	namespaces int  // how many more faults may destroy a copy of the namespace
+	onlyDisks  bool // whether some data has just one replica, on a RAID-5 array
 }
 
 func newDamageBudget(s Shape) *damageBudget {
 	return &damageBudget{replicas: max(1, s.tolerance()), namespaces: 1, onlyDisks: s.tolerance() == 0}
 }
 
-// allows reports whether a fault of the given kind may be the next one.
+// allows reports whether the cluster can still tolerate a fault of the given kind.
 func (b *damageBudget) allows(info FaultInfo) bool {
 	switch info.Damage {
 	case ReplicaDamage:
@@ -205,7 +204,7 @@ func (b *damageBudget) allows(info FaultInfo) bool {
 	}
 }
 
-// spend records that a fault of the given kind is the next one.
+// spend deducts a fault of the given kind from the remaining budget.
 func (b *damageBudget) spend(info FaultInfo) {
 	switch info.Damage {
 	case ReplicaDamage:

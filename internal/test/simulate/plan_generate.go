@@ -8,10 +8,10 @@ import (
 	"redoubt/internal/lab/workload"
 )
 
-// GeneratePlan draws a valid plan from a seed.
+// GeneratePlan returns a valid random plan determined by seed.
 //
-// It uses swarm testing (Groce et al., ISSTA 2012): each plan leaves out about half of the kinds
-// of operations and faults, so that the remaining kinds repeat and meet each other often.
+// It uses swarm testing (Groce et al., ISSTA 2012): each plan omits about half of the kinds of
+// operations and faults, so that the remaining kinds repeat and interact more often.
 func GeneratePlan(seed uint64) *Plan {
 	g := &planGenerator{rng: rand.New(rand.NewPCG(seed, 0))}
 	g.shape = g.drawShape()
@@ -32,11 +32,11 @@ func GeneratePlan(seed uint64) *Plan {
 	return plan
 }
 
-// planGenerator holds the choices that apply to a whole plan.
+// planGenerator generates a random Plan from a fixed cluster and set of operation and fault kinds.
 type planGenerator struct {
 	rng    *rand.Rand
 	shape  Shape
-	ops    []workload.Kind // each kind as often as its weight says
+	ops    []workload.Kind // operation kinds to pick from, each repeated by its weight
 	faults []FaultInfo     // likewise
 }
 
@@ -94,7 +94,7 @@ func (g *planGenerator) drawShape() Shape {
 	} else {
 		s.Volumes = drawOne(g.rng, 1, 2)
 	}
-	// Few schemes share a plan, because the weakest one limits the damage to all.
+	// Use few redundancy schemes, because the weakest one limits how much the faults may destroy.
 	count := drawOne(g.rng, 1, 2, 2, 3)
 	for _, i := range g.rng.Perm(len(schemes)) {
 		if len(s.Schemes) < count && (schemes[i].family != familyArray || s.ArrayDisks > 0) {
@@ -129,7 +129,7 @@ func (g *planGenerator) drawRound() Round {
 	var round Round
 	budget := newDamageBudget(g.shape)
 	for range 6 + g.rng.IntN(10) {
-		// The fault's events are counted from the start of these operations.
+		// Start some operations first, so that the fault occurs while they run.
 		for range drawOne(g.rng, 1, 1, 1, 2, 3) {
 			round = append(round, g.drawOp(drawOne(g.rng, g.ops...)))
 		}
@@ -144,8 +144,8 @@ func (g *planGenerator) drawRound() Round {
 	return round
 }
 
-// drawFaultKind returns a kind that the budget allows, if there is one. It prefers to destroy
-// replicas while it may, because the first other fault ends that opportunity.
+// randomFaultKind picks a kind of fault that the budget allows, if any. It prefers faults that
+// destroy replicas, because the budget forbids them after any other fault.
 func (g *planGenerator) drawFaultKind(budget *damageBudget) (FaultInfo, bool) {
 	var allowed, destructive []FaultInfo
 	for _, info := range g.faults {
@@ -210,7 +210,7 @@ func (g *planGenerator) drawFault(info FaultInfo) Step {
 		6000*ms, 17000*ms)
 	duration = max(duration, faultHints[info.Kind].minDuration)
 	if info.DelaysDamage {
-		duration = min(duration, 2*time.Second) // the other faults wait for its end
+		duration = min(duration, 2*time.Second) // keep it short, as later faults wait for this one
 	}
 	return Step{
 		Fault: Fault{Kind: info.Kind, Pick: g.rng.Uint64(), Duration: duration},
@@ -219,12 +219,12 @@ func (g *planGenerator) drawFault(info FaultInfo) Step {
 	}
 }
 
-// drawOne returns one of the choices. Repeating a choice makes it more likely.
+// randomChoice returns one of the choices. Repeating a choice makes it more likely.
 func drawOne[T any](rng *rand.Rand, choices ...T) T {
 	return choices[rng.IntN(len(choices))]
 }
 
-// drawSubset returns about half of the elements of all, and at least one.
+// randomSubset returns about half of the given elements, and at least one.
 func drawSubset[T any](rng *rand.Rand, all []T) []T {
 	var subset []T
 	for _, element := range all {

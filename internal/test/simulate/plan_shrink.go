@@ -2,9 +2,9 @@ package simulate
 
 import "slices"
 
-// Shrink returns a smaller plan that still fails, or p itself if it finds none. It removes rounds
-// and steps and simplifies the cluster until no single change is left that keeps the failure. It
-// calls fails only with valid plans, and does not modify p.
+// Shrink minimizes a failing plan by removing rounds and steps and simplifying the cluster. The
+// callback reports whether a candidate, which is always valid, still fails. Shrink does not modify
+// p, and returns it if no smaller plan fails.
 func (p *Plan) Shrink(fails func(*Plan) bool) *Plan {
 	s := &shrinker{best: p, fails: fails}
 	for {
@@ -24,7 +24,8 @@ type shrinker struct {
 	fails func(*Plan) bool
 }
 
-// try applies a change to a copy of the best plan, and keeps the copy if it differs and still fails.
+// tryChange applies change to a copy of the smallest failing plan, and keeps the copy if it differs
+// and still fails.
 func (s *shrinker) try(change func(*Plan)) {
 	p := s.best.clone()
 	change(p)
@@ -39,8 +40,8 @@ func (s *shrinker) removeRounds() {
 	}
 }
 
-// removeSteps removes runs of steps, first long ones and at last single steps. It works backward,
-// because removing a step changes the timing of all later ones.
+// removeSteps tries to delete ever shorter ranges of steps from the failing plan. It works
+// backward, because removing a step changes the timing of all later ones.
 func (s *shrinker) removeSteps() {
 	for i := len(s.best.Rounds) - 1; i >= 0; i-- {
 		for size := max(1, len(s.best.Rounds[i])/2); size > 0; size /= 2 {

@@ -97,7 +97,7 @@ func (p *Plan) parseStep(keyword string, args []string) error {
 	return nil
 }
 
-// textField binds a name in the text of a plan to a variable.
+// textField binds a key=value field in a Plan's text format to the variable that stores it.
 type textField struct {
 	name    string
 	pointer any
@@ -151,7 +151,7 @@ func writePlanLine(b *strings.Builder, head string, fields []textField) {
 	for _, f := range fields {
 		value := reflect.ValueOf(f.pointer).Elem()
 		if !value.IsZero() {
-			// A list prints as [a b], and is written as a,b.
+			// Convert fmt's slice format, "[a b]", to "a,b".
 			text := strings.Trim(fmt.Sprint(value), "[]")
 			fmt.Fprintf(b, " %s=%s", f.name, strings.ReplaceAll(text, " ", ","))
 		}

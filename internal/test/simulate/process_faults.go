@@ -24,8 +24,8 @@ func killProcess(in *injection, n *Node) {
 	in.onEnd(release)
 }
 
-// powerOff cuts a node's power, and returns a function that restores it. Half of the disks lose all
-// unsynced changes, and the others a selection.
+// powerOff cuts a node's power, and returns a function that restores it. Each disk loses either all
+// of its unsynced changes or a random subset.
 func (in *injection) powerOff(n *Node) (restore func()) {
 	restore = in.c.holdDown(n)
 	in.c.reportUnsyncedLoss(n)
@@ -66,7 +66,8 @@ func killThenFailPower(in *injection, n *Node) {
 	in.onEnd(func() { in.powerOff(n)() })
 }
 
-// afterDiskOp calls strike once, after one of the next few successful operations that match.
+// afterDiskOp calls strike once, after a random one of the next few successful disk operations that
+// satisfy match.
 func (in *injection) afterDiskOp(within int, match func(*Disk, faultfs.Op) bool,
 	strike func(*Disk),
 ) {
@@ -85,7 +86,8 @@ func failPowerAfterRename(in *injection, role nodeRole) {
 	}, func(d *Disk) { failPower(in, d.Node) })
 }
 
-// failPowerBetweenNameDirs cuts the power when only one name directory has synced a batch.
+// failPowerBetweenNameDirs cuts a NameNode's power right after an edit log sync, when the other
+// name directory may still lack those edits.
 func failPowerBetweenNameDirs(in *injection) {
 	in.afterDiskOp(4, func(_ *Disk, op faultfs.Op) bool {
 		return op.Kind == faultfs.Sync && isEditLog(op.Name)
@@ -124,7 +126,8 @@ func crashDuringStartup(in *injection, n *Node) {
 	restore()
 }
 
-// onCommand calls strike once, before a DataNode executes the next command of the given kinds.
+// beforeNextCommand calls strike once, just before any DataNode next executes a command of one of
+// the given kinds.
 func (in *injection) onCommand(strike func(*Node, dfs.Command), kinds ...dfs.CommandKind) {
 	isDue := in.countdown(1)
 	in.observe(Observer{Command: func(n *Node, _ uint64, cmd dfs.Command) {
@@ -167,16 +170,16 @@ func crashDuringReconstruction(in *injection) {
 	in.onCommand(func(n *Node, _ dfs.Command) { in.failPowerSoon(n, 10) }, dfs.CmdReconstruct)
 }
 
-// crashDuringStripeWrite cuts the power of all DataNodes when one has written to an internal block
-// of an erasure-coded file, so that data and parity end at different places.
+// crashDuringStripeWrite cuts the power of all DataNodes during a write to an erasure-coded file,
+// so that its data and parity blocks have inconsistent lengths.
 func crashDuringStripeWrite(in *injection) {
 	in.afterDiskOp(8, func(_ *Disk, op faultfs.Op) bool {
 		return op.Kind == faultfs.Write && strings.Contains(op.Name, "/rbw/blk_-")
 	}, func(*Disk) { failPowerOfDataNodes(in) })
 }
 
-// pauseProcess cuts a process off from the network and, with the overlay, from its disks. Its
-// timers keep running, so it finds them expired when it resumes, as after a real pause.
+// pauseProcess simulates a paused process by blocking its network traffic and, if
+// [deterministic.Enabled], its disk I/O. Its timers still expire, as they would in a real pause.
 func pauseProcess(in *injection, n *Node) {
 	if !n.IsAlive() {
 		return
@@ -218,8 +221,8 @@ func stopProcess(in *injection, n *Node) {
 	})
 }
 
-// restartOneByOne restarts all running nodes in the order of a rolling upgrade: the standby
-// NameNodes, the active one, and then the DataNodes. It goes on after the fault has ended.
+// runRollingRestart restarts the running nodes one at a time: the standby NameNodes, the active
+// one, and then the DataNodes. Ending the fault does not stop it.
 func restartOneByOne(in *injection) {
 	c := in.c
 	order := c.NameNodes
@@ -235,7 +238,8 @@ func restartOneByOne(in *injection) {
 			release := c.holdDown(n)
 			c.stopGracefully(n.currentIncarnation())
 			release()
-			// Other faults may keep the node from returning. The operator then goes on regardless.
+			// Another fault may keep this node down, so wait only briefly before restarting the
+			// next.
 			ctx, cancel := context.WithTimeout(c.ctx, 3*time.Second)
 			_ = c.waitUntil(ctx, "", func() bool { return c.isServing(n) })
 			cancel()

@@ -19,20 +19,21 @@ import (
 // sectorSize is the unit that a disk writes atomically.
 const sectorSize = 512
 
-// diskRule decides what a fault does to a disk operation. It follows the rules for an [Observer].
+// diskRule decides how a fault affects a disk operation. It must not block or call a server.
 type diskRule func(d *Disk, op faultfs.Op) diskOutcome
 
 // diskOutcome is what a fault does to one disk operation. The zero value leaves it alone.
 type diskOutcome struct {
 	delay time.Duration   // extra time that the operation takes
 	stall <-chan struct{} // the operation waits until this channel is closed
-	err   error           // the operation fails
-	drop  bool            // a failing sync marks the unsynced data as clean, so it is never written
-	// written is how many bytes a failing write still writes.
+	err   error           // error to inject, or nil
+	drop  bool            // whether a failed sync also keeps the data from ever reaching the disk
+	// written is the number of bytes that reach the file before a write fails with err.
 	written int
-	// divert receives the data of a write in place of the file. The write appears to succeed.
+	// divert, if set, receives a write's data, which then never reaches the file. The write still
+	// reports success.
 	divert func(data []byte)
-	// after is called before the operation returns.
+	// after, if set, is called once the disk operation has run, just before it returns.
 	after func()
 }
 
@@ -48,8 +49,8 @@ func (c *Cluster) addDiskRule(rule diskRule) (remove func()) {
 	}
 }
 
-// diskLatency returns the time that a healthy disk needs for an operation. Only the overlay lets
-// virtual time pass while goroutines wait for a mutex, so without it disks take no time.
+// diskLatency returns a random duration for op on a healthy disk. It is 0 unless
+// [deterministic.Enabled], because sleeping with a mutex held could otherwise stall virtual time.
 func (c *Cluster) diskLatency(op faultfs.Op) time.Duration {
 	if !op.IsMutation() || !deterministic.Enabled() {
 		return 0
@@ -63,9 +64,9 @@ func (c *Cluster) diskLatency(op faultfs.Op) time.Duration {
 	return time.Duration(c.diskDelays.Int64N(int64(limit)))
 }
 
-// processFS is the file system of one process. It passes each operation to the disk that holds the
-// name, after the observers and the faults have seen it. Once the process is dead, every operation
-// fails with [vfs.ErrPowerOff].
+// processFS is the vfs.FS of one simulated process. It routes each operation to a Disk by path,
+// notifies observers and applies injected faults. Once the process is dead, every operation fails
+// with [vfs.ErrPowerOff].
 type processFS struct {
 	c       *Cluster
 	process *incarnation
@@ -74,7 +75,7 @@ type processFS struct {
 	locks []io.Closer
 }
 
-// findDisk returns the disk that holds a name. Names outside of all disks are on the first.
+// findDisk returns the disk whose directory contains the named file, or else the node's first disk.
 func (f *processFS) findDisk(name string) *Disk {
 	disks := f.process.node.Disks
 	for _, d := range disks[1:] {
@@ -85,8 +86,8 @@ func (f *processFS) findDisk(name string) *Disk {
 	return disks[0]
 }
 
-// do runs an operation on a disk. It calls execute with the disk's contents and the outcome that
-// the faults have chosen, unless the process has died or the disk is lost.
+// do runs op on d by calling execute with the disk's file system and the fault to inject, if any.
+// It fails without that call if the process has died or the disk is destroyed.
 func (f *processFS) do(d *Disk, op faultfs.Op, execute func(*vfs.Mem, diskOutcome) error) error {
 	c, l := f.c, f.process
 	if l.dead.Load() {
@@ -117,7 +118,8 @@ func (f *processFS) do(d *Disk, op faultfs.Op, execute func(*vfs.Mem, diskOutcom
 	default:
 		err = execute(d.mem, outcome)
 	}
-	// A DataNode must carry on without a lost disk, but a NameNode need not start without one.
+	// The process may legitimately exit after an injected error. A destroyed disk justifies an exit
+	// only for a NameNode that is starting.
 	if outcome.err != nil || d.lost && c.isNameNode(l.node) && l.nameServer.Load() == nil {
 		l.mayExit.Store(true)
 	}
@@ -137,8 +139,8 @@ func (f *processFS) do(d *Disk, op faultfs.Op, execute func(*vfs.Mem, diskOutcom
 	return err
 }
 
-// applyRules waits out the delays of all rules, and returns the first outcome that changes the
-// operation's result.
+// applyDiskFaults sleeps for any delays that active faults add to op. It returns the first outcome
+// that fails or diverts op, or the zero outcome.
 func (f *processFS) applyRules(d *Disk, op faultfs.Op) diskOutcome {
 	f.c.mu.Lock()
 	rules := f.c.diskRules
@@ -165,7 +167,7 @@ func (f *processFS) applyRules(d *Disk, op faultfs.Op) diskOutcome {
 	return diskOutcome{}
 }
 
-// doByName runs an operation on a name, unless a fault makes it fail.
+// runPathOp calls execute on the disk that holds the path op.Name, unless a fault injects an error.
 func (f *processFS) doByName(op faultfs.Op, execute func(*vfs.Mem) error) error {
 	return f.do(f.findDisk(op.Name), op, func(mem *vfs.Mem, outcome diskOutcome) error {
 		if outcome.err != nil {
@@ -175,7 +177,7 @@ func (f *processFS) doByName(op faultfs.Op, execute func(*vfs.Mem) error) error 
 	})
 }
 
-// query is like doByName, for an operation that has a result.
+// runPathOpWithResult is like runPathOp, for file system operations that return a value.
 func query[T any](f *processFS, kind faultfs.Kind, name string,
 	execute func(*vfs.Mem, string) (T, error),
 ) (result T, err error) {
@@ -345,8 +347,8 @@ func (f *processFile) extendTo(size int64) error {
 	return f.file.Truncate(size)
 }
 
-// roundShortWrite returns how many of n bytes an interrupted write at off leaves in the file. A
-// write into unused space can end at any byte, but a sector with data is overwritten atomically.
+// tornWriteLength returns how many bytes reach the file if a write at off is interrupted after n
+// bytes. An overwrite stops at a sector boundary; a write to unused space can stop anywhere.
 func (f *processFile) roundShortWrite(off int64, n int) int {
 	old := make([]byte, n+1)
 	_, _ = f.file.ReadAt(old, off) // bytes beyond the end of the file stay zero

@@ -18,30 +18,30 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// SettleBound is the virtual time that a cluster has for its repairs after the faults have ended.
+// MaxRepairTime is the virtual time in which a cluster must restore redundancy after faults end.
 const SettleBound = 5 * time.Minute
 
 const (
-	// eventWait is how long a fault waits for its event. In a quiet cluster it then strikes anyway.
+	// eventWait limits how long Step.Event can delay a fault, since an idle cluster has few events.
 	eventWait = time.Second
 	// commandWait is how much longer a fault waits if its events are counted from a command.
 	commandWait = 2 * time.Second
-	// clientWait is how long a step waits for its client's previous operation. Without the wait, a
-	// round's faults could be over before its operations begin.
+	// clientWait is how long a Plan pauses for a client to finish its previous operation. Without
+	// the pause, the faults could end before the queued operations begin.
 	clientWait = time.Second
-	// hangBound is the time after which a part of a run counts as hung.
+	// hangTimeout is the virtual time after which a client operation or a recovery counts as hung.
 	hangBound = 30 * time.Minute
 )
 
 // Result is the outcome of running a plan.
 type Result struct {
-	Violations []error  // the broken guarantees; empty if the run passed
-	Trace      uint64   // hash of all messages, disk writes and results, and of their times
+	Violations []error  // failed checks; empty if the simulation passed
+	Trace      uint64   // hash of all events and their times; equal for identical runs
 	Log        []string // the latest lines that the servers and the runner have logged
 	Coverage   Coverage
 }
 
-// Class returns the class of the first violation, such as "lost", or "" if there is none.
+// Class returns the name of the first check that failed, such as "durable-data", or "" if none did.
 func (r *Result) Class() string {
 	if len(r.Violations) == 0 {
 		return ""
@@ -50,8 +50,8 @@ func (r *Result) Class() string {
 	return class
 }
 
-// Symptom returns the first words of the first violation, without the paths, names and numbers that
-// vary from run to run. It tells apart failures of one class, so that shrinking keeps to one bug.
+// Symptom returns the first words of the first violation, without paths, node names and numbers.
+// When a failing plan is minimized, an equal symptom indicates that it still hits the same bug.
 func (r *Result) Symptom() string {
 	if len(r.Violations) == 0 {
 		return ""
@@ -64,15 +64,13 @@ func (r *Result) Symptom() string {
 	return strings.Join(words[:min(len(words), maxWords)], " ")
 }
 
-// Run starts a cluster, plays the rounds of a valid plan, and stops the cluster. It must be called
-// in the bubble of deterministic.Run, with the plan's seed.
+// Run starts a cluster, executes the rounds of a valid plan, and stops the cluster. It must be
+// called inside deterministic.Run, with the plan's seed.
 //
-// After each round the cluster must settle. The faults end, but what they have destroyed stays
-// lost, and all writers die. Within [SettleBound], every file must be closed, every block must have
-// the redundancy that the remaining DataNodes allow, and no orphan replica may remain. All files
-// are then read and verified. Only after that is the lost hardware replaced.
-//
-// The run ends with the first round that has a violation.
+// After each round, the faults end and all writers are abandoned. Within [MaxRepairTime], every
+// file must be closed, every block must have the redundancy that the remaining DataNodes allow, and
+// no orphan replica may remain. All files are then read and verified. Only after that are destroyed
+// disks and machines replaced. Run stops after the first round in which a check fails.
 func (p *Plan) Run() *Result {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -92,7 +90,7 @@ func (p *Plan) Run() *Result {
 	return result
 }
 
-// runner holds the state of one run.
+// runner holds the state of one call of Plan.Run.
 type runner struct {
 	plan    *Plan
 	log     *slog.Logger
@@ -105,12 +103,12 @@ type runner struct {
 
 	lastOp     []chan struct{} // for each client, closed when its latest operation has ended
 	faults     sync.WaitGroup  // faults that have not ended
-	damage     sync.WaitGroup  // those of them that may still destroy replicas
+	damage     sync.WaitGroup  // active faults that may still destroy replicas
 	violations []error
 }
 
-// run plays the plan. It returns an error if the cluster fails to make progress, and leaves the
-// violations of safety in r.violations.
+// run executes the Plan's rounds. It returns an error if the cluster fails to start or recover.
+// Safety violations are stored in r.violations instead.
 func (r *runner) run(ctx context.Context) error {
 	if err := r.start(ctx); err != nil {
 		return Violation{Check: "startup", Detail: err.Error()}
@@ -143,8 +141,8 @@ func (r *runner) run(ctx context.Context) error {
 	return nil
 }
 
-// collectViolations updates r.violations, and reports whether there are any. The inspector's come
-// first, because they are closer to the cause than what a client sees.
+// collectViolations gathers the failed checks in r.violations and reports whether there are any. It
+// lists the Inspector's disk checks before the clients' checks, as they are closer to the cause.
 func (r *runner) collectViolations() bool {
 	r.violations = r.inspector.Violations()
 	for _, v := range r.workload.Violations() {
@@ -217,7 +215,7 @@ func shortenParityTimers(nn *namenode.Config) {
 	nn.Files.Parity.ScrubPeriod = time.Minute
 }
 
-// clientConfig returns the configuration of client i, and gives the client a host of its own.
+// clientConfig creates a simulated host for a client and returns the client's configuration.
 func (r *runner) clientConfig(i int) client.Config {
 	cfg := client.Config{
 		NameNodes:        r.cluster.nameNodeAddrs(),
@@ -254,7 +252,7 @@ func (r *runner) createSchemeDirs(ctx context.Context) ([]workload.Dir, error) {
 	return dirs, nil
 }
 
-// checkAck checks an acknowledged write against the disks, before any time passes.
+// checkAckedWrite checks that data just acknowledged as durable has been synced to the disks.
 func (r *runner) checkAck(ack workload.Ack) {
 	if len(ack.Data) > 0 {
 		r.counter.recordData(Scheme(ack.Scheme))
@@ -264,7 +262,7 @@ func (r *runner) checkAck(ack workload.Ack) {
 	}
 }
 
-// startOp starts an operation, which runs after the earlier ones of its client.
+// startOp runs the step's operation in the background, after the same client's earlier operations.
 func (r *runner) startOp(ctx context.Context, step Step) {
 	previous := r.lastOp[step.Op.Client]
 	done := make(chan struct{})
@@ -290,11 +288,11 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 	}()
 }
 
-// startFault waits for a fault's event, injects the fault, and ends it in the background.
+// startFault injects the step's fault after the delay in step.Event, and schedules its end.
 func (r *runner) startFault(step Step) {
 	info, _ := findFaultInfo(step.Fault.Kind)
 	if info.Damage != ReplicaDamage {
-		r.damage.Wait() // see damageBudget
+		r.damage.Wait() // faults that destroy replicas must finish first; see damageBudget
 	}
 	var end func()
 	injected := make(chan struct{})
@@ -332,7 +330,8 @@ func (r *runner) waitForCommand() {
 	waitForClose(executed, commandWait)
 }
 
-// settle ends a round as described at [Plan.Run].
+// healAndVerify ends a Round: it waits for the faults to end and for repairs, verifies all files,
+// and replaces destroyed hardware.
 func (r *runner) settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, hangBound)
 	defer cancel()
@@ -361,7 +360,7 @@ func (r *runner) settle(ctx context.Context) error {
 	return r.waitForRepairs(ctx)
 }
 
-// waitForRepairs waits until the cluster is at rest, for at most SettleBound.
+// waitForRepairs waits up to MaxRepairTime until the cluster has no pending repairs.
 func (r *runner) waitForRepairs(ctx context.Context) error {
 	began := time.Now()
 	for {
@@ -374,19 +373,19 @@ func (r *runner) waitForRepairs(ctx context.Context) error {
 		if elapsed >= SettleBound {
 			return Violation{Check: "liveness", Detail: strings.Join(pending, "; ")}
 		}
-		// Reading all disks is expensive, so the interval grows.
+		// Poll less and less often, because each poll reads all disks.
 		time.Sleep(min(time.Second+elapsed/4, SettleBound-elapsed))
 	}
 }
 
-// close stops whatever start has started.
+// close stops the inspector, the workload and the cluster, if they were started.
 func (r *runner) close() {
 	if r.inspector != nil {
 		r.inspector.Close()
 		r.workload.Close()
 	}
 	if r.cluster != nil {
-		_ = r.cluster.Close() // a server reports the faults that it has met, which are no violations
+		_ = r.cluster.Close() // shutdown errors are expected after injected faults
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // schemes.
 type Scheme string
 
-// The families of schemes, which are the columns of the coverage table.
+// The types of redundancy by which coverage reports group the schemes.
 const (
 	familyReplicas = "replicas"
 	familyArray    = "array"
@@ -21,19 +21,20 @@ const (
 	familyEC       = "EC"
 )
 
-// schemeInfo describes a scheme.
+// schemeInfo holds the settings and fault tolerance of a redundancy scheme.
 type schemeInfo struct {
 	name      Scheme
 	family    string
 	width     int // number of DataNodes that full redundancy needs
-	tolerance int // number of DataNodes that may lose their data
+	tolerance int // number of DataNodes that can be lost without losing data
 
 	replication   int
 	storagePolicy string
 	ecPolicy      *client.ECPolicy
 }
 
-// schemes lists all schemes. The scheme "array" has one replica, and relies on the DataNode's array.
+// schemes lists all redundancy schemes. The scheme "array" stores a single replica on a DataNode's
+// RAID-5 disk array.
 var schemes = []schemeInfo{
 	{name: "array", family: familyArray, width: 1, tolerance: 0, replication: 1},
 	{name: "replicas-2", family: familyReplicas, width: 2, tolerance: 1, replication: 2},
@@ -46,7 +47,7 @@ var schemes = []schemeInfo{
 		ecPolicy: &client.ECPolicy{Codec: dfs.CodecRS, Data: 3, Parity: 2, CellSize: CellSize}},
 }
 
-// lookUpScheme returns the description of a scheme, and whether it exists.
+// lookUpScheme returns the redundancy scheme with the given name, and whether it exists.
 func lookUpScheme(name Scheme) (schemeInfo, bool) {
 	for _, s := range schemes {
 		if s.name == name {
@@ -56,7 +57,8 @@ func lookUpScheme(name Scheme) (schemeInfo, bool) {
 	return schemeInfo{}, false
 }
 
-// createDir creates the scheme's directory in a cluster with the given number of DataNodes.
+// createDir creates the HDFS directory for files that use this redundancy scheme. The number of
+// DataNodes caps their replication factor.
 func (s schemeInfo) createDir(ctx context.Context, cl *client.Client, dataNodes int) (workload.Dir, error) {
 	dir := workload.Dir{
 		Path:           "/" + string(s.name),

@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/test/simnet"
 )
 
-// restartDelay is how long the service manager waits before it restarts a process that has failed.
+// restartDelay is the time until a failed process is restarted automatically, as by systemd.
 const restartDelay = 2 * time.Second
 
 // Node is a simulated NameNode or DataNode machine. It keeps its address and disks across restarts.
@@ -30,13 +30,13 @@ type Node struct {
 	hasArray     bool
 	clockOffset  atomic.Int64  // how far this node's clock is ahead, in nanoseconds
 	tempFiles    atomic.Uint64 // number of temporary file names used so far
-	highestEpoch uint64        // highest NameNode epoch that it has seen; guarded by Cluster.mu
+	highestEpoch uint64        // highest fencing epoch seen by this DataNode; guarded by Cluster.mu
 
 	mu          sync.Mutex
 	incarnation *incarnation
 	holds       int // number of faults that keep the node down
 	preparation preparation
-	faultyDisk  *Disk // see Cluster.claimFaultyDisk
+	faultyDisk  *Disk // the one disk that faults may affect; see claimFaultyDisk
 }
 
 // preparation is the command that the operator runs before a NameNode's next start.
@@ -77,7 +77,7 @@ func (p *Node) volumes() (volumes []blockstore.VolumeConfig) {
 	return volumes
 }
 
-// currentIncarnation returns the running or most recent incarnation.
+// currentIncarnation returns the node's running process, or its last one if it is down.
 func (p *Node) currentIncarnation() *incarnation {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,7 +125,7 @@ type incarnation struct {
 
 	dead     atomic.Bool
 	stopping atomic.Bool // set during a graceful shutdown
-	mayExit  atomic.Bool // set if a fault has given the process a reason to exit
+	mayExit  atomic.Bool // set if an injected fault justifies an exit of the process
 
 	lifecycleMu chanMutex // held while the process starts up or shuts down
 	nameServer  atomic.Pointer[nameserver.Server]
@@ -139,13 +139,13 @@ type chanMutex chan struct{}
 func (t chanMutex) lock()   { t <- struct{}{} }
 func (t chanMutex) unlock() { <-t }
 
-// runningServer is what the cluster needs to know of a NameNode's or DataNode's server.
+// runningServer is a NameNode or DataNode server whose exit can be awaited.
 type runningServer interface {
 	Done() <-chan struct{}
 	Err() error
 }
 
-// newIncarnationLocked creates a node's next process, which the caller must pass to run.
+// newIncarnationLocked creates a node's next process. The caller must start it with Cluster.run.
 func (c *Cluster) newIncarnationLocked(p *Node) *incarnation {
 	l := &incarnation{
 		node:        p,
@@ -169,7 +169,7 @@ func (c *Cluster) startNode(ctx context.Context, p *Node) error {
 	return c.run(l)
 }
 
-// startInBackground starts a node unless it is running, lost, or held down by a fault.
+// startInBackground starts a node unless it is running, destroyed, or kept stopped by a fault.
 func (c *Cluster) startInBackground(p *Node) {
 	if c.ctx.Err() != nil || p.IsLost() {
 		return
@@ -180,10 +180,11 @@ func (c *Cluster) startInBackground(p *Node) {
 		return
 	}
 	l := c.newIncarnationLocked(p)
-	c.goroutines.Go(func() { _ = c.run(l) }) // run records a failure for Heal
+	c.goroutines.Go(func() { _ = c.run(l) }) // Heal reports any unexpected failure
 }
 
-// run starts a new incarnation's server, and watches it until it exits.
+// run starts the NameNode or DataNode server of a new process, and handles its exit in the
+// background.
 func (c *Cluster) run(l *incarnation) error {
 	defer l.lifecycleMu.unlock()
 	c.mu.Lock()
@@ -230,8 +231,8 @@ func (c *Cluster) startServer(l *incarnation) (runningServer, error) {
 	return s, err
 }
 
-// handleExit handles a process that has exited or failed to start. If a fault justifies that, the
-// service manager restarts the process. Otherwise it is a failure, which Heal reports.
+// handleExit handles a process that has exited or failed to start. If an injected fault explains
+// that, it schedules a restart. Otherwise it records an error for Heal to return.
 func (c *Cluster) handleExit(l *incarnation, err error) {
 	if l.dead.Load() || l.stopping.Load() || c.ctx.Err() != nil {
 		return
@@ -284,7 +285,7 @@ func (c *Cluster) stopGracefully(l *incarnation) {
 		l.cancel() // abort a startup that waits for other NameNodes
 	}
 	if err := l.close(); err != nil || l.mayExit.Load() {
-		c.kill(l, simnet.Reset) // an array may have failed to write its buffers
+		c.kill(l, simnet.Reset) // count as a crash: a RAID-5 array may not have flushed
 	}
 	c.markDead(l, simnet.Reset)
 }
@@ -295,8 +296,8 @@ func (c *Cluster) restartProcess(n *Node) {
 	c.startInBackground(n)
 }
 
-// holdDown keeps a node from being started until the returned function is called, which starts it
-// if nothing else holds it down.
+// preventRestart keeps a node from starting until release is called. Calls may overlap; the last
+// release starts the node.
 func (c *Cluster) holdDown(p *Node) (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -309,8 +310,8 @@ func (c *Cluster) holdDown(p *Node) (release func()) {
 	}
 }
 
-// Restart starts a dead node. If choice is 0, only its process had died. Other values make the
-// power fail first, and select which unsynced writes are lost.
+// Restart starts a dead node. If choice is 0, its unsynced writes survive. Any other value
+// simulates a power failure first, and selects which unsynced writes are lost.
 func (c *Cluster) Restart(ctx context.Context, p *Node, choice uint64) error {
 	if p.IsAlive() {
 		return fmt.Errorf("simulate: %s is not dead", p.Name)

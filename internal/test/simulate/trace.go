@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// trace hashes the events of a run, with their virtual times. It is safe for concurrent use.
+// trace hashes a simulation's events and their virtual times, so that two runs can be compared. It
+// is safe for concurrent use.
 type trace struct {
 	mu   sync.Mutex
 	hash hash.Hash64
@@ -20,7 +21,7 @@ type trace struct {
 
 func newTrace() *trace { return &trace{hash: fnv.New64a()} }
 
-// record adds an event, which consists of who did what, and a size or offset.
+// record hashes one event: the current time, two strings that identify it, and a size or offset.
 func (t *trace) record(who, what string, n int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,15 +40,15 @@ func (t *trace) sum() uint64 {
 // logCapacity is the number of lines that a ringLog keeps.
 const logCapacity = 20000
 
-// ringLog keeps the latest lines of a log. Every run writes one, because without the runtime
-// overlay a failure may not recur. It is safe for concurrent use.
+// ringLog keeps the latest lines of a log in memory. Every simulation logs to one, because a
+// failure may not be reproducible unless [deterministic.Enabled]. It is safe for concurrent use.
 type ringLog struct {
 	mu     sync.Mutex
 	lines  []string
 	oldest int // index of the oldest line
 }
 
-// newLogger returns a logger that writes to the ring, with times counted from now.
+// newLogger returns a logger that writes to l. Its timestamps are seconds since this call.
 func (l *ringLog) newLogger() *slog.Logger {
 	start := time.Now()
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{

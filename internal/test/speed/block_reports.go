@@ -185,7 +185,7 @@ func (f *dataNodeFleet) sendHeartbeats(ctx context.Context, d *simulatedDataNode
 	}
 }
 
-// timeCallAndRecordLatency makes a call and records its latency if it succeeds.
+// measureCallLatency runs the given RPC and records its latency if it succeeds.
 func (f *dataNodeFleet) timeCallAndRecordLatency(call func() error) {
 	begun := time.Now()
 	if call() != nil {

@@ -14,7 +14,7 @@ import (
 // a time, to mimic many concurrent clients.
 const filesPerDir = 1000
 
-// stateMachine adapts the namespace to the journal.
+// stateMachine wraps a namespace.State as the journal.Machine to which edits are applied.
 type stateMachine struct {
 	*namespace.State
 	lock *sync.RWMutex
@@ -29,20 +29,20 @@ func newStateMachine() stateMachine {
 	return stateMachine{namespace.New(namespace.Options{Owner: "root", Time: 1}), new(sync.RWMutex)}
 }
 
-// Snapshot freezes the state for a checkpoint.
+// Snapshot returns a frozen view of the namespace for a checkpoint.
 func (m stateMachine) Snapshot() journal.Snapshot {
 	return checkpointView{m.State.NewCheckpointView(), m}
 }
 
-// Release frees the view after the checkpoint.
+// Release frees the frozen view of the namespace after the checkpoint.
 func (v checkpointView) Release() {
 	v.owner.lock.Lock()
 	defer v.owner.lock.Unlock()
 	v.owner.State.ReleaseCheckpointView(v.CheckpointView)
 }
 
-// editGenerator produces the edits that create single-block files. It predicts IDs as the namespace
-// assigns them, so it need not wait for one edit before producing the next.
+// editGenerator produces the edits that create single-block files. It predicts the inode and block
+// IDs that the namespace will assign, so it need not wait for each edit's result.
 type editGenerator struct {
 	apply     func(record []byte) // applies an edit record, possibly asynchronously
 	fileCount int

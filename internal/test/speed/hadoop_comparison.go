@@ -19,7 +19,7 @@ import (
 )
 
 // hadoopComparisons are the workloads run alternately on Hadoop and Redoubt. The client is always
-// fs bench, with one goroutine per call in flight.
+// the "fs bench" command, with one goroutine per call in flight.
 var hadoopComparisons = []struct {
 	what string
 	load workload

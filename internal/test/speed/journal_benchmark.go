@@ -20,7 +20,7 @@ import (
 // replayedFiles is the number of files that the replayed edit log adds to those in the fsimage.
 const replayedFiles = 1_000_000
 
-// copyImageToNewNameDir gives a benchmark step its own name directory, with only the fsimage.
+// copyImageToNewNameDir creates a name directory that holds only the generated fsimage.
 func (s *scaleBenchmark) copyImageToNewNameDir(name string) error {
 	return os.CopyFS(filepath.Join(s.dir, name), os.DirFS(s.nameDir()))
 }
@@ -73,7 +73,7 @@ func (s *scaleBenchmark) newEditGeneratorAfterImage() *editGenerator {
 	return mk
 }
 
-// appendToJournal logs the edits that create replayedFiles more files, without waiting for each
+// appendToJournal writes edits to j that create replayedFiles more files, without waiting for each
 // sync. It returns the number of edits.
 func (g *editGenerator) appendToJournal(j *journal.Journal) (records int, err error) {
 	g.apply = func(record []byte) {
@@ -110,8 +110,8 @@ func (w *backgroundWriters) proposeAndTimeEdit(ctx context.Context, o op.Op) (an
 	return result, err
 }
 
-// maxLatencyDuring runs the writers until work returns, and returns the slowest edit's latency in
-// milliseconds.
+// maxLatencyDuring creates files in the background while the given function runs, and returns the
+// slowest edit's latency in milliseconds.
 func (w *backgroundWriters) maxLatencyDuring(ctx context.Context, work func() error) (float64, error) {
 	w.maxLatency.Store(0)
 	errs := make(chan error, 64)

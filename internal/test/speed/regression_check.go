@@ -22,9 +22,9 @@ const (
 	roundsPerAttempt = 7   // many short benchmark rounds, so that the median ignores noise
 )
 
-// workload is one invocation of fs bench.
+// workload describes one invocation of the "fs bench" command.
 type workload struct {
-	ops  string // comma-separated operation names, as fs bench reports them
+	ops  string // comma-separated operation names, as in "fs bench" output
 	args []string
 }
 
@@ -74,7 +74,7 @@ func (p *miniclusterProcess) stop() error {
 	return nil
 }
 
-// benchResult is the output of fs bench for one operation.
+// benchResult is the output of the "fs bench" command for one operation.
 type benchResult struct {
 	Op                  string
 	PerSecond           float64
@@ -86,7 +86,7 @@ type benchResults []benchResult
 
 func median(list []float64) float64 { return slices.Sorted(slices.Values(list))[len(list)/2] }
 
-// medians returns the median results for op and the number of samples.
+// medians returns the median rate, p99 latency and CPU time of op, and the number of samples.
 func (r benchResults) medians(op string) (result benchResult, samples int) {
 	var rate, last, used []float64
 	for _, x := range r {
@@ -133,7 +133,8 @@ type cpuComparison struct{ before, now float64 }
 // speedRatio returns the new speed relative to the old.
 func (c cpuComparison) speedRatio() float64 { return c.before / c.now }
 
-// compareVersions starts both versions and benchmarks the given operations on them alternately.
+// compareVersions starts a cluster from each of two Redoubt binaries, and benchmarks the given
+// operations on them alternately.
 func compareVersions(ctx context.Context, oldAndNewBinaries [2]string, ops []string) (map[string]cpuComparison, error) {
 	var both [2]*miniclusterProcess
 	var all [2]benchResults

@@ -121,7 +121,7 @@ type stopwatch struct {
 
 func startStopwatch() stopwatch { return stopwatch{time.Now(), cputime.Self()} }
 
-// recordRate records the rate of n items since w started, and prints the elapsed and CPU time.
+// recordRate records n divided by the seconds since w started, and prints the elapsed and CPU time.
 func (s *scaleBenchmark) recordRate(metric string, n int, w stopwatch) {
 	took, used := time.Since(w.at), cputime.Self()-w.cpu
 	fmt.Printf("%12s %.2f s, of processors %.2f s\n", "", took.Seconds(), used.Seconds())
@@ -168,8 +168,7 @@ func (s *scaleBenchmark) measureMemoryAndImageSave(context.Context) error {
 	return nil
 }
 
-// newCommandRerunningSelf returns a command that reruns this binary with args, to isolate part of
-// the work in its own process.
+// selfExecCommand returns a command that runs this binary in a child process with args.
 func newCommandRerunningSelf(args ...string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	cmd := exec.Command(self, args...)

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sameLayerImports lists the allowed imports between packages of one layer.
+// sameLayerImports lists the allowed imports between packages in the same architectural layer.
 var sameLayerImports = map[string][]string{
 	"namespace/inode":      {"namespace/op"},
 	"blockmanager":         {"planner", "raidgroup"}, // both are parts of the block manager

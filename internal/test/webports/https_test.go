@@ -51,7 +51,7 @@ func runCommand(t *testing.T, e *cli.Env, wantExitCode int, cmd commandFunc, arg
 	return out.String()
 }
 
-// startGateway runs fs httpfs until the test ends and returns its base URL.
+// startGateway runs the "fs httpfs" command until the test ends and returns its base URL.
 func startGateway(t *testing.T, e *cli.Env, args ...string) string {
 	return strings.TrimSuffix(startServer(t, e, httpfs.Run, args...), webhdfs.Prefix)
 }

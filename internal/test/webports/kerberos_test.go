@@ -61,8 +61,8 @@ func (s secureCluster) clientEnvWithKeytab(user string) *cli.Env {
 	return newClientEnv(s.t, s.Cluster, map[string]string{"KRB5KEYTAB": keytab, "KRB5PRINCIPAL": user})
 }
 
-// clientEnvWithDelegationToken returns the command environment of a task, which has a delegation
-// token but no ticket.
+// clientEnvWithDelegationToken returns a command environment that has a delegation token but no
+// Kerberos ticket, like that of a MapReduce task.
 func (s secureCluster) clientEnvWithDelegationToken(t dfs.Token, service string) *cli.Env {
 	t.Service = service
 	file := filepath.Join(s.t.TempDir(), "tokens")

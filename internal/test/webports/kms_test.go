@@ -19,7 +19,7 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// TestKMSCommandWithKerberos runs fs kms with Kerberos and HTTPS.
+// TestKMSCommandWithKerberos runs the "fs kms" command with Kerberos and HTTPS.
 func TestKMSCommandWithKerberos(t *testing.T) {
 	s := startSecureCluster(t, minicluster.Config{})
 	e, dir := s.clientEnvWithKeytab("alice"), t.TempDir()

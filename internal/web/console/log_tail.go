@@ -15,7 +15,7 @@ type LogTail struct {
 	truncated bool // whether the first buffered line is incomplete
 }
 
-// tailBytes is the number of bytes that a LogTail keeps when its buffer reaches twice this size.
+// tailBytes is the size to which a LogTail trims its buffer once that has grown twice as large.
 const tailBytes = 128 << 10
 
 // Write appends p to the buffer. It never fails.

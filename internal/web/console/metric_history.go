@@ -21,7 +21,7 @@ type Chart struct {
 	Lines []Line
 }
 
-// Line is one line of a chart: the sum of a metric's series.
+// Line is one line of a chart. It plots the sum of a Prometheus metric's matching time series.
 type Line struct {
 	Label  string   // name shown in the chart's legend
 	Metric string   // name in /metrics; add _sum or _count for a histogram
@@ -170,7 +170,8 @@ func (h *MetricHistory) View(r *http.Request) (any, error) {
 	return reply, nil
 }
 
-// chartValueBetweenSamplesLocked returns a chart line's value between two samples.
+// chartPointLocked returns the value to plot at toSample. Rates and ratios are computed over the
+// interval since fromSample.
 func (h *MetricHistory) chartValueBetweenSamplesLocked(l *Line, series *[2][]float64, fromSample, toSample int) chartValue {
 	switch grown := series[0][toSample] - series[0][fromSample]; {
 	case l.Per != "":

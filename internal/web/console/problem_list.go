@@ -40,7 +40,8 @@ func (p *Problems) Add(l Level, page, remedy, format string, args ...any) {
 	*p = append(*p, Problem{l, text, remedy, page})
 }
 
-// AddIfCountNonZero appends a problem that affects n items, using the singular or plural text.
+// AddIfCountNonZero appends a problem with the text "1 <singular>" or "<n> <plural>", unless n is
+// 0.
 func (p *Problems) AddIfCountNonZero(n int64, l Level, page, remedy, singular, plural string) {
 	switch {
 	case n == 1:

@@ -28,7 +28,7 @@ type Source interface {
 	// FsckBlock returns a block's health and the path of its file, which is "" if only a parity
 	// group references it. It fails with dfs.NotFound for an unknown block.
 	FsckBlock(c *dfs.Caller, id dfs.BlockID) (dfs.BlockHealth, string, error)
-	// LostBlocks returns up to limit unrecoverable blocks with IDs above after, in ID order.
+	// LostBlocks returns up to limit unrecoverable blocks in ID order, starting after the given ID.
 	LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, limit int) ([]dfs.LostBlock, error)
 	// ClusterHealth returns cluster-wide statistics.
 	ClusterHealth() dfs.ClusterHealth
@@ -41,7 +41,7 @@ type Source interface {
 // Config configures the fsck handler.
 type Config struct {
 	Source Source
-	// BeginRead fails on a standby NameNode. On the active one it returns confirm, which fails if a
+	// BeginRead returns an error unless this NameNode is active. The returned function fails if a
 	// failover has happened since. BeginRead is nil without HA.
 	BeginRead func(ctx context.Context) (confirm func() error, err error)
 	Log       *slog.Logger
@@ -90,7 +90,8 @@ type options struct {
 	snapshots                                                      bool
 }
 
-// IsMutatingRequest reports whether r is an fsck with delete or move, a GET that changes state.
+// IsMutatingRequest reports whether r requests "fsck -delete" or "fsck -move", which modify files
+// even though they use GET.
 func IsMutatingRequest(r *http.Request) bool {
 	q := r.URL.Query()
 	return r.URL.Path == "/fsck" && (q.Has("delete") || q.Has("move"))

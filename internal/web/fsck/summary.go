@@ -60,7 +60,7 @@ func (c *checker) printSummary() {
 	c.printCountWithPercent("Under-erasure-coded block groups:", t.underReplicated)
 	c.printCountWithPercent("Unsatisfactory placement block groups:", t.misReplicated)
 	c.printf(" Average block group size:\t%s\n Missing block groups:\t\t%d\n Corrupt block groups:\t\t%d\n", t.averageReplication(), t.missing, t.corrupt)
-	// Pass 0 pending reconstructions, as the section on replicated blocks counts them all.
+	// Pass 0 queued blocks, because the summary of replicated blocks already includes them.
 	c.printReplicaTotals("Missing internal blocks:", 0)
 	c.printParityGroups()
 	if c.opts.policies {
@@ -218,8 +218,8 @@ func (c *checker) listLostBlocks() error {
 	return nil
 }
 
-// replicaStatusNames maps replica states to the words that end the lines of -blockId. The client
-// derives its exit code from the last line.
+// replicaStatusNames maps replica states to the status words in "fsck -blockId" output. Hadoop's
+// client derives its exit code from the word on the last line.
 var replicaStatusNames = map[dfs.ReplicaCondition]string{
 	dfs.ReplicaLive: "HEALTHY", dfs.ReplicaStaleContent: "HEALTHY", dfs.ReplicaStaleNode: "STALE", dfs.ReplicaExcess: "EXCESS",
 	dfs.ReplicaDecommissioning: "DECOMMISSIONING", dfs.ReplicaDecommissioned: "DECOMMISSIONED",

@@ -52,7 +52,7 @@ func (c *checker) checkTree(ctx context.Context) error {
 	return nil
 }
 
-// checkFileOrDir counts and reports one file or directory.
+// checkFileOrDir adds a file or directory to the fsck totals and prints its part of the report.
 func (c *checker) checkFileOrDir(f *dfs.FileHealth) {
 	t := &c.total
 	if f.Type != dfs.TypeFile {

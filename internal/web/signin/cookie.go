@@ -17,8 +17,8 @@ const (
 	// cookieName is the name of Hadoop's authentication cookie. Its value has the form
 	// u=USER&p=PRINCIPAL&t=kerberos&e=MILLISECONDS&s=SIGNATURE.
 	cookieName = "hadoop.auth"
-	// tokenCookieName holds a delegation token entered in the sign-in form. Every request verifies
-	// it again, so canceling the token ends the session.
+	// tokenCookieName names the cookie that holds a delegation token entered in the sign-in form.
+	// The token is verified on every request, so canceling it ends the session.
 	tokenCookieName = "redoubt.token"
 )
 

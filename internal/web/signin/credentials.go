@@ -21,8 +21,8 @@ type Credentials struct {
 }
 
 // Send sends req with the credentials. It follows no redirects, so the caller controls which
-// servers receive credentials. A Kerberos ticket is sent only after a server has asked for one, so
-// insecure clusters work too. The first request must have no body.
+// servers receive them. A Kerberos ticket is sent only after a server has asked for one. The first
+// request may therefore be repeated, and must have no body.
 func (c *Credentials) Send(transport http.RoundTripper, req *http.Request) (*http.Response, error) {
 	if c == nil {
 		return transport.RoundTrip(req)
@@ -56,8 +56,8 @@ func HintIfKerberosRequired(reply *http.Response) string {
 	return ": the server requires Kerberos. Set hadoop.security.authentication to kerberos, and run kinit"
 }
 
-// cloneRequestWithDelegationToken returns a copy of req with a delegation token in place of
-// user.name. Hadoop's servers reject requests with both.
+// withDelegationToken returns a copy of req with a delegation token in place of the user.name
+// parameter. Hadoop's servers reject requests with both.
 func cloneRequestWithDelegationToken(req *http.Request, t *dfs.Token) *http.Request {
 	req = req.Clone(req.Context())
 	query, _ := url.ParseQuery(req.URL.RawQuery) // this program built the query, so it always parses

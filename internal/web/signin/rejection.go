@@ -13,7 +13,7 @@ import (
 
 // rejection describes the response to a request that is denied.
 type rejection struct {
-	cause  string // label in the metric of refused requests; "" if the credentials are valid
+	cause  string // label for redoubt_http_refused_total; "" if the credentials are valid
 	reason error  // cause of the rejection; logged, but not sent to the client
 
 	status    int

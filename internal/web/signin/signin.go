@@ -29,7 +29,8 @@ const DefaultValidity = 10 * time.Hour
 type Options struct {
 	// Accept verifies an Authorization header; see kerberos.Acceptor.AcceptNegotiate.
 	Accept func(authorization string) (principal, reply string, err error)
-	// AcceptErr, if not nil, explains in the log why no Kerberos ticket can be accepted.
+	// AcceptErr, if not nil, is why Kerberos authentication is unavailable. It is logged at
+	// startup.
 	AcceptErr error
 	// ShortName maps a principal to a user name; see kerberos.Rules.ShortName.
 	ShortName func(principal string) (string, error)
@@ -40,7 +41,7 @@ type Options struct {
 
 	// PublicPaths are served without authentication, unless they are admin-only.
 	PublicPaths []string
-	// RestrictMetrics limits metrics, beans, settings and stacks to administrators.
+	// RestrictMetrics limits monitoring pages, such as /metrics, /jmx and /conf, to administrators.
 	RestrictMetrics bool
 	// IsAdmin reports whether a user is an administrator. If nil, only Config.Owner is an admin.
 	IsAdmin func(user string, groups func(string) ([]string, error)) (bool, error)
@@ -111,8 +112,8 @@ func (f *Filter) Wrap(next http.Handler) http.Handler {
 	})
 }
 
-// Authenticate returns the user who sent the request, ignoring doas. If ok is false, it has already
-// written an error response.
+// Authenticate returns the user who sent the request, without applying impersonation (the doas
+// parameter). If ok is false, it has already written an error response.
 func (f *Filter) Authenticate(w http.ResponseWriter, r *http.Request) (c dfs.Caller, ok bool) {
 	var rej *rejection
 	if text := queryParam(r, "delegation"); text != "" {
@@ -171,8 +172,8 @@ func (f *Filter) kerberosCaller(principal string) (dfs.Caller, *rejection) {
 	return dfs.Caller{User: name, Auth: &dfs.AuthInfo{Method: dfs.AuthKerberos, Principal: principal}}, nil
 }
 
-// authenticateCookie tries the delegation token cookie, then the Kerberos cookie. An invalid cookie
-// results in a new challenge.
+// authenticateCookie tries the delegation token cookie, then the Kerberos cookie. If neither is
+// valid, the rejection asks the client to authenticate again.
 func (f *Filter) authenticateCookie(r *http.Request) (dfs.Caller, *rejection) {
 	rej := &rejection{status: http.StatusUnauthorized, message: "Authentication required"}
 	if cookie, err := r.Cookie(tokenCookieName); err == nil && cookie.Value != "" && f.cfg.Verify != nil {
@@ -225,8 +226,8 @@ func (f *Filter) unverifiedTokenOwner(t *dfs.Token) (dfs.Caller, error) {
 	return dfs.Caller{User: name, Auth: &dfs.AuthInfo{Method: dfs.AuthToken, Principal: id.Owner, Token: t}}, err
 }
 
-// impersonateDoAsUser switches the caller to the doas user if allowed. A delegation token never
-// allows it.
+// impersonateDoAsUser switches c to the user in the request's doas parameter, if permitted. A
+// caller with a delegation token may never impersonate.
 func (f *Filter) impersonateDoAsUser(r *http.Request, c *dfs.Caller) *rejection {
 	as := queryParam(r, "doas")
 	if as == "" || as == c.User {

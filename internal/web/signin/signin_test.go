@@ -21,8 +21,8 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// testConfig returns a Config that accepts "Negotiate PRINCIPAL" as a ticket, and any token with
-// the password "right" for the user in its identifier.
+// testConfig returns a Config with fake authentication. It accepts "Negotiate PRINCIPAL" as a
+// Kerberos ticket, and any delegation token whose password is "right".
 func testConfig() Config {
 	return Config{Owner: "hdfs", Options: Options{Secret: []byte("the secret of this cluster\n"), PublicPaths: []string{"/metrics"},
 		Accept: func(header string) (string, string, error) {

@@ -32,7 +32,7 @@ type xattrJSON struct {
 	Value *string `json:"value"` // attribute value; null in JSON if empty
 }
 
-// xattrEncoders encode attribute values as the shell does, by encoding name.
+// xattrEncoders maps each encoding name to a function that formats xattr values like -getfattr.
 var xattrEncoders = map[string]func([]byte) string{
 	"TEXT":   func(v []byte) string { return `"` + string(v) + `"` },
 	"HEX":    func(v []byte) string { return "0x" + hex.EncodeToString(v) },
@@ -84,7 +84,7 @@ func (re *request) handleListXAttrs() error {
 	return re.replyJSON("XAttrNames", string(text))
 }
 
-// decodeXAttrValue decodes text, quoted text, hexadecimal or base64, as the shell does.
+// decodeXAttrValue decodes text, quoted text, hexadecimal or base64, like "hdfs dfs -setfattr".
 func decodeXAttrValue(s string) ([]byte, error) {
 	switch {
 	case len(s) >= 2 && strings.HasPrefix(s, `"`) && strings.HasSuffix(s, `"`):

@@ -106,8 +106,8 @@ func (c *Client) buildURL(addr, path, op string, params url.Values) string {
 	return u.String()
 }
 
-// followRedirect sends the request to the DataNode that a NameNode's redirect names. If that node
-// is unreachable, it asks for another, which is safe because the body is still unread.
+// followRedirect sends the request to the DataNode in a NameNode's redirect. If that DataNode is
+// unreachable, it asks the NameNode for another. The retry is safe because body is still unread.
 func (c *Client) followRedirect(ctx context.Context, method string, reply *http.Response, body io.Reader) (*http.Response, error) {
 	var excluded []string
 	for {

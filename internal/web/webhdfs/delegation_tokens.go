@@ -25,8 +25,8 @@ type LocalTokenService interface {
 }
 
 const (
-	// A user's requests share one delegation token for tokenReuseWindow, because issuing a token
-	// costs an edit log record and a day of storage.
+	// tokenReuseWindow is how long a user's requests share one delegation token. Each new token
+	// costs an edit log record and stays in the NameNode for a day.
 	tokenReuseWindow = time.Minute
 	maxCachedTokens  = 4096
 )
@@ -43,7 +43,8 @@ type TokenCache struct {
 
 type tokenOwner struct{ user, principal string }
 
-// getOrIssueToken returns the caller's delegation token, or else a cached or newly issued one.
+// getOrIssueToken returns the delegation token that c authenticated with, or else a cached or newly
+// issued one.
 func (t *TokenCache) getOrIssueToken(ctx context.Context, c *dfs.Caller) (*dfs.Token, error) {
 	if c.Auth.Token != nil {
 		return c.Auth.Token, nil

@@ -20,7 +20,7 @@ type ErasureCodingOps interface {
 	SetECPolicyState(ctx context.Context, c *dfs.Caller, name string, state dfs.ECState) error
 }
 
-// ecSchema holds the fields common to all JSON forms of a policy.
+// ecSchema holds the fields common to all JSON forms of an erasure coding policy.
 type ecSchema struct {
 	Codec   string    `json:"codecName"`
 	Options *struct{} `json:"extraOptions,omitempty"`
@@ -28,7 +28,7 @@ type ecSchema struct {
 	Parity  int       `json:"numParityUnits"`
 }
 
-// ecPolicyJSON is a policy as embedded in a file status. Its fields are in HDFS's order.
+// ecPolicyJSON is the erasure coding policy in a file status. Its fields are in HDFS's order.
 type ecPolicyJSON struct {
 	Name     string `json:"name"`
 	CellSize int    `json:"cellSize"`

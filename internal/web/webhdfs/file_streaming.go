@@ -20,8 +20,8 @@ const (
 	// maxStreamSlots limits the concurrent streaming reads from DataNodes, each of which holds 1
 	// MiB of buffers. Further clients are served by positional reads, which need little memory.
 	maxStreamSlots = 64
-	// stripedStreamSlots is how many ordinary reads an erasure-coded read counts as toward
-	// maxStreamSlots, since it needs more buffers.
+	// stripedStreamSlots is the share of maxStreamSlots that one erasure-coded read takes. It needs
+	// more buffers than a replicated read, which takes 1.
 	stripedStreamSlots = 8
 	// stallTimeout is how long a client may take to accept a chunk before the server closes its
 	// streaming read from the DataNode, to free the memory for other clients.
@@ -44,7 +44,7 @@ func (c *limitedCounter) tryAcquire(n, limit int32) bool {
 
 var streamSlotsInUse, largeBuffersInUse limitedCounter
 
-// buffer is a pooled buffer for one chunk.
+// buffer is a pooled buffer for copying file data to or from an HTTP client.
 type buffer struct{ bytes []byte }
 
 var (
@@ -94,7 +94,7 @@ type readResult struct {
 	err error
 }
 
-// readAheadReader reads a file from off to end, one chunk ahead of the client.
+// readAheadReader reads a byte range of an HDFS file, staying one buffer ahead of the HTTP client.
 type readAheadReader struct {
 	f               *client.File
 	off, end        int64
@@ -128,8 +128,8 @@ func (r *readAheadReader) copyTo(out io.Writer, stop func()) error {
 	return err
 }
 
-// readLoop reads one chunk of the file for each value received from credits, and sends it to
-// results. If the HTTP client stalls, readLoop closes the stream from the DataNode.
+// readLoop reads the file into the results channel, one chunk for each value on the credits
+// channel. If the HTTP client stalls, it closes the stream from the DataNode.
 func (r *readAheadReader) readLoop(credits <-chan struct{}, results chan<- readResult) {
 	defer close(results)
 	defer r.releaseDataNodeStream()
@@ -155,7 +155,8 @@ func (r *readAheadReader) readLoop(credits <-chan struct{}, results chan<- readR
 	}
 }
 
-// readChunk reads the next chunk by streaming, or by a positional read if no stream slot is free.
+// readChunk reads the next chunk of the file. It streams from the DataNode if the range is long and
+// maxStreamSlots allows, and otherwise uses a positional read.
 func (r *readAheadReader) readChunk() readResult {
 	left := r.end - r.off
 	if !r.hasStream && left > largeChunkSize && streamSlotsInUse.tryAcquire(r.streamSemaphoreWeight(), maxStreamSlots) {
@@ -174,7 +175,7 @@ func (r *readAheadReader) readChunk() readResult {
 	return p
 }
 
-// streamSemaphoreWeight returns how much a streaming read of the file counts toward maxStreamSlots.
+// streamSlotsNeeded returns how much a streaming read of the file counts toward maxStreamSlots.
 func (r *readAheadReader) streamSemaphoreWeight() int32 {
 	if r.f.ECPolicy() != nil {
 		return stripedStreamSlots
@@ -182,7 +183,8 @@ func (r *readAheadReader) streamSemaphoreWeight() int32 {
 	return 1
 }
 
-// releaseDataNodeStream frees the stream's slots, connection and buffers until the next read.
+// releaseDataNodeStream ends a streaming read, freeing its DataNode connection, its buffers and its
+// share of maxStreamSlots.
 func (r *readAheadReader) releaseDataNodeStream() {
 	r.bytesSinceStall = 0
 	if r.hasStream {

@@ -224,7 +224,8 @@ func (re *request) handleGetTrashRoots() error {
 	return re.replyJSON("Paths", list)
 }
 
-// listTrashOwners returns the caller's name, or all names in dir if the allusers parameter is set.
+// listTrashOwners returns the users whose trash GETTRASHROOTS reports: the caller or, with the
+// allusers parameter, every entry of dir.
 func (re *request) listTrashOwners(dir string) (users []string, err error) {
 	if !re.args.getBool("allusers") {
 		return []string{re.caller.User}, nil

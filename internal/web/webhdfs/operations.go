@@ -121,7 +121,8 @@ type Namesystem interface {
 	ErasureCodingOps
 }
 
-// ClusterInfoOps returns the server defaults, statistics, codecs and encryption zones.
+// ClusterInfoOps is the part of Namesystem that reports defaults, statistics, codecs and encryption
+// zones.
 type ClusterInfoOps interface {
 	Defaults(ctx context.Context) (dfs.ServerDefaults, error)
 	Stats(ctx context.Context) (dfs.FsStats, error)

@@ -16,8 +16,8 @@ import (
 	"redoubt/internal/wire/hdfsconv"
 )
 
-// redirectToDataNode redirects a data operation to a DataNode that holds the data or, for a new
-// file, to the client's local one.
+// redirectToDataNode redirects a read or write to a DataNode that holds the file's data. For a new
+// file, it prefers a DataNode on the client's host.
 func (re *request) redirectToDataNode() error {
 	node, st, err := re.chooseDataNode()
 	if err != nil {
@@ -49,8 +49,8 @@ func (re *request) redirectToDataNode() error {
 	return re.writeRedirect(to.String())
 }
 
-// prepareRedirectPath returns the file path for a redirect. A client that decrypts files itself
-// gets a /.reserved/raw path and the EDEK in a header, so no server sees the plaintext.
+// prepareRedirectPath returns the file path for a redirect to a DataNode. If the client can decrypt
+// the file itself, it returns the /.reserved/raw path and puts the EDEK in a response header.
 func (re *request) prepareRedirectPath(st *dfs.FileStatus) (string, error) {
 	if re.op.name != "OPEN" || st.Encryption == nil || !strings.EqualFold(re.r.Header.Get("X-Hadoop-Accept-EZ"), "true") {
 		return re.path, nil

@@ -64,7 +64,8 @@ func (re *request) setCommonHeaders(h http.Header, contentType string) {
 	h.Set("Content-Security-Policy", "default-src 'none'; sandbox")
 }
 
-// replyJSON confirms that this NameNode is still active and responds with {"name": v}.
+// replyJSON responds with a JSON object that maps name to v, unless this NameNode is no longer
+// active.
 func (re *request) replyJSON(name string, v any) error {
 	if err := re.confirmActive(); err != nil {
 		return err

@@ -21,7 +21,8 @@ func (re *request) handleGetSnapshottableDirectoryList() error {
 	list := make([]snapshottableDir, len(found))
 	for i := range found {
 		d := &found[i]
-		d.Status.Flags &^= dfs.FlagSnapshotEnabled // every directory in this listing is snapshottable
+		// Omit the flag, which is implied in this listing.
+		d.Status.Flags &^= dfs.FlagSnapshotEnabled
 		list[i] = snapshottableDir{toFileStatusJSON(&d.Status), d.Parent, d.Snapshots, d.Quota}
 	}
 	return re.replyJSON("SnapshottableDirectoryList", list)

@@ -60,8 +60,8 @@ type Config struct {
 	// Authorize checks a proxy user's request; nil rejects all such requests. DataNodes and
 	// gateways leave the check to the NameNode.
 	Authorize func(c *dfs.Caller) error
-	// BeginRead fails on a standby NameNode. On the active one it returns confirm, which must
-	// succeed before any result is sent. BeginRead is nil without HA.
+	// BeginRead returns an error unless this NameNode is active. The returned function checks that
+	// again, and must be called before a result is sent. BeginRead is nil without HA.
 	BeginRead func(ctx context.Context) (confirm func() error, err error)
 
 	// Kerberos is set if a signin.Filter wraps the handler. Unauthenticated requests then fail.
@@ -96,8 +96,8 @@ func New(cfg Config) *Handler {
 	return &Handler{cfg}
 }
 
-// Wrap returns a handler that serves paths under Prefix and passes all others to next. It must wrap
-// any ServeMux, which would redirect paths with double slashes or dots.
+// Wrap returns a handler that serves paths under Prefix and passes all others to next. Place it in
+// front of any ServeMux, because a ServeMux redirects paths with double slashes or dots.
 func (h *Handler) Wrap(next http.Handler) http.Handler {
 	if h.Disabled {
 		return next

@@ -19,8 +19,8 @@ func (l AccessList) Contains(user string, groups Groups) (bool, error) {
 	return l.acl.containsUser(user, groups)
 }
 
-// ProxyUsers holds the impersonation rules of a server that has its own prefix for these settings.
-// The zero value allows none.
+// ProxyUsers holds impersonation rules for a server, such as the KMS, whose settings are not under
+// hadoop.proxyuser. The zero value allows no impersonation.
 type ProxyUsers struct{ byUser map[string]*proxyRule }
 
 // ReadProxyUsers reads the settings PREFIX.USER.users, .groups and .hosts. prefix ends in a dot.

@@ -62,7 +62,7 @@ func IsProxyUserSetting(key string) bool {
 	return ok && cut && user != "" && (what == "users" || what == "groups" || what == "hosts")
 }
 
-// cutLastDot splits s at its last dot, since user names may contain dots.
+// cutLastDot splits s around its last dot and reports whether there is one.
 func cutLastDot(s string) (before, after string, ok bool) {
 	i := strings.LastIndexByte(s, '.')
 	if i < 0 {

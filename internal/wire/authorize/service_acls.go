@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/wire/kerberos"
 )
 
-// policyKeys maps each protocol to the key of its ACL. Redoubt's own protocols use the ACLs of
-// their Hadoop counterparts.
+// policyKeys maps each RPC protocol to its ACL setting in hadoop-policy.xml. Redoubt's own
+// protocols use the ACLs of their Hadoop counterparts.
 var policyKeys = map[string]string{
 	hdfspb.ClientProtocol:                     "security.client.protocol.acl",
 	hdfspb.ClientDatanodeProtocol:             "security.client.datanode.protocol.acl",
@@ -144,10 +144,9 @@ func IsDataNodeProtocol(protocol string) bool {
 	return false
 }
 
-// ReservedConnectionPredicate returns a function that reports whether a connection may use one of
-// the RPC server's connection slots that are reserved for DataNodes and administrators. A
-// ClientProtocol connection never may. Any other may, unless it is authenticated as an ordinary
-// user and does not use a DataNode protocol.
+// ReservedConnectionPredicate returns a function that reports whether a peer may use the RPC
+// connections reserved for DataNodes and administrators. ClientProtocol never qualifies, and
+// DataNode protocols always do. Other protocols require the superuser or simple authentication.
 func ReservedConnectionPredicate(clientProtocol, superuser string) func(*hadooprpc.Peer, string) bool {
 	return func(p *hadooprpc.Peer, protocol string) bool {
 		return protocol != "" && protocol != clientProtocol && (p.Proof == nil || p.User == superuser || IsDataNodeProtocol(protocol))

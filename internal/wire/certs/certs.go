@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// DefaultReloadInterval is how often the files are reloaded by default, as in Hadoop.
+// DefaultReloadInterval is how often certificate files are reloaded by default, as in Hadoop.
 const DefaultReloadInterval = 10 * time.Second
 
 // File names a file with keys or certificates. Its format is detected from the contents.
@@ -29,8 +29,8 @@ type File struct {
 type Config struct {
 	// Identity holds the certificate chain, as PEM or as a Java store that also contains the key.
 	Identity File
-	// Key is the PEM file of the private key, if Identity does not contain it. Its Password is also
-	// used for a key with its own password in a JKS store.
+	// Key is the PEM file of the private key, if Identity does not contain it. If Identity is a JKS
+	// store whose key has a separate password, Key.Password holds that password.
 	Key File
 	// Trust holds the CAs accepted for the peer. Without it a client uses the system's roots.
 	Trust File
@@ -58,14 +58,14 @@ type Source struct {
 	failures  int64  // number of failed reloads
 }
 
-// loadedFiles is an immutable copy of the files and the TLS configuration built from them.
+// loadedFiles is an immutable copy of the certificate and key files, with their TLS configuration.
 type loadedFiles struct {
 	raw [3][]byte // contents of the Identity, Key and Trust files
 	tls *tls.Config
 }
 
-// Open loads the files, and fails if the certificate is not currently valid. Later reloads are
-// logged to log, which may be nil.
+// Open loads the certificate and key files in cfg. It fails if the certificate has expired or is
+// not yet valid. Later reloads are reported to log, which may be nil.
 func Open(cfg Config, log *slog.Logger) (*Source, error) {
 	if cfg.RequireClientCert && cfg.Trust.Path == "" {
 		return nil, fmt.Errorf("clients must present a certificate, but no CA is trusted: set %s", cfg.Trust.Setting)
@@ -144,7 +144,7 @@ func (s *Source) currentTLSConfig() *tls.Config {
 	return s.loaded.tls
 }
 
-// loadFiles reads and parses the files. It returns old if they have not changed.
+// loadFiles parses the certificate and key files. If they are unchanged, it returns its argument.
 func (c *Config) loadFiles(old *loadedFiles) (*loadedFiles, error) {
 	now := &loadedFiles{tls: &tls.Config{MinVersion: cmp.Or(c.MinVersion, tls.VersionTLS12), MaxVersion: c.MaxVersion, CipherSuites: c.Suites,
 		NextProtos: []string{"http/1.1"}}}

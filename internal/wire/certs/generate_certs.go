@@ -26,8 +26,8 @@ const (
 const StorePassword = "changeit"
 
 // GenerateTestFiles creates a CA and one certificate for both servers and clients, and returns the
-// file contents by name. The certificate covers hosts, and is valid from an hour ago until lifetime
-// from now. The CA's key is discarded, so it cannot sign anything else.
+// file contents by name. The certificate names the given hosts, is backdated by an hour, and
+// expires after the given lifetime. The CA's key is discarded, so it cannot sign anything else.
 func GenerateTestFiles(hosts []string, lifetime time.Duration) (map[string][]byte, error) {
 	now := time.Now()
 	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "Redoubt test authority " + rand.Text()[:8]}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(lifetime),

@@ -108,8 +108,8 @@ func jksKeyPairToPEM(data []byte, password, keyPassword string) (text []byte, er
 	return text, nil
 }
 
-// parseCertPool returns the certificates in a file. As in Java, the certificate of a store's
-// private key is trusted too.
+// parseCertPool returns the certificates in a PEM, JKS or PKCS12 trust store. As in Java, it
+// includes the certificates of private key entries.
 func parseCertPool(data []byte, password string) (_ *x509.CertPool, err error) {
 	switch {
 	case isJKS(data):

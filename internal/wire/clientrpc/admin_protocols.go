@@ -40,7 +40,8 @@ func (s *server) adminProtocols() map[string]hdfsrpc.Methods {
 	}
 }
 
-// versionRequest returns the namespace information. Benchmarks and balancers call it first.
+// versionRequest returns HDFS's NamespaceInfo, which identifies the cluster and its software
+// version.
 func (s *server) versionRequest(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	if err := s.checkSuperuser(c, "versionRequest"); err != nil {
 		return nil, err

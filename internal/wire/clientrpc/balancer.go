@@ -44,7 +44,8 @@ func (s *server) getBlockKeys(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Mar
 	if err := s.checkSuperuser(c, "getBlockKeys"); err != nil {
 		return nil, err
 	}
-	if p := c.Caller.Auth; p != nil && p.Method == dfs.AuthToken { // reject token callers, as the block keys would outlive their token
+	// Block keys would stay usable after a delegation token expires.
+	if p := c.Caller.Auth; p != nil && p.Method == dfs.AuthToken {
 		return nil, dfs.Errorf(dfs.Permission, "getBlockKeys needs a Kerberos ticket, and not a delegation token")
 	}
 	s.movers.markCallerAsMover(c)

@@ -61,10 +61,10 @@ func (s *server) getBatchedListing(c *hadooprpc.Call, r *hdfspb.GetBatchedListin
 	return e.toResponseMarshaler(c), nil
 }
 
-// listPathsUpToBatchLimit lists paths until it has maxBatchedNames entries. next is the cursor for
-// the next call, or nil at the end.
+// listPathsUpToBatchLimit lists the requested directories until it has maxBatchedNames entries.
+// next is the cursor for the next call, or nil at the end.
 //
-// The last page is not truncated, so there can be almost twice as many entries.
+// The limit is checked only between directories, so the result can be almost twice as large.
 func (s *server) listPathsUpToBatchLimit(c *hadooprpc.Call, r *hdfspb.GetBatchedListingRequest, pathIndex int, startAfter string) (entries []batchEntry, next *hdfspb.BatchedListingKey) {
 	count := 0
 	for i := pathIndex; i < len(r.Paths); i++ {

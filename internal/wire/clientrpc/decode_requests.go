@@ -8,8 +8,8 @@ import (
 	"redoubt/dfs"
 )
 
-// The most frequent requests are decoded by hand, because generated code allocates for every field
-// of a proto2 message. FuzzDecode compares the two.
+// The most frequent requests have hand-written decoders, because generated code allocates for every
+// field of a proto2 message. FuzzDecode checks them against the generated code.
 
 var (
 	errMalformed     = errors.New("malformed message")
@@ -230,7 +230,7 @@ func repeatedFieldContains(b []byte, field protowire.Number, want uint32) bool {
 	return false
 }
 
-// clampReplication converts a replication factor to 16 bits without wrapping around.
+// clampReplication converts a replication factor to uint16, capping it at 32768.
 func clampReplication(v uint32) uint16 { return uint16(min(v, 1<<15)) }
 
 // completeRequest is the hand-decoded form of hdfspb.CompleteRequest.

@@ -12,7 +12,7 @@ import (
 
 // Delegation issues delegation tokens.
 type Delegation interface {
-	// Issue returns a token for the caller that renewer may renew, or nil if tokens are disabled.
+	// Issue returns a delegation token for c with the given renewer, or nil if tokens are disabled.
 	Issue(ctx context.Context, c *dfs.Caller, renewer string) (*dfs.Token, error)
 	// Renew extends a token and returns its new expiry time in Unix milliseconds.
 	Renew(ctx context.Context, c *dfs.Caller, t *dfs.Token) (int64, error)

@@ -33,7 +33,8 @@ type encodedNode struct {
 	size          int
 }
 
-// newEncoder returns an encoder that uses the capacity of scratch until it needs more.
+// newEncoder returns an encoder that writes into the given buffer, and allocates only if it is
+// full.
 func newEncoder(scratch []byte) encoder {
 	b := scratch[:cap(scratch)]
 	return encoder{buf: b, i: len(b)}
@@ -54,10 +55,10 @@ func (e *encoder) toResponseMarshaler(c *hadooprpc.Call) hadooprpc.Marshaler {
 	return e
 }
 
-// SizeVT implements hadooprpc.Marshaler.
+// SizeVT returns the length of the encoded message in bytes.
 func (e *encoder) SizeVT() int { return len(e.bytes()) }
 
-// MarshalToSizedBufferVT copies the message to b, which may overlap it.
+// MarshalToSizedBufferVT copies the encoded message to b, which may overlap the encoder's buffer.
 func (e *encoder) MarshalToSizedBufferVT(b []byte) (int, error) { return copy(b, e.bytes()), nil }
 
 // encodeBlockResponse encodes a BlockResponse. b is nil only if the call has failed.
@@ -70,7 +71,7 @@ func encodeBlockResponse(c *hadooprpc.Call, b *dfs.LocatedBlock) hadooprpc.Marsh
 	return e.toResponseMarshaler(c)
 }
 
-// grow ensures that n bytes are free in front of the message.
+// grow makes room for n more bytes before the encoded data, since the encoder writes back to front.
 func (e *encoder) grow(n int) {
 	if e.i >= n {
 		return
@@ -152,8 +153,8 @@ func putUint(b []byte, pos int, fieldNum byte, v uint64) int {
 	return putMultiByteVarint(b, pos, fieldNum<<3, v)
 }
 
-// putMultiByteVarint writes a tag and a varint of more than one byte. A value below 2^56 is spread
-// over eight 7-bit groups and written in one store, which also overwrites free space in front.
+// putMultiByteVarint writes a tag and a varint of several bytes that ends just before b[pos], and
+// returns the tag's index. For speed it stores eight bytes, so it may clobber bytes before the tag.
 func putMultiByteVarint(b []byte, pos int, tag byte, v uint64) int {
 	n := (bits.Len64(v) + 6) / 7
 	if n > 8 {
@@ -225,9 +226,9 @@ func (e *encoder) endNestedMessage(fieldNum uint64, mark int) {
 	e.writeTag(fieldNum, 2)
 }
 
-// statusFieldCache holds the encoded file status fields that most entries of a directory share. The
-// bytes are right-aligned in fixed-size arrays, because copying a whole array is faster than a
-// variable-length copy. Later fields overwrite the unused bytes.
+// statusFieldCache holds the encoded file status fields that most entries of a directory share.
+// Each encoding sits at the end of a fixed-size array, which is faster to copy than a slice. The
+// encoder writes back to front, so its next field overwrites the copied padding.
 type statusFieldCache struct {
 	valid       bool
 	policy      uint8
@@ -278,8 +279,8 @@ func putModeOwnerAndGroup(b []byte, pos int, st *dfs.FileStatus) int {
 	return putTagAndLength(b, pos, 4, mode-pos)
 }
 
-// writeFileStatus writes an HdfsFileStatus field, with block locations if blocks is not nil. c
-// caches the fields of the previous entry.
+// writeFileStatus writes an HdfsFileStatus field, with block locations if they are given. It uses c
+// to avoid re-encoding fields that equal those of the previous directory entry.
 func (e *encoder) writeFileStatus(fieldNum uint64, st *dfs.FileStatus, blocks *dfs.LocatedBlocks, c *statusFieldCache) {
 	if !c.matches(st) {
 		c.fillFromFileStatus(st)
@@ -326,8 +327,8 @@ func (e *encoder) writeFileStatus(fieldNum uint64, st *dfs.FileStatus, blocks *d
 	e.endNestedMessage(fieldNum, at)
 }
 
-// copyPreviouslyEncodedBytes prepends a copy of size already encoded bytes to the message. The
-// original starts offsetFromEnd bytes before the end of the buffer.
+// copyPreviouslyEncodedBytes repeats an earlier part of the output at the front of the message.
+// That part is size bytes long and starts offsetFromEnd bytes before the end of the buffer.
 func (e *encoder) copyPreviouslyEncodedBytes(offsetFromEnd, size int) {
 	e.grow(size)
 	from := len(e.buf) - offsetFromEnd
@@ -335,10 +336,12 @@ func (e *encoder) copyPreviouslyEncodedBytes(offsetFromEnd, size int) {
 	copy(e.buf[e.i:], e.buf[from:from+size])
 }
 
-// nodeCacheThreshold is the number of blocks above which caching encoded DataNodes pays off.
+// nodeCacheThreshold is the number of blocks in a response above which the encoder caches each
+// encoded DatanodeInfo for reuse.
 const nodeCacheThreshold = 8
 
-// writeLocatedBlocks writes a LocatedBlocks field. The last block is encoded once and copied.
+// writeLocatedBlocks writes a LocatedBlocks field. If the file's last block appears in both the
+// block list and the lastBlock field, it is encoded only once.
 func (e *encoder) writeLocatedBlocks(fieldNum uint64, l *dfs.LocatedBlocks) {
 	if e.nodeCache == nil && len(l.Blocks) > nodeCacheThreshold {
 		e.nodeCache = new([64]encodedNode)

@@ -16,7 +16,7 @@ type Zones interface {
 	// ZoneForPath returns the zone that contains a path, or nil. cmd names the RPC in the audit
 	// log.
 	ZoneForPath(c *dfs.Caller, cmd, path string) (*dfs.EncryptionZone, error)
-	// ListZones and ListReencryptionStatus return a page of the zones with IDs above after.
+	// ListZones and ListReencryptionStatus return one page of zones, starting after the given ID.
 	ListZones(c *dfs.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
 	ListReencryptionStatus(c *dfs.Caller, after dfs.InodeID) (list []dfs.Reencryption, more bool, err error)
 	Reencrypt(ctx context.Context, c *dfs.Caller, path string, cancel bool) error

@@ -22,7 +22,7 @@ type moverTracker struct {
 	clients [][16]byte // RPC client IDs of the movers, oldest first
 }
 
-// moverPolicies is the size of the storage policy table in Hadoop's mover. maxMovers limits how
+// Hadoop's mover supports only storage policy IDs below moverPolicyIDLimit. maxMovers limits how
 // many clients are remembered as movers.
 const (
 	moverPolicies = 16

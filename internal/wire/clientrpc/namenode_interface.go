@@ -39,7 +39,8 @@ type Reader interface {
 	// path does not exist.
 	FileInfo(c *dfs.Caller, path string, followLink bool) (*dfs.FileStatus, error)
 	LocatedFileInfo(c *dfs.Caller, path string) (*dfs.ListEntry, error)
-	// Listing returns one page of entries after startAfter, or for a file one unnamed entry.
+	// Listing returns one page of a directory's entries, following the name startAfter. For a file,
+	// it returns a single entry with an empty name.
 	Listing(c *dfs.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
 	// VisitListing is like Listing, but passes the page to visit, which must not retain it. visit
 	// is not called if the path does not exist.
@@ -49,7 +50,7 @@ type Reader interface {
 	BlockLocations(c *dfs.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error)
 	ContentSummary(c *dfs.Caller, path string) (*dfs.ContentSummary, error)
 	IsFileClosed(c *dfs.Caller, path string) (bool, error)
-	// CheckAccess fails with dfs.Permission unless the caller has all permissions in want.
+	// CheckAccess fails with dfs.Permission unless the caller has all of the requested permissions.
 	CheckAccess(c *dfs.Caller, path string, want dfs.Access) error
 	LinkTarget(c *dfs.Caller, path string) (string, error)
 	PreferredBlockSize(c *dfs.Caller, path string) (int64, error)

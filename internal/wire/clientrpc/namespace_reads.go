@@ -30,9 +30,8 @@ func (s *server) namespaceReadMethods() hdfsrpc.Methods {
 	}
 }
 
-// getFileInfo returns a path's status. Like getBlockLocations and getListing it is a hot call, so
-// it keeps the request on the stack and encodes into the connection's buffer, avoiding the
-// allocations of hdfsrpc.InlineMethod.
+// getFileInfo responds with a path's status. It is called very often, so it decodes and encodes
+// directly to avoid the allocations of hdfsrpc.InlineMethod.
 //
 // As in HDFS, a missing path yields an empty response, which clients turn into null.
 func (s *server) getFileInfo(c *hadooprpc.Call, followLink bool) {
@@ -104,9 +103,9 @@ func (s *server) getBlockLocations(c *hadooprpc.Call) {
 	e.sendResponse(c)
 }
 
-// getListing lists a directory. It normally runs on the goroutine that reads the connection. A
-// large listing would delay the next call, so if one is already waiting, the listing runs on a
-// worker goroutine instead, provided that the listingSlots semaphore has a free slot.
+// getListing lists a directory, normally on the goroutine that reads the connection. If another
+// call is already waiting there, it uses a worker goroutine so as not to delay that call.
+// listingSlots limits the number of such workers.
 func (s *server) getListing(c *hadooprpc.Call) {
 	var r listingRequest
 	if err := r.UnmarshalVT(c.Body); err != nil {
@@ -116,8 +115,8 @@ func (s *server) getListing(c *hadooprpc.Call) {
 	if c.HasNextCallArrived() {
 		select {
 		case s.listingSlots <- struct{}{}:
-			// Give the worker a copy, so that the request does not escape to the heap in the inline
-			// case.
+			// Copy the request, so that it escapes to the heap only when a worker goroutine is
+			// used.
 			req := r
 			c.Go(func() {
 				defer func() { <-s.listingSlots }()

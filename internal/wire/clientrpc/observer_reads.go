@@ -25,8 +25,8 @@ type Observer interface {
 	AwaitApplied(ctx context.Context, id dfs.TxID) error
 }
 
-// withObserverReads wraps the read RPCs in activeMethods, and returns that table. While this
-// NameNode is an observer, a wrapped RPC runs its handler from observerMethods instead.
+// withObserverReads makes the read RPCs in activeMethods use their handlers from observerMethods
+// while this NameNode is an observer. It modifies and returns activeMethods.
 func withObserverReads(o Observer, observerMethods, activeMethods hdfsrpc.Methods) hdfsrpc.Methods {
 	for name, activeMethod := range activeMethods {
 		if !hdfsrpc.IsObserverRead(name) {

@@ -40,8 +40,8 @@ func requireActiveNameNode(ha HAService, methods hdfsrpc.Methods) hdfsrpc.Method
 		switch {
 		case hdfsrpc.IsReadOnlyMethod(name):
 			category, check = "READ", hadooprpc.CheckAll
-		// msync is not in the READ category, because only the active NameNode may answer it. Its
-		// response still needs the same leadership check as a read's.
+		// Treat msync as a read when confirming leadership. It is not listed among the reads only
+		// because observers must not serve it.
 		case name == "msync":
 			check = hadooprpc.CheckAll
 		}

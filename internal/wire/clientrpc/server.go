@@ -9,8 +9,7 @@ import (
 type server struct {
 	nn  NameNode
 	opt Options
-	// listingSlots is a semaphore for listings that run on a worker, so that the calls behind a
-	// long listing can use other CPUs.
+	// listingSlots is a semaphore that limits how many directory listings run on worker goroutines.
 	listingSlots chan struct{}
 	movers       moverTracker
 }

@@ -41,7 +41,7 @@ func (s *server) snapshotMethods() hdfsrpc.Methods {
 	}
 }
 
-// createSymlink always fails with HDFS's error for disabled symlinks or a read-only snapshot.
+// createSymlink always fails, as in HDFS. Inside a snapshot, the error says that it is read-only.
 func (s *server) createSymlink(_ *hadooprpc.Call, r *hdfspb.CreateSymlinkRequest) (hadooprpc.Marshaler, error) {
 	if strings.Contains(r.GetLink()+"/", "/.snapshot/") {
 		return nil, dfs.Errorf(dfs.SnapshotAccess, "Modification on a read-only snapshot is disallowed")

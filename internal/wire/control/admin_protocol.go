@@ -58,8 +58,8 @@ type ListRestorePointsReply struct {
 // RestorePointRequest names a restore point (a saved state of the whole namespace) to create or delete.
 type RestorePointRequest struct{ Name string }
 
-// RollbackRequest rolls the namespace back to a restore point: the named one, or the last one at or
-// before a transaction or a time.
+// RollbackRequest rolls the namespace back to a saved state (a restore point). The target is the
+// point called Name, or else the latest one at or before TxID or Time.
 type RollbackRequest struct {
 	Name   string
 	TxID   dfs.TxID
@@ -72,8 +72,8 @@ type RollbackReply struct {
 	Point dfs.RestorePoint
 	// Undo names the restore point that holds the namespace as it was before the rollback.
 	Undo string
-	// Copies counts the files that the rollback cuts off in the middle of a block. They become
-	// writable once DataNodes have copied the remaining part to a new block.
+	// Copies is the number of files that the rollback truncates in the middle of a block. They
+	// become writable once DataNodes have copied the retained bytes to a new block.
 	Copies  int
 	Changes []dfs.SnapshotChange
 	Total   int // total number of changes, even if the Changes list is truncated

@@ -15,9 +15,9 @@ func AppendReplica(dst []byte, previous dfs.BlockID, r dfs.Replica) []byte {
 	return binary.AppendUvarint(dst, uint64(r.State))
 }
 
-// DecodeReplicas calls fn for each of the count replicas in b, in order, without allocating. It
-// stops at the first error from fn and returns it. If b is not exactly count replicas, it returns
-// dfs.IllegalArgument after calling fn for the valid prefix.
+// DecodeReplicas calls fn for each replica in the encoded block report b, without allocating. It
+// stops at the first error from fn and returns it. If b is malformed or the number of replicas
+// differs from count, it returns dfs.IllegalArgument after calling fn for the valid prefix.
 func DecodeReplicas(b []byte, count int, fn func(dfs.Replica) error) error {
 	if count < 0 || count > len(b)/4 {
 		return dfs.Errorf(dfs.IllegalArgument, "block report: %d replicas in %d bytes", count, len(b))

@@ -176,8 +176,8 @@ func (c *client) toDFSError(ctx context.Context, method string, err error) error
 }
 
 // NameNodeClient is a client of NameNodeProtocol. It connects on first use and reconnects after a
-// failure. Errors are of type *dfs.Error, with the NameNode's own kind, dfs.Unavailable for a
-// connection failure, or dfs.Canceled if ctx is done.
+// failure. Every error is a *dfs.Error: either the one that the NameNode returned, dfs.Unavailable
+// for a connection failure, or dfs.Canceled if ctx is done.
 type NameNodeClient struct{ *client }
 
 // NewNameNodeClient returns a client that connects on first use.

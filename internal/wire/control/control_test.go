@@ -20,7 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fakeControlService records each request and echoes parts of it, or returns err.
+// fakeControlService records the last request and echoes parts of it. It fails if its err field is
+// set.
 type fakeControlService struct {
 	err  error
 	got  any
@@ -72,8 +73,8 @@ func (s *fakeControlService) UpdateReplica(ctx context.Context, r *UpdateReplica
 	return &UpdateReplicaReply{Storage: "DS-1"}, s.recordRequest(ctx, r)
 }
 
-// startFakeControlServer serves both protocols on addr, and returns the bound address and a stop
-// function.
+// startFakeControlServer serves the NameNode and DataNode control protocols on addr. It returns the
+// bound address and a function that stops the server.
 func startFakeControlServer(t *testing.T, e *fakeControlService, addr string) (string, func()) {
 	l, err := net.Listen("tcp", addr)
 	require.NoError(t, err)

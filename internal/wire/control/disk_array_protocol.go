@@ -13,16 +13,17 @@ const ArrayProtocol = "redoubt.ArrayAdmin"
 // ArrayStatusRequest asks a DataNode for the state of its RAID-5 disk arrays.
 type ArrayStatusRequest struct{}
 
-// ArrayStatusReply describes a DataNode's arrays.
+// ArrayStatusReply holds the status of each RAID-5 disk array of a DataNode.
 type ArrayStatusReply struct{ Arrays []dfs.ArrayStatus }
 
-// ArrayReplaceRequest replaces the array disk in directory Old with directory New.
+// ArrayReplaceRequest asks a DataNode to replace one disk of a RAID-5 array. Old and New are the
+// directories of the old and the new disk.
 type ArrayReplaceRequest struct{ Old, New string }
 
 // ArrayReplaceReply names the RAID-5 disk array whose rebuild has started.
 type ArrayReplaceReply struct{ ID string }
 
-// ArrayVerifyRequest asks a DataNode to verify all its arrays.
+// ArrayVerifyRequest asks a DataNode to verify every stripe of its RAID-5 disk arrays.
 type ArrayVerifyRequest struct{}
 
 // ArrayVerifyReply holds the verification result of each RAID-5 disk array.
@@ -38,17 +39,18 @@ type ArrayVerified struct {
 	CorruptStripes []string // one line per unrepairable stripe
 }
 
-// ArrayAdmin is the service behind ArrayProtocol.
+// ArrayAdmin is the RPC service for administering a DataNode's RAID-5 disk arrays.
 type ArrayAdmin interface {
 	// ArrayStatus returns the status of each RAID-5 disk array of the DataNode.
 	ArrayStatus(ctx context.Context, req *ArrayStatusRequest) (*ArrayStatusReply, error)
-	// ArrayReplace starts rebuilding an array disk in a new directory, or fails (IllegalArgument).
+	// ArrayReplace starts rebuilding one disk of a RAID-5 array in a new directory. It rejects an
+	// invalid request with dfs.IllegalArgument.
 	ArrayReplace(ctx context.Context, req *ArrayReplaceRequest) (*ArrayReplaceReply, error)
 	// ArrayVerify reads and verifies every stripe of the RAID-5 disk arrays, which is slow.
 	ArrayVerify(ctx context.Context, req *ArrayVerifyRequest) (*ArrayVerifyReply, error)
 }
 
-// HandleArrayProtocol makes srv serve ArrayProtocol with a.
+// HandleArrayProtocol registers the RPCs for administering RAID-5 disk arrays on srv.
 func HandleArrayProtocol(srv *hadooprpc.Server, a ArrayAdmin) {
 	srv.Handle(ArrayProtocol, ProtocolVersion, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
 		switch c.Method {
@@ -64,7 +66,7 @@ func HandleArrayProtocol(srv *hadooprpc.Server, a ArrayAdmin) {
 	}))
 }
 
-// ArrayClient administers a DataNode's RAID-5 disk arrays. It reconnects like NameNodeClient.
+// ArrayClient administers a DataNode's RAID-5 disk arrays. It reconnects after a failure.
 type ArrayClient struct{ *client }
 
 // NewArrayClient returns a client that connects on first use.

@@ -23,8 +23,9 @@ const (
 type NameNode interface {
 	// Handshake returns the cluster's identity. It is called before Register.
 	Handshake(ctx context.Context, req *HandshakeRequest) (*HandshakeReply, error)
-	// Register registers a DataNode. It fails with dfs.DisallowedDatanode, dfs.IncorrectVersion, or
-	// dfs.Fenced if the DataNode has served a newer NameNode or another process has its UUID.
+	// Register registers a DataNode. It fails with dfs.Fenced if the DataNode has served a newer
+	// NameNode, or if another process uses its UUID. It can also fail with dfs.DisallowedDatanode
+	// or dfs.IncorrectVersion.
 	Register(ctx context.Context, req *RegisterRequest) (*RegisterReply, error)
 	// Heartbeat reports liveness and volume usage, and returns commands. A DataNode that is unknown
 	// or was declared dead receives dfs.CmdRegister.
@@ -55,9 +56,9 @@ type NameNode interface {
 
 // DataNode is the service that the primary of a block recovery calls on the other DataNodes.
 type DataNode interface {
-	// InitRecovery stops the replica's writer and returns its state. It fails with
-	// dfs.ReplicaNotFound if there is no replica, and with dfs.RecoveryInProgress unless RecoveryID
-	// exceeds its generation stamp and all earlier recovery IDs.
+	// InitRecovery stops any write to a replica and returns the replica's state, or
+	// dfs.ReplicaNotFound. RecoveryID must exceed the replica's generation stamp and all earlier
+	// recovery IDs; otherwise the error is dfs.RecoveryInProgress.
 	InitRecovery(ctx context.Context, req *InitRecoveryRequest) (*dfs.Replica, error)
 	// UpdateReplica truncates the replica, sets its new generation stamp and finalizes it.
 	UpdateReplica(ctx context.Context, req *UpdateReplicaRequest) (*UpdateReplicaReply, error)
@@ -66,7 +67,7 @@ type DataNode interface {
 // HandshakeRequest asks for the cluster's identity.
 type HandshakeRequest struct{ SoftwareVersion string }
 
-// HandshakeReply holds the cluster's identity and the reporting intervals.
+// HandshakeReply holds the cluster's identity, and the heartbeat and block report intervals.
 type HandshakeReply struct {
 	Cluster         dfs.ClusterInfo
 	SoftwareVersion string
@@ -83,8 +84,9 @@ type HandshakeReply struct {
 
 // RegisterRequest describes a DataNode: its addresses, cluster and volumes.
 type RegisterRequest struct {
-	Node            dfs.DatanodeID
-	Cluster         dfs.ClusterInfo // cluster identity; zero until a new DataNode adopts the NameNode's
+	Node dfs.DatanodeID
+	// Cluster identifies the DataNode's cluster. It is zero if the DataNode has never joined one.
+	Cluster         dfs.ClusterInfo
 	SoftwareVersion string
 	Storages        []dfs.StorageReport
 	Process         uint64 // random ID of the DataNode process; 0 if unknown
@@ -127,8 +129,9 @@ type HeartbeatRequest struct {
 	// DataNode has seen. It is 0 until the DataNode has finished and reported all replica deletions
 	// that NameNodes of older epochs commanded.
 	SettledEpoch uint64
-	// Number is this heartbeat's sequence number. LastAcked is the last heartbeat whose response
-	// arrived, so that the NameNode can resend lost commands. Older DataNodes leave both 0.
+	// Number is this heartbeat's sequence number. LastAcked is the number of the last heartbeat
+	// that got a response; the NameNode uses it to resend lost commands. Older DataNodes leave both
+	// 0.
 	Number, LastAcked uint64
 	SlowDisks         []string          // IDs of slow storages
 	Arrays            []dfs.ArrayStatus // RAID-5 volumes that need repair
@@ -170,7 +173,8 @@ type IncrementalRequest struct {
 	UUID   string
 	PoolID string
 	Events []dfs.ReplicaEvent
-	// Results lists finished commands, whose events are in this report or an earlier one.
+	// Results lists the commands that the DataNode has finished. The replica changes that they
+	// caused are in this block report or an earlier one.
 	Results []dfs.CommandResult
 }
 
@@ -220,8 +224,8 @@ type SourcesRequest struct {
 	Block  dfs.Block
 }
 
-// CheckMoveRequest asks whether a balancer may move a replica between two DataNodes. From
-// identifies the source, and UUID the target.
+// CheckMoveRequest asks whether a balancer may move a replica between two DataNodes. The field From
+// names the source DataNode, and the field UUID names the target.
 type CheckMoveRequest struct {
 	UUID   string
 	PoolID string
@@ -229,17 +233,18 @@ type CheckMoveRequest struct {
 	From   string // UUID of the source DataNode
 }
 
-// SourcesReply lists the Sources whose XOR, truncated to Block's length, reconstructs Block.
+// SourcesReply lists the blocks of a parity group from which a lost block can be reconstructed. The
+// lost block is their XOR, truncated to its own length.
 type SourcesReply struct {
 	Block   dfs.Block
 	Sum     dfs.BlockSum
 	Sources []dfs.BlockSource
 }
 
-// WriteKind is a data transfer request's effect on a replica. Its values are sent on the wire.
+// WriteKind says whether a write creates, reopens or copies a replica. It is sent on the wire.
 type WriteKind uint8
 
-// The kinds of writes.
+// The kinds of replica writes that a DataNode asks the NameNode to authorize.
 const (
 	WriteCreate   WriteKind = 1 // a client's pipeline creates a replica
 	WriteReopen   WriteKind = 2 // an append or a pipeline recovery takes over a replica
@@ -248,7 +253,8 @@ const (
 	WriteCopy WriteKind = 4
 )
 
-// AuthorizeWriteRequest describes a write whose block token the DataNode has verified.
+// AuthorizeWriteRequest asks the NameNode whether a replica may be written. The DataNode has
+// already verified the writer's block token.
 type AuthorizeWriteRequest struct {
 	PoolID string
 	Block  dfs.Block // the block to write, with the replica's new generation stamp

@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/wire/hadooprpc"
 )
 
-// HandleNameNodeProtocol makes srv serve NameNodeProtocol with nn. Calls run on the server's
-// workers. Their context is canceled when the connection closes, and supports CallerAddr.
+// HandleNameNodeProtocol makes srv serve NameNodeProtocol with nn. Each call runs on a worker
+// goroutine, with a context that is canceled when the connection closes. See also CallerAddr.
 func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
 	srv.Handle(NameNodeProtocol, ProtocolVersion, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
 		switch c.Method {

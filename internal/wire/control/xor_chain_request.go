@@ -22,9 +22,9 @@ type ChainRequest struct {
 	Factors *Factors
 }
 
-// Factors holds two lists of erasure decoding coefficients that reconstruct the same lost internal
-// block. Each has dfs.MaxBlocksInGroup entries, by block index. First produces the data. Second
-// validates it, and only the CRC32C of its result is sent.
+// Factors holds two alternative lists of erasure decoding coefficients for one lost internal block.
+// The list First reconstructs the data. The list Second is a cross-check: only the CRC32C of its
+// result is sent. Each list has dfs.MaxBlocksInGroup entries, by block index.
 type Factors struct{ First, Second []byte }
 
 // ChainModes are the access modes that a block token must grant before a DataNode XORs blocks for a
@@ -33,7 +33,8 @@ type Factors struct{ First, Second []byte }
 // forwarded there.
 const ChainModes = token.ModeRead | token.ModeCopy
 
-// maxChainBody is the maximum size in bytes of an encoded ChainRequest.
+// maxXORChainRequestSize is the maximum encoded size in bytes of a request to XOR blocks
+// (ChainRequest).
 const maxChainBody = 256 << 10
 
 // AppendXORChainRequest appends the encoded request to dst.

@@ -47,7 +47,8 @@ func (s *server) handleBlockReport(c *hadooprpc.Call, r *hdfspb.BlockReportReque
 	return resp, nil
 }
 
-// convertBlockReport converts a volume's report from either of HDFS's two encodings.
+// convertBlockReport converts a volume's block report from either HDFS encoding to Redoubt's. It
+// returns the number of replicas and the encoded list.
 func convertBlockReport(r *hdfspb.StorageBlockReport) (int, []byte, error) {
 	if r.NumberOfBlocks == nil {
 		return convertLegacyBlockReport(r.Blocks)
@@ -56,8 +57,8 @@ func convertBlockReport(r *hdfspb.StorageBlockReport) (int, []byte, error) {
 	return convertVarintBlockReport(buf, r.GetNumberOfBlocks())
 }
 
-// convertVarintBlockReport converts the newer encoding: for each of count replicas, the ID
-// (zig-zag), length, generation stamp and state as varints.
+// convertVarintBlockReport converts a block report from HDFS's varint encoding to Redoubt's. The
+// input holds the ID (zig-zag), length, generation stamp and state of each replica.
 func convertVarintBlockReport(b []byte, count uint64) (int, []byte, error) {
 	if count > uint64(len(b)/4) {
 		return 0, nil, dfs.Errorf(dfs.IllegalArgument, "block report: %d replicas in %d bytes", count, len(b))
@@ -195,7 +196,7 @@ func (s *server) handleCommitBlockSync(c *hadooprpc.Call, r *hdfspb.CommitBlockS
 	return hdfsrpc.Empty, s.nn.CommitBlockSync(c.Context(), req)
 }
 
-// handleErrorReport ignores a DataNode's error report; its heartbeats reveal failed volumes.
+// handleErrorReport ignores a DataNode's error report, as heartbeats also list failed volumes.
 func (s *server) handleErrorReport(_ *hadooprpc.Call, r *hdfspb.ErrorReportRequest) (hadooprpc.Marshaler, error) {
 	_, err := s.lookupRegisteredDataNode(r.GetRegistration().GetDatanodeID().GetDatanodeUuid())
 	return hdfsrpc.Empty, err

@@ -30,8 +30,8 @@ func (s *server) handleHeartbeat(c *hadooprpc.Call, r *hdfspb.HeartbeatRequest) 
 		if err != nil {
 			return nil, err
 		}
-		// Assume that the key update arrives. If this response is lost, the DataNode still knows
-		// the current block token key, because keys are distributed before they are used.
+		// Record the new block token keys as delivered, although this response could be lost. A
+		// loss is harmless, because each key is sent to DataNodes well before it signs tokens.
 		if reply.Keys != nil {
 			n.blockKey.Store(reply.Keys.Current.ID)
 			resp.Cmds = append(resp.Cmds, &hdfspb.DatanodeCommand{
@@ -87,8 +87,8 @@ func haStatusToProto(active bool, tx dfs.TxID) *hdfspb.NNHAStatusHeartbeat {
 	return &hdfspb.NNHAStatusHeartbeat{State: &state, Txid: new(uint64(tx))}
 }
 
-// commandToProto translates a command, or returns nil if HDFS has no equivalent. A request for a
-// full block report becomes a request to register, which also triggers one.
+// commandToProto converts a DataNode command to HDFS's message, or returns nil if there is none. To
+// get a full block report, it tells the DataNode to register again.
 func commandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
 	switch c.Kind {
 	case dfs.CmdRegister, dfs.CmdReport:
@@ -139,7 +139,7 @@ func transferCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
 	return cmd
 }
 
-// recoveryCommandToProto translates a block recovery or truncation.
+// recoveryCommandToProto converts a command to recover or truncate a block to HDFS's message.
 func recoveryCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
 	rb := &hdfspb.RecoveringBlock{NewGenStamp: new(uint64(c.RecoveryID)), Block: newLocatedBlockProto(c.PoolID, c.Block, c.Targets)}
 	if c.Stripe != nil {

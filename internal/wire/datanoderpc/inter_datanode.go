@@ -64,9 +64,10 @@ func (p peerServer) updateReplica(c *hadooprpc.Call, r *hdfspb.UpdateReplicaUnde
 // Peer is the InterDatanodeProtocol client with which the primary of a block recovery calls another
 // DataNode, Redoubt's or Hadoop's.
 type Peer struct {
-	User        string
-	Auth        *hadooprpc.Credentials // nil for simple authentication
-	Target      dfs.Target             // the DataNode and the expected volume of its replica
+	User string
+	Auth *hadooprpc.Credentials // nil for simple authentication
+	// The DataNode to call, and the volume that should hold the replica.
+	Target      dfs.Target
 	Dial        func(ctx context.Context, addr string) (net.Conn, error)
 	DialTimeout time.Duration
 

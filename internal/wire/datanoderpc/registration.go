@@ -25,7 +25,7 @@ import (
 	"redoubt/internal/wire/hdfsrpc"
 )
 
-// Options configures the protocol's server. The zero value is valid.
+// Options configures the DatanodeProtocol server. The zero value is valid.
 type Options struct {
 	// SoftwareVersion is returned by versionRequest. It defaults to dfs.SoftwareVersion.
 	SoftwareVersion string

@@ -35,15 +35,18 @@ const (
 type Config struct {
 	Levels  dfs.Protection // accepted protection levels (dfs.data.transfer.protection)
 	Encrypt bool           // encrypt with a NameNode key (dfs.encrypt.data.transfer); overrides Levels
-	Cipher  string         // dfs.encrypt.data.transfer.algorithm; empty lets the client choose
-	// AES prefers AES to the cipher in Cipher (dfs.encrypt.data.transfer.cipher.suites).
+	// Cipher is "3des" or "rc4" (dfs.encrypt.data.transfer.algorithm). If empty, the client
+	// chooses.
+	Cipher string
+	// AES enables AES encryption for clients that offer it
+	// (dfs.encrypt.data.transfer.cipher.suites).
 	AES bool
 	// AESBits is the AES key length (dfs.encrypt.data.transfer.cipher.key.bitlength); default 128.
 	AESBits int
 }
 
-// IsPrivilegedPort reports whether only root can listen on port. Hadoop clients trust such a
-// DataNode, and skip the handshake unless transfers are encrypted.
+// IsPrivilegedPort reports whether only root can listen on port. Hadoop clients trust a DataNode on
+// such a port, and skip the SASL handshake unless transfers are encrypted.
 func IsPrivilegedPort(port uint16) bool { return port < 1024 }
 
 // RequiresHandshake reports whether connections to the given data port start with a handshake.
@@ -160,8 +163,8 @@ func passwordFromBlockToken(ring *token.BlockKeyRing, user string) (string, erro
 	return base64.StdEncoding.EncodeToString(password), err
 }
 
-// passwordFromEncryptionKey returns the SASL password for a user name "KEYID POOL NONCE". It
-// ignores the block pool, which the key's secret already authenticates.
+// passwordFromEncryptionKey returns the SASL password of a client that has a data encryption key.
+// The SASL user name describes that key as "KEYID POOL NONCE"; the block pool is not needed.
 func passwordFromEncryptionKey(ring *token.BlockKeyRing, user string) (string, error) {
 	if parts := strings.Split(user, " "); len(parts) == 3 {
 		id, err := strconv.ParseInt(parts[0], 10, 64)
@@ -173,16 +176,16 @@ func passwordFromEncryptionKey(ring *token.BlockKeyRing, user string) (string, e
 	return "", dfs.Errorf(dfs.Authentication, "The user name is not an encryption key. This DataNode has dfs.encrypt.data.transfer=true")
 }
 
-// ConnectWithBlockToken performs the client's side of the handshake with a block token, accepting
-// only the given levels. It returns dfs.InvalidToken if the DataNode needs a newer token. The
-// caller must set a deadline first, and close nc on error.
+// ConnectWithBlockToken performs the client's side of the SASL handshake with a block token,
+// accepting only the given protection levels. It returns dfs.InvalidToken if the client must fetch
+// a new token. The caller must set a deadline first, and close nc on error.
 func ConnectWithBlockToken(nc net.Conn, t *dfs.Token, levels dfs.Protection) (net.Conn, error) {
 	user, password := sasl.TokenCredentials(t)
 	return runClientHandshake(nc, &sasl.DigestClient{User: user, Password: password, URI: uri, Levels: levels})
 }
 
-// ConnectWithEncryptionKey is like ConnectWithBlockToken for a cluster with encrypted transfers. It
-// returns ErrUnknownKey if the DataNode needs a newer key.
+// ConnectWithEncryptionKey performs the client's side of the SASL handshake with a data encryption
+// key. It returns ErrUnknownKey if the client must fetch a new key. See ConnectWithBlockToken.
 func ConnectWithEncryptionKey(nc net.Conn, k *token.DataKey) (net.Conn, error) {
 	user := fmt.Sprintf("%d %s %s", k.KeyID, k.Pool, base64.StdEncoding.EncodeToString(k.Nonce))
 	return runClientHandshake(nc, &sasl.DigestClient{User: user, Password: base64.StdEncoding.EncodeToString(k.Secret), URI: uri, Levels: dfs.ProtectPrivacy})

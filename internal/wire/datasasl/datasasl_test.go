@@ -196,7 +196,7 @@ func TestManInTheMiddleIsDetected(t *testing.T) {
 		})
 		assert.ErrorContains(t, e.clientErr, want)
 	}
-	// Send an unwrapped request after privacy was negotiated.
+	// A plaintext request must be rejected once encryption has been negotiated.
 	e := runHandshake(Config{Levels: privacy}, ring, open, nil)
 	go func() { _, _ = e.up.Write([]byte{0, 28, 81, 0}) }()
 	_, err := e.server.Read(make([]byte, 4))

@@ -102,7 +102,8 @@ func readMessage(in *bufio.Reader) (*message, error) {
 	return m, nil
 }
 
-// parseCipherOption stores a CipherOptionProto if it is for AES, and reports whether it is valid.
+// parseCipherOption decodes a CipherOptionProto into m, ignoring ciphers other than AES. It reports
+// whether b is well-formed.
 func (m *message) parseCipherOption(b []byte) bool {
 	var suite uint64
 	var parts [4][]byte
@@ -119,8 +120,7 @@ func (m *message) parseCipherOption(b []byte) bool {
 	return valid
 }
 
-// forEachProtobufField calls fn for each field of a protobuf message and reports whether it is
-// valid.
+// forEachProtobufField calls fn for each field of the message b, and reports whether b is valid.
 func forEachProtobufField(b []byte, fn func(num protowire.Number, number uint64, bytes []byte)) bool {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeField(b)

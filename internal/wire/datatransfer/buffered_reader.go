@@ -48,7 +48,7 @@ type Reader struct {
 	src      io.Reader
 	buf      []byte
 	pos, end int
-	owner    *[]byte // the buffer pool's slice that backs buf
+	owner    *[]byte // the pooled memory behind buf, kept so that it can be returned
 	// backlogged is set once the initial packet buffer has filled up. The sender is then faster
 	// than the receiver, which benefits from a larger buffer.
 	backlogged bool
@@ -57,7 +57,8 @@ type Reader struct {
 // NewReader returns a Reader on src. It allocates its buffer on the first read.
 func NewReader(src io.Reader) *Reader { return &Reader{src: src} }
 
-// ReleaseBuffer frees the buffer, invalidating packets and unread data. The Reader stays usable.
+// ReleaseBuffer frees the receive buffer. Unread data is lost, and packets returned earlier become
+// invalid. The Reader stays usable.
 func (r *Reader) ReleaseBuffer() {
 	r.returnBufferToPool()
 	r.buf = nil
@@ -93,9 +94,9 @@ func (r *Reader) returnBufferToPool() {
 	r.owner = nil
 }
 
-// fillAtLeast reads until n unread bytes are buffered. It may enlarge the buffer to sizeHint bytes
-// in advance, but further only as data arrives, so that a forged length cannot waste memory. It
-// returns io.EOF if the stream ends with nothing buffered.
+// fillAtLeast reads until n unread bytes are buffered. It allocates up to sizeHint bytes in
+// advance. Beyond that the buffer grows only as data arrives, so that a forged length cannot waste
+// memory. It returns io.EOF if the stream ends with nothing buffered.
 func (r *Reader) fillAtLeast(n, sizeHint int) error {
 	for r.end-r.pos < n {
 		if r.pos == r.end {

@@ -86,7 +86,8 @@ func (c *Conn) StartRead(q *ReadRequest) (*BlockReader, error) {
 	return c.startBlockRead(q, q.Block, q.Offset, q.Length)
 }
 
-// StartCustomRead reads length bytes at off with a custom operation that responds like READ_BLOCK.
+// StartCustomRead sends body as a Redoubt-specific (CUSTOM) operation. It returns a reader for the
+// response, which carries length bytes from offset off in the format of READ_BLOCK.
 func (c *Conn) StartCustomRead(body []byte, off, length int64) (*BlockReader, error) {
 	return c.startBlockRead(&CustomRequest{Body: body}, BlockRef{}, off, length)
 }
@@ -170,8 +171,8 @@ func (b *BlockReader) ReportChecksumError() error {
 	return b.conn.SendClientReadStatus(StatusErrorChecksum)
 }
 
-// AppendDataPacket appends a data packet with its checksums. data must start at a chunk boundary
-// or, after an unaligned append, be the rest of one chunk.
+// AppendDataPacket appends a data packet with its checksums to dst. The data must start at a chunk
+// boundary, unless it only continues the partial chunk of a block reopened for append.
 func (c Checksum) AppendDataPacket(dst []byte, h *Header, data []byte) []byte {
 	h.Length = int32(len(data))
 	dst, sums, dataBuf := AppendPacket(dst, h, c.Size(len(data)))

@@ -13,7 +13,7 @@ type ConnPool struct {
 
 	mu     sync.Mutex
 	idle   map[string][]idleConn
-	sweep  *time.Timer // closes expired connections; runs only while some are idle
+	sweep  *time.Timer // closes expired connections; stopped while the pool is empty
 	closed bool
 }
 
@@ -49,7 +49,7 @@ func (p *ConnPool) Get(addr string) *Conn {
 	return last.conn
 }
 
-// Put adds a connection that is ready for another operation to the pool.
+// Put adds an idle connection to the pool. The connection must be ready for another operation.
 func (p *ConnPool) Put(addr string, c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -70,7 +70,7 @@ func FuzzPacketHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var quick, slow Header
 		err := decodePacketHeader(in, &quick)
-		// A leading unknown field forces the slow path.
+		// A leading unknown field forces the header to be decoded field by field.
 		slowErr := decodePacketHeader(append([]byte{0x78, 0}, in...), &slow)
 		require.Equal(t, err == nil, slowErr == nil, "%v %v", err, slowErr)
 		if err == nil {

@@ -154,8 +154,8 @@ type ChecksumRequest struct {
 	StripeLength int64        // bytes per CRC; 0 means one CRC for the whole block
 }
 
-// ReplaceRequest is the request of a balancer or mover that a DataNode copy a replica from Source
-// to replace another DataNode's. If Source is the receiver, the replica moves between its volumes.
+// ReplaceRequest asks a DataNode to fetch a replica from Source, as part of a block move by a
+// balancer or mover. If Source is that DataNode itself, the replica moves between its volumes.
 type ReplaceRequest struct {
 	Block      BlockRef
 	DeleteHint string         // UUID of the DataNode whose replica should be deleted
@@ -173,8 +173,8 @@ func (*ReplaceRequest) Op() Op { return OpReplaceBlock }
 // Op returns OpCopyBlock.
 func (*CopyRequest) Op() Op { return OpCopyBlock }
 
-// CustomRequest is an implementation-specific operation between DataNodes, using the code that HDFS
-// reserves for that. The body is opaque to this package.
+// CustomRequest is a Redoubt-specific operation between DataNodes. It uses the op code CUSTOM,
+// which HDFS reserves for extensions. The body is opaque to this package.
 type CustomRequest struct{ Body []byte }
 
 // Op returns OpCustom.

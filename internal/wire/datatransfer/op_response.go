@@ -38,9 +38,9 @@ func (r *Reader) ReadResponse() (*Response, error) {
 	return resp, nil
 }
 
-// AppendResponse appends an encoded response of at least five bytes, because one known client reads
-// that many before it checks the length. To ensure this, firstBadLink is always written, and an
-// error without a message uses its status as the message.
+// AppendResponse appends an encoded response to dst. It writes at least five bytes, because one
+// known client reads that many before it checks the length. To reach that size, it always includes
+// firstBadLink, and fills an empty error message with the name of the status.
 func AppendResponse(dst []byte, resp *Response) ([]byte, error) {
 	st := hdfspb.Status(resp.Status)
 	m := &hdfspb.BlockOpResponse{Status: &st, FirstBadLink: &resp.FirstBadLink}

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The protocol in the connection context is authorized on connect, and any other protocol before
-// its first call. A denial closes the connection with Hadoop's exception.
+// The server authorizes a client's initial protocol when the client connects, and any other
+// protocol on first use. A denial sends Hadoop's exception and closes the connection.
 func TestEachProtocolIsAuthorized(t *testing.T) {
 	const other = "test.Other"
 	authorized := make(chan string, 100)

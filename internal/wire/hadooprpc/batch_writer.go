@@ -30,7 +30,8 @@ type batchWriter struct {
 	nc      net.Conn
 	timeout time.Duration // timeout of each write; 0 means none
 	onError func(error)   // error callback; called at most once, without holding mu
-	// confirm verifies Raft leadership before responses that need it are sent. It may be nil.
+	// confirm, if set, checks that this server is still the Raft leader. It is called before
+	// sending responses that a deposed leader must not send.
 	confirm func(term uint64) error
 	// wrapped applies SASL integrity or privacy, if negotiated. Only the goroutine that is
 	// currently writing uses it.
@@ -38,9 +39,9 @@ type batchWriter struct {
 
 	mu      sync.Mutex
 	drained sync.Cond // signaled after each write
-	// buf holds the frames waiting to be written, in memory that pooled has borrowed from the pool.
-	// unconfirmed lists those frames that must wait for a Raft leadership check. spareOffsets is a
-	// spare slice that saves allocating the next such list.
+	// buf holds the frames waiting to be written, and pooled points to its memory in
+	// writeBufferPool. unconfirmed lists the frames that must wait for a Raft leadership check.
+	// spareOffsets is a reusable slice for the next such list.
 	buf          []byte
 	pooled       *[]byte
 	unconfirmed  unconfirmedFrames
@@ -150,8 +151,8 @@ func (b *batchWriter) pauseFlushing() {
 	b.mu.Unlock()
 }
 
-// resumeFlushing ends pauseFlushing and writes the queued frames. For backpressure on a peer that
-// does not read, it then waits until at most maxQueuedBytes are queued.
+// resumeFlushing writes the frames queued since pauseFlushing. It then blocks until at most
+// maxQueuedBytes are unsent, which slows down a peer that does not read.
 func (b *batchWriter) resumeFlushing(maxQueuedBytes int) {
 	b.mu.Lock()
 	b.flushPaused = false

@@ -21,7 +21,7 @@ type Pipeline struct {
 	in       frameReader
 	clientID [16]byte
 	seen     *LastSeenTxID
-	round    int32 // used to form unique call IDs: round*Depth + slot index
+	round    int32 // counter that gives successive calls in one slot different call IDs
 	out      []byte
 	wrapped  *frameWrapper
 	body     []byte
@@ -34,7 +34,8 @@ type Pipeline struct {
 type Load struct {
 	// Depth is the number of calls kept in flight, at least 1.
 	Depth int
-	// Next appends a slot's next request to b and returns the method to call, or nil when done.
+	// Next appends the next request to b and returns the method to call, or nil when done. slot
+	// identifies one of the concurrent calls, from 0 to Depth-1.
 	Next func(slot int, b []byte) (*Target, []byte)
 	// Done is called with each response or error and its latency. response is valid until Done
 	// returns. An error from Done stops Run.
@@ -65,8 +66,8 @@ func NewPipeline(nc net.Conn, opts Options) (*Pipeline, error) {
 // Close closes the connection.
 func (p *Pipeline) Close() error { return p.nc.Close() }
 
-// Run executes a load and returns when all responses have arrived. It may be called again. Error
-// responses are passed to Done and don't stop Run.
+// Run sends the calls of a benchmark workload, and returns when all responses have arrived. Error
+// responses are passed to l.Done and don't stop the workload. Run may be called again.
 func (p *Pipeline) Run(l Load) error {
 	depth := int32(max(l.Depth, 1))
 	p.started = make([]time.Time, depth)
@@ -100,7 +101,7 @@ func (p *Pipeline) Run(l Load) error {
 	}
 }
 
-// appendCall adds a call to the next write.
+// appendCall encodes an RPC request into the output buffer, which flush sends.
 func (p *Pipeline) appendCall(t *Target, maxInFlight, callSlot int32, body []byte) {
 	p.round++
 	if p.round > 1<<30/maxInFlight {
@@ -117,7 +118,7 @@ func (p *Pipeline) appendCall(t *Target, maxInFlight, callSlot int32, body []byt
 	p.out = endFrame(append(b, body...), start)
 }
 
-// flush writes the appended calls.
+// flush writes the buffered RPC requests to the connection.
 func (p *Pipeline) flush() error {
 	if len(p.out) == 0 {
 		return nil
@@ -198,12 +199,10 @@ func (p *Pipeline) parseResponse(frame []byte) (id int32, body []byte, remote *R
 	return h.callID, body, nil, err
 }
 
-// RunUnbatched executes loads concurrently like a client with one thread per call: each load has
-// its own goroutine and one call in flight, and each call is written separately. It costs the
-// client more than Run, and shows how a server handles calls that don't arrive in batches.
-//
-// It returns when all responses have arrived, and may be called again. Depth is ignored, and the
-// slot is always 0.
+// RunUnbatched runs benchmark workloads like a client with one thread per call. Each workload has
+// its own goroutine and one call in flight, so Load.Depth is ignored and the slot is always 0. Each
+// call is written separately, which shows how a server performs without batching, but costs the
+// client more than Run. It returns when all responses have arrived, and may be called again.
 func (p *Pipeline) RunUnbatched(loads []Load) error {
 	s := unbatchedRun{p: p, responses: make([]chan unbatchedResponse, len(loads)), live: len(loads)}
 	errs := make([]error, len(loads))
@@ -219,7 +218,7 @@ func (p *Pipeline) RunUnbatched(loads []Load) error {
 	return errors.Join(append(errs, err, p.nc.SetReadDeadline(time.Time{}))...)
 }
 
-// unbatchedRun is the state of a RunUnbatched call.
+// unbatchedRun is the state of a benchmark that writes each RPC separately; see RunUnbatched.
 type unbatchedRun struct {
 	p         *Pipeline
 	responses []chan unbatchedResponse // response channels, one per load
@@ -276,7 +275,7 @@ func (r *unbatchedRun) markWorkloadFinished() {
 	}
 }
 
-// readLoop delivers responses until all loads have finished or the connection fails.
+// readLoop delivers responses until all workloads have finished or the connection fails.
 func (r *unbatchedRun) readLoop() error {
 	defer func() {
 		for _, a := range r.responses {

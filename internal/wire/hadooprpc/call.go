@@ -57,7 +57,7 @@ type Call struct {
 	// other goroutines can go out in the same write.
 	gather      bool
 	leaderCheck LeaderCheck
-	term        uint64 // the leader's term when the call was served
+	term        uint64 // the Raft term in which this server served the call as leader
 	bodyCopy    []byte
 	budgeted    int // size of the copied request body, charged to the memory budget
 	scratch     []byte
@@ -67,7 +67,7 @@ var callPool = sync.Pool{New: func() any { return new(Call) }}
 
 // inlineState describes a call whose handler runs on the reader goroutine.
 type inlineState struct {
-	number uint64 // the call's sequence number in readerWatchdog
+	number uint64 // identifies the call to the watchdog that detects blocked handlers
 	more   bool   // the connection's next call has already arrived
 }
 
@@ -79,8 +79,8 @@ const maxReusedResponseBuffer = 256 << 10 // largest response buffer to reuse; f
 // Context returns a context that is canceled when the connection or the server closes.
 func (c *Call) Context() context.Context { return c.conn.ctx }
 
-// StateID returns the last transaction that the client has seen, and whether it sent one, as Hadoop
-// clients do for observer reads. A server whose state is older must delay the read.
+// StateID returns the last transaction ID that the client has seen; ok is false if it sent none. An
+// observer NameNode must catch up to that transaction before it serves the read.
 func (c *Call) StateID() (id int64, ok bool) { return c.seen.id, c.seen.known }
 
 func (c *Call) newResponseHeader() responseHeader {
@@ -125,7 +125,7 @@ func (c *Call) ReplyAndReuseBuffer(body []byte) {
 	c.ReplyBytes(body)
 }
 
-// ReuseResponseBuffer keeps b as the ResponseBuffer of later calls, unless it is large.
+// ReuseResponseBuffer saves b so that later calls can build responses in it, unless b is large.
 func (c *Call) ReuseResponseBuffer(b []byte) {
 	if cap(b) <= maxReusedResponseBuffer {
 		c.scratch = b[:0]
@@ -163,7 +163,8 @@ func (c *Call) ReplyBytes(body []byte) {
 	c.finishResponseLocked(nil)
 }
 
-// Fail responds with a Java exception. Users see message, so omit the class and stack trace.
+// Fail responds with a Java exception of the given class. The message is shown to users, so it
+// should contain no class name or stack trace.
 func (c *Call) Fail(class, message string) {
 	c.FailWithRemoteError(&RemoteError{Class: class, Message: message, Detail: ErrorApplication})
 }

@@ -39,7 +39,7 @@ type Options struct {
 	OnPing func()
 	// WriteTimeout closes a connection whose server accepts no data for this long (default 1 min).
 	WriteTimeout time.Duration
-	// Seen, if set, tracks the highest transaction ID in any response, and is sent with each call.
+	// Seen, if set, records the highest transaction ID in any response. Each call sends that ID.
 	Seen *LastSeenTxID
 	// TrackOnly records the highest transaction ID like Seen, but does not send it. Observers
 	// reject calls without that ID, so only the active NameNode serves such a client.
@@ -147,8 +147,8 @@ func Dial(ctx context.Context, addr string, opts Options) (*Conn, error) {
 	return newConn(ctx, nc, opts)
 }
 
-// NewConn returns a client connection that takes ownership of nc. The preamble and the context are
-// sent with the first call, which saves a round trip.
+// NewConn returns a client connection that takes ownership of nc. Hadoop's connection header and
+// connection context are sent together with the first call, which saves a round trip.
 func NewConn(nc net.Conn, opts Options) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), opts.dialTimeout())
 	defer cancel()
@@ -253,7 +253,7 @@ func (c *Conn) CallBytes(ctx context.Context, t Target, req []byte) ([]byte, err
 	})
 }
 
-// roundTrip sends a call and waits for its response, the end of the connection, or ctx.
+// roundTrip sends a call and waits until it is answered, the connection ends, or ctx is done.
 func (c *Conn) roundTrip(ctx context.Context, t Target, callID, retryCount int32, p *pendingCall,
 	encode func([]byte) ([]byte, error)) ([]byte, error) {
 	if err := ctx.Err(); err != nil {

@@ -38,7 +38,8 @@ func (c *serverConn) enforceConnLimit(protocol string) error {
 	return nil
 }
 
-// authorizeCall applies authorization and the connection limit to a call of a known protocol.
+// authorizeCall checks that the client may use the current call's protocol, and enforces the
+// connection limit. It does nothing if the server does not know the protocol.
 func (c *serverConn) authorizeCall() error {
 	e, ok := c.server.protocols[string(c.call.protocol)]
 	if !ok {

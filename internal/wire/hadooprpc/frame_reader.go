@@ -38,7 +38,8 @@ func newFrameReader(src io.Reader, maxFrameSize int) frameReader {
 // httpFrame is the bytes "HTTP" read as a frame length, which means the peer is a web server.
 const httpFrame = 'H'<<24 | 'T'<<16 | 'T'<<8 | 'P'
 
-// nextFrameSize returns the next frame's size with its length prefix, or 4 if that is incomplete.
+// nextFrameSize returns the next frame's size, including its 4-byte length prefix. It returns 4 if
+// the prefix has not fully arrived.
 func (f *frameReader) nextFrameSize() int {
 	if f.w-f.r < 4 {
 		return 4
@@ -99,8 +100,8 @@ func (f *frameReader) consumeBufferedBytes(n int) []byte {
 	return b
 }
 
-// largeFrameBytesReceived returns how many bytes have arrived of an incomplete frame larger than
-// initialBufferSize, or 0 if there is no such frame.
+// largeFrameBytesReceived returns the bytes received so far of the current incomplete frame. It
+// returns 0 unless that frame is larger than initialBufferSize.
 func (f *frameReader) largeFrameBytesReceived() int {
 	if f.wrapped != nil && f.wrapped.budgeted > initialBufferSize {
 		return f.wrapped.budgeted + f.w - f.r
@@ -119,7 +120,7 @@ func (f *frameReader) chargeMemoryBudget(n int) error {
 	return f.budget.Acquire(n)
 }
 
-// allocBuffer allocates a replacement buffer of size bytes, and charges the growth to the budget.
+// allocBuffer allocates a new read buffer, and charges the added size to the memory budget.
 func (f *frameReader) allocBuffer(size int) ([]byte, error) {
 	if err := f.chargeMemoryBudget(size - len(f.buf)); err != nil {
 		return nil, err
@@ -150,10 +151,9 @@ func (f *frameReader) returnMemoryToBudget() {
 	f.wrapped = nil
 }
 
-// fillBuffer performs one read. It returns io.EOF between frames, and io.ErrUnexpectedEOF inside
-// one.
-//
-// Four bytes can announce a 128 MiB frame, so memory is allocated only for data that has arrived.
+// fillBuffer reads from the connection once. If the stream ends, it returns io.EOF between frames
+// and io.ErrUnexpectedEOF inside one. The buffer grows only as data arrives, because a frame's
+// declared length could be forged.
 func (f *frameReader) fillBuffer() error {
 	switch {
 	case f.r == f.w:

@@ -2,8 +2,8 @@ package hadooprpc
 
 import "encoding/binary"
 
-// LeaderCheck selects the responses that would be stale if this server had lost Raft leadership
-// without noticing. Such responses are sent only after Server.ConfirmLeader succeeds.
+// LeaderCheck says which responses must wait until the server has confirmed that it is still the
+// Raft leader; see Server.ConfirmLeader. This keeps a deposed leader from serving stale data.
 type LeaderCheck uint8
 
 // The LeaderCheck modes, which select the responses that wait for a Raft leadership check.
@@ -31,7 +31,8 @@ func (f *unconfirmedFrames) add(frameOffset int, term uint64) {
 	f.offsets = append(f.offsets, frameOffset)
 }
 
-// replaceWithStandbyErrors replaces each unconfirmed response in frames with a StandbyException.
+// replaceWithStandbyErrors handles a failed Raft leadership check. It replaces each response that
+// was waiting for the check with a StandbyException.
 func (f *unconfirmedFrames) replaceWithStandbyErrors(frames []byte, cause error) []byte {
 	var out []byte
 	from := 0

@@ -32,8 +32,8 @@ func (h *leaderCheckHandler) ServeRPC(c *Call) {
 	}
 }
 
-// A possibly stale response is sent only if the server is still the leader in its term; otherwise
-// the client gets a StandbyException. Successful writes and standby errors skip the check.
+// A server that has lost Raft leadership sends a StandbyException instead of a possibly stale
+// response. Successful writes and standby errors are sent without checking leadership.
 func TestDeposedLeaderSendsStandbyException(t *testing.T) {
 	d, leaderTerm := new(leaderCheckHandler), uint64(7)
 	checks := 0 // counts leader checks; only one connection at a time updates it

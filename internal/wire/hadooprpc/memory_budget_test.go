@@ -15,8 +15,8 @@ import (
 	"redoubt/internal/wire/membudget"
 )
 
-// connectAndSendPartialFrame returns a connection that has announced a frame and sent part of it,
-// which the server has read.
+// connectAndSendPartialFrame connects to s and sends only the first sentBytes of a frame. It
+// returns once the server has read them.
 func connectAndSendPartialFrame(t *testing.T, s *Server, wg *sync.WaitGroup, declaredLen uint32, sentBytes int) net.Conn {
 	ours, theirs := net.Pipe()
 	wg.Go(func() { s.ServeConn(theirs) })
@@ -27,8 +27,8 @@ func connectAndSendPartialFrame(t *testing.T, s *Server, wg *sync.WaitGroup, dec
 	return ours
 }
 
-// Incomplete frames share one memory budget. A frame that exceeds it is rejected, so that others
-// can finish.
+// Partly received frames share one memory budget. A frame that would exceed the budget is rejected,
+// so that the other frames can complete.
 func TestFrameOverMemoryBudgetIsRejected(t *testing.T) {
 	s := &Server{Budget: membudget.New(1 << 20)}
 	s.Handle(testProtocol, 1, newEchoHandler())

@@ -246,8 +246,8 @@ func TestServerSurvivesAbruptDisconnects(t *testing.T) {
 	require.Eventually(t, func() bool { return s.ConnCount() == 0 }, 5*time.Second, time.Millisecond)
 }
 
-// While calls on a connection block, its inline calls and other connections are still served, and
-// at most MaxInFlight calls are accepted.
+// Blocked calls hold up neither quick calls on the same connection nor other connections. A
+// connection has at most MaxInFlight calls in progress.
 func TestInFlightCallsAreLimited(t *testing.T) {
 	e := newEchoHandler()
 	addr := startTestServer(t, &Server{MaxInFlight: 8}, e)
@@ -348,7 +348,7 @@ func TestSlowHandshakeTimesOut(t *testing.T) {
 	})
 }
 
-// Close lets calls in flight finish within Grace, and cancels the rest.
+// Close gives calls in flight the grace period to finish, and then cancels them.
 func TestCloseDrainsCallsWithinGracePeriod(t *testing.T) {
 	for _, finish := range []bool{true, false} {
 		e := newEchoHandler()

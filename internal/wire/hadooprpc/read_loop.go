@@ -26,13 +26,14 @@ const inlineTimeout = 20 * time.Millisecond
 // errReaderReplaced ends a goroutine that is no longer the connection's reader.
 var errReaderReplaced = errors.New("hadooprpc: another goroutine has taken over reading")
 
-// readerWatchdog detects a reader blocked in a handler, so another goroutine can take over.
+// readerWatchdog detects that a connection's reader goroutine is blocked in an RPC handler, so that
+// another goroutine can take over reading.
 type readerWatchdog struct {
 	// current is the sequence number of the call running on the reader goroutine, or 0. The
 	// handler's goroutine and the watchdog race to set it to 0, and the winner goes on reading the
 	// connection.
 	current atomic.Uint64
-	calls   uint64       // number of the last call; owned by the reader
+	calls   uint64       // calls started so far; used only by the reader goroutine
 	blocked atomic.Int32 // number of former reader goroutines still blocked in a handler
 
 	// timer triggers the watchdog's check. It keeps running between calls, as stopping is costly.
@@ -41,7 +42,7 @@ type readerWatchdog struct {
 	lastSeen atomic.Uint64 // number of the call that was running when the timer last fired
 }
 
-// beginCall records that the reader is starting a handler, and returns the call's number.
+// beginCall records that the reader goroutine starts a handler, and returns a number for endCall.
 func (w *readerWatchdog) beginCall() uint64 {
 	call := w.calls + 1
 	w.calls = call
@@ -53,7 +54,8 @@ func (w *readerWatchdog) beginCall() uint64 {
 	return call
 }
 
-// endCall records that a handler has returned. It returns false if the reader was replaced.
+// endCall records that an RPC handler has returned. It returns false if the handler blocked for so
+// long that another goroutine took over reading the connection.
 func (w *readerWatchdog) endCall(callNumber uint64) bool {
 	return w.current.CompareAndSwap(callNumber, 0)
 }
@@ -75,7 +77,7 @@ func (w *readerWatchdog) takeOverIfHandlerBlocked() bool {
 	return false
 }
 
-// run serves the connection until it ends or another goroutine takes over.
+// run serves the connection until it closes, or another goroutine takes over reading from it.
 func (c *serverConn) run() {
 	c.out.init(c.nc, cmp.Or(c.server.WriteTimeout, time.Minute), func(error) { c.abort() })
 	if ask := c.server.ConfirmLeader; ask != nil {
@@ -184,7 +186,8 @@ func (c *serverConn) handleBufferedFrames() error {
 	return nil
 }
 
-// runHandler runs a call's handler. It returns false if this goroutine is no longer the reader.
+// runHandler runs a call's handler. It returns false if the handler blocked for so long that
+// another goroutine took over reading the connection.
 func (c *serverConn) runHandler(call *Call) bool {
 	handler, buffer := c.last.handler, len(c.in.buf)
 	call.inline.number = c.watchdog.beginCall()
@@ -201,7 +204,8 @@ func (c *serverConn) runHandler(call *Call) bool {
 	return stillReader
 }
 
-// replaceBlockedReader takes over reading if the reader is blocked in a handler.
+// replaceBlockedReader makes this goroutine read the connection if the current reader goroutine is
+// blocked in an RPC handler.
 func (c *serverConn) replaceBlockedReader() {
 	if !c.watchdog.takeOverIfHandlerBlocked() {
 		return

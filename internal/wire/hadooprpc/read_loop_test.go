@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An inline handler that blocks delays the other calls of its connection only briefly.
+// A handler that blocks the connection's reader goroutine delays other calls only briefly.
 func TestBlockedHandlerDoesNotStallConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})

@@ -11,9 +11,9 @@ import (
 	"redoubt/dfs"
 )
 
-// applyRouterForwardedIdentity gives a call forwarded by a router in IPProxyUsers the original
-// client's address and call ID. The router sends these in the caller context:
-// "clientIp:10.0.0.1,clientPort:42950,clientId:HEX,clientCallId:155".
+// applyRouterForwardedIdentity sets c's address and call ID to those of the original client, if the
+// call came through a trusted HDFS router (see IPProxyUsers). The router sends them in the caller
+// context: "clientIp:10.0.0.1,clientPort:42950,clientId:HEX,clientCallId:155".
 func (s *Server) applyRouterForwardedIdentity(c *dfs.Caller) {
 	if !slices.Contains(s.IPProxyUsers, cmp.Or(c.RealUser, c.User)) {
 		return

@@ -21,14 +21,15 @@ import (
 // The headers are encoded and decoded by hand, because every call has three and the generated code
 // allocates for each proto2 field. FuzzHeaders compares the two implementations.
 
-// optionalStateID is a header's stateId: the server's last applied transaction in a response, or
-// the last one that the client has seen in a request.
+// optionalStateID is the stateId field of an RPC header. In a response it is the server's last
+// applied transaction ID. In a request it is the last one that the client has seen.
 type optionalStateID struct {
 	id    int64
 	known bool
 }
 
-// requestHeader is the RpcRequestHeader of every client frame. Decoded, it aliases the frame.
+// requestHeader is the RpcRequestHeader that starts every frame from a client. After decoding, its
+// byte slices point into the frame.
 type requestHeader struct {
 	kind     int64 // rpcKind, or -1 if absent; ignored by appendTo
 	op       int64 // rpcOp, or -1 if absent; ignored by appendTo
@@ -252,7 +253,7 @@ func endFrame(b []byte, start int) []byte {
 
 func uvarintLen(v uint64) int { return protowire.SizeVarint(v) }
 
-// bytesFieldLen returns the encoded size of a field of n bytes whose number is below 16.
+// bytesFieldLen returns the encoded size of an n-byte protobuf field with a one-byte tag.
 func bytesFieldLen(n int) int { return 1 + uvarintLen(uint64(n)) + n }
 
 // appendTo appends the length-prefixed header to b.

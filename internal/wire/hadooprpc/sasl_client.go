@@ -18,7 +18,8 @@ import (
 type Credentials struct {
 	Login *kerberos.Login
 	Token *dfs.Token
-	// Server is a kerberos.MatchesPrincipal pattern for the server's principal. Empty accepts any.
+	// Server is a pattern that the server's Kerberos principal must match; see
+	// kerberos.MatchesPrincipal. If it is empty, any principal is accepted.
 	Server string
 	// Levels are the protection levels that the client accepts; zero means authentication only. It
 	// picks the strongest that the server allows.

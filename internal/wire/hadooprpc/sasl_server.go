@@ -26,14 +26,14 @@ type Auth struct {
 	Acceptor *kerberos.Acceptor
 	// Rules maps principals to user names. It is required with an Acceptor.
 	Rules *kerberos.Rules
-	// Token looks up a token identifier. If it is nil, no token is accepted. Its error, a
-	// dfs.InvalidToken, dfs.Standby or dfs.Retriable, is sent to the client.
+	// Token returns the owner and password for a token identifier. Its error (dfs.InvalidToken,
+	// dfs.Standby or dfs.Retriable) is sent to the client. If Token is nil, no token is accepted.
 	Token func(identifier []byte) (TokenOwner, error)
 	// Levels are the protection levels that a client may choose. Zero means authentication only.
 	Levels dfs.Protection
-	// Strict rejects every request without SASL wrapping once integrity or privacy is negotiated.
-	// By default, such requests are accepted after a Kerberos login without mutual authentication,
-	// because the Go client colinmarc/hdfs sends them. Hadoop always accepts them.
+	// Strict rejects all unprotected requests once SASL integrity or privacy is negotiated. By
+	// default they are accepted from Kerberos clients that skipped mutual authentication, because
+	// the Go client colinmarc/hdfs sends them. Hadoop always accepts them.
 	Strict bool
 }
 
@@ -61,7 +61,7 @@ const (
 type saslServer struct {
 	conn      *serverConn
 	auth      *Auth
-	digest    *sasl.DigestServer // DIGEST-MD5 server; nil until the methods have been offered
+	digest    *sasl.DigestServer // nil until the server has offered its authentication methods
 	method    string             // authentication method chosen by the client
 	mechanism sasl.Mechanism
 	owner     TokenOwner

@@ -86,8 +86,8 @@ func (c *recordingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Concurrent calls of many sizes succeed with a ticket or a token at each protection level. Only
-// privacy hides their contents.
+// Concurrent calls of many sizes succeed at each SASL protection level, with a Kerberos ticket or a
+// token. Their contents are encrypted only at the privacy level.
 func TestCallsAtEachProtectionLevel(t *testing.T) {
 	s := newKerberosFixture(t)
 	addr := startTestServer(t, s.newServer(allLevels), newEchoHandler())
@@ -340,8 +340,8 @@ func BenchmarkLogin(b *testing.B) {
 	}
 }
 
-// Like colinmarc/hdfs on a DataNode's RPC port, the client sends the connection context unwrapped
-// and wraps its calls.
+// A client with a token may send its connection context without SASL wrapping, and wrap only its
+// calls. The Go client colinmarc/hdfs does so on a DataNode's RPC port.
 func TestTokenLoginAllowsUnwrappedConnContext(t *testing.T) {
 	const refused = "an unprotected request although integrity"
 	s := newKerberosFixture(t)

@@ -81,7 +81,7 @@ type frameUnwrapper struct {
 	budgeted int    // bytes charged to the memory budget for a copied partial frame
 }
 
-// nextFrame implements frameReader.nextFrame for wrapped frames.
+// nextFrame returns the next completely buffered RPC frame, with its SASL wrapping removed.
 func (u *frameUnwrapper) nextFrame(f *frameReader) (frame []byte, ok bool, err error) {
 	for {
 		if len(u.rest) >= 4 {

@@ -32,10 +32,9 @@ type Server struct {
 	Observe func(protocol, method string, d time.Duration, err error)
 	// Auth configures client authentication. If it is nil, simple authentication is used.
 	Auth *Auth
-	// Authorize, if set, decides whether a client may use a protocol. It is called for the
-	// connection context's protocol (possibly ""), and before the first call of any other. An error
-	// is sent as an AuthorizationException and closes the connection. Blocking delays only that
-	// client.
+	// Authorize, if set, decides whether a client may use a protocol. It is called with the
+	// protocol that the client names on connecting (possibly ""), and on first use of any other. An
+	// error is sent as an AuthorizationException and closes the connection. Authorize may block.
 	Authorize func(p *Peer, protocol string) error
 	// IPProxyUsers are the users, such as routers, whose caller context is trusted to name the
 	// address and call id of the original client.
@@ -58,8 +57,8 @@ type Server struct {
 	// that has not completed its handshake or has been idle for 10 s. If no connection can be
 	// evicted, the new one is rejected.
 	MaxConns int
-	// IsPriority, if set, selects the connections, such as DataNodes', that are never evicted and
-	// have 1/8 of MaxConns reserved for them. It is called after Authorize.
+	// IsPriority, if set, reports whether an authorized connection has priority, as a DataNode's
+	// does. Priority connections are never evicted, and 1/8 of MaxConns is reserved for them.
 	IsPriority func(who *Peer, protocol string) bool
 	// Budget limits the memory for requests being received and executed. The default is
 	// dfs.MaxBuffered bytes. A request that exceeds it closes its connection.
@@ -263,8 +262,8 @@ func (s *Server) ConnCount() int {
 	return len(s.sockets.conns)
 }
 
-// Close stops accepting and reading, and gives calls in flight Grace to finish before it cancels
-// their contexts. It returns when all the server's goroutines have exited.
+// Close stops accepting connections and calls. It waits up to s.Grace for calls in flight, and then
+// cancels their contexts. It returns when all the server's goroutines have exited.
 func (s *Server) Close() error {
 	s.once.Do(s.init)
 	s.sockets.mu.Lock()

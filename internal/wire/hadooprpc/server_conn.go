@@ -83,8 +83,8 @@ func (f *fatalError) appendTo(b []byte) []byte {
 // Error returns the message of the underlying RemoteError.
 func (f *fatalError) Error() string { return f.RemoteError.Error() }
 
-// abort cancels the calls' context and closes the socket. The resulting errors are not sent: the
-// client must see the calls as unanswered, so that it retries elsewhere.
+// abort closes the socket and cancels the calls in flight. It sends no error responses, so that the
+// client retries those calls on another server.
 func (c *serverConn) abort() {
 	c.out.abortWithError(ErrClosed)
 	c.cancel()
@@ -140,7 +140,7 @@ func (c *serverConn) updateLargeFrameDeadline() error {
 			return err
 		}
 	}
-	// Close interrupts reads by setting a deadline, which may just have been overwritten.
+	// Check for shutdown again: the new read deadline may have replaced the one that Close sets.
 	if c.server.isClosing() {
 		return ErrClosed
 	}
@@ -227,7 +227,7 @@ func (c *serverConn) handleFrame(frame []byte) error {
 	return c.dispatchCall(body)
 }
 
-// handleControlFrame handles a frame with a negative call ID.
+// handleControlFrame handles a frame that is not a call, such as a ping or the connection context.
 func (c *serverConn) handleControlFrame(body []byte) error {
 	switch c.request.callID {
 	case callPing:
@@ -266,7 +266,7 @@ func (c *serverConn) handleConnContext(body []byte) error {
 	if err := c.nc.SetReadDeadline(time.Time{}); err != nil { // the handshake is complete, so clear its timeout
 		return err
 	}
-	// Close interrupts reads by setting a deadline, which may just have been cleared.
+	// Check for shutdown again: the deadline just cleared may have been set by Close to stop reads.
 	if c.server.isClosing() {
 		return ErrClosed
 	}

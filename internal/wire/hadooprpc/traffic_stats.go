@@ -41,10 +41,10 @@ func (s *Server) Traffic() Traffic {
 	return t
 }
 
-// trafficCounters counts the bytes and the outcomes of a server's connections.
+// trafficCounters counts a server's bytes transferred, and its accepted and rejected connections.
 type trafficCounters struct{ in, out, admitted, denied, busy, authSuccesses, authFailures, unwrapped atomic.Int64 }
 
-// countingConn counts the bytes of a connection. Under load, each read or write covers many calls.
+// countingConn counts the bytes read from and written to a connection.
 type countingConn struct {
 	net.Conn
 	counters *trafficCounters

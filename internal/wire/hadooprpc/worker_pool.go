@@ -96,7 +96,7 @@ func (p *workerPool) runWorker(w *worker) {
 	}
 }
 
-// close stops the workers once they are idle, and waits for them. No submit may follow.
+// close stops the workers once they are idle, and waits for them. Do not submit tasks afterwards.
 func (p *workerPool) close() {
 	p.mu.Lock()
 	p.closed = true

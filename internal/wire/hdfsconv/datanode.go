@@ -78,8 +78,8 @@ func DatanodeInfosToProto(list []*dfs.DatanodeInfo) []*hdfspb.DatanodeInfo {
 	return out
 }
 
-// TargetsFromProto merges parallel lists of DataNodes, storage types and storage IDs. Old peers
-// omit the last two.
+// TargetsFromProto merges parallel lists of DataNodes, storage types and storage IDs. The types and
+// IDs may be missing, because old peers do not send them.
 func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) []dfs.Target {
 	var out []dfs.Target
 	for i, n := range nodes {
@@ -95,7 +95,7 @@ func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, 
 	return out
 }
 
-// TargetsToProto converts targets to the parallel lists that TargetsFromProto reads.
+// TargetsToProto splits targets into parallel lists of DataNodes, storage types and storage IDs.
 func TargetsToProto(targets []dfs.Target) (nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) {
 	for i := range targets {
 		t := &targets[i]
@@ -111,8 +111,8 @@ func storageTypeToProto(t dfs.StorageType) hdfspb.StorageType {
 	return hdfspb.StorageType(max(t, dfs.StorageDisk))
 }
 
-// StorageReportFromProto converts a volume's usage report. Old DataNodes send its UUID outside the
-// Storage field.
+// StorageReportFromProto converts a volume's usage report. If an old DataNode omits the Storage
+// field, the volume's UUID is taken from StorageUuid.
 func StorageReportFromProto(p *hdfspb.StorageReport) dfs.StorageReport {
 	uuid := p.GetStorageUuid()
 	if p.Storage != nil {

@@ -28,8 +28,8 @@ func ECPolicyFromProto(p *hdfspb.ErasureCodingPolicy) *dfs.ECPolicy {
 	return policy
 }
 
-// ECPolicyToProto converts an erasure coding policy to a message, or returns nil for nil. A
-// built-in policy without a state is sent as its ID only.
+// ECPolicyToProto converts an erasure coding policy to a message, or returns nil for nil. For a
+// built-in policy it sends only the ID, unless p.State (such as enabled) is set.
 func ECPolicyToProto(p *dfs.ECPolicy) *hdfspb.ErasureCodingPolicy {
 	if p == nil {
 		return nil

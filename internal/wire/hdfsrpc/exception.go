@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/wire/hadooprpc"
 )
 
-// exceptionClasses maps each error kind to the Java exception class that HDFS clients expect. A
-// class shared by several kinds maps back to the first of those kinds.
+// exceptionClasses maps each error kind to the Java exception class that HDFS clients expect. If
+// several kinds share a class, the reverse lookup returns the first of them.
 var exceptionClasses = [...]string{
 	dfs.Other:                 "java.io.IOException",
 	dfs.NotFound:              "java.io.FileNotFoundException",
@@ -124,9 +124,8 @@ func FailBadRequest(c *hadooprpc.Call, err error) {
 	c.Fail(ClassBadRequest, "undecodable request for "+c.Method+": "+err.Error())
 }
 
-// FromRemoteError converts a server's error response to a *dfs.Error, with the kind of its class
-// and the message without any Java stack trace. The result wraps re, for callers that need the
-// class.
+// FromRemoteError converts a server's error response to a *dfs.Error that wraps re. The Java
+// exception class determines the error kind. Any stack trace is removed from the message.
 func FromRemoteError(re *hadooprpc.RemoteError) *dfs.Error {
 	k, _ := KindOfException(re.Class)
 	msg, _, _ := strings.Cut(re.Message, "\n\tat ")

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// Inline and worker methods decode, respond and fail in the same way.
+// An RPC method behaves the same on the connection's reader goroutine as on a worker.
 func TestInlineAndWorkerMethodsBehaveIdentically(t *testing.T) {
 	exists := func(_ *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 		switch r.GetSrc() {

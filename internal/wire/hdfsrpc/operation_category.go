@@ -24,8 +24,8 @@ func IsReadOnlyMethod(method string) bool {
 	return slices.ContainsFunc([]string{"get", "is", "list", "check"}, func(verb string) bool { return strings.HasPrefix(method, verb) })
 }
 
-// IsObserverRead reports whether an observer may serve a method: a read that needs no state that
-// only the active NameNode has.
+// IsObserverRead reports whether an observer NameNode may serve an RPC method. That is true of all
+// reads, except those that depend on state kept only by the active NameNode.
 func IsObserverRead(method string) bool {
 	return IsReadOnlyMethod(method) && !uncheckedMethods[method] && !activeOnlyMethods[method]
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/oiweiwei/gokrb5.fork/v9/types"
 )
 
-// decryptedTicket is a ticket decrypted with one of the service's keys. A client presents the same
-// ticket for hours, and decryption and key derivation are about half of the cost of Accept, so an
-// Acceptor caches the result. All checks are still made each time.
+// decryptedTicket is a Kerberos ticket that the service has decrypted. An Acceptor caches it,
+// because a client presents the same ticket for hours, and decryption and key derivation take half
+// the time of Accept. A cached ticket is still validated on every use.
 type decryptedTicket struct {
 	messages.Ticket // the embedded ticket has only DecryptedEncPart set
 

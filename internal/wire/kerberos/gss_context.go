@@ -40,7 +40,7 @@ type Context struct {
 	Peer string
 
 	out, in  directionState
-	seqKnown bool // whether the peer's sequence number is known from its first token
+	seqKnown bool // set once the peer's first message has fixed its sequence number
 }
 
 // directionState holds the keys and sequence number for the messages of one sender.
@@ -87,7 +87,7 @@ func (c cachedKey) decrypt(ciphertext []byte, keyUsage uint32) ([]byte, error) {
 	return rfc3962.DecryptMessage(c.base, ciphertext, keyUsage, c)
 }
 
-// DeriveKey implements etype.EType.
+// DeriveKey returns the key derived for a Kerberos key usage, and caches it for later calls.
 func (c cachedKey) DeriveKey(key, usage []byte) (k []byte, err error) {
 	k = c.keys[string(usage)]
 	if k == nil {
@@ -100,7 +100,7 @@ func (c cachedKey) DeriveKey(key, usage []byte) (k []byte, err error) {
 // isSHA2 reports whether the encryption type is from RFC 8009 instead of RFC 3962.
 func (c cachedKey) isSHA2() bool { return c.GetETypeID() >= etypeID.AES128_CTS_HMAC_SHA256_128 }
 
-// VerifyIntegrity implements etype.EType.
+// VerifyIntegrity reports whether a decrypted message's HMAC is valid. It uses the cached keys.
 func (c cachedKey) VerifyIntegrity(key, ciphertext, plaintext []byte, usage uint32) bool {
 	if c.isSHA2() {
 		return rfc8009.VerifyIntegrity(key, ciphertext, usage, c)
@@ -140,7 +140,7 @@ func (d *directionState) computeChecksum(message, header []byte) []byte {
 	return d.mac.Sum(d.scratch[:0])[:d.keys.GetHMACBitLength()/8]
 }
 
-// Wrap appends a token with message to dst. The message is signed, and encrypted if seal is set.
+// Wrap signs message, encrypts it if seal is set, and appends the resulting GSS-API token to dst.
 func (c *Context) Wrap(dst, message []byte, seal bool) ([]byte, error) {
 	d := &c.out
 	dst = binary.BigEndian.AppendUint64(append(dst, 5, 4, d.flags, 0xff, 0, 0, 0, 0), d.nextSeq)
@@ -179,7 +179,8 @@ func (c *Context) Unwrap(token []byte, seal bool) (message []byte, err error) {
 	if !ok {
 		return nil, authErrorf("a message was modified in transit: checksum mismatch")
 	}
-	// Accept any sequence number in the first token: gokrb5 clients don't use the announced one.
+	// Accept any sequence number in the peer's first message, because gokrb5 clients do not start
+	// at the number that they announced in the handshake.
 	number := binary.BigEndian.Uint64(header[8:])
 	if c.seqKnown && number != d.nextSeq {
 		return nil, authErrorf("received message %d instead of %d: a message was replayed or dropped", number, d.nextSeq)

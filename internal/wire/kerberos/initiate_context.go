@@ -57,7 +57,8 @@ type Initiation struct {
 	sent    types.Authenticator
 }
 
-// InitiateGSSContext begins mutual authentication with a service; its realm is optional.
+// InitiateGSSContext begins mutual authentication with a service principal, which may omit the
+// realm.
 func (l *Login) InitiateGSSContext(service string) (*Initiation, error) {
 	t, err := l.getOrFetchTicket(service)
 	if err != nil {
@@ -83,7 +84,7 @@ func (l *Login) InitiateGSSContext(service string) (*Initiation, error) {
 	return &Initiation{encodeGSSToken(krb5MechOID+tokenTypeAPReq, message), l.addRealmToServicePrincipal(service), t.key, auth}, err
 }
 
-// VerifyReply checks that the reply was made with the service's key, and returns the context.
+// VerifyReply authenticates the service by its reply (AP-REP), and returns the GSS-API context.
 func (i *Initiation) VerifyReply(token []byte) (*Context, error) {
 	var reply messages.APRep
 	err := callRecoveringPanic(func() error {

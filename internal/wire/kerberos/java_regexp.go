@@ -115,7 +115,7 @@ var (
 		`^\\(?:x([[:xdigit:]]{2})|u([[:xdigit:]]{4})|([tnrfa])|([^[:alnum:]]))`)
 )
 
-// asciiClasses are Java's predefined classes, which unlike regexp2's match only ASCII.
+// asciiClasses spells out Java's character classes, such as \d, which must match only ASCII.
 var asciiClasses = map[string]string{
 	"d": `0-9`, "s": ` \t-\r`, "w": `a-zA-Z0-9_`,
 	"Lower": `a-z`, "Upper": `A-Z`, "Alpha": `a-zA-Z`, "Digit": `0-9`, "Alnum": `a-zA-Z0-9`,
@@ -123,7 +123,7 @@ var asciiClasses = map[string]string{
 	"Punct": `!-/:-@\x5b-\x60{-~`, "ASCII": `\x00-\x7f`, "Cntrl": `\x00-\x1f\x7f`,
 }
 
-// consumeToken consumes a leading match of token and returns its submatches, or nil.
+// consumeToken skips a regexp's match at the start of the input, and returns the submatches or nil.
 func (t *regexpTranslator) consumeToken(token *regexp.Regexp) []string {
 	m := token.FindStringSubmatch(t.rest)
 	if m != nil {
@@ -132,7 +132,7 @@ func (t *regexpTranslator) consumeToken(token *regexp.Regexp) []string {
 	return m
 }
 
-// consumeText consumes text and reports whether the input started with it.
+// consumeText skips the given text if the input starts with it, and reports whether it did.
 func (t *regexpTranslator) consumeText(text string) bool {
 	var found bool
 	t.rest, found = strings.CutPrefix(t.rest, text)

@@ -65,7 +65,7 @@ func (r *realmFixture) establishGSSContext(l *Login) (client, server *Context) {
 	return client, server
 }
 
-// forgedRequest describes a request that a test builds without the KDC.
+// forgedRequest describes a Kerberos AP-REQ that a test builds without the KDC.
 type forgedRequest struct {
 	keys                  []byte // keytab of the ticket's service
 	service, owner, realm string
@@ -261,8 +261,9 @@ func TestWrappedMessagesResistTampering(t *testing.T) {
 			require.Equal(t, !seal, bytes.Contains(token, []byte("a secret")))
 			for i := range token {
 				changed := slices.Clone(token)
-				// Unwrap must reject any flipped bit, except in header bytes that need not affect
-				// the result: a signed token's EC field and the high byte of the rotation count.
+				// Unwrap must reject any flipped bit, except in GSS-API header bytes that need not
+				// affect the result: a signed token's extra count (bytes 4 and 5), and the rotation
+				// count's high byte (6).
 				changed[i] ^= 1
 				if i != 6 && (seal || i != 4 && i != 5) {
 					refused(server, changed)
@@ -370,7 +371,7 @@ func TestBadCredentialFilesAreRejected(t *testing.T) {
 	}
 }
 
-// Red Hat and FreeIPA define their realms in included files.
+// Realms are also read from files that krb5.conf includes, where Red Hat and FreeIPA define them.
 func TestRealmsFromIncludedFiles(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "d"), 0o755))
@@ -408,7 +409,8 @@ func TestHTTPNegotiateAuthenticates(t *testing.T) {
 	}
 }
 
-// Both ends accept only the listed principals, and a handshake is bound to one connection.
+// Each server accepts only the principals on its allow list. A handshake that is relayed to another
+// connection fails.
 func TestPeersAcceptOnlyListedPrincipals(t *testing.T) {
 	r := newRealmFixture(t)
 	peer := func(principal string, others ...string) *Peer {

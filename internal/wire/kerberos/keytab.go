@@ -16,7 +16,8 @@ import (
 	"github.com/oiweiwei/gokrb5.fork/v9/types"
 )
 
-// aesEncryptionTypes returns the supported types, best first. DES and RC4 are broken (RFC 8429).
+// aesEncryptionTypes returns the supported Kerberos encryption types, best first. DES and RC4 are
+// left out because they are insecure (RFC 8429).
 func aesEncryptionTypes() []int32 {
 	return []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96, etypeID.AES256_CTS_HMAC_SHA384_192, etypeID.AES128_CTS_HMAC_SHA256_128}
 }
@@ -42,7 +43,8 @@ func readKeytab(file, pattern string) (*keytab.Keytab, error) {
 		return nil, err
 	}
 	keys := keytab.New()
-	if callRecoveringPanic(func() error { return keys.Unmarshal(slices.Clip(b)) }) != nil { // gokrb5's error would reveal the keys
+	// Discard gokrb5's error, whose text would reveal the keys.
+	if callRecoveringPanic(func() error { return keys.Unmarshal(slices.Clip(b)) }) != nil {
 		return nil, fmt.Errorf("%s is not a keytab, or it is corrupt", file)
 	}
 	var others []string
@@ -60,7 +62,7 @@ func readKeytab(file, pattern string) (*keytab.Keytab, error) {
 	return keys, nil
 }
 
-// keytabPath strips the type prefix from a keytab name.
+// keytabPath returns the path in a keytab name, without a type prefix such as "FILE:".
 func keytabPath(name string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(name, "FILE:"), "WRFILE:")
 }

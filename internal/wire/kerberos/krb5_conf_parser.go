@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// krb5Profile is the content of krb5.conf files, in MIT's syntax plus the forms that Java accepts.
-// gokrb5's parser is not used, because it rejects valid files and lets the last of two values win.
+// krb5Profile holds the settings parsed from krb5.conf files, in MIT's or Java's syntax. gokrb5's
+// parser is not used: it rejects valid files, and takes a repeated key's last value, not its first.
 type krb5Profile struct {
 	relations []relation // all key = value lines, in order of precedence
 	warnings  []string
@@ -106,7 +106,8 @@ func (p *krb5Profile) includeFile(origin, file string, includeDepth int) error {
 
 var includedName = regexp.MustCompile(`^([\w-]+|[^.].*\.conf)$`)
 
-// includeDir reads the files of a directory in alphabetical order, except for backups and the like.
+// includeDir reads the files of a krb5.conf includedir directive in alphabetical order. It skips
+// hidden files and those with an extension other than .conf.
 func (p *krb5Profile) includeDir(origin, dir string, includeDepth int) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -20,15 +20,15 @@ type Config struct {
 	file string
 	*config.Config
 	cacheName string // default_ccache_name from krb5.conf
-	// Warnings describe lines that were ignored although they would have had an effect.
+	// Warnings describe the krb5.conf lines that affect logins but could not be applied.
 	Warnings []string
 }
 
-// ReadConfig reads a krb5.conf with the files that it includes. An empty name selects the files in
-// KRB5_CONFIG, or else /etc/krb5.conf.
+// ReadConfig reads a krb5.conf and the files that it includes. If file is empty, it reads the files
+// in KRB5_CONFIG, or else /etc/krb5.conf.
 //
-// Only the settings that affect a login are interpreted. Tickets are always requested without
-// addresses and without the right to forward or renew them, so those settings are not among them.
+// It ignores settings that do not affect a login. It also ignores ticket options: requested tickets
+// never have addresses, and are neither forwardable nor renewable.
 func ReadConfig(file string) (*Config, error) {
 	file = cmp.Or(file, os.Getenv("KRB5_CONFIG"), "/etc/krb5.conf")
 	p, err := readKrb5ConfFiles(filepath.SplitList(file))
@@ -93,8 +93,8 @@ func parseNonNegativeInt(text string) (int, bool) {
 	return n, err == nil && n >= 0
 }
 
-// durationForms capture days, hours, minutes and seconds: "1d 2h 3m 4s" with any part left out,
-// "3600", "2:03", "2:03:04" and "1-2:03:04".
+// durationForms match krb5.conf's duration formats, capturing days, hours, minutes and seconds: "1d
+// 2h 3m 4s" (each part optional), "3600", "2:03", "2:03:04" and "1-2:03:04".
 var durationForms = []*regexp.Regexp{
 	regexp.MustCompile(`^(?:(\d{1,4})d)?(?:(\d{1,6})h)?(?:(\d{1,7})m)?(?:(\d{1,9})s?)?$`),
 	regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6}):(\d\d?)(?::(\d\d?))?$`),

@@ -32,7 +32,7 @@ type Login struct {
 
 	mu      sync.Mutex        // held during KDC requests, so each ticket is fetched only once
 	tickets map[string]ticket // cached tickets, keyed by service principal
-	renewal *time.Timer       // renews the ticket-granting ticket of a ticket cache login
+	renewal *time.Timer       // renews a ticket-granting ticket that came from kinit
 	closed  bool
 }
 

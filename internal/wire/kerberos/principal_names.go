@@ -40,7 +40,8 @@ func ReplaceHostPlaceholder(principal, host string) string {
 	return strings.Replace(principal, "/"+anyHost, "/"+strings.ToLower(host), 1)
 }
 
-// MatchesPrincipal reports whether principal fits pattern, where * is any text and _HOST any host.
+// MatchesPrincipal reports whether principal matches pattern. In the pattern, * stands for any
+// text, and _HOST for any host name.
 func MatchesPrincipal(pattern, principal string) bool {
 	expr := regexp.QuoteMeta(pattern)
 	expr = strings.NewReplacer(`\*`, ".*", "/"+anyHost, "/[^/@]+").Replace(expr)
@@ -84,9 +85,9 @@ func ParseRules(text, defaultRealm string) (*Rules, error) {
 	return r, nil
 }
 
-// parseRule builds an auth_to_local rule from the submatches of the regexp ruleSyntax. The
-// submatches for the rule's two patterns include their delimiters, so that an empty pattern can be
-// told from a missing one.
+// parseRule builds an auth_to_local rule from the submatches of the regexp ruleSyntax. The rule's
+// "(match)" and "s/from" parts are captured with their delimiters, to distinguish empty from
+// absent.
 func parseRule(submatches []string) (r rule, err error) {
 	if submatches[1] == "" {
 		return rule{isDefault: true}, nil

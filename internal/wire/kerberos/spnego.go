@@ -36,8 +36,8 @@ func (l *Login) NegotiateAuthHeader(host string) (string, error) {
 	return formatNegotiateHeader(encodeGSSToken(spnegoOID, encodeDER(asn1.ClassContextSpecific, 0, offer))), err
 }
 
-// AcceptNegotiate verifies an Authorization header value like Accept. reply is the value for the
-// response's WWW-Authenticate header, or "" if none is needed.
+// AcceptNegotiate verifies the Kerberos token in an HTTP Authorization header. It returns the
+// client's principal, and the response's WWW-Authenticate value ("" if none is needed).
 func (a *Acceptor) AcceptNegotiate(authorization string) (principal, reply string, err error) {
 	scheme, text, _ := strings.Cut(authorization, " ")
 	token, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
@@ -67,7 +67,7 @@ func (a *Acceptor) AcceptNegotiate(authorization string) (principal, reply strin
 	return c.Peer, reply, nil
 }
 
-// encodeNegTokenResp encodes SPNEGO's accepting response: {0 state, 1 mechanism, 2 token}.
+// encodeNegTokenResp encodes the SPNEGO message that tells a client that it was authenticated.
 func encodeNegTokenResp(mechanism, token []byte) []byte {
 	field := func(tag int, value []byte) []byte { return encodeDER(asn1.ClassContextSpecific, tag, value) }
 	fields := append(field(0, []byte{asn1.TagEnum, 1, 0}), field(1, mechanism)...)

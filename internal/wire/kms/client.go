@@ -20,7 +20,7 @@ import (
 	"redoubt/dfs"
 )
 
-// PathKey is the setting that names the key server.
+// PathKey is the configuration key for the URI of the key server (KMS).
 const PathKey = "hadoop.security.key.provider.path"
 
 // DefaultTimeout is the default timeout of a request to one server, as in Hadoop.
@@ -200,7 +200,7 @@ func (c *Client) CreateKey(ctx context.Context, key NewKey) error {
 	return c.callWithFailover(ctx, http.MethodPost, "keys", nil, key, nil)
 }
 
-// RollKey adds a new version to a key. Old versions remain, because file keys depend on them.
+// RollKey creates a new version of a zone key. Old versions are kept to decrypt existing EDEKs.
 func (c *Client) RollKey(ctx context.Context, name string) error {
 	return c.callWithFailover(ctx, http.MethodPost, keyURLPath(name, ""), nil, struct{}{}, nil)
 }
@@ -257,8 +257,8 @@ func (c *Client) ReencryptEDEKs(ctx context.Context, keyName string, old []Wrapp
 		return nil, c.invalidResponseError()
 	}
 	for i := range keys {
-		// Match each re-encrypted key to its file by the IV, since a wrong key would make the file
-		// permanently unreadable.
+		// Check by their IVs that the keys came back in the order sent. Storing another file's key
+		// would make a file permanently unreadable.
 		if !bytes.Equal(keys[i].IV, old[i].IV) || len(keys[i].Key.Material) != len(old[i].Key.Material) {
 			return nil, c.invalidResponseError()
 		}

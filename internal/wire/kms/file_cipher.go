@@ -26,7 +26,8 @@ func NewCipher(key, iv []byte) (*Cipher, error) {
 	return &Cipher{block, binary.BigEndian.Uint64(iv), binary.BigEndian.Uint64(iv[8:])}, nil
 }
 
-// XOR encrypts or decrypts src, the file's bytes at offset, into dst, which can equal src.
+// XOR encrypts or decrypts src into dst, which may be the same slice. offset is the position of src
+// in the file.
 func (c *Cipher) XOR(dst, src []byte, offset int64) {
 	var counter [aes.BlockSize]byte
 	low, carry := bits.Add64(c.low, uint64(offset/aes.BlockSize), 0)

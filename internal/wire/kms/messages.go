@@ -34,7 +34,7 @@ func (b *Bytes) UnmarshalText(text []byte) (err error) {
 	return nil
 }
 
-// Metadata describes a key. The response for a nonexistent key has no name.
+// Metadata describes a key on the key server. Its name is empty if the key does not exist.
 type Metadata struct {
 	Name        string            `json:"name,omitempty"`
 	Cipher      string            `json:"cipher,omitempty"`
@@ -45,13 +45,13 @@ type Metadata struct {
 	Versions    int               `json:"versions,omitempty"`
 }
 
-// NewKey is a request to create a key. Without Material, the key server generates it.
+// NewKey is a request to create a key. If Material is empty, the server generates the key's bytes.
 type NewKey struct {
 	Metadata
 	Material Bytes `json:"material,omitempty"`
 }
 
-// Version is the KMS's KeyVersion message: key material, if the caller is allowed to see it.
+// Version is the KMS's KeyVersion message. Material is set only if the caller may see the key.
 type Version struct {
 	Name string `json:"name,omitempty"`
 	// Version is "NAME@N" for version N of a zone key. For a file key it is "EEK" if the key is

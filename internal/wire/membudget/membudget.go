@@ -31,8 +31,8 @@ func (b *Budget) Acquire(n int) error {
 	return b.acquireWithinLimit(n, b.normalMax)
 }
 
-// AcquirePriority is like Acquire, but may use the reserve. It is for requests that clients must
-// not starve, such as block reports.
+// AcquirePriority charges n bytes to the budget, including its reserved part if needed. It is for
+// requests that client traffic must not crowd out, such as block reports.
 func (b *Budget) AcquirePriority(n int) error {
 	if b == nil {
 		return nil

@@ -34,7 +34,7 @@ type Slots struct {
 	normal int // number of admitted connections without priority
 }
 
-// Slot is one connection's entry in a Slots limit. A nil Slot admits every request.
+// Slot represents one connection counted against a port's limit. A nil Slot admits every request.
 type Slot struct {
 	owner    *Slots
 	conn     io.Closer
@@ -42,7 +42,9 @@ type Slot struct {
 	// Busy, if set before Admit, protects the connection from eviction while it returns true.
 	Busy func() bool
 
-	normal, released, admitted bool // guarded by owner.mu
+	// normal marks a connection without priority, released one that no longer counts toward the
+	// limit, and admitted one that has had a request accepted. All are guarded by owner.mu.
+	normal, released, admitted bool
 }
 
 // reserveDivisor sets the share of slots kept for new and priority connections: one eighth.
@@ -108,9 +110,9 @@ func (s *Slots) addSlotLocked(conn io.Closer, protectFor time.Duration) *Slot {
 	return l
 }
 
-// evictOldestIdleLocked frees and returns the slot that has been evictable longest, or nil. The
-// caller must close its connection. If normalOnly is set, it considers only connections that have
-// had a request admitted without priority.
+// evictOldestIdleLocked frees and returns the slot of the connection that has been evictable
+// longest, or nil. The caller must close that connection. If normalOnly is set, it spares priority
+// connections and those that have had no request accepted yet.
 func (s *Slots) evictOldestIdleLocked(normalOnly bool) *Slot {
 	var victim *Slot
 	now := s.nanosSinceCreation()
@@ -127,8 +129,8 @@ func (s *Slots) evictOldestIdleLocked(normalOnly bool) *Slot {
 	return victim
 }
 
-// closeEvictedConn closes an evicted connection; it does nothing for a nil Slot. A connection that
-// was never admitted counts as rejected.
+// closeEvictedConn closes an evicted connection; it does nothing for a nil Slot. If none of the
+// connection's requests was accepted, the statistics count it as rejected, not as evicted.
 func (s *Slot) closeEvictedConn() {
 	if s == nil {
 		return

@@ -18,7 +18,7 @@ func (c *fakeConn) Close() error {
 	return nil
 }
 
-// slotsFixture opens connections on a Slots, one millisecond apart.
+// slotsFixture opens fake connections against a connection limit, one millisecond apart.
 type slotsFixture struct {
 	t *testing.T
 	*netlimit.Slots
@@ -99,7 +99,7 @@ func TestPriorityConnsCanUseReservedSlots(t *testing.T) {
 	})
 }
 
-// A nil Slot is always admitted.
+// A nil Slot means that there is no connection limit, so it accepts every request.
 func TestNilSlotAdmitsEveryRequest(t *testing.T) {
 	var none *netlimit.Slot
 	require.True(t, none.Admit(false, time.Second))

@@ -20,7 +20,7 @@ func NewHTTPListener(l net.Listener, max int, name string, log *slog.Logger) *Li
 // TooManyConnsMessage is the body of the HTTP response to a rejected connection.
 const TooManyConnsMessage = "too many connections: try again later\n"
 
-// LogRejections returns a Refuser.OnReject function that writes to log, or nil if log is nil.
+// LogRejections returns a callback that logs rejected connections, or nil if log is nil.
 func LogRejections(log *slog.Logger, serverName string, maxConns int) func(int, net.Addr) {
 	if log == nil {
 		return nil

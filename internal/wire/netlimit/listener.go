@@ -12,7 +12,7 @@ const (
 	minRateBytes  = 64 << 10
 )
 
-// Listener accepts connections up to the limit of its Slots, and rejects the rest.
+// Listener accepts connections up to a limit, and rejects the rest.
 type Listener struct {
 	net.Listener
 	Slots   *Slots
@@ -40,16 +40,16 @@ func (l *Listener) Close() error {
 	return err
 }
 
-// Conn is a connection accepted by a Listener. It can be evicted between requests.
+// Conn is a connection accepted by a Listener. While idle, it may be closed to admit a new one.
 type Conn struct {
 	net.Conn
 	slot        *Slot
 	serving     atomic.Bool
-	transferred atomic.Int64 // bytes transferred since eviction was last deferred
+	transferred atomic.Int64 // bytes transferred since the connection last met the minimum rate
 }
 
-// BeginRequest marks the start of a request, or returns false if too many requests are active.
-// While the request transfers minRateBytes per minRateWindow, the connection is not evicted.
+// BeginRequest marks the start of a request, or returns false if too many requests are active. The
+// connection is then safe from eviction as long as it keeps up a minimum transfer rate.
 func (c *Conn) BeginRequest() bool {
 	ok := c.slot.Admit(false, minRateWindow)
 	c.serving.Store(ok)

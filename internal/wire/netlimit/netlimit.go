@@ -64,7 +64,7 @@ func (r *Refuser) RejectedCount() int64 {
 	return r.total
 }
 
-// RecordRejection counts a rejection for which the caller sends the response itself.
+// RecordRejection counts a rejected connection, without responding to it or closing it.
 func (r *Refuser) RecordRejection(from net.Addr) {
 	r.mu.Lock()
 	r.total++
@@ -81,7 +81,7 @@ func (r *Refuser) RecordRejection(from net.Addr) {
 	}
 }
 
-// Refuse sends the response and closes the connection in the background.
+// Refuse rejects a connection: in the background, it sends r.Response and then closes nc.
 func (r *Refuser) Refuse(nc net.Conn) {
 	r.RecordRejection(nc.RemoteAddr())
 	r.mu.Lock()

@@ -129,7 +129,8 @@ const nonceCount = "00000001"
 
 var qops = [...]string{"auth", "auth-int", "auth-conf"}
 
-// qopNames returns the qop values for levels, strongest first, because some clients pick the first.
+// qopNames returns the SASL names, such as "auth-conf", of the given protection levels. The
+// strongest comes first, because some clients pick the first.
 func qopNames(levels dfs.Protection) string {
 	var names []string
 	for bit, name := range slices.Backward(qops[:]) {
@@ -171,7 +172,8 @@ func (d *digestParams) deriveSessionSecret(password, authzid string) {
 	d.secret = md5JoinedWithColons(parts...)
 }
 
-// computeResponse returns the client's digest for method "AUTHENTICATE", or the server's for "".
+// computeResponse returns the DIGEST-MD5 hash that proves knowledge of the password. method is
+// "AUTHENTICATE" for the client's hash, and "" for the server's.
 func (d *digestParams) computeResponse(method string) string {
 	request := []string{method, d.uri}
 	if d.qop != "auth" {
@@ -191,7 +193,7 @@ func quoteDirectiveValue(s string) string {
 // maxDirectivesBytes is the maximum size in bytes of a challenge or a response.
 const maxDirectivesBytes = 4096
 
-// parseDirectives parses name=value,name="value",... A name must not be repeated.
+// parseDirectives parses a DIGEST-MD5 message's name=value pairs. It rejects a repeated name.
 func parseDirectives(b []byte) (map[string]string, error) {
 	directives, text := map[string]string{}, string(b)
 	for text = strings.TrimLeft(text, ", \t\r\n"); text != ""; text = strings.TrimLeft(text, ", \t\r\n") {

@@ -27,8 +27,8 @@ const (
 	toClient = "server-to-client"
 )
 
-// newSession derives the session keys of a DIGEST-MD5 connection. Each label names a direction, and
-// is hashed into that direction's keys.
+// newSession derives the session keys of a DIGEST-MD5 connection. sendLabel and receiveLabel are
+// hashed into the keys, so that the two directions use different keys.
 func (d *digestParams) newSession(sendLabel, receiveLabel string) *Session {
 	s := &Session{Peer: d.user, Level: parseQOP(d.qop)}
 	if s.Level != dfs.ProtectAuthentication {

@@ -84,7 +84,7 @@ func wrapProtectionLevels(c *kerberos.Context, levels dfs.Protection) ([]byte, e
 }
 
 // unwrapAndChooseProtectionLevel decodes the peer's protection levels and returns the strongest
-// that both ends allow. It accepts several levels from a client, as colinmarc/hdfs sends them.
+// that both ends allow. A client should send only one level, but colinmarc/hdfs sends several.
 func unwrapAndChooseProtectionLevel(c *kerberos.Context, token []byte, allowed dfs.Protection) (level dfs.Protection, authzID string, err error) {
 	message, err := c.Unwrap(token, false)
 	if err != nil {

@@ -20,9 +20,9 @@ import (
 
 // Mechanism is one side of one SASL handshake.
 type Mechanism interface {
-	// Step processes the peer's message and returns the reply. The session is nil until the peer is
-	// authenticated. A reply that is returned with the session must still be sent. Step must not be
-	// called again after an error or a session.
+	// Step processes the peer's handshake message and returns a reply to send. Once the peer is
+	// authenticated it also returns a session; any reply must still be sent. Do not call Step again
+	// after it has returned a session or an error.
 	Step(in []byte) (out []byte, s *Session, err error)
 }
 
@@ -52,7 +52,7 @@ func authErrorf(format string, args ...any) error {
 	return dfs.Errorf(dfs.Authentication, format, args...)
 }
 
-// ErrNoCommonLevel is wrapped by the error for peers that have no protection level in common.
+// ErrNoCommonLevel means that client and server have no SASL protection level in common.
 var ErrNoCommonLevel = errors.New("no common protection level")
 
 // noCommonLevelError returns an ErrNoCommonLevel with the message that Java clients use.
@@ -84,7 +84,8 @@ type wrappedConn struct {
 // maxMessage is the largest payload to wrap, which leaves space for a security layer's overhead.
 const maxMessage = MaxBuffer - 128
 
-// maxIncoming is the maximum size of a received message; colinmarc/hdfs sends over 64 KiB.
+// maxIncoming is the maximum size in bytes of a received SASL message. It exceeds the announced 64
+// KiB, because the Go client colinmarc/hdfs sends more.
 const maxIncoming = 2 * MaxBuffer
 
 func (c *wrappedConn) Write(p []byte) (n int, err error) {

@@ -25,7 +25,8 @@ func TestRFC2831Example(t *testing.T) {
 	require.Equal(t, &Session{Peer: "chris", Level: dfs.ProtectAuthentication}, session)
 }
 
-// runHandshake runs a handshake in which a man in the middle replaces old with new in each message.
+// runHandshake runs a DIGEST-MD5 handshake. To simulate tampering, it replaces the string old with
+// the string new in each message.
 func runHandshake(s *DigestServer, c *DigestClient, old, new string) (client, server *Session, err error) {
 	s.Realm = "default"
 	s.URI = "/default"
@@ -44,7 +45,7 @@ func runHandshake(s *DigestServer, c *DigestClient, old, new string) (client, se
 	return client, server, nil
 }
 
-// For all sets of levels, both ends agree on the strongest common one.
+// Client and server always agree on the strongest SASL protection level that both allow.
 func TestStrongestCommonQOPIsNegotiated(t *testing.T) {
 	for offered := dfs.Protection(1); offered <= allLevels; offered++ {
 		for wanted := dfs.Protection(1); wanted <= allLevels; wanted++ {

@@ -72,8 +72,8 @@ func rejectedErrorf(cause Cause, format string, args ...any) error {
 	return &RejectedError{cause, dfs.Errorf(dfs.InvalidToken, format, args...)}
 }
 
-// SASLPassword parses a block token identifier, checks its expiry, and returns it with the token's
-// password for the SASL handshake. Errors are of type *RejectedError.
+// SASLPassword returns a block token's parsed identifier and its password for the SASL handshake.
+// It returns a *RejectedError if the token is invalid or expired.
 func (r *BlockKeyRing) SASLPassword(identifier []byte, now time.Time) (*Block, []byte, error) {
 	if len(identifier) == 0 {
 		return nil, nil, rejectedErrorf(CauseMissing, "No block token was sent, and this DataNode has dfs.block.access.token.enable=true")
@@ -105,7 +105,7 @@ func (r *BlockKeyRing) DataKeySecret(keyID int32, nonce []byte, now time.Time) (
 	return Sign(secret, nonce), nil
 }
 
-// Access is a requested access to a block.
+// Access describes an operation on a block, to be checked against a block token.
 type Access struct {
 	Pool    string
 	ID      dfs.BlockID
@@ -114,7 +114,7 @@ type Access struct {
 	Storage string          // target storage ID; empty if unspecified
 }
 
-// CheckAccess returns a *RejectedError unless t grants the access. t may be nil.
+// CheckAccess returns a *RejectedError unless the block token t, which may be nil, permits want.
 func (r *BlockKeyRing) CheckAccess(t *dfs.Token, want Access, now time.Time) error {
 	if t == nil {
 		t = new(dfs.Token)

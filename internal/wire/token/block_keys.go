@@ -27,8 +27,8 @@ func (c BlockConfig) WithDefaults() BlockConfig {
 	return c
 }
 
-// BlockKey is a key that signs block tokens. BlockKey and BlockKeys are sent to DataNodes in field
-// order, so add new fields only at the end.
+// BlockKey is a key that signs block tokens. Add new fields only at the end of BlockKey and
+// BlockKeys, because their wire encoding identifies fields by position.
 type BlockKey struct {
 	ID int32
 	// Expiry is when the key expires, in Unix ms. The key outlives every token that it signs.
@@ -40,11 +40,11 @@ type BlockKey struct {
 type BlockKeys struct {
 	IntervalMS, LifetimeMS int64
 	Current                BlockKey
-	// All lists every valid key: the old keys that have not expired, Current, and its successor.
+	// All lists every valid key: unexpired old keys, the current key, and the next key.
 	All []BlockKey
 }
 
-// Sign returns a token for b, with the expiry and key ID filled in.
+// Sign returns a block token for b, signed with the current key. It sets the expiry and key ID.
 func (k *BlockKeys) Sign(b Block, now time.Time, useProtobuf bool) *dfs.Token {
 	b.Expiry, b.KeyID = now.UnixMilli()+k.LifetimeMS, k.Current.ID
 	identifier := b.Encode(useProtobuf)
@@ -122,7 +122,7 @@ func (is *BlockTokenIssuer) newKeyLocked() BlockKey {
 	return BlockKey{ID: int32(is.first + is.serial), Secret: randomBytes(32)}
 }
 
-// Keys returns the block keys, rolling them first if the interval has passed. It is nil-safe.
+// Keys returns the block token keys, after rolling them if that is due. A nil issuer returns nil.
 func (is *BlockTokenIssuer) Keys(now time.Time) *BlockKeys {
 	if is == nil {
 		return nil
@@ -138,7 +138,8 @@ func (is *BlockTokenIssuer) Keys(now time.Time) *BlockKeys {
 	return &is.latest.Load().BlockKeys
 }
 
-// rollKeysLocked makes the already distributed next key current, and generates its successor.
+// rollKeysLocked starts signing with the next key, which DataNodes already have, and generates a
+// new next key.
 func (is *BlockTokenIssuer) rollKeysLocked(old []BlockKey, now time.Time) {
 	ms := now.UnixMilli()
 	interval := is.Interval.Milliseconds()

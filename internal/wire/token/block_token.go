@@ -110,7 +110,8 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint32(b, uint32(len(s))), s...)
 }
 
-// readString reads what appendString writes. Length -1 is Java's null, sent by Hadoop's balancer.
+// readString reads a string with a four-byte length prefix. It accepts length -1 (Java's null),
+// which Hadoop's balancer sends.
 func (r *writableReader) readString() string {
 	head := r.readN(4)
 	if r.failed {
@@ -136,7 +137,8 @@ func ParseBlockIdentifier(identifier []byte) (*Block, error) {
 	return b, r.checkFullyDecoded("identifier of a block token")
 }
 
-// readLegacyBlockIdentifier reads the Writable format, which in Hadoop 2 ends after the modes.
+// readLegacyBlockIdentifier reads a block token identifier in Hadoop's Writable format. Hadoop 2
+// omits all fields after the access modes.
 func (r *writableReader) readLegacyBlockIdentifier(b *Block) {
 	*b = Block{Expiry: r.readVLong(), KeyID: int32(r.readVLong()), User: r.readString(), Pool: r.readString(), ID: dfs.BlockID(r.readVLong())}
 	for n := r.readVLong(); n > 0 && !r.failed; n-- {

@@ -68,8 +68,7 @@ func ParseTokenFile(file []byte) (tokens []dfs.Token, err error) {
 	return tokens, r.checkFullyDecoded("token file")
 }
 
-// parseProtobufTokenFile decodes a length-prefixed CredentialsProto: {1 tokens* {1 alias, 2
-// token}}.
+// parseProtobufTokenFile returns the tokens in a length-prefixed Hadoop CredentialsProto.
 func parseProtobufTokenFile(b []byte) (tokens []dfs.Token, err error) {
 	message, n := protowire.ConsumeBytes(b)
 	r := writableReader{failed: n != len(b)}

@@ -10,8 +10,8 @@ import (
 	"redoubt/dfs"
 )
 
-// Sign returns the password of an identifier: its HMAC-SHA1 under key. Hadoop DataNodes compute the
-// same, so the hash can't be changed.
+// Sign returns a token's password, which is the HMAC-SHA1 of its identifier. The algorithm must not
+// change, because Hadoop DataNodes use it to verify tokens.
 func Sign(key, identifier []byte) []byte {
 	mac := hmac.New(sha1.New, key)
 	mac.Write(identifier)

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Self and Process read the same CPU time through different system calls, so a value from Self lies
-// between values that Process returns before and after.
+// The functions Self and Process measure CPU time with different system calls. A reading from Self
+// must lie between two readings from Process, taken before and after it.
 func TestSelfAndProcessCPUTimesAgree(t *testing.T) {
 	const rounding = 2 * time.Microsecond // getrusage rounds user and system time down to 1 µs each
 	first, err := Process(os.Getpid())

@@ -1,5 +1,5 @@
 // Package glob finds the paths that match a pattern, by the rules of Hadoop's shell. A pattern may
-// contain ? * [abc] [^a-z] {x,y}, and a backslash before a character that has no special meaning.
+// contain the wildcards ?, *, [abc], [^a-z] and {x,y}. A backslash escapes the next character.
 package glob
 
 import (
@@ -176,7 +176,7 @@ type regexpTranslator struct {
 	wild       bool // a wildcard has been seen
 }
 
-// translateClassChar translates a character inside a [class].
+// translateClassChar converts a glob character inside brackets, as in [a-z], to regexp syntax.
 func (t *regexpTranslator) translateClassChar(pos int) {
 	first := t.glob[pos-1] == '['
 	switch c := t.glob[pos]; {
@@ -189,7 +189,7 @@ func (t *regexpTranslator) translateClassChar(pos int) {
 	}
 }
 
-// translateChar translates a character outside a [class], or the closing bracket.
+// translateChar converts a glob character outside brackets, or a closing "]", to regexp syntax.
 func (t *regexpTranslator) translateChar(pos int) {
 	switch c := t.glob[pos]; {
 	case c == '*':
@@ -223,7 +223,8 @@ func (t *regexpTranslator) writeWildcard(re string) {
 	t.out.WriteString(re)
 }
 
-// newPatternSyntaxError returns an error in Hadoop's wording, positioned at the pattern's end.
+// newPatternSyntaxError returns Hadoop's error for an invalid glob. The position that it reports is
+// always the end of the glob.
 func newPatternSyntaxError(problem, glob string) error {
 	return fmt.Errorf("Illegal file pattern: error parsing regexp: %s at pos %d: `%s`", problem, len(glob), glob)
 }

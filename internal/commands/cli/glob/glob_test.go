@@ -29,8 +29,9 @@ func TestGlobPatternsMatchNames(t *testing.T) {
 	require.Equal(t, []string{"/x/a/b/g", "/x/cd/g", "/x/ce/f/g"}, got)
 }
 
-// FuzzGlob checks that a pattern without wildcards matches only itself, that braces and classes are
-// either rejected or translated, and that the input length bounds the number of expanded patterns.
+// FuzzGlob checks three properties. A pattern without wildcards matches only itself. Braces and
+// brackets are either rejected or compiled. The number of patterns after brace expansion is bounded
+// by the input length.
 func FuzzGlob(f *testing.F) {
 	for _, seed := range []string{"a*b?", "[a-c]", "[^a]", "{a,b/c}", `\*`, "{{a,b},{c,d/e}}", "[", "}", "{a/b", "[z-a]", "{/,/}{/,/}{/,/}"} {
 		f.Add(seed, "abc")

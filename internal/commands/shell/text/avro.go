@@ -30,12 +30,12 @@ const (
 type avroReader struct {
 	records    *ocf.Reader
 	fieldNames map[string][]string // field names of each Avro record type, by the type's full name
-	mapValues  int                 // number of map values decoded, to record their order
+	mapValues  int                 // counter that numbers Avro map values in file order
 	nameBytes  int                 // total size of the field names in the current record's JSON
 	out        bytes.Buffer
 }
 
-// encodedJSON is a record or map that has been encoded already.
+// encodedJSON is an Avro record or map that has already been converted to JSON.
 type encodedJSON []byte
 
 // mapValue is a value of an Avro map with its position in the file.
@@ -84,7 +84,7 @@ func (a *avroReader) Read(p []byte) (int, error) {
 	return a.out.Read(p)
 }
 
-// encodeRecordAsJSON encodes a record with its fields in the order of the schema.
+// encodeRecordAsJSON encodes an Avro record as a JSON object, with the fields in schema order.
 func (a *avroReader) encodeRecordAsJSON(v any, schema *avro.SchemaNode) (any, error) {
 	fields := v.(map[string]any)
 	if value, ok := fields[mapValueField]; ok {
@@ -104,7 +104,7 @@ func (a *avroReader) encodeRecordAsJSON(v any, schema *avro.SchemaNode) (any, er
 	return encodedJSON(out.Bytes()), nil
 }
 
-// encodeAvroMapAsJSON encodes a map with its entries in the order of the file.
+// encodeAvroMapAsJSON encodes an Avro map as a JSON object, keeping the entries in file order.
 func encodeAvroMapAsJSON(v any, _ *avro.SchemaNode) (any, error) {
 	entries := v.(map[string]any)
 	keys := slices.SortedFunc(maps.Keys(entries), func(a, b string) int {
@@ -130,7 +130,7 @@ func writeJSONObject(out *bytes.Buffer, keys []string, values map[string]any) {
 	out.WriteByte('}')
 }
 
-// writeJSON writes a decoded value as Java's JsonEncoder does.
+// writeJSON writes a decoded Avro value as JSON, like the JsonEncoder of Avro's Java library.
 func writeJSON(out *bytes.Buffer, v any) {
 	switch v := v.(type) {
 	case nil:

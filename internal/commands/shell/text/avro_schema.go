@@ -13,18 +13,19 @@ import (
 const (
 	avroMaxHeader = 64 << 20
 
-	// avroHeaderSchema describes the header of an object container file.
+	// avroHeaderSchema is the schema of an Avro file's header.
 	avroHeaderSchema = `{"type": "record", "name": "Header", "fields": [
 		{"name": "Magic", "type": {"type": "fixed", "name": "Magic", "size": 4}},
 		{"name": "Meta", "type": {"type": "map", "values": "bytes"}},
 		{"name": "Sync", "type": {"type": "fixed", "name": "Sync", "size": 16}}]}`
 
-	// mapValueField is the sole field of the wrapper record that schemaRewriter puts around each
-	// map value. It is not a valid Avro name, so it cannot collide with the file's fields.
+	// mapValueField names the only field of the record in which each Avro map value is wrapped, to
+	// preserve the map's order. It is not a valid Avro name, so it cannot collide with real fields.
 	mapValueField = "map-value"
 )
 
-// rewriteAvroHeader returns the file in r with its schema rewritten by a schemaRewriter.
+// rewriteAvroHeader returns a reader of the Avro file r with a modified schema, under which the
+// records decode to what Hadoop prints. See schemaRewriter.
 func rewriteAvroHeader(r io.Reader) (io.Reader, error) {
 	var header struct {
 		Magic [4]byte
@@ -73,10 +74,11 @@ func rewriteAvroHeader(r io.Reader) (io.Reader, error) {
 //     ones in a file, and package avro doesn't.
 //   - It wraps each map value in a record, so that avroReader sees the values in file order.
 type schemaRewriter struct {
-	wrappers int // number of wrapper records created, for unique names
+	wrappers int // counter for naming the records that wrap Avro map values
 }
 
-// rewriteSchemaNode rewrites one part of a parsed JSON schema: a type, a field or a list.
+// rewriteAvroSchemaNode recursively rewrites a type, field or list in an Avro schema parsed from
+// JSON.
 func (r *schemaRewriter) rewriteSchemaNode(node any) any {
 	type object = map[string]any
 	switch node := node.(type) {
@@ -103,7 +105,8 @@ func (r *schemaRewriter) rewriteSchemaNode(node any) any {
 	return node
 }
 
-// collectFieldNames stores the field names of each record in a schema under the record's full name.
+// collectFieldNames fills a map with the field names of each record type in an Avro schema, keyed
+// by the type's full name.
 func collectFieldNames(names map[string][]string, node *avro.SchemaNode) {
 	if node == nil {
 		return

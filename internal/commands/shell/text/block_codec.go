@@ -12,7 +12,8 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// maxCodecBlock bounds the allocation that a length in a corrupt file can cause.
+// maxCodecBlock is the largest block size in bytes that is accepted in a compressed file. It keeps
+// a corrupt length from causing a huge allocation.
 const maxCodecBlock = 1 << 30
 
 // blockCodecReader decompresses the format of Hadoop's BlockCompressorStream. Each block is its
@@ -94,7 +95,7 @@ func decodeSnappyChunk(dst, src []byte, maxDecodedLen int) ([]byte, error) {
 
 var errLZ4 = errors.New("corrupt: invalid lz4 block")
 
-// lz4MaxRatio bounds the expansion of an LZ4 block: one byte adds at most 255 to a match's length.
+// lz4MaxRatio is LZ4's highest compression ratio: one input byte yields at most 255 output bytes.
 const lz4MaxRatio = 255
 
 // decodeLZ4Chunk decompresses an LZ4 block, which doesn't store its uncompressed length.

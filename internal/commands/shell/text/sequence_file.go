@@ -66,7 +66,7 @@ func newSequenceFileReader(r *bufio.Reader) (io.Reader, error) {
 	return s, s.readHeader()
 }
 
-// readHeader reads the compression settings, the metadata and the sync marker.
+// readHeader reads a SequenceFile's compression settings, metadata and sync marker.
 func (s *sequenceFileReader) readHeader() error {
 	flags := make([]byte, 2)
 	if _, err := io.ReadFull(s.in, flags); err != nil {
@@ -171,7 +171,7 @@ func firstNonNilError(err, other error) error {
 	return other
 }
 
-// readSyncMarker reads a sync marker and checks that it matches the header's.
+// readSyncMarker reads a SequenceFile sync marker and compares it with the one in the file header.
 func (s *sequenceFileReader) readSyncMarker() error {
 	mark := make([]byte, 16)
 	if _, err := io.ReadFull(s.in, mark); err != nil {
@@ -183,8 +183,8 @@ func (s *sequenceFileReader) readSyncMarker() error {
 	return nil
 }
 
-// readCompressedRecordBlock reads a record count, then the compressed key lengths, keys, value
-// lengths and values.
+// readCompressedRecordBlock reads one block of a block-compressed SequenceFile: a record count,
+// then the compressed key lengths, keys, value lengths and values.
 func (s *sequenceFileReader) readCompressedRecordBlock() error {
 	escape, err := s.readInt32()
 	if err != nil {
@@ -262,7 +262,7 @@ func (s *sequenceFileReader) readString() (string, error) {
 	return string(b), err
 }
 
-// readExactly reads exactly n bytes. The buffer grows with the data, in case the length is corrupt.
+// readExactly reads exactly n bytes. It does not allocate them up front, since n may be corrupt.
 func readExactly(r io.Reader, n int64) ([]byte, error) {
 	var b bytes.Buffer
 	if _, err := io.CopyN(&b, r, n); err != nil {

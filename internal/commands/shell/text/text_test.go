@@ -59,7 +59,7 @@ func TestDecodeCorruptAvroFails(t *testing.T) {
 	require.ErrorContains(t, err, `inz`)
 }
 
-// buildAvroFile returns an uncompressed container file with one record.
+// buildAvroFile returns an uncompressed Avro file with one record.
 func buildAvroFile(schema, record string) []byte {
 	const sync = "0123456789abcdef"
 	withLength := func(s string) string { return string(binary.AppendVarint(nil, int64(len(s)))) + s }

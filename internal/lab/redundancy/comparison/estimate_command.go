@@ -28,7 +28,7 @@ Exit codes: 0; 255 if the command line is invalid.
 // defaultNodesPerRack determines the number of racks if --racks is not given.
 const defaultNodesPerRack = 10
 
-// runEstimateCommand implements fs redundancy estimate, and returns the exit code.
+// runEstimateCommand implements the "fs redundancy estimate" command and returns its exit code.
 func runEstimateCommand(e *cli.Env, args []string) int {
 	var c fleet.Cluster
 	flags := newEstimateFlags(&c)

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/lab/redundancy/fleet"
 )
 
-// runEstimate runs fs redundancy estimate, requires success and returns the output.
+// runEstimate runs the "fs redundancy estimate" command, requires success and returns the output.
 func runEstimate(t *testing.T, flags string) string {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -57,7 +57,8 @@ func TestEstimateFitsOneScreenAndDrawsConclusions(t *testing.T) {
 	}
 }
 
-// Each flag must change the table, and not only the assumptions above it.
+// Each flag of "fs redundancy estimate" must change the table of results, not just the printed list
+// of assumptions.
 func TestEveryEstimateFlagChangesTheTable(t *testing.T) {
 	t.Parallel()
 	values := map[string]string{

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// estimateRow is the result for one scheme.
+// estimateRow holds the estimated cost and durability of one redundancy scheme.
 type estimateRow struct {
 	name   string
 	layout result.Layout
@@ -21,10 +21,10 @@ type estimateRow struct {
 
 func (r estimateRow) usesArrays() bool { return r.layout.ArrayData > 0 }
 
-// lostShare returns the fraction of the user data that is lost per year.
+// annualLossFraction returns the fraction of the user data that is lost per year.
 func (r estimateRow) lostShare() float64 { return r.LostBytes / r.UserBytes }
 
-// estimateReport is the output of fs redundancy estimate.
+// estimateReport is the output of the "fs redundancy estimate" command.
 type estimateReport struct {
 	cluster fleet.Cluster
 	rows    []estimateRow // the hardware-style schemes, then the software schemes
@@ -57,7 +57,8 @@ func newEstimateReport(c fleet.Cluster) *estimateReport {
 	return r
 }
 
-// String returns the assumptions, the table and the conclusion.
+// String formats the report: the assumed hardware, a table of estimates per redundancy scheme, and
+// a conclusion.
 func (r *estimateReport) String() string {
 	return r.assumptions() + "\n" + r.table() + "\n" + wrapWords("", r.conclusion())
 }
@@ -131,7 +132,8 @@ func (r *estimateReport) conclusion() string {
 	return strings.Join(sentences, " ")
 }
 
-// recommendation names the safest schemes, and the cheapest that is as safe as three replicas.
+// recommendSchemes returns sentences that name the safest redundancy schemes, and the cheapest one
+// that is as safe as three replicas.
 func recommendation(rows []estimateRow) []string {
 	rarest := slices.MinFunc(rows, func(a, b estimateRow) int {
 		return cmp.Compare(a.LossProbability, b.LossProbability)
@@ -167,8 +169,8 @@ func recommendation(rows []estimateRow) []string {
 	return sentences
 }
 
-// cheapestWithinLossLimits returns the row with the least overhead that exceeds neither the given loss
-// probability nor the given share of lost data by more than 10%. It returns nil if there is none.
+// cheapestWithinLossLimits returns the redundancy scheme with the least storage overhead among
+// those within both loss limits, or nil. Each limit may be exceeded by 10%.
 func cheapestWithinLossLimits(rows []estimateRow, maxLossProb, maxLostShare float64) *estimateRow {
 	const tolerance = 1.1
 	var best *estimateRow

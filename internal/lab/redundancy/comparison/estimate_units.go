@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// unitKind describes the values that a flag of fs redundancy estimate accepts.
+// unitKind describes the units that a flag's value may have, such as those of sizes, speeds or
+// times.
 type unitKind struct {
 	name     string // type name in the usage text
 	examples string
-	// factor returns the value of one unit, or 0 if the unit is unknown.
+	// factor returns a unit's multiplier, such as 1000 for "KB", or 0 if the unit is unknown.
 	factor func(unit string) float64
 }
 
@@ -31,8 +32,8 @@ func unitTable(factors map[string]float64) func(string) float64 {
 	return func(unit string) float64 { return factors[unit] }
 }
 
-// sizeFactor returns the bytes in a unit. TB is decimal and TiB is binary. A prefix alone, as in
-// 128m, is binary, as everywhere in HDFS.
+// parseSizeUnit returns the number of bytes in a unit such as TB (decimal) or TiB (binary). A
+// prefix alone, as in 128m, is binary, as everywhere in HDFS.
 func sizeFactor(unit string) float64 {
 	unit = strings.ToLower(unit)
 	if unit == "b" {
@@ -49,8 +50,8 @@ func sizeFactor(unit string) float64 {
 	return 0
 }
 
-// speedFactor returns the bytes per second in a unit. It rejects units that could mean either bits
-// or bytes, such as G and mb/s.
+// parseSpeedUnit converts a unit such as Gbit or MB/s to bytes per second. It rejects units that
+// could mean either bits or bytes, such as G and mb/s.
 func speedFactor(unit string) float64 {
 	unit = strings.TrimSuffix(unit, "/s")
 	for _, bits := range []string{"bit", "bps"} {
@@ -128,7 +129,8 @@ func formatDigits(x float64, digits int) string {
 	return strconv.FormatFloat(rounded, 'f', -1, 64)
 }
 
-// formatWithPrefix formats x with a decimal prefix and three significant digits.
+// formatWithSIPrefix formats x with three significant digits and a prefix such as M or G before the
+// unit.
 func formatWithPrefix(x float64, unit string) string {
 	prefixes := []string{"", "K", "M", "G", "T", "P", "E"}
 	for x >= 999.5 && len(prefixes) > 1 {

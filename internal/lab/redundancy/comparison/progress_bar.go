@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/lab/redundancy"
 )
 
-// progressBar shows a run's progress on one line. On a terminal it redraws the line, with the time
-// left and the current step. Elsewhere it only appends to the bar.
+// progressBar shows the benchmark's progress on one line. On a terminal it redraws the line, with
+// the time left and the current step. Elsewhere it only appends to the bar.
 type progressBar struct {
 	w         io.Writer
 	tty       bool

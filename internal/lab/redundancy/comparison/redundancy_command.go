@@ -1,5 +1,6 @@
-// Package comparison implements the commands fs redundancy and fs redundancy tasks. It parses the
-// flags, shows progress and writes the report. An interrupted run keeps its completed results.
+// Package comparison implements the "fs redundancy" command and its subcommands. It parses the
+// flags, shows progress and writes the report. An interrupted benchmark keeps its completed
+// results.
 package comparison
 
 import (
@@ -24,7 +25,7 @@ import (
 	"redoubt/vfs"
 )
 
-// options holds the flags of fs redundancy.
+// options holds the flags of the "fs redundancy" command.
 type options struct {
 	diskMBps, linkMBps float64
 	data, file, block  string
@@ -34,8 +35,8 @@ type options struct {
 	verbose            bool
 }
 
-// Run implements fs redundancy, which compares redundancy schemes on a live cluster and in a fleet
-// model. It returns the exit code.
+// Run implements the "fs redundancy" command and returns its exit code. It compares redundancy
+// schemes by benchmarking a small cluster and by modeling a large one.
 func Run(ctx context.Context, e *cli.Env, args []string) int {
 	if len(args) > 0 && args[0] == "tasks" {
 		return runTasksCommand(ctx, e, args[1:])
@@ -215,7 +216,7 @@ func runComparison(ctx context.Context, e *cli.Env, cfg *redundancy.Config, o *o
 	if err != nil && (run == nil || len(run.Schemes) == 0) {
 		return err
 	}
-	// After Ctrl-C, the completed measurements are reported like a full run.
+	// Report the completed measurements even if Ctrl-C interrupted the benchmark.
 	return errors.Join(writeReport(e, run, o), err)
 }
 
@@ -231,8 +232,8 @@ func prepareOutputDir(dir string) error {
 	return errors.Join(probe.Close(), os.Remove(probe.Name()))
 }
 
-// writeReport prints a run's summary and writes its result files. It then returns an error if a
-// scheme did not finish or a fault hit no data.
+// writeReport prints the benchmark's summary and writes its result files. It then returns an error
+// if a redundancy scheme was not fully measured or an injected fault affected no data.
 func writeReport(e *cli.Env, run *result.Run, o *options) error {
 	rep := &report.Report{Run: run}
 	if !o.noModel && (o.tables || o.out != "") {

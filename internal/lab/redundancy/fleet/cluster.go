@@ -33,7 +33,7 @@ type Cluster struct {
 	ReplacementTime time.Duration // time from detection until new hardware is in service
 }
 
-// Estimate is the cost and the durability of one layout on a Cluster.
+// Estimate is the cost and the durability of one redundancy scheme on a Cluster.
 type Estimate struct {
 	Overhead  float64 // bytes on disk per byte of user data
 	UserBytes float64 // user data in the cluster
@@ -66,9 +66,9 @@ const (
 // long as a block of this size does.
 const minTransferBytes = 1e6
 
-// Estimate returns the cost and durability of storing all data with layout l. If l has RAID-5
-// arrays, their width follows from the number of disks, not from l. The error explains why the
-// layout does not fit the cluster.
+// Estimate returns the cost and durability of storing all data with the redundancy layout l, or an
+// error if the cluster can't support it. The width of RAID-5 arrays comes from c.DisksPerNode, not
+// from l.
 func (c Cluster) Estimate(l result.Layout) (Estimate, error) {
 	if c.Nodes < l.NodesPerStripe() {
 		return Estimate{}, fmt.Errorf("needs at least %d nodes", l.NodesPerStripe())
@@ -115,11 +115,11 @@ const (
 // striped block group.
 type clusterModel struct {
 	Cluster
-	layout result.Layout // Data is reduced if a file is too short to fill a stripe
+	layout result.Layout // has fewer data blocks if files are too short to fill a stripe
 
 	overhead   float64
 	userBytes  float64
-	groups     float64 // number of groups in the cluster
+	groups     float64 // replicated blocks, parity groups or block groups in the cluster
 	blockBytes float64 // mean size of a block
 
 	volumesPerNode float64
@@ -159,8 +159,8 @@ func newClusterModel(c Cluster, l result.Layout) *clusterModel {
 	return m
 }
 
-// applyStriping adjusts the model for striped files. A file that is shorter than one stripe has
-// fewer data blocks, but all parity blocks.
+// adjustForStripedFiles adjusts the model for erasure coding. A file that is shorter than one
+// stripe has fewer data blocks, but all parity blocks.
 func (m *clusterModel) applyStriping() {
 	data, parity := float64(m.layout.Data), float64(m.layout.Spare)
 	m.overhead = 1 + parity*parityBytes(m.FileBytes, data, cellBytes)/m.FileBytes
@@ -169,8 +169,8 @@ func (m *clusterModel) applyStriping() {
 	m.blockBytes = m.FileBytes / groupsPerFile / float64(m.layout.Data)
 }
 
-// applyArrays adjusts the model for volumes that are RAID-5 arrays. An array fails if a second disk
-// fails during a rebuild, and it corrects read errors unless it is rebuilding.
+// adjustForRAIDArrays adjusts the model for volumes that are RAID-5 arrays. An array fails if a
+// second disk fails during a rebuild. It corrects read errors unless it is rebuilding.
 func (m *clusterModel) applyArrays() {
 	m.volumesPerNode = float64(m.ArraysPerNode())
 	diskRate := m.failureRate[volumeFailure]
@@ -220,26 +220,29 @@ func (m *clusterModel) rebuildThroughput(nodes float64) float64 {
 	return nodes * m.RebuildShare * min(3600*m.LinkSpeed/sources, disks/(sources+1))
 }
 
-// writeThroughput returns the bytes per hour that one component can receive during a rebuild.
+// writeThroughput returns the bytes per hour that one volume, node or rack can receive during a
+// rebuild.
 func (m *clusterModel) writeThroughput(kind failureKind) float64 {
 	nodes := m.sizeInNodes(kind)
 	disks := nodes * float64(m.DisksPerNode) * m.diskThroughput()
 	return m.RebuildShare * min(max(1, nodes)*3600*m.LinkSpeed, disks)
 }
 
-// estimateRebuild returns how long it takes to rebuild the given bytes after a failure. All remaining nodes
-// share the work. What they cannot hold is written to the component's replacement.
+// estimateRebuild returns how long it takes to rebuild the given bytes after a failure. All
+// remaining nodes share the work. Data that does not fit on them must wait for replacement
+// hardware.
 func (m *clusterModel) estimateRebuild(kind failureKind, bytes float64) Rebuild {
 	failed := m.sizeInNodes(kind)
 	remaining := float64(m.Nodes) - math.Floor(failed)
 	r := Rebuild{Hours: bytes / m.rebuildThroughput(remaining)}
 
-	var targets float64 // capacity that may receive the blocks, as a number of nodes
+	var targets float64 // storage eligible for the rebuilt blocks, measured in nodes
 	switch {
 	case float64(m.Nodes)-math.Ceil(failed) >= float64(m.layout.NodesPerStripe()):
 		targets = float64(m.Nodes) - failed
 	case kind == volumeFailure:
-		// Every other node holds a block of each group, so only the same node qualifies.
+		// Every other node already holds a block of each redundancy group, so rebuilt blocks must
+		// go to the node whose volume failed.
 		targets = 1 - failed
 		r.Hours = max(r.Hours, bytes/m.writeThroughput(nodeFailure))
 	}
@@ -252,7 +255,8 @@ func (m *clusterModel) estimateRebuild(kind failureKind, bytes float64) Rebuild 
 	return r
 }
 
-// rebuildLoad returns the fraction of the rebuild bandwidth that failures use on average.
+// rebuildUtilization returns the average fraction of the rebuild bandwidth in use. At 1 or more,
+// rebuilds can't keep up with failures.
 func (m *clusterModel) rebuildLoad() float64 {
 	if m.layout.Spare == 0 {
 		return 0

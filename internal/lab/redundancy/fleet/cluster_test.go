@@ -51,7 +51,8 @@ func mustEstimate(t require.TestingT, c Cluster, l result.Layout) Estimate {
 	return e
 }
 
-// incidentsPerYear converts the loss probability back to a rate.
+// incidentsPerYear converts e's annual probability of data loss to the mean number of losses per
+// year.
 func incidentsPerYear(e Estimate) float64 { return -math.Log1p(-e.LossProbability) }
 
 // A cluster with exactly one disk per block of a stripe behaves like a single RAID array. Its MTTDL
@@ -263,7 +264,8 @@ func TestNoFailuresLoseNoData(t *testing.T) {
 	}
 }
 
-// However many disks fail during a long rack rebuild, they belong to the same incident.
+// A rack failure counts as at most one data loss incident, however many disks fail while the rack
+// is rebuilt.
 func TestRackFailureIsAtMostOneIncident(t *testing.T) {
 	c := clusterWithoutFailures(1000, 2, 12)
 	c.DiskAFR = 0.02

@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// Comparison holds the model's results for all schemes on the same fleet.
+// Comparison holds the modeled durability of every redundancy scheme on the same fleet.
 type Comparison struct {
 	Params  Params        `json:"params"`
 	Schemes []SchemeModel `json:"schemes"`
@@ -28,7 +28,7 @@ func (c *Comparison) ResultForScheme(s result.Scheme) *SchemeModel {
 	return nil
 }
 
-// SchemeModel holds the model's results for one scheme.
+// SchemeModel holds the modeled overhead, rebuild times and durability of one redundancy scheme.
 type SchemeModel struct {
 	Scheme   result.Scheme `json:"scheme"`
 	Title    string        `json:"title"`

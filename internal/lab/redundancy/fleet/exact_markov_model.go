@@ -3,7 +3,8 @@ package fleet
 // maxCauses is the most failure causes that a RedundancyGroup can have.
 const maxCauses = 4
 
-// groupState is a Markov state: the lost blocks or disks by cause, and the degraded RAID arrays.
+// groupState is a redundancy group's state in the Markov chain. It counts the lost blocks or disks
+// by failure cause, and the degraded RAID arrays.
 type groupState struct {
 	lost     [maxCauses]uint8
 	degraded uint8
@@ -56,7 +57,8 @@ func buildMarkovChain(g *RedundancyGroup) *markovChain {
 	return &b.chain
 }
 
-// stateIndex returns the index of s, and enqueues s if it is new.
+// stateIndex returns the index of s in the Markov chain. A new state is added and queued for
+// exploration.
 func (b *markovChainBuilder) stateIndex(s groupState) int {
 	i, ok := b.index[s]
 	if !ok {

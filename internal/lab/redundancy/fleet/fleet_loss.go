@@ -70,8 +70,9 @@ func EstimateFleetDataLoss(g RedundancyGroup, p Placement, loss Loss) LossEstima
 	return f
 }
 
-// groupsPerFailedDiskSet returns the mean number of redundancy groups on a given set of failed
-// disks and nodes, all on different racks, and the fleet's equivalent number of independent groups.
+// groupsPerFailedDiskSet returns the mean number of redundancy groups that share one set of failed
+// disks or nodes on different racks. Such groups fail together, so effective is the number of
+// independent groups that would lose data as often as the whole fleet.
 func (p Placement) groupsPerFailedDiskSet(g *RedundancyGroup, s groupState) (groupsPerSet, effective float64) {
 	i := float64(s.totalLostUnits())
 	if !p.Spread || i == 0 {
@@ -115,7 +116,8 @@ func (p Placement) addReadErrorLossRate(g *RedundancyGroup, s groupState, state 
 		return
 	}
 	groupsPerSet, effective := p.groupsPerFailedDiskSet(g, s)
-	groups := groupsPerSet / -math.Expm1(-groupsPerSet) // mean groups on a set of failed disks, given at least one
+	// Mean redundancy groups on the failed disks, if they hold any.
+	groups := groupsPerSet / -math.Expm1(-groupsPerSet)
 	if !p.Spread {
 		groups = 1
 	}

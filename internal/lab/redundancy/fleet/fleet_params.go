@@ -48,8 +48,8 @@ type FleetRates struct {
 	Spare       float64 `json:"spare"` // bytes/s written to an array's spare disk
 	Copy        float64 `json:"copy"`  // bytes/s of re-replication per node
 	Reconstruct float64 `json:"fold"`  // bytes/s reconstructed per node; each byte needs k source bytes
-	// Measured reports whether the rates come from a live run rather than only from DiskRate and
-	// LinkRate. Assumed names the rates that the run did not measure.
+	// Measured is true if the rebuild rates come from a benchmark rather than only from DiskRate
+	// and LinkRate. Assumed names the rates that the benchmark did not measure.
 	Measured bool     `json:"measured"`
 	Assumed  []string `json:"assumed,omitempty"`
 	DiskRate float64  `json:"diskRate"` // bytes/s of a disk
@@ -84,7 +84,8 @@ func RebuildRatesFromHardware(diskRate, linkRate, share float64, disksPerNode, n
 	return r
 }
 
-// maxReconstructionRate returns the per-node hardware limit for reconstructing from numSources sources.
+// maxReconstructionRate returns the most bytes per second that one node's disks and link can
+// reconstruct, if each lost block is computed from numSources others.
 func (r FleetRates) maxReconstructionRate(disksPerNode, numSources int) float64 {
 	return min(r.DiskRate*float64(disksPerNode)*r.Share/float64(numSources+1), r.LinkRate*r.Share/float64(numSources))
 }
@@ -137,9 +138,9 @@ func (p Params) WithoutOutages() Params {
 	return p
 }
 
-// WithMeasuredRebuildRates returns a copy of p with rebuild rates calibrated by a live run. The run
-// has fewer nodes and slower hardware, so only the efficiency of each kind of rebuild, as a
-// fraction of its hardware limit, carries over.
+// WithMeasuredRebuildRates returns a copy of p with rebuild rates derived from benchmark results.
+// The benchmark cluster is smaller and slower, so each rate is transferred as a fraction of what
+// the hardware allows.
 func (p Params) WithMeasuredRebuildRates(run *result.Run) Params {
 	ideal := RebuildRatesFromHardware(p.Rates.DiskRate, p.Rates.LinkRate, p.Rates.Share, p.DisksPerNode, p.Parity)
 	r := ideal
@@ -169,7 +170,8 @@ func (p Params) WithMeasuredRebuildRates(run *result.Run) Params {
 	return p
 }
 
-// repairEfficiency returns a repair's rate as a fraction of its hardware limit, or 0 if unmeasured.
+// repairEfficiency returns how fast scheme s repaired fault f in the benchmark, as a fraction of
+// the rate that the hardware allows. It returns 0 if the repair was not measured.
 func repairEfficiency(run *result.Run, s result.Scheme, f result.Fault) float64 {
 	sr := run.ResultForScheme(s)
 	if sr == nil {
@@ -235,8 +237,8 @@ func (p Params) expectedReadErrors(bytes float64) float64 {
 	return bytes * (8*p.BitErrors + p.LatentPerYear/p.DiskBytes*sinceScrub/HoursPerYear)
 }
 
-// distributedRepairHours returns how long all nodes together take to rebuild the given bytes,
-// reading the given number of sources for each.
+// distributedRepairHours returns how long all nodes together take to rebuild the given bytes.
+// sources is the number of blocks read per rebuilt block.
 func (p Params) distributedRepairHours(bytes float64, sources int) float64 {
 	rate := p.Rates.Copy
 	if sources > 1 { // Rates.Reconstruct assumes that p.Parity blocks are read
@@ -266,9 +268,9 @@ func (p Params) splitSiteAndRackOutages() (siteBursts []Burst, rackLossRate, nod
 	return siteBursts, rackLossRate, nodesPerEvent
 }
 
-// nodeFailureCauses returns the ways in which nodes fail, and the number of failure domains for
-// each. rebuildHours is the time to rebuild one node. If there are site-wide outages, a final cause
-// with rate 0 supplies their repair time.
+// nodeFailureCauses returns the ways in which nodes fail (alone, or in a rack or site outage), and
+// the number of failure domains for each. rebuildHours is the time to rebuild one node. Site
+// outages are modeled separately, so their entry has rate 0 and only supplies a repair time.
 func (p Params) nodeFailureCauses(rebuildHours float64, groupSize, tolerated int) (causes []FailureCause, domainCounts []float64) {
 	siteBursts, rackLossRate, nodesPerEvent := p.splitSiteAndRackOutages()
 	nodes := float64(p.NodeCount())
@@ -278,7 +280,7 @@ func (p Params) nodeFailureCauses(rebuildHours float64, groupSize, tolerated int
 	}
 	add("rack", rackLossRate, nodesPerEvent)
 	add("node", 1/p.NodeMTTF, 1)
-	var nodesLost, events float64 // per hour: nodes lost, and outages that lose any
+	var nodesLost, events float64 // nodes destroyed per hour, and outages per hour that destroy any
 	for _, b := range siteBursts {
 		nodesLost += b.Rate * nodes * b.Hit
 		events += b.Rate * -math.Expm1(nodes*math.Log1p(-b.Hit))
@@ -320,7 +322,8 @@ func (p Params) modelCrossNodeRedundancy(l result.Layout) (RedundancyGroup, Plac
 	}, nil
 }
 
-// alwaysSurvives returns a RedundancyGroup.Survive that tolerates any n lost units.
+// survivalProbsForTolerance returns n ones: the survival probabilities of a redundancy group that
+// tolerates the loss of any n blocks or disks.
 func alwaysSurvives(n int) []float64 {
 	s := make([]float64, n)
 	for i := range s {
@@ -368,7 +371,8 @@ func (p Params) modelRAIDArray(k, m int) (RedundancyGroup, Placement, error) {
 	}, nil
 }
 
-// modelCrossNodeRedundancyOnRAID models a cross-node group whose units are stored on arrays.
+// modelCrossNodeRedundancyOnRAID models replication or parity across nodes, where each node stores
+// its blocks on RAID arrays.
 func (p Params) modelCrossNodeRedundancyOnRAID(l result.Layout) (RedundancyGroup, Placement, error) {
 	g, pl, err := p.modelCrossNodeRedundancy(l)
 	if err != nil {

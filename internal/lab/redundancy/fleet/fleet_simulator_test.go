@@ -20,13 +20,14 @@ type FleetSimResult struct {
 	Rate, Error float64
 }
 
-// maxUnits bounds the memory of a simulated fleet: 8 bytes for each unit.
+// maxUnits limits the blocks in a simulated fleet, each of which takes 8 bytes of memory.
 const maxUnits = 40_000_000
 
-// SimulateFleet simulates every disk, node, rack and group of a fleet for the given years, without
-// importance sampling. Groups are placed randomly, with at most one unit per rack. Repair priority
-// is not modeled: a failed disk is restored as a whole. It checks EstimateFleetDataLoss on fleets
-// whose losses are frequent enough to observe.
+// SimulateFleet simulates the failures of every disk, node and rack of a fleet for the given years,
+// without importance sampling. Each redundancy group is placed randomly, with at most one block per
+// rack. A failed disk is restored as a whole, without repair priorities.
+//
+// Tests use it to check EstimateFleetDataLoss on fleets that lose data often enough to observe.
 func SimulateFleet(p Params, s result.Scheme, years float64, seed uint64) (FleetSimResult, error) {
 	g, pl, err := p.BuildSchemeModel(s)
 	if err != nil {
@@ -50,7 +51,8 @@ func SimulateFleet(p Params, s result.Scheme, years float64, seed uint64) (Fleet
 	return out, nil
 }
 
-// fleetSim is the state of a simulated fleet. A location is a disk or an array that holds units.
+// fleetSim is the state of a simulated fleet. It calls a disk or RAID array that stores blocks a
+// location.
 type fleetSim struct {
 	p   Params
 	g   RedundancyGroup
@@ -99,7 +101,8 @@ func (q *repairQueue) Pop() any {
 	return x
 }
 
-// newFleetSim returns a fleet with each group's units on random locations in distinct racks.
+// newFleetSim returns a simulated fleet in which the blocks of each redundancy group are on random
+// disks or RAID arrays in distinct racks.
 func newFleetSim(p Params, g RedundancyGroup, pl Placement, seed uint64) *fleetSim {
 	f := &fleetSim{p: p, g: g, pl: pl, rng: rand.New(rand.NewPCG(seed, 0xf1ee7))}
 	places := int(pl.Locations)
@@ -285,7 +288,8 @@ func (f *fleetSim) failNodes(nodes []int, cause string, kind LossKind) {
 	f.failDisksOrArrays(f.g.Causes[f.g.causeIndex(cause)].repairTime(1), kind, places...)
 }
 
-// failDisksOrArrays fails the given locations simultaneously and counts the groups that lose data.
+// failDisksOrArrays fails the given disks or RAID arrays simultaneously, and counts the redundancy
+// groups that lose data.
 func (f *fleetSim) failDisksOrArrays(meanRepairHours float64, kind LossKind, locations ...int32) {
 	var lostGroups float64
 	edge := int8(len(f.g.Survive) + 1)
@@ -304,7 +308,8 @@ func (f *fleetSim) failDisksOrArrays(meanRepairHours float64, kind LossKind, loc
 	f.startRepair(meanRepairHours, false, locations...)
 }
 
-// finishRepair completes r, except for locations that have failed again since it started.
+// finishRepair returns the disks or RAID arrays of r to service, except those that failed again
+// during the repair.
 func (f *fleetSim) finishRepair(r pendingRepair) {
 	for i, at := range r.locations {
 		p := &f.locations[at]
@@ -327,8 +332,8 @@ func (f *fleetSim) finishRepair(r pendingRepair) {
 	}
 }
 
-// simulateReadErrors counts as lost the redundancy groups on one disk or array that have no
-// redundancy left and hit an unreadable sector during repair.
+// simulateReadErrors simulates unreadable sectors during the repair of one disk or RAID array. A
+// redundancy group that hits one loses data if it has no redundancy left.
 func (f *fleetSim) simulateReadErrors(locationIndex int32) {
 	if f.g.Unreadable == 0 || len(f.g.Survive) == 0 {
 		return

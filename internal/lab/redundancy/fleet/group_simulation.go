@@ -10,8 +10,9 @@ import (
 type SimConfig struct {
 	Cycles int    // failure-to-repair (or loss) cycles to simulate; default 200,000
 	Seed   uint64 // random seed, for reproducible results
-	// Unbiased disables importance sampling. By default, failures are made as likely as repairs
-	// while the group is degraded, and each cycle is weighted by its likelihood ratio.
+	// Unbiased disables importance sampling. By default, the simulation makes rare data losses
+	// observable by raising the failure probability of a degraded redundancy group, and weights the
+	// results to compensate.
 	Unbiased bool
 }
 
@@ -20,8 +21,8 @@ type SimResult struct {
 	Loss
 	Error       float64 // half-width of MTTDL's 95 % confidence interval, in hours
 	Cycles      int
-	Losses      int     // cycles that ended in data loss, unweighted
-	DeviceYears float64 // simulated device years, counting only unbiased cycles
+	Losses      int     // raw number of simulated data losses, without sampling weights
+	DeviceYears float64 // device years simulated without importance sampling
 }
 
 // redundancyGroupSimulator simulates the failures and repairs of one redundancy group. It shares no
@@ -36,7 +37,7 @@ type redundancyGroupSimulator struct {
 	weight      float64
 	transitions []transition
 
-	burstProb [][][]float64 // outcome probability, by outage, live units and units lost
+	burstProb [][][]float64 // [o][n][k]: probability that outage o destroys k of n live blocks
 	perClass  []float64     // failure rate per class; scratch space for pickTransition
 	classes   []int
 }
@@ -47,7 +48,7 @@ type transition struct {
 	repair bool
 	class  int      // kind of failure; importance sampling picks each kind equally often
 	kind   LossKind // set if the transition loses data
-	unit   int      // index of the affected unit; for burstHit, the number of units lost
+	unit   int      // index of the block or disk; for a correlated failure, the number lost
 	action transitionAction
 }
 
@@ -70,7 +71,8 @@ const (
 	readErrorClass = diskClass + 2
 	latentClass    = diskClass + 3
 	totalLossClass = diskClass + 4
-	burstClass     = diskClass + 5 // first of the correlated failure classes, one per number lost
+	// Correlated failures start here, with one class per number of blocks lost.
+	burstClass = diskClass + 5
 )
 
 // SimulateDataLossRate estimates g's loss rate by simulating cycles from one healthy state to the
@@ -143,9 +145,9 @@ func newRedundancyGroupSimulator(g *RedundancyGroup, seed uint64) *redundancyGro
 	return s
 }
 
-// simulateFailureCycle simulates until the group is healthy again or loses data. It returns the
-// time taken and the kind of loss, or -1. Using mean instead of random waiting times reduces
-// variance.
+// simulateFailureCycle simulates failures and repairs until the redundancy group is healthy again
+// or loses data. It returns the time taken and the kind of loss, or -1 for none. To reduce
+// variance, it uses mean rather than random times between events.
 func (s *redundancyGroupSimulator) simulateFailureCycle() (hours float64, kind LossKind) {
 	for i := range s.lostCause {
 		s.lostCause[i], s.failedDisks[i] = -1, 0
@@ -242,8 +244,8 @@ func (s *redundancyGroupSimulator) listTransitions() {
 	s.transitions = out
 }
 
-// pickTransition samples the next event and multiplies the cycle's weight by the ratio of its true
-// to its biased probability.
+// pickTransition randomly picks the next failure or repair. With importance sampling, it multiplies
+// the sample's weight by the event's true probability divided by the probability used.
 func (s *redundancyGroupSimulator) pickTransition(totalRate float64) transition {
 	if s.unbiased {
 		return s.sampleTransitionByRate(totalRate, func(*transition) bool { return true })
@@ -301,7 +303,8 @@ func (s *redundancyGroupSimulator) sampleTransitionByRate(totalRate float64, eli
 	return last
 }
 
-// applyTransition applies m and returns the kind of data loss, or -1 if there is none.
+// applyTransition applies the failure or repair m to the simulated redundancy group. It returns the
+// kind of data loss that results, or -1 for none.
 func (s *redundancyGroupSimulator) applyTransition(m transition) LossKind {
 	switch m.action {
 	case repairUnit:

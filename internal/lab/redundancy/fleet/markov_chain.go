@@ -16,9 +16,12 @@ func (c *markovChain) addState() int {
 	return n
 }
 
-// solve returns the mean time to absorption from state 0 and the loss rate by kind. It eliminates
-// states one by one (Grassmann, Taksar and Heyman 1985, extended with absorption and times). It
-// never subtracts, so it keeps full precision even for rates 30 orders of magnitude apart.
+// solve returns the Markov chain's mean time to data loss from the healthy state 0, and the loss
+// rate by kind.
+//
+// It eliminates states one by one (Grassmann, Taksar and Heyman 1985, extended with absorption and
+// times). It never subtracts, so it keeps full precision even for rates 30 orders of magnitude
+// apart.
 func (c *markovChain) solve() Loss {
 	n := len(c.absorb)
 	rate, absorb := make([][]float64, n), make([][numLossKinds]float64, n)

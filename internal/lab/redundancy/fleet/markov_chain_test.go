@@ -118,9 +118,11 @@ func LossProbability(g RedundancyGroup, hours float64) float64 {
 	return buildMarkovChain(&g).absorptionProbability(hours)
 }
 
-// absorptionProbability returns the probability of absorption by time t, starting in state 0. It
-// computes the transition matrix for t/2^s by uniformization and squares it s times. It avoids
-// subtraction, so a probability of 1e-20 is as precise as one of 0.5.
+// absorptionProbability returns the probability that the Markov chain goes from the healthy state 0
+// to data loss within time t.
+//
+// It computes the transition matrix for a short step t/2^s (by uniformization) and squares it s
+// times. It avoids subtraction, so a probability of 1e-20 is as precise as one of 0.5.
 func (c *markovChain) absorptionProbability(t float64) float64 {
 	n := len(c.absorb)
 	leave, top := make([]float64, n), 0.0
@@ -141,7 +143,8 @@ func (c *markovChain) absorptionProbability(t float64) float64 {
 	top *= 2
 	squarings := max(0, int(math.Ceil(math.Log2(top*t))))
 	h := math.Ldexp(t, -squarings) // time step, small enough that the highest rate times h is <= 1
-	// One step of the uniformized chain. The last column is the absorbing state.
+	// Convert the transition rates to a matrix of probabilities for one discrete step
+	// (uniformization). The last column is data loss.
 	unit := make([][]float64, n)
 	for i := range unit {
 		unit[i] = make([]float64, n+1)
@@ -171,7 +174,8 @@ func (c *markovChain) absorptionProbability(t float64) float64 {
 	return min(1, sum[0][n])
 }
 
-// identityMatrix returns the identity on n states, with an extra zero column for absorption.
+// identityMatrix returns the n-by-n identity matrix, with an extra column of zeros for the data
+// loss state.
 func identityMatrix(n int) [][]float64 {
 	m := make([][]float64, n)
 	for i := range m {
@@ -189,8 +193,8 @@ func scaleMatrix(m [][]float64, f float64) {
 	}
 }
 
-// multiplyTransitionMatrices returns the transition matrix for a followed by b. Absorbed
-// probability stays absorbed.
+// multiplyTransitionMatrices returns the Markov transition matrix for step a followed by step b.
+// The last column is the data loss state, which is never left.
 func multiplyTransitionMatrices(a, b [][]float64) [][]float64 {
 	n := len(a)
 	out := make([][]float64, n)
@@ -209,8 +213,8 @@ func multiplyTransitionMatrices(a, b [][]float64) [][]float64 {
 	return out
 }
 
-// normalizeRow rescales the transient entries so that row sums to 1. Otherwise each squaring would
-// double the rounding error.
+// normalizeRow makes a row of a Markov transition matrix sum to 1, by scaling all entries but the
+// last (data loss). This keeps rounding errors from growing when the matrix is squared repeatedly.
 func normalizeRow(row []float64) {
 	n := len(row) - 1
 	row[n] = min(1, row[n])

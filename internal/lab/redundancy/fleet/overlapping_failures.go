@@ -3,9 +3,10 @@ package fleet
 import "slices"
 
 // This file computes a cluster's data loss by enumerating sequences of overlapping failures, such
-// as "a rack, then a disk on another rack". Components of one kind are interchangeable, so a
-// sequence only records the kind of each failure and which failures share a rack. Each failure
-// costs a group at least one block, so the longest sequence has Spare+1 failures.
+// as "a rack, then a disk on another rack". All disks, nodes and racks are alike, so a sequence
+// records only the kind of each failure and which failures share a rack. Each failure destroys at
+// least one block of a redundancy group, so a sequence is at most one failure longer than the group
+// tolerates.
 
 // hourlyLoss holds a cluster's loss rates per hour.
 type hourlyLoss struct {
@@ -18,25 +19,26 @@ func (l *hourlyLoss) add(other hourlyLoss) {
 	l.share += other.share
 }
 
-// failureSequence is a sequence of failures, each of which occurs while the groups that all earlier
-// ones have hit are still being rebuilt.
+// failureSequence is a series of overlapping disk, node or rack failures. Each occurs before the
+// redundancy groups hit by all earlier ones have been rebuilt.
 type failureSequence struct {
-	concurrent float64 // mean number of such sequences in progress in the cluster
-	repairRate float64 // rate at which a sequence ends, per hour
-	// hitNodes holds, for each rack that has had a failure, the number of its nodes that had one.
+	concurrent float64 // mean number of such failure sequences in the cluster at any time
+	repairRate float64 // rate per hour at which a rebuild ends the overlap of the failures
+	// hitNodes holds the number of nodes with a failure in each affected rack.
 	hitNodes []float64
-	groups   []affectedGroups // the groups that lost a block to every failure, but are still readable
+	groups   []affectedGroups // redundancy groups hit by every failure so far, but still readable
 }
 
-// affectedGroups is a set of redundancy groups to which a failureSequence has done the same harm.
+// affectedGroups is a set of redundancy groups that have lost equally many blocks, and whose
+// remaining blocks are spread over racks in the same way.
 type affectedGroups struct {
-	share      float64 // fraction of all groups
+	share      float64 // fraction of all redundancy groups
 	lost       int     // number of lost blocks
 	onHitRacks []int   // remaining blocks on each rack that has had a failure
-	elsewhere  []int   // blocks on each of the group's other racks, in descending order
+	elsewhere  []int   // blocks on each rack without a failure, in descending order
 }
 
-// lossRates returns the cluster's loss rates.
+// lossRates returns how often the cluster loses data, and what fraction of it, per hour.
 func (m *clusterModel) lossRates() hourlyLoss {
 	healthy := &failureSequence{concurrent: 1}
 	for _, s := range m.rackSpreads() {
@@ -61,14 +63,15 @@ func (m *clusterModel) arrayReadErrorLoss() hourlyLoss {
 	}
 }
 
-// lossAfter returns the loss from all failures that can continue s. The incidents are those of one
-// sequence while it is in progress; the share is that of all such sequences in the cluster.
+// lossFromFurtherFailures returns the hourly data loss from failures that occur before those in s
+// are repaired. loss.incidents is for one occurrence of s, whereas loss.share is for the whole
+// cluster.
 func (m *clusterModel) lossAfter(s *failureSequence) (loss hourlyLoss) {
 	for kind := range numFailureKinds {
 		if m.failureRate[kind] == 0 {
 			continue
 		}
-		// The last index stands for any rack that has had no failure yet.
+		// Try each rack that already has a failure, plus one index that stands for all other racks.
 		for rack := range min(len(s.hitNodes)+1, m.Racks) {
 			next := m.lossFromFailure(s, kind, rack)
 			if kind == rackFailure && len(s.hitNodes) > 0 && !m.survivesRack() {
@@ -80,7 +83,8 @@ func (m *clusterModel) lossAfter(s *failureSequence) (loss hourlyLoss) {
 	return loss
 }
 
-// lossFromFailure is like lossAfter, for one kind of failure on one rack.
+// lossFromFailure returns the hourly data loss from one more failure, of the given kind and on the
+// given rack, before the failures in s are repaired. It includes any failures that follow.
 func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rack int) hourlyLoss {
 	components := m.componentsAtRisk(s, kind, rack)
 	if components == 0 {
@@ -92,8 +96,8 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 	}
 	next.hitNodes[rack]++
 
-	// Per failure: the groups that lose data, the share of the data that they lose, and the bytes
-	// to rebuild in the other groups.
+	// For one such failure, add up the redundancy groups that lose data, the fraction of user data
+	// lost, and the bytes to rebuild in the surviving groups.
 	var lostGroups, lostShare, rebuildBytes float64
 	for _, before := range s.groups {
 		for _, g := range before.afterFailure(kind, rack, components) {
@@ -117,8 +121,8 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 	fatal := probAtLeastOneEvent(lostGroups)
 	loss := hourlyLoss{incidents: rate * fatal, share: s.concurrent * rate * lostShare}
 	if len(next.groups) > 0 {
-		// The NameNode rebuilds the groups with the most lost blocks first, so only their bytes
-		// count. The sequence ends when the blocks of any one of its failures have been rebuilt.
+		// Count only the redundancy groups hit by every failure, because the NameNode rebuilds them
+		// first. The failures stop overlapping as soon as any one of them is repaired.
 		next.repairRate = s.repairRate + 1/m.estimateRebuild(kind, rebuildBytes).Hours
 		next.concurrent = s.concurrent * rate / next.repairRate
 		later := m.lossAfter(next)
@@ -129,8 +133,9 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 	return loss
 }
 
-// componentsAtRisk returns the number of components on a rack whose failure can cost the groups of
-// s another block. For a rack that has had no failure, it counts the components on all such racks.
+// componentsAtRisk counts the volumes, nodes or racks whose failure could destroy another block of
+// the redundancy groups already hit by s. It counts within the given rack or, if that rack has had
+// no failure, within all such racks.
 func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, rack int) float64 {
 	if rack == len(s.hitNodes) {
 		return float64(m.Racks-rack) * m.nodesPerRack() / m.sizeInNodes(kind)
@@ -146,19 +151,21 @@ func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, ra
 	case kind == rackFailure:
 		return 1
 	}
-	// A rack can be larger than average, and it has at least one node for each block on it.
+	// Assume at least one node per remaining block on this rack, even if the average rack has fewer
+	// nodes.
 	return max(m.nodesPerRack()-s.hitNodes[rack], blocks/share) / m.sizeInNodes(kind)
 }
 
-// afterFailure returns the redundancy groups of g that lose a block when one of numAtRisk volumes,
-// nodes or racks fails on the given rack.
+// groupsHitByFailure returns the redundancy groups of g that lose a block when one of numAtRisk
+// volumes, nodes or racks fails on the given rack.
 func (g affectedGroups) afterFailure(kind failureKind, rack int, numAtRisk float64) []affectedGroups {
 	if rack < len(g.onHitRacks) {
 		blocks := g.onHitRacks[rack]
 		if blocks == 0 {
 			return nil
 		}
-		// A group has one block on each of several volumes or nodes, or several on one rack.
+		// A volume or node failure destroys one of the redundancy group's blocks on this rack. A
+		// rack failure destroys all of them.
 		occupied, lost := blocks, 1
 		if kind == rackFailure {
 			occupied, lost = 1, blocks
@@ -169,7 +176,8 @@ func (g affectedGroups) afterFailure(kind failureKind, rack int, numAtRisk float
 		g.onHitRacks[rack] -= lost
 		return []affectedGroups{g}
 	}
-	// The failure is on one of the group's other racks. Those with equally many blocks are alike.
+	// The failure hits a rack that had none before. Racks that hold equally many blocks of the
+	// redundancy group are handled as one case.
 	var all []affectedGroups
 	for i, blocks := range g.elsewhere {
 		if i > 0 && blocks == g.elsewhere[i-1] {
@@ -190,8 +198,9 @@ func (g affectedGroups) afterFailure(kind failureKind, rack int, numAtRisk float
 	return all
 }
 
-// lostFraction returns the fraction of a group's user data that is lost with too many lost blocks.
-// The remaining data blocks of a parity group stay readable; a striped group is lost entirely.
+// lostFraction returns the unreadable fraction of a redundancy group's user data once it has lost
+// more blocks than it tolerates. The remaining data blocks of a parity group stay readable; a
+// striped block group is lost entirely.
 func (m *clusterModel) lostFraction(kind failureKind, lostBlocks int) float64 {
 	switch {
 	case m.layout.Striped:

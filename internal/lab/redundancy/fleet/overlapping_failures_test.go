@@ -14,14 +14,15 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// diskSet is a set of the disks of a cluster with at most 64 disks.
+// diskSet is a bit set of disks, for a cluster with at most 64 of them.
 type diskSet uint64
 
 func diskRange(first, count int) diskSet { return (1<<count - 1) << first }
 
 func (s diskSet) len() int { return bits.OnesCount64(uint64(s)) }
 
-// placeGroups returns the disks of randomly placed groups. Racks must be of equal size.
+// placeRedundancyGroups places each redundancy group on random disks, and returns each group's
+// disks. Racks must be of equal size.
 func placeGroups(m *clusterModel, rng *rand.Rand) (groups []diskSet) {
 	perRack := m.Nodes / m.Racks
 	for _, spread := range m.rackSpreads() {
@@ -40,11 +41,12 @@ func placeGroups(m *clusterModel, rng *rand.Rand) (groups []diskSet) {
 }
 
 // simulateCluster injects random failures, and repairs each after DetectionTime on average. It
-// returns the rate of incidents and the fraction of the groups that are lost per hour.
+// returns the data loss incidents per hour and the fraction of redundancy groups lost per hour.
 func simulateCluster(m *clusterModel, failures int) hourlyLoss {
 	rng := rand.New(rand.NewPCG(1, 2))
 	groups := placeGroups(m, rng)
-	lostGroups := map[diskSet]int{} // cache of countLost
+	// Cached number of lost redundancy groups, by set of failed disks.
+	lostGroups := map[diskSet]int{}
 	countLost := func(down diskSet) int {
 		n, ok := lostGroups[down]
 		if !ok {
@@ -93,8 +95,8 @@ func simulateCluster(m *clusterModel, failures int) hourlyLoss {
 	return hourlyLoss{incidents: total.incidents / now, share: total.share / now}
 }
 
-// The enumeration must agree with a simulation of every disk and group. Failures are so frequent
-// here that the simulation sees thousands of losses.
+// The calculated data loss rates must agree with a simulation of every disk and redundancy group.
+// Failures are so frequent here that the simulation sees thousands of losses.
 func TestLossRatesAgreeWithSimulation(t *testing.T) {
 	for _, x := range []struct {
 		layout       result.Layout

@@ -50,7 +50,8 @@ func CompareWithPublishedResults() []FigureCheck {
 	return append(all, compareWithFordPaper()...)
 }
 
-// checkTextbookMTTDLTable reproduces the table of many lecture notes, for an MTTF of 1e6 hours.
+// checkTextbookMTTDLTable compares the model with textbook mean times to data loss for replication,
+// RAID-5 and Reed-Solomon, given a disk MTTF of 1e6 hours.
 func checkTextbookMTTDLTable() []FigureCheck {
 	var all []FigureCheck
 	for _, x := range []struct {
@@ -83,7 +84,8 @@ func compareWithXorbasPaper() []FigureCheck {
 	rs := newMDSCodeGroup(14, 4, mttf, true, readHours(10))
 	lrc := newMDSCodeGroup(16, 4, mttf, true, readHours(5), readHours(10))
 	note := func(n, m int, printed, units float64) string {
-		// Derive from the paper's MTTDL how many blocks it must have assumed a repair to read.
+		// Work backwards from the paper's MTTDL to the number of blocks that it assumes are read
+		// per repair.
 		product := MTTDL(n, m, mttf, readHours(1), true) / 24 / (30 * (1 << 50) / (float64(n) * block)) / printed
 		return fmt.Sprintf("the same rule with %v blocks read per repair; the printed figure would take %.0f. The rates of repair "+
 			"that the paper used for its codes are not in the text we have. The order of the three is the paper's.", units, math.Pow(product, 1/float64(m)))

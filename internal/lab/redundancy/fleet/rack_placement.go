@@ -2,14 +2,15 @@ package fleet
 
 import "slices"
 
-// rackSpread is one way to distribute the blocks of a group over racks.
+// rackSpread is one way to distribute the blocks of a redundancy group over racks, such as 2+1 for
+// three replicas.
 type rackSpread struct {
 	blocks []int   // number of blocks on each rack that has any, in descending order
 	share  float64 // fraction of all groups that are distributed in this way
 }
 
-// rackSpreads returns how the NameNode distributes groups over racks.
-// TestRackSpreadsMatchNameNode compares it with a live cluster.
+// rackDistributions returns the ways in which the NameNode spreads a redundancy group's blocks over
+// racks, and how common each is. TestRackSpreadsMatchNameNode compares this with a real cluster.
 func (m *clusterModel) rackSpreads() []rackSpread {
 	blocks := m.layout.NodesPerStripe()
 	switch {
@@ -28,15 +29,16 @@ func (m *clusterModel) rackSpreads() []rackSpread {
 	return []rackSpread{{even, 1}}
 }
 
-// hasParityGroupsOnFewRacks reports whether RAID-5 across nodes lacks a rack for each block. The
-// NameNode then only keeps the data blocks off the rack of the parity block.
+// hasParityGroupsOnFewRacks reports whether the cluster uses RAID-5 across nodes with fewer racks
+// than blocks per parity group. The NameNode then ensures only that no data block shares the parity
+// block's rack.
 func (m *clusterModel) hasParityGroupsOnFewRacks() bool {
 	return !m.layout.Striped && m.layout.Data > 1 && m.Racks < m.layout.NodesPerStripe()
 }
 
-// appendRandomSpreads adds to spreads each way in which the remaining data blocks can fall on the
-// racks of random nodes. blocksPerRack is the placement so far, without the parity block's rack,
-// and has the given probability.
+// enumerateRackDistributions adds to spreads every distribution over racks that can result from
+// placing a parity group's remaining data blocks on random nodes. blocksPerRack is the placement so
+// far, without the parity block's rack, and has the given probability.
 func (m *clusterModel) appendRandomSpreads(
 	blocksPerRack []int, remaining int, probability float64, spreads []rackSpread,
 ) []rackSpread {
@@ -66,7 +68,7 @@ func (m *clusterModel) appendRandomSpreads(
 	return spreads
 }
 
-// survivesRack reports whether no rack holds more blocks of a group than the group can lose.
+// survivesRackFailure reports whether any one rack can fail without data loss.
 func (m *clusterModel) survivesRack() bool {
 	return !slices.ContainsFunc(m.rackSpreads(), func(s rackSpread) bool {
 		return s.blocks[0] > m.layout.Spare

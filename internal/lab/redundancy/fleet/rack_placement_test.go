@@ -28,8 +28,8 @@ func countReplicasPerRack(replicas []dfs.ReplicaHealth) []int {
 	return slices.SortedFunc(maps.Values(perRack), func(a, b int) int { return b - a })
 }
 
-// observeGroups returns the replicas of each block, parity group or block group below dir that has
-// exactly groupSize of them.
+// fetchReplicasByGroup returns the replicas of each block, parity group or block group below dir.
+// It omits those that don't have exactly groupSize replicas.
 func observeGroups(t require.TestingT, c *minicluster.Cluster, dir string, groupSize int) [][]dfs.ReplicaHealth {
 	groups := map[dfs.BlockID][]dfs.ReplicaHealth{}
 	require.NoError(t, c.NameNode().FsckTree(context.Background(), &dfs.Caller{User: c.User()}, dir, func(f *dfs.FileHealth) error {
@@ -50,8 +50,9 @@ func observeGroups(t require.TestingT, c *minicluster.Cluster, dir string, group
 	})
 }
 
-// A live cluster must distribute groups over racks as the model expects. The NameNode relaxes its
-// rules when it runs out of candidates, so a minority of the groups may differ.
+// A real cluster must spread each redundancy group over racks as the model expects. The NameNode
+// relaxes its placement rules when too few DataNodes qualify, so a minority of the groups may
+// differ.
 func TestRackSpreadsMatchNameNode(t *testing.T) {
 	const nodes = 15
 	rackCounts := []int{3, 15}

@@ -23,7 +23,8 @@ type SweepSeries struct {
 	Correlated  []float64 `json:"correlated"`
 }
 
-// sweepParameters sweeps the failure detection time and the disk size.
+// sweepParameters computes each scheme's data loss for a range of failure detection times and a
+// range of disk sizes.
 func sweepParameters(p Params) ([]Sweep, error) {
 	var all []Sweep
 	for _, x := range []struct {

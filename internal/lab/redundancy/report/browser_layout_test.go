@@ -32,8 +32,8 @@ func findChromium() string {
 	return ""
 }
 
-// overflowScript lists the elements of a framed report that overflow the frame or a clipping
-// ancestor.
+// overflowScript is JavaScript that inspects a report in an iframe, and lists the elements that
+// stick out of the frame or are clipped.
 const overflowScript = `<script>
 onload = () => document.querySelectorAll("iframe").forEach(frame => {
   const doc = frame.contentDocument, wide = doc.documentElement.clientWidth, bad = [];

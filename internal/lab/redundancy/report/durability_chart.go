@@ -63,7 +63,8 @@ func (c *canvas) drawLabelNear(x, y float64, text string, bounds box, occupied [
 				label.bottom > bounds.bottom || slices.ContainsFunc(occupied, label.overlaps) {
 				continue
 			}
-			if left < x-width { // textWidth is an estimate, so anchor the end that is next to the marker
+			// Right-align a label left of its marker, as its width is only estimated.
+			if left < x-width {
 				c.drawText(label.right, y+offset+4, "end", "t", text)
 			} else {
 				c.drawText(left, y+offset+4, "start", "t", text)

@@ -8,7 +8,8 @@ import (
 	"redoubt/internal/lab/redundancy/fleet"
 )
 
-// modeledSchemeTitle returns a scheme's title, marked if the scheme is only modeled.
+// modeledSchemeTitle returns a redundancy scheme's display name, with a note if Redoubt does not
+// implement the scheme.
 func modeledSchemeTitle(m fleet.SchemeModel) string {
 	if m.Modelled {
 		return m.Title + " (model)"

@@ -48,7 +48,8 @@ type section struct {
 
 type fact struct{ Name, Value string }
 
-// sectionItem is a chart with its tables, or tables alone.
+// sectionItem is one element of a section of the HTML report: a chart with its tables, or tables
+// alone.
 type sectionItem struct {
 	Title, Text string
 	Chart       template.HTML
@@ -146,7 +147,8 @@ func (r *Report) indexTablesAndCharts() contentIndex {
 	return p
 }
 
-// sectionItemsForCharts returns the named charts, each with its explanation and tables.
+// lookupCharts returns the named charts as content for the HTML report, each with its explanation
+// and tables.
 func (ci contentIndex) sectionItemsForCharts(names ...string) (items []sectionItem) {
 	for _, name := range names {
 		c, ok := ci.charts[name]
@@ -165,7 +167,8 @@ func (ci contentIndex) sectionItemsForCharts(names ...string) (items []sectionIt
 	return items
 }
 
-// sectionItemsForTables returns the named tables, omitting empty ones.
+// lookupTables returns the named tables as content for the HTML report. It skips missing and empty
+// ones.
 func (ci contentIndex) sectionItemsForTables(names ...string) (items []sectionItem) {
 	for _, name := range names {
 		if t, ok := ci.tables[name]; ok && len(t.Rows) > 0 {
@@ -175,12 +178,14 @@ func (ci contentIndex) sectionItemsForTables(names ...string) (items []sectionIt
 	return items
 }
 
-// sectionItemWithoutHeading returns the named table without a heading of its own.
+// lookupTableWithoutHeading returns the named table as content for the HTML report, with its
+// heading hidden.
 func (ci contentIndex) sectionItemWithoutHeading(name string) []sectionItem {
 	return []sectionItem{{Tables: []Table{ci.tables[name]}, Bare: true}}
 }
 
-// Warnings returns a run's caveats, such as an interruption, failed schemes or host overload.
+// Warnings returns caveats about the benchmark results, such as an interruption or an overloaded
+// host.
 func (r *Report) Warnings() []string {
 	if r.Run == nil {
 		return nil
@@ -193,7 +198,8 @@ func (r *Report) Warnings() []string {
 	return all
 }
 
-// runErrors describes an interruption, failed schemes, unexpected losses and untested faults.
+// describeBenchmarkProblems returns a message for an interruption, and for each unfinished
+// redundancy scheme, unexpected data loss and untested fault.
 func (r *Report) runErrors() (all []string) {
 	if r.Run.Interrupted != "" {
 		all = append(all, "The run was "+r.Run.Interrupted+". The completed measurements are shown.")

@@ -15,8 +15,8 @@ type Report struct {
 	Fleet *fleet.Comparison `json:"fleet,omitempty"`
 }
 
-// New evaluates the fleet model with the rebuild rates that run measured, and returns a report of
-// both. If run is nil, the rates in p are used.
+// New returns a report of the benchmark results in run and the modeled durability of the fleet p.
+// The model uses the measured rebuild rates, or those in p if run is nil.
 func New(run *result.Run, p fleet.Params, o fleet.Options) (*Report, error) {
 	if run != nil {
 		if k := run.Setup.Parity; k > 0 { // model the benchmark's RAID width, with enough disks per node

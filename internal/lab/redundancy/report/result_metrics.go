@@ -16,7 +16,8 @@ type workloadSelector func(*result.SchemeResult) *result.Workload
 func selectHealthyWrite(s *result.SchemeResult) *result.Workload { return &s.Write }
 func selectHealthyRead(s *result.SchemeResult) *result.Workload  { return &s.Read }
 
-// selectWorkloadDuringFault selects a workload measured during fault f, if f affected any data.
+// selectWorkloadDuringFault returns a function that picks read or write results measured during
+// fault f. The function returns nil if f affected no data.
 func selectWorkloadDuringFault(f result.Fault, get func(*result.FaultResult) *result.Workload) workloadSelector {
 	return func(s *result.SchemeResult) *result.Workload {
 		x := s.ResultForFault(f)

@@ -30,7 +30,8 @@ var (
 	twoNodes = failureScenario{"2 nodes lost", "two nodes", 2, nodeLossShares}
 )
 
-// expectedLoss returns the share of the data that s loses on average, and whether it is known.
+// expectedLoss returns the mean fraction of data that the redundancy scheme s loses in this failure
+// scenario. ok is false if it is unknown.
 func (f failureScenario) expectedLoss(s *result.SchemeResult) (share float64, ok bool) {
 	shares := f.shares(s.ExpectedLoss)
 	if len(shares) < f.count {
@@ -39,7 +40,8 @@ func (f failureScenario) expectedLoss(s *result.SchemeResult) (share float64, ok
 	return shares[f.count-1], true
 }
 
-// isSurvivedBy reports whether s loses no data, whichever components fail.
+// isSurvivedBy reports whether the redundancy scheme s loses no data in this scenario, whichever
+// disks, nodes or racks fail.
 func (f failureScenario) isSurvivedBy(s *result.SchemeResult) bool {
 	share, ok := f.expectedLoss(s)
 	return ok && share == 0
@@ -59,7 +61,8 @@ func formatLoss(share float64) string {
 	}
 }
 
-// schemeGroups lists the groups of rows in the summary. The first group has no heading.
+// schemeGroups arranges the redundancy schemes under the headings of the summary table. The first
+// group has no heading.
 var schemeGroups = []struct {
 	heading string
 	schemes []result.Scheme
@@ -167,8 +170,9 @@ func (r *Report) summaryNote() string {
 		"are emulated, so speeds are only relative.", r.Run.Setup.Datanodes, r.Run.Setup.Racks, confirmed, injected)
 }
 
-// Verdict returns the conclusions that the results support: three sentences if all schemes were
-// measured, and fewer otherwise. It draws none if a live fault contradicted the calculated losses.
+// Verdict returns up to three sentences that say which redundancy schemes survive which failures.
+// If an injected fault did not cause the predicted data loss, it says only that there is no
+// verdict.
 func (r *Report) Verdict() []string {
 	if r.Run == nil {
 		return nil
@@ -193,7 +197,8 @@ func (r *Report) Verdict() []string {
 	return slices.DeleteFunc(sentences, func(s string) bool { return s == "" })
 }
 
-// describeHardwareRedundancy says which single failures RAID-5 inside a node survives.
+// describeHardwareRedundancy returns a sentence on whether RAID-5 inside a node survives the loss
+// of a disk, a node and a rack.
 func describeHardwareRedundancy(s *result.SchemeResult) string {
 	if s == nil || len(s.ExpectedLoss.Nodes) == 0 {
 		return ""
@@ -219,8 +224,8 @@ func describeHardwareRedundancy(s *result.SchemeResult) string {
 	return fmt.Sprintf("Hardware-style %s %s.", s.Title, strings.Join(clauses, ", but "))
 }
 
-// describeSoftwareRedundancy names the single failures that a software scheme can survive, and the
-// cheapest such scheme.
+// describeSoftwareRedundancy returns a sentence on whether redundancy across nodes survives the
+// loss of a disk, a node and a rack. The sentence names the cheapest scheme that does.
 func describeSoftwareRedundancy(byCost []*result.SchemeResult) string {
 	for failures := []failureScenario{oneDisk, oneNode, oneRack}; len(failures) > 0; failures = failures[:len(failures)-1] {
 		survivors := filterSurvivors(byCost, failures...)
@@ -256,7 +261,8 @@ func describeTwoNodeTolerance(byCost []*result.SchemeResult) string {
 	return text + "."
 }
 
-// filterSurvivors returns the schemes that survive each of the failures.
+// schemesThatSurvive returns the redundancy schemes that lose no data in any of the given failure
+// scenarios.
 func filterSurvivors(schemes []*result.SchemeResult, failures ...failureScenario) []*result.SchemeResult {
 	return slices.DeleteFunc(slices.Clone(schemes), func(s *result.SchemeResult) bool {
 		return slices.ContainsFunc(failures, func(f failureScenario) bool { return !f.isSurvivedBy(s) })
@@ -315,7 +321,8 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	return nil
 }
 
-// expectedLossTables returns a table of the expected loss for each kind of component.
+// expectedLossTables returns tables of the expected data loss by number of failed disks, nodes and
+// racks.
 func (r *Report) expectedLossTables() []Table {
 	const maxColumns = 6
 	var tables []Table
@@ -345,7 +352,8 @@ func (r *Report) expectedLossTables() []Table {
 	return tables
 }
 
-// liveFaultsTable compares the data that each injected fault made unreadable with the prediction.
+// injectedFaultsTable returns a table of the predicted and the observed data loss for each injected
+// fault.
 func (r *Report) liveFaultsTable() Table {
 	t := Table{
 		Name:  "live",

@@ -118,7 +118,8 @@ func (c *canvas) drawLegend(items []legendEntry) {
 	c.h += 14
 }
 
-// drawAxisTitle draws wrapped text centered between from and to, and advances the canvas.
+// drawAxisTitle draws wrapped text centered between the x coordinates from and to, and extends the
+// canvas's height to include it.
 func (c *canvas) drawAxisTitle(from, to, y float64, text string) {
 	line := ""
 	for word := range strings.FieldsSeq(text) {

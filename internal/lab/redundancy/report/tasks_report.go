@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// TasksReport is the report of fs redundancy tasks, which compares flat and hierarchical process
-// groups.
+// TasksReport is the report of the "fs redundancy tasks" command, which compares how flat and
+// hierarchical process groups handle faults.
 type TasksReport struct{ Run *result.Tasks }
 
 // Tables returns the tables of job time, results and total work, by process group and fault.
@@ -164,7 +164,8 @@ func (c *canvas) drawJobTimeline(j *result.Job, numNodes int, y float64, seconds
 // WriteText writes the tables for a terminal.
 func (t TasksReport) WriteText(w io.Writer) error { return writeText(w, t.warnings(), t.Tables()) }
 
-// WriteJSON writes the whole run as JSON, including each node's attempts at each block.
+// WriteJSON writes all results as JSON, including every attempt by a node to process an input
+// block.
 func (t TasksReport) WriteJSON(w io.Writer) error { return writeJSON(w, t.Run) }
 
 func (t TasksReport) warnings() []string {

@@ -236,8 +236,9 @@ var textColumns = map[string]bool{
 	"fault": true, "details": true, "case": true, "unit": true, "agrees": true, "met": true, "reads": true, "goal": true,
 }
 
-// WriteCSV writes one row per value, with the columns part (run for medians, round N, fleet or
-// check), scheme, fault or scenario, quantity, value and unit. Values have full precision.
+// WriteCSV writes the report with one full-precision value per row. The columns are the report
+// section ("run" for medians, "round N", "fleet" or "check"), scheme, fault or scenario, quantity,
+// value and unit.
 func (r *Report) WriteCSV(w io.Writer) error {
 	c := csv.NewWriter(w)
 	put := func(part, scheme, of, quantity string, value float64, unit string) {

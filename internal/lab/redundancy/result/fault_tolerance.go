@@ -13,7 +13,7 @@ type Guarantee struct {
 	Racks int `json:"racks"`
 }
 
-// Layout describes how a scheme stores data, for the live run, the guarantees and the fleet model.
+// Layout describes how a redundancy scheme spreads data and parity over nodes and disks.
 type Layout struct {
 	// Data and Spare are the numbers of data and redundant blocks per stripe, each on its own node.
 	// The stripe survives the loss of Spare blocks. For replication, Data is 1.
@@ -115,8 +115,8 @@ func (g Guarantee) String() string {
 	return strings.Join(all, "; ")
 }
 
-// FaultToleranceViolations describes each corrupt read, each loss to a fault within tolerance, and
-// each loss that differs from the prediction.
+// FaultToleranceViolations returns a message for each injected fault that caused corrupt reads,
+// lost data despite the scheme's guarantee, or lost a different amount than predicted.
 func (r *Run) FaultToleranceViolations() (all []string) {
 	for n, round := range r.Rounds {
 		for _, s := range round.Schemes {

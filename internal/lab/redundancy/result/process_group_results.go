@@ -45,7 +45,7 @@ func (g ProcessGroupKind) Title() string {
 // IsFlat reports whether this kind of process group has no coordinator.
 func (g ProcessGroupKind) IsFlat() bool { return g == FlatFirst || g == FlatMajority }
 
-// TaskFault identifies a fault injected while a group runs its job.
+// TaskFault identifies a fault injected while a process group runs the checksum job.
 type TaskFault string
 
 // The faults injected into a process group's job, in the order in which they are run.
@@ -58,7 +58,7 @@ const (
 	CoordinatorCrash  TaskFault = "coordinator" // the coordinator crashes during the job
 )
 
-// TaskFaults returns all task faults in run order.
+// TaskFaults returns all task faults in the order in which the benchmark injects them.
 func TaskFaults() []TaskFault {
 	return []TaskFault{Healthy, Crash, Slow, ByzantineNode, ByzantineMajority, CoordinatorCrash}
 }
@@ -102,7 +102,7 @@ func (t *Tasks) FindJobResult(g ProcessGroupKind, m TaskFault) *Job {
 	return nil
 }
 
-// TasksSetup describes the emulated nodes and the job, which are the same for every group.
+// TasksSetup describes the emulated nodes and the checksum job used to compare process groups.
 type TasksSetup struct {
 	Nodes       int     `json:"nodes"` // nodes per group, including the coordinator
 	Blocks      int     `json:"blocks"`
@@ -131,7 +131,7 @@ type Job struct {
 	Events   []Event   `json:"events,omitempty"`
 }
 
-// Event is a crash or an election of a node.
+// Event records that a node crashed or was elected coordinator during a job.
 type Event struct {
 	Node int     `json:"node"` // one-based node number
 	At   float64 `json:"at"`   // seconds since the job started

@@ -12,7 +12,7 @@ import "time"
 // Scheme identifies a data protection scheme. Result files contain the values, so they are stable.
 type Scheme string
 
-// The schemes that are benchmarked live.
+// The redundancy schemes that are measured on a running cluster.
 const (
 	None        Scheme = "none" // a single replica without RAID
 	Two         Scheme = "replicas-2"
@@ -35,7 +35,7 @@ const (
 	RAID6Cluster Scheme = "raid6-cluster" // RAID-6 across nodes, with the same storage overhead as RAID-5
 )
 
-// ModelOnlySchemes returns the schemes that exist only in the fleet model.
+// ModelOnlySchemes returns the redundancy schemes whose results are calculated but not measured.
 func ModelOnlySchemes() []Scheme { return []Scheme{RAID6Node, RAID6Cluster} }
 
 // Title returns the scheme's display name.
@@ -68,7 +68,7 @@ func (s Scheme) Title() string {
 // Fault identifies an injected fault. The values are stable, because result files contain them.
 type Fault string
 
-// The faults, in the order in which a run injects them.
+// The faults, in the order in which the benchmark injects them.
 const (
 	SlowNode   Fault = "slow-node"  // one node's disks and link run at a tenth of their rate
 	Corruption Fault = "corruption" // bytes change on disk without an I/O error
@@ -80,7 +80,7 @@ const (
 	Rack       Fault = "rack"       // all nodes of one rack fail together
 )
 
-// Faults returns all faults in run order.
+// Faults returns all faults in the order in which the benchmark injects them.
 func Faults() []Fault {
 	return []Fault{SlowNode, Corruption, Disk, TwoDisks, Node, TwoNodes, FourNodes, Rack}
 }
@@ -156,8 +156,8 @@ type Setup struct {
 	Seed         uint64  `json:"seed"`
 	Repeat       int     `json:"repeat"` // number of rounds
 	CPUs         int     `json:"cpus"`   // number of CPUs on the host
-	// Full selects the long run, which also measures small files, single arrays, degraded
-	// throughput, and the repair after each fault.
+	// Full selects the long benchmark, which also measures small files, standalone RAID arrays,
+	// degraded throughput, and the repair after each fault.
 	Full bool `json:"full"`
 }
 
@@ -169,7 +169,7 @@ type SchemeResult struct {
 	Err     string  `json:"err,omitempty"`
 	Seconds float64 `json:"seconds"` // total duration for this scheme
 
-	// Guaranteed lists the failures that the scheme always survives, whatever this run lost.
+	// Guaranteed is the scheme's fault tolerance, as computed from its layout.
 	Guaranteed Guarantee `json:"guaranteed"`
 
 	ExpectedLoss ExpectedLoss `json:"expectedLoss"`
@@ -226,7 +226,8 @@ type Space struct {
 // CellBytes is the cell size of striped files: HDFS's 1 MiB, scaled down for the benchmark.
 const CellBytes = 64 << 10
 
-// SmallBytes is the size of a small file and of one append. LogPieces is the writes per log file.
+// SmallBytes is the size of each write in the small-file benchmark. A small file consists of one
+// such write, and a log file of LogPieces writes.
 const (
 	SmallBytes = CellBytes / 4
 	LogPieces  = 4
@@ -249,7 +250,7 @@ type Workload struct {
 	NetPerByte       float64 `json:"netPerByte"`
 	DiskReadPerByte  float64 `json:"diskReadPerByte"`
 	DiskWritePerByte float64 `json:"diskWritePerByte"`
-	// CPUPerByte is the CPU seconds per user byte of servers, clients and emulation together.
+	// CPUPerByte is the CPU seconds per user byte, summed over servers, clients and emulation.
 	CPUPerByte float64 `json:"cpuPerByte"`
 	// Latency percentiles of single operations of at most 256 KiB, in seconds.
 	P50 float64 `json:"p50"`
@@ -319,8 +320,8 @@ type FaultResult struct {
 
 	Repair   Repair   `json:"repair,omitzero"` // unset if the failed nodes restart before any repair begins
 	Survived ReadBack `json:"survived"`
-	// PredictedBytes is the value of Survived.LostBytes that the block placement predicted for the
-	// victims. It is set only if Fault.LosesComponents.
+	// PredictedBytes is the data loss predicted from the block placement, for comparison with
+	// Survived.LostBytes. It is set only if whole disks, nodes or racks failed.
 	PredictedBytes int64 `json:"predictedBytes"`
 }
 
@@ -346,7 +347,7 @@ type Repair struct {
 	// Limit is the highest repair rate that the emulated hardware allows: the bytes rebuilt divided
 	// by the busy time of the busiest disk or link.
 	Limit float64 `json:"limit"`
-	// CPUPerByte is the CPU seconds of the whole process per byte rebuilt.
+	// CPUPerByte is the CPU seconds that the benchmark process used per byte rebuilt.
 	CPUPerByte float64  `json:"cpuPerByte"`
 	Strain     HostLoad `json:"strain"`
 }
@@ -360,7 +361,7 @@ type ReadBack struct {
 	WrongBytes int64 `json:"wrongBytes"` // read without error but incorrect; must be 0
 }
 
-// Goal is one of the project's performance goals, checked against a run. Every run lists all goals.
+// Goal compares one of the project's performance targets with the benchmark's measurement.
 type Goal struct {
 	Text string `json:"text"`
 	// Missing, if set, is why there is no measurement, such as "not run" or "not tested".

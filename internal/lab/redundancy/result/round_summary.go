@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// SummarizeRounds returns each scheme's medians, in report order. It ignores overloaded rounds and,
-// for repair results, incomplete repairs, unless there are no other rounds.
+// SummarizeRounds returns each scheme's median results over the benchmark rounds, in report order.
+// It skips measurements from an overloaded host or an incomplete repair, unless no others exist.
 func SummarizeRounds(rounds []Round) []SchemeResult {
 	var out []SchemeResult
 	for _, s := range Schemes() {
@@ -78,8 +78,8 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 	return r
 }
 
-// meanLoss averages one slice of the expected loss over the rounds that computed it. Unlike a
-// median, the mean is zero only if no placement can lose data.
+// meanLoss averages the ExpectedLoss field that get selects over the benchmark rounds. It uses the
+// mean because a median could be zero although some rounds can lose data.
 func meanLoss(roundResults []*SchemeResult, get func(ExpectedLoss) []float64) []float64 {
 	var mean []float64
 	rounds := 0.0
@@ -253,8 +253,8 @@ type Spread struct {
 	Busy              bool // every round was measured on an overloaded host
 }
 
-// MedianAndRange returns the median, minimum and maximum of the metric get over the rounds of
-// scheme s. Rounds on an overloaded host are used only if there are no others.
+// MedianAndRange returns the median, minimum and maximum of the metric that get extracts from each
+// round of scheme s. Rounds on an overloaded host are used only if there are no others.
 func (r *Run) MedianAndRange(s Scheme, get func(*SchemeResult) (x float64, busy, ok bool)) Spread {
 	type number struct {
 		x    float64

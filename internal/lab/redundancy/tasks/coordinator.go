@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// runCoordinator makes m distribute the blocks to the other nodes, and returns the checksums.
+// runCoordinator assigns the job's blocks to the other nodes and returns their checksums by block.
 func (m *machine) runCoordinator(ctx context.Context, term int) (map[int]uint32, error) {
 	if m.j.group == result.Elected {
 		if err := m.runElection(ctx, term); err != nil {
@@ -40,8 +40,8 @@ func (m *machine) runCoordinator(ctx context.Context, term int) (map[int]uint32,
 	return b.results, nil
 }
 
-// runElection requests the other nodes' votes. Each node votes once per term, so at most one
-// candidate wins. A vote carries the voter's results, so that only unfinished blocks are redone.
+// runElection asks the other nodes to elect m coordinator. Each node votes once per term. A vote
+// carries the checksums that the voter has computed, so that only unfinished blocks are redone.
 func (m *machine) runElection(ctx context.Context, term int) error {
 	votes := 1 // a candidate votes for itself
 	var wg sync.WaitGroup

@@ -91,8 +91,8 @@ func (j *job) incrementResultCount() {
 	j.resultCount++
 }
 
-// maybeInjectCrash is called by a node halfway through a block. Once a quarter of the results have
-// arrived, it crashes the node chosen to fail. Every worker still has work left at that point.
+// maybeInjectCrash crashes the node chosen to fail once a quarter of the job's results have
+// arrived, when every worker still has work left. Nodes call it halfway through each block.
 func (j *job) maybeInjectCrash(m *machine) {
 	victim := j.machines[1]
 	switch j.fault {
@@ -141,7 +141,7 @@ func (j *job) endAttempt(a *attempt, checksum uint32, bytesRead int64, err error
 	}
 }
 
-// runOnEveryNode has every node process each block, so there is no single point of failure.
+// runWithoutCoordinator has every node checksum every block, and returns the accepted checksums.
 func (j *job) runOnEveryNode(ctx context.Context) map[int]uint32 {
 	need := 1
 	if j.group == result.FlatMajority {
@@ -157,7 +157,8 @@ func (j *job) runOnEveryNode(ctx context.Context) map[int]uint32 {
 	return checksums
 }
 
-// collectChecksumQuorum asks all nodes for a block's checksum and returns the first with a quorum.
+// collectChecksumQuorum asks all nodes for a block's checksum. It returns the first value on which
+// quorum nodes agree, or false if there is none.
 func (j *job) collectChecksumQuorum(ctx context.Context, block, quorum int) (uint32, bool) {
 	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup

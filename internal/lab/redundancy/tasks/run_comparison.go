@@ -29,7 +29,7 @@ type Config struct {
 	OnJobStart func(g result.ProcessGroupKind, m result.TaskFault) // optional hook called before each job
 }
 
-// Defaults returns a setup that runs for about 30 s, with links slow enough for two CPUs.
+// Defaults returns a benchmark setup that takes about 30 s and does not overload a two-CPU host.
 func Defaults() result.TasksSetup {
 	return result.TasksSetup{Nodes: 5, Blocks: 12, BlockBytes: 512 << 10, LinkRate: 5e6, LinkLatency: 0.0002, Seed: 1}
 }
@@ -64,8 +64,8 @@ func (c *Config) Validate() error {
 // blockPath returns the path of a block's file. One file per block keeps location lookups small.
 func blockPath(block int) string { return fmt.Sprintf("/tasks/%05d", block) }
 
-// Run writes the input and runs the job for each group under each fault. If ctx is canceled, it
-// returns the finished jobs along with the error.
+// Run writes the input files and runs the checksum job for each kind of process group under each
+// fault. If ctx is canceled, it returns the finished jobs along with the error.
 func Run(ctx context.Context, cfg Config) (*result.Tasks, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

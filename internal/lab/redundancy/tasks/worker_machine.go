@@ -18,7 +18,7 @@ import (
 // readSize is the number of bytes that a node reads per call.
 const readSize = 64 << 10
 
-// machine is an emulated node of a group and its worker process.
+// machine is one emulated node of a process group.
 type machine struct {
 	j         *job
 	n         int // one-based node number
@@ -187,7 +187,7 @@ func (m *machine) readBlockAndComputeChecksum(ctx context.Context, block int) (s
 	}
 }
 
-// knownBlockChecksums returns a copy of the checksums that m knows.
+// knownBlockChecksums returns a copy of the node's results so far, keyed by block number.
 func (m *machine) knownBlockChecksums() map[int]uint32 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// PutXAttrs replaces an inode's extended attributes and updates the digest.
+// PutXAttrs replaces an inode's extended attributes and updates the namespace digest.
 func (e Editor) PutXAttrs(list []dfs.XAttr) {
 	s, i := e.tree, e.slot
 	in := s.inodes.mutableInode(i)
@@ -57,7 +57,7 @@ func (tr *Tree) SetClusterSetting(key, value string) {
 	}
 }
 
-// PutACL replaces an inode's ACL, never in place, because a snapshot may share the old one.
+// PutACL replaces an inode's ACL. It does not modify the old slice, which a snapshot may share.
 func (e Editor) PutACL(acl []dfs.ACLEntry) {
 	s, i := e.tree, e.slot
 	in := s.inodes.mutableInode(i)
@@ -74,8 +74,8 @@ func (e Editor) PutACL(acl []dfs.ACLEntry) {
 	s.sum.Add(hashACLOrXAttrsOfInode(tagACL, in.id, hashACL(acl)))
 }
 
-// MayBeInSnapshot reports whether an inode or one of its ancestors has snapshot records. If not, no
-// snapshot contains the inode.
+// MayBeInSnapshot reports whether a snapshot might contain the inode, by checking it and its
+// ancestors for FlagSnapshot. A false result is definite.
 func (tr *Tree) MayBeInSnapshot(slot uint32) bool {
 	for slot != 0 {
 		in := tr.inodes.At(slot)
@@ -87,7 +87,8 @@ func (tr *Tree) MayBeInSnapshot(slot uint32) bool {
 	return false
 }
 
-// hashACLOrXAttrsOfInode combines an inode ID with the hash of its ACL or xattrs, for the digest.
+// hashACLOrXAttrsOfInode returns what an inode's ACL or xattrs contribute to the namespace digest.
+// tag is tagACL or tagXAttr, and value is the hash of the entries.
 func hashACLOrXAttrsOfInode(tag, inodeID uint64, value SetHash) SetHash {
 	return HashRecordForDigest(tag, inodeID, value.hi, value.lo, 0, 0, 0)
 }
@@ -99,7 +100,7 @@ func HashXAttrs(list []dfs.XAttr) SetHash {
 	return HashRecordForDigest(tagXAttr, HashBytes(MixA, c.Data), HashBytes(MixC, c.Data), uint64(len(c.Data)), 0, 0, 0)
 }
 
-// hashClusterSetting returns a cluster-wide setting's contribution to the digest.
+// hashClusterSetting returns a cluster-wide setting's contribution to the namespace digest.
 func hashClusterSetting(key, value string) SetHash {
 	return HashRecordForDigest(tagSetting, HashString(key), HashString(value), uint64(len(key)), uint64(len(value)), HashBytes(MixD, key), HashBytes(MixC, value))
 }
@@ -184,8 +185,8 @@ func (tr *Tree) XAttrs(inodeID uint64) []dfs.XAttr {
 	return list
 }
 
-// ForEachXAttrList calls fn with the extended attributes of each inode that has some, in ID order
-// starting at from, until fn returns false.
+// ForEachXAttrList calls fn for each inode that has extended attributes and an ID >= from, in ID
+// order, until fn returns false.
 func (tr *Tree) ForEachXAttrList(from uint64, fn func(id uint64, list []dfs.XAttr) bool) {
 	tr.features.xattrs.Ascend(from, fn)
 }

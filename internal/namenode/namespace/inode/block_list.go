@@ -43,7 +43,8 @@ func (tr *Tree) penultimateBlockSlot(in *Inode) uint32 {
 	return in.blocksOrChildrenIndex()
 }
 
-// setPenultimateBlockSlot records a file's penultimate block, in its inode or its writer record.
+// setPenultimateBlockSlot records a file's penultimate block, which is the entry point to its
+// circular block list. It is stored in the inode, or in the fileWriter while the file is open.
 func (tr *Tree) setPenultimateBlockSlot(fileSlot, blockSlot uint32) {
 	in := tr.inodes.mutableInode(fileSlot)
 	if in.HasFlag(FlagOpen) {
@@ -111,7 +112,7 @@ func (e Editor) AppendBlock(b dfs.Block, state dfs.BlockState) {
 	e.LinkBlocks(e.tree.allocBlock(NewBlock(b, state)))
 }
 
-// allocBlock allocates a record for a block that is in no file yet, and returns its slot.
+// allocBlock stores b in the block table, without adding it to a file, and returns its slot.
 func (tr *Tree) allocBlock(b Block) uint32 {
 	ref := tr.linkedBlocks.Alloc()
 	tr.linkedBlocks.MutableAt(ref).Block = b
@@ -125,7 +126,8 @@ func (tr *Tree) FreeBlock(ref uint32) {
 	tr.linkedBlocks.FreeSlot(ref)
 }
 
-// LinkBlocks appends blocks that UnlinkAllBlocks or TruncateBlocks has returned to the file.
+// LinkBlocks appends existing blocks to the file. They must come from UnlinkAllBlocks or
+// TruncateBlocks.
 func (e Editor) LinkBlocks(refs ...uint32) {
 	var bytes int64
 	for _, ref := range refs {
@@ -224,7 +226,8 @@ func (tr *Tree) SpaceConsumed(fileSlot uint32) int64 {
 	return tr.FileBytesPerReplica(fileSlot) * int64(tr.inodes.At(fileSlot).Replication())
 }
 
-// FileBytesPerReplica returns a file's quota usage for one replica, including any striped parity.
+// FileBytesPerReplica returns a file's space quota usage divided by its replication factor. For an
+// erasure-coded file, it includes the parity.
 func (tr *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
 	in := tr.inodes.At(fileSlot)
 	if in.IsStriped() {
@@ -239,8 +242,8 @@ func (tr *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
 	return size
 }
 
-// UnlinkAllBlocks removes all blocks from a file's list and from the digest, and returns their
-// slots. An open file stays open.
+// UnlinkAllBlocks detaches all blocks from the file, without freeing them, and returns their slots.
+// It removes them from the namespace digest. An open file stays open.
 func (e Editor) UnlinkAllBlocks() (all []uint32) {
 	s, i := e.tree, e.slot
 	s.addFileBytesToQuotas(i, -s.FileBytesPerReplica(i))
@@ -334,6 +337,6 @@ func (e Editor) FreeBlocks(release func(*Block)) {
 		return true
 	})
 	s.setPenultimateBlockSlot(file, 0)
-	// Clear the file's size and block count, but keep the slot of its writer if it is open.
+	// Clear the file's size and block count, but keep an open file's link to its fileWriter.
 	in.body.low, in.body.high = 0, in.body.high>>32<<32
 }

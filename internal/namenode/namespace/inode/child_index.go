@@ -7,7 +7,7 @@ import (
 
 const (
 	SortedDirThreshold = 4096 // a directory with this many children or more is kept sorted
-	maxRunLength       = 512  // maximum size of each sorted slice of a large directory
+	maxRunLength       = 512  // most children in one of a large directory's sorted slices
 )
 
 // childIndex lists a directory's children. A small directory keeps them in one slice, unsorted
@@ -23,7 +23,7 @@ const (
 type childIndex struct {
 	small []uint32
 	runs  [][]uint32
-	order nameOrder // name order in which a large directory's children are sorted
+	order nameOrder // signed or unsigned byte order of a large directory's names
 	// sorted reports whether a small directory's children are in listing order.
 	sorted bool
 	// nonASCII counts the children with non-ASCII names. If there are none, signed and unsigned
@@ -31,7 +31,8 @@ type childIndex struct {
 	nonASCII int
 }
 
-// dirTable holds each directory's child index. It is rebuilt on load from the inodes' parents.
+// dirTable holds each directory's list of children. It is not saved in the fsimage, but rebuilt
+// from the inodes' parent references.
 type dirTable struct {
 	list []childIndex
 	free []uint32
@@ -45,7 +46,7 @@ func (t *dirTable) sortChildren(s *Tree, dir uint32) {
 	}
 }
 
-// allocChildIndex returns the slot of an empty child index.
+// allocChildIndex allocates an empty list of children for a directory and returns its slot in t.
 func (t *dirTable) allocChildIndex() uint32 {
 	if n := len(t.free); n > 0 {
 		i := t.free[n-1]
@@ -61,10 +62,10 @@ func (t *dirTable) freeChildIndex(slot uint32) {
 	t.free = append(t.free, slot)
 }
 
-// addChild adds a child whose name is already set.
+// addChild adds an inode, whose name must already be set, to a directory's children.
 //
-// A job that writes part-00000, part-00001 and so on always inserts at the end. A full run is then
-// left full and a new one started, instead of splitting it into halves that never fill.
+// A large directory is stored as several sorted slices, and a full one is normally split in half.
+// If names arrive in order (part-00000, part-00001, ...), a new slice is started instead.
 func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 	x := &t.list[dir]
 	if x.runs == nil {
@@ -112,7 +113,8 @@ func (ci *childIndex) convertToSortedRuns(s *Tree) {
 	ci.small = nil
 }
 
-// changeNameOrder re-sorts a large directory in another name order, unless all names are ASCII.
+// changeNameOrder switches a large directory's children between signed and unsigned byte order. No
+// sort is needed if all names are ASCII.
 func (ci *childIndex) changeNameOrder(s *Tree, order nameOrder) {
 	if ci.order == order {
 		return
@@ -125,7 +127,8 @@ func (ci *childIndex) changeNameOrder(s *Tree, order nameOrder) {
 	}
 }
 
-// searchSortedRuns returns the position of a large directory's first child not before name.
+// searchChildByName finds name among a large directory's sorted slices of children. It returns the
+// index of the slice and the position in it where the child is, or would be inserted.
 func (ci *childIndex) searchSortedRuns(s *Tree, name []byte) (run, at int, found bool) {
 	byName := func(child uint32, name []byte) int {
 		return ci.order.compare(s.NameBytes(s.inodes.At(child)), name)

@@ -51,7 +51,8 @@ func (tr *Tree) RegisterEncryptionZone(inodeID uint64) {
 	tr.SetClusterSetting(encryptionZoneSettingKey(inodeID), "1")
 }
 
-// hashEncryptionZoneXAttr returns what an encryption zone adds to a path's permission hash, or 0.
+// hashEncryptionZoneXAttr returns the hash of an inode's encryption zone xattr, for
+// PathPermissionHash. It returns 0 unless the inode is the root of a registered zone.
 func (tr *Tree) hashEncryptionZoneXAttr(in *Inode) uint64 {
 	value, ok := tr.encryptionZoneXAttr(in)
 	if ok {
@@ -63,8 +64,8 @@ func (tr *Tree) hashEncryptionZoneXAttr(in *Inode) uint64 {
 	return HashBytes(MixD, value)
 }
 
-// ForEachEncryptionZone calls fn for each registered zone with an ID above after, in order, until
-// fn returns false. A zone may since have been deleted, or have lost its xattr in a rollback.
+// ForEachEncryptionZone calls fn for each registered zone whose inode ID exceeds the given one, in
+// order, until fn returns false. A listed zone may since have been deleted or undone by a rollback.
 func (tr *Tree) ForEachEncryptionZone(after dfs.InodeID, fn func(dfs.InodeID) bool) {
 	tr.features.settings.Ascend(encryptionZoneSettingKey(uint64(after)+1), func(key, _ string) bool {
 		number, ok := strings.CutPrefix(key, zonePrefix)

@@ -51,7 +51,7 @@ func (s *idSet) remove(id uint64) {
 	s.n--
 }
 
-// nextAfter returns the smallest ID in the set that is greater than after, or 0.
+// nextAfter returns the smallest ID in the set that exceeds the given one, or 0 if there is none.
 func (s *idSet) nextAfter(after uint64) uint64 {
 	id := after + 1
 	for id > after {

@@ -29,7 +29,8 @@ func (tr *Tree) LoadInternedString(text string) error {
 	return nil
 }
 
-// FinishImageLoad frees the interned strings that no inode or writer refers to.
+// FinishImageLoad is the last step of loading an fsimage. It frees unused user, group and host
+// names.
 func (tr *Tree) FinishImageLoad() { tr.strings.freeUnreferenced() }
 
 // DecodedChunk is the decoded form of one chunk of SectionTree. Chunks are decoded in parallel into
@@ -46,16 +47,17 @@ type DecodedChunk struct {
 	blocks           []*page[linkedBlock]
 	names            []*namePage
 	parents          []uint64 // inode ID of each inode's parent, by slot
-	inodeSlots       uint32   // inode slots that the chunk uses
-	blockSlots       uint32   // block slots that the chunk uses
-	nameUnits        uint32   // name arena space that the chunk uses, in 2-byte units
+	inodeSlots       uint32   // number of inode slots used by this fsimage chunk
+	blockSlots       uint32   // number of block slots used by this fsimage chunk
+	nameUnits        uint32   // space used by the chunk's file names, in 2-byte units
 	sum              SetHash
 	inlineBlockCount int64
 	files            int64
 	dirs             int64
 }
 
-// DecodeInodeChunk decodes one chunk of inodes. The first chunk leaves slot 0 unused.
+// DecodeInodeChunk decodes one chunk of an fsimage's inode section, for MergeInodeChunks. If
+// isFirstChunk is set, it skips inode slot 0, which means "no inode".
 func (tr *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) (p DecodedChunk, err error) {
 	packed := inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
 	c := &packed.c
@@ -85,8 +87,8 @@ func (tr *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) 
 	return p, nil
 }
 
-// decodeInode adds an inode record to the chunk and hashes it. Parents, names and block IDs are
-// checked once all chunks are decoded.
+// decodeInode validates an fsimage inode record and adds the inode and its hash to p. Parents,
+// names and block IDs are checked later, once all inodes are decoded.
 func (tr *Tree) decodeInode(p *DecodedChunk, r *InodeRecord) error {
 	typ := dfs.FileType(r.Type)
 	switch n := uint32(len(tr.strings.text)); {
@@ -143,7 +145,8 @@ func (c *DecodedChunk) storeName(name string) uint32 {
 	return at
 }
 
-// storeBlocks stores a single block inline in the inode, and several in a circular list.
+// storeBlocks stores a file's blocks: in the inode itself if there is one, or else in a circular
+// list.
 func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecord) error {
 	if len(list) == 1 {
 		if err := list[0].validate(); err != nil {
@@ -191,7 +194,8 @@ func (r *BlockRecord) validate() error {
 	return nil
 }
 
-// MergeInodeChunks moves the chunks' pages into the tree and indexes IDs, names and children.
+// MergeInodeChunks moves the inodes decoded from an fsimage into the tree, and builds the indexes
+// by ID, name and parent.
 func (tr *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 	total := 0
 	bases := make([]uint32, len(chunks))
@@ -233,7 +237,8 @@ func (tr *Tree) MergeInodeChunks(chunks []*DecodedChunk) error {
 	return tr.buildChildIndexes()
 }
 
-// appendDecodedChunk moves a decoded chunk's pages into the tree and returns its first inode slot.
+// appendDecodedChunk moves the inodes, blocks and names of one fsimage chunk into the tree. It
+// returns the slot of the chunk's first inode.
 func (tr *Tree) appendDecodedChunk(p *DecodedChunk) uint32 {
 	base := tr.inodes.appendLoadedPages(p.inodeSlots, p.inodes)
 	baseN := tr.arena.appendPages(p.nameUnits, p.names)
@@ -311,7 +316,8 @@ func (tr *Tree) linkInodesToParents(chunks []*DecodedChunk, firstSlots []uint32)
 	return nil
 }
 
-// validateParentlessInode rejects an inode without a parent, unless it is / or a deleted subtree.
+// validateParentlessInode rejects a parentless inode unless it is "/" or the root of a deleted
+// subtree.
 func (tr *Tree) validateParentlessInode(slot uint32) error {
 	if slot == 0 || slot == RootSlot {
 		return nil
@@ -455,8 +461,8 @@ func (tr *Tree) buildBlockIDIndex() (err error) {
 	return err
 }
 
-// buildChildIndexes builds the child indexes and checks that every directory is reachable from a
-// root.
+// buildChildIndexes builds each directory's list of children after an fsimage is loaded. It fails
+// if a directory is its own ancestor.
 func (tr *Tree) buildChildIndexes() error {
 	reachable := make([]bool, len(tr.dirs.list))
 	for i := uint32(1); i < tr.inodes.Next; i++ {
@@ -569,7 +575,8 @@ func (tr *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
 	return err
 }
 
-// ForEachBlockRef calls fn for every inline block, then every linked one, until fn returns false.
+// ForEachBlockRef calls fn for every block in the tree, until fn returns false. Blocks that are
+// stored inside their inodes come first.
 func (tr *Tree) ForEachBlockRef(fn func(ref uint32) bool) {
 	for i := uint32(1); i < tr.inodes.Next; i++ {
 		if tr.inodes.At(i).HasFlag(flagInlineBlock) && !fn(i|InlineRefBit) {
@@ -593,7 +600,8 @@ type nameBatchInserter struct {
 	sum   uint64 // keeps the compiler from eliminating the prefetch reads
 }
 
-// insert queues a name, and inserts the batch when it is full.
+// insert queues a file name's hash and inode slot, and flushes the queue to the NameTable when
+// full.
 func (n *nameBatchInserter) insert(hash uint64, slot uint32) {
 	n.hash[n.n], n.slot[n.n] = hash, slot
 	n.n++

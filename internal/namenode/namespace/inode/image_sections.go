@@ -59,12 +59,12 @@ type InodeRecord struct {
 	Detached    bool
 	Replication uint16 // replication factor or erasure coding policy; files only
 	BlockSize   int64
-	// Blocks holds the file's first MaxRecordBlocks blocks. The rest are in SectionBlocks, so that
-	// no record exceeds a chunk.
+	// Blocks holds the file's first MaxRecordBlocks blocks. The rest are in SectionBlocks, which
+	// keeps the size of an fsimage record bounded.
 	Blocks []BlockRecord
 }
 
-// decodeLegacyFormat decodes an inode of fsimage version 1 or 2, where directories are shorter.
+// decodeLegacyFormat decodes an inode record of fsimage version 1 or 2.
 func (r *InodeRecord) decodeLegacyFormat(c *op.Coder) {
 	n := c.EncodeOrDecodeArrayLen(0)
 	if n != 11 && n != 14 {
@@ -106,7 +106,8 @@ func (r *BlocksRecord) EncodeOrDecode(c *op.Coder) {
 	encodeOrDecodeBlocks(c, &r.Blocks)
 }
 
-// WriterRecord describes a file under construction. Leases are derived from the holders.
+// WriterRecord is the fsimage record of an open file. Loading rebuilds the leases from these
+// records.
 type WriterRecord struct {
 	File     uint64
 	Holder   string
@@ -176,8 +177,8 @@ func (r *SettingRecord) EncodeOrDecode(c *op.Coder) {
 	c.String(&r.Value)
 }
 
-// TypeQuotaRecord holds a directory's storage type quotas in an image: the types with a limit or
-// usage, in the order of dfs.QuotaTypes.
+// TypeQuotaRecord is the fsimage record of a directory's storage type quotas. It lists only the
+// storage types that have a limit or nonzero usage, in the order of dfs.QuotaTypes.
 type TypeQuotaRecord struct {
 	Inode uint64
 	Types []TypeQuotaEntry
@@ -272,12 +273,10 @@ func (v *TreeView) WriteStringTable(emit op.ChunkEmitter) error {
 	return k.Err
 }
 
-// WriteInodes emits one chunk for every chunkSlots slots, even if they are all empty, because the
-// meta record has the chunk count. Chunking by slot lets the loader decode chunks independently and
-// in parallel.
+// WriteInodes writes the fsimage's inode section in chunks that can be decoded in parallel. Each
+// chunk covers a fixed range of inode slots, and is written even if empty, to match NumInodeChunks.
 //
-// It returns the files with more than MaxRecordBlocks blocks, so that WriteOverflowBlocks need not
-// scan all inodes again.
+// It returns the files with more than MaxRecordBlocks blocks, to be passed to WriteOverflowBlocks.
 func (v *TreeView) WriteInodes(emit op.ChunkEmitter) (longFiles []*Inode, err error) {
 	var rec InodeRecord
 	var b []byte
@@ -335,7 +334,8 @@ func (v *TreeView) fillInodeRecord(rec *InodeRecord, in *Inode) {
 	rec.Blocks = blocks
 }
 
-// forEachBlock is like Tree.WalkBlocks, but reads the view's pages.
+// forEachBlock calls fn for each block that a file has in the view, in order, until fn returns
+// false.
 func (v *TreeView) forEachBlock(in *Inode, fn func(b *Block) bool) {
 	if in.HasFlag(flagInlineBlock) {
 		fn(&in.body)
@@ -379,7 +379,7 @@ func (v *TreeView) WriteOverflowBlocks(emit op.ChunkEmitter, longFiles []*Inode)
 	return k.Err
 }
 
-// WriteOpenFiles emits a record for each open file.
+// WriteOpenFiles writes the fsimage section that lists the open files and their lease holders.
 func (v *TreeView) WriteOpenFiles(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
 	for i := uint32(1); i < v.writers.Next; i++ {

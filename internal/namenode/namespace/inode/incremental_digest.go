@@ -54,7 +54,8 @@ func MixHashWords(a, b uint64) uint64 {
 	return hi ^ lo
 }
 
-// HashRecordForDigest returns the 128-bit hash of a record, given as a type tag and six words.
+// HashRecordForDigest returns the 128-bit hash that one item, such as an inode or block, adds to
+// the namespace digest. tag identifies the item's type, and a to f are its field values.
 func HashRecordForDigest(tag, a, b, c, d, e, f uint64) SetHash {
 	x := MixHashWords(a^MixA, b^tag*MixE)
 	y := MixHashWords(c^MixB, d^MixC)
@@ -91,8 +92,8 @@ func readLittleEndianUint64[T string | []byte](s T) uint64 {
 // HashString returns a 64-bit hash of text with a fixed seed.
 func HashString(text string) uint64 { return HashBytes(MixB, text) }
 
-// HashName returns the name table's hash for a name in dir. It is not part of the digest, so the
-// seed may differ between processes.
+// HashName hashes a parent directory's slot and a child's name, for lookups in a NameTable. The
+// hash is never persisted, so the seed may differ between processes.
 func HashName[T string | []byte](seed uint64, dir uint32, name T) uint64 {
 	return HashBytes(seed^uint64(dir)*MixC, name)
 }
@@ -143,7 +144,7 @@ func hashInodeAtLocation[T string | []byte](in *Inode, parent uint64, name T) Se
 	return HashRecordForDigest(tagLocation, in.id, parent, HashBytes(MixD, name), uint64(in.length), uint64(in.group>>24)&(FlagDetached>>24), 0)
 }
 
-// hashInodeAttrs returns the hash of an inode's owner, group, mode, times, layout and storage
+// hashInodeAttrs hashes an inode's owner, group, mode, times, block size, redundancy and storage
 // policy.
 func (tr *Tree) hashInodeAttrs(in *Inode) SetHash {
 	return HashRecordForDigest(tagAttrs, in.id, uint64(in.mode)|uint64(in.StoragePolicy())<<16, tr.strings.hash[in.ownerID()],
@@ -170,14 +171,14 @@ func hashBlockFields(b *Block, fileID, nextBlockID uint64) SetHash {
 	return HashRecordForDigest(tagBlock, b.ID(), fileID, b.GenStamp(), b.high, nextBlockID, 0)
 }
 
-// hashOpenFileWriter returns the hash of an open file's writer. It covers the holder's name rather
-// than the lease's slot, which differs between processes.
+// hashOpenFileWriter hashes an open file's ID, lease holder, client host and pending truncate for
+// the namespace digest. It uses the holder's name because lease slots differ between NameNodes.
 func (tr *Tree) hashOpenFileWriter(w *fileWriter) SetHash {
 	return HashRecordForDigest(tagWriter, tr.inodes.At(w.file).id, tr.leases.At(w.lease).hash, tr.strings.hash[w.machine], uint64(w.truncate), 0, 0)
 }
 
-// IncrementalDigest returns the tree's part of the namespace's digest, in constant time. The ID
-// counters are hashed only here, so that allocating an ID costs no hashing.
+// IncrementalDigest returns the tree's contribution to the namespace digest, in constant time. It
+// combines the hash that every change keeps current with a hash of the ID counters.
 func (tr *Tree) IncrementalDigest() SetHash {
 	c := &tr.counters
 	sum := tr.sum

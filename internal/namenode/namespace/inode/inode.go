@@ -39,7 +39,7 @@ type Inode struct {
 	mtimeHigh uint16
 	atimeHigh uint16
 	mode      uint16 // low 10 bits: permission; above: file type
-	length    uint16 // length of the name
+	length    uint16 // length of the inode's name in bytes
 }
 
 const (
@@ -107,7 +107,7 @@ func (in *Inode) setGroup(id uint32) { in.group = in.group&^uint32(StringIDMask)
 // Replication returns a file's replication factor, which is 1 for a striped file.
 func (in *Inode) Replication() uint16 { return ReplicationFactor(in.Redundancy()) }
 
-// ReplicationFactor returns the replication factor that r encodes.
+// ReplicationFactor returns the replication factor in r, or 1 if r is an erasure coding policy.
 func ReplicationFactor(r Redundancy) uint16 {
 	if r&Striped != 0 {
 		return 1
@@ -175,8 +175,8 @@ func (in *Inode) Size() int64 {
 	return int64(in.body.low)
 }
 
-// blocksOrChildrenIndex returns the table index of a file's block list or writer, or of a
-// directory's children. It is meaningless if the file's block is inline.
+// blocksOrChildrenIndex returns the slot of a closed file's block list, an open file's fileWriter,
+// or a directory's child list. It is meaningless if the file's only block is stored in the inode.
 func (in *Inode) blocksOrChildrenIndex() uint32 { return uint32(in.body.high >> 32) }
 
 func (in *Inode) setBlocksOrChildrenIndex(index uint32) {
@@ -199,16 +199,16 @@ type Block struct {
 	high uint64
 }
 
-// linkedBlock is a 24-byte block record in a file's circular list. A closed file with one block
-// needs none, which saves 24 bytes for most files.
+// linkedBlock is a 24-byte node in a file's circular list of blocks. A closed file with one block,
+// the common case, stores that block in its inode instead.
 type linkedBlock struct {
 	Block
 	file uint32 // inode slot of the block's file
 	next uint32
 }
 
-// InlineRefBit is set in a block reference that holds the slot of an inode with an inline block.
-// Other references are slots of linkedBlock records, and 0 means no block.
+// InlineRefBit marks a reference to a block that is stored inside its file's inode; the other bits
+// are the inode's slot. Without it, a reference is the slot of a linkedBlock, or 0 for no block.
 const InlineRefBit = 1 << 31
 
 const (
@@ -220,7 +220,7 @@ const (
 // stripedBlock is the bit in Block.high that marks a striped block group.
 const stripedBlock = 1 << 46
 
-// NewBlock returns a block in its packed form.
+// NewBlock packs b and its state into the 16-byte in-memory form.
 func NewBlock(b dfs.Block, state dfs.BlockState) Block {
 	var packed Block
 	packed.initID(uint64(b.ID))
@@ -231,13 +231,15 @@ func NewBlock(b dfs.Block, state dfs.BlockState) Block {
 // PackedStateAndLength returns the word that holds the block's state and length, for hashing.
 func (b *Block) PackedStateAndLength() uint64 { return b.high }
 
-// ID returns the block ID without the striped bit, as indexes and snapshots store it.
+// ID returns the block ID without dfs.StripedBit. Indexes and snapshots use this form; see
+// PublicID.
 func (b *Block) ID() uint64 { return b.low & MaxBlockID }
 
 // PublicID returns the block ID as clients see it, with dfs.StripedBit for a block group.
 func (b *Block) PublicID() dfs.BlockID { return dfs.BlockID(b.ID() | b.high&stripedBlock<<17) }
 
-// initID initializes a new block with its public ID. setGenStampLengthState must be called next.
+// initID resets b and sets its ID, which may include dfs.StripedBit. Call setGenStampLengthState
+// next.
 func (b *Block) initID(id uint64) { b.low, b.high = id&MaxBlockID, id>>17&stripedBlock }
 
 // State returns the block's construction state, like HDFS's BlockUCState.
@@ -264,7 +266,7 @@ type fileWriter struct {
 	file       uint32 // inode slot of the open file
 	tail       uint32 // tail of the file's block list, kept here while the file is open
 	lease      uint32
-	machine    uint32 // the client's host, interned
+	machine    uint32 // index of the client's host name in the string table
 	prev, next uint32 // links in the list of open files under the same lease
 	// truncate is the target length plus 1 while a truncate waits for block recovery, or else 0. It
 	// is saved in the fsimage, so that the recovery resumes after a restart. If a rollback started
@@ -276,13 +278,13 @@ type fileWriter struct {
 // truncate leaves the file's modification time unchanged.
 const KeepModTimeBit = 1 << 62
 
-// lease is a lease holder and the circular list of its writers. One renewal covers all of a
-// client's open files. Renewal times are soft state that the NameNode keeps separately.
+// lease holds a client's name and the circular list of the files that it has open. The NameNode
+// tracks renewal times separately, because they are not persisted.
 type lease struct {
 	// holder is the client's name, such as DFSClient_NONMAPREDUCE_-123_1. It is a copy, because an
 	// op's strings point into a reused edit record.
 	holder string
-	// hash caches the hash of the holder's name, which every digest update for its files needs.
+	// hash caches the hash of the holder's name, for updates of the namespace digest.
 	hash uint64
 	// first is the slot of one writer in the lease's circular list of open files. It is never 0,
 	// because a lease without files is removed:
@@ -325,7 +327,7 @@ func (t *stringTable) intern(text string) uint32 {
 	return id
 }
 
-// loadNextString adds the next string of an image. It returns false for a duplicate.
+// loadNextString gives the next ID to a string from an fsimage. It returns false for a duplicate.
 func (t *stringTable) loadNextString(text string) bool {
 	if _, had := t.byText[text]; had {
 		return false
@@ -376,7 +378,8 @@ func (t *stringTable) dropRef(id uint32) {
 	}
 }
 
-// replaceRef moves one reference from the string old to text, and returns the ID of text.
+// replaceRef drops a reference to the interned string whose ID is old, and takes one to the given
+// text. It returns the text's ID.
 func (t *stringTable) replaceRef(old uint32, text string) uint32 {
 	if t.text[old] == text {
 		return old

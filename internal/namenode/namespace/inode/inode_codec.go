@@ -15,7 +15,7 @@ type inodeDeltaCodec struct {
 	modTime   int64
 	name      []byte
 	block     BlockRecord    // the previous block, against which the next is delta-encoded
-	lastAttrs [2]commonAttrs // attributes of the last file and the last directory coded
+	lastAttrs [2]commonAttrs // attributes of the previous file and the previous directory
 }
 
 // commonAttrs holds the attributes that usually repeat from one inode to the next.
@@ -47,8 +47,9 @@ func flagOrZero(set bool, flag uint8) uint8 {
 	return 0
 }
 
-// NewInodeRecordReader returns a coder for a chunk of inodes, and a function that reads the next
-// InodeRecord from it. legacy selects the format of image versions 1 and 2.
+// NewInodeRecordReader returns a decoder for one chunk of an fsimage's inode section, and a
+// function that reads the next *InodeRecord from it. legacy selects the format of fsimage versions
+// 1 and 2.
 func NewInodeRecordReader(chunk []byte, legacy bool) (*op.Coder, func() any) {
 	p := &inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
 	var count uint64

@@ -45,7 +45,7 @@ func (tr *Tree) FullPath(slot uint32) string {
 	return string(b)
 }
 
-// FullPathOfDescendant returns the absolute path of names under dir.
+// FullPathOfDescendant returns dir's absolute path joined with the given path components.
 func (tr *Tree) FullPathOfDescendant(dir uint32, names ...string) string {
 	p := tr.FullPath(dir)
 	if len(names) == 0 {
@@ -97,8 +97,9 @@ func (tr *Tree) InheritedStoragePolicy(slot uint32) uint8 {
 	return dfs.PolicyUnspecified
 }
 
-// inodePermissionHash hashes an inode's ID, mode, owner, group and ACL. Except in older logs, it
-// hashes the name too, so that an op authorized for /a/x fails once /a is renamed.
+// inodePermissionHash hashes an inode's ID, mode, owner, group, ACL and encryption zone. withName
+// adds its name, so that an op authorized for /a/x fails once /a is renamed; older edit logs omit
+// the name.
 func (tr *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
 	h := MixHashWords(in.id^MixA, uint64(in.mode)^MixB) ^ MixHashWords(tr.strings.hash[in.ownerID()]^MixC, tr.strings.hash[in.groupID()]^MixD)
 	if in.HasFlag(FlagACL) {
@@ -114,11 +115,9 @@ func (tr *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
 	return MixHashWords(h, MixE)
 }
 
-// PathPermissionHash returns a hash of the path to the given inode and of the permissions along it.
-// It never returns 0, which means "unchecked".
-//
-// Summing the components' hashes is enough, because each includes the inode ID and an inode has
-// only one path.
+// PathPermissionHash hashes the permissions of an inode and its ancestors, and their names if
+// withNames is set. An op carries this hash so that changes since its permission check are
+// detected. The result is never 0, which in an op means "unchecked".
 func (tr *Tree) PathPermissionHash(slot uint32, withNames bool) uint64 {
 	var h uint64
 	for slot != 0 {

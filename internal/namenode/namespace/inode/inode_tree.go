@@ -39,10 +39,9 @@ type slotIndexes struct {
 	byBlock IDTable // maps block IDs to block references
 }
 
-// Counters holds the next ID of each kind. IDs are never reused.
-//
-// The counters are in the digest and in images but not in the log, because replaying the same ops
-// issues the same IDs.
+// Counters holds the next inode ID, block ID and generation stamp, and the tree's object counts.
+// IDs are never reused. The next IDs are saved in the fsimage; edit log replay recomputes them from
+// there.
 type Counters struct {
 	NextInode uint64
 	// NextBlock and NextGenStamp jump ahead at each NameNode startup; see namespace.Epoch.
@@ -92,8 +91,8 @@ type Tree struct {
 	leases PagedArray[lease]
 	arena  nameArena
 	slotIndexes
-	// leaseByHolder maps a holder to its lease's slot. It is not saved, because an image has the
-	// holder in each writer's record.
+	// leaseByHolder maps a client name to its lease's slot. It is rebuilt from an fsimage's open
+	// files.
 	leaseByHolder map[string]uint32
 	// dirs indexes each directory's children. Loading rebuilds it, so fsimages and the digest omit
 	// it.
@@ -120,8 +119,8 @@ type Tree struct {
 	beforeChange Hook
 }
 
-// NewTree returns a tree without a root. The caller must call Format or load an image.
-// seed randomizes the hash tables; it changes no result and no digest.
+// NewTree returns a tree without a root directory; call Format or load an fsimage next. seed
+// randomizes the internal hash tables and has no visible effect.
 func NewTree(seed uint64, beforeChange Hook) Tree {
 	return Tree{
 		slotIndexes:   slotIndexes{names: NewNameTable()},
@@ -147,7 +146,8 @@ func (tr *Tree) InodeAt(slot uint32) *Inode { return tr.inodes.At(slot) }
 // LookupLiveInode, it also finds deleted inodes that have not been freed yet.
 func (tr *Tree) SlotByID(id uint64) uint32 { return tr.byID.Get(id) }
 
-// BlockRefByInternalID looks up a block by its ID without the striped bit. It returns 0 if unknown.
+// BlockRefByInternalID returns a reference to a block, or 0 if unknown. id must omit
+// dfs.StripedBit.
 func (tr *Tree) BlockRefByInternalID(id uint64) uint32 { return tr.byBlock.Get(id) }
 
 // AllInodeSlots returns the slots of all inodes, including deleted ones that have not been freed
@@ -206,8 +206,7 @@ func (tr *Tree) NewContiguousBlockID() dfs.BlockID {
 	return dfs.BlockID(tr.counters.NextBlock - 1)
 }
 
-// AdvanceIDCounters advances the counters so that no block ID below block and no generation stamp
-// below genStamp is allocated from now on.
+// AdvanceIDCounters raises the next block ID and generation stamp to at least the given values.
 func (tr *Tree) AdvanceIDCounters(block dfs.BlockID, genStamp dfs.GenStamp) {
 	tr.counters.NextBlock = max(tr.counters.NextBlock, uint64(block))
 	tr.counters.NextGenStamp = max(tr.counters.NextGenStamp, uint64(genStamp))

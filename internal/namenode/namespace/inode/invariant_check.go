@@ -182,7 +182,8 @@ func (c *invariantChecker) checkFile(slot uint32, in *Inode) error {
 	return err
 }
 
-// checkCountersMatchRecount compares the tree's counters and table sizes with the recount.
+// checkCountersMatchRecount compares the tree's stored counts of files, directories, blocks and so
+// on with the counts that c found by visiting every inode.
 func (c *invariantChecker) checkCountersMatchRecount() error {
 	s := c.s
 	switch {
@@ -206,7 +207,7 @@ func (c *invariantChecker) checkCountersMatchRecount() error {
 	return nil
 }
 
-// checkLeases checks that every writer is in the circular list of exactly one lease.
+// checkLeases checks that every open file belongs to exactly one lease.
 func (c *invariantChecker) checkLeases() error {
 	s, n := c.s, int64(0)
 	for holder, l := range s.leaseByHolder {
@@ -274,7 +275,7 @@ func (c *invariantChecker) addFeaturesToDigest() {
 	})
 }
 
-// checkStorageTypeQuotas compares the usage of each storage type quota with its subtree.
+// checkStorageTypeQuotas checks each storage type quota's stored usage by recounting its subtree.
 func (c *invariantChecker) checkStorageTypeQuotas() (err error) {
 	retained := c.s.snapshotOnlyStorageTypeUsage()
 	flags := 0

@@ -7,11 +7,9 @@ import (
 	"redoubt/dfs"
 )
 
-// OpenForWriting opens a file for holder. pendingTruncate is a pending truncate's target length
-// plus one, or 0.
-//
-// The inode stores either the block list's tail or the writer's slot, so the tail moves to the
-// writer until CloseAndRemoveFromLease.
+// OpenForWriting marks the file as under construction and adds it to holder's lease.
+// pendingTruncate is the target length plus one if the file is opened for a truncate, and otherwise
+// 0.
 func (e Editor) OpenForWriting(holder, machine string, pendingTruncate int64) {
 	s, file := e.tree, e.slot
 	s.moveBlockOutOfInode(file)
@@ -27,8 +25,8 @@ func (e Editor) OpenForWriting(holder, machine string, pendingTruncate int64) {
 	s.sum.Add(s.hashOpenFileWriter(s.writers.At(i)))
 }
 
-// addFileToLease adds an open file's writer to holder's lease, creating the lease if necessary. As
-// in HDFS, one lease covers all of a client's files.
+// addFileToLease adds an open file to holder's lease, creating the lease if necessary. As in HDFS,
+// one lease covers all of a client's files.
 func (tr *Tree) addFileToLease(writerSlot uint32, holder string) {
 	l, ok := tr.leaseByHolder[holder]
 	if !ok {
@@ -53,8 +51,7 @@ func (tr *Tree) addFileToLease(writerSlot uint32, holder string) {
 	tr.writers.MutableAt(le.first).prev = writerSlot
 }
 
-// removeFileFromLease removes an open file's writer from its lease, and drops the lease if it has
-// no files left.
+// removeFileFromLease removes an open file from its lease, and frees the lease if it is then empty.
 func (tr *Tree) removeFileFromLease(writerSlot uint32) {
 	w := *tr.writers.At(writerSlot)
 	le := tr.leases.MutableAt(w.lease)
@@ -126,7 +123,8 @@ func (tr *Tree) PendingTruncate(in *Inode) int64 {
 // NumOpenFiles returns the number of open files, including deleted ones.
 func (tr *Tree) NumOpenFiles() int { return tr.openFileIDs.n }
 
-// NextOpenFile returns the smallest inode ID of an open file above after, or 0 if there is none.
+// NextOpenFile returns the smallest ID of an open file that exceeds the given inode ID, or 0 if
+// none.
 func (tr *Tree) NextOpenFile(after uint64) uint64 { return tr.openFileIDs.nextAfter(after) }
 
 // NumLeases returns the number of clients that have a file open.

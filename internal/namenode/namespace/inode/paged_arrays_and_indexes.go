@@ -120,13 +120,13 @@ func (p *PagedArray[T]) ReleaseView() { p.views-- }
 func (p *PagedArray[T]) Len() int { return max(int(p.Next)-1, 0) - len(p.free) }
 
 const (
-	nameUnit  = 2 // the name arena's allocation unit, in bytes
+	nameUnit  = 2 // file names are stored in multiples of this many bytes
 	nameBits  = 15
-	nameUnits = 1 << nameBits // allocation units per 64 KiB page of the name arena
+	nameUnits = 1 << nameBits // 2-byte units in each 64 KiB page of file names
 	MaxName   = 8000          // hard limit on a name's length in bytes
 )
 
-// namePage is a 64 KiB page of the name arena.
+// namePage is a 64 KiB buffer in which a nameArena stores file names.
 type namePage struct {
 	b [nameUnits * nameUnit]byte
 }
@@ -219,8 +219,8 @@ func (a *nameArena) freeName(ref uint32, nameLen int) {
 	}
 }
 
-// appendPages adds name pages from an fsimage, of which usedUnits 2-byte units are in use, and
-// returns their offset.
+// appendPages adds pages of file names decoded from an fsimage, and returns the first page's offset
+// in the arena. usedUnits is the space that the names occupy, in 2-byte units.
 func (a *nameArena) appendPages(usedUnits uint32, pages []*namePage) uint32 {
 	base := uint32(len(a.list)) << nameBits
 	a.list, a.pageEpoch = append(a.list, pages...), append(a.pageEpoch, make([]uint32, len(pages))...)
@@ -359,7 +359,7 @@ func (s *hashSegment) firstProbeIndex(tag uint32) int {
 	return int(uint64(tag) * uint64(len(s.slot)) >> 32)
 }
 
-// Insert adds inodeSlot under a name's hash.
+// Insert adds an inode to the table. hash is the HashName of its parent and name.
 func (t *NameTable) Insert(hash uint64, inodeSlot uint32) {
 	t.allocSegments()
 	g := &t.segments[hash>>(64-SegmentBits)]
@@ -370,7 +370,8 @@ func (t *NameTable) Insert(hash uint64, inodeSlot uint32) {
 	g.used++
 }
 
-// Find returns the first slot with the given hash for which match returns true, or 0.
+// Find calls match for each inode slot stored under the hash, and returns the first that matches,
+// or 0.
 func (t *NameTable) Find(hash uint64, match func(slot uint32) bool) uint32 {
 	g := &t.segments[hash>>(64-SegmentBits)]
 	if len(g.slot) == 0 {

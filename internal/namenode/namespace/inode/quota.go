@@ -103,10 +103,10 @@ func (tr *Tree) QuotaUsage(slot uint32) (inodes, bytes int64) {
 // Quota is a directory's limits (-1 for none) and usage, like HDFS's DirectoryWithQuotaFeature.
 type Quota struct {
 	NSLimit, DSLimit int64
-	NSUsed, DSUsed   int64 // namespace usage in inodes; space usage in replicated bytes
+	NSUsed, DSUsed   int64 // number of inodes, and bytes including replication
 }
 
-// hashQuota returns a directory quota's contribution to the digest.
+// hashQuota returns a directory quota's contribution to the namespace digest.
 func hashQuota(inodeID uint64, q Quota) SetHash {
 	return HashRecordForDigest(tagQuota, inodeID, uint64(q.NSLimit), uint64(q.DSLimit), uint64(q.NSUsed), uint64(q.DSUsed), 0)
 }
@@ -158,7 +158,8 @@ func (e Editor) SetQuota(nsLimit, dsLimit int64) {
 	s.sum.Add(hashQuota(in.id, q))
 }
 
-// addSubtreeQuotaUsage charges (sign 1) or refunds (-1) a subtree to dir and its ancestors.
+// addSubtreeQuotaUsage adds the usage of the subtree at slot to the quotas of dir and its
+// ancestors. sign is 1 to add it, or -1 to subtract it.
 func (tr *Tree) addSubtreeQuotaUsage(dir, slot uint32, sign int64) {
 	ns, ds := tr.QuotaUsage(slot)
 	tr.addQuotaUsage(dir, sign*ns, sign*ds)
@@ -167,7 +168,8 @@ func (tr *Tree) addSubtreeQuotaUsage(dir, slot uint32, sign int64) {
 	}
 }
 
-// addFileBytesToQuotas charges a change in a file's bytes per replica to its ancestors' quotas.
+// addFileBytesToQuotas updates the quota usage of a file's ancestors after each of its replicas has
+// grown by the given number of bytes, which may be negative.
 func (tr *Tree) addFileBytesToQuotas(fileSlot uint32, bytes int64) {
 	if bytes == 0 {
 		return

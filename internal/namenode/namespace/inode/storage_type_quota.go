@@ -60,8 +60,8 @@ func (tr *Tree) CurrentStorageTypeUsage(slot uint32) dfs.TypeSpace {
 	return tr.StorageTypeUsageUnderPolicy(slot, tr.InheritedStoragePolicy(slot))
 }
 
-// StorageTypeUsageOfFileGrowth returns the space that delta more bytes of a file use on each
-// storage type.
+// StorageTypeUsageOfFileGrowth returns the extra bytes used per storage type if a file grows by
+// delta.
 func (tr *Tree) StorageTypeUsageOfFileGrowth(fileSlot uint32, delta int64) (use dfs.TypeSpace) {
 	if tr.HasStorageTypeQuotas() {
 		AddFileStorageTypeUsage(&use, tr.InheritedStoragePolicy(fileSlot), delta, tr.inodes.At(fileSlot).Redundancy())
@@ -69,7 +69,8 @@ func (tr *Tree) StorageTypeUsageOfFileGrowth(fileSlot uint32, delta int64) (use 
 	return use
 }
 
-// chargeSubtreeToStorageTypeQuotas charges (sign 1) or refunds (-1) a subtree to dir and above.
+// chargeSubtreeToStorageTypeQuotas adds the usage of the subtree at slot to the storage type quotas
+// of dir and its ancestors. sign is 1 to add it, or -1 to subtract it.
 func (tr *Tree) chargeSubtreeToStorageTypeQuotas(dir, slot uint32, sign int64) {
 	if !tr.HasStorageTypeQuotaOnPath(dir) {
 		return
@@ -174,7 +175,8 @@ var policyQuotaTypes = func() (list [256][]int) {
 	return list
 }()
 
-// AddFileStorageTypeUsage adds a file's bytes to use, under the storage types of its policy.
+// AddFileStorageTypeUsage adds the space that a file's replicas take to the totals in *use. The
+// storage policy determines which storage type each replica counts toward.
 func AddFileStorageTypeUsage(use *dfs.TypeSpace, policy uint8, bytes int64, r Redundancy) {
 	policy, replication := policyAndReplicationForQuota(policy, r)
 	list := policyQuotaTypes[policy]
@@ -188,8 +190,8 @@ func AddFileStorageTypeUsage(use *dfs.TypeSpace, policy uint8, bytes int64, r Re
 	use[list[len(list)-1]] += bytes * int64(int(replication)-n)
 }
 
-// hashStorageTypeQuota returns a storage type quota's contribution to the digest, one element for
-// each type with a limit or usage.
+// hashStorageTypeQuota returns what a directory's storage type quotas add to the namespace digest:
+// the sum of one hash for each storage type that has a limit or is in use.
 func hashStorageTypeQuota(inodeID uint64, q TypeQuota) (total SetHash) {
 	for k, t := range dfs.QuotaTypes {
 		if q.Limit[k] >= 0 || q.Used[k] != 0 {
@@ -217,9 +219,9 @@ func (tr *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
 	return all
 }
 
-// withStorageTypeQuotaUpdate runs change, which alters an inode's replication or storage policy,
-// and updates the storage type quotas. Ancestors are charged the difference. Quotas at and below
-// the inode are recounted, because files there may inherit the new policy.
+// withStorageTypeQuotaUpdate calls the given function, which alters an inode's replication or
+// storage policy, and charges the difference in usage to the ancestors' storage type quotas. Quotas
+// at and below the inode are recounted, because files there may inherit the new policy.
 func (tr *Tree) withStorageTypeQuotaUpdate(slot uint32, change func()) {
 	parent := tr.inodes.At(slot).parent
 	above := tr.HasStorageTypeQuotaOnPath(parent)
@@ -271,7 +273,8 @@ func (e Editor) SetStorageTypeQuotas(limits dfs.TypeSpace) {
 }
 
 // SuspendStorageTypeQuotas removes all storage type quotas and returns their limits by inode ID. A
-// rollback needs this, as detached directories have no inherited storage policy to count usage by.
+// namespace rollback calls it before it unlinks directories, because usage by storage type depends
+// on the storage policy that a directory inherits from its parent.
 func (tr *Tree) SuspendStorageTypeQuotas() map[uint64]dfs.TypeSpace {
 	limits := map[uint64]dfs.TypeSpace{}
 	for _, id := range tr.features.typeQuotas.Keys() {

@@ -25,7 +25,8 @@ func EncodeECXAttr(name string) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(name))), name...)
 }
 
-// ECPolicyNameInXAttrs returns the EC policy name stored in a directory's xattrs, uncopied, or nil.
+// ECPolicyNameInXAttrs returns the erasure coding policy name stored in a directory's xattrs, or
+// nil. The result shares memory with the xattr's value.
 func ECPolicyNameInXAttrs(list []dfs.XAttr) []byte {
 	for i := range list {
 		if x := &list[i]; x.Space == dfs.XAttrSystem && x.Name == ECXAttr && len(x.Value) > 4 {
@@ -155,8 +156,8 @@ func (tr *Tree) AddECPolicyToFileStatus(st *dfs.FileStatus, slot uint32, inherit
 	}
 }
 
-// SetFileStatusECPolicy records erasure coding policy p, unless nil, in a file status. The status's
-// storage policy must already be set.
+// SetFileStatusECPolicy marks st as erasure coded with policy p, unless p is nil. st.StoragePolicy
+// must already be set, because it is replaced if a striped file cannot use it.
 func SetFileStatusECPolicy(st *dfs.FileStatus, p *dfs.ECPolicy) {
 	if p == nil {
 		return
@@ -193,8 +194,8 @@ func policyAndReplicationForQuota(policy uint8, r Redundancy) (uint8, uint16) {
 	return cmp.Or(ApplicableStoragePolicy(policy, r), dfs.PolicyHot), 1
 }
 
-// BlockBytesIncludingParity returns the size of one replica of a block of the given length. For a
-// block group, that is the size of all internal blocks.
+// BlockBytesIncludingParity returns the disk space for one copy of a block with length bytes of
+// data. That is length itself for a replicated file, and length plus the parity for a striped one.
 func (tr *Tree) BlockBytesIncludingParity(in *Inode, length int64) int64 {
 	if in.IsStriped() {
 		return tr.ec.PolicyForRedundancy(in.Redundancy()).SpaceConsumed(length)
@@ -235,7 +236,8 @@ func (tr *Tree) stripedFileQuotaBytes(fileSlot uint32) (bytes int64) {
 	return bytes
 }
 
-// AllocBlockID allocates a file's next block ID. A block group reserves IDs for internal blocks.
+// AllocBlockID allocates the ID of a file's next block. For a striped file, it also reserves the
+// following IDs for the block group's internal blocks.
 func (tr *Tree) AllocBlockID(in *Inode) dfs.BlockID {
 	if !in.IsStriped() {
 		return tr.NewContiguousBlockID()
@@ -254,5 +256,6 @@ func (tr *Tree) LookupBlockRef(id dfs.BlockID) uint32 {
 	return 0
 }
 
-// ECPolicies returns the erasure coding policies that were used or changed. The list is read-only.
+// ECPolicies returns the erasure coding policies that the cluster has ever used, added, enabled or
+// disabled. The caller must not modify the list.
 func (tr *Tree) ECPolicies() ECPolicyTable { return tr.ec }

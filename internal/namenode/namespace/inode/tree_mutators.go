@@ -30,8 +30,8 @@ const (
 	// WriterUpdate is a change to an open file by its writer. A snapshot sees it unless the
 	// snapshot captured the lengths of open files.
 	WriterUpdate
-	// Unversioned is a change for which no old inode state is saved, because it has been saved
-	// already or no snapshot contains the affected data.
+	// Unversioned is an inode change that does not first save the inode's old state for snapshots,
+	// because that was done already or no snapshot contains the affected data.
 	Unversioned
 )
 
@@ -53,7 +53,7 @@ func (tr *Tree) EditInode(slot uint32, kind ChangeKind) Editor {
 	return Editor{tr, slot}
 }
 
-// Slot returns the slot of the inode being edited.
+// Slot returns the edited inode's index in the inode table.
 func (e Editor) Slot() uint32 { return e.slot }
 
 // Metadata holds the attributes that every inode has.
@@ -64,7 +64,7 @@ type Metadata struct {
 	Group      string
 	ModTime    int64  // modification time in Unix milliseconds
 	AccessTime int64  // access time in Unix milliseconds
-	Layout     uint64 // block size << 16 | Redundancy; 0 for a directory
+	Layout     uint64 // file's block size << 16 | its replication or EC policy; 0 for a directory
 }
 
 // InodeMetadata returns the attributes of an inode.
@@ -118,7 +118,8 @@ func (e Editor) SetModTime(timeMillis int64) {
 	s.sum.Add(s.hashInodeAttrs(in))
 }
 
-// SetSnapshotFlag records whether an inode has snapshot records. The digest does not change.
+// SetSnapshotFlag sets or clears an inode's FlagSnapshot, which means that the snapshot tables have
+// an entry for the inode. The flag is not part of the namespace digest.
 func (tr *Tree) SetSnapshotFlag(slot uint32, on bool) {
 	if tr.inodes.At(slot).HasFlag(FlagSnapshot) != on {
 		tr.inodes.mutableInode(slot).setFlag(FlagSnapshot, on)
@@ -136,7 +137,8 @@ func (tr *Tree) Format(owner, group string, mode dfs.Mode, timeMillis int64) {
 	tr.sum.Add(tr.hashInodeAttrs(in))
 }
 
-// allocInode allocates an inode that is in no directory yet. The caller must add it to the digest.
+// allocInode allocates an inode that is in no directory yet, and returns its slot. The caller must
+// add the inode's hash to the namespace digest.
 func (tr *Tree) allocInode(typ dfs.FileType, mode dfs.Mode, owner, group uint32, timeMillis int64) uint32 {
 	i := tr.inodes.Alloc()
 	in := tr.inodes.mutableInode(i)
@@ -188,8 +190,9 @@ func (tr *Tree) CreateInode(dir uint32, name string, t *Template) Editor {
 	return Editor{tr, i}
 }
 
-// CreateParentlessFile creates an empty hidden file to hold blocks removed from another file, whose
-// permissions, block size, redundancy and effective storage policy it copies.
+// CreateParentlessFile creates an empty file that is in no directory, to keep the blocks removed
+// from the file in templateSlot. It copies that file's permissions, block size, redundancy and
+// storage policy.
 func (tr *Tree) CreateParentlessFile(templateSlot uint32) Editor {
 	from := tr.inodes.At(templateSlot)
 	i := tr.allocInode(dfs.TypeFile, from.Perm(), from.ownerID(), from.groupID(), from.ModTime())
@@ -201,8 +204,7 @@ func (tr *Tree) CreateParentlessFile(templateSlot uint32) Editor {
 	return Editor{tr, i}
 }
 
-// AttachInode links a detached inode into dir under name. It sets name and parent first, because
-// the child index and the digest read them from the inode.
+// AttachInode makes an inode that is in no directory a child of dir, with the given name.
 func (tr *Tree) AttachInode(slot, dir uint32, name string) {
 	tr.beforeChange(dir, Update)
 	in := tr.inodes.mutableInode(slot)
@@ -315,7 +317,8 @@ func (tr *Tree) QueueSubtreeForDeletion(slot uint32) {
 // NumDeletedSubtrees returns the number of deleted subtrees that wait to be freed.
 func (tr *Tree) NumDeletedSubtrees() int { return tr.detached.Len() }
 
-// NextDeletedSubtree returns the slot of the queued directory with the smallest ID, or 0.
+// NextDeletedSubtree returns the root slot of the next deleted subtree to free, or 0 if there is
+// none. Subtrees are freed in order of their roots' inode IDs.
 func (tr *Tree) NextDeletedSubtree() uint32 {
 	id, _, _ := tr.detached.Min()
 	return tr.byID.Get(id)
@@ -344,9 +347,9 @@ func (tr *Tree) FreeInode(slot uint32) {
 	tr.inodes.FreeSlot(slot)
 }
 
-// FreeSubtree detaches and frees the inodes that ListSubtree has returned, children before their
-// directory. It first calls release with each, which must free a file's blocks and end its writer.
-// The child indexes and counters inside the subtree are not updated, since they are freed too.
+// FreeSubtree unlinks a subtree and frees its inodes, children first. slots must be the result of
+// ListSubtree. The release callback runs before each inode is freed, and must free a file's blocks
+// and lease.
 func (tr *Tree) FreeSubtree(slots []uint32, release func(slot uint32)) {
 	tr.DetachInode(slots[0])
 	for _, i := range slices.Backward(slots) {

@@ -201,8 +201,8 @@ func (r *randomEditor) stateMachineActions() map[string]func() {
 	}
 }
 
-// After every mutator, the digest, quota usage and indexes equal those that CheckInvariants
-// recomputes.
+// After every random change to the tree, the incrementally updated digest, quota usage and indexes
+// must equal those recomputed from scratch.
 func TestMutatorsKeepInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &randomEditor{tree: newTestTree(func(uint32, ChangeKind) {})}

@@ -41,7 +41,8 @@ func (c *Coder) MarkInputInvalid() { c.Failed, c.pos = true, len(c.Data) }
 // Remaining returns the number of unread bytes.
 func (c *Coder) Remaining() int { return len(c.Data) - c.pos }
 
-// encodeOrDecodeNil writes a nil if isNil, or consumes a nil input. It reports whether it did.
+// encodeOrDecodeNil reports whether the current value is a MessagePack nil. When encoding, it
+// writes a nil if isNil is set. When decoding, it consumes the next value only if that is a nil.
 func (c *Coder) encodeOrDecodeNil(isNil bool) bool {
 	switch {
 	case c.Decoding:

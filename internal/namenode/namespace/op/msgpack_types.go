@@ -21,8 +21,8 @@ func EncodeOrDecodeACL(c *Coder, p *[]dfs.ACLEntry) {
 	}
 }
 
-// EncodeOrDecodeDataBlocks encodes or decodes a parity group's data blocks. Each has its block,
-// CRC, checksum type, bytes per checksum and deleted flag, followed by a digest if one is known.
+// EncodeOrDecodeDataBlocks encodes or decodes a parity group's data blocks as an array of (block,
+// CRC, checksum type, bytes per checksum, deleted flag, optional content hash).
 func EncodeOrDecodeDataBlocks(c *Coder, p *[]dfs.ParityMember) {
 	n := c.EncodeOrDecodeArrayLen(len(*p))
 	if c.Decoding {
@@ -47,8 +47,9 @@ func EncodeOrDecodeDataBlocks(c *Coder, p *[]dfs.ParityMember) {
 	}
 }
 
-// EncodeOrDecodeLenWithOptional encodes or decodes the length of an array of n or n+1 elements, and
-// reports whether the extra one is there. When encoding, present decides.
+// EncodeOrDecodeLenWithOptional encodes or decodes the length of an array with n required elements
+// and one optional one, and reports whether the array has the optional one. The present argument is
+// used only when encoding.
 func (c *Coder) EncodeOrDecodeLenWithOptional(n int, present bool) bool {
 	length := n
 	if present {
@@ -61,7 +62,8 @@ func (c *Coder) EncodeOrDecodeLenWithOptional(n int, present bool) bool {
 	return length == n+1
 }
 
-// EncodeOrDecodeBlockDigest encodes or decodes a block digest, which must not be zero.
+// EncodeOrDecodeBlockDigest encodes or decodes the hash of a block's contents, which must not be
+// zero.
 func (c *Coder) EncodeOrDecodeBlockDigest(p *dfs.BlockDigest) {
 	raw := p[:]
 	c.EncodeOrDecodeBytes(&raw)

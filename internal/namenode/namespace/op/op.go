@@ -6,8 +6,8 @@ import (
 	"redoubt/dfs"
 )
 
-// Op is a namespace operation: a pointer to one of the structs in this package. Its unexported
-// methods keep the set closed, so that Apply handles every op.
+// Op is a namespace operation: a pointer to one of the structs in this package. It has unexported
+// methods, so that no other package can define an op that the namespace cannot apply.
 type Op interface {
 	Kind() Kind
 	commonFields() *Head
@@ -39,8 +39,8 @@ type Mkdirs struct {
 	Parent dfs.InodeID
 	Names  []string
 	Mode   dfs.Mode
-	// Unmasked is the requested mode before the client's umask, which applies under a default ACL.
-	// It is valid only if HasUnmasked is set.
+	// Unmasked is the mode that the client requested, before its umask was applied. It is used if
+	// the parent has a default ACL, and is valid only if HasUnmasked is set.
 	Unmasked     dfs.Mode
 	HasUnmasked  bool
 	Owner        string
@@ -199,8 +199,9 @@ type DeleteResult struct {
 	Blocks  []dfs.Block   // freed blocks, whose replicas can be invalidated
 	Files   []dfs.InodeID // deleted files that were open for writing
 	Pending bool          // part of the subtree remains for later ops to free
-	// Groups lists, by parity block ID, the parity groups in which this op deleted data blocks. If
-	// that left a group without live blocks, the group is gone and its blocks are in Blocks.
+	// Groups lists, by parity block ID, the parity groups that contain blocks of the deleted files.
+	// A group whose data blocks are now all deleted has been removed, and its blocks are listed in
+	// Blocks.
 	Groups []dfs.BlockID
 }
 
@@ -262,8 +263,8 @@ type TruncateResult struct {
 	Done    bool        // false if block recovery must still shorten the last block
 	Removed []dfs.Block // blocks that the truncate removed entirely
 	Last    dfs.Block   // the block to shorten, with its old length; ID 0 if none
-	// Source is the original block in a copy-on-truncate. Its prefix is copied to the new block
-	// Last.
+	// Source is set if the last block is truncated by copying, as a snapshot requires. It is the
+	// original block, whose first bytes are copied to the new block in the Last field.
 	Source    dfs.Block
 	GenStamp  dfs.GenStamp  // generation stamp for the recovery of the last block
 	NewLength int64         // length to which block recovery must shorten the last block
@@ -341,10 +342,8 @@ type SetXAttr struct {
 	Value  []byte
 }
 
-// NextStamp allocates the next generation stamp, which is its result.
-//
-// Clients allocate one for each pipeline recovery, and the NameNode one for each block recovery. An
-// unused stamp is harmless.
+// NextStamp is the op that allocates and returns a new generation stamp, for a pipeline recovery or
+// a block recovery. It is harmless if the generation stamp is never used.
 type NextStamp struct{ Head }
 
 // ReassignLease transfers an open file from OldHolder ("" matches any) to Holder. The NameNode
@@ -406,23 +405,25 @@ type ParityGroup struct {
 	Digest   dfs.BlockDigest `json:",omitzero"` // digest of the parity block
 }
 
-// Cluster stores a cluster-wide setting, or removes it if Value is empty. The result is nil.
+// Cluster is the op that stores a cluster-wide setting, or removes it if Value is empty. Its result
+// is nil.
 type Cluster struct {
 	Head
 	Key   string
 	Value string
 }
 
-// BeginEpoch is logged at every NameNode startup, before any ID is issued. Block IDs and generation
-// stamps continue from Block and Stamp, or from the counters if those are higher. The gap covers
-// IDs that a lost log tail may have issued. Number must exceed the last epoch's. The result is nil.
+// BeginEpoch is the op that a NameNode writes at every startup, before it issues any ID. It
+// advances the next block ID and generation stamp to at least Block and Stamp. This skips any IDs
+// that were issued by edits lost from the end of the log. Number must exceed that of the previous
+// BeginEpoch. The result is nil.
 type BeginEpoch struct {
 	Head
 	Number uint64
 	Block  dfs.BlockID
 	Stamp  dfs.GenStamp
-	// Paced turns on two newer behaviors: retry cache entries expire by age instead of by the
-	// leader's clock, and permission hashes cover names. Only older releases log it as false.
+	// Paced is false only in edit logs of older releases. If it is set, clock jumps do not expire
+	// retry cache entries, and an op's path permission hash also covers the names in the path.
 	Paced bool
 }
 

@@ -1,6 +1,7 @@
 package op
 
-// Decoder decodes records. It reuses one op of each frequent kind to avoid allocation.
+// Decoder decodes edit log records. To avoid allocation, it reuses one op struct of each frequent
+// kind.
 type Decoder struct {
 	coder        Coder
 	mkdirs       Mkdirs

@@ -171,10 +171,9 @@ func New(kind Kind) Op {
 	return nil
 }
 
-// decodeKindAndVersion decodes the array header, kind and version, and rejects anything unknown.
-//
-// Such a record must stop replay: skipping it would apply all later records to a different state
-// than the live run did.
+// decodeKindAndVersion decodes the start of an edit log record, and fails if its op kind or version
+// is unknown. Replay must then stop, because skipping the record would apply all later edits to the
+// wrong state.
 func decodeKindAndVersion(c *Coder) (Kind, error) {
 	n := c.EncodeOrDecodeArrayLen(0)
 	var kind Kind
@@ -198,7 +197,8 @@ func decodeKindAndVersion(c *Coder) (Kind, error) {
 	return kind, nil
 }
 
-// decodeOpFields decodes the rest of a record. Trailing bytes count as corruption.
+// decodeOpFields decodes what follows an edit record's kind and version into op. Trailing bytes
+// count as corruption.
 func decodeOpFields(c *Coder, op Op) error {
 	encodeOrDecodeCommonFields(c, op.commonFields())
 	op.encodeOrDecodeFields(c)

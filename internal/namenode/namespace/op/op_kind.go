@@ -32,7 +32,7 @@ const (
 	KindParityGroup   Kind = 20
 	KindECPolicy      Kind = 21
 	KindCache         Kind = 22 // reserved for cache directives
-	KindEpoch         Kind = 23 // BeginEpoch; no log has this number's earlier meaning (secrets)
+	KindEpoch         Kind = 23 // BeginEpoch; 23 once meant secrets, but no log used it for that
 	KindCluster       Kind = 24
 	KindRecall        Kind = 25
 	// KindCount is one more than the highest kind.

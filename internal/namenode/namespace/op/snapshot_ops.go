@@ -49,7 +49,8 @@ type SnapshotResult struct {
 
 // RollbackResult lists the block changes of a rollback, for the block manager.
 type RollbackResult struct {
-	// Copies lists new last blocks, which DataNodes must fill with a prefix of the original block.
+	// Copies lists the blocks that a rollback allocated to restore files to their earlier length.
+	// DataNodes must fill each with the first bytes of the file's original last block.
 	Copies []dfs.Block
 	// Completed are committed blocks that the rollback completed.
 	Completed []dfs.Block
@@ -57,11 +58,12 @@ type RollbackResult struct {
 	Files []dfs.InodeID
 }
 
-// Recall creates a restore point of the tree as it was after the past transaction TxID. Until is
-// the transaction of the next later restore point. Versions holds the old state of each inode that
-// changed in between; all other inodes are read from that later restore point. If a version was
-// saved by a rollback, its own Until field is the rollback's transaction. An UndoCollector builds
-// the op. The result is a *SnapshotResult.
+// Recall is the op that creates a restore point retroactively, showing the tree as it was after
+// transaction TxID. It is built by an UndoCollector, and its result is a *SnapshotResult.
+//
+// Until is the transaction of the next existing restore point. Versions holds the old state of each
+// inode that changed between the two; other inodes are the same in both. In a state that was saved
+// by a rollback, VersionRecord.Until is the rollback's transaction.
 type Recall struct {
 	Head
 	TxID     dfs.TxID
@@ -78,7 +80,8 @@ type PreviousQuotas struct {
 	Limits [2 + len(dfs.TypeSpace{})]int64 // quota limits: namespace, space, then one for each storage type
 }
 
-// VersionRecord is a saved earlier state of an inode, shown by snapshots up to number Until.
+// VersionRecord is an earlier state of an inode, saved for snapshots. Its Until field is the number
+// of the newest snapshot that shows this state.
 type VersionRecord struct {
 	Inode       uint64
 	Until       uint64
@@ -97,7 +100,7 @@ type VersionRecord struct {
 	Children    uint32
 	ACL         []dfs.ACLEntry
 	XAttrs      []dfs.XAttr
-	Blocks      []uint64 // block IDs; empty if the version shares the live file's blocks
+	Blocks      []uint64 // block IDs; empty if the current file still has all these blocks
 }
 
 func (s *DirSnapshot) encodeOrDecodeFields(c *Coder) {
@@ -145,7 +148,7 @@ func (r *Recall) encodeOrDecodeFields(c *Coder) {
 	}
 }
 
-// EncodeOrDecode encodes or decodes the fields of an inode version.
+// EncodeOrDecode encodes or decodes an inode's earlier state, as saved for snapshots.
 func (r *VersionRecord) EncodeOrDecode(c *Coder) {
 	EncodeOrDecodeUint(c, &r.Inode)
 	EncodeOrDecodeUint(c, &r.Until)

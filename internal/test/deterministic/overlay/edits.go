@@ -36,18 +36,20 @@ func insertAfter(file, anchor, code string) edit {
 	return replace(file, anchor, anchor+code)
 }
 
-// redirectHashing makes a file of the map implementation call hashKey.
+// redirectHashing returns an edit that makes a file of Go's map implementation hash keys with the
+// overlay's hashKey function.
 func redirectHashing(fileName string, callCount int) edit {
 	file := "internal/runtime/maps/" + fileName
 	return edit{file: file, old: "typ.Hasher(", new: "hashKey(typ, ", count: callCount}
 }
 
-// redirectRandomSource makes a package draw its random numbers from runtime.mathRand.
+// redirectRandomSource returns an edit that makes a standard library file get its random numbers
+// from the overlay's seeded runtime.mathRand.
 func redirectRandomSource(file string) edit {
 	return replace(file, "runtime_rand runtime.rand\n", "runtime_rand runtime.mathRand\n")
 }
 
-// edits lists the changes to Go 1.26.
+// edits lists the overlay's changes to the runtime and standard library of Go 1.26.
 var edits = []edit{
 	// Edits that hook the start and end of a seeded synctest bubble.
 	insertAfter("runtime/synctest.go", "lockInit(&bubble.timers.mu, lockRankTimers)",
@@ -79,10 +81,10 @@ var edits = []edit{
 	insertAfter("runtime/sema.go", "func internal_sync_nanotime() int64 {",
 		" if seeded.schedules(getg()) { return seeded.bubble.now }"),
 
-	// The garbage collector does not empty a sync.Pool during a run.
+	// Keep the garbage collector from emptying any sync.Pool during deterministic.Run.
 	insertAfter("runtime/mgc.go", "if poolcleanup != nil", " && seeded.bubble == nil"),
 
-	// Random numbers. The remaining callers of runtime.rand use it to seed hash tables.
+	// Edits that derive random numbers from the seed. Afterwards only hash tables use runtime.rand.
 	redirectRandomSource("math/rand/rand.go"),
 	redirectRandomSource("math/rand/v2/rand.go"),
 	redirectRandomSource("os/tempfile.go"),
@@ -101,8 +103,8 @@ var edits = []edit{
 	replace("internal/runtime/maps/table.go", "it.dirOffset = rand()",
 		"it.dirOffset = iterationOffset()"),
 
-	// Maps with pointers in their keys. Such a map must fit into one table, so tables get the
-	// largest size that the implementation supports.
+	// Edits that make iteration repeatable for maps with pointers in their keys. Such a map must
+	// fit into one of the runtime's hash tables, so the table size limit is raised to its maximum.
 	redirectHashing("map.go", 5),
 	redirectHashing("runtime.go", 3),
 	redirectHashing("runtime_fast32.go", 4),

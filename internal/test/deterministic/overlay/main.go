@@ -77,7 +77,7 @@ func writeOverlay(tools toolchain, dir string) error {
 	}
 	replacements := map[string]string{}
 	for name, text := range files {
-		// The suffix keeps Go tools from treating dir as a package.
+		// The added file extension keeps Go tools from treating dir as a package.
 		path := filepath.Join(dir, strings.ReplaceAll(name, "/", "-")+".txt")
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			return err
@@ -91,7 +91,8 @@ func writeOverlay(tools toolchain, dir string) error {
 	return os.WriteFile(filepath.Join(dir, "overlay.json"), index, 0o644)
 }
 
-// applyEdits returns the edited text of each file that the edits name, by path below src.
+// applyEdits applies the edits in memory and returns each changed file's text, keyed by its path
+// relative to src.
 func applyEdits(src string, edits []edit) (map[string]string, error) {
 	files := map[string]string{}
 	for _, e := range edits {
