@@ -66,9 +66,9 @@ func newCluster(dir, user string, o *options) (*cluster, error) {
 	return c, nil
 }
 
-// addServer returns a new server and n free addresses for it.
-func (c *cluster) addServer(name string, n int) (*server, []string, error) {
-	addrs := make([]string, n)
+// addServer returns a new server and numAddrs free addresses for it.
+func (c *cluster) addServer(name string, numAddrs int) (*server, []string, error) {
+	addrs := make([]string, numAddrs)
 	for i := range addrs {
 		var err error
 		if addrs[i], err = node.FreeAddr(); err != nil {

@@ -164,17 +164,17 @@ func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
 
 // resolveSchemeAndFaults parses the names of the redundancy scheme and the fault kinds, fills in
 // the defaults that depend on them, and validates the options.
-func (o *options) resolve(schemeName string, kinds []string) (err error) {
+func (o *options) resolve(schemeName string, faultNames []string) (err error) {
 	if o.scheme, err = parseScheme(schemeName); err != nil {
 		return err
 	}
-	for _, name := range kinds {
+	for _, name := range faultNames {
 		if !slices.Contains(faultKinds, faultKind(name)) {
 			return fmt.Errorf("unknown fault %q: want %s", name, joinNames(faultKinds, ", "))
 		}
 	}
 	for _, kind := range faultKinds {
-		if slices.Contains(kinds, string(kind)) || len(kinds) == 0 && o.scheme.tolerates(kind, 1) {
+		if slices.Contains(faultNames, string(kind)) || len(faultNames) == 0 && o.scheme.tolerates(kind, 1) {
 			o.kinds = append(o.kinds, kind)
 		}
 	}

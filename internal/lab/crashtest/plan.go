@@ -96,8 +96,8 @@ func (p *planner) planRound() []fault {
 // planFault returns a fault with random start and end times. A fault that destroys data starts
 // before the other faults of its round, while all blocks are fully redundant. Later, a block
 // written during a network partition might have only one replica.
-func (p *planner) planFault(kind faultKind, victim int) fault {
-	f := fault{kind: kind, victim: victim, seed: p.rng.Uint64()}
+func (p *planner) planFault(kind faultKind, serverIndex int) fault {
+	f := fault{kind: kind, victim: serverIndex, seed: p.rng.Uint64()}
 	if !kind.destroysData() {
 		f.begin = p.drawDuration(time.Millisecond, maxFaultDelay)
 	}

@@ -63,10 +63,10 @@ func (s scheme) hasParityGroups() bool { return s.Data > 1 && !s.Striped }
 // the redundancy scheme tolerates.
 func (s scheme) defaultDataNodes() int { return max(3, s.NodesPerStripe()+s.Spare) }
 
-// tolerates reports whether the redundancy scheme loses no data if a fault of the given kind hits n
+// tolerates reports whether the redundancy scheme loses no data if a fault of the given kind hits numNodes
 // DataNodes simultaneously.
-func (s scheme) tolerates(kind faultKind, n int) bool {
-	return !kind.destroysData() || n <= s.Spare || s.hasArrays() && kind != nodeLoss
+func (s scheme) tolerates(kind faultKind, numNodes int) bool {
+	return !kind.destroysData() || numNodes <= s.Spare || s.hasArrays() && kind != nodeLoss
 }
 
 // createDir creates the test's HDFS directory, with the storage or erasure coding policy that the

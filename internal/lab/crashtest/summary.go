@@ -95,9 +95,9 @@ func (h *history) listViolations() (lines []string) {
 
 // formatVerdict returns a sentence that says whether the crash test passed. complete is false if
 // the test did not finish.
-func (h *history) formatVerdict(complete bool) string {
+func (h *history) formatVerdict(ranToEnd bool) string {
 	switch {
-	case !complete:
+	case !ranToEnd:
 		return "NO VERDICT: the run did not finish."
 	case h.countPaths(workload.Wrong) > 0:
 		return "FAILED: a read returned wrong data."
@@ -113,12 +113,12 @@ func (h *history) formatVerdict(complete bool) string {
 
 // printSummary prints a crash test's totals, whether it passed, and the first few violated
 // guarantees.
-func (h *history) printSummary(w io.Writer, complete bool) {
+func (h *history) printSummary(w io.Writer, ranToEnd bool) {
 	fmt.Fprintln(w)
 	for _, row := range h.summarize() {
 		fmt.Fprintf(w, "%-24s %s\n", row.Label, row.Value)
 	}
-	fmt.Fprintf(w, "\n%s\n", h.formatVerdict(complete))
+	fmt.Fprintf(w, "\n%s\n", h.formatVerdict(ranToEnd))
 	lines := h.listViolations()
 	for _, line := range lines[:min(len(lines), maxViolationsPrinted)] {
 		firstLine, _, _ := strings.Cut(line, "\n")

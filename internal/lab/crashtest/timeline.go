@@ -51,7 +51,7 @@ type bar struct {
 
 // writeTimeline writes a crash test's self-contained HTML report to the file o.out. complete is
 // false if the test did not finish.
-func writeTimeline(o *options, h *history, complete bool) error {
+func writeTimeline(o *options, h *history, ranToEnd bool) error {
 	tmpl, err := template.New("timeline").Parse(timelineHTML)
 	if err != nil {
 		return err
@@ -59,8 +59,8 @@ func writeTimeline(o *options, h *history, complete bool) error {
 	page := timelinePage{
 		Title:      o.describe(),
 		Command:    o.formatCommand(),
-		Verdict:    h.formatVerdict(complete),
-		Passed:     complete && h.passed(),
+		Verdict:    h.formatVerdict(ranToEnd),
+		Passed:     ranToEnd && h.passed(),
 		Summary:    h.summarize(),
 		Violations: h.listViolations(),
 		Kinds:      o.kinds,
@@ -91,11 +91,11 @@ func writeTimeline(o *options, h *history, complete bool) error {
 
 // newTimelineBar returns a bar for the period from begin to end. An end of zero means the end of
 // the test.
-func (h *history) drawBar(class, text string, begin, end time.Duration) bar {
+func (h *history) drawBar(cssClass, text string, begin, end time.Duration) bar {
 	end = min(cmp.Or(end, h.length), h.length)
 	percent := func(d time.Duration) float64 { return float64(10_000*d/max(1, h.length)) / 100 }
 	return bar{
-		Class: class,
+		Class: cssClass,
 		Text:  fmt.Sprintf("%s to %s: %s", formatClock(begin), formatClock(end), text),
 		Left:  percent(begin),
 		Width: percent(end - begin),

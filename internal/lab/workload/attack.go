@@ -181,7 +181,7 @@ func (a *attacker) reportCorruption(ctx context.Context) error {
 // callDataNode sends a DataNode a request for the attacked file's last block. The request carries a
 // valid block token that was issued for one of the attacker's own blocks.
 func (a *attacker) callDataNode(ctx context.Context,
-	build func(datatransfer.BlockRef) datatransfer.Request) error {
+	newRequest func(datatransfer.BlockRef) datatransfer.Request) error {
 	if err := a.createOwnFile(ctx, []byte{0}); err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (a *attacker) callDataNode(ctx context.Context,
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	resp, err := datatransfer.NewConn(conn).Call(build(ref))
+	resp, err := datatransfer.NewConn(conn).Call(newRequest(ref))
 	if err != nil {
 		return err
 	}

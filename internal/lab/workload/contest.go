@@ -38,25 +38,25 @@ type contest struct {
 	recovered bool  // whether a client has asked for lease recovery
 }
 
-func (t *contest) path(name int) string { return fmt.Sprintf("%s%c", t.prefix, 'a'+name) }
+func (co *contest) path(pathIndex int) string { return fmt.Sprintf("%s%c", co.prefix, 'a'+pathIndex) }
 
 // runAndRecordCall runs send, which may fill in c's results, and records c for the linearizability
 // check. It returns send's error only if the call's outcome is unknown.
-func (t *contest) record(c call, send func(*call) error) (answer, error) {
-	t.mu.Lock()
-	t.clock++
-	c.begin = t.clock
-	t.mu.Unlock()
+func (co *contest) record(c call, send func(*call) error) (answer, error) {
+	co.mu.Lock()
+	co.clock++
+	c.begin = co.clock
+	co.mu.Unlock()
 
 	err := send(&c)
 
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.clock++
-	c.end = t.clock
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	co.clock++
+	c.end = co.clock
 	c.answer = classifyAnswer(c.verb, err)
-	c.revocable = t.recovered || !time.Now().Before(t.expiry) || c.answer == answerUnknown
-	t.calls = append(t.calls, c)
+	c.revocable = co.recovered || !time.Now().Before(co.expiry) || c.answer == answerUnknown
+	co.calls = append(co.calls, c)
 	if c.answer == answerUnknown {
 		return c.answer, err
 	}
@@ -84,26 +84,26 @@ func classifyAnswer(v verb, err error) answer {
 	return answerUnknown
 }
 
-func (t *contest) newLease() int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.leases++
-	return t.leases
+func (co *contest) newLease() int {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	co.leases++
+	return co.leases
 }
 
 // markLeasesRevocable records that lease recovery may close a writer's file from now on.
-func (t *contest) allowRecovery() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.recovered = true
+func (co *contest) allowRecovery() {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	co.recovered = true
 }
 
 // check returns a violation unless the client calls recorded so far are linearizable.
-func (t *contest) check() *Violation {
-	t.mu.Lock()
-	calls := slices.Clone(t.calls)
-	t.mu.Unlock()
-	return checkHistory(t.prefix, calls)
+func (co *contest) check() *Violation {
+	co.mu.Lock()
+	calls := slices.Clone(co.calls)
+	co.mu.Unlock()
+	return checkHistory(co.prefix, calls)
 }
 
 // runContest has several clients make concurrent random calls on two new paths, and checks that the
@@ -141,15 +141,15 @@ type contestant struct {
 }
 
 // createFileAndRunOps opens a client, tries to create the shared file, and runs random operations.
-func (p *contestant) play(ctx context.Context, cfg client.Config) (err error) {
-	if p.client, err = client.Open(cfg); err != nil {
+func (co *contestant) play(ctx context.Context, cfg client.Config) (err error) {
+	if co.client, err = client.Open(cfg); err != nil {
 		return err
 	}
-	defer closeClients(p.client)
-	err = p.write(ctx, verbCreate, 0)
+	defer closeClients(co.client)
+	err = co.write(ctx, verbCreate, 0)
 	for i := 1; i < movesPerContestant && err == nil; i++ {
-		if err = p.hesitate(ctx); err == nil {
-			err = p.move(ctx)
+		if err = co.hesitate(ctx); err == nil {
+			err = co.move(ctx)
 		}
 	}
 	if errors.Is(err, errWriteFailed) {
@@ -163,65 +163,65 @@ func (p *contestant) play(ctx context.Context, cfg client.Config) (err error) {
 var errWriteFailed = errors.New("the write has failed")
 
 // hesitate waits for a random time of up to 64 ms, so that calls overlap in many ways.
-func (p *contestant) hesitate(ctx context.Context) error {
-	limit := time.Millisecond << (2 * p.rng.IntN(4))
-	return backoff.Sleep(ctx, time.Duration(p.rng.Int64N(int64(limit))))
+func (co *contestant) hesitate(ctx context.Context) error {
+	limit := time.Millisecond << (2 * co.rng.IntN(4))
+	return backoff.Sleep(ctx, time.Duration(co.rng.Int64N(int64(limit))))
 }
 
-func (p *contestant) move(ctx context.Context) error {
-	t := p.contest
-	name := p.rng.IntN(4) / 3 // pick the first path 3 times out of 4
-	c := call{client: p.id, name: name}
+func (co *contestant) move(ctx context.Context) error {
+	t := co.contest
+	name := co.rng.IntN(4) / 3 // pick the first path 3 times out of 4
+	c := call{client: co.id, name: name}
 	var send func(*call) error
-	switch choice := p.rng.IntN(16); {
+	switch choice := co.rng.IntN(16); {
 	case choice < 5 || choice < 7 && t.dir.Striped:
-		return p.write(ctx, verbAppend, name)
+		return co.write(ctx, verbAppend, name)
 	case choice < 7:
 		c.verb = verbTruncate
-		c.length = p.rng.IntN(checksumChunk)
+		c.length = co.rng.IntN(checksumChunk)
 		send = func(c *call) error {
-			_, err := p.client.Truncate(ctx, t.path(name), int64(c.length))
+			_, err := co.client.Truncate(ctx, t.path(name), int64(c.length))
 			return err
 		}
 	case choice == 7:
-		return p.write(ctx, verbCreate, name)
+		return co.write(ctx, verbCreate, name)
 	case choice == 8:
-		return p.write(ctx, verbOverwrite, name)
+		return co.write(ctx, verbOverwrite, name)
 	case choice == 9:
 		c.verb = verbRename
 		send = func(*call) error {
 			opt := dfs.RenameOptions{Overwrite: true}
-			return p.client.Rename2(ctx, t.path(name), t.path(1-name), opt)
+			return co.client.Rename2(ctx, t.path(name), t.path(1-name), opt)
 		}
 	case choice == 10:
 		c.verb = verbDelete
-		send = func(*call) error { return deletePath(ctx, p.client, t.path(name)) }
+		send = func(*call) error { return deletePath(ctx, co.client, t.path(name)) }
 	case choice < 13:
 		t.allowRecovery()
-		_, _ = p.client.RecoverLease(ctx, t.path(name)) // only its effect on other calls matters
+		_, _ = co.client.RecoverLease(ctx, t.path(name)) // only its effect on other calls matters
 		return nil
 	default:
-		return p.inspect(ctx, name)
+		return co.inspect(ctx, name)
 	}
 	_, err := t.record(c, send)
 	return err
 }
 
 // inspect asks whether a file is closed, and then for its length.
-func (p *contestant) inspect(ctx context.Context, name int) error {
-	t := p.contest
-	_, err := t.record(call{client: p.id, verb: verbIsClosed, name: name}, func(*call) error {
-		closed, err := p.client.IsFileClosed(ctx, t.path(name))
+func (co *contestant) inspect(ctx context.Context, pathIndex int) error {
+	t := co.contest
+	_, err := t.record(call{client: co.id, verb: verbIsClosed, name: pathIndex}, func(*call) error {
+		closed, err := co.client.IsFileClosed(ctx, t.path(pathIndex))
 		if err == nil && !closed {
-			return dfs.Errorf(dfs.BeingCreated, "%s is open", t.path(name))
+			return dfs.Errorf(dfs.BeingCreated, "%s is open", t.path(pathIndex))
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	_, err = t.record(call{client: p.id, verb: verbStat, name: name}, func(c *call) error {
-		status, err := p.client.Stat(ctx, t.path(name))
+	_, err = t.record(call{client: co.id, verb: verbStat, name: pathIndex}, func(c *call) error {
+		status, err := co.client.Stat(ctx, t.path(pathIndex))
 		if err == nil {
 			c.length = int(status.Length)
 		}
@@ -230,15 +230,15 @@ func (p *contestant) inspect(ctx context.Context, name int) error {
 	return err
 }
 
-// write creates, overwrites or appends to a file, depending on v. If the open succeeds, it writes
+// write creates, overwrites or appends to a file, depending on openVerb. If the open succeeds, it writes
 // and syncs some bytes, then writes more and closes the file. Both steps need the lease.
-func (p *contestant) write(ctx context.Context, v verb, name int) error {
-	t := p.contest
-	data := generateData(p.rng, t.prefix, 2+p.rng.IntN(2*checksumChunk))
-	open := call{client: p.id, verb: v, name: name, lease: t.newLease(), data: string(data)}
+func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) error {
+	t := co.contest
+	data := generateData(co.rng, t.prefix, 2+co.rng.IntN(2*checksumChunk))
+	open := call{client: co.id, verb: openVerb, name: pathIndex, lease: t.newLease(), data: string(data)}
 	var w *client.Writer
 	got, err := t.record(open, func(c *call) (err error) {
-		if w, err = p.open(ctx, v, t.path(name)); err == nil {
+		if w, err = co.open(ctx, openVerb, t.path(pathIndex)); err == nil {
 			c.length = int(w.Size())
 		}
 		return err
@@ -249,7 +249,7 @@ func (p *contestant) write(ctx context.Context, v verb, name int) error {
 	defer func() { _ = w.Abort() }() // Abort never fails
 
 	step := func(v verb, data []byte, end func() error) error {
-		c := call{client: p.id, verb: v, name: name, lease: open.lease}
+		c := call{client: co.id, verb: v, name: pathIndex, lease: open.lease}
 		c.length = int(w.Size()) + len(data)
 		_, err := t.record(c, func(*call) error {
 			if _, err := w.Write(data); err != nil {
@@ -268,7 +268,7 @@ func (p *contestant) write(ctx context.Context, v verb, name int) error {
 		data = data[half:]
 	}
 	if err == nil {
-		err = p.hesitate(ctx)
+		err = co.hesitate(ctx)
 	}
 	if err == nil {
 		err = step(verbClose, data, w.Close)
@@ -276,12 +276,12 @@ func (p *contestant) write(ctx context.Context, v verb, name int) error {
 	return err
 }
 
-func (p *contestant) open(ctx context.Context, v verb, path string) (*client.Writer, error) {
-	t := p.contest
+func (co *contestant) open(ctx context.Context, v verb, path string) (*client.Writer, error) {
+	t := co.contest
 	if v == verbAppend {
-		return p.client.Append(ctx, path, client.AppendOptions{NewBlock: t.dir.Striped})
+		return co.client.Append(ctx, path, client.AppendOptions{NewBlock: t.dir.Striped})
 	}
-	return p.client.Create(ctx, path, client.CreateOptions{
+	return co.client.Create(ctx, path, client.CreateOptions{
 		Overwrite:   v == verbOverwrite,
 		Replication: uint16(t.dir.Replication),
 		BlockSize:   t.blockSize,

@@ -134,8 +134,8 @@ func (r *opRun) claimNewFile(dir *Dir) *file {
 
 // claimFile reserves for this operation a random file, outside snapshots, for which suits returns
 // true. It returns nil if there is none.
-func (r *opRun) claimFile(suits func(*file) bool) *file {
-	f := r.w.oracle.claim(r.rng, func(f *file) bool { return f.snapshot == "" && suits(f) })
+func (r *opRun) claimFile(match func(*file) bool) *file {
+	f := r.w.oracle.claim(r.rng, func(f *file) bool { return f.snapshot == "" && match(f) })
 	if f == nil {
 		return nil
 	}
@@ -144,13 +144,13 @@ func (r *opRun) claimFile(suits func(*file) bool) *file {
 
 // claimOrCreateFile is like claimFile, but if no file matches, it writes a nonempty one that does.
 // It returns errNoFile if a new file would not match in any directory.
-func (r *opRun) claimOrCreateFile(ctx context.Context, suits func(*file) bool) (*file, error) {
-	if f := r.claimFile(suits); f != nil {
+func (r *opRun) claimOrCreateFile(ctx context.Context, match func(*file) bool) (*file, error) {
+	if f := r.claimFile(match); f != nil {
 		return f, nil
 	}
 	for _, i := range r.rng.Perm(len(r.w.cfg.Dirs)) {
 		dir := &r.w.cfg.Dirs[i]
-		if suits(&file{dir: dir, state: state{}.closedWith([]byte{0})}) {
+		if match(&file{dir: dir, state: state{}.closedWith([]byte{0})}) {
 			f := r.claimNewFile(dir)
 			return f, r.writeNewFile(ctx, f, max(1, r.pickSize(dir)))
 		}

@@ -158,12 +158,12 @@ func (o *oracle) claimNew(dir *Dir, path, snapshot string) *file {
 }
 
 // claimRandomFile reserves and returns a file for which suits returns true, or nil if none is free.
-func (o *oracle) claim(rng *rand.Rand, suits func(*file) bool) *file {
+func (o *oracle) claim(rng *rand.Rand, match func(*file) bool) *file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var candidates []*file
 	for _, f := range o.files {
-		if f.isClaimable() && suits(f) {
+		if f.isClaimable() && match(f) {
 			candidates = append(candidates, f)
 		}
 	}

@@ -144,12 +144,12 @@ func (r *opRun) pickEnding(f *file) ending {
 
 // writeAndFinish writes data and then does the requested flush, sync or close, if any. It gives up
 // when ctx is done.
-func (r *opRun) send(ctx context.Context, wr *writer, data []byte, end ending) error {
+func (r *opRun) send(ctx context.Context, wr *writer, data []byte, action ending) error {
 	defer context.AfterFunc(ctx, wr.cancel)()
 	if _, err := wr.Write(data); err != nil {
 		return err
 	}
-	switch end {
+	switch action {
 	case endFlush:
 		return wr.Flush()
 	case endSync:
@@ -162,18 +162,18 @@ func (r *opRun) send(ctx context.Context, wr *writer, data []byte, end ending) e
 
 // write writes n bytes to the open file f and records what was acknowledged. After an error or a
 // close, f has no writer.
-func (r *opRun) write(ctx context.Context, f *file, n int, end ending) error {
+func (r *opRun) write(ctx context.Context, f *file, n int, action ending) error {
 	wr := f.writer
 	data := generateData(r.rng, r.w.newName(), n)
 	s := f.state
 	s.data = slices.Concat(s.data, data)
 	r.w.oracle.setState(f, s)
-	if err := r.send(ctx, wr, data, end); err != nil {
+	if err := r.send(ctx, wr, data, action); err != nil {
 		abandonWriter(f)
 		return err
 	}
 	acknowledged := max(s.flushed, s.synced)
-	switch end {
+	switch action {
 	case endBuffered:
 		return nil
 	case endFlush:
@@ -193,7 +193,7 @@ func (r *opRun) write(ctx context.Context, f *file, n int, end ending) error {
 			FileID:  uint64(wr.fileID),
 			Scheme:  f.dir.Scheme,
 			Data:    s.data,
-			Durable: end != endFlush,
+			Durable: action != endFlush,
 		})
 	}
 	return nil

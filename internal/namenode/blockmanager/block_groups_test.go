@@ -15,88 +15,88 @@ import (
 var rs63, rs32, xor21 = dfs.SystemECPolicy(1), dfs.SystemECPolicy(2), dfs.SystemECPolicy(4)
 
 // allocateBlockGroup allocates a block group that will have the given length.
-func (w *testCluster) allocateBlockGroup(p *dfs.ECPolicy, length int64) (dfs.Block, []dfs.Target) {
-	first := (w.last + dfs.MaxBlocksInGroup) &^ (dfs.MaxBlocksInGroup - 1)
-	w.last, w.genStamp = first+dfs.MaxBlocksInGroup-1, w.genStamp+1
-	g := dfs.Block{ID: first | dfs.StripedBit, GenStamp: w.genStamp}
-	w.facts[g.ID] = dfs.BlockMeta{GenStamp: g.GenStamp, Replication: 1, Policy: dfs.PolicyHot, EC: p}
-	targets := w.m.ChooseTargets(&PlaceRequest{Count: p.TotalUnits(), Size: testBlock, Policy: dfs.PolicyHot, Striped: true})
-	w.m.BlockAllocated(w.now, g, targets)
+func (tc *testCluster) allocateBlockGroup(p *dfs.ECPolicy, length int64) (dfs.Block, []dfs.Target) {
+	first := (tc.last + dfs.MaxBlocksInGroup) &^ (dfs.MaxBlocksInGroup - 1)
+	tc.last, tc.genStamp = first+dfs.MaxBlocksInGroup-1, tc.genStamp+1
+	g := dfs.Block{ID: first | dfs.StripedBit, GenStamp: tc.genStamp}
+	tc.facts[g.ID] = dfs.BlockMeta{GenStamp: g.GenStamp, Replication: 1, Policy: dfs.PolicyHot, EC: p}
+	targets := tc.m.ChooseTargets(&PlaceRequest{Count: p.TotalUnits(), Size: testBlock, Policy: dfs.PolicyHot, Striped: true})
+	tc.m.BlockAllocated(tc.now, g, targets)
 	g.Length = length
 	return g, targets
 }
 
-func (w *testCluster) createBlockGroup(p *dfs.ECPolicy, length int64) dfs.Block {
-	g, targets := w.allocateBlockGroup(p, length)
+func (tc *testCluster) createBlockGroup(p *dfs.ECPolicy, length int64) dfs.Block {
+	g, targets := tc.allocateBlockGroup(p, length)
 	for i, t := range targets {
 		if u := p.InternalBlock(g, i); u.Length > 0 {
-			w.storeAndReportReplica(t, u)
+			tc.storeAndReportReplica(t, u)
 		}
 	}
-	w.completeBlock(g)
-	w.tickUntilIdle()
+	tc.completeBlock(g)
+	tc.tickUntilIdle()
 	return g
 }
 
 // internalBlocks returns the non-empty internal blocks of a block group.
-func (w *testCluster) internalBlocks(g dfs.Block) []dfs.Block {
-	return slices.DeleteFunc(w.m.src.expandToInternalBlocks(nil, g), func(u dfs.Block) bool { return u.Length == 0 })
+func (tc *testCluster) internalBlocks(g dfs.Block) []dfs.Block {
+	return slices.DeleteFunc(tc.m.src.expandToInternalBlocks(nil, g), func(u dfs.Block) bool { return u.Length == 0 })
 }
 
 // executeReconstructCommand makes fake DataNode n reconstruct an internal block, if enough of the
 // command's source blocks exist.
-func (w *testCluster) executeReconstructCommand(n *fakeDataNode, c dfs.Command) {
-	require.Equal(w.t, c.Stripe.Policy.InternalBlock(c.Stripe.Group, c.Block.ID.Index()), c.Block)
+func (tc *testCluster) executeReconstructCommand(n *fakeDataNode, c dfs.Command) {
+	require.Equal(tc.t, c.Stripe.Policy.InternalBlock(c.Stripe.Group, c.Block.ID.Index()), c.Block)
 	need := c.Stripe.Policy.RequiredBlocks(c.Stripe.Group.Length)
-	require.GreaterOrEqual(w.t, len(c.Sources), need)
+	require.GreaterOrEqual(tc.t, len(c.Sources), need)
 	for _, s := range c.Sources {
-		require.NotEqual(w.t, c.Block.ID, s.Block.ID)
-		if from := w.nodeByUUID(s.Targets[0].Node.UUID); from.up && slices.Contains(w.nodesWithReplica(s.Block), from) {
+		require.NotEqual(tc.t, c.Block.ID, s.Block.ID)
+		if from := tc.nodeByUUID(s.Targets[0].Node.UUID); from.up && slices.Contains(tc.nodesWithReplica(s.Block), from) {
 			need--
 		}
 	}
 	result := &dfs.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, Storage: c.Targets[0].Storage, Err: "too few units"}
 	if need <= 0 {
-		w.storeAndReportReplica(c.Targets[0], c.Block)
+		tc.storeAndReportReplica(c.Targets[0], c.Block)
 		result.Err = ""
 	}
 	if !n.reg.IsHadoop {
-		_, err := w.m.ProcessEncodeResult(w.now, result)
-		require.NoError(w.t, err)
+		_, err := tc.m.ProcessEncodeResult(tc.now, result)
+		require.NoError(tc.t, err)
 	}
 }
 
 // requireOneInternalBlockPerNode checks that each internal block has one replica on its own
 // DataNode, and returns the count per rack.
-func (w *testCluster) requireOneInternalBlockPerNode(g dfs.Block) map[string]int {
+func (tc *testCluster) requireOneInternalBlockPerNode(g dfs.Block) map[string]int {
 	racks, nodes := map[string]int{}, map[*fakeDataNode]bool{}
-	for _, u := range w.internalBlocks(g) {
-		holders := w.nodesWithReplica(u)
-		require.Len(w.t, holders, 1, "unit %d", u.ID.Index())
-		require.False(w.t, nodes[holders[0]], "unit %d shares its datanode", u.ID.Index())
+	for _, u := range tc.internalBlocks(g) {
+		holders := tc.nodesWithReplica(u)
+		require.Len(tc.t, holders, 1, "unit %d", u.ID.Index())
+		require.False(tc.t, nodes[holders[0]], "unit %d shares its datanode", u.ID.Index())
 		nodes[holders[0]] = true
 		racks[holders[0].reg.Location]++
 	}
 	return racks
 }
 
-func (w *testCluster) locateBlockGroup(g dfs.Block) *dfs.LocatedBlock {
+func (tc *testCluster) locateBlockGroup(g dfs.Block) *dfs.LocatedBlock {
 	b := &dfs.LocatedBlock{Block: g}
-	w.m.LocateBlockGroup(b, w.facts[g.ID].EC, netip.Addr{})
-	require.Len(w.t, b.Locs, len(b.Indices))
+	tc.m.LocateBlockGroup(b, tc.facts[g.ID].EC, netip.Addr{})
+	require.Len(tc.t, b.Locs, len(b.Indices))
 	return b
 }
 
-func (w *testCluster) nodeWithInternalBlock(g dfs.Block, index int) *fakeDataNode {
-	return w.nodesWithReplica(w.facts[g.ID].EC.InternalBlock(g, index))[0]
+func (tc *testCluster) nodeWithInternalBlock(g dfs.Block, index int) *fakeDataNode {
+	return tc.nodesWithReplica(tc.facts[g.ID].EC.InternalBlock(g, index))[0]
 }
 
-func (w *testCluster) killNodesWithRepairsPaused(nodes ...*fakeDataNode) {
-	w.m.SetRepairsPaused(true)
+func (tc *testCluster) killNodesWithRepairsPaused(nodes ...*fakeDataNode) {
+	tc.m.SetRepairsPaused(true)
 	for _, n := range nodes {
 		n.up = false
 	}
-	w.stopNodeUntilDeclaredDead(nodes[0])
+	tc.stopNodeUntilDeclaredDead(nodes[0])
 }
 
 func TestBlockGroupIsSpreadOverRacks(t *testing.T) {
@@ -497,29 +497,29 @@ type stripedFaultInjector struct {
 	striped []dfs.Block
 }
 
-func (c *stripedFaultInjector) writeRandomBlockGroup() {
-	p := rapid.SampledFrom([]*dfs.ECPolicy{rs32, xor21}).Draw(c.t, "policy")
-	if len(c.m.ChooseTargets(&PlaceRequest{Count: p.Data, Striped: true})) == p.Data {
-		c.striped = append(c.striped, c.createBlockGroup(p, rapid.Int64Range(1, 2*p.StripeSize()).Draw(c.t, "length")))
-		if !c.survivesLossOfNode(nil) { // discard a block group that got too few DataNodes to be readable
-			c.deleteLastBlockGroup()
+func (s *stripedFaultInjector) writeRandomBlockGroup() {
+	p := rapid.SampledFrom([]*dfs.ECPolicy{rs32, xor21}).Draw(s.t, "policy")
+	if len(s.m.ChooseTargets(&PlaceRequest{Count: p.Data, Striped: true})) == p.Data {
+		s.striped = append(s.striped, s.createBlockGroup(p, rapid.Int64Range(1, 2*p.StripeSize()).Draw(s.t, "length")))
+		if !s.survivesLossOfNode(nil) { // discard a block group that got too few DataNodes to be readable
+			s.deleteLastBlockGroup()
 		}
 	}
 }
 
-func (c *stripedFaultInjector) deleteLastBlockGroup() {
-	if last := len(c.striped) - 1; last >= 0 {
-		c.deleteBlock(c.striped[last])
-		c.striped = c.striped[:last]
+func (s *stripedFaultInjector) deleteLastBlockGroup() {
+	if last := len(s.striped) - 1; last >= 0 {
+		s.deleteBlock(s.striped[last])
+		s.striped = s.striped[:last]
 	}
 }
 
 // survivesLossOfNode reports whether all block groups stay readable without the given DataNode.
-func (c *stripedFaultInjector) survivesLossOfNode(without *fakeDataNode) bool {
-	for _, g := range c.striped {
-		need := c.facts[g.ID].EC.RequiredBlocks(g.Length)
-		for _, u := range c.internalBlocks(g) {
-			if slices.ContainsFunc(c.nodesWithReplica(u), func(n *fakeDataNode) bool { return n.up && n != without }) {
+func (s *stripedFaultInjector) survivesLossOfNode(without *fakeDataNode) bool {
+	for _, g := range s.striped {
+		need := s.facts[g.ID].EC.RequiredBlocks(g.Length)
+		for _, u := range s.internalBlocks(g) {
+			if slices.ContainsFunc(s.nodesWithReplica(u), func(n *fakeDataNode) bool { return n.up && n != without }) {
 				need--
 			}
 		}
@@ -530,16 +530,16 @@ func (c *stripedFaultInjector) survivesLossOfNode(without *fakeDataNode) bool {
 	return true
 }
 
-func (c *stripedFaultInjector) killRandomNode() {
-	if n := c.pickRandomNode(true); c.countRunningNodes() > 2 && c.survivesLossOfNode(n) {
-		c.stopNodeUntilDeclaredDead(n)
+func (s *stripedFaultInjector) killRandomNode() {
+	if n := s.pickRandomNode(true); s.countRunningNodes() > 2 && s.survivesLossOfNode(n) {
+		s.stopNodeUntilDeclaredDead(n)
 	}
 }
 
 // corruptBlocksOnRandomNode deletes or shortens the internal blocks on one DataNode.
-func (c *stripedFaultInjector) corruptBlocksOnRandomNode() {
-	n, vanish := c.pickRandomNode(true), rapid.Bool().Draw(c.t, "vanish")
-	if !c.survivesLossOfNode(n) {
+func (s *stripedFaultInjector) corruptBlocksOnRandomNode() {
+	n, vanish := s.pickRandomNode(true), rapid.Bool().Draw(s.t, "vanish")
+	if !s.survivesLossOfNode(n) {
 		return
 	}
 	for volume, disk := range n.disks {
@@ -551,14 +551,14 @@ func (c *stripedFaultInjector) corruptBlocksOnRandomNode() {
 				disk[id] = r
 			}
 		}
-		c.sendFullReport(n, volume)
+		s.sendFullReport(n, volume)
 	}
 }
 
-func (c *stripedFaultInjector) simulateNameNodeRestart() {
-	c.m.Reset()
-	c.runHeartbeatRound()
-	c.m.SetStartupMode(c.now, false)
+func (s *stripedFaultInjector) simulateNameNodeRestart() {
+	s.m.Reset()
+	s.runHeartbeatRound()
+	s.m.SetStartupMode(s.now, false)
 }
 
 func TestBlockGroupScrubberSeeksToGivenPosition(t *testing.T) {

@@ -102,14 +102,14 @@ func (m *Manager) upToDateOpenReplicas(o *openBlock) []openReplica {
 
 // maxLength returns an upper bound for the replica's length. DataNodes do not report the progress
 // of a replica that is being written.
-func (p *openReplica) maxLength() int64 {
+func (r *openReplica) maxLength() int64 {
 	switch {
-	case p.missing:
+	case r.missing:
 		return -1
-	case !p.reported || p.state == dfs.ReplicaRBW || p.state == dfs.ReplicaRUR:
+	case !r.reported || r.state == dfs.ReplicaRBW || r.state == dfs.ReplicaRUR:
 		return math.MaxInt64
 	}
-	return p.length
+	return r.length
 }
 
 func (m *Manager) upToDateReplicaStorages(o *openBlock) []*storage {

@@ -391,9 +391,9 @@ func (m *Manager) processReplicaOnUnknownStorage(n *node, e dfs.ReplicaEvent) {
 
 // clearCorruptMarkOfReplacedReplica lets a standby mark a corrupt replica as healthy once its
 // storage reports a replacement. The leader does so in processReconstructionResult.
-func (b *standbyState) clearCorruptMarkOfReplacedReplica(s *storage, r dfs.Block) {
-	m := b.m
-	if sl := m.replicas.findReplicaSlot(m.replicas.lookupRecord(r.ID), s.num); b.enabled && sl != nil && *sl&slotCorrupt != 0 {
+func (ss *standbyState) clearCorruptMarkOfReplacedReplica(s *storage, r dfs.Block) {
+	m := ss.m
+	if sl := m.replicas.findReplicaSlot(m.replicas.lookupRecord(r.ID), s.num); ss.enabled && sl != nil && *sl&slotCorrupt != 0 {
 		m.markReplicaHealthy(r.ID, m.replicas.lookupRecord(r.ID), sl)
 	}
 }

@@ -43,29 +43,29 @@ type fakeDataNode struct {
 	corrupt   map[dfs.BlockID]bool // IDs of the blocks whose replica fails verification on this DataNode
 }
 
-func (w *testCluster) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
-	f, ok := w.facts[id]
+func (tc *testCluster) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+	f, ok := tc.facts[id]
 	return f, ok
 }
-func (w *testCluster) LastBlock() dfs.BlockID { return w.last }
-func (w *testCluster) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
-	g, ok := w.groups[id]
+func (tc *testCluster) LastBlock() dfs.BlockID { return tc.last }
+func (tc *testCluster) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
+	g, ok := tc.groups[id]
 	g.Members = slices.Clone(g.Members)
 	return g, ok
 }
-func (w *testCluster) IsGenStampAllocated(s dfs.GenStamp) bool {
-	return s >= dfs.FirstGenStamp && s <= w.genStamp
+func (tc *testCluster) IsGenStampAllocated(s dfs.GenStamp) bool {
+	return s >= dfs.FirstGenStamp && s <= tc.genStamp
 }
 
 // NextAllocatedBlockID returns the first block ID at or after id that is not in a skipped range.
-func (w *testCluster) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
+func (tc *testCluster) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	id = max(id, dfs.FirstBlockID)
-	for _, g := range w.gaps {
+	for _, g := range tc.gaps {
 		if id >= g[0] && id < g[1] {
 			id = g[1]
 		}
 	}
-	if id > w.last {
+	if id > tc.last {
 		return 0
 	}
 	return id
@@ -111,8 +111,8 @@ func newMultiVolumeCluster(t require.TestingT, nodes, volumes int) *testCluster 
 	return w
 }
 
-func (w *testCluster) addNode(rack string, volumes int) *fakeDataNode {
-	i := len(w.nodes)
+func (tc *testCluster) addNode(rack string, volumes int) *fakeDataNode {
+	i := len(tc.nodes)
 	n := &fakeDataNode{disks: map[string]map[dfs.BlockID]dfs.Replica{}}
 	n.reg.Node = dfs.DatanodeID{UUID: fmt.Sprintf("uuid-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("h%d", i), XferPort: 9866}
 	n.reg.Location = rack
@@ -121,100 +121,100 @@ func (w *testCluster) addNode(rack string, volumes int) *fakeDataNode {
 		n.disks[uuid] = map[dfs.BlockID]dfs.Replica{}
 		n.reg.Storages = append(n.reg.Storages, dfs.StorageReport{UUID: uuid, Type: dfs.StorageDisk, Capacity: 1 << 40, Remaining: 1 << 39})
 	}
-	w.nodes = append(w.nodes, n)
-	w.startNode(n)
+	tc.nodes = append(tc.nodes, n)
+	tc.startNode(n)
 	return n
 }
 
-func (w *testCluster) startNode(n *fakeDataNode) {
+func (tc *testCluster) startNode(n *fakeDataNode) {
 	n.up = true
-	if w.beforeRegister != nil {
-		w.beforeRegister(n)
+	if tc.beforeRegister != nil {
+		tc.beforeRegister(n)
 	}
-	w.m.RegisterDataNode(w.now, &n.reg)
+	tc.m.RegisterDataNode(tc.now, &n.reg)
 	for _, s := range n.reg.Storages {
-		w.sendFullReport(n, s.UUID)
+		tc.sendFullReport(n, s.UUID)
 	}
-	if w.afterReport != nil {
-		w.afterReport(n)
+	if tc.afterReport != nil {
+		tc.afterReport(n)
 	}
 }
 
 // stopNodeUntilDeclaredDead stops a node's heartbeats and waits until it is declared dead.
-func (w *testCluster) stopNodeUntilDeclaredDead(n *fakeDataNode) {
+func (tc *testCluster) stopNodeUntilDeclaredDead(n *fakeDataNode) {
 	n.up = false
-	w.advanceTime(w.m.cfg.heartbeatExpiry() + time.Second)
+	tc.advanceTime(tc.m.cfg.heartbeatExpiry() + time.Second)
 	for v := range n.disks {
-		delete(w.reported, v)
+		delete(tc.reported, v)
 	}
 }
 
 // sendFullReport sends a volume's full block report in one part.
-func (w *testCluster) sendFullReport(n *fakeDataNode, volume string) {
-	w.reportID++
-	p := ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: w.reportID, Parts: 1}
-	require.NoError(w.t, w.m.BeginFullReportPart(p))
+func (tc *testCluster) sendFullReport(n *fakeDataNode, volume string) {
+	tc.reportID++
+	p := ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: tc.reportID, Parts: 1}
+	require.NoError(tc.t, tc.m.BeginFullReportPart(p))
 	var list []dfs.Replica
 	for _, r := range n.disks[volume] {
 		list = append(list, r)
 	}
 	slices.SortFunc(list, func(a, b dfs.Replica) int { return int(a.Block.ID) - int(b.Block.ID) })
-	require.NoError(w.t, w.m.ProcessFullReportBatch(w.now, p, list))
-	done, err := w.m.EndFullReportPart(w.now, p)
-	require.NoError(w.t, err)
-	require.True(w.t, done)
-	w.reported[volume] = map[dfs.BlockID]dfs.Replica{}
+	require.NoError(tc.t, tc.m.ProcessFullReportBatch(tc.now, p, list))
+	done, err := tc.m.EndFullReportPart(tc.now, p)
+	require.NoError(tc.t, err)
+	require.True(tc.t, done)
+	tc.reported[volume] = map[dfs.BlockID]dfs.Replica{}
 	for _, r := range list {
-		w.reported[volume][r.Block.ID] = r
+		tc.reported[volume][r.Block.ID] = r
 	}
-	w.tickUntilIdle()
+	tc.tickUntilIdle()
 }
 
-func (w *testCluster) sendIncrementalReport(n *fakeDataNode, volume string, kind dfs.EventKind, b dfs.Block) {
-	require.NoError(w.t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: kind, Storage: volume, Block: b}}))
-	if w.reported[volume] == nil {
-		w.reported[volume] = map[dfs.BlockID]dfs.Replica{}
+func (tc *testCluster) sendIncrementalReport(n *fakeDataNode, volume string, kind dfs.EventKind, b dfs.Block) {
+	require.NoError(tc.t, tc.m.ProcessIncrementalReport(tc.now, n.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: kind, Storage: volume, Block: b}}))
+	if tc.reported[volume] == nil {
+		tc.reported[volume] = map[dfs.BlockID]dfs.Replica{}
 	}
 	switch kind {
 	case dfs.EventReceived:
-		w.reported[volume][b.ID] = dfs.Replica{Block: b}
+		tc.reported[volume][b.ID] = dfs.Replica{Block: b}
 	case dfs.EventDeleted:
-		delete(w.reported[volume], b.ID)
+		delete(tc.reported[volume], b.ID)
 	}
 }
 
-func (w *testCluster) tickUntilIdle() {
-	for w.m.Tick(w.now) {
+func (tc *testCluster) tickUntilIdle() {
+	for tc.m.Tick(tc.now) {
 	}
 }
 
 // sendHeartbeat sends a node's heartbeat and executes the returned commands.
-func (w *testCluster) sendHeartbeat(n *fakeDataNode) []dfs.Command {
+func (tc *testCluster) sendHeartbeat(n *fakeDataNode) []dfs.Command {
 	h := n.heartbeat
 	h.UUID, h.Storages = n.reg.Node.UUID, n.reg.Storages
-	cmds, err := w.m.Heartbeat(w.now, &h)
+	cmds, err := tc.m.Heartbeat(tc.now, &h)
 	if err != nil {
-		require.True(w.t, dfs.Is(err, dfs.UnregisteredDatanode), err)
-		w.startNode(n)
+		require.True(tc.t, dfs.Is(err, dfs.UnregisteredDatanode), err)
+		tc.startNode(n)
 		return nil
 	}
-	if !w.ignoreCommands {
+	if !tc.ignoreCommands {
 		for _, c := range cmds {
-			w.executeCommand(n, c)
+			tc.executeCommand(n, c)
 		}
 	}
 	return cmds
 }
 
-func (w *testCluster) executeCommand(n *fakeDataNode, c dfs.Command) {
+func (tc *testCluster) executeCommand(n *fakeDataNode, c dfs.Command) {
 	switch c.Kind {
 	case dfs.CmdInvalidate:
 		for _, b := range c.Blocks {
 			for v, disk := range n.disks {
 				if r, ok := disk[b.ID]; ok && r.Block.GenStamp == b.GenStamp {
-					w.requireDeletionKeepsHealthyReplica(n, b)
+					tc.requireDeletionKeepsHealthyReplica(n, b)
 					delete(disk, b.ID)
-					w.sendIncrementalReport(n, v, dfs.EventDeleted, r.Block)
+					tc.sendIncrementalReport(n, v, dfs.EventDeleted, r.Block)
 				}
 			}
 		}
@@ -228,66 +228,66 @@ func (w *testCluster) executeCommand(n *fakeDataNode, c dfs.Command) {
 			return
 		}
 		for _, t := range c.Targets {
-			if to := w.nodeByUUID(t.Node.UUID); to.up {
+			if to := tc.nodeByUUID(t.Node.UUID); to.up {
 				to.disks[t.Storage][c.Block.ID] = dfs.Replica{Block: c.Block}
-				w.sendIncrementalReport(to, t.Storage, dfs.EventReceived, c.Block)
+				tc.sendIncrementalReport(to, t.Storage, dfs.EventReceived, c.Block)
 			}
 		}
 	case dfs.CmdReconstruct:
 		if c.Stripe != nil {
-			w.executeReconstructCommand(n, c)
+			tc.executeReconstructCommand(n, c)
 		}
 	case dfs.CmdMove:
-		w.executeReplicaMove(n, c)
+		tc.executeReplicaMove(n, c)
 	case dfs.CmdVerify:
-		w.executeVerifyCommand(n, c.Blocks)
+		tc.executeVerifyCommand(n, c.Blocks)
 	case dfs.CmdReport:
 		for v := range n.disks {
-			w.sendFullReport(n, v)
+			tc.sendFullReport(n, v)
 		}
 	}
 }
 
 // executeReplicaMove moves a replica to another node or to another volume of the same node.
-func (w *testCluster) executeReplicaMove(n *fakeDataNode, c dfs.Command) {
+func (tc *testCluster) executeReplicaMove(n *fakeDataNode, c dfs.Command) {
 	to := c.Targets[0]
 	for v, disk := range n.disks {
 		if r, ok := disk[c.Block.ID]; ok && r.Block == c.Block && to.Node.UUID == n.reg.Node.UUID {
 			n.disks[to.Storage][c.Block.ID] = r
 			delete(disk, c.Block.ID)
-			w.sendIncrementalReport(n, to.Storage, dfs.EventReceived, c.Block)
-			w.sendIncrementalReport(n, v, dfs.EventDeleted, c.Block)
+			tc.sendIncrementalReport(n, to.Storage, dfs.EventReceived, c.Block)
+			tc.sendIncrementalReport(n, v, dfs.EventDeleted, c.Block)
 			return
 		}
 	}
 	c.Kind = dfs.CmdTransfer
-	w.executeCommand(n, c)
+	tc.executeCommand(n, c)
 }
 
 // requireDeletionKeepsHealthyReplica checks the main invariant: no command deletes the last healthy
 // replica.
-func (w *testCluster) requireDeletionKeepsHealthyReplica(n *fakeDataNode, b dfs.Block) {
-	f, ok := internalBlockSource{w}.Block(b.ID)
+func (tc *testCluster) requireDeletionKeepsHealthyReplica(n *fakeDataNode, b dfs.Block) {
+	f, ok := internalBlockSource{tc}.Block(b.ID)
 	if !ok || f.State != dfs.BlockCompleted || f.GenStamp != b.GenStamp {
 		return
 	}
 	b.Length = f.Length
-	if b.ID.IsStriped() && !slices.Contains(w.nodesWithReplica(b), n) {
+	if b.ID.IsStriped() && !slices.Contains(tc.nodesWithReplica(b), n) {
 		return // a corrupt or stale internal block may be deleted before it is reconstructed
 	}
 	others := 0
-	for _, o := range w.nodes {
+	for _, o := range tc.nodes {
 		for _, disk := range o.disks {
 			if r, ok := disk[b.ID]; ok && o != n && r.Block.GenStamp == f.GenStamp && r.Block.Length == f.Length && r.State == dfs.ReplicaFinalized {
 				others++
 			}
 		}
 	}
-	require.Positive(w.t, others, "the order to remove %v from %s costs the last good replica", b, n.reg.Node.UUID)
+	require.Positive(tc.t, others, "the order to remove %v from %s costs the last good replica", b, n.reg.Node.UUID)
 }
 
-func (w *testCluster) nodeByUUID(uuid string) *fakeDataNode {
-	for _, n := range w.nodes {
+func (tc *testCluster) nodeByUUID(uuid string) *fakeDataNode {
+	for _, n := range tc.nodes {
 		if n.reg.Node.UUID == uuid {
 			return n
 		}
@@ -296,75 +296,75 @@ func (w *testCluster) nodeByUUID(uuid string) *fakeDataNode {
 }
 
 // runHeartbeatRound advances time by three seconds and sends a heartbeat from every running node.
-func (w *testCluster) runHeartbeatRound() {
-	w.now = w.now.Add(3 * time.Second)
-	for _, n := range w.nodes {
+func (tc *testCluster) runHeartbeatRound() {
+	tc.now = tc.now.Add(3 * time.Second)
+	for _, n := range tc.nodes {
 		if n.up {
-			w.sendHeartbeat(n)
+			tc.sendHeartbeat(n)
 		}
 	}
-	w.tickUntilIdle()
+	tc.tickUntilIdle()
 }
 
-func (w *testCluster) advanceTime(d time.Duration) {
-	for end := w.now.Add(d); w.now.Before(end); {
-		w.runHeartbeatRound()
+func (tc *testCluster) advanceTime(d time.Duration) {
+	for end := tc.now.Add(d); tc.now.Before(end); {
+		tc.runHeartbeatRound()
 	}
 }
 
 // waitForRepairs advances time by a minute, which is enough for all repairs to finish.
-func (w *testCluster) waitForRepairs() { w.advanceTime(60 * time.Second) }
+func (tc *testCluster) waitForRepairs() { tc.advanceTime(60 * time.Second) }
 
 // createBlock writes and completes a block through a full pipeline.
-func (w *testCluster) createBlock(replication int) dfs.Block {
-	b, targets := w.allocateBlock(replication)
+func (tc *testCluster) createBlock(replication int) dfs.Block {
+	b, targets := tc.allocateBlock(replication)
 	for _, t := range targets {
-		w.storeAndReportReplica(t, b)
+		tc.storeAndReportReplica(t, b)
 	}
-	w.completeBlock(b)
+	tc.completeBlock(b)
 	return b
 }
 
-func (w *testCluster) allocateBlock(replication int) (dfs.Block, []dfs.Target) {
-	w.last++
-	w.genStamp++
-	b := dfs.Block{ID: w.last, GenStamp: w.genStamp, Length: testBlock}
-	w.facts[b.ID] = dfs.BlockMeta{GenStamp: b.GenStamp, Replication: uint16(replication), Policy: dfs.PolicyHot, State: dfs.BlockUnderConstruction}
-	targets := w.m.ChooseTargets(&PlaceRequest{Count: replication, Size: testBlock, Policy: dfs.PolicyHot})
-	w.m.BlockAllocated(w.now, b, targets)
+func (tc *testCluster) allocateBlock(replication int) (dfs.Block, []dfs.Target) {
+	tc.last++
+	tc.genStamp++
+	b := dfs.Block{ID: tc.last, GenStamp: tc.genStamp, Length: testBlock}
+	tc.facts[b.ID] = dfs.BlockMeta{GenStamp: b.GenStamp, Replication: uint16(replication), Policy: dfs.PolicyHot, State: dfs.BlockUnderConstruction}
+	targets := tc.m.ChooseTargets(&PlaceRequest{Count: replication, Size: testBlock, Policy: dfs.PolicyHot})
+	tc.m.BlockAllocated(tc.now, b, targets)
 	return b, targets
 }
 
-func (w *testCluster) storeAndReportReplica(t dfs.Target, b dfs.Block) {
-	n := w.nodeByUUID(t.Node.UUID)
+func (tc *testCluster) storeAndReportReplica(t dfs.Target, b dfs.Block) {
+	n := tc.nodeByUUID(t.Node.UUID)
 	n.disks[t.Storage][b.ID] = dfs.Replica{Block: b}
-	w.sendIncrementalReport(n, t.Storage, dfs.EventReceived, b)
+	tc.sendIncrementalReport(n, t.Storage, dfs.EventReceived, b)
 }
 
-func (w *testCluster) completeBlock(b dfs.Block) {
-	f := w.facts[b.ID]
+func (tc *testCluster) completeBlock(b dfs.Block) {
+	f := tc.facts[b.ID]
 	f.State = dfs.BlockCompleted
 	f.GenStamp = b.GenStamp
 	f.Length = b.Length
-	w.facts[b.ID] = f
-	w.m.BlockCompleted(w.now, b)
+	tc.facts[b.ID] = f
+	tc.m.BlockCompleted(tc.now, b)
 }
 
-func (w *testCluster) setReplication(id dfs.BlockID, n int) {
-	f := w.facts[id]
+func (tc *testCluster) setReplication(id dfs.BlockID, n int) {
+	f := tc.facts[id]
 	f.Replication = uint16(n)
-	w.facts[id] = f
-	w.m.RedundancyChanged(w.now, id)
+	tc.facts[id] = f
+	tc.m.RedundancyChanged(tc.now, id)
 }
 
-func (w *testCluster) deleteBlock(b dfs.Block) {
-	delete(w.facts, b.ID)
-	w.m.BlocksDeleted(w.now, []dfs.Block{b})
+func (tc *testCluster) deleteBlock(b dfs.Block) {
+	delete(tc.facts, b.ID)
+	tc.m.BlocksDeleted(tc.now, []dfs.Block{b})
 }
 
 // blockLocationUUIDs returns the sorted UUIDs of the DataNodes that the Manager lists for a block.
-func (w *testCluster) blockLocationUUIDs(id dfs.BlockID) []string {
-	locs, corrupt := w.m.LocateReplicas(nil, id, netip.Addr{})
+func (tc *testCluster) blockLocationUUIDs(id dfs.BlockID) []string {
+	locs, corrupt := tc.m.LocateReplicas(nil, id, netip.Addr{})
 	list := []string{}
 	for _, l := range locs {
 		list = append(list, l.Node.UUID)
@@ -377,8 +377,8 @@ func (w *testCluster) blockLocationUUIDs(id dfs.BlockID) []string {
 }
 
 // nodesWithReplica returns the nodes that really have a healthy replica of b.
-func (w *testCluster) nodesWithReplica(b dfs.Block) (list []*fakeDataNode) {
-	for _, n := range w.nodes {
+func (tc *testCluster) nodesWithReplica(b dfs.Block) (list []*fakeDataNode) {
+	for _, n := range tc.nodes {
 		for _, disk := range n.disks {
 			if r, ok := disk[b.ID]; ok && r.Block == b && r.State == dfs.ReplicaFinalized {
 				list = append(list, n)
@@ -388,7 +388,7 @@ func (w *testCluster) nodesWithReplica(b dfs.Block) (list []*fakeDataNode) {
 	return list
 }
 
-func (w *testCluster) checkInvariants() { require.NoError(w.t, w.m.CheckInvariants()) }
+func (tc *testCluster) checkInvariants() { require.NoError(tc.t, tc.m.CheckInvariants()) }
 
 func requireSingleCommand(t *testing.T, list []dfs.Command, kind dfs.CommandKind) dfs.Command {
 	t.Helper()

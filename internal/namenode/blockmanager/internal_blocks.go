@@ -11,11 +11,11 @@ type internalBlockSource struct{ Source }
 
 // Block returns the metadata of a replicated block or an internal block. Empty internal blocks of a
 // complete block group are reported as nonexistent.
-func (u internalBlockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (s internalBlockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 	if !id.IsStriped() {
-		return u.Source.Block(id)
+		return s.Source.Block(id)
 	}
-	f, ok := u.Source.Block(id.Group())
+	f, ok := s.Source.Block(id.Group())
 	if !ok || f.EC == nil || id.Index() >= f.EC.TotalUnits() {
 		return dfs.BlockMeta{}, false
 	}
@@ -27,11 +27,11 @@ func (u internalBlockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 
 // expandToInternalBlocks appends a block group's internal blocks in index order, or b itself if it
 // is replicated. For a deleted block group it appends every possible index.
-func (u internalBlockSource) expandToInternalBlocks(dst []dfs.Block, b dfs.Block) []dfs.Block {
+func (s internalBlockSource) expandToInternalBlocks(dst []dfs.Block, b dfs.Block) []dfs.Block {
 	if !b.ID.IsStriped() {
 		return append(dst, b)
 	}
-	f, _ := u.Source.Block(b.ID)
+	f, _ := s.Source.Block(b.ID)
 	for i := range dfs.MaxBlocksInGroup {
 		if f.EC == nil {
 			dst = append(dst, dfs.Block{ID: b.ID + dfs.BlockID(i), GenStamp: b.GenStamp})
@@ -55,8 +55,8 @@ func locationsForBlock[T any](id dfs.BlockID, locations []T) []T {
 }
 
 // addStripedBitIfInternalBlock sets dfs.StripedBit in a block ID that denotes an internal block.
-func (u internalBlockSource) addStripedBitIfInternalBlock(serial dfs.BlockID) dfs.BlockID {
-	if _, ok := u.Block(serial | dfs.StripedBit); ok {
+func (s internalBlockSource) addStripedBitIfInternalBlock(serial dfs.BlockID) dfs.BlockID {
+	if _, ok := s.Block(serial | dfs.StripedBit); ok {
 		return serial | dfs.StripedBit
 	}
 	return serial

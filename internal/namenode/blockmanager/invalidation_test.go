@@ -12,8 +12,8 @@ import (
 
 // receivesCommand sends a heartbeat and reports whether the response has a command of the given
 // kind.
-func (w *testCluster) receivesCommand(n *fakeDataNode, kind dfs.CommandKind) bool {
-	return slices.ContainsFunc(w.sendHeartbeat(n), func(c dfs.Command) bool { return c.Kind == kind })
+func (tc *testCluster) receivesCommand(n *fakeDataNode, kind dfs.CommandKind) bool {
+	return slices.ContainsFunc(tc.sendHeartbeat(n), func(c dfs.Command) bool { return c.Kind == kind })
 }
 
 func TestCorruptReplicaIsKeptIfNoHealthyReplicaRemains(t *testing.T) {

@@ -23,26 +23,26 @@ type nodeRegistry struct {
 	oldestHeartbeat time.Time
 }
 
-func (c *nodeRegistry) removeFromAddrIndexes(n *node) {
-	delete(c.byAddr, n.addressKey())
-	list := slices.DeleteFunc(c.byHost[n.addr], func(o *node) bool { return o == n })
-	c.byHost[n.addr] = list
+func (r *nodeRegistry) removeFromAddrIndexes(n *node) {
+	delete(r.byAddr, n.addressKey())
+	list := slices.DeleteFunc(r.byHost[n.addr], func(o *node) bool { return o == n })
+	r.byHost[n.addr] = list
 	if len(list) == 0 {
-		delete(c.byHost, n.addr)
+		delete(r.byHost, n.addr)
 	}
 }
 
 // lookupNode returns the DataNode with id's UUID or, failing that, its address, or nil.
-func (c *nodeRegistry) lookupNode(id dfs.DatanodeID) *node {
-	if n := c.nodes[id.UUID]; n != nil {
+func (r *nodeRegistry) lookupNode(id dfs.DatanodeID) *node {
+	if n := r.nodes[id.UUID]; n != nil {
 		return n
 	}
-	return c.byAddr[dataNodeAddressKey(id)]
+	return r.byAddr[dataNodeAddressKey(id)]
 }
 
 // liveNodeByName returns the live node that matches a host, ip, host:port or ip:port, or nil.
-func (c *nodeRegistry) liveNodeByName(name string) *node {
-	for _, n := range c.live {
+func (r *nodeRegistry) liveNodeByName(name string) *node {
+	for _, n := range r.live {
 		if n.ID.MatchesHostName(name) {
 			return n
 		}
@@ -52,8 +52,8 @@ func (c *nodeRegistry) liveNodeByName(name string) *node {
 
 // lookupStorage returns the storage with the given node and storage UUIDs, or nil. An empty storage
 // UUID selects the node's first storage.
-func (c *nodeRegistry) lookupStorage(node, uuid string) *storage {
-	n := c.nodes[node]
+func (r *nodeRegistry) lookupStorage(node, uuid string) *storage {
+	n := r.nodes[node]
 	if n == nil {
 		return nil
 	}
@@ -65,16 +65,16 @@ func (c *nodeRegistry) lookupStorage(node, uuid string) *storage {
 
 // liveNode returns the live DataNode with the given UUID. An unknown or dead node yields
 // dfs.UnregisteredDatanode: it must register and send a full block report first.
-func (c *nodeRegistry) liveNode(uuid string) (*node, error) {
-	n := c.nodes[uuid]
+func (r *nodeRegistry) liveNode(uuid string) (*node, error) {
+	n := r.nodes[uuid]
 	if n == nil || !n.Alive {
 		return nil, dfs.Errorf(dfs.UnregisteredDatanode, "DataNode %s is not registered", uuid)
 	}
 	return n, nil
 }
 
-func (c *nodeRegistry) storageForBlockReport(uuid, volume string) (*storage, error) {
-	n, err := c.liveNode(uuid)
+func (r *nodeRegistry) storageForBlockReport(uuid, volume string) (*storage, error) {
+	n, err := r.liveNode(uuid)
 	if err != nil {
 		return nil, err
 	}
@@ -88,8 +88,8 @@ func (c *nodeRegistry) storageForBlockReport(uuid, volume string) (*storage, err
 // haveAllNodesSentBlockReports reports whether every live DataNode has sent all its full block
 // reports. Until then a missing replica may just be unreported, so no replica is deleted or moved
 // because of it.
-func (c *nodeRegistry) haveAllNodesSentBlockReports() bool {
-	for _, n := range c.live {
+func (r *nodeRegistry) haveAllNodesSentBlockReports() bool {
+	for _, n := range r.live {
 		if n.Reporting {
 			return false
 		}
@@ -98,9 +98,9 @@ func (c *nodeRegistry) haveAllNodesSentBlockReports() bool {
 }
 
 // nodesOfReportType returns the DataNodes of the given report type, sorted by address.
-func (c *nodeRegistry) nodesOfReportType(typ dfs.DatanodeReportType) []*node {
+func (r *nodeRegistry) nodesOfReportType(typ dfs.DatanodeReportType) []*node {
 	var list []*node
-	for _, n := range c.nodes {
+	for _, n := range r.nodes {
 		ok := true
 		switch typ {
 		case dfs.ReportLive:
@@ -129,16 +129,16 @@ func (c *nodeRegistry) nodesOfReportType(typ dfs.DatanodeReportType) []*node {
 }
 
 // nodeOf returns the DataNode record that embeds p, or nil if it was replaced.
-func (c *nodeRegistry) nodeOf(p *planner.Node) *node {
-	if n := c.nodes[p.ID.UUID]; n != nil && &n.Node == p {
+func (r *nodeRegistry) nodeOf(p *planner.Node) *node {
+	if n := r.nodes[p.ID.UUID]; n != nil && &n.Node == p {
 		return n
 	}
 	return nil
 }
 
 // storageOf returns the storage that embeds v, or nil if it has been removed.
-func (c *nodeRegistry) storageOf(v *planner.Volume) *storage {
-	if n := c.nodeOf(v.Node); n != nil {
+func (r *nodeRegistry) storageOf(v *planner.Volume) *storage {
+	if n := r.nodeOf(v.Node); n != nil {
 		if s := n.storageByUUID(v.Report.UUID); s != nil && &s.Volume == v {
 			return s
 		}

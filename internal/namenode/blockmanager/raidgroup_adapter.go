@@ -11,40 +11,40 @@ import (
 type groupAdapter struct{ m *Manager }
 
 // AppendReplicas appends a block's replicas to dst, including those still being transferred.
-func (v groupAdapter) AppendReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica {
-	return v.m.appendReplicas(dst, id)
+func (a groupAdapter) AppendReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica {
+	return a.m.appendReplicas(dst, id)
 }
 
 // EvaluateRedundancy re-evaluates the redundancy of a block.
-func (v groupAdapter) EvaluateRedundancy(id dfs.BlockID) {
-	v.m.evaluateBlockRedundancy(id)
-	v.m.replicas.freeBlockRecordIfEmpty(id)
+func (a groupAdapter) EvaluateRedundancy(id dfs.BlockID) {
+	a.m.evaluateBlockRedundancy(id)
+	a.m.replicas.freeBlockRecordIfEmpty(id)
 }
 
 // QueueGroupCheck makes the next Tick evaluate all blocks of a parity group.
-func (v groupAdapter) QueueGroupCheck(parity dfs.BlockID) { v.m.queueGroupCheck(parity) }
+func (a groupAdapter) QueueGroupCheck(parity dfs.BlockID) { a.m.queueGroupCheck(parity) }
 
 // SetBlockFlag sets or clears a raidgroup flag in a block's record, and reports whether it changed.
-func (v groupAdapter) SetBlockFlag(id dfs.BlockID, flag raidgroup.BlockFlag, on bool) bool {
-	return isBlockIDInTableRange(id) && v.m.replicas.setFlag(id, uint32(flag)<<markShift, on)
+func (a groupAdapter) SetBlockFlag(id dfs.BlockID, flag raidgroup.BlockFlag, on bool) bool {
+	return isBlockIDInTableRange(id) && a.m.replicas.setFlag(id, uint32(flag)<<markShift, on)
 }
 
 // ScheduleEncode queues the command to encode a parity block for a live DataNode's next heartbeat.
-func (v groupAdapter) ScheduleEncode(n *planner.Node, c dfs.Command) {
-	v.m.scheduleCommand(v.m.registry.nodeOf(n), c)
+func (a groupAdapter) ScheduleEncode(n *planner.Node, c dfs.Command) {
+	a.m.scheduleCommand(a.m.registry.nodeOf(n), c)
 }
 
 // AddReplica records a new replica of b on the volume, as corrupt unless good is true.
-func (v groupAdapter) AddReplica(vol *planner.Volume, b dfs.Block, good bool) {
-	s := v.m.registry.storageOf(vol)
+func (a groupAdapter) AddReplica(vol *planner.Volume, b dfs.Block, good bool) {
+	s := a.m.registry.storageOf(vol)
 	if s == nil {
 		return
 	}
-	v.m.processReportedReplica(s, b, dfs.ReplicaFinalized, incrementalReport)
-	if r := v.m.replicas.lookupRecord(b.ID); !good && r != nil {
-		v.m.addCorruptReplica(b.ID, r, corruptReplica{storage: s, genStamp: b.GenStamp})
+	a.m.processReportedReplica(s, b, dfs.ReplicaFinalized, incrementalReport)
+	if r := a.m.replicas.lookupRecord(b.ID); !good && r != nil {
+		a.m.addCorruptReplica(b.ID, r, corruptReplica{storage: s, genStamp: b.GenStamp})
 	}
 }
 
 // RemoveBlock invalidates all replicas of a block.
-func (v groupAdapter) RemoveBlock(b dfs.Block) { v.m.removeBlock(b) }
+func (a groupAdapter) RemoveBlock(b dfs.Block) { a.m.removeBlock(b) }

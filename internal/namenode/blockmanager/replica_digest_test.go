@@ -12,8 +12,8 @@ import (
 
 // runWithDigests runs heartbeat rounds in which the only DataNode sends the digest of its only
 // volume. It calls inFlight, if set, between computing each digest and delivering it.
-func (w *testCluster) runWithDigests(rounds int, inFlight func()) (mismatches int64) {
-	n := w.nodes[0]
+func (tc *testCluster) runWithDigests(rounds int, inFlight func()) (mismatches int64) {
+	n := tc.nodes[0]
 	for range rounds {
 		var digest replicadigest.Digest
 		for id, r := range n.disks["DS-0-0"] {
@@ -25,10 +25,10 @@ func (w *testCluster) runWithDigests(rounds int, inFlight func()) (mismatches in
 		if inFlight != nil {
 			inFlight()
 		}
-		w.runHeartbeatRound()
+		tc.runHeartbeatRound()
 	}
-	w.checkInvariants()
-	return w.m.Stats(w.now).Nodes.DigestMismatches
+	tc.checkInvariants()
+	return tc.m.Stats(tc.now).Nodes.DigestMismatches
 }
 
 func TestDigestRevealsUnreportedLossOnBusyVolume(t *testing.T) {

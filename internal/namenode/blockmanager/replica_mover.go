@@ -72,8 +72,8 @@ func (m *Manager) QueueStoragePolicyMoves(now time.Time, id dfs.BlockID, ticket 
 }
 
 // enqueueBlock queues a block or internal block that may have replicas on the wrong storage types.
-func (v *replicaMover) enqueueBlock(id dfs.BlockID, ticket uint64) {
-	m := v.m
+func (rm *replicaMover) enqueueBlock(id dfs.BlockID, ticket uint64) {
+	m := rm.m
 	m.evaluateBlockRedundancy(id)
 	if f, ok := m.src.Block(id); ok && f.Kind == dfs.BlockOfFile && m.mover.blocks[id] == nil {
 		_, b := m.loadBlock(id)
@@ -102,28 +102,28 @@ func (m *Manager) ForgetMoveProgress(ticket uint64) {
 	delete(m.mover.tickets, ticket)
 }
 
-func (v *replicaMover) moveStats() MoveStats {
-	return MoveStats{Waiting: int64(len(v.blocks)), Done: v.moved, Failed: v.failed}
+func (rm *replicaMover) moveStats() MoveStats {
+	return MoveStats{Waiting: int64(len(rm.blocks)), Done: rm.moved, Failed: rm.failed}
 }
 
-func (v *replicaMover) dequeueBlock(id dfs.BlockID) {
-	p := v.blocks[id]
+func (rm *replicaMover) dequeueBlock(id dfs.BlockID) {
+	p := rm.blocks[id]
 	if p == nil {
 		return
 	}
-	delete(v.blocks, id)
-	a := v.tickets[p.ticket]
+	delete(rm.blocks, id)
+	a := rm.tickets[p.ticket]
 	a.Waiting--
-	v.tickets[p.ticket] = a
+	rm.tickets[p.ticket] = a
 }
 
 // abandonMove dequeues a block whose policy cannot be satisfied, and counts it as failed.
-func (v *replicaMover) abandonMove(id dfs.BlockID, p *pendingMove) {
-	v.failed++
-	a := v.tickets[p.ticket]
+func (rm *replicaMover) abandonMove(id dfs.BlockID, p *pendingMove) {
+	rm.failed++
+	a := rm.tickets[p.ticket]
 	a.Failed++
-	v.tickets[p.ticket] = a
-	v.dequeueBlock(id)
+	rm.tickets[p.ticket] = a
+	rm.dequeueBlock(id)
 }
 
 // findMisplacedReplicas returns the volumes whose live replicas are on the wrong storage type, and
@@ -141,66 +141,66 @@ func countMisplacedReplicas(b *planner.Block) int {
 
 // scheduleMoves schedules a batch of storage policy moves, at most Repair.WorkMultiplier times the
 // number of live DataNodes.
-func (v *replicaMover) scheduleMoves(now time.Time) {
-	q := &v.queue
-	work := len(v.m.registry.live) * v.m.cfg.Repair.WorkMultiplier
+func (rm *replicaMover) scheduleMoves(now time.Time) {
+	q := &rm.queue
+	work := len(rm.m.registry.live) * rm.m.cfg.Repair.WorkMultiplier
 	for look := min(q.Len(), moveScanLimit); look > 0 && work > 0; look-- {
 		id := q.Pop()
-		p := v.blocks[id]
+		p := rm.blocks[id]
 		switch {
 		case p == nil:
 			continue // the block was deleted
 		case now.Before(p.next):
-		case v.tryScheduleReplicaMove(now, id, p):
+		case rm.tryScheduleReplicaMove(now, id, p):
 			work--
 		}
-		if v.blocks[id] != nil {
+		if rm.blocks[id] != nil {
 			q.Push(id)
 		}
-		v.m.replicas.freeBlockRecordIfEmpty(id)
+		rm.m.replicas.freeBlockRecordIfEmpty(id)
 	}
 }
 
 // tryScheduleReplicaMove tries to schedule the move of one replica to the storage type that the
 // block's policy requires, and reports whether it did.
-func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *pendingMove) bool {
-	f, ok := v.m.src.Block(id)
-	r := v.m.replicas.lookupRecord(id)
+func (rm *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *pendingMove) bool {
+	f, ok := rm.m.src.Block(id)
+	r := rm.m.replicas.lookupRecord(id)
 	switch {
 	case !ok || f.Kind != dfs.BlockOfFile:
-		v.dequeueBlock(id)
+		rm.dequeueBlock(id)
 		return false
 	case f.State != dfs.BlockCompleted || r == nil || r.flags&(flagRepair|flagOpen) != 0:
 		return false // the block is being written or transferred
 	}
-	s, b := v.m.loadBlock(id)
+	s, b := rm.m.loadBlock(id)
 	left := countMisplacedReplicas(b)
 	if left < p.remaining {
 		p.tries = 0
 	}
 	p.remaining = left
-	if p.remaining == 0 && v.m.registry.haveAllNodesSentBlockReports() {
-		v.dequeueBlock(id)
+	if p.remaining == 0 && rm.m.registry.haveAllNodesSentBlockReports() {
+		rm.dequeueBlock(id)
 		return false
 	}
-	p.next = now.Add(moveRetryRounds * v.m.cfg.Repair.Interval)
+	p.next = now.Add(moveRetryRounds * rm.m.cfg.Repair.Interval)
 	// Repairs and changes of the parity group go first.
-	ready := v.m.registry.haveAllNodesSentBlockReports() && s.IsHealthy() && !b.Leaving &&
-		r.repairPriority() == planner.PriorityNone && b.Count(planner.Live) == b.Replication && !v.m.groups.IsChanging(f.Group)
+	ready := rm.m.registry.haveAllNodesSentBlockReports() && s.IsHealthy() && !b.Leaving &&
+		r.repairPriority() == planner.PriorityNone && b.Count(planner.Live) == b.Replication && !rm.m.groups.IsChanging(f.Group)
 	switch {
 	case !ready && p.waits == maxMoveWaits || p.tries == maxMoveAttempts:
-		v.abandonMove(id, p)
+		rm.abandonMove(id, p)
 		return false
 	case !ready:
 		p.waits++
 		return false
 	}
-	if v.scheduleMove(s, b) {
+	if rm.scheduleMove(s, b) {
 		p.next = now
 		p.tries++
 		return true
 	}
-	if b.IsReadableFrom(func(at *planner.Volume) bool { return at.Node.Transfers >= v.m.cfg.Repair.MaxStreams }) {
+	if b.IsReadableFrom(func(at *planner.Volume) bool { return at.Node.Transfers >= rm.m.cfg.Repair.MaxStreams }) {
 		p.next = now
 	} else {
 		p.tries++ // no storage has free space
@@ -210,8 +210,8 @@ func (v *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p *
 
 // scheduleMove schedules the move of one replica. It prefers a storage of the right type on the
 // same DataNode, which needs no network transfer.
-func (v *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
-	m := v.m
+func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
+	m := rm.m
 	surplus, missing := findMisplacedReplicas(b)
 	missing = slices.Compact(missing)
 	c := dfs.Command{Kind: dfs.CmdMove, Block: b.Block, NewLength: -1}
@@ -234,7 +234,7 @@ func (v *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 	}
 	for _, from := range surplus {
 		for _, t := range missing {
-			if to := v.chooseMoveTarget(s, b, from, t); to != nil {
+			if to := rm.chooseMoveTarget(s, b, from, t); to != nil {
 				op := m.startRepair(source, []*planner.Volume{to}, c)
 				op.deleteFrom = m.registry.nodeOf(from.Node)
 				return true
@@ -246,13 +246,13 @@ func (v *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 
 // chooseMoveTarget returns a storage of the given type on another DataNode, preferably in the same
 // rack. The move must not leave the block or its group on fewer racks or DataNodes.
-func (v *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, from *planner.Volume, t dfs.StorageType) (best *planner.Volume) {
-	c := &v.m.cluster
+func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, from *planner.Volume, t dfs.StorageType) (best *planner.Volume) {
+	c := &rm.m.cluster
 	var bestScore [3]int
-	start := v.m.rng.IntN(len(c.Nodes))
+	start := rm.m.rng.IntN(len(c.Nodes))
 	for i := range c.Nodes {
 		n := c.Nodes[(start+i)%len(c.Nodes)]
-		to := c.ChooseVolume(n, t, b.Length, v.m.rng.Uint64())
+		to := c.ChooseVolume(n, t, b.Length, rm.m.rng.Uint64())
 		if to == nil || !s.CanMove(b, from, n) {
 			continue
 		}

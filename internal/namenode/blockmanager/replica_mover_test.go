@@ -34,16 +34,16 @@ func newTieredCluster(t *testing.T, nodes int, canMoveLocally bool, racks []stri
 	return w
 }
 
-func (w *testCluster) setStoragePolicy(id dfs.BlockID, policy uint8) {
-	f := w.facts[id]
+func (tc *testCluster) setStoragePolicy(id dfs.BlockID, policy uint8) {
+	f := tc.facts[id]
 	f.Policy = policy
-	w.facts[id] = f
+	tc.facts[id] = f
 }
 
 // countByStorageType counts a block's healthy replicas by storage type.
-func (w *testCluster) countByStorageType(b dfs.Block) map[dfs.StorageType]int {
+func (tc *testCluster) countByStorageType(b dfs.Block) map[dfs.StorageType]int {
 	got := map[dfs.StorageType]int{}
-	for _, n := range w.nodes {
+	for _, n := range tc.nodes {
 		for _, s := range n.reg.Storages {
 			if r, ok := n.disks[s.UUID][b.ID]; ok && r.Block == b {
 				got[s.Type]++

@@ -10,15 +10,15 @@ import (
 	"redoubt/dfs"
 )
 
-func (w *testCluster) executeVerifyCommand(n *fakeDataNode, blocks []dfs.Block) {
+func (tc *testCluster) executeVerifyCommand(n *fakeDataNode, blocks []dfs.Block) {
 	for _, b := range blocks {
 		for volume, disk := range n.disks {
 			r, ok := disk[b.ID]
 			switch {
 			case ok && n.corrupt[b.ID]:
-				w.m.MarkReplicaCorrupt(w.now, r.Block, n.reg.Node.UUID, volume, false)
+				tc.m.MarkReplicaCorrupt(tc.now, r.Block, n.reg.Node.UUID, volume, false)
 			case ok:
-				w.sendIncrementalReport(n, volume, dfs.EventVerified, r.Block)
+				tc.sendIncrementalReport(n, volume, dfs.EventVerified, r.Block)
 			}
 		}
 	}

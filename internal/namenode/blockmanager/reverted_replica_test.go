@@ -27,12 +27,12 @@ var earlierStates = map[string]func(r *dfs.Replica){
 }
 
 // revertReplica changes a replica on the DataNode's disk and restarts the DataNode.
-func (w *testCluster) revertReplica(n *fakeDataNode, b dfs.Block, change func(*dfs.Replica)) {
+func (tc *testCluster) revertReplica(n *fakeDataNode, b dfs.Block, change func(*dfs.Replica)) {
 	disk := n.disks[n.volumeWithBlock(b).UUID]
 	r := disk[b.ID]
 	change(&r)
 	disk[b.ID] = r
-	w.startNode(n)
+	tc.startNode(n)
 }
 
 func TestReplicaRevertedOnDiskIsNotLive(t *testing.T) {

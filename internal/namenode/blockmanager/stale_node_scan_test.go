@@ -10,22 +10,22 @@ import (
 )
 
 // makeNodesStale suppresses the nodes' heartbeats until they are stale but not yet dead.
-func (w *testCluster) makeNodesStale(nodes ...*fakeDataNode) {
+func (tc *testCluster) makeNodesStale(nodes ...*fakeDataNode) {
 	for _, n := range nodes {
 		n.up = false
 	}
-	w.advanceTime(40 * time.Second)
+	tc.advanceTime(40 * time.Second)
 }
 
 // requireCorrectAtRiskBlockCounts recounts the blocks at risk from stale DataNodes, and requires
 // the Manager's counts to match.
-func (w *testCluster) requireCorrectAtRiskBlockCounts() {
-	w.m.staleScan.lastCheck, w.m.staleScan.scanStart = time.Time{}, time.Time{}
-	w.tickUntilIdle()
+func (tc *testCluster) requireCorrectAtRiskBlockCounts() {
+	tc.m.staleScan.lastCheck, tc.m.staleScan.scanStart = time.Time{}, time.Time{}
+	tc.tickUntilIdle()
 	var want StaleRisk
-	for id, f := range w.facts {
+	for id, f := range tc.facts {
 		fresh, stale := map[string]bool{}, map[string]bool{}
-		for _, r := range w.m.AppendReplicaHealth(nil, id) {
+		for _, r := range tc.m.AppendReplicaHealth(nil, id) {
 			if r.Condition.IsReadable() {
 				map[bool]map[string]bool{false: fresh, true: stale}[r.NodeStale][r.Node.UUID] = true
 			}
@@ -38,10 +38,10 @@ func (w *testCluster) requireCorrectAtRiskBlockCounts() {
 			want.Last++
 		}
 	}
-	got := w.m.Stats(w.now)
-	require.Equal(w.t, want, got.StaleRisk)
-	marked, _ := w.m.ListBlocksByHealth(FilterStaleRisk, 0, 1<<20)
-	require.Len(w.t, marked, int(want.Lost+want.Last))
+	got := tc.m.Stats(tc.now)
+	require.Equal(tc.t, want, got.StaleRisk)
+	marked, _ := tc.m.ListBlocksByHealth(FilterStaleRisk, 0, 1<<20)
+	require.Len(tc.t, marked, int(want.Lost+want.Last))
 }
 
 // Health reports stop counting the replicas on a stale DataNode long before the DataNode is

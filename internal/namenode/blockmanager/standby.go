@@ -59,8 +59,8 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 
 // cancelRepairsAndCommands cancels all repairs, invalidations and commands, leaving them to the new
 // leader.
-func (b *standbyState) cancelRepairsAndCommands() {
-	m := b.m
+func (ss *standbyState) cancelRepairsAndCommands() {
+	m := ss.m
 	for _, op := range m.pending.byID {
 		if op.kind == dfs.CmdInvalidate {
 			op.node.needsFullReport = true // the DataNode may have fenced the command
@@ -94,40 +94,40 @@ func (m *Manager) TakeStandbyReportRequest(nodeUUID string) bool {
 
 // processDeferredReports processes the deferred reports of a block, once the edit log has created
 // it or given it a new generation stamp.
-func (b *standbyState) processDeferredReports(id dfs.BlockID) {
-	if !b.enabled {
+func (ss *standbyState) processDeferredReports(id dfs.BlockID) {
+	if !ss.enabled {
 		return // only a standby defers reports of unknown blocks
 	}
-	f := &b.m.foreign
+	f := &ss.m.foreign
 	for _, s := range f.storagesWithBlock(id) {
 		early := f.byStorage[s][id]
 		f.remove(s, id)
-		b.m.processReportedReplica(s, early.Block, early.State, deferredReport)
+		ss.m.processReportedReplica(s, early.Block, early.State, deferredReport)
 	}
 }
 
 // deferReplicaReport stores the report of a replica whose block the standby does not know.
-func (b *standbyState) deferReplicaReport(s *storage, r dfs.Block, state dfs.ReplicaState) {
-	if len(b.m.foreign.byStorage[s]) >= maxDeferredReplicas {
+func (ss *standbyState) deferReplicaReport(s *storage, r dfs.Block, state dfs.ReplicaState) {
+	if len(ss.m.foreign.byStorage[s]) >= maxDeferredReplicas {
 		s.node.reportedUnknownBlocks = true
 		return
 	}
-	b.m.foreign.add(s, r, state)
+	ss.m.foreign.add(s, r, state)
 }
 
 // recheckDeferredReports processes a batch of the replica reports that this NameNode deferred as a
 // standby, and reports whether more remain.
-func (b *standbyState) recheckDeferredReports(budget int) bool {
-	f := &b.m.foreign
-	for len(b.toRecheck) > 0 && budget > 0 {
-		s := b.toRecheck[len(b.toRecheck)-1]
-		b.toRecheck = b.toRecheck[:len(b.toRecheck)-1]
+func (ss *standbyState) recheckDeferredReports(budget int) bool {
+	f := &ss.m.foreign
+	for len(ss.toRecheck) > 0 && budget > 0 {
+		s := ss.toRecheck[len(ss.toRecheck)-1]
+		ss.toRecheck = ss.toRecheck[:len(ss.toRecheck)-1]
 		waiting := slices.Collect(maps.Values(f.byStorage[s]))
 		f.clearStorage(s)
 		for _, r := range waiting {
-			b.m.processReportedReplica(s, r.Block, r.State, deferredReport)
+			ss.m.processReportedReplica(s, r.Block, r.State, deferredReport)
 		}
 		budget -= len(waiting)
 	}
-	return len(b.toRecheck) > 0
+	return len(ss.toRecheck) > 0
 }

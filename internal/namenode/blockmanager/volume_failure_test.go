@@ -20,8 +20,8 @@ func (n *fakeDataNode) volumeWithBlock(b dfs.Block) *dfs.StorageReport {
 }
 
 // otherVolumeOfNode returns the same DataNode's other volume.
-func (w *testCluster) otherVolumeOfNode(t dfs.Target) dfs.Target {
-	volumes := w.nodeByUUID(t.Node.UUID).reg.Storages
+func (tc *testCluster) otherVolumeOfNode(t dfs.Target) dfs.Target {
+	volumes := tc.nodeByUUID(t.Node.UUID).reg.Storages
 	t.Storage = volumes[slices.IndexFunc(volumes, func(r dfs.StorageReport) bool { return r.UUID != t.Storage })].UUID
 	return t
 }

@@ -36,8 +36,8 @@ var diskDirs = []string{"/m0", "/m1", "/m2"}
 
 // corruptDiskThenReadReplicas corrupts a file on one disk, opens the array and a block store on it,
 // and reads every replica.
-func (r *volumeFixture) corruptDiskThenReadReplicas(t *testing.T, v targetFile, d corruption) (outcome, string) {
-	mem := r.current.toMemFS(t)
+func (vf *volumeFixture) corruptDiskThenReadReplicas(t *testing.T, target targetFile, d corruption) (outcome, string) {
+	mem := vf.current.toMemFS(t)
 	d.apply(t, mem)
 	mem.SyncAll()
 	e := new(eventRecorder)
@@ -57,7 +57,7 @@ func (r *volumeFixture) corruptDiskThenReadReplicas(t *testing.T, v targetFile, 
 		}
 		return refused, err.Error() // reads fail only if two of the array's disks are corrupt
 	}
-	o, reason := r.readAndClassifyOutcome(t, s, w)
+	o, reason := vf.readAndClassifyOutcome(t, s, w)
 	rep, err := a.Verify(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, a.Close())
@@ -74,9 +74,9 @@ func (r *volumeFixture) corruptDiskThenReadReplicas(t *testing.T, v targetFile, 
 }
 
 // filesOnFirstArrayDisk returns the files to corrupt on the RAID-5 array's first disk.
-func (r *volumeFixture) filesOnFirstArrayDisk() (list []targetFile) {
+func (vf *volumeFixture) filesOnFirstArrayDisk() (list []targetFile) {
 	var units, logs []string
-	for name := range r.current {
+	for name := range vf.current {
 		switch {
 		case strings.HasPrefix(name, "/m0/o/") && !strings.HasSuffix(name, "/"):
 			units = append(units, name)
@@ -87,7 +87,7 @@ func (r *volumeFixture) filesOnFirstArrayDisk() (list []targetFile) {
 	slices.Sort(units)
 	slices.Sort(logs)
 	older := func(name string) (all [][]byte) {
-		for _, f := range r.earlier {
+		for _, f := range vf.earlier {
 			if b, ok := f[name]; ok {
 				all = append(all, b)
 			}
@@ -100,7 +100,7 @@ func (r *volumeFixture) filesOnFirstArrayDisk() (list []targetFile) {
 		{kind: "array lock", name: "/m0/in_use.lock"},
 	}
 	for _, name := range logs {
-		b, marks := r.current[name], []int{0}
+		b, marks := vf.current[name], []int{0}
 		for p := 0; p+32 <= len(b) && string(b[p:p+4]) == "RLOG"; marks = append(marks, p) {
 			p += 32 + int(binary.BigEndian.Uint32(b[p+4:]))
 		}
@@ -109,10 +109,10 @@ func (r *volumeFixture) filesOnFirstArrayDisk() (list []targetFile) {
 	}
 	for i, name := range units {
 		marks := []int{0}
-		for p := 544; p < len(r.current[name]); p += 544 {
+		for p := 544; p < len(vf.current[name]); p += 544 {
 			marks = append(marks, p)
 		}
-		v := targetFile{kind: "array units", name: name, recordOffsets: append(marks, len(r.current[name])), olderVersions: older(name), duplicateName: "/m0/o/0/fff"}
+		v := targetFile{kind: "array units", name: name, recordOffsets: append(marks, len(vf.current[name])), olderVersions: older(name), duplicateName: "/m0/o/0/fff"}
 		if i > 0 {
 			v.siblings = units[i-1 : i]
 		}

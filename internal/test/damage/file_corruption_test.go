@@ -45,10 +45,10 @@ func readDiskImage(t *testing.T, fs vfs.FS, dirs ...string) diskImage {
 }
 
 // toMemFS returns an in-memory file system that holds the files.
-func (f diskImage) toMemFS(t *testing.T) *vfs.Mem {
+func (d diskImage) toMemFS(t *testing.T) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
-	for name, b := range f {
+	for name, b := range d {
 		if name[len(name)-1] == '/' {
 			require.NoError(t, mem.MkdirAll(name))
 			continue
@@ -87,63 +87,63 @@ type corruption struct {
 }
 
 // newOverwriteCorruption returns a corruption that replaces the file's contents with b.
-func (v targetFile) newOverwriteCorruption(class, what string, b []byte) corruption {
-	return corruption{class, what, func(t *testing.T, mem *vfs.Mem) {
-		require.NoError(t, mem.Remove(v.name))
-		writeFile(t, mem, v.name, b)
+func (tf targetFile) newOverwriteCorruption(kind, description string, b []byte) corruption {
+	return corruption{kind, description, func(t *testing.T, mem *vfs.Mem) {
+		require.NoError(t, mem.Remove(tf.name))
+		writeFile(t, mem, tf.name, b)
 	}}
 }
 
 // allCorruptions returns the corruptions to try on the file, whose contents are in f.
-func (v targetFile) allCorruptions(f diskImage) (list []corruption) {
-	b := f[v.name]
+func (tf targetFile) allCorruptions(f diskImage) (list []corruption) {
+	b := f[tf.name]
 	add := func(d ...corruption) { list = append(list, d...) }
-	for _, at := range v.bitFlipOffsets(b) {
+	for _, at := range tf.bitFlipOffsets(b) {
 		c := bytes.Clone(b)
 		c[at] ^= 1 << (at % 8)
-		add(v.newOverwriteCorruption("bit", fmt.Sprintf("bit at %d", at), c))
+		add(tf.newOverwriteCorruption("bit", fmt.Sprintf("bit at %d", at), c))
 		c = bytes.Clone(b)
 		c[at] = ^c[at]
-		add(v.newOverwriteCorruption("byte", fmt.Sprintf("byte at %d", at), c))
+		add(tf.newOverwriteCorruption("byte", fmt.Sprintf("byte at %d", at), c))
 	}
-	for _, at := range v.nonZeroSectors(b) {
+	for _, at := range tf.nonZeroSectors(b) {
 		c := bytes.Clone(b)
 		clear(c[at:min(len(c), at+512)])
-		add(v.newOverwriteCorruption("sector zeroed", fmt.Sprintf("sector at %d", at), c))
+		add(tf.newOverwriteCorruption("sector zeroed", fmt.Sprintf("sector at %d", at), c))
 	}
-	for _, at := range v.truncationOffsets(b) {
-		add(v.newOverwriteCorruption("cut", fmt.Sprintf("cut at %d", at), b[:at]))
+	for _, at := range tf.truncationOffsets(b) {
+		add(tf.newOverwriteCorruption("cut", fmt.Sprintf("cut at %d", at), b[:at]))
 		if at < len(b) && !isAllZero(b[at:]) {
 			c := bytes.Clone(b)
 			clear(c[at:])
-			add(v.newOverwriteCorruption("tail zeroed", fmt.Sprintf("zeroes from %d", at), c))
+			add(tf.newOverwriteCorruption("tail zeroed", fmt.Sprintf("zeroes from %d", at), c))
 		}
 	}
-	for i := 0; i+1 < len(v.recordOffsets); i++ {
-		from, to := v.recordOffsets[i], v.recordOffsets[i+1]
-		add(v.newOverwriteCorruption("record doubled", fmt.Sprintf("%d to %d doubled", from, to), slices.Concat(b[:to], b[from:to], b[to:])))
+	for i := 0; i+1 < len(tf.recordOffsets); i++ {
+		from, to := tf.recordOffsets[i], tf.recordOffsets[i+1]
+		add(tf.newOverwriteCorruption("record doubled", fmt.Sprintf("%d to %d doubled", from, to), slices.Concat(b[:to], b[from:to], b[to:])))
 		if to < len(b) {
-			add(v.newOverwriteCorruption("record missing", fmt.Sprintf("%d to %d missing", from, to), slices.Concat(b[:from], b[to:])))
+			add(tf.newOverwriteCorruption("record missing", fmt.Sprintf("%d to %d missing", from, to), slices.Concat(b[:from], b[to:])))
 		}
 	}
-	for i, old := range v.olderVersions {
+	for i, old := range tf.olderVersions {
 		if !bytes.Equal(old, b) {
-			add(v.newOverwriteCorruption("older version", fmt.Sprintf("version %d", i), old))
+			add(tf.newOverwriteCorruption("older version", fmt.Sprintf("version %d", i), old))
 		}
 	}
-	for _, other := range v.siblings {
+	for _, other := range tf.siblings {
 		if !bytes.Equal(f[other], b) {
 			add(corruption{"swapped", "with " + other, func(t *testing.T, mem *vfs.Mem) {
-				require.NoError(t, mem.Rename(v.name, v.name+"~"))
-				require.NoError(t, mem.Rename(other, v.name))
-				require.NoError(t, mem.Rename(v.name+"~", other))
+				require.NoError(t, mem.Rename(tf.name, tf.name+"~"))
+				require.NoError(t, mem.Rename(other, tf.name))
+				require.NoError(t, mem.Rename(tf.name+"~", other))
 			}})
 		}
 	}
-	if v.duplicateName != "" {
-		add(corruption{"file doubled", "as " + v.duplicateName, func(t *testing.T, mem *vfs.Mem) { writeFile(t, mem, v.duplicateName, b) }})
+	if tf.duplicateName != "" {
+		add(corruption{"file doubled", "as " + tf.duplicateName, func(t *testing.T, mem *vfs.Mem) { writeFile(t, mem, tf.duplicateName, b) }})
 	}
-	return append(sampleCorruptions(list), v.wholeFileCorruptions(b)...)
+	return append(sampleCorruptions(list), tf.wholeFileCorruptions(b)...)
 }
 
 // sampleCorruptions returns every third corruption of each kind, or all of them with
@@ -157,31 +157,31 @@ func sampleCorruptions(list []corruption) []corruption {
 }
 
 // wholeFileCorruptions returns the corruptions that remove the file or replace it as a whole.
-func (v targetFile) wholeFileCorruptions(b []byte) []corruption {
-	remove := func(t *testing.T, mem *vfs.Mem) { require.NoError(t, mem.Remove(v.name)) }
+func (tf targetFile) wholeFileCorruptions(b []byte) []corruption {
+	remove := func(t *testing.T, mem *vfs.Mem) { require.NoError(t, mem.Remove(tf.name)) }
 	return []corruption{
 		{"removed", "removed", remove},
-		v.newOverwriteCorruption("empty", "empty", nil),
+		tf.newOverwriteCorruption("empty", "empty", nil),
 		{"directory", "a directory in its place", func(t *testing.T, mem *vfs.Mem) {
 			remove(t, mem)
-			require.NoError(t, mem.MkdirAll(v.name))
+			require.NoError(t, mem.MkdirAll(tf.name))
 		}},
 		{"link", "a link to a copy in its place", func(t *testing.T, mem *vfs.Mem) {
 			remove(t, mem)
 			require.NoError(t, mem.MkdirAll("/elsewhere"))
 			writeFile(t, mem, "/elsewhere/copy", b)
-			require.NoError(t, mem.Symlink("/elsewhere/copy", v.name))
+			require.NoError(t, mem.Symlink("/elsewhere/copy", tf.name))
 		}},
 		{"link", "a link to nothing in its place", func(t *testing.T, mem *vfs.Mem) {
 			remove(t, mem)
-			require.NoError(t, mem.Symlink("/elsewhere/nothing", v.name))
+			require.NoError(t, mem.Symlink("/elsewhere/nothing", tf.name))
 		}},
 	}
 }
 
 // bitFlipOffsets returns the offsets of the bytes to corrupt: a few in each record, or all with
 // -damage.long.
-func (v targetFile) bitFlipOffsets(b []byte) (at []int) {
+func (tf targetFile) bitFlipOffsets(b []byte) (offsets []int) {
 	if *exhaustive {
 		end := len(b)
 		for end > 0 && end > len(b)-64 && b[end-1] == 0 {
@@ -189,24 +189,24 @@ func (v targetFile) bitFlipOffsets(b []byte) (at []int) {
 		}
 		for i := range len(b) {
 			if b[i] != 0 || i < 1024 || i%512 == 0 {
-				at = append(at, i)
+				offsets = append(offsets, i)
 			}
 		}
-		return at
+		return offsets
 	}
-	edges := v.recordOffsets
+	edges := tf.recordOffsets
 	if len(edges) == 0 {
 		edges = []int{0, len(b)}
 	}
 	for i := 0; i+1 < len(edges); i++ {
 		from, to := edges[i], edges[i+1]
-		at = append(at, from, from+(to-from)/3, (from+to)/2, to-1)
+		offsets = append(offsets, from, from+(to-from)/3, (from+to)/2, to-1)
 	}
-	at = append(at, len(b)-1)
-	return sortedUniqueOffsetsInRange(at, len(b)-1)
+	offsets = append(offsets, len(b)-1)
+	return sortedUniqueOffsetsInRange(offsets, len(b)-1)
 }
 
-func (v targetFile) nonZeroSectors(b []byte) (at []int) {
+func (tf targetFile) nonZeroSectors(b []byte) (at []int) {
 	for i := 0; i < len(b); i += 512 {
 		if !isAllZero(b[i:min(len(b), i+512)]) {
 			at = append(at, i)
@@ -217,25 +217,25 @@ func (v targetFile) nonZeroSectors(b []byte) (at []int) {
 
 // truncationOffsets returns the lengths to truncate the file to: record boundaries and offsets
 // within records.
-func (v targetFile) truncationOffsets(b []byte) (at []int) {
-	at = append(at, v.recordOffsets...)
-	for i := 0; i+1 < len(v.recordOffsets); i++ {
-		at = append(at, v.recordOffsets[i]+1, (v.recordOffsets[i]+v.recordOffsets[i+1])/2, v.recordOffsets[i+1]-1)
+func (tf targetFile) truncationOffsets(b []byte) (offsets []int) {
+	offsets = append(offsets, tf.recordOffsets...)
+	for i := 0; i+1 < len(tf.recordOffsets); i++ {
+		offsets = append(offsets, tf.recordOffsets[i]+1, (tf.recordOffsets[i]+tf.recordOffsets[i+1])/2, tf.recordOffsets[i+1]-1)
 	}
-	if len(v.recordOffsets) == 0 || *exhaustive {
+	if len(tf.recordOffsets) == 0 || *exhaustive {
 		for i := range 16 {
-			at = append(at, len(b)*i/16)
+			offsets = append(offsets, len(b)*i/16)
 		}
-		at = append(at, len(b)-1)
+		offsets = append(offsets, len(b)-1)
 	}
-	return sortedUniqueOffsetsInRange(at, len(b)-1)
+	return sortedUniqueOffsetsInRange(offsets, len(b)-1)
 }
 
 // sortedUniqueOffsetsInRange sorts the offsets and drops duplicates and those outside [0, last].
-func sortedUniqueOffsetsInRange(at []int, last int) []int {
-	slices.Sort(at)
-	at = slices.Compact(at)
-	return slices.DeleteFunc(at, func(i int) bool { return i < 0 || i > last })
+func sortedUniqueOffsetsInRange(offsets []int, last int) []int {
+	slices.Sort(offsets)
+	offsets = slices.Compact(offsets)
+	return slices.DeleteFunc(offsets, func(i int) bool { return i < 0 || i > last })
 }
 
 func isAllZero(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }

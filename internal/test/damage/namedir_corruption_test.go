@@ -127,10 +127,10 @@ func newNameDirFixture(t *testing.T) *nameDirFixture {
 }
 
 // filesToCorrupt returns the files of the first name directory.
-func (r *nameDirFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
+func (df *nameDirFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	var images, done []string
 	var open string
-	for name := range r.current {
+	for name := range df.current {
 		base := path.Base(name)
 		if !strings.HasPrefix(name, "/n1/current/") || strings.HasSuffix(name, "/") {
 			continue
@@ -148,14 +148,14 @@ func (r *nameDirFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	require.Len(t, images, 2)
 	require.GreaterOrEqual(t, len(done), 3)
 	segment := func(kind, name, other string) targetFile {
-		return targetFile{kind: kind, name: name, recordOffsets: editLogBatchOffsets(r.current[name]), siblings: []string{other}, olderVersions: r.olderFileVersions(name),
+		return targetFile{kind: kind, name: name, recordOffsets: editLogBatchOffsets(df.current[name]), siblings: []string{other}, olderVersions: df.olderFileVersions(name),
 			duplicateName: "/n1/current/" + editlog.FinalizedSegmentName(9001, 9009)}
 	}
 	list = []targetFile{
-		{kind: "VERSION", name: "/n1/current/VERSION", recordOffsets: lineStartOffsets(r.current["/n1/current/VERSION"])},
-		{kind: "watermark", name: "/n1/current/watermark", recordOffsets: []int{0, 80, 4096, 4176, 8192}, olderVersions: r.olderFileVersions("/n1/current/watermark")},
-		{kind: "image, newest", name: images[1], siblings: images[:1], recordOffsets: imageSectionOffsets(r.current[images[1]]), duplicateName: "/n1/current/" + fsimage.ImageFileName(9000)},
-		{kind: "image, older", name: images[0], siblings: images[1:], recordOffsets: imageSectionOffsets(r.current[images[0]]), duplicateName: "/n1/current/" + fsimage.ImageFileName(3)},
+		{kind: "VERSION", name: "/n1/current/VERSION", recordOffsets: lineStartOffsets(df.current["/n1/current/VERSION"])},
+		{kind: "watermark", name: "/n1/current/watermark", recordOffsets: []int{0, 80, 4096, 4176, 8192}, olderVersions: df.olderFileVersions("/n1/current/watermark")},
+		{kind: "image, newest", name: images[1], siblings: images[:1], recordOffsets: imageSectionOffsets(df.current[images[1]]), duplicateName: "/n1/current/" + fsimage.ImageFileName(9000)},
+		{kind: "image, older", name: images[0], siblings: images[1:], recordOffsets: imageSectionOffsets(df.current[images[0]]), duplicateName: "/n1/current/" + fsimage.ImageFileName(3)},
 		segment("segment behind image", done[len(done)-1], done[0]),
 		segment("segment before image", done[0], done[len(done)-1]),
 		segment("segment in progress", open, done[0]),
@@ -169,8 +169,8 @@ func (r *nameDirFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	return list
 }
 
-func (r *nameDirFixture) olderFileVersions(name string) (all [][]byte) {
-	for _, f := range r.earlier {
+func (df *nameDirFixture) olderFileVersions(name string) (all [][]byte) {
+	for _, f := range df.earlier {
 		if b, ok := f[name]; ok {
 			all = append(all, b)
 		}
@@ -205,9 +205,9 @@ func lineStartOffsets(b []byte) []int {
 }
 
 // corruptFileThenStartNameNode corrupts one file, starts a NameNode and classifies the outcome.
-func (r *nameDirFixture) corruptFileThenStartNameNode(t *testing.T, v targetFile, d corruption, dirs ...string) (outcome, string) {
+func (df *nameDirFixture) corruptFileThenStartNameNode(t *testing.T, target targetFile, d corruption, dirs ...string) (outcome, string) {
 	own := diskImage{}
-	for name, b := range r.current {
+	for name, b := range df.current {
 		if slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(name, dir+"/") }) {
 			own[name] = b
 		}
@@ -218,7 +218,7 @@ func (r *nameDirFixture) corruptFileThenStartNameNode(t *testing.T, v targetFile
 	log := new(warningLog)
 	n, err := startNameNode(mem, log.logger(), dirs...)
 	if err != nil {
-		if !strings.Contains(err.Error(), path.Base(v.name)) && !strings.Contains(err.Error(), "/n1") {
+		if !strings.Contains(err.Error(), path.Base(target.name)) && !strings.Contains(err.Error(), "/n1") {
 			return vague, err.Error()
 		}
 		return refused, err.Error()
@@ -229,9 +229,9 @@ func (r *nameDirFixture) corruptFileThenStartNameNode(t *testing.T, v targetFile
 	after := dumpNamespace(t, n)
 	require.NoError(t, n.Close())
 	switch {
-	case found != r.acked && logText == "":
+	case found != df.acked && logText == "":
 		return silent, "missing or different"
-	case found != r.acked:
+	case found != df.acked:
 		return lost, logText
 	}
 	for _, dir := range dirs { // after the repair, the NameNode must start from either directory alone
@@ -283,26 +283,26 @@ func TestNameDirCorruptionIsNeverSilent(t *testing.T) {
 const olderCopy = "older copy"
 
 // multiFileCorruptions returns corruptions that affect several files of the first directory.
-func (r *nameDirFixture) multiFileCorruptions() (list []corruption) {
+func (df *nameDirFixture) multiFileCorruptions() (list []corruption) {
 	without := func(class string, shouldRemove func(base string) bool) {
 		list = append(list, corruption{class, class, func(t *testing.T, mem *vfs.Mem) {
-			for name := range r.current {
+			for name := range df.current {
 				if strings.HasPrefix(name, "/n1/current/") && !strings.HasSuffix(name, "/") && shouldRemove(path.Base(name)) {
 					require.NoError(t, mem.Remove(name))
 				}
 			}
 		}})
 	}
-	newest := func(base string) bool { return base == path.Base(r.newestImage()) }
+	newest := func(base string) bool { return base == path.Base(df.newestImage()) }
 	log := func(base string) bool { return strings.HasPrefix(base, "edits_") }
 	without("no log", log)
 	without("log, image gone", func(base string) bool { return log(base) || newest(base) })
 	without("no images", func(base string) bool { return strings.HasPrefix(base, "fsimage_") })
 	without("all gone", func(base string) bool { return true })
 	without("all but VERSION", func(base string) bool { return base != "VERSION" })
-	for i, old := range r.earlier {
+	for i, old := range df.earlier {
 		list = append(list, corruption{olderCopy, fmt.Sprint(olderCopy, i), func(t *testing.T, mem *vfs.Mem) {
-			for name := range r.current {
+			for name := range df.current {
 				if strings.HasPrefix(name, "/n1/current/") && !strings.HasSuffix(name, "/") {
 					require.NoError(t, mem.Remove(name))
 				}
@@ -317,8 +317,8 @@ func (r *nameDirFixture) multiFileCorruptions() (list []corruption) {
 	return list
 }
 
-func (r *nameDirFixture) newestImage() (newest string) {
-	for name := range r.current {
+func (df *nameDirFixture) newestImage() (newest string) {
+	for name := range df.current {
 		if strings.HasPrefix(name, "/n1/current/fsimage_") {
 			newest = max(newest, name)
 		}

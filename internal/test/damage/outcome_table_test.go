@@ -51,10 +51,10 @@ func newResultTable() *resultTable {
 	return &resultTable{counts: map[string]map[outcome]int{}, total: map[outcome]int{}}
 }
 
-func (tb *resultTable) add(copies int, kind, class string, o outcome) {
+func (tb *resultTable) add(copies int, fileKind, corruptionClass string, o outcome) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
-	row := fmt.Sprintf("%-22s | %-16s | %d", kind, class, copies)
+	row := fmt.Sprintf("%-22s | %-16s | %d", fileKind, corruptionClass, copies)
 	if tb.counts[row] == nil {
 		tb.counts[row] = map[outcome]int{}
 		tb.order = append(tb.order, row)

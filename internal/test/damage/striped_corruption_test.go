@@ -44,8 +44,8 @@ func (f *stripedFile) overwriteInternalBlock(t *testing.T, blockIndex int, data,
 	}
 }
 
-func (f *stripedFile) deleteInternalBlocks(t *testing.T, units ...int) {
-	for _, blockIndex := range units {
+func (f *stripedFile) deleteInternalBlocks(t *testing.T, blockIndexes ...int) {
+	for _, blockIndex := range blockIndexes {
 		require.NoError(t, os.Remove(f.paths[blockIndex]))
 		require.NoError(t, os.Remove(f.metaPath(blockIndex)))
 	}
@@ -62,7 +62,7 @@ type stripedCluster struct {
 
 // startStripedCluster starts a cluster whose block groups have six internal blocks, including the
 // given number of parity blocks.
-func startStripedCluster(t *testing.T, m int, settings ...string) *stripedCluster {
+func startStripedCluster(t *testing.T, parityBlocks int, settings ...string) *stripedCluster {
 	c := &stripedCluster{Cluster: minicluster.Start(t, minicluster.Config{Datanodes: 7, HTTPPort: -1, Settings: append(settings,
 		"dfs.heartbeat.interval=50ms", "dfs.namenode.redundancy.interval.seconds=20ms", "redoubt.raid.encode.retry.interval=50ms",
 		"dfs.block.access.token.enable=true", "dfs.encrypt.data.transfer=true", "dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding",
@@ -73,16 +73,16 @@ func startStripedCluster(t *testing.T, m int, settings ...string) *stripedCluste
 	c.reader, err = client.Open(cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { c.reader.Close() })
-	p, err := c.Client().AddECPolicy(t.Context(), client.ECPolicy{Codec: dfs.CodecRS, Data: 6 - m, Parity: m, CellSize: 1024})
+	p, err := c.Client().AddECPolicy(t.Context(), client.ECPolicy{Codec: dfs.CodecRS, Data: 6 - parityBlocks, Parity: parityBlocks, CellSize: 1024})
 	require.NoError(t, err)
 	c.policy = p.Name
 	require.NoError(t, c.Client().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", p.Name))
 	return c
 }
 
-func (c *stripedCluster) sumReconstructionCounter(of func(*reconstruct.Counters) *atomic.Int64) (sum int64) {
+func (c *stripedCluster) sumReconstructionCounter(selectCounter func(*reconstruct.Counters) *atomic.Int64) (sum int64) {
 	for i := range 7 {
-		sum += of(c.DataNode(i).DataNode().ParityCounters()).Load()
+		sum += selectCounter(c.DataNode(i).DataNode().ParityCounters()).Load()
 	}
 	return sum
 }

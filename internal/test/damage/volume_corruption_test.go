@@ -30,26 +30,26 @@ type storeReports struct {
 	truncated []string
 }
 
-func (w *storeReports) onCorrupt(b blockstore.CorruptReplica) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.corrupt = append(w.corrupt, fmt.Sprint(b.Block, b.Err))
+func (r *storeReports) onCorrupt(b blockstore.CorruptReplica) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.corrupt = append(r.corrupt, fmt.Sprint(b.Block, b.Err))
 }
 
-func (w *storeReports) onTruncated(b blockstore.CorruptReplica) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.truncated = append(w.truncated, fmt.Sprint(b.Block, b.Err))
+func (r *storeReports) onTruncated(b blockstore.CorruptReplica) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.truncated = append(r.truncated, fmt.Sprint(b.Block, b.Err))
 }
 
 // openStore opens a block store on the volume /v of fs, which is a single disk or a RAID-5 array.
-func openStore(fs vfs.FS, w *storeReports) (*blockstore.Store, error) {
-	return blockstore.Open(blockstore.Config{FS: fs, Cluster: pool, OnCorrupt: w.onCorrupt, OnTruncated: w.onTruncated,
+func openStore(fs vfs.FS, reports *storeReports) (*blockstore.Store, error) {
+	return blockstore.Open(blockstore.Config{FS: fs, Cluster: pool, OnCorrupt: reports.onCorrupt, OnTruncated: reports.onTruncated,
 		Volumes: []blockstore.VolumeConfig{{Dir: "/v"}}})
 }
 
-func blockContents(id dfs.BlockID, n int) []byte {
-	b := make([]byte, n)
+func blockContents(id dfs.BlockID, size int) []byte {
+	b := make([]byte, size)
 	r := rand.New(rand.NewPCG(uint64(id), 9))
 	for i := range b {
 		b[i] = byte(r.Uint32())
@@ -140,7 +140,7 @@ func readBlock(s *blockstore.Store, b dfs.Block) ([]byte, error) {
 // readAndClassifyOutcome reads every acknowledged block and classifies how the store handled the
 // corruption. Before classifying, it scrubs and closes the store, so that the store has reported
 // every corrupt replica.
-func (r *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Store, w *storeReports) (outcome, string) {
+func (vf *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Store, reports *storeReports) (outcome, string) {
 	type seen struct {
 		got   []byte
 		err   error
@@ -148,7 +148,7 @@ func (r *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Store
 		there bool
 	}
 	found := map[dfs.BlockID]seen{}
-	for id, b := range r.acked {
+	for id, b := range vf.acked {
 		got, err := readBlock(s, b)
 		x, there := s.Get(id)
 		found[id] = seen{got, err, x, there}
@@ -162,7 +162,7 @@ func (r *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Store
 			worst, reason = o, fmt.Sprintf(format, args...)
 		}
 	}
-	for id, b := range r.acked {
+	for id, b := range vf.acked {
 		f := found[id]
 		got := f.got
 		err := f.err
@@ -173,26 +173,26 @@ func (r *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Store
 		case err == nil && bytes.Equal(got, want):
 		case err == nil:
 			note(silent, "block %d: %d bytes that differ", id, len(got))
-		case x.State == dfs.ReplicaRWR && x.Block.Length < b.Length && len(w.truncated) == 0:
+		case x.State == dfs.ReplicaRWR && x.Block.Length < b.Length && len(reports.truncated) == 0:
 			note(silent, "block %d: %d bytes of %d are left, and the loss was not reported", id, x.Block.Length, b.Length)
 		case x.State == dfs.ReplicaRWR:
-			note(lost, "block %d: %s", id, w.truncated)
+			note(lost, "block %d: %s", id, reports.truncated)
 		case !there: // the replica is missing from the block report
 			note(reported, "block %d is not there: %v", id, err)
 		default:
 			note(reported, "block %d: %v", id, err)
 		}
 	}
-	if len(w.corrupt) > 0 {
-		note(reported, "%s", w.corrupt)
+	if len(reports.corrupt) > 0 {
+		note(reported, "%s", reports.corrupt)
 	}
 	return worst, reason
 }
 
 // corruptFileThenOpenStore corrupts a file of the volume, opens the store and classifies the
 // outcome.
-func (r *volumeFixture) corruptFileThenOpenStore(t *testing.T, d corruption) (outcome, string) {
-	mem := r.current.toMemFS(t)
+func (vf *volumeFixture) corruptFileThenOpenStore(t *testing.T, d corruption) (outcome, string) {
+	mem := vf.current.toMemFS(t)
 	d.apply(t, mem)
 	mem.SyncAll()
 	w := new(storeReports)
@@ -203,13 +203,13 @@ func (r *volumeFixture) corruptFileThenOpenStore(t *testing.T, d corruption) (ou
 		}
 		return refused, err.Error()
 	}
-	return r.readAndClassifyOutcome(t, s, w)
+	return vf.readAndClassifyOutcome(t, s, w)
 }
 
 // filesToCorrupt returns the files of the DataNode volume, each labeled with its kind.
-func (r *volumeFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
+func (vf *volumeFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	at := func(suffix string) string {
-		for name := range r.current {
+		for name := range vf.current {
 			if strings.HasSuffix(name, suffix) {
 				return name
 			}
@@ -228,24 +228,24 @@ func (r *volumeFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	}
 	data := func(kind, suffix string, others ...string) targetFile {
 		name := at(suffix)
-		return targetFile{kind: kind, name: name, recordOffsets: every(len(r.current[name]), 512, 0), siblings: others, duplicateName: path.Dir(name) + "/blk_999"}
+		return targetFile{kind: kind, name: name, recordOffsets: every(len(vf.current[name]), 512, 0), siblings: others, duplicateName: path.Dir(name) + "/blk_999"}
 	}
 	sums := func(kind, suffix string, others ...string) targetFile {
 		name := at(suffix)
-		return targetFile{kind: kind, name: name, recordOffsets: every(len(r.current[name]), 4, 7), siblings: others,
+		return targetFile{kind: kind, name: name, recordOffsets: every(len(vf.current[name]), 4, 7), siblings: others,
 			duplicateName: path.Dir(name) + "/blk_" + strings.SplitN(path.Base(name), "_", 3)[1] + "_99.meta"}
 	}
 	appended := data("block data", "/blk_3")
 	appendedSums := sums("block checksums", "/blk_3_11.meta")
-	appended.olderVersions = [][]byte{r.earlier[0][appended.name]}
-	appendedSums.olderVersions = [][]byte{r.earlier[0][strings.Replace(appendedSums.name, "_11.", "_10.", 1)]}
+	appended.olderVersions = [][]byte{vf.earlier[0][appended.name]}
+	appendedSums.olderVersions = [][]byte{vf.earlier[0][strings.Replace(appendedSums.name, "_11.", "_10.", 1)]}
 	open := data("replica being written", "rbw/blk_4")
 	openSums := sums("its checksums", "rbw/blk_4_10.meta")
-	open.olderVersions = [][]byte{r.earlier[1][open.name]}
-	openSums.olderVersions = [][]byte{r.earlier[1][openSums.name]}
+	open.olderVersions = [][]byte{vf.earlier[1][open.name]}
+	openSums.olderVersions = [][]byte{vf.earlier[1][openSums.name]}
 	return []targetFile{
-		{kind: "volume VERSION", name: "/v/current/VERSION", recordOffsets: lineStartOffsets(r.current["/v/current/VERSION"]), siblings: []string{at("/BP-1-127.0.0.1-1/current/VERSION")}},
-		{kind: "pool VERSION", name: at("/BP-1-127.0.0.1-1/current/VERSION"), recordOffsets: lineStartOffsets(r.current[at("/BP-1-127.0.0.1-1/current/VERSION")])},
+		{kind: "volume VERSION", name: "/v/current/VERSION", recordOffsets: lineStartOffsets(vf.current["/v/current/VERSION"]), siblings: []string{at("/BP-1-127.0.0.1-1/current/VERSION")}},
+		{kind: "pool VERSION", name: at("/BP-1-127.0.0.1-1/current/VERSION"), recordOffsets: lineStartOffsets(vf.current[at("/BP-1-127.0.0.1-1/current/VERSION")])},
 		data("block data", "/blk_1", at("/blk_2"), at("/blk_3")), sums("block checksums", "/blk_1_10.meta", at("/blk_2_10.meta")),
 		appended, appendedSums, open, openSums,
 		data("copy under way", "tmp/blk_5"), sums("copy under way", "tmp/blk_5_10.meta"),

@@ -28,20 +28,20 @@ type stallMeter struct {
 	longest time.Duration
 }
 
-func (p *stallMeter) recordProgress() { p.longestStall(false) }
+func (m *stallMeter) recordProgress() { m.longestStall(false) }
 
 // longestStall returns the longest time without progress so far, and optionally resets it.
-func (p *stallMeter) longestStall(reset bool) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (m *stallMeter) longestStall(reset bool) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	now := time.Now()
-	if !p.last.IsZero() {
-		p.longest = max(p.longest, now.Sub(p.last))
+	if !m.last.IsZero() {
+		m.longest = max(m.longest, now.Sub(m.last))
 	}
-	longest := p.longest
-	p.last = now
+	longest := m.longest
+	m.last = now
 	if reset {
-		p.longest = 0
+		m.longest = 0
 	}
 	return longest
 }
@@ -151,13 +151,13 @@ type staleReadProbe struct {
 	conns []*hadooprpc.Conn
 }
 
-func (g *haCluster) newStaleReadProbe(t *testing.T, cl *client.Client, at int, path string) *staleReadProbe {
+func (h *haCluster) newStaleReadProbe(t *testing.T, cl *client.Client, at int, path string) *staleReadProbe {
 	f, err := cl.Create(t.Context(), path, client.CreateOptions{})
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
 	w := &staleReadProbe{path: path}
 	for range 8 {
-		c, err := dialNameNode(t.Context(), t, g.rpcAddrs[at])
+		c, err := dialNameNode(t.Context(), t, h.rpcAddrs[at])
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		w.conns = append(w.conns, c)
@@ -168,13 +168,13 @@ func (g *haCluster) newStaleReadProbe(t *testing.T, cl *client.Client, at int, p
 // checkNoStaleReads asks the old leader for a path that the new leader has deleted. It asks both
 // before and after calling restore, which ends the old leader's fault. The old leader may reject
 // the call or report the path as missing, but must not report that it exists.
-func (w *staleReadProbe) checkNoStaleReads(t *testing.T, restore func()) {
+func (p *staleReadProbe) checkNoStaleReads(t *testing.T, restore func()) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	var attempts, refused, stale, ended atomic.Int64
 	var group, sent sync.WaitGroup
 	stat := hadooprpc.Target{Protocol: hdfspb.ClientProtocol, Version: 1, Method: "getFileInfo"}
-	for _, c := range w.conns {
+	for _, c := range p.conns {
 		sent.Add(1)
 		group.Go(func() {
 			for i := range 100 {
@@ -182,7 +182,7 @@ func (w *staleReadProbe) checkNoStaleReads(t *testing.T, restore func()) {
 				if i == 0 {
 					sent.Done()
 				}
-				err := c.Call(ctx, stat, &hdfspb.PathRequest{Src: &w.path}, &resp)
+				err := c.Call(ctx, stat, &hdfspb.PathRequest{Src: &p.path}, &resp)
 				switch {
 				case c.Err() != nil:
 					ended.Add(1) // the connection broke, so a real client would fail over
@@ -201,7 +201,7 @@ func (w *staleReadProbe) checkNoStaleReads(t *testing.T, restore func()) {
 	sent.Wait()
 	restore()
 	group.Wait()
-	require.Zero(t, stale.Load(), "of %d answers said that %s is still there", attempts.Load(), w.path)
+	require.Zero(t, stale.Load(), "of %d answers said that %s is still there", attempts.Load(), p.path)
 	require.Positive(t, attempts.Load()+ended.Load(), "it never answered")
 	t.Logf("a NameNode that was replaced gave %d answers, %d of them refusals, and ended %d connections instead", attempts.Load(), refused.Load(), ended.Load())
 }

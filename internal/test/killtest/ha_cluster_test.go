@@ -87,8 +87,8 @@ func startHACluster(t *testing.T, members, datanodes int) *haCluster {
 }
 
 // commonSettings returns the command-line settings shared by all nodes.
-func (g *haCluster) commonSettings(t *testing.T, members int) (args []string) {
-	secret := g.path("secret")
+func (h *haCluster) commonSettings(t *testing.T, members int) (args []string) {
+	secret := h.path("secret")
 	require.NoError(t, os.WriteFile(secret, []byte("NameNodes know each other by this"), 0o600))
 	var ids []string
 	set := []string{"dfs.nameservices=ns1", "fs.defaultFS=hdfs://ns1", "redoubt.ha.secret.file=" + secret, "dfs.heartbeat.interval=1",
@@ -96,17 +96,17 @@ func (g *haCluster) commonSettings(t *testing.T, members int) (args []string) {
 	for i := range members {
 		id := fmt.Sprint("nn", i+1)
 		at := func(port int) string {
-			if g.network == nil {
+			if h.network == nil {
 				return freeAddress(t)
 			}
-			return net.JoinHostPort(g.network.hostAddr(i+1), fmt.Sprint(port))
+			return net.JoinHostPort(h.network.hostAddr(i+1), fmt.Sprint(port))
 		}
-		g.rpcAddrs = append(g.rpcAddrs, at(8020))
-		set = append(set, "dfs.namenode.rpc-address.ns1."+id+"="+g.rpcAddrs[i], "dfs.namenode.http-address.ns1."+id+"="+at(9870), "redoubt.ha.address.ns1."+id+"="+at(8485))
+		h.rpcAddrs = append(h.rpcAddrs, at(8020))
+		set = append(set, "dfs.namenode.rpc-address.ns1."+id+"="+h.rpcAddrs[i], "dfs.namenode.http-address.ns1."+id+"="+at(9870), "redoubt.ha.address.ns1."+id+"="+at(8485))
 		ids = append(ids, id)
 	}
 	if members == 2 {
-		set = append(set, "dfs.namenode.shared.edits.dir=qjournal://"+g.network.hostAddr(3)+"/ns1")
+		set = append(set, "dfs.namenode.shared.edits.dir=qjournal://"+h.network.hostAddr(3)+"/ns1")
 	}
 	for _, s := range append(set, "dfs.ha.namenodes.ns1="+strings.Join(ids, ",")) {
 		args = append(args, "-D", s)
@@ -129,9 +129,9 @@ func dialNameNode(ctx context.Context, t *testing.T, addr string) (*hadooprpc.Co
 }
 
 // waitForLeader waits for an active NameNode and returns its index.
-func (g *haCluster) waitForLeader(t *testing.T) (leader int) {
+func (h *haCluster) waitForLeader(t *testing.T) (leader int) {
 	pollUntil(t, time.Minute, "an active NameNode", func(ctx context.Context) (bool, string) {
-		for i, addr := range g.rpcAddrs {
+		for i, addr := range h.rpcAddrs {
 			one, cancel := context.WithTimeout(ctx, time.Second)
 			var resp hdfspb.HAServiceStateResponse
 			err := callNameNode(one, t, addr, hdfspb.ClientProtocol, "getHAServiceState", &hdfspb.Empty{}, &resp)
@@ -147,9 +147,9 @@ func (g *haCluster) waitForLeader(t *testing.T) (leader int) {
 }
 
 // waitForVoters waits until the Raft group has n voters.
-func (g *haCluster) waitForVoters(t *testing.T, n int) {
+func (h *haCluster) waitForVoters(t *testing.T, n int) {
 	pollUntil(t, time.Minute, fmt.Sprint(n, " members that vote"), func(ctx context.Context) (bool, string) {
-		admin := control.NewAdminClient(control.ClientConfig{Addr: g.rpcAddrs[g.waitForLeader(t)], User: currentUser(t)})
+		admin := control.NewAdminClient(control.ClientConfig{Addr: h.rpcAddrs[h.waitForLeader(t)], User: currentUser(t)})
 		defer admin.Close()
 		members, err := admin.RaftMembers(ctx)
 		return err == nil && len(slices.DeleteFunc(members, func(m control.Member) bool { return !m.Votes })) == n, fmt.Sprint(members, err)
@@ -158,17 +158,17 @@ func (g *haCluster) waitForVoters(t *testing.T, n int) {
 
 // checkAllFSImagesMatch stops all NameNodes and compares the fsimages that they save. The followers
 // stop first, so that no failover changes the namespace in between.
-func (g *haCluster) checkAllFSImagesMatch(t *testing.T) {
+func (h *haCluster) checkAllFSImagesMatch(t *testing.T) {
 	// Keep a pending block recovery from changing the namespace: safe mode prevents new recoveries,
 	// and stopping the DataNodes prevents running ones from finishing.
-	_, err := g.newClient(t).SetSafeMode(t.Context(), dfs.SafeModeEnter)
+	_, err := h.newClient(t).SetSafeMode(t.Context(), dfs.SafeModeEnter)
 	require.NoError(t, err)
-	for _, p := range g.dataNodes {
+	for _, p := range h.dataNodes {
 		p.terminate(t)
 	}
 	pollUntil(t, time.Minute, "that all NameNodes have caught up with the leader", func(ctx context.Context) (bool, string) {
 		far := map[uint64]bool{}
-		for _, addr := range g.rpcAddrs {
+		for _, addr := range h.rpcAddrs {
 			var resp hdfspb.Uint64Response
 			if err := callNameNode(ctx, t, addr, hdfspb.NamenodeProtocol, "getTransactionId", &hdfspb.Empty{}, &resp); err != nil {
 				return false, err.Error()
@@ -177,16 +177,16 @@ func (g *haCluster) checkAllFSImagesMatch(t *testing.T) {
 		}
 		return len(far) == 1, fmt.Sprint("transactions ", slices.Collect(maps.Keys(far)))
 	})
-	leader := g.waitForLeader(t)
-	for i, p := range g.nameNodes {
+	leader := h.waitForLeader(t)
+	for i, p := range h.nameNodes {
 		require.True(t, p.IsRunning(), p.Name)
 		if i != leader {
 			p.terminate(t)
 		}
 	}
-	g.nameNodes[leader].terminate(t)
+	h.nameNodes[leader].terminate(t)
 	var first fsimage.Info
-	for i, dir := range g.dirs {
+	for i, dir := range h.dirs {
 		info := newestImage(t, dir+"/current")
 		if i == 0 {
 			first = info

@@ -95,110 +95,110 @@ func TestKillUnderLoad(t *testing.T) {
 	}
 }
 
-func (k *faultInjector) verifyCluster() {
-	k.c.waitForNameNode(k.t)
-	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
-	k.c.waitForFullRedundancy(k.t, k.admin)
-	k.l.verifyAllFiles(k.t)
+func (f *faultInjector) verifyCluster() {
+	f.c.waitForNameNode(f.t)
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	f.c.waitForFullRedundancy(f.t, f.admin)
+	f.l.verifyAllFiles(f.t)
 }
 
-func (k *faultInjector) injectRandomFault() {
+func (f *faultInjector) injectRandomFault() {
 	things := []struct {
 		weight int
 		what   string
 		do     func()
 	}{
-		{6, "NameNode", k.killNameNode}, {6, "datanode", k.killOneDataNode}, {2, "two datanodes", k.killTwoDataNodes}, {1, "all datanodes", k.killAllDataNodes},
-		{1, "everything", k.killAllServers}, {2, "volume pulled", k.removeVolume}, {2, "name directory pulled", k.removeNameDir},
+		{6, "NameNode", f.killNameNode}, {6, "datanode", f.killOneDataNode}, {2, "two datanodes", f.killTwoDataNodes}, {1, "all datanodes", f.killAllDataNodes},
+		{1, "everything", f.killAllServers}, {2, "volume pulled", f.removeVolume}, {2, "name directory pulled", f.removeNameDir},
 	}
 	total := 0
 	for _, s := range things {
 		total += s.weight
 	}
-	pick := k.rng.IntN(total)
+	pick := f.rng.IntN(total)
 	for _, s := range things {
 		pick -= s.weight
 		if pick < 0 {
-			k.count[s.what]++
+			f.count[s.what]++
 			s.do()
 			return
 		}
 	}
 }
 
-func (k *faultInjector) killNameNode() {
-	k.c.nameNode.Kill()
-	k.c.nameNode.start(k.t)
-	if k.rng.IntN(3) > 0 { // sometimes don't wait, so the next fault hits during startup
-		k.c.waitForNameNode(k.t)
+func (f *faultInjector) killNameNode() {
+	f.c.nameNode.Kill()
+	f.c.nameNode.start(f.t)
+	if f.rng.IntN(3) > 0 { // sometimes don't wait, so the next fault hits during startup
+		f.c.waitForNameNode(f.t)
 	}
 }
 
-func (k *faultInjector) killOneDataNode() { k.killDataNodes(k.rng.Perm(len(k.c.dataNodes))[:1]) }
+func (f *faultInjector) killOneDataNode() { f.killDataNodes(f.rng.Perm(len(f.c.dataNodes))[:1]) }
 
-func (k *faultInjector) killTwoDataNodes() { k.killDataNodes(k.rng.Perm(len(k.c.dataNodes))[:2]) }
+func (f *faultInjector) killTwoDataNodes() { f.killDataNodes(f.rng.Perm(len(f.c.dataNodes))[:2]) }
 
-func (k *faultInjector) killDataNodes(victims []int) {
+func (f *faultInjector) killDataNodes(victims []int) {
 	for _, i := range victims {
-		k.c.dataNodes[i].Kill()
+		f.c.dataNodes[i].Kill()
 	}
-	if k.rng.IntN(2) == 0 {
-		k.l.waitForMoreAckedOps(k.t, 20) // let the workload run without the killed DataNodes
+	if f.rng.IntN(2) == 0 {
+		f.l.waitForMoreAckedOps(f.t, 20) // let the workload run without the killed DataNodes
 	}
 	for _, i := range victims {
-		k.c.dataNodes[i].start(k.t)
+		f.c.dataNodes[i].start(f.t)
 	}
 }
 
-func (k *faultInjector) killAllDataNodes() {
-	for _, p := range k.c.dataNodes {
+func (f *faultInjector) killAllDataNodes() {
+	for _, p := range f.c.dataNodes {
 		p.Kill()
 	}
-	for _, p := range k.c.dataNodes {
-		p.start(k.t)
+	for _, p := range f.c.dataNodes {
+		p.start(f.t)
 	}
 }
 
-func (k *faultInjector) killAllServers() {
-	for _, p := range append(k.c.dataNodes[:len(k.c.dataNodes):len(k.c.dataNodes)], k.c.nameNode) {
+func (f *faultInjector) killAllServers() {
+	for _, p := range append(f.c.dataNodes[:len(f.c.dataNodes):len(f.c.dataNodes)], f.c.nameNode) {
 		p.Kill()
 	}
-	k.c.nameNode.start(k.t)
-	for _, p := range k.c.dataNodes {
-		p.start(k.t)
+	f.c.nameNode.start(f.t)
+	for _, p := range f.c.dataNodes {
+		p.start(f.t)
 	}
 }
 
 // removeVolume removes a volume directory from under a running DataNode. The DataNode must continue
 // on its other volume, the lost replicas must be re-replicated automatically, and a restart must
 // bring the empty volume back into use.
-func (k *faultInjector) removeVolume() {
-	k.c.waitForNameNode(k.t)
-	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
-	i := k.rng.IntN(len(k.c.dataNodes))
-	volume := k.c.path(fmt.Sprintf("data%d/%c", i+1, 'a'+k.rng.IntN(2)))
-	before, err := k.totalCapacity(context.Background())
-	require.NoError(k.t, err)
-	require.NoError(k.t, os.Rename(volume, fmt.Sprintf("%s.pulled%d", volume, k.round)))
-	k.l.waitForMoreAckedOps(k.t, 10)
-	k.l.Pause()
-	pollUntil(k.t, time.Minute, "that the volume is reported to the NameNode", func(ctx context.Context) (bool, string) {
-		now, err := k.totalCapacity(ctx)
+func (f *faultInjector) removeVolume() {
+	f.c.waitForNameNode(f.t)
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	i := f.rng.IntN(len(f.c.dataNodes))
+	volume := f.c.path(fmt.Sprintf("data%d/%c", i+1, 'a'+f.rng.IntN(2)))
+	before, err := f.totalCapacity(context.Background())
+	require.NoError(f.t, err)
+	require.NoError(f.t, os.Rename(volume, fmt.Sprintf("%s.pulled%d", volume, f.round)))
+	f.l.waitForMoreAckedOps(f.t, 10)
+	f.l.Pause()
+	pollUntil(f.t, time.Minute, "that the volume is reported to the NameNode", func(ctx context.Context) (bool, string) {
+		now, err := f.totalCapacity(ctx)
 		return err == nil && now < before, fmt.Sprint(now, " of ", before, " bytes, ", err)
 	})
-	require.True(k.t, k.c.dataNodes[i].IsRunning(), "the datanode goes on with its other volume")
-	k.l.verifyAllFiles(k.t) // closes the open files, whose last blocks are not repaired before that
-	k.c.waitForFullRedundancy(k.t, k.admin)
-	require.True(k.t, k.c.dataNodes[i].IsRunning())
-	k.l.Resume()
-	k.c.dataNodes[i].Kill()
-	k.c.dataNodes[i].start(k.t)
-	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
+	require.True(f.t, f.c.dataNodes[i].IsRunning(), "the datanode goes on with its other volume")
+	f.l.verifyAllFiles(f.t) // closes the open files, whose last blocks are not repaired before that
+	f.c.waitForFullRedundancy(f.t, f.admin)
+	require.True(f.t, f.c.dataNodes[i].IsRunning())
+	f.l.Resume()
+	f.c.dataNodes[i].Kill()
+	f.c.dataNodes[i].start(f.t)
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
 }
 
 // totalCapacity returns the capacity of all live DataNodes, as the NameNode sees it.
-func (k *faultInjector) totalCapacity(ctx context.Context) (sum int64, err error) {
-	live, err := k.admin.DatanodeReport(ctx, dfs.ReportLive)
+func (f *faultInjector) totalCapacity(ctx context.Context) (sum int64, err error) {
+	live, err := f.admin.DatanodeReport(ctx, dfs.ReportLive)
 	for _, d := range live {
 		sum += d.Capacity
 	}
@@ -208,32 +208,32 @@ func (k *faultInjector) totalCapacity(ctx context.Context) (sum int64, err error
 // removeNameDir removes one of the running NameNode's two name directories, then kills the
 // NameNode. The NameNode must restart from the remaining directory, and must not use outdated state
 // when the removed directory reappears.
-func (k *faultInjector) removeNameDir() {
-	k.c.waitForNameNode(k.t)
-	dir := k.c.path(fmt.Sprintf("name%d", 1+k.rng.IntN(2)))
-	away := fmt.Sprintf("%s.pulled%d", dir, k.round)
-	require.NoError(k.t, os.Rename(dir, away))
-	k.l.waitForMoreAckedOps(k.t, 20)
-	k.c.nameNode.Kill()
-	if k.rng.IntN(2) == 0 {
-		require.NoError(k.t, os.Rename(away, dir))
+func (f *faultInjector) removeNameDir() {
+	f.c.waitForNameNode(f.t)
+	dir := f.c.path(fmt.Sprintf("name%d", 1+f.rng.IntN(2)))
+	away := fmt.Sprintf("%s.pulled%d", dir, f.round)
+	require.NoError(f.t, os.Rename(dir, away))
+	f.l.waitForMoreAckedOps(f.t, 20)
+	f.c.nameNode.Kill()
+	if f.rng.IntN(2) == 0 {
+		require.NoError(f.t, os.Rename(away, dir))
 	} else {
-		require.NoError(k.t, os.Mkdir(dir, 0o755)) // an empty directory simulates a replaced disk
+		require.NoError(f.t, os.Mkdir(dir, 0o755)) // an empty directory simulates a replaced disk
 	}
-	k.c.nameNode.start(k.t)
-	k.c.waitForNameNode(k.t)
-	k.l.waitForMoreAckedOps(k.t, 20)
+	f.c.nameNode.start(f.t)
+	f.c.waitForNameNode(f.t)
+	f.l.waitForMoreAckedOps(f.t, 20)
 	// A checkpoint brings both directories back into use.
-	k.l.Pause()
-	defer k.l.Resume()
+	f.l.Pause()
+	defer f.l.Resume()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_, err := k.admin.SetSafeMode(ctx, dfs.SafeModeEnter)
-	require.NoError(k.t, err)
-	_, err = k.admin.SaveNamespace(ctx, 0, 0)
-	require.NoError(k.t, err)
-	_, err = k.admin.SetSafeMode(ctx, dfs.SafeModeLeave)
-	require.NoError(k.t, err)
+	_, err := f.admin.SetSafeMode(ctx, dfs.SafeModeEnter)
+	require.NoError(f.t, err)
+	_, err = f.admin.SaveNamespace(ctx, 0, 0)
+	require.NoError(f.t, err)
+	_, err = f.admin.SetSafeMode(ctx, dfs.SafeModeLeave)
+	require.NoError(f.t, err)
 }
 
 func currentUser(t *testing.T) string {

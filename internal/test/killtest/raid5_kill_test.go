@@ -60,51 +60,51 @@ func runRAID5KillTest(t *testing.T, dirs func(c *testCluster, id string) string)
 
 // waitForParityGroups waits until at least one RAID-5 parity group exists. On a fast machine, the
 // workload could otherwise finish before any parity has been computed.
-func (k *faultInjector) waitForParityGroups() {
-	pollUntil(k.t, time.Minute, "parity groups", func(ctx context.Context) (bool, string) {
-		m := k.c.parityMetrics(ctx)
+func (f *faultInjector) waitForParityGroups() {
+	pollUntil(f.t, time.Minute, "parity groups", func(ctx context.Context) (bool, string) {
+		m := f.c.parityMetrics(ctx)
 		return m["groups"] > 0, fmt.Sprint(m)
 	})
 }
 
 // killAndRestartOneServer kills one process under load, reads all files while it is down, restarts
 // it and waits for full redundancy.
-func (k *faultInjector) killAndRestartOneServer() {
-	p := k.c.nameNode
-	if i := k.rng.IntN(len(k.c.dataNodes) + 2); i < len(k.c.dataNodes) {
-		p = k.c.dataNodes[i]
+func (f *faultInjector) killAndRestartOneServer() {
+	p := f.c.nameNode
+	if i := f.rng.IntN(len(f.c.dataNodes) + 2); i < len(f.c.dataNodes) {
+		p = f.c.dataNodes[i]
 	}
-	k.l.waitForMoreAckedOps(k.t, k.rng.IntN(20)) // kill at a random moment
+	f.l.waitForMoreAckedOps(f.t, f.rng.IntN(20)) // kill at a random moment
 	p.Kill()
-	if p != k.c.nameNode {
-		k.l.waitForMoreAckedOps(k.t, 10)
-		k.l.Pause()
-		require.Empty(k.t, k.l.workload.VerifyReadable(k.t.Context()))
-		k.l.Resume()
-		if k.rng.IntN(2) == 0 { // sometimes wait until the node's blocks are reconstructed
-			k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes)-1)
-			k.l.waitForMoreAckedOps(k.t, 20)
+	if p != f.c.nameNode {
+		f.l.waitForMoreAckedOps(f.t, 10)
+		f.l.Pause()
+		require.Empty(f.t, f.l.workload.VerifyReadable(f.t.Context()))
+		f.l.Resume()
+		if f.rng.IntN(2) == 0 { // sometimes wait until the node's blocks are reconstructed
+			f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes)-1)
+			f.l.waitForMoreAckedOps(f.t, 20)
 		}
 	}
-	p.start(k.t)
-	k.c.waitForNameNode(k.t)
-	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
-	k.l.Pause()
+	p.start(f.t)
+	f.c.waitForNameNode(f.t)
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	f.l.Pause()
 	// An open block that has lost one of its two replicas is repaired only once its file is closed,
 	// which the verification does. Until then the next kill would be a second failure.
-	k.l.verifyAllFiles(k.t)
-	k.waitForHealthyParityGroups()
-	k.l.Resume()
+	f.l.verifyAllFiles(f.t)
+	f.waitForHealthyParityGroups()
+	f.l.Resume()
 }
 
 // waitForHealthyParityGroups waits until no group is lost or degraded and no block is
 // under-replicated.
-func (k *faultInjector) waitForHealthyParityGroups() {
-	k.c.waitForNameNode(k.t)
-	k.c.waitForLiveDataNodes(k.t, k.admin, len(k.c.dataNodes))
-	k.c.waitForFullRedundancy(k.t, k.admin)
-	pollUntil(k.t, 3*time.Minute, "whole groups", func(ctx context.Context) (bool, string) {
-		m := k.c.parityMetrics(ctx)
+func (f *faultInjector) waitForHealthyParityGroups() {
+	f.c.waitForNameNode(f.t)
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	f.c.waitForFullRedundancy(f.t, f.admin)
+	pollUntil(f.t, 3*time.Minute, "whole groups", func(ctx context.Context) (bool, string) {
+		m := f.c.parityMetrics(ctx)
 		return len(m) > 0 && m["degraded"] == 0 && m["lost"] == 0, fmt.Sprint(m)
 	})
 }

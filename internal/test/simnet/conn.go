@@ -121,7 +121,7 @@ func (c *conn) resetLocked() {
 
 // resetWithDataLossLocked resets this end of the connection. Incoming data still in flight is
 // randomly lost, truncated, or delayed by at most the given duration.
-func (c *conn) resetWithDataLossLocked(late time.Duration) {
+func (c *conn) resetWithDataLossLocked(maxDelay time.Duration) {
 	b, rng := c.in, c.n.rng
 	switch k := len(b.segments); {
 	case k == 0:
@@ -131,8 +131,8 @@ func (c *conn) resetWithDataLossLocked(late time.Duration) {
 		b.segments = b.segments[:1+rng.IntN(k)]
 		last := &b.segments[len(b.segments)-1]
 		last.data = last.data[:1+rng.IntN(len(last.data))]
-	case late > 0:
-		delay := time.Duration(rng.Int64N(int64(late)))
+	case maxDelay > 0:
+		delay := time.Duration(rng.Int64N(int64(maxDelay)))
 		for i := range b.segments {
 			b.segments[i].arrivesAt = b.segments[i].arrivesAt.Add(delay)
 		}

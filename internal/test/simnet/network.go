@@ -122,10 +122,10 @@ const AllHosts = ""
 
 // SetPartitioned blocks traffic from one IP address to another if cut is true, and otherwise
 // unblocks it. Blocked messages are delayed, not lost.
-func (n *Network) SetPartitioned(from, to string, cut bool) {
+func (n *Network) SetPartitioned(from, to string, blocked bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if cut {
+	if blocked {
 		n.partitioned[[2]string{from, to}] = true
 	} else {
 		delete(n.partitioned, [2]string{from, to})
@@ -136,12 +136,12 @@ func (n *Network) SetPartitioned(from, to string, cut bool) {
 // BreakConnections resets every connection of a host, like a firewall that has lost its state.
 // Messages in flight are lost or delayed by at most the given duration, so one can arrive after its
 // sender has retried on another connection.
-func (n *Network) BreakConnections(ip string, late time.Duration) {
+func (n *Network) BreakConnections(ip string, maxDelay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {
 		if c.host.ip == ip || c.peer.host.ip == ip {
-			c.resetWithDataLossLocked(late)
+			c.resetWithDataLossLocked(maxDelay)
 		}
 	}
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func connectTwoHosts(t *testing.T, n *Network) (a, b *Host, ca, cb net.Conn) {
+func connectTwoHosts(t *testing.T, n *Network) (a, b *Host, connA, connB net.Conn) {
 	a, b = n.NewHost("10.1.0.1"), n.NewHost("10.1.0.2")
 	l, err := b.Listen(t.Context(), "0.0.0.0:7000")
 	require.NoError(t, err)
-	ca, err = a.Dial(t.Context(), "10.1.0.2:7000")
+	connA, err = a.Dial(t.Context(), "10.1.0.2:7000")
 	require.NoError(t, err)
-	cb, err = l.Accept()
+	connB, err = l.Accept()
 	require.NoError(t, err)
-	return a, b, ca, cb
+	return a, b, connA, connB
 }
 
 func TestMessagesArriveInOrderAfterLatency(t *testing.T) {

@@ -76,36 +76,36 @@ func pseudoRandomBytes(n int) []byte {
 	return b
 }
 
-func (g *tokenCluster) writeFile(path string, data []byte, opt client.CreateOptions) {
-	w, err := g.cl.Create(g.ctx, path, opt)
-	require.NoError(g.t, err)
+func (c *tokenCluster) writeFile(path string, data []byte, opt client.CreateOptions) {
+	w, err := c.cl.Create(c.ctx, path, opt)
+	require.NoError(c.t, err)
 	_, err = w.Write(data)
-	require.NoError(g.t, err)
-	require.NoError(g.t, w.Close())
+	require.NoError(c.t, err)
+	require.NoError(c.t, w.Close())
 }
 
-func (g *tokenCluster) requireContents(path string, want []byte) {
-	got, err := readFile(g.ctx, g.cl, path)
-	require.NoError(g.t, err)
-	require.True(g.t, bytes.Equal(want, got), path)
+func (c *tokenCluster) requireContents(path string, want []byte) {
+	got, err := readFile(c.ctx, c.cl, path)
+	require.NoError(c.t, err)
+	require.True(c.t, bytes.Equal(want, got), path)
 }
 
-func (g *tokenCluster) lastBlock(path string) *dfs.LocatedBlock {
-	l, err := g.cl.BlockLocations(g.ctx, path, 0, 1<<40)
-	require.NoError(g.t, err)
+func (c *tokenCluster) lastBlock(path string) *dfs.LocatedBlock {
+	l, err := c.cl.BlockLocations(c.ctx, path, 0, 1<<40)
+	require.NoError(c.t, err)
 	return l.Last
 }
 
-func (g *tokenCluster) dataNodeHoldingReplica(l dfs.ReplicaLoc) *Node {
-	return g.DataNodes[slices.IndexFunc(g.DataNodes, func(p *Node) bool { return p.IP == l.Node.IP })]
+func (c *tokenCluster) dataNodeHoldingReplica(l dfs.ReplicaLoc) *Node {
+	return c.DataNodes[slices.IndexFunc(c.DataNodes, func(p *Node) bool { return p.IP == l.Node.IP })]
 }
 
-func (g *tokenCluster) requireEventually(what string, holds func() bool) {
-	require.NoError(g.t, g.waitUntil(g.ctx, what, holds))
+func (c *tokenCluster) requireEventually(what string, holds func() bool) {
+	require.NoError(c.t, c.waitUntil(c.ctx, what, holds))
 }
 
-func (g *tokenCluster) liveDataNodes() (list []*dataserver.Server) {
-	for _, p := range g.DataNodes {
+func (c *tokenCluster) liveDataNodes() (list []*dataserver.Server) {
+	for _, p := range c.DataNodes {
 		if p.IsAlive() {
 			list = append(list, p.currentIncarnation().dataServer.Load())
 		}
@@ -114,9 +114,9 @@ func (g *tokenCluster) liveDataNodes() (list []*dataserver.Server) {
 }
 
 // tokenRejectionCounts sums the requests that live DataNodes have rejected, by cause.
-func (g *tokenCluster) tokenRejectionCounts() map[string]int64 {
+func (c *tokenCluster) tokenRejectionCounts() map[string]int64 {
 	sum := map[string]int64{}
-	for _, s := range g.liveDataNodes() {
+	for _, s := range c.liveDataNodes() {
 		for cause, n := range s.DataNode().TokenChecker().Rejections() {
 			sum[cause] += n
 		}

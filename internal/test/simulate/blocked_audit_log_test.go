@@ -24,11 +24,11 @@ type blockingWriter struct {
 	text bytes.Buffer
 }
 
-func (a *blockingWriter) Write(p []byte) (int, error) {
-	if hang := a.hang.Load(); hang != nil {
+func (w *blockingWriter) Write(p []byte) (int, error) {
+	if hang := w.hang.Load(); hang != nil {
 		<-*hang
 	}
-	return a.text.Write(p)
+	return w.text.Write(p)
 }
 
 // When the audit log hangs, unaudited operations must proceed immediately, even on the same

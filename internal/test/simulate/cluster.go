@@ -176,10 +176,10 @@ func (c *Cluster) createNodes() {
 
 func (c *Cluster) allNodes() []*Node { return slices.Concat(c.DataNodes, c.NameNodes) }
 
-func (c *Cluster) nameNodeConfig(l *incarnation) nameserver.Config {
-	p := l.node
+func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
+	p := proc.node
 	cfg := namenode.Config{
-		FS:        l.fs,
+		FS:        proc.fs,
 		NameDirs:  p.dirs(),
 		Superuser: User,
 		Log:       c.log.With("node", p.Name),
@@ -212,8 +212,8 @@ func (c *Cluster) nameNodeConfig(l *incarnation) nameserver.Config {
 		}
 	}
 	if len(c.NameNodes) > 1 {
-		group := c.raftOptions(p, l.host)
-		if c.cfg.SlowClock && p == c.NameNodes[0] && l.isFirst {
+		group := c.raftOptions(p, proc.host)
+		if c.cfg.SlowClock && p == c.NameNodes[0] && proc.isFirst {
 			group.ElectionTimeout = slowElectionTimeout
 		}
 		cfg.Group = &group
@@ -221,21 +221,21 @@ func (c *Cluster) nameNodeConfig(l *incarnation) nameserver.Config {
 	if c.cfg.NameNode != nil {
 		c.cfg.NameNode(&cfg)
 	}
-	return nameserver.Config{RPC: p.rpcAddr(), HTTP: "-", Listen: l.host.Listen, NameNode: cfg}
+	return nameserver.Config{RPC: p.rpcAddr(), HTTP: "-", Listen: proc.host.Listen, NameNode: cfg}
 }
 
-func (c *Cluster) dataNodeConfig(l *incarnation) dataserver.Config {
-	p := l.node
+func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {
+	p := proc.node
 	dn := datanode.Config{
-		FS:        l.fs,
+		FS:        proc.fs,
 		NameNodes: c.nameNodeAddrs(),
 		Superuser: User,
 		Log:       c.log.With("node", p.Name),
 		Address:   dfs.DatanodeID{Host: p.Name},
-		Dial:      l.host.Dial,
+		Dial:      proc.host.Dial,
 		Data:      datanode.SecurityConfig{Tokens: c.cfg.BlockTokens},
 		Limits:    datanode.Limits{ScrubPeriod: c.cfg.ScrubPeriod},
-		OnCommand: func(epoch uint64, cmd dfs.Command) { c.beforeCommand(l, epoch, cmd) },
+		OnCommand: func(epoch uint64, cmd dfs.Command) { c.beforeCommand(proc, epoch, cmd) },
 
 		FailedVolumesTolerated: -1,
 	}
@@ -254,7 +254,7 @@ func (c *Cluster) dataNodeConfig(l *incarnation) dataserver.Config {
 		Transfer: p.IP + ":9866",
 		RPC:      p.dataRPCAddr(),
 		HTTP:     "-",
-		Listen:   l.host.Listen,
+		Listen:   proc.host.Listen,
 		DataNode: dn,
 	}
 	if c.cfg.DataNode != nil {
@@ -291,21 +291,21 @@ func (c *Cluster) countRacks(nodes []*Node) int {
 }
 
 // WaitForDataNode waits until a DataNode has registered and reported.
-func (c *Cluster) WaitForDataNode(ctx context.Context, p *Node) error {
-	l := p.currentIncarnation()
+func (c *Cluster) WaitForDataNode(ctx context.Context, dataNode *Node) error {
+	l := dataNode.currentIncarnation()
 	l.lifecycleMu.lock() // wait until the process has started
 	dn := l.dataServer.Load()
 	l.lifecycleMu.unlock()
 	if dn == nil {
-		return fmt.Errorf("simulate: %s does not run", p.Name)
+		return fmt.Errorf("simulate: %s does not run", dataNode.Name)
 	}
 	select {
 	case <-dn.Ready():
 		return nil
 	case <-dn.Done():
-		return fmt.Errorf("simulate: %s has stopped: %w", p.Name, dn.Err())
+		return fmt.Errorf("simulate: %s has stopped: %w", dataNode.Name, dn.Err())
 	case <-ctx.Done():
-		return fmt.Errorf("simulate: %s is not ready: %w", p.Name, ctx.Err())
+		return fmt.Errorf("simulate: %s is not ready: %w", dataNode.Name, ctx.Err())
 	}
 }
 
@@ -340,14 +340,14 @@ func (c *Cluster) beforeMessageSend(h *simnet.Host, to string) {
 	}
 }
 
-func (c *Cluster) beforeCommand(l *incarnation, epoch uint64, cmd dfs.Command) {
-	if l.dead.Load() {
+func (c *Cluster) beforeCommand(proc *incarnation, epoch uint64, cmd dfs.Command) {
+	if proc.dead.Load() {
 		return
 	}
-	c.checkCommandEpochNotStale(l.node, epoch, cmd)
+	c.checkCommandEpochNotStale(proc.node, epoch, cmd)
 	for _, o := range c.currentObservers() {
 		if o.Command != nil {
-			o.Command(l.node, epoch, cmd)
+			o.Command(proc.node, epoch, cmd)
 		}
 	}
 }

@@ -135,9 +135,9 @@ func (col coverageColumn) String() string {
 }
 
 // allowsFaultClass reports whether a class of faults can occur in this column's kind of cluster.
-func (col coverageColumn) hasClass(class int) bool {
+func (col coverageColumn) hasClass(faultClass int) bool {
 	const clockJump, writeHole = 19, 24
-	switch class {
+	switch faultClass {
 	case clockJump:
 		return col.ha // clock jumps are injected only into HA NameNodes
 	case writeHole:
@@ -147,8 +147,8 @@ func (col coverageColumn) hasClass(class int) bool {
 	}
 }
 
-func (col coverageColumn) cellKey(class int) string {
-	return fmt.Sprintf("class %d, %v", class, col)
+func (col coverageColumn) cellKey(faultClass int) string {
+	return fmt.Sprintf("class %d, %v", faultClass, col)
 }
 
 // coverageCounter collects the Coverage of one simulation run. It is safe for concurrent use.

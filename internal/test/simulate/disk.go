@@ -88,11 +88,11 @@ func (d *Disk) losePower(choice uint64) {
 }
 
 // erase empties the disk. If lost is true, the disk has failed permanently; otherwise it works.
-func (d *Disk) erase(lost bool) {
+func (d *Disk) erase(markLost bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mem = newMemWithDir(d.Dir)
-	d.lost = lost
+	d.lost = markLost
 	d.serial++
 	d.backup = nil
 }
@@ -106,7 +106,7 @@ func (d *Disk) saveBackup() {
 }
 
 // history returns how often the disk was erased, and the copy from saveBackup, if any.
-func (d *Disk) history() (serial int, backup *vfs.Mem) {
+func (d *Disk) history() (eraseCount int, backup *vfs.Mem) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.serial, d.backup

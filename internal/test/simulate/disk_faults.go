@@ -62,7 +62,7 @@ func onDisk(role nodeRole, begin func(*injection, *Disk)) func(*injection) {
 // interceptOneDiskOp picks one of the next few matching disk operations on nodes of the given role,
 // and calls strike to decide how it fails.
 func (in *injection) strikeDiskOp(role nodeRole, match func(faultfs.Op) bool,
-	strike func(*Disk, faultfs.Op) diskOutcome,
+	outcomeFor func(*Disk, faultfs.Op) diskOutcome,
 ) {
 	var skip atomic.Int64
 	var struck atomic.Bool
@@ -73,7 +73,7 @@ func (in *injection) strikeDiskOp(role nodeRole, match func(faultfs.Op) bool,
 			return diskOutcome{}
 		}
 		in.report("%v %s", d.Node, op)
-		return strike(d, op)
+		return outcomeFor(d, op)
 	})
 }
 
@@ -313,21 +313,21 @@ func (in *injection) damageFile(d *Disk, match func(string) bool, corrupt corrup
 
 // rewriteChangedSectors writes the sectors in which a file's new contents differ from the old, and
 // syncs the file. The file may shrink but not grow.
-func overwriteChanges(mem *vfs.Mem, name string, old, contents []byte) error {
+func overwriteChanges(mem *vfs.Mem, name string, oldContents, newContents []byte) error {
 	f, err := mem.OpenWrite(name)
 	if err != nil {
 		return err
 	}
 	var errs []error
-	for at := 0; at < len(contents); at += sectorSize {
-		end := min(at+sectorSize, len(contents))
-		if !bytes.Equal(old[at:end], contents[at:end]) {
-			_, err := f.WriteAt(contents[at:end], int64(at))
+	for at := 0; at < len(newContents); at += sectorSize {
+		end := min(at+sectorSize, len(newContents))
+		if !bytes.Equal(oldContents[at:end], newContents[at:end]) {
+			_, err := f.WriteAt(newContents[at:end], int64(at))
 			errs = append(errs, err)
 		}
 	}
-	if len(contents) < len(old) {
-		errs = append(errs, f.Truncate(int64(len(contents))))
+	if len(newContents) < len(oldContents) {
+		errs = append(errs, f.Truncate(int64(len(newContents))))
 	}
 	return errors.Join(append(errs, f.Sync(), f.Close())...)
 }
@@ -464,14 +464,14 @@ func openWriteHole(in *injection) {
 
 // failArrayRebuild returns a fault that replaces a disk of a RAID-5 array and injects the given
 // second fault during the rebuild.
-func failArrayRebuild(second func(*injection, *Disk)) func(*injection) {
+func failArrayRebuild(secondFault func(*injection, *Disk)) func(*injection) {
 	return onDisk(roleDataNode, func(in *injection, replaced *Disk) {
 		c := in.c
 		c.reportDamage(replaced, "")
 		replaced.erase(false)
 		in.afterDiskOp(4, func(d *Disk, op faultfs.Op) bool {
 			return d == replaced && op.Kind == faultfs.Write && isArrayUnitFile(op.Name)
-		}, func(d *Disk) { second(in, d) })
+		}, func(d *Disk) { secondFault(in, d) })
 		c.runTask(func() {
 			// The array accepts the new disk once it has noticed that the old one is gone.
 			_ = c.waitUntil(in.ctx, "", func() bool {

@@ -100,8 +100,8 @@ var faultClassNames = [NumFaultClasses + 1]string{
 func FaultClassName(class int) string { return faultClassNames[class] }
 
 // AppliesTo reports whether the fault can be injected into a cluster with the given configuration.
-func (k FaultInfo) AppliesTo(cfg Config) bool {
-	return k.requires == nil || k.requires(cfg.withDefaults())
+func (f FaultInfo) AppliesTo(cfg Config) bool {
+	return f.requires == nil || f.requires(cfg.withDefaults())
 }
 
 // FaultKinds returns all kinds of faults, in a fixed order.
@@ -211,11 +211,11 @@ func (in *injection) intN(n int) int {
 	return in.rng.IntN(n)
 }
 
-// newRandomCountdown returns a function that returns true only once, on a random one of its first n
+// newRandomCountdown returns a function that returns true only once, on a random one of its first maxCalls
 // calls.
-func (in *injection) countdown(n int) func() bool {
+func (in *injection) countdown(maxCalls int) func() bool {
 	var left atomic.Int64
-	left.Store(int64(1 + in.intN(n)))
+	left.Store(int64(1 + in.intN(maxCalls)))
 	return func() bool { return left.Add(-1) == 0 }
 }
 

@@ -421,7 +421,7 @@ func (in *Inspector) auditFsck() {
 
 // auditReplicaLocked records a violation if fsck has listed a bad replica as live for too long. The
 // map holds the time at which earlier audits first found each such replica.
-func (in *Inspector) auditReplicaLocked(m miscount, previous map[miscount]time.Time) {
+func (in *Inspector) auditReplicaLocked(m miscount, firstSeen map[miscount]time.Time) {
 	in.counts[checkFsck]++
 	replicas := in.readReplicasLocked(m.node, m.block.ID, currentState)
 	isGood := func(r diskReplica) bool { return r.matches(m.block) && !r.marked }
@@ -438,7 +438,7 @@ func (in *Inspector) auditReplicaLocked(m miscount, previous map[miscount]time.T
 		}
 		bound += 2 * in.c.cfg.ScrubPeriod
 	}
-	since, ok := previous[m]
+	since, ok := firstSeen[m]
 	if !ok {
 		since = time.Now()
 	}

@@ -105,14 +105,14 @@ func (in *Inspector) readNameDirsLocked(n *Node) (last dfs.TxID, newest hardStat
 }
 
 // findMajorityLocked returns the NameNodes whose last durable transaction and Raft hard state
-// satisfy f, and whether they are a majority. Peers that have lost data or are rejoining are always
-// included, because they may have satisfied f before.
-func (in *Inspector) findMajorityLocked(f func(dfs.TxID, hardState) bool) ([]string, bool) {
+// satisfy match, and whether they are a majority. Peers that have lost data or are rejoining are always
+// included, because they may have satisfied match before.
+func (in *Inspector) findMajorityLocked(match func(dfs.TxID, hardState) bool) ([]string, bool) {
 	var names []string
 	for _, n := range in.c.NameNodes {
 		last, hard := in.readNameDirsLocked(n)
 		isExcused := len(in.c.NameNodes) > 1 && (in.nodeStateLocked(n).damaged || hard.state != "")
-		if isExcused || f(last, hard) {
+		if isExcused || match(last, hard) {
 			names = append(names, n.Name)
 		}
 	}

@@ -150,7 +150,7 @@ func (s *repairSurvey) hasGoodReplica(b dfs.Block) bool { return s.readGoodData(
 
 // checkReplicasIntact returns the in-service DataNodes that have an intact replica of b. It adds a
 // pending repair for each corrupt, stale, differing or duplicate replica.
-func (s *repairSurvey) surveyReplicas(owner string, b dfs.Block) (holders []*Node) {
+func (s *repairSurvey) surveyReplicas(label string, b dfs.Block) (holders []*Node) {
 	good := s.readGoodData(b)
 	if good == nil {
 		return nil // a bad replica is kept until a DataNode is free to replace it
@@ -158,11 +158,11 @@ func (s *repairSurvey) surveyReplicas(owner string, b dfs.Block) (holders []*Nod
 	for _, r := range s.in.readAllReplicasLocked(s.inService, b.ID, currentState) {
 		switch {
 		case !r.matches(b) || r.marked:
-			s.addPending("%s: %v has %d bytes, but %v", owner, b, b.Length, r)
+			s.addPending("%s: %v has %d bytes, but %v", label, b, b.Length, r)
 		case !bytes.Equal(r.data, good):
-			s.addPending("%s: %v on %v differs from another replica", owner, b, r.volume)
+			s.addPending("%s: %v on %v differs from another replica", label, b, r.volume)
 		case slices.Contains(holders, r.node):
-			s.addPending("%s: %v is twice on %s", owner, b, r.node.Name)
+			s.addPending("%s: %v is twice on %s", label, b, r.node.Name)
 		default:
 			holders = append(holders, r.node)
 		}
@@ -172,11 +172,11 @@ func (s *repairSurvey) surveyReplicas(owner string, b dfs.Block) (holders []*Nod
 
 // checkRackSpread adds a pending repair if the DataNodes that hold b span fewer racks than wanted,
 // unless no wider spread is possible.
-func (s *repairSurvey) surveyRacks(owner string, b dfs.Block, holders []*Node, want int) {
-	want = min(want, len(holders), s.in.c.countRacks(s.inService))
-	if n := s.in.c.countRacks(holders); n < want {
+func (s *repairSurvey) surveyRacks(label string, b dfs.Block, holders []*Node, wantRacks int) {
+	wantRacks = min(wantRacks, len(holders), s.in.c.countRacks(s.inService))
+	if n := s.in.c.countRacks(holders); n < wantRacks {
 		s.addPending("%s: %v is on %v, in %d racks instead of %d",
-			owner, b, listNodeNames(holders), n, want)
+			label, b, listNodeNames(holders), n, wantRacks)
 	}
 }
 
@@ -286,14 +286,14 @@ func (s *repairSurvey) surveyBlockGroup(b *namespaceBlock) {
 
 // checkOnDistinctNodes checks that each block of a block group or parity group has one replica, on
 // its own DataNode if there are enough. It returns the in-service DataNodes that hold the blocks.
-func (s *repairSurvey) surveyStripe(owner string, group dfs.Block, blocks []dfs.Block) []*Node {
+func (s *repairSurvey) surveyStripe(label string, group dfs.Block, blocks []dfs.Block) []*Node {
 	var holders []*Node
 	var placement [][]string
 	for _, b := range blocks {
-		nodes := s.surveyReplicas(owner, b)
+		nodes := s.surveyReplicas(label, b)
 		placement = append(placement, listNodeNames(nodes))
 		if len(nodes) > 1 {
-			s.addPending("%s: %v has excess replicas on %v", owner, b, listNodeNames(nodes))
+			s.addPending("%s: %v has excess replicas on %v", label, b, listNodeNames(nodes))
 		}
 		if len(nodes) > 0 && !slices.Contains(holders, nodes[0]) {
 			holders = append(holders, nodes[0])
@@ -301,7 +301,7 @@ func (s *repairSurvey) surveyStripe(owner string, group dfs.Block, blocks []dfs.
 	}
 	if want := min(len(blocks), len(s.inService)); len(holders) < want {
 		s.addPending("%s: the blocks of %v are on %v instead of %d distinct DataNodes",
-			owner, group, placement, want)
+			label, group, placement, want)
 	}
 	return holders
 }

@@ -55,56 +55,56 @@ func runRecoveryTest(t *testing.T, name string, cfg Config, fn func(s *recoveryF
 }
 
 // createOrAppendFile creates /f, or opens it for append if it has data.
-func (s *recoveryFixture) createOrAppendFile() {
-	c, err := s.NewClient(s.writerHost)
-	require.NoError(s.t, err)
-	if len(s.data) == 0 {
-		s.writer, err = c.Create(s.ctx, "/f", client.CreateOptions{})
+func (f *recoveryFixture) createOrAppendFile() {
+	c, err := f.NewClient(f.writerHost)
+	require.NoError(f.t, err)
+	if len(f.data) == 0 {
+		f.writer, err = c.Create(f.ctx, "/f", client.CreateOptions{})
 	} else {
-		s.writer, err = c.Append(s.ctx, "/f", client.AppendOptions{})
+		f.writer, err = c.Append(f.ctx, "/f", client.AppendOptions{})
 	}
-	require.NoError(s.t, err)
-	w := s.writer
-	s.t.Cleanup(func() {
+	require.NoError(f.t, err)
+	w := f.writer
+	f.t.Cleanup(func() {
 		w.Abort()
 		_ = c.Close() // an error is expected if the client's host was killed
 	})
 }
 
-func (s *recoveryFixture) write(n int) {
+func (f *recoveryFixture) write(n int) {
 	b := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{byte(len(s.data))}).Read(b) // ChaCha8.Read never fails
-	_, err := s.writer.Write(b)
-	require.NoError(s.t, err)
-	s.data = append(s.data, b...)
+	_, _ = rand.NewChaCha8([32]byte{byte(len(f.data))}).Read(b) // ChaCha8.Read never fails
+	_, err := f.writer.Write(b)
+	require.NoError(f.t, err)
+	f.data = append(f.data, b...)
 }
 
-func (s *recoveryFixture) writeAndSync(n int, updateLength bool) {
-	s.write(n)
-	require.NoError(s.t, s.writer.Sync(updateLength))
+func (f *recoveryFixture) writeAndSync(n int, updateLength bool) {
+	f.write(n)
+	require.NoError(f.t, f.writer.Sync(updateLength))
 }
 
-func (s *recoveryFixture) killWriter() {
-	s.writerHost.Kill(simnet.Reset)
-	s.writer.Abort()
+func (f *recoveryFixture) killWriter() {
+	f.writerHost.Kill(simnet.Reset)
+	f.writer.Abort()
 }
 
-func (s *recoveryFixture) killNodes(parties ...*Node) {
+func (f *recoveryFixture) killNodes(parties ...*Node) {
 	for _, p := range parties {
-		s.Kill(p, simnet.Reset)
+		f.Kill(p, simnet.Reset)
 	}
 }
 
-func (s *recoveryFixture) restartNodes(parties ...*Node) {
+func (f *recoveryFixture) restartNodes(parties ...*Node) {
 	for _, p := range parties {
-		require.NoError(s.t, s.Restart(s.ctx, p, 0))
+		require.NoError(f.t, f.Restart(f.ctx, p, 0))
 	}
 	time.Sleep(5 * time.Second) // wait for registrations and block reports
 }
 
 // failWithENOSPC fails the nodes' disk operations of one kind until the result is called.
-func (s *recoveryFixture) failWithENOSPC(kind faultfs.Kind, nodes ...*Node) (end func()) {
-	return s.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
+func (f *recoveryFixture) failWithENOSPC(kind faultfs.Kind, nodes ...*Node) (end func()) {
+	return f.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
 		if op.Kind == kind && slices.Contains(nodes, d.Node) {
 			return diskOutcome{err: syscall.ENOSPC}
 		}
@@ -113,22 +113,22 @@ func (s *recoveryFixture) failWithENOSPC(kind faultfs.Kind, nodes ...*Node) (end
 }
 
 // cloneDataNodeDisk returns the current contents of a DataNode's disk.
-func (s *recoveryFixture) cloneDataNodeDisk(i int) *vfs.Mem {
-	return s.DataNodes[i].Disks[0].CloneCurrent()
+func (f *recoveryFixture) cloneDataNodeDisk(i int) *vfs.Mem {
+	return f.DataNodes[i].Disks[0].CloneCurrent()
 }
 
 // restartDataNodeWithOldDisk starts a dead DataNode on an earlier copy of its disk.
-func (s *recoveryFixture) restartDataNodeWithOldDisk(i int, disk *vfs.Mem) {
-	s.DataNodes[i].Disks[0].setContents(disk)
-	require.NoError(s.t, s.Restart(s.ctx, s.DataNodes[i], 0))
+func (f *recoveryFixture) restartDataNodeWithOldDisk(i int, disk *vfs.Mem) {
+	f.DataNodes[i].Disks[0].setContents(disk)
+	require.NoError(f.t, f.Restart(f.ctx, f.DataNodes[i], 0))
 	time.Sleep(5 * time.Second)
 }
 
 // recoverLease reports whether /f is closed within the timeout.
-func (s *recoveryFixture) recoverLease(timeout time.Duration) bool {
+func (f *recoveryFixture) recoverLease(timeout time.Duration) bool {
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(time.Second) {
-		closed, err := s.client.RecoverLease(s.ctx, "/f")
-		require.NoError(s.t, err)
+		closed, err := f.client.RecoverLease(f.ctx, "/f")
+		require.NoError(f.t, err)
 		if closed {
 			return true
 		}
@@ -136,34 +136,34 @@ func (s *recoveryFixture) recoverLease(timeout time.Duration) bool {
 	return false
 }
 
-func (s *recoveryFixture) requireWrittenDataReadable() {
-	s.t.Helper()
-	got, err := readFile(s.ctx, s.client, "/f")
-	require.NoError(s.t, err)
-	require.Len(s.t, got, len(s.data))
-	require.Equal(s.t, s.data, got)
+func (f *recoveryFixture) requireWrittenDataReadable() {
+	f.t.Helper()
+	got, err := readFile(f.ctx, f.client, "/f")
+	require.NoError(f.t, err)
+	require.Len(f.t, got, len(f.data))
+	require.Equal(f.t, f.data, got)
 }
 
-func (s *recoveryFixture) fileLength() int64 {
-	st, err := s.client.Stat(s.ctx, "/f")
-	require.NoError(s.t, err)
+func (f *recoveryFixture) fileLength() int64 {
+	st, err := f.client.Stat(f.ctx, "/f")
+	require.NoError(f.t, err)
 	return st.Length
 }
 
-func (s *recoveryFixture) lastBlock() *dfs.LocatedBlock {
-	located, err := s.client.BlockLocations(s.ctx, "/f", 0, 1)
-	require.NoError(s.t, err)
+func (f *recoveryFixture) lastBlock() *dfs.LocatedBlock {
+	located, err := f.client.BlockLocations(f.ctx, "/f", 0, 1)
+	require.NoError(f.t, err)
 	return located.Last
 }
 
 // requireFsckStatus runs fsck without -openforwrite and requires the given status.
-func (s *recoveryFixture) requireFsckStatus(status string) {
-	s.t.Helper()
+func (f *recoveryFixture) requireFsckStatus(status string) {
+	f.t.Helper()
 	w := httptest.NewRecorder()
-	fsck.Handler(fsck.Config{Source: s.NameNode()}).ServeHTTP(w, httptest.NewRequest("GET", "/fsck?ugi=root&path=/", nil))
+	fsck.Handler(fsck.Config{Source: f.NameNode()}).ServeHTTP(w, httptest.NewRequest("GET", "/fsck?ugi=root&path=/", nil))
 	text, err := io.ReadAll(w.Body)
-	require.NoError(s.t, err)
-	require.Contains(s.t, string(text), "'/' is "+status)
+	require.NoError(f.t, err)
+	require.Contains(f.t, string(text), "'/' is "+status)
 }
 
 func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
@@ -242,14 +242,14 @@ func findReplica(t *testing.T, disk *vfs.Mem, dirName string) string {
 
 // deleteReplicas restarts the given DataNodes after deleting their replica from the directory
 // dirName.
-func (s *recoveryFixture) deleteReplicas(dirName string, parties ...*Node) {
-	s.killNodes(parties...)
+func (f *recoveryFixture) deleteReplicas(dirName string, parties ...*Node) {
+	f.killNodes(parties...)
 	for _, p := range parties {
-		i := slices.Index(s.DataNodes, p)
-		disk := s.cloneDataNodeDisk(i)
-		require.NoError(s.t, disk.Remove(findReplica(s.t, disk, dirName)))
+		i := slices.Index(f.DataNodes, p)
+		disk := f.cloneDataNodeDisk(i)
+		require.NoError(f.t, disk.Remove(findReplica(f.t, disk, dirName)))
 		p.Disks[0].setContents(disk)
-		require.NoError(s.t, s.Restart(s.ctx, p, 0))
+		require.NoError(f.t, f.Restart(f.ctx, p, 0))
 	}
 	time.Sleep(2 * time.Second)
 }

@@ -37,7 +37,7 @@ const (
 	blockSizeStep  = 512
 )
 
-func (t *namespaceModel) path(at int) string {
+func (m *namespaceModel) path(at int) string {
 	top := fmt.Sprintf("/n/%c", 'a'+at/3)
 	if at%3 == 0 {
 		return top
@@ -46,8 +46,8 @@ func (t *namespaceModel) path(at int) string {
 }
 
 // canCreateEntry reports whether a modeled path is absent and its parent is a directory.
-func (t *namespaceModel) canCreateEntry(at int) bool {
-	return t[at] == entryAbsent && (at%3 == 0 || t[at/3*3] == entryDirectory)
+func (m *namespaceModel) canCreateEntry(at int) bool {
+	return m[at] == entryAbsent && (at%3 == 0 || m[at/3*3] == entryDirectory)
 }
 
 // operation is one namespace call. Its source and destination are indexes into the modeled paths.
@@ -67,44 +67,44 @@ type opResult struct {
 
 // applyOperation applies an operation to the model. It returns false if the observed result is
 // impossible in the current state.
-func (t namespaceModel) applyOperation(op operation, out opResult) (bool, namespaceModel) {
-	next, ok := t, false
+func (m namespaceModel) applyOperation(op operation, out opResult) (bool, namespaceModel) {
+	next, ok := m, false
 	switch op.verb {
 	case "create":
-		ok = t.canCreateEntry(op.at)
+		ok = m.canCreateEntry(op.at)
 		if ok {
 			next[op.at] = op.file
 		}
 	case "mkdir":
-		ok = t.canCreateEntry(op.at) || t[op.at] == entryDirectory
+		ok = m.canCreateEntry(op.at) || m[op.at] == entryDirectory
 		if ok {
 			next[op.at] = entryDirectory
 		}
 	case "delete":
-		ok = t[op.at] != entryAbsent
+		ok = m[op.at] != entryAbsent
 		next.removeSubtree(op.at)
 	case "rename":
-		ok = t[op.at] != entryAbsent && t.canCreateEntry(op.to)
+		ok = m[op.at] != entryAbsent && m.canCreateEntry(op.to)
 		if ok {
 			next.removeSubtree(op.at)
-			next[op.to] = t[op.at]
+			next[op.to] = m[op.at]
 			if op.at%3 == 0 && op.to%3 == 0 {
-				next[op.to+1], next[op.to+2] = t[op.at+1], t[op.at+2]
+				next[op.to+1], next[op.to+2] = m[op.at+1], m[op.at+2]
 			}
 		}
 	case "stat":
-		return out.unknown || out.observed[op.at] == t[op.at], t
+		return out.unknown || out.observed[op.at] == m[op.at], m
 	case "list": // a listing always reads /n, so compare the three top-level entries
-		return out.unknown || out.observed[0] == t[0] && out.observed[3] == t[3] && out.observed[6] == t[6], t
+		return out.unknown || out.observed[0] == m[0] && out.observed[3] == m[3] && out.observed[6] == m[6], m
 	}
 	return out.unknown || out.ok == ok, next
 }
 
 // removeSubtree removes an entry and its children.
-func (t *namespaceModel) removeSubtree(at int) {
-	t[at] = entryAbsent
+func (m *namespaceModel) removeSubtree(at int) {
+	m[at] = entryAbsent
 	if at%3 == 0 {
-		t[at+1], t[at+2] = entryAbsent, entryAbsent
+		m[at+1], m[at+2] = entryAbsent, entryAbsent
 	}
 }
 

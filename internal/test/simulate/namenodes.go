@@ -27,10 +27,10 @@ const ElectionTimeout = ha.DefaultElectionTimeout
 const slowElectionTimeout = 2 * time.Minute
 
 // rpcAddr returns the address on which a NameNode serves clients and DataNodes.
-func (p *Node) rpcAddr() string { return p.IP + ":8020" }
+func (n *Node) rpcAddr() string { return n.IP + ":8020" }
 
 // raftAddr returns the address on which a NameNode serves its Raft peers.
-func (p *Node) raftAddr() string { return p.IP + ":8485" }
+func (n *Node) raftAddr() string { return n.IP + ":8485" }
 
 func (c *Cluster) nameNodeAddrs() (list []string) {
 	for _, p := range c.NameNodes {
@@ -91,8 +91,8 @@ func (c *Cluster) crashDuringFormation() {
 }
 
 // prepareNameDirs formats or bootstraps a NameNode's directories if setPreparation requested it.
-func (c *Cluster) prepareNameDirs(l *incarnation) error {
-	p := l.node
+func (c *Cluster) prepareNameDirs(proc *incarnation) error {
+	p := proc.node
 	p.mu.Lock()
 	preparation := p.preparation
 	p.mu.Unlock()
@@ -100,25 +100,25 @@ func (c *Cluster) prepareNameDirs(l *incarnation) error {
 	case prepareNothing:
 		return nil
 	case prepareByFormat:
-		if _, err := namenode.Format(l.fs, p.dirs(), "", true); err != nil {
+		if _, err := namenode.Format(proc.fs, p.dirs(), "", true); err != nil {
 			return err
 		}
 	case prepareByBootstrap:
-		opt := c.raftOptions(p, l.host)
+		opt := c.raftOptions(p, proc.host)
 		opt.Overwrite = true
 		for { // retry bootstrapStandby until it reaches the leader
-			_, err := ha.Bootstrap(l.ctx, l.fs, p.dirs(), nil, opt)
+			_, err := ha.Bootstrap(proc.ctx, proc.fs, p.dirs(), nil, opt)
 			if err == nil {
 				break
 			}
-			if backoff.Sleep(l.ctx, time.Second) != nil {
+			if backoff.Sleep(proc.ctx, time.Second) != nil {
 				return err
 			}
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !l.dead.Load() {
+	if !proc.dead.Load() {
 		p.preparation = prepareNothing
 	}
 	return nil
@@ -152,7 +152,7 @@ func (c *Cluster) waitUntil(ctx context.Context, timeoutMsg string, condition fu
 	return nil
 }
 
-func (c *Cluster) raftOptions(p *Node, h *simnet.Host) ha.Options {
+func (c *Cluster) raftOptions(nameNode *Node, h *simnet.Host) ha.Options {
 	peers := map[string]string{}
 	for _, o := range c.NameNodes {
 		peers[o.Name] = o.raftAddr()
@@ -163,27 +163,27 @@ func (c *Cluster) raftOptions(p *Node, h *simnet.Host) ha.Options {
 	}
 	return ha.Options{
 		Journal:         journal,
-		Name:            p.Name,
-		Addr:            p.raftAddr(),
+		Name:            nameNode.Name,
+		Addr:            nameNode.raftAddr(),
 		Peers:           peers,
 		ElectionTimeout: ElectionTimeout,
-		Logger:          c.log.With("node", p.Name),
+		Logger:          c.log.With("node", nameNode.Name),
 		Net:             ha.Network{Listen: h.Listen, Dial: h.Dial},
-		OnRole:          func(r ha.Role) { c.onRoleChange(p, r) },
+		OnRole:          func(r ha.Role) { c.onRoleChange(nameNode, r) },
 		// The standbys lag further than by default, and an idle group sends far fewer messages.
 		CommitTimeout: ElectionTimeout,
-		ClockOffset:   func() time.Duration { return time.Duration(p.clockOffset.Load()) },
+		ClockOffset:   func() time.Duration { return time.Duration(nameNode.clockOffset.Load()) },
 	}
 }
 
 // onRoleChange records the term in which a NameNode becomes leader. No term may have two leaders.
-func (c *Cluster) onRoleChange(p *Node, r ha.Role) {
+func (c *Cluster) onRoleChange(nameNode *Node, r ha.Role) {
 	if r.IsLeader {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.recordLeaderLocked(p, r.Term)
-		c.lastLeaderTerm[p] = r.Term
-		for _, other := range cloneWithout(c.NameNodes, p) {
+		c.recordLeaderLocked(nameNode, r.Term)
+		c.lastLeaderTerm[nameNode] = r.Term
+		for _, other := range cloneWithout(c.NameNodes, nameNode) {
 			c.goroutines.Go(func() { c.checkDeposedLeaderRefusesReads(other, r.Term) })
 		}
 	}
@@ -219,37 +219,37 @@ func (c *Cluster) checkDeposedLeaderRefusesReads(p *Node, newTerm uint64) {
 	}
 }
 
-func (c *Cluster) recordLeaderLocked(p *Node, term uint64) {
-	if other, ok := c.leaderByTerm[term]; ok && other != p.Name {
-		c.violations = append(c.violations, fmt.Errorf("%s and %s have both led in term %d", other, p.Name, term))
+func (c *Cluster) recordLeaderLocked(leader *Node, term uint64) {
+	if other, ok := c.leaderByTerm[term]; ok && other != leader.Name {
+		c.violations = append(c.violations, fmt.Errorf("%s and %s have both led in term %d", other, leader.Name, term))
 	}
-	c.leaderByTerm[term] = p.Name
+	c.leaderByTerm[term] = leader.Name
 }
 
 // checkOneActiveNameNodePerTerm records a violation if two NameNodes send messages to clients or
 // DataNodes in the same Raft term.
-func (c *Cluster) checkOneActiveNameNodePerTerm(p *Node, to string) {
-	if len(c.NameNodes) < 2 || !c.isNameNode(p) || slices.ContainsFunc(c.NameNodes, func(o *Node) bool { return o.IP == to }) {
+func (c *Cluster) checkOneActiveNameNodePerTerm(sender *Node, to string) {
+	if len(c.NameNodes) < 2 || !c.isNameNode(sender) || slices.ContainsFunc(c.NameNodes, func(o *Node) bool { return o.IP == to }) {
 		return
 	}
-	if nn := p.NameNode(); nn != nil {
+	if nn := sender.NameNode(); nn != nil {
 		if term := nn.ActiveTerm(); term != 0 {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.recordLeaderLocked(p, term)
+			c.recordLeaderLocked(sender, term)
 		}
 	}
 }
 
 // checkCommandEpochNotStale records a violation if a DataNode executes a command from a superseded
 // NameNode, that is, one whose epoch (fencing number) is below the highest the DataNode has seen.
-func (c *Cluster) checkCommandEpochNotStale(p *Node, epoch uint64, cmd dfs.Command) {
+func (c *Cluster) checkCommandEpochNotStale(dataNode *Node, epoch uint64, cmd dfs.Command) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if epoch < p.highestEpoch {
-		c.violations = append(c.violations, fmt.Errorf("%s obeys %v of epoch %s, and has met %s", p.Name, cmd.Kind, dfs.FormatEpoch(epoch), dfs.FormatEpoch(p.highestEpoch)))
+	if epoch < dataNode.highestEpoch {
+		c.violations = append(c.violations, fmt.Errorf("%s obeys %v of epoch %s, and has met %s", dataNode.Name, cmd.Kind, dfs.FormatEpoch(epoch), dfs.FormatEpoch(dataNode.highestEpoch)))
 	}
-	p.highestEpoch = max(p.highestEpoch, epoch)
+	dataNode.highestEpoch = max(dataNode.highestEpoch, epoch)
 }
 
 // SafetyViolations returns an error if two NameNodes were leader in the same term, or a DataNode
@@ -260,9 +260,9 @@ func (c *Cluster) SafetyViolations() error {
 	return errors.Join(c.violations...)
 }
 
-// NameNode returns the NameNode running on p, or nil if it is dead or still starting.
-func (p *Node) NameNode() *namenode.NameNode {
-	l := p.currentIncarnation()
+// NameNode returns the NameNode running on n, or nil if it is dead or still starting.
+func (n *Node) NameNode() *namenode.NameNode {
+	l := n.currentIncarnation()
 	if l == nil || l.dead.Load() {
 		return nil
 	}
@@ -296,18 +296,18 @@ func (c *Cluster) recordDiskWrite(p *Node) {
 	}
 }
 
-// isFaultInjectionPoint reports whether a fault may be injected when p sends a message to the given
+// isFaultInjectionPoint reports whether a fault may be injected when sender sends a message to the given
 // address. Raft peers exchange messages constantly, so a message between them qualifies only if
-// some NameNode has written to disk since p's previous one.
-func (c *Cluster) isFaultInjectionPoint(p *Node, to string) bool {
-	if len(c.NameNodes) < 2 || !c.isNameNode(p) || !slices.ContainsFunc(c.NameNodes, func(o *Node) bool { return o.IP == to }) {
+// some NameNode has written to disk since sender's previous one.
+func (c *Cluster) isFaultInjectionPoint(sender *Node, to string) bool {
+	if len(c.NameNodes) < 2 || !c.isNameNode(sender) || !slices.ContainsFunc(c.NameNodes, func(o *Node) bool { return o.IP == to }) {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.writesAtLastMessage[p] == c.nameNodeWrites {
+	if c.writesAtLastMessage[sender] == c.nameNodeWrites {
 		return false
 	}
-	c.writesAtLastMessage[p] = c.nameNodeWrites
+	c.writesAtLastMessage[sender] = c.nameNodeWrites
 	return true
 }

@@ -33,9 +33,9 @@ func (in *injection) blockLink(from, to string) {
 	in.onEnd(func() { add(-1) })
 }
 
-func (in *injection) blockBothWays(a, b string) {
-	in.blockLink(a, b)
-	in.blockLink(b, a)
+func (in *injection) blockBothWays(hostA, hostB string) {
+	in.blockLink(hostA, hostB)
+	in.blockLink(hostB, hostA)
 }
 
 // isolateNode blocks all traffic to and from n until the fault ends.

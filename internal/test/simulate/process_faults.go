@@ -68,13 +68,13 @@ func killThenFailPower(in *injection, n *Node) {
 
 // afterDiskOp calls strike once, after a random one of the next few successful disk operations that
 // satisfy match.
-func (in *injection) afterDiskOp(within int, match func(*Disk, faultfs.Op) bool,
-	strike func(*Disk),
+func (in *injection) afterDiskOp(maxOps int, match func(*Disk, faultfs.Op) bool,
+	inject func(*Disk),
 ) {
-	isDue := in.countdown(within)
+	isDue := in.countdown(maxOps)
 	in.observe(Observer{AfterDiskOp: func(d *Disk, op faultfs.Op, err error) {
 		if err == nil && match(d, op) && isDue() {
-			strike(d)
+			inject(d)
 		}
 	}})
 }
@@ -113,8 +113,8 @@ func tearWrite(in *injection, role nodeRole) {
 }
 
 // failPowerSoon cuts a node's power after one of its next few changes to a disk.
-func (in *injection) failPowerSoon(n *Node, within int) {
-	in.afterDiskOp(within, func(d *Disk, op faultfs.Op) bool {
+func (in *injection) failPowerSoon(n *Node, maxDiskOps int) {
+	in.afterDiskOp(maxDiskOps, func(d *Disk, op faultfs.Op) bool {
 		return d.Node == n && op.IsMutation()
 	}, func(*Disk) { failPower(in, n) })
 }
@@ -128,11 +128,11 @@ func crashDuringStartup(in *injection, n *Node) {
 
 // beforeNextCommand calls strike once, just before any DataNode next executes a command of one of
 // the given kinds.
-func (in *injection) onCommand(strike func(*Node, dfs.Command), kinds ...dfs.CommandKind) {
+func (in *injection) onCommand(inject func(*Node, dfs.Command), kinds ...dfs.CommandKind) {
 	isDue := in.countdown(1)
 	in.observe(Observer{Command: func(n *Node, _ uint64, cmd dfs.Command) {
 		if slices.Contains(kinds, cmd.Kind) && isDue() {
-			strike(n, cmd)
+			inject(n, cmd)
 		}
 	}})
 }

@@ -32,93 +32,93 @@ type pastState struct {
 }
 
 // extendFile creates a file or appends to it.
-func (s *rollbackFixture) extendFile(name string, n int) {
+func (f *rollbackFixture) extendFile(name string, n int) {
 	var w *client.Writer
 	var err error
-	if s.files[name] == nil {
-		w, err = s.client.Create(s.ctx, name, client.CreateOptions{})
+	if f.files[name] == nil {
+		w, err = f.client.Create(f.ctx, name, client.CreateOptions{})
 	} else {
-		w, err = s.client.Append(s.ctx, name, client.AppendOptions{})
+		w, err = f.client.Append(f.ctx, name, client.AppendOptions{})
 	}
-	require.NoError(s.t, err)
+	require.NoError(f.t, err)
 	data := pseudoRandomBytes(n)
 	_, err = w.Write(data)
-	require.NoError(s.t, errors.Join(err, w.Close()))
-	s.files[name] = slices.Concat(s.files[name], data)
+	require.NoError(f.t, errors.Join(err, w.Close()))
+	f.files[name] = slices.Concat(f.files[name], data)
 }
 
 // changeFiles appends to, truncates, deletes and creates a file in dir.
-func (s *rollbackFixture) changeFiles(dir string) {
-	s.extendFile(dir+"/grown", 5000)
-	s.extendFile(dir+"/new", 700)
+func (f *rollbackFixture) changeFiles(dir string) {
+	f.extendFile(dir+"/grown", 5000)
+	f.extendFile(dir+"/new", 700)
 
-	_, err := s.client.Delete(s.ctx, dir+"/gone", false)
-	require.NoError(s.t, err)
-	s.files[dir+"/gone"] = nil
+	_, err := f.client.Delete(f.ctx, dir+"/gone", false)
+	require.NoError(f.t, err)
+	f.files[dir+"/gone"] = nil
 
-	_, err = s.client.Truncate(s.ctx, dir+"/cut", 2000)
-	require.NoError(s.t, err)
-	s.files[dir+"/cut"] = s.files[dir+"/cut"][:2000]
-	require.NoError(s.t, s.waitUntil(s.ctx, "the truncate does not end", func() bool {
-		closed, err := s.client.IsFileClosed(s.ctx, dir+"/cut")
+	_, err = f.client.Truncate(f.ctx, dir+"/cut", 2000)
+	require.NoError(f.t, err)
+	f.files[dir+"/cut"] = f.files[dir+"/cut"][:2000]
+	require.NoError(f.t, f.waitUntil(f.ctx, "the truncate does not end", func() bool {
+		closed, err := f.client.IsFileClosed(f.ctx, dir+"/cut")
 		return err == nil && closed
 	}))
 }
 
 // retryOnActive repeats a command on the active NameNode until it succeeds.
-func (s *rollbackFixture) retryOnActive(command func(context.Context, *namenode.NameNode) error) {
-	ctx, cancel := context.WithTimeout(s.ctx, SettleBound)
+func (f *rollbackFixture) retryOnActive(command func(context.Context, *namenode.NameNode) error) {
+	ctx, cancel := context.WithTimeout(f.ctx, SettleBound)
 	defer cancel()
-	require.NoError(s.t, s.keepTrying(ctx, func(context.Context) error {
-		return s.runOnLeader(command)
+	require.NoError(f.t, f.keepTrying(ctx, func(context.Context) error {
+		return f.runOnLeader(command)
 	}))
 }
 
 // saveState returns the current state, as a transaction of the history window or a restore point.
-func (s *rollbackFixture) saveState(name string, byTxID bool) pastState {
-	state := pastState{files: maps.Clone(s.files)}
+func (f *rollbackFixture) saveState(name string, byTxID bool) pastState {
+	state := pastState{files: maps.Clone(f.files)}
 	if byTxID {
-		state.target.TxID = s.NameNode().LastTxID()
+		state.target.TxID = f.NameNode().LastTxID()
 		state.root = fmt.Sprint("/.points/@", state.target.TxID)
 		return state
 	}
-	require.NoError(s.t, s.NameNode().CreateRestorePoint(s.ctx, fsckCaller, name))
+	require.NoError(f.t, f.NameNode().CreateRestorePoint(f.ctx, fsckCaller, name))
 	state.target.Name = name
 	state.root = "/.points/" + name
 	return state
 }
 
-func (s *rollbackFixture) requireFiles(root string, want map[string][]byte) {
-	for _, name := range slices.Sorted(maps.Keys(s.files)) {
-		got, err := readFile(s.ctx, s.client, root+name)
-		require.NoError(s.t, err)
-		require.Equal(s.t, want[name], got, root+name)
+func (f *rollbackFixture) requireFiles(root string, want map[string][]byte) {
+	for _, name := range slices.Sorted(maps.Keys(f.files)) {
+		got, err := readFile(f.ctx, f.client, root+name)
+		require.NoError(f.t, err)
+		require.Equal(f.t, want[name], got, root+name)
 	}
 }
 
 // rollBack rolls the namespace back while a random crash occurs, and checks the files.
-func (s *rollbackFixture) rollBack(rng *rand.Rand, to pastState) {
-	s.requireFiles(to.root, to.files)
+func (f *rollbackFixture) rollBack(rng *rand.Rand, to pastState) {
+	f.requireFiles(to.root, to.files)
 	kind := drawOne[FaultKind](rng, "kill-namenode", "power-namenode", "power-cluster",
 		"isolate-namenode", "kill-datanode")
 	fault := Fault{Kind: kind, Pick: rng.Uint64(), Duration: 2 * time.Second}
-	cancel := s.injectAtEvent(1+rng.IntN(1<<(2+rng.IntN(5))), fault)
-	s.retryOnActive(func(ctx context.Context, nn *namenode.NameNode) error {
+	cancel := f.injectAtEvent(1+rng.IntN(1<<(2+rng.IntN(5))), fault)
+	f.retryOnActive(func(ctx context.Context, nn *namenode.NameNode) error {
 		_, err := nn.Rollback(ctx, fsckCaller, &to.target)
 		return err
 	})
 	time.Sleep(5 * time.Second)
 	cancel()
-	require.NoError(s.t, s.Heal(s.ctx))
-	s.requireFiles("", to.files)
+	require.NoError(f.t, f.Heal(f.ctx))
+	f.requireFiles("", to.files)
 }
 
 // requireOnlyLiveBlocks deletes the restore points, and waits until the disks have exactly the
 // replicas that the live files need.
-func (s *rollbackFixture) requireOnlyLiveBlocks() {
-	in := NewInspector(s.Cluster)
+func (f *rollbackFixture) requireOnlyLiveBlocks() {
+	in := NewInspector(f.Cluster)
 	defer in.Close()
-	s.retryOnActive(func(ctx context.Context, nn *namenode.NameNode) error {
+	f.retryOnActive(func(ctx context.Context, nn *namenode.NameNode) error {
 		points, err := nn.ListRestorePoints(fsckCaller)
 		for _, p := range points {
 			err = errors.Join(err, nn.DeleteRestorePoint(ctx, fsckCaller, p.Name))
@@ -129,8 +129,8 @@ func (s *rollbackFixture) requireOnlyLiveBlocks() {
 		}
 		return err
 	})
-	in.CheckDigests(s.ctx)
-	require.Empty(s.t, in.Violations())
+	in.CheckDigests(f.ctx)
+	require.Empty(f.t, in.Violations())
 }
 
 // TestKillDuringRollback crashes nodes during rollbacks to restore points and to transactions.

@@ -216,11 +216,11 @@ func shortenParityTimers(nn *namenode.Config) {
 }
 
 // clientConfig creates a simulated host for a client and returns the client's configuration.
-func (r *runner) clientConfig(i int) client.Config {
+func (r *runner) clientConfig(clientIndex int) client.Config {
 	cfg := client.Config{
 		NameNodes:        r.cluster.nameNodeAddrs(),
 		User:             User,
-		Dial:             r.cluster.Net.NewHost(fmt.Sprintf("10.0.1.%d", 10+i)).Dial,
+		Dial:             r.cluster.Net.NewHost(fmt.Sprintf("10.0.1.%d", 10+clientIndex)).Dial,
 		RetryTimeout:     30 * time.Second,
 		DialTimeout:      3 * time.Second,
 		StripeBufferSize: CellSize,

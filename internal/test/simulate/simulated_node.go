@@ -48,63 +48,63 @@ const (
 	prepareByBootstrap             // namenode bootstrapStandby --force
 )
 
-func (p *Node) setPreparation(next preparation) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.preparation = next
+func (n *Node) setPreparation(next preparation) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.preparation = next
 }
 
 // String returns the node's name.
-func (p *Node) String() string { return p.Name }
+func (n *Node) String() string { return n.Name }
 
 // SetClockOffset sets how far a NameNode's wall clock is ahead of the others.
-func (p *Node) SetClockOffset(ahead time.Duration) { p.clockOffset.Store(int64(ahead)) }
+func (n *Node) SetClockOffset(ahead time.Duration) { n.clockOffset.Store(int64(ahead)) }
 
 // dataRPCAddr returns the address on which a DataNode serves RPCs.
-func (p *Node) dataRPCAddr() string { return p.IP + ":9867" }
+func (n *Node) dataRPCAddr() string { return n.IP + ":9867" }
 
-func (p *Node) dirs() (dirs []string) {
-	for _, d := range p.Disks {
+func (n *Node) dirs() (dirs []string) {
+	for _, d := range n.Disks {
 		dirs = append(dirs, d.Dir)
 	}
 	return dirs
 }
 
-func (p *Node) volumes() (volumes []blockstore.VolumeConfig) {
-	for _, d := range p.Disks {
+func (n *Node) volumes() (volumes []blockstore.VolumeConfig) {
+	for _, d := range n.Disks {
 		volumes = append(volumes, blockstore.VolumeConfig{Dir: d.Dir})
 	}
 	return volumes
 }
 
 // currentIncarnation returns the node's running process, or its last one if it is down.
-func (p *Node) currentIncarnation() *incarnation {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.incarnation
+func (n *Node) currentIncarnation() *incarnation {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.incarnation
 }
 
 // IsAlive reports whether the node's process has neither been killed nor exited since its last
 // start.
-func (p *Node) IsAlive() bool {
-	l := p.currentIncarnation()
+func (n *Node) IsAlive() bool {
+	l := n.currentIncarnation()
 	return l != nil && !l.dead.Load()
 }
 
 // IsLost reports whether the node has lost so many disks that it is out of service until
 // [Cluster.ReplaceLost].
-func (p *Node) IsLost() bool {
-	lost := len(p.lostDisks())
-	return lost == len(p.Disks) || p.hasArray && lost > 1
+func (n *Node) IsLost() bool {
+	lost := len(n.lostDisks())
+	return lost == len(n.Disks) || n.hasArray && lost > 1
 }
 
-func (p *Node) lostDisks() []*Disk {
-	return slices.DeleteFunc(slices.Clone(p.Disks), func(d *Disk) bool { return !d.IsLost() })
+func (n *Node) lostDisks() []*Disk {
+	return slices.DeleteFunc(slices.Clone(n.Disks), func(d *Disk) bool { return !d.IsLost() })
 }
 
-// DataNode returns the DataNode running on p, or nil if it is dead or still starting.
-func (p *Node) DataNode() *datanode.DataNode {
-	l := p.currentIncarnation()
+// DataNode returns the DataNode running on n, or nil if it is dead or still starting.
+func (n *Node) DataNode() *datanode.DataNode {
+	l := n.currentIncarnation()
 	if l == nil || l.dead.Load() {
 		return nil
 	}
@@ -136,8 +136,8 @@ type incarnation struct {
 // advance while a goroutine waits, which a node's startup needs.
 type chanMutex chan struct{}
 
-func (t chanMutex) lock()   { t <- struct{}{} }
-func (t chanMutex) unlock() { <-t }
+func (m chanMutex) lock()   { m <- struct{}{} }
+func (m chanMutex) unlock() { <-m }
 
 // runningServer is a NameNode or DataNode server whose exit can be awaited.
 type runningServer interface {
@@ -185,109 +185,109 @@ func (c *Cluster) startInBackground(p *Node) {
 
 // run starts the NameNode or DataNode server of a new process, and handles its exit in the
 // background.
-func (c *Cluster) run(l *incarnation) error {
-	defer l.lifecycleMu.unlock()
+func (c *Cluster) run(proc *incarnation) error {
+	defer proc.lifecycleMu.unlock()
 	c.mu.Lock()
-	c.incarnations[l.host] = l
+	c.incarnations[proc.host] = proc
 	c.mu.Unlock()
 	for _, o := range c.currentObservers() {
 		if o.Start != nil {
-			o.Start(l.node)
+			o.Start(proc.node)
 		}
 	}
-	s, err := c.startServer(l)
+	s, err := c.startServer(proc)
 	if err != nil {
-		c.handleExit(l, err)
-		return fmt.Errorf("simulate: %s: %w", l.node, err)
+		c.handleExit(proc, err)
+		return fmt.Errorf("simulate: %s: %w", proc.node, err)
 	}
 	c.goroutines.Go(func() {
 		select {
 		case <-s.Done():
-			c.handleExit(l, s.Err())
-		case <-l.ctx.Done():
+			c.handleExit(proc, s.Err())
+		case <-proc.ctx.Done():
 		}
 	})
 	return nil
 }
 
-func (c *Cluster) startServer(l *incarnation) (runningServer, error) {
-	if !c.isNameNode(l.node) {
-		s, err := dataserver.Start(context.Background(), c.dataNodeConfig(l))
-		l.dataServer.Store(s)
+func (c *Cluster) startServer(proc *incarnation) (runningServer, error) {
+	if !c.isNameNode(proc.node) {
+		s, err := dataserver.Start(context.Background(), c.dataNodeConfig(proc))
+		proc.dataServer.Store(s)
 		return s, err
 	}
-	if !l.node.IsLost() {
+	if !proc.node.IsLost() {
 		// A NameNode does not start with a directory that it can't read. The operator creates an
 		// empty one in its place.
-		for _, d := range l.node.lostDisks() {
+		for _, d := range proc.node.lostDisks() {
 			d.erase(false)
 		}
 	}
-	if err := c.prepareNameDirs(l); err != nil {
+	if err := c.prepareNameDirs(proc); err != nil {
 		return nil, err
 	}
-	s, err := nameserver.Start(l.ctx, c.nameNodeConfig(l))
-	l.nameServer.Store(s)
+	s, err := nameserver.Start(proc.ctx, c.nameNodeConfig(proc))
+	proc.nameServer.Store(s)
 	return s, err
 }
 
 // handleExit handles a process that has exited or failed to start. If an injected fault explains
 // that, it schedules a restart. Otherwise it records an error for Heal to return.
-func (c *Cluster) handleExit(l *incarnation, err error) {
-	if l.dead.Load() || l.stopping.Load() || c.ctx.Err() != nil {
+func (c *Cluster) handleExit(proc *incarnation, err error) {
+	if proc.dead.Load() || proc.stopping.Load() || c.ctx.Err() != nil {
 		return
 	}
-	c.log.Info("process exited", "node", l.node.Name, "err", err)
-	if !l.mayExit.Load() && !l.node.IsLost() {
-		c.recordFailure(fmt.Errorf("%s exited although no fault forced it to: %w", l.node, err))
-		c.kill(l, simnet.Reset)
+	c.log.Info("process exited", "node", proc.node.Name, "err", err)
+	if !proc.mayExit.Load() && !proc.node.IsLost() {
+		c.recordFailure(fmt.Errorf("%s exited although no fault forced it to: %w", proc.node, err))
+		c.kill(proc, simnet.Reset)
 		return
 	}
 	c.runTask(func() {
 		if backoff.Sleep(c.ctx, restartDelay) == nil {
-			c.startInBackground(l.node)
+			c.startInBackground(proc.node)
 		}
 	})
-	c.kill(l, simnet.Reset)
+	c.kill(proc, simnet.Reset)
 }
 
 // Kill kills a node's process immediately, without waiting for its goroutines. Its unsynced writes
 // stay in the page cache.
-func (c *Cluster) Kill(p *Node, how simnet.FailureMode) { c.kill(p.currentIncarnation(), how) }
+func (c *Cluster) Kill(p *Node, mode simnet.FailureMode) { c.kill(p.currentIncarnation(), mode) }
 
-func (c *Cluster) kill(l *incarnation, how simnet.FailureMode) {
-	if l.node.hasArray && !l.dead.Load() {
-		c.reportUnsyncedLoss(l.node)
+func (c *Cluster) kill(proc *incarnation, mode simnet.FailureMode) {
+	if proc.node.hasArray && !proc.dead.Load() {
+		c.reportUnsyncedLoss(proc.node)
 	}
-	c.markDead(l, how)
+	c.markDead(proc, mode)
 }
 
 // markDead disconnects a process from its disks and from the network.
-func (c *Cluster) markDead(l *incarnation, how simnet.FailureMode) {
-	if !l.dead.CompareAndSwap(false, true) {
+func (c *Cluster) markDead(proc *incarnation, mode simnet.FailureMode) {
+	if !proc.dead.CompareAndSwap(false, true) {
 		return
 	}
-	l.fs.releaseLocks()
-	l.host.Kill(how)
-	l.cancel()
-	c.goroutines.Go(func() { _ = l.close() }) // errors of a killed process are expected
+	proc.fs.releaseLocks()
+	proc.host.Kill(mode)
+	proc.cancel()
+	c.goroutines.Go(func() { _ = proc.close() }) // errors of a killed process are expected
 	for _, o := range c.currentObservers() {
 		if o.Stop != nil {
-			o.Stop(l.node)
+			o.Stop(proc.node)
 		}
 	}
 }
 
 // stopGracefully shuts a process down as SIGTERM does, and waits until it has exited.
-func (c *Cluster) stopGracefully(l *incarnation) {
-	l.stopping.Store(true)
-	if l.nameServer.Load() == nil {
-		l.cancel() // abort a startup that waits for other NameNodes
+func (c *Cluster) stopGracefully(proc *incarnation) {
+	proc.stopping.Store(true)
+	if proc.nameServer.Load() == nil {
+		proc.cancel() // abort a startup that waits for other NameNodes
 	}
-	if err := l.close(); err != nil || l.mayExit.Load() {
-		c.kill(l, simnet.Reset) // count as a crash: a RAID-5 array may not have flushed
+	if err := proc.close(); err != nil || proc.mayExit.Load() {
+		c.kill(proc, simnet.Reset) // count as a crash: a RAID-5 array may not have flushed
 	}
-	c.markDead(l, simnet.Reset)
+	c.markDead(proc, simnet.Reset)
 }
 
 // restartProcess kills a node's process and starts it again.
@@ -312,14 +312,14 @@ func (c *Cluster) holdDown(p *Node) (release func()) {
 
 // Restart starts a dead node. If choice is 0, its unsynced writes survive. Any other value
 // simulates a power failure first, and selects which unsynced writes are lost.
-func (c *Cluster) Restart(ctx context.Context, p *Node, choice uint64) error {
+func (c *Cluster) Restart(ctx context.Context, p *Node, powerLossSeed uint64) error {
 	if p.IsAlive() {
 		return fmt.Errorf("simulate: %s is not dead", p.Name)
 	}
-	if choice != 0 {
+	if powerLossSeed != 0 {
 		c.reportUnsyncedLoss(p)
 		for _, d := range p.Disks {
-			d.losePower(choice)
+			d.losePower(powerLossSeed)
 		}
 	}
 	return c.startNode(ctx, p)
@@ -327,14 +327,14 @@ func (c *Cluster) Restart(ctx context.Context, p *Node, choice uint64) error {
 
 // close stops the process's server. If the process was killed, close only releases resources,
 // since the server can no longer reach the disks or the network.
-func (l *incarnation) close() error {
-	l.lifecycleMu.lock()
-	defer l.lifecycleMu.unlock()
+func (in *incarnation) close() error {
+	in.lifecycleMu.lock()
+	defer in.lifecycleMu.unlock()
 	var err error
-	if s := l.dataServer.Load(); s != nil {
+	if s := in.dataServer.Load(); s != nil {
 		err = s.Close()
 	}
-	if s := l.nameServer.Swap(nil); s != nil {
+	if s := in.nameServer.Swap(nil); s != nil {
 		err = errors.Join(err, s.Close())
 	}
 	return err

@@ -22,12 +22,12 @@ type trace struct {
 func newTrace() *trace { return &trace{hash: fnv.New64a()} }
 
 // record hashes one event: the current time, two strings that identify it, and a size or offset.
-func (t *trace) record(who, what string, n int64) {
+func (t *trace) record(actor, action string, sizeOrOffset int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	b := binary.AppendVarint(t.buf[:0], time.Now().UnixNano())
-	b = binary.AppendVarint(b, n)
-	t.buf = append(append(b, who...), what...)
+	b = binary.AppendVarint(b, sizeOrOffset)
+	t.buf = append(append(b, actor...), action...)
 	t.hash.Write(t.buf)
 }
 
