@@ -122,7 +122,7 @@ func (s *Store) Invalidate(b dfs.Block) error {
 			r.io.Unlock()
 			return errors.Join(broken, err)
 		}
-		err = r.removeFoundFilesLocked(files)
+		err = r.removeListedFilesLocked(files)
 	case bad:
 		r.closeFilesLocked()
 		err = r.quarantineLocked()

@@ -16,8 +16,8 @@ import (
 // The markers are written by the goroutine that also runs the OnCorrupt callback. So no reader
 // waits for them, and a marker is durable before OnCorrupt is called.
 const (
-	failedSuffix  = ".failed"  // marker file suffix: the replica failed a read or a checksum check
-	refutedSuffix = ".refuted" // marker file suffix: the data is wrong although its checksums match
+	failedSuffix    = ".failed"  // marker file suffix: the replica failed a read or a checksum check
+	wrongDataSuffix = ".refuted" // marker file suffix: the data is wrong although its checksums match
 )
 
 func (v *volume) corruptMarkerDir() string { return v.pool + "/corrupt" }
@@ -84,7 +84,7 @@ func (s *Store) corruptionMarkerFileSuffix(v *volume, id dfs.BlockID) string {
 	case !e.corrupt || e.vol != v.index:
 		return ""
 	case e.refuted:
-		return refutedSuffix
+		return wrongDataSuffix
 	}
 	return failedSuffix
 }
@@ -118,7 +118,7 @@ func (v *volume) updateCorruptionMarkerFile(id dfs.BlockID, suffix string) error
 		}
 		changed = err == nil
 	}
-	for _, other := range []string{failedSuffix, refutedSuffix} {
+	for _, other := range []string{failedSuffix, wrongDataSuffix} {
 		if other == suffix {
 			continue
 		}
@@ -170,7 +170,7 @@ func (s *Store) loadCorruptionMarkerFiles(v *volume) error {
 			if r.vol == v {
 				r.mu.Lock()
 				r.corrupt = true
-				r.refuted = r.refuted || strings.HasSuffix(marker.Name, refutedSuffix)
+				r.refuted = r.refuted || strings.HasSuffix(marker.Name, wrongDataSuffix)
 				r.mu.Unlock()
 			}
 			s.unlockReplica(r)

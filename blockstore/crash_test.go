@@ -617,10 +617,10 @@ func (s slowRenameFS) Rename(from, to string) error {
 // for a sync that includes its data. The test simulates a power failure as each block is finalized,
 // and checks that the block survives.
 func TestCrashDuringSharedWholeDiskSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { crashtest.ForEachCrashPoint(t, newSharedSyncCrashScenario) })
+	synctest.Test(t, func(t *testing.T) { crashtest.ForEachCrashPoint(t, newConcurrentFinalizeScenario) })
 }
 
-func newSharedSyncCrashScenario() crashtest.Scenario {
+func newConcurrentFinalizeScenario() crashtest.Scenario {
 	const writers = 4
 	o := &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: []string{"/v"}}
 	return crashtest.Scenario{

@@ -442,7 +442,7 @@ func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, keepMetaInd
 
 // reportUnverifiedTrailingData calls Config.OnTruncated if an unfinalized replica's files end in
 // bytes that could not be verified against checksums.
-func (s *Store) reportIfReplicaEndFailsChecksum(r *replica, dataFileSize, numChecksums int64) {
+func (s *Store) reportUnverifiedTrailingData(r *replica, dataFileSize, numChecksums int64) {
 	r.endFailsChecksum = dataFileSize > r.written || numChecksums > r.sum.chunkCount(r.written)
 	if s.cfg.OnTruncated == nil || !r.endFailsChecksum {
 		return
@@ -482,7 +482,7 @@ func (s *Store) recoverRBW(v *volume, f *blockFiles, metaIndex int, dataDir repl
 	case err != nil:
 		return s.quarantineUnpairedBlockFiles(v, f) // the meta file has no valid header, so the replica was never synced
 	default:
-		s.reportIfReplicaEndFailsChecksum(r, f.data[inRBW], (m.size-metaHeaderSize)/checksumSize)
+		s.reportUnverifiedTrailingData(r, f.data[inRBW], (m.size-metaHeaderSize)/checksumSize)
 	}
 	if err := s.removeOutdatedReplicaFiles(v, f, metaIndex, inRBW, r.written); err != nil {
 		return err

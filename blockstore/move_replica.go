@@ -114,7 +114,7 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
-	old, err := s.lookupAndLockReplica(r.id &^ shadowBit)
+	old, err := s.lookupAndLockReplica(r.id &^ replacementIDBit)
 	if err != nil {
 		s.unlockReplica(r)
 		return Replica{}, err
@@ -131,7 +131,7 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 	if err != nil {
 		err = s.markReplicaUnusableLocked(r, "finalize", err)
 	} else {
-		err = s.replaceReplicaWithMovedCopyLocked(old, to)
+		err = s.switchToMovedReplicaLocked(old, to)
 	}
 	if err != nil {
 		_ = to.removeFilesLocked() // RetryDeletions repeats what fails
@@ -160,7 +160,7 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 // switchToMovedReplicaLocked makes the replica map refer to a replica's copy on its new volume
 // instead of the original. The caller must hold the io locks of both. If the source volume has
 // failed, the copy is simply added.
-func (s *Store) replaceReplicaWithMovedCopyLocked(old, moved *replica) error {
+func (s *Store) switchToMovedReplicaLocked(old, moved *replica) error {
 	sh := s.shardForBlock(moved.id)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

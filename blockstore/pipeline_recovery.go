@@ -215,14 +215,14 @@ func (s *Store) openDataAndMetaFilesLocked(r *replica) error {
 	}()
 	if err != nil {
 		r.closeFilesLocked()
-		return s.markActiveReplicaCorrupt(r, err)
+		return s.markLockedReplicaCorrupt(r, err)
 	}
 	return nil
 }
 
 // markLockedReplicaCorrupt marks a replica as corrupt and reports it to Config.OnCorrupt. It
 // returns err wrapped in a *dfs.Error. The caller must hold r.io.
-func (s *Store) markActiveReplicaCorrupt(r *replica, err error) error {
+func (s *Store) markLockedReplicaCorrupt(r *replica, err error) error {
 	err = s.handleIOError(r.vol, "open "+r.id.String(), err)
 	r.mu.Lock()
 	r.corrupt = true
@@ -248,17 +248,17 @@ func (s *Store) checksumAfterTruncationLocked(r *replica, length int64) (uint32,
 	buf := make([]byte, min(r.sum.chunk, received-start))
 	var stored [checksumSize]byte
 	if _, err := r.data.ReadAt(buf, start); err != nil && err != io.EOF {
-		return 0, s.markActiveReplicaCorrupt(r, err)
+		return 0, s.markLockedReplicaCorrupt(r, err)
 	}
 	if _, err := r.meta.ReadAt(stored[:], metaHeaderSize+checksumSize*(start/r.sum.chunk)); err != nil && err != io.EOF {
-		return 0, s.markActiveReplicaCorrupt(r, err)
+		return 0, s.markLockedReplicaCorrupt(r, err)
 	}
 	want := chunkChecksumAt(stored[:], 0)
 	if r.tail.dirty && r.tail.chunk == start/r.sum.chunk {
 		want = r.tail.crc
 	}
 	if r.sum.computeCRC(buf) != want {
-		return 0, s.markActiveReplicaCorrupt(r, dfs.Errorf(dfs.Corrupt, "Checksum error in %s at offset %d", r.id, start))
+		return 0, s.markLockedReplicaCorrupt(r, dfs.Errorf(dfs.Corrupt, "Checksum error in %s at offset %d", r.id, start))
 	}
 	return r.sum.computeCRC(buf[:in]), nil
 }

@@ -47,7 +47,7 @@ func (r *replica) recoverLengthFromChecksums() error {
 	// Assume that the partial chunk's checksum file (.tail) exists, so that it is deleted later.
 	// Deleting a missing file is harmless.
 	r.tail.exists = true
-	p := lengthVerifier{r: r, data: data, meta: meta}
+	p := validLengthFinder{r: r, data: data, meta: meta}
 	if hasTail {
 		p.tailChunk = tailChunk
 		p.tailCRC = tailCRC
@@ -60,8 +60,8 @@ func (r *replica) recoverLengthFromChecksums() error {
 	return nil
 }
 
-// lengthVerifier finds how many bytes of an unfinalized replica match their checksums.
-type lengthVerifier struct {
+// validLengthFinder finds how many bytes of an unfinalized replica match their checksums.
+type validLengthFinder struct {
 	r          *replica
 	data, meta vfs.File
 	hasTail    bool
@@ -72,7 +72,7 @@ type lengthVerifier struct {
 // verifyChunks checks a replica's chunks against their checksums and stops at the first mismatch.
 // If a crash lost the meta file's last checksum, it uses the one saved in the separate
 // blk_<id>.tail file.
-func (v *lengthVerifier) verifyChunks() error {
+func (v *validLengthFinder) verifyChunks() error {
 	size, err := v.data.Size()
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (v *lengthVerifier) verifyChunks() error {
 
 // countChunksThroughPartialChunk returns the number of chunks up to and including the chunk whose
 // checksum is in the replica's .tail file, or 0 if there is no such file.
-func (v *lengthVerifier) countChunksThroughPartialChunk() int64 {
+func (v *validLengthFinder) countChunksThroughPartialChunk() int64 {
 	if v.hasTail {
 		return v.tailChunk + 1
 	}
@@ -117,7 +117,7 @@ func (v *lengthVerifier) countChunksThroughPartialChunk() int64 {
 // verifyChunk adds the verified part of a chunk to the replica's length and reports whether to
 // continue with the next chunk. A chunk that has grown since the last sync may match either of two
 // checksums: the synced one in the meta file, or the newer one in the replica's .tail file.
-func (v *lengthVerifier) verifyChunk(chunk []byte, index int64, metaFileCRC uint32) bool {
+func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC uint32) bool {
 	r := v.r
 	crc := r.sum.computeCRC(chunk)
 	full := int64(len(chunk)) == r.sum.chunk

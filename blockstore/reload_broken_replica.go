@@ -97,7 +97,7 @@ func (r *replica) reloadStateFromFilesLocked() error {
 
 // removeListedFilesLocked closes the replica's open files and deletes all the block files listed in
 // the argument.
-func (r *replica) removeFoundFilesLocked(files *blockFiles) error {
+func (r *replica) removeListedFilesLocked(files *blockFiles) error {
 	r.closeFilesLocked()
 	var names []string
 	if files.tail {

@@ -60,7 +60,7 @@ type checksumOverride struct {
 }
 
 // errReplicaChanged indicates that the replica changed while it was being opened. Callers retry.
-var errMoved = errors.New("blockstore: the replica moved")
+var errReplicaChanged = errors.New("blockstore: the replica moved")
 
 // OpenReader opens a range of a finalized or unfinalized replica. If a writer has not yet reached
 // the end of the range, it waits until the data arrives, the writer stops, or ctx is done.
@@ -83,7 +83,7 @@ func (s *Store) openReader(ctx context.Context, o ReadOptions, exactEnd bool) (*
 			case <-ctx.Done():
 				return nil, err
 			}
-		case errors.Is(err, errMoved) && tries < 100:
+		case errors.Is(err, errReplicaChanged) && tries < 100:
 		default:
 			return rd, err
 		}
@@ -111,7 +111,7 @@ func (s *Store) tryOpenReader(o ReadOptions, exactEnd bool) (*Reader, <-chan str
 			if rd != nil {
 				_ = rd.Close()
 			}
-			return nil, nil, errMoved
+			return nil, nil, errReplicaChanged
 		}
 		return rd, nil, err
 	}
@@ -163,7 +163,7 @@ func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool
 	r.mu.Unlock()
 	switch {
 	case removed:
-		return nil, nil, errMoved
+		return nil, nil, errReplicaChanged
 	case broken != nil:
 		return nil, nil, broken
 	case x.State == dfs.ReplicaTemporary:
@@ -347,7 +347,7 @@ func (r *Reader) classifyReadError(err error) error {
 	switch {
 	case r.s.markReplicaCorruptIfUnchanged(r.replica, err):
 	case errors.Is(err, fs.ErrNotExist):
-		return errMoved
+		return errReplicaChanged
 	case r.hasReplicaChangedSinceOpen():
 		return illegalStatef("Replica %v was truncated or deleted while it was being read", r.replica.Block)
 	}

@@ -73,7 +73,7 @@ func (s *Store) Create(o CreateOptions) (*Writer, error) {
 	}
 	if o.Shadow {
 		o.Temporary = true
-		o.Block.ID |= shadowBit
+		o.Block.ID |= replacementIDBit
 	}
 	r := &replica{id: o.Block.ID, vol: v, onDisk: onDisk{dir: inRBW, sum: sum},
 		status: status{genStamp: o.Block.GenStamp, state: dfs.ReplicaRBW}}
@@ -196,7 +196,7 @@ func (s *Store) attachWriter(r *replica, expectedLength int64) *Writer {
 // Block returns the replica's ID, generation stamp and received length.
 func (w *Writer) Block() dfs.Block {
 	b := w.r.info().Block
-	b.ID &^= shadowBit
+	b.ID &^= replacementIDBit
 	return b
 }
 

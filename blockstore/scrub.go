@@ -189,7 +189,7 @@ func (sc *Scrubber) Verify(ctx context.Context, id dfs.BlockID, throttle func(co
 		st.Replicas = 1
 	case dfs.Is(err, dfs.Canceled):
 		return st, err
-	case dfs.Is(err, dfs.ReplicaNotFound) || errors.Is(err, errMoved): // the replica was removed or rewritten concurrently
+	case dfs.Is(err, dfs.ReplicaNotFound) || errors.Is(err, errReplicaChanged): // the replica was removed or rewritten concurrently
 	default:
 		st.Replicas = 1
 		st.Corrupt = 1

@@ -5,9 +5,9 @@ import "redoubt/dfs"
 // replacementIDBit is set in the temporary block ID under which a replacement replica is written.
 // That lets the block's old, possibly corrupt, replica stay until the replacement is complete. No
 // real block ID has this bit.
-const shadowBit = 1 << 62
+const replacementIDBit = 1 << 62
 
-func isReplacementReplicaID(id dfs.BlockID) bool { return id&shadowBit != 0 }
+func isReplacementReplicaID(id dfs.BlockID) bool { return id&replacementIDBit != 0 }
 
 // finalizeReplacementReplica finishes a replica that was written beside the block's existing one.
 // It makes the new replica durable and puts it in the old one's place. It unlocks replica.io, which
@@ -21,7 +21,7 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
-	to := &replica{id: r.id &^ shadowBit, vol: r.vol,
+	to := &replica{id: r.id &^ replacementIDBit, vol: r.vol,
 		onDisk: onDisk{dir: inFinalized, sum: r.sum, written: r.written},
 		status: status{genStamp: r.genStamp, state: dfs.ReplicaTemporary, received: r.written, acked: r.written}}
 	err := s.evictReplica(to.id, to.genStamp, w.replace)

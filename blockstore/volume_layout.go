@@ -74,7 +74,7 @@ func metaFileName(id dfs.BlockID, genStamp dfs.GenStamp) string {
 }
 
 // parsedBlockFileName is the result of parsing a file name such as blk_12_1001.meta.
-type parsedName struct {
+type parsedBlockFileName struct {
 	id       dfs.BlockID
 	genStamp dfs.GenStamp // only meta file names contain a generation stamp
 	kind     fileKind
@@ -92,20 +92,20 @@ const (
 // parseBlockFileName parses blk_<id>, blk_<id>_<genStamp>.meta or blk_<id>.tail, and returns the
 // zero value for any other name. It rejects leading zeros, so each block has one name. The IDs of
 // erasure-coded internal blocks are negative.
-func parseBlockFileName(name string) parsedName {
+func parseBlockFileName(name string) parsedBlockFileName {
 	rest, ok := strings.CutPrefix(name, "blk_")
 	if !ok {
-		return parsedName{}
+		return parsedBlockFileName{}
 	}
-	p := parsedName{kind: dataFile}
+	p := parsedBlockFileName{kind: dataFile}
 	if ids, ok := strings.CutSuffix(rest, metaSuffix); ok {
 		i := strings.IndexByte(ids, '_')
 		if i < 0 {
-			return parsedName{}
+			return parsedBlockFileName{}
 		}
 		genStamp, err := strconv.ParseUint(ids[i+1:], 10, 64)
 		if err != nil {
-			return parsedName{}
+			return parsedBlockFileName{}
 		}
 		rest = ids[:i]
 		p.genStamp = dfs.GenStamp(genStamp)
@@ -115,7 +115,7 @@ func parseBlockFileName(name string) parsedName {
 	}
 	id, err := strconv.ParseInt(rest, 10, 64)
 	if err != nil || rest[0] == '+' || strings.TrimPrefix(rest, "-")[0] == '0' {
-		return parsedName{}
+		return parsedBlockFileName{}
 	}
 	p.id = dfs.BlockID(id)
 	return p

@@ -79,7 +79,7 @@ func (c *Client) MoveReplica(ctx context.Context, m *Move) error {
 		return err
 	}
 	if err = c.replaceBlock(ctx, m, t); dfs.Is(err, dfs.InvalidToken) {
-		c.mover.set(nil, time.Time{}) // drop the cached block token keys, so they are fetched again
+		c.blockKeys.set(nil, time.Time{}) // drop the cached block token keys, so they are fetched again
 	}
 	return err
 }

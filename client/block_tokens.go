@@ -28,9 +28,9 @@ type blockKeyCache struct {
 // signBlockMoveToken returns a block token that authorizes moving a replica between DataNodes, or
 // nil if block tokens are disabled.
 func (c *Client) signBlockMoveToken(ctx context.Context, m *Move) (*dfs.Token, error) {
-	c.mover.mu.Lock()
-	keys, until := c.mover.keys, c.mover.expiry
-	c.mover.mu.Unlock()
+	c.blockKeys.mu.Lock()
+	keys, until := c.blockKeys.keys, c.blockKeys.expiry
+	c.blockKeys.mu.Unlock()
 	now := time.Now()
 	if !now.Before(until) {
 		var err error
@@ -41,7 +41,7 @@ func (c *Client) signBlockMoveToken(ctx context.Context, m *Move) (*dfs.Token, e
 		if keys != nil {
 			keep = time.Duration(keys.IntervalMS) * time.Millisecond / 4
 		}
-		c.mover.set(keys, now.Add(keep))
+		c.blockKeys.set(keys, now.Add(keep))
 	}
 	if keys == nil {
 		return nil, nil

@@ -21,7 +21,7 @@ type writeSettings struct {
 	replication    int // requested number of replicas
 	// flushedOrAppended means that readers may already depend on the file's data. ReplaceDefault
 	// then replaces a failed pipeline DataNode even if more than half of the replicas remain.
-	synced bool
+	flushedOrAppended bool
 }
 
 // blockWriter writes one block through a pipeline of DataNodes, like DataStreamer in HDFS.

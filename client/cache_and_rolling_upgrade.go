@@ -20,7 +20,7 @@ type CachePool struct {
 
 // unlimitedCacheThreshold is the value at or above which a cache pool's byte limit means
 // "unlimited". An expiry time of at least a quarter of it means "never".
-const noCacheLimit = 1 << 62
+const unlimitedCacheThreshold = 1 << 62
 
 // CachePools returns all cache pools.
 func (c *Client) CachePools(ctx context.Context) (list []CachePool, err error) {
@@ -31,10 +31,10 @@ func (c *Client) CachePools(ctx context.Context) (list []CachePool, err error) {
 		}
 		for _, e := range resp.Entries {
 			p := CachePool{Name: e.Info.GetPoolName(), Owner: e.Info.GetOwnerName(), Group: e.Info.GetGroupName(), Mode: uint32(e.Info.GetMode()), Limit: -1, MaxAge: -1}
-			if n := e.Info.GetLimit(); e.Info.Limit != nil && n < noCacheLimit {
+			if n := e.Info.GetLimit(); e.Info.Limit != nil && n < unlimitedCacheThreshold {
 				p.Limit = n
 			}
-			if n := e.Info.GetMaxRelativeExpiry(); e.Info.MaxRelativeExpiry != nil && n < noCacheLimit/4 {
+			if n := e.Info.GetMaxRelativeExpiry(); e.Info.MaxRelativeExpiry != nil && n < unlimitedCacheThreshold/4 {
 				p.MaxAge = time.Duration(n) * time.Millisecond
 			}
 			list, after = append(list, p), p.Name
@@ -71,7 +71,7 @@ func (c *Client) CacheDirectives(ctx context.Context, filter CacheDirective) (li
 		}
 		for _, e := range resp.Elements {
 			d := CacheDirective{ID: e.Info.GetId(), Path: e.Info.GetPath(), Pool: e.Info.GetPool(), Replication: int(e.Info.GetReplication())}
-			if x := e.Info.GetExpiration(); x != nil && x.GetMillis() < noCacheLimit/4 {
+			if x := e.Info.GetExpiration(); x != nil && x.GetMillis() < unlimitedCacheThreshold/4 {
 				d.Expires = time.UnixMilli(x.GetMillis())
 			}
 			list, after = append(list, d), d.ID

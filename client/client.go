@@ -28,12 +28,12 @@ import (
 
 // Client is an HDFS client, like DFSClient. It connects lazily and is safe for concurrent use.
 type Client struct {
-	cfg    Config
-	holder string // client name under which leases are held
-	names  *nameService
-	peers  peerCache
-	leases leaseRenewer
-	mover  blockKeyCache
+	cfg       Config
+	holder    string // client name under which leases are held
+	names     *nameService
+	peers     peerCache
+	leases    leaseRenewer
+	blockKeys blockKeyCache
 	// dataKey is the key for encrypted DataNode connections. It is fetched on first use, and
 	// fetched again after a DataNode rejects it.
 	dataKey atomic.Pointer[token.DataKey]

@@ -170,7 +170,7 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	if err != nil {
 		return nil, err
 	}
-	w.synced = true
+	w.flushedOrAppended = true
 	w.format.cipher = cipher
 	w.blockOffset = st.Length
 	if resp.Block != nil {

@@ -269,7 +269,7 @@ func (n *fakeNameNodes) serve(addr string, arrivedAt time.Duration, c *hadooprpc
 
 // takeContactedNameNodes returns the addresses of the NameNodes that have received RPCs, and clears
 // that record. It checks that all those RPCs had the same call ID.
-func (n *fakeNameNodes) getAndClearCalledAddresses() (addrs []string) {
+func (n *fakeNameNodes) takeContactedNameNodes() (addrs []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.calls {
@@ -294,15 +294,15 @@ func measureMkdirsLatency(t *testing.T, cl *Client) time.Duration {
 func TestFailoverTriesNameNodesInConfiguredOrder(t *testing.T) {
 	runWithFakeNameNodes(t, FailoverConfig{}, []nameNodeBehavior{refuses, standby, active}, func(t *testing.T, m *fakeNameNodes, cl *Client) {
 		require.Zero(t, measureMkdirsLatency(t, cl))
-		require.Equal(t, []string{"b:1", "c:1"}, m.getAndClearCalledAddresses())
+		require.Equal(t, []string{"b:1", "c:1"}, m.takeContactedNameNodes())
 		require.Zero(t, measureMkdirsLatency(t, cl))
-		require.Equal(t, []string{"c:1"}, m.getAndClearCalledAddresses())
+		require.Equal(t, []string{"c:1"}, m.takeContactedNameNodes())
 		require.Equal(t, []string{"a:1", "b:1", "c:1"}, m.dials)
 
 		m.setBehavior("c:1", standby) // the active NameNode steps down
 		m.setBehavior("a:1", active)
 		require.Zero(t, measureMkdirsLatency(t, cl))
-		require.Equal(t, []string{"c:1", "a:1"}, m.getAndClearCalledAddresses())
+		require.Equal(t, []string{"c:1", "a:1"}, m.takeContactedNameNodes())
 	})
 }
 
@@ -337,7 +337,7 @@ func TestFailoverBackoff(t *testing.T) {
 			pause = min(2*pause, maxBackoff)
 		}
 		require.Zero(t, exact, "the pauses are the same for all clients")
-		m.getAndClearCalledAddresses()
+		m.takeContactedNameNodes()
 	})
 }
 
@@ -346,7 +346,7 @@ func TestRetriableErrorDoesNotFailOver(t *testing.T) {
 	runWithFakeNameNodes(t, FailoverConfig{}, []nameNodeBehavior{starting, active}, func(t *testing.T, m *fakeNameNodes, cl *Client) {
 		time.AfterFunc(time.Second, func() { m.setBehavior("a:1", active) })
 		require.Less(t, measureMkdirsLatency(t, cl), time.Second+maxBackoff*3/2)
-		at := m.getAndClearCalledAddresses()
+		at := m.takeContactedNameNodes()
 		require.Greater(t, len(at), 2)
 		require.NotContains(t, at, "b:1")
 	})
@@ -357,12 +357,12 @@ func TestRetriableErrorDoesNotFailOver(t *testing.T) {
 func TestProbeFindsActiveNameNode(t *testing.T) {
 	runWithFakeNameNodes(t, FailoverConfig{Probe: true}, []nameNodeBehavior{hangs, refuses, standby, active}, func(t *testing.T, m *fakeNameNodes, cl *Client) {
 		require.Zero(t, measureMkdirsLatency(t, cl))
-		require.Equal(t, []string{"d:1"}, m.getAndClearCalledAddresses())
+		require.Equal(t, []string{"d:1"}, m.takeContactedNameNodes())
 
 		m.setBehavior("d:1", standby)
 		m.setBehavior("c:1", active)
 		require.Zero(t, measureMkdirsLatency(t, cl))
-		require.Equal(t, []string{"d:1", "c:1"}, m.getAndClearCalledAddresses())
+		require.Equal(t, []string{"d:1", "c:1"}, m.takeContactedNameNodes())
 	})
 }
 
@@ -371,7 +371,7 @@ func TestProbeFindsActiveNameNode(t *testing.T) {
 func TestFailoverFromUnresponsiveNameNode(t *testing.T) {
 	runWithFakeNameNodes(t, FailoverConfig{}, []nameNodeBehavior{active, standby, standby}, func(t *testing.T, m *fakeNameNodes, cl *Client) {
 		measureMkdirsLatency(t, cl)
-		m.getAndClearCalledAddresses()
+		m.takeContactedNameNodes()
 		m.setBehavior("a:1", hangs)
 		time.AfterFunc(2500*time.Millisecond, func() { m.setBehavior("c:1", active) })
 		var callers sync.WaitGroup
@@ -397,6 +397,6 @@ func TestSlowCallDoesNotFailOver(t *testing.T) {
 		defer cancel()
 		_, err := cl.Mkdirs(ctx, "/d", 0o755, false)
 		require.True(t, dfs.Is(err, dfs.Canceled), "%v", err)
-		require.Equal(t, []string{"a:1"}, m.getAndClearCalledAddresses())
+		require.Equal(t, []string{"a:1"}, m.takeContactedNameNodes())
 	})
 }

@@ -58,7 +58,7 @@ type File struct {
 	buffered        []byte          // bytes received from the DataNode but not yet returned to the caller
 	streamRemaining int64           // bytes left in the current stream
 	// stripeReader serves sequential reads of a striped file, and prefetches the next stripes.
-	ahead *stripedReadAhead
+	stripeReader *stripedReadAhead
 }
 
 const (
@@ -345,9 +345,9 @@ func (f *File) handleBlockStreamFailure(err error) {
 // closeBlockStream ends the current read from a DataNode. If few bytes remain, it discards them so
 // that the connection can be reused.
 func (f *File) closeBlockStream() {
-	if f.ahead != nil {
-		f.ahead.shutdown()
-		f.ahead, f.buffered = nil, nil
+	if f.stripeReader != nil {
+		f.stripeReader.shutdown()
+		f.stripeReader, f.buffered = nil, nil
 	}
 	if f.cur == nil {
 		return

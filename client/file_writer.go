@@ -109,7 +109,7 @@ func (w *Writer) writeLocked(p []byte) (int, error) {
 			if w.format.unsupported != nil {
 				return done, w.recordFirstError(w.format.unsupported)
 			}
-			if w.tryBufferForSingleMessage(p[done:]) {
+			if w.tryBufferSmallBlock(p[done:]) {
 				return len(p), nil
 			}
 			if err := w.startBlockWithBufferedData(); err != nil {
@@ -182,7 +182,7 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		if err := w.block.flush(sync); err != nil {
 			return w.recordFirstError(err)
 		}
-		w.synced = true
+		w.flushedOrAppended = true
 		length = w.block.length()
 	}
 	// On a block's first hsync, have the NameNode record the block's length in the edit log. Lease

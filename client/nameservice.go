@@ -145,14 +145,14 @@ func (n *nameService) getOrDialNameNode(ctx context.Context) (*hadooprpc.Conn, i
 	}
 	if n.cfg.Failover.Probe && len(n.cfg.NameNodes) > 1 {
 		if conn, to := n.findNameNodeInHAState(ctx, -1, dfs.HAActive, n.opts); conn != nil {
-			return n.installNameNodeConn(conn, at, to)
+			return n.setCurrentNameNodeConn(conn, at, to)
 		}
 	}
 	addr := n.cfg.NameNodes[at]
 	if conn, err = hadooprpc.Dial(ctx, addr, n.opts); err != nil {
 		return nil, at, wrapDialError(addr, err)
 	}
-	return n.installNameNodeConn(conn, at, at)
+	return n.setCurrentNameNodeConn(conn, at, at)
 }
 
 // currentNameNodeConn returns the working connection, or nil, and the index of the current
@@ -179,7 +179,7 @@ func (n *nameService) currentNameNodeConn() (*hadooprpc.Conn, int, error) {
 
 // setCurrentNameNodeConn makes a newly dialed NameNode connection the one that all RPCs use, unless
 // the client has failed over or reconnected since the dial began.
-func (n *nameService) installNameNodeConn(conn *hadooprpc.Conn, oldIndex, newIndex int) (*hadooprpc.Conn, int, error) {
+func (n *nameService) setCurrentNameNodeConn(conn *hadooprpc.Conn, oldIndex, newIndex int) (*hadooprpc.Conn, int, error) {
 	n.mu.Lock()
 	closed, current := n.closed, !n.closed && n.current == oldIndex && n.conn == nil
 	if current {

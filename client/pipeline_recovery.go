@@ -28,7 +28,7 @@ import (
 
 // maxPipelineRecoveries is how many times in a row a pipeline is recovered without any packet being
 // acknowledged before the write fails.
-const maxRecoveries = 5
+const maxPipelineRecoveries = 5
 
 var errTooManyRecoveries = errors.New("client: the pipeline failed repeatedly without progress")
 
@@ -73,7 +73,7 @@ func returnPacketsToPool(packets []*packet) {
 func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, packets []*packet) error {
 	for {
 		b.recoveries++
-		if b.recoveries > maxRecoveries {
+		if b.recoveries > maxPipelineRecoveries {
 			returnPacketsToPool(packets)
 			return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: errTooManyRecoveries.Error() + formatMissingBlockCause(cause), Err: cause}
 		}
@@ -195,7 +195,7 @@ func (b *blockWriter) needsReplacementDatanode() bool {
 	case ReplaceNever:
 		return false
 	}
-	return b.settings.replication >= 3 && (len(b.nodes) <= b.settings.replication/2 || b.settings.synced && len(b.nodes) < b.settings.replication)
+	return b.settings.replication >= 3 && (len(b.nodes) <= b.settings.replication/2 || b.settings.flushedOrAppended && len(b.nodes) < b.settings.replication)
 }
 
 // addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it.

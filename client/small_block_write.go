@@ -24,7 +24,7 @@ var smallBlockPool = sync.Pool{New: func() any { return new([]byte) }}
 
 // tryBufferSmallBlock buffers p if the block is still small enough to be sent to the DataNodes in a
 // single message. It reports whether it buffered p.
-func (w *Writer) tryBufferForSingleMessage(p []byte) bool {
+func (w *Writer) tryBufferSmallBlock(p []byte) bool {
 	if w.bufferedSmallBlockSize()+int64(len(p)) > min(int64(w.c.cfg.Write.SmallBlockSize), w.blockSize) {
 		return false
 	}

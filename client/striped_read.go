@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// initialBatchSize is the number of bytes that a striped file reads ahead after Open or Seek.
+	// initialStripedReadAhead is the number of bytes that a striped file reads ahead after Open or Seek.
 	// The amount grows as reads stay sequential, so random reads do not fetch whole stripes.
-	initialBatchSize = 128 << 10
-	batchGrowth      = 8
+	initialStripedReadAhead = 128 << 10
+	batchGrowth             = 8
 )
 
 // stripedReadAhead reads a striped file sequentially. Read consumes one batch of stripes while a
@@ -22,10 +22,10 @@ type stripedReadAhead struct {
 	cur  *stripeBatch // stripes being consumed by Read; nil before the first read
 	// next delivers the prefetched stripes, and is nil if no prefetch is running. During a
 	// prefetch, only the prefetching goroutine may use the blockGroupReader.
-	next chan batchResult
+	next chan stripeReadResult
 }
 
-type batchResult struct {
+type stripeReadResult struct {
 	batch *stripeBatch
 	err   error
 }
@@ -40,24 +40,24 @@ func (f *File) ECPolicy() *dfs.ECPolicy {
 
 // fillBufferFromStripes refills the read buffer of a striped file, up to the end of one cell.
 func (f *File) fillBufferFromStripes(sizeHint int64) error {
-	if a := f.ahead; a != nil && a.next != nil && f.pos > a.cur.to && f.pos < a.cur.to+f.ec.maxBytesPerStripeBatch() {
+	if a := f.stripeReader; a != nil && a.next != nil && f.pos > a.cur.to && f.pos < a.cur.to+f.ec.maxBytesPerStripeBatch() {
 		// A short forward Seek may have landed in the stripes being prefetched, so load those.
 		// Ignore errors, which might concern only the skipped bytes.
 		_ = a.loadStripesAtOffset(a.cur.to)
 	}
-	if a := f.ahead; a != nil && (a.cur == nil || f.pos < a.cur.from || f.pos > a.cur.to) {
+	if a := f.stripeReader; a != nil && (a.cur == nil || f.pos < a.cur.from || f.pos > a.cur.to) {
 		f.closeBlockStream()
 	}
-	if f.ahead == nil {
-		f.ahead = &stripedReadAhead{blockGroupReader: blockGroupReader{f: f}, size: max(sizeHint, initialBatchSize)}
-		f.ahead.ctx, f.ahead.stop = context.WithCancel(f.ctx)
+	if f.stripeReader == nil {
+		f.stripeReader = &stripedReadAhead{blockGroupReader: blockGroupReader{f: f}, size: max(sizeHint, initialStripedReadAhead)}
+		f.stripeReader.ctx, f.stripeReader.stop = context.WithCancel(f.ctx)
 	}
-	if a := f.ahead; a.cur == nil || !a.cur.contains(f.pos) {
+	if a := f.stripeReader; a.cur == nil || !a.cur.contains(f.pos) {
 		if err := a.loadStripesAtOffset(f.pos); err != nil {
 			return err
 		}
 	}
-	f.buffered = f.ahead.cur.cellBuffer(f.pos)
+	f.buffered = f.stripeReader.cur.cellBuffer(f.pos)
 	return nil
 }
 
@@ -80,11 +80,11 @@ func (a *stripedReadAhead) loadStripesAtOffset(from int64) (err error) {
 		a.size *= batchGrowth
 	}
 	if err == nil && full && a.cur.to < end {
-		next, want := make(chan batchResult, 1), byteRange{a.cur.to, end}
+		next, want := make(chan stripeReadResult, 1), byteRange{a.cur.to, end}
 		a.next = next
 		go func() {
 			b, err := a.readStripeBatch(want, end)
-			next <- batchResult{b, err}
+			next <- stripeReadResult{b, err}
 		}()
 	}
 	return err

@@ -15,9 +15,9 @@ import (
 // Hadoop's client silently ignores hflush and hsync on such files.
 var ErrStripedFlush = errors.New("client: a striped file can't be flushed")
 
-// excludeExpiry is how long a failed DataNode is excluded from new block groups. It is roughly the
+// failedNodeExclusionTime is how long a failed DataNode is excluded from new block groups. It is roughly the
 // time that the NameNode needs to notice the failure.
-const excludeExpiry = 10 * time.Minute
+const failedNodeExclusionTime = 10 * time.Minute
 
 // stripeWriter is the part of a Writer that writes a striped file. The caller fills one batch while
 // a goroutine sends the previous one.
@@ -117,7 +117,7 @@ func (s *stripeWriter) writeToBlockGroup(b *stripeBatch, endGroup bool) error {
 // allocateBlockGroup allocates a block group, excluding recently failed DataNodes. If that fails,
 // it retries without the exclusions, because those DataNodes could have recovered.
 func (s *stripeWriter) allocateBlockGroup() error {
-	if time.Since(s.failedAt) > excludeExpiry {
+	if time.Since(s.failedAt) > failedNodeExclusionTime {
 		s.excluded = nil
 	}
 	located, err := s.w.addBlock(s.excluded)

@@ -61,9 +61,9 @@ const (
 	DefaultParityData = 4
 )
 
-// parityPolicyBase is the start of the ID range of RAID5 storage policies, 32 to 63. The policy
-// with k data blocks per parity block has the ID parityPolicyBase+k.
-const parityPolicyBase = 32
+// raid5PolicyIDBase is the start of the ID range of RAID5 storage policies, 32 to 63. The policy
+// with k data blocks per parity block has the ID raid5PolicyIDBase+k.
+const raid5PolicyIDBase = 32
 
 // Policies lists the HDFS and RAID5 policies in ID order, as getStoragePolicies returns them.
 var Policies = append([]Policy{
@@ -86,7 +86,7 @@ func allRAID5StoragePolicies() []Policy {
 		if k == DefaultParityData {
 			name = "RAID5"
 		}
-		list = append(list, Policy{ID: uint8(parityPolicyBase + k), Name: name, Group: k,
+		list = append(list, Policy{ID: uint8(raid5PolicyIDBase + k), Name: name, Group: k,
 			Creation: []StorageType{StorageDisk}, ReplicationFallback: []StorageType{StorageArchive}})
 	}
 	return list
@@ -99,10 +99,10 @@ func (p Policy) ParityGroupSize() int { return p.Group }
 // ParityGroupSize returns how many data blocks share one parity block under the given storage
 // policy, or 0 if it is not a RAID5 policy.
 func ParityGroupSize(policyID uint8) int {
-	if policyID < parityPolicyBase+MinParityData || policyID > parityPolicyBase+MaxParityData {
+	if policyID < raid5PolicyIDBase+MinParityData || policyID > raid5PolicyIDBase+MaxParityData {
 		return 0
 	}
-	return int(policyID - parityPolicyBase)
+	return int(policyID - raid5PolicyIDBase)
 }
 
 // ParityPolicy returns the RAID5 storage policy with the given number of data blocks per parity
@@ -111,7 +111,7 @@ func ParityPolicy(dataBlocks int) (Policy, bool) {
 	if dataBlocks < MinParityData || dataBlocks > MaxParityData {
 		return Policy{}, false
 	}
-	return PolicyByID(uint8(parityPolicyBase + dataBlocks))
+	return PolicyByID(uint8(raid5PolicyIDBase + dataBlocks))
 }
 
 // PolicyByName looks up a storage policy by name, ignoring case. RAID5-4 is an alias for RAID5.

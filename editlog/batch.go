@@ -130,7 +130,7 @@ func (b *Batch) SetContents(contents []byte) error {
 		b.flags |= flagMark
 	}
 	b.count = uint32(r.Count)
-	b.buf = append(b.buf, r.rest...)
+	b.buf = append(b.buf, r.digestAndRecords...)
 	return nil
 }
 
@@ -186,10 +186,10 @@ type Records struct {
 	Mark      *DigestMark // hash of the namespace state; nil if the batch has none
 	// digestAndRecords is the batch's payload without its Raft metadata: an optional namespace
 	// hash, followed by the records.
-	rest  []byte
-	body  []byte // the encoded records, without Raft metadata or namespace hash
-	entry Entry
-	mark  DigestMark
+	digestAndRecords []byte
+	body             []byte // the encoded records, without Raft metadata or namespace hash
+	entry            Entry
+	mark             DigestMark
 }
 
 // Last returns the transaction ID of the last record, or First-1 if the batch is empty.
@@ -235,7 +235,7 @@ func (r *Records) AppendContents(dst []byte) []byte {
 	if r.Mark != nil {
 		flags = flagMark
 	}
-	return appendEncodedBatchContents(dst, flags, uint32(r.Count), r.rest)
+	return appendEncodedBatchContents(dst, flags, uint32(r.Count), r.digestAndRecords)
 }
 
 // SetContents parses records serialized by AppendContents, without copying them. It numbers them
@@ -258,7 +258,7 @@ func (r *Records) SetContents(first dfs.TxID, contents []byte) error {
 
 // parseDigestAndRecords parses the part of a batch's payload that follows the Raft metadata.
 func (r *Records) parseDigestAndRecords(flags, numRecords uint32, payload []byte) error {
-	r.rest = payload
+	r.digestAndRecords = payload
 	if flags&flagMark != 0 {
 		if len(payload) < markSize {
 			return fmt.Errorf("mark is truncated")

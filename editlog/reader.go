@@ -140,13 +140,13 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	}
 	// The checksum matches, so any error from here on is corruption rather than a torn write.
 	if h.first != r.next {
-		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("batch begins with transaction %d", h.first))
+		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("batch begins with transaction %d", h.first))
 	}
 	if err := r.recs.parseBatchPayload(&h, body[:h.payload]); err != nil {
-		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("%v", err))
+		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("%v", err))
 	}
 	if !r.seg.InProgress && r.seg.Last != 0 && r.recs.Last() > r.seg.Last {
-		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("segment continues to transaction %d", r.recs.Last()))
+		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("segment continues to transaction %d", r.recs.Last()))
 	}
 	r.offset += size
 	r.next = r.recs.Last() + 1
@@ -158,7 +158,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 func (r *Reader) ReadBatchAt(offset int64) (*Records, error) {
 	r.offset, r.readSize = offset, batchHeaderSize
 	if offset < headerSize || offset+batchHeaderSize > r.size {
-		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("there is no batch at offset %d", offset))
+		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("there is no batch at offset %d", offset))
 	}
 	b, err := r.readBufferedRange(offset, batchHeaderSize)
 	if err != nil {
@@ -166,7 +166,7 @@ func (r *Reader) ReadBatchAt(offset int64) (*Records, error) {
 	}
 	var h batchHeader
 	if !h.decode(b, r.seed, offset) {
-		return nil, r.newCorruptionErrorAtOffset(corruptionErrorf("batch header is invalid"))
+		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("batch header is invalid"))
 	}
 	r.next = h.first
 	return r.Next()
@@ -210,7 +210,7 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 		return io.EOF
 	}
 	if finished {
-		return r.newCorruptionErrorAtOffset(corruptionErrorf("%s; a finalized segment must end exactly at transaction %d", whyInvalid, r.seg.Last))
+		return r.corruptErrorAtCurrentOffset(corruptionErrorf("%s; a finalized segment must end exactly at transaction %d", whyInvalid, r.seg.Last))
 	}
 	garbage, marker, err := r.scanTailForSyncMarker()
 	switch {
@@ -220,7 +220,7 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 		return &CorruptError{Segment: r.seg.Name, Offset: r.offset, TxID: r.next, Durable: marker.first - 1,
 			Err: corruptionErrorf("%s; the batch at offset %d shows that it was durable", whyInvalid, marker.offset)}
 	case r.prealloc.known && r.size < r.prealloc.durable:
-		return r.newCorruptionErrorAtOffset(corruptionErrorf("the file is truncated: it has %d bytes, but had %d when its last readable batch was started", r.size, r.prealloc.durable))
+		return r.corruptErrorAtCurrentOffset(corruptionErrorf("the file is truncated: it has %d bytes, but had %d when its last readable batch was started", r.size, r.prealloc.durable))
 	case garbage == 0:
 		return io.EOF
 	}
@@ -262,9 +262,9 @@ func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, 
 	return nonZeroLen, marker, nil
 }
 
-// newCorruptionErrorAtOffset wraps err in a *CorruptError at the current offset. For a finalized
+// corruptErrorAtCurrentOffset wraps err in a *CorruptError at the current offset. For a finalized
 // segment, it takes the last durable transaction ID from the file name.
-func (r *Reader) newCorruptionErrorAtOffset(err error) error {
+func (r *Reader) corruptErrorAtCurrentOffset(err error) error {
 	return &CorruptError{Segment: r.seg.Name, Offset: r.offset, TxID: r.next, Durable: r.seg.Last, Err: err}
 }
 

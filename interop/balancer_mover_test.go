@@ -74,9 +74,9 @@ func (c cluster) diskUsagePercents(t *testing.T) (list []float64) {
 	return list
 }
 
-// createPopulatedClusterDir starts a cluster, lets fill write files, stops the cluster and returns
+// createClusterDirWithFiles starts a cluster, lets fill write files, stops the cluster and returns
 // its data directory.
-func createPopulatedClusterDir(t *testing.T, fill func(c cluster), args ...string) (dir string) {
+func createClusterDirWithFiles(t *testing.T, fill func(c cluster), args ...string) (dir string) {
 	dir = t.TempDir()
 	t.Run("fill", func(t *testing.T) { fill(startRedoubtInDir(t, dir, args...)) })
 	return dir
@@ -105,7 +105,7 @@ func TestHadoopBalancerMovesBlocks(t *testing.T) {
 			for _, s := range fastEncodingSettings {
 				volumes = append(volumes, "-D", s)
 			}
-			dir := createPopulatedClusterDir(t, func(cl cluster) {
+			dir := createClusterDirWithFiles(t, func(cl cluster) {
 				require.Zero(t, cl.runRedoubtTool(t, "root", "", "fs", "-mkdir", "/d").code)
 				require.Zero(t, cl.runRedoubtTool(t, "root", "", "storagepolicies", "-setStoragePolicy", "-path", "/d", "-policy", c.policy).code)
 				sum = cl.putFile(t, "/d/f", 2, 36<<20, 1)

@@ -63,8 +63,8 @@ func (b *browser) checkFileBrowser(t *testing.T, dir string) {
 	}
 	b.visitPage("#/files/h/%3Ci%3Enew/dot.png")
 	b.waitForJSCondition("document.querySelector('.picture')?.naturalWidth === 3")
-	b.checkLiveFileTailing()
-	b.checkFileAttributeForms(t)
+	b.checkViewerShowsAppendedData()
+	b.checkEditingFileAttributes(t)
 	b.checkMoveAndDelete(t, me.Username)
 	b.requireNoErrors("files")
 }
@@ -201,8 +201,8 @@ func writePreviewSampleFiles(t *testing.T, dir string) (files []string) {
 
 const sampleNote = "one <b>line</b>\n\u202etwo\n"
 
-// checkLiveFileTailing checks that the file viewer shows appended data, like tail -f.
-func (b *browser) checkLiveFileTailing() {
+// checkViewerShowsAppendedData checks that the file viewer shows appended data, like tail -f.
+func (b *browser) checkViewerShowsAppendedData() {
 	require.Contains(b.t, b.visitPage("#/files/h/%3Ci%3Enew/note.txt?follow=1"), "one <b>line</b>")
 	evalJS[bool](b, `fetch('console/webhdfs/v1/h/%3Ci%3Enew/note.txt?op=APPEND&data=true&user.name=' + localStorage.getItem('user'),
 		{ method: 'POST', body: 'three', headers: { 'X-XSRF-HEADER': 'x', 'Content-Type': 'application/octet-stream' } })
@@ -210,8 +210,8 @@ func (b *browser) checkLiveFileTailing() {
 	b.waitForJSCondition("document.querySelector('pre').textContent.endsWith('three')")
 }
 
-// checkFileAttributeForms changes a file's attributes with the console's forms.
-func (b *browser) checkFileAttributeForms(t *testing.T) {
+// checkEditingFileAttributes changes a file's attributes with the console's forms.
+func (b *browser) checkEditingFileAttributes(t *testing.T) {
 	text := b.visitPage("#/files/h/%3Ci%3Enew/note.txt?edit=1")
 	require.Contains(t, text, "127.0.0.1:", "where the block is")
 	b.requirePageAccessibility("a file")

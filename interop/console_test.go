@@ -138,7 +138,7 @@ func TestConsole(t *testing.T) {
 		t.Log("accessibility is not checked, for axe-core can't be had here:", noAxe)
 	}
 	b.axe = axe
-	require.Equal(t, []string{"#/", "#/files", "#/datanodes", "#/redundancy", "#/namenodes", "#/snapshots", "#/activity", "#/settings", "#/log", "#/audit"}, b.checkAllPages("http://"+c.http+"/"))
+	require.Equal(t, []string{"#/", "#/files", "#/datanodes", "#/redundancy", "#/namenodes", "#/snapshots", "#/activity", "#/settings", "#/log", "#/audit"}, b.checkAllConsolePages("http://"+c.http+"/"))
 	text := b.visitPage("#/audit?find=/h/")
 	require.Contains(t, text, "<script>")
 	require.Contains(t, text, `\u202E`) // the audit log escapes the right-to-left override character
@@ -155,11 +155,11 @@ func TestConsole(t *testing.T) {
 	b.checkErrorPages()
 	b.visitPage("#/datanodes")
 	evalJS[string](b, "document.querySelector('tbody a').click(); "+pageTextPromise)
-	b.checkAllPages(evalJS[string](b, "document.querySelector('.lead a').href")) // repeat the checks on a DataNode's console
-	b.checkArrayRebuildPage()
+	b.checkAllConsolePages(evalJS[string](b, "document.querySelector('.lead a').href")) // repeat the checks on a DataNode's console
+	b.checkRAIDRebuildConsolePage()
 	b.runActions(chromedp.Navigate("http://" + c.http + "/#/namenodes"))
 	evalJS[string](b, pageTextPromise)
-	b.checkStandbyConsole()
+	b.checkStandbyNameNodeWebUI()
 	b.checkHadoopURLRedirects("http://" + c.http)
 	b.checkScreenshots(t, "http://"+c.http+"/")
 	b.requireNoErrors("at the end")
@@ -182,7 +182,7 @@ const listingPageSize = 8
 
 // checkAllConsolePages checks every page in the menu of a server's web console, and returns their
 // links.
-func (b *browser) checkAllPages(url string) []string {
+func (b *browser) checkAllConsolePages(url string) []string {
 	b.t.Helper()
 	b.runActions(chromedp.Navigate(url))
 	evalJS[string](b, pageTextPromise)
@@ -305,8 +305,8 @@ func (b *browser) checkErrorPages() {
 	b.requireNoErrors("astray")
 }
 
-// checkStandbyConsole follows the link to a standby NameNode and browses files there.
-func (b *browser) checkStandbyConsole() {
+// checkStandbyNameNodeWebUI follows the link to a standby NameNode and browses files there.
+func (b *browser) checkStandbyNameNodeWebUI() {
 	b.t.Helper()
 	href := evalJS[string](b, "[...document.querySelectorAll('tbody tr')].find((r) => r.textContent.includes('standby')).querySelector('a').href")
 	b.runActions(chromedp.Navigate(href))
@@ -315,8 +315,8 @@ func (b *browser) checkStandbyConsole() {
 	b.requireNoErrors("a standby NameNode")
 }
 
-// checkArrayRebuildPage checks the page of a DataNode whose RAID-5 volume has lost a disk.
-func (b *browser) checkArrayRebuildPage() {
+// checkRAIDRebuildConsolePage checks the page of a DataNode whose RAID-5 volume has lost a disk.
+func (b *browser) checkRAIDRebuildConsolePage() {
 	b.t.Helper()
 	evalJS[int](b, `{
 		const real = fetch, disks = ['a', 'b', 'c', 'd', 'e', 'f'].map((x) => '/srv/redoubt/disks/' + x);

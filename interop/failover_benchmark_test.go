@@ -92,7 +92,7 @@ func (c *haBenchCluster) waitForLeader(t testing.TB) (leader int) {
 // measureFailovers reports the outages that Hadoop's client sees in three cases: the active
 // NameNode transfers leadership, is suspended, or is killed.
 func (c *haBenchCluster) measureFailovers(t *testing.T, name string, settings []string, logf func(string, ...any)) {
-	load := startLoadProcess(t, c.conf, name, append([]string{"./hadoop", "java", "Load.java", c.uri + "/" + name[:5], "8"}, settings...)...)
+	load := startLoadGenerator(t, c.conf, name, append([]string{"./hadoop", "java", "Load.java", c.uri + "/" + name[:5], "8"}, settings...)...)
 	defer load.stopAndVerify(t)
 	measure := func(what string, inject func(leader int) (back func())) {
 		t.Run(name+" "+what, func(t *testing.T) { c.measureDowntimePerFault(t, load, name+" settings, leader "+what, logf, inject) })
@@ -127,7 +127,7 @@ func (c *haBenchCluster) measureFailovers(t *testing.T, name string, settings []
 
 // measureDowntimePerFault repeatedly injects a fault into the active NameNode, and reports how long
 // the client's calls stalled each time.
-func (c *haBenchCluster) measureDowntimePerFault(t *testing.T, load *loadProcess, faultName string, logf func(string, ...any), inject func(leader int) (back func())) {
+func (c *haBenchCluster) measureDowntimePerFault(t *testing.T, load *loadGenerator, faultName string, logf func(string, ...any), inject func(leader int) (back func())) {
 	var gaps []string
 	for range c.rounds {
 		load.waitForProgress(t, 500)

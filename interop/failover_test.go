@@ -22,9 +22,9 @@ import (
 
 var failoverCount = flag.Int("leaders.falls", 1, "how often the leading NameNode is killed, handed over and stopped, under foreign clients")
 
-// loadProcess is a client program that runs a workload until its input closes. It fails if any call
+// loadGenerator is a client program that runs a workload until its input closes. It fails if any call
 // failed or returned a wrong result.
-type loadProcess struct {
+type loadGenerator struct {
 	name string
 	in   io.WriteCloser
 	out  *bufio.Reader
@@ -32,9 +32,9 @@ type loadProcess struct {
 	cmd  *exec.Cmd
 }
 
-// startLoadProcess starts a workload and waits until it is running.
-func startLoadProcess(t testing.TB, confDir, name string, args ...string) *loadProcess {
-	a := &loadProcess{name: name, cmd: exec.Command(args[0], args[1:]...), err: &bytes.Buffer{}}
+// startLoadGenerator starts a workload and waits until it is running.
+func startLoadGenerator(t testing.TB, confDir, name string, args ...string) *loadGenerator {
+	a := &loadGenerator{name: name, cmd: exec.Command(args[0], args[1:]...), err: &bytes.Buffer{}}
 	a.cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+confDir, "JAVA_OPTS=-Xmx256m")
 	a.cmd.Stderr = a.err
 	var err error
@@ -49,14 +49,14 @@ func startLoadProcess(t testing.TB, confDir, name string, args ...string) *loadP
 	return a
 }
 
-func (p *loadProcess) readLine(t testing.TB) string {
+func (p *loadGenerator) readLine(t testing.TB) string {
 	line, err := p.out.ReadString('\n')
 	require.NoError(t, err, "%s: %s", p.name, keepLastNBytes(p.err.String(), 4000))
 	return strings.TrimSpace(line)
 }
 
 // sendControlCommand sends a line to the load generator process, and scans its reply into results.
-func (p *loadProcess) sendControlCommand(t testing.TB, request string, results ...any) {
+func (p *loadGenerator) sendControlCommand(t testing.TB, request string, results ...any) {
 	_, err := io.WriteString(p.in, request+"\n")
 	require.NoError(t, err)
 	_, err = fmt.Sscan(p.readLine(t), results...)
@@ -64,7 +64,7 @@ func (p *loadProcess) sendControlCommand(t testing.TB, request string, results .
 }
 
 // waitForProgress waits until the workload has completed the given number of further operations.
-func (p *loadProcess) waitForProgress(t testing.TB, opCount int) {
+func (p *loadGenerator) waitForProgress(t testing.TB, opCount int) {
 	var before, now int
 	p.sendControlCommand(t, "done", &before)
 	waitForCondition(t, "progress of "+p.name, 3*time.Minute, func() bool {
@@ -74,7 +74,7 @@ func (p *loadProcess) waitForProgress(t testing.TB, opCount int) {
 }
 
 // stopAndVerify stops the load generator, which then verifies all its acknowledged operations.
-func (p *loadProcess) stopAndVerify(t testing.TB) {
+func (p *loadGenerator) stopAndVerify(t testing.TB) {
 	require.NoError(t, p.in.Close())
 	rest, err := io.ReadAll(p.out)
 	require.NoError(t, err)
@@ -87,16 +87,16 @@ func (p *loadProcess) stopAndVerify(t testing.TB) {
 func TestClientsSurviveNameNodeFailoverUnderLoad(t *testing.T) {
 	skipWithoutHadoop(t)
 	n := startHACluster(t, 3, 3)
-	hadoop := func(name, threads string, settings ...string) *loadProcess {
-		return startLoadProcess(t, n.conf, name, append([]string{"./hadoop", "java", "Load.java", n.uri + "/" + name, threads}, settings...)...)
+	hadoop := func(name, threads string, settings ...string) *loadGenerator {
+		return startLoadGenerator(t, n.conf, name, append([]string{"./hadoop", "java", "Load.java", n.uri + "/" + name, threads}, settings...)...)
 	}
 	configured := hadoop("ConfiguredFailoverProxyProvider", "8")
 	hedging := hadoop("RequestHedgingProxyProvider", "2", "dfs.client.failover.proxy.provider.ns1="+proxyProviderPackage+"RequestHedgingProxyProvider")
-	all := []*loadProcess{configured, hedging}
+	all := []*loadGenerator{configured, hedging}
 	if py, err := pythonInterpreter(); err != nil {
 		t.Logf("hdfs-native can't be had here: %v", err)
 	} else {
-		all = append(all, startLoadProcess(t, n.conf, "hdfs-native", py, "testdata/load.py", n.uri, strconv.Itoa(2**failoverCount)))
+		all = append(all, startLoadGenerator(t, n.conf, "hdfs-native", py, "testdata/load.py", n.uri, strconv.Itoa(2**failoverCount)))
 	}
 	walker := n.startGoClientLoad(t)
 	for range *failoverCount {
@@ -185,8 +185,8 @@ func (c *haCluster) startGoClientLoad(t *testing.T) (end func(killed int)) {
 				}, os.ErrNotExist},
 			} {
 				err := step.do()
-				for given := time.Now(); isConnectionError(err) || isNoAvailableNameNodes(err) && time.Since(given) < 10*time.Second; err = step.do() {
-					if isNoAvailableNameNodes(err) {
+				for given := time.Now(); isConnectionError(err) || isNoAvailableNameNodesError(err) && time.Since(given) < 10*time.Second; err = step.do() {
+					if isNoAvailableNameNodesError(err) {
 						<-time.After(50 * time.Millisecond)
 					} else {
 						broken = append(broken, err)
@@ -210,7 +210,7 @@ func (c *haCluster) startGoClientLoad(t *testing.T) (end func(killed int)) {
 
 // isNoAvailableNameNodesError reports whether err is the Go client's "no available namenodes"
 // error.
-func isNoAvailableNameNodes(err error) bool {
+func isNoAvailableNameNodesError(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "no available namenodes")
 }
 

@@ -54,7 +54,7 @@ func TestGoClientSupportsEveryCall(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(data, got), "%s: %d bytes came back as %d", name, len(data), len(got))
 		checkRandomReads(t, alice, name, data, rng)
-		appendRandomBytes(t, alice, name, data, rng)
+		appendRandomBytesAndVerify(t, alice, name, data, rng)
 	}
 
 	info, err := alice.Stat("/user/alice/f513")
@@ -119,7 +119,7 @@ func checkRandomReads(t *testing.T, client *hdfs.Client, name string, data []byt
 	}
 }
 
-func appendRandomBytes(t *testing.T, client *hdfs.Client, name string, data []byte, rng *rand.Rand) {
+func appendRandomBytesAndVerify(t *testing.T, client *hdfs.Client, name string, data []byte, rng *rand.Rand) {
 	more := make([]byte, 1+rng.Intn(3000))
 	rng.Read(more)
 	w, err := client.Append(name)

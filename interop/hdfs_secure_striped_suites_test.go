@@ -20,9 +20,9 @@ const secureSuites = `protocol.datatransfer.sasl.TestSaslDataTransfer!testServer
 	TestEncryptedTransfer!.*\[1],testClientThatDoesNotSupportEncryption.*,testEncryptedReadWithAES.* crypto.TestHdfsCryptoStreams
 	security.TestDelegationTokenForProxyUser server.blockmanagement.TestBlockTokenWithDFS`
 
-// zoneSuites lists HDFS's encryption zone tests, which here use Redoubt's KMS instead of a Java key
+// encryptionZoneSuites lists HDFS's encryption zone tests, which here use Redoubt's KMS instead of a Java key
 // store.
-const zoneSuites = `TestReservedRawPaths TestTrashWithEncryptionZones`
+const encryptionZoneSuites = `TestReservedRawPaths TestTrashWithEncryptionZones`
 
 // stripedSuites lists HDFS's tests of erasure coding.
 const stripedSuites = `TestErasureCodingPolicies!testAddErasureCodingPolicies TestErasureCodingPolicyWithSnapshot TestErasureCodingAddConfig
@@ -42,7 +42,7 @@ func TestHDFSSecureSuites(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 	classPath := strings.Join([]string{ours, unpack.Dir, theirs, strings.TrimSpace(string(kdc)) + "/*"}, ":")
 	require.GreaterOrEqual(t, requireJUnitSuitesPass(t, classPath, secureSuites, "-D hadoop.user.group.static.mapping.overrides=ProxyUser=group1"), 90)
-	require.GreaterOrEqual(t, requireJUnitSuitesPass(t, classPath, zoneSuites, "--kms"), 10)
+	require.GreaterOrEqual(t, requireJUnitSuitesPass(t, classPath, encryptionZoneSuites, "--kms"), 10)
 }
 
 func TestHDFSStripedSuites(t *testing.T) {

@@ -269,8 +269,8 @@ func (s userShell) startServer(readyPattern, program string, args ...string) {
 	waitForOutputLine(s.t, startProcess(s.t, cmd), regexp.MustCompile(readyPattern), time.Minute)
 }
 
-// kerberosGuideProperties returns the XML blocks of the Kerberos setup in docs/guides/security.md.
-func kerberosGuideProperties(t *testing.T) string {
+// kerberosConfigXMLFromDocs returns the XML blocks of the Kerberos setup in docs/guides/security.md.
+func kerberosConfigXMLFromDocs(t *testing.T) string {
 	page, err := os.ReadFile("../docs/guides/security.md")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Kerberos\n")
@@ -287,7 +287,7 @@ func kerberosGuideProperties(t *testing.T) string {
 // three NameNodes and a DataNode.
 func TestKerberosSetupGuideWorks(t *testing.T) {
 	skipUnlessSecureTestsEnabled(t)
-	guide := kerberosGuideProperties(t)
+	guide := kerberosConfigXMLFromDocs(t)
 	for _, keyType := range []string{"aes256-cts-hmac-sha1-96", "aes256-cts-hmac-sha384-192"} {
 		t.Run(keyType, func(t *testing.T) {
 			dir, port := t.TempDir(), findFreePorts(t, 20)

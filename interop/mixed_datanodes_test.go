@@ -38,7 +38,7 @@ type mixedCluster struct {
 	httpAddrs       []string    // HTTP addresses of the Redoubt DataNodes
 }
 
-func startMixedCluster(t *testing.T) *mixedCluster {
+func startMixedDataNodeCluster(t *testing.T) *mixedCluster {
 	skipWithoutHadoop(t)
 	m := &mixedCluster{processCluster: startProcessCluster(t, 0, "dfs.heartbeat.interval=1", "dfs.namenode.heartbeat.recheck-interval=2000",
 		"dfs.namenode.fs-limits.min-block-size=0", "dfs.namenode.replication.pending.timeout-sec=10"), t: t, port: findFreePorts(t, 20)}
@@ -113,7 +113,7 @@ func randomBytes(size int) []byte {
 // TestMixedHadoopAndRedoubtDataNodes runs two Hadoop and two Redoubt DataNodes under a Redoubt
 // NameNode. Each kind takes part in the other's pipelines, block recoveries and replication.
 func TestMixedHadoopAndRedoubtDataNodes(t *testing.T) {
-	m := startMixedCluster(t)
+	m := startMixedDataNodeCluster(t)
 	t.Run("Recovery", m.testBlockRecovery)
 	t.Run("Copies", m.testReplication)
 	t.Run("ParityGroups", m.testRAID5FallsBackToReplicas)
@@ -124,7 +124,7 @@ func TestMixedHadoopAndRedoubtDataNodes(t *testing.T) {
 		}
 		m.runContractSuites(t, buildContractTestClassPath(t), suites...)
 	})
-	t.Run("Kill", m.testDataNodeKills)
+	t.Run("Kill", m.testIOSurvivesDataNodeKills)
 }
 
 // testBlockRecovery recovers blocks that have replicas on both Hadoop and Redoubt DataNodes. It
@@ -164,7 +164,7 @@ func (m *mixedCluster) writeFileWithoutClosing(t *testing.T, name string, data [
 
 // testIOSurvivesDataNodeKills kills a Hadoop and a Redoubt DataNode with SIGKILL during a write and
 // a read.
-func (m *mixedCluster) testDataNodeKills(t *testing.T) {
+func (m *mixedCluster) testIOSurvivesDataNodeKills(t *testing.T) {
 	read := randomBytes(9 << 20)
 	require.Zero(t, m.runRedoubtTool(t, currentUser(t), string(read), "fs", "-D", "dfs.replication=4", "-put", "-", "/read").code)
 	for _, k := range []struct {

@@ -16,7 +16,7 @@ import (
 func TestNNThroughputBenchmark(t *testing.T) {
 	skipWithoutHadoop(t)
 	c := startRedoubt(t, "-D", "dfs.namenode.fs-limits.min-block-size=16")
-	conf := writeBenchmarkConf(t)
+	conf := writeNNThroughputConf(t)
 	for _, op := range []string{"mkdirs -dirs 2000 -dirsPerDir 32", "create -files 2000 -filesPerDir 32 -close", "open -files 2000 -filesPerDir 32",
 		"fileStatus -files 2000 -filesPerDir 32", "rename -files 2000 -filesPerDir 32", "delete -files 2000 -filesPerDir 32", "clean"} {
 		t.Run(strings.Fields(op)[0], func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestNNThroughputBenchmark(t *testing.T) {
 
 // writeNNThroughputConf returns a new configuration directory that makes NNThroughputBenchmark log
 // its results.
-func writeBenchmarkConf(t *testing.T) string {
+func writeNNThroughputConf(t *testing.T) string {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"core-site.xml": "<configuration/>", "hdfs-site.xml": "<configuration/>",

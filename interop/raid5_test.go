@@ -128,7 +128,7 @@ func (s hadoopFsShell) run(tool string, args ...string) (code int, out string) {
 
 // fsckParityGroupReport runs fsck on the whole namespace, which must be healthy, and returns the
 // report's section on RAID-5 parity groups.
-func (s hadoopFsShell) fsckParitySection() string {
+func (s hadoopFsShell) fsckParityGroupReport() string {
 	out := s.mustRun("fsck", "/", "-files", "-blocks", "-locations")
 	require.Contains(s.t, out, "The filesystem under path '/' is HEALTHY")
 	_, groups, ok := strings.Cut(out, "Parity Groups:")
@@ -182,7 +182,7 @@ func TestRAID5WorksWithHadoopShell(t *testing.T) {
 	s.waitForBlocksInParityGroups(10)
 	require.Equal(t, sum, s.mustRun("fs", "-checksum", "/r/sub/f"), "a file's checksum changes when it is encoded")
 	s.requireFileContents(data, "/r/sub/f")
-	require.Regexp(t, `Groups:\s+[1-9]`, s.fsckParitySection())
+	require.Regexp(t, `Groups:\s+[1-9]`, s.fsckParityGroupReport())
 
 	t.Run("Append", func(t *testing.T) {
 		s := s.withTestingT(t)
@@ -196,7 +196,7 @@ func TestRAID5WorksWithHadoopShell(t *testing.T) {
 		s.mustRun("fs", "-truncate", "-w", "5000001", "/r/sub/f")
 		data = data[:5000001]
 		s.requireFileContents(data, "/r/sub/f")
-		s.fsckParitySection()
+		s.fsckParityGroupReport()
 	})
 	t.Run("Setrep", func(t *testing.T) {
 		s := s.withTestingT(t)
@@ -290,7 +290,7 @@ func TestRAID5ReadableWithDataNodeDown(t *testing.T) {
 		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="low redundancy"}`) == 0
 	})
 	require.Positive(t, p.nameNodeMetric(t, "parity_rebuilds_total"))
-	groups := s.fsckParitySection()
+	groups := s.fsckParityGroupReport()
 	require.Regexp(t, `Degraded groups:\s+0`, groups)
 	require.Regexp(t, `Lost groups:\s+0`, groups)
 

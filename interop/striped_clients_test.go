@@ -475,7 +475,7 @@ func TestStripedBlocksAreBalancedAndMoved(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := createPopulatedClusterDir(t, func(c cluster) { fill(t, c) }, append(settings, "--datanodes", "5")...)
+			dir := createClusterDirWithFiles(t, func(c cluster) { fill(t, c) }, append(settings, "--datanodes", "5")...)
 			c := startRedoubtInDir(t, dir, append(settings, "--datanodes", "8")...)
 			r := balance(t, c)
 			require.Zero(t, r.code, "%s%s", r.out, r.err)

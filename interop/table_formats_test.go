@@ -14,7 +14,7 @@ import (
 // runConcurrentTableWriters runs two programs that concurrently add rows to an Iceberg or Delta
 // table. It returns their output and the names of the expected rows. Their commits rely on a rename
 // failing if its target exists.
-func runTwoTableWriters(t *testing.T, newWriter func(name, commits string) *exec.Cmd) (outputs []string, rowNames string) {
+func runConcurrentTableWriters(t *testing.T, newWriter func(name, commits string) *exec.Cmd) (outputs []string, rowNames string) {
 	const commits = 15
 	var rows []string
 	out := make(chan string)
@@ -43,7 +43,7 @@ func TestIcebergConcurrentWriters(t *testing.T) {
 	path := buildComputeEngineClassPath(t, "iceberg-1.12.0", "iceberg/Commits.java", "org.apache.iceberg:iceberg-core:1.12.0", "org.apache.iceberg:iceberg-data:1.12.0",
 		"org.apache.iceberg:iceberg-parquet:1.12.0", "org.apache.hadoop:hadoop-client-api:3.4.3", "org.apache.hadoop:hadoop-client-runtime:3.4.3")
 	c := startRedoubt(t)
-	output, all := runTwoTableWriters(t, func(name, commits string) *exec.Cmd {
+	output, all := runConcurrentTableWriters(t, func(name, commits string) *exec.Cmd {
 		return exec.Command("java", append(slices.Clone(jvmFlags), "-cp", path, "Commits", c.uri+"/table", name, commits)...)
 	})
 	require.Contains(t, output, all, "the writer that commits last sees all rows")
@@ -59,7 +59,7 @@ func TestDeltaLakeConcurrentWriters(t *testing.T) {
 	}
 	out, err := delta("first", "1").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	output, all := runTwoTableWriters(t, func(name, commits string) *exec.Cmd { return delta(name, commits) })
+	output, all := runConcurrentTableWriters(t, func(name, commits string) *exec.Cmd { return delta(name, commits) })
 	require.Equal(t, []string{"", ""}, output)
 	out, err = delta().Output()
 	require.NoError(t, err)

@@ -35,17 +35,17 @@ func (p Polynomial) multiplyModulo(a, b uint32) (product uint32) {
 	return product
 }
 
-// powerTable holds x^(8*2^i) modulo a polynomial in entry i. To append 2^i zero bytes, a CRC is
+// zeroPaddingTable holds x^(8*2^i) modulo a polynomial in entry i. To append 2^i zero bytes, a CRC is
 // multiplied by entry i. To append n zero bytes, it is multiplied by the entry of each set bit of
 // n.
-type powerTable [63]uint32
+type zeroPaddingTable [63]uint32
 
-func (p Polynomial) newPowerTable() *powerTable {
+func (p Polynomial) newZeroPaddingTable() *zeroPaddingTable {
 	f := uint32(polyOne >> 1) // start with the polynomial x
 	for range 3 {             // square x three times to get x^8
 		f = p.multiplyModulo(f, f)
 	}
-	t := new(powerTable)
+	t := new(zeroPaddingTable)
 	for i := range t {
 		t[i] = f
 		f = p.multiplyModulo(f, f)
@@ -54,23 +54,23 @@ func (p Polynomial) newPowerTable() *powerTable {
 }
 
 var (
-	powersOfCRC32  = sync.OnceValue(CRC32.newPowerTable)
-	powersOfCRC32C = sync.OnceValue(CRC32C.newPowerTable)
+	powersOfCRC32  = sync.OnceValue(CRC32.newZeroPaddingTable)
+	powersOfCRC32C = sync.OnceValue(CRC32C.newZeroPaddingTable)
 )
 
-func (p Polynomial) cachedPowerTable() *powerTable {
+func (p Polynomial) cachedZeroPaddingTable() *zeroPaddingTable {
 	switch p {
 	case CRC32:
 		return powersOfCRC32()
 	case CRC32C:
 		return powersOfCRC32C()
 	}
-	return p.newPowerTable()
+	return p.newZeroPaddingTable()
 }
 
 // zeroPaddingMultiplier returns x^(8n) mod p, the factor that extends a CRC by n zero bytes.
 func (p Polynomial) zeroPaddingMultiplier(n int64) uint32 {
-	powers, f := p.cachedPowerTable(), uint32(polyOne)
+	powers, f := p.cachedZeroPaddingTable(), uint32(polyOne)
 	for i := 0; n != 0; i, n = i+1, n>>1 {
 		if n&1 != 0 {
 			f = p.multiplyModulo(powers[i], f)

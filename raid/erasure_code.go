@@ -218,7 +218,7 @@ func MulAdd(dst []byte, factor byte, src []byte) {
 // zero-padded, and longer ones are truncated. The slice dst must not overlap any part.
 func Combine(dst, factors []byte, parts [][]byte) {
 	for at := 0; at < len(dst); at += xorChunkSize {
-		computeLinearCombinationRange(dst, at, xorChunkSize, factors, parts)
+		combineByteRange(dst, at, xorChunkSize, factors, parts)
 	}
 }
 
@@ -236,7 +236,7 @@ func computeLinearCombinations(results [][]byte, factors [][MaxUnits]byte, parts
 	for at := 0; at < longest; at += combineChunkSize {
 		for i, dst := range results {
 			if at < len(dst) {
-				computeLinearCombinationRange(dst, at, combineChunkSize, factors[i][:], parts)
+				combineByteRange(dst, at, combineChunkSize, factors[i][:], parts)
 			}
 		}
 	}
@@ -244,7 +244,7 @@ func computeLinearCombinations(results [][]byte, factors [][MaxUnits]byte, parts
 
 // combineByteRange sets dst to the sum of factors[i]*parts[i] in GF(256), but only for up to n
 // bytes starting at offset.
-func computeLinearCombinationRange(dst []byte, offset, n int, factors []byte, parts [][]byte) {
+func combineByteRange(dst []byte, offset, n int, factors []byte, parts [][]byte) {
 	dst = dst[offset:min(len(dst), offset+n)]
 	begun := false
 	for i, p := range parts {

@@ -57,7 +57,7 @@ func (f recordedFile) Close() error {
 	return f.File.Close()
 }
 
-func writeContentsInTwoCalls(w io.Writer) error {
+func writeSampleTextInTwoParts(w io.Writer) error {
 	for _, part := range []string{"one", "two"} {
 		if _, err := io.WriteString(w, part); err != nil {
 			return err
@@ -75,7 +75,7 @@ func TestPublishSyscallsMatchCrashTestedSteps(t *testing.T) {
 		fs := OS()
 		_, err := fs.SecureDataDir(dir)
 		require.NoError(t, err)
-		require.NoError(t, fs.Publish(path.Join(dir, "target"), writeContentsInTwoCalls))
+		require.NoError(t, fs.Publish(path.Join(dir, "target"), writeSampleTextInTwoParts))
 		return
 	}
 	strace, err := exec.LookPath("strace")
@@ -85,7 +85,7 @@ func TestPublishSyscallsMatchCrashTestedSteps(t *testing.T) {
 	mem := NewMem()
 	require.NoError(t, mem.MkdirAll("/d"))
 	r := &recordingFS{FS: mem}
-	require.NoError(t, PublishWith(r, "/d/target", TempFileName("/d/target", 1), writeContentsInTwoCalls))
+	require.NoError(t, PublishWith(r, "/d/target", TempFileName("/d/target", 1), writeSampleTextInTwoParts))
 
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "trace")
 	cmd := exec.Command(strace, "-f", "-y", "-o", out, "-e", "trace=openat,openat2,write,pwrite64,fsync,fdatasync,close,rename,renameat,renameat2",

@@ -110,7 +110,7 @@ func (m *Mem) syncDirLocked(d *memInode) error {
 		switch fate[i] {
 		case syncWhole:
 			e.applyToDirEntries(func(n *memInode) map[string]*memInode { return n.durable })
-		case syncAdd:
+		case syncNewNameOnly:
 			e.toDir.durable[e.toName] = e.node
 			e.added = true // the rename's new name is durable; removing the old one is not
 			remaining = append(remaining, e)
@@ -125,8 +125,8 @@ func (m *Mem) syncDirLocked(d *memInode) error {
 
 // The effects that a directory sync can have on an unsynced change.
 const (
-	syncNothing = iota
-	syncAdd     // only the new name of a rename becomes durable
+	syncNothing     = iota
+	syncNewNameOnly // only the new name of a rename becomes durable
 	syncWhole
 )
 
@@ -147,7 +147,7 @@ func (m *Mem) dirSyncEffectsLocked(d *memInode) []int {
 			case e.toDir == e.dir:
 				outcomes[i] = syncWhole
 			case !e.added:
-				outcomes[i] = syncAdd
+				outcomes[i] = syncNewNameOnly
 			}
 		}
 		if outcomes[i] == syncNothing {
@@ -239,7 +239,7 @@ func (m *Mem) Choices(limit int, seed uint64) []Choice {
 	}
 	m.mu.Unlock()
 	rng := rand.New(rand.NewPCG(seed, 0x7265646f756274))
-	list := []Choice{{Fates: sameFateForAllChanges(len(tearable), Lost)}}
+	list := []Choice{{Fates: uniformCrashOutcome(len(tearable), Lost)}}
 	seen := map[string]bool{list[0].String(): true}
 	add := func(c Choice) {
 		if s := c.String(); len(list) < limit && (!seen[s] || strings.Contains(s, "t")) {
@@ -247,7 +247,7 @@ func (m *Mem) Choices(limit int, seed uint64) []Choice {
 			list = append(list, c)
 		}
 	}
-	add(Choice{Fates: sameFateForAllChanges(len(tearable), Kept)})
+	add(Choice{Fates: uniformCrashOutcome(len(tearable), Kept)})
 	if len(tearable) == 0 {
 		return list
 	}
@@ -262,7 +262,7 @@ func (m *Mem) Choices(limit int, seed uint64) []Choice {
 	return list
 }
 
-func sameFateForAllChanges(n int, f Fate) []Fate {
+func uniformCrashOutcome(n int, f Fate) []Fate {
 	list := make([]Fate, n)
 	for i := range list {
 		list[i] = f
@@ -276,13 +276,13 @@ func sameFateForAllChanges(n int, f Fate) []Fate {
 func systematicCrashOutcomes(tearable []bool, rng *rand.Rand) (list []Choice) {
 	n := len(tearable)
 	addException := func(others Fate, i int, f Fate) {
-		c := Choice{Fates: sameFateForAllChanges(n, others), Seed: rng.Uint64()}
+		c := Choice{Fates: uniformCrashOutcome(n, others), Seed: rng.Uint64()}
 		c.Fates[i] = f
 		list = append(list, c)
 	}
 	if n <= 6 {
 		for mask := range 1 << n {
-			c := Choice{Fates: sameFateForAllChanges(n, Lost)}
+			c := Choice{Fates: uniformCrashOutcome(n, Lost)}
 			for i := range n {
 				if mask>>i&1 == 1 {
 					c.Fates[i] = Kept
@@ -295,15 +295,15 @@ func systematicCrashOutcomes(tearable []bool, rng *rand.Rand) (list []Choice) {
 		if n > 6 {
 			addException(Kept, i, Lost)
 			addException(Lost, i, Kept)
-			prefix := Choice{Fates: sameFateForAllChanges(n, Lost)}
-			copy(prefix.Fates, sameFateForAllChanges(i, Kept))
+			prefix := Choice{Fates: uniformCrashOutcome(n, Lost)}
+			copy(prefix.Fates, uniformCrashOutcome(i, Kept))
 			list = append(list, prefix)
 		}
 		if tears {
 			addException(Kept, i, Torn)
 			addException(Lost, i, Torn)
-			torn := Choice{Fates: sameFateForAllChanges(n, Lost), Seed: rng.Uint64()}
-			copy(torn.Fates, sameFateForAllChanges(i, Kept))
+			torn := Choice{Fates: uniformCrashOutcome(n, Lost), Seed: rng.Uint64()}
+			copy(torn.Fates, uniformCrashOutcome(i, Kept))
 			torn.Fates[i] = Torn
 			list = append(list, torn)
 		}
@@ -312,7 +312,7 @@ func systematicCrashOutcomes(tearable []bool, rng *rand.Rand) (list []Choice) {
 }
 
 func randomCrashOutcome(tearable []bool, rng *rand.Rand) Choice {
-	c := Choice{Fates: sameFateForAllChanges(len(tearable), Lost), Seed: rng.Uint64()}
+	c := Choice{Fates: uniformCrashOutcome(len(tearable), Lost), Seed: rng.Uint64()}
 	keep := rng.IntN(101)
 	for i, tears := range tearable {
 		switch {

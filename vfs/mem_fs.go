@@ -48,13 +48,13 @@ type memInode struct {
 	stable  pagedBytes // synced file contents, which survive a power failure
 }
 
-func newDirNode() *memInode {
+func newDirInode() *memInode {
 	return &memInode{dir: true, links: 1, entries: map[string]*memInode{}, durable: map[string]*memInode{}}
 }
 
 // NewMem returns an empty file system with unlimited capacity.
 func NewMem() *Mem {
-	return &Mem{root: newDirNode(), stopAt: -1, locks: map[*memInode]bool{}, roots: map[string]bool{}}
+	return &Mem{root: newDirInode(), stopAt: -1, locks: map[*memInode]bool{}, roots: map[string]bool{}}
 }
 
 // SetCapacity limits the total size of all files in bytes; 0 means unlimited. As on a real disk, a
@@ -90,7 +90,7 @@ func (m *Mem) Stopped() bool {
 // countIOStepLocked counts one modification or sync toward the simulated power failure. It returns
 // ErrPowerOff once the limit set by StopAfter is exceeded.
 func (m *Mem) countIOStepLocked() error {
-	if err := m.cutPowerIfStepLimitExceededLocked(m.steps + 1); err != nil {
+	if err := m.cutPowerIfDueLocked(m.steps + 1); err != nil {
 		return err
 	}
 	m.steps++
@@ -99,7 +99,7 @@ func (m *Mem) countIOStepLocked() error {
 
 // cutPowerIfDueLocked simulates a power failure and returns ErrPowerOff if the given number of
 // modifications and syncs exceeds the limit set by StopAfter.
-func (m *Mem) cutPowerIfStepLimitExceededLocked(steps int) error {
+func (m *Mem) cutPowerIfDueLocked(steps int) error {
 	if m.stopAt >= 0 && steps > m.stopAt {
 		m.stopped = true
 		return ErrPowerOff
@@ -234,7 +234,7 @@ func (m *Mem) mkdirLocked(dir string) error {
 	if d.entries[base] != nil {
 		return fs.ErrExist // the name is taken by a dangling symbolic link
 	}
-	child := newDirNode()
+	child := newDirInode()
 	child.links = 0
 	if err := m.addDirEntryLocked(d, base, child); err != nil {
 		return err

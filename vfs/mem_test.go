@@ -163,7 +163,7 @@ func TestMemMatchesByteSliceModel(t *testing.T) {
 				require.NoError(t, f.Sync())
 				durable = append([]byte(nil), live...)
 			case 4:
-				all := sameFateForAllChanges(1000, Kept)
+				all := uniformCrashOutcome(1000, Kept)
 				requireFileContents(t, m.CrashClone(Choice{}), durable)
 				requireFileContents(t, m.CrashClone(Choice{Fates: all}), live)
 			}

@@ -32,9 +32,9 @@ type osFS struct {
 
 type osFile struct{ *os.File }
 
-// protectedRoots maps each directory passed to SecureDataDir to its path with symbolic links
+// securedDataDirs maps each directory passed to SecureDataDir to its path with symbolic links
 // resolved. It is process-wide, so the protection applies to every FS value.
-var protectedRoots struct {
+var securedDataDirs struct {
 	sync.RWMutex
 	resolved map[string]string
 }
@@ -43,9 +43,9 @@ var protectedRoots struct {
 // name, that directory's resolved path, and name relative to it.
 func findEnclosingSecuredDir(name string) (root, resolved, rest string, ok bool) {
 	name = filepath.Clean(name)
-	protectedRoots.RLock()
-	defer protectedRoots.RUnlock()
-	for dir, to := range protectedRoots.resolved {
+	securedDataDirs.RLock()
+	defer securedDataDirs.RUnlock()
+	for dir, to := range securedDataDirs.resolved {
 		tail, found := strings.CutPrefix(name, dir)
 		if found && (tail == "" || tail[0] == filepath.Separator) && len(dir) >= len(root) {
 			root = dir

@@ -229,7 +229,7 @@ func addUnixErrno(err error) error {
 		return err
 	}
 	if unix, ok := unixErrors[errno]; ok {
-		return mappedError{err, unix}
+		return errorWithUnixErrno{err, unix}
 	}
 	return err
 }
@@ -247,14 +247,14 @@ func toUnixError(err error) error {
 	return err
 }
 
-// mappedError is a Windows error that also matches a Unix errno.
-type mappedError struct {
+// errorWithUnixErrno is a Windows error that also matches a Unix errno.
+type errorWithUnixErrno struct {
 	error
 	unix syscall.Errno
 }
 
-func (e mappedError) Unwrap() error        { return e.error }
-func (e mappedError) Is(target error) bool { return target == e.unix }
+func (e errorWithUnixErrno) Unwrap() error        { return e.error }
+func (e errorWithUnixErrno) Is(target error) bool { return target == e.unix }
 
 // mkdirAllOnTrustedPath creates a directory and its missing parents, without ownership checks.
 func (o osFS) mkdirAllOnTrustedPath(dir string) error {

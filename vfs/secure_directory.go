@@ -13,12 +13,12 @@ func (o osFS) SecureDataDir(dir string) (warning string, err error) {
 	if err != nil {
 		return "", err
 	}
-	protectedRoots.Lock()
-	if protectedRoots.resolved == nil {
-		protectedRoots.resolved = map[string]string{}
+	securedDataDirs.Lock()
+	if securedDataDirs.resolved == nil {
+		securedDataDirs.resolved = map[string]string{}
 	}
-	protectedRoots.resolved[dir] = resolved
-	protectedRoots.Unlock()
+	securedDataDirs.resolved[dir] = resolved
+	securedDataDirs.Unlock()
 	if !hasFileModes {
 		return "access to " + dir + " is governed by its access control list: this system has no permission modes", nil
 	}

@@ -51,7 +51,7 @@ func resolveTrustedDirWithSync(op, dir string, perm fs.FileMode, sync func(*os.F
 	}
 	w = &pathWalker{fd: -1, sync: sync}
 	if err = w.enterRoot(); err == nil {
-		err = w.walkComponents(full, perm)
+		err = w.walkPathComponents(full, perm)
 	}
 	if err != nil {
 		w.close()
@@ -87,7 +87,7 @@ func (w *pathWalker) enterRoot() error {
 	return w.enterDir(fd, "/")
 }
 
-func (w *pathWalker) walkComponents(dirPath string, createPerm fs.FileMode) error {
+func (w *pathWalker) walkPathComponents(dirPath string, createPerm fs.FileMode) error {
 	names := splitPath(dirPath)
 	for links := 0; len(names) > 0; {
 		name := names[0]

@@ -151,7 +151,7 @@ func (c Config) Validate() error {
 			if other.Dir == "" || c.memberDiskFileSystem(m) != c.memberDiskFileSystem(other) {
 				continue
 			}
-			switch compareDirPathsForNesting(other.Dir, m.Dir) {
+			switch classifyDirOverlap(other.Dir, m.Dir) {
 			case dirsEqual:
 				addError("%s is listed twice", m.Dir)
 			case dirsNested:
@@ -175,7 +175,7 @@ const (
 	dirsNested
 )
 
-func compareDirPathsForNesting(a, b string) int {
+func classifyDirOverlap(a, b string) int {
 	a, b = path.Clean(a), path.Clean(b)
 	if a == b {
 		return dirsEqual

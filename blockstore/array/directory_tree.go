@@ -53,13 +53,13 @@ type inode struct {
 type recordKind uint64
 
 const (
-	recMkdir  recordKind = 1 // create a directory; fields: path, time
-	recCreate recordKind = 2 // create a file; fields: path, ID, time
-	recRemove recordKind = 3 // remove an entry; fields: path, time
-	recRename recordKind = 4 // rename an entry; fields: old path, new path, time
-	recLink   recordKind = 5 // add a hard link; fields: old path, new path, time
-	recCommit recordKind = 6 // file sync; fields: ID, size, time, locations of moved stripes
-	recNextID recordKind = 7 // set the next file ID to allocate; ends a checkpoint of the tree
+	recMkdir    recordKind = 1 // create a directory; fields: path, time
+	recCreate   recordKind = 2 // create a file; fields: path, ID, time
+	recRemove   recordKind = 3 // remove an entry; fields: path, time
+	recRename   recordKind = 4 // rename an entry; fields: old path, new path, time
+	recLink     recordKind = 5 // add a hard link; fields: old path, new path, time
+	recFileSync recordKind = 6 // file sync; fields: ID, size, time, locations of moved stripes
+	recNextID   recordKind = 7 // set the next file ID to allocate; ends a checkpoint of the tree
 )
 
 // logRecord is one change to the directory tree, as stored in the metadata log.
@@ -92,7 +92,7 @@ func (r *logRecord) appendTo(b []byte) []byte {
 	case recRename, recLink:
 		b = appendMsgpackString(appendMsgpackUint(appendMsgpackArrayHeader(b, 4), uint64(r.kind)), r.path)
 		return appendMsgpackUint(appendMsgpackString(b, r.to), uint64(r.time))
-	case recCommit:
+	case recFileSync:
 		b = appendMsgpackUint(appendMsgpackUint(appendMsgpackArrayHeader(b, 5), uint64(r.kind)), r.id)
 		b = appendMsgpackUint(appendMsgpackUint(b, uint64(r.size)), uint64(r.time))
 		b = appendMsgpackArrayHeader(b, len(r.moves))
@@ -125,7 +125,7 @@ func (d *msgpackDecoder) readRecord() (r logRecord) {
 		r.to = d.readString()
 		r.time = d.readInt()
 		want = 4
-	case recCommit:
+	case recFileSync:
 		r.id = d.readUint()
 		r.size = d.readInt()
 		r.time = d.readInt()
@@ -159,7 +159,7 @@ func (t *dirTree) applyRecord(r *logRecord) (unlinked *inode, err error) {
 		return t.applyRename(r)
 	case recLink:
 		return nil, t.applyLink(r)
-	case recCommit:
+	case recFileSync:
 		return nil, t.applyFileSyncRecord(r)
 	case recNextID:
 		t.nextID = max(t.nextID, r.id)
@@ -381,7 +381,7 @@ func (t *dirTree) emitCheckpointRecords(emit func(*logRecord)) {
 			}
 			emit(&logRecord{kind: recCreate, path: name, id: n.id, time: n.mod.Load()})
 			if n.loggedSize > 0 || len(n.slotMap) > 0 {
-				r := &logRecord{kind: recCommit, id: n.id, size: n.loggedSize, time: n.mod.Load()}
+				r := &logRecord{kind: recFileSync, id: n.id, size: n.loggedSize, time: n.mod.Load()}
 				for _, s := range slices.Sorted(maps.Keys(n.slotMap)) {
 					r.moves = append(r.moves, s, n.slotMap[s])
 				}

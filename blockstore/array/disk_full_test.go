@@ -44,8 +44,8 @@ func TestRetriedLogBatchIsNotDuplicated(t *testing.T) {
 	requireDurableFile(t, m, "/b", randomBytes(2, 3000))
 }
 
-// fillDirectory makes all writes below dir fail with ENOSPC.
-func fillDirectory(x *faultfs.FS, dir string) {
+// injectDiskFullErrors makes all writes below dir fail with ENOSPC.
+func injectDiskFullErrors(x *faultfs.FS, dir string) {
 	x.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
 		return op.Kind == faultfs.Write && faultfs.MatchOpsUnderDir(dir)(op)
 	}))
@@ -61,7 +61,7 @@ func TestFileIsWritableAgainAfterFullDisk(t *testing.T) {
 		require.NoError(t, err)
 		_, err = f.WriteAt(want[10_000:12_000], 10_000)
 		require.NoError(t, err)
-		fillDirectory(x, full)
+		injectDiskFullErrors(x, full)
 		require.ErrorIs(t, f.Sync(), syscall.ENOSPC)
 		_, err = f.WriteAt(want[12_000:], 12_000)
 		require.ErrorIs(t, err, syscall.ENOSPC)
@@ -89,7 +89,7 @@ func TestRebuildCoversBothVersionsOfUnsyncedFile(t *testing.T) {
 	_, err = f.WriteAt(want, 0)
 	require.NoError(t, err)
 	require.NoError(t, f.Truncate(int64(len(want)))) // Truncate waits for background writes
-	fillDirectory(x, "/m0/o")
+	injectDiskFullErrors(x, "/m0/o")
 	require.ErrorIs(t, f.Sync(), syscall.ENOSPC)
 	require.NoError(t, a.Replace("/m1", "/m1"))
 	require.NoError(t, a.WaitRebuild(t.Context()))
@@ -108,7 +108,7 @@ func TestRebuildContinuesAfterFullDisk(t *testing.T) {
 			require.NoError(t, m.Rename("/m1", "/old"))
 			x := faultfs.New(m)
 			a := mustOpen(t, configWithDisksOnOneFS(x, 3))
-			fillDirectory(x, full)
+			injectDiskFullErrors(x, full)
 			require.NoError(t, a.Replace("/m1", "/m1"))
 			time.Sleep(time.Minute)
 			require.True(t, a.Status().Degraded)
@@ -128,7 +128,7 @@ func TestVerifySucceedsAfterFullDisk(t *testing.T) {
 	require.NoError(t, err)
 	_, err = f.WriteAt(randomBytes(2, 2000), 10_000)
 	require.NoError(t, err)
-	fillDirectory(x, "/m0")
+	injectDiskFullErrors(x, "/m0")
 	require.ErrorIs(t, f.Close(), syscall.ENOSPC)
 
 	x.SetHook(nil)

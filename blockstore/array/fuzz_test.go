@@ -40,8 +40,8 @@ func sampleTree(t testing.TB) *dirTree {
 	tr := newDirTree()
 	for _, r := range []logRecord{
 		{kind: recMkdir, path: "/d", time: 1}, {kind: recCreate, path: "/d/a", id: 1, time: 2}, {kind: recLink, path: "/d/a", to: "/b", time: 3},
-		{kind: recCommit, id: 1, size: 5000, time: 4, moves: []int64{3, 1, 4, 0}}, {kind: recCreate, path: "/c", id: 2, time: 5},
-		{kind: recRename, path: "/c", to: "/d/c", time: 6}, {kind: recCommit, id: 2, size: 1 << 40, time: 7},
+		{kind: recFileSync, id: 1, size: 5000, time: 4, moves: []int64{3, 1, 4, 0}}, {kind: recCreate, path: "/c", id: 2, time: 5},
+		{kind: recRename, path: "/c", to: "/d/c", time: 6}, {kind: recFileSync, id: 2, size: 1 << 40, time: 7},
 		{kind: recCreate, path: "/x", id: 9, time: 8}, {kind: recRemove, path: "/x", time: 9},
 	} {
 		_, err := tr.applyRecord(&r)

@@ -28,7 +28,7 @@ func TestGoldenFormats(t *testing.T) {
 	tr := newDirTree()
 	for _, r := range []logRecord{
 		{kind: recMkdir, path: "/d", time: 1}, {kind: recCreate, path: "/d/a", id: 1, time: 2},
-		{kind: recCommit, id: 1, size: 5000, time: 4, moves: []int64{3, 1, 4, 0}},
+		{kind: recFileSync, id: 1, size: 5000, time: 4, moves: []int64{3, 1, 4, 0}},
 	} {
 		_, err := tr.applyRecord(&r)
 		require.NoError(t, err)
@@ -37,7 +37,7 @@ func TestGoldenFormats(t *testing.T) {
 	x := make([]byte, batchHeaderSize)
 	for _, r := range []logRecord{
 		{kind: recLink, path: "/d/a", to: "/b", time: 3}, {kind: recRename, path: "/b", to: "/c", time: 1 << 60}, {kind: recRemove, path: "/c", time: 9},
-		{kind: recCommit, id: 1, size: 1 << 33, time: 300, moves: []int64{3, homeSlot}},
+		{kind: recFileSync, id: 1, size: 1 << 33, time: 300, moves: []int64{3, homeSlot}},
 	} {
 		x = r.appendTo(x)
 	}

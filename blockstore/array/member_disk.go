@@ -16,7 +16,7 @@ const (
 	lockFile  = "in_use.lock"
 	objectDir = "o"
 	// filesPerSubdir is the number of array files stored in each subdirectory of a member disk.
-	objectsPerDir = 1 << 12
+	filesPerSubdir = 1 << 12
 )
 
 // memberDisk is a directory that serves as one disk of the array. A replacement directory is a new
@@ -74,7 +74,7 @@ func (m *memberDisk) superblockEntry() diskEntry {
 }
 
 func stripeUnitDir(dir string, fileID uint64) string {
-	return fmt.Sprintf("%s/%s/%x", dir, objectDir, fileID/objectsPerDir)
+	return fmt.Sprintf("%s/%s/%x", dir, objectDir, fileID/filesPerSubdir)
 }
 
 // stripeUnitPath returns the path of a file that holds an array file's stripe units on one disk.

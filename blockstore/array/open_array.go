@@ -20,7 +20,7 @@ const defaultCheckpointThreshold = 4 << 20
 // degradedStartCountIncrement is added to the superblocks' count of disk membership changes when
 // the array starts with a disk missing. If that disk returns, its superblock has a lower count and
 // is recognized as outdated.
-const degradedStartEventBump = 1000
+const degradedStartCountIncrement = 1000
 
 // Open opens an array, or creates one if all its directories are missing or empty, and resumes any
 // rebuild. With one disk missing, stale or corrupt, it opens degraded. With more, or with a disk of
@@ -355,7 +355,7 @@ func (a *Array) recoverMetadataAndMount() error {
 		if a.countMembers(Active) < a.geo.Members()-1 {
 			return a.checkAtMostOneDiskLost()
 		}
-		a.events += degradedStartEventBump
+		a.events += degradedStartCountIncrement
 	}
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err

@@ -27,9 +27,9 @@ type readAhead struct {
 	next int64 // end offset of the last read
 	// run is the number of bytes read sequentially. A read at any other offset resets it.
 	run int64
-	// parts holds the prefetched ranges of the file in order, starting with the one being read.
-	parts []*prefetch
-	last  diskIOSequencer // makes the next prefetch wait for the previous one on each disk
+	// prefetches holds the prefetched ranges of the file in order, starting with the one being read.
+	prefetches []*prefetch
+	last       diskIOSequencer // makes the next prefetch wait for the previous one on each disk
 }
 
 // prefetch is a pending or completed background read of a few consecutive stripes.
@@ -92,21 +92,21 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize
 	first := off / sb / int64(a.rows) * int64(a.rows)
 	// Drop prefetched stripes that lie before the read offset, or that a later write has made
 	// stale.
-	retained := r.parts[:0]
-	for _, x := range r.parts {
+	retained := r.prefetches[:0]
+	for _, x := range r.prefetches {
 		if x.version != w.version || x.g.first != first+int64(len(retained))*int64(a.rows) {
 			a.freePrefetchedStripeGroup(x)
 			continue
 		}
 		retained = append(retained, x)
 	}
-	r.parts = retained
+	r.prefetches = retained
 	for i := range 1 + min(maxReadAheadGroups, r.run/(sb*int64(a.rows))) {
 		start := first + i*int64(a.rows)
 		if start*sb >= end {
 			break
 		}
-		if int(i) < len(r.parts) {
+		if int(i) < len(r.prefetches) {
 			continue // these stripes are already being prefetched
 		}
 		if a.prefetched.Add(1) > maxTotalReadAheadGroups {
@@ -115,18 +115,18 @@ func (r *readAhead) prefetchStripeGroupsLocked(h *fileHandle, off, end, fileSize
 		}
 		x := &prefetch{g: a.newStripeGroup(start), version: w.version, done: make(chan struct{})}
 		v := fileView{slotMap: w.slotMap, size: fileSize, off: start * sb, end: min(fileSize, (start+int64(a.rows))*sb),
-			readParity: true, before: r.last, mine: newDiskIOSequencer(a)}
-		r.last = v.mine
+			readParity: true, prevRead: r.last, thisRead: newDiskIOSequencer(a)}
+		r.last = v.thisRead
 		go func() {
 			defer close(x.done)
 			a.readAndVerifyStripes(h.n, w, x.g, 0, a.rows, v, &x.infos)
 		}()
-		r.parts = append(r.parts, x)
+		r.prefetches = append(r.prefetches, x)
 	}
-	if len(r.parts) == 0 {
+	if len(r.prefetches) == 0 {
 		return nil
 	}
-	return r.parts[0]
+	return r.prefetches[0]
 }
 
 func (a *Array) freePrefetchedStripeGroup(p *prefetch) {
@@ -136,10 +136,10 @@ func (a *Array) freePrefetchedStripeGroup(p *prefetch) {
 }
 
 func (r *readAhead) freeAllPrefetchedStripes(a *Array) {
-	for _, x := range r.parts {
+	for _, x := range r.prefetches {
 		a.freePrefetchedStripeGroup(x)
 	}
-	r.parts = r.parts[:0]
+	r.prefetches = r.prefetches[:0]
 }
 
 // stop waits for pending prefetches and frees them.

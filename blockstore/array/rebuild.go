@@ -306,7 +306,7 @@ func (a *Array) checkCanRebuild(m *memberDisk) error {
 // rebuildStripes rebuilds a file in batches, releasing the file's lock between batches so that
 // writes can proceed. Corrupt stripes are reported once per file and do not stop the rebuild.
 func (a *Array) rebuildStripes(
-	b *rebuilder, m *memberDisk, n *inode, state *fileState, layout stripeLayout,
+	b *rebuilder, m *memberDisk, n *inode, state *fileState, layout stripeLayoutFunc,
 ) error {
 	corrupt := false
 	for stripe := int64(0); ; stripe += rebuildBatchGroups * int64(a.rows) {
@@ -368,8 +368,8 @@ func (r *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
 // file's lock, so that writers can proceed.
 const rebuildBatchGroups = 8
 
-// rebuildInput holds consecutive stripes that were read from the other disks to rebuild a new one.
-type rebuildInput struct {
+// survivingStripeUnits holds consecutive stripes that were read from the other disks to rebuild a new one.
+type survivingStripeUnits struct {
 	g     *stripeGroup
 	infos [maxRows]stripeReadResult
 }
@@ -378,18 +378,18 @@ type rebuildInput struct {
 // writes. It reports whether the file has more stripes, and whether any stripe was too corrupt to
 // rebuild.
 func (a *Array) rebuildNextStripesOfFile(
-	n *inode, state *fileState, m *memberDisk, layout stripeLayout, firstStripe int64,
+	n *inode, state *fileState, m *memberDisk, layout stripeLayoutFunc, firstStripe int64,
 ) (written int64, more, corrupt bool, err error) {
 	state.io.Lock()
 	defer state.io.Unlock()
 	v, need := layout(n, state)
 	sb := a.geo.StripeBytes()
 	end := firstStripe + rebuildBatchGroups*int64(a.rows)
-	read := make(chan *rebuildInput, 1)
+	read := make(chan *survivingStripeUnits, 1)
 	go func() {
 		defer close(read)
 		for at := firstStripe; at == firstStripe || at < end && at*sb < v.size; at += int64(a.rows) {
-			x := &rebuildInput{g: a.newStripeGroup(at)}
+			x := &survivingStripeUnits{g: a.newStripeGroup(at)}
 			a.readStripes(n, state, x.g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(at+int64(r)) > 0 }, &x.infos)
 			read <- x
 		}
@@ -407,7 +407,7 @@ func (a *Array) rebuildNextStripesOfFile(
 }
 
 // rebuildStripeGroup reconstructs and writes the new disk's part of a group of consecutive stripes.
-func (a *Array) rebuildStripeGroup(n *inode, state *fileState, m *memberDisk, input *rebuildInput, v fileView, bytesToRebuild func(int64) int64) (written int64, corrupt bool, err error) {
+func (a *Array) rebuildStripeGroup(n *inode, state *fileState, m *memberDisk, input *survivingStripeUnits, v fileView, bytesToRebuild func(int64) int64) (written int64, corrupt bool, err error) {
 	var rows [maxRows]bool
 	for r := range a.rows {
 		length := bytesToRebuild(input.g.first + int64(r))
@@ -437,7 +437,7 @@ func (a *Array) rebuildStripeGroup(n *inode, state *fileState, m *memberDisk, in
 // A stripeLayoutFunc describes one version of a file for a disk rebuild. It returns the stripes'
 // locations, and a function for the number of bytes to rebuild in each stripe. The caller must hold
 // fileState.io.
-type stripeLayout func(*inode, *fileState) (v fileView, need func(stripe int64) int64)
+type stripeLayoutFunc func(*inode, *fileState) (v fileView, need func(stripe int64) int64)
 
 // loggedStripeLayoutLocked returns the locations and lengths of a file's stripes as of its last
 // sync.

@@ -22,14 +22,14 @@ func (a *Array) ReplaceWithMember(oldDir string, replacement Member) error {
 	for _, m := range a.memberDisks() {
 		if m.dir == path.Clean(oldDir) || m.dir == oldDir {
 			target = m
-		} else if m.fs == f && compareDirPathsForNesting(m.dir, replacement.Dir) != dirsDisjoint {
+		} else if m.fs == f && classifyDirOverlap(m.dir, replacement.Dir) != dirsDisjoint {
 			return fmt.Errorf("array: %s and the disk %s are the same directory, or one is inside the other", replacement.Dir, m.dir)
 		}
 	}
 	if target == nil {
 		return fmt.Errorf("array: %s is not a disk of this array", oldDir)
 	}
-	if target.fs == f && compareDirPathsForNesting(target.dir, replacement.Dir) == dirsNested {
+	if target.fs == f && classifyDirOverlap(target.dir, replacement.Dir) == dirsNested {
 		return fmt.Errorf("array: one of %s and %s is inside the other", target.dir, replacement.Dir)
 	}
 	for _, m := range a.memberDisks() {

@@ -366,7 +366,7 @@ type fileView struct {
 	readParity bool
 	// On each disk, the read waits for prevRead and signals thisRead when it is done. That keeps
 	// the file's reads in order and avoids seeks.
-	before, mine diskIOSequencer
+	prevRead, thisRead diskIOSequencer
 }
 
 // stripeLength returns the number of data bytes in a stripe.
@@ -417,7 +417,7 @@ func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup,
 			return v.readOverlapsStripeUnit(a, stripe, index)
 		}
 	}
-	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, v.slotMap, want, infos, v.before, v.mine)
+	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, v.slotMap, want, infos, v.prevRead, v.thisRead)
 	for r := firstRow; r < endRow; r++ {
 		a.reconstructLostStripeUnits(n, state, g, r, &v, healthy && !v.readParity, infos)
 	}

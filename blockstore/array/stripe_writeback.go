@@ -58,8 +58,8 @@ type fileState struct {
 	usedSlots     map[int64]bool
 	pendingWrites sync.WaitGroup
 	// writeLimiter is a semaphore that limits this file's concurrent disk writes.
-	window chan struct{}
-	last   diskIOSequencer // makes the next write wait for the previous one on each disk
+	writeLimiter chan struct{}
+	last         diskIOSequencer // makes the next write wait for the previous one on each disk
 
 	// mu guards the state that readers use. Readers hold it during their I/O, so once a writer gets
 	// the write lock, no reader is still using the old stripe locations.
@@ -81,7 +81,7 @@ type fileState struct {
 }
 
 func newFileState(a *Array, n *inode) *fileState {
-	return &fileState{slotMap: n.slotMap, window: make(chan struct{}, maxWritesPerFile), unitFiles: make([]diskUnitFiles, a.geo.Members())}
+	return &fileState{slotMap: n.slotMap, writeLimiter: make(chan struct{}, maxWritesPerFile), unitFiles: make([]diskUnitFiles, a.geo.Members())}
 }
 
 // chooseStripeLocationLocked chooses where to write a stripe: at its normal offset ("home"), or in
@@ -158,7 +158,7 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 		return nil
 	}
 	// Block while too many writes are in flight. This applies backpressure and bounds memory.
-	state.window <- struct{}{}
+	state.writeLimiter <- struct{}{}
 	a.writeSlots <- struct{}{}
 	done := make(chan struct{})
 	// Readers use the buffered stripes until the write completes, and the new locations afterwards.
@@ -180,7 +180,7 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 		mine.unblockNextIOOnAllDisks()
 		a.finishStripeGroupWrite(state, g, &rows, err)
 		<-a.writeSlots
-		<-state.window
+		<-state.writeLimiter
 		close(done)
 	}()
 	return nil
@@ -367,7 +367,7 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 		return err
 	}
 	a.mu.Lock()
-	r := &logRecord{kind: recCommit, id: n.id, size: n.size.Load(), time: n.mod.Load(), moves: diffStripeLocations(n.slotMap, state.slotMap)}
+	r := &logRecord{kind: recFileSync, id: n.id, size: n.size.Load(), time: n.mod.Load(), moves: diffStripeLocations(n.slotMap, state.slotMap)}
 	err = a.applyAndQueueLogRecordLocked(r)
 	// Update the inode directly too, because applying the log record does nothing if the file was
 	// deleted.

@@ -60,7 +60,7 @@ type docSection struct {
 // collectDocSections returns the commands of the fs, namenode and datanode programs, grouped as in
 // their help.
 func collectDocSections(t *testing.T) []docSection {
-	all := collectHelpForManAndCompletion(t.Context(), &cli.Env{User: "alice"}).Commands
+	all := collectCommandHelp(t.Context(), &cli.Env{User: "alice"}).Commands
 	sections := []docSection{{"Shell commands", "fs", shell.ManPageCommands()}}
 	for _, group := range subcommandsByCategory() {
 		section := docSection{title: group.title, program: "fs"}

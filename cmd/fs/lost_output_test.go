@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/commands/namenodecmd"
 )
 
-// openFullDevice returns a file on which every write fails, as on a full disk.
-func openFullDevice(t *testing.T) *os.File {
+// openDevFull returns a file on which every write fails, as on a full disk.
+func openDevFull(t *testing.T) *os.File {
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Skip(err)
@@ -22,7 +22,7 @@ func openFullDevice(t *testing.T) *os.File {
 }
 
 func TestCommandFailsIfItsOutputIsLost(t *testing.T) {
-	full := openFullDevice(t)
+	full := openDevFull(t)
 	installTestBinaryOnPath(t)
 	const lost = ": write /dev/stdout: no space left on device\n"
 	for line, want := range map[string]struct {
@@ -51,7 +51,7 @@ func TestCommandFailsIfItsOutputIsLost(t *testing.T) {
 func TestServerCommandFailsIfItsOutputIsLost(t *testing.T) {
 	var stderr strings.Builder
 	app := namenodecmd.New(nil)
-	app.Stdout = openFullDevice(t)
+	app.Stdout = openDevFull(t)
 	app.Stderr = &stderr
 	require.Equal(t, 1, app.Run(t.Context(), []string{"version"}))
 	require.Equal(t, "namenode: write /dev/full: no space left on device\n", stderr.String())
@@ -63,6 +63,6 @@ func TestChildCommandInheritsStandardOutput(t *testing.T) {
 	installTestBinaryOnPath(t)
 	cmd := exec.Command("fs", "minicluster", "--temp", "--datanodes", "0", "--",
 		"test", "-c", "/dev/stdout")
-	cmd.Stdout = openFullDevice(t)
+	cmd.Stdout = openDevFull(t)
 	require.NoError(t, cmd.Run())
 }

@@ -12,7 +12,7 @@ import (
 
 // collectCommandHelp gathers the help text of every fs command. The man page and tab completion are
 // generated from it.
-func collectHelpForManAndCompletion(ctx context.Context, e *cli.Env) *manual.Program {
+func collectCommandHelp(ctx context.Context, e *cli.Env) *manual.Program {
 	helpText := func(name string) string {
 		var b bytes.Buffer
 		quiet := *e
@@ -46,5 +46,5 @@ func collectHelpForManAndCompletion(ctx context.Context, e *cli.Env) *manual.Pro
 }
 
 func runShellCompletion(ctx context.Context, e *cli.Env, args []string) int {
-	return e.RunManOrCompletion(ctx, collectHelpForManAndCompletion(ctx, e), args)
+	return e.RunManOrCompletion(ctx, collectCommandHelp(ctx, e), args)
 }

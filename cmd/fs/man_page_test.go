@@ -31,7 +31,7 @@ func installTestBinaryOnPath(t *testing.T) {
 
 // completionArgsByShell maps a shell's name to a function that builds arguments for that shell.
 // They make it print its tab completions for "fs LINE". For bash, words are also split at colons.
-var shells = map[string]func(line string) []string{
+var completionArgsByShell = map[string]func(line string) []string{
 	"bash": func(line string) []string {
 		words := "fs " + strings.NewReplacer(":", " : ").Replace(line)
 		if strings.HasSuffix(line, " ") {
@@ -57,7 +57,7 @@ func TestTabCompletionInRealShells(t *testing.T) {
 	require.Zero(t, code, errText)
 	code, _, errText = runFSAsUser(t, cluster.User(), strings.Fields(at+"-touchz /data/low")...)
 	require.Zero(t, code, errText)
-	for name, ask := range shells {
+	for name, ask := range completionArgsByShell {
 		t.Run(name, func(t *testing.T) {
 			if _, err := exec.LookPath(name); err != nil {
 				t.Skipf("there is no %s here", name)

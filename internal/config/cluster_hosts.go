@@ -76,7 +76,7 @@ func (c *Conf) ServerHTTPAddresses(confDir string, hostFiles *namenode.HostsConf
 		}
 		dataNodes = append(dataNodes, net.JoinHostPort(host, port))
 	}
-	return dropDuplicateAndPortlessAddresses(nameNodes), dropDuplicateAndPortlessAddresses(dataNodes)
+	return uniqueUsableAddresses(nameNodes), uniqueUsableAddresses(dataNodes)
 }
 
 // ServerHTTPClient returns a function that sends HTTP requests to NameNodes and DataNodes without
@@ -120,9 +120,9 @@ func (c *Conf) loginAsUserOrNameNode() (*kerberos.Login, error) {
 	return kerberos.LoginFromKeytab(id.Config, id.principal, c.String(id.keytab))
 }
 
-// dropDuplicateAndPortlessAddresses sorts addresses and drops duplicates and those with a disabled
+// uniqueUsableAddresses sorts addresses and drops duplicates and those with a disabled
 // or unknown port.
-func dropDuplicateAndPortlessAddresses(addresses []string) []string {
+func uniqueUsableAddresses(addresses []string) []string {
 	slices.Sort(addresses)
 	return slices.DeleteFunc(slices.Compact(addresses), func(a string) bool {
 		host, port, _ := net.SplitHostPort(a)

@@ -61,7 +61,7 @@ func readUserGroupMappingConfig(conf *site.Conf) (usergroups.GroupSource, usergr
 	if err != nil {
 		return nil, s.ttl, err
 	}
-	source, err := s.newUserGroupLookup(conf)
+	source, err := s.newGroupMapping(conf)
 	return usergroups.StaticGroups{Table: s.static, Next: source}, s.ttl, err
 }
 
@@ -72,25 +72,25 @@ func (c *Conf) CachedGroupMapping() (authorize.Groups, error) {
 	return usergroups.NewGroupCache(source, ttl).Groups, err
 }
 
-func (s *groupSettings) newUserGroupLookup(conf *site.Conf) (usergroups.GroupSource, error) {
+func (s *groupSettings) newGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
 	switch s.kind {
 	case nullMapping:
 		return usergroups.StaticGroups{}, nil
 	case ldapMapping, ruleBasedLDAPMapping:
-		return s.newLDAPUserGroupLookup(conf)
+		return s.newLDAPGroupMapping(conf)
 	case compositeMapping:
-		return s.newCompositeUserGroupLookup(conf)
+		return s.newCompositeGroupMapping(conf)
 	}
 	return s.system, nil
 }
 
-func (s *groupSettings) newCompositeUserGroupLookup(conf *site.Conf) (usergroups.GroupSource, error) {
+func (s *groupSettings) newCompositeGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
 	if len(s.providers) == 0 {
 		return nil, fmt.Errorf("%s.providers is not set: CompositeGroupsMapping needs it", mappingKey)
 	}
 	composite := usergroups.CompositeGroups{Combined: s.combined}
 	for _, name := range s.providers {
-		source, err := newUserGroupLookupForProvider(conf.WithKeyPrefixRemapped(providerPrefix+name, mappingKey))
+		source, err := newProviderGroupMapping(conf.WithKeyPrefixRemapped(providerPrefix+name, mappingKey))
 		if err != nil {
 			return nil, fmt.Errorf("%s%s: %w", providerPrefix, name, err)
 		}
@@ -101,7 +101,7 @@ func (s *groupSettings) newCompositeUserGroupLookup(conf *site.Conf) (usergroups
 
 // newProviderGroupMapping returns the user-to-groups mapping for one provider of Hadoop's
 // CompositeGroupsMapping.
-func newUserGroupLookupForProvider(conf *site.Conf) (usergroups.GroupSource, error) {
+func newProviderGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
 	var s groupSettings
 	err := conf.FillStruct(&s)
 	if err != nil {
@@ -110,10 +110,10 @@ func newUserGroupLookupForProvider(conf *site.Conf) (usergroups.GroupSource, err
 	if s.kind == compositeMapping {
 		return nil, fmt.Errorf("want the class of this provider of %s.providers", mappingKey)
 	}
-	return s.newUserGroupLookup(conf)
+	return s.newGroupMapping(conf)
 }
 
-func (s *groupSettings) newLDAPUserGroupLookup(conf *site.Conf) (usergroups.GroupSource, error) {
+func (s *groupSettings) newLDAPGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
 	cfg := s.ldap
 	passwords := newPasswordSource(conf)
 	var err error
@@ -131,7 +131,7 @@ func (s *groupSettings) newLDAPUserGroupLookup(conf *site.Conf) (usergroups.Grou
 	}
 	stores, err := certs.Open(certs.Config{Identity: own, Trust: trust, ReadFile: os.ReadFile}, nil)
 	if err != nil {
-		return nil, fmt.Errorf("%w%s", err, passwords.describeUnusableCredentialProviders())
+		return nil, fmt.Errorf("%w%s", err, passwords.describeSkippedProviders())
 	}
 	cfg.TLS = stores.ClientTLSConfig()
 	if s.kind == ruleBasedLDAPMapping {
@@ -171,7 +171,7 @@ func (s *groupSettings) readLDAPBindUsers(passwords *passwordSource) ([]usergrou
 		// groups.
 		if user.Password == "" && (user.DN != "" || len(s.bindUsers) > 0) {
 			return nil, fmt.Errorf("%sbind.user needs a DN, and %s, its .alias or its .file a password%s",
-				prefix, key, passwords.describeUnusableCredentialProviders())
+				prefix, key, passwords.describeSkippedProviders())
 		}
 		users = append(users, user)
 	}

@@ -36,7 +36,7 @@ func (c *Conf) HTTPFSGatewayConfig(authority, addr string, forceHTTPS bool) (g G
 		return g, err
 	}
 	c = &own
-	c.realm, c.login = sync.OnceValues(c.readKerberosRealm), sync.OnceValues(c.gatewayKerberosLogin)
+	c.realm, c.login = sync.OnceValues(c.readKerberosRealm), sync.OnceValues(c.httpfsKerberosLogin)
 	g.Warnings = c.KerberosWarnings()
 	if forceHTTPS || c.HTTPPolicy() == node.HTTPSOnly || c.Bool("httpfs.ssl.enabled") {
 		g.Web = node.WebConfig{Policy: node.HTTPSOnly, HTTPS: addr}
@@ -44,18 +44,18 @@ func (c *Conf) HTTPFSGatewayConfig(authority, addr string, forceHTTPS bool) (g G
 	} else if c.needsClientCertificate() {
 		err = errors.New("dfs.client.https.need-auth or hadoop.ssl.require.client.cert requires client certificates: add --https")
 	}
-	if err = cmp.Or(err, c.applyHTTPFilterSettings(&g.Web), c.checkGatewayAuthTypes()); err != nil {
+	if err = cmp.Or(err, c.applyHTTPFilterSettings(&g.Web), c.checkHTTPFSAuthTypes()); err != nil {
 		return g, err
 	}
 	if g.Client, err = c.ClientConfig(authority); err != nil || !c.KerberosEnabled() {
 		return g, err
 	}
-	return g, c.enableGatewayKerberos(&g)
+	return g, c.enableHTTPFSKerberos(&g)
 }
 
 // checkHTTPFSAuthTypes fails if HttpFS and the cluster disagree on simple or Kerberos
 // authentication.
-func (c *Conf) checkGatewayAuthTypes() error {
+func (c *Conf) checkHTTPFSAuthTypes() error {
 	want := strings.ToLower(c.String("hadoop.security.authentication"))
 	for _, key := range []string{"httpfs.authentication.type", "httpfs.hadoop.authentication.type"} {
 		if kind, set := c.Lookup(key); set && strings.TrimSpace(kind) != want {
@@ -65,7 +65,7 @@ func (c *Conf) checkGatewayAuthTypes() error {
 	return nil
 }
 
-func (c *Conf) gatewayKerberosLogin() (*kerberos.Login, error) {
+func (c *Conf) httpfsKerberosLogin() (*kerberos.Login, error) {
 	principal := c.String("httpfs.hadoop.authentication.kerberos.principal")
 	r, err := c.realm()
 	if principal == "" || err != nil {
@@ -79,9 +79,9 @@ func (c *Conf) gatewayKerberosLogin() (*kerberos.Login, error) {
 	return login, nil
 }
 
-// enableGatewayKerberos enables Kerberos authentication on the HttpFS gateway. The gateway
+// enableHTTPFSKerberos enables Kerberos authentication on the HttpFS gateway. The gateway
 // impersonates users who present a ticket, and forwards other users' delegation tokens.
-func (c *Conf) enableGatewayKerberos(g *GatewayConfig) error {
+func (c *Conf) enableHTTPFSKerberos(g *GatewayConfig) error {
 	login, err := c.login()
 	if err != nil {
 		return fmt.Errorf("the gateway needs its own principal: set httpfs.hadoop.authentication.kerberos.principal and .keytab: %w", err)

@@ -54,7 +54,7 @@ func (c *Conf) ServerCertConfig() (certs.Config, error) {
 	if !cfg.RequireClientCert {
 		cfg.Trust.Path = "" // the truststore is needed only to verify client certificates
 	}
-	err = c.readStorePasswords(&cfg, serverTLSKeys, ssl)
+	err = c.readKeystorePasswords(&cfg, serverTLSKeys, ssl)
 	if err != nil {
 		return cfg, err
 	}
@@ -76,7 +76,7 @@ func (c *Conf) ClientTLSConfig() (*tls.Config, error) {
 	if !c.needsClientCertificate() && c.String("redoubt.https.client.certificate") == "" {
 		cfg.Identity.Path = "" // skip the unneeded keystore, which clients often cannot read
 	}
-	err = c.readStorePasswords(&cfg, clientTLSKeys, ssl)
+	err = c.readKeystorePasswords(&cfg, clientTLSKeys, ssl)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (c *Conf) loadCertConfig(keys tlsKeys) (cfg certs.Config, ssl *site.Conf, e
 
 // readKeystorePasswords fills in the passwords of the Java keystore and truststore in cfg. It
 // searches the credential providers named in ssl-server.xml or ssl-client.xml and in *-site.xml.
-func (c *Conf) readStorePasswords(cfg *certs.Config, keys tlsKeys, ssl *site.Conf) error {
+func (c *Conf) readKeystorePasswords(cfg *certs.Config, keys tlsKeys, ssl *site.Conf) error {
 	ssl, err := ssl.WithKeysFromExtraFile(c.String(keys.resource), credentialPrefix)
 	if err != nil {
 		return fmt.Errorf("%s: %w", keys.resource, err)
@@ -157,10 +157,10 @@ func (c *Conf) readStorePasswords(cfg *certs.Config, keys tlsKeys, ssl *site.Con
 		}
 	}
 	if cfg.Identity.Setting == keys.own.store && cfg.Identity.Password == "" {
-		cfg.Identity.Setting += passwords.describeUnusableCredentialProviders()
+		cfg.Identity.Setting += passwords.describeSkippedProviders()
 	}
 	if cfg.Trust.Setting == keys.trust.store && cfg.Trust.Password == "" {
-		cfg.Trust.Setting += passwords.describeUnusableCredentialProviders()
+		cfg.Trust.Setting += passwords.describeSkippedProviders()
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (c *Conf) KerberosWarnings() []string {
 		warnings = slices.Clone(r.Warnings)
 	}
 	for _, key := range secretFileKeys {
-		file := c.trimmedValue(key)
+		file := c.trimmedSettingValue(key)
 		if kerberos.IsWorldReadable(file) {
 			warnings = append(warnings, fmt.Sprintf("%s: every user of this machine can read the file, "+
 				"and so impersonate this server or its users: chmod o-r %s", key, file))

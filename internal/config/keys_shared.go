@@ -100,27 +100,27 @@ var sharedKeys = []site.Key{
 	{Name: "dfs.replication", Kind: site.Int, Min: 1, Max: 32767,
 		Doc: "default number of replicas of new files",
 		To: to{
-			site.Bind(func(c *nn) *uint16 { return &c.Files.Defaults.Replication }),
+			site.Bind(func(c *nnConfig) *uint16 { return &c.Files.Defaults.Replication }),
 			site.Bind(func(c *FileCreationSettings) *uint16 { return &c.Replication })}},
 	{Name: "dfs.blocksize", Kind: site.Size, Min: 1, Deprecated: []string{"dfs.block.size"},
 		Doc: "default block size of new files",
 		To: to{
-			site.Bind(func(c *nn) *int64 { return &c.Files.Defaults.BlockSize }),
+			site.Bind(func(c *nnConfig) *int64 { return &c.Files.Defaults.BlockSize }),
 			site.Bind(func(c *FileCreationSettings) *int64 { return &c.BlockSize })}},
 	{Name: "dfs.bytes-per-checksum", Kind: site.Int, Min: 1, Max: datatransfer.MaxBytesPerChecksum, Deprecated: []string{"io.bytes.per.checksum"},
 		Doc: "number of bytes that each checksum covers",
 		To: to{
-			site.Bind(func(c *nn) *uint32 { return &c.Files.Defaults.BytesPerChecksum }),
+			site.Bind(func(c *nnConfig) *uint32 { return &c.Files.Defaults.BytesPerChecksum }),
 			site.Bind(func(c *cl) *uint32 { return &c.Write.BytesPerChecksum })}},
 	{Name: "dfs.checksum.type", OneOf: allowedValues(checksumTypes),
 		Doc: "type of the checksums of new blocks",
 		To: to{
-			site.BindChoice(checksumTypes, func(c *nn) *dfs.ChecksumType { return &c.Files.Defaults.ChecksumType }),
+			site.BindChoice(checksumTypes, func(c *nnConfig) *dfs.ChecksumType { return &c.Files.Defaults.ChecksumType }),
 			site.BindChoice(checksumTypes, func(c *cl) *dfs.ChecksumType { return &c.Write.Checksum })}},
 	{Name: "dfs.client-write-packet-size", Kind: site.Int, Min: -1 << 31, Max: dfs.MaxPacket, Deprecated: []string{"dfs.write.packet.size"},
 		Doc: "size of the packets in which clients write; if it is too small, the minimum size is used",
 		To: to{
-			site.BindFunc(func(c *nn, v int) error {
+			site.BindFunc(func(c *nnConfig, v int) error {
 				c.Files.Defaults.WritePacketSize = uint32(max(v, 1))
 				return nil
 			}),
@@ -128,12 +128,12 @@ var sharedKeys = []site.Key{
 				c.Write.PacketSize = max(v, 1)
 				return nil
 			}),
-			site.BindWithZeroSubstitute(1, func(c *nn) *uint32 { return &c.Files.Defaults.WritePacketSize })}},
+			site.BindWithZeroSubstitute(1, func(c *nnConfig) *uint32 { return &c.Files.Defaults.WritePacketSize })}},
 	{Name: "fs.trash.interval", Kind: site.Duration, Unit: time.Minute,
 		Doc: "how long deleted files stay in the trash (minutes); 0: trash is disabled",
 		To: to{
-			site.Bind(func(c *nn) *time.Duration { return &c.Files.Trash.Interval }),
-			site.BindFunc(func(c *nn, v time.Duration) error {
+			site.Bind(func(c *nnConfig) *time.Duration { return &c.Files.Trash.Interval }),
+			site.BindFunc(func(c *nnConfig, v time.Duration) error {
 				if v%time.Minute != 0 {
 					return errors.New("want whole minutes: clients support no other values, and below one minute they would delete files immediately")
 				}
@@ -144,27 +144,27 @@ var sharedKeys = []site.Key{
 	{Name: "dfs.user.home.dir.prefix",
 		Doc: "parent of the home directories",
 		To: to{
-			site.Bind(func(c *nn) *string { return &c.Files.Trash.Homes }),
+			site.Bind(func(c *nnConfig) *string { return &c.Files.Trash.Homes }),
 			site.ReadByName[cl]()}},
 
 	{Name: "dfs.heartbeat.interval", Kind: site.Duration, Unit: time.Second, Min: 0.001, Max: 1 << 31,
 		Doc: "DataNode heartbeat interval (s); DataNodes use the NameNode's value",
 		To: to{
-			site.Bind(func(c *nn) *time.Duration { return &c.Blocks.Liveness.Heartbeat }),
-			site.Bind(func(c *dn) *time.Duration { return &c.Timeouts.Heartbeat }),
+			site.Bind(func(c *nnConfig) *time.Duration { return &c.Blocks.Liveness.Heartbeat }),
+			site.Bind(func(c *dnConfig) *time.Duration { return &c.Timeouts.Heartbeat }),
 			site.Bind(func(c *BalancerSettings) *time.Duration { return &c.Heartbeat })}},
 	{Name: "dfs.blockreport.intervalMsec", Kind: site.Duration, Unit: time.Millisecond, Min: 1,
 		Doc: "how often a DataNode sends a full block report (ms)",
 		To: to{
-			site.Bind(func(c *nn) *time.Duration { return &c.ReportInterval }),
-			site.Bind(func(c *dn) *time.Duration { return &c.Timeouts.Report })}},
+			site.Bind(func(c *nnConfig) *time.Duration { return &c.ReportInterval }),
+			site.Bind(func(c *dnConfig) *time.Duration { return &c.Timeouts.Report })}},
 	{Name: "dfs.client.socket-timeout", Kind: site.Duration, Unit: time.Millisecond, Deprecated: []string{"dfs.socket.timeout"},
 		Doc: "timeout for reads from a DataNode (ms); 0: none",
 		To: to{
 			site.BindWithZeroSubstitute(infiniteTimeout, func(c *cl) *time.Duration { return &c.Read.Timeout }),
 			// A DataNode's read timeout is 15 s longer than the client's, so that the node closer
 			// to a failure detects it first.
-			site.BindFunc(func(c *dn, v time.Duration) error {
+			site.BindFunc(func(c *dnConfig, v time.Duration) error {
 				c.Timeouts.Read = infiniteTimeoutIfZero(v) + 15*time.Second
 				return nil
 			})}},
@@ -177,19 +177,19 @@ var addressKeys = []site.Key{
 		To:  allPrograms},
 	{Name: "dfs.namenode.rpc-bind-host", PerNode: true,
 		Doc: "address that the RPC server listens on, if it differs from dfs.namenode.rpc-address; 0.0.0.0: all",
-		To:  to{site.ReadByName[nn]()}},
+		To:  to{site.ReadByName[nnConfig]()}},
 	{Name: "dfs.namenode.servicerpc-address", PerNode: true,
 		Doc: "NameNode's RPC address for DataNodes, if it differs from the one for clients",
 		To:  servers},
 	{Name: "dfs.namenode.servicerpc-bind-host", PerNode: true,
 		Doc: "address that the RPC server for DataNodes listens on, if it differs from dfs.namenode.servicerpc-address; 0.0.0.0: all",
-		To:  to{site.ReadByName[nn]()}},
+		To:  to{site.ReadByName[nnConfig]()}},
 	{Name: "dfs.namenode.http-address", PerNode: true, Default: loopback + DefaultHTTPPort, Deprecated: []string{"dfs.http.address"},
 		Doc: "NameNode's HTTP address",
 		To:  allPrograms},
 	{Name: "dfs.namenode.http-bind-host", PerNode: true,
 		Doc: "address that the HTTP server listens on, if it differs from dfs.namenode.http-address; 0.0.0.0: all",
-		To:  to{site.ReadByName[nn]()}},
+		To:  to{site.ReadByName[nnConfig]()}},
 }
 
 // clientKeys are the settings that only the shell and its client read.

@@ -40,7 +40,7 @@ type KMSConfig struct {
 	Warnings []string // non-fatal problems in the Kerberos files
 }
 
-func (c *Conf) trimmedValue(key string) string {
+func (c *Conf) trimmedSettingValue(key string) string {
 	return lookUpTrimmedSetting(c.Conf, key)
 }
 
@@ -53,15 +53,15 @@ func (c *Conf) KMSServerConfig(addr string, forceHTTPS bool) (k KMSConfig, err e
 	}
 	c = &own
 	c.realm = sync.OnceValues(c.readKerberosRealm)
-	if c.trimmedValue(kmsStore) != "" {
+	if c.trimmedSettingValue(kmsStore) != "" {
 		return k, fmt.Errorf("%s is set, but fs kms can't read Hadoop's key stores: remove it from %s. docs/guides/encryption.md says how to move keys", kmsStore, c.Origin(kmsStore))
 	}
 	k.Ignored = slices.DeleteFunc(c.NamesWithPrefix("hadoop.kms."), func(key string) bool {
 		return strings.HasPrefix(key, kmsProxies) || slices.Contains([]string{kmsHost, kmsPort, kmsSSL, kmsType, kmsPrincipal, kmsKeytab, kmsRules}, key)
 	})
 	k.Warnings = c.KerberosWarnings()
-	k.Addr = cmp.Or(addr, net.JoinHostPort(cmp.Or(c.trimmedValue(kmsHost), "127.0.0.1"), cmp.Or(c.trimmedValue(kmsPort), "9600")))
-	if ssl := strings.ToLower(c.trimmedValue(kmsSSL)); ssl != "" && ssl != "true" && ssl != "false" {
+	k.Addr = cmp.Or(addr, net.JoinHostPort(cmp.Or(c.trimmedSettingValue(kmsHost), "127.0.0.1"), cmp.Or(c.trimmedSettingValue(kmsPort), "9600")))
+	if ssl := strings.ToLower(c.trimmedSettingValue(kmsSSL)); ssl != "" && ssl != "true" && ssl != "false" {
 		err = fmt.Errorf("%s is %q: want true or false", kmsSSL, ssl)
 	} else if forceHTTPS || ssl == "true" || ssl == "" && c.HTTPPolicy() == node.HTTPSOnly {
 		k.Web = node.WebConfig{Policy: node.HTTPSOnly, HTTPS: k.Addr}
@@ -80,7 +80,7 @@ func (c *Conf) KMSServerConfig(addr string, forceHTTPS bool) (k KMSConfig, err e
 
 // KMSAuthOptions returns how the KMS authenticates users, or nil without Kerberos.
 func (c *Conf) KMSAuthOptions() (*signin.Options, error) {
-	if kind, want := c.trimmedValue(kmsType), strings.ToLower(c.String("hadoop.security.authentication")); kind != "" && kind != want {
+	if kind, want := c.trimmedSettingValue(kmsType), strings.ToLower(c.String("hadoop.security.authentication")); kind != "" && kind != want {
 		return nil, fmt.Errorf("%s is %q, but hadoop.security.authentication is %s: they must agree", kmsType, kind, want)
 	}
 	if !c.KerberosEnabled() {
@@ -89,7 +89,7 @@ func (c *Conf) KMSAuthOptions() (*signin.Options, error) {
 	o, err := c.HTTPAuthOptions(HTTPAuthKeys{kmsPrincipal, kmsKeytab}, "")
 	// Don't reuse HDFS's cookie secret, or HDFS admins could forge KMS login cookies.
 	o.Secret, o.Domain = nil, ""
-	if text := c.trimmedValue(kmsRules); err == nil && text != "" {
+	if text := c.trimmedSettingValue(kmsRules); err == nil && text != "" {
 		r, _ := c.realm() // cannot fail: the Kerberos realm is already loaded
 		rules, err := kerberos.ParseRules(text, r.Realm())
 		if err != nil {

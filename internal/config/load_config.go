@@ -30,9 +30,9 @@ import (
 
 // Short aliases for the configuration structs, used throughout the settings table.
 type (
-	nn        = namenode.Config
+	nnConfig  = namenode.Config
 	nnServer  = server.Config
-	dn        = datanode.Config
+	dnConfig  = datanode.Config
 	dnServer  = dataserver.Config
 	cl        = client.Config
 	haOptions = ha.Options
@@ -55,9 +55,9 @@ var programs = []Program{NameNode, DataNode, Shell}
 func (p Program) emptyConfigStructs() []any {
 	switch p {
 	case NameNode:
-		return []any{&nn{}, &nnServer{}, &haOptions{}, &groupSettings{}}
+		return []any{&nnConfig{}, &nnServer{}, &haOptions{}, &groupSettings{}}
 	case DataNode:
-		return []any{&dn{}, &dnServer{}, &groupSettings{}}
+		return []any{&dnConfig{}, &dnServer{}, &groupSettings{}}
 	}
 	return []any{&cl{}, &hedgedReadSettings{}, &FileCreationSettings{}, &DeleteSettings{}, &BalancerSettings{}, &kms.NewKey{}}
 }
@@ -69,8 +69,8 @@ func (p Program) ReadsKey(k *site.Key) bool {
 
 // These values declare which programs look up a setting by name, without a struct field for it.
 var (
-	servers     = to{site.ReadByName[nn](), site.ReadByName[dn]()}
-	allPrograms = to{site.ReadByName[nn](), site.ReadByName[dn](), site.ReadByName[cl]()}
+	servers     = to{site.ReadByName[nnConfig](), site.ReadByName[dnConfig]()}
+	allPrograms = to{site.ReadByName[nnConfig](), site.ReadByName[dnConfig](), site.ReadByName[cl]()}
 )
 
 // Conf is a loaded Hadoop configuration. Its methods build NameNode, DataNode and client configs.

@@ -35,7 +35,7 @@ func (c *Conf) NameNodeServerConfig(log *slog.Logger) (server.Config, error) {
 	cfg.HTTP = applyBindHost(WithDefaultPort(c.String("dfs.namenode.http-address"), DefaultHTTPPort), c.String("dfs.namenode.http-bind-host"))
 	cfg.Web, webErr = c.WebServerConfig(applyBindHost(WithDefaultPort(c.String("dfs.namenode.https-address"), DefaultHTTPSPort), c.String("dfs.namenode.https-bind-host")))
 	cfg.Hosts, cfg.WebHDFS.KeyServerTLS = c.AllowedHTTPHosts(), c.ClientTLSConfig
-	cfg.Peers = c.newNameNodePeerLister()
+	cfg.Peers = c.listNameNodesFunc()
 	cfg.Live, cfg.Inside.Settings = c.NameNodeReconfigurer, c.EffectiveSettings
 	cfg.Security, securityErr = c.NameNodeSecurity()
 	cfg.Access, accessErr = authorize.New(c.Conf, log)
@@ -71,7 +71,7 @@ func (c *Conf) fillNameNodeConfig(cfg *namenode.Config) error {
 		return err
 	}
 	cfg.Hosts.ReadFile = os.ReadFile
-	cfg.Reread = c.reloadNameNodeKeys
+	cfg.Reread = c.reloadNameNodeSettings
 	cfg.Files.KeyServer.TLS = c.ClientTLSConfig
 	cfg.Hosts.Resolve = namenode.ResolveDNS
 	if d := &cfg.Durable; slices.Equal(slices.Sorted(slices.Values(cfg.NameDirs)), slices.Sorted(slices.Values(d.EditsDirs))) {
@@ -103,9 +103,9 @@ func (c *Conf) ApplySettingsToNameNode(cfg *namenode.Config) error {
 	return err
 }
 
-// newNameNodePeerLister returns a function that lists this nameservice's NameNodes. It returns nil
+// listNameNodesFunc returns a function that lists this nameservice's NameNodes. It returns nil
 // for a standalone NameNode, or if the NameNodes' client addresses are not configured.
-func (c *Conf) newNameNodePeerLister() func() []server.Peer {
+func (c *Conf) listNameNodesFunc() func() []server.Peer {
 	if c.self.isStandalone() {
 		return nil
 	}
@@ -172,7 +172,7 @@ func newOSFileSystem(mode string) (vfs.FS, error) {
 // bindParityGroupField makes a setting store its value in a field of raidgroup.Config, which
 // configures RAID-5 across DataNodes.
 func bindParityGroupField[V site.Value](field func(*raidgroup.Config) *V) site.Field {
-	return site.Bind(func(c *nn) *V { return field(&c.Blocks.Parity) })
+	return site.Bind(func(c *nnConfig) *V { return field(&c.Blocks.Parity) })
 }
 
 // infiniteTimeout stands for "no timeout". It is small enough that sums of it do not overflow.

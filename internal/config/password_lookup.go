@@ -71,7 +71,7 @@ func (p *passwordSource) findPassword(key string) (string, error) {
 	}
 	password, _ = p.conf.Lookup(key)
 	if password != "" && strings.EqualFold(lookUpTrimmedSetting(p.conf, clearTextKey), "false") {
-		p.recordUnusableCredentialProvider("%s is ignored because %s is false", key, clearTextKey)
+		p.recordSkippedProvider("%s is ignored because %s is false", key, clearTextKey)
 		return "", nil
 	}
 	return password, nil
@@ -112,12 +112,12 @@ func (p *passwordSource) findSecretByAlias(alias string) (string, error) {
 func (p *passwordSource) readSecret(uri, alias string) (string, error) {
 	file, ok := parseProviderURI(uri)
 	if !ok {
-		p.recordUnusableCredentialProvider("the credential provider %s is not supported: use jceks://file/PATH", uri)
+		p.recordSkippedProvider("the credential provider %s is not supported: use jceks://file/PATH", uri)
 		return "", nil
 	}
 	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-		p.recordUnusableCredentialProvider("the credential provider %s can't be read: %v", uri, err)
+		p.recordSkippedProvider("the credential provider %s can't be read: %v", uri, err)
 		return "", nil
 	}
 	if err != nil || len(data) == 0 {
@@ -171,7 +171,7 @@ func (p *passwordSource) credentialStorePassword() (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-func (p *passwordSource) recordUnusableCredentialProvider(format string, args ...any) {
+func (p *passwordSource) recordSkippedProvider(format string, args ...any) {
 	reason := fmt.Sprintf(format, args...)
 	if !slices.Contains(p.skipped, reason) {
 		p.skipped = append(p.skipped, reason)
@@ -180,7 +180,7 @@ func (p *passwordSource) recordUnusableCredentialProvider(format string, args ..
 
 // describeSkippedProviders returns the reasons why credential providers were skipped, for appending
 // to a missing-password error. It returns "" if none was skipped.
-func (p *passwordSource) describeUnusableCredentialProviders() string {
+func (p *passwordSource) describeSkippedProviders() string {
 	if len(p.skipped) == 0 {
 		return ""
 	}

@@ -23,7 +23,7 @@ type reconfigurableKey[S, C any] struct {
 }
 
 // withNilError wraps a function that has no result in one that always returns a nil error.
-func adaptInfallibleSetter[S, C any](apply func(S, *C)) func(S, *C) error {
+func withNilError[S, C any](apply func(S, *C)) func(S, *C) error {
 	return func(s S, c *C) error {
 		apply(s, c)
 		return nil
@@ -31,18 +31,18 @@ func adaptInfallibleSetter[S, C any](apply func(S, *C)) func(S, *C) error {
 }
 
 // reconfigurableDataNodeKeys are the DataNode settings that dfsadmin -reconfig can change.
-var reconfigurableDataNodeKeys = []reconfigurableKey[*dataserver.Server, dn]{
-	{"dfs.datanode.data.dir", func(s *dataserver.Server, c *dn) error {
+var reconfigurableDataNodeKeys = []reconfigurableKey[*dataserver.Server, dnConfig]{
+	{"dfs.datanode.data.dir", func(s *dataserver.Server, c *dnConfig) error {
 		if !s.HasSameRAIDArrays(c.Arrays) {
 			return errors.New("arrays can't be added or removed while the DataNode runs; dfsadmin -raidReplace replaces their disks")
 		}
 		return s.DataNode().SetVolumes(c.Volumes)
 	}},
-	{"dfs.datanode.balance.max.concurrent.moves", adaptInfallibleSetter(func(s *dataserver.Server, c *dn) { s.DataNode().SetMaxBalancerMoves(c.Limits.BalanceMoves) })},
-	{"dfs.blockreport.intervalMsec", adaptInfallibleSetter(func(s *dataserver.Server, c *dn) { s.DataNode().SetReportInterval(c.Timeouts.Report) })},
-	{"dfs.blockreport.split.threshold", adaptInfallibleSetter(func(s *dataserver.Server, c *dn) { s.DataNode().SetBlockReportPartSize(c.Limits.ReportReplicas) })},
-	{"dfs.datanode.max.transfer.threads", adaptInfallibleSetter(func(s *dataserver.Server, c *dn) { s.SetMaxStreams(c.Limits.Streams) })},
-	{"dfs.datanode.data.transfer.bandwidthPerSec", adaptInfallibleSetter(func(s *dataserver.Server, c *dn) { s.DataNode().SetTransferBandwidth(c.Limits.TransferBandwidth) })},
+	{"dfs.datanode.balance.max.concurrent.moves", withNilError(func(s *dataserver.Server, c *dnConfig) { s.DataNode().SetMaxBalancerMoves(c.Limits.BalanceMoves) })},
+	{"dfs.blockreport.intervalMsec", withNilError(func(s *dataserver.Server, c *dnConfig) { s.DataNode().SetReportInterval(c.Timeouts.Report) })},
+	{"dfs.blockreport.split.threshold", withNilError(func(s *dataserver.Server, c *dnConfig) { s.DataNode().SetBlockReportPartSize(c.Limits.ReportReplicas) })},
+	{"dfs.datanode.max.transfer.threads", withNilError(func(s *dataserver.Server, c *dnConfig) { s.SetMaxStreams(c.Limits.Streams) })},
+	{"dfs.datanode.data.transfer.bandwidthPerSec", withNilError(func(s *dataserver.Server, c *dnConfig) { s.DataNode().SetTransferBandwidth(c.Limits.TransferBandwidth) })},
 }
 
 // dropFailedVolumesFromDataDirs removes failed volumes from a running DataNode's value of
@@ -60,23 +60,23 @@ func dropFailedVolumesFromDataDirs(s *dataserver.Server, current map[string]stri
 }
 
 // reconfigurableNameNodeKeys are the NameNode settings that dfsadmin -reconfig can change.
-var reconfigurableNameNodeKeys = []reconfigurableKey[*namenode.NameNode, nn]{
-	{"dfs.block.invalidate.limit", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Repair.InvalidateLimit = to.Repair.InvalidateLimit })},
+var reconfigurableNameNodeKeys = []reconfigurableKey[*namenode.NameNode, nnConfig]{
+	{"dfs.block.invalidate.limit", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.InvalidateLimit = to.Repair.InvalidateLimit })},
 	// DataNodes learn a new heartbeat interval when they next register.
-	{"dfs.heartbeat.interval", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Liveness.Heartbeat = to.Liveness.Heartbeat })},
-	{"dfs.namenode.block-placement.min-blocks-for.write", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Place.MinBlocks = to.Place.MinBlocks })},
-	{"dfs.namenode.heartbeat.recheck-interval", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Liveness.Recheck = to.Liveness.Recheck })},
-	{"dfs.namenode.reconstruction.pending.timeout-sec", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Repair.PendingTimeout = to.Repair.PendingTimeout })},
-	{"dfs.namenode.replication.max-streams", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Repair.MaxStreams = to.Repair.MaxStreams })},
-	{"dfs.namenode.replication.max-streams-hard-limit", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Repair.MaxStreamsHard = to.Repair.MaxStreamsHard })},
-	{"dfs.namenode.replication.work.multiplier.per.iteration", newBlockManagerReconfigurer(func(c, to *blockmanager.Config) { c.Repair.WorkMultiplier = to.Repair.WorkMultiplier })},
-	{"fs.protected.directories", adaptInfallibleSetter(func(n *namenode.NameNode, c *nn) { n.SetProtectedDirs(c.Files.Guards.Protected) })},
+	{"dfs.heartbeat.interval", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Liveness.Heartbeat = to.Liveness.Heartbeat })},
+	{"dfs.namenode.block-placement.min-blocks-for.write", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Place.MinBlocks = to.Place.MinBlocks })},
+	{"dfs.namenode.heartbeat.recheck-interval", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Liveness.Recheck = to.Liveness.Recheck })},
+	{"dfs.namenode.reconstruction.pending.timeout-sec", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.PendingTimeout = to.Repair.PendingTimeout })},
+	{"dfs.namenode.replication.max-streams", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.MaxStreams = to.Repair.MaxStreams })},
+	{"dfs.namenode.replication.max-streams-hard-limit", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.MaxStreamsHard = to.Repair.MaxStreamsHard })},
+	{"dfs.namenode.replication.work.multiplier.per.iteration", reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.WorkMultiplier = to.Repair.WorkMultiplier })},
+	{"fs.protected.directories", withNilError(func(n *namenode.NameNode, c *nnConfig) { n.SetProtectedDirs(c.Files.Guards.Protected) })},
 }
 
-// newBlockManagerReconfigurer returns a function that changes one block manager setting on a
+// reconfigureBlockManagerFunc returns a function that changes one block manager setting on a
 // running NameNode.
-func newBlockManagerReconfigurer(set func(c, to *blockmanager.Config)) func(*namenode.NameNode, *nn) error {
-	return func(n *namenode.NameNode, c *nn) error {
+func reconfigureBlockManagerFunc(set func(c, to *blockmanager.Config)) func(*namenode.NameNode, *nnConfig) error {
+	return func(n *namenode.NameNode, c *nnConfig) error {
 		to := c.Blocks.WithDefaults()
 		return n.ReconfigureBlockManager(func(c *blockmanager.Config) { set(c, &to) })
 	}
@@ -134,12 +134,12 @@ func newReconfigurer[S any, C interface{ WithDefaults() C }](c *Conf, s S, keys 
 
 // reloadNameNodeSettings rereads the named settings for a dfsadmin refresh command and passes them
 // to the callback. Errors in other settings are ignored.
-func (c *Conf) reloadNameNodeKeys(apply func(*nn) error, names ...string) error {
+func (c *Conf) reloadNameNodeSettings(apply func(*nnConfig) error, names ...string) error {
 	fresh, err := c.ReloadUnchecked()
 	if err != nil {
 		return err
 	}
-	cfg := nn{Hosts: namenode.HostsConfig{ReadFile: os.ReadFile, Resolve: namenode.ResolveDNS}}
+	cfg := nnConfig{Hosts: namenode.HostsConfig{ReadFile: os.ReadFile, Resolve: namenode.ResolveDNS}}
 	for _, name := range names {
 		if err := fresh.FillStructFromOneKey(name, &cfg); err != nil {
 			return err

@@ -78,7 +78,7 @@ func (c *Conf) usesReservedSpaceCalculator(class string) bool {
 // applyReservedSpaceSettings sets the function that returns each volume's reserved space. The most
 // specific setting wins: directory and storage type, then directory, then storage type, then the
 // global one.
-func (c *Conf) applyReservedSpaceSettings(cfg *dn) error {
+func (c *Conf) applyReservedSpaceSettings(cfg *dnConfig) error {
 	values := map[reservedScope]int64{}
 	var errs []error
 	for _, name := range c.NamesWithPrefix(reservedBytesKey) {

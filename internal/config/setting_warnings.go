@@ -105,11 +105,11 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	if _, reserved := parseReservedSpaceKey(key); reserved && !c.usesReservedSpaceKey(key) && slices.Contains(c.programs, DataNode) {
 		return "has no effect with this dfs.datanode.du.reserved.calculator", true
 	}
-	if c.isKeyReadByPrograms(key, base, c.programs) || c.valueMatchesBuiltInBehavior(base) {
+	if c.anyProgramUsesSetting(key, base, c.programs) || c.valueMatchesBuiltInBehavior(base) {
 		return "", false
 	}
 	for _, p := range programs {
-		if c.isKeyReadByPrograms(key, base, []Program{p}) {
+		if c.anyProgramUsesSetting(key, base, []Program{p}) {
 			return fmt.Sprintf("applies only to the %s", p), false
 		}
 	}
@@ -164,7 +164,7 @@ var miniclusterFixedKeys = []string{
 
 // anyProgramUsesSetting reports whether any of the given programs uses a setting. key is the
 // setting's full name, and base is that name without a .NAMESERVICE or .NAMESERVICE.ID suffix.
-func (c *Conf) isKeyReadByPrograms(key, base string, programs []Program) bool {
+func (c *Conf) anyProgramUsesSetting(key, base string, programs []Program) bool {
 	if !slices.Equal(programs, []Program{Shell}) && (authorize.IsProxyUserSetting(key) || isServiceACLKey(key)) {
 		return true
 	}
@@ -217,12 +217,12 @@ func isServiceACLKey(key string) bool {
 func isHDFSKey(key string) bool {
 	for _, prefix := range []string{"dfs.", "fs.", "hadoop.", "ipc.", "redoubt.", "net.topology."} {
 		if strings.HasPrefix(key, prefix) {
-			return !slices.ContainsFunc(foreignKeyPrefixes, func(f string) bool { return strings.HasPrefix(key, f) }) && !strings.HasSuffix(key, ".impl")
+			return !slices.ContainsFunc(nonHDFSKeyPrefixes, func(f string) bool { return strings.HasPrefix(key, f) }) && !strings.HasSuffix(key, ".impl")
 		}
 	}
 	return false
 }
 
 // nonHDFSKeyPrefixes are the prefixes of Hadoop settings for other file systems and services.
-var foreignKeyPrefixes = []string{"fs.s3", "fs.azure.", "fs.abfs", "fs.wasb", "fs.adl.", "fs.gs.", "fs.obs.", "fs.oss.", "fs.cos", "fs.ofs.", "fs.o3fs.", "fs.har.",
+var nonHDFSKeyPrefixes = []string{"fs.s3", "fs.azure.", "fs.abfs", "fs.wasb", "fs.adl.", "fs.gs.", "fs.obs.", "fs.oss.", "fs.cos", "fs.ofs.", "fs.o3fs.", "fs.har.",
 	"fs.ftp.", "fs.sftp.", "fs.viewfs.", "fs.AbstractFileSystem.", "fs.client.htrace.", "hadoop.htrace.", "hadoop.registry.", "hadoop.kms.", "hadoop.proxyuser.kms.", "dfs.federation.router."}

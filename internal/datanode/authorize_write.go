@@ -88,7 +88,7 @@ func (dn *DataNode) authorizeWrite(b datatransfer.BlockRef, kind control.WriteKi
 // write. It starts with the NameNode that became active most recently.
 func (dn *DataNode) askNameNodesToAuthorizeWrite(ctx context.Context, req *control.AuthorizeWriteRequest) (int64, error) {
 	var errs []error
-	for _, s := range dn.sessionsMostRecentlyActiveFirst() {
+	for _, s := range dn.sessionsByNewestEpoch() {
 		callCtx, cancel := context.WithTimeout(ctx, authorizeCallTimeout)
 		reply, err := s.nn.AuthorizeWrite(callCtx, req)
 		cancel()
@@ -108,7 +108,7 @@ func (dn *DataNode) askNameNodesToAuthorizeWrite(ctx context.Context, req *contr
 
 // sessionsByNewestEpoch returns the connections to the NameNodes, starting with the NameNode that
 // became active most recently.
-func (dn *DataNode) sessionsMostRecentlyActiveFirst() []*session {
+func (dn *DataNode) sessionsByNewestEpoch() []*session {
 	sessions := slices.Clone(dn.sessions)
 	slices.SortStableFunc(sessions, func(a, b *session) int { return cmp.Compare(b.epochIfNameNodeActive(), a.epochIfNameNodeActive()) })
 	return sessions

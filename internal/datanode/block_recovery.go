@@ -197,7 +197,7 @@ func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, client
 
 // replaceShortReplicasTimeout limits the time that a block recovery spends on replacing replicas
 // that are too short, so that the recovery ends before the NameNode retries it.
-const replaceTimeout = 5 * time.Second
+const replaceShortReplicasTimeout = 5 * time.Second
 
 // replaceTooShortReplicas copies the recovered block b to the DataNodes whose replicas were too
 // short for the recovery, and returns the DataNodes that received it. This keeps the block's
@@ -206,7 +206,7 @@ func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, ta
 	if own, _ := dn.state.store.Get(b.ID); own.Block != b {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
 	defer cancel()
 	for _, t := range targets {
 		if err := dn.transferReplica(ctx, b, &t, "", nil); err != nil {

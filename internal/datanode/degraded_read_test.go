@@ -46,7 +46,7 @@ func TestDegradedReadMatchesLostReplica(t *testing.T) {
 				}
 				for _, r := range ranges {
 					for _, noChecksums := range []bool{false, true} {
-						require.Equal(t, readMergedPackets(t, own, b, r[0], r[1], noChecksums), readMergedPackets(t, p, b, r[0], r[1], noChecksums), "range %v", r)
+						require.Equal(t, readAndConcatenatePackets(t, own, b, r[0], r[1], noChecksums), readAndConcatenatePackets(t, p, b, r[0], r[1], noChecksums), "range %v", r)
 					}
 					got, err := tryReadBlock(t, p, b, r[0], r[1], false)
 					require.NoError(t, err)
@@ -75,7 +75,7 @@ func waitForDegradedReadsToEnd(t *testing.T, n *testDataNode) {
 
 // readAndConcatenatePackets reads a range of block b and returns the response header, all checksums
 // and all data. The result does not depend on how the DataNode split the data into packets.
-func readMergedPackets(t *testing.T, n *testDataNode, b dfs.Block, off, length int64, noChecksums bool) []any {
+func readAndConcatenatePackets(t *testing.T, n *testDataNode, b dfs.Block, off, length int64, noChecksums bool) []any {
 	t.Helper()
 	c := dialDataNode(t, n)
 	defer c.Close()

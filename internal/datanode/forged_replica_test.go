@@ -30,7 +30,7 @@ func (g *testParityGroup) forgeReplica(i int) {
 
 // commandWithDigests returns c with the blocks' SHA-256 digests filled in, as the NameNode would
 // do.
-func (g *testParityGroup) addBlockDigestsToCommand(c dfs.Command) dfs.Command {
+func (g *testParityGroup) commandWithDigests(c dfs.Command) dfs.Command {
 	digest := func(b dfs.Block) dfs.BlockDigest {
 		if i := slices.Index(g.blocks, b); i >= 0 {
 			return sha256.Sum256(g.data[i])
@@ -52,24 +52,24 @@ func TestForgedReplicaIsRefused(t *testing.T) {
 		c := g.newReconstructCommand(victim)
 		c.Block = newBlockWithUniqueID()
 		c.Block.Length = g.blocks[victim].Length
-		return g.runCommandOnDataNode(g.parityNode(), g.addBlockDigestsToCommand(c))
+		return g.runCommandOnDataNode(g.parityNode(), g.commandWithDigests(c))
 	}
 	for name, use := range map[string]func(t *testing.T, g *testParityGroup){
 		"reconstruction": func(t *testing.T, g *testParityGroup) {
 			g.removeReplicas(g.nodes[victim], g.blocks[victim])
-			require.Contains(t, g.runCommandOnDataNode(g.nodes[victim], g.addBlockDigestsToCommand(g.newReconstructCommand(victim))).Err, "digest")
+			require.Contains(t, g.runCommandOnDataNode(g.nodes[victim], g.commandWithDigests(g.newReconstructCommand(victim))).Err, "digest")
 			_, stored := g.nodes[victim].state.store.Get(g.blocks[victim].ID)
 			require.False(t, stored)
 		},
 		"reconstruction of the parity": func(t *testing.T, g *testParityGroup) {
 			g.removeReplicas(g.parityNode(), g.blocks[parity])
-			require.Contains(t, g.runCommandOnDataNode(g.parityNode(), g.addBlockDigestsToCommand(g.newReconstructCommand(parity))).Err, "digest")
+			require.Contains(t, g.runCommandOnDataNode(g.parityNode(), g.commandWithDigests(g.newReconstructCommand(parity))).Err, "digest")
 		},
 		"re-encoding": func(t *testing.T, g *testParityGroup) {
 			require.Contains(t, reencode(g).Err, "digest")
 		},
 		"degraded read": func(t *testing.T, g *testParityGroup) {
-			c := g.addBlockDigestsToCommand(g.newReconstructCommand(victim))
+			c := g.commandWithDigests(g.newReconstructCommand(victim))
 			g.nn.updateStateAndWakeWaiters(func() {
 				g.nn.sources[c.Block.ID] = &control.SourcesReply{Block: c.Block, Sum: c.Sum, Sources: c.Sources}
 			})
@@ -77,13 +77,13 @@ func TestForgedReplicaIsRefused(t *testing.T) {
 			require.ErrorContains(t, err, "digest")
 		},
 		"scrub": func(t *testing.T, g *testParityGroup) {
-			c := g.addBlockDigestsToCommand(g.newReconstructCommand(parity))
+			c := g.commandWithDigests(g.newReconstructCommand(parity))
 			c.Kind = dfs.CmdScrubGroup
 			g.nn.queueCommand(g.parityNode().ID().UUID, c)
 		},
 		"verification": func(t *testing.T, g *testParityGroup) {
 			verify := func(i int) dfs.ReconstructionResult {
-				return g.runCommandOnDataNode(g.nodes[i], g.addBlockDigestsToCommand(dfs.Command{Kind: dfs.CmdVerifyDigest, Block: g.blocks[i]}))
+				return g.runCommandOnDataNode(g.nodes[i], g.commandWithDigests(dfs.Command{Kind: dfs.CmdVerifyDigest, Block: g.blocks[i]}))
 			}
 			require.Empty(t, verify(victim).Err)
 			require.Contains(t, verify(forged).Err, "digest")

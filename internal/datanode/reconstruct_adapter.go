@@ -54,7 +54,7 @@ func (a reconstructAdapter) ReportCorrupt(b dfs.Block, location *dfs.Target, ref
 // asks the most recently active NameNode first, since an older one may hang.
 func (a reconstructAdapter) Sources(ctx context.Context, b dfs.Block) (*control.SourcesReply, error) {
 	var errs []error
-	for _, s := range a.dn.sessionsMostRecentlyActiveFirst() {
+	for _, s := range a.dn.sessionsByNewestEpoch() {
 		reply, err := s.nn.ReconstructionSources(ctx, &control.SourcesRequest{UUID: a.ID().UUID, PoolID: a.dn.state.cluster.PoolID, Block: b})
 		if err != nil && !dfs.Is(err, dfs.ReplicaNotFound) {
 			errs = append(errs, err) // this NameNode is down or standby; try the next

@@ -25,7 +25,7 @@ func TestConsole(t *testing.T) {
 	ask := func(addr, view string, headers ...string) (map[string]any, int) {
 		return getConsoleView(t, addr, view, headers...)
 	}
-	get := func(of any, keys ...any) any { return jsonPath(t, of, keys...) }
+	get := func(of any, keys ...any) any { return lookupJSONValue(t, of, keys...) }
 	nn, dn := c.HTTPAddr(), c.DataNode(0).HTTPAddr().String()
 
 	d, _ := ask(nn, "overview")
@@ -104,11 +104,11 @@ func requireDegradedRAIDReported(t *testing.T, addr, nodeDescription string) {
 	var found []any
 	eventually(t, "it has reported", func() bool {
 		d, _ := getConsoleView(t, addr, "overview")
-		found = withoutLowSpaceWarnings(jsonPath(t, d, "Problems"))
+		found = withoutLowSpaceWarnings(lookupJSONValue(t, d, "Problems"))
 		return len(found) > 0
 	})
-	require.Contains(t, jsonPath(t, found, 0, "Text"), "A RAID-5 volume"+nodeDescription+" has lost ")
-	require.Contains(t, jsonPath(t, found, 0, "Do"), "Replace the disk")
+	require.Contains(t, lookupJSONValue(t, found, 0, "Text"), "A RAID-5 volume"+nodeDescription+" has lost ")
+	require.Contains(t, lookupJSONValue(t, found, 0, "Do"), "Replace the disk")
 }
 
 // getConsoleView fetches /console/v1/<view> and returns the decoded JSON and the HTTP status code.
@@ -129,7 +129,7 @@ func getConsoleView(t *testing.T, addr, view string, headers ...string) (reply m
 }
 
 // lookupJSONValue returns the part of a decoded JSON value at a path of keys and array indexes.
-func jsonPath(t *testing.T, value any, keys ...any) any {
+func lookupJSONValue(t *testing.T, value any, keys ...any) any {
 	t.Helper()
 	for _, k := range keys {
 		if i, ok := k.(int); ok {

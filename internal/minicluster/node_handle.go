@@ -108,7 +108,7 @@ func (n *Node) runningServer() server {
 	return n.server
 }
 
-func (n *Node) takeRunningServer() server {
+func (n *Node) detachServer() server {
 	n.link.UnblockTraffic()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -119,7 +119,7 @@ func (n *Node) takeRunningServer() server {
 
 // Stop shuts the node down gracefully. It does nothing if the node is not running.
 func (n *Node) Stop() error {
-	if s := n.takeRunningServer(); s != nil {
+	if s := n.detachServer(); s != nil {
 		return s.Close()
 	}
 	n.mu.Lock()
@@ -147,7 +147,7 @@ func (n *Node) Kill() {
 	}
 	n.mu.Unlock()
 	n.link.Kill()
-	s := n.takeRunningServer()
+	s := n.detachServer()
 	if s == nil {
 		return
 	}

@@ -16,7 +16,7 @@ func (n *NameNode) ACLStatus(c *dfs.Caller, path string) (*dfs.ACLStatus, error)
 		return nil, err
 	}
 	st := new(dfs.ACLStatus)
-	err := n.runReadOperation(c, "getAclStatus", path, func(r *request) error {
+	err := n.runAuditedRead(c, "getAclStatus", path, func(r *request) error {
 		ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
 		if err != nil {
 			return err
@@ -30,9 +30,9 @@ func (n *NameNode) ACLStatus(c *dfs.Caller, path string) (*dfs.ACLStatus, error)
 	return st, nil
 }
 
-// runReadOperation calls fn under the namespace read lock and records the command cmd in the audit
+// runAuditedRead calls fn under the namespace read lock and records the command cmd in the audit
 // log.
-func (n *NameNode) runReadOperation(c *dfs.Caller, cmd, path string, fn func(r *request) error) error {
+func (n *NameNode) runAuditedRead(c *dfs.Caller, cmd, path string, fn func(r *request) error) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err

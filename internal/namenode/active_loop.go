@@ -85,7 +85,7 @@ func (n *NameNode) rebuildLeasesAndWorkQueues(now time.Time) {
 	for page := n.ns.ListOpenFiles(after, openFilesPageSize); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPageSize) {
 		for _, f := range page {
 			after = f.ID
-			a.leases.TrackHolderFromBeforeReset(f.Holder)
+			a.leases.TrackExistingHolder(f.Holder)
 			if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State == dfs.BlockCommitted {
 				a.committed.RecordCommitted(b.ID, false, now)
 			}
@@ -162,7 +162,7 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 	n.completeCommittedBlocks(ctx, n.now())
 	n.checkLeases(ctx, n.now())
 	n.pruneAbsentVolumes(n.now())
-	if !n.safeMode.IsOn() && n.active.trash.RunNextEmptyingStep(ctx, n.now(), n.medianWallTime) { // trash emptying is deferred in safe mode
+	if !n.safeMode.IsOn() && n.active.trash.EmptyNextBatch(ctx, n.now(), n.medianWallTime) { // trash emptying is deferred in safe mode
 		n.wakePeriodicTasks() // run again soon: more trash remains to be emptied
 	}
 	if !n.safeMode.IsOn() && n.tokens.RemoveExpired(ctx) {

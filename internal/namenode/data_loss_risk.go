@@ -51,7 +51,7 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 			forEachNodeCriticalToBlockGroup(&dfs.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.n.blocks.AppendReplicaHealth(nil, id)}, lost)
 		} else if b.Group != 0 {
 			v.forEachNodeCriticalToParityGroupLocked(b.Group, lost)
-		} else if replicas := v.n.blocks.AppendReplicaHealth(nil, id); len(nodesWithReadableReplica(withoutStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0 {
+		} else if replicas := v.n.blocks.AppendReplicaHealth(nil, id); len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0 {
 			lost("", id)
 		} else if at := soleNonStaleReplicaAddr(replicas); at != "" {
 			lost(at, id)
@@ -97,7 +97,7 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 			unavailable = append(unavailable, id)
 		} else if at := soleNonStaleReplicaAddr(replicas); at != "" {
 			alone[at] = append(alone[at], id)
-		} else if len(nodesWithReadableReplica(withoutStaleNodes(replicas))) == 0 {
+		} else if len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 {
 			stale = append(stale, id)
 		}
 	}
@@ -116,7 +116,7 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 // soleNonStaleReplicaAddr returns the address of the only non-stale DataNode with a readable
 // replica, or "" if there are several or none.
 func soleNonStaleReplicaAddr(replicas []dfs.ReplicaHealth) string {
-	replicas = withoutStaleNodes(replicas)
+	replicas = replicasOnNonStaleNodes(replicas)
 	if len(nodesWithReadableReplica(replicas)) != 1 {
 		return ""
 	}

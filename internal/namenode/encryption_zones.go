@@ -44,7 +44,7 @@ func (n *NameNode) CreateZone(ctx context.Context, c *dfs.Caller, path, keyName 
 			return nil, nil, dfs.Errorf(dfs.Other, "Directory %s is already an encryption zone.", path)
 		}
 		o := zone.NewSetXAttrOp(r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID)
-		o.Flags |= op.XAttrEmpty
+		o.Flags |= op.XAttrRequireEmptyDir
 		return o, nil, nil
 	})
 	return err
@@ -53,7 +53,7 @@ func (n *NameNode) CreateZone(ctx context.Context, c *dfs.Caller, path, keyName 
 // ZoneForPath returns the encryption zone that contains path, or nil. The path need not exist. cmd
 // is the name for the audit log.
 func (n *NameNode) ZoneForPath(c *dfs.Caller, cmd, path string) (zone *dfs.EncryptionZone, err error) {
-	err = n.runReadOperation(c, cmd, path, func(r *request) error {
+	err = n.runAuditedRead(c, cmd, path, func(r *request) error {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (n *NameNode) ZoneForPath(c *dfs.Caller, cmd, path string) (zone *dfs.Encry
 // forEachZone calls its callback for each encryption zone after the given inode ID, until a page is
 // full. It requires superuser privilege.
 func (n *NameNode) forEachZone(c *dfs.Caller, auditCmd string, after dfs.InodeID, addToPage func(zones.ResolvedZone, *namespace.ResolvedPath) (pageLen int)) (more bool, err error) {
-	err = n.runReadOperation(c, auditCmd, "", func(r *request) error {
+	err = n.runAuditedRead(c, auditCmd, "", func(r *request) error {
 		some := n.zones != nil // with no KMS and no zones, any user gets an empty list
 		n.ns.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
 			some = true

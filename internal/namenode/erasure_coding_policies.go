@@ -308,7 +308,7 @@ func (r *request) authorizeECCallLocked(call *ecPolicyCall) (*namespace.Inode, e
 // runECPolicyQuery authorizes an erasure coding RPC and calls fn under the read lock, with the
 // inode at the RPC's path or nil.
 func (n *NameNode) runECPolicyQuery(call ecPolicyCall, fn func(*namespace.Inode) error) error {
-	return n.runReadOperation(call.Caller, call.Cmd, call.Path, func(r *request) error {
+	return n.runAuditedRead(call.Caller, call.Cmd, call.Path, func(r *request) error {
 		ino, err := r.authorizeECCallLocked(&call)
 		if err != nil {
 			return err

@@ -177,7 +177,7 @@ func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *dfs.Bloc
 	soleCopy := map[string]dfs.BlockID{} // by DataNode: a block whose only replica is there
 	add := func(b dfs.Block, reps []dfs.ReplicaHealth) {
 		nodes := nodesWithReadableReplica(reps)
-		if len(nodes) > 0 && len(nodesWithReadableReplica(withoutStaleNodes(reps))) == 0 {
+		if len(nodes) > 0 && len(nodesWithReadableReplica(replicasOnNonStaleNodes(reps))) == 0 {
 			h.StaleOnly++
 		}
 		switch len(nodes) {
@@ -207,8 +207,8 @@ func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *dfs.Bloc
 	return h
 }
 
-// withoutStaleNodes returns the replicas that are not on stale DataNodes.
-func withoutStaleNodes(reps []dfs.ReplicaHealth) []dfs.ReplicaHealth {
+// replicasOnNonStaleNodes returns the replicas that are not on stale DataNodes.
+func replicasOnNonStaleNodes(reps []dfs.ReplicaHealth) []dfs.ReplicaHealth {
 	return slices.DeleteFunc(slices.Clone(reps), func(r dfs.ReplicaHealth) bool { return r.NodeStale })
 }
 

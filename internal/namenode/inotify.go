@@ -99,5 +99,5 @@ func (n *NameNode) AwaitEdits(ctx context.Context, after dfs.TxID) error {
 	return n.inotify.Wait(ctx, after)
 }
 
-// expendableFiles lists the files to delete, in order, when a name directory's disk fills up.
-var expendableFiles = []string{"past/*", "changes/*", "metasave/*", "logs/*.[0-9]"}
+// filesToDeleteOnFullDisk lists the files to delete, in order, when a name directory's disk fills up.
+var filesToDeleteOnFullDisk = []string{"past/*", "changes/*", "metasave/*", "logs/*.[0-9]"}

@@ -165,7 +165,7 @@ func (n *NameNode) planLeaseReleaseLocked(file dfs.InodeID) (v leaseReleasePlan,
 		if b.State != dfs.BlockCommitted {
 			return false
 		}
-		replicated, overdue := n.trackCommittedBlockReplicationLocked(b, now)
+		replicated, overdue := n.checkCommittedBlockLocked(b, now)
 		return !replicated && !overdue
 	}
 	switch {
@@ -198,9 +198,9 @@ func (n *NameNode) planLeaseReleaseLocked(file dfs.InodeID) (v leaseReleasePlan,
 	return leaseReleasePlan{last: last, holder: open.Holder, newLen: open.TruncateLength}, nil
 }
 
-// trackCommittedBlockReplicationLocked reports whether the committed block b has reached minimum
+// checkCommittedBlockLocked reports whether the committed block b has reached minimum
 // replication, and whether the time to wait for that is over. The first call for b starts the wait.
-func (n *NameNode) trackCommittedBlockReplicationLocked(b op.BlockInfo, now time.Time) (replicated, overdue bool) {
+func (n *NameNode) checkCommittedBlockLocked(b op.BlockInfo, now time.Time) (replicated, overdue bool) {
 	return n.active.committed.RecordCommitted(b.ID, n.hasMinReplicationLocked([]dfs.Block{b.Block}), now)
 }
 
@@ -489,7 +489,7 @@ func (n *NameNode) completeCommittedBlocks(ctx context.Context, now time.Time) {
 		n.nsMu.RLock()
 		b, ok := n.ns.Block(id)
 		if ok && b.State == dfs.BlockCommitted {
-			replicated, overdue = n.trackCommittedBlockReplicationLocked(b, now)
+			replicated, overdue = n.checkCommittedBlockLocked(b, now)
 			overdue = overdue && !n.mayBeUnderRecoveryLocked(b)
 		} else {
 			n.active.committed.Remove(id)

@@ -25,11 +25,11 @@ const (
 )
 
 // listingCache caches encoded getListing responses.
-type listingCache [listingCacheSlots]atomic.Pointer[cachedDir]
+type listingCache [listingCacheSlots]atomic.Pointer[cachedDirListing]
 
-// cachedDir holds one directory's cached getListing responses. It is immutable, so readers need no
+// cachedDirListing holds one directory's cached getListing responses. It is immutable, so readers need no
 // lock.
-type cachedDir struct {
+type cachedDirListing struct {
 	version namespace.ListingVersion // version of the directory when its listing was cached
 	size    int                      // total bytes of the responses
 	pages   []cachedPage
@@ -56,7 +56,7 @@ func (c *listingCache) get(version namespace.ListingVersion) (response []byte, s
 }
 
 // matchesVersion reports whether the cached listing belongs to the given version of the directory.
-func (d *cachedDir) matchesVersion(version namespace.ListingVersion) bool {
+func (d *cachedDirListing) matchesVersion(version namespace.ListingVersion) bool {
 	version.After = ""
 	return d != nil && d.version == version
 }
@@ -65,7 +65,7 @@ func (d *cachedDir) matchesVersion(version namespace.ListingVersion) bool {
 func (c *listingCache) put(version namespace.ListingVersion, response []byte) {
 	slot := &c[version.Dir%listingCacheSlots]
 	old := slot.Load()
-	k := &cachedDir{version: version, size: len(response), pages: []cachedPage{{strings.Clone(version.After), response}}}
+	k := &cachedDirListing{version: version, size: len(response), pages: []cachedPage{{strings.Clone(version.After), response}}}
 	k.version.After = ""
 	if old.matchesVersion(version) {
 		for _, x := range old.pages {

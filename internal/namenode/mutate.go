@@ -155,13 +155,13 @@ func opResultToBool(result any, err error) (bool, error) {
 	return ok, nil
 }
 
-// commitHistogram counts the commit latencies of edits. It is safe for concurrent use.
-type commitHistogram struct {
+// commitLatencyHistogram counts the commit latencies of edits. It is safe for concurrent use.
+type commitLatencyHistogram struct {
 	counts [len(journal.Histogram{}.Counts)]atomic.Uint64
 	sum    atomic.Int64
 }
 
-func (c *commitHistogram) observe(d time.Duration) {
+func (c *commitLatencyHistogram) observe(d time.Duration) {
 	i := min(bits.Len64(uint64(d.Microseconds())), len(c.counts)-1)
 	c.counts[i].Add(1)
 	c.sum.Add(int64(d))

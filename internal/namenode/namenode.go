@@ -68,7 +68,7 @@ type NameNode struct {
 	safeMode    *safemode.Mode // safe mode is tracked on a standby too, to speed up failover
 	audit       *audit.Log
 	top         audit.TopCounter
-	commitTimes commitHistogram
+	commitTimes commitLatencyHistogram
 	inotify     inotifyLog
 	// diskSpace deletes inotify event files and rollback history when the edit log needs their disk
 	// space.

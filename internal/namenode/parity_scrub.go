@@ -35,7 +35,7 @@ const (
 	scrubOverlap = 1.0 / 24
 	// maxOverdueScrubFraction is the fraction of all groups that may be overdue for a scrub before
 	// a warning is logged.
-	scrubBehind = 0.25
+	maxOverdueScrubFraction = 0.25
 )
 
 // scheduleDueParityScrubs schedules the verification of the parity groups and block groups that are
@@ -86,7 +86,7 @@ func (n *NameNode) scheduleDueParityScrubs(now time.Time) {
 // warnIfScrubIsBehind warns once a day if not all groups can be scrubbed within the period.
 func (n *NameNode) warnIfScrubIsBehind(now time.Time, parityGroups float64) {
 	s := &n.active.scrub
-	behind := s.backlog > max(maxScrubs, scrubBehind*parityGroups) || s.stripes.IsBehind(n.blocks, scrubBehind, maxScrubs)
+	behind := s.backlog > max(maxScrubs, maxOverdueScrubFraction*parityGroups) || s.stripes.IsBehind(n.blocks, maxOverdueScrubFraction, maxScrubs)
 	if behind && now.Sub(s.lastWarning) >= 24*time.Hour {
 		s.lastWarning = now
 		n.log.Warn("the scrub of parity groups and block groups is behind: it can't verify every group within redoubt.raid.scrub.period",

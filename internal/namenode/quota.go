@@ -33,7 +33,7 @@ func (n *NameNode) SetQuota(ctx context.Context, c *dfs.Caller, path string, nsQ
 		if !ino.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}
-		o.Mask |= op.AttrVersionQuota
+		o.Mask |= op.AttrSaveOldQuota
 		if nsQuota != quotaKeep {
 			o.Mask, o.NSQuota = o.Mask|op.AttrNSQuota, nsQuota
 		}
@@ -68,7 +68,7 @@ func (n *NameNode) setStorageTypeQuota(ctx context.Context, c *dfs.Caller, path 
 		if !ino.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}
-		o.Mask = o.Mask | op.AttrTypeQuota | op.AttrVersionQuota
+		o.Mask = o.Mask | op.AttrTypeQuota | op.AttrSaveOldQuota
 		o.DSQuota = quota
 		o.QuotaType = uint8(typ)
 		return nil

@@ -31,7 +31,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *dfs.Caller, name s
 	if name == "" {
 		return dfs.Errorf(dfs.IllegalArgument, "a restore point needs a name")
 	}
-	_, err := n.runRestorePointMutation(ctx, c, "createPoint", &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}, func() error {
+	_, err := n.commitRestorePointEdit(ctx, c, "createPoint", &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}, func() error {
 		return n.checkSnapshotName("/.points", name)
 	})
 	return err
@@ -39,7 +39,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *dfs.Caller, name s
 
 // DeleteRestorePoint deletes a restore point and frees the data that nothing else refers to.
 func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *dfs.Caller, name string) error {
-	_, err := n.runRestorePointMutation(ctx, c, "deletePoint", &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}, nil)
+	_, err := n.commitRestorePointEdit(ctx, c, "deletePoint", &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}, nil)
 	return err
 }
 
@@ -52,14 +52,14 @@ func (n *NameNode) Rollback(ctx context.Context, c *dfs.Caller, req *control.Rol
 	if err != nil || req.DryRun {
 		return reply, err
 	}
-	o := &op.DirSnapshot{Action: op.SnapshotRollback, Flags: op.SnapshotWindow, Name: reply.Point.Name}
+	o := &op.DirSnapshot{Action: op.SnapshotRollback, Flags: op.SnapshotInHistoryWindow, Name: reply.Point.Name}
 	n.rollbackTarget.Store(&o.Name)
 	defer n.rollbackTarget.Store(nil)
 	var d *op.SnapshotResult
 	// A rollback first saves the current state as a restore point with a unique, timestamped name.
 	for at, taken := time.Now(), true; taken; at = at.Add(time.Millisecond) {
 		o.NewName = "before-rollback-" + at.Format("20060102-150405.000")
-		d, err = n.runRestorePointMutation(ctx, c, "rollback", o, nil)
+		d, err = n.commitRestorePointEdit(ctx, c, "rollback", o, nil)
 		taken = dfs.Is(err, dfs.AlreadyExists)
 	}
 	if err != nil {
@@ -115,7 +115,7 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *dfs.Caller, req
 
 // commitRestorePointEdit commits an edit that creates, deletes or rolls back to a restore point. It
 // requires superuser privilege.
-func (n *NameNode) runRestorePointMutation(ctx context.Context, c *dfs.Caller, cmd string, o *op.DirSnapshot, check func() error) (*op.SnapshotResult, error) {
+func (n *NameNode) commitRestorePointEdit(ctx context.Context, c *dfs.Caller, cmd string, o *op.DirSnapshot, check func() error) (*op.SnapshotResult, error) {
 	r, err := n.beginSuperuserRequest(c, cmd)
 	if err != nil {
 		return nil, err

@@ -162,7 +162,7 @@ func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p df
 		rollbacks := m.n.ns.RollbacksAfter(until)
 		m.n.nsMu.RUnlock()
 		if until == 0 {
-			if err := m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotWindow}); err != nil {
+			if err := m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow}); err != nil {
 				return p, err
 			}
 			continue

@@ -136,7 +136,7 @@ func (c *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rol
 }
 
 func (m *restorePointManager) createAutomaticRestorePoint(ctx context.Context) {
-	_ = m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotWindow}) // the error was already logged by proposeRestorePointOp
+	_ = m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow}) // the error was already logged by proposeRestorePointOp
 }
 
 func (m *restorePointManager) deleteRestorePoint(ctx context.Context, name string) {

@@ -51,7 +51,7 @@ func (n *NameNode) setSnapshottable(ctx context.Context, c *dfs.Caller, cmd, pat
 	if err := n.CheckSuperuser(c, cmd); err != nil {
 		return err
 	}
-	_, err := n.runSnapshotMutation(ctx, c, cmd, path, "", o, nil)
+	_, err := n.commitSnapshotEdit(ctx, c, cmd, path, "", o, nil)
 	return err
 }
 
@@ -63,9 +63,9 @@ func (n *NameNode) CreateSnapshot(ctx context.Context, c *dfs.Caller, path, name
 	}
 	o := &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}
 	if n.cfg.Files.Snapshots.CaptureOpenFiles {
-		o.Flags = op.SnapshotCapture
+		o.Flags = op.SnapshotCaptureOpenFiles
 	}
-	made, err := n.runSnapshotMutation(ctx, c, "createSnapshot", path, snapshotPath(path, name), o, func(dir *namespace.Inode) error {
+	made, err := n.commitSnapshotEdit(ctx, c, "createSnapshot", path, snapshotPath(path, name), o, func(dir *namespace.Inode) error {
 		if strings.ContainsAny(name, ":/") || name == "." || name == ".." || name == ".snapshot" || name == reservedName {
 			return &dfs.Error{Kind: dfs.InvalidPath, Path: path, Msg: "Invalid path name Invalid snapshot name: " + name}
 		}
@@ -80,14 +80,14 @@ func (n *NameNode) CreateSnapshot(ctx context.Context, c *dfs.Caller, path, name
 // DeleteSnapshot deletes a snapshot and frees the data that nothing else refers to.
 func (n *NameNode) DeleteSnapshot(ctx context.Context, c *dfs.Caller, path, name string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
-	_, err := n.runSnapshotMutation(ctx, c, "deleteSnapshot", path, snapshotPath(path, name), o, nil)
+	_, err := n.commitSnapshotEdit(ctx, c, "deleteSnapshot", path, snapshotPath(path, name), o, nil)
 	return err
 }
 
 // RenameSnapshot renames a snapshot of the directory at path.
 func (n *NameNode) RenameSnapshot(ctx context.Context, c *dfs.Caller, path, from, to string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotRename, Name: from, NewName: to}
-	_, err := n.runSnapshotMutation(ctx, c, "renameSnapshot", path, snapshotPath(path, to), o, func(*namespace.Inode) error {
+	_, err := n.commitSnapshotEdit(ctx, c, "renameSnapshot", path, snapshotPath(path, to), o, func(*namespace.Inode) error {
 		switch {
 		case strings.Contains(to, "/"):
 			return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: `Snapshot name cannot contain "/"`}
@@ -128,7 +128,7 @@ func (n *NameNode) checkSnapshotLimitsLocked(dir dfs.InodeID) error {
 
 // commitSnapshotEdit commits a snapshot edit on a directory that the caller owns, and returns the
 // name of the snapshot created, if any. The check callback, if not nil, can reject the edit.
-func (n *NameNode) runSnapshotMutation(ctx context.Context, c *dfs.Caller, cmd, path, dst string, o *op.DirSnapshot, check func(*namespace.Inode) error) (name string, err error) {
+func (n *NameNode) commitSnapshotEdit(ctx context.Context, c *dfs.Caller, cmd, path, dst string, o *op.DirSnapshot, check func(*namespace.Inode) error) (name string, err error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return "", err

@@ -63,7 +63,7 @@ func (s *snapshotScenario) buildSteps() []func() op.Op {
 	}
 	snapshot := func(action uint8, name, to string) func() op.Op {
 		return func() op.Op {
-			return &op.DirSnapshot{Action: action, Dir: s.inodeID("/a"), Name: name, NewName: to, Flags: op.SnapshotCapture}
+			return &op.DirSnapshot{Action: action, Dir: s.inodeID("/a"), Name: name, NewName: to, Flags: op.SnapshotCaptureOpenFiles}
 		}
 	}
 	reap := func() op.Op { return &op.Delete{Reap: 2} }

@@ -51,7 +51,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.ns = namespace.New(namespace.Options{
 		Owner: cfg.Superuser, Group: cfg.Supergroup, Mode: 0o755, Time: now.UnixMilli(), Seed: rand.Uint64(),
 	})
-	n.diskSpace = journal.NewSpaceReclaimer(cfg.FS, cfg.Log, expendableFiles...)
+	n.diskSpace = journal.NewSpaceReclaimer(cfg.FS, cfg.Log, filesToDeleteOnFullDisk...)
 	n.inotify.init(&cfg, n.ns, n.diskSpace)
 	n.top.Init(now)
 	blocks := cfg.Blocks

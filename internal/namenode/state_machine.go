@@ -14,7 +14,7 @@ func (m stateMachine) Digest() dfs.Digest { return m.n.ns.Digest() }
 // Apply applies a logged edit to the namespace and notifies the block manager. It skips the
 // notification while a standalone NameNode replays its log, as no DataNode has reported yet.
 func (m stateMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
-	defer m.n.recordEventsAndUndoRecord(txid)
+	defer m.n.appendToInotifyAndUndoLogs(txid)
 	op, result, err := m.n.ns.ApplyOp(txid, rec)
 	if replays := m.n.IsStandalone() && m.n.journal == nil; err == nil && !replays {
 		m.n.updateBlockManagerLocked(op, result)
@@ -24,7 +24,7 @@ func (m stateMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
 
 // appendToInotifyAndUndoLogs stores the inotify events of a transaction that was just applied, and
 // the information needed to roll it back.
-func (n *NameNode) recordEventsAndUndoRecord(txid dfs.TxID) {
+func (n *NameNode) appendToInotifyAndUndoLogs(txid dfs.TxID) {
 	n.inotify.recordEvents(txid, n.ns)
 	n.restorePoints.storeUndoRecord(txid)
 }

@@ -167,7 +167,7 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 		case t.walked && progress.Waiting == 0:
 			s.finishRequest(ctx, t, progress.Failed)
 		case !t.walked && progress.Waiting < maxPendingMoves:
-			return s.visitNextInodes(t)
+			return s.scanNextFilesInSubtree(t)
 		}
 	}
 	return false
@@ -175,7 +175,7 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 
 // scanNextFilesInSubtree checks the next batch of files in req's subtree against their storage
 // policies.
-func (s *policySatisfier) visitNextInodes(req *satisfyRequest) (more bool) {
+func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool) {
 	s.n.nsMu.RLock()
 	if req.walk == nil {
 		if ino, ok := s.n.ns.Inode(req.id); ok {

@@ -47,7 +47,7 @@ func (n *NameNode) withVisibleXAttrs(c *dfs.Caller, cmd, path string, names []df
 		return err
 	}
 	raw := isReservedRawPath(path)
-	return n.runReadOperation(c, cmd, path, func(r *request) error {
+	return n.runAuditedRead(c, cmd, path, func(r *request) error {
 		for i := range names {
 			if err := r.checkXAttrAccess(&names[i], raw); err != nil {
 				return err

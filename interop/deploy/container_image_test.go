@@ -42,7 +42,7 @@ func TestImageRunsAsUnprivilegedContainer(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "unshare", "-n", "--pid", "--fork", "--kill-child", "sh", "-euc", lifecycleScript)
+	cmd := exec.CommandContext(ctx, "unshare", "-n", "--pid", "--fork", "--kill-child", "sh", "-euc", clusterLifecycleScript)
 	cmd.Env = append(env, "PATH="+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.HasSuffix(string(out), "hello\nstopped\nhello\nstopped\n") || strings.Contains(string(out), "level=") {
@@ -50,8 +50,8 @@ func TestImageRunsAsUnprivilegedContainer(t *testing.T) {
 	}
 }
 
-// lifecycleScript creates, uses, stops and restarts a NameNode and a DataNode in containers.
-const lifecycleScript = `
+// clusterLifecycleScript creates, uses, stops and restarts a NameNode and a DataNode in containers.
+const clusterLifecycleScript = `
 ip link set lo up
 in="env -i $IMAGE_ENV $(command -v chroot) --userspec=65532:65532 $ROOT"
 await() { until $in "$1" health > /dev/null 2>&1; do kill -0 "$2"; done; }

@@ -68,7 +68,7 @@ for command in kinit klist curl wget jq awk which; do command -v $command; done`
 
 // buildDebianRootTarball returns the path of a tar file with a Debian root file system. It replaces
 // the Dockerfile's base image, which the test's offline Docker daemon cannot pull.
-func offlineBaseImageArchive(t *testing.T) string {
+func buildDebianRootTarball(t *testing.T) string {
 	list, err := os.ReadFile(deployDir + "/hadoop/packages")
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func fetchJars(t *testing.T, args ...string) string {
 func rerunTestWithDockerDaemon(t *testing.T) {
 	script := `"$0" redoubt:hadoop > /dev/null; exec "$@"`
 	if exec.Command("docker", "info").Run() != nil {
-		t.Setenv("BASE_ARCHIVE", offlineBaseImageArchive(t))
+		t.Setenv("BASE_ARCHIVE", buildDebianRootTarball(t))
 		t.Setenv("BASE_IMAGE", "debian:offline")
 		script = `docker import "$BASE_ARCHIVE" "$BASE_IMAGE"; ` + script
 	}

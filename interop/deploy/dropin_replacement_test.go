@@ -32,7 +32,7 @@ func TestImageCanReplaceHadoopDockerImages(t *testing.T) {
 		t.Skipf("needs namespaces, overlayfs, dumb-init, nc, sudo and curl: %v %s", err, out)
 	}
 	image := t.TempDir()
-	mustRun(t, "bash", "-ec", debianStandIn, image)
+	mustRun(t, "bash", "-ec", minimalDebianRootScript, image)
 	mustRun(t, deployDir+"/hadoop/setup-rootfs", image)
 	mustRun(t, "cp", filepath.Join(binDir(t), "fs"), image+"/usr/bin")
 	mustRun(t, "mv", image+"/usr", image+"-usr") // move the image's /usr aside, so that all containers can share it
@@ -44,8 +44,8 @@ func TestImageCanReplaceHadoopDockerImages(t *testing.T) {
 	}
 }
 
-// debianStandIn is a script that creates a minimal Debian root, without /usr, in directory $0.
-const debianStandIn = `cd "$0"; chmod 755 .; mkdir etc proc dev root; mkdir -m 1777 tmp
+// minimalDebianRootScript is a script that creates a minimal Debian root, without /usr, in directory $0.
+const minimalDebianRootScript = `cd "$0"; chmod 755 .; mkdir etc proc dev root; mkdir -m 1777 tmp
 for dir in bin sbin lib lib64; do ln -s usr/$dir $dir; done
 cp -a /etc/{alternatives,pam.d,security,ld.so.cache,login.defs,profile,sudoers} etc
 echo root:x:0:0::/root:/bin/bash > etc/passwd; echo 'root:*:::::::' > etc/shadow; echo root:x:0: > etc/group`

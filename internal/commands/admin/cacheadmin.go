@@ -28,7 +28,7 @@ var cacheTool = adminTool{"cacheadmin", []toolCommand{
 // newUnsupportedCacheCommand returns a command that fails because Redoubt has no cache directives.
 func newUnsupportedCacheCommand(name, argsSynopsis string) toolCommand {
 	return toolCommand{name: name, args: argsSynopsis, help: "Not supported: use Hadoop's hdfs cacheadmin on a cluster with centralized caching.", maxOperands: 1 << 10, rawArgs: true,
-		run: func(context.Context, *adminSession, *toolInput) error {
+		run: func(context.Context, *adminSession, *subcommandArgs) error {
 			return errors.New(name + ": not supported. Redoubt has no cache directives: the operating system caches files that are read often. For a Hadoop cluster, use Hadoop's hdfs cacheadmin")
 		}}
 }
@@ -38,7 +38,7 @@ func CacheAdmin(ctx context.Context, e *cli.Env, args []string) int {
 	return cacheTool.run(ctx, e, args)
 }
 
-func listCachePools(ctx context.Context, a *adminSession, in *toolInput) error {
+func listCachePools(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	list, err := a.c.CachePools(ctx)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func pluralSuffix(n int, ending string) string {
 	return ending
 }
 
-func (a *adminSession) findCacheDirectives(ctx context.Context, in *toolInput) ([]client.CacheDirective, error) {
+func (a *adminSession) findCacheDirectives(ctx context.Context, in *subcommandArgs) ([]client.CacheDirective, error) {
 	var filter client.CacheDirective
 	if in.given["-path"] {
 		path, err := a.resolvePath(in.values["-path"])
@@ -103,7 +103,7 @@ func parseCacheDirectiveID(text string) (int64, error) {
 	return id, nil
 }
 
-func listCacheDirectives(ctx context.Context, a *adminSession, in *toolInput) error {
+func listCacheDirectives(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	list, err := a.findCacheDirectives(ctx, in)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func listCacheDirectives(ctx context.Context, a *adminSession, in *toolInput) er
 	return tw.Flush()
 }
 
-func removeCacheDirective(ctx context.Context, a *adminSession, in *toolInput) error {
+func removeCacheDirective(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	if len(in.operands) == 0 {
 		return &exitError{exitToolUsage, "You must specify a directive ID to remove."}
 	}
@@ -138,7 +138,7 @@ func removeCacheDirective(ctx context.Context, a *adminSession, in *toolInput) e
 	return err
 }
 
-func removeCacheDirectivesByPath(ctx context.Context, a *adminSession, in *toolInput) error {
+func removeCacheDirectivesByPath(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	list, err := a.findCacheDirectives(ctx, in)
 	for _, d := range list {
 		if err = a.c.RemoveCacheDirective(ctx, d.ID); err != nil {
@@ -152,7 +152,7 @@ func removeCacheDirectivesByPath(ctx context.Context, a *adminSession, in *toolI
 	return err
 }
 
-func removeCachePool(ctx context.Context, a *adminSession, in *toolInput) error {
+func removeCachePool(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	if len(in.operands) == 0 {
 		return &exitError{exitToolUsage, "You must specify a name when deleting a cache pool."}
 	}

@@ -107,14 +107,14 @@ func (a *adminSession) printBlockStats(ctx context.Context) error {
 	}
 	fmt.Fprintf(a.out, "Replicated Blocks:\n\tUnder replicated blocks: %d\n\tBlocks with corrupt replicas: %d\n\tMissing blocks: %d\n"+
 		"\tMissing blocks (with replication factor 1): %d\n", r.LowRedundancy, r.Corrupt, r.Missing, r.MissingReplOne)
-	a.printPriorityAndDeletionBlockCounts(r)
+	a.printPendingBlockCounts(r)
 	fmt.Fprintf(a.out, "Erasure Coded Block Groups: \n\tLow redundancy block groups: %d\n\tBlock groups with corrupt internal blocks: %d\n"+
 		"\tMissing block groups: %d\n", g.LowRedundancy, g.Corrupt, g.Missing)
-	a.printPriorityAndDeletionBlockCounts(g)
+	a.printPendingBlockCounts(g)
 	return nil
 }
 
-func (a *adminSession) printPriorityAndDeletionBlockCounts(s client.BlockStats) {
+func (a *adminSession) printPendingBlockCounts(s client.BlockStats) {
 	fmt.Fprintf(a.out, "\tLow redundancy blocks with highest priority to recover: %d\n\tPending deletion blocks: %d\n", s.HighestPriority, s.PendingDeletion)
 }
 

@@ -12,7 +12,7 @@ import (
 
 func refreshNodes(ctx context.Context, a *adminSession, _ []string) error {
 	return a.forEachNameNode(ctx, "Refresh nodes", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return "Refresh nodes successful" + formatNameNodeAddressSuffix(" for ", at), c.RefreshNodes(ctx)
+		return "Refresh nodes successful" + prefixIfNonEmpty(" for ", at), c.RefreshNodes(ctx)
 	})
 }
 

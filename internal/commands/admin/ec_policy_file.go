@@ -121,7 +121,7 @@ func parseECPolicies(text []byte) (list []dfs.ECPolicy, err error) {
 
 // addECPolicies adds the policies defined in a local file. As in Hadoop, a policy that the NameNode
 // rejects does not change the exit code.
-func addECPolicies(ctx context.Context, a *adminSession, in *toolInput) error {
+func addECPolicies(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	name := in.values["-policyFile"]
 	text, err := os.ReadFile(a.LocalPath(name))
 	if err != nil {

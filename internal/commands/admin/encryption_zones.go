@@ -30,7 +30,7 @@ var cryptoTool = adminTool{"crypto", []toolCommand{
 // Crypto runs fs crypto, which manages encryption zones.
 func Crypto(ctx context.Context, e *cli.Env, args []string) int { return cryptoTool.run(ctx, e, args) }
 
-func createEncryptionZone(ctx context.Context, a *adminSession, in *toolInput) error {
+func createEncryptionZone(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	dir, err := a.resolvePath(in.values["-path"])
 	if err == nil {
 		err = a.c.CreateEncryptionZone(ctx, dir, in.values["-keyName"])
@@ -57,7 +57,7 @@ func createEncryptionZoneTrash(ctx context.Context, a *adminSession, zone string
 	return a.c.SetPermission(ctx, trash, trashMode) // set the mode explicitly, because a default ACL can restrict it
 }
 
-func runProvisionTrashCommand(ctx context.Context, a *adminSession, in *toolInput) error {
+func runProvisionTrashCommand(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	typed := in.values["-path"]
 	dir, err := a.resolvePath(typed)
 	if err != nil {
@@ -78,7 +78,7 @@ func runProvisionTrashCommand(ctx context.Context, a *adminSession, in *toolInpu
 	return err
 }
 
-func listEncryptionZones(ctx context.Context, a *adminSession, _ *toolInput) error {
+func listEncryptionZones(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
 	zones, err := a.c.EncryptionZones(ctx)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ const exitNoFile = 3
 // exitReencryptFailed is the exit code of -reencryptZone when the NameNode rejects the request.
 const exitReencryptFailed = 4
 
-func getFileEncryptionInfo(ctx context.Context, a *adminSession, in *toolInput) error {
+func getFileEncryptionInfo(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	file, err := a.resolvePath(in.values["-path"])
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func getFileEncryptionInfo(ctx context.Context, a *adminSession, in *toolInput) 
 	return nil
 }
 
-func reencryptZone(ctx context.Context, a *adminSession, in *toolInput) error {
+func reencryptZone(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	cancel, action := in.given["-cancel"], "START"
 	if cancel == in.given["-start"] {
 		return &exitError{exitToolFailed, "You must specify either [-start] or [-cancel]. "}
@@ -136,7 +136,7 @@ func reencryptZone(ctx context.Context, a *adminSession, in *toolInput) error {
 	return err
 }
 
-func listReencryptionStatus(ctx context.Context, a *adminSession, _ *toolInput) error {
+func listReencryptionStatus(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
 	list, err := a.c.Reencryptions(ctx)
 	if err != nil {
 		return err

@@ -31,9 +31,9 @@ var ecTool = adminTool{"ec", []toolCommand{
 	{name: "-unsetPolicy", args: "-path <path>", help: "Unsets a directory's policy, so that it inherits its parent's.",
 		required: [][2]string{{"-path", "Please specify a path."}}, run: unsetECPolicy},
 	{name: "-listCodecs", help: "Lists the codecs, each with its coders.", run: listECCodecs},
-	{name: "-enablePolicy", args: "-policy <policy>", help: "Enables a policy.", required: requiredPolicyOption, run: newChangeECPolicyStateCommand("enable")},
-	{name: "-disablePolicy", args: "-policy <policy>", help: "Disables a policy.", required: requiredPolicyOption, run: newChangeECPolicyStateCommand("disable")},
-	{name: "-removePolicy", args: "-policy <policy>", help: "Removes a user-defined policy.", required: requiredPolicyOption, run: newChangeECPolicyStateCommand("remove")},
+	{name: "-enablePolicy", args: "-policy <policy>", help: "Enables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("enable")},
+	{name: "-disablePolicy", args: "-policy <policy>", help: "Disables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("disable")},
+	{name: "-removePolicy", args: "-policy <policy>", help: "Removes a user-defined policy.", required: requiredPolicyOption, run: newECPolicyCommand("remove")},
 	{name: "-addPolicies", args: "-policyFile <file>", help: "Adds the policies of a local XML file. They are initially disabled.",
 		required: [][2]string{{"-policyFile", "Please specify the path with -policyFile."}}, run: addECPolicies},
 	{name: "-verifyClusterSetup", args: "[-policy <policy>...<policy>]", help: "Checks whether there are enough DataNodes and racks for the enabled policies, or for the given ones.",
@@ -43,7 +43,7 @@ var ecTool = adminTool{"ec", []toolCommand{
 // EC runs fs ec, which lists, sets and manages erasure coding policies.
 func EC(ctx context.Context, e *cli.Env, args []string) int { return ecTool.run(ctx, e, args) }
 
-func listECPolicies(ctx context.Context, a *adminSession, _ *toolInput) error {
+func listECPolicies(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
 	list, err := a.c.ECPolicies(ctx)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func listECPolicies(ctx context.Context, a *adminSession, _ *toolInput) error {
 	return nil
 }
 
-func listECCodecs(ctx context.Context, a *adminSession, _ *toolInput) error {
+func listECCodecs(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
 	all, err := a.c.ECCodecs(ctx)
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func listECCodecs(ctx context.Context, a *adminSession, _ *toolInput) error {
 	return nil
 }
 
-func getECPolicy(ctx context.Context, a *adminSession, in *toolInput) error {
+func getECPolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	typed := in.values["-path"]
 	path, err := a.resolvePath(typed)
 	if err != nil {
@@ -95,7 +95,7 @@ func getECPolicy(ctx context.Context, a *adminSession, in *toolInput) error {
 	return nil
 }
 
-func setECPolicy(ctx context.Context, a *adminSession, in *toolInput) error {
+func setECPolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	if in.given["-replicate"] && in.given["-policy"] {
 		return &exitError{exitToolFailed, "-setPolicy: -replicate and -policy cannot been used at the same time"}
 	}
@@ -109,7 +109,7 @@ func setECPolicy(ctx context.Context, a *adminSession, in *toolInput) error {
 
 // unsetECPolicy runs ec -unsetPolicy. If the directory has no policy of its own, it suggests
 // -setPolicy -replicate.
-func unsetECPolicy(ctx context.Context, a *adminSession, in *toolInput) error {
+func unsetECPolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	err := a.changeDirECPolicy(ctx, in, func(path string) error { return a.c.UnsetECPolicy(ctx, path) }, "Unset erasure coding policy from", "unsetting", "replicated data.")
 	var remote *hadooprpc.RemoteError
 	if errors.As(err, &remote) && strings.HasSuffix(remote.Class, ".NoECPolicySetException") {
@@ -121,7 +121,7 @@ func unsetECPolicy(ctx context.Context, a *adminSession, in *toolInput) error {
 
 // changeDirECPolicy sets or unsets the erasure coding policy of the -path directory and prints the
 // result. If the directory is not empty, it warns that existing files are not converted.
-func (a *adminSession) changeDirECPolicy(ctx context.Context, in *toolInput, change func(path string) error, successMsg, warningVerb, newLayout string) error {
+func (a *adminSession) changeDirECPolicy(ctx context.Context, in *subcommandArgs, change func(path string) error, successMsg, warningVerb, newLayout string) error {
 	path := ""
 	if err := a.runOnPathAndPrintSuccess(in.values["-path"], func(p string) error {
 		path = p
@@ -135,8 +135,8 @@ func (a *adminSession) changeDirECPolicy(ctx context.Context, in *toolInput, cha
 	return nil
 }
 
-func newChangeECPolicyStateCommand(action string) func(ctx context.Context, a *adminSession, in *toolInput) error {
-	return func(ctx context.Context, a *adminSession, in *toolInput) error {
+func newECPolicyCommand(action string) func(ctx context.Context, a *adminSession, in *subcommandArgs) error {
+	return func(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 		name := in.values["-policy"]
 		err := a.c.ChangeECPolicy(ctx, action+"ErasureCodingPolicy", name)
 		if err != nil {
@@ -155,7 +155,7 @@ func newChangeECPolicyStateCommand(action string) func(ctx context.Context, a *a
 	}
 }
 
-func verifyECClusterSetup(ctx context.Context, a *adminSession, in *toolInput) error {
+func verifyECClusterSetup(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	switch {
 	case in.given["-policy"] && len(in.operands) == 0:
 		return &exitError{cli.ExitUsage, "NotEnoughArgumentsException: Not enough arguments: expected 1 but got 0"}

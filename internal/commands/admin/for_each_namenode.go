@@ -61,7 +61,7 @@ func (a *adminSession) forEachNameNode(ctx context.Context, opName string, do fu
 	return errors.Join(errs...)
 }
 
-func formatNameNodeAddressSuffix(prefix, addr string) string {
+func prefixIfNonEmpty(prefix, addr string) string {
 	if addr == "" {
 		return ""
 	}

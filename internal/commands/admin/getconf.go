@@ -22,14 +22,14 @@ type getconfOption struct {
 
 var getconfOptions = []getconfOption{
 	{"-namenodes", "The hosts of the NameNodes.", 0, configuredNameNodeHosts},
-	{"-secondaryNameNodes", "The hosts of the Secondary NameNodes, which only Hadoop has.", 0, newConfiguredHostsGetter("dfs.namenode.secondary.http-address")},
-	{"-backupNodes", "The hosts of the backup nodes, which only Hadoop has.", 0, newConfiguredHostsGetter("dfs.namenode.backup.address")},
+	{"-secondaryNameNodes", "The hosts of the Secondary NameNodes, which only Hadoop has.", 0, configuredHostsLookupFunc("dfs.namenode.secondary.http-address")},
+	{"-backupNodes", "The hosts of the backup nodes, which only Hadoop has.", 0, configuredHostsLookupFunc("dfs.namenode.backup.address")},
 	{"-journalNodes", "The hosts of the JournalNodes.", 0, configuredJournalNodeHosts},
-	{"-includeFile", "The include file: the DataNodes that may register.", 0, newConfigValueGetter("dfs.hosts")},
-	{"-excludeFile", "The exclude file: the DataNodes to decommission.", 0, newConfigValueGetter("dfs.hosts.exclude")},
+	{"-includeFile", "The include file: the DataNodes that may register.", 0, configValueLookupFunc("dfs.hosts")},
+	{"-excludeFile", "The exclude file: the DataNodes to decommission.", 0, configValueLookupFunc("dfs.hosts.exclude")},
 	{"-nnRpcAddresses", "The RPC addresses of the NameNodes, one per line.", 0, configuredNameNodeAddresses},
 	{"-confKey", "The value of a key.", 1, func(ctx context.Context, c *config.Conf, args []string) (string, error) {
-		return newConfigValueGetter(args[0])(ctx, c, nil)
+		return configValueLookupFunc(args[0])(ctx, c, nil)
 	}},
 }
 
@@ -85,8 +85,8 @@ func printGetconfUsage(w io.Writer) {
 	}
 }
 
-// newConfigValueGetter returns a function that looks up key, falling back to its default value.
-func newConfigValueGetter(key string) func(context.Context, *config.Conf, []string) (string, error) {
+// configValueLookupFunc returns a function that looks up key, falling back to its default value.
+func configValueLookupFunc(key string) func(context.Context, *config.Conf, []string) (string, error) {
 	return func(_ context.Context, c *config.Conf, _ []string) (string, error) {
 		if v, set := c.Lookup(key); set || v != "" {
 			return v, nil
@@ -128,10 +128,10 @@ func configuredNameNodeHosts(ctx context.Context, c *config.Conf, _ []string) (s
 	return joinHostNames(strings.Split(text, "\n")), nil
 }
 
-// newConfiguredHostsGetter returns a function that lists the configured hosts of a server that only
+// configuredHostsLookupFunc returns a function that lists the configured hosts of a server that only
 // Hadoop has, such as the Secondary NameNode. If key is unset, the list is empty, whereas Hadoop
 // defaults to the wildcard address.
-func newConfiguredHostsGetter(key string) func(context.Context, *config.Conf, []string) (string, error) {
+func configuredHostsLookupFunc(key string) func(context.Context, *config.Conf, []string) (string, error) {
 	return func(ctx context.Context, c *config.Conf, _ []string) (string, error) {
 		var all []string
 		for _, name := range c.NamesWithPrefix(key) {

@@ -23,7 +23,7 @@ func saveNamespace(ctx context.Context, a *adminSession, args []string) error {
 		saved, err := c.SaveNamespace(ctx, window, gap)
 		switch {
 		case saved:
-			return "Save namespace successful" + formatNameNodeAddressSuffix(" for ", at), err
+			return "Save namespace successful" + prefixIfNonEmpty(" for ", at), err
 		case at == "":
 			at = "(not saving namespace)."
 		default:
@@ -49,7 +49,7 @@ func restoreFailedStorage(ctx context.Context, a *adminSession, args []string) e
 	}
 	return a.forEachNameNode(ctx, "restoreFailedStorage", func(ctx context.Context, c *client.Client, at string) (string, error) {
 		on, err := c.RestoreFailedStorage(ctx, args[0])
-		return fmt.Sprintf("restoreFailedStorage is set to %t", on) + formatNameNodeAddressSuffix(" for ", at), err
+		return fmt.Sprintf("restoreFailedStorage is set to %t", on) + prefixIfNonEmpty(" for ", at), err
 	})
 }
 
@@ -58,17 +58,17 @@ func queryOrFinalizeUpgrade(ctx context.Context, a *adminSession, args []string)
 	case "query":
 		return a.forEachNameNode(ctx, "Getting upgrade status", func(ctx context.Context, c *client.Client, at string) (string, error) {
 			done, err := c.UpgradeFinalized(ctx)
-			return map[bool]string{true: "Upgrade finalized", false: "Upgrade not finalized"}[done] + formatNameNodeAddressSuffix(" for ", at), err
+			return map[bool]string{true: "Upgrade finalized", false: "Upgrade not finalized"}[done] + prefixIfNonEmpty(" for ", at), err
 		})
 	case "finalize":
 		return finalizeUpgrade(ctx, a, nil)
 	}
-	return errOnlyUsage
+	return errShowUsageAndSucceed
 }
 
 func finalizeUpgrade(ctx context.Context, a *adminSession, _ []string) error {
 	return a.forEachNameNode(ctx, "Finalize upgrade", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return "Finalize upgrade successful" + formatNameNodeAddressSuffix(" for ", at), c.FinalizeUpgrade(ctx)
+		return "Finalize upgrade successful" + prefixIfNonEmpty(" for ", at), c.FinalizeUpgrade(ctx)
 	})
 }
 

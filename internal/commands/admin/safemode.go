@@ -17,7 +17,7 @@ func setSafeMode(ctx context.Context, a *adminSession, args []string) error {
 	}
 	action, ok := actions[args[0]]
 	if !ok {
-		return errOnlyUsage
+		return errShowUsageAndSucceed
 	}
 	return a.forEachNameNode(ctx, "safemode", func(ctx context.Context, c *client.Client, at string) (string, error) {
 		on, err := c.SetSafeMode(ctx, action)
@@ -32,7 +32,7 @@ func setSafeMode(ctx context.Context, a *adminSession, args []string) error {
 		if err == nil && on && args[0] == "leave" {
 			a.printSafeModeReason(ctx, c.NameNodes())
 		}
-		return "Safe mode is " + map[bool]string{true: "ON", false: "OFF"}[on] + formatNameNodeAddressSuffix(" in ", at), err
+		return "Safe mode is " + map[bool]string{true: "ON", false: "OFF"}[on] + prefixIfNonEmpty(" in ", at), err
 	})
 }
 

@@ -25,7 +25,7 @@ func StoragePolicies(ctx context.Context, e *cli.Env, args []string) int {
 	return policyTool.run(ctx, e, args)
 }
 
-func listStoragePolicies(ctx context.Context, a *adminSession, _ *toolInput) error {
+func listStoragePolicies(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
 	policies, err := a.c.StoragePolicies(ctx)
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func listStoragePolicies(ctx context.Context, a *adminSession, _ *toolInput) err
 }
 
 // getStoragePolicy prints the effective storage policy of a path, which may be inherited.
-func getStoragePolicy(ctx context.Context, a *adminSession, in *toolInput) error {
+func getStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	typed := in.values["-path"]
 	path, err := a.resolvePath(typed)
 	if err != nil {
@@ -68,16 +68,16 @@ func getStoragePolicy(ctx context.Context, a *adminSession, in *toolInput) error
 	return fmt.Errorf("Cannot identify the storage policy for %s", typed)
 }
 
-func setStoragePolicy(ctx context.Context, a *adminSession, in *toolInput) error {
+func setStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	policy := in.values["-policy"]
 	return a.runOnPathAndPrintSuccess(in.values["-path"], func(path string) error { return a.c.SetStoragePolicy(ctx, path, policy) }, "Set storage policy "+policy+" on")
 }
 
-func unsetStoragePolicy(ctx context.Context, a *adminSession, in *toolInput) error {
+func unsetStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	return a.runOnPathAndPrintSuccess(in.values["-path"], func(path string) error { return a.c.UnsetStoragePolicy(ctx, path) }, "Unset storage policy from")
 }
 
-func satisfyStoragePolicy(ctx context.Context, a *adminSession, in *toolInput) error {
+func satisfyStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	return a.runOnPathAndPrintSuccess(in.values["-path"], func(path string) error { return a.c.SatisfyStoragePolicy(ctx, path) },
 		"Scheduled blocks to move based on the current storage policy on")
 }

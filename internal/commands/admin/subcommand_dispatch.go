@@ -32,11 +32,11 @@ type toolCommand struct {
 	maxOperands int      // maximum number of positional arguments
 	rawArgs     bool     // treat every argument as positional
 	failureCode int      // exit code if the NameNode returns an error; 0 means exitToolFailed
-	run         func(ctx context.Context, a *adminSession, in *toolInput) error
+	run         func(ctx context.Context, a *adminSession, in *subcommandArgs) error
 }
 
-// toolInput holds the parsed arguments of a subcommand.
-type toolInput struct {
+// subcommandArgs holds the parsed arguments of a subcommand.
+type subcommandArgs struct {
 	values   map[string]string
 	given    map[string]bool
 	operands []string
@@ -133,8 +133,8 @@ func (t *adminTool) printHelp(e *cli.Env, names []string) int {
 }
 
 // parseArgs splits args into options and positional arguments.
-func (c *toolCommand) parseArgs(args []string) (*toolInput, error) {
-	in := &toolInput{values: map[string]string{}, given: map[string]bool{}}
+func (c *toolCommand) parseArgs(args []string) (*subcommandArgs, error) {
+	in := &subcommandArgs{values: map[string]string{}, given: map[string]bool{}}
 	if c.rawArgs {
 		in.operands = args
 		return in, nil

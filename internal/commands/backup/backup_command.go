@@ -162,7 +162,7 @@ func (c *backupCommand) validateArgs(set *pflag.FlagSet) error {
 }
 
 func (c *backupCommand) run(ctx context.Context) error {
-	s, closeStore, err := openStore(c.e, c.args[0])
+	s, closeStore, err := openBackupStore(c.e, c.args[0])
 	if err != nil {
 		return err
 	}

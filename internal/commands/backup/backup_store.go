@@ -46,7 +46,7 @@ var errBusy = errors.New("another fs backup is using it")
 
 // openBackupStore opens the directory that holds the backups. dirArg is a local path or an hdfs://
 // URI.
-func openStore(e *cli.Env, dirArg string) (s store, closeStore func(), err error) {
+func openBackupStore(e *cli.Env, dirArg string) (s store, closeStore func(), err error) {
 	u := cli.SplitURI(dirArg)
 	switch u.Scheme {
 	case "", "file":

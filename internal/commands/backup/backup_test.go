@@ -154,7 +154,7 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 	for range 60 {
 		w.applyRandomChange(t.Context())
 	}
-	r.createPathsWithOddNamesAndAttrs(t)
+	r.createEdgeCaseFiles(t)
 	var names, want []string
 	for range 3 {
 		ctx, stop := context.WithCancel(t.Context())
@@ -204,8 +204,8 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 	require.Equal(t, before, dropRootFromTreeDump(r.restoreAndDumpTree(t, "/")))
 }
 
-// createPathsWithOddNamesAndAttrs creates paths with odd names and rarely used attributes.
-func (c *testCluster) createPathsWithOddNamesAndAttrs(t *testing.T) {
+// createEdgeCaseFiles creates paths with odd names and rarely used attributes.
+func (c *testCluster) createEdgeCaseFiles(t *testing.T) {
 	ctx := t.Context()
 	_, err := c.c.Mkdirs(ctx, "/kept/cold", 0o755, true)
 	require.NoError(t, err)

@@ -82,7 +82,7 @@ func (b *backupCreator) run(ctx context.Context) (err error) {
 	if err := b.loadPreviousBackup(ctx); err != nil {
 		return err
 	}
-	err = processConcurrentlyKeepingOrder(ctx, b.workers, func(yield func(*walkEntry) error) error { return b.tree.walk(ctx, b.resumeAfter, yield) },
+	err = parallelForEachOrdered(ctx, b.workers, func(yield func(*walkEntry) error) error { return b.tree.walk(ctx, b.resumeAfter, yield) },
 		func(e *walkEntry) error { return b.backUpFileOrDir(ctx, e) },
 		func(e *walkEntry) error {
 			b.meta.addEntryToTotals(&e.manifestEntry)

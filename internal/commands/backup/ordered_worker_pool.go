@@ -7,7 +7,7 @@ import (
 
 // parallelForEachOrdered is a three-stage pipeline: produce yields items, workers process them
 // concurrently, and consume receives them in their original order. It stops at the first error.
-func processConcurrentlyKeepingOrder[T any](ctx context.Context, workers int, produce func(yield func(T) error) error, do func(T) error, consume func(T) error) error {
+func parallelForEachOrdered[T any](ctx context.Context, workers int, produce func(yield func(T) error) error, do func(T) error, consume func(T) error) error {
 	type job struct {
 		item T
 		done chan struct{}

@@ -33,7 +33,7 @@ type restorer struct {
 // the mtime and could exceed a quota. run may be called again after an interruption.
 func (r *restorer) run(ctx context.Context) error {
 	r.meter.AddTotal(r.p.Files, r.p.Bytes, r.subtree == r.p.Path)
-	err := processConcurrentlyKeepingOrder(ctx, r.workers, func(yield func(*manifestEntry) error) error {
+	err := parallelForEachOrdered(ctx, r.workers, func(yield func(*manifestEntry) error) error {
 		return r.forEachEntryToRestore(ctx, func(e *manifestEntry) error {
 			if !e.isDir() {
 				return yield(e)
@@ -44,7 +44,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return processConcurrentlyKeepingOrder(ctx, r.workers, func(yield func(*manifestEntry) error) error {
+	return parallelForEachOrdered(ctx, r.workers, func(yield func(*manifestEntry) error) error {
 		return r.forEachEntryToRestore(ctx, func(e *manifestEntry) error {
 			if !e.isDir() {
 				return nil
@@ -155,7 +155,7 @@ func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, dest strin
 	}
 	// Use a predictable temporary name, so that a retry overwrites any partial file.
 	temp := path.Join(path.Dir(dest), fmt.Sprintf(".restoring.%x", sha256.Sum256([]byte(dest)))[:30])
-	if err = r.writeContents(ctx, e, temp); err == nil {
+	if err = r.restoreFileContents(ctx, e, temp); err == nil {
 		if err := r.restoreAttributes(ctx, e, temp); err != nil {
 			return err
 		}
@@ -174,7 +174,7 @@ func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, dest strin
 	return nil
 }
 
-func (r *restorer) writeContents(ctx context.Context, e *manifestEntry, tempPath string) error {
+func (r *restorer) restoreFileContents(ctx context.Context, e *manifestEntry, tempPath string) error {
 	opt := client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true, Replication: e.Replication, BlockSize: e.BlockSize, StoragePolicy: e.Extra.Policy,
 		ECPolicy: e.Extra.EC, Replicated: e.Extra.EC == ""}
 	if p, _ := dfs.PolicyByName(e.Extra.Policy); p.OnCreate {

@@ -43,7 +43,7 @@ func (v *verifier) run(ctx context.Context, names []string) error {
 		list = append(list, p)
 	}
 	seen := map[string]bool{} // SHA-256 sums of the file contents already visited
-	err := processConcurrentlyKeepingOrder(ctx, v.workers, func(yield func(*manifestEntry) error) error {
+	err := parallelForEachOrdered(ctx, v.workers, func(yield func(*manifestEntry) error) error {
 		for _, p := range list {
 			err := p.forEachEntry(ctx, func(e *manifestEntry) error {
 				sum, _ := hex.DecodeString(e.Sum)

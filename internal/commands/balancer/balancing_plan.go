@@ -133,13 +133,13 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent 
 				continue
 			}
 			p.sources = append(p.sources, g)
-			tallyMovableBytes(g, &sum.over, &sum.above)
+			addMovableBytesToTotals(g, &sum.over, &sum.above)
 			continue
 		}
 		under += beyond
 		g.movableBytes = min(g.movableBytes, g.free)
 		p.targets = append(p.targets, g)
-		tallyMovableBytes(g, &sum.under, &sum.below)
+		addMovableBytesToTotals(g, &sum.under, &sum.below)
 	}
 	p.bytesLeftToMove += max(over, under)
 	// Estimate the bytes to move in two steps. First, over-utilized storages send to any below the
@@ -148,9 +148,9 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent 
 	p.bytesToMove += first + min(sum.above, max(0, sum.under-first))
 }
 
-// tallyMovableBytes adds the bytes that g may send or receive to one of the two totals, depending
+// addMovableBytesToTotals adds the bytes that g may send or receive to one of the two totals, depending
 // on whether g's utilization differs from the average by more than the threshold.
-func tallyMovableBytes(g *storageGroup, overThreshold, withinThreshold *int64) {
+func addMovableBytesToTotals(g *storageGroup, overThreshold, withinThreshold *int64) {
 	if g.overThreshold {
 		*overThreshold += g.movableBytes
 	} else {

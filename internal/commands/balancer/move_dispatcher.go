@@ -188,7 +188,7 @@ func (it *moveDispatcher) chooseMove(source *storageGroup, b *candidateBlock) (m
 	}
 	var to *storageGroup
 	for _, t := range it.plan.targets {
-		if !it.isUsefulAndAllowedMove(source, t, b) {
+		if !it.shouldMoveBlock(source, t, b) {
 			continue
 		}
 		if it.loads[t.node.UUID].activeMoves >= it.b.MovesPerNode {
@@ -211,9 +211,9 @@ func (it *moveDispatcher) chooseMove(source *storageGroup, b *candidateBlock) (m
 	return &pendingMove{block: b, from: source, to: to, proxy: proxy}, false
 }
 
-// isUsefulAndAllowedMove reports whether moving a block improves the balance and satisfies the
+// shouldMoveBlock reports whether moving a block improves the balance and satisfies the
 // placement policy.
-func (it *moveDispatcher) isUsefulAndAllowedMove(source, target *storageGroup, b *candidateBlock) bool {
+func (it *moveDispatcher) shouldMoveBlock(source, target *storageGroup, b *candidateBlock) bool {
 	switch {
 	case target.storageType != source.storageType, !source.overThreshold && !target.overThreshold, target.movableBytes <= 0, b.Length > target.free:
 		return false

@@ -26,7 +26,7 @@ func TestInternalBlockMoveRespectsPlacement(t *testing.T) {
 	require.Equal(t, dfs.Block{ID: held.ID + 1, GenStamp: 7, Length: 1024 + 5}, unit.Block)
 	require.EqualValues(t, 2048, newCandidateBlock(held, 0).Length, "parity is as long as unit 0")
 	for to, fits := range map[string]bool{"a2": false, "a3": true, "b3": false, "c2": true} {
-		require.Equal(t, fits, it.isUsefulAndAllowedMove(at("a1"), at(to), unit), to)
+		require.Equal(t, fits, it.shouldMoveBlock(at("a1"), at(to), unit), to)
 	}
 	via, _ := it.chooseSendingDataNode(unit, at("c2"))
 	require.Equal(t, "a1", via.UUID, "c1 is nearer, but has other bytes")

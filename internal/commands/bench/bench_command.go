@@ -53,7 +53,7 @@ func printUsage(w io.Writer) {
 
 // setFlagUsageOutput makes the flag set print --help to standard output and errors to standard
 // error.
-func setUsage(e *cli.Env, flags *pflag.FlagSet) {
+func setFlagUsageOutput(e *cli.Env, flags *pflag.FlagSet) {
 	flags.SetOutput(e.Stderr)
 	flags.Usage = func() {
 		fmt.Fprintf(e.Stdout, "Usage: %s [flags]\n\n%s", flags.Name(), flags.FlagUsagesWrapped(100))
@@ -64,7 +64,7 @@ func setUsage(e *cli.Env, flags *pflag.FlagSet) {
 func runNameNodeBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	var o NameNodeOptions
 	flags := pflag.NewFlagSet("fs bench namenode", pflag.ContinueOnError)
-	setUsage(e, flags)
+	setFlagUsageOutput(e, flags)
 	fs := flags.String("fs", "", "the cluster, hdfs://HOST:PORT; default: fs.defaultFS of the configuration")
 	flags.IntVar(&o.Conns, "conns", 1, "number of connections")
 	flags.IntVar(&o.Depth, "depth", 64, "calls in flight on each connection")
@@ -117,7 +117,7 @@ func runNameNodeBenchCommand(ctx context.Context, e *cli.Env, args []string) int
 			return cli.ExitUsage
 		}
 	}
-	switch err := runBenchmarkInEachClientMode(ctx, e, o, *clients, *asJSON); {
+	switch err := runNameNodeBenchmarks(ctx, e, o, *clients, *asJSON); {
 	case ctx.Err() != nil:
 		return cli.ExitInterrupted
 	case err == nil:
@@ -133,7 +133,7 @@ var errFailed = errors.New("operations failed")
 
 // runNameNodeBenchmarks runs the NameNode benchmark and prints the results, once for each given way
 // of sending RPCs: "batch" (many per write) or "call" (one per write).
-func runBenchmarkInEachClientMode(ctx context.Context, e *cli.Env, o NameNodeOptions, clientModes []string, asJSON bool) (err error) {
+func runNameNodeBenchmarks(ctx context.Context, e *cli.Env, o NameNodeOptions, clientModes []string, asJSON bool) (err error) {
 	show := newResultTablePrinter(e)
 	if asJSON {
 		enc := json.NewEncoder(e.Stdout)

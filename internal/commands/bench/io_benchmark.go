@@ -42,7 +42,7 @@ type ioBench struct {
 func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	b := ioBench{}
 	flags := pflag.NewFlagSet("fs bench io", pflag.ContinueOnError)
-	setUsage(e, flags)
+	setFlagUsageOutput(e, flags)
 	fsURI := flags.String("fs", "", "the cluster, hdfs://HOST:PORT; default: fs.defaultFS of the configuration")
 	flags.IntVar(&b.files, "files", 4, "number of files to write and read")
 	mib := flags.Int64("mib", 256, "size of each file in MiB")

@@ -293,13 +293,13 @@ func (n *nameNodeBench) runLoadWorkers(conns []*hadooprpc.Pipeline, op string) (
 		if n.o.Client == "batch" {
 			w := newLoadWorker(n, op, &taken, n.o.Depth)
 			workers = append(workers, w)
-			wg.Go(func() { errs[i] = p.Run(w.newRPCLoadCallbacks()) })
+			wg.Go(func() { errs[i] = p.Run(w.loadGeneratorConfig()) })
 			continue
 		}
 		loads := make([]hadooprpc.Load, n.o.Depth)
 		for k := range loads {
 			w := newLoadWorker(n, op, &taken, 1)
-			workers, loads[k] = append(workers, w), w.newRPCLoadCallbacks()
+			workers, loads[k] = append(workers, w), w.loadGeneratorConfig()
 		}
 		wg.Go(func() { errs[i] = p.RunUnbatched(loads) })
 	}

@@ -50,11 +50,11 @@ func startFakeNameNode(t *testing.T) (addr string, counts func() map[string]int)
 
 func TestNameNodeBenchmark(t *testing.T) {
 	for _, client := range Clients {
-		t.Run(client, func(t *testing.T) { checkBenchmarkInClientMode(t, client) })
+		t.Run(client, func(t *testing.T) { runAndCheckNameNodeBenchmark(t, client) })
 	}
 }
 
-func checkBenchmarkInClientMode(t *testing.T, client string) {
+func runAndCheckNameNodeBenchmark(t *testing.T, client string) {
 	addr, counts := startFakeNameNode(t)
 	var got []string
 	cpu := time.Duration(0)

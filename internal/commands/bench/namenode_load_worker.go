@@ -29,7 +29,7 @@ type loadWorker struct {
 	op           string
 	claimed      *atomic.Int64 // shared count of the operations started by all workers
 	end          int
-	slots        []callSlot
+	slots        []inFlightCall
 	path         []byte // reusable buffer for building paths
 	base         string
 	renamed      bool
@@ -42,8 +42,8 @@ type loadWorker struct {
 	firstErr  *hadooprpc.RemoteError
 }
 
-// callSlot is the state of one in-flight call.
-type callSlot struct {
+// inFlightCall is the state of one in-flight call.
+type inFlightCall struct {
 	item          int
 	needsComplete bool          // the file was created; the next RPC is "complete", to close it
 	firstLatency  time.Duration // latency of the create call
@@ -57,14 +57,14 @@ var rpcMethods = map[string]string{
 func newLoadWorker(r *nameNodeBench, op string, opsStarted *atomic.Int64, maxInFlight int) *loadWorker {
 	return &loadWorker{
 		op: op, claimed: opsStarted, end: r.o.N, base: r.o.Dir, renamed: r.renamed, depth: maxInFlight,
-		slots:        make([]callSlot, maxInFlight),
+		slots:        make([]inFlightCall, maxInFlight),
 		call:         newClientProtocolMethod(rpcMethods[op]),
 		completeCall: newClientProtocolMethod("complete"),
 		latencies:    make([]time.Duration, 0, r.o.N*maxInFlight/(r.o.Conns*r.o.Depth)),
 	}
 }
 
-func (w *loadWorker) newRPCLoadCallbacks() hadooprpc.Load {
+func (w *loadWorker) loadGeneratorConfig() hadooprpc.Load {
 	return hadooprpc.Load{Depth: w.depth, Next: w.appendNextRequest, Done: w.recordResponse}
 }
 
@@ -80,7 +80,7 @@ func (w *loadWorker) appendNextRequest(i int, b []byte) (*hadooprpc.Target, []by
 	if item >= w.end {
 		return nil, b
 	}
-	*s = callSlot{item: item}
+	*s = inFlightCall{item: item}
 	return w.call, w.appendRequest(b, s.item)
 }
 
@@ -127,7 +127,7 @@ func (w *loadWorker) recordResponse(slotIndex int, response []byte, e *hadooprpc
 		}
 	}
 	w.latencies = append(w.latencies, latency+s.firstLatency)
-	*s = callSlot{}
+	*s = inFlightCall{}
 	return nil
 }
 

@@ -78,7 +78,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	var err error
 	switch strings.Join(args, " ") {
 	case "prepare":
-		err = c.writeSettingsAndAwaitServices(ctx)
+		err = c.prepareContainer(ctx)
 	case "role":
 		err = c.printServerRole(ctx, e.Stdout)
 	default:
@@ -96,7 +96,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 //
 // Writing these defaults to the *-site.xml files at container start would not be enough: a
 // container may bypass the entry point, mount the files read-only, or replace them in a script.
-func WithImageDefaults(e *cli.Env) *cli.Env {
+func WithContainerDefaults(e *cli.Env) *cli.Env {
 	if os.Getenv(MarkerEnv) == "" {
 		return e
 	}
@@ -158,9 +158,9 @@ func (e *environment) getenv(name string) string {
 	return ""
 }
 
-// writeSettingsAndAwaitServices writes settings from environment variables into the *-site.xml
+// prepareContainer writes settings from environment variables into the *-site.xml
 // files, and waits for other containers.
-func (e *environment) writeSettingsAndAwaitServices(ctx context.Context) error {
+func (e *environment) prepareContainer(ctx context.Context) error {
 	list, remarks, err := parseEnvSettings(e.environ)
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ func TestParseSettingsFromEnvVars(t *testing.T) {
 		{environ: "CORE-SITE.XML_fs.default.name=hdfs://n|CORE-SITE.XML_fs.defaultFS=hdfs://n", want: "core-site.xml fs.default.name=hdfs://n|core-site.xml fs.defaultFS=hdfs://n"},
 		{environ: "CORE_CONF_fs_defaultFS=hdfs://a|CORE-SITE.XML_fs.default.name=hdfs://b", err: "CORE-SITE.XML_fs.default.name=hdfs://b and CORE_CONF_fs_defaultFS=hdfs://a set the same key: remove one of them"},
 		{environ: "CORE_CONF_fs_defaultFS=hdfs://a|CORE-SITE.XML_fs.defaultFS=hdfs://a", want: "core-site.xml fs.defaultFS=hdfs://a|core-site.xml fs.defaultFS=hdfs://a"},
-		{environ: nameNodeTag + "|HDFS-SITE.XML_dfs.name.dir=/nn", want: "hdfs-site.xml dfs.name.dir=/nn"},
+		{environ: nameNodeImageEnv + "|HDFS-SITE.XML_dfs.name.dir=/nn", want: "hdfs-site.xml dfs.name.dir=/nn"},
 		{environ: "HDFS_SITE_XML_dfs.replication=1", remark: "HDFS_SITE_XML_dfs.replication has no effect: write HDFS_CONF_KEY with _ for each dot, or HDFS-SITE.XML_KEY"},
 	} {
 		list, remarks, err := parseEnvSettings(strings.Split(tc.environ, "|"))
@@ -73,8 +73,8 @@ func TestMergeSettingsIntoSiteXML(t *testing.T) {
 	}
 }
 
-// nameNodeTag holds the environment variables that the container image redoubt:namenode sets.
-const nameNodeTag = "REDOUBT_ROLE=namenode|HDFS_CONF_dfs_namenode_name_dir=file:///hadoop/dfs/name"
+// nameNodeImageEnv holds the environment variables that the container image redoubt:namenode sets.
+const nameNodeImageEnv = "REDOUBT_ROLE=namenode|HDFS_CONF_dfs_namenode_name_dir=file:///hadoop/dfs/name"
 
 // newTestEnvironment returns a fake container with no open ports, and its log. environ holds
 // variables separated by "|"; mounts holds space-separated paths that may end in ":ro", ":tmpfs" or
@@ -140,11 +140,11 @@ func TestDefaultNameDirectory(t *testing.T) {
 		{bde, "/tmp /hadoop/dfs/name", "/hadoop/dfs/name", false},
 		{bde + "|CORE_CONF_hadoop_tmp_dir=/vol", "/vol", "/vol/dfs/name", false},
 		{bde + "|CORE_CONF_hadoop_tmp_dir=/vol", "/hadoop/dfs", "/hadoop/dfs/name", false},
-		{nameNodeTag, "/hadoop/dfs/name:anonymous", "/hadoop/dfs/name", false},
-		{nameNodeTag, "/hadoop /hadoop/dfs/name:anonymous", "/hadoop/dfs/name", true},
+		{nameNodeImageEnv, "/hadoop/dfs/name:anonymous", "/hadoop/dfs/name", false},
+		{nameNodeImageEnv, "/hadoop /hadoop/dfs/name:anonymous", "/hadoop/dfs/name", true},
 	} {
 		c, log := newTestEnvironment(t, tc.environ, tc.mounts)
-		require.NoError(t, c.writeSettingsAndAwaitServices(t.Context()))
+		require.NoError(t, c.prepareContainer(t.Context()))
 		conf := effectiveConfig(t, c)
 		require.Equal(t, []string{tc.want}, configuredStorageDirs(conf, "dfs.namenode.name.dir"), tc)
 		c.warnIfDataNotOnVolume(conf, "namenode")
@@ -158,11 +158,11 @@ func TestMountedSiteFileOverridesVariables(t *testing.T) {
 	const text = "<configuration>" +
 		"<property><name>dfs.namenode.name.dir</name><value>/nn</value></property>" +
 		"<property><name>dfs.replication</name><value>2</value></property></configuration>"
-	c, log := newTestEnvironment(t, nameNodeTag+"|HDFS_CONF_dfs_replication=1|HDFS_CONF_dfs_blocksize=2m", "")
+	c, log := newTestEnvironment(t, nameNodeImageEnv+"|HDFS_CONF_dfs_replication=1|HDFS_CONF_dfs_blocksize=2m", "")
 	file := filepath.Join(c.confDir, "hdfs-site.xml")
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	c.mounts = append(c.mounts, mount{dir: resolveSymlinks(file), volume: true})
-	require.NoError(t, c.writeSettingsAndAwaitServices(t.Context()))
+	require.NoError(t, c.prepareContainer(t.Context()))
 
 	after, err := os.ReadFile(file)
 	require.NoError(t, err)
@@ -182,8 +182,8 @@ func TestServerRolesShareOneSiteXML(t *testing.T) {
 	nameNode, _ := newTestEnvironment(t, "REDOUBT_ROLE=namenode|HDFS_CONF_dfs_namenode_name_dir=/nn", "")
 	dataNode, _ := newTestEnvironment(t, "REDOUBT_ROLE=datanode|HDFS_CONF_dfs_datanode_data_dir=/dn", "")
 	dataNode.confDir = nameNode.confDir
-	require.NoError(t, nameNode.writeSettingsAndAwaitServices(t.Context()))
-	require.NoError(t, dataNode.writeSettingsAndAwaitServices(t.Context()))
+	require.NoError(t, nameNode.prepareContainer(t.Context()))
+	require.NoError(t, dataNode.prepareContainer(t.Context()))
 	conf, err := nameNode.loadConfig(nil)
 	require.NoError(t, err)
 	require.Equal(t, []string{"/nn"}, configuredStorageDirs(conf, "dfs.namenode.name.dir"))
@@ -203,7 +203,7 @@ func TestGuessNameNodeOrDataNodeRole(t *testing.T) {
 		role, reason              string
 	}{
 		{environ: here + "|REDOUBT_ROLE=datanode", role: "datanode"},
-		{environ: elsewhere + "|" + nameNodeTag, role: "namenode"},
+		{environ: elsewhere + "|" + nameNodeImageEnv, role: "namenode"},
 		{environ: here, role: "namenode", reason: "127.0.0.1:9000 is an address of this container"},
 		{environ: elsewhere, role: "datanode", reason: "is on another host"},
 		{environ: elsewhere, hostname: "hdfs-namenode-0", role: "namenode", reason: "host name"},
@@ -239,7 +239,7 @@ func TestWaitsForOtherServices(t *testing.T) {
 			}
 			return newFakeConn()
 		}
-		require.NoError(t, c.writeSettingsAndAwaitServices(t.Context()))
+		require.NoError(t, c.prepareContainer(t.Context()))
 		require.Equal(t, []string{"namenode:9870", "namenode:9870", "other:1", "third:2"}, dialed)
 		require.Equal(t, "waiting for namenode:9870, as required by SERVICE_PRECONDITION: refused\n", log.String())
 
@@ -248,7 +248,7 @@ func TestWaitsForOtherServices(t *testing.T) {
 			"WAITFOR=namenode:8020|WAITFOR_TIMEOUT=7": "namenode:8020: timed out after 7 s: refused",
 		} {
 			c, _ = newTestEnvironment(t, environ, "")
-			require.EqualError(t, c.writeSettingsAndAwaitServices(t.Context()), want)
+			require.EqualError(t, c.prepareContainer(t.Context()), want)
 		}
 	})
 }

@@ -44,8 +44,8 @@ type invocation struct {
 	logLevel    string   // value of --loglevel
 }
 
-// lookupHadoopCommandHandler returns the implementation of the named Hadoop command, or nil.
-func lookupHadoopCommandHandler(name string) func(*invocation, context.Context, []string) int {
+// lookupHadoopCommand returns the implementation of the named Hadoop command, or nil.
+func lookupHadoopCommand(name string) func(*invocation, context.Context, []string) int {
 	switch name {
 	case "hdfs", "hadoop":
 		return (*invocation).runSubcommand
@@ -67,14 +67,14 @@ func Run(ctx context.Context, argv0 string, fs FS, e *cli.Env, args []string) in
 	if run := entryPointForProgramName(argv0, fs); run != nil {
 		return run(ctx, e, args)
 	}
-	return fs(ctx, container.WithImageDefaults(e), args)
+	return fs(ctx, container.WithContainerDefaults(e), args)
 }
 
 // entryPointForProgramName returns the function that emulates the Hadoop command named by argv0,
 // such as hdfs, or nil if argv0 names no Hadoop command.
 func entryPointForProgramName(argv0 string, fs FS) func(ctx context.Context, e *cli.Env, args []string) int {
 	name := strings.TrimSuffix(filepath.Base(argv0), ".exe")
-	run := lookupHadoopCommandHandler(name)
+	run := lookupHadoopCommand(name)
 	if run == nil {
 		return nil
 	}
@@ -100,7 +100,7 @@ func entryPointForProgramName(argv0 string, fs FS) func(ctx context.Context, e *
 			scoped.Sources.Dirs = []string{c.confDir}
 			c.Env = &scoped
 		}
-		c.Env = container.WithImageDefaults(c.Env)
+		c.Env = container.WithContainerDefaults(c.Env)
 		c.loadHadoopEnv()
 		return run(c, ctx, args)
 	}

@@ -40,7 +40,7 @@ type jmxReport struct {
 type HTTPSender func(*http.Request) (*http.Response, error)
 
 // jmxBlockCount holds the block count that JMX reports for a DataNode or one of its volumes.
-type blockInventory struct {
+type jmxBlockCount struct {
 	NumBlocks      int64
 	ClusterID      string // set for a volume whose DataNode is waiting for a NameNode
 	InfoAddr       string // the DataNode's HTTP address; port 0 if it has none
@@ -55,32 +55,32 @@ func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, 
 	var named []jmxReport
 	var wg sync.WaitGroup
 	wg.Go(func() { named = send.queryJMXOfAllServers(ctx, dataNodes, "DataNode") })
-	inventories := map[string]blockInventory{} // block counts by DataNode HTTP address
+	inventories := map[string]jmxBlockCount{} // block counts by DataNode HTTP address
 	for i, r := range send.queryJMXOfAllServers(ctx, nameNodes, "NameNode") {
-		t.warnOfQueryError(nameNodes[i], r)
+		t.warnOfJMXQueryError(nameNodes[i], r)
 		if r.TotalFiles > 1 { // the root directory always counts as one file
 			fmt.Fprintf(t.Out, "WARNING: a NameNode is still running at %s. Its cluster %s has %d files and directories in %d blocks.\n", nameNodes[i], r.ClusterID, r.TotalFiles-1, r.TotalBlocks)
 		}
-		for _, h := range parseBlockInventories(r.LiveNodes) {
+		for _, h := range parseJMXBlockCounts(r.LiveNodes) {
 			if strings.HasSuffix(h.InfoAddr, ":0") {
 				h.InfoAddr = h.InfoSecureAddr
 			}
-			inventories[h.InfoAddr] = blockInventory{NumBlocks: h.NumBlocks, ClusterID: r.ClusterID}
+			inventories[h.InfoAddr] = jmxBlockCount{NumBlocks: h.NumBlocks, ClusterID: r.ClusterID}
 		}
 	}
 	known := slices.Collect(maps.Keys(inventories))
 	maps.Copy(inventories, blockCountsByDataNode(known, send.queryJMXOfAllServers(ctx, known, "DataNode"))) // prefer DataNodes' own block counts, which are more recent
 	wg.Wait()
 	for i, r := range named {
-		t.warnOfQueryError(dataNodes[i], r)
+		t.warnOfJMXQueryError(dataNodes[i], r)
 	}
 	for address, h := range blockCountsByDataNode(dataNodes, named) {
-		if !isDataNodeAlreadyCountedByIP(ctx, inventories, address) {
+		if !isDataNodeAlreadyCounted(ctx, inventories, address) {
 			inventories[address] = h
 		}
 	}
 
-	maps.DeleteFunc(inventories, func(_ string, h blockInventory) bool { return h.NumBlocks == 0 })
+	maps.DeleteFunc(inventories, func(_ string, h jmxBlockCount) bool { return h.NumBlocks == 0 })
 	if len(inventories) == 0 {
 		return
 	}
@@ -95,18 +95,18 @@ func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, 
 		"  To discard them, stop each DataNode, and remove the directory current from its directories (dfs.datanode.data.dir).\n")
 }
 
-func (t offlineTool) warnOfQueryError(address string, r jmxReport) {
+func (t offlineTool) warnOfJMXQueryError(address string, r jmxReport) {
 	if r.queryErr != nil {
 		fmt.Fprintf(t.Out, "WARNING: a server is running at %s, but its status is unavailable: %v\n", address, r.queryErr)
 	}
 }
 
 // blockCountsByDataNode returns the block count of each responding DataNode that has blocks.
-func blockCountsByDataNode(addresses []string, reports []jmxReport) map[string]blockInventory {
-	inventories := map[string]blockInventory{}
+func blockCountsByDataNode(addresses []string, reports []jmxReport) map[string]jmxBlockCount {
+	inventories := map[string]jmxBlockCount{}
 	for i, r := range reports {
-		sum := blockInventory{ClusterID: r.ClusterID}
-		for _, h := range parseBlockInventories(r.VolumeInfo) {
+		sum := jmxBlockCount{ClusterID: r.ClusterID}
+		for _, h := range parseJMXBlockCounts(r.VolumeInfo) {
 			sum.ClusterID = cmp.Or(sum.ClusterID, h.ClusterID)
 			sum.NumBlocks += h.NumBlocks
 		}
@@ -119,7 +119,7 @@ func blockCountsByDataNode(addresses []string, reports []jmxReport) map[string]b
 
 // isDataNodeAlreadyCounted reports whether the map of block counts already has an entry for the
 // given DataNode under one of its IP addresses.
-func isDataNodeAlreadyCountedByIP(ctx context.Context, inventories map[string]blockInventory, address string) bool {
+func isDataNodeAlreadyCounted(ctx context.Context, inventories map[string]jmxBlockCount, address string) bool {
 	host, port, _ := net.SplitHostPort(address)         // cannot fail: a server has responded at this address
 	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // if DNS fails, the warning just lists the DataNode twice
 	return slices.ContainsFunc(ips, func(ip string) bool { return inventories[net.JoinHostPort(ip, port)].NumBlocks > 0 })
@@ -127,7 +127,7 @@ func isDataNodeAlreadyCountedByIP(ctx context.Context, inventories map[string]bl
 
 // parseJMXBlockCounts parses a JMX attribute that holds block counts per DataNode or per volume as
 // JSON. It returns nil if the text is invalid.
-func parseBlockInventories(text string) (all map[string]blockInventory) {
+func parseJMXBlockCounts(text string) (all map[string]jmxBlockCount) {
 	if json.Unmarshal([]byte(text), &all) != nil {
 		return nil
 	}

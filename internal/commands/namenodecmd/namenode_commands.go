@@ -22,8 +22,8 @@ import (
 	"redoubt/internal/node/program"
 )
 
-// exitJournal is the exit code after a permanent failure of the edit log.
-const exitJournal = 3
+// exitEditLogFailed is the exit code after a permanent failure of the edit log.
+const exitEditLogFailed = 3
 
 // MetadataVersion is the layout version of the name directories.
 const MetadataVersion = journal.LayoutVersion
@@ -57,8 +57,8 @@ func New(started func(*server.Server)) *program.App {
 	}
 }
 
-// reportErrorAndExitCode reports err, if any, and returns the command's exit code.
-func reportErrorAndExitCode(a *program.App, name string, err error) int {
+// reportErrorAndGetExitCode reports err, if any, and returns the command's exit code.
+func reportErrorAndGetExitCode(a *program.App, name string, err error) int {
 	switch {
 	case err == nil:
 		return program.ExitOK

@@ -48,7 +48,7 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if err != nil {
 		return a.ReportFailure("format", err, program.ExitFailed)
 	}
-	return reportErrorAndExitCode(a, "format", newOfflineTool(a, a.Stdout).Format(&cfg, *cluster, *force))
+	return reportErrorAndGetExitCode(a, "format", newOfflineTool(a, a.Stdout).Format(&cfg, *cluster, *force))
 }
 
 // isUnformatted reports whether the name directories hold no namespace.
@@ -158,7 +158,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		err := s.Err()
 		code = program.ExitFailed
 		if s.NameNode().Err() != nil {
-			code = exitJournal
+			code = exitEditLogFailed
 		}
 		a.ReportFailure("run", err, code)
 	}
@@ -175,11 +175,11 @@ func runCheckpoint(ctx context.Context, a *program.App, args []string) int {
 		return code
 	}
 	if err := rejectNonRedoubtNameDirs(&cfg); err != nil {
-		return reportErrorAndExitCode(a, "checkpoint", err)
+		return reportErrorAndGetExitCode(a, "checkpoint", err)
 	}
 	cfg.Group = nil
 	cfg.Log = slog.New(slog.NewTextHandler(a.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	return reportErrorAndExitCode(a, "checkpoint", newOfflineTool(a, a.Stdout).Checkpoint(ctx, cfg))
+	return reportErrorAndGetExitCode(a, "checkpoint", newOfflineTool(a, a.Stdout).Checkpoint(ctx, cfg))
 }
 
 // runBootstrapStandby initializes the directories of an additional NameNode.
@@ -195,9 +195,9 @@ func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int
 		return a.ReportFailure("bootstrapStandby", err, program.ExitFailed)
 	}
 	if err := rejectNonRedoubtNameDirs(&cfg); err != nil && !*force {
-		return reportErrorAndExitCode(a, "bootstrapStandby", err)
+		return reportErrorAndGetExitCode(a, "bootstrapStandby", err)
 	}
-	return reportErrorAndExitCode(a, "bootstrapStandby", newOfflineTool(a, a.Stdout).BootstrapStandby(ctx, &cfg, *force))
+	return reportErrorAndGetExitCode(a, "bootstrapStandby", newOfflineTool(a, a.Stdout).BootstrapStandby(ctx, &cfg, *force))
 }
 
 // runRecover reports corruption in the name directories and the possible repairs. It performs only
@@ -210,7 +210,7 @@ func runRecover(ctx context.Context, a *program.App, args []string) int {
 		return code
 	}
 	if err := rejectNonRedoubtNameDirs(&cfg); err != nil {
-		return reportErrorAndExitCode(a, "recover", err)
+		return reportErrorAndGetExitCode(a, "recover", err)
 	}
-	return reportErrorAndExitCode(a, "recover", newOfflineTool(a, a.Stdout).Recover(ctx, cfg, *choice, a.Stdin))
+	return reportErrorAndGetExitCode(a, "recover", newOfflineTool(a, a.Stdout).Recover(ctx, cfg, *choice, a.Stdin))
 }

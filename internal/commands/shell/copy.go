@@ -27,7 +27,7 @@ var cpCommand = &command{
 // runCp implements -cp. Like all copy commands, it checks the options first, then the destination,
 // then the sources. This order determines which error is reported.
 func runCp(ctx context.Context, sh *shell, args []string) error {
-	args, attrs, err := extractPreserveOption(args)
+	args, attrs, err := extractPreserveAttrsFlag(args)
 	if err != nil {
 		return err
 	}
@@ -162,9 +162,9 @@ func parseCopyFlags(f *cli.Flags, args []string) ([]string, poolSize, error) {
 // maxWorkers caps the thread count (-t) and queue size (-q) to bound memory and connections.
 const maxWorkers = 4096
 
-// extractPreserveOption removes the option -p or -p[topax] from args, and returns the letters that
+// extractPreserveAttrsFlag removes the option -p or -p[topax] from args, and returns the letters that
 // select the attributes to preserve. Arguments after "--" are left alone.
-func extractPreserveOption(args []string) (rest []string, attrs string, err error) {
+func extractPreserveAttrsFlag(args []string) (rest []string, attrs string, err error) {
 	for i, a := range args {
 		if a == "--" {
 			break
@@ -279,7 +279,7 @@ func (c *copier) copyAll(ctx context.Context, sources []*pathItem, dst *pathItem
 	}
 	defer c.sh.startProgressMeter(ctx, sources)()
 	run := func(ctx context.Context) error {
-		return c.sh.forEachPathItem(ctx, sources, requireExistingPath(func(src *pathItem) error {
+		return c.sh.forEachPathItem(ctx, sources, withPathExistsCheck(func(src *pathItem) error {
 			target, err := resolveCopyTarget(ctx, src, dst)
 			if err != nil {
 				return err

@@ -28,15 +28,15 @@ type copyTask struct {
 	result chan error // receives the copy's error; nil if the task is not a copy
 }
 
-// workersPerSlot is the number of copy goroutines for each thread that the -t option requests. More
+// workersPerCopyThread is the number of copy goroutines for each thread that the -t option requests. More
 // than one helps with small files, whose copies mostly wait for file creation and disk syncs.
-const workersPerSlot = 3
+const workersPerCopyThread = 3
 
 // newCopyPool starts the copy workers. Their errors go to the fail callback, one at a time.
 func newCopyPool(size poolSize, stop context.CancelFunc, fail func(error)) *copyPool {
-	c := &copyPool{fail: fail, stop: stop, ready: make(chan *copyTask, size.queue), ordered: make(chan *copyTask, size.queue+workersPerSlot*size.workers),
+	c := &copyPool{fail: fail, stop: stop, ready: make(chan *copyTask, size.queue), ordered: make(chan *copyTask, size.queue+workersPerCopyThread*size.workers),
 		transferSlots: make(chan struct{}, size.workers)}
-	for range workersPerSlot * size.workers {
+	for range workersPerCopyThread * size.workers {
 		c.wg.Go(func() {
 			for t := range c.ready {
 				t.result <- t.do()

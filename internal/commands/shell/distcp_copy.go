@@ -128,7 +128,7 @@ func (d *distcp) copyWithRetries(ctx context.Context, t *fileTransfer, limiter *
 		return nil
 	}
 	for try := 1; ; try++ {
-		err = d.copyAllowingSpeculativeRetry(ctx, t, limiter)
+		err = d.copyWithSpeculativeExecution(ctx, t, limiter)
 		if err == nil || try == maxCopyAttempts || isPermanentError(err) {
 			return err
 		}
@@ -147,9 +147,9 @@ func isPermanentError(err error) bool {
 	return isNotExist(err) || cli.IsUsageError(err)
 }
 
-// copyAllowingSpeculativeRetry copies a file. If the copy is slow, an idle worker starts a
+// copyWithSpeculativeExecution copies a file. If the copy is slow, an idle worker starts a
 // speculative second copy, and the first to finish wins.
-func (d *distcp) copyAllowingSpeculativeRetry(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) error {
+func (d *distcp) copyWithSpeculativeExecution(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) error {
 	d.mu.Lock()
 	t.start, t.speculative = time.Now(), nil
 	t.bytesWritten.Store(0)
@@ -288,12 +288,12 @@ func (d *distcp) copyFileAndVerifyChecksum(ctx context.Context, t *fileTransfer,
 	if attempt == 1 {
 		sum.progress = &t.bytesWritten
 	}
-	return d.copyRemainderAndVerifyChecksum(ctx, t, to, out, sum, in)
+	return d.finishCopyAndVerify(ctx, t, to, out, sum, in)
 }
 
 // finishCopyAndVerify copies the rest of the source file, closes the target and verifies its
 // checksum. Data appended to the source after distcp listed it is not copied.
-func (d *distcp) copyRemainderAndVerifyChecksum(ctx context.Context, t *fileTransfer, to *pathItem, out io.WriteCloser, sum *checksumWriter, in io.Reader) error {
+func (d *distcp) finishCopyAndVerify(ctx context.Context, t *fileTransfer, to *pathItem, out io.WriteCloser, sum *checksumWriter, in io.Reader) error {
 	length := t.src.stat.Length
 	err := d.sh.copyBytes(ctx, sum, io.LimitReader(sourceReader{in}, length-sum.n))
 	if err == nil && sum.n < length {
@@ -384,7 +384,7 @@ func (d *distcp) tryAppendMissingTail(ctx context.Context, t *fileTransfer, limi
 		return false
 	}
 	sum.out = out
-	return d.copyRemainderAndVerifyChecksum(ctx, t, t.dst, out, sum, in) == nil
+	return d.finishCopyAndVerify(ctx, t, t.dst, out, sum, in) == nil
 }
 
 // fileCRC is the CRC of a file's whole contents.

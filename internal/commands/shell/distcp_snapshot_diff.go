@@ -39,7 +39,7 @@ type diffPlan struct {
 // planSyncFromSnapshotDiff converts a snapshot diff into the renames, deletions and copies that
 // update distcp's target. reverse is set for -rdiff. In both directions, the diff's paths name
 // parent directories as they were in the earlier snapshot.
-func planSnapshotDiffSync(changes []dfs.SnapshotChange, reverse bool, isIncluded func(string) bool) *diffPlan {
+func planSyncFromSnapshotDiff(changes []dfs.SnapshotChange, reverse bool, isIncluded func(string) bool) *diffPlan {
 	p := &diffPlan{moved: map[string]bool{}}
 	renamed, dropped := map[string]string{}, map[string]bool{} // both maps are keyed by the path in the earlier snapshot
 	for _, c := range changes {
@@ -133,7 +133,7 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 		return nil, err
 	}
 	d.roots = []string{snapshotRoot.path, d.target.path}
-	plan := planSnapshotDiffSync(changes, d.o.diff.reverse, func(rel string) bool { return rel != diffTempDir && !d.matchesExclusionFilter("/"+rel) })
+	plan := planSyncFromSnapshotDiff(changes, d.o.diff.reverse, func(rel string) bool { return rel != diffTempDir && !d.matchesExclusionFilter("/"+rel) })
 	if len(plan.moves)+len(plan.modified)+len(plan.created) > 0 || temp.stat != nil {
 		d.temp = temp
 	}
@@ -264,7 +264,7 @@ func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, 
 	if _, err := t.fs.mkdirs(ctx, tmp); err != nil {
 		return err
 	}
-	moves = adjustRenamesAfterInterruptedRun(moves, alreadyApplied)
+	moves = remainingRenames(moves, alreadyApplied)
 	slices.SortFunc(moves, func(a, b diffMove) int { return cmp.Compare(b.from, a.from) }) // sort children before their parents
 	for i := range moves {
 		moves[i].tmp = fmt.Sprintf("%s/%d", tmp, i)
@@ -291,7 +291,7 @@ func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, 
 // remainingRenames returns the renames that are still needed after an interrupted distcp -diff. If
 // that distcp moved a rename's source, the source path is updated. If it deleted the source, the
 // rename is dropped.
-func adjustRenamesAfterInterruptedRun(moves []diffMove, alreadyApplied []dfs.SnapshotChange) (remaining []diffMove) {
+func remainingRenames(moves []diffMove, alreadyApplied []dfs.SnapshotChange) (remaining []diffMove) {
 	renamed, deleted := map[string]string{}, map[string]bool{}
 	for _, c := range alreadyApplied {
 		switch c.Kind {

@@ -151,11 +151,11 @@ func (d *distcp) validatePaths(sources []*pathItem) error {
 		return cli.Usagef("Multiple source being copied to a file: %s", t.qualifiedPath())
 	case t.isFile() && sources[0].isDir():
 		return cli.Usagef("Cannot copy %s, which is not a file to %s", sources[0].qualifiedPath(), t.qualifiedPath())
-	case strings.Contains(d.o.preserve, "a") && !bothFileSystemsSupportFeature[aclFileSystem](sources[0], t):
+	case strings.Contains(d.o.preserve, "a") && !bothFileSystemsImplement[aclFileSystem](sources[0], t):
 		return &abortError{exitNoACLs, "-pa: ACLs are not supported on " + t.fs.uri() + " or " + sources[0].fs.uri()}
-	case strings.Contains(d.o.preserve, "e") && !bothFileSystemsSupportFeature[ecPolicySetter](t, t):
+	case strings.Contains(d.o.preserve, "e") && !bothFileSystemsImplement[ecPolicySetter](t, t):
 		return cli.Usagef("-pe: erasure coding policies can't be set on %s: the target must be hdfs://", t.fs.uri())
-	case strings.Contains(d.o.preserve, "x") && !bothFileSystemsSupportFeature[xattrFileSystem](sources[0], t):
+	case strings.Contains(d.o.preserve, "x") && !bothFileSystemsImplement[xattrFileSystem](sources[0], t):
 		return &abortError{exitNoXAttrs, "-px: extended attributes are not supported on " + t.fs.uri() + " or " + sources[0].fs.uri()}
 	case d.o.atomic && t.stat != nil:
 		return cli.Usagef("Target path for atomic-commit already exists: %s. Cannot atomic-commit to pre-existing target-path.", t.qualifiedPath())
@@ -171,7 +171,7 @@ func (d *distcp) validatePaths(sources []*pathItem) error {
 	return nil
 }
 
-func bothFileSystemsSupportFeature[T any](a, b *pathItem) bool {
+func bothFileSystemsImplement[T any](a, b *pathItem) bool {
 	_, ok := a.fs.(T)
 	_, too := b.fs.(T)
 	return ok && too
@@ -268,7 +268,7 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 		}
 	}
 	if err == nil && d.o.deleteMissing && d.target.isDir() && !slices.ContainsFunc(pairs, func(p copyPair) bool { return p.dst.path == d.target.path }) {
-		err = d.markSourcelessTargetsForDeletion(ctx, pairs)
+		err = d.markExtraneousTopLevelEntries(ctx, pairs)
 	}
 	d.sh.meter.AddTotal(0, 0, true)
 	close(d.jobs)
@@ -301,7 +301,7 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 
 // markExtraneousTopLevelEntries marks for deletion each entry of distcp's target directory to which
 // no source is copied.
-func (d *distcp) markSourcelessTargetsForDeletion(ctx context.Context, pairs []copyPair) error {
+func (d *distcp) markExtraneousTopLevelEntries(ctx context.Context, pairs []copyPair) error {
 	entries, err := d.target.listChildren(ctx)
 	existing := map[string]*pathItem{}
 	for _, e := range entries {

@@ -59,7 +59,7 @@ func runLs(ctx context.Context, sh *shell, args []string) error {
 		if it.isDir() && !on["d"] {
 			return l.listDir(ctx, it)
 		}
-		return l.printItems(ctx, []*pathItem{it})
+		return l.printEntries(ctx, []*pathItem{it})
 	})
 }
 
@@ -93,10 +93,10 @@ func (l *lister) listDir(ctx context.Context, dir *pathItem) error {
 	if !l.recursive || l.byTime || l.bySize || l.reverse {
 		sortItemsByPath(items)
 		slices.SortStableFunc(items, l.compareForSorting)
-		return l.printItems(ctx, items)
+		return l.printEntries(ctx, items)
 	}
 	for group := range slices.Chunk(items, lsBatchSize) {
-		if err := l.printItems(ctx, group); err != nil {
+		if err := l.printEntries(ctx, group); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func (l *lister) timeToDisplay(it *pathItem) int64 {
 }
 
 // printEntries prints -ls lines in aligned columns. With -R it also lists subdirectories.
-func (l *lister) printItems(ctx context.Context, items []*pathItem) error {
+func (l *lister) printEntries(ctx context.Context, items []*pathItem) error {
 	l.policy = 0 // recompute the width of the EC policy column for each batch of lines
 	for _, it := range items {
 		l.repl = max(l.repl, len(strconv.Itoa(int(it.stat.Replication))))
@@ -140,7 +140,7 @@ func (l *lister) printItems(ctx context.Context, items []*pathItem) error {
 		}
 	}
 	return l.sh.forEachPathItem(ctx, items, func(it *pathItem) error {
-		if err := l.printItemLine(it); err != nil || !l.recursive || !it.isDir() {
+		if err := l.printEntry(it); err != nil || !l.recursive || !it.isDir() {
 			return err
 		}
 		return l.listDir(ctx, it)
@@ -148,7 +148,7 @@ func (l *lister) printItems(ctx context.Context, items []*pathItem) error {
 }
 
 // printEntry prints the -ls line for one file or directory.
-func (l *lister) printItemLine(it *pathItem) error {
+func (l *lister) printEntry(it *pathItem) error {
 	name := it.String()
 	if l.maskNames && !l.pathOnly || l.terminal {
 		name = maskUnprintable(name)

@@ -24,7 +24,7 @@ func runMv(ctx context.Context, sh *shell, args []string) error {
 	if err := validateCopyDestination(ctx, sources, dst, false); err != nil {
 		return err
 	}
-	return sh.forEachPathItem(ctx, sources, requireExistingPath(func(src *pathItem) error {
+	return sh.forEachPathItem(ctx, sources, withPathExistsCheck(func(src *pathItem) error {
 		target, err := resolveCopyTarget(ctx, src, dst)
 		if err != nil {
 			return err

@@ -221,11 +221,11 @@ func (sh *shell) forEachPath(ctx context.Context, args []string, f func(*pathIte
 
 // forEachExistingPath is like forEachPath, but reports missing paths as errors.
 func (sh *shell) forEachExistingPath(ctx context.Context, args []string, f func(*pathItem) error) error {
-	return sh.forEachPath(ctx, args, requireExistingPath(f))
+	return sh.forEachPath(ctx, args, withPathExistsCheck(f))
 }
 
-// requireExistingPath wraps f so that a missing path is an error.
-func requireExistingPath(f func(*pathItem) error) func(*pathItem) error {
+// withPathExistsCheck wraps f so that a missing path is an error.
+func withPathExistsCheck(f func(*pathItem) error) func(*pathItem) error {
 	return func(it *pathItem) error {
 		if it.stat == nil {
 			return notFoundError(it.String())

@@ -115,8 +115,8 @@ var expungeCommand = &command{
 	run: runExpunge,
 }
 
-// checkpointLayout is the time format of the names of trash checkpoints.
-const checkpointLayout = "060102150405"
+// trashCheckpointTimeFormat is the time format of the names of trash checkpoints.
+const trashCheckpointTimeFormat = "060102150405"
 
 // runExpunge implements -expunge. It deletes the trash checkpoints older than the trash interval
 // and turns .Trash/Current into a new checkpoint, as the NameNode also does periodically.
@@ -156,7 +156,7 @@ func (sh *shell) expungeTrashRoot(ctx context.Context, f fileSystem, root string
 	}
 	now := time.Now()
 	for _, e := range entries {
-		made, err := time.ParseInLocation(checkpointLayout, e.Name[:min(12, len(e.Name))], sh.zone)
+		made, err := time.ParseInLocation(trashCheckpointTimeFormat, e.Name[:min(12, len(e.Name))], sh.zone)
 		if e.Name == "Current" && !immediate || e.Name != "Current" && err != nil {
 			continue
 		}
@@ -174,7 +174,7 @@ func (sh *shell) expungeTrashRoot(ctx context.Context, f fileSystem, root string
 		return nil
 	}
 	if err == nil {
-		_, err = f.rename(ctx, root+"/Current", root+"/"+now.In(sh.zone).Format(checkpointLayout))
+		_, err = f.rename(ctx, root+"/Current", root+"/"+now.In(sh.zone).Format(trashCheckpointTimeFormat))
 	}
 	return err
 }

@@ -35,8 +35,8 @@ func extractBoolFlag(args []string, option string) (rest []string, given bool) {
 	return args, false
 }
 
-// requireSinglePathArg strips a leading "--" and checks that exactly one path remains.
-func requireSinglePathArg(args []string) ([]string, error) {
+// parseSinglePathArg strips a leading "--" and checks that exactly one path remains.
+func parseSinglePathArg(args []string) ([]string, error) {
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:]
 	}
@@ -66,7 +66,7 @@ func runGetfattr(ctx context.Context, sh *shell, args []string) error {
 	if !encoded {
 		encoding = "text"
 	}
-	format := valueFormats[strings.ToLower(encoding)]
+	format := xattrValueFormatters[strings.ToLower(encoding)]
 	if format == nil {
 		return cli.Usagef("Invalid/unsupported encoding option specified: %s", encoding)
 	}
@@ -75,7 +75,7 @@ func runGetfattr(ctx context.Context, sh *shell, args []string) error {
 	if !named && !all {
 		return cli.Usagef("Must specify '-n name' or '-d' option.")
 	}
-	if args, err = requireSinglePathArg(args); err != nil {
+	if args, err = parseSinglePathArg(args); err != nil {
 		return err
 	}
 	show := func(it *pathItem) error {
@@ -120,7 +120,7 @@ func (it *pathItem) fetchXAttrs(ctx context.Context, name string, all bool) ([]d
 
 // xattrValueFormatters holds a formatter for each encoding that getfattr -e accepts. As in Java,
 // invalid UTF-8 becomes U+FFFD.
-var valueFormats = map[string]func(v []byte) string{
+var xattrValueFormatters = map[string]func(v []byte) string{
 	"text":   func(v []byte) string { return `"` + string([]rune(string(v))) + `"` },
 	"hex":    func(v []byte) string { return "0x" + hex.EncodeToString(v) },
 	"base64": func(v []byte) string { return "0s" + base64.StdEncoding.EncodeToString(v) },
@@ -176,7 +176,7 @@ func runSetfattr(ctx context.Context, sh *shell, args []string) error {
 	case remove:
 		name = removeName
 	}
-	if args, err = requireSinglePathArg(args); err != nil {
+	if args, err = parseSinglePathArg(args); err != nil {
 		return err
 	}
 	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {

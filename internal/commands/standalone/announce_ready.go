@@ -105,7 +105,7 @@ func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.
 	// clean.
 	case len(o.command) == 0:
 		fmt.Fprintf(e.Stdout, "ready in %d ms: %s %s\n", d.ReadyMS, d.URI, cmp.Or(d.HTTP, "http://-"))
-		o.printNextSteps(e.Stdout, c, &d)
+		o.printExampleCommands(e.Stdout, c, &d)
 	}
 	return err
 }
@@ -135,8 +135,8 @@ func removeReadyFile(file string) error {
 	return nil
 }
 
-// printNextSteps prints example commands for using the cluster.
-func (o *options) printNextSteps(w io.Writer, c *minicluster.Cluster, d *clusterInfo) {
+// printExampleCommands prints example commands for using the cluster.
+func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *clusterInfo) {
 	program := cli.ProgramName()
 	end := "Ctrl-C stops the cluster. Its files are kept for the next start."
 	if o.temp {

@@ -40,7 +40,7 @@ func (d *fileDumper) dumpBlockMeta() error {
 	case (len(b)-metaHeaderLen)%4 != 0:
 		return dfs.Errorf(dfs.Corrupt, "%s: ends inside a checksum, at offset %d", d.name, len(b)-(len(b)-metaHeaderLen)%4)
 	}
-	var head printValue
+	var head printableValue
 	head.addField("Version", version)
 	head.addField("Type", map[uint8]string{1: "CRC32", 2: "CRC32C"}[kind])
 	head.addField("BytesPerChecksum", chunk)
@@ -48,7 +48,7 @@ func (d *fileDumper) dumpBlockMeta() error {
 	d.beginDump("meta", head)
 	d.startSection("checksums")
 	for i, off := 0, metaHeaderLen; off < len(b); i, off = i+1, off+4 {
-		if err := d.printOrCountRecord("sum", 4, func() (v printValue) {
+		if err := d.printOrCountRecord("sum", 4, func() (v printableValue) {
 			v.addField("Offset", int64(i)*int64(chunk))
 			v.addField("CRC", fmt.Sprintf("%08x", binary.BigEndian.Uint32(b[off:])))
 			return v

@@ -27,7 +27,7 @@ func (d *fileDumper) dumpEditLog() error {
 	}
 	defer r.Close()
 	h := r.Header()
-	head := clusterInfoToPrintValue(h.Cluster)
+	head := printableClusterInfo(h.Cluster)
 	head.addField("Version", h.Version)
 	head.addField("First", h.First)
 	head.addField("Epoch", h.Epoch)
@@ -40,7 +40,7 @@ func (d *fileDumper) dumpEditLog() error {
 			if d.out != nil {
 				d.out.beginSection("tail")
 			}
-			if err := d.printOrCountRecord("torn", 0, func() printValue { return newPrintValue(reflect.ValueOf(torn)) }); err != nil {
+			if err := d.printOrCountRecord("torn", 0, func() printableValue { return newPrintableValue(reflect.ValueOf(torn)) }); err != nil {
 				return err
 			}
 			d.finishDump(fmt.Sprintf("valid up to transaction %d, then a torn tail of %d bytes at offset %d", r.NextTx()-1, torn.Bytes, torn.Offset))
@@ -62,7 +62,7 @@ func (d *fileDumper) dumpEditLog() error {
 func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 	if text, ok := d.out.(*textPrinter); ok {
 		// Text output also shows each batch, a run of records that were synced together.
-		var v printValue
+		var v printableValue
 		v.addField("Offset", recs.Offset)
 		v.addField("Bytes", recs.Bytes)
 		v.addField("Records", recs.Count)
@@ -70,7 +70,7 @@ func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 		text.printRecord("batch", v)
 	}
 	if e := recs.Entry; e != nil {
-		if err := d.printOrCountRecord("entry", 0, func() (v printValue) {
+		if err := d.printOrCountRecord("entry", 0, func() (v printableValue) {
 			v.addField("Index", e.Index)
 			v.addField("Term", e.Term)
 			v.addField("What", journal.EntryKindName(e.Kind))
@@ -80,7 +80,7 @@ func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 		}
 	}
 	if m := recs.Mark; m != nil {
-		if err := d.printOrCountRecord("digest", 0, func() printValue { return newPrintValue(reflect.ValueOf(m)) }); err != nil {
+		if err := d.printOrCountRecord("digest", 0, func() printableValue { return newPrintableValue(reflect.ValueOf(m)) }); err != nil {
 			return err
 		}
 	}
@@ -92,10 +92,10 @@ func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 		if s, ok := o.(*op.Cluster); ok {
 			s.Value = tokens.RedactMasterKey(s.Key, s.Value)
 		}
-		if err := d.printOrCountRecord(recordKindName(o, ""), len(rec), func() printValue {
-			var v printValue
+		if err := d.printOrCountRecord(recordKindName(o, ""), len(rec), func() printableValue {
+			var v printableValue
 			v.addField("TxID", tx)
-			inner := newPrintValue(reflect.ValueOf(o))
+			inner := newPrintableValue(reflect.ValueOf(o))
 			v.names = append(v.names, inner.names...)
 			v.values = append(v.values, inner.values...)
 			return v

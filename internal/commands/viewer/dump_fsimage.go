@@ -24,13 +24,13 @@ func (d *fileDumper) dumpImage() error {
 	}
 	defer img.Close()
 	info := img.Info()
-	head := clusterInfoToPrintValue(info.Cluster)
+	head := printableClusterInfo(info.Cluster)
 	head.addField("TxID", info.TxID)
 	head.addField("Digest", info.Digest)
-	sections := printValue{kind: kindList}
+	sections := printableValue{kind: kindList}
 	for _, name := range img.Sections() {
 		chunks, stored, raw := img.SectionSize(name)
-		var s printValue
+		var s printableValue
 		s.addField("Name", name)
 		s.addField("Chunks", chunks)
 		s.addField("Stored", stored)
@@ -57,7 +57,7 @@ func (d *fileDumper) dumpImage() error {
 				if name, ok := rec.(string); ok {
 					d.strings = append(d.strings, strings.Clone(name)) // copy the string, since the image reader reuses its buffer
 				}
-				return d.printOrCountRecord(recordKindName(rec, name), 0, func() printValue { return d.resolveOwnerNames(newPrintValue(reflect.ValueOf(rec))) })
+				return d.printOrCountRecord(recordKindName(rec, name), 0, func() printableValue { return d.resolveOwnerNames(newPrintableValue(reflect.ValueOf(rec))) })
 			})
 		})
 		if err != nil {
@@ -69,7 +69,7 @@ func (d *fileDumper) dumpImage() error {
 }
 
 // resolveOwnerNames looks up an inode's owner and group in the image's string table.
-func (d *fileDumper) resolveOwnerNames(v printValue) printValue {
+func (d *fileDumper) resolveOwnerNames(v printableValue) printableValue {
 	for i, name := range v.names {
 		if name != "Owner" && name != "Group" {
 			continue
@@ -87,7 +87,7 @@ func (d *fileDumper) dumpRaftPosition(chunk []byte) error {
 	if err := at.Decode(chunk); err != nil {
 		return err
 	}
-	return d.printOrCountRecord("position", 0, func() (v printValue) {
+	return d.printOrCountRecord("position", 0, func() (v printableValue) {
 		v.addField("Index", at.Index)
 		v.addField("Term", at.Term)
 		v.addField("Voters", at.Voters)
@@ -120,7 +120,7 @@ func (d *fileDumper) countAndVerifyParityGroup(g *namespace.ParityGroupRecord) e
 	return nil
 }
 
-func clusterInfoToPrintValue(c dfs.ClusterInfo) (v printValue) {
+func printableClusterInfo(c dfs.ClusterInfo) (v printableValue) {
 	v.addField("ClusterID", c.ClusterID)
 	v.addField("PoolID", c.PoolID)
 	v.addField("NamespaceID", c.NamespaceID)

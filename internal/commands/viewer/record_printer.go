@@ -18,13 +18,13 @@ import (
 
 // printableValue is an fsimage or edit log value in a form that can be printed as text, JSON or
 // XML. It is a scalar, a list, or a sequence of named fields.
-type printValue struct {
+type printableValue struct {
 	kind    valueKind
 	text    string // text of a literal or string value
 	display string // human-readable form for text output, e.g. an octal mode or date
 	zero    bool   // true for a zero value, which text output omits
 	names   []string
-	values  []printValue // the fields' values or the list's elements
+	values  []printableValue // the fields' values or the list's elements
 }
 
 type valueKind uint8
@@ -37,13 +37,13 @@ const (
 )
 
 // addField adds a field that is printed even if it is zero.
-func (v *printValue) addField(name string, value any) {
-	field := newPrintValue(reflect.ValueOf(value))
+func (v *printableValue) addField(name string, value any) {
+	field := newPrintableValue(reflect.ValueOf(value))
 	field.zero = false
 	v.addNamedValue(name, field)
 }
 
-func (v *printValue) addNamedValue(name string, value printValue) {
+func (v *printableValue) addNamedValue(name string, value printableValue) {
 	v.kind = kindFields
 	if n, err := strconv.ParseInt(value.text, 10, 64); err == nil && n > 0 {
 		switch {
@@ -57,41 +57,41 @@ func (v *printValue) addNamedValue(name string, value printValue) {
 	v.values = append(v.values, value)
 }
 
-// newPrintValue converts a Go value for printing. Bytes become hex; embedded structs are flattened.
-func newPrintValue(r reflect.Value) printValue {
-	v := reflectToPrintValue(r)
+// newPrintableValue converts a Go value for printing. Bytes become hex; embedded structs are flattened.
+func newPrintableValue(r reflect.Value) printableValue {
+	v := toPrintableByKind(r)
 	v.zero = !r.IsValid() || r.IsZero()
 	return v
 }
 
-func reflectToPrintValue(r reflect.Value) printValue {
+func toPrintableByKind(r reflect.Value) printableValue {
 	switch r.Kind() {
 	case reflect.Pointer, reflect.Interface:
 		if r.IsNil() {
-			return printValue{kind: kindLiteral, text: "null"}
+			return printableValue{kind: kindLiteral, text: "null"}
 		}
-		return newPrintValue(r.Elem())
+		return newPrintableValue(r.Elem())
 	case reflect.String:
-		return printValue{kind: kindString, text: r.String()}
+		return printableValue{kind: kindString, text: r.String()}
 	case reflect.Slice, reflect.Array:
 		if r.Type().Elem().Kind() == reflect.Uint8 {
 			b := make([]byte, r.Len())
 			reflect.Copy(reflect.ValueOf(b), r)
-			return printValue{kind: kindString, text: hex.EncodeToString(b)}
+			return printableValue{kind: kindString, text: hex.EncodeToString(b)}
 		}
-		v := printValue{kind: kindList}
+		v := printableValue{kind: kindList}
 		for i := range r.Len() {
-			v.values = append(v.values, newPrintValue(r.Index(i)))
+			v.values = append(v.values, newPrintableValue(r.Index(i)))
 		}
 		return v
 	case reflect.Struct:
-		v := printValue{kind: kindFields}
+		v := printableValue{kind: kindFields}
 		for i := range r.NumField() {
 			f := r.Type().Field(i)
 			switch x := r.Field(i); {
 			case !f.IsExported():
 			case f.Anonymous && f.Type.Kind() == reflect.Struct:
-				inner := newPrintValue(x)
+				inner := newPrintableValue(x)
 				v.names = append(v.names, inner.names...)
 				v.values = append(v.values, inner.values...)
 			case f.Name == "Replication" && x.CanUint() && x.Uint()&uint64(inode.Striped) != 0:
@@ -100,29 +100,29 @@ func reflectToPrintValue(r reflect.Value) printValue {
 			case f.Name == "ID" && r.Type() == reflect.TypeFor[inode.BlockRecord]():
 				v.addField(f.Name, int64(x.Uint()))
 			default:
-				v.addNamedValue(f.Name, newPrintValue(x))
+				v.addNamedValue(f.Name, newPrintableValue(x))
 			}
 		}
 		return v
 	case reflect.Bool:
-		return printValue{text: strconv.FormatBool(r.Bool())}
+		return printableValue{text: strconv.FormatBool(r.Bool())}
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		return printValue{text: strconv.FormatInt(r.Int(), 10)}
+		return printableValue{text: strconv.FormatInt(r.Int(), 10)}
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		if r.Type() == reflect.TypeFor[dfs.BlockID]() { // print block IDs as signed, so that they match block file names
-			return printValue{text: strconv.FormatInt(int64(r.Uint()), 10)}
+			return printableValue{text: strconv.FormatInt(int64(r.Uint()), 10)}
 		}
-		return printValue{text: strconv.FormatUint(r.Uint(), 10)}
+		return printableValue{text: strconv.FormatUint(r.Uint(), 10)}
 	}
-	return printValue{kind: kindString, text: fmt.Sprint(r.Interface())}
+	return printableValue{kind: kindString, text: fmt.Sprint(r.Interface())}
 }
 
 // printer writes the viewer's output as text, JSON or XML: a header, then sections of records.
 // Write errors are reported only when the underlying bufio.Writer is flushed.
 type printer interface {
-	beginDocument(kind string, head printValue)
+	beginDocument(kind string, head printableValue)
 	beginSection(name string)
-	printRecord(kind string, v printValue)
+	printRecord(kind string, v printableValue)
 	endDocument()
 }
 
@@ -142,11 +142,11 @@ func newPrinter(format string, w *bufio.Writer) printer {
 // textPrinter writes one human-readable line per record, omitting zero and empty fields.
 type textPrinter struct{ w *bufio.Writer }
 
-func (p *textPrinter) beginDocument(kind string, head printValue) { p.printRecord(kind, head) }
-func (p *textPrinter) beginSection(name string)                   { fmt.Fprintf(p.w, "[%s]\n", name) }
-func (p *textPrinter) endDocument()                               {}
+func (p *textPrinter) beginDocument(kind string, head printableValue) { p.printRecord(kind, head) }
+func (p *textPrinter) beginSection(name string)                       { fmt.Fprintf(p.w, "[%s]\n", name) }
+func (p *textPrinter) endDocument()                                   {}
 
-func (p *textPrinter) printRecord(kind string, v printValue) {
+func (p *textPrinter) printRecord(kind string, v printableValue) {
 	p.w.WriteString(kind)
 	for i, name := range v.names {
 		if !v.values[i].zero {
@@ -161,7 +161,7 @@ func (p *textPrinter) printRecord(kind string, v printValue) {
 	p.w.WriteByte('\n')
 }
 
-func (p *textPrinter) writeValue(v printValue) {
+func (p *textPrinter) writeValue(v printableValue) {
 	switch v.kind {
 	case kindLiteral:
 		if v.display != "" {
@@ -200,7 +200,7 @@ type jsonPrinter struct {
 	sections, records int
 }
 
-func (p *jsonPrinter) beginDocument(kind string, head printValue) {
+func (p *jsonPrinter) beginDocument(kind string, head printableValue) {
 	p.w.WriteString("{\"kind\":")
 	p.writeString(kind)
 	p.w.WriteString(",\"head\":")
@@ -219,7 +219,7 @@ func (p *jsonPrinter) beginSection(name string) {
 	p.w.WriteString(",\"records\":[")
 }
 
-func (p *jsonPrinter) printRecord(kind string, v printValue) {
+func (p *jsonPrinter) printRecord(kind string, v printableValue) {
 	if p.records > 0 {
 		p.w.WriteByte(',')
 	}
@@ -243,7 +243,7 @@ func (p *jsonPrinter) writeString(s string) {
 	p.w.Write(b)
 }
 
-func (p *jsonPrinter) writeValue(v printValue) {
+func (p *jsonPrinter) writeValue(v printableValue) {
 	switch v.kind {
 	case kindLiteral:
 		p.w.WriteString(v.text)
@@ -275,7 +275,7 @@ type xmlPrinter struct {
 	sections int
 }
 
-func (p *xmlPrinter) beginDocument(kind string, head printValue) {
+func (p *xmlPrinter) beginDocument(kind string, head printableValue) {
 	p.kind = kind
 	p.w.WriteString("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<" + kind + ">\n")
 	p.printRecord("head", head)
@@ -291,7 +291,7 @@ func (p *xmlPrinter) beginSection(name string) {
 	p.w.WriteString("\">\n")
 }
 
-func (p *xmlPrinter) printRecord(kind string, v printValue) {
+func (p *xmlPrinter) printRecord(kind string, v printableValue) {
 	p.writeElement(kind, v)
 	p.w.WriteByte('\n')
 }
@@ -303,7 +303,7 @@ func (p *xmlPrinter) endDocument() {
 	p.w.WriteString("</" + p.kind + ">\n")
 }
 
-func (p *xmlPrinter) writeElement(name string, v printValue) {
+func (p *xmlPrinter) writeElement(name string, v printableValue) {
 	p.w.WriteString("<" + name + ">")
 	switch v.kind {
 	case kindLiteral:

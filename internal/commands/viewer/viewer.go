@@ -139,7 +139,7 @@ type fileDumper struct {
 // recordStat counts the records of one kind.
 type recordStat struct{ count, bytes int64 }
 
-func (d *fileDumper) beginDump(kind string, head printValue) {
+func (d *fileDumper) beginDump(kind string, head printableValue) {
 	if d.out != nil {
 		d.out.beginDocument(kind, head)
 	} else if !d.checkOnly {
@@ -155,7 +155,7 @@ func (d *fileDumper) startSection(name string) {
 
 // printOrCountRecord prints one record, or only counts it if the viewer is not printing. It calls
 // build, which converts the record for printing, only when needed.
-func (d *fileDumper) printOrCountRecord(kind string, size int, build func() printValue) error {
+func (d *fileDumper) printOrCountRecord(kind string, size int, build func() printableValue) error {
 	d.records++
 	if d.records%4096 == 0 && d.ctx.Err() != nil {
 		return d.ctx.Err()

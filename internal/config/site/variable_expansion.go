@@ -66,7 +66,7 @@ func findVariableReference(s string) (open, end int) {
 
 func (c *Conf) lookupVariable(name string) (string, bool) {
 	if rest, ok := strings.CutPrefix(name, "env."); ok {
-		return c.lookupEnvVariable(rest)
+		return c.expandEnvReference(rest)
 	}
 	if v, ok := c.sources.Properties[name]; ok {
 		return v, true
@@ -81,7 +81,7 @@ func (c *Conf) lookupVariable(name string) (string, bool) {
 	return "", false
 }
 
-func (c *Conf) lookupEnvVariable(expr string) (string, bool) {
+func (c *Conf) expandEnvReference(expr string) (string, bool) {
 	dash := strings.IndexByte(expr, '-')
 	if dash < 0 {
 		return c.getenv(expr)

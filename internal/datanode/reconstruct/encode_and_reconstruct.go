@@ -292,7 +292,7 @@ func (c *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.P
 	sums := make([]raid.Sum, 0, len(c.sources))
 	for i := range c.sources {
 		m := dfs.ParityMember{Block: c.sources[i].Block, CRC: c.sources[i].CRC}
-		if in := c.findReaderThatReadWholeBlock(&c.sources[i]); in != nil {
+		if in := c.findWholeBlockReader(&c.sources[i]); in != nil {
 			m.CRC = in.crc
 			m.Checksum = in.checksum.Type
 			m.BytesPer = int(in.checksum.BytesPer)

@@ -74,7 +74,7 @@ func (re *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sour
 	errs := make([]error, len(sc.sources))
 	for i := range sc.sources {
 		src := &sc.sources[i]
-		in := sc.findReaderThatReadWholeBlock(src)
+		in := sc.findWholeBlockReader(src)
 		switch {
 		case in == nil && !src.Digest.IsZero():
 			wg.Go(func() { errs[i] = re.compareReplicaDigests(ctx, src, src.Digest, nil) })

@@ -191,7 +191,7 @@ func (c *sourceCombiner) waitForSourceCRCs() error {
 }
 
 // findWholeBlockReader returns the sourceReader that read all of the block src, or nil.
-func (c *sourceCombiner) findReaderThatReadWholeBlock(src *dfs.BlockSource) *sourceReader {
+func (c *sourceCombiner) findWholeBlockReader(src *dfs.BlockSource) *sourceReader {
 	for _, in := range c.inputs {
 		if in.chain == nil && in.src.Block == src.Block && in.wantCRC {
 			return in

@@ -127,7 +127,7 @@ func (c *cluster) configureServers(o *options) error {
 		if err != nil {
 			return err
 		}
-		s.Args = append(s.Args, process.DefineFlags(
+		s.Args = append(s.Args, process.SettingsToFlags(
 			"dfs.datanode.ipc.address="+s.rpcAddr,
 			"dfs.datanode.address="+addrs[1],
 			"dfs.datanode.http.address=127.0.0.1:0",
@@ -136,7 +136,7 @@ func (c *cluster) configureServers(o *options) error {
 		c.dataNodes = append(c.dataNodes, s)
 	}
 	for _, s := range c.servers() {
-		s.Args = append(s.Args, process.DefineFlags(settings...)...)
+		s.Args = append(s.Args, process.SettingsToFlags(settings...)...)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (c *cluster) configureServers(o *options) error {
 func (c *cluster) assignDisks(s *server) string {
 	disk := func(name string) string { return filepath.Join(c.dir, s.Name, name) }
 	s.disks = []string{disk("disk1"), disk("disk2")}
-	if !c.scheme.hasArrays() {
+	if !c.scheme.usesRAIDArrays() {
 		return config.FormatDataDirValue(s.disks)
 	}
 	s.disks = append(s.disks, disk("disk3"))

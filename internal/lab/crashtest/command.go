@@ -121,7 +121,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		return fail(err, cli.ExitFailed)
 	}
 	if code == cli.ExitFailed {
-		fmt.Fprintf(e.Stdout, "To repeat the run: %s\n", o.formatCommand())
+		fmt.Fprintf(e.Stdout, "To repeat the run: %s\n", o.commandToReproduce())
 	}
 	return code
 }
@@ -155,7 +155,7 @@ func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
 	if !flags.Changed("seed") {
 		o.seed = rand.Uint64N(1_000_000)
 	}
-	if err := o.resolve(*schemeName, *kinds); err != nil {
+	if err := o.resolveSchemeAndFaults(*schemeName, *kinds); err != nil {
 		fmt.Fprintln(e.Stderr, "fs crashtest:", err)
 		return nil, cli.ExitUsage, true
 	}
@@ -164,7 +164,7 @@ func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
 
 // resolveSchemeAndFaults parses the names of the redundancy scheme and the fault kinds, fills in
 // the defaults that depend on them, and validates the options.
-func (o *options) resolve(schemeName string, faultNames []string) (err error) {
+func (o *options) resolveSchemeAndFaults(schemeName string, faultNames []string) (err error) {
 	if o.scheme, err = parseScheme(schemeName); err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (o *options) describe() string {
 
 // commandToReproduce returns an "fs crashtest" command line that repeats this test with the same
 // faults.
-func (o *options) formatCommand() string {
+func (o *options) commandToReproduce() string {
 	command := fmt.Sprintf("fs crashtest --duration %v --seed %d --scheme %s"+
 		" --namenodes %d --datanodes %d --faults %s",
 		o.duration, o.seed, o.scheme.Scheme, o.nameNodes, o.dataNodes, joinNames(o.kinds, ","))

@@ -30,20 +30,20 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// outcome holds the exit code, output and HTML report of the "fs crashtest" command.
-type outcome struct {
+// commandResult holds the exit code, output and HTML report of the "fs crashtest" command.
+type commandResult struct {
 	code             int
 	output, timeline string
 }
 
-func runCommand(ctx context.Context, t *testing.T, args ...string) outcome {
+func runCommand(ctx context.Context, t *testing.T, args ...string) commandResult {
 	var output strings.Builder
 	e := &cli.Env{Stdout: &output, Stderr: &output, User: cli.EffectiveUser()}
 	out := filepath.Join(t.TempDir(), "timeline.html")
 	code := Run(ctx, e, append([]string{"--out", out}, args...))
 	t.Log(output.String())
 	timeline, _ := os.ReadFile(out) // the file is missing after a usage error
-	return outcome{code, output.String(), string(timeline)}
+	return commandResult{code, output.String(), string(timeline)}
 }
 
 func skipIfShort(t *testing.T) {

@@ -35,21 +35,21 @@ type corruptRange struct {
 }
 
 // corruptDisk inverts bytes in some files on one disk of a running DataNode.
-func (c *cluster) corruptDisk(s *server, rng *rand.Rand) (injection, error) {
+func (c *cluster) corruptDisk(s *server, rng *rand.Rand) (activeFault, error) {
 	disk := s.disks[rng.IntN(len(s.disks))]
 	pattern := replicaPattern
-	if c.scheme.hasArrays() {
+	if c.scheme.usesRAIDArrays() {
 		pattern = arrayDataPattern
 	}
 	ranges, err := corruptFiles(disk, pattern, rng)
 	description := fmt.Sprintf("%s corrupt on %s",
 		formatCount(len(ranges), "file"), filepath.Base(disk))
-	if !c.scheme.hasArrays() {
+	if !c.scheme.usesRAIDArrays() {
 		s.corrupt = ranges // remembered to check later that they were repaired
-		return injection{description, func(context.Context) error { return nil }}, err
+		return activeFault{description, func(context.Context) error { return nil }}, err
 	}
-	return injection{description, func(ctx context.Context) error {
-		admin := c.newArrayClient(s)
+	return activeFault{description, func(ctx context.Context) error {
+		admin := c.newRAIDAdminClient(s)
 		defer admin.Close()
 		if _, err := admin.ArrayVerify(ctx, &control.ArrayVerifyRequest{}); err != nil {
 			return clusterFailure{fmt.Errorf("%s can't verify its array: %w", s.Name, err)}

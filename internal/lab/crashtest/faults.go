@@ -13,22 +13,22 @@ import (
 )
 
 // activeFault is a fault that has been injected and not yet ended.
-type injection struct {
+type activeFault struct {
 	description string
 	// end stops the fault or repairs it like an operator, for example by restarting the server.
 	end func(context.Context) error
 }
 
 // injectFault starts the fault f on the server s.
-func (c *cluster) inject(f fault, s *server) (injection, error) {
+func (c *cluster) injectFault(f fault, s *server) (activeFault, error) {
 	rng := rand.New(rand.NewPCG(f.seed, 0))
 	restart := func(context.Context) error { return s.start() }
 	switch f.kind {
 	case kill:
 		s.Kill()
-		return injection{"kill -9", restart}, nil
+		return activeFault{"kill -9", restart}, nil
 	case pause:
-		return injection{"SIGSTOP", func(context.Context) error { return s.Resume() }}, s.Pause()
+		return activeFault{"SIGSTOP", func(context.Context) error { return s.Resume() }}, s.Pause()
 	case partition:
 		return c.partition(s, rng), nil
 	case corruption:
@@ -37,14 +37,14 @@ func (c *cluster) inject(f fault, s *server) (injection, error) {
 		return c.removeDisk(s, s.disks[rng.IntN(len(s.disks))])
 	case nodeLoss:
 		s.Kill()
-		return injection{"lost with all disks", restart}, os.RemoveAll(filepath.Join(c.dir, s.Name))
+		return activeFault{"lost with all disks", restart}, os.RemoveAll(filepath.Join(c.dir, s.Name))
 	}
-	return injection{}, fmt.Errorf("unknown fault %q", f.kind)
+	return activeFault{}, fmt.Errorf("unknown fault %q", f.kind)
 }
 
 // partition starts a random network partition. It cuts s off from all hosts (in one or both
 // directions), from the DataNodes, or from the NameNodes.
-func (c *cluster) partition(s *server, rng *rand.Rand) injection {
+func (c *cluster) partition(s *server, rng *rand.Rand) activeFault {
 	everyone := append(serverNames(c.servers()), clientHost)
 	shapes := []struct {
 		description string
@@ -71,7 +71,7 @@ func (c *cluster) partition(s *server, rng *rand.Rand) injection {
 		}
 	}
 	restore := c.proxy.Cut(links...)
-	return injection{shape.description, func(context.Context) error {
+	return activeFault{shape.description, func(context.Context) error {
 		restore()
 		return nil
 	}}
@@ -86,11 +86,11 @@ func serverNames(servers []*server) (names []string) {
 
 // removeDisk takes a disk away from a running DataNode. Ending the returned fault installs an empty
 // replacement disk.
-func (c *cluster) removeDisk(s *server, disk string) (injection, error) {
+func (c *cluster) removeDisk(s *server, disk string) (activeFault, error) {
 	removed := disk + ".removed"
 	replace := func(ctx context.Context) error {
-		if c.scheme.hasArrays() {
-			admin := c.newArrayClient(s)
+		if c.scheme.usesRAIDArrays() {
+			admin := c.newRAIDAdminClient(s)
 			defer admin.Close()
 			_, err := admin.ArrayReplace(ctx, &control.ArrayReplaceRequest{Old: disk, New: disk})
 			if err != nil {
@@ -104,5 +104,5 @@ func (c *cluster) removeDisk(s *server, disk string) (injection, error) {
 		}
 		return s.start()
 	}
-	return injection{filepath.Base(disk) + " lost", replace}, os.Rename(disk, removed)
+	return activeFault{filepath.Base(disk) + " lost", replace}, os.Rename(disk, removed)
 }

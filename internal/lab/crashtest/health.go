@@ -33,7 +33,7 @@ func (c *cluster) waitUntil(ctx context.Context, check func(context.Context) err
 	defer cancel()
 	var last error
 	for {
-		if err := c.checkProcesses(); err != nil {
+		if err := c.checkNoServerCrashed(); err != nil {
 			return err
 		}
 		err := check(limited)
@@ -54,7 +54,7 @@ func (c *cluster) waitUntil(ctx context.Context, check func(context.Context) err
 }
 
 // checkNoServerCrashed returns a clusterFailure if a server has exited without being killed.
-func (c *cluster) checkProcesses() error {
+func (c *cluster) checkNoServerCrashed() error {
 	for _, s := range c.servers() {
 		if err := s.Err(); err != nil {
 			return clusterFailure{err}
@@ -77,7 +77,7 @@ func (c *cluster) findActiveNameNode(ctx context.Context) (int, map[string]int64
 
 // checkDataNodesReported returns an error unless every DataNode is live and has sent a block report
 // since it started.
-func (c *cluster) checkDataNodes(ctx context.Context) error {
+func (c *cluster) checkDataNodesReported(ctx context.Context) error {
 	live, err := c.admin.DatanodeReport(ctx, dfs.ReportLive)
 	if err != nil {
 		return err
@@ -110,14 +110,14 @@ var pendingRepairMetrics = []string{
 // checkRedundancy returns an error unless all servers are in service and all data has full
 // redundancy.
 func (c *cluster) checkRedundancy(ctx context.Context) error {
-	if err := c.checkDataNodes(ctx); err != nil {
+	if err := c.checkDataNodesReported(ctx); err != nil {
 		return err
 	}
 	for _, s := range c.dataNodes {
 		if err := s.checkCorruptionRepaired(); err != nil {
 			return err
 		}
-		if err := c.checkArray(ctx, s); err != nil {
+		if err := c.checkRAIDArrayHealthy(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -134,11 +134,11 @@ func (c *cluster) checkRedundancy(ctx context.Context) error {
 }
 
 // checkRAIDArrayHealthy returns an error if the DataNode has a RAID-5 array that needs repair.
-func (c *cluster) checkArray(ctx context.Context, s *server) error {
-	if !c.scheme.hasArrays() {
+func (c *cluster) checkRAIDArrayHealthy(ctx context.Context, s *server) error {
+	if !c.scheme.usesRAIDArrays() {
 		return nil
 	}
-	admin := c.newArrayClient(s)
+	admin := c.newRAIDAdminClient(s)
 	defer admin.Close()
 	status, err := admin.ArrayStatus(ctx, &control.ArrayStatusRequest{})
 	if err != nil {
@@ -150,6 +150,6 @@ func (c *cluster) checkArray(ctx context.Context, s *server) error {
 	return nil
 }
 
-func (c *cluster) newArrayClient(s *server) *control.ArrayClient {
+func (c *cluster) newRAIDAdminClient(s *server) *control.ArrayClient {
 	return control.NewArrayClient(control.ClientConfig{Addr: s.rpcAddr, User: c.user})
 }

@@ -118,14 +118,14 @@ func (f *faultRecord) String() string {
 }
 
 func (r *round) describeFaults() string {
-	return r.joinFaults(func(*faultRecord) bool { return true })
+	return r.describeMatchingFaults(func(*faultRecord) bool { return true })
 }
 
 func (r *round) describeOngoingFaults() string {
-	return r.joinFaults(func(f *faultRecord) bool { return f.end == 0 })
+	return r.describeMatchingFaults(func(f *faultRecord) bool { return f.end == 0 })
 }
 
-func (r *round) joinFaults(include func(*faultRecord) bool) string {
+func (r *round) describeMatchingFaults(include func(*faultRecord) bool) string {
 	var texts []string
 	for _, f := range r.faults {
 		if include(f) {

@@ -43,26 +43,26 @@ const (
 
 // faultPlanner generates random rounds of overlapping faults. The same options, including the seed,
 // always produce the same faults.
-type planner struct {
+type faultPlanner struct {
 	*options
-	rng  *rand.Rand
-	deck []faultKind // each round takes its first fault from here, so that every kind occurs early
+	rng         *rand.Rand
+	unusedKinds []faultKind // each round takes its first fault from here, so that every kind occurs early
 }
 
-func newPlanner(o *options) *planner {
-	return &planner{options: o, rng: rand.New(rand.NewPCG(o.seed, 0))}
+func newFaultPlanner(o *options) *faultPlanner {
+	return &faultPlanner{options: o, rng: rand.New(rand.NewPCG(o.seed, 0))}
 }
 
 // planRound returns the next set of overlapping faults, each on a different server. In an HA
 // cluster they affect only a minority of the NameNodes.
-func (p *planner) planRound() []fault {
-	if len(p.deck) == 0 {
+func (p *faultPlanner) planRound() []fault {
+	if len(p.unusedKinds) == 0 {
 		for _, i := range p.rng.Perm(len(p.kinds)) {
-			p.deck = append(p.deck, p.kinds[i])
+			p.unusedKinds = append(p.unusedKinds, p.kinds[i])
 		}
 	}
-	kind := p.deck[0]
-	p.deck = p.deck[1:]
+	kind := p.unusedKinds[0]
+	p.unusedKinds = p.unusedKinds[1:]
 
 	var faults []fault
 	n := p.failures
@@ -96,17 +96,17 @@ func (p *planner) planRound() []fault {
 // planFault returns a fault with random start and end times. A fault that destroys data starts
 // before the other faults of its round, while all blocks are fully redundant. Later, a block
 // written during a network partition might have only one replica.
-func (p *planner) planFault(kind faultKind, serverIndex int) fault {
+func (p *faultPlanner) planFault(kind faultKind, serverIndex int) fault {
 	f := fault{kind: kind, victim: serverIndex, seed: p.rng.Uint64()}
 	if !kind.destroysData() {
-		f.begin = p.drawDuration(time.Millisecond, maxFaultDelay)
+		f.begin = p.randomDuration(time.Millisecond, maxFaultDelay)
 	}
-	f.end = f.begin + p.drawDuration(minFaultLength, maxFaultLength)
+	f.end = f.begin + p.randomDuration(minFaultLength, maxFaultLength)
 	return f
 }
 
 // randomDuration returns a random duration between low and high, capped at the duration of the
 // whole crash test.
-func (p *planner) drawDuration(low, high time.Duration) time.Duration {
+func (p *faultPlanner) randomDuration(low, high time.Duration) time.Duration {
 	return min(low+time.Duration(p.rng.Int64N(int64(high-low))), p.duration)
 }

@@ -19,7 +19,7 @@ func parseOptions(t *testing.T, args string) *options {
 }
 
 func planRounds(o *options, n int) (rounds [][]fault) {
-	p := newPlanner(o)
+	p := newFaultPlanner(o)
 	for range n {
 		rounds = append(rounds, p.planRound())
 	}
@@ -28,7 +28,7 @@ func planRounds(o *options, n int) (rounds [][]fault) {
 
 func TestPrintedCommandRepeatsTheFaults(t *testing.T) {
 	o := parseOptions(t, "--scheme ec --namenodes 5 --failures 3 --faults pause,disk-loss")
-	again := parseOptions(t, strings.TrimPrefix(o.formatCommand(), "fs crashtest"))
+	again := parseOptions(t, strings.TrimPrefix(o.commandToReproduce(), "fs crashtest"))
 	assert.Equal(t, planRounds(o, 20), planRounds(again, 20))
 	again.seed++
 	assert.NotEqual(t, planRounds(o, 20), planRounds(again, 20))

@@ -57,7 +57,7 @@ func (p *progress) close() {
 
 // showStatsFrom makes the progress line show the elapsed time and the operation counts recorded in
 // h.
-func (p *progress) watch(h *history) {
+func (p *progress) showStatsFrom(h *history) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.history = h

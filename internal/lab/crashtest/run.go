@@ -72,7 +72,7 @@ func runTest(ctx context.Context, o *options, dir, user string, p *progress) (*h
 	}
 
 	h := newHistory(serverNames(c.servers()))
-	p.watch(h)
+	p.showStatsFrom(h)
 	r := &runner{options: o, cluster: c, workload: w, history: h, progress: p}
 	r.driver = w.StartDriver(ctx, o.seed, clients, h.recordOp)
 	err = r.runRounds(ctx)
@@ -97,10 +97,10 @@ func runTest(ctx context.Context, o *options, dir, user string, p *progress) (*h
 
 // runRounds runs rounds of faults until the time is up or a guarantee is violated.
 func (r *runner) runRounds(ctx context.Context) error {
-	planner := newPlanner(r.options)
+	planner := newFaultPlanner(r.options)
 	for {
 		r.progress.setStatus("no fault")
-		if err := r.waitForProgress(ctx); err != nil {
+		if err := r.waitForSuccessfulOps(ctx); err != nil {
 			return err
 		}
 		if len(r.history.rounds) == 0 && r.scheme.hasParityGroups() {
@@ -132,7 +132,7 @@ func (r *runner) checkParityGroupsExist(ctx context.Context) error {
 }
 
 // waitForSuccessfulOps waits until opsBetweenFaults more client operations have succeeded.
-func (r *runner) waitForProgress(ctx context.Context) error {
+func (r *runner) waitForSuccessfulOps(ctx context.Context) error {
 	before := r.workload.Counts().OK
 	return r.cluster.waitUntil(ctx, func(context.Context) error {
 		if n := r.workload.Counts().OK - before; n < opsBetweenFaults {
@@ -166,18 +166,18 @@ func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round)
 		} else {
 			victim = r.cluster.dataNodes[f.victim]
 		}
-		var injected injection
+		var injected activeFault
 		begin := func() (err error) {
-			r.recordLostFlushes(f)
+			r.allowUnsyncedDataLoss(f)
 			record.begin = r.history.now()
-			injected, err = r.cluster.inject(f, victim)
+			injected, err = r.cluster.injectFault(f, victim)
 			record.server = victim.Name
 			record.description = injected.description
 			round.faults = append(round.faults, record)
 			return err
 		}
 		end := func() error {
-			r.recordLostFlushes(f)
+			r.allowUnsyncedDataLoss(f)
 			record.end = r.history.now()
 			return injected.end(ctx)
 		}
@@ -190,7 +190,7 @@ func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round)
 			return err
 		}
 		// Check for crashed servers first: killing a server would hide that it had already crashed.
-		if err := r.cluster.checkProcesses(); err != nil {
+		if err := r.cluster.checkNoServerCrashed(); err != nil {
 			return err
 		}
 		if err := s.run(); err != nil {
@@ -205,8 +205,8 @@ func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round)
 // allowUnsyncedDataLoss makes the checker accept the loss of flushed but unsynced bytes, if fault f
 // can cause it. A RAID-5 array buffers such bytes in the DataNode's memory, so killing every
 // DataNode of a pipeline loses them.
-func (r *runner) recordLostFlushes(f fault) {
-	if f.kind == kill && !f.nameNode && r.scheme.hasArrays() && max(1, r.failures) > r.scheme.Spare {
+func (r *runner) allowUnsyncedDataLoss(f fault) {
+	if f.kind == kill && !f.nameNode && r.scheme.usesRAIDArrays() && max(1, r.failures) > r.scheme.Spare {
 		r.workload.RecordPowerLoss()
 	}
 }
@@ -215,7 +215,7 @@ func (r *runner) recordLostFlushes(f fault) {
 // files back. It leaves the clients paused, with all files closed and fully redundant.
 func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 	r.progress.setStatus("recovering")
-	if err := r.cluster.waitUntil(ctx, r.cluster.checkDataNodes); err != nil {
+	if err := r.cluster.waitUntil(ctx, r.cluster.checkDataNodesReported); err != nil {
 		return err
 	}
 	// Wait for full redundancy in the background, because it is never reached if data has been
@@ -251,7 +251,7 @@ func (r *runner) verifyFiles(ctx context.Context, round *round) error {
 		if _, err := r.cluster.admin.SetSafeMode(ctx, dfs.SafeModeLeave); err != nil {
 			return err
 		}
-	} else if err := r.waitForProgress(ctx); err != nil {
+	} else if err := r.waitForSuccessfulOps(ctx); err != nil {
 		return err
 	}
 	r.progress.setStatus("reading all files back")

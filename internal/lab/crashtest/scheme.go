@@ -54,7 +54,7 @@ func joinNames[S ~string](names []S, separator string) string {
 }
 
 // usesRAIDArrays reports whether each DataNode stores its blocks on a RAID-5 array.
-func (s scheme) hasArrays() bool { return s.ArraySpare > 0 }
+func (s scheme) usesRAIDArrays() bool { return s.ArraySpare > 0 }
 
 // hasParityGroups reports whether s uses RAID-5 across nodes.
 func (s scheme) hasParityGroups() bool { return s.Data > 1 && !s.Striped }
@@ -66,7 +66,7 @@ func (s scheme) defaultDataNodes() int { return max(3, s.NodesPerStripe()+s.Spar
 // tolerates reports whether the redundancy scheme loses no data if a fault of the given kind hits numNodes
 // DataNodes simultaneously.
 func (s scheme) tolerates(kind faultKind, numNodes int) bool {
-	return !kind.destroysData() || numNodes <= s.Spare || s.hasArrays() && kind != nodeLoss
+	return !kind.destroysData() || numNodes <= s.Spare || s.usesRAIDArrays() && kind != nodeLoss
 }
 
 // createDir creates the test's HDFS directory, with the storage or erasure coding policy that the

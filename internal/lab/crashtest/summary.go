@@ -27,8 +27,8 @@ func (h *history) summarize() []summaryRow {
 			cli.FormatShortSize(h.counts.BytesWritten), cli.FormatShortSize(h.counts.BytesRead))},
 		{"Operations failed", strconv.Itoa(h.countOps().failed)},
 		{"Faults injected", h.summarizeFaults()},
-		{"Files lost", strconv.Itoa(h.countPaths(workload.Lost))},
-		{"Files wrong", strconv.Itoa(h.countPaths(workload.Wrong))},
+		{"Files lost", strconv.Itoa(h.countFilesWithViolation(workload.Lost))},
+		{"Files wrong", strconv.Itoa(h.countFilesWithViolation(workload.Wrong))},
 		{"Time to recover", h.summarizeRecovery()},
 	}
 }
@@ -56,7 +56,7 @@ func (h *history) summarizeFaults() string {
 
 // countFilesWithViolation returns how many files have the given kind of violation, such as lost or
 // wrong data.
-func (h *history) countPaths(class workload.Class) int {
+func (h *history) countFilesWithViolation(class workload.Class) int {
 	paths := map[string]bool{}
 	for _, v := range h.violations {
 		if v.Class == class {
@@ -99,9 +99,9 @@ func (h *history) formatVerdict(ranToEnd bool) string {
 	switch {
 	case !ranToEnd:
 		return "NO VERDICT: the run did not finish."
-	case h.countPaths(workload.Wrong) > 0:
+	case h.countFilesWithViolation(workload.Wrong) > 0:
 		return "FAILED: a read returned wrong data."
-	case h.countPaths(workload.Lost) > 0:
+	case h.countFilesWithViolation(workload.Lost) > 0:
 		return "FAILED: acknowledged data was lost."
 	case len(h.violations) > 0:
 		return "FAILED: an operation broke a guarantee."

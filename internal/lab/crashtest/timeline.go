@@ -25,7 +25,7 @@ type timelinePage struct {
 	Violations                    []string
 	Kinds                         []faultKind
 	Charts                        []chart
-	Lanes                         []lane
+	Lanes                         []timelineRow
 	Ticks                         []bar
 	Rounds, Errors                [][3]string
 }
@@ -38,7 +38,7 @@ type chart struct {
 
 // timelineRow is a row of the HTML timeline. It shows one server's faults, or the periods of
 // recovery or verification.
-type lane struct {
+type timelineRow struct {
 	Name string
 	Bars []bar
 }
@@ -58,18 +58,18 @@ func writeTimeline(o *options, h *history, ranToEnd bool) error {
 	}
 	page := timelinePage{
 		Title:      o.describe(),
-		Command:    o.formatCommand(),
+		Command:    o.commandToReproduce(),
 		Verdict:    h.formatVerdict(ranToEnd),
 		Passed:     ranToEnd && h.passed(),
 		Summary:    h.summarize(),
 		Violations: h.listViolations(),
 		Kinds:      o.kinds,
 		Charts: []chart{
-			h.drawChart("acknowledged", func(c opCounts) int { return c.acked }),
-			h.drawChart("failed", func(c opCounts) int { return c.failed }),
+			h.newOpsPerSecondChart("acknowledged", func(c opCounts) int { return c.acked }),
+			h.newOpsPerSecondChart("failed", func(c opCounts) int { return c.failed }),
 		},
-		Lanes: h.drawLanes(),
-		Ticks: h.drawTicks(),
+		Lanes: h.buildTimelineRows(),
+		Ticks: h.timeAxisLabels(),
 	}
 	if o.exceedsTolerance() {
 		page.Note = exceedsToleranceNote
@@ -91,7 +91,7 @@ func writeTimeline(o *options, h *history, ranToEnd bool) error {
 
 // newTimelineBar returns a bar for the period from begin to end. An end of zero means the end of
 // the test.
-func (h *history) drawBar(cssClass, text string, begin, end time.Duration) bar {
+func (h *history) newTimelineBar(cssClass, text string, begin, end time.Duration) bar {
 	end = min(cmp.Or(end, h.length), h.length)
 	percent := func(d time.Duration) float64 { return float64(10_000*d/max(1, h.length)) / 100 }
 	return bar{
@@ -104,7 +104,7 @@ func (h *history) drawBar(cssClass, text string, begin, end time.Duration) bar {
 
 // newOpsPerSecondChart charts client operations over time. The count function selects the
 // successful or the failed ones.
-func (h *history) drawChart(name string, count func(opCounts) int) chart {
+func (h *history) newOpsPerSecondChart(name string, count func(opCounts) int) chart {
 	span := len(h.seconds)/maxColumns + 1
 	sums := make([]int, len(h.seconds)/span+1)
 	peak := 0
@@ -116,7 +116,7 @@ func (h *history) drawChart(name string, count func(opCounts) int) chart {
 	width := time.Duration(span) * time.Second
 	for i, sum := range sums {
 		if begin := time.Duration(i) * width; sum > 0 && begin < h.length {
-			column := h.drawBar(name, fmt.Sprint(sum, " ", name), begin, begin+width)
+			column := h.newTimelineBar(name, fmt.Sprint(sum, " ", name), begin, begin+width)
 			column.Height = float64(100 * sum / peak)
 			c.Columns = append(c.Columns, column)
 		}
@@ -126,38 +126,38 @@ func (h *history) drawChart(name string, count func(opCounts) int) chart {
 
 // buildTimelineRows returns one row per server with its faults, and rows for the periods of
 // recovery and verification.
-func (h *history) drawLanes() []lane {
+func (h *history) buildTimelineRows() []timelineRow {
 	bars := map[string][]bar{}
 	var recovery, verification []bar
 	for i, r := range h.rounds {
 		for _, f := range r.faults {
-			bars[f.server] = append(bars[f.server], h.drawBar(string(f.kind), f.String(), f.begin, f.end))
+			bars[f.server] = append(bars[f.server], h.newTimelineBar(string(f.kind), f.String(), f.begin, f.end))
 		}
 		if r.faultsEnded > 0 {
 			class := "recovery"
 			if r.recovered == 0 {
 				class = "failed"
 			}
-			b := h.drawBar(class, r.describeRecovery(), r.faultsEnded, r.recovered)
+			b := h.newTimelineBar(class, r.describeRecovery(), r.faultsEnded, r.recovered)
 			recovery = append(recovery, b)
 		}
 		if r.verifyBegan > 0 {
-			b := h.drawBar("verification", "all files read back", r.verifyBegan, r.verifyEnded)
+			b := h.newTimelineBar("verification", "all files read back", r.verifyBegan, r.verifyEnded)
 			if i == len(h.rounds)-1 && len(h.violations) > 0 {
-				b = h.drawBar("failed", formatCount(len(h.violations), "violation"), r.verifyBegan, 0)
+				b = h.newTimelineBar("failed", formatCount(len(h.violations), "violation"), r.verifyBegan, 0)
 			}
 			verification = append(verification, b)
 		}
 	}
-	var lanes []lane
+	var lanes []timelineRow
 	for _, name := range h.servers {
-		lanes = append(lanes, lane{name, bars[name]})
+		lanes = append(lanes, timelineRow{name, bars[name]})
 	}
-	return append(lanes, lane{"recovery", recovery}, lane{"verification", verification})
+	return append(lanes, timelineRow{"recovery", recovery}, timelineRow{"verification", verification})
 }
 
 // timeAxisLabels returns at most twelve labels for the timeline's axis.
-func (h *history) drawTicks() (ticks []bar) {
+func (h *history) timeAxisLabels() (ticks []bar) {
 	step := 5 * time.Second
 	if h.length > time.Minute {
 		step = 15 * time.Second
@@ -166,7 +166,7 @@ func (h *history) drawTicks() (ticks []bar) {
 		step *= 2
 	}
 	for at := time.Duration(0); at < h.length; at += step {
-		tick := h.drawBar("", "", at, 0)
+		tick := h.newTimelineBar("", "", at, 0)
 		tick.Text = formatClock(at)
 		ticks = append(ticks, tick)
 	}

@@ -35,7 +35,7 @@ func FastTimingSettings() []string {
 }
 
 // SettingsToFlags returns a -D flag for each KEY=VALUE setting.
-func DefineFlags(settings ...string) []string {
+func SettingsToFlags(settings ...string) []string {
 	var args []string
 	for _, s := range settings {
 		args = append(args, "-D", s)

@@ -30,10 +30,10 @@ func (bc *benchCluster) injectAndMeasureFault(ctx context.Context, f result.Faul
 		if bc.cfg.Setup.Full {
 			err = bc.measureDiskFailure(ctx, &r)
 		} else {
-			err = bc.observeDiskLoss(ctx, 1, &r)
+			err = bc.measureLossFromFailedDisks(ctx, 1, &r)
 		}
 	case result.TwoDisks:
-		err = bc.observeDiskLoss(ctx, 2, &r)
+		err = bc.measureLossFromFailedDisks(ctx, 2, &r)
 	case result.Node, result.TwoNodes, result.FourNodes, result.Rack:
 		err = bc.measureNodeFailure(ctx, f, &r)
 		needsRepair = bc.cfg.Setup.Full // without --full, the nodes restart before any repair

@@ -42,7 +42,7 @@ func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) 
 		}
 		for _, b := range located.Blocks {
 			if located.ECPolicy != nil {
-				p.stripes = append(p.stripes, blockGroupStripe(&b, located.ECPolicy, volumes))
+				p.stripes = append(p.stripes, stripeFromBlockGroup(&b, located.ECPolicy, volumes))
 			} else {
 				ungrouped[b.ID] = b.Length
 			}
@@ -92,7 +92,7 @@ func (bc *benchCluster) volumeLocations() map[string]location {
 
 // stripeFromBlockGroup returns the sizes and disks of an erasure-coded block group's internal
 // blocks. It omits empty internal blocks, which are not stored and cannot be lost.
-func blockGroupStripe(group *dfs.LocatedBlock, policy *dfs.ECPolicy, volumes map[string]location) stripe {
+func stripeFromBlockGroup(group *dfs.LocatedBlock, policy *dfs.ECPolicy, volumes map[string]location) stripe {
 	s := stripe{parity: policy.Parity, interleaved: true}
 	for index := range policy.Data + policy.Parity {
 		length := policy.InternalBlock(group.Block, index).Length
@@ -133,7 +133,7 @@ func (bc *benchCluster) predictLoss(ctx context.Context, r *result.FaultResult, 
 
 // measureLossFromFailedDisks unplugs the given number of disks on one node, reads all data to see
 // how much is lost, and plugs the disks back in.
-func (bc *benchCluster) observeDiskLoss(ctx context.Context, count int, r *result.FaultResult) error {
+func (bc *benchCluster) measureLossFromFailedDisks(ctx context.Context, count int, r *result.FaultResult) error {
 	distribution, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return err

@@ -165,7 +165,7 @@ func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
 			if lost == 0 {
 				continue
 			}
-			ways := d.countCombinations(spanned, size)
+			ways := d.countFailureCombinations(spanned, size)
 			for i := range shares {
 				shares[i] += lost / total * ways[i+1] / binomial(d.components, i+1)
 			}
@@ -177,7 +177,7 @@ func (p *placement) averageLoss(d failureDomains) ([]float64, error) {
 // countFailureCombinations returns, at index n, the number of ways in which n failed disks, nodes
 // or racks destroy exactly one given subset of a stripe's failure domains. The stripe spans
 // stripeDomains domains, and the subset has lostDomains.
-func (d failureDomains) countCombinations(stripeDomains, lostDomains int) []float64 {
+func (d failureDomains) countFailureCombinations(stripeDomains, lostDomains int) []float64 {
 	// Begin with the disks, nodes or racks that the stripe does not use, which may fail in any
 	// combination.
 	ways := make([]float64, result.MaxFailures+1)

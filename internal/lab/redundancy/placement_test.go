@@ -63,15 +63,15 @@ func TestExpectedLossEqualsAverageOverAllCombinations(t *testing.T) {
 		}
 		got, err := p.expectedLoss()
 		require.NoError(t, err)
-		require.InDeltaSlice(t, tryAllCombinations(&p, p.nodes*3, func(l location) int { return l.node*3 + l.disk }), got.Disks, 1e-9)
-		require.InDeltaSlice(t, tryAllCombinations(&p, p.nodes, func(l location) int { return l.node }), got.Nodes, 1e-9)
-		require.InDeltaSlice(t, tryAllCombinations(&p, p.racks, func(l location) int { return l.node % p.racks }), got.Racks, 1e-9)
+		require.InDeltaSlice(t, bruteForceAverageLoss(&p, p.nodes*3, func(l location) int { return l.node*3 + l.disk }), got.Disks, 1e-9)
+		require.InDeltaSlice(t, bruteForceAverageLoss(&p, p.nodes, func(l location) int { return l.node }), got.Nodes, 1e-9)
+		require.InDeltaSlice(t, bruteForceAverageLoss(&p, p.racks, func(l location) int { return l.node % p.racks }), got.Racks, 1e-9)
 	})
 }
 
 // bruteForceAverageLoss returns, at index n-1, the mean fraction of data lost over all combinations
 // of n failed disks, nodes or racks.
-func tryAllCombinations(p *placement, components int, componentOf func(location) int) []float64 {
+func bruteForceAverageLoss(p *placement, components int, componentOf func(location) int) []float64 {
 	sum, count := make([]float64, components), make([]float64, components)
 	for set := uint(1); set < 1<<components; set++ {
 		var failed []location

@@ -20,7 +20,7 @@ type server struct {
 }
 
 func newServer(dir, name string, args []string) *server {
-	args = append(args, process.DefineFlags(process.FastTimingSettings()...)...)
+	args = append(args, process.SettingsToFlags(process.FastTimingSettings()...)...)
 	log := filepath.Join(dir, name+".log")
 	return &server{Process: process.Process{Name: name, Args: args, Log: log}}
 }
@@ -74,7 +74,7 @@ func startCluster(ctx context.Context, dir string) (*cluster, error) {
 			volume = "[SSD]raid5:" + strings.Join([]string{c.raidArrayDiskDir("disk1"), c.raidArrayDiskDir("disk2"), c.raidArrayDiskDir("disk3"), c.raidArrayDiskDir("disk4")}, ",") +
 				",spare=" + c.raidArrayDiskDir("spare")
 		}
-		flags := process.DefineFlags(
+		flags := process.SettingsToFlags(
 			"fs.defaultFS=hdfs://"+c.rpc,
 			"dfs.datanode.address=127.0.0.1:0",
 			"dfs.datanode.ipc.address=127.0.0.1:0",

@@ -110,10 +110,10 @@ func (r *opRun) attackFile(ctx context.Context) error {
 		if attacks[i].onDataNode && !r.w.cfg.BlockTokens {
 			continue
 		}
-		a.own = path.Join(f.dir.Path, attackerDir, r.w.newName())
+		a.own = path.Join(f.dir.Path, attackerDir, r.w.newUniqueName())
 		err := attacks[i].run(a, ctx)
 		if err == nil {
-			r.w.report(newViolation(Unauthorized, f.path,
+			r.w.recordViolation(newViolation(Unauthorized, f.path,
 				"%s could %s it", attackerName, attacks[i].name))
 			return nil
 		}
@@ -174,7 +174,7 @@ func (a *attacker) reportCorruption(ctx context.Context) error {
 	if after.UnderConstruction || after.Last == nil || !after.Last.Corrupt {
 		return errNoEffect
 	}
-	_, err = observe(ctx, a.owner, a.victim, readAll)
+	_, err = observeFile(ctx, a.owner, a.victim, readAll)
 	return err
 }
 

@@ -19,8 +19,8 @@ import (
 // The number of clients that race on the same two paths, and of operations per client. To keep the
 // linearizability check fast, a client also stops at its first call with an unknown outcome.
 const (
-	contestants        = 3
-	movesPerContestant = 5
+	numContestants   = 3
+	opsPerContestant = 5
 )
 
 // contest is a race between several clients on two paths that nothing else uses. It records their
@@ -42,7 +42,7 @@ func (co *contest) path(pathIndex int) string { return fmt.Sprintf("%s%c", co.pr
 
 // runAndRecordCall runs send, which may fill in c's results, and records c for the linearizability
 // check. It returns send's error only if the call's outcome is unknown.
-func (co *contest) record(c call, send func(*call) error) (answer, error) {
+func (co *contest) runAndRecordCall(c call, send func(*call) error) (answer, error) {
 	co.mu.Lock()
 	co.clock++
 	c.begin = co.clock
@@ -84,7 +84,7 @@ func classifyAnswer(v verb, err error) answer {
 	return answerUnknown
 }
 
-func (co *contest) newLease() int {
+func (co *contest) nextLeaseNumber() int {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	co.leases++
@@ -92,7 +92,7 @@ func (co *contest) newLease() int {
 }
 
 // markLeasesRevocable records that lease recovery may close a writer's file from now on.
-func (co *contest) allowRecovery() {
+func (co *contest) markLeasesRevocable() {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	co.recovered = true
@@ -112,23 +112,23 @@ func (r *opRun) runContest(ctx context.Context) error {
 	dir := r.pickDir()
 	t := &contest{
 		dir:       dir,
-		prefix:    path.Join(dir.Path, contestsDir, r.w.newName()),
+		prefix:    path.Join(dir.Path, contestsDir, r.w.newUniqueName()),
 		blockSize: r.w.cfg.BlockSize,
 		expiry:    time.Now().Add(r.w.cfg.LeaseSoftLimit),
 	}
-	r.setSubject(dir, t.prefix)
+	r.setResultPath(dir, t.prefix)
 	r.w.mu.Lock()
 	r.w.contests = append(r.w.contests, t)
 	r.w.mu.Unlock()
 
-	errs := make([]error, contestants)
+	errs := make([]error, numContestants)
 	var running sync.WaitGroup
-	for i := range contestants {
+	for i := range numContestants {
 		p := &contestant{contest: t, id: i, rng: rand.New(rand.NewPCG(r.rng.Uint64(), 0))}
-		running.Go(func() { errs[i] = p.play(ctx, r.cfg) })
+		running.Go(func() { errs[i] = p.createFileAndRunOps(ctx, r.cfg) })
 	}
 	running.Wait()
-	r.w.report(t.check())
+	r.w.recordViolation(t.check())
 	return errors.Join(errs...)
 }
 
@@ -141,15 +141,15 @@ type contestant struct {
 }
 
 // createFileAndRunOps opens a client, tries to create the shared file, and runs random operations.
-func (co *contestant) play(ctx context.Context, cfg client.Config) (err error) {
+func (co *contestant) createFileAndRunOps(ctx context.Context, cfg client.Config) (err error) {
 	if co.client, err = client.Open(cfg); err != nil {
 		return err
 	}
 	defer closeClients(co.client)
 	err = co.write(ctx, verbCreate, 0)
-	for i := 1; i < movesPerContestant && err == nil; i++ {
-		if err = co.hesitate(ctx); err == nil {
-			err = co.move(ctx)
+	for i := 1; i < opsPerContestant && err == nil; i++ {
+		if err = co.sleepRandomly(ctx); err == nil {
+			err = co.runRandomOp(ctx)
 		}
 	}
 	if errors.Is(err, errWriteFailed) {
@@ -162,13 +162,13 @@ func (co *contestant) play(ctx context.Context, cfg client.Config) (err error) {
 // because another client may have recovered the lease or deleted the file.
 var errWriteFailed = errors.New("the write has failed")
 
-// hesitate waits for a random time of up to 64 ms, so that calls overlap in many ways.
-func (co *contestant) hesitate(ctx context.Context) error {
+// sleepRandomly waits for a random time of up to 64 ms, so that calls overlap in many ways.
+func (co *contestant) sleepRandomly(ctx context.Context) error {
 	limit := time.Millisecond << (2 * co.rng.IntN(4))
 	return backoff.Sleep(ctx, time.Duration(co.rng.Int64N(int64(limit))))
 }
 
-func (co *contestant) move(ctx context.Context) error {
+func (co *contestant) runRandomOp(ctx context.Context) error {
 	t := co.contest
 	name := co.rng.IntN(4) / 3 // pick the first path 3 times out of 4
 	c := call{client: co.id, name: name}
@@ -197,20 +197,20 @@ func (co *contestant) move(ctx context.Context) error {
 		c.verb = verbDelete
 		send = func(*call) error { return deletePath(ctx, co.client, t.path(name)) }
 	case choice < 13:
-		t.allowRecovery()
+		t.markLeasesRevocable()
 		_, _ = co.client.RecoverLease(ctx, t.path(name)) // only its effect on other calls matters
 		return nil
 	default:
-		return co.inspect(ctx, name)
+		return co.queryClosedAndLength(ctx, name)
 	}
-	_, err := t.record(c, send)
+	_, err := t.runAndRecordCall(c, send)
 	return err
 }
 
-// inspect asks whether a file is closed, and then for its length.
-func (co *contestant) inspect(ctx context.Context, pathIndex int) error {
+// queryClosedAndLength asks whether a file is closed, and then for its length.
+func (co *contestant) queryClosedAndLength(ctx context.Context, pathIndex int) error {
 	t := co.contest
-	_, err := t.record(call{client: co.id, verb: verbIsClosed, name: pathIndex}, func(*call) error {
+	_, err := t.runAndRecordCall(call{client: co.id, verb: verbIsClosed, name: pathIndex}, func(*call) error {
 		closed, err := co.client.IsFileClosed(ctx, t.path(pathIndex))
 		if err == nil && !closed {
 			return dfs.Errorf(dfs.BeingCreated, "%s is open", t.path(pathIndex))
@@ -220,7 +220,7 @@ func (co *contestant) inspect(ctx context.Context, pathIndex int) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.record(call{client: co.id, verb: verbStat, name: pathIndex}, func(c *call) error {
+	_, err = t.runAndRecordCall(call{client: co.id, verb: verbStat, name: pathIndex}, func(c *call) error {
 		status, err := co.client.Stat(ctx, t.path(pathIndex))
 		if err == nil {
 			c.length = int(status.Length)
@@ -235,9 +235,9 @@ func (co *contestant) inspect(ctx context.Context, pathIndex int) error {
 func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) error {
 	t := co.contest
 	data := generateData(co.rng, t.prefix, 2+co.rng.IntN(2*checksumChunk))
-	open := call{client: co.id, verb: openVerb, name: pathIndex, lease: t.newLease(), data: string(data)}
+	open := call{client: co.id, verb: openVerb, name: pathIndex, lease: t.nextLeaseNumber(), data: string(data)}
 	var w *client.Writer
-	got, err := t.record(open, func(c *call) (err error) {
+	got, err := t.runAndRecordCall(open, func(c *call) (err error) {
 		if w, err = co.open(ctx, openVerb, t.path(pathIndex)); err == nil {
 			c.length = int(w.Size())
 		}
@@ -251,7 +251,7 @@ func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) e
 	step := func(v verb, data []byte, end func() error) error {
 		c := call{client: co.id, verb: v, name: pathIndex, lease: open.lease}
 		c.length = int(w.Size()) + len(data)
-		_, err := t.record(c, func(*call) error {
+		_, err := t.runAndRecordCall(c, func(*call) error {
 			if _, err := w.Write(data); err != nil {
 				return err
 			}
@@ -268,7 +268,7 @@ func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) e
 		data = data[half:]
 	}
 	if err == nil {
-		err = co.hesitate(ctx)
+		err = co.sleepRandomly(ctx)
 	}
 	if err == nil {
 		err = step(verbClose, data, w.Close)

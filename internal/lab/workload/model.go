@@ -70,8 +70,8 @@ type modelFile struct {
 	minLength int
 }
 
-// model is a sequential file system with two paths, against which linearizability is checked.
-type model struct {
+// sequentialModel is a sequential file system with two paths, against which linearizability is checked.
+type sequentialModel struct {
 	files [2]modelFile
 	// unlinked is a bit set of the leases whose files were deleted. Their writers may still get
 	// acknowledgements, because DataNodes learn of a deletion later.
@@ -83,7 +83,7 @@ type model struct {
 func (f *modelFile) canBeClosed(c *call) bool { return f.lease <= 0 || c.revocable }
 
 // closeAtLength closes the modeled file, or returns false if it cannot have the given length.
-func (f *modelFile) closeAt(length int) bool {
+func (f *modelFile) closeAtLength(length int) bool {
 	if length < f.minLength || length > len(f.data) {
 		return false
 	}
@@ -91,7 +91,7 @@ func (f *modelFile) closeAt(length int) bool {
 	return true
 }
 
-func (m *model) unlink(f *modelFile) {
+func (m *sequentialModel) unlink(f *modelFile) {
 	if f.lease > 0 {
 		m.unlinked |= 1 << f.lease
 	}
@@ -100,7 +100,7 @@ func (m *model) unlink(f *modelFile) {
 
 // apply updates the model with call c and reports whether c's recorded response is possible. A call
 // with an unknown outcome counts as successful; ordering it last covers the case that it failed.
-func (m *model) apply(c *call) bool {
+func (m *sequentialModel) apply(c *call) bool {
 	f := &m.files[c.name]
 	switch c.answer {
 	case answerNotFound:
@@ -140,7 +140,7 @@ func (m *model) apply(c *call) bool {
 		if f.lease != 0 {
 			return true // the NameNode does not know the length of an open file
 		}
-		return f.closeAt(c.length)
+		return f.closeAtLength(c.length)
 	}
 	return f.canBeClosed(c) && f.applyToClosedFile(c)
 }
@@ -151,7 +151,7 @@ func (f *modelFile) applyToClosedFile(c *call) bool {
 	switch c.verb {
 	case verbAppend:
 		if c.answer == answerOK {
-			if !f.closeAt(c.length) {
+			if !f.closeAtLength(c.length) {
 				return false
 			}
 			f.data += c.data
@@ -165,20 +165,20 @@ func (f *modelFile) applyToClosedFile(c *call) bool {
 		f.data = f.data[:c.length]
 		f.minLength = c.length
 	case verbRead:
-		return strings.HasPrefix(f.data, c.data) && f.closeAt(len(c.data))
+		return strings.HasPrefix(f.data, c.data) && f.closeAtLength(len(c.data))
 	}
 	return true
 }
 
 // applyWrite applies a sync or close, which needs the writer's lease.
-func (m *model) applyWrite(c *call) bool {
+func (m *sequentialModel) applyWrite(c *call) bool {
 	for i := range m.files {
 		f := &m.files[i]
 		if f.lease != c.lease {
 			continue
 		}
 		if c.verb == verbClose {
-			return f.closeAt(len(f.data))
+			return f.closeAtLength(len(f.data))
 		}
 		f.minLength = c.length
 		return true
@@ -187,10 +187,10 @@ func (m *model) applyWrite(c *call) bool {
 }
 
 var contestModel = porcupine.Model{
-	Init: func() any { return model{} },
+	Init: func() any { return sequentialModel{} },
 	Step: func(state, input, _ any) (bool, any) {
 		c := input.(*call)
-		next := state.(model)
+		next := state.(sequentialModel)
 		if next.apply(c) {
 			return true, next
 		}

@@ -13,11 +13,11 @@ import (
 
 // applyChange runs a namespace operation by calling send, and records its outcome in the oracle.
 // updates lists the state that each affected file has if the operation succeeds.
-func (r *opRun) applyChange(send func() error, updates ...update) error {
+func (r *opRun) applyChange(send func() error, updates ...fileUpdate) error {
 	c := r.w.oracle.beginChange(updates...)
 	err := send()
 	r.w.oracle.endChange(c, classifyError(err))
-	r.w.reportNameError(updates[0].file.path, err)
+	r.w.reportExistenceError(updates[0].file.path, err)
 	return err
 }
 
@@ -26,8 +26,8 @@ func (r *opRun) deleteFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer r.dismissWriter(ctx, f)
-	return r.applyChange(func() error { return deletePath(ctx, r.client, f.path) }, update{file: f})
+	defer r.closeStaleWriter(ctx, f)
+	return r.applyChange(func() error { return deletePath(ctx, r.client, f.path) }, fileUpdate{file: f})
 }
 
 // deletePath deletes a file. It returns a dfs.NotFound error if there is none.
@@ -54,8 +54,8 @@ func (r *opRun) renameFile(ctx context.Context) error {
 	dst.replicationUnknown = dst.replicationUnknown || src.replicationUnknown
 	opt := dfs.RenameOptions{Overwrite: dst.state.exists}
 	rename := func() error { return r.client.Rename2(ctx, src.path, dst.path, opt) }
-	err = r.applyChange(rename, update{file: src}, update{dst, src.state})
-	r.dismissWriter(ctx, dst)
+	err = r.applyChange(rename, fileUpdate{file: src}, fileUpdate{dst, src.state})
+	r.closeStaleWriter(ctx, dst)
 	if err != nil {
 		abandonWriter(src)
 		return err
@@ -76,9 +76,9 @@ func (r *opRun) concatFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	joined := target.state.closedWith(slices.Concat(target.state.data, src.state.data))
+	joined := target.state.closedWithContent(slices.Concat(target.state.data, src.state.data))
 	concat := func() error { return r.client.Concat(ctx, target.path, []string{src.path}) }
-	return r.applyChange(concat, update{target, joined}, update{file: src})
+	return r.applyChange(concat, fileUpdate{target, joined}, fileUpdate{file: src})
 }
 
 func (d *Dir) hasVariableReplication() bool {
@@ -92,7 +92,7 @@ func (r *opRun) setReplication(ctx context.Context) error {
 	}
 	factor := f.dir.Replication + r.rng.IntN(f.dir.MaxReplication-f.dir.Replication+1)
 	_, err = r.client.SetReplication(ctx, f.path, uint16(factor))
-	r.w.reportNameError(f.path, err)
+	r.w.reportExistenceError(f.path, err)
 	if err != nil {
 		f.replicationUnknown = true
 		return err
@@ -122,7 +122,7 @@ func (r *opRun) truncateFile(ctx context.Context) error {
 	err = r.applyChange(func() error {
 		_, err := r.client.Truncate(ctx, f.path, int64(length))
 		return err
-	}, update{f, after})
+	}, fileUpdate{f, after})
 	if err != nil {
 		return err
 	}
@@ -153,12 +153,12 @@ func (r *opRun) recoverLease(ctx context.Context) error {
 	}
 	// The old writer is still alive, and must have been fenced.
 	defer abandonWriter(f)
-	end := r.pickEnding(f)
+	end := r.pickFlushMode(f)
 	if end == endBuffered {
 		end = endClose
 	}
-	if r.send(ctx, f.writer, generateData(r.rng, f.path, 1), end) == nil {
-		r.w.report(newViolation(NotLinearizable, f.path,
+	if r.writeAndFinish(ctx, f.writer, generateData(r.rng, f.path, 1), end) == nil {
+		r.w.recordViolation(newViolation(NotLinearizable, f.path,
 			"a write was acknowledged after lease recovery had closed the file"))
 	}
 	return nil
@@ -176,11 +176,11 @@ func (w *Workload) awaitRecovery(ctx context.Context, c *client.Client, f *file,
 		status, err = c.Stat(ctx, f.path)
 	}
 	if err != nil {
-		w.reportNameError(f.path, err)
+		w.reportExistenceError(f.path, err)
 		return err
 	}
 	if v := w.oracle.recordRecovery(f, int(status.Length)); v != nil {
-		w.report(v)
+		w.recordViolation(v)
 		return v
 	}
 	return nil
@@ -225,14 +225,14 @@ func (r *opRun) createSnapshot(ctx context.Context) error {
 	}
 	dir := f.dir
 	root := path.Join(dir.Path, filesDir)
-	name := r.w.newName()
-	var updates []update
+	name := r.w.newUniqueName()
+	var updates []fileUpdate
 	for i := 1; f != nil; i++ {
 		copyPath := path.Join(root, ".snapshot", name, path.Base(f.path))
-		copied := r.addClaim(r.w.oracle.claimNew(dir, copyPath, name))
+		copied := r.addClaim(r.w.oracle.claimNewPath(dir, copyPath, name))
 		copied.replicationUnknown = f.replicationUnknown
 		// Include the live file, so that nothing modifies it while the snapshot may still be taken.
-		updates = append(updates, update{copied, f.state}, update{f, f.state})
+		updates = append(updates, fileUpdate{copied, f.state}, fileUpdate{f, f.state})
 		if i == maxSnapshotFiles {
 			break
 		}
@@ -249,9 +249,9 @@ func (r *opRun) deleteSnapshot(ctx context.Context) error {
 	if files == nil {
 		return errNoFile
 	}
-	var updates []update
+	var updates []fileUpdate
 	for _, f := range files {
-		updates = append(updates, update{file: r.addClaim(f)})
+		updates = append(updates, fileUpdate{file: r.addClaim(f)})
 	}
 	root := path.Join(files[0].dir.Path, filesDir)
 	remove := func() error { return r.client.DeleteSnapshot(ctx, root, files[0].snapshot) }

@@ -54,7 +54,7 @@ var kindSpecs = []kindSpec{
 	{Overwrite, 2, (*opRun).overwriteFile},
 	{Append, 6, (*opRun).appendToFile},
 	{Open, 3, (*opRun).openWriter},
-	{Write, 5, (*opRun).continueWriter},
+	{Write, 5, (*opRun).writeToOpenFile},
 	{Close, 2, (*opRun).closeWriter},
 	{Abandon, 2, (*opRun).killWriter},
 	{RecoverLease, 3, (*opRun).recoverLease},
@@ -68,7 +68,7 @@ var kindSpecs = []kindSpec{
 	{Read, 8, (*opRun).readWholeFile},
 	{ReadAt, 4, (*opRun).readRange},
 	{Contend, 3, (*opRun).runContest},
-	{Probe, 3, (*opRun).probeNameNodes},
+	{Probe, 3, (*opRun).probeForStaleReads},
 	{Attack, 2, (*opRun).attackFile},
 }
 
@@ -83,11 +83,11 @@ func Kinds() []Kind {
 
 // Weight returns the relative frequency of k among random operations, or 0 for an unknown kind.
 func (k Kind) Weight() int {
-	spec, _ := k.lookUp()
+	spec, _ := k.findSpec()
 	return spec.weight
 }
 
-func (k Kind) lookUp() (kindSpec, bool) {
+func (k Kind) findSpec() (kindSpec, bool) {
 	i := slices.IndexFunc(kindSpecs, func(spec kindSpec) bool { return spec.kind == k })
 	if i < 0 {
 		return kindSpec{}, false
@@ -114,7 +114,7 @@ func (r *opRun) run(ctx context.Context, operation func(*opRun, context.Context)
 }
 
 // setResultPath sets the path and scheme in the operation's Result, unless they are already set.
-func (r *opRun) setSubject(dir *Dir, path string) {
+func (r *opRun) setResultPath(dir *Dir, path string) {
 	if r.result.Path == "" {
 		r.result.Path = path
 		r.result.Scheme = dir.Scheme
@@ -123,19 +123,19 @@ func (r *opRun) setSubject(dir *Dir, path string) {
 
 func (r *opRun) addClaim(f *file) *file {
 	r.claims = append(r.claims, f)
-	r.setSubject(f.dir, f.path)
+	r.setResultPath(f.dir, f.path)
 	return f
 }
 
 // claimNewFile reserves an unused path in dir for this operation.
 func (r *opRun) claimNewFile(dir *Dir) *file {
-	return r.addClaim(r.w.oracle.claimNew(dir, path.Join(dir.Path, filesDir, r.w.newName()), ""))
+	return r.addClaim(r.w.oracle.claimNewPath(dir, path.Join(dir.Path, filesDir, r.w.newUniqueName()), ""))
 }
 
 // claimFile reserves for this operation a random file, outside snapshots, for which suits returns
 // true. It returns nil if there is none.
 func (r *opRun) claimFile(match func(*file) bool) *file {
-	f := r.w.oracle.claim(r.rng, func(f *file) bool { return f.snapshot == "" && match(f) })
+	f := r.w.oracle.claimRandomFile(r.rng, func(f *file) bool { return f.snapshot == "" && match(f) })
 	if f == nil {
 		return nil
 	}
@@ -150,9 +150,9 @@ func (r *opRun) claimOrCreateFile(ctx context.Context, match func(*file) bool) (
 	}
 	for _, i := range r.rng.Perm(len(r.w.cfg.Dirs)) {
 		dir := &r.w.cfg.Dirs[i]
-		if match(&file{dir: dir, state: state{}.closedWith([]byte{0})}) {
+		if match(&file{dir: dir, state: state{}.closedWithContent([]byte{0})}) {
 			f := r.claimNewFile(dir)
-			return f, r.writeNewFile(ctx, f, max(1, r.pickSize(dir)))
+			return f, r.writeNewFile(ctx, f, max(1, r.pickWriteSize(dir)))
 		}
 	}
 	return nil, errNoFile
@@ -167,8 +167,8 @@ func (r *opRun) pickDir() *Dir { return &r.w.cfg.Dirs[r.rng.IntN(len(r.w.cfg.Dir
 // checksumChunk is the usual number of bytes per checksum.
 const checksumChunk = 512
 
-// pickSize returns a number of bytes to write. It favors the boundaries of chunks and blocks.
-func (r *opRun) pickSize(dir *Dir) int {
+// pickWriteSize returns a number of bytes to write. It favors the boundaries of chunks and blocks.
+func (r *opRun) pickWriteSize(dir *Dir) int {
 	block := int(r.w.cfg.BlockSize)
 	blocks := 3
 	if dir.Striped {

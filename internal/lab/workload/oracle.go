@@ -23,7 +23,7 @@ type state struct {
 }
 
 // closedWithContent returns the file's state once it is closed with the given content.
-func (s state) closedWith(data []byte) state {
+func (s state) closedWithContent(data []byte) state {
 	return state{exists: true, data: data, synced: len(data), replication: s.replication}
 }
 
@@ -85,47 +85,47 @@ type file struct {
 	// replicationUnknown is set if a failed call may still change the replication factor.
 	replicationUnknown bool
 	claimed            bool
-	pending            *change // change that is in flight or has an unknown outcome, or nil
-	reads              []*read // reads in progress
+	pending            *namespaceChange // namespaceChange that is in flight or has an unknown outcome, or nil
+	reads              []*activeRead    // reads in progress
 	// earlierReads are the reads that overlapped the file's last change. The next change must wait
 	// for them, because in HDFS a read that spans a truncate and an append can mix both contents.
-	earlierReads []*read
+	earlierReads []*activeRead
 }
 
 func (f *file) isClaimable() bool {
-	inProgress := func(r *read) bool { return !r.done }
+	inProgress := func(r *activeRead) bool { return !r.done }
 	return !f.claimed && f.pending == nil && !slices.ContainsFunc(f.earlierReads, inProgress)
 }
 
 // allowStateInReads adds s to the file states that the reads in progress may observe.
-func (f *file) allow(s state) {
+func (f *file) allowStateInReads(s state) {
 	for _, r := range f.reads {
 		r.allowed = append(r.allowed, s)
 	}
 }
 
 // fileUpdate is the state in which a namespace operation leaves one file.
-type update struct {
+type fileUpdate struct {
 	file  *file
 	after state
 }
 
-// change is a namespace operation that updates one or more files atomically. If its outcome is
+// namespaceChange is a namespace operation that updates one or more files atomically. If its outcome is
 // unknown, it may still take effect, so nothing may modify those files until a read shows that it
 // did.
-type change struct {
-	updates []update
+type namespaceChange struct {
+	updates []fileUpdate
 	unknown bool
 }
 
 // stateAfter returns the state in which the change leaves f, which must be one of its files.
-func (c *change) stateAfter(f *file) state {
-	i := slices.IndexFunc(c.updates, func(u update) bool { return u.file == f })
+func (c *namespaceChange) stateAfter(f *file) state {
+	i := slices.IndexFunc(c.updates, func(u fileUpdate) bool { return u.file == f })
 	return c.updates[i].after
 }
 
-// read tracks the results that are valid for a client's read in progress.
-type read struct {
+// activeRead tracks the results that are valid for a client's read in progress.
+type activeRead struct {
 	file    *file
 	allowed []state // every state that the file may have had since the read began
 	// mayBeDeleted says that the read overlaps a change to an open file, which can only be a
@@ -134,8 +134,8 @@ type read struct {
 	done         bool
 }
 
-// overlapChange records that c may take effect during the read.
-func (r *read) overlapChange(c *change) {
+// recordConcurrentChange records that c may take effect during the read.
+func (r *activeRead) recordConcurrentChange(c *namespaceChange) {
 	r.allowed = append(r.allowed, c.stateAfter(r.file))
 	r.mayBeDeleted = r.mayBeDeleted || r.file.state.open
 }
@@ -149,7 +149,7 @@ type oracle struct {
 }
 
 // claimNewPath starts tracking a path that does not exist yet, and reserves it for the caller.
-func (o *oracle) claimNew(dir *Dir, path, snapshot string) *file {
+func (o *oracle) claimNewPath(dir *Dir, path, snapshot string) *file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f := &file{path: path, dir: dir, snapshot: snapshot, claimed: true}
@@ -158,7 +158,7 @@ func (o *oracle) claimNew(dir *Dir, path, snapshot string) *file {
 }
 
 // claimRandomFile reserves and returns a file for which suits returns true, or nil if none is free.
-func (o *oracle) claim(rng *rand.Rand, match func(*file) bool) *file {
+func (o *oracle) claimRandomFile(rng *rand.Rand, match func(*file) bool) *file {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var candidates []*file
@@ -177,7 +177,7 @@ func (o *oracle) claim(rng *rand.Rand, match func(*file) bool) *file {
 
 // claimSnapshot claims all files of a random snapshot. It returns nil if there is none.
 func (o *oracle) claimSnapshot(rng *rand.Rand) []*file {
-	first := o.claim(rng, func(f *file) bool { return f.snapshot != "" })
+	first := o.claimRandomFile(rng, func(f *file) bool { return f.snapshot != "" })
 	if first == nil {
 		return nil
 	}
@@ -206,11 +206,11 @@ func (o *oracle) release(files ...*file) {
 	for _, f := range files {
 		f.claimed = false
 	}
-	o.sortOutRemovedLocked()
+	o.pruneRemovedFilesLocked()
 }
 
 // pruneRemovedFilesLocked moves the files known not to exist from o.files to o.removed.
-func (o *oracle) sortOutRemovedLocked() {
+func (o *oracle) pruneRemovedFilesLocked() {
 	o.files = slices.DeleteFunc(o.files, func(f *file) bool {
 		removed := !f.claimed && f.pending == nil && !f.state.exists
 		if removed {
@@ -249,7 +249,7 @@ func (o *oracle) setState(f *file, s state) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f.state = s
-	f.allow(s)
+	f.allowStateInReads(s)
 }
 
 // recordRecovery records that the NameNode has closed a claimed file at the given length. It
@@ -266,8 +266,8 @@ func (o *oracle) recordRecovery(f *file, length int) *Violation {
 		v.Detail = "once closed, it " + v.Detail
 		return v
 	}
-	f.state = s.closedWith(s.data[:length])
-	f.allow(f.state)
+	f.state = s.closedWithContent(s.data[:length])
+	f.allowStateInReads(f.state)
 	f.earlierReads = slices.Clone(f.reads)
 	return nil
 }
@@ -286,21 +286,21 @@ func (o *oracle) countPowerLosses() int {
 }
 
 // beginChange records the expected effects of a namespace operation that is about to be sent.
-func (o *oracle) beginChange(updates ...update) *change {
+func (o *oracle) beginChange(updates ...fileUpdate) *namespaceChange {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	c := &change{updates: updates}
+	c := &namespaceChange{updates: updates}
 	for _, u := range updates {
 		u.file.pending = c
 		for _, r := range u.file.reads {
-			r.overlapChange(c)
+			r.recordConcurrentChange(c)
 		}
 	}
 	return c
 }
 
 // endChange commits or discards a namespace change, or leaves it pending if its outcome is unknown.
-func (o *oracle) endChange(c *change, outcome Outcome) {
+func (o *oracle) endChange(c *namespaceChange, outcome Outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch outcome {
@@ -313,8 +313,8 @@ func (o *oracle) endChange(c *change, outcome Outcome) {
 	}
 }
 
-func (c *change) commit() {
-	var reads []*read
+func (c *namespaceChange) commit() {
+	var reads []*activeRead
 	for _, u := range c.updates {
 		reads = append(reads, u.file.reads...)
 	}
@@ -325,7 +325,7 @@ func (c *change) commit() {
 	}
 }
 
-func (c *change) discard() {
+func (c *namespaceChange) discard() {
 	for _, u := range c.updates {
 		u.file.pending = nil
 	}
@@ -344,17 +344,17 @@ func (o *oracle) discardPendingChange(f *file) {
 	defer o.mu.Unlock()
 	if f.pending != nil {
 		f.pending.discard()
-		o.sortOutRemovedLocked()
+		o.pruneRemovedFilesLocked()
 	}
 }
 
 // beginRead records that a read of f begins.
-func (o *oracle) beginRead(f *file) *read {
+func (o *oracle) beginRead(f *file) *activeRead {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	r := &read{file: f, allowed: []state{f.state}}
+	r := &activeRead{file: f, allowed: []state{f.state}}
 	if f.pending != nil {
-		r.overlapChange(f.pending)
+		r.recordConcurrentChange(f.pending)
 	}
 	f.reads = append(f.reads, r)
 	return r
@@ -362,12 +362,12 @@ func (o *oracle) beginRead(f *file) *read {
 
 // endRead ends r and returns a violation if the observation matches no state that the file may have
 // had during the read. A nil observation is not checked.
-func (o *oracle) endRead(r *read, seen *observation) *Violation {
+func (o *oracle) endRead(r *activeRead, seen *observation) *Violation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f := r.file
 	r.done = true
-	f.reads = slices.DeleteFunc(f.reads, func(other *read) bool { return other == r })
+	f.reads = slices.DeleteFunc(f.reads, func(other *activeRead) bool { return other == r })
 	if seen == nil {
 		return nil
 	}
@@ -378,7 +378,7 @@ func (o *oracle) endRead(r *read, seen *observation) *Violation {
 			// If the read matches only the state after the pending change, that change took effect.
 			if c := f.pending; c != nil && c.unknown && i == len(r.allowed)-1 {
 				c.commit()
-				o.sortOutRemovedLocked()
+				o.pruneRemovedFilesLocked()
 			}
 			return nil
 		}

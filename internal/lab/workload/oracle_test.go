@@ -10,28 +10,28 @@ import (
 
 const noViolation Class = ""
 
-func classOf(v *Violation) Class {
+func violationClass(v *Violation) Class {
 	if v == nil {
 		return noViolation
 	}
 	return v.Class
 }
 
-func closedFile(data string) state { return state{}.closedWith([]byte(data)) }
+func closedFileState(data string) state { return state{}.closedWithContent([]byte(data)) }
 
-func contents(data string) observation {
+func observationOf(data string) observation {
 	return observation{exists: true, size: len(data), data: []byte(data)}
 }
 
 func addFile(o *oracle, s state) *file {
-	f := o.claimNew(nil, "/f", "")
+	f := o.claimNewPath(nil, "/f", "")
 	o.setState(f, s)
 	return f
 }
 
 // checkRead simulates a read of f with the given result and returns the class of any violation.
 func checkRead(o *oracle, f *file, seen observation) Class {
-	return classOf(o.endRead(o.beginRead(f), &seen))
+	return violationClass(o.endRead(o.beginRead(f), &seen))
 }
 
 func TestOracleChecksReads(t *testing.T) {
@@ -43,21 +43,21 @@ func TestOracleChecksReads(t *testing.T) {
 		seen      observation
 		want      Class
 	}{
-		{"right bytes", closedFile("abc"), false, contents("abc"), noViolation},
-		{"wrong byte", closedFile("abc"), false, contents("abd"), Wrong},
-		{"too long", closedFile("abc"), false, contents("abcd"), Wrong},
-		{"too short", closedFile("abc"), true, contents("ab"), Lost},
-		{"missing", closedFile(""), false, observation{}, Lost},
+		{"right bytes", closedFileState("abc"), false, observationOf("abc"), noViolation},
+		{"wrong byte", closedFileState("abc"), false, observationOf("abd"), Wrong},
+		{"too long", closedFileState("abc"), false, observationOf("abcd"), Wrong},
+		{"too short", closedFileState("abc"), true, observationOf("ab"), Lost},
+		{"missing", closedFileState(""), false, observation{}, Lost},
 		{"deleted", state{}, false, observation{}, noViolation},
-		{"resurrected", state{}, false, contents(""), NotLinearizable},
-		{"range", closedFile("abc"), false, observation{true, 3, 1, []byte("b")}, noViolation},
-		{"shifted range", closedFile("abc"), false, observation{true, 3, 1, []byte("a")}, Wrong},
+		{"resurrected", state{}, false, observationOf(""), NotLinearizable},
+		{"range", closedFileState("abc"), false, observation{true, 3, 1, []byte("b")}, noViolation},
+		{"shifted range", closedFileState("abc"), false, observation{true, 3, 1, []byte("a")}, Wrong},
 		{"range beyond the size", open, false, observation{true, 4, 4, []byte("e")}, Wrong},
-		{"unacknowledged bytes present", open, false, contents("abcde"), noViolation},
-		{"unacknowledged bytes missing", open, false, contents("abcd"), noViolation},
-		{"flushed bytes missing", open, false, contents("abc"), Lost},
-		{"flushed bytes missing after a power loss", open, true, contents("ab"), noViolation},
-		{"synced bytes missing after a power loss", open, true, contents("a"), Lost},
+		{"unacknowledged bytes present", open, false, observationOf("abcde"), noViolation},
+		{"unacknowledged bytes missing", open, false, observationOf("abcd"), noViolation},
+		{"flushed bytes missing", open, false, observationOf("abc"), Lost},
+		{"flushed bytes missing after a power loss", open, true, observationOf("ab"), noViolation},
+		{"synced bytes missing after a power loss", open, true, observationOf("a"), Lost},
 	} {
 		var o oracle
 		f := addFile(&o, test.state)
@@ -70,53 +70,53 @@ func TestOracleChecksReads(t *testing.T) {
 
 func TestOnlyOverlappingReadMaySeeOldContents(t *testing.T) {
 	var o oracle
-	f := addFile(&o, closedFile("old"))
-	reads := []*read{o.beginRead(f), o.beginRead(f), o.beginRead(f)}
-	o.endChange(o.beginChange(update{f, closedFile("new")}), OK)
+	f := addFile(&o, closedFileState("old"))
+	reads := []*activeRead{o.beginRead(f), o.beginRead(f), o.beginRead(f)}
+	o.endChange(o.beginChange(fileUpdate{f, closedFileState("new")}), OK)
 	o.release(f)
 	assert.False(t, f.isClaimable(), "while reads that overlap the change are in progress")
 
-	assert.Nil(t, o.endRead(reads[0], new(contents("old"))))
-	assert.Nil(t, o.endRead(reads[1], new(contents("new"))))
-	assert.Equal(t, Wrong, classOf(o.endRead(reads[2], new(contents("oew")))))
-	assert.Equal(t, Wrong, checkRead(&o, f, contents("old")))
+	assert.Nil(t, o.endRead(reads[0], new(observationOf("old"))))
+	assert.Nil(t, o.endRead(reads[1], new(observationOf("new"))))
+	assert.Equal(t, Wrong, violationClass(o.endRead(reads[2], new(observationOf("oew")))))
+	assert.Equal(t, Wrong, checkRead(&o, f, observationOf("old")))
 	assert.True(t, f.isClaimable())
 }
 
 func TestUnknownChangeIsAtomicAndFinalOnceSeen(t *testing.T) {
 	var o oracle
-	src := addFile(&o, closedFile("abc"))
+	src := addFile(&o, closedFileState("abc"))
 	dst := addFile(&o, state{})
-	o.endChange(o.beginChange(update{file: src}, update{dst, src.state}), Unavailable)
+	o.endChange(o.beginChange(fileUpdate{file: src}, fileUpdate{dst, src.state}), Unavailable)
 	o.release(src, dst)
-	require.Nil(t, o.claim(rand.New(rand.NewPCG(1, 1)), isAnyFile))
+	require.Nil(t, o.claimRandomFile(rand.New(rand.NewPCG(1, 1)), isAnyFile))
 
-	assert.Equal(t, noViolation, checkRead(&o, src, contents("abc")))
+	assert.Equal(t, noViolation, checkRead(&o, src, observationOf("abc")))
 	assert.Equal(t, noViolation, checkRead(&o, dst, observation{}))
-	assert.Equal(t, noViolation, checkRead(&o, dst, contents("abc")))
-	assert.Equal(t, NotLinearizable, checkRead(&o, src, contents("abc")))
+	assert.Equal(t, noViolation, checkRead(&o, dst, observationOf("abc")))
+	assert.Equal(t, NotLinearizable, checkRead(&o, src, observationOf("abc")))
 	assert.Equal(t, Lost, checkRead(&o, dst, observation{}))
 }
 
 func TestRefusedChangeMustHaveNoEffect(t *testing.T) {
 	var o oracle
-	f := addFile(&o, closedFile("abc"))
-	o.endChange(o.beginChange(update{file: f}), Refused)
+	f := addFile(&o, closedFileState("abc"))
+	o.endChange(o.beginChange(fileUpdate{file: f}), Refused)
 	assert.Equal(t, Lost, checkRead(&o, f, observation{}))
 }
 
 func TestRecoveryFixesTheLength(t *testing.T) {
 	var o oracle
 	f := addFile(&o, state{exists: true, open: true, data: []byte("abcd"), synced: 2})
-	assert.Equal(t, Lost, classOf(o.recordRecovery(f, 1)))
-	assert.Equal(t, Wrong, classOf(o.recordRecovery(f, 5)))
+	assert.Equal(t, Lost, violationClass(o.recordRecovery(f, 1)))
+	assert.Equal(t, Wrong, violationClass(o.recordRecovery(f, 5)))
 	require.Nil(t, o.recordRecovery(f, 3))
-	assert.Equal(t, Lost, checkRead(&o, f, contents("ab")))
-	assert.Equal(t, Wrong, checkRead(&o, f, contents("abcd")))
+	assert.Equal(t, Lost, checkRead(&o, f, observationOf("ab")))
+	assert.Equal(t, Wrong, checkRead(&o, f, observationOf("abcd")))
 
 	cut := state{exists: true, open: true, truncating: true, data: []byte("abcd"), synced: 2}
 	f = addFile(&o, cut)
-	assert.Equal(t, noViolation, checkRead(&o, f, contents("abcd")))
-	assert.Equal(t, Wrong, classOf(o.recordRecovery(f, 4)))
+	assert.Equal(t, noViolation, checkRead(&o, f, observationOf("abcd")))
+	assert.Equal(t, Wrong, violationClass(o.recordRecovery(f, 4)))
 	assert.Nil(t, o.recordRecovery(f, 2))
 }

@@ -14,16 +14,16 @@ import (
 // paused leader is most likely to serve a stale read just after it resumes.
 const probeTimeout = 30 * time.Second
 
-// probeNameNodes creates a marker directory, and then asks every NameNode about it through a client
+// probeForStaleReads creates a marker directory, and then asks every NameNode about it through a client
 // that never fails over. A NameNode may refuse to answer, but must not deny that the marker exists.
-func (r *opRun) probeNameNodes(ctx context.Context) error {
-	if err := r.openPinnedClients(); err != nil {
+func (r *opRun) probeForStaleReads(ctx context.Context) error {
+	if err := r.openClientPerNameNode(); err != nil {
 		return err
 	}
 	dir := r.pickDir()
-	marker := path.Join(dir.Path, markersDir, r.w.newName())
-	r.setSubject(dir, marker)
-	if err := r.w.createMarker(ctx, r.client, marker); err != nil {
+	marker := path.Join(dir.Path, markersDir, r.w.newUniqueName())
+	r.setResultPath(dir, marker)
+	if err := r.w.createMarkerDir(ctx, r.client, marker); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -31,7 +31,7 @@ func (r *opRun) probeNameNodes(ctx context.Context) error {
 	var probes sync.WaitGroup
 	for _, c := range r.pinned {
 		choice := r.rng.IntN(4)
-		child := path.Join(marker, r.w.newName())
+		child := path.Join(marker, r.w.newUniqueName())
 		probes.Go(func() {
 			var err error
 			switch choice {
@@ -40,10 +40,10 @@ func (r *opRun) probeNameNodes(ctx context.Context) error {
 			case 2:
 				_, err = c.List(ctx, marker)
 			case 3:
-				err = r.w.createMarker(ctx, c, child)
+				err = r.w.createMarkerDir(ctx, c, child)
 			}
 			if dfs.Is(err, dfs.NotFound) {
-				r.w.report(newViolation(NotLinearizable, marker,
+				r.w.recordViolation(newViolation(NotLinearizable, marker,
 					"NameNode %s denies its acknowledged creation: %v", c.NameNodes()[0], err))
 			}
 		})
@@ -52,7 +52,7 @@ func (r *opRun) probeNameNodes(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) openPinnedClients() error {
+func (s *session) openClientPerNameNode() error {
 	for _, addr := range s.cfg.NameNodes[len(s.pinned):] {
 		cfg := s.cfg
 		cfg.NameNodes = []string{addr}
@@ -66,8 +66,8 @@ func (s *session) openPinnedClients() error {
 	return nil
 }
 
-// createMarker creates a directory, which Verify expects to find if the call is acknowledged.
-func (w *Workload) createMarker(ctx context.Context, c *client.Client, marker string) error {
+// createMarkerDir creates a directory, which Verify expects to find if the call is acknowledged.
+func (w *Workload) createMarkerDir(ctx context.Context, c *client.Client, marker string) error {
 	if _, err := c.Mkdirs(ctx, marker, 0o755, false); err != nil {
 		return err
 	}

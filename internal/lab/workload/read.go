@@ -19,7 +19,7 @@ func readAll(f *client.File) (int, []byte, error) {
 
 // observeFile opens and reads path, and returns its existence, size and bytes. A missing file is
 // not an error. On error it returns the partial result, or nil if the open failed.
-func observe(ctx context.Context, c *client.Client, path string,
+func observeFile(ctx context.Context, c *client.Client, path string,
 	read readFunc) (*observation, error) {
 	f, err := c.Open(ctx, path)
 	if dfs.Is(err, dfs.NotFound) {
@@ -38,20 +38,20 @@ func observe(ctx context.Context, c *client.Client, path string,
 func (w *Workload) readAndCheck(ctx context.Context, c *client.Client, f *file,
 	read readFunc) error {
 	r := w.oracle.beginRead(f)
-	seen, err := observe(ctx, c, f.path, read)
-	w.report(w.oracle.endRead(r, seen))
+	seen, err := observeFile(ctx, c, f.path, read)
+	w.recordViolation(w.oracle.endRead(r, seen))
 	if seen != nil {
-		w.countBytes(0, len(seen.data))
+		w.addByteCounts(0, len(seen.data))
 	}
 	return err
 }
 
-// readWhole reads all of f, and checks that the read does not end before the file does.
-func (w *Workload) readWhole(ctx context.Context, c *client.Client, f *file) error {
+// readAllAndCheck reads all of f, and checks that the read does not end before the file does.
+func (w *Workload) readAllAndCheck(ctx context.Context, c *client.Client, f *file) error {
 	return w.readAndCheck(ctx, c, f, func(in *client.File) (int, []byte, error) {
 		_, data, err := readAll(in)
 		if err == nil && int64(len(data)) < in.Size() {
-			w.report(newViolation(Wrong, f.path, "a read ended after %d of %d bytes",
+			w.recordViolation(newViolation(Wrong, f.path, "a read ended after %d of %d bytes",
 				len(data), in.Size()))
 		}
 		return 0, data, err
@@ -64,7 +64,7 @@ func (r *opRun) pickToRead(ctx context.Context) (*file, error) {
 	if f == nil {
 		return r.claimOrCreateFile(ctx, isAnyFile)
 	}
-	r.setSubject(f.dir, f.path)
+	r.setResultPath(f.dir, f.path)
 	return f, nil
 }
 
@@ -73,7 +73,7 @@ func (r *opRun) readWholeFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.w.readWhole(ctx, r.client, f)
+	return r.w.readAllAndCheck(ctx, r.client, f)
 }
 
 func (r *opRun) readRange(ctx context.Context) error {

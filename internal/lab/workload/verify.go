@@ -46,23 +46,23 @@ func (w *Workload) runVerifier(ctx context.Context,
 		err = ctx.Err()
 	}
 	if err != nil {
-		w.report(newViolation(Stuck, "/", "verification did not finish: %v", err))
+		w.recordViolation(newViolation(Stuck, "/", "verification did not finish: %v", err))
 	}
 	return w.Violations()
 }
 
 func (v *verifier) readAcknowledgedFiles(ctx context.Context) {
 	isEmpty := func(f *file) bool { return max(f.state.synced, f.state.flushed) == 0 }
-	forEach(slices.DeleteFunc(v.w.oracle.listFiles(), isEmpty), func(f *file) {
-		v.retry(ctx, Lost, f.path, func(ctx context.Context) error {
-			return v.w.readWhole(ctx, v.client, f)
+	forEachParallel(slices.DeleteFunc(v.w.oracle.listFiles(), isEmpty), func(f *file) {
+		v.retryUntilDeadline(ctx, Lost, f.path, func(ctx context.Context) error {
+			return v.w.readAllAndCheck(ctx, v.client, f)
 		})
 	})
 }
 
 func (v *verifier) verifyAll(ctx context.Context) {
 	// No file can be checked until a NameNode responds.
-	if !v.retry(ctx, Stuck, "/", func(ctx context.Context) error {
+	if !v.retryUntilDeadline(ctx, Stuck, "/", func(ctx context.Context) error {
 		_, err := v.client.Stat(ctx, "/")
 		return err
 	}) {
@@ -71,22 +71,22 @@ func (v *verifier) verifyAll(ctx context.Context) {
 	// Resolve each operation with an unknown outcome: it took effect if any of its files shows the
 	// new state. Checking all files afterward then verifies that it was atomic.
 	uncertain := v.w.oracle.listUncertainFiles()
-	forEach(uncertain, func(f *file) { v.resolveChange(ctx, f) })
+	forEachParallel(uncertain, func(f *file) { v.resolveUnknownOutcome(ctx, f) })
 	for _, f := range uncertain {
 		v.w.oracle.discardPendingChange(f)
 	}
 	files := v.w.oracle.listFiles()
-	forEach(files, func(f *file) { v.verifyFile(ctx, f) })
-	forEach(v.w.contests, func(t *contest) { v.verifyContest(ctx, t) })
+	forEachParallel(files, func(f *file) { v.verifyFile(ctx, f) })
+	forEachParallel(v.w.contests, func(t *contest) { v.verifyContest(ctx, t) })
 	v.w.contests = nil // fully checked; a later Verify skips them
-	forEach(v.w.markers, func(marker string) { v.verifyMarker(ctx, marker) })
+	forEachParallel(v.w.markers, func(marker string) { v.verifyMarkerDirExists(ctx, marker) })
 	for _, dir := range v.w.cfg.Dirs {
 		v.verifyListing(ctx, path.Join(dir.Path, filesDir), files)
 	}
 }
 
-// forEach calls fn for every item, several at a time.
-func forEach[T any](items []T, fn func(T)) {
+// forEachParallel calls fn for every item, several at a time.
+func forEachParallel[T any](items []T, fn func(T)) {
 	slots := make(chan struct{}, verifyConcurrency)
 	var running sync.WaitGroup
 	for _, item := range items {
@@ -99,9 +99,9 @@ func forEach[T any](items []T, fn func(T)) {
 	running.Wait()
 }
 
-// retry calls try until it succeeds, and reports whether it did. If try still fails at the
+// retryUntilDeadline calls try until it succeeds, and reports whether it did. If try still fails at the
 // deadline, that is a violation of the given class.
-func (v *verifier) retry(ctx context.Context, class Class, path string,
+func (v *verifier) retryUntilDeadline(ctx context.Context, class Class, path string,
 	try func(context.Context) error) bool {
 	for {
 		last := !time.Now().Before(v.deadline)
@@ -112,7 +112,7 @@ func (v *verifier) retry(ctx context.Context, class Class, path string,
 		case err == nil:
 			return true
 		case last && ctx.Err() == nil:
-			v.w.report(newViolation(class, path, "after the faults: %v", err))
+			v.w.recordViolation(newViolation(class, path, "after the faults: %v", err))
 			return false
 		case backoff.Sleep(ctx, maxPollDelay) != nil:
 			return false
@@ -122,7 +122,7 @@ func (v *verifier) retry(ctx context.Context, class Class, path string,
 
 // recoverLease closes the file at path, if there is one, and reports whether it succeeded.
 func (v *verifier) recoverLease(ctx context.Context, path string) bool {
-	return v.retry(ctx, Stuck, path, func(ctx context.Context) error {
+	return v.retryUntilDeadline(ctx, Stuck, path, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, recoveryWait)
 		defer cancel()
 		if err := awaitClosed(ctx, path, v.client.RecoverLease); !dfs.Is(err, dfs.NotFound) {
@@ -132,21 +132,21 @@ func (v *verifier) recoverLease(ctx context.Context, path string) bool {
 	})
 }
 
-// resolveChange reads a file whose last change has an unknown outcome, which lets the oracle see
+// resolveUnknownOutcome reads a file whose last change has an unknown outcome, which lets the oracle see
 // whether the change has taken effect.
-func (v *verifier) resolveChange(ctx context.Context, f *file) {
+func (v *verifier) resolveUnknownOutcome(ctx context.Context, f *file) {
 	if f.snapshot == "" {
 		v.recoverLease(ctx, f.path)
 	}
-	v.retry(ctx, Lost, f.path, func(ctx context.Context) error {
-		return v.w.readWhole(ctx, v.client, f)
+	v.retryUntilDeadline(ctx, Lost, f.path, func(ctx context.Context) error {
+		return v.w.readAllAndCheck(ctx, v.client, f)
 	})
 }
 
 // verifyFile checks the contents and attributes of a file that must exist.
 func (v *verifier) verifyFile(ctx context.Context, f *file) {
 	closed := f.snapshot != "" || v.recoverLease(ctx, f.path)
-	v.retry(ctx, Stuck, f.path, func(ctx context.Context) error {
+	v.retryUntilDeadline(ctx, Stuck, f.path, func(ctx context.Context) error {
 		status, err := v.client.Stat(ctx, f.path)
 		if dfs.Is(err, dfs.NotFound) {
 			return nil // the read below reports the missing file
@@ -156,35 +156,35 @@ func (v *verifier) verifyFile(ctx context.Context, f *file) {
 		}
 		want := f.state.replication
 		if want != 0 && !f.replicationUnknown && int(status.Replication) != want {
-			v.w.report(newViolation(Lost, f.path, "has replication %d; %d was acknowledged",
+			v.w.recordViolation(newViolation(Lost, f.path, "has replication %d; %d was acknowledged",
 				status.Replication, want))
 		}
 		if closed {
-			v.w.report(v.w.oracle.recordRecovery(f, int(status.Length)))
+			v.w.recordViolation(v.w.oracle.recordRecovery(f, int(status.Length)))
 		}
 		return nil
 	})
-	v.retry(ctx, Lost, f.path, func(ctx context.Context) error {
-		return v.w.readWhole(ctx, v.client, f)
+	v.retryUntilDeadline(ctx, Lost, f.path, func(ctx context.Context) error {
+		return v.w.readAllAndCheck(ctx, v.client, f)
 	})
 }
 
 // verifyContest reads both paths that t's clients raced on, and checks that these reads and the
 // earlier calls are linearizable.
 func (v *verifier) verifyContest(ctx context.Context, t *contest) {
-	t.allowRecovery()
-	for name := range len(model{}.files) {
+	t.markLeasesRevocable()
+	for name := range len(sequentialModel{}.files) {
 		if !v.recoverLease(ctx, t.path(name)) {
 			continue
 		}
-		v.retry(ctx, Lost, t.path(name), func(ctx context.Context) error {
-			seen, err := observe(ctx, v.client, t.path(name), readAll)
+		v.retryUntilDeadline(ctx, Lost, t.path(name), func(ctx context.Context) error {
+			seen, err := observeFile(ctx, v.client, t.path(name), readAll)
 			if err != nil {
 				return err
 			}
 			// Nothing else is running, so the read can enter the history after it has ended.
-			c := call{client: contestants, verb: verbRead, name: name, data: string(seen.data)}
-			_, err = t.record(c, func(*call) error {
+			c := call{client: numContestants, verb: verbRead, name: name, data: string(seen.data)}
+			_, err = t.runAndRecordCall(c, func(*call) error {
 				if !seen.exists {
 					return dfs.Errorf(dfs.NotFound, "%s does not exist", t.path(name))
 				}
@@ -193,14 +193,14 @@ func (v *verifier) verifyContest(ctx context.Context, t *contest) {
 			return err
 		})
 	}
-	v.w.report(t.check())
+	v.w.recordViolation(t.check())
 }
 
-func (v *verifier) verifyMarker(ctx context.Context, marker string) {
-	v.retry(ctx, Stuck, marker, func(ctx context.Context) error {
+func (v *verifier) verifyMarkerDirExists(ctx context.Context, marker string) {
+	v.retryUntilDeadline(ctx, Stuck, marker, func(ctx context.Context) error {
 		_, err := v.client.Stat(ctx, marker)
 		if dfs.Is(err, dfs.NotFound) {
-			v.w.report(newViolation(Lost, marker, "does not exist; its creation was acknowledged"))
+			v.w.recordViolation(newViolation(Lost, marker, "does not exist; its creation was acknowledged"))
 			return nil
 		}
 		return err
@@ -211,10 +211,10 @@ func (v *verifier) verifyMarker(ctx context.Context, marker string) {
 func (v *verifier) verifyListing(ctx context.Context, dir string, files []*file) {
 	expect := func(path string, matches func(*file) bool) {
 		if !slices.ContainsFunc(files, matches) {
-			v.w.report(newViolation(NotLinearizable, path, "exists, but should not"))
+			v.w.recordViolation(newViolation(NotLinearizable, path, "exists, but should not"))
 		}
 	}
-	v.retry(ctx, Stuck, dir, func(ctx context.Context) error {
+	v.retryUntilDeadline(ctx, Stuck, dir, func(ctx context.Context) error {
 		entries, err := v.client.List(ctx, dir)
 		if err != nil {
 			return err

@@ -18,15 +18,15 @@ import (
 	"redoubt/internal/test/simulate"
 )
 
-// do runs an operation that must succeed, and returns its path.
-func (r *rig) do(kind workload.Kind) string {
+// mustRunOp runs an operation that must succeed, and returns its path.
+func (r *testEnv) mustRunOp(kind workload.Kind) string {
 	result := r.Do(r.t.Context(), workload.Op{Kind: kind, Pick: 3})
 	require.NoError(r.t, result.Err)
 	return result.Path
 }
 
 // replaceFile overwrites a file with n zeros, without updating the workload's expected content.
-func (r *rig) replaceFile(path string, n int64) {
+func (r *testEnv) replaceFile(path string, n int64) {
 	w, err := r.admin.Create(r.t.Context(), path, client.CreateOptions{Overwrite: true})
 	require.NoError(r.t, err)
 	_, err = w.Write(make([]byte, n))
@@ -35,18 +35,18 @@ func (r *rig) replaceFile(path string, n int64) {
 }
 
 // remove deletes a path without updating the workload's expected state.
-func (r *rig) remove(path string) {
+func (r *testEnv) remove(path string) {
 	_, err := r.admin.Delete(r.t.Context(), path, true)
 	require.NoError(r.t, err)
 }
 
-func (r *rig) killAll(nodes []*simulate.Node) {
+func (r *testEnv) killAll(nodes []*simulate.Node) {
 	for _, node := range nodes {
 		r.cluster.Kill(node, simnet.Reset)
 	}
 }
 
-func listClasses(violations []workload.Violation) []workload.Class {
+func violationClasses(violations []workload.Violation) []workload.Class {
 	var classes []workload.Class
 	for _, v := range violations {
 		classes = append(classes, v.Class)
@@ -58,36 +58,36 @@ func TestVerifyFindsViolations(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		want   workload.Class
-		damage func(r *rig, file string)
+		damage func(r *testEnv, file string)
 	}{
-		{"missing file", workload.Lost, (*rig).remove},
-		{"short file", workload.Lost, func(r *rig, file string) { r.replaceFile(file, 0) }},
-		{"wrong bytes", workload.Wrong, func(r *rig, file string) {
+		{"missing file", workload.Lost, (*testEnv).remove},
+		{"short file", workload.Lost, func(r *testEnv, file string) { r.replaceFile(file, 0) }},
+		{"wrong bytes", workload.Wrong, func(r *testEnv, file string) {
 			r.replaceFile(file, r.Counts().BytesWritten)
 		}},
-		{"no DataNode", workload.Lost, func(r *rig, _ string) { r.killAll(r.cluster.DataNodes) }},
-		{"no NameNode", workload.Stuck, func(r *rig, _ string) { r.killAll(r.cluster.NameNodes) }},
-		{"deleted file returns", workload.NotLinearizable, func(r *rig, _ string) {
-			r.replaceFile(r.do(workload.Delete), 1)
+		{"no DataNode", workload.Lost, func(r *testEnv, _ string) { r.killAll(r.cluster.DataNodes) }},
+		{"no NameNode", workload.Stuck, func(r *testEnv, _ string) { r.killAll(r.cluster.NameNodes) }},
+		{"deleted file returns", workload.NotLinearizable, func(r *testEnv, _ string) {
+			r.replaceFile(r.mustRunOp(workload.Delete), 1)
 		}},
-		{"wrong replication", workload.Lost, func(r *rig, file string) {
+		{"wrong replication", workload.Lost, func(r *testEnv, file string) {
 			_, err := r.admin.SetReplication(r.t.Context(), file, 2)
 			require.NoError(r.t, err)
 		}},
-		{"missing snapshot", workload.Lost, func(r *rig, file string) {
-			r.do(workload.Snapshot)
+		{"missing snapshot", workload.Lost, func(r *testEnv, file string) {
+			r.mustRunOp(workload.Snapshot)
 			snapshots, err := r.admin.Snapshots(r.t.Context(), path.Dir(file))
 			require.NoError(r.t, err)
 			name := snapshots[0].Status.Name
 			require.NoError(r.t, r.admin.DeleteSnapshot(r.t.Context(), path.Dir(file), name))
 		}},
-		{"missing directory", workload.Lost, func(r *rig, _ string) {
-			r.remove(r.do(workload.Probe))
+		{"missing directory", workload.Lost, func(r *testEnv, _ string) {
+			r.remove(r.mustRunOp(workload.Probe))
 		}},
-		{"wrong result of a contest", workload.NotLinearizable, func(r *rig, _ string) {
-			r.replaceFile(r.do(workload.Contend)+"a", 100)
+		{"wrong result of a contest", workload.NotLinearizable, func(r *testEnv, _ string) {
+			r.replaceFile(r.mustRunOp(workload.Contend)+"a", 100)
 		}},
-		{"rename in part", workload.Lost, func(r *rig, file string) {
+		{"rename in part", workload.Lost, func(r *testEnv, file string) {
 			r.killAll(r.cluster.NameNodes)
 			result := r.Do(r.t.Context(), workload.Op{Kind: workload.Rename})
 			require.Equal(r.t, workload.Unavailable, result.Outcome)
@@ -97,10 +97,10 @@ func TestVerifyFindsViolations(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			cfg := workload.Config{Dirs: []workload.Dir{replicated}, Timeout: 10 * time.Second}
-			runRig(t, simulate.Config{}, cfg, func(r *rig) {
-				test.damage(r, r.do(workload.Create))
+			runWithTestEnv(t, simulate.Config{}, cfg, func(r *testEnv) {
+				test.damage(r, r.mustRunOp(workload.Create))
 				assert.Empty(r.t, r.Violations())
-				assert.Contains(r.t, listClasses(r.Verify(r.t.Context())), test.want)
+				assert.Contains(r.t, violationClasses(r.Verify(r.t.Context())), test.want)
 			})
 		})
 	}
@@ -109,17 +109,17 @@ func TestVerifyFindsViolations(t *testing.T) {
 func TestReadsFindWrongBytesImmediately(t *testing.T) {
 	for _, kind := range []workload.Kind{workload.Read, workload.ReadAt} {
 		cfg := workload.Config{Dirs: []workload.Dir{replicated}}
-		runRig(t, simulate.Config{}, cfg, func(r *rig) {
-			file := r.do(workload.Create)
+		runWithTestEnv(t, simulate.Config{}, cfg, func(r *testEnv) {
+			file := r.mustRunOp(workload.Create)
 			r.replaceFile(file, r.Counts().BytesWritten)
-			r.do(kind)
-			assert.Equal(r.t, []workload.Class{workload.Wrong}, listClasses(r.Violations()))
+			r.mustRunOp(kind)
+			assert.Equal(r.t, []workload.Class{workload.Wrong}, violationClasses(r.Violations()))
 		})
 	}
 }
 
 func TestProbeFindsStaleNameNode(t *testing.T) {
-	runRig(t, simulate.Config{}, workload.Config{Dirs: []workload.Dir{replicated}}, func(r *rig) {
+	runWithTestEnv(t, simulate.Config{}, workload.Config{Dirs: []workload.Dir{replicated}}, func(r *testEnv) {
 		// The NameNode of another cluster stands in for a former leader that still answers.
 		other, err := simulate.Start(r.t.Context(), simulate.Config{Datanodes: 1})
 		require.NoError(r.t, err)
@@ -136,8 +136,8 @@ func TestProbeFindsStaleNameNode(t *testing.T) {
 				return dial(ctx, addr)
 			}
 		}
-		r.do(workload.Probe)
-		require.Equal(r.t, []workload.Class{workload.NotLinearizable}, listClasses(r.Violations()))
+		r.mustRunOp(workload.Probe)
+		require.Equal(r.t, []workload.Class{workload.NotLinearizable}, violationClasses(r.Violations()))
 		assert.Contains(r.t, r.Violations()[0].Detail, staleAddr)
 	})
 }
@@ -146,7 +146,7 @@ func TestProbeFindsStaleNameNode(t *testing.T) {
 func listSuccessfulAttacks(t *testing.T, cluster simulate.Config) string {
 	var details strings.Builder
 	cfg := workload.Config{Dirs: []workload.Dir{replicated}, BlockTokens: true}
-	runRig(t, cluster, cfg, func(r *rig) {
+	runWithTestEnv(t, cluster, cfg, func(r *testEnv) {
 		for pick := range uint64(60) {
 			r.Do(r.t.Context(), workload.Op{Kind: workload.Attack, Pick: pick})
 			r.Do(r.t.Context(), workload.Op{Kind: workload.Delete})

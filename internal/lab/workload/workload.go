@@ -159,7 +159,7 @@ func (s *session) release() { <-s.turn }
 // Do runs one operation. Operations of one client run one at a time. It panics if op.Kind is not
 // one of Kinds.
 func (w *Workload) Do(ctx context.Context, op Op) Result {
-	spec, ok := op.Kind.lookUp()
+	spec, ok := op.Kind.findSpec()
 	if !ok {
 		panic(fmt.Sprintf("workload: unknown kind of operation %q", op.Kind))
 	}
@@ -199,8 +199,8 @@ func (w *Workload) Violations() []Violation {
 	return slices.Clone(w.violations)
 }
 
-// report records v, unless it is nil or repeats an earlier violation.
-func (w *Workload) report(v *Violation) {
+// recordViolation records v, unless it is nil or repeats an earlier violation.
+func (w *Workload) recordViolation(v *Violation) {
 	if v == nil {
 		return
 	}
@@ -214,12 +214,12 @@ func (w *Workload) report(v *Violation) {
 
 // reportExistenceError records a violation if err is NotFound or AlreadyExists. The caller has
 // exclusive use of path and knows whether it exists, so neither error is legitimate.
-func (w *Workload) reportNameError(path string, err error) {
+func (w *Workload) reportExistenceError(path string, err error) {
 	switch dfs.ErrorKind(err) {
 	case dfs.NotFound:
-		w.report(newViolation(Lost, path, "%v", err))
+		w.recordViolation(newViolation(Lost, path, "%v", err))
 	case dfs.AlreadyExists:
-		w.report(newViolation(NotLinearizable, path, "%v", err))
+		w.recordViolation(newViolation(NotLinearizable, path, "%v", err))
 	}
 }
 
@@ -230,15 +230,15 @@ func (w *Workload) Counts() Counts {
 	return w.counts
 }
 
-func (w *Workload) countBytes(written, read int) {
+func (w *Workload) addByteCounts(written, read int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.counts.BytesWritten += int64(written)
 	w.counts.BytesRead += int64(read)
 }
 
-// newName returns a name that no file, directory or snapshot has had.
-func (w *Workload) newName() string {
+// newUniqueName returns a name that no file, directory or snapshot has had.
+func (w *Workload) newUniqueName() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.names++

@@ -26,7 +26,7 @@ var (
 )
 
 // testEnv holds a Workload and the simulated cluster that it runs against.
-type rig struct {
+type testEnv struct {
 	*workload.Workload
 	t       *testing.T
 	cluster *simulate.Cluster
@@ -35,8 +35,8 @@ type rig struct {
 	adjustClient func(*client.Config)
 }
 
-// runRig starts a cluster and a workload on virtual time, and calls test.
-func runRig(t *testing.T, cluster simulate.Config, cfg workload.Config, test func(*rig)) {
+// runWithTestEnv starts a cluster and a workload on virtual time, and calls test.
+func runWithTestEnv(t *testing.T, cluster simulate.Config, cfg workload.Config, test func(*testEnv)) {
 	deterministic.Run(t, cluster.Seed, func(t *testing.T) {
 		ctx := t.Context()
 		cluster.Datanodes = 6
@@ -49,7 +49,7 @@ func runRig(t *testing.T, cluster simulate.Config, cfg workload.Config, test fun
 		for _, dir := range cfg.Dirs {
 			createDir(t, admin, dir)
 		}
-		r := &rig{t: t, cluster: c, admin: admin, adjustClient: func(*client.Config) {}}
+		r := &testEnv{t: t, cluster: c, admin: admin, adjustClient: func(*client.Config) {}}
 		cfg.BlockSize = simulate.BlockSize
 		cfg.ClientConfig = func(i int) client.Config {
 			clientCfg := client.Config{
@@ -87,7 +87,7 @@ func createDir(t *testing.T, c *client.Client, dir workload.Dir) {
 }
 
 // runRandomOps runs n random operations on each of four clients, and returns their results by kind.
-func (r *rig) runRandomOps(ctx context.Context, seed uint64,
+func (r *testEnv) runRandomOps(ctx context.Context, seed uint64,
 	n int) map[workload.Kind][]workload.Result {
 	var mu sync.Mutex
 	results := map[workload.Kind][]workload.Result{}
@@ -111,7 +111,7 @@ func (r *rig) runRandomOps(ctx context.Context, seed uint64,
 
 func TestHealthyClusterServesEveryKind(t *testing.T) {
 	cfg := workload.Config{Dirs: []workload.Dir{replicated, striped, raid5}}
-	runRig(t, simulate.Config{}, cfg, func(r *rig) {
+	runWithTestEnv(t, simulate.Config{}, cfg, func(r *testEnv) {
 		results := r.runRandomOps(r.t.Context(), 1, 60)
 		assert.Empty(r.t, r.Verify(r.t.Context()))
 		for _, kind := range workload.Kinds() {
@@ -133,7 +133,7 @@ func TestUnavailabilityIsNoViolation(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cfg := workload.Config{Dirs: []workload.Dir{replicated, striped, raid5}}
-			runRig(t, simulate.Config{Seed: seed}, cfg, func(r *rig) {
+			runWithTestEnv(t, simulate.Config{Seed: seed}, cfg, func(r *testEnv) {
 				ctx := r.t.Context()
 				rng := rand.New(rand.NewPCG(seed, 0))
 				for round := range uint64(4) {
@@ -162,7 +162,7 @@ func TestSameOpsWriteSameBytes(t *testing.T) {
 			Dirs:  []workload.Dir{replicated, striped},
 			OnAck: func(ack workload.Ack) { acks = append(acks, ack) },
 		}
-		runRig(t, simulate.Config{}, cfg, func(r *rig) {
+		runWithTestEnv(t, simulate.Config{}, cfg, func(r *testEnv) {
 			kinds := []workload.Kind{workload.Create, workload.Append, workload.Write}
 			for i := range 24 {
 				op := workload.Op{Kind: kinds[i%len(kinds)], Pick: uint64(i)}

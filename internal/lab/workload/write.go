@@ -69,7 +69,7 @@ func (r *opRun) attachWriter(ctx context.Context, f *file, wr *writer) error {
 	}
 	status, err := wr.client.Stat(ctx, f.path)
 	if err != nil {
-		r.w.reportNameError(f.path, err)
+		r.w.reportExistenceError(f.path, err)
 		abandonWriter(f)
 		return err
 	}
@@ -77,8 +77,8 @@ func (r *opRun) attachWriter(ctx context.Context, f *file, wr *writer) error {
 	return nil
 }
 
-// beginCreate creates or overwrites f, and leaves it open.
-func (r *opRun) beginCreate(ctx context.Context, f *file) error {
+// openForCreate creates or overwrites f, and leaves it open.
+func (r *opRun) openForCreate(ctx context.Context, f *file) error {
 	opt := client.CreateOptions{
 		Mode:        new(fileMode),
 		Overwrite:   f.state.exists,
@@ -97,8 +97,8 @@ func (r *opRun) beginCreate(ctx context.Context, f *file) error {
 	err := r.applyChange(func() (err error) {
 		wr, err = r.newWriter(ctx, open)
 		return err
-	}, update{f, created})
-	r.dismissWriter(ctx, f)
+	}, fileUpdate{f, created})
+	r.closeStaleWriter(ctx, f)
 	if err != nil {
 		f.replicationUnknown = true // reads cannot show if an empty file was overwritten
 		return err
@@ -106,8 +106,8 @@ func (r *opRun) beginCreate(ctx context.Context, f *file) error {
 	return r.attachWriter(ctx, f, wr)
 }
 
-// beginAppend reopens the closed file f.
-func (r *opRun) beginAppend(ctx context.Context, f *file) error {
+// openForAppend reopens the closed file f.
+func (r *opRun) openForAppend(ctx context.Context, f *file) error {
 	opt := client.AppendOptions{NewBlock: f.dir.Striped || r.rng.IntN(5) == 0}
 	s := f.state
 	s.open = true // even a failed append may have reopened the file
@@ -117,34 +117,34 @@ func (r *opRun) beginAppend(ctx context.Context, f *file) error {
 	}
 	wr, err := r.newWriter(ctx, open)
 	if err != nil {
-		r.w.reportNameError(f.path, err)
+		r.w.reportExistenceError(f.path, err)
 		return err
 	}
-	r.w.report(s.check(f.path, observation{exists: true, size: int(wr.Size())}, s.synced))
+	r.w.recordViolation(s.check(f.path, observation{exists: true, size: int(wr.Size())}, s.synced))
 	return r.attachWriter(ctx, f, wr)
 }
 
 // postWriteAction selects what follows a write: nothing, hflush, hsync or close.
-type ending int
+type postWriteAction int
 
 const (
-	endBuffered ending = iota // leave the data in the client's buffer
+	endBuffered postWriteAction = iota // leave the data in the client's buffer
 	endFlush
 	endSync
 	endClose
 )
 
 // pickFlushMode randomly chooses whether a write to f is left buffered, flushed or synced.
-func (r *opRun) pickEnding(f *file) ending {
+func (r *opRun) pickFlushMode(f *file) postWriteAction {
 	if f.dir.Striped {
 		return endBuffered // a striped file cannot be flushed
 	}
-	return []ending{endBuffered, endFlush, endFlush, endSync, endSync}[r.rng.IntN(5)]
+	return []postWriteAction{endBuffered, endFlush, endFlush, endSync, endSync}[r.rng.IntN(5)]
 }
 
 // writeAndFinish writes data and then does the requested flush, sync or close, if any. It gives up
 // when ctx is done.
-func (r *opRun) send(ctx context.Context, wr *writer, data []byte, action ending) error {
+func (r *opRun) writeAndFinish(ctx context.Context, wr *writer, data []byte, action postWriteAction) error {
 	defer context.AfterFunc(ctx, wr.cancel)()
 	if _, err := wr.Write(data); err != nil {
 		return err
@@ -162,13 +162,13 @@ func (r *opRun) send(ctx context.Context, wr *writer, data []byte, action ending
 
 // write writes n bytes to the open file f and records what was acknowledged. After an error or a
 // close, f has no writer.
-func (r *opRun) write(ctx context.Context, f *file, n int, action ending) error {
+func (r *opRun) write(ctx context.Context, f *file, n int, action postWriteAction) error {
 	wr := f.writer
-	data := generateData(r.rng, r.w.newName(), n)
+	data := generateData(r.rng, r.w.newUniqueName(), n)
 	s := f.state
 	s.data = slices.Concat(s.data, data)
 	r.w.oracle.setState(f, s)
-	if err := r.send(ctx, wr, data, action); err != nil {
+	if err := r.writeAndFinish(ctx, wr, data, action); err != nil {
 		abandonWriter(f)
 		return err
 	}
@@ -182,11 +182,11 @@ func (r *opRun) write(ctx context.Context, f *file, n int, action ending) error 
 	case endSync:
 		s.synced = len(s.data)
 	case endClose:
-		s = s.closedWith(s.data)
+		s = s.closedWithContent(s.data)
 		defer abandonWriter(f)
 	}
 	r.w.oracle.setState(f, s)
-	r.w.countBytes(len(s.data)-acknowledged, 0)
+	r.w.addByteCounts(len(s.data)-acknowledged, 0)
 	if onAck := r.w.cfg.OnAck; onAck != nil {
 		onAck(Ack{
 			Path:    f.path,
@@ -203,7 +203,7 @@ func (r *opRun) write(ctx context.Context, f *file, n int, action ending) error 
 func (r *opRun) writeAndClose(ctx context.Context, f *file, n int) error {
 	for pieces := r.rng.IntN(3); pieces > 0 && n > 0; pieces-- {
 		piece := 1 + r.rng.IntN(n)
-		if err := r.write(ctx, f, piece, r.pickEnding(f)); err != nil {
+		if err := r.write(ctx, f, piece, r.pickFlushMode(f)); err != nil {
 			return err
 		}
 		n -= piece
@@ -213,15 +213,15 @@ func (r *opRun) writeAndClose(ctx context.Context, f *file, n int) error {
 
 // closeStaleWriter closes f's writer, if any, after the file may have been deleted or replaced. The
 // close is allowed to fail, but must not damage any file.
-func (r *opRun) dismissWriter(ctx context.Context, f *file) {
+func (r *opRun) closeStaleWriter(ctx context.Context, f *file) {
 	if f.writer != nil {
-		_ = r.send(ctx, f.writer, nil, endClose)
+		_ = r.writeAndFinish(ctx, f.writer, nil, endClose)
 		abandonWriter(f)
 	}
 }
 
 func (r *opRun) writeNewFile(ctx context.Context, f *file, n int) error {
-	if err := r.beginCreate(ctx, f); err != nil {
+	if err := r.openForCreate(ctx, f); err != nil {
 		return err
 	}
 	return r.writeAndClose(ctx, f, n)
@@ -232,7 +232,7 @@ func (r *opRun) createFile(ctx context.Context) error {
 		return r.overwriteFile(ctx)
 	}
 	f := r.claimNewFile(r.pickDir())
-	return r.writeNewFile(ctx, f, r.pickSize(f.dir))
+	return r.writeNewFile(ctx, f, r.pickWriteSize(f.dir))
 }
 
 func (r *opRun) overwriteFile(ctx context.Context) error {
@@ -240,24 +240,24 @@ func (r *opRun) overwriteFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.writeNewFile(ctx, f, r.pickSize(f.dir))
+	return r.writeNewFile(ctx, f, r.pickWriteSize(f.dir))
 }
 
-func (r *opRun) hasRoom(f *file) bool {
+func (r *opRun) isBelowMaxSize(f *file) bool {
 	return int64(len(f.state.data)) < maxFileBlocks*r.w.cfg.BlockSize
 }
 
-func (r *opRun) canAppend(f *file) bool { return isClosed(f) && r.hasRoom(f) }
+func (r *opRun) canAppend(f *file) bool { return isClosed(f) && r.isBelowMaxSize(f) }
 
 func (r *opRun) appendToFile(ctx context.Context) error {
 	f, err := r.claimOrCreateFile(ctx, r.canAppend)
 	if err != nil {
 		return err
 	}
-	if err := r.beginAppend(ctx, f); err != nil {
+	if err := r.openForAppend(ctx, f); err != nil {
 		return err
 	}
-	return r.writeAndClose(ctx, f, r.pickSize(f.dir))
+	return r.writeAndClose(ctx, f, r.pickWriteSize(f.dir))
 }
 
 // openAndWrite creates or reopens a file, writes to it, and leaves it open.
@@ -266,19 +266,19 @@ func (r *opRun) openAndWrite(ctx context.Context) (*file, error) {
 	if r.rng.IntN(2) == 0 {
 		f = r.claimFile(r.canAppend)
 	}
-	begin := r.beginAppend
+	begin := r.openForAppend
 	if f == nil {
 		f = r.claimNewFile(r.pickDir())
-		begin = r.beginCreate
+		begin = r.openForCreate
 	}
 	if err := begin(ctx, f); err != nil {
 		return nil, err
 	}
-	return f, r.write(ctx, f, max(1, r.pickSize(f.dir)), r.pickEnding(f))
+	return f, r.write(ctx, f, max(1, r.pickWriteSize(f.dir)), r.pickFlushMode(f))
 }
 
 // claimFileWithWriter reserves a file that is open for writing, opening one if necessary.
-func (r *opRun) claimWriter(ctx context.Context) (*file, error) {
+func (r *opRun) claimFileWithWriter(ctx context.Context) (*file, error) {
 	if f := r.claimFile(func(f *file) bool { return f.writer != nil }); f != nil {
 		return f, nil
 	}
@@ -290,20 +290,20 @@ func (r *opRun) openWriter(ctx context.Context) error {
 	return err
 }
 
-func (r *opRun) continueWriter(ctx context.Context) error {
-	f, err := r.claimWriter(ctx)
+func (r *opRun) writeToOpenFile(ctx context.Context) error {
+	f, err := r.claimFileWithWriter(ctx)
 	if err != nil {
 		return err
 	}
-	end := r.pickEnding(f)
-	if !r.hasRoom(f) {
+	end := r.pickFlushMode(f)
+	if !r.isBelowMaxSize(f) {
 		end = endClose
 	}
-	return r.write(ctx, f, max(1, r.pickSize(f.dir)), end)
+	return r.write(ctx, f, max(1, r.pickWriteSize(f.dir)), end)
 }
 
 func (r *opRun) closeWriter(ctx context.Context) error {
-	f, err := r.claimWriter(ctx)
+	f, err := r.claimFileWithWriter(ctx)
 	if err != nil {
 		return err
 	}
@@ -311,7 +311,7 @@ func (r *opRun) closeWriter(ctx context.Context) error {
 }
 
 func (r *opRun) killWriter(ctx context.Context) error {
-	f, err := r.claimWriter(ctx)
+	f, err := r.claimFileWithWriter(ctx)
 	if err != nil {
 		return err
 	}

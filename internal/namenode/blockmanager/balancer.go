@@ -62,7 +62,7 @@ func (m *Manager) describeBlockIfMovable(id dfs.BlockID, n *node, q *MovableBloc
 	if r == nil || r.flags&(flagOpen|flagRepair) != 0 || !m.replicas.hasReplicaOnNode(r, n) {
 		return b, false
 	}
-	s, block := m.loadBlock(id)
+	s, block := m.loadPlannerBlock(id)
 	if block == nil {
 		return b, false
 	}

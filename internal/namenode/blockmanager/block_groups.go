@@ -46,7 +46,7 @@ func (m *Manager) CanRecoverBlockGroup(group dfs.Block) bool {
 		return false
 	}
 	begun, tried := 0, false
-	for _, o := range m.underConstructionStates(group.ID) {
+	for _, o := range m.lookupOpenBlocks(group.ID) {
 		tried = tried || o.recoveryID != 0
 		if slices.ContainsFunc(o.replicas, func(p openReplica) bool { return p.reported }) {
 			begun++

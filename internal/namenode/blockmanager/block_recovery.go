@@ -65,7 +65,7 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 
 // lookupOpenBlocks returns the openBlock of a replicated block, or those of a block group's
 // internal blocks.
-func (m *Manager) underConstructionStates(id dfs.BlockID) (list []*openBlock) {
+func (m *Manager) lookupOpenBlocks(id dfs.BlockID) (list []*openBlock) {
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
 		if o := m.open[u.ID]; o != nil {
@@ -131,7 +131,7 @@ type OpenReplicas struct {
 func (m *Manager) CountOpenReplicas(id dfs.BlockID) (count OpenReplicas) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, o := range m.underConstructionStates(id) {
+	for _, o := range m.lookupOpenBlocks(id) {
 		for _, p := range m.upToDateOpenReplicas(o) {
 			switch {
 			case !p.reported || !p.storage.node.Alive:
@@ -167,7 +167,7 @@ func (m *Manager) FullyReportedVolumeIDs() map[string]bool {
 func (m *Manager) ExpectedLocations(id dfs.BlockID) (list []dfs.Target) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, o := range m.underConstructionStates(id) {
+	for _, o := range m.lookupOpenBlocks(id) {
 		list = append(list, storagesToTargets(m.upToDateReplicaStorages(o))...)
 	}
 	return list
@@ -180,7 +180,7 @@ func (m *Manager) ExpectedLocations(id dfs.BlockID) (list []dfs.Target) {
 func (m *Manager) HasAbsentPipelineNode(id dfs.BlockID) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return slices.ContainsFunc(m.underConstructionStates(id), func(o *openBlock) bool {
+	return slices.ContainsFunc(m.lookupOpenBlocks(id), func(o *openBlock) bool {
 		return slices.ContainsFunc(o.replicas, func(p openReplica) bool {
 			n := p.storage.node
 			if m.now.Sub(n.LastHeartbeat) > 2*m.cfg.heartbeatExpiry() && !m.dependsOnAbsentNodes(o) {
@@ -214,7 +214,7 @@ func (m *Manager) IsPipelineAlive(id dfs.BlockID) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	targets := 0
-	for _, o := range m.underConstructionStates(id) {
+	for _, o := range m.lookupOpenBlocks(id) {
 		for _, p := range o.replicas {
 			if !p.target {
 				continue
@@ -288,7 +288,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		c.Sources = []dfs.BlockSource{{Block: rec.Source, Targets: c.Targets}}
 		c.Targets = m.chooseTruncateCopyTargets(rec.Block, primary)
 	}
-	m.removeOperation(m.pending.find(dfs.CmdRecover, o.primary, o.id))
+	m.removePendingOperation(m.pending.find(dfs.CmdRecover, o.primary, o.id))
 	o.recoveryID, o.primary = rec.ID, primary
 	m.scheduleCommand(primary, c)
 	return true
@@ -315,7 +315,7 @@ func storagesOnLiveNodes(list []*storage) []*storage {
 // returns their storages. It returns nil if too few internal blocks are available to decode a
 // stripe, since absent DataNodes might have the rest.
 func (m *Manager) prepareStripedRecovery(c *dfs.Command) (live []*storage) {
-	for _, o := range m.underConstructionStates(c.Block.ID) {
+	for _, o := range m.lookupOpenBlocks(c.Block.ID) {
 		if storages := storagesOnLiveNodes(m.upToDateReplicaStorages(o)); len(storages) > 0 {
 			c.Sources = append(c.Sources, dfs.BlockSource{Block: dfs.Block{ID: o.id, GenStamp: c.Block.GenStamp}, Targets: storagesToTargets(storages)})
 			live = append(live, storages...)

@@ -215,7 +215,7 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 		return
 	}
 	r := m.replicas.getOrCreateRecord(b.ID)
-	m.catchUpOnBlockCompletion(b.ID, r, f)
+	m.ensureBlockCompleted(b.ID, r, f)
 	if f.Group != 0 {
 		m.updateParityGroupMembershipFlags(b.ID, r, f)
 	}
@@ -228,7 +228,7 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	switch {
 	case current && (state == dfs.ReplicaRBW || state == dfs.ReplicaRUR) && sl == nil:
-		m.awaitUnfinishedReplica(s, b, state, r)
+		m.trackUnfinishedReplica(s, b, state, r)
 	case sl != nil && *sl&slotCorrupt != 0:
 		// The corrupt replica may have a new generation stamp.
 		m.processMismatchedReplica(s, b, state, r, f, kind)
@@ -243,7 +243,7 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 
 // ensureBlockCompleted marks a block as complete in the Manager once it is complete in the
 // namespace. A block report can arrive before the call to BlockCompleted.
-func (m *Manager) catchUpOnBlockCompletion(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) {
+func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) {
 	if r.flags&flagOpen != 0 && !m.open[id].complete {
 		m.completeBlock(dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length})
 	}
@@ -421,7 +421,7 @@ func (m *Manager) forgetDuplicateReplicasOnNode(s *storage, id dfs.BlockID) {
 // older generation stamp than the known replica's.
 func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 	m.foreign.remove(s, b.ID)
-	m.removeOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
+	m.removePendingOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	if r == nil {
 		return

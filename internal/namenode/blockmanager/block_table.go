@@ -88,8 +88,8 @@ func (r *blockRecord) waitReason() planner.WaitReason {
 	return planner.WaitReason(r.flags & flagWait >> waitShift)
 }
 
-// plusOneOrMinusOne returns 1 if on is true, and -1 otherwise.
-func plusOneOrMinusOne(on bool) int64 {
+// counterDelta returns 1 if on is true, and -1 otherwise.
+func counterDelta(on bool) int64 {
 	if on {
 		return 1
 	}

@@ -62,7 +62,7 @@ func (m *Manager) requeueDeletion(id dfs.BlockID, sl *replicaSlot) {
 
 // findReplicaPendingDeletion returns DataNode n's replica of a block if its deletion is at the
 // given stage, or else nil. The stage is slotExcess (queued) or slotExcess|slotSent (sent).
-func (m *Manager) findDeletion(n *node, id dfs.BlockID, stage replicaSlot) *replicaSlot {
+func (m *Manager) findReplicaPendingDeletion(n *node, id dfs.BlockID, stage replicaSlot) *replicaSlot {
 	r := m.replicas.lookupRecord(id)
 	for _, s := range n.storages {
 		if sl := m.replicas.findReplicaSlot(r, s.num); sl != nil && *sl&(slotExcess|slotSent) == stage {
@@ -80,20 +80,20 @@ func (m *Manager) findDeletion(n *node, id dfs.BlockID, stage replicaSlot) *repl
 //	with the hint               the one on A goes, if racks and storage types allow
 func (m *Manager) applyBalancerDeleteHint(id dfs.BlockID, hintUUID string) {
 	n := m.registry.nodes[hintUUID]
-	_, b := m.loadBlock(id)
+	_, b := m.loadPlannerBlock(id)
 	if n == nil || b == nil || m.startup {
 		return
 	}
 	for _, r := range b.Replicas {
 		if r.State == planner.Excess { // marked as excess before the balancer's hint arrived
-			m.cancelInvalidation(id, m.findDeletion(m.registry.nodeOf(r.Node), id, slotExcess))
+			m.cancelInvalidation(id, m.findReplicaPendingDeletion(m.registry.nodeOf(r.Node), id, slotExcess))
 		}
 	}
-	s, b := m.loadBlock(id)
+	s, b := m.loadPlannerBlock(id)
 	b.DeleteHint = &n.Node
 	s.Analyze()
-	m.planAndExecute(s, b, false)
-	if sl := m.findDeletion(n, id, slotExcess); sl != nil {
+	m.planAndApplyRedundancy(s, b, false)
+	if sl := m.findReplicaPendingDeletion(n, id, slotExcess); sl != nil {
 		*sl |= slotMoved
 	}
 }
@@ -145,11 +145,11 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 // so, it marks the deletion as sent and returns the block with the replica's generation stamp.
 // Otherwise it cancels or requeues the deletion.
 func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
-	sl := m.findDeletion(n, id, slotExcess)
+	sl := m.findReplicaPendingDeletion(n, id, slotExcess)
 	if sl == nil {
 		return dfs.Block{}, false
 	}
-	s, b := m.loadBlock(id)
+	s, b := m.loadPlannerBlock(id)
 	// Until the replicas that a block report omitted are removed, the planner counts too many.
 	if b == nil || m.sweep.dirtyStorages > 0 {
 		m.requeueDeletion(id, sl)

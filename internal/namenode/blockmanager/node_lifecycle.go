@@ -29,7 +29,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 		m.registry.nodes[r.Node.UUID] = n
 	} else {
 		m.registry.removeFromAddrIndexes(n)
-		m.failCommands(func(other *node) bool { return other == n })
+		m.failPendingCommands(func(other *node) bool { return other == n })
 		n.needsFullReport = false // a DataNode always sends a full report after registering
 		if !n.Alive && n.Admin == dfs.AdminDecommissioned {
 			n.Admin = dfs.AdminNormal // it may have died before its blocks were copied, so start over
@@ -188,7 +188,7 @@ func (m *Manager) markDataNodeDead(n *node) {
 		}
 	}
 	m.dropLostRepairTargets()
-	m.failCommands(func(other *node) bool { return other == n })
+	m.failPendingCommands(func(other *node) bool { return other == n })
 	m.groups.StopGroupingOnNode(&n.Node)
 	m.refreshDatanodeInfo(n)
 }

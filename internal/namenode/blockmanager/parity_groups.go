@@ -53,7 +53,7 @@ func (m *Manager) ProcessEncodeResult(now time.Time, r *dfs.ReconstructionResult
 		m.processReconstructionResult(n, op, r)
 		return nil, nil
 	}
-	m.removeOperation(op)
+	m.removePendingOperation(op)
 	var v *planner.Volume
 	if s := n.storageByUUID(r.Storage); s != nil {
 		v = &s.Volume
@@ -67,7 +67,7 @@ func (m *Manager) ParityGroupChanged(now time.Time, c *dfs.GroupChange) {
 	defer unlock()
 	m.standby.processDeferredReports(c.Parity.ID)
 	g.GroupChanged(c)
-	m.evaluateGroup(c.Group.Parity.ID)
+	m.evaluateGroupRedundancy(c.Group.Parity.ID)
 }
 
 // AbortParityEncode records that a newly encoded parity group could not be written to the edit log.

@@ -79,19 +79,19 @@ func (g *groupState) setHealthFlag(r *blockRecord, bit uint32, on bool) {
 	r.flags ^= bit
 	switch bit {
 	case flagDegraded:
-		g.healthCountersForBlock(r).degraded += plusOneOrMinusOne(on)
+		g.healthCountersForBlock(r).degraded += counterDelta(on)
 	case flagLost:
-		g.healthCountersForBlock(r).lost += plusOneOrMinusOne(on)
+		g.healthCountersForBlock(r).lost += counterDelta(on)
 	case flagStuck:
-		g.healthCountersForBlock(r).stuck += plusOneOrMinusOne(on)
+		g.healthCountersForBlock(r).stuck += counterDelta(on)
 	case flagLow:
-		g.stripes.Low += plusOneOrMinusOne(on)
+		g.stripes.Low += counterDelta(on)
 	case flagHighest:
-		g.stripes.Highest += plusOneOrMinusOne(on)
+		g.stripes.Highest += counterDelta(on)
 	case flagGroupCorrupt:
-		g.stripes.Corrupt += plusOneOrMinusOne(on)
+		g.stripes.Corrupt += counterDelta(on)
 	case flagMissing:
-		g.stripes.Missing += plusOneOrMinusOne(on)
+		g.stripes.Missing += counterDelta(on)
 	}
 }
 
@@ -147,7 +147,7 @@ func (m *Manager) runQueuedGroupChecks(budget int) bool {
 	q := &m.grouped.checkQueue
 	for ; q.Len() > 0 && budget > 0; budget-- {
 		if id := q.Pop(); m.replicas.setFlag(id, flagCheckQueued, false) {
-			m.evaluateGroup(id)
+			m.evaluateGroupRedundancy(id)
 		}
 	}
 	return q.Len() > 0
@@ -155,8 +155,8 @@ func (m *Manager) runQueuedGroupChecks(budget int) bool {
 
 // evaluateGroupRedundancy queues the repairs and deletions that a parity group or block group
 // needs. During startup it only updates the safe mode counts.
-func (m *Manager) evaluateGroup(id dfs.BlockID) {
-	s := m.loadGroup(id)
+func (m *Manager) evaluateGroupRedundancy(id dfs.BlockID) {
+	s := m.loadGroupAsStripe(id)
 	if s == nil {
 		return
 	}
@@ -164,7 +164,7 @@ func (m *Manager) evaluateGroup(id dfs.BlockID) {
 		if b := &s.Blocks[i]; m.startup {
 			m.updateGroupSafeFlag(s, b, m.replicas.getOrCreateRecord(b.ID))
 		} else {
-			m.planAndExecute(s, b, false)
+			m.planAndApplyRedundancy(s, b, false)
 		}
 	}
 	if s.Parity != nil && !m.startup {
@@ -176,7 +176,7 @@ func (m *Manager) evaluateGroup(id dfs.BlockID) {
 // The DataNode must hold the parity block or an internal block. It returns false if there is no
 // such DataNode, or if the group has lost a block.
 func (m *Manager) scheduleScrub(id dfs.BlockID) bool {
-	s := m.loadGroup(id)
+	s := m.loadGroupAsStripe(id)
 	if s == nil || s.Lost > 0 {
 		return false
 	}
@@ -194,8 +194,8 @@ func (m *Manager) scheduleScrub(id dfs.BlockID) bool {
 
 // resultMatchesBlockMetadata reports whether a DataNode's reconstruction or verification succeeded
 // and found the length, generation stamp and checksums that the namespace records for the block.
-func (m *Manager) matchesLoggedBlock(res *dfs.ReconstructionResult) bool {
-	s, b := m.loadBlock(res.Block.ID)
+func (m *Manager) resultMatchesBlockMetadata(res *dfs.ReconstructionResult) bool {
+	s, b := m.loadPlannerBlock(res.Block.ID)
 	if res.Err != "" || b == nil || b.Block != res.Block {
 		return false
 	}
@@ -209,9 +209,9 @@ func (m *Manager) processReconstructionResult(n *node, op *operation, res *dfs.R
 	id := res.Block.ID
 	r := m.replicas.lookupRecord(id)
 	s := n.storageByUUID(res.Storage) // nil if the target storage has failed in the meantime
-	if s == nil || !m.matchesLoggedBlock(res) {
+	if s == nil || !m.resultMatchesBlockMetadata(res) {
 		if op != nil {
-			m.failOperation(op)
+			m.failPendingOperation(op)
 		}
 		return
 	}

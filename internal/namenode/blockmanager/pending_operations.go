@@ -78,11 +78,11 @@ func (h *deadlineHeap) Pop() any {
 
 // addPendingOperation starts the timeout for a DataNode command or an expected block report. If key
 // names a block, any earlier operation with the same key is removed.
-func (m *Manager) addOperation(key operationKey, timeout time.Duration) *operation {
+func (m *Manager) addPendingOperation(key operationKey, timeout time.Duration) *operation {
 	t := &m.pending
 	op := &operation{operationKey: key, deadline: m.now.Add(timeout)}
 	if key.block != 0 {
-		m.removeOperation(t.byKey[key])
+		m.removePendingOperation(t.byKey[key])
 		t.byKey[key] = op
 	}
 	op.index = len(t.byDeadline)
@@ -92,7 +92,7 @@ func (m *Manager) addOperation(key operationKey, timeout time.Duration) *operati
 
 // scheduleCommand assigns a command its ID and queues it for n's next heartbeat.
 func (m *Manager) scheduleCommand(n *node, c dfs.Command) *operation {
-	op := m.addOperation(operationKey{c.Kind, n, c.Block.ID}, m.cfg.Repair.PendingTimeout)
+	op := m.addPendingOperation(operationKey{c.Kind, n, c.Block.ID}, m.cfg.Repair.PendingTimeout)
 	// Derive command IDs from the clock, so that they are not reused after a NameNode restart.
 	op.id = max(m.pending.lastID+1, uint64(m.now.UnixNano()))
 	m.pending.lastID = op.id
@@ -104,7 +104,7 @@ func (m *Manager) scheduleCommand(n *node, c dfs.Command) *operation {
 
 // removePendingOperation stops waiting for op and releases the space reserved on its targets. It
 // withdraws op's DataNode command if that has not been sent. It does nothing if op is nil.
-func (m *Manager) removeOperation(op *operation) {
+func (m *Manager) removePendingOperation(op *operation) {
 	if op == nil {
 		return
 	}
@@ -131,9 +131,9 @@ func (m *Manager) removeOperation(op *operation) {
 
 // failPendingOperation gives up on a DataNode command or an expected block report, so that the work
 // is planned again. It does not retry verifications, scrubs or block recoveries.
-func (m *Manager) failOperation(op *operation) {
+func (m *Manager) failPendingOperation(op *operation) {
 	isRepair := m.repairs[op.block] == op
-	m.removeOperation(op)
+	m.removePendingOperation(op)
 	switch {
 	case isRepair:
 		if op.kind == dfs.CmdReconstruct {
@@ -147,7 +147,7 @@ func (m *Manager) failOperation(op *operation) {
 		m.groups.AbortEncode(op.block)
 	case op.kind == dfs.CmdInvalidate:
 		for _, id := range op.deletions {
-			switch sl := m.findDeletion(op.node, id, slotExcess|slotSent); {
+			switch sl := m.findReplicaPendingDeletion(op.node, id, slotExcess|slotSent); {
 			case sl == nil:
 			case op.hasResult:
 				m.requeueDeletion(id, sl)
@@ -160,17 +160,17 @@ func (m *Manager) failOperation(op *operation) {
 }
 
 // failPendingCommands gives up on the commands of each DataNode for which match returns true.
-func (m *Manager) failCommands(match func(*node) bool) {
+func (m *Manager) failPendingCommands(match func(*node) bool) {
 	for _, op := range slices.Clone(m.pending.byDeadline) {
 		if m.pending.byID[op.id] == op && match(op.node) {
-			m.failOperation(op)
+			m.failPendingOperation(op)
 		}
 	}
 }
 
 // expirePendingOperations fails at most budget timed-out operations and reports whether more
 // remain.
-func (m *Manager) expireOperations(budget int) bool {
+func (m *Manager) expirePendingOperations(budget int) bool {
 	for range budget {
 		if len(m.pending.byDeadline) == 0 || m.now.Before(m.pending.byDeadline[0].deadline) {
 			return false
@@ -179,7 +179,7 @@ func (m *Manager) expireOperations(budget int) bool {
 		if m.repairs[op.block] == op {
 			m.timeouts++
 		}
-		m.failOperation(op)
+		m.failPendingOperation(op)
 	}
 	return true
 }
@@ -198,11 +198,11 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 			op.hasResult = true
 			m.pending.shortenDeadline(op, m.now.Add(m.cfg.Liveness.Stale))
 		case result.Err != "":
-			m.failOperation(op)
+			m.failPendingOperation(op)
 		case len(op.targets) > 0: // the targets have the replica, so their reports are on the way
 			m.pending.shortenDeadline(op, m.now.Add(m.cfg.Liveness.Stale))
 		default:
-			m.removeOperation(op)
+			m.removePendingOperation(op)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (m *Manager) continueRepairRound(budget int) bool {
 			m.replicas.freeRecordIfEmpty(id, r)
 			continue
 		}
-		if s, b := m.loadBlock(id); b != nil && len(m.planAndExecute(s, b, true).Targets) > 0 {
+		if s, b := m.loadPlannerBlock(id); b != nil && len(m.planAndApplyRedundancy(s, b, true).Targets) > 0 {
 			w.work--
 			if w.work <= 0 {
 				w.active = false
@@ -91,7 +91,7 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 		default:
 			m.copied++
 		}
-		m.removeOperation(p)
+		m.removePendingOperation(p)
 		return p.deleteFrom
 	}
 	return nil
@@ -119,7 +119,7 @@ func (m *Manager) removeRepairTargets(op *operation, hasFailed func(*storage) bo
 	switch len(op.targets) {
 	case before:
 	case 0:
-		m.failOperation(op)
+		m.failPendingOperation(op)
 	default:
 		m.evaluateBlockRedundancy(op.block)
 	}
@@ -148,7 +148,7 @@ func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, c dfs.
 // cancelRepair ends the queued or running repair of a block that was deleted or reopened.
 func (m *Manager) cancelRepair(id dfs.BlockID, r *blockRecord) {
 	if r.flags&flagRepair != 0 {
-		m.removeOperation(m.repairs[id])
+		m.removePendingOperation(m.repairs[id])
 	}
 	m.queues.setPriority(id, r, planner.PriorityNone, false)
 	m.queues.setWaitReason(r, planner.NotWaiting)

@@ -27,7 +27,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	m.expireDeadDataNodes(now)
-	more = m.expireOperations(expireBudget)
+	more = m.expirePendingOperations(expireBudget)
 	more = m.scanNextBlockBatch() || more
 	more = m.standby.recheckDeferredReports(expireBudget) || more
 	more = m.groups.Tick() || more
@@ -224,7 +224,7 @@ func (m *Manager) evaluateRedundancyAndDecommission(id dfs.BlockID) {
 // it, so that none of them finishes decommissioning yet. A DataNode that is entering maintenance is
 // not held up if the block has MaintenanceMin live replicas elsewhere.
 func (m *Manager) recordBlockDelayingDecommission(id dfs.BlockID) {
-	s, b := m.loadBlock(id)
+	s, b := m.loadPlannerBlock(id)
 	if b == nil {
 		return
 	}

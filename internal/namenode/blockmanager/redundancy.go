@@ -47,12 +47,12 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 
 // loadPlannerBlock builds the repair planner's input for a block: its stripe and its entry in that
 // stripe. Both are nil unless the block exists and is complete. It needs only the read lock.
-func (m *Manager) loadBlock(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
+func (m *Manager) loadPlannerBlock(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
 	f, ok := m.src.Block(id)
 	if !ok || f.State != dfs.BlockCompleted {
 		return nil, nil
 	}
-	return m.loadBlockWithMeta(id, f, nil)
+	return m.loadPlannerBlockWithMeta(id, f, nil)
 }
 
 // stripeBuffer is reusable memory for the one-block planner.Stripe of a replicated block.
@@ -61,11 +61,11 @@ type stripeBuffer struct {
 	blocks [1]planner.Block
 }
 
-// loadBlockWithMeta is loadBlock for a complete block with metadata f. If buf is not nil, the
+// loadPlannerBlockWithMeta is loadPlannerBlock for a complete block with metadata f. If buf is not nil, the
 // results may point into it.
-func (m *Manager) loadBlockWithMeta(id dfs.BlockID, f dfs.BlockMeta, buf *stripeBuffer) (*planner.Stripe, *planner.Block) {
+func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f dfs.BlockMeta, buf *stripeBuffer) (*planner.Stripe, *planner.Block) {
 	if f.Group != 0 {
-		s := m.loadGroup(f.Group)
+		s := m.loadGroupAsStripe(f.Group)
 		if s == nil {
 			return nil, nil
 		}
@@ -91,8 +91,8 @@ func (m *Manager) loadBlockWithMeta(id dfs.BlockID, f dfs.BlockMeta, buf *stripe
 	return &buf.stripe, b
 }
 
-// loadGroup returns the parity group or the complete block group with the given ID, or nil.
-func (m *Manager) loadGroup(id dfs.BlockID) *planner.Stripe {
+// loadGroupAsStripe returns the parity group or the complete block group with the given ID, or nil.
+func (m *Manager) loadGroupAsStripe(id dfs.BlockID) *planner.Stripe {
 	if !id.IsStriped() {
 		return m.groups.LoadStripe(id)
 	}
@@ -128,7 +128,7 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 		return
 	}
 	if r != nil {
-		m.catchUpOnBlockCompletion(id, r, f)
+		m.ensureBlockCompleted(id, r, f)
 		m.updateParityGroupMembershipFlags(id, r, f)
 	}
 	m.evaluateCompleteBlock(id, f)
@@ -136,11 +136,11 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 
 // evaluateCompleteBlock is evaluateBlockRedundancy for a complete block whose metadata is f.
 func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, f dfs.BlockMeta) {
-	s, b := m.loadBlockWithMeta(id, f, &m.scratch)
+	s, b := m.loadPlannerBlockWithMeta(id, f, &m.scratch)
 	if b == nil {
 		return
 	}
-	plan := m.planAndExecute(s, b, false)
+	plan := m.planAndApplyRedundancy(s, b, false)
 	switch {
 	case plan.Restore != nil:
 		m.evaluateBlockRedundancy(id)
@@ -155,7 +155,7 @@ func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, f dfs.BlockMeta) {
 
 // planAndApplyRedundancy asks the planner which replicas of b to add or delete, applies the plan
 // and returns it. A transfer or reconstruction starts only if repair is true.
-func (m *Manager) planAndExecute(s *planner.Stripe, b *planner.Block, repair bool) planner.Plan {
+func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, repair bool) planner.Plan {
 	opts := planner.Options{Repair: repair, NoDeletion: m.areRepairsAndDeletionsSuspended()}
 	if repair {
 		opts.Seed = m.rng.Uint64()

@@ -76,7 +76,7 @@ func (rm *replicaMover) enqueueBlock(id dfs.BlockID, ticket uint64) {
 	m := rm.m
 	m.evaluateBlockRedundancy(id)
 	if f, ok := m.src.Block(id); ok && f.Kind == dfs.BlockOfFile && m.mover.blocks[id] == nil {
-		_, b := m.loadBlock(id)
+		_, b := m.loadPlannerBlock(id)
 		if b == nil || countMisplacedReplicas(b) > 0 || !m.registry.haveAllNodesSentBlockReports() {
 			m.mover.blocks[id] = &pendingMove{ticket: ticket, remaining: math.MaxInt}
 			a := m.mover.tickets[ticket]
@@ -173,7 +173,7 @@ func (rm *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p 
 	case f.State != dfs.BlockCompleted || r == nil || r.flags&(flagRepair|flagOpen) != 0:
 		return false // the block is being written or transferred
 	}
-	s, b := rm.m.loadBlock(id)
+	s, b := rm.m.loadPlannerBlock(id)
 	left := countMisplacedReplicas(b)
 	if left < p.remaining {
 		p.tries = 0
@@ -292,7 +292,7 @@ func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 	case f.Group == 0:
 		return nil
 	}
-	s, block := m.loadBlock(b.ID)
+	s, block := m.loadPlannerBlock(b.ID)
 	if block == nil || !s.IsHealthy() {
 		return refuse("its parity group is degraded")
 	}

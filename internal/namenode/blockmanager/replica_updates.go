@@ -129,7 +129,7 @@ func (m *Manager) recomputeBlockSafeFlag(id dfs.BlockID, r *blockRecord, complet
 	if safe && r.flags&flagGroup == 0 {
 		safe = m.replicas.countReadableReplicas(r) >= m.cfg.MinReplication
 	} else if safe && m.replicas.countReadableReplicas(r) == 0 {
-		s, _ := m.loadBlock(id)
+		s, _ := m.loadPlannerBlock(id)
 		safe = s != nil && s.IsRecoverable()
 	}
 	m.setBlockSafeFlag(r, safe)

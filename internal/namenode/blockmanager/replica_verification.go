@@ -39,7 +39,7 @@ func (m *Manager) MarkReplicaCorrupt(now time.Time, b dfs.Block, uuid, storage s
 }
 
 func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool) {
-	m.removeOperation(m.pending.find(dfs.CmdVerify, n, b.ID))
+	m.removePendingOperation(m.pending.find(dfs.CmdVerify, n, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	f, ok := m.src.Block(b.ID)
 	if m.standby.enabled && (!ok || b.GenStamp > f.GenStamp) {
@@ -64,7 +64,7 @@ func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool)
 	if b.GenStamp != f.GenStamp {
 		return
 	}
-	m.catchUpOnBlockCompletion(b.ID, r, f)
+	m.ensureBlockCompleted(b.ID, r, f)
 	// Forget any reconstruction over the corrupt replica: this corruption report might be about its
 	// result.
 	delete(m.grouped.inPlace, b.ID)
@@ -120,7 +120,7 @@ func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, 
 
 // hasFullRedundancy reports whether a block is fully redundant and can afford to lose a replica.
 func (m *Manager) hasFullRedundancy(id dfs.BlockID) bool {
-	s, b := m.loadBlock(id)
+	s, b := m.loadPlannerBlock(id)
 	return b != nil && s.IsHealthy() && b.Count(planner.Live) >= max(b.Replication, 2-s.Tolerance())
 }
 
@@ -144,11 +144,11 @@ func (m *Manager) verifyRemainingReplicas(s *planner.Stripe, b *planner.Block) {
 func (m *Manager) processDigestVerification(n *node, res *dfs.ReconstructionResult) {
 	switch op := m.pending.find(dfs.CmdVerifyDigest, n, res.Block.ID); {
 	case op == nil:
-	case res.Digest.IsZero() || !m.matchesLoggedBlock(res):
+	case res.Digest.IsZero() || !m.resultMatchesBlockMetadata(res):
 		// Time out early, so that the verification is retried.
 		m.pending.shortenDeadline(op, m.now.Add(m.cfg.Parity.Retry))
 	default:
-		m.removeOperation(op)
+		m.removePendingOperation(op)
 		m.groups.MarkDigestVerified(res.Block.ID, n.ID.UUID)
 	}
 }
@@ -165,7 +165,7 @@ func (m *Manager) scheduleReplicaVerification(n *node, b dfs.Block, limit int) {
 // processVerifiedReplica handles a DataNode's report that a replica passed verification. This
 // undoes the DataNode's earlier corruption report, such as one after a transient read error.
 func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
-	m.removeOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
+	m.removePendingOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	f, ok := m.src.Block(b.ID)

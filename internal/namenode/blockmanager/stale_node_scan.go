@@ -77,7 +77,7 @@ func (s *staleScanner) countBlockIfAtRisk(m *Manager, id dfs.BlockID, r *blockRe
 	if !hasStale {
 		return 0
 	}
-	stripe, b := m.loadBlock(id)
+	stripe, b := m.loadPlannerBlock(id)
 	isUnavailable := func(o *planner.Block) bool {
 		return !o.IsReadableFrom(func(v *planner.Volume) bool { return !m.registry.nodeOf(v.Node).wasStale })
 	}

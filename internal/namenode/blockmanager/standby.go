@@ -66,13 +66,13 @@ func (ss *standbyState) cancelRepairsAndCommands() {
 			op.node.needsFullReport = true // the DataNode may have fenced the command
 		}
 	}
-	m.failCommands(func(*node) bool { return true })
+	m.failPendingCommands(func(*node) bool { return true })
 	for _, n := range m.registry.nodes {
 		for n.invalidations.Len() > 0 {
 			m.removals--
 			if r := n.invalidations.Pop(); r.genStamp&knownBlockBit == 0 {
 				n.needsFullReport = true // nothing else records this replica
-			} else if sl := m.findDeletion(n, r.id, slotExcess); sl != nil {
+			} else if sl := m.findReplicaPendingDeletion(n, r.id, slotExcess); sl != nil {
 				m.cancelInvalidation(r.id, sl)
 			}
 		}

@@ -108,7 +108,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlo
 		m.open[id] = b
 		r.flags |= flagOpen
 	}
-	m.stopAwaitingPipeline(b)
+	m.cancelPipelineReportTimeout(b)
 	m.cancelRepair(id, r)
 	for r.slots[0] != 0 {
 		sl := r.slots[0]
@@ -131,7 +131,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlo
 // removeOpenBlock removes a block's openBlock entry. The caller must have moved its replicas to the
 // block table or invalidated them.
 func (m *Manager) removeOpenBlock(id dfs.BlockID, r *blockRecord) {
-	m.stopAwaitingPipeline(m.open[id])
+	m.cancelPipelineReportTimeout(m.open[id])
 	delete(m.open, id)
 	r.flags &^= flagOpen
 }
@@ -218,7 +218,7 @@ func (m *Manager) PipelineChanged(now time.Time, b dfs.Block) {
 	m.BlockReopened(now, b)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, o := range m.underConstructionStates(b.ID) {
+	for _, o := range m.lookupOpenBlocks(b.ID) {
 		for i := range o.replicas {
 			p := &o.replicas[i]
 			p.fallback = p.genStamp < b.GenStamp && (p.fallback || p.target)
@@ -362,7 +362,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		o.primary = nil
 		m.open[b.ID] = o
 		r.flags |= flagOpen
-		m.awaitPipeline(o)
+		m.startPipelineReportTimeout(o)
 	} else {
 		m.removeOpenBlock(b.ID, r)
 	}
@@ -375,22 +375,22 @@ func (m *Manager) completeBlock(b dfs.Block) {
 }
 
 // startPipelineReportTimeout sets a deadline for a complete block's DataNodes to report it.
-func (m *Manager) awaitPipeline(o *openBlock) {
-	m.addOperation(operationKey{block: o.id}, min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout))
+func (m *Manager) startPipelineReportTimeout(o *openBlock) {
+	m.addPendingOperation(operationKey{block: o.id}, min(m.cfg.Liveness.Stale, m.cfg.Repair.PendingTimeout))
 }
 
 // cancelPipelineReportTimeout stops waiting for a complete block's replica reports, and clears
 // o.complete. It does nothing if o is nil or under construction.
-func (m *Manager) stopAwaitingPipeline(o *openBlock) {
+func (m *Manager) cancelPipelineReportTimeout(o *openBlock) {
 	if o != nil && o.complete {
 		o.complete = false
-		m.removeOperation(m.pending.find(dfs.CmdNone, nil, o.id))
+		m.removePendingOperation(m.pending.find(dfs.CmdNone, nil, o.id))
 	}
 }
 
-// awaitUnfinishedReplica records an unfinished replica that has the generation stamp of its
+// trackUnfinishedReplica records an unfinished replica that has the generation stamp of its
 // complete block. It becomes stale unless its pipeline or recovery finalizes it in time.
-func (m *Manager) awaitUnfinishedReplica(
+func (m *Manager) trackUnfinishedReplica(
 	s *storage, b dfs.Block, state dfs.ReplicaState, r *blockRecord,
 ) {
 	o := m.open[b.ID]
@@ -398,7 +398,7 @@ func (m *Manager) awaitUnfinishedReplica(
 		o = &openBlock{id: b.ID, complete: true, completedAt: m.now}
 		m.open[b.ID] = o
 		r.flags |= flagOpen
-		m.awaitPipeline(o)
+		m.startPipelineReportTimeout(o)
 	}
 	o.movePipelineTargetToStorage(s)
 	p := o.findReplica(s)
@@ -436,7 +436,7 @@ func (m *Manager) expireUnreportedReplicas(id dfs.BlockID) {
 	f, _ := m.src.Block(id)
 	isWriting := func(p openReplica) bool { return p.reported && p.genStamp == f.GenStamp && !p.storage.Lost }
 	if m.now.Sub(o.completedAt) < m.cfg.Repair.PendingTimeout && slices.ContainsFunc(o.replicas, isWriting) {
-		m.awaitPipeline(o)
+		m.startPipelineReportTimeout(o)
 		return
 	}
 	m.removeOpenBlock(id, r)

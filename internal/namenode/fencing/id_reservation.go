@@ -32,7 +32,7 @@ func (f *Fence) reserveIDs(ctx context.Context) error {
 
 // reserveIDsIfNearLimit durably reserves more block IDs and generation stamps if a newly issued one
 // is close to the reserved limit. A zero argument is ignored.
-func (f *Fence) extendIDReservation(ctx context.Context, block dfs.BlockID, genStamp dfs.GenStamp) error {
+func (f *Fence) reserveIDsIfNearLimit(ctx context.Context, block dfs.BlockID, genStamp dfs.GenStamp) error {
 	if !f.reserved.isNearLimit(block.SequenceNumber(), genStamp, reserveAhead/4) {
 		return nil
 	}
@@ -67,16 +67,16 @@ func advanceIDCounterPast[T ~uint64](next, seen T) T {
 func (f *Fence) EnsureIDsReserved(ctx context.Context, result any) error {
 	switch a := result.(type) {
 	case *op.AddBlockResult:
-		return f.extendIDReservation(ctx, a.Block.ID, a.Block.GenStamp)
+		return f.reserveIDsIfNearLimit(ctx, a.Block.ID, a.Block.GenStamp)
 	case dfs.GenStamp:
-		return f.extendIDReservation(ctx, 0, a)
+		return f.reserveIDsIfNearLimit(ctx, 0, a)
 	case *op.TruncateResult:
 		if a.Source.ID != 0 {
-			return f.extendIDReservation(ctx, a.Last.ID, a.GenStamp)
+			return f.reserveIDsIfNearLimit(ctx, a.Last.ID, a.GenStamp)
 		}
-		return f.extendIDReservation(ctx, 0, a.GenStamp)
+		return f.reserveIDsIfNearLimit(ctx, 0, a.GenStamp)
 	case *dfs.GroupChange:
-		return f.extendIDReservation(ctx, a.Parity.ID, a.Parity.GenStamp)
+		return f.reserveIDsIfNearLimit(ctx, a.Parity.ID, a.Parity.GenStamp)
 	}
 	return nil
 }

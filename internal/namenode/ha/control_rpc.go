@@ -62,7 +62,7 @@ type controlResponse struct {
 func (n *Node) serveNonRaftConnection(kind string, conn net.Conn) {
 	switch kind {
 	case streamConfirm:
-		n.serveTermProbes(conn)
+		n.respondWithCurrentTerm(conn)
 	case streamCommit:
 		n.serveCommitIndex(conn)
 	case streamWatch:

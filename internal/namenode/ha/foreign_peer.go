@@ -47,7 +47,7 @@ func (l *foreignPeerLog) recordDialResult(opt *Options, addr string, err error) 
 func (n *Node) checkAcceptedByPeers(peers []peerResponse) error {
 	var refused []error
 	for _, r := range peers {
-		reason := n.findHistoryMismatch(&r)
+		reason := n.describePeerDivergence(&r)
 		if reason != "" {
 			refused = append(refused, errors.New(reason))
 		} else if errors.As(r.err, new(*foreignPeerError)) {

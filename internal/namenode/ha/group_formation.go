@@ -43,7 +43,7 @@ type founderPromise struct {
 
 // promiseLifetimeInTimeouts is how many election timeouts a peer's consent to the start of a new
 // Raft group stays valid.
-const promiseTimeouts = 80
+const promiseLifetimeInTimeouts = 80
 
 // allowPeerToStartGroup promises the named peer that it alone may start the Raft group, unless an
 // unexpired promise was made to another peer. It returns the name of the peer that holds the
@@ -55,7 +55,7 @@ func (p *founderPromise) allowPeerToStartGroup(opt *Options, founder string) str
 		p.founder = founder
 		p.expires = time.Time{}
 		if founder != "" {
-			p.expires = time.Now().Add(promiseTimeouts * opt.ElectionTimeout)
+			p.expires = time.Now().Add(promiseLifetimeInTimeouts * opt.ElectionTimeout)
 		}
 	}
 	return p.founder
@@ -250,5 +250,5 @@ func (n *Node) checkConsentToStartGroup(replies []peerResponse, leftOldGroup boo
 // canStartGroupAlone reports whether this NameNode may start a Raft group while no other NameNode
 // runs, as is usual when a cluster is set up or converted to HA. It may if it is the first
 // configured NameNode, or if it already has edits from running standalone. In both cases the other
-// NameNodes are assumed to have no data; watchPeerHistories detects it if they do.
+// NameNodes are assumed to have no data; watchForDivergedPeers detects it if they do.
 func (n *Node) canStartGroupAlone() bool { return n.opt.Name == n.opt.First || n.AppliedTxID() > 0 }

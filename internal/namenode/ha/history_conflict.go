@@ -48,8 +48,8 @@ func (h historyID) describeMismatch(name string, other historyID) string {
 	return ""
 }
 
-// conflictTracker tracks the configured peers that belong to another Raft group or block pool.
-type conflictTracker struct {
+// divergedPeerTracker tracks the configured peers that belong to another Raft group or block pool.
+type divergedPeerTracker struct {
 	// prober dials peers without naming this node's Raft group or block pool, so that peers of
 	// another one respond too.
 	prober *peerNetwork
@@ -70,16 +70,16 @@ type historyConflict struct {
 	rival bool
 }
 
-func trySignal(c chan<- struct{}) {
+func signalWithoutBlocking(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// watchPeerHistories checks that the peers belong to this node's Raft group and block pool. It does
+// watchForDivergedPeers checks that the peers belong to this node's Raft group and block pool. It does
 // so periodically, and whenever a connection was refused because of such a mismatch.
-func (n *Node) watchPeerHistories() {
+func (n *Node) watchForDivergedPeers() {
 	for {
 		ctx, cancel := context.WithTimeout(n.ctx, 2*n.opt.ElectionTimeout)
 		select {
@@ -95,9 +95,9 @@ func (n *Node) watchPeerHistories() {
 	}
 }
 
-// findHistoryMismatch describes how a peer's Raft group or block pool differs from this node's, or
+// describePeerDivergence describes how a peer's Raft group or block pool differs from this node's, or
 // returns "".
-func (n *Node) findHistoryMismatch(r *peerResponse) string {
+func (n *Node) describePeerDivergence(r *peerResponse) string {
 	return newHistoryID(r.Cluster, r.Group).describeMismatch(r.name, n.historyID())
 }
 
@@ -109,7 +109,7 @@ func (n *Node) updateHistoryConflicts(replies []peerResponse) {
 	defer c.mu.Unlock()
 	for _, r := range replies {
 		old, known := c.peers[r.name]
-		reason := n.findHistoryMismatch(&r)
+		reason := n.describePeerDivergence(&r)
 		switch {
 		case known && isNotRunningError(r.err):
 			c.peers[r.name] = historyConflict{reason: old.reason}
@@ -134,7 +134,7 @@ func (n *Node) updateHistoryConflicts(replies []peerResponse) {
 	} else {
 		n.opt.Logger.Info("the history conflict is resolved; this NameNode may serve again")
 	}
-	trySignal(c.changed)
+	signalWithoutBlocking(c.changed)
 }
 
 // checkHistoryConflictsLocked returns an error if this node must stop serving because peers belong

@@ -92,7 +92,7 @@ func (n *Node) transferAfterResignLoop() {
 		var err error
 		select {
 		case <-n.roles.resignation.claimed:
-			err = n.waitForRequestedTransfer()
+			err = n.awaitLeadershipTransfer()
 		case <-time.After(resignGracePeriod):
 			err = n.TransferLeadership(n.ctx, "")
 		case <-n.ctx.Done():
@@ -112,8 +112,8 @@ func (n *Node) transferAfterResignLoop() {
 	}
 }
 
-// waitForRequestedTransfer returns the result of the leadership transfer that a peer asked for.
-func (n *Node) waitForRequestedTransfer() error {
+// awaitLeadershipTransfer returns the result of the leadership transfer that a peer asked for.
+func (n *Node) awaitLeadershipTransfer() error {
 	if err := n.acquireProposeLock(n.ctx); err != nil {
 		return err
 	}

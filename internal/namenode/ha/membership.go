@@ -33,7 +33,7 @@ func (n *Node) joinGroupLoop() {
 }
 
 // RejoinGroup makes a running node that was removed from the group request membership again.
-func (n *Node) RejoinGroup() { trySignal(n.rejoin) }
+func (n *Node) RejoinGroup() { signalWithoutBlocking(n.rejoin) }
 
 // becomeVoter retries until a leader confirms that this node is a voter, or the node stops.
 func (n *Node) becomeVoter() {

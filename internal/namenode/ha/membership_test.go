@@ -67,9 +67,9 @@ func (g *testGroup) startLastPeer() bool {
 	return len(list) == len(g.peers) && !slices.ContainsFunc(list, unready)
 }
 
-// newPeerRemovalAttempt returns a function that tries once to remove the named peer from the Raft
+// tryRemovePeerFunc returns a function that tries once to remove the named peer from the Raft
 // group.
-func newPeerRemovalAttempt(name string) func(*testGroup) bool {
+func tryRemovePeerFunc(name string) func(*testGroup) bool {
 	return func(r *testGroup) bool {
 		l := r.leader()
 		if l == nil {
@@ -97,12 +97,12 @@ func TestCrashDuringMembershipChange(t *testing.T) {
 		}, (*testGroup).startLastPeer},
 		{"rejoin after removal", 3, func(r *testGroup) {
 			r.killPeer(r.peers[2], simnet.Reset)
-			r.waitUntil("nn3 is removed", func() bool { return newPeerRemovalAttempt("nn3")(r) })
+			r.waitUntil("nn3 is removed", func() bool { return tryRemovePeerFunc("nn3")(r) })
 		}, (*testGroup).startLastPeer},
-		{"remove a follower of three", 3, nil, newPeerRemovalAttempt("nn3")},
-		{"remove the follower of two", 2, nil, newPeerRemovalAttempt("nn2")},
-		{"remove the leader of three", 3, nil, newPeerRemovalAttempt("nn1")},
-		{"remove the leader of two", 2, nil, newPeerRemovalAttempt("nn1")},
+		{"remove a follower of three", 3, nil, tryRemovePeerFunc("nn3")},
+		{"remove the follower of two", 2, nil, tryRemovePeerFunc("nn2")},
+		{"remove the leader of three", 3, nil, tryRemovePeerFunc("nn1")},
+		{"remove the leader of two", 2, nil, tryRemovePeerFunc("nn1")},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			// With -short, test only a sample of the crash points, and fewer still for larger

@@ -29,7 +29,7 @@ type Node struct {
 	leaderWatch   leaderWatch
 	electionDelay electionDelay
 	commitFetcher commitFetcher
-	conflicts     conflictTracker
+	conflicts     divergedPeerTracker
 	rejoin        chan struct{} // wakes the loop that rejoins the Raft group; capacity 1
 	raft          atomic.Pointer[raft.Raft]
 
@@ -129,7 +129,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	n.log.raft.Store(r)
 	n.raft.Store(r)
 	n.updateHistoryConflicts(peers)
-	n.workers.Go(n.watchPeerHistories)
+	n.workers.Go(n.watchForDivergedPeers)
 	n.workers.Go(func() { n.watchRole(r, notify) })
 	n.workers.Go(n.roles.deliverRoleChanges)
 	n.workers.Go(n.proposeLoop)

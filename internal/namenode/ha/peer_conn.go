@@ -161,7 +161,7 @@ func (n *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
 	slot.Admit(true, netlimit.Forever)
 	refused := n.history().describeMismatch(n.opt.Name, g.historyID)
 	if refused != "" {
-		trySignal(n.foreign)
+		signalWithoutBlocking(n.foreign)
 	} else if !n.isHandshakeForThisPeer(&g) {
 		refused = wrongPeerMessage
 	}

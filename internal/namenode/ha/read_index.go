@@ -148,7 +148,7 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *t
 		conn, err := l.n.streams.dialPeer(ctx, streamConfirm, s.ID, string(s.Address))
 		if err == nil {
 			stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-			err = l.sendTermProbes(ctx, s.ID, prober, conn)
+			err = l.queryPeerTermLoop(ctx, s.ID, prober, conn)
 			stop()
 			_ = conn.Close()
 		}
@@ -168,7 +168,7 @@ func (l *leadership) runTermProber(ctx context.Context, s raft.Server, prober *t
 // queryPeerTermLoop asks the peer on conn for its Raft term whenever a read is waiting. Each
 // request carries the newest read's sequence number. A higher term in the response ends this
 // leadership.
-func (l *leadership) sendTermProbes(ctx context.Context, id raft.ServerID, prober *termProber, conn net.Conn) error {
+func (l *leadership) queryPeerTermLoop(ctx context.Context, id raft.ServerID, prober *termProber, conn net.Conn) error {
 	var b [16]byte
 	for {
 		l.mu.Lock()
@@ -199,7 +199,7 @@ func (l *leadership) sendTermProbes(ctx context.Context, id raft.ServerID, probe
 
 // respondWithCurrentTerm responds to each of the leader's requests on conn with this node's Raft
 // term.
-func (n *Node) serveTermProbes(conn net.Conn) {
+func (n *Node) respondWithCurrentTerm(conn net.Conn) {
 	var b [16]byte
 	for {
 		if _, err := io.ReadFull(conn, b[:8]); err != nil {

@@ -29,9 +29,9 @@ const (
 	keepAll = 1 << 60
 	// maxMemoryOnlyChunks is how many full event buffers a Log retains if it writes no files.
 	maxMemoryOnlyChunks = 8
-	// maxGap is the largest gap between TxIDs that is attributed to Raft's own log entries, which
+	// maxTxIDGap is the largest gap between TxIDs that is attributed to Raft's own log entries, which
 	// have no events. A larger gap means that events were lost.
-	maxGap = 10_000
+	maxTxIDGap = 10_000
 )
 
 // Options configures a Log.
@@ -140,7 +140,7 @@ func (l *Log) wakeReaders() {
 func (l *Log) Add(tx dfs.TxID, rec []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if tx <= l.last || tx > l.last+maxGap {
+	if tx <= l.last || tx > l.last+maxTxIDGap {
 		l.discardBufferedRecordsLocked(tx - 1)
 		l.files = nil
 	}

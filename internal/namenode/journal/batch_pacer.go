@@ -33,7 +33,7 @@ const slowSyncThreshold = 500 * time.Microsecond
 // waitForMoreProposals waits up to timeout for the previous batch's proposers to propose again, so
 // that they share one sync. It never delays a lone proposer. If few proposals arrive, the next 16
 // calls do not wait.
-func (p *batchPacer) waitForCallers(q *proposalQueue, timeout time.Duration) {
+func (p *batchPacer) waitForMoreProposals(q *proposalQueue, timeout time.Duration) {
 	if p.skipBatches > 0 {
 		p.skipBatches--
 		return

@@ -265,7 +265,7 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 		return errors.New("journal: no directory to copy from")
 	}
 	image, log := findDirWithRole(activeDirs, dirRole.holdsImages), findDirWithRole(activeDirs, dirRole.holdsLog)
-	if err := s.refillFailedDir(d, image, log); err != nil {
+	if err := s.resyncFailedDir(d, image, log); err != nil {
 		return err
 	}
 	if !d.role.holdsLog() {
@@ -334,7 +334,7 @@ func (s *store) reactivateImageOnlyDir(d *nameDir) error {
 // resyncFailedDir copies images and finalized segments to a failed name directory, and quarantines
 // its outdated in-progress segment. The directory may be blank. If it has another cluster's files,
 // the error is a ClusterMismatchError.
-func (s *store) refillFailedDir(d, imageSource, logSource *nameDir) error {
+func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	fs := s.opt.FS
 	if err := d.acquireLock(fs); err != nil {
 		return err

@@ -28,9 +28,9 @@ func removeDirRecursively(t *testing.T, fs vfs.FS, dir string) {
 
 const firstSegment = "/current/edits_inprogress_0000000000000000001"
 
-// removalCases lists ways to delete a name directory or its files while the journal runs. The saved
+// nameDirRemovalCases lists ways to delete a name directory or its files while the journal runs. The saved
 // field is true if the journal can still save its in-memory state there as an fsimage.
-var removalCases = []struct {
+var nameDirRemovalCases = []struct {
 	what  string
 	name  string // the path reported as missing
 	saved bool
@@ -60,7 +60,7 @@ var removalCases = []struct {
 // When the only name directory is removed, the journal stops acknowledging edits within a second.
 // If only a log segment was removed, the acknowledged edits remain recoverable.
 func TestRemovingLastNameDirStopsJournal(t *testing.T) {
-	for _, v := range removalCases {
+	for _, v := range nameDirRemovalCases {
 		for _, busy := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				mem := newFormattedFS(t, "/a")
@@ -104,7 +104,7 @@ func TestRemovingLastNameDirStopsJournal(t *testing.T) {
 
 // When one of two name directories is removed, the journal continues and later restores it.
 func TestJournalSurvivesRemovalOfOneDir(t *testing.T) {
-	for _, v := range removalCases {
+	for _, v := range nameDirRemovalCases {
 		synctest.Test(t, func(t *testing.T) {
 			mem := newFormattedFS(t, "/a", "/b")
 			m := newListMachine()
@@ -133,7 +133,7 @@ func TestJournalSurvivesRemovalOfOneDir(t *testing.T) {
 
 // The removal of a name directory is detected on the real file system too, not only on vfs.Mem.
 func TestNameDirRemovalIsDetectedOnRealDisk(t *testing.T) {
-	for _, v := range removalCases {
+	for _, v := range nameDirRemovalCases {
 		dir := filepath.Join(t.TempDir(), "name")
 		fs := vfs.OS()
 		require.NoError(t, Format(fs, []string{dir}, cluster, false))

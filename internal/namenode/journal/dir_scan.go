@@ -164,9 +164,9 @@ func (s *dirScan) newestEpoch() (newest uint64) {
 	return newest
 }
 
-// isFromVersionWithoutWatermarkFile reports whether the directory was written by an older version,
+// predatesWatermarkFile reports whether the directory was written by an older version,
 // which kept no watermark file to record how far the log reached.
-func (s *dirScan) isFromVersionWithoutWatermarkFile() bool {
+func (s *dirScan) predatesWatermarkFile() bool {
 	return s.mark == nil && s.watermarkErr == nil && s.newestEpoch() > 0 && s.dir.role.holdsLog()
 }
 

@@ -133,7 +133,7 @@ func TestCrashWhileRestoringFailedDirectory(t *testing.T) {
 
 // runWriteAndCheckpointWorkload opens a journal, alternates proposals and checkpoints, and closes
 // it.
-func runEveryJournalOperation(fs vfs.FS, o *durabilityOracle, dirs ...string) error {
+func runWriteAndCheckpointWorkload(fs vfs.FS, o *durabilityOracle, dirs ...string) error {
 	j, err := Open(background, testOptions(fs, newListMachine(), dirs...))
 	if err != nil {
 		return err
@@ -178,7 +178,7 @@ func TestAnyIOFailureLosesNoEdits(t *testing.T) {
 					return faultfs.Fault{Err: syscall.EIO}
 				})
 				o := new(durabilityOracle)
-				_ = runEveryJournalOperation(fs, o, dirs...) // the injected fault may make the workload fail anywhere
+				_ = runWriteAndCheckpointWorkload(fs, o, dirs...) // the injected fault may make the workload fail anywhere
 				if fs.OpCount() <= k {
 					break
 				}
@@ -237,7 +237,7 @@ func TestFailedAppendStopsJournalAndIsNotApplied(t *testing.T) {
 func TestReadErrorOnReplayChangesNothing(t *testing.T) {
 	mem := newFormattedFS(t, "/a")
 	o := new(durabilityOracle)
-	require.NoError(t, runEveryJournalOperation(mem, o, "/a"))
+	require.NoError(t, runWriteAndCheckpointWorkload(mem, o, "/a"))
 	j := mustOpen(t, testOptions(mem, newListMachine(), "/a"))
 	proposeNumberedRecords(t, j, 100, 110)
 	mem = cloneDiskAfterKill(mem)

@@ -84,8 +84,8 @@ func (c *entryCache) add(entry cachedEntry) {
 	c.evictLocked()
 }
 
-// addInFlight records entries that are about to be written to disk.
-func (c *entryCache) addInFlight(entries []Entry) {
+// addUnsyncedEntries records entries that are about to be written to disk.
+func (c *entryCache) addUnsyncedEntries(entries []Entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.inFlight) == 0 {
@@ -94,15 +94,15 @@ func (c *entryCache) addInFlight(entries []Entry) {
 	c.inFlight = append(c.inFlight, entries...)
 }
 
-// inFlightEntries returns a copy of the entries that are not yet durable.
-func (c *entryCache) inFlightEntries() []Entry {
+// unsyncedEntries returns a copy of the entries that are not yet durable.
+func (c *entryCache) unsyncedEntries() []Entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.inFlight)
 }
 
 // dropUnsyncedEntries discards the Raft entries that are not yet durable and will never be written.
-func (c *entryCache) dropInFlight() {
+func (c *entryCache) dropUnsyncedEntries() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.inFlight = nil

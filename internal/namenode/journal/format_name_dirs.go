@@ -67,11 +67,11 @@ func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, st
 	if err := f.lockDirsAndCheckEmpty(force); err != nil {
 		return err
 	}
-	if err := f.runStepsInAllDirs(f.markFormatStarted, f.writeInitialFiles, f.writeVersionFile); err != nil {
+	if err := f.runFormatSteps(f.markFormatStarted, f.writeInitialFiles, f.writeVersionFile); err != nil {
 		return err
 	}
 	onDurable()
-	return f.runStepsInAllDirs(f.markFormatDone)
+	return f.runFormatSteps(f.markFormatDone)
 }
 
 // FormatRaftPeer formats the directories of an HA NameNode that will get its state from the leader.
@@ -101,8 +101,8 @@ func NeedsFormat(fs vfs.FS, dirs, editsDirs []string) (bool, error) {
 	return !holds, nil
 }
 
-// runStepsInAllDirs runs each step in all directories before it starts the next step.
-func (f *formatter) runStepsInAllDirs(steps ...func(*nameDir) error) error {
+// runFormatSteps runs each step in all directories before it starts the next step.
+func (f *formatter) runFormatSteps(steps ...func(*nameDir) error) error {
 	for _, step := range steps {
 		for _, d := range f.dirs {
 			if err := step(d); err != nil {

@@ -74,7 +74,7 @@ func (c *committer) run() {
 		default:
 		}
 		if c.pace.lastCommitTime >= slowSyncThreshold {
-			c.pace.waitForCallers(c.j.queue, c.pace.lastCommitTime/2)
+			c.pace.waitForMoreProposals(c.j.queue, c.pace.lastCommitTime/2)
 		}
 		runtime.Gosched() // let runnable callers add their proposals to this batch
 		props, controls, closed := c.j.queue.takeBatch(buf, c.j.opt.MaxBatch)

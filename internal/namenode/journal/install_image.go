@@ -312,11 +312,11 @@ func (r *ReplicatedLog) SaveFreshImage(ctx context.Context) error {
 		}
 		to, aerr := fsimage.Quarantine(r.opt.FS, d.cur, images[0].Name)
 		r.opt.Logger.Error("quarantined a corrupt image", "dir", d.path, "as", to, "error", errors.Join(err, aerr))
-		r.checkpoints.lastImageTxID.Store(noImage)
+		r.checkpoints.lastImageTxID.Store(noImageTxID)
 	}
 	_, err := r.Checkpoint(ctx)
 	return err
 }
 
-// noImage is stored as the last image's TxID to force a checkpoint of an unchanged state.
-const noImage = ^uint64(0)
+// noImageTxID is stored as the last image's TxID to force a checkpoint of an unchanged state.
+const noImageTxID = ^uint64(0)

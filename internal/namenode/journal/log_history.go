@@ -34,7 +34,7 @@ type logHistory struct {
 // lists the diverged ones. Transactions that Raft truncated are ignored.
 func newLogHistory(scans []*dirScan) *logHistory {
 	applyRaftTruncationsToScans(scans)
-	assumeEditsBehindCorruptHeaders(scans)
+	markBadHeaderSegmentsNonEmpty(scans)
 	return newLogHistoryFromDir(mostCurrentDirs(scans), 0, scans)
 }
 
@@ -101,7 +101,7 @@ func (h *logHistory) newestEpoch() (epoch uint64) {
 // markBadHeaderSegmentsNonEmpty treats an in-progress segment as holding an acknowledged
 // transaction if its header is corrupt in every copy. Recovery then cannot skip it as empty. A
 // crash cannot tear a header, which is synced before the file gets its name.
-func assumeEditsBehindCorruptHeaders(scans []*dirScan) {
+func markBadHeaderSegmentsNonEmpty(scans []*dirScan) {
 	hasReadableCopy := make(map[dfs.TxID]bool)
 	for _, s := range scans {
 		for _, c := range s.segments {
@@ -240,12 +240,12 @@ func (h *logHistory) missingTransactionsError(from, to dfs.TxID) error {
 			}
 		}
 	}
-	err := dfs.Errorf(dfs.Corrupt, "journal: transactions %d to %d are in no name directory; %s", from, to, h.describeDurabilityProof(to))
+	err := dfs.Errorf(dfs.Corrupt, "journal: transactions %d to %d are in no name directory; %s", from, to, h.describeEvidenceOfTxID(to))
 	return errors.Join(append([]error{err}, errs...)...)
 }
 
 // describeEvidenceOfTxID says which file shows that tx was once on disk, for an error message.
-func (h *logHistory) describeDurabilityProof(tx dfs.TxID) string {
+func (h *logHistory) describeEvidenceOfTxID(tx dfs.TxID) string {
 	for _, s := range h.scans {
 		if s.mark != nil && s.newestEpoch() == h.epoch && s.mark.durable >= tx {
 			return s.describeMissingLogTail()

@@ -34,7 +34,7 @@ type store struct {
 	checkpoints checkpointerState
 	workers     sync.WaitGroup
 	closing     closeState
-	fatal       fatalState
+	fatal       fatalErrorState
 }
 
 // raftState holds the fields of a store that are used when Raft replicates the log.
@@ -61,9 +61,9 @@ type closeState struct {
 	err error
 }
 
-// fatalState holds the error that permanently stopped the journal. Only the first error is kept;
+// fatalErrorState holds the error that permanently stopped the journal. Only the first error is kept;
 // later ones are usually its consequences.
-type fatalState struct {
+type fatalErrorState struct {
 	mu  sync.Mutex
 	err error
 }
@@ -173,7 +173,7 @@ func (s *store) checkActiveDirs() error {
 // release, which did not record how far the edit log reached.
 func (s *store) reportDirsWithoutWatermarkFile(scans []*dirScan) {
 	for _, found := range scans {
-		if found.isFromVersionWithoutWatermarkFile() {
+		if found.predatesWatermarkFile() {
 			s.opt.Logger.Info("this directory has no watermark yet, as is normal after an upgrade: the edit log is read to its end, and a watermark is created", "dir", found.dir.path)
 		}
 	}

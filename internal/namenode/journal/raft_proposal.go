@@ -48,7 +48,7 @@ func (r *ReplicatedLog) NextBatch() *ProposedBatch {
 	r.pacer.lastCommitTime = time.Since(r.pacer.batchStart)
 	r.pacer.expectedCallers += r.proposals.size()
 	for {
-		r.pacer.waitForCallers(r.proposals, 2*r.pacer.lastCommitTime)
+		r.pacer.waitForMoreProposals(r.proposals, 2*r.pacer.lastCommitTime)
 		props, _, closed := r.proposals.takeBatch(nil, r.opt.MaxBatch)
 		if len(props) > 0 {
 			r.pacer.batchStart, r.pacer.expectedCallers = time.Now(), len(props)

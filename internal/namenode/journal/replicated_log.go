@@ -40,8 +40,8 @@ func EntryKindName(kind uint16) string {
 	return fmt.Sprintf("kind %d", kind)
 }
 
-// maxInFlight is the maximum number of uncommitted batches at a leader.
-const maxInFlight = 16
+// maxUncommittedBatches is the maximum number of uncommitted batches at a leader.
+const maxUncommittedBatches = 16
 
 // ReplicatedLog is the journal of one Raft peer. It has the same directories, log, images and
 // recovery as a Journal, but Raft decides what is appended, truncated and applied.
@@ -139,9 +139,9 @@ func (r *ReplicatedLog) Append(entries ...Entry) error {
 // write the entries in parallel. An entry must not be reported as committed until it is durable
 // locally; Apply and WaitDurable wait for that.
 func (r *ReplicatedLog) AppendAsync(entries ...Entry) error {
-	r.entries.addInFlight(entries)
+	r.entries.addUnsyncedEntries(entries)
 	if !r.queue.runOnCommitter(r.syncInFlightEntries) {
-		r.entries.dropInFlight()
+		r.entries.dropUnsyncedEntries()
 		return errClosed
 	}
 	return r.fatalError()
@@ -149,7 +149,7 @@ func (r *ReplicatedLog) AppendAsync(entries ...Entry) error {
 
 // syncInFlightEntries makes all entries from AppendAsync durable with one sync.
 func (r *ReplicatedLog) syncInFlightEntries() {
-	entries := r.entries.inFlightEntries()
+	entries := r.entries.unsyncedEntries()
 	if len(entries) == 0 {
 		return // an earlier flush already made the Raft entries durable
 	}
@@ -163,7 +163,7 @@ func (r *ReplicatedLog) syncInFlightEntries() {
 	}
 	if err != nil {
 		r.stopWithFatalError(err)
-		r.entries.dropInFlight()
+		r.entries.dropUnsyncedEntries()
 	}
 }
 

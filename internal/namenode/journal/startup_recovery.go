@@ -43,7 +43,7 @@ type recovery struct {
 	last             dfs.TxID           // last replayed transaction; earlier ones are not applied again
 	failedSegment    *replayedSegment   // the segment that could not be read to its end
 	replayedTxns     int64
-	digests          digestRing
+	digests          recentStateDigests
 	raft             raftRecovery
 }
 
@@ -289,26 +289,26 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 	return nil
 }
 
-// digestRing remembers the state's digest (hash) after each of the last few replayed batches, to
+// recentStateDigests remembers the state's digest (hash) after each of the last few replayed batches, to
 // compare with the digests in the log. A logged digest describes the state of a slightly earlier
 // batch. It lags by at most the depth of the commit pipeline: three batches for a standalone
-// NameNode, maxInFlight for a Raft leader.
+// NameNode, maxUncommittedBatches for a Raft leader.
 //
 //	batch    1   2   3   4   5
 //	digest               1   2       batch 4 carries the digest of the state after batch 1
-type digestRing struct {
-	tx     [2 * maxInFlight]dfs.TxID
-	digest [2 * maxInFlight]dfs.Digest
+type recentStateDigests struct {
+	tx     [2 * maxUncommittedBatches]dfs.TxID
+	digest [2 * maxUncommittedBatches]dfs.Digest
 	next   int
 }
 
-func (d *digestRing) add(tx dfs.TxID, digest dfs.Digest) {
+func (d *recentStateDigests) add(tx dfs.TxID, digest dfs.Digest) {
 	i := d.next % len(d.tx)
 	d.tx[i], d.digest[i] = tx, digest
 	d.next++
 }
 
-func (d *digestRing) lookup(tx dfs.TxID) (dfs.Digest, bool) {
+func (d *recentStateDigests) lookup(tx dfs.TxID) (dfs.Digest, bool) {
 	for i, have := range d.tx {
 		if have == tx && tx != 0 {
 			return d.digest[i], true

@@ -40,11 +40,11 @@ const (
 	truncationBit    = 1 << 63
 	// watermarkSlotSize is the distance in bytes between the two copies of the record within a
 	// watermark file. It keeps them in separate pages and sectors.
-	slotSize         = 4096
-	watermarkSize    = 2 * slotSize
-	startsOffset     = 80
-	maxStarts        = 128
-	flagLogElsewhere = 1
+	watermarkSlotSize = 4096
+	watermarkSize     = 2 * watermarkSlotSize
+	startsOffset      = 80
+	maxStarts         = 128
+	flagLogElsewhere  = 1
 )
 
 var watermarkMagic = [8]byte{'R', 'D', 'B', 'T', 'M', 'A', 'R', 'K'}
@@ -201,7 +201,7 @@ func decodeWatermarkFile(b []byte, wantFingerprint uint64) (*watermark, error) {
 	var newest uint64
 	var errs [2]error
 	for i := range errs {
-		w, seq, err := decodeWatermarkSlot(b[i*slotSize:(i+1)*slotSize], wantFingerprint)
+		w, seq, err := decodeWatermarkSlot(b[i*watermarkSlotSize:(i+1)*watermarkSlotSize], wantFingerprint)
 		errs[i] = err
 		if dfs.Is(err, dfs.IncorrectVersion) {
 			return nil, err
@@ -271,7 +271,7 @@ func newWatermarkWriter(fs vfs.FS, dir string, c dfs.ClusterInfo, w *watermark) 
 	if err != nil {
 		return nil, fmt.Errorf("journal: open watermark: %w", err)
 	}
-	return &watermarkWriter{file: file, owner: clusterFingerprint(c), seq: 1, slot: slotSize}, nil
+	return &watermarkWriter{file: file, owner: clusterFingerprint(c), seq: 1, slot: watermarkSlotSize}, nil
 }
 
 // write writes w without a sync, which is enough to survive a process crash.
@@ -294,7 +294,7 @@ func (ww *watermarkWriter) sync() error {
 	if err := ww.file.Sync(); err != nil {
 		return fmt.Errorf("journal: sync watermark: %w", err)
 	}
-	ww.slot, ww.dirty = slotSize-ww.slot, false
+	ww.slot, ww.dirty = watermarkSlotSize-ww.slot, false
 	return nil
 }
 

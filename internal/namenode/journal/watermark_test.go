@@ -80,8 +80,8 @@ func TestWatermarkKeepsNewestEpochs(t *testing.T) {
 		w.starts = append(w.starts, epochStart{epoch: i << 32, first: dfs.TxID(i)})
 	}
 	b := w.appendEncodedSlot(nil, 1, clusterFingerprint(cluster))
-	require.LessOrEqual(t, len(b), slotSize)
-	got, _, err := decodeWatermarkSlot(append(b, make([]byte, slotSize-len(b))...), clusterFingerprint(cluster))
+	require.LessOrEqual(t, len(b), watermarkSlotSize)
+	got, _, err := decodeWatermarkSlot(append(b, make([]byte, watermarkSlotSize-len(b))...), clusterFingerprint(cluster))
 	require.NoError(t, err)
 	require.Equal(t, w.starts[9:], got.starts)
 	require.EqualValues(t, (maxStarts+8)<<32, got.lastEpoch())
@@ -220,7 +220,7 @@ func TestCorruptWatermarkIsQuarantined(t *testing.T) {
 	for what, corrupt := range map[string]func(mem *vfs.Mem){
 		"both slots": func(mem *vfs.Mem) {
 			corruptByte(t, mem, "/a/current/watermark", 3)
-			corruptByte(t, mem, "/a/current/watermark", slotSize+3)
+			corruptByte(t, mem, "/a/current/watermark", watermarkSlotSize+3)
 		},
 		"directory": func(mem *vfs.Mem) {
 			require.NoError(t, mem.Remove("/a/current/watermark"))

@@ -19,7 +19,7 @@ import (
 // committedBlockTimeout is how long a block may stay COMMITTED before the NameNode writes an edit
 // just to make it COMPLETE. Lease recovery waits equally long for the block's replicas to be
 // reported.
-const committedWait = 10 * time.Second
+const committedBlockTimeout = 10 * time.Second
 
 // CommittedBlocks tracks committed blocks that may not be complete. It is safe for concurrent use.
 type CommittedBlocks struct {
@@ -48,7 +48,7 @@ func (c *CommittedBlocks) RecordCommitted(id dfs.BlockID, hasMinReplicas bool, n
 	}
 	b.replicated = b.replicated || hasMinReplicas
 	c.blocks[id] = b
-	return b.replicated, now.Sub(b.since) >= committedWait
+	return b.replicated, now.Sub(b.since) >= committedBlockTimeout
 }
 
 // Remove drops a block that is complete or deleted.

@@ -38,7 +38,7 @@ func (r *RenewalTracker) Reset(now time.Time) {
 
 // TrackExistingHolder starts tracking a client whose lease predates the last Reset, as after a
 // NameNode restart. Unless it has been renewed since, the lease counts as renewed at the Reset.
-func (r *RenewalTracker) TrackHolderFromBeforeReset(holder string) {
+func (r *RenewalTracker) TrackExistingHolder(holder string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.lastRenewal[holder]; !ok {

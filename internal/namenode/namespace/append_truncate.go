@@ -281,7 +281,7 @@ func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 	r.Done, r.Last = false, s.tree.BlockAt(s.tree.LastBlockRef(i)).ToDFSBlock()
 	r.NewLength = o.Length - (in.Size() - r.Last.Length)
 	r.GenStamp = s.tree.NewGenStamp()
-	s.history.copyBlockListToInodeVersions(i)
+	s.history.copyBlockListForSnapshots(i)
 	if s.history.snap.window.startTxID != 0 || s.history.blocksNeededBySnapshots(in.ID())[uint64(r.Last.ID)] || s.history.findFileSharingBlock(in.ID(), uint64(r.Last.ID)) != 0 {
 		s.copyOnTruncate(e, o, r)
 		return

@@ -77,7 +77,7 @@ func (s *State) concat(o *op.Concat) (any, error) {
 		retain := s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(s.tree.InodeAt(i).ID())
 		s.tree.DetachInode(i)
 		if retain {
-			s.history.copyBlockListToInodeVersions(i)
+			s.history.copyBlockListForSnapshots(i)
 		}
 		// Detach the blocks first, so that they are not freed with the source.
 		e.LinkBlocks(s.tree.EditInode(i, inode.Unversioned).UnlinkAllBlocks()...)

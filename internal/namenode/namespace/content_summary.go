@@ -154,7 +154,7 @@ const (
 // startSnapshotSummary starts the content summary of an inode in a snapshot.
 func (s *State) startSnapshotSummary(id dfs.InodeID) (*SummaryComputation, bool) {
 	c := &SummaryComputation{Sum: dfs.ContentSummary{NSQuota: -1, DSQuota: -1, TypeQuota: inode.NoTypeLimits}}
-	x, ok := s.history.resolveSnapshotID(id)
+	x, ok := s.history.lookupSnapshotInodeByID(id)
 	if ok {
 		// Like HDFS, report the live directory's quotas, except for the snapshot's root, which
 		// shows none.
@@ -240,7 +240,7 @@ func bytesSharedWithSnapshot(s *State, ino snapshotInode) (length, stored int64)
 // countSnapshotDirChildren adds up to limit children of a snapshot's directory to the content
 // summary. It returns the number of inodes visited, including the directory.
 func (c *SummaryComputation) countSnapshotDirChildren(s *State, d pendingDir, limit int) int {
-	x, ok := s.history.resolveSnapshotID(d.id)
+	x, ok := s.history.lookupSnapshotInodeByID(d.id)
 	if !ok || x.snapshot == nil {
 		return 1
 	}

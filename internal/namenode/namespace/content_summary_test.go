@@ -40,16 +40,16 @@ type observedSnapshot struct {
 	all   treeObservation
 }
 
-// summaryModel computes content summaries by HDFS's rules (see content_summary.go). It uses only
+// contentSummaryModel computes content summaries by HDFS's rules (see content_summary.go). It uses only
 // listings, and keeps a full copy of the tree for each snapshot.
-type summaryModel struct {
+type contentSummaryModel struct {
 	now    treeObservation
 	last   treeObservation // each inode as last seen in the tree
 	sizes  map[dfs.BlockID]int64
 	copies []observedSnapshot // observed snapshots, oldest first
 }
 
-func (m *summaryModel) recordTreeFromListings(s *State) {
+func (m *contentSummaryModel) recordTreeFromListings(s *State) {
 	m.now = treeObservation{}
 	var walk func(dir dfs.InodeID)
 	walk = func(dir dfs.InodeID) {
@@ -106,7 +106,7 @@ func addToContentSummary(sum *dfs.ContentSummary, usage dfs.SnapshotUsage, snaps
 
 // snapshotOnlyBytes returns the total length of the distinct blocks that a file has in any
 // snapshot, not counting the given blocks.
-func (m *summaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.BlockInfo) (bytes int64) {
+func (m *contentSummaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.BlockInfo) (bytes int64) {
 	counted := map[dfs.BlockID]bool{}
 	for _, b := range except {
 		counted[b.ID] = true
@@ -125,7 +125,7 @@ func (m *summaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.BlockInfo) 
 }
 
 // addLiveInode adds an inode of the current tree to the expected content summary.
-func (m *summaryModel) addLiveInode(sum *dfs.ContentSummary, id dfs.InodeID) {
+func (m *contentSummaryModel) addLiveInode(sum *dfs.ContentSummary, id dfs.InodeID) {
 	if p := m.now[id]; p != nil && !p.isDir {
 		bytes := p.length()
 		if n := len(p.blocks); n > 0 && p.blocks[n-1].State < dfs.BlockCommitted {
@@ -145,7 +145,7 @@ func (m *summaryModel) addLiveInode(sum *dfs.ContentSummary, id dfs.InodeID) {
 
 // addRemovedChildren adds to sum the children that dir had in a snapshot but no longer has in the
 // given tree.
-func (m *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.InodeID, tree treeObservation) {
+func (m *contentSummaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.InodeID, tree treeObservation) {
 	type stay struct {
 		id dfs.InodeID
 		n  int
@@ -168,7 +168,7 @@ func (m *summaryModel) addRemovedChildren(sum *dfs.ContentSummary, dir dfs.Inode
 
 // addSnapshotInode adds an inode, as of the given snapshot, to the expected content summary. A
 // deleted inode counts as it was when deleted.
-func (m *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID, snapshotIndex int, deleted bool) {
+func (m *contentSummaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID, snapshotIndex int, deleted bool) {
 	s := m.copies[snapshotIndex].all
 	p := s[id]
 	for _, later := range m.copies[snapshotIndex:] {
@@ -206,7 +206,7 @@ func (m *summaryModel) addSnapshotInode(sum *dfs.ContentSummary, id dfs.InodeID,
 }
 
 // requireContentSummariesMatch compares the content summary of every inode with the model's.
-func (m *summaryModel) requireContentSummariesMatch(x *snapshotModelTest) {
+func (m *contentSummaryModel) requireContentSummariesMatch(x *snapshotModelTest) {
 	for _, id := range append(slices.Sorted(maps.Keys(m.now)), dfs.RootInodeID) {
 		got, ok := x.s.StartContentSummary(id)
 		require.True(x.rt, ok)
@@ -228,11 +228,11 @@ func TestContentSummaryMatchesSnapshotModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
-		c := &summaryModel{last: treeObservation{}, sizes: map[dfs.BlockID]int64{}}
+		c := &contentSummaryModel{last: treeObservation{}, sizes: map[dfs.BlockID]int64{}}
 		x.afterOp = func() { c.recordTreeFromListings(x.s) }
 		x.mkdir("/a/b")
 		x.writeFile("/a/b/c", 1<<20+3)
-		actions := x.stateMachineActions()
+		actions := x.randomActionsByName()
 		delete(actions, "striped") // the model has no striped files; see TestSpaceOfStripedFilesInSnapshots
 		actions["point"] = func(*rapid.T) { x.expected["/.points/"+x.createRestorePoint("")] = treeCopy{} }
 		for name, do := range actions {

@@ -113,7 +113,7 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 		r.Files = append(r.Files, dfs.InodeID(in.ID()))
 	}
 	if s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) {
-		s.removeTreeWithSnapshots(i, true, r)
+		s.deleteSubtreeKeepingSnapshots(i, true, r)
 		return
 	}
 	if !in.IsDir() {
@@ -122,7 +122,7 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 	}
 	slots, all := s.tree.ListSubtree(i, maxInodesFreedPerOp)
 	if s.history.subtreeMayBeInSnapshot(slots, all) {
-		s.removeTreeWithSnapshots(i, false, r)
+		s.deleteSubtreeKeepingSnapshots(i, false, r)
 		return
 	}
 	if !all {

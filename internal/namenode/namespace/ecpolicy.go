@@ -149,7 +149,7 @@ func (s *State) EffectiveECPolicyName(dir dfs.InodeID) []byte {
 	if !dir.InSnapshot() {
 		return s.tree.InheritedECPolicyName(s.tree.SlotByID(uint64(dir)))
 	}
-	x, ok := s.history.resolveSnapshotID(dir)
+	x, ok := s.history.lookupSnapshotInodeByID(dir)
 	for ok && x.snapshot != nil {
 		list := s.tree.XAttrs(x.id)
 		parent := s.tree.InodeAt(s.tree.InodeAt(x.slot).Parent()).ID()
@@ -179,7 +179,7 @@ func writeECPolicies(rows inode.ECPolicyTable, emit op.ChunkEmitter) error {
 			r.Parity = int64(p.Parity)
 			r.CellSize = int64(p.CellSize)
 		}
-		k.Coder.EncodeOrExpectArrayLen(op.ECPolicyFields)
+		k.Coder.EncodeOrExpectArrayLen(op.ECPolicyFieldCount)
 		r.EncodeOrDecode(&k.Coder)
 		k.EndRecord()
 	}
@@ -190,7 +190,7 @@ func writeECPolicies(rows inode.ECPolicyTable, emit op.ChunkEmitter) error {
 // decodeECPolicyRecord decodes one erasure coding policy from an fsimage.
 func decodeECPolicyRecord(c *op.Coder) *op.ECPolicyRecord {
 	r := new(op.ECPolicyRecord)
-	c.EncodeOrExpectArrayLen(op.ECPolicyFields)
+	c.EncodeOrExpectArrayLen(op.ECPolicyFieldCount)
 	r.EncodeOrDecode(c)
 	return r
 }

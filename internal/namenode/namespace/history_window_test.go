@@ -39,7 +39,7 @@ func newHistoryWindowTest(t *testing.T, rt *rapid.T) *historyWindowTest {
 // createAutoRestorePoint creates an automatic restore point and returns its name. The tree can then
 // be rolled back to any later transaction.
 func (h *historyWindowTest) createAutoRestorePoint() string {
-	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotWindow}).(*op.SnapshotResult).Name
+	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow}).(*op.SnapshotResult).Name
 }
 
 // collectUndoRecords gathers the undo records needed to rebuild the tree as of tx, working
@@ -85,7 +85,7 @@ func TestPastTransactionsMatchSavedTreeCopies(t *testing.T) {
 		x.writeFile("/a/b/c", 1<<20+3)
 		x.mustApply(&op.SetAttr{Target: dfs.RootInodeID, Mask: op.AttrPolicy, Policy: 7})
 		x.createAutoRestorePoint()
-		actions := x.stateMachineActions()
+		actions := x.randomActionsByName()
 		delete(actions, "forget")
 		delete(actions, "snapshot")
 		actions["point"] = func(*rapid.T) { x.createAutoRestorePoint() }
@@ -209,8 +209,8 @@ func TestRollbackRestoresQuotas(t *testing.T) {
 	x.createAutoRestorePoint()
 	a := x.inodeID("/a")
 	set := func(names int64) int {
-		x.mustApply(&op.SetAttr{Target: a, Mask: op.AttrNSQuota | op.AttrDSQuota | op.AttrVersionQuota, NSQuota: names, DSQuota: -1})
-		x.mustApply(&op.SetAttr{Target: a, Mask: op.AttrTypeQuota | op.AttrVersionQuota, DSQuota: names << 30, QuotaType: uint8(dfs.StorageSSD)})
+		x.mustApply(&op.SetAttr{Target: a, Mask: op.AttrNSQuota | op.AttrDSQuota | op.AttrSaveOldQuota, NSQuota: names, DSQuota: -1})
+		x.mustApply(&op.SetAttr{Target: a, Mask: op.AttrTypeQuota | op.AttrSaveOldQuota, DSQuota: names << 30, QuotaType: uint8(dfs.StorageSSD)})
 		return len(x.recs)
 	}
 	first := set(10)
@@ -219,7 +219,7 @@ func TestRollbackRestoresQuotas(t *testing.T) {
 	set(30)
 	c := x.collectUndoRecords(t, dfs.TxID(first), x.time)
 	back := func(name, undo string) (names, ssd int64) {
-		x.mustApply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: undo, Flags: op.SnapshotPoint | op.SnapshotWindow})
+		x.mustApply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: undo, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow})
 		require.NoError(t, x.s.CheckInvariants())
 		l := x.s.history.currentQuotas(uint64(a))
 		return l.ns, l.types[inode.StorageTypeQuotaIndex(dfs.StorageSSD)] >> 30

@@ -100,9 +100,9 @@ func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
 	return nil
 }
 
-// findEpochByID returns the last epoch that starts at or before id, a block ID or generation stamp,
+// findEpochOfIssuedID returns the last epoch that starts at or before id, a block ID or generation stamp,
 // or nil. firstID returns an epoch's first ID of that kind.
-func (e *epochHistory) findEpochByID(id uint64, firstID func(*Epoch) uint64) *Epoch {
+func (e *epochHistory) findEpochOfIssuedID(id uint64, firstID func(*Epoch) uint64) *Epoch {
 	if id >= firstID(&e.current) {
 		return &e.current
 	}
@@ -118,13 +118,13 @@ func firstGenStampOfEpoch(e *Epoch) uint64 { return e.FirstStamp }
 
 // isBlockIDIssued reports whether this namespace ever issued the block ID.
 func (s *State) isBlockIDIssued(id dfs.BlockID) bool {
-	e := s.epochs.findEpochByID(uint64(id), firstBlockIDOfEpoch)
+	e := s.epochs.findEpochOfIssuedID(uint64(id), firstBlockIDOfEpoch)
 	return e != nil && (uint64(id) < e.EndBlock || e.EndBlock == 0 && uint64(id) < s.tree.Counters().NextBlock)
 }
 
 // IsGenStampIssued reports whether this namespace ever issued the generation stamp.
 func (s *State) IsGenStampIssued(stamp dfs.GenStamp) bool {
-	e := s.epochs.findEpochByID(uint64(stamp), firstGenStampOfEpoch)
+	e := s.epochs.findEpochOfIssuedID(uint64(stamp), firstGenStampOfEpoch)
 	return e != nil && (uint64(stamp) < e.EndStamp || e.EndStamp == 0 && uint64(stamp) < s.tree.Counters().NextGenStamp)
 }
 

@@ -49,7 +49,7 @@ func (s *State) setAttr(o *op.SetAttr) (any, error) {
 	r := &op.SetAttrResult{OK: true}
 	e := s.tree.EditInode(i, inode.Update)
 	s.setNonQuotaAttrs(e, o, r)
-	if o.Mask&op.AttrVersionQuota != 0 {
+	if o.Mask&op.AttrSaveOldQuota != 0 {
 		s.history.saveQuotasBeforeChange(uint64(o.Target))
 	}
 	if o.Mask&(op.AttrNSQuota|op.AttrDSQuota|op.AttrTypeQuota) != 0 {
@@ -140,7 +140,7 @@ func (s *State) validateSetXAttrOp(o *op.SetXAttr) (uint32, error) {
 	case o.Flags&op.XAttrRemove != 0 && !found:
 		return 0, dfs.Errorf(dfs.NoXAttr, "No matching attributes found for remove operation")
 	case o.Flags&op.XAttrRemove != 0:
-	case o.Flags&op.XAttrZone != 0 && o.Flags&op.XAttrEmpty != 0 && s.tree.InodeAt(i).BlockOrChildCount() > 0:
+	case o.Flags&op.XAttrZone != 0 && o.Flags&op.XAttrRequireEmptyDir != 0 && s.tree.InodeAt(i).BlockOrChildCount() > 0:
 		return 0, dfs.Errorf(dfs.Other, "Attempt to create an encryption zone for a non-empty directory.")
 	case found && o.Flags&op.XAttrReplace == 0:
 		return 0, dfs.Errorf(dfs.Other, "XAttr: %s already exists. The REPLACE flag must be specified.", o.Name)

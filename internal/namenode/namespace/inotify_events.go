@@ -179,19 +179,19 @@ func encodeOrDecodeEvents(c *op.Coder, p *[]dfs.Event) {
 	}
 }
 
-// eventFields holds, for each inotify event kind, the number of fields after its kind and path.
-var eventFields = [...]int{
+// eventFieldCounts holds, for each inotify event kind, the number of fields after its kind and path.
+var eventFieldCounts = [...]int{
 	dfs.EventCreate: 8, dfs.EventClose: 2, dfs.EventAppend: 1, dfs.EventRename: 2, dfs.EventMetadata: 10, dfs.EventUnlink: 1, dfs.EventTruncate: 2,
 }
 
 func encodeOrDecodeEvent(c *op.Coder, e *dfs.Event) {
 	n := 0
 	if !c.Decoding {
-		n = 2 + eventFields[e.Kind]
+		n = 2 + eventFieldCounts[e.Kind]
 	}
 	n = c.EncodeOrDecodeArrayLen(n)
 	op.EncodeOrDecodeUint(c, &e.Kind)
-	if int(e.Kind) >= len(eventFields) || n != 2+eventFields[e.Kind] {
+	if int(e.Kind) >= len(eventFieldCounts) || n != 2+eventFieldCounts[e.Kind] {
 		c.MarkInputInvalid()
 		return
 	}

@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// eventMirror is a copy of the tree that is built only from inotify events.
-type eventMirror map[string]*mirrorNode
+// treeFromInotifyEvents is a copy of the tree that is built only from inotify events.
+type treeFromInotifyEvents map[string]*mirrorNode
 
 type mirrorNode struct {
 	dir, open bool
@@ -23,7 +23,7 @@ type mirrorNode struct {
 }
 
 // applyEvents updates this copy of the tree with the encoded inotify events of one transaction.
-func (m eventMirror) applyEvents(t require.TestingT, rec []byte) {
+func (m treeFromInotifyEvents) applyEvents(t require.TestingT, rec []byte) {
 	list, err := DecodeEvents(rec)
 	require.NoError(t, err)
 	for _, e := range list {
@@ -57,8 +57,8 @@ func (m eventMirror) applyEvents(t require.TestingT, rec []byte) {
 }
 
 // renameOrRemoveSubtree renames a subtree, or removes it if to is "".
-func (m eventMirror) renameOrRemoveSubtree(from, to string) {
-	moved := eventMirror{}
+func (m treeFromInotifyEvents) renameOrRemoveSubtree(from, to string) {
+	moved := treeFromInotifyEvents{}
 	for p, n := range m {
 		if p == from || strings.HasPrefix(p, from+"/") {
 			delete(m, p)
@@ -71,7 +71,7 @@ func (m eventMirror) renameOrRemoveSubtree(from, to string) {
 }
 
 // compareWithModel asserts that the tree rebuilt from inotify events equals the model's tree.
-func (m eventMirror) compareWithModel(x *modelTest) {
+func (m treeFromInotifyEvents) compareWithModel(x *modelTest) {
 	require.Len(x.rt, m, len(x.m))
 	for path, n := range x.m {
 		have := m[path]

@@ -80,7 +80,7 @@ func (ic *invariantChecker) checkSnapshots() (err error) {
 			versions++
 			ic.sum.Add(hashInodeVersion(id, v))
 			_, end := p.versionEnds.Get(versionEnd{until: v.until, id: id})
-			_, link := p.childLinks.Get(childLink{dir: v.parent, name: v.name, id: id})
+			_, link := p.childLinks.Get(snapshotDirEntry{dir: v.parent, name: v.name, id: id})
 			if m, _ := p.snapshots.Get(v.until); !end || !link || m == nil || id >= m.nextInodeID || i > 0 && list[i-1].until >= v.until {
 				err = fmt.Errorf("inode %d has an invalid version for snapshot %d", id, v.until)
 			}

@@ -534,7 +534,7 @@ func TestRandomOpsMatchModel(t *testing.T) {
 		x := &modelTest{testNamespace: h, rt: rt, g: newParityGroupModel(), m: model{"/": {dir: true, mode: 0o755, group: "supergroup", ns: -1, ds: -1, truncateTo: -1}}}
 		x.paths = []string{"/", "/a", "/b", "/a/b", "/a/c", "/a/b/c", "/a/b/d", "/b/a", "/b/a/e", "/f", "/g"}
 		h.s.EnableEvents()
-		h.mirror = eventMirror{"/": {dir: true, mode: 0o755, group: "supergroup"}}
+		h.mirror = treeFromInotifyEvents{"/": {dir: true, mode: 0o755, group: "supergroup"}}
 		x.maybeCreateInitialParityGroup()
 		var frozen *CheckpointView
 		var was dfs.Digest

@@ -223,7 +223,7 @@ func (s *State) ResolveID(w *ResolvedPath, id dfs.InodeID) bool {
 // Inode returns the inode with the given ID. ok is false if it is unknown or deleted.
 func (s *State) Inode(id dfs.InodeID) (n Inode, ok bool) {
 	if id.InSnapshot() {
-		x, ok := s.history.resolveSnapshotID(id)
+		x, ok := s.history.lookupSnapshotInodeByID(id)
 		if ok {
 			s.fillSnapshotInode(&n, x)
 		}
@@ -381,7 +381,7 @@ func (s *State) Counts() Counts {
 // XAttrs returns an inode's extended attributes, sorted by namespace and name. They are read-only.
 func (s *State) XAttrs(id dfs.InodeID) []dfs.XAttr {
 	if id.InSnapshot() {
-		x, _ := s.history.resolveSnapshotID(id)
+		x, _ := s.history.lookupSnapshotInodeByID(id)
 		if x.version != nil {
 			return x.version.xattrs
 		}
@@ -393,7 +393,7 @@ func (s *State) XAttrs(id dfs.InodeID) []dfs.XAttr {
 // ACL returns an inode's extended ACL entries. The caller must not modify them.
 func (s *State) ACL(id dfs.InodeID) []dfs.ACLEntry {
 	if id.InSnapshot() {
-		x, _ := s.history.resolveSnapshotID(id)
+		x, _ := s.history.lookupSnapshotInodeByID(id)
 		if x.version != nil {
 			return x.version.acl
 		}
@@ -499,7 +499,7 @@ func (s *State) Blocks(dst []op.BlockInfo, file dfs.InodeID, offset, length int6
 		end = math.MaxInt64
 	}
 	if file.InSnapshot() {
-		if x, ok := s.history.resolveSnapshotID(file); ok && s.tree.InodeAt(x.slot).IsFile() && length >= 0 {
+		if x, ok := s.history.lookupSnapshotInodeByID(file); ok && s.tree.InodeAt(x.slot).IsFile() && length >= 0 {
 			dst = s.appendSnapshotBlocks(dst, x, offset, end)
 		}
 		return dst

@@ -91,7 +91,7 @@ type testNamespace struct {
 	s        *State
 	recs     [][]byte
 	time     int64
-	mirror   eventMirror                // the tree as rebuilt from inotify events; nil if unused
+	mirror   treeFromInotifyEvents      // the tree as rebuilt from inotify events; nil if unused
 	afterOp  func()                     // called after each op, if not nil
 	listings map[uint32]recordedListing // recorded listings, by directory slot
 }

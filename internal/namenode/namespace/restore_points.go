@@ -72,7 +72,7 @@ func (s *State) applyRestorePointOp(o *op.DirSnapshot, snapshot *snapshotEntry, 
 	case op.SnapshotRollback:
 		undo := s.history.createRestorePoint(o, o.NewName)
 		r.Number, r.Name = undo.number, undo.name
-		b := rollback{s: s, target: snapshot, deleted: &r.DeleteResult, result: new(op.RollbackResult), withQuotas: o.Flags&op.SnapshotWindow != 0}
+		b := rollback{s: s, target: snapshot, deleted: &r.DeleteResult, result: new(op.RollbackResult), withQuotas: o.Flags&op.SnapshotInHistoryWindow != 0}
 		b.run()
 		if s.history.snap.window.startTxID != 0 {
 			s.history.recordRollback(o.Time)
@@ -112,7 +112,7 @@ func (t *versionedTree) createRestorePoint(o *op.DirSnapshot, name string) *snap
 		name = "@" + strconv.FormatUint(uint64(t.txID), 10)
 	}
 	return t.createSnapshot(&snapshotEntry{root: uint64(dfs.RootInodeID), name: name, time: o.Time, captureOpenFiles: true, pointTxID: max(uint64(t.txID), 1),
-		inWindow: o.Action == op.SnapshotCreate && o.Flags&op.SnapshotWindow != 0})
+		inWindow: o.Action == op.SnapshotCreate && o.Flags&op.SnapshotInHistoryWindow != 0})
 }
 
 // restorePointByName returns the restore point with the given name, or nil.

@@ -57,7 +57,7 @@ func TestRestorePointsMatchSavedTreeCopies(t *testing.T) {
 		x.writeFile("/a/b/c", 1<<20+3)
 		x.mustApply(&op.SetAttr{Target: dfs.RootInodeID, Mask: op.AttrPolicy, Policy: 7})
 		point := func() { x.expected["/.points/"+x.createRestorePoint("")] = readTreeIntoCopy(rt, x.s, "/") }
-		actions := x.stateMachineActions()
+		actions := x.randomActionsByName()
 		for name, do := range actions {
 			actions[name] = func(rt *rapid.T) {
 				if rapid.Bool().Draw(rt, "point") {
@@ -81,7 +81,7 @@ func TestRestorePointsMatchSavedTreeCopies(t *testing.T) {
 		actions["rollback"] = func(*rapid.T) { x.rollBackToRandomRestorePoint() }
 		actions["quota"] = func(*rapid.T) {
 			_, d := x.pickRandomInode("of", isDir)
-			x.mustApply(&op.SetAttr{Target: d.ID, Mask: op.AttrNSQuota | op.AttrDSQuota | op.AttrVersionQuota, NSQuota: 1 << 40, DSQuota: 1 << 50})
+			x.mustApply(&op.SetAttr{Target: d.ID, Mask: op.AttrNSQuota | op.AttrDSQuota | op.AttrSaveOldQuota, NSQuota: 1 << 40, DSQuota: 1 << 50})
 			x.mustApply(&op.SetAttr{Target: d.ID, Mask: op.AttrTypeQuota, DSQuota: 1 << 50, QuotaType: uint8(dfs.StorageDisk)})
 		}
 		actions["setrep"] = func(*rapid.T) {
@@ -152,7 +152,7 @@ func (s *snapshotModelTest) requireSameTree(want, got treeCopy) {
 	s.rt.Helper()
 	require.Equal(s.rt, want.lines, got.lines)
 	require.Equal(s.rt, want.policies, got.policies)
-	require.Equal(s.rt, s.fileContents(want), s.fileContents(got))
+	require.Equal(s.rt, s.describeFileBlocks(want), s.describeFileBlocks(got))
 }
 
 // buildGoldenRollbackState builds the state just after a rollback, with block recoveries still

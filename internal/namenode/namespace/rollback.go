@@ -103,7 +103,7 @@ func (r *rollback) run() {
 		}
 	}
 	for _, id := range detached {
-		v := r.versionAtRestorePoint(id)
+		v := r.inodeStateAtRestorePoint(id)
 		i := r.s.tree.SlotByID(id)
 		r.s.tree.AttachInode(i, r.s.tree.SlotByID(v.parent), v.name)
 		r.s.history.recordRenameForSnapshots(i)
@@ -139,8 +139,8 @@ func (r *rollback) inodesChangedSinceRestorePoint() (ids []uint64) {
 	return ids
 }
 
-// versionAtRestorePoint returns a changed inode's saved state at the restore point.
-func (r *rollback) versionAtRestorePoint(inodeID uint64) *inodeVersion {
+// inodeStateAtRestorePoint returns a changed inode's saved state at the restore point.
+func (r *rollback) inodeStateAtRestorePoint(inodeID uint64) *inodeVersion {
 	list, _ := r.s.history.snap.versions.Get(inodeID)
 	return &list[versionIndexForSnapshot(list, r.target.number)]
 }
@@ -149,7 +149,7 @@ func (r *rollback) versionAtRestorePoint(inodeID uint64) *inodeVersion {
 // restore point. It reports whether the inode must be reattached.
 func (r *rollback) detachIfMoved(inodeID uint64) bool {
 	i := r.s.tree.SlotByID(inodeID)
-	in, v := r.s.tree.InodeAt(i), r.versionAtRestorePoint(inodeID)
+	in, v := r.s.tree.InodeAt(i), r.inodeStateAtRestorePoint(inodeID)
 	switch {
 	case i == inode.RootSlot:
 		return false
@@ -205,7 +205,7 @@ func (r *rollback) restoreInode(slot uint32) {
 	// No need to save the inode's state for snapshots; the rollback has done that already.
 	e := r.s.tree.EditInode(slot, inode.Unversioned)
 	id := r.s.tree.InodeAt(slot).ID()
-	v := *r.versionAtRestorePoint(id)
+	v := *r.inodeStateAtRestorePoint(id)
 	if r.s.tree.InodeAt(slot).IsFile() {
 		r.restoreBlocks(e)
 		if r.s.tree.InodeAt(slot).PackedBlockSizeAndRedundancy() != v.layout {
@@ -230,10 +230,10 @@ func (r *rollback) restoreBlocks(e inode.Editor) {
 	i := e.Slot()
 	r.cancelCopyOnTruncate(e)
 	id := r.s.tree.InodeAt(i).ID()
-	if v, in := r.versionAtRestorePoint(id), r.s.tree.InodeAt(i); !in.HasFlag(inode.FlagOpen) && v.blocks == nil && v.size == in.Size() {
+	if v, in := r.inodeStateAtRestorePoint(id), r.s.tree.InodeAt(i); !in.HasFlag(inode.FlagOpen) && v.blocks == nil && v.size == in.Size() {
 		return
 	}
-	r.s.history.copyBlockListToInodeVersions(i)
+	r.s.history.copyBlockListForSnapshots(i)
 	if r.s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
 		r.completeBlockIfCommitted(e, r.s.tree.PenultimateBlockRef(i))
 		r.completeBlockIfCommitted(e, r.s.tree.LastBlockRef(i))
@@ -246,7 +246,7 @@ func (r *rollback) restoreBlocks(e inode.Editor) {
 		r.s.tree.StopRetainingForSnapshot(shadowSlot)
 		blocks = append(blocks, r.s.tree.EditInode(shadowSlot, inode.Unversioned).UnlinkAllBlocks()...)
 	}
-	blocks = r.s.freeUnreferencedBlocks(id, r.restoreBlockListFromVersion(e, r.versionAtRestorePoint(id), blocks), r.deleted)
+	blocks = r.s.freeUnreferencedBlocks(id, r.restoreSavedBlockList(e, r.inodeStateAtRestorePoint(id), blocks), r.deleted)
 	e.InlineSingleBlock()
 	if !hasShadow && len(blocks) > 0 {
 		shadowSlot = r.s.history.createInodeForTruncatedBlocks(i)
@@ -271,7 +271,7 @@ func (r *rollback) completeBlockIfCommitted(e inode.Editor, ref uint32) {
 // restoreSavedBlockList resets a file's block list to that of v, its state at the restore point,
 // and returns the blockRefs that the file no longer uses. If the last block has grown or is
 // incomplete, DataNodes copy its old contents into a new block.
-func (r *rollback) restoreBlockListFromVersion(e inode.Editor, v *inodeVersion, blockRefs []uint32) []uint32 {
+func (r *rollback) restoreSavedBlockList(e inode.Editor, v *inodeVersion, blockRefs []uint32) []uint32 {
 	i := e.Slot()
 	file, remaining := r.s.tree.InodeAt(i).ID(), v.size
 	linked := map[uint32]bool{}
@@ -310,7 +310,7 @@ func (r *rollback) cancelCopyOnTruncate(e inode.Editor) {
 	if !ok {
 		return
 	}
-	r.s.history.copyBlockListToInodeVersions(i)
+	r.s.history.copyBlockListForSnapshots(i)
 	copyID := r.s.tree.BlockAt(r.s.tree.LastBlockRef(i)).ID()
 	list, _ := r.s.history.snap.versions.Get(id)
 	next := slices.Clone(list)
@@ -336,7 +336,7 @@ func (r *rollback) clearStaleSnapshotState() {
 		return true
 	})
 	for _, id := range list {
-		r.s.history.setDirPruningProgress(id, "", false)
+		r.s.history.setDeletedDirCleanupCursor(id, "", false)
 	}
 	list = nil
 	r.s.history.snap.dirs.Scan(func(id uint64, _ snapshottableDir) bool {

@@ -76,7 +76,7 @@ func (t *versionedTree) anySnapshotNeedsBlock(fileSlot uint32, blockID uint64, o
 
 // copyBlockListForSnapshots gives the snapshots of a file their own copies of its block list. They
 // normally share the current file's list, so call it before removing a block from the file.
-func (t *versionedTree) copyBlockListToInodeVersions(slot uint32) {
+func (t *versionedTree) copyBlockListForSnapshots(slot uint32) {
 	t.addBlockListToUndoRecord(slot)
 	in := t.tree.InodeAt(slot)
 	list, _ := t.snap.versions.Get(in.ID())
@@ -150,7 +150,7 @@ func (s *State) removeEmptyLastBlock(e inode.Editor) {
 	in, last := s.tree.InodeAt(i), s.tree.BlockAt(s.tree.LastBlockRef(i))
 	list, _ := s.history.snap.versions.Get(in.ID())
 	if len(list) > 0 {
-		s.history.copyBlockListToInodeVersions(i)
+		s.history.copyBlockListForSnapshots(i)
 		list, _ = s.history.snap.versions.Get(in.ID())
 		next := slices.Clone(list)
 		for k := range next {
@@ -340,7 +340,7 @@ func (r *rollback) returnBlockToFormerFile(fileSlot uint32, blockID uint64) uint
 	if isShadow {
 		file = s.history.snap.shadowOwner[file]
 	}
-	s.history.copyBlockListToInodeVersions(s.tree.SlotByID(file))
+	s.history.copyBlockListForSnapshots(s.tree.SlotByID(file))
 	e := s.tree.EditInode(owner, inode.Unversioned)
 	others := e.UnlinkAllBlocks()
 	k := s.tree.BlockRefByInternalID(blockID)
@@ -360,7 +360,7 @@ func (r *rollback) returnBlockToFormerFile(fileSlot uint32, blockID uint64) uint
 // truncateBlockList removes all but the first keep blocks of a file. Blocks that a snapshot needs
 // move to a hidden inode. The others are freed and listed in r.
 func (s *State) truncateBlockList(file inode.Editor, keep int, r *op.DeleteResult) {
-	s.history.copyBlockListToInodeVersions(file.Slot())
+	s.history.copyBlockListForSnapshots(file.Slot())
 	id := s.tree.InodeAt(file.Slot()).ID()
 	s.retainBlocksForSnapshots(file.Slot(), s.freeUnreferencedBlocks(id, file.TruncateBlocks(keep), r))
 }

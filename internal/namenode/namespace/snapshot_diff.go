@@ -209,7 +209,7 @@ func (d *snapshotDiffer) changedChildren(inodeID uint64) (before, after []namedC
 		}
 		return true
 	})
-	s.history.snap.childLinks.Ascend(childLink{dir: inodeID}, func(l childLink) bool {
+	s.history.snap.childLinks.Ascend(snapshotDirEntry{dir: inodeID}, func(l snapshotDirEntry) bool {
 		if l.dir != inodeID {
 			return false
 		}

@@ -168,7 +168,7 @@ func (r *SnapshotPruningRecord) EncodeOrDecode(c *op.Coder) {
 
 // inodeVersionToRecord converts an inode state that is saved for snapshots to its serializable
 // form.
-func newVersionRecord(inodeID uint64, v *inodeVersion) *op.VersionRecord {
+func inodeVersionToRecord(inodeID uint64, v *inodeVersion) *op.VersionRecord {
 	r := &op.VersionRecord{Inode: inodeID}
 	r.Until = v.until
 	r.Since = v.since
@@ -317,7 +317,7 @@ func (t *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 	})
 	t.versions.Scan(func(id uint64, list []inodeVersion) bool {
 		for i := range list {
-			put(newVersionRecord(id, &list[i]))
+			put(inodeVersionToRecord(id, &list[i]))
 		}
 		return k.Err == nil
 	})
@@ -334,7 +334,7 @@ func (t *snapshotTables) writeImageSection(emit op.ChunkEmitter) error {
 	t.versions.Scan(func(id uint64, list []inodeVersion) bool {
 		for i := range list {
 			if list[i].quotas != nil {
-				put(newVersionQuotaRecord(id, &list[i]))
+				put(newSnapshotQuotaRecord(id, &list[i]))
 			}
 		}
 		return k.Err == nil
@@ -400,12 +400,12 @@ func (t *versionedTree) LoadSnapshotRecord(record any) error {
 		}
 		t.recordFilesSharingBlocks(r.File, r.Claimant)
 	case *VersionQuotaRecord:
-		return t.loadVersionQuotas(r)
+		return t.loadDirQuotasInSnapshot(r)
 	case *SnapshotPruningRecord:
 		if i := t.tree.SlotByID(r.Dir); i == 0 || !t.tree.InodeAt(i).IsDir() {
 			return invalidSnapshotRecordError(record, r.Dir)
 		}
-		t.setDirPruningProgress(r.Dir, strings.Clone(r.After), true)
+		t.setDeletedDirCleanupCursor(r.Dir, strings.Clone(r.After), true)
 	}
 	return nil
 }

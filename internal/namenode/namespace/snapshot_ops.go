@@ -126,7 +126,7 @@ func (s *State) applySnapshotOp(o *op.DirSnapshot) (any, error) {
 		s.history.setSnapshottableDir(id, snapshottableDir{snapshots: root.snapshots})
 	case op.SnapshotCreate:
 		s.tree.AdvanceModTime(dir, o.Time)
-		m := s.history.createSnapshot(&snapshotEntry{root: id, name: o.Name, time: o.Time, captureOpenFiles: o.Flags&op.SnapshotCapture != 0})
+		m := s.history.createSnapshot(&snapshotEntry{root: id, name: o.Name, time: o.Time, captureOpenFiles: o.Flags&op.SnapshotCaptureOpenFiles != 0})
 		r.Number, r.Name = m.number, m.name
 	case op.SnapshotDelete:
 		s.tree.AdvanceModTime(dir, o.Time)

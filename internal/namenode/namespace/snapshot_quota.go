@@ -118,7 +118,7 @@ func (r *VersionQuotaRecord) EncodeOrDecode(c *op.Coder) {
 
 // loadDirQuotasInSnapshot loads the fsimage record of the quotas that a directory had in a
 // snapshot. The directory's other attributes in that snapshot must be loaded first.
-func (t *versionedTree) loadVersionQuotas(r *VersionQuotaRecord) error {
+func (t *versionedTree) loadDirQuotasInSnapshot(r *VersionQuotaRecord) error {
 	list, _ := t.snap.versions.Get(r.Inode)
 	k := versionIndexForSnapshot(list, r.Until)
 	if k == len(list) || list[k].until != r.Until || list[k].quotas != nil {
@@ -128,6 +128,6 @@ func (t *versionedTree) loadVersionQuotas(r *VersionQuotaRecord) error {
 	return nil
 }
 
-func newVersionQuotaRecord(inodeID uint64, v *inodeVersion) *VersionQuotaRecord {
+func newSnapshotQuotaRecord(inodeID uint64, v *inodeVersion) *VersionQuotaRecord {
 	return &VersionQuotaRecord{inodeID, v.until, v.quotas.ns, v.quotas.ds, v.quotas.types}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func newSetNamespaceQuotaOp(dir dfs.InodeID, maxInodes int64) *op.SetAttr {
-	return &op.SetAttr{Target: dir, Mask: op.AttrNSQuota | op.AttrVersionQuota, NSQuota: maxInodes}
+	return &op.SetAttr{Target: dir, Mask: op.AttrNSQuota | op.AttrSaveOldQuota, NSQuota: maxInodes}
 }
 
 // buildQuotaSnapshotState builds snapshots of directories whose quotas change in between.
@@ -29,7 +29,7 @@ func buildQuotaSnapshotState(t *testing.T) *testNamespace {
 	h.mustApply(newSetNamespaceQuotaOp(own, 70))
 	snap("s2")
 	h.mustApply(newSetNamespaceQuotaOp(sub, 51))
-	h.mustApply(&op.SetAttr{Target: own, Mask: op.AttrTypeQuota | op.AttrVersionQuota, QuotaType: uint8(dfs.StorageDisk), DSQuota: 1 << 30})
+	h.mustApply(&op.SetAttr{Target: own, Mask: op.AttrTypeQuota | op.AttrSaveOldQuota, QuotaType: uint8(dfs.StorageDisk), DSQuota: 1 << 30})
 	h.mustApply(newSetNamespaceQuotaOp(sub, 50))
 	return h
 }

@@ -66,7 +66,7 @@ func (t *versionedTree) snapshotsInVirtualDir(ino snapshotInode) []*snapshotEntr
 
 // lookupSnapshotInodeByID looks up an inode in a snapshot by an ID whose high 16 bits select the
 // snapshot. ok is false if it no longer exists.
-func (t *versionedTree) resolveSnapshotID(id dfs.InodeID) (x snapshotInode, ok bool) {
+func (t *versionedTree) lookupSnapshotInodeByID(id dfs.InodeID) (x snapshotInode, ok bool) {
 	mark := uint16(id >> markBits)
 	x.id = uint64(id.WithoutSnapshot())
 	x.slot = t.tree.SlotByID(x.id)
@@ -134,7 +134,7 @@ func (t *versionedTree) hasSameParentAndNameInSnapshot(child uint32, m *snapshot
 
 // wasFormerChild reports whether an inode, since renamed or deleted, was a child of dir in snapshot
 // m.
-func (t *versionedTree) wasFormerChild(l childLink, dir uint32, m *snapshotEntry) bool {
+func (t *versionedTree) wasFormerChild(l snapshotDirEntry, dir uint32, m *snapshotEntry) bool {
 	if l.id >= m.nextInodeID {
 		return false
 	}
@@ -151,7 +151,7 @@ func (t *versionedTree) lookupChildInSnapshot(dir snapshotInode, name string) (i
 	if i := t.tree.LookupChild(dir.slot, name); i != 0 && t.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
 		return t.tree.InodeAt(i).ID()
 	}
-	t.snap.childLinks.Ascend(childLink{dir: dir.id, name: name}, func(l childLink) bool {
+	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir.id, name: name}, func(l snapshotDirEntry) bool {
 		if l.dir != dir.id || l.name != name {
 			return false
 		}
@@ -185,7 +185,7 @@ func (t *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, 
 		more = rest > 0
 	}
 	present := len(list)
-	t.snap.childLinks.Ascend(childLink{dir: dir.id, name: after, id: math.MaxUint64}, func(l childLink) bool {
+	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir.id, name: after, id: math.MaxUint64}, func(l snapshotDirEntry) bool {
 		if l.dir != dir.id {
 			return false
 		}
@@ -210,7 +210,7 @@ func (t *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, 
 // storagePolicyInSnapshot returns the storage policy of an inode in a snapshot, which may be
 // inherited.
 func (t *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
-	x, ok := t.resolveSnapshotID(id)
+	x, ok := t.lookupSnapshotInodeByID(id)
 	if !ok {
 		return dfs.PolicyUnspecified
 	}
@@ -236,7 +236,7 @@ func (t *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
 }
 
 func (t *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
-	x, ok := t.resolveSnapshotID(id)
+	x, ok := t.lookupSnapshotInodeByID(id)
 	if !ok {
 		return "", false
 	}
@@ -370,7 +370,7 @@ func (s *State) resolvePathIntoSnapshot(w *ResolvedPath, dir uint32, names []str
 // listDirInSnapshot returns a page of the listing of a .snapshot directory or of a directory in a
 // snapshot.
 func (s *State) listDirInSnapshot(dst []dfs.FileStatus, id dfs.InodeID, after string, limit int) (page []dfs.FileStatus, remaining int) {
-	x, ok := s.history.resolveSnapshotID(id)
+	x, ok := s.history.lookupSnapshotInodeByID(id)
 	if !ok || !s.tree.InodeAt(x.slot).IsDir() {
 		return dst, 0
 	}

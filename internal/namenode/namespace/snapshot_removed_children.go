@@ -32,9 +32,9 @@ func (t *versionedTree) allDirSnapshots() (list []*snapshotEntry) {
 	return list
 }
 
-// newestListedSnapshotWithInode returns the newest snapshot in list that contains an inode and
+// newestSnapshotWithInodeAmong returns the newest snapshot in list that contains an inode and
 // whose number is in (lo, hi].
-func (t *versionedTree) newestListedSnapshotWithInode(list []*snapshotEntry, inodeID, lo, hi uint64) *snapshotEntry {
+func (t *versionedTree) newestSnapshotWithInodeAmong(list []*snapshotEntry, inodeID, lo, hi uint64) *snapshotEntry {
 	for {
 		k, _ := slices.BinarySearchFunc(list, hi+1, func(m *snapshotEntry, n uint64) int { return cmp.Compare(m.number, n) })
 		if k == 0 || list[k-1].number <= lo {
@@ -55,7 +55,7 @@ func (t *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotE
 	if len(list) == 0 || !t.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot) {
 		return
 	}
-	t.snap.childLinks.Ascend(childLink{dir: dir.id}, func(l childLink) bool {
+	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir.id}, func(l snapshotDirEntry) bool {
 		if l.dir != dir.id {
 			return false
 		}
@@ -69,7 +69,7 @@ func (t *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotE
 			if v.parent != l.dir || v.name != l.name || t.normalizeSnapshotNumber(v.since) == lastArrival {
 				continue
 			}
-			if m := t.newestListedSnapshotWithInode(list, l.id, max(lo, v.since), v.until); m != nil {
+			if m := t.newestSnapshotWithInodeAmong(list, l.id, max(lo, v.since), v.until); m != nil {
 				lastArrival = t.normalizeSnapshotNumber(v.since)
 				fn(t.inodeAtSnapshot(l.id, m))
 			}
@@ -80,7 +80,7 @@ func (t *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotE
 
 // lastSnapshotBeforeChildArrived returns the number of the newest snapshot taken before a child got
 // its name in dir, or math.MaxUint64 if dir has no such child.
-func (t *versionedTree) lastSnapshotBeforeChildArrived(l childLink, dir snapshotInode) uint64 {
+func (t *versionedTree) lastSnapshotBeforeChildArrived(l snapshotDirEntry, dir snapshotInode) uint64 {
 	x := snapshotInode{slot: t.tree.SlotByID(l.id)}
 	if dir.snapshot != nil {
 		x = t.inodeAtSnapshot(l.id, dir.snapshot)
@@ -121,13 +121,13 @@ func (t *versionedTree) wasDeletedWithoutRename(x snapshotInode, list []*snapsho
 	versions, _ := t.snap.versions.Get(x.id)
 	lo := v.until
 	for _, next := range versions[versionIndexForSnapshot(versions, lo+1):] {
-		if (next.parent != v.parent || next.name != v.name || next.since != v.since) && t.newestListedSnapshotWithInode(list, x.id, lo, next.until) != nil {
+		if (next.parent != v.parent || next.name != v.name || next.since != v.since) && t.newestSnapshotWithInodeAmong(list, x.id, lo, next.until) != nil {
 			return false
 		}
 		lo = next.until
 	}
 	dir := snapshotInode{id: v.parent, slot: t.tree.SlotByID(v.parent)}
-	return t.lastSnapshotBeforeChildArrived(childLink{dir.id, v.name, x.id}, dir) == t.normalizeSnapshotNumber(v.since) || t.newestListedSnapshotWithInode(list, x.id, lo, math.MaxUint64-1) == nil
+	return t.lastSnapshotBeforeChildArrived(snapshotDirEntry{dir.id, v.name, x.id}, dir) == t.normalizeSnapshotNumber(v.since) || t.newestSnapshotWithInodeAmong(list, x.id, lo, math.MaxUint64-1) == nil
 }
 
 // truncatedBytesKeptBySnapshots returns the size of the blocks that a file lost to truncates and
@@ -143,7 +143,7 @@ func (t *versionedTree) truncatedBytesKeptBySnapshots(slot uint32, list []*snaps
 	versions, _ := t.snap.versions.Get(id)
 	counted, lo := map[uint64]bool{}, uint64(0)
 	for _, v := range versions {
-		if t.newestListedSnapshotWithInode(list, id, lo, v.until) != nil {
+		if t.newestSnapshotWithInodeAmong(list, id, lo, v.until) != nil {
 			for _, b := range v.blocks {
 				if ref := t.tree.BlockRefByInternalID(b); !counted[b] && ref != 0 && t.tree.FileSlotOfBlock(ref) != slot {
 					counted[b] = true

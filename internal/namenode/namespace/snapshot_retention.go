@@ -32,7 +32,7 @@ import (
 
 // deleteSubtreeKeepingSnapshots deletes a subtree, but keeps the inodes that snapshots need.
 // inSnapshot says whether the subtree's root is one of them.
-func (s *State) removeTreeWithSnapshots(slot uint32, inSnapshot bool, r *op.DeleteResult) {
+func (s *State) deleteSubtreeKeepingSnapshots(slot uint32, inSnapshot bool, r *op.DeleteResult) {
 	s.history.dropSnapshottableDirsInSubtree(slot)
 	if inSnapshot {
 		s.retainInodeForSnapshots(slot, r)
@@ -62,7 +62,7 @@ func (s *State) trimInodeKeptForSnapshots(slot uint32, r *op.DeleteResult) {
 	in := s.tree.InodeAt(slot)
 	if in.IsDir() {
 		if in.BlockOrChildCount() > 0 {
-			s.history.setDirPruningProgress(in.ID(), "", true)
+			s.history.setDeletedDirCleanupCursor(in.ID(), "", true)
 		}
 		return
 	}
@@ -74,9 +74,9 @@ func (s *State) trimInodeKeptForSnapshots(slot uint32, r *op.DeleteResult) {
 	}
 }
 
-// pruneOrFreeRetainedInode rechecks a deleted inode after a snapshot deletion. It frees the inode
+// trimOrFreeDeletedInode rechecks a deleted inode after a snapshot deletion. It frees the inode
 // if no snapshot contains it, and otherwise only the parts that none needs.
-func (s *State) pruneOrFreeRetainedInode(inodeID uint64, r *op.DeleteResult) {
+func (s *State) trimOrFreeDeletedInode(inodeID uint64, r *op.DeleteResult) {
 	i := s.tree.SlotByID(inodeID)
 	in := s.tree.InodeAt(i)
 	if i == 0 || s.tree.LookupLiveInode(dfs.InodeID(inodeID)) != 0 {
@@ -130,7 +130,7 @@ func (s *State) pruneDirsKeptForSnapshots(limit int, r *op.DeleteResult) int {
 				s.removeFile(child, r)
 			}
 		}
-		s.history.setDirPruningProgress(id, after, rest > 0)
+		s.history.setDeletedDirCleanupCursor(id, after, rest > 0)
 		limit -= len(page) + 1
 	}
 	return limit
@@ -156,17 +156,17 @@ func (s *State) cleanUpDeletedSnapshots(limit int, r *op.DeleteResult) int {
 			s.history.removeSnapshot(number)
 			continue
 		}
-		s.moveVersionToEarlierSnapshot(id, number, r)
-		s.pruneOrFreeRetainedInode(id, r)
+		s.reassignOrDropSavedInode(id, number, r)
+		s.trimOrFreeDeletedInode(id, r)
 		limit--
 	}
 	s.history.snap.window.deleteTxIDOverride = 0
 	return limit
 }
 
-// moveVersionToEarlierSnapshot hands an inode state saved for a deleted snapshot to the newest
+// reassignOrDropSavedInode hands an inode state saved for a deleted snapshot to the newest
 // earlier snapshot that needs it. If there is none, the state is dropped.
-func (s *State) moveVersionToEarlierSnapshot(inodeID, snapshotNumber uint64, r *op.DeleteResult) {
+func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.DeleteResult) {
 	list, _ := s.history.snap.versions.Get(inodeID)
 	k := versionIndexForSnapshot(list, snapshotNumber)
 	lo := uint64(0)
@@ -196,7 +196,7 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 		e, _ := s.history.snap.window.deletesByTxID.Min()
 		s.history.setInodeDeletionTxID(e.id, 0)
 		if e.id < rollbackKeyBit {
-			s.pruneOrFreeRetainedInode(e.id, r)
+			s.trimOrFreeDeletedInode(e.id, r)
 		}
 		limit--
 	}
@@ -216,9 +216,9 @@ func (t *versionedTree) chargeRetainedInodeToQuota(slot uint32) {
 	t.chargeTruncatedBlocksToQuota(t.tree.InodeAt(slot).ID(), slot)
 }
 
-// setDirPruningProgress records the last child visited while a deleted directory's children are
+// setDeletedDirCleanupCursor records the last child visited while a deleted directory's children are
 // freed. If inProgress is false, it removes the record.
-func (t *versionedTree) setDirPruningProgress(dirID uint64, lastChild string, inProgress bool) {
+func (t *versionedTree) setDeletedDirCleanupCursor(dirID uint64, lastChild string, inProgress bool) {
 	if old, ok := t.snap.pruning.Delete(dirID); ok {
 		t.sum.Sub(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(old), 0, 0, 0, 0))
 	}
@@ -296,7 +296,7 @@ func (t *versionedTree) dropInodeSnapshotRecords(slot uint32) {
 	id := in.ID()
 	if in.HasFlag(inode.FlagSnapshot) || t.snap.pruning.Len() > 0 {
 		t.setLastSnapshotBeforeRename(id, 0)
-		t.setDirPruningProgress(id, "", false)
+		t.setDeletedDirCleanupCursor(id, "", false)
 		t.setSnapshottableDir(id, snapshottableDir{})
 	}
 	if t.snap.claimants.Len() > 0 {

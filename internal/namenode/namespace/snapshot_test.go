@@ -66,7 +66,7 @@ func readTreeIntoCopy(t require.TestingT, s *State, path string) treeCopy {
 			}
 		}
 		require.Equal(t, children, n.Children, path)
-		see, _ := s.history.resolveSnapshotID(n.ID)
+		see, _ := s.history.lookupSnapshotInodeByID(n.ID)
 		c.lines[path] = fmt.Sprint(n.ID.WithoutSnapshot(), n.Type, n.Mode, n.Owner, n.Group, n.ModTime, n.Length, n.Replication, n.EC, s.XAttrs(n.ID), s.ACL(n.ID))
 		c.policies[path] = st.StoragePolicy
 		c.quotas[path] = s.history.quotasAtSnapshot(uint64(n.ID.WithoutSnapshot()), see.snapshot).ns
@@ -94,7 +94,7 @@ type snapshotModelTest struct {
 
 // describeFileBlocks returns each file's blocks as strings, for comparing contents. A block that a
 // truncate created by copying is listed as the block that it was copied from.
-func (s *snapshotModelTest) fileContents(c treeCopy) map[string][]string {
+func (s *snapshotModelTest) describeFileBlocks(c treeCopy) map[string][]string {
 	all := map[string][]string{}
 	for path, blocks := range c.files {
 		for _, b := range blocks {
@@ -159,7 +159,7 @@ func (s *snapshotModelTest) finishRecoveriesAndDeletes() {
 	}
 }
 
-func (s *snapshotModelTest) stateMachineActions() map[string]func(*rapid.T) {
+func (s *snapshotModelTest) randomActionsByName() map[string]func(*rapid.T) {
 	name := func() string { return rapid.SampledFrom([]string{"a", "b", "c", "é"}).Draw(s.rt, "name") }
 	return map[string]func(*rapid.T){
 		"mkdir": func(*rapid.T) {
@@ -287,7 +287,7 @@ func (s *snapshotModelTest) stateMachineActions() map[string]func(*rapid.T) {
 			s.mustApply(&op.SetAttr{Target: d.ID, Mask: op.AttrPolicy, Policy: 7})
 			s.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: d.ID, Flags: op.SnapshotNested})
 			name := fmt.Sprintf("s%d", len(s.recs))
-			s.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: d.ID, Name: name, Flags: op.SnapshotCapture})
+			s.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: d.ID, Name: name, Flags: op.SnapshotCaptureOpenFiles})
 			s.expected[fmt.Sprint(d.ID, " ", name)] = readTreeIntoCopy(s.rt, s.s, path)
 		},
 		"forget": func(*rapid.T) { s.deleteRandomSnapshot() },
@@ -410,7 +410,7 @@ func (s *snapshotModelTest) compareSnapshots() {
 		}
 		require.Equal(s.rt, was.lines, now.lines, key)
 		require.Equal(s.rt, was.policies, now.policies, key)
-		require.Equal(s.rt, s.fileContents(was), s.fileContents(now), key)
+		require.Equal(s.rt, s.describeFileBlocks(was), s.describeFileBlocks(now), key)
 		for b := range now.blocks {
 			need[b] = true
 		}
@@ -438,7 +438,7 @@ func TestSnapshotsMatchSavedTreeCopies(t *testing.T) {
 		x.mkdir("/a/b")
 		x.mkdir("/b")
 		x.writeFile("/a/b/c", 1<<20+3)
-		actions := x.stateMachineActions()
+		actions := x.randomActionsByName()
 		actions[""] = func(*rapid.T) { x.compareSnapshots() }
 		rt.Repeat(actions)
 		for len(x.expected) > 0 {
@@ -465,7 +465,7 @@ func buildGoldenSnapshotState(t *testing.T) *testNamespace {
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: h.inodeID("/other")})
 	h.mustApply(&op.SetXAttr{Target: cut, Flags: op.XAttrCreate, Name: "n", Value: []byte("v")})
 	h.mustApply(&op.SetACL{Target: a, Mode: 0o750, Entries: []dfs.ACLEntry{{Type: 1, Perm: 5, Name: "ann"}}})
-	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: a, Name: "first", Flags: op.SnapshotCapture})
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: a, Name: "first", Flags: op.SnapshotCaptureOpenFiles})
 	h.mustApply(&op.Truncate{File: cut, Length: 1<<20 + 5, Holder: "w", Machine: "m"})
 	h.mustApply(&op.SetXAttr{Target: cut, Flags: op.XAttrRemove, Name: "n"})
 	h.mustApply(&op.SetACL{Target: a, Mode: 0o700})
@@ -506,7 +506,7 @@ func addSampleSnapshots(h *testNamespace) {
 	h.mustApply(&op.SetXAttr{Target: cut, Flags: op.XAttrCreate, Name: "n", Value: []byte("v")})
 	h.mustApply(&op.SetACL{Target: s, Mode: 0o750, Entries: []dfs.ACLEntry{{Type: 1, Perm: 5, Name: "ann"}}})
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: s})
-	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: s, Name: "one", Flags: op.SnapshotCapture})
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: s, Name: "one", Flags: op.SnapshotCaptureOpenFiles})
 	h.mustApply(&op.Truncate{File: cut, Length: 1<<20 + 5, Holder: "w", Machine: "m"})
 	h.mustApply(&op.Delete{Parent: s, Name: "gone"})
 	h.mustApply(&op.SetACL{Target: s, Mode: 0o700})
@@ -560,7 +560,7 @@ func TestSnapshotLosesAnAbandonedBlock(t *testing.T) {
 	b.Length = 7
 	h.mustApply(&op.UpdateBlocks{File: f, Holder: "w", Action: op.BlockLength, Block: b})
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: h.inodeID("/a")})
-	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: h.inodeID("/a"), Name: "s", Flags: op.SnapshotCapture})
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: h.inodeID("/a"), Name: "s", Flags: op.SnapshotCaptureOpenFiles})
 	h.mustApply(&op.AbandonBlock{File: f, Holder: "w", Block: b})
 	require.NoError(t, h.s.CheckInvariants())
 	n, ok := h.s.Inode(h.inodeID("/a/.snapshot/s/f"))

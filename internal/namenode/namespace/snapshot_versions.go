@@ -92,7 +92,7 @@ type snapshotTables struct {
 
 	// The following snapshot indexes are not saved; loading an fsimage rebuilds them.
 	versionEnds *btree.BTreeG[versionEnd]
-	childLinks  *btree.BTreeG[childLink]
+	childLinks  *btree.BTreeG[snapshotDirEntry]
 	// numberByIDPrefix maps the high 16 bits of an inode ID, which select a snapshot, to that snapshot's
 	// number.
 	numberByIDPrefix []uint64
@@ -139,7 +139,7 @@ type versionEnd struct{ until, id uint64 }
 // snapshotDirEntry is a directory entry as a snapshot shows it: the directory's ID, and the child's
 // name and ID. It is the index key for finding children that have since changed, moved or been
 // deleted.
-type childLink struct {
+type snapshotDirEntry struct {
 	dir  uint64
 	name string
 	id   uint64
@@ -151,7 +151,7 @@ func newSnapshotTables() snapshotTables {
 	return snapshotTables{
 		versionEnds: btree.NewBTreeGOptions(byEnd, opt),
 		window:      historyWindow{deletesByTxID: btree.NewBTreeGOptions(byEnd, opt)},
-		childLinks: btree.NewBTreeGOptions(func(a, b childLink) bool {
+		childLinks: btree.NewBTreeGOptions(func(a, b snapshotDirEntry) bool {
 			if a.dir != b.dir {
 				return a.dir < b.dir
 			}
@@ -176,20 +176,20 @@ func (t *versionedTree) saveInodeVersion(slot uint32) {
 	}
 	t.addInodeToUndoRecord(slot)
 	if t.tree.MayBeInSnapshot(slot) {
-		t.saveVersionIfInSnapshot(slot)
+		t.saveInodeIfInSnapshot(slot)
 	}
 }
 
-func (t *versionedTree) saveVersionIfInSnapshot(slot uint32) {
+func (t *versionedTree) saveInodeIfInSnapshot(slot uint32) {
 	id := t.tree.InodeAt(slot).ID()
 	if until := t.newestSnapshotWithUnchangedInode(id); until != 0 {
-		t.addInodeVersion(slot, t.captureInodeVersion(slot, until))
+		t.addInodeVersion(slot, t.copyInodeForSnapshot(slot, until))
 	}
 }
 
-// saveOpenFileVersion saves an open file's state before its writer changes it, but only for
+// saveOpenFileForSnapshots saves an open file's state before its writer changes it, but only for
 // snapshots that capture open files.
-func (t *versionedTree) saveOpenFileVersion(slot uint32) {
+func (t *versionedTree) saveOpenFileForSnapshots(slot uint32) {
 	if t.snap.snapshots.Len() == 0 {
 		return
 	}
@@ -200,7 +200,7 @@ func (t *versionedTree) saveOpenFileVersion(slot uint32) {
 	id := t.tree.InodeAt(slot).ID()
 	for until := t.newestSnapshotWithUnchangedInode(id); until != 0; until = t.earlierSnapshotWithUnchangedInode(id, until) {
 		if m, _ := t.snap.snapshots.Get(until); m.captureOpenFiles {
-			t.addInodeVersion(slot, t.captureInodeVersion(slot, until))
+			t.addInodeVersion(slot, t.copyInodeForSnapshot(slot, until))
 			return
 		}
 	}
@@ -306,8 +306,8 @@ func versionIndexForSnapshot(list []inodeVersion, snapshotNumber uint64) int {
 	return k
 }
 
-// captureInodeVersion returns a copy of an inode's current attributes, for snapshots.
-func (t *versionedTree) captureInodeVersion(slot uint32, newestSnapshot uint64) inodeVersion {
+// copyInodeForSnapshot returns a copy of an inode's current attributes, for snapshots.
+func (t *versionedTree) copyInodeForSnapshot(slot uint32, newestSnapshot uint64) inodeVersion {
 	in := t.tree.InodeAt(slot)
 	v := inodeVersion{
 		until: newestSnapshot, name: string(t.tree.NameBytes(in)), mode: in.Perm(), policy: in.StoragePolicy(),
@@ -338,7 +338,7 @@ func (t *versionedTree) addInodeVersion(slot uint32, v inodeVersion) {
 	list, _ := t.snap.versions.Get(id)
 	t.snap.versions.Set(id, append(list, v))
 	t.snap.versionEnds.Set(versionEnd{v.until, id})
-	t.snap.childLinks.Set(childLink{v.parent, v.name, id})
+	t.snap.childLinks.Set(snapshotDirEntry{v.parent, v.name, id})
 	t.sum.Add(hashInodeVersion(id, &v))
 	t.updateInodeSnapshotFlag(id)
 }
@@ -387,7 +387,7 @@ func (t *versionedTree) removeInodeVersion(inodeID uint64, versionIndex int) {
 	t.sum.Sub(hashInodeVersion(inodeID, &v))
 	sameLink := func(w inodeVersion) bool { return w.parent == v.parent && w.name == v.name }
 	if !slices.ContainsFunc(list, sameLink) {
-		t.snap.childLinks.Delete(childLink{v.parent, v.name, inodeID})
+		t.snap.childLinks.Delete(snapshotDirEntry{v.parent, v.name, inodeID})
 	}
 }
 
@@ -401,12 +401,12 @@ func (t *versionedTree) setInodeVersions(inodeID uint64, versions []inodeVersion
 	list, _ := t.snap.versions.Get(inodeID)
 	for k := range list {
 		t.snap.versionEnds.Delete(versionEnd{list[k].until, inodeID})
-		t.snap.childLinks.Delete(childLink{list[k].parent, list[k].name, inodeID})
+		t.snap.childLinks.Delete(snapshotDirEntry{list[k].parent, list[k].name, inodeID})
 		t.sum.Sub(hashInodeVersion(inodeID, &list[k]))
 	}
 	for k := range versions {
 		t.snap.versionEnds.Set(versionEnd{versions[k].until, inodeID})
-		t.snap.childLinks.Set(childLink{versions[k].parent, versions[k].name, inodeID})
+		t.snap.childLinks.Set(snapshotDirEntry{versions[k].parent, versions[k].name, inodeID})
 		t.sum.Add(hashInodeVersion(inodeID, &versions[k]))
 	}
 	if len(versions) == 0 {
@@ -459,11 +459,11 @@ func (t *versionedTree) recordRenameForSnapshots(slot uint32) {
 // snapshots. It hashes the serialized form, so that no field can be missed.
 func hashInodeVersion(inodeID uint64, v *inodeVersion) inode.SetHash {
 	c := op.Coder{}
-	newVersionRecord(inodeID, v).EncodeOrDecode(&c)
+	inodeVersionToRecord(inodeID, v).EncodeOrDecode(&c)
 	h := inode.HashRecordForDigest(inode.TagVersion, inodeID, v.until, inode.HashBytes(inode.MixA, c.Data), inode.HashBytes(inode.MixC, c.Data), uint64(len(c.Data)), 0)
 	if v.quotas != nil {
 		c.Data = c.Data[:0]
-		newVersionQuotaRecord(inodeID, v).EncodeOrDecode(&c)
+		newSnapshotQuotaRecord(inodeID, v).EncodeOrDecode(&c)
 		h.Add(inode.HashRecordForDigest(inode.TagVersionQuota, inodeID, v.until, inode.HashBytes(inode.MixA, c.Data), inode.HashBytes(inode.MixC, c.Data), uint64(len(c.Data)), 0))
 	}
 	return h

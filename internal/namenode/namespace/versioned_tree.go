@@ -63,7 +63,7 @@ func (t *versionedTree) setEntryAndUpdateDigest(table *btree.Map[uint64, uint64]
 // it before every change, as its [inode.Hook].
 func (t *versionedTree) saveInodeBeforeChange(slot uint32, kind inode.ChangeKind) {
 	if kind == inode.WriterUpdate {
-		t.saveOpenFileVersion(slot)
+		t.saveOpenFileForSnapshots(slot)
 	} else {
 		t.saveInodeVersion(slot)
 	}

@@ -100,7 +100,7 @@ func (c *Cluster) IsStale(n *Node) bool { return c.Now.Sub(n.LastHeartbeat) > c.
 // rely on when deleting other replicas. The volume must have sent a full block report. Its DataNode
 // must not be stale, and must have had time to report any deletions that a previous NameNode
 // commanded.
-func (c *Cluster) isReliable(v *Volume) bool {
+func (c *Cluster) hasCurrentReplicaList(v *Volume) bool {
 	n := v.Node
 	settled := !n.Unsettled && c.Now.Sub(n.RegisteredAt) >= 2*c.Heartbeat
 	return settled && v.FullyReported && !c.IsStale(n)

@@ -29,7 +29,7 @@ const (
 // A corrupt replica is usually intact for the most part, so an unrecoverable block keeps it.
 func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	if r.State.IsCorrupt() {
-		return s.checkCorruptDeletion(b, r)
+		return s.checkCorruptReplicaDeletion(b, r)
 	}
 	c := s.Cluster
 	var remaining []*Volume
@@ -42,7 +42,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 			continue
 		}
 		remaining = append(remaining, other.Volume)
-		if c.isReliable(other.Volume) {
+		if c.hasCurrentReplicaList(other.Volume) {
 			reliable++
 		}
 		if other.NeedsVerification() && !r.Moved || other.DigestUnverified && other.Volume == b.Home {
@@ -52,11 +52,11 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	need := max(1, b.Replication)
 	grouped := s.Tolerance() > 0
 	switch {
-	case len(remaining) < need, s.homeless > 0, grouped && b.Home.Node == r.Node:
+	case len(remaining) < need, s.blocksWithoutOwnNode > 0, grouped && b.Home.Node == r.Node:
 		return Unsafe
 	case need > 1 && r.Node.InService() && !spansTwoRacks(remaining, nil) && r.Node.Rack != remaining[0].Node.Rack:
 		return Unsafe // all remaining replicas would be on one rack
-	case reliable < need, grouped && s.FindBlock(func(o *Block) bool { return !c.isReliable(o.Home) }) != nil:
+	case reliable < need, grouped && s.FindBlock(func(o *Block) bool { return !c.hasCurrentReplicaList(o.Home) }) != nil:
 		return Unconfirmed
 	case !verified:
 		return Unverified
@@ -68,8 +68,8 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 // DataNode can verify it. Such a replica may have become corrupt while the DataNode was down.
 func (r Replica) NeedsVerification() bool { return r.State == Live && !r.Verified && r.Node.CanVerify }
 
-func (s *Stripe) checkCorruptDeletion(b *Block, r Replica) DeletionSafety {
-	isDoubtful := func(o *Block) bool { return !o.IsReadableFrom(s.Cluster.isReliable) }
+func (s *Stripe) checkCorruptReplicaDeletion(b *Block, r Replica) DeletionSafety {
+	isDoubtful := func(o *Block) bool { return !o.IsReadableFrom(s.Cluster.hasCurrentReplicaList) }
 	switch {
 	case r.GenStamp == b.GenStamp && b.IsReadableFrom(func(v *Volume) bool { return v.Node == r.Node }):
 		return Unsafe // the delete command would also match this DataNode's healthy replica
@@ -83,7 +83,7 @@ func (s *Stripe) checkCorruptDeletion(b *Block, r Replica) DeletionSafety {
 
 // chooseReplicasToDelete returns the volumes from which a corrupt or excess replica of b should be
 // deleted. want is the number of live replicas that b needs.
-func (s *Stripe) chooseDeletions(b *Block, want int) (chosen []*Volume) {
+func (s *Stripe) chooseReplicasToDelete(b *Block, want int) (chosen []*Volume) {
 	live := b.Count(Live)
 	for _, r := range b.Replicas {
 		replaced := live >= max(1, want) || r.Stale && live >= max(1, s.Cluster.MinReplication)

@@ -23,7 +23,7 @@ var (
 	replicaCases   = []string{"none", "healthy", "corrupt", "excess", "outdated", "deleting"}
 )
 
-func combineNodeCases(conditions, replicas []string) (cases []nodeCase) {
+func allNodeAndReplicaStates(conditions, replicas []string) (cases []nodeCase) {
 	for _, condition := range conditions {
 		for _, replica := range replicas {
 			cases = append(cases, nodeCase{condition, replica})
@@ -34,10 +34,10 @@ func combineNodeCases(conditions, replicas []string) (cases []nodeCase) {
 
 // forEachNodeCombination calls fn for every way to extend prefix by up to size elements of cases.
 // Elements may repeat, and their order does not matter.
-func forEachMultiset(prefix, cases []nodeCase, size int, fn func([]nodeCase)) {
+func forEachNodeCombination(prefix, cases []nodeCase, size int, fn func([]nodeCase)) {
 	fn(prefix)
 	for i := 0; size > 0 && i < len(cases); i++ {
-		forEachMultiset(append(prefix, cases[i]), cases[i:], size-1, fn)
+		forEachNodeCombination(append(prefix, cases[i]), cases[i:], size-1, fn)
 	}
 }
 
@@ -124,7 +124,7 @@ func (s *testStripe) setNodes(peers int, cases ...nodeCase) {
 
 // canReadBlockUnderTest reports whether the block under test can be read or reconstructed using
 // only the healthy replicas that the given predicate accepts.
-func (s *testStripe) canReadSubject(counts func(Replica) bool) bool {
+func (s *testStripe) canReadBlockUnderTest(counts func(Replica) bool) bool {
 	isLost := func(b *Block) bool {
 		return !slices.ContainsFunc(b.Replicas, func(r Replica) bool { return r.State <= Excess && counts(r) })
 	}
@@ -133,20 +133,20 @@ func (s *testStripe) canReadSubject(counts func(Replica) bool) bool {
 
 // countReplicasOnUnsharedNodes counts the live replicas of the block under test that the given
 // predicate accepts and whose DataNode holds no other block of the stripe.
-func (s *testStripe) countIndependentReplicas(counts func(Replica) bool) (n int) {
+func (s *testStripe) countReplicasOnUnsharedNodes(counts func(Replica) bool) (n int) {
 	for _, r := range s.subject.Replicas {
-		if r.State == Live && counts(r) && !s.hasOtherBlock(r.Node) {
+		if r.State == Live && counts(r) && !s.nodeHoldsOtherStripeBlock(r.Node) {
 			n++
 		}
 	}
 	return n
 }
 
-func (s *testStripe) hasOtherBlock(n *Node) bool {
+func (s *testStripe) nodeHoldsOtherStripeBlock(n *Node) bool {
 	return s.FindBlock(func(b *Block) bool { return b != s.subject && b.HasReplicaOn(n) }) != nil
 }
 
-func anyReplica(Replica) bool { return true }
+func matchAnyReplica(Replica) bool { return true }
 
 // findUnsafeAction checks p, and every deletion that the planner considers safe, for an action that
 // is invalid or endangers the block under test. It returns a description of the first one, or "".
@@ -158,14 +158,14 @@ func (s *testStripe) findUnsafeAction(p Plan) string {
 		maySend := s.CheckDeletion(b, r) == Safe
 		isOtherAndFresh := func(o Replica) bool { return o.Node != r.Node && isFresh(o) }
 		switch {
-		case r.State == Corrupt && !isKept(r) && !s.canReadSubject(anyReplica):
+		case r.State == Corrupt && !isKept(r) && !s.canReadBlockUnderTest(matchAnyReplica):
 			return "the plan deletes a corrupt replica of an unreadable block"
-		case r.State == Corrupt && maySend && !s.canReadSubject(isFresh):
+		case r.State == Corrupt && maySend && !s.canReadBlockUnderTest(isFresh):
 			return "the deletion of a corrupt replica relies on a stale DataNode"
 		case r.State == Corrupt:
-		case !isKept(r) && s.countIndependentReplicas(isKept) < b.Replication:
+		case !isKept(r) && s.countReplicasOnUnsharedNodes(isKept) < b.Replication:
 			return "the plan deletes a replica that is needed"
-		case maySend && s.countIndependentReplicas(isOtherAndFresh) < b.Replication:
+		case maySend && s.countReplicasOnUnsharedNodes(isOtherAndFresh) < b.Replication:
 			return "a replica that is needed may be deleted"
 		case maySend && s.FindBlock(func(o *Block) bool { return !slices.ContainsFunc(o.Replicas, isFresh) }) != nil:
 			return "a healthy replica of a degraded stripe may be deleted"
@@ -178,9 +178,9 @@ func (s *testStripe) findUnsafeAction(p Plan) string {
 			return "a target is out of service, full or listed twice"
 		case has != "none" && (has != "corrupt" || p.Source != nil):
 			return "a target has a replica that it cannot replace"
-		case s.hasOtherBlock(v.Node) && !p.ShrinkGroup:
+		case s.nodeHoldsOtherStripeBlock(v.Node) && !p.ShrinkGroup:
 			return "a target has another block of the stripe"
-		case p.Source == nil && !s.canReadSubject(anyReplica):
+		case p.Source == nil && !s.canReadBlockUnderTest(matchAnyReplica):
 			return "too few blocks remain for the reconstruction"
 		case p.Source != nil && !b.IsReadableFrom(func(at *Volume) bool { return at.Node == p.Source }):
 			return "the source has no healthy replica"
@@ -198,21 +198,21 @@ func (s *testStripe) isRepairPossible() bool {
 			want--
 		}
 	}
-	lacksReplica := s.countIndependentReplicas(anyReplica) < want
+	lacksReplica := s.countReplicasOnUnsharedNodes(matchAnyReplica) < want
 	for i, n := range s.Cluster.Nodes {
-		isSpare := n.Admin == dfs.AdminNormal && s.cases[i].condition != "full" && s.cases[i].replica != "healthy" && !s.hasOtherBlock(n)
-		onRack := s.countIndependentReplicas(func(r Replica) bool { return r.Node.Rack == n.Rack })
+		isSpare := n.Admin == dfs.AdminNormal && s.cases[i].condition != "full" && s.cases[i].replica != "healthy" && !s.nodeHoldsOtherStripeBlock(n)
+		onRack := s.countReplicasOnUnsharedNodes(func(r Replica) bool { return r.Node.Rack == n.Rack })
 		if isSpare && (lacksReplica || want > 1 && onRack == 0) {
-			return s.canReadSubject(anyReplica)
+			return s.canReadBlockUnderTest(matchAnyReplica)
 		}
 	}
 	// Without a spare DataNode, a parity group can still be repaired by removing blocks from it.
-	return s.Parity != nil && lacksReplica && s.canReadSubject(anyReplica)
+	return s.Parity != nil && lacksReplica && s.canReadBlockUnderTest(matchAnyReplica)
 }
 
 // planAdvancesRepair reports whether a plan starts to repair the block, or waits for a replica
 // deletion that will free a DataNode for the repair.
-func (s *testStripe) makesProgress(p Plan) bool {
+func (s *testStripe) planAdvancesRepair(p Plan) bool {
 	isDeleting := func(c nodeCase) bool { return c.replica == "deleting" }
 	return len(p.Targets) > 0 || len(p.Restore) > 0 || p.ShrinkGroup ||
 		p.Wait == WaitDeletion && (len(p.Delete) > 0 || slices.ContainsFunc(s.cases, isDeleting))
@@ -220,7 +220,7 @@ func (s *testStripe) makesProgress(p Plan) bool {
 
 // findRepairPlanError plans the repair of the block under test. It returns a description of the
 // problem if the plan is unsafe or misses a possible repair, and otherwise "".
-func (s *testStripe) findViolation(seed uint64) string {
+func (s *testStripe) findRepairPlanError(seed uint64) string {
 	opts := Options{Repair: true, Seed: seed}
 	p := s.Plan(s.subject, opts)
 	if problem := s.findUnsafeAction(p); problem != "" {
@@ -229,11 +229,11 @@ func (s *testStripe) findViolation(seed uint64) string {
 	if p.Priority != PriorityNone && p.Wait == NotWaiting {
 		return "the block needs repair, but has no wait reason"
 	}
-	if s.makesProgress(p) || !s.isRepairPossible() {
+	if s.planAdvancesRepair(p) || !s.isRepairPossible() {
 		return ""
 	}
 	// If two blocks of the stripe share a DataNode, a plan that moves either of them is acceptable.
-	if s.subject.Home != nil && s.FindBlock(func(b *Block) bool { return s.makesProgress(s.Plan(b, opts)) }) != nil {
+	if s.subject.Home != nil && s.FindBlock(func(b *Block) bool { return s.planAdvancesRepair(s.Plan(b, opts)) }) != nil {
 		return ""
 	}
 	return fmt.Sprintf("a repair is possible, but the plan is %+v", p)
@@ -247,8 +247,8 @@ func TestAllStatesOfABlock(t *testing.T) {
 	if long.Enabled() {
 		nodes = 5
 	}
-	cases := combineNodeCases(nodeConditions, replicaCases)
-	peerCases := combineNodeCases(nodeConditions[:3], replicaCases[:4])
+	cases := allNodeAndReplicaStates(nodeConditions, replicaCases)
+	peerCases := allNodeAndReplicaStates(nodeConditions[:3], replicaCases[:4])
 	for name, s := range map[string]*testStripe{
 		"1 replica":     newReplicatedStripe(1),
 		"2 replicas":    newReplicatedStripe(2),
@@ -263,11 +263,11 @@ func TestAllStatesOfABlock(t *testing.T) {
 			others := len(s.Blocks) - 1
 			// The outer loop picks the DataNodes that hold the stripe's other blocks; a block that
 			// gets none is lost. The inner loop adds the remaining DataNodes.
-			forEachMultiset(nil, peerCases, others, func(peers []nodeCase) {
-				forEachMultiset(peers, cases, nodes-others, func(all []nodeCase) {
+			forEachNodeCombination(nil, peerCases, others, func(peers []nodeCase) {
+				forEachNodeCombination(peers, cases, nodes-others, func(all []nodeCase) {
 					states++
 					s.setNodes(len(peers), all...)
-					if problem := s.findViolation(states); problem != "" {
+					if problem := s.findRepairPlanError(states); problem != "" {
 						require.FailNow(t, problem, "%d DataNodes with other blocks, of %v", len(peers), all)
 					}
 				})

@@ -94,7 +94,7 @@ func (s *Stripe) Plan(b *Block, opts Options) Plan {
 		}
 	}
 	if p.Restore == nil && !opts.NoDeletion {
-		p.Delete = s.chooseDeletions(b, want)
+		p.Delete = s.chooseReplicasToDelete(b, want)
 	}
 	switch {
 	case p.Priority != PriorityNone && !b.Readable && !s.IsRecoverable():
@@ -124,7 +124,7 @@ func (s *Stripe) expectedLiveReplicas(b *Block) int {
 		return b.Replication
 	case s.EC == nil:
 		return max(b.Replication-away, min(b.Replication, s.Cluster.MaintenanceMin))
-	case b.Count(Live) == 0 && s.homeless <= s.Tolerance():
+	case b.Count(Live) == 0 && s.blocksWithoutOwnNode <= s.Tolerance():
 		return 0
 	}
 	return b.Replication
@@ -139,7 +139,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	case want == 0, !b.Readable && b.IsDeleted():
 		return PriorityNone
 	case !b.Readable && !s.IsRecoverable():
-		return s.unrecoverablePriority(b)
+		return s.priorityOfLostBlock(b)
 	case live+incoming < want:
 	case incoming > 0 || b.Leaving || b.IsDeleted():
 		return PriorityNone
@@ -149,7 +149,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	default:
 		return PriorityNone
 	}
-	spareBlocks := max(0, s.Tolerance()-s.homeless)
+	spareBlocks := max(0, s.Tolerance()-s.blocksWithoutOwnNode)
 	switch {
 	case live <= 1 && (spareBlocks == 0 || b.Leaving):
 		// a client may be waiting for b to leave its parity group.
@@ -163,7 +163,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 // priorityOfLostBlock returns the repair priority of a block that cannot be read or reconstructed.
 // So that users see a meaningful count of missing blocks, an erasure-coded block group counts as
 // missing only once, and RAID-5 parity blocks and deleted blocks not at all.
-func (s *Stripe) unrecoverablePriority(b *Block) int {
+func (s *Stripe) priorityOfLostBlock(b *Block) int {
 	switch {
 	case s.EC != nil:
 		if b != s.FindBlock(func(o *Block) bool { return !o.Readable }) {

@@ -73,7 +73,7 @@ func spansTwoRacks(volumes []*Volume, except *Volume) bool {
 // CanMove reports whether b's replica may move from the given volume to the given DataNode. The
 // stripe must be healthy, and must tolerate the same DataNode and rack failures afterwards.
 func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
-	if !s.IsHealthy() || !to.InService() || b.HasReplicaOn(to) || s.isNodeTaken(to) {
+	if !s.IsHealthy() || !to.InService() || b.HasReplicaOn(to) || s.isNodeUsedByStripe(to) {
 		return false
 	}
 	switch {

@@ -75,7 +75,7 @@ func (r *repair) chooseTargets(count int) WaitReason {
 	case wait != WaitNoTarget:
 		return wait
 	}
-	return r.reuseNodeOfUnusableReplica()
+	return r.planReplacingBadReplica()
 }
 
 // maxTargetProbes limits how many suitable DataNodes are compared for one new replica.
@@ -94,7 +94,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 		for i, probes := 0, 0; i < len(c.Nodes) && probes < maxTargetProbes; i++ {
 			n := c.Nodes[(start+i)%len(c.Nodes)]
 			isOnNode := func(v *Volume) bool { return v.Node == n }
-			if !r.isEligible(n) || b.HasReplicaOn(n) || slices.ContainsFunc(kept, isOnNode) {
+			if !r.isEligibleTarget(n) || b.HasReplicaOn(n) || slices.ContainsFunc(kept, isOnNode) {
 				continue
 			}
 			v := c.ChooseVolume(n, t, b.Length, r.rng.Uint64())
@@ -109,7 +109,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 				if len(kept) == 0 || len(c.Racks) < 2 || countVolumesOnRack(kept, n.Rack) < len(kept) {
 					probes++
 				}
-				if cost := r.rankTarget(n, kept); best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
+				if cost := r.costOfTargetNode(n, kept); best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
 					best, bestCost = v, cost
 				}
 			}
@@ -124,15 +124,15 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 	return nil, wait
 }
 
-// isEligible reports whether a healthy replica on n would improve the block's redundancy.
-func (r *repair) isEligible(n *Node) bool {
+// isEligibleTarget reports whether a healthy replica on n would improve the block's redundancy.
+func (r *repair) isEligibleTarget(n *Node) bool {
 	s, b := r.s, r.b
 	switch {
 	case !n.InService(), b.OnlyTarget != nil && n != b.OnlyTarget:
 		return false
 	case s.Parity != nil && n.IsHadoop && !(b.Leaving && b.Readable):
 		return false
-	case !r.mayShareNode && s.isNodeTaken(n):
+	case !r.mayShareNode && s.isNodeUsedByStripe(n):
 		return false
 	case r.plan.Priority != PriorityMisreplicated:
 		return true
@@ -143,7 +143,7 @@ func (r *repair) isEligible(n *Node) bool {
 
 // isNodeUsedByStripe reports whether DataNode n is assigned to a block of the stripe, or is
 // receiving one.
-func (s *Stripe) isNodeTaken(n *Node) bool {
+func (s *Stripe) isNodeUsedByStripe(n *Node) bool {
 	isIncoming := func(r Replica) bool { return r.Node == n && r.State.IsIncoming() }
 	return s.FindBlock(func(b *Block) bool {
 		return b.Home != nil && b.Home.Node == n || slices.ContainsFunc(b.Replicas, isIncoming)
@@ -153,10 +153,10 @@ func (s *Stripe) isNodeTaken(n *Node) bool {
 // targetCost ranks a target DataNode. Costs compare lexicographically, and the lowest wins.
 type targetCost [6]int
 
-// rankTarget prefers, in this order: a DataNode that is not stale, a rack with little of the
+// costOfTargetNode prefers, in this order: a DataNode that is not stale, a rack with little of the
 // stripe, a DataNode without any of it, one that is not busy, few parity blocks if the block is
 // one, and few transfers.
-func (r *repair) rankTarget(n *Node, kept []*Volume) (cost targetCost) {
+func (r *repair) costOfTargetNode(n *Node, kept []*Volume) (cost targetCost) {
 	if r.s.Cluster.IsStale(n) {
 		cost[0] = 1
 	}
@@ -164,7 +164,7 @@ func (r *repair) rankTarget(n *Node, kept []*Volume) (cost targetCost) {
 	if len(kept) == 0 {
 		cost[1] = r.s.countOtherBlocksOnRack(r.b, n.Rack)
 	}
-	if r.mayShareNode && r.s.isNodeTaken(n) {
+	if r.mayShareNode && r.s.isNodeUsedByStripe(n) {
 		cost[2] = 1
 	}
 	if limit := r.s.Cluster.MaxLoad; limit > 0 && float64(n.Xceivers) > limit {
@@ -180,7 +180,7 @@ func (r *repair) rankTarget(n *Node, kept []*Volume) (cost targetCost) {
 // planReplacingBadReplica plans a new replica on a DataNode whose existing replica is corrupt or
 // being deleted. The DataNode either reconstructs the block in place or must delete that replica
 // first.
-func (r *repair) reuseNodeOfUnusableReplica() WaitReason {
+func (r *repair) planReplacingBadReplica() WaitReason {
 	c, b := r.s.Cluster, r.b
 	wait := WaitNoTarget
 	var obstacles []*Volume
@@ -189,7 +189,7 @@ func (r *repair) reuseNodeOfUnusableReplica() WaitReason {
 		switch {
 		case replica.State == Unfinished && n.InService():
 			wait = WaitPipeline
-		case !r.isEligible(n):
+		case !r.isEligibleTarget(n):
 		case replica.State == Deleting, replica.State == Invalidated, slices.Contains(r.plan.Delete, replica.Volume):
 			wait = WaitDeletion
 		case replica.State != Corrupt:

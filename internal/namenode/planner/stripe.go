@@ -117,8 +117,8 @@ type Stripe struct {
 	EC      *dfs.Stripe      // set for erasure coding; Blocks holds the non-empty internal blocks
 	Blocks  []Block
 
-	Lost     int // number of blocks without a readable replica; set by Analyze
-	homeless int // number of blocks with no live replica on a separate DataNode
+	Lost                 int // number of blocks without a readable replica; set by Analyze
+	blocksWithoutOwnNode int // number of blocks with no live replica on a separate DataNode
 }
 
 // Tolerance returns how many blocks the stripe can lose without losing data.
@@ -178,7 +178,7 @@ func (s *Stripe) BlockAssignedTo(n *Node) *Block {
 //	A takes 1; B needs 1, so A moves to 2; C takes 3
 func (s *Stripe) Analyze() {
 	s.Lost = 0
-	s.homeless = 0
+	s.blocksWithoutOwnNode = 0
 	for i := range s.Blocks {
 		s.Blocks[i].countReplicas()
 		if !s.Blocks[i].Readable {
@@ -190,8 +190,8 @@ func (s *Stripe) Analyze() {
 		for i := range s.Blocks {
 			b := &s.Blocks[i]
 			var visited []*Node
-			if (b.Leaving || b.IsDeleted()) == departing && !s.assignNode(b, &visited) {
-				s.homeless++
+			if (b.Leaving || b.IsDeleted()) == departing && !s.assignDistinctNodeToBlock(b, &visited) {
+				s.blocksWithoutOwnNode++
 			}
 		}
 	}
@@ -218,7 +218,7 @@ func (b *Block) countReplicas() {
 // assignDistinctNodeToBlock sets b.Home to a replica on a DataNode that no other block of the
 // stripe is assigned to, and reports whether it could. To free a DataNode, it recursively reassigns
 // other blocks. visited holds the DataNodes that it has already tried to free.
-func (s *Stripe) assignNode(b *Block, visited *[]*Node) bool {
+func (s *Stripe) assignDistinctNodeToBlock(b *Block, visited *[]*Node) bool {
 	replicas := b.Replicas
 	if len(s.Blocks) > 1 && b.Count(Live) > 1 {
 		// Storage types are ignored, or a copy made for a better rack could be deleted again.
@@ -233,7 +233,7 @@ func (s *Stripe) assignNode(b *Block, visited *[]*Node) bool {
 		}
 		if other := s.BlockAssignedTo(r.Node); other != nil {
 			*visited = append(*visited, r.Node)
-			if !s.assignNode(other, visited) {
+			if !s.assignDistinctNodeToBlock(other, visited) {
 				continue
 			}
 		}

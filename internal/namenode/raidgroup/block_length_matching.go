@@ -12,7 +12,7 @@ const maxLengthProbes = 32
 
 // longestQueuedBlockLength returns the length of the longest block waiting for a parity group. It
 // examines only the first maxLengthProbes blocks of each queue in list.
-func (g *Groups) longestQueuedBlockLength(list []*candidateBucket) (longest int64) {
+func (g *Groups) longestQueuedBlockLength(list []*ungroupedBlockBucket) (longest int64) {
 	for _, b := range list {
 		for i := range min(b.ids.Len(), maxLengthProbes) {
 			if f, ok := g.log.Block(b.ids.At(i)); ok {
@@ -25,7 +25,7 @@ func (g *Groups) longestQueuedBlockLength(list []*candidateBucket) (longest int6
 
 // moveClosestLengthBlockFirst finds the block in b, a queue of blocks waiting for a parity group,
 // whose length is closest to the given one, and moves it to the front.
-func (g *Groups) moveBestLengthMatchToQueueFront(b *candidateBucket, length int64) {
+func (g *Groups) moveClosestLengthBlockFirst(b *ungroupedBlockBucket, length int64) {
 	best, at := int64(-1), 0
 	for i := range min(b.ids.Len(), maxLengthProbes) {
 		f, ok := g.log.Block(b.ids.At(i))
@@ -44,7 +44,7 @@ func (g *Groups) moveBestLengthMatchToQueueFront(b *candidateBucket, length int6
 // haveSimilarBlockLengths reports whether the longest block exceeds the average by at most 25 %. A
 // parity block is as long as the longest data block, so with four data blocks it then adds at most
 // 31 %.
-func haveSimilarBlockLengths(list []selectedCandidate) bool {
+func haveSimilarBlockLengths(list []selectedBlock) bool {
 	var sum, longest int64
 	for _, p := range list {
 		sum += p.block.Length
@@ -53,7 +53,7 @@ func haveSimilarBlockLengths(list []selectedCandidate) bool {
 	return 4*longest*int64(len(list)) <= 5*sum
 }
 
-func blocksOfSelectedCandidates(list []selectedCandidate) (blocks []dfs.Block) {
+func toDFSBlocks(list []selectedBlock) (blocks []dfs.Block) {
 	for _, p := range list {
 		blocks = append(blocks, p.block)
 	}

@@ -25,14 +25,14 @@ func (lengthOnlyNamespace) Group(dfs.BlockID) (dfs.ParityGroup, bool) {
 // Of the blocks waiting for a parity group, the one closest to the target length is taken first,
 // and the skipped ones stay queued.
 func TestGroupsPreferSimilarLengths(t *testing.T) {
-	require.True(t, haveSimilarBlockLengths([]selectedCandidate{{block: dfs.Block{Length: 100}}, {block: dfs.Block{Length: 80}}, {block: dfs.Block{Length: 60}}}))
-	require.False(t, haveSimilarBlockLengths([]selectedCandidate{{block: dfs.Block{Length: 100}}, {block: dfs.Block{Length: 80}}, {block: dfs.Block{Length: 50}}}))
+	require.True(t, haveSimilarBlockLengths([]selectedBlock{{block: dfs.Block{Length: 100}}, {block: dfs.Block{Length: 80}}, {block: dfs.Block{Length: 60}}}))
+	require.False(t, haveSimilarBlockLengths([]selectedBlock{{block: dfs.Block{Length: 100}}, {block: dfs.Block{Length: 80}}, {block: dfs.Block{Length: 50}}}))
 	require.True(t, haveSimilarBlockLengths(nil))
 	src := lengthOnlyNamespace{}
 	g := &Groups{log: src}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
-		b := &candidateBucket{}
+		b := &ungroupedBlockBucket{}
 		clear(src)
 		for range 1 + rng.IntN(2*maxLengthProbes) {
 			id := dfs.BlockID(len(src) + 1)
@@ -40,14 +40,14 @@ func TestGroupsPreferSimilarLengths(t *testing.T) {
 			b.ids.Push(id)
 		}
 		n, like := b.ids.Len(), rng.Int64N(1000)
-		most := g.longestQueuedBlockLength([]*candidateBucket{b})
+		most := g.longestQueuedBlockLength([]*ungroupedBlockBucket{b})
 		off := func(i int) int64 { return max(src[b.ids.At(i)]-like, like-src[b.ids.At(i)]) }
 		best := off(0)
 		for i := range min(n, maxLengthProbes) {
 			best = min(best, off(i))
 			require.LessOrEqual(t, src[b.ids.At(i)], most)
 		}
-		g.moveBestLengthMatchToQueueFront(b, like)
+		g.moveClosestLengthBlockFirst(b, like)
 		require.Equal(t, best, off(0))
 		require.Equal(t, n, b.ids.Len())
 		seen := map[int64]bool{}

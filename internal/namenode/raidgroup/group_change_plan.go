@@ -189,7 +189,7 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 			// Until re-encoded without this lost block, the group tolerates no failure.
 			urgent = urgent || !b.Readable
 			continue
-		case b.Leaving && g.hasEnoughReplicasToLeave(b):
+		case b.Leaving && g.hasEnoughReplicasToUngroup(b):
 			left++
 			continue
 		}
@@ -225,15 +225,15 @@ func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Node, dataBlocks []dfs.Block, usedNodes []*planner.Node) {
 	k := s.Parity.Data
 	if q := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k); q != nil && len(dataBlocks) < k {
-		got := g.dequeueBlocksForGroup(parityNode, q, candidateConstraints{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, enforceRacks: len(g.cluster.Racks) > k, targetLength: s.Parity.Parity.Length})
-		dataBlocks = append(dataBlocks, blocksOfSelectedCandidates(got)...)
+		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, enforceRacks: len(g.cluster.Racks) > k, targetLength: s.Parity.Parity.Length})
+		dataBlocks = append(dataBlocks, toDFSBlocks(got)...)
 	}
 	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: dataBlocks, Data: k}, parityNode)
 }
 
 // hasEnoughReplicasToUngroup reports whether a block has enough replicas to do without its parity
 // group.
-func (g *Groups) hasEnoughReplicasToLeave(b *planner.Block) bool {
+func (g *Groups) hasEnoughReplicasToUngroup(b *planner.Block) bool {
 	need := max(1, min(b.Replication, g.cluster.CountNodes((*planner.Node).InService)))
 	return b.Count(planner.Pending) == 0 && b.Count(planner.Live) >= need
 }
@@ -252,7 +252,7 @@ func (g *Groups) planGroupDissolution(s *planner.Stripe) {
 			g.replicas.EvaluateRedundancy(b.ID)
 			ready = false
 		}
-		ready = ready && g.hasEnoughReplicasToLeave(b) && (b.Count(planner.Live) > 1 || b.Replication == 1)
+		ready = ready && g.hasEnoughReplicasToUngroup(b) && (b.Count(planner.Live) > 1 || b.Replication == 1)
 	}
 	if ready {
 		g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Data: s.Parity.Data, Dissolve: true}, nil)
@@ -293,34 +293,34 @@ func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 // pruneUngroupedBlockQueue cleans up the queue of blocks whose parity parityNode is to compute. The
 // queue has one bucket per DataNode that will keep the data. Empty buckets are dropped, and the
 // blocks of out-of-service DataNodes are set aside to be queued again.
-func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, q *candidateQueue) {
-	q.buckets = slices.DeleteFunc(q.buckets, func(b *candidateBucket) bool {
+func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, q *ungroupedBlockQueue) {
+	q.buckets = slices.DeleteFunc(q.buckets, func(b *ungroupedBlockBucket) bool {
 		if !b.dataNode.InService() && b.ids.Len() > 0 {
 			g.setAsideBlocksForReassignment(q, b)
 		}
 		return b.ids.Len() == 0 && b.reserved == 0
 	})
 	if len(q.buckets) == 0 && len(g.nodes.stateOf(parityNode).partialGroups) == 0 {
-		g.nodes.stateOf(parityNode).queues = slices.DeleteFunc(g.nodes.stateOf(parityNode).queues, func(o *candidateQueue) bool { return o == q })
+		g.nodes.stateOf(parityNode).queues = slices.DeleteFunc(g.nodes.stateOf(parityNode).queues, func(o *ungroupedBlockQueue) bool { return o == q })
 	}
 }
 
 // planGroupOnParityNode tries to plan one parity group, with its parity on parityNode, from the
 // blocks queued there. It reports whether it succeeded.
-func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *candidateQueue, numCapableNodes int) bool {
+func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *ungroupedBlockQueue, numCapableNodes int) bool {
 	waiting := q.total - q.reserved
 	full := min(q.k, numCapableNodes-1)
 	if full < 2 || waiting == 0 {
 		return false
 	}
 	idle := g.cluster.Now.Sub(q.lastArrival) >= g.cfg.Idle
-	w := candidateConstraints{usedNodes: []*planner.Node{parityNode}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
+	w := blockSelectionCriteria{usedNodes: []*planner.Node{parityNode}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
 	// Insist on a separate rack for each block of the parity group while few blocks are waiting and
 	// more keep arriving, because blocks on the other racks are likely to come soon.
 	w.enforceRacks = len(g.cluster.Racks) > q.k && waiting < 4*q.k && !idle
 	if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
 		if idle || waiting >= maxGroupsAwaitingLengthMatch*full || haveSimilarBlockLengths(got) {
-			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, parityNode)
+			g.recordPlannedGroupChange(Plan{Members: toDFSBlocks(got), Data: q.k}, parityNode)
 			return true
 		}
 		g.groupsExamined++
@@ -335,18 +335,18 @@ func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *candidateQue
 	for _, w.enforceRacks = range []bool{true, false} {
 		w.minCount = 2
 		if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
-			g.recordPlannedGroupChange(Plan{Members: blocksOfSelectedCandidates(got), Data: q.k}, parityNode)
+			g.recordPlannedGroupChange(Plan{Members: toDFSBlocks(got), Data: q.k}, parityNode)
 			return true
 		}
 	}
-	g.requeueBlocksOnOtherReplicaNode(parityNode, q)
+	g.swapParityAndDataNodeRoles(parityNode, q)
 	g.scheduleExtraReplica(parityNode, q)
 	return false
 }
 
 // planAddingBlocksToPartialGroup plans to add queued blocks to a parity group that has room for
 // more. It does so only if they fill the group, or if no new blocks have been queued for a while.
-func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *candidateQueue, fullGroupSize int, queueIsIdle bool) bool {
+func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ungroupedBlockQueue, fullGroupSize int, queueIsIdle bool) bool {
 	for n := min(len(g.nodes.stateOf(parityNode).partialGroups), maxPartialGroupProbes); n > 0; n-- {
 		parity := g.nodes.stateOf(parityNode).partialGroups[0]
 		g.nodes.stateOf(parityNode).partialGroups = append(g.nodes.stateOf(parityNode).partialGroups[:0], g.nodes.stateOf(parityNode).partialGroups[1:]...)
@@ -380,9 +380,9 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *can
 		if queueIsIdle {
 			needed = min(1, needed)
 		}
-		got := g.dequeueBlocksForGroup(parityNode, q, candidateConstraints{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, enforceRacks: len(g.cluster.Racks) > q.k, targetLength: s.Parity.Parity.Length})
+		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, enforceRacks: len(g.cluster.Racks) > q.k, targetLength: s.Parity.Parity.Length})
 		if got != nil {
-			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: append(members, blocksOfSelectedCandidates(got)...), Data: q.k}, parityNode)
+			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: append(members, toDFSBlocks(got)...), Data: q.k}, parityNode)
 			return true
 		}
 	}

@@ -57,7 +57,7 @@ func countDataBlocks(s *planner.Stripe) (living, stay, departed int) {
 
 // loadGroupForDegradedRead returns a block's parity group and the block itself, if the block can be
 // reconstructed from the rest of the group. Otherwise it returns nil, nil.
-func (g *Groups) loadForDegradedRead(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
+func (g *Groups) loadGroupForDegradedRead(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
 	f, ok := g.log.Block(id)
 	if !ok || f.Group == 0 || f.EC != nil {
 		return nil, nil
@@ -73,7 +73,7 @@ func (g *Groups) loadForDegradedRead(id dfs.BlockID) (*planner.Stripe, *planner.
 // the reconstructed block must have. It returns false if the block is in no parity group or another
 // block of the group is unreadable. It is safe for concurrent readers.
 func (g *Groups) ReconstructionSources(id dfs.BlockID) ([]dfs.BlockSource, dfs.BlockSum, bool) {
-	s, b := g.loadForDegradedRead(id)
+	s, b := g.loadGroupForDegradedRead(id)
 	if b == nil {
 		return nil, dfs.BlockSum{}, false
 	}
@@ -86,7 +86,7 @@ func (g *Groups) ReconstructionSources(id dfs.BlockID) ([]dfs.BlockSource, dfs.B
 // the data block cannot be reconstructed. If no replica is readable, clients read from that
 // volume's DataNode, which reconstructs the data. It is safe for concurrent readers.
 func (g *Groups) DegradedReadVolume(id dfs.BlockID) *planner.Volume {
-	s, b := g.loadForDegradedRead(id)
+	s, b := g.loadGroupForDegradedRead(id)
 	if b == nil || b.Kind != dfs.BlockOfFile {
 		return nil
 	}

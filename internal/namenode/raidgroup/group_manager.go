@@ -41,7 +41,7 @@ type Groups struct {
 	parityNodes parityNodeList
 	// needParityNode holds ungrouped blocks for which a new DataNode must be chosen to encode their
 	// parity.
-	needParityNode []*candidateBucket
+	needParityNode []*ungroupedBlockBucket
 	reservations   reservationSet
 	extras         map[dfs.BlockID]extraReplica
 

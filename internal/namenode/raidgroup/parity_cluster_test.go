@@ -105,8 +105,8 @@ func (pc *parityCluster) hasGoodReplica(n *fakeNode, id dfs.BlockID) bool {
 	return false
 }
 
-// replicaHolderBitmasks returns, for each block, a bit mask of the DataNodes with a good replica.
-func (pc *parityCluster) replicaHolderBitmasks() map[dfs.BlockID]uint64 {
+// nodeMasksByBlock returns, for each block, a bit mask of the DataNodes with a good replica.
+func (pc *parityCluster) nodeMasksByBlock() map[dfs.BlockID]uint64 {
 	all := make(map[dfs.BlockID]uint64, len(pc.facts))
 	for i, n := range pc.nodes {
 		if !n.up {
@@ -146,7 +146,7 @@ func (pc *parityCluster) isBlockReadableWithoutNodes(holderMasks map[dfs.BlockID
 // unless a repair is pending, must survive the loss of any one DataNode. A repair counts as pending
 // until every block has a replica again.
 func (pc *parityCluster) checkInvariants() {
-	masks := pc.replicaHolderBitmasks()
+	masks := pc.nodeMasksByBlock()
 	robust := true
 	for id := range pc.acked {
 		if !pc.isBlockReadableWithoutNodes(masks, id, 0) {

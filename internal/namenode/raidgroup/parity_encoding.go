@@ -289,7 +289,7 @@ func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
 	}
 	old := g.LoadStripe(task.plan.Replaces)
 	return old == nil || old.FindBlock(func(b *planner.Block) bool {
-		return g.isBeingDroppedFromGroup(b.ID, task.plan.Replaces) && !b.IsDeleted() && !g.hasEnoughReplicasToLeave(b)
+		return g.isBeingDroppedFromGroup(b.ID, task.plan.Replaces) && !b.IsDeleted() && !g.hasEnoughReplicasToUngroup(b)
 	}) == nil
 }
 

@@ -14,8 +14,8 @@ import (
 // Reservations count as load. Otherwise concurrent writers would all choose the same two DataNodes.
 type placementReservation struct {
 	host, data *planner.Node
-	queue      *candidateQueue
-	bucket     *candidateBucket
+	queue      *ungroupedBlockQueue
+	bucket     *ungroupedBlockBucket
 	at         time.Time
 }
 
@@ -43,7 +43,7 @@ const maxNodeProbes = 32
 // lead.
 func (g *Groups) RankParityNodes(k int, writer *planner.Node, avoidBusy bool) []*planner.Node {
 	list := g.nodesWithPartialGroup(k, avoidBusy)
-	from, start := len(list), g.pickNodeScanStartIndex(len(g.cluster.Nodes))
+	from, start := len(list), g.randomStartIndex(len(g.cluster.Nodes))
 	for i := range min(len(g.cluster.Nodes), maxNodeProbes) {
 		if n := g.cluster.Nodes[(start+i)%len(g.cluster.Nodes)]; n.AcceptsParityGroups() && !slices.Contains(list, n) {
 			list = append(list, n)
@@ -66,9 +66,9 @@ func (g *Groups) RankParityNodes(k int, writer *planner.Node, avoidBusy bool) []
 	return list
 }
 
-// pickNodeScanStartIndex returns a random index at which to start sampling a list of n DataNodes,
+// randomStartIndex returns a random index at which to start sampling a list of n DataNodes,
 // or 0 if the list is short enough to be scanned in full.
-func (g *Groups) pickNodeScanStartIndex(n int) int {
+func (g *Groups) randomStartIndex(n int) int {
 	if n > maxNodeProbes {
 		return g.rng.IntN(n)
 	}
@@ -80,7 +80,7 @@ func (g *Groups) pickNodeScanStartIndex(n int) int {
 func (g *Groups) nodesWithPartialGroup(k int, avoidBusy bool) []*planner.Node {
 	var list []*planner.Node
 	var fill []int
-	start := g.pickNodeScanStartIndex(len(g.parityNodes.list))
+	start := g.randomStartIndex(len(g.parityNodes.list))
 	for i := range min(len(g.parityNodes.list), maxNodeProbes) {
 		n := g.parityNodes.list[(start+i)%len(g.parityNodes.list)]
 		q := g.nodes.stateOf(n).findUngroupedBlockQueue(k)

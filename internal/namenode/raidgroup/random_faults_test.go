@@ -38,11 +38,11 @@ func TestBlocksSurviveRandomFaults(t *testing.T) {
 		c := &chaosDriver{t: t, parityCluster: newParityCluster(t, rapid.IntRange(3, 7).Draw(t, "nodes"), racks...)}
 		c.rejectEdit = func() bool { return rapid.IntRange(0, 9).Draw(t, "refused") == 0 }
 		for range rapid.IntRange(1, 12).Draw(t, "first") {
-			c.opWriteBlock()
+			c.writeRandomBlock()
 		}
-		ops := []func(){c.opWriteBlock, c.opWriteBlock, c.opDeleteFile, c.opSendHeartbeat, c.opSendHeartbeat, c.opSendHeartbeat, c.opExecuteCommands, c.opExecuteCommands, c.opExecuteCommands,
-			c.opDeliverPendingMessage, c.opDeliverPendingMessage, c.opDeliverPendingMessage, c.opScheduleGroupChanges, c.opAdvanceTime, c.opRunWithoutFaults, c.opKillDataNode, c.opRestartDataNode, c.opCorruptReplica, c.opSetAdminState,
-			c.opUngroupAndModifyBlock, c.opSetStoragePolicy, c.opRestartNameNode, c.opSendFullBlockReport, c.opBalancerMove}
+		ops := []func(){c.writeRandomBlock, c.writeRandomBlock, c.deleteRandomFile, c.sendRandomNodeHeartbeat, c.sendRandomNodeHeartbeat, c.sendRandomNodeHeartbeat, c.executeCommandsOnRandomNodes, c.executeCommandsOnRandomNodes, c.executeCommandsOnRandomNodes,
+			c.deliverRandomMessage, c.deliverRandomMessage, c.deliverRandomMessage, c.scheduleParityGroupChanges, c.advanceTimeWithHeartbeats, c.runClusterWithoutFaults, c.killRandomDataNode, c.restartRandomDataNode, c.corruptRandomReplica, c.setRandomAdminState,
+			c.ungroupAndModifyRandomBlock, c.setRandomStoragePolicy, c.maybeRestartNameNode, c.sendRandomNodeBlockReport, c.moveRandomReplica}
 		for range *modelSteps {
 			rapid.SampledFrom(ops).Draw(t, "op")()
 			c.tickUntilIdle()
@@ -78,7 +78,7 @@ func (c *chaosDriver) pickRandomBlock() (dfs.BlockID, bool) {
 	return rapid.SampledFrom(list).Draw(c.t, "block"), true
 }
 
-func (c *chaosDriver) opWriteBlock() {
+func (c *chaosDriver) writeRandomBlock() {
 	policy := rapid.SampledFrom([]uint8{raid5Policy(2), raid5Policy(4), raid5Policy(4), raid5Policy(4), dfs.PolicyHot}).Draw(c.t, "policy")
 	var writer *fakeNode
 	if rapid.Bool().Draw(c.t, "local") {
@@ -87,20 +87,20 @@ func (c *chaosDriver) opWriteBlock() {
 	c.writeBlock(policy, rapid.IntRange(2, 3).Draw(c.t, "replication"), rapid.IntRange(1, 64).Draw(c.t, "size"), writer)
 }
 
-func (c *chaosDriver) opDeleteFile() {
+func (c *chaosDriver) deleteRandomFile() {
 	if id, ok := c.pickRandomBlock(); ok {
 		c.removeFile(id)
 	}
 }
 
-func (c *chaosDriver) opSendHeartbeat() {
+func (c *chaosDriver) sendRandomNodeHeartbeat() {
 	if n := c.pickRandomNode(true); n != nil {
 		c.now = c.now.Add(time.Second)
 		c.heartbeatAndQueueCommands(n)
 	}
 }
 
-func (c *chaosDriver) opExecuteCommands() {
+func (c *chaosDriver) executeCommandsOnRandomNodes() {
 	for _, n := range c.nodes {
 		if len(c.inbox[n]) > 0 && rapid.Bool().Draw(c.t, "obey") {
 			c.executeNextCommand(n)
@@ -108,20 +108,20 @@ func (c *chaosDriver) opExecuteCommands() {
 	}
 }
 
-func (c *chaosDriver) opDeliverPendingMessage() {
+func (c *chaosDriver) deliverRandomMessage() {
 	if len(c.steps) > 0 {
 		c.deliverPendingMessage(rapid.IntRange(0, min(2, len(c.steps)-1)).Draw(c.t, "step"))
 	}
 }
 
-func (c *chaosDriver) opScheduleGroupChanges() {
+func (c *chaosDriver) scheduleParityGroupChanges() {
 	c.now = c.now.Add(3 * time.Second)
 	c.schedulePlannedGroupChanges()
 }
 
 // advanceTimeWithHeartbeats advances the clock. DataNodes send heartbeats but execute no commands
 // meanwhile.
-func (c *chaosDriver) opAdvanceTime() {
+func (c *chaosDriver) advanceTimeWithHeartbeats() {
 	for range 4 {
 		c.now = c.now.Add(3 * time.Second)
 		for _, n := range c.nodes {
@@ -133,7 +133,7 @@ func (c *chaosDriver) opAdvanceTime() {
 	}
 }
 
-func (c *chaosDriver) opRunWithoutFaults() {
+func (c *chaosDriver) runClusterWithoutFaults() {
 	c.runFor(time.Duration(rapid.IntRange(3, 90).Draw(c.t, "seconds")) * time.Second)
 }
 
@@ -146,20 +146,20 @@ func (c *chaosDriver) countStoppedNodes() (n int) {
 	return n
 }
 
-func (c *chaosDriver) opKillDataNode() {
+func (c *chaosDriver) killRandomDataNode() {
 	if n := c.pickRandomNode(true); n != nil && !c.repairPending && len(c.nodes)-c.countStoppedNodes() > 2 {
 		c.killNode(n)
 	}
 }
 
-func (c *chaosDriver) opRestartDataNode() {
+func (c *chaosDriver) restartRandomDataNode() {
 	if n := c.pickRandomNode(false); n != nil {
 		c.restartNode(n, !c.repairPending && rapid.Bool().Draw(c.t, "empty"))
 	}
 }
 
-// opCorruptReplica corrupts a replica, which a reader or a scrub then detects.
-func (c *chaosDriver) opCorruptReplica() {
+// corruptRandomReplica corrupts a replica, which a reader or a scrub then detects.
+func (c *chaosDriver) corruptRandomReplica() {
 	if c.repairPending {
 		return
 	}
@@ -184,7 +184,7 @@ func (c *chaosDriver) opCorruptReplica() {
 	c.m.MarkReplicaCorrupt(c.now, dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}, n.reg.Node.UUID, "", false)
 }
 
-func (c *chaosDriver) opSetAdminState() {
+func (c *chaosDriver) setRandomAdminState() {
 	c.adminNode, c.adminState = c.pickRandomNode(true), rapid.SampledFrom([]dfs.AdminState{dfs.AdminNormal, dfs.AdminDecommissioning, dfs.AdminEnteringMaintenance}).Draw(c.t, "state")
 	c.applyAdminState()
 }
@@ -209,7 +209,7 @@ func (c *chaosDriver) applyAdminState() {
 // moveRandomReplica moves a random replica as a balancer would. It sometimes skips asking the
 // NameNode for approval, as some DataNodes do. The new replica is reported in a later simulation
 // step.
-func (c *chaosDriver) opBalancerMove() {
+func (c *chaosDriver) moveRandomReplica() {
 	var ids []dfs.BlockID
 	for id := range c.facts {
 		ids = append(ids, id)
@@ -249,8 +249,8 @@ func (c *chaosDriver) opBalancerMove() {
 	})
 }
 
-// opUngroupAndModifyBlock takes a block out of its parity group and changes it, as a truncate does.
-func (c *chaosDriver) opUngroupAndModifyBlock() {
+// ungroupAndModifyRandomBlock takes a block out of its parity group and changes it, as a truncate does.
+func (c *chaosDriver) ungroupAndModifyRandomBlock() {
 	id, ok := c.pickRandomBlock()
 	if !ok {
 		return
@@ -283,20 +283,20 @@ func (c *chaosDriver) opUngroupAndModifyBlock() {
 	}
 }
 
-func (c *chaosDriver) opSetStoragePolicy() {
+func (c *chaosDriver) setRandomStoragePolicy() {
 	if id, ok := c.pickRandomBlock(); ok {
 		c.setStoragePolicy(id, rapid.SampledFrom([]uint8{dfs.PolicyHot, raid5Policy(4), raid5Policy(2)}).Draw(c.t, "policy"))
 	}
 }
 
-func (c *chaosDriver) opRestartNameNode() {
+func (c *chaosDriver) maybeRestartNameNode() {
 	if rapid.IntRange(0, 3).Draw(c.t, "restart") == 0 {
 		c.restartNameNode()
 		c.applyAdminState()
 	}
 }
 
-func (c *chaosDriver) opSendFullBlockReport() {
+func (c *chaosDriver) sendRandomNodeBlockReport() {
 	if n := c.pickRandomNode(true); n != nil {
 		if c.isDataNodeLive(n) {
 			c.sendFullReport(n, n.reg.Storages[0].UUID)

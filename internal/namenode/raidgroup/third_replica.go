@@ -38,7 +38,7 @@ const (
 // scheduleExtraReplica picks a block that could join no parity group on parityNode, and schedules a
 // third replica of it on a DataNode where it can. Unless that DataNode has a partial group to fill,
 // its UUID must be smaller than parityNode's, so that two nodes never just swap blocks.
-func (g *Groups) scheduleExtraReplica(parityNode *planner.Node, q *candidateQueue) {
+func (g *Groups) scheduleExtraReplica(parityNode *planner.Node, q *ungroupedBlockQueue) {
 	if len(g.extras) >= maxExtraReplicas {
 		return
 	}
@@ -81,7 +81,7 @@ func (g *Groups) findAlternativeParityNode(parityNode, dataNode *planner.Node, d
 		if s := g.firstPartialGroupOnNode(to, dataPerGroup); s != nil && s.IsHealthy() && (s.BlockAssignedTo(parityNode) == nil || s.BlockAssignedTo(dataNode) == nil) {
 			return to
 		}
-		if to.ID.UUID < parityNode.ID.UUID && slices.ContainsFunc(q.buckets, func(b *candidateBucket) bool {
+		if to.ID.UUID < parityNode.ID.UUID && slices.ContainsFunc(q.buckets, func(b *ungroupedBlockBucket) bool {
 			return b.ids.Len() > 0 && b.dataNode.InService()
 		}) {
 			return to

@@ -32,7 +32,7 @@ type parityNodeList struct {
 // parityNodeState is a DataNode's state in its role as a parity node, one that encodes and stores
 // parity blocks.
 type parityNodeState struct {
-	queues        []*candidateQueue
+	queues        []*ungroupedBlockQueue
 	partialGroups []dfs.BlockID // parity groups on this DataNode with room for more data blocks
 	// firstPartialGroupSize is the approximate number of data blocks in the first parity group of
 	// partialGroups.
@@ -58,12 +58,12 @@ func (s nodeStates) stateOf(n *planner.Node) *parityNodeState {
 	return state
 }
 
-// candidateQueue holds the blocks that wait for one DataNode to encode them into parity groups of k
+// ungroupedBlockQueue holds the blocks that wait for one DataNode to encode them into parity groups of k
 // data blocks.
-type candidateQueue struct {
+type ungroupedBlockQueue struct {
 	k       int
 	nodes   nodeStates
-	buckets []*candidateBucket
+	buckets []*ungroupedBlockBucket
 	// total counts the queued blocks, plus the blocks still being written that will join the queue.
 	// Block placement uses it to prefer a DataNode whose next parity group is nearly full.
 	total    int
@@ -73,19 +73,19 @@ type candidateQueue struct {
 	lastArrival time.Time
 }
 
-// candidateBucket holds the queued blocks that will keep their replica on the same DataNode. A
+// ungroupedBlockBucket holds the queued blocks that will keep their replica on the same DataNode. A
 // parity group takes at most one of them, because its blocks must be on distinct DataNodes.
-type candidateBucket struct {
+type ungroupedBlockBucket struct {
 	dataNode *planner.Node
 	ids      fifo.Queue[dfs.BlockID]
 	reserved int
 }
 
-func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup int) *candidateQueue {
+func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup int) *ungroupedBlockQueue {
 	if q := g.nodes.stateOf(n).findUngroupedBlockQueue(dataPerGroup); q != nil {
 		return q
 	}
-	q := &candidateQueue{k: dataPerGroup, nodes: g.nodes, lastArrival: g.cluster.Now}
+	q := &ungroupedBlockQueue{k: dataPerGroup, nodes: g.nodes, lastArrival: g.cluster.Now}
 	g.nodes.stateOf(n).queues = append(g.nodes.stateOf(n).queues, q)
 	if !g.nodes.stateOf(n).listed {
 		g.nodes.stateOf(n).listed = true
@@ -95,7 +95,7 @@ func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup in
 }
 
 // findUngroupedBlockQueue returns the queue of blocks waiting for groups of k data blocks, or nil.
-func (s *parityNodeState) findUngroupedBlockQueue(k int) *candidateQueue {
+func (s *parityNodeState) findUngroupedBlockQueue(k int) *ungroupedBlockQueue {
 	for _, q := range s.queues {
 		if q.k == k {
 			return q
@@ -104,20 +104,20 @@ func (s *parityNodeState) findUngroupedBlockQueue(k int) *candidateQueue {
 	return nil
 }
 
-func (q *candidateQueue) getOrCreateBucket(dataNode *planner.Node) *candidateBucket {
+func (q *ungroupedBlockQueue) getOrCreateBucket(dataNode *planner.Node) *ungroupedBlockBucket {
 	for _, b := range q.buckets {
 		if b.dataNode == dataNode {
 			return b
 		}
 	}
-	b := &candidateBucket{dataNode: dataNode}
+	b := &ungroupedBlockBucket{dataNode: dataNode}
 	q.buckets = append(q.buckets, b)
 	return b
 }
 
 // countBlocksOnDataNode counts the blocks, queued for a parity group or still being written, that
 // will keep their replica on dataNode.
-func (q *candidateQueue) countBlocksOnDataNode(dataNode *planner.Node) int {
+func (q *ungroupedBlockQueue) countBlocksOnDataNode(dataNode *planner.Node) int {
 	if q == nil {
 		return 0
 	}
@@ -131,13 +131,13 @@ func (q *candidateQueue) countBlocksOnDataNode(dataNode *planner.Node) int {
 
 // push adds an ungrouped block to bucket b of the queue. Use push and pop rather than changing a
 // bucket directly, because they also update the block counters.
-func (q *candidateQueue) push(b *candidateBucket, id dfs.BlockID) {
+func (q *ungroupedBlockQueue) push(b *ungroupedBlockBucket, id dfs.BlockID) {
 	b.ids.Push(id)
 	q.nodes.stateOf(b.dataNode).dataCandidates++
 	q.total++
 }
 
-func (q *candidateQueue) pop(b *candidateBucket) dfs.BlockID {
+func (q *ungroupedBlockQueue) pop(b *ungroupedBlockBucket) dfs.BlockID {
 	q.total--
 	q.nodes.stateOf(b.dataNode).dataCandidates--
 	return b.ids.Pop()
@@ -164,7 +164,7 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta dfs.BlockMeta) {
 		return
 	}
 	var buf [8]*planner.Node
-	nodes := g.appendGroupableNodes(buf[:0], id)
+	nodes := g.appendParityCapableHolders(buf[:0], id)
 	if len(nodes) < 2 {
 		g.setAwaitingGroupFlag(id, false)
 		return
@@ -188,9 +188,9 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta dfs.BlockMeta) {
 // entries and drops them if they no longer need a group.
 const bucketPruneThreshold = 64
 
-// appendGroupableNodes appends the DataNodes that have a live replica of a block and support parity
+// appendParityCapableHolders appends the DataNodes that have a live replica of a block and support parity
 // groups. It returns nil while the block is being written or copied.
-func (g *Groups) appendGroupableNodes(dst []*planner.Node, id dfs.BlockID) []*planner.Node {
+func (g *Groups) appendParityCapableHolders(dst []*planner.Node, id dfs.BlockID) []*planner.Node {
 	for _, r := range g.replicas.AppendReplicas(nil, id) {
 		if r.State.IsIncoming() {
 			return nil
@@ -259,8 +259,8 @@ func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, dataPerGroup int, nodes
 	return parityNode, dataNode
 }
 
-// selectedCandidate is a block chosen for a parity group, with the DataNode that will keep it.
-type selectedCandidate struct {
+// selectedBlock is a block chosen for a parity group, with the DataNode that will keep it.
+type selectedBlock struct {
 	block    dfs.Block
 	dataNode *planner.Node
 }
@@ -272,7 +272,7 @@ func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parit
 	if !ok || f.State != dfs.BlockCompleted || f.Kind != dfs.BlockOfFile || f.Group != 0 || dfs.ParityGroupSize(f.Policy) != dataPerGroup || g.mustLeaveGroup(id) {
 		return dfs.Block{}, nil
 	}
-	nodes := g.appendGroupableNodes(dst, id)
+	nodes := g.appendParityCapableHolders(dst, id)
 	i := slices.Index(nodes, parityNode)
 	if i < 0 {
 		return dfs.Block{}, nil
@@ -283,8 +283,8 @@ func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parit
 // maxBucketProbes limits how many queued blocks per DataNode are examined for one parity group.
 const maxBucketProbes = 16
 
-// candidateConstraints describes the ungrouped blocks that a parity group needs.
-type candidateConstraints struct {
+// blockSelectionCriteria describes the ungrouped blocks that a parity group needs.
+type blockSelectionCriteria struct {
 	usedNodes    []*planner.Node // DataNodes that the group already uses, including its parity node
 	minCount     int             // fewest blocks for which a parity group is worth forming
 	wantCount    int
@@ -300,15 +300,15 @@ type candidateConstraints struct {
 //
 // DataNodes with the most queued blocks go first. From each, a few blocks are compared to find one
 // close to the target length.
-func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *candidateQueue, w candidateConstraints) []selectedCandidate {
+func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *ungroupedBlockQueue, w blockSelectionCriteria) []selectedBlock {
 	list := slices.Clone(q.buckets)
-	list = slices.DeleteFunc(list, func(b *candidateBucket) bool {
+	list = slices.DeleteFunc(list, func(b *ungroupedBlockBucket) bool {
 		return b.ids.Len() == 0 || !b.dataNode.InService() || slices.Contains(w.usedNodes, b.dataNode)
 	})
 	if len(list) < w.minCount || w.wantCount == 0 {
 		return nil
 	}
-	slices.SortStableFunc(list, func(a, b *candidateBucket) int { return b.ids.Len() - a.ids.Len() })
+	slices.SortStableFunc(list, func(a, b *ungroupedBlockBucket) int { return b.ids.Len() - a.ids.Len() })
 	if w.targetLength < 0 {
 		w.targetLength = g.longestQueuedBlockLength(list[:min(len(list), 2*w.wantCount)])
 	}
@@ -325,7 +325,7 @@ func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *candidateQue
 		}
 		return !w.enforceRacks || same < g.maxBlocksPerRack(w.groupSize)
 	}
-	var got []selectedCandidate
+	var got []selectedBlock
 	for _, b := range list {
 		if len(got) == w.wantCount {
 			break
@@ -333,9 +333,9 @@ func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *candidateQue
 		if !free(b.dataNode) {
 			continue
 		}
-		g.moveBestLengthMatchToQueueFront(b, w.targetLength)
+		g.moveClosestLengthBlockFirst(b, w.targetLength)
 		p, ok := g.dequeueGroupableBlock(parityNode, q, b, free)
-		if ok && !slices.ContainsFunc(got, func(o selectedCandidate) bool { return o.block.ID == p.block.ID }) {
+		if ok && !slices.ContainsFunc(got, func(o selectedBlock) bool { return o.block.ID == p.block.ID }) {
 			got, taken = append(got, p), append(taken, p.dataNode)
 		}
 	}
@@ -347,7 +347,7 @@ func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *candidateQue
 }
 
 // requeueUngroupedBlocks puts blocks that formed no parity group back into the queue.
-func (q *candidateQueue) requeueUngroupedBlocks(list []selectedCandidate) {
+func (q *ungroupedBlockQueue) requeueUngroupedBlocks(list []selectedBlock) {
 	for _, p := range list {
 		q.push(q.getOrCreateBucket(p.dataNode), p.block.ID)
 	}
@@ -355,7 +355,7 @@ func (q *candidateQueue) requeueUngroupedBlocks(list []selectedCandidate) {
 
 // dequeueGroupableBlock removes and returns the first queued block in a bucket that can still join
 // a parity group.
-func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *candidateQueue, b *candidateBucket, isNodeUsable func(*planner.Node) bool) (selectedCandidate, bool) {
+func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *ungroupedBlockQueue, b *ungroupedBlockBucket, isNodeUsable func(*planner.Node) bool) (selectedBlock, bool) {
 	var buf [8]*planner.Node
 	for n := min(b.ids.Len(), maxBucketProbes); n > 0; n-- {
 		id := q.pop(b)
@@ -365,16 +365,16 @@ func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *candidateQue
 			continue
 		}
 		if slices.Contains(nodes, b.dataNode) {
-			return selectedCandidate{block, b.dataNode}, true
+			return selectedBlock{block, b.dataNode}, true
 		}
 		for _, d := range nodes {
 			if isNodeUsable(d) {
-				return selectedCandidate{block, d}, true
+				return selectedBlock{block, d}, true
 			}
 		}
 		q.push(q.getOrCreateBucket(nodes[0]), id)
 	}
-	return selectedCandidate{}, false
+	return selectedBlock{}, false
 }
 
 // requeueBlockForGrouping marks a block as no longer waiting for a parity group. The block manager
@@ -395,11 +395,11 @@ func (g *Groups) maxBlocksPerRack(n int) int {
 	return 1
 }
 
-// requeueBlocksOnOtherReplicaNode gives the blocks that found no parity group on DataNode n another
+// swapParityAndDataNodeRoles gives the blocks that found no parity group on DataNode n another
 // chance. Each such block has replicas on n and on one other DataNode. If a group could form on the
 // other one, the block moves to its queue: that node will encode the parity, and n will keep the
 // data. No data is copied.
-func (g *Groups) requeueBlocksOnOtherReplicaNode(n *planner.Node, q *candidateQueue) {
+func (g *Groups) swapParityAndDataNodeRoles(n *planner.Node, q *ungroupedBlockQueue) {
 	for _, b := range slices.Clone(q.buckets) {
 		h := g.nodes.stateOf(b.dataNode)
 		g.recheckQueuedBlocks(n, q, b)
@@ -407,7 +407,7 @@ func (g *Groups) requeueBlocksOnOtherReplicaNode(n *planner.Node, q *candidateQu
 			continue
 		}
 		to := h.findUngroupedBlockQueue(q.k)
-		others := to != nil && slices.ContainsFunc(to.buckets, func(o *candidateBucket) bool { return o.dataNode != n && o.ids.Len() > 0 })
+		others := to != nil && slices.ContainsFunc(to.buckets, func(o *ungroupedBlockBucket) bool { return o.dataNode != n && o.ids.Len() > 0 })
 		if s := g.firstPartialGroupOnNode(b.dataNode, q.k); !others && h.dataCandidates == b.ids.Len() && (s == nil || s.BlockAssignedTo(n) != nil) {
 			continue
 		}
@@ -421,7 +421,7 @@ func (g *Groups) requeueBlocksOnOtherReplicaNode(n *planner.Node, q *candidateQu
 
 // recheckQueuedBlocks examines the blocks that have waited longest for a parity group, and requeues
 // or drops those whose replicas have changed.
-func (g *Groups) recheckQueuedBlocks(n *planner.Node, q *candidateQueue, b *candidateBucket) {
+func (g *Groups) recheckQueuedBlocks(n *planner.Node, q *ungroupedBlockQueue, b *ungroupedBlockBucket) {
 	var buf [8]*planner.Node
 	for range min(b.ids.Len(), maxBucketProbes) {
 		id := q.pop(b)
@@ -451,8 +451,8 @@ func (g *Groups) StopGroupingOnNode(n *planner.Node) {
 
 // setAsideBlocksForReassignment empties a bucket of blocks waiting for a parity group, and sets
 // them aside so that other DataNodes are chosen to encode their parity.
-func (g *Groups) setAsideBlocksForReassignment(q *candidateQueue, b *candidateBucket) {
-	g.needParityNode = append(g.needParityNode, &candidateBucket{ids: b.ids})
+func (g *Groups) setAsideBlocksForReassignment(q *ungroupedBlockQueue, b *ungroupedBlockBucket) {
+	g.needParityNode = append(g.needParityNode, &ungroupedBlockBucket{ids: b.ids})
 	q.total -= b.ids.Len()
 	q.nodes.stateOf(b.dataNode).dataCandidates -= b.ids.Len()
 	b.ids = fifo.Queue[dfs.BlockID]{}

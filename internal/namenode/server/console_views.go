@@ -22,8 +22,8 @@ import (
 
 // consoleViews returns the functions that supply the data of the web console's pages, by name.
 func (s *Server) consoleViews(cfg *Config) map[string]console.View {
-	all := map[string]console.View{"overview": s.overviewView, "datanodes": s.datanodesView, "redundancy": s.redundancyView, "snapshots": s.snapshotsView,
-		"activity": s.console.history.View, "log": s.console.log.View, "audit": s.auditView}
+	all := map[string]console.View{"overview": s.overviewPageData, "datanodes": s.datanodesPageData, "redundancy": s.redundancyPageData, "snapshots": s.snapshotsPageData,
+		"activity": s.console.history.View, "log": s.console.log.View, "audit": s.auditPageData}
 	if _, member := s.nn.Role(); member {
 		all["namenodes"] = s.nameNodesView(cfg)
 	}
@@ -63,7 +63,7 @@ func (s *Server) captureLogTails(cfg *namenode.Config) {
 	}
 }
 
-func (s *Server) auditView(*http.Request) (any, error) {
+func (s *Server) auditPageData(*http.Request) (any, error) {
 	return struct {
 		On    bool
 		Lines []string
@@ -90,7 +90,7 @@ type overviewPage struct {
 	Start     startupStatus
 }
 
-func (s *Server) overviewView(*http.Request) (any, error) {
+func (s *Server) overviewPageData(*http.Request) (any, error) {
 	tx, digest := s.nn.NamespaceDigest()
 	o := &overviewPage{NowMs: time.Now().UnixMilli(), StartedMs: s.nn.StartTime().UnixMilli(), Address: s.advertisedAddr(), State: haStateName(s.nn.State()),
 		SafeMode: s.nn.SafeModeText(), Version: version.String(), Cluster: s.nn.ClusterInfo(), Counts: s.nn.NamespaceCounts(), Blocks: s.nn.BlockStats(), Journal: s.nn.JournalStats(),
@@ -188,7 +188,7 @@ func addHAProblems(problems *console.Problems, peers []control.Member) {
 
 // datanodesPageData returns the data of the web console's DataNodes page: the live and dead nodes'
 // storage reports.
-func (s *Server) datanodesView(*http.Request) (any, error) {
+func (s *Server) datanodesPageData(*http.Request) (any, error) {
 	live, dead := s.nn.StorageReports(dfs.ReportLive), s.nn.StorageReports(dfs.ReportDead)
 	names := map[string]string{}
 	if name := s.console.dataNodeName; name != nil {
@@ -216,7 +216,7 @@ const (
 
 // redundancyPageData returns the data of the web console's redundancy page: missing blocks, why
 // repairs are waiting, and the data that one more failure would lose.
-func (s *Server) redundancyView(*http.Request) (any, error) {
+func (s *Server) redundancyPageData(*http.Request) (any, error) {
 	risks, all := s.nn.BlockHealthView().DataLossRisks(maxRiskBlocks)
 	stats := s.nn.BlockStats()
 	type waitingBlocks struct {
@@ -239,7 +239,7 @@ func (s *Server) redundancyView(*http.Request) (any, error) {
 	}{s.nn.NamespaceCounts(), stats, s.nn.BlockHealthView().MissingBlocks(maxShownMissing), risks, all, waiting}, nil
 }
 
-func (s *Server) snapshotsView(*http.Request) (any, error) {
+func (s *Server) snapshotsPageData(*http.Request) (any, error) {
 	points, held := s.nn.RecentRestorePoints(maxShownPoints)
 	return struct {
 		NowMs  int64

@@ -60,8 +60,8 @@ func (bb *jmxBeanBuilder) buildBeans() []web.Bean {
 		}
 		list = append(list, b)
 	}
-	add("FSNamesystemState", fsNamesystemClass, bb.namesystemTotalsAttrs(), bb.datanodeCountAttrs(), bb.namesystemStateAttrs())
-	add("FSNamesystem", "FSNamesystem", bb.namesystemTotalsAttrs(), bb.datanodeCountAttrs(), bb.replicatedBlockAttrs(), bb.ecBlockGroupAttrs(), bb.namesystemAttrs())
+	add("FSNamesystemState", fsNamesystemClass, bb.sharedNamesystemAttrs(), bb.datanodeCountAttrs(), bb.namesystemStateAttrs())
+	add("FSNamesystem", "FSNamesystem", bb.sharedNamesystemAttrs(), bb.datanodeCountAttrs(), bb.replicatedBlockAttrs(), bb.ecBlockGroupAttrs(), bb.namesystemAttrs())
 	add("NameNodeInfo", fsNamesystemClass, bb.nameNodeInfoAttrs(), bb.capacityAttrs())
 	add("NameNodeStatus", "org.apache.hadoop.hdfs.server.namenode.NameNode", bb.nameNodeStatusAttrs())
 	add("NameNodeActivity", "NameNodeActivity", bb.nameNodeActivityAttrs())
@@ -99,7 +99,7 @@ func (bb *jmxBeanBuilder) datanodeCountAttrs() []web.Attr {
 
 // sharedNamesystemAttrs returns the JMX attributes common to the FSNamesystem and FSNamesystemState
 // beans.
-func (bb *jmxBeanBuilder) namesystemTotalsAttrs() []web.Attr {
+func (bb *jmxBeanBuilder) sharedNamesystemAttrs() []web.Attr {
 	zones, _ := bb.s.nn.EncryptionZoneStats()
 	b := &bb.b.Blocks
 	return web.BeanAttrs("BlocksTotal", bb.n.Blocks, "FilesTotal", bb.n.Files+bb.n.Directories, "TotalLoad", bb.b.Xceivers,

@@ -135,7 +135,7 @@ func (bb *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
 
 // rpcMethodsByJMXCounter maps each counter of HDFS's NameNodeActivity JMX bean to the RPC methods
 // that it counts.
-var activityOps = []struct{ name, calls string }{
+var rpcMethodsByJMXCounter = []struct{ name, calls string }{
 	{"CreateFileOps", "create"}, {"FilesAppended", "append"}, {"GetBlockLocations", "getBlockLocations"}, {"FilesRenamed", "rename rename2"},
 	{"FilesTruncated", "truncate"}, {"GetListingOps", "getListing"}, {"DeleteFileOps", "delete"}, {"FileInfoOps", "getFileInfo getFileLinkInfo"},
 	{"AddBlockOps", "addBlock"}, {"GetAdditionalDatanodeOps", "getAdditionalDatanode"}, {"CreateSymlinkOps", "createSymlink"}, {"GetLinkTargetOps", "getLinkTarget"},
@@ -148,7 +148,7 @@ var activityOps = []struct{ name, calls string }{
 func (bb *jmxBeanBuilder) nameNodeActivityAttrs() []web.Attr {
 	attrs := web.BeanAttrs("tag.Context", "dfs", "tag.ProcessName", "NameNode", "tag.Hostname", hostname())
 	total := int64(0)
-	for _, op := range activityOps {
+	for _, op := range rpcMethodsByJMXCounter {
 		n := int64(0)
 		for call := range strings.FieldsSeq(op.calls) {
 			n += bb.m.SumSeriesInt(rpcSeconds, "method", call)

@@ -16,7 +16,7 @@ const (
 
 // expiryScanState is the progress of removing expired tokens and master keys. Only the goroutine
 // that calls RemoveExpired uses it.
-type sweepState struct {
+type expiryScanState struct {
 	next    int64    // time of the next scan, in Unix ms
 	expired []string // setting names of the expired tokens and master keys not yet removed
 }

@@ -80,7 +80,7 @@ type Manager struct {
 	cfg      Config
 	node     Host
 	sequence atomic.Int32
-	sweep    sweepState
+	sweep    expiryScanState
 
 	// changeMu is held from the check of a token or key until its change is durable, so that a
 	// renewal cannot revive a canceled token.

@@ -20,7 +20,7 @@ const (
 	currentDirName      = "Current"
 	checkpointLayout    = "060102150405"
 	oldCheckpointLayout = "0601021504"
-	homesPerStep        = 100  // home directories per RunNextEmptyingStep call
+	homesPerStep        = 100  // home directories per EmptyNextBatch call
 	maxNameAttempts     = 1000 // suffixes tried to make a trash checkpoint's name unique
 )
 
@@ -87,7 +87,7 @@ func (e *Emptier) nextCheckpointTime(now time.Time) time.Time {
 // EmptyNextBatch empties the trash of the next batch of users, if that is due, and reports whether
 // more remain. wallClock is called at the start of each pass over all users, for the time by which
 // trash checkpoints are named and expired.
-func (e *Emptier) RunNextEmptyingStep(ctx context.Context, now time.Time, wallClock func(context.Context, time.Time) time.Time) (more bool) {
+func (e *Emptier) EmptyNextBatch(ctx context.Context, now time.Time, wallClock func(context.Context, time.Time) time.Time) (more bool) {
 	if e.cfg.Interval <= 0 {
 		return false
 	}

@@ -86,9 +86,9 @@ func emptyTrashAtFixedTime(t *testing.T, tree Tree, cfg Config) int {
 	wallClock := func(_ context.Context, now time.Time) time.Time { return now }
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	e := New(cfg, tree, noZones, "root", slog.New(slog.DiscardHandler), noon.Add(-time.Minute))
-	require.False(t, e.RunNextEmptyingStep(t.Context(), noon.Add(-time.Second), wallClock), "not due yet")
+	require.False(t, e.EmptyNextBatch(t.Context(), noon.Add(-time.Second), wallClock), "not due yet")
 	steps := 1
-	for e.RunNextEmptyingStep(t.Context(), noon, wallClock) {
+	for e.EmptyNextBatch(t.Context(), noon, wallClock) {
 		steps++
 	}
 	return steps

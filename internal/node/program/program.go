@@ -86,7 +86,7 @@ func (a *App) dispatch(ctx context.Context, args []string) int {
 	case "h", "help":
 		return a.runHelp(ctx, args[1:])
 	case "completion":
-		return a.reportErrorAndGetExitCode("completion", a.Manual(ctx).RunCompletion(ctx, args[1:], a.Stdout, a.Stderr), ExitUsage)
+		return a.reportIfFailed("completion", a.Manual(ctx).RunCompletion(ctx, args[1:], a.Stdout, a.Stderr), ExitUsage)
 	case "version":
 		version.Print(a.Stdout, a.Name)
 		return ExitOK
@@ -132,9 +132,9 @@ func (a *App) runHelp(ctx context.Context, args []string) int {
 	case len(args) == 0:
 		a.printCommandList(a.Stdout)
 	case args[0] == "settings":
-		return a.reportErrorAndGetExitCode("help", site.WriteHelp(a.Stdout, a.Reads.SupportedKeys()), ExitFailed)
+		return a.reportIfFailed("help", site.WriteHelp(a.Stdout, a.Reads.SupportedKeys()), ExitFailed)
 	case args[0] == "--man":
-		return a.reportErrorAndGetExitCode("help", a.Manual(ctx).WriteManPage(a.Stdout, version.String(), version.BuildDate()), ExitFailed)
+		return a.reportIfFailed("help", a.Manual(ctx).WriteManPage(a.Stdout, version.String(), version.BuildDate()), ExitFailed)
 	default:
 		return a.dispatch(ctx, []string{args[0], "--help"})
 	}
@@ -227,7 +227,7 @@ func (a *App) ReportFailure(command string, err error, code int) int {
 }
 
 // reportIfFailed calls ReportFailure if err is not nil, and otherwise returns ExitOK.
-func (a *App) reportErrorAndGetExitCode(command string, err error, code int) int {
+func (a *App) reportIfFailed(command string, err error, code int) int {
 	if err != nil {
 		return a.ReportFailure(command, err, code)
 	}

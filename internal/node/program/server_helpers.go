@@ -22,7 +22,7 @@ func NewHealthCommand(address func(*config.Conf) (string, node.WebConfig, error)
 		if err != nil {
 			return a.ReportFailure("health", err, ExitUsage)
 		}
-		return a.reportErrorAndGetExitCode("health", node.CheckHealth(ctx, at, &web, a.Stdout), ExitFailed)
+		return a.reportIfFailed("health", node.CheckHealth(ctx, at, &web, a.Stdout), ExitFailed)
 	}}
 }
 

@@ -106,7 +106,7 @@ func (tf targetFile) allCorruptions(f diskImage) (list []corruption) {
 		c[at] = ^c[at]
 		add(tf.newOverwriteCorruption("byte", fmt.Sprintf("byte at %d", at), c))
 	}
-	for _, at := range tf.nonZeroSectors(b) {
+	for _, at := range tf.nonZeroSectorOffsets(b) {
 		c := bytes.Clone(b)
 		clear(c[at:min(len(c), at+512)])
 		add(tf.newOverwriteCorruption("sector zeroed", fmt.Sprintf("sector at %d", at), c))
@@ -206,7 +206,7 @@ func (tf targetFile) bitFlipOffsets(b []byte) (offsets []int) {
 	return sortedUniqueOffsetsInRange(offsets, len(b)-1)
 }
 
-func (tf targetFile) nonZeroSectors(b []byte) (at []int) {
+func (tf targetFile) nonZeroSectorOffsets(b []byte) (at []int) {
 	for i := 0; i < len(b); i += 512 {
 		if !isAllZero(b[i:min(len(b), i+512)]) {
 			at = append(at, i)

@@ -32,7 +32,7 @@ func requireOverlay(t *testing.T) {
 
 // recordGoroutineOrder calls the given function five times in each of 20 goroutines. It returns the
 // goroutines' indexes in the order in which the calls finished.
-func recordOrder(step func()) []int {
+func recordGoroutineOrder(step func()) []int {
 	var (
 		mu    sync.Mutex
 		order []int
@@ -74,19 +74,19 @@ var globalMap = func() map[string]int {
 // choices maps each source of nondeterminism, such as timer order, to a function whose result
 // depends on it.
 var choices = map[string]func() any{
-	"goroutines": func() any { return recordOrder(func() {}) },
-	"yields":     func() any { return recordOrder(runtime.Gosched) },
-	"timers":     func() any { return recordOrder(sleepBriefly) },
+	"goroutines": func() any { return recordGoroutineOrder(func() {}) },
+	"yields":     func() any { return recordGoroutineOrder(runtime.Gosched) },
+	"timers":     func() any { return recordGoroutineOrder(sleepBriefly) },
 	"mutex": func() any {
 		var mu sync.Mutex
-		return recordOrder(func() {
+		return recordGoroutineOrder(func() {
 			mu.Lock()
 			defer mu.Unlock()
 			sleepBriefly()
 		})
 	},
 	"coroutines": func() any {
-		return recordOrder(func() {
+		return recordGoroutineOrder(func() {
 			next, stop := iter.Pull(func(func(int) bool) { sleepBriefly() })
 			defer stop()
 			next()
@@ -124,7 +124,7 @@ var choices = map[string]func() any{
 	"crypto/rand":  func() any { return cryptorand.Text() },
 }
 
-func runAndFormat(t *testing.T, seed uint64, f func() any) (result string) {
+func formatSeededResult(t *testing.T, seed uint64, f func() any) (result string) {
 	Run(t, seed, func(*testing.T) { result = fmt.Sprint(f()) })
 	return result
 }
@@ -141,9 +141,9 @@ func TestSeedDeterminesChoices(t *testing.T) {
 	requireOverlay(t)
 	for name, choose := range choices {
 		t.Run(name, func(t *testing.T) {
-			first := runAndFormat(t, 1, choose)
-			assert.NotEqual(t, first, runAndFormat(t, 2, choose))
-			assert.Equal(t, first, runAndFormat(t, 1, choose))
+			first := formatSeededResult(t, 1, choose)
+			assert.NotEqual(t, first, formatSeededResult(t, 2, choose))
+			assert.Equal(t, first, formatSeededResult(t, 1, choose))
 		})
 	}
 }
@@ -153,7 +153,7 @@ func TestChoicesRepeatInAnotherProcess(t *testing.T) {
 	const outputVariable = "DETERMINISTIC_TEST_OUTPUT"
 	results := map[string]string{}
 	for name, choose := range choices {
-		results[name] = runAndFormat(t, 1, choose)
+		results[name] = formatSeededResult(t, 1, choose)
 	}
 	if path := os.Getenv(outputVariable); path != "" {
 		require.NoError(t, os.WriteFile(path, fmt.Append(nil, results), 0o644))
@@ -180,8 +180,8 @@ func TestSideEffectsDoNotChangeChoices(t *testing.T) {
 	log := slog.New(slog.NewTextHandler(file, nil))
 
 	runWith := func(t *testing.T, sideEffect func()) string {
-		return runAndFormat(t, 1, func() any {
-			order := recordOrder(func() {
+		return formatSeededResult(t, 1, func() any {
+			order := recordGoroutineOrder(func() {
 				sideEffect()
 				sleepBriefly()
 			})

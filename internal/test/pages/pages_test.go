@@ -23,7 +23,7 @@ var withHadoop = flag.Bool("hadoop", false,
 
 // pageEnvVar is the environment variable that tells a child test process which documentation page
 // to run.
-const pageVariable = "REDOUBT_DOC_PAGE"
+const pageEnvVar = "REDOUBT_DOC_PAGE"
 
 func TestMain(m *testing.M) {
 	parallel.SetMinParallelism(4)
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 // TestSessions runs the shell sessions of the README and of every page against the real programs.
 // Each page runs in a copy of this process that has its own network and PID namespaces.
 func TestSessions(t *testing.T) {
-	if page := os.Getenv(pageVariable); page != "" {
+	if page := os.Getenv(pageEnvVar); page != "" {
 		runPage(t, page)
 		return
 	}
@@ -58,7 +58,7 @@ func TestSessions(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), "unshare", "-rn", "--pid", "--fork", "--kill-child",
 				os.Args[0], "-test.run=^TestSessions$")
-			cmd.Env = append(os.Environ(), pageVariable+"="+page, "PATH="+bin+":"+os.Getenv("PATH"),
+			cmd.Env = append(os.Environ(), pageEnvVar+"="+page, "PATH="+bin+":"+os.Getenv("PATH"),
 				"TZ=UTC", "HADOOP_CONF_DIR=", "HADOOP_USER_NAME=ada", "TMPDIR="+t.TempDir())
 			output, err := cmd.CombinedOutput()
 			require.NoError(t, err, "%s", output)
@@ -86,12 +86,12 @@ func runPage(t *testing.T, page string) {
 		}
 		s.input = strings.ReplaceAll(s.input, "go run ./cmd/fs", "fs") // use the prebuilt fs binary
 		t.Logf("line %d: %s", s.line, s.input)
-		output, ok := terminals[s.terminal].perform(t, s)
+		output, ok := terminals[s.terminal].runStep(t, s)
 		if s.eventually {
 			retry := time.NewTicker(200 * time.Millisecond)
 			for deadline := time.Now().Add(stepTimeout); !ok && time.Now().Before(deadline); {
 				<-retry.C
-				output, ok = terminals[s.terminal].perform(t, s)
+				output, ok = terminals[s.terminal].runStep(t, s)
 			}
 			retry.Stop()
 		}

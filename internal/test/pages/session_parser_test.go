@@ -10,13 +10,13 @@ import (
 
 // step is one input of a shell session in the documentation, with its expected output.
 type step struct {
-	line       int    // line number in the page, counted from 1
-	terminal   string // title of the console block; "" means the default terminal
-	input      string
-	typed      bool // input goes to the running command, not to the shell
-	mayRun     bool // the command need not exit after printing the expected output
-	eventually bool
-	output     []string
+	line           int    // line number in the page, counted from 1
+	terminal       string // title of the console block; "" means the default terminal
+	input          string
+	typed          bool // input goes to the running command, not to the shell
+	mayKeepRunning bool // the command need not exit after printing the expected output
+	eventually     bool
+	output         []string
 }
 
 var consoleFence = regexp.MustCompile("^( *)```console(?: title=\"([^\"]+)\")?$")
@@ -53,7 +53,7 @@ func parseSessions(page string) []step {
 			}
 		}
 		if title != "" && len(steps) > first {
-			steps[len(steps)-1].mayRun = true
+			steps[len(steps)-1].mayKeepRunning = true
 		}
 		eventually = false
 	}
@@ -118,9 +118,9 @@ ok
 '''`, "'''", "```")
 	assert.Equal(t, []step{
 		{line: 2, terminal: "Server", input: "cd /"},
-		{line: 3, terminal: "Server", input: "serve \\\n  --fast", mayRun: true, output: []string{"ready"}},
+		{line: 3, terminal: "Server", input: "serve \\\n  --fast", mayKeepRunning: true, output: []string{"ready"}},
 		{line: 17, input: "status", eventually: true, output: []string{"up ... s"}},
-		{line: 22, terminal: "Server", input: "stop", typed: true, mayRun: true, output: []string{"ok"}},
+		{line: 22, terminal: "Server", input: "stop", typed: true, mayKeepRunning: true, output: []string{"ok"}},
 	}, parseSessions(page))
 }
 

@@ -87,7 +87,7 @@ func (term *terminal) readUntil(t *testing.T, done func(output string) bool) str
 }
 
 // runStep types the input of s into the terminal and reports whether the output is as documented.
-func (term *terminal) perform(t *testing.T, s step) (output string, ok bool) {
+func (term *terminal) runStep(t *testing.T, s step) (output string, ok bool) {
 	switch {
 	case !s.typed:
 		if term.running {
@@ -104,7 +104,7 @@ func (term *terminal) perform(t *testing.T, s step) (output string, ok bool) {
 		_, err := fmt.Fprintln(term.stdin, s.input)
 		require.NoError(t, err)
 	}
-	if s.mayRun {
+	if s.mayKeepRunning {
 		fixedLength := !slices.Contains(s.output, "...")
 		output = term.readUntil(t, func(output string) bool {
 			return s.matchesPrefix(output) ||

@@ -47,7 +47,7 @@ func failOver(in *injection) {
 		return
 	}
 	next := pickOne(in, cloneWithout(c.NameNodes, leader))
-	resign := in.intN(2) == 0
+	resign := in.randomInt(2) == 0
 	c.runTask(func() {
 		var err error
 		if resign {
@@ -60,7 +60,7 @@ func failOver(in *injection) {
 			})
 		}
 		if err == nil { // other faults may prevent the failover
-			in.report("%v", leader)
+			in.reportInjected("%v", leader)
 		}
 	})
 }
@@ -102,8 +102,8 @@ func removeRaftPeer(in *injection, n *Node) {
 				return
 			}
 		}
-		in.report("%v", n)
-		release := c.holdDown(n)
+		in.reportInjected("%v", n)
+		release := c.preventRestart(n)
 		c.stopGracefully(n.currentIncarnation())
 		for _, d := range n.Disks {
 			c.reportDamage(d, "")
@@ -119,8 +119,8 @@ func removeRaftPeer(in *injection, n *Node) {
 func reformatNameNode(in *injection) {
 	c := in.c
 	n := pickOne(in, c.nodesWithRole(roleNameNode))
-	in.report("%v", n)
-	release := c.holdDown(n)
+	in.reportInjected("%v", n)
+	release := c.preventRestart(n)
 	c.Kill(n, simnet.Reset)
 	for _, d := range n.Disks {
 		c.reportDamage(d, "")
@@ -134,7 +134,7 @@ func reformatNameNode(in *injection) {
 	// must wait for them.
 	isFirst := n == c.NameNodes[0]
 	others := cloneWithout(c.NameNodes, n)
-	if !isFirst && in.intN(4) > 0 {
+	if !isFirst && in.randomInt(4) > 0 {
 		for _, o := range others {
 			killProcess(in, o)
 		}
@@ -175,7 +175,7 @@ func (c *Cluster) refreshNodes() {
 }
 
 // excludeDataNode lists a DataNode in the exclude file until the fault ends.
-func (in *injection) exclude(n *Node) {
+func (in *injection) excludeDataNode(n *Node) {
 	c := in.c
 	c.mu.Lock()
 	c.excluded = append(c.excluded, n)
@@ -192,14 +192,14 @@ func (in *injection) exclude(n *Node) {
 
 // decommission begins to decommission a DataNode, and returns it to service when the fault ends.
 func decommission(in *injection, n *Node) {
-	in.report("%v", n)
-	in.exclude(n)
+	in.reportInjected("%v", n)
+	in.excludeDataNode(n)
 }
 
 // decommissionAndDestroy decommissions a DataNode. If that finishes before the fault ends, it
 // destroys the node and its disks.
-func retire(in *injection, n *Node) {
-	in.exclude(n)
+func decommissionAndDestroy(in *injection, n *Node) {
+	in.excludeDataNode(n)
 	in.c.runTask(func() {
 		for backoff.Sleep(in.ctx, 500*time.Millisecond) == nil {
 			if in.c.isDecommissioned(n) {
@@ -247,7 +247,7 @@ func (in *injection) pickBlock(nn *namenode.NameNode) *namespaceBlock {
 	if len(blocks) == 0 {
 		return nil
 	}
-	return &blocks[in.intN(len(blocks))]
+	return &blocks[in.randomInt(len(blocks))]
 }
 
 // moveReplicas moves a few replicas to random DataNodes, like a balancer that ignores placement.
@@ -270,7 +270,7 @@ func moveReplicas(in *injection) {
 				Type:   dfs.StorageDisk,
 			})
 			if err == nil { // the target may have a replica, and other faults may prevent it
-				in.report("%v from %s to %s", b.Block, from.Node.Host, to.Host)
+				in.reportInjected("%v from %s to %s", b.Block, from.Node.Host, to.Host)
 			}
 		}
 	})
@@ -287,7 +287,7 @@ func convertRAID5(in *injection) {
 		dir := "/" + string(scheme.name)
 		c.runTask(func() {
 			if c.changeStoragePolicy(dir, "HOT") {
-				in.report("%s", dir)
+				in.reportInjected("%s", dir)
 				<-in.ctx.Done()
 				c.changeStoragePolicy(dir, scheme.storagePolicy)
 			}

@@ -88,7 +88,7 @@ type Cluster struct {
 	mu           sync.Mutex
 	incarnations map[*simnet.Host]*incarnation
 	events       int
-	triggers     []*trigger
+	triggers     []*eventTrigger
 	observers    []*Observer
 	diskRules    []*diskRule
 	diskDelays   *rand.Rand

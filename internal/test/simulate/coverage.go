@@ -65,7 +65,7 @@ func (c *Coverage) Gaps() []string {
 	var gaps []string
 	for class := 1; class <= NumFaultClasses; class++ {
 		for _, col := range coverageColumns() {
-			if key := col.cellKey(class); c.Cells[key] == 0 && col.hasClass(class) {
+			if key := col.cellKey(class); c.Cells[key] == 0 && col.allowsFaultClass(class) {
 				gaps = append(gaps, key)
 			}
 		}
@@ -100,7 +100,7 @@ func (c *Coverage) Table() string {
 	for class := 1; class <= NumFaultClasses; class++ {
 		fmt.Fprintf(&b, "| %d. %s |", class, FaultClassName(class))
 		for _, col := range columns {
-			if col.hasClass(class) {
+			if col.allowsFaultClass(class) {
 				fmt.Fprintf(&b, " %d |", c.Cells[col.cellKey(class)])
 			} else {
 				b.WriteString(" - |")
@@ -135,7 +135,7 @@ func (col coverageColumn) String() string {
 }
 
 // allowsFaultClass reports whether a class of faults can occur in this column's kind of cluster.
-func (col coverageColumn) hasClass(faultClass int) bool {
+func (col coverageColumn) allowsFaultClass(faultClass int) bool {
 	const clockJump, writeHole = 19, 24
 	switch faultClass {
 	case clockJump:
@@ -170,7 +170,7 @@ func newCoverageCounter(shape Shape) *coverageCounter {
 
 // markSchemeUsed records that a write with the given redundancy scheme was acknowledged. If the
 // DataNodes have RAID-5 arrays, the write also counts as a use of arrays.
-func (c *coverageCounter) recordData(name Scheme) {
+func (c *coverageCounter) markSchemeUsed(name Scheme) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	scheme, _ := lookUpScheme(name)

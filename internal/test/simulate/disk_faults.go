@@ -39,8 +39,8 @@ func (c *Cluster) claimFaultyDisk(d *Disk) bool {
 }
 
 // pickDiskToFail returns a random working disk of n that claimFaultyDisk permits, or nil.
-func (in *injection) pickDisk(n *Node) *Disk {
-	first := in.intN(len(n.Disks))
+func (in *injection) pickDiskToFail(n *Node) *Disk {
+	first := in.randomInt(len(n.Disks))
 	for i := range n.Disks {
 		if d := n.Disks[(first+i)%len(n.Disks)]; !d.IsLost() && in.c.claimFaultyDisk(d) {
 			return d
@@ -51,9 +51,9 @@ func (in *injection) pickDisk(n *Node) *Disk {
 
 // faultOnRandomDisk returns a fault that picks a disk on a node of the given role and passes it to
 // begin.
-func onDisk(role nodeRole, begin func(*injection, *Disk)) func(*injection) {
-	return onNode(role, func(in *injection, n *Node) {
-		if d := in.pickDisk(n); d != nil {
+func faultOnRandomDisk(role nodeRole, begin func(*injection, *Disk)) func(*injection) {
+	return faultOnRandomNode(role, func(in *injection, n *Node) {
+		if d := in.pickDiskToFail(n); d != nil {
 			begin(in, d)
 		}
 	})
@@ -61,18 +61,18 @@ func onDisk(role nodeRole, begin func(*injection, *Disk)) func(*injection) {
 
 // interceptOneDiskOp picks one of the next few matching disk operations on nodes of the given role,
 // and calls strike to decide how it fails.
-func (in *injection) strikeDiskOp(role nodeRole, match func(faultfs.Op) bool,
+func (in *injection) interceptOneDiskOp(role nodeRole, match func(faultfs.Op) bool,
 	outcomeFor func(*Disk, faultfs.Op) diskOutcome,
 ) {
 	var skip atomic.Int64
 	var struck atomic.Bool
-	skip.Store(int64(in.intN(6)))
+	skip.Store(int64(in.randomInt(6)))
 	in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
 		if !in.c.hasRole(d.Node, role) || !match(op) || skip.Add(-1) >= 0 || struck.Load() ||
 			!in.c.claimFaultyDisk(d) || !struck.CompareAndSwap(false, true) {
 			return diskOutcome{}
 		}
-		in.report("%v %s", d.Node, op)
+		in.reportInjected("%v %s", d.Node, op)
 		return outcomeFor(d, op)
 	})
 }
@@ -82,7 +82,7 @@ func isSync(op faultfs.Op) bool { return op.Kind == faultfs.Sync || op.Kind == f
 func isEditLog(name string) bool { return strings.HasPrefix(path.Base(name), "edits_") }
 
 // isStripeUnitFile reports whether a file holds stripe units of a RAID-5 array.
-func isArrayUnitFile(name string) bool { return strings.Contains(name, "/o/") }
+func isStripeUnitFile(name string) bool { return strings.Contains(name, "/o/") }
 
 // holdsData reports whether a file holds replicas, checksums, stripe units, edits or an fsimage.
 func holdsData(name string) bool {
@@ -92,7 +92,7 @@ func holdsData(name string) bool {
 		return false // quarantined files are no longer in use
 	}
 	return strings.HasPrefix(base, "blk_") || strings.HasPrefix(base, "fsimage_") ||
-		isEditLog(name) || isArrayUnitFile(name)
+		isEditLog(name) || isStripeUnitFile(name)
 }
 
 // holdsDataOrState is like holdsData, but also matches watermark files, Raft vote files and the
@@ -106,17 +106,17 @@ func holdsDataOrState(name string) bool {
 // failWrite makes one modifying disk operation fail with EIO or ENOSPC. A failed write may be
 // partial.
 func failWrite(in *injection, role nodeRole) {
-	in.strikeDiskOp(role, func(op faultfs.Op) bool {
+	in.interceptOneDiskOp(role, func(op faultfs.Op) bool {
 		return op.IsMutation() && !isSync(op)
 	}, func(_ *Disk, op faultfs.Op) diskOutcome {
 		err := pickOne(in, []error{syscall.EIO, syscall.ENOSPC})
-		return diskOutcome{err: err, written: in.intN(max(1, op.Len))}
+		return diskOutcome{err: err, written: in.randomInt(max(1, op.Len))}
 	})
 }
 
 // failSync makes one sync fail. As on Linux, the data stays readable but never reaches the disk.
 func failSync(in *injection, role nodeRole) {
-	in.strikeDiskOp(role, isSync, func(d *Disk, _ faultfs.Op) diskOutcome {
+	in.interceptOneDiskOp(role, isSync, func(d *Disk, _ faultfs.Op) diskOutcome {
 		in.c.reportUnsyncedLoss(d.Node)
 		return diskOutcome{err: syscall.EIO, drop: true}
 	})
@@ -124,7 +124,7 @@ func failSync(in *injection, role nodeRole) {
 
 // failReads makes one file unreadable until the fault ends.
 func failReads(in *injection, role nodeRole) {
-	in.strikeDiskOp(role, func(op faultfs.Op) bool {
+	in.interceptOneDiskOp(role, func(op faultfs.Op) bool {
 		return op.Kind == faultfs.Read && holdsData(op.Name)
 	}, func(bad *Disk, first faultfs.Op) diskOutcome {
 		in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
@@ -150,15 +150,15 @@ func fillDisk(in *injection, full *Disk) {
 		if d != full || op.Kind != faultfs.Write && op.Kind != faultfs.Create {
 			return diskOutcome{}
 		}
-		in.report("%v", d)
-		return diskOutcome{err: syscall.ENOSPC, written: op.Len / 2 * in.intN(2)}
+		in.reportInjected("%v", d)
+		return diskOutcome{err: syscall.ENOSPC, written: op.Len / 2 * in.randomInt(2)}
 	})
 }
 
 // fillAllDisks fills a disk of every DataNode, so that all replicas of a block fail together.
 func fillAllDisks(in *injection) {
 	for _, n := range in.c.DataNodes {
-		if d := in.pickDisk(n); d != nil {
+		if d := in.pickDiskToFail(n); d != nil {
 			fillDisk(in, d)
 		}
 	}
@@ -170,7 +170,7 @@ func unplugDisk(in *injection, unplugged *Disk) {
 		if d != unplugged {
 			return diskOutcome{}
 		}
-		in.report("%v", d)
+		in.reportInjected("%v", d)
 		return diskOutcome{err: syscall.EIO}
 	})
 }
@@ -183,27 +183,27 @@ func slowDownDisk(in *injection, n *Node) {
 		if d != slow || !op.IsMutation() && op.Kind != faultfs.Read {
 			return diskOutcome{}
 		}
-		in.report("%v by up to %d ms", d, limit)
-		return diskOutcome{delay: time.Duration(1+in.intN(limit)) * time.Millisecond}
+		in.reportInjected("%v by up to %d ms", d, limit)
+		return diskOutcome{delay: time.Duration(1+in.randomInt(limit)) * time.Millisecond}
 	})
 }
 
 // stallDisk blocks a disk's syncs, or all of its operations, until the fault ends.
 func stallDisk(in *injection, n *Node) {
 	stalled := pickOne(in, n.Disks)
-	onlySyncs := in.intN(2) == 0
+	onlySyncs := in.randomInt(2) == 0
 	in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
 		if d != stalled || onlySyncs && !isSync(op) {
 			return diskOutcome{}
 		}
-		in.report("%v", d)
+		in.reportInjected("%v", d)
 		return diskOutcome{stall: in.ctx.Done()}
 	})
 }
 
 // restartToDetectCorruption restarts n when the fault ends if n is a NameNode, which detects
 // corruption only at startup. DataNodes detect it while reading and scrubbing.
-func (in *injection) recheckAfterDamage(n *Node) {
+func (in *injection) restartToDetectCorruption(n *Node) {
 	if in.c.isNameNode(n) {
 		in.onEnd(func() { in.c.restartProcess(n) })
 	}
@@ -213,22 +213,22 @@ func isDataWrite(op faultfs.Op) bool { return op.Kind == faultfs.Write && holdsD
 
 // loseWrite makes a disk acknowledge one write without executing it.
 func loseWrite(in *injection, role nodeRole) {
-	in.strikeDiskOp(role, isDataWrite, func(d *Disk, op faultfs.Op) diskOutcome {
+	in.interceptOneDiskOp(role, isDataWrite, func(d *Disk, op faultfs.Op) diskOutcome {
 		in.c.reportDamage(d, op.Name)
-		return diskOutcome{divert: func([]byte) { in.recheckAfterDamage(d.Node) }}
+		return diskOutcome{divert: func([]byte) { in.restartToDetectCorruption(d.Node) }}
 	})
 }
 
 // misdirectWrite sends one write to a random sector of a random data file on the same disk.
 func misdirectWrite(in *injection, role nodeRole) {
-	in.strikeDiskOp(role, isDataWrite, func(d *Disk, op faultfs.Op) diskOutcome {
+	in.interceptOneDiskOp(role, isDataWrite, func(d *Disk, op faultfs.Op) diskOutcome {
 		in.c.reportDamage(d, op.Name)
 		return diskOutcome{divert: func(data []byte) {
-			in.damageFile(d, holdsData, func(in *injection, contents []byte) []byte {
+			in.corruptRandomFile(d, holdsData, func(in *injection, contents []byte) []byte {
 				copy(contents[in.pickSector(contents):], data)
 				return contents
 			})
-			in.recheckAfterDamage(d.Node)
+			in.restartToDetectCorruption(d.Node)
 		}}
 	})
 }
@@ -237,8 +237,8 @@ func misdirectWrite(in *injection, role nodeRole) {
 type corruption func(in *injection, contents []byte) []byte
 
 // pickNonZeroOffset returns the offset of a random nonzero byte, which avoids preallocated space.
-func (in *injection) pickOffset(contents []byte) int {
-	at := in.intN(len(bytes.TrimRight(contents, "\x00")))
+func (in *injection) pickNonZeroOffset(contents []byte) int {
+	at := in.randomInt(len(bytes.TrimRight(contents, "\x00")))
 	for contents[at] == 0 {
 		at++
 	}
@@ -247,11 +247,11 @@ func (in *injection) pickOffset(contents []byte) int {
 
 // pickSector returns the offset of a sector that is not all zero.
 func (in *injection) pickSector(contents []byte) int {
-	return in.pickOffset(contents) / sectorSize * sectorSize
+	return in.pickNonZeroOffset(contents) / sectorSize * sectorSize
 }
 
 func flipOneBit(in *injection, contents []byte) []byte {
-	contents[in.pickOffset(contents)] ^= 1 << in.intN(8)
+	contents[in.pickNonZeroOffset(contents)] ^= 1 << in.randomInt(8)
 	return contents
 }
 
@@ -261,19 +261,19 @@ func zeroSector(in *injection, contents []byte) []byte {
 	return contents
 }
 
-func cutTail(in *injection, contents []byte) []byte {
-	if in.intN(2) == 0 {
+func truncateAtRandomOffset(in *injection, contents []byte) []byte {
+	if in.randomInt(2) == 0 {
 		return contents[:in.pickSector(contents)]
 	}
-	return contents[:in.pickOffset(contents)]
+	return contents[:in.pickNonZeroOffset(contents)]
 }
 
 // forgeEndOfLog corrupts a batch in an edit log so that it looks like the end of the log. It writes
 // either HDFS's end marker, 0xff (see HDFS-3540), or zeros, which end a Redoubt log.
-func markEndOfLog(in *injection, contents []byte) []byte {
+func forgeEndOfLog(in *injection, contents []byte) []byte {
 	const batchHeaderSize = 40
-	at := max(0, bytes.LastIndex(contents[:in.pickOffset(contents)+1], []byte("BTCH")))
-	if in.intN(2) == 0 {
+	at := max(0, bytes.LastIndex(contents[:in.pickNonZeroOffset(contents)+1], []byte("BTCH")))
+	if in.randomInt(2) == 0 {
 		contents[at] = 0xff
 	} else {
 		clear(contents[at:min(at+batchHeaderSize, len(contents))])
@@ -283,10 +283,10 @@ func markEndOfLog(in *injection, contents []byte) []byte {
 
 // corruptFile returns a fault that silently corrupts one matching file of a node.
 func corruptFile(role nodeRole, match func(string) bool, corrupt corruption) func(*injection) {
-	return onNode(role, func(in *injection, first *Node) {
+	return faultOnRandomNode(role, func(in *injection, first *Node) {
 		for _, n := range append([]*Node{first}, in.c.nodesWithRole(role)...) {
-			if d := in.pickDisk(n); d != nil && in.damageFile(d, match, corrupt) {
-				in.recheckAfterDamage(n)
+			if d := in.pickDiskToFail(n); d != nil && in.corruptRandomFile(d, match, corrupt) {
+				in.restartToDetectCorruption(n)
 				return
 			}
 		}
@@ -294,7 +294,7 @@ func corruptFile(role nodeRole, match func(string) bool, corrupt corruption) fun
 }
 
 // corruptRandomFile durably corrupts one matching file on d, and reports whether it found one.
-func (in *injection) damageFile(d *Disk, match func(string) bool, corrupt corruption) bool {
+func (in *injection) corruptRandomFile(d *Disk, match func(string) bool, corrupt corruption) bool {
 	name := pickOne(in, d.listFiles(match))
 	mem := d.Current()
 	const maxSize = 16 << 20
@@ -302,9 +302,9 @@ func (in *injection) damageFile(d *Disk, match func(string) bool, corrupt corrup
 	if err != nil || len(bytes.TrimRight(old, "\x00")) == 0 {
 		return false
 	}
-	in.report("%v %s", d.Node, name)
+	in.reportInjected("%v %s", d.Node, name)
 	in.c.reportDamage(d, name)
-	err = overwriteChanges(mem, name, old, corrupt(in, slices.Clone(old)))
+	err = rewriteChangedSectors(mem, name, old, corrupt(in, slices.Clone(old)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node may just have removed the file
 		in.c.recordFailure(fmt.Errorf("corrupt %s on %v: %w", name, d.Node, err))
 	}
@@ -313,7 +313,7 @@ func (in *injection) damageFile(d *Disk, match func(string) bool, corrupt corrup
 
 // rewriteChangedSectors writes the sectors in which a file's new contents differ from the old, and
 // syncs the file. The file may shrink but not grow.
-func overwriteChanges(mem *vfs.Mem, name string, oldContents, newContents []byte) error {
+func rewriteChangedSectors(mem *vfs.Mem, name string, oldContents, newContents []byte) error {
 	f, err := mem.OpenWrite(name)
 	if err != nil {
 		return err
@@ -340,18 +340,18 @@ func (c *Cluster) destroyDisk(d *Disk) {
 
 // loseDisk makes a disk fail permanently without stopping its node's process.
 func loseDisk(in *injection, d *Disk) {
-	in.report("%v", d)
+	in.reportInjected("%v", d)
 	in.c.destroyDisk(d)
 }
 
 // loseMachine destroys a node with all of its disks.
 func loseMachine(in *injection, n *Node) {
-	in.report("%v", n)
+	in.reportInjected("%v", n)
 	in.c.destroyMachine(n)
 }
 
 func (c *Cluster) destroyMachine(n *Node) {
-	defer c.holdDown(n)()
+	defer c.preventRestart(n)()
 	c.Kill(n, simnet.Silent)
 	for _, d := range n.Disks {
 		c.destroyDisk(d)
@@ -362,15 +362,15 @@ func (c *Cluster) destroyMachine(n *Node) {
 // date from either the start of the fault or the last call of ReplaceLost.
 func revertDisk(in *injection, d *Disk) {
 	serial, old := d.history()
-	if old == nil || in.intN(4) > 0 {
+	if old == nil || in.randomInt(4) > 0 {
 		old = d.CloneCurrent()
 	}
 	in.onEnd(func() {
 		if now, _ := d.history(); now != serial {
 			return // the disk has been lost or replaced
 		}
-		in.report("%v", d)
-		defer in.c.holdDown(d.Node)()
+		in.reportInjected("%v", d)
+		defer in.c.preventRestart(d.Node)()
 		in.c.Kill(d.Node, simnet.Reset)
 		in.c.reportDamage(d, "")
 		d.setContents(old.CrashClone(vfs.Choice{}))
@@ -392,7 +392,7 @@ func loseSyncedTail(in *injection) {
 	disks = slices.DeleteFunc(disks, func(d *Disk) bool { return d.listFiles(isOpenReplica) == nil })
 	if d := pickOne(in, disks); d != nil {
 		for _, name := range d.listFiles(isOpenReplica) {
-			in.damageFile(d, func(other string) bool { return other == name }, cutTail)
+			in.corruptRandomFile(d, func(other string) bool { return other == name }, truncateAtRandomOffset)
 		}
 	}
 }
@@ -407,7 +407,7 @@ func crashAfterCorruption(in *injection, n *Node) {
 		return ok && file.finalized && file.genStamp == 0
 	}))
 	nn := c.NameNode()
-	if nn == nil || !in.damageFile(d, func(other string) bool { return other == name }, flipOneBit) {
+	if nn == nil || !in.corruptRandomFile(d, func(other string) bool { return other == name }, flipOneBit) {
 		return
 	}
 	file, _ := parseReplicaPath(name)
@@ -433,8 +433,8 @@ func crashAfterCorruption(in *injection, n *Node) {
 // takes part in it loses power until the fault ends.
 func failSourceDuringRepair(in *injection, n *Node) {
 	in.c.destroyMachine(n)
-	in.onCommand(func(worker *Node, _ dfs.Command) {
-		isDue := in.countdown(4)
+	in.beforeNextCommand(func(worker *Node, _ dfs.Command) {
+		isDue := in.newRandomCountdown(4)
 		in.observe(Observer{Message: func(from, to string) {
 			peer := slices.IndexFunc(in.c.DataNodes, func(p *Node) bool { return p.IP == to })
 			if from == worker.IP && peer >= 0 && isDue() {
@@ -446,17 +446,17 @@ func failSourceDuringRepair(in *injection, n *Node) {
 
 // triggerRAID5WriteHole cuts the power when a disk array has written part of a stripe. It also
 // destroys one disk, so that the array restarts degraded.
-func openWriteHole(in *injection) {
+func triggerRAID5WriteHole(in *injection) {
 	in.afterDiskOp(6, func(_ *Disk, op faultfs.Op) bool {
-		return op.Kind == faultfs.Write && isArrayUnitFile(op.Name)
+		return op.Kind == faultfs.Write && isStripeUnitFile(op.Name)
 	}, func(written *Disk) {
 		n := written.Node
-		release := in.c.holdDown(n)
+		release := in.c.preventRestart(n)
 		defer release()
 		in.c.Kill(n, simnet.Silent)
 		written.setContents(written.CloneCurrent())
 		failPower(in, n)
-		if d := in.pickDisk(n); d != nil {
+		if d := in.pickDiskToFail(n); d != nil {
 			in.c.destroyDisk(d)
 		}
 	})
@@ -465,12 +465,12 @@ func openWriteHole(in *injection) {
 // failArrayRebuild returns a fault that replaces a disk of a RAID-5 array and injects the given
 // second fault during the rebuild.
 func failArrayRebuild(secondFault func(*injection, *Disk)) func(*injection) {
-	return onDisk(roleDataNode, func(in *injection, replaced *Disk) {
+	return faultOnRandomDisk(roleDataNode, func(in *injection, replaced *Disk) {
 		c := in.c
 		c.reportDamage(replaced, "")
 		replaced.erase(false)
 		in.afterDiskOp(4, func(d *Disk, op faultfs.Op) bool {
-			return d == replaced && op.Kind == faultfs.Write && isArrayUnitFile(op.Name)
+			return d == replaced && op.Kind == faultfs.Write && isStripeUnitFile(op.Name)
 		}, func(d *Disk) { secondFault(in, d) })
 		c.runTask(func() {
 			// The array accepts the new disk once it has noticed that the old one is gone.

@@ -188,7 +188,7 @@ func (in *injection) end() {
 
 // reportInjected notifies the observers that the fault has taken effect. The arguments describe its
 // target. Later calls do nothing.
-func (in *injection) report(format string, args ...any) {
+func (in *injection) reportInjected(format string, args ...any) {
 	if !in.reported.CompareAndSwap(false, true) {
 		return
 	}
@@ -204,8 +204,8 @@ func (in *injection) report(format string, args ...any) {
 // observe adds an observer until the fault ends.
 func (in *injection) observe(o Observer) { in.onEnd(in.c.addObserver(o)) }
 
-// intN returns a pseudo-random number in [0, n), from a generator seeded with Fault.Pick.
-func (in *injection) intN(n int) int {
+// randomInt returns a pseudo-random number in [0, n), from a generator seeded with Fault.Pick.
+func (in *injection) randomInt(n int) int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.rng.IntN(n)
@@ -213,16 +213,16 @@ func (in *injection) intN(n int) int {
 
 // newRandomCountdown returns a function that returns true only once, on a random one of its first maxCalls
 // calls.
-func (in *injection) countdown(maxCalls int) func() bool {
+func (in *injection) newRandomCountdown(maxCalls int) func() bool {
 	var left atomic.Int64
-	left.Store(int64(1 + in.intN(maxCalls)))
+	left.Store(int64(1 + in.randomInt(maxCalls)))
 	return func() bool { return left.Add(-1) == 0 }
 }
 
 // pickOne returns a random element of list, or the zero value if it is empty.
 func pickOne[T any](in *injection, list []T) (element T) {
 	if len(list) > 0 {
-		element = list[in.intN(len(list))]
+		element = list[in.randomInt(len(list))]
 	}
 	return element
 }
@@ -258,14 +258,14 @@ func (in *injection) pickNode(role nodeRole) *Node {
 	if role == roleNameNode {
 		favorite = c.Leader()
 	}
-	if in.intN(2) == 0 && favorite != nil && !favorite.IsLost() {
+	if in.randomInt(2) == 0 && favorite != nil && !favorite.IsLost() {
 		return favorite
 	}
 	return pickOne(in, c.nodesWithRole(role))
 }
 
 // faultOnRandomNode returns a fault that picks a node of the given role and passes it to begin.
-func onNode(role nodeRole, begin func(*injection, *Node)) func(*injection) {
+func faultOnRandomNode(role nodeRole, begin func(*injection, *Node)) func(*injection) {
 	return func(in *injection) {
 		if n := in.pickNode(role); n != nil {
 			begin(in, n)
@@ -274,6 +274,6 @@ func onNode(role nodeRole, begin func(*injection, *Node)) func(*injection) {
 }
 
 // faultForRole binds the role argument of begin, so that it can be listed in faultKinds.
-func onRole(role nodeRole, begin func(*injection, nodeRole)) func(*injection) {
+func faultForRole(role nodeRole, begin func(*injection, nodeRole)) func(*injection) {
 	return func(in *injection) { begin(in, role) }
 }

@@ -382,7 +382,7 @@ func revertsDisk(lab *faultLab, inject func() func()) {
 	lab.runLoad(time.Second)
 	recent := listAll()
 	for _, n := range lab.allNodes() {
-		defer lab.holdDown(n)() // keep the node from changing the reverted disk
+		defer lab.preventRestart(n)() // keep the node from changing the reverted disk
 	}
 	end()
 	require.Len(lab.t, lab.emptied, 1)
@@ -469,7 +469,7 @@ func convertsFiles(lab *faultLab, inject func() func()) {
 	require.NoError(lab.t, err)
 	require.NoError(lab.t, lab.writeFile(lab.ctx, dir.Path+"/file"))
 	requireParity := func(want bool) {
-		ctx, cancel := context.WithTimeout(lab.ctx, SettleBound)
+		ctx, cancel := context.WithTimeout(lab.ctx, MaxRepairTime)
 		defer cancel()
 		require.NoError(lab.t, lab.waitUntil(ctx, "the file is not converted", func() bool {
 			return len(lab.NameNode().ParityGroups()) > 0 == want

@@ -1,11 +1,11 @@
 package simulate
 
-func hasRaftGroup(cfg Config) bool     { return cfg.NameNodes > 1 }
-func hasTwoNameDirs(cfg Config) bool   { return cfg.NameDirs > 1 }
-func hasNamespaceCopy(cfg Config) bool { return hasRaftGroup(cfg) || hasTwoNameDirs(cfg) }
-func hasArrays(cfg Config) bool        { return cfg.ArrayDisks > 0 }
-func hasVolumes(cfg Config) bool       { return !hasArrays(cfg) }
-func hasScrubbing(cfg Config) bool     { return cfg.ScrubPeriod > 0 }
+func hasRaftGroup(cfg Config) bool          { return cfg.NameNodes > 1 }
+func hasTwoNameDirs(cfg Config) bool        { return cfg.NameDirs > 1 }
+func hasRedundantNamespace(cfg Config) bool { return hasRaftGroup(cfg) || hasTwoNameDirs(cfg) }
+func hasArrays(cfg Config) bool             { return cfg.ArrayDisks > 0 }
+func hasVolumes(cfg Config) bool            { return !hasArrays(cfg) }
+func hasScrubbing(cfg Config) bool          { return cfg.ScrubPeriod > 0 }
 
 func hasScrubbedVolumes(cfg Config) bool { return hasVolumes(cfg) && hasScrubbing(cfg) }
 
@@ -14,14 +14,14 @@ var faultKinds = []FaultInfo{
 	// Crashes. Killing a process loses unsynced data only on RAID-5 arrays, which buffer writes.
 	{
 		Kind: "kill-datanode", Classes: []int{1}, Damage: UnsyncedDamage,
-		begin: onNode(roleDataNode, killProcess),
+		begin: faultOnRandomNode(roleDataNode, killProcess),
 	},
-	{Kind: "kill-namenode", Classes: []int{1}, begin: onNode(roleNameNode, killProcess)},
+	{Kind: "kill-namenode", Classes: []int{1}, begin: faultOnRandomNode(roleNameNode, killProcess)},
 	{
 		Kind: "power-datanode", Classes: []int{2, 3, 4}, Damage: UnsyncedDamage,
-		begin: onNode(roleDataNode, failPower),
+		begin: faultOnRandomNode(roleDataNode, failPower),
 	},
-	{Kind: "power-namenode", Classes: []int{2, 3, 4}, begin: onNode(roleNameNode, failPower)},
+	{Kind: "power-namenode", Classes: []int{2, 3, 4}, begin: faultOnRandomNode(roleNameNode, failPower)},
 	{
 		Kind: "power-all-datanodes", Classes: []int{2, 3, 4}, Damage: UnsyncedDamage,
 		begin: failPowerOfDataNodes,
@@ -32,24 +32,24 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "kill-then-power-datanode", Classes: []int{1, 2}, Damage: UnsyncedDamage,
-		begin: onNode(roleDataNode, killThenFailPower),
+		begin: faultOnRandomNode(roleDataNode, killThenFailPower),
 	},
 	{
 		Kind: "kill-then-power-namenode", Classes: []int{1, 2},
-		begin: onNode(roleNameNode, killThenFailPower),
+		begin: faultOnRandomNode(roleNameNode, killThenFailPower),
 	},
 	{
 		Kind: "torn-write-datanode", Classes: []int{3}, Damage: UnsyncedDamage,
-		begin: onRole(roleDataNode, tearWrite),
+		begin: faultForRole(roleDataNode, tearWrite),
 	},
-	{Kind: "torn-write-namenode", Classes: []int{3}, begin: onRole(roleNameNode, tearWrite)},
+	{Kind: "torn-write-namenode", Classes: []int{3}, begin: faultForRole(roleNameNode, tearWrite)},
 	{
 		Kind: "unsynced-rename-datanode", Classes: []int{5}, Damage: UnsyncedDamage,
-		begin: onRole(roleDataNode, failPowerAfterRename),
+		begin: faultForRole(roleDataNode, failPowerAfterRename),
 	},
 	{
 		Kind: "unsynced-rename-namenode", Classes: []int{5},
-		begin: onRole(roleNameNode, failPowerAfterRename),
+		begin: faultForRole(roleNameNode, failPowerAfterRename),
 	},
 	{
 		Kind: "power-between-name-dirs", Classes: []int{15},
@@ -57,11 +57,11 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "crash-in-startup-datanode", Classes: []int{21}, Damage: UnsyncedDamage,
-		begin: onNode(roleDataNode, crashDuringStartup),
+		begin: faultOnRandomNode(roleDataNode, crashDuringStartup),
 	},
 	{
 		Kind: "crash-in-startup-namenode", Classes: []int{21},
-		begin: onNode(roleNameNode, crashDuringStartup),
+		begin: faultOnRandomNode(roleNameNode, crashDuringStartup),
 	},
 	{
 		Kind: "crash-in-block-recovery", Classes: []int{21}, Damage: UnsyncedDamage,
@@ -77,52 +77,52 @@ var faultKinds = []FaultInfo{
 	},
 
 	// Timing faults, such as process pauses and clock jumps.
-	{Kind: "pause-datanode", Classes: []int{20}, begin: onNode(roleDataNode, pauseProcess)},
+	{Kind: "pause-datanode", Classes: []int{20}, begin: faultOnRandomNode(roleDataNode, pauseProcess)},
 	{Kind: "pause-in-block-recovery", Classes: []int{20}, begin: pauseDuringBlockRecovery},
-	{Kind: "pause-namenode", Classes: []int{20}, begin: onNode(roleNameNode, pauseProcess)},
+	{Kind: "pause-namenode", Classes: []int{20}, begin: faultOnRandomNode(roleNameNode, pauseProcess)},
 	{
 		Kind: "clock-jump-namenode", Classes: []int{19},
-		requires: hasRaftGroup, begin: onNode(roleNameNode, jumpClock),
+		requires: hasRaftGroup, begin: faultOnRandomNode(roleNameNode, jumpClock),
 	},
 	{
 		Kind: "slow-disk-datanode", Classes: []int{16},
-		NeedsOverlay: true, begin: onNode(roleDataNode, slowDownDisk),
+		NeedsOverlay: true, begin: faultOnRandomNode(roleDataNode, slowDownDisk),
 	},
 	{
 		Kind: "slow-disk-namenode", Classes: []int{16},
-		NeedsOverlay: true, begin: onNode(roleNameNode, slowDownDisk),
+		NeedsOverlay: true, begin: faultOnRandomNode(roleNameNode, slowDownDisk),
 	},
 	{
 		Kind: "stall-disk-datanode", Classes: []int{16},
-		NeedsOverlay: true, begin: onNode(roleDataNode, stallDisk),
+		NeedsOverlay: true, begin: faultOnRandomNode(roleDataNode, stallDisk),
 	},
 	{
 		Kind: "stall-disk-namenode", Classes: []int{16},
-		NeedsOverlay: true, begin: onNode(roleNameNode, stallDisk),
+		NeedsOverlay: true, begin: faultOnRandomNode(roleNameNode, stallDisk),
 	},
 
 	// Disk errors. After a read error, a DataNode treats the replica as corrupt.
-	{Kind: "write-error-datanode", Classes: []int{6}, begin: onRole(roleDataNode, failWrite)},
-	{Kind: "write-error-namenode", Classes: []int{6}, begin: onRole(roleNameNode, failWrite)},
-	{Kind: "disk-full-datanode", Classes: []int{6}, begin: onDisk(roleDataNode, fillDisk)},
-	{Kind: "disk-full-namenode", Classes: []int{6}, begin: onDisk(roleNameNode, fillDisk)},
+	{Kind: "write-error-datanode", Classes: []int{6}, begin: faultForRole(roleDataNode, failWrite)},
+	{Kind: "write-error-namenode", Classes: []int{6}, begin: faultForRole(roleNameNode, failWrite)},
+	{Kind: "disk-full-datanode", Classes: []int{6}, begin: faultOnRandomDisk(roleDataNode, fillDisk)},
+	{Kind: "disk-full-namenode", Classes: []int{6}, begin: faultOnRandomDisk(roleNameNode, fillDisk)},
 	{Kind: "disk-full-all-datanodes", Classes: []int{6}, begin: fillAllDisks},
 	{
 		Kind: "sync-error-datanode", Classes: []int{7}, Damage: UnsyncedDamage,
-		begin: onRole(roleDataNode, failSync),
+		begin: faultForRole(roleDataNode, failSync),
 	},
-	{Kind: "sync-error-namenode", Classes: []int{7}, begin: onRole(roleNameNode, failSync)},
+	{Kind: "sync-error-namenode", Classes: []int{7}, begin: faultForRole(roleNameNode, failSync)},
 	{
 		Kind: "read-error-datanode", Classes: []int{8}, Damage: ReplicaDamage,
 		DelaysDamage: true,
-		begin:        onRole(roleDataNode, failReads),
+		begin:        faultForRole(roleDataNode, failReads),
 	},
 	{
 		Kind: "read-error-namenode", Classes: []int{8}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: onNode(roleNameNode, failReadsAtStartup),
+		requires: hasRedundantNamespace, begin: faultOnRandomNode(roleNameNode, failReadsAtStartup),
 	},
-	{Kind: "unplug-disk-datanode", Classes: []int{6, 8}, begin: onDisk(roleDataNode, unplugDisk)},
-	{Kind: "unplug-disk-namenode", Classes: []int{6, 8}, begin: onDisk(roleNameNode, unplugDisk)},
+	{Kind: "unplug-disk-datanode", Classes: []int{6, 8}, begin: faultOnRandomDisk(roleDataNode, unplugDisk)},
+	{Kind: "unplug-disk-namenode", Classes: []int{6, 8}, begin: faultOnRandomDisk(roleNameNode, unplugDisk)},
 
 	// Silent corruption.
 	{
@@ -131,7 +131,7 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "bit-flip-namenode", Classes: []int{9}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: corruptFile(roleNameNode, holdsDataOrState, flipOneBit),
+		requires: hasRedundantNamespace, begin: corruptFile(roleNameNode, holdsDataOrState, flipOneBit),
 	},
 	{
 		Kind: "zero-sector-datanode", Classes: []int{10}, Damage: ReplicaDamage,
@@ -139,33 +139,33 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "zero-sector-namenode", Classes: []int{10}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: corruptFile(roleNameNode, holdsDataOrState, zeroSector),
+		requires: hasRedundantNamespace, begin: corruptFile(roleNameNode, holdsDataOrState, zeroSector),
 	},
 	{
 		Kind: "truncate-file-datanode", Classes: []int{13}, Damage: ReplicaDamage,
-		requires: hasScrubbing, begin: corruptFile(roleDataNode, holdsDataOrState, cutTail),
+		requires: hasScrubbing, begin: corruptFile(roleDataNode, holdsDataOrState, truncateAtRandomOffset),
 	},
 	{
 		Kind: "truncate-file-namenode", Classes: []int{13}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: corruptFile(roleNameNode, holdsDataOrState, cutTail),
+		requires: hasRedundantNamespace, begin: corruptFile(roleNameNode, holdsDataOrState, truncateAtRandomOffset),
 	},
 	{
 		Kind: "misdirected-write-datanode", Classes: []int{11}, Damage: ReplicaDamage,
 		DelaysDamage: true,
-		requires:     hasScrubbing, begin: onRole(roleDataNode, misdirectWrite),
+		requires:     hasScrubbing, begin: faultForRole(roleDataNode, misdirectWrite),
 	},
 	{
 		Kind: "misdirected-write-namenode", Classes: []int{11}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: onRole(roleNameNode, misdirectWrite),
+		requires: hasRedundantNamespace, begin: faultForRole(roleNameNode, misdirectWrite),
 	},
 	{
 		Kind: "lost-write-datanode", Classes: []int{12}, Damage: ReplicaDamage,
 		DelaysDamage: true,
-		requires:     hasScrubbing, begin: onRole(roleDataNode, loseWrite),
+		requires:     hasScrubbing, begin: faultForRole(roleDataNode, loseWrite),
 	},
 	{
 		Kind: "lost-write-namenode", Classes: []int{12}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: onRole(roleNameNode, loseWrite),
+		requires: hasRedundantNamespace, begin: faultForRole(roleNameNode, loseWrite),
 	},
 	{
 		Kind: "lose-synced-tail", Classes: []int{2, 12, 13}, Damage: ReplicaDamage,
@@ -173,50 +173,50 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "crash-after-corruption", Classes: []int{9}, Damage: ReplicaDamage,
-		requires: hasScrubbedVolumes, begin: onNode(roleDataNode, crashAfterCorruption),
+		requires: hasScrubbedVolumes, begin: faultOnRandomNode(roleDataNode, crashAfterCorruption),
 	},
 	{
 		Kind: "stray-end-of-log", Classes: []int{14}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: corruptFile(roleNameNode, isEditLog, markEndOfLog),
+		requires: hasRedundantNamespace, begin: corruptFile(roleNameNode, isEditLog, forgeEndOfLog),
 	},
 
 	// Lost disks and machines. A name directory is rolled back only if the NameNode has a second
 	// one, because Raft assumes that a peer never silently loses its log or vote.
 	{
 		Kind: "lose-disk-datanode", Classes: []int{22}, Damage: ReplicaDamage,
-		RemovesDataNode: true, begin: onDisk(roleDataNode, loseDisk),
+		RemovesDataNode: true, begin: faultOnRandomDisk(roleDataNode, loseDisk),
 	},
 	{
 		Kind: "lose-disk-namenode", Classes: []int{22}, Damage: NamespaceDamage,
-		requires: hasNamespaceCopy, begin: onDisk(roleNameNode, loseDisk),
+		requires: hasRedundantNamespace, begin: faultOnRandomDisk(roleNameNode, loseDisk),
 	},
 	{
 		Kind: "lose-datanode", Classes: []int{22}, Damage: ReplicaDamage,
 		DestroysNode:    true,
-		RemovesDataNode: true, begin: onNode(roleDataNode, loseMachine),
+		RemovesDataNode: true, begin: faultOnRandomNode(roleDataNode, loseMachine),
 	},
 	{
 		Kind: "lose-namenode", Classes: []int{22}, Damage: NamespaceDamage,
-		requires: hasRaftGroup, begin: onNode(roleNameNode, loseMachine),
+		requires: hasRaftGroup, begin: faultOnRandomNode(roleNameNode, loseMachine),
 	},
 	{
 		Kind: "old-disk-datanode", Classes: []int{12, 22}, Damage: ReplicaDamage,
 		DelaysDamage: true,
-		begin:        onDisk(roleDataNode, revertDisk),
+		begin:        faultOnRandomDisk(roleDataNode, revertDisk),
 	},
 	{
 		Kind: "old-disk-namenode", Classes: []int{15, 22}, Damage: NamespaceDamage,
-		requires: hasTwoNameDirs, begin: onDisk(roleNameNode, revertDisk),
+		requires: hasTwoNameDirs, begin: faultOnRandomDisk(roleNameNode, revertDisk),
 	},
 	{
 		Kind: "crash-in-repair", Classes: []int{21, 23}, Damage: ReplicaDamage,
 		DestroysNode:    true,
-		RemovesDataNode: true, begin: onNode(roleDataNode, failSourceDuringRepair),
+		RemovesDataNode: true, begin: faultOnRandomNode(roleDataNode, failSourceDuringRepair),
 	},
 	{
 		Kind: "array-write-hole", Classes: []int{24}, Damage: ReplicaDamage,
 		DelaysDamage: true,
-		requires:     hasArrays, begin: openWriteHole,
+		requires:     hasArrays, begin: triggerRAID5WriteHole,
 	},
 	{
 		Kind: "array-crash-in-rebuild", Classes: []int{21, 23}, Damage: ReplicaDamage,
@@ -229,39 +229,39 @@ var faultKinds = []FaultInfo{
 	},
 
 	// Network faults.
-	{Kind: "delay-datanode", Classes: []int{17}, begin: onNode(roleDataNode, delayMessages)},
-	{Kind: "delay-namenode", Classes: []int{17}, begin: onNode(roleNameNode, delayMessages)},
+	{Kind: "delay-datanode", Classes: []int{17}, begin: faultOnRandomNode(roleDataNode, delayMessages)},
+	{Kind: "delay-namenode", Classes: []int{17}, begin: faultOnRandomNode(roleNameNode, delayMessages)},
 	{
 		Kind: "break-connections-datanode", Classes: []int{17},
-		begin: onNode(roleDataNode, breakConnections),
+		begin: faultOnRandomNode(roleDataNode, breakConnections),
 	},
 	{
 		Kind: "break-connections-namenode", Classes: []int{17},
-		begin: onNode(roleNameNode, breakConnections),
+		begin: faultOnRandomNode(roleNameNode, breakConnections),
 	},
 	{
 		Kind: "drop-responses-datanode", Classes: []int{17},
-		begin: onNode(roleDataNode, dropResponses),
+		begin: faultOnRandomNode(roleDataNode, dropResponses),
 	},
 	{
 		Kind: "drop-responses-namenode", Classes: []int{17},
-		begin: onNode(roleNameNode, dropResponses),
+		begin: faultOnRandomNode(roleNameNode, dropResponses),
 	},
 	{
 		Kind: "late-commands", Classes: []int{17},
 		requires: hasRaftGroup, begin: delayCommandsPastFailover,
 	},
-	{Kind: "isolate-datanode", Classes: []int{18}, begin: onNode(roleDataNode, isolate)},
-	{Kind: "isolate-namenode", Classes: []int{18}, begin: onNode(roleNameNode, isolate)},
-	{Kind: "one-way-datanode", Classes: []int{18}, begin: onNode(roleDataNode, isolateOneWay)},
-	{Kind: "one-way-namenode", Classes: []int{18}, begin: onNode(roleNameNode, isolateOneWay)},
+	{Kind: "isolate-datanode", Classes: []int{18}, begin: faultOnRandomNode(roleDataNode, isolateNode)},
+	{Kind: "isolate-namenode", Classes: []int{18}, begin: faultOnRandomNode(roleNameNode, isolateNode)},
+	{Kind: "one-way-datanode", Classes: []int{18}, begin: faultOnRandomNode(roleDataNode, isolateOneWay)},
+	{Kind: "one-way-namenode", Classes: []int{18}, begin: faultOnRandomNode(roleNameNode, isolateOneWay)},
 	{
 		Kind: "partition-client-datanode", Classes: []int{18},
-		begin: onNode(roleDataNode, partitionFromClient),
+		begin: faultOnRandomNode(roleDataNode, partitionFromClient),
 	},
 	{
 		Kind: "partition-client-namenode", Classes: []int{18},
-		begin: onNode(roleNameNode, partitionFromClient),
+		begin: faultOnRandomNode(roleNameNode, partitionFromClient),
 	},
 	{
 		Kind: "partition-datanode-pair", Classes: []int{18},
@@ -277,22 +277,22 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "partition-heartbeats", Classes: []int{18},
-		begin: onNode(roleDataNode, partitionFromNameNodes),
+		begin: faultOnRandomNode(roleDataNode, partitionFromNameNodes),
 	},
 	{
 		Kind: "partition-raft-peer", Classes: []int{18},
-		requires: hasRaftGroup, begin: onNode(roleNameNode, partitionFromNameNodes),
+		requires: hasRaftGroup, begin: faultOnRandomNode(roleNameNode, partitionFromNameNodes),
 	},
-	{Kind: "split-cluster", Classes: []int{18}, begin: onNode(roleNameNode, splitCluster)},
+	{Kind: "split-cluster", Classes: []int{18}, begin: faultOnRandomNode(roleNameNode, splitCluster)},
 
 	// Administrator actions. Removing a Raft peer counts as losing a copy of the namespace.
-	{Kind: "stop-datanode", begin: onNode(roleDataNode, stopProcess)},
-	{Kind: "stop-namenode", begin: onNode(roleNameNode, stopProcess)},
-	{Kind: "rolling-restart", begin: restartOneByOne},
+	{Kind: "stop-datanode", begin: faultOnRandomNode(roleDataNode, stopProcess)},
+	{Kind: "stop-namenode", begin: faultOnRandomNode(roleNameNode, stopProcess)},
+	{Kind: "rolling-restart", begin: runRollingRestart},
 	{Kind: "failover", requires: hasRaftGroup, begin: failOver},
 	{
 		Kind: "remove-raft-peer", Damage: NamespaceDamage,
-		requires: hasRaftGroup, begin: onNode(roleNameNode, removeRaftPeer),
+		requires: hasRaftGroup, begin: faultOnRandomNode(roleNameNode, removeRaftPeer),
 	},
 	{
 		Kind: "reformat-namenode", Classes: []int{22}, Damage: NamespaceDamage,
@@ -300,10 +300,10 @@ var faultKinds = []FaultInfo{
 	},
 	{Kind: "move-replicas", begin: moveReplicas},
 	{Kind: "convert-raid5", begin: convertRAID5},
-	{Kind: "decommission", begin: onNode(roleDataNode, decommission)},
+	{Kind: "decommission", begin: faultOnRandomNode(roleDataNode, decommission)},
 	{
 		Kind: "retire-datanode", Damage: ReplicaDamage,
 		DestroysNode:    true,
-		RemovesDataNode: true, begin: onNode(roleDataNode, retire),
+		RemovesDataNode: true, begin: faultOnRandomNode(roleDataNode, decommissionAndDestroy),
 	},
 }

@@ -90,9 +90,9 @@ type Inspector struct {
 	synced      map[dfs.BlockID]dfs.Block
 	copies      map[dfs.Block]bool // the blocks that a truncate copies from another
 	nodes       map[string]*nodeState
-	miscounts   map[miscount]time.Time   // when fsck first listed each bad replica as live
-	tolerance   int                      // see ExpectTolerance
-	protections map[dfs.Block]protection // as last measured
+	miscounts   map[miscountedReplica]time.Time // when fsck first listed each bad replica as live
+	tolerance   int                             // see ExpectTolerance
+	protections map[dfs.Block]protection        // as last measured
 }
 
 // nodeState is what the inspector knows about one node.
@@ -190,7 +190,7 @@ func (in *Inspector) Counts() map[string]int {
 }
 
 // addViolationLocked records a failure of the named check, unless it is a duplicate.
-func (in *Inspector) reportLocked(check, format string, args ...any) {
+func (in *Inspector) addViolationLocked(check, format string, args ...any) {
 	var v error = Violation{Check: check, Detail: fmt.Sprintf(format, args...)}
 	if len(in.violations) < maxViolations && !slices.Contains(in.violations, v) {
 		in.violations = append(in.violations, v)
@@ -223,7 +223,7 @@ func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
 }
 
 // lastActiveNameNode returns the most recently active NameNode, which may have died since.
-func (in *Inspector) lastActive() *namenode.NameNode {
+func (in *Inspector) lastActiveNameNode() *namenode.NameNode {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.active
@@ -310,12 +310,12 @@ func (s *nodeState) recordReplicaFile(name string) {
 func (in *Inspector) checkRenameLocked(n *Node, op faultfs.Op) {
 	in.counts[checkRename]++
 	if in.nodeStateLocked(n).unsynced[op.Name] {
-		in.reportLocked(checkRename, "%v publishes %s before it has synced it", n, op.To)
+		in.addViolationLocked(checkRename, "%v publishes %s before it has synced it", n, op.To)
 	}
 	from, wasReplica := parseReplicaPath(op.Name)
 	to, isReplica := parseReplicaPath(op.To)
 	if wasReplica && isReplica && to.genStamp < from.genStamp {
-		in.reportLocked(checkRename, "%v lowers the stamp of %s to %d", n, op.Name, to.genStamp)
+		in.addViolationLocked(checkRename, "%v lowers the stamp of %s to %d", n, op.Name, to.genStamp)
 	}
 }
 

@@ -31,7 +31,7 @@ func listStoredBlocks(b *dfs.BlockHealth) (blocks []dfs.Block) {
 }
 
 // listParityGroupBlocks returns the data blocks of g, followed by its parity block.
-func listGroupBlocks(g *dfs.ParityGroup) (blocks []dfs.Block) {
+func listParityGroupBlocks(g *dfs.ParityGroup) (blocks []dfs.Block) {
 	for _, m := range g.Members {
 		blocks = append(blocks, m.Block)
 	}
@@ -68,7 +68,7 @@ func isReadable(b *dfs.BlockHealth, g *dfs.ParityGroup, has func(dfs.Block) bool
 	case has(b.Block):
 		return true
 	}
-	return g != nil && countFunc(listGroupBlocks(g), has) >= len(g.Members)
+	return g != nil && countFunc(listParityGroupBlocks(g), has) >= len(g.Members)
 }
 
 // splitIntoStoredBlocks stripes the given data over the internal data blocks of b, and returns each
@@ -89,7 +89,7 @@ func splitIntoStoredBlocks(b *dfs.BlockHealth, data []byte) map[dfs.BlockID][]by
 // power now. It also checks that each DataNode of the pipeline has synced them. Call it when an
 // hsync or a close is acknowledged.
 func (in *Inspector) CheckDurableData(path string, data []byte) {
-	nn := in.lastActive()
+	nn := in.lastActiveNameNode()
 	var blocks []dfs.BlockHealth
 	err := nn.FsckTree(context.Background(), fsckCaller, path, func(f *dfs.FileHealth) error {
 		blocks = f.Blocks
@@ -112,7 +112,7 @@ func (in *Inspector) CheckDurableData(path string, data []byte) {
 			rest = rest[len(part):]
 		}
 		if len(rest) > 0 {
-			in.reportLocked(checkDurableData, "%s: the last %d of %d acknowledged bytes are in no "+
+			in.addViolationLocked(checkDurableData, "%s: the last %d of %d acknowledged bytes are in no "+
 				"block (fsck error: %v)", path, len(rest), len(data), err)
 		}
 	})
@@ -129,7 +129,7 @@ func (in *Inspector) checkDurableBlockLocked(
 	holds := func(n *Node, stored dfs.Block, state diskState) bool {
 		return slices.ContainsFunc(in.readReplicasLocked(n, stored.ID, state),
 			func(r diskReplica) bool {
-				return r.covers(stored) && r.hasPrefix(stored, contents[stored.ID])
+				return r.hasAllBytesOf(stored) && r.hasPrefix(stored, contents[stored.ID])
 			})
 	}
 	// The DataNodes that the NameNode lists are the likeliest to have the data.
@@ -142,7 +142,7 @@ func (in *Inspector) checkDurableBlockLocked(
 		nodes = append(nodes, n)
 		stored := storedBlockOfReplica(b, r)
 		if !holds(n, stored, durableState) && in.hasUnsyncedReplicaLocked(n, stored) {
-			in.reportLocked(checkDurableData, "%s was acknowledged, but %s has not synced the %d "+
+			in.addViolationLocked(checkDurableData, "%s was acknowledged, but %s has not synced the %d "+
 				"bytes of %v", path, n.Name, stored.Length, stored)
 		}
 	}
@@ -153,8 +153,8 @@ func (in *Inspector) checkDurableBlockLocked(
 		})
 	}
 	if !isReadable(b, g, isDurable) {
-		in.reportLocked(checkDurableData, "%s was acknowledged, but a power failure would lose "+
-			"the %d bytes of %v: %s", path, len(data), b.Block, in.describeLocked(b, durableState))
+		in.addViolationLocked(checkDurableData, "%s was acknowledged, but a power failure would lose "+
+			"the %d bytes of %v: %s", path, len(data), b.Block, in.describeReplicasLocked(b, durableState))
 	}
 }
 
@@ -169,7 +169,7 @@ func storedBlockOfReplica(b *dfs.BlockHealth, r dfs.ReplicaHealth) dfs.Block {
 // hasUnsyncedReplicaLocked reports whether a DataNode has the bytes of b, but would not have them
 // after a power failure. It returns false for a replica that a fault has destroyed.
 func (in *Inspector) hasUnsyncedReplicaLocked(n *Node, b dfs.Block) bool {
-	covers := func(r diskReplica) bool { return r.covers(b) }
+	covers := func(r diskReplica) bool { return r.hasAllBytesOf(b) }
 	if b.Length == 0 {
 		return false
 	}
@@ -190,7 +190,7 @@ func (in *Inspector) hasUnsyncedReplicaLocked(n *Node, b dfs.Block) bool {
 }
 
 // describeReplicasLocked formats the replicas of a block or block group for error messages.
-func (in *Inspector) describeLocked(b *dfs.BlockHealth, state diskState) string {
+func (in *Inspector) describeReplicasLocked(b *dfs.BlockHealth, state diskState) string {
 	var parts []string
 	for _, stored := range listStoredBlocks(b) {
 		replicas := in.readAllReplicasLocked(in.c.DataNodes, stored.ID, state)
@@ -216,8 +216,8 @@ func (in *Inspector) checkNewReplicas(n *Node) {
 	var ids []dfs.BlockID
 	in.withLock(func() { ids = slices.Sorted(maps.Keys(in.nodeStateLocked(n).unchecked)) })
 	for _, id := range ids {
-		b, path, err := in.lastActive().FsckBlock(fsckCaller, id)
-		if b.Complete && b.EC != nil && isFileOpen(in.lastActive(), path) {
+		b, path, err := in.lastActiveNameNode().FsckBlock(fsckCaller, id)
+		if b.Complete && b.EC != nil && isFileOpen(in.lastActiveNameNode(), path) {
 			continue // fsck may still list failed targets; see auditFsck
 		}
 		in.withLock(func() {
@@ -247,7 +247,7 @@ func isFileOpen(nn *namenode.NameNode, path string) (open bool) {
 func (in *Inspector) checkDurableReplicaLocked(n *Node, b dfs.Block) {
 	in.counts[checkDurableReplica]++
 	if in.hasUnsyncedReplicaLocked(n, b) {
-		in.reportLocked(checkDurableReplica, "the NameNode counts %v on %s, but a power failure "+
+		in.addViolationLocked(checkDurableReplica, "the NameNode counts %v on %s, but a power failure "+
 			"would leave %s of %s", b, n.Name,
 			describeDiskReplicas(in.readReplicasLocked(n, b.ID, durableState)),
 			describeDiskReplicas(in.readReplicasLocked(n, b.ID, currentState)))
@@ -282,7 +282,7 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 			state.epoch = epoch
 			in.checkDurableEpochLocked(n)
 		case cmd.Kind == dfs.CmdNone && !state.damaged && !state.faulty:
-			in.reportLocked(checkEpoch, "%v had forgotten epoch %s", n, dfs.FormatEpoch(state.epoch))
+			in.addViolationLocked(checkEpoch, "%v had forgotten epoch %s", n, dfs.FormatEpoch(state.epoch))
 		}
 	})
 	if cmd.Kind != dfs.CmdInvalidate || !in.hasArrays() {
@@ -305,7 +305,7 @@ func (in *Inspector) checkDurableEpochLocked(n *Node) {
 		durable = max(durable, v.readEpoch())
 	}
 	if durable < state.epoch {
-		in.reportLocked(checkEpoch, "%s has accepted epoch %s, but would have %s after a power "+
+		in.addViolationLocked(checkEpoch, "%s has accepted epoch %s, but would have %s after a power "+
 			"failure", n.Name, dfs.FormatEpoch(state.epoch), dfs.FormatEpoch(durable))
 	}
 }
@@ -313,7 +313,7 @@ func (in *Inspector) checkDurableEpochLocked(n *Node) {
 // checkDeletion records a violation if deleting replicas would leave a block without enough durable
 // data to be read. isDeleted selects which of n's replicas of the given block are being deleted.
 func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskReplica) bool) {
-	nn := in.lastActive()
+	nn := in.lastActiveNameNode()
 	g := findParityGroup(nn.ParityGroups(), id)
 	var affected []dfs.BlockHealth
 	if g != nil {
@@ -344,8 +344,8 @@ func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskR
 			before := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, nil) }
 			after := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, isGone) }
 			if !isReadable(&b, g, after) && isReadable(&b, g, before) {
-				in.reportLocked(checkDeletion, "%s deletes %v, without which %v is unreadable: %s",
-					n.Name, id, b.Block, in.describeLocked(&b, currentState))
+				in.addViolationLocked(checkDeletion, "%s deletes %v, without which %v is unreadable: %s",
+					n.Name, id, b.Block, in.describeReplicasLocked(&b, currentState))
 			}
 		}
 	})
@@ -357,7 +357,7 @@ func (in *Inspector) hasSafeReplicaLocked(b dfs.Block, ignore func(diskReplica) 
 	for _, n := range in.c.DataNodes {
 		deleting := in.nodeStateLocked(n).deleting
 		remains := func(r diskReplica) bool {
-			return r.covers(b) && !deleting[r.dataFile] && !deleting[r.metaFile] &&
+			return r.hasAllBytesOf(b) && !deleting[r.dataFile] && !deleting[r.metaFile] &&
 				(ignore == nil || !ignore(r))
 		}
 		if slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), remains) &&
@@ -371,10 +371,10 @@ func (in *Inspector) hasSafeReplicaLocked(b dfs.Block, ignore func(diskReplica) 
 // maxFsckLag is how long fsck may list a replica as live after its DataNode has died, or has found
 // it missing, stale or corrupt. It allows for the stale interval, a restart with its block report,
 // and a slow disk or network. Undetected corruption is allowed two more scrub periods.
-const reportingBound = 45 * time.Second
+const maxFsckLag = 45 * time.Second
 
 // miscountedReplica is a missing or corrupt replica that a NameNode counts as live.
-type miscount struct {
+type miscountedReplica struct {
 	nameNode *namenode.NameNode
 	node     *Node
 	block    dfs.Block
@@ -383,14 +383,14 @@ type miscount struct {
 
 // auditFsck checks that the replicas that fsck lists as live are intact on the DataNodes' disks.
 func (in *Inspector) auditFsck() {
-	nn := in.lastActive()
+	nn := in.lastActiveNameNode()
 	isActive := nn == in.c.NameNode()
 	blocks, err := listBlocks(context.Background(), nn)
 	groups := nn.ParityGroups()
 	isGone := func(diskReplica) bool { return false }
 	in.withLock(func() {
 		previous := in.miscounts
-		in.miscounts = map[miscount]time.Time{}
+		in.miscounts = map[miscountedReplica]time.Time{}
 		if !isActive || err != nil { // a snapshot may have been deleted during the walk
 			return
 		}
@@ -408,7 +408,7 @@ func (in *Inspector) auditFsck() {
 				if n == nil || !b.Complete || !r.Condition.IsReadable() || r.NodeStale {
 					continue
 				}
-				in.auditReplicaLocked(miscount{nameNode: nn, node: n, block: stored}, previous)
+				in.auditReplicaLocked(miscountedReplica{nameNode: nn, node: n, block: stored}, previous)
 				// For a committed block group, fsck lists all targets, including failed ones that
 				// never finalize their replicas.
 				if b.EC == nil || !b.fileIsOpen {
@@ -421,7 +421,7 @@ func (in *Inspector) auditFsck() {
 
 // auditReplicaLocked records a violation if fsck has listed a bad replica as live for too long. The
 // map holds the time at which earlier audits first found each such replica.
-func (in *Inspector) auditReplicaLocked(m miscount, firstSeen map[miscount]time.Time) {
+func (in *Inspector) auditReplicaLocked(m miscountedReplica, firstSeen map[miscountedReplica]time.Time) {
 	in.counts[checkFsck]++
 	replicas := in.readReplicasLocked(m.node, m.block.ID, currentState)
 	isGood := func(r diskReplica) bool { return r.matches(m.block) && !r.marked }
@@ -431,7 +431,7 @@ func (in *Inspector) auditReplicaLocked(m miscount, firstSeen map[miscount]time.
 	}
 	m.noticed = !m.node.IsAlive() || in.isUnknownToDataNode(m.node, m.block) ||
 		slices.ContainsFunc(replicas, isMarked)
-	bound := reportingBound
+	bound := maxFsckLag
 	if !m.noticed {
 		if in.c.cfg.ScrubPeriod == 0 {
 			return
@@ -444,7 +444,7 @@ func (in *Inspector) auditReplicaLocked(m miscount, firstSeen map[miscount]time.
 	}
 	in.miscounts[m] = since
 	if time.Since(since) > bound {
-		in.reportLocked(checkFsck, "fsck has counted %v on %s for more than %v (alive: %t): %s",
+		in.addViolationLocked(checkFsck, "fsck has counted %v on %s for more than %v (alive: %t): %s",
 			m.block, m.node.Name, bound, m.node.IsAlive(), describeDiskReplicas(replicas))
 	}
 }
@@ -499,7 +499,7 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 		}
 	}
 	for _, g := range nn.ParityGroups() {
-		for _, block := range listGroupBlocks(&g) {
+		for _, block := range listParityGroupBlocks(&g) {
 			if _, ok := index[block.ID]; ok {
 				continue
 			}

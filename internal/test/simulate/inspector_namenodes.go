@@ -122,7 +122,7 @@ func (in *Inspector) findMajorityLocked(match func(dfs.TxID, hardState) bool) ([
 // CheckDurableEdits checks that every edit that a NameNode has ever applied would survive if every
 // machine lost power now. Call it at the acknowledgement of a namespace change.
 func (in *Inspector) CheckDurableEdits() {
-	nn := in.lastActive()
+	nn := in.lastActiveNameNode()
 	applied := nn.LastTxID()
 	if len(in.c.NameNodes[0].Disks) > 1 && nn != in.c.NameNode() {
 		// A dead process, which acknowledges nothing, may go on without the name directory that it
@@ -136,7 +136,7 @@ func (in *Inspector) CheckDurableEdits() {
 			return last >= in.committed
 		})
 		if !ok {
-			in.reportLocked(checkDurableEdits, "transaction %d was applied, but is durable only "+
+			in.addViolationLocked(checkDurableEdits, "transaction %d was applied, but is durable only "+
 				"on %v of %d NameNodes", in.committed, names, len(in.c.NameNodes))
 		}
 	})
@@ -166,7 +166,7 @@ func (in *Inspector) recordActiveNameNode(n *Node) {
 	applied := nn.LastTxID()
 	in.withLock(func() {
 		if applied < committed {
-			in.reportLocked(checkDurableEdits, "%s became active at transaction %d, after %d had "+
+			in.addViolationLocked(checkDurableEdits, "%s became active at transaction %d, after %d had "+
 				"been applied", n.Name, applied, committed)
 		}
 		if term > 0 {
@@ -184,7 +184,7 @@ func (in *Inspector) checkVotesLocked(leader *Node, term uint64) {
 		return hard.term >= term && (isVote || hard.votedTerm > term)
 	})
 	if !ok {
-		in.reportLocked(checkHardState, "%s leads in term %d with the durable votes of only %v",
+		in.addViolationLocked(checkHardState, "%s leads in term %d with the durable votes of only %v",
 			leader.Name, term, names)
 	}
 }
@@ -218,11 +218,11 @@ func (in *Inspector) checkNamespaceLocked(
 ) {
 	in.counts[checkInvariants]++
 	if invariantErr != nil {
-		in.reportLocked(checkInvariants, "%s: %v", n.Name, invariantErr)
+		in.addViolationLocked(checkInvariants, "%s: %v", n.Name, invariantErr)
 	}
 	in.counts[checkDigest]++
 	if earlier, ok := in.digests[txid]; ok && earlier != digest {
-		in.reportLocked(checkDigest, "%s has digest %x at transaction %d, which had digest %x",
+		in.addViolationLocked(checkDigest, "%s has digest %x at transaction %d, which had digest %x",
 			n.Name, digest, txid, earlier)
 	}
 	in.digests[txid] = digest
@@ -240,12 +240,12 @@ func (in *Inspector) checkHardStateLocked(n *Node, term uint64) {
 	}
 	in.counts[checkHardState]++
 	if now.term < term {
-		in.reportLocked(checkHardState, "%s acts in term %d, but has only synced term %d",
+		in.addViolationLocked(checkHardState, "%s acts in term %d, but has only synced term %d",
 			n.Name, term, now.term)
 	}
 	changedVote := now.votedTerm == old.votedTerm && now.votedFor != old.votedFor
 	if now.id == old.id && (now.term < old.term || now.votedTerm < old.votedTerm || changedVote) {
-		in.reportLocked(checkHardState, "%s went from %+v to %+v", n.Name, old, now)
+		in.addViolationLocked(checkHardState, "%s went from %+v to %+v", n.Name, old, now)
 	}
 }
 
@@ -274,7 +274,7 @@ func (in *Inspector) CheckDigests(ctx context.Context) {
 			// Tolerate injected corruption of a sole name directory, which only a restart detects.
 			isExcused := len(n.Disks) == 1 && in.nodeStateLocked(n).damaged
 			if len(errs) > 0 && !isExcused {
-				in.reportLocked(checkDigest, "replay: %v", errors.Join(errs...))
+				in.addViolationLocked(checkDigest, "replay: %v", errors.Join(errs...))
 			}
 		})
 	}

@@ -45,7 +45,7 @@ func (in *Inspector) checkProtectionLocked(
 	}
 	related := listStoredBlocks(b)
 	if g != nil {
-		related = listGroupBlocks(g)
+		related = listParityGroupBlocks(g)
 	}
 	if !b.Complete || b.Length == 0 || slices.ContainsFunc(related, in.mayBeDamagedLocked) {
 		delete(in.protections, b.Block)
@@ -62,8 +62,8 @@ func (in *Inspector) checkProtectionLocked(
 	})
 	before, ok := in.protections[b.Block]
 	if ok && (now.spares < before.spares || now.racks == 1 && before.racks == 2) {
-		in.reportLocked(checkProtection, "without a fault, %v goes from %+v to %+v: %s",
-			b.Block, before, now, in.describeLocked(b, currentState))
+		in.addViolationLocked(checkProtection, "without a fault, %v goes from %+v to %+v: %s",
+			b.Block, before, now, in.describeReplicasLocked(b, currentState))
 	}
 	in.protections[b.Block] = now
 }
@@ -95,7 +95,7 @@ func (in *Inspector) measureProtection(
 	p := protection{spares: len(holders) - 1}
 	if g == nil {
 		p.racks = min(2, in.c.countRacks(holders))
-	} else if countFunc(cloneWithout(listGroupBlocks(g), b.Block), exists) == len(g.Members) {
+	} else if countFunc(cloneWithout(listParityGroupBlocks(g), b.Block), exists) == len(g.Members) {
 		p.spares++
 	}
 	p.spares = min(p.spares, in.tolerance)
@@ -124,8 +124,8 @@ func (in *Inspector) checkDecommissionedLocked(b *namespaceBlock) {
 		return holders
 	})
 	if left.spares < p.spares {
-		in.reportLocked(checkProtection, "a decommissioned DataNode is still needed for %v: %s",
-			b.Block, in.describeLocked(&b.BlockHealth, currentState))
+		in.addViolationLocked(checkProtection, "a decommissioned DataNode is still needed for %v: %s",
+			b.Block, in.describeReplicasLocked(&b.BlockHealth, currentState))
 	}
 }
 
@@ -150,7 +150,7 @@ func (in *Inspector) checkNoCorruptReplicaCountsLocked(b *dfs.BlockHealth, delet
 		goodBytes, isKnown := in.nodeStateLocked(n).knownCorrupt[stored]
 		for _, r := range in.readReplicasLocked(n, stored.ID, currentState) {
 			if isKnown && r.corrupt && len(r.data) == goodBytes && r.id == deleted.id {
-				in.reportLocked(checkDeletion, "a replica known to be corrupt displaces that of "+
+				in.addViolationLocked(checkDeletion, "a replica known to be corrupt displaces that of "+
 					"%v on %v: %v", stored, deleted.volume, r)
 			}
 		}
@@ -180,7 +180,7 @@ func (in *Inspector) auditGenStamps(owner *Node, nn *namenode.NameNode) {
 				}
 				stored := storedBlockOfReplica(&b, r)
 				if had := in.nodeStateLocked(n).genStamps[stored.ID]; had != 0 && had < b.GenStamp {
-					in.reportLocked(checkFsck, "a stale replica counts: %v lists %v on %v, which "+
+					in.addViolationLocked(checkFsck, "a stale replica counts: %v lists %v on %v, which "+
 						"has only reached stamp %d (complete: %t)",
 						owner, stored, n, had, b.Complete)
 				}

@@ -33,20 +33,20 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 		return []string{"fsck: " + err.Error()}
 	}
 	groups := nn.ParityGroups()
-	s := &repairSurvey{in: in, ctx: ctx, known: map[dfs.BlockID]bool{}}
-	s.surveyNodes(nn)
-	s.surveyOpenFiles(nn)
+	s := &repairChecker{in: in, ctx: ctx, known: map[dfs.BlockID]bool{}}
+	s.checkNodeStates(nn)
+	s.reportOpenFiles(nn)
 	in.withLock(func() {
 		in.counts[checkRedundancy]++
 		for _, b := range blocks {
-			s.surveyBlock(&b, findParityGroup(groups, b.ID))
+			s.checkBlockRedundancy(&b, findParityGroup(groups, b.ID))
 		}
 		for _, g := range groups {
-			s.surveyParityGroup(&g)
+			s.checkParityGroupHealth(&g)
 		}
-		s.surveyOrphans()
+		s.reportOrphanReplicas()
 		if len(s.pending) == 0 {
-			s.surveyArrays()
+			s.checkArrayParity()
 		}
 	})
 	if len(s.pending) == 0 {
@@ -57,7 +57,7 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 
 // repairChecker collects the result of DescribePendingRepairs. Its methods require the inspector's
 // lock, except those that take a NameNode.
-type repairSurvey struct {
+type repairChecker struct {
 	in        *Inspector
 	ctx       context.Context
 	running   []*Node              // DataNodes that run and have a working volume
@@ -66,13 +66,13 @@ type repairSurvey struct {
 	pending   []string
 }
 
-func (s *repairSurvey) addPending(format string, args ...any) {
+func (s *repairChecker) addPending(format string, args ...any) {
 	s.pending = append(s.pending, fmt.Sprintf(format, args...))
 }
 
 // checkNodeStates records which DataNodes are usable, and reports NameNodes that lag the active
 // one.
-func (s *repairSurvey) surveyNodes(active *namenode.NameNode) {
+func (s *repairChecker) checkNodeStates(active *namenode.NameNode) {
 	live := active.Datanodes(dfs.ReportLive)
 	for _, n := range s.in.c.DataNodes {
 		dn := openedDataNode(n)
@@ -95,7 +95,7 @@ func (s *repairSurvey) surveyNodes(active *namenode.NameNode) {
 }
 
 // surveyStandbys checks that the other NameNodes also count exactly the intact replicas.
-func (s *repairSurvey) surveyStandbys(active *namenode.NameNode) {
+func (s *repairChecker) surveyStandbys(active *namenode.NameNode) {
 	for _, n := range s.in.c.NameNodes {
 		nn := n.NameNode()
 		if nn == nil || nn == active {
@@ -109,7 +109,7 @@ func (s *repairSurvey) surveyStandbys(active *namenode.NameNode) {
 			for _, b := range blocks {
 				if b.Complete {
 					b.path = "standby " + n.Name + ": " + b.path
-					s.surveyFsck(&b)
+					s.checkFsckMatchesDisks(&b)
 				}
 			}
 		})
@@ -118,7 +118,7 @@ func (s *repairSurvey) surveyStandbys(active *namenode.NameNode) {
 
 // reportOpenFiles adds a pending repair for each file that is open although all its blocks are
 // complete.
-func (s *repairSurvey) surveyOpenFiles(nn *namenode.NameNode) {
+func (s *repairChecker) reportOpenFiles(nn *namenode.NameNode) {
 	isOpen := func(b dfs.BlockHealth) bool { return !b.Complete }
 	err := nn.FsckTree(s.ctx, fsckCaller, "/", func(f *dfs.FileHealth) error {
 		if f.Open && !slices.ContainsFunc(f.Blocks, isOpen) {
@@ -132,12 +132,12 @@ func (s *repairSurvey) surveyOpenFiles(nn *namenode.NameNode) {
 }
 
 // readReplicas returns the replicas of a block on the running DataNodes.
-func (s *repairSurvey) readReplicas(id dfs.BlockID) []diskReplica {
+func (s *repairChecker) readReplicas(id dfs.BlockID) []diskReplica {
 	return s.in.readAllReplicasLocked(s.running, id, currentState)
 }
 
 // readGoodData returns the contents of an intact replica of b, or nil if there is none.
-func (s *repairSurvey) readGoodData(b dfs.Block) []byte {
+func (s *repairChecker) readGoodData(b dfs.Block) []byte {
 	for _, r := range s.readReplicas(b.ID) {
 		if r.matches(b) && !r.marked {
 			return r.data
@@ -146,11 +146,11 @@ func (s *repairSurvey) readGoodData(b dfs.Block) []byte {
 	return nil
 }
 
-func (s *repairSurvey) hasGoodReplica(b dfs.Block) bool { return s.readGoodData(b) != nil }
+func (s *repairChecker) hasGoodReplica(b dfs.Block) bool { return s.readGoodData(b) != nil }
 
 // checkReplicasIntact returns the in-service DataNodes that have an intact replica of b. It adds a
 // pending repair for each corrupt, stale, differing or duplicate replica.
-func (s *repairSurvey) surveyReplicas(label string, b dfs.Block) (holders []*Node) {
+func (s *repairChecker) checkReplicasIntact(label string, b dfs.Block) (holders []*Node) {
 	good := s.readGoodData(b)
 	if good == nil {
 		return nil // a bad replica is kept until a DataNode is free to replace it
@@ -172,7 +172,7 @@ func (s *repairSurvey) surveyReplicas(label string, b dfs.Block) (holders []*Nod
 
 // checkRackSpread adds a pending repair if the DataNodes that hold b span fewer racks than wanted,
 // unless no wider spread is possible.
-func (s *repairSurvey) surveyRacks(label string, b dfs.Block, holders []*Node, wantRacks int) {
+func (s *repairChecker) checkRackSpread(label string, b dfs.Block, holders []*Node, wantRacks int) {
 	wantRacks = min(wantRacks, len(holders), s.in.c.countRacks(s.inService))
 	if n := s.in.c.countRacks(holders); n < wantRacks {
 		s.addPending("%s: %v is on %v, in %d racks instead of %d",
@@ -189,48 +189,48 @@ func listNodeNames(nodes []*Node) (names []string) {
 
 // checkBlockRedundancy records the repairs that a block or block group still needs. g is the
 // block's parity group, or nil.
-func (s *repairSurvey) surveyBlock(b *namespaceBlock, g *dfs.ParityGroup) {
+func (s *repairChecker) checkBlockRedundancy(b *namespaceBlock, g *dfs.ParityGroup) {
 	s.known[b.ID] = true
 	for _, stored := range listStoredBlocks(&b.BlockHealth) {
 		s.known[stored.ID] = true
 	}
 	if !b.Complete {
-		s.surveyOpenBlock(b)
+		s.reportUnrecoveredBlock(b)
 		return
 	}
-	s.surveyFsck(b)
+	s.checkFsckMatchesDisks(b)
 	switch {
 	case b.Length == 0 || g != nil || !isReadable(&b.BlockHealth, nil, s.hasGoodReplica):
 	case b.EC != nil:
-		s.surveyBlockGroup(b)
+		s.checkStripedBlockGroup(b)
 	default:
-		holders := s.surveyReplicas(b.path, b.Block)
+		holders := s.checkReplicasIntact(b.path, b.Block)
 		want := min(b.replication, len(s.inService))
 		if len(holders) < want || len(holders) > want && !b.onlyInSnapshot {
 			s.addPending("%s: %v is on %v instead of %d DataNodes",
 				b.path, b.Block, listNodeNames(holders), want)
 		}
-		s.surveyRacks(b.path, b.Block, holders, 2)
+		s.checkRackSpread(b.path, b.Block, holders, 2)
 	}
 }
 
 // reportUnrecoveredBlock adds a pending repair for a block under construction. It skips a block
 // that cannot be recovered because no replica has the length that the NameNode recorded.
-func (s *repairSurvey) surveyOpenBlock(b *namespaceBlock) {
+func (s *repairChecker) reportUnrecoveredBlock(b *namespaceBlock) {
 	if b.EC != nil {
 		for i := range b.EC.TotalUnits() {
 			s.known[b.ID+dfs.BlockID(i)] = true
 		}
 	}
-	covers := func(r diskReplica) bool { return r.covers(b.Block) }
+	covers := func(r diskReplica) bool { return r.hasAllBytesOf(b.Block) }
 	if b.EC != nil || b.Length == 0 || slices.ContainsFunc(s.readReplicas(b.ID), covers) {
 		s.addPending("%s: %v is under construction: %s",
-			b.path, b.Block, s.in.describeLocked(&b.BlockHealth, currentState))
+			b.path, b.Block, s.in.describeReplicasLocked(&b.BlockHealth, currentState))
 	}
 }
 
 // checkFsckMatchesDisks checks that fsck lists exactly the intact replicas of b as live.
-func (s *repairSurvey) surveyFsck(b *namespaceBlock) {
+func (s *repairChecker) checkFsckMatchesDisks(b *namespaceBlock) {
 	for _, stored := range listStoredBlocks(&b.BlockHealth) {
 		var counted, found []string
 		for _, r := range b.Replicas {
@@ -254,10 +254,10 @@ func (s *repairSurvey) surveyFsck(b *namespaceBlock) {
 
 // checkStripedBlockGroup checks that the internal blocks of b are on distinct DataNodes, in as many
 // racks as possible, and that the parity is correct.
-func (s *repairSurvey) surveyBlockGroup(b *namespaceBlock) {
+func (s *repairChecker) checkStripedBlockGroup(b *namespaceBlock) {
 	stored := listStoredBlocks(&b.BlockHealth)
-	holders := s.surveyStripe(b.path, b.Block, stored)
-	s.surveyRacks(b.path, b.Block, holders, len(stored))
+	holders := s.checkOnDistinctNodes(b.path, b.Block, stored)
+	s.checkRackSpread(b.path, b.Block, holders, len(stored))
 
 	units := make([][]byte, b.EC.TotalUnits())
 	for i := range units {
@@ -286,11 +286,11 @@ func (s *repairSurvey) surveyBlockGroup(b *namespaceBlock) {
 
 // checkOnDistinctNodes checks that each block of a block group or parity group has one replica, on
 // its own DataNode if there are enough. It returns the in-service DataNodes that hold the blocks.
-func (s *repairSurvey) surveyStripe(label string, group dfs.Block, blocks []dfs.Block) []*Node {
+func (s *repairChecker) checkOnDistinctNodes(label string, group dfs.Block, blocks []dfs.Block) []*Node {
 	var holders []*Node
 	var placement [][]string
 	for _, b := range blocks {
-		nodes := s.surveyReplicas(label, b)
+		nodes := s.checkReplicasIntact(label, b)
 		placement = append(placement, listNodeNames(nodes))
 		if len(nodes) > 1 {
 			s.addPending("%s: %v has excess replicas on %v", label, b, listNodeNames(nodes))
@@ -308,13 +308,13 @@ func (s *repairSurvey) surveyStripe(label string, group dfs.Block, blocks []dfs.
 
 // checkParityGroupHealth checks the placement and contents of g. A group with more blocks than
 // there are DataNodes counts as a pending repair until the NameNode dissolves it.
-func (s *repairSurvey) surveyParityGroup(g *dfs.ParityGroup) {
+func (s *repairChecker) checkParityGroupHealth(g *dfs.ParityGroup) {
 	const owner = "parity group"
-	blocks := listGroupBlocks(g)
+	blocks := listParityGroupBlocks(g)
 	if countFunc(blocks, s.hasGoodReplica) < len(g.Members) {
 		return
 	}
-	holders := s.surveyStripe(owner, g.Parity, blocks)
+	holders := s.checkOnDistinctNodes(owner, g.Parity, blocks)
 	if len(holders) < len(blocks) {
 		if len(s.inService) > 1 {
 			s.addPending("%s %v would not survive the loss of a DataNode", owner, g.Parity)
@@ -322,7 +322,7 @@ func (s *repairSurvey) surveyParityGroup(g *dfs.ParityGroup) {
 		return
 	}
 	if s.in.c.countRacks(s.inService) >= len(blocks) {
-		s.surveyRacks(owner, g.Parity, holders, len(blocks))
+		s.checkRackSpread(owner, g.Parity, holders, len(blocks))
 	}
 	sum := make([]byte, g.Parity.Length)
 	for _, m := range g.Members {
@@ -338,7 +338,7 @@ func (s *repairSurvey) surveyParityGroup(g *dfs.ParityGroup) {
 }
 
 // reportOrphanReplicas adds a pending repair for each replica file of a block not in the namespace.
-func (s *repairSurvey) surveyOrphans() {
+func (s *repairChecker) reportOrphanReplicas() {
 	for _, n := range s.running {
 		for _, v := range s.in.volumeViewsLocked(n, currentState) {
 			files := v.listReplicaFiles(v.pool + "/finalized")
@@ -354,7 +354,7 @@ func (s *repairSurvey) surveyOrphans() {
 }
 
 // checkArrayParity verifies the parity of all finalized replicas on RAID-5 arrays.
-func (s *repairSurvey) surveyArrays() {
+func (s *repairChecker) checkArrayParity() {
 	for _, n := range s.running {
 		for _, v := range s.in.volumeViewsLocked(n, currentState) {
 			if v.array == nil {

@@ -293,7 +293,7 @@ func TestInspectorFindsViolations(t *testing.T) {
 			pool, _, _ := strings.Cut(r.dataFile, "/finalized/")
 			require.NoError(c.t, r.volume.Current().MkdirAll(pool+"/corrupt"))
 			c.writeFile(r.volume, fmt.Sprintf("%s/corrupt/%d.failed", pool, id), nil)
-			time.Sleep(reportingBound)
+			time.Sleep(maxFsckLag)
 			require.Empty(c.t, c.in.Violations())
 			time.Sleep(2 * auditInterval)
 			c.expectViolation(checkFsck, "marked as corrupt")

@@ -57,7 +57,7 @@ func (r diskReplica) String() string {
 }
 
 // hasAllBytesOf reports whether the replica can supply all of b. An append may have made it longer.
-func (r diskReplica) covers(b dfs.Block) bool {
+func (r diskReplica) hasAllBytesOf(b dfs.Block) bool {
 	return r.genStamp >= b.GenStamp && int64(len(r.data)) >= b.Length
 }
 

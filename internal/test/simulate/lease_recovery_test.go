@@ -490,7 +490,7 @@ func TestAppendDoesNotContinueOnCorruptReplicaAlone(t *testing.T) {
 		disk := s.DataNodes[0].Disks[0].Current()
 		corrupt := slices.Clone(s.data)
 		corrupt[0]++
-		require.NoError(s.t, overwriteChanges(disk, findReplica(s.t, disk, "finalized"), s.data, corrupt))
+		require.NoError(s.t, rewriteChangedSectors(disk, findReplica(s.t, disk, "finalized"), s.data, corrupt))
 		s.killNodes(s.DataNodes[1])
 
 		s.createOrAppendFile()

@@ -60,9 +60,9 @@ func (c *Cluster) startNameNodes(ctx context.Context) error {
 		}
 		c.startInBackground(p)
 	}
-	ctx, cancel := context.WithTimeout(ctx, SettleBound)
+	ctx, cancel := context.WithTimeout(ctx, MaxRepairTime)
 	defer cancel()
-	return c.keepTrying(ctx, func(ctx context.Context) error {
+	return c.retryUntilSuccess(ctx, func(ctx context.Context) error {
 		if !c.allNameNodesAreVoters(ctx) || c.Leader() == nil || c.tasks.Load() > 0 {
 			return errors.New("the NameNodes do not form a Raft group")
 		}
@@ -75,7 +75,7 @@ func (c *Cluster) startNameNodes(ctx context.Context) error {
 func (c *Cluster) crashDuringFormation() {
 	in := c.newInjection(Fault{Pick: c.cfg.Seed})
 	for _, n := range c.NameNodes {
-		isDue := in.countdown(8)
+		isDue := in.newRandomCountdown(8)
 		in.observe(Observer{BeforeDiskOp: func(d *Disk, op faultfs.Op) {
 			isState := isEditLog(op.Name) || strings.Contains(op.Name, "vote")
 			if d != n.Disks[0] || op.Kind != faultfs.Sync || !isState || !isDue() {
@@ -83,7 +83,7 @@ func (c *Cluster) crashDuringFormation() {
 			}
 			restore := in.powerOff(n)
 			c.runTask(func() {
-				time.Sleep(time.Duration(in.intN(6)) * ElectionTimeout)
+				time.Sleep(time.Duration(in.randomInt(6)) * ElectionTimeout)
 				restore()
 			})
 		}})

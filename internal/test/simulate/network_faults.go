@@ -39,25 +39,25 @@ func (in *injection) blockBothWays(hostA, hostB string) {
 }
 
 // isolateNode blocks all traffic to and from n until the fault ends.
-func isolate(in *injection, n *Node) {
-	in.report("%v", n)
+func isolateNode(in *injection, n *Node) {
+	in.reportInjected("%v", n)
 	in.blockBothWays(n.IP, simnet.AllHosts)
 }
 
 // isolateOneWay blocks either all messages to a node or all messages from it.
 func isolateOneWay(in *injection, n *Node) {
-	if in.intN(2) == 0 {
-		in.report("to %v", n)
+	if in.randomInt(2) == 0 {
+		in.reportInjected("to %v", n)
 		in.blockLink(simnet.AllHosts, n.IP)
 	} else {
-		in.report("from %v", n)
+		in.reportInjected("from %v", n)
 		in.blockLink(n.IP, simnet.AllHosts)
 	}
 }
 
 // partitionFromNameNodes cuts a node off from the other NameNodes. Clients still reach it.
 func partitionFromNameNodes(in *injection, n *Node) {
-	in.report("%v", n)
+	in.reportInjected("%v", n)
 	for _, other := range cloneWithout(in.c.NameNodes, n) {
 		in.blockBothWays(n.IP, other.IP)
 	}
@@ -65,9 +65,9 @@ func partitionFromNameNodes(in *injection, n *Node) {
 
 // partitionPair returns a fault that cuts the link between two nodes of the given roles.
 func partitionPair(first, second nodeRole) func(*injection) {
-	return onNode(first, func(in *injection, a *Node) {
+	return faultOnRandomNode(first, func(in *injection, a *Node) {
 		if b := pickOne(in, cloneWithout(in.c.nodesWithRole(second), a)); b != nil {
-			in.report("%v and %v", a, b)
+			in.reportInjected("%v and %v", a, b)
 			in.blockBothWays(a.IP, b.IP)
 		}
 	})
@@ -79,7 +79,7 @@ func partitionFromClient(in *injection, n *Node) {
 	client := in.c.lastClient
 	in.c.mu.Unlock()
 	if client != "" {
-		in.report("%v and %s", n, client)
+		in.reportInjected("%v and %s", n, client)
 		in.blockBothWays(n.IP, client)
 	}
 }
@@ -89,11 +89,11 @@ func partitionFromClient(in *injection, n *Node) {
 func splitCluster(in *injection, n *Node) {
 	side := []*Node{n}
 	for _, d := range in.c.DataNodes {
-		if in.intN(2) == 0 {
+		if in.randomInt(2) == 0 {
 			side = append(side, d)
 		}
 	}
-	in.report("%v", side)
+	in.reportInjected("%v", side)
 	for _, other := range in.c.allNodes() {
 		if slices.Contains(side, other) {
 			continue
@@ -108,7 +108,7 @@ func splitCluster(in *injection, n *Node) {
 // messages of different connections.
 func delayMessages(in *injection, n *Node) {
 	limit := time.Millisecond * pickOne(in, []time.Duration{20, 250, 2000})
-	in.report("%v by up to %v", n, limit)
+	in.reportInjected("%v by up to %v", n, limit)
 	links := &in.c.links
 	add := func(delta time.Duration) {
 		links.mu.Lock()
@@ -126,11 +126,11 @@ func delayMessages(in *injection, n *Node) {
 // breakConnections resets a node's connections a few times. Messages in flight are lost, cut short,
 // or arrive after their sender has repeated them on a new connection.
 func breakConnections(in *injection, n *Node) {
-	in.report("%v", n)
+	in.reportInjected("%v", n)
 	in.c.Net.BreakConnections(n.IP, time.Second)
 	in.c.runTask(func() {
-		for range in.intN(5) {
-			if backoff.Sleep(in.ctx, time.Duration(in.intN(200))*time.Millisecond) != nil {
+		for range in.randomInt(5) {
+			if backoff.Sleep(in.ctx, time.Duration(in.randomInt(200))*time.Millisecond) != nil {
 				return
 			}
 			in.c.Net.BreakConnections(n.IP, time.Second)
@@ -141,7 +141,7 @@ func breakConnections(in *injection, n *Node) {
 // dropResponses lets a node execute requests while its responses are held back, and then resets its
 // connections. The callers repeat the requests, so the node receives them twice.
 func dropResponses(in *injection, n *Node) {
-	in.report("%v", n)
+	in.reportInjected("%v", n)
 	in.blockLink(n.IP, simnet.AllHosts)
 	in.onEnd(func() { in.c.Net.BreakConnections(n.IP, 0) })
 }

@@ -85,7 +85,7 @@ func (c *Cluster) reportDamage(d *Disk, file string) {
 }
 
 // eventTrigger is a callback that Cluster.AtEvent has scheduled for a given event number.
-type trigger struct {
+type eventTrigger struct {
 	event int
 	do    func()
 }
@@ -103,7 +103,7 @@ func (c *Cluster) EventCount() int {
 func (c *Cluster) AtEvent(n int, do func()) (cancel func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t := &trigger{event: c.events + n, do: do}
+	t := &eventTrigger{event: c.events + n, do: do}
 	c.triggers = append(c.triggers, t)
 	return func() bool {
 		c.mu.Lock()
@@ -118,10 +118,10 @@ func (c *Cluster) AtEvent(n int, do func()) (cancel func() bool) {
 
 // countEvent counts a disk change, dial or message, and runs the AtEvent callbacks that are due.
 func (c *Cluster) countEvent() {
-	var due []*trigger
+	var due []*eventTrigger
 	c.mu.Lock()
 	c.events++
-	c.triggers = slices.DeleteFunc(c.triggers, func(t *trigger) bool {
+	c.triggers = slices.DeleteFunc(c.triggers, func(t *eventTrigger) bool {
 		if t.event > c.events {
 			return false
 		}

@@ -46,7 +46,7 @@ func (c *Cluster) Heal(ctx context.Context) error {
 	if err := c.waitForTasks(ctx); err != nil {
 		return errors.Join(c.recordedFailures(), err)
 	}
-	if err := c.keepTrying(ctx, c.returnNodesToService); err != nil {
+	if err := c.retryUntilSuccess(ctx, c.returnNodesToService); err != nil {
 		return err
 	}
 	c.refreshNodes() // a starting NameNode may have missed a change to the exclude file
@@ -61,7 +61,7 @@ func (c *Cluster) waitForTasks(ctx context.Context) error {
 
 // retryUntilSuccess calls step until it returns nil. It returns an error early if ctx is done or
 // recordFailure has been called.
-func (c *Cluster) keepTrying(ctx context.Context, step func(context.Context) error) error {
+func (c *Cluster) retryUntilSuccess(ctx context.Context, step func(context.Context) error) error {
 	var last error
 	err := c.waitUntil(ctx, "the cluster does not recover", func() bool {
 		if c.recordedFailures() != nil {
@@ -207,7 +207,7 @@ func (c *Cluster) ReplaceLost(ctx context.Context) error {
 	for _, n := range c.allNodes() {
 		c.installEmptyDisks(n)
 	}
-	err := c.keepTrying(ctx, func(ctx context.Context) error {
+	err := c.retryUntilSuccess(ctx, func(ctx context.Context) error {
 		if err := c.returnNodesToService(ctx); err != nil {
 			return err
 		}
@@ -233,7 +233,7 @@ func (c *Cluster) ReplaceLost(ctx context.Context) error {
 func (c *Cluster) installEmptyDisks(n *Node) {
 	disks := n.lostDisks()
 	if n.IsLost() {
-		defer c.holdDown(n)()
+		defer c.preventRestart(n)()
 		c.Kill(n, simnet.Reset)
 		disks = n.Disks
 		if c.isNameNode(n) {
@@ -257,7 +257,7 @@ func (c *Cluster) restoreLocalRedundancy(ctx context.Context, n *Node) error {
 	case n.hasArray:
 		err = c.checkArray(ctx, n, faulty != nil)
 	case faulty != nil && len(n.Disks) > 1:
-		err = runAdminCommand(n, refillNameDirs)
+		err = runAdminCommand(n, restoreFailedNameDirs)
 	}
 	if err != nil {
 		return fmt.Errorf("%v: %w", n, err)
@@ -291,7 +291,7 @@ func (c *Cluster) checkArray(ctx context.Context, n *Node, verify bool) error {
 }
 
 // restoreFailedNameDirs saves the namespace, which returns failed name directories to service.
-func refillNameDirs(ctx context.Context, nn *namenode.NameNode) error {
+func restoreFailedNameDirs(ctx context.Context, nn *namenode.NameNode) error {
 	caller := &dfs.Caller{User: User}
 	if _, err := nn.SetSafeMode(ctx, caller, dfs.SafeModeEnter); err != nil {
 		return err

@@ -14,20 +14,20 @@ import (
 // operations and faults, so that the remaining kinds repeat and interact more often.
 func GeneratePlan(seed uint64) *Plan {
 	g := &planGenerator{rng: rand.New(rand.NewPCG(seed, 0))}
-	g.shape = g.drawShape()
-	for _, kind := range drawSubset(g.rng, workload.Kinds()) {
+	g.shape = g.randomClusterShape()
+	for _, kind := range randomSubset(g.rng, workload.Kinds()) {
 		g.ops = append(g.ops, slices.Repeat([]workload.Kind{kind}, kind.Weight())...)
 	}
-	for _, info := range drawSubset(g.rng, FaultKinds()) {
+	for _, info := range randomSubset(g.rng, FaultKinds()) {
 		if info.AppliesTo(g.shape.config()) {
 			weight := max(1, faultHints[info.Kind].weight)
 			g.faults = append(g.faults, slices.Repeat([]FaultInfo{info}, weight)...)
 		}
 	}
 
-	plan := &Plan{Seed: seed, Shape: g.shape, Rounds: []Round{g.drawInitialFiles()}}
-	for range drawOne(g.rng, 1, 1, 1, 1, 2) {
-		plan.Rounds = append(plan.Rounds, g.drawRound())
+	plan := &Plan{Seed: seed, Shape: g.shape, Rounds: []Round{g.fileCreationRound()}}
+	for range randomChoice(g.rng, 1, 1, 1, 1, 2) {
+		plan.Rounds = append(plan.Rounds, g.randomRound())
 	}
 	return plan
 }
@@ -70,83 +70,83 @@ var faultHints = map[FaultKind]faultHint{
 	"write-error-datanode":    {weight: 2},
 }
 
-func (g *planGenerator) drawShape() Shape {
+func (g *planGenerator) randomClusterShape() Shape {
 	s := Shape{
 		NameNodes:      1,
-		NameDirs:       drawOne(g.rng, 1, 2),
-		Racks:          drawOne(g.rng, 0, 0, 2, 3),
+		NameDirs:       randomChoice(g.rng, 1, 2),
+		Racks:          randomChoice(g.rng, 0, 0, 2, 3),
 		BlockTokens:    g.rng.IntN(3) == 0,
 		SlowScrub:      g.rng.IntN(3) == 0,
-		Clients:        drawOne(g.rng, 2, 3, 4),
+		Clients:        randomChoice(g.rng, 2, 3, 4),
 		SmallBlocks:    g.rng.IntN(2) == 0,
-		Lease:          drawOne[time.Duration](g.rng, 6, 10, 10, 10, 30) * time.Second,
-		CheckpointTxns: drawOne(g.rng, 25, 100, 100),
+		Lease:          randomChoice[time.Duration](g.rng, 6, 10, 10, 10, 30) * time.Second,
+		CheckpointTxns: randomChoice(g.rng, 25, 100, 100),
 	}
 	// Raft groups and arrays take several times as much CPU time, so fewer plans have them.
 	if g.rng.IntN(10) < 3 {
-		s.NameNodes = drawOne(g.rng, 3, 3, 3, 3, 3, 3, 3, 5)
+		s.NameNodes = randomChoice(g.rng, 3, 3, 3, 3, 3, 3, 3, 5)
 		s.SlowClock = g.rng.IntN(3) == 0
 		s.FormationCrashes = !s.SlowClock && g.rng.IntN(2) == 0
 		s.JournalNode = !s.SlowClock && g.rng.IntN(4) == 0
 	}
 	if g.rng.IntN(6) == 0 {
-		s.ArrayDisks = drawOne(g.rng, 3, 4)
+		s.ArrayDisks = randomChoice(g.rng, 3, 4)
 	} else {
-		s.Volumes = drawOne(g.rng, 1, 2)
+		s.Volumes = randomChoice(g.rng, 1, 2)
 	}
 	// Use few redundancy schemes, because the weakest one limits how much the faults may destroy.
-	count := drawOne(g.rng, 1, 2, 2, 3)
+	count := randomChoice(g.rng, 1, 2, 2, 3)
 	for _, i := range g.rng.Perm(len(schemes)) {
 		if len(s.Schemes) < count && (schemes[i].family != familyArray || s.ArrayDisks > 0) {
 			s.Schemes = append(s.Schemes, schemes[i].name)
 		}
 	}
 	slices.Sort(s.Schemes)
-	spares := drawOne(g.rng, 0, 1, 1, 2)
+	spares := randomChoice(g.rng, 0, 1, 1, 2)
 	s.DataNodes = max(2, s.width()+spares)
 	return s
 }
 
-// drawInitialFiles returns a round that gives later faults data to damage. It has at most one
+// fileCreationRound returns a round that gives later faults data to damage. It has at most one
 // crash, which the cluster must hide from its clients.
-func (g *planGenerator) drawInitialFiles() Round {
+func (g *planGenerator) fileCreationRound() Round {
 	var round Round
 	for range 2 + len(g.shape.Schemes) {
-		step := g.drawOp(workload.Create)
+		step := g.randomOpStep(workload.Create)
 		step.Required = true
 		round = append(round, step)
 	}
 	if g.shape.tolerance() == 0 || g.shape.SlowClock || g.rng.IntN(3) > 0 {
 		return round
 	}
-	info, _ := findFaultInfo(drawOne[FaultKind](g.rng, "kill-datanode", "kill-namenode"))
-	crash := g.drawFault(info)
+	info, _ := findFaultInfo(randomChoice[FaultKind](g.rng, "kill-datanode", "kill-namenode"))
+	crash := g.randomFaultStep(info)
 	crash.Fault.Duration = min(crash.Fault.Duration, 2*time.Second)
 	return slices.Insert(round, 1+g.rng.IntN(len(round)), crash)
 }
 
-func (g *planGenerator) drawRound() Round {
+func (g *planGenerator) randomRound() Round {
 	var round Round
 	budget := newDamageBudget(g.shape)
 	for range 6 + g.rng.IntN(10) {
 		// Start some operations first, so that the fault occurs while they run.
-		for range drawOne(g.rng, 1, 1, 1, 2, 3) {
-			round = append(round, g.drawOp(drawOne(g.rng, g.ops...)))
+		for range randomChoice(g.rng, 1, 1, 1, 2, 3) {
+			round = append(round, g.randomOpStep(randomChoice(g.rng, g.ops...)))
 		}
-		if info, ok := g.drawFaultKind(budget); ok {
+		if info, ok := g.randomFaultKind(budget); ok {
 			budget.spend(info)
 			round = append(round, g.drawAimedFault(info)...)
 		}
 	}
 	for range g.rng.IntN(3) {
-		round = append(round, g.drawOp(drawOne(g.rng, g.ops...)))
+		round = append(round, g.randomOpStep(randomChoice(g.rng, g.ops...)))
 	}
 	return round
 }
 
 // randomFaultKind picks a kind of fault that the budget allows, if any. It prefers faults that
 // destroy replicas, because the budget forbids them after any other fault.
-func (g *planGenerator) drawFaultKind(budget *damageBudget) (FaultInfo, bool) {
+func (g *planGenerator) randomFaultKind(budget *damageBudget) (FaultInfo, bool) {
 	var allowed, destructive []FaultInfo
 	for _, info := range g.faults {
 		switch {
@@ -163,17 +163,17 @@ func (g *planGenerator) drawFaultKind(budget *damageBudget) (FaultInfo, bool) {
 	if len(allowed) == 0 {
 		return FaultInfo{}, false
 	}
-	return drawOne(g.rng, allowed...), true
+	return randomChoice(g.rng, allowed...), true
 }
 
-func (g *planGenerator) drawOp(kind workload.Kind) Step {
+func (g *planGenerator) randomOpStep(kind workload.Kind) Step {
 	return Step{Op: workload.Op{Kind: kind, Client: g.rng.IntN(g.shape.Clients), Pick: g.rng.Uint64()}}
 }
 
 // drawAimedFault returns a fault, which may follow an operation that gives it a target. The events
 // of repairs and recoveries are few and come late, so a fault rarely hits one unless it waits.
 func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
-	fault := g.drawFault(info)
+	fault := g.randomFaultStep(info)
 	if hint := faultHints[info.Kind]; hint.before != "" || hint.during != "" {
 		fault.Event = 1 + g.rng.IntN(4)
 		fault.Pause = 0
@@ -185,8 +185,8 @@ func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
 	}
 	fault.AfterCommand = true
 	fault.Event = 1 + g.rng.IntN(1<<(2+g.rng.IntN(4)))
-	kind := drawOne(g.rng, workload.RecoverLease, workload.Truncate, workload.SetReplication)
-	return []Step{g.drawOp(kind), fault}
+	kind := randomChoice(g.rng, workload.RecoverLease, workload.Truncate, workload.SetReplication)
+	return []Step{g.randomOpStep(kind), fault}
 }
 
 // drawHintedOps returns one or two operations of a kind, or none if the kind is "".
@@ -194,19 +194,19 @@ func (g *planGenerator) drawHintedOps(kind workload.Kind) (steps []Step) {
 	if kind == "" {
 		return nil
 	}
-	for range drawOne(g.rng, 1, 2, 2) {
-		op := g.drawOp(kind)
-		op.Pause = drawOne[time.Duration](g.rng, 10, 100, 100) * time.Millisecond
+	for range randomChoice(g.rng, 1, 2, 2) {
+		op := g.randomOpStep(kind)
+		op.Pause = randomChoice[time.Duration](g.rng, 10, 100, 100) * time.Millisecond
 		steps = append(steps, op)
 	}
 	return steps
 }
 
-func (g *planGenerator) drawFault(info FaultInfo) Step {
+func (g *planGenerator) randomFaultStep(info FaultInfo) Step {
 	const ms = time.Millisecond
 	// The durations lie on both sides of an election timeout (0.75 s), and of the times after which
 	// a DataNode is stale (4 s) and dead (14 s).
-	duration := drawOne(g.rng, 50*ms, 300*ms, 300*ms, 2500*ms, 2500*ms, 2500*ms, 6000*ms,
+	duration := randomChoice(g.rng, 50*ms, 300*ms, 300*ms, 2500*ms, 2500*ms, 2500*ms, 6000*ms,
 		6000*ms, 17000*ms)
 	duration = max(duration, faultHints[info.Kind].minDuration)
 	if info.DelaysDamage {
@@ -215,17 +215,17 @@ func (g *planGenerator) drawFault(info FaultInfo) Step {
 	return Step{
 		Fault: Fault{Kind: info.Kind, Pick: g.rng.Uint64(), Duration: duration},
 		Event: 1 + g.rng.IntN(1<<(2+g.rng.IntN(7))),
-		Pause: drawOne(g.rng, 0, 0, 0, 20*ms, 500*ms, 1500*ms, 4000*ms),
+		Pause: randomChoice(g.rng, 0, 0, 0, 20*ms, 500*ms, 1500*ms, 4000*ms),
 	}
 }
 
 // randomChoice returns one of the choices. Repeating a choice makes it more likely.
-func drawOne[T any](rng *rand.Rand, choices ...T) T {
+func randomChoice[T any](rng *rand.Rand, choices ...T) T {
 	return choices[rng.IntN(len(choices))]
 }
 
 // randomSubset returns about half of the given elements, and at least one.
-func drawSubset[T any](rng *rand.Rand, all []T) []T {
+func randomSubset[T any](rng *rand.Rand, all []T) []T {
 	var subset []T
 	for _, element := range all {
 		if rng.IntN(2) == 0 {
@@ -233,7 +233,7 @@ func drawSubset[T any](rng *rand.Rand, all []T) []T {
 		}
 	}
 	if len(subset) == 0 {
-		subset = append(subset, drawOne(rng, all...))
+		subset = append(subset, randomChoice(rng, all...))
 	}
 	return subset
 }

@@ -11,7 +11,7 @@ func (p *Plan) Shrink(fails func(*Plan) bool) *Plan {
 		before := s.best
 		s.removeRounds()
 		s.removeSteps()
-		s.simplifyShape()
+		s.simplifyCluster()
 		if s.best == before {
 			return s.best
 		}
@@ -26,7 +26,7 @@ type shrinker struct {
 
 // tryChange applies change to a copy of the smallest failing plan, and keeps the copy if it differs
 // and still fails.
-func (s *shrinker) try(change func(*Plan)) {
+func (s *shrinker) tryChange(change func(*Plan)) {
 	p := s.best.clone()
 	change(p)
 	if p.String() != s.best.String() && p.Validate() == nil && s.fails(p) {
@@ -36,7 +36,7 @@ func (s *shrinker) try(change func(*Plan)) {
 
 func (s *shrinker) removeRounds() {
 	for i := len(s.best.Rounds) - 1; i >= 0; i-- {
-		s.try(func(p *Plan) { p.Rounds = slices.Delete(p.Rounds, i, i+1) })
+		s.tryChange(func(p *Plan) { p.Rounds = slices.Delete(p.Rounds, i, i+1) })
 	}
 }
 
@@ -46,27 +46,27 @@ func (s *shrinker) removeSteps() {
 	for i := len(s.best.Rounds) - 1; i >= 0; i-- {
 		for size := max(1, len(s.best.Rounds[i])/2); size > 0; size /= 2 {
 			for end := len(s.best.Rounds[i]); end > 0; end -= size {
-				s.try(func(p *Plan) { p.Rounds[i] = slices.Delete(p.Rounds[i], max(0, end-size), end) })
+				s.tryChange(func(p *Plan) { p.Rounds[i] = slices.Delete(p.Rounds[i], max(0, end-size), end) })
 			}
 		}
 	}
 }
 
-func (s *shrinker) simplifyShape() {
-	s.try(func(p *Plan) { p.Shape.SlowClock = false })
-	s.try(func(p *Plan) { p.Shape.JournalNode = false })
-	s.try(func(p *Plan) { p.Shape.FormationCrashes = false })
-	s.try(func(p *Plan) { p.Shape.NameNodes = min(p.Shape.NameNodes, 3) })
-	s.try(func(p *Plan) { p.Shape.NameNodes = 1 })
-	s.try(func(p *Plan) { p.Shape.NameDirs = 1 })
-	s.try(func(p *Plan) { p.Shape.Racks = 0 })
-	s.try(func(p *Plan) { p.Shape.BlockTokens = false })
-	s.try(func(p *Plan) {
+func (s *shrinker) simplifyCluster() {
+	s.tryChange(func(p *Plan) { p.Shape.SlowClock = false })
+	s.tryChange(func(p *Plan) { p.Shape.JournalNode = false })
+	s.tryChange(func(p *Plan) { p.Shape.FormationCrashes = false })
+	s.tryChange(func(p *Plan) { p.Shape.NameNodes = min(p.Shape.NameNodes, 3) })
+	s.tryChange(func(p *Plan) { p.Shape.NameNodes = 1 })
+	s.tryChange(func(p *Plan) { p.Shape.NameDirs = 1 })
+	s.tryChange(func(p *Plan) { p.Shape.Racks = 0 })
+	s.tryChange(func(p *Plan) { p.Shape.BlockTokens = false })
+	s.tryChange(func(p *Plan) {
 		p.Shape.ArrayDisks = 0
 		p.Shape.Volumes = 1
 	})
 	for i := len(s.best.Shape.Schemes) - 1; i >= 0; i-- {
-		s.try(func(p *Plan) { p.Shape.Schemes = slices.Delete(p.Shape.Schemes, i, i+1) })
+		s.tryChange(func(p *Plan) { p.Shape.Schemes = slices.Delete(p.Shape.Schemes, i, i+1) })
 	}
 }
 

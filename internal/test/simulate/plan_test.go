@@ -110,7 +110,7 @@ func TestCoverageCountsOnlySchemesThatHoldData(t *testing.T) {
 	cell := func(column string) string { return fmt.Sprintf("class %d, %s", fault.Classes[0], column) }
 	counter := newCoverageCounter(Shape{NameNodes: 3, Schemes: []Scheme{"replicas-2", "rs-3-2"}})
 	counter.countFault(fault.Kind)
-	counter.recordData("rs-3-2")
+	counter.markSchemeUsed("rs-3-2")
 	counter.countFault(fault.Kind)
 	counter.countOp("create", workload.Skipped)
 

@@ -18,8 +18,8 @@ func killProcess(in *injection, n *Node) {
 	if !n.IsAlive() {
 		return
 	}
-	in.report("%v", n)
-	release := in.c.holdDown(n)
+	in.reportInjected("%v", n)
+	release := in.c.preventRestart(n)
 	in.c.Kill(n, simnet.Reset)
 	in.onEnd(release)
 }
@@ -27,24 +27,24 @@ func killProcess(in *injection, n *Node) {
 // powerOff cuts a node's power, and returns a function that restores it. Each disk loses either all
 // of its unsynced changes or a random subset.
 func (in *injection) powerOff(n *Node) (restore func()) {
-	restore = in.c.holdDown(n)
+	restore = in.c.preventRestart(n)
 	in.c.reportUnsyncedLoss(n)
 	in.c.markDead(n.currentIncarnation(), simnet.Silent)
 	for _, d := range n.Disks {
-		d.losePower(uint64(in.intN(1<<20) * in.intN(2)))
+		d.losePower(uint64(in.randomInt(1<<20) * in.randomInt(2)))
 	}
 	return restore
 }
 
 // failPower cuts a node's power until the fault ends. The node's process may already be dead.
 func failPower(in *injection, n *Node) {
-	in.report("%v", n)
+	in.reportInjected("%v", n)
 	in.onEnd(in.powerOff(n))
 }
 
 // failPowerEverywhere cuts the power of all nodes at the same instant.
 func failPowerEverywhere(in *injection) {
-	in.report("all nodes")
+	in.reportInjected("all nodes")
 	for _, n := range in.c.allNodes() {
 		failPower(in, n)
 	}
@@ -52,7 +52,7 @@ func failPowerEverywhere(in *injection) {
 
 // failPowerOfDataNodes cuts the power of all DataNodes, while the NameNodes keep running.
 func failPowerOfDataNodes(in *injection) {
-	in.report("all DataNodes")
+	in.reportInjected("all DataNodes")
 	for _, n := range in.c.DataNodes {
 		failPower(in, n)
 	}
@@ -61,7 +61,7 @@ func failPowerOfDataNodes(in *injection) {
 // killThenFailPower kills and restarts a process, and cuts the power when the fault ends. The new
 // process must not mistake the unsynced data that it finds for durable data.
 func killThenFailPower(in *injection, n *Node) {
-	in.report("%v", n)
+	in.reportInjected("%v", n)
 	in.c.restartProcess(n)
 	in.onEnd(func() { in.powerOff(n)() })
 }
@@ -71,7 +71,7 @@ func killThenFailPower(in *injection, n *Node) {
 func (in *injection) afterDiskOp(maxOps int, match func(*Disk, faultfs.Op) bool,
 	inject func(*Disk),
 ) {
-	isDue := in.countdown(maxOps)
+	isDue := in.newRandomCountdown(maxOps)
 	in.observe(Observer{AfterDiskOp: func(d *Disk, op faultfs.Op, err error) {
 		if err == nil && match(d, op) && isDue() {
 			inject(d)
@@ -96,14 +96,14 @@ func failPowerBetweenNameDirs(in *injection) {
 
 // tearWrite cuts the power in the middle of a write. The first part of it reaches the disk.
 func tearWrite(in *injection, role nodeRole) {
-	isDue := in.countdown(6)
+	isDue := in.newRandomCountdown(6)
 	in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
 		if op.Kind != faultfs.Write || op.Len < 2 || !in.c.hasRole(d.Node, role) || !isDue() {
 			return diskOutcome{}
 		}
-		return diskOutcome{err: vfs.ErrPowerOff, written: 1 + in.intN(op.Len-1), after: func() {
-			in.report("%v %s", d.Node, op)
-			release := in.c.holdDown(d.Node)
+		return diskOutcome{err: vfs.ErrPowerOff, written: 1 + in.randomInt(op.Len-1), after: func() {
+			in.reportInjected("%v %s", d.Node, op)
+			release := in.c.preventRestart(d.Node)
 			in.c.Kill(d.Node, simnet.Silent)
 			d.setContents(d.CloneCurrent())
 			failPower(in, d.Node)
@@ -128,8 +128,8 @@ func crashDuringStartup(in *injection, n *Node) {
 
 // beforeNextCommand calls strike once, just before any DataNode next executes a command of one of
 // the given kinds.
-func (in *injection) onCommand(inject func(*Node, dfs.Command), kinds ...dfs.CommandKind) {
-	isDue := in.countdown(1)
+func (in *injection) beforeNextCommand(inject func(*Node, dfs.Command), kinds ...dfs.CommandKind) {
+	isDue := in.newRandomCountdown(1)
 	in.observe(Observer{Command: func(n *Node, _ uint64, cmd dfs.Command) {
 		if slices.Contains(kinds, cmd.Kind) && isDue() {
 			inject(n, cmd)
@@ -140,7 +140,7 @@ func (in *injection) onCommand(inject func(*Node, dfs.Command), kinds ...dfs.Com
 // crashDuringBlockRecovery cuts the power of the primary DataNode, of another DataNode or of the
 // active NameNode while the replicas of a block are being recovered.
 func crashDuringBlockRecovery(in *injection) {
-	in.onCommand(func(primary *Node, _ dfs.Command) {
+	in.beforeNextCommand(func(primary *Node, _ dfs.Command) {
 		in.afterDiskOp(6, func(d *Disk, op faultfs.Op) bool {
 			return op.IsMutation() && in.c.hasRole(d.Node, roleDataNode)
 		}, func(d *Disk) {
@@ -154,8 +154,8 @@ func crashDuringBlockRecovery(in *injection) {
 // pauseDuringBlockRecovery pauses the primary DataNode of a block recovery, so that a later
 // recovery can overtake it.
 func pauseDuringBlockRecovery(in *injection) {
-	in.onCommand(func(primary *Node, _ dfs.Command) {
-		isDue := in.countdown(6)
+	in.beforeNextCommand(func(primary *Node, _ dfs.Command) {
+		isDue := in.newRandomCountdown(6)
 		in.observe(Observer{Message: func(from, _ string) {
 			if from == primary.IP && isDue() {
 				pauseProcess(in, primary)
@@ -167,7 +167,7 @@ func pauseDuringBlockRecovery(in *injection) {
 // crashDuringReconstruction cuts the power of a DataNode while it writes a parity block or a
 // reconstructed block.
 func crashDuringReconstruction(in *injection) {
-	in.onCommand(func(n *Node, _ dfs.Command) { in.failPowerSoon(n, 10) }, dfs.CmdReconstruct)
+	in.beforeNextCommand(func(n *Node, _ dfs.Command) { in.failPowerSoon(n, 10) }, dfs.CmdReconstruct)
 }
 
 // crashDuringStripeWrite cuts the power of all DataNodes during a write to an erasure-coded file,
@@ -184,7 +184,7 @@ func pauseProcess(in *injection, n *Node) {
 	if !n.IsAlive() {
 		return
 	}
-	isolate(in, n)
+	isolateNode(in, n)
 	if deterministic.Enabled() {
 		l := n.currentIncarnation()
 		in.addDiskRule(func(d *Disk, _ faultfs.Op) diskOutcome {
@@ -199,10 +199,10 @@ func pauseProcess(in *injection, n *Node) {
 // jumpClock sets a NameNode's wall clock forward or back until the fault ends.
 func jumpClock(in *injection, n *Node) {
 	jump := pickOne(in, []time.Duration{time.Minute, 2 * time.Hour, 365 * 24 * time.Hour})
-	if in.intN(2) == 0 {
+	if in.randomInt(2) == 0 {
 		jump = -jump
 	}
-	in.report("%v by %v", n, jump)
+	in.reportInjected("%v by %v", n, jump)
 	n.clockOffset.Add(int64(jump))
 	in.onEnd(func() { n.clockOffset.Add(-int64(jump)) })
 }
@@ -212,8 +212,8 @@ func stopProcess(in *injection, n *Node) {
 	if !n.IsAlive() {
 		return
 	}
-	in.report("%v", n)
-	release := in.c.holdDown(n)
+	in.reportInjected("%v", n)
+	release := in.c.preventRestart(n)
 	l := n.currentIncarnation()
 	in.c.runTask(func() {
 		in.c.stopGracefully(l)
@@ -223,19 +223,19 @@ func stopProcess(in *injection, n *Node) {
 
 // runRollingRestart restarts the running nodes one at a time: the standby NameNodes, the active
 // one, and then the DataNodes. Ending the fault does not stop it.
-func restartOneByOne(in *injection) {
+func runRollingRestart(in *injection) {
 	c := in.c
 	order := c.NameNodes
 	if leader := c.Leader(); leader != nil {
 		order = append(cloneWithout(order, leader), leader)
 	}
-	in.report("all nodes")
+	in.reportInjected("all nodes")
 	c.runTask(func() {
 		for _, n := range slices.Concat(order, c.DataNodes) {
 			if !n.IsAlive() || c.ctx.Err() != nil {
 				continue
 			}
-			release := c.holdDown(n)
+			release := c.preventRestart(n)
 			c.stopGracefully(n.currentIncarnation())
 			release()
 			// Another fault may keep this node down, so wait only briefly before restarting the

@@ -105,7 +105,7 @@ func (f *processFS) do(d *Disk, op faultfs.Op, execute func(*vfs.Mem, diskOutcom
 	if latency := c.diskLatency(op); latency > 0 {
 		time.Sleep(latency)
 	}
-	outcome := f.applyRules(d, op)
+	outcome := f.applyDiskFaults(d, op)
 
 	d.mu.Lock()
 	var err error
@@ -141,7 +141,7 @@ func (f *processFS) do(d *Disk, op faultfs.Op, execute func(*vfs.Mem, diskOutcom
 
 // applyDiskFaults sleeps for any delays that active faults add to op. It returns the first outcome
 // that fails or diverts op, or the zero outcome.
-func (f *processFS) applyRules(d *Disk, op faultfs.Op) diskOutcome {
+func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 	f.c.mu.Lock()
 	rules := f.c.diskRules
 	f.c.mu.Unlock()
@@ -168,7 +168,7 @@ func (f *processFS) applyRules(d *Disk, op faultfs.Op) diskOutcome {
 }
 
 // runPathOp calls execute on the disk that holds the path op.Name, unless a fault injects an error.
-func (f *processFS) doByName(op faultfs.Op, execute func(*vfs.Mem) error) error {
+func (f *processFS) runPathOp(op faultfs.Op, execute func(*vfs.Mem) error) error {
 	return f.do(f.findDisk(op.Name), op, func(mem *vfs.Mem, outcome diskOutcome) error {
 		if outcome.err != nil {
 			return outcome.err
@@ -178,10 +178,10 @@ func (f *processFS) doByName(op faultfs.Op, execute func(*vfs.Mem) error) error 
 }
 
 // runPathOpWithResult is like runPathOp, for file system operations that return a value.
-func query[T any](f *processFS, kind faultfs.Kind, name string,
+func runPathOpWithResult[T any](f *processFS, kind faultfs.Kind, name string,
 	execute func(*vfs.Mem, string) (T, error),
 ) (result T, err error) {
-	err = f.doByName(faultfs.Op{Kind: kind, Name: name}, func(mem *vfs.Mem) (err error) {
+	err = f.runPathOp(faultfs.Op{Kind: kind, Name: name}, func(mem *vfs.Mem) (err error) {
 		result, err = execute(mem, name)
 		return err
 	})
@@ -191,7 +191,7 @@ func query[T any](f *processFS, kind faultfs.Kind, name string,
 func (f *processFS) open(kind faultfs.Kind, name string,
 	open func(*vfs.Mem, string) (vfs.File, error),
 ) (vfs.File, error) {
-	return query(f, kind, name, func(mem *vfs.Mem, name string) (vfs.File, error) {
+	return runPathOpWithResult(f, kind, name, func(mem *vfs.Mem, name string) (vfs.File, error) {
 		file, err := open(mem, name)
 		if err != nil {
 			return nil, err
@@ -214,17 +214,17 @@ func (f *processFS) Create(name string) (vfs.File, error) {
 
 func (f *processFS) MkdirAll(dir string) error {
 	op := faultfs.Op{Kind: faultfs.Mkdir, Name: dir}
-	return f.doByName(op, func(mem *vfs.Mem) error { return mem.MkdirAll(dir) })
+	return f.runPathOp(op, func(mem *vfs.Mem) error { return mem.MkdirAll(dir) })
 }
 
 func (f *processFS) Remove(name string) error {
 	op := faultfs.Op{Kind: faultfs.Remove, Name: name}
-	return f.doByName(op, func(mem *vfs.Mem) error { return mem.Remove(name) })
+	return f.runPathOp(op, func(mem *vfs.Mem) error { return mem.Remove(name) })
 }
 
 func (f *processFS) Rename(oldName, newName string) error {
 	op := faultfs.Op{Kind: faultfs.Rename, Name: oldName, To: newName}
-	return f.doByName(op, func(mem *vfs.Mem) error {
+	return f.runPathOp(op, func(mem *vfs.Mem) error {
 		if f.findDisk(oldName) != f.findDisk(newName) {
 			return syscall.EXDEV
 		}
@@ -234,23 +234,23 @@ func (f *processFS) Rename(oldName, newName string) error {
 
 func (f *processFS) SyncDir(dir string) error {
 	op := faultfs.Op{Kind: faultfs.SyncDir, Name: dir}
-	return f.doByName(op, func(mem *vfs.Mem) error { return mem.SyncDir(dir) })
+	return f.runPathOp(op, func(mem *vfs.Mem) error { return mem.SyncDir(dir) })
 }
 
 func (f *processFS) ReadDir(dir string) ([]vfs.Entry, error) {
-	return query(f, faultfs.ReadDir, dir, (*vfs.Mem).ReadDir)
+	return runPathOpWithResult(f, faultfs.ReadDir, dir, (*vfs.Mem).ReadDir)
 }
 
 func (f *processFS) Stat(name string) (vfs.Entry, error) {
-	return query(f, faultfs.Stat, name, (*vfs.Mem).Stat)
+	return runPathOpWithResult(f, faultfs.Stat, name, (*vfs.Mem).Stat)
 }
 
 func (f *processFS) SecureDataDir(dir string) (warning string, err error) {
-	return query(f, faultfs.Protect, dir, (*vfs.Mem).SecureDataDir)
+	return runPathOpWithResult(f, faultfs.Protect, dir, (*vfs.Mem).SecureDataDir)
 }
 
 func (f *processFS) Usage(name string) (vfs.Usage, error) {
-	return query(f, faultfs.Usage, name, (*vfs.Mem).Usage)
+	return runPathOpWithResult(f, faultfs.Usage, name, (*vfs.Mem).Usage)
 }
 
 func (f *processFS) Publish(name string, write func(w io.Writer) error) error {
@@ -259,7 +259,7 @@ func (f *processFS) Publish(name string, write func(w io.Writer) error) error {
 }
 
 func (f *processFS) Lock(name string) (io.Closer, error) {
-	return query(f, faultfs.Lock, name, func(mem *vfs.Mem, name string) (io.Closer, error) {
+	return runPathOpWithResult(f, faultfs.Lock, name, func(mem *vfs.Mem, name string) (io.Closer, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if f.process.dead.Load() { // releaseLocks may have run already
@@ -324,7 +324,7 @@ func (f *processFile) WriteAt(p []byte, off int64) (n int, err error) {
 			n = len(p)
 			return f.extendTo(off + int64(n))
 		case outcome.err != nil:
-			if part := p[:f.roundShortWrite(off, outcome.written)]; len(part) > 0 {
+			if part := p[:f.tornWriteLength(off, outcome.written)]; len(part) > 0 {
 				n, _ = f.file.WriteAt(part, off) // the injected error takes precedence
 			}
 			return outcome.err
@@ -349,7 +349,7 @@ func (f *processFile) extendTo(size int64) error {
 
 // tornWriteLength returns how many bytes reach the file if a write at off is interrupted after n
 // bytes. An overwrite stops at a sector boundary; a write to unused space can stop anywhere.
-func (f *processFile) roundShortWrite(off int64, n int) int {
+func (f *processFile) tornWriteLength(off int64, n int) int {
 	old := make([]byte, n+1)
 	_, _ = f.file.ReadAt(old, off) // bytes beyond the end of the file stay zero
 	if len(bytes.TrimRight(old, "\x00")) == 0 {

@@ -67,9 +67,9 @@ func (f *rollbackFixture) changeFiles(dir string) {
 
 // retryOnActive repeats a command on the active NameNode until it succeeds.
 func (f *rollbackFixture) retryOnActive(command func(context.Context, *namenode.NameNode) error) {
-	ctx, cancel := context.WithTimeout(f.ctx, SettleBound)
+	ctx, cancel := context.WithTimeout(f.ctx, MaxRepairTime)
 	defer cancel()
-	require.NoError(f.t, f.keepTrying(ctx, func(context.Context) error {
+	require.NoError(f.t, f.retryUntilSuccess(ctx, func(context.Context) error {
 		return f.runOnLeader(command)
 	}))
 }
@@ -99,7 +99,7 @@ func (f *rollbackFixture) requireFiles(root string, want map[string][]byte) {
 // rollBack rolls the namespace back while a random crash occurs, and checks the files.
 func (f *rollbackFixture) rollBack(rng *rand.Rand, to pastState) {
 	f.requireFiles(to.root, to.files)
-	kind := drawOne[FaultKind](rng, "kill-namenode", "power-namenode", "power-cluster",
+	kind := randomChoice[FaultKind](rng, "kill-namenode", "power-namenode", "power-cluster",
 		"isolate-namenode", "kill-datanode")
 	fault := Fault{Kind: kind, Pick: rng.Uint64(), Duration: 2 * time.Second}
 	cancel := f.injectAtEvent(1+rng.IntN(1<<(2+rng.IntN(5))), fault)

@@ -19,7 +19,7 @@ import (
 )
 
 // MaxRepairTime is the virtual time in which a cluster must restore redundancy after faults end.
-const SettleBound = 5 * time.Minute
+const MaxRepairTime = 5 * time.Minute
 
 const (
 	// eventWait limits how long Step.Event can delay a fault, since an idle cluster has few events.
@@ -30,7 +30,7 @@ const (
 	// the pause, the faults could end before the queued operations begin.
 	clientWait = time.Second
 	// hangTimeout is the virtual time after which a client operation or a recovery counts as hung.
-	hangBound = 30 * time.Minute
+	hangTimeout = 30 * time.Minute
 )
 
 // Result is the outcome of running a plan.
@@ -128,11 +128,11 @@ func (r *runner) run(ctx context.Context) error {
 			}
 			time.Sleep(step.Pause)
 		}
-		if err := r.settle(ctx); err != nil || r.collectViolations() {
+		if err := r.healAndVerify(ctx); err != nil || r.collectViolations() {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, hangBound)
+	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
 	r.inspector.CheckDigests(ctx)
 	// A cluster that has settled must accept new data.
@@ -168,7 +168,7 @@ func (r *runner) start(ctx context.Context) (err error) {
 		BlockTokens:    r.plan.Shape.BlockTokens,
 		ClientConfig:   r.clientConfig,
 		LeaseSoftLimit: r.plan.Shape.Lease / 2,
-		OnAck:          r.checkAck,
+		OnAck:          r.checkAckedWrite,
 	})
 	r.cluster.Observe(Observer{
 		UnsyncedLoss: func(*Node) { r.workload.RecordPowerLoss() },
@@ -253,9 +253,9 @@ func (r *runner) createSchemeDirs(ctx context.Context) ([]workload.Dir, error) {
 }
 
 // checkAckedWrite checks that data just acknowledged as durable has been synced to the disks.
-func (r *runner) checkAck(ack workload.Ack) {
+func (r *runner) checkAckedWrite(ack workload.Ack) {
 	if len(ack.Data) > 0 {
-		r.counter.recordData(Scheme(ack.Scheme))
+		r.counter.markSchemeUsed(Scheme(ack.Scheme))
 	}
 	if ack.Durable {
 		r.inspector.CheckDurableData(ack.Path, ack.Data)
@@ -281,7 +281,7 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 			r.inspector.CheckDurableEdits()
 		} else if step.Required {
 			r.inspector.withLock(func() {
-				r.inspector.reportLocked(checkAvailable, "%s of %s failed: %v",
+				r.inspector.addViolationLocked(checkAvailable, "%s of %s failed: %v",
 					step.Op.Kind, result.Path, result.Err)
 			})
 		}
@@ -332,8 +332,8 @@ func (r *runner) waitForCommand() {
 
 // healAndVerify ends a Round: it waits for the faults to end and for repairs, verifies all files,
 // and replaces destroyed hardware.
-func (r *runner) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, hangBound)
+func (r *runner) healAndVerify(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
 	r.faults.Wait()
 	r.log.Info("PLAN: healing")
@@ -341,7 +341,7 @@ func (r *runner) settle(ctx context.Context) error {
 		return Violation{Check: "heal", Detail: err.Error()}
 	}
 	for i, done := range r.lastOp {
-		if !waitForClose(done, hangBound) {
+		if !waitForClose(done, hangTimeout) {
 			return Violation{Check: "hang", Detail: fmt.Sprintf("an operation of client %d never ends", i)}
 		}
 	}
@@ -370,11 +370,11 @@ func (r *runner) waitForRepairs(ctx context.Context) error {
 			r.counter.recordSettleTime(elapsed)
 			return nil
 		}
-		if elapsed >= SettleBound {
+		if elapsed >= MaxRepairTime {
 			return Violation{Check: "liveness", Detail: strings.Join(pending, "; ")}
 		}
 		// Poll less and less often, because each poll reads all disks.
-		time.Sleep(min(time.Second+elapsed/4, SettleBound-elapsed))
+		time.Sleep(min(time.Second+elapsed/4, MaxRepairTime-elapsed))
 	}
 }
 

@@ -298,7 +298,7 @@ func (c *Cluster) restartProcess(n *Node) {
 
 // preventRestart keeps a node from starting until release is called. Calls may overlap; the last
 // release starts the node.
-func (c *Cluster) holdDown(p *Node) (release func()) {
+func (c *Cluster) preventRestart(p *Node) (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.holds++

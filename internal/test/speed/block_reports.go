@@ -53,7 +53,7 @@ func (s *scaleBenchmark) measureBlockReports(ctx context.Context) error {
 	if profile != "" {
 		profile += ".server"
 	}
-	cmd, err := newCommandRerunningSelf("serve", s.nameDir(), profile)
+	cmd, err := selfExecCommand("serve", s.nameDir(), profile)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (f *dataNodeFleet) sendHeartbeats(ctx context.Context, d *simulatedDataNode
 		return
 	}
 	for t := time.NewTicker(heartbeatInterval); ; {
-		f.timeCallAndRecordLatency(func() error {
+		f.measureCallLatency(func() error {
 			_, err := d.Heartbeat(ctx, &control.HeartbeatRequest{UUID: d.id.UUID, Storages: d.storages})
 			return err
 		})
@@ -186,7 +186,7 @@ func (f *dataNodeFleet) sendHeartbeats(ctx context.Context, d *simulatedDataNode
 }
 
 // measureCallLatency runs the given RPC and records its latency if it succeeds.
-func (f *dataNodeFleet) timeCallAndRecordLatency(call func() error) {
+func (f *dataNodeFleet) measureCallLatency(call func() error) {
 	begun := time.Now()
 	if call() != nil {
 		return // a call fails only when the benchmark has ended
@@ -230,7 +230,7 @@ func (f *dataNodeFleet) sendBlockReports(ctx context.Context) error {
 	defer stop()
 	wg.Go(func() {
 		for i := 0; asking.Err() == nil; i = (i + 7919) % f.s.files {
-			f.timeCallAndRecordLatency(func() error {
+			f.measureCallLatency(func() error {
 				_, err := c.Stat(asking, "/"+generatedDirName(parentDirIndexOfFile(i))+"/"+generatedFileName(i))
 				return err
 			})

@@ -169,7 +169,7 @@ func (s *scaleBenchmark) measureMemoryAndImageSave(context.Context) error {
 }
 
 // selfExecCommand returns a command that runs this binary in a child process with args.
-func newCommandRerunningSelf(args ...string) (*exec.Cmd, error) {
+func selfExecCommand(args ...string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	cmd := exec.Command(self, args...)
 	cmd.Stderr = os.Stderr

@@ -160,7 +160,7 @@ func (h *MetricHistory) View(r *http.Request) (any, error) {
 		for _, l := range c.Lines {
 			line := lineJSON{l.Label, []chartValue{}}
 			for k := len(picks) - 2; k >= 0; k-- {
-				line.Values = append(line.Values, h.chartValueBetweenSamplesLocked(&l, &h.values[i], picks[k+1], picks[k]))
+				line.Values = append(line.Values, h.chartPointLocked(&l, &h.values[i], picks[k+1], picks[k]))
 			}
 			chart.Lines = append(chart.Lines, line)
 			i++
@@ -172,7 +172,7 @@ func (h *MetricHistory) View(r *http.Request) (any, error) {
 
 // chartPointLocked returns the value to plot at toSample. Rates and ratios are computed over the
 // interval since fromSample.
-func (h *MetricHistory) chartValueBetweenSamplesLocked(l *Line, series *[2][]float64, fromSample, toSample int) chartValue {
+func (h *MetricHistory) chartPointLocked(l *Line, series *[2][]float64, fromSample, toSample int) chartValue {
 	switch grown := series[0][toSample] - series[0][fromSample]; {
 	case l.Per != "":
 		return chartValue(grown / (series[1][toSample] - series[1][fromSample])) // the ratio is NaN while the server is idle

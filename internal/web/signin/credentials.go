@@ -28,7 +28,7 @@ func (c *Credentials) Send(transport http.RoundTripper, req *http.Request) (*htt
 		return transport.RoundTrip(req)
 	}
 	if c.Token != nil {
-		return transport.RoundTrip(cloneRequestWithDelegationToken(req, c.Token))
+		return transport.RoundTrip(withDelegationToken(req, c.Token))
 	}
 	if !c.challenged.Load() || c.Negotiate == nil {
 		reply, err := transport.RoundTrip(req)
@@ -58,7 +58,7 @@ func HintIfKerberosRequired(reply *http.Response) string {
 
 // withDelegationToken returns a copy of req with a delegation token in place of the user.name
 // parameter. Hadoop's servers reject requests with both.
-func cloneRequestWithDelegationToken(req *http.Request, t *dfs.Token) *http.Request {
+func withDelegationToken(req *http.Request, t *dfs.Token) *http.Request {
 	req = req.Clone(req.Context())
 	query, _ := url.ParseQuery(req.URL.RawQuery) // this program built the query, so it always parses
 	query.Del("user.name")

@@ -159,7 +159,7 @@ func (r *readAheadReader) readLoop(credits <-chan struct{}, results chan<- readR
 // maxStreamSlots allows, and otherwise uses a positional read.
 func (r *readAheadReader) readChunk() readResult {
 	left := r.end - r.off
-	if !r.hasStream && left > largeChunkSize && streamSlotsInUse.tryAcquire(r.streamSemaphoreWeight(), maxStreamSlots) {
+	if !r.hasStream && left > largeChunkSize && streamSlotsInUse.tryAcquire(r.streamSlotsNeeded(), maxStreamSlots) {
 		r.hasStream = true
 		_, _ = r.f.Seek(r.off, io.SeekStart) // Seek cannot fail for this offset
 	}
@@ -176,7 +176,7 @@ func (r *readAheadReader) readChunk() readResult {
 }
 
 // streamSlotsNeeded returns how much a streaming read of the file counts toward maxStreamSlots.
-func (r *readAheadReader) streamSemaphoreWeight() int32 {
+func (r *readAheadReader) streamSlotsNeeded() int32 {
 	if r.f.ECPolicy() != nil {
 		return stripedStreamSlots
 	}
@@ -190,6 +190,6 @@ func (r *readAheadReader) releaseDataNodeStream() {
 	if r.hasStream {
 		r.f.Unbuffer()
 		r.hasStream = false
-		streamSlotsInUse.Add(-r.streamSemaphoreWeight())
+		streamSlotsInUse.Add(-r.streamSlotsNeeded())
 	}
 }

@@ -25,8 +25,8 @@ type moverTracker struct {
 // Hadoop's mover supports only storage policy IDs below moverPolicyIDLimit. maxMovers limits how
 // many clients are remembered as movers.
 const (
-	moverPolicies = 16
-	maxMovers     = 64
+	moverPolicyIDLimit = 16
+	maxMovers          = 64
 )
 
 func (m *moverTracker) markCallerAsMover(c *hadooprpc.Call) {
@@ -57,7 +57,7 @@ func (m *moverTracker) isMover(c *hadooprpc.Call) bool {
 
 // hideStoragePolicyFromMover clears a storage policy ID that Hadoop's mover cannot handle.
 func hideStoragePolicyFromMover(st *dfs.FileStatus) {
-	if st.StoragePolicy >= moverPolicies {
+	if st.StoragePolicy >= moverPolicyIDLimit {
 		st.StoragePolicy = 0
 	}
 }

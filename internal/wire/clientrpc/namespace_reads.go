@@ -238,7 +238,7 @@ func (s *server) getStoragePolicies(c *hadooprpc.Call, _ *hdfspb.Empty) (hadoopr
 	r := new(hdfspb.GetStoragePoliciesResponse)
 	mover := s.movers.isMover(c)
 	for i := range dfs.Policies {
-		if mover && dfs.Policies[i].ID >= moverPolicies {
+		if mover && dfs.Policies[i].ID >= moverPolicyIDLimit {
 			continue
 		}
 		r.Policies = append(r.Policies, hdfsconv.StoragePolicyToProto(&dfs.Policies[i]))

@@ -117,22 +117,22 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 				return &MembersReply{nn.PeerStatuses(ctx)}, nil
 			})
 		case "removeMember":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(func(ctx context.Context, r *RemoveMemberRequest) error {
+			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RemoveMemberRequest) error {
 				return nn.RemoveMember(ctx, &c.Caller, r.Name)
 			}))
 		case "rejoin":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(func(context.Context, *RejoinRequest) error { return nn.RejoinRaftGroup(&c.Caller) }))
+			serveCallOnWorker(c, withEmptyReply(func(context.Context, *RejoinRequest) error { return nn.RejoinRaftGroup(&c.Caller) }))
 		case "points":
 			serveCallOnWorker(c, func(context.Context, *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
 				list, err := nn.ListRestorePoints(&c.Caller)
 				return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
 			})
 		case "createPoint":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(func(ctx context.Context, r *RestorePointRequest) error {
+			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
 				return nn.CreateRestorePoint(ctx, &c.Caller, r.Name)
 			}))
 		case "deletePoint":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(func(ctx context.Context, r *RestorePointRequest) error {
+			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
 				return nn.DeleteRestorePoint(ctx, &c.Caller, r.Name)
 			}))
 		case "rollback":

@@ -281,7 +281,7 @@ func TestReconstructCommandRoundTrips(t *testing.T) {
 func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 	for _, req := range []ChainRequest{
 		{End: 10}, {Offset: -1, Sources: make([]dfs.BlockSource, 1)}, {Offset: 2, End: 1, Sources: make([]dfs.BlockSource, 1)},
-		{Sources: []dfs.BlockSource{{Block: dfs.Block{Length: -1}}}}, {Sources: []dfs.BlockSource{{Targets: []dfs.Target{{Storage: string(make([]byte, maxChainBody))}}}}},
+		{Sources: []dfs.BlockSource{{Block: dfs.Block{Length: -1}}}}, {Sources: []dfs.BlockSource{{Targets: []dfs.Target{{Storage: string(make([]byte, maxXORChainRequestSize))}}}}},
 	} {
 		body, err := AppendXORChainRequest([]byte("x"), &req)
 		require.NoError(t, err)

@@ -21,19 +21,19 @@ func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
 		case "blockReport":
 			serveCallOnWorker(c, nn.BlockReport)
 		case "incremental":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(nn.IncrementalReport))
+			serveCallOnWorker(c, withEmptyReply(nn.IncrementalReport))
 		case "badBlocks":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(nn.BadBlocks))
+			serveCallOnWorker(c, withEmptyReply(nn.BadBlocks))
 		case "commitSync":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(nn.CommitBlockSync))
+			serveCallOnWorker(c, withEmptyReply(nn.CommitBlockSync))
 		case "foldDone":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(nn.ReportParityResult))
+			serveCallOnWorker(c, withEmptyReply(nn.ReportParityResult))
 		case "sources":
 			serveCallOnWorker(c, nn.ReconstructionSources)
 		case "authorizeWrite":
 			serveCallOnWorker(c, nn.AuthorizeWrite)
 		case "mayTake":
-			serveCallOnWorker(c, adaptHandlerWithoutResult(nn.CheckReplicaMove))
+			serveCallOnWorker(c, withEmptyReply(nn.CheckReplicaMove))
 		default:
 			c.FailNoSuchMethod()
 		}
@@ -57,7 +57,7 @@ func HandleDataNodeProtocol(srv *hadooprpc.Server, dn DataNode) {
 // emptyReply is the response of a call without a result.
 type emptyReply struct{}
 
-func adaptHandlerWithoutResult[Req any](fn func(context.Context, *Req) error) func(context.Context, *Req) (*emptyReply, error) {
+func withEmptyReply[Req any](fn func(context.Context, *Req) error) func(context.Context, *Req) (*emptyReply, error) {
 	return func(ctx context.Context, req *Req) (*emptyReply, error) { return &emptyReply{}, fn(ctx, req) }
 }
 

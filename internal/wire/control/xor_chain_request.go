@@ -35,7 +35,7 @@ const ChainModes = token.ModeRead | token.ModeCopy
 
 // maxXORChainRequestSize is the maximum encoded size in bytes of a request to XOR blocks
 // (ChainRequest).
-const maxChainBody = 256 << 10
+const maxXORChainRequestSize = 256 << 10
 
 // AppendXORChainRequest appends the encoded request to dst.
 func AppendXORChainRequest(dst []byte, req *ChainRequest) ([]byte, error) {
@@ -49,7 +49,7 @@ func AppendXORChainRequest(dst []byte, req *ChainRequest) ([]byte, error) {
 // DecodeXORChainRequest decodes a request body. It returns dfs.IllegalArgument if the request is
 // invalid, and dfs.IncorrectVersion if its version is unknown.
 func DecodeXORChainRequest(body []byte) (*ChainRequest, error) {
-	if len(body) > maxChainBody {
+	if len(body) > maxXORChainRequestSize {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "control: chain request of %d bytes", len(body))
 	}
 	req := new(ChainRequest)

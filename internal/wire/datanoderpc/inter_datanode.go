@@ -18,16 +18,16 @@ import (
 
 // HandleInterDatanodeProtocol makes srv serve the block recovery RPCs for dn's replicas.
 func HandleInterDatanodeProtocol(srv *hadooprpc.Server, dn control.DataNode) {
-	p := peerServer{dn}
+	p := interDatanodeServer{dn}
 	srv.Handle(hdfspb.InterDatanodeProtocol, hdfsrpc.Version, hdfsrpc.Methods{
 		"initReplicaRecovery":        hdfsrpc.WorkerMethod(p.initRecovery),
 		"updateReplicaUnderRecovery": hdfsrpc.WorkerMethod(p.updateReplica),
 	})
 }
 
-type peerServer struct{ dn control.DataNode }
+type interDatanodeServer struct{ dn control.DataNode }
 
-func (p peerServer) initRecovery(c *hadooprpc.Call, r *hdfspb.InitReplicaRecoveryRequest) (hadooprpc.Marshaler, error) {
+func (p interDatanodeServer) initRecovery(c *hadooprpc.Call, r *hdfspb.InitReplicaRecoveryRequest) (hadooprpc.Marshaler, error) {
 	b := r.GetBlock().GetBlock().GetB()
 	info, err := p.dn.InitRecovery(c.Context(), &control.InitRecoveryRequest{
 		PoolID: b.GetPoolId(), Block: hdfsconv.ExtendedBlockFromProto(b), RecoveryID: dfs.GenStamp(r.GetBlock().GetNewGenStamp()),
@@ -47,7 +47,7 @@ func (p peerServer) initRecovery(c *hadooprpc.Call, r *hdfspb.InitReplicaRecover
 	return resp, nil
 }
 
-func (p peerServer) updateReplica(c *hadooprpc.Call, r *hdfspb.UpdateReplicaUnderRecoveryRequest) (hadooprpc.Marshaler, error) {
+func (p interDatanodeServer) updateReplica(c *hadooprpc.Call, r *hdfspb.UpdateReplicaUnderRecoveryRequest) (hadooprpc.Marshaler, error) {
 	b := hdfsconv.ExtendedBlockFromProto(r.GetBlock())
 	if id := r.GetNewBlockId(); id != 0 && id != uint64(b.ID) {
 		return nil, dfs.Errorf(dfs.Unsupported, "cannot copy-on-truncate %v to block id %d: blocks are truncated in place", b, id)

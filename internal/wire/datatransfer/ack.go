@@ -53,8 +53,8 @@ func (s Status) String() string {
 	return fmt.Sprintf("Status(%d)", int32(s))
 }
 
-// maxPipeline limits the number of replies in one acknowledgement.
-const maxPipeline = 1024
+// maxRepliesPerAck limits the number of replies in one acknowledgement.
+const maxRepliesPerAck = 1024
 
 // Ack acknowledges one packet. Acks travel upstream from the last DataNode to the writer in packet
 // order, and each DataNode prepends its own status:
@@ -131,7 +131,7 @@ func (r *Reader) ReadAck(a *Ack) error {
 		} else {
 			n = protowire.ConsumeFieldValue(num, typ, b)
 		}
-		if n < 0 || len(a.Replies) > maxPipeline {
+		if n < 0 || len(a.Replies) > maxRepliesPerAck {
 			return fmt.Errorf("datatransfer: acknowledgement field %d: %w", num, ErrFrame)
 		}
 		b = b[n:]

@@ -26,8 +26,8 @@ const (
 	// idleLifetime is how long a connection is cached. DataNodes close idle connections after four
 	// seconds, and a request that raced with the close would be lost.
 	idleLifetime = 3 * time.Second
-	// idlePerAddress limits the cached connections to one DataNode.
-	idlePerAddress = 32
+	// maxIdleConnsPerAddr limits the cached connections to one DataNode.
+	maxIdleConnsPerAddr = 32
 )
 
 // CloseAndReleaseBuffer closes the connection and frees its buffer. Do not call it during a read.
@@ -53,7 +53,7 @@ func (p *ConnPool) Get(addr string) *Conn {
 func (p *ConnPool) Put(addr string, c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || len(p.idle[addr]) >= idlePerAddress {
+	if p.closed || len(p.idle[addr]) >= maxIdleConnsPerAddr {
 		p.discardConn(c)
 		return
 	}

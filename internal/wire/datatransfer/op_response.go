@@ -72,18 +72,18 @@ func AppendResponse(dst []byte, resp *Response) ([]byte, error) {
 	return appendDelimitedProto(dst, m)
 }
 
-// copyEnd terminates the response to COPY_BLOCK. It is the letter d as a Java char.
-var copyEnd = []byte{0, 'd'}
+// copyBlockTerminator terminates the response to COPY_BLOCK. It is the letter d as a Java char.
+var copyBlockTerminator = []byte{0, 'd'}
 
 // AppendCopyBlockTerminator ends a COPY_BLOCK response, marking the connection as reusable.
-func AppendCopyBlockTerminator(dst []byte) []byte { return append(dst, copyEnd...) }
+func AppendCopyBlockTerminator(dst []byte) []byte { return append(dst, copyBlockTerminator...) }
 
 // ReadCopyBlockTerminator reads the marker that ends a COPY_BLOCK response.
 func (r *Reader) ReadCopyBlockTerminator() error {
-	if err := r.fillAtLeast(len(copyEnd), messageBuffer); err != nil {
+	if err := r.fillAtLeast(len(copyBlockTerminator), messageBuffer); err != nil {
 		return toUnexpectedEOF(err)
 	}
-	r.pos += len(copyEnd)
+	r.pos += len(copyBlockTerminator)
 	return nil
 }
 

@@ -70,7 +70,7 @@ func TestUserCanImpersonateItself(t *testing.T) {
 	c, err := Dial(t.Context(), addr, Options{User: user, RealUser: user, Protocol: testProtocol})
 	require.NoError(t, err)
 	defer c.Close()
-	who, err := c.CallBytes(t.Context(), targetForEchoMethod("who"), nil)
+	who, err := c.CallBytes(t.Context(), echoServerMethod("who"), nil)
 	require.NoError(t, err)
 	require.Equal(t, user+","+user+",", string(who))
 	require.Equal(t, user, real)

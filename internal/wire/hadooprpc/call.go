@@ -53,14 +53,14 @@ type Call struct {
 	replied  atomic.Bool // set by the first response; later responses are dropped
 	onWorker bool        // whether the call was passed to a worker
 	inline   inlineState
-	// gather makes the goroutine yield before it writes the response, so that the responses of
+	// yieldBeforeWrite makes the goroutine yield before it writes the response, so that the responses of
 	// other goroutines can go out in the same write.
-	gather      bool
-	leaderCheck LeaderCheck
-	term        uint64 // the Raft term in which this server served the call as leader
-	bodyCopy    []byte
-	budgeted    int // size of the copied request body, charged to the memory budget
-	scratch     []byte
+	yieldBeforeWrite bool
+	leaderCheck      LeaderCheck
+	term             uint64 // the Raft term in which this server served the call as leader
+	bodyCopy         []byte
+	budgeted         int // size of the copied request body, charged to the memory budget
+	scratch          []byte
 }
 
 var callPool = sync.Pool{New: func() any { return new(Call) }}
@@ -107,7 +107,7 @@ func (c *Call) Go(fn func()) {
 		c.conn.server.Budget.ForceAcquire(c.budgeted)
 	}
 	c.Body = c.bodyCopy
-	c.onWorker, c.gather = true, true
+	c.onWorker, c.yieldBeforeWrite = true, true
 	c.refs.Add(1)
 	c.conn.server.workers.submit(task{c, fn}, c.conn)
 }
@@ -204,7 +204,7 @@ func (c *Call) finishResponseLocked(e *RemoteError) {
 	if conn.waiting {
 		conn.out.drained.Broadcast()
 	}
-	conn.out.flushLocked(c.gather)
+	conn.out.flushLocked(c.yieldBeforeWrite)
 	conn.out.mu.Unlock()
 	if e != nil && e.Fatal {
 		conn.interruptRead()
@@ -242,7 +242,7 @@ func (c *Call) dropReference() {
 	c.bodyCopy = own[:0]
 	c.scratch = scratch[:0]
 	c.onWorker = false
-	c.gather = false
+	c.yieldBeforeWrite = false
 	c.leaderCheck = CheckNone
 	c.term = 0
 	c.replied.Store(false)

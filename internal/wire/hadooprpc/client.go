@@ -381,7 +381,7 @@ func (c *Conn) sendPing() {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	b, start := beginFrame(c.out.growBufferLocked(typicalHeaderSize))
-	h := requestHeader{callID: callPing, retry: -1, clientID: c.opts.ClientID[:]}
+	h := requestHeader{callID: callIDPing, retry: -1, clientID: c.opts.ClientID[:]}
 	b = h.appendTo(b)
 	c.out.buf = endFrame(b, start)
 	c.out.flushLocked(false)

@@ -23,11 +23,11 @@ func TestCallCanBeCanceled(t *testing.T) {
 		<-e.blocked
 		cancel()
 	}()
-	_, err := c.CallBytes(ctx, targetForEchoMethod("block"), nil)
+	_, err := c.CallBytes(ctx, echoServerMethod("block"), nil)
 	require.ErrorIs(t, err, context.Canceled)
-	_, err = c.CallBytes(context.Background(), targetForEchoMethod("echo"), nil)
+	_, err = c.CallBytes(context.Background(), echoServerMethod("echo"), nil)
 	require.NoError(t, err, "the connection goes on")
-	_, err = c.CallBytes(ctx, targetForEchoMethod("echo"), nil)
+	_, err = c.CallBytes(ctx, echoServerMethod("echo"), nil)
 	require.ErrorIs(t, err, context.Canceled)
 	close(e.release)
 }
@@ -40,7 +40,7 @@ func TestClientPingsWhileWaiting(t *testing.T) {
 		require.NoError(t, err)
 		result := make(chan error, 1)
 		go func() {
-			_, err := c.CallBytes(context.Background(), targetForEchoMethod("x"), nil)
+			_, err := c.CallBytes(context.Background(), echoServerMethod("x"), nil)
 			result <- err
 		}()
 		in := newFrameReader(theirs, 1<<20)
@@ -61,11 +61,11 @@ func TestClientPingsWhileWaiting(t *testing.T) {
 		for len(in.consumeBufferedBytes(7)) == 0 {
 			require.NoError(t, in.fillBuffer())
 		}
-		require.Equal(t, int32(callContext), next().callID)
+		require.Equal(t, int32(callIDConnContext), next().callID)
 		call := next().callID
 		start := time.Now()
-		require.Equal(t, int32(callPing), next().callID)
-		require.Equal(t, int32(callPing), next().callID)
+		require.Equal(t, int32(callIDPing), next().callID)
+		require.Equal(t, int32(callIDPing), next().callID)
 		require.Equal(t, 2*time.Minute, time.Since(start))
 		require.EqualValues(t, 2, pings.Load(), "a client with another server to try gets the error")
 		b, at := beginFrame(nil)
@@ -104,14 +104,14 @@ func TestHighestStateIDIsTracked(t *testing.T) {
 		now, sent int64
 	}{{"ok", 7, 0}, {"fail", 9, 7}, {"ok", 8, 9}, {"ok", 1 << 40, 9}, {"ok", 0, 1 << 40}} {
 		now.Store(step.now)
-		_, err := c.CallBytes(t.Context(), targetForEchoMethod(step.method), nil)
+		_, err := c.CallBytes(t.Context(), echoServerMethod(step.method), nil)
 		require.Equal(t, step.method == "fail", err != nil)
 		require.Equal(t, observedCall{step.sent, true}, <-calls)
 	}
 	require.EqualValues(t, 1<<40, seen.Load())
 
 	statelessConn := dialTestServer(t, addr)
-	_, err = statelessConn.CallBytes(t.Context(), targetForEchoMethod("ok"), nil)
+	_, err = statelessConn.CallBytes(t.Context(), echoServerMethod("ok"), nil)
 	require.NoError(t, err)
 	require.Equal(t, observedCall{}, <-calls, "a client that is not set up for it says nothing")
 }

@@ -32,7 +32,7 @@ func TestClientsCannotLockOutDataNodes(t *testing.T) {
 		open := func(protocol string) net.Conn {
 			c := dial()
 			name := user
-			_, err := c.Write(append([]byte("hrpc\x09\x00\x00"), buildFrame(encodeRequestHeader(t, callContext, 2, 0),
+			_, err := c.Write(append([]byte("hrpc\x09\x00\x00"), buildFrame(encodeRequestHeader(t, callIDConnContext, 2, 0),
 				mustMarshal(t, &hdfspb.IpcConnectionContext{UserInfo: &hdfspb.UserInformation{EffectiveUser: &name}, Protocol: proto.String(protocol)}))...))
 			require.NoError(t, err)
 			synctest.Wait()

@@ -23,10 +23,10 @@ const (
 	authNone = 0x00
 	authSASL = 0xDF
 
-	callContext = -3  // call ID of the connection context
-	callPing    = -4  // call ID of a keep-alive ping
-	callSASL    = -33 // call ID of the SASL handshake
-	callRefused = -1  // call ID of errors that precede any call
+	callIDConnContext = -3  // call ID of the connection context
+	callIDPing        = -4  // call ID of a keep-alive ping
+	callIDSASL        = -33 // call ID of the SASL handshake
+	callIDConnError   = -1  // call ID of errors that precede any call
 
 	kindProtobuf  = 2 // the rpcKind of protobuf calls
 	opFinalPacket = 0 // the rpcOp of a call's final packet

@@ -28,7 +28,7 @@ func (r *rawMessage) UnmarshalVT(b []byte) error {
 	return nil
 }
 
-func targetForEchoMethod(method string) Target { return Target{testProtocol, 1, method} }
+func echoServerMethod(method string) Target { return Target{testProtocol, 1, method} }
 
 // echoHandler is a test handler whose method name selects its behavior: "echo" responds inline,
 // "go" on a worker, "later" from a new goroutine, and "block" after release is closed. "fail"
@@ -111,20 +111,20 @@ func TestCallsReturnResponsesAndErrors(t *testing.T) {
 	for _, method := range []string{"echo", "go", "later"} {
 		for _, body := range []rawMessage{{}, rawMessage("x"), make(rawMessage, 300_000)} {
 			var got rawMessage
-			require.NoError(t, c.Call(ctx, targetForEchoMethod(method), body, &got), method)
+			require.NoError(t, c.Call(ctx, echoServerMethod(method), body, &got), method)
 			require.Equal(t, len(body), len(got), method)
 		}
 	}
-	got, err := c.CallBytes(ctx, targetForEchoMethod("who"), nil)
+	got, err := c.CallBytes(ctx, echoServerMethod("who"), nil)
 	require.NoError(t, err)
 	require.Equal(t, "alice,,", string(got))
 
 	var re *RemoteError
-	_, err = c.CallBytes(ctx, targetForEchoMethod("fail"), []byte("File does not exist: /x"))
+	_, err = c.CallBytes(ctx, echoServerMethod("fail"), []byte("File does not exist: /x"))
 	require.ErrorAs(t, err, &re)
 	require.Equal(t, RemoteError{Class: "java.io.FileNotFoundException", Message: "File does not exist: /x", Detail: ErrorApplication}, *re)
 
-	_, err = c.CallBytes(ctx, targetForEchoMethod("nix"), nil)
+	_, err = c.CallBytes(ctx, echoServerMethod("nix"), nil)
 	require.ErrorAs(t, err, &re)
 	require.Equal(t, RemoteError{Class: classNoSuchMethod, Message: "Unknown method nix called on test.Echo protocol.", Detail: ErrorNoSuchMethod}, *re)
 	_, err = c.CallBytes(ctx, Target{"no.Such", 1, "x"}, nil)
@@ -133,11 +133,11 @@ func TestCallsReturnResponsesAndErrors(t *testing.T) {
 	_, err = c.CallBytes(ctx, Target{testProtocol, 2, "x"}, nil)
 	require.ErrorAs(t, err, &re)
 	require.Equal(t, ErrorVersionMismatch, re.Detail)
-	_, err = c.CallBytes(ctx, targetForEchoMethod("forget"), nil)
+	_, err = c.CallBytes(ctx, echoServerMethod("forget"), nil)
 	require.ErrorAs(t, err, &re)
 	require.Equal(t, ErrorServer, re.Detail)
 
-	got, err = c.CallBytes(ctx, targetForEchoMethod("echo"), []byte("still works"))
+	got, err = c.CallBytes(ctx, echoServerMethod("echo"), []byte("still works"))
 	require.NoError(t, err)
 	require.Equal(t, "still works", string(got))
 }
@@ -153,7 +153,7 @@ func TestConcurrentCallersShareConnection(t *testing.T) {
 			for j := range 200 {
 				want := rawMessage{byte(i), byte(j)}
 				var got rawMessage
-				if err := c.Call(context.Background(), targetForEchoMethod(method), want, &got); err != nil || string(want) != string(got) {
+				if err := c.Call(context.Background(), echoServerMethod(method), want, &got); err != nil || string(want) != string(got) {
 					t.Errorf("%s: %v %v %v", method, want, got, err)
 					return
 				}
@@ -176,7 +176,7 @@ func BenchmarkPipelined(b *testing.B) {
 			n := b.N
 			b.ReportAllocs()
 			b.ResetTimer()
-			to := targetForEchoMethod(method)
+			to := echoServerMethod(method)
 			err = p.Run(Load{Depth: 64,
 				Next: func(_ int, buf []byte) (*Target, []byte) {
 					n--
@@ -206,7 +206,7 @@ func BenchmarkMux(b *testing.B) {
 	b.RunParallel(func(pb *testing.PB) {
 		var got rawMessage
 		for pb.Next() {
-			if err := c.Call(context.Background(), targetForEchoMethod("echo"), body, &got); err != nil {
+			if err := c.Call(context.Background(), echoServerMethod("echo"), body, &got); err != nil {
 				b.Error(err)
 				return
 			}

@@ -35,8 +35,8 @@ func newFrameReader(src io.Reader, maxFrameSize int) frameReader {
 	return frameReader{src: src, max: maxFrameSize, buf: make([]byte, initialBufferSize)}
 }
 
-// httpFrame is the bytes "HTTP" read as a frame length, which means the peer is a web server.
-const httpFrame = 'H'<<24 | 'T'<<16 | 'T'<<8 | 'P'
+// httpMagicAsFrameLen is the bytes "HTTP" read as a frame length, which means the peer is a web server.
+const httpMagicAsFrameLen = 'H'<<24 | 'T'<<16 | 'T'<<8 | 'P'
 
 // nextFrameSize returns the next frame's size, including its 4-byte length prefix. It returns 4 if
 // the prefix has not fully arrived.
@@ -70,7 +70,7 @@ func (f *frameReader) readFrame() ([]byte, error) {
 // nextRawFrame is like nextFrame, without SASL unwrapping.
 func (f *frameReader) nextRawFrame() (frame []byte, ok bool, err error) {
 	n := f.nextFrameSize()
-	if n-4 == httpFrame {
+	if n-4 == httpMagicAsFrameLen {
 		return nil, false, errors.New("that port belongs to a web server. NameNodes serve RPC on another port, usually 8020")
 	}
 	if n-4 > f.max {

@@ -43,7 +43,7 @@ func FuzzClient(f *testing.F) {
 		called := make(chan struct{})
 		go func() {
 			defer close(called)
-			_, _ = c.CallBytes(context.Background(), targetForEchoMethod("echo"), []byte("x"))
+			_, _ = c.CallBytes(context.Background(), echoServerMethod("echo"), []byte("x"))
 		}()
 		_ = theirs.SetWriteDeadline(time.Now().Add(10 * time.Second))
 		_, _ = theirs.Write(b)

@@ -47,7 +47,7 @@ func TestDeposedLeaderSendsStandbyException(t *testing.T) {
 	}}, d)
 	call := func(method string) error {
 		var got rawMessage
-		return dialTestServer(t, addr).Call(t.Context(), targetForEchoMethod(method), rawMessage("x"), &got)
+		return dialTestServer(t, addr).Call(t.Context(), echoServerMethod(method), rawMessage("x"), &got)
 	}
 	var remote *RemoteError
 	require.NoError(t, call("read"))
@@ -73,7 +73,7 @@ func TestDeposedLeaderSendsStandbyException(t *testing.T) {
 		method := []string{"read", "change"}[i%2]
 		group.Go(func() {
 			var got rawMessage
-			err := c.Call(t.Context(), targetForEchoMethod(method), rawMessage(method), &got)
+			err := c.Call(t.Context(), echoServerMethod(method), rawMessage(method), &got)
 			assert.Equal(t, method == "read", err != nil)
 			assert.Equal(t, method == "change", string(got) == method)
 		})

@@ -48,7 +48,7 @@ func encodeRequestHeader(t testing.TB, id int32, kind, op int) []byte {
 }
 
 func buildSASLFrame(t testing.TB, state hdfspb.RpcSasl_State) []byte {
-	return buildFrame(encodeRequestHeader(t, callSASL, 2, 0), mustMarshal(t, &hdfspb.RpcSasl{State: state.Enum()}))
+	return buildFrame(encodeRequestHeader(t, callIDSASL, 2, 0), mustMarshal(t, &hdfspb.RpcSasl{State: state.Enum()}))
 }
 
 func buildCallFrame(t testing.TB, id int32, method, body string) []byte {
@@ -61,7 +61,7 @@ func buildConnContextFrame(t testing.TB, user string) []byte {
 	if user != "" {
 		info.EffectiveUser = &user
 	}
-	return buildFrame(encodeRequestHeader(t, callContext, 2, 0), mustMarshal(t, &hdfspb.IpcConnectionContext{UserInfo: info, Protocol: proto.String(testProtocol)}))
+	return buildFrame(encodeRequestHeader(t, callIDConnContext, 2, 0), mustMarshal(t, &hdfspb.IpcConnectionContext{UserInfo: info, Protocol: proto.String(testProtocol)}))
 }
 
 // readResponseFrame reads one frame from a server, and returns its header and the remaining bytes.
@@ -202,7 +202,7 @@ func TestSASLClientSwitchesToSimpleAuth(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, got)
 	go func() {
-		_, _ = nc.Write(bytes.Join([][]byte{buildConnContextFrame(t, "hdfs/host@REALM"), buildFrame(encodeRequestHeader(t, callPing, 2, 0)), buildCallFrame(t, 0, "who", "")}, nil))
+		_, _ = nc.Write(bytes.Join([][]byte{buildConnContextFrame(t, "hdfs/host@REALM"), buildFrame(encodeRequestHeader(t, callIDPing, 2, 0)), buildCallFrame(t, 0, "who", "")}, nil))
 	}()
 	h, rest := readResponseFrame(t, nc)
 	require.Equal(t, uint32(0), h.GetCallId())
@@ -238,7 +238,7 @@ func TestServerSurvivesAbruptDisconnects(t *testing.T) {
 		_, err = nc.Write(all[:cut])
 		require.NoError(t, err)
 		require.NoError(t, nc.Close())
-		got, err := good.CallBytes(context.Background(), targetForEchoMethod("echo"), []byte("alive"))
+		got, err := good.CallBytes(context.Background(), echoServerMethod("echo"), []byte("alive"))
 		require.NoError(t, err)
 		require.Equal(t, "alive", string(got))
 	}
@@ -254,16 +254,16 @@ func TestInFlightCallsAreLimited(t *testing.T) {
 	greedy, other := dialTestServer(t, addr), dialTestServer(t, addr)
 	var wg sync.WaitGroup
 	for range 7 {
-		wg.Go(func() { _, _ = greedy.CallBytes(context.Background(), targetForEchoMethod("block"), nil) })
+		wg.Go(func() { _, _ = greedy.CallBytes(context.Background(), echoServerMethod("block"), nil) })
 		<-e.blocked
 	}
-	_, err := greedy.CallBytes(context.Background(), targetForEchoMethod("echo"), nil)
+	_, err := greedy.CallBytes(context.Background(), echoServerMethod("echo"), nil)
 	require.NoError(t, err)
 	for range 5 {
-		wg.Go(func() { _, _ = greedy.CallBytes(context.Background(), targetForEchoMethod("block"), nil) })
+		wg.Go(func() { _, _ = greedy.CallBytes(context.Background(), echoServerMethod("block"), nil) })
 	}
 	<-e.blocked
-	_, err = other.CallBytes(context.Background(), targetForEchoMethod("go"), nil)
+	_, err = other.CallBytes(context.Background(), echoServerMethod("go"), nil)
 	require.NoError(t, err)
 	require.Empty(t, e.blocked, "the ninth call was taken")
 	close(e.release)
@@ -278,14 +278,14 @@ func TestCallWaitsForFreeWorker(t *testing.T) {
 	var completed atomic.Int32
 	for range 6 {
 		wg.Go(func() {
-			if _, err := c.CallBytes(context.Background(), targetForEchoMethod("block"), nil); err == nil {
+			if _, err := c.CallBytes(context.Background(), echoServerMethod("block"), nil); err == nil {
 				completed.Add(1)
 			}
 		})
 	}
 	<-e.blocked
 	<-e.blocked
-	_, err := other.CallBytes(context.Background(), targetForEchoMethod("echo"), nil)
+	_, err := other.CallBytes(context.Background(), echoServerMethod("echo"), nil)
 	require.NoError(t, err)
 	close(e.release)
 	wg.Wait()
@@ -367,7 +367,7 @@ func TestCloseDrainsCallsWithinGracePeriod(t *testing.T) {
 		require.NoError(t, err)
 		result := make(chan error, 1)
 		go func() {
-			_, err := c.CallBytes(context.Background(), targetForEchoMethod("block"), []byte("x"))
+			_, err := c.CallBytes(context.Background(), echoServerMethod("block"), []byte("x"))
 			result <- err
 		}()
 		<-e.blocked
@@ -400,7 +400,7 @@ func TestObserveHookSeesEveryCall(t *testing.T) {
 	addr := startTestServer(t, s, newEchoHandler())
 	c := dialTestServer(t, addr)
 	for _, m := range []string{"echo", "go", "fail"} {
-		_, _ = c.CallBytes(context.Background(), targetForEchoMethod(m), nil)
+		_, _ = c.CallBytes(context.Background(), echoServerMethod(m), nil)
 	}
 	require.NoError(t, c.Close())
 	require.NoError(t, s.Close())
@@ -422,7 +422,7 @@ func TestConnBeyondMaxConnsIsRejected(t *testing.T) {
 	s := &Server{MaxConns: 1}
 	addr := startTestServer(t, s, newEchoHandler())
 	c := dialTestServer(t, addr)
-	_, err := c.CallBytes(context.Background(), targetForEchoMethod("echo"), nil)
+	_, err := c.CallBytes(context.Background(), echoServerMethod("echo"), nil)
 	require.NoError(t, err)
 	nc, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
@@ -431,7 +431,7 @@ func TestConnBeyondMaxConnsIsRejected(t *testing.T) {
 	_, err = nc.Write(append([]byte("hrpc\x09\x00\x00"), buildConnContextFrame(t, user)...))
 	require.NoError(t, err)
 	h, rest := readResponseFrame(t, nc)
-	require.EqualValues(t, callRefused, int32(h.GetCallId()))
+	require.EqualValues(t, callIDConnError, int32(h.GetCallId()))
 	require.Equal(t, hdfspb.RpcResponseHeader_FATAL, h.GetStatus())
 	require.Equal(t, classRetriable, h.GetExceptionClassName())
 	require.Equal(t, "Server too busy: all of its 1 connections are in use", h.GetErrorMsg())
@@ -439,6 +439,6 @@ func TestConnBeyondMaxConnsIsRejected(t *testing.T) {
 	_, err = nc.Read(make([]byte, 1))
 	require.ErrorIs(t, err, io.EOF)
 	require.EqualValues(t, 1, s.RefusedConns())
-	_, err = c.CallBytes(context.Background(), targetForEchoMethod("echo"), nil)
+	_, err = c.CallBytes(context.Background(), echoServerMethod("echo"), nil)
 	require.NoError(t, err)
 }

@@ -15,13 +15,13 @@ import (
 // takes over reading:
 //
 //	reader       call 1 ─▶ call 2 blocks ...................... responds and exits
-//	new reader             inlineTimeout ─▶ call 3 to a worker ─▶ call 4 to a worker ─▶ ...
+//	new reader             watchdogInterval ─▶ call 3 to a worker ─▶ call 4 to a worker ─▶ ...
 //
 // While a handler is blocked, later calls go straight to workers, because they may well block too.
 
-// inlineTimeout is the interval at which the watchdog looks for a handler that blocks the reader
+// watchdogInterval is the interval at which the watchdog looks for a handler that blocks the reader
 // goroutine. A connection can stall for up to twice this long.
-const inlineTimeout = 20 * time.Millisecond
+const watchdogInterval = 20 * time.Millisecond
 
 // errReaderReplaced ends a goroutine that is no longer the connection's reader.
 var errReaderReplaced = errors.New("hadooprpc: another goroutine has taken over reading")
@@ -49,7 +49,7 @@ func (w *readerWatchdog) beginCall() uint64 {
 	w.current.Store(call) // from now on the watchdog can replace this reader goroutine
 	if !w.armed.Load() {
 		w.armed.Store(true)
-		w.timer.Reset(inlineTimeout)
+		w.timer.Reset(watchdogInterval)
 	}
 	return call
 }
@@ -73,7 +73,7 @@ func (w *readerWatchdog) takeOverIfHandlerBlocked() bool {
 		w.armed.Store(false)
 		return true
 	}
-	w.timer.Reset(inlineTimeout)
+	w.timer.Reset(watchdogInterval)
 	return false
 }
 
@@ -89,7 +89,7 @@ func (c *serverConn) run() {
 	c.caller.Protocol = "rpc"
 	c.caller.Addr = remoteAddr(c.nc)
 	c.watchdog.armed.Store(true)
-	c.watchdog.timer = time.AfterFunc(inlineTimeout, c.replaceBlockedReader)
+	c.watchdog.timer = time.AfterFunc(watchdogInterval, c.replaceBlockedReader)
 	err := c.handshake()
 	if err == nil {
 		err = c.readLoop()
@@ -136,7 +136,7 @@ func (c *serverConn) handshake() error {
 	case sasl:
 		return c.authenticate()
 	}
-	return c.checkSimpleAuthAllowed(callRefused)
+	return c.checkSimpleAuthAllowed(callIDConnError)
 }
 
 // readLoop handles frames until the connection ends.
@@ -159,7 +159,7 @@ func (c *serverConn) readLoop() error {
 		if err := c.in.fillBuffer(); err != nil {
 			if errors.Is(err, membudget.ErrExhausted) {
 				c.server.stats.busy.Add(1)
-				return newFatalError(callRefused, ErrorServer, classRetriable, "Server too busy: %v", err)
+				return newFatalError(callIDConnError, ErrorServer, classRetriable, "Server too busy: %v", err)
 			}
 			return err
 		}
@@ -174,7 +174,7 @@ func (c *serverConn) handleBufferedFrames() error {
 	for !c.fatalSent.Load() {
 		frame, ok, err := c.in.nextFrame()
 		if err != nil && dfs.Is(err, dfs.Authentication) {
-			return c.reportAuthFailure(err, callRefused, classSASL, err.Error())
+			return c.reportAuthFailure(err, callIDConnError, classSASL, err.Error())
 		}
 		if !ok || err != nil {
 			return err

@@ -54,7 +54,7 @@ func TestBlockedHandlerDoesNotStallConnection(t *testing.T) {
 		for range 100 {
 			readResponse()
 		}
-		require.LessOrEqual(t, time.Since(begun), 2*inlineTimeout)
+		require.LessOrEqual(t, time.Since(begun), 2*watchdogInterval)
 		for id := range responded {
 			require.Zero(t, id%4, "only quick ones are answered")
 		}

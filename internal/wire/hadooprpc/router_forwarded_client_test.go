@@ -24,7 +24,7 @@ func TestRouterForwardsClientAddress(t *testing.T) {
 		conn, err := Dial(t.Context(), addr, opts)
 		require.NoError(t, err)
 		defer conn.Close()
-		reply, err := conn.CallBytes(t.Context(), targetForEchoMethod("who"), nil)
+		reply, err := conn.CallBytes(t.Context(), echoServerMethod("who"), nil)
 		require.NoError(t, err)
 		return string(reply)
 	}

@@ -361,7 +361,7 @@ func appendConnContext(b []byte, effectiveUser, realUser, protocol string) []byt
 	context = appendBytesField(context, 3, protocol)
 
 	b, start := beginFrame(b)
-	h := requestHeader{callID: callContext, retry: -1}
+	h := requestHeader{callID: callIDConnContext, retry: -1}
 	b = h.appendTo(b)
 	b = binary.AppendUvarint(b, uint64(len(context)))
 	return endFrame(append(b, context...), start)

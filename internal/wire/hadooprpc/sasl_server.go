@@ -100,19 +100,19 @@ func (c *serverConn) authenticate() error {
 		case d.auth == nil && state == hdfspb.RpcSasl_NEGOTIATE:
 			done, err = true, d.sendMessage(hdfspb.RpcSasl_SUCCESS, nil)
 		case d.auth == nil:
-			err = newFatalError(callSASL, FatalUnauthorized, classAccessControl, "SASL authentication is not offered here")
+			err = newFatalError(callIDSASL, FatalUnauthorized, classAccessControl, "SASL authentication is not offered here")
 		case state == hdfspb.RpcSasl_NEGOTIATE && d.digest == nil && d.mechanism == nil:
 			err = d.offerAuthMethods()
 		case state == hdfspb.RpcSasl_NEGOTIATE:
-			err = newFatalError(callSASL, FatalUnauthorized, classAccessControl, "Client already attempted negotiation")
+			err = newFatalError(callIDSASL, FatalUnauthorized, classAccessControl, "Client already attempted negotiation")
 		case state == hdfspb.RpcSasl_INITIATE && d.mechanism == nil && len(m.Auths) == 1:
 			done, err = d.handleSASLInitiate(m.Auths[0].GetMethod(), m.Token)
 		case state == hdfspb.RpcSasl_RESPONSE && d.mechanism != nil:
 			done, err = d.handleSASLToken(m.Token)
 		case state == hdfspb.RpcSasl_WRAP:
-			err = newFatalError(callSASL, FatalInvalidHeader, classSASL, "Server is not wrapping data")
+			err = newFatalError(callIDSASL, FatalInvalidHeader, classSASL, "Server is not wrapping data")
 		default:
-			err = newFatalError(callSASL, FatalUnauthorized, classSASL, "Client sent unsupported state %s", state)
+			err = newFatalError(callIDSASL, FatalUnauthorized, classSASL, "Client sent unsupported state %s", state)
 		}
 		if err != nil {
 			return err
@@ -133,12 +133,12 @@ func (ss *saslServer) receiveMessage() (*hdfspb.RpcSasl, error) {
 		return nil, err
 	case id >= 0 && ss.auth != nil:
 		return nil, newFatalError(id, FatalInvalidHeader, classRPCServer, "Connection context not established")
-	case id != callSASL:
+	case id != callIDSASL:
 		return nil, newFatalError(id, FatalInvalidHeader, classRPCServer, "Connection header sent during SASL negotiation")
 	}
 	m, err := decodeSASLMessage(body)
 	if err != nil {
-		return nil, newFatalError(callSASL, FatalDeserializing, classRPCServer, "Error decoding RpcSaslProto")
+		return nil, newFatalError(callIDSASL, FatalDeserializing, classRPCServer, "Error decoding RpcSaslProto")
 	}
 	return m, nil
 }
@@ -183,11 +183,11 @@ func (ss *saslServer) handleSASLInitiate(method string, token []byte) (done bool
 	case method == methodKerberos && ss.auth.Acceptor != nil:
 		ss.mechanism = &sasl.GSSAPIServer{Acceptor: ss.auth.Acceptor, Levels: ss.allowedLevels()}
 	case method == methodSimple:
-		return true, ss.conn.checkSimpleAuthAllowed(callSASL)
+		return true, ss.conn.checkSimpleAuthAllowed(callIDSASL)
 	case ss.digest == nil:
 		return false, ss.offerAuthMethods()
 	default:
-		return false, newFatalError(callSASL, FatalUnauthorized, classAccessControl, "%.40s authentication is not enabled.", method)
+		return false, newFatalError(callIDSASL, FatalUnauthorized, classAccessControl, "%.40s authentication is not enabled.", method)
 	}
 	return ss.handleSASLToken(token)
 }
@@ -208,17 +208,17 @@ func (ss *saslServer) handleSASLToken(token []byte) (done bool, err error) {
 	}
 	switch {
 	case dfs.Is(err, dfs.Standby):
-		return false, newFatalError(callSASL, FatalUnauthorized, classStandby, "%v", err)
+		return false, newFatalError(callIDSASL, FatalUnauthorized, classStandby, "%v", err)
 	case dfs.Is(err, dfs.Retriable):
-		return false, newFatalError(callSASL, FatalUnauthorized, classRetriable, "%v", err)
+		return false, newFatalError(callIDSASL, FatalUnauthorized, classRetriable, "%v", err)
 	case dfs.Is(err, dfs.InvalidToken):
-		return false, ss.conn.reportAuthFailure(err, callSASL, classInvalidToken, err.Error())
+		return false, ss.conn.reportAuthFailure(err, callIDSASL, classInvalidToken, err.Error())
 	case dfs.Is(err, dfs.Permission):
-		return false, ss.conn.reportAuthFailure(err, callSASL, classAccessControl, err.Error())
+		return false, ss.conn.reportAuthFailure(err, callIDSASL, classAccessControl, err.Error())
 	case err != nil && ss.method == methodKerberos:
-		return false, ss.conn.reportAuthFailure(err, callSASL, classSASL, "GSS initiate failed")
+		return false, ss.conn.reportAuthFailure(err, callIDSASL, classSASL, "GSS initiate failed")
 	case err != nil:
-		return false, ss.conn.reportAuthFailure(err, callSASL, classSASL, err.Error())
+		return false, ss.conn.reportAuthFailure(err, callIDSASL, classSASL, err.Error())
 	case session == nil:
 		return false, ss.sendMessage(hdfspb.RpcSasl_CHALLENGE, out)
 	}
@@ -257,7 +257,7 @@ func (a *Auth) ShortName(principal string) (string, error) {
 func (c *serverConn) checkUnprotectedRequestAllowed(allowed bool) error {
 	if !allowed {
 		const text = "Client sent an unprotected request although integrity or privacy was negotiated"
-		return c.reportAuthFailure(errors.New(text), callRefused, classSASL, text)
+		return c.reportAuthFailure(errors.New(text), callIDConnError, classSASL, text)
 	}
 	if c.server.stats.unwrapped.Add(1) == 1 && c.server.Log != nil {
 		c.server.Log.Warn("a client sends unprotected requests although integrity or privacy was negotiated: redoubt.rpc.protection.strict=true refuses such clients",
@@ -272,7 +272,7 @@ func (c *serverConn) setEffectiveUser(connCtx connContext) error {
 	proof := c.caller.Auth
 	if proof == nil {
 		if connCtx.effective == "" || connCtx.proxied && connCtx.real == "" {
-			return newFatalError(callContext, FatalUnauthorized, classAccessControl, "the connection context has no user")
+			return newFatalError(callIDConnContext, FatalUnauthorized, classAccessControl, "the connection context has no user")
 		}
 		c.caller.User, c.caller.RealUser = ShortUserName(connCtx.effective), ShortUserName(connCtx.real)
 		c.peer = Peer{User: connCtx.effective, RealUser: connCtx.real, Addr: c.caller.Addr}
@@ -283,7 +283,7 @@ func (c *serverConn) setEffectiveUser(connCtx connContext) error {
 		err = dfs.Errorf(dfs.Permission, "Authenticated user (%s (auth:TOKEN)) doesn't match what the client claims to be (%s (auth:SIMPLE))", proof.Principal, connCtx.effective)
 	}
 	if err != nil {
-		return c.reportAuthFailure(err, callContext, classAccessControl, err.Error())
+		return c.reportAuthFailure(err, callIDConnContext, classAccessControl, err.Error())
 	}
 	if user != c.caller.User {
 		c.caller.User, c.caller.RealUser = user, c.caller.User

@@ -68,7 +68,7 @@ func dialAndCall(ctx context.Context, addr string, opts Options, method string) 
 		return "", err
 	}
 	defer c.Close()
-	response, err := c.CallBytes(ctx, targetForEchoMethod(method), nil)
+	response, err := c.CallBytes(ctx, echoServerMethod(method), nil)
 	return string(response), err
 }
 
@@ -98,14 +98,14 @@ func TestCallsAtEachProtectionLevel(t *testing.T) {
 			tap := &recordingConn{Conn: nc}
 			c, err := NewConn(tap, Options{User: "whoever", Auth: &credentials, Protocol: testProtocol})
 			require.NoError(t, err)
-			who, err := c.CallBytes(t.Context(), targetForEchoMethod("who"), nil)
+			who, err := c.CallBytes(t.Context(), echoServerMethod("who"), nil)
 			require.NoError(t, err)
 			require.Equal(t, user+",,", string(who))
 			var wg sync.WaitGroup
 			for i := range 15 {
 				wg.Go(func() {
 					body := bytes.Repeat([]byte("a secret"), 1<<i)
-					response, err := c.CallBytes(t.Context(), targetForEchoMethod([]string{"echo", "go"}[i%2]), body)
+					response, err := c.CallBytes(t.Context(), echoServerMethod([]string{"echo", "go"}[i%2]), body)
 					assert.NoError(t, err)
 					assert.True(t, bytes.Equal(body, response))
 				})

@@ -128,7 +128,7 @@ func (u *frameUnwrapper) nextFrame(f *frameReader) (frame []byte, ok bool, err e
 func isConnContextFrame(frame []byte) bool {
 	head, _, err := cutDelimitedMessage(frame)
 	var request requestHeader
-	return err == nil && request.decode(head) == nil && request.callID == callContext
+	return err == nil && request.decode(head) == nil && request.callID == callIDConnContext
 }
 
 // savePartialFrame copies an incomplete frame out of the read buffer, and charges it to the budget.
@@ -153,9 +153,9 @@ func (u *frameUnwrapper) extractSASLWrapPayload(frame []byte) (token []byte, wra
 	var request requestHeader
 	var response responseHeader
 	if u.fromServer {
-		wrapped = response.decode(head) == nil && response.callID == callSASL
+		wrapped = response.decode(head) == nil && response.callID == callIDSASL
 	} else {
-		wrapped = request.decode(head) == nil && request.callID == callSASL
+		wrapped = request.decode(head) == nil && request.callID == callIDSASL
 	}
 	if err != nil || !wrapped {
 		return nil, false

@@ -141,7 +141,7 @@ func (s *Server) init() {
 	}
 	s.sockets.slots = netlimit.NewSlots(s.maxConns())
 	s.sockets.slots.Refuser = &s.sockets.refuser
-	s.sockets.refuser.Response = appendErrorFrame(nil, responseHeader{callID: callRefused}, &s.tooManyConnsError().RemoteError)
+	s.sockets.refuser.Response = appendErrorFrame(nil, responseHeader{callID: callIDConnError}, &s.tooManyConnsError().RemoteError)
 	if s.Log != nil {
 		s.sockets.refuser.OnReject = netlimit.LogRejections(s.Log, "the RPC port", s.maxConns())
 	}
@@ -151,7 +151,7 @@ func (s *Server) maxConns() int { return cmp.Or(s.MaxConns, 16384) }
 
 // tooManyConnsError returns the retriable error for a connection beyond MaxConns.
 func (s *Server) tooManyConnsError() *fatalError {
-	return newFatalError(callRefused, ErrorServer, classRetriable, "Server too busy: all of its %d connections are in use", s.maxConns())
+	return newFatalError(callIDConnError, ErrorServer, classRetriable, "Server too busy: all of its %d connections are in use", s.maxConns())
 }
 
 // RefusedConns returns how many connections were rejected because of MaxConns.

@@ -46,10 +46,10 @@ type serverConn struct {
 }
 
 const (
-	maxNames     = 512     // maximum number of method names interned per connection
-	maxUnsent    = 1 << 20 // reading from a client pauses at this many bytes of unsent responses
-	flushInline  = 64 << 10
-	httpGreeting = "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +
+	maxInternedMethodNames = 512     // maximum number of method names interned per connection
+	maxUnsent              = 1 << 20 // reading from a client pauses at this many bytes of unsent responses
+	flushInline            = 64 << 10
+	httpGreeting           = "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +
 		"This is a Hadoop RPC port; it does not speak HTTP. The status page is on the HTTP port.\n"
 )
 
@@ -164,7 +164,7 @@ func (c *serverConn) readPreamble() (sasl bool, err error) {
 		return false, cmp.Or(err, io.EOF)
 	}
 	if string(head) != "hrpc" {
-		return false, newFatalError(callRefused, FatalVersionMismatch, classVersionMismatch,
+		return false, newFatalError(callIDConnError, FatalVersionMismatch, classVersionMismatch,
 			"Server IPC version %d cannot communicate with what starts with %q", ipcVersion, head)
 	}
 	for head = nil; head == nil; {
@@ -177,7 +177,7 @@ func (c *serverConn) readPreamble() (sasl bool, err error) {
 		}
 	}
 	if head[0] != ipcVersion {
-		f := newFatalError(callRefused, FatalVersionMismatch, classVersionMismatch,
+		f := newFatalError(callIDConnError, FatalVersionMismatch, classVersionMismatch,
 			"Server IPC version %d cannot communicate with client version %d", ipcVersion, head[0])
 		if head[0] >= 2 && head[0] < ipcVersion {
 			f.version = head[0] // IPC versions 2 to 8 need the error in their own format
@@ -190,7 +190,7 @@ func (c *serverConn) readPreamble() (sasl bool, err error) {
 	case authSASL:
 		return true, nil
 	}
-	return false, newFatalError(callRefused, FatalUnauthorized, classIPC, "Unknown auth protocol:%d", int8(head[2]))
+	return false, newFatalError(callIDConnError, FatalUnauthorized, classIPC, "Unknown auth protocol:%d", int8(head[2]))
 }
 
 // decodeRequestHeader decodes a frame's RpcRequestHeader and returns the rest of the frame.
@@ -200,7 +200,7 @@ func (c *serverConn) decodeRequestHeader(frame []byte) (rest []byte, err error) 
 		err = c.request.decode(head)
 	}
 	if err != nil {
-		return nil, newFatalError(callRefused, FatalDeserializing, classRPCServer, "Error decoding RpcRequestHeaderProto: %v", err)
+		return nil, newFatalError(callIDConnError, FatalDeserializing, classRPCServer, "Error decoding RpcRequestHeaderProto: %v", err)
 	}
 	return rest, nil
 }
@@ -230,32 +230,32 @@ func (c *serverConn) handleFrame(frame []byte) error {
 // handleControlFrame handles a frame that is not a call, such as a ping or the connection context.
 func (c *serverConn) handleControlFrame(body []byte) error {
 	switch c.request.callID {
-	case callPing:
+	case callIDPing:
 		return nil
-	case callContext:
+	case callIDConnContext:
 		return c.handleConnContext(body)
-	case callSASL:
-		return newFatalError(callSASL, FatalInvalidHeader, classRPCServer, "SASL protocol not requested by client")
+	case callIDSASL:
+		return newFatalError(callIDSASL, FatalInvalidHeader, classRPCServer, "SASL protocol not requested by client")
 	}
 	return newFatalError(c.request.callID, FatalInvalidHeader, classRPCServer, "Unknown out of band call #%d", c.request.callID)
 }
 
 func (c *serverConn) handleConnContext(body []byte) error {
 	if c.ready {
-		return newFatalError(callContext, FatalInvalidHeader, classRPCServer, "Connection context already processed")
+		return newFatalError(callIDConnContext, FatalInvalidHeader, classRPCServer, "Connection context already processed")
 	}
 	msg, _, err := cutDelimitedMessage(body)
 	if err != nil {
-		return newFatalError(callContext, FatalDeserializing, classRPCServer, "undecodable connection context")
+		return newFatalError(callIDConnContext, FatalDeserializing, classRPCServer, "undecodable connection context")
 	}
 	who, err := decodeConnContext(msg)
 	if err != nil {
-		return newFatalError(callContext, FatalDeserializing, classRPCServer, "undecodable connection context")
+		return newFatalError(callIDConnContext, FatalDeserializing, classRPCServer, "undecodable connection context")
 	}
 	if err := c.setEffectiveUser(who); err != nil {
 		return err
 	}
-	if err := c.authorizeProtocol(callContext, who.protocol); err != nil {
+	if err := c.authorizeProtocol(callIDConnContext, who.protocol); err != nil {
 		return err
 	}
 	if err := c.enforceConnLimit(who.protocol); err != nil {
@@ -365,7 +365,7 @@ func (c *serverConn) internMethodName(b []byte) string {
 		return s
 	}
 	s := string(bytes.Clone(b))
-	if len(c.names) < maxNames && len(s) < 256 {
+	if len(c.names) < maxInternedMethodNames && len(s) < 256 {
 		c.names[s] = s
 	}
 	return s

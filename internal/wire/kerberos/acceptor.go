@@ -54,7 +54,7 @@ func (a *Acceptor) Principal() string { return a.principal }
 func (a *Acceptor) Accept(token []byte) (c *Context, reply []byte, err error) {
 	var req messages.APReq
 	var t *decryptedTicket
-	err = callRecoveringPanic(func() (err error) {
+	err = convertPanicToError(func() (err error) {
 		if t, err = a.verifyGSSToken(token, &req); err == nil && wantsMutualAuth(&req) {
 			reply, err = t.buildAPRep(&req.Authenticator)
 		}
@@ -167,8 +167,8 @@ func (a *Acceptor) keytabEntries(reload bool) []keytab.Entry {
 	return a.keys
 }
 
-// maxReplays is the maximum number of replay cache entries per principal.
-const maxReplays = 500_000
+// maxReplayCacheEntries is the maximum number of replay cache entries per principal.
+const maxReplayCacheEntries = 500_000
 
 // replayCache remembers authenticators while they are valid, to detect replays. It keeps two sets,
 // and expires entries by periodically dropping the older set.
@@ -192,8 +192,8 @@ func (r *replayCache) recordAuthenticatorIfNew(principal string, authenticator [
 	switch {
 	case r.newer[principal][sum] || r.older[principal][sum]:
 		return fmt.Errorf("a request of %s was replayed", principal)
-	case len(r.newer[principal]) >= maxReplays:
-		return fmt.Errorf("%s has logged in %d times within %v", principal, maxReplays, retention)
+	case len(r.newer[principal]) >= maxReplayCacheEntries:
+		return fmt.Errorf("%s has logged in %d times within %v", principal, maxReplayCacheEntries, retention)
 	case r.newer[principal] == nil:
 		r.newer[principal] = map[[16]byte]bool{}
 	}

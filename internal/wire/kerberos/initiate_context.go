@@ -87,7 +87,7 @@ func (l *Login) InitiateGSSContext(service string) (*Initiation, error) {
 // VerifyReply authenticates the service by its reply (AP-REP), and returns the GSS-API context.
 func (i *Initiation) VerifyReply(token []byte) (*Context, error) {
 	var reply messages.APRep
-	err := callRecoveringPanic(func() error {
+	err := convertPanicToError(func() error {
 		message, ok := decodeGSSToken(krb5MechOID+tokenTypeAPRep, token)
 		if !ok {
 			return errors.New("its response is not an AP-REP")

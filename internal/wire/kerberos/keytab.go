@@ -22,9 +22,9 @@ func aesEncryptionTypes() []int32 {
 	return []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96, etypeID.AES256_CTS_HMAC_SHA384_192, etypeID.AES128_CTS_HMAC_SHA256_128}
 }
 
-// callRecoveringPanic calls parse and converts a panic to an error. Some gokrb5 parsers panic on
+// convertPanicToError calls parse and converts a panic to an error. Some gokrb5 parsers panic on
 // truncated input, which any client can send.
-func callRecoveringPanic(parse func() error) (err error) {
+func convertPanicToError(parse func() error) (err error) {
 	defer func() {
 		if recover() != nil {
 			err = errors.New("it is truncated or corrupt")
@@ -44,7 +44,7 @@ func readKeytab(file, pattern string) (*keytab.Keytab, error) {
 	}
 	keys := keytab.New()
 	// Discard gokrb5's error, whose text would reveal the keys.
-	if callRecoveringPanic(func() error { return keys.Unmarshal(slices.Clip(b)) }) != nil {
+	if convertPanicToError(func() error { return keys.Unmarshal(slices.Clip(b)) }) != nil {
 		return nil, fmt.Errorf("%s is not a keytab, or it is corrupt", file)
 	}
 	var others []string
@@ -124,7 +124,7 @@ func readTicketCache(file string) (*credentials.CCache, error) {
 		return nil, err
 	}
 	cache := new(credentials.CCache)
-	if err := callRecoveringPanic(func() error { return cache.Unmarshal(slices.Clip(b)) }); err != nil {
+	if err := convertPanicToError(func() error { return cache.Unmarshal(slices.Clip(b)) }); err != nil {
 		return nil, fmt.Errorf("the ticket cache %s can't be read, so run kinit again: %w", file, err)
 	}
 	return cache, nil

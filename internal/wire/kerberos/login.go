@@ -103,7 +103,7 @@ func (l *Login) EnsureTGT() error {
 
 // ClockSkew logs in with the keytab and returns how far the KDC's clock is ahead, to the second.
 func (l *Login) ClockSkew() (ahead time.Duration, err error) {
-	err = callRecoveringPanic(func() error {
+	err = convertPanicToError(func() error {
 		t, err := l.fetchTGTWithKeytab()
 		ahead = t.authenticated.Sub(t.start.Truncate(time.Second))
 		return err
@@ -166,7 +166,7 @@ func (l *Login) getOrFetchTicketLocked(service string) (t ticket, err error) {
 	if time.Now().Before(old.refreshTime()) {
 		return old, nil
 	}
-	err = callRecoveringPanic(func() (err error) {
+	err = convertPanicToError(func() (err error) {
 		switch {
 		case service != l.ticketGrantingServicePrincipal():
 			t, err = l.requestServiceTicketLocked(service)
@@ -308,7 +308,7 @@ func (l *Login) readTicketCacheLocked() error {
 	for _, e := range cache.GetEntries() {
 		service := e.Server.PrincipalName.PrincipalNameString() + "@" + e.Server.Realm
 		t := ticket{key: e.Key, start: e.AuthTime, end: e.EndTime, renewTill: e.RenewTill}
-		if t.end.After(l.tickets[service].end) && callRecoveringPanic(func() error { return t.Unmarshal(e.Ticket) }) == nil {
+		if t.end.After(l.tickets[service].end) && convertPanicToError(func() error { return t.Unmarshal(e.Ticket) }) == nil {
 			l.tickets[service] = t
 		}
 	}
@@ -335,7 +335,7 @@ func (l *Login) renewTGT() {
 	old := l.tickets[l.ticketGrantingServicePrincipal()]
 	// Ignore a failed renewal: it is retried later, and callers see an error only if the ticket
 	// expires.
-	_ = callRecoveringPanic(func() error {
+	_ = convertPanicToError(func() error {
 		t, err := l.sendTGSRequest(l.ticketGrantingServicePrincipal(), &old, true)
 		if err == nil {
 			l.tickets[l.ticketGrantingServicePrincipal()] = t

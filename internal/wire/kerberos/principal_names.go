@@ -29,22 +29,22 @@ func ServiceAndHost(principal string) (service, host string) {
 	return service, host
 }
 
-// anyHost is the placeholder for a server's host name in a configured principal.
-const anyHost = "_HOST"
+// hostPlaceholder is the placeholder for a server's host name in a configured principal.
+const hostPlaceholder = "_HOST"
 
 // ReplaceHostPlaceholder replaces _HOST in a principal with the lower-case host name.
 func ReplaceHostPlaceholder(principal, host string) string {
-	if _, instance := ServiceAndHost(principal); instance != anyHost {
+	if _, instance := ServiceAndHost(principal); instance != hostPlaceholder {
 		return principal
 	}
-	return strings.Replace(principal, "/"+anyHost, "/"+strings.ToLower(host), 1)
+	return strings.Replace(principal, "/"+hostPlaceholder, "/"+strings.ToLower(host), 1)
 }
 
 // MatchesPrincipal reports whether principal matches pattern. In the pattern, * stands for any
 // text, and _HOST for any host name.
 func MatchesPrincipal(pattern, principal string) bool {
 	expr := regexp.QuoteMeta(pattern)
-	expr = strings.NewReplacer(`\*`, ".*", "/"+anyHost, "/[^/@]+").Replace(expr)
+	expr = strings.NewReplacer(`\*`, ".*", "/"+hostPlaceholder, "/[^/@]+").Replace(expr)
 	ok, _ := regexp.MatchString("^"+expr+"$", principal) // cannot fail: QuoteMeta makes the expression valid
 	return ok
 }

@@ -161,7 +161,7 @@ func (s *Slot) Admit(priority bool, protectFor time.Duration) bool {
 	}
 	if ok {
 		s.admitted = true
-		s.updateNonPriorityCountLocked(!priority)
+		s.setNonPriorityLocked(!priority)
 		s.DeferEviction(protectFor)
 	}
 	p.mu.Unlock()
@@ -169,7 +169,7 @@ func (s *Slot) Admit(priority bool, protectFor time.Duration) bool {
 	return ok
 }
 
-func (s *Slot) updateNonPriorityCountLocked(nonPriority bool) {
+func (s *Slot) setNonPriorityLocked(nonPriority bool) {
 	if s.normal != nonPriority {
 		s.normal = nonPriority
 		s.owner.normal += map[bool]int{true: 1, false: -1}[nonPriority]
@@ -193,7 +193,7 @@ func (s *Slot) MarkIdle() {
 	}
 	s.DeferEviction(0)
 	s.owner.mu.Lock()
-	s.updateNonPriorityCountLocked(false)
+	s.setNonPriorityLocked(false)
 	s.owner.mu.Unlock()
 }
 
@@ -208,7 +208,7 @@ func (s *Slot) Release() {
 
 func (s *Slot) releaseLocked() {
 	if !s.released {
-		s.updateNonPriorityCountLocked(false)
+		s.setNonPriorityLocked(false)
 		s.released = true
 		delete(s.owner.open, s)
 	}

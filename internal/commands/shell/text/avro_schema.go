@@ -55,7 +55,7 @@ func rewriteAvroHeader(r io.Reader) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("schema: %w", err)
 	}
-	header.Meta["avro.schema"], err = json.Marshal(new(schemaRewriter).rewriteSchemaNode(schema))
+	header.Meta["avro.schema"], err = json.Marshal(new(schemaRewriter).rewriteAvroSchemaNode(schema))
 	if err != nil {
 		return nil, err
 	}
@@ -79,21 +79,21 @@ type schemaRewriter struct {
 
 // rewriteAvroSchemaNode recursively rewrites a type, field or list in an Avro schema parsed from
 // JSON.
-func (r *schemaRewriter) rewriteSchemaNode(node any) any {
+func (r *schemaRewriter) rewriteAvroSchemaNode(node any) any {
 	type object = map[string]any
 	switch node := node.(type) {
 	case []any:
 		for i := range node {
-			node[i] = r.rewriteSchemaNode(node[i])
+			node[i] = r.rewriteAvroSchemaNode(node[i])
 		}
 	case object:
 		for key, value := range node {
 			switch key {
 			case "name", "namespace", "symbols", "size":
 			case "type", "fields", "items":
-				node[key] = r.rewriteSchemaNode(value)
+				node[key] = r.rewriteAvroSchemaNode(value)
 			case "values":
-				field := object{"name": mapValueField, "type": r.rewriteSchemaNode(value)}
+				field := object{"name": mapValueField, "type": r.rewriteAvroSchemaNode(value)}
 				r.wrappers++
 				name := fmt.Sprint(mapValueField, r.wrappers)
 				node[key] = object{"type": "record", "name": name, "fields": []any{field}}

@@ -22,7 +22,7 @@ type estimateRow struct {
 func (r estimateRow) usesArrays() bool { return r.layout.ArrayData > 0 }
 
 // annualLossFraction returns the fraction of the user data that is lost per year.
-func (r estimateRow) lostShare() float64 { return r.LostBytes / r.UserBytes }
+func (r estimateRow) annualLossFraction() float64 { return r.LostBytes / r.UserBytes }
 
 // estimateReport is the output of the "fs redundancy estimate" command.
 type estimateReport struct {
@@ -73,7 +73,7 @@ func (r *estimateReport) assumptions() string {
 		formatDigits(c.ReadErrorRate, 3))
 	rebuilds := fmt.Sprintf("start after %s and use %s of %s disks and %s links",
 		formatHours(c.DetectionTime.Hours()), formatPercent(c.RebuildShare),
-		formatWithPrefix(c.DiskSpeed, "B/s"), formatWithPrefix(8*c.LinkSpeed, "bit/s"))
+		formatWithSIPrefix(c.DiskSpeed, "B/s"), formatWithSIPrefix(8*c.LinkSpeed, "bit/s"))
 	spares := fmt.Sprintf("arrays have a hot spare; other hardware is replaced in %s",
 		formatHours(c.ReplacementTime.Hours()))
 	return wrapWords("Cluster:  ", hardware) + wrapWords("Failures: ", failures) +
@@ -127,22 +127,22 @@ func (r *estimateReport) conclusion() string {
 	if !slices.ContainsFunc(rows, func(row estimateRow) bool { return row.LossProbability > 0 }) {
 		return "Nothing fails at these rates, so no scheme loses data."
 	}
-	sentences := slices.Concat(recommendation(rows), r.describeLocalRAIDLoss(rows), r.describeRackFailureRisk(rows))
+	sentences := slices.Concat(recommendSchemes(rows), r.describeLocalRAIDLoss(rows), r.describeRackFailureRisk(rows))
 	sentences = append(sentences, "Site-wide failures, bugs and operator errors are not included.")
 	return strings.Join(sentences, " ")
 }
 
 // recommendSchemes returns sentences that name the safest redundancy schemes, and the cheapest one
 // that is as safe as three replicas.
-func recommendation(rows []estimateRow) []string {
+func recommendSchemes(rows []estimateRow) []string {
 	rarest := slices.MinFunc(rows, func(a, b estimateRow) int {
 		return cmp.Compare(a.LossProbability, b.LossProbability)
 	})
 	smallest := slices.MinFunc(rows, func(a, b estimateRow) int {
-		return cmp.Compare(a.lostShare(), b.lostShare())
+		return cmp.Compare(a.annualLossFraction(), b.annualLossFraction())
 	})
 	var sentences []string
-	best := cheapestWithinLossLimits(rows, rarest.LossProbability, smallest.lostShare())
+	best := cheapestWithinLossLimits(rows, rarest.LossProbability, smallest.annualLossFraction())
 	switch {
 	case rarest.LossProbability > 0.5:
 		return []string{"Every scheme is likely to lose data within a year; " +
@@ -159,7 +159,7 @@ func recommendation(rows []estimateRow) []string {
 		if three.name != threeReplicasName {
 			continue
 		}
-		cheap := cheapestWithinLossLimits(rows, three.LossProbability, three.lostShare())
+		cheap := cheapestWithinLossLimits(rows, three.LossProbability, three.annualLossFraction())
 		if cheap != best && cheap.name != three.name {
 			sentences = append(sentences, fmt.Sprintf(
 				"The cheapest scheme that is as safe as 3 replicas is %s, at %s.",
@@ -175,7 +175,7 @@ func cheapestWithinLossLimits(rows []estimateRow, maxLossProb, maxLostShare floa
 	const tolerance = 1.1
 	var best *estimateRow
 	for i, row := range rows {
-		safe := row.LossProbability <= tolerance*maxLossProb && row.lostShare() <= tolerance*maxLostShare
+		safe := row.LossProbability <= tolerance*maxLossProb && row.annualLossFraction() <= tolerance*maxLostShare
 		if safe && (best == nil || row.Overhead < best.Overhead) {
 			best = &rows[i]
 		}
@@ -189,7 +189,7 @@ func (r *estimateReport) describeLocalRAIDLoss(rows []estimateRow) []string {
 	if array.name != arrayName {
 		return nil
 	}
-	share := array.lostShare()
+	share := array.annualLossFraction()
 	var cause string
 	switch c := r.cluster; {
 	case c.NodeAFR+c.RackAFR < share/2:

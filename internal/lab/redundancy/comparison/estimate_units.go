@@ -18,23 +18,23 @@ type unitKind struct {
 }
 
 var (
-	countUnit   = unitKind{"count", "a whole number", unitTable(map[string]float64{"": 1})}
+	countUnit   = unitKind{"count", "a whole number", newUnitFactorLookup(map[string]float64{"": 1})}
 	numberUnit  = unitKind{"number", "a number such as 1e-15", countUnit.factor}
 	percentUnit = unitKind{"percent", "a percentage such as 2%",
-		unitTable(map[string]float64{"%": 0.01})}
-	sizeUnit  = unitKind{"size", "a size such as 8TB, 256MiB or 4KB", sizeFactor}
-	speedUnit = unitKind{"speed", "a speed such as 10Gbit or 150MB/s", speedFactor}
+		newUnitFactorLookup(map[string]float64{"%": 0.01})}
+	sizeUnit  = unitKind{"size", "a size such as 8TB, 256MiB or 4KB", parseSizeUnit}
+	speedUnit = unitKind{"speed", "a speed such as 10Gbit or 150MB/s", parseSpeedUnit}
 	timeUnit  = unitKind{"time", "a time such as 30s, 10min, 4h or 2d",
-		unitTable(map[string]float64{"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400})}
+		newUnitFactorLookup(map[string]float64{"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400})}
 )
 
-func unitTable(factors map[string]float64) func(string) float64 {
+func newUnitFactorLookup(factors map[string]float64) func(string) float64 {
 	return func(unit string) float64 { return factors[unit] }
 }
 
 // parseSizeUnit returns the number of bytes in a unit such as TB (decimal) or TiB (binary). A
 // prefix alone, as in 128m, is binary, as everywhere in HDFS.
-func sizeFactor(unit string) float64 {
+func parseSizeUnit(unit string) float64 {
 	unit = strings.ToLower(unit)
 	if unit == "b" {
 		return 1
@@ -52,18 +52,18 @@ func sizeFactor(unit string) float64 {
 
 // parseSpeedUnit converts a unit such as Gbit or MB/s to bytes per second. It rejects units that
 // could mean either bits or bytes, such as G and mb/s.
-func speedFactor(unit string) float64 {
+func parseSpeedUnit(unit string) float64 {
 	unit = strings.TrimSuffix(unit, "/s")
 	for _, bits := range []string{"bit", "bps"} {
 		if prefix, ok := strings.CutSuffix(unit, bits); ok {
-			return sizeFactor(prefix+"B") / 8
+			return parseSizeUnit(prefix+"B") / 8
 		}
 	}
 	switch {
 	case strings.HasSuffix(unit, "B"):
-		return sizeFactor(unit)
+		return parseSizeUnit(unit)
 	case unit == "Mb", unit == "Gb":
-		return sizeFactor(unit) / 8
+		return parseSizeUnit(unit) / 8
 	}
 	return 0
 }
@@ -131,7 +131,7 @@ func formatDigits(x float64, digits int) string {
 
 // formatWithSIPrefix formats x with three significant digits and a prefix such as M or G before the
 // unit.
-func formatWithPrefix(x float64, unit string) string {
+func formatWithSIPrefix(x float64, unit string) string {
 	prefixes := []string{"", "K", "M", "G", "T", "P", "E"}
 	for x >= 999.5 && len(prefixes) > 1 {
 		x /= 1000
@@ -144,7 +144,7 @@ func formatSize(bytes float64) string {
 	if bytes > 0 && bytes < 1 {
 		return "<1 B"
 	}
-	return formatWithPrefix(bytes, "B")
+	return formatWithSIPrefix(bytes, "B")
 }
 
 func formatHours(hours float64) string {

@@ -77,10 +77,10 @@ func (c Cluster) Estimate(l result.Layout) (Estimate, error) {
 		return Estimate{}, fmt.Errorf("needs at least %d disks per node", minArrayDisks)
 	}
 	m := newClusterModel(c, l)
-	if m.rebuildLoad() >= 1 {
+	if m.rebuildUtilization() >= 1 {
 		return Estimate{}, errors.New("rebuilds cannot keep up with failures")
 	}
-	e := Estimate{Overhead: m.overhead, UserBytes: m.userBytes, SurvivesRack: m.survivesRack()}
+	e := Estimate{Overhead: m.overhead, UserBytes: m.userBytes, SurvivesRack: m.survivesRackFailure()}
 	if l.Spare > 0 {
 		e.DiskRebuild = m.estimateRebuild(volumeFailure, m.bytesPerComponent(volumeFailure))
 		e.NodeRebuild = m.estimateRebuild(nodeFailure, m.bytesPerComponent(nodeFailure))
@@ -148,11 +148,11 @@ func newClusterModel(c Cluster, l result.Layout) *clusterModel {
 		m.failureRate[kind] = afr / HoursPerYear
 	}
 	if l.Striped {
-		m.applyStriping()
+		m.adjustForStripedFiles()
 	}
 	groupBytes := m.blockBytes * float64(m.layout.Data)
 	if l.ArrayData > 0 {
-		m.applyArrays()
+		m.adjustForRAIDArrays()
 	}
 	m.userBytes = float64(c.Nodes) * float64(c.DisksPerNode) * c.DiskBytes * c.Fill / m.overhead
 	m.groups = m.userBytes / groupBytes
@@ -161,7 +161,7 @@ func newClusterModel(c Cluster, l result.Layout) *clusterModel {
 
 // adjustForStripedFiles adjusts the model for erasure coding. A file that is shorter than one
 // stripe has fewer data blocks, but all parity blocks.
-func (m *clusterModel) applyStriping() {
+func (m *clusterModel) adjustForStripedFiles() {
 	data, parity := float64(m.layout.Data), float64(m.layout.Spare)
 	m.overhead = 1 + parity*parityBytes(m.FileBytes, data, cellBytes)/m.FileBytes
 	groupsPerFile := math.Ceil(m.FileBytes / (data * maxBlockBytes))
@@ -171,7 +171,7 @@ func (m *clusterModel) applyStriping() {
 
 // adjustForRAIDArrays adjusts the model for volumes that are RAID-5 arrays. An array fails if a
 // second disk fails during a rebuild. It corrects read errors unless it is rebuilding.
-func (m *clusterModel) applyArrays() {
+func (m *clusterModel) adjustForRAIDArrays() {
 	m.volumesPerNode = float64(m.ArraysPerNode())
 	diskRate := m.failureRate[volumeFailure]
 	a := &m.array
@@ -257,7 +257,7 @@ func (m *clusterModel) estimateRebuild(kind failureKind, bytes float64) Rebuild 
 
 // rebuildUtilization returns the average fraction of the rebuild bandwidth in use. At 1 or more,
 // rebuilds can't keep up with failures.
-func (m *clusterModel) rebuildLoad() float64 {
+func (m *clusterModel) rebuildUtilization() float64 {
 	if m.layout.Spare == 0 {
 		return 0
 	}

@@ -309,7 +309,7 @@ func (p Params) modelCrossNodeRedundancy(l result.Layout) (RedundancyGroup, Plac
 	causes, sets := p.nodeFailureCauses(p.distributedRepairHours(p.usedBytesPerDisk()*float64(p.DisksPerNode), reads), units, tolerated)
 	disk := FailureCause{Name: "disk", Rate: 1 / p.DiskMTTF, Repair: repairTimesByLossCount(p.DetectDisk, p.distributedRepairHours(p.usedBytesPerDisk(), reads), units, tolerated, locations)}
 	g := RedundancyGroup{
-		Units: units, Survive: alwaysSurvives(tolerated), Bursts: siteBursts,
+		Units: units, Survive: survivalProbsForTolerance(tolerated), Bursts: siteBursts,
 		Unreadable: -math.Expm1(-p.expectedReadErrors(p.BlockBytes * float64(sources))),
 		Latent:     p.LatentPerYear / HoursPerYear / p.DiskBytes * p.BlockBytes,
 		Causes:     append([]FailureCause{disk}, causes...),
@@ -324,7 +324,7 @@ func (p Params) modelCrossNodeRedundancy(l result.Layout) (RedundancyGroup, Plac
 
 // survivalProbsForTolerance returns n ones: the survival probabilities of a redundancy group that
 // tolerates the loss of any n blocks or disks.
-func alwaysSurvives(n int) []float64 {
+func survivalProbsForTolerance(n int) []float64 {
 	s := make([]float64, n)
 	for i := range s {
 		s[i] = 1
@@ -356,7 +356,7 @@ func (p Params) modelRAIDArray(k, m int) (RedundancyGroup, Placement, error) {
 	siteBursts, rackLossRate, nodesPerEvent := p.splitSiteAndRackOutages()
 	g := RedundancyGroup{
 		TotalLossRate: 1/p.NodeMTTF + rackLossRate,
-		Units:         n, Survive: alwaysSurvives(m),
+		Units:         n, Survive: survivalProbsForTolerance(m),
 		Unreadable: -math.Expm1(-p.expectedReadErrors(p.DiskBytes * float64(k))),
 		Causes:     []FailureCause{{Name: "disk", Rate: 1 / p.DiskMTTF, Repair: []float64{p.DetectDisk + p.DiskBytes/p.Rates.Spare/3600}}},
 	}

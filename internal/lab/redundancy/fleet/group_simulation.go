@@ -182,7 +182,7 @@ func (s *redundancyGroupSimulator) isHealthy() bool {
 	return true
 }
 
-func (s *redundancyGroupSimulator) lostUnits() (n, degraded int) {
+func (s *redundancyGroupSimulator) countLostAndDegraded() (n, degraded int) {
 	for i := range s.lostCause {
 		if s.lostCause[i] >= 0 {
 			n++
@@ -196,7 +196,7 @@ func (s *redundancyGroupSimulator) lostUnits() (n, degraded int) {
 // listTransitions collects all possible next events in s.transitions.
 func (s *redundancyGroupSimulator) listTransitions() {
 	g, out := s.g, s.transitions[:0]
-	lost, degraded := s.lostUnits()
+	lost, degraded := s.countLostAndDegraded()
 	add := func(m transition) {
 		if m.rate > 0 {
 			out = append(out, m)
@@ -336,7 +336,7 @@ func (s *redundancyGroupSimulator) applyTransition(m transition) LossKind {
 }
 
 func (s *redundancyGroupSimulator) markUnitsLost(units []int, cause int, kind LossKind) LossKind {
-	lost, _ := s.lostUnits()
+	lost, _ := s.countLostAndDegraded()
 	for _, u := range units {
 		lost++
 		if p := s.g.survivalProbability(lost); p < 1 && s.rng.Float64() >= p {

@@ -22,7 +22,7 @@ func generateRandomRedundancyGroup(t *rapid.T) RedundancyGroup {
 	log := func(low, high float64, name string) float64 {
 		return math.Pow(10, rapid.Float64Range(low, high).Draw(t, name))
 	}
-	g := RedundancyGroup{Units: n, Survive: alwaysSurvives(m), Serial: rapid.Bool().Draw(t, "serial")}
+	g := RedundancyGroup{Units: n, Survive: survivalProbsForTolerance(m), Serial: rapid.Bool().Draw(t, "serial")}
 	if rapid.Bool().Draw(t, "errors") {
 		g.Unreadable = rapid.Float64Range(0, 0.9).Draw(t, "unreadable")
 	}
@@ -165,7 +165,7 @@ func TestInvalidParametersAreRejected(t *testing.T) {
 	require.ErrorContains(t, err, "unknown scheme")
 	_, err = SimulateFleet(Defaults(), result.Two, 1, 1)
 	require.ErrorContains(t, err, "too many")
-	require.Error(t, RedundancyGroup{Units: 2, Survive: alwaysSurvives(1), Causes: []FailureCause{{Name: "x", Rate: 1}}}.Validate(), "no repair time")
+	require.Error(t, RedundancyGroup{Units: 2, Survive: survivalProbsForTolerance(1), Causes: []FailureCause{{Name: "x", Rate: 1}}}.Validate(), "no repair time")
 }
 
 // Slower failure detection, larger disks and outages never improve durability. At the fleet's

@@ -41,11 +41,11 @@ type affectedGroups struct {
 // lossRates returns how often the cluster loses data, and what fraction of it, per hour.
 func (m *clusterModel) lossRates() hourlyLoss {
 	healthy := &failureSequence{concurrent: 1}
-	for _, s := range m.rackSpreads() {
+	for _, s := range m.rackDistributions() {
 		healthy.groups = append(healthy.groups, affectedGroups{share: s.share, elsewhere: s.blocks})
 	}
 	loss := m.arrayReadErrorLoss()
-	loss.add(m.lossAfter(healthy))
+	loss.add(m.lossFromFurtherFailures(healthy))
 	return loss
 }
 
@@ -66,7 +66,7 @@ func (m *clusterModel) arrayReadErrorLoss() hourlyLoss {
 // lossFromFurtherFailures returns the hourly data loss from failures that occur before those in s
 // are repaired. loss.incidents is for one occurrence of s, whereas loss.share is for the whole
 // cluster.
-func (m *clusterModel) lossAfter(s *failureSequence) (loss hourlyLoss) {
+func (m *clusterModel) lossFromFurtherFailures(s *failureSequence) (loss hourlyLoss) {
 	for kind := range numFailureKinds {
 		if m.failureRate[kind] == 0 {
 			continue
@@ -74,7 +74,7 @@ func (m *clusterModel) lossAfter(s *failureSequence) (loss hourlyLoss) {
 		// Try each rack that already has a failure, plus one index that stands for all other racks.
 		for rack := range min(len(s.hitNodes)+1, m.Racks) {
 			next := m.lossFromFailure(s, kind, rack)
-			if kind == rackFailure && len(s.hitNodes) > 0 && !m.survivesRack() {
+			if kind == rackFailure && len(s.hitNodes) > 0 && !m.survivesRackFailure() {
 				next.incidents = 0 // every rack failure already counts as an incident on its own
 			}
 			loss.add(next)
@@ -100,7 +100,7 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 	// lost, and the bytes to rebuild in the surviving groups.
 	var lostGroups, lostShare, rebuildBytes float64
 	for _, before := range s.groups {
-		for _, g := range before.afterFailure(kind, rack, components) {
+		for _, g := range before.groupsHitByFailure(kind, rack, components) {
 			if g.lost > m.layout.Spare {
 				lostGroups += m.groups * g.share
 				lostShare += g.share * m.lostFraction(kind, g.lost)
@@ -125,7 +125,7 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 		// first. The failures stop overlapping as soon as any one of them is repaired.
 		next.repairRate = s.repairRate + 1/m.estimateRebuild(kind, rebuildBytes).Hours
 		next.concurrent = s.concurrent * rate / next.repairRate
-		later := m.lossAfter(next)
+		later := m.lossFromFurtherFailures(next)
 		lossBeforeRepair := later.incidents / (later.incidents + next.repairRate)
 		loss.incidents += rate * (1 - fatal) * lossBeforeRepair
 		loss.share += later.share
@@ -158,7 +158,7 @@ func (m *clusterModel) componentsAtRisk(s *failureSequence, kind failureKind, ra
 
 // groupsHitByFailure returns the redundancy groups of g that lose a block when one of numAtRisk
 // volumes, nodes or racks fails on the given rack.
-func (g affectedGroups) afterFailure(kind failureKind, rack int, numAtRisk float64) []affectedGroups {
+func (g affectedGroups) groupsHitByFailure(kind failureKind, rack int, numAtRisk float64) []affectedGroups {
 	if rack < len(g.onHitRacks) {
 		blocks := g.onHitRacks[rack]
 		if blocks == 0 {
@@ -193,7 +193,7 @@ func (g affectedGroups) afterFailure(kind failureKind, rack int, numAtRisk float
 			onHitRacks: append(slices.Clone(g.onHitRacks), blocks),
 			elsewhere:  slices.Delete(slices.Clone(g.elsewhere), i, i+1),
 		}
-		all = append(all, hit.afterFailure(kind, rack, numAtRisk)...)
+		all = append(all, hit.groupsHitByFailure(kind, rack, numAtRisk)...)
 	}
 	return all
 }

@@ -23,9 +23,9 @@ func (s diskSet) len() int { return bits.OnesCount64(uint64(s)) }
 
 // placeRedundancyGroups places each redundancy group on random disks, and returns each group's
 // disks. Racks must be of equal size.
-func placeGroups(m *clusterModel, rng *rand.Rand) (groups []diskSet) {
+func placeRedundancyGroups(m *clusterModel, rng *rand.Rand) (groups []diskSet) {
 	perRack := m.Nodes / m.Racks
-	for _, spread := range m.rackSpreads() {
+	for _, spread := range m.rackDistributions() {
 		for range int(math.Round(m.groups * spread.share)) {
 			var group diskSet
 			racks := rng.Perm(m.Racks)
@@ -44,7 +44,7 @@ func placeGroups(m *clusterModel, rng *rand.Rand) (groups []diskSet) {
 // returns the data loss incidents per hour and the fraction of redundancy groups lost per hour.
 func simulateCluster(m *clusterModel, failures int) hourlyLoss {
 	rng := rand.New(rand.NewPCG(1, 2))
-	groups := placeGroups(m, rng)
+	groups := placeRedundancyGroups(m, rng)
 	// Cached number of lost redundancy groups, by set of failed disks.
 	lostGroups := map[diskSet]int{}
 	countLost := func(down diskSet) int {

@@ -26,7 +26,7 @@ func newPublishedValueCheck(source, quantity, unit string, published, computed f
 
 // newMDSCodeGroup returns a redundancy group of n blocks that tolerates the loss of any m.
 func newMDSCodeGroup(n, m int, mttf float64, serialRepair bool, repairHours ...float64) RedundancyGroup {
-	return RedundancyGroup{Units: n, Survive: alwaysSurvives(m), Serial: serialRepair, Causes: []FailureCause{{Name: "unit", Rate: 1 / mttf, Repair: repairHours}}}
+	return RedundancyGroup{Units: n, Survive: survivalProbsForTolerance(m), Serial: serialRepair, Causes: []FailureCause{{Name: "unit", Rate: 1 / mttf, Repair: repairHours}}}
 }
 
 // CompareWithPublishedResults recomputes figures from the literature from their stated inputs.

@@ -11,7 +11,7 @@ type rackSpread struct {
 
 // rackDistributions returns the ways in which the NameNode spreads a redundancy group's blocks over
 // racks, and how common each is. TestRackSpreadsMatchNameNode compares this with a real cluster.
-func (m *clusterModel) rackSpreads() []rackSpread {
+func (m *clusterModel) rackDistributions() []rackSpread {
 	blocks := m.layout.NodesPerStripe()
 	switch {
 	case !m.layout.Striped && m.layout.Data == 1 && blocks == 3 && m.Racks > 2:
@@ -20,7 +20,7 @@ func (m *clusterModel) rackSpreads() []rackSpread {
 		all := []rackSpread{{[]int{2, 1}, paired}, {[]int{1, 1, 1}, 1 - paired}}
 		return slices.DeleteFunc(all, func(s rackSpread) bool { return s.share == 0 })
 	case m.hasParityGroupsOnFewRacks() && float64(m.Nodes)-m.nodesPerRack() >= float64(blocks-1):
-		return m.appendRandomSpreads(make([]int, m.Racks-1), m.layout.Data, 1, nil)
+		return m.enumerateRackDistributions(make([]int, m.Racks-1), m.layout.Data, 1, nil)
 	}
 	even := make([]int, min(blocks, m.Racks))
 	for i := range blocks {
@@ -39,7 +39,7 @@ func (m *clusterModel) hasParityGroupsOnFewRacks() bool {
 // enumerateRackDistributions adds to spreads every distribution over racks that can result from
 // placing a parity group's remaining data blocks on random nodes. blocksPerRack is the placement so
 // far, without the parity block's rack, and has the given probability.
-func (m *clusterModel) appendRandomSpreads(
+func (m *clusterModel) enumerateRackDistributions(
 	blocksPerRack []int, remaining int, probability float64, spreads []rackSpread,
 ) []rackSpread {
 	if remaining == 0 {
@@ -61,7 +61,7 @@ func (m *clusterModel) appendRandomSpreads(
 	for rack, n := range blocksPerRack {
 		if free := m.nodesPerRack() - float64(n); free > 0 {
 			blocksPerRack[rack]++
-			spreads = m.appendRandomSpreads(blocksPerRack, remaining-1, probability*free/freeNodes, spreads)
+			spreads = m.enumerateRackDistributions(blocksPerRack, remaining-1, probability*free/freeNodes, spreads)
 			blocksPerRack[rack]--
 		}
 	}
@@ -69,8 +69,8 @@ func (m *clusterModel) appendRandomSpreads(
 }
 
 // survivesRackFailure reports whether any one rack can fail without data loss.
-func (m *clusterModel) survivesRack() bool {
-	return !slices.ContainsFunc(m.rackSpreads(), func(s rackSpread) bool {
+func (m *clusterModel) survivesRackFailure() bool {
+	return !slices.ContainsFunc(m.rackDistributions(), func(s rackSpread) bool {
 		return s.blocks[0] > m.layout.Spare
 	})
 }

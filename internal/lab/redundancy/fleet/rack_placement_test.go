@@ -30,7 +30,7 @@ func countReplicasPerRack(replicas []dfs.ReplicaHealth) []int {
 
 // fetchReplicasByGroup returns the replicas of each block, parity group or block group below dir.
 // It omits those that don't have exactly groupSize replicas.
-func observeGroups(t require.TestingT, c *minicluster.Cluster, dir string, groupSize int) [][]dfs.ReplicaHealth {
+func fetchReplicasByGroup(t require.TestingT, c *minicluster.Cluster, dir string, groupSize int) [][]dfs.ReplicaHealth {
 	groups := map[dfs.BlockID][]dfs.ReplicaHealth{}
 	require.NoError(t, c.NameNode().FsckTree(context.Background(), &dfs.Caller{User: c.User()}, dir, func(f *dfs.FileHealth) error {
 		for _, b := range f.Blocks {
@@ -91,12 +91,12 @@ func TestRackSpreadsMatchNameNode(t *testing.T) {
 					require.NoError(t, w.Close())
 				}
 				var want [][]int
-				for _, s := range newClusterModel(clusterWithoutFailures(nodes, racks, 1), x.layout).rackSpreads() {
+				for _, s := range newClusterModel(clusterWithoutFailures(nodes, racks, 1), x.layout).rackDistributions() {
 					want = append(want, s.blocks)
 				}
 				require.EventuallyWithT(t, func(t *assert.CollectT) {
 					var unexpected [][]int
-					groups := observeGroups(t, c, dir, x.layout.NodesPerStripe())
+					groups := fetchReplicasByGroup(t, c, dir, x.layout.NodesPerStripe())
 					for _, g := range groups {
 						spread := countReplicasPerRack(g)
 						if !slices.ContainsFunc(want, func(w []int) bool { return slices.Equal(w, spread) }) {
@@ -117,7 +117,7 @@ func TestRackSpreadsCoverAllGroups(t *testing.T) {
 		for nodes := l.NodesPerStripe(); nodes <= 20; nodes++ {
 			for racks := 1; racks <= nodes; racks++ {
 				var share float64
-				for _, s := range newClusterModel(clusterWithoutFailures(nodes, racks, 5), l).rackSpreads() {
+				for _, s := range newClusterModel(clusterWithoutFailures(nodes, racks, 5), l).rackDistributions() {
 					share += s.share
 					require.LessOrEqual(t, len(s.blocks), racks)
 					require.LessOrEqual(t, s.blocks[0], (nodes+racks-1)/racks,

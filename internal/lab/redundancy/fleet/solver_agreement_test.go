@@ -11,7 +11,7 @@ import (
 )
 
 func newSimpleRedundancyGroup(units, tolerated int, mttf, mttr float64, serialRepair bool) RedundancyGroup {
-	return RedundancyGroup{Units: units, Survive: alwaysSurvives(tolerated), Serial: serialRepair, Causes: []FailureCause{{Name: "disk", Rate: 1 / mttf, Repair: []float64{mttr}}}}
+	return RedundancyGroup{Units: units, Survive: survivalProbsForTolerance(tolerated), Serial: serialRepair, Causes: []FailureCause{{Name: "disk", Rate: 1 / mttf, Repair: []float64{mttr}}}}
 }
 
 // sampleRedundancyGroups returns redundancy groups that cover every feature of the model, with
@@ -37,7 +37,7 @@ func sampleRedundancyGroups(t testing.TB) map[string]RedundancyGroup {
 	all["LRC(6,2,2)"] = lrc
 	for _, k := range []int{2, 4, 16} {
 		all[fmt.Sprintf("arrays under %d+1", k)] = RedundancyGroup{
-			Units: k + 1, Survive: alwaysSurvives(1), Unreadable: 0.3, Inner: &InnerArray{Disks: k + 1, Rate: 2e-6, Repair: 24},
+			Units: k + 1, Survive: survivalProbsForTolerance(1), Unreadable: 0.3, Inner: &InnerArray{Disks: k + 1, Rate: 2e-6, Repair: 24},
 			Causes: []FailureCause{{Name: "array", Repair: []float64{10}}, {Name: "node", Rate: 4e-6, Repair: []float64{30}}},
 		}
 	}

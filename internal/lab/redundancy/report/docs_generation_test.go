@@ -24,7 +24,7 @@ func TestRedundancyDocIsUpToDate(t *testing.T) {
 	require.NoError(t, json.Unmarshal(data, &recorded))
 	r, err := New(recorded.Run, fleet.Defaults(), fleet.Options{Cycles: 100})
 	require.NoError(t, err)
-	require.Empty(t, r.runErrors())
+	require.Empty(t, r.describeBenchmarkProblems())
 	require.Len(t, r.Verdict(), 3)
 
 	summary := r.summaryTable()

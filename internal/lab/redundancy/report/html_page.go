@@ -106,25 +106,25 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	if r.Run != nil {
 		p.When = fmt.Sprintf("Measured on %s, in %s.", r.Run.Begun.UTC().Format("2 January 2006, 15:04 UTC"), formatSeconds(r.Run.Seconds))
 		add(section{ID: "summary", Title: "Summary"},
-			parts.sectionItemWithoutHeading("summary"), parts.sectionItemsForCharts("durability"))
+			parts.lookupTableWithoutHeading("summary"), parts.lookupCharts("durability"))
 		add(section{ID: "method", Title: "Method", Facts: r.describeBenchmarkSetup(),
 			Text: "Each scheme runs on its own cluster with a real NameNode, DataNodes and clients. Disks and " +
 				"links are emulated at low rates, so that they are the bottleneck. Expected losses are " +
 				"calculated from the cluster's block placement, and live faults check the calculation. The " +
 				"disk rebuild may use a fifth of each disk and link. " + r.describeRepetitions()},
-			parts.sectionItemsForTables("loss-disk", "loss-node", "loss-rack", "live"))
-		costs := parts.sectionItemsForCharts("space", "cost")
+			parts.lookupTables("loss-disk", "loss-node", "loss-rack", "live"))
+		costs := parts.lookupCharts("space", "cost")
 		if !r.Run.Setup.Full {
-			costs = parts.sectionItemsForTables("costs")
+			costs = parts.lookupTables("costs")
 		}
-		add(section{ID: "costs", Title: "Costs"}, costs, parts.sectionItemsForTables("small", "array"))
+		add(section{ID: "costs", Title: "Costs"}, costs, parts.lookupTables("small", "array"))
 		add(section{ID: "failures", Title: "Performance after a failure"},
-			parts.sectionItemsForCharts("speed", "time", "moved"), parts.sectionItemsForTables("slow", "latency", "goals", "notes"))
+			parts.lookupCharts("speed", "time", "moved"), parts.lookupTables("slow", "latency", "goals", "notes"))
 	}
 	if r.Fleet != nil {
 		add(section{ID: "fleet", Title: "Reliability model", Facts: r.describeFleetParams(), Text: r.describeOriginOfRebuildRates()},
-			parts.sectionItemsForCharts("danger", "lost-bytes", "first-loss", "sensitivity", "mttdl"),
-			parts.sectionItemsForTables("published"))
+			parts.lookupCharts("danger", "lost-bytes", "first-loss", "sensitivity", "mttdl"),
+			parts.lookupTables("published"))
 	}
 	return p.writeHTML(w)
 }
@@ -149,7 +149,7 @@ func (r *Report) indexTablesAndCharts() contentIndex {
 
 // lookupCharts returns the named charts as content for the HTML report, each with its explanation
 // and tables.
-func (ci contentIndex) sectionItemsForCharts(names ...string) (items []sectionItem) {
+func (ci contentIndex) lookupCharts(names ...string) (items []sectionItem) {
 	for _, name := range names {
 		c, ok := ci.charts[name]
 		if !ok {
@@ -169,7 +169,7 @@ func (ci contentIndex) sectionItemsForCharts(names ...string) (items []sectionIt
 
 // lookupTables returns the named tables as content for the HTML report. It skips missing and empty
 // ones.
-func (ci contentIndex) sectionItemsForTables(names ...string) (items []sectionItem) {
+func (ci contentIndex) lookupTables(names ...string) (items []sectionItem) {
 	for _, name := range names {
 		if t, ok := ci.tables[name]; ok && len(t.Rows) > 0 {
 			items = append(items, sectionItem{Tables: []Table{t}})
@@ -180,7 +180,7 @@ func (ci contentIndex) sectionItemsForTables(names ...string) (items []sectionIt
 
 // lookupTableWithoutHeading returns the named table as content for the HTML report, with its
 // heading hidden.
-func (ci contentIndex) sectionItemWithoutHeading(name string) []sectionItem {
+func (ci contentIndex) lookupTableWithoutHeading(name string) []sectionItem {
 	return []sectionItem{{Tables: []Table{ci.tables[name]}, Bare: true}}
 }
 
@@ -190,7 +190,7 @@ func (r *Report) Warnings() []string {
 	if r.Run == nil {
 		return nil
 	}
-	all := r.runErrors()
+	all := r.describeBenchmarkProblems()
 	if busy, of := r.countCellsMeasuredUnderOverload(); busy > 0 {
 		all = append(all, fmt.Sprintf("This machine was too busy for the emulation while %d of %d figures "+
 			"were measured. They are marked with *.", busy, of))
@@ -200,7 +200,7 @@ func (r *Report) Warnings() []string {
 
 // describeBenchmarkProblems returns a message for an interruption, and for each unfinished
 // redundancy scheme, unexpected data loss and untested fault.
-func (r *Report) runErrors() (all []string) {
+func (r *Report) describeBenchmarkProblems() (all []string) {
 	if r.Run.Interrupted != "" {
 		all = append(all, "The run was "+r.Run.Interrupted+". The completed measurements are shown.")
 	}

@@ -39,7 +39,7 @@ func (r *Report) Tables() []Table {
 
 func (r *Report) benchmarkTables() (all []Table) {
 	all = append([]Table{r.summaryTable()}, r.expectedLossTables()...)
-	all = append(all, r.liveFaultsTable(), r.resourceCostTable())
+	all = append(all, r.injectedFaultsTable(), r.resourceCostTable())
 	if r.Run.Setup.Full {
 		all = append(all, r.throughputTable(), r.repairTable(), r.smallFilesTable(), r.slowNodeTable(),
 			r.latencyTable(), r.raidArrayTable(), r.performanceGoalsTable(), r.faultNotesTable())

@@ -19,15 +19,15 @@ type failureScenario struct {
 	shares  func(result.ExpectedLoss) []float64
 }
 
-func diskLossShares(l result.ExpectedLoss) []float64 { return l.Disks }
-func nodeLossShares(l result.ExpectedLoss) []float64 { return l.Nodes }
-func rackLossShares(l result.ExpectedLoss) []float64 { return l.Racks }
+func lossByFailedDiskCount(l result.ExpectedLoss) []float64 { return l.Disks }
+func lossByFailedNodeCount(l result.ExpectedLoss) []float64 { return l.Nodes }
+func lossByFailedRackCount(l result.ExpectedLoss) []float64 { return l.Racks }
 
 var (
-	oneDisk  = failureScenario{"Disk lost", "disk", 1, diskLossShares}
-	oneNode  = failureScenario{"Node lost", "node", 1, nodeLossShares}
-	oneRack  = failureScenario{"Rack lost", "rack", 1, rackLossShares}
-	twoNodes = failureScenario{"2 nodes lost", "two nodes", 2, nodeLossShares}
+	oneDisk  = failureScenario{"Disk lost", "disk", 1, lossByFailedDiskCount}
+	oneNode  = failureScenario{"Node lost", "node", 1, lossByFailedNodeCount}
+	oneRack  = failureScenario{"Rack lost", "rack", 1, lossByFailedRackCount}
+	twoNodes = failureScenario{"2 nodes lost", "two nodes", 2, lossByFailedNodeCount}
 )
 
 // expectedLoss returns the mean fraction of data that the redundancy scheme s loses in this failure
@@ -228,7 +228,7 @@ func describeHardwareRedundancy(s *result.SchemeResult) string {
 // loss of a disk, a node and a rack. The sentence names the cheapest scheme that does.
 func describeSoftwareRedundancy(byCost []*result.SchemeResult) string {
 	for failures := []failureScenario{oneDisk, oneNode, oneRack}; len(failures) > 0; failures = failures[:len(failures)-1] {
-		survivors := filterSurvivors(byCost, failures...)
+		survivors := schemesThatSurvive(byCost, failures...)
 		if len(survivors) == 0 {
 			continue
 		}
@@ -248,7 +248,7 @@ func describeTwoNodeTolerance(byCost []*result.SchemeResult) string {
 	if len(byCost) == 0 {
 		return ""
 	}
-	survivors := filterSurvivors(byCost, twoNodes)
+	survivors := schemesThatSurvive(byCost, twoNodes)
 	if len(survivors) == 0 {
 		return "No measured scheme survives the loss of any two nodes."
 	}
@@ -263,7 +263,7 @@ func describeTwoNodeTolerance(byCost []*result.SchemeResult) string {
 
 // schemesThatSurvive returns the redundancy schemes that lose no data in any of the given failure
 // scenarios.
-func filterSurvivors(schemes []*result.SchemeResult, failures ...failureScenario) []*result.SchemeResult {
+func schemesThatSurvive(schemes []*result.SchemeResult, failures ...failureScenario) []*result.SchemeResult {
 	return slices.DeleteFunc(slices.Clone(schemes), func(s *result.SchemeResult) bool {
 		return slices.ContainsFunc(failures, func(f failureScenario) bool { return !f.isSurvivedBy(s) })
 	})
@@ -284,7 +284,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	writeParagraph := func(text string) {
 		fmt.Fprintln(&b, strings.Join(wrapText(text, TextWidth), "\n"))
 	}
-	for _, text := range append(r.runErrors(), strings.Join(r.Verdict(), " ")) {
+	for _, text := range append(r.describeBenchmarkProblems(), strings.Join(r.Verdict(), " ")) {
 		if text != "" {
 			writeParagraph(text)
 			b.WriteByte('\n')
@@ -354,7 +354,7 @@ func (r *Report) expectedLossTables() []Table {
 
 // injectedFaultsTable returns a table of the predicted and the observed data loss for each injected
 // fault.
-func (r *Report) liveFaultsTable() Table {
+func (r *Report) injectedFaultsTable() Table {
 	t := Table{
 		Name:  "live",
 		Title: "Live faults",

@@ -142,7 +142,7 @@ func (j *job) endAttempt(a *attempt, checksum uint32, bytesRead int64, err error
 }
 
 // runWithoutCoordinator has every node checksum every block, and returns the accepted checksums.
-func (j *job) runOnEveryNode(ctx context.Context) map[int]uint32 {
+func (j *job) runWithoutCoordinator(ctx context.Context) map[int]uint32 {
 	need := 1
 	if j.group == result.FlatMajority {
 		need = len(j.machines)/2 + 1

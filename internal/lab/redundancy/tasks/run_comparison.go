@@ -140,7 +140,7 @@ func (c *Config) runJob(ctx context.Context, g result.ProcessGroupKind, m result
 	}
 	work := j.runWithCoordinator
 	if g.IsFlat() {
-		work = j.runOnEveryNode
+		work = j.runWithoutCoordinator
 	}
 	checksums := work(ctx)
 	r := &result.Job{Group: g, Fault: m, Seconds: time.Since(j.begun).Seconds()}

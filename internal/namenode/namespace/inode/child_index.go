@@ -7,14 +7,14 @@ import (
 
 const (
 	SortedDirThreshold = 4096 // a directory with this many children or more is kept sorted
-	maxRunLength       = 512  // most children in one of a large directory's sorted slices
+	maxSortedSliceLen  = 512  // most children in one of a large directory's sorted slices
 )
 
 // childIndex lists a directory's children. A small directory keeps them in one slice, unsorted
 // until Tree.SortDirChildren is called, so adding is an append. From SortedDirThreshold children
 // on, they are kept in runs sorted by name, so that a listing page costs only its own length:
 //
-//	runs:  [a..f] [g..m] [n..z]     at most maxRunLength children each; a full run is split
+//	runs:  [a..f] [g..m] [n..z]     at most maxSortedSliceLen children each; a full run is split
 //
 // A single sorted slice would make filling a large directory quadratic.
 //
@@ -75,7 +75,7 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 		}
 		x.small, x.sorted = append(x.small, child), false
 		if len(x.small) >= SortedDirThreshold {
-			x.convertToSortedRuns(s)
+			x.splitIntoSortedSlices(s)
 		}
 		return
 	}
@@ -83,13 +83,13 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 	if !isASCII(name) {
 		x.nonASCII++
 	}
-	r, at, _ := x.searchSortedRuns(s, name)
-	if run := x.runs[r]; len(run) == maxRunLength {
-		half := maxRunLength / 2
-		if at == maxRunLength {
-			half = maxRunLength // names are arriving in order, so start a new slice instead of splitting
+	r, at, _ := x.searchChildByName(s, name)
+	if run := x.runs[r]; len(run) == maxSortedSliceLen {
+		half := maxSortedSliceLen / 2
+		if at == maxSortedSliceLen {
+			half = maxSortedSliceLen // names are arriving in order, so start a new slice instead of splitting
 		}
-		x.runs = slices.Insert(x.runs, r+1, append(make([]uint32, 0, maxRunLength), run[half:]...))
+		x.runs = slices.Insert(x.runs, r+1, append(make([]uint32, 0, maxSortedSliceLen), run[half:]...))
 		x.runs[r] = run[:half]
 		if at >= half {
 			r, at = r+1, at-half
@@ -98,8 +98,8 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 	x.runs[r] = slices.Insert(x.runs[r], at, child)
 }
 
-// convertToSortedRuns splits a directory's child list into sorted slices once it has grown large.
-func (ci *childIndex) convertToSortedRuns(s *Tree) {
+// splitIntoSortedSlices splits a directory's child list into sorted slices once it has grown large.
+func (ci *childIndex) splitIntoSortedSlices(s *Tree) {
 	ci.nonASCII = 0
 	for _, c := range ci.small {
 		if !isASCII(s.NameBytes(s.inodes.At(c))) {
@@ -107,8 +107,8 @@ func (ci *childIndex) convertToSortedRuns(s *Tree) {
 		}
 	}
 	s.sortChildren(ci.small, ci.order)
-	for c := range slices.Chunk(ci.small, maxRunLength) {
-		ci.runs = append(ci.runs, append(make([]uint32, 0, maxRunLength), c...))
+	for c := range slices.Chunk(ci.small, maxSortedSliceLen) {
+		ci.runs = append(ci.runs, append(make([]uint32, 0, maxSortedSliceLen), c...))
 	}
 	ci.small = nil
 }
@@ -123,13 +123,13 @@ func (ci *childIndex) changeNameOrder(s *Tree, order nameOrder) {
 	if ci.nonASCII > 0 {
 		ci.small = slices.Concat(ci.runs...)
 		ci.runs = nil
-		ci.convertToSortedRuns(s)
+		ci.splitIntoSortedSlices(s)
 	}
 }
 
 // searchChildByName finds name among a large directory's sorted slices of children. It returns the
 // index of the slice and the position in it where the child is, or would be inserted.
-func (ci *childIndex) searchSortedRuns(s *Tree, name []byte) (run, at int, found bool) {
+func (ci *childIndex) searchChildByName(s *Tree, name []byte) (run, at int, found bool) {
 	byName := func(child uint32, name []byte) int {
 		return ci.order.compare(s.NameBytes(s.inodes.At(child)), name)
 	}
@@ -180,7 +180,7 @@ func (t *dirTable) removeChild(s *Tree, dir, child uint32) {
 	if !isASCII(name) {
 		x.nonASCII--
 	}
-	r, at, _ := x.searchSortedRuns(s, name)
+	r, at, _ := x.searchChildByName(s, name)
 	x.runs[r] = slices.Delete(x.runs[r], at, at+1)
 	if len(x.runs[r]) == 0 {
 		x.runs = slices.Delete(x.runs, r, r+1)
@@ -232,7 +232,7 @@ func (t *dirTable) appendChildPage(s *Tree, dst []uint32, dir uint32, after stri
 	r, at := 0, 0
 	if after != "" {
 		var found bool
-		r, at, found = x.searchSortedRuns(s, []byte(after))
+		r, at, found = x.searchChildByName(s, []byte(after))
 		if found {
 			at++
 		}

@@ -68,7 +68,7 @@ func (tr *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) 
 		p.inodeSlots = 1
 		p.parents = append(p.parents, 0)
 	}
-	if count > chunkSlots || count > uint64(c.Remaining()) {
+	if count > inodeSlotsPerChunk || count > uint64(c.Remaining()) {
 		return p, CorruptImageError("%d inodes in a chunk of %d bytes", count, len(chunk))
 	}
 	var rec InodeRecord
@@ -141,7 +141,7 @@ func (c *DecodedChunk) storeName(name string) uint32 {
 	if int(at>>nameBits) >= len(c.names) {
 		c.names = append(c.names, new(namePage))
 	}
-	copy(c.names[at>>nameBits].b[int(at&(nameUnits-1))*nameUnit:], name)
+	copy(c.names[at>>nameBits].b[int(at&(nameUnits-1))*nameUnitBytes:], name)
 	return at
 }
 
@@ -487,7 +487,7 @@ func (tr *Tree) buildChildIndexes() error {
 	}
 	for i := range tr.dirs.list {
 		if x := &tr.dirs.list[i]; len(x.small) >= SortedDirThreshold {
-			x.convertToSortedRuns(tr)
+			x.splitIntoSortedSlices(tr)
 		}
 	}
 	return nil

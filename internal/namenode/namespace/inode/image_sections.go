@@ -10,11 +10,11 @@ import (
 // This file encodes the tree's fsimage sections. Package namespace names and orders them.
 
 const (
-	chunkSlots      = 4 * PageSize // number of inode slots in each fsimage chunk
-	MaxRecordBlocks = 64           // maximum number of blocks in an inode's record
+	inodeSlotsPerChunk = 4 * PageSize // number of inode slots in each fsimage chunk
+	MaxRecordBlocks    = 64           // maximum number of blocks in an inode's record
 
 	// MaxChunks is the maximum number of inode chunks in an fsimage.
-	MaxChunks = InlineRefBit / chunkSlots
+	MaxChunks = InlineRefBit / inodeSlotsPerChunk
 )
 
 // BlockRecord is a block in an image, encoded as an array of four fields.
@@ -256,7 +256,7 @@ func (tr *Tree) ReleaseView() {
 
 // NumInodeChunks returns the number of chunks that WriteInodes emits.
 func (v *TreeView) NumInodeChunks() uint64 {
-	return uint64((v.inodes.Next + chunkSlots - 1) / chunkSlots)
+	return uint64((v.inodes.Next + inodeSlotsPerChunk - 1) / inodeSlotsPerChunk)
 }
 
 // HasTypeQuotas reports whether any directory has a storage type quota.
@@ -280,16 +280,16 @@ func (v *TreeView) WriteStringTable(emit op.ChunkEmitter) error {
 func (v *TreeView) WriteInodes(emit op.ChunkEmitter) (longFiles []*Inode, err error) {
 	var rec InodeRecord
 	var b []byte
-	for first := uint32(0); first < v.inodes.Next; first += chunkSlots {
+	for first := uint32(0); first < v.inodes.Next; first += inodeSlotsPerChunk {
 		p := inodeDeltaCodec{c: op.Coder{Data: b[:0]}}
 		var count uint64
-		for i := first; i < min(first+chunkSlots, v.inodes.Next); i++ {
+		for i := first; i < min(first+inodeSlotsPerChunk, v.inodes.Next); i++ {
 			if v.inodes.At(i).id != 0 {
 				count++
 			}
 		}
 		op.EncodeOrDecodeUint(&p.c, &count)
-		for i := first; i < min(first+chunkSlots, v.inodes.Next); i++ {
+		for i := first; i < min(first+inodeSlotsPerChunk, v.inodes.Next); i++ {
 			in := v.inodes.At(i)
 			if in.id == 0 {
 				continue

@@ -31,13 +31,13 @@ type commonAttrs struct {
 
 // An encoded inode starts with these flags, which say which fields follow.
 const (
-	packedDir        = 1 << iota
-	packedID         // the inode ID is not the previous ID + 1
-	packedParent     // the inode's parent differs from the previous inode's
-	packedAttributes // the attributes differ from those of the previous inode of this type
-	packedAccess     // the access time differs from the modification time
-	packedBlocks     // the file's block count is not 1, so the count is encoded
-	packedEnd
+	encodedInodeIsDir     = 1 << iota
+	hasExplicitID         // the inode ID is not the previous ID + 1
+	hasExplicitParent     // the inode's parent differs from the previous inode's
+	hasExplicitAttrs      // the attributes differ from those of the previous inode of this type
+	hasExplicitAccessTime // the access time differs from the modification time
+	hasExplicitBlockCount // the file's block count is not 1, so the count is encoded
+	encodedInodeFlagsEnd
 )
 
 func flagOrZero(set bool, flag uint8) uint8 {
@@ -77,30 +77,30 @@ func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 	var fields uint8
 	if !c.Decoding {
 		a = commonAttrs{r.Mode, r.Owner, r.Group, r.Policy, r.Detached, r.Replication, r.BlockSize}
-		fields = flagOrZero(r.Type == uint8(dfs.TypeDirectory), packedDir)
-		fields |= flagOrZero(r.ID != dc.id+1, packedID) | flagOrZero(r.Parent != dc.parent, packedParent) | flagOrZero(a != dc.lastAttrs[fields], packedAttributes) |
-			flagOrZero(r.AccessTime != r.ModTime, packedAccess) | flagOrZero(fields == 0 && len(r.Blocks) != 1, packedBlocks)
+		fields = flagOrZero(r.Type == uint8(dfs.TypeDirectory), encodedInodeIsDir)
+		fields |= flagOrZero(r.ID != dc.id+1, hasExplicitID) | flagOrZero(r.Parent != dc.parent, hasExplicitParent) | flagOrZero(a != dc.lastAttrs[fields], hasExplicitAttrs) |
+			flagOrZero(r.AccessTime != r.ModTime, hasExplicitAccessTime) | flagOrZero(fields == 0 && len(r.Blocks) != 1, hasExplicitBlockCount)
 	}
 	op.EncodeOrDecodeUint(c, &fields)
-	if fields >= packedEnd || fields&packedDir != 0 && fields&packedBlocks != 0 {
+	if fields >= encodedInodeFlagsEnd || fields&encodedInodeIsDir != 0 && fields&hasExplicitBlockCount != 0 {
 		c.MarkInputInvalid()
 		return
 	}
 	dc.id++
-	if fields&packedID != 0 {
+	if fields&hasExplicitID != 0 {
 		encodeOrDecodeDelta(c, &dc.id, r.ID)
 	}
-	if fields&packedParent != 0 {
+	if fields&hasExplicitParent != 0 {
 		encodeOrDecodeDelta(c, &dc.parent, r.Parent)
 	}
-	lastAttrs := &dc.lastAttrs[fields&packedDir]
-	if fields&packedAttributes != 0 {
-		a.encodeOrDecode(c, fields&packedDir == 0)
+	lastAttrs := &dc.lastAttrs[fields&encodedInodeIsDir]
+	if fields&hasExplicitAttrs != 0 {
+		a.encodeOrDecode(c, fields&encodedInodeIsDir == 0)
 		*lastAttrs = a
 	}
 	encodeOrDecodeDelta(c, &dc.modTime, r.ModTime)
 	accessTime := dc.modTime
-	if fields&packedAccess != 0 {
+	if fields&hasExplicitAccessTime != 0 {
 		encodeOrDecodeDelta(c, &accessTime, r.AccessTime)
 	}
 	dc.encodeOrDecodeName(r.Name)
@@ -111,11 +111,11 @@ func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 			Replication: lastAttrs.replication, BlockSize: lastAttrs.blockSize, Blocks: r.Blocks[:0],
 		}
 	}
-	if fields&packedDir != 0 {
+	if fields&encodedInodeIsDir != 0 {
 		r.Type = uint8(dfs.TypeDirectory)
 		return
 	}
-	dc.encodeOrDecodeBlocks(r, fields&packedBlocks != 0)
+	dc.encodeOrDecodeBlocks(r, fields&hasExplicitBlockCount != 0)
 }
 
 func (a *commonAttrs) encodeOrDecode(c *op.Coder, isFile bool) {

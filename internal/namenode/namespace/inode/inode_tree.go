@@ -8,14 +8,14 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// changeCounterCount is the size of the table of counters that detect changes to directory
+// numListingChangeCounters is the size of the table of counters that detect changes to directory
 // listings. The table is fixed, so several directories may share a counter.
-const changeCounterCount = 1024
+const numListingChangeCounters = 1024
 
 // inodeTable holds the inodes, and counts changes to directory listings.
 type inodeTable struct {
 	PagedArray[Inode]
-	changes [changeCounterCount]uint64
+	changes [numListingChangeCounters]uint64
 	// resets counts how often the tree was replaced by an empty one. It is part of every listing
 	// version, so a reset invalidates all cached listings.
 	resets uint64
@@ -30,7 +30,7 @@ func (t *inodeTable) mutableInode(slot uint32) *Inode {
 }
 
 // markListingChanged invalidates a directory's cached listing by incrementing its change counter.
-func (t *inodeTable) markListingChanged(dir uint32) { t.changes[dir%changeCounterCount]++ }
+func (t *inodeTable) markListingChanged(dir uint32) { t.changes[dir%numListingChangeCounters]++ }
 
 // slotIndexes maps names, inode IDs and block IDs to slots.
 type slotIndexes struct {
@@ -175,10 +175,14 @@ func (tr *Tree) NumBlocks() int64 { return int64(tr.linkedBlocks.Len()) + tr.cou
 func (tr *Tree) NumInternedStrings() int { return len(tr.strings.text) - len(tr.strings.free) }
 
 // HasRoomForInodes reports whether n more inodes fit into the tree.
-func (tr *Tree) HasRoomForInodes(n int) bool { return tr.inodes.Len()+n < InlineRefBit-chunkSlots }
+func (tr *Tree) HasRoomForInodes(n int) bool {
+	return tr.inodes.Len()+n < InlineRefBit-inodeSlotsPerChunk
+}
 
 // HasRoomForBlock reports whether one more block fits into the tree.
-func (tr *Tree) HasRoomForBlock() bool { return tr.linkedBlocks.Len() < InlineRefBit-chunkSlots }
+func (tr *Tree) HasRoomForBlock() bool {
+	return tr.linkedBlocks.Len() < InlineRefBit-inodeSlotsPerChunk
+}
 
 // HasRoomForString reports whether a user, group or machine name is known or can be added.
 func (tr *Tree) HasRoomForString(text string) bool { return !tr.strings.lacksRoomForString(text) }
@@ -221,7 +225,7 @@ type ListingVersion struct{ resets, changes uint64 }
 
 // ListingVersion returns the current version of a directory's listing.
 func (tr *Tree) ListingVersion(dir uint32) ListingVersion {
-	return ListingVersion{tr.inodes.resets, tr.inodes.changes[dir%changeCounterCount]}
+	return ListingVersion{tr.inodes.resets, tr.inodes.changes[dir%numListingChangeCounters]}
 }
 
 // InvalidateCachedListing changes a directory's ListingVersion. Call it when a listed attribute

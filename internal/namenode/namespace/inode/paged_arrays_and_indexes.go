@@ -120,15 +120,15 @@ func (p *PagedArray[T]) ReleaseView() { p.views-- }
 func (p *PagedArray[T]) Len() int { return max(int(p.Next)-1, 0) - len(p.free) }
 
 const (
-	nameUnit  = 2 // file names are stored in multiples of this many bytes
-	nameBits  = 15
-	nameUnits = 1 << nameBits // 2-byte units in each 64 KiB page of file names
-	MaxName   = 8000          // hard limit on a name's length in bytes
+	nameUnitBytes = 2 // file names are stored in multiples of this many bytes
+	nameBits      = 15
+	nameUnits     = 1 << nameBits // 2-byte units in each 64 KiB page of file names
+	MaxName       = 8000          // hard limit on a name's length in bytes
 )
 
 // namePage is a 64 KiB buffer in which a nameArena stores file names.
 type namePage struct {
-	b [nameUnits * nameUnit]byte
+	b [nameUnits * nameUnitBytes]byte
 }
 
 // nameArena stores the bytes of file names. A name lies within one page and is addressed by its
@@ -153,12 +153,14 @@ type unitRange struct{ at, n uint32 } // a range of the name arena, in allocatio
 
 // allocationUnitsForName returns the number of 2-byte allocation units that a name of nameLen bytes
 // takes.
-func allocationUnitsForName(nameLen int) uint32 { return uint32(nameLen+nameUnit-1) / nameUnit }
+func allocationUnitsForName(nameLen int) uint32 {
+	return uint32(nameLen+nameUnitBytes-1) / nameUnitBytes
+}
 
 // nameAt returns the n bytes of the name at ref. The caller must not modify them. The slice's
 // capacity ends with the name, so an append cannot overwrite the next one.
 func (a *nameArena) nameAt(ref uint32, n int) []byte {
-	off := int(ref&(nameUnits-1)) * nameUnit
+	off := int(ref&(nameUnits-1)) * nameUnitBytes
 	return a.list[ref>>nameBits].b[off : off+n : off+n]
 }
 
@@ -204,7 +206,7 @@ func (a *nameArena) storeName(name string) uint32 {
 		}
 		a.pageEpoch[k] = a.epoch
 	}
-	copy(a.list[ref>>nameBits].b[int(ref&(nameUnits-1))*nameUnit:], name)
+	copy(a.list[ref>>nameBits].b[int(ref&(nameUnits-1))*nameUnitBytes:], name)
 	return ref
 }
 

@@ -103,7 +103,7 @@ func (r *randomEditor) freeBlocksAndLease(slot uint32) {
 	}
 }
 
-func (r *randomEditor) stateMachineActions() map[string]func() {
+func (r *randomEditor) randomEditsByName() map[string]func() {
 	tree := r.tree
 	user := rapid.SampledFrom([]string{"ann", "bob", "eve"})
 	limit := rapid.Int64Range(-1, 1)
@@ -208,7 +208,7 @@ func TestMutatorsKeepInvariants(t *testing.T) {
 		r := &randomEditor{tree: newTestTree(func(uint32, ChangeKind) {})}
 		r.tree.MarkECPolicyUsed(rs32)
 		steps := map[string]func(*rapid.T){"": func(t *rapid.T) { require.NoError(t, r.tree.CheckInvariants()) }}
-		for name, action := range r.stateMachineActions() {
+		for name, action := range r.randomEditsByName() {
 			steps[name] = func(t *rapid.T) {
 				r.T = t
 				action()

@@ -29,8 +29,8 @@ func (*ECPolicy) Kind() Kind { return KindECPolicy }
 
 func (p *ECPolicy) encodeOrDecodeFields(c *Coder) { p.EncodeOrDecode(c) }
 
-// ECPolicyFields is the number of fields of an ECPolicyRecord.
-const ECPolicyFields = 6
+// ECPolicyFieldCount is the number of fields of an ECPolicyRecord.
+const ECPolicyFieldCount = 6
 
 // EncodeOrDecode encodes or decodes the policy's ID, state and schema.
 func (r *ECPolicyRecord) EncodeOrDecode(c *Coder) {

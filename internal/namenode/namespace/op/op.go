@@ -283,9 +283,9 @@ const (
 	AttrNSQuota     uint32 = 1 << 7
 	AttrDSQuota     uint32 = 1 << 8
 	AttrTypeQuota   uint32 = 1 << 9 // set the space quota of the one storage type in QuotaType
-	// AttrVersionQuota makes a quota change save the old quota for snapshots. Ops in older logs
+	// AttrSaveOldQuota makes a quota change save the old quota for snapshots. Ops in older logs
 	// lack this bit.
-	AttrVersionQuota uint32 = 1 << 10
+	AttrSaveOldQuota uint32 = 1 << 10
 )
 
 // SetAttr changes the attributes of Target that Mask selects. A quota of -1 clears it. Auth covers
@@ -324,12 +324,12 @@ type SetACL struct {
 
 // SetXAttr flags. The first two have HDFS's wire values; the rest are Redoubt's own.
 const (
-	XAttrCreate        = dfs.XAttrCreate
-	XAttrReplace       = dfs.XAttrReplace
-	XAttrStriped uint8 = 16  // the attribute names an erasure coding policy, which is marked as in use
-	XAttrEmpty   uint8 = 32  // the new encryption zone's directory must be empty
-	XAttrZone    uint8 = 64  // the attribute is dfs.ZoneXAttr and creates an encryption zone
-	XAttrRemove  uint8 = 128 // remove the extended attribute instead of setting it
+	XAttrCreate                = dfs.XAttrCreate
+	XAttrReplace               = dfs.XAttrReplace
+	XAttrStriped         uint8 = 16  // the attribute names an erasure coding policy, which is marked as in use
+	XAttrRequireEmptyDir uint8 = 32  // the new encryption zone's directory must be empty
+	XAttrZone            uint8 = 64  // the attribute is dfs.ZoneXAttr and creates an encryption zone
+	XAttrRemove          uint8 = 128 // remove the extended attribute instead of setting it
 )
 
 // SetXAttr sets or removes one extended attribute of Target. Auth covers Target. The result is nil.

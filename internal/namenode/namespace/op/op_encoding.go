@@ -6,9 +6,9 @@ import "redoubt/dfs"
 // rejects the log instead of misreading it:
 //
 //   - typeQuotaVersion: SetAttr with AttrTypeQuota.
-//   - quotaHistoryVersion: SetAttr with AttrVersionQuota.
+//   - quotaHistoryVersion: SetAttr with AttrSaveOldQuota.
 //   - pacedVersion: BeginEpoch with Paced.
-//   - pointVersion, windowVersion: DirSnapshot with SnapshotPoint or SnapshotWindow.
+//   - pointVersion, windowVersion: DirSnapshot with SnapshotPoint or SnapshotInHistoryWindow.
 //   - zoneVersion: Create with a Key, which is an extra field, or SetXAttr with XAttrZone.
 //   - stripedVersion: Create with an ECPolicy, which always has the Key field, or SetXAttr with
 //     XAttrStriped.
@@ -29,7 +29,7 @@ const (
 func RecordVersion(op Op) uint8 {
 	switch o := op.(type) {
 	case *SetAttr:
-		if o.Mask&AttrVersionQuota != 0 {
+		if o.Mask&AttrSaveOldQuota != 0 {
 			return quotaHistoryVersion
 		}
 		if o.Mask&AttrTypeQuota != 0 {
@@ -58,7 +58,7 @@ func RecordVersion(op Op) uint8 {
 			return pacedVersion
 		}
 	case *DirSnapshot:
-		if o.Flags&SnapshotWindow != 0 {
+		if o.Flags&SnapshotInHistoryWindow != 0 {
 			return windowVersion
 		}
 		if o.Flags&SnapshotPoint != 0 {
@@ -75,7 +75,7 @@ var opFieldCounts = [KindCount]int{
 	KindClose: 3, KindAppend: 4, KindDelete: 6, KindRename: 9, KindConcat: 2, KindTruncate: 4,
 	KindSetAttr: 12, KindSetACL: 3, KindSetXAttr: 5, KindNextStamp: 0, KindReassignLease: 3,
 	KindCommitSync: 5, KindDirSnapshot: 5, KindParityGroup: 6, KindEpoch: 3, KindCluster: 2, KindRecall: 6,
-	KindECPolicy: ECPolicyFields,
+	KindECPolicy: ECPolicyFieldCount,
 }
 
 // recordFieldCount returns the number of fields after the header for a kind and version.
