@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// initialStripedReadAhead is the number of bytes that a striped file reads ahead after Open or Seek.
-	// The amount grows as reads stay sequential, so random reads do not fetch whole stripes.
+	// initialStripedReadAhead is the number of bytes that a striped file reads ahead after Open or
+	// Seek. The amount grows as reads stay sequential, so random reads do not fetch whole stripes.
 	initialStripedReadAhead = 128 << 10
 	batchGrowth             = 8
 )

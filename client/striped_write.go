@@ -15,8 +15,8 @@ import (
 // Hadoop's client silently ignores hflush and hsync on such files.
 var ErrStripedFlush = errors.New("client: a striped file can't be flushed")
 
-// failedNodeExclusionTime is how long a failed DataNode is excluded from new block groups. It is roughly the
-// time that the NameNode needs to notice the failure.
+// failedNodeExclusionTime is how long a failed DataNode is excluded from new block groups. It is
+// roughly the time that the NameNode needs to notice the failure.
 const failedNodeExclusionTime = 10 * time.Minute
 
 // stripeWriter is the part of a Writer that writes a striped file. The caller fills one batch while

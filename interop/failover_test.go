@@ -22,8 +22,8 @@ import (
 
 var failoverCount = flag.Int("leaders.falls", 1, "how often the leading NameNode is killed, handed over and stopped, under foreign clients")
 
-// loadGenerator is a client program that runs a workload until its input closes. It fails if any call
-// failed or returned a wrong result.
+// loadGenerator is a client program that runs a workload until its input closes. It fails if any
+// call failed or returned a wrong result.
 type loadGenerator struct {
 	name string
 	in   io.WriteCloser

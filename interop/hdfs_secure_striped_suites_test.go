@@ -20,8 +20,8 @@ const secureSuites = `protocol.datatransfer.sasl.TestSaslDataTransfer!testServer
 	TestEncryptedTransfer!.*\[1],testClientThatDoesNotSupportEncryption.*,testEncryptedReadWithAES.* crypto.TestHdfsCryptoStreams
 	security.TestDelegationTokenForProxyUser server.blockmanagement.TestBlockTokenWithDFS`
 
-// encryptionZoneSuites lists HDFS's encryption zone tests, which here use Redoubt's KMS instead of a Java key
-// store.
+// encryptionZoneSuites lists HDFS's encryption zone tests, which here use Redoubt's KMS instead of
+// a Java key store.
 const encryptionZoneSuites = `TestReservedRawPaths TestTrashWithEncryptionZones`
 
 // stripedSuites lists HDFS's tests of erasure coding.

@@ -269,7 +269,8 @@ func (s userShell) startServer(readyPattern, program string, args ...string) {
 	waitForOutputLine(s.t, startProcess(s.t, cmd), regexp.MustCompile(readyPattern), time.Minute)
 }
 
-// kerberosConfigXMLFromDocs returns the XML blocks of the Kerberos setup in docs/guides/security.md.
+// kerberosConfigXMLFromDocs returns the XML blocks of the Kerberos setup in
+// docs/guides/security.md.
 func kerberosConfigXMLFromDocs(t *testing.T) string {
 	page, err := os.ReadFile("../docs/guides/security.md")
 	require.NoError(t, err)

@@ -119,8 +119,8 @@ func TestNPM(t *testing.T) {
 	require.Regexp(t, `\nhello\n$`, "\n"+out)
 }
 
-// installGuideScript holds the post-installation commands from docs/guides/installation.md. It runs the
-// systemd units' commands directly, as the units' user.
+// installGuideScript holds the post-installation commands from docs/guides/installation.md. It runs
+// the systemd units' commands directly, as the units' user.
 const installGuideScript = `
 	grep -q 127.0.0.1 /etc/hosts || echo 127.0.0.1 localhost > /etc/hosts
 	echo 127.0.0.1 namenode >> /etc/hosts

@@ -76,7 +76,8 @@ type Config struct {
 	Secure bool
 	KMS    bool // also run a KMS, without access control, for encryption zones
 
-	// Settings holds further configuration by its hdfs-site.xml keys. See docs/reference/configuration.md.
+	// Settings holds further configuration by its hdfs-site.xml keys. See
+	// docs/reference/configuration.md.
 	Settings map[string]string
 	// DeadAfter is how long a DataNode may miss heartbeats until it is dead; 0 means 20 seconds.
 	DeadAfter time.Duration

@@ -35,9 +35,9 @@ func (p Polynomial) multiplyModulo(a, b uint32) (product uint32) {
 	return product
 }
 
-// zeroPaddingTable holds x^(8*2^i) modulo a polynomial in entry i. To append 2^i zero bytes, a CRC is
-// multiplied by entry i. To append n zero bytes, it is multiplied by the entry of each set bit of
-// n.
+// zeroPaddingTable holds x^(8*2^i) modulo a polynomial in entry i. To append 2^i zero bytes, a CRC
+// is multiplied by entry i. To append n zero bytes, it is multiplied by the entry of each set bit
+// of n.
 type zeroPaddingTable [63]uint32
 
 func (p Polynomial) newZeroPaddingTable() *zeroPaddingTable {

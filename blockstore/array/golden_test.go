@@ -58,8 +58,8 @@ func TestGoldenFormats(t *testing.T) {
 }
 
 // TestDiskIOOrderMatchesFormatDoc pins the order of one disk's I/O, as specified in
-// docs/contributing/formats/array.md, for a file that is created, synced in mid-stripe, extended and
-// deleted.
+// docs/contributing/formats/array.md, for a file that is created, synced in mid-stripe, extended
+// and deleted.
 func TestDiskIOOrderMatchesFormatDoc(t *testing.T) {
 	x := faultfs.New(vfs.NewMem())
 	c := configWithDisksOnOneFS(x, 3)

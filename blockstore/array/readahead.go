@@ -27,7 +27,8 @@ type readAhead struct {
 	next int64 // end offset of the last read
 	// run is the number of bytes read sequentially. A read at any other offset resets it.
 	run int64
-	// prefetches holds the prefetched ranges of the file in order, starting with the one being read.
+	// prefetches holds the prefetched ranges of the file in order, starting with the one being
+	// read.
 	prefetches []*prefetch
 	last       diskIOSequencer // makes the next prefetch wait for the previous one on each disk
 }

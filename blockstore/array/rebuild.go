@@ -368,7 +368,8 @@ func (r *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
 // file's lock, so that writers can proceed.
 const rebuildBatchGroups = 8
 
-// survivingStripeUnits holds consecutive stripes that were read from the other disks to rebuild a new one.
+// survivingStripeUnits holds consecutive stripes that were read from the other disks to rebuild a
+// new one.
 type survivingStripeUnits struct {
 	g     *stripeGroup
 	infos [maxRows]stripeReadResult

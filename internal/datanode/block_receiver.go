@@ -32,8 +32,8 @@ const (
 	drainBytes = 64 << 20
 )
 
-// maxPacketsPerBatch limits the packets forwarded in one write. Batching saves system calls, which dominate
-// the cost of small packets.
+// maxPacketsPerBatch limits the packets forwarded in one write. Batching saves system calls, which
+// dominate the cost of small packets.
 const maxPacketsPerBatch = 64
 
 // pendingAck is a packet that this node has stored and must acknowledge.

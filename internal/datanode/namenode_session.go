@@ -319,7 +319,8 @@ func (s *session) queueIncrementalReport(e dfs.ReplicaEvent) {
 	signalWithoutBlocking(s.reportNow)
 }
 
-// Limits that keep the command results in one incremental block report below the message size limit.
+// Limits that keep the command results in one incremental block report below the message size
+// limit.
 const (
 	maxResultsPerReport = 256
 	maxResultErrorBytes = 512

@@ -187,8 +187,8 @@ func TestCommandResultsAreRetriedUntilAcknowledged(t *testing.T) {
 	}
 }
 
-// A failed append can leave an unfinished replica with a generation stamp that the NameNode does not
-// know. When that makes a deletion fail, the DataNode reports the stamp.
+// A failed append can leave an unfinished replica with a generation stamp that the NameNode does
+// not know. When that makes a deletion fail, the DataNode reports the stamp.
 func TestRefusedDeletionReportsNewerUnfinishedReplica(t *testing.T) {
 	nn, nodes := startCluster(t, 1)
 	old := newBlockWithUniqueID()

@@ -22,7 +22,8 @@ import (
 )
 
 // Config configures a NameNode. Only NameDirs is required. A zero field takes its default, which is
-// HDFS's where the comment names a key. See WithDefaults and docs/reference/configuration.md for the values.
+// HDFS's where the comment names a key. See WithDefaults and docs/reference/configuration.md for
+// the values.
 type Config struct {
 	FS       vfs.FS   // local file system; defaults to vfs.OS()
 	NameDirs []string // dfs.namenode.name.dir; at least one, formatted

@@ -99,5 +99,6 @@ func (n *NameNode) AwaitEdits(ctx context.Context, after dfs.TxID) error {
 	return n.inotify.Wait(ctx, after)
 }
 
-// filesToDeleteOnFullDisk lists the files to delete, in order, when a name directory's disk fills up.
+// filesToDeleteOnFullDisk lists the files to delete, in order, when a name directory's disk fills
+// up.
 var filesToDeleteOnFullDisk = []string{"past/*", "changes/*", "metasave/*", "logs/*.[0-9]"}

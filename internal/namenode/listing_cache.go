@@ -27,8 +27,8 @@ const (
 // listingCache caches encoded getListing responses.
 type listingCache [listingCacheSlots]atomic.Pointer[cachedDirListing]
 
-// cachedDirListing holds one directory's cached getListing responses. It is immutable, so readers need no
-// lock.
+// cachedDirListing holds one directory's cached getListing responses. It is immutable, so readers
+// need no lock.
 type cachedDirListing struct {
 	version namespace.ListingVersion // version of the directory when its listing was cached
 	size    int                      // total bytes of the responses

@@ -159,8 +159,8 @@ func (r *request) resolveAndCheckAccessLocked(path string, p permission.Required
 	return r.who.CheckPermission(&r.walk, p)
 }
 
-// pathPermissionsHash returns a hash of the permissions on a path's first numInodes inodes. An edit carries
-// the hash, so that Apply can detect a concurrent permission change.
+// pathPermissionsHash returns a hash of the permissions on a path's first numInodes inodes. An edit
+// carries the hash, so that Apply can detect a concurrent permission change.
 func (r *request) pathPermissionsHash(w *namespace.ResolvedPath, numInodes int) uint64 {
 	return r.n.ns.PathPermissionHash(&w.Inodes[numInodes-1])
 }

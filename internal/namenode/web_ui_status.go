@@ -32,7 +32,7 @@ func (n *NameNode) DataNodeStaleInterval() time.Duration {
 // BlockHealthView returns the view of block health that fsck uses.
 func (n *NameNode) BlockHealthView() *healthView { return &n.health }
 
-// SnapshottableDirInfo describes a snapshottable directory and its newest snapshots.
+// SnapshottableDirInfo describes a snapshottable directory and some of its snapshots.
 type SnapshottableDirInfo struct {
 	Path      string
 	Owner     string

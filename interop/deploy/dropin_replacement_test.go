@@ -44,7 +44,8 @@ func TestImageCanReplaceHadoopDockerImages(t *testing.T) {
 	}
 }
 
-// minimalDebianRootScript is a script that creates a minimal Debian root, without /usr, in directory $0.
+// minimalDebianRootScript is a script that creates a minimal Debian root, without /usr, in
+// directory $0.
 const minimalDebianRootScript = `cd "$0"; chmod 755 .; mkdir etc proc dev root; mkdir -m 1777 tmp
 for dir in bin sbin lib lib64; do ln -s usr/$dir $dir; done
 cp -a /etc/{alternatives,pam.d,security,ld.so.cache,login.defs,profile,sudoers} etc

@@ -217,9 +217,10 @@ func suggestAdminCommand(mistyped string) string {
 }
 
 // errReported indicates a failure whose message has already been printed.
-var errReported = errors.New("said")
+var errReported = errors.New("error already reported")
 
-// errShowUsageAndSucceed makes dfsadmin print the usage message and exit with status 0, as Hadoop does.
+// errShowUsageAndSucceed makes dfsadmin print the usage message and exit with status 0, as Hadoop
+// does.
 var errShowUsageAndSucceed = errors.New("usage")
 
 // printAdminUsage prints the synopsis of the named command, or of all commands if name is unknown.

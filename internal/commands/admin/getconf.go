@@ -128,9 +128,9 @@ func configuredNameNodeHosts(ctx context.Context, c *config.Conf, _ []string) (s
 	return joinHostNames(strings.Split(text, "\n")), nil
 }
 
-// configuredHostsLookupFunc returns a function that lists the configured hosts of a server that only
-// Hadoop has, such as the Secondary NameNode. If key is unset, the list is empty, whereas Hadoop
-// defaults to the wildcard address.
+// configuredHostsLookupFunc returns a function that lists the configured hosts of a server that
+// only Hadoop has, such as the Secondary NameNode. If key is unset, the list is empty, whereas
+// Hadoop defaults to the wildcard address.
 func configuredHostsLookupFunc(key string) func(context.Context, *config.Conf, []string) (string, error) {
 	return func(ctx context.Context, c *config.Conf, _ []string) (string, error) {
 		var all []string

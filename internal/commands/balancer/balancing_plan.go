@@ -19,7 +19,8 @@ type storageGroup struct {
 	free        int64 // free space in bytes
 	// deviation is the storage group's utilization minus the cluster average, in percentage points.
 	deviation float64
-	// movableBytes is the bytes that the storage group may send or receive to reach average utilization.
+	// movableBytes is the bytes that the storage group may send or receive to reach average
+	// utilization.
 	movableBytes int64
 	// overThreshold is true if utilization differs from the cluster average by more than the
 	// -threshold option. A block moves only if its source or its target is over the threshold.
@@ -148,8 +149,8 @@ func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent 
 	p.bytesToMove += first + min(sum.above, max(0, sum.under-first))
 }
 
-// addMovableBytesToTotals adds the bytes that g may send or receive to one of the two totals, depending
-// on whether g's utilization differs from the average by more than the threshold.
+// addMovableBytesToTotals adds the bytes that g may send or receive to one of the two totals,
+// depending on whether g's utilization differs from the average by more than the threshold.
 func addMovableBytesToTotals(g *storageGroup, overThreshold, withinThreshold *int64) {
 	if g.overThreshold {
 		*overThreshold += g.movableBytes

@@ -309,8 +309,8 @@ func (b *balancer) moveReplica(ctx context.Context, move *pendingMove) error {
 	return err
 }
 
-// adjustActiveMoveCounts adds delta (1 or -1) to the total count of running moves and to the counts of
-// the move's target and proxy DataNodes.
+// adjustActiveMoveCounts adds delta (1 or -1) to the total count of running moves and to the counts
+// of the move's target and proxy DataNodes.
 func (it *moveDispatcher) adjustActiveMoveCounts(move *pendingMove, delta int) {
 	it.inFlight += delta
 	it.loads[move.to.node.UUID].activeMoves += delta

@@ -162,8 +162,8 @@ func parseCopyFlags(f *cli.Flags, args []string) ([]string, poolSize, error) {
 // maxWorkers caps the thread count (-t) and queue size (-q) to bound memory and connections.
 const maxWorkers = 4096
 
-// extractPreserveAttrsFlag removes the option -p or -p[topax] from args, and returns the letters that
-// select the attributes to preserve. Arguments after "--" are left alone.
+// extractPreserveAttrsFlag removes the option -p or -p[topax] from args, and returns the letters
+// that select the attributes to preserve. Arguments after "--" are left alone.
 func extractPreserveAttrsFlag(args []string) (rest []string, attrs string, err error) {
 	for i, a := range args {
 		if a == "--" {

@@ -28,8 +28,9 @@ type copyTask struct {
 	result chan error // receives the copy's error; nil if the task is not a copy
 }
 
-// workersPerCopyThread is the number of copy goroutines for each thread that the -t option requests. More
-// than one helps with small files, whose copies mostly wait for file creation and disk syncs.
+// workersPerCopyThread is the number of copy goroutines for each thread that the -t option
+// requests. More than one helps with small files, whose copies mostly wait for file creation and
+// disk syncs.
 const workersPerCopyThread = 3
 
 // newCopyPool starts the copy workers. Their errors go to the fail callback, one at a time.

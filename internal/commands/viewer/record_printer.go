@@ -57,7 +57,8 @@ func (v *printableValue) addNamedValue(name string, value printableValue) {
 	v.values = append(v.values, value)
 }
 
-// newPrintableValue converts a Go value for printing. Bytes become hex; embedded structs are flattened.
+// newPrintableValue converts a Go value for printing. Bytes become hex; embedded structs are
+// flattened.
 func newPrintableValue(r reflect.Value) printableValue {
 	v := toPrintableByKind(r)
 	v.zero = !r.IsValid() || r.IsZero()

@@ -39,8 +39,8 @@ type stripedDecoder struct {
 	empty []int
 	// usable lists the other internal blocks that have not failed, in order of preference.
 	usable []dfs.BlockSource
-	// actualIndex maps the block index that a source claims to the index of the data it really contains.
-	// The two differ if internal blocks were swapped.
+	// actualIndex maps the block index that a source claims to the index of the data it really
+	// contains. The two differ if internal blocks were swapped.
 	actualIndex [dfs.MaxBlocksInGroup]int
 	// validationFailed is set once a reconstruction of this block has failed validation. From then
 	// on, a result that can't be validated is rejected.

@@ -11,7 +11,6 @@ import (
 // visibleLengthMethod is the only RPC that a caller authenticated by block token may use. Jobs
 // without a Kerberos ticket need it to read files that are still open. Other RPCs are refused
 // because a block token can name the superuser and could have been sniffed.
-
 const visibleLengthMethod = "getReplicaVisibleLength"
 
 func (s *rpcServer) lookupBlockTokenOwner(identifier []byte) (hadooprpc.TokenOwner, error) {

@@ -63,8 +63,8 @@ func (s scheme) hasParityGroups() bool { return s.Data > 1 && !s.Striped }
 // the redundancy scheme tolerates.
 func (s scheme) defaultDataNodes() int { return max(3, s.NodesPerStripe()+s.Spare) }
 
-// tolerates reports whether the redundancy scheme loses no data if a fault of the given kind hits numNodes
-// DataNodes simultaneously.
+// tolerates reports whether the redundancy scheme loses no data if a fault of the given kind hits
+// numNodes DataNodes simultaneously.
 func (s scheme) tolerates(kind faultKind, numNodes int) bool {
 	return !kind.destroysData() || numNodes <= s.Spare || s.usesRAIDArrays() && kind != nodeLoss
 }

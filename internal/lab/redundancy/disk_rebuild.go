@@ -41,7 +41,8 @@ func (bc *benchCluster) measureDiskRebuild(ctx context.Context) (result.Repair, 
 	return r.Repair, bc.reinsertFailedDisk(ctx, m, victim)
 }
 
-// findAverageDisk returns the nonempty disk whose stored bytes are closest to the mean of all disks.
+// findAverageDisk returns the nonempty disk whose stored bytes are closest to the mean of all
+// disks.
 func (bc *benchCluster) findAverageDisk() (m *machine, diskIndex int, err error) {
 	total, err := bc.storedBytesOnNodes(bc.nodes)
 	if err != nil {

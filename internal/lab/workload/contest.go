@@ -230,8 +230,8 @@ func (co *contestant) queryClosedAndLength(ctx context.Context, pathIndex int) e
 	return err
 }
 
-// write creates, overwrites or appends to a file, depending on openVerb. If the open succeeds, it writes
-// and syncs some bytes, then writes more and closes the file. Both steps need the lease.
+// write creates, overwrites or appends to a file, depending on openVerb. If the open succeeds, it
+// writes and syncs some bytes, then writes more and closes the file. Both steps need the lease.
 func (co *contestant) write(ctx context.Context, openVerb verb, pathIndex int) error {
 	t := co.contest
 	data := generateData(co.rng, t.prefix, 2+co.rng.IntN(2*checksumChunk))

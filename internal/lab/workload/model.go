@@ -70,7 +70,8 @@ type modelFile struct {
 	minLength int
 }
 
-// sequentialModel is a sequential file system with two paths, against which linearizability is checked.
+// sequentialModel is a sequential file system with two paths, against which linearizability is
+// checked.
 type sequentialModel struct {
 	files [2]modelFile
 	// unlinked is a bit set of the leases whose files were deleted. Their writers may still get

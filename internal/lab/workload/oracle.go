@@ -110,9 +110,9 @@ type fileUpdate struct {
 	after state
 }
 
-// namespaceChange is a namespace operation that updates one or more files atomically. If its outcome is
-// unknown, it may still take effect, so nothing may modify those files until a read shows that it
-// did.
+// namespaceChange is a namespace operation that updates one or more files atomically. If its
+// outcome is unknown, it may still take effect, so nothing may modify those files until a read
+// shows that it did.
 type namespaceChange struct {
 	updates []fileUpdate
 	unknown bool

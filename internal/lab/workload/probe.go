@@ -14,8 +14,9 @@ import (
 // paused leader is most likely to serve a stale read just after it resumes.
 const probeTimeout = 30 * time.Second
 
-// probeForStaleReads creates a marker directory, and then asks every NameNode about it through a client
-// that never fails over. A NameNode may refuse to answer, but must not deny that the marker exists.
+// probeForStaleReads creates a marker directory, and then asks every NameNode about it through a
+// client that never fails over. A NameNode may refuse to answer, but must not deny that the marker
+// exists.
 func (r *opRun) probeForStaleReads(ctx context.Context) error {
 	if err := r.openClientPerNameNode(); err != nil {
 		return err

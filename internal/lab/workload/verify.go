@@ -99,8 +99,8 @@ func forEachParallel[T any](items []T, fn func(T)) {
 	running.Wait()
 }
 
-// retryUntilDeadline calls try until it succeeds, and reports whether it did. If try still fails at the
-// deadline, that is a violation of the given class.
+// retryUntilDeadline calls try until it succeeds, and reports whether it did. If try still fails at
+// the deadline, that is a violation of the given class.
 func (v *verifier) retryUntilDeadline(ctx context.Context, class Class, path string,
 	try func(context.Context) error) bool {
 	for {
@@ -132,8 +132,8 @@ func (v *verifier) recoverLease(ctx context.Context, path string) bool {
 	})
 }
 
-// resolveUnknownOutcome reads a file whose last change has an unknown outcome, which lets the oracle see
-// whether the change has taken effect.
+// resolveUnknownOutcome reads a file whose last change has an unknown outcome, which lets the
+// oracle see whether the change has taken effect.
 func (v *verifier) resolveUnknownOutcome(ctx context.Context, f *file) {
 	if f.snapshot == "" {
 		v.recoverLease(ctx, f.path)

@@ -161,8 +161,8 @@ func (p *placement) chooseTargets(count int) []*storage {
 	}
 }
 
-// busyThreshold returns the number of open streams above which a DataNode is avoided as a target, or
-// 0 if there is no limit.
+// busyThreshold returns the number of open streams above which a DataNode is avoided as a target,
+// or 0 if there is no limit.
 func (m *Manager) busyThreshold() float64 {
 	if m.cfg.Place.IgnoreLoad {
 		return 0

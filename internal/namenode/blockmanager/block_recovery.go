@@ -174,9 +174,9 @@ func (m *Manager) ExpectedLocations(id dfs.BlockID) (list []dfs.Target) {
 }
 
 // HasAbsentPipelineNode reports whether a DataNode of the block's write pipeline is dead or has not
-// sent its full block reports. Such a DataNode could hold a longer replica than the known ones. Absent
-// DataNodes are ignored after twice the heartbeat expiry time, unless they may have the only copy
-// of acknowledged data.
+// sent its full block reports. Such a DataNode could hold a longer replica than the known ones.
+// Absent DataNodes are ignored after twice the heartbeat expiry time, unless they may have the only
+// copy of acknowledged data.
 func (m *Manager) HasAbsentPipelineNode(id dfs.BlockID) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -152,7 +152,8 @@ func (m *Manager) failPendingOperation(op *operation) {
 			case op.hasResult:
 				m.requeueDeletion(id, sl)
 			case !op.node.IsHadoop: // a Hadoop DataNode would have to register again
-				// The deletion could still be running, so only a block report can show what is left.
+				// The deletion could still be running, so only a block report can show what is
+				// left.
 				op.node.needsFullReport = true
 			}
 		}

@@ -61,8 +61,8 @@ type stripeBuffer struct {
 	blocks [1]planner.Block
 }
 
-// loadPlannerBlockWithMeta is loadPlannerBlock for a complete block with metadata f. If buf is not nil, the
-// results may point into it.
+// loadPlannerBlockWithMeta is loadPlannerBlock for a complete block with metadata f. If buf is not
+// nil, the results may point into it.
 func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f dfs.BlockMeta, buf *stripeBuffer) (*planner.Stripe, *planner.Block) {
 	if f.Group != 0 {
 		s := m.loadGroupAsStripe(f.Group)

@@ -26,7 +26,7 @@
 //     (log_store.go).
 //   - After a rejection, raft's request pipeline can stall permanently (transport.go).
 //   - VerifyLeader also counts responses sent before the request, which a paused leader could find
-//     in its socket. Confirm numbers its requests (read_index.go).
+//     in its socket. ConfirmLeadership numbers its requests (read_index.go).
 //
 // # Fencing
 //

@@ -77,8 +77,8 @@ func signalWithoutBlocking(c chan<- struct{}) {
 	}
 }
 
-// watchForDivergedPeers checks that the peers belong to this node's Raft group and block pool. It does
-// so periodically, and whenever a connection was refused because of such a mismatch.
+// watchForDivergedPeers checks that the peers belong to this node's Raft group and block pool. It
+// does so periodically, and whenever a connection was refused because of such a mismatch.
 func (n *Node) watchForDivergedPeers() {
 	for {
 		ctx, cancel := context.WithTimeout(n.ctx, 2*n.opt.ElectionTimeout)
@@ -95,8 +95,8 @@ func (n *Node) watchForDivergedPeers() {
 	}
 }
 
-// describePeerDivergence describes how a peer's Raft group or block pool differs from this node's, or
-// returns "".
+// describePeerDivergence describes how a peer's Raft group or block pool differs from this node's,
+// or returns "".
 func (n *Node) describePeerDivergence(r *peerResponse) string {
 	return newHistoryID(r.Cluster, r.Group).describeMismatch(r.name, n.historyID())
 }

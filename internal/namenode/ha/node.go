@@ -37,8 +37,8 @@ type Node struct {
 	results chan batchResult           // results of proposed batches, in log order
 	// proposeLock is held during a proposal or leadership transfer. It is a channel of capacity 1.
 	proposeLock chan struct{}
-	// failedTransfers holds, for each peer whose last leadership transfer failed, the last log index
-	// at that time. It is guarded by proposeLock.
+	// failedTransfers holds, for each peer whose last leadership transfer failed, the last log
+	// index at that time. It is guarded by proposeLock.
 	failedTransfers map[raft.ServerID]uint64
 	roles           roleTracker
 

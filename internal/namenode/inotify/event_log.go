@@ -29,8 +29,8 @@ const (
 	keepAll = 1 << 60
 	// maxMemoryOnlyChunks is how many full event buffers a Log retains if it writes no files.
 	maxMemoryOnlyChunks = 8
-	// maxTxIDGap is the largest gap between TxIDs that is attributed to Raft's own log entries, which
-	// have no events. A larger gap means that events were lost.
+	// maxTxIDGap is the largest gap between TxIDs that is attributed to Raft's own log entries,
+	// which have no events. A larger gap means that events were lost.
 	maxTxIDGap = 10_000
 )
 

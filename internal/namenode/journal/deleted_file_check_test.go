@@ -28,8 +28,8 @@ func removeDirRecursively(t *testing.T, fs vfs.FS, dir string) {
 
 const firstSegment = "/current/edits_inprogress_0000000000000000001"
 
-// nameDirRemovalCases lists ways to delete a name directory or its files while the journal runs. The saved
-// field is true if the journal can still save its in-memory state there as an fsimage.
+// nameDirRemovalCases lists ways to delete a name directory or its files while the journal runs.
+// The saved field is true if the journal can still save its in-memory state there as an fsimage.
 var nameDirRemovalCases = []struct {
 	what  string
 	name  string // the path reported as missing

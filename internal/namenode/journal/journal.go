@@ -30,8 +30,8 @@ type Journal struct {
 
 // Open locks the name directories, recovers the state machine from them and starts a journal.
 // Unusable directories are reported and dropped as long as one remains. Open fails if a directory
-// is locked by another process (*DirLockedError) or belongs to another cluster (*ClusterMismatchError). A
-// failed recovery changes nothing on disk.
+// is locked by another process (*DirLockedError) or belongs to another cluster
+// (*ClusterMismatchError). A failed recovery changes nothing on disk.
 func Open(ctx context.Context, opt Options) (*Journal, error) {
 	if err := opt.Validate(); err != nil {
 		return nil, err

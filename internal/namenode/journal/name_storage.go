@@ -18,9 +18,9 @@ import (
 // recovery and checkpoints. It corresponds to HDFS's NNStorage.
 type store struct {
 	queue *proposalQueue // queue of functions to run on the log writer's goroutine
-	// captureState takes a copy-on-write view of the state with all committed edits, for a checkpoint,
-	// and sends it to result. It is called on the log writer's goroutine, which may wait for the
-	// view.
+	// captureState takes a copy-on-write view of the state with all committed edits, for a
+	// checkpoint, and sends it to result. It is called on the log writer's goroutine, which may
+	// wait for the view.
 	captureState func(result chan<- checkpointView)
 	raft         raftState
 	cluster      dfs.ClusterInfo
@@ -61,8 +61,8 @@ type closeState struct {
 	err error
 }
 
-// fatalErrorState holds the error that permanently stopped the journal. Only the first error is kept;
-// later ones are usually its consequences.
+// fatalErrorState holds the error that permanently stopped the journal. Only the first error is
+// kept; later ones are usually its consequences.
 type fatalErrorState struct {
 	mu  sync.Mutex
 	err error

@@ -289,10 +289,10 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 	return nil
 }
 
-// recentStateDigests remembers the state's digest (hash) after each of the last few replayed batches, to
-// compare with the digests in the log. A logged digest describes the state of a slightly earlier
-// batch. It lags by at most the depth of the commit pipeline: three batches for a standalone
-// NameNode, maxUncommittedBatches for a Raft leader.
+// recentStateDigests remembers the state's digest (hash) after each of the last few replayed
+// batches, to compare with the digests in the log. A logged digest describes the state of a
+// slightly earlier batch. It lags by at most the depth of the commit pipeline: three batches for a
+// standalone NameNode, maxUncommittedBatches for a Raft leader.
 //
 //	batch    1   2   3   4   5
 //	digest               1   2       batch 4 carries the digest of the state after batch 1

@@ -40,8 +40,8 @@ type observedSnapshot struct {
 	all   treeObservation
 }
 
-// contentSummaryModel computes content summaries by HDFS's rules (see content_summary.go). It uses only
-// listings, and keeps a full copy of the tree for each snapshot.
+// contentSummaryModel computes content summaries by HDFS's rules (see content_summary.go). It uses
+// only listings, and keeps a full copy of the tree for each snapshot.
 type contentSummaryModel struct {
 	now    treeObservation
 	last   treeObservation // each inode as last seen in the tree

@@ -18,8 +18,8 @@ import (
 // Detached inodes remain in the tables but are invisible to clients. The queue of detached roots is
 // part of the state, so freeing continues after a restart or failover.
 
-// maxInodesFreedPerOp is the most inodes that a delete frees in one op, during which all other operations
-// wait. Edit log replay depends on this limit, so only tests may change it.
+// maxInodesFreedPerOp is the most inodes that a delete frees in one op, during which all other
+// operations wait. Edit log replay depends on this limit, so only tests may change it.
 var maxInodesFreedPerOp = 4096
 
 // freeInode frees a deleted inode that is closed and has no blocks or children left.

@@ -100,8 +100,8 @@ func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
 	return nil
 }
 
-// findEpochOfIssuedID returns the last epoch that starts at or before id, a block ID or generation stamp,
-// or nil. firstID returns an epoch's first ID of that kind.
+// findEpochOfIssuedID returns the last epoch that starts at or before id, a block ID or generation
+// stamp, or nil. firstID returns an epoch's first ID of that kind.
 func (e *epochHistory) findEpochOfIssuedID(id uint64, firstID func(*Epoch) uint64) *Epoch {
 	if id >= firstID(&e.current) {
 		return &e.current

@@ -179,7 +179,8 @@ func encodeOrDecodeEvents(c *op.Coder, p *[]dfs.Event) {
 	}
 }
 
-// eventFieldCounts holds, for each inotify event kind, the number of fields after its kind and path.
+// eventFieldCounts holds, for each inotify event kind, the number of fields after its kind and
+// path.
 var eventFieldCounts = [...]int{
 	dfs.EventCreate: 8, dfs.EventClose: 2, dfs.EventAppend: 1, dfs.EventRename: 2, dfs.EventMetadata: 10, dfs.EventUnlink: 1, dfs.EventTruncate: 2,
 }

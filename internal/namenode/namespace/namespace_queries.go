@@ -429,7 +429,6 @@ func (s *State) ForEachEncryptionZone(after dfs.InodeID, fn func(dfs.InodeID) bo
 }
 
 // blockInfo returns the metadata of the block that ref refers to, except its offset in the file.
-
 func (s *State) blockInfo(ref uint32) op.BlockInfo {
 	b := s.tree.BlockAt(ref)
 	in := s.tree.InodeAt(s.tree.FileSlotOfBlock(ref))

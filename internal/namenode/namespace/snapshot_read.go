@@ -42,8 +42,8 @@ type snapshotInode struct {
 	slot     uint32
 	snapshot *snapshotEntry // the snapshot; nil for a .snapshot directory and for /.points
 	version  *inodeVersion  // saved inode state; nil if unchanged since the snapshot
-	// virtualDirIDPrefix is set if the inode is a virtual directory that lists snapshots (.snapshot or
-	// /.points). It holds the high 16 bits of the inode ID, which say which of the two it is.
+	// virtualDirIDPrefix is set if the inode is a virtual directory that lists snapshots (.snapshot
+	// or /.points). It holds the high 16 bits of the inode ID, which say which of the two it is.
 	virtualDirIDPrefix uint16
 }
 

@@ -216,8 +216,8 @@ func (t *versionedTree) chargeRetainedInodeToQuota(slot uint32) {
 	t.chargeTruncatedBlocksToQuota(t.tree.InodeAt(slot).ID(), slot)
 }
 
-// setDeletedDirCleanupCursor records the last child visited while a deleted directory's children are
-// freed. If inProgress is false, it removes the record.
+// setDeletedDirCleanupCursor records the last child visited while a deleted directory's children
+// are freed. If inProgress is false, it removes the record.
 func (t *versionedTree) setDeletedDirCleanupCursor(dirID uint64, lastChild string, inProgress bool) {
 	if old, ok := t.snap.pruning.Delete(dirID); ok {
 		t.sum.Sub(inode.HashRecordForDigest(inode.TagPruning, dirID, inode.HashString(old), 0, 0, 0, 0))

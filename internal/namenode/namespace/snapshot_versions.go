@@ -93,8 +93,8 @@ type snapshotTables struct {
 	// The following snapshot indexes are not saved; loading an fsimage rebuilds them.
 	versionEnds *btree.BTreeG[versionEnd]
 	childLinks  *btree.BTreeG[snapshotDirEntry]
-	// numberByIDPrefix maps the high 16 bits of an inode ID, which select a snapshot, to that snapshot's
-	// number.
+	// numberByIDPrefix maps the high 16 bits of an inode ID, which select a snapshot, to that
+	// snapshot's number.
 	numberByIDPrefix []uint64
 	byName           map[snapshotName]uint64
 	// shadowOwner maps a hidden inode with truncated blocks back to the file that lost them. claims

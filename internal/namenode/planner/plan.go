@@ -116,7 +116,8 @@ func (s *Stripe) Plan(b *Block, opts Options) Plan {
 }
 
 // expectedLiveReplicas returns how many live replicas b needs. As in HDFS, replicas in maintenance
-// are not replaced as long as MaintenanceMin replicas, or enough internal blocks for a read, remain.
+// are not replaced as long as MaintenanceMin replicas, or enough internal blocks for a read,
+// remain.
 func (s *Stripe) expectedLiveReplicas(b *Block) int {
 	away := b.Count(Maintenance) + b.Count(Offline)
 	switch {

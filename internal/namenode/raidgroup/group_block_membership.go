@@ -19,8 +19,8 @@ type leaveReason struct {
 // leavingBlocks tracks the blocks that must leave their parity groups or stay ungrouped.
 type leavingBlocks struct {
 	reasons map[dfs.BlockID]leaveReason
-	// exclusionExpiries lists when each block that must stay ungrouped may join a parity group again, earliest
-	// first.
+	// exclusionExpiries lists when each block that must stay ungrouped may join a parity group
+	// again, earliest first.
 	exclusionExpiries fifo.Queue[exclusionExpiry]
 }
 

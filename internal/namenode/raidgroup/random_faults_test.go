@@ -249,7 +249,8 @@ func (c *chaosDriver) moveRandomReplica() {
 	})
 }
 
-// ungroupAndModifyRandomBlock takes a block out of its parity group and changes it, as a truncate does.
+// ungroupAndModifyRandomBlock takes a block out of its parity group and changes it, as a truncate
+// does.
 func (c *chaosDriver) ungroupAndModifyRandomBlock() {
 	id, ok := c.pickRandomBlock()
 	if !ok {

@@ -58,8 +58,8 @@ func (s nodeStates) stateOf(n *planner.Node) *parityNodeState {
 	return state
 }
 
-// ungroupedBlockQueue holds the blocks that wait for one DataNode to encode them into parity groups of k
-// data blocks.
+// ungroupedBlockQueue holds the blocks that wait for one DataNode to encode them into parity groups
+// of k data blocks.
 type ungroupedBlockQueue struct {
 	k       int
 	nodes   nodeStates
@@ -188,8 +188,8 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta dfs.BlockMeta) {
 // entries and drops them if they no longer need a group.
 const bucketPruneThreshold = 64
 
-// appendParityCapableHolders appends the DataNodes that have a live replica of a block and support parity
-// groups. It returns nil while the block is being written or copied.
+// appendParityCapableHolders appends the DataNodes that have a live replica of a block and support
+// parity groups. It returns nil while the block is being written or copied.
 func (g *Groups) appendParityCapableHolders(dst []*planner.Node, id dfs.BlockID) []*planner.Node {
 	for _, r := range g.replicas.AppendReplicas(nil, id) {
 		if r.State.IsIncoming() {

@@ -23,7 +23,8 @@ import (
 )
 
 // This file implements Hadoop's JMX beans, with the data of /metrics, for HDFS exporters and
-// dashboards. A test compares them with Hadoop's; docs/reference/metrics.md explains what is omitted.
+// dashboards. A test compares them with Hadoop's; docs/reference/metrics.md explains what is
+// omitted.
 
 // jmxBeanBuilder holds the NameNode statistics from which one /jmx response is built.
 type jmxBeanBuilder struct {

@@ -211,8 +211,8 @@ func (in *injection) randomInt(n int) int {
 	return in.rng.IntN(n)
 }
 
-// newRandomCountdown returns a function that returns true only once, on a random one of its first maxCalls
-// calls.
+// newRandomCountdown returns a function that returns true only once, on a random one of its first
+// maxCalls calls.
 func (in *injection) newRandomCountdown(maxCalls int) func() bool {
 	var left atomic.Int64
 	left.Store(int64(1 + in.randomInt(maxCalls)))

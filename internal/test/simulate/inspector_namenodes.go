@@ -105,8 +105,8 @@ func (in *Inspector) readNameDirsLocked(n *Node) (last dfs.TxID, newest hardStat
 }
 
 // findMajorityLocked returns the NameNodes whose last durable transaction and Raft hard state
-// satisfy match, and whether they are a majority. Peers that have lost data or are rejoining are always
-// included, because they may have satisfied match before.
+// satisfy match, and whether they are a majority. Peers that have lost data or are rejoining are
+// always included, because they may have satisfied match before.
 func (in *Inspector) findMajorityLocked(match func(dfs.TxID, hardState) bool) ([]string, bool) {
 	var names []string
 	for _, n := range in.c.NameNodes {

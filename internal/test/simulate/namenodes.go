@@ -296,9 +296,9 @@ func (c *Cluster) recordDiskWrite(p *Node) {
 	}
 }
 
-// isFaultInjectionPoint reports whether a fault may be injected when sender sends a message to the given
-// address. Raft peers exchange messages constantly, so a message between them qualifies only if
-// some NameNode has written to disk since sender's previous one.
+// isFaultInjectionPoint reports whether a fault may be injected when sender sends a message to the
+// given address. Raft peers exchange messages constantly, so a message between them qualifies only
+// if some NameNode has written to disk since sender's previous one.
 func (c *Cluster) isFaultInjectionPoint(sender *Node, to string) bool {
 	if len(c.NameNodes) < 2 || !c.isNameNode(sender) || !slices.ContainsFunc(c.NameNodes, func(o *Node) bool { return o.IP == to }) {
 		return true

@@ -10,7 +10,6 @@ import (
 
 // fileStatus is the JSON form of a file's status. As in HDFS, the fields of the types in this file
 // are in alphabetical order.
-
 type fileStatus struct {
 	AccessTime    int64         `json:"accessTime"`
 	ACL           bool          `json:"aclBit,omitempty"`

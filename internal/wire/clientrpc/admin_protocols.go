@@ -64,7 +64,6 @@ func (s *server) getGroupsForUser(_ *hadooprpc.Call, r *hdfspb.GetGroupsForUserR
 
 // refreshServiceACL reloads the service ACLs. As in HDFS, the refresh protocols are protected only
 // by service level authorization, so any user may call them while that is off.
-
 func (s *server) refreshServiceACL(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	if s.opt.Access == nil {
 		return nil, dfs.Errorf(dfs.Authorization, "Service Level Authorization not enabled!")

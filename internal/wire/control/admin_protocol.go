@@ -48,14 +48,15 @@ type RejoinRequest struct{}
 // ListRestorePointsRequest asks for the list of restore points.
 type ListRestorePointsRequest struct{}
 
-// ListRestorePointsReply lists the restore points, oldest first. A restore point is a saved state of the whole
-// namespace. Held is the disk space in bytes that deleting all of them would free.
+// ListRestorePointsReply lists the restore points, oldest first. A restore point is a saved state
+// of the whole namespace. Held is the disk space in bytes that deleting all of them would free.
 type ListRestorePointsReply struct {
 	Points []dfs.RestorePoint
 	Held   int64
 }
 
-// RestorePointRequest names a restore point (a saved state of the whole namespace) to create or delete.
+// RestorePointRequest names a restore point (a saved state of the whole namespace) to create or
+// delete.
 type RestorePointRequest struct{ Name string }
 
 // RollbackRequest rolls the namespace back to a saved state (a restore point). The target is the

@@ -47,7 +47,8 @@ type batchWriter struct {
 	unconfirmed  unconfirmedFrames
 	spareOffsets []int
 	writing      bool // a write is in progress and will pick up new frames
-	// flushPaused is set by pauseFlushing, and makes frames queue up unwritten until resumeFlushing.
+	// flushPaused is set by pauseFlushing, and makes frames queue up unwritten until
+	// resumeFlushing.
 	flushPaused bool
 	err         error
 	deadline    time.Time // the last write deadline set

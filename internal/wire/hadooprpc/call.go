@@ -53,8 +53,8 @@ type Call struct {
 	replied  atomic.Bool // set by the first response; later responses are dropped
 	onWorker bool        // whether the call was passed to a worker
 	inline   inlineState
-	// yieldBeforeWrite makes the goroutine yield before it writes the response, so that the responses of
-	// other goroutines can go out in the same write.
+	// yieldBeforeWrite makes the goroutine yield before it writes the response, so that the
+	// responses of other goroutines can go out in the same write.
 	yieldBeforeWrite bool
 	leaderCheck      LeaderCheck
 	term             uint64 // the Raft term in which this server served the call as leader

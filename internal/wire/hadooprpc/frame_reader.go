@@ -23,7 +23,8 @@ type frameReader struct {
 	src    io.Reader
 	max    int // maximum frame size
 	budget *membudget.Budget
-	// hasPriority lets the connection use the part of the memory budget reserved for priority requests.
+	// hasPriority lets the connection use the part of the memory budget reserved for priority
+	// requests.
 	hasPriority bool
 	buf         []byte
 	r, w        int
@@ -35,7 +36,8 @@ func newFrameReader(src io.Reader, maxFrameSize int) frameReader {
 	return frameReader{src: src, max: maxFrameSize, buf: make([]byte, initialBufferSize)}
 }
 
-// httpMagicAsFrameLen is the bytes "HTTP" read as a frame length, which means the peer is a web server.
+// httpMagicAsFrameLen is the bytes "HTTP" read as a frame length, which means the peer is a web
+// server.
 const httpMagicAsFrameLen = 'H'<<24 | 'T'<<16 | 'T'<<8 | 'P'
 
 // nextFrameSize returns the next frame's size, including its 4-byte length prefix. It returns 4 if

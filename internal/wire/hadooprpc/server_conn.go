@@ -104,7 +104,8 @@ func (c *serverConn) drainInFlightCalls() {
 	c.out.resumeFlushing(0)
 }
 
-// waitForInFlightCalls blocks until at most maxRemaining calls are unanswered, or the connection fails.
+// waitForInFlightCalls blocks until at most maxRemaining calls are unanswered, or the connection
+// fails.
 func (c *serverConn) waitForInFlightCalls(maxRemaining int32) {
 	c.out.mu.Lock()
 	c.waiting = true

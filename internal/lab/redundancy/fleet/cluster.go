@@ -97,7 +97,8 @@ func (c Cluster) Estimate(l result.Layout) (Estimate, error) {
 // ArraysPerNode returns the number of RAID-5 arrays that a node's disks form: as few as possible.
 func (c Cluster) ArraysPerNode() int { return (c.DisksPerNode + maxArrayDisks - 1) / maxArrayDisks }
 
-// probAtLeastOneEvent returns the probability that a Poisson variable with the given mean is not zero.
+// probAtLeastOneEvent returns the probability that a Poisson variable with the given mean is not
+// zero.
 func probAtLeastOneEvent(mean float64) float64 { return -math.Expm1(-mean) }
 
 // failureKind is the kind of component that fails.

@@ -77,7 +77,8 @@ func Defaults() Params {
 
 // RebuildRatesFromHardware derives rebuild rates from disk and link rates. A spare is written at
 // the full disk rate. Distributed repair may use the fraction share of each node's disks and link:
-// a copy reads, sends and writes each byte once; a reconstruction reads and sends numSources bytes for each.
+// a copy reads, sends and writes each byte once; a reconstruction reads and sends numSources bytes
+// for each.
 func RebuildRatesFromHardware(diskRate, linkRate, share float64, disksPerNode, numSources int) FleetRates {
 	r := FleetRates{Spare: diskRate, Copy: min(diskRate*float64(disksPerNode)*share/2, linkRate*share), DiskRate: diskRate, LinkRate: linkRate, Share: share}
 	r.Reconstruct = r.maxReconstructionRate(disksPerNode, numSources)

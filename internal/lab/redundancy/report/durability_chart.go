@@ -52,8 +52,8 @@ func (bo box) overlaps(b box) bool {
 }
 
 // drawLabelNear draws text at the nearest position around the marker at (x, y) that lies within
-// bounds and overlaps no occupied box. It returns occupied with the label added. If there is no such
-// position, the label is omitted, and only the marker's tooltip identifies it.
+// bounds and overlaps no occupied box. It returns occupied with the label added. If there is no
+// such position, the label is omitted, and only the marker's tooltip identifies it.
 func (c *canvas) drawLabelNear(x, y float64, text string, bounds box, occupied []box) []box {
 	width := textWidth(text)
 	for _, offset := range []float64{0, -15, 15, -30, 30} {

@@ -86,8 +86,8 @@ var chartGuides = map[string]struct {
 		"show the results with outages.", []string{"sensitivity-detect", "sensitivity-disk"}},
 }
 
-// WriteHTML writes the report as a self-contained HTML page. It begins with the verdict, the summary
-// table and the chart of durability against cost.
+// WriteHTML writes the report as a self-contained HTML page. It begins with the verdict, the
+// summary table and the chart of durability against cost.
 func (r *Report) WriteHTML(w io.Writer) error {
 	parts := r.indexTablesAndCharts()
 	p := page{

@@ -11,7 +11,8 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// failureScenario is a number of simultaneous failures of one kind, shown as a column of the summary.
+// failureScenario is a number of simultaneous failures of one kind, shown as a column of the
+// summary.
 type failureScenario struct {
 	heading string
 	noun    string // what fails, for use in sentences, such as "disk" or "node"
