@@ -544,7 +544,9 @@ func TestVerifyRepairsCorruptMetadataLog(t *testing.T) {
 	m := newFSWithArrayAndOneFile(t, 3)
 	a := mustOpen(t, configWithDisksOnOneFS(m, 3))
 	corruptByte(t, m, metadataLogPath("/m1", a.gen), 40)
+	m.SyncAll()
 	_, err := a.Verify(t.Context())
 	require.NoError(t, err)
-	requireDurableFile(t, m, "/a", randomBytes(1, 10_000))
+	restarted := mustOpen(t, configWithDisksOnOneFS(m.CrashClone(vfs.Choice{}), 3))
+	require.False(t, restarted.Status().Degraded)
 }
