@@ -832,28 +832,31 @@ func TestCrashWhileFillingBlankDirectory(t *testing.T) {
 
 // The batch whose fsync failed is still in the page cache, so the next process replays it.
 func TestBatchOfFailedSyncIsDurableAfterRestart(t *testing.T) {
-	mem := newFormattedFS(t, "/a")
-	fs := faultfs.New(mem)
-	opt := testOptions(fs, newListMachine(), "/a")
-	opt.SyncMarkerDelay = -1
-	j := mustOpen(t, opt)
-	proposeNumberedRecords(t, j, 1, 3)
-	fs.SetHook(func(op faultfs.Op) faultfs.Fault {
-		if op.Kind == faultfs.Sync {
-			return faultfs.Fault{Err: syscall.EIO, DropData: true}
-		}
-		return faultfs.Fault{}
-	})
-	_, _, err := j.Propose(background, encodeNumberRecord(4))
-	require.Error(t, err)
-	_ = j.Close() // the journal has already failed
+	// Later writes save the page in which the batch ends, so try all positions in a page.
+	for synced := range uint64(80) {
+		mem := newFormattedFS(t, "/a")
+		fs := faultfs.New(mem)
+		opt := testOptions(fs, newListMachine(), "/a")
+		opt.SyncMarkerDelay = -1
+		j := mustOpen(t, opt)
+		proposeNumberedRecords(t, j, 1, synced)
+		fs.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind == faultfs.Sync {
+				return faultfs.Fault{Err: syscall.EIO, DropData: true}
+			}
+			return faultfs.Fault{}
+		})
+		_, _, err := j.Propose(background, encodeNumberRecord(synced+1))
+		require.Error(t, err)
+		_ = j.Close() // the journal has already failed
 
-	replayed, again := newListMachine(), newListMachine()
-	j = mustOpen(t, testOptions(mem, replayed, "/a"))
-	crashed := mem.CrashClone(vfs.Choice{})
-	require.NoError(t, j.Close())
-	require.NoError(t, mustOpen(t, testOptions(crashed, again, "/a")).Close())
-	require.Equal(t, replayed, again)
+		replayed, again := newListMachine(), newListMachine()
+		j = mustOpen(t, testOptions(mem, replayed, "/a"))
+		crashed := mem.CrashClone(vfs.Choice{})
+		require.NoError(t, j.Close())
+		require.NoError(t, mustOpen(t, testOptions(crashed, again, "/a")).Close())
+		require.Equal(t, replayed, again)
+	}
 }
 
 // A directory that lacks only the last batch must stay usable while it is brought up to date.
