@@ -94,6 +94,9 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd dfs.Command) error {
 			continue
 		}
 		if err := dn.transferReplica(dn.ctx, made.Replica.Block, &t, "", nil); err != nil {
+			if own, _ := dn.state.store.Get(b.ID); own.Corrupt {
+				return err // the NameNode retries, and the old block is still there
+			}
 			dn.cfg.Log.Warn("cannot copy a truncated block to a DataNode; the block has one replica fewer", "block", b.String(), "at", transferAddr(&t.Node), "err", err)
 			continue
 		}

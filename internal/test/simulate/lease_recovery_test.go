@@ -501,3 +501,27 @@ func TestAppendDoesNotContinueOnCorruptReplicaAlone(t *testing.T) {
 		s.requireWrittenDataReadable()
 	})
 }
+
+func TestCopyOnTruncateIsRepeatedAfterLostWrite(t *testing.T) {
+	runRecoveryTest(t, "", Config{Datanodes: 2}, func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.write(2000)
+		require.NoError(s.t, s.writer.Close())
+		require.NoError(s.t, s.client.AllowSnapshot(s.ctx, "/"))
+		_, err := s.client.CreateSnapshot(s.ctx, "/", "s")
+		require.NoError(s.t, err)
+		end := s.addDiskRule(func(_ *Disk, op faultfs.Op) diskOutcome {
+			if op.Kind == faultfs.Write && op.Len == 1234 {
+				return diskOutcome{divert: func([]byte) {}}
+			}
+			return diskOutcome{}
+		})
+		_, err = s.client.Truncate(s.ctx, "/f", 1234)
+		require.NoError(s.t, err)
+		s.data = s.data[:1234]
+		require.False(s.t, s.recoverLease(5*time.Second))
+		end()
+		require.True(s.t, s.recoverLease(time.Minute))
+		s.requireWrittenDataReadable()
+	})
+}
