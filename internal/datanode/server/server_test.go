@@ -104,12 +104,16 @@ func TestStreamLimitReservesSlotsForDataNodes(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, resp.Err())
 	}
-	for client, wantResponse := range map[string]string{"test": "too many connections: the DataNode has reached dfs.datanode.max.transfer.threads", reconstruct.ReconstructClient: "Replica not found"} {
+	// The DataNode's read comes last, because it holds the last slot until just after its response.
+	for _, c := range []struct{ client, wantResponse string }{
+		{"test", "too many connections: the DataNode has reached dfs.datanode.max.transfer.threads"},
+		{reconstruct.ReconstructClient, "Replica not found"},
+	} {
 		for range 20 {
 			dialTransferPort(t, s)
 		}
-		_, err := dialTransferPort(t, s).StartRead(&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1 << 20, GenStamp: 1000}}, Client: client, Length: 1})
-		require.ErrorContains(t, err, wantResponse)
+		_, err := dialTransferPort(t, s).StartRead(&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1 << 20, GenStamp: 1000}}, Client: c.client, Length: 1})
+		require.ErrorContains(t, err, c.wantResponse)
 	}
 }
 
