@@ -173,6 +173,8 @@ func (vf *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Stor
 		case err == nil && bytes.Equal(got, want):
 		case err == nil:
 			note(silent, "block %d: %d bytes that differ", id, len(got))
+		case dfs.Is(err, dfs.ReplicaNotFound) && len(reports.corrupt) > 0: // unreadable, not shortened
+			note(reported, "block %d: %s", id, reports.corrupt)
 		case x.State == dfs.ReplicaRWR && x.Block.Length < b.Length && len(reports.truncated) == 0:
 			note(silent, "block %d: %d bytes of %d are left, and the loss was not reported", id, x.Block.Length, b.Length)
 		case x.State == dfs.ReplicaRWR:
