@@ -20,7 +20,7 @@ type Driver struct {
 	wg     sync.WaitGroup
 	paused bool
 
-	gate sync.RWMutex // read-locked by each operation, write-locked by Pause
+	gate sync.RWMutex // held for reading by each operation, and for writing by Pause
 }
 
 // StartDriver starts the given number of clients. Each runs a sequence of operations that depends
