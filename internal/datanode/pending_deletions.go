@@ -70,10 +70,10 @@ func (t *deletionTracker) oldNameNodeDeletionsFinished() bool {
 }
 
 // isIdle reports whether no deletion is running.
-func (r *deletionTracker) isIdle() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.n == 0
+func (t *deletionTracker) isIdle() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.n == 0
 }
 
 // waitIdle blocks until no deletion is running or ctx is done.
