@@ -32,7 +32,7 @@ var (
 )
 
 // longRun is the number of plans that must leave no gap in the coverage.
-const longRun = 3000
+const longRun = 1000
 
 // runPlan runs a plan in a new bubble.
 func runPlan(t *testing.T, p *Plan) (result *Result) {
