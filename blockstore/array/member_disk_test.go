@@ -7,6 +7,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -395,22 +396,23 @@ func TestSpareIsActivatedAtStartup(t *testing.T) {
 
 // A disk can be replaced while it is being rebuilt.
 func TestDiskCanBeReplacedDuringItsRebuild(t *testing.T) {
-	m := newFSWithArrayAndOneFile(t, 3)
-	c, e := withEventRecorder(configWithDisksOnOneFS(m, 3))
-	c.RebuildRate = 1
-	a := mustOpen(t, c)
-	mustWriteFile(t, a, "/b", randomBytes(2, 100_000))
-	require.NoError(t, a.Replace("/m2", "/new"))
-	e.waitForEvent(t, RebuildStarted)
-	a.rebuild.rate.Store(0)
-	require.NoError(t, a.Replace("/new", "/newer"))
-	require.Equal(t, "/newer", e.waitForEvent(t, RebuildFinished).Dir)
-	require.Equal(t, "/newer", a.Status().Members[2].Dir)
-	require.NoError(t, a.Close())
-	require.NoError(t, m.Rename("/m0", "/gone"))
-	a = mustOpen(t, c)
-	require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
-	require.Equal(t, randomBytes(2, 100_000), mustReadFile(t, a, "/b"))
+	synctest.Test(t, func(t *testing.T) {
+		m := newFSWithArrayAndOneFile(t, 3)
+		c, e := withEventRecorder(configWithDisksOnOneFS(m, 3))
+		c.RebuildRate = 1000
+		a := mustOpen(t, c)
+		mustWriteFile(t, a, "/b", randomBytes(2, 100_000))
+		require.NoError(t, a.Replace("/m2", "/new"))
+		synctest.Wait() // the rebuild is throttled after its first write
+		require.NoError(t, a.Replace("/new", "/newer"))
+		require.Equal(t, "/newer", e.waitForEvent(t, RebuildFinished).Dir)
+		require.Equal(t, "/newer", a.Status().Members[2].Dir)
+		require.NoError(t, a.Close())
+		require.NoError(t, m.Rename("/m0", "/gone"))
+		a = mustOpen(t, c)
+		require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
+		require.Equal(t, randomBytes(2, 100_000), mustReadFile(t, a, "/b"))
+	})
 }
 
 // corruptByte changes one byte of a file on a member disk.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"redoubt/dfs"
@@ -30,8 +29,7 @@ type rebuilder struct {
 	ctx           context.Context
 	cancel        context.CancelFunc
 	wg            sync.WaitGroup
-	rate          atomic.Int64 // rebuild rate in bytes per second; 0 means unlimited
-	sparesEnabled bool         // hot spares are allowed to replace failed disks; guarded by Array.mu
+	sparesEnabled bool // hot spares are allowed to replace failed disks; guarded by Array.mu
 
 	mu        sync.Mutex
 	status    dfs.ArrayRebuild
@@ -44,7 +42,6 @@ type rebuilder struct {
 
 func (r *rebuilder) init(a *Array) {
 	r.a = a
-	r.rate.Store(a.cfg.RebuildRate)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.idle = make(chan struct{})
 	close(r.idle)
@@ -353,7 +350,7 @@ func (a *Array) syncFileIfDirty(n *inode, state *fileState) error {
 // throttle sleeps to keep the rebuild within the configured rate. The rate is averaged over the
 // whole rebuild, so a slow period can be followed by a faster one.
 func (r *rebuilder) throttle(elapsed time.Duration, bytesWritten int64) error {
-	rate := r.rate.Load()
+	rate := r.a.cfg.RebuildRate
 	if rate <= 0 {
 		return nil
 	}
