@@ -114,4 +114,10 @@ var edits = []edit{
 		"const maxTableCapacity = 8192"),
 	insertAfter("internal/runtime/maps/table.go",
 		"func (t *table) split(typ *abi.MapType, m *Map) {", " checkSplittable(typ, m)"),
+
+	// Edits that only save time. A simulation starts many short-lived goroutines, each of which
+	// would grow its stack several times, and its scattered allocations miss the TLB.
+	replace("runtime/stack.go", "startingStackSize = uint32(round2(int32(avg)))",
+		"startingStackSize = 16 << 10"),
+	insertAfter("runtime/mem.go", "sysMapOS(v, n, vmaName)", "; sysHugePageOS(v, n)"),
 }
