@@ -215,7 +215,7 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 		return
 	}
 	r := m.replicas.getOrCreateRecord(b.ID)
-	m.ensureBlockCompleted(b.ID, r, f)
+	m.ensureBlockCompleted(b.ID, r, &f)
 	if f.Group != 0 {
 		m.updateParityGroupMembershipFlags(b.ID, r, f)
 	}
@@ -243,7 +243,7 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 
 // ensureBlockCompleted marks a block as complete in the Manager once it is complete in the
 // namespace. A block report can arrive before the call to BlockCompleted.
-func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) {
+func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f *dfs.BlockMeta) {
 	if r.flags&flagOpen != 0 && !m.open[id].complete {
 		m.completeBlock(dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length})
 	}
@@ -263,7 +263,7 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 		// A block in a parity group or block group is evaluated with its whole group instead.
 		// Excess replicas are chosen by the scan that follows a storage's first block report.
 		if !m.startup && r.flags&flagGroup == 0 && (s.FullyReported || r.flags&(flagPriority|flagWait) != 0) {
-			m.evaluateCompleteBlock(b.ID, *f)
+			m.evaluateCompleteBlock(b.ID, r, f)
 		}
 		if deleteFrom != nil {
 			m.applyBalancerDeleteHint(b.ID, deleteFrom.ID.UUID)

@@ -3,6 +3,7 @@ package blockmanager
 import (
 	"errors"
 	"fmt"
+	"reflect"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
@@ -100,6 +101,12 @@ func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
 	}
 	if level := r.repairPriority(); level >= 0 {
 		c.levels[level]++
+	}
+	if f, ok := m.src.Block(id); ok && f.State == dfs.BlockCompleted && m.isExactlyReplicated(r, &f) {
+		s, b := m.loadPlannerBlockWithMeta(id, f, nil)
+		plan := s.Plan(b, planner.Options{})
+		empty := reflect.DeepEqual(plan, planner.Plan{Priority: planner.PriorityNone})
+		c.expectEqual(fmt.Sprint(id, " needs no plan"), true, empty)
 	}
 }
 

@@ -1,6 +1,8 @@
 package blockmanager
 
 import (
+	"slices"
+
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
 )
@@ -128,15 +130,22 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 		return
 	}
 	if r != nil {
-		m.ensureBlockCompleted(id, r, f)
+		m.ensureBlockCompleted(id, r, &f)
 		m.updateParityGroupMembershipFlags(id, r, f)
 	}
-	m.evaluateCompleteBlock(id, f)
+	m.evaluateCompleteBlock(id, r, &f)
 }
 
 // evaluateCompleteBlock is evaluateBlockRedundancy for a complete block whose metadata is f.
-func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, f dfs.BlockMeta) {
-	s, b := m.loadPlannerBlockWithMeta(id, f, &m.scratch)
+// Its record r may be nil.
+func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, r *blockRecord, f *dfs.BlockMeta) {
+	if m.isExactlyReplicated(r, f) {
+		m.queues.setWaitReason(r, planner.NotWaiting)
+		m.queues.setPriority(id, r, planner.PriorityNone, false)
+		m.groups.ReleaseReservationIfNotGrouping(id)
+		return
+	}
+	s, b := m.loadPlannerBlockWithMeta(id, *f, &m.scratch)
 	if b == nil {
 		return
 	}
@@ -149,8 +158,29 @@ func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, f dfs.BlockMeta) {
 	case s.EC != nil || dfs.ParityGroupSize(f.Policy) == 0:
 		m.groups.ReleaseReservationIfNotGrouping(id)
 	case plan.Priority == planner.PriorityNone:
-		m.groups.QueueBlockForGrouping(id, f)
+		m.groups.QueueBlockForGrouping(id, *f)
 	}
+}
+
+// isExactlyReplicated reports whether a replicated block has its required live replicas, well
+// placed, and no others. Block reports and scans consist mostly of such blocks, and skipping their
+// empty plans halves the time. CheckInvariants confirms that the planner agrees.
+func (m *Manager) isExactlyReplicated(r *blockRecord, f *dfs.BlockMeta) bool {
+	if r == nil || r.flags&(flagRepair|flagOpen) != 0 || f.Group != 0 || dfs.ParityGroupSize(f.Policy) > 0 {
+		return false
+	}
+	var buf slotBuffer
+	nodes := make([]*node, 0, len(buf))
+	enoughRacks := f.Replication == 1 || len(m.cluster.Racks) == 1
+	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
+		s, state := m.replicas.classifyReplica(sl)
+		if state != planner.Live || slices.Contains(nodes, s.node) {
+			return false
+		}
+		nodes = append(nodes, s.node)
+		enoughRacks = enoughRacks || s.node.Rack != nodes[0].Rack
+	}
+	return enoughRacks && len(nodes) == int(f.Replication)
 }
 
 // planAndApplyRedundancy asks the planner which replicas of b to add or delete, applies the plan

@@ -64,7 +64,7 @@ func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool)
 	if b.GenStamp != f.GenStamp {
 		return
 	}
-	m.ensureBlockCompleted(b.ID, r, f)
+	m.ensureBlockCompleted(b.ID, r, &f)
 	// Forget any reconstruction over the corrupt replica: this corruption report might be about its
 	// result.
 	delete(m.grouped.inPlace, b.ID)
