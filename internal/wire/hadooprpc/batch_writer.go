@@ -104,6 +104,9 @@ func (b *batchWriter) writePendingFrames() {
 
 // writeBatchLocked writes the pending frames, releasing mu during the write.
 func (b *batchWriter) writeBatchLocked() {
+	if b.err != nil {
+		return // the frames were discarded while flushLocked yielded
+	}
 	out := b.buf
 	box := b.pooled
 	unconfirmed := b.unconfirmed

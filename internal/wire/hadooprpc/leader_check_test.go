@@ -80,3 +80,15 @@ func TestDeposedLeaderSendsStandbyException(t *testing.T) {
 	}
 	group.Wait()
 }
+
+// A connection can break between the decision to write a batch and the write.
+func TestDiscardedResponsesNeedNoLeaderCheck(t *testing.T) {
+	b := &batchWriter{confirm: func(uint64) error { return errors.New("another server leads") }}
+	b.init(nil, 0, nil)
+	b.buf = appendErrorFrame(nil, responseHeader{}, &RemoteError{Class: classIOException})
+	b.unconfirmed.add(0, 1)
+	b.abortWithError(ErrClosed)
+	b.mu.Lock()
+	require.NotPanics(t, b.writeBatchLocked)
+	b.mu.Unlock()
+}
