@@ -51,6 +51,9 @@ func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
 			n.notifyReplicationChangedLocked(o.Target)
 		}
 	}
+	for _, b := range n.ns.BlocksToRecheck() {
+		n.blocks.BlockCompleted(n.now(), b) // also evaluates the block's redundancy
+	}
 }
 
 // notifyBlockChangedLocked notifies the block manager of an edit that affects a single block.

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/wire/control"
 )
 
@@ -249,6 +250,40 @@ func TestSnapshotKeepsHigherReplicationFactor(t *testing.T) {
 	require.NoError(t, r.DeleteSnapshot(ctx, asUser("root"), "/a", "s"))
 	f, _ = blockSource{r.NameNode}.Block(blocks[0].ID)
 	require.EqualValues(t, 1, f.Replication)
+	require.EqualValues(t, 2, r.BlockStats().Blocks.Excess)
+}
+
+func TestTruncatedBlockKeepsReplicationFactorOfSnapshot(t *testing.T) {
+	r := newTestCluster(t, 3)
+	b := r.writeFile("/a/f", 10)[0]
+	r.mustCreateSnapshot("/a", "three")
+	_, err := r.SetReplication(ctx, asUser("root"), "/a/f", 1)
+	require.NoError(t, err)
+	r.mustCreateSnapshot("/a", "one")
+	_, err = r.Truncate(ctx, asUser("root"), "/a/f", 0, "t")
+	require.NoError(t, err)
+	f, _ := blockSource{r.NameNode}.Block(b.ID)
+	require.EqualValues(t, 3, f.Replication)
+	require.NoError(t, r.DeleteSnapshot(ctx, asUser("root"), "/a", "three"))
+	require.EqualValues(t, 2, r.BlockStats().Blocks.Excess)
+}
+
+// Deleting an open file completes the committed blocks that a snapshot keeps. The block manager
+// must learn that, or it would never repair them.
+func TestCommittedBlockOfDeletedFileIsCompleted(t *testing.T) {
+	r := newTestCluster(t, 3)
+	r.createFile("root", "/a/f", "w")
+	first := r.reportFinalizedReplicas(r.addBlock("/a/f", "w", nil), 1<<20)
+	second := r.addBlock("/a/f", "w", &first)
+	abandon := &op.AbandonBlock{File: r.stat("/a/f").ID, Holder: "w", Block: second.Block}
+	_, err := r.Propose(ctx, abandon)
+	require.NoError(t, err)
+	r.mustCreateSnapshot("/a", "s")
+	require.EqualValues(t, 1, r.BlockStats().Blocks.UnderConstruction)
+	_, err = r.Delete(ctx, asUser("root"), "/a/f", true)
+	require.NoError(t, err)
+	require.Zero(t, r.BlockStats().Blocks.UnderConstruction)
+	require.EqualValues(t, 1, r.BlockStats().Blocks.Safe)
 }
 
 // A retried createSnapshot without a name returns the name that the first call generated.

@@ -22,9 +22,23 @@ func (s *State) ApplyOp(txid dfs.TxID, rec []byte) (o op.Op, result any, err err
 	}
 	s.history.txID = txid
 	s.events.resetEvents()
+	s.toRecheck = nil
 	s.history.undo.reset(s.tree.Counters().NextInode, op.CommonHeader(o).Time)
 	result, err = s.applyWithRetryCache(o)
 	return o, result, err
+}
+
+// BlocksToRecheck returns the blocks that the last op may have completed, or given another
+// replication factor, while it cleaned up after deleted files and snapshots. Many kinds of ops do a
+// part of that work, so their results do not list these blocks.
+func (s *State) BlocksToRecheck() []dfs.Block { return s.toRecheck }
+
+// addBlocksToRecheck adds the blocks of a file to the result of BlocksToRecheck.
+func (s *State) addBlocksToRecheck(slot uint32) {
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
+		s.toRecheck = append(s.toRecheck, s.tree.BlockAt(ref).ToDFSBlock())
+		return true
+	})
 }
 
 // applyWithRetryCache returns the cached result for a retried call. Otherwise it applies the op and

@@ -434,9 +434,10 @@ func (s *State) blockInfo(ref uint32) op.BlockInfo {
 	in := s.tree.InodeAt(s.tree.FileSlotOfBlock(ref))
 	info := op.BlockInfo{Block: b.ToDFSBlock(), State: b.State(), File: dfs.InodeID(in.ID()), Replication: in.Replication(), Policy: inode.ApplicableStoragePolicy(in.StoragePolicy(), in.Redundancy()),
 		Group: s.ParityBlockID(dfs.BlockID(b.ID())), EC: s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy())}
-	// Use the highest replication factor that the file has in any snapshot.
-	if in.HasFlag(inode.FlagSnapshot) && info.EC == nil {
-		list, _ := s.history.snap.versions.Get(in.ID())
+	// Use the highest replication factor that the file has in any snapshot. For a truncated block,
+	// that is the file that it was removed from.
+	if (in.HasFlag(inode.FlagSnapshot) || in.IsDeletedButRetained()) && info.EC == nil {
+		list, _ := s.history.snap.versions.Get(cmp.Or(s.history.snap.shadowOwner[in.ID()], in.ID()))
 		for k := range list {
 			info.Replication = max(info.Replication, uint16(list[k].layout))
 		}

@@ -33,6 +33,8 @@ type State struct {
 	retry   retryCache
 	epochs  epochHistory
 	events  eventLog
+	// toRecheck is the result of BlocksToRecheck.
+	toRecheck []dfs.Block
 	// decoder holds the op structs that each Apply reuses. A decoded op's strings point into the
 	// caller's edit record, so they must be copied before being stored.
 	decoder *op.Decoder

@@ -276,6 +276,7 @@ func (s *State) closeDeletedFile(slot uint32, r *op.DeleteResult) {
 	}
 	e.CompleteBlock(s.tree.PenultimateBlockRef(slot))
 	e.CompleteBlock(s.tree.LastBlockRef(slot))
+	s.addBlocksToRecheck(slot)
 	e.CloseAndRemoveFromLease()
 	s.freeTruncatedBlocks(s.tree.InodeAt(slot).ID(), r)
 }

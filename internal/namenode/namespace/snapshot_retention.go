@@ -177,6 +177,7 @@ func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.D
 	if until != 0 {
 		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) { v.until = until })
 	} else {
+		s.recheckBlocksBelowReplication(inodeID, uint16(list[k].layout))
 		limits := list[k].quotas
 		// An older saved state of the directory has no quotas of its own if they equal the next
 		// state's. So give it the quotas of the state being removed.
@@ -186,6 +187,21 @@ func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.D
 		s.history.removeInodeVersion(inodeID, k)
 	}
 	s.freeUnneededSnapshotBlocks(inodeID, r)
+}
+
+// recheckBlocksBelowReplication adds a file's blocks, including truncated ones, to BlocksToRecheck
+// if their own replication factor is below that of a version that is being dropped.
+func (s *State) recheckBlocksBelowReplication(fileID uint64, replication uint16) {
+	recheck := func(id uint64) {
+		slot := s.tree.SlotByID(id)
+		if in := s.tree.InodeAt(slot); in.IsFile() && in.Redundancy() < replication {
+			s.addBlocksToRecheck(slot)
+		}
+	}
+	recheck(fileID)
+	if shadowID, ok := s.history.snap.shadowFiles.Get(fileID); ok {
+		recheck(shadowID)
+	}
 }
 
 // freeInodesPastHistoryWindow frees inodes that were deleted too long ago for any rollback to
