@@ -233,11 +233,17 @@ func (n *NameNode) shouldPostponeBlockRecoveryLocked(b op.BlockInfo, now time.Ti
 	if replication < 2 || n.haveAllReplicaVolumesReportedLocked(b.ID, now) {
 		return false
 	}
-	timeout := n.cfg.Leases.Hard
+	timeout := n.absentNodeTimeout()
 	if replication == 2 {
 		timeout = reportGracePeriod
 	}
 	return n.active.recoveries.PostponeRecovery(b.ID, now) < timeout
+}
+
+// absentNodeTimeout returns how long lease recovery waits for DataNodes that may have flushed data.
+// A short hard limit says nothing about how soon DataNodes can report.
+func (n *NameNode) absentNodeTimeout() time.Duration {
+	return max(n.cfg.Leases.Hard, 2*reportGracePeriod)
 }
 
 // haveAllReplicaVolumesReportedLocked reports whether every volume that may hold a replica of a
@@ -270,7 +276,7 @@ func (n *NameNode) closeFileWithLostBlockLocked(b op.BlockInfo, now time.Time) o
 		n.log.Error("closing a file whose last block has lost acknowledged data", "inode", b.File, "block", b.Block.String(), "length", b.Length)
 		return &op.CommitSync{Head: head, Block: b.Block, Stamp: b.GenStamp, Length: b.Length, Close: true}
 	}
-	timeout := n.cfg.Leases.Hard
+	timeout := n.absentNodeTimeout()
 	if b.EC != nil {
 		// Wait less long for a block group. Striped files can't be synced, so dropping it loses no
 		// acknowledged data.

@@ -567,3 +567,21 @@ func TestLeaseReleaseKeepsBlockThatWriterHasJustBegun(t *testing.T) {
 		require.NotNil(t, primary)
 	})
 }
+
+// The edit log shows neither an hflush nor the DataNodes that have received it.
+func TestShortHardLimitDoesNotDropUnreportedBlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3, func(c *Config) {
+			c.Leases.Soft, c.Leases.Hard = time.Second, 5*time.Second
+		})
+		defer r.stop()
+		r.createFile("root", "/f", "w")
+		r.reportReplicasBeingWritten(r.addBlock("/f", "w", nil))
+		r.nodes = nil
+		r.restart()
+		r.advanceTime(50 * time.Second)
+		require.EqualValues(t, 1, r.NamespaceCounts().Blocks)
+		r.advanceTime(20 * time.Second)
+		require.Zero(t, r.NamespaceCounts().Blocks)
+	})
+}
