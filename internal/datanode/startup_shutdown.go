@@ -67,7 +67,10 @@ func (dn *DataNode) handshakeAndOpenStore() error {
 	for {
 		wait := time.Second
 		for _, s := range dn.sessions {
-			reply, err := s.nn.Handshake(dn.ctx, &control.HandshakeRequest{SoftwareVersion: SoftwareVersion})
+			// A NameNode that hangs must not keep the DataNode from asking the others.
+			ctx, cancel := context.WithTimeout(dn.ctx, 2*dn.cfg.Timeouts.Dial)
+			reply, err := s.nn.Handshake(ctx, &control.HandshakeRequest{SoftwareVersion: SoftwareVersion})
+			cancel()
 			if err != nil {
 				wait = min(wait, max(s.nn.TimeUntilRedial(), 10*time.Millisecond))
 				if k := dfs.ErrorKind(err); k == dfs.IncorrectVersion || k == dfs.DisallowedDatanode {

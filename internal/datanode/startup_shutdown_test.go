@@ -2,9 +2,16 @@ package datanode
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"log/slog"
+	"net"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/blockstore"
@@ -38,4 +45,25 @@ func TestRAIDArrayEventsAreLogged(t *testing.T) {
 	}}))}.WithDefaults()}
 	dn.handleRAIDArrayEvent("raid5:/a,/b,/c", array.Event{Kind: array.RebuildStarted, Dir: "/b"})
 	require.Equal(t, "level=INFO msg=\"array: rebuild started\" array=raid5:/a,/b,/c dir=/b\n", log.String())
+}
+
+func TestStartupSkipsNameNodeThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var askedSecond atomic.Bool
+		cfg := newTestDataNodeConfig(vfs.NewMem(), "hung:8020", "second:8020")
+		cfg.Dial = func(_ context.Context, addr string) (net.Conn, error) {
+			if addr == "second:8020" {
+				askedSecond.Store(true)
+				return nil, net.ErrClosed
+			}
+			client, server := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, server) }() // ends when the client closes
+			return client, nil
+		}
+		dn, err := Start(t.Context(), cfg)
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		assert.True(t, askedSecond.Load())
+		require.NoError(t, dn.Close())
+	})
 }
