@@ -22,6 +22,21 @@ const (
 
 func (v *volume) corruptMarkerDir() string { return v.pool + "/corrupt" }
 
+// corruptMarkerPrefix returns the path of a block's marker files without their suffix.
+func (v *volume) corruptMarkerPrefix(id dfs.BlockID) string {
+	return v.corruptMarkerDir() + "/" + strconv.FormatInt(int64(id), 10)
+}
+
+// hasCorruptionMarker reports whether the volume has a marker file for a block.
+func (v *volume) hasCorruptionMarker(id dfs.BlockID) bool {
+	for _, suffix := range []string{failedSuffix, wrongDataSuffix} {
+		if _, err := v.fs.Stat(v.corruptMarkerPrefix(id) + suffix); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
 // MarkCorrupt marks the finalized replica of b as corrupt, even if its checksums match. The mark
 // lasts until the replica is deleted or replaced. It does not call OnCorrupt or wait for the disk.
 func (s *Store) MarkCorrupt(b dfs.Block) {
@@ -109,7 +124,7 @@ func (s *Store) scheduleCorruptMarkerUpdate(v *volume, id dfs.BlockID) {
 // suffix names the kind of corruption, and markers of other kinds are removed. An empty suffix
 // removes all of the block's markers.
 func (v *volume) updateCorruptionMarkerFile(id dfs.BlockID, suffix string) error {
-	name := v.corruptMarkerDir() + "/" + strconv.FormatInt(int64(id), 10)
+	name := v.corruptMarkerPrefix(id)
 	changed := false
 	if suffix != "" {
 		err := v.createCorruptionMarkerFile(name + suffix)

@@ -247,8 +247,8 @@ func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenS
 // resolveDuplicateReplicaLocked chooses between a replica found on volume v and any replica of the
 // same block on another volume. It quarantines the loser and reports whether v's replica won. It
 // prefers the newer generation stamp, then a finalized replica, then the longer one, then the one
-// written later. Volumes are scanned concurrently, so the result must not depend on scan order. The
-// caller must hold s.duplicatesMu.
+// likelier to be intact. Volumes are scanned concurrently, so the result must not depend on scan
+// order. The caller must hold s.duplicatesMu.
 //
 // Duplicates arise from a crash during a move, or from files copied between disks by hand
 // (TestDuplicateReplicasOnTwoVolumes).
@@ -261,7 +261,7 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 	if genStamp == have.Block.GenStamp {
 		wins = state < have.State || state == have.State && length > have.Block.Length
 		if state == dfs.ReplicaFinalized && have.State == state && length == have.Block.Length {
-			wins = s.isDuplicateReplicaNewer(v, have)
+			wins = s.isDuplicateReplicaBetter(v, have)
 		}
 	}
 	// A replica on a volume added at run time never replaces an existing unfinalized replica.
@@ -282,13 +282,20 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 	return true
 }
 
-// isDuplicateReplicaNewer reports whether v's copy of a finalized replica was written later than
-// the copy already loaded. The later copy is preferred, because it replaced a copy that was offline
-// or corrupt. Comparing checksums instead would take hours for a whole disk.
-func (s *Store) isDuplicateReplicaNewer(v *volume, loaded Replica) bool {
+// isDuplicateReplicaBetter reports whether v's copy of a finalized replica is likelier to be intact
+// than the copy already loaded. Comparing checksums would take hours for a whole disk.
+//
+// A copy that is known to be corrupt loses. Otherwise a copy in service stays, and at startup the
+// later copy wins, because it replaced one that was offline or corrupt.
+func (s *Store) isDuplicateReplicaBetter(v *volume, loaded Replica) bool {
 	duplicate, err := v.fs.Stat(v.dataPath(loaded.Block.ID, inFinalized))
 	held := s.findHealthyVolumeOfReplica(loaded)
-	if err != nil || held == nil {
+	switch {
+	case err != nil, held == nil, v.hasCorruptionMarker(loaded.Block.ID):
+		return false
+	case loaded.Corrupt, held.hasCorruptionMarker(loaded.Block.ID):
+		return true
+	case v.lifecycle.Load() == volumeLoading:
 		return false
 	}
 	other, err := held.fs.Stat(held.dataPath(loaded.Block.ID, inFinalized))

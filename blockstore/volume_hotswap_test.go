@@ -88,3 +88,23 @@ func TestAddVolumeRejectsForeignVolume(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, r.Close())
 }
+
+// Modification times cannot decide between two copies of a replica, because clocks jump.
+func TestCorruptDuplicateWithLaterTimeLoses(t *testing.T) {
+	for _, atStartup := range []bool{false, true} {
+		disk := vfs.NewMem()
+		s := openTestStore(t, testConfig(disk, "/a", "/b"))
+		away := s.findHealthyVolumeOfReplica(writeReplica(t, s, 1, 5, sourceData[:1000]))
+		require.NoError(t, s.RemoveVolume(away.name))
+		writeReplica(t, s, 1, 5, sourceData[:1000])
+		flipByte(t, disk, away.dataPath(1, inFinalized), 10)
+		if atStartup {
+			require.NoError(t, away.updateCorruptionMarkerFile(1, failedSuffix))
+			require.NoError(t, s.Close())
+			s = openTestStore(t, testConfig(disk, "/a", "/b"))
+		} else {
+			require.NoError(t, s.AddVolume(VolumeConfig{Dir: away.name}))
+		}
+		require.NoError(t, s.Verify(t.Context(), 1))
+	}
+}
