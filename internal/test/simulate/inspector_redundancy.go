@@ -148,7 +148,12 @@ func (in *Inspector) checkNoCorruptReplicaCountsLocked(b *dfs.BlockHealth, delet
 			continue
 		}
 		goodBytes, isKnown := in.nodeStateLocked(n).knownCorrupt[stored]
-		for _, r := range in.readReplicasLocked(n, stored.ID, currentState) {
+		replicas := in.readReplicasLocked(n, stored.ID, currentState)
+		remains := func(r diskReplica) bool { return r.matches(stored) && r.volume != deleted.volume }
+		if slices.ContainsFunc(replicas, remains) {
+			continue // the replica that counts is on another volume than the corrupt one
+		}
+		for _, r := range replicas {
 			if isKnown && r.corrupt && len(r.data) == goodBytes && r.id == deleted.id {
 				in.addViolationLocked(checkDeletion, "a replica known to be corrupt displaces that of "+
 					"%v on %v: %v", stored, deleted.volume, r)
