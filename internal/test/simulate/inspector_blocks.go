@@ -453,6 +453,7 @@ func (in *Inspector) auditReplicaLocked(m miscountedReplica, firstSeen map[misco
 type namespaceBlock struct {
 	dfs.BlockHealth
 	path string // path of the block's file; "" if only a parity group refers to the block
+	file dfs.InodeID
 	// replication is the number of replicas required while the block is in no parity group.
 	replication int
 	// onlyInSnapshot is set if only snapshots refer to the block. Its replication factor may then
@@ -469,6 +470,7 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 	}
 	var blocks []namespaceBlock
 	index := map[dfs.BlockID]int{}
+	highest := map[dfs.InodeID]int{} // each file's highest replication factor in any snapshot
 	add := func(b namespaceBlock) {
 		if i, ok := index[b.ID]; ok {
 			blocks[i].replication = max(blocks[i].replication, b.replication)
@@ -483,12 +485,14 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 			if policy, _ := dfs.PolicyByID(f.StoragePolicy); policy.ParityGroupSize() > 0 {
 				replication = 2
 			}
+			file := f.ID.WithoutSnapshot()
+			highest[file] = max(highest[file], replication)
 			for _, b := range f.Blocks {
 				if root != "/" { // a snapshot may see an older version of the block
 					b, _, _ = nn.FsckBlock(fsckCaller, b.ID)
 				}
 				add(namespaceBlock{
-					BlockHealth: b, path: f.Path, replication: replication,
+					BlockHealth: b, path: f.Path, file: file, replication: replication,
 					onlyInSnapshot: root != "/", fileIsOpen: f.Open,
 				})
 			}
@@ -496,6 +500,12 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 		})
 		if err != nil {
 			return nil, err
+		}
+	}
+	// As in HDFS, a snapshot's replication factor also applies to blocks that were added later.
+	for i, b := range blocks {
+		if !b.onlyInSnapshot {
+			blocks[i].replication = max(b.replication, highest[b.file])
 		}
 	}
 	for _, g := range nn.ParityGroups() {
