@@ -287,23 +287,45 @@ func (s *repairChecker) checkStripedBlockGroup(b *namespaceBlock) {
 // checkOnDistinctNodes checks that each block of a block group or parity group has one replica, on
 // its own DataNode if there are enough. It returns the in-service DataNodes that hold the blocks.
 func (s *repairChecker) checkOnDistinctNodes(label string, group dfs.Block, blocks []dfs.Block) []*Node {
-	var holders []*Node
+	var candidates [][]*Node
 	var placement [][]string
 	for _, b := range blocks {
 		nodes := s.checkReplicasIntact(label, b)
 		placement = append(placement, listNodeNames(nodes))
-		if len(nodes) > 1 {
+		candidates = append(candidates, nodes)
+		// A group that cannot have its full redundancy keeps every intact replica.
+		if len(nodes) > 1 && len(s.inService) >= len(blocks) {
 			s.addPending("%s: %v has excess replicas on %v", label, b, listNodeNames(nodes))
 		}
-		if len(nodes) > 0 && !slices.Contains(holders, nodes[0]) {
-			holders = append(holders, nodes[0])
-		}
 	}
+	holders := chooseDistinctNodes(nil, candidates)
 	if want := min(len(blocks), len(s.inService)); len(holders) < want {
 		s.addPending("%s: the blocks of %v are on %v instead of %d distinct DataNodes",
 			label, group, placement, want)
 	}
 	return holders
+}
+
+// chooseDistinctNodes extends chosen by as many distinct nodes as possible, at most one from each
+// list of candidates.
+func chooseDistinctNodes(chosen []*Node, candidates [][]*Node) []*Node {
+	if len(candidates) == 0 {
+		return chosen
+	}
+	var best []*Node
+	for _, n := range candidates[0] {
+		if slices.Contains(chosen, n) {
+			continue
+		}
+		nodes := chooseDistinctNodes(append(slices.Clip(chosen), n), candidates[1:])
+		if len(nodes) > len(best) {
+			best = nodes
+		}
+	}
+	if best == nil {
+		return chooseDistinctNodes(chosen, candidates[1:])
+	}
+	return best
 }
 
 // checkParityGroupHealth checks the placement and contents of g. A group with more blocks than
