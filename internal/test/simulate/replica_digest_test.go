@@ -47,7 +47,9 @@ func TestReplicaDigestsMismatchOnlyIfTheNameNodeIsWrong(t *testing.T) {
 			defer w.StartDriver(ctx, seed, 4, func(workload.Op, workload.Result) {}).Stop()
 			time.Sleep(d)
 		}
-		runLoad(1, 30*time.Second)
+		if !testing.Short() { // the second load is enough for the race detector
+			runLoad(1, 30*time.Second)
+		}
 		time.Sleep(time.Minute)
 		nn := c.NameNode()
 		require.Zero(t, nn.BlockStats().Nodes.DigestMismatches)
