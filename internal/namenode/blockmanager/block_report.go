@@ -195,7 +195,11 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 			return // this report is older than the deferred one
 		}
 	}
-	f, ok := m.src.Block(b.ID)
+	src := m.src.Source // the wrapper's copy of the result would cost a tenth of a block report
+	if b.ID.IsStriped() {
+		src = &m.src
+	}
+	f, ok := src.Block(b.ID)
 	if !ok || !isBlockIDInTableRange(b.ID) {
 		m.processReplicaOfUnknownBlock(s, b, state)
 		return

@@ -170,15 +170,15 @@ func (m *Manager) isExactlyReplicated(r *blockRecord, f *dfs.BlockMeta) bool {
 		return false
 	}
 	var buf slotBuffer
-	nodes := make([]*node, 0, len(buf))
+	nodes := make([]*node, 0, 4)
 	enoughRacks := f.Replication == 1 || len(m.cluster.Racks) == 1
 	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
 		s, state := m.replicas.classifyReplica(sl)
 		if state != planner.Live || slices.Contains(nodes, s.node) {
 			return false
 		}
+		enoughRacks = enoughRacks || len(nodes) > 0 && s.node.Rack != nodes[0].Rack
 		nodes = append(nodes, s.node)
-		enoughRacks = enoughRacks || s.node.Rack != nodes[0].Rack
 	}
 	return enoughRacks && len(nodes) == int(f.Replication)
 }
