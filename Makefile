@@ -73,7 +73,7 @@ test:                ## all tests except those with third-party clients
 race:                ## the short tests under the race detector
 	go test -race -short $(P)
 
-simulate:            ## the cluster simulation with exact replay; FIRST=1 SEEDS=1000 select the seeds
+simulate:            ## the cluster simulation with exact replay; FIRST=1 SEEDS=3000 select the seeds
 	.ci/simulate
 
 fuzz:                ## every fuzzer, for FUZZTIME=20s each
