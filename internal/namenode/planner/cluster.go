@@ -106,6 +106,17 @@ func (c *Cluster) hasCurrentReplicaList(v *Volume) bool {
 	return settled && v.FullyReported && !c.IsStale(n)
 }
 
+// CountConfirmedReplicas returns the number of b's live replicas that can be relied on when its
+// other redundancy is given up.
+func (c *Cluster) CountConfirmedReplicas(b *Block) (count int) {
+	for _, r := range b.Replicas {
+		if r.State == Live && c.hasCurrentReplicaList(r.Volume) {
+			count++
+		}
+	}
+	return count
+}
+
 // ChooseVolume returns a volume of n that has type t and space for a block of length bytes, or nil.
 // If random is uniformly distributed, the choice is weighted by free space, so that a new disk gets
 // more blocks but not all.

@@ -235,7 +235,7 @@ func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Nod
 // group.
 func (g *Groups) hasEnoughReplicasToUngroup(b *planner.Block) bool {
 	need := max(1, min(b.Replication, g.cluster.CountNodes((*planner.Node).InService)))
-	return b.Count(planner.Pending) == 0 && b.Count(planner.Live) >= need
+	return b.Count(planner.Pending) == 0 && g.cluster.CountConfirmedReplicas(b) >= need
 }
 
 // planGroupDissolution plans to dissolve a parity group that has too few data blocks left, once

@@ -619,3 +619,21 @@ func TestBlockStaysInItsGroupWhileItsCopyIsPending(t *testing.T) {
 		require.Zero(t, w.facts[id].Group, name)
 	}
 }
+
+// After a failover, a DataNode may have deleted a replica that the new leader still counts.
+func TestBlockStaysInItsGroupUntilItsReplicasAreConfirmed(t *testing.T) {
+	for _, dataBlocks := range []int{2, 3} { // the group is dissolved, or replaced
+		pc, g := newClusterWithGroup(t, 5, dataBlocks)
+		id := g.Members[0].Block.ID
+		pc.m.SetStandby(pc.now, true)
+		pc.m.SetStandby(pc.now, false)
+		pc.setStoragePolicy(id, dfs.PolicyHot)
+		pc.runFor(50 * time.Second)
+		require.Contains(t, pc.groups, g.Parity.ID)
+		for _, n := range pc.nodes {
+			pc.startNode(n)
+		}
+		pc.runFor(50 * time.Second)
+		require.NotContains(t, pc.groups, g.Parity.ID)
+	}
+}
