@@ -111,8 +111,12 @@ func (m *Manager) allocatedBlockIDRangeSize() uint64 {
 func (m *Manager) startRedundancyScan() {
 	m.sweep.pass++
 	m.sweep.cursor, m.sweep.toEvaluate = 0, m.allocatedBlockIDRangeSize()
+	unsettled := m.cluster.CountNodes(func(n *planner.Node) bool { return n.Unsettled }) > 0
 	for _, n := range m.registry.nodes {
 		n.decommission.underReplicated = 0
+		if unsettled { // this scan may count replicas that the previous leader has deleted
+			n.decommission.pass = m.sweep.pass + 1
+		}
 	}
 	if m.sweep.toEvaluate == 0 {
 		m.finishRedundancyScan()

@@ -153,3 +153,20 @@ func TestLateReportDoesNotRevertDeferredReplica(t *testing.T) {
 	w.completeBlock(b)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 1)
 }
+
+func TestDecommissioningWaitsForDeletionsOfPreviousLeader(t *testing.T) {
+	w := newCluster(t, 3)
+	leaving := w.nodesWithReplica(w.createBlock(2))[0].reg.Node.UUID
+	w.m.SetStandby(w.now, true)
+	w.m.SetStandby(w.now, false)
+	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+		return map[string]dfs.AdminState{leaving: dfs.AdminDecommissioning}[id.UUID]
+	})
+	w.advanceTime(50 * time.Second)
+	require.Equal(t, dfs.AdminDecommissioning, w.m.Node(leaving).Admin)
+	for _, n := range w.nodes {
+		n.heartbeat.Settled = true
+	}
+	w.waitForRepairs()
+	require.Equal(t, dfs.AdminDecommissioned, w.m.Node(leaving).Admin)
+}
