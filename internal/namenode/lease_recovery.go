@@ -210,7 +210,7 @@ func (n *NameNode) checkCommittedBlockLocked(b op.BlockInfo, now time.Time) (rep
 func (n *NameNode) needsRecoveryToFinalizeLocked(b op.BlockInfo) bool {
 	count := n.blocks.CountOpenReplicas(b.ID)
 	return n.mayBeUnderRecoveryLocked(b) ||
-		b.EC == nil && count.Writing+count.Restarted > 0 && !n.hasMinReplicationLocked([]dfs.Block{b.Block})
+		b.EC == nil && count.Writing+count.Untrusted > 0 && !n.hasMinReplicationLocked([]dfs.Block{b.Block})
 }
 
 // mayBeUnderRecoveryLocked reports whether a NameNode may have begun to recover a committed block.
@@ -225,7 +225,7 @@ func (n *NameNode) mayBeUnderRecoveryLocked(b op.BlockInfo) bool {
 // writes: recovering from that replica would make better replicas stale. With replication 2 the
 // wait is short, so that losing one DataNode causes no long outage.
 func (n *NameNode) shouldPostponeBlockRecoveryLocked(b op.BlockInfo, now time.Time) bool {
-	if b.EC != nil || n.blocks.CountOpenReplicas(b.ID) != (blockmanager.OpenReplicas{Restarted: 1}) {
+	if b.EC != nil || n.blocks.CountOpenReplicas(b.ID) != (blockmanager.OpenReplicas{Untrusted: 1}) {
 		return false
 	}
 	f, _ := n.ns.Inode(b.File)

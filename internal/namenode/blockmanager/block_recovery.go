@@ -124,7 +124,7 @@ func (m *Manager) upToDateReplicaStorages(o *openBlock) []*storage {
 type OpenReplicas struct {
 	Finalized int
 	Writing   int // replicas being written or under recovery
-	Restarted int // replicas found unfinished on disk when a DataNode restarted (RWR), or corrupt
+	Untrusted int // replicas found unfinished on disk when a DataNode restarted (RWR), or corrupt
 }
 
 // CountOpenReplicas counts the replicas, or internal blocks, of a block under construction.
@@ -136,7 +136,7 @@ func (m *Manager) CountOpenReplicas(id dfs.BlockID) (count OpenReplicas) {
 			switch {
 			case !p.reported || !p.storage.node.Alive:
 			case p.state == dfs.ReplicaRWR || p.corrupt:
-				count.Restarted++
+				count.Untrusted++
 			case p.state == dfs.ReplicaFinalized:
 				count.Finalized++
 			default:

@@ -139,5 +139,5 @@ func TestCorruptOpenReplicaIsNotTrusted(t *testing.T) {
 	b, targets := w.allocateBlock(1)
 	w.storeAndReportReplica(targets[0], b)
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
-	require.Equal(t, OpenReplicas{Restarted: 1}, w.m.CountOpenReplicas(b.ID))
+	require.Equal(t, OpenReplicas{Untrusted: 1}, w.m.CountOpenReplicas(b.ID))
 }
