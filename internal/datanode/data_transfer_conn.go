@@ -55,6 +55,9 @@ func errorToStatus(err error) datatransfer.Status {
 // isDisconnect reports whether err only means that the peer closed the connection. Readers do that
 // when they have enough data, so it is neither logged nor counted as a failure.
 func isDisconnect(err error) bool {
+	if _, isOwn := errors.AsType[*dfs.Error](err); isOwn {
+		return false // a disk error wraps a syscall.Errno, which is a net.Error too
+	}
 	var ne net.Error
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) ||
 		errors.Is(err, io.ErrClosedPipe) || errors.As(err, &ne)
