@@ -3,6 +3,7 @@ package blockstore
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -105,7 +106,8 @@ func (s *Store) corruptionMarkerFileSuffix(v *volume, id dfs.BlockID) string {
 }
 
 // scheduleCorruptMarkerUpdate asynchronously creates or removes the files on volume v that mark a
-// block's replica as corrupt, to match its state in memory. The caller may hold any lock.
+// block's replica as corrupt, to match its state in memory. The caller may hold any lock. If the
+// update fails, RetryDeletions repeats it.
 func (s *Store) scheduleCorruptMarkerUpdate(v *volume, id dfs.BlockID) {
 	s.notifier.enqueueCallback(func() {
 		want := s.corruptionMarkerFileSuffix(v, id)
@@ -113,11 +115,20 @@ func (s *Store) scheduleCorruptMarkerUpdate(v *volume, id dfs.BlockID) {
 			return // keep the corruption marker files of a failed volume
 		}
 		if err := v.updateCorruptionMarkerFile(id, want); err != nil {
-			// Ignore the error: even without its marker file, the replica stays flagged as corrupt
-			// in memory.
-			_ = s.handleIOError(v, "mark "+id.String(), err)
+			_ = s.handleIOError(v, "mark "+id.String(), err) // probes the volume
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			if !slices.Contains(v.outdatedMarkers, id) {
+				v.outdatedMarkers = append(v.outdatedMarkers, id)
+			}
 		}
 	})
+}
+
+func (v *volume) hasOutdatedMarker(id dfs.BlockID) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Contains(v.outdatedMarkers, id)
 }
 
 // updateCorruptionMarkerFile durably creates the file that marks a block's replica as corrupt. The

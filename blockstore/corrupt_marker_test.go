@@ -4,6 +4,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -55,6 +56,36 @@ func TestCorruptionSurvivesARestart(t *testing.T) {
 	require.Equal(t, 2, s.Volumes()[0].Quarantined)
 	writeReplica(t, s, 2, 5, sourceData[:2000])
 	require.Empty(t, corruptAfterRestart())
+}
+
+func TestFailedMarkerUpdateIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New(vfs.NewMem())
+		s := openTestStore(t, testConfig(disk, "/v"))
+		failMarkersDuring := func(fn func()) {
+			synctest.Wait()
+			disk.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+				return strings.Contains(op.Name, "/corrupt/")
+			}))
+			fn()
+			synctest.Wait()
+			disk.SetHook(nil)
+		}
+		restart := func() {
+			require.NoError(t, s.Close())
+			s = openTestStore(t, testConfig(disk, "/v"))
+		}
+		b := writeReplica(t, s, 1, 5, sourceData[:2000]).Block
+		failMarkersDuring(func() { s.MarkCorrupt(b) })
+		s.RetryDeletions()
+		restart()
+		require.Equal(t, []dfs.Block{b}, s.CorruptReplicas())
+
+		failMarkersDuring(func() { require.NoError(t, s.Invalidate(b)) })
+		writeReplica(t, s, 1, 5, sourceData[:2000])
+		restart()
+		require.Empty(t, s.CorruptReplicas())
+	})
 }
 
 func TestScrubDetectsDeletedFileDespiteFDCache(t *testing.T) {

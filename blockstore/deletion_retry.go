@@ -40,12 +40,16 @@ func (v *volume) queueDeletionRetry(f undeletedFile) {
 }
 
 // RetryDeletions tries again to remove the replica files that earlier deletions failed to remove.
+// It also repeats the failed updates of corruption markers.
 func (s *Store) RetryDeletions() {
 	for _, v := range s.volumes() {
 		v.mu.Lock()
-		files := v.undeleted
-		v.undeleted = nil
+		files, markers := v.undeleted, v.outdatedMarkers
+		v.undeleted, v.outdatedMarkers = nil, nil
 		v.mu.Unlock()
+		for _, id := range markers {
+			s.scheduleCorruptMarkerUpdate(v, id)
+		}
 		for _, f := range files {
 			if v.failureCause() == nil { // skip a failed volume; its next startup scan finds the file again
 				s.retryFileDeletion(v, f)

@@ -324,6 +324,9 @@ func (s *Store) insertReplica(r *replica) error {
 	sh.active[r.id] = r
 	r.io.Lock()
 	r.vol.replicas.Add(1)
+	if r.vol.hasOutdatedMarker(r.id) { // a restart would apply the marker to the new replica
+		s.scheduleCorruptMarkerUpdate(r.vol, r.id)
+	}
 	return nil
 }
 

@@ -55,6 +55,8 @@ type volume struct {
 	err       error // why the volume failed; never reset
 	undeleted []undeletedFile
 	digest    replicadigest.Digest // the volume's entries of shard.final that are not corrupt
+	// outdatedMarkers lists the blocks whose corruption markers could not be created or removed.
+	outdatedMarkers []dfs.BlockID
 }
 
 // finalizedDir is the state of one subdirectory of finalized/.
