@@ -25,6 +25,12 @@ func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryReque
 	if q.PoolID != dn.state.cluster.PoolID {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", q.PoolID)
 	}
+	// An open block group has no acknowledged data, so it keeps only what the intact blocks have.
+	if r, _ := dn.state.store.Get(q.Block.ID); r.Corrupt && q.Block.ID.IsStriped() {
+		if err := dn.verifySurvivingReplica(q.Block.ID); dfs.Is(err, dfs.Corrupt) {
+			return nil, dfs.Errorf(dfs.ReplicaNotFound, "no intact replica: %v", err)
+		}
+	}
 	r, err := dn.state.store.InitRecovery(q.Block, q.RecoveryID)
 	if err != nil {
 		return nil, err
@@ -33,6 +39,8 @@ func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryReque
 }
 
 // UpdateReplica truncates and finalizes a replica under recovery, and reports it to the NameNodes.
+// It returns dfs.Corrupt if the remaining bytes fail verification. It verifies them last, so that
+// the intact chunks stay readable if the block turns out to have no better replica.
 func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
 	if q.PoolID != dn.state.cluster.PoolID {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", q.PoolID)
@@ -42,6 +50,9 @@ func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaReq
 		return nil, err
 	}
 	dn.reportReplicaEvent(dfs.EventReceived, r.Block, r.Storage)
+	if err := dn.verifySurvivingReplica(r.Block.ID); err != nil {
+		return nil, err
+	}
 	return &control.UpdateReplicaReply{Storage: r.Storage}, nil
 }
 
@@ -49,8 +60,8 @@ func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaReq
 //
 //  1. InitRecovery on each target stops its writer and fences older recoveries
 //  2. chooseRecoveryLength picks a length that covers every acknowledged byte
-//  3. UpdateReplica on each target truncates and sets the new generation stamp; shorter replicas
-//     get a copy
+//  3. UpdateReplica on each target truncates, sets the new generation stamp and verifies; shorter
+//     replicas get a copy
 //  4. CommitSync the NameNode logs the result
 //
 // If the recovery is interrupted, the NameNode schedules another with a higher generation stamp,
@@ -144,6 +155,15 @@ func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, client
 	if dfs.Is(unreachable, dfs.RecoveryInProgress) {
 		return unreachable
 	}
+	return dn.updateReplicas(ctx, cmd, found, unreachable, commit, log)
+}
+
+// updateReplicas completes recoverReplicas with the replicas that were found. unreachable combines
+// the errors of the DataNodes that did not respond.
+func (dn *DataNode) updateReplicas(
+	ctx context.Context, cmd dfs.Command, found []recoveryReplica, unreachable error,
+	commit *control.CommitSyncRequest, log *slog.Logger,
+) error {
 	length := chooseRecoveryLength(found)
 	minLength := cmd.Block.Length
 	if cmd.NewLength >= 0 {
@@ -187,7 +207,15 @@ func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, client
 		commit.Targets = append(commit.Targets, c.target)
 	}
 	if len(commit.Targets) == 0 {
-		return errors.Join(failed...)
+		mayBeIntact := func(err error) bool { return !dfs.Is(err, dfs.Corrupt) }
+		if unreachable != nil || slices.ContainsFunc(failed, mayBeIntact) {
+			return errors.Join(append(failed, unreachable)...)
+		}
+		// All replicas of this length are corrupt. Use the shorter ones if they suffice. Otherwise
+		// commit without targets, which the NameNode rejects if a DataNode is absent.
+		if rest := slices.DeleteFunc(found, hasLength); chooseRecoveryLength(rest) >= max(minLength, 1) {
+			return dn.updateReplicas(ctx, cmd, rest, nil, commit, log)
+		}
 	}
 	for _, err := range failed {
 		log.Warn("replica excluded from recovery", "block", cmd.Block.String(), "err", err)
@@ -206,7 +234,7 @@ const replaceShortReplicasTimeout = 5 * time.Second
 // short for the recovery, and returns the DataNodes that received it. This keeps the block's
 // redundancy. Replicas that are not copied here are re-replicated after the file is closed.
 func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []dfs.Target) (replaced []dfs.Target) {
-	if own, _ := dn.state.store.Get(b.ID); own.Block != b {
+	if own, _ := dn.state.store.Get(b.ID); own.Block != b || own.Corrupt {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)

@@ -32,6 +32,23 @@ func (p *fakeRecoveryPeer) UpdateReplica(
 	return new(control.UpdateReplicaReply), p.updateErr
 }
 
+func TestCorruptInternalBlockIsLeftOutOfRecovery(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	b := writeBlock(t, dfs.Block{ID: 1<<63 | 1<<30, GenStamp: 5}, randomBytes(2048, 1), nodes)
+	corruptReplica(t, nodes[0].fs, b.ID, 100)
+	q := &control.InitRecoveryRequest{PoolID: testCluster.PoolID, Block: b, RecoveryID: 6}
+	_, err := nodes[0].InitRecovery(t.Context(), q)
+	require.NoError(t, err)
+	_, err = nodes[0].UpdateReplica(t.Context(), &control.UpdateReplicaRequest{
+		PoolID: q.PoolID, Block: b, RecoveryID: q.RecoveryID, NewLength: 1024,
+	})
+	require.Equal(t, dfs.Corrupt, dfs.ErrorKind(err))
+
+	q.RecoveryID++
+	_, err = nodes[0].InitRecovery(t.Context(), q)
+	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err))
+}
+
 func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	type peers = []fakeRecoveryPeer
 	const retry, lost = -2, -1
@@ -44,6 +61,7 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	stale := peer(dfs.ReplicaRBW, 5)
 	stale.replica.Block.GenStamp--
 	failing := fakeRecoveryPeer{replica: rbw.replica, updateErr: syscall.EIO}
+	corrupt := fakeRecoveryPeer{replica: rbw.replica, updateErr: dfs.Errorf(dfs.Corrupt, "bad")}
 	down := fakeRecoveryPeer{initErr: syscall.ECONNREFUSED}
 	absent := fakeRecoveryPeer{initErr: dfs.Errorf(dfs.ReplicaNotFound, "no replica")}
 	taken := fakeRecoveryPeer{initErr: dfs.Errorf(dfs.RecoveryInProgress, "newer recovery")}
@@ -69,6 +87,11 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		{"short replica", peers{rwr, rbw}, 0, 20, 1},
 		{"newer recovery", peers{rbw, taken}, 0, retry, 0},
 		{"one update fails", peers{failing, rbw}, 0, 20, 1},
+		{"one corrupt", peers{corrupt, rbw}, 0, 20, 1},
+		{"one corrupt, one down", peers{corrupt, down}, 0, retry, 0},
+		{"one corrupt, one update fails", peers{corrupt, failing}, 0, retry, 0},
+		{"one corrupt, one shorter", peers{corrupt, rwr}, 10, 10, 1},
+		{"one corrupt, one too short", peers{corrupt, rwr}, 11, 20, 0},
 		{"all updates fail", peers{failing, failing}, 0, retry, 0},
 	} {
 		b := dfs.Block{ID: 1, GenStamp: 5, Length: c.logged}

@@ -7,7 +7,19 @@ const (
 	maxVerifiers = 4
 	// maxSuspects limits how many replicas can await verification after readers' checksum errors.
 	maxSuspects = 64
+	// maxSurvivorBytes is the length of the longest replica that verifySurvivingReplica reads.
+	// Reading more could make every attempt of a recovery time out.
+	maxSurvivorBytes = 1 << 30
 )
+
+// verifySurvivingReplica verifies a replica with which a write or a recovery is about to continue.
+// The replicas that are left behind become stale, so the block would be lost if it were corrupt.
+func (dn *DataNode) verifySurvivingReplica(id dfs.BlockID) error {
+	if r, _ := dn.state.store.Get(id); r.Visible > maxSurvivorBytes {
+		return nil
+	}
+	return dn.state.store.Verify(dn.ctx, id)
+}
 
 // verifyReplicas verifies replicas sequentially and reports each result to all NameNodes.
 func (dn *DataNode) verifyReplicas(blocks []dfs.Block) {

@@ -90,6 +90,11 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	q, store := p.req, p.dn.state.store
 	newStamp := max(q.NewStamp, q.Block.GenStamp)
+	if !p.isCopy && mayLeaveReplicasBehind(q) {
+		if err := p.dn.verifySurvivingReplica(q.Block.ID); err != nil {
+			return blockstore.Replica{}, err
+		}
+	}
 	p.replicaExisted = true
 	switch {
 	case p.isCopy || q.Stage == datatransfer.StageSetupCreate:
@@ -111,11 +116,6 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	case q.Stage == datatransfer.StageSetupAppend:
 		p.w, err = store.Append(q.Block.Block, newStamp, q.MinBytes)
 	case q.Stage == datatransfer.StageSetupAppendRecovery:
-		if q.PipelineSize == 1 { // all other replicas are about to become stale
-			if err := store.Verify(p.dn.ctx, q.Block.ID); dfs.Is(err, dfs.Corrupt) {
-				return blockstore.Replica{}, err
-			}
-		}
 		p.w, err = store.RecoverAppend(q.Block.Block, newStamp, q.MinBytes)
 	case q.Stage == datatransfer.StageStreamingRecovery:
 		p.w, err = store.RecoverWriter(q.Block.Block, newStamp, q.MinBytes, q.MaxBytes)
@@ -128,6 +128,17 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 		p.dn.reportReplicaEvent(dfs.EventReceiving, p.w.Block(), p.w.Storage())
 	}
 	return finalized, err
+}
+
+// mayLeaveReplicasBehind reports whether q may continue a block without some of its replicas. A
+// DataNode does not know the replication factor, so it assumes this of an append to one replica.
+func mayLeaveReplicasBehind(q *datatransfer.WriteRequest) bool {
+	switch q.Stage {
+	case datatransfer.StageSetupAppendRecovery, datatransfer.StageStreamingRecovery,
+		datatransfer.StageCloseRecovery:
+		return true
+	}
+	return q.Stage == datatransfer.StageSetupAppend && q.PipelineSize <= 1 && len(q.Targets) == 0
 }
 
 // connectMirror connects to the next node and waits until the downstream pipeline is set up. On

@@ -28,6 +28,7 @@ func (n *NameNode) scheduleBlockRecovery(b dfs.Block, recoveryID dfs.GenStamp, n
 		return
 	}
 	next := lease.Recovery{File: stored.File, GenStamp: recoveryID, StartTime: now}
+	next.AllVolumesReported = n.haveAllVolumesReportedLocked(b.ID, now)
 	source, copied := n.ns.TruncateSourceBlock(stored.File)
 	switch {
 	case copied:
@@ -249,9 +250,12 @@ func (n *NameNode) absentNodeTimeout() time.Duration {
 // haveAllReplicaVolumesReportedLocked reports whether every volume that may hold a replica of a
 // block under construction is in service and has reported.
 func (n *NameNode) haveAllReplicaVolumesReportedLocked(id dfs.BlockID, now time.Time) bool {
-	if n.blocks.IsPipelineAlive(id) {
-		return true
-	}
+	return n.blocks.IsPipelineAlive(id) || n.haveAllVolumesReportedLocked(id, now)
+}
+
+// haveAllVolumesReportedLocked reports whether the volumes of a block's pipeline and all other
+// known volumes have reported. The others may hold a replica from before the block was reopened.
+func (n *NameNode) haveAllVolumesReportedLocked(id dfs.BlockID, now time.Time) bool {
 	if !n.IsStandalone() && now.Sub(n.started) < reportGracePeriod {
 		// An HA NameNode that has just started may not know of volumes that were added while it was
 		// down.
@@ -403,6 +407,12 @@ func (n *NameNode) CommitBlockSync(ctx context.Context, req *control.CommitSyncR
 		// Delete a block group that was recovered to length 0. Hadoop DataNodes do not ask for
 		// that.
 		req.Delete = req.Delete || req.NewLength == 0
+	}
+	// A recovery without targets has found only corrupt replicas.
+	recovery, _ := n.active.recoveries.LastRecovery(req.Block.ID)
+	if !req.Delete && len(req.Targets) == 0 && !recovery.AllVolumesReported {
+		return dfs.Errorf(dfs.Other,
+			"not recovering %s from corrupt replicas: an absent DataNode may have it", req.Block)
 	}
 	var o op.Op = &op.CommitSync{Head: op.Head{Time: n.NowMillis()}, Block: req.Block,
 		Stamp: req.NewStamp, Length: req.NewLength, Close: req.Close, Remove: req.Delete}

@@ -482,23 +482,85 @@ func TestWriterWaitsForDataNodesAfterNameNodeRestart(t *testing.T) {
 	})
 }
 
-func TestAppendDoesNotContinueOnCorruptReplicaAlone(t *testing.T) {
-	runRecoveryTest(t, "", Config{Datanodes: 2}, func(s *recoveryFixture) {
-		s.createOrAppendFile()
-		s.write(825)
-		require.NoError(s.t, s.writer.Close())
-		disk := s.DataNodes[0].Disks[0].Current()
-		corrupt := slices.Clone(s.data)
-		corrupt[0]++
-		require.NoError(s.t, rewriteChangedSectors(disk, findReplica(s.t, disk, "finalized"), s.data, corrupt))
-		s.killNodes(s.DataNodes[1])
+// corruptReplica silently changes the first byte of a DataNode's replica in the directory dirName.
+func (f *recoveryFixture) corruptReplica(n *Node, dirName string) {
+	disk := n.Disks[0].Current()
+	name := findReplica(f.t, disk, dirName)
+	intact, err := vfs.ReadFile(disk, name, BlockSize)
+	require.NoError(f.t, err)
+	corrupt := slices.Clone(intact)
+	corrupt[0]++
+	require.NoError(f.t, rewriteChangedSectors(disk, name, intact, corrupt))
+}
 
-		s.createOrAppendFile()
+func TestBlockDoesNotContinueOnCorruptReplicaAlone(t *testing.T) {
+	writeMore := func(s *recoveryFixture) {
 		_, err := s.writer.Write([]byte("more"))
 		require.Error(s.t, errors.Join(err, s.writer.Close()))
-		s.restartNodes(s.DataNodes[1])
-		require.True(s.t, s.recoverLease(time.Minute))
-		s.requireWrittenDataReadable()
+	}
+	for _, c := range []struct {
+		name, dir string
+		proceed   func(s *recoveryFixture)
+	}{
+		{"write", "rbw", writeMore},
+		{"close", "rbw", func(s *recoveryFixture) { require.Error(s.t, s.writer.Close()) }},
+		{"lease recovery", "rbw", (*recoveryFixture).killWriter},
+		{"append", "finalized", func(s *recoveryFixture) {
+			s.createOrAppendFile()
+			writeMore(s)
+		}},
+		{"truncate", "finalized", func(s *recoveryFixture) {
+			s.data = s.data[:700]
+			_, err := s.client.Truncate(s.ctx, "/f", 700)
+			require.NoError(s.t, err)
+		}},
+	} {
+		for _, declaredDead := range []bool{false, true} {
+			name := fmt.Sprintf("%s/dead=%v", c.name, declaredDead)
+			runRecoveryTest(t, name, Config{Datanodes: 2}, func(s *recoveryFixture) {
+				s.createOrAppendFile()
+				s.writeAndSync(825, false)
+				if c.dir == "finalized" {
+					require.NoError(s.t, s.writer.Close())
+				}
+				s.killNodes(s.DataNodes[1])
+				if declaredDead {
+					s.waitForLiveDataNodes(1)
+				}
+				s.corruptReplica(s.DataNodes[0], c.dir)
+				c.proceed(s)
+				require.False(s.t, s.recoverLease(time.Minute))
+				s.restartNodes(s.DataNodes[1])
+				require.True(s.t, s.recoverLease(time.Minute))
+				s.requireWrittenDataReadable()
+			})
+		}
+	}
+}
+
+// waitForLiveDataNodes waits until the NameNode has declared all but n DataNodes dead.
+func (f *recoveryFixture) waitForLiveDataNodes(n int) {
+	for f.NameNode().BlockStats().Nodes.Live > n {
+		time.Sleep(time.Second)
+	}
+}
+
+func TestRecoveryKeepsCorruptReplicasIfThereIsNoOther(t *testing.T) {
+	runRecoveryTest(t, "", Config{Datanodes: 2}, func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(825, false)
+		s.killWriter()
+		for _, n := range s.DataNodes {
+			s.corruptReplica(n, "rbw")
+		}
+		require.True(s.t, s.recoverLease(15*time.Second))
+		s.requireFsckStatus("CORRUPT")
+		r, err := s.client.Open(s.ctx, "/f")
+		require.NoError(s.t, err)
+		defer r.Close()
+		rest, err := io.ReadAll(io.NewSectionReader(r, 512, BlockSize))
+		require.NoError(s.t, err)
+		require.Equal(s.t, s.data[512:], rest)
 	})
 }
 

@@ -25,6 +25,9 @@ func HandleInterDatanodeProtocol(srv *hadooprpc.Server, dn control.DataNode) {
 	})
 }
 
+// checksumException is the Java class with which dfs.Corrupt is sent to the primary DataNode.
+const checksumException = "org.apache.hadoop.fs.ChecksumException"
+
 type interDatanodeServer struct{ dn control.DataNode }
 
 func (p interDatanodeServer) initRecovery(c *hadooprpc.Call, r *hdfspb.InitReplicaRecoveryRequest) (hadooprpc.Marshaler, error) {
@@ -55,6 +58,9 @@ func (p interDatanodeServer) updateReplica(c *hadooprpc.Call, r *hdfspb.UpdateRe
 	reply, err := p.dn.UpdateReplica(c.Context(), &control.UpdateReplicaRequest{
 		PoolID: r.GetBlock().GetPoolId(), Block: b, RecoveryID: dfs.GenStamp(r.GetRecoveryId()), NewLength: int64(r.GetNewLength()),
 	})
+	if dfs.Is(err, dfs.Corrupt) {
+		return nil, hdfsrpc.NewException(checksumException, err.Error())
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -106,6 +112,9 @@ func (p *Peer) callRPC(ctx context.Context, method string, req hadooprpc.Marshal
 	case errors.As(err, &remote):
 		e := hdfsrpc.FromRemoteError(remote)
 		e.Op = method
+		if remote.Class == checksumException {
+			e.Kind = dfs.Corrupt
+		}
 		return e
 	case err != nil:
 		return &dfs.Error{Op: method, Path: addr, Kind: dfs.Unavailable, Err: err}
