@@ -11,8 +11,8 @@ import (
 // in two cases:
 //
 //   - A client has reported the replica. Clients can be wrong or hostile.
-//   - Another replica is about to be deleted as excess, and this one is known only from a full
-//     block report. It may have become corrupt while its DataNode was down.
+//   - Another replica is about to be deleted as excess or stale, and this one is known only from a
+//     full block report. It may have become corrupt while its DataNode was down.
 
 // Limits on pending replica verifications per DataNode. Verifications before a deletion get the
 // lower limit, to leave capacity for checking clients' corruption reports.

@@ -59,6 +59,23 @@ func TestReturnedReplicaIsVerifiedBeforeAnotherIsDeleted(t *testing.T) {
 	}
 }
 
+func TestReturnedReplicaIsVerifiedBeforeStaleOneIsDeleted(t *testing.T) {
+	for _, corrupt := range []bool{false, true} {
+		w := newClusterReportingVerifyResults(t, 2)
+		w.genStamp++ // the stale replica needs a generation stamp that was issued
+		b := w.createBlock(2)
+		returning, other := w.nodesWithReplica(b)[0], w.nodesWithReplica(b)[1]
+		disk := other.disks[other.volumeWithBlock(b).UUID]
+		w.stopNodeUntilDeclaredDead(returning)
+		w.revertReplica(other, b, earlierStates["older, being written"])
+		stale := disk[b.ID]
+		returning.corrupt = map[dfs.BlockID]bool{b.ID: corrupt}
+		w.startNode(returning)
+		w.advanceTime(time.Minute)
+		require.Equal(t, corrupt, disk[b.ID] == stale)
+	}
+}
+
 func TestUnverifiableReplicaIsChosenAsExcess(t *testing.T) {
 	w := newCluster(t, 4)
 	for _, b := range []dfs.Block{w.createBlock(2), xor21.InternalBlock(w.createBlockGroup(xor21, 2<<20), 1)} {
