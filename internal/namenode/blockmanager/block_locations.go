@@ -47,12 +47,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 	}
 	if r.flags&flagOpen != 0 {
 		if o := m.open[id]; !o.complete {
-			for _, s := range m.upToDateReplicaStorages(o) {
-				if s.node.Alive {
-					dst = append(dst, s.location())
-				}
-			}
-			return dst, false
+			return m.appendOpenBlockLocations(dst, o), false
 		}
 	}
 	from := len(dst)
@@ -93,6 +88,24 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 		}
 	}
 	return dst, true
+}
+
+// appendOpenBlockLocations appends the live locations of a block under construction or, if there
+// are none, the dead ones. Readers take a block without locations for empty, and would silently
+// miss its flushed bytes.
+func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, o *openBlock) []dfs.ReplicaLoc {
+	storages := storagesOnLiveNodes(m.upToDateReplicaStorages(o))
+	if len(storages) == 0 && !o.id.IsStriped() {
+		for _, p := range o.replicas {
+			if p.reported && !p.storage.node.Alive {
+				storages = append(storages, p.storage)
+			}
+		}
+	}
+	for _, s := range storages {
+		dst = append(dst, s.location())
+	}
+	return dst
 }
 
 // replicaSortKeyForReader returns the key by which a replica is sorted for a reader. Bit 63 is set

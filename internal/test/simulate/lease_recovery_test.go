@@ -545,6 +545,22 @@ func (f *recoveryFixture) waitForLiveDataNodes(n int) {
 	}
 }
 
+func TestFlushedFileWithDeadPipelineDoesNotLookEmpty(t *testing.T) {
+	runRecoveryTest(t, "", Config{Datanodes: 2}, func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.write(825)
+		require.NoError(s.t, s.writer.Flush())
+		time.Sleep(time.Second) // wait for the incremental block reports
+		s.killWriter()
+		s.killNodes(s.DataNodes...)
+		s.waitForLiveDataNodes(0)
+		_, err := readFile(s.ctx, s.client, "/f")
+		require.ErrorContains(s.t, err, "Cannot obtain block length")
+		s.restartNodes(s.DataNodes...)
+		s.requireWrittenDataReadable()
+	})
+}
+
 func TestRecoveryKeepsCorruptReplicasIfThereIsNoOther(t *testing.T) {
 	runRecoveryTest(t, "", Config{Datanodes: 2}, func(s *recoveryFixture) {
 		s.createOrAppendFile()
