@@ -351,3 +351,19 @@ func BenchmarkThrottledStripedReconstruction(b *testing.B) {
 		})
 	}
 }
+
+// A transient read error leaves an intact replica marked as corrupt.
+func TestReconstructionReplacesIntactReplicaMarkedCorrupt(t *testing.T) {
+	nn, nodes := startCluster(t, 3)
+	striped := storeBlockGroup(t, nn, nodes, smallCellECPolicy("xor", 2, 1), randomBytes(700, 3))
+	raid5 := newTestParityGroup(t, nn, nodes, nil, 700, 100)
+	raid5.encodeParity()
+	store := nodes[0].state.store
+	for _, cmd := range []dfs.Command{striped.newReconstructCommand(0), raid5.newReconstructCommand(0)} {
+		store.MarkCorrupt(cmd.Block)
+		require.Len(t, store.CorruptReplicas(), 1)
+		_, err := nodes[0].parity.EncodeOrReconstructBlock(t.Context(), cmd, false)
+		require.NoError(t, err)
+		require.Empty(t, store.CorruptReplicas())
+	}
+}

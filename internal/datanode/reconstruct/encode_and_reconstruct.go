@@ -139,11 +139,11 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.C
 	if x, ok := re.store.Get(b.ID); ok && x.Block == b && x.State == dfs.ReplicaFinalized {
 		res, err := re.verifyExistingReplica(ctx, cmd, x)
 		switch {
-		case ctx.Err() != nil, err == nil && hasExpectedBlockChecksum(&cmd):
+		case ctx.Err() != nil, err == nil && hasExpectedBlockChecksum(&cmd) && !x.Corrupt:
 			return res, err
 		case err == nil:
-			// The existing replica has no recorded checksum to verify against, so compute the block
-			// again and compare the two.
+			// The existing replica is marked as corrupt or has no recorded checksum to verify
+			// against, so compute the block again and compare the two.
 			old = &res
 		default:
 			re.cfg.Log.Warn("replacing replica", "block", b.String(), "err", err)
@@ -161,8 +161,8 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.C
 }
 
 // writeComputedReplica writes the computed block to a temporary (shadow) replica, verifies it and
-// finalizes it. An existing valid replica, old, is kept if its data is the same. If the data
-// differs, old is replaced only if replace is set.
+// finalizes it. An existing valid replica, old, is kept if its data is the same and it is not
+// marked as corrupt. If the data differs, old is replaced only if replace is set.
 func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
 	b := cmd.Block
 	o := blockstore.CreateOptions{Block: b, Shadow: true, Replace: replace, Expected: b.Length, Checksum: sum.Type, BytesPerChecksum: int(sum.BytesPer)}
@@ -196,11 +196,12 @@ func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCom
 	if err := re.verifyComputedBlockDigest(ctx, sc, cmd, res.Digest); err != nil {
 		return res, err
 	}
-	if old != nil && old.CRC == res.CRC && !old.Digest.Contradicts(res.Digest) {
+	same := old != nil && old.CRC == res.CRC && !old.Digest.Contradicts(res.Digest)
+	if same && !old.Replica.Corrupt {
 		res.Replica = old.Replica
 		return res, nil
 	}
-	if old != nil && !replace {
+	if old != nil && !same && !replace {
 		return res, dfs.Errorf(dfs.Corrupt, "not replacing %v: the local replica has CRC %08x, its sources yield %08x, and no spare internal block is available to decide which is correct", b, old.CRC, res.CRC)
 	}
 	res.Replica, err = w.Finalize()
