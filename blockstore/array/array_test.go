@@ -2,6 +2,7 @@ package array
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -86,6 +87,36 @@ func TestVFSConformance(t *testing.T) {
 				return mustOpen(t, cfg), "/"
 			})
 		})
+	}
+}
+
+// A new file is buffered in another way than a reopened one, until it outgrows the buffer.
+func TestNewFileCanBeRewrittenAndTruncated(t *testing.T) {
+	for seed := range uint64(30) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		cfg := configWithDisksOnOneFS(vfs.NewMem(), 3)
+		cfg.Unit = 512
+		a := mustOpen(t, cfg)
+		f, err := a.Create("/f")
+		require.NoError(t, err)
+		want := ""
+		for range 12 {
+			size := []int{0, 0, 1, 512, 700, 1024, 1025}[rng.IntN(7)]
+			if size <= len(want) {
+				want = want[:size]
+				err = f.Truncate(int64(size))
+			} else {
+				added := randomBytes(rng.Uint64(), size-len(want))
+				_, err = f.WriteAt(added, int64(len(want)))
+				want += string(added)
+			}
+			require.NoError(t, err)
+			if rng.IntN(2) == 0 {
+				require.NoError(t, f.Sync())
+			}
+		}
+		require.NoError(t, errors.Join(f.Sync(), f.Close(), a.Close()))
+		require.Equal(t, want, string(mustReadFile(t, mustOpen(t, cfg), "/f")))
 	}
 }
 

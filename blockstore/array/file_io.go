@@ -264,8 +264,7 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 	state.changed = true
 	state.version++
 	if state.small != nil {
-		state.small, state.dirty = state.small[:size], true
-		return nil
+		state.small, state.dirty = state.small[:size], size > 0 // an empty file has no stripe
 	}
 	for first, g := range state.groups {
 		for r := range a.rows {
