@@ -130,6 +130,10 @@ func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, chec
 	if err == nil {
 		err = s.reopenAndTruncateLocked(r, newGenStamp, length)
 	}
+	if err == nil && r.synced < length {
+		// The NameNode logs the new pipeline's length, and then accepts no shorter replica.
+		err = s.syncReplicaLocked(r, true)
+	}
 	if err != nil {
 		s.unlockReplica(r)
 		return nil, err

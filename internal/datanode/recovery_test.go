@@ -370,3 +370,16 @@ func TestRecoveredBlockLengthIncludesAckedBytes(t *testing.T) {
 		require.Equal(t, c.length, chooseRecoveryLength(c.found), name)
 	}
 }
+
+// The NameNode logs the length at which a pipeline is recovered, and accepts no shorter replica.
+func TestPipelineRecoverySyncsRetainedBytes(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	data := randomBytes(1000, 2)
+	b := newBlockWithUniqueID()
+	p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, nodes), nodes)
+	p.sendAndAwaitAck(data)
+	q := newWriteRequest(b, datatransfer.StageStreamingRecovery, nodes)
+	q.NewStamp, q.MinBytes, q.MaxBytes = b.GenStamp+1, 1000, 1000
+	openPipeline(t, q, nodes)
+	require.EqualValues(t, 1000, visibleLength(t, nodes[0].cloneAfterPowerFailure(t), b))
+}
