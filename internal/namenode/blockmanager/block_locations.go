@@ -91,13 +91,13 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 }
 
 // appendOpenBlockLocations appends the live locations of a block under construction or, if there
-// are none, the dead ones. Readers take a block without locations for empty, and would silently
-// miss its flushed bytes.
+// are none, those on DataNodes that are dead or have yet to report. Readers take a block without
+// locations for empty, and would silently miss its flushed bytes.
 func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, o *openBlock) []dfs.ReplicaLoc {
 	storages := storagesOnLiveNodes(m.upToDateReplicaStorages(o))
 	if len(storages) == 0 && !o.id.IsStriped() {
 		for _, p := range o.replicas {
-			if p.reported && !p.storage.node.Alive {
+			if n := p.storage.node; !n.Alive || n.Reporting {
 				storages = append(storages, p.storage)
 			}
 		}

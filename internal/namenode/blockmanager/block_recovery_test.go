@@ -8,6 +8,18 @@ import (
 	"redoubt/dfs"
 )
 
+func TestOpenBlockKeepsItsLocationUntilDataNodeReports(t *testing.T) {
+	w := newCluster(t, 1)
+	b, _ := w.allocateBlock(1)
+	n := w.nodeByUUID("uuid-0")
+	w.stopNodeUntilDeclaredDead(n)
+	require.Equal(t, []string{"uuid-0"}, w.blockLocationUUIDs(b.ID))
+	w.m.RegisterDataNode(w.now, &n.reg)
+	require.Equal(t, []string{"uuid-0"}, w.blockLocationUUIDs(b.ID))
+	w.startNode(n)
+	require.Empty(t, w.blockLocationUUIDs(b.ID))
+}
+
 // A Hadoop DataNode that leads a block recovery truncates to the shortest replica, so the recovery
 // command must not list a stale one.
 func TestRecoveryOfRestartedReplicas(t *testing.T) {
