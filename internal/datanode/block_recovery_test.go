@@ -120,3 +120,48 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		require.Equal(t, updated, commit.Targets, c.name)
 	}
 }
+
+func TestTruncateUsesOnlyReplicasThatAreLongEnough(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	for newLength, want := range map[int64]int{5: 2, 10: 2, 11: 1, 20: 1, 21: 0} {
+		peers := []fakeRecoveryPeer{
+			{replica: dfs.Replica{Block: dfs.Block{Length: 10}}},
+			{replica: dfs.Replica{Block: dfs.Block{Length: 20}}},
+			{replica: dfs.Replica{Block: dfs.Block{Length: 30}, State: dfs.ReplicaTemporary}},
+		}
+		cmd := dfs.Command{Block: dfs.Block{ID: 1, Length: 30}, RecoveryID: 6, NewLength: newLength}
+		for i := range peers {
+			cmd.Targets = append(cmd.Targets, dfs.Target{Node: dfs.DatanodeID{IPCPort: uint16(i)}})
+		}
+		clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+		var commit control.CommitSyncRequest
+		log := slog.New(slog.DiscardHandler)
+		require.NoError(t, nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log))
+		require.Len(t, commit.Targets, want)
+		if want == 0 {
+			newLength = -1
+		}
+		require.Equal(t, newLength, commit.NewLength)
+	}
+}
+
+func TestRecoveryNamesOnlyDataNodesThatReceivedTheirCopy(t *testing.T) {
+	nn, nodes := startCluster(t, 3)
+	n, data := nodes[0], randomBytes(1000, 1)
+	b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), data)
+	down := dfs.Target{Node: dfs.DatanodeID{IP: "127.0.0.1", XferPort: 1}}
+	targets := []dfs.Target{down, nodes[1].asCommandTarget()}
+	other := dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: b.Length + 1}
+	require.Empty(t, n.replaceTooShortReplicas(t.Context(), other, targets))
+	require.Equal(t, targets[1:], n.replaceTooShortReplicas(t.Context(), b, targets))
+
+	cmd := dfs.Command{
+		Block: newBlockWithUniqueID(), RecoveryID: b.GenStamp + 1, NewLength: 700, Targets: targets,
+		Sources: []dfs.BlockSource{{Block: b, Targets: []dfs.Target{n.asCommandTarget()}}},
+	}
+	n.state.recovering[cmd.Block.ID] = cmd.RecoveryID - 1 // an older recovery hangs
+	require.NoError(t, n.recoverBlock(n.sessions[0], cmd))
+	require.Empty(t, n.state.recovering)
+	nn.updateStateAndWakeWaiters(func() { require.Equal(t, targets[1:], nn.commits[0].Targets[1:]) })
+	requireBlockData(t, nodes[1], dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID}, data[:700])
+}

@@ -134,3 +134,25 @@ func TestVolumeRemovalDropsQueuedReports(t *testing.T) {
 	require.NoError(t, n.SetVolumes([]blockstore.VolumeConfig{{Dir: "/d3"}}))
 	require.False(t, queued())
 }
+
+func TestSmallBlockAndCopyFailIfTheirDiskFails(t *testing.T) {
+	for _, kind := range []faultfs.Kind{faultfs.Write, faultfs.Sync, faultfs.SyncDir} {
+		nn, other := startCluster(t, 1)
+		startFailingNode := func() *testDataNode {
+			n, disks := startNodeWithFaultyDisks(t, nn)
+			var written, failed atomic.Bool
+			disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+				written.CompareAndSwap(false, op.Kind == faultfs.Write && op.Len == 1024)
+				return op.Kind == kind && written.Load() && !failed.Swap(true)
+			}))
+			return n
+		}
+		data, nodes := randomBytes(1024, 1), []*testDataNode{startFailingNode()}
+		resp, _ := sendSmallBlock(t, dialDataNode(t, nodes[0]), newBlockWithUniqueID(), data, nodes)
+		require.Error(t, resp.Err(), kind)
+
+		b := storeFinalizedReplica(t, other[0], newBlockWithUniqueID(), data)
+		cmd := dfs.Command{Block: b, Targets: []dfs.Target{startFailingNode().asCommandTarget()}}
+		require.Error(t, other[0].transferReplicaToTargets(cmd, nil), kind)
+	}
+}

@@ -1,15 +1,18 @@
 package datanode
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
@@ -120,4 +123,103 @@ func TestDataNodeIsNotSettledUntilItsReportsAreAcknowledged(t *testing.T) {
 	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
 	s.unregister()
 	require.Zero(t, s.epochIfOldCommandsDone())
+}
+
+func TestRegistrationSavesEpochWithHighestTxID(t *testing.T) {
+	n := startDataNodeWithStandby(t, newMemFS())
+	nn, s := newManualSession(t, n, 5)
+	requireSaved := func(want blockstore.Watermark) {
+		t.Helper()
+		saved, err := n.state.store.Watermark()
+		require.NoError(t, err)
+		require.Equal(t, want, saved)
+	}
+	nn.updateStateAndWakeWaiters(func() { nn.txID = 100 })
+	require.NoError(t, s.register(t.Context()))
+	requireSaved(blockstore.Watermark{Epoch: 5})
+	n.state.fence.savedAt = time.Now().Add(-txIDSaveInterval)
+	s.sendHeartbeat(t.Context())
+	requireSaved(blockstore.Watermark{Epoch: 5, TxIDEpoch: 5, TxID: 100})
+	for _, epoch := range []uint64{7, 6, 0} {
+		require.NoError(t, n.fenceOlderNameNodes(epoch))
+		requireSaved(blockstore.Watermark{Epoch: 7, TxIDEpoch: 5, TxID: 100})
+	}
+}
+
+func TestNameNodeThatStepsDownIsNotObeyed(t *testing.T) {
+	for _, epoch := range []uint64{0, 5} {
+		n := startDataNodeWithStandby(t, newMemFS())
+		nn, s := newManualSession(t, n, epoch)
+		require.NoError(t, s.register(t.Context()))
+		require.True(t, obeysDeletion(t, n, nn, s))
+		nn.updateStateAndWakeWaiters(func() { nn.standby, nn.epoch, nn.txID = true, 9, 100 })
+		require.False(t, obeysDeletion(t, n, nn, s))
+		require.Zero(t, s.epochIfNameNodeActive())
+		want := blockstore.Watermark{Epoch: epoch, TxIDEpoch: epoch}
+		require.Equal(t, want, n.state.fence.latestEpochAndTxID())
+	}
+}
+
+func TestResponseInFlightDuringFailoverIsNotObeyed(t *testing.T) {
+	n := startDataNodeWithStandby(t, newMemFS())
+	_, s := newManualSession(t, n, 5)
+	require.NoError(t, s.register(t.Context()))
+	require.NoError(t, n.fenceOlderNameNodes(6))
+	for _, kind := range []dfs.CommandKind{dfs.CmdInvalidate, dfs.CmdRecover, dfs.CmdTransfer} {
+		s.processCommands([]dfs.Command{{Kind: kind}}, true)
+	}
+	require.Zero(t, n.counters.Commands.Load())
+	for _, epoch := range []uint64{0, 5} {
+		err := s.recordNameNodeEpoch(&control.HeartbeatReply{Active: true, Epoch: epoch, TxID: 9})
+		require.Equal(t, dfs.Fenced, dfs.ErrorKind(err))
+	}
+	require.Zero(t, n.state.fence.latestEpochAndTxID().TxID)
+}
+
+func TestDataNodeIsNotSettledWhileAnOldDeletionRuns(t *testing.T) {
+	faults := faultfs.New(newMemFS())
+	n := startDataNodeWithStandby(t, faults)
+	_, s := newManualSession(t, n, 5)
+	require.NoError(t, s.register(t.Context()))
+	sendQueuedReports(t, s)
+	b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), []byte{1})
+	stalled, resume := context.WithCancel(t.Context())
+	defer resume()
+	started := make(chan struct{}, 1)
+	faults.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+		if op.Kind == faultfs.Remove && strings.Contains(op.Name, "blk_") {
+			signalWithoutBlocking(started)
+			fault.Stall = stalled.Done()
+		}
+		return fault
+	})
+	s.processCommands([]dfs.Command{{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}}}, true)
+	require.False(t, n.state.deletions.isIdle())
+	<-started
+	require.NoError(t, n.fenceOlderNameNodes(5))
+	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
+	for _, epoch := range []uint64{6, 7} {
+		require.NoError(t, n.fenceOlderNameNodes(epoch))
+		end := n.state.deletions.beginCommand()
+		require.Zero(t, s.epochIfOldCommandsDone())
+		end()
+		require.Zero(t, s.epochIfOldCommandsDone())
+	}
+	resume()
+	require.NoError(t, n.state.deletions.waitIdle(t.Context()))
+	require.EqualValues(t, 7, s.epochIfOldCommandsDone())
+}
+
+func TestWaitForDeletionsOutlastsAllOfThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var deletions deletionTracker
+		for range 2 {
+			start := time.Now()
+			time.AfterFunc(time.Second, deletions.beginCommand())
+			deletions.recordNameNodeFailover()
+			time.AfterFunc(time.Minute, deletions.beginCommand())
+			require.NoError(t, deletions.waitIdle(t.Context()))
+			require.Equal(t, time.Minute, time.Since(start))
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
 )
@@ -433,4 +435,80 @@ func TestRefusedDeletionReportsNewerFinalizedReplica(t *testing.T) {
 	nn.waitUntil(t, "the newer stamp", func() bool {
 		return len(nn.events) > 0 && nn.events[0].Kind == dfs.EventReceived && nn.events[0].Block == newer
 	})
+}
+
+// sendQueuedReports sends the reports of a session from newManualSession until none is left.
+func sendQueuedReports(t *testing.T, s *session) {
+	t.Helper()
+	for more := true; more; {
+		var err error
+		more, err = s.sendNextReport(t.Context(), time.NewTimer(time.Hour))
+		require.NoError(t, err)
+	}
+}
+
+func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
+	nn, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
+	require.NoError(t, s.register(t.Context()))
+	for range control.MaxEvents + 1 {
+		s.queueIncrementalReport(dfs.ReplicaEvent{Block: newBlockWithUniqueID()})
+	}
+	events := slices.Clone(s.events)
+	s.queueCommandResult(1, nil)
+	s.queueBadBlockReport(dfs.BadBlock{Block: newBlockWithUniqueID()})
+	s.queueParityResult(new(dfs.ReconstructionResult))
+	up, down := s.nn, newSession(s.dn, "127.0.0.1:1").nn
+	defer func() { require.NoError(t, down.Close()) }()
+	for _, want := range [][]int{
+		{2, 0, 0, 0, 0},
+		{2, len(events) - 1, 0, 0, 0},
+		{2, len(events), 1, 0, 0},
+		{2, len(events), 1, 1, 0},
+		{2, len(events), 1, 1, 1},
+	} {
+		for _, s.nn = range []*control.NameNodeClient{down, up} {
+			_, err := s.sendNextReport(t.Context(), time.NewTimer(time.Hour))
+			require.Equal(t, s.nn == up, err == nil, err)
+		}
+		nn.updateStateAndWakeWaiters(func() {
+			require.Equal(t, want, []int{
+				len(nn.replicas), len(nn.events), len(nn.results), len(nn.bad), len(nn.parityResults),
+			})
+			require.True(t, slices.Equal(events[:want[1]], nn.events))
+		})
+	}
+}
+
+func TestDroppedReportsAreReplacedByFullReport(t *testing.T) {
+	s := &session{events: make([]dfs.ReplicaEvent, maxQueuedEvents)}
+	s.queueIncrementalReport(dfs.ReplicaEvent{})
+	require.True(t, s.needFullReport)
+
+	s = &session{events: []dfs.ReplicaEvent{
+		{Kind: dfs.EventReceived}, {Kind: dfs.EventDeleted}, {Kind: dfs.EventVerified},
+	}}
+	s.replaceIncrementalWithFullReport()
+	require.True(t, s.needFullReport)
+	require.Equal(t, []dfs.ReplicaEvent{{Kind: dfs.EventDeleted}}, s.events)
+}
+
+func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	n := startTestDataNode(t, newTestDataNodeConfig(newMemFS(), nn.addr, "127.0.0.1:1"))
+	store := func() dfs.Block { return storeFinalizedReplica(t, n, newBlockWithUniqueID(), []byte{1}) }
+	intact, rotten, marked, open, absent := store(), store(), store(), store(), newBlockWithUniqueID()
+	corruptReplica(t, n.fs, rotten.ID, 0)
+	n.executeCommand(n.sessions[0], dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: marked})
+	w, err := n.state.store.Append(open, open.GenStamp+1, 1)
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+	for range 2 {
+		n.verifyReplicas([]dfs.Block{rotten, marked, open, absent, intact})
+	}
+	r, _ := n.state.store.Get(intact.ID)
+	want := []dfs.ReplicaEvent{
+		{Kind: dfs.EventDeleted, Block: absent},
+		{Kind: dfs.EventVerified, Block: intact, Storage: r.Storage},
+	}
+	require.Equal(t, slices.Repeat(want, 2), n.sessions[1].events)
 }

@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"crypto/sha256"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -271,3 +272,26 @@ func TestEncodeParityFailsCleanlyOnFullDisk(t *testing.T) {
 }
 
 func counterValue(c *atomic.Int64) float64 { return float64(c.Load()) }
+
+func TestReconstructionChecksExistingReplicaAndResult(t *testing.T) {
+	nn, nodes := startCluster(t, 3)
+	g := newTestParityGroup(t, nn, nodes, nil, 1000, 700)
+	g.encodeParity()
+	n, b := nodes[0], g.blocks[0]
+	reconstructWithDigestOf := func(data []byte) error {
+		cmd := g.newReconstructCommand(0)
+		if data != nil {
+			cmd.Sum.Digest = sha256.Sum256(data)
+		}
+		_, err := n.parity.EncodeOrReconstructBlock(t.Context(), cmd, false)
+		requireBlockData(t, n, b, g.data[0])
+		return err
+	}
+	require.NoError(t, reconstructWithDigestOf(g.data[0]))
+	require.Error(t, reconstructWithDigestOf(g.data[1]))
+	for age, data := range [][]byte{randomBytes(1000, 9), g.data[0]} {
+		g.removeReplicas(n, b)
+		storeFinalizedReplica(t, n, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - dfs.GenStamp(age)}, data)
+		require.NoError(t, reconstructWithDigestOf(nil))
+	}
+}

@@ -383,3 +383,30 @@ func TestPipelineRecoverySyncsRetainedBytes(t *testing.T) {
 	openPipeline(t, q, nodes)
 	require.EqualValues(t, 1000, visibleLength(t, nodes[0].cloneAfterPowerFailure(t), b))
 }
+
+func TestFailedPipelineSetupKeepsExistingReplica(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	data := randomBytes(1000, 1)
+	b := writeBlock(t, newBlockWithUniqueID(), data, nodes)
+	for _, stage := range []datatransfer.Stage{
+		datatransfer.StageSetupAppend, datatransfer.StageSetupAppendRecovery,
+		datatransfer.StageStreamingRecovery, datatransfer.StageCloseRecovery,
+	} {
+		q := newWriteRequest(b, stage, nodes)
+		b.GenStamp++
+		q.NewStamp, q.MinBytes, q.MaxBytes = b.GenStamp, b.Length, b.Length
+		q.Targets = []dfs.Target{{Node: dfs.DatanodeID{IP: "127.0.0.1", XferPort: 1}}}
+		resp, err := dialDataNode(t, nodes[0]).Call(q)
+		require.NoError(t, err)
+		require.Equal(t, "127.0.0.1:1", resp.FirstBadLink, resp.Message)
+		requireBlockData(t, nodes[0], b, data)
+	}
+}
+
+func TestStaleReplicaIsNotTransferred(t *testing.T) {
+	_, nodes := startCluster(t, 2)
+	b := storeFinalizedReplica(t, nodes[0], newBlockWithUniqueID(), []byte{1})
+	b.GenStamp++
+	cmd := dfs.Command{Block: b, Targets: []dfs.Target{nodes[1].asCommandTarget()}}
+	require.Error(t, nodes[0].transferReplicaToTargets(cmd, nil))
+}

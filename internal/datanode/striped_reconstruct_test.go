@@ -367,3 +367,15 @@ func TestReconstructionReplacesIntactReplicaMarkedCorrupt(t *testing.T) {
 		require.Empty(t, store.CorruptReplicas())
 	}
 }
+
+func TestBlockGroupScrubReportsWrongInternalBlock(t *testing.T) {
+	nn, nodes := startCluster(t, 5)
+	for _, wrong := range []int{0, 4} {
+		g := storeBlockGroup(t, nn, nodes, smallCellECPolicy("rs", 3, 2), randomBytes(3*testCell, 3))
+		g.replaceInternalBlockData(wrong, g.dataWithBitFlip(wrong, 5))
+		cmd := g.newReconstructCommand(0)
+		cmd.Kind = dfs.CmdScrubGroup
+		nn.queueCommand(nodes[0].ID().UUID, cmd)
+		g.requireBlocksReportedCorrupt(t, wrong)
+	}
+}

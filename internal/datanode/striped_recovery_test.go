@@ -1,8 +1,11 @@
 package datanode
 
 import (
+	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -125,4 +128,69 @@ func TestRecoveryTruncatesBlockGroup(t *testing.T) {
 	require.NoError(t, nodes[4].Close())
 	require.Nil(t, few.runBlockRecovery(t, 2000), "the group is not dropped because datanodes are down")
 	require.EqualValues(t, 6*testCell, enough.runBlockRecovery(t, 2000).NewLength)
+}
+
+// Each field lists the replicas of one RS-3-2 internal block, with one character per replica.
+func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
+	peer := func(state dfs.ReplicaState, genStamp dfs.GenStamp, cells int64) fakeRecoveryPeer {
+		b := dfs.Block{GenStamp: genStamp, Length: cells * testCell}
+		return fakeRecoveryPeer{replica: dfs.Replica{Block: b, State: state}}
+	}
+	kinds := map[rune]fakeRecoveryPeer{
+		'1': peer(dfs.ReplicaRBW, 5, 1),
+		'2': peer(dfs.ReplicaRBW, 5, 2),
+		'w': peer(dfs.ReplicaRWR, 5, 2),
+		's': peer(dfs.ReplicaRBW, 4, 2), // stale
+		't': peer(dfs.ReplicaTemporary, 5, 2),
+		'!': peer(dfs.ReplicaFinalized, 5, 2), // by the writer
+		'=': peer(dfs.ReplicaFinalized, 6, 2), // by an earlier recovery
+		'n': peer(dfs.ReplicaRBW, 6, 2),
+		'e': {replica: peer(dfs.ReplicaRBW, 5, 2).replica, updateErr: syscall.EIO},
+		'?': {initErr: syscall.ECONNREFUSED},
+		'0': {initErr: dfs.Errorf(dfs.ReplicaNotFound, "no replica")},
+		'r': {initErr: dfs.Errorf(dfs.RecoveryInProgress, "newer recovery")},
+	}
+	const retry = -1
+	for group, want := range map[string]struct{ stripes, targets int }{
+		"w w w 1 0":    {2, 3},
+		"s s 2 1 1":    {1, 3},
+		"t t 2 1 1":    {1, 3},
+		"21 12 21 0 0": {2, 3},
+		"2 2 2 e e":    {2, 3},
+		"2 2 e e e":    {retry, 0},
+		"22 2 e e e":   {retry, 0},
+		"2 2 2 2 r":    {retry, 0},
+		"2 0 2 0 0":    {0, 0},
+		"2 ? 2 0 0":    {retry, 0},
+		"2 - 2 0 0":    {retry, 0}, // no DataNode is known for the second block
+		"2 2 ? 2 2":    {1, 4},
+		"! 2 ? 2 2":    {retry, 0},
+		"! ! 1 ! !":    {1, 5},
+		"n n 1 n n":    {1, 5},
+		"= 2 1 2 2":    {2, 4},
+	} {
+		cmd := dfs.Command{Block: dfs.Block{ID: dfs.StripedBit, GenStamp: 5}, RecoveryID: 7}
+		cmd.Stripe = &dfs.Stripe{Policy: smallCellECPolicy("rs", 3, 2)}
+		var peers []fakeRecoveryPeer
+		for i, replicas := range strings.Fields(group) {
+			src := dfs.BlockSource{Block: dfs.Block{ID: cmd.Block.ID + dfs.BlockID(i)}}
+			for _, kind := range strings.Trim(replicas, "-") {
+				node := dfs.DatanodeID{UUID: "dn", IPCPort: uint16(len(peers))}
+				src.Targets = append(src.Targets, dfs.Target{Node: node})
+				peers = append(peers, kinds[kind])
+			}
+			cmd.Sources = append(cmd.Sources, src)
+		}
+		clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+		var commit control.CommitSyncRequest
+		err := recoverBlockGroup(t.Context(), cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
+		if want.stripes == retry {
+			require.Error(t, err, group)
+			continue
+		}
+		require.NoError(t, err, group)
+		require.EqualValues(t, want.stripes*3*testCell, commit.NewLength, group)
+		isEmpty := func(to dfs.Target) bool { return to.Node.UUID == "" }
+		require.Len(t, slices.DeleteFunc(commit.Targets, isEmpty), want.targets, group)
+	}
 }
