@@ -41,3 +41,33 @@ func TestLostCommandsAreResent(t *testing.T) {
 	require.Equal(t, second, sendHeartbeat(5, 4))
 	require.Empty(t, sendHeartbeat(6, 5))
 }
+
+func TestCommandsAreNotResentAfterFailoverOrRegistration(t *testing.T) {
+	for _, interrupt := range []func(r *testCluster){
+		func(r *testCluster) { r.nodes[0].register() },
+		func(r *testCluster) {
+			r.StopActive()
+			require.Zero(t, r.activeEpoch())
+		},
+		func(r *testCluster) {
+			r.StopActive()
+			require.NoError(t, r.startActive(ctx))
+		},
+	} {
+		r := newTestCluster(t, 1)
+		r.writeFile("/f", 10)
+		_, err := r.Delete(ctx, asUser("root"), "/f", false)
+		require.NoError(t, err)
+		d := r.nodes[0]
+		req := control.HeartbeatRequest{UUID: d.id.UUID, Storages: []dfs.StorageReport{d.disk}, Number: 1}
+		reply, err := r.Heartbeat(ctx, &req)
+		require.NoError(t, err)
+		require.Len(t, reply.Commands, 1)
+		require.NotZero(t, reply.TxID)
+		interrupt(r)
+		req.Number++
+		reply, err = r.Heartbeat(ctx, &req)
+		require.NoError(t, err)
+		require.Empty(t, reply.Commands)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"path"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -272,4 +273,25 @@ func newStateMachineWithoutServices(ns *namespace.State) stateMachine {
 	n.inotify.Log = inotify.New(inotify.Options{})
 	n.restorePoints = &restorePointManager{n: n, undoLog: inotify.New(inotify.Options{})}
 	return stateMachine{n}
+}
+
+// runClusterTest runs a test on virtual time, with a NameNode and three DataNodes.
+func runClusterTest(t *testing.T, test func(*testing.T, *testCluster), configure ...func(*Config)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3, configure...)
+		defer r.stop()
+		test(t, r)
+	})
+}
+
+// countCommands returns how many commands of the given kind the DataNodes have received.
+func (tc *testCluster) countCommands(kind dfs.CommandKind) (count int) {
+	for _, d := range tc.nodes {
+		for _, c := range d.commands {
+			if c.Kind == kind {
+				count++
+			}
+		}
+	}
+	return count
 }

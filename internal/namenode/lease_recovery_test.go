@@ -585,3 +585,147 @@ func TestShortHardLimitDoesNotDropUnreportedBlock(t *testing.T) {
 		require.Zero(t, r.NamespaceCounts().Blocks)
 	})
 }
+
+func withShortLeases(c *Config) { c.Leases.Soft, c.Leases.Hard = time.Minute, 2*time.Minute }
+
+// beginWrite creates /f with a block that is being written, of which synced bytes are logged.
+func (tc *testCluster) beginWrite(synced int64) *dfs.LocatedBlock {
+	tc.createFile("root", "/f", "w")
+	lb := tc.addBlock("/f", "w", nil)
+	tc.reportReplicasBeingWritten(lb)
+	require.NoError(tc.t, tc.Fsync(ctx, asUser("root"), "/f", "w", synced, 0))
+	return lb
+}
+
+// recoverLease revokes the lease of /f, delivers the commands and reports whether /f is closed.
+func (tc *testCluster) recoverLease() bool {
+	synctest.Wait()
+	closed, err := tc.RecoverLease(ctx, asUser("root"), "/f", "other")
+	require.NoError(tc.t, err)
+	tc.sendHeartbeats()
+	return closed
+}
+
+func TestRecoveryNeverShortensSyncedBlock(t *testing.T) {
+	for _, length := range []int64{-1, 0, 99, 100} {
+		for _, absent := range []bool{false, true} {
+			runClusterTest(t, func(t *testing.T, r *testCluster) {
+				lb := r.beginWrite(100)
+				if absent {
+					r.restart()
+					r.nodes[0].sendIncrementalReport(dfs.EventReceiving, lb.Block)
+				}
+				require.False(t, r.recoverLease())
+				_, cmd := r.findRecoveryCommand(lb.ID)
+				req := &control.CommitSyncRequest{
+					PoolID: lb.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
+					NewLength: length, Close: true, Delete: length <= 0, Targets: cmd.Targets,
+				}
+				if absent && length < 100 {
+					require.ErrorContains(t, r.CommitBlockSync(ctx, req), "not abandoning")
+					r.advanceTime(time.Minute)
+					require.Greater(t, r.countCommands(dfs.CmdRecover), 1)
+					return
+				}
+				require.NoError(t, r.CommitBlockSync(ctx, req))
+				require.True(t, r.recoverLease())
+				require.EqualValues(t, 100, r.stat("/f").Length)
+				require.Error(t, r.commitBlockRecovery(cmd, 101))
+				cmd.RecoveryID++
+				require.Error(t, r.commitBlockRecovery(cmd, 100))
+			})
+		}
+	}
+}
+
+func TestSyncedBlockIsLostOnlyOnceEveryVolumeHasReported(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWrite(1)
+		r.restart()
+		for _, d := range r.nodes {
+			r.advanceTime(3 * time.Minute)
+			require.False(t, r.recoverLease())
+			d.sendBlockReport()
+		}
+		require.True(t, r.recoverLease())
+		require.EqualValues(t, 1, r.stat("/f").Length, "the loss stays visible")
+	}, withShortLeases)
+}
+
+func TestFlushedBlockOutlastsItsDeadPipeline(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWrite(-1)
+		time.Sleep(25 * time.Minute)
+		require.False(t, r.recoverLease())
+	}, withShortLeases)
+}
+
+func TestRecoveryFromOneRestartedReplicaIsPostponed(t *testing.T) {
+	waits := map[uint16]time.Duration{1: 0, 2: reportGracePeriod, 3: 2 * time.Minute}
+	for replication, wait := range waits {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			lb, d := r.beginWrite(-1), r.nodes[0]
+			_, err := r.SetReplication(ctx, asUser("root"), "/f", replication)
+			require.NoError(t, err)
+			r.restart()
+			_, err = r.BlockReport(ctx, &control.BlockReportRequest{
+				UUID: d.id.UUID, PoolID: lb.PoolID, Storage: d.disk.UUID, Parts: 1, Count: 1,
+				Blocks: control.AppendReplica(nil, 0, dfs.Replica{Block: lb.Block, State: dfs.ReplicaRWR}),
+			})
+			require.NoError(t, err)
+			for ; wait > 0; wait -= 10 * time.Second {
+				require.False(t, r.recoverLease())
+				require.Zero(t, r.countCommands(dfs.CmdRecover))
+				r.advanceTime(10 * time.Second)
+			}
+			require.False(t, r.recoverLease())
+			require.NotZero(t, r.countCommands(dfs.CmdRecover))
+		}, withShortLeases)
+	}
+}
+
+func TestRecoveryOfEarlierEpochCannotCommit(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		require.False(t, r.recoverLease())
+		_, cmd := r.findRecoveryCommand(lb.ID)
+		r.StopActive()
+		require.Error(t, r.commitBlockRecovery(cmd, 10))
+		require.NoError(t, r.startActive(ctx))
+		require.Error(t, r.commitBlockRecovery(cmd, 10))
+	})
+}
+
+func TestCommittedBlockOfIdleWriterIsCompletedAfterRestart(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		lb.Length = 10
+		r.addBlock("/f", "w", &lb.Block)
+		r.restart()
+		for _, want := range []dfs.BlockState{dfs.BlockCommitted, dfs.BlockCompleted} {
+			r.advanceTime(15 * time.Second)
+			r.nsMu.RLock()
+			b, _ := r.ns.Block(lb.ID)
+			r.nsMu.RUnlock()
+			require.Equal(t, want, b.State)
+			if want == dfs.BlockCommitted {
+				r.reportFinalizedReplicas(lb, 10)
+			}
+		}
+		require.EqualValues(t, 1, r.BlockStats().Blocks.Safe)
+	})
+}
+
+func TestCommittedBlockUnderRecoveryIsNotCompleted(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		lb.Length = 10
+		next := r.addBlock("/f", "w", &lb.Block)
+		require.NoError(t, r.AbandonBlock(ctx, asUser("root"), next.Block, "/f", "w", 0))
+		r.advanceTime(20 * time.Second)
+		require.False(t, r.recoverLease())
+		r.reportFinalizedReplicas(lb, 10)
+		r.advanceTime(time.Minute)
+		require.False(t, r.recoverLease(), "the recovery may still change the generation stamps")
+	})
+}

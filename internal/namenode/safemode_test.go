@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/wire/control"
 )
 
 // A NameNode that restarts while a deleted subtree is being freed does not wait for that subtree's
@@ -34,4 +37,61 @@ func TestSafeModeDoesNotWaitForDeletedBlocks(t *testing.T) {
 		r.nodes[0].sendBlockReport(survivor)
 		require.False(t, r.safeMode.IsOn(), r.SafeModeText())
 	})
+}
+
+func TestSafeModeSuspendsDeletionsAndLeaseRecovery(t *testing.T) {
+	for _, superseded := range []bool{false, true} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			r.beginWrite(-1)
+			r.writeFile("/deleted", 10)
+			_, err := r.Delete(ctx, asUser("root"), "/deleted", false)
+			require.NoError(t, err)
+			if superseded {
+				_, err = r.Register(ctx, &control.RegisterRequest{
+					Node: r.nodes[0].id, Cluster: r.ClusterInfo(), ServedEpoch: r.currentEpoch() + 1,
+				})
+				require.Equal(t, dfs.Fenced, dfs.ErrorKind(err))
+				require.True(t, r.setSafeMode(dfs.SafeModeLeave))
+			} else {
+				require.True(t, r.setSafeMode(dfs.SafeModeEnter))
+			}
+			r.advanceTime(3 * time.Minute)
+			require.Zero(t, r.countCommands(dfs.CmdInvalidate)+r.countCommands(dfs.CmdRecover))
+			require.False(t, r.setSafeMode(dfs.SafeModeForceExit))
+			require.NoError(t, r.fence.CheckNotSuperseded())
+			r.advanceTime(5 * time.Second)
+			require.NotZero(t, r.countCommands(dfs.CmdInvalidate))
+			require.NotZero(t, r.countCommands(dfs.CmdRecover))
+		}, withShortLeases)
+	}
+}
+
+// setSafeMode runs a dfsadmin -safemode action and reports whether safe mode is on afterwards.
+func (tc *testCluster) setSafeMode(action dfs.SafeModeAction) bool {
+	synctest.Wait()
+	on, err := tc.SetSafeMode(ctx, asUser("root"), action)
+	require.NoError(tc.t, err)
+	return on
+}
+
+func TestForeignReplicaHoldsSafeModeUntilAccepted(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		own := r.writeFile("/f", 10)[0]
+		foreign := dfs.Block{ID: own.ID + 1, GenStamp: own.GenStamp}
+		for _, step := range []dfs.Block{{ID: 1 << 22}, {GenStamp: 1 << 26}, {}, {ID: 1 << 22}} {
+			foreign.ID += step.ID
+			foreign.GenStamp += step.GenStamp
+			r.restart()
+			synctest.Wait()
+			r.nodes[0].sendBlockReport(own, foreign)
+			r.advanceTime(5 * time.Second)
+			require.Equal(t, step != dfs.Block{}, r.setSafeMode(dfs.SafeModeLeave), step)
+			require.False(t, r.setSafeMode(dfs.SafeModeForceExit))
+			r.advanceTime(5 * time.Second)
+			require.Greater(t, r.NamespaceCounts().NextBlock, foreign.ID)
+			require.Greater(t, r.NamespaceCounts().NextStamp, foreign.GenStamp)
+			require.EqualValues(t, 1, r.BlockStats().Blocks.LowRedundancy)
+			require.Zero(t, r.countCommands(dfs.CmdInvalidate))
+		}
+	}, func(c *Config) { c.SafeMode.Threshold = 1 })
 }
