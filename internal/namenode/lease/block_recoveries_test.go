@@ -2,6 +2,7 @@ package lease
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -33,4 +34,28 @@ func TestRecoveryWaitsForEveryCommitOfThePreviousOne(t *testing.T) {
 		r.EndCommit(1, 5)
 	}
 	require.True(t, r.RecordScheduled(1, Recovery{GenStamp: 6}, 0))
+}
+
+func TestRecoveryBacksOffUntilADataNodeReturns(t *testing.T) {
+	var r BlockRecoveries
+	now := time.Unix(1, 0)
+	for _, minutes := range []time.Duration{20, 40, 60} {
+		require.True(t, r.RecordScheduled(1, Recovery{StartTime: now}, 20*time.Minute))
+		require.True(t, r.IsBackingOff(1, now.Add(minutes*time.Minute-1)))
+		require.False(t, r.IsBackingOff(1, now.Add(minutes*time.Minute)))
+	}
+	r.ResetBackoffs()
+	require.False(t, r.IsBackingOff(1, now))
+}
+
+func TestEachRecoveryIsPostponedAnew(t *testing.T) {
+	var r BlockRecoveries
+	now := time.Unix(1, 0)
+	require.Zero(t, r.PostponeRecovery(1, now))
+	for _, forget := range []func(){r.Reset, func() { r.Remove(1) }} {
+		now = now.Add(time.Minute)
+		require.Equal(t, time.Minute, r.PostponeRecovery(1, now))
+		forget()
+		require.Zero(t, r.PostponeRecovery(1, now))
+	}
 }
