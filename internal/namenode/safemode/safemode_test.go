@@ -75,3 +75,24 @@ func TestIncompleteBlockCountIsCached(t *testing.T) {
 	}
 	require.Equal(t, []int64{1, 1, 2, 2}, []int64{ask(0), ask(0), ask(7), ask(7)})
 }
+
+func TestDivergenceHoldsSafeModeUntilForcedExit(t *testing.T) {
+	s := New(Config{})
+	require.True(t, s.RequireForceExit("lost edits"))
+	require.False(t, s.LeaveIfThresholdsMet(Counts{}, time.Unix(1, 0)))
+	require.True(t, s.IsStartupSafeMode())
+	s.Leave()
+	require.False(t, s.IsOn())
+	require.True(t, s.RequireForceExit("superseded"))
+	require.True(t, s.IsOn())
+}
+
+func TestReenteredSafeModeHasAFullExtension(t *testing.T) {
+	s, counts := New(Config{Extension: time.Second}), Counts{Safe: 1, Total: 1}
+	for i := range int64(2) {
+		require.True(t, s.IsStartupSafeMode())
+		require.False(t, s.LeaveIfThresholdsMet(counts, time.Unix(i, 0)))
+		require.True(t, s.LeaveIfThresholdsMet(counts, time.Unix(i+1, 0)))
+		s.ReenterStartupSafeMode()
+	}
+}
