@@ -158,3 +158,50 @@ func TestEpochGrowsAtEveryStart(t *testing.T) {
 		require.Greater(t, j.tree.CurrentEpoch().Number, before)
 	}
 }
+
+func TestEveryIssuedIDIsReserved(t *testing.T) {
+	j := newFakeJournal()
+	f := startFence(t, j, 1)
+	j.floorsErr = errors.New("injected error")
+	id, stamp := dfs.BlockID(j.floors.BlockID), dfs.GenStamp(j.floors.GenStamp)
+	copied := new(op.TruncateResult)
+	copied.Source.ID, copied.Last.ID = 1, id
+	require.ErrorIs(t, f.BeginEpoch(t.Context(), 2), j.floorsErr)
+	for i, result := range []any{
+		stamp,
+		copied,
+		&op.TruncateResult{GenStamp: stamp},
+		&op.AddBlockResult{Block: dfs.Block{GenStamp: stamp}},
+		&op.AddBlockResult{Block: dfs.Block{ID: id | dfs.StripedBit}},
+		&dfs.GroupChange{Parity: dfs.Block{ID: id}},
+		&dfs.GroupChange{Parity: dfs.Block{GenStamp: stamp}},
+	} {
+		require.ErrorIs(t, f.EnsureIDsReserved(t.Context(), result), j.floorsErr, i)
+	}
+	j.floorsErr = nil
+	f.RenewIDReservation(t.Context())
+	require.EqualValues(t, j.tree.Counts().NextStamp+reserveAhead, j.floors.GenStamp)
+	require.EqualValues(t, j.tree.Counts().NextBlock+reserveAhead, j.floors.BlockID)
+}
+
+func TestIDCounterPassesPlausibleForeignIDs(t *testing.T) {
+	for seen, want := range map[uint64]uint64{8: 10, 10: 11, 20: 21, 10 + maxIDJump: 10} {
+		require.Equal(t, want, advanceIDCounterPast(10, seen))
+	}
+}
+
+func TestTakeoverOutranksTheNewestEpochSeen(t *testing.T) {
+	j := newFakeJournal()
+	f := startFence(t, j, 5)
+	f.Safe.Leave()
+	for _, epoch := range []uint64{6, 1 << 60, 7} {
+		require.Error(t, f.CheckRegistration(&control.RegisterRequest{ServedEpoch: epoch}))
+		require.True(t, f.Safe.IsOn())
+	}
+	j.floorsErr = errors.New("injected error")
+	require.ErrorIs(t, f.ForceTakeover(t.Context()), j.floorsErr)
+	require.Error(t, f.CheckNotSuperseded())
+	j.floorsErr = nil
+	require.NoError(t, f.ForceTakeover(t.Context()))
+	require.Greater(t, j.tree.CurrentEpoch().Number, uint64(1<<60))
+}
