@@ -57,3 +57,91 @@ func TestCorruptReplicaOfOpenBlockIsShownAsCorrupt(t *testing.T) {
 	w.m.MarkReplicaCorrupt(w.now, b, targets[0].Node.UUID, "", false)
 	require.Equal(t, dfs.ReplicaCorrupt, w.m.AppendReplicaHealth(nil, b.ID)[0].Condition)
 }
+
+func TestOpenReplicaCountsOnlyWhileItIsFinalizedAndPresent(t *testing.T) {
+	report := func(kind dfs.EventKind, genStamps int, bytes int64) func(*testCluster, dfs.Block) {
+		return func(w *testCluster, b dfs.Block) {
+			b.GenStamp += dfs.GenStamp(genStamps)
+			b.Length += bytes
+			w.sendIncrementalReport(w.nodes[0], "DS-0-0", kind, b)
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*testCluster, dfs.Block)
+		want   int
+	}{
+		"late RBW report":   {report(dfs.EventReceiving, 0, 0), 1},
+		"late older report": {report(dfs.EventReceived, -1, 0), 1},
+		"late deletion":     {report(dfs.EventDeleted, -1, 0), 1},
+		"deleted":           {report(dfs.EventDeleted, 0, 0), 0},
+		"newer":             {report(dfs.EventReceived, 1, 0), 0},
+		"longer":            {report(dfs.EventReceived, 0, 1), 0},
+		"shorter":           {report(dfs.EventReceived, 0, -1), 0},
+		"not in full report": {func(w *testCluster, _ dfs.Block) {
+			clear(w.nodes[0].disks["DS-0-0"])
+			w.sendFullReport(w.nodes[0], "DS-0-0")
+		}, 0},
+		"volume failed": {func(w *testCluster, _ dfs.Block) {
+			w.nodes[0].reg.Storages[0].Failed = true
+			w.sendHeartbeat(w.nodes[0])
+		}, 0},
+	} {
+		for _, inPipeline := range []bool{false, true} {
+			w := newCluster(t, 1)
+			w.genStamp++
+			b, targets := w.allocateBlock(1)
+			w.genStamp++
+			if !inPipeline {
+				w.m.SetPipeline(w.now, b, nil, nil)
+			}
+			w.storeAndReportReplica(targets[0], b)
+			c.change(w, b)
+			require.Equal(t, c.want, w.m.CountFinalizedReplicas(b), name)
+			w.completeBlock(b)
+			require.Equal(t, c.want, w.m.CountFinalizedReplicas(b), name)
+			w.checkInvariants()
+		}
+	}
+}
+
+func TestDeadPipelineNodeIsAwaitedWhileItMayHaveTheOnlyCopy(t *testing.T) {
+	for _, c := range []struct {
+		dead           int
+		synced         int64
+		begun, awaited bool
+	}{
+		{dead: 2},
+		{dead: 2, begun: true, awaited: true},
+		{dead: 1, begun: true},
+		{dead: 1, begun: true, synced: 1, awaited: true},
+	} {
+		w := newCluster(t, 2)
+		b, targets := w.allocateBlock(2)
+		meta := w.facts[b.ID]
+		meta.Length = c.synced
+		w.facts[b.ID] = meta
+		if c.begun {
+			w.storeAndReportReplica(targets[0], b)
+		}
+		for _, n := range w.nodes[:c.dead] {
+			w.stopNodeUntilDeclaredDead(n)
+		}
+		require.False(t, w.m.IsPipelineAlive(b.ID))
+		require.True(t, w.m.HasAbsentPipelineNode(b.ID))
+		w.advanceTime(w.m.cfg.heartbeatExpiry())
+		require.Equal(t, c.awaited, w.m.HasAbsentPipelineNode(b.ID), "%+v", c)
+	}
+}
+
+func TestCorruptReplicaStaysUnusableWhenItsBlockIsReopened(t *testing.T) {
+	w := newCluster(t, 2)
+	b := w.createBlock(2)
+	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
+	meta := w.facts[b.ID]
+	meta.State = dfs.BlockUnderConstruction
+	w.facts[b.ID] = meta
+	w.m.BlockReopened(w.now, b)
+	require.Len(t, w.m.ExpectedLocations(b.ID), 1)
+	w.completeBlock(b)
+	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
+}

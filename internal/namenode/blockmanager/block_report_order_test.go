@@ -323,3 +323,43 @@ func TestInvalidateUsesCurrentGenStamp(t *testing.T) {
 		w.checkInvariants()
 	}
 }
+
+func TestRegistrationAbandonsFullReportInProgress(t *testing.T) {
+	w := newCluster(t, 1)
+	old := ReportPart{Node: "uuid-0", Storage: "DS-0-0", ID: 100, Parts: 1}
+	require.NoError(t, w.m.BeginFullReportPart(old))
+	w.m.RegisterDataNode(w.now, &w.nodes[0].reg)
+	next := old
+	next.ID++
+	for range 2 {
+		require.Error(t, w.m.ProcessFullReportBatch(w.now, old, nil))
+		done, err := w.m.EndFullReportPart(w.now, old)
+		require.NoError(t, err)
+		require.False(t, done)
+		require.Empty(t, w.m.FullyReportedVolumeIDs())
+		require.NoError(t, w.m.BeginFullReportPart(next))
+	}
+}
+
+func TestSweepEndsWithTheNextReportOrVolumeFailure(t *testing.T) {
+	for _, fails := range []bool{false, true} {
+		w := newCluster(t, 1)
+		kept := w.createBlock(1)
+		w.createBlock(1)
+		p := ReportPart{Node: "uuid-0", Storage: "DS-0-0", ID: 100, Parts: 1}
+		require.NoError(t, w.m.BeginFullReportPart(p))
+		require.NoError(t, w.m.ProcessFullReportBatch(w.now, p, []dfs.Replica{{Block: kept}}))
+		_, err := w.m.EndFullReportPart(w.now, p)
+		require.NoError(t, err)
+		if fails {
+			w.nodes[0].reg.Storages[0].Failed = true
+			w.sendHeartbeat(w.nodes[0])
+		} else {
+			p.ID++
+			require.NoError(t, w.m.BeginFullReportPart(p))
+		}
+		w.m.Tick(w.now)
+		require.Zero(t, w.m.sweep.dirtyStorages)
+		require.Equal(t, fails, len(w.blockLocationUUIDs(kept.ID)) == 0)
+	}
+}

@@ -58,3 +58,21 @@ func TestExcessReplicaIsKeptAfterAnotherIsLost(t *testing.T) {
 		w.checkInvariants()
 	}
 }
+
+func TestQueuedDeletionSparesBlockThatRollbackRestored(t *testing.T) {
+	for _, c := range []struct {
+		state     dfs.BlockState
+		newer     dfs.GenStamp
+		deletions int
+	}{
+		{dfs.BlockCompleted, 0, 0}, {dfs.BlockUnderConstruction, 1, 0}, {dfs.BlockCompleted, 1, 1},
+	} {
+		w := newCluster(t, 1)
+		b := w.createBlock(1)
+		meta := w.facts[b.ID]
+		w.deleteBlock(b)
+		meta.State, meta.GenStamp = c.state, b.GenStamp+c.newer
+		w.facts[b.ID] = meta
+		require.Len(t, w.sendHeartbeat(w.nodes[0]), c.deletions, "%+v", c)
+	}
+}

@@ -459,3 +459,24 @@ func TestReturningDataNodeIsNotDecommissionedWhileNeeded(t *testing.T) {
 		require.Equal(t, dfs.AdminDecommissioning, w.m.Node(n.reg.Node.UUID).Admin)
 	}
 }
+
+func TestDecommissionAwaitsOpenBlockAndItsPendingCopy(t *testing.T) {
+	w := newCluster(t, 2)
+	b, targets := w.allocateBlock(1)
+	uuid := targets[0].Node.UUID
+	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+		if id.UUID == uuid {
+			return dfs.AdminDecommissioning
+		}
+		return dfs.AdminNormal
+	})
+	w.ignoreCommands = true
+	w.waitForRepairs()
+	w.storeAndReportReplica(targets[0], b)
+	w.completeBlock(b)
+	w.waitForRepairs()
+	require.Equal(t, dfs.AdminDecommissioning, w.m.registry.nodes[uuid].Admin)
+	w.ignoreCommands = false
+	w.advanceTime(w.m.cfg.Repair.PendingTimeout + time.Minute)
+	require.Equal(t, dfs.AdminDecommissioned, w.m.registry.nodes[uuid].Admin)
+}

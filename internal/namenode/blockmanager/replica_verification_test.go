@@ -199,3 +199,47 @@ func TestReplicaIsVerifiedAgainAfterDataNodeRestart(t *testing.T) {
 		w.checkInvariants()
 	}
 }
+
+func TestVerdictAppliesOnlyToTheReplicaThatWasChecked(t *testing.T) {
+	w := newClusterReportingVerifyResults(t, 1)
+	w.genStamp++
+	n, b := w.nodes[0], w.createBlock(1)
+	older, shorter := b, b
+	older.GenStamp--
+	shorter.Length--
+	w.m.MarkReplicaCorrupt(w.now, older, "uuid-0", "", false)
+	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "another volume", false)
+	require.NotContains(t, w.blockLocationUUIDs(b.ID), "corrupt")
+
+	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
+	for _, other := range []dfs.Block{older, shorter} {
+		w.sendIncrementalReport(n, "DS-0-0", dfs.EventVerified, other)
+		require.Contains(t, w.blockLocationUUIDs(b.ID), "corrupt")
+	}
+}
+
+func TestRepeatedReportsDoNotClearCorruption(t *testing.T) {
+	w := newClusterReportingVerifyResults(t, 1)
+	n, b := w.nodes[0], w.createBlock(1)
+	for _, refuted := range []bool{false, true, false} {
+		w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", refuted)
+		w.sendFullReport(n, "DS-0-0")
+		w.sendIncrementalReport(n, "DS-0-0", dfs.EventReceived, b)
+		require.Contains(t, w.blockLocationUUIDs(b.ID), "corrupt")
+	}
+	w.executeVerifyCommand(n, []dfs.Block{b})
+	require.Contains(t, w.blockLocationUUIDs(b.ID), "corrupt")
+}
+
+func TestReplicaDoesNotCountOnceItsDeletionIsSent(t *testing.T) {
+	w := newClusterReportingVerifyResults(t, 2)
+	n, b := w.nodes[0], w.createBlock(2)
+	w.ignoreCommands = true
+	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
+	w.setReplication(b.ID, 1)
+	requireSingleCommand(t, w.sendHeartbeat(n), dfs.CmdInvalidate)
+	w.executeVerifyCommand(n, []dfs.Block{b})
+	w.setReplication(b.ID, 2)
+	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
+	require.Len(t, w.m.replicas.corrupt[b.ID], 1)
+}

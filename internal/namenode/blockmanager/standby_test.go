@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // The previous leader has invalidated one of two replicas of a block with replication 1. The new
@@ -169,4 +170,25 @@ func TestDecommissioningWaitsForDeletionsOfPreviousLeader(t *testing.T) {
 	}
 	w.waitForRepairs()
 	require.Equal(t, dfs.AdminDecommissioned, w.m.Node(leaving).Admin)
+}
+
+func TestNewLeaderFindsBlockThatNobodyReported(t *testing.T) {
+	w := newCluster(t, 1)
+	b := w.createBlock(1)
+	w.m.SetStandby(w.now, true)
+	w.last++
+	w.facts[w.last] = w.facts[b.ID]
+	w.m.SetStandby(w.now, false)
+	w.tickUntilIdle()
+	require.Equal(t, planner.PriorityMissing, w.m.replicas.lookupRecord(w.last).repairPriority())
+}
+
+func TestLaggingStandbyLearnsOfCorruptionAfterFailover(t *testing.T) {
+	w := newCluster(t, 1)
+	b := w.createBlock(1)
+	w.m.SetStandby(w.now, true)
+	b.GenStamp++
+	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
+	w.m.SetStandby(w.now, false)
+	require.True(t, w.receivesCommand(w.nodes[0], dfs.CmdReport))
 }
