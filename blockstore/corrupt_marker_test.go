@@ -173,3 +173,31 @@ func TestFailedDeletionIsRetried(t *testing.T) {
 	require.NoError(t, s.Verify(t.Context(), successor.ID))
 	require.Equal(t, 1, s.Volumes()[0].Replicas)
 }
+
+func TestCorruptMarkOutlastsScanMoveAndPowerFailure(t *testing.T) {
+	disk := vfs.NewMem()
+	s := openTieredStore(t, disk)
+	b := writeBlockToDiskTier(t, s, 1, 1, sourceData[:100]).Block
+	scanned := s.shardForBlock(1).final[1]
+	s.MarkCorrupt(b)
+	s.markVerifiedReplicaHealthy(1, scanned) // by a scan that began earlier
+	_, _, err := s.Move(t.Context(), optionsForMoveToArchive(b))
+	require.Equal(t, dfs.Corrupt, dfs.ErrorKind(err))
+	require.NoError(t, s.Close())
+	s = openTieredStore(t, disk.CrashClone(vfs.Choice{}))
+	require.Equal(t, []dfs.Block{b}, s.CorruptReplicas())
+}
+
+func TestRetriedDeletionSparesNewReplica(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s := openTestStore(t, testConfig(faults, "/v"))
+	b := writeReplica(t, s, 1, 1, sourceData[:100]).Block
+	faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+		return op.Kind == faultfs.Remove && strings.Contains(op.Name, "blk_")
+	}))
+	require.Error(t, s.Invalidate(b))
+	faults.SetHook(nil)
+	writeReplica(t, s, 1, 1, sourceData[:100])
+	s.RetryDeletions()
+	require.NoError(t, s.Verify(t.Context(), 1))
+}

@@ -1,12 +1,16 @@
 package blockstore
 
 import (
+	"fmt"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 )
 
 // recoveries are the ways to recover block 1 with generation stamp 2 and the given length.
@@ -87,5 +91,115 @@ func TestPipelineRecoveryDropsNoAckedByte(t *testing.T) {
 	s, _ := openStoreWithRBW(t, vfs.NewMem())
 	for _, name := range []string{"append", "close"} {
 		require.Equal(t, dfs.IllegalState, dfs.ErrorKind(recoveries[name](s, 699)), name)
+	}
+}
+
+func TestBlockRecoveryFreezesReplica(t *testing.T) {
+	s, w := openStoreWithRBW(t, vfs.NewMem())
+	_, err := s.InitRecovery(testBlock(1, 2), 3)
+	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err), "the replica is stale")
+	b := dfs.Block{ID: 1, GenStamp: 1, Length: 1000}
+	for _, recoveryID := range []dfs.GenStamp{2, 3} {
+		r, err := s.InitRecovery(b, recoveryID)
+		require.NoError(t, err)
+		require.Equal(t, []any{b, dfs.ReplicaRBW}, []any{r.Block, r.State})
+		require.EqualValues(t, 700, r.Visible)
+		require.Error(t, writePackets(w, sourceData[:1024], 1000, 512))
+		require.Error(t, w.Sync())
+		w.SetAcked(1000)
+	}
+	update := func(b dfs.Block, recoveryID dfs.GenStamp, length int64) error {
+		_, err := s.UpdateReplica(b, recoveryID, length)
+		return err
+	}
+	require.Error(t, update(b, 4, 800), "that recovery has not begun")
+	require.Error(t, update(b, 3, -1))
+	require.Error(t, update(dfs.Block{ID: 1, GenStamp: 1, Length: 900}, 3, 800))
+	require.NoError(t, update(b, 3, 800))
+	require.Error(t, update(b, 2, 800))
+	require.Error(t, update(b, 4, 800))
+	require.Error(t, update(b, 3, 700))
+}
+
+func TestRefusedTakeoverLeavesWriterRunning(t *testing.T) {
+	s, w := openStoreWithRBW(t, vfs.NewMem())
+	_, err := s.Append(testBlock(1, 1), 2, 1000)
+	require.Error(t, err)
+	require.Error(t, recoveries["streaming"](s, 701))
+	require.Error(t, recoveries["append"](s, 1001))
+	require.Error(t, recoveries["close"](s, 1001))
+	require.Error(t, writePackets(w, sourceData[:1100], 1024, 512), "it would leave a hole")
+	require.NoError(t, w.Sync())
+
+	s = openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+	w, err = s.Create(CreateOptions{Block: testBlock(1, 1), Temporary: true})
+	require.NoError(t, err)
+	for name, recoverTo := range recoveries {
+		require.Error(t, recoverTo(s, 0), name)
+	}
+	require.NoError(t, w.Sync())
+}
+
+// failOnce fails the mutation that follows the given number of others. It returns whether it has.
+func failOnce(faults *faultfs.FS, step int64) (hasFailed func() bool) {
+	var count atomic.Int64
+	faults.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+		if op.IsMutation() && op.Kind != faultfs.Remove && count.Add(1) == step+1 {
+			fault.Err, fault.DropData = syscall.EIO, true
+		}
+		return fault
+	})
+	return func() bool { return count.Load() > step }
+}
+
+func TestRecoveryReportsEachDiskErrorAndCanBeRepeated(t *testing.T) {
+	for name, recoverTo := range recoveries {
+		for _, length := range []int64{700, 1000} {
+			for step, failed := int64(0), true; failed; step++ {
+				at := fmt.Sprintf("%s recovery to %d bytes, step %d", name, length, step)
+				disk := vfs.NewMem()
+				faults := faultfs.New(disk)
+				s, w := openStoreWithRBW(t, faults)
+				if length == 1000 {
+					_, err := w.Finalize()
+					require.NoError(t, err)
+				}
+				hasFailed := failOnce(faults, step)
+				err := recoverTo(s, length)
+				failed = hasFailed()
+				require.Equal(t, failed, err != nil, at)
+				faults.SetHook(nil)
+				b := testBlock(1, 2)
+				if failed {
+					b.GenStamp++
+					require.NoError(t, recoverReplicaToLength(s, b.GenStamp, length), at)
+				}
+				s = openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v"))
+				got, err := readRange(s, b, 0, length)
+				require.NoError(t, err, at)
+				require.Equal(t, sourceData[:length], got, at)
+			}
+		}
+	}
+}
+
+func TestRecoverySyncsWhatTheWriterDidNot(t *testing.T) {
+	for _, name := range []string{"block", "close"} {
+		for _, restart := range []bool{false, true} {
+			disk := vfs.NewMem()
+			s := openTestStore(t, testConfig(disk, "/v"))
+			w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
+			require.NoError(t, err)
+			require.NoError(t, writePackets(w, sourceData[:1000], 0, 512))
+			require.NoError(t, w.Close())
+			if restart {
+				require.NoError(t, s.Close())
+				s = openTestStore(t, testConfig(disk, "/v"))
+			}
+			require.NoError(t, recoveries[name](s, 1000))
+			s = openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v"))
+			_, err = readRange(s, testBlock(1, 2), 0, 1000)
+			require.NoError(t, err, name)
+		}
 	}
 }

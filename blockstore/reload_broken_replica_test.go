@@ -1,10 +1,12 @@
 package blockstore
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -158,4 +160,41 @@ func TestReplicaThatWasUnreadableAtStartupIsNotForgotten(t *testing.T) {
 	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(recoverReplicaToLength(s, 2, 3000)))
 	f.SetHook(nil)
 	require.NoError(t, recoverReplicaToLength(s, 3, 3000))
+}
+
+func TestReadErrorAtStartupDoesNotShortenReplica(t *testing.T) {
+	for step := int64(1); ; step++ {
+		faults := faultfs.New(vfs.NewMem())
+		s, w := openStoreWithRBW(t, faults)
+		require.NoError(t, errors.Join(w.Close(), s.Close()))
+		var count atomic.Int64
+		faults.SetHook(faultfs.FailOn(&fs.PathError{Err: syscall.EIO}, func(op faultfs.Op) bool {
+			return strings.Contains(op.Name, "/rbw/") && count.Add(1) == step
+		}))
+		s = openTestStore(t, testConfig(faults, "/v"))
+		faults.SetHook(nil)
+		require.NoError(t, recoverReplicaToLength(s, 2, 1000), "step %d", step)
+		if count.Load() < step {
+			return
+		}
+	}
+}
+
+func TestFlushedBytesAreRecoveredDurablyAfterFailedSync(t *testing.T) {
+	for step, failed := int64(0), true; failed; step++ {
+		disk := vfs.NewMem()
+		faults := faultfs.New(disk)
+		s, w := openStoreWithRBW(t, faults)
+		require.NoError(t, writePackets(w, sourceData[:2048], 1000, 512))
+		hasFailed := failOnce(faults, step)
+		_, err := w.Finalize()
+		failed = hasFailed()
+		require.Equal(t, failed, err != nil)
+		faults.SetHook(nil)
+		require.NoError(t, w.Close())
+		require.NoError(t, recoverReplicaToLength(s, 2, 2048), "step %d", step)
+		s = openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v"))
+		_, err = readRange(s, testBlock(1, 2), 0, 2048)
+		require.NoError(t, err, "step %d", step)
+	}
 }

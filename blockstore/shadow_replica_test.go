@@ -170,3 +170,47 @@ func TestShadowReplicaIsNotReportedBeforeItIsDurable(t *testing.T) {
 	require.Empty(t, early)
 	require.Len(t, s.Replicas(w.Storage()), 1)
 }
+
+func TestCopyReportsEachDiskError(t *testing.T) {
+	for _, c := range []struct {
+		shadow bool
+		finish func(*Writer) (Replica, error)
+	}{{true, (*Writer).Finalize}, {false, (*Writer).Finalize}, {false, (*Writer).ToRBW}} {
+		for step, failed := int64(0), true; failed; step++ {
+			faults := faultfs.New(vfs.NewMem())
+			s := openTestStore(t, testConfig(faults, "/v"))
+			w, err := s.Create(CreateOptions{Block: testBlock(1, 1), Temporary: true, Shadow: c.shadow})
+			require.NoError(t, err)
+			hasFailed := failOnce(faults, step)
+			writeErr := writePackets(w, sourceData[:1000], 0, 1024)
+			require.Equal(t, hasFailed(), writeErr != nil)
+			_, err = c.finish(w)
+			failed = hasFailed()
+			require.Equal(t, failed, err != nil, faults.TraceText())
+		}
+	}
+}
+
+func TestDelayedCopyDoesNotReplaceReplicaInUse(t *testing.T) {
+	s, _ := openStoreWithRBW(t, vfs.NewMem())
+	replace := func(genStamp uint64) error {
+		w, err := createReplacementReplica(s, 1, genStamp, true)
+		require.NoError(t, err)
+		_, err = w.Finalize()
+		return errors.Join(err, w.Close())
+	}
+	create := func(genStamp uint64, temporary bool) error {
+		_, err := s.Create(CreateOptions{Block: testBlock(1, genStamp), Temporary: temporary, Replace: true})
+		return err
+	}
+	require.Error(t, replace(2), "being written")
+	require.Error(t, create(2, false))
+	require.Error(t, create(1, true))
+	_, err := s.InitRecovery(testBlock(1, 1), 3)
+	require.NoError(t, err)
+	require.Error(t, replace(2), "under a newer recovery")
+	require.Error(t, create(2, true))
+	require.NoError(t, replace(3))
+	require.Error(t, replace(2), "newer")
+	require.Error(t, create(4, false))
+}

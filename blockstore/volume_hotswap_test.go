@@ -2,6 +2,7 @@ package blockstore
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -106,5 +107,33 @@ func TestCorruptDuplicateWithLaterTimeLoses(t *testing.T) {
 			require.NoError(t, s.AddVolume(VolumeConfig{Dir: away.name}))
 		}
 		require.NoError(t, s.Verify(t.Context(), 1))
+	}
+}
+
+func TestBestOfTwoReplicasWinsOnEitherVolume(t *testing.T) {
+	type replica struct {
+		genStamp  uint64
+		finalized bool
+		length    int
+	}
+	ranked := []replica{{2, false, 10}, {1, true, 30}, {1, true, 20}, {1, false, 50}, {1, false, 40}}
+	for i, a := range ranked {
+		for j, b := range ranked {
+			disk := vfs.NewMem()
+			s := openTestStore(t, testConfig(disk, "/a", "/b"))
+			require.NoError(t, s.Close())
+			for dir, r := range map[string]replica{"/a": a, "/b": b} {
+				s = openTestStore(t, testConfig(disk, dir))
+				w, err := s.Create(CreateOptions{Block: testBlock(1, r.genStamp)})
+				require.NoError(t, err)
+				require.NoError(t, writePackets(w, sourceData[:r.length], 0, 512))
+				if r.finalized {
+					_, err = w.Finalize()
+				}
+				require.NoError(t, errors.Join(err, w.Close(), s.Close()))
+			}
+			got, _ := openTestStore(t, testConfig(disk, "/a", "/b")).Get(1)
+			require.EqualValues(t, ranked[min(i, j)].length, got.Block.Length)
+		}
 	}
 }
