@@ -69,3 +69,18 @@ func requireHardState(t *testing.T, want string, fs vfs.FS, dirs ...string) {
 	require.NoError(t, r.Close())
 	require.Equal(t, want, got)
 }
+
+func TestRestoredDirGetsNewestHardState(t *testing.T) {
+	disk := newFormattedFS(t, "/a", "/b")
+	faults := faultfs.New(disk)
+	r, _ := bootstrapReplicatedLog(t, faults, newListMachine(), "/a", "/b")
+	require.NoError(t, r.SaveHardState("term=1\n"))
+	faults.SetHook(newIOErrorHook(matchWritesUnderDir("/b")))
+	require.NoError(t, r.SaveHardState("term=2\n"))
+	faults.SetHook(nil)
+	active, failed := r.activeAndFailedDirs()
+	require.Len(t, failed, 1)
+	require.NoError(t, r.restoreFailedDir(failed[0], active))
+	requireHardState(t, "term=2\n", disk.CrashClone(vfs.Choice{}), "/b")
+	require.NoError(t, r.Close())
+}

@@ -6,14 +6,16 @@ import (
 	"io"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/internal/test/crashtest"
 	"redoubt/vfs"
-
-	"github.com/stretchr/testify/require"
+	"redoubt/vfs/faultfs"
 )
 
 // newRecordsEntry returns a KindRecords entry with one record per number.
@@ -624,4 +626,159 @@ func TestInstallKeepsOnlyALogThatMatchesTheImage(t *testing.T) {
 			require.Equal(t, want, last, "term %d", term)
 		}
 	}
+}
+
+// forEachFailedWrite calls work on a new log for each mutation in /a, which fails. It then calls
+// the function that work returned on what a power failure leaves.
+func forEachFailedWrite(
+	t *testing.T, dirs []string, work func(r *ReplicatedLog) (verify func(vfs.FS) error),
+) {
+	for step := int64(1); ; step++ {
+		disk := newFormattedFS(t, dirs...)
+		faults := faultfs.New(disk)
+		r, _ := bootstrapReplicatedLog(t, faults, newListMachine(), dirs...)
+		var count atomic.Int64
+		faults.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+			if op.IsMutation() && faultfs.MatchOpsUnderDir("/a")(op) && count.Add(1) == step {
+				fault.Err, fault.DropData = syscall.EIO, true
+			}
+			return fault
+		})
+		verify := work(r)
+		after, failed := disk.CrashClone(vfs.Choice{}), count.Load() >= step
+		_ = r.Close() // it repeats the injected error
+		require.NoError(t, verify(after), "%v, step %d", dirs, step)
+		if !failed {
+			return
+		}
+	}
+}
+
+func TestRaftLogSurvivesEachFailedWrite(t *testing.T) {
+	for _, dirs := range [][]string{{"/a"}, {"/a", "/b"}} {
+		forEachFailedWrite(t, dirs, func(r *ReplicatedLog) func(vfs.FS) error {
+			o := &raftLogOracle{baseIndex: r.AppliedPosition().Index}
+			if err := runTruncationWorkload(o, r); err != nil && o.phase != "checkpoint" {
+				require.Len(t, dirs, 1, err)
+				require.Error(t, r.fatalError(), o.phase)
+			}
+			return func(fs vfs.FS) error { return o.verifyRecovery(fs, dirs...) }
+		})
+	}
+}
+
+func TestLeaderAppliesNoEntryThatItFailedToWrite(t *testing.T) {
+	forEachFailedWrite(t, []string{"/a"}, func(r *ReplicatedLog) func(vfs.FS) error {
+		o := &raftLogOracle{baseIndex: r.AppliedPosition().Index}
+		o.next = []Entry{newRecordsEntry(o.baseIndex+1, 1, 1)}
+		_ = r.AppendAsync(o.next...) // the write may fail before or after it returns
+		r.WaitDurable(o.baseIndex + 1)
+		if r.fatalError() == nil {
+			o.log = o.next
+		}
+		require.Equal(t, o.log != nil, r.Apply(o.next[0]) != nil)
+		return func(fs vfs.FS) error { return o.verifyRecovery(fs, "/a") }
+	})
+}
+
+func TestInstalledImageSurvivesEachFailedWrite(t *testing.T) {
+	image, pos, _ := buildImageToInstall(t, 3)
+	for _, dirs := range [][]string{{"/a"}, {"/a", "/b"}, {"/b", "/a"}} {
+		forEachFailedWrite(t, dirs, func(r *ReplicatedLog) func(vfs.FS) error {
+			o := &raftLogOracle{baseIndex: pos.Index}
+			err := r.Append(newRecordsEntry(r.AppliedPosition().Index+1, 1, 1))
+			if err == nil {
+				err = installImage(r, image, pos)
+			}
+			if err == nil {
+				err = o.appendEntries(r, newRecordsEntry(pos.Index+1, 6, 1000))
+			}
+			return func(fs vfs.FS) error {
+				after, openErr := OpenReplicatedLog(background, testOptions(fs, newListMachine(), dirs...))
+				if openErr != nil {
+					return openErr
+				}
+				if last, _ := after.LastEntry(); err == nil {
+					require.Equal(t, pos.Index+1, last)
+				}
+				return after.Close()
+			}
+		})
+	}
+}
+
+func TestEntriesAreAppliedOnceAndUndecodableOnesAreFatal(t *testing.T) {
+	r, at := bootstrapReplicatedLog(t, newFormattedFS(t, "/a"), newListMachine(), "/a")
+	var b editlog.Batch
+	b.Reset(1)
+	require.NoError(t, b.Add([]byte("bad")))
+	good := newRecordsEntry(at+1, 1, 1, 1) // the second operation fails, which is not fatal
+	bad := Entry{Entry: editlog.Entry{Index: at + 2, Term: 1}, Data: b.AppendContents(nil)}
+	require.NoError(t, r.Append(good, bad))
+	require.NotNil(t, r.Apply(good))
+	require.Nil(t, r.Apply(good))
+	require.NoError(t, r.fatalError())
+	r.Apply(bad)
+	require.ErrorContains(t, r.Close(), "can't be applied")
+}
+
+func TestBootstrapCommitsTheWholeLog(t *testing.T) {
+	fs := newFormattedFS(t, "/a")
+	r, at := bootstrapReplicatedLog(t, fs, newListMachine(), "/a")
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1)))
+	require.NoError(t, r.Bootstrap(2, []byte("b"), 1))
+	m := newListMachine()
+	after := mustOpenReplicatedLog(t, fs.CrashClone(vfs.Choice{}), m, "/a")
+	require.Equal(t, numbersUpTo(1), m.list)
+	require.Greater(t, after.AppliedPosition().Index, at+1)
+	require.Equal(t, r.AppliedPosition(), after.AppliedPosition())
+	require.NoError(t, errors.Join(r.Close(), after.Close()))
+}
+
+func TestReplicatedIDFloorsSurviveEachFailedWrite(t *testing.T) {
+	want := Floors{BlockID: 7, GenStamp: 9}
+	forEachFailedWrite(t, []string{"/a"}, func(r *ReplicatedLog) func(vfs.FS) error {
+		e := newControlEntry(r.AppliedPosition().Index+1, 1, KindFloors, string(EncodeIDFloors(want)))
+		if r.Append(e) == nil {
+			r.Apply(e)
+		}
+		err := r.runOnLogWriter(r.fatalError)
+		return func(fs vfs.FS) error {
+			after := mustOpenReplicatedLog(t, fs, newListMachine(), "/a")
+			if err == nil {
+				require.Equal(t, want, after.durable.idFloors())
+			}
+			return after.Close()
+		}
+	})
+}
+
+func TestTruncationRestoresLastIndexAndTerm(t *testing.T) {
+	r, at := bootstrapReplicatedLog(t, newFormattedFS(t, "/a"), newListMachine(), "/a")
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 2, 1), newRecordsEntry(at+2, 3, 2)))
+	for i := uint64(2); i > 0; i-- {
+		_, err := r.disk.readEntry(r, at+i, r.entries.generation)
+		require.NoError(t, err)
+		require.NoError(t, r.TruncateFrom(at+i))
+		index, term := r.LastEntry()
+		require.Equal(t, []uint64{at + i - 1, i}, []uint64{index, term})
+		_, err = r.Entry(at + i)
+		require.Equal(t, ErrNoEntry, err)
+	}
+	want := newRecordsEntry(at+2, 4, 6)
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 4, 3, 4, 5), want))
+	got, err := r.disk.readEntry(r, at+2, r.entries.generation)
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+	require.NoError(t, r.Close())
+}
+
+func TestCacheKeepsEntriesFromTheLastAppliedOn(t *testing.T) {
+	var c entryCache
+	c.markApplied(2)
+	data := make([]byte, maxCachedEntryBytes/8)
+	for i := range uint64(12) {
+		c.add(cachedEntry{Entry: Entry{Entry: editlog.Entry{Index: i + 1}, Data: data}})
+	}
+	require.EqualValues(t, 2, c.recent[0].Index)
 }
