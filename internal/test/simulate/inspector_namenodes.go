@@ -220,6 +220,9 @@ func (in *Inspector) checkNamespaceLocked(
 	if invariantErr != nil {
 		in.addViolationLocked(checkInvariants, "%s: %v", n.Name, invariantErr)
 	}
+	if txid == 0 {
+		return // a joining peer has its own empty namespace until it gets the leader's fsimage
+	}
 	in.counts[checkDigest]++
 	if earlier, ok := in.digests[txid]; ok && earlier != digest {
 		in.addViolationLocked(checkDigest, "%s has digest %x at transaction %d, which had digest %x",
