@@ -489,6 +489,10 @@ func (s *session) sendParityResult(ctx context.Context) (more bool, err error) {
 		s.mu.Unlock()
 		return false, nil
 	}
+	if s.needFullReport || len(s.events) > 0 {
+		s.mu.Unlock()
+		return true, nil // queued since the caller looked; it may report the result's replica
+	}
 	f := s.parityResults[0]
 	s.mu.Unlock()
 	err = s.nn.ReportParityResult(ctx, f)
