@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,6 +44,10 @@ func TestWriteIsNotAckedIfItsSyncFails(t *testing.T) {
 				err := p.c.ReadAck(&ack)
 				require.False(t, err == nil && ack.AllSuccess(), "%s failed for %+v", kind, h)
 				require.False(t, armed.Load(), "no %s for %+v", kind, h)
+				// Closing the failed replica syncs it, which would use up the next injected error.
+				require.NoError(t, p.c.Close())
+				isIdle := func() bool { return n.OpenStreamCount() == 0 }
+				require.Eventually(t, isIdle, waitTimeout, time.Millisecond)
 			}
 		}
 	}
