@@ -242,24 +242,26 @@ func TestBalancerBandwidthChangesImmediately(t *testing.T) {
 
 // The balancer receives IN_PROGRESS responses during a slow move.
 func TestSlowMoveSendsProgress(t *testing.T) {
-	nn := startFakeNameNode(t, "127.0.0.1:0")
-	source := startTestDataNode(t, newTestDataNodeConfig(vfs.NewMem(), nn.addr))
-	cfg := newTestDataNodeConfig(vfs.NewMem(), nn.addr)
-	cfg.Timeouts.Read = 300 * time.Millisecond
-	cfg.Limits.BalanceBandwidth = 1 << 20
-	to := startTestDataNode(t, cfg)
-	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(600<<10, 1), []*testDataNode{source})
-	c := dialDataNode(t, to)
-	require.NoError(t, c.SendRequest(&datatransfer.ReplaceRequest{Block: blockRef(b), Source: source.ID(), Type: dfs.StorageDisk}))
-	signs := 0
-	for {
-		resp, err := c.ReadResponse()
-		require.NoError(t, err)
-		if resp.Status != datatransfer.StatusInProgress {
-			require.NoError(t, resp.Err())
-			break
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn := startFakeNameNode(t, "127.0.0.1:0")
+		source := startTestDataNode(t, newTestDataNodeConfig(vfs.NewMem(), nn.addr))
+		cfg := newTestDataNodeConfig(vfs.NewMem(), nn.addr)
+		cfg.Timeouts.Read = 300 * time.Millisecond
+		cfg.Limits.BalanceBandwidth = 1 << 20
+		to := startTestDataNode(t, cfg)
+		b := writeBlock(t, newBlockWithUniqueID(), randomBytes(600<<10, 1), []*testDataNode{source})
+		c := dialDataNode(t, to)
+		require.NoError(t, c.SendRequest(&datatransfer.ReplaceRequest{Block: blockRef(b), Source: source.ID(), Type: dfs.StorageDisk}))
+		signs := 0
+		for {
+			resp, err := c.ReadResponse()
+			require.NoError(t, err)
+			if resp.Status != datatransfer.StatusInProgress {
+				require.NoError(t, resp.Err())
+				break
+			}
+			signs++
 		}
-		signs++
-	}
-	require.Positive(t, signs)
+		require.Positive(t, signs)
+	})
 }

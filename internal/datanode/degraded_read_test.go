@@ -120,29 +120,31 @@ func requireSameCompositeCRCs(t *testing.T, replicaNode, parityNode *testDataNod
 // Reading a block that can't be reconstructed fails with replica-not-found, and concurrent readers
 // share one NameNode lookup.
 func TestReadOfUnknownBlockFails(t *testing.T) {
-	nn, nodes := startCluster(t, 1)
-	b := newBlockWithUniqueID()
-	b.Length = 100
-	var wg sync.WaitGroup
-	for range 20 {
-		wg.Go(func() {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 1)
+		b := newBlockWithUniqueID()
+		b.Length = 100
+		var wg sync.WaitGroup
+		for range 20 {
+			wg.Go(func() {
+				_, err := tryReadBlock(t, nodes[0], b, 0, 100, false)
+				if err == nil || dfs.ErrorKind(err) != dfs.Other {
+					t.Errorf("answered %v", err)
+				}
+			})
+		}
+		wg.Wait()
+		for range 20 {
 			_, err := tryReadBlock(t, nodes[0], b, 0, 100, false)
-			if err == nil || dfs.ErrorKind(err) != dfs.Other {
-				t.Errorf("answered %v", err)
-			}
-		})
-	}
-	wg.Wait()
-	for range 20 {
-		_, err := tryReadBlock(t, nodes[0], b, 0, 100, false)
-		require.ErrorContains(t, err, "Replica not found for "+b.String())
-	}
-	require.Equal(t, 1, nn.sourceLookups)
-	stale := writeBlock(t, newBlockWithUniqueID(), randomBytes(100, 1), nodes)
-	stale.GenStamp++
-	_, err := tryReadBlock(t, nodes[0], stale, 0, 100, false)
-	require.Error(t, err)
-	require.Equal(t, 1, nn.sourceLookups, "a replica that is too old is not a missing one")
+			require.ErrorContains(t, err, "Replica not found for "+b.String())
+		}
+		require.Equal(t, 1, nn.sourceLookups)
+		stale := writeBlock(t, newBlockWithUniqueID(), randomBytes(100, 1), nodes)
+		stale.GenStamp++
+		_, err := tryReadBlock(t, nodes[0], stale, 0, 100, false)
+		require.Error(t, err)
+		require.Equal(t, 1, nn.sourceLookups, "a replica that is too old is not a missing one")
+	})
 }
 
 // Without a NameNode, the reader gets the usual replica-not-found error.
@@ -157,24 +159,26 @@ func TestReadOfUnknownBlockWithoutNameNode(t *testing.T) {
 // If a degraded read's cached block locations are out of date, the DataNode asks the NameNode
 // again.
 func TestDegradedReadRefreshesBlockLocations(t *testing.T) {
-	g := newParityGroupWithLostBlock(t, 1, nil, 300_000, 300_000, 300_000)
-	p := g.parityNode()
-	requireBlockData(t, p, g.blocks[1], g.data[1])
-	lookupsBefore := g.nn.sourceLookups
-	requireBlockData(t, p, g.blocks[1], g.data[1])
-	require.Equal(t, lookupsBefore, g.nn.sourceLookups)
-	g.writeBlock(g.blocks[2], g.data[2], datatransfer.DefaultChecksum, g.nodes[1]) // move data block 2 to another DataNode
-	g.removeReplicas(g.nodes[2], g.blocks[2])
-	g.nodes[2] = g.nodes[1]
-	g.setReconstructionSources(1)
-	requireBlockData(t, p, g.blocks[1], g.data[1])
-	require.Equal(t, lookupsBefore+1, g.nn.sourceLookups)
-	g.removeReplicas(g.nodes[1], g.blocks[2])
-	_, err := tryReadBlock(t, p, g.blocks[1], 0, 10, false)
-	require.ErrorContains(t, err, "Replica not found")
-	require.Equal(t, lookupsBefore+2, g.nn.sourceLookups)
-	require.Positive(t, counterValue(&p.parity.Counters().DegradedFailures))
-	waitForDegradedReadsToEnd(t, p)
+	runOnVirtualTime(t, func(t *testing.T) {
+		g := newParityGroupWithLostBlock(t, 1, nil, 300_000, 300_000, 300_000)
+		p := g.parityNode()
+		requireBlockData(t, p, g.blocks[1], g.data[1])
+		lookupsBefore := g.nn.sourceLookups
+		requireBlockData(t, p, g.blocks[1], g.data[1])
+		require.Equal(t, lookupsBefore, g.nn.sourceLookups)
+		g.writeBlock(g.blocks[2], g.data[2], datatransfer.DefaultChecksum, g.nodes[1]) // move data block 2 to another DataNode
+		g.removeReplicas(g.nodes[2], g.blocks[2])
+		g.nodes[2] = g.nodes[1]
+		g.setReconstructionSources(1)
+		requireBlockData(t, p, g.blocks[1], g.data[1])
+		require.Equal(t, lookupsBefore+1, g.nn.sourceLookups)
+		g.removeReplicas(g.nodes[1], g.blocks[2])
+		_, err := tryReadBlock(t, p, g.blocks[1], 0, 10, false)
+		require.ErrorContains(t, err, "Replica not found")
+		require.Equal(t, lookupsBefore+2, g.nn.sourceLookups)
+		require.Positive(t, counterValue(&p.parity.Counters().DegradedFailures))
+		waitForDegradedReadsToEnd(t, p)
+	})
 }
 
 // In a degraded read, data from a corrupt source block or with the wrong CRC never reaches the
@@ -182,17 +186,18 @@ func TestDegradedReadRefreshesBlockLocations(t *testing.T) {
 func TestDegradedReadWithCorruptSource(t *testing.T) {
 	g := newParityGroupWithLostBlock(t, 0, nil, 500_000, 500_000, 500_000)
 	p, nn := g.parityNode(), g.nn
-	corruptReplica(t, g.nodes[2].fs, g.blocks[2].ID, 300_000)
+	// Corrupt the last packet: a source that is still sending misses its reader's checksum error.
+	corruptReplica(t, g.nodes[2].fs, g.blocks[2].ID, 480_000)
 	got, err := tryReadBlock(t, p, g.blocks[0], 0, 500_000, false)
 	require.Error(t, err)
 	require.Equal(t, string(g.data[0][:len(got)]), string(got))
-	require.LessOrEqual(t, len(got), 300_000)
+	require.LessOrEqual(t, len(got), 480_000)
 	nn.waitUntil(t, "the corrupt source is reported", func() bool {
 		return len(nn.bad) > 0 && nn.bad[0].ID == g.blocks[2].ID && nn.bad[0].Nodes[0].UUID == g.nodes[2].ID().UUID
 	})
-	got, err = tryReadBlock(t, p, g.blocks[0], 0, 290_000, false)
+	got, err = tryReadBlock(t, p, g.blocks[0], 0, 470_000, false)
 	require.NoError(t, err, "a range that does not need the corrupt bytes")
-	require.Equal(t, string(g.data[0][:290_000]), string(got))
+	require.Equal(t, string(g.data[0][:470_000]), string(got))
 
 	g = newParityGroupWithLostBlock(t, 0, nil, 500_000, 500_000)
 	g.nn.updateStateAndWakeWaiters(func() { g.nn.sources[g.blocks[0].ID].Sum.CRC ^= 1 })

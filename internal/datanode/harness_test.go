@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +18,8 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 	"redoubt/internal/wire/datatransfer"
@@ -29,6 +32,34 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const waitTimeout = 20 * time.Second
 
 var testCluster = dfs.ClusterInfo{ClusterID: "CID-test", PoolID: "BP-1-127.0.0.1-1", NamespaceID: 1}
+
+// virtualHost replaces TCP during runOnVirtualTime, so these tests must not run in parallel.
+var virtualHost *simnet.Host
+
+// runOnVirtualTime runs a test on virtual time and an in-memory network. There, a busy machine
+// cannot make a timeout expire, and no other process can take a port.
+func runOnVirtualTime(t *testing.T, test func(*testing.T)) {
+	defer func() { virtualHost = nil }()
+	synctest.Test(t, func(t *testing.T) {
+		virtualHost = simnet.NewNetwork(0, 1, nil).NewHost("127.0.0.1")
+		test(t)
+	})
+}
+
+func listenOn(addr string) (net.Listener, error) {
+	if virtualHost != nil {
+		return virtualHost.Listen(context.Background(), addr)
+	}
+	return net.Listen("tcp", addr)
+}
+
+// currentDialer returns the dial function of the running test's network.
+func currentDialer() func(context.Context, string) (net.Conn, error) {
+	if virtualHost != nil {
+		return virtualHost.Dial
+	}
+	return hadooprpc.DialTCP
+}
 
 // fakeNameNode is a NameNode that accepts and records everything that DataNodes send.
 type fakeNameNode struct {
@@ -78,7 +109,7 @@ func startFakeNameNode(t testing.TB, addr string) *fakeNameNode {
 }
 
 func (nn *fakeNameNode) serve(t testing.TB, addr string) {
-	l, err := net.Listen("tcp", addr)
+	l, err := listenOn(addr)
 	require.NoError(t, err)
 	srv := &hadooprpc.Server{}
 	control.HandleNameNodeProtocol(srv, nn)
@@ -277,13 +308,15 @@ func newTestDataNodeConfig(fs vfs.FS, nameNodeAddrs ...string) Config {
 	return Config{FailedVolumesTolerated: -1,
 		FS: fs, NameNodes: nameNodeAddrs, Superuser: "test", Volumes: []blockstore.VolumeConfig{{Dir: "/d1"}, {Dir: "/d2"}},
 		Limits:   Limits{ScrubBandwidth: -1},
-		Timeouts: Timeouts{Visible: 40 * time.Millisecond},
+		Timeouts: Timeouts{Visible: 40 * time.Millisecond, KeepAlive: waitTimeout},
+		Striped:  reconstruct.StripedConfig{ReadTimeout: waitTimeout, ChecksumTimeout: waitTimeout},
+		Dial:     currentDialer(),
 	}
 }
 
 func startTestDataNode(t testing.TB, cfg Config) *testDataNode {
 	t.Helper()
-	transfer, err := net.Listen("tcp", "127.0.0.1:0")
+	transfer, err := listenOn("127.0.0.1:0")
 	require.NoError(t, err)
 	return startDataNodeOnListener(t, cfg, transfer)
 }
@@ -293,7 +326,7 @@ func listenerPort(l net.Listener) uint16 { return uint16(l.Addr().(*net.TCPAddr)
 // startDataNodeOnListener starts a DataNode that serves data transfer on the given listener.
 func startDataNodeOnListener(t testing.TB, cfg Config, transfer net.Listener) *testDataNode {
 	t.Helper()
-	rpc, err := net.Listen("tcp", "127.0.0.1:0")
+	rpc, err := listenOn("127.0.0.1:0")
 	require.NoError(t, err)
 	cfg.Address = dfs.DatanodeID{IP: "127.0.0.1", XferPort: listenerPort(transfer), IPCPort: listenerPort(rpc)}
 	dn, err := Start(context.Background(), cfg)
@@ -379,7 +412,7 @@ type testPipeline struct {
 
 func dialDataNode(t *testing.T, n *testDataNode) *datatransfer.Conn {
 	t.Helper()
-	nc, err := net.Dial("tcp", n.TransferAddr().String())
+	nc, err := currentDialer()(t.Context(), n.TransferAddr().String())
 	require.NoError(t, err)
 	require.NoError(t, nc.SetDeadline(time.Now().Add(waitTimeout)))
 	t.Cleanup(func() { _ = nc.Close() })

@@ -1,7 +1,6 @@
 package datanode
 
 import (
-	"net"
 	"testing"
 	"time"
 
@@ -13,7 +12,7 @@ import (
 
 // startFakeMirror starts a downstream node that reads one request and then calls serve.
 func startFakeMirror(t *testing.T, serve func(c *datatransfer.Conn)) dfs.Target {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := listenOn("127.0.0.1:0")
 	require.NoError(t, err)
 	done := make(chan struct{})
 	go func() {
@@ -46,10 +45,7 @@ func discardPackets(c *datatransfer.Conn) {
 
 // startDataNodeWithShortTimeout starts a DataNode that times out quickly on an unresponsive peer.
 func startDataNodeWithShortTimeout(t *testing.T) *testDataNode {
-	return startDataNodeWithIOTimeout(t, 300*time.Millisecond)
-}
-
-func startDataNodeWithIOTimeout(t *testing.T, d time.Duration) *testDataNode {
+	const d = 300 * time.Millisecond
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	cfg := newTestDataNodeConfig(newMemFS(), nn.addr)
 	cfg.Timeouts.Read, cfg.Timeouts.Write = d, d
@@ -74,22 +70,24 @@ func TestPipelineSetupIdentifiesFailedMirror(t *testing.T) {
 		}, "10.1.2.3:9866"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := startDataNodeWithShortTimeout(t)
-			mirror := startFakeMirror(t, c.serve)
-			if c.want == "" {
-				c.want = transferAddr(&mirror.Node)
-			}
-			q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, []*testDataNode{n})
-			q.Targets = []dfs.Target{mirror}
-			resp, err := dialDataNode(t, n).Call(q)
-			require.NoError(t, err)
-			require.Equal(t, datatransfer.StatusError, resp.Status)
-			require.Equal(t, c.want, resp.FirstBadLink)
-			if name == "refuses" {
-				require.Contains(t, resp.Message, "no room")
-			}
-			_, ok := n.state.store.Get(q.Block.ID)
-			require.False(t, ok)
+			runOnVirtualTime(t, func(t *testing.T) {
+				n := startDataNodeWithShortTimeout(t)
+				mirror := startFakeMirror(t, c.serve)
+				if c.want == "" {
+					c.want = transferAddr(&mirror.Node)
+				}
+				q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, []*testDataNode{n})
+				q.Targets = []dfs.Target{mirror}
+				resp, err := dialDataNode(t, n).Call(q)
+				require.NoError(t, err)
+				require.Equal(t, datatransfer.StatusError, resp.Status)
+				require.Equal(t, c.want, resp.FirstBadLink)
+				if name == "refuses" {
+					require.Contains(t, resp.Message, "no room")
+				}
+				_, ok := n.state.store.Get(q.Block.ID)
+				require.False(t, ok)
+			})
 		})
 	}
 }
@@ -121,24 +119,26 @@ func TestAckReportsMirrorFailureDuringWrite(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := startDataNodeWithShortTimeout(t)
-			b := newBlockWithUniqueID()
-			q := newWriteRequest(b, datatransfer.StageSetupCreate, []*testDataNode{n})
-			q.Targets = []dfs.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
-				sendSuccessResponse(c)
-				serve(c)
-			})}
-			p := openPipeline(t, q, []*testDataNode{n})
-			data := randomBytes(1024, 1)
-			sendHeartbeatPackets(t, p)
-			p.sendPacket(data, datatransfer.Header{})
-			a := waitForAck(p, 0)
-			require.Equal(t, []datatransfer.Status{datatransfer.StatusSuccess, datatransfer.StatusError}, a.Replies)
-			require.Zero(t, visibleLength(t, n, b), "not everybody has it")
-			p.sendPacket(nil, datatransfer.Header{Last: true})
-			require.Equal(t, 1, waitForAck(p, 1).FirstFailedNode())
-			b.Length = 1024
-			requireBlockData(t, n, b, data)
+			runOnVirtualTime(t, func(t *testing.T) {
+				n := startDataNodeWithShortTimeout(t)
+				b := newBlockWithUniqueID()
+				q := newWriteRequest(b, datatransfer.StageSetupCreate, []*testDataNode{n})
+				q.Targets = []dfs.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
+					sendSuccessResponse(c)
+					serve(c)
+				})}
+				p := openPipeline(t, q, []*testDataNode{n})
+				data := randomBytes(1024, 1)
+				sendHeartbeatPackets(t, p)
+				p.sendPacket(data, datatransfer.Header{})
+				a := waitForAck(p, 0)
+				require.Equal(t, []datatransfer.Status{datatransfer.StatusSuccess, datatransfer.StatusError}, a.Replies)
+				require.Zero(t, visibleLength(t, n, b), "not everybody has it")
+				p.sendPacket(nil, datatransfer.Header{Last: true})
+				require.Equal(t, 1, waitForAck(p, 1).FirstFailedNode())
+				b.Length = 1024
+				requireBlockData(t, n, b, data)
+			})
 		})
 	}
 }
@@ -183,59 +183,61 @@ func waitForAck(p *testPipeline, seqno int64) *datatransfer.Ack {
 // When the last of three pipeline nodes stops responding, the ack blames the last node, not the
 // second.
 func TestAckBlamesUnresponsiveLastPipelineNode(t *testing.T) {
-	t.Parallel()
-	// Adjacent DataNodes in a pipeline time out only a fraction of this duration apart. It must be
-	// long enough that goroutine scheduling can't change which one times out first.
-	const timeout = 1500 * time.Millisecond
-	nodes := []*testDataNode{startDataNodeWithIOTimeout(t, timeout), startDataNodeWithIOTimeout(t, timeout)}
-	q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
-	q.Targets = append(q.Targets, startFakeMirror(t, func(c *datatransfer.Conn) {
-		sendSuccessResponse(c)
-		discardPackets(c)
-	}))
-	p := openPipeline(t, q, nodes)
-	sendHeartbeatPackets(t, p)
-	p.sendPacket([]byte("x"), datatransfer.Header{})
-	require.Equal(t, 2, waitForAck(p, 0).FirstFailedNode())
+	runOnVirtualTime(t, func(t *testing.T) {
+		nodes := []*testDataNode{startDataNodeWithShortTimeout(t), startDataNodeWithShortTimeout(t)}
+		q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
+		q.Targets = append(q.Targets, startFakeMirror(t, func(c *datatransfer.Conn) {
+			sendSuccessResponse(c)
+			discardPackets(c)
+		}))
+		p := openPipeline(t, q, nodes)
+		sendHeartbeatPackets(t, p)
+		p.sendPacket([]byte("x"), datatransfer.Header{})
+		require.Equal(t, 2, waitForAck(p, 0).FirstFailedNode())
 
-	q = newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
-	mirror := startFakeMirror(t, discardPackets)
-	q.Targets = append(q.Targets, mirror)
-	resp, err := dialDataNode(t, nodes[0]).Call(q)
-	require.NoError(t, err)
-	require.Equal(t, transferAddr(&mirror.Node), resp.FirstBadLink)
+		q = newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
+		mirror := startFakeMirror(t, discardPackets)
+		q.Targets = append(q.Targets, mirror)
+		resp, err := dialDataNode(t, nodes[0]).Call(q)
+		require.NoError(t, err)
+		require.Equal(t, transferAddr(&mirror.Node), resp.FirstBadLink)
+	})
 }
 
 // A downstream node's out-of-band ack reaches the writer, and the regular acks stay in order.
 func TestOutOfBandAckReachesWriter(t *testing.T) {
-	n := startDataNodeWithShortTimeout(t)
-	q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, []*testDataNode{n})
-	q.Targets = []dfs.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
-		sendSuccessResponse(c)
-		b := datatransfer.AppendAck(nil, &datatransfer.Ack{Seqno: datatransfer.OOBSeqno, Replies: []datatransfer.Status{datatransfer.StatusRestart}})
-		_, _ = c.Write(datatransfer.AppendAck(b, &datatransfer.Ack{Seqno: 0, Replies: []datatransfer.Status{0}}))
-		discardPackets(c)
-	})}
-	p := openPipeline(t, q, []*testDataNode{n})
-	p.sendPacket([]byte("x"), datatransfer.Header{})
-	a := p.readAck()
-	require.Equal(t, datatransfer.OOBSeqno, a.Seqno)
-	require.Equal(t, []datatransfer.Status{datatransfer.StatusSuccess, datatransfer.StatusRestart}, a.Replies)
-	a = p.readAck()
-	require.Equal(t, int64(0), a.Seqno)
-	require.True(t, a.AllSuccess())
+	runOnVirtualTime(t, func(t *testing.T) {
+		n := startDataNodeWithShortTimeout(t)
+		q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, []*testDataNode{n})
+		q.Targets = []dfs.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
+			sendSuccessResponse(c)
+			b := datatransfer.AppendAck(nil, &datatransfer.Ack{Seqno: datatransfer.OOBSeqno, Replies: []datatransfer.Status{datatransfer.StatusRestart}})
+			_, _ = c.Write(datatransfer.AppendAck(b, &datatransfer.Ack{Seqno: 0, Replies: []datatransfer.Status{0}}))
+			discardPackets(c)
+		})}
+		p := openPipeline(t, q, []*testDataNode{n})
+		p.sendPacket([]byte("x"), datatransfer.Header{})
+		a := p.readAck()
+		require.Equal(t, datatransfer.OOBSeqno, a.Seqno)
+		require.Equal(t, []datatransfer.Status{datatransfer.StatusSuccess, datatransfer.StatusRestart}, a.Replies)
+		a = p.readAck()
+		require.Equal(t, int64(0), a.Seqno)
+		require.True(t, a.AllSuccess())
+	})
 }
 
 // An idle writer is disconnected, and its replica is kept for recovery.
 func TestIdleWriterTimesOut(t *testing.T) {
-	n := startDataNodeWithShortTimeout(t)
-	b := newBlockWithUniqueID()
-	p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, []*testDataNode{n}), []*testDataNode{n})
-	p.sendAndAwaitAck(make([]byte, 700))
-	var a datatransfer.Ack
-	require.Error(t, p.c.ReadAck(&a))
-	require.Equal(t, int64(700), visibleLength(t, n, b))
-	r, ok := n.state.store.Get(b.ID)
-	require.True(t, ok)
-	require.Equal(t, dfs.ReplicaRBW, r.State)
+	runOnVirtualTime(t, func(t *testing.T) {
+		n := startDataNodeWithShortTimeout(t)
+		b := newBlockWithUniqueID()
+		p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, []*testDataNode{n}), []*testDataNode{n})
+		p.sendAndAwaitAck(make([]byte, 700))
+		var a datatransfer.Ack
+		require.Error(t, p.c.ReadAck(&a))
+		require.Equal(t, int64(700), visibleLength(t, n, b))
+		r, ok := n.state.store.Get(b.ID)
+		require.True(t, ok)
+		require.Equal(t, dfs.ReplicaRBW, r.State)
+	})
 }

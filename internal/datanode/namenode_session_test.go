@@ -56,46 +56,50 @@ func TestFullBlockReportIsSentAfterRestart(t *testing.T) {
 // After a NameNode restart, the DataNode registers again and sends a full block report that
 // includes the changes made meanwhile.
 func TestReregistersAfterNameNodeRestart(t *testing.T) {
-	nn, nodes := startCluster(t, 1)
-	uuid := nodes[0].ID().UUID
-	nn.stop()
-	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes) // writes work without a NameNode
-	fresh := startFakeNameNode(t, nn.addr)
-	fresh.waitUntil(t, "registration and report", func() bool { return fresh.registered[uuid] == 1 && fresh.reports[uuid] >= 1 })
-	fresh.waitUntil(t, "the block", func() bool {
-		for _, rs := range fresh.replicas {
-			if _, ok := rs[b.ID]; ok {
-				return true
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 1)
+		uuid := nodes[0].ID().UUID
+		nn.stop()
+		b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes) // writes work without a NameNode
+		fresh := startFakeNameNode(t, nn.addr)
+		fresh.waitUntil(t, "registration and report", func() bool { return fresh.registered[uuid] == 1 && fresh.reports[uuid] >= 1 })
+		fresh.waitUntil(t, "the block", func() bool {
+			for _, rs := range fresh.replicas {
+				if _, ok := rs[b.ID]; ok {
+					return true
+				}
 			}
-		}
-		return false
+			return false
+		})
 	})
 }
 
 // A DataNode finishes pending replica deletions before it registers again. Otherwise the NameNode
 // would count a replica that is about to be deleted, and might delete another one as excess.
 func TestRegistrationWaitsForPendingReplicaDeletions(t *testing.T) {
-	nn, nodes := startCluster(t, 1)
-	n := nodes[0]
-	uuid := n.ID().UUID
-	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
-	end := n.state.deletions.beginCommand() // simulates a pending replica deletion
-	nn.stop()
-	fresh := startFakeNameNode(t, nn.addr)
-	waits := func() bool {
-		n.state.deletions.mu.Lock()
-		defer n.state.deletions.mu.Unlock()
-		return n.state.deletions.idle != nil
-	}
-	require.Eventually(t, waits, waitTimeout, time.Millisecond)
-	fresh.updateStateAndWakeWaiters(func() { require.Zero(t, fresh.registered[uuid]) })
-	require.NoError(t, n.invalidateReplicas([]dfs.Block{b}))
-	end()
-	fresh.waitUntil(t, "registration and report", func() bool { return fresh.registered[uuid] == 1 && fresh.reports[uuid] >= 1 })
-	fresh.updateStateAndWakeWaiters(func() {
-		for _, replicas := range fresh.replicas {
-			require.NotContains(t, replicas, b.ID)
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 1)
+		n := nodes[0]
+		uuid := n.ID().UUID
+		b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
+		end := n.state.deletions.beginCommand() // simulates a pending replica deletion
+		nn.stop()
+		fresh := startFakeNameNode(t, nn.addr)
+		waits := func() bool {
+			n.state.deletions.mu.Lock()
+			defer n.state.deletions.mu.Unlock()
+			return n.state.deletions.idle != nil
 		}
+		require.Eventually(t, waits, waitTimeout, time.Millisecond)
+		fresh.updateStateAndWakeWaiters(func() { require.Zero(t, fresh.registered[uuid]) })
+		require.NoError(t, n.invalidateReplicas([]dfs.Block{b}))
+		end()
+		fresh.waitUntil(t, "registration and report", func() bool { return fresh.registered[uuid] == 1 && fresh.reports[uuid] >= 1 })
+		fresh.updateStateAndWakeWaiters(func() {
+			for _, replicas := range fresh.replicas {
+				require.NotContains(t, replicas, b.ID)
+			}
+		})
 	})
 }
 

@@ -2,7 +2,6 @@ package datanode
 
 import (
 	"fmt"
-	"net"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,28 +24,30 @@ func sendSmallBlock(t *testing.T, c *datatransfer.Conn, b dfs.Block, data []byte
 
 // Consecutive writes of single-packet blocks reuse the connections along the whole pipeline.
 func TestSmallBlockWritesReuseConnections(t *testing.T) {
-	nn, nodes := startCluster(t, 3)
-	c := dialDataNode(t, nodes[0])
-	var mirror *datatransfer.Conn
-	for _, size := range []int{1, 512, 64513, datatransfer.MaxSmallBlock} {
-		data := randomBytes(size, uint64(size))
-		b := newBlockWithUniqueID()
-		b.Length = int64(size)
-		resp, ack := sendSmallBlock(t, c, b, data, nodes)
-		require.NoError(t, resp.Err())
-		require.True(t, resp.KeepAlive)
-		require.Equal(t, make([]datatransfer.Status, 3), ack.Replies)
-		nn.waitUntil(t, "RECEIVED from all", func() bool { return nn.countReceivedReportsLocked(b) == 3 })
-		id := nodes[1].ID()
-		used := nodes[0].mirrorPool.Get(id.TransferAddr())
-		require.NotNil(t, used)
-		require.True(t, mirror == nil || used == mirror, "a new connection for each block")
-		mirror = used
-		nodes[0].mirrorPool.Put(id.TransferAddr(), used)
-		for _, n := range nodes {
-			requireBlockData(t, n, b, data)
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 3)
+		c := dialDataNode(t, nodes[0])
+		var mirror *datatransfer.Conn
+		for _, size := range []int{1, 512, 64513, datatransfer.MaxSmallBlock} {
+			data := randomBytes(size, uint64(size))
+			b := newBlockWithUniqueID()
+			b.Length = int64(size)
+			resp, ack := sendSmallBlock(t, c, b, data, nodes)
+			require.NoError(t, resp.Err())
+			require.True(t, resp.KeepAlive)
+			require.Equal(t, make([]datatransfer.Status, 3), ack.Replies)
+			nn.waitUntil(t, "RECEIVED from all", func() bool { return nn.countReceivedReportsLocked(b) == 3 })
+			id := nodes[1].ID()
+			used := nodes[0].mirrorPool.Get(id.TransferAddr())
+			require.NotNil(t, used)
+			require.True(t, mirror == nil || used == mirror, "a new connection for each block")
+			mirror = used
+			nodes[0].mirrorPool.Put(id.TransferAddr(), used)
+			for _, n := range nodes {
+				requireBlockData(t, n, b, data)
+			}
 		}
-	}
+	})
 }
 
 // A small block survives a power failure once the response has been sent.
@@ -80,7 +81,7 @@ func TestSmallBlockWriteIdentifiesFailedNode(t *testing.T) {
 			require.ErrorContains(t, resp.Err(), "already exists")
 		})
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := listenOn("127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
 	q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes[:2])

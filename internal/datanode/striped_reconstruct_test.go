@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"net"
 	"slices"
 	"testing"
 	"time"
@@ -242,18 +241,20 @@ func TestReconstructWithBadSources(t *testing.T) {
 // A source that accepts connections but never responds delays a reconstruction only by the
 // configured timeout.
 func TestReconstructSkipsUnresponsiveSource(t *testing.T) {
-	nn, nodes := startCluster(t, 6)
-	cfg := newTestDataNodeConfig(newMemFS(), nn.addr)
-	cfg.Striped.ReadTimeout = 300 * time.Millisecond
-	cfg.Timeouts.Dial = time.Hour
-	unresponsive, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer unresponsive.Close()
-	g := storeBlockGroup(t, nn, append(nodes, startTestDataNode(t, cfg)), smallCellECPolicy("rs", 1, 5), randomBytes(1000, 3))
-	cmd := g.newReconstructCommand(0)
-	cmd.Sources[1].Targets[0].Node.XferPort = listenerPort(unresponsive)
-	require.Empty(t, g.runCommandOnDataNode(g.parityNode(), cmd).Err)
-	requireBlockData(t, g.parityNode(), g.blocks[0], g.data[0])
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 6)
+		cfg := newTestDataNodeConfig(newMemFS(), nn.addr)
+		cfg.Striped.ReadTimeout = 300 * time.Millisecond
+		cfg.Timeouts.Dial = time.Hour
+		unresponsive, err := listenOn("127.0.0.1:0")
+		require.NoError(t, err)
+		defer unresponsive.Close()
+		g := storeBlockGroup(t, nn, append(nodes, startTestDataNode(t, cfg)), smallCellECPolicy("rs", 1, 5), randomBytes(1000, 3))
+		cmd := g.newReconstructCommand(0)
+		cmd.Sources[1].Targets[0].Node.XferPort = listenerPort(unresponsive)
+		require.Empty(t, g.runCommandOnDataNode(g.parityNode(), cmd).Err)
+		requireBlockData(t, g.parityNode(), g.blocks[0], g.data[0])
+	})
 }
 
 // requestGroupChecksum asks the DataNode of internal block 1 for the block group's checksum. The

@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/emulate/slownet"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/hadooprpc"
 	"redoubt/raid"
 )
 
@@ -150,7 +151,12 @@ func TestReconstructionSurvivesSourceFailure(t *testing.T) {
 	cut := &connBreaker{}
 	cut.after.Store(-1)
 	cfg := newTestDataNodeConfig(newMemFS(), nn.addr)
-	cfg.Dial = cut.dial
+	cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+		if addr == nn.addr { // a heartbeat must not use up the break
+			return hadooprpc.DialTCP(ctx, addr)
+		}
+		return cut.dial(ctx, addr)
+	}
 	p := startTestDataNode(t, cfg)
 	g := newTestParityGroup(t, nn, append(nodes, p), nil, n, n, n, n)
 	g.encodeParity()
@@ -219,7 +225,7 @@ func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 // startThrottling limits them to bytesPerSecond.
 func startThrottledNodes(tb testing.TB, n int, bytesPerSecond int64) (nn *fakeNameNode, nodes []*testDataNode, links *slownet.Net, startThrottling func()) {
 	nn = startFakeNameNode(tb, "127.0.0.1:0")
-	links = &slownet.Net{}
+	links = &slownet.Net{Under: currentDialer()}
 	startThrottling = func() {}
 	for i := range n {
 		disks := map[string]*slowfs.Disk{"/d1": slowfs.NewDisk(0, 0)}
@@ -227,9 +233,9 @@ func startThrottledNodes(tb testing.TB, n int, bytesPerSecond int64) (nn *fakeNa
 		cfg := newTestDataNodeConfig(slowfs.New(newMemFS(), disks), nn.addr)
 		cfg.Volumes = []blockstore.VolumeConfig{{Dir: "/d1"}}
 		cfg.Dial = link.Dial
-		transfer, err := link.Listen(tb.Context(), "127.0.0.1:0")
+		transfer, err := listenOn("127.0.0.1:0")
 		require.NoError(tb, err)
-		nodes = append(nodes, startDataNodeOnListener(tb, cfg, transfer))
+		nodes = append(nodes, startDataNodeOnListener(tb, cfg, link.WrapListener(transfer)))
 		others := startThrottling
 		startThrottling = func() {
 			others()
@@ -283,20 +289,14 @@ func newThrottledParityGroup(tb testing.TB, k int, bytesPerSecond int64, blockSi
 // slower, for k data blocks.
 func TestDegradedReadIsNearlyFullSpeed(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the race detector makes the processor the bottleneck, and not the emulated disks and links")
+		t.Skip("moves too many bytes for the race detector")
 	}
-	healthy, lost, rebuild := newThrottledParityGroup(t, 4, 20e6, 6e6)
-	// The CPU is not emulated, so the first attempt may be slow on a busy machine.
-	for try := 0; ; try++ {
-		h := healthy()
-		l := lost()
-		r := rebuild()
-		t.Logf("healthy %v, degraded %v, rebuild %v", h, l, r)
-		if l < h*2 && r < h*3 {
-			return
-		}
-		require.Less(t, try, 5, "a degraded read takes twice as long as a healthy one, or a rebuild three times")
-	}
+	runOnVirtualTime(t, func(t *testing.T) {
+		timeRead, timeDegradedRead, timeReconstruction := newThrottledParityGroup(t, 4, 20e6, 6e6)
+		healthy := timeRead()
+		require.Less(t, timeDegradedRead(), 2*healthy)
+		require.Less(t, timeReconstruction(), 3*healthy)
+	})
 }
 
 func BenchmarkReconstructionOnThrottledNodes(b *testing.B) {
