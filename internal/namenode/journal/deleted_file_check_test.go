@@ -133,25 +133,27 @@ func TestJournalSurvivesRemovalOfOneDir(t *testing.T) {
 
 // The removal of a name directory is detected on the real file system too, not only on vfs.Mem.
 func TestNameDirRemovalIsDetectedOnRealDisk(t *testing.T) {
-	for _, v := range nameDirRemovalCases {
-		dir := filepath.Join(t.TempDir(), "name")
-		fs := vfs.OS()
-		require.NoError(t, Format(fs, []string{dir}, cluster, false))
-		fatal := make(chan error, 1)
-		opt := testOptions(fs, newListMachine(), dir)
-		opt.OnFatal = func(err error) { fatal <- err }
-		j := mustOpen(t, opt)
-		proposeNumberedRecords(t, j, 1, 3)
-		start := time.Now()
-		if v.what == "directory removed" {
-			require.NoError(t, os.RemoveAll(dir))
-		} else {
-			v.do(t, fs, dir)
+	synctest.Test(t, func(t *testing.T) {
+		for _, v := range nameDirRemovalCases {
+			dir := filepath.Join(t.TempDir(), "name")
+			fs := vfs.OS()
+			require.NoError(t, Format(fs, []string{dir}, cluster, false))
+			fatal := make(chan error, 1)
+			opt := testOptions(fs, newListMachine(), dir)
+			opt.OnFatal = func(err error) { fatal <- err }
+			j := mustOpen(t, opt)
+			proposeNumberedRecords(t, j, 1, 3)
+			start := time.Now()
+			if v.what == "directory removed" {
+				require.NoError(t, os.RemoveAll(dir))
+			} else {
+				v.do(t, fs, dir)
+			}
+			require.ErrorContains(t, <-fatal, dir+v.name)
+			require.Less(t, time.Since(start), time.Second)
+			require.Error(t, j.Close())
 		}
-		require.ErrorContains(t, <-fatal, dir+v.name)
-		require.Less(t, time.Since(start), 30*time.Second, "a quarter of a second on a machine that is not busy")
-		require.Error(t, j.Close())
-	}
+	})
 }
 
 // A name directory restored on a replaced disk must be locked again on the new disk. Otherwise the
