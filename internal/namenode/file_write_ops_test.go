@@ -51,18 +51,21 @@ func TestWrittenFileSurvivesRestart(t *testing.T) {
 }
 
 func TestCompleteWaitsForTheReplica(t *testing.T) {
-	r := newTestCluster(t, 3)
-	r.createFile("root", "/f", "w")
-	lb := r.addBlock("/f", "w", nil)
-	last := lb.Block
-	last.Length = 77
-	done := make(chan bool)
-	go func() {
-		ok, err := r.Complete(ctx, asUser("root"), "/f", "w", &last, 0)
-		done <- ok && err == nil
-	}()
-	r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(dfs.EventReceived, last)
-	require.True(t, <-done)
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3)
+		r.createFile("root", "/f", "w")
+		lb := r.addBlock("/f", "w", nil)
+		last := lb.Block
+		last.Length = 77
+		done := make(chan bool)
+		go func() {
+			ok, err := r.Complete(ctx, asUser("root"), "/f", "w", &last, 0)
+			done <- ok && err == nil
+		}()
+		synctest.Wait()
+		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(dfs.EventReceived, last)
+		require.True(t, <-done)
+	})
 }
 
 func TestCompleteTimesOutWithoutReplica(t *testing.T) {

@@ -112,8 +112,9 @@ func (tc *testCluster) restart() {
 // restartAndVerifyState restarts the NameNode and checks that the namespace on disk equals the one
 // that was in memory.
 func (tc *testCluster) restartAndVerifyState() {
-	digest := tc.ns.Digest()
-	tc.stop()
+	old := tc.ns
+	tc.stop() // background tasks can log edits until here
+	digest := old.Digest()
 	ns := namespace.New(namespace.Options{})
 	reader := &NameNode{cfg: tc.cfg, log: tc.cfg.Log, ns: ns, Controller: new(ha.Controller)}
 	reader.inotify.init(&tc.cfg, ns, nil)

@@ -496,6 +496,7 @@ func TestNoRecoveryIsScheduledWhileAnotherIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestCluster(t, 3)
 		defer r.stop()
+		synctest.Wait() // the block reports trigger a lease check, which could start a recovery
 		r.createFile("root", "/f", "w")
 		lb := r.addBlock("/f", "w", nil)
 		r.reportReplicasBeingWritten(lb)

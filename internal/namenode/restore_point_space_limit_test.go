@@ -92,6 +92,7 @@ func TestRollbackHistoryIsTrimmedWhenDiskFills(t *testing.T) {
 		}
 	}
 	change(2000) // generate 30 MB of rollback history
+	r.restorePoints.undoLog.Flush(r.LastTxID())
 	u, err := r.fs.Usage("/name")
 	require.NoError(t, err)
 	require.Greater(t, u.Free, u.Capacity/16)

@@ -305,27 +305,30 @@ func TestRetriedCreateSnapshotReturnsSameName(t *testing.T) {
 // When an open file that is in a snapshot is deleted, its last block is recovered as if the writer
 // had died.
 func TestOpenFileDeletedUnderSnapshotIsRecovered(t *testing.T) {
-	r := newTestCluster(t, 3)
-	r.createFile("root", "/a/f", "w")
-	first := r.reportFinalizedReplicas(r.addBlock("/a/f", "w", nil), 1<<20)
-	second := r.addBlock("/a/f", "w", &first)
-	r.mustCreateSnapshot("/a", "s")
-	b := second.Block
-	b.Length = 70
-	require.NoError(t, r.Fsync(ctx, asUser("root"), "/a/f", "w", 70, 0))
-	_, err := r.Delete(ctx, asUser("root"), "/a/f", true)
-	require.NoError(t, err)
-	_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/a/f", Holder: "w", Previous: &b})
-	require.Error(t, err, "its writer goes on")
-	r.sendHeartbeats()
-	who, order := r.findRecoveryCommand(b.ID)
-	require.NotNil(t, who)
-	who.sendIncrementalReport(dfs.EventReceived, dfs.Block{ID: b.ID, GenStamp: order.RecoveryID, Length: 70})
-	require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: order.Block, NewStamp: order.RecoveryID,
-		NewLength: 70, Close: true, Targets: []dfs.Target{{Node: who.id, Storage: who.disk.UUID}}}))
-	require.Equal(t, int64(1<<20+70), r.stat("/a/.snapshot/s/f").Length)
-	require.Equal(t, []int{3, 1}, r.replicaCounts("/a/.snapshot/s/f"))
-	require.Empty(t, r.ns.ListOpenFiles(0, 10))
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3)
+		synctest.Wait() // the block reports trigger a lease check, which could start a recovery
+		r.createFile("root", "/a/f", "w")
+		first := r.reportFinalizedReplicas(r.addBlock("/a/f", "w", nil), 1<<20)
+		second := r.addBlock("/a/f", "w", &first)
+		r.mustCreateSnapshot("/a", "s")
+		b := second.Block
+		b.Length = 70
+		require.NoError(t, r.Fsync(ctx, asUser("root"), "/a/f", "w", 70, 0))
+		_, err := r.Delete(ctx, asUser("root"), "/a/f", true)
+		require.NoError(t, err)
+		_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/a/f", Holder: "w", Previous: &b})
+		require.Error(t, err, "its writer goes on")
+		r.sendHeartbeats()
+		who, order := r.findRecoveryCommand(b.ID)
+		require.NotNil(t, who)
+		who.sendIncrementalReport(dfs.EventReceived, dfs.Block{ID: b.ID, GenStamp: order.RecoveryID, Length: 70})
+		require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: order.Block, NewStamp: order.RecoveryID,
+			NewLength: 70, Close: true, Targets: []dfs.Target{{Node: who.id, Storage: who.disk.UUID}}}))
+		require.Equal(t, int64(1<<20+70), r.stat("/a/.snapshot/s/f").Length)
+		require.Equal(t, []int{3, 1}, r.replicaCounts("/a/.snapshot/s/f"))
+		require.Empty(t, r.ns.ListOpenFiles(0, 10))
+	})
 }
 
 // An open file in a snapshot is deleted, and the NameNode restarts before the block recovery is
