@@ -270,6 +270,7 @@ func TestIdleWriterKeepsPipelineAndLease(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, w.Flush())
 		time.Sleep(10 * time.Minute)
+		synctest.Wait() // the last renewal is due now
 		_, err = w.Write([]byte("end"))
 		require.NoError(t, err)
 		require.NoError(t, w.Close())
