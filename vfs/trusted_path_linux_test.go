@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -35,7 +36,9 @@ func TestPathWalkResistsSymlinkSwap(t *testing.T) {
 		stopped <- err
 	}()
 	made := 0
-	for i := range 300 {
+	// Every attempt fails for as long as the attacker is descheduled with the link in place.
+	deadline := time.Now().Add(time.Minute)
+	for i := 0; i < 300 || made == 0 && time.Now().Before(deadline); i++ {
 		if vfs.OS().MkdirAll(fmt.Sprintf("%s/home/data/%d", dir, i)) == nil {
 			made++
 		}
