@@ -25,9 +25,22 @@ import (
 )
 
 // serverProcess is a server whose failure to start or stop fails the test.
-type serverProcess struct{ process.Process }
+type serverProcess struct {
+	process.Process
+	logOffset int // length of the log when the process was last started
+}
 
-func (p *serverProcess) start(t *testing.T) { require.NoError(t, p.Start()) }
+func (p *serverProcess) start(t *testing.T) {
+	log, _ := os.ReadFile(p.Log) // there is no log before the first start
+	p.logOffset = len(log)
+	require.NoError(t, p.Start())
+}
+
+// hasRegistered reports whether a DataNode has registered since it was last started.
+func (p *serverProcess) hasRegistered() bool {
+	log, err := os.ReadFile(p.Log)
+	return err == nil && bytes.Contains(log[p.logOffset:], []byte("msg=registered"))
+}
 
 // terminate sends SIGTERM and waits for a clean exit.
 func (p *serverProcess) terminate(t *testing.T) { require.NoError(t, p.Terminate()) }
@@ -149,7 +162,9 @@ func (c *testCluster) path(name string) string { return filepath.Join(c.dir, nam
 
 func (c *testCluster) newServerProcess(name string, args []string) *serverProcess {
 	log := c.path(name + ".log")
-	return &serverProcess{process.Process{Name: name, Path: args[0], Args: args[1:], Log: log}}
+	return &serverProcess{
+		Process: process.Process{Name: name, Path: args[0], Args: args[1:], Log: log},
+	}
 }
 
 func freeAddress(t *testing.T) string {
@@ -206,8 +221,15 @@ func (c *testCluster) waitForNameNode(t *testing.T) {
 	})
 }
 
+// waitForLiveDataNodes waits until n DataNodes are live and all running ones have registered. The
+// count alone may include the killed predecessor of a process that is still starting.
 func (c *testCluster) waitForLiveDataNodes(t *testing.T, cl *client.Client, n int) {
 	pollUntil(t, time.Minute, fmt.Sprintf("%d live datanodes", n), func(ctx context.Context) (bool, string) {
+		for _, p := range c.dataNodes {
+			if p.IsRunning() && !p.hasRegistered() {
+				return false, p.Name + " has not registered"
+			}
+		}
 		live, err := cl.DatanodeReport(ctx, dfs.ReportLive)
 		return err == nil && len(live) == n, fmt.Sprintf("%d live, %v", len(live), err)
 	})

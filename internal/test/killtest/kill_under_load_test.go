@@ -173,8 +173,11 @@ func (f *faultInjector) killAllServers() {
 // on its other volume, the lost replicas must be re-replicated automatically, and a restart must
 // bring the empty volume back into use.
 func (f *faultInjector) removeVolume() {
-	f.c.waitForNameNode(f.t)
-	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	// Earlier faults may have left blocks whose only replica is on the volume.
+	f.l.Pause()
+	f.verifyCluster()
+	f.c.waitForFullRedundancy(f.t, f.admin) // of the files that the verification has closed
+	f.l.Resume()
 	i := f.rng.IntN(len(f.c.dataNodes))
 	volume := f.c.path(fmt.Sprintf("data%d/%c", i+1, 'a'+f.rng.IntN(2)))
 	before, err := f.totalCapacity(context.Background())
