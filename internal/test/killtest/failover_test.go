@@ -83,6 +83,7 @@ func TestLeaderFailoverLosesNoData(t *testing.T) {
 	g := startHACluster(t, 3, 3)
 	super := g.newClient(t)
 	g.waitForLiveDataNodes(t, super, 3)
+	g.waitForVoters(t, 3)
 	l := startLoad(t, g.testCluster, "HOT")
 	ways := slices.DeleteFunc(slices.Clone(leaderFaults), func(f leaderFault) bool { return f.name == "cut off" && g.network == nil })
 	rng := rand.New(rand.NewPCG(*seed, 1))
