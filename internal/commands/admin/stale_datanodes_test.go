@@ -27,6 +27,7 @@ func TestReportsWarnOfStaleDatanodes(t *testing.T) {
 	_, err = w.Write([]byte("x"))
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
+	require.NoError(t, c.WaitForRedundancy(t.Context())) // Close waits for only one replica
 	get := func(path string) string {
 		resp, err := http.Get("http://" + c.HTTPAddr() + path)
 		require.NoError(t, err)
