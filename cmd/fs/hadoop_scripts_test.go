@@ -4,7 +4,6 @@ package main
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/node"
 )
 
 // hadoopHome is a temporary HADOOP_HOME directory in which the fs program is installed in place of
@@ -33,10 +34,9 @@ func newHadoopHome(t *testing.T) *hadoopHome {
 	require.NoError(t, exec.Command("../../deploy/hadoop/setup-home", dir, self).Run())
 	h := &hadoopHome{t: t, dir: dir, env: []string{runAsFSEnv + "=1", "HOME=" + dir + "/home", "TMPDIR=" + dir + "/tmp", "HADOOP_HOME=" + dir,
 		"PATH=" + dir + "/bin:" + dir + "/sbin:" + os.Getenv("PATH"), "USER=tester"}}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := node.FreeAddr()
 	require.NoError(t, err)
-	require.NoError(t, l.Close())
-	h.writeSiteXML("core-site.xml", "fs.default.name", "hdfs://"+l.Addr().String(), "hadoop.tmp.dir", dir+"/tmp/data")
+	h.writeSiteXML("core-site.xml", "fs.default.name", "hdfs://"+addr, "hadoop.tmp.dir", dir+"/tmp/data")
 	h.writeSiteXML("hdfs-site.xml", "dfs.replication", "1", "dfs.namenode.safemode.extension", "0", "dfs.namenode.http-address", "127.0.0.1:0", "dfs.datanode.address", "127.0.0.1:0",
 		"dfs.namenode.secondary.http-address", "127.0.0.1:0", "dfs.datanode.ipc.address", "127.0.0.1:0", "dfs.datanode.http.address", "127.0.0.1:0")
 	return h
