@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,5 +94,7 @@ func TestHealthzExplainsReformattedNameNode(t *testing.T) {
 	require.Eventually(t, func() bool { return c.Leader() > 0 && c.NameNodeAt(0).HistoryConflictError() != nil },
 		time.Minute, time.Millisecond)
 	require.Contains(t, fetchPage(t, c.HTTPAddrs()[0], "/healthz"), "NameNode nn1 is not serving")
-	require.Contains(t, fetchPage(t, c.HTTPAddrs()[1], "/healthz"), "different history: nn1")
+	eventually(t, "nn2 reports the conflict too", func() bool {
+		return strings.Contains(fetchPage(t, c.HTTPAddrs()[1], "/healthz"), "different history: nn1")
+	})
 }

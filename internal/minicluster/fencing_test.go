@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,6 +21,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/node"
 	"redoubt/vfs"
 )
 
@@ -83,10 +83,8 @@ func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 	log1 := new(logBuffer)
 	log2 := new(logBuffer)
 	logD := new(logBuffer)
-	l, err := net.Listen("tcp", "127.0.0.1:0") // reserve the second NameNode's address
+	second, err := node.FreeAddr() // the second NameNode's address
 	require.NoError(t, err)
-	second := l.Addr().String()
-	require.NoError(t, l.Close())
 	c, err := New(t.Context(), Config{Dir: dir, Datanodes: 2, HTTPPort: -1,
 		NameNode: func(cfg *namenode.Config) { cfg.Log = log1.logger() },
 		DataNode: func(_ int, cfg *dataserver.Config) {
@@ -107,7 +105,10 @@ func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 		SafeMode: safemode.Config{Extension: -1}}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, nn2.Close()) }()
-	eventually(t, func() bool { return nn2.NameNode().BlockStats().Nodes.Live == 2 }, "the newer one gets the datanodes")
+	eventually(t, func() bool {
+		nodes := nn2.NameNode().BlockStats().Nodes
+		return nodes.Live == 2 && nodes.ReportsPending == 0
+	}, "the newer one gets the datanodes")
 	eventually(t, func() bool { return strings.Contains(c.NameNode().SafeModeText(), "newer start epoch") }, "the older one learns of it")
 
 	require.True(t, dfs.Is(c.NameNode().CheckNotSuperseded(), dfs.Fenced), "and is not healthy any more")
@@ -115,7 +116,9 @@ func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 	super := &dfs.Caller{User: site.User(os.LookupEnv)}
 	_, err = c.NameNode().Delete(t.Context(), super, "/common-0", false)
 	require.True(t, dfs.Is(err, dfs.SafeMode), "the older one changes nothing any more: %v", err)
-	require.Contains(t, log1.String(), "another NameNode of this cluster has taken over")
+	eventually(t, func() bool {
+		return strings.Contains(log1.String(), "another NameNode of this cluster has taken over")
+	}, "the older one logs why")
 	eventually(t, func() bool { return strings.Contains(logD.String(), "has served a newer epoch of the same cluster") }, "the datanodes say whom they refuse")
 
 	match := regexp.MustCompile(`newer=(\S+)`).FindStringSubmatch(log1.String())
@@ -124,7 +127,9 @@ func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 	// The newer NameNode lacks the blocks written after its directory was copied. It must report
 	// those blocks and not delete them.
 	eventually(t, func() bool { return nn2.NameNode().BlockStats().Blocks.Future > 0 }, "it meets what only the other one knows")
-	require.Contains(t, nn2.NameNode().SafeModeText(), "older copy of the name directory")
+	eventually(t, func() bool {
+		return strings.Contains(nn2.NameNode().SafeModeText(), "older copy of the name directory")
+	}, "it explains why it stays in safe mode")
 	_, err = nn2.NameNode().SetSafeMode(t.Context(), super, dfs.SafeModeForceExit)
 	require.NoError(t, err)
 	cl, err := client.Open(client.Config{NameNodes: []string{second}, User: super.User})
