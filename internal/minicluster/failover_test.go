@@ -14,6 +14,10 @@ import (
 	"redoubt/internal/minicluster"
 )
 
+// longElectionTimeout keeps a busy machine from deposing the leader, for tests that call it
+// directly. A killed leader is still replaced immediately.
+const longElectionTimeout = 5 * time.Second
+
 // openHAClient returns a client that is configured with all NameNodes.
 func openHAClient(t testing.TB, c *minicluster.Cluster) *client.Client {
 	t.Helper()

@@ -101,6 +101,7 @@ func TestRollbackHistoryRetainsEveryFileVersion(t *testing.T) {
 		cfg.Blocks.Repair.Interval = 200 * time.Millisecond
 		cfg.Blocks.Parity = raidgroup.Config{Idle: 100 * time.Millisecond, Retry: 200 * time.Millisecond}
 		cfg.Leases.Retry = time.Second
+		cfg.Group.ElectionTimeout = longElectionTimeout
 	}})
 	d := &versionRecorder{t: t, c: c, cl: openHAClient(t, c), current: map[string][]byte{}}
 	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)

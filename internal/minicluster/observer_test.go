@@ -56,6 +56,7 @@ func startClusterWithObserver(t *testing.T, datanodes int) (c *minicluster.Clust
 	c = startCluster(t, minicluster.Config{NameNodes: 3, Datanodes: datanodes, HTTPPort: -1, NameNode: func(cfg *namenode.Config) {
 		a.byName[cfg.Group.Name] = new(bytes.Buffer)
 		cfg.Audit = auditWriter{a, cfg.Group.Name}
+		cfg.Group.ElectionTimeout = longElectionTimeout
 	}})
 	observer = (c.Leader() + 1) % 3
 	require.NoError(t, c.NameNodeAt(observer).TransitionToObserver(t.Context()))

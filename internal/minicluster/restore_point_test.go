@@ -27,6 +27,7 @@ func TestRollbackRestoresEveryByte(t *testing.T) {
 		cfg.Blocks.Repair.Interval = 200 * time.Millisecond
 		cfg.Blocks.Parity = raidgroup.Config{Idle: 300 * time.Millisecond, Retry: 300 * time.Millisecond}
 		cfg.Leases.Retry = time.Second
+		cfg.Group.ElectionTimeout = longElectionTimeout
 	}})
 	cl, ctx := openHAClient(t, c), t.Context()
 	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)

@@ -14,13 +14,18 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config/site"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/namenode"
 )
 
 // TestHAAdminCommandsOnRaftGroup runs haadmin against a Raft group of three NameNodes. The expected
 // messages and exit codes of the standard commands were recorded from Hadoop's haadmin.
 func TestHAAdminCommandsOnRaftGroup(t *testing.T) {
 	t.Parallel()
-	c, err := minicluster.New(t.Context(), minicluster.Config{Dir: t.TempDir(), NameNodes: 3, Datanodes: -1, HTTPPort: -1})
+	c, err := minicluster.New(t.Context(), minicluster.Config{
+		Dir: t.TempDir(), NameNodes: 3, Datanodes: -1, HTTPPort: -1,
+		// Only the commands may change the leader, even on a busy machine.
+		NameNode: func(cfg *namenode.Config) { cfg.Group.ElectionTimeout = 3 * time.Second },
+	})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, c.Close()) }()
 	require.Eventually(t, func() bool { return c.NameNodeAt(1).SafeModeText()+c.NameNodeAt(2).SafeModeText() == "" }, 10*time.Second, time.Millisecond,
