@@ -123,6 +123,10 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 		// A follower must not acknowledge an unsynced entry. An entry that this node appended while
 		// it was the leader can still be unsynced.
 		s.rep.WaitDurable(index)
+		if last, _ := s.rep.LastEntry(); last < index { // its write has failed
+			s.exitRaftGoroutine(raft.ErrLogNotFound)
+			return raft.ErrLogNotFound
+		}
 	}
 	toRaftLog(e, l)
 	return nil
@@ -214,7 +218,7 @@ func (s *logStore) DeleteRange(from, to uint64) error {
 }
 
 // exitRaftGoroutine terminates the calling goroutine of the raft library, which would panic if it
-// saw the storage error. The node has already disconnected from its peers.
+// saw the storage error. The same error makes the node disconnect from its peers.
 func (s *logStore) exitRaftGoroutine(error) {
 	if s.raft.Load() != nil {
 		runtime.Goexit()
