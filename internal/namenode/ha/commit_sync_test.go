@@ -1,14 +1,20 @@
 package ha_test
 
 import (
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/editlog"
+	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/test/simnet"
 	"redoubt/vfs/faultfs"
 )
 
@@ -82,5 +88,91 @@ func TestLeaderAppliesOnlyEntriesItHasSynced(t *testing.T) {
 		require.NoError(t, <-done)
 		require.Equal(t, []string{"before", "now"}, r.waitForPeersToConverge())
 		r.close()
+	})
+}
+
+func TestCommitWaitsForAFollowersSync(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		const latency = 20 * time.Millisecond
+		g.setSyncLatencies(0, latency, latency)
+		start := time.Now()
+		g.proposeUntilCommitted("now")
+		require.GreaterOrEqual(t, time.Since(start), latency)
+	})
+}
+
+func TestNewLeaderAppliesEarlierTermsBeforeItServes(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		for _, m := range g.peers {
+			m.faults.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
+				if op.Kind == faultfs.Sync && strings.Contains(op.Name, "edits_") {
+					<-time.After(10 * time.Millisecond)
+				}
+				return none
+			})
+		}
+		old := g.peers[0].node
+		term := old.LeaderTerm()
+		g.proposeUntilCommitted("now")
+		g.killPeer(g.peers[0], simnet.Reset)
+		g.waitUntil("a leader", func() bool { return g.leader() != nil })
+		leader := g.leader()
+		require.Contains(t, leader.state.copyEntries(), "now")
+		require.NoError(t, leader.node.ConfirmTerm(background, leader.node.LeaderTerm()))
+		require.Error(t, leader.node.ConfirmTerm(background, term))
+	})
+}
+
+func TestLeaderWithoutQuorumAcknowledgesNothing(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		leader, floors := g.peers[0].node, journal.Floors{BlockID: 1, GenStamp: 1}
+		for _, m := range g.peers[1:] {
+			require.Error(t, m.node.SetFloors(background, floors))
+			g.killPeer(m, simnet.Reset)
+		}
+		done := make(chan error, 2)
+		go func() { done <- leader.SetFloors(background, floors) }()
+		go func() { done <- leader.ConfirmLeadership(background) }()
+		_, _, err := leader.Propose(background, []byte("now"))
+		require.ErrorIs(t, err, ha.ErrOutcomeUnknown)
+		require.Error(t, <-done)
+		require.Error(t, <-done)
+	})
+}
+
+func TestLeaderWithFailedDiskIsReplaced(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		old := g.peers[0]
+		old.faults.SetHook(faultfs.FailAt(0, true))
+		_, _, err := old.node.Propose(background, []byte("now"))
+		require.Error(t, err)
+		g.waitUntil("another leader", func() bool { return g.leaderOtherThan(old) != nil })
+		require.Error(t, old.node.ConfirmLeadership(background))
+	})
+}
+
+func newNoop(index, term uint64) journal.Entry {
+	return journal.Entry{Entry: editlog.Entry{Index: index, Term: term, Kind: journal.KindNoop}}
+}
+
+// A follower acknowledges the entries that it finds in its log without storing them again.
+func TestDeposedLeaderFindsOnlyEntriesItHasSynced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTestGroup(t, 1)
+		log, at := g.openLog(g.peers[0])
+		store, _ := ha.OpenLogStore(log)
+		g.setSyncLatencies(time.Millisecond)
+		require.NoError(t, log.AppendAsync(newNoop(at+1, 1)))
+		require.NoError(t, store.GetLog(at+1, new(raft.Log)))
+		last, _ := log.LastEntry()
+		require.Equal(t, at+1, last)
+
+		g.peers[0].faults.SetHook(func(faultfs.Op) faultfs.Fault {
+			<-time.After(time.Millisecond)
+			return faultfs.Fault{Err: syscall.EIO}
+		})
+		require.NoError(t, log.AppendAsync(newNoop(at+2, 1)))
+		require.Error(t, store.GetLog(at+2, new(raft.Log)))
+		require.Error(t, store.StoreLog(&raft.Log{Index: at + 2, Term: 2, Type: raft.LogNoop}))
 	})
 }

@@ -1,6 +1,8 @@
 package ha
 
 import (
+	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -39,4 +41,27 @@ func OpenStableStore(t *testing.T, log *journal.ReplicatedLog, state string) raf
 	}
 	s.state.State = state
 	return s
+}
+
+// OpenLogStore returns the raft.LogStore and raft.SnapshotStore of a follower's log.
+func OpenLogStore(log *journal.ReplicatedLog) (raft.LogStore, raft.SnapshotStore) {
+	s := &logStore{rep: log, onAppend: func() {}, logger: slog.New(slog.DiscardHandler)}
+	return s, snapshotStore{s}
+}
+
+// Raft returns the node's Raft instance.
+func (n *Node) Raft() *raft.Raft { return n.raft.Load() }
+
+// OtherVoters returns the peers that can confirm the reads of this node, which must be the leader.
+func (n *Node) OtherVoters() []raft.ServerID {
+	l := n.leader.Load()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.voters)
+}
+
+// RequestAdmission passes the leader a join request, and reports whether the peer is now a voter.
+func (n *Node) RequestAdmission(id string, applied uint64, votesElsewhere bool) (bool, error) {
+	q := controlRequest{ID: id, Addr: "127.0.0.9:8485", Applied: applied, Voter: votesElsewhere}
+	return n.admitPeer(n.ctx, &q)
 }

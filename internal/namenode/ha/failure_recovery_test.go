@@ -2,13 +2,16 @@ package ha_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
@@ -332,5 +335,52 @@ func TestRepeatedTransferToUnreachablePeerBlocksNoProposal(t *testing.T) {
 		r.waitForPeersToConverge()
 		require.NoError(t, leader.node.TransferLeadership(background, away.name))
 		r.close()
+	})
+}
+
+func TestEntriesThatASnapshotDiscardedConflictWithAnyLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTestGroup(t, 2)
+		leader, at := g.openLog(g.peers[0])
+		require.NoError(t, leader.Append(newNoop(at+1, 2)))
+		leader.Apply(newNoop(at+1, 2))
+		_, err := leader.Checkpoint(background)
+		require.NoError(t, err)
+		image, err := leader.NewestImage()
+		require.NoError(t, err)
+
+		follower, _ := g.openLog(g.peers[1])
+		require.NoError(t, follower.Append(newNoop(at+1, 1), newNoop(at+2, 1), newNoop(at+3, 1)))
+		store, snapshots := ha.OpenLogStore(follower)
+		require.NoError(t, store.DeleteRange(at+1, at+2), "compaction is ignored")
+		sink, err := snapshots.Create(1, at+1, 2, raft.Configuration{}, 0, nil)
+		require.NoError(t, err)
+		_, err = io.Copy(sink, image)
+		require.NoError(t, errors.Join(err, image.Close(), sink.Close(), follower.Restore()))
+
+		var entry raft.Log
+		for i, term := range []uint64{2, 0, 0} {
+			require.NoError(t, store.GetLog(at+1+uint64(i), &entry))
+			require.Equal(t, term, entry.Term)
+		}
+		require.Error(t, store.GetLog(at, &entry))
+		require.Error(t, store.GetLog(at+4, &entry))
+		for range 2 {
+			require.NoError(t, store.DeleteRange(at+2, at+2))
+			require.Error(t, store.GetLog(at+2, &entry))
+			require.NoError(t, store.StoreLog(&raft.Log{Index: at + 2, Term: 2, Type: raft.LogNoop}))
+		}
+	})
+}
+
+func TestCopyOfRunningPeerDoesNotStart(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		original := g.peers[1]
+		_, err := original.node.Checkpoint(background)
+		require.NoError(t, err)
+		require.ErrorContains(t, g.startPeer(&testPeer{
+			name: original.name, addr: "127.0.0.9:8485", host: g.net.NewHost("127.0.0.9"),
+			disk: original.disk.CrashClone(vfs.Choice{}),
+		}), "was its directory copied?")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -337,4 +338,26 @@ func (g *testGroup) close() {
 		}
 	}
 	require.NoError(g.t, errors.Join(errs...))
+}
+
+// runGroupTest runs a test on virtual time with three peers, which have applied one entry.
+func runGroupTest(t *testing.T, test func(t *testing.T, g *testGroup)) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTestGroup(t, 3)
+		g.startAllPeers()
+		g.proposeUntilCommitted("before")
+		g.waitForPeersToConverge()
+		require.Same(t, g.peers[0], g.leader())
+		test(t, g)
+	})
+}
+
+// openLog returns the bootstrapped log of a peer that does not run Raft, and its last index.
+func (g *testGroup) openLog(m *testPeer) (*journal.ReplicatedLog, uint64) {
+	require.NoError(g.t, journal.Format(m.disk, []string{"/name"}, cluster, false))
+	log, err := journal.OpenReplicatedLog(background, g.journalOptions(m, new(raftStateMachine)))
+	require.NoError(g.t, err)
+	g.t.Cleanup(func() { _ = log.Close() }) // it repeats injected errors
+	require.NoError(g.t, log.Bootstrap(1, nil, 1))
+	return log, log.AppliedPosition().Index
 }

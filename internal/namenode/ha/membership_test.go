@@ -271,3 +271,25 @@ func TestNewJournalNodeWaitsForOldOneToStop(t *testing.T) {
 		require.Equal(t, numberedEntries(1, 2), r.waitForPeersToConverge())
 	})
 }
+
+func TestPeerCountsOnlyFromPromotionToRemoval(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		leader := g.peers[0].node
+		_, err := leader.RequestAdmission("nn4", 0, true)
+		require.ErrorContains(t, err, "earlier Raft group")
+		admit := func(lag uint64, otherVoters int) {
+			t.Helper()
+			voter, err := leader.RequestAdmission("nn4", leader.Raft().LastIndex()-lag, false)
+			require.NoError(t, err)
+			require.Equal(t, otherVoters == 3, voter)
+			require.Len(t, leader.OtherVoters(), otherVoters)
+		}
+		admit(0, 2)
+		admit(1, 2) // it lacks the entry that added it
+		g.writeNumberedEntries(1, 70)
+		admit(70, 2)
+		admit(0, 3)
+		require.NoError(t, leader.RemovePeer(background, "nn4"))
+		require.Len(t, leader.OtherVoters(), 2)
+	})
+}

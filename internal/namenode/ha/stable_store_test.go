@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 )
 
 func TestTermAndVoteSurvivePowerFailure(t *testing.T) {
@@ -53,4 +54,15 @@ func TestTermAndVoteSurvivePowerFailure(t *testing.T) {
 	candidate, err := s.Get(candidateKey)
 	require.NoError(t, err)
 	require.Equal(t, "nn2", string(candidate))
+}
+
+func TestUnsavedTermAndVoteAreRefused(t *testing.T) {
+	g := newTestGroup(t, 1)
+	log, _ := g.openLog(g.peers[0])
+	s := ha.OpenStableStore(t, log, "")
+	g.peers[0].faults.SetHook(faultfs.FailAt(0, true))
+	for range 2 {
+		require.Error(t, s.Set([]byte("LastVoteCand"), []byte("nn2")))
+		require.Error(t, s.SetUint64([]byte("CurrentTerm"), 4))
+	}
 }
