@@ -121,7 +121,7 @@ func (v *KnownVolumes) saveLocked() error {
 	})
 	if err != nil {
 		// An incomplete volume list is worse than none, so remove the file.
-		return errors.Join(err, v.fs.Remove(v.name))
+		return errors.Join(err, v.fs.Remove(v.name), v.fs.SyncDir(path.Dir(v.name)))
 	}
 	return nil
 }

@@ -38,14 +38,15 @@ func TestKnownVolumesAreAwaitedAfterPowerFailure(t *testing.T) {
 }
 
 func TestIncompleteVolumeListIsNotTrusted(t *testing.T) {
-	fs := faultfs.New(vfs.NewMem())
+	disk := vfs.NewMem()
+	fs := faultfs.New(disk)
 	a := map[string]bool{"a": true}
 	v := LoadKnownVolumes(fs, "/")
 	require.NoError(t, v.Add("a", true))
 	isWrite := func(op faultfs.Op) bool { return op.Kind == faultfs.Write }
 	fs.SetHook(faultfs.FailOn(syscall.ENOSPC, isWrite))
 	require.ErrorIs(t, v.Add("b", false), syscall.ENOSPC)
-	require.False(t, LoadKnownVolumes(fs, "/").IsSubsetOf(a))
+	require.False(t, LoadKnownVolumes(disk.CrashClone(vfs.Choice{}), "/").IsSubsetOf(a))
 
 	fs.SetHook(nil)
 	require.NoError(t, fs.Publish(v.name, func(w io.Writer) error {
