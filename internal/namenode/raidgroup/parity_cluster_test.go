@@ -308,7 +308,7 @@ func (pc *parityCluster) executeCopyCommand(n *fakeNode, c dfs.Command) {
 
 // executeEncodeCommand simulates an encoding or reconstruction: it reads the sources, computes the
 // block, reports it and responds.
-func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) {
+func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) *dfs.ReconstructionResult {
 	r := dfs.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, Storage: c.Targets[0].Storage}
 	var parts [][]byte
 	for _, s := range c.Sources {
@@ -368,6 +368,7 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) {
 			pc.queueInFlightMessage(fmt.Sprintf("log %d", c.Block.ID), func() { pc.commitGroup(m, formed) })
 		}
 	})
+	return &r
 }
 
 func (pc *parityCluster) executeVerifyDigestCommand(n *fakeNode, c dfs.Command) {
@@ -661,4 +662,23 @@ func (pc *parityCluster) requireSteadyStateReplicaLayout() {
 	require.Zero(pc.t, st.Parity.Lost)
 	require.Zero(pc.t, st.Parity.Leaving)
 	pc.checkBlockManagerInvariants()
+}
+
+// takeNextResult advances time until a DataNode has encoded or reconstructed a block, and returns
+// the result, which the NameNode has not seen. It drops all other commands.
+func (pc *parityCluster) takeNextResult() *dfs.ReconstructionResult {
+	for range 30 {
+		pc.now = pc.now.Add(time.Second)
+		pc.tickUntilIdle()
+		pc.schedulePlannedGroupChanges()
+		for _, n := range pc.nodes {
+			for _, c := range pc.sendHeartbeat(n) {
+				if c.Kind == dfs.CmdReconstruct {
+					return pc.executeEncodeCommand(n, c)
+				}
+			}
+		}
+	}
+	require.Fail(pc.t, "no block was encoded or reconstructed")
+	return nil
 }

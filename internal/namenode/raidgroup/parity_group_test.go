@@ -637,3 +637,95 @@ func TestBlockStaysInItsGroupUntilItsReplicasAreConfirmed(t *testing.T) {
 		require.NotContains(t, pc.groups, g.Parity.ID)
 	}
 }
+
+func TestParityIsDiscardedIfItsInputsOrResultAreOff(t *testing.T) {
+	type result = dfs.ReconstructionResult
+	changeBlock := func(change func(*dfs.BlockMeta)) func(*parityCluster, *result) {
+		return func(w *parityCluster, r *result) {
+			meta := w.facts[r.Members[0].Block.ID]
+			change(&meta)
+			w.facts[r.Members[0].Block.ID] = meta
+		}
+	}
+	for name, change := range map[string]func(*parityCluster, *result){
+		"":             func(*parityCluster, *result) {},
+		"wrong CRC":    func(_ *parityCluster, r *result) { r.CRC++ },
+		"wrong parity": func(_ *parityCluster, r *result) { r.Block.GenStamp++ },
+		"stale source": func(_ *parityCluster, r *result) { r.Members[0].Block.GenStamp-- },
+		"too few":      func(_ *parityCluster, r *result) { r.Members = r.Members[:1] },
+		"reopened":     changeBlock(func(b *dfs.BlockMeta) { b.State = dfs.BlockUnderConstruction }),
+		"recovered":    changeBlock(func(b *dfs.BlockMeta) { b.GenStamp++ }),
+		"truncated":    changeBlock(func(b *dfs.BlockMeta) { b.Length-- }),
+		"leaving": func(w *parityCluster, r *result) {
+			w.m.RequestRemovalFromParityGroup(w.now, r.Members[0].Block.ID)
+		},
+		"corrupt parity": func(w *parityCluster, r *result) {
+			w.m.MarkReplicaCorrupt(w.now, r.Block, r.UUID, "", false)
+		},
+		"failed volume": func(w *parityCluster, r *result) {
+			w.nodeByUUID(r.UUID).reg.Storages[0].Failed = true
+			w.sendHeartbeat(w.nodeByUUID(r.UUID))
+		},
+		"data only beside the parity": func(w *parityCluster, r *result) {
+			for _, n := range w.nodes {
+				if n.reg.Node.UUID != r.UUID {
+					w.m.MarkReplicaCorrupt(w.now, r.Members[0].Block, n.reg.Node.UUID, "", false)
+				}
+			}
+		},
+	} {
+		w := newParityCluster(t, 4)
+		for range 2 {
+			w.writeBlock(raid5Policy(2), 3, 20, nil)
+		}
+		r := w.takeNextResult()
+		change(w, r)
+		group, err := w.m.ProcessEncodeResult(w.now, r)
+		require.Equal(t, name == "", group != nil, "%s: %v", name, err)
+	}
+}
+
+func TestCorruptReplicaCountsAgainOnlyAfterACorrectReconstruction(t *testing.T) {
+	type result = dfs.ReconstructionResult
+	for name, change := range map[string]func(*parityCluster, *result){
+		"":             func(*parityCluster, *result) {},
+		"failed":       func(_ *parityCluster, r *result) { r.Err = "injected error" },
+		"wrong CRC":    func(_ *parityCluster, r *result) { r.CRC++ },
+		"wrong digest": func(_ *parityCluster, r *result) { r.Digest[0]++ },
+		"stale":        func(_ *parityCluster, r *result) { r.Block.GenStamp-- },
+		"short":        func(_ *parityCluster, r *result) { r.Block.Length-- },
+		"corrupt again": func(w *parityCluster, r *result) {
+			w.m.MarkReplicaCorrupt(w.now, r.Block, r.UUID, "", false)
+		},
+	} {
+		w, g := newClusterWithGroup(t, 3, 2)
+		b := g.Members[0].Block
+		w.m.MarkReplicaCorrupt(w.now, b, w.requireSingleReplicaHolder(b.ID).reg.Node.UUID, "", false)
+		r := w.takeNextResult()
+		change(w, r)
+		_, err := w.m.ProcessEncodeResult(w.now, r)
+		require.NoError(t, err)
+		require.Equal(t, name == "", w.m.CountFinalizedReplicas(b) == 1, name)
+		if name != "" {
+			require.Equal(t, b, w.takeNextResult().Block, "it is tried again")
+		}
+	}
+}
+
+func TestGroupIsEncodedAgainAtOnceIfItsDeletedBlockIsLost(t *testing.T) {
+	w, g := newClusterWithGroup(t, 5, 3)
+	b := g.Members[0].Block
+	n := w.requireSingleReplicaHolder(b.ID)
+	w.removeFile(b.ID)
+	for len(w.steps) > 0 {
+		w.deliverPendingMessage(0)
+	}
+	require.Empty(t, w.m.PlanParityGroupChanges(w.now, 1))
+	w.m.MarkReplicaCorrupt(w.now, b, n.reg.Node.UUID, "", false)
+	w.m.SetRepairsPaused(true)
+	require.Empty(t, w.m.PlanParityGroupChanges(w.now, 1))
+	w.m.SetRepairsPaused(false)
+	plans := w.m.PlanParityGroupChanges(w.now, 1)
+	require.Len(t, plans, 1)
+	require.True(t, w.m.ScheduleParityEncode(w.now, plans[0], dfs.Block{ID: w.lastBlockID + 1}))
+}
