@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/test/crashtest"
 	"redoubt/internal/test/golden"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 )
 
 func TestMain(m *testing.M) { crashtest.RunTestsWithSummary(m) }
@@ -654,5 +655,72 @@ func TestAckedRecordsSurvivePowerFailureOnFullDisk(t *testing.T) {
 		}
 		require.Greater(t, w.NextTxID(), dfs.TxID(1))
 		require.ErrorIs(t, appendBatches(w, 1), syscall.ENOSPC)
+	}
+}
+
+func TestSegmentWithUnexpectedTxIDsIsCorrupt(t *testing.T) {
+	for _, next := range []dfs.TxID{2, 4} {
+		fs := vfs.NewMem()
+		w := newTestSegmentWriter(t, fs, 1024)
+		require.NoError(t, appendBatches(w, 1))
+		seg := requireSingleSegment(t, fs)
+		misnamed := seg
+		misnamed.First = next
+		_, _, err := readWholeSegment(fs, misnamed)
+		require.ErrorAs(t, err, new(*CorruptError))
+
+		w.next = next
+		require.NoError(t, appendBatches(w, 1))
+		_, _, err = readWholeSegment(fs, seg)
+		require.ErrorAs(t, err, new(*CorruptError))
+	}
+}
+
+func TestBatchIsEncodedAgainForAnotherSegment(t *testing.T) {
+	var b Batch
+	b.Reset(1)
+	require.NoError(t, b.Add([]byte(testRecordForTxID(1))))
+	for _, preallocSize := range []int64{1024, 2048} {
+		fs := vfs.NewMem()
+		require.NoError(t, newTestSegmentWriter(t, fs, preallocSize).Append(&b))
+		last, _, err := readWholeSegment(fs, requireSingleSegment(t, fs))
+		require.NoError(t, err)
+		require.EqualValues(t, 1, last)
+	}
+}
+
+func TestSyncMarkerIsFoundAcrossReadBoundary(t *testing.T) {
+	for _, gap := range []int{batchAlign, batchHeaderSize} {
+		fs := vfs.NewMem()
+		w := newTestSegmentWriter(t, fs, 1024)
+		var b Batch
+		b.Reset(1)
+		require.NoError(t, b.Add(make([]byte, readAheadSize-batchHeaderSize-gap-4)))
+		require.NoError(t, w.Append(&b))
+		require.EqualValues(t, headerSize+readAheadSize-gap, w.Size())
+		require.NoError(t, appendBatches(w, 1))
+		seg := requireSingleSegment(t, fs)
+		overwriteSegmentBytes(t, fs, seg, headerSize, []byte("rot"))
+		_, _, err := readWholeSegment(fs, seg)
+		require.ErrorAs(t, err, new(*CorruptError))
+	}
+}
+
+func TestEveryWriteErrorIsReturned(t *testing.T) {
+	for step := 1; ; step++ {
+		fs := faultfs.New(vfs.NewMem())
+		w, count := newTestSegmentWriter(t, fs, 1024), 0
+		fs.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			if op.IsMutation() {
+				count++
+			}
+			return op.IsMutation() && count == step
+		}))
+		_ = appendBatches(w, 2) // Finalize repeats the error
+		err := w.Finalize()
+		require.Equal(t, count >= step, err != nil, fs.TraceText())
+		if err == nil {
+			return
+		}
 	}
 }
