@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	"redoubt/internal/test/crashtest"
 	"redoubt/internal/test/golden"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 )
 
 func TestMain(m *testing.M) { crashtest.RunTestsWithSummary(m) }
@@ -459,5 +461,25 @@ func BenchmarkRead(b *testing.B) {
 		require.NoError(b, err)
 		require.NoError(b, r.Verify())
 		require.NoError(b, r.Close())
+	}
+}
+
+// A large image is synced several times. A later sync does not make up for one that failed.
+func TestEveryWriteErrorOfALargeImageIsReturned(t *testing.T) {
+	sections := sectionData{"a": {make([]byte, syncEvery), {1}}}.toSections([]string{"a"})
+	for _, parallel := range []int{1, 2} {
+		for step := int64(1); ; step++ {
+			fs := faultfs.New(newMemFS(t))
+			var count atomic.Int64
+			fs.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+				return op.IsMutation() && count.Add(1) == step
+			}))
+			opt := WriteOptions{Parallel: parallel, Raw: true}
+			_, err := Write(fs, dir, newTestImageInfo(1), sections, opt)
+			require.Equal(t, count.Load() >= step, err != nil, fs.TraceText())
+			if err == nil {
+				break
+			}
+		}
 	}
 }
