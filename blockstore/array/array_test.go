@@ -356,3 +356,14 @@ func TestMixedSequentialAndRandomReads(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallReadSeesOverwriteOfCachedUnit(t *testing.T) {
+	f, err := mustOpen(t, configWithDisksOnOneFS(newFSWithArrayAndOneFile(t, 3), 3)).OpenWrite("/a")
+	require.NoError(t, err)
+	for seed := range uint64(2) {
+		data, got := randomBytes(seed, 10_000), make([]byte, 8)
+		_, err = f.WriteAt(data, 0)
+		require.NoError(t, errors.Join(err, f.Sync(), vfs.ReadFull(f, got, 0)))
+		require.Equal(t, data[:8], got)
+	}
+}

@@ -136,3 +136,16 @@ func TestVerifySucceedsAfterFullDisk(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, report.Corrupt)
 }
+
+func TestFailedSyncIsNotRetriedOnceSpaceIsFree(t *testing.T) {
+	faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+	f, err := mustOpen(t, configWithDisksOnOneFS(faults, 3)).OpenWrite("/a")
+	require.NoError(t, err)
+	_, err = f.WriteAt(randomBytes(2, 10_000), 0)
+	require.NoError(t, err)
+	isSync := func(op faultfs.Op) bool { return op.Kind == faultfs.Sync }
+	faults.SetHook(faultfs.FailOn(syscall.ENOSPC, isSync))
+	require.Error(t, f.Sync())
+	faults.SetHook(nil)
+	require.Error(t, f.Sync())
+}

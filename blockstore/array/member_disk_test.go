@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -551,4 +552,56 @@ func TestVerifyRepairsCorruptMetadataLog(t *testing.T) {
 	require.NoError(t, err)
 	restarted := mustOpen(t, configWithDisksOnOneFS(m.CrashClone(vfs.Choice{}), 3))
 	require.False(t, restarted.Status().Degraded)
+}
+
+func TestRebuildSucceedsOnlyIfTheNewDiskHasEverything(t *testing.T) {
+	for step := int64(1); ; step++ {
+		disk := newFSWithArrayAndOneFile(t, 3)
+		faults := faultfs.New(disk)
+		a := mustOpen(t, configWithDisksOnOneFS(faults, 3))
+		var count atomic.Int64
+		faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			return op.IsMutation() && faultfs.MatchOpsUnderDir("/new")(op) && count.Add(1) == step
+		}))
+		rebuilt := a.Replace("/m0", "/new") == nil && a.rebuild.wait(t.Context()) == nil
+		after := disk.CrashClone(vfs.Choice{})
+		c := configWithDisksOnOneFS(after, 3)
+		if !a.Status().Degraded {
+			require.NoError(t, simulateDiskLoss(after, "/m1"))
+		}
+		require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, mustOpen(t, c), "/a"), step)
+		if count.Load() < step {
+			require.True(t, rebuilt)
+			return
+		}
+	}
+}
+
+func TestPartialWriteDoesNotHideUnreadableStripe(t *testing.T) {
+	faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+	f, err := mustOpen(t, configWithDisksOnOneFS(faults, 3)).OpenWrite("/a")
+	require.NoError(t, err)
+	faults.SetHook(func(faultfs.Op) faultfs.Fault { return faultfs.Fault{Flip: unitHeader + 1} })
+	_, err = f.WriteAt([]byte{1}, 5)
+	require.Error(t, err)
+}
+
+func TestDisksWithoutSuperblocksAreNotFormatted(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	c := configWithDisksOnOneFS(disk, 3)
+	for _, m := range c.Members {
+		require.NoError(t, disk.Remove(m.Dir+"/"+superblockFile))
+	}
+	requireOpenFails(t, c, "not empty")
+}
+
+func TestMetadataLogEndsAtABatchOutOfSequence(t *testing.T) {
+	for seq, want := range map[uint64]int{5: 1, 6: 2, 7: 1} {
+		batch := make([]byte, batchHeaderSize)
+		writeLogBatchHeader(batch, uuid{}, seq, 1, batchFlush)
+		checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 1)
+		log, err := parseMetadataLog(append(checkpoint, batch...), uuid{}, 1)
+		require.NoError(t, err)
+		require.Len(t, log.batches, want)
+	}
 }
