@@ -167,9 +167,12 @@ func (n *Node) activateLeadership(r *raft.Raft, l *leadership) {
 		return
 	}
 	l.updateTermProbers()
+	notLeader := n.notLeaderError()
 	n.roles.mu.Lock()
 	ready := l.ctx.Err() == nil && n.HistoryConflictError() == nil
 	if ready {
+		// Another leader may have answered the retries of the calls that are still queued.
+		n.rep.FailQueuedProposals(notLeader)
 		n.leader.Store(l)
 		n.roles.setRoleLocked(Role{IsLeader: true, Term: l.term, Leader: n.opt.Name, Addr: n.opt.Addr})
 	}

@@ -30,6 +30,10 @@ func newBatchPacer() batchPacer {
 // more proposals. On a faster disk, waiting for callers would take longer than a sync.
 const slowSyncThreshold = 500 * time.Microsecond
 
+// maxPacingDelay limits the delay of a batch. Otherwise a commit that was held up by a stalled disk
+// or a partition would be followed by a second outage of similar length.
+const maxPacingDelay = 50 * time.Millisecond
+
 // waitForMoreProposals waits up to timeout for the previous batch's proposers to propose again, so
 // that they share one sync. It never delays a lone proposer. If few proposals arrive, the next 16
 // calls do not wait.
@@ -38,7 +42,7 @@ func (p *batchPacer) waitForMoreProposals(q *proposalQueue, timeout time.Duratio
 		p.skipBatches--
 		return
 	}
-	had, got := q.waitForProposals(p.expectedCallers, timeout, p.timer)
+	had, got := q.waitForProposals(p.expectedCallers, min(timeout, maxPacingDelay), p.timer)
 	if had > 0 && got < p.expectedCallers && got-had < (p.expectedCallers-had)/2 {
 		p.skipBatches = 16
 	}

@@ -84,3 +84,30 @@ func TestRunnableProposersShareOneBatch(t *testing.T) {
 	t.Log(callers*rounds/batches, "in a batch")
 	require.Less(t, batches, uint64(callers*rounds/6))
 }
+
+func TestStalledCommitDoesNotDelayTheNextBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &ReplicatedLog{proposals: newProposalQueue(), pacer: newBatchPacer()}
+		r.opt.MaxBatch = 10
+		require.NoError(t, r.Post([]byte("stalls")))
+		r.NextBatch()
+		require.NoError(t, r.Post([]byte("waits")))
+		time.Sleep(time.Minute)
+		begun := time.Now()
+		r.NextBatch()
+		require.Less(t, time.Since(begun), time.Second)
+	})
+}
+
+func TestQueuedProposalsCanBeFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &ReplicatedLog{proposals: newProposalQueue()}
+		var err error
+		go func() { _, _, err = r.Propose(t.Context(), []byte("of an old term")) }()
+		synctest.Wait()
+		r.FailQueuedProposals(errClosed)
+		synctest.Wait()
+		require.ErrorIs(t, err, errClosed)
+		require.Zero(t, r.proposals.size())
+	})
+}

@@ -61,6 +61,14 @@ func (r *ReplicatedLog) NextBatch() *ProposedBatch {
 	}
 }
 
+// FailQueuedProposals fails the proposals that NextBatch has not returned yet.
+func (r *ReplicatedLog) FailQueuedProposals(err error) {
+	for r.proposals.size() > 0 {
+		props, _, _ := r.proposals.takeBatch(nil, maxWaiting)
+		(&ProposedBatch{props: props}).Fail(err)
+	}
+}
+
 func (r *ReplicatedLog) encodeBatch(props []*proposal) *ProposedBatch {
 	size := 64
 	for _, p := range props {
