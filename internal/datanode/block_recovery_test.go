@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // fakeRecoveryPeer is a DataNode with fixed responses to the calls of a block recovery.
@@ -164,4 +165,24 @@ func TestRecoveryNamesOnlyDataNodesThatReceivedTheirCopy(t *testing.T) {
 	require.Empty(t, n.state.recovering)
 	nn.updateStateAndWakeWaiters(func() { require.Equal(t, targets[1:], nn.commits[0].Targets[1:]) })
 	requireBlockData(t, nodes[1], dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID}, data[:700])
+}
+
+func TestRecoveryReplacesEmptyReplicaAndReportsBoth(t *testing.T) {
+	nn, nodes := startCluster(t, 2)
+	b, data := newBlockWithUniqueID(), randomBytes(1000, 1)
+	cmd := dfs.Command{PoolID: testCluster.PoolID, Block: b, RecoveryID: 2000, NewLength: -1}
+	for i, n := range nodes {
+		alone := nodes[i : i+1]
+		p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, alone), alone)
+		if i == 0 {
+			p.sendAndAwaitAck(data)
+		}
+		cmd.Targets = append(cmd.Targets, n.asCommandTarget())
+	}
+	require.NoError(t, nodes[0].recoverBlock(nodes[0].sessions[0], cmd))
+	b.GenStamp, b.Length = cmd.RecoveryID, 1000
+	requireBlockData(t, nodes[1], b, data)
+	nn.waitUntil(t, "both reports", func() bool { return nn.countReceivedReportsLocked(b) == 2 })
+	require.Len(t, nn.commits[0].Targets, 2)
+	require.NotEmpty(t, nn.commits[0].Targets[0].Storage)
 }

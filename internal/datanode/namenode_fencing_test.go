@@ -223,3 +223,12 @@ func TestWaitForDeletionsOutlastsAllOfThem(t *testing.T) {
 		}
 	})
 }
+
+func TestPromotedStandbyIsObeyedWithoutRegistration(t *testing.T) {
+	n := startDataNodeWithStandby(t, newMemFS())
+	require.NoError(t, n.fenceOlderNameNodes(5))
+	nn, s := newManualSession(t, n, 0)
+	require.NoError(t, s.register(t.Context()))
+	nn.updateStateAndWakeWaiters(func() { nn.epoch = 6 })
+	require.True(t, obeysDeletion(t, n, nn, s))
+}

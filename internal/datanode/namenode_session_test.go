@@ -516,3 +516,10 @@ func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 	}
 	require.Equal(t, slices.Repeat(want, 2), n.sessions[1].events)
 }
+
+func TestRepeatedDeletionIsReportedAgain(t *testing.T) {
+	nn, nodes := startCluster(t, 1)
+	b := newBlockWithUniqueID()
+	require.NoError(t, nodes[0].invalidateReplicas([]dfs.Block{b}))
+	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Block: b})
+}
