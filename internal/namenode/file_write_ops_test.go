@@ -330,3 +330,23 @@ func TestBlockLocationsOfOpenFile(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, closed)
 }
+
+func TestEditsThatFreeReplicasScheduleTheirDeletion(t *testing.T) {
+	root := asUser("root")
+	overwrite := newCreateRequest("/f", "w")
+	overwrite.Flags |= dfs.CreateFlagOverwrite
+	for i, edit := range []func(r *testCluster) (any, error){
+		func(r *testCluster) (any, error) { return r.SetReplication(ctx, root, "/f", 2) },
+		func(r *testCluster) (any, error) { return r.Truncate(ctx, root, "/f", 0, "w") },
+		func(r *testCluster) (any, error) { return r.Create(ctx, root, overwrite) },
+	} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			r.writeFile("/f", 10)
+			r.advanceTime(5 * time.Second)
+			_, err := edit(r)
+			require.NoError(t, err)
+			r.advanceTime(5 * time.Second)
+			require.NotZero(t, r.countCommands(dfs.CmdInvalidate), i)
+		})
+	}
+}

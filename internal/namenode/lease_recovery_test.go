@@ -730,3 +730,68 @@ func TestCommittedBlockUnderRecoveryIsNotCompleted(t *testing.T) {
 		require.False(t, r.recoverLease(), "the recovery may still change the generation stamps")
 	})
 }
+
+func TestNoRecoveryStartsUnlessTheWriterIsFenced(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWrite(-1)
+		file := r.stat("/f").ID
+		r.nsMu.RLock()
+		plan, err := r.planLeaseReleaseLocked(file)
+		r.nsMu.RUnlock()
+		require.NoError(t, err)
+		plan.holder = "the previous writer"
+		require.Error(t, r.startLeaseRecovery(ctx, file, plan))
+		r.advanceTime(5 * time.Second)
+		require.Zero(t, r.countCommands(dfs.CmdRecover))
+	})
+}
+
+func TestRecoveryFromCorruptReplicasAwaitsAbsentVolumes(t *testing.T) {
+	for _, absent := range []bool{false, true} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			lb := r.beginWrite(10)
+			if absent {
+				r.nodes[2].register()
+			}
+			require.False(t, r.recoverLease())
+			_, cmd := r.findRecoveryCommand(lb.ID)
+			cmd.Targets = nil
+			require.Equal(t, absent, r.commitBlockRecovery(cmd, 10) != nil)
+		})
+	}
+}
+
+func TestRecoveryAsksTheDataNodesOfTheLastPipeline(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb, d := r.beginWrite(-1), r.nodes[0]
+		updated, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
+		require.NoError(t, err)
+		require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), &dfs.UpdatePipelineRequest{
+			Holder: "w", Old: lb.Block, New: updated.Block,
+			Nodes: []dfs.DatanodeID{d.id}, Storages: []string{d.disk.UUID},
+		}))
+		require.False(t, r.recoverLease())
+		primary, cmd := r.findRecoveryCommand(lb.ID)
+		require.Same(t, d, primary)
+		require.Len(t, cmd.Targets, 1)
+		_, err = r.UpdateBlockForPipeline(ctx, asUser("root"), updated.Block, "w")
+		require.Equal(t, dfs.LeaseExpired, dfs.ErrorKind(err))
+	})
+}
+
+func TestOpenBlockGroupIsDroppedOnlyIfNoDataNodeCanCompleteIt(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		policy := dfs.SystemECPolicy(4) // XOR-2-1
+		lb := r.beginWrite(-1)
+		group := op.BlockInfo{Block: lb.Block, EC: policy}
+		isDropped := func() bool {
+			r.nsMu.RLock()
+			defer r.nsMu.RUnlock()
+			return r.closeFileWithLostBlockLocked(group, r.now()) != nil
+		}
+		r.nodes[0].register()
+		require.False(t, isDropped())
+		r.nodes[0].sendBlockReport()
+		require.True(t, isDropped())
+	})
+}
