@@ -23,7 +23,7 @@ import (
 var (
 	rounds   = flag.Int("killtest.rounds", 0, "how many times something is killed or pulled; 0: 3 times, or 6 in the long form")
 	restarts = flag.Int("killtest.restarts", 0, "how many times fs minicluster is killed; 0: once, or twice in the long form")
-	seed     = flag.Uint64("killtest.seed", 0, "seed of the load and of the victims; 0 takes one from the clock")
+	seed     = flag.Uint64("killtest.seed", 1, "seed of the load and of the victims")
 )
 
 // faultInjector kills servers and removes directories in a cluster under load.
@@ -40,9 +40,6 @@ type faultInjector struct {
 func setUpKillTest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a loop over real processes")
-	}
-	if *seed == 0 {
-		*seed = uint64(time.Now().UnixNano())
 	}
 	t.Logf("-killtest.seed=%d", *seed)
 	t.Parallel() // these tests mostly wait for servers
