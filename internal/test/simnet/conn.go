@@ -176,16 +176,21 @@ func (c *conn) readLocked(p []byte, now time.Time) (int, error) {
 	case len(b.segments) == 0:
 		return 0, newNetOpError("read", b.endErr)
 	}
-	s := &b.segments[0]
-	n := copy(p, s.data)
-	s.data = s.data[n:]
-	if len(s.data) == 0 {
-		b.segments = b.segments[1:]
-		if c.n.tap.Received != nil {
-			c.n.tap.Received(s.id)
+	// As with TCP, one read returns the data of all writes that have arrived.
+	total := 0
+	for total < len(p) && len(b.segments) > 0 && !now.Before(b.segments[0].arrivesAt) {
+		s := &b.segments[0]
+		n := copy(p[total:], s.data)
+		total += n
+		s.data = s.data[n:]
+		if len(s.data) == 0 {
+			b.segments = b.segments[1:]
+			if c.n.tap.Received != nil {
+				c.n.tap.Received(s.id)
+			}
 		}
 	}
-	return n, nil
+	return total, nil
 }
 
 // Write queues p for the peer. It never blocks.
