@@ -66,6 +66,8 @@ type Config struct {
 	DataNodeName func(dfs.DatanodeID) string
 	// Live, if not nil, returns the settings that can be reconfigured at run time.
 	Live func(*namenode.NameNode) *node.LiveSettings
+	// Intercept, if not nil, returns the service that DataNodes call in place of the NameNode.
+	Intercept func(*namenode.NameNode) control.NameNode
 	// Listen opens a listener; if nil, TCP is used.
 	Listen func(ctx context.Context, addr string) (net.Listener, error)
 	// Registry receives the metrics; if nil, the server creates its own.
@@ -220,7 +222,11 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 		s.rpc.StateID = func() int64 { return int64(s.nn.AppliedTxID()) }
 	}
 	clientrpc.Register(s.rpc, newAdminService(s.nn, &cfg.NameNode), opt)
-	control.HandleNameNodeProtocol(s.rpc, s.nn)
+	var dataNodeService control.NameNode = s.nn
+	if cfg.Intercept != nil {
+		dataNodeService = cfg.Intercept(s.nn)
+	}
+	control.HandleNameNodeProtocol(s.rpc, dataNodeService)
 	pages := ""
 	if s.webAddr != nil {
 		pages = portFromAddr(s.webAddr)

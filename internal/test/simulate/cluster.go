@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,7 @@ import (
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/namenode/usergroups"
 	"redoubt/internal/test/simnet"
+	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/token"
 )
 
@@ -120,6 +122,12 @@ const CellSize = 1024
 // ArrayUnit is the stripe unit of the RAID-5 arrays, small enough that a block has several stripes.
 const ArrayUnit = 1024
 
+// logPreallocation is the number of zeros by which an edit log grows.
+const logPreallocation = 4 << 10
+
+// staleInterval is the time without a heartbeat after which a DataNode is stale.
+const staleInterval = 4 * time.Second
+
 // Start formats and starts a cluster and waits until every DataNode has registered and reported.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	cfg = cfg.withDefaults()
@@ -194,12 +202,12 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 		}},
 		SafeMode: safemode.Config{Extension: -1},
 		Durable: namenode.DurableConfig{
-			CheckpointTxns: int64(c.cfg.CheckpointTxns), FillChunk: 4 << 10, DigestEvery: 5,
+			CheckpointTxns: int64(c.cfg.CheckpointTxns), FillChunk: logPreallocation, DigestEvery: 5,
 		},
 		Blocks: blockmanager.Config{
 			Seed: c.cfg.Seed,
 			Liveness: blockmanager.Liveness{
-				Heartbeat: time.Second, Recheck: 2 * time.Second, Stale: 4 * time.Second,
+				Heartbeat: time.Second, Recheck: 2 * time.Second, Stale: staleInterval,
 			},
 			Repair: blockmanager.RepairConfig{
 				PendingTimeout: 30 * time.Second, DecommissionInterval: 2 * time.Second,
@@ -216,12 +224,19 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 		if c.cfg.SlowClock && p == c.NameNodes[0] && proc.isFirst {
 			group.ElectionTimeout = slowElectionTimeout
 		}
+		group.Net.Listen = func(ctx context.Context, addr string) (net.Listener, error) {
+			l, err := proc.host.Listen(ctx, addr)
+			return raftListener{l, c, proc}, err
+		}
 		cfg.Group = &group
 	}
 	if c.cfg.NameNode != nil {
 		c.cfg.NameNode(&cfg)
 	}
-	return nameserver.Config{RPC: p.rpcAddr(), HTTP: "-", Listen: proc.host.Listen, NameNode: cfg}
+	return nameserver.Config{
+		RPC: p.rpcAddr(), HTTP: "-", Listen: proc.host.Listen, NameNode: cfg,
+		Intercept: func(nn *namenode.NameNode) control.NameNode { return controlTap{nn, c, proc} },
+	}
 }
 
 func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
@@ -407,6 +408,22 @@ func changesLeader(lab *faultLab, inject func() func()) {
 	})(lab, inject)
 }
 
+func installsImage(lab *faultLab, inject func() func()) {
+	var installed atomic.Bool
+	lab.Observe(Observer{RPC: func(call RPC) {
+		if resp, ok := call.Response.(*raft.InstallSnapshotResponse); ok && resp.Success {
+			installed.Store(true)
+		}
+	}})
+	end := inject()
+	time.Sleep(15 * time.Second)
+	end()
+	time.Sleep(15 * time.Second)
+	lab.mu.Lock()
+	defer lab.mu.Unlock()
+	lab.reported = installed.Load() // otherwise try another Pick
+}
+
 func shrinksRaftGroup(lab *faultLab, inject func() func()) {
 	inject()
 	lab.runLoad(5 * time.Second)
@@ -512,7 +529,7 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return slowsDownDisk
 	case "write-error":
 		return failsWith([]error{syscall.EIO, syscall.ENOSPC}, anyOp...)
-	case "disk-full", "disk-full-all-datanodes":
+	case "disk-full", "disk-full-all-datanodes", "log-nearly-full":
 		return failsWith([]error{syscall.ENOSPC}, faultfs.Write, faultfs.Create)
 	case "sync-error":
 		return failsWith(eio, faultfs.Sync, faultfs.SyncDir)
@@ -549,6 +566,16 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return cutsLinks(2, 2)
 	case "partition-raft-peer":
 		return cutsLinks(4, 4)
+	case "partition-transfers":
+		return cutsLinks(6, 6)
+	case "purge-behind-peer":
+		return installsImage
+	case "election-in-log-repair":
+		return stops(2, 0)
+	case "failover-in-deletion":
+		return underLoad(6*time.Second, func(lab *faultLab) {
+			require.Equal(lab.t, lab.NameNodes, lab.stops)
+		})
 	case "split-cluster":
 		return cutsLinks(2, nodes*nodes/2)
 	case "pause-in-block-recovery":
@@ -576,8 +603,11 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 // labConfig returns the smallest cluster to which a kind of fault applies.
 func labConfig(info FaultInfo) Config {
 	cfg := Config{NameNodes: 1, Datanodes: 4, NameDirs: 2, Volumes: 2, ScrubPeriod: time.Minute}
-	if raft := (Config{NameNodes: 3}); !info.AppliesTo(cfg) && info.AppliesTo(raft) {
+	if !info.AppliesTo(cfg) && info.AppliesTo(Config{NameNodes: 3}) {
 		cfg.NameNodes = 3
+		if !info.AppliesTo(cfg) {
+			cfg.NameDirs = 1
+		}
 	} else if !info.AppliesTo(cfg) {
 		cfg.ArrayDisks = 3
 	}

@@ -7,6 +7,7 @@ func hasArrays(cfg Config) bool             { return cfg.ArrayDisks > 0 }
 func hasVolumes(cfg Config) bool            { return !hasArrays(cfg) }
 func hasScrubbing(cfg Config) bool          { return cfg.ScrubPeriod > 0 }
 
+func hasOneLogPerPeer(cfg Config) bool   { return hasRaftGroup(cfg) && !hasTwoNameDirs(cfg) }
 func hasScrubbedVolumes(cfg Config) bool { return hasVolumes(cfg) && hasScrubbing(cfg) }
 
 // faultKinds lists every fault that can be injected. Each is documented at its begin function.
@@ -284,6 +285,28 @@ var faultKinds = []FaultInfo{
 		requires: hasRaftGroup, begin: faultOnRandomNode(roleNameNode, partitionFromNameNodes),
 	},
 	{Kind: "split-cluster", Classes: []int{18}, begin: faultOnRandomNode(roleNameNode, splitCluster)},
+
+	// Faults that aim at one step of a protocol.
+	{
+		Kind: "log-nearly-full", Classes: []int{6},
+		begin: faultOnRandomDisk(roleNameNode, failPreallocation),
+	},
+	{
+		Kind: "purge-behind-peer", Classes: []int{18},
+		requires: hasRaftGroup, begin: faultOnRandomNode(roleNameNode, purgeLogBehindPeer),
+	},
+	{
+		Kind: "election-in-log-repair", Classes: []int{9}, Damage: NamespaceDamage,
+		requires: hasOneLogPerPeer, begin: killLeaderDuringLogRepair,
+	},
+	{
+		Kind:         "failover-in-deletion",
+		NeedsOverlay: true, requires: hasVolumes, begin: failOverDuringDeletion,
+	},
+	{
+		Kind: "partition-transfers", Classes: []int{18},
+		begin: faultOnRandomNode(roleDataNode, partitionFromDataNodes),
+	},
 
 	// Administrator actions. Removing a Raft peer counts as losing a copy of the namespace.
 	{Kind: "stop-datanode", begin: faultOnRandomNode(roleDataNode, stopProcess)},

@@ -36,6 +36,18 @@ const (
 	checkInvariants = "invariants"
 	// A Raft peer keeps its term and vote, and a leader has the durable votes of a majority.
 	checkHardState = "raft-hard-state"
+	// A Raft peer acknowledges and commits only entries that it has synced, and the logs match.
+	checkRaftLog = "raft-log"
+	// A Raft peer votes once per term, durably, and only if no committed entry can get lost.
+	checkRaftVote = "raft-vote"
+	// A majority confirms the leader's term after a read has begun.
+	checkRaftRead = "raft-read"
+	// The edit log is kept from the oldest image on.
+	checkPurge = "safe-purge"
+	// A NameNode deletes an excess replica only if it has current knowledge of the others.
+	checkDeletionCommand = "deletion-command"
+	// A block recovery starts from the current generation stamp, and only the newest one succeeds.
+	checkRecovery = "block-recovery"
 	// A DataNode durably stores the highest NameNode fencing epoch that it has seen.
 	checkEpoch = "fencing-epoch"
 	// No term has two active NameNodes, and no DataNode executes a command of a fenced NameNode.
@@ -52,7 +64,8 @@ const (
 var countedChecks = []string{
 	checkDurableData, checkDurableReplica, checkDurableEdits, checkDeletion, checkProtection,
 	checkRename, checkFsck, checkInvariants, checkHardState, checkEpoch, checkOneActive,
-	checkDigest, checkRedundancy,
+	checkDigest, checkRedundancy, checkRaftLog, checkRaftVote, checkRaftRead, checkPurge,
+	checkDeletionCommand, checkRecovery,
 }
 
 // auditInterval is the time between the Inspector's periodic checks of the whole cluster.
@@ -62,16 +75,18 @@ const auditInterval = 4 * time.Second
 const maxViolations = 20
 
 // Inspector checks a cluster's guarantees against its simulated disks. Its Check methods record
-// what they find, and Violations returns it. It sends no messages and uses no virtual time. It is
+// what they find, and Violations returns it. It changes nothing and uses no virtual time. It is
 // safe for concurrent use.
 //
 // The inspector asks the NameNode which blocks exist, and reads everything else from the disks. It
 // parses replica files itself, so that it shares no bug with the block store.
 type Inspector struct {
-	c       *Cluster
-	cluster dfs.ClusterInfo
-	stop    chan struct{}
-	stopped chan struct{}
+	c         *Cluster
+	cluster   dfs.ClusterInfo
+	stop      chan struct{}
+	stopped   chan struct{}
+	began     time.Time
+	firstTerm uint64 // the Raft term when the inspector began
 	// seenAllReplicas is set if the inspector observes the creation of every replica. It then knows
 	// which DataNodes it need not search.
 	seenAllReplicas bool
@@ -93,6 +108,8 @@ type Inspector struct {
 	miscounts   map[miscountedReplica]time.Time // when fsck first listed each bad replica as live
 	tolerance   int                             // see ExpectTolerance
 	protections map[dfs.Block]protection        // as last measured
+	raft        raftHistory
+	commands    commandHistory
 }
 
 // nodeState is what the inspector knows about one node.
@@ -110,11 +127,18 @@ type nodeState struct {
 	// genStamps holds the highest generation stamp that each replica has had, except on arrays.
 	genStamps map[dfs.BlockID]dfs.GenStamp
 	// knownCorrupt holds the number of good bytes of each replica that fsck has shown as corrupt.
-	knownCorrupt map[dfs.Block]int
+	knownCorrupt     map[dfs.Block]int
+	epochAtStart     uint64            // highest epoch on the volumes when the process started
+	pendingDeletions map[string]uint64 // meta files to be deleted, with the epoch of the command
+	// deletedStamps holds the highest generation stamp that a command to delete each block has
+	// named, and newerReplicas the stamp of a replica that was too new for such a command.
+	deletedStamps, newerReplicas map[dfs.BlockID]dfs.GenStamp
 
 	// The following fields apply to NameNodes.
-	nameDirs  map[*Disk]*nameDirView
-	hardState hardState // Raft term and vote last read from disk
+	nameDirs      map[*Disk]*nameDirView
+	hardState     hardState // Raft term and vote last read from disk
+	sessions      map[*Node]*session
+	receivedImage bool // a leader has begun to send this peer an image
 }
 
 // Violation is the error recorded when one of the Inspector's checks fails.
@@ -144,6 +168,10 @@ func NewInspector(c *Cluster) *Inspector {
 		copies:      map[dfs.Block]bool{},
 		nodes:       map[string]*nodeState{},
 		protections: map[dfs.Block]protection{},
+		began:       time.Now(),
+		firstTerm:   active.ActiveTerm(),
+		raft:        newRaftHistory(),
+		commands:    newCommandHistory(),
 	}
 	in.seenAllReplicas = !in.hasArrays() && active.BlockStats().Blocks.Replicas == 0
 	c.Observe(Observer{
@@ -152,7 +180,10 @@ func NewInspector(c *Cluster) *Inspector {
 		Message:      in.observeMessage,
 		Command:      in.checkCommand,
 		Damage:       in.recordDamage,
+		Start:        in.recordStart,
+		RPC:          in.checkRPC,
 	})
+	c.Observe(Observer{BeforeDiskOp: in.checkSegmentRemoval})
 	go in.runAudits()
 	return in
 }
@@ -217,6 +248,11 @@ func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
 			unsynced:     map[string]bool{},
 			genStamps:    map[dfs.BlockID]dfs.GenStamp{},
 			knownCorrupt: map[dfs.Block]int{},
+
+			pendingDeletions: map[string]uint64{},
+			deletedStamps:    map[dfs.BlockID]dfs.GenStamp{},
+			newerReplicas:    map[dfs.BlockID]dfs.GenStamp{},
+			sessions:         map[*Node]*session{},
 		}
 	}
 	return in.nodes[n.Name]
@@ -264,6 +300,8 @@ func (in *Inspector) observeMessage(from, to string) {
 	in.recordActiveNameNode(sender)
 	if receiver := findNode(in.c.DataNodes, to); receiver != nil {
 		in.checkNewReplicas(receiver)
+	} else if len(in.c.NameNodes) == 1 {
+		in.CheckDurableEdits() // in a Raft group, the responses of the peers are checked
 	}
 }
 
@@ -276,6 +314,7 @@ func (in *Inspector) recordDiskOp(d *Disk, op faultfs.Op, err error) {
 		state := in.nodeStateLocked(d.Node)
 		if op.Kind == faultfs.Remove || op.Kind == faultfs.Rename {
 			delete(state.deleting, op.Name)
+			delete(state.pendingDeletions, op.Name)
 		}
 		switch {
 		case errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC):
@@ -323,6 +362,7 @@ func (in *Inspector) recordDamage(d *Disk, _ string) {
 	in.withLock(func() {
 		state := in.nodeStateLocked(d.Node)
 		state.damaged = true
+		state.epochAtStart = 0
 		state.faulty = true
 	})
 }

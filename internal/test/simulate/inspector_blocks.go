@@ -277,6 +277,11 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 		if cmd.Kind == dfs.CmdRecover && cmd.Stripe == nil && len(cmd.Sources) > 0 {
 			in.copies[cmd.Block] = true
 		}
+		if cmd.Kind == dfs.CmdInvalidate && !n.hasArray {
+			for _, b := range cmd.Blocks {
+				in.recordDeletionLocked(n, epoch, b)
+			}
+		}
 		switch state := in.nodeStateLocked(n); {
 		case epoch > state.epoch:
 			state.epoch = epoch

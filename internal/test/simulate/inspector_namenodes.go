@@ -30,6 +30,12 @@ type nameDirView struct {
 	version   diskVersion
 	lastTxID  dfs.TxID // the last transaction in the edit log or an fsimage
 	hardState hardState
+
+	disk    vfs.FS
+	dir     string
+	image   string            // name of the newest image
+	entries []entryID         // the Raft entries of the segments read so far
+	unread  []editlog.Segment // the other segments
 }
 
 // readNameDir reads what a power failure would leave of a name directory. Files that cannot be read
@@ -38,13 +44,16 @@ func readNameDir(d *Disk) *nameDirView {
 	v := &nameDirView{version: d.version()}
 	disk := d.CloneDurable()
 	dir := d.Dir + "/current"
+	v.disk, v.dir = disk, dir
 	if images, _ := fsimage.ListImages(disk, dir); len(images) > 0 {
-		v.lastTxID = images[0].TxID
+		v.image, v.lastTxID = images[0].Name, images[0].TxID
 	}
 	segments, _ := editlog.ListSegments(disk, dir)
 	for _, segment := range segments {
 		if segment.InProgress {
-			segment.Last = readLastTxID(disk, dir, segment)
+			segment.Last = v.readSegment(segment)
+		} else {
+			v.unread = append(v.unread, segment)
 		}
 		v.lastTxID = max(v.lastTxID, segment.Last)
 	}
@@ -65,9 +74,10 @@ func readNameDir(d *Disk) *nameDirView {
 	return v
 }
 
-// readLastTxID returns the last readable transaction of a segment, or 0 if there is none.
-func readLastTxID(disk vfs.FS, dir string, segment editlog.Segment) (last dfs.TxID) {
-	r, err := editlog.OpenReader(disk, dir, segment, nil)
+// readSegment adds a segment's Raft entries to v.entries, and returns its last readable
+// transaction, or 0 if there is none.
+func (v *nameDirView) readSegment(segment editlog.Segment) (last dfs.TxID) {
+	r, err := editlog.OpenReader(v.disk, v.dir, segment, nil)
 	if err != nil {
 		return 0
 	}
@@ -80,22 +90,59 @@ func readLastTxID(disk vfs.FS, dir string, segment editlog.Segment) (last dfs.Tx
 		if records.Count > 0 {
 			last = records.Last()
 		}
+		if e := records.Entry; e != nil {
+			v.entries = append(v.entries, entryID{e.Index, e.Term})
+		}
 	}
+}
+
+// hasEntry reports whether the log has a Raft entry, or else an image covers it. Term 0 matches any
+// term.
+func (v *nameDirView) hasEntry(want entryID) bool {
+	hasIndex := func(e entryID) bool { return e.index == want.index }
+	for !slices.ContainsFunc(v.entries, hasIndex) {
+		if len(v.unread) == 0 {
+			return v.readImageIndex() >= want.index
+		}
+		last := len(v.unread) - 1
+		v.readSegment(v.unread[last])
+		v.unread = v.unread[:last]
+	}
+	return want.term == 0 || slices.Contains(v.entries, want)
+}
+
+// readImageIndex returns the Raft index of the newest image, or 0 if it cannot be read.
+func (v *nameDirView) readImageIndex() uint64 {
+	image, err := fsimage.Open(v.disk, v.dir, v.image, nil)
+	if err != nil {
+		return 0
+	}
+	defer image.Close()
+	var position journal.RaftPosition
+	if image.Chunks(journal.GroupSection, position.Decode) != nil {
+		return 0
+	}
+	return position.Index
+}
+
+// viewNameDir returns an up-to-date view of one of the node's name directories.
+func (s *nodeState) viewNameDir(d *Disk) *nameDirView {
+	if v := s.nameDirs[d]; v == nil || v.version != d.version() {
+		s.nameDirs[d] = readNameDir(d)
+	}
+	return s.nameDirs[d]
 }
 
 // readNameDirsLocked returns the newest durable transaction and hard state of a NameNode. Unless
 // one of its disks has had a fault, a transaction counts only if every name directory has it.
 func (in *Inspector) readNameDirsLocked(n *Node) (last dfs.TxID, newest hardState) {
 	state := in.nodeStateLocked(n)
-	cache := state.nameDirs
 	var lasts []dfs.TxID
 	for _, d := range n.Disks {
-		if cache[d] == nil || cache[d].version != d.version() {
-			cache[d] = readNameDir(d)
-		}
-		lasts = append(lasts, cache[d].lastTxID)
-		if cache[d].hardState.sequence > newest.sequence {
-			newest = cache[d].hardState
+		v := state.viewNameDir(d)
+		lasts = append(lasts, v.lastTxID)
+		if v.hardState.sequence > newest.sequence {
+			newest = v.hardState
 		}
 	}
 	if state.faulty {

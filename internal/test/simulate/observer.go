@@ -21,6 +21,9 @@ type Observer struct {
 	// Command is called before a DataNode executes a command of the NameNode with the given epoch.
 	// It is also called with a zero command when the DataNode sees a newer epoch.
 	Command func(n *Node, epoch uint64, cmd dfs.Command)
+	// RPC is called before a NameNode responds to a DataNode or a Raft peer. It may query that
+	// NameNode.
+	RPC func(RPC)
 	// Start is called before a node's process starts, and Stop after it has died or exited.
 	Start, Stop func(n *Node)
 	// Fault is called when a fault takes effect, with a description of its target. It is not called

@@ -31,6 +31,7 @@ type Shape struct {
 	ArrayDisks       int
 	BlockTokens      bool
 	SlowScrub        bool // whether scrubs are rare, so that they hide fewer mistakes
+	LoseEdits        bool // whether a single NameNode ends the run on old name directories
 
 	Clients     int
 	SmallBlocks bool          // whether clients send a block in one message if they can

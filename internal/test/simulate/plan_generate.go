@@ -46,24 +46,33 @@ type faultHint struct {
 	minDuration time.Duration // time that the cluster needs to react
 	before      workload.Kind // an operation to run before the fault
 	during      workload.Kind // an operation to run while it lasts
+	// next is a fault without damage that follows in half of the cases, after nextDelay.
+	next      FaultKind
+	nextDelay time.Duration
 }
 
 var faultHints = map[FaultKind]faultHint{
-	"convert-raid5":           {weight: 2, minDuration: 2 * time.Second},
-	"crash-after-corruption":  {weight: 3, minDuration: 18 * time.Second},
-	"crash-in-block-recovery": {minDuration: 2 * time.Second, during: workload.RecoverLease},
-	"crash-in-reconstruction": {minDuration: 6 * time.Second},
-	"crash-in-repair":         {minDuration: 18 * time.Second},
-	"decommission":            {weight: 2, minDuration: 6 * time.Second},
-	"late-commands":           {weight: 3, minDuration: 4 * time.Second, before: workload.Delete},
-	"lose-synced-tail":        {weight: 3, before: workload.Open},
-	"move-replicas":           {weight: 2},
+	"break-connections-datanode": {during: workload.Contend},
+	"convert-raid5":              {weight: 2, minDuration: 2 * time.Second, next: "partition-transfers"},
+	"crash-after-corruption":     {weight: 3, minDuration: 18 * time.Second},
+	"crash-in-block-recovery":    {minDuration: 2 * time.Second, during: workload.RecoverLease},
+	"crash-in-reconstruction":    {minDuration: 6 * time.Second},
+	"crash-in-repair":            {minDuration: 18 * time.Second},
+	"decommission":               {weight: 2, minDuration: 6 * time.Second},
+	"election-in-log-repair":     {weight: 4, minDuration: 4 * time.Second},
+	"failover-in-deletion":       {weight: 2, minDuration: 6 * time.Second},
+	"late-commands":              {weight: 3, minDuration: 4 * time.Second, before: workload.Delete},
+	"lose-synced-tail":           {weight: 3, before: workload.Open, next: "partition-transfers"},
+	"move-replicas":              {weight: 2},
 	"old-disk-datanode": {
 		weight: 3, minDuration: 2 * time.Second,
 		before: workload.Open, during: workload.RecoverLease,
 	},
+	"partition-heartbeats":    {next: "move-replicas", nextDelay: staleInterval},
+	"partition-transfers":     {minDuration: 6 * time.Second, during: workload.RecoverLease},
 	"partition-raft-peer":     {weight: 3, minDuration: 6 * time.Second},
 	"pause-in-block-recovery": {minDuration: 18 * time.Second, during: workload.RecoverLease},
+	"purge-behind-peer":       {weight: 3, minDuration: 4 * time.Second},
 	"reformat-namenode":       {weight: 4},
 	"retire-datanode":         {minDuration: 6 * time.Second},
 	"sync-error-datanode":     {weight: 3, during: workload.Write},
@@ -89,6 +98,7 @@ func (g *planGenerator) randomClusterShape() Shape {
 		s.FormationCrashes = !s.SlowClock && g.rng.IntN(2) == 0
 		s.JournalNode = !s.SlowClock && g.rng.IntN(4) == 0
 	}
+	s.LoseEdits = s.NameNodes == 1 && g.rng.IntN(12) == 0
 	if g.rng.IntN(6) == 0 {
 		s.ArrayDisks = randomChoice(g.rng, 3, 4)
 	} else {
@@ -135,7 +145,7 @@ func (g *planGenerator) randomRound() Round {
 		}
 		if info, ok := g.randomFaultKind(budget); ok {
 			budget.spend(info)
-			round = append(round, g.drawAimedFault(info)...)
+			round = append(round, g.appendNextFault(g.drawAimedFault(info), info, budget)...)
 		}
 	}
 	for range g.rng.IntN(3) {
@@ -187,6 +197,20 @@ func (g *planGenerator) drawAimedFault(info FaultInfo) []Step {
 	fault.Event = 1 + g.rng.IntN(1<<(2+g.rng.IntN(4)))
 	kind := randomChoice(g.rng, workload.RecoverLease, workload.Truncate, workload.SetReplication)
 	return []Step{g.randomOpStep(kind), fault}
+}
+
+// appendNextFault sometimes extends the steps of a fault by those of the next one in its hint.
+func (g *planGenerator) appendNextFault(steps []Step, first FaultInfo, budget *damageBudget) []Step {
+	hint := faultHints[first.Kind]
+	next, ok := findFaultInfo(hint.next)
+	if !ok || g.rng.IntN(2) == 0 {
+		return steps
+	}
+	budget.spend(next)
+	step := &steps[slices.IndexFunc(steps, Step.isFault)]
+	step.Pause = hint.nextDelay
+	step.Fault.Duration = max(step.Fault.Duration, 2*hint.nextDelay)
+	return append(steps, g.drawAimedFault(next)...)
 }
 
 // drawHintedOps returns one or two operations of a kind, or none if the kind is "".

@@ -121,6 +121,7 @@ func (s *Shape) textFields() []textField {
 		{"array-disks", &s.ArrayDisks},
 		{"block-tokens", &s.BlockTokens},
 		{"slow-scrub", &s.SlowScrub},
+		{"lose-edits", &s.LoseEdits},
 		{"clients", &s.Clients},
 		{"small-blocks", &s.SmallBlocks},
 		{"lease", &s.Lease},

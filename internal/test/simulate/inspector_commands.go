@@ -1,0 +1,289 @@
+package simulate
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode"
+	"redoubt/internal/test/deterministic"
+	"redoubt/internal/wire/control"
+)
+
+// The checks in this file follow the calls from DataNodes to NameNodes. They compare a NameNode's
+// commands with what it has been told, and a DataNode's claims with its disks.
+
+// session is what one NameNode process has exchanged with one DataNode.
+type session struct {
+	lastContact time.Time
+	// settledTerm is the last Raft term in which the DataNode has ruled out that it still executes
+	// deletions of earlier leaders.
+	settledTerm uint64
+	process     uint64             // ID of the DataNode's process
+	reported    map[string]bool    // volumes for which that process has sent a full block report
+	unverified  map[dfs.Block]bool // replicas that may have rotted while the DataNode was down
+	commands    map[uint64]bool    // IDs of the commands sent, since lost ones are sent again
+}
+
+// commandHistory is what the inspector has learned from the calls of all DataNodes.
+type commandHistory struct {
+	epochOwners map[uint64]*namenode.NameNode
+	processes   map[uint64]bool            // the DataNode processes that have called a NameNode
+	moved       map[dfs.BlockID]bool       // the blocks of which a replica was moved
+	recoveries  map[dfs.Block]dfs.GenStamp // the newest recovery ID that was sent for each block
+}
+
+func newCommandHistory() commandHistory {
+	return commandHistory{
+		epochOwners: map[uint64]*namenode.NameNode{},
+		processes:   map[uint64]bool{},
+		moved:       map[dfs.BlockID]bool{},
+		recoveries:  map[dfs.Block]dfs.GenStamp{},
+	}
+}
+
+func (in *Inspector) sessionLocked(nameNode, dataNode *Node) *session {
+	sessions := in.nodeStateLocked(nameNode).sessions
+	if sessions[dataNode] == nil {
+		sessions[dataNode] = &session{
+			lastContact: in.began,
+			settledTerm: in.firstTerm,
+			reported:    map[string]bool{},
+			unverified:  map[dfs.Block]bool{},
+			commands:    map[uint64]bool{},
+		}
+	}
+	return sessions[dataNode]
+}
+
+// recordStart forgets what a node's previous process knew.
+func (in *Inspector) recordStart(n *Node) {
+	in.withLock(func() {
+		state := in.nodeStateLocked(n)
+		clear(state.sessions)
+		clear(state.pendingDeletions)
+		state.epochAtStart = 0
+		if !in.c.isNameNode(n) && !n.hasArray {
+			for _, v := range in.volumeViewsLocked(n, currentState) {
+				state.epochAtStart = max(state.epochAtStart, v.readEpoch())
+			}
+		}
+	})
+}
+
+// checkRPC checks a call that a NameNode has executed.
+func (in *Inspector) checkRPC(call RPC) {
+	if in.c.isNameNode(call.Caller) {
+		in.withLock(func() { in.checkRaftRPCLocked(call) })
+		return
+	}
+	// Without the overlay, the NameNode's state may have changed since it executed the call.
+	if call.Err != nil || !deterministic.Enabled() {
+		return
+	}
+	nn := call.NameNode
+	switch req := call.Request.(type) {
+	case *control.RegisterRequest:
+		role, _ := nn.Role()
+		in.withLock(func() { in.checkRegistrationLocked(call, req, role.Term) })
+	case *control.HeartbeatRequest:
+		in.checkHeartbeat(call, req, call.Response.(*control.HeartbeatReply))
+	case *control.BlockReportRequest:
+		in.recordBlockReport(call, req)
+	case *control.IncrementalRequest:
+		in.withLock(func() { in.checkReplicaEventsLocked(call, req.Events) })
+	case *control.CommitSyncRequest:
+		in.withLock(func() { in.checkRecoveryResultLocked(req) })
+	}
+}
+
+// checkRegistrationLocked checks that a restarted DataNode knows the highest epoch on its volumes.
+func (in *Inspector) checkRegistrationLocked(call RPC, req *control.RegisterRequest, term uint64) {
+	n, s := call.Caller, in.sessionLocked(call.Server, call.Caller)
+	s.lastContact, s.settledTerm = time.Now(), term
+	if s.process != req.Process {
+		s.process = req.Process
+		clear(s.reported)
+	}
+	stored := in.nodeStateLocked(n).epochAtStart
+	hadDiskError := n.currentIncarnation().mayExit.Load()
+	if req.ServedEpoch < stored && !in.commands.processes[req.Process] && !hadDiskError {
+		in.addViolationLocked(checkEpoch, "%v starts with epoch %s, but a volume has %s",
+			n, dfs.FormatEpoch(req.ServedEpoch), dfs.FormatEpoch(stored))
+	}
+	in.commands.processes[req.Process] = true
+}
+
+// recordBlockReport notes the replicas of complete blocks that a DataNode has found at startup.
+func (in *Inspector) recordBlockReport(call RPC, req *control.BlockReportRequest) {
+	var s *session
+	var isFirst bool
+	in.withLock(func() {
+		s = in.sessionLocked(call.Server, call.Caller)
+		isFirst = s.process != 0 && !s.reported[req.Storage]
+		s.reported[req.Storage] = true
+	})
+	if !isFirst {
+		return
+	}
+	// The NameNode has decoded the same report without an error.
+	_ = control.DecodeReplicas(req.Blocks, req.Count, func(r dfs.Replica) error {
+		b, _, _ := call.NameNode.FsckBlock(fsckCaller, r.Block.ID) // an unknown block is incomplete
+		if b.Complete && b.GenStamp == r.Block.GenStamp {
+			in.withLock(func() { s.unverified[r.Block] = true })
+		}
+		return nil
+	})
+}
+
+// checkReplicaEventsLocked checks that no command has deleted a newer replica than it named.
+func (in *Inspector) checkReplicaEventsLocked(call RPC, events []dfs.ReplicaEvent) {
+	n, state := call.Caller, in.nodeStateLocked(call.Caller)
+	for _, e := range events {
+		if e.DeleteHint != "" {
+			in.commands.moved[e.Block.ID] = true
+		}
+		if e.Kind == dfs.EventReceived || e.Kind == dfs.EventVerified {
+			delete(in.sessionLocked(call.Server, n).unverified, e.Block)
+		}
+		if e.Kind == dfs.EventDeleted && e.Storage != "" && !state.faulty &&
+			state.newerReplicas[e.Block.ID] == e.Block.GenStamp &&
+			state.deletedStamps[e.Block.ID] < e.Block.GenStamp {
+			in.addViolationLocked(checkDeletion, "%v deletes %v on a command for stamp %d",
+				n, e.Block, state.deletedStamps[e.Block.ID])
+		}
+	}
+}
+
+// recordDeletionLocked notes that a DataNode without an array begins to delete its replica of b.
+func (in *Inspector) recordDeletionLocked(n *Node, epoch uint64, b dfs.Block) {
+	state := in.nodeStateLocked(n)
+	state.deletedStamps[b.ID] = max(state.deletedStamps[b.ID], b.GenStamp)
+	replicas := in.readReplicasLocked(n, b.ID, currentState)
+	switch {
+	case len(replicas) != 1 || state.faulty:
+	case replicas[0].genStamp > b.GenStamp:
+		state.newerReplicas[b.ID] = replicas[0].genStamp
+	case replicas[0].finalized && !in.isUnknownToDataNode(n, dfs.Block{ID: b.ID}):
+		state.pendingDeletions[replicas[0].metaFile] = epoch
+	}
+}
+
+// checkHeartbeat checks a DataNode's claim to be settled, and the commands in the response.
+func (in *Inspector) checkHeartbeat(
+	call RPC, req *control.HeartbeatRequest, resp *control.HeartbeatReply,
+) {
+	role, _ := call.NameNode.Role()
+	var commands []dfs.Command
+	in.withLock(func() {
+		s, state := in.sessionLocked(call.Server, call.Caller), in.nodeStateLocked(call.Caller)
+		s.lastContact = time.Now()
+		in.commands.processes[req.Process] = true
+		for file, epoch := range state.pendingDeletions {
+			if epoch < req.SettledEpoch && !state.faulty {
+				in.addViolationLocked(checkEpoch, "%v claims to be settled while it deletes %s",
+					call.Caller, file)
+			}
+		}
+		if !resp.Active {
+			return
+		}
+		if req.SettledEpoch >= resp.Epoch {
+			s.settledTerm = role.Term
+		}
+		if owner := in.commands.epochOwners[resp.Epoch]; owner != nil && owner != call.NameNode {
+			in.addViolationLocked(checkOneActive, "%v is active in another NameNode's epoch, %s",
+				call.Server, dfs.FormatEpoch(resp.Epoch))
+		}
+		in.commands.epochOwners[resp.Epoch] = call.NameNode
+		for _, cmd := range resp.Commands {
+			if cmd.Kind == dfs.CmdMove {
+				in.commands.moved[cmd.Block.ID] = true
+			}
+			if !s.commands[cmd.ID] {
+				s.commands[cmd.ID] = true
+				commands = append(commands, cmd)
+			}
+		}
+	})
+	for _, cmd := range commands {
+		if cmd.Kind == dfs.CmdRecover {
+			in.checkRecoveryCommand(call.NameNode, cmd)
+		}
+		if cmd.Kind == dfs.CmdInvalidate {
+			for _, b := range cmd.Blocks {
+				in.checkDeletionCommand(call, role.Term, b)
+			}
+		}
+	}
+}
+
+// checkDeletionCommand checks that a NameNode deletes an excess replica only if it has reason to
+// trust the remaining replicas, and the other blocks of the stripe.
+func (in *Inspector) checkDeletionCommand(call RPC, term uint64, deleted dfs.Block) {
+	b, path, err := call.NameNode.FsckBlock(fsckCaller, deleted.ID)
+	isExcess := func(r dfs.ReplicaHealth) bool {
+		return r.Node.IP == call.Caller.IP && r.Condition == dfs.ReplicaExcess &&
+			r.Index == deleted.ID.Index()
+	}
+	if err != nil || path == "" || !b.Complete || b.GenStamp != deleted.GenStamp ||
+		!slices.ContainsFunc(b.Replicas, isExcess) {
+		return
+	}
+	stripe, want := listStoredBlocks(&b), b.Expected
+	if g := findParityGroup(call.NameNode.ParityGroups(), b.ID); g != nil {
+		stripe = listParityGroupBlocks(g)
+	}
+	if len(stripe) > 1 {
+		want = 1
+	}
+	for _, stored := range stripe {
+		health, _, _ := call.NameNode.FsckBlock(fsckCaller, stored.ID) // no block, no replicas
+		in.withLock(func() {
+			in.counts[checkDeletionCommand]++
+			needsVerification := stored.ID == deleted.ID && !in.commands.moved[stored.ID]
+			trusted := countFunc(health.Replicas, func(r dfs.ReplicaHealth) bool {
+				s := in.sessionLocked(call.Server, findNode(in.c.DataNodes, r.Node.IP))
+				return r.Condition.IsLive() && r.Index == stored.ID.Index() &&
+					time.Since(s.lastContact) <= staleInterval && s.settledTerm == term &&
+					!(needsVerification && s.unverified[stored])
+			})
+			if trusted < min(want, in.tolerance+1) {
+				in.addViolationLocked(checkDeletionCommand, "%v relies on stale, unsettled or unverified "+
+					"replicas of %v to delete %v on %v", call.Server, stored, deleted, call.Caller)
+			}
+		})
+	}
+}
+
+// checkRecoveryCommand checks that a recovery starts from the block's generation stamp. From an
+// older one, it would accept stale replicas or give the recovered ones another stamp.
+func (in *Inspector) checkRecoveryCommand(nn *namenode.NameNode, cmd dfs.Command) {
+	b, _, err := nn.FsckBlock(fsckCaller, cmd.Block.ID)
+	in.withLock(func() {
+		in.counts[checkRecovery]++
+		in.commands.recoveries[cmd.Block] = max(in.commands.recoveries[cmd.Block], cmd.RecoveryID)
+		if err == nil && cmd.Block.GenStamp < b.GenStamp && b.GenStamp < cmd.RecoveryID {
+			in.addViolationLocked(checkRecovery, "recovery %d starts from %v, which has become %v",
+				cmd.RecoveryID, cmd.Block, b.Block)
+		}
+	})
+}
+
+// checkRecoveryResultLocked checks that a NameNode has accepted only the newest recovery of a
+// block, and that the recovered replicas are durable.
+func (in *Inspector) checkRecoveryResultLocked(req *control.CommitSyncRequest) {
+	if req.Delete {
+		return
+	}
+	if newest := in.commands.recoveries[req.Block]; newest > req.NewStamp {
+		in.addViolationLocked(checkRecovery, "recovery %d of %v is accepted after %d has begun",
+			req.NewStamp, req.Block, newest)
+	}
+	recovered := dfs.Block{ID: req.Block.ID, GenStamp: req.NewStamp, Length: req.NewLength}
+	for _, target := range req.Targets {
+		if n := findNode(in.c.DataNodes, target.Node.IP); n != nil && !recovered.ID.IsStriped() {
+			in.checkDurableReplicaLocked(n, recovered)
+		}
+	}
+}
