@@ -200,6 +200,24 @@ func TestReplicaIsVerifiedAgainAfterDataNodeRestart(t *testing.T) {
 	}
 }
 
+// An append without data neither reads nor writes the replicas.
+func TestReopeningABlockDoesNotVerifyItsReplicas(t *testing.T) {
+	w := newClusterReportingVerifyResults(t, 2)
+	b := w.createBlock(2)
+	restarted := w.nodes[0]
+	restarted.corrupt = map[dfs.BlockID]bool{b.ID: true}
+	restarted.reg.Storages[0].Remaining = 1 << 40 // so the healthy replica is chosen as excess
+	w.startNode(restarted)
+	meta := w.facts[b.ID]
+	meta.State = dfs.BlockUnderConstruction
+	w.facts[b.ID] = meta
+	w.m.BlockReopened(w.now, b)
+	w.completeBlock(b)
+	w.setReplication(b.ID, 1)
+	w.waitForRepairs()
+	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
+}
+
 func TestVerdictAppliesOnlyToTheReplicaThatWasChecked(t *testing.T) {
 	w := newClusterReportingVerifyResults(t, 1)
 	w.genStamp++

@@ -49,6 +49,7 @@ type openReplica struct {
 	missing      bool
 	reported     bool
 	corrupt      bool // the replica was reported as corrupt at its current generation stamp
+	verified     bool // see slotVerified
 	state        dfs.ReplicaState
 	genStamp     dfs.GenStamp
 	length       int64
@@ -116,6 +117,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlo
 		p := openReplica{storage: s, target: sl&(slotCorrupt|slotExcess) == 0, reported: true,
 			state: dfs.ReplicaFinalized, genStamp: f.GenStamp, length: f.Length, lastReportID: s.fullReport.id}
 		p.fallback = !p.target
+		p.verified = sl&slotVerified != 0
 		if bad, ok := m.replicas.findCorruptReplica(id, s); ok {
 			p.genStamp, p.length = bad.genStamp, -1
 		}
@@ -286,6 +288,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	if b.GenStamp > p.genStamp && b.GenStamp >= f.GenStamp {
 		p.fallback = false
 	}
+	p.verified = kind != fullBlockReport || p.verified && s.FullyReported
 	p.missing = false
 	p.corrupt = p.corrupt && p.genStamp == b.GenStamp
 	p.reported = true
@@ -343,7 +346,9 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		case p.storage.Lost:
 		case p.reported && p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp && p.length == b.Length:
 			m.addReplica(b.ID, r, p.storage)
-			m.markReplicaVerified(r, p.storage)
+			if p.verified {
+				m.markReplicaVerified(r, p.storage)
+			}
 			if p.corrupt {
 				m.addCorruptReplica(b.ID, r, corruptReplica{storage: p.storage, genStamp: p.genStamp})
 			}
