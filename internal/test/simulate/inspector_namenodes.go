@@ -31,11 +31,11 @@ type nameDirView struct {
 	lastTxID  dfs.TxID // the last transaction in the edit log or an fsimage
 	hardState hardState
 
-	disk    vfs.FS
-	dir     string
-	image   string            // name of the newest image
-	entries []entryID         // the Raft entries of the segments read so far
-	unread  []editlog.Segment // the other segments
+	disk      vfs.FS
+	dir       string
+	imageTxID dfs.TxID          // of the newest image
+	entries   []entryID         // the Raft entries of the segments read so far
+	unread    []editlog.Segment // the other segments
 }
 
 // readNameDir reads what a power failure would leave of a name directory. Files that cannot be read
@@ -46,7 +46,7 @@ func readNameDir(d *Disk) *nameDirView {
 	dir := d.Dir + "/current"
 	v.disk, v.dir = disk, dir
 	if images, _ := fsimage.ListImages(disk, dir); len(images) > 0 {
-		v.image, v.lastTxID = images[0].Name, images[0].TxID
+		v.imageTxID, v.lastTxID = images[0].TxID, images[0].TxID
 	}
 	segments, _ := editlog.ListSegments(disk, dir)
 	for _, segment := range segments {
@@ -113,7 +113,7 @@ func (v *nameDirView) hasEntry(want entryID) bool {
 
 // readImageIndex returns the Raft index of the newest image, or 0 if it cannot be read.
 func (v *nameDirView) readImageIndex() uint64 {
-	image, err := fsimage.Open(v.disk, v.dir, v.image, nil)
+	image, err := fsimage.Open(v.disk, v.dir, fsimage.ImageFileName(v.imageTxID), nil)
 	if err != nil {
 		return 0
 	}

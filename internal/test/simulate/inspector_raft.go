@@ -192,9 +192,12 @@ func (in *Inspector) checkSegmentRemoval(d *Disk, op faultfs.Op) {
 		}
 		in.counts[checkPurge]++
 		images, _ := fsimage.ListImages(d.Current(), dir)
-		for age, image := range images {
+		if state.viewNameDir(d).imageTxID < removed.Last {
+			in.addViolationLocked(checkPurge, "%v removes %s, which no durable image covers", d, name)
+		}
+		for _, image := range images {
 			// The leader's image replaces the whole log, and then the older images.
-			if image.TxID < removed.Last && (age == 0 || !state.receivedImage) {
+			if image.TxID < removed.Last && !state.receivedImage {
 				in.addViolationLocked(checkPurge, "%v removes %s, which %s needs", d, name, image.Name)
 			}
 		}

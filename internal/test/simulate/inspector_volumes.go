@@ -380,6 +380,12 @@ func (in *Inspector) readAllReplicasLocked(
 	return replicas
 }
 
+// readAllReplicas returns the current replicas of a block.
+func (in *Inspector) readAllReplicas(id dfs.BlockID) (replicas []diskReplica) {
+	in.withLock(func() { replicas = in.readAllReplicasLocked(in.c.DataNodes, id, currentState) })
+	return replicas
+}
+
 // isUnknownToDataNode reports whether the DataNode on n has no record of a replica of b with the
 // same or a newer generation stamp. It returns false if the DataNode is not running.
 func (in *Inspector) isUnknownToDataNode(n *Node, b dfs.Block) bool {

@@ -32,6 +32,7 @@ type Shape struct {
 	BlockTokens      bool
 	SlowScrub        bool // whether scrubs are rare, so that they hide fewer mistakes
 	LoseEdits        bool // whether a single NameNode ends the run on old name directories
+	LoseBlock        bool // whether the run ends with a block that is corrupt beyond repair
 
 	Clients     int
 	SmallBlocks bool          // whether clients send a block in one message if they can

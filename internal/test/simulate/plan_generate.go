@@ -104,6 +104,7 @@ func (g *planGenerator) randomClusterShape() Shape {
 	} else {
 		s.Volumes = randomChoice(g.rng, 1, 2)
 	}
+	s.LoseBlock = s.NameNodes == 1 && s.ArrayDisks == 0 && !s.LoseEdits && g.rng.IntN(6) == 0
 	// Use few redundancy schemes, because the weakest one limits how much the faults may destroy.
 	count := randomChoice(g.rng, 1, 2, 2, 3)
 	for _, i := range g.rng.Perm(len(schemes)) {

@@ -122,6 +122,7 @@ func (s *Shape) textFields() []textField {
 		{"block-tokens", &s.BlockTokens},
 		{"slow-scrub", &s.SlowScrub},
 		{"lose-edits", &s.LoseEdits},
+		{"lose-block", &s.LoseBlock},
 		{"clients", &s.Clients},
 		{"small-blocks", &s.SmallBlocks},
 		{"lease", &s.Lease},

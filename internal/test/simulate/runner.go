@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -81,8 +80,8 @@ func (p *Plan) Run() *Result {
 	if err := r.run(ctx); err != nil {
 		r.violations = append(r.violations, err)
 	}
-	if p.Shape.LoseEdits && p.Shape.NameNodes == 1 && len(r.violations) == 0 {
-		r.loseEdits(ctx)
+	if len(r.violations) == 0 {
+		r.exceedTolerance(ctx)
 	}
 	result := &Result{
 		Violations: r.violations,
@@ -143,18 +142,6 @@ func (r *runner) run(ctx context.Context) error {
 	r.startOp(ctx, Step{Op: workload.Op{Kind: workload.Create, Pick: r.plan.Seed}, Required: true})
 	<-r.lastOp[0]
 	return nil
-}
-
-// loseEdits ends a run with more damage than a cluster tolerates, which the NameNode must notice.
-// The other checks no longer apply.
-func (r *runner) loseEdits(ctx context.Context) {
-	r.log.Info("PLAN: losing edits")
-	ctx, cancel := context.WithTimeout(ctx, MaxRepairTime)
-	defer cancel()
-	rng := rand.New(rand.NewPCG(r.plan.Seed, 4))
-	if err := r.cluster.checkLostEditsAreDetected(ctx, rng); err != nil {
-		r.violations = append(r.violations, Violation{Check: "lost-edits", Detail: err.Error()})
-	}
 }
 
 // collectViolations gathers the failed checks in r.violations and reports whether there are any. It

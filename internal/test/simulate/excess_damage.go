@@ -1,0 +1,156 @@
+package simulate
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/test/simnet"
+	"redoubt/internal/wire/control"
+	"redoubt/vfs"
+)
+
+// exceedTolerance ends a run with more damage than the cluster tolerates, if the plan asks for it.
+// The cluster must not make it worse. The other checks no longer apply.
+func (r *runner) exceedTolerance(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*MaxRepairTime)
+	defer cancel()
+	var err error
+	switch s := r.plan.Shape; {
+	case s.LoseEdits && s.NameNodes == 1:
+		r.log.Info("PLAN: losing edits")
+		err = r.cluster.checkLostEditsAreDetected(ctx, r.plan.Seed&1 != 0, r.plan.Seed&2 != 0)
+	case s.LoseBlock && s.ArrayDisks == 0:
+		r.log.Info("PLAN: losing a block")
+		if err = r.waitForRepairs(ctx); err == nil {
+			err = r.checkLostBlockIsKept(ctx)
+		}
+	}
+	if err != nil {
+		r.violations = append(r.violations, Violation{Check: "excess-damage", Detail: err.Error()})
+	}
+}
+
+// checkLostEditsAreDetected restarts a single NameNode on old copies of all its name directories,
+// which lack an edit that the DataNodes have heard of. It returns an error unless the NameNode
+// stays in safe mode. The cluster must be at rest, and is unusable afterwards.
+func (c *Cluster) checkLostEditsAreDetected(
+	ctx context.Context, loseEpoch, restartDataNodes bool,
+) error {
+	const twoHeartbeats = 2 * time.Second
+	n := c.NameNodes[0]
+	blocks, err := listBlocks(ctx, n.NameNode())
+	if countFunc(blocks, func(b namespaceBlock) bool { return b.path != "" }) < 2 {
+		return err // with so few blocks, safe mode ends before a DataNode registers
+	}
+	for _, d := range n.Disks {
+		d.saveBackup()
+	}
+	if loseEpoch {
+		c.restartProcess(n)
+	}
+	err = c.retryUntilSuccess(ctx, func(context.Context) error { return c.runOnLeader(logEdit) })
+	if err == nil {
+		err = c.waitForRegistrations(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	time.Sleep(twoHeartbeats)
+	c.Kill(n, simnet.Reset)
+	for _, d := range n.Disks {
+		_, backup := d.history()
+		d.setContents(backup)
+	}
+	if restartDataNodes { // leave the evidence only on the volumes
+		for _, dataNode := range c.DataNodes {
+			c.stopGracefully(dataNode.currentIncarnation())
+			c.startInBackground(dataNode)
+		}
+	}
+	if err := c.startNode(ctx, n); err != nil {
+		return fmt.Errorf("start on old name directories: %w", err)
+	}
+	time.Sleep(2 * twoHeartbeats)
+	if c.runOnLeader(logEdit) == nil {
+		return errors.New("the NameNode accepts edits although it has lost others")
+	}
+	return nil
+}
+
+func (c *Cluster) waitForRegistrations(ctx context.Context) error {
+	return c.waitUntil(ctx, "a DataNode does not register", func() bool {
+		return len(c.NameNode().Datanodes(dfs.ReportLive)) >= len(c.DataNodes)
+	})
+}
+
+// checkLostBlockIsKept corrupts every replica of a block. If parity protects the block, it also
+// gives another block of the stripe wrong bytes with valid checksums. It returns an error if the
+// cluster then deletes all replicas or reconstructs wrong bytes.
+func (r *runner) checkLostBlockIsKept(ctx context.Context) error {
+	const repairTime = 8 * time.Second
+	nn := r.cluster.NameNode()
+	in := r.cluster.newInjection(Fault{Pick: r.plan.Seed})
+	b := in.pickBlock(nn)
+	if b == nil || b.path == "" || b.Length == 0 {
+		return nil
+	}
+	stripe := listStoredBlocks(&b.BlockHealth)
+	lost := stripe[0]
+	if g := findParityGroup(nn.ParityGroups(), b.ID); g != nil {
+		stripe = listParityGroupBlocks(g)
+	}
+	before := r.inspector.readAllReplicas(lost.ID)
+	var errs []error
+	for _, replica := range before {
+		errs = append(errs, corruptFirstChunk(replica, false))
+	}
+	// Erasure coding needs a second parity block to detect valid checksums of wrong bytes.
+	forge := b.EC == nil || b.EC.Parity > 1
+	for _, replica := range r.inspector.readAllReplicas(pickOne(in, cloneWithout(stripe, lost)).ID) {
+		errs = append(errs, corruptFirstChunk(replica, forge))
+	}
+	suspect := dfs.BadBlock{Block: b.Block}
+	for _, replica := range b.Replicas {
+		suspect.Nodes = append(suspect.Nodes, replica.Node.DatanodeID)
+	}
+	errs = append(errs, nn.BadBlocks(ctx, &control.BadBlocksRequest{Blocks: []dfs.BadBlock{suspect}}))
+	time.Sleep(repairTime)
+	after := r.inspector.readAllReplicas(lost.ID)
+	if len(after) == 0 {
+		errs = append(errs, fmt.Errorf("the last replica of %v was deleted", lost))
+	}
+	for _, replica := range after {
+		if replica.matches(lost) && !bytes.Equal(replica.data, before[0].data) {
+			errs = append(errs, fmt.Errorf("%v was repaired with wrong bytes: %v", lost, replica))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// corruptFirstChunk flips a bit of a replica. If forge is set, it also updates the checksum.
+func corruptFirstChunk(r diskReplica, forge bool) error {
+	const metaHeaderSize = 7
+	if len(r.data) == 0 {
+		return nil
+	}
+	disk := r.volume.Current()
+	data := bytes.Clone(r.data)
+	data[0] ^= 1
+	if err := rewriteChangedSectors(disk, r.dataFile, r.data, data); err != nil || !forge {
+		return err
+	}
+	meta, err := vfs.ReadFile(disk, r.metaFile, maxFileSize)
+	if err != nil {
+		return err
+	}
+	forged := bytes.Clone(meta)
+	sum := crc32.Checksum(data[:min(len(data), sectorSize)], dfs.Castagnoli)
+	binary.BigEndian.PutUint32(forged[metaHeaderSize:], sum)
+	return rewriteChangedSectors(disk, r.metaFile, meta, forged)
+}
