@@ -140,6 +140,8 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	})
 	n.nsMu.RUnlock()
 	if dfs.Is(err, dfs.UnregisteredDatanode) {
+		// The DataNode must register with the transaction ID that it has, which may be a lost one.
+		reply.TxID = 0
 		reply.Commands = []dfs.Command{{Kind: dfs.CmdRegister, NewLength: -1}}
 		return reply, nil
 	}

@@ -44,3 +44,11 @@ func TestWriteWaitsForDataNodesAfterRestart(t *testing.T) {
 		require.NoError(t, <-back)
 	})
 }
+
+// The restarted NameNode reuses the ID of the lost transaction. Its response to the first heartbeat
+// must not make a DataNode forget in which epoch it has seen that ID.
+func TestLossOfOneTransactionIsDetected(t *testing.T) {
+	runFaultLab(t, Config{}, func(lab *faultLab) {
+		require.NoError(t, lab.checkLostEditsAreDetected(lab.ctx, false, false))
+	})
+}
