@@ -470,6 +470,20 @@ func pausesPrimary(lab *faultLab, inject func() func()) {
 	require.NotEmpty(lab.t, lab.findBadLinks())
 }
 
+func holdsBackPackets(lab *faultLab, inject func() func()) {
+	lab.connectAllHosts()
+	inject()
+	lab.runLoad(time.Second)
+	require.Len(lab.t, lab.findBadLinks(), 1)
+}
+
+// stopsNameNodes expects that, with some Pick, the given number of NameNodes are stopped.
+func stopsNameNodes(count int) faultTest {
+	return underLoad(6*time.Second, func(lab *faultLab) {
+		lab.reported = countFunc(lab.stops, lab.isNameNode) == count
+	})
+}
+
 func movesReplicas(lab *faultLab, inject func() func()) {
 	before := lab.NameNode().BlockStats().Blocks.Replicas
 	inject()
@@ -509,7 +523,7 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 	case "kill", "stop":
 		return stops(1, 0)
 	case "power", "torn-write", "unsynced-rename", "power-between-name-dirs",
-		"crash-in-block-recovery", "array-crash-in-rebuild":
+		"crash-in-block-recovery", "array-crash-in-rebuild", "power-then-partition":
 		return stops(1, 1)
 	case "kill-then-power", "crash-in-startup":
 		return stops(2, 1)
@@ -571,15 +585,15 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 	case "purge-behind-peer":
 		return installsImage
 	case "election-in-log-repair":
-		return stops(2, 0)
+		return stopsNameNodes(2)
 	case "failover-in-deletion":
-		return underLoad(6*time.Second, func(lab *faultLab) {
-			require.Equal(lab.t, lab.NameNodes, lab.stops)
-		})
+		return stopsNameNodes(1)
 	case "split-cluster":
 		return cutsLinks(2, nodes*nodes/2)
 	case "pause-in-block-recovery":
 		return pausesPrimary
+	case "hold-back-packets":
+		return holdsBackPackets
 	case "failover", "late-commands":
 		return changesLeader
 	case "remove-raft-peer":

@@ -304,6 +304,11 @@ var faultKinds = []FaultInfo{
 		NeedsOverlay: true, requires: hasVolumes, begin: failOverDuringDeletion,
 	},
 	{
+		Kind: "power-then-partition", Classes: []int{2, 18}, Damage: UnsyncedDamage,
+		begin: failPowerThenPartition,
+	},
+	{Kind: "hold-back-packets", Classes: []int{17}, begin: holdBackPackets},
+	{
 		Kind: "partition-transfers", Classes: []int{18},
 		begin: faultOnRandomNode(roleDataNode, partitionFromDataNodes),
 	},

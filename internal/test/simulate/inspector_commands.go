@@ -28,9 +28,9 @@ type session struct {
 // commandHistory is what the inspector has learned from the calls of all DataNodes.
 type commandHistory struct {
 	epochOwners map[uint64]*namenode.NameNode
-	processes   map[uint64]bool            // the DataNode processes that have called a NameNode
-	moved       map[dfs.BlockID]bool       // the blocks of which a replica was moved
-	recoveries  map[dfs.Block]dfs.GenStamp // the newest recovery ID that was sent for each block
+	processes   map[uint64]bool           // the DataNode processes that have called a NameNode
+	moved       map[dfs.BlockID]bool      // the blocks of which a replica was moved
+	recoveries  map[dfs.Block]dfs.Command // the newest recovery that was sent for each block
 }
 
 func newCommandHistory() commandHistory {
@@ -38,7 +38,7 @@ func newCommandHistory() commandHistory {
 		epochOwners: map[uint64]*namenode.NameNode{},
 		processes:   map[uint64]bool{},
 		moved:       map[dfs.BlockID]bool{},
-		recoveries:  map[dfs.Block]dfs.GenStamp{},
+		recoveries:  map[dfs.Block]dfs.Command{},
 	}
 }
 
@@ -62,10 +62,11 @@ func (in *Inspector) recordStart(n *Node) {
 		state := in.nodeStateLocked(n)
 		clear(state.sessions)
 		clear(state.pendingDeletions)
-		state.epochAtStart = 0
+		state.epochAtStart, state.openAtStart = 0, nil
 		if !in.c.isNameNode(n) && !n.hasArray {
 			for _, v := range in.volumeViewsLocked(n, currentState) {
 				state.epochAtStart = max(state.epochAtStart, v.readEpoch())
+				state.openAtStart = append(state.openAtStart, v.listReplicaFiles(v.pool+"/rbw")...)
 			}
 		}
 	})
@@ -207,14 +208,25 @@ func (in *Inspector) checkHeartbeat(
 		}
 	})
 	for _, cmd := range commands {
-		if cmd.Kind == dfs.CmdRecover {
+		switch cmd.Kind {
+		case dfs.CmdTransfer:
+			in.checkTransferCommand(call.NameNode, cmd.Block.ID)
+		case dfs.CmdRecover:
 			in.checkRecoveryCommand(call.NameNode, cmd)
-		}
-		if cmd.Kind == dfs.CmdInvalidate {
+		case dfs.CmdInvalidate:
 			for _, b := range cmd.Blocks {
 				in.checkDeletionCommand(call, role.Term, b)
 			}
 		}
+	}
+}
+
+// checkTransferCommand checks a block's protection before a copy can hide that it was reduced.
+func (in *Inspector) checkTransferCommand(nn *namenode.NameNode, id dfs.BlockID) {
+	b, path, _ := nn.FsckBlock(fsckCaller, id) // an unknown block has no path
+	if path != "" && nn == in.lastActiveNameNode() {
+		g := findParityGroup(nn.ParityGroups(), id)
+		in.withLock(func() { in.checkProtectionLocked(&b, g, func(diskReplica) bool { return false }) })
 	}
 }
 
@@ -262,7 +274,9 @@ func (in *Inspector) checkRecoveryCommand(nn *namenode.NameNode, cmd dfs.Command
 	b, _, err := nn.FsckBlock(fsckCaller, cmd.Block.ID)
 	in.withLock(func() {
 		in.counts[checkRecovery]++
-		in.commands.recoveries[cmd.Block] = max(in.commands.recoveries[cmd.Block], cmd.RecoveryID)
+		if cmd.RecoveryID > in.commands.recoveries[cmd.Block].RecoveryID {
+			in.commands.recoveries[cmd.Block] = cmd
+		}
 		if err == nil && cmd.Block.GenStamp < b.GenStamp && b.GenStamp < cmd.RecoveryID {
 			in.addViolationLocked(checkRecovery, "recovery %d starts from %v, which has become %v",
 				cmd.RecoveryID, cmd.Block, b.Block)
@@ -276,14 +290,37 @@ func (in *Inspector) checkRecoveryResultLocked(req *control.CommitSyncRequest) {
 	if req.Delete {
 		return
 	}
-	if newest := in.commands.recoveries[req.Block]; newest > req.NewStamp {
+	cmd := in.commands.recoveries[req.Block]
+	if cmd.RecoveryID > req.NewStamp {
 		in.addViolationLocked(checkRecovery, "recovery %d of %v is accepted after %d has begun",
-			req.NewStamp, req.Block, newest)
+			req.NewStamp, req.Block, cmd.RecoveryID)
 	}
 	recovered := dfs.Block{ID: req.Block.ID, GenStamp: req.NewStamp, Length: req.NewLength}
 	for _, target := range req.Targets {
 		if n := findNode(in.c.DataNodes, target.Node.IP); n != nil && !recovered.ID.IsStriped() {
 			in.checkDurableReplicaLocked(n, recovered)
+			in.checkRecoveredLengthLocked(n, cmd, req.NewLength)
 		}
+	}
+}
+
+// checkRecoveredLengthLocked checks that n, if it has restarted and may have lost writes, has not
+// alone decided on a length that all other replicas exceed.
+func (in *Inspector) checkRecoveredLengthLocked(n *Node, cmd dfs.Command, length int64) {
+	b := cmd.Block
+	isReplica := func(f replicaFile) bool { return f.id == b.ID && f.genStamp == b.GenStamp }
+	if cmd.NewLength >= 0 || !slices.ContainsFunc(in.nodeStateLocked(n).openAtStart, isReplica) {
+		return
+	}
+	isLonger := func(r diskReplica) bool {
+		return r.genStamp == b.GenStamp && int64(len(r.data)) > length && !r.corrupt
+	}
+	longer := countFunc(cmd.Targets, func(t dfs.Target) bool {
+		other := findNode(in.c.DataNodes, t.Node.IP)
+		return !in.nodeStateLocked(other).faulty &&
+			slices.ContainsFunc(in.readReplicasLocked(other, b.ID, currentState), isLonger)
+	})
+	if longer > 0 && longer == len(cmd.Targets)-1 {
+		in.addViolationLocked(checkRecovery, "the restarted %v alone cuts %v to %d bytes", n, b, length)
 	}
 }

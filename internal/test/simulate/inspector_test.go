@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/editlog"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/simnet"
@@ -94,7 +96,7 @@ func (c *inspectedCluster) firstBlock(name string) dfs.BlockID {
 }
 
 func (c *inspectedCluster) replicas(id dfs.BlockID) (list []diskReplica) {
-	c.in.withLock(func() { list = c.in.readAllReplicasLocked(c.DataNodes, id, currentState) })
+	list = c.in.readAllReplicas(id)
 	require.NotEmpty(c.t, list)
 	return list
 }
@@ -147,6 +149,11 @@ func (c *inspectedCluster) overwrite(dst, src diskReplica) {
 	c.writeFile(dst.volume, dst.metaFile, c.readFile(src.volume, src.metaFile))
 }
 
+// reportRaftRPC shows the inspector a call between two peers that has not happened.
+func (c *inspectedCluster) reportRaftRPC(req, resp any) {
+	c.in.checkRPC(RPC{Caller: c.NameNodes[0], Server: c.NameNodes[1], Request: req, Response: resp})
+}
+
 // expectViolation asserts that the first violation is of the given check and contains the text.
 func (c *inspectedCluster) expectViolation(check, text string) {
 	c.t.Helper()
@@ -172,6 +179,35 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.unsync(r.volume, r.metaFile)
 			c.in.CheckDurableData("/plain/f", c.data)
 			c.expectViolation(checkDurableData, r.node.Name+" has not synced")
+		}},
+		{"acknowledgement of a missing entry", Config{NameNodes: 3}, func(c *inspectedCluster) {
+			term := c.NameNode().ActiveTerm()
+			req := &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: 999, Term: term}}}
+			c.reportRaftRPC(req, &raft.AppendEntriesResponse{Success: true})
+			c.expectViolation(checkRaftLog, "acknowledges what it has not synced")
+		}},
+		{"commit of a missing entry", Config{NameNodes: 3}, func(c *inspectedCluster) {
+			req := &raft.AppendEntriesRequest{LeaderCommitIndex: 999}
+			c.reportRaftRPC(req, &raft.AppendEntriesResponse{})
+			c.expectViolation(checkRaftLog, "before its sync")
+		}},
+		{"unsynced vote in a response", Config{NameNodes: 3}, func(c *inspectedCluster) {
+			req := &raft.RequestVoteRequest{Term: 999}
+			c.reportRaftRPC(req, &raft.RequestVoteResponse{Granted: true})
+			c.expectViolation(checkRaftVote, "without a sync")
+		}},
+		{"purge of needed edits", Config{}, func(c *inspectedCluster) {
+			d := c.NameNodes[0].Disks[0]
+			name := d.Dir + "/current/" + editlog.FinalizedSegmentName(998, 999)
+			c.writeFile(d, name, []byte{1})
+			c.in.checkSegmentRemoval(d, faultfs.Op{Kind: faultfs.Remove, Name: name})
+			c.expectViolation(checkPurge, "no durable image covers")
+		}},
+		{"recovery from an old stamp", Config{}, func(c *inspectedCluster) {
+			r := c.replicas(c.firstBlock("/plain/f"))[0]
+			old := dfs.Block{ID: r.id, GenStamp: r.genStamp - 1}
+			c.in.checkRecoveryCommand(c.NameNode(), dfs.Command{Block: old, RecoveryID: r.genStamp + 1})
+			c.expectViolation(checkRecovery, "starts from")
 		}},
 		{"other bytes than acknowledged", Config{}, func(c *inspectedCluster) {
 			c.in.CheckDurableData("/plain/f", c.data[1:])

@@ -31,6 +31,7 @@ type Shape struct {
 	ArrayDisks       int
 	BlockTokens      bool
 	SlowScrub        bool // whether scrubs are rare, so that they hide fewer mistakes
+	ShortDials       bool // whether DataNodes give up on a connection before most faults end
 	LoseEdits        bool // whether a single NameNode ends the run on old name directories
 	LoseBlock        bool // whether the run ends with a block that is corrupt beyond repair
 

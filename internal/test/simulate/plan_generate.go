@@ -53,7 +53,7 @@ type faultHint struct {
 
 var faultHints = map[FaultKind]faultHint{
 	"break-connections-datanode": {during: workload.Contend},
-	"convert-raid5":              {weight: 2, minDuration: 2 * time.Second, next: "partition-transfers"},
+	"convert-raid5":              {weight: 2, minDuration: 6 * time.Second, next: "partition-transfers"},
 	"crash-after-corruption":     {weight: 3, minDuration: 18 * time.Second},
 	"crash-in-block-recovery":    {minDuration: 2 * time.Second, during: workload.RecoverLease},
 	"crash-in-reconstruction":    {minDuration: 6 * time.Second},
@@ -61,6 +61,7 @@ var faultHints = map[FaultKind]faultHint{
 	"decommission":               {weight: 2, minDuration: 6 * time.Second},
 	"election-in-log-repair":     {weight: 4, minDuration: 4 * time.Second},
 	"failover-in-deletion":       {weight: 2, minDuration: 6 * time.Second},
+	"hold-back-packets":          {minDuration: 2500 * time.Millisecond, during: workload.Write},
 	"late-commands":              {weight: 3, minDuration: 4 * time.Second, before: workload.Delete},
 	"lose-synced-tail":           {weight: 3, before: workload.Open, next: "partition-transfers"},
 	"move-replicas":              {weight: 2},
@@ -72,11 +73,15 @@ var faultHints = map[FaultKind]faultHint{
 	"partition-transfers":     {minDuration: 6 * time.Second, during: workload.RecoverLease},
 	"partition-raft-peer":     {weight: 3, minDuration: 6 * time.Second},
 	"pause-in-block-recovery": {minDuration: 18 * time.Second, during: workload.RecoverLease},
-	"purge-behind-peer":       {weight: 3, minDuration: 4 * time.Second},
-	"reformat-namenode":       {weight: 4},
-	"retire-datanode":         {minDuration: 6 * time.Second},
-	"sync-error-datanode":     {weight: 3, during: workload.Write},
-	"write-error-datanode":    {weight: 2},
+	"power-then-partition": {
+		weight: 2, minDuration: 12 * time.Second,
+		before: workload.Open, during: workload.RecoverLease,
+	},
+	"purge-behind-peer":    {weight: 3, minDuration: 4 * time.Second},
+	"reformat-namenode":    {weight: 4},
+	"retire-datanode":      {minDuration: 6 * time.Second},
+	"sync-error-datanode":  {weight: 3, during: workload.Write},
+	"write-error-datanode": {weight: 2},
 }
 
 func (g *planGenerator) randomClusterShape() Shape {
@@ -86,6 +91,7 @@ func (g *planGenerator) randomClusterShape() Shape {
 		Racks:          randomChoice(g.rng, 0, 0, 2, 3),
 		BlockTokens:    g.rng.IntN(3) == 0,
 		SlowScrub:      g.rng.IntN(3) == 0,
+		ShortDials:     g.rng.IntN(2) == 0,
 		Clients:        randomChoice(g.rng, 2, 3, 4),
 		SmallBlocks:    g.rng.IntN(2) == 0,
 		Lease:          randomChoice[time.Duration](g.rng, 6, 10, 10, 10, 30) * time.Second,

@@ -121,6 +121,7 @@ func (s *Shape) textFields() []textField {
 		{"array-disks", &s.ArrayDisks},
 		{"block-tokens", &s.BlockTokens},
 		{"slow-scrub", &s.SlowScrub},
+		{"short-dials", &s.ShortDials},
 		{"lose-edits", &s.LoseEdits},
 		{"lose-block", &s.LoseBlock},
 		{"clients", &s.Clients},

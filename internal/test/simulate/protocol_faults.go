@@ -113,6 +113,33 @@ func failOverDuringDeletion(in *injection) {
 	moveReplicas(in)
 }
 
+// failPowerThenPartition strikes when a block recovery begins. The primary DataNode loses power,
+// and returns without reaching the others, which stop sending heartbeats. As the primary of the
+// next attempt, it finds only its own replica, which has lost writes.
+func failPowerThenPartition(in *injection) {
+	in.beforeNextCommand(func(primary *Node, cmd dfs.Command) {
+		partitionFromDataNodes(in, primary)
+		for _, target := range cmd.Targets {
+			if other := findNode(in.c.DataNodes, target.Node.IP); other != primary {
+				partitionFromNameNodes(in, other)
+			}
+		}
+		in.powerOff(primary)()
+	}, dfs.CmdRecover)
+}
+
+// holdBackPackets delays what a client is sending to a DataNode. The packets of its pipeline,
+// including heartbeats, then arrive as one batch.
+func holdBackPackets(in *injection) {
+	isDue := in.newRandomCountdown(6)
+	in.observe(Observer{Message: func(from, to string) {
+		if findNode(in.c.allNodes(), from) == nil && findNode(in.c.DataNodes, to) != nil && isDue() {
+			in.reportInjected("from %s to %s", from, to)
+			in.blockLink(from, to)
+		}
+	}})
+}
+
 // partitionFromDataNodes cuts a DataNode off from the others. The NameNodes still choose it for
 // recoveries and repairs.
 func partitionFromDataNodes(in *injection, n *Node) {

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/raidgroup"
@@ -197,6 +198,9 @@ func (r *runner) clusterConfig() Config {
 		nn.Leases.Hard = r.plan.Shape.Lease
 		nn.Leases.Retry = 3 * time.Second // shorter than most faults, so that recoveries overlap
 		shortenParityTimers(nn)
+	}
+	if r.plan.Shape.ShortDials {
+		cfg.DataNode = func(_ int, dn *dataserver.Config) { dn.DataNode.Timeouts.Dial = time.Second }
 	}
 	cfg.Tap = simnet.Tap{Sent: func(from, to string, bytes int) int {
 		r.trace.record(from, to, int64(bytes))
