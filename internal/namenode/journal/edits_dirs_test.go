@@ -7,6 +7,7 @@ import (
 
 	"redoubt/internal/test/crashtest"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 
 	"github.com/stretchr/testify/require"
 )
@@ -197,4 +198,45 @@ func TestCrashedFormatWithEditsDirsIsRepeatable(t *testing.T) {
 			},
 		}
 	})
+}
+
+func TestCrashDuringTruncateWithSeparateEditsDir(t *testing.T) {
+	dirs := []string{"/a", "/edits"}
+	crashtest.ForEachCrashPoint(t, newRaftCrashScenario(dirs, runTruncationWorkload))
+}
+
+// The image directory is the only witness once the edits directory that was truncated is lost.
+func TestEditsDirThatMissedTruncationIsNotUsedAlone(t *testing.T) {
+	fs := vfs.NewMem()
+	formatImageAndEditsDirs(t, fs, []string{"/a"}, []string{"/edits", "/c"})
+	faults := faultfs.New(fs)
+	r, at := bootstrapReplicatedLog(t, faults, newListMachine(), "/a", "/edits", "/c")
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1), newRecordsEntry(at+2, 1, 2)))
+	faults.SetHook(newIOErrorHook(matchWritesUnderDir("/edits")))
+	require.NoError(t, r.TruncateFrom(at+2))
+	opt := testOptions(fs.CrashClone(vfs.Choice{}), newListMachine(), "/a", "/edits")
+	_, err := OpenReplicatedLog(background, opt)
+	require.ErrorContains(t, err, "none of the directories has it")
+
+	faults.SetHook(newIOErrorHook(matchWritesUnderDir("/c")))
+	require.Error(t, r.SaveHardState("term=2\n"), "a vote needs an edits directory")
+	require.Error(t, r.Close())
+}
+
+func TestStartIsRepeatableAfterEditsDirFails(t *testing.T) {
+	fs := vfs.NewMem()
+	formatImageAndEditsDirs(t, fs, []string{"/a"}, []string{"/edits"})
+	faults := faultfs.New(fs)
+	for i := range uint64(2) {
+		faults.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Create && strings.Contains(op.Name, "edits_")
+		}))
+		_, err := Open(background, testOptions(faults, newListMachine(), "/a", "/edits"))
+		require.Error(t, err)
+		m := newListMachine()
+		j := mustOpen(t, testOptions(fs, m, "/a", "/edits"))
+		require.Equal(t, numbersUpTo(i), m.list)
+		proposeNumberedRecords(t, j, i+1, i+1)
+		require.NoError(t, j.Close())
+	}
 }

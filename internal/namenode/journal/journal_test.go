@@ -107,8 +107,12 @@ func (s *listMachineSnapshot) Sections() []dfs.Section {
 // testOptions returns journal options with timers disabled and little log preallocation, so that
 // the order of I/O is deterministic.
 func testOptions(fs vfs.FS, m Machine, dirs ...string) Options {
+	var editsDirs []string
+	if i := slices.Index(dirs, "/edits"); i >= 0 { // it and the following ones hold only the log
+		dirs, editsDirs = dirs[:i:i], dirs[i:]
+	}
 	return Options{
-		FS: fs, Dirs: dirs, Machine: m, FillChunk: 512, DigestEvery: 3,
+		FS: fs, Dirs: dirs, EditsDirs: editsDirs, Machine: m, FillChunk: 512, DigestEvery: 3,
 		CheckpointTxns: -1, CheckpointInterval: -1, SyncMarkerDelay: -1, NoFinalCheckpoint: true, AllowMissing: true,
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -203,6 +204,9 @@ func (s *store) activateAllDirs() {
 			if d.err == nil && d.role.holdsLog() == log {
 				d.err = s.log.reactivateFailedDir(d)
 			}
+		}
+		if !slices.ContainsFunc(s.dirs, (*nameDir).isActive) {
+			return // there is no new log
 		}
 	}
 }

@@ -108,15 +108,21 @@ func (rr *raftRecovery) committedTxID(r *recovery) dfs.TxID {
 // lost.
 func (r *recovery) recordLogSupersededByImage() {
 	mark := r.hist.newWatermark(r.last, epochStart{epoch: NextEpoch(r.hist.newestEpoch()), first: r.last + 1, truncation: true})
-	for _, s := range r.hist.scans {
-		own := mark
-		own.logElsewhere = !s.dir.role.holdsLog()
-		if s.blank || s.dir.err != nil {
-			continue
+	record := func(imageOnly bool) (ok bool) {
+		for _, s := range r.hist.scans {
+			own := mark
+			own.logElsewhere = !s.dir.role.holdsLog()
+			if s.blank || s.dir.err != nil || own.logElsewhere != imageOnly {
+				continue
+			}
+			if s.dir.err = createLogWatermarkFile(r.fs, s.dir.cur, r.cluster, &own); s.dir.err == nil {
+				s.mark, ok = &own, true
+			}
 		}
-		if s.dir.err = createLogWatermarkFile(r.fs, s.dir.cur, r.cluster, &own); s.dir.err == nil {
-			s.mark = &own
-		}
+		return ok
+	}
+	if record(false) { // an image-only directory must not be ahead of every edits directory
+		record(true)
 	}
 }
 

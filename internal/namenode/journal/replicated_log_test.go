@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -246,10 +248,12 @@ func newRaftCrashScenario(dirs []string, work func(o *raftLogOracle, r *Replicat
 		return crashtest.Scenario{
 			Phase: func() string { return o.phase },
 			Setup: func(fs vfs.FS) error {
-				if err := Format(fs, dirs, cluster, false); err != nil {
+				opt := testOptions(fs, newListMachine(), dirs...)
+				err := FormatWithCallback(fs, opt.Dirs, opt.EditsDirs, cluster, nil, false, func() {})
+				if err != nil {
 					return err
 				}
-				r, err := OpenReplicatedLog(background, testOptions(fs, newListMachine(), dirs...))
+				r, err := OpenReplicatedLog(background, opt)
 				if err != nil {
 					return err
 				}
@@ -370,11 +374,11 @@ func installImage(r *ReplicatedLog, image []byte, pos RaftPosition) error {
 // as long, or longer and divergent.
 func TestInstallImageIsAtomicAcrossCrash(t *testing.T) {
 	image, pos, numbers := buildImageToInstall(t, 3)
-	for _, had := range []int{0, 1, 2, 3, 5} {
+	for had, second := range []string{"/b", "/b", "/b", "/b", "/edits", "/b"} {
 		t.Run(fmt.Sprint(had), func(t *testing.T) {
 			crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
 				installed, begun := false, false
-				s := newRaftCrashScenario([]string{"/a", "/b"}, func(o *raftLogOracle, r *ReplicatedLog) error {
+				s := newRaftCrashScenario([]string{"/a", second}, func(o *raftLogOracle, r *ReplicatedLog) error {
 					for i := range uint64(had) {
 						if err := o.appendEntries(r, newRecordsEntry(o.baseIndex+1+i, 2, 2*i, 2*i+1)); err != nil {
 							return err
@@ -391,7 +395,7 @@ func TestInstallImageIsAtomicAcrossCrash(t *testing.T) {
 				old := s.Check
 				s.Check = func(fs vfs.FS) error {
 					m := newListMachine()
-					r, err := OpenReplicatedLog(background, testOptions(fs, m, "/a", "/b"))
+					r, err := OpenReplicatedLog(background, testOptions(fs, m, "/a", second))
 					if err != nil {
 						return err
 					}
@@ -781,4 +785,31 @@ func TestCacheKeepsEntriesFromTheLastAppliedOn(t *testing.T) {
 		c.add(cachedEntry{Entry: Entry{Entry: editlog.Entry{Index: i + 1}, Data: data}})
 	}
 	require.EqualValues(t, 2, c.recent[0].Index)
+}
+
+func TestEntryIsNotDurableUntilTheSlowestDirHasSynced(t *testing.T) {
+	for _, slow := range []string{"/a", "/b"} {
+		synctest.Test(t, func(t *testing.T) {
+			faults := faultfs.New(newFormattedFS(t, "/a", "/b"))
+			r, at := bootstrapReplicatedLog(t, faults, newListMachine(), "/a", "/b")
+			faults.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
+				if op.Kind == faultfs.Sync && faultfs.MatchOpsUnderDir(slow)(op) {
+					<-time.After(time.Millisecond)
+				}
+				return none
+			})
+			for i := range uint64(2) { // the second arrives during the sync of the first
+				require.NoError(t, r.AppendAsync(newRecordsEntry(at+1+i, 1, i)))
+				synctest.Wait()
+			}
+			for i := range uint64(3) {
+				r.WaitDurable(at + i)
+				synctest.Wait()
+				last, _ := r.LastEntry()
+				require.Equal(t, at+i, last)
+				require.EqualValues(t, i, r.DurableTxID())
+			}
+			require.NoError(t, r.Close())
+		})
+	}
 }

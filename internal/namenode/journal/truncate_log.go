@@ -107,14 +107,7 @@ func (w *logWriter) recordTruncation(last dfs.TxID) error {
 	w.mark.durable, w.mark.segment = last, last+1
 	w.mark.starts = append(slices.Clip(w.mark.starts), epochStart{epoch: w.epoch, first: last + 1, truncation: true})
 	w.s.durable.txid.Store(uint64(last))
-	for _, d := range w.s.dirs {
-		if d.imageOnlyActive {
-			if err := w.activateDir(d); err != nil {
-				w.s.dropDir(d, err)
-			}
-		}
-	}
-	return w.forEachLogDir(func(d *nameDir) error {
+	err := w.forEachLogDir(func(d *nameDir) error {
 		if err := d.log.Close(); err != nil {
 			return err
 		}
@@ -124,6 +117,18 @@ func (w *logWriter) recordTruncation(last dfs.TxID) error {
 		}
 		return d.mark.sync()
 	}, nil)
+	if err != nil {
+		return err
+	}
+	// Image-only directories come last: startup insists on a log that has reached their epoch.
+	for _, d := range w.s.dirs {
+		if d.imageOnlyActive {
+			if err := w.activateDir(d); err != nil {
+				w.s.dropDir(d, err)
+			}
+		}
+	}
+	return nil
 }
 
 // truncateSegments makes the edit log in dir end at the given TxID. A segment that spans that TxID
