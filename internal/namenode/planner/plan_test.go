@@ -132,3 +132,130 @@ func TestDeletionWaitsForTheOtherBlocksOfTheStripe(t *testing.T) {
 		}
 	}
 }
+
+func TestExcessReplicaIsDeletedOnlyIfTheOthersSuffice(t *testing.T) {
+	unverify := func(r *Replica) { r.Verified, r.Node.CanVerify = false, true }
+	for name, c := range map[string]struct {
+		change func(excess, other *Replica)
+		want   DeletionSafety
+	}{
+		"same DataNode":     {func(e, o *Replica) { o.Node = e.Node }, Unsafe},
+		"last on its rack":  {func(e, _ *Replica) { e.Node.Rack = "/b" }, Unsafe},
+		"two racks remain":  {func(e, o *Replica) { e.Node.Rack, o.Node.Rack = "/b", "/c" }, Safe},
+		"pending":           {func(_, o *Replica) { o.State = Pending }, Unsafe},
+		"awaited":           {func(_, o *Replica) { o.State = Awaited }, Unsafe},
+		"offline":           {func(_, o *Replica) { o.State = Offline }, Unsafe},
+		"one unsettled":     {func(_, o *Replica) { o.Node.Unsettled = true }, Unconfirmed},
+		"one unverified":    {func(_, o *Replica) { unverify(o) }, Unverified},
+		"itself unverified": {func(e, _ *Replica) { unverify(e) }, Safe},
+		"one heartbeat old": {func(_, o *Replica) {
+			o.Node.RegisteredAt = o.Node.LastHeartbeat.Add(1 - 2*time.Second)
+		}, Unconfirmed},
+		"barely stale": {func(_, o *Replica) {
+			o.Node.LastHeartbeat = o.Node.LastHeartbeat.Add(-time.Minute - 1)
+		}, Unconfirmed},
+	} {
+		for other := range 2 {
+			s := newReplicatedStripe(2)
+			s.setNodes(0, healthyNode, healthyNode, nodeCase{"normal", "excess"})
+			replicas := s.subject.Replicas
+			c.change(&replicas[2], &replicas[other])
+			s.Analyze()
+			require.Equal(t, c.want, s.CheckDeletion(s.subject, replicas[2]), name)
+			require.Equal(t, c.want == Unsafe, s.Plan(s.subject, Options{}).Restore != nil, name)
+		}
+	}
+}
+
+func TestMovedReplicaAwaitsOnlyTheDigestOfItsCopy(t *testing.T) {
+	s := newParityStripe(1)
+	s.setNodes(2, emptyNode, emptyNode, healthyNode, nodeCase{"normal", "excess"})
+	copied, moved := &s.subject.Replicas[0], s.subject.Replicas[1]
+	copied.Verified, copied.Node.CanVerify, moved.Moved = false, true, true
+	require.Equal(t, Safe, s.CheckDeletion(s.subject, moved))
+	copied.DigestUnverified = true
+	require.Equal(t, Unverified, s.CheckDeletion(s.subject, moved))
+}
+
+// A delete command names a generation stamp, but no volume.
+func TestCorruptReplicaIsKeptBesideAHealthyOneOfItsGenStamp(t *testing.T) {
+	for genStamp, want := range map[dfs.GenStamp]DeletionSafety{4: Safe, 5: Unsafe} {
+		s := newReplicatedStripe(1)
+		s.setNodes(0, healthyNode, nodeCase{"normal", "corrupt"})
+		r := s.subject.Replicas[1]
+		s.subject.GenStamp, r.GenStamp, r.Node = 5, genStamp, &s.nodes[0]
+		require.Equal(t, want, s.CheckDeletion(s.subject, r))
+	}
+}
+
+func TestUnusableReplicaIsKeptUntilItIsReplaced(t *testing.T) {
+	for replica, need := range map[string]int{"corrupt": 3, "outdated": 2} {
+		s := newReplicatedStripe(3)
+		s.Cluster.MinReplication = 2
+		nodes := []nodeCase{{"normal", replica}, healthyNode, healthyNode, healthyNode}
+		for live := range nodes {
+			s.setNodes(0, nodes[:live+1]...)
+			pending := Replica{Volume: &Volume{Node: new(Node)}, State: Pending}
+			s.subject.Replicas = append(s.subject.Replicas, pending)
+			s.Analyze()
+			require.Equal(t, live >= need, s.Plan(s.subject, Options{}).Delete != nil, replica)
+			require.Empty(t, s.Plan(s.subject, Options{NoDeletion: true}).Delete)
+		}
+	}
+}
+
+func TestOnlyLiveReplicasAreConfirmed(t *testing.T) {
+	s := newReplicatedStripe(1)
+	for _, c := range allNodeAndReplicaStates(nodeConditions[:3], replicaCases) {
+		s.setNodes(0, c)
+		require.Equal(t, c == healthyNode, s.Cluster.CountConfirmedReplicas(s.subject) == 1, c)
+	}
+}
+
+func TestMaintenanceLeavesEnoughLiveReplicas(t *testing.T) {
+	away := nodeCase{"maintenance", "healthy"}
+	s := newReplicatedStripe(3)
+	s.setNodes(0, healthyNode, away, away)
+	for minimum, want := range []int{1, 1, 2, 3, 3} {
+		s.Cluster.MaintenanceMin = minimum
+		require.Equal(t, want, s.expectedLiveReplicas(s.subject))
+	}
+	s = newECStripe(2, 1)
+	for want, peer := range []nodeCase{emptyNode, {"maintenance", "none"}} {
+		s.setNodes(2, emptyNode, peer, away)
+		require.Equal(t, want, s.expectedLiveReplicas(s.subject))
+	}
+}
+
+func TestRepairPriorityFollowsTheRemainingRedundancy(t *testing.T) {
+	s := newReplicatedStripe(9)
+	nodes := []nodeCase{{"normal", "corrupt"}, healthyNode, healthyNode, healthyNode}
+	for live, want := range []int{
+		PriorityMissing, PriorityHighest, PriorityVeryLowRedundancy, PriorityLowRedundancy,
+	} {
+		s.setNodes(0, nodes[:live+1]...)
+		require.Equal(t, want, s.Plan(s.subject, Options{}).Priority)
+	}
+	s = newECStripe(2, 2)
+	for peers, want := range map[int]int{2: PriorityHighest, 3: PriorityLowRedundancy} {
+		s.setNodes(peers, emptyNode, emptyNode, emptyNode)
+		require.Equal(t, want, s.Plan(s.subject, Options{}).Priority)
+	}
+}
+
+func TestCorruptReplicaMakesRoomOnlyIfDeletionsAreAllowed(t *testing.T) {
+	s := newReplicatedStripe(2)
+	s.setNodes(0, healthyNode, nodeCase{"normal", "corrupt"})
+	require.Len(t, s.Plan(s.subject, Options{Repair: true}).Delete, 1)
+	require.Empty(t, s.Plan(s.subject, Options{Repair: true, NoDeletion: true}).Delete)
+}
+
+func TestReconstructionReadsOnlyHealthyReplicas(t *testing.T) {
+	s := newECStripe(2, 1)
+	for replica, want := range map[string]int{"excess": 2, "corrupt": 1, "deleting": 1} {
+		s.setNodes(0, healthyNode, nodeCase{"normal", replica})
+		sources := s.ReconstructCommand(&s.Blocks[0]).Sources
+		require.Len(t, sources, 1)
+		require.Len(t, sources[0].Targets, want, replica)
+	}
+}
