@@ -729,3 +729,56 @@ func TestGroupIsEncodedAgainAtOnceIfItsDeletedBlockIsLost(t *testing.T) {
 	require.Len(t, plans, 1)
 	require.True(t, w.m.ScheduleParityEncode(w.now, plans[0], dfs.Block{ID: w.lastBlockID + 1}))
 }
+
+// encodeWithoutFirstBlock makes a data block leave its group, and returns the result of encoding
+// the new parity block, which the NameNode has not received yet.
+func encodeWithoutFirstBlock(t *testing.T) (*parityCluster, dfs.Block, *dfs.ReconstructionResult) {
+	w, g := newClusterWithGroup(t, 6, 3)
+	b := g.Members[0].Block
+	w.m.RequestRemovalFromParityGroup(w.now, b.ID)
+	n := w.addNode("")
+	w.storeReplica(n, n.reg.Storages[0].UUID, b)
+	w.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventReceived, b)
+	return w, b, w.takeNextResult()
+}
+
+func TestGroupIsNotReplacedIfTheLeavingBlockLosesItsCopy(t *testing.T) {
+	for _, change := range []string{"none", "corrupt copy", "wrong source", "expired request"} {
+		w, b, r := encodeWithoutFirstBlock(t)
+		switch change {
+		case "corrupt copy":
+			w.m.MarkReplicaCorrupt(w.now, b, "uuid-6", "", false)
+		case "wrong source":
+			r.Members[0].CRC++
+		case "expired request":
+			w.now = w.now.Add(w.cfg.Parity.Hold)
+			for _, n := range w.nodes {
+				w.sendHeartbeat(n)
+			}
+			w.tickUntilIdle()
+			require.Zero(t, w.parityStats().Leaving)
+			require.Zero(t, w.m.Stats(w.now).Blocks.Excess)
+		}
+		group, err := w.m.ProcessEncodeResult(w.now, r)
+		accepted := change == "none" || change == "expired request"
+		require.Equal(t, accepted, group != nil, "%s: %v", change, err)
+	}
+}
+
+func TestGroupDoesNotRelyOnAReplicaThatWasNotCompared(t *testing.T) {
+	w := newParityCluster(t, 3)
+	for range 2 {
+		w.writeBlock(raid5Policy(2), 3, 20, nil)
+	}
+	r := w.takeNextResult()
+	b := r.Members[0].Block
+	for _, n := range w.nodes {
+		if n.reg.Node.UUID != r.UUID {
+			w.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventDeleted, b)
+		}
+	}
+	n := w.addNode("")
+	w.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventReceived, b)
+	_, err := w.m.ProcessEncodeResult(w.now, r)
+	require.Equal(t, dfs.Conflict, dfs.ErrorKind(err))
+}

@@ -1,0 +1,39 @@
+package raidgroup
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+)
+
+func TestEncodingVerifiesOnlyTheReplicasThatItCompared(t *testing.T) {
+	g := New(Config{}, new(planner.Cluster), 1, nil, nil)
+	g.MarkDigestVerified(1, "absent")
+	targets := []dfs.Target{{Node: dfs.DatanodeID{UUID: "compared"}}}
+	g.markComparedReplicasVerified(&encodeTask{sources: []dfs.BlockSource{
+		{Block: dfs.Block{ID: 1}, Targets: targets},
+		{Block: dfs.Block{ID: 2}, Targets: targets, HasCRC: true},
+	}}, &dfs.ParityGroup{Digest: dfs.BlockDigest{1}})
+	require.Equal(t, map[dfs.BlockID][]string{1: {"compared"}}, g.digestVerified)
+
+	s := &planner.Stripe{Parity: new(dfs.ParityGroup), Blocks: make([]planner.Block, 2)}
+	s.Blocks[1].ID, s.Blocks[1].Replicas = 1, []planner.Replica{{State: planner.Live}}
+	g.QueueChangeIfNeeded(s)
+	require.Empty(t, g.digestVerified, "a later replica on that DataNode may differ")
+}
+
+func TestDegradedReadPrefersVerifiedReplicas(t *testing.T) {
+	corrupt, verified := planner.Replica{State: planner.Corrupt}, planner.Replica{State: planner.Live}
+	older := planner.Replica{State: planner.Excess, DigestUnverified: true}
+	newer := planner.Replica{State: planner.Live, DigestUnverified: true}
+	s := &planner.Stripe{Blocks: []planner.Block{
+		{Replicas: []planner.Replica{older, verified}},
+		{Replicas: []planner.Replica{corrupt, older, newer}},
+	}}
+	dropUnverifiedReadSources(s)
+	require.Equal(t, []planner.Replica{verified}, s.Blocks[0].Replicas)
+	require.Equal(t, []planner.Replica{older}, s.Blocks[1].Replicas)
+}
