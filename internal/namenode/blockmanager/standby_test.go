@@ -192,3 +192,51 @@ func TestLaggingStandbyLearnsOfCorruptionAfterFailover(t *testing.T) {
 	w.m.SetStandby(w.now, false)
 	require.True(t, w.receivesCommand(w.nodes[0], dfs.CmdReport))
 }
+
+func TestNoCommandOutlivesItsLeadership(t *testing.T) {
+	for _, replication := range []int{1, 3} {
+		w := newCluster(t, 3)
+		b := w.createBlock(2)
+		w.setReplication(b.ID, replication)
+		w.now = w.now.Add(3 * time.Second)
+		w.tickUntilIdle()
+		require.EqualValues(t, 1, int(w.m.removals)+len(w.m.pending.byID))
+		w.m.SetStandby(w.now, true)
+		require.Zero(t, w.m.Stats(w.now).Blocks.Excess)
+		require.Empty(t, w.m.pending.byID)
+		w.setReplication(b.ID, 2)
+		w.m.SetStandby(w.now, false)
+		for _, n := range w.nodes {
+			n.heartbeat.Settled = true
+			require.Empty(t, w.sendHeartbeat(n))
+		}
+		w.checkInvariants()
+	}
+}
+
+func TestEachFailoverAndRegistrationResetsTrustInADataNode(t *testing.T) {
+	w := newCluster(t, 1)
+	b, n := w.createBlock(1), w.nodes[0]
+	isTrusted := func() bool {
+		_, loaded := w.m.loadPlannerBlock(b.ID)
+		return w.m.cluster.CountConfirmedReplicas(loaded) == 1
+	}
+	for range 2 {
+		w.advanceTime(2 * settleTimeout)
+		require.True(t, isTrusted())
+		w.m.SetStandby(w.now, true)
+		w.m.SetStandby(w.now, false)
+		n.heartbeat.Settled = false
+		require.Empty(t, w.sendHeartbeat(n))
+		require.False(t, isTrusted())
+		n.heartbeat.Settled = true
+	}
+	w.startNode(n)
+	require.False(t, isTrusted(), "it has only just registered")
+	w.m.RegisterDataNode(w.now, &n.reg)
+	w.now = w.now.Add(10 * time.Second)
+	w.tickUntilIdle()
+	require.False(t, isTrusted(), "it has not reported")
+	w.sendFullReport(n, n.reg.Storages[0].UUID)
+	require.True(t, isTrusted())
+}
