@@ -384,3 +384,40 @@ func TestCopyOfRunningPeerDoesNotStart(t *testing.T) {
 		}), "was its directory copied?")
 	})
 }
+
+func TestSnapshotDescribesAppliedEntriesRatherThanTheWholeLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTestGroup(t, 1)
+		log, at := g.openLog(g.peers[0])
+		store, snapshots := ha.OpenLogStore(log)
+		members := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {Suffrage: raft.Nonvoter}}}
+		for i, want := range []raft.Log{
+			{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)},
+			{Type: raft.LogBarrier}, {Type: raft.LogNoop}, {Type: raft.LogNoop},
+		} {
+			want.Index, want.Term = at+1+uint64(i), 11+uint64(i)
+			var got raft.Log
+			require.NoError(t, errors.Join(store.StoreLog(&want), store.GetLog(want.Index, &got)))
+			require.Equal(t, want, got)
+		}
+		for i := range uint64(3) {
+			_, err := log.Checkpoint(background)
+			require.NoError(t, err)
+			e, err := log.Entry(at + 1 + i)
+			require.NoError(t, err)
+			log.Apply(e)
+		}
+		require.EqualValues(t, 1, log.AppliedPosition().Voters)
+		sent, image, err := snapshots.Open("")
+		require.NoError(t, err)
+		atStartup, err := snapshots.List()
+		require.NoError(t, errors.Join(err, image.Close()))
+		for i, meta := range map[uint64]*raft.SnapshotMeta{2: sent, 3: atStartup[0]} {
+			got := []uint64{meta.Index, meta.Term, meta.ConfigurationIndex}
+			require.Equal(t, []uint64{at + i, 10 + i, at + 1}, got)
+			require.Equal(t, members, meta.Configuration)
+		}
+		_, err = snapshots.Create(1, at+3, 13, members, 0, nil)
+		require.ErrorContains(t, err, "out of date")
+	})
+}
