@@ -795,3 +795,29 @@ func TestOpenBlockGroupIsDroppedOnlyIfNoDataNodeCanCompleteIt(t *testing.T) {
 		require.True(t, isDropped())
 	})
 }
+
+func TestRecoveredBlockGroupIsDroppedOnlyIfEmpty(t *testing.T) {
+	for length, blocks := range map[int64]int64{0: 0, 2 << 20: 1} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			require.NoError(t, r.SetECPolicy(ctx, asUser("root"), "/", ""))
+			r.createFile("root", "/f", "w")
+			lb := r.addBlock("/f", "w", nil)
+			require.False(t, r.recoverLease())
+			_, cmd := r.findRecoveryCommand(lb.ID)
+			for i, target := range cmd.Targets[:2] {
+				b := dfs.Block{ID: lb.ID + dfs.BlockID(i), GenStamp: cmd.RecoveryID, Length: length / 2}
+				r.dataNode(target.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
+			}
+			cmd.Targets[2] = dfs.Target{} // it has missed the recovery
+			require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{
+				PoolID: lb.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
+				NewLength: length, Close: true, Targets: cmd.Targets,
+			}))
+			require.True(t, r.recoverLease())
+			require.Equal(t, length, r.stat("/f").Length)
+			require.Equal(t, blocks, r.NamespaceCounts().Blocks)
+			r.advanceTime(10 * time.Second)
+			require.EqualValues(t, blocks, r.countCommands(dfs.CmdReconstruct))
+		}, func(c *Config) { c.Files.Erasure.Default = "XOR-2-1-1024k" })
+	}
+}

@@ -333,3 +333,17 @@ func TestRollbackIsAtomicAcrossCrashes(t *testing.T) {
 		}
 	})
 }
+
+func TestRollbackHandsCommittedBlockToBlockManager(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		lb.Length = 10
+		next := r.addBlock("/f", "w", &lb.Block)
+		require.NoError(t, r.AbandonBlock(ctx, asUser("root"), next.Block, "/f", "w", 0))
+		require.NoError(t, r.CreateRestorePoint(ctx, asUser("root"), "p"))
+		r.reportFinalizedReplicas(lb, 10)
+		r.addBlock("/f", "w", &lb.Block)
+		r.mustRollback(control.RollbackRequest{Name: "p"})
+		require.EqualValues(t, 1, r.BlockStats().Blocks.Safe)
+	})
+}
