@@ -101,3 +101,14 @@ func TestStripedReconstructionIsThrottled(t *testing.T) {
 		}
 	})
 }
+
+func TestRetryDropsOnlyTheCorruptLocation(t *testing.T) {
+	both := []dfs.Target{{Storage: "a"}, {Storage: "b"}}
+	for bad := range both {
+		sources := []dfs.BlockSource{{Targets: both}, {Block: dfs.Block{ID: 1}, Targets: both}}
+		require.True(t, dropCorruptLocation(sources, &checksumMismatchError{source: 1, location: bad}))
+		require.Equal(t, both, sources[0].Targets)
+		require.Equal(t, []dfs.Target{both[1-bad]}, sources[1].Targets)
+		require.False(t, dropCorruptLocation(sources, &checksumMismatchError{source: 1}))
+	}
+}
