@@ -3,6 +3,7 @@ package datanode
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/vfs/faultfs"
 )
 
 // fakeRecoveryPeer is a DataNode with fixed responses to the calls of a block recovery.
@@ -185,4 +187,29 @@ func TestRecoveryReplacesEmptyReplicaAndReportsBoth(t *testing.T) {
 	nn.waitUntil(t, "both reports", func() bool { return nn.countReceivedReportsLocked(b) == 2 })
 	require.Len(t, nn.commits[0].Targets, 2)
 	require.NotEmpty(t, nn.commits[0].Targets[0].Storage)
+}
+
+func TestCopyOnTruncateDoesNotCommitACorruptCopy(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 1)
+		disk := faultfs.New(newMemFS())
+		n := startTestDataNode(t, newTestDataNodeConfig(disk, nn.addr))
+		b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), randomBytes(1000, 1))
+		cmd := dfs.Command{
+			Block: newBlockWithUniqueID(), RecoveryID: b.GenStamp + 1, NewLength: 700,
+			Targets: []dfs.Target{nodes[0].asCommandTarget()},
+			Sources: []dfs.BlockSource{{Block: b, Targets: []dfs.Target{n.asCommandTarget()}}},
+		}
+		disk.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+			if op.Kind == faultfs.Read && strings.HasSuffix(op.Name, cmd.Block.ID.String()) {
+				fault.Flip = 1
+			}
+			return fault
+		})
+		require.Error(t, n.recoverBlock(n.sessions[0], cmd))
+		disk.SetHook(nil)
+		cmd.RecoveryID++
+		require.NoError(t, n.recoverBlock(n.sessions[0], cmd))
+		nn.updateStateAndWakeWaiters(func() { require.Len(t, nn.commits, 1) })
+	})
 }

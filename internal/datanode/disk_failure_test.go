@@ -161,3 +161,38 @@ func TestSmallBlockAndCopyFailIfTheirDiskFails(t *testing.T) {
 		require.Error(t, other[0].transferReplicaToTargets(cmd, nil), kind)
 	}
 }
+
+// On a fast disk, a sync that wrongly follows its acknowledgement would go unnoticed.
+func TestAckAndReportWaitForTheSlowestSync(t *testing.T) {
+	for slow := range 2 {
+		runOnVirtualTime(t, func(t *testing.T) {
+			nn, nodes := startCluster(t, 1)
+			disk := faultfs.New(newMemFS())
+			n := startTestDataNode(t, newTestDataNodeConfig(disk, nn.addr))
+			nodes = slices.Insert(nodes, slow, n)
+			b := newBlockWithUniqueID()
+			p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, nodes), nodes)
+			b.Length = 512
+			for i, h := range []datatransfer.Header{{Sync: true}, {Last: true}} {
+				resume := make(chan struct{})
+				disk.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+					if op.Kind == faultfs.Sync || op.Kind == faultfs.SyncDir {
+						fault.Stall = resume
+					}
+					return fault
+				})
+				var reports atomic.Int64
+				reports.Store(-1)
+				time.AfterFunc(200*time.Millisecond, func() {
+					nn.updateStateAndWakeWaiters(func() {
+						reports.Store(int64(nn.countReceivedReportsLocked(b)))
+					})
+					close(resume)
+				})
+				p.sendPacket(randomBytes(512*(1-i), 1), h)
+				require.True(t, p.readAck().AllSuccess())
+				require.EqualValues(t, i, reports.Load(), "only the other DataNode has finalized")
+			}
+		})
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 )
 
 const scrubTestBlock = 1000 // replica size in bytes; also each volume's scan rate per second
@@ -109,4 +112,41 @@ func TestReplicaVerificationResultsAreReported(t *testing.T) {
 
 	n.restart(t)
 	nn.waitUntil(t, "the corruption after a restart", func() bool { return len(nn.bad) > 0 && nn.bad[0].Block == refuted })
+}
+
+func TestReplicaThatChangesDuringVerificationIsNotReportedIntact(t *testing.T) {
+	for _, change := range []string{"none", "marked corrupt", "under recovery", "recovered"} {
+		runOnVirtualTime(t, func(t *testing.T) {
+			nn, disk := startFakeNameNode(t, "127.0.0.1:0"), faultfs.New(vfs.NewMem())
+			n := startTestDataNode(t, newTestDataNodeConfig(disk, nn.addr))
+			b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), randomBytes(1024, 1))
+			<-time.After(time.Second)
+			disk.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
+				if op.Kind == faultfs.Read && strings.HasSuffix(op.Name, b.ID.String()) {
+					<-time.After(time.Millisecond)
+				}
+				return none
+			})
+			n.verifySuspectReplica(b.ID)
+			synctest.Wait()
+			disk.SetHook(nil)
+			switch change {
+			case "marked corrupt":
+				n.state.store.MarkCorrupt(b)
+			case "under recovery", "recovered":
+				_, err := n.state.store.InitRecovery(b, b.GenStamp+1)
+				require.NoError(t, err)
+			}
+			if change == "recovered" {
+				_, err := n.state.store.UpdateReplica(b, b.GenStamp+1, b.Length)
+				require.NoError(t, err)
+			}
+			<-time.After(time.Second)
+			isVerified := func(e dfs.ReplicaEvent) bool { return e.Kind == dfs.EventVerified }
+			nn.updateStateAndWakeWaiters(func() {
+				require.Equal(t, change == "none", slices.ContainsFunc(nn.events, isVerified), change)
+			})
+			require.NotEmpty(t, n.claimBlocksForVerification([]dfs.Block{b}))
+		})
+	}
 }
