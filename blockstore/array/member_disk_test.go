@@ -605,3 +605,37 @@ func TestMetadataLogEndsAtABatchOutOfSequence(t *testing.T) {
 		require.Len(t, log.batches, want)
 	}
 }
+
+func TestSavedRebuildProgressSurvivesPowerFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		faults := faultfs.New(disk)
+		a := mustOpen(t, configWithDisksOnOneFS(faults, 3))
+		const files = rebuildSaveFiles + 3
+		contents := func(i int) []byte { return randomBytes(uint64(i), max(0, i+7-files)*1000) }
+		for i := range files {
+			mustWriteFile(t, a, fmt.Sprint("/", i), contents(i))
+		}
+		var after *vfs.Mem
+		var crash sync.Once
+		faults.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
+			if op.Kind == faultfs.Sync && a.rebuild.progress().Files > rebuildSaveFiles {
+				crash.Do(func() { after = disk.CrashClone(vfs.Choice{}) })
+			}
+			return none
+		})
+		require.NoError(t, a.Replace("/m0", "/new"))
+		require.NoError(t, a.WaitRebuild(t.Context()))
+
+		c := configWithDisksOnOneFS(after, 3)
+		resumed := mustOpen(t, c)
+		require.GreaterOrEqual(t, resumed.memberDisks()[0].rebuiltID.Load(), uint64(rebuildSaveFiles))
+		require.NoError(t, resumed.WaitRebuild(t.Context()))
+		require.NoError(t, resumed.Close())
+		require.NoError(t, simulateDiskLoss(after, "/m1"))
+		degraded := mustOpen(t, c)
+		for i := files - 6; i < files; i++ {
+			require.Equal(t, contents(i), mustReadFile(t, degraded, fmt.Sprint("/", i)))
+		}
+	})
+}
