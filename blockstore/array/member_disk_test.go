@@ -619,7 +619,7 @@ func TestSavedRebuildProgressSurvivesPowerFailure(t *testing.T) {
 		var after *vfs.Mem
 		var crash sync.Once
 		faults.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
-			if op.Kind == faultfs.Sync && a.rebuild.progress().Files > rebuildSaveFiles {
+			if faultfs.MatchOpsUnderDir("/new/o")(op) && a.rebuild.progress().Files == rebuildSaveFiles {
 				crash.Do(func() { after = disk.CrashClone(vfs.Choice{}) })
 			}
 			return none
