@@ -57,7 +57,9 @@ func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, min
 	if old.commits > 0 || old.GenStamp > recovery.GenStamp {
 		return false
 	}
-	recovery.backoff = max(minRetryDelay, min(2*old.backoff, maxRecoveryBackoff))
+	// Double only the time that has passed, because a client can ask for an earlier attempt.
+	waited := min(old.backoff, recovery.StartTime.Sub(old.StartTime))
+	recovery.backoff = max(minRetryDelay, min(2*waited, maxRecoveryBackoff))
 	if recovery.Source == 0 {
 		recovery.TruncateBytes = max(recovery.TruncateBytes, old.TruncateBytes)
 	}

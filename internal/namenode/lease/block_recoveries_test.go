@@ -41,11 +41,12 @@ func TestRecoveryBacksOffUntilADataNodeReturns(t *testing.T) {
 	now := time.Unix(1, 0)
 	for _, minutes := range []time.Duration{20, 40, 60} {
 		require.True(t, r.RecordScheduled(1, Recovery{StartTime: now}, 20*time.Minute))
-		require.True(t, r.IsBackingOff(1, now.Add(minutes*time.Minute-1)))
-		require.False(t, r.IsBackingOff(1, now.Add(minutes*time.Minute)))
+		now = now.Add(minutes * time.Minute)
+		require.True(t, r.IsBackingOff(1, now.Add(-1)))
+		require.False(t, r.IsBackingOff(1, now))
 	}
 	r.ResetBackoffs()
-	require.False(t, r.IsBackingOff(1, now))
+	require.False(t, r.IsBackingOff(1, now.Add(-time.Hour)))
 }
 
 func TestEachRecoveryIsPostponedAnew(t *testing.T) {
@@ -58,4 +59,15 @@ func TestEachRecoveryIsPostponedAnew(t *testing.T) {
 		forget()
 		require.Zero(t, r.PostponeRecovery(1, now))
 	}
+}
+
+// A client that polls recoverLease and then gives up must not leave the file open for an hour.
+func TestEarlyAttemptsDoNotRaiseTheBackoff(t *testing.T) {
+	var r BlockRecoveries
+	now := time.Unix(1e9, 0)
+	for range 20 {
+		now = now.Add(time.Second)
+		require.True(t, r.RecordScheduled(1, Recovery{StartTime: now}, time.Second))
+	}
+	require.False(t, r.IsBackingOff(1, now.Add(2*time.Second)))
 }
