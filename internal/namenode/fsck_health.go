@@ -91,7 +91,7 @@ func (v *healthView) appendBlockHealthLocked(f *dfs.FileHealth, ino *namespace.I
 	if ino.Length-offset <= span {
 		span = dfs.MaxFileLength - offset
 	}
-	last, _ := v.n.ns.LastBlock(ino.ID)
+	last, hasLast := v.n.ns.LastBlock(ino.ID) // a snapshot has no empty blocks
 	seen := false
 	for _, b := range v.n.ns.Blocks(nil, ino.ID, offset, span) {
 		if b.Offset < offset {
@@ -100,7 +100,7 @@ func (v *healthView) appendBlockHealthLocked(f *dfs.FileHealth, ino *namespace.I
 		seen = seen || b.ID == last.ID
 		f.Blocks = append(f.Blocks, v.blockHealthLocked(&b, ino))
 	}
-	if ino.Length == 0 && !seen {
+	if ino.Length == 0 && hasLast && !seen {
 		f.Blocks = append(f.Blocks, v.blockHealthLocked(&last, ino))
 	}
 	return offset + span, offset+span < ino.Length

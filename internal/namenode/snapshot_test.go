@@ -370,3 +370,15 @@ func TestAppendDoesNotExtendSnapshottedBlock(t *testing.T) {
 	require.Nil(t, last, "the writer asks for a new one")
 	require.EqualValues(t, 100, st.Length)
 }
+
+func TestFsckListsNoBlockForSnapshotOfEmptyOpenFile(t *testing.T) {
+	r := newTestCluster(t, 3)
+	r.createFile("root", "/a/f", "w")
+	r.addBlock("/a/f", "w", nil)
+	r.mustCreateSnapshot("/a", "s")
+	err := r.FsckTree(ctx, asUser("root"), "/a/.snapshot/s/f", func(f *dfs.FileHealth) error {
+		require.Empty(t, f.Blocks)
+		return nil
+	})
+	require.NoError(t, err)
+}
