@@ -172,11 +172,24 @@ func TestFutureVersionIsNotCorruption(t *testing.T) {
 	require.NoError(t, newTestSegmentWriter(t, fs, -1).Close())
 	seg := requireSingleSegment(t, fs)
 	overwriteSegmentBytes(t, fs, seg, 8, []byte{9})
+	overwriteSegmentBytes(t, fs, seg, headerCRC, []byte("next")) // it has another checksum
 	_, err := OpenReader(fs, dir, seg, &cluster)
 	var version *VersionError
 	require.ErrorAs(t, err, &version)
 	require.ErrorContains(t, err, "unsupported version 9")
 	require.False(t, dfs.Is(err, dfs.Corrupt))
+}
+
+// A NameNode repairs a corrupt segment from another directory, but refuses a newer format.
+func TestCorruptVersionIsNotAFutureVersion(t *testing.T) {
+	for _, damage := range [][]byte{{0x82}, make([]byte, headerSize-8)} {
+		fs := vfs.NewMem()
+		require.NoError(t, newTestSegmentWriter(t, fs, -1).Close())
+		seg := requireSingleSegment(t, fs)
+		overwriteSegmentBytes(t, fs, seg, 8, damage)
+		_, err := OpenReader(fs, dir, seg, &cluster)
+		require.ErrorAs(t, err, new(*CorruptError))
+	}
 }
 
 func TestSegmentHeaderValidation(t *testing.T) {

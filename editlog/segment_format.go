@@ -111,6 +111,22 @@ func encodeSegmentHeader(h Header) []byte {
 	return b
 }
 
+// matchesChecksumWithKnownVersion reports whether a header would match its checksum if it had one
+// of the supported versions. That tells a corrupt version field from a newer format.
+func matchesChecksumWithKnownVersion(header []byte) bool {
+	if len(header) < headerSize {
+		return false
+	}
+	b := bytes.Clone(header[:headerCRC])
+	for version := uint32(1); version <= Version; version++ {
+		binary.LittleEndian.PutUint32(b[8:], version)
+		if crc32.Checksum(b, dfs.Castagnoli) == binary.LittleEndian.Uint32(header[headerCRC:]) {
+			return true
+		}
+	}
+	return false
+}
+
 // decodeSegmentHeader checks the magic number, the version and the checksum, in that order, and
 // decodes the header. It does not check which cluster the segment belongs to.
 func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) {
@@ -119,7 +135,10 @@ func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) 
 		return h, 0, ErrNotEditLog
 	}
 	h.Version = le.Uint32(b[8:])
-	if h.Version == 0 || h.Version > Version {
+	if h.Version == 0 || h.Version > Version && matchesChecksumWithKnownVersion(b) {
+		return h, 0, corruptionErrorf("header has the corrupt version %d", h.Version)
+	}
+	if h.Version > Version {
 		return h, 0, &VersionError{Version: h.Version}
 	}
 	if len(b) < headerSize {
