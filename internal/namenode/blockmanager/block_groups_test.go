@@ -229,12 +229,13 @@ func TestStaleInternalBlockIsDeletedToAllowReconstruction(t *testing.T) {
 	require.Equal(t, StripeStats{Rebuilds: 1}, w.m.Stats(w.now).Stripes)
 }
 
-func TestCorruptionReportedByBlockGroupID(t *testing.T) {
+func TestCorruptInternalBlocksAreALastResort(t *testing.T) {
 	w := newCluster(t, 5)
 	g := w.createBlockGroup(rs32, 3<<20)
 	w.m.SetRepairsPaused(true)
 	for n, want := range [][]byte{{0, 1, 2, 3}, {0, 1, 2}, {0, 1, 2, 3, 4}} {
-		w.m.MarkReplicaCorrupt(w.now, g, w.nodeWithInternalBlock(g, 4-n).reg.Node.UUID, "", false)
+		holder := w.nodeWithInternalBlock(g, 4-n).reg.Node.UUID
+		w.m.MarkReplicaCorrupt(w.now, rs32.InternalBlock(g, 4-n), holder, "", false)
 		w.tickUntilIdle()
 		b := w.locateBlockGroup(g)
 		require.Equal(t, want, b.Indices, "corrupt internal blocks are listed when too few good ones remain")
@@ -581,4 +582,16 @@ func TestBlockGroupScrubberSeeksToGivenPosition(t *testing.T) {
 	require.False(t, s.IsBehind(w.m, 0.25, 1))
 	s.ScheduleScrubs(w.m, w.now, 1, 1)
 	require.True(t, s.IsBehind(w.m, 0.25, 1))
+}
+
+// Internal block 0 has the ID of its group. A client means the group by it, but a DataNode means
+// the internal block, which it may have exchanged for another by the time its report arrives.
+func TestOnlyClientsReportCorruptionByBlockGroupID(t *testing.T) {
+	w := newCluster(t, 5)
+	g := w.createBlockGroup(rs32, 3<<20)
+	holder := w.nodeWithInternalBlock(g, 4)
+	w.m.MarkReplicaCorrupt(w.now, rs32.InternalBlock(g, 0), holder.reg.Node.UUID, "", false)
+	require.Zero(t, w.m.Stats(w.now).Blocks.Corrupt)
+	w.m.ReportSuspectReplica(w.now, g, holder.reg.Node.UUID, false)
+	require.Equal(t, g.ID+4, requireSingleCommand(t, w.sendHeartbeat(holder), dfs.CmdVerify).Block.ID)
 }

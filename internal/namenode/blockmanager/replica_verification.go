@@ -34,7 +34,6 @@ func (m *Manager) MarkReplicaCorrupt(now time.Time, b dfs.Block, uuid, storage s
 		return
 	}
 	m.groups.MarkPendingParityCorrupt(&n.Node, b.ID)
-	b.ID = m.replicas.findInternalBlockOnNode(b.ID, n)
 	m.markCorrupt(n, b, storage, refuted)
 }
 
