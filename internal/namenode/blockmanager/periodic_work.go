@@ -225,8 +225,8 @@ func (m *Manager) evaluateRedundancyAndDecommission(id dfs.BlockID) {
 }
 
 // recordBlockDelayingDecommission counts an under-replicated block against each DataNode that holds
-// it, so that none of them finishes decommissioning yet. A DataNode that is entering maintenance is
-// not held up if the block has MaintenanceMin live replicas elsewhere.
+// or is receiving it, so that none of them finishes decommissioning yet. A DataNode that is
+// entering maintenance is not held up if the block has MaintenanceMin live replicas elsewhere.
 func (m *Manager) recordBlockDelayingDecommission(id dfs.BlockID) {
 	s, b := m.loadPlannerBlock(id)
 	if b == nil {
@@ -234,7 +234,7 @@ func (m *Manager) recordBlockDelayingDecommission(id dfs.BlockID) {
 	}
 	enough := s.Tolerance() == 0 && b.Count(planner.Live) >= min(b.Replication, m.cfg.MaintenanceMin)
 	for _, r := range b.Replicas {
-		if r.State.IsReadable() && !(enough && r.State == planner.Maintenance) {
+		if r.State == planner.Pending || r.State.IsReadable() && !(enough && r.State == planner.Maintenance) {
 			m.registry.nodeOf(r.Node).decommission.underReplicated++
 		}
 	}

@@ -480,3 +480,19 @@ func TestDecommissionAwaitsOpenBlockAndItsPendingCopy(t *testing.T) {
 	w.advanceTime(w.m.cfg.Repair.PendingTimeout + time.Minute)
 	require.Equal(t, dfs.AdminDecommissioned, w.m.registry.nodes[uuid].Admin)
 }
+
+func TestDecommissioningWaitsForAnIncomingReplica(t *testing.T) {
+	w := newCluster(t, 3)
+	b := w.createBlock(1)
+	w.setReplication(b.ID, 2)
+	w.now = w.now.Add(w.m.cfg.Repair.Interval)
+	w.tickUntilIdle()
+	target := w.m.repairs[b.ID].targets[0].node.ID.UUID
+	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+		return map[string]dfs.AdminState{target: dfs.AdminDecommissioning}[id.UUID]
+	})
+	w.tickUntilIdle()
+	require.Equal(t, dfs.AdminDecommissioning, w.m.Node(target).Admin)
+	w.waitForRepairs()
+	require.Equal(t, dfs.AdminDecommissioned, w.m.Node(target).Admin)
+}
