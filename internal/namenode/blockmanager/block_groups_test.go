@@ -591,7 +591,7 @@ func TestOnlyClientsReportCorruptionByBlockGroupID(t *testing.T) {
 	g := w.createBlockGroup(rs32, 3<<20)
 	holder := w.nodeWithInternalBlock(g, 4)
 	w.m.MarkReplicaCorrupt(w.now, rs32.InternalBlock(g, 0), holder.reg.Node.UUID, "", false)
-	require.Zero(t, w.m.Stats(w.now).Blocks.Corrupt)
+	require.Len(t, w.locateBlockGroup(g).Indices, 5)
 	w.m.ReportSuspectReplica(w.now, g, holder.reg.Node.UUID, false)
 	require.Equal(t, g.ID+4, requireSingleCommand(t, w.sendHeartbeat(holder), dfs.CmdVerify).Block.ID)
 }
