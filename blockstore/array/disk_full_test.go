@@ -149,3 +149,26 @@ func TestFailedSyncIsNotRetriedOnceSpaceIsFree(t *testing.T) {
 	faults.SetHook(nil)
 	require.Error(t, f.Sync())
 }
+
+func TestPartialRepairOnAFullDiskIsSynced(t *testing.T) {
+	disk := faultfs.New(vfs.NewMem())
+	cfg := configWithDisksOnOneFS(disk, 3)
+	cfg.Unit = 512
+	a := mustOpen(t, cfg)
+	mustWriteFile(t, a, "/f", randomBytes(1, 1024))
+	var synced atomic.Bool
+	disk.SetHook(func(op faultfs.Op) faultfs.Fault {
+		switch {
+		case !strings.HasPrefix(op.Name, "/m0/o/"):
+		case op.Kind == faultfs.Read:
+			return faultfs.Fault{Flip: 100}
+		case op.Kind == faultfs.Write:
+			return faultfs.Fault{Err: syscall.ENOSPC, ShortWrite: 200}
+		case op.Kind == faultfs.Sync:
+			synced.Store(true)
+		}
+		return faultfs.Fault{}
+	})
+	require.ErrorIs(t, a.VerifyFile(t.Context(), "/f", nil), syscall.ENOSPC)
+	require.True(t, synced.Load())
+}

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -163,8 +164,9 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 	var rows [maxRows]bool
 	rows[row] = true
 	err = a.writeStripeUnitsToDisk(n, state, g, &rows, v.slotMap, m)
-	if err == nil {
-		err = state.syncStripeUnitsOnDiskLocked(n, m)
+	if err == nil || isDiskFull(err) {
+		// A short write may have mended the cached unit, which no later scrub would then repair.
+		err = cmp.Or(state.syncStripeUnitsOnDiskLocked(n, m), err)
 	}
 	if err != nil {
 		return a.markDiskFailed(m, err)
