@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 
 	"github.com/stretchr/testify/require"
 )
@@ -284,6 +285,23 @@ func TestIDFloorsAreDurableAndMonotonic(t *testing.T) {
 	require.Equal(t, Floors{1, 2}, j.Floors())
 	require.Greater(t, j.Epoch(), epoch+1<<32, "the choice was a start of its own")
 	require.NoError(t, j.Close())
+}
+
+// The periodic sync of the watermark runs beside a batch's own, and must not hide its failure.
+func TestFailedBatchIsRefusedDuringWatermarkSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := faultfs.New(newFormattedFS(t, "/a"))
+		opt := testOptions(fs, newListMachine(), "/a")
+		opt.SyncMarkerDelay = time.Second
+		j := mustOpen(t, opt)
+		time.Sleep(time.Minute) // the next batch syncs the watermark
+		fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Sync && strings.Contains(op.Name, "edits_")
+		}))
+		_, _, err := j.Propose(background, encodeNumberRecord(1))
+		require.Error(t, err)
+		_ = j.Close() // the journal has already failed
+	})
 }
 
 // A busy journal syncs the watermarks periodically, and an idle one promptly.
