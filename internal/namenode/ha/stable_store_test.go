@@ -54,6 +54,13 @@ func TestTermAndVoteSurvivePowerFailure(t *testing.T) {
 	candidate, err := s.Get(candidateKey)
 	require.NoError(t, err)
 	require.Equal(t, "nn2", string(candidate))
+
+	// A vote for the same candidate in a later term is a new vote.
+	require.NoError(t, s.SetUint64(voteTermKey, 5))
+	require.NoError(t, s.Set(candidateKey, candidate))
+	term, err = restart("").GetUint64(voteTermKey)
+	require.NoError(t, err)
+	require.EqualValues(t, 5, term)
 }
 
 func TestUnsavedTermAndVoteAreRefused(t *testing.T) {
