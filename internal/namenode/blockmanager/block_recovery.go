@@ -200,7 +200,7 @@ func (m *Manager) dependsOnAbsentNodes(o *openBlock) bool {
 		return false
 	}
 	f, _ := m.src.Block(o.id)
-	begun, reachable := false, false
+	begun, reachable := false, o.lostGenStamp >= f.GenStamp
 	for _, p := range o.replicas {
 		begun = begun || p.reported || p.missing
 		reachable = reachable || (p.target || p.genStamp >= f.GenStamp) && p.storage.node.Alive

@@ -145,3 +145,21 @@ func TestCorruptReplicaStaysUnusableWhenItsBlockIsReopened(t *testing.T) {
 	w.completeBlock(b)
 	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
 }
+
+// One DataNode of a pipeline is gone for good, and a crash has cost the other its unsynced replica.
+// The wait must also end on a NameNode that knows the pipeline only from reports.
+func TestWaitForAbsentPipelineNodeEndsAfterFailover(t *testing.T) {
+	w := newCluster(t, 2)
+	b, targets := w.allocateBlock(2)
+	w.m.open[b.ID].clearPipelineTargets()
+	for _, to := range targets {
+		w.sendIncrementalReport(w.nodeByUUID(to.Node.UUID), to.Storage, dfs.EventReceiving, b)
+	}
+	crashed := w.nodeByUUID(targets[0].Node.UUID)
+	delete(crashed.disks[targets[0].Storage], b.ID)
+	w.startNode(crashed)
+	w.stopNodeUntilDeclaredDead(w.nodeByUUID(targets[1].Node.UUID))
+	require.True(t, w.m.HasAbsentPipelineNode(b.ID))
+	w.advanceTime(2 * w.m.cfg.heartbeatExpiry())
+	require.False(t, w.m.HasAbsentPipelineNode(b.ID))
+}

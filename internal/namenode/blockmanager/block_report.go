@@ -146,6 +146,7 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 			if p.target {
 				*p = openReplica{storage: s, target: true, missing: true}
 			} else {
+				o.lostGenStamp = max(o.lostGenStamp, p.genStamp)
 				o.removeReplica(s)
 			}
 		}

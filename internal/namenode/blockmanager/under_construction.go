@@ -30,6 +30,9 @@ type openBlock struct {
 	offered     []string // UUIDs of the DataNodes offered to the writer in place of failed ones
 	complete    bool
 	completedAt time.Time
+	// lostGenStamp is the highest generation stamp of a replica that was not known as a target, and
+	// whose DataNode has returned without it.
+	lostGenStamp dfs.GenStamp
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
 	primary    *node // primary DataNode of the current block recovery
