@@ -283,10 +283,11 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 	r.mu.Lock()
 	r.received, r.acked = length, min(r.acked, length)
 	r.mu.Unlock()
+	hasUnsynced := r.synced < received // a reload also finds the bytes that were to be cut
 	r.synced = min(r.synced, length)
 	if length < received || r.mayHaveExcess || r.tail.dirty {
 		if err := r.truncateFilesLocked(length, crc); err != nil {
-			r.syncFailed = r.synced < length
+			r.syncFailed = hasUnsynced
 			return s.markReplicaUnusableLocked(r, "cut", err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -196,5 +197,35 @@ func TestFlushedBytesAreRecoveredDurablyAfterFailedSync(t *testing.T) {
 		s = openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v"))
 		_, err = readRange(s, testBlock(1, 2), 0, 2048)
 		require.NoError(t, err, "step %d", step)
+	}
+}
+
+// If the sync before a truncation fails, the reloaded replica still has the bytes that were to be
+// cut. A block recovery may keep them, so they must be rewritten too.
+func TestReloadRewritesBytesThatAFailedTruncationLeft(t *testing.T) {
+	m := vfs.NewMem()
+	f := faultfs.New(m)
+	s := openTestStore(t, testConfig(f, "/v"))
+	data := patternBytes(3000)
+	w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, data[:1024], 0, 1024))
+	require.NoError(t, w.Sync())
+	require.NoError(t, writePackets(w, data, 1024, 1024))
+	require.NoError(t, w.Close())
+	f.SetHook(func(op faultfs.Op) faultfs.Fault {
+		if op.Kind == faultfs.Sync && path.Base(op.Name) == "blk_1" {
+			return faultfs.Fault{Err: syscall.ENOSPC, DropData: true}
+		}
+		return faultfs.Fault{}
+	})
+	require.Error(t, recoverReplicaToLength(s, 2, 1024))
+	f.SetHook(nil)
+	require.NoError(t, recoverReplicaToLength(s, 3, 3000))
+	for _, choice := range m.Choices(4, 1) {
+		restarted := openTestStore(t, testConfig(m.CrashClone(choice), "/v"))
+		got, err := readRange(restarted, testBlock(1, 3), 0, 3000)
+		require.NoError(t, err)
+		require.Equal(t, data, got)
 	}
 }
