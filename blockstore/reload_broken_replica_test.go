@@ -206,7 +206,7 @@ func TestReloadRewritesBytesThatAFailedTruncationLeft(t *testing.T) {
 	m := vfs.NewMem()
 	f := faultfs.New(m)
 	s := openTestStore(t, testConfig(f, "/v"))
-	data := patternBytes(3000)
+	data := patternBytes(10_000) // several pages, because the last one is written again anyway
 	w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
 	require.NoError(t, err)
 	require.NoError(t, writePackets(w, data[:1024], 0, 1024))
@@ -221,10 +221,10 @@ func TestReloadRewritesBytesThatAFailedTruncationLeft(t *testing.T) {
 	})
 	require.Error(t, recoverReplicaToLength(s, 2, 1024))
 	f.SetHook(nil)
-	require.NoError(t, recoverReplicaToLength(s, 3, 3000))
+	require.NoError(t, recoverReplicaToLength(s, 3, 10_000))
 	for _, choice := range m.Choices(4, 1) {
 		restarted := openTestStore(t, testConfig(m.CrashClone(choice), "/v"))
-		got, err := readRange(restarted, testBlock(1, 3), 0, 3000)
+		got, err := readRange(restarted, testBlock(1, 3), 0, 10_000)
 		require.NoError(t, err)
 		require.Equal(t, data, got)
 	}
