@@ -46,6 +46,7 @@ type session struct {
 	needFullReport bool
 	reporting      bool      // a block report is in flight
 	reportStart    time.Time // when that report began
+	reportOutdated bool      // replaceIncrementalWithFullReport was called since then
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
 	events []dfs.ReplicaEvent
 	// Command results that the NameNode has not yet acknowledged.
@@ -303,7 +304,12 @@ func (s *session) replaceIncrementalWithFullReport() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.needFullReport = true
-	s.events = slices.DeleteFunc(slices.Clone(s.events), func(e dfs.ReplicaEvent) bool {
+	s.reportOutdated = true
+	s.events = dropReportsOfNewReplicas(s.events)
+}
+
+func dropReportsOfNewReplicas(events []dfs.ReplicaEvent) []dfs.ReplicaEvent {
+	return slices.DeleteFunc(slices.Clone(events), func(e dfs.ReplicaEvent) bool {
 		return e.Kind == dfs.EventReceived || e.Kind == dfs.EventVerified
 	})
 }
@@ -431,6 +437,7 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	s.badBlocks = nil
 	s.reporting = full || len(events) > 0
 	s.reportStart = time.Now()
+	s.reportOutdated = false
 	s.mu.Unlock()
 	uuid := s.dn.ID().UUID
 	pool := s.dn.state.cluster.PoolID
@@ -455,6 +462,9 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	s.mu.Lock()
 	if err != nil {
 		s.needFullReport = s.needFullReport || full
+		if s.reportOutdated {
+			events = dropReportsOfNewReplicas(events)
+		}
 		s.events = append(events[:len(events):len(events)], s.events...)
 	} else {
 		s.results = s.results[len(results):]

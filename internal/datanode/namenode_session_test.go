@@ -523,3 +523,21 @@ func TestRepeatedDeletionIsReportedAgain(t *testing.T) {
 	require.NoError(t, nodes[0].invalidateReplicas([]dfs.Block{b}))
 	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Block: b})
 }
+
+// A volume can return without a replica while the report of that replica is in flight.
+func TestOutdatedReportIsNotResent(t *testing.T) {
+	var s *session
+	dn := &DataNode{state: &sharedState{}}
+	dn.cfg.Dial = func(context.Context, string) (net.Conn, error) {
+		s.replaceIncrementalWithFullReport()
+		return nil, net.ErrClosed
+	}
+	s = newSession(dn, "namenode:8020")
+	s.needFullReport = false
+	deleted := dfs.ReplicaEvent{Kind: dfs.EventDeleted}
+	s.queueIncrementalReport(dfs.ReplicaEvent{Kind: dfs.EventReceived})
+	s.queueIncrementalReport(deleted)
+	_, err := s.sendNextReport(t.Context(), nil)
+	require.Error(t, err)
+	require.Equal(t, []dfs.ReplicaEvent{deleted}, s.events)
+}
