@@ -141,7 +141,9 @@ func (in *Inspector) checkDurableBlockLocked(
 		}
 		nodes = append(nodes, n)
 		stored := storedBlockOfReplica(b, r)
-		if !holds(n, stored, durableState) && in.hasUnsyncedReplicaLocked(n, stored) {
+		// If a fault destroys an open replica's last checksum, the unsynced .tail file still has it.
+		isExcused := !b.Complete && in.nodeStateLocked(n).damaged
+		if !holds(n, stored, durableState) && in.hasUnsyncedReplicaLocked(n, stored) && !isExcused {
 			in.addViolationLocked(checkDurableData, "%s was acknowledged, but %s has not synced the %d "+
 				"bytes of %v", path, n.Name, stored.Length, stored)
 		}
