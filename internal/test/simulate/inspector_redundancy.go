@@ -54,7 +54,9 @@ func (in *Inspector) checkProtectionLocked(
 	in.counts[checkProtection]++
 	now := in.measureProtection(b, g, func(stored dfs.Block) (holders []*Node) {
 		for _, r := range in.readAllReplicasLocked(in.c.DataNodes, stored.ID, currentState) {
-			if r.matches(stored) && !isGone(r) && !slices.Contains(holders, r.node) {
+			// A deletion was checked when it began, even if a stalled disk delays it.
+			isDeleting := in.nodeStateLocked(r.node).deleting[r.dataFile]
+			if r.matches(stored) && !isGone(r) && !isDeleting && !slices.Contains(holders, r.node) {
 				holders = append(holders, r.node)
 			}
 		}
