@@ -97,6 +97,34 @@ func TestFailedDirectoryIsRestored(t *testing.T) {
 	require.NoError(t, j.Close())
 }
 
+func TestRecoveryDoesNotSpreadACorruptEndOfSegment(t *testing.T) {
+	disk := newFormattedFS(t, "/a", "/b")
+	fs := faultfs.New(disk)
+	m := newListMachine()
+	j := mustOpen(t, testOptions(fs, m, "/a", "/b"))
+	fs.SetHook(newIOErrorHook(matchWritesUnderDir("/b")))
+	proposeNumberedRecords(t, j, 1, 5)
+	fs.SetHook(newIOErrorHook(faultfs.Op.IsMutation))
+	_ = j.Close() // leaves the segment in progress
+
+	var corrupted atomic.Bool
+	fs.SetHook(func(op faultfs.Op) faultfs.Fault {
+		if op.Kind == faultfs.Truncate && op.Name == "/a/current/"+editlog.InProgressSegmentName(1) {
+			corruptByte(t, disk, op.Name, op.Off-16)
+			corrupted.Store(true)
+		}
+		return faultfs.Fault{}
+	})
+	j = mustOpen(t, testOptions(fs, newListMachine(), "/a", "/b"))
+	require.True(t, corrupted.Load())
+	fs.SetHook(newIOErrorHook(faultfs.Op.IsMutation))
+	_ = j.Close() // saves no image
+
+	again := newListMachine()
+	require.NoError(t, mustOpen(t, testOptions(disk, again, "/a", "/b")).Close())
+	require.Equal(t, m, again)
+}
+
 func TestCrashWhileRestoringFailedDirectory(t *testing.T) {
 	dirs := []string{"/a", "/b"}
 	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {

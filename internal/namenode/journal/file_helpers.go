@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	iofs "io/fs"
+	"math"
 	"path"
 	"strings"
 
@@ -43,6 +44,11 @@ func quarantineFile(fs vfs.FS, dir, name, suffix string) error {
 
 // copyFile atomically copies an immutable file to another directory.
 func copyFile(fs vfs.FS, fromDir, toDir, name string) error {
+	return copyFilePrefix(fs, fromDir, toDir, name, math.MaxInt64)
+}
+
+// copyFilePrefix is like copyFile, but copies at most limit bytes.
+func copyFilePrefix(fs vfs.FS, fromDir, toDir, name string, limit int64) error {
 	file, err := fs.Open(path.Join(fromDir, name))
 	if err != nil {
 		return fmt.Errorf("journal: copy: %w", err)
@@ -52,7 +58,7 @@ func copyFile(fs vfs.FS, fromDir, toDir, name string) error {
 	if err == nil {
 		err = fs.Publish(path.Join(toDir, name), func(w io.Writer) error {
 			buf := make([]byte, min(size+1, 1<<20))
-			_, err := io.CopyBuffer(onlyWriter{w}, io.NewSectionReader(file, 0, size), buf)
+			_, err := io.CopyBuffer(onlyWriter{w}, io.NewSectionReader(file, 0, min(size, limit)), buf)
 			return err
 		})
 	}

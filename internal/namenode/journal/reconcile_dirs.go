@@ -242,7 +242,9 @@ func (r *recovery) copyReplayedSegmentsToDir(dir *nameDir, report func(dir, what
 		if l.intactCopy.dir.err != nil {
 			return fmt.Errorf("journal: %s is only in %s: %w", name, l.intactCopy.dir.path, l.intactCopy.dir.err)
 		}
-		if err := copyFile(r.fs, l.intactCopy.dir.cur, dir.cur, name); err != nil {
+		// Copy only what replay has verified. If the disk has lost an end-of-segment batch that was
+		// written since, all copies would be corrupt. A finalized segment does not need one.
+		if err := copyFilePrefix(r.fs, l.intactCopy.dir.cur, dir.cur, name, l.end); err != nil {
 			return err
 		}
 		report(dir.path, "copied "+name+" from "+l.intactCopy.dir.path)
