@@ -253,7 +253,7 @@ func (m *Manager) finishRedundancyScan() {
 		}
 	}
 	for _, n := range m.registry.nodes {
-		if n.Alive && n.Reporting {
+		if n.Alive && n.Reporting || m.standby.hasDeferredReports(n) {
 			continue // its blocks are not known yet
 		}
 		if n.decommission.pass > m.sweep.pass || n.decommission.underReplicated > 0 || hasOpenBlock[n] {

@@ -115,6 +115,13 @@ func (ss *standbyState) deferReplicaReport(s *storage, r dfs.Block, state dfs.Re
 	ss.m.foreign.add(s, r, state)
 }
 
+// hasDeferredReports reports whether n has replicas that this standby's edit log does not know.
+func (ss *standbyState) hasDeferredReports(n *node) bool {
+	return ss.enabled && slices.ContainsFunc(n.storages, func(s *storage) bool {
+		return len(ss.m.foreign.byStorage[s]) > 0
+	})
+}
+
 // recheckDeferredReports processes a batch of the replica reports that this NameNode deferred as a
 // standby, and reports whether more remain.
 func (ss *standbyState) recheckDeferredReports(budget int) bool {

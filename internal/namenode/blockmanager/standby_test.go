@@ -240,3 +240,13 @@ func TestEachFailoverAndRegistrationResetsTrustInADataNode(t *testing.T) {
 	w.sendFullReport(n, n.reg.Storages[0].UUID)
 	require.True(t, isTrusted())
 }
+
+func TestLaggingStandbyDoesNotFinishDecommissioning(t *testing.T) {
+	w := newCluster(t, 1)
+	w.m.SetStandby(w.now, true)
+	unknown := dfs.Block{ID: dfs.FirstBlockID + 100, GenStamp: w.genStamp + 1, Length: 1}
+	w.sendIncrementalReport(w.nodes[0], "DS-0-0", dfs.EventReceived, unknown)
+	w.m.SetAdminStates(w.now, func(dfs.DatanodeID) dfs.AdminState { return dfs.AdminDecommissioning })
+	w.tickUntilIdle()
+	require.Equal(t, dfs.AdminDecommissioning, w.m.Node("uuid-0").Admin)
+}
