@@ -45,7 +45,7 @@ type Command struct {
 	Targets    []Target
 	RecoveryID GenStamp
 	NewLength  int64 // new block length if the recovery is for a truncate; otherwise -1
-	Value      int64
+	Value      int64 // see CmdBandwidth; for CmdRecover, 1 if an absent volume may have a replica
 	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
 	// source requests a copy-on-truncate: Block is created from the source's first NewLength bytes.
 	Sources []BlockSource

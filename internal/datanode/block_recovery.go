@@ -211,9 +211,14 @@ func (dn *DataNode) updateReplicas(
 		if unreachable != nil || slices.ContainsFunc(failed, mayBeIntact) {
 			return errors.Join(append(failed, unreachable)...)
 		}
+		if volumesAbsent := cmd.Value != 0; volumesAbsent {
+			return fmt.Errorf("an absent volume may have an intact replica: %w", errors.Join(failed...))
+		}
 		// All replicas of this length are corrupt. Use the shorter ones if they suffice. Otherwise
-		// commit without targets, which the NameNode rejects if a DataNode is absent.
+		// commit without targets, which closes the file with a corrupt block.
 		if rest := slices.DeleteFunc(found, hasLength); chooseRecoveryLength(rest) >= max(minLength, 1) {
+			log.Error("recovering from shorter replicas, because the longest are corrupt",
+				"block", cmd.Block.String(), "err", errors.Join(failed...))
 			return dn.updateReplicas(ctx, cmd, rest, nil, commit, log)
 		}
 	}

@@ -124,6 +124,22 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	}
 }
 
+func TestShortReplicaDoesNotReplaceCorruptOneWhileVolumesAreAbsent(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	peers := []fakeRecoveryPeer{
+		{replica: dfs.Replica{Block: dfs.Block{Length: 10}, State: dfs.ReplicaRWR}},
+		{replica: dfs.Replica{Block: dfs.Block{Length: 20}, State: dfs.ReplicaRBW}},
+	}
+	peers[1].updateErr = dfs.Errorf(dfs.Corrupt, "bad")
+	cmd := dfs.Command{Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1, Value: 1}
+	cmd.Targets = []dfs.Target{{}, {Node: dfs.DatanodeID{IPCPort: 1}}}
+	clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+	log := slog.New(slog.DiscardHandler)
+	err := nodes[0].recoverReplicas(t.Context(), cmd, clientFor, new(control.CommitSyncRequest), log)
+	require.ErrorContains(t, err, "absent volume")
+	require.False(t, peers[0].updated)
+}
+
 func TestTruncateUsesOnlyReplicasThatAreLongEnough(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	for newLength, want := range map[int64]int{5: 2, 10: 2, 11: 1, 20: 1, 21: 0} {

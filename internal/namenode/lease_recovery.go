@@ -28,7 +28,6 @@ func (n *NameNode) scheduleBlockRecovery(b dfs.Block, recoveryID dfs.GenStamp, n
 		return
 	}
 	next := lease.Recovery{File: stored.File, GenStamp: recoveryID, StartTime: now}
-	next.AllVolumesReported = n.haveAllVolumesReportedLocked(b.ID, now)
 	source, copied := n.ns.TruncateSourceBlock(stored.File)
 	switch {
 	case copied:
@@ -45,7 +44,11 @@ func (n *NameNode) scheduleBlockRecovery(b dfs.Block, recoveryID dfs.GenStamp, n
 	if newLength >= 0 {
 		n.blocks.BlockReopened(now, b) // after a restart, the block manager doesn't know this block yet
 	}
-	if !n.blocks.StartBlockRecovery(now, blockmanager.Recovery{Block: b, ID: recoveryID, NewLength: newLength, Source: source.Block}) {
+	recovery := blockmanager.Recovery{
+		Block: b, ID: recoveryID, NewLength: newLength, Source: source.Block,
+		VolumesAbsent: !n.haveAllVolumesReportedLocked(b.ID, now),
+	}
+	if !n.blocks.StartBlockRecovery(now, recovery) {
 		n.log.Warn("no live DataNode has a replica of a block under recovery; will retry", "block", b.String())
 	}
 }
@@ -407,12 +410,6 @@ func (n *NameNode) CommitBlockSync(ctx context.Context, req *control.CommitSyncR
 		// Delete a block group that was recovered to length 0. Hadoop DataNodes do not ask for
 		// that.
 		req.Delete = req.Delete || req.NewLength == 0
-	}
-	// A recovery without targets has found only corrupt replicas.
-	recovery, _ := n.active.recoveries.LastRecovery(req.Block.ID)
-	if !req.Delete && len(req.Targets) == 0 && !recovery.AllVolumesReported {
-		return dfs.Errorf(dfs.Other,
-			"not recovering %s from corrupt replicas: an absent DataNode may have it", req.Block)
 	}
 	var o op.Op = &op.CommitSync{Head: op.Head{Time: n.NowMillis()}, Block: req.Block,
 		Stamp: req.NewStamp, Length: req.NewLength, Close: req.Close, Remove: req.Delete}

@@ -258,6 +258,9 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		return false
 	}
 	c := dfs.Command{Kind: dfs.CmdRecover, Block: rec.Block, RecoveryID: rec.ID, NewLength: rec.NewLength}
+	if rec.VolumesAbsent {
+		c.Value = 1
+	}
 	var live []*storage
 	switch {
 	case rec.Block.ID.IsStriped():

@@ -91,6 +91,8 @@ type Recovery struct {
 	ID        dfs.GenStamp // the new generation stamp
 	NewLength int64        // length to truncate the block to; -1 lets the DataNodes decide
 	Source    dfs.Block    // for copy-on-truncate, the block whose prefix is copied
+	// VolumesAbsent is set if a volume that has not reported may hold a replica.
+	VolumesAbsent bool
 }
 
 // Config configures a Manager. Zero fields take the defaults of WithDefaults.

@@ -25,8 +25,6 @@ type Recovery struct {
 	TruncateBytes int64 // bytes that a truncate removes
 	// Source is the original block if a truncate copies it to preserve a snapshot, and otherwise 0.
 	Source dfs.BlockID
-	// AllVolumesReported is set if no DataNode volume was absent when the recovery was scheduled.
-	AllVolumesReported bool
 	// backoff is the delay before the NameNode automatically retries this recovery. It doubles each
 	// time, because every attempt writes to the edit log and the failure may persist.
 	backoff time.Duration
