@@ -250,3 +250,16 @@ func TestLaggingStandbyDoesNotFinishDecommissioning(t *testing.T) {
 	w.tickUntilIdle()
 	require.Equal(t, dfs.AdminDecommissioning, w.m.Node("uuid-0").Admin)
 }
+
+func TestDeposedLeaderDoesNotWaitForDataNodesToSettle(t *testing.T) {
+	w := newCluster(t, 3)
+	leaving := w.nodes[0].reg.Node.UUID
+	for _, standby := range []bool{true, false, true} {
+		w.m.SetStandby(w.now, standby)
+	}
+	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+		return map[string]dfs.AdminState{leaving: dfs.AdminDecommissioning}[id.UUID]
+	})
+	w.advanceTime(50 * time.Second)
+	require.Equal(t, dfs.AdminDecommissioned, w.m.Node(leaving).Admin)
+}
