@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/namenode/journal"
 )
 
@@ -158,9 +159,17 @@ func (n *Node) updateFollowerRole(r *raft.Raft) {
 
 // activateLeadership makes this node active once all entries of earlier terms are applied.
 func (n *Node) activateLeadership(r *raft.Raft, l *leadership) {
-	if err := failFutureOnShutdown(r.Barrier(0), n.raftDone).Error(); err != nil {
-		l.cancel()
-		return
+	for {
+		err := failFutureOnShutdown(r.Barrier(0), n.raftDone).Error()
+		if err == nil {
+			break
+		}
+		// A transfer from an earlier term blocks the barrier until its request has timed out.
+		blocked := errors.Is(err, raft.ErrLeadershipTransferInProgress)
+		if !blocked || backoff.Sleep(l.ctx, activateRetryDelay) != nil {
+			l.cancel()
+			return
+		}
 	}
 	if n.isJournalNode() {
 		n.transferLeadershipToNameNode(l)
