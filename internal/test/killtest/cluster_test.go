@@ -72,7 +72,9 @@ func startClusterWithSettings(t *testing.T, datanodes int, dirs func(c *testClus
 	}
 	common := []string{"fs.defaultFS=hdfs://" + c.rpc, "dfs.namenode.rpc-address=" + c.rpc, "dfs.heartbeat.interval=1"}
 	name := append(common, "dfs.namenode.name.dir="+c.path("name1")+","+c.path("name2"), "dfs.namenode.http-address="+c.http,
-		"dfs.namenode.heartbeat.recheck-interval=500", "dfs.namenode.safemode.extension=0", "dfs.namenode.checkpoint.txns=2000")
+		"dfs.namenode.heartbeat.recheck-interval=500", "dfs.namenode.safemode.extension=0", "dfs.namenode.checkpoint.txns=2000",
+		// A restarted NameNode waits this long for a lost volume before it drops an unwritten block.
+		"dfs.namenode.lease-hard-limit-sec=60")
 	name = append(name, settings...)
 	out, err := exec.Command(bin+"namenode", set([]string{"format"}, name...)...).CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -15,7 +15,7 @@ import (
 const (
 	loadClients = 6
 	// opTimeout bounds one operation. The outcome of an operation that times out is unknown.
-	opTimeout = 60 * time.Second
+	opTimeout = 2 * time.Minute
 )
 
 // load is the workload that uses a cluster while its processes are killed.
