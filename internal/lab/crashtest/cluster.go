@@ -92,6 +92,7 @@ func (c *cluster) configureServers(o *options) error {
 		"dfs.namenode.checkpoint.txns=2000",
 		"dfs.namenode.fs-limits.min-block-size=1k",
 		"dfs.namenode.reconstruction.pending.timeout-sec=5",
+		"dfs.namenode.lease-hard-limit-sec=60", // bounds the wait of lease recovery for a lost disk
 		"redoubt.raid.encode.retry.interval=1s",
 		"redoubt.raid.exclusion.period=5s",
 	)

@@ -21,7 +21,7 @@ const (
 	// opTimeout limits each client operation, and the time spent trying to read a file back. The
 	// shorter opTimeoutForLoss applies if data loss is expected, so that lost files don't stall the
 	// test for minutes.
-	opTimeout        = time.Minute
+	opTimeout        = 2 * time.Minute
 	opTimeoutForLoss = 5 * time.Second
 )
 
