@@ -165,7 +165,7 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 	rows[row] = true
 	err = a.writeStripeUnitsToDisk(n, state, g, &rows, v.slotMap, m)
 	if err == nil || isDiskFull(err) {
-		// A short write may have mended the cached unit, which no later scrub would then repair.
+		// A short write may have fixed the cached unit, which no later scrub would then repair.
 		err = cmp.Or(state.syncStripeUnitsOnDiskLocked(n, m), err)
 	}
 	if err != nil {

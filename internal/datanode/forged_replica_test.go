@@ -122,7 +122,7 @@ func (g *testParityGroup) requireReportedCorrupt(t *testing.T, blockIndex int) {
 
 // The NameNode may keep any replica that it has listed as a source.
 func TestEncodingFailsUnlessEveryReplicaIsCompared(t *testing.T) {
-	for name, spoil := range map[string]func(*testing.T, *testParityGroup){
+	for name, damage := range map[string]func(*testing.T, *testParityGroup){
 		"down":    func(t *testing.T, g *testParityGroup) { require.NoError(t, g.nodes[1].Close()) },
 		"missing": func(_ *testing.T, g *testParityGroup) { g.removeReplicas(g.nodes[1], g.blocks[1]) },
 		"corrupt": func(t *testing.T, g *testParityGroup) {
@@ -132,7 +132,7 @@ func TestEncodingFailsUnlessEveryReplicaIsCompared(t *testing.T) {
 		runOnVirtualTime(t, func(t *testing.T) {
 			nn, nodes := startCluster(t, 3)
 			g := newTestParityGroup(t, nn, nodes, nil, 100, 100)
-			spoil(t, g)
+			damage(t, g)
 			cmd := g.newEncodeParityCommand()
 			require.Contains(t, g.runCommandOnDataNode(g.parityNode(), cmd).Err, "digest", name)
 			require.Empty(t, findReplicaFiles(t, g.parityNode().fs, cmd.Block.ID), name)

@@ -500,14 +500,14 @@ func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	n := startTestDataNode(t, newTestDataNodeConfig(newMemFS(), nn.addr, "127.0.0.1:1"))
 	store := func() dfs.Block { return storeFinalizedReplica(t, n, newBlockWithUniqueID(), []byte{1}) }
-	intact, rotten, marked, open, absent := store(), store(), store(), store(), newBlockWithUniqueID()
-	corruptReplica(t, n.fs, rotten.ID, 0)
+	intact, corrupt, marked, open, absent := store(), store(), store(), store(), newBlockWithUniqueID()
+	corruptReplica(t, n.fs, corrupt.ID, 0)
 	n.executeCommand(n.sessions[0], dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: marked})
 	w, err := n.state.store.Append(open, open.GenStamp+1, 1)
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 	for range 2 {
-		n.verifyReplicas([]dfs.Block{rotten, marked, open, absent, intact})
+		n.verifyReplicas([]dfs.Block{corrupt, marked, open, absent, intact})
 	}
 	r, _ := n.state.store.Get(intact.ID)
 	want := []dfs.ReplicaEvent{

@@ -146,7 +146,7 @@ func TestCorruptReplicaStaysUnusableWhenItsBlockIsReopened(t *testing.T) {
 	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
 }
 
-// One DataNode of a pipeline is gone for good, and a crash has cost the other its unsynced replica.
+// One DataNode of a pipeline is lost, and a crash has cost the other its unsynced replica.
 // The wait must also end on a NameNode that knows the pipeline only from reports.
 func TestWaitForAbsentPipelineNodeEndsAfterFailover(t *testing.T) {
 	w := newCluster(t, 2)
