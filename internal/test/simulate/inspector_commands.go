@@ -62,6 +62,7 @@ func (in *Inspector) recordStart(n *Node) {
 		state := in.nodeStateLocked(n)
 		clear(state.sessions)
 		clear(state.pendingDeletions)
+		clear(state.deleting)
 		state.epochAtStart, state.openAtStart = 0, nil
 		if !in.c.isNameNode(n) && !n.hasArray {
 			for _, v := range in.volumeViewsLocked(n, currentState) {
