@@ -112,6 +112,9 @@ func (r *testEnv) runRandomOps(ctx context.Context, seed uint64,
 func TestHealthyClusterServesEveryKind(t *testing.T) {
 	cfg := workload.Config{Dirs: []workload.Dir{replicated, striped, raid5}}
 	runWithTestEnv(t, simulate.Config{}, cfg, func(r *testEnv) {
+		// A NameNode that has just started defers an append until the last block is fully
+		// replicated, which takes a few heartbeats after the replication factor was raised.
+		r.adjustClient = func(cfg *client.Config) { cfg.RetryTimeout = time.Minute }
 		results := r.runRandomOps(r.t.Context(), 1, 60)
 		assert.Empty(r.t, r.Verify(r.t.Context()))
 		for _, kind := range workload.Kinds() {
