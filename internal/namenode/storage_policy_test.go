@@ -54,12 +54,12 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 
 		r.restartAndSendBlockReports()
 		require.True(t, r.hasSatisfierXAttr("/cold"))
-		failures := 3
+		failed := map[dfs.BlockID]bool{} // the first move of each block fails
 		r.intercept = func(d *fakeDataNode, c dfs.Command) bool {
-			if c.Kind != dfs.CmdMove || failures == 0 {
+			if c.Kind != dfs.CmdMove || failed[c.Block.ID] {
 				return false
 			}
-			failures--
+			failed[c.Block.ID] = true
 			require.NoError(t, r.IncrementalReport(ctx, &control.IncrementalRequest{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID,
 				Events: []dfs.ReplicaEvent{{Kind: dfs.EventNotCopied, Storage: c.Targets[0].Storage, Block: c.Block}}}))
 			return true
@@ -83,7 +83,7 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 		r.simulateUntil("all is on the archive", func() bool {
 			return moved(files["/cold/a"]) && moved(files["/cold/b"]) && !r.hasSatisfierXAttr("/cold")
 		})
-		require.Zero(t, failures)
+		require.NotEmpty(t, failed)
 		r.requireReadable("/cold/a")
 		r.requireReadable("/cold/b")
 		require.Positive(t, r.BlockStats().Moves.Done)
@@ -91,7 +91,7 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 		require.Zero(t, r.satisfier.pendingCount())
 		r.restartAndSendBlockReports()
 		require.Zero(t, r.satisfier.pendingCount())
-	})
+	}, func(c *Config) { c.SafeMode.Threshold = 1 })
 }
 
 // A satisfyStoragePolicy request that needs a storage type the cluster lacks is abandoned after a
