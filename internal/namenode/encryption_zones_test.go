@@ -27,13 +27,14 @@ func TestKMSOutageBlocksCreateAndReencryption(t *testing.T) {
 		zone := zones.Zone{Suite: dfs.SuiteAES, Protocol: dfs.CryptoProtocol, Key: "k", Reencryption: &dfs.Reencryption{KeyVersion: "k@1", Submitted: 1}}
 		r.writeFile("/z/f", 1)
 		r.mkdir("root", "/empty", 0o755)
-		for path, x := range map[string]dfs.XAttr{
-			"/z":     newXAttr(t, "raw."+dfs.ZoneXAttr, string(zone.Marshal())),
-			"/empty": newXAttr(t, "raw."+dfs.ZoneXAttr, string(zone.Marshal())),
-			"/z/f":   newXAttr(t, "raw."+dfs.FileKeyXAttr, "\x0a\x03key\x12\x02iv\x1a\x03k@0"),
-		} {
+		setRawXAttr := func(path, name, value string) {
+			x := newXAttr(t, "raw."+name, value)
 			require.NoError(t, r.SetXAttr(ctx, root, "/.reserved/raw"+path, x, dfs.XAttrCreate))
 		}
+		// The file needs its key first, or the re-encryption of its zone could finish without it.
+		setRawXAttr("/z/f", dfs.FileKeyXAttr, "\x0a\x03key\x12\x02iv\x1a\x03k@0")
+		setRawXAttr("/z", dfs.ZoneXAttr, string(zone.Marshal()))
+		setRawXAttr("/empty", dfs.ZoneXAttr, string(zone.Marshal()))
 		req := newCreateRequest("/z/g", "h")
 		req.CanEncrypt = true
 		_, err := r.Create(ctx, root, req)
