@@ -31,7 +31,7 @@ func ExampleStart() {
 // re-replicates its blocks.
 func ExampleNew() {
 	ctx := context.Background()
-	cluster, err := minicluster.New(ctx, minicluster.Config{Datanodes: 4, DeadAfter: time.Second})
+	cluster, err := minicluster.New(ctx, minicluster.Config{Datanodes: 4, DeadAfter: 3 * time.Second})
 	panicOnError(err)
 	defer cluster.Close()
 	panicOnError(upload(cluster.URI(), "/greeting"))

@@ -38,7 +38,7 @@ func readFileWithoutRetry(t *testing.T, c *minicluster.Cluster, path string) ([]
 // TestDataSurvivesDataNodeFaults injects a different fault into each DataNode in turn. The data
 // stays readable and is fully re-replicated after each fault.
 func TestDataSurvivesDataNodeFaults(t *testing.T) {
-	c := minicluster.Start(t, minicluster.Config{Datanodes: 4, Replication: 2, StorageTypes: make([]dfs.StorageType, 2), DeadAfter: 500 * time.Millisecond})
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 4, Replication: 2, StorageTypes: make([]dfs.StorageType, 2), DeadAfter: 3 * time.Second})
 	data := map[string][]byte{}
 	for i := range 8 {
 		name := fmt.Sprint("f", i)

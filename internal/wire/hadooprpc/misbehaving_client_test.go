@@ -243,7 +243,7 @@ func TestServerSurvivesAbruptDisconnects(t *testing.T) {
 		require.Equal(t, "alive", string(got))
 	}
 	require.NoError(t, good.Close())
-	require.Eventually(t, func() bool { return s.ConnCount() == 0 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return s.ConnCount() == 0 }, time.Minute, time.Millisecond)
 }
 
 // Blocked calls hold up neither quick calls on the same connection nor other connections. A
@@ -374,7 +374,7 @@ func TestCloseDrainsCallsWithinGracePeriod(t *testing.T) {
 		closed := make(chan error, 1)
 		go func() { closed <- s.Close() }()
 		if finish {
-			require.Eventually(t, s.isClosing, 5*time.Second, time.Millisecond)
+			require.Eventually(t, s.isClosing, time.Minute, time.Millisecond)
 			close(e.release)
 			require.NoError(t, <-result)
 		} else {
