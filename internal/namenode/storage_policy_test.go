@@ -83,7 +83,7 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 		r.simulateUntil("all is on the archive", func() bool {
 			return moved(files["/cold/a"]) && moved(files["/cold/b"]) && !r.hasSatisfierXAttr("/cold")
 		})
-		require.NotEmpty(t, failed)
+		require.GreaterOrEqual(t, len(failed), 3)
 		r.requireReadable("/cold/a")
 		r.requireReadable("/cold/b")
 		require.Positive(t, r.BlockStats().Moves.Done)
