@@ -161,10 +161,15 @@ var reportID atomic.Uint64
 
 // sendBlockReport sends a full block report of finalized replicas.
 func (d *fakeDataNode) sendBlockReport(blocks ...dfs.Block) {
+	d.sendBlockReportInState(dfs.ReplicaFinalized, blocks...)
+}
+
+// sendBlockReportInState sends a full block report in which all replicas have the given state.
+func (d *fakeDataNode) sendBlockReportInState(state dfs.ReplicaState, blocks ...dfs.Block) {
 	req := control.BlockReportRequest{UUID: d.id.UUID, PoolID: d.cluster.ClusterInfo().PoolID, Storage: d.disk.UUID, ReportID: reportID.Add(1), Parts: 1, Count: len(blocks)}
 	var last dfs.BlockID
 	for _, b := range blocks {
-		req.Blocks = control.AppendReplica(req.Blocks, last, dfs.Replica{Block: b})
+		req.Blocks = control.AppendReplica(req.Blocks, last, dfs.Replica{Block: b, State: state})
 		last = b.ID
 	}
 	d.callEachNameNode(func(n *NameNode) error {

@@ -63,9 +63,12 @@ func TestOpenBlockSurvivesPipelineOutage(t *testing.T) {
 		}
 		r.simulateSeconds(3600)
 		for _, l := range lb.Locs {
-			r.reviveDataNode(l.Node.UUID)
+			d := r.dataNode(l.Node.UUID)
+			delete(r.down, d.id.UUID)
+			d.register()
+			d.sendBlockReportInState(dfs.ReplicaRBW, lb.Block)
+			synctest.Wait() // a block report makes the NameNode check its leases
 		}
-		r.reportReplicasBeingWritten(lb)
 		var order dfs.Command
 		r.intercept = func(_ *fakeDataNode, c dfs.Command) bool {
 			if c.Kind == dfs.CmdRecover {
