@@ -130,7 +130,10 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	reply.Active = n.active.checkAcceptsMutations() == nil
 	if reply.Active {
 		reply.TxID, reply.Epoch = n.ns.LastAppliedTxID(), n.ns.CurrentEpoch().Number
+		u := n.ns.Upgrade()
+		reply.Upgrade = &control.UpgradeStatus{StartTime: u.StartTime, Imported: u.Imported}
 	}
+	reply.Level = n.ns.FeatureLevel()
 	lost, late := last.unacknowledgedCommands(req, reply.Epoch)
 	sendCommands := reply.Active && !req.Lifeline && !late && len(lost) == 0
 	commands, err := n.blocks.Heartbeat(now, &blockmanager.Heartbeat{

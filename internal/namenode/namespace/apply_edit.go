@@ -115,6 +115,8 @@ func (s *State) dispatchOp(o op.Op) (any, error) {
 		return nil, s.beginEpoch(o)
 	case *op.ECPolicy:
 		return applyECPolicyOp(&s.tree, o)
+	case *op.Upgrade:
+		return s.applyUpgradeOp(o)
 	case *op.Cluster:
 		s.tree.SetClusterSetting(o.Key, o.Value)
 		return nil, nil
@@ -171,6 +173,8 @@ func (s *State) Precheck(o op.Op) (err error) {
 		err = s.epochs.validateBeginEpochOp(o)
 	case *op.ECPolicy:
 		_, err = validateECPolicyOp(&s.tree, o)
+	case *op.Upgrade:
+		err = s.validateUpgradeOp(o)
 	}
 	return err
 }

@@ -157,7 +157,7 @@ func (s *State) freeDeletedInodes(limit int, r *op.DeleteResult) {
 
 // HasPendingDeletes reports whether deleted subtrees or snapshots are still waiting to be freed.
 func (s *State) HasPendingDeletes() bool {
-	return s.tree.NumDeletedSubtrees() > 0 || s.history.snap.deleting.Len() > 0 || s.history.snap.pruning.Len() > 0 || s.history.snap.sweepCursor != 0 || s.history.hasExpiredDeletedInodes()
+	return s.tree.NumDeletedSubtrees() > 0 || s.history.nextSnapshotToCleanUp() != 0 || s.history.snap.pruning.Len() > 0 || s.history.snap.sweepCursor != 0 || s.history.hasExpiredDeletedInodes()
 }
 
 func (s *State) freeDetachedSubtrees(limit int, r *op.DeleteResult) int {

@@ -33,6 +33,7 @@ const (
 
 	goldenStriped = "v3-striped"
 	goldenDigests = "v2-digests"
+	goldenUpgrade = "v1-upgrade"
 
 	goldenImages = "v3-images" // golden fsimages of every feature, in the current inode format
 )
@@ -68,6 +69,8 @@ func goldenDirForKind(k op.Kind) string {
 		return goldenSnapshots
 	case op.KindECPolicy:
 		return goldenStriped
+	case op.KindUpgrade:
+		return goldenUpgrade
 	case op.KindRecall:
 		return goldenWindow
 	}
@@ -135,7 +138,7 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 
 // Every kind of op must encode to the bytes in the golden file, and decode from those bytes.
 func TestOpEncodingMatchesGolden(t *testing.T) {
-	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenPaced, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped} {
+	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenPaced, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }

@@ -34,6 +34,9 @@ func (s *State) Restore(src dfs.SectionSource) error {
 
 func (s *State) loadImage(src dfs.SectionSource) error {
 	s.reset()
+	if err := checkImageFeatureLevel(src); err != nil {
+		return err
+	}
 	meta, err := s.loadIDCounters(src)
 	if err != nil {
 		return err

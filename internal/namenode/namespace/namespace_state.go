@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -47,6 +48,8 @@ type Options struct {
 	Group string   // the root's group; default "supergroup"
 	Mode  dfs.Mode // the root's mode; default 0755
 	Time  int64    // the root's modification time, in Unix ms
+	// FeatureLevel is the cluster's feature level; default feature.Base.
+	FeatureLevel feature.Level
 	// Seed randomizes the in-memory hash tables against deliberate name collisions. It affects no
 	// result or digest, and survives Restore.
 	Seed uint64
@@ -62,6 +65,9 @@ func New(opt Options) *State {
 	opt.Group = cmp.Or(opt.Group, "supergroup")
 	opt.Mode = cmp.Or(opt.Mode, 0o755)
 	s.tree.Format(opt.Owner, opt.Group, opt.Mode, inode.ClampTimestamp(opt.Time))
+	if opt.FeatureLevel > feature.Base {
+		s.raiseFeatureLevel(opt.FeatureLevel)
+	}
 	return s
 }
 

@@ -29,22 +29,34 @@ func (s *State) validateRestorePointOp(o *op.DirSnapshot) (m *snapshotEntry, err
 		if m == nil {
 			return nil, NoRestorePointError(o.Name)
 		}
+		if o.Name == UpgradePoint {
+			return nil, dfs.Errorf(dfs.IllegalArgument, "The restore point %s belongs to the rolling upgrade. "+
+				"Finalize the upgrade or roll it back.", UpgradePoint)
+		}
 		if o.Action == op.SnapshotDelete {
 			return m, nil
 		}
-		if err := s.validateNewRestorePoint(o.NewName); err != nil {
+		if err := s.validateUndoPoint(o.NewName); err != nil {
 			return nil, err
-		}
-		switch {
-		case s.history.snap.window.startTxID == 0:
-		case o.NewName == "":
-			return nil, dfs.Errorf(dfs.IllegalArgument, "the restore point that undoes a rollback needs a name")
-		case s.history.snap.snapshots.Len()+2 > maxSnapshotCount:
-			return nil, s.history.tooManySnapshotsError()
 		}
 		return m, s.validateRollbackOp(m)
 	}
 	return nil, dfs.Errorf(dfs.IllegalArgument, "unknown restore point action %d", o.Action)
+}
+
+// validateUndoPoint checks that a rollback can save the current tree under the given name.
+func (s *State) validateUndoPoint(name string) error {
+	if err := s.validateNewRestorePoint(name); err != nil {
+		return err
+	}
+	switch {
+	case s.history.snap.window.startTxID == 0:
+	case name == "":
+		return dfs.Errorf(dfs.IllegalArgument, "the restore point that undoes a rollback needs a name")
+	case s.history.snap.snapshots.Len()+2 > maxSnapshotCount:
+		return s.history.tooManySnapshotsError()
+	}
+	return nil
 }
 
 func (s *State) validateNewRestorePoint(name string) error {
@@ -70,17 +82,24 @@ func (s *State) applyRestorePointOp(o *op.DirSnapshot, snapshot *snapshotEntry, 
 	case op.SnapshotDelete:
 		s.deleteSnapshot(snapshot, r)
 	case op.SnapshotRollback:
-		undo := s.history.createRestorePoint(o, o.NewName)
-		r.Number, r.Name = undo.number, undo.name
-		b := rollback{s: s, target: snapshot, deleted: &r.DeleteResult, result: new(op.RollbackResult), withQuotas: o.Flags&op.SnapshotInHistoryWindow != 0}
-		b.run()
-		if s.history.snap.window.startTxID != 0 {
-			s.history.recordRollback(o.Time)
-		}
-		r.Rollback = b.result
-		s.events.recordRollback()
-		r.DedupParityGroups()
+		s.rollBackTree(o, snapshot, nil, r)
 	}
+}
+
+// rollBackTree saves the tree as the restore point o.NewName, and rolls it back to target. See
+// rollback for wholeBlocks.
+func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, wholeBlocks map[uint64]string, r *op.SnapshotResult) {
+	undo := s.history.createRestorePoint(o, o.NewName)
+	r.Number, r.Name = undo.number, undo.name
+	b := rollback{s: s, target: target, deleted: &r.DeleteResult, result: new(op.RollbackResult),
+		wholeBlocks: wholeBlocks, withQuotas: o.Flags&op.SnapshotInHistoryWindow != 0}
+	b.run()
+	if s.history.snap.window.startTxID != 0 {
+		s.history.recordRollback(o.Time)
+	}
+	r.Rollback = b.result
+	s.events.recordRollback()
+	r.DedupParityGroups()
 }
 
 // RestorePointDiff returns the changes that lead from the current state back to a restore point.
@@ -146,7 +165,8 @@ func (t *versionedTree) dirHasSnapshots(root snapshottableDir) bool {
 // RestorePoints returns all restore points, oldest first.
 func (s *State) RestorePoints() (list []dfs.RestorePoint) {
 	for _, m := range s.history.liveRestorePoints() {
-		list = append(list, dfs.RestorePoint{Name: m.name, Time: m.time, TxID: dfs.TxID(m.pointTxID), Auto: m.name[0] == '@'})
+		list = append(list, dfs.RestorePoint{Name: m.name, Time: m.time, TxID: dfs.TxID(m.pointTxID),
+			Auto: m.name[0] == '@' && m.name != UpgradePoint})
 	}
 	return list
 }

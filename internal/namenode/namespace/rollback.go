@@ -38,6 +38,8 @@ type rollback struct {
 	result  *op.RollbackResult
 	// withQuotas is set if the rollback restores directory quotas; older versions did not.
 	withQuotas bool
+	// wholeBlocks has a key for each block that keeps its current length; see saveOpenBlock.
+	wholeBlocks map[uint64]string
 }
 
 // validateRollbackOp rejects a rollback that would delete a directory with snapshots or run out of
@@ -49,6 +51,14 @@ func (s *State) validateRollbackOp(snapshot *snapshotEntry) (err error) {
 		}
 		return err == nil
 	})
+	if err != nil {
+		return err
+	}
+	return s.validateFileRollback(snapshot)
+}
+
+// validateFileRollback rejects a rollback whose files cannot be restored now.
+func (s *State) validateFileRollback(snapshot *snapshotEntry) (err error) {
 	for id := s.tree.NextOpenFile(0); id != 0 && err == nil; id = s.tree.NextOpenFile(id) {
 		err = s.rejectRollbackDuringRecovery(s.tree.SlotByID(id), snapshot)
 	}
@@ -283,7 +293,14 @@ func (r *rollback) restoreSavedBlockList(e inode.Editor, v *inodeVersion, blockR
 		// restore point contains such a block group only after a block recovery.
 		if striped := have.PublicID().IsStriped(); striped && have.State() < dfs.BlockCommitted {
 			break
+		} else if _, whole := r.wholeBlocks[id]; whole {
+			if have.State() < dfs.BlockCommitted {
+				e.OpenForWriting(RecoveryHolder, "", 0)
+			}
 		} else if !striped && (have.Size() > remaining || have.State() < dfs.BlockCommitted) {
+			if remaining == 0 {
+				break // only saveOpenBlock lists a block beyond the file's length
+			}
 			r.s.history.setCopyOnTruncateSource(file, id)
 			copyBlock := dfs.Block{ID: r.s.tree.NewContiguousBlockID(), GenStamp: r.s.tree.NewGenStamp(), Length: remaining}
 			e.OpenForWriting(RecoveryHolder, "", v.size+1|inode.KeepModTimeBit)

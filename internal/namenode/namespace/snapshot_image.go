@@ -417,12 +417,18 @@ func (t *versionedTree) loadRestorePoint(r *PointRecord, inHistoryWindow bool) b
 
 func (t *versionedTree) loadSnapshot(snapshot *snapshotEntry) bool {
 	root, _ := t.snap.dirs.Get(snapshot.root)
-	if t.tree.LookupLiveInode(dfs.InodeID(snapshot.root)) == 0 || snapshot.number == 0 || snapshot.number > t.snap.lastNumber || snapshot.nextInodeID > t.tree.Counters().NextInode || t.snap.snapshots.Len() >= maxSnapshotCount ||
+	dir := t.tree.LookupLiveInode(dfs.InodeID(snapshot.root))
+	if snapshot.isUnlinked() {
+		dir = t.tree.SlotByID(snapshot.root)
+	}
+	if dir == 0 || snapshot.number == 0 || snapshot.number > t.snap.lastNumber || snapshot.nextInodeID > t.tree.Counters().NextInode || t.snap.snapshots.Len() >= maxSnapshotCount ||
 		len(root.snapshots) > 0 && root.snapshots[len(root.snapshots)-1] >= snapshot.number || t.snap.byName[snapshot.nameIndexKey()] != 0 && !snapshot.deleted {
 		return false
 	}
 	snapshot.name = strings.Clone(snapshot.name)
-	t.setSnapshottableDir(snapshot.root, snapshottableDir{root.allowed, append(root.snapshots, snapshot.number)})
+	if !snapshot.isUnlinked() {
+		t.setSnapshottableDir(snapshot.root, snapshottableDir{root.allowed, append(root.snapshots, snapshot.number)})
+	}
 	t.putSnapshot(snapshot)
 	return true
 }

@@ -140,9 +140,13 @@ func (s *State) applySnapshotOp(o *op.DirSnapshot) (any, error) {
 }
 
 func (s *State) deleteSnapshot(snapshot *snapshotEntry, r *op.SnapshotResult) {
-	next := *snapshot
-	next.deleted = true
-	s.history.putSnapshot(&next)
+	if snapshot.pointTxID == 0 && snapshot.number < s.history.upgradePointNumber() {
+		s.history.unlinkSnapshot(snapshot)
+	} else {
+		next := *snapshot
+		next.deleted = true
+		s.history.putSnapshot(&next)
+	}
 	s.freeDeletedInodes(maxInodesFreedPerOp, &r.DeleteResult)
 	r.DedupParityGroups()
 }

@@ -140,8 +140,8 @@ func (s *State) pruneDirsKeptForSnapshots(limit int, r *op.DeleteResult) int {
 // or drops them. It handles up to limit states and returns the unused part of limit.
 func (s *State) cleanUpDeletedSnapshots(limit int, r *op.DeleteResult) int {
 	for limit > 0 {
-		number, _, ok := s.history.snap.deleting.Min()
-		if !ok {
+		number := s.history.nextSnapshotToCleanUp()
+		if number == 0 {
 			break
 		}
 		s.history.snap.window.deleteTxIDOverride = s.history.txIDOfFollowingSnapshot(number)

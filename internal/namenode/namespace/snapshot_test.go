@@ -397,6 +397,22 @@ func (s *snapshotModelTest) compareSnapshotDiffs() {
 // compareSnapshots asserts that each snapshot equals the copy of the tree saved when it was taken,
 // and that the namespace has exactly the blocks that current files and snapshots need.
 func (s *snapshotModelTest) compareSnapshots() {
+	need := s.compareSnapshotContents()
+	if s.s.HasPendingDeletes() || len(s.deletedOpenFiles()) > 0 || len(s.s.AppendLeasedFiles(nil, RecoveryHolder)) > 0 {
+		return
+	}
+	have := 0
+	s.s.ForEachBlock(func(b op.BlockInfo) bool {
+		have++
+		_, ok := need[b.ID]
+		require.True(s.rt, ok, "no file needs block %d", b.ID)
+		return true
+	})
+	require.Len(s.rt, need, have)
+}
+
+// compareSnapshotContents compares each snapshot with its copy, and returns the blocks in use.
+func (s *snapshotModelTest) compareSnapshotContents() map[dfs.BlockID]bool {
 	require.NoError(s.rt, s.s.CheckInvariants())
 	need := readTreeIntoCopy(s.rt, s.s, "/").all
 	for key, was := range s.expected {
@@ -416,17 +432,7 @@ func (s *snapshotModelTest) compareSnapshots() {
 		}
 	}
 	s.compareSnapshotDiffs()
-	if s.s.HasPendingDeletes() || len(s.deletedOpenFiles()) > 0 || len(s.s.AppendLeasedFiles(nil, RecoveryHolder)) > 0 {
-		return
-	}
-	have := 0
-	s.s.ForEachBlock(func(b op.BlockInfo) bool {
-		have++
-		_, ok := need[b.ID]
-		require.True(s.rt, ok, "no file needs block %d", b.ID)
-		return true
-	})
-	require.Len(s.rt, need, have)
+	return need
 }
 
 func TestSnapshotsMatchSavedTreeCopies(t *testing.T) {

@@ -104,7 +104,9 @@ func (t *versionedTree) putSnapshot(snapshot *snapshotEntry) {
 	if old, ok := t.snap.snapshots.Get(snapshot.number); ok {
 		t.sum.Sub(hashSnapshot(old))
 		snapshot.idPrefix = old.idPrefix
-		delete(t.snap.byName, old.nameIndexKey())
+		if !old.deleted { // otherwise the name may belong to another snapshot by now
+			delete(t.snap.byName, old.nameIndexKey())
+		}
 	} else {
 		snapshot.idPrefix = t.allocSnapshotInodeIDPrefix()
 		t.snap.numberByIDPrefix[snapshot.idPrefix] = snapshot.number
@@ -208,7 +210,7 @@ func (s *State) SnapshotCount(dir dfs.InodeID) int {
 		count -= int(s.history.snap.window.pointCount)
 	}
 	s.history.snap.deleting.Scan(func(number uint64, _ struct{}) bool {
-		if m, _ := s.history.snap.snapshots.Get(number); m.root == uint64(dir) && m.pointTxID == 0 {
+		if m, _ := s.history.snap.snapshots.Get(number); m.root == uint64(dir) && m.pointTxID == 0 && !m.isUnlinked() {
 			count--
 		}
 		return true

@@ -8,6 +8,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/wire/token"
 )
 
@@ -105,6 +106,7 @@ type RegisterRequest struct {
 	// verification (dfs.EventVerified), and can mark one as corrupt on command
 	// (dfs.CmdMarkCorrupt).
 	SupportsVerify bool
+	MaxLevel       feature.Level // the highest feature level that the DataNode supports
 }
 
 // RegisterReply holds the NameNode's view of a newly registered DataNode.
@@ -149,6 +151,15 @@ type HeartbeatReply struct {
 	// Epoch is the NameNode's fencing number, which increases each time a NameNode becomes active.
 	Epoch uint64
 	Keys  *token.BlockKeys // new block token keys, if the DataNode's are out of date
+	// Level is the cluster's feature level. A standby may still report an earlier one.
+	Level   feature.Level
+	Upgrade *UpgradeStatus // nil unless the NameNode is active
+}
+
+// UpgradeStatus tells a DataNode whether a rolling upgrade is in progress.
+type UpgradeStatus struct {
+	StartTime int64 // in Unix ms; 0 if no upgrade is in progress
+	Imported  bool  // the upgrade began with an import, so a rollback returns to Hadoop
 }
 
 // BlockReportRequest is one part of a full block report for one volume.

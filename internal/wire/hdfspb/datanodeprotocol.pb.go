@@ -656,6 +656,8 @@ type HeartbeatResponse struct {
 	state                  protoimpl.MessageState `protogen:"open.v1"`
 	Cmds                   []*DatanodeCommand     `protobuf:"bytes,1,rep,name=cmds" json:"cmds,omitempty"`
 	HaStatus               *NNHAStatusHeartbeat   `protobuf:"bytes,2,req,name=haStatus" json:"haStatus,omitempty"`
+	RollingUpgradeStatus   *RollingUpgradeStatus  `protobuf:"bytes,3,opt,name=rollingUpgradeStatus" json:"rollingUpgradeStatus,omitempty"` // only during an upgrade
+	RollingUpgradeStatusV2 *RollingUpgradeStatus  `protobuf:"bytes,4,opt,name=rollingUpgradeStatusV2" json:"rollingUpgradeStatusV2,omitempty"`
 	FullBlockReportLeaseId *uint64                `protobuf:"varint,5,opt,name=fullBlockReportLeaseId,def=0" json:"fullBlockReportLeaseId,omitempty"` // 0 if no lease is granted
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
@@ -706,6 +708,20 @@ func (x *HeartbeatResponse) GetCmds() []*DatanodeCommand {
 func (x *HeartbeatResponse) GetHaStatus() *NNHAStatusHeartbeat {
 	if x != nil {
 		return x.HaStatus
+	}
+	return nil
+}
+
+func (x *HeartbeatResponse) GetRollingUpgradeStatus() *RollingUpgradeStatus {
+	if x != nil {
+		return x.RollingUpgradeStatus
+	}
+	return nil
+}
+
+func (x *HeartbeatResponse) GetRollingUpgradeStatusV2() *RollingUpgradeStatus {
+	if x != nil {
+		return x.RollingUpgradeStatusV2
 	}
 	return nil
 }
@@ -1948,7 +1964,7 @@ var File_internal_wire_hdfspb_datanodeprotocol_proto protoreflect.FileDescriptor
 
 const file_internal_wire_hdfspb_datanodeprotocol_proto_rawDesc = "" +
 	"\n" +
-	"+internal/wire/hdfspb/datanodeprotocol.proto\x12\fredoubt.hdfs\x1a\x1finternal/wire/hdfspb/hdfs.proto\x1a internal/wire/hdfspb/admin.proto\"\\\n" +
+	"+internal/wire/hdfspb/datanodeprotocol.proto\x12\fredoubt.hdfs\x1a\x1finternal/wire/hdfspb/hdfs.proto\x1a internal/wire/hdfspb/admin.proto\x1a#internal/wire/hdfspb/namenode.proto\"\\\n" +
 	"\bBlockKey\x12\x14\n" +
 	"\x05keyId\x18\x01 \x02(\rR\x05keyId\x12\x1e\n" +
 	"\n" +
@@ -1985,10 +2001,12 @@ const file_internal_wire_hdfspb_datanodeprotocol_proto_rawDesc = "" +
 	"\x14VolumeFailureSummary\x126\n" +
 	"\x16failedStorageLocations\x18\x01 \x03(\tR\x16failedStorageLocations\x124\n" +
 	"\x15lastVolumeFailureDate\x18\x02 \x02(\x04R\x15lastVolumeFailureDate\x12>\n" +
-	"\x1aestimatedCapacityLostTotal\x18\x03 \x02(\x04R\x1aestimatedCapacityLostTotal\"\xc0\x01\n" +
+	"\x1aestimatedCapacityLostTotal\x18\x03 \x02(\x04R\x1aestimatedCapacityLostTotal\"\xf4\x02\n" +
 	"\x11HeartbeatResponse\x121\n" +
 	"\x04cmds\x18\x01 \x03(\v2\x1d.redoubt.hdfs.DatanodeCommandR\x04cmds\x12=\n" +
-	"\bhaStatus\x18\x02 \x02(\v2!.redoubt.hdfs.NNHAStatusHeartbeatR\bhaStatus\x129\n" +
+	"\bhaStatus\x18\x02 \x02(\v2!.redoubt.hdfs.NNHAStatusHeartbeatR\bhaStatus\x12V\n" +
+	"\x14rollingUpgradeStatus\x18\x03 \x01(\v2\".redoubt.hdfs.RollingUpgradeStatusR\x14rollingUpgradeStatus\x12Z\n" +
+	"\x16rollingUpgradeStatusV2\x18\x04 \x01(\v2\".redoubt.hdfs.RollingUpgradeStatusR\x16rollingUpgradeStatusV2\x129\n" +
 	"\x16fullBlockReportLeaseId\x18\x05 \x01(\x04:\x010R\x16fullBlockReportLeaseId\"b\n" +
 	"\x13NNHAStatusHeartbeat\x127\n" +
 	"\x05state\x18\x01 \x02(\x0e2!.redoubt.hdfs.NamespaceInfo.StateR\x05state\x12\x12\n" +
@@ -2148,15 +2166,16 @@ var file_internal_wire_hdfspb_datanodeprotocol_proto_goTypes = []any{
 	(*DatanodeID)(nil),                        // 29: redoubt.hdfs.DatanodeID
 	(*StorageInfo)(nil),                       // 30: redoubt.hdfs.StorageInfo
 	(*StorageReport)(nil),                     // 31: redoubt.hdfs.StorageReport
-	(NamespaceInfo_State)(0),                  // 32: redoubt.hdfs.NamespaceInfo.State
-	(*Empty)(nil),                             // 33: redoubt.hdfs.Empty
-	(*ExtendedBlock)(nil),                     // 34: redoubt.hdfs.ExtendedBlock
-	(*DatanodeInfos)(nil),                     // 35: redoubt.hdfs.DatanodeInfos
-	(*StorageTypes)(nil),                      // 36: redoubt.hdfs.StorageTypes
-	(*ErasureCodingPolicy)(nil),               // 37: redoubt.hdfs.ErasureCodingPolicy
-	(*Block)(nil),                             // 38: redoubt.hdfs.Block
-	(*LocatedBlock)(nil),                      // 39: redoubt.hdfs.LocatedBlock
-	(*DatanodeStorage)(nil),                   // 40: redoubt.hdfs.DatanodeStorage
+	(*RollingUpgradeStatus)(nil),              // 32: redoubt.hdfs.RollingUpgradeStatus
+	(NamespaceInfo_State)(0),                  // 33: redoubt.hdfs.NamespaceInfo.State
+	(*Empty)(nil),                             // 34: redoubt.hdfs.Empty
+	(*ExtendedBlock)(nil),                     // 35: redoubt.hdfs.ExtendedBlock
+	(*DatanodeInfos)(nil),                     // 36: redoubt.hdfs.DatanodeInfos
+	(*StorageTypes)(nil),                      // 37: redoubt.hdfs.StorageTypes
+	(*ErasureCodingPolicy)(nil),               // 38: redoubt.hdfs.ErasureCodingPolicy
+	(*Block)(nil),                             // 39: redoubt.hdfs.Block
+	(*LocatedBlock)(nil),                      // 40: redoubt.hdfs.LocatedBlock
+	(*DatanodeStorage)(nil),                   // 41: redoubt.hdfs.DatanodeStorage
 }
 var file_internal_wire_hdfspb_datanodeprotocol_proto_depIdxs = []int32{
 	3,  // 0: redoubt.hdfs.ExportedBlockKeys.currentKey:type_name -> redoubt.hdfs.BlockKey
@@ -2170,50 +2189,52 @@ var file_internal_wire_hdfspb_datanodeprotocol_proto_depIdxs = []int32{
 	8,  // 8: redoubt.hdfs.HeartbeatRequest.volumeFailureSummary:type_name -> redoubt.hdfs.VolumeFailureSummary
 	11, // 9: redoubt.hdfs.HeartbeatResponse.cmds:type_name -> redoubt.hdfs.DatanodeCommand
 	10, // 10: redoubt.hdfs.HeartbeatResponse.haStatus:type_name -> redoubt.hdfs.NNHAStatusHeartbeat
-	32, // 11: redoubt.hdfs.NNHAStatusHeartbeat.state:type_name -> redoubt.hdfs.NamespaceInfo.State
-	0,  // 12: redoubt.hdfs.DatanodeCommand.cmdType:type_name -> redoubt.hdfs.DatanodeCommand.Type
-	15, // 13: redoubt.hdfs.DatanodeCommand.balancerCmd:type_name -> redoubt.hdfs.BalancerBandwidthCommand
-	16, // 14: redoubt.hdfs.DatanodeCommand.blkCmd:type_name -> redoubt.hdfs.BlockCommand
-	18, // 15: redoubt.hdfs.DatanodeCommand.recoveryCmd:type_name -> redoubt.hdfs.BlockRecoveryCommand
-	14, // 16: redoubt.hdfs.DatanodeCommand.keyUpdateCmd:type_name -> redoubt.hdfs.KeyUpdateCommand
-	33, // 17: redoubt.hdfs.DatanodeCommand.registerCmd:type_name -> redoubt.hdfs.Empty
-	12, // 18: redoubt.hdfs.DatanodeCommand.blkECReconstructionCmd:type_name -> redoubt.hdfs.BlockECReconstructionCommand
-	13, // 19: redoubt.hdfs.BlockECReconstructionCommand.infos:type_name -> redoubt.hdfs.BlockECReconstruction
-	34, // 20: redoubt.hdfs.BlockECReconstruction.block:type_name -> redoubt.hdfs.ExtendedBlock
-	35, // 21: redoubt.hdfs.BlockECReconstruction.sources:type_name -> redoubt.hdfs.DatanodeInfos
-	35, // 22: redoubt.hdfs.BlockECReconstruction.targets:type_name -> redoubt.hdfs.DatanodeInfos
-	17, // 23: redoubt.hdfs.BlockECReconstruction.targetStorageUuids:type_name -> redoubt.hdfs.StorageUuids
-	36, // 24: redoubt.hdfs.BlockECReconstruction.targetStorageTypes:type_name -> redoubt.hdfs.StorageTypes
-	37, // 25: redoubt.hdfs.BlockECReconstruction.ecPolicy:type_name -> redoubt.hdfs.ErasureCodingPolicy
-	4,  // 26: redoubt.hdfs.KeyUpdateCommand.keys:type_name -> redoubt.hdfs.ExportedBlockKeys
-	1,  // 27: redoubt.hdfs.BlockCommand.action:type_name -> redoubt.hdfs.BlockCommand.Action
-	38, // 28: redoubt.hdfs.BlockCommand.blocks:type_name -> redoubt.hdfs.Block
-	35, // 29: redoubt.hdfs.BlockCommand.targets:type_name -> redoubt.hdfs.DatanodeInfos
-	17, // 30: redoubt.hdfs.BlockCommand.targetStorageUuids:type_name -> redoubt.hdfs.StorageUuids
-	36, // 31: redoubt.hdfs.BlockCommand.targetStorageTypes:type_name -> redoubt.hdfs.StorageTypes
-	19, // 32: redoubt.hdfs.BlockRecoveryCommand.blocks:type_name -> redoubt.hdfs.RecoveringBlock
-	39, // 33: redoubt.hdfs.RecoveringBlock.block:type_name -> redoubt.hdfs.LocatedBlock
-	38, // 34: redoubt.hdfs.RecoveringBlock.truncateBlock:type_name -> redoubt.hdfs.Block
-	37, // 35: redoubt.hdfs.RecoveringBlock.ecPolicy:type_name -> redoubt.hdfs.ErasureCodingPolicy
-	5,  // 36: redoubt.hdfs.BlockReportRequest.registration:type_name -> redoubt.hdfs.DatanodeRegistration
-	22, // 37: redoubt.hdfs.BlockReportRequest.reports:type_name -> redoubt.hdfs.StorageBlockReport
-	21, // 38: redoubt.hdfs.BlockReportRequest.context:type_name -> redoubt.hdfs.BlockReportContext
-	40, // 39: redoubt.hdfs.StorageBlockReport.storage:type_name -> redoubt.hdfs.DatanodeStorage
-	11, // 40: redoubt.hdfs.BlockReportResponse.cmd:type_name -> redoubt.hdfs.DatanodeCommand
-	38, // 41: redoubt.hdfs.ReceivedDeletedBlock.block:type_name -> redoubt.hdfs.Block
-	2,  // 42: redoubt.hdfs.ReceivedDeletedBlock.status:type_name -> redoubt.hdfs.ReceivedDeletedBlock.Status
-	24, // 43: redoubt.hdfs.StorageReceivedDeletedBlocks.blocks:type_name -> redoubt.hdfs.ReceivedDeletedBlock
-	40, // 44: redoubt.hdfs.StorageReceivedDeletedBlocks.storage:type_name -> redoubt.hdfs.DatanodeStorage
-	5,  // 45: redoubt.hdfs.BlockReceivedAndDeletedRequest.registration:type_name -> redoubt.hdfs.DatanodeRegistration
-	25, // 46: redoubt.hdfs.BlockReceivedAndDeletedRequest.blocks:type_name -> redoubt.hdfs.StorageReceivedDeletedBlocks
-	5,  // 47: redoubt.hdfs.ErrorReportRequest.registration:type_name -> redoubt.hdfs.DatanodeRegistration
-	34, // 48: redoubt.hdfs.CommitBlockSynchronizationRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
-	29, // 49: redoubt.hdfs.CommitBlockSynchronizationRequest.newTargets:type_name -> redoubt.hdfs.DatanodeID
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	32, // 11: redoubt.hdfs.HeartbeatResponse.rollingUpgradeStatus:type_name -> redoubt.hdfs.RollingUpgradeStatus
+	32, // 12: redoubt.hdfs.HeartbeatResponse.rollingUpgradeStatusV2:type_name -> redoubt.hdfs.RollingUpgradeStatus
+	33, // 13: redoubt.hdfs.NNHAStatusHeartbeat.state:type_name -> redoubt.hdfs.NamespaceInfo.State
+	0,  // 14: redoubt.hdfs.DatanodeCommand.cmdType:type_name -> redoubt.hdfs.DatanodeCommand.Type
+	15, // 15: redoubt.hdfs.DatanodeCommand.balancerCmd:type_name -> redoubt.hdfs.BalancerBandwidthCommand
+	16, // 16: redoubt.hdfs.DatanodeCommand.blkCmd:type_name -> redoubt.hdfs.BlockCommand
+	18, // 17: redoubt.hdfs.DatanodeCommand.recoveryCmd:type_name -> redoubt.hdfs.BlockRecoveryCommand
+	14, // 18: redoubt.hdfs.DatanodeCommand.keyUpdateCmd:type_name -> redoubt.hdfs.KeyUpdateCommand
+	34, // 19: redoubt.hdfs.DatanodeCommand.registerCmd:type_name -> redoubt.hdfs.Empty
+	12, // 20: redoubt.hdfs.DatanodeCommand.blkECReconstructionCmd:type_name -> redoubt.hdfs.BlockECReconstructionCommand
+	13, // 21: redoubt.hdfs.BlockECReconstructionCommand.infos:type_name -> redoubt.hdfs.BlockECReconstruction
+	35, // 22: redoubt.hdfs.BlockECReconstruction.block:type_name -> redoubt.hdfs.ExtendedBlock
+	36, // 23: redoubt.hdfs.BlockECReconstruction.sources:type_name -> redoubt.hdfs.DatanodeInfos
+	36, // 24: redoubt.hdfs.BlockECReconstruction.targets:type_name -> redoubt.hdfs.DatanodeInfos
+	17, // 25: redoubt.hdfs.BlockECReconstruction.targetStorageUuids:type_name -> redoubt.hdfs.StorageUuids
+	37, // 26: redoubt.hdfs.BlockECReconstruction.targetStorageTypes:type_name -> redoubt.hdfs.StorageTypes
+	38, // 27: redoubt.hdfs.BlockECReconstruction.ecPolicy:type_name -> redoubt.hdfs.ErasureCodingPolicy
+	4,  // 28: redoubt.hdfs.KeyUpdateCommand.keys:type_name -> redoubt.hdfs.ExportedBlockKeys
+	1,  // 29: redoubt.hdfs.BlockCommand.action:type_name -> redoubt.hdfs.BlockCommand.Action
+	39, // 30: redoubt.hdfs.BlockCommand.blocks:type_name -> redoubt.hdfs.Block
+	36, // 31: redoubt.hdfs.BlockCommand.targets:type_name -> redoubt.hdfs.DatanodeInfos
+	17, // 32: redoubt.hdfs.BlockCommand.targetStorageUuids:type_name -> redoubt.hdfs.StorageUuids
+	37, // 33: redoubt.hdfs.BlockCommand.targetStorageTypes:type_name -> redoubt.hdfs.StorageTypes
+	19, // 34: redoubt.hdfs.BlockRecoveryCommand.blocks:type_name -> redoubt.hdfs.RecoveringBlock
+	40, // 35: redoubt.hdfs.RecoveringBlock.block:type_name -> redoubt.hdfs.LocatedBlock
+	39, // 36: redoubt.hdfs.RecoveringBlock.truncateBlock:type_name -> redoubt.hdfs.Block
+	38, // 37: redoubt.hdfs.RecoveringBlock.ecPolicy:type_name -> redoubt.hdfs.ErasureCodingPolicy
+	5,  // 38: redoubt.hdfs.BlockReportRequest.registration:type_name -> redoubt.hdfs.DatanodeRegistration
+	22, // 39: redoubt.hdfs.BlockReportRequest.reports:type_name -> redoubt.hdfs.StorageBlockReport
+	21, // 40: redoubt.hdfs.BlockReportRequest.context:type_name -> redoubt.hdfs.BlockReportContext
+	41, // 41: redoubt.hdfs.StorageBlockReport.storage:type_name -> redoubt.hdfs.DatanodeStorage
+	11, // 42: redoubt.hdfs.BlockReportResponse.cmd:type_name -> redoubt.hdfs.DatanodeCommand
+	39, // 43: redoubt.hdfs.ReceivedDeletedBlock.block:type_name -> redoubt.hdfs.Block
+	2,  // 44: redoubt.hdfs.ReceivedDeletedBlock.status:type_name -> redoubt.hdfs.ReceivedDeletedBlock.Status
+	24, // 45: redoubt.hdfs.StorageReceivedDeletedBlocks.blocks:type_name -> redoubt.hdfs.ReceivedDeletedBlock
+	41, // 46: redoubt.hdfs.StorageReceivedDeletedBlocks.storage:type_name -> redoubt.hdfs.DatanodeStorage
+	5,  // 47: redoubt.hdfs.BlockReceivedAndDeletedRequest.registration:type_name -> redoubt.hdfs.DatanodeRegistration
+	25, // 48: redoubt.hdfs.BlockReceivedAndDeletedRequest.blocks:type_name -> redoubt.hdfs.StorageReceivedDeletedBlocks
+	5,  // 49: redoubt.hdfs.ErrorReportRequest.registration:type_name -> redoubt.hdfs.DatanodeRegistration
+	35, // 50: redoubt.hdfs.CommitBlockSynchronizationRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
+	29, // 51: redoubt.hdfs.CommitBlockSynchronizationRequest.newTargets:type_name -> redoubt.hdfs.DatanodeID
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_internal_wire_hdfspb_datanodeprotocol_proto_init() }
@@ -2223,6 +2244,7 @@ func file_internal_wire_hdfspb_datanodeprotocol_proto_init() {
 	}
 	file_internal_wire_hdfspb_hdfs_proto_init()
 	file_internal_wire_hdfspb_admin_proto_init()
+	file_internal_wire_hdfspb_namenode_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -75,7 +75,7 @@ var opFieldCounts = [KindCount]int{
 	KindClose: 3, KindAppend: 4, KindDelete: 6, KindRename: 9, KindConcat: 2, KindTruncate: 4,
 	KindSetAttr: 12, KindSetACL: 3, KindSetXAttr: 5, KindNextStamp: 0, KindReassignLease: 3,
 	KindCommitSync: 5, KindDirSnapshot: 5, KindParityGroup: 6, KindEpoch: 3, KindCluster: 2, KindRecall: 6,
-	KindECPolicy: ECPolicyFieldCount,
+	KindECPolicy: ECPolicyFieldCount, KindUpgrade: 3,
 }
 
 // recordFieldCount returns the number of fields after the header for a kind and version.
@@ -167,6 +167,8 @@ func New(kind Kind) Op {
 		return new(Recall)
 	case KindECPolicy:
 		return new(ECPolicy)
+	case KindUpgrade:
+		return new(Upgrade)
 	}
 	return nil
 }
@@ -186,10 +188,7 @@ func decodeKindAndVersion(c *Coder) (Kind, error) {
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: unknown op kind %d", kind)
 	case kind == KindSymlink || kind == KindCache:
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: op %s is not supported by this version", kind)
-	case c.Version != opVersion && !((c.Version == typeQuotaVersion || c.Version == quotaHistoryVersion) && kind == KindSetAttr || c.Version == pacedVersion && kind == KindEpoch ||
-		(c.Version == pointVersion || c.Version == windowVersion) && kind == KindDirSnapshot ||
-		c.Version == digestVersion && kind == KindParityGroup ||
-		(c.Version == zoneVersion || c.Version == stripedVersion) && (kind == KindCreate || kind == KindSetXAttr)):
+	case RecordLevel(kind, c.Version) == 0:
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: unsupported version %d of op %s", c.Version, kind)
 	case n != headFieldCount+recordFieldCount(kind, c.Version):
 		return 0, dfs.Errorf(dfs.Corrupt, "namespace: op %s has %d fields, want %d", kind, n, headFieldCount+recordFieldCount(kind, c.Version))

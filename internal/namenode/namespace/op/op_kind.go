@@ -35,8 +35,9 @@ const (
 	KindEpoch         Kind = 23 // BeginEpoch; 23 once meant secrets, but no log used it for that
 	KindCluster       Kind = 24
 	KindRecall        Kind = 25
+	KindUpgrade       Kind = 26
 	// KindCount is one more than the highest kind.
-	KindCount = 26
+	KindCount = 27
 )
 
 var kindNames = [KindCount]string{
@@ -46,6 +47,7 @@ var kindNames = [KindCount]string{
 	KindSetACL: "SetACL", KindSetXAttr: "SetXAttr", KindNextStamp: "NextStamp", KindReassignLease: "ReassignLease",
 	KindCommitSync: "CommitSync", KindDirSnapshot: "DirSnapshot", KindSymlink: "Symlink", KindParityGroup: "ParityGroup",
 	KindECPolicy: "ECPolicy", KindCache: "Cache", KindEpoch: "BeginEpoch", KindCluster: "Cluster", KindRecall: "Recall",
+	KindUpgrade: "Upgrade",
 }
 
 // String returns the kind's name as the offline edits viewer (oev) prints it.

@@ -1,0 +1,48 @@
+// Package feature defines feature levels, which let two releases run in one cluster.
+//
+// A cluster has one level, stored in its namespace. A server writes and sends only what that level
+// includes, even if its software supports more, so the previous release can still read everything.
+// The level rises when a rolling upgrade is finalized, and never falls.
+//
+// docs/contributing/feature-levels.md explains how to add a level.
+package feature
+
+import "redoubt/dfs"
+
+// Level identifies a set of disk formats and messages. Each level includes all lower ones. In a
+// message, 0 means that the sender predates feature levels.
+type Level uint32
+
+const (
+	// Base is the level of a cluster that release 0.1.0 formatted.
+	Base Level = 1
+	// ErasureCoding adds erasure coding policies and striped files.
+	ErasureCoding Level = 2
+	// ParityDigests adds the SHA-256 digests of the blocks in a parity group.
+	ParityDigests Level = 2
+
+	// Latest is the highest level that this software supports, and the level of a new cluster.
+	Latest Level = 2
+)
+
+// Require returns a dfs.Unsupported error if a cluster at level l must not use something of the
+// level needed. The message begins with what.
+func (l Level) Require(needed Level, what string) error {
+	if needed <= l {
+		return nil
+	}
+	return dfs.Errorf(dfs.Unsupported, "%s needs feature level %d, but the cluster is at level %d. "+
+		"To raise the level, run dfsadmin -rollingUpgrade prepare, upgrade all NameNodes and "+
+		"DataNodes, and run dfsadmin -rollingUpgrade finalize.", what, needed, l)
+}
+
+// CheckSupported returns a dfs.IncorrectVersion error if software that supports the levels up to
+// highest is too old for a cluster at level l. The message names the software's server.
+func (l Level) CheckSupported(highest Level, server string) error {
+	highest = max(highest, Base)
+	if l <= highest {
+		return nil
+	}
+	return dfs.Errorf(dfs.IncorrectVersion, "the cluster is at feature level %d, but the software of "+
+		"%s supports only levels up to %d: install a newer release", l, server, highest)
+}

@@ -1,0 +1,44 @@
+package op
+
+import "redoubt/internal/feature"
+
+// recordLevels holds the feature level of each record version of each kind, starting with version
+// 1. A record that is not listed can be neither logged nor decoded.
+var recordLevels = [KindCount][]feature.Level{
+	KindMkdirs:        {feature.Base},
+	KindCreate:        {feature.Base, feature.Base, feature.ErasureCoding},
+	KindAddBlock:      {feature.Base},
+	KindAbandonBlock:  {feature.Base},
+	KindUpdateBlocks:  {feature.Base},
+	KindClose:         {feature.Base},
+	KindAppend:        {feature.Base},
+	KindDelete:        {feature.Base},
+	KindRename:        {feature.Base},
+	KindConcat:        {feature.Base},
+	KindTruncate:      {feature.Base},
+	KindSetAttr:       {feature.Base, feature.Base, feature.Base},
+	KindSetACL:        {feature.Base},
+	KindSetXAttr:      {feature.Base, feature.Base, feature.ErasureCoding},
+	KindNextStamp:     {feature.Base},
+	KindReassignLease: {feature.Base},
+	KindCommitSync:    {feature.Base},
+	KindDirSnapshot:   {feature.Base, feature.Base, feature.Base},
+	KindParityGroup:   {feature.Base, feature.ParityDigests},
+	KindECPolicy:      {feature.ErasureCoding},
+	KindEpoch:         {feature.Base, feature.Base},
+	KindCluster:       {feature.Base},
+	KindRecall:        {feature.Base},
+	KindUpgrade:       {feature.Base}, // a cluster needs it to leave that level
+}
+
+// RecordLevel returns the feature level that introduced a record version of a kind, or 0 if there
+// is no such record.
+func RecordLevel(kind Kind, version uint8) feature.Level {
+	if kind >= KindCount || version == 0 || int(version) > len(recordLevels[kind]) {
+		return 0
+	}
+	return recordLevels[kind][version-1]
+}
+
+// RequiredLevel returns the feature level that a cluster must have to log o.
+func RequiredLevel(o Op) feature.Level { return recordLevels[o.Kind()][RecordVersion(o)-1] }

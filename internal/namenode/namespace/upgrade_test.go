@@ -1,0 +1,164 @@
+package namespace
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"redoubt/dfs"
+	"redoubt/internal/feature"
+	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/test/long"
+)
+
+func (tn *testNamespace) rollBackUpgrade() *op.SnapshotResult {
+	tn.t.Helper()
+	tn.mustApply(&op.Upgrade{Action: op.UpgradeBeginRollback})
+	return tn.mustApply(&op.Upgrade{Action: op.UpgradeRollback, Undo: "undo"}).(*op.SnapshotResult)
+}
+
+func (tn *testNamespace) listSnapshots() (list []string) {
+	for _, dir := range tn.s.SnapshottableDirs("") {
+		list = append(list, fmt.Sprint(dir.Path(), " has ", dir.Snapshots))
+		for _, snapshot := range tn.s.Snapshots(dir.Status.ID) {
+			list = append(list, fmt.Sprint(snapshot.Number, " ", snapshot.Status.Name))
+		}
+	}
+	return list
+}
+
+// The test changes a tree and its snapshots at random before, during and after an upgrade. A
+// rollback must restore both, and in the end nothing may be left of the upgrade.
+func TestUpgradeMatchesSavedTreeCopies(t *testing.T) {
+	long.ReducePropertyTestCases(t)
+	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
+	rapid.Check(t, func(rt *rapid.T) {
+		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
+		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt,
+			expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
+		x.mkdir("/b")
+		x.writeFile("/a/b/c", 1<<20+3)
+		x.mustApply(&op.AddBlock{File: x.createOpenFile("/b/a", "w"), Holder: "w"})
+		x.mustApply(&op.SetAttr{Target: dfs.RootInodeID, Mask: op.AttrPolicy, Policy: 7})
+		if rapid.Bool().Draw(rt, "history window") {
+			x.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID,
+				Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow})
+		}
+		actions := x.randomActionsByName()
+		actions["point"] = func(*rapid.T) {
+			x.expected["/.points/"+x.createRestorePoint("")] = readTreeIntoCopy(rt, x.s, "/")
+		}
+		actions["snapshot"](rt)
+		rt.Repeat(actions)
+
+		x.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+		tree, snapshots := readTreeIntoCopy(rt, x.s, "/"), x.listSnapshots()
+		copies, openBlocks := maps.Clone(x.expected), x.s.settingsByID(openBlockKey)
+		rt.Repeat(actions)
+		x.compareSnapshotContents()
+
+		if rapid.Bool().Draw(rt, "finalize") {
+			x.mustApply(&op.Upgrade{Action: op.UpgradeFinalize})
+		} else {
+			for _, b := range x.rollBackUpgrade().Rollback.Copies {
+				info, _ := x.s.Block(b.ID)
+				source, _ := x.s.TruncateSourceBlock(info.File)
+				x.copiedFrom[b.ID] = source.ID
+			}
+			got := readTreeIntoCopy(rt, x.s, "/")
+			for path, blocks := range got.files {
+				// The block that was being written may have grown.
+				last := blocks[len(blocks)-1]
+				if openBlocks[uint64(last.ID)] != "" && last.Length > tree.blocks[last.ID] {
+					got.lines[path] = tree.lines[path]
+					blocks[len(blocks)-1].Length = tree.blocks[last.ID]
+					got.files[path] = slices.DeleteFunc(blocks, func(b dfs.Block) bool { return b.Length == 0 })
+				}
+			}
+			x.requireSameTree(tree, got)
+			require.Equal(rt, tree.quotas, got.quotas)
+			require.Equal(rt, snapshots, x.listSnapshots())
+			isPoint := func(key string, _ treeCopy) bool { return strings.HasPrefix(key, "/") }
+			maps.DeleteFunc(copies, isPoint)
+			maps.DeleteFunc(x.expected, func(key string, c treeCopy) bool { return !isPoint(key, c) })
+			maps.Copy(x.expected, copies)
+			x.finishBlockRecoveries()
+		}
+		require.Zero(rt, x.s.Upgrade())
+		x.s = saveAndReloadImage(t, x.s)
+		rt.Repeat(actions)
+		x.compareSnapshotContents()
+
+		for len(x.expected) > 0 {
+			x.deleteRandomSnapshot()
+		}
+		for _, p := range x.s.RestorePoints() {
+			x.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dfs.RootInodeID, Name: p.Name,
+				Flags: op.SnapshotPoint})
+		}
+		x.finishRecoveriesAndDeletes()
+		x.compareSnapshots()
+		c := x.s.Counts()
+		require.EqualValues(rt, len(readTreeIntoCopy(rt, x.s, "/").lines), c.Files+c.Directories)
+		x.replayAndCompareDigest()
+	})
+}
+
+func TestUpgradeRollbackRestoresSnapshotsAndPolicies(t *testing.T) {
+	h := newTestNamespace(t)
+	h.writeFile("/a/f", 7)
+	dir := h.inodeID("/a")
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: dir})
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dir, Name: "s"})
+	h.mustApply(&op.Delete{Parent: dir, Name: "f"})
+	h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotRename, Dir: dir, Name: "s", NewName: "t"})
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dir, Name: "t"})
+	h.mustApply(&op.DirSnapshot{Action: op.SnapshotDisallow, Dir: dir})
+	h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "a", Recursive: true})
+	h.mustApply(&op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{ID: 2, State: dfs.ECEnabled}})
+	h.s = saveAndReloadImage(t, h.s)
+
+	h.rollBackUpgrade()
+	require.Len(t, readTreeIntoCopy(t, h.s, "/a/.snapshot/s").files["/f"], 1)
+	require.Equal(t, dfs.ECDisabled, h.s.ECPolicyState(dfs.SystemECPolicy(2), ""))
+	require.NoError(t, h.s.CheckInvariants())
+}
+
+func TestUpgradeStepsNeedTheRightState(t *testing.T) {
+	h := newTestNamespace(t)
+	requireRefused := func(actions ...uint8) {
+		t.Helper()
+		for _, action := range actions {
+			_, err := h.apply(&op.Upgrade{Action: action})
+			require.True(t, dfs.Is(err, dfs.Conflict), "action %d: %v", action, err)
+		}
+	}
+	requireRefused(op.UpgradeFinalize, op.UpgradeBeginRollback, op.UpgradeRollback)
+	h.mustApply(&op.Upgrade{Action: op.UpgradePrepareImport, Level: feature.Latest})
+	require.True(t, h.s.Upgrade().Imported)
+	require.False(t, h.s.RestorePoints()[0].Auto, "the restore point must not expire")
+	_, err := h.apply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dfs.RootInodeID,
+		Name: UpgradePoint, Flags: op.SnapshotPoint})
+	require.ErrorContains(t, err, "belongs to the rolling upgrade")
+	requireRefused(op.UpgradePrepare, op.UpgradeBeginRollback, op.UpgradeRollback)
+	h.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: feature.Base})
+	require.Equal(t, feature.Latest, h.s.FeatureLevel(), "the level never falls")
+
+	h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+	h.mustApply(&op.Upgrade{Action: op.UpgradeBeginRollback})
+	requireRefused(op.UpgradePrepare, op.UpgradeFinalize)
+}
+
+func TestImageOfHigherLevelIsNotCalledCorrupt(t *testing.T) {
+	image := saveToMemImage(t, New(Options{FeatureLevel: feature.Latest + 1}).NewCheckpointView())
+	image.names = append(image.names, SectionSymlinks)
+	err := New(Options{}).Restore(image)
+	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
+}
