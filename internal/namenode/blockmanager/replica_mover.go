@@ -77,7 +77,7 @@ func (rm *replicaMover) enqueueBlock(id dfs.BlockID, ticket uint64) {
 	m.evaluateBlockRedundancy(id)
 	if f, ok := m.src.Block(id); ok && f.Kind == dfs.BlockOfFile && m.mover.blocks[id] == nil {
 		_, b := m.loadPlannerBlock(id)
-		if b == nil || countMisplacedReplicas(b) > 0 || !m.registry.haveAllNodesSentBlockReports() {
+		if b == nil || !rm.isPolicySatisfied(b) {
 			m.mover.blocks[id] = &pendingMove{ticket: ticket, remaining: math.MaxInt}
 			a := m.mover.tickets[ticket]
 			a.Waiting++
@@ -139,6 +139,13 @@ func countMisplacedReplicas(b *planner.Block) int {
 	return min(len(surplus), len(missing))
 }
 
+// isPolicySatisfied reports whether b is known to have no replica on a wrong storage type. Safe mode
+// can end before any DataNode that stores b has registered, so a block without replicas must wait.
+func (rm *replicaMover) isPolicySatisfied(b *planner.Block) bool {
+	return len(b.Replicas) > 0 && countMisplacedReplicas(b) == 0 &&
+		rm.m.registry.haveAllNodesSentBlockReports()
+}
+
 // scheduleMoves schedules a batch of storage policy moves, at most Repair.WorkMultiplier times the
 // number of live DataNodes.
 func (rm *replicaMover) scheduleMoves(now time.Time) {
@@ -179,7 +186,7 @@ func (rm *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p 
 		p.tries = 0
 	}
 	p.remaining = left
-	if p.remaining == 0 && rm.m.registry.haveAllNodesSentBlockReports() {
+	if rm.isPolicySatisfied(b) {
 		rm.dequeueBlock(id)
 		return false
 	}

@@ -294,3 +294,28 @@ func TestReplicaMoveTargetIsValidated(t *testing.T) {
 		require.Error(t, w.m.ValidateBalancerMoveTarget(open, n.reg.Node.UUID))
 	}
 }
+
+func TestMoveWaitsForUnreportedReplicas(t *testing.T) {
+	w := newTieredCluster(t, 3, true, nil, dfs.StorageDisk, dfs.StorageArchive)
+	b := w.createBlock(1)
+	holder := w.nodesWithReplica(b)[0]
+	w.stopNodeUntilDeclaredDead(holder)
+	w.setStoragePolicy(b.ID, cold)
+	w.m.QueueStoragePolicyMoves(w.now, b.ID, 7)
+	w.waitForRepairs()
+	require.Equal(t, TicketProgress{Waiting: 1}, w.m.MoveProgress(7))
+
+	w.startNode(holder)
+	w.waitForRepairs()
+	require.Equal(t, map[dfs.StorageType]int{dfs.StorageArchive: 1}, w.countByStorageType(b))
+	require.Equal(t, TicketProgress{}, w.m.MoveProgress(7))
+}
+
+func TestMoveOfMissingBlockIsAbandoned(t *testing.T) {
+	w := newTieredCluster(t, 3, true, nil, dfs.StorageDisk, dfs.StorageArchive)
+	b := w.createBlock(1)
+	w.stopNodeUntilDeclaredDead(w.nodesWithReplica(b)[0])
+	w.m.QueueStoragePolicyMoves(w.now, b.ID, 7)
+	w.advanceTime(time.Hour)
+	require.Equal(t, TicketProgress{Failed: 1}, w.m.MoveProgress(7))
+}
