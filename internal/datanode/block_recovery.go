@@ -216,7 +216,11 @@ func (dn *DataNode) updateReplicas(
 		}
 		// All replicas of this length are corrupt. Use the shorter ones if they suffice. Otherwise
 		// commit without targets, which closes the file with a corrupt block.
-		if rest := slices.DeleteFunc(found, hasLength); chooseRecoveryLength(rest) >= max(minLength, 1) {
+		// An empty replica suffices only in state RBW, where it proves that no byte was acknowledged.
+		rest := slices.DeleteFunc(found, hasLength)
+		isRBW := func(c recoveryReplica) bool { return c.info.State == dfs.ReplicaRBW }
+		shorter := chooseRecoveryLength(rest)
+		if shorter >= minLength && (shorter > 0 || slices.ContainsFunc(rest, isRBW)) {
 			log.Error("recovering from shorter replicas, because the longest are corrupt",
 				"block", cmd.Block.String(), "err", errors.Join(failed...))
 			return dn.updateReplicas(ctx, cmd, rest, nil, commit, log)

@@ -95,6 +95,9 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		{"one corrupt, one update fails", peers{corrupt, failing}, 0, retry, 0},
 		{"one corrupt, one shorter", peers{corrupt, rwr}, 10, 10, 1},
 		{"one corrupt, one too short", peers{corrupt, rwr}, 11, 20, 0},
+		{"one corrupt, one empty RBW", peers{corrupt, peer(dfs.ReplicaRBW, 0)}, 0, 0, 0},
+		{"one corrupt, one empty RBW, logged", peers{corrupt, peer(dfs.ReplicaRBW, 0)}, 1, 20, 0},
+		{"one corrupt, one empty RWR", peers{corrupt, peer(dfs.ReplicaRWR, 0)}, 0, 20, 0},
 		{"all updates fail", peers{failing, failing}, 0, retry, 0},
 	} {
 		b := dfs.Block{ID: 1, GenStamp: 5, Length: c.logged}
