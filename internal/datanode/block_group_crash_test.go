@@ -79,7 +79,7 @@ func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recove
 		g.phase = "recovery"
 		var commit control.CommitSyncRequest
 		cmd := dfs.Command{Block: g.Group, Stripe: &g.Stripe, Sources: g.internalBlockSources(node), RecoveryID: recoveryID}
-		if err := recoverBlockGroup(ctx, cmd, func(*dfs.Target) control.DataNode { return node }, &commit, log); err != nil {
+		if _, err := truncateBlockGroup(ctx, cmd, func(*dfs.Target) control.DataNode { return node }, &commit, log); err != nil {
 			return err
 		}
 		g.committed = true

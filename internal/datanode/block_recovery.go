@@ -139,7 +139,7 @@ func (dn *DataNode) runRecovery(s *session, cmd dfs.Command) error {
 	defer cancel()
 	recoverWith := dn.recoverReplicas
 	if cmd.Stripe != nil {
-		recoverWith = recoverBlockGroup
+		recoverWith = dn.recoverBlockGroup
 	}
 	commit := &control.CommitSyncRequest{PoolID: dn.state.cluster.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID, Close: true}
 	if err := recoverWith(ctx, cmd, peer, commit, dn.cfg.Log); err != nil {

@@ -51,7 +51,16 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 		return err
 	}
 	defer r.Close()
-	nc, err := dn.dial(transferAddr(&to.Node))
+	rep.Block.Length = rep.Visible
+	return dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
+}
+
+// sendReplica makes another DataNode store the bytes of r as a replica of b.
+func (dn *DataNode) sendReplica(
+	ctx context.Context, b dfs.Block, r blockSource, stage datatransfer.Stage, to *dfs.Target,
+	clientName string, limit *throttle.Rate,
+) error {
+	nc, err := dn.dialContext(ctx, transferAddr(&to.Node))
 	if err != nil {
 		return &dfs.Error{Kind: dfs.Unavailable, Path: transferAddr(&to.Node), Err: err}
 	}
@@ -63,12 +72,11 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 	typ, per := r.Checksum()
 	self := dn.ID()
 	q := &datatransfer.WriteRequest{
-		Block:  datatransfer.BlockRef{PoolID: dn.state.cluster.PoolID, Block: rep.Block, Token: dn.portSecurity.signBlockToken(b.ID, copyModes)},
-		Client: clientName, Source: &self, Stage: stage, PipelineSize: 1, NewStamp: rep.Block.GenStamp,
+		Block:  datatransfer.BlockRef{PoolID: dn.state.cluster.PoolID, Block: b, Token: dn.portSecurity.signBlockToken(b.ID, copyModes)},
+		Client: clientName, Source: &self, Stage: stage, PipelineSize: 1, NewStamp: b.GenStamp,
 		Checksum:    datatransfer.Checksum{Type: typ, BytesPer: uint32(per)},
 		StorageType: to.Type, StorageID: to.Storage,
 	}
-	q.Block.Length = rep.Visible
 	if err := nc.SetDeadline(time.Now().Add(dn.cfg.Timeouts.Write)); err != nil {
 		return err
 	}
@@ -84,7 +92,7 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 	// A target that rejects the copy responds with the reason and closes the connection.
 	resp, err := c.ReadResponse()
 	if err != nil {
-		return errors.Join(serr, fmt.Errorf("datanode: copy of %v to %s: %w", rep.Block, transferAddr(&to.Node), err))
+		return errors.Join(serr, fmt.Errorf("datanode: copy of %v to %s: %w", b, transferAddr(&to.Node), err))
 	}
 	if resp.Status == datatransfer.StatusErrorChecksum {
 		dn.verifySuspectReplica(b.ID)

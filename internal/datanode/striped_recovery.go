@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/datanode/reconstruct"
 	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // This file recovers a block group whose writer has died. The writer streams each internal block
@@ -19,7 +21,7 @@ import (
 //
 //	block 0   |====|====|====|
 //	block 1   |====|====|==
-//	block 2   |====|=             too short: reconstructed later
+//	block 2   |====|=             too short: reconstructed from the others
 //	block 3   |====|====|=
 //	block 4   |====|====|         RS-3-2: the third longest has two cells, so two stripes are kept
 
@@ -38,19 +40,70 @@ type internalBlockState struct {
 	recovered   bool  // an earlier recovery finalized this block at a stripe boundary
 }
 
-// recoverBlockGroup truncates a block group to its last full stripe and fills in commit. A group
-// without a full stripe is deleted, unless unreachable DataNodes might complete one.
-func recoverBlockGroup(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
+// recoverBlockGroup gives a block group's internal blocks a common length and fills in commit.
+func (dn *DataNode) recoverBlockGroup(
+	ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode,
+	commit *control.CommitSyncRequest, log *slog.Logger,
+) error {
+	short, err := truncateBlockGroup(ctx, cmd, clientFor, commit, log)
+	if err != nil {
+		return err
+	}
+	dn.replaceShortInternalBlocks(ctx, cmd.Stripe.Policy, short, commit)
+	return nil
+}
+
+// replaceShortInternalBlocks reconstructs the internal blocks that were too short for a recovery,
+// and adds them to commit.Targets. Without them, the file could be closed with no redundancy.
+// Blocks that are not replaced here are reconstructed after the file is closed.
+func (dn *DataNode) replaceShortInternalBlocks(
+	ctx context.Context, p dfs.ECPolicy, short []*stripedReplica, commit *control.CommitSyncRequest,
+) {
+	group := dfs.Block{ID: commit.Block.ID, GenStamp: commit.NewStamp, Length: commit.NewLength}
+	stripe := &dfs.Stripe{Policy: p, Group: group}
+	var sources []dfs.BlockSource
+	for i, t := range commit.Targets {
+		if t.Node.UUID != "" {
+			b := p.InternalBlock(group, i)
+			sources = append(sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{t}})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
+	defer cancel()
+	for _, a := range short {
+		if commit.Targets[a.index].Node.UUID != "" {
+			continue
+		}
+		b := p.InternalBlock(group, a.index)
+		send := func(r *reconstruct.Reader) error {
+			return dn.sendReplica(ctx, b, r, datatransfer.StageTransferFinalized, &a.target, "", nil)
+		}
+		if err := dn.parity.ReadLostInternalBlock(ctx, stripe, b, sources, send); err != nil {
+			dn.cfg.Log.Warn("cannot replace a short internal block during block recovery",
+				"block", b.String(), "at", transferAddr(&a.target.Node), "err", err)
+			continue
+		}
+		commit.Targets[a.index] = a.target
+	}
+}
+
+// truncateBlockGroup truncates a block group to its last full stripe and fills in commit. A group
+// without a full stripe is deleted, unless unreachable DataNodes might complete one. It returns the
+// replicas that reachable DataNodes lack or that are too short.
+func truncateBlockGroup(
+	ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode,
+	commit *control.CommitSyncRequest, log *slog.Logger,
+) (short []*stripedReplica, err error) {
 	p := &cmd.Stripe.Policy
 	if !p.Valid() || !cmd.Block.ID.IsStriped() {
-		return dfs.Errorf(dfs.IllegalArgument, "%v is not a block group in %q", cmd.Block, p)
+		return nil, dfs.Errorf(dfs.IllegalArgument, "%v is not a block group in %q", cmd.Block, p)
 	}
 	blocks := make([]internalBlockState, p.TotalUnits())
 	var replicas []*stripedReplica
 	for _, src := range cmd.Sources {
 		index := src.Block.ID.Index()
 		if src.Block.ID.Group() != cmd.Block.ID || index >= len(blocks) {
-			return dfs.Errorf(dfs.IllegalArgument, "%v is not an internal block of block group %v in %s", src.Block, cmd.Block, p)
+			return nil, dfs.Errorf(dfs.IllegalArgument, "%v is not an internal block of block group %v in %s", src.Block, cmd.Block, p)
 		}
 		blocks[index].unreachable = blocks[index].unreachable || len(src.Targets) == 0
 		for _, at := range src.Targets {
@@ -59,19 +112,24 @@ func recoverBlockGroup(ctx context.Context, cmd dfs.Command, clientFor func(*dfs
 	}
 	found, errs := initStripedRecovery(ctx, cmd, replicas, blocks)
 	if i := slices.IndexFunc(errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
-		return errs[i] // a recovery with a higher ID is in progress
+		return nil, errs[i] // a recovery with a higher ID is in progress
 	}
 	stripes, ok := chooseRecoveredStripeCount(p, blocks)
 	if !ok {
-		return errors.Join(append([]error{errors.New("the unreachable DataNodes may have stripes that the others are missing")}, errs...)...)
+		return nil, errors.Join(append([]error{errors.New("the unreachable DataNodes may have stripes that the others are missing")}, errs...)...)
 	}
 	commit.NewLength = stripes * p.StripeSize()
 	if stripes == 0 {
 		commit.Delete = true
-		return nil
+		return nil, nil
 	}
 	commit.Targets = make([]dfs.Target, len(blocks))
 	length, have := stripes*int64(p.CellSize), 0
+	for _, a := range replicas {
+		if dfs.Is(a.err, dfs.ReplicaNotFound) || a.err == nil && a.info.Block.Length < length {
+			short = append(short, a)
+		}
+	}
 	found = slices.DeleteFunc(found, func(a *stripedReplica) bool { return a.info.Block.Length < length })
 	forEachReplicaParallel(found, func(a *stripedReplica) {
 		var reply *control.UpdateReplicaReply
@@ -89,12 +147,12 @@ func recoverBlockGroup(ctx context.Context, cmd dfs.Command, clientFor func(*dfs
 		}
 	}
 	if have < p.Data {
-		return errors.Join(errs...)
+		return nil, errors.Join(errs...)
 	}
 	for _, err := range errs {
 		log.Warn("internal block excluded from recovery", "block", cmd.Block.String(), "err", err)
 	}
-	return nil
+	return short, nil
 }
 
 // forEachReplicaParallel calls fn concurrently for all replicas, so that a few dead DataNodes

@@ -92,42 +92,49 @@ func (g *testBlockGroup) runBlockRecovery(t *testing.T, recoveryID dfs.GenStamp)
 }
 
 func TestRecoveryTruncatesBlockGroup(t *testing.T) {
-	nn, nodes := startCluster(t, 5)
-	group := func(lengths ...int) *testBlockGroup {
-		g := encodeBlockGroup(t, nn, nodes, smallCellECPolicy("rs", 3, 2), randomBytes(9*testCell, 2))
-		g.writeInternalBlockPrefixes(t, lengths...)
-		return g
-	}
-	g := group(3*testCell, 2*testCell+512, testCell+512, 2*testCell+100, 2*testCell)
-	for id := range dfs.GenStamp(2) { // recover twice, as if the NameNode missed the first result
-		commit := g.runBlockRecovery(t, 2000+id)
-		require.Equal(t, []any{int64(6 * testCell), 2000 + id, true, false}, []any{commit.NewLength, commit.NewStamp, commit.Close, commit.Delete})
-		require.Len(t, commit.Targets, 5)
-		require.Zero(t, commit.Targets[2])
-		for _, i := range []int{0, 1, 3, 4} {
-			require.Equal(t, nodes[i].ID(), commit.Targets[i].Node)
-			r, _ := nodes[i].state.store.Get(g.blocks[i].ID)
-			require.Equal(t, dfs.Block{ID: g.blocks[i].ID, GenStamp: 2000 + id, Length: 2 * testCell}, r.Block)
-			require.Equal(t, r.Storage, commit.Targets[i].Storage)
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 5)
+		group := func(lengths ...int) *testBlockGroup {
+			g := encodeBlockGroup(t, nn, nodes, smallCellECPolicy("rs", 3, 2), randomBytes(9*testCell, 2))
+			g.writeInternalBlockPrefixes(t, lengths...)
+			return g
 		}
-	}
-	require.Nil(t, g.runBlockRecovery(t, 2000), "an older recovery")
-	g.Group.GenStamp, g.Group.Length = 2001, 6*testCell
-	done := g.runCommandOnDataNode(nodes[2], g.newReconstructCommand(2))
-	require.Empty(t, done.Err, "the short internal block is replaced")
-	requireBlockData(t, nodes[2], done.Block, g.data[2][:2*testCell])
+		g := group(3*testCell, 2*testCell+512, testCell+512, 2*testCell+100, 2*testCell)
+		for id := range dfs.GenStamp(2) { // recover twice, as if the NameNode missed the first result
+			commit := g.runBlockRecovery(t, 2000+id)
+			require.Equal(t, []any{int64(6 * testCell), 2000 + id, true, false}, []any{commit.NewLength, commit.NewStamp, commit.Close, commit.Delete})
+			require.Len(t, commit.Targets, 5)
+			for i := range nodes {
+				require.Equal(t, nodes[i].ID(), commit.Targets[i].Node)
+				r, _ := nodes[i].state.store.Get(g.blocks[i].ID)
+				require.Equal(t, dfs.Block{ID: g.blocks[i].ID, GenStamp: 2000 + id, Length: 2 * testCell}, r.Block)
+				if i != 2 { // a replaced block has the storage that the command names
+					require.Equal(t, r.Storage, commit.Targets[i].Storage)
+				}
+			}
+		}
+		require.Nil(t, g.runBlockRecovery(t, 2000), "an older recovery")
 
-	for _, lengths := range [][]int{{}, {100}, {testCell, testCell}, {testCell, testCell, 100, 0, 0}} {
-		commit := group(lengths...).runBlockRecovery(t, 2000)
-		require.True(t, commit.Delete && commit.Close && commit.NewLength == 0, "%v: %+v", lengths, commit)
-	}
+		// A group with only k long internal blocks gets its redundancy back.
+		g = group(testCell, 2*testCell, 2*testCell, 2*testCell, 0)
+		for i, at := range g.runBlockRecovery(t, 2000).Targets {
+			require.Equal(t, nodes[i].ID(), at.Node)
+			b := dfs.Block{ID: g.blocks[i].ID, GenStamp: 2000, Length: 2 * testCell}
+			requireBlockData(t, nodes[i], b, g.data[i][:2*testCell])
+		}
 
-	few := group(2*testCell, 0, 2*testCell, 2*testCell, 2*testCell)
-	enough := group(2*testCell, 2*testCell, 2*testCell, 2*testCell, 2*testCell)
-	require.NoError(t, nodes[3].Close())
-	require.NoError(t, nodes[4].Close())
-	require.Nil(t, few.runBlockRecovery(t, 2000), "the group is not dropped because datanodes are down")
-	require.EqualValues(t, 6*testCell, enough.runBlockRecovery(t, 2000).NewLength)
+		for _, lengths := range [][]int{{}, {100}, {testCell, testCell}, {testCell, testCell, 100, 0, 0}} {
+			commit := group(lengths...).runBlockRecovery(t, 2000)
+			require.True(t, commit.Delete && commit.Close && commit.NewLength == 0, "%v: %+v", lengths, commit)
+		}
+
+		few := group(2*testCell, 0, 2*testCell, 2*testCell, 2*testCell)
+		enough := group(2*testCell, 2*testCell, 2*testCell, 2*testCell, 2*testCell)
+		require.NoError(t, nodes[3].Close())
+		require.NoError(t, nodes[4].Close())
+		require.Nil(t, few.runBlockRecovery(t, 2000), "the group is not dropped because datanodes are down")
+		require.EqualValues(t, 6*testCell, enough.runBlockRecovery(t, 2000).NewLength)
+	})
 }
 
 // Each field lists the replicas of one RS-3-2 internal block, with one character per replica.
@@ -183,7 +190,7 @@ func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		}
 		clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
 		var commit control.CommitSyncRequest
-		err := recoverBlockGroup(t.Context(), cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
+		_, err := truncateBlockGroup(t.Context(), cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
 		if want.stripes == retry {
 			require.Error(t, err, group)
 			continue

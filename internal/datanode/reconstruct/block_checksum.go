@@ -181,12 +181,8 @@ func (re *Reconstructor) computeLostInternalBlockChecksum(ctx context.Context, s
 		return nil, err
 	}
 	re.counters.Striped.Checksums.Add(1)
-	_, err = re.decodeWithRetry(ctx, g, choosePieceSize(g.target.Length, int64(sum.BytesPer), packetSize), readOptions{client: DegradedReadClient, tokens: tokens}, func(x *sourceCombiner) (err error) {
-		d := newReader(re, g.target, sum, dfs.BlockSum{}, x)
-		defer d.Close()
-		if err = d.computeFirstPiece(); err == nil {
-			r, err = d.computeChecksum(q)
-		}
+	err = re.decodeToReader(ctx, g, sum, tokens, func(d *Reader) (err error) {
+		r, err = d.computeChecksum(q)
 		return err
 	})
 	return r, err

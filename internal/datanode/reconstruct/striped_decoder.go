@@ -216,6 +216,41 @@ func (re *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecode
 	}
 }
 
+// ReadLostInternalBlock calls read with a Reader that reconstructs the internal block b from
+// sources, without storing it. If a source fails, it calls read again with a new Reader.
+func (re *Reconstructor) ReadLostInternalBlock(
+	ctx context.Context, s *dfs.Stripe, b dfs.Block, sources []dfs.BlockSource,
+	read func(*Reader) error,
+) error {
+	dec, err := newStripedDecoder(s, b, sources)
+	if err != nil {
+		return err
+	}
+	sum, err := re.probeChecksumType(ctx, dec, nil)
+	if err != nil {
+		return err
+	}
+	return re.decodeToReader(ctx, dec, sum, nil, read)
+}
+
+// decodeToReader is like decodeWithRetry, but passes the target block as a Reader.
+func (re *Reconstructor) decodeToReader(
+	ctx context.Context, dec *stripedDecoder, sum datatransfer.Checksum, tokens []*dfs.Token,
+	read func(*Reader) error,
+) error {
+	pieceSize := choosePieceSize(dec.target.Length, int64(sum.BytesPer), packetSize)
+	opt := readOptions{client: DegradedReadClient, tokens: tokens}
+	_, err := re.decodeWithRetry(ctx, dec, pieceSize, opt, func(x *sourceCombiner) error {
+		r := newReader(re, dec.target, sum, dfs.BlockSum{}, x)
+		defer r.Close()
+		if err := r.computeFirstPiece(); err != nil {
+			return err
+		}
+		return read(r)
+	})
+	return err
+}
+
 // reconstructInternalBlock implements EncodeOrReconstructBlock for an internal block of a block
 // group.
 func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd dfs.Command) (res Result, err error) {
