@@ -293,16 +293,36 @@ func (n *NameNode) closeFileWithLostBlockLocked(b op.BlockInfo, now time.Time) o
 	if began, _ := n.active.activeSince(); !known && (n.blocks.HasAbsentPipelineNode(b.ID) || now.Sub(began) < timeout) {
 		return nil
 	}
+	if !known && b.EC == nil && n.mayWholePipelineBeAbsentLocked(b) {
+		return nil
+	}
 	return &op.CommitSync{Head: head, Block: b.Block, Close: true, Remove: true}
+}
+
+// mayWholePipelineBeAbsentLocked reports whether a block's pipeline is unknown, and enough
+// DataNodes are absent to have formed it. They may then have flushed bytes, which the edit log does
+// not show.
+func (n *NameNode) mayWholePipelineBeAbsentLocked(b op.BlockInfo) bool {
+	if len(n.blocks.ExpectedLocations(b.ID)) > 0 {
+		return false
+	}
+	f, _ := n.ns.Inode(b.File)
+	replication := replicationForNewBlock(n.ns.EffectiveStoragePolicy(b.File), f.Replication)
+	present, absent := n.volumes.CountDataNodes(n.blocks.FullyReportedVolumeIDs())
+	return present == 0 || absent >= int(replication)
 }
 
 // persistReportedVolumeID saves the ID of a DataNode volume that has sent a block report. After a
 // NameNode restart, lease recovery waits for the saved volumes to report again.
-func (n *NameNode) persistReportedVolumeID(storageID string) {
+func (n *NameNode) persistReportedVolumeID(uuid, storageID string) {
+	var addr string
 	n.nsMu.RLock()
+	if node := n.blocks.Node(uuid); node != nil {
+		addr = node.TransferAddr()
+	}
 	noOpenFiles := len(n.ns.ListOpenFiles(0, 1)) == 0
 	n.nsMu.RUnlock()
-	if err := n.volumes.Add(storageID, noOpenFiles); err != nil {
+	if err := n.volumes.Add(storageID, addr, noOpenFiles); err != nil {
 		n.log.Warn("cannot save the list of DataNode volumes", "err", err)
 	}
 }

@@ -578,13 +578,35 @@ func TestShortHardLimitDoesNotDropUnreportedBlock(t *testing.T) {
 		defer r.stop()
 		r.createFile("root", "/f", "w")
 		r.reportReplicasBeingWritten(r.addBlock("/f", "w", nil))
-		r.nodes = nil
+		r.nodes = r.nodes[:1]
 		r.restart()
+		r.nodes[0].sendBlockReport()
 		r.advanceTime(50 * time.Second)
 		require.EqualValues(t, 1, r.NamespaceCounts().Blocks)
 		r.advanceTime(20 * time.Second)
 		require.Zero(t, r.NamespaceCounts().Blocks)
 	})
+}
+
+func TestFlushedBlockIsKeptWhileItsWholePipelineMayBeAbsent(t *testing.T) {
+	for _, dataNodes := range []int{2, 3, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newTestCluster(t, dataNodes, withShortLeases)
+			defer r.stop()
+			lb := r.beginWrite(-1)
+			all := r.nodes
+			r.nodes = all[len(lb.Locs):]
+			r.restart()
+			for _, d := range r.nodes {
+				d.sendBlockReport()
+			}
+			r.advanceTime(5 * time.Minute)
+			require.False(t, r.recoverLease())
+			all[0].register()
+			all[0].sendBlockReport()
+			require.True(t, r.recoverLease(), "a DataNode of the pipeline has no replica")
+		})
+	}
 }
 
 func withShortLeases(c *Config) { c.Leases.Soft, c.Leases.Hard = time.Minute, 2*time.Minute }

@@ -35,21 +35,26 @@ type KnownVolumes struct {
 	name string
 
 	mu      sync.Mutex
-	ids     map[string]bool
-	awaited map[string]bool // the volumes that were loaded and have not been added again
+	ids     map[string]string // the address of each volume's DataNode, or "" if it is unknown
+	awaited map[string]string // the volumes that were loaded and have not been added again
 }
 
 // LoadKnownVolumes reads the list of known DataNode volumes from the name directory dir.
 func LoadKnownVolumes(fs vfs.FS, dir string) *KnownVolumes {
-	v := &KnownVolumes{fs: fs, name: path.Join(dir, volumesFile), ids: map[string]bool{}}
+	v := &KnownVolumes{fs: fs, name: path.Join(dir, volumesFile), ids: map[string]string{}}
 	text, err := vfs.ReadFile(fs, v.name, maxVolumesFile)
+	var id string
 	for line := range strings.Lines(string(text)) {
-		if id, ok := strings.CutPrefix(line, "volume="); ok {
-			v.ids[strings.TrimSuffix(id, "\n")] = true
+		switch key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "="); key {
+		case "volume":
+			id = value
+			v.ids[id] = ""
+		case "datanode":
+			v.ids[id] = value
 		}
 	}
 	if err != nil || string(text) != v.encodeLocked() {
-		v.ids = map[string]bool{unknownVolumes: true}
+		v.ids = map[string]string{unknownVolumes: ""}
 	}
 	v.awaited = maps.Clone(v.ids)
 	delete(v.awaited, unknownVolumes)
@@ -63,17 +68,18 @@ func (v *KnownVolumes) HaveAllReturned() bool {
 	return len(v.awaited) == 0
 }
 
-// Add records the storage ID of a DataNode volume. If noOpenFiles is set, no unlisted volume can
-// hold a block under construction, so Add also marks the list as complete by removing
-// unknownVolumes.
-func (v *KnownVolumes) Add(storageID string, noOpenFiles bool) error {
+// Add records the storage ID of a volume and its DataNode's address. If noOpenFiles is set, no
+// unlisted volume can hold a block under construction, so Add also marks the list as complete by
+// removing unknownVolumes.
+func (v *KnownVolumes) Add(storageID, addr string, noOpenFiles bool) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.awaited, storageID)
-	if v.ids[storageID] && !(noOpenFiles && v.ids[unknownVolumes]) {
+	_, incomplete := v.ids[unknownVolumes]
+	if old, ok := v.ids[storageID]; ok && old == addr && !(noOpenFiles && incomplete) {
 		return nil
 	}
-	v.ids[storageID] = true
+	v.ids[storageID] = addr
 	if noOpenFiles {
 		delete(v.ids, unknownVolumes)
 	}
@@ -92,6 +98,23 @@ func (v *KnownVolumes) IsSubsetOf(storageIDs map[string]bool) bool {
 	return true
 }
 
+// CountDataNodes returns how many known DataNodes have a volume in the given set of storage IDs,
+// and how many have none.
+func (v *KnownVolumes) CountDataNodes(storageIDs map[string]bool) (present, absent int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	isPresent := map[string]bool{}
+	for id, addr := range v.ids {
+		if addr != "" && !isPresent[addr] {
+			isPresent[addr] = storageIDs[id]
+			if storageIDs[id] {
+				present++
+			}
+		}
+	}
+	return present, len(isPresent) - present
+}
+
 // RemoveUnreported keeps only the DataNode volumes whose storage IDs the callback returns. The
 // callback runs under v's lock, so that a concurrent Add is not undone.
 func (v *KnownVolumes) RemoveUnreported(reported func() map[string]bool) error {
@@ -99,7 +122,7 @@ func (v *KnownVolumes) RemoveUnreported(reported func() map[string]bool) error {
 	defer v.mu.Unlock()
 	set := reported()
 	before := len(v.ids)
-	maps.DeleteFunc(v.ids, func(id string, _ bool) bool { return !set[id] })
+	maps.DeleteFunc(v.ids, func(id, _ string) bool { return !set[id] })
 	if len(v.ids) == before {
 		return nil
 	}
@@ -110,6 +133,9 @@ func (v *KnownVolumes) encodeLocked() string {
 	var b []byte
 	for _, id := range slices.Sorted(maps.Keys(v.ids)) {
 		b = fmt.Appendf(b, "volume=%s\n", id)
+		if addr := v.ids[id]; addr != "" {
+			b = fmt.Appendf(b, "datanode=%s\n", addr)
+		}
 	}
 	return fmt.Sprintf("%schecksum=%08x\n", b, crc32.Checksum(b, dfs.Castagnoli))
 }
