@@ -38,7 +38,8 @@ func (s *Store) reloadBrokenReplicaLocked(r *replica) bool {
 }
 
 // reloadStateFromFilesLocked sets the replica's state from its files. An intact finalized replica
-// stays finalized. Any other becomes RWR, ending at its last valid checksum.
+// stays finalized, and one whose first write failed stays RBW. Any other becomes RWR, ending at its
+// last valid checksum.
 func (r *replica) reloadStateFromFilesLocked() error {
 	v := r.vol
 	f, err := v.findBlockFiles(r.id)
@@ -88,7 +89,10 @@ func (r *replica) reloadStateFromFilesLocked() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state = dfs.ReplicaRWR
+	// An empty RBW replica tells block recovery that no byte of the block was acknowledged.
+	if r.state != dfs.ReplicaRBW || r.received > 0 || loaded.written > 0 || loaded.sum.chunk == 0 {
+		r.state = dfs.ReplicaRWR
+	}
 	r.genStamp = meta.genStamp
 	r.received = loaded.written
 	r.acked = min(r.acked, loaded.written)

@@ -229,3 +229,23 @@ func TestReloadRewritesBytesThatAFailedTruncationLeft(t *testing.T) {
 		require.Equal(t, data, got)
 	}
 }
+
+func TestReplicaStaysRBWOnlyIfItsFirstWriteFails(t *testing.T) {
+	for stored, want := range map[int]dfs.ReplicaState{0: dfs.ReplicaRBW, 1024: dfs.ReplicaRWR} {
+		f := faultfs.New(vfs.NewMem())
+		s := openTestStore(t, testConfig(f, "/v"))
+		data := patternBytes(2048)
+		w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
+		require.NoError(t, err)
+		require.NoError(t, writePackets(w, data[:stored], 0, 1024))
+		isWrite := func(op faultfs.Op) bool { return op.Kind == faultfs.Write }
+		f.SetHook(faultfs.FailOn(syscall.ENOSPC, isWrite))
+		require.Error(t, writePackets(w, data, stored, 1024))
+		f.SetHook(nil)
+		require.NoError(t, w.Close())
+		r, err := s.InitRecovery(testBlock(1, 1), 2)
+		require.NoError(t, err)
+		require.Equal(t, want, r.State)
+		require.EqualValues(t, stored, r.Block.Length)
+	}
+}
