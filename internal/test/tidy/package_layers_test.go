@@ -40,6 +40,7 @@ var sameLayerImports = map[string][]string{
 	"datanode/server":      {"web/webhdfs"},
 	"config":               {"namenode/server", "datanode/server", "web/webhdfs"},
 	"config/site":          {"config/number", "manual"},
+	"shell/text":           {"blockcodec"},
 	"replicadigest":        {"dfs"},
 	"vfs":                  {"dfs"},
 	"vfs/faultfs":          {"vfs", "dfs"},

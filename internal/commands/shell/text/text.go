@@ -12,6 +12,8 @@ import (
 	"path"
 
 	"github.com/klauspost/compress/zstd"
+
+	"redoubt/internal/blockcodec"
 )
 
 // Decode detects a file's format from its magic bytes, or else from the extension of name, and
@@ -40,9 +42,9 @@ func Decode(f io.Reader, name string) (io.Reader, error) {
 	case ".deflate":
 		return zlib.NewReader(r)
 	case ".snappy":
-		return &blockCodecReader{r: r, name: name, decodeChunk: decodeSnappyChunk}, nil
+		return blockcodec.NewSnappyReader(r, name), nil
 	case ".lz4":
-		return &blockCodecReader{r: r, name: name, decodeChunk: decodeLZ4Chunk}, nil
+		return blockcodec.NewLZ4Reader(r, name), nil
 	case ".zst":
 		d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
 		if err != nil {

@@ -146,15 +146,6 @@ func FuzzAvro(f *testing.F) {
 	})
 }
 
-func FuzzLZ4(f *testing.F) {
-	f.Add([]byte{0x11, 'a', 1, 0, 0x10, 'b'})
-	f.Fuzz(func(t *testing.T, data []byte) {
-		if out, err := decodeLZ4Chunk(nil, data, maxCodecBlock); err == nil {
-			require.LessOrEqual(t, len(out), 256*len(data)+256)
-		}
-	})
-}
-
 func FuzzSequenceText(f *testing.F) {
 	f.Add([]byte("SEQ\x06\x19org.apache.hadoop.io.Text\x20org.apache.hadoop.io.IntWritable\x00\x00\x00\x00\x00\x000123456789abcdef\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, data []byte) {

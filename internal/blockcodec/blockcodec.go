@@ -1,7 +1,10 @@
-package text
+// Package blockcodec decompresses the streams of Hadoop's SnappyCodec and Lz4Codec, which frame
+// compressed blocks in their own way.
+package blockcodec
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -28,6 +31,17 @@ type blockCodecReader struct {
 	left        uint32                                           // uncompressed bytes remaining in the block
 	rest        []byte
 	buf         []byte
+	chunk       bytes.Buffer // grows only as data arrives, whatever length is declared
+}
+
+// NewSnappyReader returns a reader that decompresses r. Its errors start with name.
+func NewSnappyReader(r *bufio.Reader, name string) io.Reader {
+	return &blockCodecReader{r: r, name: name, decodeChunk: decodeSnappyChunk}
+}
+
+// NewLZ4Reader returns a reader that decompresses r. Its errors start with name.
+func NewLZ4Reader(r *bufio.Reader, name string) io.Reader {
+	return &blockCodecReader{r: r, name: name, decodeChunk: decodeLZ4Chunk}
 }
 
 func (b *blockCodecReader) Read(p []byte) (int, error) {
@@ -59,11 +73,11 @@ func (b *blockCodecReader) readChunk() error {
 	if err != nil {
 		return convertToUnexpectedEOF(err)
 	}
-	src, err := readExactly(b.r, int64(n))
-	if err != nil {
+	b.chunk.Reset()
+	if _, err := io.CopyN(&b.chunk, b.r, int64(n)); err != nil {
 		return convertToUnexpectedEOF(err)
 	}
-	if b.buf, err = b.decodeChunk(b.buf[:0], src, int(b.left)); err != nil {
+	if b.buf, err = b.decodeChunk(b.buf[:0], b.chunk.Bytes(), int(b.left)); err != nil {
 		return err
 	}
 	if len(b.buf) == 0 {
@@ -86,8 +100,19 @@ func (b *blockCodecReader) readLengthPrefix() (uint32, error) {
 	return n, nil
 }
 
+func convertToUnexpectedEOF(err error) error {
+	if err == io.EOF {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// snappyMaxRatio is Snappy's highest compression ratio: 3 input bytes yield at most 64.
+const snappyMaxRatio = 22
+
 func decodeSnappyChunk(dst, src []byte, maxDecodedLen int) ([]byte, error) {
-	if n, err := snappy.DecodedLen(src); err != nil || n > maxDecodedLen {
+	n, err := snappy.DecodedLen(src)
+	if err != nil || n > maxDecodedLen || n/snappyMaxRatio > len(src) {
 		return nil, errors.New("corrupt: invalid snappy block")
 	}
 	return snappy.Decode(dst[:cap(dst)], src)

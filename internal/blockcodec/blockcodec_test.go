@@ -1,0 +1,22 @@
+package blockcodec
+
+import (
+	"encoding/binary"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestImpossibleSnappyLengthIsRejectedBeforeDecoding(t *testing.T) {
+	_, err := decodeSnappyChunk(nil, binary.AppendUvarint(nil, maxCodecBlock), maxCodecBlock)
+	require.EqualError(t, err, "corrupt: invalid snappy block")
+}
+
+func FuzzLZ4(f *testing.F) {
+	f.Add([]byte{0x11, 'a', 1, 0, 0x10, 'b'})
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if out, err := decodeLZ4Chunk(nil, data, maxCodecBlock); err == nil {
+			require.LessOrEqual(t, len(out), 256*len(data)+256)
+		}
+	})
+}
