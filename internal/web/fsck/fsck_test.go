@@ -63,7 +63,7 @@ func (s *fakeSource) FsckBlock(c *dfs.Caller, id dfs.BlockID) (dfs.BlockHealth, 
 
 func (s *fakeSource) LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, limit int) (list []dfs.LostBlock, err error) {
 	for _, b := range s.lost {
-		if b.ID > after && len(list) < limit {
+		if b.ID.SequenceNumber() > after && len(list) < limit {
 			list = append(list, b)
 		}
 	}
@@ -292,6 +292,20 @@ func TestLostBlocksAreListedInPages(t *testing.T) {
 		}
 	}
 	require.Equal(t, 250, seen)
+}
+
+func TestLostBlocksWithIDsBeyondTheCookieAreListed(t *testing.T) {
+	for _, first := range []dfs.BlockID{dfs.StripedBit + 16, 1 << 35} {
+		s := newSampleSource(false)
+		for i := range dfs.BlockID(250) {
+			s.lost = append(s.lost, dfs.LostBlock{ID: first + 16*i, Replication: 1, Path: "/f"})
+		}
+		page := runFsck(s, "listcorruptfileblocks=1")
+		require.Equal(t, 250, strings.Count(page, "blk_"))
+		require.Contains(t, page, "Cookie:\t2147483647\n")
+		page = runFsck(s, "listcorruptfileblocks=1&startblockafter=2147483647")
+		require.Contains(t, page, "has no more CORRUPT files")
+	}
 }
 
 func TestDeleteRemovesFilesWithLostBlocks(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -183,8 +184,49 @@ func (c *checker) printStoragePolicies() {
 // dfs.namenode.max-corrupt-file-blocks-returned.
 const lostBlocksPageSize = 100
 
-// listLostBlocks prints one page of lost blocks. The paging cookie is the last block ID minus
-// dfs.FirstBlockID, because Hadoop's client stores the cookie in 32 bits.
+// lostBlocksCookie returns the paging cookie that continues after a block. Hadoop's client accepts
+// only a positive 32-bit number, so ok is false for some of the IDs of an old or imported cluster.
+func lostBlocksCookie(last dfs.BlockID) (cookie uint64, ok bool) {
+	cookie = uint64(lastIDInRange(last) - dfs.FirstBlockID + 1)
+	return cookie, cookie > 0 && cookie < endCookie
+}
+
+// endCookie is the paging cookie after which there are no more blocks.
+const endCookie = math.MaxInt32
+
+// lastIDInRange returns the highest ID that a block or block group takes, without dfs.StripedBit.
+func lastIDInRange(id dfs.BlockID) dfs.BlockID {
+	if id.IsStriped() {
+		return id.SequenceNumber() + dfs.MaxBlocksInGroup - 1
+	}
+	return id
+}
+
+// readLostBlocksPage returns the lost blocks that follow a cookie, and the next cookie. It extends
+// the page until it ends with a block that has a cookie.
+func (c *checker) readLostBlocksPage(cookie uint64) (list []dfs.LostBlock, next uint64, err error) {
+	if cookie == endCookie {
+		return nil, cookie, nil
+	}
+	var after dfs.BlockID
+	if cookie > 0 {
+		after = dfs.FirstBlockID + dfs.BlockID(cookie) - 1
+	}
+	for {
+		page, err := c.cfg.Source.LostBlocks(&c.caller, c.path, after, lostBlocksPageSize)
+		if err != nil || len(page) == 0 {
+			return list, cookie, err
+		}
+		list = append(list, page...)
+		last := page[len(page)-1].ID
+		if next, ok := lostBlocksCookie(last); ok {
+			return list, next, nil
+		}
+		after, cookie = lastIDInRange(last), endCookie
+	}
+}
+
+// listLostBlocks prints one page of lost blocks.
 func (c *checker) listLostBlocks() error {
 	skip, err := uint64(0), error(nil)
 	if c.startAfter != "" {
@@ -192,19 +234,13 @@ func (c *checker) listLostBlocks() error {
 			return dfs.Errorf(dfs.IllegalArgument, "startblockafter %q is not a number", c.startAfter)
 		}
 	}
-	after := dfs.FirstBlockID + dfs.BlockID(skip) - 1
-	list, err := c.cfg.Source.LostBlocks(&c.caller, c.path, after, lostBlocksPageSize)
+	list, skip, err := c.readLostBlocksPage(skip)
 	if err != nil {
 		return err
 	}
 	count := strconv.Itoa(len(list))
 	switch {
 	case len(list) > 0:
-		last := list[len(list)-1].ID
-		skip = uint64(last.SequenceNumber() - dfs.FirstBlockID + 1)
-		if last.IsStriped() {
-			skip += dfs.MaxBlocksInGroup - 1
-		}
 	case skip == 0:
 		count = "no"
 	default:
