@@ -36,13 +36,12 @@ func (n *NameNode) DatanodeBlocks(ctx context.Context, c *dfs.Caller, req *dfs.G
 	}
 	s := &balancerScan{n: n, req: req, coldBefore: r.startTimeMillis() - req.Interval}
 	n.nsMu.RLock()
-	span := n.blocks.BlockIDScanRangeSize()
+	start, end := n.blocks.ChooseScanRange(rand.Float64())
 	n.nsMu.RUnlock()
-	if span == 0 {
+	if start == 0 {
 		return nil, nil
 	}
-	start := rand.Uint64N(span)
-	if err := s.scanBlockRange(ctx, start, span); err != nil {
+	if err := s.scanBlockRange(ctx, start, end); err != nil {
 		return nil, err
 	}
 	if err := s.scanBlockRange(ctx, 0, start); err != nil {

@@ -109,6 +109,9 @@ func (s blockSource) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return s.n.ns.NextIssuedBlockID(id)
 }
 
+// NextBlockInUse returns the smallest ID of an existing block that is at least id.
+func (s blockSource) NextBlockInUse(id dfs.BlockID) dfs.BlockID { return s.n.ns.NextBlockInUse(id) }
+
 // IsGenStampAllocated reports whether a generation stamp was ever allocated.
 func (s blockSource) IsGenStampAllocated(stamp dfs.GenStamp) bool {
 	return s.n.ns.IsGenStampIssued(stamp)

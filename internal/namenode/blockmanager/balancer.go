@@ -17,7 +17,7 @@ type MovableBlocksQuery struct {
 }
 
 // AppendMovableBlocks appends to dst the blocks that a balancer could move, with their healthy
-// replicas' locations. It scans at most budget block IDs from the given position, and returns the
+// replicas' locations. It scans at most budget blocks from the given position, and returns the
 // next position, or 0 at the end. It fails if the DataNode is unknown.
 func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBlocksQuery, from uint64, budget int) ([]dfs.BlockWithLocations, uint64, error) {
 	m.mu.RLock()
@@ -26,32 +26,25 @@ func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBl
 	if n == nil {
 		return dst, 0, dfs.Errorf(dfs.IllegalArgument, "Datanode %s not found.", q.Node)
 	}
-	span := min(m.allocatedBlockIDRangeSize(), uint64(len(m.replicas.pages))<<pageBits)
-	if q.To > 0 {
-		span = min(span, q.To)
-	}
-	for ; budget > 0 && from < span; budget-- {
-		if m.replicas.pages[from>>pageBits] == nil {
-			from = (from>>pageBits + 1) << pageBits
-			continue
+	for range budget {
+		id, r := m.replicas.nextRecord(&from)
+		if r == nil || q.To > 0 && from > q.To {
+			return dst, 0, nil
 		}
-		id := m.replicas.blockIDAtIndex(from)
-		from++
 		if b, ok := m.describeBlockIfMovable(id, n, q); ok {
 			dst = append(dst, b)
 		}
 	}
-	if from >= span {
-		from = 0
-	}
 	return dst, from, nil
 }
 
-// BlockIDScanRangeSize returns the size of the block ID range that AppendMovableBlocks scans.
-func (m *Manager) BlockIDScanRangeSize() uint64 {
+// ChooseScanRange returns two positions for AppendMovableBlocks: the one that follows the given
+// fraction of all blocks, and the end of the table. start is 0 if there are no blocks.
+func (m *Manager) ChooseScanRange(fraction float64) (start, end uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.allocatedBlockIDRangeSize()
+	index := &m.replicas.index
+	return index.IDAt(int(fraction * float64(index.Len()))), uint64(m.src.LastBlock()) + 1
 }
 
 // describeBlockIfMovable returns a block and its locations for the balancer, if DataNode n has a

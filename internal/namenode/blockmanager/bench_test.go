@@ -26,6 +26,10 @@ func (u uniformSource) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return max(id, dfs.FirstBlockID)
 }
 
+func (u uniformSource) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
+	return u.NextAllocatedBlockID(id)
+}
+
 const benchNodes = 10
 
 // newManagerAndBlockReports returns a Manager for n blocks and the block reports of its ten

@@ -102,21 +102,13 @@ func (s *BlockGroupScrubber) ScheduleScrubs(m *Manager, now time.Time, fraction 
 	t := &m.replicas
 	s.backlog = min(s.backlog+fraction*float64(t.groups), float64(t.groups))
 	for budget := scrubBudget; s.backlog >= 1 && limit > 0 && budget > 0 && !m.areRepairsAndDeletionsSuspended(); budget-- {
-		switch n := s.cursor >> pageBits; {
-		case n >= uint64(len(t.pages)):
+		switch id, r := t.nextRecord(&s.cursor); {
+		case r == nil:
 			s.cursor = 0
-		case t.pages[n] == nil:
-			s.cursor = (n + 1) << pageBits
+		case !id.IsStriped() || id.Index() != 0:
+		case s.skip > 0:
+			s.skip--
 		default:
-			id := t.blockIDAtIndex(s.cursor)
-			s.cursor++
-			if !id.IsStriped() || id.Index() != 0 {
-				continue
-			}
-			if s.skip > 0 {
-				s.skip--
-				continue
-			}
 			s.backlog--
 			limit--
 			if m.scheduleScrub(id) {

@@ -2,6 +2,7 @@ package blockmanager
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/idtable"
 	"redoubt/internal/namenode/planner"
 )
 
@@ -26,12 +27,6 @@ const (
 // maxStorages is the most storages that a replicaSlot can distinguish, about four million.
 const maxStorages = int(slotStorage) - 1
 
-// Block IDs are sequential, so the table needs no hashing:
-//
-//	id - FirstBlockID    0x0001A2 37
-//	                     -------- --
-//	                     page     record: three slots, overflow link, flags
-//
 // A hundred million blocks take 2 GB of records, which the garbage collector never scans. To keep
 // records small, each property is one flag bit, and only rare properties have a map entry.
 
@@ -103,22 +98,22 @@ type overflowSlots struct {
 }
 
 const (
-	pageBits          = 8
+	pageBits          = 10
 	pageSize          = 1 << pageBits
 	overflowChunkBits = 10
 )
 
-// recordPage holds the records of consecutive block IDs. It has no pointers, so the garbage
+// recordPage is the unit in which records are allocated. It has no pointers, so the garbage
 // collector does not scan it.
-type recordPage struct {
-	records [pageSize]blockRecord
-	used    int
-}
+type recordPage [pageSize]blockRecord
 
-// blockTable maps block IDs to records. IDs are sequential, so a list of pages is enough. It holds
-// only IDs that the namespace knows.
+// blockTable maps block IDs to records. It holds only IDs that the namespace knows. Records are
+// packed into pages regardless of their IDs, which are sparse in an old cluster, and never move.
 type blockTable struct {
+	index          idtable.Table // maps an ID without dfs.StripedBit to the 1-based number of its record
 	pages          []*recordPage
+	recordCount    uint32   // number of records ever allocated from pages
+	freeRecords    []uint32 // numbers of the records that can be reused
 	overflow       [][]overflowSlots
 	free           uint32 // 1-based index of the first unused overflowSlots; 0 if none
 	overflowCount  uint32
@@ -129,12 +124,11 @@ type blockTable struct {
 
 // lookupRecord returns the record of a block, or nil.
 func (t *blockTable) lookupRecord(id dfs.BlockID) *blockRecord {
-	i := uint64(id.SequenceNumber() - dfs.FirstBlockID) // an ID below FirstBlockID wraps to a huge index
-	n := i >> pageBits
-	if n >= uint64(len(t.pages)) || t.pages[n] == nil {
+	n := t.index.Get(uint64(id.SequenceNumber()))
+	if n == 0 {
 		return nil
 	}
-	r := &t.pages[n].records[i&(pageSize-1)]
+	r := t.recordAt(n)
 	if r.flags&(flagUsed|flagInternal) != flagsForNewBlockRecord(id) {
 		return nil
 	}
@@ -148,34 +142,51 @@ func flagsForNewBlockRecord(id dfs.BlockID) uint32 {
 	return flagUsed
 }
 
-// blockIDAtIndex returns the block ID at table index i, with dfs.StripedBit for an internal block.
-func (t *blockTable) blockIDAtIndex(i uint64) dfs.BlockID {
-	id := dfs.FirstBlockID + dfs.BlockID(i)
-	if t.internalBlocks > 0 && t.lookupRecord(id|dfs.StripedBit) != nil {
-		return id | dfs.StripedBit
-	}
-	return id
+// recordAt returns the record with the 1-based number n.
+func (t *blockTable) recordAt(n uint32) *blockRecord {
+	n--
+	return &t.pages[n>>pageBits][n&(pageSize-1)]
 }
 
-// getOrCreateRecord returns the record of a block. id must be at least dfs.FirstBlockID.
+// nextRecord returns the first block at or after *cursor, an ID without dfs.StripedBit, and moves
+// the cursor past it. At the end of the table it returns 0, nil.
+func (t *blockTable) nextRecord(cursor *uint64) (dfs.BlockID, *blockRecord) {
+	id, n := t.index.Next(*cursor)
+	if n == 0 {
+		return 0, nil
+	}
+	*cursor = id + 1
+	r := t.recordAt(n)
+	if r.flags&flagInternal != 0 {
+		return dfs.BlockID(id) | dfs.StripedBit, r
+	}
+	return dfs.BlockID(id), r
+}
+
+// getOrCreateRecord returns the record of a block.
 func (t *blockTable) getOrCreateRecord(id dfs.BlockID) *blockRecord {
-	i := uint64(id.SequenceNumber() - dfs.FirstBlockID)
-	n := i >> pageBits
-	for uint64(len(t.pages)) <= n {
-		t.pages = append(t.pages, nil)
-	}
-	if t.pages[n] == nil {
-		t.pages[n] = new(recordPage)
-	}
-	p := t.pages[n]
-	r := &p.records[i&(pageSize-1)]
-	if r.flags&flagUsed == 0 {
-		r.flags = flagsForNewBlockRecord(id)
+	n := t.index.Get(uint64(id.SequenceNumber()))
+	if n == 0 {
+		n = t.allocRecord()
+		*t.recordAt(n) = blockRecord{flags: flagsForNewBlockRecord(id)}
+		t.index.Set(uint64(id.SequenceNumber()), n)
 		t.adjustInternalBlockCount(id, 1)
-		p.used++
 		t.used++
 	}
-	return r
+	return t.recordAt(n)
+}
+
+func (t *blockTable) allocRecord() uint32 {
+	if last := len(t.freeRecords) - 1; last >= 0 {
+		n := t.freeRecords[last]
+		t.freeRecords = t.freeRecords[:last]
+		return n
+	}
+	if int(t.recordCount>>pageBits) == len(t.pages) {
+		t.pages = append(t.pages, new(recordPage))
+	}
+	t.recordCount++
+	return t.recordCount
 }
 
 func (t *blockTable) adjustInternalBlockCount(id dfs.BlockID, delta int64) {
@@ -200,13 +211,9 @@ func (t *blockTable) freeRecord(id dfs.BlockID) {
 	}
 	*r = blockRecord{}
 	t.adjustInternalBlockCount(id, -1)
-	n := uint64(id.SequenceNumber()-dfs.FirstBlockID) >> pageBits
+	t.freeRecords = append(t.freeRecords, t.index.Get(uint64(id.SequenceNumber())))
+	t.index.Set(uint64(id.SequenceNumber()), 0)
 	t.used--
-	p := t.pages[n]
-	p.used--
-	if p.used == 0 {
-		t.pages[n] = nil
-	}
 }
 
 // freeRecordIfEmpty frees a block record that has no replicas and no state worth keeping.

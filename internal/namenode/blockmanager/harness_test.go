@@ -71,6 +71,10 @@ func (tc *testCluster) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return id
 }
 
+func (tc *testCluster) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
+	return tc.NextAllocatedBlockID(id)
+}
+
 const testBlock = 1 << 20
 
 var testConfig = Config{Seed: 1, Liveness: Liveness{MaxPause: time.Hour}}

@@ -17,14 +17,13 @@ func (m *Manager) CheckInvariants() error {
 	defer m.mu.Unlock()
 	c := invariantChecker{m: m, slots: map[*storage]int64{}, unseen: map[*storage]int64{}}
 	c.digests = make([]replicadigest.Digest, len(m.replicas.storages))
-	for i, p := range m.replicas.pages {
-		for j := 0; p != nil && j < pageSize; j++ {
-			r := &p.records[j]
-			if r.flags&flagUsed != 0 {
-				c.checkBlockRecord(m.replicas.blockIDAtIndex(uint64(i*pageSize+j)), r)
-			} else if *r != (blockRecord{}) {
-				c.expectEqual("an unused record", *r, blockRecord{})
-			}
+	var cursor uint64
+	for range m.replicas.index.Len() {
+		c.checkBlockRecord(m.replicas.nextRecord(&cursor))
+	}
+	for _, n := range m.replicas.freeRecords {
+		if r := m.replicas.recordAt(n); *r != (blockRecord{}) {
+			c.expectEqual("an unused record", *r, blockRecord{})
 		}
 	}
 	c.expectEqual("replicas, safe blocks, excess replicas, records", [4]int64{m.totalReplicas, m.safe, m.excess, m.replicas.used}, [4]int64{c.total, c.safe, c.excess, c.used})

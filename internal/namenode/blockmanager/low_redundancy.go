@@ -60,24 +60,17 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 	if count == 0 {
 		return nil, 0
 	}
-	first := uint64(0)
-	after = after.SequenceNumber()
-	if after >= dfs.FirstBlockID {
-		first = uint64(after + 1 - dfs.FirstBlockID)
-	}
-	pages := m.replicas.pages
-	for i := first; ; i++ {
-		switch p := i >> pageBits; {
-		case p >= uint64(len(pages)):
+	cursor := uint64(after.SequenceNumber()) + 1
+	for i := 0; i < listScanLimit && len(list) != max; i++ {
+		id, r := m.replicas.nextRecord(&cursor)
+		if r == nil {
 			return list, 0
-		case i >= first+listScanLimit || len(list) == max:
-			return list, dfs.FirstBlockID + dfs.BlockID(i) - 1
-		case pages[p] == nil:
-			i |= pageSize - 1
-		case pages[p].records[i&(pageSize-1)].flags&mask == want:
-			list = append(list, m.replicas.blockIDAtIndex(i))
+		}
+		if r.flags&mask == want {
+			list = append(list, id)
 		}
 	}
+	return list, dfs.BlockID(cursor - 1)
 }
 
 // lowRedundancyQueues holds the blocks that need repair, by priority, like HDFS's

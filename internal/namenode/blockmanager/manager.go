@@ -74,11 +74,11 @@ type pendingWork struct {
 // and, after a change that affects many blocks, re-evaluates each block.
 type blockSweep struct {
 	dirtyStorages int    // number of storages whose replicas await removal
-	cursor        uint64 // next block ID to scan, relative to dfs.FirstBlockID
-	// toEvaluate is the number of block IDs left in the current redundancy scan. An event that
-	// affects all blocks, such as the end of startup, restarts the scan.
-	toEvaluate uint64
-	pass       uint64 // number of redundancy scans started so far
+	cursor        uint64 // next block ID to scan, without dfs.StripedBit
+	// evaluateEnd is the block ID before which the current redundancy scan ends, or 0 if none runs.
+	// An event that affects all blocks, such as the end of startup, restarts the scan.
+	evaluateEnd uint64
+	pass        uint64 // number of redundancy scans started so far
 }
 
 // timers holds the schedule of the periodic work.

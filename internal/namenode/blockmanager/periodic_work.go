@@ -88,7 +88,7 @@ func (m *Manager) expireDeadDataNodes(now time.Time) {
 
 // startDecommissionScanIfDue periodically re-evaluates all blocks while a node is leaving service.
 func (m *Manager) startDecommissionScanIfDue(now time.Time) {
-	if now.Before(m.nextDecommissionCheck) || m.sweep.toEvaluate > 0 {
+	if now.Before(m.nextDecommissionCheck) || m.sweep.evaluateEnd > 0 {
 		return
 	}
 	m.nextDecommissionCheck = now.Add(m.cfg.Repair.DecommissionInterval)
@@ -100,17 +100,9 @@ func (m *Manager) startDecommissionScanIfDue(now time.Time) {
 	}
 }
 
-// allocatedBlockIDRangeSize returns the size of the range of block IDs issued so far.
-func (m *Manager) allocatedBlockIDRangeSize() uint64 {
-	if last := m.src.LastBlock(); last >= dfs.FirstBlockID {
-		return uint64(last-dfs.FirstBlockID) + 1
-	}
-	return 0
-}
-
 func (m *Manager) startRedundancyScan() {
 	m.sweep.pass++
-	m.sweep.cursor, m.sweep.toEvaluate = 0, m.allocatedBlockIDRangeSize()
+	m.sweep.cursor, m.sweep.evaluateEnd = 0, uint64(m.src.LastBlock())+1
 	unsettled := m.cluster.CountNodes(func(n *planner.Node) bool { return n.Unsettled }) > 0
 	for _, n := range m.registry.nodes {
 		n.decommission.underReplicated = 0
@@ -118,7 +110,7 @@ func (m *Manager) startRedundancyScan() {
 			n.decommission.pass = m.sweep.pass + 1
 		}
 	}
-	if m.sweep.toEvaluate == 0 {
+	if m.src.LastBlock() < dfs.FirstBlockID { // no block was ever allocated
 		m.finishRedundancyScan()
 	}
 }
@@ -126,42 +118,19 @@ func (m *Manager) startRedundancyScan() {
 // scanNextBlockBatch removes the replicas that are on lost storages or that a full block report
 // omitted. During a redundancy scan it also evaluates the blocks. It reports whether more remain.
 func (m *Manager) scanNextBlockBatch() bool {
-	span := m.allocatedBlockIDRangeSize()
-	evaluating := m.sweep.toEvaluate > 0 && !m.startup
+	evaluating := m.sweep.evaluateEnd > 0 && !m.startup
 	budget := sweepBudget
 	for (evaluating || m.sweep.dirtyStorages > 0) && budget > 0 {
-		if m.sweep.cursor >= span {
-			m.sweep.cursor = 0
-			if span == 0 {
-				break
-			}
-		}
-		n := m.sweep.cursor >> pageBits
-		if n >= uint64(len(m.replicas.pages)) || m.replicas.pages[n] == nil {
-			if !evaluating {
-				m.sweep.cursor = (n + 1) << pageBits
-				budget--
-				continue
-			}
-			if gap := m.countUnallocatedIDsToSkip(span); gap > 0 { // skip block IDs that were never issued
-				m.sweep.cursor += gap
-				budget--
-				m.sweep.toEvaluate -= min(gap, m.sweep.toEvaluate)
-				if m.sweep.toEvaluate == 0 {
-					evaluating = false
-					m.finishRedundancyScan()
-				}
-				continue
-			}
-		}
-		id := m.replicas.blockIDAtIndex(m.sweep.cursor)
-		// If the block table has no record of this ID, ask the namespace whether the block is
-		// striped.
-		if evaluating && m.replicas.lookupRecord(id) == nil {
-			id = m.src.addStripedBitIfInternalBlock(id)
-		}
-		m.sweep.cursor++
 		budget--
+		id := m.advanceSweep(evaluating)
+		if evaluating && (id == 0 || m.sweep.cursor > m.sweep.evaluateEnd) {
+			evaluating = false
+			m.finishRedundancyScan()
+		}
+		if id == 0 {
+			m.sweep.cursor = 0
+			continue
+		}
 		changed := m.removeLostAndUnreportedReplicas(id)
 		if r := m.replicas.lookupRecord(id); (evaluating || changed) && r != nil && r.flags&flagGroup != 0 {
 			budget -= groupEffort
@@ -169,11 +138,6 @@ func (m *Manager) scanNextBlockBatch() bool {
 		if evaluating {
 			budget -= sweepBudget/evaluateBudget - 1
 			m.evaluateRedundancyAndDecommission(id)
-			m.sweep.toEvaluate--
-			if m.sweep.toEvaluate == 0 {
-				evaluating = false
-				m.finishRedundancyScan()
-			}
 		} else if changed {
 			budget -= sweepBudget/evaluateBudget - 1
 			m.evaluateBlockRedundancy(id)
@@ -183,13 +147,20 @@ func (m *Manager) scanNextBlockBatch() bool {
 	return evaluating || m.sweep.dirtyStorages > 0
 }
 
-// countUnallocatedIDsToSkip returns how many never-allocated block IDs follow the scan cursor.
-func (m *Manager) countUnallocatedIDsToSkip(span uint64) uint64 {
-	next := m.src.NextAllocatedBlockID(dfs.FirstBlockID + dfs.BlockID(m.sweep.cursor))
-	if next == 0 {
-		return span - m.sweep.cursor
+// advanceSweep returns the next block that has a record, or 0 at the end. With includeUnreported,
+// it also returns the blocks that only the namespace knows.
+func (m *Manager) advanceSweep(includeUnreported bool) dfs.BlockID {
+	from := dfs.BlockID(m.sweep.cursor)
+	id, r := m.replicas.nextRecord(&m.sweep.cursor)
+	if !includeUnreported || r != nil && id.SequenceNumber() == from {
+		return id
 	}
-	return min(uint64(next-dfs.FirstBlockID), span) - m.sweep.cursor
+	next := m.src.NextBlockInUse(from)
+	if next == 0 || r != nil && next >= id.SequenceNumber() {
+		return id
+	}
+	m.sweep.cursor = uint64(next) + 1
+	return m.src.addStripedBitIfInternalBlock(next)
 }
 
 // removeLostAndUnreportedReplicas removes a block's lost and unreported replicas and reports
@@ -243,6 +214,7 @@ func (m *Manager) recordBlockDelayingDecommission(id dfs.BlockID) {
 // finishRedundancyScan completes the decommissioning or maintenance entry of the nodes that no
 // block depends on any more.
 func (m *Manager) finishRedundancyScan() {
+	m.sweep.evaluateEnd = 0
 	if m.startup {
 		return
 	}

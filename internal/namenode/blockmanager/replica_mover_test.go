@@ -241,7 +241,7 @@ func TestListingOfMovableBlocks(t *testing.T) {
 			require.Greater(t, next, from)
 			from = next
 		}
-		require.Greater(t, steps, 10)
+		require.Greater(t, steps, 400/50)
 		require.Equal(t, blocks, got)
 		list, _, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: uuid, MinSize: testBlock + 1}, 0, 1<<20)
 		require.NoError(t, err)

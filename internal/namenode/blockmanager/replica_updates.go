@@ -7,7 +7,7 @@ import (
 	"redoubt/dfs"
 )
 
-func isBlockIDInTableRange(id dfs.BlockID) bool { return id.SequenceNumber() >= dfs.FirstBlockID }
+func isBlockIDInTableRange(id dfs.BlockID) bool { return id.SequenceNumber() != 0 }
 
 // addReplica adds a healthy replica of a complete block, or returns false if it is already known.
 func (m *Manager) addReplica(id dfs.BlockID, r *blockRecord, s *storage) bool {

@@ -39,19 +39,15 @@ func (s *staleScanner) continueScan(m *Manager, now time.Time) bool {
 		return false // during startup, replica counts are still incomplete
 	}
 	s.detectStaleNodes(m, now)
-	for budget := sweepBudget; s.scanning && budget > 0; budget -= pageSize {
-		if s.page >= len(m.replicas.pages) {
+	for budget := sweepBudget; s.scanning && budget > 0; budget-- {
+		id, r := m.replicas.nextRecord(&s.cursor)
+		if r == nil {
 			s.scanning = false
 			s.previous = s.current
 			s.current = StaleRisk{}
 			break
 		}
-		if p := m.replicas.pages[s.page]; p != nil {
-			for i := range p.records {
-				budget -= s.countBlockIfAtRisk(m, m.replicas.blockIDAtIndex(uint64(s.page<<pageBits+i)), &p.records[i])
-			}
-		}
-		s.page++
+		budget -= s.countBlockIfAtRisk(m, id, r)
 	}
 	return s.scanning
 }

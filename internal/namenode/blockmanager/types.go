@@ -22,6 +22,9 @@ type Source interface {
 	// NextAllocatedBlockID returns the smallest issued block ID that is at least id, or 0 if there
 	// is none.
 	NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID
+	// NextBlockInUse returns the smallest ID, without dfs.StripedBit, that is at least id and may
+	// belong to a block or an internal block. It returns 0 if there is none.
+	NextBlockInUse(id dfs.BlockID) dfs.BlockID
 	// IsGenStampAllocated reports whether this namespace has issued a generation stamp.
 	IsGenStampAllocated(stamp dfs.GenStamp) bool
 }
@@ -231,7 +234,7 @@ type staleScanner struct {
 	lastCheck    time.Time
 	scanStart    time.Time
 	scanning     bool
-	page         int       // next page of the block table to scan
+	cursor       uint64    // position in the block table at which the scan continues
 	previous     StaleRisk // at-risk block counts of the last complete scan
 	current      StaleRisk // at-risk block counts of the running scan so far
 }

@@ -571,6 +571,17 @@ func (s *State) Block(id dfs.BlockID) (b op.BlockInfo, ok bool) {
 	return b, true
 }
 
+// NextBlockInUse returns the smallest ID, without dfs.StripedBit, that is at least id and that Block
+// knows or that lies in a block group's range. It returns 0 if there is none.
+func (s *State) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
+	next := s.tree.NextBlockInUse(id)
+	grouped, slot := s.groups.byBlock.Next(uint64(id))
+	if slot != 0 && (next == 0 || dfs.BlockID(grouped) < next) {
+		return dfs.BlockID(grouped)
+	}
+	return next
+}
+
 // PrefetchBlocks loads the records of several blocks into the CPU cache, so that the cache misses
 // overlap instead of stalling each later call to Block. The return value is meaningless; it only
 // keeps the compiler from removing the reads.

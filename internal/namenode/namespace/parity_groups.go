@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/idtable"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -83,7 +84,7 @@ type parityGroups struct {
 	tree          *inode.Tree // the inode tree whose files own the data blocks
 	groups        inode.PagedArray[parityGroup]
 	dataBlocks    inode.PagedArray[groupDataBlock]
-	byBlock       inode.IDTable // maps the IDs of data and parity blocks to their slots
+	byBlock       idtable.Table // maps the IDs of data and parity blocks to their slots
 	deletedBlocks int64
 	parityBytes   int64
 	sum           inode.SetHash // the parity groups' contribution to the namespace digest
@@ -581,7 +582,7 @@ func (p *parityGroups) checkInvariants(sum *inode.SetHash) error {
 		members, totalDeleted = members+int64(n), totalDeleted+int64(deleted)
 	}
 	if groups != p.groups.Len() || members != int64(p.dataBlocks.Len()) || totalDeleted != p.deletedBlocks || bytes != p.parityBytes ||
-		p.byBlock.Count() != groups+int(members) {
+		p.byBlock.Len() != groups+int(members) {
 		return errors.New("the numbers of parity groups and data blocks do not match their counters")
 	}
 	return nil

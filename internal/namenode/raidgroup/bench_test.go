@@ -63,6 +63,10 @@ func (n groupedNamespace) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return max(id, dfs.FirstBlockID)
 }
 
+func (n groupedNamespace) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
+	return n.NextAllocatedBlockID(id)
+}
+
 // newBlockManagerWithParityGroups returns a running block manager with ten DataNodes and n blocks
 // in parity groups.
 func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manager, [][]dfs.Replica, time.Time) {

@@ -57,6 +57,10 @@ func (c *fakeCluster) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return max(id, dfs.FirstBlockID)
 }
 
+func (c *fakeCluster) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
+	return c.NextAllocatedBlockID(id)
+}
+
 const testBlockSize = 1 << 20
 
 func newFakeCluster(t require.TestingT, cfg blockmanager.Config) *fakeCluster {

@@ -12,7 +12,11 @@ type idSet struct {
 	n   int
 }
 
-const idSetLeafWords = 1 << idLeafBits / 64
+const (
+	idLeafBits     = 12
+	idMidBits      = 12
+	idSetLeafWords = 1 << idLeafBits / 64
+)
 
 type idSetNode struct {
 	leaf [1 << idMidBits]*[idSetLeafWords]uint64

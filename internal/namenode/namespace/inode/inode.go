@@ -212,6 +212,7 @@ type linkedBlock struct {
 const InlineRefBit = 1 << 31
 
 const (
+	MaxID          = 1 << 48 // all inode IDs are lower
 	MaxBlockID     = 1<<40 - 1
 	MaxGenStamp    = 1<<40 - 1
 	MaxBlockLength = 1<<40 - 1 // maximum block length in bytes

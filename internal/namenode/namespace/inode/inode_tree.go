@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"redoubt/dfs"
+	"redoubt/internal/idtable"
 
 	"github.com/tidwall/btree"
 )
@@ -35,8 +36,8 @@ func (t *inodeTable) markListingChanged(dir uint32) { t.changes[dir%numListingCh
 // slotIndexes maps names, inode IDs and block IDs to slots.
 type slotIndexes struct {
 	names   NameTable
-	byID    IDTable // maps inode IDs to inode slots
-	byBlock IDTable // maps block IDs to block references
+	byID    idtable.Table // maps inode IDs to inode slots
+	byBlock idtable.Table // maps block IDs to block references
 }
 
 // Counters holds the next inode ID, block ID and generation stamp, and the tree's object counts.
@@ -149,6 +150,16 @@ func (tr *Tree) SlotByID(id uint64) uint32 { return tr.byID.Get(id) }
 // BlockRefByInternalID returns a reference to a block, or 0 if unknown. id must omit
 // dfs.StripedBit.
 func (tr *Tree) BlockRefByInternalID(id uint64) uint32 { return tr.byBlock.Get(id) }
+
+// NextBlockInUse returns the smallest ID, without dfs.StripedBit, that is at least id and belongs to
+// a file's block or lies in a block group's range. It returns 0 if there is none.
+func (tr *Tree) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
+	if tr.LookupBlockRef((id | dfs.StripedBit).Group()) != 0 {
+		return id
+	}
+	next, _ := tr.byBlock.Next(uint64(id))
+	return dfs.BlockID(next)
+}
 
 // AllInodeSlots returns the slots of all inodes, including deleted ones that have not been freed
 // yet.

@@ -1,0 +1,241 @@
+// Package idtable implements an ordered map from sequentially allocated IDs, such as those of
+// inodes and blocks, to slots in an array.
+//
+// In a young file system nearly all IDs are in use. In an old one, the few that are left lie far
+// apart. A Table takes about 4 bytes per entry in the first case and about 10 in the second, however
+// wide the gaps are. Unlike a hash table, it never pauses to rehash.
+//
+// It is a burst trie (Heinz, Zobel and Williams, 2002). A node with few entries keeps them in a
+// sorted list. A fuller one has 32 children or, at the lowest level, an array indexed by ID:
+//
+//	id:   [root] [5 bits: child] [5 bits: child] [5 bits: child] [10 bits: index in the array]
+package idtable
+
+import "slices"
+
+const (
+	leafBits  = 10
+	childBits = 5
+	rootBits  = leafBits + 3*childBits
+
+	// maxListLen is the length at which a node's list is as large as a leaf's array.
+	maxListLen = 1 << leafBits / 2
+	// collapseLen is the number of entries at which a shrinking node becomes a list again.
+	collapseLen = maxListLen / 2
+)
+
+// Table maps IDs below 1<<48 to nonzero slots. The zero value is an empty table. Any number of
+// goroutines may read a Table concurrently; Set needs exclusive access.
+type Table struct {
+	roots []*node // indexed by id >> rootBits; nil if empty
+	count int
+}
+
+// node holds the entries of a range of keys, which are the low rootBits bits of IDs. At most one of
+// children, array and list is set. Its methods take the logarithm of the range's size as bits.
+type node struct {
+	children *[1 << childBits]node
+	array    *[1 << leafBits]uint32
+	list     []entry // sorted
+	count    int
+}
+
+// entry is key<<32 | slot.
+type entry uint64
+
+func newEntry(key, slot uint32) entry { return entry(key)<<32 | entry(slot) }
+func (e entry) key() uint32           { return uint32(e >> 32) }
+func (e entry) slot() uint32          { return uint32(e) }
+
+func keyOf(id uint64) uint32                  { return uint32(id % (1 << rootBits)) }
+func childIndex(key uint32, bits uint) uint32 { return key >> (bits - childBits) % (1 << childBits) }
+func arrayIndex(key uint32) uint32            { return key % (1 << leafBits) }
+
+// Len returns the number of entries.
+func (t *Table) Len() int { return t.count }
+
+// Get returns the slot of an ID, or 0. It accepts any ID.
+func (t *Table) Get(id uint64) uint32 {
+	root := id >> rootBits
+	if root >= uint64(len(t.roots)) || t.roots[root] == nil {
+		return 0
+	}
+	n, key := t.roots[root], keyOf(id)
+	for bits := uint(rootBits); n.children != nil; bits -= childBits {
+		n = &n.children[childIndex(key, bits)]
+	}
+	if n.array != nil {
+		return n.array[arrayIndex(key)]
+	}
+	if i, found := n.searchList(key); found {
+		return n.list[i].slot()
+	}
+	return 0
+}
+
+// searchList returns the position of the first entry whose key is at least the given one.
+func (n *node) searchList(key uint32) (i int, found bool) {
+	i, _ = slices.BinarySearch(n.list, newEntry(key, 0))
+	return i, i < len(n.list) && n.list[i].key() == key
+}
+
+// Set maps id to slot. Slot 0 removes the entry.
+func (t *Table) Set(id uint64, slot uint32) {
+	root := id >> rootBits
+	for uint64(len(t.roots)) <= root {
+		t.roots = append(t.roots, nil)
+	}
+	if t.roots[root] == nil {
+		t.roots[root] = new(node)
+	}
+	t.count += t.roots[root].set(keyOf(id), slot, rootBits)
+	if t.roots[root].count == 0 {
+		t.roots[root] = nil
+	}
+}
+
+// set implements Set and returns the change in the number of entries.
+func (n *node) set(key, slot uint32, bits uint) (added int) {
+	switch {
+	case n.children != nil:
+		i := childIndex(key, bits)
+		child := &n.children[i]
+		if child.count == 0 && slot != 0 && i > 0 && n.children[i-1].count > maxListLen {
+			child.burst(bits - childBits) // it is likely to fill up like the previous one
+		}
+		added = child.set(key, slot, bits-childBits)
+	case n.array != nil:
+		old := &n.array[arrayIndex(key)]
+		added = int(min(slot, 1)) - int(min(*old, 1))
+		*old = slot
+	default:
+		added = n.setInList(key, slot)
+	}
+	n.count += added
+	switch {
+	case n.count == 0:
+		*n = node{}
+	case len(n.list) > maxListLen:
+		n.burst(bits)
+	case added < 0 && n.count == collapseLen && n.list == nil:
+		n.collapse(key>>bits<<bits, bits)
+	}
+	return added
+}
+
+func (n *node) setInList(key, slot uint32) (added int) {
+	i, found := n.searchList(key)
+	switch {
+	case found && slot != 0:
+		n.list[i] = newEntry(key, slot)
+	case found:
+		n.list = slices.Delete(n.list, i, i+1)
+		if len(n.list) < cap(n.list)/2 {
+			n.resizeList()
+		}
+		return -1
+	case slot != 0:
+		if len(n.list) == cap(n.list) {
+			n.resizeList()
+		}
+		n.list = slices.Insert(n.list, i, newEntry(key, slot))
+		return 1
+	}
+	return 0
+}
+
+// resizeList leaves room for a quarter more entries, where append would double the list.
+func (n *node) resizeList() {
+	n.list = append(slices.Grow([]entry(nil), len(n.list)+len(n.list)/4+2), n.list...)
+}
+
+// burst replaces the node's list with children or an array.
+func (n *node) burst(bits uint) {
+	list := n.list
+	if bits == leafBits {
+		*n = node{array: new([1 << leafBits]uint32)}
+	} else {
+		*n = node{children: new([1 << childBits]node)}
+	}
+	for _, e := range list {
+		n.set(e.key(), e.slot(), bits)
+	}
+}
+
+// collapse undoes burst. first is the first key of the node's range.
+func (n *node) collapse(first uint32, bits uint) {
+	list := make([]entry, n.count)
+	for i := range list {
+		list[i] = n.next(first, bits)
+		first = list[i].key() + 1
+	}
+	*n = node{list: list, count: len(list)}
+}
+
+// Next returns the smallest ID in the table that is at least from, and its slot. If there is none,
+// it returns 0, 0.
+func (t *Table) Next(from uint64) (id uint64, slot uint32) {
+	key := keyOf(from)
+	for root := from >> rootBits; root < uint64(len(t.roots)); root++ {
+		if n := t.roots[root]; n != nil {
+			if e := n.next(key, rootBits); e != 0 {
+				return root<<rootBits | uint64(e.key()), e.slot()
+			}
+		}
+		key = 0
+	}
+	return 0, 0
+}
+
+// next returns the first entry at or after a key in the node's range, or 0.
+func (n *node) next(key uint32, bits uint) entry {
+	end := (key>>bits + 1) << bits
+	switch {
+	case n.children != nil:
+		for below := bits - childBits; key < end; key = (key>>below + 1) << below {
+			if e := n.children[childIndex(key, bits)].next(key, below); e != 0 {
+				return e
+			}
+		}
+	case n.array != nil:
+		for ; key < end; key++ {
+			if slot := n.array[arrayIndex(key)]; slot != 0 {
+				return newEntry(key, slot)
+			}
+		}
+	default:
+		if i, _ := n.searchList(key); i < len(n.list) {
+			return n.list[i]
+		}
+	}
+	return 0
+}
+
+// IDAt returns the ID that has the given number of smaller IDs in the table, or 0 if there is none.
+func (t *Table) IDAt(rank int) uint64 {
+	for root, n := range t.roots {
+		if n == nil {
+			continue
+		}
+		if rank < n.count {
+			return uint64(root)<<rootBits | uint64(n.keyAt(rank, 0, rootBits))
+		}
+		rank -= n.count
+	}
+	return 0
+}
+
+// keyAt implements IDAt. first is the first key of the node's range.
+func (n *node) keyAt(rank int, first uint32, bits uint) uint32 {
+	if n.children == nil {
+		for range rank {
+			first = n.next(first, bits).key() + 1
+		}
+		return n.next(first, bits).key()
+	}
+	i := uint32(0)
+	for ; rank >= n.children[i].count; i++ {
+		rank -= n.children[i].count
+	}
+	return n.children[i].keyAt(rank, first|i<<(bits-childBits), bits-childBits)
+}
