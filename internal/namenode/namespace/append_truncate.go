@@ -107,6 +107,10 @@ func (s *State) reopenFileForAppend(o *op.Append) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return s.reopenFile(i, o), nil
+}
+
+func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 	r := &op.AppendResult{}
 	newBlock := o.NewBlock || s.history.snap.window.pointCount > 0 && s.snapshotExtendsPastLastBlock(i)
 	e := s.tree.EditInode(i, inode.Update)
@@ -124,7 +128,7 @@ func (s *State) reopenFileForAppend(o *op.Append) (any, error) {
 		s.events.recordEvent(dfs.Event{Kind: dfs.EventAppend, Path: s.tree.FullPath(i), NewBlock: o.NewBlock})
 	}
 	r.Status = s.fileStatus(i)
-	return r, nil
+	return r
 }
 
 // checkReassignLease validates the transfer of an open file to another lease holder, which precedes
@@ -258,22 +262,7 @@ func (s *State) truncate(o *op.Truncate) (any, error) {
 //	after       |---0---|-1-|                      2 and 3 removed, 1 under recovery
 func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateResult) {
 	i := e.Slot()
-	keep, end := 0, int64(0)
-	s.tree.WalkBlocks(i, func(b uint32) bool {
-		if end >= o.Length {
-			return false
-		}
-		end += s.tree.BlockAt(b).Size()
-		keep++
-		return true
-	})
-	if keep < int(s.tree.InodeAt(i).BlockOrChildCount()) {
-		var deleted op.DeleteResult
-		s.truncateBlockList(e, keep, &deleted)
-		deleted.DedupParityGroups()
-		r.Removed, r.Groups = deleted.Blocks, deleted.Groups
-		e.InlineSingleBlock()
-	}
+	s.dropBlocksBeyond(e, o.Length, r)
 	in := s.tree.InodeAt(i)
 	if in.Size() == o.Length {
 		return
@@ -288,6 +277,27 @@ func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 	}
 	e.OpenForWriting(o.Holder, o.Machine, o.Length+1)
 	e.UpdateBlock(s.tree.LastBlockRef(i), uint64(r.Last.GenStamp), r.NewLength, dfs.BlockUnderRecovery)
+}
+
+// dropBlocksBeyond removes the blocks that lie entirely beyond the given file length.
+func (s *State) dropBlocksBeyond(e inode.Editor, length int64, r *op.TruncateResult) {
+	i := e.Slot()
+	keep, end := 0, int64(0)
+	s.tree.WalkBlocks(i, func(b uint32) bool {
+		if end >= length {
+			return false
+		}
+		end += s.tree.BlockAt(b).Size()
+		keep++
+		return true
+	})
+	if keep < int(s.tree.InodeAt(i).BlockOrChildCount()) {
+		var deleted op.DeleteResult
+		s.truncateBlockList(e, keep, &deleted)
+		deleted.DedupParityGroups()
+		r.Removed, r.Groups = deleted.Blocks, deleted.Groups
+		e.InlineSingleBlock()
+	}
 }
 
 // copyOnTruncate truncates inside a last block that a snapshot needs intact. It gives the file a

@@ -68,12 +68,17 @@ func (s *State) concat(o *op.Concat) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.concatFiles(target, sources, o.Time)
+	return &op.BlockChange{File: o.Target, Changed: true}, nil
+}
+
+func (s *State) concatFiles(target uint32, sources []uint32, timeMillis int64) {
 	parent := s.tree.InodeAt(target).Parent()
 	e := s.tree.EditInode(target, inode.Update)
 	path := s.events.pathForEvent(target)
 	s.events.recordEvent(dfs.Event{Kind: dfs.EventAppend, Path: path})
 	for _, i := range sources {
-		s.events.recordUnlinkEvent(i, o.Time)
+		s.events.recordUnlinkEvent(i, timeMillis)
 		retain := s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(s.tree.InodeAt(i).ID())
 		s.tree.DetachInode(i)
 		if retain {
@@ -87,8 +92,7 @@ func (s *State) concat(o *op.Concat) (any, error) {
 			s.freeInode(i)
 		}
 	}
-	e.SetModTime(o.Time)
-	s.tree.AdvanceModTime(parent, o.Time)
-	s.events.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: path, Size: -1, Time: o.Time}) // as in HDFS, a concat's close event has no file size
-	return &op.BlockChange{File: o.Target, Changed: true}, nil
+	e.SetModTime(timeMillis)
+	s.tree.AdvanceModTime(parent, timeMillis)
+	s.events.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: path, Size: -1, Time: timeMillis}) // as in HDFS, a concat's close event has no file size
 }

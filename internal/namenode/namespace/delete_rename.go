@@ -330,10 +330,14 @@ func (s *State) rename(o *op.Rename) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &op.RenameResult{OK: !m.returnFalse}
 	if m.returnFalse || m.isNoop {
-		return r, nil
+		return &op.RenameResult{OK: !m.returnFalse}, nil
 	}
+	return s.executeRename(o, m), nil
+}
+
+func (s *State) executeRename(o *op.Rename, m renamePlan) *op.RenameResult {
+	r := &op.RenameResult{OK: true}
 	// Remember the source's parent directory, which the rename is about to change.
 	from := s.tree.InodeAt(m.src).Parent()
 	if m.dst != 0 {
@@ -355,5 +359,5 @@ func (s *State) rename(o *op.Rename) (any, error) {
 	}
 	s.tree.AdvanceModTime(from, o.Time)
 	s.tree.AdvanceModTime(m.dir, o.Time)
-	return r, nil
+	return r
 }

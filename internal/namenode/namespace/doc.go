@@ -7,6 +7,7 @@
 // and IDs come from counters in the state. The same records therefore always yield the same state,
 // which Digest verifies. The caller must lock: there may be any number of readers, or one call of
 // Apply, NewCheckpointView, ReleaseCheckpointView or Restore.
+// A Builder constructs an initial state from another file system's metadata.
 //
 // An operation has two phases. The caller resolves a path, checks permissions, and builds
 // an op from the IDs that it found. Precheck reports whether the op would succeed. Apply then

@@ -168,7 +168,22 @@ func (m *Manager) getOrCreateSigningKey(ctx context.Context, nowMillis int64) (m
 	k = masterKey{id: k.id + 1, signUntil: nowMillis + m.cfg.KeyInterval.Milliseconds(), secret: make([]byte, 32)}
 	k.expiry = k.signUntil + m.cfg.MaxLifetime.Milliseconds()
 	_, _ = rand.Read(k.secret) // crypto/rand.Read never fails
-	return k, m.node.SetClusterSetting(ctx, "issue delegation token", masterKeySettingName(k.id), fmt.Sprintf("%d %d %s", k.expiry, k.signUntil, base64.StdEncoding.EncodeToString(k.secret)))
+	return k, m.node.SetClusterSetting(ctx, "issue delegation token", masterKeySettingName(k.id), k.settingValue())
+}
+
+func (k masterKey) settingValue() string {
+	return fmt.Sprintf("%d %d %s", k.expiry, k.signUntil, base64.StdEncoding.EncodeToString(k.secret))
+}
+
+// RetiredKeySetting returns the cluster setting for a master key that verifies existing tokens until
+// expiryMillis, but signs no new ones.
+func RetiredKeySetting(id int32, expiryMillis int64, secret []byte) (key, value string) {
+	return masterKeySettingName(id), masterKey{expiry: expiryMillis, secret: secret}.settingValue()
+}
+
+// TokenSetting returns the cluster setting for a token that is valid until expiryMillis.
+func TokenSetting(d *token.Delegation, expiryMillis int64) (key, value string) {
+	return issuedTokenSettingName(d.Encode()), strconv.FormatInt(expiryMillis, 10)
 }
 
 // requireKerberos rejects a caller who did not authenticate with Kerberos, if that is enabled, so

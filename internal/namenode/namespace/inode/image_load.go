@@ -527,9 +527,11 @@ func (tr *Tree) ComputeSubtreeCounts() error {
 			if err := tr.checkBlockStates(i, in); err != nil {
 				return err
 			}
-			d := tr.inodes.At(in.parent)
-			d.layout++
-			d.body.low += uint64(tr.SpaceConsumed(i))
+			if in.parent != 0 {
+				d := tr.inodes.At(in.parent)
+				d.layout++
+				d.body.low += uint64(tr.SpaceConsumed(i))
+			}
 		} else if in.parent != 0 {
 			pendingSubdirs[tr.inodes.At(in.parent).blocksOrChildrenIndex()]++
 		}
@@ -597,7 +599,6 @@ type nameBatchInserter struct {
 	n     int
 	hash  [128]uint64
 	slot  [128]uint32
-	sum   uint64 // keeps the compiler from eliminating the prefetch reads
 }
 
 // insert queues a file name's hash and inode slot, and flushes the queue to the NameTable when
@@ -611,12 +612,7 @@ func (n *nameBatchInserter) insert(hash uint64, slot uint32) {
 }
 
 func (n *nameBatchInserter) flush() {
-	for _, h := range n.hash[:n.n] {
-		g := &n.table.segments[h>>(64-SegmentBits)]
-		if len(g.slot) > 0 {
-			n.sum += g.slot[g.firstProbeIndex(uint32(h))]
-		}
-	}
+	n.table.prefetch(n.hash[:n.n])
 	for i, h := range n.hash[:n.n] {
 		n.table.Insert(h, n.slot[i])
 	}

@@ -1,0 +1,297 @@
+package namespace
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace/inode"
+	"redoubt/internal/namenode/namespace/op"
+)
+
+// This file holds the methods of Builder that change a loaded tree. They take the IDs of live
+// inodes, and times between 0 and inode.MaxTime.
+
+// Create creates a directory, or a file that is open if w is not nil.
+func (b *Builder) Create(dir uint64, name string, id uint64, a *Attrs, w *Writer) error {
+	if b.Type(dir) != dfs.TypeDirectory || b.Child(dir, name) != 0 {
+		return errors.New("it already exists, or its parent is not a directory")
+	}
+	e, err := b.addUnplacedInode(id, name, a, w)
+	if err != nil {
+		return err
+	}
+	t := &b.s.tree
+	t.AttachInode(e.Slot(), t.SlotByID(dir), name)
+	t.AdvanceModTime(t.SlotByID(dir), a.ModTime)
+	return nil
+}
+
+// SetAttrs replaces an inode's attributes. Its type and erasure coding policy must not change.
+func (b *Builder) SetAttrs(id uint64, a *Attrs) {
+	old := b.Attrs(id)
+	e := b.s.tree.EditInode(b.s.tree.SlotByID(id), inode.Update)
+	e.SetMetadata(a.Metadata)
+	b.putACLAndXAttrs(e, a)
+	if old.Type != dfs.TypeDirectory || a.Quotas == old.Quotas {
+		return
+	}
+	b.s.history.saveQuotasBeforeChange(id)
+	e.SetQuota(a.Quotas.Names, a.Quotas.Space)
+	if a.Quotas.Types != old.Quotas.Types {
+		e.SetStorageTypeQuotas(a.Quotas.Types)
+	}
+}
+
+// Delete deletes a subtree.
+func (b *Builder) Delete(id uint64, time int64) error {
+	parent, name := b.Location(id)
+	if parent == 0 {
+		return errors.New("the root can't be deleted")
+	}
+	o := op.Delete{Head: op.Head{Time: time}, Parent: dfs.InodeID(parent), Name: name, Recursive: true}
+	_, err := b.s.deleteInode(&o)
+	b.finishDeletes()
+	return err
+}
+
+// Rename moves an inode into a directory, replacing a file or empty directory of that name.
+func (b *Builder) Rename(id, dir uint64, name string, time int64) error {
+	t := &b.s.tree
+	o := op.Rename{Head: op.Head{Time: time}, DstName: name, Overwrite: true}
+	plan := renamePlan{src: t.SlotByID(id), dir: t.SlotByID(dir)}
+	plan.dst = t.LookupChild(plan.dir, name)
+	switch {
+	case plan.src == plan.dst:
+		return nil
+	case b.Type(dir) != dfs.TypeDirectory || t.IsAncestorOrSelf(plan.src, plan.dir):
+		return errors.New("the destination's parent is a file, or lies below the source")
+	case plan.dst != 0:
+		if err := b.s.checkRenameOverwrite(&o, plan); err != nil {
+			return err
+		}
+		if err := b.s.history.checkNoSnapshotsBelow(plan.dst); err != nil {
+			return err
+		}
+	}
+	if err := checkStorableName(name); err != nil {
+		return err
+	}
+	b.s.executeRename(&o, plan)
+	b.finishDeletes()
+	return nil
+}
+
+// resolveFile returns the slot of a file, which must be open or closed as specified.
+func (b *Builder) resolveFile(id uint64, open bool) (uint32, error) {
+	switch in := b.inodeByID(id); {
+	case !in.IsFile():
+		return 0, errors.New("it is not a file")
+	case open && !in.HasFlag(inode.FlagOpen):
+		return 0, errors.New("the file is not open")
+	case !open && in.HasFlag(inode.FlagOpen):
+		return 0, errors.New("the file is open")
+	}
+	return b.s.tree.SlotByID(id), nil
+}
+
+// Concat moves the blocks of the sources to the end of the target, and deletes the sources.
+func (b *Builder) Concat(target uint64, sources []uint64, time int64) error {
+	var slots []uint32
+	for _, id := range slices.Concat([]uint64{target}, sources) {
+		slot, err := b.resolveFile(id, false)
+		if err != nil {
+			return err
+		}
+		if slices.Contains(slots, slot) ||
+			!b.inodeByID(target).CouldHaveHadRedundancy(b.inodeByID(id).Redundancy()) {
+			return errors.New("a source is listed twice, or has another erasure coding policy")
+		}
+		slots = append(slots, slot)
+	}
+	b.s.concatFiles(slots[0], slots[1:], time)
+	return nil
+}
+
+// Append reopens a file, and also its last block unless that is full or newBlock is set.
+func (b *Builder) Append(id uint64, w Writer, newBlock bool) (*op.AppendResult, error) {
+	slot, err := b.resolveFile(id, false)
+	if err != nil {
+		return nil, err
+	}
+	return b.s.reopenFile(slot, &op.Append{Holder: w.Holder, Machine: w.Machine, NewBlock: newBlock}), nil
+}
+
+// ReassignLease transfers an open file to another lease holder.
+func (b *Builder) ReassignLease(id uint64, holder string) error {
+	return b.s.reassignLease(&op.ReassignLease{File: dfs.InodeID(id), Holder: holder})
+}
+
+// AddBlock completes an open file's last block, which becomes previous unless that is the zero
+// Block, and adds a block that is under construction.
+func (b *Builder) AddBlock(id uint64, previous, next dfs.Block) error {
+	slot, err := b.resolveFile(id, true)
+	if err != nil {
+		return err
+	}
+	e, last := b.s.tree.EditInode(slot, inode.WriterUpdate), b.s.tree.LastBlockRef(slot)
+	if previous != (dfs.Block{}) {
+		if err := b.updateBlock(e, last, previous); err != nil {
+			return err
+		}
+	}
+	if err := b.admitNewBlock(slot, next); err != nil {
+		return err
+	}
+	e.CompleteBlock(last)
+	e.AppendBlock(next, dfs.BlockUnderConstruction)
+	return nil
+}
+
+func (b *Builder) updateBlock(e inode.Editor, ref uint32, block dfs.Block) error {
+	if ref == 0 || b.s.tree.BlockAt(ref).PublicID() != block.ID {
+		return fmt.Errorf("the file does not have block %s at that position", block)
+	}
+	old := b.s.tree.BlockAt(ref)
+	if old.ToDFSBlock() == block {
+		return nil
+	}
+	if err := b.admitBlock(block); err != nil {
+		return err
+	}
+	e.UpdateBlock(ref, uint64(block.GenStamp), block.Length, old.State())
+	return nil
+}
+
+// SetBlocks updates all blocks of an open file. The list may lack the last block, or have new ones.
+func (b *Builder) SetBlocks(id uint64, blocks []dfs.Block) error {
+	slot, err := b.resolveFile(id, true)
+	if err != nil {
+		return err
+	}
+	t := &b.s.tree
+	e := t.EditInode(slot, inode.WriterUpdate)
+	switch have := int(t.InodeAt(slot).BlockOrChildCount()); {
+	case have > len(blocks)+1:
+		return fmt.Errorf("the file has %d blocks and not %d", have, len(blocks))
+	case have > len(blocks):
+		b.s.removeEmptyLastBlock(e)
+	}
+	t.WalkBlocks(slot, func(ref uint32) bool {
+		err = b.updateBlock(e, ref, blocks[0])
+		blocks = blocks[1:]
+		return err == nil
+	})
+	for i := 0; i < len(blocks) && err == nil; i++ {
+		err = b.AddBlock(id, dfs.Block{}, blocks[i])
+	}
+	return err
+}
+
+// Close closes a file. As in HDFS, a snapshot that was taken while the file was open shows its
+// final length, but not the new modification time.
+func (b *Builder) Close(id uint64, time int64) error {
+	slot, err := b.resolveFile(id, true)
+	if err != nil {
+		return err
+	}
+	b.s.completeBlocksAndClose(b.s.tree.EditInode(slot, inode.Update), time)
+	b.s.finishCopyOnTruncate(id, new(op.BlockChange))
+	return nil
+}
+
+// Truncate shortens a file. If the new length lies inside a block, the file stays open for w until
+// Close, and last is that block or the new one to which its first bytes are copied.
+func (b *Builder) Truncate(id uint64, length int64, last dfs.Block, w Writer, time int64) error {
+	slot, err := b.resolveFile(id, false)
+	if err != nil {
+		return err
+	}
+	s, t := b.s, &b.s.tree
+	if length < 0 || length > b.Size(id) || t.InodeAt(slot).IsStriped() {
+		return fmt.Errorf("the file of %d bytes can't be truncated to %d", b.Size(id), length)
+	}
+	e := t.EditInode(slot, inode.Update)
+	e.SetModTime(time)
+	s.dropBlocksBeyond(e, length, new(op.TruncateResult))
+	if b.Size(id) == length {
+		return nil
+	}
+	old := t.BlockAt(t.LastBlockRef(slot)).ToDFSBlock()
+	last.Length = old.Length - (b.Size(id) - length)
+	s.history.copyBlockListForSnapshots(slot)
+	if last.ID == old.ID {
+		e.OpenForWriting(w.Holder, w.Machine, length+1)
+		e.UpdateBlock(t.LastBlockRef(slot), uint64(old.GenStamp), last.Length, dfs.BlockUnderRecovery)
+		return b.admitBlock(last)
+	}
+	if err := b.admitNewBlock(slot, last); err != nil {
+		return err
+	}
+	s.history.setCopyOnTruncateSource(id, uint64(old.ID))
+	s.dropLastBlock(e, new(op.DeleteResult))
+	e.OpenForWriting(w.Holder, w.Machine, length+1)
+	e.AppendBlock(last, dfs.BlockUnderRecovery)
+	return nil
+}
+
+// ApplySnapshotOp applies an operation on a directory's snapshots. As in HDFS, the root of a created
+// or renamed snapshot gets the op's time, unless that is 0.
+func (b *Builder) ApplySnapshotOp(o *op.DirSnapshot) (result any, err error) {
+	h, id := &b.s.history, uint64(o.Dir)
+	if result, err = b.s.applySnapshotOp(o); err != nil {
+		return nil, err
+	}
+	b.finishDeletes()
+	var m snapshotEntry
+	switch o.Action {
+	case op.SnapshotCreate:
+		m = *h.snapshotByName(id, o.Name)
+		m.nextInodeID = b.lastID + 1
+		h.putSnapshot(&m)
+		h.saveInodeVersion(b.s.tree.SlotByID(id))
+	case op.SnapshotRename:
+		m = *h.snapshotByName(id, o.NewName)
+	default:
+		return result, nil
+	}
+	versions, _ := h.snap.versions.Get(id)
+	if k := versionIndexForSnapshot(versions, m.number); k < len(versions) && o.Time != 0 {
+		h.modifyInodeVersion(id, k, func(v *inodeVersion) { v.modTime = o.Time })
+	}
+	return result, nil
+}
+
+// RememberCall adds a call to the retry cache, with the result that an op of that kind would have.
+func (b *Builder) RememberCall(head op.Head, kind op.Kind, result any) {
+	if !head.Call.IsZero() && b.s.retry.find(&head.Call) == nil {
+		b.s.retry.add(newRetryEntry(&head, kind, result))
+	}
+}
+
+// Erase removes a live or deleted file from the tree and from all snapshots. No time changes.
+func (b *Builder) Erase(id uint64) {
+	s, h := b.s, &b.s.history
+	slot := s.tree.SlotByID(id)
+	if s.tree.InodeAt(slot).IsDeletedButRetained() {
+		s.tree.StopRetainingForSnapshot(slot)
+	} else {
+		s.tree.DetachInode(slot)
+	}
+	versions, _ := h.snap.versions.Get(id)
+	var previous uint64
+	for _, v := range versions {
+		parentVersions, _ := h.snap.versions.Get(v.parent)
+		for k, p := range parentVersions {
+			m, _ := h.snap.snapshots.Get(p.until)
+			if max(previous, v.since) < p.until && p.until <= v.until && id < m.nextInodeID {
+				h.modifyInodeVersion(v.parent, k, func(p *inodeVersion) { p.count-- })
+			}
+		}
+		previous = v.until
+	}
+	h.setInodeVersions(id, nil)
+	s.freeFileBlocksAndLease(slot, new(op.DeleteResult))
+	s.freeInode(slot)
+}
