@@ -68,6 +68,7 @@ nav:
       - reference/compatibility.md
       - reference/differences.md
       - reference/integrations.md
+      - reference/import.md
   - Concepts:
       - concepts/architecture.md
       - concepts/durability.md

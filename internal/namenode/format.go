@@ -33,6 +33,13 @@ func FormatWithCallback(fs vfs.FS, nameDirs, editsDirs []string, clusterID strin
 	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, &privateCheckpointView{root.NewCheckpointView(), root}, force, func() { beforeCommit(cluster) })
 }
 
+// FormatWithState initializes empty name directories with an existing cluster's namespace. The edit
+// log continues after the namespace's last transaction.
+func FormatWithState(fs vfs.FS, nameDirs, editsDirs []string, cluster dfs.ClusterInfo, state *namespace.State) error {
+	view := &privateCheckpointView{state.NewCheckpointView(), state}
+	return journal.FormatAtTxID(fs, nameDirs, editsDirs, cluster, view, state.LastAppliedTxID())
+}
+
 // privateCheckpointView supplies the fsimage content of a newly formatted namespace. No other
 // goroutine uses that namespace, so it needs no locking.
 type privateCheckpointView struct {

@@ -71,6 +71,8 @@ const noUpgradeNotice = "no upgrade step is needed: every version reads the form
 var nameNodeOptions = []startupOption{
 	{option: "-format", args: []string{"format"}},
 	{option: "-bootstrapStandby", args: []string{"bootstrapStandby"}},
+	{option: "-import", args: []string{"import"}},
+	{option: "import", args: []string{"import"}},
 	{option: "-recover", args: []string{"recover"}},
 	{option: "-regular", args: []string{"run"}},
 	{option: "-observer", args: []string{"run", "--observer"}},

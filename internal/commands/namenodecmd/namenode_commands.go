@@ -35,6 +35,7 @@ func New(started func(*server.Server)) *program.App {
 		Name: "namenode", Summary: "the NameNode of an HDFS cluster", Reads: config.NameNode,
 		Commands: []program.Command{
 			{Name: "format", Summary: "format the name directories of a new cluster", Run: runFormat},
+			{Name: "import", Summary: "convert the name directory of a Hadoop NameNode", Run: runImport},
 			{Name: "bootstrapStandby", Summary: "initialize the name directories of an additional NameNode in an HA cluster", Run: runBootstrapStandby},
 			{Name: "run", Summary: "run the NameNode until it is interrupted", Run: func(ctx context.Context, a *program.App, args []string) int {
 				return runNameNode(ctx, a, args, started)

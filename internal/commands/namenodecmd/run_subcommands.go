@@ -28,6 +28,7 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if done {
 		return code
 	}
+	dirErr := resolveNameDirs(a, &cfg)
 	err := conf.CheckFormatAllowed(*force)
 	if err == nil && (*force || !*nonInteractive || isUnformatted(&cfg)) { // skip the data loss warnings if formatting will be refused
 		newOfflineTool(a, a.Stderr).WarnOfLocalBlocks(cfg.FS, conf.DataNodeDataDirs())
@@ -37,7 +38,7 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if err == nil && !*force {
 		// Reject directories with unrelated files before asking for confirmation, because scripts
 		// answer yes to any prompt.
-		err = rejectNonRedoubtNameDirs(&cfg)
+		err = dirErr
 	}
 	if err == nil && !*force && !*nonInteractive {
 		*force, err = newOfflineTool(a, a.Stderr).ConfirmReformat(&cfg, a.Stdin)
@@ -100,6 +101,12 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	}
 	conf.LogWarnings(log.Logger)
 	conf.LogDataDirs(log.Logger, "dfs.namenode.name.dir")
+	if err := importIfRequested(ctx, a, conf, &cfg.NameNode); err != nil {
+		return a.ReportFailure("import", err, program.ExitFailed)
+	}
+	if err := resolveNameDirs(a, &cfg.NameNode); err != nil {
+		return a.ReportFailure("run", err, program.ExitFailed)
+	}
 	out, err := server.OpenAuditLog(*audit, a.Stderr)
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
@@ -174,7 +181,7 @@ func runCheckpoint(ctx context.Context, a *program.App, args []string) int {
 	if done {
 		return code
 	}
-	if err := rejectNonRedoubtNameDirs(&cfg); err != nil {
+	if err := resolveNameDirs(a, &cfg); err != nil {
 		return reportErrorAndGetExitCode(a, "checkpoint", err)
 	}
 	cfg.Group = nil
@@ -194,7 +201,7 @@ func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int
 	if err := conf.CheckFormatAllowed(*force); err != nil {
 		return a.ReportFailure("bootstrapStandby", err, program.ExitFailed)
 	}
-	if err := rejectNonRedoubtNameDirs(&cfg); err != nil && !*force {
+	if err := resolveStandbyDirs(a, &cfg, *force); err != nil {
 		return reportErrorAndGetExitCode(a, "bootstrapStandby", err)
 	}
 	return reportErrorAndGetExitCode(a, "bootstrapStandby", newOfflineTool(a, a.Stdout).BootstrapStandby(ctx, &cfg, *force))
@@ -209,7 +216,7 @@ func runRecover(ctx context.Context, a *program.App, args []string) int {
 	if done {
 		return code
 	}
-	if err := rejectNonRedoubtNameDirs(&cfg); err != nil {
+	if err := resolveNameDirs(a, &cfg); err != nil {
 		return reportErrorAndGetExitCode(a, "recover", err)
 	}
 	return reportErrorAndGetExitCode(a, "recover", newOfflineTool(a, a.Stdout).Recover(ctx, cfg, *choice, a.Stdin))

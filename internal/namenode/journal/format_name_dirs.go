@@ -40,10 +40,16 @@ func FormatWithInitialState(fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, s
 // that is killed before it has reported success can be repeated without force. editsDirs is
 // Options.EditsDirs.
 func FormatWithCallback(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool, onDurable func()) error {
-	return formatDirs(fs, dirs, editsDirs, cluster, state, force, nil, onDurable)
+	return formatDirs(fs, dirs, editsDirs, cluster, state, 0, force, nil, onDurable)
 }
 
-func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, force bool, hardState *hardStateRecord, onDurable func()) (err error) {
+// FormatAtTxID is like FormatWithInitialState without force, for a state that includes the
+// transactions up to txid.
+func FormatAtTxID(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, txid dfs.TxID) error {
+	return formatDirs(fs, dirs, editsDirs, cluster, state, txid, false, nil, func() {})
+}
+
+func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, txid dfs.TxID, force bool, hardState *hardStateRecord, onDurable func()) (err error) {
 	if state != nil {
 		defer state.Release()
 	}
@@ -57,7 +63,7 @@ func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, st
 	if state != nil {
 		f.info.Digest, f.sections = state.Digest(), state.Sections()
 	}
-	f.info.Cluster = cluster
+	f.info.Cluster, f.info.TxID = cluster, txid
 	defer func() {
 		for _, d := range f.dirs {
 			err = errors.Join(err, d.releaseLock())
@@ -78,7 +84,7 @@ func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, st
 // hardState is the initial Raft hard state. It is written before the directory counts as formatted,
 // so that a half-formatted peer is never mistaken for a standalone NameNode.
 func FormatRaftPeer(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, hardState string, force bool) error {
-	return formatDirs(fs, dirs, editsDirs, cluster, nil, force, &hardStateRecord{sequence: 1, text: hardState}, func() {})
+	return formatDirs(fs, dirs, editsDirs, cluster, nil, 0, force, &hardStateRecord{sequence: 1, text: hardState}, func() {})
 }
 
 // NeedsFormat reports whether no name directory holds a namespace yet, or a format was interrupted.

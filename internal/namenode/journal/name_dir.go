@@ -194,7 +194,7 @@ func describeHadoopOrDataNodeDir(storageType string, layout int) string {
 	if storageType == "DATA_NODE" {
 		return "it belongs to a DataNode and was left unchanged: give the NameNode its own directory (dfs.namenode.name.dir)"
 	}
-	return fmt.Sprintf("it was written by a Hadoop NameNode (layout version %d) and was left unchanged: see docs/guides/migration.md to copy its files", layout)
+	return fmt.Sprintf("it was written by a Hadoop NameNode (layout version %d) and was left unchanged: see docs/guides/migration.md to import it", layout)
 }
 
 // RejectHadoopAndDataNodeDirs returns an error if a Hadoop NameNode or a DataNode wrote one of the

@@ -44,6 +44,22 @@ func (b *Builder) SetAttrs(id uint64, a *Attrs) {
 	}
 }
 
+// LastSnapshot returns the number of the most recently created snapshot, or 0.
+func (b *Builder) LastSnapshot() uint64 { return b.s.history.snap.lastNumber }
+
+// AdvanceModTimeRetroactively sets an inode's modification time, unless it is already later. The new
+// time also applies to the snapshots after the given one.
+func (b *Builder) AdvanceModTimeRetroactively(id uint64, time int64, afterSnapshot uint64) {
+	if time <= b.inodeByID(id).ModTime() {
+		return
+	}
+	b.s.tree.AdvanceModTime(b.s.tree.SlotByID(id), time)
+	versions, _ := b.s.history.snap.versions.Get(id)
+	for k := versionIndexForSnapshot(versions, afterSnapshot+1); k < len(versions); k++ {
+		b.s.history.modifyInodeVersion(id, k, func(v *inodeVersion) { v.modTime = time })
+	}
+}
+
 // Delete deletes a subtree.
 func (b *Builder) Delete(id uint64, time int64) error {
 	parent, name := b.Location(id)
@@ -237,7 +253,7 @@ func (b *Builder) Truncate(id uint64, length int64, last dfs.Block, w Writer, ti
 }
 
 // ApplySnapshotOp applies an operation on a directory's snapshots. As in HDFS, the root of a created
-// or renamed snapshot gets the op's time, unless that is 0.
+// or renamed snapshot gets the op's time, unless that is 0. An error changes nothing.
 func (b *Builder) ApplySnapshotOp(o *op.DirSnapshot) (result any, err error) {
 	h, id := &b.s.history, uint64(o.Dir)
 	if result, err = b.s.applySnapshotOp(o); err != nil {

@@ -355,13 +355,19 @@ func (m *Manager) Verify(t *dfs.Token) (c dfs.Caller, err error) {
 }
 
 // TokenCount returns the number of tokens, including expired ones that are not yet removed.
-func (m *Manager) TokenCount() (n int) {
-	if m != nil {
-		m.node.ForEachSetting(tokenPrefix, func(_, _ string) bool {
-			n++
-			return true
-		})
+func (m *Manager) TokenCount() int {
+	if m == nil {
+		return 0
 	}
+	return CountTokens(m.node.ForEachSetting)
+}
+
+// CountTokens is like Manager.TokenCount, given a namespace's ForEachSetting method.
+func CountTokens(forEachSetting func(prefix string, fn func(key, value string) bool)) (n int) {
+	forEachSetting(tokenPrefix, func(_, _ string) bool {
+		n++
+		return true
+	})
 	return n
 }
 

@@ -50,6 +50,8 @@ type App struct {
 	LookupEnv      func(string) (string, bool)
 
 	Sources site.Sources // where the configuration is loaded from; flags add more sources
+
+	operands []string // names of the running command's positional arguments
 }
 
 // InvocationName returns what the user types to run this program. Messages use it so that they are
@@ -159,14 +161,17 @@ func (a *App) Manual(ctx context.Context) *manual.Program {
 }
 
 // NewFlagSet returns a command's flag set, with the common flags already defined.
-func (a *App) NewFlagSet(command, helpText string) *pflag.FlagSet {
+// operands names the positional arguments that the command requires.
+func (a *App) NewFlagSet(command, helpText string, operands ...string) *pflag.FlagSet {
+	a.operands = operands
 	f := pflag.NewFlagSet(a.InvocationName()+" "+command, pflag.ContinueOnError)
 	f.SetOutput(a.Stderr)
 	f.SortFlags = false
 	f.StringArrayVar(&a.Sources.Dirs, "conf", a.Sources.Dirs, "read core-site.xml and hdfs-site.xml from `DIR` (default $HADOOP_CONF_DIR)")
 	f.StringArrayVarP(&a.Sources.Set, "define", "D", a.Sources.Set, "override a configuration property with `KEY=VALUE`")
 	f.Usage = func() {
-		fmt.Fprintf(a.Stdout, "Usage: %s %s [flags]\n\n%s\n\n%s", a.InvocationName(), command, helpText, f.FlagUsagesWrapped(80))
+		synopsis := strings.Join(append([]string{command, "[flags]"}, operands...), " ")
+		fmt.Fprintf(a.Stdout, "Usage: %s %s\n\n%s\n\n%s", a.InvocationName(), synopsis, helpText, f.FlagUsagesWrapped(80))
 	}
 	return f
 }
@@ -195,8 +200,11 @@ func (a *App) ParseFlagsAndLoadConfig(f *pflag.FlagSet, args []string, override 
 	if errors.Is(err, pflag.ErrHelp) {
 		return nil, ExitOK, true
 	}
-	if err == nil && f.NArg() > 0 {
-		err = fmt.Errorf("unexpected argument %q", f.Arg(0))
+	if err == nil && f.NArg() > len(a.operands) {
+		err = fmt.Errorf("unexpected argument %q", f.Arg(len(a.operands)))
+	}
+	if err == nil && f.NArg() < len(a.operands) {
+		err = fmt.Errorf("missing argument %s", a.operands[f.NArg()])
 	}
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) {
 		var names []string

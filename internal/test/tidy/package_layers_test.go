@@ -41,6 +41,7 @@ var sameLayerImports = map[string][]string{
 	"config":               {"namenode/server", "datanode/server", "web/webhdfs"},
 	"config/site":          {"config/number", "manual"},
 	"shell/text":           {"blockcodec"},
+	"hadoopimport":         {"hadoopfmt"},
 	"imagegen":             {"hadoopfmt"},
 	"replicadigest":        {"dfs"},
 	"vfs":                  {"dfs"},

@@ -96,7 +96,7 @@ func (tr *Tree) decodeInode(p *DecodedChunk, r *InodeRecord) error {
 		r.Owner >= n || r.Group >= n || r.Owner != 0 && tr.strings.text[r.Owner] == "" || r.Group != 0 && tr.strings.text[r.Group] == "",
 		dfs.Mode(r.Mode)&^dfs.ModeMask != 0,
 		r.ModTime < 0 || r.ModTime > MaxTime || r.AccessTime < 0 || r.AccessTime > MaxTime,
-		r.BlockSize < 0 || r.BlockSize > MaxBlockLength, (r.Parent == 0) != (r.Name == "") && !r.Detached, r.Detached && r.Name != "", len(r.Blocks) > MaxRecordBlocks,
+		r.BlockSize < 0 || r.BlockSize > MaxBlockSize, (r.Parent == 0) != (r.Name == "") && !r.Detached, r.Detached && r.Name != "", len(r.Blocks) > MaxRecordBlocks,
 		!tr.ec.isValidRedundancy(r.Replication):
 		return CorruptImageError("inode %d has invalid fields", r.ID)
 	}

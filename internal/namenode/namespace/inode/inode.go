@@ -216,6 +216,7 @@ const (
 	MaxBlockID     = 1<<40 - 1
 	MaxGenStamp    = 1<<40 - 1
 	MaxBlockLength = 1<<40 - 1 // maximum block length in bytes
+	MaxBlockSize   = 1<<48 - 1 // maximum preferred block size; only imported files exceed MaxBlockLength
 )
 
 // stripedBlock is the bit in Block.high that marks a striped block group.

@@ -1,0 +1,282 @@
+package namenodecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/config"
+	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoopimport"
+	"redoubt/internal/namenode"
+	"redoubt/internal/namenode/journal"
+	"redoubt/internal/namenode/tokens"
+	"redoubt/internal/node/program"
+)
+
+const (
+	// importEnv is the variable that makes "namenode run" import Hadoop's name directories.
+	importEnv = "REDOUBT_IMPORT_HADOOP"
+	dropFlag  = "drop-unsupported"
+
+	// importGCPercent keeps the garbage of an import small. Collections are cheap, because the
+	// namespace has few pointers.
+	importGCPercent = 15
+)
+
+const importHelp = `Converts the name directory DIR of a stopped Hadoop NameNode, and saves the
+result in the directories of dfs.namenode.name.dir. Those must be empty, or be
+Hadoop's own: Redoubt then uses their subdirectory "redoubt". Hadoop's files
+are never modified.`
+
+// importCommand is one run of "namenode import".
+type importCommand struct {
+	conf        *config.Conf
+	cfg         namenode.Config
+	dir         string
+	journalDirs []string
+	dryRun      bool
+	drop        bool
+	dropHint    string // how the user sets drop
+	out, log    io.Writer
+
+	step      string // the step whose progress was shown last
+	lastShown time.Time
+}
+
+func runImport(ctx context.Context, a *program.App, args []string) int {
+	c := importCommand{out: a.Stdout, log: a.Stderr, dropHint: "add --" + dropFlag}
+	f := a.NewFlagSet("import", importHelp, "DIR")
+	f.BoolVar(&c.dryRun, "dry-run", false, "only report what is there, and what can't be carried over")
+	f.BoolVar(&c.drop, dropFlag, false, "leave out what can't be carried over, such as symbolic links")
+	f.StringArrayVar(&c.journalDirs, "journal", nil,
+		"also read edits from `DIR`, a JournalNode's or an edits directory; may be repeated")
+	conf, cfg, code, done := parseFormatCommandArgs(a, f, args)
+	if done {
+		return code
+	}
+	c.conf, c.cfg, c.dir = conf, cfg, f.Arg(0)
+	if err := c.run(ctx); err != nil {
+		return a.ReportFailure("import", err, program.ExitFailed)
+	}
+	if !c.dryRun {
+		fmt.Fprintf(a.Stdout, "Start the NameNode with: %s run\n", a.InvocationName())
+	}
+	return program.ExitOK
+}
+
+func (c *importCommand) run(ctx context.Context) error {
+	start := time.Now()
+	target := hadoopimport.ResolveTarget(c.cfg.FS, c.cfg.NameDirs, c.cfg.Durable.EditsDirs)
+	targetErr := checkImportTarget(c.cfg, target)
+	if targetErr != nil && !c.dryRun {
+		return targetErr
+	}
+	opt, err := c.chooseSources(target)
+	if err != nil {
+		return err
+	}
+	defer debug.SetGCPercent(debug.SetGCPercent(importGCPercent))
+	result, err := hadoopimport.Convert(ctx, opt)
+	if err == nil {
+		err = c.checkSharedEditsRead(result.Source)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nNothing was written.", err)
+	}
+	if targetErr != nil {
+		result.Warnings = append(result.Warnings, targetErr.Error())
+	}
+	c.printReport(result)
+	if len(result.Losses) > 0 && !c.drop {
+		advice := "Remove them in Hadoop, or " + c.dropHint + " to import everything else."
+		if !c.dryRun {
+			return fmt.Errorf("the listed items (%d) can't be carried over. Nothing was written.\n%s",
+				len(result.Losses), advice)
+		}
+		fmt.Fprintln(c.out, advice)
+	}
+	if c.dryRun {
+		fmt.Fprintln(c.out, "Dry run: nothing was written.")
+		return nil
+	}
+	fmt.Fprintln(c.log, "saving the fsimage")
+	if err := result.Save(target); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.out, "Imported into %s in %.1f s.\n"+
+		"You can return to Hadoop until you run: hdfs dfsadmin -rollingUpgrade finalize\n",
+		strings.Join(target.NameDirs, ", "), time.Since(start).Seconds())
+	return nil
+}
+
+// checkImportTarget returns an error unless the target is empty, or left by an interrupted import.
+func checkImportTarget(cfg namenode.Config, target *hadoopimport.Target) error {
+	cfg.NameDirs, cfg.Durable.EditsDirs = target.NameDirs, target.EditsDirs
+	if err := rejectNonRedoubtNameDirs(&cfg); err != nil {
+		return err
+	}
+	empty, err := journal.NeedsFormat(cfg.FS, target.NameDirs, target.EditsDirs)
+	if err != nil {
+		return err
+	}
+	if !empty {
+		return fmt.Errorf("the target %s is not empty, and was left unchanged: "+
+			"move it away, or set dfs.namenode.name.dir to an empty directory",
+			strings.Join(slices.Concat(target.NameDirs, target.EditsDirs), ", "))
+	}
+	return checkNameDirsUnused(&cfg)
+}
+
+// chooseSources returns the directories from the command line, and those of Hadoop's that the
+// configuration names. Any of them may hold the newest edits.
+func (c *importCommand) chooseSources(target *hadoopimport.Target) (hadoopimport.Options, error) {
+	opt := hadoopimport.Options{FS: c.cfg.FS, Progress: c.showProgress,
+		CaptureOpenFiles: c.cfg.Files.Snapshots.CaptureOpenFiles}
+	for i, dir := range slices.Concat([]string{c.dir}, target.HadoopDirs, c.journalDirs) {
+		dir, err := filepath.Abs(strings.TrimPrefix(dir, "file://"))
+		if err != nil {
+			return opt, err
+		}
+		dir = filepath.ToSlash(dir)
+		switch {
+		case slices.Contains(opt.NameDirs, dir):
+		case i == 0 || hadoopfmt.IsNameDir(opt.FS, dir):
+			opt.NameDirs = append(opt.NameDirs, dir)
+		default:
+			opt.JournalDirs = append(opt.JournalDirs, dir)
+		}
+	}
+	return opt, nil
+}
+
+// checkSharedEditsRead returns an error if the configured shared edits may hold transactions that
+// the source lacks.
+func (c *importCommand) checkSharedEditsRead(src *hadoopfmt.Source) error {
+	shared := strings.TrimSpace(c.conf.String("dfs.namenode.shared.edits.dir"))
+	total := strings.Count(shared, ";") + 1
+	switch {
+	case shared == "":
+	case len(c.journalDirs) == 0:
+		return errors.New("dfs.namenode.shared.edits.dir is set, so the name directory may lack " +
+			"the newest edits: run \"namenode import\" with --journal for a copy of each JournalNode's " +
+			"directory. If Hadoop ran without HA, pass the name directory to --journal")
+	case src.JournalNodes > 0 && 2*src.JournalNodes <= total:
+		return fmt.Errorf("%d of %d JournalNodes may lack acknowledged edits: "+
+			"repeat --journal for the directories of a majority", src.JournalNodes, total)
+	}
+	return nil
+}
+
+// showProgress prints a line for each step, and one per second while it lasts.
+func (c *importCommand) showProgress(step string, done, total int64) {
+	switch {
+	case step != c.step:
+		fmt.Fprintln(c.log, step)
+	case time.Since(c.lastShown) >= time.Second:
+		fmt.Fprintf(c.log, "%s: %d of %d (%d%%)\n", step, done, total, 100*done/total)
+	default:
+		return
+	}
+	c.step, c.lastShown = step, time.Now()
+}
+
+func (c *importCommand) printReport(r *hadoopimport.Result) {
+	src, counts := r.Source, r.State.Counts()
+	zones := 0
+	r.State.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
+		zones++
+		return true
+	})
+	printRow := func(name string, value any) { fmt.Fprintf(c.out, "%-19s %v\n", name+":", value) }
+	printRow("Cluster", src.Cluster.ClusterID)
+	printRow("Block pool", src.Cluster.PoolID)
+	printRow("Image", fmt.Sprintf("%s (layout version %d)", src.ImagePath, src.Layout))
+	printRow("Edits", fmt.Sprintf("%d, up to transaction %d", src.LastTxID-src.ImageTxID, src.LastTxID))
+	printRow("Directories", counts.Directories)
+	printRow("Files", counts.Files)
+	printRow("Open files", counts.OpenFiles)
+	printRow("Blocks", counts.Blocks)
+	printRow("Snapshots", counts.Snapshots)
+	printRow("Encryption zones", zones)
+	printRow("Delegation tokens", tokens.CountTokens(r.State.ForEachSetting))
+
+	var settings, losses []string
+	for _, w := range c.conf.SettingWarnings() {
+		settings = append(settings, strings.Join(w.Keys, ", ")+": "+w.Message)
+	}
+	for _, loss := range r.Losses {
+		losses = append(losses, loss.Kind+": "+loss.What)
+	}
+	printList := func(title string, lines []string) {
+		if len(lines) > 0 {
+			fmt.Fprintf(c.out, "\n%s:\n  %s\n", title, strings.Join(lines, "\n  "))
+		}
+	}
+	printList("Settings that have no effect", settings)
+	printList("Warnings", r.Warnings)
+	printList("Can't be carried over", losses)
+	fmt.Fprintln(c.out)
+}
+
+// importIfRequested imports the configured directories if importEnv says so and they are Hadoop's.
+func importIfRequested(ctx context.Context, a *program.App, conf *config.Conf, cfg *namenode.Config) error {
+	value, _ := a.LookupEnv(importEnv)
+	switch value = strings.ToLower(value); value {
+	case "", "false", "0":
+		return nil
+	case "true", "1", dropFlag:
+	default:
+		return fmt.Errorf("%s=%s: want true, false or %s", importEnv, value, dropFlag)
+	}
+	target := hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	if needed, err := target.NeedsImport(); !needed {
+		return err
+	}
+	c := importCommand{conf: conf, cfg: *cfg, dir: target.HadoopDirs[0], out: a.Stderr, log: a.Stderr,
+		drop: value == dropFlag, dropHint: "set " + importEnv + "=" + dropFlag}
+	defer debug.FreeOSMemory() // the NameNode loads its own copy
+	return c.run(ctx)
+}
+
+// resolveNameDirs replaces each configured directory that was imported in place with the
+// subdirectory that holds Redoubt's state. It fails for a directory of another program.
+func resolveNameDirs(a *program.App, cfg *namenode.Config) error {
+	target := hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	needsImport, err := target.NeedsImport()
+	if err != nil {
+		return err
+	}
+	if needsImport {
+		return fmt.Errorf("%[1]s was written by a Hadoop NameNode and was left unchanged. To take it over:\n"+
+			"  %[2]s import %[1]s\nIn a container, set %[3]s=true instead. See docs/guides/migration.md",
+			target.HadoopDirs[0], a.InvocationName(), importEnv)
+	}
+	cfg.NameDirs, cfg.Durable.EditsDirs = target.NameDirs, target.EditsDirs
+	if err := target.CheckNotRolledBack(); err != nil {
+		return err
+	}
+	return rejectNonRedoubtNameDirs(cfg)
+}
+
+// resolveStandbyDirs is like resolveNameDirs, for a standby that is about to be initialized. Like an
+// import, it leaves Hadoop's files in place.
+func resolveStandbyDirs(a *program.App, cfg *namenode.Config, force bool) error {
+	target := hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	needsImport, err := target.NeedsImport()
+	if err != nil {
+		return err
+	}
+	if cfg.Group == nil || !needsImport && !force {
+		return resolveNameDirs(a, cfg)
+	}
+	cfg.NameDirs, cfg.Durable.EditsDirs = target.NameDirs, target.EditsDirs
+	return target.Prepare()
+}

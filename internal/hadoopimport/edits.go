@@ -1,0 +1,350 @@
+package hadoopimport
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"redoubt/dfs"
+	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/namespace/inode"
+	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/namenode/permission"
+	"redoubt/internal/namenode/tokens"
+)
+
+// readEdits calls fn for each edit after the image.
+func (c *converter) readEdits(step string, fn func(*hadoopfmt.Edit) error) error {
+	count := c.startStep(step, int64(c.Source.LastTxID-c.Source.ImageTxID))
+	return c.Source.ReadEdits(func(e *hadoopfmt.Edit) error {
+		err := fn(e)
+		if err != nil && e.Path != "" {
+			return fmt.Errorf("%s: %w", e.Path, err)
+		}
+		return cmp.Or(err, count(1))
+	})
+}
+
+// reserveInodeID keeps the namespace from using an edit's inode ID for a hidden inode.
+func (c *converter) reserveInodeID(e *hadoopfmt.Edit) error {
+	return c.b.ReserveIDs(uint64(e.Inode), 0, 0)
+}
+
+// replayEdit applies an edit, like FSEditLogLoader in HDFS.
+func (c *converter) replayEdit(e *hadoopfmt.Edit) error {
+	if e.Time > 0 && e.Code != hadoopfmt.OpTimes {
+		c.now = inode.ClampTimestamp(e.Time)
+	}
+	switch e.Code {
+	case hadoopfmt.OpStartSegment, hadoopfmt.OpEndSegment, hadoopfmt.OpModifyCachePool,
+		hadoopfmt.OpRollingUpgradeStart, hadoopfmt.OpRollingUpgradeFinalize:
+	case hadoopfmt.OpSetGenStampV1, hadoopfmt.OpSetGenStampV2, hadoopfmt.OpAllocateBlockID:
+		return c.b.ReserveIDs(0, e.BlockID, e.GenStamp)
+	case hadoopfmt.OpUpdateMasterKey:
+		c.b.SetClusterSetting(tokens.RetiredKeySetting(e.Key.ID, e.Key.Expiry, e.Key.Secret))
+	case hadoopfmt.OpGetDelegationToken, hadoopfmt.OpRenewDelegationToken:
+		c.b.SetClusterSetting(tokens.TokenSetting(&e.Token.Delegation, e.Token.Expiry))
+	case hadoopfmt.OpCancelDelegationToken:
+		key, _ := tokens.TokenSetting(&e.Token.Delegation, 0)
+		c.b.SetClusterSetting(key, "")
+	case hadoopfmt.OpAddCachePool:
+		c.pools[e.Pool.Name] = true
+	case hadoopfmt.OpRemoveCachePool:
+		delete(c.pools, e.Pool.Name)
+		maps.DeleteFunc(c.directives, func(_ int64, d directive) bool { return d.pool == e.Pool.Name })
+	case hadoopfmt.OpAddCacheDirective, hadoopfmt.OpModifyCacheDirective:
+		c.putDirective(e.Directive)
+	case hadoopfmt.OpRemoveCacheDirective:
+		delete(c.directives, e.Directive.ID)
+	case hadoopfmt.OpAddECPolicy:
+		c.replayAddECPolicy(e.ECPolicy)
+	case hadoopfmt.OpEnableECPolicy:
+		return c.setECPolicyState(e.Name, dfs.ECEnabled)
+	case hadoopfmt.OpDisableECPolicy:
+		return c.setECPolicyState(e.Name, dfs.ECDisabled)
+	case hadoopfmt.OpRemoveECPolicy:
+		return c.setECPolicyState(e.Name, dfs.ECRemoved)
+	case hadoopfmt.OpAdd, hadoopfmt.OpMkdir, hadoopfmt.OpSymlink:
+		return c.replayCreate(e)
+	default:
+		return c.replayInodeEdit(e)
+	}
+	return nil
+}
+
+// replayAddECPolicy adds a policy under the next free ID, unless it exists.
+func (c *converter) replayAddECPolicy(p hadoopfmt.ECPolicy) {
+	name := dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
+	if c.ecPolicies[name] != 0 || c.b.State().ECPolicies().ByName([]byte(name)) != nil {
+		return
+	}
+	p.ID, p.State = dfs.FirstUserECPolicy, dfs.ECDisabled
+	for _, id := range c.ecPolicies {
+		p.ID = max(p.ID, id+1)
+	}
+	c.addECPolicy(p)
+}
+
+func (c *converter) setECPolicyState(name string, state dfs.ECState) error {
+	if p := c.b.State().ECPolicies().ByName([]byte(name)); p != nil {
+		return c.b.PutECPolicy(op.ECPolicyRecord{ID: p.ID, State: state})
+	}
+	if c.ecPolicies[name] == 0 {
+		return fmt.Errorf("there is no erasure coding policy %s", name)
+	}
+	return nil // the policy is unsupported, and already reported
+}
+
+// resolve returns the ID of the live inode at a path.
+func (c *converter) resolve(name string) (uint64, error) {
+	names := strings.FieldsFunc(name, func(r rune) bool { return r == '/' })
+	err := c.b.State().ResolvePath(&c.path, names)
+	if err != nil || c.path.Last() == nil || c.path.IsInSnapshot() {
+		return 0, fmt.Errorf("%s does not exist", name)
+	}
+	return uint64(c.path.Last().ID), nil
+}
+
+// resolveParent returns the ID of a path's parent, and its last component.
+func (c *converter) resolveParent(name string) (dir uint64, base string, err error) {
+	parent, base := path.Split(strings.TrimRight(name, "/"))
+	dir, err = c.resolve(parent)
+	return dir, base, err
+}
+
+// rememberCall lets the client of an edit retry its call after the switch.
+func (c *converter) rememberCall(e *hadoopfmt.Edit, kind op.Kind, result any) {
+	c.b.RememberCall(op.Head{Time: c.now, Call: e.Call}, kind, result)
+}
+
+func (c *converter) replayCreate(e *hadoopfmt.Edit) error {
+	dir, name, err := c.resolveParent(e.Path)
+	if err != nil {
+		return err
+	}
+	id := uint64(e.Inode)
+	in := hadoopfmt.Inode{
+		Type: hadoopfmt.File, Owner: e.Owner, Group: e.Group, Mode: e.Mode, XAttrs: e.XAttrs,
+		ModTime: e.Time, AccessTime: e.AccessTime, NameQuota: -1, SpaceQuota: -1,
+		Replication: e.Replication, BlockSize: e.BlockSize, StoragePolicy: e.StoragePolicy,
+		Striped: e.ECPolicyID != 0, ECPolicy: e.ECPolicyID,
+	}
+	switch e.Code {
+	case hadoopfmt.OpMkdir:
+		in.Type, in.AccessTime = hadoopfmt.Directory, 0
+	case hadoopfmt.OpSymlink:
+		c.symlinks[id] = e.Dst
+	}
+	var a namespace.Attrs
+	if err := cmp.Or(c.convertAttrs(&a, id, &in), setACL(&a, e.ACL)); err != nil {
+		return err
+	}
+	if old := c.b.Child(dir, name); e.Overwrite && c.b.Type(old) == dfs.TypeFile {
+		c.advanceDirTime(dir, a.ModTime)
+		if err := c.b.Delete(old, a.ModTime); err != nil {
+			return err
+		}
+	}
+	c.adoptChildTime(dir, a.ModTime)
+	if e.Code != hadoopfmt.OpAdd {
+		return c.b.Create(dir, name, id, &a, nil)
+	}
+	w := namespace.Writer{Holder: e.ClientName, Machine: e.ClientMachine}
+	if err := c.b.Create(dir, name, id, &a, &w); err != nil {
+		return err
+	}
+	c.rememberCall(e, op.KindCreate, &op.CreateResult{Status: dfs.FileStatus{ID: e.Inode}})
+	return c.b.SetBlocks(id, e.Blocks)
+}
+
+// setACL sets a complete ACL, including the entries of the mode. An empty one removes the ACL.
+func setACL(a *namespace.Attrs, acl []dfs.ACLEntry) error {
+	if len(acl) == 0 {
+		for _, e := range a.ACL {
+			if e.Scope == dfs.ACLAccess && e.Type == dfs.ACLGroup && e.Name == "" {
+				a.Mode = a.Mode&^0o070 | dfs.Mode(e.Perm)<<3 // these bits were the mask
+			}
+		}
+		a.ACL = nil
+		return nil
+	}
+	if access, _ := dfs.SplitACLByScope(acl); len(access) < 3 {
+		return errors.New("the ACL lacks the entry for the owner, the group or others")
+	}
+	a.Mode, a.ACL = permission.SplitModeFromACL(a.Mode, acl)
+	return nil
+}
+
+var snapshotActions = map[hadoopfmt.OpCode]uint8{
+	hadoopfmt.OpAllowSnapshot:    op.SnapshotAllow,
+	hadoopfmt.OpDisallowSnapshot: op.SnapshotDisallow,
+	hadoopfmt.OpCreateSnapshot:   op.SnapshotCreate,
+	hadoopfmt.OpDeleteSnapshot:   op.SnapshotDelete,
+	hadoopfmt.OpRenameSnapshot:   op.SnapshotRename,
+}
+
+// replayInodeEdit applies an edit to the existing inode at e.Path.
+func (c *converter) replayInodeEdit(e *hadoopfmt.Edit) error {
+	id, err := c.resolve(e.Path)
+	if err != nil {
+		return err
+	}
+	if action, ok := snapshotActions[e.Code]; ok {
+		return c.replaySnapshotEdit(e, id, action)
+	}
+	time := inode.ClampTimestamp(e.Time)
+	w := namespace.Writer{Holder: e.ClientName, Machine: e.ClientMachine}
+	switch e.Code {
+	case hadoopfmt.OpDelete:
+		c.rememberCall(e, op.KindDelete, true)
+		c.advanceParentTime(id, time)
+		return c.b.Delete(id, time)
+	case hadoopfmt.OpRename, hadoopfmt.OpRenameOld:
+		return c.replayRename(e, id, time)
+	case hadoopfmt.OpConcat:
+		sources := make([]uint64, len(e.Sources))
+		for i, source := range e.Sources {
+			if sources[i], err = c.resolve(source); err != nil {
+				return err
+			}
+		}
+		c.rememberCall(e, op.KindConcat, &op.BlockChange{File: dfs.InodeID(id)})
+		c.advanceParentTime(id, time)
+		return c.b.Concat(id, sources, time)
+	case hadoopfmt.OpAppend:
+		if c.path.Last().UnderConstruction {
+			return nil // as in Hadoop
+		}
+		result, err := c.b.Append(id, w, e.NewBlock)
+		if err == nil {
+			c.rememberCall(e, op.KindAppend, result)
+		}
+		return err
+	case hadoopfmt.OpAddBlock:
+		return c.b.AddBlock(id, blockFromEnd(e, 2), blockFromEnd(e, 1))
+	case hadoopfmt.OpUpdateBlocks:
+		c.rememberCall(e, op.KindUpdateBlocks, &op.BlockChange{File: dfs.InodeID(id), Block: blockFromEnd(e, 1)})
+		return c.b.SetBlocks(id, e.Blocks)
+	case hadoopfmt.OpClose:
+		if err := c.b.SetBlocks(id, e.Blocks); err != nil {
+			return err
+		}
+		return c.b.Close(id, time)
+	case hadoopfmt.OpTruncate:
+		return c.b.Truncate(id, e.Length, blockFromEnd(e, 1), w, time)
+	case hadoopfmt.OpReassignLease:
+		return c.b.ReassignLease(id, e.NewName)
+	}
+	a := c.b.Attrs(id)
+	if err := c.changeAttrs(e, id, &a); err != nil {
+		return err
+	}
+	c.saveDirAttrs(id)
+	c.b.SetAttrs(id, &a)
+	return nil
+}
+
+// blockFromEnd returns an edit's nth block from the end, counting from 1, or the zero Block.
+func blockFromEnd(e *hadoopfmt.Edit, n int) dfs.Block {
+	if n > len(e.Blocks) {
+		return dfs.Block{}
+	}
+	return e.Blocks[len(e.Blocks)-n]
+}
+
+func (c *converter) replayRename(e *hadoopfmt.Edit, id uint64, time int64) error {
+	c.rememberCall(e, op.KindRename, true)
+	dir, name, err := c.resolveParent(e.Dst)
+	if err != nil {
+		return err
+	}
+	if e.Code == hadoopfmt.OpRenameOld {
+		// The old rename moves the source into a destination that is a directory.
+		if dst, err := c.resolve(e.Dst); err == nil && dst != id && c.b.Type(dst) == dfs.TypeDirectory {
+			dir = dst
+			_, name = c.b.Location(id)
+		}
+	}
+	if c.b.Child(dir, name) == id {
+		return nil
+	}
+	c.saveDirAttrs(id)
+	c.adoptChildTime(dir, c.b.Attrs(id).ModTime)
+	c.advanceParentTime(id, time)
+	c.advanceDirTime(dir, time)
+	return c.b.Rename(id, dir, name, time)
+}
+
+func (c *converter) replaySnapshotEdit(e *hadoopfmt.Edit, dir uint64, action uint8) error {
+	o := &op.DirSnapshot{Head: op.Head{Time: inode.ClampTimestamp(e.Time)}, Action: action,
+		Dir: dfs.InodeID(dir), Name: e.Name, NewName: e.NewName, Flags: op.SnapshotNested}
+	if action == op.SnapshotCreate {
+		o.Time = c.now // before Hadoop 3.3, the edit has no time of its own
+	}
+	if c.opt.CaptureOpenFiles {
+		o.Flags |= op.SnapshotCaptureOpenFiles
+	}
+	result, err := c.b.ApplySnapshotOp(o)
+	if err == nil {
+		if action == op.SnapshotCreate {
+			c.saveDirAttrs(dir)
+		}
+		c.rememberCall(e, op.KindDirSnapshot, result)
+	}
+	// With dfs.namenode.snapshot.deletion.ordered, a deletion only renames the snapshot to NAME#ID,
+	// and Hadoop deletes that later. Here, the first edit has already deleted it.
+	if action == op.SnapshotDelete && dfs.Is(err, dfs.Snapshot) && strings.Contains(e.Name, "#") {
+		return nil
+	}
+	return err
+}
+
+// changeAttrs applies an edit to the attributes of an inode.
+func (c *converter) changeAttrs(e *hadoopfmt.Edit, id uint64, a *namespace.Attrs) error {
+	switch e.Code {
+	case hadoopfmt.OpSetReplication:
+		if old := inode.Redundancy(a.Layout); a.Type == dfs.TypeFile && (old|e.Replication)&inode.Striped == 0 {
+			a.Layout = a.Layout&^0xffff | uint64(e.Replication)
+		}
+	case hadoopfmt.OpSetPermissions:
+		a.Mode = e.Mode & dfs.ModeMask
+	case hadoopfmt.OpSetOwner:
+		a.Owner, a.Group = cmp.Or(e.Owner, a.Owner), cmp.Or(e.Group, a.Group)
+	case hadoopfmt.OpTimes:
+		const layoutHadoop33 = -66 // from which on all negative times mean no change
+		isSet := func(t int64) bool { return t >= 0 || t != -1 && c.Source.Layout > layoutHadoop33 }
+		if isSet(e.Time) {
+			a.ModTime = c.convertTime(id, e.Time)
+		}
+		if isSet(e.AccessTime) {
+			a.AccessTime = c.convertTime(id, e.AccessTime)
+		}
+	case hadoopfmt.OpSetQuota:
+		a.Quotas.Names, a.Quotas.Space = convertQuota(e.NameQuota), convertQuota(e.SpaceQuota)
+	case hadoopfmt.OpSetTypeQuota:
+		setTypeQuota(a, e.StorageType, e.SpaceQuota)
+	case hadoopfmt.OpSetStoragePolicy:
+		return c.setStoragePolicy(a, id, e.StoragePolicy)
+	case hadoopfmt.OpSetACL:
+		return setACL(a, e.ACL)
+	case hadoopfmt.OpSetXAttr, hadoopfmt.OpRemoveXAttr:
+		a.XAttrs = slices.Clone(a.XAttrs)
+		for _, x := range e.XAttrs {
+			a.XAttrs = slices.DeleteFunc(a.XAttrs, func(old dfs.XAttr) bool {
+				return old.Space == x.Space && old.Name == x.Name
+			})
+			if e.Code == hadoopfmt.OpSetXAttr {
+				a.XAttrs = append(a.XAttrs, x)
+			}
+		}
+		c.rememberCall(e, op.KindSetXAttr, nil)
+	default:
+		return errors.New("no supported version of Hadoop writes this operation")
+	}
+	return nil
+}
