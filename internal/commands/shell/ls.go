@@ -167,7 +167,7 @@ func (l *lister) printEntry(it *pathItem) error {
 		kind, repl = "d", "-"
 	}
 	b.WriteString(kind)
-	b.WriteString(formatMode(st.Mode))
+	b.WriteString(cli.FormatMode(st.Mode))
 	if st.Flags&dfs.FlagACL != 0 {
 		b.WriteByte('+')
 	} else {

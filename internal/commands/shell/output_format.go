@@ -61,24 +61,6 @@ func ecPolicyName(st *dfs.FileStatus) string {
 // replicatedPolicyName is shown for a file without an erasure coding policy.
 const replicatedPolicyName = "Replicated"
 
-// formatMode formats a mode as nine rwx characters, with the sticky bit in the last position.
-func formatMode(m dfs.Mode) string {
-	s := []byte("rwxrwxrwx")
-	for i := range s {
-		if m&(1<<(8-i)) == 0 {
-			s[i] = '-'
-		}
-	}
-	if m&dfs.Sticky != 0 {
-		if s[8] == 'x' {
-			s[8] = 't'
-		} else {
-			s[8] = 'T'
-		}
-	}
-	return string(s)
-}
-
 // textTable lays out rows as -du and -df do: two spaces between columns, and no trailing spaces.
 type textTable struct {
 	rightAlign []bool

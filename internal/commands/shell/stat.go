@@ -56,7 +56,7 @@ func formatStat(format string, it *pathItem) string {
 		case 'a':
 			fmt.Fprintf(&b, "%o", st.Mode)
 		case 'A':
-			b.WriteString(formatMode(st.Mode))
+			b.WriteString(cli.FormatMode(st.Mode))
 		case 'b':
 			fmt.Fprint(&b, st.Length)
 		case 'F':

@@ -1,6 +1,6 @@
 // Package viewer implements the offline viewers for images, log segments and block meta files. It
 // prints them as text, JSON or XML, counts their records, or checks for corruption and reports its
-// location. It never modifies a file.
+// location. It reads Hadoop's files as well as Redoubt's, and never modifies them.
 package viewer
 
 import (
@@ -17,18 +17,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/hadoopfmt"
 )
-
-// viewerOptions holds the arguments of the offline image viewer (oiv) or edits viewer (oev).
-type viewerOptions struct {
-	command   string
-	input     string
-	output    string
-	processor string
-}
 
 // RunImageViewer implements "fs oiv", which prints or checks an image or a block meta file.
 func RunImageViewer(ctx context.Context, e *cli.Env, args []string) int {
@@ -41,34 +32,19 @@ func RunEditsViewer(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 // runViewer implements the offline image and edits viewers (oiv and oev), with HDFS's flags. It
-// detects the file type from the first bytes, so either command accepts any Redoubt file.
+// detects the file type from the first bytes, so either command accepts any file.
 func runViewer(ctx context.Context, e *cli.Env, command string, args []string) int {
 	v := viewerOptions{command: command}
-	set := pflag.NewFlagSet(command, pflag.ContinueOnError)
+	set := v.newFlagSet()
 	set.SetOutput(e.Stderr)
-	set.SortFlags = false
-	set.StringVarP(&v.input, "inputFile", "i", "", "the fsimage, edit log segment or block meta file to read")
-	set.StringVarP(&v.output, "outputFile", "o", "-", "output file; - is standard output")
-	set.StringVarP(&v.processor, "processor", "p", "text", "text, json, xml, stats, or check: only report whether the file is valid")
-	help := set.BoolP("help", "h", false, "print this help")
-	set.Usage = func() {
-		fmt.Fprintf(e.Stderr, "Usage: fs %s -i FILE [-o FILE] [-p text|json|xml|stats|check]\n\n%s", command, set.FlagUsagesWrapped(100))
-	}
-	if err := set.Parse(args); err != nil {
-		if !errors.Is(err, pflag.ErrHelp) {
-			fmt.Fprintf(e.Stderr, "%s: %v\n", command, cli.AddFlagSuggestion(set, err))
-			set.Usage()
-		}
+	usage := fmt.Sprintf("Usage: fs %s -i FILE [-o FILE] [-p PROCESSOR] [FLAGS]", command)
+	if err := v.parseArgs(set, args); err != nil {
+		fmt.Fprintf(e.Stderr, "%s: %v\n%s\nfs %[1]s --help lists the flags.\n", command, err, usage)
 		return cli.ExitUsage
 	}
-	if *help {
-		set.Usage()
+	if v.help {
+		fmt.Fprintf(e.Stderr, "%s\n\n%s", usage, set.FlagUsagesWrapped(100))
 		return 0
-	}
-	v.processor = strings.ToLower(v.processor)
-	if !slices.Contains([]string{"text", "json", "xml", "stats", "check"}, v.processor) || v.input == "" || set.NArg() > 0 {
-		set.Usage()
-		return cli.ExitUsage
 	}
 	if err := v.dumpFile(ctx, e); err != nil {
 		fmt.Fprintf(e.Stderr, "%s: %v\n", command, err)
@@ -78,35 +54,91 @@ func runViewer(ctx context.Context, e *cli.Env, command string, args []string) i
 }
 
 // dumpFile detects the input's file type and prints it.
-func (v *viewerOptions) dumpFile(ctx context.Context, e *cli.Env) (err error) {
+func (v *viewerOptions) dumpFile(ctx context.Context, e *cli.Env) error {
 	input := e.LocalPath(v.input)
 	magic, err := readMagicBytes(input)
 	if err != nil {
 		return err
 	}
+	if info, err := os.Lstat(input); err == nil && info.Mode()&os.ModeSymlink != 0 {
+		input, err = filepath.EvalSymlinks(input) // vfs follows no links
+		if err != nil {
+			return err
+		}
+	}
+	isRedoubt := bytes.HasPrefix(magic, []byte("RDBT"))
+	needsHadoop := v.usesOneOf(hadoopImageProcessors) && !v.usesOneOf(redoubtProcessors)
+	switch {
+	case hadoopfmt.IsSegmentHeader(magic):
+		return v.dumpHadoopEdits(ctx, e, input)
+	case string(magic) == hadoopfmt.ImageMagic, needsHadoop && !isRedoubt:
+		return v.dumpHadoopImage(ctx, e, input)
+	}
+	if err := v.selectProcessor("Redoubt's files", redoubtProcessors); err != nil {
+		return err
+	}
+	return v.writeOutput(ctx, e, func(w *bufio.Writer) error {
+		d := &fileDumper{
+			ctx: ctx, dir: filepath.Dir(input), name: filepath.Base(input), w: w,
+			out: newPrinter(v.processor, w), checkOnly: v.processor == "check",
+			stats: map[string]*recordStat{},
+		}
+		switch {
+		case bytes.HasPrefix(magic, []byte("RDBTEDIT")):
+			return d.dumpEditLog()
+		case strings.HasSuffix(d.name, ".meta"):
+			return d.dumpBlockMeta()
+		case bytes.HasPrefix(magic, []byte("RDBTIMAG")), v.command == "oiv":
+			return d.dumpImage()
+		}
+		return d.dumpEditLog()
+	})
+}
+
+// writeOutput opens the output and calls write. If that fails, the output so far is kept: it is
+// what can be read of a damaged file.
+func (v *viewerOptions) writeOutput(
+	ctx context.Context, e *cli.Env, write func(*bufio.Writer) error,
+) (err error) {
 	out := e.Stdout
 	if v.output != "-" {
-		file, err := os.Create(e.LocalPath(v.output))
+		if isSameFile(e.LocalPath(v.input), e.LocalPath(v.output)) {
+			return fmt.Errorf("%s is the input file; choose another output file", v.output)
+		}
+		var file *os.File
+		file, err = os.Create(e.LocalPath(v.output))
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, file.Close()) }()
 		out = file
+		if v.verbose {
+			fmt.Fprintf(e.Stdout, "input  [%s]\noutput [%s]\n", v.input, v.output)
+			out = io.MultiWriter(file, e.Stdout)
+		}
 	}
-	w := bufio.NewWriterSize(out, 64<<10)
-	defer func() { err = errors.Join(err, w.Flush()) }()
-	d := &fileDumper{ctx: ctx, dir: filepath.Dir(input), name: filepath.Base(input), w: w, stats: map[string]*recordStat{}}
-	d.out = newPrinter(v.processor, w)
-	d.checkOnly = v.processor == "check"
-	switch {
-	case bytes.HasPrefix(magic, []byte("RDBTEDIT")):
-		return d.dumpEditLog()
-	case strings.HasSuffix(d.name, ".meta"):
-		return d.dumpBlockMeta()
-	case bytes.HasPrefix(magic, []byte("RDBTIMAG")), v.command == "oiv":
-		return d.dumpImage()
+	w := bufio.NewWriterSize(contextWriter{ctx, out}, 256<<10)
+	err = write(w)
+	return cmp.Or(w.Flush(), err) // a failed write is not a problem of the input
+}
+
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+// contextWriter fails once its context is canceled.
+type contextWriter struct {
+	ctx context.Context
+	w   io.Writer
+}
+
+func (c contextWriter) Write(p []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
 	}
-	return d.dumpEditLog()
+	return c.w.Write(p)
 }
 
 func readMagicBytes(name string) ([]byte, error) {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -26,7 +27,10 @@ import (
 	"redoubt/vfs"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	time.Local = time.UTC // for the Delimited output
+	goleak.VerifyTestMain(m)
+}
 
 // writeFSImageAndEditLog writes the fsimage and an edit log segment of a small namespace to a
 // temporary directory.

@@ -1,0 +1,158 @@
+package hadoopview
+
+import (
+	"bufio"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/commands/cli"
+	"redoubt/internal/hadoopfmt"
+)
+
+// DelimitedOptions configures WriteDelimited.
+type DelimitedOptions struct {
+	Delimiter               string
+	StoragePolicy, ECPolicy bool // add these columns
+}
+
+// WriteDelimited writes a line for each inode of the current tree, in the image's order, like "hdfs
+// oiv -p Delimited". Times are in the local time zone.
+func WriteDelimited(
+	ctx context.Context, w *bufio.Writer, img *hadoopfmt.Image, opts DelimitedOptions,
+) error {
+	paths, err := buildPathIndex(ctx, img)
+	if err != nil {
+		return err
+	}
+	header := []string{
+		"Path", "Replication", "ModificationTime", "AccessTime", "PreferredBlockSize", "BlocksCount",
+		"FileSize", "NSQUOTA", "DSQUOTA", "Permission", "UserName", "GroupName",
+	}
+	if opts.StoragePolicy {
+		header = append(header, "StoragePolicyId")
+	}
+	if opts.ECPolicy {
+		header = append(header, "ErasureCodingPolicy")
+	}
+	w.WriteString(strings.Join(header, opts.Delimiter) + "\n")
+
+	f := &rowFormatter{DelimitedOptions: opts}
+	for mode := range f.modes {
+		f.modes[mode] = cli.FormatMode(dfs.Mode(mode))
+	}
+	var row []byte
+	return img.ReadInodes(func(in *hadoopfmt.Inode) error {
+		path, ok := paths.appendPath(row[:0], in)
+		if !ok {
+			return ctx.Err()
+		}
+		row = f.appendColumns(escapeField(path, 0), in)
+		_, err := w.Write(row)
+		return err
+	})
+}
+
+// rowFormatter formats columns, each after a delimiter, without allocating.
+type rowFormatter struct {
+	DelimitedOptions
+	modes [0o2000]string
+}
+
+// appendColumns appends the rest of a row after its path.
+func (f *rowFormatter) appendColumns(b []byte, in *hadoopfmt.Inode) []byte {
+	b = f.appendNumber(b, int64(in.Replication))
+	b = f.appendTime(b, in.ModTime)
+	b = f.appendTime(b, in.AccessTime)
+	b = f.appendNumber(b, in.BlockSize)
+	b = f.appendNumber(b, int64(len(in.Blocks)))
+	b = f.appendNumber(b, fileSize(in))
+	b = f.appendNumber(b, in.NameQuota)
+	b = f.appendNumber(b, in.SpaceQuota)
+	kind := byte('-')
+	if in.Type == hadoopfmt.Directory {
+		kind = 'd'
+	}
+	b = append(append(f.appendDelimiter(b), kind), f.modes[in.Mode]...)
+	if len(in.ACL) > 0 {
+		b = append(b, '+')
+	}
+	b = f.appendText(b, in.Owner)
+	b = f.appendText(b, in.Group)
+	if f.StoragePolicy {
+		policy := in.StoragePolicy
+		if value := findDirectoryXAttr(in, "hsm.block.storage.policy.id"); len(value) > 0 {
+			policy = value[0]
+		}
+		b = f.appendNumber(b, int64(policy))
+	}
+	if f.ECPolicy {
+		name := "-" // in Hadoop, also for a file with a user-defined policy
+		if value := findDirectoryXAttr(in, "hdfs.erasurecoding.policy"); len(value) > 4 {
+			name = string(value[4:]) // after its length
+		} else if policy := dfs.SystemECPolicy(in.ECPolicy); in.Striped && policy != nil {
+			name = policy.Name
+		}
+		b = f.appendText(b, name)
+	}
+	return append(b, '\n')
+}
+
+// findDirectoryXAttr returns the value of a directory's system attribute, or nil.
+func findDirectoryXAttr(in *hadoopfmt.Inode, name string) []byte {
+	for _, a := range in.XAttrs {
+		if in.Type == hadoopfmt.Directory && a.Space == dfs.XAttrSystem && a.Name == name {
+			return a.Value
+		}
+	}
+	return nil
+}
+
+func (f *rowFormatter) appendDelimiter(b []byte) []byte {
+	if len(f.Delimiter) == 1 {
+		return append(b, f.Delimiter[0]) // avoids a call to memmove
+	}
+	return append(b, f.Delimiter...)
+}
+
+func (f *rowFormatter) appendNumber(b []byte, n int64) []byte {
+	if 0 <= n && n <= 9 { // most columns
+		return append(f.appendDelimiter(b), '0'+byte(n))
+	}
+	return strconv.AppendInt(f.appendDelimiter(b), n, 10)
+}
+
+func (f *rowFormatter) appendText(b []byte, text string) []byte {
+	b = f.appendDelimiter(b)
+	return escapeField(append(b, text...), len(b))
+}
+
+// appendTime appends the layout "2006-01-02 15:04", several times as fast as Time.AppendFormat.
+func (f *rowFormatter) appendTime(b []byte, millis int64) []byte {
+	t := time.UnixMilli(millis)
+	_, offset := t.Zone()
+	t = time.Unix(t.Unix()+int64(offset), 0).UTC()
+	year, month, day := t.Date()
+	hour, minute, _ := t.Clock()
+	b = f.appendNumber(b, int64(year))
+	for i, n := range [...]uint8{uint8(month), uint8(day), uint8(hour), uint8(minute)} {
+		b = append(b, "-- :"[i], '0'+n/10, '0'+n%10)
+	}
+	return b
+}
+
+var needsQuotes = [256]bool{',': true, '"': true, '\r': true, '\n': true}
+
+// escapeField quotes b[start:] as in CSV, whatever the delimiter, and escapes its line breaks.
+func escapeField(b []byte, start int) []byte {
+	for _, c := range b[start:] {
+		if needsQuotes[c] {
+			return append(b[:start], `"`+fieldEscaper.Replace(string(b[start:]))+`"`...)
+		}
+	}
+	return b
+}
+
+var fieldEscaper = strings.NewReplacer(`"`, `""`, "\r\n", "%x0D%x0A", "\n", "%x0A")

@@ -1,0 +1,129 @@
+package hadoopview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"redoubt/dfs"
+	"redoubt/internal/hadoopfmt"
+)
+
+// pathIndex finds the path of an inode's parent. It is all that the Delimited output keeps in
+// memory: about 14 bytes for each inode, and the name of each directory.
+type pathIndex struct {
+	parents   *parentTable // indexes of dirs
+	dirs      []directory  // those that have children
+	ancestors []int32      // scratch space
+}
+
+type directory struct {
+	id        dfs.InodeID
+	name      string
+	parent    int32
+	visited   bool
+	reachable bool // from the root; false if the directory exists only in snapshots
+}
+
+func buildPathIndex(ctx context.Context, img *hadoopfmt.Image) (*pathIndex, error) {
+	p := new(pathIndex)
+	names := map[dfs.InodeID]string{}
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return p.readParents(ctx, img) })
+	group.Go(func() error {
+		return img.ReadDirectories(func(in *hadoopfmt.Inode) error {
+			names[in.ID] = string(in.Name)
+			return ctx.Err()
+		})
+	})
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	for i := range p.dirs {
+		p.linkAncestors(int32(i), names)
+	}
+	return p, nil
+}
+
+func (p *pathIndex) readParents(ctx context.Context, img *hadoopfmt.Image) error {
+	var referred []dfs.InodeID
+	err := img.ReadReferences(func(r *hadoopfmt.Reference) error {
+		referred = append(referred, r.Inode)
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
+	listChildren := func(add func(int32, []dfs.InodeID)) error {
+		p.dirs = p.dirs[:0]
+		limit := min(max(img.NumInodes, img.Size), math.MaxInt32)
+		return img.ReadDirEntries(func(e *hadoopfmt.DirEntry) error {
+			for _, ref := range e.RefChildren {
+				if int64(ref) >= int64(len(referred)) {
+					return fmt.Errorf("directory %d lists the unknown reference %d", e.Parent, ref)
+				}
+				e.Children = append(e.Children, referred[ref])
+			}
+			limit -= int64(len(e.Children))
+			if limit < 0 {
+				return errors.New("the directories have more children than there are inodes")
+			}
+			add(int32(len(p.dirs)), e.Children)
+			p.dirs = append(p.dirs, directory{id: e.Parent})
+			return ctx.Err()
+		})
+	}
+	p.parents, err = buildParentTable(img.NumInodes, listChildren)
+	if err != nil {
+		return err
+	}
+	if id, ok := p.parents.findDuplicate(); ok {
+		return fmt.Errorf("%s, section %s: inode %d has two parents",
+			img.Path, hadoopfmt.SectionDirEntries, id)
+	}
+	return nil
+}
+
+// linkAncestors completes dirs[i] and its ancestors. A cycle is unreachable.
+func (p *pathIndex) linkAncestors(i int32, names map[dfs.InodeID]string) {
+	p.ancestors = p.ancestors[:0]
+	for !p.dirs[i].visited {
+		d := &p.dirs[i]
+		d.visited = true
+		d.reachable = d.id == hadoopfmt.RootID
+		name, exists := names[d.id]
+		parent, hasParent := p.parents.findParent(d.id)
+		if d.reachable || !exists || !hasParent {
+			break
+		}
+		d.name, d.parent = name, parent
+		p.ancestors = append(p.ancestors, i)
+		i = parent
+	}
+	for _, descendant := range p.ancestors {
+		p.dirs[descendant].reachable = p.dirs[i].reachable
+	}
+}
+
+// appendPath appends the path of an inode, and reports whether it has one in the current tree.
+func (p *pathIndex) appendPath(b []byte, in *hadoopfmt.Inode) ([]byte, bool) {
+	if in.ID == hadoopfmt.RootID {
+		return append(b, '/'), true
+	}
+	i, ok := p.parents.findParent(in.ID)
+	if !ok || !p.dirs[i].reachable {
+		return b, false
+	}
+	p.ancestors = p.ancestors[:0]
+	for ; p.dirs[i].id != hadoopfmt.RootID; i = p.dirs[i].parent {
+		p.ancestors = append(p.ancestors, i)
+	}
+	for _, i := range slices.Backward(p.ancestors) {
+		b = append(append(b, '/'), p.dirs[i].name...)
+	}
+	return append(append(b, '/'), in.Name...), true
+}
