@@ -62,6 +62,7 @@ nav:
   - Reference:
       - reference/commands.md
       - reference/shell.md
+      - reference/viewers.md
       - reference/configuration.md
       - reference/metrics.md
       - reference/webhdfs.md
