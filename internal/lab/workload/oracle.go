@@ -146,6 +146,7 @@ type oracle struct {
 	files       []*file // files that may exist
 	removed     []*file // files known not to exist
 	powerLosses int
+	recording *RestorePoint // the restore point that is being created, or nil
 }
 
 // claimNewPath starts tracking a path that does not exist yet, and reserves it for the caller.
@@ -154,6 +155,9 @@ func (o *oracle) claimNewPath(dir *Dir, path, snapshot string) *file {
 	defer o.mu.Unlock()
 	f := &file{path: path, dir: dir, snapshot: snapshot, claimed: true}
 	o.files = append(o.files, f)
+	if o.recording != nil {
+		o.recording.reads[f] = f.beginRead()
+	}
 	return f
 }
 
@@ -352,6 +356,10 @@ func (o *oracle) discardPendingChange(f *file) {
 func (o *oracle) beginRead(f *file) *activeRead {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	return f.beginRead()
+}
+
+func (f *file) beginRead() *activeRead {
 	r := &activeRead{file: f, allowed: []state{f.state}}
 	if f.pending != nil {
 		r.recordConcurrentChange(f.pending)
