@@ -395,9 +395,15 @@ func (m *Manager) processReplicaOnUnknownStorage(n *node, e dfs.ReplicaEvent) {
 }
 
 // clearCorruptMarkOfReplacedReplica lets a standby mark a corrupt replica as healthy once its
-// storage reports a replacement. The leader does so in processReconstructionResult.
+// storage reports a replacement. The leader does so in processReconstructionResult, or when it is
+// deposed before that.
 func (ss *standbyState) clearCorruptMarkOfReplacedReplica(s *storage, r dfs.Block) {
 	m := ss.m
+	for i, bad := range m.replicas.corrupt[r.ID] {
+		if bad.storage == s {
+			m.replicas.corrupt[r.ID][i].replaced = true
+		}
+	}
 	if sl := m.replicas.findReplicaSlot(m.replicas.lookupRecord(r.ID), s.num); ss.enabled && sl != nil && *sl&slotCorrupt != 0 {
 		m.markReplicaHealthy(r.ID, m.replicas.lookupRecord(r.ID), sl)
 	}

@@ -121,6 +121,8 @@ type corruptReplica struct {
 	// refuted is set if the replica's data disagrees with its group's parity, even if its checksums
 	// match.
 	refuted bool
+	// replaced is set if the storage has reported a new replica since the last corruption report.
+	replaced bool
 }
 
 // slotBuffer is a stack buffer for listing a block's replicas without an allocation.

@@ -110,6 +110,7 @@ func (m *Manager) addCorruptReplica(id dfs.BlockID, r *blockRecord, b corruptRep
 			if known.storage == b.storage {
 				m.replicas.corrupt[id][i].genStamp = b.genStamp // the invalidate command must use the reported genStamp
 				m.replicas.corrupt[id][i].refuted = known.refuted || b.refuted
+				m.replicas.corrupt[id][i].replaced = false
 			}
 		}
 	}

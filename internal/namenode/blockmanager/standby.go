@@ -44,6 +44,7 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 	m.standby.toRecheck = slices.Collect(maps.Keys(m.foreign.byStorage))
 	if on {
 		m.standby.cancelRepairsAndCommands()
+		m.standby.acceptReplacedReplicas()
 		for _, n := range m.registry.nodes {
 			n.Unsettled = false // only a leader learns that a DataNode has settled
 		}
@@ -77,6 +78,19 @@ func (ss *standbyState) cancelRepairsAndCommands() {
 				n.needsFullReport = true // nothing else records this replica
 			} else if sl := m.findReplicaPendingDeletion(n, r.id, slotExcess); sl != nil {
 				m.cancelInvalidation(r.id, sl)
+			}
+		}
+	}
+}
+
+// acceptReplacedReplicas makes a deposed leader count the replacements of corrupt replicas that it
+// had not yet accepted. The other NameNodes already count them, so no further repair will come.
+func (ss *standbyState) acceptReplacedReplicas() {
+	corrupt := ss.m.replicas.corrupt
+	for _, id := range slices.Sorted(maps.Keys(corrupt)) {
+		for _, bad := range slices.Clone(corrupt[id]) {
+			if bad.replaced && !bad.stale {
+				ss.clearCorruptMarkOfReplacedReplica(bad.storage, dfs.Block{ID: id})
 			}
 		}
 	}

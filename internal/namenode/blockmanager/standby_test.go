@@ -193,6 +193,24 @@ func TestLaggingStandbyLearnsOfCorruptionAfterFailover(t *testing.T) {
 	require.True(t, w.receivesCommand(w.nodes[0], dfs.CmdReport))
 }
 
+func TestDeposedLeaderCountsReplacementOfCorruptReplica(t *testing.T) {
+	for corruptAgain, want := range map[bool]int{false: 2, true: 1} {
+		w := newCluster(t, 2)
+		b := w.createBlock(2)
+		w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
+		storage := w.nodes[0].reg.Storages[0].UUID
+		events := []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: storage, Block: b}}
+		require.NoError(t, w.m.ProcessIncrementalReport(w.now, "uuid-0", events))
+		if corruptAgain {
+			w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
+		}
+		require.Len(t, w.blockLocationUUIDs(b.ID), 1)
+		w.m.SetStandby(w.now, true)
+		require.Len(t, w.blockLocationUUIDs(b.ID), want)
+		w.checkInvariants()
+	}
+}
+
 func TestNoCommandOutlivesItsLeadership(t *testing.T) {
 	for _, replication := range []int{1, 3} {
 		w := newCluster(t, 3)
