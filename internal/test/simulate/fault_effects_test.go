@@ -729,3 +729,11 @@ func TestAtEventStrikesAtTheNthEvent(t *testing.T) {
 		require.False(t, cancelFirst())
 	})
 }
+
+func TestHealUnblocksCommandThatWaitsForANode(t *testing.T) {
+	runRecoveryTest(t, "", Config{Datanodes: 1}, func(s *recoveryFixture) {
+		s.killNodes(s.DataNodes[0])
+		s.runTask(func() { _ = s.waitUntil(s.Cluster.ctx, "", s.DataNodes[0].IsAlive) })
+		require.NoError(s.t, s.Heal(s.ctx))
+	})
+}

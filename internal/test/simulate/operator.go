@@ -43,9 +43,11 @@ func (c *Cluster) Heal(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, operatorTimeout)
 	defer cancel()
 	c.endFaults()
-	if err := c.waitForTasks(ctx); err != nil {
-		return errors.Join(c.recordedFailures(), err)
-	}
+	// Let shutdowns and commands finish first. One that takes this long may be waiting for the end
+	// of safe mode, and thus for a volume to be reloaded.
+	tasksCtx, cancelTasks := context.WithTimeout(ctx, operatorTimeout/4)
+	defer cancelTasks()
+	_ = c.waitForTasks(tasksCtx) // the second call reports a task that hangs
 	if err := c.retryUntilSuccess(ctx, c.returnNodesToService); err != nil {
 		return err
 	}
