@@ -94,11 +94,12 @@ type Cluster struct {
 	observers    []*Observer
 	diskRules    []*diskRule
 	diskDelays   *rand.Rand
-	injections   []*injection // the faults that have not ended
-	excluded     []*Node      // DataNodes in the exclude file, once per fault that excludes them
-	lastWriter   *Node        // DataNode that most recently wrote to a disk
-	lastClient   string       // IP address of the client that most recently sent a message
-	failures     []error      // errors that no injected fault explains; returned by Heal
+	injections   []*injection  // the faults that have not ended
+	excluded     []*Node       // DataNodes in the exclude file, once per fault that excludes them
+	lastWriter   *Node         // DataNode that most recently wrote to a disk
+	lastClient   string        // IP address of the client that most recently sent a message
+	corrupted    []dfs.BlockID // blocks of which a fault has corrupted a replica
+	failures     []error       // errors that no injected fault explains; returned by Heal
 	// writesAtLastMessage holds, for each NameNode, the value of nameNodeWrites when it last sent a
 	// message to a Raft peer.
 	writesAtLastMessage map[*Node]int

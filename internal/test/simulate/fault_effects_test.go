@@ -737,3 +737,20 @@ func TestHealUnblocksCommandThatWaitsForANode(t *testing.T) {
 		require.NoError(s.t, s.Heal(s.ctx))
 	})
 }
+
+func TestPowerFailureSparesLastGoodReplicaOfFlushedBlock(t *testing.T) {
+	for pick := range uint64(4) {
+		runRecoveryTest(t, "", Config{Datanodes: 2}, func(s *recoveryFixture) {
+			s.createOrAppendFile()
+			s.write(825)
+			require.NoError(s.t, s.writer.Flush())
+			s.killWriter()
+			in := s.newInjection(Fault{Pick: pick})
+			require.True(s.t, in.corruptRandomFile(s.DataNodes[0].Disks[0], holdsData, zeroSector))
+			failPower(in, s.DataNodes[1])
+			require.NoError(s.t, s.Heal(s.ctx))
+			require.True(s.t, s.recoverLease(time.Minute))
+			s.requireWrittenDataReadable()
+		})
+	}
+}

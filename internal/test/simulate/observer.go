@@ -77,6 +77,11 @@ func (c *Cluster) reportDamage(d *Disk, file string) {
 		d.Node.highestEpoch = 0 // the disk may have held the only record of the epoch
 		c.mu.Unlock()
 	}
+	if replica, ok := parseReplicaPath(file); ok {
+		c.mu.Lock()
+		c.corrupted = append(c.corrupted, replica.id)
+		c.mu.Unlock()
+	}
 	if n := d.Node; isEditLog(file) && len(n.Disks) == 1 {
 		n.currentIncarnation().mayExit.Store(true) // a Raft peer reads its log to truncate it
 	}

@@ -2,6 +2,8 @@ package simulate
 
 import (
 	"context"
+	"errors"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -31,9 +33,34 @@ func (in *injection) powerOff(n *Node) (restore func()) {
 	in.c.reportUnsyncedLoss(n)
 	in.c.markDead(n.currentIncarnation(), simnet.Silent)
 	for _, d := range n.Disks {
+		in.c.writeBackCorruptedBlocks(d)
 		d.losePower(uint64(in.randomInt(1<<20) * in.randomInt(2)))
 	}
 	return restore
+}
+
+// writeBackCorruptedBlocks syncs the open replicas on d that were never synced, if a fault has
+// corrupted a replica of their block. A power failure would otherwise destroy another replica of
+// it, which the plan's damage budget does not count.
+func (c *Cluster) writeBackCorruptedBlocks(d *Disk) {
+	c.mu.Lock()
+	corrupted := c.corrupted
+	c.mu.Unlock()
+	mem := d.Current()
+	for _, name := range d.listFiles(func(name string) bool {
+		file, ok := parseReplicaPath(name)
+		if !ok || file.finalized || file.id.IsStriped() || !slices.Contains(corrupted, file.id) {
+			return false
+		}
+		dataFile := path.Join(path.Dir(name), file.id.String())
+		synced, _ := vfs.ReadFile(d.CloneDurable(), dataFile, maxFileSize) // it may not exist
+		return len(synced) == 0
+	}) {
+		if f, err := mem.OpenWrite(name); err == nil {
+			// A file system in memory has no reason to fail.
+			_ = errors.Join(f.Sync(), f.Close(), mem.SyncDir(path.Dir(name)))
+		}
+	}
 }
 
 // failPower cuts a node's power until the fault ends. The node's process may already be dead.
