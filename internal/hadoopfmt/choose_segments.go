@@ -88,8 +88,9 @@ func (s *Source) appendSegment(c *segmentCopy) {
 // segment adds nothing to the image.
 //
 // Among JournalNodes, it decides as Hadoop's own recovery does: a finalized copy wins, then the
-// highest epoch, then the most edits. A NameNode's own copy competes by length, unless a JournalNode
-// has finalized the segment: a NameNode writes its copy after the JournalNodes have acknowledged.
+// highest epoch, then the most edits. A NameNode's own copy competes by length, unless a
+// JournalNode has finalized the segment: a NameNode writes its copy only after the JournalNodes
+// have acknowledged.
 func (s *Source) chooseCopy(copies []*segmentCopy) (*segmentCopy, error) {
 	copies, err := resolveEpochs(copies)
 	if err != nil {

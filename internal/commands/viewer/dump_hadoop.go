@@ -65,7 +65,8 @@ func (v *viewerOptions) dumpHadoopEdits(ctx context.Context, e *cli.Env, path st
 	read := func(visit func(*hadoopfmt.Edit) error) error {
 		err := v.readHadoopEdits(ctx, e, r, visit)
 		if end := r.End(); end.Torn {
-			fmt.Fprintf(e.Stderr, "%s: %s: ignored a torn tail at offset %d\n", v.command, path, end.Offset)
+			fmt.Fprintf(e.Stderr, "%s: %s: ignored a torn tail at offset %d\n",
+				v.command, path, end.Offset)
 		}
 		return err
 	}
