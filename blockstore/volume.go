@@ -109,6 +109,9 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	if err != nil {
 		return "", err
 	}
+	if err := v.checkFeatureLevel(p); err != nil {
+		return "", err
+	}
 	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile, watermarkFile); err != nil {
 		return "", err
 	}

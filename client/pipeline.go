@@ -119,6 +119,9 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 // handleAck processes one acknowledgement and reports whether it was for the block's last packet.
 func (p *pipeline) handleAck(ack *datatransfer.Ack) (last bool, err error) {
 	if bad := ack.FirstFailedNode(); bad >= 0 {
+		if ack.Replies[bad] == datatransfer.StatusRestart {
+			return false, errDatanodeRestarting
+		}
 		return false, &dfs.Error{Op: "write", Kind: dfs.Other, Msg: fmt.Sprintf("Bad response %v from datanode %d of the pipeline", ack.Replies[bad], bad)}
 	}
 	if ack.Seqno == datatransfer.HeartbeatSeqno {

@@ -3,10 +3,13 @@ package client
 import (
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -31,6 +34,12 @@ import (
 const maxPipelineRecoveries = 5
 
 var errTooManyRecoveries = errors.New("client: the pipeline failed repeatedly without progress")
+
+// errDatanodeRestarting ends a pipeline in which a DataNode has announced a restart for an upgrade.
+var errDatanodeRestarting = errors.New("client: a DataNode of the pipeline is restarting")
+
+// datanodeRestartTimeout is how long a writer waits for a restarting DataNode, as in HDFS.
+const datanodeRestartTimeout = 30 * time.Second
 
 // recoverPipeline replaces a failed write pipeline and resends the unacknowledged packets. If next
 // is not nil, it sends that packet after them.
@@ -77,7 +86,11 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 			returnPacketsToPool(packets)
 			return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: errTooManyRecoveries.Error() + formatMissingBlockCause(cause), Err: cause}
 		}
-		at, err := b.trySetupPipeline(badNodeIndex, cause)
+		setUp := b.trySetupPipeline
+		if errors.Is(cause, errDatanodeRestarting) && b.shouldAwaitRestart(badNodeIndex) {
+			setUp = b.setUpPipelineAfterRestart
+		}
+		at, err := setUp(badNodeIndex, cause)
 		if at >= 0 && b.settings.ctx.Err() == nil {
 			badNodeIndex, cause = at, err
 			continue
@@ -122,6 +135,36 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 		return at, err
 	}
 	return -1, b.updatePipeline(fresh)
+}
+
+// shouldAwaitRestart reports whether to wait for a restarting DataNode instead of dropping it. As
+// in HDFS, a writer waits for the only DataNode of a pipeline, and for one on its own machine.
+func (b *blockWriter) shouldAwaitRestart(nodeIndex int) bool {
+	ip := net.ParseIP(b.nodes[nodeIndex].Node.IP)
+	if len(b.nodes) == 1 || ip.IsLoopback() {
+		return true
+	}
+	local, _ := net.InterfaceAddrs() // after an error, the DataNode counts as remote
+	return slices.ContainsFunc(local, func(addr net.Addr) bool {
+		network, ok := addr.(*net.IPNet)
+		return ok && network.IP.Equal(ip)
+	})
+}
+
+// setUpPipelineAfterRestart is like trySetupPipeline, but keeps the DataNode at nodeIndex, and
+// retries until that node is back or datanodeRestartTimeout has passed.
+func (b *blockWriter) setUpPipelineAfterRestart(nodeIndex int, cause error) (nextBadIndex int, err error) {
+	deadline := time.Now().Add(datanodeRestartTimeout)
+	delays := backoff.New(100*time.Millisecond, 2*time.Second)
+	for {
+		if err := backoff.Sleep(b.settings.ctx, delays.NextBackOff()); err != nil {
+			return -1, &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Canceled, Err: err}
+		}
+		nextBadIndex, err = b.trySetupPipeline(-1, cause)
+		if nextBadIndex != nodeIndex || time.Now().After(deadline) {
+			return nextBadIndex, err
+		}
+	}
 }
 
 // resendPackets sends packets through the new pipeline. It queues all of them even if sending

@@ -54,11 +54,12 @@ type blockReceiver struct {
 	acks chan pendingAck
 	// ackWriter sends acks upstream. On the pipeline's last DataNode, the goroutine that receives
 	// packets uses it directly.
-	ackWriter  ackWriter
-	mirrorDown atomic.Bool // the next DataNode in the pipeline is unreachable
-	batch      []datatransfer.Packet
-	sum        datatransfer.Checksum
-	sums       []byte // reusable buffer for the checksums of packets that are stored in one write
+	ackWriter    ackWriter
+	upstreamTurn chan struct{} // held while acks are written; capacity 1
+	mirrorDown   atomic.Bool   // the next DataNode in the pipeline is unreachable
+	batch        []datatransfer.Packet
+	sum          datatransfer.Checksum
+	sums         []byte // reusable buffer for the checksums of packets that are stored in one write
 	// readDeadline and mirrorDeadline are extended only once half the timeout has elapsed, because
 	// extending them for every packet would be too expensive.
 	readDeadline   time.Time
@@ -73,11 +74,12 @@ type blockReceiver struct {
 //
 //	receiver    this goroutine: reads packets from upstream
 //	responder   relays acks upstream; not started for a copy or on the last node
-//	watcher     closes the connections when a recovery takes over the replica
+//	watcher     closes the connections when a recovery takes over the replica, or announces a restart
 //
 // run waits for the other two goroutines before it returns.
 func (p *pipeline) run() error {
 	s := &blockReceiver{pipeline: p, sum: p.req.Checksum, acks: make(chan pendingAck, ackQueueSize), diskLatency: p.dn.latency.latencyMeterForDisk(p.w.Storage()), localWriter: isLocalConn(p.up.Net)}
+	s.upstreamTurn = make(chan struct{}, 1)
 	if !p.isCopy {
 		p.dn.counters.Clients.Writes.Add(1)
 	}
@@ -103,6 +105,10 @@ func (p *pipeline) run() error {
 		select {
 		case <-p.w.Stopped(): // block recovery has taken over the replica; abort the write
 			s.closeConns()
+		case <-p.dn.upgrade.restarting:
+			if !p.isCopy {
+				s.sendRestartNotice()
+			}
 		case <-stopWatch:
 		}
 	}()

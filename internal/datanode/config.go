@@ -16,6 +16,7 @@ import (
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/feature"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/membudget"
@@ -38,6 +39,9 @@ type Config struct {
 	// Striped holds the erasure coding limits. By default, reads from other DataNodes time out
 	// after 5 s and checksum requests after 3 s.
 	Striped reconstruct.StripedConfig
+	// MaxFeatureLevel is the highest feature level that the DataNode supports; default
+	// feature.Latest. Tests lower it to stand in for an older release.
+	MaxFeatureLevel feature.Level
 
 	// Address holds the DataNode's ports, host name and IP. By default the IP is the one that the
 	// NameNode sees, and the host name is that IP. The UUID is read from the volumes.
@@ -102,6 +106,9 @@ type Limits struct {
 
 // WithDefaults returns a copy of c with all defaults filled in.
 func (c Config) WithDefaults() Config {
+	if c.MaxFeatureLevel == 0 {
+		c.MaxFeatureLevel = feature.Latest
+	}
 	setDefaultIfZero(&c.Timeouts.Read, 75*time.Second)
 	setDefaultIfZero(&c.Timeouts.Write, 480*time.Second)
 	setDefaultIfZero(&c.Timeouts.KeepAlive, 4*time.Second)

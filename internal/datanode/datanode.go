@@ -33,6 +33,7 @@ type DataNode struct {
 	transferThrottle *throttle.Rate // throttles re-replication
 	moves            *balanceThrottler
 	latency          latencyTracker
+	upgrade          upgradeState
 	// mirrorPool holds idle connections to downstream DataNodes. They are reused to forward blocks
 	// that are small enough to be written in one request.
 	mirrorPool datatransfer.ConnPool

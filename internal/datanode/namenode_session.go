@@ -150,7 +150,7 @@ func (s *session) register(ctx context.Context) error {
 	reply, err := s.nn.Register(ctx, &control.RegisterRequest{
 		Node: s.dn.ID(), Cluster: s.dn.state.cluster, SoftwareVersion: SoftwareVersion, Storages: storageReports(s.dn.Volumes()),
 		Process: s.dn.state.fence.processID, ServedEpoch: served.Epoch, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, SupportsMove: true, Data: s.dn.portSecurity.settingsToReportToNameNode(),
-		SupportsVerify: true,
+		SupportsVerify: true, MaxLevel: s.dn.cfg.MaxFeatureLevel,
 	})
 	// A standby NameNode (Raft follower) has epoch 0: it gets reports but issues no commands.
 	if hs.Epoch != 0 && s.dn.state.fence.isFenced(hs.Epoch) {
@@ -222,6 +222,10 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	if err := s.recordNameNodeEpoch(reply); err != nil {
 		s.logNameNodeOutageOnce("heartbeat refused", err)
 		s.unregister()
+		return 0
+	}
+	if err := s.dn.raiseFeatureLevel(reply.Level); err != nil {
+		s.dn.stopWithError(err)
 		return 0
 	}
 	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)

@@ -52,12 +52,20 @@ func (r *blockReceiver) flushAcks() {
 	if t.failed || len(t.out) == 0 {
 		return
 	}
-	_ = r.up.Net.SetWriteDeadline(time.Now().Add(r.dn.cfg.Timeouts.Write)) // ignore the error: the next write reports a closed connection
-	if _, err := r.up.Write(t.out); err != nil {
+	if err := r.writeUpstream(t.out); err != nil {
 		t.failed = true
 		r.closeConns()
 	}
 	t.out = t.out[:0]
+}
+
+// writeUpstream sends encoded acks. It is safe for concurrent use.
+func (r *blockReceiver) writeUpstream(acks []byte) error {
+	r.upstreamTurn <- struct{}{}
+	defer func() { <-r.upstreamTurn }()
+	_ = r.up.Net.SetWriteDeadline(time.Now().Add(r.dn.cfg.Timeouts.Write)) // ignore the error: the next write reports a closed connection
+	_, err := r.up.Write(acks)
+	return err
 }
 
 // appendMirrorReplies appends the downstream nodes' statuses for a packet in pipeline order, or
@@ -85,5 +93,5 @@ var errAckOutOfOrder = errors.New("out of order")
 // forwardOOB relays an out-of-band ack from a downstream node, such as a restart notice.
 func (r *blockReceiver) forwardOOB(down *datatransfer.Ack) {
 	a := datatransfer.Ack{Seqno: datatransfer.OOBSeqno, Replies: append([]datatransfer.Status{datatransfer.StatusSuccess}, down.Replies...)}
-	_, _ = r.up.Write(datatransfer.AppendAck(nil, &a)) // ignore the error: sending the next ack will fail too
+	_ = r.writeUpstream(datatransfer.AppendAck(nil, &a)) // ignore the error: sending the next ack will fail too
 }

@@ -39,6 +39,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 			suspects:  make(chan struct{}, maxSuspects),
 		},
 	}
+	dn.upgrade.restarting = make(chan struct{})
 	dn.portSecurity = newDataPortSecurity(cfg.Data, dn.rpcUser(), cfg.Log)
 	dn.tasks.slots = netlimit.NewSlots(cfg.Limits.Streams)
 	dn.reportPartSize.Store(int64(cfg.Limits.ReportReplicas))

@@ -94,6 +94,18 @@ func (t *taskTracker) setClientWriting(nc net.Conn, isWriting bool) {
 	}
 }
 
+// hasWriters reports whether a client is writing a block.
+func (t *taskTracker) hasWriters() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.conns {
+		if s.isClientWrite {
+			return true
+		}
+	}
+	return false
+}
+
 // evictWriters closes the connections on which clients are writing blocks.
 func (t *taskTracker) evictWriters() {
 	t.mu.Lock()

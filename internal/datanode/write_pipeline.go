@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -42,7 +43,7 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 	p := &pipeline{dn: dn, req: q, up: c}
 	p.isCopy = q.Client == "" || q.Stage == datatransfer.StageTransferRBW || q.Stage == datatransfer.StageTransferFinalized
 	p.isTransfer = p.isCopy && q.Client != ""
-	err := dn.checkBlockPoolID(q.Block)
+	err := cmp.Or(dn.checkBlockPoolID(q.Block), dn.checkNotRestarting())
 	if err == nil {
 		err = p.authorizeWrite()
 	}

@@ -75,8 +75,14 @@ func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hdfsrpc.M
 		"getVolumeReport":         s.requireSuperuser(hdfsrpc.InlineMethod(s.getVolumeReport)),
 		"getBalancerBandwidth":    s.requireSuperuser(hdfsrpc.InlineMethod(s.getBalancerBandwidth)),
 		"shutdownDatanode": s.requireSuperuser(func(c *hadooprpc.Call) {
+			var q hdfspb.ShutdownDatanodeRequest
+			forUpgrade := q.UnmarshalVT(c.Body) == nil && q.GetForUpgrade()
 			c.Reply(hdfsrpc.Empty) // respond before the shutdown closes the connection
-			s.dn.Shutdown()
+			if forUpgrade {
+				s.dn.ShutdownForUpgrade()
+			} else {
+				s.dn.Shutdown()
+			}
 		}),
 		"evictWriters":     s.requireSuperuser(hdfsrpc.InlineMethod(s.evictWriters)),
 		"refreshNamenodes": s.requireSuperuser(hdfsrpc.InlineMethod(s.refreshNameNodes)),

@@ -1,0 +1,78 @@
+package datanode
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/backoff"
+	"redoubt/internal/feature"
+	"redoubt/internal/wire/datatransfer"
+)
+
+// upgradeState is a DataNode's part in a rolling upgrade.
+type upgradeState struct {
+	level       atomic.Uint32 // the highest feature level that a NameNode has reported
+	restarting  chan struct{} // closed by ShutdownForUpgrade
+	restartOnce sync.Once
+}
+
+// restartNoticeTimeout is how long writers get to read the notice of a restart and hang up. Closing
+// a busy connection earlier would reset it, and the notice could be lost.
+const restartNoticeTimeout = 3 * time.Second
+
+// ShutdownForUpgrade is like Shutdown, but first tells writers that the DataNode will be back, so
+// that they can wait for it. They then resume with an ordinary pipeline recovery.
+func (dn *DataNode) ShutdownForUpgrade() {
+	dn.upgrade.restartOnce.Do(func() { close(dn.upgrade.restarting) })
+	dn.tasks.trySpawn(func() {
+		deadline := time.Now().Add(restartNoticeTimeout)
+		for dn.tasks.hasWriters() && time.Now().Before(deadline) {
+			if backoff.Sleep(dn.ctx, 10*time.Millisecond) != nil {
+				return
+			}
+		}
+		dn.Shutdown()
+	})
+}
+
+// checkNotRestarting rejects a new pipeline after ShutdownForUpgrade. A waiting writer would
+// otherwise take this process for the restarted one.
+func (dn *DataNode) checkNotRestarting() error {
+	select {
+	case <-dn.upgrade.restarting:
+		return dfs.Errorf(dfs.Unavailable, "the DataNode is restarting for an upgrade")
+	default:
+		return nil
+	}
+}
+
+// sendRestartNotice sends OOB_RESTART towards the client.
+func (r *blockReceiver) sendRestartNotice() {
+	notice := datatransfer.Ack{
+		Seqno:   datatransfer.OOBSeqno,
+		Replies: []datatransfer.Status{datatransfer.StatusRestart},
+	}
+	_ = r.writeUpstream(datatransfer.AppendAck(nil, &notice)) // the client then sees a plain failure
+}
+
+// FeatureLevel returns the cluster's feature level, as far as heartbeats have reported it. The
+// DataNode must not write or send anything that needs a higher one.
+func (dn *DataNode) FeatureLevel() feature.Level {
+	return max(feature.Base, feature.Level(dn.upgrade.level.Load()))
+}
+
+// raiseFeatureLevel records the level in a heartbeat response. It fails if this DataNode is too old
+// for it.
+func (dn *DataNode) raiseFeatureLevel(level feature.Level) error {
+	if err := level.CheckSupported(dn.cfg.MaxFeatureLevel, "this DataNode"); err != nil {
+		return err
+	}
+	for {
+		known := dn.upgrade.level.Load()
+		if uint32(level) <= known || dn.upgrade.level.CompareAndSwap(known, uint32(level)) {
+			return nil
+		}
+	}
+}
