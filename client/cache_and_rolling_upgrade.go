@@ -111,17 +111,29 @@ const (
 	RollingFinalized
 )
 
-// RollingUpgrade queries, prepares or finalizes a rolling upgrade, and returns its state.
-func (c *Client) RollingUpgrade(ctx context.Context, action RollingAction) (RollingState, error) {
+// RollingUpgradeInfo describes a rolling upgrade. It is zero if none is in progress.
+type RollingUpgradeInfo struct {
+	State        RollingState
+	PoolID       string
+	StartTime    int64 // in Unix ms
+	FinalizeTime int64 // in Unix ms; 0 unless State is RollingFinalized
+}
+
+// RollingUpgrade queries, prepares or finalizes a rolling upgrade, and describes it.
+func (c *Client) RollingUpgrade(ctx context.Context, action RollingAction) (RollingUpgradeInfo, error) {
 	var resp hdfspb.RollingUpgradeResponse
 	err := c.names.callClientProtocol(ctx, "rollingUpgrade", &hdfspb.RollingUpgradeRequest{Action: new(uint32(action))}, &resp)
-	switch info := resp.RollingUpgradeInfo; {
-	case err != nil || info == nil:
-		return RollingNone, err
-	case info.GetFinalizeTime() > 0:
-		return RollingFinalized, nil
-	case info.GetCreatedRollbackImages():
-		return RollingReady, nil
+	p := resp.RollingUpgradeInfo
+	if err != nil || p == nil {
+		return RollingUpgradeInfo{}, err
 	}
-	return RollingPreparing, nil
+	info := RollingUpgradeInfo{State: RollingPreparing, PoolID: p.GetStatus().GetBlockPoolId(),
+		StartTime: int64(p.GetStartTime()), FinalizeTime: int64(p.GetFinalizeTime())}
+	switch {
+	case info.FinalizeTime > 0:
+		info.State = RollingFinalized
+	case p.GetCreatedRollbackImages():
+		info.State = RollingReady
+	}
+	return info, nil
 }

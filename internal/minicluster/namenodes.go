@@ -253,7 +253,7 @@ func (c *Cluster) formatOrBootstrap(ctx context.Context, i int, cfg *namenode.Co
 		_, err = ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, *cfg.Group)
 		return err
 	}
-	_, err = namenode.Format(cfg.FS, cfg.NameDirs, "", false)
+	_, err = namenode.FormatAtLevel(cfg.FS, cfg.NameDirs, cfg.WithDefaults().MaxFeatureLevel)
 	c.fresh = err == nil
 	return err
 }

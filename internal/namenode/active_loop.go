@@ -12,7 +12,7 @@ import (
 // startActive makes this NameNode the active one, in this order:
 //
 //  1. Log a new epoch. ID allocation continues after a gap, and DataNodes stop accepting commands
-//     from the previous active.
+//     from the previous active. Then roll back an upgrade, if that was requested.
 //  2. Accept mutations. This comes second so that no client gets IDs of the old epoch.
 //  3. Start the background goroutine, which first rebuilds the lease and block state from the
 //     namespace.
@@ -25,6 +25,9 @@ func (n *NameNode) startActive(ctx context.Context) error {
 	err := n.initRootOwner(ctx)
 	if err == nil {
 		err = n.fence.BeginEpoch(ctx, n.journal.Epoch())
+	}
+	if err == nil {
+		err = n.rollBackUpgradeIfRequested(ctx)
 	}
 	if err != nil {
 		s.cancel()
@@ -160,6 +163,9 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 	n.applyPlannedParityGroupChanges(ctx)
 	n.scheduleDueParityScrubs(n.now())
 	n.completeCommittedBlocks(ctx, n.now())
+	if err := n.finishUpgradeRollback(ctx); err != nil {
+		n.log.Warn("cannot roll the upgrade back yet", "err", err)
+	}
 	n.checkLeases(ctx, n.now())
 	n.pruneAbsentVolumes(n.now())
 	if !n.safeMode.IsOn() && n.active.trash.EmptyNextBatch(ctx, n.now(), n.medianWallTime) { // trash emptying is deferred in safe mode

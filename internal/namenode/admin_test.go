@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
@@ -224,9 +225,13 @@ func TestDataNodesOfOtherClustersAreRefused(t *testing.T) {
 	r := newTestCluster(t, 1)
 	other := r.ClusterInfo()
 	other.ClusterID = "CID-other"
-	_, err := r.Register(ctx, &control.RegisterRequest{Node: dfs.DatanodeID{UUID: "x", IP: "10.0.0.9", XferPort: 1}, Cluster: other})
+	_, err := r.Register(ctx, &control.RegisterRequest{
+		MaxLevel: feature.Latest,
+		Node:     dfs.DatanodeID{UUID: "x", IP: "10.0.0.9", XferPort: 1}, Cluster: other})
 	requireErrorKind(t, err, dfs.IncorrectVersion, "CID-other")
-	_, err = r.Register(ctx, &control.RegisterRequest{Node: dfs.DatanodeID{IP: "10.0.0.9", XferPort: 1}})
+	_, err = r.Register(ctx, &control.RegisterRequest{
+		MaxLevel: feature.Latest,
+		Node:     dfs.DatanodeID{IP: "10.0.0.9", XferPort: 1}})
 	require.Equal(t, dfs.IllegalArgument, dfs.ErrorKind(err))
 	_, err = r.BlockReport(ctx, &control.BlockReportRequest{UUID: "dn-1", PoolID: "BP-other"})
 	require.Equal(t, dfs.IncorrectVersion, dfs.ErrorKind(err))
@@ -248,7 +253,9 @@ func TestHostsFilesControlRegistration(t *testing.T) {
 			return nil, errors.New("no " + name)
 		}}
 	})
-	_, err := r.Register(ctx, &control.RegisterRequest{Node: dfs.DatanodeID{UUID: "x", IP: "10.0.0.4", Host: "host4", XferPort: 9866}})
+	_, err := r.Register(ctx, &control.RegisterRequest{
+		MaxLevel: feature.Latest,
+		Node:     dfs.DatanodeID{UUID: "x", IP: "10.0.0.4", Host: "host4", XferPort: 9866}})
 	require.Equal(t, dfs.DisallowedDatanode, dfs.ErrorKind(err))
 	files["/out"] = "host2"
 	require.Error(t, r.RefreshNodes(ctx, asUser("bob")))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/safemode"
@@ -43,6 +44,13 @@ type Config struct {
 	SafeMode safemode.Config
 	Leases   LeaseConfig
 	Durable  DurableConfig
+
+	// RollBackUpgrade asks the next active NameNode to roll back the rolling upgrade in progress. It
+	// has no effect if there is none, or if another NameNode is already active.
+	RollBackUpgrade bool
+	// MaxFeatureLevel is the highest feature level that the NameNode supports; default
+	// feature.Latest. Tests lower it to stand in for an older release.
+	MaxFeatureLevel feature.Level
 
 	// Group configures Raft for HA; nil means a standalone NameNode. Start overwrites Group.OnRole.
 	Group  *ha.Options
@@ -140,6 +148,9 @@ type DurableConfig struct {
 
 // WithDefaults returns c with all defaults filled in. The settings' docs are generated from it.
 func (c Config) WithDefaults() Config {
+	if c.MaxFeatureLevel == 0 {
+		c.MaxFeatureLevel = feature.Latest
+	}
 	if c.FS == nil {
 		c.FS = vfs.OS()
 	}

@@ -43,6 +43,9 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	if err := n.cfg.dataTransferSecurity().CheckMatchesDataNode(req.Data); err != nil && !req.IsHadoop { // Hadoop DataNodes do not send their data security settings
 		return nil, err
 	}
+	if err := n.FeatureLevel().CheckSupported(req.MaxLevel, "this DataNode"); err != nil && !req.IsHadoop {
+		return nil, err
+	}
 	node := req.Node
 	if node.UUID == "" || node.XferPort == 0 {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "DataNode registration has no UUID or port")
@@ -72,7 +75,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	n.nsMu.RLock()
 	n.blocks.RegisterDataNode(n.now(), &blockmanager.Registration{
 		Node: node, Location: location, SoftwareVersion: req.SoftwareVersion, Storages: req.Storages, Admin: admin, Moves: req.SupportsMove, IsHadoop: req.IsHadoop,
-		Verifies: req.SupportsVerify,
+		Verifies: req.SupportsVerify, MaxLevel: req.MaxLevel,
 	})
 	n.nsMu.RUnlock()
 	if n.hosts.Load() != lists { // a concurrent -refreshNodes may have missed this DataNode

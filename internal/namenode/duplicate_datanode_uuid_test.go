@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/wire/control"
 )
 
@@ -16,7 +17,9 @@ func TestOnlyOneProcessOwnsADataNodeUUID(t *testing.T) {
 	now := time.Unix(1, 0)
 	register := func(process uint64) error {
 		node := dfs.DatanodeID{UUID: "dn", XferPort: uint16(process)}
-		return p.rejectDuplicateUUID(ctx, &control.RegisterRequest{Node: node, Process: process}, now)
+		return p.rejectDuplicateUUID(ctx, &control.RegisterRequest{
+			MaxLevel: feature.Latest,
+			Node:     node, Process: process}, now)
 	}
 	acceptsHeartbeat := func(process uint64) bool {
 		return p.recordHeartbeat(ctx, &control.HeartbeatRequest{UUID: "dn", Process: process}, now)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/vfs"
@@ -23,13 +24,23 @@ func Format(fs vfs.FS, dirs []string, clusterID string, force bool) (dfs.Cluster
 // FormatWithCallback is like Format, but also formats editsDirs and calls beforeCommit just before
 // the final step. If interrupted before that step, it can be repeated without force.
 func FormatWithCallback(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, force bool, beforeCommit func(dfs.ClusterInfo)) (dfs.ClusterInfo, error) {
+	return format(fs, nameDirs, editsDirs, clusterID, feature.Latest, force, beforeCommit)
+}
+
+// FormatAtLevel formats empty name directories as a release with the given feature level would.
+func FormatAtLevel(fs vfs.FS, dirs []string, level feature.Level) (dfs.ClusterInfo, error) {
+	return format(fs, dirs, nil, "", level, false, func(dfs.ClusterInfo) {})
+}
+
+func format(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, level feature.Level, force bool,
+	beforeCommit func(dfs.ClusterInfo)) (dfs.ClusterInfo, error) {
 	cluster := NewClusterIdentity(clusterID, time.Now())
 	if strings.ContainsAny(clusterID, " \t/\\=") {
 		return cluster, fmt.Errorf("namenode: cluster id %q contains a space, slash, backslash or equals sign", clusterID)
 	}
 	// Store the root directory's timestamps in the fsimage, so that every start sees the same ones.
 	// The root's owner is set at the first start.
-	root := namespace.New(namespace.Options{Mode: 0o755, Time: time.Now().UnixMilli()})
+	root := namespace.New(namespace.Options{Mode: 0o755, Time: time.Now().UnixMilli(), FeatureLevel: level})
 	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, &privateCheckpointView{root.NewCheckpointView(), root}, force, func() { beforeCommit(cluster) })
 }
 

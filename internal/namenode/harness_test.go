@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/inotify"
 	"redoubt/internal/namenode/journal"
@@ -141,7 +142,9 @@ func (tc *testCluster) addDataNode() *fakeDataNode {
 
 func (d *fakeDataNode) register() {
 	d.callEachNameNode(func(n *NameNode) error {
-		_, err := n.Register(ctx, &control.RegisterRequest{Node: d.id, Cluster: n.ClusterInfo(), Storages: []dfs.StorageReport{d.disk}})
+		_, err := n.Register(ctx, &control.RegisterRequest{
+			MaxLevel: feature.Latest,
+			Node:     d.id, Cluster: n.ClusterInfo(), Storages: []dfs.StorageReport{d.disk}})
 		return err
 	})
 	d.sendHeartbeat()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/wire/control"
 )
 
@@ -186,7 +187,9 @@ func TestRefreshRemovesDataNodesThatAreNotIncluded(t *testing.T) {
 		reply, err := r.Heartbeat(ctx, &control.HeartbeatRequest{UUID: "dn-3"})
 		require.NoError(t, err)
 		require.Equal(t, dfs.CmdRegister, reply.Commands[0].Kind)
-		_, err = r.Register(ctx, &control.RegisterRequest{Node: r.nodes[2].id})
+		_, err = r.Register(ctx, &control.RegisterRequest{
+			MaxLevel: feature.Latest,
+			Node:     r.nodes[2].id})
 		require.Equal(t, dfs.DisallowedDatanode, dfs.ErrorKind(err))
 	})
 }

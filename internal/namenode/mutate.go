@@ -82,6 +82,9 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 	if err := n.active.checkAcceptsMutations(); err != nil {
 		return nil, nil, err
 	}
+	if n.ns.Upgrade().RollingBack {
+		return nil, nil, rollingBackError()
+	}
 	// Check the retry cache before safe mode, so that a completed call still gets its result.
 	result, cached := n.ns.RetryCacheResult(r.retryID)
 	if cached {
@@ -116,6 +119,9 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
 	if n.active.period.Load() == nil {
 		return nil, n.active.checkAcceptsMutations()
+	}
+	if err := n.checkFeatureLevel(o); err != nil {
+		return nil, err
 	}
 	buf := n.recordPool.Get().(*[]byte)
 	rec := op.Encode((*buf)[:0], o)

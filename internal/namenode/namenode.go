@@ -75,6 +75,7 @@ type NameNode struct {
 	diskSpace      *journal.SpaceReclaimer
 	listedEntries  atomic.Int64           // total number of directory entries returned by listings
 	rollbackTarget atomic.Pointer[string] // restore point being rolled back to, or nil
+	wantsRollback  atomic.Bool            // Config.RollBackUpgrade, until a NameNode is active
 
 	requestPool requestPool
 	recordPool  sync.Pool // pool of *[]byte buffers for encoded edits

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/wire/control"
@@ -131,6 +132,12 @@ func (n *NameNode) ReportParityResult(ctx context.Context, req *dfs.Reconstructi
 		return nil
 	}
 	g := &formed.Group
+	if n.FeatureLevel() < feature.ParityDigests {
+		g.Digest = dfs.BlockDigest{}
+		for i := range g.Members {
+			g.Members[i].Digest = dfs.BlockDigest{}
+		}
+	}
 	if n.safeMode.IsOn() {
 		err = dfs.Errorf(dfs.SafeMode, "safe mode is on")
 	} else {

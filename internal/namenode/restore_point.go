@@ -58,7 +58,7 @@ func (n *NameNode) Rollback(ctx context.Context, c *dfs.Caller, req *control.Rol
 	var d *op.SnapshotResult
 	// A rollback first saves the current state as a restore point with a unique, timestamped name.
 	for at, taken := time.Now(), true; taken; at = at.Add(time.Millisecond) {
-		o.NewName = "before-rollback-" + at.Format("20060102-150405.000")
+		o.NewName = undoPointName(at)
 		d, err = n.commitRestorePointEdit(ctx, c, "rollback", o, nil)
 		taken = dfs.Is(err, dfs.AlreadyExists)
 	}
@@ -72,6 +72,9 @@ func (n *NameNode) Rollback(ctx context.Context, c *dfs.Caller, req *control.Rol
 	}
 	return reply, nil
 }
+
+// undoPointName returns the name of the restore point that undoes a rollback at the given time.
+func undoPointName(at time.Time) string { return "before-rollback-" + at.Format("20060102-150405.000") }
 
 // RollbackTarget returns the name of the restore point to which the namespace is being rolled back,
 // or "" if no rollback is running. Namespace operations block until the rollback ends.

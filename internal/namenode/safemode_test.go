@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/wire/control"
 )
@@ -48,7 +49,8 @@ func TestSafeModeSuspendsDeletionsAndLeaseRecovery(t *testing.T) {
 			require.NoError(t, err)
 			if superseded {
 				_, err = r.Register(ctx, &control.RegisterRequest{
-					Node: r.nodes[0].id, Cluster: r.ClusterInfo(), ServedEpoch: r.currentEpoch() + 1,
+					MaxLevel: feature.Latest,
+					Node:     r.nodes[0].id, Cluster: r.ClusterInfo(), ServedEpoch: r.currentEpoch() + 1,
 				})
 				require.Equal(t, dfs.Fenced, dfs.ErrorKind(err))
 				require.True(t, r.setSafeMode(dfs.SafeModeLeave))

@@ -44,6 +44,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	cfg.Files.Trash.Snapshots = cfg.Files.Defaults.SnapshotTrash
 	n.active.trash = trash.New(cfg.Files.Trash, n, n.ListZones, cfg.Superuser, cfg.Log, now)
 	n.SetProtectedDirs(cfg.Files.Guards.Protected)
+	n.wantsRollback.Store(cfg.RollBackUpgrade)
 	n.close = sync.OnceValue(n.shutDown)
 	if err := n.loadHostsAtStartup(cfg.Hosts); err != nil {
 		return nil, err
@@ -74,6 +75,11 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.restorePoints.undoLog.Open(n.cluster.ClusterID)
 	n.cfg.Durable.Startup.EnterSafeModePhase(n.safeMode)
 	n.audit = audit.New(cfg.Audit, cfg.Log)
+	if err := n.checkRollbackPossible(); err != nil {
+		n.StopTransitions()
+		n.MarkStartupDone()
+		return nil, errors.Join(err, n.close())
+	}
 	if n.IsStandalone() { // in an HA cluster, a NameNode becomes active by election
 		if err := n.startActive(ctx); err != nil {
 			return nil, errors.Join(err, n.close())

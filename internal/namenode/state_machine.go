@@ -1,9 +1,13 @@
 package namenode
 
 import (
+	"cmp"
+
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/namespace/op"
 )
 
 // stateMachine adapts the namespace to the journal's state machine interface.
@@ -15,11 +19,20 @@ func (m stateMachine) Digest() dfs.Digest { return m.n.ns.Digest() }
 // notification while a standalone NameNode replays its log, as no DataNode has reported yet.
 func (m stateMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
 	defer m.n.appendToInotifyAndUndoLogs(txid)
-	op, result, err := m.n.ns.ApplyOp(txid, rec)
+	o, result, err := m.n.ns.ApplyOp(txid, rec)
+	if err == nil && o.Kind() == op.KindUpgrade {
+		err = m.checkLevelSupported()
+	}
 	if replays := m.n.IsStandalone() && m.n.journal == nil; err == nil && !replays {
-		m.n.updateBlockManagerLocked(op, result)
+		m.n.updateBlockManagerLocked(o, result)
 	}
 	return result, err
+}
+
+// checkLevelSupported fails if this NameNode is too old for the namespace's feature level.
+func (m stateMachine) checkLevelSupported() error {
+	highest := cmp.Or(m.n.cfg.MaxFeatureLevel, feature.Latest) // offline tools have no configuration
+	return m.n.ns.FeatureLevel().CheckSupported(highest, "this NameNode")
 }
 
 // appendToInotifyAndUndoLogs stores the inotify events of a transaction that was just applied, and
@@ -35,6 +48,9 @@ func (n *NameNode) appendToInotifyAndUndoLogs(txid dfs.TxID) {
 // standalone NameNode loads an image only at startup, before any block report.
 func (m stateMachine) Restore(src dfs.SectionSource) error {
 	err := m.n.ns.Restore(src)
+	if err == nil {
+		err = m.checkLevelSupported()
+	}
 	m.n.inotify.ResetToImageTxID(m.n.ns.LastAppliedTxID())
 	m.n.restorePoints.discardUndoLog()
 	if !m.n.IsStandalone() {

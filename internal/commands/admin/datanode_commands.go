@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"redoubt/client"
 	"redoubt/dfs"
@@ -178,20 +179,30 @@ func runRollingUpgradeCommand(ctx context.Context, a *adminSession, args []strin
 		return cli.Usagef("Failed to convert %q to RollingUpgradeAction", args[0])
 	}
 	fmt.Fprintf(a.out, "%s rolling upgrade ...\n", strings.ToUpper(word))
-	state, err := a.c.RollingUpgrade(ctx, action)
+	info, err := a.c.RollingUpgrade(ctx, action)
 	if err != nil {
 		return err
 	}
-	switch state {
+	switch info.State {
 	case client.RollingNone:
 		fmt.Fprintln(a.out, "There is no rolling upgrade in progress or rolling upgrade has already been finalized.")
+		return nil
 	case client.RollingFinalized:
 		fmt.Fprintln(a.out, "Rolling upgrade is finalized.")
 	case client.RollingReady:
 		fmt.Fprintln(a.out, "Proceed with rolling upgrade:")
 	case client.RollingPreparing:
 		fmt.Fprintln(a.out, "Preparing for upgrade. Data is being saved for rollback.")
+		fmt.Fprintln(a.out, "Run \"dfsadmin -rollingUpgrade query\" to check the status\nfor proceeding with rolling upgrade")
 	}
+	formatTime := func(ms int64) string {
+		if ms == 0 {
+			return "<NOT FINALIZED>"
+		}
+		return fmt.Sprintf("%s (=%d)", time.UnixMilli(ms).In(a.zone).Format(javaDateLayout), ms)
+	}
+	fmt.Fprintf(a.out, "  Block Pool ID: %s\n     Start Time: %s\n  Finalize Time: %s\n",
+		info.PoolID, formatTime(info.StartTime), formatTime(info.FinalizeTime))
 	return nil
 }
 

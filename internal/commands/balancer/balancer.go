@@ -86,7 +86,7 @@ func (b *balancer) runIterations(ctx context.Context) (code int, err error) {
 	idle := 0
 	for i := 0; ; i++ {
 		if !b.runDuringUpgrade {
-			if done, err := b.c.UpgradeFinalized(ctx); err != nil || !done {
+			if done, err := b.isUpgradeFinalized(ctx); err != nil || !done {
 				fmt.Fprintln(b.e.Stderr, "Balancer exiting as upgrade is not finalized, please finalize the HDFS upgrade before running the balancer.")
 				return exitUnfinalized, err
 			}
@@ -154,4 +154,16 @@ func formatDuration(d time.Duration) string {
 		}
 	}
 	return strconv.FormatFloat(float64(d.Milliseconds())/float64(unit.Milliseconds()), 'f', -1, 64) + " " + name
+}
+
+// isUpgradeFinalized reports whether neither a rolling upgrade nor another one is in progress.
+func (b *balancer) isUpgradeFinalized(ctx context.Context) (bool, error) {
+	if done, err := b.c.UpgradeFinalized(ctx); err != nil || !done {
+		return false, err
+	}
+	info, err := b.c.RollingUpgrade(ctx, client.RollingQuery)
+	if dfs.Is(err, dfs.Permission) {
+		return true, nil // the next call reports that the balancer needs the superuser
+	}
+	return info.State == client.RollingNone, err
 }

@@ -22,6 +22,7 @@ import (
 func New(started func(*server.Server)) *program.App {
 	return &program.App{
 		Name: "datanode", Summary: "the DataNode of an HDFS cluster", Reads: config.DataNode,
+		RunFlags: []string{"-rollback"},
 		Commands: []program.Command{
 			{Name: "run", Summary: "run the DataNode until it is interrupted", Run: func(ctx context.Context, a *program.App, args []string) int {
 				return runDataNode(ctx, a, args, started)
@@ -49,6 +50,7 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	f := a.NewFlagSet("run", "Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.")
 	nameNodes := f.StringArray("name-node", nil, "connect to the NameNode at `HOST:PORT` instead of the configured ones; may be repeated")
 	dataDirs := f.StringArray("data-dir", nil, "use `VOLUME` instead of the configured ones; may be repeated. A volume is a directory or raid5:DIR,DIR,DIR[,...][,spare=DIR]")
+	f.Bool("rollback", false, "start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve /debug/pprof on the HTTP port")
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() []string {

@@ -81,8 +81,7 @@ var nameNodeOptions = []startupOption{
 	{option: "-upgrade", args: []string{"run"}, notice: noUpgradeNotice},
 	{option: "-upgradeOnly", notice: noUpgradeNotice},
 	{option: "-finalize", notice: noUpgradeNotice},
-	{option: "-rollingUpgrade", notice: "restart the servers one at a time with the new version, without this option", fails: true},
-	{option: "-rollback", notice: "roll a running cluster back to a restore point: hdfs dfsadmin -rollback", fails: true},
+	{option: "-rollback", notice: "use -rollingUpgrade rollback for an upgrade, or hdfs dfsadmin -rollback for a restore point", fails: true},
 	{option: "-importCheckpoint", notice: "copy a whole name directory to the path in dfs.namenode.name.dir, and start without this option", fails: true},
 	{option: "-checkpoint", notice: "the NameNode writes its own checkpoints", fails: true},
 	{option: "-backup", notice: "standby NameNodes take over when one fails: dfs.ha.namenodes.NAME lists them", fails: true},
@@ -90,8 +89,7 @@ var nameNodeOptions = []startupOption{
 
 var dataNodeOptions = []startupOption{
 	{option: "-regular", args: []string{"run"}},
-	{option: "-rollback", notice: "roll a running cluster back to a restore point: hdfs dfsadmin -rollback", fails: true},
-	{option: "-rollingUpgrade", notice: "restart the servers one at a time with the new version, without this option", fails: true},
+	{option: "-rollingUpgrade", notice: "start a DataNode without this option, or with -rollback", fails: true},
 }
 
 func (in *invocation) runNameNode(ctx context.Context, args []string) int {

@@ -49,7 +49,7 @@ func TestNameNodeStartupOptionsWorkOrExplainWhyNot(t *testing.T) {
 		says string
 	}{
 		"-upgradeOnly": {0, "no upgrade step is needed"}, "-initializeSharedEdits -nonInteractive": {0, "nothing to do"}, "-rollback": {1, "dfsadmin -rollback"},
-		"-rollingUpgrade started": {1, "one at a time"}, "-importCheckpoint": {1, "dfs.namenode.name.dir"}, "-metadataVersion": {0, "HDFS Image Version: 1\n"}, "-backup": {1, "dfs.ha.namenodes"},
+		"-rollingUpgrade downgrade": {2, "needs no option"}, "-importCheckpoint": {1, "dfs.namenode.name.dir"}, "-metadataVersion": {0, "HDFS Image Version: 1\n"}, "-backup": {1, "dfs.ha.namenodes"},
 		"-format -conf": {1, "-conf needs a value"}, "-fromat": {2, "fromat"},
 	} {
 		c, said := newTestInvocation("")
@@ -57,7 +57,7 @@ func TestNameNodeStartupOptionsWorkOrExplainWhyNot(t *testing.T) {
 		require.Contains(t, said.String(), want.says)
 	}
 	c, said := newTestInvocation("")
-	require.Equal(t, 1, c.runDataNode(t.Context(), []string{"-rollback"}), said)
+	require.Equal(t, 1, c.runDataNode(t.Context(), []string{"-rollingUpgrade"}), said)
 }
 
 func TestServerCommandLineIsRecognized(t *testing.T) {

@@ -33,6 +33,7 @@ const MetadataVersion = journal.LayoutVersion
 func New(started func(*server.Server)) *program.App {
 	return &program.App{
 		Name: "namenode", Summary: "the NameNode of an HDFS cluster", Reads: config.NameNode,
+		RunFlags: []string{"-rollingupgrade"},
 		Commands: []program.Command{
 			{Name: "format", Summary: "format the name directories of a new cluster", Run: runFormat},
 			{Name: "import", Summary: "convert the name directory of a Hadoop NameNode", Run: runImport},

@@ -2,9 +2,11 @@ package namenodecmd
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
+	"strings"
 
 	"redoubt/internal/config"
 	"redoubt/internal/config/site"
@@ -78,6 +80,11 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve profiles at /debug/pprof/ on the HTTP port")
 	observer := f.Bool("observer", false, "run as an observer, which serves reads; same as redoubt.ha.observer=true")
+	rollBack := false
+	f.Func("rollingupgrade", "the `STEP` of a rolling upgrade: started, which is a normal start, or rollback, which discards all changes since dfsadmin -rollingUpgrade prepare", func(step string) (err error) {
+		rollBack, err = parseRollingUpgradeStep(step)
+		return err
+	})
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() []string {
 		if !*observer {
 			return nil
@@ -96,6 +103,7 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
 	cfg.Inside.Log = log
+	cfg.NameNode.RollBackUpgrade = rollBack
 	if *profiles {
 		cfg.Profiles = http.DefaultServeMux // net/http/pprof registers its handlers on this mux
 	}
@@ -119,6 +127,19 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 		defer out.Close()
 	}
 	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, onStarted)
+}
+
+// parseRollingUpgradeStep reports whether the value of -rollingUpgrade asks for a rollback.
+func parseRollingUpgradeStep(step string) (rollBack bool, err error) {
+	switch strings.ToLower(step) {
+	case "started":
+		return false, nil
+	case "rollback":
+		return true, nil
+	case "downgrade":
+		return false, errors.New("a downgrade needs no option: start the previous release, and then finalize the upgrade")
+	}
+	return false, errors.New("want started or rollback")
 }
 
 // serveNameNode runs a NameNode until ctx ends or it fails. If formatIfEmpty is set, it formats

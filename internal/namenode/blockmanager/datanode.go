@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
 )
@@ -63,6 +64,7 @@ type node struct {
 	wasStale              bool // whether the DataNode was stale at the last check
 	bandwidthVersion      int  // the balancerBandwidth.version last sent to the DataNode
 	decommission          decommissionProgress
+	maxLevel              feature.Level
 	livePos               int
 	rackPos               int
 }

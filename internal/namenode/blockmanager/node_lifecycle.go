@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/planner"
 )
 
@@ -45,6 +46,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.reportedUnknownBlocks = false
 	n.Unsettled = false
 	n.CanVerify = r.Verifies
+	n.maxLevel = max(r.MaxLevel, feature.Base)
 	m.registry.byAddr[n.addressKey()] = n
 	m.registry.byHost[n.addr] = append(m.registry.byHost[n.addr], n)
 	m.addLiveNode(n, r.Location)
@@ -357,4 +359,18 @@ func (m *Manager) StorageReports(typ dfs.DatanodeReportType) []dfs.DatanodeStora
 		list = append(list, r)
 	}
 	return list
+}
+
+// LowestFeatureLevel returns the highest feature level that all live DataNodes support, and the
+// address of one that supports no more, or "" if there are none. Hadoop's DataNodes do not count,
+// because their protocol and formats are the same at every level.
+func (m *Manager) LowestFeatureLevel() (level feature.Level, addr string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, n := range m.registry.live {
+		if !n.IsHadoop && (addr == "" || n.maxLevel < level) {
+			level, addr = n.maxLevel, n.ID.TransferAddr()
+		}
+	}
+	return level, addr
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
 )
@@ -47,6 +48,7 @@ type Registration struct {
 	Admin           dfs.AdminState // decommissioning or maintenance state from the host files
 	Moves           bool           // the DataNode can move a replica between its own volumes
 	Verifies        bool           // the DataNode reports verification results for healthy replicas too
+	MaxLevel        feature.Level  // the highest feature level that the DataNode supports
 	IsHadoop        bool           // a Hadoop DataNode, which cannot hold blocks of parity groups
 }
 

@@ -57,6 +57,8 @@ type controlResponse struct {
 
 	Group   string // ID of the peer's Raft group
 	Elected bool   // the peer is the Raft leader, even if not yet serving clients
+
+	Upgrade UpgradeStatus
 }
 
 func (n *Node) serveNonRaftConnection(kind string, conn net.Conn) {
@@ -86,6 +88,9 @@ func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
 		a.Elected = r.State() == raft.Leader
 	}
 	if q.What == reqStatus {
+		if n.opt.upgradeStatus != nil {
+			a.Upgrade = n.opt.upgradeStatus()
+		}
 		return a
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, 4*n.opt.ElectionTimeout)

@@ -28,6 +28,8 @@ type Service interface {
 	HasEnoughBlockReports() bool
 	// SafeModeText returns why safe mode is on, or "" if it is off.
 	SafeModeText() string
+	// UpgradeStatus returns what to tell peers that ask. It may be called during startup.
+	UpgradeStatus() UpgradeStatus
 }
 
 // Controller moves a NameNode between the HA states as its Raft role changes, replacing HDFS's
@@ -80,6 +82,7 @@ func (co *Controller) IsStandalone() bool { return co.group == nil }
 func (co *Controller) OpenRaft(ctx context.Context, journalOpts journal.Options) (*Node, error) {
 	co.ctx, co.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	opt := *co.group
+	opt.upgradeStatus = co.service.UpgradeStatus
 	onRole := opt.OnRole
 	opt.OnRole = func(r Role) {
 		<-co.ready

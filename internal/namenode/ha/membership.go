@@ -209,6 +209,7 @@ type Member struct {
 	Yields     bool          // the peer becomes leader only if no other peer does
 	Applied    dfs.TxID      // last applied transaction
 	Clock      time.Duration // how far the peer's clock is from this node's; used for trash expiry
+	Upgrade    UpgradeStatus // zero for this node itself
 	Err        error         // set if the peer did not respond; Role and Applied are then unknown
 }
 
@@ -233,6 +234,7 @@ func (n *Node) Members(ctx context.Context) []Member {
 			m.Role = a.Role
 			m.Applied = a.Applied
 			m.Yields = a.Yields
+			m.Upgrade = a.Upgrade
 			m.Err = err
 			if err == nil {
 				m.Clock = time.UnixMilli(a.Now).Sub(start.Add(n.opt.ClockOffset() + time.Since(start)/2))

@@ -73,6 +73,8 @@ type Options struct {
 
 	Net    Network      // listen and dial functions; nil ones default to TCP
 	Logger *slog.Logger // nil disables logging
+
+	upgradeStatus func() UpgradeStatus // set by the Controller, if there is one
 }
 
 // DefaultElectionTimeout is long enough to avoid needless elections on a busy two-core machine, and

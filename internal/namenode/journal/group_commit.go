@@ -179,7 +179,7 @@ func (j *Journal) applyBatch(b applyTask) {
 	j.opt.Lock.Lock()
 	for _, p := range b.props {
 		p.result, p.err = j.opt.Machine.Apply(p.txid, p.rec)
-		if p.err != nil && broken == nil && dfs.Is(p.err, dfs.Corrupt) {
+		if p.err != nil && broken == nil && isFatalApplyError(p.err) {
 			broken = fmt.Errorf("journal: transaction %d can't be applied: %w", p.txid, p.err)
 		}
 	}

@@ -323,7 +323,7 @@ func (r *ReplicatedLog) applyEntryRecords(e *Entry, pos *RaftPosition, outcome *
 	defer r.opt.Lock.Unlock()
 	for tx, rec := range recs.All() {
 		value, err := r.opt.Machine.Apply(tx, rec)
-		if err != nil && broken == nil && dfs.Is(err, dfs.Corrupt) {
+		if err != nil && broken == nil && isFatalApplyError(err) {
 			broken = fmt.Errorf("journal: transaction %d can't be applied: %w", tx, err)
 		}
 		outcome.results = append(outcome.results, applyResult{value, err})

@@ -276,8 +276,11 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 		if tx <= r.last {
 			continue
 		}
-		if _, err := r.machine.Apply(tx, rec); dfs.Is(err, dfs.Corrupt) {
+		switch _, err := r.machine.Apply(tx, rec); {
+		case dfs.Is(err, dfs.Corrupt):
 			return corruption(tx, err)
+		case isFatalApplyError(err):
+			return fmt.Errorf("journal: transaction %d can't be applied: %w", tx, err)
 		}
 		r.last = tx
 		r.replayedTxns++

@@ -11,7 +11,8 @@ type Machine interface {
 	//
 	// err is the operation's own deterministic failure, such as "file exists". It is returned to
 	// the proposer and ignored on replay. An error of kind dfs.Corrupt means that the record cannot
-	// be decoded; it aborts replay and permanently stops a running journal.
+	// be decoded, and dfs.IncorrectVersion that the rest of the log needs newer software. Both abort
+	// replay and permanently stop a running journal.
 	Apply(txid dfs.TxID, rec []byte) (result any, err error)
 
 	// Snapshot returns a copy-on-write view of the state in constant time. It is called with
@@ -38,4 +39,9 @@ type Snapshot interface {
 	// Release frees the snapshot, so that later changes need no copy-on-write. It is called exactly
 	// once, after the last use, from any goroutine and without Options.Lock held.
 	Release()
+}
+
+// isFatalApplyError reports whether an error of Machine.Apply must stop the journal.
+func isFatalApplyError(err error) bool {
+	return dfs.Is(err, dfs.Corrupt) || dfs.Is(err, dfs.IncorrectVersion)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
@@ -141,7 +142,9 @@ func registerFakeDatanodes(b *testing.B, n *namenode.NameNode, blocks []dfs.Bloc
 		d.id = dfs.DatanodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867, InfoPort: 9864}
 		d.disks = []dfs.StorageReport{{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: 1 << 40, Used: 1 << 38, Remaining: 3 << 38}}
 		d.report = control.BlockReportRequest{UUID: d.id.UUID, PoolID: n.ClusterInfo().PoolID, Storage: d.disks[0].UUID, ReportID: 1, Parts: 1}
-		_, err := n.Register(b.Context(), &control.RegisterRequest{Node: d.id, Cluster: n.ClusterInfo(), Storages: d.disks})
+		_, err := n.Register(b.Context(), &control.RegisterRequest{
+			MaxLevel: feature.Latest,
+			Node:     d.id, Cluster: n.ClusterInfo(), Storages: d.disks})
 		require.NoError(b, err)
 	}
 	for i, block := range blocks {

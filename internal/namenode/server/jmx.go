@@ -220,6 +220,10 @@ func (bb *jmxBeanBuilder) nameNodeInfoAttrs() []web.Attr {
 			failed[d.Dir] = "IMAGE_AND_EDITS"
 		}
 	}
+	var upgrade any
+	if start := s.nn.UpgradeStartTime(); start != 0 {
+		upgrade = map[string]any{"blockPoolId": info.PoolID, "createdRollbackImages": true, "finalizeTime": 0, "startTime": start}
+	}
 	return web.BeanAttrs("JournalTransactionInfo", fmt.Sprintf(`{"LastAppliedOrWrittenTxId":"%d","MostRecentCheckpointTxId":"%d"}`, bb.j.LastTx, bb.j.Checkpoint.TxID),
 		"NameDirStatuses", web.JSONString(map[string]any{"active": active, "failed": failed}),
 		"Version", namenode.SoftwareVersion, "SoftwareVersion", namenode.SoftwareVersion, "CompileInfo", version.String(), "Safemode", s.nn.SafeModeText(),
@@ -228,7 +232,8 @@ func (bb *jmxBeanBuilder) nameNodeInfoAttrs() []web.Attr {
 		"HighestPriorityLowRedundancyReplicatedBlocks", b.ByPriority[planner.PriorityHighest]-bb.b.Stripes.Highest,
 		"HighestPriorityLowRedundancyECBlocks", bb.b.Stripes.Highest,
 		"CorruptFiles", web.RestrictedValue{All: web.JSONString(files), Else: "[]"}, "CorruptFilesCount", len(files), "DistinctVersionCount", len(versions), "DistinctVersions", versions,
-		"Threads", runtime.NumGoroutine(), "NNStartedTimeInMillis", s.nn.StartTime().UnixMilli(), "UpgradeFinalized", true, "RollingUpgradeStatus", nil,
+		"Threads", runtime.NumGoroutine(), "NNStartedTimeInMillis", s.nn.StartTime().UnixMilli(), "UpgradeFinalized", true,
+		"RollingUpgradeStatus", upgrade, "FeatureLevel", int64(s.nn.FeatureLevel()),
 		"LiveNodes", web.JSONString(bb.liveNodes()), "DeadNodes", web.JSONString(bb.deadNodes()), "DecomNodes", web.JSONString(bb.nodesInAdminState(dfs.AdminDecommissioning)),
 		"EnteringMaintenanceNodes", web.JSONString(bb.nodesInAdminState(dfs.AdminEnteringMaintenance)),
 		"BytesWithFutureGenerationStamps", b.FutureBytes, "Warnings", s.nn.Warnings())

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/usergroups"
@@ -32,7 +33,9 @@ func startTestNameNode(t *testing.T, datanodes int) (*namenode.NameNode, *adminS
 	for i := range datanodes {
 		id := dfs.DatanodeID{UUID: fmt.Sprint("dn-", i), IP: fmt.Sprint("10.0.0.", i+1), XferPort: 9866}
 		disk := dfs.StorageReport{UUID: fmt.Sprint("ds-", i), Type: dfs.StorageDisk, Capacity: 1 << 40, Remaining: 1 << 40}
-		_, err := nn.Register(t.Context(), &control.RegisterRequest{Node: id, Cluster: nn.ClusterInfo(), Storages: []dfs.StorageReport{disk}})
+		_, err := nn.Register(t.Context(), &control.RegisterRequest{
+			MaxLevel: feature.Latest,
+			Node:     id, Cluster: nn.ClusterInfo(), Storages: []dfs.StorageReport{disk}})
 		require.NoError(t, err)
 		_, err = nn.Heartbeat(t.Context(), &control.HeartbeatRequest{UUID: id.UUID, Storages: []dfs.StorageReport{disk}})
 		require.NoError(t, err)

@@ -44,6 +44,7 @@ type App struct {
 	Summary  string
 	Reads    config.Program // selects which configuration keys this program reads
 	Commands []Command
+	RunFlags []string // Hadoop's startup options, in lower case, that imply the command "run"
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -97,6 +98,9 @@ func (a *App) dispatch(ctx context.Context, args []string) int {
 		if strings.EqualFold(c.Name, name) || c.Name == "run" && name == "regular" {
 			return c.Run(ctx, a, args[1:])
 		}
+	}
+	if slices.Contains(a.RunFlags, strings.ToLower(args[0])) {
+		return a.dispatch(ctx, append([]string{"run"}, args...))
 	}
 	names := []string{"help"}
 	for _, c := range append(a.Commands, a.builtinCommands()...) {

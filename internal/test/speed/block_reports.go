@@ -17,6 +17,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/bench/cputime"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/server"
 	"redoubt/internal/wire/control"
@@ -137,7 +138,9 @@ func (f *dataNodeFleet) measureHeartbeatsAndBlockReports(ctx context.Context) er
 	}
 	f.cluster = h.Cluster
 	if err := f.forEachNode(64, func(d *simulatedDataNode) error {
-		_, err := d.Register(ctx, &control.RegisterRequest{Node: d.id, Cluster: f.cluster, Storages: d.storages})
+		_, err := d.Register(ctx, &control.RegisterRequest{
+			MaxLevel: feature.Latest,
+			Node:     d.id, Cluster: f.cluster, Storages: d.storages})
 		return err
 	}); err != nil {
 		return err

@@ -15,7 +15,7 @@ func (s *server) adminProtocols() map[string]hdfsrpc.Methods {
 			"versionRequest":     hdfsrpc.WorkerMethod(s.versionRequest),
 			"getTransactionId":   hdfsrpc.WorkerMethod(s.getCurrentEditLogTxID),
 			"isUpgradeFinalized": hdfsrpc.WorkerMethod(s.isUpgradeFinalized),
-			"isRollingUpgrade":   hdfsrpc.InlineMethod(s.isRollingUpgrade),
+			"isRollingUpgrade":   hdfsrpc.WorkerMethod(s.isRollingUpgrade),
 			"getBlocks":          hdfsrpc.WorkerMethod(s.getBlocks),
 			"getBlockKeys":       hdfsrpc.WorkerMethod(s.getBlockKeys),
 		},
@@ -50,7 +50,7 @@ func (s *server) versionRequest(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.M
 }
 
 func (s *server) isRollingUpgrade(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	return hdfsrpc.BoolResponse(false), nil
+	return hdfsrpc.BoolResponse(s.nn.UpgradeStartTime() != 0), nil
 }
 
 // getGroupsForUser returns a user's groups, or none for an unknown user.

@@ -205,7 +205,8 @@ func (s *server) refreshNodes(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Mar
 	return hdfsrpc.Empty, s.nn.RefreshNodes(c.Context(), &c.Caller)
 }
 
-// finalizeUpgrade only checks permissions, like an HDFS with no upgrade in progress.
+// finalizeUpgrade only checks permissions, as in HDFS when no upgrade other than a rolling one
+// is in progress.
 func (s *server) finalizeUpgrade(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	return hdfsrpc.Empty, s.checkSuperuser(c, "finalizeUpgrade")
 }
@@ -221,17 +222,29 @@ const (
 	rollingFinalize = 3
 )
 
-// rollingUpgrade reports that no rolling upgrade is in progress, and refuses to start one.
+// rollingUpgrade queries, starts or finalizes a rolling upgrade. A rollback is possible as soon as
+// the upgrade has started.
 func (s *server) rollingUpgrade(c *hadooprpc.Call, r *hdfspb.RollingUpgradeRequest) (hadooprpc.Marshaler, error) {
-	op := map[uint32]string{rollingStart: "startRollingUpgrade", rollingFinalize: "finalizeRollingUpgrade"}[r.GetAction()]
-	op = cmp.Or(op, "queryRollingUpgrade")
-	if err := s.checkSuperuser(c, op); err != nil {
-		return nil, err
+	var start, end int64
+	var err error
+	switch r.GetAction() {
+	case rollingQuery:
+		start, err = s.nn.UpgradeStartTime(), s.checkSuperuser(c, "queryRollingUpgrade")
+	case rollingStart:
+		start, err = s.nn.PrepareUpgrade(c.Context(), &c.Caller)
+	case rollingFinalize:
+		start, end, err = s.nn.FinalizeUpgrade(c.Context(), &c.Caller)
+	default:
+		err = dfs.Errorf(dfs.IllegalArgument, "unknown rolling upgrade action %d", r.GetAction())
 	}
-	if r.GetAction() == rollingStart {
-		return nil, unsupportedErrorf("Rolling upgrade is not supported")
+	if err != nil || start == 0 {
+		return &hdfspb.RollingUpgradeResponse{}, err
 	}
-	return &hdfspb.RollingUpgradeResponse{}, nil
+	status := &hdfspb.RollingUpgradeStatus{BlockPoolId: new(s.nn.ClusterInfo().PoolID), Finalized: new(end != 0)}
+	return &hdfspb.RollingUpgradeResponse{RollingUpgradeInfo: &hdfspb.RollingUpgradeInfo{
+		Status: status, StartTime: new(uint64(start)), FinalizeTime: new(uint64(end)),
+		CreatedRollbackImages: new(end == 0),
+	}}, nil
 }
 
 func (s *server) listCorruptFileBlocks(c *hadooprpc.Call, r *hdfspb.ListCorruptFileBlocksRequest) (hadooprpc.Marshaler, error) {

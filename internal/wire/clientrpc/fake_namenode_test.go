@@ -348,6 +348,16 @@ func (f *fakeNameNode) SetBalancerBandwidth(c *dfs.Caller, bytesPerSecond int64)
 	return f.recordCall(c, "SetBalancerBandwidth %d", bytesPerSecond)
 }
 
+func (f *fakeNameNode) UpgradeStartTime() int64 { return 0 }
+
+func (f *fakeNameNode) PrepareUpgrade(_ context.Context, c *dfs.Caller) (int64, error) {
+	return 5, f.recordCall(c, "PrepareUpgrade")
+}
+
+func (f *fakeNameNode) FinalizeUpgrade(_ context.Context, c *dfs.Caller) (start, end int64, err error) {
+	return 5, 7, f.recordCall(c, "FinalizeUpgrade")
+}
+
 // serveFakeNameNode serves f on a loopback port and returns the address.
 func serveFakeNameNode(t testing.TB, f *fakeNameNode) string {
 	t.Helper()

@@ -169,6 +169,12 @@ type Admin interface {
 	// at most timeWindow ms old and at most txGap transactions behind.
 	SaveNamespace(ctx context.Context, c *dfs.Caller, timeWindow, txGap int64) (bool, error)
 	RollEdits(ctx context.Context, c *dfs.Caller) (dfs.TxID, error)
+	// UpgradeStartTime returns when the rolling upgrade began, in Unix ms, or 0 if there is none.
+	UpgradeStartTime() int64
+	// PrepareUpgrade starts a rolling upgrade unless one is in progress, and returns its start time.
+	PrepareUpgrade(ctx context.Context, c *dfs.Caller) (startTime int64, err error)
+	// FinalizeUpgrade ends the rolling upgrade and returns its times, or zeros if there is none.
+	FinalizeUpgrade(ctx context.Context, c *dfs.Caller) (start, end int64, err error)
 	// CurrentEditLogTxID returns the last applied transaction ID. It also makes the NameNode start
 	// recording inotify events, if it has not already.
 	CurrentEditLogTxID(c *dfs.Caller) (dfs.TxID, error)
