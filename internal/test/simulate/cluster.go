@@ -48,10 +48,12 @@ type Config struct {
 	JournalNode bool
 	// FormationCrashes cuts the power of NameNodes while they form their Raft group.
 	FormationCrashes bool
-	Observer         Observer      // observes the cluster from its start
-	Seed             uint64        // random seed for network delays and crash states
-	Latency          time.Duration // network delay per message; default 100 µs
-	Log              *slog.Logger  // logger; the default discards all output
+	// OldRelease starts the nodes with software that supports only the lowest feature level.
+	OldRelease bool
+	Observer   Observer      // observes the cluster from its start
+	Seed       uint64        // random seed for network delays and crash states
+	Latency    time.Duration // network delay per message; default 100 µs
+	Log        *slog.Logger  // logger; the default discards all output
 	// NameNode and DataNode, if set, adjust the configuration of each server before it starts.
 	NameNode func(*namenode.Config)
 	DataNode func(i int, cfg *dataserver.Config)
@@ -78,14 +80,15 @@ type Cluster struct {
 	NameNodes []*Node
 	DataNodes []*Node
 
-	cfg        Config
-	log        *slog.Logger
-	ctx        context.Context // canceled by Close
-	cancel     context.CancelFunc
-	goroutines sync.WaitGroup
-	tasks      atomic.Int64 // number of running goroutines started by runTask
-	links      linkFaults
-	operator   *simnet.Host
+	cfg         Config
+	log         *slog.Logger
+	ctx         context.Context // canceled by Close
+	cancel      context.CancelFunc
+	goroutines  sync.WaitGroup
+	tasks       atomic.Int64 // number of running goroutines started by runTask
+	rollingBack atomic.Bool  // whether NameNodes start with -rollingUpgrade rollback
+	links       linkFaults
+	operator    *simnet.Host
 
 	mu           sync.Mutex
 	incarnations map[*simnet.Host]*incarnation
@@ -215,6 +218,8 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 			},
 		},
 	}
+	cfg.MaxFeatureLevel = c.maxFeatureLevel(p)
+	cfg.RollBackUpgrade = c.rollingBack.Load()
 	if c.cfg.BlockTokens {
 		cfg.Attrs.BlockTokens = token.BlockConfig{
 			Enable: true, Lifetime: 30 * time.Second, Interval: 20 * time.Second,
@@ -254,6 +259,7 @@ func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {
 		OnCommand: func(epoch uint64, cmd dfs.Command) { c.beforeCommand(proc, epoch, cmd) },
 
 		FailedVolumesTolerated: -1,
+		MaxFeatureLevel:        c.maxFeatureLevel(p),
 	}
 	if c.cfg.ScrubPeriod == 0 {
 		dn.Limits.ScrubBandwidth = -1

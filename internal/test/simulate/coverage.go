@@ -16,9 +16,10 @@ type Coverage struct {
 	VirtualTime   time.Duration
 	LongestSettle time.Duration // longest time to restore redundancy after faults ended
 
-	Faults map[string]int // faults that took effect, by kind
-	Ops    map[string]int // operations that the cluster acknowledged or refused, by kind
-	Checks map[string]int // times that each Inspector check ran, by name
+	Faults   map[string]int // faults that took effect, by kind
+	Ops      map[string]int // operations that the cluster acknowledged or refused, by kind
+	Checks   map[string]int // times that each Inspector check ran, by name
+	Upgrades map[string]int // completed steps of rolling upgrades, by action
 	// Cells holds the fault counts that Table prints, keyed by row and column. A fault counts once
 	// for each type of redundancy, such as erasure coding, that held acknowledged data at the time.
 	Cells map[string]int
@@ -32,6 +33,7 @@ func (c *Coverage) Add(other Coverage) {
 	c.Faults = addCounts(c.Faults, other.Faults)
 	c.Ops = addCounts(c.Ops, other.Ops)
 	c.Checks = addCounts(c.Checks, other.Checks)
+	c.Upgrades = addCounts(c.Upgrades, other.Upgrades)
 	c.Cells = addCounts(c.Cells, other.Cells)
 }
 
@@ -59,8 +61,15 @@ func (c *Coverage) Summary() string {
 		c.Runs, sumCounts(c.Ops), sumCounts(c.Faults), c.VirtualTime.Hours())
 }
 
+// UpgradeSummary returns a sentence with the number of rolling upgrades.
+func (c *Coverage) UpgradeSummary() string {
+	count := func(action UpgradeAction) int { return c.Upgrades[string(action)] }
+	return fmt.Sprintf("Of %d rolling upgrades, %d were downgraded and %d were rolled back.",
+		count(upgradePrepare), count(upgradeDowngrade), count(upgradeRollback))
+}
+
 // Gaps lists what the simulation never exercised: cells of [Coverage.Table], fault kinds, operation
-// kinds and checks.
+// kinds, upgrade actions and checks.
 func (c *Coverage) Gaps() []string {
 	var gaps []string
 	for class := 1; class <= NumFaultClasses; class++ {
@@ -78,6 +87,11 @@ func (c *Coverage) Gaps() []string {
 	for _, kind := range workload.Kinds() {
 		if c.Ops[string(kind)] == 0 {
 			gaps = append(gaps, "operation "+string(kind))
+		}
+	}
+	for _, action := range upgradeActions {
+		if c.Upgrades[string(action)] == 0 {
+			gaps = append(gaps, "upgrade "+string(action))
 		}
 	}
 	for _, check := range countedChecks {
@@ -200,6 +214,12 @@ func (c *coverageCounter) countOp(kind workload.Kind, outcome workload.Outcome) 
 	if outcome == workload.OK || outcome == workload.Refused {
 		c.coverage.Ops[string(kind)]++
 	}
+}
+
+func (c *coverageCounter) countUpgradeAction(action UpgradeAction) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.coverage.Upgrades = addCounts(c.coverage.Upgrades, map[string]int{string(action): 1})
 }
 
 func (c *coverageCounter) countChecks(counts map[string]int) {

@@ -100,7 +100,13 @@ func (c *Cluster) prepareNameDirs(proc *incarnation) error {
 	case prepareNothing:
 		return nil
 	case prepareByFormat:
-		if _, err := namenode.Format(proc.fs, p.dirs(), "", true); err != nil {
+		var err error
+		if c.cfg.OldRelease {
+			_, err = namenode.FormatAtLevel(proc.fs, p.dirs(), c.maxFeatureLevel(p))
+		} else {
+			_, err = namenode.Format(proc.fs, p.dirs(), "", true)
+		}
+		if err != nil {
 			return err
 		}
 	case prepareByBootstrap:

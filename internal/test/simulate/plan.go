@@ -24,6 +24,7 @@ type Shape struct {
 	SlowClock        bool
 	JournalNode      bool
 	FormationCrashes bool
+	OldRelease       bool
 	CheckpointTxns   int
 	DataNodes        int
 	Racks            int
@@ -45,11 +46,12 @@ type Shape struct {
 // redundancy and must repair itself afterwards; see [Plan.Run].
 type Round []Step
 
-// Step is an entry of a Plan that starts a client operation or a fault in the background. Exactly
-// one of Op and Fault is set.
+// Step is an entry of a Plan that starts a client operation, a fault or a step of an upgrade in the
+// background. Exactly one of Op, Fault and Upgrade is set.
 type Step struct {
-	Op    workload.Op
-	Fault Fault
+	Op      workload.Op
+	Fault   Fault
+	Upgrade UpgradeAction
 	// Event delays the fault by this many disk changes, dials or messages. See [Cluster.AtEvent].
 	Event int
 	// AfterCommand counts the events from the next command that a DataNode executes, so that the
@@ -60,6 +62,7 @@ type Step struct {
 	Pause    time.Duration // time until the next step
 }
 
+func (s Step) isOp() bool    { return !s.isFault() && s.Upgrade == "" }
 func (s Step) isFault() bool { return s.Fault.Kind != "" }
 
 // StepCount returns the number of steps in all rounds.
@@ -78,6 +81,9 @@ func (p *Plan) Validate() error {
 		return err
 	}
 	for i, round := range p.Rounds {
+		if err := round.validateUpgrade(); err != nil {
+			return fmt.Errorf("round %d: %w", i+1, err)
+		}
 		budget := newDamageBudget(p.Shape)
 		for j, step := range round {
 			if err := p.validateStep(step, budget); err != nil {
@@ -89,7 +95,13 @@ func (p *Plan) Validate() error {
 }
 
 func (p *Plan) validateStep(step Step, budget *damageBudget) error {
-	if !step.isFault() {
+	if step.Upgrade != "" {
+		if step.Upgrade != upgradePrepare {
+			budget.spend(FaultInfo{}) // restarts count like a fault without damage
+		}
+		return nil
+	}
+	if step.isOp() {
 		if !slices.Contains(workload.Kinds(), step.Op.Kind) {
 			return fmt.Errorf("unknown operation %q", step.Op.Kind)
 		}
@@ -151,6 +163,7 @@ func (s Shape) config() Config {
 		SlowClock:        s.SlowClock,
 		JournalNode:      s.JournalNode,
 		FormationCrashes: s.FormationCrashes,
+		OldRelease:       s.OldRelease,
 		CheckpointTxns:   s.CheckpointTxns,
 		Datanodes:        s.DataNodes,
 		Racks:            s.Racks,

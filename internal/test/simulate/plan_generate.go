@@ -29,7 +29,57 @@ func GeneratePlan(seed uint64) *Plan {
 	for range randomChoice(g.rng, 1, 1, 1, 1, 2) {
 		plan.Rounds = append(plan.Rounds, g.randomRound())
 	}
+	if seed%upgradeInterval == 0 {
+		plan.Rounds[1] = g.insertUpgrade(plan.Rounds[1])
+		plan.Shape.OldRelease = g.suitsOldRelease(plan.Rounds[1])
+	}
 	return plan
+}
+
+// upgradeInterval divides the seeds whose plans have a rolling upgrade.
+const upgradeInterval = 10
+
+// suitsOldRelease reports whether the cluster can start at the lowest feature level, which has
+// neither erasure coding nor parity digests. To raise the level, a Raft group needs all its peers.
+func (g *planGenerator) suitsOldRelease(upgradeRound Round) bool {
+	isStriped := func(name Scheme) bool {
+		scheme, _ := lookUpScheme(name)
+		return scheme.family == familyEC
+	}
+	mayDestroyPeer := func(step Step) bool {
+		info, _ := findFaultInfo(step.Fault.Kind)
+		return g.shape.NameNodes > 1 && info.Damage == NamespaceDamage
+	}
+	return !g.shape.LoseBlock && !g.shape.FormationCrashes &&
+		!slices.ContainsFunc(g.shape.Schemes, isStriped) &&
+		!slices.ContainsFunc(upgradeRound, mayDestroyPeer)
+}
+
+// insertUpgrade spreads the steps of an upgrade over a round.
+func (g *planGenerator) insertUpgrade(round Round) Round {
+	at := g.rng.IntN(len(round)/2 + 1)
+	prepare := g.drawHintedOps(randomChoice(g.rng, workload.Open, ""))
+	prepare = append(prepare, Step{Upgrade: upgradePrepare})
+	round = slices.Insert(round, at, prepare...)
+	at += len(prepare)
+	for i, step := range round { // restarts must follow the faults that destroy replicas
+		if info, _ := findFaultInfo(step.Fault.Kind); info.Damage == ReplicaDamage {
+			at = max(at, i+1)
+		}
+	}
+	for _, action := range randomChoice(g.rng, upgradeProcedures...)[1:] {
+		if action == upgradeRollback {
+			// Only faults may follow a rollback, so the last few operations move before it.
+			at = max(at, len(round)-g.rng.IntN(10))
+			ops := slices.DeleteFunc(slices.Clone(round[at:]), Step.isFault)
+			faults := slices.DeleteFunc(slices.Clone(round[at:]), Step.isOp)
+			return slices.Concat(round[:at], ops, Round{{Upgrade: action}}, faults)
+		}
+		at += g.rng.IntN((len(round)-at)/2 + 1)
+		round = slices.Insert(round, at, Step{Upgrade: action})
+		at++
+	}
+	return round
 }
 
 // planGenerator generates a random Plan from a fixed cluster and set of operation and fault kinds.

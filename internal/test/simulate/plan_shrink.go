@@ -10,6 +10,7 @@ func (p *Plan) Shrink(fails func(*Plan) bool) *Plan {
 	for {
 		before := s.best
 		s.removeRounds()
+		s.removeUpgrades()
 		s.removeSteps()
 		s.simplifyCluster()
 		if s.best == before {
@@ -37,6 +38,14 @@ func (s *shrinker) tryChange(change func(*Plan)) {
 func (s *shrinker) removeRounds() {
 	for i := len(s.best.Rounds) - 1; i >= 0; i-- {
 		s.tryChange(func(p *Plan) { p.Rounds = slices.Delete(p.Rounds, i, i+1) })
+	}
+}
+
+// removeUpgrades tries to delete the steps of each upgrade, which are valid only together.
+func (s *shrinker) removeUpgrades() {
+	isUpgrade := func(step Step) bool { return step.Upgrade != "" }
+	for i := range s.best.Rounds {
+		s.tryChange(func(p *Plan) { p.Rounds[i] = slices.DeleteFunc(p.Rounds[i], isUpgrade) })
 	}
 }
 

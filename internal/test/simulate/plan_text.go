@@ -35,10 +35,13 @@ func (p *Plan) String() string {
 // String returns the step's line in the text of a plan.
 func (s Step) String() string {
 	var b strings.Builder
-	if s.isFault() {
+	switch {
+	case s.isFault():
 		writePlanLine(&b, "fault "+string(s.Fault.Kind), s.textFields())
-	} else {
+	case s.isOp():
 		writePlanLine(&b, "op "+string(s.Op.Kind), s.textFields())
+	default:
+		writePlanLine(&b, "upgrade "+string(s.Upgrade), s.textFields())
 	}
 	return strings.TrimSpace(b.String())
 }
@@ -69,7 +72,7 @@ func (p *Plan) parseLine(keyword string, args []string) error {
 	case "round":
 		p.Rounds = append(p.Rounds, nil)
 		return parseTextFields(args, nil)
-	case "op", "fault":
+	case "op", "fault", "upgrade":
 		return p.parseStep(keyword, args)
 	default:
 		return fmt.Errorf("unknown keyword %q", keyword)
@@ -84,9 +87,12 @@ func (p *Plan) parseStep(keyword string, args []string) error {
 		return errors.New("a step must have a kind")
 	}
 	var step Step
-	if keyword == "fault" {
+	switch keyword {
+	case "fault":
 		step.Fault.Kind = FaultKind(args[0])
-	} else {
+	case "upgrade":
+		step.Upgrade = UpgradeAction(args[0])
+	default:
 		step.Op.Kind = workload.Kind(args[0])
 	}
 	if err := parseTextFields(args[1:], step.textFields()); err != nil {
@@ -114,6 +120,7 @@ func (s *Shape) textFields() []textField {
 		{"slow-clock", &s.SlowClock},
 		{"journalnode", &s.JournalNode},
 		{"formation-crashes", &s.FormationCrashes},
+		{"old-release", &s.OldRelease},
 		{"checkpoint-txns", &s.CheckpointTxns},
 		{"datanodes", &s.DataNodes},
 		{"racks", &s.Racks},
@@ -132,6 +139,9 @@ func (s *Shape) textFields() []textField {
 }
 
 func (s *Step) textFields() []textField {
+	if s.Upgrade != "" {
+		return []textField{{"pause", &s.Pause}}
+	}
 	if s.isFault() {
 		return []textField{
 			{"after-command", &s.AfterCommand},

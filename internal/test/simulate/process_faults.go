@@ -251,25 +251,32 @@ func stopProcess(in *injection, n *Node) {
 // runRollingRestart restarts the running nodes one at a time: the standby NameNodes, the active
 // one, and then the DataNodes. Ending the fault does not stop it.
 func runRollingRestart(in *injection) {
-	c := in.c
-	order := c.NameNodes
-	if leader := c.Leader(); leader != nil {
-		order = append(cloneWithout(order, leader), leader)
-	}
+	order := slices.Concat(in.c.listStandbysThenLeader(), in.c.DataNodes)
 	in.reportInjected("all nodes")
-	c.runTask(func() {
-		for _, n := range slices.Concat(order, c.DataNodes) {
-			if !n.IsAlive() || c.ctx.Err() != nil {
-				continue
-			}
-			release := c.preventRestart(n)
-			c.stopGracefully(n.currentIncarnation())
-			release()
-			// Another fault may keep this node down, so wait only briefly before restarting the
-			// next.
-			ctx, cancel := context.WithTimeout(c.ctx, 3*time.Second)
-			_ = c.waitUntil(ctx, "", func() bool { return c.isServing(n) })
-			cancel()
+	in.c.runTask(func() {
+		for _, n := range order {
+			in.c.restartGracefully(n, in.c.stopGracefully)
 		}
 	})
+}
+
+func (c *Cluster) listStandbysThenLeader() []*Node {
+	if leader := c.Leader(); leader != nil {
+		return append(cloneWithout(c.NameNodes, leader), leader)
+	}
+	return c.NameNodes
+}
+
+// restartGracefully stops a node's process with stop and starts it again, if it runs.
+func (c *Cluster) restartGracefully(n *Node, stop func(*incarnation)) {
+	if !n.IsAlive() || c.ctx.Err() != nil {
+		return
+	}
+	release := c.preventRestart(n)
+	stop(n.currentIncarnation())
+	release()
+	// Another fault may keep this node down, so wait only briefly.
+	ctx, cancel := context.WithTimeout(c.ctx, 3*time.Second)
+	defer cancel()
+	_ = c.waitUntil(ctx, "", func() bool { return c.isServing(n) })
 }

@@ -22,6 +22,7 @@ import (
 var (
 	firstSeed  = flag.Uint64("plan.seed", 1, "first seed of TestRandomPlans")
 	seedCount  = flag.Uint64("plan.seeds", 50, "number of seeds of TestRandomPlans")
+	seedStep   = flag.Uint64("plan.step", 1, "distance between the seeds of TestRandomPlans")
 	planFiles  = flag.String("plan.files", "testdata/plans/*.plan", "plans that TestRegressionPlans runs")
 	shrinkRuns = flag.Int("plan.shrink", 300, "maximum number of runs to shrink a failing plan")
 	failLimit  = flag.Int("plan.failures", 3, "number of failing seeds that ends TestRandomPlans")
@@ -52,7 +53,7 @@ func TestRandomPlans(t *testing.T) {
 		count = min(count, 5)
 	}
 	for i := uint64(0); i < count && failures < *failLimit; i++ {
-		plan := GeneratePlan(*firstSeed + i)
+		plan := GeneratePlan(*firstSeed + *seedStep*i)
 		// Print the seed first, and unbuffered, because a server that panics ends the process.
 		fmt.Printf("seed %d: ", plan.Seed)
 		result := runPlan(t, plan)
@@ -151,7 +152,7 @@ func TestMergedCoverage(t *testing.T) {
 		require.NoError(t, json.Unmarshal(data, &counts), file)
 		total.Add(counts)
 	}
-	section := total.Summary() + "\n\n" + total.Table()
+	section := total.Summary() + "\n" + total.UpgradeSummary() + "\n\n" + total.Table()
 	t.Log(section)
 	if total.Runs >= longRun {
 		assert.Empty(t, total.Gaps(), "never exercised")

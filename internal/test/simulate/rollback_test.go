@@ -69,9 +69,7 @@ func (f *rollbackFixture) changeFiles(dir string) {
 func (f *rollbackFixture) retryOnActive(command func(context.Context, *namenode.NameNode) error) {
 	ctx, cancel := context.WithTimeout(f.ctx, MaxRepairTime)
 	defer cancel()
-	require.NoError(f.t, f.retryUntilSuccess(ctx, func(context.Context) error {
-		return f.runOnLeader(command)
-	}))
+	require.NoError(f.t, f.retryOnLeader(ctx, command))
 }
 
 // saveState returns the current state, as a transaction of the history window or a restore point.
@@ -119,10 +117,7 @@ func (f *rollbackFixture) requireOnlyLiveBlocks() {
 	in := NewInspector(f.Cluster)
 	defer in.Close()
 	f.retryOnActive(func(ctx context.Context, nn *namenode.NameNode) error {
-		points, err := nn.ListRestorePoints(fsckCaller)
-		for _, p := range points {
-			err = errors.Join(err, nn.DeleteRestorePoint(ctx, fsckCaller, p.Name))
-		}
+		err := deleteRestorePoints(ctx, nn)
 		time.Sleep(2 * time.Second)
 		if pending := in.DescribePendingRepairs(ctx); len(pending) > 0 {
 			return errors.Join(err, fmt.Errorf("not repaired: %q", pending))

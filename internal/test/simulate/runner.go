@@ -108,6 +108,7 @@ type runner struct {
 	lastOp     []chan struct{} // for each client, closed when its latest operation has ended
 	faults     sync.WaitGroup  // faults that have not ended
 	damage     sync.WaitGroup  // active faults that may still destroy replicas
+	upgrade    *upgradeRun     // the round's upgrade, or nil
 	violations []error
 }
 
@@ -125,10 +126,13 @@ func (r *runner) run(ctx context.Context) error {
 		r.log.Info("PLAN: round begins", "round", i+1)
 		r.inspector.ForgetFaults()
 		for _, step := range round {
-			if step.isFault() {
+			switch {
+			case step.isFault():
 				r.startFault(step)
-			} else {
+			case step.isOp():
 				r.startOp(ctx, step)
+			default:
+				r.startUpgradeAction(ctx, step.Upgrade)
 			}
 			time.Sleep(step.Pause)
 		}
@@ -351,6 +355,9 @@ func (r *runner) healAndVerify(ctx context.Context) error {
 		if !waitForClose(done, hangTimeout) {
 			return Violation{Check: "hang", Detail: fmt.Sprintf("an operation of client %d never ends", i)}
 		}
+	}
+	if err := r.finishUpgrade(ctx); err != nil {
+		return Violation{Check: "upgrade", Detail: err.Error()}
 	}
 	r.workload.AbandonWriters()
 	if err := r.waitForRepairs(ctx); err != nil {

@@ -28,6 +28,7 @@ type Node struct {
 	Disks []*Disk
 
 	hasArray     bool
+	upgraded     atomic.Bool   // whether the new release is installed
 	clockOffset  atomic.Int64  // how far this node's clock is ahead, in nanoseconds
 	tempFiles    atomic.Uint64 // number of temporary file names used so far
 	highestEpoch uint64        // highest fencing epoch seen by this DataNode; guarded by Cluster.mu
