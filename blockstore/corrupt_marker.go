@@ -143,6 +143,11 @@ func (v *volume) updateCorruptionMarkerFile(id dfs.BlockID, suffix string) error
 			return err
 		}
 		changed = err == nil
+	} else if v.hasCorruptionMarker(id) {
+		// Make the replica's removal durable first, or a power failure could bring it back unmarked.
+		if err := v.syncFinalizedDir(id); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	for _, other := range []string{failedSuffix, wrongDataSuffix} {
 		if other == suffix {

@@ -58,6 +58,20 @@ func TestCorruptionSurvivesARestart(t *testing.T) {
 	require.Empty(t, corruptAfterRestart())
 }
 
+func TestPowerFailureDoesNotReviveCorruptReplicaWithoutItsMarker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openTestStore(t, testConfig(disk, "/v"))
+		writeReplica(t, s, 1, 5, sourceData[:2000])
+		s.MarkCorrupt(testBlock(1, 5))
+		synctest.Wait()
+		require.NoError(t, s.Invalidate(testBlock(1, 5)))
+		synctest.Wait()
+		r, found := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v")).Get(1)
+		require.True(t, !found || r.Corrupt)
+	})
+}
+
 func TestFailedMarkerUpdateIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New(vfs.NewMem())
