@@ -378,11 +378,12 @@ func revertDisk(in *injection, d *Disk) {
 }
 
 // loseSyncedTail cuts the power of all DataNodes. One disk has lied about its syncs, and loses the
-// ends of the replicas that were being written.
+// ends of the replicas that were being written. Internal blocks are spared: they are synced only
+// when they are finished, and the power failure may leave their group with none to spare.
 func loseSyncedTail(in *injection) {
 	isOpenReplica := func(name string) bool {
 		file, ok := parseReplicaPath(name)
-		return ok && !file.finalized && file.genStamp == 0
+		return ok && !file.finalized && file.genStamp == 0 && !file.id.IsStriped()
 	}
 	var disks []*Disk
 	for _, n := range in.c.DataNodes {
