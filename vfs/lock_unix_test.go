@@ -41,3 +41,22 @@ func TestRemovedLockFileIsNotLinked(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, linked)
 }
+
+// Java's FileLock, with which Hadoop locks its directories, is an fcntl lock.
+func TestLockConflictsWithRecordLock(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "lock")
+	java, err := os.Create(name)
+	require.NoError(t, err)
+	defer java.Close()
+	lockAsJava := func() error {
+		return unix.FcntlFlock(java.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
+	}
+	lock, err := OS().Lock(name)
+	require.NoError(t, err)
+	require.Error(t, lockAsJava())
+	require.NoError(t, lock.Close())
+
+	require.NoError(t, lockAsJava())
+	_, err = OS().Lock(name)
+	require.ErrorIs(t, err, ErrLocked)
+}

@@ -114,3 +114,18 @@ func statDirEntries(d *os.File, list []os.DirEntry) ([]Entry, error) {
 	}
 	return entries, err
 }
+
+// setRecordLock takes or releases an fcntl lock on all of f. Hadoop locks its directories with
+// fcntl, and on Linux those locks do not conflict with flock's. It returns ErrLocked or nil: on a
+// system that lacks these locks, flock must suffice.
+func setRecordLock(f *os.File, lockType int16) error {
+	for {
+		switch unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: lockType}) {
+		case unix.EINTR:
+			continue
+		case unix.EAGAIN, unix.EACCES:
+			return ErrLocked
+		}
+		return nil
+	}
+}

@@ -46,6 +46,10 @@ func flock(f *os.File) error {
 			continue
 		case unix.EWOULDBLOCK:
 			return ErrLocked
+		case nil:
+			if err = setRecordLock(f, unix.F_WRLCK); err != nil {
+				funlock(f)
+			}
 		}
 		return err
 	}
@@ -54,6 +58,7 @@ func flock(f *os.File) error {
 // funlock releases the lock on f. Closing f would not be enough while a child process that has been
 // forked but has not yet called exec shares the descriptor.
 func funlock(f *os.File) {
+	_ = setRecordLock(f, unix.F_UNLCK)
 	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // if this fails, closing f still releases the lock
 }
 
