@@ -423,7 +423,7 @@ func FuzzDecoders(f *testing.F) {
 		_, err = file.WriteAt(b, 0)
 		require.NoError(t, err)
 		if p, err := readPropertiesFile(m, "/VERSION"); err == nil {
-			require.Equal(t, layoutVersion, p["layoutVersion"])
+			require.Contains(t, []string{layoutVersion, wideLayoutVersion}, p["layoutVersion"])
 		}
 	})
 }

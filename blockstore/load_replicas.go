@@ -186,8 +186,8 @@ func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.Bloc
 		}
 		group := entries[i:run]
 		i = run
-		if blockSubdir(p.id) != subdir {
-			s.reportCorruptReplica(v, dfs.Block{ID: p.id}, fmt.Errorf("blockstore: %s/%s is not in its directory %s", subdir, group[0].Name, blockSubdir(p.id)))
+		if v.blockSubdir(p.id) != subdir {
+			s.reportCorruptReplica(v, dfs.Block{ID: p.id}, fmt.Errorf("blockstore: %s/%s is not in its directory %s", subdir, group[0].Name, v.blockSubdir(p.id)))
 			continue
 		}
 		if s.addReplicaIfMetaSizeMatches(v, group, suspects, suspectsMu) {

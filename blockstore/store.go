@@ -134,7 +134,7 @@ func isConfigError(err error) bool {
 	return errors.As(err, &id) || isVolumeLockedError(err)
 }
 
-// Close stops all writers and unlocks the volumes. It leaves the replicas on disk unchanged.
+// Close stops all writers and unlocks the volumes. Unfinalized replicas stay on disk.
 func (s *Store) Close() error {
 	s.reconfigMu.Lock()
 	defer s.reconfigMu.Unlock()
@@ -153,6 +153,7 @@ func (s *Store) Close() error {
 			r.mu.Unlock()
 			r.io.Lock()
 			r.closeFilesLocked()
+			_ = r.mergePartialChunkChecksumLocked() // after a failure, the .tail file still applies
 			r.io.Unlock()
 		}
 	}
@@ -172,6 +173,7 @@ func newVolume(index int, c VolumeConfig, storeConfig *Config) *volume {
 	if v.fs == nil {
 		v.fs = storeConfig.FS
 	}
+	v.setFanOut(32)
 	v.reservation = Reservation{Bytes: storeConfig.Reserved}
 	if storeConfig.Reserve != nil {
 		v.reservation = storeConfig.Reserve(v.name, v.storageType)

@@ -15,6 +15,7 @@ import (
 func TestUnpluggedVolumeIsNotRecreated(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "volume")
 	v := &volume{fs: vfs.OS(), dir: dir, pool: dir + "/current/BP-1/current"}
+	v.setFanOut(32)
 	require.Error(t, v.createFinalizedDirIfMissing(dfs.FirstBlockID))
 	require.NoDirExists(t, dir)
 	require.NoError(t, v.fs.MkdirAll(v.pool+"/finalized"))

@@ -45,7 +45,8 @@ type volume struct {
 	replicas          atomic.Int64
 	// quarantined counts the files quarantined since startup. An increase suggests a failing disk.
 	quarantined   atomic.Int64
-	finalizedDirs [32 * 32]finalizedDir
+	fanOut        int
+	finalizedDirs []finalizedDir
 
 	lifecycle atomic.Int32 // volumeInService, volumeLoading or volumeRemoved
 
@@ -112,7 +113,7 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	if err := v.checkFeatureLevel(p); err != nil {
 		return "", err
 	}
-	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile, watermarkFile); err != nil {
+	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile, watermarkFile, adoptedVersionFile); err != nil {
 		return "", err
 	}
 	if id := p["clusterID"]; id != cluster.ClusterID {
@@ -122,7 +123,7 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 		return "", volumeIdentityErrorf("%s lacks datanodeUuid or storageID", name)
 	}
 	v.storage = p["storageID"]
-	return p["datanodeUuid"], v.checkBlockPoolID(cluster)
+	return p["datanodeUuid"], v.openBlockPool(cluster)
 }
 
 // checkHasNoBlocks returns an error if an unformatted directory already holds blocks.
@@ -156,8 +157,9 @@ func (v *volume) listBlockPools() ([]string, error) {
 	return pools, nil
 }
 
-// checkBlockPoolID rejects a volume of another block pool, whose block IDs would clash with ours.
-func (v *volume) checkBlockPoolID(cluster dfs.ClusterInfo) error {
+// openBlockPool reads the block pool's layout. It rejects a volume of another block pool, whose
+// block IDs would clash with ours.
+func (v *volume) openBlockPool(cluster dfs.ClusterInfo) error {
 	p, err := readPropertiesFile(v.fs, path.Join(v.pool, versionFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		pools, perr := v.listBlockPools()
@@ -174,6 +176,9 @@ func (v *volume) checkBlockPoolID(cluster dfs.ClusterInfo) error {
 	}
 	if id := strconv.FormatUint(uint64(cluster.NamespaceID), 10); p["namespaceID"] != id {
 		return volumeIdentityErrorf("%s belongs to namespace %s, the NameNode has namespace %s", v.name, p["namespaceID"], id)
+	}
+	if p["layoutVersion"] == wideLayoutVersion {
+		v.setFanOut(256)
 	}
 	return nil
 }
@@ -218,12 +223,26 @@ func (v *volume) prepareDirectories() error {
 	if err := vfs.RemoveStaleTempFiles(v.fs, v.pool, scrubFile); err != nil {
 		return err
 	}
-	entries, err := v.fs.ReadDir(v.tmp)
+	if err := v.adoptFromHadoop(); err != nil {
+		return err
+	}
+	return v.emptyDir(v.tmp)
+}
+
+// emptyDir removes everything below dir.
+func (v *volume) emptyDir(dir string) error {
+	entries, err := v.fs.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if err := v.fs.Remove(path.Join(v.tmp, e.Name)); err != nil {
+		name := path.Join(dir, e.Name)
+		if e.Dir {
+			if err := v.emptyDir(name); err != nil {
+				return err
+			}
+		}
+		if err := v.fs.Remove(name); err != nil {
 			return err
 		}
 	}
@@ -232,7 +251,7 @@ func (v *volume) prepareDirectories() error {
 
 // createFinalizedDirIfMissing creates a block's subdirectory of finalized/ on first use.
 func (v *volume) createFinalizedDirIfMissing(id dfs.BlockID) error {
-	done := &v.finalizedDirs[finalizedSubdirIndex(id)].exists
+	done := &v.finalizedDirOf(id).exists
 	if done.Load() {
 		return nil
 	}
@@ -247,12 +266,15 @@ func (v *volume) createFinalizedDirIfMissing(id dfs.BlockID) error {
 	return nil
 }
 
-// finalizedSubdirIndex returns the index of a block's directory under finalized/.
-func finalizedSubdirIndex(id dfs.BlockID) dfs.BlockID { return (id>>16&31)<<5 | id>>8&31 }
+// finalizedDirOf returns the state of a block's directory under finalized/.
+func (v *volume) finalizedDirOf(id dfs.BlockID) *finalizedDir {
+	outer, inner := v.subdirNumbers(id)
+	return &v.finalizedDirs[outer*v.fanOut+inner]
+}
 
 // syncFinalizedDir syncs the directory of a finalized block.
 func (v *volume) syncFinalizedDir(id dfs.BlockID) error {
-	return v.finalizedDirs[finalizedSubdirIndex(id)].syncs.Join().Wait(func() error { return v.fs.SyncDir(v.replicaDirPath(id, inFinalized)) })
+	return v.finalizedDirOf(id).syncs.Join().Wait(func() error { return v.fs.SyncDir(v.replicaDirPath(id, inFinalized)) })
 }
 
 // quarantineFile moves a file to the volume's quarantine directory, aside/, without overwriting any

@@ -27,8 +27,11 @@ const (
 	lockFile      = "in_use.lock"
 	versionFile   = "VERSION"
 	layoutVersion = "-57"
-	tailSuffix    = ".tail"
-	metaSuffix    = ".meta"
+	// wideLayoutVersion, of Hadoop 2.6 and 2.7, has 256 x 256 subdirectories instead of 32 x 32. A
+	// volume keeps this layout, so that Hadoop can use it again.
+	wideLayoutVersion = "-56"
+	tailSuffix        = ".tail"
+	metaSuffix        = ".meta"
 )
 
 // replicaDir identifies the directory that holds a replica's files.
@@ -48,13 +51,24 @@ func (v *volume) replicaDirPath(id dfs.BlockID, dir replicaDir) string {
 	case inTmp:
 		return v.tmp
 	}
-	return v.pool + "/finalized/" + blockSubdir(id)
+	return v.pool + "/finalized/" + v.blockSubdir(id)
 }
 
-// blockSubdir returns a block's subdirectory in HDFS's 32 x 32 layout. IDs are sequential, so 256
+// blockSubdir returns a block's subdirectory of finalized/. IDs are sequential, so 256
 // consecutive blocks share a directory and a scan in ID order visits one directory at a time.
-func blockSubdir(id dfs.BlockID) string {
-	return "subdir" + strconv.Itoa(int(id>>16&31)) + "/subdir" + strconv.Itoa(int(id>>8&31))
+func (v *volume) blockSubdir(id dfs.BlockID) string {
+	outer, inner := v.subdirNumbers(id)
+	return "subdir" + strconv.Itoa(outer) + "/subdir" + strconv.Itoa(inner)
+}
+
+func (v *volume) subdirNumbers(id dfs.BlockID) (outer, inner int) {
+	return int(id>>16) & (v.fanOut - 1), int(id>>8) & (v.fanOut - 1)
+}
+
+// setFanOut sets the number of subdirectories on each of the two levels of finalized/.
+func (v *volume) setFanOut(n int) {
+	v.fanOut = n
+	v.finalizedDirs = make([]finalizedDir, n*n)
 }
 
 func (v *volume) dataPath(id dfs.BlockID, dir replicaDir) string {
@@ -143,8 +157,9 @@ func readPropertiesFile(f vfs.FS, name string) (javaProperties, error) {
 		}
 		p[strings.TrimSpace(key)] = strings.ReplaceAll(strings.TrimSpace(value), `\:`, ":")
 	}
-	if v := p["layoutVersion"]; v != layoutVersion {
-		return nil, fmt.Errorf("blockstore: %s: unsupported layout version %q (this program reads %s)", name, v, layoutVersion)
+	if v := p["layoutVersion"]; v != layoutVersion && v != wideLayoutVersion {
+		return nil, fmt.Errorf("blockstore: %s: unsupported layout version %q (this program reads %s and %s)",
+			name, v, wideLayoutVersion, layoutVersion)
 	}
 	return p, nil
 }
