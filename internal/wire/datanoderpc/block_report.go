@@ -138,11 +138,14 @@ func appendEncodedReplica(dst []byte, previousID *dfs.BlockID, blockID, length, 
 }
 
 // handleIncrementalBlockReport processes an incremental block report (blockReceivedAndDeleted).
+//
+// It ignores the report of an unregistered DataNode, because UnregisteredNodeException would make
+// that DataNode shut down. After its next heartbeat, it registers and sends a full report.
 func (s *server) handleIncrementalBlockReport(c *hadooprpc.Call, r *hdfspb.BlockReceivedAndDeletedRequest) (hadooprpc.Marshaler, error) {
 	uuid := r.GetRegistration().GetDatanodeID().GetDatanodeUuid()
 	n, err := s.lookupRegisteredDataNode(uuid)
 	if err != nil {
-		return nil, err
+		return hdfsrpc.Empty, nil
 	}
 	var named []*hdfspb.DatanodeStorage
 	var events []dfs.ReplicaEvent
@@ -163,7 +166,11 @@ func (s *server) handleIncrementalBlockReport(c *hadooprpc.Call, r *hdfspb.Block
 	if err := s.registerNewVolumes(c.Context(), n, named); err != nil {
 		return nil, err
 	}
-	return hdfsrpc.Empty, s.nn.IncrementalReport(c.Context(), &control.IncrementalRequest{UUID: uuid, PoolID: r.GetBlockPoolId(), Events: events})
+	err = s.nn.IncrementalReport(c.Context(), &control.IncrementalRequest{UUID: uuid, PoolID: r.GetBlockPoolId(), Events: events})
+	if dfs.Is(err, dfs.UnregisteredDatanode) {
+		err = nil
+	}
+	return hdfsrpc.Empty, err
 }
 
 // handleReportBadBlocks processes a DataNode's report of corrupt replicas.
@@ -197,9 +204,8 @@ func (s *server) handleCommitBlockSync(c *hadooprpc.Call, r *hdfspb.CommitBlockS
 }
 
 // handleErrorReport ignores a DataNode's error report, as heartbeats also list failed volumes.
-func (s *server) handleErrorReport(_ *hadooprpc.Call, r *hdfspb.ErrorReportRequest) (hadooprpc.Marshaler, error) {
-	_, err := s.lookupRegisteredDataNode(r.GetRegistration().GetDatanodeID().GetDatanodeUuid())
-	return hdfsrpc.Empty, err
+func (s *server) handleErrorReport(*hadooprpc.Call, *hdfspb.ErrorReportRequest) (hadooprpc.Marshaler, error) {
+	return hdfsrpc.Empty, nil
 }
 
 // handleCacheReport ignores the report, because centralized caching is not supported.

@@ -277,11 +277,15 @@ func TestDataNodeCallsReachNameNode(t *testing.T) {
 			}},
 		},
 	}
-	var remote *hadooprpc.RemoteError
-	require.ErrorAs(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}), &remote)
-	require.Equal(t, "org.apache.hadoop.hdfs.protocol.UnregisteredNodeException", remote.Class)
-
+	// An error would shut down a DataNode that is unknown or was declared dead.
+	require.NoError(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}))
+	require.Empty(t, f.events)
 	require.NoError(t, call("registerDatanode", &hdfspb.RegisterDatanode{Registration: newDatanodeRegistration("u")}, &hdfspb.RegisterDatanode{}))
+	require.NoError(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}))
+	f.err = dfs.Errorf(dfs.UnregisteredDatanode, "dead")
+	require.NoError(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}))
+	f.err, f.events = nil, nil
+
 	require.NoError(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}))
 	require.Equal(t, []dfs.ReplicaEvent{
 		{Kind: dfs.EventReceived, Storage: "DS-1", Block: dfs.Block{ID: 5, GenStamp: 6, Length: 7}, DeleteHint: "other"},
@@ -303,6 +307,7 @@ func TestDataNodeCallsReachNameNode(t *testing.T) {
 	fault := &hdfspb.ErrorReportRequest{Registration: newDatanodeRegistration("u"), ErrorCode: pointerTo(uint32(1)), Msg: pointerTo("disk")}
 	require.NoError(t, call("errorReport", fault, &hdfspb.Empty{}))
 	require.NoError(t, call("cacheReport", &hdfspb.Empty{}, &hdfspb.Empty{}))
+	var remote *hadooprpc.RemoteError
 	require.ErrorAs(t, call("slowly", &hdfspb.Empty{}, &hdfspb.Empty{}), &remote)
 	require.Equal(t, "org.apache.hadoop.ipc.RpcNoSuchMethodException", remote.Class)
 
