@@ -11,6 +11,7 @@ import org.apache.hadoop.hdfs.HdfsConfiguration;
  * HADOOP_CONF_DIR must be on the class path.
  *
  * <p>It reads commands from standard input. "done" prints the number of successful operations.
+ * "flush" does so too, after it has written to a file that stays open until the end.
  * "gap" prints the longest time without a success since the last "gap", in ms, both across all
  * threads and for the worst single thread. At the end of input the threads stop, the file system is
  * compared with their records, and the result is printed on one line.
@@ -112,7 +113,22 @@ public class Load {
     while (done.get() < 50) Thread.sleep(10);
     System.out.println("ready");
     BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
-    for (String line; (line = in.readLine()) != null; ) System.out.println(line.equals("gap") ? takeGaps() : "" + done.get());
+    Path log = new Path(base, "log");
+    FSDataOutputStream logWriter = null;
+    ByteArrayOutputStream logged = new ByteArrayOutputStream();
+    for (String line; (line = in.readLine()) != null; ) {
+      if (line.equals("flush")) {
+        if (logWriter == null) logWriter = fs.create(log);
+        logWriter.write(contents(log));
+        logWriter.hflush();
+        logged.write(contents(log));
+      }
+      System.out.println(line.equals("gap") ? takeGaps() : "" + done.get());
+    }
+    if (logWriter != null) {
+      logWriter.close();
+      expect(Arrays.equals(logged.toByteArray(), read(fs, log)), "contents of " + log);
+    }
     over = true;
     for (Thread t : all) t.join();
     int lost = 0, extra = 0, kept = 0;

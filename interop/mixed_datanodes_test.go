@@ -151,15 +151,15 @@ func (m *mixedCluster) testBlockRecovery(t *testing.T) {
 }
 
 // writeFileWithoutClosing writes a file to all DataNodes, flushes it and leaves it open.
-func (m *mixedCluster) writeFileWithoutClosing(t *testing.T, name string, data []byte) {
-	c, err := hdfs.NewClient(hdfs.ClientOptions{Addresses: []string{strings.TrimPrefix(m.uri, "hdfs://")}, User: currentUser(t)})
+func (c cluster) writeFileWithoutClosing(t *testing.T, name string, data []byte) {
+	client, err := hdfs.NewClient(hdfs.ClientOptions{Addresses: []string{strings.TrimPrefix(c.uri, "hdfs://")}, User: currentUser(t)})
 	require.NoError(t, err)
-	w, err := c.CreateFile(name, 4, 1<<20, 0o644)
+	w, err := client.CreateFile(name, 4, 1<<20, 0o644)
 	require.NoError(t, err)
 	_, err = w.Write(data)
 	require.NoError(t, err)
 	require.NoError(t, w.Flush())
-	require.NoError(t, c.Close())
+	require.NoError(t, client.Close())
 }
 
 // testIOSurvivesDataNodeKills kills a Hadoop and a Redoubt DataNode with SIGKILL during a write and
