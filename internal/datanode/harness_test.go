@@ -69,6 +69,7 @@ type fakeNameNode struct {
 	mu                 sync.Mutex
 	changed            chan struct{} // closed and replaced on every state change, to wake waiters
 	cluster            dfs.ClusterInfo
+	upgrade            *control.UpgradeStatus
 	nodes              map[string]dfs.DatanodeID
 	registered         map[string]int // number of registrations, by DataNode UUID
 	reports            map[string]int // number of full block reports, by DataNode UUID
@@ -183,6 +184,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 	nn.updateStateAndWakeWaiters(func() {
 		reply.Active, reply.Epoch = !nn.standby, nn.epoch
 		reply.TxID = nn.txID
+		reply.Upgrade = nn.upgrade
 		nn.heartbeats++
 		nn.settledEpoch = q.SettledEpoch
 		if nn.registered[q.UUID] == 0 {

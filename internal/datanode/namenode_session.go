@@ -228,6 +228,10 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 		s.dn.stopWithError(err)
 		return 0
 	}
+	if reply.Upgrade != nil && reply.Upgrade.Imported && len(s.dn.cfg.Arrays) > 0 {
+		s.dn.stopWithError(errArrayDuringImport)
+		return interval
+	}
 	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	if s.processCommands(reply.Commands, reply.Active) {
 		return 0 // re-register immediately

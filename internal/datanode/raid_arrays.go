@@ -15,6 +15,10 @@ import (
 	"redoubt/internal/wire/control"
 )
 
+// errArrayDuringImport stops a DataNode before imported blocks can move to its arrays.
+var errArrayDuringImport = errors.New("datanode: Hadoop could not read RAID-5 arrays after a rollback: " +
+	"start without arrays, or first run: dfsadmin -rollingUpgrade finalize")
+
 // arraySet holds a DataNode's RAID-5 volumes.
 type arraySet struct {
 	mu   sync.Mutex

@@ -217,7 +217,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *dfs.Caller, b 
 			return nil, nil, err
 		}
 		policy = stored.EC
-		return &op.NextStamp{Head: r.newIdempotentOpHeader(0)}, nil, nil
+		return n.nextStampOpLocked(r.newIdempotentOpHeader(0), stored.Block), nil, nil
 	})
 	if err != nil {
 		return nil, err
@@ -356,4 +356,12 @@ func (r *request) clientAddrForPlacement(flags uint32) netip.Addr {
 		return netip.Addr{}
 	}
 	return r.c.Addr.Unmap()
+}
+
+// nextStampOpLocked returns the edit that issues a new generation stamp for the stored block b.
+func (n *NameNode) nextStampOpLocked(head op.Head, b dfs.Block) op.Op {
+	if n.ns.IsImportedGenStamp(b.GenStamp) {
+		return &op.Upgrade{Head: head, Action: op.UpgradeNextImportedStamp}
+	}
+	return &op.NextStamp{Head: head}
 }

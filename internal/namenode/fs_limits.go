@@ -56,8 +56,13 @@ func (n *NameNode) validateReplicationFactor(path string, replication uint16) er
 }
 
 // checkRAID5PolicyAllowed rejects a RAID-5 storage policy if the minimum replication is above 2.
-// Such blocks are written with only two replicas, so no file could ever be closed.
+// Such blocks are written with only two replicas, so no file could ever be closed. It also rejects
+// one until an import is finalized, because Hadoop would find only one replica of each block.
 func (n *NameNode) checkRAID5PolicyAllowed(p dfs.Policy, path string) error {
+	if p.ParityGroupSize() > 0 && n.UpgradeState().Imported {
+		return &dfs.Error{Kind: dfs.IllegalState, Path: path, Msg: "Storage policy " + p.Name +
+			" would prevent a rollback to Hadoop. First run: dfsadmin -rollingUpgrade finalize"}
+	}
 	if minRepl := n.cfg.Files.MinReplication; p.ParityGroupSize() > 0 && minRepl > 2 {
 		return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "Storage policy " + p.Name +
 			" keeps two replicas of a block at most, but dfs.namenode.replication.min asks for " + strconv.Itoa(int(minRepl))}

@@ -371,8 +371,10 @@ func (n *NameNode) takeOverLease(ctx context.Context, file dfs.InodeID, holder s
 // the NameNode, and then schedules the block recovery. If the NameNode crashes after these edits,
 // checkLeases restarts the recovery.
 func (n *NameNode) startLeaseRecovery(ctx context.Context, file dfs.InodeID, plan leaseReleasePlan) error {
-	head := op.Head{Time: n.NowMillis()}
-	result, err := n.Propose(ctx, &op.NextStamp{Head: head})
+	n.nsMu.RLock()
+	nextStamp := n.nextStampOpLocked(op.Head{Time: n.NowMillis()}, plan.last.Block)
+	n.nsMu.RUnlock()
+	result, err := n.Propose(ctx, nextStamp)
 	if err != nil {
 		return err
 	}

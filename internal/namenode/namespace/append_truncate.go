@@ -66,7 +66,7 @@ func (s *State) checkAppend(o *op.Append) (uint32, error) {
 	if in.IsStriped() && !o.NewBlock {
 		return 0, ErrStripedAppend()
 	}
-	if last := s.tree.LastBlockRef(i); last != 0 && !o.NewBlock && !(s.history.snap.window.pointCount > 0 && s.snapshotExtendsPastLastBlock(i)) {
+	if last := s.tree.LastBlockRef(i); last != 0 && !o.NewBlock && !s.restorePointRequiresNewBlock(i) {
 		if b := s.tree.BlockAt(last); b.Size() < in.BlockSize() && !s.groups.isInParityGroup(b) {
 			return i, s.tree.VerifyQuotaForFileGrowth(i, in.BlockSize()-b.Size())
 		}
@@ -75,10 +75,17 @@ func (s *State) checkAppend(o *op.Append) (uint32, error) {
 }
 
 // SnapshotRequiresAppendToNewBlock reports whether an append must leave a file's partial last block
-// alone, because a snapshot of the file has more blocks after it.
+// alone, because a snapshot of the file has more blocks after it, or because it is imported.
 func (s *State) SnapshotRequiresAppendToNewBlock(file dfs.InodeID) bool {
 	i := s.tree.LookupLiveInode(file)
-	return i != 0 && s.history.snap.snapshots.Len() > 0 && s.snapshotExtendsPastLastBlock(i)
+	return i != 0 && s.history.snap.snapshots.Len() > 0 &&
+		(s.snapshotExtendsPastLastBlock(i) || s.endsInImportedBlock(i))
+}
+
+// restorePointRequiresNewBlock repeats that check when the append is applied.
+func (s *State) restorePointRequiresNewBlock(slot uint32) bool {
+	return s.history.snap.window.pointCount > 0 &&
+		(s.snapshotExtendsPastLastBlock(slot) || s.endsInImportedBlock(slot))
 }
 
 func (s *State) snapshotExtendsPastLastBlock(slot uint32) bool {
@@ -112,7 +119,7 @@ func (s *State) reopenFileForAppend(o *op.Append) (any, error) {
 
 func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 	r := &op.AppendResult{}
-	newBlock := o.NewBlock || s.history.snap.window.pointCount > 0 && s.snapshotExtendsPastLastBlock(i)
+	newBlock := o.NewBlock || s.restorePointRequiresNewBlock(i)
 	e := s.tree.EditInode(i, inode.Update)
 	e.OpenForWriting(o.Holder, o.Machine, 0)
 	in := s.tree.InodeAt(i)

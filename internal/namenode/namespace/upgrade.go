@@ -101,6 +101,11 @@ func (s *State) validateUpgradeOp(o *op.Upgrade) error {
 			return errConflict
 		}
 		return s.validateNewRestorePoint("")
+	case op.UpgradeNextImportedStamp:
+		if s.tree.Counters().NextGenStamp > inode.MaxGenStamp {
+			return dfs.Errorf(dfs.Other, "generation stamps are exhausted")
+		}
+		return nil
 	case op.UpgradeFinalize:
 		if !u.InProgress() || u.RollingBack {
 			return errConflict
@@ -143,6 +148,8 @@ func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
 	switch o.Action {
 	case op.UpgradePrepare:
 		s.prepareUpgrade(o.Head, r)
+	case op.UpgradeNextImportedStamp:
+		return s.newImportedGenStamp(), nil
 	case op.UpgradePrepareImport:
 		s.prepareUpgrade(o.Head, r)
 		s.setNumericSetting(importedKey, 1)

@@ -11,6 +11,8 @@ const (
 	UpgradeFinalize      uint8 = 3 // end the upgrade, and raise the feature level
 	UpgradeBeginRollback uint8 = 4 // decide that the upgrade will be rolled back
 	UpgradeRollback      uint8 = 5 // return to the state at the start, and end the upgrade
+	// UpgradeNextImportedStamp is NextStamp for an imported block. Its result is a dfs.GenStamp.
+	UpgradeNextImportedStamp uint8 = 6
 )
 
 // Upgrade performs one step of a rolling upgrade. The result is a *SnapshotResult. The op fails

@@ -1,0 +1,48 @@
+package namespace
+
+import (
+	"slices"
+
+	"redoubt/dfs"
+)
+
+// Until an import is finalized, the previous NameNode must find its blocks as it left them. The
+// upgrade's restore point keeps them and their replication, and makes a truncate copy them. Two
+// more rules concern their generation stamps:
+//
+//   - A complete block keeps its stamp, so an append starts a new block.
+//   - A block that was being written may need a new stamp, for a pipeline or block recovery. After
+//     a rollback it is recovered again, which fails until the previous NameNode's counter has
+//     passed that stamp. So it continues that counter, instead of skipping the gap between epochs.
+
+// IsImportedGenStamp reports whether an import is not yet finalized, and a block with the
+// generation stamp belongs to it.
+func (s *State) IsImportedGenStamp(stamp dfs.GenStamp) bool {
+	u := s.Upgrade()
+	if !u.Imported {
+		return false
+	}
+	e := s.epochs.findEpochOfIssuedID(uint64(u.NextStamp), firstGenStampOfEpoch)
+	return stamp < u.NextStamp || e != nil && uint64(stamp) < e.EndStamp
+}
+
+// endsInImportedBlock reports whether the last block of a file belongs to an unfinalized import.
+func (s *State) endsInImportedBlock(slot uint32) bool {
+	last := s.tree.LastBlockRef(slot)
+	return last != 0 && s.IsImportedGenStamp(dfs.GenStamp(s.tree.BlockAt(last).GenStamp()))
+}
+
+// newImportedGenStamp issues the first generation stamp of the gap after the import's epoch. If the
+// import is finalized or the gap is used up, it issues an ordinary one, which is higher.
+func (s *State) newImportedGenStamp() dfs.GenStamp {
+	u := s.Upgrade()
+	list := append(slices.Clone(s.epochs.past), s.epochs.current) // a checkpoint may share past
+	next := slices.IndexFunc(list, func(e Epoch) bool { return e.FirstStamp > uint64(u.NextStamp) })
+	if !u.Imported || next < 1 || list[next-1].EndStamp == list[next].FirstStamp {
+		return s.tree.NewGenStamp()
+	}
+	stamp := list[next-1].EndStamp
+	list[next-1].EndStamp++
+	s.epochs = newEpochHistoryFromList(list)
+	return dfs.GenStamp(stamp)
+}
