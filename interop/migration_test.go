@@ -204,6 +204,9 @@ func TestMigrateUnderLoadAndRollBack(t *testing.T) {
 
 	t.Log("switching a second time")
 	// Hadoop must first delete the blocks that Redoubt wrote, whose stamps have at least 7 digits.
+	for i := range dataNodes {
+		hdfs.mustRun("dfsadmin", "-triggerBlockReport", m.addr(4+3*i))
+	}
 	waitForCondition(t, "deletions", migrationTimeout, func() bool {
 		left, err := filepath.Glob(m.dir + "/dn*/current/*/current/finalized/*/*/blk_*_???????*.meta")
 		open, _ := filepath.Glob(m.dir + "/dn*/current/*/current/rbw/blk_*_???????*.meta")
