@@ -322,6 +322,7 @@ public class RandomNamespace {
     var out = new StringBuilder();
     try (var client = new DFSClient(uri, defaults)) {
       var nn = client.getNamenode();
+      nn.setSafeMode(SafeModeAction.SAFEMODE_LEAVE, false); // no DataNode will report
       dumpTree(nn, "/", nn.getFileInfo("/"), out);
       var snapshottable = new TreeSet<String>();
       for (var dir : Objects.requireNonNullElse(nn.getSnapshottableDirListing(), new SnapshottableDirectoryStatus[0])) {

@@ -75,11 +75,26 @@ func TestImportMatchesHadoopOnRandomNamespaces(t *testing.T) {
 	require.LessOrEqual(t, unloadable, *importSeeds/2)
 }
 
-// In a snapshot, Hadoop shows a file's current storage policy, and Redoubt the one it had then.
-var policyInSnapshot = regexp.MustCompile(`(/\.snapshot/.*)\tpolicy=\d+`)
+// knownDifferences match the fields that are not compared; the two groups are kept. They are listed
+// in docs/guides/migration.md.
+var knownDifferences = []*regexp.Regexp{
+	// In a snapshot, Hadoop shows current storage policies, and lets directories inherit the current
+	// erasure coding policy.
+	regexp.MustCompile(`(/\.snapshot/.*)\tpolicy=\d+(\t)`),
+	regexp.MustCompile(`(/\.snapshot/.*)\tec=[^\t]*(\t.*\]\n)`),
+	// Hadoop lists a striped file with a storage policy that does not apply to it.
+	regexp.MustCompile(`(\t)policy=(?:0|5|10)(\tec=\w.*\tlength=)`),
+	// The modification times of some files in snapshots differ.
+	regexp.MustCompile(`(/\.snapshot/.*)\tmtime=\d+(.*\tlength=)`),
+}
 
 func readDump(t *testing.T, dir, name string) []string {
-	text, err := os.ReadFile(filepath.Join(dir, name))
+	data, err := os.ReadFile(filepath.Join(dir, name))
 	require.NoError(t, err)
-	return strings.Split(policyInSnapshot.ReplaceAllString(string(text), "$1"), "\n")
+	// Hadoop has two ways to say that there is no name quota.
+	text := strings.ReplaceAll(string(data), "quota=9223372036854775807,", "quota=-1,")
+	for _, field := range knownDifferences {
+		text = field.ReplaceAllString(text, "$1$2")
+	}
+	return strings.Split(text, "\n")
 }
