@@ -268,6 +268,9 @@ func (b *Builder) ApplySnapshotOp(o *op.DirSnapshot) (result any, err error) {
 		h.putSnapshot(&m)
 		h.saveInodeVersion(b.s.tree.SlotByID(id))
 	case op.SnapshotRename:
+		if o.NewName == o.Name {
+			return result, nil
+		}
 		m = *h.snapshotByName(id, o.NewName)
 	default:
 		return result, nil
