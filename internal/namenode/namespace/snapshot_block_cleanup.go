@@ -117,8 +117,10 @@ func (t *versionedTree) chargeTruncatedBlocksToQuota(fileID uint64, hiddenSlot u
 	list, _ := t.snap.versions.Get(fileID)
 	root := uint32(inode.RootSlot)
 	if len(list) > 0 {
-		m, _ := t.snap.snapshots.Get(list[len(list)-1].until)
-		root = t.tree.SlotByID(m.root)
+		// The directory of an unlinked snapshot may move or be deleted.
+		if m, _ := t.snap.snapshots.Get(list[len(list)-1].until); !m.isUnlinked() {
+			root = t.tree.SlotByID(m.root)
+		}
 	}
 	t.tree.RetainForSnapshot(hiddenSlot, root)
 }

@@ -193,6 +193,10 @@ func (s *State) prepareUpgrade(head op.Head, r *op.SnapshotResult) {
 	for _, row := range s.tree.ECPolicies() {
 		s.setNumericSetting(keyWithID(ecPolicyStateKey, uint64(row.Policy.ID)), uint64(row.State))
 	}
+	for _, id := range s.tree.DirsWithStorageTypeQuota() { // a delete drops these quotas unsaved
+		s.history.saveInodeVersion(s.tree.SlotByID(id))
+		s.history.saveQuotasBeforeChange(id)
+	}
 	for id := s.tree.NextOpenFile(0); id != 0; id = s.tree.NextOpenFile(id) {
 		s.saveOpenBlock(id)
 	}
@@ -292,6 +296,7 @@ func (t *versionedTree) unlinkSnapshot(m *snapshotEntry) {
 	dir, _ := t.snap.dirs.Get(m.root)
 	dir.snapshots = removeFromSortedList(dir.snapshots, m.number)
 	t.setSnapshottableDir(m.root, dir)
+	t.rechargeRetainedInodes(m.number)
 }
 
 // isUnlinked reports whether unlinkSnapshot has deleted the snapshot.
@@ -308,6 +313,24 @@ func (t *versionedTree) relinkSnapshot(number uint64, name string) {
 	at, _ := slices.BinarySearch(dir.snapshots, number)
 	dir.snapshots = slices.Insert(slices.Clip(dir.snapshots), at, number)
 	t.setSnapshottableDir(m.root, dir)
+	t.rechargeRetainedInodes(m.number)
+}
+
+// rechargeRetainedInodes updates the quotas to which a snapshot's deleted files are charged.
+func (t *versionedTree) rechargeRetainedInodes(number uint64) {
+	t.snap.versionEnds.Ascend(versionEnd{until: number}, func(e versionEnd) bool {
+		if e.until != number {
+			return false
+		}
+		shadowID, _ := t.snap.shadowFiles.Get(e.id)
+		for _, id := range []uint64{e.id, shadowID} {
+			if slot := t.tree.SlotByID(id); slot != 0 && t.tree.InodeAt(slot).IsDeletedButRetained() {
+				t.tree.StopRetainingForSnapshot(slot)
+				t.chargeTruncatedBlocksToQuota(e.id, slot)
+			}
+		}
+		return true
+	})
 }
 
 func keyWithID(prefix string, id uint64) string { return prefix + strconv.FormatUint(id, 10) }

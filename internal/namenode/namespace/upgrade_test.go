@@ -116,10 +116,16 @@ func TestUpgradeRollbackRestoresSnapshotsAndPolicies(t *testing.T) {
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: dir})
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dir, Name: "s"})
 	h.mustApply(&op.Delete{Parent: dir, Name: "f"})
+	h.mustApply(newStorageTypeQuotaOp(dir, dfs.StorageDisk, 1<<40))
+	usage := func() int64 {
+		_, bytes := h.s.tree.QuotaUsage(h.s.tree.LookupLiveInode(dir))
+		return bytes
+	}
 	h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
 
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotRename, Dir: dir, Name: "s", NewName: "t"})
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dir, Name: "t"})
+	require.Zero(t, usage())
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotDisallow, Dir: dir})
 	h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "a", Recursive: true})
 	h.mustApply(&op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{ID: 2, State: dfs.ECEnabled}})
@@ -127,6 +133,8 @@ func TestUpgradeRollbackRestoresSnapshotsAndPolicies(t *testing.T) {
 
 	h.rollBackUpgrade()
 	require.Len(t, readTreeIntoCopy(t, h.s, "/a/.snapshot/s").files["/f"], 1)
+	require.EqualValues(t, 3*7, usage())
+	require.Equal(t, []uint64{uint64(dir)}, h.s.tree.DirsWithStorageTypeQuota())
 	require.Equal(t, dfs.ECDisabled, h.s.ECPolicyState(dfs.SystemECPolicy(2), ""))
 	require.NoError(t, h.s.CheckInvariants())
 }
