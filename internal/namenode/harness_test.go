@@ -75,7 +75,7 @@ func newTestCluster(t testing.TB, datanodes int, configure ...func(*Config)) *te
 	for _, c := range configure {
 		c(&r.cfg)
 	}
-	_, err := Format(r.cfg.FS, r.cfg.NameDirs, "", false)
+	_, err := FormatAtLevel(r.cfg.FS, r.cfg.NameDirs, r.cfg.WithDefaults().MaxFeatureLevel)
 	require.NoError(t, err)
 	r.start()
 	t.Cleanup(r.stop)

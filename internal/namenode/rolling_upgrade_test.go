@@ -1,0 +1,223 @@
+package namenode
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/feature"
+	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/test/crashtest"
+	"redoubt/internal/wire/control"
+	"redoubt/vfs"
+)
+
+func TestUpgradeAndSafeMode(t *testing.T) {
+	tc, root := newTestCluster(t, 1), asUser("root")
+	_, err := tc.PrepareUpgrade(ctx, asUser("bob"))
+	require.True(t, dfs.Is(err, dfs.Permission), "%v", err)
+	_, _, err = tc.FinalizeUpgrade(ctx, asUser("bob"))
+	require.True(t, dfs.Is(err, dfs.Permission), "%v", err)
+
+	_, err = tc.SetSafeMode(ctx, root, dfs.SafeModeEnter)
+	require.NoError(t, err)
+	start, err := tc.PrepareUpgrade(ctx, root)
+	require.NoError(t, err)
+	require.Empty(t, tc.SafeModeText())
+	again, err := tc.PrepareUpgrade(ctx, root)
+	require.NoError(t, err)
+	require.Equal(t, start, again)
+
+	_, err = tc.SetSafeMode(ctx, root, dfs.SafeModeEnter)
+	require.NoError(t, err)
+	_, _, err = tc.FinalizeUpgrade(ctx, root)
+	require.ErrorContains(t, err, "Failed to finalize rolling upgrade. Name node is in safe mode.")
+}
+
+func TestOldSoftwareRefusesHigherLevel(t *testing.T) {
+	tc := newTestCluster(t, 0, func(c *Config) { c.MaxFeatureLevel = feature.Base })
+	old := tc.cfg
+	tc.cfg.MaxFeatureLevel = feature.Latest
+	tc.restart()
+	_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+	require.NoError(t, err)
+	_, _, err = tc.FinalizeUpgrade(ctx, asUser("root"))
+	require.NoError(t, err)
+	_, err = tc.Register(ctx, &control.RegisterRequest{MaxLevel: feature.Base})
+	require.ErrorContains(t, err, "this DataNode supports only levels up to 1")
+
+	levelInLog := tc.fs.CrashClone(vfs.Choice{})
+	tc.stop() // saves the level in an image
+	for _, old.FS = range []vfs.FS{levelInLog, tc.fs} {
+		_, err = Start(ctx, old)
+		require.ErrorContains(t, err, "this NameNode supports only levels up to 1")
+		require.False(t, dfs.Is(err, dfs.Corrupt))
+	}
+}
+
+func TestImportIsNotRolledBackByNameNode(t *testing.T) {
+	tc := newTestCluster(t, 0)
+	_, err := tc.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradePrepareImport})
+	require.NoError(t, err)
+	tc.stop()
+	tc.cfg.RollBackUpgrade = true
+	_, err = Start(ctx, tc.cfg)
+	require.ErrorContains(t, err, "start Hadoop")
+}
+
+// A pending truncate delays the rollback. The decision survives a restart, and no change is
+// accepted that the rollback would discard.
+func TestUpgradeRollbackWaitsForBlockRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc, root := newTestCluster(t, 3), asUser("root")
+		block := tc.writeFile("/f", 1000)[0]
+		_, err := tc.Truncate(ctx, root, "/f", 10, "holder")
+		require.NoError(t, err)
+		_, err = tc.PrepareUpgrade(ctx, root)
+		require.NoError(t, err)
+		tc.mkdir("root", "/later", 0o755)
+		for _, tc.cfg.RollBackUpgrade = range []bool{true, false} {
+			tc.restart()
+			_, err = tc.Delete(ctx, root, "/f", false)
+			require.ErrorContains(t, err, "being rolled back")
+		}
+		_, err = tc.Propose(ctx, &op.CommitSync{Block: block, Stamp: block.GenStamp + 1, Length: 10, Close: true})
+		require.NoError(t, err)
+		time.Sleep(2 * tickInterval)
+		require.Zero(t, tc.UpgradeState())
+		require.False(t, tc.exists("/later"))
+		require.EqualValues(t, 10, tc.stat("/f").Length)
+	})
+}
+
+// upgradeOutcome is what a NameNode shows after a step of an upgrade.
+type upgradeOutcome struct {
+	upgrading, changed bool
+	level              feature.Level
+}
+
+// runNameNodeOnce starts a NameNode, calls action, and stops the NameNode.
+func runNameNodeOnce(fs vfs.FS, rollBack bool, action func(*NameNode) error) error {
+	n, err := Start(ctx, Config{FS: fs, NameDirs: []string{"/name"}, Superuser: "root",
+		Groups: groupsForTests, SafeMode: safemode.Config{Extension: -1},
+		Durable: DurableConfig{FillChunk: -1}, RollBackUpgrade: rollBack})
+	if err != nil {
+		return err
+	}
+	return errors.Join(action(n), n.Close())
+}
+
+// The power fails at every I/O of each step. The state must be the old one or the new one, and the
+// new one if the step was acknowledged or is repeated.
+func TestUpgradeStepsSurviveCrashes(t *testing.T) {
+	root := asUser("root")
+	nothing := func(*NameNode) error { return nil }
+	prepare := func(n *NameNode) error {
+		_, err := n.PrepareUpgrade(ctx, root)
+		return err
+	}
+	finalize := func(n *NameNode) error {
+		_, _, err := n.FinalizeUpgrade(ctx, root)
+		return err
+	}
+	prepareAndChange := func(n *NameNode) error {
+		if err := prepare(n); err != nil {
+			return err
+		}
+		_, err := n.Mkdirs(ctx, root, &dfs.MkdirsRequest{Path: "/later", Mode: 0o755})
+		return err
+	}
+	expect := func(allowed ...upgradeOutcome) func(*NameNode) error {
+		return func(n *NameNode) error {
+			later, _ := n.FileInfo(root, "/later", true)
+			got := upgradeOutcome{n.UpgradeState().InProgress(), later != nil, n.FeatureLevel()}
+			if !slices.Contains(allowed, got) {
+				return fmt.Errorf("the state is %+v, want one of %+v", got, allowed)
+			}
+			return n.CheckInvariants()
+		}
+	}
+	initial, during := upgradeOutcome{level: feature.Base}, upgradeOutcome{true, true, feature.Base}
+	for _, step := range []struct {
+		name          string
+		setup, action func(*NameNode) error
+		before, after upgradeOutcome
+	}{
+		{"prepare", nothing, prepare, initial, upgradeOutcome{true, false, feature.Base}},
+		{"restart", prepareAndChange, nothing, during, during},
+		{"finalize", prepareAndChange, finalize, during, upgradeOutcome{false, true, feature.Latest}},
+		{"rollback", prepareAndChange, nothing, during, initial},
+	} {
+		rollBack := step.name == "rollback"
+		newScenario := func() crashtest.Scenario {
+			allowed := []upgradeOutcome{step.before, step.after}
+			return crashtest.Scenario{
+				Setup: func(fs vfs.FS) error {
+					_, err := FormatAtLevel(fs, []string{"/name"}, feature.Base)
+					return errors.Join(err, runNameNodeOnce(fs, false, step.setup))
+				},
+				Run: func(fs vfs.FS) error {
+					err := runNameNodeOnce(fs, rollBack, func(n *NameNode) error {
+						err := step.action(n)
+						if err == nil {
+							allowed = allowed[1:]
+						}
+						return err
+					})
+					if _, diskErr := fs.Stat("/name"); diskErr != nil {
+						return diskErr // the power has failed, which explains any error
+					}
+					return err
+				},
+				Check: func(fs vfs.FS) error {
+					err := runNameNodeOnce(fs, false, expect(allowed...))
+					return errors.Join(err, runNameNodeOnce(fs, rollBack, func(n *NameNode) error {
+						return errors.Join(step.action(n), expect(step.after)(n))
+					}))
+				},
+			}
+		}
+		t.Run(step.name, func(t *testing.T) { crashtest.ForEachCrashPoint(t, newScenario) })
+	}
+}
+
+// A NameNode's request for a rollback counts whoever is elected, but only in a stopped cluster.
+func TestUpgradeRollbackInRaftGroup(t *testing.T) {
+	for requester := range 3 {
+		runHATest(t, 0, func(tc *testCluster) {
+			group := tc.haCluster
+			start := func(peer *haPeer, rollBack bool) {
+				tc.cfg.RollBackUpgrade = rollBack
+				group.startPeer(peer)
+			}
+			_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+			require.NoError(tc.t, err)
+			tc.mkdir("root", "/later", 0o755)
+
+			standby := group.peers[slices.IndexFunc(group.peers, func(p *haPeer) bool { return p.nn != tc.NameNode })]
+			require.NoError(tc.t, standby.nn.Close())
+			start(standby, true)
+			time.Sleep(3 * tickInterval)
+			require.NoError(tc.t, standby.nn.TransitionToActive(ctx))
+			require.True(tc.t, standby.nn.UpgradeState().InProgress())
+
+			group.close()
+			for i := range 3 {
+				start(group.peers[(requester+i)%3], i == 0)
+			}
+			group.waitForLeader()
+			group.waitForFollowers()
+			require.False(tc.t, tc.exists("/later"))
+			for _, peer := range group.peers {
+				require.Zero(tc.t, peer.nn.UpgradeState())
+			}
+		})
+	}
+}

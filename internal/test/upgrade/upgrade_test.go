@@ -1,0 +1,323 @@
+//go:build unix
+
+package upgrade
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/client"
+	"redoubt/dfs"
+	"redoubt/internal/lab/process"
+	"redoubt/internal/lab/workload"
+	"redoubt/internal/node"
+	"redoubt/internal/test/testbin"
+)
+
+const (
+	repository = "../../.."
+	patience   = 3 * time.Minute // for any one step, on an overloaded machine
+)
+
+func run(t *testing.T, name string, args ...string) {
+	t.Helper()
+	out, err := exec.Command(name, args...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+// buildPreviousRelease returns a directory with the servers of the latest release, which is the
+// last commit that changed the VERSION file.
+func buildPreviousRelease(t *testing.T) string {
+	git := func(args ...string) string {
+		out, _ := exec.Command("git", append([]string{"-C", repository}, args...)...).Output()
+		return strings.TrimSpace(string(out))
+	}
+	revision := os.Getenv("REDOUBT_PREVIOUS_RELEASE")
+	if revision == "" {
+		revision = git("log", "-1", "--format=%H", "--", "internal/version/VERSION")
+		if revision == "" || git("rev-parse", "--is-shallow-repository") != "false" {
+			t.Skip("there is no Git history in which to find the previous release")
+		}
+		if git("ls-tree", revision, "internal/feature") == "" {
+			t.Skipf("the previous release, %s, predates rolling upgrades", revision)
+		}
+	}
+	t.Log("the previous release is", revision)
+	source, bin := t.TempDir(), t.TempDir()
+	archive := filepath.Join(source, "source.tar")
+	run(t, "git", "-C", repository, "archive", "-o", archive, revision)
+	run(t, "tar", "-C", source, "-xf", archive)
+	// With -trimpath, as in CI, packages that have not changed come from the build cache.
+	run(t, "go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-o", bin,
+		"./cmd/namenode", "./cmd/datanode")
+	return bin
+}
+
+type server struct {
+	process.Process
+	program string
+	flags   []string
+	rpcAddr string
+	started time.Time
+	direct  *client.Client // talks only to this NameNode
+}
+
+type cluster struct {
+	t                    *testing.T
+	nameNodes, dataNodes []*server
+	config               client.Config
+	admin                *client.Client
+	succeeded            atomic.Int64 // operations of the load
+}
+
+// startCluster starts three NameNodes and four DataNodes from the programs in bin.
+func startCluster(t *testing.T, bin string) *cluster {
+	me, err := user.Current()
+	require.NoError(t, err)
+	c, dir := &cluster{t: t}, t.TempDir()
+	c.config = client.Config{User: me.Username, RetryTimeout: patience}
+	c.config.Write.BestEffort = true // a small cluster may have no spare DataNode
+	freeAddr := func() string {
+		addr, err := node.FreeAddr()
+		require.NoError(t, err)
+		return addr
+	}
+	newServer := func(program, name string) *server {
+		s := &server{program: program, rpcAddr: freeAddr()}
+		s.Name, s.Log = name, filepath.Join(dir, name+".log")
+		t.Cleanup(func() {
+			s.Kill()
+			if log, _ := os.ReadFile(s.Log); t.Failed() {
+				t.Logf("%s:\n%s", name, log[max(0, len(log)-3000):])
+			}
+		})
+		return s
+	}
+	shared := []string{"fs.defaultFS=hdfs://c", "dfs.nameservices=c", "dfs.ha.namenodes.c=nn1,nn2,nn3",
+		"dfs.heartbeat.interval=300ms", "dfs.namenode.safemode.extension=0",
+		"dfs.namenode.fs-limits.min-block-size=1k", "dfs.namenode.checkpoint.txns=500"}
+	for _, name := range []string{"nn1", "nn2", "nn3"} {
+		s := newServer("namenode", name)
+		s.flags = process.SettingsToFlags("dfs.ha.namenode.id="+name,
+			"dfs.namenode.name.dir="+filepath.Join(dir, name))
+		shared = append(shared, "dfs.namenode.rpc-address.c."+name+"="+s.rpcAddr,
+			"dfs.namenode.http-address.c."+name+"="+freeAddr(), "redoubt.ha.address.c."+name+"="+freeAddr())
+		s.direct = c.openClient(s.rpcAddr)
+		c.nameNodes = append(c.nameNodes, s)
+		c.config.NameNodes = append(c.config.NameNodes, s.rpcAddr)
+	}
+	for _, name := range []string{"dn1", "dn2", "dn3", "dn4"} {
+		s := newServer("datanode", name)
+		s.flags = process.SettingsToFlags("dfs.datanode.ipc.address="+s.rpcAddr,
+			"dfs.datanode.address="+freeAddr(), "dfs.datanode.http.address=127.0.0.1:0",
+			"dfs.datanode.hostname=localhost", "dfs.datanode.data.dir="+filepath.Join(dir, name))
+		c.dataNodes = append(c.dataNodes, s)
+	}
+	c.admin = c.openClient(c.config.NameNodes...)
+	format := "format"
+	for _, s := range c.servers() {
+		s.flags = append(s.flags, process.SettingsToFlags(shared...)...)
+		if s.program == "namenode" {
+			run(t, filepath.Join(bin, s.program), append([]string{format}, s.flags...)...)
+			format = "bootstrapStandby"
+		}
+		c.start(s, bin, "run")
+		c.runStep(client.RollingQuery) // waits for an active NameNode
+	}
+	c.waitUntilReady()
+	return c
+}
+
+func (c *cluster) servers() []*server { return slices.Concat(c.nameNodes, c.dataNodes) }
+
+func (c *cluster) openClient(nameNodes ...string) *client.Client {
+	cfg := c.config
+	cfg.NameNodes = nameNodes
+	cl, err := client.Open(cfg)
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { cl.Close() })
+	return cl
+}
+
+func (c *cluster) start(s *server, bin string, args ...string) {
+	s.Path, s.Args = filepath.Join(bin, s.program), slices.Concat(args, s.flags)
+	s.started = time.Now()
+	require.NoError(c.t, s.Start())
+}
+
+func (c *cluster) waitUntil(what string, done func() bool) {
+	c.t.Helper()
+	require.Eventually(c.t, done, patience, 50*time.Millisecond, what)
+}
+
+// waitUntilReady waits until any NameNode could take over, and any DataNode could stop.
+func (c *cluster) waitUntilReady() {
+	ctx := c.t.Context()
+	for _, nn := range c.nameNodes {
+		c.waitUntil(nn.Name+" has all block reports and is not in safe mode", func() bool {
+			live, _ := nn.direct.DatanodeReport(ctx, dfs.ReportLive)
+			for _, dn := range c.dataNodes {
+				if !slices.ContainsFunc(live, func(d dfs.DatanodeInfo) bool {
+					return strings.HasSuffix(dn.rpcAddr, fmt.Sprint(":", d.IPCPort)) &&
+						d.LastReport >= dn.started.UnixMilli()
+				}) {
+					return false
+				}
+			}
+			on, err := nn.direct.SetSafeMode(ctx, dfs.SafeModeGet)
+			return err == nil && !on
+		})
+	}
+}
+
+// runStep repeats dfsadmin -rollingUpgrade until it succeeds, and returns the upgrade's state.
+func (c *cluster) runStep(action client.RollingAction) (state client.RollingState) {
+	c.waitUntil(fmt.Sprint("rollingUpgrade action ", action, " succeeds"), func() bool {
+		info, err := c.admin.RollingUpgrade(c.t.Context(), action)
+		state = info.State
+		return err == nil
+	})
+	return state
+}
+
+// install restarts servers one at a time with the programs in bin. The load must be running.
+func (c *cluster) install(bin string, servers ...*server) {
+	for _, s := range servers {
+		if s.program == "namenode" {
+			require.NoError(c.t, s.Terminate())
+			c.start(s, bin, "-rollingUpgrade", "started")
+		} else {
+			// The DataNode may exit before its response arrives.
+			_ = c.admin.Node(s.rpcAddr).Shutdown(c.t.Context(), true)
+			c.waitUntil(s.Name+" exits", func() bool { return !s.IsRunning() })
+			c.start(s, bin, "run")
+		}
+		c.waitUntilReady()
+		target := c.succeeded.Load() + 10
+		c.waitUntil("the load makes progress", func() bool { return c.succeeded.Load() >= target })
+	}
+}
+
+// newLoad returns a workload in a new directory.
+func (c *cluster) newLoad(dir string) *workload.Workload {
+	_, err := c.admin.Mkdirs(c.t.Context(), dir, 0o755, false)
+	require.NoError(c.t, err)
+	w := workload.New(workload.Config{Dirs: []workload.Dir{{Path: dir}}, BlockSize: 16 << 10,
+		Timeout: patience, ClientConfig: func(int) client.Config { return c.config }})
+	c.t.Cleanup(w.Close)
+	require.NoError(c.t, w.Setup(c.t.Context()))
+	return w
+}
+
+// runUnderLoad calls steps while each workload runs operations, none of which may fail. It then
+// verifies all their files.
+func (c *cluster) runUnderLoad(loads []*workload.Workload, steps func()) {
+	// The other kinds provoke conflicts, so they also fail in a healthy cluster.
+	kinds := []workload.Kind{workload.Create, workload.Create, workload.Append, workload.Read,
+		workload.ReadAt, workload.Rename, workload.Delete, workload.Snapshot, workload.DeleteSnapshot}
+	running, stop := context.WithCancel(c.t.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	for _, w := range loads {
+		clients.Go(func() {
+			for pace := time.Tick(40 * time.Millisecond); running.Err() == nil; <-pace {
+				op := workload.Op{Kind: kinds[rand.N(len(kinds))], Pick: rand.Uint64()}
+				switch result := w.Do(c.t.Context(), op); result.Outcome {
+				case workload.OK:
+					c.succeeded.Add(1)
+				case workload.Refused, workload.Unavailable:
+					c.t.Errorf("%s %s: %v", op.Kind, result.Path, result.Err)
+				}
+			}
+		})
+	}
+	steps()
+	stop()
+	clients.Wait()
+	for _, w := range loads {
+		require.Empty(c.t, w.Verify(c.t.Context()))
+	}
+}
+
+// describeTree returns the attributes and a hash of the contents of every path.
+func (c *cluster) describeTree() (lines []string) {
+	tree := c.admin.FS(c.t.Context(), "/")
+	require.NoError(c.t, fs.WalkDir(tree, ".", func(path string, entry fs.DirEntry, err error) error {
+		require.NoError(c.t, err)
+		info, err := entry.Info()
+		require.NoError(c.t, err)
+		var data []byte
+		if !entry.IsDir() {
+			c.waitUntil(path+" is closed", func() bool {
+				closed, _ := c.admin.IsFileClosed(c.t.Context(), "/"+path)
+				return closed
+			})
+			data, err = fs.ReadFile(tree, path)
+		}
+		lines = append(lines, fmt.Sprintf("%s %v %v %x", path, info.Mode(), info.ModTime(), sha256.Sum256(data)))
+		return err
+	}))
+	return lines
+}
+
+func TestUpgradeDowngradeAndRollback(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the previous release")
+	}
+	previous, current := buildPreviousRelease(t), t.TempDir()
+	testbin.InstallBinaries(t, current, "namenode", "datanode")
+	c := startCluster(t, previous)
+	loads := []*workload.Workload{c.newLoad("/a"), c.newLoad("/b")}
+
+	t.Log("upgrade and downgrade")
+	c.runUnderLoad(loads, func() {
+		require.Equal(t, client.RollingReady, c.runStep(client.RollingPrepare))
+		c.install(current, c.servers()...)
+		c.install(previous, slices.Concat(c.dataNodes, c.nameNodes)...)
+		c.runStep(client.RollingFinalize)
+	})
+
+	t.Log("upgrade and rollback")
+	c.runStep(client.RollingPrepare)
+	prepared := c.describeTree()
+	c.runUnderLoad(loads, func() { c.install(current, c.servers()...) })
+	require.NotEqual(t, prepared, c.describeTree())
+	for _, s := range c.servers() {
+		s.Kill()
+	}
+	for _, s := range c.nameNodes {
+		c.start(s, previous, "-rollingUpgrade", "rollback")
+	}
+	for _, s := range c.dataNodes {
+		c.start(s, previous, "-rollback")
+	}
+	c.waitUntil("the rollback ends", func() bool { return c.runStep(client.RollingQuery) == client.RollingNone })
+	c.waitUntilReady()
+	require.Equal(t, prepared, c.describeTree())
+
+	t.Log("upgrade and finalize")
+	c.runUnderLoad([]*workload.Workload{c.newLoad("/c")}, func() {
+		c.runStep(client.RollingPrepare)
+		c.install(current, c.servers()...)
+		require.Equal(t, client.RollingReady, c.runStep(client.RollingQuery), "no second rollback")
+		c.runStep(client.RollingFinalize)
+		require.Equal(t, client.RollingNone, c.runStep(client.RollingQuery))
+	})
+	t.Log(c.succeeded.Load(), "operations succeeded")
+}
