@@ -55,6 +55,7 @@ nav:
       - guides/quotas-and-acls.md
       - guides/monitoring.md
       - guides/operations.md
+      - guides/upgrade.md
       - guides/troubleshooting.md
       - guides/migration.md
       - guides/python.md
@@ -82,6 +83,7 @@ nav:
       - contributing/testing.md
       - contributing/simulation.md
       - contributing/benchmarking.md
+      - contributing/feature-levels.md
       - contributing/parity-groups.md
       - contributing/block-groups.md
       - File formats:
