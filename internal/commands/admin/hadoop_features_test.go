@@ -4,6 +4,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -83,7 +84,8 @@ func TestHadoopOnlyCommandsWorkAgainstHadoop(t *testing.T) {
 		{"crypto -listZones", 0, "/secret  key\n\n"},
 		{"crypto -getFileEncryptionInfo -path /secret/f", 0, "{cipherSuite: {name: Unknown, algorithmBlockSize: 0}, cryptoProtocolVersion: CryptoProtocolVersion{description='Encryption zones', " +
 			"version=0, unknownValue=null}, edek: , iv: , keyName: key, ezKeyVersionName: }\n"},
-		{"dfsadmin -rollingUpgrade query", 0, "QUERY rolling upgrade ...\nProceed with rolling upgrade:\n"},
+		{"dfsadmin -rollingUpgrade query", 0, "QUERY rolling upgrade ...\nProceed with rolling upgrade:\n  Block Pool ID: BP\n" +
+			"     Start Time: " + time.UnixMilli(1).Format(javaDateLayout) + " (=1)\n  Finalize Time: <NOT FINALIZED>\n"},
 	} {
 		words := strings.Fields(row.line)
 		code, out, errOut := runCommand(t, "/", testCommands[words[0]], append([]string{"-fs", "hdfs://" + l.Addr().String()}, words[1:]...)...)
