@@ -61,22 +61,35 @@ func (t *Table) Get(id uint64) uint32 {
 		return 0
 	}
 	n, key := t.roots[root], keyOf(id)
-	for bits := uint(rootBits); n.children != nil; bits -= childBits {
+	bits := uint(rootBits)
+	for ; n.children != nil; bits -= childBits {
 		n = &n.children[childIndex(key, bits)]
 	}
 	if n.array != nil {
 		return n.array[arrayIndex(key)]
 	}
-	if i, found := n.searchList(key); found {
+	if i, found := n.searchList(key, bits); found {
 		return n.list[i].slot()
 	}
 	return 0
 }
 
-// searchList returns the position of the first entry whose key is at least the given one.
-func (n *node) searchList(key uint32) (i int, found bool) {
-	i, _ = slices.BinarySearch(n.list, newEntry(key, 0))
-	return i, i < len(n.list) && n.list[i].key() == key
+// searchList returns the position of the first entry whose key is at least the given one. It starts
+// where evenly spread keys would put it and takes doubling steps, which usually touches one or two
+// cache lines where a binary search touches six.
+func (n *node) searchList(key uint32, bits uint) (i int, found bool) {
+	list, want := n.list, newEntry(key, 0)
+	lo := int(uint64(key&(1<<bits-1)) * uint64(len(list)) >> bits)
+	hi := lo
+	for step := 2; hi < len(list) && list[hi] < want; step *= 2 {
+		lo, hi = hi+1, min(hi+step, len(list))
+	}
+	for step := 2; lo > 0 && list[lo-1] >= want; step *= 2 {
+		lo, hi = max(lo-step, 0), lo-1
+	}
+	i, _ = slices.BinarySearch(list[lo:hi], want)
+	i += lo
+	return i, i < len(list) && list[i].key() == key
 }
 
 // Set maps id to slot. Slot 0 removes the entry.
@@ -109,7 +122,7 @@ func (n *node) set(key, slot uint32, bits uint) (added int) {
 		added = int(min(slot, 1)) - int(min(*old, 1))
 		*old = slot
 	default:
-		added = n.setInList(key, slot)
+		added = n.setInList(key, slot, bits)
 	}
 	n.count += added
 	switch {
@@ -123,8 +136,8 @@ func (n *node) set(key, slot uint32, bits uint) (added int) {
 	return added
 }
 
-func (n *node) setInList(key, slot uint32) (added int) {
-	i, found := n.searchList(key)
+func (n *node) setInList(key, slot uint32, bits uint) (added int) {
+	i, found := n.searchList(key, bits)
 	switch {
 	case found && slot != 0:
 		n.list[i] = newEntry(key, slot)
@@ -204,7 +217,7 @@ func (n *node) next(key uint32, bits uint) entry {
 			}
 		}
 	default:
-		if i, _ := n.searchList(key); i < len(n.list) {
+		if i, _ := n.searchList(key, bits); i < len(n.list) {
 			return n.list[i]
 		}
 	}
