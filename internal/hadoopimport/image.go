@@ -129,29 +129,6 @@ func (c *converter) putDirective(change hadoopfmt.CacheDirective) {
 	c.directives[change.ID] = d
 }
 
-func (c *converter) loadInodes(img *hadoopfmt.Image) error {
-	count := c.startStep("loading inodes", img.NumInodes)
-	var attrs namespace.Attrs
-	return img.ReadInodes(func(in *hadoopfmt.Inode) error {
-		id := uint64(in.ID)
-		var w *namespace.Writer
-		if in.UnderConstruction {
-			w = &namespace.Writer{Holder: in.ClientName, Machine: in.ClientMachine}
-		}
-		if in.Type == hadoopfmt.Symlink {
-			c.symlinks[id] = string(in.Target)
-		}
-		err := c.convertAttrs(&attrs, id, in)
-		if err == nil {
-			err = c.b.AddInode(id, inode.UnsafeString(in.Name), &attrs, in.Blocks, w)
-		}
-		if err != nil {
-			return fmt.Errorf("inode %d (%.100q): %w", id, in.Name, err)
-		}
-		return count(1)
-	})
-}
-
 // convertAttrs fills a with the attributes of in, with which it shares memory.
 func (c *converter) convertAttrs(a *namespace.Attrs, id uint64, in *hadoopfmt.Inode) error {
 	*a = namespace.Attrs{

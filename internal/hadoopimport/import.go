@@ -22,6 +22,10 @@ import (
 	"redoubt/vfs"
 )
 
+// GCPercent is the setting for debug.SetGCPercent that keeps the garbage of an import small.
+// Collections are cheap, because the namespace has few pointers.
+const GCPercent = 20
+
 // Options says what to import.
 type Options struct {
 	FS          vfs.FS

@@ -20,6 +20,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoopfmt/imagegen"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
@@ -125,6 +126,23 @@ func TestReplayYieldsTheIDsAndBlocksOfHadoopsImage(t *testing.T) {
 		a, b := loaded.State.Counts(), replayed.State.Counts()
 		require.Equal(t, []any{a.Blocks, a.NextBlock, a.NextStamp}, []any{b.Blocks, b.NextBlock, b.NextStamp})
 	}
+}
+
+func TestImageWithManyBatchesOfSparseIDs(t *testing.T) {
+	const count = (inodeBatches + 1) * inodesPerBatch
+	fs := vfs.NewMem()
+	require.NoError(t, imagegen.WriteNameDir(fs, sourceDir, count))
+	r, err := convert(fs)
+	require.NoError(t, err)
+	require.EqualValues(t, count, r.State.Counts().Files)
+	require.NoError(t, r.State.CheckInvariants())
+	requireLoadable(t, r)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err = Convert(ctx, Options{FS: fs, NameDirs: []string{sourceDir},
+		Progress: func(string, int64, int64) { cancel() }})
+	require.ErrorIs(t, err, context.Canceled)
 }
 
 func applyAndCleanUp(t *testing.T, s *namespace.State, o op.Op) {

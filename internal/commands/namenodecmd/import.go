@@ -25,10 +25,6 @@ const (
 	// importEnv is the variable that makes "namenode run" import Hadoop's name directories.
 	importEnv = "REDOUBT_IMPORT_HADOOP"
 	dropFlag  = "drop-unsupported"
-
-	// importGCPercent keeps the garbage of an import small. Collections are cheap, because the
-	// namespace has few pointers.
-	importGCPercent = 15
 )
 
 const importHelp = `Converts the name directory DIR of a stopped Hadoop NameNode, and saves the
@@ -83,7 +79,7 @@ func (c *importCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(importGCPercent))
+	defer debug.SetGCPercent(debug.SetGCPercent(hadoopimport.GCPercent))
 	result, err := hadoopimport.Convert(ctx, opt)
 	if err == nil {
 		err = c.checkSharedEditsRead(result.Source)

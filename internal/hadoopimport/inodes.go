@@ -1,0 +1,142 @@
+package hadoopimport
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/namespace/inode"
+)
+
+// Inodes are most of the work, so one goroutine decodes batches of them while another adds them to
+// the namespace. Hadoop saves inodes in the order of a hash table, which interleaves several runs of
+// IDs. Sorting each batch by ID puts siblings next to each other again. That saves cache misses,
+// here and in the NameNode, and makes the new fsimage smaller.
+const (
+	inodesPerBatch = 8192
+	inodeBatches   = 3
+)
+
+// inodeBatch holds decoded inodes. Its slices are reused.
+type inodeBatch struct {
+	first  int // the position of inodes[0] in the image
+	inodes []decodedInode
+	order  []inodePosition // sorted by ID
+	names  []byte
+	blocks []dfs.Block
+}
+
+type decodedInode struct {
+	name   []byte
+	blocks []dfs.Block
+	writer *namespace.Writer
+	attrs  namespace.Attrs
+}
+
+type inodePosition struct {
+	id    uint64
+	index int
+}
+
+func (c *converter) loadInodes(img *hadoopfmt.Image) error {
+	ctx, cancel := context.WithCancel(c.ctx)
+	defer cancel()
+	empty, full := make(chan *inodeBatch, inodeBatches), make(chan *inodeBatch, inodeBatches)
+	for range inodeBatches {
+		empty <- new(inodeBatch)
+	}
+	var addErr, decodeErr error
+	go func() {
+		defer close(full)
+		decodeErr = c.decodeInodes(ctx, img, empty, full)
+	}()
+	count := c.startStep("loading inodes", img.NumInodes)
+	for batch := range full {
+		if addErr == nil {
+			addErr = cmp.Or(c.addInodes(img, batch), count(len(batch.inodes)))
+		}
+		if addErr != nil {
+			cancel()
+		}
+		empty <- batch
+	}
+	return cmp.Or(addErr, decodeErr)
+}
+
+// decodeInodes fills batches with the image's inodes. It uses the converter's maps, but not its
+// builder.
+func (c *converter) decodeInodes(ctx context.Context, img *hadoopfmt.Image, empty <-chan *inodeBatch, full chan<- *inodeBatch) error {
+	b := <-empty
+	send := func() {
+		slices.SortFunc(b.order, func(x, y inodePosition) int { return cmp.Compare(x.id, y.id) })
+		next := b.first + len(b.inodes)
+		full <- b
+		b = <-empty
+		*b = inodeBatch{next, b.inodes[:0], b.order[:0], b.names[:0], b.blocks[:0]}
+	}
+	err := img.ReadInodes(func(in *hadoopfmt.Inode) error {
+		if err := c.appendInode(b, in); err != nil {
+			return inodeError(in, err)
+		}
+		if len(b.inodes) < inodesPerBatch {
+			return nil
+		}
+		send()
+		return ctx.Err()
+	})
+	if err == nil {
+		send()
+	}
+	return err
+}
+
+func (c *converter) appendInode(b *inodeBatch, in *hadoopfmt.Inode) error {
+	id := uint64(in.ID)
+	b.order = append(b.order, inodePosition{id, len(b.inodes)})
+	b.names = append(b.names, in.Name...)
+	b.blocks = append(b.blocks, in.Blocks...)
+	b.inodes = append(b.inodes, decodedInode{
+		name:   b.names[len(b.names)-len(in.Name):],
+		blocks: b.blocks[len(b.blocks)-len(in.Blocks):],
+	})
+	d := &b.inodes[len(b.inodes)-1]
+	if in.UnderConstruction {
+		d.writer = &namespace.Writer{Holder: in.ClientName, Machine: in.ClientMachine}
+	}
+	if in.Type == hadoopfmt.Symlink {
+		c.symlinks[id] = string(in.Target)
+	}
+	err := c.convertAttrs(&d.attrs, id, in)
+	d.attrs.ACL, d.attrs.XAttrs = slices.Clone(d.attrs.ACL), inode.CloneXAttrs(d.attrs.XAttrs)
+	return err
+}
+
+func (c *converter) addInodes(img *hadoopfmt.Image, b *inodeBatch) error {
+	for _, at := range b.order {
+		d := &b.inodes[at.index]
+		if err := c.b.AddInode(at.id, inode.UnsafeString(d.name), &d.attrs, d.blocks, d.writer); err != nil {
+			return locateInodeError(img, b.first+at.index, err)
+		}
+	}
+	return nil
+}
+
+// locateInodeError reads up to the inode at the given position again, to add its offset to err.
+func locateInodeError(img *hadoopfmt.Image, position int, err error) error {
+	located := img.ReadInodes(func(in *hadoopfmt.Inode) error {
+		if position == 0 {
+			return inodeError(in, err)
+		}
+		position--
+		return nil
+	})
+	return cmp.Or(located, err)
+}
+
+func inodeError(in *hadoopfmt.Inode, err error) error {
+	return fmt.Errorf("inode %d (%.100q): %w", in.ID, in.Name, err)
+}
