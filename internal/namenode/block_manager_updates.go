@@ -29,6 +29,9 @@ func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
 	case *op.SnapshotResult:
 		n.notifyBlocksRemovedLocked(r.Blocks, r.Groups)
 		n.notifyRollbackLocked(r.Rollback)
+		if u, ok := o.(*op.Upgrade); ok && u.Action == op.UpgradeFinalize {
+			n.blocks.RecheckUnknownBlocks()
+		}
 	case *op.RenameResult:
 		n.notifyBlocksRemovedLocked(r.Blocks, r.Groups)
 	case *op.TruncateResult:

@@ -5,6 +5,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/feature"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
@@ -127,6 +128,15 @@ func (s blockSource) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 
 // NextBlockInUse returns the smallest ID of an existing block that is at least id.
 func (s blockSource) NextBlockInUse(id dfs.BlockID) dfs.BlockID { return s.n.ns.NextBlockInUse(id) }
+
+var _ blockmanager.Retainer = blockSource{}
+
+// RetainsUnknownBlock reports whether a block predates an import that is not finalized. Hadoop can
+// hold on to blocks that no path leads to, and after a rollback it would wait for them in safe mode.
+func (s blockSource) RetainsUnknownBlock(id dfs.BlockID) bool {
+	u := s.n.ns.Upgrade()
+	return u.Imported && id.SequenceNumber() < u.NextBlock
+}
 
 // IsGenStampAllocated reports whether a generation stamp was ever allocated.
 func (s blockSource) IsGenStampAllocated(stamp dfs.GenStamp) bool {

@@ -336,7 +336,7 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 	if m.groups.RecordParityLocation(&s.Volume, b.ID) {
 		return
 	}
-	if m.startup {
+	if r, ok := m.src.Source.(Retainer); m.startup || ok && r.RetainsUnknownBlock(b.ID) {
 		s.node.reportedUnknownBlocks = true
 		return
 	}

@@ -184,6 +184,27 @@ func TestBlockReportWithUnknownBlockIDs(t *testing.T) {
 	w.checkInvariants()
 }
 
+type retainingSource struct{ Source }
+
+func (retainingSource) RetainsUnknownBlock(dfs.BlockID) bool { return true }
+
+func TestRetainedUnknownBlockIsDeletedOnlyOnceReleased(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	v := n.reg.Storages[0].UUID
+	w.last, w.genStamp = dfs.FirstBlockID, dfs.FirstGenStamp
+	n.disks[v][w.last] = dfs.Replica{Block: dfs.Block{ID: w.last, GenStamp: w.genStamp, Length: 10}}
+	w.m.src.Source = retainingSource{w}
+	w.sendFullReport(n, v)
+	w.waitForRepairs()
+	require.Len(t, n.disks[v], 1)
+
+	w.m.src.Source = w
+	w.m.RecheckUnknownBlocks()
+	w.waitForRepairs()
+	require.Empty(t, n.disks[v])
+}
+
 func TestIncrementalReportOfDeletedReplica(t *testing.T) {
 	w := newCluster(t, 4)
 	b := w.createBlock(2)

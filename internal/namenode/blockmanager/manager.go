@@ -272,6 +272,18 @@ func (m *Manager) SetStartupMode(now time.Time, on bool) {
 		return
 	}
 	m.startRedundancyScan()
+	m.requestReportsOfUnknownBlocks()
+}
+
+// RecheckUnknownBlocks requests a full block report from each DataNode on which a replica of an
+// unknown block was kept.
+func (m *Manager) RecheckUnknownBlocks() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.requestReportsOfUnknownBlocks()
+}
+
+func (m *Manager) requestReportsOfUnknownBlocks() {
 	for _, n := range m.registry.nodes {
 		n.needsFullReport = n.needsFullReport || n.reportedUnknownBlocks
 		n.reportedUnknownBlocks = false

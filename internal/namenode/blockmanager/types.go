@@ -36,6 +36,12 @@ type Prefetcher interface {
 	PrefetchBlocks(replicas []dfs.Replica) uint64
 }
 
+// Retainer is optionally implemented by a Source that keeps the replicas of some blocks that it does
+// not know. When it stops doing so, it must call Manager.RecheckUnknownBlocks.
+type Retainer interface {
+	RetainsUnknownBlock(id dfs.BlockID) bool
+}
+
 // PrefetchBatchSize is the number of block records per prefetch, chosen to fit the L1 cache.
 const PrefetchBatchSize = 128
 
