@@ -27,8 +27,11 @@ const (
 // Table maps IDs below 1<<48 to nonzero slots. The zero value is an empty table. Any number of
 // goroutines may read a Table concurrently; Set needs exclusive access.
 type Table struct {
-	roots []*node // indexed by id >> rootBits; nil if empty
+	roots []*node // indexed by id >> rootBits; nil if never used
 	count int
+	// emptied is the node that most recently lost its last entry. It keeps its memory until another
+	// one does, so that short-lived IDs cause no allocations.
+	emptied *node
 }
 
 // node holds the entries of a range of keys, which are the low rootBits bits of IDs. At most one of
@@ -101,22 +104,28 @@ func (t *Table) Set(id uint64, slot uint32) {
 	if t.roots[root] == nil {
 		t.roots[root] = new(node)
 	}
-	t.count += t.roots[root].set(keyOf(id), slot, rootBits)
-	if t.roots[root].count == 0 {
-		t.roots[root] = nil
+	added, emptied := t.roots[root].set(keyOf(id), slot, rootBits)
+	t.count += added
+	if emptied != nil && emptied != t.emptied {
+		if t.emptied != nil && t.emptied.count == 0 {
+			*t.emptied = node{}
+		}
+		t.emptied = emptied
 	}
 }
 
-// set implements Set and returns the change in the number of entries.
-func (n *node) set(key, slot uint32, bits uint) (added int) {
+// set implements Set. It returns the change in the number of entries, and the highest node on the
+// key's path that is now empty, if any.
+func (n *node) set(key, slot uint32, bits uint) (added int, emptied *node) {
 	switch {
 	case n.children != nil:
 		i := childIndex(key, bits)
 		child := &n.children[i]
-		if child.count == 0 && slot != 0 && i > 0 && n.children[i-1].count > maxListLen {
+		isUnused := child.array == nil && child.children == nil && child.list == nil
+		if isUnused && slot != 0 && i > 0 && n.children[i-1].count > maxListLen {
 			child.burst(bits - childBits) // it is likely to fill up like the previous one
 		}
-		added = child.set(key, slot, bits-childBits)
+		added, emptied = child.set(key, slot, bits-childBits)
 	case n.array != nil:
 		old := &n.array[arrayIndex(key)]
 		added = int(min(slot, 1)) - int(min(*old, 1))
@@ -127,13 +136,13 @@ func (n *node) set(key, slot uint32, bits uint) (added int) {
 	n.count += added
 	switch {
 	case n.count == 0:
-		*n = node{}
+		emptied = n
 	case len(n.list) > maxListLen:
 		n.burst(bits)
 	case added < 0 && n.count == collapseLen && n.list == nil:
 		n.collapse(key>>bits<<bits, bits)
 	}
-	return added
+	return added, emptied
 }
 
 func (n *node) setInList(key, slot uint32, bits uint) (added int) {
@@ -143,7 +152,7 @@ func (n *node) setInList(key, slot uint32, bits uint) (added int) {
 		n.list[i] = newEntry(key, slot)
 	case found:
 		n.list = slices.Delete(n.list, i, i+1)
-		if len(n.list) < cap(n.list)/2 {
+		if len(n.list) < cap(n.list)/2-2 {
 			n.resizeList()
 		}
 		return -1

@@ -98,6 +98,15 @@ func TestRemovalsFreeMemory(t *testing.T) {
 	require.Less(t, bytesPerEntry(table), 25.0)
 }
 
+func TestShortLivedIDsLeaveNothingBehind(t *testing.T) {
+	table := newTableWithGaps(10_000, 1)
+	for id := uint64(1<<30 + 10_000); id < 1<<30+5_000_000; id += 100 {
+		table.Set(id, 1)
+		table.Set(id, 0)
+	}
+	require.Less(t, bytesPerEntry(table), 5.0)
+}
+
 func BenchmarkGet(b *testing.B) {
 	const count = 1 << 22
 	for _, step := range []uint64{1, 10, 1000, 100_000} {
