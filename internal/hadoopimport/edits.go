@@ -277,7 +277,7 @@ func (c *converter) replayRename(e *hadoopfmt.Edit, id uint64, time int64) error
 	c.adoptChildTime(dir, c.b.Attrs(id).ModTime)
 	c.advanceParentTime(id, time)
 	c.advanceDirTime(dir, time)
-	return c.b.Rename(id, dir, name, time)
+	return c.b.Move(id, dir, name, time)
 }
 
 func (c *converter) replaySnapshotEdit(e *hadoopfmt.Edit, dir uint64, action uint8) error {

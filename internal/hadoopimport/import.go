@@ -43,7 +43,7 @@ type Result struct {
 	Source   *hadoopfmt.Source
 	State    *namespace.State
 	Losses   []Loss   // what State lacks, sorted
-	Warnings []string // what State has, but Redoubt does not act on
+	Warnings []string // anything else that the operator should know
 }
 
 // Loss is an item of the source that can't be carried over.
@@ -98,6 +98,10 @@ func Convert(ctx context.Context, opt Options) (*Result, error) {
 		return nil, err
 	}
 	if err := c.readEdits("replaying edits", c.replayEdit); err != nil {
+		if ctx.Err() == nil {
+			err = fmt.Errorf("%w; start Hadoop, run \"hdfs dfsadmin -saveNamespace\" in safe mode, "+
+				"and import again", err)
+		}
 		return nil, err
 	}
 	c.collectLosses()

@@ -97,7 +97,12 @@ func (c *converter) loadSnapshots(img *hadoopfmt.Image, refs references) error {
 	if err := s.addHistories(); err != nil {
 		return c.imageError("SNAPSHOT_DIFF", err)
 	}
-	return c.imageError("SNAPSHOT_DIFF", c.b.FinishSnapshots())
+	freed, err := c.b.FinishSnapshots()
+	if freed > 0 {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("skipped %d inodes of the image that no path "+
+			"leads to, not even in a snapshot; their blocks are deleted when you finalize", freed))
+	}
+	return c.imageError("SNAPSHOT_DIFF", err)
 }
 
 func (s *snapshotConverter) indexSnapshots(list []hadoopfmt.Snapshot) error {
@@ -111,12 +116,18 @@ func (s *snapshotConverter) indexSnapshots(list []hadoopfmt.Snapshot) error {
 		if err := s.convertAttrs(&m.attrs, m.Dir, root); err != nil {
 			return err
 		}
+		if slices.ContainsFunc(root.XAttrs, isDeletionMark) {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("snapshot %s of %s awaits ordered deletion, "+
+				"which Redoubt does not need: delete it after the import", m.Name, s.b.Path(m.Dir)))
+		}
 		s.snapshots[number] = m
 		s.historyOf(m.Dir)
 	}
 	s.numbers = slices.Sorted(maps.Keys(s.snapshots))
 	return nil
 }
+
+func isDeletionMark(x dfs.XAttr) bool { return x.FullName() == "system.hdfs.snapshot.deleted" }
 
 // historyOf returns the history of an inode, creating it if necessary.
 func (s *snapshotConverter) historyOf(id uint64) *inodeHistory {

@@ -20,7 +20,7 @@ import (
 //
 //  1. AddInode, then AddChildren, then FinishTree
 //  2. AddSnapshotRecord and AddVersion, then FinishSnapshots
-//  3. the methods that change the tree, such as Create and Rename
+//  3. the methods that change the tree, such as Create and Move
 //  4. Finish
 //
 // Inode IDs passed to a method that returns no error must exist. After an error, the Builder must
@@ -358,7 +358,8 @@ func (b *Builder) AddVersion(id uint64, v *Version) error {
 }
 
 // FinishSnapshots retains the deleted inodes and blocks that snapshots contain, and frees the rest.
-func (b *Builder) FinishSnapshots() error {
+// It returns the number of freed inodes.
+func (b *Builder) FinishSnapshots() (freed int, err error) {
 	s := b.s
 	var retained, garbage []uint32
 	for slot := range s.tree.AllInodeSlots() {
@@ -377,7 +378,7 @@ func (b *Builder) FinishSnapshots() error {
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.lostBlocks)) {
 		if err := b.retainLostBlocks(id); err != nil {
-			return fmt.Errorf("inode %d: %w", id, err)
+			return 0, fmt.Errorf("inode %d: %w", id, err)
 		}
 	}
 	typeLimits := map[uint64]dfs.TypeSpace{}
@@ -388,6 +389,7 @@ func (b *Builder) FinishSnapshots() error {
 		}
 	}
 	b.quotas, b.lostBlocks = nil, nil
+	before := s.tree.NumInodes()
 	for _, slot := range retained {
 		s.trimInodeKeptForSnapshots(slot, new(op.DeleteResult))
 	}
@@ -401,7 +403,7 @@ func (b *Builder) FinishSnapshots() error {
 	}
 	b.finishDeletes()
 	s.tree.ResumeStorageTypeQuotas(typeLimits)
-	return nil
+	return before - s.tree.NumInodes(), nil
 }
 
 // retainDeletedInode keeps an inode that is in no directory, with the storage policy that it

@@ -72,8 +72,8 @@ func (b *Builder) Delete(id uint64, time int64) error {
 	return err
 }
 
-// Rename moves an inode into a directory, replacing a file or empty directory of that name.
-func (b *Builder) Rename(id, dir uint64, name string, time int64) error {
+// Move moves an inode into a directory, replacing a file or empty directory of that name.
+func (b *Builder) Move(id, dir uint64, name string, time int64) error {
 	t := &b.s.tree
 	o := op.Rename{Head: op.Head{Time: time}, DstName: name, Overwrite: true}
 	plan := renamePlan{src: t.SlotByID(id), dir: t.SlotByID(dir)}

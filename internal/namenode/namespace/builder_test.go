@@ -18,8 +18,11 @@ func newBuiltFile(r inode.Redundancy) *Attrs {
 
 func TestBuilderErasesFilesFromAllSnapshots(t *testing.T) {
 	b := NewBuilder()
+	require.NoError(t, b.AddInode(5, "unreachable", newBuiltFile(3), nil, nil))
 	require.NoError(t, b.FinishTree())
-	require.NoError(t, b.FinishSnapshots())
+	freed, err := b.FinishSnapshots()
+	require.NoError(t, err)
+	require.Equal(t, 1, freed)
 	snapshot := func(action uint8, name string) {
 		_, err := b.ApplySnapshotOp(&op.DirSnapshot{Action: action, Dir: dfs.RootInodeID, Name: name})
 		require.NoError(t, err)
@@ -31,7 +34,7 @@ func TestBuilderErasesFilesFromAllSnapshots(t *testing.T) {
 	require.NoError(t, b.Create(builtRoot, "old", renamed, newBuiltFile(3), nil))
 	require.NoError(t, b.Create(builtRoot, "deleted", deleted, newBuiltFile(3), nil))
 	snapshot(op.SnapshotCreate, "s2")
-	require.NoError(t, b.Rename(renamed, builtRoot, "new", 1))
+	require.NoError(t, b.Move(renamed, builtRoot, "new", 1))
 	require.NoError(t, b.Delete(deleted, 1))
 	snapshot(op.SnapshotCreate, "s3")
 	require.Equal(t, "/.snapshot/s2/deleted", b.Path(deleted))
