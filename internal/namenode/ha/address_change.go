@@ -42,6 +42,13 @@ func encodePeerAddress(id raft.ServerID, addr raft.ServerAddress) raft.ServerAdd
 func (s raftStreamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	go func() { // raft's shutdown waits for its dials, even those to a dead machine
+		select {
+		case <-s.done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	id, addr, _ := strings.Cut(string(to), "\n")
 	return s.dialPeer(ctx, streamRaft, raft.ServerID(id), addr)
 }

@@ -754,3 +754,13 @@ func TestPowerFailureSparesLastGoodReplicaOfFlushedBlock(t *testing.T) {
 		})
 	}
 }
+
+func TestNameNodeShutdownDoesNotWaitForDialToDeadPeer(t *testing.T) {
+	runRecoveryTest(t, "", Config{NameNodes: 3, Datanodes: 1, SlowClock: true}, func(s *recoveryFixture) {
+		s.destroyMachine(s.NameNodes[2])
+		time.Sleep(slowElectionTimeout / 2) // the leader's requests use up its pooled connections
+		began := time.Now()
+		s.stopGracefully(s.NameNodes[0].currentIncarnation())
+		require.Less(s.t, time.Since(began), 2*slowElectionTimeout)
+	})
+}
