@@ -175,7 +175,7 @@ func (s *snapshotConverter) undoDiffs(list *hadoopfmt.DiffList) error {
 		} else {
 			state.size = d.FileSize
 			if len(d.Blocks) > 0 {
-				state.blocks = d.Blocks
+				state.blocks = restoreDeletedLengths(d.Blocks, d.FileSize)
 			}
 		}
 		h.states = append(h.states, state)
@@ -409,4 +409,17 @@ func (s *snapshotConverter) addVersions(id uint64, h *inodeHistory) error {
 		}
 	}
 	return nil
+}
+
+// restoreDeletedLengths modifies and returns the blocks of a file of the given size in a snapshot.
+// Hadoop sometimes deletes a block that a snapshot still lists, and marks it with the largest
+// length. To its clients, that missing block then spans the rest of the file.
+func restoreDeletedLengths(blocks []dfs.Block, size int64) []dfs.Block {
+	for i := range blocks {
+		if blocks[i].Length == math.MaxInt64 {
+			blocks[i].Length = max(size, 0)
+		}
+		size -= blocks[i].Length
+	}
+	return blocks
 }
