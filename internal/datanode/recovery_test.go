@@ -410,3 +410,16 @@ func TestStaleReplicaIsNotTransferred(t *testing.T) {
 	cmd := dfs.Command{Block: b, Targets: []dfs.Target{nodes[1].asCommandTarget()}}
 	require.Error(t, nodes[0].transferReplicaToTargets(cmd, nil))
 }
+
+func TestTransferCommandDoesNotCopyReplicaReopenedForAppend(t *testing.T) {
+	_, nodes := startCluster(t, 2)
+	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(512, 1), nodes[:1])
+	w, err := nodes[0].state.store.Append(b, b.GenStamp+1, b.Length)
+	require.NoError(t, err)
+	defer w.Close()
+
+	cmd := dfs.Command{Block: b, Targets: []dfs.Target{nodes[1].asCommandTarget()}}
+	require.ErrorContains(t, nodes[0].transferReplicaToTargets(cmd, nil), "not finalized")
+	_, copied := nodes[1].state.store.Get(b.ID)
+	require.False(t, copied)
+}

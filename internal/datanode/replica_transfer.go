@@ -34,6 +34,7 @@ func (dn *DataNode) serveTransferBlock(c *datatransfer.Conn, q *datatransfer.Tra
 
 // transferReplica copies the visible bytes of a replica to another DataNode. It verifies the data
 // before sending, because the target could not distinguish a corrupt replica from a network error.
+// An unfinished replica is copied only for its writer, clientName.
 func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Target, clientName string, limit *throttle.Rate) error {
 	rep, ok := dn.state.store.Get(b.ID)
 	if !ok {
@@ -44,6 +45,11 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 	}
 	stage := datatransfer.StageTransferFinalized
 	if rep.State != dfs.ReplicaFinalized {
+		// Outside the pipeline, the copy would miss later writes. A block recovery would take it
+		// for a pipeline's replica, and cut the others to its length.
+		if clientName == "" {
+			return dfs.Errorf(dfs.IllegalState, "replica %v is not finalized", rep.Block)
+		}
 		stage = datatransfer.StageTransferRBW
 	}
 	r, err := dn.state.store.OpenReader(ctx, blockstore.ReadOptions{Block: rep.Block, Length: rep.Visible, Verify: true})
