@@ -264,7 +264,7 @@ func (n *NameNode) haveAllVolumesReportedLocked(id dfs.BlockID, now time.Time) b
 		// down.
 		return false
 	}
-	return !n.blocks.HasAbsentPipelineNode(id) && n.volumes.IsSubsetOf(n.blocks.FullyReportedVolumeIDs())
+	return !n.blocks.HasAbsentPipelineNode(id) && n.volumes.IsSubsetOf(n.blocks.UpToDateVolumeIDs())
 }
 
 // closeFileWithLostBlockLocked returns the edit that closes a file whose last block has no usable
@@ -308,7 +308,7 @@ func (n *NameNode) mayWholePipelineBeAbsentLocked(b op.BlockInfo) bool {
 	}
 	f, _ := n.ns.Inode(b.File)
 	replication := replicationForNewBlock(n.ns.EffectiveStoragePolicy(b.File), f.Replication)
-	present, absent := n.volumes.CountDataNodes(n.blocks.FullyReportedVolumeIDs())
+	present, absent := n.volumes.CountDataNodes(n.blocks.UpToDateVolumeIDs())
 	return present == 0 || absent >= int(replication)
 }
 

@@ -150,12 +150,22 @@ func (m *Manager) CountOpenReplicas(id dfs.BlockID) (count OpenReplicas) {
 // FullyReportedVolumeIDs returns the IDs of live DataNodes' storages that have sent a full block
 // report.
 func (m *Manager) FullyReportedVolumeIDs() map[string]bool {
+	return m.collectReportedVolumeIDs(func(*node) bool { return true })
+}
+
+// UpToDateVolumeIDs is like FullyReportedVolumeIDs, but omits the DataNodes that may not yet have
+// told this NameNode of replicas that they created before it became active.
+func (m *Manager) UpToDateVolumeIDs() map[string]bool {
+	return m.collectReportedVolumeIDs(func(n *node) bool { return !n.Unsettled })
+}
+
+func (m *Manager) collectReportedVolumeIDs(include func(*node) bool) map[string]bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ids := map[string]bool{}
 	for _, n := range m.registry.live {
 		for _, s := range n.storages {
-			if s.FullyReported && !s.Lost {
+			if s.FullyReported && !s.Lost && include(n) {
 				ids[s.location().Storage] = true
 			}
 		}

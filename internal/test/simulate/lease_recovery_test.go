@@ -603,3 +603,25 @@ func TestCopyOnTruncateIsRepeatedAfterLostWrite(t *testing.T) {
 		s.requireWrittenDataReadable()
 	})
 }
+
+func TestNewLeaderAwaitsDelayedReportsOfFlushedBlock(t *testing.T) {
+	runRecoveryTest(t, "", Config{NameNodes: 3, Datanodes: 3}, func(s *recoveryFixture) {
+		time.Sleep(time.Minute) // a NameNode that has just started waits anyway
+		leader := s.Leader()
+		partition := s.newInjection(Fault{})
+		for _, standby := range cloneWithout(s.NameNodes, leader) {
+			for _, n := range s.DataNodes {
+				partition.blockLink(n.IP, standby.IP)
+			}
+		}
+		s.createOrAppendFile()
+		s.write(100)
+		require.NoError(s.t, s.writer.Flush())
+		s.killWriter()
+		s.killNodes(leader)
+		require.False(s.t, s.recoverLease(time.Second))
+		partition.end()
+		require.True(s.t, s.recoverLease(time.Minute))
+		s.requireWrittenDataReadable()
+	})
+}
