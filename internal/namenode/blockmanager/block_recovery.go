@@ -193,7 +193,7 @@ func (m *Manager) HasAbsentPipelineNode(id dfs.BlockID) bool {
 	return slices.ContainsFunc(m.lookupOpenBlocks(id), func(o *openBlock) bool {
 		return slices.ContainsFunc(o.replicas, func(p openReplica) bool {
 			n := p.storage.node
-			if m.now.Sub(n.LastHeartbeat) > 2*m.cfg.heartbeatExpiry() && !m.dependsOnAbsentNodes(o) {
+			if m.now.Sub(n.silentSince) > 2*m.cfg.heartbeatExpiry() && !m.dependsOnAbsentNodes(o) {
 				return false
 			}
 			return m.registry.nodes[n.ID.UUID] == n && // ignore a DataNode whose address now belongs to another DataNode

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/feature"
@@ -49,6 +50,9 @@ type node struct {
 	storages      []*storage // the DataNode's storages, excluding failed ones
 	failedVolumes int        // number of failed volumes, as reported by the DataNode
 	lostCapacity  int64      // bytes on failed volumes
+	// silentSince is LastHeartbeat plus the time for which this NameNode has since been paused. It
+	// decides when the DataNode is dead. A pause does not keep it from becoming stale.
+	silentSince time.Time
 	// info describes the node to clients. It is copy-on-write, as responses read it without a lock.
 	info *dfs.DatanodeInfo
 	// commands are queued for the next heartbeat response. A lost one is detected by its timeout.

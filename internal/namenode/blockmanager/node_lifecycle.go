@@ -42,7 +42,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.IsHadoop = r.IsHadoop
 	n.RegisteredAt = now
 	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
-	n.LastHeartbeat = now
+	n.LastHeartbeat, n.silentSince = now, now
 	n.reportedUnknownBlocks = false
 	n.Unsettled = false
 	n.CanVerify = r.Verifies
@@ -229,7 +229,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 	if err != nil {
 		return nil, err
 	}
-	n.LastHeartbeat = now
+	n.LastHeartbeat, n.silentSince = now, now
 	more, before := h.FailedVolumes > n.failedVolumes, n.info.Capacity
 	n.Xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
 	// Request a block report for a new or returned storage, since the DataNode may not know that

@@ -19,7 +19,7 @@ type nodeRegistry struct {
 	byHost map[netip.Addr][]*node
 	live   []*node          // live DataNodes, in no particular order
 	racks  map[string]*rack // racks that have at least one live DataNode
-	// oldestHeartbeat is a lower bound for the last heartbeat of every live node.
+	// oldestHeartbeat is a lower bound for silentSince of every live node.
 	oldestHeartbeat time.Time
 }
 

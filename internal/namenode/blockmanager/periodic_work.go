@@ -63,9 +63,9 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 func (m *Manager) expireDeadDataNodes(now time.Time) {
 	if gap := now.Sub(m.lastTick); !m.lastTick.IsZero() && gap > m.cfg.Liveness.MaxPause {
 		for _, n := range m.registry.live {
-			n.LastHeartbeat = n.LastHeartbeat.Add(gap)
-			if n.LastHeartbeat.After(now) {
-				n.LastHeartbeat = now
+			n.silentSince = n.silentSince.Add(gap)
+			if n.silentSince.After(now) {
+				n.silentSince = now
 			}
 		}
 	}
@@ -77,11 +77,11 @@ func (m *Manager) expireDeadDataNodes(now time.Time) {
 	}
 	m.registry.oldestHeartbeat = now
 	for i := len(m.registry.live) - 1; i >= 0; i-- {
-		if n := m.registry.live[i]; now.Sub(n.LastHeartbeat) > limit {
+		if n := m.registry.live[i]; now.Sub(n.silentSince) > limit {
 			m.expired++
 			m.markDataNodeDead(n)
-		} else if n.LastHeartbeat.Before(m.registry.oldestHeartbeat) {
-			m.registry.oldestHeartbeat = n.LastHeartbeat
+		} else if n.silentSince.Before(m.registry.oldestHeartbeat) {
+			m.registry.oldestHeartbeat = n.silentSince
 		}
 	}
 }

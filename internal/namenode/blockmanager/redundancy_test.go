@@ -106,6 +106,22 @@ func TestNameNodePauseDoesNotExpireDataNodes(t *testing.T) {
 	require.Equal(t, 0, w.m.Stats(w.now).Nodes.Live)
 }
 
+func TestDeletionAfterNameNodePauseWaitsForHeartbeats(t *testing.T) {
+	w := newCluster(t, 2)
+	b := w.createBlock(2)
+	w.waitForRepairs()
+	w.setReplication(b.ID, 1)
+	excess, kept := w.nodes[0], w.nodes[1]
+	if w.m.registry.nodes["uuid-0"].invalidations.Len() == 0 {
+		excess, kept = kept, excess
+	}
+	w.now = w.now.Add(2 * testConfig.Liveness.MaxPause)
+	w.tickUntilIdle()
+	require.False(t, w.receivesCommand(excess, dfs.CmdInvalidate))
+	w.sendHeartbeat(kept)
+	require.True(t, w.receivesCommand(excess, dfs.CmdInvalidate))
+}
+
 func TestNewNodeReplacesOldAtSameAddress(t *testing.T) {
 	w := newCluster(t, 2)
 	b := w.createBlock(2)
