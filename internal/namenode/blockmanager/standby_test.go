@@ -281,3 +281,15 @@ func TestDeposedLeaderDoesNotWaitForDataNodesToSettle(t *testing.T) {
 	w.advanceTime(50 * time.Second)
 	require.Equal(t, dfs.AdminDecommissioned, w.m.Node(leaving).Admin)
 }
+
+func TestReplicaFromDeferredFullReportIsUnverified(t *testing.T) {
+	w := newClusterReportingVerifyResults(t, 1)
+	w.m.SetStandby(w.now, true)
+	n := w.nodes[0]
+	b := dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1, Length: testBlock}
+	n.disks[n.reg.Storages[0].UUID][b.ID] = dfs.Replica{Block: b}
+	w.startNode(n)
+	w.allocateBlock(1)
+	w.completeBlock(b)
+	require.True(t, w.m.appendReplicas(nil, b.ID)[0].NeedsVerification())
+}

@@ -291,7 +291,8 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	if b.GenStamp > p.genStamp && b.GenStamp >= f.GenStamp {
 		p.fallback = false
 	}
-	p.verified = kind != fullBlockReport || p.verified && s.FullyReported
+	// A deferred report may stem from the first full block report after a restart.
+	p.verified = kind == incrementalReport || kind == fullBlockReport && p.verified && s.FullyReported
 	p.missing = false
 	p.corrupt = p.corrupt && p.genStamp == b.GenStamp
 	p.reported = true
