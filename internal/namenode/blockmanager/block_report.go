@@ -303,6 +303,12 @@ func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.Re
 		m.markReplicaReported(sl, s)
 		return
 	}
+	if m.standby.enabled && kind == incrementalReport && b.GenStamp < f.GenStamp &&
+		sl != nil && *sl&slotCorrupt == 0 {
+		// The report may have been overtaken by its retry. The leader finds out when it tries to
+		// delete the replica, but a standby has to ask.
+		s.node.needsFullReport = true
+	}
 	if sl != nil && *sl&slotSent != 0 {
 		m.requeueDeletion(b.ID, sl)
 	}

@@ -293,3 +293,18 @@ func TestReplicaFromDeferredFullReportIsUnverified(t *testing.T) {
 	w.completeBlock(b)
 	require.True(t, w.m.appendReplicas(nil, b.ID)[0].NeedsVerification())
 }
+
+func TestStandbyRechecksReplicaAfterOvertakenReport(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	volume := n.reg.Storages[0].UUID
+	older := w.createBlock(1)
+	b := w.createBlock(1)
+	older.ID = b.ID
+	w.m.SetStandby(w.now, true)
+	require.False(t, w.m.TakeStandbyReportRequest("uuid-0"))
+	w.sendIncrementalReport(n, volume, dfs.EventReceived, older)
+	require.True(t, w.m.TakeStandbyReportRequest("uuid-0"))
+	w.sendFullReport(n, volume)
+	require.Equal(t, planner.Live, w.m.appendReplicas(nil, b.ID)[0].State)
+}
