@@ -216,9 +216,13 @@ func (m *Manager) processReconstructionResult(n *node, op *operation, res *dfs.R
 		return
 	}
 	if sl := m.replicas.findReplicaSlot(r, s.num); sl != nil {
-		if _, state := m.replicas.classifyReplica(*sl); state == planner.Corrupt && m.grouped.inPlace[id] == s {
+		switch _, state := m.replicas.classifyReplica(*sl); {
+		case state != planner.Corrupt:
+		case m.grouped.inPlace[id] == s:
 			delete(m.grouped.inPlace, id)
 			m.markReplicaHealthy(id, r, sl)
+		case n.CanVerify: // the last corruption report may have been about either replica
+			m.scheduleReplicaVerification(n, res.Block, maxVerifications)
 		}
 		if op != nil {
 			m.markRepairTargetDone(id, r, s)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 func (tc *testCluster) executeVerifyCommand(n *fakeDataNode, blocks []dfs.Block) {
@@ -260,4 +261,16 @@ func TestReplicaDoesNotCountOnceItsDeletionIsSent(t *testing.T) {
 	w.setReplication(b.ID, 2)
 	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
 	require.Len(t, w.m.replicas.corrupt[b.ID], 1)
+}
+
+func TestReplicaReportedCorruptDuringItsReconstructionIsVerified(t *testing.T) {
+	w := newClusterReportingVerifyResults(t, 3)
+	b := xor21.InternalBlock(w.createBlockGroup(xor21, 2<<20), 0)
+	holder := w.nodesWithReplica(b)[0]
+	w.m.MarkReplicaCorrupt(w.now, b, holder.reg.Node.UUID, "", false)
+	w.runHeartbeatRound()
+	w.m.MarkReplicaCorrupt(w.now, b, holder.reg.Node.UUID, "", false)
+	require.True(t, w.receivesCommand(holder, dfs.CmdReconstruct))
+	require.True(t, w.receivesCommand(holder, dfs.CmdVerify))
+	require.Equal(t, planner.Live, w.m.appendReplicas(nil, b.ID)[0].State)
 }
