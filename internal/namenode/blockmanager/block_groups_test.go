@@ -595,3 +595,20 @@ func TestOnlyClientsReportCorruptionByBlockGroupID(t *testing.T) {
 	w.m.ReportSuspectReplica(w.now, g, holder.reg.Node.UUID, false)
 	require.Equal(t, g.ID+4, requireSingleCommand(t, w.sendHeartbeat(holder), dfs.CmdVerify).Block.ID)
 }
+
+func TestUnsentReconstructionIsWithdrawnWhenBlockReturns(t *testing.T) {
+	w := newCluster(t, 4)
+	g := w.createBlockGroup(xor21, 2<<20)
+	holder := w.nodeWithInternalBlock(g, 0)
+	w.killNodesWithRepairsPaused(holder)
+	w.m.SetRepairsPaused(false)
+	w.runHeartbeatRound()
+	require.Contains(t, w.m.repairs, g.ID)
+	w.startNode(holder)
+	for _, n := range w.nodes {
+		require.False(t, w.receivesCommand(n, dfs.CmdReconstruct))
+	}
+	require.Empty(t, w.m.repairs)
+	w.tickUntilIdle()
+	w.checkInvariants()
+}

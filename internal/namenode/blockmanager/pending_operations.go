@@ -218,6 +218,7 @@ func (m *Manager) takeHeartbeatCommands(n *node) (list []dfs.Command) {
 		n.bandwidthVersion = m.bandwidth.version
 		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdBandwidth, NewLength: -1, Value: m.bandwidth.bytesPerSecond})
 	}
+	m.withdrawNeedlessReconstructions(n)
 	m.scheduleQueuedDeletions(n)
 	var held []dfs.Command
 	for _, c := range n.commands {

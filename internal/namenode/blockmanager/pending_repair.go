@@ -154,6 +154,20 @@ func (m *Manager) cancelRepair(id dfs.BlockID, r *blockRecord) {
 	m.queues.setWaitReason(r, planner.NotWaiting)
 }
 
+// withdrawNeedlessReconstructions cancels n's unsent reconstructions of blocks that have returned.
+// They would not read the returned replica, and so have one block fewer to validate their result.
+func (m *Manager) withdrawNeedlessReconstructions(n *node) {
+	for _, c := range slices.Clone(n.commands) {
+		id := c.Block.ID
+		if op := m.repairs[id]; c.Kind == dfs.CmdReconstruct && op != nil && op.id == c.ID &&
+			m.replicas.countReadableReplicas(m.replicas.lookupRecord(id)) > 0 {
+			delete(m.grouped.inPlace, id)
+			m.removePendingOperation(op)
+			m.evaluateBlockRedundancy(id)
+		}
+	}
+}
+
 // dropLostRepairTargets removes the targets on failed storages and dead DataNodes from all repairs.
 func (m *Manager) dropLostRepairTargets() {
 	for _, op := range m.repairs {
