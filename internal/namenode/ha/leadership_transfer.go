@@ -245,7 +245,7 @@ func (n *Node) RequestLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 8*n.opt.ElectionTimeout)
 	defer cancel()
 	for n.leader.Load() == nil {
-		_, err := n.callLeader(controlRequest{What: reqTransferLeadership, ID: string(n.id)})
+		_, err := n.callLeader(ctx, controlRequest{What: reqTransferLeadership, ID: string(n.id)})
 		if err == nil {
 			return ctx.Err()
 		}

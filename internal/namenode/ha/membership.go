@@ -78,7 +78,7 @@ func (n *Node) requestMembership() (bool, error) {
 	if p.State == "" {
 		q.Applied = n.rep.AppliedPosition().Index
 	}
-	a, err := n.callLeader(q)
+	a, err := n.callLeader(n.ctx, q)
 	if err != nil {
 		return false, err
 	}
@@ -110,13 +110,13 @@ func (n *Node) waitForLogIndex(index uint64) bool {
 }
 
 // callLeader finds the leader and sends it a control request.
-func (n *Node) callLeader(q controlRequest) (resp controlResponse, err error) {
+func (n *Node) callLeader(ctx context.Context, q controlRequest) (resp controlResponse, err error) {
 	// A leader whose own address has changed handles its join request itself.
 	if q.What == reqJoin && n.Role().IsLeader {
 		resp = n.handleControlRequest(&q)
 		return resp, resp.toError()
 	}
-	return sendToLeader(n.ctx, n.streams, n.Role().Addr, n.opt.Peers, q)
+	return sendToLeader(ctx, n.streams, n.Role().Addr, n.opt.Peers, q)
 }
 
 func sendToLeader(ctx context.Context, s *peerNetwork, leaderAddrHint string, peers map[string]string, q controlRequest) (controlResponse, error) {

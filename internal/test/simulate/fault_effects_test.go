@@ -764,3 +764,17 @@ func TestNameNodeShutdownDoesNotWaitForDialToDeadPeer(t *testing.T) {
 		require.Less(s.t, time.Since(began), 2*slowElectionTimeout)
 	})
 }
+
+func TestTransitionToActiveEndsWithItsContext(t *testing.T) {
+	runRecoveryTest(t, "", Config{NameNodes: 3, Datanodes: 1}, func(s *recoveryFixture) {
+		standby := cloneWithout(s.NameNodes, s.Leader())[0]
+		partition := s.newInjection(Fault{})
+		defer partition.end()
+		isolateNode(partition, standby)
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(s.ctx, ElectionTimeout/10)
+		defer cancel()
+		require.Error(s.t, standby.NameNode().TransitionToActive(ctx))
+		require.Less(s.t, time.Since(began), ElectionTimeout/5)
+	})
+}
