@@ -236,6 +236,11 @@ func TestReadErrorIsNotCorruption(t *testing.T) {
 	require.False(t, dfs.Is(err, dfs.Corrupt))
 }
 
+func TestTruncationWhileOpenIsCorruption(t *testing.T) {
+	_, err := newReader(bytes.NewReader(nil), 1000, "x")
+	require.True(t, dfs.Is(err, dfs.Corrupt), err)
+}
+
 // failingRemoveFS is a file system whose Remove always fails.
 type failingRemoveFS struct{ vfs.FS }
 

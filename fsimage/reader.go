@@ -257,5 +257,9 @@ func resizeBuffer(b []byte, n int) []byte {
 }
 
 func (r *Reader) wrapReadError(offset int64, err error) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) { // the file has shrunk since it was opened
+		err = corruptionErrorf("the file was truncated")
+		return &CorruptError{Image: r.name, Offset: offset, Err: err}
+	}
 	return fmt.Errorf("fsimage: read %s at %d: %w", r.name, offset, err)
 }
