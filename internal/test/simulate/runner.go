@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/client"
@@ -110,6 +111,8 @@ type runner struct {
 	damage     sync.WaitGroup  // active faults that may still destroy replicas
 	upgrade    *upgradeRun     // the round's upgrade, or nil
 	violations []error
+
+	killedDataNode atomic.Bool // whether the round has killed a DataNode
 }
 
 // run executes the Plan's rounds. It returns an error if the cluster fails to start or recover.
@@ -290,7 +293,7 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 		r.counter.countOp(step.Op.Kind, result.Outcome)
 		if result.Outcome == workload.OK {
 			r.inspector.CheckDurableEdits()
-		} else if step.Required {
+		} else if step.Required && !r.isLackOfSpareDataNode(result.Err) {
 			r.inspector.withLock(func() {
 				r.inspector.addViolationLocked(checkAvailable, "%s of %s failed: %v",
 					step.Op.Kind, result.Path, result.Err)
@@ -299,11 +302,21 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 	}()
 }
 
+// isLackOfSpareDataNode reports whether a write has failed because one of only three DataNodes was
+// killed. As in HDFS, a writer that has flushed does not continue with two of three replicas.
+func (r *runner) isLackOfSpareDataNode(err error) bool {
+	return r.plan.Shape.DataNodes == 3 && r.killedDataNode.Load() &&
+		strings.Contains(fmt.Sprint(err), "Failed to replace a bad datanode")
+}
+
 // startFault injects the step's fault after the delay in step.Event, and schedules its end.
 func (r *runner) startFault(step Step) {
 	info, _ := findFaultInfo(step.Fault.Kind)
 	if info.Damage != ReplicaDamage {
 		r.damage.Wait() // faults that destroy replicas must finish first; see damageBudget
+	}
+	if step.Fault.Kind == "kill-datanode" {
+		r.killedDataNode.Store(true)
 	}
 	var end func()
 	injected := make(chan struct{})
@@ -359,6 +372,7 @@ func (r *runner) healAndVerify(ctx context.Context) error {
 	if err := r.finishUpgrade(ctx); err != nil {
 		return Violation{Check: "upgrade", Detail: err.Error()}
 	}
+	r.killedDataNode.Store(false)
 	r.workload.AbandonWriters()
 	if err := r.waitForRepairs(ctx); err != nil {
 		return err
