@@ -55,6 +55,22 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 	return s.pending
 }
 
+// awaitsOnlyLostDataNodes reports whether all pending repairs are recoveries of blocks that only
+// lost DataNodes can have. After a failover, the NameNode does not know their pipelines, and so
+// cannot rule out that they hold flushed data.
+func (in *Inspector) awaitsOnlyLostDataNodes(ctx context.Context) bool {
+	nn := in.c.NameNode()
+	if nn == nil || len(in.c.NameNodes) == 1 || !slices.ContainsFunc(in.c.DataNodes, (*Node).IsLost) {
+		return false
+	}
+	blocks, _ := listBlocks(ctx, nn) // after an error there are none
+	waiting := countFunc(blocks, func(b namespaceBlock) bool {
+		return !b.Complete && b.EC == nil && b.Length == 0 && len(b.Replicas) == 0 &&
+			len(in.readAllReplicas(b.ID)) == 0
+	})
+	return waiting > 0 && waiting == len(in.DescribePendingRepairs(ctx))
+}
+
 // repairChecker collects the result of DescribePendingRepairs. Its methods require the inspector's
 // lock, except those that take a NameNode.
 type repairChecker struct {

@@ -625,3 +625,26 @@ func TestNewLeaderAwaitsDelayedReportsOfFlushedBlock(t *testing.T) {
 		s.requireWrittenDataReadable()
 	})
 }
+
+func TestFileStaysOpenUntilItsLostDataNodesAreReplaced(t *testing.T) {
+	cfg := Config{NameNodes: 3, Datanodes: 4}
+	cfg.NameNode = func(nn *namenode.Config) { nn.Leases.Hard = 2 * time.Minute }
+	runRecoveryTest(t, "", cfg, func(s *recoveryFixture) {
+		in := NewInspector(s.Cluster)
+		defer in.Close()
+		s.createOrAppendFile()
+		s.write(100)
+		require.NoError(s.t, s.writer.Flush())
+		s.killWriter()
+		for _, loc := range s.lastBlock().Locs {
+			require.False(s.t, in.awaitsOnlyLostDataNodes(s.ctx))
+			s.destroyMachine(findNode(s.DataNodes, loc.Node.IP))
+			time.Sleep(20 * time.Second) // the DataNode is declared dead
+		}
+		require.False(s.t, s.recoverLease(time.Minute))
+		time.Sleep(3 * time.Second) // the standbys catch up
+		require.True(s.t, in.awaitsOnlyLostDataNodes(s.ctx))
+		require.NoError(s.t, s.ReplaceLost(s.ctx))
+		require.True(s.t, s.recoverLease(time.Hour))
+	})
+}

@@ -374,13 +374,22 @@ func (r *runner) healAndVerify(ctx context.Context) error {
 	}
 	r.killedDataNode.Store(false)
 	r.workload.AbandonWriters()
-	if err := r.waitForRepairs(ctx); err != nil {
+	err := r.waitForRepairs(ctx)
+	if err != nil && r.inspector.awaitsOnlyLostDataNodes(ctx) {
+		err = r.replaceLost(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	r.log.Info("PLAN: verifying")
 	if len(r.workload.Verify(ctx)) > 0 {
 		return nil
 	}
+	return r.replaceLost(ctx)
+}
+
+// replaceLost replaces destroyed hardware, and waits for the repairs that this allows.
+func (r *runner) replaceLost(ctx context.Context) error {
 	r.log.Info("PLAN: replacing what is lost")
 	if err := r.cluster.ReplaceLost(ctx); err != nil {
 		return Violation{Check: "replace", Detail: err.Error()}
