@@ -1,9 +1,12 @@
 package namespace
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace/inode"
 )
 
 // Until an import is finalized, the previous NameNode must find its blocks as it left them. The
@@ -30,6 +33,33 @@ func (s *State) IsImportedGenStamp(stamp dfs.GenStamp) bool {
 func (s *State) endsInImportedBlock(slot uint32) bool {
 	last := s.tree.LastBlockRef(slot)
 	return last != 0 && s.IsImportedGenStamp(dfs.GenStamp(s.tree.BlockAt(last).GenStamp()))
+}
+
+// raiseToImportedReplication returns the given replication factor, or the higher one that a block
+// of an unfinalized import had before a concat moved it to the inode ownerID.
+func (s *State) raiseToImportedReplication(replication uint16, ownerID uint64, b *inode.Block) uint16 {
+	snap := &s.history.snap
+	sources, ok := snap.claimants.Get(cmp.Or(snap.shadowOwner[ownerID], ownerID))
+	if !ok || !s.IsImportedGenStamp(dfs.GenStamp(b.GenStamp())) {
+		return replication
+	}
+	for _, source := range sources {
+		list, _ := snap.versions.Get(source)
+		for k := range list {
+			if uint16(list[k].layout) > replication && slices.Contains(list[k].blocks, b.ID()) {
+				replication = uint16(list[k].layout)
+			}
+		}
+	}
+	return replication
+}
+
+// recheckConcatenatedBlocks adds the blocks to which raiseToImportedReplication may apply to
+// BlocksToRecheck.
+func (s *State) recheckConcatenatedBlocks() {
+	for _, id := range s.history.snap.claimants.Keys() {
+		s.recheckBlocksBelowReplication(id, math.MaxUint16)
+	}
 }
 
 // newImportedGenStamp issues the first generation stamp of the gap after the import's epoch. If the

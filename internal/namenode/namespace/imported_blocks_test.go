@@ -4,9 +4,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/test/long"
 )
 
 func TestImportedBlocksStayUsableUntilFinalize(t *testing.T) {
@@ -33,4 +35,63 @@ func TestImportedBlocksStayUsableUntilFinalize(t *testing.T) {
 	require.True(t, reopensBlock(after))
 	require.Greater(t, tn.mustApply(&op.Upgrade{Action: op.UpgradeNextImportedStamp}), dfs.GenStamp(5000))
 	tn.replayAndCompareDigest()
+}
+
+func TestConcatKeepsImportedReplicationUntilFinalize(t *testing.T) {
+	tn := newTestNamespace(t)
+	source := tn.writeFile("/source", 100)
+	block, _ := tn.s.LastBlock(source)
+	tn.mustApply(&op.Upgrade{Action: op.UpgradePrepareImport})
+	target := tn.writeFile("/target", 100)
+	tn.mustApply(&op.SetAttr{Target: target, Mask: op.AttrReplication, Replication: 1})
+	tn.mustApply(&op.Concat{Target: target, Sources: []dfs.InodeID{source}})
+	moved, _ := tn.s.Block(block.ID)
+	require.EqualValues(t, 3, moved.Replication)
+
+	tn.mustApply(&op.Upgrade{Action: op.UpgradeFinalize})
+	require.Contains(t, tn.s.BlocksToRecheck(), block.Block)
+	moved, _ = tn.s.Block(block.ID)
+	require.EqualValues(t, 1, moved.Replication)
+}
+
+// No sequence of operations deletes or changes a complete imported block, or lowers its replication.
+func TestRandomChangesLeaveImportedBlocksAlone(t *testing.T) {
+	long.ReducePropertyTestCases(t)
+	rapid.Check(t, func(rt *rapid.T) {
+		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt,
+			expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
+		for _, path := range []string{"/a/b/a", "/a/b/c", "/b/a", "/b/b"} {
+			x.writeFile(path, 1<<20+3)
+		}
+		actions := x.randomActionsByName()
+		actions["setrep"] = func(rt *rapid.T) {
+			_, f := x.pickRandomInode("file", isClosedFile)
+			x.mustApply(&op.SetAttr{Target: f.ID, Mask: op.AttrReplication,
+				Replication: rapid.Uint16Range(1, 4).Draw(rt, "replication")})
+		}
+		actions["concat"] = func(*rapid.T) {
+			_, target := x.pickRandomInode("target", isClosedFile)
+			_, source := x.pickRandomInode("source", isClosedFile)
+			_, _ = x.apply(&op.Concat{Target: target.ID, Sources: []dfs.InodeID{source.ID}})
+		}
+		actions["snapshot"](rt)
+		rt.Repeat(actions)
+		x.finishRecoveriesAndDeletes()
+		x.mustApply(&op.Upgrade{Action: op.UpgradePrepareImport})
+		var imported []op.BlockInfo
+		for id := dfs.FirstBlockID; id < x.s.Upgrade().NextBlock; id++ {
+			if b, ok := x.s.Block(id); ok && b.State == dfs.BlockCompleted {
+				imported = append(imported, b)
+			}
+		}
+		actions[""] = func(rt *rapid.T) {
+			for _, want := range imported {
+				got, _ := x.s.Block(want.ID)
+				require.Equal(rt, want.Block, got.Block)
+				require.Equal(rt, dfs.BlockCompleted, got.State)
+				require.GreaterOrEqual(rt, got.Replication, want.Replication)
+			}
+		}
+		rt.Repeat(actions)
+	})
 }

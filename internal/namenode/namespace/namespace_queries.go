@@ -442,6 +442,9 @@ func (s *State) blockInfo(ref uint32) op.BlockInfo {
 			info.Replication = max(info.Replication, uint16(list[k].layout))
 		}
 	}
+	if s.history.snap.claimants.Len() > 0 && info.EC == nil {
+		info.Replication = s.raiseToImportedReplication(info.Replication, in.ID(), b)
+	}
 	return info
 }
 

@@ -155,6 +155,9 @@ func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
 		s.setNumericSetting(importedKey, 1)
 		s.raiseFeatureLevel(o.Level)
 	case op.UpgradeFinalize:
+		if s.Upgrade().Imported {
+			s.recheckConcatenatedBlocks()
+		}
 		s.raiseFeatureLevel(o.Level)
 		s.endUpgrade(r)
 	case op.UpgradeBeginRollback:
