@@ -133,6 +133,7 @@ var _ blockmanager.Retainer = blockSource{}
 
 // RetainsUnknownBlock reports whether a block predates an import that is not finalized. Hadoop can
 // hold on to blocks that no path leads to, and after a rollback it would wait for them in safe mode.
+// It would also recover an unfinished block group, which no restore point keeps.
 func (s blockSource) RetainsUnknownBlock(id dfs.BlockID) bool {
 	u := s.n.ns.Upgrade()
 	return u.Imported && id.SequenceNumber() < u.NextBlock

@@ -342,7 +342,7 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 	if m.groups.RecordParityLocation(&s.Volume, b.ID) {
 		return
 	}
-	if r, ok := m.src.Source.(Retainer); m.startup || ok && r.RetainsUnknownBlock(b.ID) {
+	if m.startup {
 		s.node.reportedUnknownBlocks = true
 		return
 	}

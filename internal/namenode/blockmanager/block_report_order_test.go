@@ -205,6 +205,22 @@ func TestRetainedUnknownBlockIsDeletedOnlyOnceReleased(t *testing.T) {
 	require.Empty(t, n.disks[v])
 }
 
+func TestRetainedBlockOutlivesItsFile(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	v := n.reg.Storages[0].UUID
+	b := w.createBlock(1)
+	w.m.src.Source = retainingSource{w}
+	w.deleteBlock(b)
+	w.waitForRepairs()
+	require.Len(t, n.disks[v], 1)
+
+	w.m.src.Source = w
+	w.m.RecheckUnknownBlocks()
+	w.waitForRepairs()
+	require.Empty(t, n.disks[v])
+}
+
 func TestIncrementalReportOfDeletedReplica(t *testing.T) {
 	w := newCluster(t, 4)
 	b := w.createBlock(2)

@@ -24,6 +24,10 @@ func (m *Manager) queueInvalidation(s *storage, id dfs.BlockID, genStamp dfs.Gen
 		}
 		return
 	}
+	if retainer, ok := m.src.Source.(Retainer); ok && !known && retainer.RetainsUnknownBlock(id) {
+		s.node.reportedUnknownBlocks = true
+		return
+	}
 	r := invalidation{id: id, genStamp: uint64(genStamp) &^ knownBlockBit}
 	if known {
 		r.genStamp |= knownBlockBit
