@@ -221,3 +221,104 @@ func TestUpgradeRollbackInRaftGroup(t *testing.T) {
 		})
 	}
 }
+
+// The power fails at every I/O of each step, on the first leader or on all NameNodes. Afterwards
+// they must agree on the old state or the new one, and on the new one if the step was acknowledged
+// or is repeated.
+func TestUpgradeStepsSurviveCrashesInRaftGroup(t *testing.T) {
+	for _, step := range []string{"prepare", "finalize", "rollback"} {
+		for _, victims := range []int{1, 3} {
+			t.Run(fmt.Sprint(step, " ", victims), func(t *testing.T) {
+				for point, crashed := 0, true; crashed && !t.Failed(); point++ {
+					runHATest(t, 0, func(tc *testCluster) {
+						crashed = tc.haCluster.crashDuringUpgradeStep(step, victims, point)
+						require.True(tc.t, crashed || point > 0, "the step does no I/O")
+					})
+				}
+			})
+		}
+	}
+}
+
+// crashDuringUpgradeStep stops the disks of the first peers after the given number of I/Os, and
+// checks the state after a restart. It reports whether a disk has stopped.
+func (c *haTestCluster) crashDuringUpgradeStep(step string, victims, point int) (crashed bool) {
+	tc := c.r
+	before, after := upgradeOutcome{}, upgradeOutcome{upgrading: true}
+	if step != "prepare" {
+		require.True(tc.t, c.tryUpgradeStep("prepare"))
+		tc.mkdir("root", "/later", 0o755)
+		before = upgradeOutcome{upgrading: true, changed: true}
+		after = upgradeOutcome{changed: step == "finalize"}
+	}
+	requireState := func(allowed ...upgradeOutcome) {
+		c.waitForLeader()
+		c.waitForFollowers()
+		got := upgradeOutcome{upgrading: tc.UpgradeState().InProgress(), changed: tc.exists("/later")}
+		require.Contains(tc.t, allowed, got, "crash point %d", point)
+		for _, peer := range c.peers {
+			require.Equal(tc.t, tc.UpgradeState(), peer.nn.UpgradeState())
+			require.NoError(tc.t, peer.nn.CheckInvariants())
+		}
+	}
+	requireState(before)
+	if step == "rollback" {
+		c.stopPeers()
+	}
+	for _, peer := range c.peers[:victims] {
+		peer.fs.StopAfter(peer.fs.Steps() + point)
+	}
+	if c.tryUpgradeStep(step) {
+		before = after
+	}
+	synctest.Wait()
+	for i, peer := range c.peers[:victims] {
+		crashed = crashed || peer.fs.Stopped()
+		peer.fs.StopAfter(peer.fs.Steps())
+		choices := peer.fs.Choices(4, uint64(point))
+		peer.fs = peer.fs.CrashClone(choices[(point+i)%len(choices)])
+	}
+	c.stopPeers()
+	for _, peer := range c.peers {
+		c.startPeer(peer)
+	}
+	requireState(before, after)
+	require.True(tc.t, c.tryUpgradeStep(step))
+	requireState(after)
+	return crashed
+}
+
+// tryUpgradeStep reports whether the operator sees the step succeed.
+func (c *haTestCluster) tryUpgradeStep(step string) bool {
+	switch step {
+	case "prepare":
+		_, err := c.r.PrepareUpgrade(ctx, asUser("root"))
+		return err == nil
+	case "finalize":
+		_, _, err := c.r.FinalizeUpgrade(ctx, asUser("root"))
+		return err == nil
+	}
+	c.stopPeers()
+	for _, peer := range c.peers {
+		cfg := c.peerConfig(peer)
+		cfg.RollBackUpgrade = true
+		peer.nn, _ = Start(ctx, cfg) // fails if the disk has stopped
+	}
+	isActive := func(peer *haPeer) bool { return peer.nn != nil && peer.nn.CheckActive() == nil }
+	for range 100 {
+		if slices.ContainsFunc(c.peers, isActive) {
+			return true
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return false
+}
+
+func (c *haTestCluster) stopPeers() {
+	for _, peer := range c.peers {
+		if peer.nn != nil {
+			_ = peer.nn.Close() // fails if the disk has stopped
+			peer.nn = nil
+		}
+	}
+}
