@@ -27,9 +27,10 @@ const restartNoticeTimeout = 3 * time.Second
 func (dn *DataNode) ShutdownForUpgrade() {
 	dn.upgrade.restartOnce.Do(func() { close(dn.upgrade.restarting) })
 	dn.tasks.trySpawn(func() {
-		deadline := time.Now().Add(restartNoticeTimeout)
-		for dn.tasks.hasWriters() && time.Now().Before(deadline) {
-			if backoff.Sleep(dn.ctx, 10*time.Millisecond) != nil {
+		// Count the polls, so that a pause of this process does not use up the writers' time.
+		const poll = 10 * time.Millisecond
+		for left := restartNoticeTimeout; left > 0 && dn.tasks.hasWriters(); left -= poll {
+			if backoff.Sleep(dn.ctx, poll) != nil {
 				return
 			}
 		}
