@@ -202,8 +202,9 @@ func (c *cluster) install(bin string, servers ...*server) {
 			require.NoError(c.t, s.Terminate())
 			c.start(s, bin, "-rollingUpgrade", "started")
 		} else {
-			// The DataNode may exit before its response arrives.
-			_ = c.admin.Node(s.rpcAddr).Shutdown(c.t.Context(), true)
+			c.waitUntil(s.Name+" accepts the shutdown", func() bool {
+				return !s.IsRunning() || c.admin.Node(s.rpcAddr).Shutdown(c.t.Context(), true) == nil
+			})
 			c.waitUntil(s.Name+" exits", func() bool { return !s.IsRunning() })
 			c.start(s, bin, "run")
 		}
