@@ -242,6 +242,10 @@ func (s *Server) run() {
 	case <-s.dn.Done():
 	}
 	<-s.dn.Done()
+	if errors.Is(s.dn.Err(), datanode.ErrShutdown) {
+		// Unlock the volumes first: scripts start the next process once getDatanodeInfo fails.
+		_ = s.dn.Close()
+	}
 	s.ports.Close()
 	_ = s.rpc.srv.Close() // the RPC listener is already closed, so errors don't matter
 	_ = s.web.Close()     // the HTTP listener is already closed, so errors don't matter

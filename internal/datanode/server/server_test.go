@@ -151,6 +151,40 @@ func TestHadoopAdminRPCsAreServed(t *testing.T) {
 	require.ErrorIs(t, s.Err(), datanode.ErrShutdown)
 }
 
+// unlockHookFS calls beforeUnlock whenever a lock is released.
+type unlockHookFS struct {
+	vfs.FS
+	beforeUnlock func()
+}
+
+type closerFunc func() error
+
+func (f closerFunc) Close() error { return f() }
+
+func (fs unlockHookFS) Lock(name string) (io.Closer, error) {
+	lock, err := fs.FS.Lock(name)
+	return closerFunc(func() error {
+		fs.beforeUnlock()
+		return lock.Close()
+	}), err
+}
+
+func TestShutdownUnlocksVolumesBeforeClosingRPCPort(t *testing.T) {
+	var s *Server
+	var connected atomic.Int32
+	s, _ = startTestServer(t, func(c *Config) {
+		c.DataNode.FS = unlockHookFS{c.DataNode.FS, func() {
+			if conn, err := net.Dial("tcp", s.RPCAddr().String()); err == nil {
+				connected.Add(1)
+				_ = conn.Close()
+			}
+		}}
+	})
+	s.DataNode().ShutdownForUpgrade()
+	<-s.Done()
+	require.EqualValues(t, 2, connected.Load(), "once for each volume")
+}
+
 func TestHTTPServesHealthAndMetrics(t *testing.T) {
 	s, _ := startTestServer(t, nil)
 	c := dialTransferPort(t, s)
