@@ -85,17 +85,17 @@ func (o *options) connectAndBalance(ctx context.Context, e *cli.Env) (code int, 
 func (b *balancer) runIterations(ctx context.Context) (code int, err error) {
 	idle := 0
 	for i := 0; ; i++ {
-		if !b.runDuringUpgrade {
-			if done, err := b.isUpgradeFinalized(ctx); err != nil || !done {
-				fmt.Fprintln(b.e.Stderr, "Balancer exiting as upgrade is not finalized, please finalize the HDFS upgrade before running the balancer.")
-				return exitUnfinalized, err
-			}
-		}
 		reports, err := b.c.StorageReports(ctx, dfs.ReportLive)
 		if err != nil {
 			return 0, err
 		}
 		p := newBalancingPlan(reports, b.options)
+		if p.bytesLeftToMove > 0 && !b.runDuringUpgrade {
+			if done, err := b.isUpgradeFinalized(ctx); err != nil || !done {
+				fmt.Fprintln(b.e.Stderr, "Balancer exiting as upgrade is not finalized, please finalize the HDFS upgrade before running the balancer.")
+				return exitUnfinalized, err
+			}
+		}
 		if p.bytesLeftToMove == 0 || p.bytesToMove == 0 {
 			b.printIterationProgress(i, p)
 			if p.bytesLeftToMove == 0 {
