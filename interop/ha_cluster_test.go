@@ -105,7 +105,7 @@ func (c *haCluster) startServer(t testing.TB, readyPattern, program string, args
 	inner := c.newCommand(t, program, append([]string{"run"}, args...)...)
 	cmd := exec.Command("sh", append([]string{"-c", `exec "$0" "$@" 2>&1`}, inner.Args...)...)
 	cmd.Env = inner.Env
-	waitForOutputLine(t, startProcess(t, cmd), regexp.MustCompile(readyPattern), 30*time.Second)
+	waitForOutputLine(t, startProcess(t, cmd), regexp.MustCompile(readyPattern), 2*time.Minute)
 	return cmd
 }
 

@@ -18,7 +18,7 @@ import (
 
 // These tests follow docs/guides/migration.md. Hadoop and Redoubt share one configuration.
 
-var migrateHA = flag.Bool("migrate.ha", false, "also migrate a Hadoop HA cluster, which has 8 JVMs")
+var migrateHA = flag.Bool("migrate.ha", false, "also migrate Hadoop HA clusters, which have up to 8 JVMs")
 
 // smallJVM holds the options for a JVM that should start quickly.
 const smallJVM = "-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
@@ -35,6 +35,16 @@ func runToSuccess(t testing.TB, cmd *exec.Cmd) string {
 func startJavaProgram(t testing.TB, confDir string, args ...string) *loadGenerator {
 	command := []string{"env", "JAVA_OPTS=" + smallJVM, "./hadoop", "java"}
 	return startLoadGenerator(t, confDir, args[0], append(command, args...)...)
+}
+
+// startPatientLoad starts Load.java with retry limits that outlast a restart on a slow machine.
+func startPatientLoad(t testing.TB, confDir, uri string, threads int, settings ...string) *loadGenerator {
+	args := []string{"Load.java", uri, strconv.Itoa(threads),
+		"dfs.client.failover.max.attempts=600", "dfs.client.retry.max.attempts=600",
+		"dfs.client.failover.sleep.max.millis=1000", "dfs.client.max.block.acquire.failures=12",
+		"dfs.client.block.write.locateFollowingBlock.retries=12",
+		"dfs.client.datanode-restart.timeout=300"}
+	return startJavaProgram(t, confDir, append(args, settings...)...)
 }
 
 func signalAndWait(t testing.TB, cmd *exec.Cmd, signal syscall.Signal) {
@@ -89,10 +99,12 @@ func (m *migratingCluster) startHadoop(t *testing.T) (nameNode *exec.Cmd, dataNo
 	return nameNode, dataNodes
 }
 
-// waitForDataNodes waits until n DataNodes have registered with a NameNode.
-func waitForDataNodes(t *testing.T, httpAddr string, n float64) {
+// waitForDataNodes waits until n DataNodes have told a NameNode about their volumes.
+func waitForDataNodes(t *testing.T, httpAddr string, n int) {
+	hasCapacity := regexp.MustCompile(`"capacity":[1-9]`)
 	waitForCondition(t, "DataNodes", migrationTimeout, func() bool {
-		return fetchJMXBean(httpAddr, "FSNamesystemState")["NumLiveDataNodes"] == n
+		nodes, _ := fetchJMXBean(httpAddr, "NameNodeInfo")["LiveNodes"].(string)
+		return len(hasCapacity.FindAllString(nodes, -1)) == n
 	})
 }
 
@@ -130,7 +142,7 @@ func TestMigrateUnderLoadAndRollBack(t *testing.T) {
 	}
 	before := describe()
 	m.writeFileWithoutClosing(t, "/abandoned", data[:1024])
-	load := startJavaProgram(t, m.conf, "Load.java", m.uri+"/load", "1",
+	load := startPatientLoad(t, m.conf, m.uri+"/load", 1,
 		"dfs.client.retry.policy.enabled=true", "dfs.client.retry.policy.spec=500,1200")
 	load.sendControlCommand(t, "flush")
 	flushed := hdfs.mustRun("fs", "-cat", "/load/log")
@@ -221,53 +233,135 @@ func TestMigrateUnderLoadAndRollBack(t *testing.T) {
 	m.setStoragePolicy(t, "/data", "RAID5-2")
 }
 
-func TestMigrateHAClusterUnderLoadAndFinalize(t *testing.T) {
+// migratingHACluster is a cluster of the script hadoop-ha, with two DataNodes.
+type migratingHACluster struct {
+	haCluster
+	userShell userShell
+	port      int
+}
+
+func startMigratingHACluster(t *testing.T, nameNodes int) *migratingHACluster {
 	if !*migrateHA {
 		t.Skip("needs -migrate.ha")
 	}
 	skipWithoutHadoop(t)
-	dir, port := t.TempDir(), findFreePorts(t, 120)
-	c := &haCluster{conf: dir + "/conf", nameNodes: make([]*exec.Cmd, 3)}
-	args := []string{dir, strconv.Itoa(port), "-Ddfs.replication=2", "-Ddfs.heartbeat.interval=1",
+	c := &migratingHACluster{port: findFreePorts(t, 120)}
+	c.dir, c.nameNodes = t.TempDir(), make([]*exec.Cmd, nameNodes)
+	c.conf = c.dir + "/conf"
+	c.userShell = userShell{t, []string{"HADOOP_CONF_DIR=" + c.conf, fmt.Sprint("NAMENODES=", nameNodes),
+		"DATANODES=2", "FAILOVER=manual", "JOURNAL_HOST=127.0.0.2",
+		"JAVA_OPTS=" + smallJVM, "JVM_OPTS=" + smallJVM, "NN_OPTS=" + smallJVM}}
+	args := []string{c.dir, strconv.Itoa(c.port), "-Ddfs.replication=2", "-Ddfs.heartbeat.interval=1",
 		"-Ddfs.namenode.safemode.extension=0"}
-	for i := 1; i <= 3; i++ {
-		c.webAddrs = append(c.webAddrs, fmt.Sprint("127.0.0.1:", port+41+10*i))
-		args = append(args, fmt.Sprintf("-Dredoubt.ha.address.ns1.nn%d=127.0.0.1:%d", i, port+43+10*i))
+	for i := 1; i <= nameNodes; i++ {
+		c.webAddrs = append(c.webAddrs, fmt.Sprint("127.0.0.1:", c.port+41+10*i))
+		args = append(args, fmt.Sprintf("-Dredoubt.ha.address.ns1.nn%d=127.0.0.1:%d", i, c.port+43+10*i))
 	}
-	hadoop := exec.Command("./hadoop-ha", args...)
-	hadoop.Env = append(os.Environ(), "NAMENODES=3", "DATANODES=2", "FAILOVER=manual",
-		"JVM_OPTS="+smallJVM, "NN_OPTS="+smallJVM)
-	waitForOutputLine(t, startProcess(t, hadoop), regexp.MustCompile(`^ready`), 2*migrationTimeout)
-	load := startJavaProgram(t, c.conf, "Load.java", "hdfs://ns1/load", "2",
-		"dfs.client.failover.max.attempts=600", "dfs.client.retry.max.attempts=600",
-		"dfs.client.failover.sleep.max.millis=1000")
-	load.sendControlCommand(t, "flush")
+	out := startProcess(t, c.userShell.newCommand("./hadoop-ha", args...))
+	waitForOutputLine(t, out, regexp.MustCompile(`^ready`), 2*migrationTimeout)
+	waitForDataNodes(t, c.webAddrs[0], 2)
+	return c
+}
 
-	pids, err := os.ReadFile(dir + "/pids")
+// stopHadoop stops the servers whose roles match a pattern, such as "nn.".
+func (c *migratingHACluster) stopHadoop(t *testing.T, rolePattern string) {
+	pids, err := os.ReadFile(c.dir + "/pids")
 	require.NoError(t, err)
-	for _, role := range []string{"nn", "jn"} {
-		for _, found := range regexp.MustCompile(role+`\d (\d+)`).FindAllSubmatch(pids, -1) {
-			pid, err := strconv.Atoi(string(found[1]))
-			require.NoError(t, err)
-			require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
-			waitForCondition(t, role, migrationTimeout, func() bool { return syscall.Kill(pid, 0) != nil })
-		}
+	for _, found := range regexp.MustCompile(rolePattern+` (\d+)`).FindAllSubmatch(pids, -1) {
+		pid, err := strconv.Atoi(string(found[1]))
+		require.NoError(t, err)
+		require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+		waitForCondition(t, rolePattern, migrationTimeout, func() bool { return syscall.Kill(pid, 0) != nil })
 	}
-	runToSuccess(t, c.newCommand(t, "namenode", "import", "-D", "dfs.ha.namenode.id=nn1",
-		"--journal", dir+"/jn1", "--journal", dir+"/jn2", "--journal", dir+"/jn3", dir+"/nn1"))
-	c.startNameNode(t, 0)
-	c.addNameNode(t, 1)
-	c.addNameNode(t, 2)
+}
+
+// importNameDir imports the directories of a NameNode and of the given JournalNodes.
+func (c *migratingHACluster) importNameDir(nameNode string, journalNodes ...string) (string, error) {
+	args := []string{"import", "-D", "dfs.ha.namenode.id=" + nameNode}
+	for _, name := range journalNodes {
+		args = append(args, "--journal", filepath.Join(c.dir, name))
+	}
+	return c.userShell.runAllowingFailure("namenode", append(args, filepath.Join(c.dir, nameNode))...)
+}
+
+// failOverUnderLoad kills the active NameNode, verifies the load, and starts the NameNode again.
+func (c *migratingHACluster) failOverUnderLoad(t *testing.T, load *loadGenerator) {
+	load.waitForProgress(t, 50)
+	load.sendControlCommand(t, "flush")
+	waitForCondition(t, "three voters", migrationTimeout, func() bool {
+		members, _ := c.userShell.runAllowingFailure("fs", "haadmin", "-members")
+		return strings.Count(members, " yes") == 3
+	})
 	for _, addr := range c.webAddrs {
 		waitForDataNodes(t, addr, 2)
 	}
-	load.waitForProgress(t, 100)
-	load.sendControlCommand(t, "flush")
-
-	finalize := exec.Command("./hadoop", "dfsadmin", "-rollingUpgrade", "finalize")
-	finalize.Env = append(os.Environ(), "HADOOP_CONF_DIR="+c.conf, "JAVA_OPTS="+smallJVM)
-	require.Contains(t, runToSuccess(t, finalize), "is finalized")
-	c.killNameNode(t, c.waitForLeader(t))
-	load.waitForProgress(t, 100)
+	leader := c.waitForLeader(t)
+	c.killNameNode(t, leader)
+	load.waitForProgress(t, 50)
 	load.stopAndVerify(t)
+	c.startNameNode(t, leader)
+}
+
+func TestMigrateHAClusterUnderLoadAndFinalize(t *testing.T) {
+	c := startMigratingHACluster(t, 3)
+	load := startPatientLoad(t, c.conf, "hdfs://ns1/load", 1)
+	load.sendControlCommand(t, "flush")
+	c.stopHadoop(t, "nn.")
+	c.stopHadoop(t, "jn.")
+	out, err := c.importNameDir("nn1", "jn1", "jn2", "jn3")
+	require.NoError(t, err, out)
+	c.startNameNode(t, 0)
+	c.addNameNode(t, 1)
+	c.addNameNode(t, 2)
+	c.failOverUnderLoad(t, load)
+	require.Contains(t, c.userShell.mustRun("./hadoop", "dfsadmin", "-rollingUpgrade", "finalize"),
+		"is finalized")
+}
+
+// The import runs on the standby, which has no edits of its own, and one JournalNode lags.
+func TestMigrateHAPairUnderLoadAndRollBack(t *testing.T) {
+	c := startMigratingHACluster(t, 2)
+	sh := c.userShell
+	c.stopHadoop(t, "jn1")
+	sh.mustRun("fs", "-put", "doc.go", "/deleted")
+	text := sh.mustRun("fs", "-cat", "/deleted")
+	load := startPatientLoad(t, c.conf, "hdfs://ns1/load", 1)
+	load.sendControlCommand(t, "flush")
+	c.stopHadoop(t, "nn.")
+	c.stopHadoop(t, "jn[23]")
+
+	out, _ := c.importNameDir("nn2", "jn1")
+	require.Contains(t, out, "1 of 3 JournalNodes may lack acknowledged edits")
+	out, err := c.importNameDir("nn2", "jn1", "jn2")
+	require.NoError(t, err, out)
+	journalNode := sh.newCommand("namenode", "journalnode", "-D", "dfs.journalnode.edits.dir="+t.TempDir(),
+		"-D", fmt.Sprint("dfs.journalnode.rpc-address=127.0.0.2:", c.port+10),
+		"-D", "dfs.journalnode.http-address=127.0.0.2:0")
+	startProcess(t, journalNode)
+	c.startNameNode(t, 1)
+	c.waitForLeader(t)
+	sh.mustRun("namenode", "bootstrapStandby", "-D", "dfs.ha.namenode.id=nn1")
+	c.startNameNode(t, 0)
+	c.failOverUnderLoad(t, load)
+	imported := sh.mustRun("fs", "-stat", "%n %Y", "/.points/@upgrade/load/0/*")
+	sh.mustRun("fs", "-rm", "-r", "/deleted", "/load")
+
+	t.Log("rolling back")
+	for _, server := range []*exec.Cmd{c.nameNodes[0], c.nameNodes[1], journalNode} {
+		signalAndWait(t, server, syscall.SIGTERM)
+	}
+	c.stopHadoop(t, "dn.")
+	for _, name := range []string{"nn1", "nn2"} {
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, name, "redoubt")))
+	}
+	for _, role := range []string{"jn2", "jn3", "dn1", "nn1"} {
+		sh.mustRun("./hadoop-ha", "start", c.dir, role)
+	}
+	waitForDataNodes(t, c.webAddrs[0], 1)
+	sh.mustRun("./hadoop", "haadmin", "-transitionToActive", "--forceactive", "nn1")
+	waitForCondition(t, "the deleted file", migrationTimeout, func() bool {
+		out, _ := sh.runAllowingFailure("fs", "-cat", "/deleted")
+		return out == text
+	})
+	require.Equal(t, imported, sh.mustRun("fs", "-stat", "%n %Y", "/load/0/*"))
 }
