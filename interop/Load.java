@@ -110,7 +110,7 @@ public class Load {
       all.add(new Thread(() -> runWorkload(fs, thread, mine)));
       all.get(i).start();
     }
-    while (done.get() < 50) Thread.sleep(10);
+    while (threads > 0 && done.get() < 50) Thread.sleep(10);
     System.out.println("ready");
     BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
     Path log = new Path(base, "log");

@@ -117,6 +117,7 @@ func TestHadoopBalancerMovesBlocks(t *testing.T) {
 			cl := startRedoubtInDir(t, dir, append(volumes, "--datanodes", strconv.Itoa(c.after))...)
 			before := cl.diskUsagePercents(t)
 			require.Len(t, before, c.after)
+			cl.requireBalancersRefuseDuringUpgrade(t)
 			r := cl.runToolInNewJVM(t, "balancer", "-D", "dfs.balancer.getBlocks.min-block-size=1", "-threshold", "5")
 			require.Zero(t, r.code, "%s%s", r.out, r.err)
 			require.Contains(t, r.out, "The cluster is balanced. Exiting...")
@@ -135,6 +136,21 @@ func TestHadoopBalancerMovesBlocks(t *testing.T) {
 			require.Equal(t, sum, cl.fileDigest(t, "/d/f"))
 		})
 	}
+}
+
+// requireBalancersRefuseDuringUpgrade runs Hadoop's balancer and Redoubt's on an unbalanced cluster.
+func (c cluster) requireBalancersRefuseDuringUpgrade(t *testing.T) {
+	const exitUnfinalizedUpgrade = 249
+	dfsadmin := func(args ...string) {
+		r := c.runRedoubtTool(t, "root", "", "dfsadmin", args...)
+		require.Zero(t, r.code, r.err)
+	}
+	dfsadmin("-safemode", "wait")
+	dfsadmin("-rollingUpgrade", "prepare")
+	require.Equal(t, exitUnfinalizedUpgrade, c.runToolInNewJVM(t, "balancer").code)
+	r := c.runRedoubtTool(t, "root", "", "balancer", "-D", "dfs.blocksize=1048576")
+	require.Equal(t, exitUnfinalizedUpgrade, r.code, r.out)
+	dfsadmin("-rollingUpgrade", "finalize")
 }
 
 // TestMoverSatisfiesStoragePolicies moves files to the storage types of their policies, with
