@@ -172,3 +172,13 @@ func TestPartialRepairOnAFullDiskIsSynced(t *testing.T) {
 	require.ErrorIs(t, a.VerifyFile(t.Context(), "/f", nil), syscall.ENOSPC)
 	require.True(t, synced.Load())
 }
+
+func TestWritesAreDurableAfterFailedReplacement(t *testing.T) {
+	m := newFSWithArrayAndOneFile(t, 3)
+	x := faultfs.New(m)
+	a := mustOpen(t, configWithDisksOnOneFS(x, 3))
+	injectDiskFullErrors(x, "/new/meta")
+	require.ErrorIs(t, a.ReplaceWithMember("/m0", Member{Dir: "/new"}), syscall.ENOSPC)
+	mustWriteFile(t, a, "/b", randomBytes(2, 3000))
+	requireDurableFile(t, m, "/b", randomBytes(2, 3000))
+}

@@ -120,7 +120,10 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	}
 	set := slices.Clone(before)
 	set[m.diskIndex] = m
-	a.gen++ // number the new disk's metadata log file higher than that of any other disk
+	// The new disk's log gets the highest generation. Even if the replacement fails, the other disks
+	// then need new logs, because replay stops at a batch of another generation.
+	a.gen++
+	a.needCheckpoint = true
 	a.mu.Lock()
 	b := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
 	a.mu.Unlock()
@@ -137,7 +140,6 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	a.superblocksStale.Store(true)
 	a.mu.Unlock()
 	old.close()
-	a.needCheckpoint = true
 	err := a.persistDiskFailuresLocked()
 	if err == nil {
 		err = a.checkpointMetadataLogLocked()
