@@ -30,8 +30,8 @@ import (
 )
 
 const (
-	repository = "../../.."
-	patience   = 3 * time.Minute // for any one step, on an overloaded machine
+	repository  = "../../.."
+	stepTimeout = 3 * time.Minute // for any one step, on an overloaded machine
 )
 
 func run(t *testing.T, name string, args ...string) {
@@ -90,7 +90,7 @@ func startCluster(t *testing.T, bin string) *cluster {
 	me, err := user.Current()
 	require.NoError(t, err)
 	c, dir := &cluster{t: t}, t.TempDir()
-	c.config = client.Config{User: me.Username, RetryTimeout: patience}
+	c.config = client.Config{User: me.Username, RetryTimeout: stepTimeout}
 	c.config.Write.BestEffort = true // a small cluster may have no spare DataNode
 	freeAddr := func() string {
 		addr, err := node.FreeAddr()
@@ -162,7 +162,7 @@ func (c *cluster) start(s *server, bin string, args ...string) {
 
 func (c *cluster) waitUntil(what string, done func() bool) {
 	c.t.Helper()
-	require.Eventually(c.t, done, patience, 50*time.Millisecond, what)
+	require.Eventually(c.t, done, stepTimeout, 50*time.Millisecond, what)
 }
 
 // waitUntilReady waits until any NameNode could take over, and any DataNode could stop.
@@ -219,7 +219,7 @@ func (c *cluster) newLoad(dir string) *workload.Workload {
 	_, err := c.admin.Mkdirs(c.t.Context(), dir, 0o755, false)
 	require.NoError(c.t, err)
 	w := workload.New(workload.Config{Dirs: []workload.Dir{{Path: dir}}, BlockSize: 16 << 10,
-		Timeout: patience, ClientConfig: func(int) client.Config { return c.config }})
+		Timeout: stepTimeout, ClientConfig: func(int) client.Config { return c.config }})
 	c.t.Cleanup(w.Close)
 	require.NoError(c.t, w.Setup(c.t.Context()))
 	return w
