@@ -101,7 +101,7 @@ func TestHadoopBalancerMovesBlocks(t *testing.T) {
 	}{{"replicated", "HOT", 2, 4}} {
 		t.Run(c.name, func(t *testing.T) {
 			var sum [32]byte
-			volumes := []string{"--capacity", "64m"}
+			volumes := []string{"--capacity", "64m", "-D", "dfs.blocksize=1m"}
 			for _, s := range fastEncodingSettings {
 				volumes = append(volumes, "-D", s)
 			}
@@ -148,7 +148,7 @@ func (c cluster) requireBalancersRefuseDuringUpgrade(t *testing.T) {
 	dfsadmin("-safemode", "wait")
 	dfsadmin("-rollingUpgrade", "prepare")
 	require.Equal(t, exitUnfinalizedUpgrade, c.runToolInNewJVM(t, "balancer").code)
-	r := c.runRedoubtTool(t, "root", "", "balancer", "-D", "dfs.blocksize=1048576")
+	r := c.runRedoubtTool(t, "root", "", "balancer")
 	require.Equal(t, exitUnfinalizedUpgrade, r.code, r.out)
 	dfsadmin("-rollingUpgrade", "finalize")
 }
