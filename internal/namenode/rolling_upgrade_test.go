@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/long"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
@@ -227,9 +228,13 @@ func TestUpgradeRollbackInRaftGroup(t *testing.T) {
 // or is repeated.
 func TestUpgradeStepsSurviveCrashesInRaftGroup(t *testing.T) {
 	for _, step := range []string{"prepare", "finalize", "rollback"} {
+		stride := 1
+		if step == "rollback" && !long.Enabled() {
+			stride = 5 // most of its I/O is that of any start
+		}
 		for _, victims := range []int{1, 3} {
 			t.Run(fmt.Sprint(step, " ", victims), func(t *testing.T) {
-				for point, crashed := 0, true; crashed && !t.Failed(); point++ {
+				for point, crashed := 0, true; crashed && !t.Failed(); point += stride {
 					runHATest(t, 0, func(tc *testCluster) {
 						crashed = tc.haCluster.crashDuringUpgradeStep(step, victims, point)
 						require.True(tc.t, crashed || point > 0, "the step does no I/O")
