@@ -68,6 +68,69 @@ func (img *Image) ReadInodes(visit func(*Inode) error) error {
 	return img.readInodeSection(func(s *sectionReader) { readEach(s, visit, s.decodeInode) })
 }
 
+// ReadInodesInRuns is like ReadInodes, but sorts each few thousand inodes by ID. Hadoop saves
+// inodes in the order of a hash table, which interleaves several runs of IDs; this separates them.
+func (img *Image) ReadInodesInRuns(visit func(*Inode) error) error {
+	return img.readInodeSection(func(s *sectionReader) {
+		var w inodeWindow
+		var in Inode
+		for s.hasMore() {
+			w.fill(s)
+			for _, key := range w.keys {
+				if s.err != nil {
+					return
+				}
+				r := w.records[key%windowRecords]
+				s.start = r.offset
+				s.decodeInode(&in, s.newMessage(w.data[r.start:r.end]))
+				if s.err == nil {
+					s.err = visit(&in)
+				}
+			}
+		}
+	})
+}
+
+// Limits of an inodeWindow.
+const (
+	windowRecords = 1 << 12
+	windowBytes   = 1 << 20
+)
+
+// inodeWindow holds consecutive records of the INODE section. They are sorted before they are
+// decoded, while they are still small enough for the CPU's cache.
+type inodeWindow struct {
+	data    []byte
+	records []windowRecord
+	keys    []uint64 // inode ID * windowRecords + index in records, sorted
+}
+
+type windowRecord struct {
+	offset     int64 // in the section
+	start, end int   // in inodeWindow.data
+}
+
+// fill replaces the window's records with the next ones of s.
+func (w *inodeWindow) fill(s *sectionReader) {
+	*w = inodeWindow{w.data[:0], w.records[:0], w.keys[:0]}
+	for len(w.records) < windowRecords && len(w.data) < windowBytes && s.hasMore() {
+		m := s.next()
+		w.keys = append(w.keys, findInodeID(m)*windowRecords+uint64(len(w.records)))
+		w.records = append(w.records, windowRecord{s.start, len(w.data), len(w.data) + len(m.rest)})
+		w.data = append(w.data, m.rest...)
+	}
+	slices.Sort(w.keys)
+}
+
+func findInodeID(m message) uint64 {
+	for m.next() {
+		if m.num == 2 {
+			return m.value
+		}
+	}
+	return 0
+}
+
 // ReadDirectories is like ReadInodes, but skips files and symbolic links without decoding them.
 func (img *Image) ReadDirectories(visit func(*Inode) error) error {
 	return img.readInodeSection(func(s *sectionReader) {

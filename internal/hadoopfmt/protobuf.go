@@ -20,6 +20,20 @@ func (m *message) next() bool {
 	if len(m.rest) == 0 || m.err != nil {
 		return false
 	}
+	// Half of all fields have a tag of one byte, and then a number or length of one byte.
+	if b := m.rest; len(b) >= 2 && b[0]|b[1] < 0x80 && b[0] >= 1<<3 {
+		m.num, m.typ = uint64(b[0]>>3), protowire.Type(b[0]&7)
+		if m.typ == protowire.VarintType {
+			m.value, m.data = uint64(b[1]), nil
+			m.rest = b[2:]
+			return true
+		}
+		if end := 2 + int(b[1]); m.typ == protowire.BytesType && end <= len(b) {
+			m.value, m.data = 0, b[2:end]
+			m.rest = b[end:]
+			return true
+		}
+	}
 	tag, n := uint64(m.rest[0]), 1
 	if tag >= 0x80 {
 		tag, n = protowire.ConsumeVarint(m.rest)

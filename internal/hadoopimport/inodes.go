@@ -13,33 +13,27 @@ import (
 )
 
 // Inodes are most of the work, so one goroutine decodes batches of them while another adds them to
-// the namespace. Hadoop saves inodes in the order of a hash table, which interleaves several runs of
-// IDs. Sorting each batch by ID puts siblings next to each other again. That saves cache misses,
-// here and in the NameNode, and makes the new fsimage smaller.
+// the namespace. Reading them in runs of IDs puts siblings next to each other. That saves cache
+// misses, here and in the NameNode, and makes the new fsimage smaller.
 const (
-	inodesPerBatch = 8192
-	inodeBatches   = 3
+	inodesPerBatch = 512
+	inodeBatches   = 8
 )
 
 // inodeBatch holds decoded inodes. Its slices are reused.
 type inodeBatch struct {
-	first  int // the position of inodes[0] in the image
+	first  int // the position of inodes[0] in the order of reading
 	inodes []decodedInode
-	order  []inodePosition // sorted by ID
 	names  []byte
 	blocks []dfs.Block
 }
 
 type decodedInode struct {
+	id     uint64
 	name   []byte
 	blocks []dfs.Block
 	writer *namespace.Writer
 	attrs  namespace.Attrs
-}
-
-type inodePosition struct {
-	id    uint64
-	index int
 }
 
 func (c *converter) loadInodes(img *hadoopfmt.Image) error {
@@ -72,13 +66,12 @@ func (c *converter) loadInodes(img *hadoopfmt.Image) error {
 func (c *converter) decodeInodes(ctx context.Context, img *hadoopfmt.Image, empty <-chan *inodeBatch, full chan<- *inodeBatch) error {
 	b := <-empty
 	send := func() {
-		slices.SortFunc(b.order, func(x, y inodePosition) int { return cmp.Compare(x.id, y.id) })
 		next := b.first + len(b.inodes)
 		full <- b
 		b = <-empty
-		*b = inodeBatch{next, b.inodes[:0], b.order[:0], b.names[:0], b.blocks[:0]}
+		*b = inodeBatch{next, b.inodes[:0], b.names[:0], b.blocks[:0]}
 	}
-	err := img.ReadInodes(func(in *hadoopfmt.Inode) error {
+	err := img.ReadInodesInRuns(func(in *hadoopfmt.Inode) error {
 		if err := c.appendInode(b, in); err != nil {
 			return inodeError(in, err)
 		}
@@ -96,10 +89,10 @@ func (c *converter) decodeInodes(ctx context.Context, img *hadoopfmt.Image, empt
 
 func (c *converter) appendInode(b *inodeBatch, in *hadoopfmt.Inode) error {
 	id := uint64(in.ID)
-	b.order = append(b.order, inodePosition{id, len(b.inodes)})
 	b.names = append(b.names, in.Name...)
 	b.blocks = append(b.blocks, in.Blocks...)
 	b.inodes = append(b.inodes, decodedInode{
+		id:     id,
 		name:   b.names[len(b.names)-len(in.Name):],
 		blocks: b.blocks[len(b.blocks)-len(in.Blocks):],
 	})
@@ -116,10 +109,10 @@ func (c *converter) appendInode(b *inodeBatch, in *hadoopfmt.Inode) error {
 }
 
 func (c *converter) addInodes(img *hadoopfmt.Image, b *inodeBatch) error {
-	for _, at := range b.order {
-		d := &b.inodes[at.index]
-		if err := c.b.AddInode(at.id, inode.UnsafeString(d.name), &d.attrs, d.blocks, d.writer); err != nil {
-			return locateInodeError(img, b.first+at.index, err)
+	for i := range b.inodes {
+		d := &b.inodes[i]
+		if err := c.b.AddInode(d.id, inode.UnsafeString(d.name), &d.attrs, d.blocks, d.writer); err != nil {
+			return locateInodeError(img, b.first+i, err)
 		}
 	}
 	return nil
@@ -127,7 +120,7 @@ func (c *converter) addInodes(img *hadoopfmt.Image, b *inodeBatch) error {
 
 // locateInodeError reads up to the inode at the given position again, to add its offset to err.
 func locateInodeError(img *hadoopfmt.Image, position int, err error) error {
-	located := img.ReadInodes(func(in *hadoopfmt.Inode) error {
+	located := img.ReadInodesInRuns(func(in *hadoopfmt.Inode) error {
 		if position == 0 {
 			return inodeError(in, err)
 		}
