@@ -92,6 +92,15 @@ func (img *Image) HasSection(name string) bool {
 	return ok
 }
 
+// LocateError adds the position of a section to an error that is not due to a single record. It
+// returns nil for nil.
+func (img *Image) LocateError(section string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &Error{File: img.Path, Section: section, Offset: img.sections[section].offset, Err: err}
+}
+
 func (img *Image) readSummary() (err error) {
 	img.Size, err = img.file.Size()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"redoubt/dfs"
@@ -102,12 +103,30 @@ func (c *converter) setECPolicyState(name string, state dfs.ECState) error {
 
 // resolve returns the ID of the live inode at a path.
 func (c *converter) resolve(name string) (uint64, error) {
-	names := strings.FieldsFunc(name, func(r rune) bool { return r == '/' })
+	names := strings.FieldsFunc(c.expandReservedPath(name), func(r rune) bool { return r == '/' })
 	err := c.b.State().ResolvePath(&c.path, names)
 	if err != nil || c.path.Last() == nil || c.path.IsInSnapshot() {
 		return 0, fmt.Errorf("%s does not exist", name)
 	}
 	return uint64(c.path.Last().ID), nil
+}
+
+// expandReservedPath returns the ordinary form of a path under /.reserved. Hadoop logs the path of
+// a snapshot operation as the client sent it.
+func (c *converter) expandReservedPath(name string) string {
+	if rest, ok := strings.CutPrefix(name, "/.reserved/raw"); ok {
+		name = rest
+	}
+	rest, ok := strings.CutPrefix(name, "/.reserved/.inodes/")
+	if !ok {
+		return name
+	}
+	number, below, _ := strings.Cut(rest, "/")
+	id, _ := strconv.ParseUint(number, 10, 64) // no inode has the ID 0
+	if dir, live := c.b.State().Path(dfs.InodeID(id)); live {
+		return path.Join(dir, below)
+	}
+	return name
 }
 
 // resolveParent returns the ID of a path's parent, and its last component.
@@ -236,17 +255,41 @@ func (c *converter) replayInodeEdit(e *hadoopfmt.Edit) error {
 		}
 		return c.b.Close(id, time)
 	case hadoopfmt.OpTruncate:
+		c.warnOfTruncatedSnapshot(e, id)
 		return c.b.Truncate(id, e.Length, blockFromEnd(e, 1), w, time)
 	case hadoopfmt.OpReassignLease:
 		return c.b.ReassignLease(id, e.NewName)
 	}
 	a := c.b.Attrs(id)
+	if removesNothing(e, &a) {
+		return nil
+	}
 	if err := c.changeAttrs(e, id, &a); err != nil {
 		return err
 	}
 	c.saveDirAttrs(id)
 	c.b.SetAttrs(id, &a)
 	return nil
+}
+
+// warnOfTruncatedSnapshot warns if an edit shortens a block of a snapshot instead of copying it.
+// Hadoop does that to some files that were renamed after the snapshot.
+func (c *converter) warnOfTruncatedSnapshot(e *hadoopfmt.Edit, id uint64) {
+	s := c.b.State()
+	b, inPlace := s.Block(blockFromEnd(e, 1).ID)
+	if inPlace && b.File == dfs.InodeID(id) && s.TruncateSplitsSnapshotBlock(b.File, e.Length) {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("Hadoop truncated %s (inode %d) without keeping "+
+			"a copy for its snapshots: the file may be damaged in them", e.Path, id))
+	}
+}
+
+// removesNothing reports whether an edit removes an ACL or a directory's storage policy that is not
+// set. Hadoop logs such an edit, but saves no attributes for snapshots.
+func removesNothing(e *hadoopfmt.Edit, a *namespace.Attrs) bool {
+	if e.Code == hadoopfmt.OpSetStoragePolicy {
+		return a.Type == dfs.TypeDirectory && a.Policy == 0 && e.StoragePolicy == 0
+	}
+	return e.Code == hadoopfmt.OpSetACL && len(a.ACL) == 0 && len(e.ACL) == 0
 }
 
 // blockFromEnd returns an edit's nth block from the end, counting from 1, or the zero Block.

@@ -27,7 +27,7 @@ func (c *converter) loadImage() error {
 	}
 	defer img.Close()
 	if err := c.loadCounters(img); err != nil {
-		return c.imageError("NS_INFO", err)
+		return img.LocateError(hadoopfmt.SectionNameSystem, err)
 	}
 	if err := c.loadClusterState(img); err != nil {
 		return err
@@ -47,14 +47,6 @@ func (c *converter) loadImage() error {
 		return err
 	}
 	return c.loadSnapshots(img, refs)
-}
-
-// imageError locates an inconsistency that is not due to a single record. It returns nil for nil.
-func (c *converter) imageError(section string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: section %s: %w", c.Source.ImagePath, section, err)
 }
 
 func (c *converter) loadCounters(img *hadoopfmt.Image) error {
@@ -236,5 +228,5 @@ func (c *converter) loadDirectories(img *hadoopfmt.Image, refs references) error
 	if err != nil {
 		return err
 	}
-	return c.imageError("INODE_DIR", c.b.FinishTree())
+	return img.LocateError(hadoopfmt.SectionDirEntries, c.b.FinishTree())
 }

@@ -77,6 +77,16 @@ type converter struct {
 // directive is what the report says about a cache directive.
 type directive struct{ path, pool string }
 
+func newConverter(ctx context.Context, opt Options, src *hadoopfmt.Source) *converter {
+	return &converter{
+		Result: Result{Source: src, Warnings: slices.Clone(src.Warnings)},
+		ctx:    ctx, opt: opt, b: namespace.NewBuilder(),
+		symlinks: map[uint64]string{}, pools: map[string]bool{}, directives: map[int64]directive{},
+		clamped: map[uint64]bool{}, provided: map[uint64]bool{}, ecPolicies: map[string]uint8{},
+		savedUntil: map[uint64]uint64{},
+	}
+}
+
 // Convert reads Hadoop's directories and returns their state, with a rolling upgrade in progress. It
 // writes nothing.
 func Convert(ctx context.Context, opt Options) (*Result, error) {
@@ -84,13 +94,7 @@ func Convert(ctx context.Context, opt Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &converter{
-		Result: Result{Source: src, Warnings: slices.Clone(src.Warnings)},
-		ctx:    ctx, opt: opt, b: namespace.NewBuilder(),
-		symlinks: map[uint64]string{}, pools: map[string]bool{}, directives: map[int64]directive{},
-		clamped: map[uint64]bool{}, provided: map[uint64]bool{}, ecPolicies: map[string]uint8{},
-		savedUntil: map[uint64]uint64{},
-	}
+	c := newConverter(ctx, opt, src)
 	if err := c.readEdits("checking edits", c.reserveInodeID); err != nil {
 		return nil, err
 	}

@@ -129,7 +129,7 @@ func TestReplayYieldsTheIDsAndBlocksOfHadoopsImage(t *testing.T) {
 }
 
 func TestImageWithManyBatchesOfSparseIDs(t *testing.T) {
-	const count = (inodeBatches + 1) * inodesPerBatch
+	const count = 4 * inodeBatches * inodesPerBatch
 	fs := vfs.NewMem()
 	require.NoError(t, imagegen.WriteNameDir(fs, sourceDir, count))
 	r, err := convert(fs)
@@ -176,6 +176,27 @@ func TestDeletingImportedSnapshotsKeepsTheOthersAndLeaksNothing(t *testing.T) {
 			}
 			require.EqualValues(t, len(want), s.Counts().Files+s.Counts().Directories)
 		})
+	}
+}
+
+func TestSnapshotMayListBlockThatHadoopDeleted(t *testing.T) {
+	r := convertSample(t, "deleted-block-3.4.3", false)
+	last, _ := r.State.LastBlock(lookUp(t, r.State, "/c/.snapshot/s1/tab\t").ID)
+	require.Equal(t, dfs.Block{ID: 1073741834, GenStamp: 1011, Length: 2 << 20}, last.Block)
+	requireLoadable(t, r)
+}
+
+func TestSnapshotRootWithoutDiffKeepsItsAttributes(t *testing.T) {
+	r := convertSample(t, "missing-diff-3.4.3", false)
+	require.EqualValues(t, 1798380246556, lookUp(t, r.State, "/.snapshot/s1").ModTime)
+	require.EqualValues(t, 1798380246895, lookUp(t, r.State, "/.snapshot/s2").ModTime)
+	requireLoadable(t, r)
+}
+
+func TestImagesOfOtherVersionsYieldTheSameNamespace(t *testing.T) {
+	for _, version := range []string{"2.7.7", "3.0.3", "3.2.4"} {
+		r := convertSample(t, "saved-by-"+version, false)
+		assertSameLines(t, readHadoopListing(t, "all-2.10.2"), listNamespace(t, r.State))
 	}
 }
 

@@ -83,26 +83,27 @@ func (c *converter) loadSnapshots(img *hadoopfmt.Image, refs references) error {
 	s := &snapshotConverter{converter: c, refs: refs, snapshots: map[uint64]*snapshotInfo{},
 		histories: map[uint64]*inodeHistory{}, arrivals: map[uint64]uint64{}}
 	if err := s.indexSnapshots(table.Snapshots); err != nil {
-		return c.imageError("SNAPSHOT", err)
+		return img.LocateError(hadoopfmt.SectionSnapshots, err)
 	}
 	if err := img.ReadDiffs(s.undoDiffs); err != nil {
 		return err
 	}
+	s.addMissingRootStates()
 	if err := s.walkSnapshots(img.NumInodes); err != nil {
 		return err
 	}
 	if err := s.addSnapshots(&table); err != nil {
-		return c.imageError("SNAPSHOT", err)
+		return img.LocateError(hadoopfmt.SectionSnapshots, err)
 	}
 	if err := s.addHistories(); err != nil {
-		return c.imageError("SNAPSHOT_DIFF", err)
+		return img.LocateError(hadoopfmt.SectionDiffs, err)
 	}
 	freed, err := c.b.FinishSnapshots()
 	if freed > 0 {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("skipped %d inodes of the image that no path "+
 			"leads to, not even in a snapshot; their blocks are deleted when you finalize", freed))
 	}
-	return c.imageError("SNAPSHOT_DIFF", err)
+	return img.LocateError(hadoopfmt.SectionDiffs, err)
 }
 
 func (s *snapshotConverter) indexSnapshots(list []hadoopfmt.Snapshot) error {
@@ -182,6 +183,32 @@ func (s *snapshotConverter) undoDiffs(list *hadoopfmt.DiffList) error {
 	}
 	slices.Reverse(h.states)
 	return s.ctx.Err()
+}
+
+// addMissingRootStates gives the root of each snapshot its own attributes, even if the directory has
+// no diff for that snapshot. Its children are then those of the next state.
+func (s *snapshotConverter) addMissingRootStates() {
+	for _, number := range s.numbers {
+		m := s.snapshots[number]
+		h := s.histories[m.Dir]
+		i, found := h.findState(number)
+		if found {
+			continue
+		}
+		state := pastState{until: number, attrs: &m.attrs, size: s.b.Size(m.Dir)}
+		if i < len(h.states) {
+			state.size = h.states[i].size
+		}
+		h.states = slices.Insert(h.states, i, state)
+		s.savedUntil[m.Dir] = max(s.savedUntil[m.Dir], number)
+	}
+}
+
+// findState returns the index of the state that a snapshot shows, and whether it ends there.
+func (h *inodeHistory) findState(snapshot uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(h.states, snapshot, func(p pastState, n uint64) int {
+		return cmp.Compare(p.until, n)
+	})
 }
 
 // undoChildChanges takes a directory back past one diff. changed maps the names in newer diffs to
@@ -359,9 +386,7 @@ type period struct {
 func (h *inodeHistory) splitIntoPeriods() (list []period) {
 	for _, at := range h.sightings {
 		for rest := at.snapshots; len(rest) > 0; {
-			state, _ := slices.BinarySearchFunc(h.states, rest[0], func(p pastState, n uint64) int {
-				return cmp.Compare(p.until, n)
-			})
+			state, _ := h.findState(rest[0])
 			n := len(rest)
 			if state < len(h.states) {
 				n = countUpTo(rest, h.states[state].until)

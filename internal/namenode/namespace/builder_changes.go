@@ -205,14 +205,14 @@ func (b *Builder) SetBlocks(id uint64, blocks []dfs.Block) error {
 	return err
 }
 
-// Close closes a file. As in HDFS, a snapshot that was taken while the file was open shows its
-// final length, but not the new modification time.
+// Close closes a file. As after a restart of HDFS, a snapshot that was taken while the file was open
+// shows its final length and modification time, unless it captures open files.
 func (b *Builder) Close(id uint64, time int64) error {
 	slot, err := b.resolveFile(id, true)
 	if err != nil {
 		return err
 	}
-	b.s.completeBlocksAndClose(b.s.tree.EditInode(slot, inode.Update), time)
+	b.s.completeBlocksAndClose(b.s.tree.EditInode(slot, inode.WriterUpdate), time)
 	b.s.finishCopyOnTruncate(id, new(op.BlockChange))
 	return nil
 }
