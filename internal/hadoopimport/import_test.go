@@ -181,8 +181,10 @@ func TestDeletingImportedSnapshotsKeepsTheOthersAndLeaksNothing(t *testing.T) {
 
 func TestSnapshotMayListBlockThatHadoopDeleted(t *testing.T) {
 	r := convertSample(t, "deleted-block-3.4.3", false)
-	last, _ := r.State.LastBlock(lookUp(t, r.State, "/c/.snapshot/s1/tab\t").ID)
-	require.Equal(t, dfs.Block{ID: 1073741834, GenStamp: 1011, Length: 2 << 20}, last.Block)
+	for name, length := range map[string]int64{"/b/.snapshot/s1/é": 14288, "/c/.snapshot/s3/é": 475879} {
+		last, _ := r.State.LastBlock(lookUp(t, r.State, name).ID)
+		require.Equal(t, dfs.Block{ID: 1073741839, GenStamp: 1019, Length: length}, last.Block)
+	}
 	requireLoadable(t, r)
 }
 

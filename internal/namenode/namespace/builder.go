@@ -422,12 +422,17 @@ func (b *Builder) retainDeletedInode(slot uint32) {
 func (b *Builder) retainLostBlocks(id uint64) error {
 	t, h := &b.s.tree, &b.s.history
 	file, shadow := t.SlotByID(id), uint32(0)
+	longest := map[dfs.BlockID]int64{} // versions may disagree on a block's length
+	for _, block := range b.lostBlocks[id] {
+		longest[block.ID] = max(longest[block.ID], block.Length)
+	}
 	for _, block := range b.lostBlocks[id] {
 		if ref := t.LookupBlockRef(block.ID); ref != 0 {
 			owner := t.InodeAt(t.FileSlotOfBlock(ref)).ID()
 			h.recordFilesSharingBlocks(cmp.Or(h.snap.shadowOwner[owner], owner), id)
 			continue
 		}
+		block.Length = longest[block.ID]
 		if err := b.admitNewBlock(file, block); err != nil {
 			return err
 		}
