@@ -14,7 +14,10 @@ import org.apache.hadoop.hdfs.protocol.HdfsConstants.SafeModeAction;
 import org.apache.hadoop.hdfs.security.token.block.ExportedBlockKeys;
 import org.apache.hadoop.hdfs.server.datanode.DataStorage;
 import org.apache.hadoop.hdfs.server.namenode.EditLogFileOutputStream;
+import org.apache.hadoop.hdfs.server.namenode.FSDirectory;
+import org.apache.hadoop.hdfs.server.namenode.FSNamesystem;
 import org.apache.hadoop.hdfs.server.namenode.NameNode;
+import org.apache.hadoop.hdfs.server.namenode.NameNodeAdapter;
 import org.apache.hadoop.hdfs.server.protocol.*;
 import org.apache.hadoop.hdfs.util.StripedBlockUtil;
 import org.apache.hadoop.io.EnumSetWritable;
@@ -30,7 +33,7 @@ import org.apache.hadoop.util.VersionInfo;
  *
  * <pre>
  * build SEED DIR   writes the name directory DIR/name and its dump DIR/hadoop.txt, or
- *                  DIR/unloadable.txt if Hadoop cannot load what it has written
+ *                  DIR/unloadable.txt if Hadoop cannot save, load or list its own namespace
  * dump URI FILE    writes one line for each entry, also of snapshots, and for each block
  * </pre>
  *
@@ -57,6 +60,7 @@ public class RandomNamespace {
     this.nameNode = nameNode;
     this.client = client;
     server = nameNode.getRpcServer();
+    NameNodeAdapter.setLeasePeriod(nameNode.getNamesystem(), 1L << 40, 1L << 40); // no stall ends a lease
     for (int i = 1; i <= 5; i++) {
       var id = new DatanodeID("127.0.0.1", "localhost", "dn" + i, i, i, i, i);
       dataNodes.put("dn" + i, server.registerDatanode(new DatanodeRegistration(
@@ -232,7 +236,10 @@ public class RandomNamespace {
         client.setXAttr(pickEntry(), XAttrHelper.buildXAttr(xattr, value), EnumSet.allOf(XAttrSetFlag.class));
       }
       case 9 -> client.removeXAttr(pickEntry(), XAttrHelper.buildXAttr(xattr));
-      case 10 -> client.setQuota(pickDir(), pick(-1L, 1000L, 2000L), pick(-1L, 1L << 40), null);
+      case 10 -> {
+        String dir = pickDir(); // a restart of Hadoop forgets that the root's name quota was cleared
+        client.setQuota(dir, pick(dir.equals("/") ? 3000L : -1L, 1000L, 2000L), pick(-1L, 1L << 40), null);
+      }
       case 11 -> client.setQuota(pickDir(), HdfsConstants.QUOTA_DONT_SET, pick(-1L, 1L << 39), pick(STORAGE_TYPES));
       case 12 -> client.setStoragePolicy(pickEntry(), pick("HOT", "WARM", "COLD", "ONE_SSD", "ALL_SSD"));
       case 13 -> client.unsetStoragePolicy(pickEntry());
@@ -286,12 +293,21 @@ public class RandomNamespace {
     var conf = new Configuration(defaults);
     conf.set("dfs.namenode.name.dir", work.toURI().toString());
     conf.setBoolean("dfs.image.compress", random.nextInt(4) == 0);
+    if (random.nextInt(4) == 0) {
+      conf.setBoolean("dfs.namenode.snapshot.capture.openfiles", true);
+      FileUtils.touch(new File(dir, "capture-open-files"));
+    }
     NameNode.format(new Configuration(conf));
     var nameNode = new NameNode(new Configuration(conf));
     try (var client = new DFSClient(nameNode.getNameNodeAddress(), conf)) {
       new RandomNamespace(random, nameNode, client.getNamenode()).runWorkload();
       nameNode.getFSImage().getEditLog().logSync();
       FileUtils.copyDirectory(new File(work, "current"), new File(dir, "name/current")); // as after a kill
+    } catch (RemoteException e) {
+      // saveNamespace exits if it finds the namespace corrupt.
+      if (!e.getClassName().equals(ExitUtil.ExitException.class.getName())) throw e;
+      FileUtils.write(new File(dir, "unloadable.txt"), e.toString(), StandardCharsets.UTF_8);
+      return;
     } finally {
       nameNode.stop();
     }
@@ -303,7 +319,9 @@ public class RandomNamespace {
       return;
     }
     try {
-      dump(DFSUtilClient.getNNUri(nameNode.getNameNodeAddress()), new File(dir, "hadoop.txt"));
+      dump(DFSUtilClient.getNNUri(nameNode.getNameNodeAddress()), nameNode.getNamesystem(), new File(dir, "hadoop.txt"));
+    } catch (IOException e) {
+      FileUtils.write(new File(dir, "unloadable.txt"), e.toString(), StandardCharsets.UTF_8);
     } finally {
       nameNode.stop();
     }
@@ -318,12 +336,13 @@ public class RandomNamespace {
 
   static String quote(String path) { return '"' + path.replace("\n", "\\n").replace("\t", "\\t").replace("n".repeat(255), "n{255}") + '"'; }
 
-  static void dump(URI uri, File file) throws IOException {
+  /** Dumps a namespace. hadoop is null for Redoubt. */
+  static void dump(URI uri, FSNamesystem hadoop, File file) throws IOException {
     var out = new StringBuilder();
     try (var client = new DFSClient(uri, defaults)) {
       var nn = client.getNamenode();
       nn.setSafeMode(SafeModeAction.SAFEMODE_LEAVE, false); // no DataNode will report
-      dumpTree(nn, "/", nn.getFileInfo("/"), out);
+      dumpTree(nn, hadoop, "/", nn.getFileInfo("/"), out);
       var snapshottable = new TreeSet<String>();
       for (var dir : Objects.requireNonNullElse(nn.getSnapshottableDirListing(), new SnapshottableDirectoryStatus[0])) {
         snapshottable.add(dir.getFullPath().toUri().getPath());
@@ -331,7 +350,7 @@ public class RandomNamespace {
       for (String dir : snapshottable) {
         out.append(quote(dir) + " snapshottable\n");
         String snapshots = join(dir, ".snapshot");
-        for (var s : list(nn, snapshots)) dumpTree(nn, join(snapshots, s.getLocalName()), s, out);
+        for (var s : list(nn, snapshots)) dumpTree(nn, hadoop, join(snapshots, s.getLocalName()), s, out);
       }
       for (var open = client.listOpenFiles("/"); open.hasNext(); ) {
         var f = open.next();
@@ -343,36 +362,66 @@ public class RandomNamespace {
     FileUtils.write(file, out, StandardCharsets.UTF_8);
   }
 
-  static void dumpTree(ClientProtocol nn, String path, HdfsFileStatus s, StringBuilder out) throws IOException {
+  static boolean exists(FSNamesystem hadoop, ExtendedBlock b) {
+    var stored = hadoop.getBlockManager().getStoredBlock(b.getLocalBlock());
+    return stored != null && stored.getGenerationStamp() == b.getGenerationStamp();
+  }
+
+  /** Fails if Hadoop has miscounted a directory's children in a snapshot, so that it lists only some. */
+  static void checkChildCount(FSNamesystem hadoop, String dir) throws IOException {
+    var inodes = hadoop.getFSDirectory().getINodesInPath(dir, FSDirectory.DirOp.READ);
+    var children = inodes.getLastINode().asDirectory().getChildrenList(inodes.getPathSnapshotId());
+    int count = 0;
+    for (var child : children) count++;
+    if (count != children.size()) throw new IOException(dir + " lists " + children.size() + " of its " + count + " children");
+  }
+
+  static void dumpTree(ClientProtocol nn, FSNamesystem hadoop, String path, HdfsFileStatus s, StringBuilder out) throws IOException {
     var xattrs = new TreeSet<String>();
     for (XAttr x : nn.getXAttrs(path, null)) {
       xattrs.add(XAttrHelper.getPrefixedName(x) + ":" + (x.getValue() == null ? "" : HexFormat.of().formatHex(x.getValue())));
     }
-    var policy = s.getErasureCodingPolicy();
+    // For these three fields, Hadoop's listings contradict its getFileInfo.
+    var info = nn.getFileInfo(path);
+    var policy = info.getErasureCodingPolicy();
+    String fromInfo = "policy=" + info.getStoragePolicy() + "\tec=" + (policy == null ? "" : policy.getName()) + "\tchildren=" + info.getChildrenNum();
     out.append(String.join("\t", quote(path), "id=" + s.getFileId(), "mode=" + s.getPermission(), "owner=" + s.getOwner(),
-        "group=" + s.getGroup(), "mtime=" + s.getModificationTime(), "atime=" + s.getAccessTime(), "policy=" + s.getStoragePolicy(),
-        "ec=" + (policy == null ? "" : policy.getName()), "acl=" + nn.getAclStatus(path).getEntries(), "xattrs=" + xattrs));
+        "group=" + s.getGroup(), "mtime=" + s.getModificationTime(), "atime=" + s.getAccessTime(), fromInfo,
+        "acl=" + nn.getAclStatus(path).getEntries(), "xattrs=" + xattrs));
     if (s.isDirectory()) {
+      if (hadoop != null) checkChildCount(hadoop, path);
       if (!path.contains("/.snapshot/")) {
         var quota = nn.getQuotaUsage(path);
         out.append("\tquota=" + quota.getQuota() + "," + quota.getSpaceQuota());
         for (var type : STORAGE_TYPES) out.append("," + quota.getTypeQuota(type));
       }
       out.append("\n");
-      for (var child : list(nn, path)) dumpTree(nn, join(path, child.getLocalName()), child, out);
+      for (var child : list(nn, path)) dumpTree(nn, hadoop, join(path, child.getLocalName()), child, out);
       return;
     }
     var blocks = nn.getBlockLocations(path, 0, Long.MAX_VALUE);
-    out.append("\tlength=" + s.getLen() + "\treplication=" + s.getReplication() + "\tblocksize=" + s.getBlockSize()
-        + "\topen=" + blocks.isUnderConstruction() + "\n");
     var byOffset = new TreeMap<Long, ExtendedBlock>();
     if (blocks.isUnderConstruction() && blocks.getLastLocatedBlock() != null) {
       byOffset.put(blocks.getLastLocatedBlock().getStartOffset(), blocks.getLastLocatedBlock().getBlock());
     }
     for (var b : blocks.getLocatedBlocks()) byOffset.put(b.getStartOffset(), b.getBlock());
+    var last = byOffset.lastEntry();
+    var stored = hadoop == null || last == null ? null : hadoop.getBlockManager().getStoredBlock(last.getValue().getLocalBlock());
+    var truncating = stored == null || stored.isComplete() ? null : stored.getUnderConstructionFeature().getTruncateBlock();
+    // While a truncation is pending, Redoubt already shows the new length, and still the old block.
+    long fileLength = truncating == null ? s.getLen() : Math.min(s.getLen(), last.getKey() + truncating.getNumBytes());
+    if (truncating != null && truncating.getBlockId() != stored.getBlockId()) {
+      byOffset.put(last.getKey(), new ExtendedBlock(last.getValue().getBlockPoolId(), truncating));
+    }
+    out.append("\tlength=" + fileLength + "\treplication=" + s.getReplication() + "\tblocksize=" + s.getBlockSize()
+        + "\topen=" + blocks.isUnderConstruction() + "\n");
+    // After a rename, Hadoop may delete or truncate a block that a snapshot still lists.
+    if (hadoop != null && path.contains("/.snapshot/") && !byOffset.values().stream().allMatch(b -> exists(hadoop, b))) {
+      out.append(quote(path) + " has a block that does not exist\n");
+    }
     byOffset.forEach((offset, b) -> {
       // A block may have grown since a snapshot. Readers stop at the file's length.
-      long length = Math.min(b.getNumBytes(), s.getLen() - offset);
+      long length = Math.min(b.getNumBytes(), fileLength - offset);
       if (length <= 0 && !blocks.isUnderConstruction()) return;
       out.append(quote(path) + " block at " + offset + "\tblock=" + b.getBlockPoolId() + ":" + b.getBlockId()
           + "\tstamp=" + b.getGenerationStamp() + "\tbytes=" + length + "\n");
@@ -392,13 +441,15 @@ public class RandomNamespace {
         "dfs.namenode.redundancy.interval.seconds", "3600", "dfs.namenode.stale.datanode.interval", "3600000",
         "dfs.namenode.handler.count", "1", "dfs.namenode.edits.asynclogging", "false",
         "dfs.namenode.top.enabled", "false").forEach(defaults::set);
+    defaults.set("dfs.namenode.heartbeat.recheck-interval", "3600000"); // no stall makes a DataNode dead
+    defaults.set("ipc.client.rpc-timeout.ms", "0");
     responses.println("ready");
     var in = new BufferedReader(new InputStreamReader(System.in));
     for (String line; (line = in.readLine()) != null; ) {
       String[] words = line.split("\t");
       try {
         if (words[0].equals("build")) build(Long.parseLong(words[1]), new File(words[2]));
-        else dump(URI.create(words[1]), new File(words[2]));
+        else dump(URI.create(words[1]), null, new File(words[2]));
         responses.println("ok");
       } catch (IOException | RuntimeException e) {
         e.printStackTrace();

@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -25,76 +27,107 @@ var (
 // Hadoop's client must see the same entries and blocks on both NameNodes, also in all snapshots.
 func TestImportMatchesHadoopOnRandomNamespaces(t *testing.T) {
 	skipWithoutHadoop(t)
+	const seedsPerJVM = 40 // Hadoop's stopped NameNodes leak memory
 	corpus := cmp.Or(*importCorpus, t.TempDir())
-	jvm := startJavaProgram(t, "", "RandomNamespace.java")
-	call := func(t *testing.T, words ...string) {
-		_, err := fmt.Fprintln(jvm.in, strings.Join(words, "\t"))
-		require.NoError(t, err)
-		require.Equal(t, "ok", jvm.readLine(t))
-	}
 	unloadable := 0
-	for i := range *importSeeds {
-		seed := strconv.Itoa(i + 1)
-		t.Run(seed, func(t *testing.T) {
-			dir := filepath.Join(corpus, seed)
-			if _, err := os.Stat(dir); err != nil {
-				call(t, "build", seed, dir)
+	for first := 1; first <= *importSeeds; first += seedsPerJVM {
+		last := min(first+seedsPerJVM-1, *importSeeds)
+		t.Run(fmt.Sprint(first, "-", last), func(t *testing.T) {
+			tool := &namespaceTool{jvm: startJavaProgram(t, "", "RandomNamespace.java")}
+			for i := first; i <= last; i++ {
+				seed := strconv.Itoa(i)
+				t.Run(seed, func(t *testing.T) {
+					dir := filepath.Join(corpus, seed)
+					if _, err := os.Stat(dir); err != nil {
+						require.Equal(t, "ok", tool.call(t, "build", seed, dir))
+					}
+					if reason, err := os.ReadFile(filepath.Join(dir, "unloadable.txt")); err == nil {
+						unloadable++
+						t.Logf("nothing to compare: Hadoop has corrupted its namespace: %.200s", reason)
+						return
+					}
+					importAndCompare(t, tool, dir)
+				})
 			}
-			if reason, err := os.ReadFile(filepath.Join(dir, "unloadable.txt")); err == nil {
-				unloadable++
-				t.Logf("nothing to compare: Hadoop cannot load its own files: %s", reason)
-				return
-			}
-			p := &processCluster{settings: []string{
-				"-D", "dfs.namenode.name.dir=" + t.TempDir(),
-				"-D", "dfs.namenode.rpc-address=127.0.0.1:0",
-				"-D", "dfs.namenode.http-address=127.0.0.1:0",
-				"-D", "dfs.namenode.safemode.threshold-pct=0",
-				"-D", "dfs.namenode.safemode.extension=0",
-				"-D", "dfs.namenode.accesstime.precision=0",
-			}}
-			args := slices.Concat([]string{"import"}, p.settings, []string{filepath.Join(dir, "name")})
-			runToSuccess(t, exec.Command(programPath(t, "namenode"), args...))
-			_, serving := p.startServer(t, `msg=serving rpc=(\S+)`, "namenode")
-			call(t, "dump", "hdfs://"+serving[1], filepath.Join(dir, "redoubt.txt"))
-
-			want, got := readDump(t, dir, "hadoop.txt"), readDump(t, dir, "redoubt.txt")
-			for _, line := range want {
-				if !slices.Contains(got, line) {
-					t.Errorf("Hadoop:  %s", line)
-				}
-			}
-			for _, line := range got {
-				if !slices.Contains(want, line) {
-					t.Errorf("Redoubt: %s", line)
-				}
-			}
-			require.True(t, t.Failed() || slices.Equal(want, got), "the order differs")
 		})
 	}
+	t.Logf("Hadoop corrupted %d of its namespaces", unloadable)
 	require.LessOrEqual(t, unloadable, *importSeeds/2)
 }
 
-// knownDifferences match the fields that are not compared; the two groups are kept. They are listed
-// in docs/guides/migration.md.
-var knownDifferences = []*regexp.Regexp{
-	// In a snapshot, Hadoop shows current storage policies, and lets directories inherit the current
-	// erasure coding policy.
-	regexp.MustCompile(`(/\.snapshot/.*)\tpolicy=\d+(\t)`),
-	regexp.MustCompile(`(/\.snapshot/.*)\tec=[^\t]*(\t.*\]\n)`),
-	// Hadoop lists a striped file with a storage policy that does not apply to it.
-	regexp.MustCompile(`(\t)policy=(?:0|5|10)(\tec=\w.*\tlength=)`),
-	// The modification times of some files in snapshots differ.
-	regexp.MustCompile(`(/\.snapshot/.*)\tmtime=\d+(.*\tlength=)`),
+// namespaceTool is a running RandomNamespace.java.
+type namespaceTool struct {
+	mu  sync.Mutex // guards jvm
+	jvm *loadGenerator
 }
+
+func (n *namespaceTool) call(t *testing.T, words ...string) (response string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_, err := fmt.Fprintln(n.jvm.in, strings.Join(words, "\t"))
+	require.NoError(t, err)
+	return n.jvm.readLine(t)
+}
+
+func importAndCompare(t *testing.T, tool *namespaceTool, dir string) {
+	p := &processCluster{settings: []string{
+		"-D", "dfs.namenode.name.dir=" + t.TempDir(),
+		"-D", "dfs.namenode.rpc-address=127.0.0.1:0",
+		"-D", "dfs.namenode.http-address=127.0.0.1:0",
+		"-D", "dfs.namenode.safemode.threshold-pct=0",
+		"-D", "dfs.namenode.safemode.extension=0",
+		"-D", "dfs.namenode.accesstime.precision=0",
+		"-D", "dfs.namenode.lease-hard-limit-sec=86400",
+	}}
+	if _, err := os.Stat(filepath.Join(dir, "capture-open-files")); err == nil {
+		p.settings = append(p.settings, "-D", "dfs.namenode.snapshot.capture.openfiles=true")
+	}
+	args := slices.Concat([]string{"import"}, p.settings, []string{filepath.Join(dir, "name")})
+	runToSuccess(t, exec.Command(programPath(t, "namenode"), args...))
+	_, serving := p.startServer(t, `msg=serving rpc=(\S+)`, "namenode")
+
+	// For 30 s, a NameNode withholds the open blocks that no DataNode has reported. Start the other
+	// NameNodes in the meantime.
+	t.Parallel()
+	var response string
+	for range 100 {
+		response = tool.call(t, "dump", "hdfs://"+serving[1], filepath.Join(dir, "redoubt.txt"))
+		if !strings.Contains(response, "SafeModeException") {
+			break
+		}
+		time.Sleep(2 * time.Second)
+	}
+	require.Equal(t, "ok", response)
+
+	want, got := readDump(t, dir, "hadoop.txt"), readDump(t, dir, "redoubt.txt")
+	for _, line := range slices.Clone(want) {
+		if path, ok := strings.CutSuffix(line, " has a block that does not exist"); ok {
+			t.Logf("blocks not compared: on Hadoop, %s", line)
+			isBlock := func(l string) bool { return l == line || strings.HasPrefix(l, path+" block at ") }
+			want, got = slices.DeleteFunc(want, isBlock), slices.DeleteFunc(got, isBlock)
+		}
+	}
+	for _, line := range want {
+		if !slices.Contains(got, line) {
+			t.Errorf("Hadoop:  %s", line)
+		}
+	}
+	for _, line := range got {
+		if !slices.Contains(want, line) {
+			t.Errorf("Redoubt: %s", line)
+		}
+	}
+	require.True(t, t.Failed() || slices.Equal(want, got), "the order differs")
+}
+
+// policyInSnapshot matches a field that is not compared: in a snapshot, Hadoop shows the current
+// storage policy. See docs/reference/differences.md.
+var policyInSnapshot = regexp.MustCompile(`(/\.snapshot/.*)\tpolicy=\d+`)
 
 func readDump(t *testing.T, dir, name string) []string {
 	data, err := os.ReadFile(filepath.Join(dir, name))
 	require.NoError(t, err)
 	// Hadoop has two ways to say that there is no name quota.
 	text := strings.ReplaceAll(string(data), "quota=9223372036854775807,", "quota=-1,")
-	for _, field := range knownDifferences {
-		text = field.ReplaceAllString(text, "$1$2")
-	}
-	return strings.Split(text, "\n")
+	return strings.Split(policyInSnapshot.ReplaceAllString(text, "$1"), "\n")
 }
