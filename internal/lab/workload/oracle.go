@@ -146,7 +146,7 @@ type oracle struct {
 	files       []*file // files that may exist
 	removed     []*file // files known not to exist
 	powerLosses int
-	recording *RestorePoint // the restore point that is being created, or nil
+	recording   *RestorePoint // the restore point that is being created, or nil
 }
 
 // claimNewPath starts tracking a path that does not exist yet, and reserves it for the caller.
