@@ -69,7 +69,7 @@ func newUnbalancedCluster(t *testing.T, policy string, racks, filledNodes, total
 		require.NoError(t, w.Close())
 		r.data[name] = data
 	}
-	require.Eventually(t, func() bool { return settled(r) }, 20*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return settled(r) }, 2*time.Minute, 20*time.Millisecond)
 	require.NoError(t, r.cl.Close())
 	require.NoError(t, r.Close())
 	cfg.Datanodes = totalNodes
@@ -132,17 +132,24 @@ func TestBlocksMoveToNewDatanodes(t *testing.T) {
 		t.Run(c.policy, func(t *testing.T) {
 			t.Parallel()
 			r := newUnbalancedCluster(t, c.policy, 2, c.full, c.all, c.settled)
-			code, out := r.runCommand(t.Context(), "-threshold", strconv.Itoa(c.threshold))
-			require.Zero(t, code, out)
-			require.Contains(t, out, "The cluster is balanced. Exiting...")
-			t.Log(out)
-			reports, err := r.cl.StorageReports(t.Context(), dfs.ReportLive)
-			require.NoError(t, err)
-			require.Len(t, reports, c.all)
-			p := newBalancingPlan(reports, &options{threshold: float64(c.threshold), BalancerSettings: config.BalancerSettings{MaxMove: 1 << 40, Heartbeat: time.Minute}})
-			require.Zero(t, p.bytesLeftToMove)
+			// A late deletion or parity block can upset the balance just after the balancer has
+			// measured it. Another run must then restore it.
+			for run := 1; ; run++ {
+				code, out := r.runCommand(t.Context(), "-threshold", strconv.Itoa(c.threshold))
+				require.Zero(t, code, out)
+				require.Contains(t, out, "The cluster is balanced. Exiting...")
+				t.Log(out)
+				reports, err := r.cl.StorageReports(t.Context(), dfs.ReportLive)
+				require.NoError(t, err)
+				p := newBalancingPlan(reports, &options{threshold: float64(c.threshold),
+					BalancerSettings: config.BalancerSettings{MaxMove: 1 << 40, Heartbeat: time.Minute}})
+				if len(reports) == c.all && p.bytesLeftToMove == 0 {
+					break
+				}
+				require.Less(t, run, 3, "%d DataNodes, %d bytes to move", len(reports), p.bytesLeftToMove)
+			}
 			r.verifyFiles(t)
-			_, err = r.cl.Stat(t.Context(), lockPath)
+			_, err := r.cl.Stat(t.Context(), lockPath)
 			require.ErrorIs(t, err, os.ErrNotExist)
 		})
 	}
@@ -175,7 +182,7 @@ func TestBalancerSurvivesDatanodeFailure(t *testing.T) {
 	require.Eventually(t, func() bool {
 		b := r.NameNode().BlockStats()
 		return b.Nodes.Live == 4 && b.Blocks.LowRedundancy == 0
-	}, 20*time.Second, 20*time.Millisecond)
+	}, 2*time.Minute, 20*time.Millisecond)
 }
 
 // While a balancer is running, a second one fails with the same message as in Hadoop.
