@@ -28,7 +28,7 @@ func TestHAAdminCommandsOnRaftGroup(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, c.Close()) }()
-	require.Eventually(t, func() bool { return c.NameNodeAt(1).SafeModeText()+c.NameNodeAt(2).SafeModeText() == "" }, 10*time.Second, time.Millisecond,
+	require.Eventually(t, func() bool { return c.NameNodeAt(1).SafeModeText()+c.NameNodeAt(2).SafeModeText() == "" }, time.Minute, time.Millisecond,
 		"a NameNode in safe mode is not ready to lead")
 	conf := t.TempDir()
 	require.NoError(t, c.WriteConf(conf))

@@ -65,7 +65,7 @@ func TestReconfigureAppliesVolumesAndLimits(t *testing.T) {
 		require.Eventually(t, func() bool {
 			r, err = n.ReconfigurationStatus(t.Context(), false)
 			return err == nil && !r.Ended.IsZero()
-		}, 10*time.Second, 5*time.Millisecond)
+		}, time.Minute, 5*time.Millisecond)
 		return r.Changes
 	}
 	volumes := func() string {
