@@ -1,6 +1,9 @@
 package blockmanager
 
 import (
+	"math/bits"
+	"slices"
+
 	"redoubt/dfs"
 	"redoubt/internal/idtable"
 	"redoubt/internal/namenode/planner"
@@ -11,17 +14,20 @@ import (
 type replicaSlot uint32
 
 const (
-	slotStorage  replicaSlot = 1<<22 - 1 // mask of the replica's storage number (its index plus 1)
-	slotCorrupt  replicaSlot = 1 << 23   // the replica is corrupt or stale; details in blocksMap.corrupt
-	slotExcess   replicaSlot = 1 << 24   // the replica is excess and chosen for deletion
-	slotSent     replicaSlot = 1 << 25   // the command to delete this replica has been sent
-	slotVerified replicaSlot = 1 << 26   // the replica was written or verified since its DataNode registered
-	slotMoved    replicaSlot = 1 << 27   // the replica is excess because it was moved to another storage
+	slotStorage  replicaSlot = 1<<22 - 1    // mask of the replica's storage number (its index plus 1)
+	slotLink     replicaSlot = 1 << linkBit // not a replica: the other bits number an overflowSlots
+	slotCorrupt  replicaSlot = 1 << 23      // the replica is corrupt or stale; details in blocksMap.corrupt
+	slotExcess   replicaSlot = 1 << 24      // the replica is excess and chosen for deletion
+	slotSent     replicaSlot = 1 << 25      // the command to delete this replica has been sent
+	slotVerified replicaSlot = 1 << 26      // the replica was written or verified since its DataNode registered
+	slotMoved    replicaSlot = 1 << 27      // the replica is excess because it was moved to another storage
 
 	// slotEpoch masks the bits that record which full block report last listed the replica.
 	slotEpoch replicaSlot = (epochs - 1) * epochStep
 	epochStep replicaSlot = 1 << 28
 	epochs                = 16
+
+	linkBit = 22
 )
 
 // maxStorages is the most storages that a replicaSlot can distinguish, about four million.
@@ -30,11 +36,10 @@ const maxStorages = int(slotStorage) - 1
 // A hundred million blocks take 2 GB of records, which the garbage collector never scans. To keep
 // records small, each property is one flag bit, and only rare properties have a map entry.
 
-// blockRecord holds the replicas and flags of one block in 20 bytes, like HDFS's BlockInfo.
-// Replicas beyond the third go to a chain of overflow nodes.
+// blockRecord holds the replicas and flags of one block in 16 bytes, like HDFS's BlockInfo.
+// If there are more than three replicas, the last slot links to a chain of overflowSlots.
 type blockRecord struct {
 	slots [3]replicaSlot
-	next  uint32 // 1-based link to the replicas beyond the third; 0 if none
 	flags uint32
 }
 
@@ -91,11 +96,8 @@ func counterDelta(on bool) int64 {
 	return -1
 }
 
-// overflowSlots holds up to three more replicas of a blockRecord.
-type overflowSlots struct {
-	slots [3]replicaSlot
-	next  uint32
-}
+// overflowSlots holds two to four more replicas of a blockRecord, or three and another link.
+type overflowSlots [4]replicaSlot
 
 const (
 	pageBits          = 10
@@ -115,7 +117,7 @@ type blockTable struct {
 	recordCount    uint32   // number of records ever allocated from pages
 	freeRecords    []uint32 // numbers of the records that can be reused
 	overflow       [][]overflowSlots
-	free           uint32 // 1-based index of the first unused overflowSlots; 0 if none
+	free           replicaSlot // link to the chain of unused overflowSlots; 0 if none
 	overflowCount  uint32
 	used           int64 // number of records in use
 	internalBlocks int64 // number of records for internal blocks
@@ -206,8 +208,8 @@ func (t *blockTable) freeRecord(id dfs.BlockID) {
 	if r == nil {
 		return
 	}
-	for r.next != 0 {
-		t.freeFirstOverflowSlots(r)
+	for r.slots[len(r.slots)-1]&slotLink != 0 {
+		t.removeReplicaSlot(r, &r.slots[0])
 	}
 	*r = blockRecord{}
 	t.adjustInternalBlockCount(id, -1)
@@ -238,90 +240,77 @@ func (t *blockTable) setFlag(id dfs.BlockID, flag uint32, on bool) bool {
 	return true
 }
 
-// overflowSlotsAt returns the overflowSlots with the 1-based index n.
-func (t *blockTable) overflowSlotsAt(n uint32) *overflowSlots {
-	n--
-	return &t.overflow[n>>overflowChunkBits][n&(1<<overflowChunkBits-1)]
+// followLink returns the overflowSlots that s links to, or nil if s is not a link.
+func (t *blockTable) followLink(s replicaSlot) []replicaSlot {
+	if s&slotLink == 0 {
+		return nil
+	}
+	n := bits.RotateLeft32(uint32(s), -linkBit) >> 1
+	return t.overflow[n>>overflowChunkBits][n&(1<<overflowChunkBits-1)][:]
+}
+
+// allocOverflowSlots returns a link to an unused overflowSlots, whose first slot is undefined.
+func (t *blockTable) allocOverflowSlots() replicaSlot {
+	if link := t.free; link != 0 {
+		t.free = t.followLink(link)[0]
+		return link
+	}
+	n := t.overflowCount
+	t.overflowCount++
+	if int(n>>overflowChunkBits) == len(t.overflow) {
+		t.overflow = append(t.overflow, make([]overflowSlots, 1<<overflowChunkBits))
+	}
+	return replicaSlot(bits.RotateLeft32(n<<1|1, linkBit))
+}
+
+// findChainEnd returns the last slots in the chain of r, and the link to them. The link is nil if
+// they are the record's own.
+func (t *blockTable) findChainEnd(r *blockRecord) (slots []replicaSlot, link *replicaSlot) {
+	for slots = r.slots[:]; slots[len(slots)-1]&slotLink != 0; slots = t.followLink(*link) {
+		link = &slots[len(slots)-1]
+	}
+	return slots, link
 }
 
 // findReplicaSlot returns block record r's replica on the storage with the given number, or nil.
+// The pointer is valid until a replica is added to r or removed from it.
 func (t *blockTable) findReplicaSlot(r *blockRecord, storage replicaSlot) *replicaSlot {
 	if r == nil {
 		return nil
 	}
-	for i := range r.slots {
-		if r.slots[i]&slotStorage == storage {
-			return &r.slots[i]
-		}
-	}
-	for n := r.next; n != 0; {
-		e := t.overflowSlotsAt(n)
-		for i := range e.slots {
-			if e.slots[i]&slotStorage == storage {
-				return &e.slots[i]
+	for slots := r.slots[:]; slots != nil; slots = t.followLink(slots[len(slots)-1]) {
+		for i, s := range slots {
+			if s&(slotLink|slotStorage) == storage {
+				return &slots[i]
 			}
 		}
-		n = e.next
 	}
 	return nil
 }
 
 // addReplicaSlot adds replica s to block record r, which must have none on the same storage.
 func (t *blockTable) addReplicaSlot(r *blockRecord, s replicaSlot) {
-	for i := range r.slots {
-		if r.slots[i] == 0 {
-			r.slots[i] = s
-			return
-		}
+	slots, _ := t.findChainEnd(r)
+	if i := slices.Index(slots, 0); i >= 0 {
+		slots[i] = s
+		return
 	}
-	if r.next != 0 {
-		e := t.overflowSlotsAt(r.next)
-		for i := range e.slots {
-			if e.slots[i] == 0 {
-				e.slots[i] = s
-				return
-			}
-		}
-	}
-	n := t.allocOverflowSlots()
-	*t.overflowSlotsAt(n) = overflowSlots{slots: [3]replicaSlot{s}, next: r.next}
-	r.next = n
-}
-
-func (t *blockTable) allocOverflowSlots() uint32 {
-	if n := t.free; n != 0 {
-		t.free = t.overflowSlotsAt(n).next
-		return n
-	}
-	if int(t.overflowCount>>overflowChunkBits) == len(t.overflow) {
-		t.overflow = append(t.overflow, make([]overflowSlots, 1<<overflowChunkBits))
-	}
-	t.overflowCount++
-	return t.overflowCount
-}
-
-func (t *blockTable) freeFirstOverflowSlots(r *blockRecord) {
-	n := r.next
-	e := t.overflowSlotsAt(n)
-	r.next = e.next
-	*e = overflowSlots{next: t.free}
-	t.free = n
+	last, link := &slots[len(slots)-1], t.allocOverflowSlots()
+	more := t.followLink(link)
+	more[0], more[1], *last = *last, s, link
 }
 
 // removeReplicaSlot removes replica s from block record r, moving the last replica into its slot.
 func (t *blockTable) removeReplicaSlot(r *blockRecord, s *replicaSlot) {
-	slots := &r.slots
-	if r.next != 0 {
-		slots = &t.overflowSlotsAt(r.next).slots
-	}
+	slots, link := t.findChainEnd(r)
 	last := len(slots) - 1
 	for slots[last] == 0 {
 		last--
 	}
 	*s = slots[last]
 	slots[last] = 0
-	if r.next != 0 && last == 0 {
-		t.freeFirstOverflowSlots(r)
+	if link != nil && last == 1 { // the remaining replica takes the place of the link
+		*link, slots[0], t.free = slots[0], t.free, *link
 	}
 }
 
@@ -330,19 +319,12 @@ func (t *blockTable) appendReplicaSlots(dst []replicaSlot, r *blockRecord) []rep
 	if r == nil {
 		return dst
 	}
-	for _, s := range r.slots {
-		if s != 0 {
-			dst = append(dst, s)
-		}
-	}
-	for n := r.next; n != 0; {
-		e := t.overflowSlotsAt(n)
-		for _, s := range e.slots {
-			if s != 0 {
+	for slots := r.slots[:]; slots != nil; slots = t.followLink(slots[len(slots)-1]) {
+		for _, s := range slots {
+			if s != 0 && s&slotLink == 0 {
 				dst = append(dst, s)
 			}
 		}
-		n = e.next
 	}
 	return dst
 }
