@@ -40,7 +40,7 @@ type internalBlockState struct {
 	recovered   bool  // an earlier recovery finalized this block at a stripe boundary
 }
 
-// recoverBlockGroup gives a block group's internal blocks a common length and fills in commit.
+// recoverBlockGroup truncates the internal blocks to a common group length and fills in commit.
 func (dn *DataNode) recoverBlockGroup(
 	ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode,
 	commit *control.CommitSyncRequest, log *slog.Logger,

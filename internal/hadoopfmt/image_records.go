@@ -21,7 +21,7 @@ type NameSystem struct {
 	RollingUpgradeStart                 int64       // 0 unless a rolling upgrade is in progress
 }
 
-// InodeType says whether an inode is a file, a directory or a symbolic link.
+// InodeType specifies whether an inode is a file, a directory or a symbolic link.
 type InodeType uint8
 
 // The inode types, with their values in the image.

@@ -185,7 +185,7 @@ func (s *snapshotConverter) undoDiffs(list *hadoopfmt.DiffList) error {
 	return s.ctx.Err()
 }
 
-// addMissingRootStates gives the root of each snapshot its own attributes, even if the directory has
+// addMissingRootStates records the attributes of each snapshot root, even if the directory has
 // no diff for that snapshot. Its children are then those of the next state.
 func (s *snapshotConverter) addMissingRootStates() {
 	for _, number := range s.numbers {

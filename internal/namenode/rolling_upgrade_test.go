@@ -189,7 +189,7 @@ func TestUpgradeStepsSurviveCrashes(t *testing.T) {
 	}
 }
 
-// A NameNode's request for a rollback counts whoever is elected, but only in a stopped cluster.
+// A NameNode's rollback request applies under any leader, but only in a stopped cluster.
 func TestUpgradeRollbackInRaftGroup(t *testing.T) {
 	for requester := range 3 {
 		runHATest(t, 0, func(tc *testCluster) {

@@ -418,7 +418,7 @@ func (b *Builder) retainDeletedInode(slot uint32) {
 	h.chargeRetainedInodeToQuota(slot)
 }
 
-// retainLostBlocks gives a file's shadow file the blocks of its versions that no file has.
+// retainLostBlocks adds to a file's shadow file the blocks of its versions that no file has.
 func (b *Builder) retainLostBlocks(id uint64) error {
 	t, h := &b.s.tree, &b.s.history
 	file, shadow := t.SlotByID(id), uint32(0)

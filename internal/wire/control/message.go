@@ -156,7 +156,7 @@ type HeartbeatReply struct {
 	Upgrade *UpgradeStatus // nil unless the NameNode is active
 }
 
-// UpgradeStatus tells a DataNode whether a rolling upgrade is in progress.
+// UpgradeStatus reports to a DataNode whether a rolling upgrade is in progress.
 type UpgradeStatus struct {
 	StartTime int64 // in Unix ms; 0 if no upgrade is in progress
 	Imported  bool  // the upgrade began with an import, so a rollback returns to Hadoop
