@@ -20,9 +20,11 @@ const (
 	ErasureCoding Level = 2
 	// ParityDigests adds the SHA-256 digests of the blocks in a parity group.
 	ParityDigests Level = 2
+	// VolumeLog adds the write-ahead log of a DataNode volume.
+	VolumeLog Level = 3
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
-	Latest Level = 2
+	Latest Level = 3
 )
 
 // Require returns a dfs.Unsupported error if a cluster at level l must not use something of the
