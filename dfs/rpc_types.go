@@ -57,6 +57,16 @@ type CreateRequest struct {
 	CanEncrypt    bool // the client supports encryption zones; required to write in one
 }
 
+// SmallFileRequest is a request to reserve the only block of a new file, or to create the file once
+// that block is written.
+type SmallFileRequest struct {
+	CreateRequest
+	Length  int64 // in bytes
+	Exclude []DatanodeID
+	Favored []string // preferred DataNodes, as host:port or host name
+	Block   BlockID  // the reserved block; 0 before the reservation and for an empty file
+}
+
 // AddBlockRequest is a request to allocate the next block of an open file.
 type AddBlockRequest struct {
 	Path     string

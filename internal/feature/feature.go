@@ -22,6 +22,8 @@ const (
 	ParityDigests Level = 2
 	// VolumeLog adds the write-ahead log of a DataNode volume.
 	VolumeLog Level = 3
+	// SmallFiles adds the edits with which a whole small file takes one commit.
+	SmallFiles Level = 3
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 3

@@ -2369,8 +2369,10 @@ type FsServerDefaults struct {
 	KeyProviderUri           *string                `protobuf:"bytes,9,opt,name=keyProviderUri" json:"keyProviderUri,omitempty"`
 	PolicyId                 *uint32                `protobuf:"varint,10,opt,name=policyId,def=0" json:"policyId,omitempty"`
 	SnapshotTrashRootEnabled *bool                  `protobuf:"varint,11,opt,name=snapshotTrashRootEnabled,def=0" json:"snapshotTrashRootEnabled,omitempty"`
-	unknownFields            protoimpl.UnknownFields
-	sizeCache                protoimpl.SizeCache
+	// Redoubt's extension, which others ignore: the NameNode has the methods of SmallFileRequest.
+	SmallFiles    *bool `protobuf:"varint,1000,opt,name=smallFiles" json:"smallFiles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 // Default values for FsServerDefaults fields.
@@ -2487,6 +2489,13 @@ func (x *FsServerDefaults) GetSnapshotTrashRootEnabled() bool {
 		return *x.SnapshotTrashRootEnabled
 	}
 	return Default_FsServerDefaults_SnapshotTrashRootEnabled
+}
+
+func (x *FsServerDefaults) GetSmallFiles() bool {
+	if x != nil && x.SmallFiles != nil {
+		return *x.SmallFiles
+	}
+	return false
 }
 
 type ContentSummary struct {
@@ -3896,7 +3905,7 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"\tpathIndex\x18\x02 \x02(\rR\tpathIndex\x12\x1e\n" +
 	"\n" +
 	"startAfter\x18\x03 \x02(\fR\n" +
-	"startAfter\"\x8c\x04\n" +
+	"startAfter\"\xad\x04\n" +
 	"\x10FsServerDefaults\x12\x1c\n" +
 	"\tblockSize\x18\x01 \x02(\x04R\tblockSize\x12*\n" +
 	"\x10bytesPerChecksum\x18\x02 \x02(\rR\x10bytesPerChecksum\x12(\n" +
@@ -3909,7 +3918,10 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"\x0ekeyProviderUri\x18\t \x01(\tR\x0ekeyProviderUri\x12\x1d\n" +
 	"\bpolicyId\x18\n" +
 	" \x01(\r:\x010R\bpolicyId\x12A\n" +
-	"\x18snapshotTrashRootEnabled\x18\v \x01(\b:\x05falseR\x18snapshotTrashRootEnabled\"\x8d\x04\n" +
+	"\x18snapshotTrashRootEnabled\x18\v \x01(\b:\x05falseR\x18snapshotTrashRootEnabled\x12\x1f\n" +
+	"\n" +
+	"smallFiles\x18\xe8\a \x01(\bR\n" +
+	"smallFiles\"\x8d\x04\n" +
 	"\x0eContentSummary\x12\x16\n" +
 	"\x06length\x18\x01 \x02(\x04R\x06length\x12\x1c\n" +
 	"\tfileCount\x18\x02 \x02(\x04R\tfileCount\x12&\n" +

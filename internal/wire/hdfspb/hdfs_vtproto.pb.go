@@ -1615,6 +1615,18 @@ func (m *FsServerDefaults) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SmallFiles != nil {
+		i--
+		if *m.SmallFiles {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x3e
+		i--
+		dAtA[i] = 0xc0
+	}
 	if m.SnapshotTrashRootEnabled != nil {
 		i--
 		if *m.SnapshotTrashRootEnabled {
@@ -3531,6 +3543,9 @@ func (m *FsServerDefaults) SizeVT() (n int) {
 	}
 	if m.SnapshotTrashRootEnabled != nil {
 		n += 2
+	}
+	if m.SmallFiles != nil {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -8593,6 +8608,27 @@ func (m *FsServerDefaults) UnmarshalVT(dAtA []byte) error {
 			}
 			b := bool(v != 0)
 			m.SnapshotTrashRootEnabled = &b
+		case 1000:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SmallFiles", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			b := bool(v != 0)
+			m.SmallFiles = &b
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

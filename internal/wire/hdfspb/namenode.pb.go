@@ -1029,6 +1029,128 @@ func (x *CreateRequest) GetStoragePolicy() string {
 	return ""
 }
 
+// The request of Redoubt's methods reserveSmallFile and commitSmallFile, which write a whole file
+// with one edit. The second returns a BoolResponse.
+type SmallFileRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Create        *CreateRequest         `protobuf:"bytes,1,req,name=create" json:"create,omitempty"`
+	Length        *uint64                `protobuf:"varint,2,req,name=length" json:"length,omitempty"`
+	ExcludeNodes  []*DatanodeInfo        `protobuf:"bytes,3,rep,name=excludeNodes" json:"excludeNodes,omitempty"`
+	FavoredNodes  []string               `protobuf:"bytes,4,rep,name=favoredNodes" json:"favoredNodes,omitempty"`
+	BlockId       *uint64                `protobuf:"varint,5,opt,name=blockId" json:"blockId,omitempty"` // the reserved block, in the commit of a file that is not empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SmallFileRequest) Reset() {
+	*x = SmallFileRequest{}
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SmallFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SmallFileRequest) ProtoMessage() {}
+
+func (x *SmallFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SmallFileRequest.ProtoReflect.Descriptor instead.
+func (*SmallFileRequest) Descriptor() ([]byte, []int) {
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *SmallFileRequest) GetCreate() *CreateRequest {
+	if x != nil {
+		return x.Create
+	}
+	return nil
+}
+
+func (x *SmallFileRequest) GetLength() uint64 {
+	if x != nil && x.Length != nil {
+		return *x.Length
+	}
+	return 0
+}
+
+func (x *SmallFileRequest) GetExcludeNodes() []*DatanodeInfo {
+	if x != nil {
+		return x.ExcludeNodes
+	}
+	return nil
+}
+
+func (x *SmallFileRequest) GetFavoredNodes() []string {
+	if x != nil {
+		return x.FavoredNodes
+	}
+	return nil
+}
+
+func (x *SmallFileRequest) GetBlockId() uint64 {
+	if x != nil && x.BlockId != nil {
+		return *x.BlockId
+	}
+	return 0
+}
+
+type ReserveSmallFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Block         *LocatedBlock          `protobuf:"bytes,1,opt,name=block" json:"block,omitempty"` // absent if the client must use create instead
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveSmallFileResponse) Reset() {
+	*x = ReserveSmallFileResponse{}
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveSmallFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveSmallFileResponse) ProtoMessage() {}
+
+func (x *ReserveSmallFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveSmallFileResponse.ProtoReflect.Descriptor instead.
+func (*ReserveSmallFileResponse) Descriptor() ([]byte, []int) {
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReserveSmallFileResponse) GetBlock() *LocatedBlock {
+	if x != nil {
+		return x.Block
+	}
+	return nil
+}
+
 type AppendRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Src           *string                `protobuf:"bytes,1,req,name=src" json:"src,omitempty"`
@@ -1040,7 +1162,7 @@ type AppendRequest struct {
 
 func (x *AppendRequest) Reset() {
 	*x = AppendRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[19]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1174,7 @@ func (x *AppendRequest) String() string {
 func (*AppendRequest) ProtoMessage() {}
 
 func (x *AppendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[19]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1187,7 @@ func (x *AppendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendRequest.ProtoReflect.Descriptor instead.
 func (*AppendRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{19}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AppendRequest) GetSrc() string {
@@ -1099,7 +1221,7 @@ type AppendResponse struct {
 
 func (x *AppendResponse) Reset() {
 	*x = AppendResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[20]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1233,7 @@ func (x *AppendResponse) String() string {
 func (*AppendResponse) ProtoMessage() {}
 
 func (x *AppendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[20]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1246,7 @@ func (x *AppendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendResponse.ProtoReflect.Descriptor instead.
 func (*AppendResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{20}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AppendResponse) GetBlock() *LocatedBlock {
@@ -1161,7 +1283,7 @@ const (
 
 func (x *AddBlockRequest) Reset() {
 	*x = AddBlockRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[21]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1295,7 @@ func (x *AddBlockRequest) String() string {
 func (*AddBlockRequest) ProtoMessage() {}
 
 func (x *AddBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[21]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1308,7 @@ func (x *AddBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddBlockRequest.ProtoReflect.Descriptor instead.
 func (*AddBlockRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{21}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AddBlockRequest) GetSrc() string {
@@ -1255,7 +1377,7 @@ const (
 
 func (x *AbandonBlockRequest) Reset() {
 	*x = AbandonBlockRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[22]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1389,7 @@ func (x *AbandonBlockRequest) String() string {
 func (*AbandonBlockRequest) ProtoMessage() {}
 
 func (x *AbandonBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[22]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1402,7 @@ func (x *AbandonBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonBlockRequest.ProtoReflect.Descriptor instead.
 func (*AbandonBlockRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{22}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AbandonBlockRequest) GetB() *ExtendedBlock {
@@ -1332,7 +1454,7 @@ const (
 
 func (x *GetAdditionalDatanodeRequest) Reset() {
 	*x = GetAdditionalDatanodeRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[23]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1466,7 @@ func (x *GetAdditionalDatanodeRequest) String() string {
 func (*GetAdditionalDatanodeRequest) ProtoMessage() {}
 
 func (x *GetAdditionalDatanodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[23]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1479,7 @@ func (x *GetAdditionalDatanodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAdditionalDatanodeRequest.ProtoReflect.Descriptor instead.
 func (*GetAdditionalDatanodeRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{23}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetAdditionalDatanodeRequest) GetSrc() string {
@@ -1426,7 +1548,7 @@ type UpdateBlockForPipelineRequest struct {
 
 func (x *UpdateBlockForPipelineRequest) Reset() {
 	*x = UpdateBlockForPipelineRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[24]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1560,7 @@ func (x *UpdateBlockForPipelineRequest) String() string {
 func (*UpdateBlockForPipelineRequest) ProtoMessage() {}
 
 func (x *UpdateBlockForPipelineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[24]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1573,7 @@ func (x *UpdateBlockForPipelineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlockForPipelineRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlockForPipelineRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{24}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateBlockForPipelineRequest) GetBlock() *ExtendedBlock {
@@ -1481,7 +1603,7 @@ type UpdatePipelineRequest struct {
 
 func (x *UpdatePipelineRequest) Reset() {
 	*x = UpdatePipelineRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[25]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1615,7 @@ func (x *UpdatePipelineRequest) String() string {
 func (*UpdatePipelineRequest) ProtoMessage() {}
 
 func (x *UpdatePipelineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[25]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1628,7 @@ func (x *UpdatePipelineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePipelineRequest.ProtoReflect.Descriptor instead.
 func (*UpdatePipelineRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{25}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UpdatePipelineRequest) GetClientName() string {
@@ -1561,7 +1683,7 @@ const (
 
 func (x *CompleteRequest) Reset() {
 	*x = CompleteRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[26]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1695,7 @@ func (x *CompleteRequest) String() string {
 func (*CompleteRequest) ProtoMessage() {}
 
 func (x *CompleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[26]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1708,7 @@ func (x *CompleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteRequest.ProtoReflect.Descriptor instead.
 func (*CompleteRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{26}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CompleteRequest) GetSrc() string {
@@ -1635,7 +1757,7 @@ const (
 
 func (x *FsyncRequest) Reset() {
 	*x = FsyncRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[27]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1769,7 @@ func (x *FsyncRequest) String() string {
 func (*FsyncRequest) ProtoMessage() {}
 
 func (x *FsyncRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[27]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1782,7 @@ func (x *FsyncRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FsyncRequest.ProtoReflect.Descriptor instead.
 func (*FsyncRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{27}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FsyncRequest) GetSrc() string {
@@ -1701,7 +1823,7 @@ type RenewLeaseRequest struct {
 
 func (x *RenewLeaseRequest) Reset() {
 	*x = RenewLeaseRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[28]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1835,7 @@ func (x *RenewLeaseRequest) String() string {
 func (*RenewLeaseRequest) ProtoMessage() {}
 
 func (x *RenewLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[28]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1848,7 @@ func (x *RenewLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeaseRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{28}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RenewLeaseRequest) GetClientName() string {
@@ -1753,7 +1875,7 @@ type RecoverLeaseRequest struct {
 
 func (x *RecoverLeaseRequest) Reset() {
 	*x = RecoverLeaseRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[29]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1887,7 @@ func (x *RecoverLeaseRequest) String() string {
 func (*RecoverLeaseRequest) ProtoMessage() {}
 
 func (x *RecoverLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[29]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1900,7 @@ func (x *RecoverLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverLeaseRequest.ProtoReflect.Descriptor instead.
 func (*RecoverLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{29}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RecoverLeaseRequest) GetSrc() string {
@@ -1804,7 +1926,7 @@ type ReportBadBlocksRequest struct {
 
 func (x *ReportBadBlocksRequest) Reset() {
 	*x = ReportBadBlocksRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[30]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1938,7 @@ func (x *ReportBadBlocksRequest) String() string {
 func (*ReportBadBlocksRequest) ProtoMessage() {}
 
 func (x *ReportBadBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[30]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1951,7 @@ func (x *ReportBadBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBadBlocksRequest.ProtoReflect.Descriptor instead.
 func (*ReportBadBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{30}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReportBadBlocksRequest) GetBlocks() []*LocatedBlock {
@@ -1851,7 +1973,7 @@ type MkdirsRequest struct {
 
 func (x *MkdirsRequest) Reset() {
 	*x = MkdirsRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[31]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +1985,7 @@ func (x *MkdirsRequest) String() string {
 func (*MkdirsRequest) ProtoMessage() {}
 
 func (x *MkdirsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[31]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +1998,7 @@ func (x *MkdirsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MkdirsRequest.ProtoReflect.Descriptor instead.
 func (*MkdirsRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{31}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MkdirsRequest) GetSrc() string {
@@ -1917,7 +2039,7 @@ type RenameRequest struct {
 
 func (x *RenameRequest) Reset() {
 	*x = RenameRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[32]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2051,7 @@ func (x *RenameRequest) String() string {
 func (*RenameRequest) ProtoMessage() {}
 
 func (x *RenameRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[32]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2064,7 @@ func (x *RenameRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameRequest.ProtoReflect.Descriptor instead.
 func (*RenameRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{32}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RenameRequest) GetSrc() string {
@@ -1971,7 +2093,7 @@ type Rename2Request struct {
 
 func (x *Rename2Request) Reset() {
 	*x = Rename2Request{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[33]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2105,7 @@ func (x *Rename2Request) String() string {
 func (*Rename2Request) ProtoMessage() {}
 
 func (x *Rename2Request) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[33]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2118,7 @@ func (x *Rename2Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rename2Request.ProtoReflect.Descriptor instead.
 func (*Rename2Request) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{33}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Rename2Request) GetSrc() string {
@@ -2037,7 +2159,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[34]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2171,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[34]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2184,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{34}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteRequest) GetSrc() string {
@@ -2089,7 +2211,7 @@ type ConcatRequest struct {
 
 func (x *ConcatRequest) Reset() {
 	*x = ConcatRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[35]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2223,7 @@ func (x *ConcatRequest) String() string {
 func (*ConcatRequest) ProtoMessage() {}
 
 func (x *ConcatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[35]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2236,7 @@ func (x *ConcatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcatRequest.ProtoReflect.Descriptor instead.
 func (*ConcatRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{35}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConcatRequest) GetTrg() string {
@@ -2142,7 +2264,7 @@ type TruncateRequest struct {
 
 func (x *TruncateRequest) Reset() {
 	*x = TruncateRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[36]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2276,7 @@ func (x *TruncateRequest) String() string {
 func (*TruncateRequest) ProtoMessage() {}
 
 func (x *TruncateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[36]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2289,7 @@ func (x *TruncateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TruncateRequest.ProtoReflect.Descriptor instead.
 func (*TruncateRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{36}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TruncateRequest) GetSrc() string {
@@ -2201,7 +2323,7 @@ type SetReplicationRequest struct {
 
 func (x *SetReplicationRequest) Reset() {
 	*x = SetReplicationRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[37]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2335,7 @@ func (x *SetReplicationRequest) String() string {
 func (*SetReplicationRequest) ProtoMessage() {}
 
 func (x *SetReplicationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[37]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2348,7 @@ func (x *SetReplicationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicationRequest.ProtoReflect.Descriptor instead.
 func (*SetReplicationRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{37}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetReplicationRequest) GetSrc() string {
@@ -2253,7 +2375,7 @@ type SetPermissionRequest struct {
 
 func (x *SetPermissionRequest) Reset() {
 	*x = SetPermissionRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[38]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2265,7 +2387,7 @@ func (x *SetPermissionRequest) String() string {
 func (*SetPermissionRequest) ProtoMessage() {}
 
 func (x *SetPermissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[38]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2278,7 +2400,7 @@ func (x *SetPermissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPermissionRequest.ProtoReflect.Descriptor instead.
 func (*SetPermissionRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{38}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetPermissionRequest) GetSrc() string {
@@ -2306,7 +2428,7 @@ type SetOwnerRequest struct {
 
 func (x *SetOwnerRequest) Reset() {
 	*x = SetOwnerRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[39]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2440,7 @@ func (x *SetOwnerRequest) String() string {
 func (*SetOwnerRequest) ProtoMessage() {}
 
 func (x *SetOwnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[39]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2453,7 @@ func (x *SetOwnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwnerRequest.ProtoReflect.Descriptor instead.
 func (*SetOwnerRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{39}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetOwnerRequest) GetSrc() string {
@@ -2366,7 +2488,7 @@ type SetTimesRequest struct {
 
 func (x *SetTimesRequest) Reset() {
 	*x = SetTimesRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[40]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2500,7 @@ func (x *SetTimesRequest) String() string {
 func (*SetTimesRequest) ProtoMessage() {}
 
 func (x *SetTimesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[40]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2513,7 @@ func (x *SetTimesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTimesRequest.ProtoReflect.Descriptor instead.
 func (*SetTimesRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{40}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetTimesRequest) GetSrc() string {
@@ -2427,7 +2549,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[41]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2561,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[41]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2574,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{41}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetQuotaRequest) GetPath() string {
@@ -2495,7 +2617,7 @@ type CreateSymlinkRequest struct {
 
 func (x *CreateSymlinkRequest) Reset() {
 	*x = CreateSymlinkRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[42]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2507,7 +2629,7 @@ func (x *CreateSymlinkRequest) String() string {
 func (*CreateSymlinkRequest) ProtoMessage() {}
 
 func (x *CreateSymlinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[42]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2520,7 +2642,7 @@ func (x *CreateSymlinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateSymlinkRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{42}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateSymlinkRequest) GetTarget() string {
@@ -2561,7 +2683,7 @@ type SetStoragePolicyRequest struct {
 
 func (x *SetStoragePolicyRequest) Reset() {
 	*x = SetStoragePolicyRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[43]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2695,7 @@ func (x *SetStoragePolicyRequest) String() string {
 func (*SetStoragePolicyRequest) ProtoMessage() {}
 
 func (x *SetStoragePolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[43]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2708,7 @@ func (x *SetStoragePolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetStoragePolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetStoragePolicyRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{43}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetStoragePolicyRequest) GetSrc() string {
@@ -2612,7 +2734,7 @@ type GetStoragePolicyResponse struct {
 
 func (x *GetStoragePolicyResponse) Reset() {
 	*x = GetStoragePolicyResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[44]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2624,7 +2746,7 @@ func (x *GetStoragePolicyResponse) String() string {
 func (*GetStoragePolicyResponse) ProtoMessage() {}
 
 func (x *GetStoragePolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[44]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2637,7 +2759,7 @@ func (x *GetStoragePolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStoragePolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetStoragePolicyResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{44}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetStoragePolicyResponse) GetStoragePolicy() *BlockStoragePolicy {
@@ -2656,7 +2778,7 @@ type GetStoragePoliciesResponse struct {
 
 func (x *GetStoragePoliciesResponse) Reset() {
 	*x = GetStoragePoliciesResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[45]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2790,7 @@ func (x *GetStoragePoliciesResponse) String() string {
 func (*GetStoragePoliciesResponse) ProtoMessage() {}
 
 func (x *GetStoragePoliciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[45]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2803,7 @@ func (x *GetStoragePoliciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStoragePoliciesResponse.ProtoReflect.Descriptor instead.
 func (*GetStoragePoliciesResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{45}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetStoragePoliciesResponse) GetPolicies() []*BlockStoragePolicy {
@@ -2700,7 +2822,7 @@ type GetServerDefaultsResponse struct {
 
 func (x *GetServerDefaultsResponse) Reset() {
 	*x = GetServerDefaultsResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[46]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2834,7 @@ func (x *GetServerDefaultsResponse) String() string {
 func (*GetServerDefaultsResponse) ProtoMessage() {}
 
 func (x *GetServerDefaultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[46]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2847,7 @@ func (x *GetServerDefaultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerDefaultsResponse.ProtoReflect.Descriptor instead.
 func (*GetServerDefaultsResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{46}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetServerDefaultsResponse) GetServerDefaults() *FsServerDefaults {
@@ -2752,7 +2874,7 @@ type GetFsStatsResponse struct {
 
 func (x *GetFsStatsResponse) Reset() {
 	*x = GetFsStatsResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[47]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2886,7 @@ func (x *GetFsStatsResponse) String() string {
 func (*GetFsStatsResponse) ProtoMessage() {}
 
 func (x *GetFsStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[47]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2899,7 @@ func (x *GetFsStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFsStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetFsStatsResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{47}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetFsStatsResponse) GetCapacity() uint64 {
@@ -2858,7 +2980,7 @@ type GetFsReplicatedBlockStatsResponse struct {
 
 func (x *GetFsReplicatedBlockStatsResponse) Reset() {
 	*x = GetFsReplicatedBlockStatsResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[48]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +2992,7 @@ func (x *GetFsReplicatedBlockStatsResponse) String() string {
 func (*GetFsReplicatedBlockStatsResponse) ProtoMessage() {}
 
 func (x *GetFsReplicatedBlockStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[48]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +3005,7 @@ func (x *GetFsReplicatedBlockStatsResponse) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use GetFsReplicatedBlockStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetFsReplicatedBlockStatsResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{48}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetFsReplicatedBlockStatsResponse) GetLowRedundancy() uint64 {
@@ -2949,7 +3071,7 @@ type GetFsECBlockGroupStatsResponse struct {
 
 func (x *GetFsECBlockGroupStatsResponse) Reset() {
 	*x = GetFsECBlockGroupStatsResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[49]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3083,7 @@ func (x *GetFsECBlockGroupStatsResponse) String() string {
 func (*GetFsECBlockGroupStatsResponse) ProtoMessage() {}
 
 func (x *GetFsECBlockGroupStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[49]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3096,7 @@ func (x *GetFsECBlockGroupStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFsECBlockGroupStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetFsECBlockGroupStatsResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{49}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetFsECBlockGroupStatsResponse) GetLowRedundancy() uint64 {
@@ -3029,7 +3151,7 @@ type DatanodeReportRequest struct {
 
 func (x *DatanodeReportRequest) Reset() {
 	*x = DatanodeReportRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[50]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3163,7 @@ func (x *DatanodeReportRequest) String() string {
 func (*DatanodeReportRequest) ProtoMessage() {}
 
 func (x *DatanodeReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[50]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3176,7 @@ func (x *DatanodeReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatanodeReportRequest.ProtoReflect.Descriptor instead.
 func (*DatanodeReportRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{50}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DatanodeReportRequest) GetType() uint32 {
@@ -3074,7 +3196,7 @@ type DatanodeStorageReport struct {
 
 func (x *DatanodeStorageReport) Reset() {
 	*x = DatanodeStorageReport{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[51]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3208,7 @@ func (x *DatanodeStorageReport) String() string {
 func (*DatanodeStorageReport) ProtoMessage() {}
 
 func (x *DatanodeStorageReport) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[51]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3221,7 @@ func (x *DatanodeStorageReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatanodeStorageReport.ProtoReflect.Descriptor instead.
 func (*DatanodeStorageReport) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{51}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DatanodeStorageReport) GetDatanodeInfo() *DatanodeInfo {
@@ -3125,7 +3247,7 @@ type GetDatanodeStorageReportResponse struct {
 
 func (x *GetDatanodeStorageReportResponse) Reset() {
 	*x = GetDatanodeStorageReportResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[52]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3137,7 +3259,7 @@ func (x *GetDatanodeStorageReportResponse) String() string {
 func (*GetDatanodeStorageReportResponse) ProtoMessage() {}
 
 func (x *GetDatanodeStorageReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[52]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3150,7 +3272,7 @@ func (x *GetDatanodeStorageReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDatanodeStorageReportResponse.ProtoReflect.Descriptor instead.
 func (*GetDatanodeStorageReportResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{52}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GetDatanodeStorageReportResponse) GetDatanodeStorageReports() []*DatanodeStorageReport {
@@ -3175,7 +3297,7 @@ const (
 
 func (x *SetSafeModeRequest) Reset() {
 	*x = SetSafeModeRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[53]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3187,7 +3309,7 @@ func (x *SetSafeModeRequest) String() string {
 func (*SetSafeModeRequest) ProtoMessage() {}
 
 func (x *SetSafeModeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[53]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3200,7 +3322,7 @@ func (x *SetSafeModeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSafeModeRequest.ProtoReflect.Descriptor instead.
 func (*SetSafeModeRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{53}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SetSafeModeRequest) GetAction() uint32 {
@@ -3233,7 +3355,7 @@ const (
 
 func (x *SaveNamespaceRequest) Reset() {
 	*x = SaveNamespaceRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[54]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3245,7 +3367,7 @@ func (x *SaveNamespaceRequest) String() string {
 func (*SaveNamespaceRequest) ProtoMessage() {}
 
 func (x *SaveNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[54]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3258,7 +3380,7 @@ func (x *SaveNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*SaveNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{54}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SaveNamespaceRequest) GetTimeWindow() uint64 {
@@ -3289,7 +3411,7 @@ const (
 
 func (x *SaveNamespaceResponse) Reset() {
 	*x = SaveNamespaceResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[55]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3423,7 @@ func (x *SaveNamespaceResponse) String() string {
 func (*SaveNamespaceResponse) ProtoMessage() {}
 
 func (x *SaveNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[55]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3436,7 @@ func (x *SaveNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*SaveNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{55}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SaveNamespaceResponse) GetSaved() bool {
@@ -3333,7 +3455,7 @@ type RollingUpgradeRequest struct {
 
 func (x *RollingUpgradeRequest) Reset() {
 	*x = RollingUpgradeRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[56]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3467,7 @@ func (x *RollingUpgradeRequest) String() string {
 func (*RollingUpgradeRequest) ProtoMessage() {}
 
 func (x *RollingUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[56]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3480,7 @@ func (x *RollingUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollingUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*RollingUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{56}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RollingUpgradeRequest) GetAction() uint32 {
@@ -3377,7 +3499,7 @@ type RollingUpgradeResponse struct {
 
 func (x *RollingUpgradeResponse) Reset() {
 	*x = RollingUpgradeResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[57]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3511,7 @@ func (x *RollingUpgradeResponse) String() string {
 func (*RollingUpgradeResponse) ProtoMessage() {}
 
 func (x *RollingUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[57]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3524,7 @@ func (x *RollingUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollingUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*RollingUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{57}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RollingUpgradeResponse) GetRollingUpgradeInfo() *RollingUpgradeInfo {
@@ -3424,7 +3546,7 @@ type RollingUpgradeInfo struct {
 
 func (x *RollingUpgradeInfo) Reset() {
 	*x = RollingUpgradeInfo{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[58]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3436,7 +3558,7 @@ func (x *RollingUpgradeInfo) String() string {
 func (*RollingUpgradeInfo) ProtoMessage() {}
 
 func (x *RollingUpgradeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[58]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3449,7 +3571,7 @@ func (x *RollingUpgradeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollingUpgradeInfo.ProtoReflect.Descriptor instead.
 func (*RollingUpgradeInfo) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{58}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RollingUpgradeInfo) GetStatus() *RollingUpgradeStatus {
@@ -3495,7 +3617,7 @@ const (
 
 func (x *RollingUpgradeStatus) Reset() {
 	*x = RollingUpgradeStatus{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[59]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3629,7 @@ func (x *RollingUpgradeStatus) String() string {
 func (*RollingUpgradeStatus) ProtoMessage() {}
 
 func (x *RollingUpgradeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[59]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3642,7 @@ func (x *RollingUpgradeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollingUpgradeStatus.ProtoReflect.Descriptor instead.
 func (*RollingUpgradeStatus) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{59}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RollingUpgradeStatus) GetBlockPoolId() string {
@@ -3547,7 +3669,7 @@ type ListCorruptFileBlocksRequest struct {
 
 func (x *ListCorruptFileBlocksRequest) Reset() {
 	*x = ListCorruptFileBlocksRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[60]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3559,7 +3681,7 @@ func (x *ListCorruptFileBlocksRequest) String() string {
 func (*ListCorruptFileBlocksRequest) ProtoMessage() {}
 
 func (x *ListCorruptFileBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[60]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3572,7 +3694,7 @@ func (x *ListCorruptFileBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCorruptFileBlocksRequest.ProtoReflect.Descriptor instead.
 func (*ListCorruptFileBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{60}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListCorruptFileBlocksRequest) GetPath() string {
@@ -3598,7 +3720,7 @@ type ListCorruptFileBlocksResponse struct {
 
 func (x *ListCorruptFileBlocksResponse) Reset() {
 	*x = ListCorruptFileBlocksResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[61]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3610,7 +3732,7 @@ func (x *ListCorruptFileBlocksResponse) String() string {
 func (*ListCorruptFileBlocksResponse) ProtoMessage() {}
 
 func (x *ListCorruptFileBlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[61]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3623,7 +3745,7 @@ func (x *ListCorruptFileBlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCorruptFileBlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListCorruptFileBlocksResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{61}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListCorruptFileBlocksResponse) GetCorrupt() *CorruptFileBlocks {
@@ -3644,7 +3766,7 @@ type ListOpenFilesRequest struct {
 
 func (x *ListOpenFilesRequest) Reset() {
 	*x = ListOpenFilesRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[62]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3656,7 +3778,7 @@ func (x *ListOpenFilesRequest) String() string {
 func (*ListOpenFilesRequest) ProtoMessage() {}
 
 func (x *ListOpenFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[62]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3669,7 +3791,7 @@ func (x *ListOpenFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOpenFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListOpenFilesRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{62}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListOpenFilesRequest) GetId() int64 {
@@ -3704,7 +3826,7 @@ type ListOpenFilesResponse struct {
 
 func (x *ListOpenFilesResponse) Reset() {
 	*x = ListOpenFilesResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[63]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3716,7 +3838,7 @@ func (x *ListOpenFilesResponse) String() string {
 func (*ListOpenFilesResponse) ProtoMessage() {}
 
 func (x *ListOpenFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[63]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3729,7 +3851,7 @@ func (x *ListOpenFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOpenFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListOpenFilesResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{63}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListOpenFilesResponse) GetEntries() []*OpenFileEntry {
@@ -3765,7 +3887,7 @@ type OpenFileEntry struct {
 
 func (x *OpenFileEntry) Reset() {
 	*x = OpenFileEntry{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[64]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3899,7 @@ func (x *OpenFileEntry) String() string {
 func (*OpenFileEntry) ProtoMessage() {}
 
 func (x *OpenFileEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[64]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3912,7 @@ func (x *OpenFileEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFileEntry.ProtoReflect.Descriptor instead.
 func (*OpenFileEntry) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{64}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *OpenFileEntry) GetId() int64 {
@@ -3830,7 +3952,7 @@ type HAServiceStateResponse struct {
 
 func (x *HAServiceStateResponse) Reset() {
 	*x = HAServiceStateResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[65]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3964,7 @@ func (x *HAServiceStateResponse) String() string {
 func (*HAServiceStateResponse) ProtoMessage() {}
 
 func (x *HAServiceStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[65]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3977,7 @@ func (x *HAServiceStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HAServiceStateResponse.ProtoReflect.Descriptor instead.
 func (*HAServiceStateResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{65}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *HAServiceStateResponse) GetState() uint32 {
@@ -3874,7 +3996,7 @@ type GetDelegationTokenResponse struct {
 
 func (x *GetDelegationTokenResponse) Reset() {
 	*x = GetDelegationTokenResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[66]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3886,7 +4008,7 @@ func (x *GetDelegationTokenResponse) String() string {
 func (*GetDelegationTokenResponse) ProtoMessage() {}
 
 func (x *GetDelegationTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[66]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3899,7 +4021,7 @@ func (x *GetDelegationTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDelegationTokenResponse.ProtoReflect.Descriptor instead.
 func (*GetDelegationTokenResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{66}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetDelegationTokenResponse) GetToken() *Token {
@@ -3919,7 +4041,7 @@ type DelegationTokenRequest struct {
 
 func (x *DelegationTokenRequest) Reset() {
 	*x = DelegationTokenRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[67]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3931,7 +4053,7 @@ func (x *DelegationTokenRequest) String() string {
 func (*DelegationTokenRequest) ProtoMessage() {}
 
 func (x *DelegationTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[67]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3944,7 +4066,7 @@ func (x *DelegationTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelegationTokenRequest.ProtoReflect.Descriptor instead.
 func (*DelegationTokenRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{67}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DelegationTokenRequest) GetToken() *Token {
@@ -3963,7 +4085,7 @@ type GetDataEncryptionKeyResponse struct {
 
 func (x *GetDataEncryptionKeyResponse) Reset() {
 	*x = GetDataEncryptionKeyResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[68]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3975,7 +4097,7 @@ func (x *GetDataEncryptionKeyResponse) String() string {
 func (*GetDataEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *GetDataEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[68]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3988,7 +4110,7 @@ func (x *GetDataEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDataEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetDataEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{68}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetDataEncryptionKeyResponse) GetDataEncryptionKey() *DataEncryptionKey {
@@ -4012,7 +4134,7 @@ type DataEncryptionKey struct {
 
 func (x *DataEncryptionKey) Reset() {
 	*x = DataEncryptionKey{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[69]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +4146,7 @@ func (x *DataEncryptionKey) String() string {
 func (*DataEncryptionKey) ProtoMessage() {}
 
 func (x *DataEncryptionKey) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[69]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +4159,7 @@ func (x *DataEncryptionKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataEncryptionKey.ProtoReflect.Descriptor instead.
 func (*DataEncryptionKey) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{69}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DataEncryptionKey) GetKeyId() uint32 {
@@ -4093,7 +4215,7 @@ type AclSpecRequest struct {
 
 func (x *AclSpecRequest) Reset() {
 	*x = AclSpecRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[70]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4227,7 @@ func (x *AclSpecRequest) String() string {
 func (*AclSpecRequest) ProtoMessage() {}
 
 func (x *AclSpecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[70]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4240,7 @@ func (x *AclSpecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AclSpecRequest.ProtoReflect.Descriptor instead.
 func (*AclSpecRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{70}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AclSpecRequest) GetSrc() string {
@@ -4144,7 +4266,7 @@ type GetAclStatusResponse struct {
 
 func (x *GetAclStatusResponse) Reset() {
 	*x = GetAclStatusResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[71]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4156,7 +4278,7 @@ func (x *GetAclStatusResponse) String() string {
 func (*GetAclStatusResponse) ProtoMessage() {}
 
 func (x *GetAclStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[71]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4169,7 +4291,7 @@ func (x *GetAclStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAclStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetAclStatusResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{71}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GetAclStatusResponse) GetResult() *AclStatus {
@@ -4190,7 +4312,7 @@ type SetXAttrRequest struct {
 
 func (x *SetXAttrRequest) Reset() {
 	*x = SetXAttrRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[72]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4202,7 +4324,7 @@ func (x *SetXAttrRequest) String() string {
 func (*SetXAttrRequest) ProtoMessage() {}
 
 func (x *SetXAttrRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[72]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4215,7 +4337,7 @@ func (x *SetXAttrRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetXAttrRequest.ProtoReflect.Descriptor instead.
 func (*SetXAttrRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{72}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SetXAttrRequest) GetSrc() string {
@@ -4249,7 +4371,7 @@ type GetXAttrsRequest struct {
 
 func (x *GetXAttrsRequest) Reset() {
 	*x = GetXAttrsRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[73]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4261,7 +4383,7 @@ func (x *GetXAttrsRequest) String() string {
 func (*GetXAttrsRequest) ProtoMessage() {}
 
 func (x *GetXAttrsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[73]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4274,7 +4396,7 @@ func (x *GetXAttrsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetXAttrsRequest.ProtoReflect.Descriptor instead.
 func (*GetXAttrsRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{73}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GetXAttrsRequest) GetSrc() string {
@@ -4301,7 +4423,7 @@ type XAttrsResponse struct {
 
 func (x *XAttrsResponse) Reset() {
 	*x = XAttrsResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[74]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4313,7 +4435,7 @@ func (x *XAttrsResponse) String() string {
 func (*XAttrsResponse) ProtoMessage() {}
 
 func (x *XAttrsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[74]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4326,7 +4448,7 @@ func (x *XAttrsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use XAttrsResponse.ProtoReflect.Descriptor instead.
 func (*XAttrsResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{74}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *XAttrsResponse) GetXAttrs() []*XAttr {
@@ -4346,7 +4468,7 @@ type RemoveXAttrRequest struct {
 
 func (x *RemoveXAttrRequest) Reset() {
 	*x = RemoveXAttrRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[75]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4480,7 @@ func (x *RemoveXAttrRequest) String() string {
 func (*RemoveXAttrRequest) ProtoMessage() {}
 
 func (x *RemoveXAttrRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[75]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4493,7 @@ func (x *RemoveXAttrRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveXAttrRequest.ProtoReflect.Descriptor instead.
 func (*RemoveXAttrRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{75}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RemoveXAttrRequest) GetSrc() string {
@@ -4398,7 +4520,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[76]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4410,7 +4532,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[76]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4423,7 +4545,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{76}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CreateSnapshotRequest) GetSnapshotRoot() string {
@@ -4449,7 +4571,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[77]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +4583,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[77]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +4596,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{77}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshotPath() string {
@@ -4494,7 +4616,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[78]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4628,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[78]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4641,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{78}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeleteSnapshotRequest) GetSnapshotRoot() string {
@@ -4547,7 +4669,7 @@ type RenameSnapshotRequest struct {
 
 func (x *RenameSnapshotRequest) Reset() {
 	*x = RenameSnapshotRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[79]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4559,7 +4681,7 @@ func (x *RenameSnapshotRequest) String() string {
 func (*RenameSnapshotRequest) ProtoMessage() {}
 
 func (x *RenameSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[79]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4572,7 +4694,7 @@ func (x *RenameSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RenameSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{79}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RenameSnapshotRequest) GetSnapshotRoot() string {
@@ -4605,7 +4727,7 @@ type GetSnapshottableDirListingResponse struct {
 
 func (x *GetSnapshottableDirListingResponse) Reset() {
 	*x = GetSnapshottableDirListingResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[80]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4739,7 @@ func (x *GetSnapshottableDirListingResponse) String() string {
 func (*GetSnapshottableDirListingResponse) ProtoMessage() {}
 
 func (x *GetSnapshottableDirListingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[80]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4752,7 @@ func (x *GetSnapshottableDirListingResponse) ProtoReflect() protoreflect.Message
 
 // Deprecated: Use GetSnapshottableDirListingResponse.ProtoReflect.Descriptor instead.
 func (*GetSnapshottableDirListingResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{80}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetSnapshottableDirListingResponse) GetSnapshottableDirList() *SnapshottableDirectoryListing {
@@ -4649,7 +4771,7 @@ type SnapshottableDirectoryListing struct {
 
 func (x *SnapshottableDirectoryListing) Reset() {
 	*x = SnapshottableDirectoryListing{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[81]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4661,7 +4783,7 @@ func (x *SnapshottableDirectoryListing) String() string {
 func (*SnapshottableDirectoryListing) ProtoMessage() {}
 
 func (x *SnapshottableDirectoryListing) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[81]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4674,7 +4796,7 @@ func (x *SnapshottableDirectoryListing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshottableDirectoryListing.ProtoReflect.Descriptor instead.
 func (*SnapshottableDirectoryListing) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{81}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SnapshottableDirectoryListing) GetSnapshottableDirListing() []*SnapshottableDirectoryStatus {
@@ -4693,7 +4815,7 @@ type GetSnapshotListingResponse struct {
 
 func (x *GetSnapshotListingResponse) Reset() {
 	*x = GetSnapshotListingResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[82]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4705,7 +4827,7 @@ func (x *GetSnapshotListingResponse) String() string {
 func (*GetSnapshotListingResponse) ProtoMessage() {}
 
 func (x *GetSnapshotListingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[82]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4718,7 +4840,7 @@ func (x *GetSnapshotListingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotListingResponse.ProtoReflect.Descriptor instead.
 func (*GetSnapshotListingResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{82}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetSnapshotListingResponse) GetSnapshotList() *SnapshotListing {
@@ -4737,7 +4859,7 @@ type SnapshotListing struct {
 
 func (x *SnapshotListing) Reset() {
 	*x = SnapshotListing{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[83]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4871,7 @@ func (x *SnapshotListing) String() string {
 func (*SnapshotListing) ProtoMessage() {}
 
 func (x *SnapshotListing) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[83]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4884,7 @@ func (x *SnapshotListing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotListing.ProtoReflect.Descriptor instead.
 func (*SnapshotListing) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{83}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SnapshotListing) GetSnapshotListing() []*SnapshotStatus {
@@ -4784,7 +4906,7 @@ type SnapshotDiffRequest struct {
 
 func (x *SnapshotDiffRequest) Reset() {
 	*x = SnapshotDiffRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[84]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4796,7 +4918,7 @@ func (x *SnapshotDiffRequest) String() string {
 func (*SnapshotDiffRequest) ProtoMessage() {}
 
 func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[84]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4809,7 +4931,7 @@ func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDiffRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotDiffRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{84}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SnapshotDiffRequest) GetSnapshotRoot() string {
@@ -4849,7 +4971,7 @@ type GetSnapshotDiffReportListingResponse struct {
 
 func (x *GetSnapshotDiffReportListingResponse) Reset() {
 	*x = GetSnapshotDiffReportListingResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[85]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +4983,7 @@ func (x *GetSnapshotDiffReportListingResponse) String() string {
 func (*GetSnapshotDiffReportListingResponse) ProtoMessage() {}
 
 func (x *GetSnapshotDiffReportListingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[85]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +4996,7 @@ func (x *GetSnapshotDiffReportListingResponse) ProtoReflect() protoreflect.Messa
 
 // Deprecated: Use GetSnapshotDiffReportListingResponse.ProtoReflect.Descriptor instead.
 func (*GetSnapshotDiffReportListingResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{85}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetSnapshotDiffReportListingResponse) GetDiffReport() *SnapshotDiffReportListing {
@@ -4893,7 +5015,7 @@ type GetSnapshotDiffReportResponse struct {
 
 func (x *GetSnapshotDiffReportResponse) Reset() {
 	*x = GetSnapshotDiffReportResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[86]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4905,7 +5027,7 @@ func (x *GetSnapshotDiffReportResponse) String() string {
 func (*GetSnapshotDiffReportResponse) ProtoMessage() {}
 
 func (x *GetSnapshotDiffReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[86]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4918,7 +5040,7 @@ func (x *GetSnapshotDiffReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotDiffReportResponse.ProtoReflect.Descriptor instead.
 func (*GetSnapshotDiffReportResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{86}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GetSnapshotDiffReportResponse) GetDiffReport() *SnapshotDiffReport {
@@ -4938,7 +5060,7 @@ type SetErasureCodingPolicyRequest struct {
 
 func (x *SetErasureCodingPolicyRequest) Reset() {
 	*x = SetErasureCodingPolicyRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[87]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4950,7 +5072,7 @@ func (x *SetErasureCodingPolicyRequest) String() string {
 func (*SetErasureCodingPolicyRequest) ProtoMessage() {}
 
 func (x *SetErasureCodingPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[87]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4963,7 +5085,7 @@ func (x *SetErasureCodingPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetErasureCodingPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetErasureCodingPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{87}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SetErasureCodingPolicyRequest) GetSrc() string {
@@ -4989,7 +5111,7 @@ type GetErasureCodingPolicyResponse struct {
 
 func (x *GetErasureCodingPolicyResponse) Reset() {
 	*x = GetErasureCodingPolicyResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[88]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5001,7 +5123,7 @@ func (x *GetErasureCodingPolicyResponse) String() string {
 func (*GetErasureCodingPolicyResponse) ProtoMessage() {}
 
 func (x *GetErasureCodingPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[88]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5014,7 +5136,7 @@ func (x *GetErasureCodingPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetErasureCodingPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetErasureCodingPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{88}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetErasureCodingPolicyResponse) GetEcPolicy() *ErasureCodingPolicy {
@@ -5033,7 +5155,7 @@ type GetErasureCodingPoliciesResponse struct {
 
 func (x *GetErasureCodingPoliciesResponse) Reset() {
 	*x = GetErasureCodingPoliciesResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[89]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5045,7 +5167,7 @@ func (x *GetErasureCodingPoliciesResponse) String() string {
 func (*GetErasureCodingPoliciesResponse) ProtoMessage() {}
 
 func (x *GetErasureCodingPoliciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[89]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5058,7 +5180,7 @@ func (x *GetErasureCodingPoliciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetErasureCodingPoliciesResponse.ProtoReflect.Descriptor instead.
 func (*GetErasureCodingPoliciesResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{89}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GetErasureCodingPoliciesResponse) GetEcPolicies() []*ErasureCodingPolicy {
@@ -5077,7 +5199,7 @@ type GetErasureCodingCodecsResponse struct {
 
 func (x *GetErasureCodingCodecsResponse) Reset() {
 	*x = GetErasureCodingCodecsResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[90]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5089,7 +5211,7 @@ func (x *GetErasureCodingCodecsResponse) String() string {
 func (*GetErasureCodingCodecsResponse) ProtoMessage() {}
 
 func (x *GetErasureCodingCodecsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[90]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5102,7 +5224,7 @@ func (x *GetErasureCodingCodecsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetErasureCodingCodecsResponse.ProtoReflect.Descriptor instead.
 func (*GetErasureCodingCodecsResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{90}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *GetErasureCodingCodecsResponse) GetCodec() []*ErasureCodingCodec {
@@ -5122,7 +5244,7 @@ type ErasureCodingCodec struct {
 
 func (x *ErasureCodingCodec) Reset() {
 	*x = ErasureCodingCodec{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[91]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5134,7 +5256,7 @@ func (x *ErasureCodingCodec) String() string {
 func (*ErasureCodingCodec) ProtoMessage() {}
 
 func (x *ErasureCodingCodec) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[91]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5147,7 +5269,7 @@ func (x *ErasureCodingCodec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasureCodingCodec.ProtoReflect.Descriptor instead.
 func (*ErasureCodingCodec) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{91}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ErasureCodingCodec) GetCodec() string {
@@ -5173,7 +5295,7 @@ type AddErasureCodingPoliciesResponse struct {
 
 func (x *AddErasureCodingPoliciesResponse) Reset() {
 	*x = AddErasureCodingPoliciesResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[92]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5185,7 +5307,7 @@ func (x *AddErasureCodingPoliciesResponse) String() string {
 func (*AddErasureCodingPoliciesResponse) ProtoMessage() {}
 
 func (x *AddErasureCodingPoliciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[92]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5198,7 +5320,7 @@ func (x *AddErasureCodingPoliciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddErasureCodingPoliciesResponse.ProtoReflect.Descriptor instead.
 func (*AddErasureCodingPoliciesResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{92}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AddErasureCodingPoliciesResponse) GetResponses() []*AddErasureCodingPolicyResponse {
@@ -5219,7 +5341,7 @@ type AddErasureCodingPolicyResponse struct {
 
 func (x *AddErasureCodingPolicyResponse) Reset() {
 	*x = AddErasureCodingPolicyResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[93]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5353,7 @@ func (x *AddErasureCodingPolicyResponse) String() string {
 func (*AddErasureCodingPolicyResponse) ProtoMessage() {}
 
 func (x *AddErasureCodingPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[93]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5366,7 @@ func (x *AddErasureCodingPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddErasureCodingPolicyResponse.ProtoReflect.Descriptor instead.
 func (*AddErasureCodingPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{93}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AddErasureCodingPolicyResponse) GetPolicy() *ErasureCodingPolicy {
@@ -5277,7 +5399,7 @@ type StringsRequest struct {
 
 func (x *StringsRequest) Reset() {
 	*x = StringsRequest{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[94]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5289,7 +5411,7 @@ func (x *StringsRequest) String() string {
 func (*StringsRequest) ProtoMessage() {}
 
 func (x *StringsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[94]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5302,7 +5424,7 @@ func (x *StringsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StringsRequest.ProtoReflect.Descriptor instead.
 func (*StringsRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{94}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *StringsRequest) GetPolicies() []string {
@@ -5321,7 +5443,7 @@ type ECTopologyResponse struct {
 
 func (x *ECTopologyResponse) Reset() {
 	*x = ECTopologyResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[95]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5333,7 +5455,7 @@ func (x *ECTopologyResponse) String() string {
 func (*ECTopologyResponse) ProtoMessage() {}
 
 func (x *ECTopologyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[95]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5346,7 +5468,7 @@ func (x *ECTopologyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ECTopologyResponse.ProtoReflect.Descriptor instead.
 func (*ECTopologyResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{95}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ECTopologyResponse) GetResponse() *ECTopologyResult {
@@ -5366,7 +5488,7 @@ type ECTopologyResult struct {
 
 func (x *ECTopologyResult) Reset() {
 	*x = ECTopologyResult{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[96]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5378,7 +5500,7 @@ func (x *ECTopologyResult) String() string {
 func (*ECTopologyResult) ProtoMessage() {}
 
 func (x *ECTopologyResult) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[96]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5391,7 +5513,7 @@ func (x *ECTopologyResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ECTopologyResult.ProtoReflect.Descriptor instead.
 func (*ECTopologyResult) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{96}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ECTopologyResult) GetResultMessage() string {
@@ -5419,7 +5541,7 @@ type EmptyPageResponse struct {
 
 func (x *EmptyPageResponse) Reset() {
 	*x = EmptyPageResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[97]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5553,7 @@ func (x *EmptyPageResponse) String() string {
 func (*EmptyPageResponse) ProtoMessage() {}
 
 func (x *EmptyPageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[97]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5566,7 @@ func (x *EmptyPageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyPageResponse.ProtoReflect.Descriptor instead.
 func (*EmptyPageResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{97}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *EmptyPageResponse) GetHasMore() bool {
@@ -5463,7 +5585,7 @@ type GetEditsFromTxidResponse struct {
 
 func (x *GetEditsFromTxidResponse) Reset() {
 	*x = GetEditsFromTxidResponse{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[98]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5475,7 +5597,7 @@ func (x *GetEditsFromTxidResponse) String() string {
 func (*GetEditsFromTxidResponse) ProtoMessage() {}
 
 func (x *GetEditsFromTxidResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[98]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5488,7 +5610,7 @@ func (x *GetEditsFromTxidResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEditsFromTxidResponse.ProtoReflect.Descriptor instead.
 func (*GetEditsFromTxidResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{98}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *GetEditsFromTxidResponse) GetEventsList() *EventsList {
@@ -5511,7 +5633,7 @@ type EventsList struct {
 
 func (x *EventsList) Reset() {
 	*x = EventsList{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[99]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5523,7 +5645,7 @@ func (x *EventsList) String() string {
 func (*EventsList) ProtoMessage() {}
 
 func (x *EventsList) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[99]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5536,7 +5658,7 @@ func (x *EventsList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsList.ProtoReflect.Descriptor instead.
 func (*EventsList) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{99}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *EventsList) GetFirstTxid() int64 {
@@ -5577,7 +5699,7 @@ type EventBatch struct {
 
 func (x *EventBatch) Reset() {
 	*x = EventBatch{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[100]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5589,7 +5711,7 @@ func (x *EventBatch) String() string {
 func (*EventBatch) ProtoMessage() {}
 
 func (x *EventBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[100]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5602,7 +5724,7 @@ func (x *EventBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventBatch.ProtoReflect.Descriptor instead.
 func (*EventBatch) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{100}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *EventBatch) GetTxid() int64 {
@@ -5629,7 +5751,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[101]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5641,7 +5763,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[101]
+	mi := &file_internal_wire_hdfspb_namenode_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5654,7 +5776,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{101}
+	return file_internal_wire_hdfspb_namenode_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Event) GetType() uint32 {
@@ -5746,7 +5868,15 @@ const file_internal_wire_hdfspb_namenode_proto_rawDesc = "" +
 	"\bunmasked\x18\t \x01(\v2\x1a.redoubt.hdfs.FsPermissionR\bunmasked\x12\"\n" +
 	"\fecPolicyName\x18\n" +
 	" \x01(\tR\fecPolicyName\x12$\n" +
-	"\rstoragePolicy\x18\v \x01(\tR\rstoragePolicy\"U\n" +
+	"\rstoragePolicy\x18\v \x01(\tR\rstoragePolicy\"\xdd\x01\n" +
+	"\x10SmallFileRequest\x123\n" +
+	"\x06create\x18\x01 \x02(\v2\x1b.redoubt.hdfs.CreateRequestR\x06create\x12\x16\n" +
+	"\x06length\x18\x02 \x02(\x04R\x06length\x12>\n" +
+	"\fexcludeNodes\x18\x03 \x03(\v2\x1a.redoubt.hdfs.DatanodeInfoR\fexcludeNodes\x12\"\n" +
+	"\ffavoredNodes\x18\x04 \x03(\tR\ffavoredNodes\x12\x18\n" +
+	"\ablockId\x18\x05 \x01(\x04R\ablockId\"L\n" +
+	"\x18ReserveSmallFileResponse\x120\n" +
+	"\x05block\x18\x01 \x01(\v2\x1a.redoubt.hdfs.LocatedBlockR\x05block\"U\n" +
 	"\rAppendRequest\x12\x10\n" +
 	"\x03src\x18\x01 \x02(\tR\x03src\x12\x1e\n" +
 	"\n" +
@@ -6087,7 +6217,7 @@ func file_internal_wire_hdfspb_namenode_proto_rawDescGZIP() []byte {
 	return file_internal_wire_hdfspb_namenode_proto_rawDescData
 }
 
-var file_internal_wire_hdfspb_namenode_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
+var file_internal_wire_hdfspb_namenode_proto_msgTypes = make([]protoimpl.MessageInfo, 104)
 var file_internal_wire_hdfspb_namenode_proto_goTypes = []any{
 	(*PathRequest)(nil),                          // 0: redoubt.hdfs.PathRequest
 	(*BoolResponse)(nil),                         // 1: redoubt.hdfs.BoolResponse
@@ -6108,185 +6238,190 @@ var file_internal_wire_hdfspb_namenode_proto_goTypes = []any{
 	(*GetLinkTargetResponse)(nil),                // 16: redoubt.hdfs.GetLinkTargetResponse
 	(*GetEnclosingRootResponse)(nil),             // 17: redoubt.hdfs.GetEnclosingRootResponse
 	(*CreateRequest)(nil),                        // 18: redoubt.hdfs.CreateRequest
-	(*AppendRequest)(nil),                        // 19: redoubt.hdfs.AppendRequest
-	(*AppendResponse)(nil),                       // 20: redoubt.hdfs.AppendResponse
-	(*AddBlockRequest)(nil),                      // 21: redoubt.hdfs.AddBlockRequest
-	(*AbandonBlockRequest)(nil),                  // 22: redoubt.hdfs.AbandonBlockRequest
-	(*GetAdditionalDatanodeRequest)(nil),         // 23: redoubt.hdfs.GetAdditionalDatanodeRequest
-	(*UpdateBlockForPipelineRequest)(nil),        // 24: redoubt.hdfs.UpdateBlockForPipelineRequest
-	(*UpdatePipelineRequest)(nil),                // 25: redoubt.hdfs.UpdatePipelineRequest
-	(*CompleteRequest)(nil),                      // 26: redoubt.hdfs.CompleteRequest
-	(*FsyncRequest)(nil),                         // 27: redoubt.hdfs.FsyncRequest
-	(*RenewLeaseRequest)(nil),                    // 28: redoubt.hdfs.RenewLeaseRequest
-	(*RecoverLeaseRequest)(nil),                  // 29: redoubt.hdfs.RecoverLeaseRequest
-	(*ReportBadBlocksRequest)(nil),               // 30: redoubt.hdfs.ReportBadBlocksRequest
-	(*MkdirsRequest)(nil),                        // 31: redoubt.hdfs.MkdirsRequest
-	(*RenameRequest)(nil),                        // 32: redoubt.hdfs.RenameRequest
-	(*Rename2Request)(nil),                       // 33: redoubt.hdfs.Rename2Request
-	(*DeleteRequest)(nil),                        // 34: redoubt.hdfs.DeleteRequest
-	(*ConcatRequest)(nil),                        // 35: redoubt.hdfs.ConcatRequest
-	(*TruncateRequest)(nil),                      // 36: redoubt.hdfs.TruncateRequest
-	(*SetReplicationRequest)(nil),                // 37: redoubt.hdfs.SetReplicationRequest
-	(*SetPermissionRequest)(nil),                 // 38: redoubt.hdfs.SetPermissionRequest
-	(*SetOwnerRequest)(nil),                      // 39: redoubt.hdfs.SetOwnerRequest
-	(*SetTimesRequest)(nil),                      // 40: redoubt.hdfs.SetTimesRequest
-	(*SetQuotaRequest)(nil),                      // 41: redoubt.hdfs.SetQuotaRequest
-	(*CreateSymlinkRequest)(nil),                 // 42: redoubt.hdfs.CreateSymlinkRequest
-	(*SetStoragePolicyRequest)(nil),              // 43: redoubt.hdfs.SetStoragePolicyRequest
-	(*GetStoragePolicyResponse)(nil),             // 44: redoubt.hdfs.GetStoragePolicyResponse
-	(*GetStoragePoliciesResponse)(nil),           // 45: redoubt.hdfs.GetStoragePoliciesResponse
-	(*GetServerDefaultsResponse)(nil),            // 46: redoubt.hdfs.GetServerDefaultsResponse
-	(*GetFsStatsResponse)(nil),                   // 47: redoubt.hdfs.GetFsStatsResponse
-	(*GetFsReplicatedBlockStatsResponse)(nil),    // 48: redoubt.hdfs.GetFsReplicatedBlockStatsResponse
-	(*GetFsECBlockGroupStatsResponse)(nil),       // 49: redoubt.hdfs.GetFsECBlockGroupStatsResponse
-	(*DatanodeReportRequest)(nil),                // 50: redoubt.hdfs.DatanodeReportRequest
-	(*DatanodeStorageReport)(nil),                // 51: redoubt.hdfs.DatanodeStorageReport
-	(*GetDatanodeStorageReportResponse)(nil),     // 52: redoubt.hdfs.GetDatanodeStorageReportResponse
-	(*SetSafeModeRequest)(nil),                   // 53: redoubt.hdfs.SetSafeModeRequest
-	(*SaveNamespaceRequest)(nil),                 // 54: redoubt.hdfs.SaveNamespaceRequest
-	(*SaveNamespaceResponse)(nil),                // 55: redoubt.hdfs.SaveNamespaceResponse
-	(*RollingUpgradeRequest)(nil),                // 56: redoubt.hdfs.RollingUpgradeRequest
-	(*RollingUpgradeResponse)(nil),               // 57: redoubt.hdfs.RollingUpgradeResponse
-	(*RollingUpgradeInfo)(nil),                   // 58: redoubt.hdfs.RollingUpgradeInfo
-	(*RollingUpgradeStatus)(nil),                 // 59: redoubt.hdfs.RollingUpgradeStatus
-	(*ListCorruptFileBlocksRequest)(nil),         // 60: redoubt.hdfs.ListCorruptFileBlocksRequest
-	(*ListCorruptFileBlocksResponse)(nil),        // 61: redoubt.hdfs.ListCorruptFileBlocksResponse
-	(*ListOpenFilesRequest)(nil),                 // 62: redoubt.hdfs.ListOpenFilesRequest
-	(*ListOpenFilesResponse)(nil),                // 63: redoubt.hdfs.ListOpenFilesResponse
-	(*OpenFileEntry)(nil),                        // 64: redoubt.hdfs.OpenFileEntry
-	(*HAServiceStateResponse)(nil),               // 65: redoubt.hdfs.HAServiceStateResponse
-	(*GetDelegationTokenResponse)(nil),           // 66: redoubt.hdfs.GetDelegationTokenResponse
-	(*DelegationTokenRequest)(nil),               // 67: redoubt.hdfs.DelegationTokenRequest
-	(*GetDataEncryptionKeyResponse)(nil),         // 68: redoubt.hdfs.GetDataEncryptionKeyResponse
-	(*DataEncryptionKey)(nil),                    // 69: redoubt.hdfs.DataEncryptionKey
-	(*AclSpecRequest)(nil),                       // 70: redoubt.hdfs.AclSpecRequest
-	(*GetAclStatusResponse)(nil),                 // 71: redoubt.hdfs.GetAclStatusResponse
-	(*SetXAttrRequest)(nil),                      // 72: redoubt.hdfs.SetXAttrRequest
-	(*GetXAttrsRequest)(nil),                     // 73: redoubt.hdfs.GetXAttrsRequest
-	(*XAttrsResponse)(nil),                       // 74: redoubt.hdfs.XAttrsResponse
-	(*RemoveXAttrRequest)(nil),                   // 75: redoubt.hdfs.RemoveXAttrRequest
-	(*CreateSnapshotRequest)(nil),                // 76: redoubt.hdfs.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),               // 77: redoubt.hdfs.CreateSnapshotResponse
-	(*DeleteSnapshotRequest)(nil),                // 78: redoubt.hdfs.DeleteSnapshotRequest
-	(*RenameSnapshotRequest)(nil),                // 79: redoubt.hdfs.RenameSnapshotRequest
-	(*GetSnapshottableDirListingResponse)(nil),   // 80: redoubt.hdfs.GetSnapshottableDirListingResponse
-	(*SnapshottableDirectoryListing)(nil),        // 81: redoubt.hdfs.SnapshottableDirectoryListing
-	(*GetSnapshotListingResponse)(nil),           // 82: redoubt.hdfs.GetSnapshotListingResponse
-	(*SnapshotListing)(nil),                      // 83: redoubt.hdfs.SnapshotListing
-	(*SnapshotDiffRequest)(nil),                  // 84: redoubt.hdfs.SnapshotDiffRequest
-	(*GetSnapshotDiffReportListingResponse)(nil), // 85: redoubt.hdfs.GetSnapshotDiffReportListingResponse
-	(*GetSnapshotDiffReportResponse)(nil),        // 86: redoubt.hdfs.GetSnapshotDiffReportResponse
-	(*SetErasureCodingPolicyRequest)(nil),        // 87: redoubt.hdfs.SetErasureCodingPolicyRequest
-	(*GetErasureCodingPolicyResponse)(nil),       // 88: redoubt.hdfs.GetErasureCodingPolicyResponse
-	(*GetErasureCodingPoliciesResponse)(nil),     // 89: redoubt.hdfs.GetErasureCodingPoliciesResponse
-	(*GetErasureCodingCodecsResponse)(nil),       // 90: redoubt.hdfs.GetErasureCodingCodecsResponse
-	(*ErasureCodingCodec)(nil),                   // 91: redoubt.hdfs.ErasureCodingCodec
-	(*AddErasureCodingPoliciesResponse)(nil),     // 92: redoubt.hdfs.AddErasureCodingPoliciesResponse
-	(*AddErasureCodingPolicyResponse)(nil),       // 93: redoubt.hdfs.AddErasureCodingPolicyResponse
-	(*StringsRequest)(nil),                       // 94: redoubt.hdfs.StringsRequest
-	(*ECTopologyResponse)(nil),                   // 95: redoubt.hdfs.ECTopologyResponse
-	(*ECTopologyResult)(nil),                     // 96: redoubt.hdfs.ECTopologyResult
-	(*EmptyPageResponse)(nil),                    // 97: redoubt.hdfs.EmptyPageResponse
-	(*GetEditsFromTxidResponse)(nil),             // 98: redoubt.hdfs.GetEditsFromTxidResponse
-	(*EventsList)(nil),                           // 99: redoubt.hdfs.EventsList
-	(*EventBatch)(nil),                           // 100: redoubt.hdfs.EventBatch
-	(*Event)(nil),                                // 101: redoubt.hdfs.Event
-	(*HdfsFileStatus)(nil),                       // 102: redoubt.hdfs.HdfsFileStatus
-	(*LocatedBlock)(nil),                         // 103: redoubt.hdfs.LocatedBlock
-	(*LocatedBlocks)(nil),                        // 104: redoubt.hdfs.LocatedBlocks
-	(*DirectoryListing)(nil),                     // 105: redoubt.hdfs.DirectoryListing
-	(*BatchedDirectoryListing)(nil),              // 106: redoubt.hdfs.BatchedDirectoryListing
-	(*ContentSummary)(nil),                       // 107: redoubt.hdfs.ContentSummary
-	(*QuotaUsage)(nil),                           // 108: redoubt.hdfs.QuotaUsage
-	(*FsPermission)(nil),                         // 109: redoubt.hdfs.FsPermission
-	(*ExtendedBlock)(nil),                        // 110: redoubt.hdfs.ExtendedBlock
-	(*DatanodeInfo)(nil),                         // 111: redoubt.hdfs.DatanodeInfo
-	(*DatanodeID)(nil),                           // 112: redoubt.hdfs.DatanodeID
-	(StorageType)(0),                             // 113: redoubt.hdfs.StorageType
-	(*BlockStoragePolicy)(nil),                   // 114: redoubt.hdfs.BlockStoragePolicy
-	(*FsServerDefaults)(nil),                     // 115: redoubt.hdfs.FsServerDefaults
-	(*StorageReport)(nil),                        // 116: redoubt.hdfs.StorageReport
-	(*CorruptFileBlocks)(nil),                    // 117: redoubt.hdfs.CorruptFileBlocks
-	(*Token)(nil),                                // 118: redoubt.hdfs.Token
-	(*AclEntry)(nil),                             // 119: redoubt.hdfs.AclEntry
-	(*AclStatus)(nil),                            // 120: redoubt.hdfs.AclStatus
-	(*XAttr)(nil),                                // 121: redoubt.hdfs.XAttr
-	(*SnapshottableDirectoryStatus)(nil),         // 122: redoubt.hdfs.SnapshottableDirectoryStatus
-	(*SnapshotStatus)(nil),                       // 123: redoubt.hdfs.SnapshotStatus
-	(*SnapshotDiffReportCursor)(nil),             // 124: redoubt.hdfs.SnapshotDiffReportCursor
-	(*SnapshotDiffReportListing)(nil),            // 125: redoubt.hdfs.SnapshotDiffReportListing
-	(*SnapshotDiffReport)(nil),                   // 126: redoubt.hdfs.SnapshotDiffReport
-	(*ErasureCodingPolicy)(nil),                  // 127: redoubt.hdfs.ErasureCodingPolicy
+	(*SmallFileRequest)(nil),                     // 19: redoubt.hdfs.SmallFileRequest
+	(*ReserveSmallFileResponse)(nil),             // 20: redoubt.hdfs.ReserveSmallFileResponse
+	(*AppendRequest)(nil),                        // 21: redoubt.hdfs.AppendRequest
+	(*AppendResponse)(nil),                       // 22: redoubt.hdfs.AppendResponse
+	(*AddBlockRequest)(nil),                      // 23: redoubt.hdfs.AddBlockRequest
+	(*AbandonBlockRequest)(nil),                  // 24: redoubt.hdfs.AbandonBlockRequest
+	(*GetAdditionalDatanodeRequest)(nil),         // 25: redoubt.hdfs.GetAdditionalDatanodeRequest
+	(*UpdateBlockForPipelineRequest)(nil),        // 26: redoubt.hdfs.UpdateBlockForPipelineRequest
+	(*UpdatePipelineRequest)(nil),                // 27: redoubt.hdfs.UpdatePipelineRequest
+	(*CompleteRequest)(nil),                      // 28: redoubt.hdfs.CompleteRequest
+	(*FsyncRequest)(nil),                         // 29: redoubt.hdfs.FsyncRequest
+	(*RenewLeaseRequest)(nil),                    // 30: redoubt.hdfs.RenewLeaseRequest
+	(*RecoverLeaseRequest)(nil),                  // 31: redoubt.hdfs.RecoverLeaseRequest
+	(*ReportBadBlocksRequest)(nil),               // 32: redoubt.hdfs.ReportBadBlocksRequest
+	(*MkdirsRequest)(nil),                        // 33: redoubt.hdfs.MkdirsRequest
+	(*RenameRequest)(nil),                        // 34: redoubt.hdfs.RenameRequest
+	(*Rename2Request)(nil),                       // 35: redoubt.hdfs.Rename2Request
+	(*DeleteRequest)(nil),                        // 36: redoubt.hdfs.DeleteRequest
+	(*ConcatRequest)(nil),                        // 37: redoubt.hdfs.ConcatRequest
+	(*TruncateRequest)(nil),                      // 38: redoubt.hdfs.TruncateRequest
+	(*SetReplicationRequest)(nil),                // 39: redoubt.hdfs.SetReplicationRequest
+	(*SetPermissionRequest)(nil),                 // 40: redoubt.hdfs.SetPermissionRequest
+	(*SetOwnerRequest)(nil),                      // 41: redoubt.hdfs.SetOwnerRequest
+	(*SetTimesRequest)(nil),                      // 42: redoubt.hdfs.SetTimesRequest
+	(*SetQuotaRequest)(nil),                      // 43: redoubt.hdfs.SetQuotaRequest
+	(*CreateSymlinkRequest)(nil),                 // 44: redoubt.hdfs.CreateSymlinkRequest
+	(*SetStoragePolicyRequest)(nil),              // 45: redoubt.hdfs.SetStoragePolicyRequest
+	(*GetStoragePolicyResponse)(nil),             // 46: redoubt.hdfs.GetStoragePolicyResponse
+	(*GetStoragePoliciesResponse)(nil),           // 47: redoubt.hdfs.GetStoragePoliciesResponse
+	(*GetServerDefaultsResponse)(nil),            // 48: redoubt.hdfs.GetServerDefaultsResponse
+	(*GetFsStatsResponse)(nil),                   // 49: redoubt.hdfs.GetFsStatsResponse
+	(*GetFsReplicatedBlockStatsResponse)(nil),    // 50: redoubt.hdfs.GetFsReplicatedBlockStatsResponse
+	(*GetFsECBlockGroupStatsResponse)(nil),       // 51: redoubt.hdfs.GetFsECBlockGroupStatsResponse
+	(*DatanodeReportRequest)(nil),                // 52: redoubt.hdfs.DatanodeReportRequest
+	(*DatanodeStorageReport)(nil),                // 53: redoubt.hdfs.DatanodeStorageReport
+	(*GetDatanodeStorageReportResponse)(nil),     // 54: redoubt.hdfs.GetDatanodeStorageReportResponse
+	(*SetSafeModeRequest)(nil),                   // 55: redoubt.hdfs.SetSafeModeRequest
+	(*SaveNamespaceRequest)(nil),                 // 56: redoubt.hdfs.SaveNamespaceRequest
+	(*SaveNamespaceResponse)(nil),                // 57: redoubt.hdfs.SaveNamespaceResponse
+	(*RollingUpgradeRequest)(nil),                // 58: redoubt.hdfs.RollingUpgradeRequest
+	(*RollingUpgradeResponse)(nil),               // 59: redoubt.hdfs.RollingUpgradeResponse
+	(*RollingUpgradeInfo)(nil),                   // 60: redoubt.hdfs.RollingUpgradeInfo
+	(*RollingUpgradeStatus)(nil),                 // 61: redoubt.hdfs.RollingUpgradeStatus
+	(*ListCorruptFileBlocksRequest)(nil),         // 62: redoubt.hdfs.ListCorruptFileBlocksRequest
+	(*ListCorruptFileBlocksResponse)(nil),        // 63: redoubt.hdfs.ListCorruptFileBlocksResponse
+	(*ListOpenFilesRequest)(nil),                 // 64: redoubt.hdfs.ListOpenFilesRequest
+	(*ListOpenFilesResponse)(nil),                // 65: redoubt.hdfs.ListOpenFilesResponse
+	(*OpenFileEntry)(nil),                        // 66: redoubt.hdfs.OpenFileEntry
+	(*HAServiceStateResponse)(nil),               // 67: redoubt.hdfs.HAServiceStateResponse
+	(*GetDelegationTokenResponse)(nil),           // 68: redoubt.hdfs.GetDelegationTokenResponse
+	(*DelegationTokenRequest)(nil),               // 69: redoubt.hdfs.DelegationTokenRequest
+	(*GetDataEncryptionKeyResponse)(nil),         // 70: redoubt.hdfs.GetDataEncryptionKeyResponse
+	(*DataEncryptionKey)(nil),                    // 71: redoubt.hdfs.DataEncryptionKey
+	(*AclSpecRequest)(nil),                       // 72: redoubt.hdfs.AclSpecRequest
+	(*GetAclStatusResponse)(nil),                 // 73: redoubt.hdfs.GetAclStatusResponse
+	(*SetXAttrRequest)(nil),                      // 74: redoubt.hdfs.SetXAttrRequest
+	(*GetXAttrsRequest)(nil),                     // 75: redoubt.hdfs.GetXAttrsRequest
+	(*XAttrsResponse)(nil),                       // 76: redoubt.hdfs.XAttrsResponse
+	(*RemoveXAttrRequest)(nil),                   // 77: redoubt.hdfs.RemoveXAttrRequest
+	(*CreateSnapshotRequest)(nil),                // 78: redoubt.hdfs.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),               // 79: redoubt.hdfs.CreateSnapshotResponse
+	(*DeleteSnapshotRequest)(nil),                // 80: redoubt.hdfs.DeleteSnapshotRequest
+	(*RenameSnapshotRequest)(nil),                // 81: redoubt.hdfs.RenameSnapshotRequest
+	(*GetSnapshottableDirListingResponse)(nil),   // 82: redoubt.hdfs.GetSnapshottableDirListingResponse
+	(*SnapshottableDirectoryListing)(nil),        // 83: redoubt.hdfs.SnapshottableDirectoryListing
+	(*GetSnapshotListingResponse)(nil),           // 84: redoubt.hdfs.GetSnapshotListingResponse
+	(*SnapshotListing)(nil),                      // 85: redoubt.hdfs.SnapshotListing
+	(*SnapshotDiffRequest)(nil),                  // 86: redoubt.hdfs.SnapshotDiffRequest
+	(*GetSnapshotDiffReportListingResponse)(nil), // 87: redoubt.hdfs.GetSnapshotDiffReportListingResponse
+	(*GetSnapshotDiffReportResponse)(nil),        // 88: redoubt.hdfs.GetSnapshotDiffReportResponse
+	(*SetErasureCodingPolicyRequest)(nil),        // 89: redoubt.hdfs.SetErasureCodingPolicyRequest
+	(*GetErasureCodingPolicyResponse)(nil),       // 90: redoubt.hdfs.GetErasureCodingPolicyResponse
+	(*GetErasureCodingPoliciesResponse)(nil),     // 91: redoubt.hdfs.GetErasureCodingPoliciesResponse
+	(*GetErasureCodingCodecsResponse)(nil),       // 92: redoubt.hdfs.GetErasureCodingCodecsResponse
+	(*ErasureCodingCodec)(nil),                   // 93: redoubt.hdfs.ErasureCodingCodec
+	(*AddErasureCodingPoliciesResponse)(nil),     // 94: redoubt.hdfs.AddErasureCodingPoliciesResponse
+	(*AddErasureCodingPolicyResponse)(nil),       // 95: redoubt.hdfs.AddErasureCodingPolicyResponse
+	(*StringsRequest)(nil),                       // 96: redoubt.hdfs.StringsRequest
+	(*ECTopologyResponse)(nil),                   // 97: redoubt.hdfs.ECTopologyResponse
+	(*ECTopologyResult)(nil),                     // 98: redoubt.hdfs.ECTopologyResult
+	(*EmptyPageResponse)(nil),                    // 99: redoubt.hdfs.EmptyPageResponse
+	(*GetEditsFromTxidResponse)(nil),             // 100: redoubt.hdfs.GetEditsFromTxidResponse
+	(*EventsList)(nil),                           // 101: redoubt.hdfs.EventsList
+	(*EventBatch)(nil),                           // 102: redoubt.hdfs.EventBatch
+	(*Event)(nil),                                // 103: redoubt.hdfs.Event
+	(*HdfsFileStatus)(nil),                       // 104: redoubt.hdfs.HdfsFileStatus
+	(*LocatedBlock)(nil),                         // 105: redoubt.hdfs.LocatedBlock
+	(*LocatedBlocks)(nil),                        // 106: redoubt.hdfs.LocatedBlocks
+	(*DirectoryListing)(nil),                     // 107: redoubt.hdfs.DirectoryListing
+	(*BatchedDirectoryListing)(nil),              // 108: redoubt.hdfs.BatchedDirectoryListing
+	(*ContentSummary)(nil),                       // 109: redoubt.hdfs.ContentSummary
+	(*QuotaUsage)(nil),                           // 110: redoubt.hdfs.QuotaUsage
+	(*FsPermission)(nil),                         // 111: redoubt.hdfs.FsPermission
+	(*DatanodeInfo)(nil),                         // 112: redoubt.hdfs.DatanodeInfo
+	(*ExtendedBlock)(nil),                        // 113: redoubt.hdfs.ExtendedBlock
+	(*DatanodeID)(nil),                           // 114: redoubt.hdfs.DatanodeID
+	(StorageType)(0),                             // 115: redoubt.hdfs.StorageType
+	(*BlockStoragePolicy)(nil),                   // 116: redoubt.hdfs.BlockStoragePolicy
+	(*FsServerDefaults)(nil),                     // 117: redoubt.hdfs.FsServerDefaults
+	(*StorageReport)(nil),                        // 118: redoubt.hdfs.StorageReport
+	(*CorruptFileBlocks)(nil),                    // 119: redoubt.hdfs.CorruptFileBlocks
+	(*Token)(nil),                                // 120: redoubt.hdfs.Token
+	(*AclEntry)(nil),                             // 121: redoubt.hdfs.AclEntry
+	(*AclStatus)(nil),                            // 122: redoubt.hdfs.AclStatus
+	(*XAttr)(nil),                                // 123: redoubt.hdfs.XAttr
+	(*SnapshottableDirectoryStatus)(nil),         // 124: redoubt.hdfs.SnapshottableDirectoryStatus
+	(*SnapshotStatus)(nil),                       // 125: redoubt.hdfs.SnapshotStatus
+	(*SnapshotDiffReportCursor)(nil),             // 126: redoubt.hdfs.SnapshotDiffReportCursor
+	(*SnapshotDiffReportListing)(nil),            // 127: redoubt.hdfs.SnapshotDiffReportListing
+	(*SnapshotDiffReport)(nil),                   // 128: redoubt.hdfs.SnapshotDiffReport
+	(*ErasureCodingPolicy)(nil),                  // 129: redoubt.hdfs.ErasureCodingPolicy
 }
 var file_internal_wire_hdfspb_namenode_proto_depIdxs = []int32{
-	102, // 0: redoubt.hdfs.FileStatusResponse.fs:type_name -> redoubt.hdfs.HdfsFileStatus
-	103, // 1: redoubt.hdfs.BlockResponse.block:type_name -> redoubt.hdfs.LocatedBlock
-	104, // 2: redoubt.hdfs.GetBlockLocationsResponse.locations:type_name -> redoubt.hdfs.LocatedBlocks
-	105, // 3: redoubt.hdfs.GetListingResponse.dirList:type_name -> redoubt.hdfs.DirectoryListing
-	106, // 4: redoubt.hdfs.GetBatchedListingResponse.listings:type_name -> redoubt.hdfs.BatchedDirectoryListing
-	107, // 5: redoubt.hdfs.GetContentSummaryResponse.summary:type_name -> redoubt.hdfs.ContentSummary
-	108, // 6: redoubt.hdfs.GetQuotaUsageResponse.usage:type_name -> redoubt.hdfs.QuotaUsage
-	109, // 7: redoubt.hdfs.CreateRequest.masked:type_name -> redoubt.hdfs.FsPermission
-	109, // 8: redoubt.hdfs.CreateRequest.unmasked:type_name -> redoubt.hdfs.FsPermission
-	103, // 9: redoubt.hdfs.AppendResponse.block:type_name -> redoubt.hdfs.LocatedBlock
-	102, // 10: redoubt.hdfs.AppendResponse.stat:type_name -> redoubt.hdfs.HdfsFileStatus
-	110, // 11: redoubt.hdfs.AddBlockRequest.previous:type_name -> redoubt.hdfs.ExtendedBlock
-	111, // 12: redoubt.hdfs.AddBlockRequest.excludeNodes:type_name -> redoubt.hdfs.DatanodeInfo
-	110, // 13: redoubt.hdfs.AbandonBlockRequest.b:type_name -> redoubt.hdfs.ExtendedBlock
-	110, // 14: redoubt.hdfs.GetAdditionalDatanodeRequest.blk:type_name -> redoubt.hdfs.ExtendedBlock
-	111, // 15: redoubt.hdfs.GetAdditionalDatanodeRequest.existings:type_name -> redoubt.hdfs.DatanodeInfo
-	111, // 16: redoubt.hdfs.GetAdditionalDatanodeRequest.excludes:type_name -> redoubt.hdfs.DatanodeInfo
-	110, // 17: redoubt.hdfs.UpdateBlockForPipelineRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
-	110, // 18: redoubt.hdfs.UpdatePipelineRequest.oldBlock:type_name -> redoubt.hdfs.ExtendedBlock
-	110, // 19: redoubt.hdfs.UpdatePipelineRequest.newBlock:type_name -> redoubt.hdfs.ExtendedBlock
-	112, // 20: redoubt.hdfs.UpdatePipelineRequest.newNodes:type_name -> redoubt.hdfs.DatanodeID
-	110, // 21: redoubt.hdfs.CompleteRequest.last:type_name -> redoubt.hdfs.ExtendedBlock
-	103, // 22: redoubt.hdfs.ReportBadBlocksRequest.blocks:type_name -> redoubt.hdfs.LocatedBlock
-	109, // 23: redoubt.hdfs.MkdirsRequest.masked:type_name -> redoubt.hdfs.FsPermission
-	109, // 24: redoubt.hdfs.MkdirsRequest.unmasked:type_name -> redoubt.hdfs.FsPermission
-	109, // 25: redoubt.hdfs.SetPermissionRequest.permission:type_name -> redoubt.hdfs.FsPermission
-	113, // 26: redoubt.hdfs.SetQuotaRequest.storageType:type_name -> redoubt.hdfs.StorageType
-	109, // 27: redoubt.hdfs.CreateSymlinkRequest.dirPerm:type_name -> redoubt.hdfs.FsPermission
-	114, // 28: redoubt.hdfs.GetStoragePolicyResponse.storagePolicy:type_name -> redoubt.hdfs.BlockStoragePolicy
-	114, // 29: redoubt.hdfs.GetStoragePoliciesResponse.policies:type_name -> redoubt.hdfs.BlockStoragePolicy
-	115, // 30: redoubt.hdfs.GetServerDefaultsResponse.serverDefaults:type_name -> redoubt.hdfs.FsServerDefaults
-	111, // 31: redoubt.hdfs.DatanodeStorageReport.datanodeInfo:type_name -> redoubt.hdfs.DatanodeInfo
-	116, // 32: redoubt.hdfs.DatanodeStorageReport.storageReports:type_name -> redoubt.hdfs.StorageReport
-	51,  // 33: redoubt.hdfs.GetDatanodeStorageReportResponse.datanodeStorageReports:type_name -> redoubt.hdfs.DatanodeStorageReport
-	58,  // 34: redoubt.hdfs.RollingUpgradeResponse.rollingUpgradeInfo:type_name -> redoubt.hdfs.RollingUpgradeInfo
-	59,  // 35: redoubt.hdfs.RollingUpgradeInfo.status:type_name -> redoubt.hdfs.RollingUpgradeStatus
-	117, // 36: redoubt.hdfs.ListCorruptFileBlocksResponse.corrupt:type_name -> redoubt.hdfs.CorruptFileBlocks
-	64,  // 37: redoubt.hdfs.ListOpenFilesResponse.entries:type_name -> redoubt.hdfs.OpenFileEntry
-	118, // 38: redoubt.hdfs.GetDelegationTokenResponse.token:type_name -> redoubt.hdfs.Token
-	118, // 39: redoubt.hdfs.DelegationTokenRequest.token:type_name -> redoubt.hdfs.Token
-	69,  // 40: redoubt.hdfs.GetDataEncryptionKeyResponse.dataEncryptionKey:type_name -> redoubt.hdfs.DataEncryptionKey
-	119, // 41: redoubt.hdfs.AclSpecRequest.aclSpec:type_name -> redoubt.hdfs.AclEntry
-	120, // 42: redoubt.hdfs.GetAclStatusResponse.result:type_name -> redoubt.hdfs.AclStatus
-	121, // 43: redoubt.hdfs.SetXAttrRequest.xAttr:type_name -> redoubt.hdfs.XAttr
-	121, // 44: redoubt.hdfs.GetXAttrsRequest.xAttrs:type_name -> redoubt.hdfs.XAttr
-	121, // 45: redoubt.hdfs.XAttrsResponse.xAttrs:type_name -> redoubt.hdfs.XAttr
-	121, // 46: redoubt.hdfs.RemoveXAttrRequest.xAttr:type_name -> redoubt.hdfs.XAttr
-	81,  // 47: redoubt.hdfs.GetSnapshottableDirListingResponse.snapshottableDirList:type_name -> redoubt.hdfs.SnapshottableDirectoryListing
-	122, // 48: redoubt.hdfs.SnapshottableDirectoryListing.snapshottableDirListing:type_name -> redoubt.hdfs.SnapshottableDirectoryStatus
-	83,  // 49: redoubt.hdfs.GetSnapshotListingResponse.snapshotList:type_name -> redoubt.hdfs.SnapshotListing
-	123, // 50: redoubt.hdfs.SnapshotListing.snapshotListing:type_name -> redoubt.hdfs.SnapshotStatus
-	124, // 51: redoubt.hdfs.SnapshotDiffRequest.cursor:type_name -> redoubt.hdfs.SnapshotDiffReportCursor
-	125, // 52: redoubt.hdfs.GetSnapshotDiffReportListingResponse.diffReport:type_name -> redoubt.hdfs.SnapshotDiffReportListing
-	126, // 53: redoubt.hdfs.GetSnapshotDiffReportResponse.diffReport:type_name -> redoubt.hdfs.SnapshotDiffReport
-	127, // 54: redoubt.hdfs.GetErasureCodingPolicyResponse.ecPolicy:type_name -> redoubt.hdfs.ErasureCodingPolicy
-	127, // 55: redoubt.hdfs.GetErasureCodingPoliciesResponse.ecPolicies:type_name -> redoubt.hdfs.ErasureCodingPolicy
-	91,  // 56: redoubt.hdfs.GetErasureCodingCodecsResponse.codec:type_name -> redoubt.hdfs.ErasureCodingCodec
-	93,  // 57: redoubt.hdfs.AddErasureCodingPoliciesResponse.responses:type_name -> redoubt.hdfs.AddErasureCodingPolicyResponse
-	127, // 58: redoubt.hdfs.AddErasureCodingPolicyResponse.policy:type_name -> redoubt.hdfs.ErasureCodingPolicy
-	96,  // 59: redoubt.hdfs.ECTopologyResponse.response:type_name -> redoubt.hdfs.ECTopologyResult
-	99,  // 60: redoubt.hdfs.GetEditsFromTxidResponse.eventsList:type_name -> redoubt.hdfs.EventsList
-	100, // 61: redoubt.hdfs.EventsList.batch:type_name -> redoubt.hdfs.EventBatch
-	101, // 62: redoubt.hdfs.EventBatch.events:type_name -> redoubt.hdfs.Event
-	63,  // [63:63] is the sub-list for method output_type
-	63,  // [63:63] is the sub-list for method input_type
-	63,  // [63:63] is the sub-list for extension type_name
-	63,  // [63:63] is the sub-list for extension extendee
-	0,   // [0:63] is the sub-list for field type_name
+	104, // 0: redoubt.hdfs.FileStatusResponse.fs:type_name -> redoubt.hdfs.HdfsFileStatus
+	105, // 1: redoubt.hdfs.BlockResponse.block:type_name -> redoubt.hdfs.LocatedBlock
+	106, // 2: redoubt.hdfs.GetBlockLocationsResponse.locations:type_name -> redoubt.hdfs.LocatedBlocks
+	107, // 3: redoubt.hdfs.GetListingResponse.dirList:type_name -> redoubt.hdfs.DirectoryListing
+	108, // 4: redoubt.hdfs.GetBatchedListingResponse.listings:type_name -> redoubt.hdfs.BatchedDirectoryListing
+	109, // 5: redoubt.hdfs.GetContentSummaryResponse.summary:type_name -> redoubt.hdfs.ContentSummary
+	110, // 6: redoubt.hdfs.GetQuotaUsageResponse.usage:type_name -> redoubt.hdfs.QuotaUsage
+	111, // 7: redoubt.hdfs.CreateRequest.masked:type_name -> redoubt.hdfs.FsPermission
+	111, // 8: redoubt.hdfs.CreateRequest.unmasked:type_name -> redoubt.hdfs.FsPermission
+	18,  // 9: redoubt.hdfs.SmallFileRequest.create:type_name -> redoubt.hdfs.CreateRequest
+	112, // 10: redoubt.hdfs.SmallFileRequest.excludeNodes:type_name -> redoubt.hdfs.DatanodeInfo
+	105, // 11: redoubt.hdfs.ReserveSmallFileResponse.block:type_name -> redoubt.hdfs.LocatedBlock
+	105, // 12: redoubt.hdfs.AppendResponse.block:type_name -> redoubt.hdfs.LocatedBlock
+	104, // 13: redoubt.hdfs.AppendResponse.stat:type_name -> redoubt.hdfs.HdfsFileStatus
+	113, // 14: redoubt.hdfs.AddBlockRequest.previous:type_name -> redoubt.hdfs.ExtendedBlock
+	112, // 15: redoubt.hdfs.AddBlockRequest.excludeNodes:type_name -> redoubt.hdfs.DatanodeInfo
+	113, // 16: redoubt.hdfs.AbandonBlockRequest.b:type_name -> redoubt.hdfs.ExtendedBlock
+	113, // 17: redoubt.hdfs.GetAdditionalDatanodeRequest.blk:type_name -> redoubt.hdfs.ExtendedBlock
+	112, // 18: redoubt.hdfs.GetAdditionalDatanodeRequest.existings:type_name -> redoubt.hdfs.DatanodeInfo
+	112, // 19: redoubt.hdfs.GetAdditionalDatanodeRequest.excludes:type_name -> redoubt.hdfs.DatanodeInfo
+	113, // 20: redoubt.hdfs.UpdateBlockForPipelineRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
+	113, // 21: redoubt.hdfs.UpdatePipelineRequest.oldBlock:type_name -> redoubt.hdfs.ExtendedBlock
+	113, // 22: redoubt.hdfs.UpdatePipelineRequest.newBlock:type_name -> redoubt.hdfs.ExtendedBlock
+	114, // 23: redoubt.hdfs.UpdatePipelineRequest.newNodes:type_name -> redoubt.hdfs.DatanodeID
+	113, // 24: redoubt.hdfs.CompleteRequest.last:type_name -> redoubt.hdfs.ExtendedBlock
+	105, // 25: redoubt.hdfs.ReportBadBlocksRequest.blocks:type_name -> redoubt.hdfs.LocatedBlock
+	111, // 26: redoubt.hdfs.MkdirsRequest.masked:type_name -> redoubt.hdfs.FsPermission
+	111, // 27: redoubt.hdfs.MkdirsRequest.unmasked:type_name -> redoubt.hdfs.FsPermission
+	111, // 28: redoubt.hdfs.SetPermissionRequest.permission:type_name -> redoubt.hdfs.FsPermission
+	115, // 29: redoubt.hdfs.SetQuotaRequest.storageType:type_name -> redoubt.hdfs.StorageType
+	111, // 30: redoubt.hdfs.CreateSymlinkRequest.dirPerm:type_name -> redoubt.hdfs.FsPermission
+	116, // 31: redoubt.hdfs.GetStoragePolicyResponse.storagePolicy:type_name -> redoubt.hdfs.BlockStoragePolicy
+	116, // 32: redoubt.hdfs.GetStoragePoliciesResponse.policies:type_name -> redoubt.hdfs.BlockStoragePolicy
+	117, // 33: redoubt.hdfs.GetServerDefaultsResponse.serverDefaults:type_name -> redoubt.hdfs.FsServerDefaults
+	112, // 34: redoubt.hdfs.DatanodeStorageReport.datanodeInfo:type_name -> redoubt.hdfs.DatanodeInfo
+	118, // 35: redoubt.hdfs.DatanodeStorageReport.storageReports:type_name -> redoubt.hdfs.StorageReport
+	53,  // 36: redoubt.hdfs.GetDatanodeStorageReportResponse.datanodeStorageReports:type_name -> redoubt.hdfs.DatanodeStorageReport
+	60,  // 37: redoubt.hdfs.RollingUpgradeResponse.rollingUpgradeInfo:type_name -> redoubt.hdfs.RollingUpgradeInfo
+	61,  // 38: redoubt.hdfs.RollingUpgradeInfo.status:type_name -> redoubt.hdfs.RollingUpgradeStatus
+	119, // 39: redoubt.hdfs.ListCorruptFileBlocksResponse.corrupt:type_name -> redoubt.hdfs.CorruptFileBlocks
+	66,  // 40: redoubt.hdfs.ListOpenFilesResponse.entries:type_name -> redoubt.hdfs.OpenFileEntry
+	120, // 41: redoubt.hdfs.GetDelegationTokenResponse.token:type_name -> redoubt.hdfs.Token
+	120, // 42: redoubt.hdfs.DelegationTokenRequest.token:type_name -> redoubt.hdfs.Token
+	71,  // 43: redoubt.hdfs.GetDataEncryptionKeyResponse.dataEncryptionKey:type_name -> redoubt.hdfs.DataEncryptionKey
+	121, // 44: redoubt.hdfs.AclSpecRequest.aclSpec:type_name -> redoubt.hdfs.AclEntry
+	122, // 45: redoubt.hdfs.GetAclStatusResponse.result:type_name -> redoubt.hdfs.AclStatus
+	123, // 46: redoubt.hdfs.SetXAttrRequest.xAttr:type_name -> redoubt.hdfs.XAttr
+	123, // 47: redoubt.hdfs.GetXAttrsRequest.xAttrs:type_name -> redoubt.hdfs.XAttr
+	123, // 48: redoubt.hdfs.XAttrsResponse.xAttrs:type_name -> redoubt.hdfs.XAttr
+	123, // 49: redoubt.hdfs.RemoveXAttrRequest.xAttr:type_name -> redoubt.hdfs.XAttr
+	83,  // 50: redoubt.hdfs.GetSnapshottableDirListingResponse.snapshottableDirList:type_name -> redoubt.hdfs.SnapshottableDirectoryListing
+	124, // 51: redoubt.hdfs.SnapshottableDirectoryListing.snapshottableDirListing:type_name -> redoubt.hdfs.SnapshottableDirectoryStatus
+	85,  // 52: redoubt.hdfs.GetSnapshotListingResponse.snapshotList:type_name -> redoubt.hdfs.SnapshotListing
+	125, // 53: redoubt.hdfs.SnapshotListing.snapshotListing:type_name -> redoubt.hdfs.SnapshotStatus
+	126, // 54: redoubt.hdfs.SnapshotDiffRequest.cursor:type_name -> redoubt.hdfs.SnapshotDiffReportCursor
+	127, // 55: redoubt.hdfs.GetSnapshotDiffReportListingResponse.diffReport:type_name -> redoubt.hdfs.SnapshotDiffReportListing
+	128, // 56: redoubt.hdfs.GetSnapshotDiffReportResponse.diffReport:type_name -> redoubt.hdfs.SnapshotDiffReport
+	129, // 57: redoubt.hdfs.GetErasureCodingPolicyResponse.ecPolicy:type_name -> redoubt.hdfs.ErasureCodingPolicy
+	129, // 58: redoubt.hdfs.GetErasureCodingPoliciesResponse.ecPolicies:type_name -> redoubt.hdfs.ErasureCodingPolicy
+	93,  // 59: redoubt.hdfs.GetErasureCodingCodecsResponse.codec:type_name -> redoubt.hdfs.ErasureCodingCodec
+	95,  // 60: redoubt.hdfs.AddErasureCodingPoliciesResponse.responses:type_name -> redoubt.hdfs.AddErasureCodingPolicyResponse
+	129, // 61: redoubt.hdfs.AddErasureCodingPolicyResponse.policy:type_name -> redoubt.hdfs.ErasureCodingPolicy
+	98,  // 62: redoubt.hdfs.ECTopologyResponse.response:type_name -> redoubt.hdfs.ECTopologyResult
+	101, // 63: redoubt.hdfs.GetEditsFromTxidResponse.eventsList:type_name -> redoubt.hdfs.EventsList
+	102, // 64: redoubt.hdfs.EventsList.batch:type_name -> redoubt.hdfs.EventBatch
+	103, // 65: redoubt.hdfs.EventBatch.events:type_name -> redoubt.hdfs.Event
+	66,  // [66:66] is the sub-list for method output_type
+	66,  // [66:66] is the sub-list for method input_type
+	66,  // [66:66] is the sub-list for extension type_name
+	66,  // [66:66] is the sub-list for extension extendee
+	0,   // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_internal_wire_hdfspb_namenode_proto_init() }
@@ -6301,7 +6436,7 @@ func file_internal_wire_hdfspb_namenode_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_wire_hdfspb_namenode_proto_rawDesc), len(file_internal_wire_hdfspb_namenode_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   102,
+			NumMessages:   104,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
