@@ -43,6 +43,7 @@ type Config struct {
 	Failover         FailoverConfig
 	Observers        ObserverConfig
 	Read             ReadConfig
+	ShortCircuit     ShortCircuitConfig
 	Write            WriteConfig
 	Keys             KeyConfig
 }
@@ -77,6 +78,26 @@ type ReadConfig struct {
 	// Attempts is the number of times that block locations are refreshed before a block is
 	// considered unreadable; 0 means 3.
 	Attempts int
+}
+
+// ShortCircuitConfig controls reads from a DataNode on the client's machine. If such a read fails,
+// it continues over TCP.
+type ShortCircuitConfig struct {
+	// SocketPath is the DataNode's Unix domain socket; _PORT stands for its data transfer port. If
+	// it is empty, all reads use TCP.
+	SocketPath string
+	// Read makes the client request a replica's open files and read them directly.
+	Read bool
+	// DataTraffic makes all other reads use the socket instead of TCP.
+	DataTraffic bool
+	// DisableInterval is how long the socket is avoided after an error. Zero means ten minutes, and
+	// a negative value means not at all.
+	DisableInterval time.Duration
+	// CacheSize is the number of replicas whose files stay open between reads. Zero means 256, and
+	// a negative value means none.
+	CacheSize int
+	// CacheExpiry is how long unused files stay open; 0 means five minutes.
+	CacheExpiry time.Duration
 }
 
 // WriteConfig tunes writing.
@@ -153,6 +174,7 @@ func (c *Config) Validate() error {
 	}{
 		{"DialTimeout", c.DialTimeout}, {"Read.Hedge", c.Read.Hedge}, {"Read.Timeout", c.Read.Timeout},
 		{"Write.Timeout", c.Write.Timeout}, {"Write.Heartbeat", c.Write.Heartbeat},
+		{"ShortCircuit.CacheExpiry", c.ShortCircuit.CacheExpiry},
 	} {
 		if f.d < 0 {
 			addError("%s is negative: %v", f.name, f.d)
@@ -171,6 +193,9 @@ func (c Config) WithDefaults() Config {
 	c.Read.Timeout = cmp.Or(c.Read.Timeout, time.Minute)
 	c.Write.Timeout = cmp.Or(c.Write.Timeout, 65*time.Second)
 	c.Write.Heartbeat = cmp.Or(c.Write.Heartbeat, 30*time.Second)
+	c.ShortCircuit.DisableInterval = cmp.Or(c.ShortCircuit.DisableInterval, 10*time.Minute)
+	c.ShortCircuit.CacheSize = cmp.Or(c.ShortCircuit.CacheSize, 256)
+	c.ShortCircuit.CacheExpiry = cmp.Or(c.ShortCircuit.CacheExpiry, 5*time.Minute)
 	positive := func(n *int, def int) {
 		if *n <= 0 {
 			*n = def

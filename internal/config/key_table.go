@@ -22,7 +22,7 @@ var Table = sync.OnceValue(func() []site.Key {
 	name.Blocks = name.Blocks.WithDefaults()
 	ports, vote := server.Config{}.WithDefaults(), ha.Options{ElectionTimeout: ha.DefaultElectionTimeout}
 	return site.WithDefaults(slices.Concat(
-		sharedKeys, addressKeys, httpsKeys, httpAuthKeys, namespaceKeys, blockKeys, parityKeys, haKeys, dataNodeKeys, dataTransferKeys, clientKeys, balancerKeys, securityKeys, userGroupKeys, encryptionZoneKeys, unsupportedKeys,
+		sharedKeys, addressKeys, httpsKeys, httpAuthKeys, namespaceKeys, blockKeys, parityKeys, haKeys, dataNodeKeys, dataTransferKeys, shortCircuitKeys, clientKeys, balancerKeys, securityKeys, userGroupKeys, encryptionZoneKeys, unsupportedKeys,
 	), &name, &data, &ports, &vote, &user)
 })
 

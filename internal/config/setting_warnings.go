@@ -102,6 +102,9 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	if warning := c.unusedHTTPFilterKeyWarning(key); warning != "" {
 		return warning, true
 	}
+	if warning := c.unusedShortCircuitKeyWarning(key); warning != "" {
+		return warning, true
+	}
 	if _, reserved := parseReservedSpaceKey(key); reserved && !c.usesReservedSpaceKey(key) && slices.Contains(c.programs, DataNode) {
 		return "has no effect with this dfs.datanode.du.reserved.calculator", true
 	}

@@ -36,6 +36,8 @@ type Config struct {
 	Timeouts  Timeouts
 	Limits    Limits
 	Data      SecurityConfig // block tokens and data transfer protection
+	// ShortCircuit configures the Unix domain socket for clients on this machine.
+	ShortCircuit ShortCircuitConfig
 	// Striped holds the erasure coding limits. By default, reads from other DataNodes time out
 	// after 5 s and checksum requests after 3 s.
 	Striped reconstruct.StripedConfig
@@ -74,6 +76,21 @@ type Config struct {
 	// that sent it, and grows with every restart or failover. OnCommand is also called with a zero
 	// command whenever the DataNode sees a newer epoch.
 	OnCommand func(epoch uint64, cmd dfs.Command)
+}
+
+// ShortCircuitConfig configures a DataNode's Unix domain socket.
+type ShortCircuitConfig struct {
+	SocketPath  string // _PORT stands for the data transfer port
+	Read        bool   // pass the files of replicas to clients
+	DataTraffic bool   // serve READ_BLOCK on the socket even if Read is false
+	// SharedMemoryDirs are the directories for shared memory segments. The first usable one is
+	// chosen; default /dev/shm and /tmp.
+	SharedMemoryDirs []string
+}
+
+// UsesSocket reports whether the DataNode listens on the socket.
+func (c ShortCircuitConfig) UsesSocket() bool {
+	return c.SocketPath != "" && (c.Read || c.DataTraffic)
 }
 
 // Timeouts holds a DataNode's timeouts and intervals. Zero selects the default.
@@ -124,6 +141,9 @@ func (c Config) WithDefaults() Config {
 	setDefaultIfZero(&c.Limits.Rebuilds, 8)
 	setDefaultIfZero(&c.Striped.ReadTimeout, 5*time.Second)
 	setDefaultIfZero(&c.Striped.ChecksumTimeout, 3*time.Second)
+	if len(c.ShortCircuit.SharedMemoryDirs) == 0 {
+		c.ShortCircuit.SharedMemoryDirs = []string{"/dev/shm", "/tmp"}
+	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
