@@ -25,6 +25,7 @@ var sameLayerImports = map[string][]string{
 	"wire/hdfsconv":        {"wire/hdfspb", "wire/token"},
 	"wire/hdfsrpc":         {"wire/hadooprpc", "wire/hdfspb"},
 	"wire/datatransfer":    {"wire/hdfsconv", "wire/hdfspb"},
+	"wire/shortcircuit":    {"wire/datatransfer"},
 	"wire/datasasl":        {"wire/sasl", "wire/token"},
 	"wire/control":         {"wire/hadooprpc", "wire/hdfspb", "wire/token"},
 	"ha":                   {"journal"},

@@ -58,7 +58,13 @@ func decodeRequest(op Op, b []byte) (Request, error) {
 			return nil, err
 		}
 		return &CopyRequest{Block: blockRefFromProto(m.Header)}, nil
-	case OpReadMetadata, OpRequestFDs, OpReleaseFDs, OpRequestShm:
+	case OpRequestFDs:
+		return decodeFDsRequest(b)
+	case OpReleaseFDs:
+		return decodeReleaseRequest(b)
+	case OpRequestShm:
+		return decodeShmRequest(b)
+	case OpReadMetadata:
 		return &OtherRequest{Code: op}, nil
 	}
 	return nil, fmt.Errorf("unknown operation code %d", op)
@@ -199,6 +205,12 @@ func AppendRequest(dst []byte, q Request) ([]byte, error) {
 		m = replaceBlockRequestToProto(q)
 	case *CopyRequest:
 		m = &hdfspb.OpCopyBlock{Header: newClientOperationHeader(q.Block, "").BaseHeader}
+	case *FDsRequest:
+		m = q.toProto()
+	case *ReleaseRequest:
+		m = &hdfspb.OpReleaseFds{SlotId: q.Slot.toProto()}
+	case *ShmRequest:
+		m = &hdfspb.OpRequestShm{ClientName: &q.Client}
 	case *CustomRequest:
 		dst = binary.BigEndian.AppendUint16(dst, Version)
 		dst = append(dst, byte(OpCustom))

@@ -45,6 +45,12 @@ func (o Op) String() string {
 		return "REPLACE_BLOCK"
 	case OpCopyBlock:
 		return "COPY_BLOCK"
+	case OpRequestFDs:
+		return "REQUEST_SHORT_CIRCUIT_FDS"
+	case OpReleaseFDs:
+		return "RELEASE_SHORT_CIRCUIT_FDS"
+	case OpRequestShm:
+		return "REQUEST_SHORT_CIRCUIT_SHM"
 	case OpCustom:
 		return "CUSTOM"
 	}
@@ -85,7 +91,8 @@ type BlockRef struct {
 }
 
 // Request is one of *WriteRequest, *ReadRequest, *TransferRequest, *ChecksumRequest,
-// *GroupChecksumRequest, *ReplaceRequest, *CopyRequest, *CustomRequest and *OtherRequest.
+// *GroupChecksumRequest, *ReplaceRequest, *CopyRequest, *FDsRequest, *ReleaseRequest, *ShmRequest,
+// *CustomRequest and *OtherRequest.
 type Request interface {
 	// Op returns the operation's code.
 	Op() Op
@@ -208,6 +215,9 @@ type Response struct {
 	// KeepAlive means that the connection can be reused after a block was written in a single round
 	// trip.
 	KeepAlive bool
+	// ReplicaFormat is set only in a response to REQUEST_SHORT_CIRCUIT_FDS. With StatusUnsupported,
+	// it means that the refusal applies to this replica only.
+	ReplicaFormat uint32
 }
 
 // Err returns nil for SUCCESS, and otherwise a *dfs.Error with the response's message.

@@ -18,6 +18,7 @@ func (r *Reader) ReadResponse() (*Response, error) {
 		return nil, fmt.Errorf("datatransfer: response: %w: %w", ErrFrame, err)
 	}
 	resp := &Response{Status: Status(m.GetStatus()), FirstBadLink: m.GetFirstBadLink(), Message: m.GetMessage(), KeepAlive: m.GetKept()}
+	resp.ReplicaFormat = m.GetShortCircuitAccessVersion()
 	if ri := m.ReadOpChecksumInfo; ri != nil {
 		sum := Checksum{dfs.ChecksumType(ri.Checksum.GetType()), ri.Checksum.GetBytesPerChecksum()}
 		if ri.Checksum.GetType() < 0 || ri.Checksum.GetType() > 255 || sum.Validate() != nil || ri.GetChunkOffset() > maxOffset {
@@ -48,6 +49,9 @@ func AppendResponse(dst []byte, resp *Response) ([]byte, error) {
 		m.Message = &resp.Message
 	} else if resp.Status != StatusSuccess {
 		m.Message = new(resp.Status.String())
+	}
+	if resp.ReplicaFormat != 0 {
+		m.ShortCircuitAccessVersion = &resp.ReplicaFormat
 	}
 	if resp.KeepAlive {
 		m.Kept = new(true)
