@@ -22,6 +22,8 @@ type Config struct {
 	// FailedVolumesTolerated is the number of volumes that may fail before the store is unusable. A
 	// negative value tolerates all but one.
 	FailedVolumesTolerated int
+	// LocalReaders is nil unless short-circuit reads are enabled.
+	LocalReaders LocalReaders
 	// OnCorrupt, if not nil, is called for each corrupt replica found at startup, by a scrub or by
 	// a reader. It runs on a goroutine of the store and may call into the store.
 	OnCorrupt func(CorruptReplica)

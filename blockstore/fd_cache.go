@@ -64,6 +64,7 @@ func (sh *shard) cacheFiles(h cachedFiles) (old cachedFiles) {
 func (s *Store) removeFinalizedReplicaLocked(sh *shard, id dfs.BlockID) {
 	s.toggleInDigest(id, sh.final[id])
 	delete(sh.final, id)
+	s.revokeSharedFiles(id)
 	for i := range sh.fileCache {
 		if x := &sh.fileCache[i]; x.data != nil && x.id == id {
 			_ = x.close() // closing read-only files cannot lose data

@@ -183,6 +183,9 @@ func (s *Store) reopenAndTruncateLocked(r *replica, newGenStamp dfs.GenStamp, le
 			return err
 		}
 		err = s.moveToRBWLocked(r, newGenStamp)
+		if err == nil {
+			err = s.unshareMetaFileLocked(r, length)
+		}
 	} else {
 		err = s.bumpGenStampLocked(r, newGenStamp)
 	}

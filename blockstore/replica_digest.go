@@ -21,6 +21,9 @@ func (s *Store) AppendReplicaDigest(dst []byte, storage string) []byte {
 func (s *Store) putFinalizedReplicaLocked(sh *shard, id dfs.BlockID, e finalizedEntry) {
 	if old, ok := sh.final[id]; ok {
 		s.toggleInDigest(id, old)
+		if e != old {
+			s.revokeSharedFiles(id)
+		}
 	}
 	sh.final[id] = e
 	s.toggleInDigest(id, e)

@@ -30,6 +30,8 @@ type finalizedEntry struct {
 	corrupt bool
 	// refuted means that the replica's data is known to be wrong, even if its checksums match.
 	refuted bool
+	// metaEpoch is Store.metaEpoch at the time the replica became idle.
+	metaEpoch uint32
 }
 
 // shard is one partition of the replica map (ReplicaMap in HDFS). A block is in final or in active,
@@ -293,6 +295,7 @@ func (s *Store) unlockReplica(r *replica) {
 		r.usedBytes, r.reservedBytes = 0, 0
 		delete(sh.active, r.id)
 		e := finalizedEntry{genStamp: r.genStamp, length: r.received, vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
+		e.metaEpoch = s.metaEpoch.Load()
 		s.putFinalizedReplicaLocked(sh, r.id, e)
 	}
 	removed := r.removed

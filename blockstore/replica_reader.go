@@ -339,13 +339,14 @@ func (r *Reader) checksumError(offset int64) error {
 // A replica that was changed or moved since it was opened is not reported, because the NameNode
 // would then replace a healthy replica.
 func (r *Reader) classifyReadError(err error) error {
+	hasCurrentFiles := !r.mayHaveOldMetaFile()
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
 	if r.vol.failureCause() != nil || r.s.closed.Load() {
 		return err
 	}
 	switch {
-	case r.s.markReplicaCorruptIfUnchanged(r.replica, err):
+	case hasCurrentFiles && r.s.markReplicaCorruptIfUnchanged(r.replica, err):
 	case errors.Is(err, fs.ErrNotExist):
 		return errReplicaChanged
 	case r.hasReplicaChangedSinceOpen():

@@ -29,6 +29,8 @@ type Store struct {
 	shards [shardCount]shard
 	// nextVolume is the counter for round-robin volume selection.
 	nextVolume atomic.Uint64
+	// metaEpoch counts the meta files that unshareMetaFileLocked has replaced.
+	metaEpoch atomic.Uint32
 	// notifier runs Config's callbacks, such as OnCorrupt, on a separate goroutine.
 	notifier notifier
 	closed   atomic.Bool

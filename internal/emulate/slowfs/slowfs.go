@@ -11,6 +11,7 @@
 package slowfs
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"path"
@@ -267,6 +268,14 @@ type file struct {
 	name  string
 	inner vfs.File
 	next  atomic.Int64 // offset where the last transfer ended
+}
+
+// SyscallConn returns the underlying descriptor. I/O through it bypasses the emulated disk.
+func (f *file) SyscallConn() (syscall.RawConn, error) {
+	if inner, ok := f.inner.(syscall.Conn); ok {
+		return inner.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
