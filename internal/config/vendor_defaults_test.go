@@ -19,6 +19,8 @@ var vendorDefaults = map[string]string{
 		dfs.block.access.token.enable=true dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding
 		dfs.namenode.inode.attributes.provider.class= dfs.encryption.key.provider.uri= hadoop.proxyuser.*=
 		dfs.client.read.shortcircuit=true dfs.cluster.administrators=hdfs dfs.datanode.du.reserved=1073741824
+		dfs.domain.socket.path=/var/lib/hadoop-hdfs/dn_socket
+		dfs.client.read.shortcircuit.streams.cache.size=4096
 		hadoop.http.authentication.type=simple hadoop.http.authentication.simple.anonymous.allowed=true
 		hadoop.http.filter.initializers=org.apache.hadoop.security.AuthenticationFilterInitializer,org.apache.hadoop.security.HttpCrossOriginFilterInitializer
 		hadoop.http.cross-origin.enabled=true hadoop.http.cross-origin.allowed-origins=*

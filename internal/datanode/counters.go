@@ -29,6 +29,9 @@ type Counters struct {
 	BlocksScrubbed atomic.Int64 // replicas read by the scrubber
 	VolumeFailedAt atomic.Int64 // time of the last volume failure in Unix ms, or 0
 
+	ShortCircuitOpens    atomic.Int64 // replicas whose files were passed to a client
+	ShortCircuitRefusals atomic.Int64 // replicas whose files could not be passed
+
 	Clients ClientCounters
 	Times   Timings
 }

@@ -132,6 +132,10 @@ func (d *dataPortSecurity) authorizeRequest(q datatransfer.Request) error {
 		want = token.Access{Modes: token.ModeReplace, Type: q.Type, Storage: q.StorageID}
 	case *datatransfer.CustomRequest:
 		return d.authorizeChainedParityRequest(q)
+	case *datatransfer.FDsRequest:
+		b, want.Modes = q.Block, token.ModeRead
+	case *datatransfer.ShmRequest, *datatransfer.ReleaseRequest:
+		return nil // the protocol has no token for them, and they access no block
 	case *datatransfer.OtherRequest:
 		return nil // needs no token: the request is answered as unsupported
 	}
@@ -259,7 +263,7 @@ const saslHandshakeTimeout = 20 * time.Second
 // Accept performs the server side of the SASL handshake, if the settings require one, and returns
 // the secured connection. It logs and counts errors; the caller must then close nc.
 func (d *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
-	if d == nil || !d.cfg.Transfer.RequiresHandshake(port) {
+	if d == nil || !d.cfg.Transfer.RequiresHandshake(port) || isDomainSocket(nc) {
 		return nc, nil
 	}
 	if err := nc.SetDeadline(time.Now().Add(saslHandshakeTimeout)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/netlimit"
@@ -85,22 +86,33 @@ func (dn *DataNode) serveConn(nc net.Conn, slot *netlimit.Slot) {
 			_ = dn.sendResponse(c, TooManyStreamsResponse()) // ignore send errors: the connection is about to be closed
 			return
 		}
+		if isShortCircuitOp(q.Op()) {
+			slot.DeferEviction(0)
+		}
+		if q.Op() == datatransfer.OpRequestShm {
+			dn.serveRequestShm(c)
+			return
+		}
 		start := time.Now()
 		keepAlive, err := dn.serveOp(c, q)
-		if isDisconnect(err) {
-			dn.cfg.Observe(q.Op(), time.Since(start), nil)
-		} else {
-			dn.cfg.Observe(q.Op(), time.Since(start), err)
-		}
-		if err != nil && !isDisconnect(err) {
-			dn.cfg.Log.Info("stream failed", "op", q.Op().String(), "peer", nc.RemoteAddr(), "err", err)
-		}
+		dn.recordOp(c, q.Op(), start, err)
 		if !keepAlive {
 			return
 		}
 		slot.MarkIdle()
 		c.ReleaseBufferIfEmpty()
 		wait = dn.cfg.Timeouts.KeepAlive
+	}
+}
+
+// recordOp passes a finished operation to Config.Observe, and logs its failure.
+func (dn *DataNode) recordOp(c *datatransfer.Conn, op datatransfer.Op, start time.Time, err error) {
+	if isDisconnect(err) {
+		err = nil
+	}
+	dn.cfg.Observe(op, time.Since(start), err)
+	if err != nil {
+		dn.cfg.Log.Info("stream failed", "op", op.String(), "peer", c.Net.RemoteAddr(), "err", err)
 	}
 }
 
@@ -112,7 +124,17 @@ func TooManyStreamsResponse() *datatransfer.Response {
 
 // serveOp handles one operation. keepAlive reports whether the connection can be reused.
 func (dn *DataNode) serveOp(c *datatransfer.Conn, q datatransfer.Request) (keepAlive bool, err error) {
+	// The domain socket has no SASL, so it serves no more than clients need.
+	if isDomainSocket(c.Net) && q.Op() != datatransfer.OpReadBlock && !isShortCircuitOp(q.Op()) {
+		return false, dn.sendError(c, dfs.Errorf(dfs.Unsupported, "%v requires TCP", q.Op()))
+	}
 	switch q := q.(type) {
+	case *datatransfer.FDsRequest:
+		err := dn.serveRequestFDs(c, q)
+		return err == nil, err
+	case *datatransfer.ReleaseRequest:
+		err := dn.serveReleaseFDs(c, q)
+		return err == nil, err
 	case *datatransfer.ReadRequest:
 		return dn.serveReadBlock(c, q)
 	case *datatransfer.WriteRequest:

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/datanode/reconstruct"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/shortcircuit"
 )
 
 // ErrShutdown is returned by DataNode.Err after a NameNode or administrator requests a shutdown.
@@ -34,6 +35,7 @@ type DataNode struct {
 	moves            *balanceThrottler
 	latency          latencyTracker
 	upgrade          upgradeState
+	shmSlots         *shortcircuit.Registry // nil if short-circuit reads are disabled
 	// mirrorPool holds idle connections to downstream DataNodes. They are reused to forward blocks
 	// that are small enough to be written in one request.
 	mirrorPool datatransfer.ConnPool

@@ -26,11 +26,15 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 		return nil, err
 	}
 	cfg = cfg.WithDefaults()
+	shmSlots, err := newSlotRegistry(cfg.ShortCircuit)
+	if err != nil {
+		return nil, err
+	}
 	if err := prepareVolumeDirs(&cfg); err != nil {
 		return nil, fmt.Errorf("datanode: %w", err)
 	}
 	dn := &DataNode{
-		cfg: cfg, started: time.Now(), ready: make(chan struct{}),
+		cfg: cfg, started: time.Now(), ready: make(chan struct{}), shmSlots: shmSlots,
 		transferThrottle: throttle.New(cfg.Limits.TransferBandwidth), moves: newBalanceThrottler(cfg.Limits),
 		state: &sharedState{
 			opened: make(chan struct{}), recovering: map[dfs.BlockID]dfs.GenStamp{}, verifying: map[dfs.BlockID]bool{}, failedVolumes: map[string]bool{},
@@ -100,6 +104,7 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 		FS: dn.cfg.FS, Volumes: slices.Concat(dn.cfg.Volumes, arrays), Cluster: cluster, Reserved: dn.cfg.Reserved,
 		Reserve:                dn.cfg.Reserve,
 		FailedVolumesTolerated: dn.cfg.FailedVolumesTolerated,
+		LocalReaders:           dn.localReaders(),
 		OnCorrupt:              dn.onCorruptReplica, OnTruncated: dn.onReplicaTruncated, OnVolumeFailed: dn.onVolumeFailed,
 	})
 	if err != nil {

@@ -39,6 +39,9 @@ func (p *Ports) Open(ctx context.Context, name, addr string) (net.Listener, erro
 	return l, nil
 }
 
+// Add tracks a listener that was opened elsewhere.
+func (p *Ports) Add(l net.Listener) { p.listeners = append(p.listeners, l) }
+
 // Close closes all listeners.
 func (p *Ports) Close() {
 	for _, l := range p.listeners {

@@ -77,6 +77,10 @@ var counterMetrics = []struct {
 	{"block_recoveries_total", "Block recoveries completed.", func(c *datanode.Counters) int64 { return c.Recoveries.Load() }},
 	{"block_recovery_failures_total", "Block recoveries that failed.", func(c *datanode.Counters) int64 { return c.RecoveryFailures.Load() }},
 	{"scrubbed_bytes_total", "Bytes read by the block scanner.", func(c *datanode.Counters) int64 { return c.ScrubbedBytes.Load() }},
+	{"short_circuit_opens_total", "Replicas whose files were passed to a local client.",
+		func(c *datanode.Counters) int64 { return c.ShortCircuitOpens.Load() }},
+	{"short_circuit_refusals_total", "Replicas whose files could not be passed to a local client.",
+		func(c *datanode.Counters) int64 { return c.ShortCircuitRefusals.Load() }},
 	{"commands_total", "Commands received from NameNodes.", func(c *datanode.Counters) int64 { return c.Commands.Load() }},
 }
 

@@ -26,6 +26,7 @@ import (
 	"redoubt/internal/wire/authorize"
 	"redoubt/internal/wire/membudget"
 	"redoubt/internal/wire/netlimit"
+	"redoubt/internal/wire/shortcircuit"
 )
 
 // Config configures a DataNode server and its ports.
@@ -104,6 +105,7 @@ type Server struct {
 	rpc      *rpcServer
 	reconfig *node.Reconfigurer
 	transfer *transferServer
+	socket   net.Listener // the Unix domain socket, or nil
 	web      *node.HTTPServer
 	webHDFS  *webHDFSRoutes // routes WebHDFS requests
 
@@ -196,6 +198,15 @@ func (s *Server) openListeners(ctx context.Context, cfg *Config) (transfer, rpc 
 	if transfer, err = s.ports.Open(ctx, "DataNode's data transfer", cfg.Transfer); err != nil {
 		return nil, nil, nil, err
 	}
+	if local := cfg.DataNode.ShortCircuit; local.UsesSocket() {
+		path := shortcircuit.SocketPath(local.SocketPath, portNumber(transfer.Addr()))
+		if s.socket, err = shortcircuit.Listen(path); err != nil {
+			s.ports.Close()
+			return nil, nil, nil, fmt.Errorf("dfs.domain.socket.path %s: %w", path, err)
+		}
+		s.ports.Add(s.socket)
+		s.log.Info("listening on the domain socket", "path", path)
+	}
 	if rpc, err = s.ports.Open(ctx, "DataNode's RPC", cfg.RPC); err != nil {
 		return nil, nil, nil, err
 	}
@@ -237,7 +248,10 @@ func portNumber(a net.Addr) uint16 {
 func (s *Server) run() {
 	select {
 	case <-s.dn.Opened():
-		s.wg.Go(func() { s.transfer.serve(s.dn) })
+		s.wg.Go(func() { s.transfer.serve(s.dn, s.transfer.l) })
+		if s.socket != nil {
+			s.wg.Go(func() { s.transfer.serve(s.dn, s.socket) })
+		}
 		s.wg.Go(func() { s.rpc.serve(s.dn) })
 	case <-s.dn.Done():
 	}

@@ -43,11 +43,11 @@ func (s *transferServer) capStreamsByFileLimit(want int) int {
 	return most
 }
 
-// serve accepts connections until the port is closed.
-func (s *transferServer) serve(dn *datanode.DataNode) {
+// serve accepts connections until l, the port or the domain socket, is closed.
+func (s *transferServer) serve(dn *datanode.DataNode, l net.Listener) {
 	delays := backoff.New(time.Millisecond, time.Second)
 	for {
-		nc, err := s.l.Accept()
+		nc, err := l.Accept()
 		switch {
 		case err == nil:
 			if !dn.Serve(nc) {

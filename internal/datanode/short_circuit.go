@@ -1,0 +1,196 @@
+package datanode
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"redoubt/blockstore"
+	"redoubt/dfs"
+	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/netlimit"
+	"redoubt/internal/wire/shortcircuit"
+)
+
+// This file serves short-circuit reads; package shortcircuit describes the protocol. All that a
+// client holds in the DataNode belongs to a connection, which counts toward Limits.Streams and can
+// be evicted whenever it waits for the client. So local clients can neither exhaust descriptors nor
+// lock others out.
+
+const shortCircuitDisabled = "dfs.client.read.shortcircuit is not enabled on this DataNode"
+
+// newSlotRegistry returns nil if short-circuit reads are disabled.
+func newSlotRegistry(cfg ShortCircuitConfig) (*shortcircuit.Registry, error) {
+	if !cfg.Read || !cfg.UsesSocket() {
+		return nil, nil
+	}
+	registry, err := shortcircuit.NewRegistry(cfg.SharedMemoryDirs)
+	if err != nil {
+		return nil, fmt.Errorf("datanode: dfs.datanode.shared.file.descriptor.paths: %w", err)
+	}
+	return registry, nil
+}
+
+// localReaders returns the slot registry, or a nil interface if there is none.
+func (dn *DataNode) localReaders() blockstore.LocalReaders {
+	if dn.shmSlots == nil {
+		return nil
+	}
+	return dn.shmSlots
+}
+
+func isDomainSocket(nc net.Conn) bool {
+	_, ok := nc.(*net.UnixConn)
+	return ok
+}
+
+// serveRequestFDs handles REQUEST_SHORT_CIRCUIT_FDS.
+func (dn *DataNode) serveRequestFDs(c *datatransfer.Conn, q *datatransfer.FDsRequest) error {
+	if !isDomainSocket(c.Net) {
+		const message = "You cannot pass file descriptors over anything but a UNIX domain socket."
+		return dn.sendError(c, dfs.Errorf(dfs.IllegalArgument, message))
+	}
+	if dn.shmSlots == nil {
+		return dn.sendError(c, dfs.Errorf(dfs.Unsupported, shortCircuitDisabled))
+	}
+	if q.Slot != nil {
+		if err := dn.shmSlots.Register(*q.Slot, q.Block.ID); err != nil {
+			return dn.sendError(c, err)
+		}
+	}
+	// Eviction would not free the descriptors of a request that is waiting for a disk.
+	connSlot := dn.tasks.connectionLimitSlot(c.Net)
+	connSlot.DeferEviction(netlimit.Forever)
+	files, err := dn.openSharedFiles(q)
+	connSlot.DeferEviction(0)
+	if err != nil {
+		dn.shmSlots.Abandon(q.Slot)
+		dn.counters.ShortCircuitRefusals.Add(1)
+		// After any other error response, Hadoop's client would use TCP for all blocks for ten
+		// minutes. Even a missing replica is normal here, in a degraded read.
+		return dn.sendResponse(c, &datatransfer.Response{
+			Status:        datatransfer.StatusUnsupported,
+			Message:       errorMessage(err),
+			ReplicaFormat: datatransfer.ReplicaFormat,
+		})
+	}
+	defer files.Close()
+	dn.parity.RecordClientActivity(time.Now())
+	dn.counters.ShortCircuitOpens.Add(1)
+	err = dn.sendSharedFiles(c, files, q.Receipt)
+	if err != nil {
+		dn.shmSlots.Abandon(q.Slot)
+	}
+	return err
+}
+
+func (dn *DataNode) openSharedFiles(q *datatransfer.FDsRequest) (*blockstore.SharedFiles, error) {
+	if q.MaxFormat < datatransfer.ReplicaFormat {
+		return nil, fmt.Errorf("Your client is too old to read this block!  Its format version "+
+			"is %d, but the highest format version you can read is %d",
+			datatransfer.ReplicaFormat, q.MaxFormat)
+	}
+	if err := dn.checkBlockPoolID(q.Block); err != nil {
+		return nil, err
+	}
+	files, err := dn.state.store.OpenSharedFiles(q.Block.Block)
+	if dfs.Is(err, dfs.ReplicaNotFound) {
+		return nil, fmt.Errorf("No data exists for block %s:%v", q.Block.PoolID, q.Block.Block)
+	}
+	return files, err
+}
+
+// sendSharedFiles sends the response and the descriptors, and waits for the receipt if one is due.
+func (dn *DataNode) sendSharedFiles(
+	c *datatransfer.Conn, files *blockstore.SharedFiles, wantReceipt bool,
+) error {
+	err := dn.sendResponse(c, &datatransfer.Response{ReplicaFormat: datatransfer.ReplicaFormat})
+	if err != nil {
+		return err
+	}
+	socket := c.Net.(*net.UnixConn)
+	if !wantReceipt {
+		return shortcircuit.SendFiles(socket, 0, files.Data, files.Meta)
+	}
+	if err := shortcircuit.SendFiles(socket, 1, files.Data, files.Meta); err != nil {
+		return err
+	}
+	if err := socket.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
+		return err
+	}
+	_, err = c.ReadByte()
+	return err
+}
+
+// serveReleaseFDs handles RELEASE_SHORT_CIRCUIT_FDS.
+func (dn *DataNode) serveReleaseFDs(c *datatransfer.Conn, q *datatransfer.ReleaseRequest) error {
+	if dn.shmSlots == nil {
+		return dn.sendShmError(c, datatransfer.StatusUnsupported, shortCircuitDisabled)
+	}
+	if err := dn.shmSlots.Release(q.Slot); err != nil {
+		return dn.sendShmError(c, datatransfer.StatusErrorInvalid, err.Error())
+	}
+	return dn.sendShmResponse(c, &datatransfer.ShmResponse{})
+}
+
+// serveRequestShm handles REQUEST_SHORT_CIRCUIT_SHM. It returns when the connection has closed.
+func (dn *DataNode) serveRequestShm(c *datatransfer.Conn) {
+	start := time.Now()
+	segment, err := dn.sendNewSegment(c)
+	dn.recordOp(c, datatransfer.OpRequestShm, start, err)
+	if segment == nil {
+		return
+	}
+	defer dn.shmSlots.RemoveSegment(segment)
+	if err != nil || c.Net.SetReadDeadline(time.Time{}) != nil {
+		return
+	}
+	// The connection carries no data, so block placement must not count it as load.
+	dn.tasks.streams.Add(-1)
+	defer dn.tasks.streams.Add(1)
+	_, _ = c.ReadByte() // any outcome ends the segment
+}
+
+// sendNewSegment returns the segment that it has created, if any, even if sending fails.
+func (dn *DataNode) sendNewSegment(c *datatransfer.Conn) (*shortcircuit.Segment, error) {
+	socket, ok := c.Net.(*net.UnixConn)
+	if !ok {
+		return nil, dn.sendShmError(c, datatransfer.StatusErrorInvalid, fmt.Sprintf(
+			"Bad request from %v: must request a shared memory segment over a UNIX domain socket.",
+			c.Net.RemoteAddr()))
+	}
+	if dn.shmSlots == nil {
+		return nil, dn.sendShmError(c, datatransfer.StatusUnsupported, shortCircuitDisabled)
+	}
+	segment, file, err := dn.shmSlots.CreateSegment(socket)
+	if err != nil {
+		err = dfs.Errorf(dfs.Other, "cannot create a shared memory segment: %v", err)
+		return nil, errors.Join(err, dn.sendShmError(c, datatransfer.StatusError, err.Error()))
+	}
+	defer file.Close()
+	raw, err := file.SyscallConn()
+	if err != nil {
+		return segment, err
+	}
+	if err := dn.sendShmResponse(c, &datatransfer.ShmResponse{ID: &segment.ID}); err != nil {
+		return segment, err
+	}
+	return segment, shortcircuit.SendFiles(socket, 0, raw)
+}
+
+func (dn *DataNode) sendShmError(c *datatransfer.Conn, s datatransfer.Status, text string) error {
+	return dn.sendShmResponse(c, &datatransfer.ShmResponse{Status: s, Message: text})
+}
+
+func (dn *DataNode) sendShmResponse(c *datatransfer.Conn, resp *datatransfer.ShmResponse) error {
+	if err := c.Net.SetWriteDeadline(time.Now().Add(dn.cfg.Timeouts.Write)); err != nil {
+		return err
+	}
+	return c.SendShmResponse(resp)
+}
+
+func isShortCircuitOp(op datatransfer.Op) bool {
+	return op == datatransfer.OpRequestFDs || op == datatransfer.OpReleaseFDs ||
+		op == datatransfer.OpRequestShm
+}
