@@ -27,7 +27,7 @@ type blockGroupReader struct {
 
 // internalBlockReader streams one internal block.
 type internalBlockReader struct {
-	stream    *blockStream      // open stream to the DataNode, or nil
+	stream    replicaStream     // open stream to the DataNode, or nil
 	block     *dfs.LocatedBlock // the internal block, with the DataNode being read as its only location
 	remaining byteRange         // byte range that the stream has yet to deliver
 	buffered  []byte            // bytes received from the stream but not yet consumed
@@ -258,7 +258,7 @@ func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int,
 		br.close()
 		br.block, br.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
 		q := &datatransfer.ReadRequest{Block: blockRefWithToken(br.block), Client: r.f.c.holder, Offset: streamRange.from, Length: streamRange.to - streamRange.from, NoChecksums: r.f.opt.NoVerify}
-		if br.stream, err = r.f.c.openBlockReadStream(r.ctx, &br.block.Locs[0].Node.DatanodeID, q); err != nil {
+		if br.stream, err = r.f.openReplicaStream(r.ctx, &br.block.Locs[0].Node.DatanodeID, q); err != nil {
 			return err
 		}
 	}

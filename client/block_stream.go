@@ -10,10 +10,18 @@ import (
 	"redoubt/internal/wire/datatransfer"
 )
 
+// replicaStream is a read of a range of one replica. It must be ended by one call of drain or
+// abort. See blockStream for the methods.
+type replicaStream interface {
+	nextPacket() ([]byte, error)
+	drain()
+	abort()
+}
+
 // blockStream is one READ_BLOCK operation in progress, like BlockReader in HDFS.
 type blockStream struct {
 	peers    *peerCache
-	node     *dfs.DatanodeID
+	addr     string // the address or socket path under which conn is cached
 	conn     *datatransfer.Conn
 	reader   *datatransfer.BlockReader
 	stop     func() bool // unregisters the context cancellation callback
@@ -24,8 +32,14 @@ type blockStream struct {
 // openBlockReadStream starts reading a block range from a DataNode. It tries cached connections
 // first. If they fail, it dials a new one, because they may just have been closed while idle.
 func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DatanodeID, q *datatransfer.ReadRequest) (*blockStream, error) {
+	if c.cfg.ShortCircuit.DataTraffic {
+		if s := c.openDomainSocketStream(ctx, node, q); s != nil {
+			return s, nil
+		}
+	}
+	addr := c.peers.dataTransferAddress(node)
 	for conn := c.peers.takeIdleConn(node); conn != nil; conn = c.peers.takeIdleConn(node) {
-		s, err := c.startBlockReadOnConn(ctx, conn, node, q)
+		s, err := c.startBlockReadOnConn(ctx, conn, addr, q)
 		if err == nil || dfs.ErrorKind(err) != dfs.Other || errors.As(err, new(*dfs.Error)) {
 			return s, err
 		}
@@ -37,11 +51,11 @@ func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DatanodeID, 
 	if err != nil {
 		return nil, err
 	}
-	return c.startBlockReadOnConn(ctx, conn, node, q)
+	return c.startBlockReadOnConn(ctx, conn, addr, q)
 }
 
-func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Conn, node *dfs.DatanodeID, q *datatransfer.ReadRequest) (*blockStream, error) {
-	s := &blockStream{peers: &c.peers, node: node, conn: conn, timeout: c.cfg.Read.Timeout}
+func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Conn, addr string, q *datatransfer.ReadRequest) (*blockStream, error) {
+	s := &blockStream{peers: &c.peers, addr: addr, conn: conn, timeout: c.cfg.Read.Timeout}
 	s.stop = context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err := s.extendDeadline()
 	if err == nil {
@@ -85,7 +99,7 @@ func (s *blockStream) finishAndCacheConn() {
 		s.conn.CloseAndReleaseBuffer()
 		return
 	}
-	s.peers.putIdleConn(s.node, s.conn)
+	s.peers.idle.Put(s.addr, s.conn)
 }
 
 // abort ends the stream at any point and closes its connection.

@@ -38,6 +38,9 @@ type Client struct {
 	// fetched again after a DataNode rejects it.
 	dataKey atomic.Pointer[token.DataKey]
 
+	localReplicas  replicaCache
+	socketFailures sync.Map // socketUse to the time.Time of its last failure
+
 	mu              sync.Mutex
 	defaults        *dfs.ServerDefaults
 	defaultsFetched time.Time   // when the server defaults were last fetched
@@ -55,6 +58,7 @@ func Open(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg, holder: "DFSClient_redoubt_" + hex.EncodeToString(id[:])}
 	c.names = newNameService(&c.cfg)
 	c.peers.cfg = &c.cfg
+	c.localReplicas.cfg = &c.cfg.ShortCircuit
 	c.leases.names, c.leases.holder = c.names, c.holder
 	return c, nil
 }
@@ -64,6 +68,7 @@ func Open(cfg Config) (*Client, error) {
 func (c *Client) Close() error {
 	c.leases.close()
 	c.peers.idle.Close()
+	c.localReplicas.close()
 	c.closeKMSClient()
 	return c.names.close()
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/dfs"
@@ -40,6 +41,10 @@ type File struct {
 	cipher *kms.Cipher
 	ec     *stripeLayout // nil unless the file is striped
 
+	// isHedged rules out short-circuit reads, which can't be canceled while a disk stalls.
+	isHedged          bool
+	shortCircuitBytes atomic.Int64
+
 	// mu guards size, blocks and failed, which concurrent reads of the file share.
 	mu sync.Mutex
 	// size is the file's length when it was opened. It does not grow, so the reader has a
@@ -52,7 +57,7 @@ type File struct {
 	// pos is the file offset of the next Read. It and the fields below are used only by Read, Seek
 	// and WriteTo.
 	pos             int64
-	cur             *blockStream // stream of the current block; nil between blocks
+	cur             replicaStream // stream of the current block; nil between blocks
 	loc             *dfs.LocatedBlock
 	node            *dfs.DatanodeID // the DataNode of the current stream
 	buffered        []byte          // bytes received from the DataNode but not yet returned to the caller
@@ -283,7 +288,7 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 			continue
 		}
 		if err == io.EOF {
-			f.cur.finishAndCacheConn()
+			f.cur.drain()
 			f.cur = nil
 			continue
 		}
@@ -300,7 +305,7 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 func (f *File) openBlockStream() error {
 	return f.readWithReplicaFailover(f.pos, func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
 		n := min(b.Offset+b.Length, f.Size()) - f.pos // the block may have grown since Open
-		s, err := f.c.openBlockReadStream(f.ctx, &loc.Node.DatanodeID, f.newReadBlockRequest(b, f.pos, n))
+		s, err := f.openReplicaStream(f.ctx, &loc.Node.DatanodeID, f.newReadBlockRequest(b, f.pos, n))
 		if err != nil {
 			return err
 		}

@@ -54,7 +54,7 @@ func (f *File) readRangeWithinBlock(p []byte, off int64) error {
 }
 
 func (f *File) readReplica(p []byte, off int64, b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
-	s, err := f.c.openBlockReadStream(f.ctx, &loc.Node.DatanodeID, f.newReadBlockRequest(b, off, int64(len(p))))
+	s, err := f.openReplicaStream(f.ctx, &loc.Node.DatanodeID, f.newReadBlockRequest(b, off, int64(len(p))))
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (f *File) readHedged(p []byte, off int64) error {
 func (f *File) readFromFastestReplica(p []byte, off int64, b *dfs.LocatedBlock) error {
 	locs := f.untriedReplicas(b, nil)
 	results := make(chan hedgedResult, len(locs))
-	race := &File{c: f.c, path: f.path, opt: f.opt}
+	race := &File{c: f.c, path: f.path, opt: f.opt, isHedged: true}
 	running := 0
 	var stop context.CancelFunc
 	race.ctx, stop = context.WithCancel(f.ctx)

@@ -1,0 +1,140 @@
+package client
+
+import (
+	"container/list"
+	"sync"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/wire/shortcircuit"
+)
+
+// replicaSweepInterval bounds how long the cache keeps a deleted replica's disk space in use.
+const replicaSweepInterval = 10 * time.Second
+
+// replicaCache keeps the files of local replicas open, like ShortCircuitCache in HDFS. It is safe
+// for concurrent use.
+type replicaCache struct {
+	cfg *ShortCircuitConfig
+
+	// mu guards the fields below and those of the entries.
+	mu      sync.Mutex
+	entries map[replicaKey]*cachedReplica
+	lru     list.List   // of *cachedReplica, the most recently used first
+	sweeper *time.Timer // nil if no sweep is scheduled
+	closed  bool
+}
+
+// replicaKey includes the generation stamp and length, so a changed block never finds old files.
+type replicaKey struct {
+	node, pool string
+	block      dfs.Block
+}
+
+type cachedReplica struct {
+	*shortcircuit.Replica
+	key      replicaKey
+	element  *list.Element // nil after eviction
+	refs     int           // one for each reader, and one until eviction
+	lastUsed time.Time
+}
+
+// acquire returns a replica that the caller must release, or nil if none is cached or it is stale.
+func (c *replicaCache) acquire(key replicaKey) *cachedReplica {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.entries[key]
+	if r == nil {
+		return nil
+	}
+	if r.IsStale() {
+		c.evictLocked(r)
+		return nil
+	}
+	r.refs++
+	r.lastUsed = time.Now()
+	c.lru.MoveToFront(r.element)
+	return r
+}
+
+// add takes ownership of files, and returns them as if by acquire.
+func (c *replicaCache) add(key replicaKey, files *shortcircuit.Replica) *cachedReplica {
+	r := &cachedReplica{Replica: files, key: key, refs: 1, lastUsed: time.Now()}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed || c.entries[key] != nil {
+		return r
+	}
+	if c.entries == nil {
+		c.entries = map[replicaKey]*cachedReplica{}
+	}
+	r.refs++
+	r.element = c.lru.PushFront(r)
+	c.entries[key] = r
+	if len(c.entries) > c.cfg.CacheSize {
+		c.evictLocked(c.lru.Back().Value.(*cachedReplica))
+	}
+	c.scheduleSweepLocked()
+	return r
+}
+
+func (c *replicaCache) release(r *cachedReplica) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.releaseLocked(r)
+}
+
+func (c *replicaCache) releaseLocked(r *cachedReplica) {
+	r.refs--
+	if r.refs == 0 {
+		r.Close()
+	}
+}
+
+// evict removes a replica from the cache. Its files stay open until all readers have released it.
+func (c *replicaCache) evict(r *cachedReplica) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.evictLocked(r)
+}
+
+func (c *replicaCache) evictLocked(r *cachedReplica) {
+	if r.element == nil {
+		return
+	}
+	c.lru.Remove(r.element)
+	r.element = nil
+	delete(c.entries, r.key)
+	c.releaseLocked(r)
+}
+
+func (c *replicaCache) scheduleSweepLocked() {
+	if c.sweeper == nil && len(c.entries) > 0 {
+		c.sweeper = time.AfterFunc(min(c.cfg.CacheExpiry, replicaSweepInterval), c.sweep)
+	}
+}
+
+// sweep evicts the replicas that have expired or are stale.
+func (c *replicaCache) sweep() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.entries {
+		if time.Since(r.lastUsed) >= c.cfg.CacheExpiry || r.IsStale() {
+			c.evictLocked(r)
+		}
+	}
+	c.sweeper = nil
+	c.scheduleSweepLocked()
+}
+
+func (c *replicaCache) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	if c.sweeper != nil {
+		c.sweeper.Stop()
+	}
+	for _, r := range c.entries {
+		c.evictLocked(r)
+	}
+}
