@@ -45,6 +45,7 @@ func (c *Cluster) WriteConf(dir string) error {
 		hdfs = append(hdfs, property{"dfs.namenode.http-address", web})
 	}
 	core = append(core, c.clientSecuritySettings()...)
+	hdfs = append(hdfs, c.shortCircuitConf()...)
 	https, ssl := c.httpsConf()
 	if c.keys.uri != "" {
 		core = append(core, property{"hadoop.security.key.provider.path", c.keys.uri})

@@ -49,6 +49,7 @@ func (c *Cluster) ClientConfig(user string) (cfg client.Config, err error) {
 	}
 	cfg.NameNodes = c.RPCAddrs()
 	cfg.User = user
+	cfg.ShortCircuit = c.shortCircuit
 	cfg.Dial = c.addrs.dial
 	c.trustKMSCertificate(&cfg.Keys.TLS)
 	return cfg, err

@@ -121,6 +121,8 @@ type Cluster struct {
 	dataNodes []*Node
 	https     httpsState
 	keys      keyServer
+	// shortCircuit is zero unless the DataNodes have domain sockets.
+	shortCircuit client.ShortCircuitConfig
 
 	mu      sync.Mutex
 	racks   map[string]string // rack of each DataNode, keyed by data transfer port
@@ -170,6 +172,9 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 }
 
 func (c *Cluster) start(ctx context.Context) error {
+	if err := c.chooseDomainSocket(); err != nil {
+		return err
+	}
 	if c.cfg.KMS {
 		if err := c.startKeyServer(ctx); err != nil {
 			return err
@@ -264,6 +269,9 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 	cfg := c.dataNodeConfig(index, n)
 	if c.cfg.DataNode != nil {
 		c.cfg.DataNode(index, &cfg)
+	}
+	if c.cfg.conf != nil {
+		cfg.DataNode.ShortCircuit.SocketPath = c.shortCircuit.SocketPath
 	}
 	if err := c.configureHTTPS(&cfg.Web, "0"); err != nil {
 		return nil, err
