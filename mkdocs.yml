@@ -52,6 +52,7 @@ nav:
       - guides/erasure-coding.md
       - guides/snapshots.md
       - guides/rack-awareness.md
+      - guides/short-circuit-reads.md
       - guides/quotas-and-acls.md
       - guides/monitoring.md
       - guides/operations.md
