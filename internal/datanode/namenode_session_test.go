@@ -397,7 +397,14 @@ func TestMalformedRequestsDoNotAffectOtherClients(t *testing.T) {
 	data := randomBytes(10_000, 1)
 	b := writeBlock(t, newBlockWithUniqueID(), data, nodes)
 	requireBlockData(t, nodes[1], b, data)
-	for _, op := range []byte{82, 87, 88, 89, 127} {
+	for _, op := range []byte{87, 88, 89} { // their required fields are missing
+		c := dialDataNode(t, n)
+		_, err := c.Write([]byte{0, 28, op, 0})
+		require.NoError(t, err)
+		_, err = c.ReadResponse()
+		require.Error(t, err)
+	}
+	for _, op := range []byte{82, 127} {
 		c := dialDataNode(t, n)
 		_, err := c.Write([]byte{0, 28, op, 0})
 		require.NoError(t, err)
