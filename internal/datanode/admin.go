@@ -97,14 +97,19 @@ func (dn *DataNode) ParityCounters() *reconstruct.Counters { return dn.parity.Co
 func (dn *DataNode) OpenStreamCount() int64 { return dn.tasks.streams.Load() }
 
 // SetMaxStreams changes the limit on data transfer connections at run time.
-func (dn *DataNode) SetMaxStreams(n int) { dn.tasks.slots.SetMax(n) }
+func (dn *DataNode) SetMaxStreams(n int) {
+	dn.tasks.slots.SetMax(n)
+	dn.tasks.socketSlots.SetMax(maxSocketConns(n))
+}
 
 // SetEvictedConnCounter sets the counter for evicted connections. To admit a new connection, the
 // DataNode may evict (close) one that has not yet sent a request. Call it before Serve.
 func (dn *DataNode) SetEvictedConnCounter(r *netlimit.Refuser) { dn.tasks.slots.Refuser = r }
 
 // EvictedConnCount returns how many slow or idle connections were closed to admit new ones.
-func (dn *DataNode) EvictedConnCount() int64 { return dn.tasks.slots.EvictedCount() }
+func (dn *DataNode) EvictedConnCount() int64 {
+	return dn.tasks.slots.EvictedCount() + dn.tasks.socketSlots.EvictedCount()
+}
 
 // PendingParityTasks returns the number of unfinished parity encoding, block reconstruction and
 // scrub tasks.

@@ -15,7 +15,11 @@ import (
 // HDFS. It returns false if there are too many connections; the caller must then reject nc. It must
 // not be called before Opened is closed.
 func (dn *DataNode) Serve(nc net.Conn) bool {
-	slot := dn.tasks.slots.Acquire(nc)
+	slots := dn.tasks.slots
+	if isDomainSocket(nc) {
+		slots = dn.tasks.socketSlots
+	}
+	slot := slots.Acquire(nc)
 	if slot == nil {
 		return false
 	}

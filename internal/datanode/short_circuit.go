@@ -14,11 +14,17 @@ import (
 )
 
 // This file serves short-circuit reads; package shortcircuit describes the protocol. All that a
-// client holds in the DataNode belongs to a connection, which counts toward Limits.Streams and can
-// be evicted whenever it waits for the client. So local clients can neither exhaust descriptors nor
-// lock others out.
+// client holds in the DataNode belongs to a connection, which counts toward maxSocketConns and can
+// be evicted whenever it waits for the client. So local clients can't exhaust descriptors.
 
 const shortCircuitDisabled = "dfs.client.read.shortcircuit is not enabled on this DataNode"
+
+// maxSocketConns returns the domain socket's connection limit, given that of the TCP port.
+//
+// The limits are separate because a local client can make reading or closing its connection block a
+// thread, by sending the descriptor of a socket with SO_LINGER. The TCP port must never wait to
+// evict such a connection, and the blocked threads must stay below the Go runtime's limit.
+func maxSocketConns(streams int) int { return min(max(streams/4, 2), 2048) }
 
 // newSlotRegistry returns nil if short-circuit reads are disabled.
 func newSlotRegistry(cfg ShortCircuitConfig) (*shortcircuit.Registry, error) {

@@ -46,6 +46,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 	dn.upgrade.restarting = make(chan struct{})
 	dn.portSecurity = newDataPortSecurity(cfg.Data, dn.rpcUser(), cfg.Log)
 	dn.tasks.slots = netlimit.NewSlots(cfg.Limits.Streams)
+	dn.tasks.socketSlots = netlimit.NewSlots(maxSocketConns(cfg.Limits.Streams))
 	dn.reportPartSize.Store(int64(cfg.Limits.ReportReplicas))
 	dn.reportInterval.Store(int64(cfg.Timeouts.Report))
 	dn.mirrorPool.Drop = dn.closeMirrorConn

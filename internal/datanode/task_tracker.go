@@ -14,7 +14,8 @@ type taskTracker struct {
 	wg      sync.WaitGroup
 	streams atomic.Int64 // number of open connections
 
-	slots *netlimit.Slots // connection limit, shared by inbound and outbound connections
+	slots       *netlimit.Slots // connection limit, shared by inbound and outbound connections
+	socketSlots *netlimit.Slots // limit of the domain socket; see maxSocketConns
 
 	mu    sync.Mutex
 	conns map[net.Conn]*trackedConn
@@ -77,8 +78,12 @@ func (t *taskTracker) connectionLimitSlot(nc net.Conn) *netlimit.Slot {
 
 // closeConn closes and unregisters a connection.
 func (t *taskTracker) closeConn(nc net.Conn) {
+	slot := t.connectionLimitSlot(nc)
+	if isDomainSocket(nc) {
+		slot.DeferEviction(netlimit.Forever) // Close may block; see maxSocketConns
+	}
 	_ = nc.Close() // the connection may already be closed
-	t.connectionLimitSlot(nc).Release()
+	slot.Release()
 	t.mu.Lock()
 	delete(t.conns, nc)
 	t.mu.Unlock()

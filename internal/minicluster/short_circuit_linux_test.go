@@ -374,7 +374,7 @@ func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 	t.Parallel()
 	const limit = 16
 	c := startLocalCluster(t, minicluster.Config{},
-		fmt.Sprint("dfs.datanode.max.transfer.threads=", limit))
+		fmt.Sprint("dfs.datanode.max.transfer.threads=", 4*limit))
 	segment, block := c.requestSegment(), c.block()
 
 	conn, _ := c.dial()
@@ -389,6 +389,10 @@ func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 	resp, _ := c.requestFDs(block, slot)
 	require.ErrorContains(t, resp.Err(), "not marked as valid")
 
+	tcp, err := net.Dial("tcp", c.DataTransferAddrs()[0])
+	require.NoError(t, err)
+	defer tcp.Close()
+
 	// Hoard segments and withhold receipts.
 	q.Slot = nil
 	for range 3 * limit {
@@ -398,8 +402,10 @@ func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, resp.Err())
 	}
-	_, err := segment.conn.ReadByte()
+	_, err = segment.conn.ReadByte()
 	require.ErrorIs(t, err, io.EOF, "the oldest connection is evicted")
+	_, err = datatransfer.NewConn(tcp).Call(&datatransfer.ChecksumRequest{Block: block})
+	require.NoError(t, err, "the TCP port has its own limit")
 	writeFile(t, c.Client(), "/g", c.data)
 	require.Equal(t, len(c.data), c.read(c.Client(), "/g"))
 }

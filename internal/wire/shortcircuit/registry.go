@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
+	"net"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -41,7 +41,7 @@ type Registry struct {
 type Segment struct {
 	ID datatransfer.ShmID
 
-	conn      io.Closer
+	conn      *net.UnixConn
 	memory    []byte
 	faulted   bool                  // the client has truncated the file behind memory
 	blocks    map[int32]dfs.BlockID // by the index of the registered slot
@@ -74,7 +74,7 @@ func NewRegistry(dirs []string) (*Registry, error) {
 
 // CreateSegment returns a new segment for the client on conn, and its unlinked file. The caller
 // must close the file, and call RemoveSegment when conn has closed.
-func (r *Registry) CreateSegment(conn io.Closer) (*Segment, *os.File, error) {
+func (r *Registry) CreateSegment(conn *net.UnixConn) (*Segment, *os.File, error) {
 	f, err := os.CreateTemp(r.dir, "redoubt-shm-")
 	if err != nil {
 		return nil, nil, err
@@ -150,7 +150,7 @@ func (r *Registry) Release(id datatransfer.SlotID) error {
 }
 
 // Abandon releases the slot, if any, of a request that failed. Hadoop's client never reuses the
-// slot of a refused request, and would accumulate segments. Abandon therefore closes the connection
+// slot of a refused request, and would accumulate segments. Abandon therefore ends the connection
 // of a segment that has only abandoned slots.
 func (r *Registry) Abandon(id *datatransfer.SlotID) {
 	if id == nil {
@@ -166,7 +166,7 @@ func (r *Registry) Abandon(id *datatransfer.SlotID) {
 	}
 	r.mu.Unlock()
 	if isUsedUp {
-		_ = s.segment.conn.Close() // the client may have closed it first
+		_ = s.segment.conn.CloseRead() // wakes the owner, unless it has closed the connection
 	}
 }
 
