@@ -168,7 +168,8 @@ func TestShortCircuitReads(t *testing.T) {
 	require.NoError(t, cl.SetECPolicy(t.Context(), "/", policy))
 	c.data = randomBytes(1<<20 + 777)
 	writeFile(t, cl, "/striped", c.data)
-	require.Equal(t, len(c.data), c.read(cl, "/striped"))
+	// The client also reads parity if an internal block has not been reported yet.
+	require.GreaterOrEqual(t, c.read(cl, "/striped"), len(c.data))
 }
 
 func TestShortCircuitCacheLimits(t *testing.T) {
