@@ -272,7 +272,7 @@ func TestShortCircuitReadDetectsCorruption(t *testing.T) {
 	require.Error(t, err)
 	require.Positive(t, f.ShortCircuitBytes())
 	require.True(t, bytes.HasPrefix(c.data[1:], got))
-	eventually(t, "the DataNode agrees", func() bool { return c.counters().BlocksCorrupt.Load() > 0 })
+	eventually(t, "it is confirmed", func() bool { return c.counters().BlocksCorrupt.Load() > 0 })
 }
 
 func TestShortCircuitFallsBackForEachBlockOfAnArray(t *testing.T) {
@@ -342,9 +342,10 @@ func TestShortCircuitRejectsBadRequests(t *testing.T) {
 		resp, _ := c.requestFDs(block, &slot)
 		require.ErrorContains(t, resp.Err(), want)
 	}
-	otherBlock := block
+	otherBlock, noToken := block, block
+	noToken.Token = nil
 	otherBlock.ID++
-	for _, b := range []datatransfer.BlockRef{otherBlock, {PoolID: block.PoolID, Block: block.Block}} {
+	for _, b := range []datatransfer.BlockRef{otherBlock, noToken} {
 		resp, _ := c.requestFDs(b, nil)
 		require.Equal(t, datatransfer.StatusErrorToken, resp.Status)
 	}
@@ -379,7 +380,8 @@ func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 	segment, block := c.requestSegment(), c.block()
 
 	conn, _ := c.dial()
-	q := &datatransfer.FDsRequest{Block: block, MaxFormat: 1, Receipt: true, Slot: segment.allocate(0)}
+	q := &datatransfer.FDsRequest{Block: block, MaxFormat: 1, Receipt: true}
+	q.Slot = segment.allocate(0)
 	require.NoError(t, conn.SendRequest(q))
 	conn.Close()
 	eventually(t, "a slot without a receipt is freed", func() bool { return !segment.isValid(0) })
