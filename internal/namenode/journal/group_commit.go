@@ -23,6 +23,8 @@ import (
 //  4. The applier applies the records in order under Options.Lock and wakes their callers.
 //     Meanwhile the committer syncs the next batch.
 //
+// A caller that is alone takes all four steps on its own goroutine; see tryCommitAlone.
+//
 // Invariants:
 //
 //   - Queue order, log order and apply order are the same.
@@ -38,13 +40,15 @@ import (
 // immediately after a slow sync splits the callers into two halves that sync alternately.
 
 // committer implements group commit: it writes queued proposals to the edit log in batches and
-// passes them on to be applied. Only its own goroutine uses its fields and the logWriter.
+// passes them on to be applied. Its fields belong to the goroutine that may use the logWriter.
 type committer struct {
 	j     *Journal
 	batch editlog.Batch
 	// free holds the slices of applied batches for reuse, so that batches need no allocation.
 	free chan []*proposal
 	pace batchPacer
+	// loneBatches counts the consecutive batches that had one record and none waiting behind it.
+	loneBatches uint
 }
 
 // applyTask is work for the goroutine that applies edits: either a durable batch, or a function to
@@ -68,11 +72,7 @@ func (c *committer) run() {
 	defer c.j.log.idleTimer.Stop()
 	defer c.pace.timer.Stop()
 	for {
-		var buf []*proposal
-		select {
-		case buf = <-c.free:
-		default:
-		}
+		buf := c.takeProposalSlice()
 		if c.pace.lastCommitTime >= slowSyncThreshold {
 			c.pace.waitForMoreProposals(c.j.queue, c.pace.lastCommitTime/2)
 		}
@@ -95,6 +95,33 @@ func (c *committer) run() {
 	}
 }
 
+// A caller counts as alone after minLoneBatches batches of one record. Even then, one record in
+// loneProbeInterval is queued: on a single processor, other callers may run only when it waits.
+const (
+	minLoneBatches    = 4
+	loneProbeInterval = 64
+)
+
+// tryCommitAlone commits p on the calling goroutine if nobody else is using the journal, and
+// reports whether it did. Waking the committer, and being woken by it, costs about as much
+// processor time as the sync.
+func (c *committer) tryCommitAlone(p *proposal) bool {
+	log := &c.j.log
+	select {
+	case <-log.unused:
+		defer func() { log.unused <- struct{}{} }()
+	default:
+		return false
+	}
+	alone := c.loneBatches >= minLoneBatches && c.loneBatches%loneProbeInterval != 0
+	if !alone || !c.j.queue.isOpenAndEmpty() {
+		return false
+	}
+	c.commitBatch(append(c.takeProposalSlice(), p))
+	log.resetIdleTimer()
+	return true
+}
+
 // commitBatch makes proposals durable and hands them to the applier.
 //
 // If the log fails, the callers get an "outcome unknown" error: all or part of the batch may be on
@@ -111,12 +138,25 @@ func (c *committer) commitBatch(props []*proposal) {
 		return
 	}
 	c.pace.expectedCallers = c.j.queue.size() + len(props)
+	c.loneBatches++
+	if c.pace.expectedCallers > 1 {
+		c.loneBatches = 0
+	}
 	if c.j.inflight.Load() == 0 && c.j.queue.size() == 0 {
 		c.j.applyBatch(b) // the applier is idle, so apply here and save a goroutine switch
 		return
 	}
 	c.j.inflight.Add(1)
 	c.j.toApply <- b
+}
+
+func (c *committer) takeProposalSlice() []*proposal {
+	select {
+	case props := <-c.free:
+		return props
+	default:
+		return nil
+	}
 }
 
 func (c *committer) recycleProposalSlice(props []*proposal) {

@@ -40,6 +40,7 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 	j.init(opt.withDefaults())
 	j.captureState = j.captureCheckpointState
 	j.committer = committer{j: j, pace: newBatchPacer(), free: make(chan []*proposal, 4)}
+	j.queue.bypass = j.committer.tryCommitAlone
 	if err := j.recoverOrUnlockDirs(ctx); err != nil {
 		return nil, err
 	}

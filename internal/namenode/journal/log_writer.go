@@ -32,6 +32,9 @@ type logWriter struct {
 	// the log offset.
 	mark      watermark
 	hardState *hardStateRecord // the Raft hard state in every directory, or nil
+	// unused holds a token during waitForWork. A goroutine that takes the token may use the
+	// logWriter until it puts the token back.
+	unused chan struct{}
 
 	batchBuf []*editlog.Batch // scratch list of the batches to append, to avoid allocation
 	// The log ends with an empty batch that marks all edits as synced.
@@ -47,31 +50,45 @@ type logWriter struct {
 // marker, an empty batch which proves that the previous batch was durable. Without the marker,
 // corruption of the last batch would look like a torn write.
 func (w *logWriter) waitForWork() {
-	needsMarker := !w.hasSyncMarker && w.s.opt.SyncMarkerDelay >= 0
-	switch {
-	case w.s.fatalError() != nil:
+	if w.s.fatalError() != nil {
 		<-w.s.queue.wake
 		return
-	case needsMarker:
-		w.idleTimer.Reset(w.s.opt.SyncMarkerDelay)
-	default:
-		w.idleTimer.Reset(fileCheckInterval)
 	}
+	w.resetIdleTimer()
+	timedOut := false
+	w.unused <- struct{}{}
 	select {
 	case <-w.s.queue.wake:
 	case <-w.idleTimer.C:
-		if w.checkForDeletedFilesIfDue() != nil || !needsMarker {
-			return
-		}
-		w.syncMarker.Reset(w.next)
-		w.hasSyncMarker = true
-		err := w.appendAndSync(&w.syncMarker)
-		if err == nil {
-			err = w.syncWatermarks()
-		}
-		if err != nil {
-			w.s.stopWithFatalError(err)
-		}
+		timedOut = true
+	}
+	<-w.unused
+	if !timedOut || w.s.fatalError() != nil {
+		return
+	}
+	if w.checkForDeletedFilesIfDue() != nil || !w.needsSyncMarker() {
+		return
+	}
+	w.syncMarker.Reset(w.next)
+	w.hasSyncMarker = true
+	err := w.appendAndSync(&w.syncMarker)
+	if err == nil {
+		err = w.syncWatermarks()
+	}
+	if err != nil {
+		w.s.stopWithFatalError(err)
+	}
+}
+
+func (w *logWriter) needsSyncMarker() bool {
+	return !w.hasSyncMarker && w.s.opt.SyncMarkerDelay >= 0
+}
+
+func (w *logWriter) resetIdleTimer() {
+	if w.needsSyncMarker() {
+		w.idleTimer.Reset(w.s.opt.SyncMarkerDelay)
+	} else {
+		w.idleTimer.Reset(fileCheckInterval)
 	}
 }
 

@@ -77,7 +77,7 @@ func (s *store) init(opt Options) {
 	s.dirs = newNameDirs(opt.Dirs, opt.EditsDirs)
 	idle := time.NewTimer(time.Hour)
 	idle.Stop()
-	s.log = logWriter{s: s, idleTimer: idle, hasSyncMarker: true}
+	s.log = logWriter{s: s, idleTimer: idle, hasSyncMarker: true, unused: make(chan struct{}, 1)}
 }
 
 // recoverOrUnlockDirs runs startup recovery, and unlocks the name directories if it fails.

@@ -50,6 +50,8 @@ type proposalQueue struct {
 	// pool holds proposals for reuse. It is not global, because a proposal's channel must not be
 	// shared between testing/synctest bubbles.
 	pool sync.Pool
+	// bypass, if not nil, may commit a proposal without the queue, and reports whether it did.
+	bypass func(*proposal) bool
 
 	mu            sync.Mutex
 	notFull       sync.Cond
@@ -77,9 +79,12 @@ func (q *proposalQueue) propose(ctx context.Context, rec []byte) (result any, tx
 	}
 	p := q.pool.Get().(*proposal)
 	p.rec = rec
-	if err := q.push(ctx, p); err != nil {
-		p.returnToPool()
-		return nil, 0, err
+	// A caller that bypasses the queue cannot stop waiting for the disk.
+	if ctx.Done() != nil || q.bypass == nil || !q.bypass(p) {
+		if err := q.push(ctx, p); err != nil {
+			p.returnToPool()
+			return nil, 0, err
+		}
 	}
 	if ctx.Done() == nil {
 		<-p.wake
@@ -204,6 +209,12 @@ func (q *proposalQueue) takeBatch(buf []*proposal, limit int) (props []*proposal
 		controls, q.controls = q.controls, nil
 	}
 	return props, controls, q.closed
+}
+
+func (q *proposalQueue) isOpenAndEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.closed == nil && len(q.waiting) == 0 && len(q.controls) == 0
 }
 
 func (q *proposalQueue) size() int {
