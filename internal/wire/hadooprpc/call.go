@@ -95,9 +95,10 @@ func (c *Call) newResponseHeader() responseHeader {
 // workers are busy, Go blocks and the connection is not read. It may be called once from ServeRPC,
 // which must not use the call afterwards.
 //
-// If a function passed to Go calls Go again, the new function runs immediately.
+// If a function passed to Go calls Go again, the new function runs immediately. So does that of a
+// client that sends one call at a time, which saves waking a worker.
 func (c *Call) Go(fn func()) {
-	if c.onWorker || !c.conn.watchdog.endCall(c.inline.number) { // run fn here: this goroutine is not the connection's reader
+	if c.onWorker || c.conn.countLoneCall() || !c.conn.watchdog.endCall(c.inline.number) {
 		fn()
 		return
 	}

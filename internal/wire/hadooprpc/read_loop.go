@@ -186,6 +186,20 @@ func (c *serverConn) handleBufferedFrames() error {
 	return nil
 }
 
+// A client counts as sequential after minLoneCalls calls that overlapped with no other. Even then,
+// one call in loneProbeInterval goes to a worker, since only a free reader notices an overlap.
+const (
+	minLoneCalls      = 16
+	loneProbeInterval = 64
+)
+
+// countLoneCall counts a call that may block, and reports whether the reader goroutine should serve
+// it nevertheless. If another call does arrive, the watchdog limits its wait.
+func (c *serverConn) countLoneCall() bool {
+	n := c.loneCalls.Add(1)
+	return n > minLoneCalls && n%loneProbeInterval != 0
+}
+
 // runHandler runs a call's handler. It returns false if the handler blocked for so long that
 // another goroutine took over reading the connection.
 func (c *serverConn) runHandler(call *Call) bool {

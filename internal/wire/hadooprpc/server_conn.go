@@ -33,8 +33,9 @@ type serverConn struct {
 	authorizedProtocol string     // the last protocol authorized
 
 	inflight  atomic.Int32
-	waiting   bool        // whether the reader waits for calls to finish; guarded by out.mu
-	fatalSent atomic.Bool // a fatal error has been sent
+	loneCalls atomic.Uint32 // calls passed to Call.Go since two calls last overlapped
+	waiting   bool          // whether the reader waits for calls to finish; guarded by out.mu
+	fatalSent atomic.Bool   // a fatal error has been sent
 
 	ready           bool      // whether the connection context has arrived
 	largeFrameStart time.Time // when the incomplete large frame began to arrive
@@ -343,6 +344,9 @@ func (c *serverConn) newCall(body []byte) *Call {
 	call.Retry = c.request.retry
 	call.Body = body
 	call.inline.more = c.in.hasCompleteFrame()
+	if call.inline.more || c.inflight.Load() > 1 {
+		c.loneCalls.Store(0)
+	}
 	call.Method = c.internMethodName(c.call.method)
 	call.Caller = c.caller
 	call.clientID = append(call.clientID[:0], c.request.clientID...)
