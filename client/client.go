@@ -37,6 +37,8 @@ type Client struct {
 	// dataKey is the key for encrypted DataNode connections. It is fetched on first use, and
 	// fetched again after a DataNode rejects it.
 	dataKey atomic.Pointer[token.DataKey]
+	// smallFiles is set if the server defaults announce the methods that TryWriteSmallFile calls.
+	smallFiles atomic.Bool
 
 	localReplicas  replicaCache
 	socketFailures sync.Map // socketUse to the time.Time of its last failure

@@ -45,6 +45,32 @@ func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*W
 	if err != nil {
 		return nil, err
 	}
+	req, err := c.newCreateRequest(path, opt, d)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.createFile(ctx, req, opt.Overwrite)
+	if err != nil {
+		return nil, err
+	}
+	if resp.Fs == nil {
+		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.Other, Msg: "the NameNode returned no status for the new file"}
+	}
+	st := hdfsconv.FileStatusFromProto(resp.Fs)
+	w, err := c.newWriter(ctx, path, st, d, opt)
+	if err == nil && w.format.unsupported == nil {
+		if w.format.cipher, err = c.newCipherForFile(ctx, st.Encryption); err != nil {
+			_ = w.Close() // close the file just created, so that its lease is released
+			return nil, err
+		}
+	}
+	return w, err
+}
+
+// newCreateRequest returns the request that creates a file, without the overwrite flag.
+func (c *Client) newCreateRequest(
+	path string, opt CreateOptions, d dfs.ServerDefaults,
+) (*hdfspb.CreateRequest, error) {
 	if opt.Mode == nil {
 		opt.Mode = new(dfs.Mode(0o644))
 	}
@@ -64,7 +90,7 @@ func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*W
 	req := &hdfspb.CreateRequest{
 		Src: &path, Masked: hdfsconv.ModeToProto(*opt.Mode), Unmasked: hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, opt.Mode)), ClientName: &c.holder,
 		CreateParent: new(!opt.NoParents), Replication: new(uint32(opt.Replication)), BlockSize: new(uint64(opt.BlockSize)),
-		CryptoProtocolVersion: []int32{int32(dfs.CryptoProtocol)},
+		CryptoProtocolVersion: []int32{int32(dfs.CryptoProtocol)}, CreateFlag: &flags,
 	}
 	if opt.StoragePolicy != "" {
 		req.StoragePolicy = &opt.StoragePolicy
@@ -72,22 +98,7 @@ func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*W
 	if opt.ECPolicy != "" {
 		req.EcPolicyName = &opt.ECPolicy
 	}
-	resp, err := c.createFile(ctx, req, flags, opt.Overwrite)
-	if err != nil {
-		return nil, err
-	}
-	if resp.Fs == nil {
-		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.Other, Msg: "the NameNode returned no status for the new file"}
-	}
-	st := hdfsconv.FileStatusFromProto(resp.Fs)
-	w, err := c.newWriter(ctx, path, st, d, opt)
-	if err == nil && w.format.unsupported == nil {
-		if w.format.cipher, err = c.newCipherForFile(ctx, st.Encryption); err != nil {
-			_ = w.Close() // close the file just created, so that its lease is released
-			return nil, err
-		}
-	}
-	return w, err
+	return req, nil
 }
 
 // chooseChecksumFormat returns the checksum format for new blocks: the one requested for the file,

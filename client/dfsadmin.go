@@ -36,6 +36,7 @@ func (c *Client) fetchServerDefaults(ctx context.Context) (*dfs.ServerDefaults, 
 		return nil, err
 	}
 	d := resp.ServerDefaults
+	c.smallFiles.Store(d.GetSmallFiles())
 	return &dfs.ServerDefaults{
 		EncryptTransfer: d.GetEncryptDataTransfer(),
 		BlockSize:       int64(d.GetBlockSize()), BytesPerChecksum: d.GetBytesPerChecksum(), WritePacketSize: d.GetWritePacketSize(),

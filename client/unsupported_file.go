@@ -61,9 +61,8 @@ func (c *Client) checkSafeToOverwrite(ctx context.Context, name string) error {
 // createFile sends the create RPC, first without the overwrite flag. If the file exists and
 // overwrite is set, it calls checkSafeToOverwrite and retries with the flag. The check is needed
 // because the NameNode deletes the old file before any new data is written.
-func (c *Client) createFile(ctx context.Context, req *hdfspb.CreateRequest, flags uint32, overwrite bool) (*hdfspb.FileStatusResponse, error) {
+func (c *Client) createFile(ctx context.Context, req *hdfspb.CreateRequest, overwrite bool) (*hdfspb.FileStatusResponse, error) {
 	var resp hdfspb.FileStatusResponse
-	req.CreateFlag = &flags
 	err := c.names.callClientProtocol(ctx, "create", req, &resp)
 	if !overwrite {
 		return &resp, err
@@ -76,6 +75,6 @@ func (c *Client) createFile(ctx context.Context, req *hdfspb.CreateRequest, flag
 	if err := c.checkSafeToOverwrite(ctx, req.GetSrc()); err != nil {
 		return nil, err
 	}
-	flags |= dfs.CreateFlagOverwrite
+	*req.CreateFlag |= dfs.CreateFlagOverwrite
 	return &resp, c.names.callClientProtocol(ctx, "create", req, &resp)
 }

@@ -64,7 +64,7 @@ type SmallFileRequest struct {
 	Length  int64 // in bytes
 	Exclude []DatanodeID
 	Favored []string // preferred DataNodes, as host:port or host name
-	Block   BlockID  // the reserved block; 0 before the reservation and for an empty file
+	Block   BlockID  // the reserved block; 0 before the reservation
 }
 
 // AddBlockRequest is a request to allocate the next block of an open file.

@@ -167,6 +167,7 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 		n.log.Warn("cannot roll the upgrade back yet", "err", err)
 	}
 	n.checkLeases(ctx, n.now())
+	n.releaseAbandonedBlocks(ctx)
 	n.pruneAbsentVolumes(n.now())
 	if !n.safeMode.IsOn() && n.active.trash.EmptyNextBatch(ctx, n.now(), n.medianWallTime) { // trash emptying is deferred in safe mode
 		n.wakePeriodicTasks() // run again soon: more trash remains to be emptied

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/lease"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/trash"
 )
 
@@ -36,6 +37,8 @@ type activeServices struct {
 	// reporting. It is owned by the background goroutine.
 	lastPrune time.Time
 	wake      wakeups
+	// spareBlocks holds the IDs that are left for small files. Receiving its only value locks them.
+	spareBlocks chan op.BlockRange
 }
 
 // activePeriod is one uninterrupted period in which the NameNode is active.
@@ -61,6 +64,8 @@ type wakeups struct {
 
 func (a *activeServices) init(cfg *Config, now time.Time) {
 	a.leases = lease.NewRenewalTracker(cfg.Leases.Soft, cfg.Leases.Hard, now)
+	a.spareBlocks = make(chan op.BlockRange, 1)
+	a.spareBlocks <- op.BlockRange{}
 	for _, c := range []*chan struct{}{&a.wake.tick, &a.wake.reap, &a.wake.encode, &a.wake.satisfy} {
 		*c = make(chan struct{}, 1)
 	}

@@ -49,7 +49,7 @@ func (r *request) requireDataNodeOrSuperuser(dataNodeUser string) error {
 		"a superuser nor the DataNodes' user %s", r.who.User, dataNodeUser)
 }
 
-// authorizeReplicaWriteLocked checks a client's write, and returns the file's block size.
+// authorizeReplicaWriteLocked checks a client's write, and returns the replica's maximum length.
 func (r *request) authorizeReplicaWriteLocked(req *control.AuthorizeWriteRequest) (int64, error) {
 	n := r.n
 	if err := n.active.checkAcceptsMutations(); err != nil {
@@ -57,6 +57,14 @@ func (r *request) authorizeReplicaWriteLocked(req *control.AuthorizeWriteRequest
 	}
 	refuse := func(reason string) (int64, error) {
 		return 0, dfs.Errorf(dfs.Permission, "User %s may not write %v: %s", req.User, req.Block, reason)
+	}
+	if res, ok := n.blocks.LookupReservation(req.Block.ID); ok {
+		if res.User != r.who.User || req.Kind != control.WriteCreate ||
+			req.Block.GenStamp != res.Block.GenStamp ||
+			len(req.Nodes) != 1 || !n.blocks.IsNodeInPipeline(req.Block.ID, req.Nodes[0].UUID) {
+			return refuse("the block is reserved for another user, generation stamp or pipeline")
+		}
+		return res.Block.Length, nil
 	}
 	stored, ok := n.ns.Block(req.Block.ID.Group())
 	if !ok || stored.State != dfs.BlockUnderConstruction {

@@ -24,6 +24,9 @@ func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
 		}
 	case *op.CreateResult:
 		n.notifyBlocksRemovedLocked(r.Removed, r.Groups)
+		if o, ok := o.(*op.CreateClosed); ok && !r.Retried {
+			n.blocks.BlockCompleted(n.now(), o.Block)
+		}
 	case *op.DeleteResult:
 		n.notifyBlocksRemovedLocked(r.Blocks, r.Groups)
 	case *op.SnapshotResult:

@@ -130,7 +130,9 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	last := n.heartbeatResponses.LockLastResponse(req)
 	defer func() { last.RecordCommandsAndUnlock(req, reply.Epoch, reply.Commands) }()
 	n.nsMu.RLock()
-	reply.Active = n.active.checkAcceptsMutations() == nil
+	// Under its successor's epoch, a deposed leader could delete the successor's reserved blocks.
+	reply.Active = n.active.checkAcceptsMutations() == nil &&
+		n.fence.IsOwnEpoch(n.ns.CurrentEpoch().Number)
 	if reply.Active {
 		reply.TxID, reply.Epoch = n.ns.LastAppliedTxID(), n.ns.CurrentEpoch().Number
 		u := n.ns.Upgrade()

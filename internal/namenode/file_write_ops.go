@@ -91,12 +91,21 @@ func (n *NameNode) validateCreateRequest(req *dfs.CreateRequest) (policy uint8, 
 }
 
 func (r *request) prepareCreateLocked(req *dfs.CreateRequest, policy uint8) (op.Op, any, error) {
-	if err := r.resolveAndCheckAccessLocked(req.Path, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
+	o, err := r.newCreateOpLocked(req, policy)
+	if err != nil {
 		return nil, nil, err
+	}
+	r.renewLeaseBeforeGrant(req.Holder)
+	return o, nil, nil
+}
+
+func (r *request) newCreateOpLocked(req *dfs.CreateRequest, policy uint8) (*op.Create, error) {
+	if err := r.resolveAndCheckAccessLocked(req.Path, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
+		return nil, err
 	}
 	w := &r.walk
 	if len(w.Names) > 0 && w.Names[0] == reservedName {
-		return nil, nil, &dfs.Error{Kind: dfs.InvalidPath, Path: req.Path, Msg: "Invalid path name " + req.Path}
+		return nil, &dfs.Error{Kind: dfs.InvalidPath, Path: req.Path, Msg: "Invalid path name " + req.Path}
 	}
 	o := &op.Create{
 		Mode: req.Mode & dfs.ModeMask &^ dfs.Sticky, Unmasked: req.Unmasked & dfs.ModeMask &^ dfs.Sticky, HasUnmasked: req.HasUnmasked && !r.n.cfg.Attrs.MaskInherited,
@@ -105,23 +114,23 @@ func (r *request) prepareCreateLocked(req *dfs.CreateRequest, policy uint8) (op.
 	}
 	if old := w.Last(); old != nil {
 		if err := r.checkOverwriteAllowedLocked(old, req); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		o.Existing = old.ID
 		o.Parent, o.Names = w.Parent().ID, w.Names[len(w.Names)-1:]
 	} else {
 		if err := r.validateNewPathComponents(w, req.Path); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if err := r.checkObjectLimitLocked(); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		k := len(w.Inodes)
 		if !req.CreateParent && k < len(w.Names) {
-			return nil, nil, parentNotFoundError(w)
+			return nil, parentNotFoundError(w)
 		}
 		if req.Flags&dfs.CreateFlagCreate == 0 {
-			return nil, nil, &dfs.Error{Kind: dfs.NotFound, Path: req.Path, Msg: "Can't overwrite non-existent " + req.Path + " for client " + r.clientMachine()}
+			return nil, &dfs.Error{Kind: dfs.NotFound, Path: req.Path, Msg: "Can't overwrite non-existent " + req.Path + " for client " + r.clientMachine()}
 		}
 		o.Parent, o.Names = w.Inodes[k-1].ID, w.Names[k-1:]
 	}
@@ -135,12 +144,11 @@ func (r *request) prepareCreateLocked(req *dfs.CreateRequest, policy uint8) (op.
 		err = r.n.validateReplicationFactor(req.Path, req.Replication)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	r.renewLeaseBeforeGrant(req.Holder)
 	key, err := r.newFileEDEKLocked(req)
 	o.Head, o.Key = r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes))), []byte(key)
-	return o, nil, err
+	return o, err
 }
 
 // renewLeaseBeforeGrant renews holder's lease before the edit that opens a file is applied.

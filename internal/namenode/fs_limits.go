@@ -106,14 +106,21 @@ func (r *request) checkMaxDirItems(w *namespace.ResolvedPath) error {
 
 // checkObjectLimitLocked fails if inodes and blocks together have reached dfs.namenode.max.objects.
 func (r *request) checkObjectLimitLocked() error {
+	if r.n.hasRoomForObjectsLocked(1) {
+		return nil
+	}
 	limit := r.n.cfg.Files.Guards.MaxObjects
-	if limit == 0 {
-		return nil
-	}
-	if c := r.n.ns.Counts(); c.Files+c.Directories+c.Blocks < limit {
-		return nil
-	}
 	return &dfs.Error{Kind: dfs.Other, Msg: "Exceeded the configured number of objects " + strconv.FormatInt(limit, 10) + " in the filesystem."}
+}
+
+// hasRoomForObjectsLocked reports whether the object limit allows count more inodes and blocks.
+func (n *NameNode) hasRoomForObjectsLocked(count int) bool {
+	limit := n.cfg.Files.Guards.MaxObjects
+	if limit == 0 {
+		return true
+	}
+	c := n.ns.Counts()
+	return c.Files+c.Directories+c.Blocks+int64(count) <= limit
 }
 
 func parentNotFoundError(w *namespace.ResolvedPath) error {

@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,6 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"redoubt/client"
+	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config/number"
 )
@@ -387,11 +390,49 @@ func (c *copier) copyFile(ctx context.Context, src, target *pathItem) (err error
 	defer func() {
 		err = cmp.Or(err, in.Close())
 	}()
-	if err := c.copyStream(ctx, in, target); err != nil {
+	copyData := c.copyStream
+	if src.stat.Length > 0 && src.stat.Length <= client.MaxSmallFile {
+		copyData = c.copySmallFile
+	}
+	if err := copyData(ctx, in, target); err != nil {
 		return err
 	}
 	return c.preserveAttributes(ctx, src, target, raw)
 }
+
+// copySmallFile is like copyStream, but first tries to create the target in one atomic step, which
+// needs no temporary name.
+func (c *copier) copySmallFile(ctx context.Context, in io.Reader, target *pathItem) error {
+	hdfs, ok := target.fs.(*hdfsFS)
+	if !ok || target.stat != nil && !c.overwrite {
+		return c.copyStream(ctx, in, target)
+	}
+	// An interrupted copy may have left its temporary file, which the ordinary steps remove.
+	if _, err := hdfs.c.Stat(ctx, target.path+tempSuffix); !dfs.Is(err, dfs.NotFound) {
+		return c.copyStream(ctx, in, target)
+	}
+	var data []byte
+	err := c.pool.runWithinConcurrencyLimit(func() (err error) {
+		data, err = io.ReadAll(io.LimitReader(in, client.MaxSmallFile+1)) // the source may have grown
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	opt := createOptions{overwrite: c.overwrite, lazyPersist: c.lazyPersist}
+	done, err := hdfs.c.TryWriteSmallFile(ctx, target.path, data, hdfs.convertCreateOptions(opt))
+	if err != nil {
+		return err
+	}
+	if !done {
+		return c.copyStream(ctx, io.MultiReader(bytes.NewReader(data), in), target)
+	}
+	c.sh.meter.AddCompleted(0, int64(len(data)))
+	return nil
+}
+
+// tempSuffix ends the name of a file that is being copied.
+const tempSuffix = "._COPYING_"
 
 // copyStream writes all data from a reader to the target file.
 func (c *copier) copyStream(ctx context.Context, in io.Reader, target *pathItem) error {
@@ -409,7 +450,7 @@ func (c *copier) writeViaTempFile(ctx context.Context, target *pathItem, fill fu
 	if c.direct {
 		return c.writeFile(ctx, fill, target, c.overwrite)
 	}
-	temp, err := newPathItem(target.fs, target.typed.String()+"._COPYING_")
+	temp, err := newPathItem(target.fs, target.typed.String()+tempSuffix)
 	if err != nil {
 		return err
 	}

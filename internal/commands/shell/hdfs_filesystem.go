@@ -85,9 +85,9 @@ func (f *hdfsFS) diskUsage(ctx context.Context, _ string) (dfs.FsStats, error) {
 	return f.c.FsStats(ctx)
 }
 
-// create creates a file. It sends the mode both with and without the umask applied, because the
+// convertCreateOptions returns options with the mode both before and after the umask, because the
 // NameNode ignores the umask under a default ACL.
-func (f *hdfsFS) create(ctx context.Context, path string, opt createOptions) (io.WriteCloser, error) {
+func (f *hdfsFS) convertCreateOptions(opt createOptions) client.CreateOptions {
 	o := client.CreateOptions{
 		Mode: new(0o666 &^ f.umask), Unmasked: new(dfs.Mode(0o666)), Overwrite: opt.overwrite, LazyPersist: opt.lazyPersist,
 		Replication: cmp.Or(opt.replication, f.repl), BlockSize: cmp.Or(opt.blockSize, f.blockSize), Checksum: opt.sum,
@@ -96,7 +96,11 @@ func (f *hdfsFS) create(ctx context.Context, path string, opt createOptions) (io
 	if opt.lazyPersist {
 		o.Replication = 1 // a LAZY_PERSIST file has a single replica, in memory
 	}
-	w, err := f.c.Create(ctx, path, o)
+	return o
+}
+
+func (f *hdfsFS) create(ctx context.Context, path string, opt createOptions) (io.WriteCloser, error) {
+	w, err := f.c.Create(ctx, path, f.convertCreateOptions(opt))
 	if errors.Is(err, client.ErrUnevenBlock) {
 		return nil, cli.Usagef("%s", errorMessage(err)) // the configured block size is invalid
 	}

@@ -77,8 +77,8 @@ func (r *opRun) attachWriter(ctx context.Context, f *file, wr *writer) error {
 	return nil
 }
 
-// openForCreate creates or overwrites f, and leaves it open.
-func (r *opRun) openForCreate(ctx context.Context, f *file) error {
+// planCreate returns the options that create or overwrite f, and the state of the new, open file.
+func (r *opRun) planCreate(f *file) (client.CreateOptions, state) {
 	opt := client.CreateOptions{
 		Mode:        new(fileMode),
 		Overwrite:   f.state.exists,
@@ -90,6 +90,42 @@ func (r *opRun) openForCreate(ctx context.Context, f *file) error {
 	if f.dir.hasVariableReplication() {
 		created.replication = f.dir.Replication
 	}
+	return opt, created
+}
+
+// tryWriteSmallFile atomically creates or overwrites f with n bytes, unless the cluster declines.
+func (r *opRun) tryWriteSmallFile(ctx context.Context, f *file, n int) (done bool, err error) {
+	opt, created := r.planCreate(f)
+	data := generateData(r.rng, r.w.newUniqueName(), n)
+	change := r.w.oracle.beginChange(fileUpdate{f, created.closedWithContent(data)})
+	done, err = r.client.TryWriteSmallFile(ctx, f.path, data, opt)
+	if !done && err == nil {
+		r.w.oracle.endChange(change, Refused)
+		return false, nil
+	}
+	r.w.oracle.endChange(change, classifyError(err))
+	r.w.reportExistenceError(f.path, err)
+	r.closeStaleWriter(ctx, f)
+	if err != nil {
+		f.replicationUnknown = true
+		return false, err
+	}
+	r.w.addByteCounts(n, 0)
+	if onAck := r.w.cfg.OnAck; onAck != nil {
+		status, err := r.client.Stat(ctx, f.path)
+		if err != nil {
+			r.w.reportExistenceError(f.path, err)
+			return true, err
+		}
+		id := uint64(status.ID)
+		onAck(Ack{Path: f.path, FileID: id, Scheme: f.dir.Scheme, Data: data, Durable: true})
+	}
+	return true, nil
+}
+
+// openForCreate creates or overwrites f, and leaves it open.
+func (r *opRun) openForCreate(ctx context.Context, f *file) error {
+	opt, created := r.planCreate(f)
 	open := func(ctx context.Context, c *client.Client) (*client.Writer, error) {
 		return c.Create(ctx, f.path, opt)
 	}
@@ -221,6 +257,11 @@ func (r *opRun) closeStaleWriter(ctx context.Context, f *file) {
 }
 
 func (r *opRun) writeNewFile(ctx context.Context, f *file, n int) error {
+	if n%3 != 0 { // the other small files cover the ordinary protocol
+		if done, err := r.tryWriteSmallFile(ctx, f, n); done || err != nil {
+			return err
+		}
+	}
 	if err := r.openForCreate(ctx, f); err != nil {
 		return err
 	}

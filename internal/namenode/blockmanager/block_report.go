@@ -186,7 +186,7 @@ const (
 //	the block is           the replica                             result
 //	in no file             has an ID that was never issued         foreign: kept
 //	                       has an issued ID                        block was deleted: invalidated
-//	under construction     any                                     joins the pipeline's replicas
+//	open or reserved       any                                     joins the pipeline's replicas
 //	complete               finalized, same genstamp and length     live
 //	                       older, or of another length             stale: invalidated once enough are live
 func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind) {
@@ -201,6 +201,10 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 		src = &m.src
 	}
 	f, ok := src.Block(b.ID)
+	if !ok && m.reserved[b.ID] != nil {
+		f = dfs.BlockMeta{GenStamp: m.reserved[b.ID].Block.GenStamp, State: dfs.BlockUnderConstruction}
+		ok = true
+	}
 	if !ok || !isBlockIDInTableRange(b.ID) {
 		m.processReplicaOfUnknownBlock(s, b, state)
 		return

@@ -28,7 +28,8 @@ type Manager struct {
 	cluster  planner.Cluster // the live DataNodes, as the planner sees them
 	scratch  stripeBuffer    // used only by evaluateBlockRedundancy
 	replicas blocksMap
-	open     map[dfs.BlockID]*openBlock // blocks under construction or awaiting pipeline reports
+	open     map[dfs.BlockID]*openBlock   // blocks under construction or awaiting pipeline reports
+	reserved map[dfs.BlockID]*Reservation // the open blocks that are not in the namespace yet
 	foreign  foreignReplicas
 	blockCounters
 	pendingWork
@@ -232,6 +233,7 @@ func (m *Manager) Reset() {
 	m.groups = raidgroup.New(c.Parity, &m.cluster, c.Seed, m.src, groupAdapter{m})
 	m.standby, m.paused = standbyState{m: m, enabled: m.standby.enabled}, paused
 	m.open = map[dfs.BlockID]*openBlock{}
+	m.reserved = map[dfs.BlockID]*Reservation{}
 	m.replicas.corrupt = map[dfs.BlockID][]corruptReplica{}
 	m.repairs = map[dfs.BlockID]*operation{}
 	m.mover.m = m

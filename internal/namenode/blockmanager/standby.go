@@ -44,6 +44,7 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 	m.standby.toRecheck = slices.Collect(maps.Keys(m.foreign.byStorage))
 	if on {
 		m.standby.cancelRepairsAndCommands()
+		m.standby.deferReservedReplicas()
 		m.standby.acceptReplacedReplicas()
 		for _, n := range m.registry.nodes {
 			n.Unsettled = false // only a leader learns that a DataNode has settled

@@ -57,7 +57,8 @@ type Options struct {
 //	a DataNode has seen B: when it registers with A, A learns of the newer epoch and stops mutating
 type Fence struct {
 	Options
-	reserved idReservation
+	reserved  idReservation
+	ownEpochs sync.Map // set of the epoch numbers that this process has proposed
 
 	mu sync.Mutex
 	// newerEpoch is the epoch of a NameNode that has taken over the DataNodes, or 0. Only an
@@ -103,10 +104,18 @@ func (f *Fence) BeginEpoch(ctx context.Context, epoch uint64) error {
 	o := &op.BeginEpoch{Head: op.Head{Time: f.Journal.NowMillis()}, Number: epoch, Paced: true,
 		Block: max(advanceIDCounterPast(c.NextBlock, block), dfs.BlockID(floors.BlockID)) + gapBlocks + dfs.BlockID(rand.Uint32N(gapBlocks)),
 		Stamp: max(advanceIDCounterPast(c.NextStamp, stamp), dfs.GenStamp(floors.GenStamp)) + gapStamps + dfs.GenStamp(rand.Uint32N(gapStamps))}
+	f.ownEpochs.Store(epoch, nil)
 	if _, err := f.Journal.Propose(ctx, o); err != nil {
 		return err
 	}
 	return f.reserveIDs(ctx)
+}
+
+// IsOwnEpoch reports whether this process began the epoch. A deposed leader can apply its
+// successor's edits, including the start of an epoch, before it stops being active.
+func (f *Fence) IsOwnEpoch(epoch uint64) bool {
+	_, ok := f.ownEpochs.Load(epoch)
+	return ok
 }
 
 // CheckRegistration compares the history that a registering DataNode has seen with this NameNode's.

@@ -68,6 +68,9 @@ func (f *Fence) EnsureIDsReserved(ctx context.Context, result any) error {
 	switch a := result.(type) {
 	case *op.AddBlockResult:
 		return f.reserveIDsIfNearLimit(ctx, a.Block.ID, a.Block.GenStamp)
+	case op.BlockRange:
+		return f.reserveIDsIfNearLimit(ctx,
+			a.First.ID+dfs.BlockID(a.Count), a.First.GenStamp+dfs.GenStamp(a.Count))
 	case dfs.GenStamp:
 		return f.reserveIDsIfNearLimit(ctx, 0, a)
 	case *op.TruncateResult:

@@ -72,6 +72,10 @@ func (s *State) dispatchOp(o op.Op) (any, error) {
 		return s.mkdirs(o)
 	case *op.Create:
 		return s.create(o)
+	case *op.ReserveBlocks:
+		return s.reserveBlocks(o)
+	case *op.CreateClosed:
+		return s.createClosed(o)
 	case *op.AddBlock:
 		return s.addBlock(o)
 	case *op.AbandonBlock:
@@ -135,6 +139,8 @@ func (s *State) Precheck(o op.Op) (err error) {
 		_, err = s.validateMkdirsOp(o)
 	case *op.Create:
 		_, err = s.validateCreateOp(o)
+	case *op.CreateClosed:
+		err = s.validateCreateClosedOp(o)
 	case *op.AddBlock:
 		_, err = s.validateAddBlockOp(o)
 	case *op.AbandonBlock:

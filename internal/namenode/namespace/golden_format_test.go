@@ -34,6 +34,7 @@ const (
 	goldenStriped = "v3-striped"
 	goldenDigests = "v2-digests"
 	goldenUpgrade = "v1-upgrade"
+	goldenSmall   = "v1-small-files"
 
 	goldenImages = "v3-images" // golden fsimages of every feature, in the current inode format
 )
@@ -71,6 +72,8 @@ func goldenDirForKind(k op.Kind) string {
 		return goldenStriped
 	case op.KindUpgrade:
 		return goldenUpgrade
+	case op.KindReserveBlocks, op.KindCreateClosed:
+		return goldenSmall
 	case op.KindRecall:
 		return goldenWindow
 	}
@@ -138,7 +141,7 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 
 // Every kind of op must encode to the bytes in the golden file, and decode from those bytes.
 func TestOpEncodingMatchesGolden(t *testing.T) {
-	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenPaced, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade} {
+	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenPaced, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }

@@ -55,6 +55,9 @@ func sampleOps() []op.Op {
 		&op.Create{Head: h, Parent: 200, Names: []string{"f"}, Owner: "u", Holder: "h", Flags: 1, BlockSize: 1 << 20, ECPolicy: 64, Key: []byte("wrapped")},
 		newSetECPolicyOp(200, "RS-6-3-1024k"),
 		&op.Upgrade{Action: op.UpgradeFinalize, Level: 2, Undo: "undo"},
+		&op.ReserveBlocks{Head: h, Count: 4096},
+		&op.CreateClosed{Block: dfs.Block{ID: 1 << 30, GenStamp: 1001, Length: 5}, Create: op.Create{
+			Head: h, Parent: 200, Names: []string{"f"}, Owner: "u", Holder: "h", BlockSize: 1 << 20}},
 		&op.Cluster{Head: h, Key: "k", Value: "v"},
 		&op.DirSnapshot{Head: h, Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow},
 		&op.Recall{Head: h, TxID: 77, When: 1_700_000_000_000, Next: 16400, Until: 99, Quotas: []op.PreviousQuotas{{Inode: 16385, Limits: [7]int64{5, -1, 1 << 40, -1, -1, -1, -1}}},
@@ -102,7 +105,7 @@ func TestEveryOpRoundTripsAsMsgpack(t *testing.T) {
 		require.Equal(t, seen[k], op.New(k) != nil, "kind %s", k)
 		require.NotContains(t, k.String(), "(")
 	}
-	require.LessOrEqual(t, op.KindCount-1, 26, "so few kinds carry all calls")
+	require.LessOrEqual(t, op.KindCount-1, 28, "so few kinds carry all calls")
 }
 
 func TestUnknownRecordsAreCorrupt(t *testing.T) {

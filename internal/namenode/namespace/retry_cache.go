@@ -186,7 +186,7 @@ func (s *State) rebuildCachedResult(e *retryEntry) any {
 	switch e.kind {
 	case op.KindMkdirs:
 		return e.ok
-	case op.KindCreate:
+	case op.KindCreate, op.KindCreateClosed:
 		return &op.CreateResult{Status: status, Retried: true}
 	case op.KindAppend:
 		r := &op.AppendResult{Status: status}

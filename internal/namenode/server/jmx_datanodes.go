@@ -136,9 +136,11 @@ func (bb *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
 // rpcMethodsByJMXCounter maps each counter of HDFS's NameNodeActivity JMX bean to the RPC methods
 // that it counts.
 var rpcMethodsByJMXCounter = []struct{ name, calls string }{
-	{"CreateFileOps", "create"}, {"FilesAppended", "append"}, {"GetBlockLocations", "getBlockLocations"}, {"FilesRenamed", "rename rename2"},
+	{"CreateFileOps", "create commitSmallFile"},
+	{"FilesAppended", "append"}, {"GetBlockLocations", "getBlockLocations"}, {"FilesRenamed", "rename rename2"},
 	{"FilesTruncated", "truncate"}, {"GetListingOps", "getListing"}, {"DeleteFileOps", "delete"}, {"FileInfoOps", "getFileInfo getFileLinkInfo"},
-	{"AddBlockOps", "addBlock"}, {"GetAdditionalDatanodeOps", "getAdditionalDatanode"}, {"CreateSymlinkOps", "createSymlink"}, {"GetLinkTargetOps", "getLinkTarget"},
+	{"AddBlockOps", "addBlock commitSmallFile"},
+	{"GetAdditionalDatanodeOps", "getAdditionalDatanode"}, {"CreateSymlinkOps", "createSymlink"}, {"GetLinkTargetOps", "getLinkTarget"},
 	{"AllowSnapshotOps", "allowSnapshot"}, {"DisallowSnapshotOps", "disallowSnapshot"}, {"CreateSnapshotOps", "createSnapshot"},
 	{"DeleteSnapshotOps", "deleteSnapshot"}, {"RenameSnapshotOps", "renameSnapshot"}, {"ListSnapshottableDirOps", "getSnapshottableDirListing"},
 	{"ListSnapshotOps", "getSnapshotListing"}, {"SnapshotDiffReportOps", "getSnapshotDiffReport getSnapshotDiffReportListing"},

@@ -78,11 +78,7 @@ func (re *request) handleCreate() error {
 		Overwrite:   re.args.getBool("overwrite") || slices.Contains(flags, "OVERWRITE"),
 		LazyPersist: slices.Contains(flags, "LAZY_PERSIST"), NoParents: !re.args.getBool("createparent"),
 		Replication: uint16(re.args.getInt("replication")), BlockSize: re.args.getInt("blocksize")}
-	w, err := re.client.Create(context.WithoutCancel(re.ctx), re.path, opt)
-	if err != nil {
-		return err
-	}
-	if err := re.copyBodyToFile(w); err != nil {
+	if err := re.createFileFromBody(opt); err != nil {
 		return err
 	}
 	if re.h.Gateway {
@@ -99,6 +95,27 @@ func (re *request) handleCreate() error {
 	re.w.Header().Set("Location", at.String())
 	re.writeEmptyResponse(http.StatusCreated)
 	return nil
+}
+
+// createFileFromBody writes the request body to a new file. A body that is declared to be small is
+// written in one step. Any other is a stream, whose writer expects the file to exist meanwhile.
+func (re *request) createFileFromBody(opt client.CreateOptions) error {
+	ctx := context.WithoutCancel(re.ctx)
+	if n := re.r.ContentLength; n > 0 && n <= client.MaxSmallFile {
+		// Test response recorders do not support deadlines.
+		_ = http.NewResponseController(re.w).SetReadDeadline(time.Now().Add(clientIOTimeout))
+		body, err := io.ReadAll(re.r.Body)
+		if err != nil {
+			re.headerSent = true // the client is gone, so send no response
+			return errors.Join(err, re.client.WriteFile(ctx, re.path, body, opt))
+		}
+		return re.client.WriteFile(ctx, re.path, body, opt)
+	}
+	w, err := re.client.Create(ctx, re.path, opt)
+	if err != nil {
+		return err
+	}
+	return re.copyBodyToFile(w)
 }
 
 func (re *request) handleAppend() error {

@@ -53,6 +53,7 @@ func (s *server) getServerDefaults(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Ma
 		KeyProviderUri:           &d.KeyProvider,
 		PolicyId:                 new(uint32(dfs.PolicyHot)),
 		SnapshotTrashRootEnabled: &d.SnapshotTrash,
+		SmallFiles:               new(true),
 	}}, nil
 }
 

@@ -210,6 +210,18 @@ func (f *fakeNameNode) Append(_ context.Context, c *dfs.Caller, path, holder str
 	return sampleLocatedBlock(), sampleFileStatus(path), err
 }
 
+func (f *fakeNameNode) ReserveSmallFile(
+	_ context.Context, c *dfs.Caller, r *dfs.SmallFileRequest,
+) (*dfs.LocatedBlock, error) {
+	return sampleLocatedBlock(), f.recordCall(c, "ReserveSmallFile %s", r.Path)
+}
+
+func (f *fakeNameNode) CommitSmallFile(
+	_ context.Context, c *dfs.Caller, r *dfs.SmallFileRequest,
+) (bool, error) {
+	return true, f.recordCall(c, "CommitSmallFile %s", r.Path)
+}
+
 func (f *fakeNameNode) AddBlock(_ context.Context, c *dfs.Caller, r *dfs.AddBlockRequest) (*dfs.LocatedBlock, error) {
 	prev := "none"
 	if r.Previous != nil {

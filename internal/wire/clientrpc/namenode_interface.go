@@ -98,6 +98,10 @@ type Writer interface {
 // another NameNode.
 type FileWriter interface {
 	Create(ctx context.Context, c *dfs.Caller, req *dfs.CreateRequest) (*dfs.FileStatus, error)
+	// ReserveSmallFile and CommitSmallFile write a whole file with one edit. They return nil and
+	// false if the client must use Create instead.
+	ReserveSmallFile(context.Context, *dfs.Caller, *dfs.SmallFileRequest) (*dfs.LocatedBlock, error)
+	CommitSmallFile(context.Context, *dfs.Caller, *dfs.SmallFileRequest) (bool, error)
 	// Append reopens a file and returns its last block, or nil if that block is full or absent. If
 	// the client requests a new block, the last block is returned without locations.
 	Append(ctx context.Context, c *dfs.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error)

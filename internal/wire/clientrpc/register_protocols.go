@@ -21,6 +21,7 @@ func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
 	opt.SoftwareVersion = cmp.Or(opt.SoftwareVersion, dfs.SoftwareVersion)
 	s := &server{nn: nn, opt: opt, listingSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0))}
 	methods := s.clientMethods()
+	maps.Copy(methods, s.smallFileMethods())
 	if opt.Group != nil {
 		methods = withObserverReads(opt.Group, methods, requireActiveNameNode(opt.Group, methods))
 	}
@@ -30,7 +31,7 @@ func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
 	}
 }
 
-// ClientMethodNames returns the names of the ClientProtocol methods that Register serves.
+// ClientMethodNames returns the names of Hadoop's ClientProtocol methods that Register serves.
 func ClientMethodNames() []string { return slices.Sorted(maps.Keys(new(server).clientMethods())) }
 
 // clientMethods returns the handlers of ClientProtocol.

@@ -148,7 +148,7 @@ var writeCases = []methodCase{
 
 var clusterCases = []methodCase{
 	{"getServerDefaults", ``, "", `serverDefaults:{blockSize:134217728 bytesPerChecksum:512 writePacketSize:65536 replication:3 fileBufferSize:4096 ` +
-		`encryptDataTransfer:false trashInterval:60 checksumType:CHECKSUM_CRC32C keyProviderUri:"" policyId:7 snapshotTrashRootEnabled:false}`},
+		`encryptDataTransfer:false trashInterval:60 checksumType:CHECKSUM_CRC32C keyProviderUri:"" policyId:7 snapshotTrashRootEnabled:false smallFiles:true}`},
 	{"getFsStats", ``, "", `capacity:1 used:2 remaining:3 under_replicated:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:8 pending_deletion_blocks:9`},
 	{"getFsReplicatedBlockStats", ``, "", `low_redundancy:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:6 pending_deletion_blocks:4 highest_prio_low_redundancy_blocks:3`},
 	{"getFsECBlockGroupStats", ``, "", `low_redundancy:0 corrupt_blocks:0 missing_blocks:0 blocks_in_future:2 pending_deletion_blocks:5 highest_prio_low_redundancy_blocks:1`},

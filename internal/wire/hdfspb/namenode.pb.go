@@ -1037,7 +1037,7 @@ type SmallFileRequest struct {
 	Length        *uint64                `protobuf:"varint,2,req,name=length" json:"length,omitempty"`
 	ExcludeNodes  []*DatanodeInfo        `protobuf:"bytes,3,rep,name=excludeNodes" json:"excludeNodes,omitempty"`
 	FavoredNodes  []string               `protobuf:"bytes,4,rep,name=favoredNodes" json:"favoredNodes,omitempty"`
-	BlockId       *uint64                `protobuf:"varint,5,opt,name=blockId" json:"blockId,omitempty"` // the reserved block, in the commit of a file that is not empty
+	BlockId       *uint64                `protobuf:"varint,5,opt,name=blockId" json:"blockId,omitempty"` // the reserved block, in the commit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -29,6 +29,8 @@ var recordLevels = [KindCount][]feature.Level{
 	KindCluster:       {feature.Base},
 	KindRecall:        {feature.Base},
 	KindUpgrade:       {feature.Base}, // a cluster needs it to leave that level
+	KindReserveBlocks: {feature.SmallFiles},
+	KindCreateClosed:  {feature.SmallFiles},
 }
 
 // RecordLevel returns the feature level that introduced a record version of a kind, or 0 if there

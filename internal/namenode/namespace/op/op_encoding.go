@@ -75,7 +75,7 @@ var opFieldCounts = [KindCount]int{
 	KindClose: 3, KindAppend: 4, KindDelete: 6, KindRename: 9, KindConcat: 2, KindTruncate: 4,
 	KindSetAttr: 12, KindSetACL: 3, KindSetXAttr: 5, KindNextStamp: 0, KindReassignLease: 3,
 	KindCommitSync: 5, KindDirSnapshot: 5, KindParityGroup: 6, KindEpoch: 3, KindCluster: 2, KindRecall: 6,
-	KindECPolicy: ECPolicyFieldCount, KindUpgrade: 3,
+	KindECPolicy: ECPolicyFieldCount, KindUpgrade: 3, KindReserveBlocks: 1, KindCreateClosed: 17,
 }
 
 // recordFieldCount returns the number of fields after the header for a kind and version.
@@ -169,6 +169,10 @@ func New(kind Kind) Op {
 		return new(ECPolicy)
 	case KindUpgrade:
 		return new(Upgrade)
+	case KindReserveBlocks:
+		return new(ReserveBlocks)
+	case KindCreateClosed:
+		return new(CreateClosed)
 	}
 	return nil
 }
@@ -228,7 +232,7 @@ func (m *Mkdirs) encodeOrDecodeFields(c *Coder) {
 	c.EncodeOrDecodeBool(&m.CreateParent)
 }
 
-func (cr *Create) encodeOrDecodeFields(c *Coder) {
+func (cr *Create) encodeOrDecodeVersion1Fields(c *Coder) {
 	EncodeOrDecodeUint(c, &cr.Parent)
 	c.EncodeOrDecodeStrings(&cr.Names)
 	EncodeOrDecodeUint(c, &cr.Mode)
@@ -244,6 +248,10 @@ func (cr *Create) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &cr.Policy)
 	EncodeOrDecodeUint(c, &cr.ECPolicy)
 	EncodeOrDecodeUint(c, &cr.Existing)
+}
+
+func (cr *Create) encodeOrDecodeFields(c *Coder) {
+	cr.encodeOrDecodeVersion1Fields(c)
 	if len(cr.Key) > 0 || cr.ECPolicy != 0 || c.Decoding && c.Version >= zoneVersion {
 		c.EncodeOrDecodeBytes(&cr.Key)
 	}

@@ -36,8 +36,10 @@ const (
 	KindCluster       Kind = 24
 	KindRecall        Kind = 25
 	KindUpgrade       Kind = 26
+	KindReserveBlocks Kind = 27
+	KindCreateClosed  Kind = 28
 	// KindCount is one more than the highest kind.
-	KindCount = 27
+	KindCount = 29
 )
 
 var kindNames = [KindCount]string{
@@ -47,7 +49,7 @@ var kindNames = [KindCount]string{
 	KindSetACL: "SetACL", KindSetXAttr: "SetXAttr", KindNextStamp: "NextStamp", KindReassignLease: "ReassignLease",
 	KindCommitSync: "CommitSync", KindDirSnapshot: "DirSnapshot", KindSymlink: "Symlink", KindParityGroup: "ParityGroup",
 	KindECPolicy: "ECPolicy", KindCache: "Cache", KindEpoch: "BeginEpoch", KindCluster: "Cluster", KindRecall: "Recall",
-	KindUpgrade: "Upgrade",
+	KindUpgrade: "Upgrade", KindReserveBlocks: "ReserveBlocks", KindCreateClosed: "CreateClosed",
 }
 
 // String returns the kind's name as the offline edits viewer (oev) prints it.

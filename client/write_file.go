@@ -1,0 +1,84 @@
+package client
+
+import (
+	"cmp"
+	"context"
+
+	"redoubt/dfs"
+	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/hdfsconv"
+	"redoubt/internal/wire/hdfspb"
+)
+
+// MaxSmallFile is the size in bytes of the largest file that TryWriteSmallFile writes.
+const MaxSmallFile = datatransfer.MaxSmallBlock
+
+// WriteFile creates a file that contains data, and closes it. It uses TryWriteSmallFile if it can,
+// and otherwise Create, in which case an error may leave a partial file.
+func (c *Client) WriteFile(ctx context.Context, path string, data []byte, opt CreateOptions) error {
+	if done, err := c.TryWriteSmallFile(ctx, path, data, opt); done || err != nil {
+		return err
+	}
+	w, err := c.Create(ctx, path, opt)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(data)
+	return cmp.Or(err, w.Close())
+}
+
+// TryWriteSmallFile atomically creates or replaces a file that contains data. The file is as
+// durable as after Writer.Close, but takes one sync of the edit log instead of three.
+//
+// It returns false without an error if it has changed nothing and the caller must use Create. That
+// happens with Hadoop's NameNode, for a file that is empty, too large, encrypted, erasure-coded or
+// under a RAID-5 policy, for most requests that Create would reject, and after some failures.
+func (c *Client) TryWriteSmallFile(
+	ctx context.Context, path string, data []byte, opt CreateOptions,
+) (done bool, err error) {
+	if len(data) == 0 || len(data) > c.cfg.Write.SmallBlockSize {
+		return false, nil
+	}
+	d, err := c.ServerDefaults(ctx)
+	if err != nil || !c.smallFiles.Load() {
+		return false, err
+	}
+	create, err := c.newCreateRequest(path, opt, d)
+	if err != nil {
+		return false, nil // Create returns this error too
+	}
+	if opt.Overwrite {
+		*create.CreateFlag |= dfs.CreateFlagOverwrite
+	}
+	req := &hdfspb.SmallFileRequest{
+		Create: create, Length: new(uint64(len(data))), FavoredNodes: opt.Favored,
+	}
+	settings := &writeSettings{c: c, ctx: ctx, sum: c.chooseChecksumFormat(d, opt.Checksum)}
+	var exclude []*dfs.DatanodeInfo
+	for range c.cfg.Write.Retries + 1 {
+		req.ExcludeNodes = hdfsconv.DatanodeInfosToProto(exclude)
+		var resp hdfspb.ReserveSmallFileResponse
+		err := c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp)
+		if dfs.Is(err, dfs.NoSuchMethod) { // an older NameNode has become active
+			c.smallFiles.Store(false)
+			return false, nil
+		}
+		if err != nil || len(resp.Block.GetLocs()) == 0 {
+			return false, err
+		}
+		located := hdfsconv.LocatedBlockFromProto(resp.Block)
+		b := &blockWriter{settings: settings, nodes: located.Locs, ref: blockRefWithToken(&located)}
+		bad, err := b.sendBlockInOneMessage(data)
+		if err == nil {
+			req.BlockId = new(uint64(located.ID))
+			return c.callRPCReturningBool(ctx, "commitSmallFile", req)
+		}
+		// The NameNode deletes the replicas when the reservation expires. If no DataNode is known
+		// to be at fault, an ordinary pipeline can find out which one is.
+		if bad < 0 {
+			break
+		}
+		exclude = append(exclude, b.nodes[bad].Node)
+	}
+	return false, nil
+}

@@ -1,0 +1,71 @@
+package namespace
+
+import (
+	"cmp"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace/inode"
+	"redoubt/internal/namenode/namespace/op"
+)
+
+func (s *State) reserveBlocks(o *op.ReserveBlocks) (any, error) {
+	c := s.tree.Counters()
+	endBlock, endStamp := c.NextBlock+uint64(o.Count), c.NextGenStamp+uint64(o.Count)
+	if endBlock > inode.MaxBlockID || endStamp > inode.MaxGenStamp {
+		return nil, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
+	}
+	first := dfs.Block{ID: dfs.BlockID(c.NextBlock), GenStamp: dfs.GenStamp(c.NextGenStamp)}
+	s.tree.AdvanceIDCounters(dfs.BlockID(endBlock), dfs.GenStamp(endStamp))
+	return op.BlockRange{First: first, Count: o.Count}, nil
+}
+
+// PrecheckCreateWithBlock is like Precheck, but also checks that the file may have a block of the
+// given length. As for AddBlock, the quotas must have room for a full block.
+func (s *State) PrecheckCreateWithBlock(o *op.Create, length int64) error {
+	d, err := s.validateCreateOp(o)
+	if err != nil {
+		return err
+	}
+	if o.ECPolicy != 0 || len(o.Key) > 0 {
+		return illegalArgumentError("a striped or encrypted file must exist before its blocks")
+	}
+	if length <= 0 || length > o.BlockSize {
+		return illegalArgumentError("block length %d is not between 1 and %d", length, o.BlockSize)
+	}
+	if !s.tree.HasRoomForBlock() {
+		return dfs.Errorf(dfs.Other, "block table slots are exhausted")
+	}
+	delta := inode.QuotaDelta{DS: o.BlockSize * int64(o.Replication)}
+	policy := cmp.Or(o.Policy, s.tree.InheritedStoragePolicy(d.dir))
+	inode.AddFileStorageTypeUsage(&delta.Types, policy, o.BlockSize, o.Replication)
+	return s.tree.VerifyQuota(d.dir, delta, 0)
+}
+
+// validateCreateClosedOp rejects a block of an earlier epoch, because a NameNode that has become
+// active since then does not know of the reservation and may have deleted the replicas.
+func (s *State) validateCreateClosedOp(o *op.CreateClosed) error {
+	id := uint64(o.Block.ID)
+	if id < s.epochs.current.FirstBlock || id >= s.tree.Counters().NextBlock {
+		return errConflict
+	}
+	if _, inUse := s.Block(o.Block.ID); inUse || !s.IsGenStampIssued(o.Block.GenStamp) {
+		return errConflict
+	}
+	return s.PrecheckCreateWithBlock(&o.Create, o.Block.Length)
+}
+
+func (s *State) createClosed(o *op.CreateClosed) (any, error) {
+	if err := s.validateCreateClosedOp(o); err != nil {
+		return nil, err
+	}
+	result, err := s.create(&o.Create)
+	if err != nil {
+		return nil, err
+	}
+	r := result.(*op.CreateResult)
+	file := s.tree.EditInode(s.tree.LookupLiveInode(r.Status.ID), inode.WriterUpdate)
+	file.AppendBlock(o.Block, dfs.BlockCompleted)
+	s.completeBlocksAndClose(file, o.Time)
+	r.Status = s.fileStatus(file.Slot())
+	return r, nil
+}

@@ -1,0 +1,190 @@
+package namenode
+
+import (
+	"cmp"
+	"context"
+
+	"redoubt/dfs"
+	"redoubt/internal/feature"
+	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/token"
+)
+
+// A client that has all of a small file writes the block first, and then creates the file:
+//
+//	ReserveSmallFile   no edit: the block's ID comes from a range that was logged in advance
+//	DataNodes          sync the replicas and report them
+//	CommitSmallFile    one edit creates the file, closed
+//
+// Only the active NameNode's block manager knows of a reservation. To a later one, the block looks
+// like that of a deleted file, so it deletes the replicas and declines the commit.
+//
+// Both calls decline whatever is invalid or unusual. The client then uses Create, which has HDFS's
+// errors, audit entries and lease recovery.
+
+// spareBlockCount is the number of block IDs that one edit issues for small files.
+const spareBlockCount = 4096
+
+// ReserveSmallFile returns a block and its pipeline for a file that CommitSmallFile will create
+// within the leases' soft limit. It returns nil if the client must use Create instead.
+func (n *NameNode) ReserveSmallFile(
+	ctx context.Context, c *dfs.Caller, req *dfs.SmallFileRequest,
+) (*dfs.LocatedBlock, error) {
+	r, err := n.beginRequest(c)
+	if err != nil {
+		return nil, err
+	}
+	defer n.endRequest(r)
+	var targets []dfs.Target
+	r.retryID = dfs.CallID{} // a retry reserves another block
+	_, _, err = n.prepareEditOp(r, "create file", req.Path, func(r *request) (op.Op, any, error) {
+		if o, policy := r.prepareSmallFileLocked(req); o != nil {
+			targets = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
+				Count: int(o.Replication), Size: o.BlockSize, Policy: policy,
+				Writer: r.clientAddrForPlacement(0), Exclude: req.Exclude, Favored: req.Favored,
+			})
+		}
+		return nil, nil, nil
+	})
+	if err != nil || len(targets) < int(n.cfg.Files.MinReplication) {
+		return nil, nil
+	}
+	b, err := n.takeSpareBlock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	res := blockmanager.Reservation{
+		Block: b, User: r.who.User, File: req.CreateRequest, Expires: n.now().Add(n.cfg.Leases.Soft),
+	}
+	res.Block.Length = req.Length
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	if !n.blocks.ReserveBlock(res, targets) {
+		return nil, nil
+	}
+	located := &dfs.LocatedBlock{
+		Block: b, PoolID: n.cluster.PoolID, Locs: n.blocks.TargetsToLocations(targets),
+	}
+	return r.attachBlockToken(located, token.ModeWrite), nil
+}
+
+// prepareSmallFileLocked returns the edit that creates the file and the file's effective storage
+// policy, or nil to decline the request.
+func (r *request) prepareSmallFileLocked(req *dfs.SmallFileRequest) (*op.Create, uint8) {
+	n := r.n
+	if req.Length > datatransfer.MaxSmallBlock || n.ns.FeatureLevel() < feature.SmallFiles {
+		return nil, 0
+	}
+	policy, err := n.validateCreateRequest(&req.CreateRequest)
+	if err != nil {
+		return nil, 0
+	}
+	o, err := r.newCreateOpLocked(&req.CreateRequest, policy)
+	if err != nil || !n.hasRoomForObjectsLocked(len(o.Names)+1) {
+		return nil, 0
+	}
+	// The shell's put -f must be allowed to delete the old file, which a sticky bit can forbid.
+	if old := r.walk.Last(); old != nil && r.walk.Parent().Mode&dfs.Sticky != 0 {
+		return nil, 0
+	}
+	policy = cmp.Or(o.Policy, n.ns.EffectiveStoragePolicy(o.Parent))
+	if dfs.ParityGroupSize(policy) > 0 || n.ns.PrecheckCreateWithBlock(o, req.Length) != nil {
+		return nil, 0
+	}
+	return o, policy
+}
+
+// takeSpareBlock returns an unused block ID and generation stamp that the edit log has issued.
+func (n *NameNode) takeSpareBlock(ctx context.Context) (dfs.Block, error) {
+	spare := <-n.active.spareBlocks
+	defer func() { n.active.spareBlocks <- spare }()
+	n.nsMu.RLock()
+	epoch := n.ns.CurrentEpoch()
+	n.nsMu.RUnlock()
+	if spare.Count == 0 || uint64(spare.First.ID) < epoch.FirstBlock {
+		o := &op.ReserveBlocks{Head: op.Head{Time: n.NowMillis()}, Count: spareBlockCount}
+		result, err := n.Propose(ctx, o)
+		if err != nil {
+			return dfs.Block{}, err
+		}
+		spare = result.(op.BlockRange)
+	}
+	b := spare.First
+	spare.First.ID++
+	spare.First.GenStamp++
+	spare.Count--
+	return b, nil
+}
+
+// CommitSmallFile creates a closed file from the block that ReserveSmallFile returned for the same
+// request. If it returns false without an error, no attempt of this call has created the file or
+// ever will, and the client must use Create instead.
+func (n *NameNode) CommitSmallFile(
+	ctx context.Context, c *dfs.Caller, req *dfs.SmallFileRequest,
+) (bool, error) {
+	r, err := n.beginRequest(c)
+	if err != nil {
+		return false, err
+	}
+	defer n.endRequest(r)
+	_, err = n.waitForReplicas(ctx, func() (bool, error) {
+		b, ok := r.findReservedBlockLocked(req)
+		return !ok || n.hasMinReplicationLocked([]dfs.Block{b}), nil
+	}, func() []dfs.Block { return []dfs.Block{{ID: req.Block}} })
+	if err != nil {
+		return false, err
+	}
+	claimed := false
+	prepare := func(r *request) (op.Op, any, error) {
+		b, ok := r.findReservedBlockLocked(req)
+		if !ok {
+			return nil, nil, nil
+		}
+		claimed = claimed || n.blocks.ClaimReservation(b.ID)
+		if !claimed {
+			return nil, nil, dfs.Errorf(dfs.Retriable,
+				"An earlier attempt to create %s has not ended yet. Try again.", req.Path)
+		}
+		o, _ := r.prepareSmallFileLocked(req)
+		outdated := uint64(b.ID) < n.ns.CurrentEpoch().FirstBlock
+		if o == nil || outdated || !n.hasMinReplicationLocked([]dfs.Block{b}) {
+			return nil, nil, nil
+		}
+		return &op.CreateClosed{Create: *o, Block: b}, nil, nil
+	}
+	result, err := n.mutateNamespace(ctx, r, "commit file", req.Path, prepare)
+	if claimed {
+		n.blocks.AbandonReservation(req.Block)
+	}
+	created, ok := result.(*op.CreateResult)
+	if err != nil || !ok {
+		return false, err
+	}
+	r.addAuditEntry(nil, "create", req.Path, "", &created.Status)
+	return true, nil
+}
+
+// findReservedBlockLocked returns the request's block, if the caller reserved it for that request.
+func (r *request) findReservedBlockLocked(req *dfs.SmallFileRequest) (dfs.Block, bool) {
+	res, ok := r.n.blocks.LookupReservation(req.Block)
+	return res.Block,
+		ok && res.User == r.who.User && res.File == req.CreateRequest && res.Block.Length == req.Length
+}
+
+// releaseAbandonedBlocks deletes the reserved blocks that will never be part of a file.
+func (n *NameNode) releaseAbandonedBlocks(ctx context.Context) {
+	abandoned := n.blocks.ExpireReservations(n.now())
+	if len(abandoned) == 0 || n.safeMode.IsOn() {
+		return
+	}
+	// A commit that returned an error may still be applied, but not after a later edit.
+	if _, err := n.Propose(ctx, &op.ReserveBlocks{Head: op.Head{Time: n.NowMillis()}}); err != nil {
+		n.log.Warn("cannot release reserved blocks yet", "err", err)
+		return
+	}
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	n.blocks.ReleaseReservations(abandoned)
+}

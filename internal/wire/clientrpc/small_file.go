@@ -1,0 +1,58 @@
+package clientrpc
+
+import (
+	"redoubt/dfs"
+	"redoubt/internal/wire/hadooprpc"
+	"redoubt/internal/wire/hdfsconv"
+	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/hdfsrpc"
+)
+
+// smallFileMethods returns Redoubt's additions to ClientProtocol. getServerDefaults announces them.
+func (s *server) smallFileMethods() hdfsrpc.Methods {
+	return hdfsrpc.Methods{
+		"reserveSmallFile": hdfsrpc.InlineMethod(s.reserveSmallFile),
+		"commitSmallFile":  hdfsrpc.WorkerMethod(s.commitSmallFile),
+	}
+}
+
+func (s *server) reserveSmallFile(
+	c *hadooprpc.Call, r *smallFileRequest,
+) (hadooprpc.Marshaler, error) {
+	b, err := s.nn.ReserveSmallFile(c.Context(), &c.Caller, &r.SmallFileRequest)
+	return encodeBlockResponse(c, b), err
+}
+
+func (s *server) commitSmallFile(
+	c *hadooprpc.Call, r *smallFileRequest,
+) (hadooprpc.Marshaler, error) {
+	ok, err := s.nn.CommitSmallFile(c.Context(), &c.Caller, &r.SmallFileRequest)
+	return hdfsrpc.BoolResponse(ok), err
+}
+
+// smallFileRequest is the decoded form of hdfspb.SmallFileRequest.
+type smallFileRequest struct{ dfs.SmallFileRequest }
+
+// UnmarshalVT decodes the request, using the create method's decoder for the part that they share.
+func (r *smallFileRequest) UnmarshalVT(b []byte) error {
+	var m hdfspb.SmallFileRequest
+	if err := m.UnmarshalVT(b); err != nil {
+		return err
+	}
+	var encoded []byte
+	if err := decodeFields(b, 1, bytesField(1, &encoded)); err != nil {
+		return err
+	}
+	var create createRequest
+	if err := create.UnmarshalVT(encoded); err != nil {
+		return err
+	}
+	r.SmallFileRequest = dfs.SmallFileRequest{
+		CreateRequest: create.CreateRequest,
+		Length:        int64(m.GetLength()),
+		Exclude:       hdfsconv.DatanodeIDsFromProto(m.ExcludeNodes),
+		Favored:       m.FavoredNodes,
+		Block:         dfs.BlockID(m.GetBlockId()),
+	}
+	return nil
+}
