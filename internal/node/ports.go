@@ -10,7 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
-	"sync/atomic"
+	"sync"
 	"syscall"
 )
 
@@ -68,25 +68,52 @@ func IsAddrInUse(err error) (portErr *PortError, inUse bool) {
 	return portErr, errors.As(err, &portErr) && (errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, winAddrInUse))
 }
 
-// FreeAddr returns an unused loopback address for a server that must keep its port across restarts.
-// The port is below the ephemeral range, so an outgoing connection cannot take it in the meantime.
+// FreeAddr returns the address of a port from [ListenOnReservedPort], without listening on it.
 func FreeAddr() (string, error) {
-	for tries := 0; ; tries++ {
-		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(nextPortToTry())))
-		if err == nil {
-			return l.Addr().String(), l.Close()
-		}
-		if tries == 100 {
-			return "", fmt.Errorf("no free port: %w", err)
-		}
+	l, err := ListenOnReservedPort()
+	if err != nil {
+		return "", err
 	}
+	return l.Addr().String(), l.Close()
 }
 
-var (
-	firstPort  = rand.Uint32N(10_000)
-	portsTried atomic.Uint32
-)
+// ListenOnReservedPort listens on an unused loopback port for a server that must keep its port
+// across restarts. The port is below the ephemeral range, so the kernel does not assign it to
+// another socket while the server is down. Other processes that call this function skip the port
+// until this one has reserved 128 more, or exits. It is safe for concurrent use.
+func ListenOnReservedPort() (net.Listener, error) { return reservedPorts.listen() }
 
-// nextPortToTry cycles through the ports 10,000 to 19,999 from a random start, so that FreeAddr
-// does not return the same port twice before a server has bound it.
-func nextPortToTry() int { return 10_000 + int((firstPort+portsTried.Add(1))%10_000) }
+const firstReservedPort, reservedPortCount = 10_000, 10_000
+
+var reservedPorts = portReserver{next: rand.IntN(reservedPortCount)}
+
+// portReserver cycles through the reserved range. It claims a TCP port by binding the UDP port with
+// the same number, which serves as a lock between processes.
+type portReserver struct {
+	mu     sync.Mutex // guards next and claims
+	next   int
+	claims []net.PacketConn // oldest first
+}
+
+func (r *portReserver) listen() (l net.Listener, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for range reservedPortCount {
+		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(firstReservedPort+r.next))
+		r.next = (r.next + 1) % reservedPortCount
+		var claim net.PacketConn
+		if claim, err = net.ListenPacket("udp", addr); err != nil {
+			continue
+		}
+		if l, err = net.Listen("tcp", addr); err != nil {
+			_ = claim.Close() // nothing was sent
+			continue
+		}
+		if r.claims = append(r.claims, claim); len(r.claims) > 128 {
+			_ = r.claims[0].Close() // nothing was sent
+			r.claims = r.claims[1:]
+		}
+		return l, nil
+	}
+	return nil, fmt.Errorf("no free port: %w", err)
+}
