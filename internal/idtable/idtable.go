@@ -2,8 +2,8 @@
 // inodes and blocks, to slots in an array.
 //
 // In a young file system nearly all IDs are in use. In an old one, the few that are left lie far
-// apart. A Table takes about 4 bytes per entry in the first case and about 10 in the second, however
-// wide the gaps are. Unlike a hash table, it never pauses to rehash.
+// apart. A Table takes about 4 bytes per entry in the first case and 10 to 16 in the second,
+// however wide the gaps are. Unlike a hash table, it never pauses to rehash.
 //
 // It is a burst trie (Heinz, Zobel and Williams, 2002). A node with few entries keeps them in a
 // sorted list. A fuller one has 32 children or, at the lowest level, an array indexed by ID:
@@ -40,7 +40,8 @@ type node struct {
 	children *[1 << childBits]node
 	array    *[1 << leafBits]uint32
 	list     []entry // sorted
-	count    int
+	listEnd  uint32  // greater than all keys in list; spares ascending keys the search
+	count    int32
 }
 
 // entry is key<<32 | slot.
@@ -65,11 +66,16 @@ func (t *Table) Get(id uint64) uint32 {
 	}
 	n, key := t.roots[root], keyOf(id)
 	bits := uint(rootBits)
-	for ; n.children != nil; bits -= childBits {
-		n = &n.children[childIndex(key, bits)]
+	// path holds the unused bits of the key at its top, so that all shifts are by constants.
+	for path := key << (32 - rootBits); n.children != nil; path <<= childBits {
+		n = &n.children[path>>(32-childBits)]
+		bits -= childBits
 	}
 	if n.array != nil {
 		return n.array[arrayIndex(key)]
+	}
+	if key >= n.listEnd {
+		return 0
 	}
 	if i, found := n.searchList(key, bits); found {
 		return n.list[i].slot()
@@ -121,9 +127,11 @@ func (n *node) set(key, slot uint32, bits uint) (added int, emptied *node) {
 	case n.children != nil:
 		i := childIndex(key, bits)
 		child := &n.children[i]
-		isUnused := child.array == nil && child.children == nil && child.list == nil
-		if isUnused && slot != 0 && i > 0 && n.children[i-1].count > maxListLen {
-			child.burst(bits - childBits) // it is likely to fill up like the previous one
+		isUnused := child.count == 0 && child.array == nil && child.children == nil && child.list == nil
+		// A node is likely to fill up like the previous one. While a table is being loaded from
+		// several sources, that one is not complete either.
+		if isUnused && slot != 0 && i > 0 && n.children[i-1].count > collapseLen {
+			child.burst(bits - childBits)
 		}
 		added, emptied = child.set(key, slot, bits-childBits)
 	case n.array != nil:
@@ -133,7 +141,7 @@ func (n *node) set(key, slot uint32, bits uint) (added int, emptied *node) {
 	default:
 		added = n.setInList(key, slot, bits)
 	}
-	n.count += added
+	n.count += int32(added)
 	switch {
 	case n.count == 0:
 		emptied = n
@@ -146,7 +154,10 @@ func (n *node) set(key, slot uint32, bits uint) (added int, emptied *node) {
 }
 
 func (n *node) setInList(key, slot uint32, bits uint) (added int) {
-	i, found := n.searchList(key, bits)
+	i, found := len(n.list), false
+	if key < n.listEnd {
+		i, found = n.searchList(key, bits)
+	}
 	switch {
 	case found && slot != 0:
 		n.list[i] = newEntry(key, slot)
@@ -161,6 +172,7 @@ func (n *node) setInList(key, slot uint32, bits uint) (added int) {
 			n.resizeList()
 		}
 		n.list = slices.Insert(n.list, i, newEntry(key, slot))
+		n.listEnd = max(n.listEnd, key+1)
 		return 1
 	}
 	return 0
@@ -175,10 +187,13 @@ func (n *node) resizeList() {
 func (n *node) burst(bits uint) {
 	list := n.list
 	if bits == leafBits {
-		*n = node{array: new([1 << leafBits]uint32)}
-	} else {
-		*n = node{children: new([1 << childBits]node)}
+		*n = node{array: new([1 << leafBits]uint32), count: n.count}
+		for _, e := range list {
+			n.array[arrayIndex(e.key())] = e.slot()
+		}
+		return
 	}
+	*n = node{children: new([1 << childBits]node)}
 	for _, e := range list {
 		n.set(e.key(), e.slot(), bits)
 	}
@@ -191,7 +206,7 @@ func (n *node) collapse(first uint32, bits uint) {
 		list[i] = n.next(first, bits)
 		first = list[i].key() + 1
 	}
-	*n = node{list: list, count: len(list)}
+	*n = node{list: list, listEnd: first, count: n.count}
 }
 
 // Next returns the smallest ID in the table that is at least from, and its slot. If there is none,
@@ -239,10 +254,10 @@ func (t *Table) IDAt(rank int) uint64 {
 		if n == nil {
 			continue
 		}
-		if rank < n.count {
+		if rank < int(n.count) {
 			return uint64(root)<<rootBits | uint64(n.keyAt(rank, 0, rootBits))
 		}
-		rank -= n.count
+		rank -= int(n.count)
 	}
 	return 0
 }
@@ -256,8 +271,8 @@ func (n *node) keyAt(rank int, first uint32, bits uint) uint32 {
 		return n.next(first, bits).key()
 	}
 	i := uint32(0)
-	for ; rank >= n.children[i].count; i++ {
-		rank -= n.children[i].count
+	for ; rank >= int(n.children[i].count); i++ {
+		rank -= int(n.children[i].count)
 	}
 	return n.children[i].keyAt(rank, first|i<<(bits-childBits), bits-childBits)
 }
