@@ -85,27 +85,24 @@ func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas [
 	if !s.fullReport.inProgress || s.fullReport.id != p.ID {
 		return dfs.Errorf(dfs.IllegalArgument, "block report %d of volume %s has not begun", p.ID, p.Storage)
 	}
+	var records [PrefetchBatchSize]*blockRecord
 	for batch := range slices.Chunk(replicas, PrefetchBatchSize) {
-		prefetchBlockRecords(m.src.Source, &m.replicas.blockTable, batch)
+		// In loops of their own, the cache misses of the lookups overlap.
+		if w, ok := m.src.Source.(Prefetcher); ok {
+			runtime.KeepAlive(w.PrefetchBlocks(batch))
+		}
 		for i := range batch {
-			m.processReportedReplica(s, batch[i].Block, batch[i].State, fullBlockReport)
+			records[i] = m.replicas.lookupRecord(batch[i].Block.ID)
+		}
+		freeCount := m.replicas.freeCount
+		for i := range batch {
+			if m.replicas.freeCount != freeCount {
+				records[i] = nil
+			}
+			m.processReplicaWithRecord(s, batch[i].Block, batch[i].State, fullBlockReport, records[i])
 		}
 	}
 	return nil
-}
-
-// prefetchBlockRecords loads the records that processReportedReplica will need into the CPU cache.
-func prefetchBlockRecords(src Source, t *blockTable, replicas []dfs.Replica) {
-	sum := uint64(0)
-	if w, ok := src.(Prefetcher); ok {
-		sum = w.PrefetchBlocks(replicas)
-	}
-	for i := range replicas {
-		if r := t.lookupRecord(replicas[i].Block.ID); r != nil {
-			sum += uint64(r.slots[0])
-		}
-	}
-	runtime.KeepAlive(sum) // keep the compiler from eliding the reads
 }
 
 // EndFullReportPart ends one part of a full block report and reports whether all parts have
@@ -190,6 +187,11 @@ const (
 //	complete               finalized, same genstamp and length     live
 //	                       older, or of another length             stale: invalidated once enough are live
 func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind) {
+	m.processReplicaWithRecord(s, b, state, kind, nil)
+}
+
+// processReplicaWithRecord implements processReportedReplica. r is the block's record, or nil.
+func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind, r *blockRecord) {
 	if kind == incrementalReport && state != dfs.ReplicaFinalized {
 		known, ok := m.foreign.byStorage[s][b.ID]
 		if ok && known.State == dfs.ReplicaFinalized && known.Block.GenStamp >= b.GenStamp {
@@ -223,7 +225,9 @@ func (m *Manager) processReportedReplica(s *storage, b dfs.Block, state dfs.Repl
 		m.processOpenBlockReplicaReport(s, b, state, f, kind)
 		return
 	}
-	r := m.replicas.getOrCreateRecord(b.ID)
+	if r == nil {
+		r = m.replicas.getOrCreateRecord(b.ID)
+	}
 	m.ensureBlockCompleted(b.ID, r, &f)
 	if f.Group != 0 {
 		m.updateParityGroupMembershipFlags(b.ID, r, f)
@@ -263,9 +267,12 @@ func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f *dfs.Bl
 func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *blockRecord, f *dfs.BlockMeta, kind reportKind) {
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	if sl == nil {
-		m.addReplica(b.ID, r, s)
+		m.addNewReplica(b.ID, r, s)
 		if kind == incrementalReport {
 			m.markReplicaVerified(r, s)
+		}
+		if m.startup && r.flags&(flagOpen|flagRepair) == 0 {
+			return
 		}
 		m.stopAwaitingReplica(b.ID, r, s)
 		deleteFrom := m.markRepairTargetDone(b.ID, r, s)
@@ -288,6 +295,9 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 	}
 	if *sl&slotSent != 0 {
 		m.requeueDeletion(b.ID, sl)
+	}
+	if r.flags&flagCorrupt == 0 {
+		return
 	}
 	if bad, ok := m.replicas.findCorruptReplica(b.ID, s); ok && bad.stale {
 		// An up-to-date replica has replaced the stale one, so it is no longer corrupt.

@@ -116,6 +116,7 @@ type blockTable struct {
 	pages          []*recordPage
 	recordCount    uint32   // number of records ever allocated from pages
 	freeRecords    []uint32 // numbers of the records that can be reused
+	freeCount      uint64   // number of records ever freed; a *blockRecord is valid until it changes
 	overflow       [][]overflowSlots
 	free           replicaSlot // link to the chain of unused overflowSlots; 0 if none
 	overflowCount  uint32
@@ -216,6 +217,7 @@ func (t *blockTable) freeRecord(id dfs.BlockID) {
 	t.freeRecords = append(t.freeRecords, t.index.Get(uint64(id.SequenceNumber())))
 	t.index.Set(uint64(id.SequenceNumber()), 0)
 	t.used--
+	t.freeCount++
 }
 
 // freeRecordIfEmpty frees a block record that has no replicas and no state worth keeping.

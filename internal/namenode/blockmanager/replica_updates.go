@@ -9,12 +9,17 @@ import (
 
 func isBlockIDInTableRange(id dfs.BlockID) bool { return id.SequenceNumber() != 0 }
 
-// addReplica adds a healthy replica of a complete block, or returns false if it is already known.
-func (m *Manager) addReplica(id dfs.BlockID, r *blockRecord, s *storage) bool {
+// addReplica adds a healthy replica of a complete block, unless it is already known.
+func (m *Manager) addReplica(id dfs.BlockID, r *blockRecord, s *storage) {
 	if sl := m.replicas.findReplicaSlot(r, s.num); sl != nil {
 		m.markReplicaReported(sl, s)
-		return false
+	} else {
+		m.addNewReplica(id, r, s)
 	}
+}
+
+// addNewReplica is addReplica for a block that has no replica on s.
+func (m *Manager) addNewReplica(id dfs.BlockID, r *blockRecord, s *storage) {
 	m.replicas.addReplicaSlot(r, s.num|s.fullReport.epoch)
 	s.blocks++
 	s.digest.healthy.Toggle(id)
@@ -27,7 +32,6 @@ func (m *Manager) addReplica(id dfs.BlockID, r *blockRecord, s *storage) bool {
 	if r.flags&flagSafe == 0 {
 		m.recomputeBlockSafeFlag(id, r, true)
 	}
-	return true
 }
 
 // markReplicaReported records that the storage's current full block report lists the replica in sl.
