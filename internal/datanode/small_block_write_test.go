@@ -81,16 +81,13 @@ func TestSmallBlockWriteIdentifiesFailedNode(t *testing.T) {
 			require.ErrorContains(t, resp.Err(), "already exists")
 		})
 	}
-	l, err := listenOn("127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, l.Close())
 	q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes[:2])
-	q.SmallBlock, q.Targets[0].Node.XferPort = true, listenerPort(l)
+	q.SmallBlock, q.Targets[0].Node.XferPort = true, 1 // nothing listens on port 1
 	c := dialDataNode(t, nodes[0])
 	require.NoError(t, c.SendSmallBlock(q, func(dst []byte) []byte { return q.Checksum.AppendSmallBlock(dst, data) }))
 	resp, err := c.ReadSmallBlockResponse(new(datatransfer.Ack))
 	require.NoError(t, err)
-	require.Equal(t, l.Addr().String(), resp.FirstBadLink)
+	require.Equal(t, "127.0.0.1:1", resp.FirstBadLink)
 }
 
 // A small block that fails checksum verification is stored on no node.

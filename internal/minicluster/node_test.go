@@ -202,10 +202,11 @@ func TestBindToWildcardAddress(t *testing.T) {
 	writeFile(t, cl, "/f", []byte("x"))
 }
 
-// findFreePortRange returns the first of n consecutive unused ports.
+// findFreePortRange returns the first of n consecutive unused ports. It stays between the ranges of
+// node.FreeAddr and of the interoperability tests, which may run at the same time.
 func findFreePortRange(t *testing.T, n int) int {
 search:
-	for base := 20000 + os.Getpid()%1000*10; base < 32000; base += n {
+	for base := 20000 + os.Getpid()%50*10; base < 21000; base += n {
 		for p := range n {
 			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+p))
 			if err != nil {

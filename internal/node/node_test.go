@@ -36,9 +36,7 @@ func TestPortInUseClosesEarlierPorts(t *testing.T) {
 	require.NoError(t, err)
 	_, err = p.Open(t.Context(), "a node's HTTP", busy.Addr().String())
 	require.ErrorContains(t, err, "a node's HTTP address "+busy.Addr().String())
-	again, err := net.Listen("tcp", first.Addr().String())
-	require.NoError(t, err)
-	require.NoError(t, again.Close())
+	require.ErrorIs(t, first.Close(), net.ErrClosed)
 }
 
 func TestTerminationKeepsFirstError(t *testing.T) {

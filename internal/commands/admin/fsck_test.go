@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -108,12 +107,10 @@ func TestFsckReportsConnectionErrors(t *testing.T) {
 	c, err := minicluster.New(t.Context(), minicluster.Config{Dir: t.TempDir(), Datanodes: -1, HTTPPort: -1})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, c.Close()) }()
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, dead.Close())
-	code, _, e := runFsckAtAddresses(t, c.URI(), dead.Addr().String(), "/")
+	const dead = "127.0.0.1:1" // nothing listens here
+	code, _, e := runFsckAtAddresses(t, c.URI(), dead, "/")
 	require.Equal(t, cli.ExitUsage, code)
-	require.Contains(t, e, "fsck: the NameNode's HTTP address "+dead.Addr().String()+" can't be reached: ")
+	require.Contains(t, e, "fsck: the NameNode's HTTP address "+dead+" can't be reached: ")
 
 	other := httptest.NewServer(http.NotFoundHandler())
 	defer other.Close()
@@ -153,12 +150,10 @@ func TestFsckHTTPAddressSelection(t *testing.T) {
 func TestFsckHTTPAddressWithSeveralNameNodes(t *testing.T) {
 	up := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer up.Close()
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, dead.Close())
+	const dead = "127.0.0.1:1" // nothing listens here
 	var options []string
 	for k, v := range map[string]string{"dfs.ha.namenodes.ns": "a, b", "dfs.namenode.rpc-address.ns.a": "h:1", "dfs.namenode.rpc-address.ns.b": "h:2",
-		"dfs.namenode.http-address.ns.a": dead.Addr().String(), "dfs.namenode.http-address.ns.b": strings.TrimPrefix(up.URL, "http://")} {
+		"dfs.namenode.http-address.ns.a": dead, "dfs.namenode.http-address.ns.b": strings.TrimPrefix(up.URL, "http://")} {
 		options = append(options, "-D", k+"="+v)
 	}
 	e, _, err := (&cli.Env{Stderr: io.Discard}).ParseGenericOptions(options)
@@ -166,7 +161,9 @@ func TestFsckHTTPAddressWithSeveralNameNodes(t *testing.T) {
 	got, err := newWebClient(context.Background(), e, "ns")
 	require.NoError(t, err)
 	require.Equal(t, strings.TrimPrefix(up.URL, "http://"), got.addr)
-	up.Close()
+	options = append(options, "-D", "dfs.namenode.http-address.ns.b=127.0.0.1:2")
+	e, _, err = (&cli.Env{Stderr: io.Discard}).ParseGenericOptions(options)
+	require.NoError(t, err)
 	_, err = newWebClient(context.Background(), e, "ns")
-	require.ErrorContains(t, err, dead.Addr().String())
+	require.ErrorContains(t, err, dead)
 }

@@ -14,8 +14,7 @@ import (
 
 // A client that is redirected to an unreachable DataNode asks for another one, also when writing.
 func TestClientRetriesUnreachableDataNode(t *testing.T) {
-	away := httptest.NewServer(nil)
-	away.Close()
+	const away = "127.0.0.1:1" // nothing listens here
 	var written string
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -31,7 +30,7 @@ func TestClientRetriesUnreachableDataNode(t *testing.T) {
 	names := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		not := r.URL.Query().Get("excludedatanodes")
 		excluded = append(excluded, not)
-		to := away.URL
+		to := "http://" + away
 		if not != "" {
 			to = node.URL
 		}
@@ -54,6 +53,5 @@ func TestClientRetriesUnreachableDataNode(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 	require.Equal(t, "a whole file", written)
-	host := strings.TrimPrefix(away.URL, "http://")
-	require.Equal(t, []string{"", host, "", host}, excluded)
+	require.Equal(t, []string{"", away, "", away}, excluded)
 }
