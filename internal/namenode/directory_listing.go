@@ -1,8 +1,6 @@
 package namenode
 
 import (
-	"sync/atomic"
-
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/permission"
@@ -27,7 +25,7 @@ func (n *NameNode) VisitListing(c *dfs.Caller, path, startAfter string, needLoca
 	if err := r.visitListing(path, startAfter, needLocations, visit); err != nil {
 		return err
 	}
-	if r.list.page.NeededSort && n.requestPool.sorted.testAndSetRecentlySorted(r.list.dir) {
+	if r.list.page.NeededSort {
 		n.nsMu.Lock()
 		defer n.nsMu.Unlock()
 		n.ns.SortChildren(r.list.dir)
@@ -49,14 +47,6 @@ func (r *request) visitListing(path, startAfter string, needLocations bool, visi
 
 // ListedEntryCount returns the number of entries that listings have returned since startup.
 func (n *NameNode) ListedEntryCount() int64 { return n.listedEntries.Load() }
-
-// recentlySortedDirs remembers the directories that were recently sorted for a listing. Keeping a
-// directory sorted pays off only if it is listed again.
-type recentlySortedDirs [64]atomic.Uint64
-
-func (s *recentlySortedDirs) testAndSetRecentlySorted(dir dfs.InodeID) bool {
-	return s[dir%64].Swap(uint64(dir)) == uint64(dir)
-}
 
 func (r *request) listDirectoryLocked(path, startAfter string, needLocations bool) (dfs.ListingView, error) {
 	if err := r.resolvePathLocked(&r.walk, path); err != nil {

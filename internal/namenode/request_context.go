@@ -56,7 +56,6 @@ func (r kmsResult) valueForEncryptionKey(name string) (string, error) {
 // requestPool holds reusable requests and the listing caches that they share.
 type requestPool struct {
 	sync.Pool
-	sorted   recentlySortedDirs
 	listings listingCache
 }
 

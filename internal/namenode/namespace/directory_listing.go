@@ -46,7 +46,7 @@ func (s *State) ReadListingPage(p *ListingPage, dir dfs.InodeID, after string, l
 	p.slots, p.Remaining = s.tree.AppendChildPage(p.slots, d, after, limit)
 }
 
-// SortChildren sorts a directory's children, so that listings need not sort until it changes again.
+// SortChildren sorts a directory's children, so that later listings need not sort them.
 // It has no visible effect, but the caller must hold the write lock.
 func (s *State) SortChildren(dir dfs.InodeID) {
 	if d := s.tree.LookupLiveInode(dir); d != 0 && s.tree.InodeAt(d).IsDir() {

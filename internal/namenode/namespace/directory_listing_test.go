@@ -35,7 +35,7 @@ func TestFillStatusOverwritesEveryField(t *testing.T) {
 }
 
 // A listing page is the same with and without SortChildren, from any start name, and after children
-// were added and removed.
+// were added.
 func TestSortChildrenDoesNotChangeListing(t *testing.T) {
 	s, n := New(Options{}), uint64(0)
 	apply := func(o op.Op) {
@@ -53,8 +53,13 @@ func TestSortChildrenDoesNotChangeListing(t *testing.T) {
 		for _, after := range []string{"", "a", "cx", "m", "~"} {
 			var p ListingPage
 			s.ReadListingPage(&p, dfs.RootInodeID, after, 10)
-			require.True(t, p.NeededSort)
+			require.False(t, p.NeededSort, "a directory stays sorted when it changes")
 			want, rest := s.ListDir(nil, dfs.RootInodeID, after, 10)
+			s = saveAndReloadImage(t, s)
+			s.ReadListingPage(&p, dfs.RootInodeID, after, 10)
+			require.True(t, p.NeededSort)
+			loaded, _ := s.ListDir(nil, dfs.RootInodeID, after, 10)
+			require.Equal(t, want, loaded)
 			before := s.Digest()
 			s.SortChildren(dfs.RootInodeID)
 			require.Equal(t, before, s.Digest())

@@ -3,29 +3,29 @@ package inode
 import (
 	"cmp"
 	"slices"
+	"sort"
 )
 
 const (
-	SortedDirThreshold = 4096 // a directory with this many children or more is kept sorted
+	SortedDirThreshold = 4096 // a directory with this many children or more is split into runs
 	maxSortedSliceLen  = 512  // most children in one of a large directory's sorted slices
 )
 
-// childIndex lists a directory's children. A small directory keeps them in one slice, unsorted
-// until Tree.SortDirChildren is called, so adding is an append. From SortedDirThreshold children
-// on, they are kept in runs sorted by name, so that a listing page costs only its own length:
+// childIndex lists a directory's children. A small directory keeps them in one sorted slice. From
+// SortedDirThreshold children on, they are kept in runs sorted by name:
 //
 //	runs:  [a..f] [g..m] [n..z]     at most maxSortedSliceLen children each; a full run is split
 //
 // A single sorted slice would make filling a large directory quadratic.
 //
-// The order of the unsorted slice depends on the process's history, so it is never exposed, hashed
-// or relied on.
+// To shorten startup, a small directory that was loaded from an fsimage is unsorted until
+// Tree.SortDirChildren is called. That order is never exposed, hashed or relied on.
 type childIndex struct {
 	small []uint32
 	runs  [][]uint32
 	order nameOrder // signed or unsigned byte order of a large directory's names
-	// sorted reports whether a small directory's children are in listing order.
-	sorted bool
+	// unsorted reports that a small directory's children may not be in listing order.
+	unsorted bool
 	// nonASCII counts the children with non-ASCII names. If there are none, signed and unsigned
 	// byte order agree, so switching between them needs no sort.
 	nonASCII int
@@ -38,11 +38,11 @@ type dirTable struct {
 	free []uint32
 }
 
-// sortChildren sorts a small directory for listing. Adding or removing a child unsorts it again.
+// sortChildren sorts a small directory for listing. It then stays sorted.
 func (t *dirTable) sortChildren(s *Tree, dir uint32) {
-	if x := &t.list[dir]; x.runs == nil && !x.sorted {
+	if x := &t.list[dir]; x.runs == nil && x.unsorted {
 		s.sortChildren(x.small, listingOrder)
-		x.sorted = true
+		x.unsorted = false
 	}
 }
 
@@ -73,7 +73,11 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 			// Grow the child list by an eighth, rounded up to the allocator's size class.
 			x.small = append(x.small, make([]uint32, len(x.small)/8+1)...)[:len(x.small)]
 		}
-		x.small, x.sorted = append(x.small, child), false
+		at := len(x.small)
+		if !x.unsorted {
+			at = s.countChildrenUpTo(x.small, s.NameBytes(s.inodes.At(child)))
+		}
+		x.small = slices.Insert(x.small, at, child)
 		if len(x.small) >= SortedDirThreshold {
 			x.splitIntoSortedSlices(s)
 		}
@@ -96,6 +100,18 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 		}
 	}
 	x.runs[r] = slices.Insert(x.runs[r], at, child)
+}
+
+// countChildrenUpTo returns the number of children, which must be in listing order, whose names do
+// not sort after name.
+func (tr *Tree) countChildrenUpTo(children []uint32, name []byte) int {
+	isAfter := func(i int) bool {
+		return listingOrder.compare(tr.NameBytes(tr.inodes.At(children[i])), name) > 0
+	}
+	if n := len(children); n == 0 || !isAfter(n-1) { // names often arrive in order
+		return n
+	}
+	return sort.Search(len(children), isAfter)
 }
 
 // splitIntoSortedSlices splits a directory's child list into sorted slices once it has grown large.
@@ -167,9 +183,7 @@ func (t *dirTable) removeChild(s *Tree, dir, child uint32) {
 	x := &t.list[dir]
 	if x.runs == nil {
 		i := indexOfSlot(x.small, child)
-		last := len(x.small) - 1
-		x.small[i] = x.small[last]
-		x.small, x.sorted = x.small[:last], false
+		x.small = slices.Delete(x.small, i, i+1)
 		// Release the memory of a directory that has shrunk.
 		if cap(x.small) > 64 && len(x.small) < cap(x.small)/4 {
 			x.small = slices.Clone(x.small)
@@ -212,22 +226,16 @@ func (t *dirTable) appendChildrenInDeletionOrder(s *Tree, dst []uint32, dir uint
 func (t *dirTable) appendChildPage(s *Tree, dst []uint32, dir uint32, after string, n int) (page []uint32, rest int) {
 	x := &t.list[dir]
 	if x.runs == nil {
-		unsorted := x.small
-		if !x.sorted {
-			unsorted = slices.Clone(unsorted) // sort a copy, because concurrent readers share the child list
-			s.sortChildren(unsorted, listingOrder)
+		children := x.small
+		if x.unsorted {
+			children = slices.Clone(children) // concurrent readers share the child list
+			s.sortChildren(children, listingOrder)
 		}
 		if after != "" {
-			at, found := slices.BinarySearchFunc(unsorted, []byte(after), func(child uint32, name []byte) int {
-				return listingOrder.compare(s.NameBytes(s.inodes.At(child)), name)
-			})
-			if found {
-				at++
-			}
-			unsorted = unsorted[at:]
+			children = children[s.countChildrenUpTo(children, []byte(after)):]
 		}
-		take := min(n, len(unsorted))
-		return append(dst, unsorted[:take]...), len(unsorted) - take
+		take := min(n, len(children))
+		return append(dst, children[:take]...), len(children) - take
 	}
 	r, at := 0, 0
 	if after != "" {
@@ -322,7 +330,7 @@ func (tr *Tree) AppendChildrenInDeletionOrder(dst []uint32, dir uint32, n int) [
 // AreChildrenSorted reports whether AppendChildPage can list dir without sorting its children.
 func (tr *Tree) AreChildrenSorted(dir uint32) bool {
 	x := &tr.dirs.list[tr.inodes.At(dir).blocksOrChildrenIndex()]
-	return x.runs != nil || x.sorted
+	return x.runs != nil || !x.unsorted
 }
 
 // SortDirChildren sorts dir's children in place for later listings. It needs exclusive access.

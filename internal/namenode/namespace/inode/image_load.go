@@ -484,6 +484,7 @@ func (tr *Tree) buildChildIndexes() error {
 			x.small = make([]uint32, 0, d.BlockOrChildCount())
 		}
 		x.small = append(x.small, i)
+		x.unsorted = len(x.small) > 1
 	}
 	for i := range tr.dirs.list {
 		if x := &tr.dirs.list[i]; len(x.small) >= SortedDirThreshold {
