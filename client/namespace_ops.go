@@ -34,40 +34,41 @@ func (c *Client) fetchFileStatus(ctx context.Context, method, path string) (*dfs
 // ListPage returns one page of a directory's entries, starting after the given name and optionally
 // with block locations. Listing a file returns one entry with an empty name.
 func (c *Client) ListPage(ctx context.Context, path, startAfter string, withLocations bool) (*dfs.Listing, error) {
-	var resp hdfspb.GetListingResponse
-	req := &hdfspb.GetListingRequest{Src: &path, StartAfter: []byte(startAfter), NeedLocation: &withLocations}
-	if err := c.names.callClientProtocol(ctx, "getListing", req, &resp); err != nil {
+	var resp hdfsconv.ListingResponse
+	if err := c.appendListingPage(ctx, &resp, path, startAfter, withLocations); err != nil {
 		return nil, err
 	}
-	if resp.DirList == nil {
-		return nil, pathNotFoundError("getListing", path)
-	}
-	out := &dfs.Listing{Remaining: int(resp.DirList.GetRemainingEntries()), Entries: make([]dfs.ListEntry, len(resp.DirList.PartialListing))}
-	for i, p := range resp.DirList.PartialListing {
-		out.Entries[i].FileStatus = *hdfsconv.FileStatusFromProto(p)
-		if p.Locations != nil {
-			out.Entries[i].Blocks = hdfsconv.LocatedBlocksFromProto(p.Locations)
-		}
+	out := &dfs.Listing{Remaining: resp.Remaining, Entries: make([]dfs.ListEntry, len(resp.Entries))}
+	for i := range out.Entries {
+		out.Entries[i].FileStatus, out.Entries[i].Blocks = resp.Entries[i], resp.Blocks[i]
 	}
 	return out, nil
 }
 
 // List returns all entries of a directory, sorted bytewise by name.
 func (c *Client) List(ctx context.Context, path string) ([]dfs.FileStatus, error) {
-	var out []dfs.FileStatus
-	for after := ""; ; {
-		page, err := c.ListPage(ctx, path, after, false)
-		if err != nil {
+	var resp hdfsconv.ListingResponse
+	for after := ""; ; after = resp.Entries[len(resp.Entries)-1].Name {
+		before := len(resp.Entries)
+		if err := c.appendListingPage(ctx, &resp, path, after, false); err != nil {
 			return nil, err
 		}
-		for i := range page.Entries {
-			out = append(out, page.Entries[i].FileStatus)
+		if resp.Remaining == 0 || len(resp.Entries) == before {
+			return resp.Entries, nil
 		}
-		if page.Remaining == 0 || len(page.Entries) == 0 {
-			return out, nil
-		}
-		after = page.Entries[len(page.Entries)-1].Name
 	}
+}
+
+func (c *Client) appendListingPage(ctx context.Context, resp *hdfsconv.ListingResponse,
+	path, startAfter string, located bool) error {
+	req := &hdfspb.GetListingRequest{Src: &path, StartAfter: []byte(startAfter), NeedLocation: &located}
+	if err := c.names.callClientProtocol(ctx, "getListing", req, resp); err != nil {
+		return err
+	}
+	if !resp.Exists {
+		return pathNotFoundError("getListing", path)
+	}
+	return nil
 }
 
 // BlockLocations returns the locations of the blocks that cover length bytes from offset.
