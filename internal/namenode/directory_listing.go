@@ -9,12 +9,18 @@ import (
 
 // Listing returns one page of directory entries after startAfter, or nil if path does not exist.
 func (n *NameNode) Listing(c *dfs.Caller, path, startAfter string, needLocations bool) (l *dfs.Listing, err error) {
-	err = n.VisitListing(c, path, startAfter, needLocations, func(p dfs.ListingView) { l = dfs.CopyListing(p) })
+	err = n.VisitListing(c, path, startAfter, needLocations, func(p dfs.ListingView) {
+		l = dfs.CopyListing(p)
+		if page, ok := p.(*listingPage); ok {
+			page.arena = locationArena{} // the copy keeps the block locations
+		}
+	})
 	return l, err
 }
 
 // VisitListing calls its callback with one page of directory entries after startAfter, unless path
-// does not exist. Mutations are blocked while the callback runs.
+// does not exist. Mutations are blocked while the callback runs. The entries and their block
+// locations are valid only until it returns.
 func (n *NameNode) VisitListing(c *dfs.Caller, path, startAfter string, needLocations bool, visit func(dfs.ListingView)) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -78,7 +84,7 @@ func (r *request) listDirectoryLocked(path, startAfter string, needLocations boo
 		zone.AddEncryptionInfoToStatus(r.n.ns, &e.FileStatus, isReservedRawPath(path))
 		e.ID = e.ID.WithoutSnapshot()
 		if needLocations && ino.IsFile() {
-			e.Blocks = r.locateBlocksLocked(ino, 0, dfs.MaxFileLength)
+			e.Blocks = r.locateBlocksLocked(new(locationArena), ino, 0, dfs.MaxFileLength)
 			e.Blocks.Encryption = e.Encryption
 		}
 		return &dfs.Listing{Entries: []dfs.ListEntry{e}}, r.checkObserverKnowsBlockLocations(path, e.Blocks)
@@ -100,20 +106,17 @@ func (r *request) listDirectoryLocked(path, startAfter string, needLocations boo
 // holds ListLimit locations.
 func (r *request) addBlockLocationsLocked(l *listingPage, path string) error {
 	budget := r.n.cfg.Files.ListLimit // maximum locations per response
-	var st dfs.FileStatus
+	l.arena.reset()
 	for i := range l.length {
 		if budget <= 0 {
 			l.length = i
 			break
 		}
 		var blocks *dfs.LocatedBlocks
-		l.page.Entry(&st, i)
-		if st.Type == dfs.TypeFile {
-			if f, ok := r.n.ns.Inode(st.ID); ok {
-				blocks = r.locateBlocksLocked(&f, 0, dfs.MaxFileLength)
-				for _, b := range blocks.Blocks {
-					budget -= len(b.Locs)
-				}
+		if f, ok := r.n.ns.Inode(l.page.EntryID(i)); ok && f.IsFile() {
+			blocks = r.locateBlocksLocked(&l.arena, &f, 0, dfs.MaxFileLength)
+			for k := range blocks.Blocks {
+				budget -= len(blocks.Blocks[k].Locs)
 			}
 		}
 		if err := r.checkObserverKnowsBlockLocations(path, blocks); err != nil {
@@ -132,6 +135,7 @@ type listingPage struct {
 	page   namespace.ListingPage
 	length int // number of directory entries to return from the page
 	blocks []*dfs.LocatedBlocks
+	arena  locationArena // holds what blocks points to
 
 	tree *namespace.State
 	zone zones.ResolvedZone // the directory's encryption zone

@@ -351,3 +351,14 @@ func TestNewPathsRejectEmptyComponents(t *testing.T) {
 	require.NoError(t, err)
 	require.NotNil(t, st)
 }
+
+// Listings reuse the memory of block locations, but not that of a result which the caller keeps.
+func TestLocatedListingSurvivesLaterListings(t *testing.T) {
+	r := newTestCluster(t, 3)
+	r.writeFile("/a/f", 100)
+	r.writeFile("/b/f", 200)
+	kept, err := r.Listing(asUser("root"), "/a", "", true)
+	require.NoError(t, err)
+	require.NoError(t, r.VisitListing(asUser("root"), "/b", "", true, func(dfs.ListingView) {}))
+	require.EqualValues(t, 100, kept.Entries[0].Blocks.Blocks[0].Length)
+}

@@ -72,7 +72,7 @@ func (n *NameNode) LocatedFileInfo(c *dfs.Caller, path string) (*dfs.ListEntry, 
 		return nil, err
 	}
 	if ino := r.walk.Last(); ino != nil && ino.IsFile() {
-		e.Blocks = r.locateBlocksLocked(ino, 0, dfs.MaxFileLength)
+		e.Blocks = r.locateBlocksLocked(new(locationArena), ino, 0, dfs.MaxFileLength)
 		e.Blocks.Encryption = e.Encryption
 		if err := r.checkObserverKnowsBlockLocations(path, e.Blocks); err != nil {
 			return nil, err
@@ -115,7 +115,7 @@ func (r *request) blockLocationsLocked(path string, offset, length int64) (*dfs.
 	if r.who.IsSuperuser && r.n.isUnreadableBySuperuserLocked(f) {
 		return nil, namespace.Inode{}, &dfs.Error{Kind: dfs.Permission, Path: path, Msg: "Access is denied for " + r.who.User + " since the superuser is not allowed to perform this operation."}
 	}
-	lb := r.locateBlocksLocked(f, offset, length)
+	lb := r.locateBlocksLocked(new(locationArena), f, offset, length)
 	if f.HasXAttrs && !isReservedRawPath(path) {
 		lb.Encryption = zones.FindZone(r.n.ns, r.walk.Inodes).FileEncryptionInfo(r.n.ns, f.ID)
 	}
@@ -179,11 +179,24 @@ func (r *request) needsAccessTimeUpdate(f *namespace.Inode) bool {
 	return precision >= 0 && !f.ID.InSnapshot() && r.startTimeMillis() > f.AccessTime+precision.Milliseconds()
 }
 
+// locationArena is the memory of located blocks. A listing reuses it, which saves six allocations
+// per file. Growing a slice leaves earlier results in its old array, where they stay valid.
+type locationArena struct {
+	files  []dfs.LocatedBlocks
+	blocks []dfs.LocatedBlock
+	locs   []dfs.ReplicaLoc
+}
+
+// reset invalidates all located blocks in the arena.
+func (a *locationArena) reset() { *a = locationArena{a.files[:0], a.blocks[:0], a.locs[:0]} }
+
 // locateBlocksLocked returns the located blocks of f that overlap a byte range. For an open file,
 // FileLength excludes the block under construction, which is returned in Last.
-func (r *request) locateBlocksLocked(f *namespace.Inode, offset, length int64) *dfs.LocatedBlocks {
+func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offset, length int64) *dfs.LocatedBlocks {
 	ns := r.n.ns
-	lb := &dfs.LocatedBlocks{UnderConstruction: f.UnderConstruction, FileLength: f.Length, ECPolicy: f.EC}
+	a.files = append(a.files, dfs.LocatedBlocks{UnderConstruction: f.UnderConstruction,
+		FileLength: f.Length, ECPolicy: f.EC})
+	lb := &a.files[len(a.files)-1]
 	last, hasBlocks := ns.LastBlock(f.ID)
 	if !hasBlocks {
 		return lb // as in HDFS, an empty file's last block is not "complete"
@@ -198,28 +211,29 @@ func (r *request) locateBlocksLocked(f *namespace.Inode, offset, length int64) *
 	if length > dfs.MaxFileLength-offset {
 		length = dfs.MaxFileLength - offset
 	}
-	var buf [8]op.BlockInfo
+	var buf [4]op.BlockInfo
+	first := len(a.blocks)
 	for _, b := range ns.Blocks(buf[:0], f.ID, offset, length) {
 		// A block under construction may have no length in the edit log yet. HDFS still lists it,
 		// unless the range starts at the end of a non-empty file.
 		if b.ID == last.ID && !lb.LastComplete && b.Length == 0 && b.Offset > 0 && offset >= b.Offset {
 			continue
 		}
-		lb.Blocks = append(lb.Blocks, r.locateBlockLocked(b))
+		a.blocks = append(a.blocks, r.locateBlockLocked(a, b))
+		lb.Blocks = slices.Clip(a.blocks[first:])
 		if b == last {
-			l := lb.Blocks[len(lb.Blocks)-1]
-			lb.Last = &l
+			lb.Last = &lb.Blocks[len(lb.Blocks)-1]
 		}
 	}
 	if lb.Last == nil {
-		l := r.locateBlockLocked(last)
+		l := r.locateBlockLocked(a, last)
 		lb.Last = &l
 	}
 	return lb
 }
 
 // locateBlockLocked returns b with its replica locations, nearest to the caller first.
-func (r *request) locateBlockLocked(b op.BlockInfo) dfs.LocatedBlock {
+func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.LocatedBlock {
 	lb := dfs.LocatedBlock{Block: b.Block, PoolID: r.n.cluster.PoolID, Offset: b.Offset}
 	if b.EC != nil {
 		r.n.blocks.LocateBlockGroup(&lb, b.EC, r.c.Addr)
@@ -235,7 +249,9 @@ func (r *request) locateBlockLocked(b op.BlockInfo) dfs.LocatedBlock {
 		}
 	}
 	if b.State == dfs.BlockCompleted || b.State == dfs.BlockCommitted {
-		lb.Locs, lb.Corrupt = r.n.blocks.LocateReplicas(nil, b.ID, r.c.Addr)
+		first := len(a.locs)
+		a.locs, lb.Corrupt = r.n.blocks.LocateReplicas(a.locs, b.ID, r.c.Addr)
+		lb.Locs = slices.Clip(a.locs[first:])
 		return lb
 	}
 	lb.Locs = r.n.blocks.TargetsToLocations(r.n.blocks.ExpectedLocations(b.ID))

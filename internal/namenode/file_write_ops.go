@@ -215,7 +215,7 @@ func (n *NameNode) Append(ctx context.Context, c *dfs.Caller, path, holder strin
 		// Return the last block without locations: the client only passes it back to AddBlock.
 		return &dfs.LocatedBlock{Block: last.Block, PoolID: n.cluster.PoolID, Offset: last.Offset}, &a.Status, nil
 	}
-	lb := r.locateBlockLocked(*a.Last)
+	lb := r.locateBlockLocked(new(locationArena), *a.Last)
 	lb.Locs = n.blocks.TargetsToLocations(n.blocks.ExpectedLocations(a.Last.ID))
 	// Check access before issuing a write token, because a result from the retry cache has skipped
 	// the permission checks.

@@ -57,6 +57,14 @@ func (s *State) SortChildren(dir dfs.InodeID) {
 // Len returns the number of entries.
 func (p *ListingPage) Len() int { return len(p.slots) + len(p.snapshotEntries) }
 
+// EntryID returns the inode ID of entry i.
+func (p *ListingPage) EntryID(i int) dfs.InodeID {
+	if len(p.snapshotEntries) > 0 {
+		return p.snapshotEntries[i].ID
+	}
+	return dfs.InodeID(p.s.tree.InodeAt(p.slots[i]).ID())
+}
+
 // Entry fills st with the status of entry i. st's name is valid only as long as the page is.
 func (p *ListingPage) Entry(st *dfs.FileStatus, i int) {
 	if len(p.snapshotEntries) > 0 {

@@ -133,7 +133,15 @@ func (e *encoder) writeString(fieldNum uint64, s string) {
 	e.grow(len(s))
 	e.i -= len(s)
 	copy(e.buf[e.i:], s)
-	e.writeVarint(uint64(len(s)))
+	e.writeTagAndLength(fieldNum, len(s))
+}
+
+func (e *encoder) writeTagAndLength(fieldNum uint64, n int) {
+	if fieldNum < 16 && e.i >= maxFieldSize {
+		e.i = putTagAndLength(e.buf, e.i, byte(fieldNum), n)
+		return
+	}
+	e.writeVarint(uint64(n))
 	e.writeTag(fieldNum, 2)
 }
 
@@ -222,8 +230,7 @@ func putString(b []byte, pos int, fieldNum byte, s string) int {
 func (e *encoder) beginNestedMessage() int { return len(e.buf) - e.i }
 
 func (e *encoder) endNestedMessage(fieldNum uint64, mark int) {
-	e.writeVarint(uint64(len(e.buf) - e.i - mark))
-	e.writeTag(fieldNum, 2)
+	e.writeTagAndLength(fieldNum, len(e.buf)-e.i-mark)
 }
 
 // statusFieldCache holds the encoded file status fields that most entries of a directory share.
@@ -373,7 +380,7 @@ func (e *encoder) writeLocatedBlocks(fieldNum uint64, l *dfs.LocatedBlocks) {
 }
 
 func isSameLocatedBlock(a, b *dfs.LocatedBlock) bool {
-	return a.Block == b.Block && a.Offset == b.Offset && a.Corrupt == b.Corrupt && a.PoolID == b.PoolID && a.Token == b.Token && slices.Equal(a.Locs, b.Locs) &&
+	return a == b || a.Block == b.Block && a.Offset == b.Offset && a.Corrupt == b.Corrupt && a.PoolID == b.PoolID && a.Token == b.Token && slices.Equal(a.Locs, b.Locs) &&
 		slices.Equal(a.Indices, b.Indices)
 }
 
@@ -441,12 +448,13 @@ func (e *encoder) writeBlockGroupFields(b *dfs.LocatedBlock) {
 	e.writeString(9, string(b.Indices))
 }
 
-var noToken dfs.Token
+const emptyToken = "\x0a\x00\x12\x00\x1a\x00\x22\x00" // fields 1 to 4, each of length 0
 
 // writeToken writes a Token field. A nil token is written as empty, as its fields are required.
 func (e *encoder) writeToken(fieldNum uint64, t *dfs.Token) {
 	if t == nil {
-		t = &noToken
+		e.writeString(fieldNum, emptyToken)
+		return
 	}
 	at := e.beginNestedMessage()
 	e.writeString(4, t.Service)

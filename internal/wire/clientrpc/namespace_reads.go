@@ -3,6 +3,7 @@ package clientrpc
 import (
 	"bytes"
 	"math"
+	"sync"
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/hadooprpc"
@@ -129,9 +130,14 @@ func (s *server) getListing(c *hadooprpc.Call) {
 	s.sendListingPage(c, &r)
 }
 
+// listingBuffers holds the buffers in which listings are encoded. A page with block locations takes
+// about half a megabyte, which is more than a Call retains.
+var listingBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // sendListingPage sends one page of a listing. The entries are encoded directly from the namespace.
 func (s *server) sendListingPage(c *hadooprpc.Call, r *listingRequest) {
-	e := newEncoder(c.ResponseBuffer())
+	buf := listingBuffers.Get().(*[]byte)
+	e := newEncoder(*buf)
 	v := listingOptions{forMover: s.movers.isMover(c), located: r.located}
 	var cached []byte
 	err := s.nn.VisitListing(&c.Caller, r.src, r.startAfter, r.located, func(p dfs.ListingView) {
@@ -154,8 +160,10 @@ func (s *server) sendListingPage(c *hadooprpc.Call, r *listingRequest) {
 	case cached != nil:
 		c.ReplyBytes(cached)
 	default:
-		e.sendResponse(c)
+		c.ReplyBytes(e.bytes())
 	}
+	*buf = e.buf
+	listingBuffers.Put(buf)
 }
 
 func (s *server) isFileClosed(c *hadooprpc.Call, r *pathRequest) (hadooprpc.Marshaler, error) {
