@@ -47,12 +47,13 @@ func (n *NameNode) FsckBlock(c *dfs.Caller, id dfs.BlockID) (dfs.BlockHealth, st
 	if !ok {
 		return dfs.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "Block %s does not exist", id)
 	}
-	if b.Kind != dfs.BlockOfFile {
+	file, ok := n.health.blockPathLocked(&b)
+	// A parity group also depends on a block that no path leads to, but that is not freed yet.
+	if b.Kind != dfs.BlockOfFile || !ok && b.Group != 0 {
 		h := dfs.BlockHealth{Block: b.Block, Complete: true, Expected: 1, Replicas: n.blocks.AppendReplicaHealth(nil, id)}
 		h.Group = n.health.parityGroupHealthLocked(b.Group, &h)
 		return h, "", nil
 	}
-	file, ok := n.health.blockPathLocked(&b)
 	ino, known := n.ns.Inode(b.File)
 	if !ok || !known {
 		return dfs.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "Block %s does not exist", id)

@@ -1,12 +1,14 @@
 package namenode
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/wire/control"
 )
 
@@ -354,5 +356,25 @@ func TestTimedOutTruncateCanBeRetried(t *testing.T) {
 		r.simulateUntil("the first block has left", func() bool { return r.parityGroupID(blocks[0]) == 0 })
 		_, err = r.Truncate(ctx, asUser("root"), "/r/f", 100, "x")
 		require.NoError(t, err)
+	})
+}
+
+func TestFsckFindsParityGroupMemberThatAwaitsCleanup(t *testing.T) {
+	runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
+		blocks := r.putFileTwoBlocksAtATime("/r/m", kib, kib, kib, kib)
+		r.simulateUntil("all are grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
+		for _, name := range []string{"a", "z"} { // too many inodes for one edit to free
+			names := slices.Repeat([]string{name}, 6000)
+			_, err := r.Propose(ctx, &op.Mkdirs{Parent: r.stat("/r").ID, Names: names, CreateParent: true})
+			require.NoError(t, err)
+		}
+		_, err := r.Propose(ctx, &op.Delete{Parent: dfs.RootInodeID, Name: "r", Recursive: true})
+		require.NoError(t, err)
+		b, exists := r.ns.Block(blocks[0].ID)
+		require.True(t, exists)
+		require.Equal(t, dfs.BlockOfFile, b.Kind)
+		health, _, err := r.FsckBlock(asUser("root"), blocks[0].ID)
+		require.NoError(t, err)
+		require.NotEmpty(t, health.Replicas)
 	})
 }
