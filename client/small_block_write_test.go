@@ -35,3 +35,21 @@ func TestSmallFileWriteSurvivesDatanodeFailure(t *testing.T) {
 		}
 	}
 }
+
+// Like Hadoop's NameNode, the fake one has no methods for small files.
+func TestWriteFileFallsBackToCreate(t *testing.T) {
+	configure := func(c *Config) { c.Write.SmallBlockSize = 0 }
+	for _, announced := range []bool{false, true} {
+		runWithClientConfig(t, 3, 3, 8192, configure, func(t *testing.T, c *fakeCluster, cl *Client) {
+			_, err := cl.ServerDefaults(t.Context())
+			require.NoError(t, err)
+			if announced { // by a newer NameNode, before a failover
+				cl.smallFiles.Store(true)
+			}
+			data := randomBytes(1000)
+			require.NoError(t, cl.WriteFile(t.Context(), "/f", data, CreateOptions{}))
+			require.Equal(t, data, c.fileContents())
+			require.Equal(t, announced, c.calls["reserveSmallFile"] > 0)
+		})
+	}
+}
