@@ -53,9 +53,6 @@ func buildPreviousRelease(t *testing.T) string {
 		if revision == "" || git("rev-parse", "--is-shallow-repository") != "false" {
 			t.Skip("there is no Git history in which to find the previous release")
 		}
-		if git("ls-tree", revision, "internal/feature") == "" {
-			t.Skipf("the previous release, %s, predates rolling upgrades", revision)
-		}
 	}
 	t.Log("the previous release is", revision)
 	source, bin := t.TempDir(), t.TempDir()
