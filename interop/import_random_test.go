@@ -90,13 +90,10 @@ func importAndCompare(t *testing.T, tool *namespaceTool, dir string) {
 	// NameNodes in the meantime.
 	t.Parallel()
 	var response string
-	for range 100 {
+	require.Eventually(t, func() bool {
 		response = tool.call(t, "dump", "hdfs://"+serving[1], filepath.Join(dir, "redoubt.txt"))
-		if !strings.Contains(response, "SafeModeException") {
-			break
-		}
-		time.Sleep(2 * time.Second)
-	}
+		return !strings.Contains(response, "SafeModeException")
+	}, 20*time.Minute, 2*time.Second)
 	require.Equal(t, "ok", response)
 
 	want, got := readDump(t, dir, "hadoop.txt"), readDump(t, dir, "redoubt.txt")
