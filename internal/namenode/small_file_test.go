@@ -200,3 +200,25 @@ func TestBlockReservedBySuccessorIsNotDeleted(t *testing.T) {
 		require.Empty(t, r.collectDeletions(5))
 	})
 }
+
+// To a NameNode that starts from an old backup, a newer small file looks like a mere reservation.
+func TestSmallFileOfLostEditIsKept(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		b := r.storeSmallFile(newSmallFileRequest("/f"))
+		epoch, d := r.currentEpoch(), r.nodes[0]
+		r.stop()
+		r.start()
+		_, err := r.Register(ctx, &control.RegisterRequest{
+			Node: d.id, MaxLevel: feature.Latest, Storages: []dfs.StorageReport{d.disk},
+			TxIDEpoch: epoch, TxID: 1000,
+		})
+		require.NoError(t, err)
+		for range 2 {
+			_, err = r.SetSafeMode(ctx, asUser("root"), dfs.SafeModeForceExit)
+			require.NoError(t, err)
+			d.sendBlockReport(b)
+			require.Empty(t, r.collectDeletions(5))
+			r.restart()
+		}
+	})
+}

@@ -139,6 +139,11 @@ func (s blockSource) RetainsUnknownBlock(id dfs.BlockID) bool {
 	return u.Imported && id.SequenceNumber() < u.NextBlock
 }
 
+// MayBelongToLostFile reports whether a lost edit may have used a block ID that was issued ahead.
+func (s blockSource) MayBelongToLostFile(id dfs.BlockID) bool {
+	return s.n.fence.HasLostEditsLocked() && s.n.ns.WasSpareAtEndOfEpoch(id)
+}
+
 // IsGenStampAllocated reports whether a generation stamp was ever allocated.
 func (s blockSource) IsGenStampAllocated(stamp dfs.GenStamp) bool {
 	return s.n.ns.IsGenStampIssued(stamp)

@@ -360,6 +360,9 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 		s.node.reportedUnknownBlocks = true
 		return
 	}
+	if retainer, ok := m.src.Source.(Retainer); ok && retainer.MayBelongToLostFile(b.ID) {
+		return
+	}
 	m.queueInvalidation(s, b.ID, b.GenStamp, false)
 }
 

@@ -40,6 +40,9 @@ type Prefetcher interface {
 // not know. When it stops doing so, it must call Manager.RecheckUnknownBlocks.
 type Retainer interface {
 	RetainsUnknownBlock(id dfs.BlockID) bool
+	// MayBelongToLostFile reports whether the replicas of an unknown block must be kept like
+	// foreign ones, although its ID was issued.
+	MayBelongToLostFile(id dfs.BlockID) bool
 }
 
 // PrefetchBatchSize is the number of block records per prefetch, chosen to fit the L1 cache.

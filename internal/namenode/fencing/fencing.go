@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
@@ -58,7 +59,8 @@ type Options struct {
 type Fence struct {
 	Options
 	reserved  idReservation
-	ownEpochs sync.Map // set of the epoch numbers that this process has proposed
+	ownEpochs sync.Map    // set of the epoch numbers that this process has proposed
+	lostEdits atomic.Bool // a DataNode has seen a transaction that the edit log lacks
 
 	mu sync.Mutex
 	// newerEpoch is the epoch of a NameNode that has taken over the DataNodes, or 0. Only an
@@ -171,6 +173,7 @@ func (f *Fence) detectLostTransaction(req *control.RegisterRequest) {
 		f.lostTxByNode = map[string]string{}
 	}
 	f.lostTxByNode[req.Node.UUID] = reason
+	f.lostEdits.Store(true)
 	f.forkEpochs = append(f.forkEpochs, req.TxIDEpoch)
 	f.mu.Unlock()
 	if f.KeepSafeModeIfDiverged() {
@@ -327,10 +330,20 @@ func (a acceptedDivergence) String() string {
 	return strings.Join(words, " ")
 }
 
-func (f *Fence) loadAcceptedDivergence() (a acceptedDivergence) {
+// HasLostEditsLocked reports whether a DataNode has ever shown that this edit log lacks some of the
+// cluster's transactions. The caller must hold Options.Lock.
+func (f *Fence) HasLostEditsLocked() bool {
+	return f.lostEdits.Load() || len(f.loadAcceptedDivergenceLocked().epochs) > 0
+}
+
+func (f *Fence) loadAcceptedDivergence() acceptedDivergence {
 	f.Lock.Lock()
+	defer f.Lock.Unlock()
+	return f.loadAcceptedDivergenceLocked()
+}
+
+func (f *Fence) loadAcceptedDivergenceLocked() (a acceptedDivergence) {
 	text, _ := f.Tree.ClusterSetting(acceptedKey)
-	f.Lock.Unlock()
 	for i, word := range strings.Fields(text) {
 		v, err := strconv.ParseUint(word, 10, 64)
 		switch {

@@ -2,6 +2,7 @@ package namespace
 
 import (
 	"cmp"
+	"strconv"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
@@ -15,8 +16,30 @@ func (s *State) reserveBlocks(o *op.ReserveBlocks) (any, error) {
 		return nil, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
 	}
 	first := dfs.Block{ID: dfs.BlockID(c.NextBlock), GenStamp: dfs.GenStamp(c.NextGenStamp)}
+	if o.Count > 0 {
+		firstKey, endKey := formatSpareRangeKeys(s.epochs.current.Number)
+		s.setNumericSetting(firstKey, uint64(first.ID))
+		s.setNumericSetting(endKey, endBlock)
+	}
 	s.tree.AdvanceIDCounters(dfs.BlockID(endBlock), dfs.GenStamp(endStamp))
 	return op.BlockRange{First: first, Count: o.Count}, nil
+}
+
+// formatSpareRangeKeys returns the cluster settings that hold an epoch's last reserved block IDs.
+func formatSpareRangeKeys(epoch uint64) (first, end string) {
+	prefix := "redoubt.spare." + strconv.FormatUint(epoch, 10)
+	return prefix + ".first", prefix + ".end"
+}
+
+// WasSpareAtEndOfEpoch reports whether a block ID is in the last range that a past epoch reserved.
+// If the end of that epoch's log is lost, the block may belong to a lost file.
+func (s *State) WasSpareAtEndOfEpoch(id dfs.BlockID) bool {
+	e := s.epochs.findEpochOfIssuedID(uint64(id), firstBlockIDOfEpoch)
+	if e == nil || e.EndBlock == 0 {
+		return false
+	}
+	firstKey, endKey := formatSpareRangeKeys(e.Number)
+	return s.numericSetting(firstKey) <= uint64(id) && uint64(id) < s.numericSetting(endKey)
 }
 
 // PrecheckCreateWithBlock is like Precheck, but also checks that the file may have a block of the
