@@ -222,3 +222,13 @@ func TestSmallFileOfLostEditIsKept(t *testing.T) {
 		}
 	})
 }
+
+func TestUnusedReservedBlocksDoNotFillVolumes(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		req := newSmallFileRequest("/f")
+		req.BlockSize = r.nodeCapacity / 4
+		for range 10 {
+			require.NotNil(t, r.reserveSmallFile("root", req))
+		}
+	})
+}

@@ -177,7 +177,7 @@ func (m *Manager) removeBlock(b dfs.Block) {
 			stamp := rep.genStamp
 			if !rep.reported {
 				stamp = b.GenStamp
-				rep.storage.decScheduledBlocks()
+				rep.releaseScheduledSpace()
 			}
 			m.queueInvalidation(rep.storage, b.ID, stamp, false)
 		}

@@ -40,7 +40,9 @@ func (m *Manager) ReserveBlock(res Reservation, targets []dfs.Target) bool {
 	m.reserved[res.Block.ID] = &res
 	o := m.getOrCreateOpenBlock(res.Block.ID, dfs.BlockMeta{})
 	for _, t := range targets {
-		o.addPipelineTarget(m.registry.lookupStorage(t.Node.UUID, t.Storage))
+		if s := m.registry.lookupStorage(t.Node.UUID, t.Storage); s != nil {
+			o.replicas = append(o.replicas, openReplica{storage: s, target: true, small: true})
+		}
 	}
 	return true
 }
@@ -112,9 +114,7 @@ func (ss *standbyState) deferReservedReplicas() {
 	for _, id := range slices.Sorted(maps.Keys(m.reserved)) {
 		o := m.open[id]
 		for _, p := range o.replicas {
-			if !p.reported {
-				p.storage.decScheduledBlocks()
-			} else if !p.storage.Lost {
+			if p.reported && !p.storage.Lost {
 				b := dfs.Block{ID: id, GenStamp: p.genStamp, Length: p.length}
 				ss.deferReplicaReport(p.storage, b, p.state)
 			}

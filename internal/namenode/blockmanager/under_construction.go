@@ -44,6 +44,8 @@ type openReplica struct {
 	// target is set if the NameNode chose this storage for the pipeline. The replica is then
 	// expected even before it is reported.
 	target bool
+	// small is set for a target of a reserved block, for which no space is set aside.
+	small bool
 	// fallback marks a replica that is used only if the block has no other. Such a replica is from
 	// an earlier pipeline, or was excess or corrupt when the block was reopened. The flag is
 	// cleared when the replica is reported with a newer generation stamp.
@@ -57,6 +59,12 @@ type openReplica struct {
 	genStamp     dfs.GenStamp
 	length       int64
 	lastReportID uint64 // ID of the last full block report that listed the replica
+}
+
+func (p *openReplica) releaseScheduledSpace() {
+	if !p.small {
+		p.storage.decScheduledBlocks()
+	}
 }
 
 // OpenBlocksOnLeavingNodes returns the open blocks that delay a live DataNode's decommissioning or
@@ -91,13 +99,13 @@ func (b *openBlock) findReplica(s *storage) *openReplica {
 func (b *openBlock) movePipelineTargetToStorage(s *storage) {
 	i := slices.IndexFunc(b.replicas, func(p openReplica) bool { return !p.reported && p.storage.node == s.node })
 	if i >= 0 && b.findReplica(s) == nil {
-		b.replicas[i].storage.decScheduledBlocks()
+		b.replicas[i].releaseScheduledSpace()
 		b.replicas[i].storage = s
 	}
 }
 
 // removeReplica removes the open block's replica on storage s. If that replica was never reported,
-// the caller must also release its reserved space with decScheduledBlocks.
+// the caller must also release its reserved space with releaseScheduledSpace.
 func (b *openBlock) removeReplica(s *storage) {
 	b.replicas = slices.DeleteFunc(b.replicas, func(p openReplica) bool { return p.storage == s })
 }
@@ -186,7 +194,7 @@ func (b *openBlock) removeUnreportedNonTargetReplicas() {
 		if p.target || p.reported {
 			return false
 		}
-		p.storage.decScheduledBlocks()
+		p.releaseScheduledSpace()
 		return true
 	})
 }
@@ -286,7 +294,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 		return
 	}
 	if !p.reported && p.target && state == dfs.ReplicaFinalized {
-		s.decScheduledBlocks()
+		p.releaseScheduledSpace()
 	}
 	if b.GenStamp > p.genStamp && b.GenStamp >= f.GenStamp {
 		p.fallback = false
