@@ -21,6 +21,11 @@ func TestSequentialCallsNeedNoWorkerAndDoNotBlockOthers(t *testing.T) {
 		require.NoError(t, err)
 		return string(got)
 	}
+	for range 2 * minLoneCalls {
+		_, err := c.CallBytes(t.Context(), echoServerMethod("echo"), nil)
+		require.NoError(t, err)
+		require.Equal(t, "true", callOnWorker(), "the connection also carries cheap calls")
+	}
 	for range minLoneCalls {
 		callOnWorker()
 	}

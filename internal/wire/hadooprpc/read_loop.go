@@ -204,12 +204,15 @@ func (c *serverConn) countLoneCall() bool {
 // another goroutine took over reading the connection.
 func (c *serverConn) runHandler(call *Call) bool {
 	handler, buffer := c.last.handler, len(c.in.buf)
+	loneCalls := c.loneCalls.Load()
 	call.inline.number = c.watchdog.beginCall()
 	if c.watchdog.blocked.Load() > 0 {
 		call.Go(func() { handler.ServeRPC(call) })
 	} else {
 		handler.ServeRPC(call)
 	}
+	// A call that did not use Go is cheap, and the next such call should not wait for a slow one.
+	c.loneCalls.CompareAndSwap(loneCalls, 0)
 	stillReader := call.onWorker || c.watchdog.endCall(call.inline.number)
 	call.releaseAfterHandler(call.onWorker)
 	if !stillReader {

@@ -33,7 +33,7 @@ type serverConn struct {
 	authorizedProtocol string     // the last protocol authorized
 
 	inflight  atomic.Int32
-	loneCalls atomic.Uint32 // calls passed to Call.Go since two calls last overlapped
+	loneCalls atomic.Uint32 // consecutive calls that used Call.Go and overlapped with no other
 	waiting   bool          // whether the reader waits for calls to finish; guarded by out.mu
 	fatalSent atomic.Bool   // a fatal error has been sent
 
