@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"time"
 
 	"redoubt/client"
 	"redoubt/dfs"
@@ -102,9 +101,7 @@ func (re *request) handleCreate() error {
 func (re *request) createFileFromBody(opt client.CreateOptions) error {
 	ctx := context.WithoutCancel(re.ctx)
 	if n := re.r.ContentLength; n > 0 && n <= client.MaxSmallFile {
-		// Test response recorders do not support deadlines.
-		_ = http.NewResponseController(re.w).SetReadDeadline(time.Now().Add(clientIOTimeout))
-		body, err := io.ReadAll(re.r.Body)
+		body, err := io.ReadAll(bodyReader{re})
 		if err != nil {
 			re.headerSent = true // the client is gone, so send no response
 			return errors.Join(err, re.client.WriteFile(ctx, re.path, body, opt))
@@ -131,10 +128,8 @@ func (re *request) handleAppend() error {
 func (re *request) copyBodyToFile(w *client.Writer) error {
 	buf := getPooledBuffer(false)
 	defer buf.returnToPool()
-	control := http.NewResponseController(re.w)
 	for {
-		_ = control.SetReadDeadline(time.Now().Add(clientIOTimeout)) // test response recorders do not support deadlines
-		n, readErr := re.r.Body.Read(buf.bytes)
+		n, readErr := bodyReader{re}.Read(buf.bytes)
 		if n > 0 {
 			if _, err := w.Write(buf.bytes[:n]); err != nil {
 				return errors.Join(err, w.Close())

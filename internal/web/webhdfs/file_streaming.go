@@ -69,6 +69,15 @@ func (b *buffer) returnToPool() {
 	largeBuffersInUse.Add(-1)
 }
 
+// bodyReader reads a request's body, and fails if a read blocks for clientIOTimeout.
+type bodyReader struct{ re *request }
+
+func (r bodyReader) Read(b []byte) (int, error) {
+	control := http.NewResponseController(r.re.w)
+	_ = control.SetReadDeadline(time.Now().Add(clientIOTimeout)) // test recorders have no deadlines
+	return r.re.r.Body.Read(b)
+}
+
 // deadlineWriter writes to a client, and fails if a write blocks for clientIOTimeout.
 type deadlineWriter struct {
 	w       io.Writer
