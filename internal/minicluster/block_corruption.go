@@ -74,7 +74,8 @@ func corruptBlockFile(dir, name string) (done bool, err error) {
 }
 
 // WaitForRedundancy waits until the NameNode knows which DataNodes are running and every block has
-// its replicas and parity. It does not wait for lost blocks.
+// its replicas and parity. It does not wait for lost blocks, or for reserved ones, which a failed
+// attempt to write a small file leaves until they expire.
 func (c *Cluster) WaitForRedundancy(ctx context.Context) error {
 	return c.waitUntil(ctx, "repairs are still pending", func() bool {
 		n := c.NameNode()
@@ -83,7 +84,8 @@ func (c *Cluster) WaitForRedundancy(ctx context.Context) error {
 		}
 		s := n.BlockStats()
 		return s.Nodes.Live == c.runningDataNodeCount() && s.Nodes.ReportsPending == 0 && s.Nodes.PendingDead == 0 &&
-			s.Blocks.UnderConstruction+s.Blocks.LowRedundancy+s.Blocks.PendingRepair+s.Blocks.Excess+s.Blocks.PendingDeletion == 0 &&
+			s.Blocks.UnderConstruction == s.Blocks.Reserved &&
+			s.Blocks.LowRedundancy+s.Blocks.PendingRepair+s.Blocks.Excess+s.Blocks.PendingDeletion == 0 &&
 			s.Parity.Forming+s.Parity.Degraded+s.Parity.Leaving == 0
 	})
 }

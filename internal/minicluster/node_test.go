@@ -18,6 +18,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/namenode"
 )
 
 func readFileWithTimeout(t *testing.T, c *minicluster.Cluster, path string, timeout time.Duration) ([]byte, error) {
@@ -110,6 +111,22 @@ func TestFailedDiskBlocksAreRestoredOnSameNode(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestWaitForRedundancyIgnoresReservedBlocks(t *testing.T) {
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, NameNode: func(cfg *namenode.Config) {
+		cfg.Leases.Soft, cfg.Leases.Hard = time.Hour, time.Hour
+	}})
+	file := dfs.CreateRequest{
+		Path: "/f", Holder: "gone", Flags: dfs.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20,
+	}
+	_, err := c.NameNode().ReserveSmallFile(t.Context(), &dfs.Caller{User: c.User()},
+		&dfs.SmallFileRequest{CreateRequest: file, Length: 1})
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	require.NoError(t, c.WaitForRedundancy(ctx))
+	require.EqualValues(t, 1, c.NameNode().BlockStats().Blocks.Reserved)
 }
 
 // Calls to a paused node wait until the node resumes.

@@ -27,6 +27,7 @@ func (m *Manager) Stats(now time.Time) Stats {
 	b.Tracked = m.replicas.used
 	b.Replicas = m.totalReplicas
 	b.UnderConstruction = int64(len(m.open))
+	b.Reserved = int64(len(m.reserved))
 	g := &m.grouped
 	st.Stripes = StripeStats{g.stripes, g.internalBlocks.degraded, g.internalBlocks.stuck, g.internalBlocks.reconstructed, g.internalBlocks.failed}
 	for level, n := range m.queues.counts {

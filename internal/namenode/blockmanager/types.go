@@ -210,6 +210,7 @@ type BlockStats struct {
 	Tracked           int64 // blocks with at least one replica
 	Replicas          int64
 	UnderConstruction int64                        `json:"Building"` // blocks being written or awaiting their pipeline's reports
+	Reserved          int64                        `json:"-"`        // the subset without a file
 	LowRedundancy     int64                        // blocks that need repair, excluding missing ones
 	ByPriority        [planner.NumPriorities]int64 `json:"ByDanger"`
 	Missing           int64                        // complete blocks with no healthy replica
