@@ -62,6 +62,9 @@ func copyDirInUse(t *testing.T, from, to string) {
 			return nil
 		}
 		b, err := os.ReadFile(p)
+		if os.IsNotExist(err) {
+			return nil // a temporary file, such as that of a disk probe
+		}
 		if err != nil {
 			return err
 		}
