@@ -95,7 +95,10 @@ func (s *Store) UpdateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 func (s *Store) Invalidate(b dfs.Block) error {
 	r, broken := s.lookupAndLockReplicaEvenIfBroken(b.ID)
 	if r == nil {
-		return nil
+		if dfs.Is(broken, dfs.ReplicaNotFound) {
+			return nil
+		}
+		return broken
 	}
 	r.mu.Lock()
 	genStamp, bad := r.genStamp, r.corrupt

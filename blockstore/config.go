@@ -33,6 +33,8 @@ type Config struct {
 	OnTruncated func(CorruptReplica)
 	// OnVolumeFailed, if not nil, is called after a failed volume's replicas have been dropped.
 	OnVolumeFailed func(VolumeState)
+	// OnWALError, if not nil, is called for errors of a write-ahead log; see Store.EnableWAL.
+	OnWALError func(error)
 }
 
 // A Reservation is the disk space on a volume that is reserved for non-DFS use. It is given both as
@@ -63,6 +65,8 @@ type VolumeConfig struct {
 	Name string
 	// Capacity limits the bytes that a volume may use on a shared disk; 0 means the whole disk.
 	Capacity int64
+	// NoWAL keeps the volume from using a write-ahead log; see Store.EnableWAL.
+	NoWAL bool
 	// Err, if not nil, makes the volume start out as failed, with Err as the cause.
 	Err error
 }

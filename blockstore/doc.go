@@ -16,6 +16,8 @@
 // Sync, all received bytes survive a power failure, even if the last chunk is partial: its checksum
 // is overwritten only once the chunk's new bytes are durable (see partial_chunk_checksum.go).
 //
+// An hsync or a small replica can become durable through the volume's write-ahead log (see wal.go).
+//
 // The lock order is replica.io, shard.mu, replica.mu, volume.mu. Only replica.io is held during
 // disk I/O. A method whose name ends in Locked requires replica.io if it uses files or the fields
 // of onDisk, and replica.mu if it uses the fields of status.

@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"path"
 	"strconv"
 
 	"redoubt/internal/feature"
@@ -24,4 +25,19 @@ func (v *volume) checkFeatureLevel(version javaProperties) error {
 		return volumeIdentityErrorf("%s has %s=%s: %v", v.name, featureLevelProperty, text, err)
 	}
 	return nil
+}
+
+// recordFeatureLevel durably raises the level in the volume's VERSION file to at least level.
+func (v *volume) recordFeatureLevel(level feature.Level) error {
+	name := path.Join(v.dir, "current", versionFile)
+	version, err := readPropertiesFile(v.fs, name)
+	if err != nil {
+		return err
+	}
+	recorded, err := strconv.ParseUint(version[featureLevelProperty], 10, 32)
+	if err == nil && feature.Level(recorded) >= level {
+		return v.fs.SyncDir(path.Dir(name)) // an earlier attempt may have stopped before this
+	}
+	version[featureLevelProperty] = strconv.FormatUint(uint64(level), 10)
+	return v.writeProperties(name, version)
 }

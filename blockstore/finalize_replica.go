@@ -14,7 +14,11 @@ func (w *Writer) Finalize() (Replica, error) {
 	if isReplacementReplicaID(r.id) {
 		return w.finalizeReplacementReplica()
 	}
-	x, err := w.s.finalizeLocked(r)
+	var x Replica
+	logged, err := w.s.syncThroughWALLocked(r, true)
+	if err == nil {
+		x, err = w.s.finalizeDurableReplicaLocked(r, logged)
+	}
 	if err == nil {
 		w.done = true
 	}
@@ -27,7 +31,13 @@ func (s *Store) finalizeLocked(r *replica) (Replica, error) {
 	if err := s.syncReplicaLocked(r, false); err != nil {
 		return Replica{}, err
 	}
-	if err := s.moveToFinalizedLocked(r); err != nil {
+	return s.finalizeDurableReplicaLocked(r, false)
+}
+
+// finalizeDurableReplicaLocked finalizes a replica whose bytes are durable. If logged is set, the
+// write-ahead log has recorded the finalization, so the new names need no sync.
+func (s *Store) finalizeDurableReplicaLocked(r *replica, logged bool) (Replica, error) {
+	if err := s.moveToFinalizedLocked(r, !logged); err != nil {
 		return Replica{}, s.markReplicaUnusableLocked(r, "finalize", err)
 	}
 	r.removePartialChunkChecksumFileLocked()
@@ -44,7 +54,7 @@ func (s *Store) finalizeLocked(r *replica) (Replica, error) {
 // moveToFinalizedLocked moves a replica's meta file and then its data file to finalized/. It syncs
 // only finalized/: if the files reappear in rbw/ after a power failure, startup deletes those
 // names.
-func (s *Store) moveToFinalizedLocked(r *replica) error {
+func (s *Store) moveToFinalizedLocked(r *replica, syncDir bool) error {
 	v := r.vol
 	if err := v.createFinalizedDirIfMissing(r.id); err != nil {
 		return err
@@ -55,10 +65,12 @@ func (s *Store) moveToFinalizedLocked(r *replica) error {
 	if err := v.fs.Rename(r.dataPath(), v.dataPath(r.id, inFinalized)); err != nil {
 		return err
 	}
-	if err := v.syncFinalizedDir(r.id); err != nil {
-		return err
+	if syncDir {
+		if err := v.syncFinalizedDir(r.id); err != nil {
+			return err
+		}
 	}
-	r.dir, r.dirSynced = inFinalized, true
+	r.dir, r.dirSynced = inFinalized, syncDir
 	return nil
 }
 

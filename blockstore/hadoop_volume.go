@@ -23,6 +23,7 @@ func (v *volume) adoptFromHadoop() error {
 	if err != nil || !bytes.HasPrefix(version, []byte("#")) {
 		return err
 	}
+	v.usedByHadoop = !v.hasFeatureLevel // Hadoop drops the properties that it does not know
 	// Hadoop would trust its lists from the last shutdown, instead of scanning the volume.
 	for _, cache := range []string{"replicas", "dfsUsed"} {
 		if err := v.removeDurably(path.Join(v.pool, cache)); err != nil {

@@ -63,6 +63,11 @@ func (s *Store) loadVolumes() error {
 // loadVolume loads the replicas of one volume. It lists rbw/ first, because a block with files in
 // rbw/ needs crash recovery even if it also has files in finalized/.
 func (s *Store) loadVolume(v *volume) error {
+	replayed, err := v.wal.replay()
+	if err != nil {
+		return fmt.Errorf("blockstore: replay the write-ahead log: %w; free some space or repair the "+
+			"disk, or move %s/wal_* away to give up this volume's last writes", err, v.pool)
+	}
 	suspects, err := s.listRBWFilesByBlock(v)
 	if err != nil {
 		return err
@@ -96,7 +101,10 @@ func (s *Store) loadVolume(v *volume) error {
 			return fmt.Errorf("blockstore: load %s: %w", id, err)
 		}
 	}
-	return s.loadCorruptionMarkerFiles(v)
+	if err := s.loadCorruptionMarkerFiles(v); err != nil {
+		return err
+	}
+	return s.finishReplay(v, replayed, subdirs)
 }
 
 // listFinalizedDirs returns the leaf directories under finalized/.
@@ -275,7 +283,10 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 	}
 	old, _ := s.lookupAndLockReplicaEvenIfBroken(id)
 	if old == nil {
-		return true // the existing replica is gone, because its volume failed
+		// The existing replica's volume has failed, or only its checkpoint. In the second case, both
+		// copies stay on disk until the next startup.
+		_, exists := s.Get(id)
+		return !exists
 	}
 	s.quarantineDuplicateReplica(old.vol, have.Block, old.dir)
 	s.removeFromReplicaMap(old)

@@ -288,6 +288,7 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 	r.mu.Unlock()
 	hasUnsynced := r.synced < received // a reload also finds the bytes that were to be cut
 	r.synced = min(r.synced, length)
+	r.logged = 0
 	if length < received || r.mayHaveExcess || r.tail.dirty {
 		if err := r.truncateFilesLocked(length, crc); err != nil {
 			r.syncFailed = hasUnsynced

@@ -81,11 +81,16 @@ func (r *replica) reloadStateFromFilesLocked() error {
 	if err := loaded.recoverLengthFromChecksums(); errors.As(err, &readError) {
 		return err
 	}
+	if loaded.written < r.logged && v.wal.holds(r.id) {
+		v.wal.recordFailedSync(r.id)
+		return errors.New("the files lack bytes that the next checkpoint restores from the log")
+	}
 
 	r.updateSpaceUsageLocked(loaded.written, loaded.written)
 	r.onDisk = onDisk{
 		dir: inRBW, mayHaveExcess: true, sum: loaded.sum, tail: loaded.tail, partial: loaded.partial,
 		written: loaded.written, synced: min(r.synced, loaded.written), usedBytes: r.usedBytes,
+		logged: min(r.logged, loaded.written),
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -69,6 +69,9 @@ type replica struct {
 	// must never wait for it.
 	io sync.Mutex
 	onDisk
+	// awaitsCheckpoint keeps the writer from using the write-ahead log, so that a goroutine that
+	// waits to change the replica is not starved.
+	awaitsCheckpoint bool
 
 	mu sync.Mutex
 	status
@@ -92,7 +95,8 @@ type onDisk struct {
 	// files are truncated before any write, so that those bytes are not mistaken for new data.
 	mayHaveExcess bool
 	written       int64 // bytes in the data file
-	synced        int64 // bytes that are known to be durable
+	synced        int64 // bytes that are known to be durable in the replica's own files
+	logged        int64 // bytes that were durable after the last commit to the write-ahead log
 	// syncFailed means that an fsync failed, so the kernel might never write the unsynced bytes.
 	syncFailed bool
 	// partial is the checksum of the replica's last chunk, if that chunk is not full. It is updated
@@ -245,7 +249,28 @@ func (s *Store) lookupAndLockReplica(id dfs.BlockID) (*replica, error) {
 
 // lookupAndLockReplicaEvenIfBroken returns a block's replica with its io lock held. If an I/O error
 // has left the replica unusable, it returns both the locked replica and that error.
+//
+// The write-ahead log holds no record of the returned replica, so no replay can undo the caller's
+// changes. That may take a checkpoint.
 func (s *Store) lookupAndLockReplicaEvenIfBroken(id dfs.BlockID) (*replica, error) {
+	for {
+		r, err := s.activateAndLockReplica(id)
+		if r == nil {
+			return nil, err
+		}
+		r.awaitsCheckpoint = r.vol.wal.holds(id)
+		if !r.awaitsCheckpoint {
+			return r, err
+		}
+		s.unlockReplica(r)
+		if err := r.vol.wal.checkpointBlock(id); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// activateAndLockReplica is lookupAndLockReplicaEvenIfBroken without the checkpoint.
+func (s *Store) activateAndLockReplica(id dfs.BlockID) (*replica, error) {
 	sh := s.shardForBlock(id)
 	for {
 		sh.mu.Lock()

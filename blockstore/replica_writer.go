@@ -16,6 +16,8 @@ import (
 //	Sync      data, then checksums, then directory entries; for hsync and the end of a block
 //	Finalize  Sync, rename both files to finalized/, sync that directory
 //
+// For few bytes, Sync and Finalize replace their syncs with a commit to the write-ahead log.
+//
 // At all times, at least the synced bytes can be verified. TestBlockWriteSyscallOrder pins the
 // order of the calls, and TestCrashDuringReplicaCreation simulates a power failure after each.
 
@@ -343,7 +345,8 @@ func (w *Writer) Sync() error {
 	if err := w.checkStillWritableLocked(); err != nil {
 		return err
 	}
-	return w.s.syncReplicaLocked(w.r, true)
+	_, err := w.s.syncThroughWALLocked(w.r, false)
+	return err
 }
 
 // syncReplicaLocked makes a replica's data and checksums durable, and also its directory entries if
@@ -372,6 +375,7 @@ func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 		}
 		if err != nil {
 			r.syncFailed = true
+			r.vol.wal.recordFailedSync(r.id)
 			return s.markReplicaUnusableLocked(r, "sync", err)
 		}
 		r.dirty = false

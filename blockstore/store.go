@@ -34,6 +34,8 @@ type Store struct {
 	// notifier runs Config's callbacks, such as OnCorrupt, on a separate goroutine.
 	notifier notifier
 	closed   atomic.Bool
+	// walSegmentSize is 0 until EnableWAL is called.
+	walSegmentSize atomic.Int64
 
 	reconfigMu sync.Mutex // held while adding or removing a volume, and while closing the store
 
@@ -49,7 +51,7 @@ type Store struct {
 //	open       lock each volume and read its identity
 //	format     empty volumes, only if all the others agree
 //	prepare    create missing directories and clear tmp/
-//	load       find the replicas, rbw/ first
+//	load       replay the write-ahead log and find the replicas, rbw/ first
 func Open(cfg Config) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -61,7 +63,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	var vols []*volume
 	for i, c := range cfg.Volumes {
-		vols = append(vols, newVolume(i, c, &cfg))
+		vols = append(vols, s.newVolume(i, c))
 	}
 	s.vols.Store(&vols)
 	s.notifier.start()
@@ -136,12 +138,17 @@ func isConfigError(err error) bool {
 	return errors.As(err, &id) || isVolumeLockedError(err)
 }
 
-// Close stops all writers and unlocks the volumes. Unfinalized replicas stay on disk.
+// Close removes the write-ahead logs, stops all writers and unlocks the volumes. Unfinalized
+// replicas stay on disk.
 func (s *Store) Close() error {
 	s.reconfigMu.Lock()
 	defer s.reconfigMu.Unlock()
 	if s.closed.Swap(true) {
 		return nil
+	}
+	var errs []error
+	for _, v := range s.volumes() {
+		errs = append(errs, v.wal.close())
 	}
 	for i := range s.shards {
 		sh := &s.shards[i]
@@ -160,7 +167,6 @@ func (s *Store) Close() error {
 		}
 	}
 	s.notifier.stop() // wait for queued callbacks, which may still write to the volumes
-	var errs []error
 	for _, v := range s.volumes() {
 		if v.lock != nil {
 			errs = append(errs, v.lock.Close())
@@ -170,15 +176,16 @@ func (s *Store) Close() error {
 	return errors.Join(errs...)
 }
 
-func newVolume(index int, c VolumeConfig, storeConfig *Config) *volume {
+func (s *Store) newVolume(index int, c VolumeConfig) *volume {
 	v := &volume{index: uint16(index), fs: c.FS, dir: c.Dir, name: c.Label(), storageType: cmp.Or(c.Type, dfs.StorageDisk), capacity: c.Capacity, err: c.Err}
 	if v.fs == nil {
-		v.fs = storeConfig.FS
+		v.fs = s.cfg.FS
 	}
 	v.setFanOut(32)
-	v.reservation = Reservation{Bytes: storeConfig.Reserved}
-	if storeConfig.Reserve != nil {
-		v.reservation = storeConfig.Reserve(v.name, v.storageType)
+	v.wal = newWAL(s, v, c.NoWAL)
+	v.reservation = Reservation{Bytes: s.cfg.Reserved}
+	if s.cfg.Reserve != nil {
+		v.reservation = s.cfg.Reserve(v.name, v.storageType)
 	}
 	return v
 }

@@ -36,6 +36,11 @@ type volume struct {
 	lock io.Closer
 	// unformatted reports that the volume has no VERSION file yet.
 	unformatted bool
+	// hasFeatureLevel reports that the VERSION file had a feature level at startup.
+	hasFeatureLevel bool
+	// usedByHadoop reports that Hadoop's DataNode had written the VERSION file last, at startup.
+	usedByHadoop bool
+	wal          *wal
 
 	reservation Reservation
 
@@ -123,6 +128,7 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 		return "", volumeIdentityErrorf("%s lacks datanodeUuid or storageID", name)
 	}
 	v.storage = p["storageID"]
+	v.hasFeatureLevel = p[featureLevelProperty] != ""
 	return p["datanodeUuid"], v.openBlockPool(cluster)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"redoubt/dfs"
 )
@@ -37,7 +38,7 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 			return err
 		}
 	}
-	v := newVolume(len(all), c, &s.cfg)
+	v := s.newVolume(len(all), c)
 	v.lifecycle.Store(volumeLoading)
 	err := s.openAddedVolume(v)
 	if err == nil {
@@ -104,7 +105,7 @@ func (s *Store) openAddedVolume(v *volume) error {
 	return err
 }
 
-// RemoveVolume immediately takes a volume out of service and unlocks its directory. Its replicas
+// RemoveVolume takes a volume out of service and unlocks its directory. Its replicas
 // are dropped from the store but stay on disk. The last volume cannot be removed.
 func (s *Store) RemoveVolume(name string) error {
 	s.reconfigMu.Lock()
@@ -120,8 +121,24 @@ func (s *Store) RemoveVolume(name string) error {
 	return s.removeVolume(vols[i], errVolumeRemoved)
 }
 
+// removalCheckpointTimeout limits how long a stalled disk can delay its own removal.
+const removalCheckpointTimeout = 30 * time.Second
+
 // removeVolume takes a healthy or failed volume out of service. The caller must hold s.reconfigMu.
 func (s *Store) removeVolume(v *volume, cause error) error {
+	lock := v.lock
+	v.lock = nil
+	walClosed := make(chan struct{})
+	go func() {
+		defer close(walClosed)
+		_ = v.wal.close() // after a failure, the log is replayed when the volume is added again
+	}()
+	stalled := false
+	select {
+	case <-walClosed:
+	case <-time.After(removalCheckpointTimeout):
+		stalled = true
+	}
 	v.mu.Lock()
 	if v.err == nil {
 		v.err = cause
@@ -129,9 +146,14 @@ func (s *Store) removeVolume(v *volume, cause error) error {
 	v.mu.Unlock()
 	v.lifecycle.Store(volumeRemoved)
 	s.dropVolumeReplicas(v, cause)
-	lock := v.lock
-	v.lock = nil
 	if lock == nil {
+		return nil
+	}
+	if stalled { // the directory stays locked while the checkpoint can still change it
+		go func() {
+			<-walClosed
+			_ = lock.Close() // the caller has returned, and the lock ends with the process
+		}()
 		return nil
 	}
 	return lock.Close()

@@ -22,6 +22,7 @@ import (
 //	current/<pool>/current/aside/     quarantined files, never read again
 //	current/<pool>/current/corrupt/   a marker for each corrupt replica, see corrupt_marker.go
 //	current/<pool>/current/scrub      the cursor of the scrub, see scrub.go
+//	current/<pool>/current/wal_<salt> a segment of the write-ahead log, see wal.go
 //	current/<pool>/tmp/               temporary replicas, removed at startup
 const (
 	lockFile      = "in_use.lock"

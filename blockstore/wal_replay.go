@@ -1,0 +1,331 @@
+package blockstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/vfs"
+)
+
+// replay copies the records that a crash has left in the log to the replicas' files, and then
+// discards them. It must precede any other change to the volume's replicas. If it fails or is
+// interrupted, the log stays.
+func (l *wal) replay() (result replayResult, err error) {
+	v := l.v
+	entries, err := v.fs.ReadDir(v.pool)
+	if err != nil {
+		return result, err
+	}
+	var records []walRecord
+	var intact, unusable []string
+	for _, e := range entries {
+		salt, ok := parseWALFileName(e.Name)
+		if !ok {
+			continue
+		}
+		contents, err := v.readWALSegment(salt)
+		if err != nil {
+			return result, err
+		}
+		name := v.walPath(salt)
+		result.wasInUse = result.wasInUse || e.Size > 0
+		switch {
+		case v.usedByHadoop && len(contents.records) > 0:
+			l.reportError(fmt.Errorf("quarantining %s: Hadoop has used the volume since", name))
+			unusable = append(unusable, name)
+			continue
+		case contents.corrupt:
+			l.reportError(fmt.Errorf("quarantining %s: it is corrupt, and replicas may be lost", name))
+			unusable = append(unusable, name)
+		default:
+			intact = append(intact, name)
+		}
+		records = append(records, contents.records...)
+	}
+	if err := v.replayRecords(records); err != nil {
+		return result, err
+	}
+	for _, name := range unusable {
+		if err := v.quarantineFile(name); err != nil {
+			return result, err
+		}
+	}
+	for _, name := range intact {
+		emptied := v.walPath(newWALSalt())
+		if err := v.fs.Rename(name, emptied); err != nil {
+			return result, err
+		}
+		result.segments = append(result.segments, emptied)
+	}
+	// A lone segment remains if the previous startup has quarantined the other and then crashed.
+	result.wasInUse = result.wasInUse || len(intact) == 1
+	if !v.hasFeatureLevel && len(intact)+len(unusable) == 0 {
+		return result, nil
+	}
+	// Even if no log was found, a killed process may have removed it without this sync.
+	return result, v.fs.SyncDir(v.pool)
+}
+
+// replayResult is what finishReplay needs to know about a replayed log.
+type replayResult struct {
+	segments []string // the log's files, which no longer hold valid records
+	wasInUse bool     // the log was not empty, so the disk may have lost some of its records
+}
+
+// finishReplay runs after a volume's replicas are loaded. It verifies those that may have lost
+// their records, and only then removes the log, so that a crash repeats the verification.
+func (s *Store) finishReplay(v *volume, result replayResult, subdirs []string) error {
+	if result.wasInUse {
+		if err := s.verifyNewestSmallReplicas(v, subdirs); err != nil {
+			return err
+		}
+	}
+	for _, name := range result.segments {
+		s.notifier.enqueueCallback(func() { // runs after the corruption markers are written
+			_ = v.fs.Remove(name) // the next startup tries again
+		})
+	}
+	return nil
+}
+
+func (v *volume) readWALSegment(salt walSalt) (walContents, error) {
+	b, err := vfs.ReadFile(v.fs, v.walPath(salt), 2*maxWALSegmentSize)
+	return scanWALSegment(b, salt), err
+}
+
+// loggedReplica is a replica that is being restored from the log.
+type loggedReplica struct {
+	id        dfs.BlockID
+	genStamp  dfs.GenStamp
+	finalized bool
+	records   []walRecord // sorted by their ends; a finalized replica needs only one
+
+	dataPath, metaPath string // set by restoreReplicas
+}
+
+// groupWALRecords sorts records and groups them by replica.
+func groupWALRecords(records []walRecord) (replicas []*loggedReplica) {
+	slices.SortFunc(records, func(a, b walRecord) int {
+		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.end(), b.end()))
+	})
+	var r *loggedReplica
+	for _, rec := range records {
+		if r == nil || r.id != rec.id {
+			r = &loggedReplica{id: rec.id, genStamp: rec.genStamp}
+			replicas = append(replicas, r)
+		}
+		if rec.finalized {
+			r.finalized = true
+			r.records = []walRecord{rec}
+		} else if !r.finalized {
+			r.records = append(r.records, rec)
+		}
+	}
+	return replicas
+}
+
+// replayRecords durably restores the contents and the names of the records' replicas.
+func (v *volume) replayRecords(records []walRecord) error {
+	replicas, err := v.omitOutdatedReplicas(groupWALRecords(records))
+	if err != nil {
+		return err
+	}
+	dirs := map[string]bool{}
+	for batch := range slices.Chunk(replicas, syncBatchSize) {
+		if err := v.restoreReplicas(batch); err != nil {
+			return err
+		}
+		for _, r := range batch {
+			dirs[v.replicaDirPath(r.id, inRBW)] = true
+			dirs[v.replicaDirPath(r.id, inFinalized)] = true
+			if !r.finalized {
+				continue
+			}
+			if err := v.moveRestoredReplicaToFinalized(r); err != nil {
+				return err
+			}
+		}
+	}
+	return v.syncExistingDirs(dirs)
+}
+
+// omitOutdatedReplicas drops the replicas whose files have a newer generation stamp than their
+// records. Only a discarded segment that has come back, as from a backup, has such records.
+func (v *volume) omitOutdatedReplicas(replicas []*loggedReplica) ([]*loggedReplica, error) {
+	listed := map[string]bool{}
+	newest := map[dfs.BlockID]dfs.GenStamp{}
+	for _, r := range replicas {
+		for _, kind := range []replicaDir{inRBW, inFinalized} {
+			dir := v.replicaDirPath(r.id, kind)
+			if listed[dir] {
+				continue
+			}
+			listed[dir] = true
+			entries, err := v.fs.ReadDir(dir)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return nil, err
+			}
+			for _, e := range entries {
+				file := parseBlockFileName(e.Name)
+				newest[file.id] = max(newest[file.id], file.genStamp)
+			}
+		}
+	}
+	isOutdated := func(r *loggedReplica) bool { return r.genStamp < newest[r.id] }
+	return slices.DeleteFunc(replicas, isOutdated), nil
+}
+
+func (v *volume) moveRestoredReplicaToFinalized(r *loggedReplica) error {
+	if err := v.createFinalizedDirIfMissing(r.id); err != nil {
+		return err
+	}
+	for _, from := range []string{r.metaPath, r.dataPath} {
+		to := v.replicaDirPath(r.id, inFinalized) + "/" + path.Base(from)
+		if from == to {
+			continue
+		}
+		if err := v.fs.Rename(from, to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreReplicas writes records to their replicas' files, wherever those are, and syncs the files.
+// As in syncReplicaLocked, the data is durable before its checksums are written: a killed process
+// may have left records that the next power failure erases.
+func (v *volume) restoreReplicas(replicas []*loggedReplica) (err error) {
+	data := make([]vfs.File, len(replicas))
+	meta := make([]vfs.File, len(replicas))
+	for i, r := range replicas {
+		data[i], r.dataPath, err = v.openOrCreateBlockFile(r.id, r.id.String())
+		if err != nil {
+			return err
+		}
+		defer data[i].Close()
+		if err := r.restoreData(data[i]); err != nil {
+			return err
+		}
+	}
+	if err := vfs.SyncFiles(data...); err != nil {
+		return err
+	}
+	for i, r := range replicas {
+		meta[i], r.metaPath, err = v.openOrCreateBlockFile(r.id, metaFileName(r.id, r.genStamp))
+		if err != nil {
+			return err
+		}
+		defer meta[i].Close()
+		if err := r.restoreChecksums(data[i], meta[i]); err != nil {
+			return err
+		}
+	}
+	return vfs.SyncFiles(meta...)
+}
+
+// openOrCreateBlockFile opens a block's file in rbw/ or else in finalized/, or creates it in rbw/.
+func (v *volume) openOrCreateBlockFile(id dfs.BlockID, base string) (vfs.File, string, error) {
+	for _, dir := range []replicaDir{inRBW, inFinalized} {
+		name := v.replicaDirPath(id, dir) + "/" + base
+		if f, err := v.fs.OpenWrite(name); !errors.Is(err, fs.ErrNotExist) {
+			return f, name, err
+		}
+	}
+	name := v.replicaDirPath(id, inRBW) + "/" + base
+	f, err := v.fs.Create(name)
+	return f, name, err
+}
+
+func (r *loggedReplica) restoreData(data vfs.File) error {
+	for _, rec := range r.records {
+		if _, err := data.WriteAt(rec.data, rec.offset); err != nil {
+			return err
+		}
+	}
+	if r.finalized { // the file may be that of a deleted replica, which has reappeared
+		return data.Truncate(r.records[0].end())
+	}
+	return nil
+}
+
+// restoreChecksums writes the logged checksums to the meta file. It never replaces a valid checksum
+// with one that covers less of its chunk, because the replica may have grown since the record.
+func (r *loggedReplica) restoreChecksums(data, meta vfs.File) error {
+	sum := r.records[0].sum
+	if _, err := meta.WriteAt(sum.encodeMetaHeader(), 0); err != nil {
+		return err
+	}
+	for i, rec := range r.records {
+		switch {
+		case r.finalized || rec.end()%sum.chunk == 0:
+		case i+1 < len(r.records) && r.records[i+1].offset <= rec.end():
+			rec.sums = rec.sums[:len(rec.sums)-checksumSize] // the next record has a newer one
+		default:
+			if err := rec.adoptNewerChecksum(data, meta); err != nil {
+				return err
+			}
+		}
+		metaOffset, _ := sum.checksumRange(rec.offset, rec.end())
+		if _, err := meta.WriteAt(rec.sums, metaOffset); err != nil {
+			return err
+		}
+	}
+	if r.finalized {
+		return meta.Truncate(sum.metaFileSize(r.records[0].end()))
+	}
+	return nil
+}
+
+// adoptNewerChecksum replaces the checksum of the record's last, partial chunk with the one in the
+// meta file, if that verifies more bytes of the data file.
+func (rec *walRecord) adoptNewerChecksum(data, meta vfs.File) error {
+	start := rec.sum.alignDownToChunk(rec.end())
+	chunk := make([]byte, rec.sum.chunk)
+	n, err := data.ReadAt(chunk, start)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	stored := make([]byte, checksumSize)
+	if _, err := meta.ReadAt(stored, rec.sum.metaFileSize(start)); err != nil && err != io.EOF {
+		return err
+	}
+	candidates := []uint32{chunkChecksumAt(stored, 0)}
+	verified, _ := longestPrefixMatchingChecksum(rec.sum, chunk[:n], candidates)
+	if start+int64(verified) > rec.end() {
+		copy(rec.sums[len(rec.sums)-checksumSize:], stored)
+	}
+	return nil
+}
+
+// verifyNewestSmallReplicas verifies the finalized replicas whose records a damaged log may have
+// lost, because their names and sizes can survive a power failure without their bytes. It takes
+// twice as many as the log can hold, since some will have bypassed it.
+func (s *Store) verifyNewestSmallReplicas(v *volume, subdirs []string) error {
+	const limit = 4 * maxWALSegmentReplicas
+	var newest []vfs.Entry
+	for _, subdir := range subdirs {
+		entries, err := v.fs.ReadDir(v.pool + "/finalized/" + subdir)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if e.Size <= maxWALRecordData && parseBlockFileName(e.Name).kind == dataFile {
+				newest = append(newest, e)
+			}
+		}
+		slices.SortFunc(newest, func(a, b vfs.Entry) int { return b.ModTime.Compare(a.ModTime) })
+		newest = newest[:min(len(newest), limit)]
+	}
+	for _, e := range newest {
+		id := parseBlockFileName(e.Name).id
+		_ = s.Verify(context.Background(), id) // marks and reports a corrupt replica
+	}
+	return nil
+}

@@ -1,0 +1,478 @@
+package blockstore
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/test/golden"
+	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
+)
+
+// walFixture is a store with one volume that uses its log. The log starts with a record of block 1.
+type walFixture struct {
+	*crashOracle
+	t      *testing.T
+	mem    *vfs.Mem
+	faults *faultfs.FS
+	s      *Store
+	v      *volume
+}
+
+// runWALTest runs a test on virtual time, so that no checkpoint starts unless the test causes it.
+func runWALTest(t *testing.T, test func(t *testing.T, f *walFixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &walFixture{t: t, mem: vfs.NewMem()}
+		f.crashOracle = &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: []string{"/v"}}
+		f.faults = faultfs.New(f.mem)
+		f.s = openTestStore(t, testConfig(f.faults, "/v"))
+		f.s.EnableWAL(0)
+		f.v = f.s.volumes()[0]
+		require.NoError(t, f.writeFinalizedBlock(f.s, 1, 10, 1300))
+		f.faults.ResetTrace()
+		test(t, f)
+	})
+}
+
+func (f *walFixture) createAndSync(id uint64, length int64) *Writer {
+	w, err := f.createReplica(f.s, id, 10, false)
+	require.NoError(f.t, err)
+	require.NoError(f.t, f.writeReplicaToLength(w, length))
+	require.NoError(f.t, f.syncReplica(w))
+	return w
+}
+
+// takeSyncCount returns the number of syncs since the last call.
+func (f *walFixture) takeSyncCount() int {
+	defer f.faults.ResetTrace()
+	return strings.Count("\n"+f.faults.TraceText(), "\nsync")
+}
+
+func (f *walFixture) requireSurvivesPowerFailure() {
+	f.t.Helper()
+	for _, c := range f.mem.Choices(4, 1) {
+		require.NoError(f.t, f.verifyBlocksAfterCrash(f.mem.CrashClone(c)), "unsynced changes: %v", c)
+	}
+}
+
+// cloneAfterKill returns the disk with all unsynced changes.
+func (f *walFixture) cloneAfterKill() *vfs.Mem { return f.mem.CrashClone(f.mem.Choices(2, 1)[1]) }
+
+func (f *walFixture) readActiveSegment() (name string, contents []byte) {
+	name = f.v.walPath(f.v.wal.active.salt)
+	contents, err := vfs.ReadFile(f.mem, name, maxWALSegmentSize)
+	require.NoError(f.t, err)
+	return name, contents
+}
+
+func (f *walFixture) listSegmentSizes() (sizes []int64) {
+	synctest.Wait()
+	entries, err := f.mem.ReadDir(f.v.pool)
+	require.NoError(f.t, err)
+	for _, e := range entries {
+		if _, ok := parseWALFileName(e.Name); ok {
+			sizes = append(sizes, e.Size)
+		}
+	}
+	return sizes
+}
+
+func publishBytes(t *testing.T, disk vfs.FS, name string, contents []byte) {
+	require.NoError(t, disk.Publish(name, func(w io.Writer) error {
+		_, err := w.Write(contents)
+		return err
+	}))
+}
+
+func waitForIdleCheckpoint() {
+	time.Sleep(3 * walIdleInterval)
+	synctest.Wait()
+}
+
+func TestWALNeedsOneSharedSync(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.writeFinalizedBlock(f.s, 2, 10, 4096))
+		require.Equal(t, 1, f.takeSyncCount(), "a small replica")
+		w := f.createAndSync(3, 1000)
+		require.Equal(t, 1, f.takeSyncCount(), "the first hsync")
+		for _, step := range []struct{ length, syncs int64 }{
+			{2000, 1}, {2000, 0}, {2001 + maxWALRecordData, 3}, {3000 + maxWALRecordData, 1},
+		} {
+			require.NoError(t, f.writeReplicaToLength(w, step.length))
+			require.NoError(t, f.syncReplica(w))
+			require.EqualValues(t, step.syncs, f.takeSyncCount(), "hsync at %d", step.length)
+			f.requireSurvivesPowerFailure()
+		}
+
+		release := make(chan struct{})
+		f.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind == faultfs.Sync {
+				return faultfs.Fault{Stall: release}
+			}
+			return faultfs.Fault{}
+		})
+		var writers sync.WaitGroup
+		for id := uint64(10); id < 26; id++ {
+			f.blocks[id] = &blockExpectation{sent: 700, synced: 700, finalized: true}
+			writers.Go(func() { writeReplica(t, f.s, id, 10, sourceData[:700]) })
+			synctest.Wait()
+		}
+		close(release)
+		writers.Wait()
+		require.Equal(t, 2, f.takeSyncCount(), "one writer, and 15 that arrive during its sync")
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+// runSegmentReuseWorkload checkpoints the log several times while a replica is being written.
+func runSegmentReuseWorkload(o *crashOracle, s *Store) error {
+	w, err := o.createReplica(s, 3, 10, false)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	var errs []error // a DataNode continues after an error
+	for i := range int64(4) {
+		errs = append(errs, o.writeReplicaToLength(w, 400*i+300), o.syncReplica(w))
+		errs = append(errs, o.writeReplicaToLength(w, 400*i+400))
+		errs = append(errs, o.writeFinalizedBlock(s, uint64(4+i), 10, 1500-300*i))
+		if i != 1 {
+			o.phase = "checkpoint"
+			errs = append(errs, s.volumes()[0].wal.checkpointBlock(3))
+		}
+	}
+	return errors.Join(append(errs, o.finalizeReplica(w))...)
+}
+
+// runWALBypassWorkload grows and finalizes a replica with its own syncs, after an hsync through the
+// log.
+func runWALBypassWorkload(o *crashOracle, s *Store) error {
+	w, err := o.createReplica(s, 3, 10, false)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	err = errors.Join(o.writeReplicaToLength(w, 600), o.syncReplica(w))
+	w.r.awaitsCheckpoint = true
+	err = errors.Join(err, o.writeReplicaToLength(w, 700), o.syncReplica(w))
+	return errors.Join(err, o.writeReplicaToLength(w, 1200), o.finalizeReplica(w))
+}
+
+// runRecreateWorkload deletes a logged replica and writes a shorter one of the same block.
+func runRecreateWorkload(o *crashOracle, s *Store) error {
+	if err := o.writeFinalizedBlock(s, 3, 10, 1500); err != nil {
+		return err
+	}
+	o.blocks[3] = &blockExpectation{sent: 1500, mayBeMissing: true}
+	if err := s.Invalidate(testBlock(3, 10)); err != nil {
+		return err
+	}
+	return o.writeFinalizedBlock(s, 3, 11, 700)
+}
+
+func TestCrashWithWAL(t *testing.T) {
+	for name, run := range map[string]func(*crashOracle, *Store) error{
+		"create": runCreateWorkload, "append": runAppendWorkload,
+		"pipeline recovery": runPipelineRecoveryWorkload, "block recovery": runBlockRecoveryWorkload,
+		"reuse": runSegmentReuseWorkload, "bypass": runWALBypassWorkload, "recreate": runRecreateWorkload,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				runCrashTest(t, []string{"/v"}, func(o *crashOracle, s *Store) error {
+					s.EnableWAL(0)
+					err := run(o, s)
+					if err != nil && s.cfg.FS.(*vfs.Mem).Stopped() {
+						return vfs.ErrPowerOff // instead of a consequence, such as a failed volume
+					}
+					return err
+				})
+			})
+		})
+	}
+}
+
+// One failed operation loses no acknowledged byte, before or after the checkpoint. Only a failed
+// sync of a replica's directory fails the volume.
+func TestWALSurvivesEachDiskError(t *testing.T) {
+	for _, run := range []func(*crashOracle, *Store) error{
+		runSegmentReuseWorkload, runWALBypassWorkload,
+	} {
+		for i, done := 0, false; !done && !t.Failed(); i++ {
+			runWALTest(t, func(t *testing.T, f *walFixture) {
+				target := f.faults.OpCount() + i
+				f.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+					if op.Index != target {
+						return faultfs.Fault{}
+					}
+					// A sector is written atomically.
+					short := op.Len / 8 &^ 511
+					return faultfs.Fault{Err: syscall.EIO, DropData: true, ShortWrite: short}
+				})
+				err := run(f.crashOracle, f.s)
+				f.requireSurvivesPowerFailure()
+				waitForIdleCheckpoint()
+				f.requireSurvivesPowerFailure()
+				if cause := f.v.failureCause(); cause != nil {
+					require.ErrorContains(t, cause, "syncdir "+f.v.pool+"/")
+				}
+				done = f.faults.OpCount() <= target
+				require.True(t, !done || err == nil, "without a fault: %v", err)
+			})
+		}
+	}
+}
+
+func TestFailedCheckpointFailsVolumeAndKeepsWAL(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		f.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind == faultfs.Sync && strings.Contains(op.Name, "blk_") {
+				return faultfs.Fault{Err: syscall.EIO, DropData: true}
+			}
+			return faultfs.Fault{}
+		})
+		require.ErrorIs(t, f.s.Invalidate(testBlock(1, 10)), syscall.EIO)
+		require.ErrorIs(t, f.v.failureCause(), syscall.EIO)
+		f.requireSurvivesPowerFailure()
+
+		// The page cache still has the dropped bytes, as it would after a restart of the process.
+		f.faults.SetHook(nil)
+		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/v"}))
+		require.Empty(t, f.listSegmentSizes())
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestStalledVolumeWithWALCanBeRemoved(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/w"}))
+		release := make(chan struct{})
+		f.faults.SetHook(func(faultfs.Op) faultfs.Fault { return faultfs.Fault{Stall: release} })
+		require.NoError(t, f.s.RemoveVolume("/v"))
+		f.requireSurvivesPowerFailure()
+		close(release)
+		synctest.Wait()
+		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/v"}))
+		require.NoError(t, f.s.Verify(t.Context(), 1))
+	})
+}
+
+func TestWALRefusesBytesThatFailTheirChecksums(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		w := f.createAndSync(2, 600)
+		corruptByte(t, f.mem, f.v.dataPath(2, inRBW), 10)
+		f.faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Sync && strings.Contains(op.Name, "blk_")
+		}))
+		require.ErrorIs(t, f.finalizeReplica(w), syscall.EIO)
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestWritesAndDeletionsDoNotNeedWALSpace(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Write && strings.Contains(op.Name, "wal_")
+		}))
+		require.NoError(t, f.writeFinalizedBlock(f.s, 2, 10, 900))
+		f.createAndSync(3, 900)
+		f.requireSurvivesPowerFailure()
+		require.NoError(t, f.s.Invalidate(testBlock(1, 10)))
+		_, found := openTestStore(t, testConfig(f.cloneAfterKill(), "/v")).Get(1)
+		require.False(t, found, "replay has resurrected a deleted replica")
+	})
+}
+
+func TestWALReplayKeepsFlushedBytesAfterKill(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		w := f.createAndSync(2, 600)
+		for _, length := range []int64{700, 2000} {
+			require.NoError(t, f.writeReplicaToLength(w, length))
+			f.blocks[2].synced = length
+			require.NoError(t, f.verifyBlocksAfterCrash(f.cloneAfterKill()))
+		}
+	})
+}
+
+func TestWALIsEmptyWhenIdleAndGoneAfterRemovalOrClose(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		waitForIdleCheckpoint()
+		require.Equal(t, []int64{0, 0}, f.listSegmentSizes())
+		f.requireSurvivesPowerFailure()
+
+		f.createAndSync(2, 600)
+		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/w"}))
+		require.NoError(t, f.s.RemoveVolume("/v"))
+		require.Empty(t, f.listSegmentSizes())
+		f.requireSurvivesPowerFailure()
+
+		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/v"}))
+		require.NoError(t, f.s.RemoveVolume("/w"))
+		f.createAndSync(3, 600)
+		require.Len(t, f.listSegmentSizes(), 2)
+		require.NoError(t, f.s.Close())
+		require.Empty(t, f.listSegmentSizes())
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestDamagedWALLosesOnlyTheDamagedRecord(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.writeFinalizedBlock(f.s, 2, 10, 1300))
+		name, _ := f.readActiveSegment()
+		for at := range int64(walHeaderSize + 1) {
+			for _, lost := range []dfs.BlockID{1, 2} {
+				// The power failure has kept the replicas' names and sizes, but not their bytes.
+				disk := f.cloneAfterKill()
+				publishBytes(t, disk, f.v.dataPath(1, inFinalized), make([]byte, 1300))
+				publishBytes(t, disk, f.v.dataPath(2, inFinalized), make([]byte, 1300))
+				corruptByte(t, disk, name, int64(lost-1)*walPageSize+at)
+				s := openTestStore(t, testConfig(disk, "/v"))
+				require.NoError(t, s.Verify(t.Context(), 3-lost))
+				isLast := lost == 2
+				require.Equal(t, isLast, s.Volumes()[0].Quarantined == 0, "a torn tail is no corruption")
+				require.Len(t, s.CorruptReplicas(), 1)
+				require.Error(t, s.Verify(t.Context(), lost))
+			}
+		}
+	})
+}
+
+func TestOutdatedWALIsNotReplayed(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		name, old := f.readActiveSegment()
+
+		// After a kill, Hadoop runs on the volume and deletes the replica.
+		disk := f.cloneAfterKill()
+		version, err := readPropertiesFile(disk, "/v/current/VERSION")
+		require.NoError(t, err)
+		delete(version, featureLevelProperty)
+		publishBytes(t, disk, "/v/current/VERSION", append([]byte("#date\n"), version.encode()...))
+		require.NoError(t, disk.Remove(f.v.dataPath(1, inFinalized)))
+		require.NoError(t, disk.Remove(f.v.metaPath(1, 10, inFinalized)))
+		state := openTestStore(t, testConfig(disk, "/v")).Volumes()[0]
+		require.Zero(t, state.Replicas)
+		require.Equal(t, 1, state.Quarantined)
+
+		// A discarded segment comes back after an append.
+		w, err := f.s.Append(testBlock(1, 10), 11, 1300)
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(f.writeReplicaToLength(w, 2000), f.finalizeReplica(w)))
+		publishBytes(t, f.mem, name, old)
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+// Writers, recoveries and the checkpoints of a small log run concurrently.
+func TestWALUnderConcurrentChanges(t *testing.T) {
+	disk := vfs.NewMem()
+	s := openTestStore(t, testConfig(disk, "/v"))
+	s.EnableWAL(8 * walPageSize)
+	o := &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: []string{"/v"}}
+	require.NoError(t, o.runConcurrentWriters(8, func(own *crashOracle, i int) error {
+		for id := uint64(100*i + 1); id < uint64(100*i+20); id++ {
+			w, err := own.createReplica(s, id, 10, false)
+			if err != nil {
+				return err
+			}
+			err = errors.Join(own.writeReplicaToLength(w, 700), own.syncReplica(w),
+				own.writeReplicaToLength(w, 1500), own.finalizeReplica(w))
+			if err == nil && id%4 == 0 {
+				err = own.expectFinalizedAfterCrash(s.RecoverClose(testBlock(id, 10), 11, 1500))
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+	require.NoError(t, o.verifyBlocksAfterCrash(disk.CrashClone(vfs.Choice{})))
+}
+
+func TestFrozenWALIsReplayed(t *testing.T) {
+	salt := walSalt{1, 2, 3, 4, 5, 6, 7, 8}
+	data := bytes.Repeat([]byte("redoubt "), 150)
+	sum, err := newChunkChecksummer(dfs.ChecksumCRC32C, 512)
+	require.NoError(t, err)
+	var segment []byte
+	for i, rec := range []walRecord{
+		{id: 1, finalized: true, data: data, sums: chunkChecksums(data)},
+		{id: 2, data: data[:600], sums: chunkChecksums(data[:600])},
+		{id: 2, offset: 600, data: data[600:], sums: chunkChecksums(data[512:])},
+	} {
+		rec.genStamp, rec.sum = 10, sum
+		segment = append(segment, make([]byte, i*walPageSize-len(segment))...)
+		segment = rec.appendTo(segment, salt, i)
+	}
+	frozen := golden.ReadOrCreateFrozenFile(t, "testdata/wal-v1.bin", segment)
+	require.Equal(t, frozen, segment)
+
+	cfg := testConfig(vfs.NewMem(), "/v")
+	require.NoError(t, openTestStore(t, cfg).Close())
+	publishBytes(t, cfg.FS, blockPoolDir("/v", cluster.PoolID)+"/wal_0102030405060708", frozen)
+	s := openTestStore(t, cfg)
+	for id, state := range map[dfs.BlockID]dfs.ReplicaState{1: dfs.ReplicaFinalized, 2: dfs.ReplicaRWR} {
+		x, _ := s.Get(id)
+		require.Equal(t, state, x.State)
+		got, err := readRange(s, x.Block, 0, x.Block.Length)
+		require.NoError(t, err)
+		require.Equal(t, data, got)
+	}
+}
+
+// BenchmarkDurableWrite writes replicas of 4 KiB, or syncs after every 1,000 bytes, with and without
+// the log. The time includes all checkpoints.
+func BenchmarkDurableWrite(b *testing.B) {
+	for _, kind := range []string{"replica", "hsync"} {
+		for _, writers := range []int{1, 16} {
+			for _, useWAL := range []bool{false, true} {
+				b.Run(fmt.Sprintf("%s/writers=%d/wal=%t", kind, writers, useWAL), func(b *testing.B) {
+					s := openTestStore(b, testConfig(vfs.OS(), b.TempDir()))
+					if useWAL {
+						s.EnableWAL(0)
+					}
+					b.ResetTimer()
+					runDurableWrites(b, s, writers, kind == "hsync")
+					require.NoError(b, s.Close())
+				})
+			}
+		}
+	}
+}
+
+func runDurableWrites(b *testing.B, s *Store, writers int, hsync bool) {
+	var next atomic.Uint64
+	var all sync.WaitGroup
+	for range writers {
+		all.Go(func() {
+			var w *Writer
+			for i, n := 0, next.Add(1); n <= uint64(b.N); i, n = i+1, next.Add(1) {
+				if !hsync {
+					writeReplica(b, s, n, 1, sourceData[:4096])
+					continue
+				}
+				at := i % 1000 * 1000
+				if at == 0 {
+					var err error
+					w, err = s.Create(CreateOptions{Block: testBlock(n, 1)})
+					require.NoError(b, err)
+				}
+				assert.NoError(b, writePackets(w, sourceData[:at+1000], at-at%512, 2048))
+				assert.NoError(b, w.Sync())
+			}
+		})
+	}
+	all.Wait()
+}
