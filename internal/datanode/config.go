@@ -119,6 +119,8 @@ type Limits struct {
 	// Rebuilds limits concurrent parity encoding, reconstruction and parity scrub tasks. The
 	// default is 8, as in HDFS; lower values leave the network underused.
 	Rebuilds int
+	// WALSegmentSize limits each of the two files of a volume's write-ahead log; default 16 MiB.
+	WALSegmentSize int64
 }
 
 // WithDefaults returns a copy of c with all defaults filled in.

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
 	"redoubt/vfs/faultfs"
@@ -23,11 +24,36 @@ func startNodeWithFaultyDisks(t *testing.T, nn *fakeNameNode) (*testDataNode, *f
 	return startTestDataNode(t, newTestDataNodeConfig(disks, nn.addr)), disks
 }
 
+// disableWAL makes the DataNodes that start from now on sync each replica's own files, so that a
+// single failed sync fails the write.
+func (nn *fakeNameNode) disableWAL() {
+	nn.updateStateAndWakeWaiters(func() { nn.level = feature.VolumeLog - 1 })
+}
+
+func TestWriteIsNotAckedIfNeitherWALNorFilesCanBeSynced(t *testing.T) {
+	for _, h := range []datatransfer.Header{{Sync: true}, {Last: true}} {
+		nn, _ := startCluster(t, 0)
+		n, disks := startNodeWithFaultyDisks(t, nn)
+		disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			holdsData := strings.Contains(op.Name, "/wal_") || strings.Contains(op.Name, "/blk_")
+			return op.Kind == faultfs.Sync && holdsData
+		}))
+		nodes := []*testDataNode{n}
+		q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
+		p := openPipeline(t, q, nodes)
+		p.sendAndAwaitAck(randomBytes(1024, 1))
+		p.sendPacket(nil, h)
+		var ack datatransfer.Ack
+		require.False(t, p.c.ReadAck(&ack) == nil && ack.AllSuccess(), "%+v", h)
+	}
+}
+
 // A write that must be durable gets no success if the sync fails. This also shows, without a race,
 // that the acknowledgement waits for the sync: an earlier one could not know of the failure.
 func TestWriteIsNotAckedIfItsSyncFails(t *testing.T) {
 	for _, kind := range []faultfs.Kind{faultfs.Sync, faultfs.SyncDir} {
 		nn, other := startCluster(t, 1)
+		nn.disableWAL()
 		n, disks := startNodeWithFaultyDisks(t, nn)
 		var armed atomic.Bool
 		disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
@@ -143,6 +169,7 @@ func TestVolumeRemovalDropsQueuedReports(t *testing.T) {
 func TestSmallBlockAndCopyFailIfTheirDiskFails(t *testing.T) {
 	for _, kind := range []faultfs.Kind{faultfs.Write, faultfs.Sync, faultfs.SyncDir} {
 		nn, other := startCluster(t, 1)
+		nn.disableWAL()
 		startFailingNode := func() *testDataNode {
 			n, disks := startNodeWithFaultyDisks(t, nn)
 			var written, failed atomic.Bool

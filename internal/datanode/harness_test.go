@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/feature"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
@@ -70,6 +72,7 @@ type fakeNameNode struct {
 	changed            chan struct{} // closed and replaced on every state change, to wake waiters
 	cluster            dfs.ClusterInfo
 	upgrade            *control.UpgradeStatus
+	level              feature.Level // 0 means feature.Latest
 	nodes              map[string]dfs.DatanodeID
 	registered         map[string]int // number of registrations, by DataNode UUID
 	reports            map[string]int // number of full block reports, by DataNode UUID
@@ -184,7 +187,8 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 	nn.updateStateAndWakeWaiters(func() {
 		reply.Active, reply.Epoch = !nn.standby, nn.epoch
 		reply.TxID = nn.txID
-		reply.Upgrade = nn.upgrade
+		reply.Upgrade = cmp.Or(nn.upgrade, &control.UpgradeStatus{})
+		reply.Level = cmp.Or(nn.level, feature.Latest)
 		nn.heartbeats++
 		nn.settledEpoch = q.SettledEpoch
 		if nn.registered[q.UUID] == 0 {

@@ -232,6 +232,7 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 		s.dn.stopWithError(errArrayDuringImport)
 		return interval
 	}
+	s.dn.enableWALIfAllowed(reply)
 	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	if s.processCommands(reply.Commands, reply.Active) {
 		return 0 // re-register immediately

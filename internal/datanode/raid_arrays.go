@@ -33,7 +33,8 @@ func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 		name := a.Name()
 		cfg := a.toRAIDArrayConfig(&dn.cfg)
 		cfg.OnEvent = func(e array.Event) { dn.handleRAIDArrayEvent(name, e) }
-		v := blockstore.VolumeConfig{Dir: "/", Type: a.Type, Name: name}
+		// An array never overwrites in place, so each commit to a log would rewrite a stripe.
+		v := blockstore.VolumeConfig{Dir: "/", Type: a.Type, Name: name, NoWAL: true}
 		arr, err := array.Open(cfg)
 		switch {
 		case errors.Is(err, array.ErrLost):

@@ -107,6 +107,7 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 		FailedVolumesTolerated: dn.cfg.FailedVolumesTolerated,
 		LocalReaders:           dn.localReaders(),
 		OnCorrupt:              dn.onCorruptReplica, OnTruncated: dn.onReplicaTruncated, OnVolumeFailed: dn.onVolumeFailed,
+		OnWALError: func(err error) { dn.cfg.Log.Error("write-ahead log error", "err", err) },
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("datanode: open volumes: %w", err), dn.closeRAIDArrays())

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/feature"
+	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -75,5 +76,13 @@ func (dn *DataNode) raiseFeatureLevel(level feature.Level) error {
 		if uint32(level) <= known || dn.upgrade.level.CompareAndSwap(known, uint32(level)) {
 			return nil
 		}
+	}
+}
+
+// enableWALIfAllowed turns on the volumes' write-ahead logs once the active NameNode reports that
+// neither an older release nor Hadoop can get the volumes back. They would not replay the logs.
+func (dn *DataNode) enableWALIfAllowed(reply *control.HeartbeatReply) {
+	if reply.Level >= feature.VolumeLog && reply.Upgrade != nil && !reply.Upgrade.Imported {
+		dn.state.store.EnableWAL(dn.cfg.Limits.WALSegmentSize)
 	}
 }

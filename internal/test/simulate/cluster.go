@@ -255,7 +255,7 @@ func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {
 		Address:   dfs.DatanodeID{Host: p.Name},
 		Dial:      proc.host.Dial,
 		Data:      datanode.SecurityConfig{Tokens: c.cfg.BlockTokens},
-		Limits:    datanode.Limits{ScrubPeriod: c.cfg.ScrubPeriod},
+		Limits:    datanode.Limits{ScrubPeriod: c.cfg.ScrubPeriod, WALSegmentSize: walSegmentSize},
 		OnCommand: func(epoch uint64, cmd dfs.Command) { c.beforeCommand(proc, epoch, cmd) },
 
 		FailedVolumesTolerated: -1,

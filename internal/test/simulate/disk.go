@@ -19,6 +19,10 @@ type Disk struct {
 	lost   bool
 	serial int      // number of times that the disk was replaced by an empty one
 	backup *vfs.Mem // the contents at the last call of Cluster.ReplaceLost, or nil
+	// unreplayed lists the segments of the volume's write-ahead log when mem was last replaced, as
+	// by a power failure. While they exist, the replicas' files may lack their records.
+	unreplayed  []string
+	lostRecords []lostRecord
 }
 
 // newDisks returns a node's empty disks, for the directories base, base2, base3 and so on.
@@ -76,6 +80,7 @@ func (d *Disk) setContents(mem *vfs.Mem) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mem = mem
+	d.unreplayed = listWALSegments(mem, d.Dir)
 }
 
 // losePower simulates a power failure of the disk. If choice is a multiple of 16, all unsynced
@@ -85,6 +90,7 @@ func (d *Disk) losePower(choice uint64) {
 	defer d.mu.Unlock()
 	choices := d.mem.Choices(16, choice)
 	d.mem = d.mem.CrashClone(choices[choice%uint64(len(choices))])
+	d.unreplayed = listWALSegments(d.mem, d.Dir)
 }
 
 // erase empties the disk. If lost is true, the disk has failed permanently; otherwise it works.

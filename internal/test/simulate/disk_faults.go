@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -84,7 +85,8 @@ func isEditLog(name string) bool { return strings.HasPrefix(path.Base(name), "ed
 // isStripeUnitFile reports whether a file holds stripe units of a RAID-5 array.
 func isStripeUnitFile(name string) bool { return strings.Contains(name, "/o/") }
 
-// holdsData reports whether a file holds replicas, checksums, stripe units, edits or an fsimage.
+// holdsData reports whether a file holds replicas, their checksums or log records, stripe units,
+// edits or an fsimage.
 func holdsData(name string) bool {
 	base := path.Base(name)
 	if strings.HasSuffix(base, ".corrupt") || strings.HasSuffix(base, ".stale") ||
@@ -92,7 +94,7 @@ func holdsData(name string) bool {
 		return false // quarantined files are no longer in use
 	}
 	return strings.HasPrefix(base, "blk_") || strings.HasPrefix(base, "fsimage_") ||
-		isEditLog(name) || isStripeUnitFile(name)
+		isEditLog(name) || isStripeUnitFile(name) || isWALSegment(name)
 }
 
 // holdsDataOrState is like holdsData, but also matches watermark files, Raft vote files and the
@@ -215,7 +217,10 @@ func isDataWrite(op faultfs.Op) bool { return op.Kind == faultfs.Write && holdsD
 func loseWrite(in *injection, role nodeRole) {
 	in.interceptOneDiskOp(role, isDataWrite, func(d *Disk, op faultfs.Op) diskOutcome {
 		in.c.reportDamage(d, op.Name)
-		return diskOutcome{divert: func([]byte) { in.restartToDetectCorruption(d.Node) }}
+		return diskOutcome{divert: func(data []byte) {
+			in.c.recordLostLogRecords(d, op.Name, data, nil)
+			in.restartToDetectCorruption(d.Node)
+		}}
 	})
 }
 
@@ -224,6 +229,7 @@ func misdirectWrite(in *injection, role nodeRole) {
 	in.interceptOneDiskOp(role, isDataWrite, func(d *Disk, op faultfs.Op) diskOutcome {
 		in.c.reportDamage(d, op.Name)
 		return diskOutcome{divert: func(data []byte) {
+			in.c.recordLostLogRecords(d, op.Name, data, nil)
 			in.corruptRandomFile(d, holdsData, func(in *injection, contents []byte) []byte {
 				copy(contents[in.pickSector(contents):], data)
 				return contents
@@ -304,7 +310,9 @@ func (in *injection) corruptRandomFile(d *Disk, match func(string) bool, corrupt
 	}
 	in.reportInjected("%v %s", d.Node, name)
 	in.c.reportDamage(d, name)
-	err = rewriteChangedSectors(mem, name, old, corrupt(in, slices.Clone(old)))
+	changed := corrupt(in, slices.Clone(old))
+	in.c.recordLostLogRecords(d, name, old, changed)
+	err = rewriteChangedSectors(mem, name, old, changed)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node may just have removed the file
 		in.c.recordFailure(fmt.Errorf("corrupt %s on %v: %w", name, d.Node, err))
 	}
@@ -378,21 +386,28 @@ func revertDisk(in *injection, d *Disk) {
 }
 
 // loseSyncedTail cuts the power of all DataNodes. One disk has lied about its syncs, and loses the
-// ends of the replicas that were being written. Internal blocks are spared: they are synced only
-// when they are finished, and the power failure may leave their group with none to spare.
+// ends of its write-ahead log and of the replicas that were being written. Internal blocks are
+// spared: they are synced only when they are finished, and the power failure may leave their group
+// with none to spare.
 func loseSyncedTail(in *injection) {
-	isOpenReplica := func(name string) bool {
-		file, ok := parseReplicaPath(name)
-		return ok && !file.finalized && file.genStamp == 0 && !file.id.IsStriped()
+	listTargets := func(d *Disk) []string {
+		return d.listFiles(func(name string) bool {
+			if isWALSegment(name) {
+				ids := slices.Collect(maps.Keys(readLoggedWrites(d.Current(), []string{name})))
+				return len(ids) > 0 && !slices.ContainsFunc(ids, dfs.BlockID.IsStriped)
+			}
+			file, ok := parseReplicaPath(name)
+			return ok && !file.finalized && file.genStamp == 0 && !file.id.IsStriped()
+		})
 	}
 	var disks []*Disk
 	for _, n := range in.c.DataNodes {
 		defer in.onEnd(in.powerOff(n))
 		disks = append(disks, n.Disks...)
 	}
-	disks = slices.DeleteFunc(disks, func(d *Disk) bool { return d.listFiles(isOpenReplica) == nil })
+	disks = slices.DeleteFunc(disks, func(d *Disk) bool { return listTargets(d) == nil })
 	if d := pickOne(in, disks); d != nil {
-		for _, name := range d.listFiles(isOpenReplica) {
+		for _, name := range listTargets(d) {
 			in.corruptRandomFile(d, func(other string) bool { return other == name }, truncateAtRandomOffset)
 		}
 	}

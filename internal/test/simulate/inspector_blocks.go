@@ -172,7 +172,8 @@ func storedBlockOfReplica(b *dfs.BlockHealth, r dfs.ReplicaHealth) dfs.Block {
 // after a power failure. It returns false for a replica that a fault has destroyed.
 func (in *Inspector) hasUnsyncedReplicaLocked(n *Node, b dfs.Block) bool {
 	covers := func(r diskReplica) bool { return r.hasAllBytesOf(b) }
-	if b.Length == 0 {
+	hasLostRecord := func(d *Disk) bool { return d.hasLostLogRecord(b.ID) }
+	if b.Length == 0 || slices.ContainsFunc(n.Disks, hasLostRecord) {
 		return false
 	}
 	if !in.hasArrays() {

@@ -68,6 +68,12 @@ func (in *Inspector) recordStart(n *Node) {
 			for _, v := range in.volumeViewsLocked(n, currentState) {
 				state.epochAtStart = max(state.epochAtStart, v.readEpoch())
 				state.openAtStart = append(state.openAtStart, v.listReplicaFiles(v.pool+"/rbw")...)
+				for id, writes := range v.logged {
+					if !slices.ContainsFunc(v.readReplicas(id), func(r diskReplica) bool { return r.finalized }) {
+						file := replicaFile{id: id, genStamp: writes[0].genStamp}
+						state.openAtStart = append(state.openAtStart, file)
+					}
+				}
 			}
 		}
 	})

@@ -120,6 +120,7 @@ type volumeView struct {
 	pool     string       // the directory that holds finalized/ and rbw/
 	listings map[string][]vfs.Entry
 	replicas map[dfs.BlockID][]diskReplica
+	logged   map[dfs.BlockID][]loggedWrite // the records of the write-ahead log that count
 }
 
 // openVolumeView opens a volume for inspection. A RAID-5 array is opened on copies of its disks,
@@ -148,8 +149,11 @@ func openVolumeView(disks []*Disk, state diskState, poolID string) *volumeView {
 		}
 	case state == durableState:
 		v.fs = disks[0].CloneDurable()
+		v.logged = readLoggedWrites(v.fs, listWALSegments(v.fs, v.root))
 	default:
+		// A running DataNode reads only the replicas' files, so its log must not hide their damage.
 		v.fs = v.versions[0].mem
+		v.logged = readLoggedWrites(v.fs, disks[0].listUnreplayedSegments())
 	}
 	v.pool = path.Join(v.root, "current", poolID, "current")
 	return v
@@ -216,6 +220,17 @@ func (v *volumeView) readReplicas(id dfs.BlockID) []diskReplica {
 			}
 		}
 	}
+	if writes := v.logged[id]; writes != nil { // replay creates the files that are missing
+		stamp := writes[0].genStamp
+		name := v.pool + "/rbw/" + prefix
+		if dataFiles == nil {
+			dataFiles = []replicaFile{{path: name, id: id}}
+		}
+		if !slices.ContainsFunc(metaFiles, func(f replicaFile) bool { return f.genStamp == stamp }) {
+			name = fmt.Sprintf("%s_%d.meta", name, stamp)
+			metaFiles = append(metaFiles, replicaFile{path: name, id: id, genStamp: stamp})
+		}
+	}
 	for _, data := range dataFiles {
 		for _, meta := range metaFiles {
 			replicas = append(replicas, v.readReplica(data, meta))
@@ -240,6 +255,13 @@ func (v *volumeView) readReplica(dataFile, metaFile replicaFile) diskReplica {
 	}
 	data, dataErr := vfs.ReadFile(v.fs, dataFile.path, maxFileSize)
 	meta, metaErr := vfs.ReadFile(v.fs, metaFile.path, maxFileSize)
+	for _, w := range v.logged[r.id] {
+		if w.genStamp == r.genStamp {
+			data, meta = w.apply(data, meta)
+			dataErr, metaErr = nil, nil
+			r.finalized = r.finalized || w.finalized
+		}
+	}
 	var tail []byte
 	if !r.finalized {
 		// Most replicas have no .tail file.

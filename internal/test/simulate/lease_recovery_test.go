@@ -243,6 +243,7 @@ func findReplica(t *testing.T, disk *vfs.Mem, dirName string) string {
 // deleteReplicas restarts the given DataNodes after deleting their replica from the directory
 // dirName.
 func (f *recoveryFixture) deleteReplicas(dirName string, parties ...*Node) {
+	time.Sleep(3 * time.Second) // until its checkpoint, the write-ahead log would restore the replica
 	f.killNodes(parties...)
 	for _, p := range parties {
 		i := slices.Index(f.DataNodes, p)
