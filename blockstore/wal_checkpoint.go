@@ -101,7 +101,7 @@ func (l *wal) checkpointSpare(shrink bool) error {
 	}
 	if err != nil {
 		err = &dfs.Error{Kind: dfs.Other, Op: "checkpoint the log of", Path: l.v.name, Err: err}
-		if !isDiskFull(err) && !isOutOfDescriptors(err) {
+		if !isOutOfResources(err) {
 			l.s.failVolume(l.v, err)
 		}
 		return err
@@ -235,17 +235,18 @@ func (l *wal) syncUnfinalizedReplicaLocked(r *replica) error {
 }
 
 // syncReplicaDirs syncs the directories of logged replicas. Names cannot be written again like
-// bytes, so a failed sync fails the volume, whose log then stays.
+// bytes, so a failed sync fails the volume, whose log then stays. A full disk is the exception,
+// as in handleIOError: the disks of all replicas can fill up together.
 func (l *wal) syncReplicaDirs(dirs map[string]bool) error {
 	err := l.v.syncExistingDirs(dirs)
-	if err != nil && !isOutOfDescriptors(err) {
+	if err != nil && !isOutOfResources(err) {
 		l.s.failVolume(l.v, err)
 	}
 	return err
 }
 
-func isOutOfDescriptors(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+func isOutOfResources(err error) bool {
+	return isDiskFull(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
 // handleFailedSyncLocked records that a checkpoint has failed to sync a replica. Its writer fails
