@@ -102,7 +102,10 @@ docs-generate:       ## regenerate the pages of docs/reference that are derived 
 	go test ./internal/config -run TestSettingsDocIsUpToDate -update
 	go test ./internal/minicluster -run MetricsDoc -update
 
-compare:             ## record a new run of fs redundancy for the README and the docs; needs an idle machine
+compare: build       ## measure against Hadoop, SeaweedFS and MinIO; ARGS=--record updates the docs, ARGS=--help lists options
+	go run ./internal/test/compare $(ARGS)
+
+redundancy:          ## record a new run of fs redundancy for the README and the docs; needs an idle machine
 	go run ./cmd/fs redundancy --repeat 3 --no-model --out bin/redundancy
 	cp bin/redundancy/results.json internal/lab/redundancy/report/testdata
 	go run ./cmd/fs redundancy tasks --out bin/redundancy

@@ -77,8 +77,6 @@ func (p *miniclusterProcess) stop() error {
 // benchResult is the output of the "fs bench" command for one operation.
 type benchResult struct {
 	Op                  string
-	PerSecond           float64
-	P99Nanos            float64 // 99th percentile latency of one call
 	ServerCPUNanosPerOp float64
 }
 
@@ -86,20 +84,18 @@ type benchResults []benchResult
 
 func median(list []float64) float64 { return slices.Sorted(slices.Values(list))[len(list)/2] }
 
-// medians returns the median rate, p99 latency and CPU time of op, and the number of samples.
-func (r benchResults) medians(op string) (result benchResult, samples int) {
-	var rate, last, used []float64
+// medianCPU returns the median CPU time of op in microseconds, and the number of samples.
+func (r benchResults) medianCPU(op string) (micros float64, samples int) {
+	var used []float64
 	for _, x := range r {
 		if x.Op == op {
-			rate = append(rate, x.PerSecond)
-			last = append(last, x.P99Nanos)
-			used = append(used, x.ServerCPUNanosPerOp)
+			used = append(used, x.ServerCPUNanosPerOp/1e3)
 		}
 	}
-	if len(rate) == 0 {
-		return result, 0
+	if len(used) == 0 {
+		return 0, 0
 	}
-	return benchResult{op, median(rate), median(last), median(used)}, len(rate)
+	return median(used), len(used)
 }
 
 // runFsBenchWorkload runs "fs bench" against the servers at uri. All server versions are measured
@@ -161,12 +157,12 @@ func compareVersions(ctx context.Context, oldAndNewBinaries [2]string, ops []str
 	}
 	result := map[string]cpuComparison{}
 	for _, op := range ops {
-		before, n := all[0].medians(op)
-		now, m := all[1].medians(op)
+		before, n := all[0].medianCPU(op)
+		now, m := all[1].medianCPU(op)
 		if n != roundsPerAttempt || m != roundsPerAttempt {
 			return nil, fmt.Errorf("fs bench did not report the cost of %s", op)
 		}
-		result[op] = cpuComparison{before.ServerCPUNanosPerOp / 1e3, now.ServerCPUNanosPerOp / 1e3}
+		result[op] = cpuComparison{before, now}
 	}
 	return result, nil
 }

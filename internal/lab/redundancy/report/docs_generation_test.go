@@ -16,7 +16,7 @@ import (
 const repositoryRoot = "../../../../"
 
 // The verdict, tables and chart in the README and in docs/concepts/redundancy.md must be those of
-// the run in testdata/results.json. "make compare" records a new run, and -update rewrites them.
+// the run in testdata/results.json. "make redundancy" records a new run; -update rewrites them.
 func TestRedundancyDocIsUpToDate(t *testing.T) {
 	data, err := os.ReadFile("testdata/results.json")
 	require.NoError(t, err)

@@ -1,0 +1,145 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// suite is a list of benchmarks that share running servers.
+type suite struct {
+	replicas   int  // also the number of DataNodes
+	countSyncs bool // run the servers under strace, and measure syncs instead of CPU time
+	benchmarks []benchmark
+}
+
+// benchmark is one case of the comparison, and one row of a table.
+type benchmark struct {
+	name    string // TABLE/WORKLOAD/CLIENTS
+	title   string // ends with the unit in parentheses, unless that is the table's
+	clients int
+	others  []string // the systems that Redoubt is compared with
+
+	workload workload
+	javaOp   string      // an operation of Workloads.java, instead of workload
+	floor    []floorStep // if set, the floor is measured too
+
+	large        bool // uses the large file, and counts MB instead of operations
+	nameNodeOnly bool // excludes the DataNodes' CPU time
+	extraWarmUp  int  // additional shares of the warm-up, for slow operations
+}
+
+func (b benchmark) uses(system string) bool {
+	if system == floor {
+		return b.floor != nil
+	}
+	return system == redoubt || slices.Contains(b.others, system)
+}
+
+// label returns the title without its unit, and with the number of clients if there are several.
+func (b benchmark) label() string {
+	title := strings.Split(b.title, " (")[0]
+	if b.clients == 1 {
+		return title
+	}
+	return fmt.Sprintf("%s, %d clients", title, b.clients)
+}
+
+// expand returns a named copy of b for each number of clients.
+func (b benchmark) expand(name, title string, clients ...int) (all []benchmark) {
+	for _, n := range clients {
+		b.name = fmt.Sprint(name, "/", n)
+		b.title = title
+		b.clients = n
+		all = append(all, b)
+	}
+	return all
+}
+
+var (
+	onlyHadoop = []string{hadoop}
+	readPeers  = []string{seaweed, minio}
+	writePeers = []string{seaweedSync, seaweed, minio}
+)
+
+var suites = []suite{
+	{replicas: 3, benchmarks: slices.Concat(nameNodeBenchmarks, listBenchmarks, javaBenchmarks)},
+	{replicas: 1, benchmarks: peerBenchmarks},
+	{replicas: 1, benchmarks: syncBenchmarks, countSyncs: true},
+}
+
+func withJava(op string, extraWarmUp int, steps ...floorStep) benchmark {
+	return benchmark{others: onlyHadoop, javaOp: op, extraWarmUp: extraWarmUp, floor: steps}
+}
+
+func withJavaLarge(op string) benchmark {
+	return benchmark{others: onlyHadoop, javaOp: op, large: true}
+}
+
+func onNameNode(w workload, steps ...floorStep) benchmark {
+	return benchmark{others: onlyHadoop, workload: w, nameNodeOnly: true, floor: steps}
+}
+
+// The large write comes last, because its replaced blocks are deleted in the background.
+var javaBenchmarks = slices.Concat(
+	withJava("write", 10, editStep, editStep, blockStep, editStep).
+		expand("java/write", "Write 4 KiB files", 1, 16),
+	withJava("hsync", 2, packetStep).expand("java/hsync", "hsync 1,000 bytes", 1, 16),
+	withJava("hflush", 1).expand("java/hflush", "hflush 1,000 bytes", 1),
+	withJava("read", 2).expand("java/read", "Read 4 KiB files", 1, 16),
+	withJava("stat", 0).expand("java/stat", "stat", 1),
+	withJava("list", 0).expand("java/list", "List with locations (files)", 1),
+	withJavaLarge("pread").expand("java/pread", "Random 64 KiB reads (MB)", 1),
+	withJavaLarge("read").expand("java/read-large", "Read 128 MiB over TCP (MB)", 1),
+	withJavaLarge(shortCircuitOp).
+		expand("java/short-circuit", "Read 128 MiB by short circuit (MB)", 1),
+	withJavaLarge("overwrite").expand("java/write-large", "Write 128 MiB (MB)", 1),
+)
+
+var nameNodeBenchmarks = slices.Concat(
+	onNameNode(makeDirs, editStep).expand("namenode/mkdirs", "mkdirs", 1, 64),
+	onNameNode(createEmptyFiles, editStep, editStep).
+		expand("namenode/create", "create and complete", 1),
+	onNameNode(changeOwnFile(toggleMode), editStep).expand("namenode/chmod", "chmod", 1, 64),
+	onNameNode(changeOwnFile(toggleName), editStep).expand("namenode/rename", "rename", 1, 64),
+	onNameNode(deleteFiles, editStep).expand("namenode/delete", "delete", 1),
+	onNameNode(statFiles).expand("namenode/stat", "stat", 1, 64),
+)
+
+var listBenchmarks = slices.Concat(
+	onNameNode(listing{files: emptyFiles}.setUp).
+		expand("list/uncached", "List 64 directories, uncached", 1, 16),
+	onNameNode(listing{files: emptyFiles, decode: true}.setUp).
+		expand("list/decoded", "List 64 directories, uncached, decoded", 1),
+	onNameNode(listing{files: smallFiles, cached: true}.setUp).
+		expand("list/cached", "List 3 directories, cached", 1),
+	onNameNode(listing{files: smallFiles}.setUp).
+		expand("list/plain", "List 3 directories, uncached", 1),
+	onNameNode(listing{files: smallFiles, locations: true}.setUp).
+		expand("list/locations", "List 3 directories, with locations", 1),
+)
+
+var peerBenchmarks = slices.Concat(
+	benchmark{others: writePeers, workload: writeSmallFiles,
+		floor: []floorStep{blockStep, editStep}}.
+		expand("peers/write", "Write 4 KiB files", 1, 16, 64),
+	benchmark{others: readPeers, workload: readFiles}.
+		expand("peers/read", "Read 4 KiB files", 1, 64),
+	benchmark{others: readPeers, workload: statFiles}.expand("peers/stat", "stat", 1, 64),
+	benchmark{others: readPeers, workload: readFiles, large: true}.
+		expand("peers/read-large", "Read 128 MiB (MB)", 1),
+	benchmark{others: writePeers, workload: writeLargeFile, large: true}.
+		expand("peers/write-large", "Write 128 MiB (MB)", 1),
+)
+
+var syncBenchmarks = slices.Concat(
+	benchmark{others: writePeers, workload: writeSmallFiles}.
+		expand("syncs/write", "4 KiB file, Go client", 1, 16),
+	benchmark{workload: writeWithShell}.expand("syncs/shell", "4 KiB file, `fs -put`", 1),
+	benchmark{others: onlyHadoop, workload: writeWithWebHDFS}.
+		expand("syncs/webhdfs", "4 KiB file, WebHDFS", 1),
+	withJava("write", 0).expand("syncs/java", "4 KiB file, Hadoop's client", 1),
+	withJava("hsync", 0).expand("syncs/hsync", "hsync, Hadoop's client", 1, 16),
+)

@@ -1,0 +1,251 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/internal/lab/redundancy/report"
+)
+
+// section is generated Markdown. Those with a title are also printed after a run.
+type section struct{ name, title, text string }
+
+func (r results) formatSections() []section {
+	const rates, cpu = ": per second (Redoubt's ratio)", ": µs of CPU time (Redoubt's ratio)"
+	return []section{
+		{"highlights", "", r.formatHighlights()},
+		{"conditions", "Conditions", r.formatConditions()},
+		{"systems", "Systems", r.formatSystems()},
+		{"java", "Hadoop's client" + rates, r.formatTable(javaBenchmarks, rate, true)},
+		{"java cpu", "Hadoop's client" + cpu, r.formatTable(javaBenchmarks, cost, true)},
+		{"namenode", "NameNode" + rates, r.formatTable(nameNodeBenchmarks, rate, true)},
+		{"namenode cpu", "NameNode" + cpu, r.formatTable(nameNodeBenchmarks, cost, true)},
+		{"list", "Listed files" + rates, r.formatTable(listBenchmarks, rate, true)},
+		{"list cpu", "Listed files" + cpu,
+			r.formatTable(listBenchmarks, cost, true) + r.formatLocationCost()},
+		{"peers", "One node" + rates, r.formatTable(peerBenchmarks, rate, true)},
+		{"peers cpu", "One node" + cpu, r.formatTable(peerBenchmarks, cost, true)},
+		{"syncs", "Syncs per operation", r.formatTable(syncBenchmarks, cost, false)},
+		{"losses", "Where Redoubt is slower", r.formatLosses()},
+	}
+}
+
+// generateDocs returns the up-to-date contents of the pages and charts, by file name.
+func (r results) generateDocs() (map[string][]byte, error) {
+	files := map[string][]byte{}
+	sections := r.formatSections()
+	for page, sections := range map[string][]section{
+		"README.md":                    sections[:1],
+		"docs/concepts/performance.md": sections,
+	} {
+		data, err := os.ReadFile(page)
+		if err != nil {
+			return nil, err
+		}
+		text := string(data)
+		for _, s := range sections {
+			begin := "<!-- begin generated " + s.name + " -->\n"
+			end := "<!-- end generated " + s.name + " -->"
+			before, rest, hasBegin := strings.Cut(text, begin)
+			_, after, hasEnd := strings.Cut(rest, end)
+			if !hasBegin || !hasEnd {
+				return nil, fmt.Errorf("%s lacks the markers of the section %q", page, s.name)
+			}
+			text = before + begin + "\n" + s.text + "\n" + end + after
+		}
+		files[page] = []byte(text)
+	}
+	for name, benchmarks := range map[string][]benchmark{
+		"performance-hadoop":   javaBenchmarks,
+		"performance-namenode": slices.Concat(nameNodeBenchmarks, listBenchmarks),
+		"performance-peers":    peerBenchmarks,
+	} {
+		files["docs/img/"+name+".svg"] = r.drawChart(name, benchmarks)
+	}
+	return files, nil
+}
+
+// formatNumber formats x with three significant digits, but at most two decimals.
+func formatNumber(x float64) string {
+	switch {
+	case x < 10 && x != math.Trunc(x):
+		return fmt.Sprintf("%.2f", x)
+	case x < 100:
+		return fmt.Sprintf("%.3g", x)
+	}
+	step := math.Pow10(int(math.Log10(x)) - 2)
+	s := strconv.Itoa(int(math.Round(x/step) * step))
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
+
+// formatMarkdown formats a table whose columns after the first textColumns hold numbers.
+func formatMarkdown(head []string, textColumns int, rows [][]string) string {
+	if len(rows) == 0 {
+		return ""
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "| %s |\n|%s%s\n", strings.Join(head, " | "),
+		strings.Repeat(" --- |", textColumns), strings.Repeat(" ---: |", len(head)-textColumns))
+	for _, row := range rows {
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
+	}
+	return b.String()
+}
+
+// formatTable formats the medians of m, with a column for each system.
+func (r results) formatTable(benchmarks []benchmark, m metric, withRatios bool) string {
+	var systems []string
+	for _, t := range systemTypes {
+		if slices.ContainsFunc(benchmarks, func(b benchmark) bool { return b.uses(t.name) }) {
+			systems = append(systems, t.name)
+		}
+	}
+	var rows [][]string
+	for _, b := range benchmarks {
+		c := r.find(b.name)
+		if c == nil {
+			continue
+		}
+		row := []string{b.title, strconv.Itoa(b.clients)}
+		for _, system := range systems {
+			cell := "-"
+			if c[system] != nil {
+				cell = formatNumber(median(c.values(system, m)))
+				if withRatios && system != redoubt {
+					cell += fmt.Sprintf(" (%.2fx)", median(c.ratios(system, m)))
+				}
+			} else if b.uses(system) {
+				cell = "skipped"
+			}
+			row = append(row, cell)
+		}
+		rows = append(rows, row)
+	}
+	return formatMarkdown(append([]string{"Workload", "Clients"}, systems...), 1, rows)
+}
+
+const smokeWarning = "These figures include a smoke test, and are not measurements."
+
+func (r results) hasSmokeTest() bool {
+	return slices.ContainsFunc(r, func(run *runResult) bool { return run.Smoke })
+}
+
+// formatHighlights formats the summary. Its cases are fixed, so that losses can't drop out.
+func (r results) formatHighlights() string {
+	names := []string{"java/write/1", "java/write/16", "java/hsync/1", "java/hsync/16",
+		"java/read/1", "java/stat/1", "java/read-large/1", "java/short-circuit/1",
+		"java/write-large/1"}
+	var rows [][]string
+	for _, b := range javaBenchmarks {
+		ratios := r.find(b.name).ratios(hadoop, rate)
+		if ratios != nil && slices.Contains(names, b.name) {
+			rows = append(rows, []string{b.label(), fmt.Sprintf("%.1fx", median(ratios))})
+		}
+	}
+	text := formatMarkdown([]string{"Workload", "Throughput relative to Hadoop"}, 1, rows)
+	if r.hasSmokeTest() {
+		return "**" + smokeWarning + "**\n\n" + text
+	}
+	return text
+}
+
+func (r results) formatConditions() string {
+	var rows [][]string
+	for i, run := range r {
+		cases := "All"
+		if i > 0 {
+			cases = "`" + strings.Join(slices.Sorted(maps.Keys(run.Cases)), "`, `") + "`"
+		} else if len(r) > 1 {
+			cases = "All but those below"
+		}
+		if run.Smoke {
+			cases += " (**smoke test**)"
+		}
+		rows = append(rows, []string{cases, run.Date, run.Versions[redoubt], run.FileSystem,
+			fmt.Sprintf("%.2f ms", run.SyncTime.Seconds()*1e3), strconv.Itoa(run.Cores),
+			fmt.Sprintf("%d × %d ms", run.Rounds, run.Turn.Milliseconds()),
+			fmt.Sprintf("%.0f s", run.WarmUp.Seconds())})
+	}
+	return formatMarkdown([]string{"Cases", "Date", redoubt, "File system", "Sync time", "Cores",
+		"Rounds", "JVM warm-up"}, 4, rows)
+}
+
+func (r results) formatSystems() string {
+	var rows [][]string
+	for _, t := range systemTypes {
+		var versions []string
+		for _, run := range r {
+			if v, ok := run.Versions[t.name]; ok && !slices.Contains(versions, v) {
+				versions = append(versions, v)
+			}
+		}
+		if versions != nil {
+			rows = append(rows,
+				[]string{t.name, strings.Join(versions, ", "), t.settings, t.durable})
+		}
+	}
+	head := []string{"System", "Version", "Settings", "Synced when a write returns"}
+	return formatMarkdown(head, len(head), rows)
+}
+
+func (r results) formatLocationCost() string {
+	plain := r.find("list/plain/1").values(redoubt, cost)
+	located := r.find("list/locations/1").values(redoubt, cost)
+	if plain == nil || located == nil {
+		return ""
+	}
+	return fmt.Sprintf("\nIn Redoubt, a listing with locations costs %.1f times as much as an "+
+		"uncached one without.\n", median(located)/median(plain))
+}
+
+// compareRates returns Redoubt's throughput relative to each other system that ran b.
+func (r results) compareRates(b benchmark) (all []report.Ratio) {
+	for _, system := range b.others {
+		if ratios := r.find(b.name).ratios(system, rate); ratios != nil {
+			all = append(all, report.Ratio{Label: b.label(), Series: system,
+				Value: median(ratios), Low: slices.Min(ratios), High: slices.Max(ratios)})
+		}
+	}
+	return all
+}
+
+// formatLosses lists every case in which another system has the higher throughput.
+func (r results) formatLosses() string {
+	var rows [][]string
+	all := slices.Concat(javaBenchmarks, nameNodeBenchmarks, listBenchmarks, peerBenchmarks)
+	for _, b := range all {
+		for _, x := range r.compareRates(b) {
+			if x.Value < 1 {
+				rows = append(rows, []string{x.Label, x.Series, fmt.Sprintf("%.2fx", x.Value),
+					fmt.Sprintf("%.2f to %.2f", x.Low, x.High)})
+			}
+		}
+	}
+	if rows == nil {
+		return "Redoubt was not slower in any measured case.\n"
+	}
+	head := []string{"Workload", "Faster system", "Ratio", "Range of rounds"}
+	return formatMarkdown(head, 2, rows)
+}
+
+func (r results) drawChart(name string, benchmarks []benchmark) []byte {
+	var ratios []report.Ratio
+	for _, b := range benchmarks {
+		ratios = append(ratios, r.compareRates(b)...)
+	}
+	title := "Redoubt's throughput divided by the other system's: median and range of the rounds."
+	if r.hasSmokeTest() {
+		title += " " + smokeWarning
+	}
+	return report.NewRatioChart(name, title, ratios).SVG()
+}

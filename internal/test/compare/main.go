@@ -1,0 +1,151 @@
+//go:build linux
+
+// Command compare measures Redoubt against Hadoop, SeaweedFS and MinIO, and generates the tables
+// and charts of docs/concepts/performance.md. It must run in the module's root directory.
+//
+// A benchmark is one workload on several systems. In each of its rounds, every system runs the
+// workload for one short turn. Ratios are computed within a round, so that a change in the
+// machine's speed affects both sides. A suite is a list of benchmarks that share running servers.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"time"
+
+	"github.com/spf13/pflag"
+)
+
+// options are the command's flags.
+type options struct {
+	dir, bin, cases     string
+	rounds              int
+	turn, warmUp        time.Duration
+	list, record, smoke bool
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil && !errors.Is(err, pflag.ErrHelp) {
+		fmt.Fprintln(os.Stderr, "compare:", err)
+		os.Exit(1)
+	}
+}
+
+func parseFlags(args []string) (o options, err error) {
+	flags := pflag.NewFlagSet("compare", pflag.ContinueOnError)
+	flags.StringVar(&o.dir, "dir", "bin", "store the data in `DIR`, on the disk to measure")
+	flags.StringVar(&o.bin, "bin", "bin", "`DIR` with Redoubt's programs")
+	flags.StringVar(&o.cases, "cases", "", "run only the cases whose names match `REGEXP`")
+	flags.IntVar(&o.rounds, "rounds", 7, "number of measured rounds")
+	flags.DurationVar(&o.turn, "turn", 250*time.Millisecond, "time for one system in one round")
+	flags.DurationVar(&o.warmUp, "warm-up", 150*time.Second, "total time to warm up Hadoop's JVMs")
+	flags.BoolVar(&o.list, "list", false, "list the cases and exit")
+	flags.BoolVar(&o.record, "record", false, "store the results and regenerate the documentation")
+	flags.BoolVar(&o.smoke, "smoke", false, "test this command with one tiny round and little data")
+	if err := flags.Parse(args); err != nil {
+		return o, err
+	}
+	if flags.NArg() > 0 {
+		return o, fmt.Errorf("unexpected argument %q: select cases with --cases", flags.Arg(0))
+	}
+	if o.rounds < 1 || o.turn <= 0 || o.warmUp < 0 {
+		return o, errors.New("--rounds and --turn must be positive, and --warm-up not negative")
+	}
+	if o.smoke {
+		o.rounds = 1
+		o.turn = 50 * time.Millisecond
+		o.warmUp = 0
+	}
+	if o.bin, err = filepath.Abs(o.bin); err != nil {
+		return o, err
+	}
+	o.dir, err = filepath.Abs(o.dir)
+	return o, err
+}
+
+// selectSuites returns the suites, reduced to the benchmarks whose names match pattern.
+func selectSuites(pattern string) ([]suite, error) {
+	re, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, fmt.Errorf("--cases: %w", err)
+	}
+	var selected []suite
+	for _, s := range suites {
+		all := s.benchmarks
+		s.benchmarks = nil
+		for _, b := range all {
+			if re.MatchString(b.name) {
+				s.benchmarks = append(s.benchmarks, b)
+			}
+		}
+		if len(s.benchmarks) > 0 {
+			selected = append(selected, s)
+		}
+	}
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("no case matches %q: --list shows the names", pattern)
+	}
+	return selected, nil
+}
+
+func run(ctx context.Context, args []string) error {
+	if len(args) == 3 && args[0] == floorCommand {
+		return serveFloor(args[1], args[2])
+	}
+	o, err := parseFlags(args)
+	if err != nil {
+		return err
+	}
+	selected, err := selectSuites(o.cases)
+	if err != nil {
+		return err
+	}
+	if o.list {
+		for _, s := range selected {
+			for _, b := range s.benchmarks {
+				fmt.Printf("%-28s %s\n", b.name, b.label())
+			}
+		}
+		return nil
+	}
+	stored, err := loadResults(resultsFile)
+	if err != nil {
+		return fmt.Errorf("%w: run this command in the repository's root directory", err)
+	}
+	current, err := inspectMachine(ctx, o)
+	if err != nil {
+		return err
+	}
+	installed, err := findTools(ctx, o.bin)
+	if err != nil {
+		return err
+	}
+	current.Versions = installed.versions
+	for _, s := range selected {
+		if ctx.Err() == nil {
+			r := &runner{options: o, suite: s, tools: installed}
+			err = errors.Join(err, r.runSuite(ctx, current))
+		}
+	}
+	for _, s := range (results{current}).formatSections() {
+		if s.title != "" && s.text != "" {
+			fmt.Printf("\n## %s\n\n%s", s.title, s.text)
+		}
+	}
+	for _, reason := range installed.skipped {
+		fmt.Println("\nSkipped", reason)
+	}
+	if o.record && ctx.Err() == nil {
+		err = errors.Join(err, stored.merge(current).record())
+	}
+	return errors.Join(err, ctx.Err())
+}

@@ -1,0 +1,261 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/node"
+)
+
+// Names of the systems, as they appear in results and tables.
+const (
+	redoubt     = "Redoubt"
+	hadoop      = "Hadoop"
+	seaweedSync = "SeaweedFS with fsync"
+	seaweed     = "SeaweedFS"
+	minio       = "MinIO"
+	floor       = "Floor"
+)
+
+// systemTypes lists the systems in the order of the tables' columns.
+var systemTypes = []struct {
+	name, settings, durable string
+	start                   func(*runner, context.Context, *system) error
+}{
+	{redoubt, "No audit log", "Name, data and checksums", (*runner).startRedoubt},
+	{hadoop, "No audit log, `dfs.datanode.synconclose=false` (the default)",
+		"Name only; data only after `hsync`", (*runner).startHadoop},
+	{seaweedSync, "Filer on LevelDB, `fsync=true`", "Data, but not the name or the volume's index",
+		(*runner).startSeaweed},
+	{seaweed, "Filer on LevelDB, defaults", "Nothing", (*runner).startSeaweed},
+	{minio, "One drive, unsigned requests", "The object's file, but not its directory entry",
+		(*runner).startMinIO},
+	{name: floor, start: (*runner).startFloor},
+}
+
+// socketPath is the DataNodes' socket for short-circuit reads. Servers and clients share a working
+// directory, and this name for it passes HDFS's checks of length and permissions wherever it is.
+const socketPath = "/proc/self/cwd/dn._PORT"
+
+// system is a set of running servers.
+type system struct {
+	name      string
+	dir       string // holds the data, the log and the traces
+	pids      []int  // the NameNode's comes first
+	traces    []string
+	addr      string   // the NameNode's RPC address
+	webAddr   string   // the NameNode's HTTP address
+	dataAddrs []string // the floor's data servers
+	connect   func() (store, error)
+	datasets  map[string]bool // those that have been written, by name
+}
+
+// straceArgs returns a command prefix that logs a program's syncs to file.
+func straceArgs(file string) []string {
+	return []string{"strace", "-f", "-qq", "--seccomp-bpf", "-o", file,
+		"-e", "signal=none", "-e", "trace=fsync,fdatasync,syncfs"}
+}
+
+// startServer starts one of the system's processes, with env added to its environment.
+func (r *runner) startServer(s *system, env []string, args ...string) error {
+	if r.countSyncs {
+		trace := filepath.Join(s.dir, fmt.Sprint("trace", len(s.traces)))
+		s.traces = append(s.traces, trace)
+		args = append(straceArgs(trace), args...)
+	}
+	log, err := os.OpenFile(s.dir+"/log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := r.newCommand(env, args...)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := r.processes.start(cmd); err != nil {
+		return err
+	}
+	s.pids = append(s.pids, cmd.Process.Pid)
+	return nil
+}
+
+// newCommand returns a command that ignores the user's Hadoop configuration and JVM options.
+func (r *runner) newCommand(env []string, args ...string) *exec.Cmd {
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir = r.workDir
+	cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR=", "GOGC=", "TMPDIR="+r.workDir,
+		"JAVA_OPTS=-Xmx2g -XX:-UsePerfData -Djava.io.tmpdir=. -Djava.library.path="+r.nativeDir)
+	cmd.Env = append(cmd.Env, env...)
+	return cmd
+}
+
+// waitUntilReady calls check until it succeeds. On a timeout, the error includes the system's log.
+func (s *system) waitUntilReady(ctx context.Context, check func() error) error {
+	for start := time.Now(); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+		err := check()
+		if err == nil {
+			return nil
+		}
+		if time.Since(start) > 3*time.Minute {
+			log, logErr := os.ReadFile(s.dir + "/log")
+			return errors.Join(fmt.Errorf("%w\n%s", err, log[max(0, len(log)-2000):]), logErr)
+		}
+	}
+	return ctx.Err()
+}
+
+// findFreePorts returns the first of n consecutive unused ports.
+func findFreePorts(n int) (first int, err error) {
+	for found := 0; found < n; found++ {
+		addr, err := node.FreeAddr() // returns ports in ascending order
+		if err != nil {
+			return 0, err
+		}
+		tcp, err := net.ResolveTCPAddr("tcp", addr)
+		if err != nil {
+			return 0, err
+		}
+		if tcp.Port != first+found {
+			first, found = tcp.Port, 0
+		}
+	}
+	return first, nil
+}
+
+func loopback(port int) string { return fmt.Sprint("127.0.0.1:", port) }
+
+// hdfsSettings returns the settings that Redoubt and Hadoop have in common.
+func (r *runner) hdfsSettings() []string {
+	settings := []string{fmt.Sprint("-Ddfs.replication=", r.replicas)}
+	if r.nativeDir != "" {
+		settings = append(settings,
+			"-Ddfs.client.read.shortcircuit=true", "-Ddfs.domain.socket.path="+socketPath)
+	}
+	return settings
+}
+
+func (r *runner) startRedoubt(ctx context.Context, s *system) error {
+	port, err := findFreePorts(2)
+	if err != nil {
+		return err
+	}
+	start := func(program string, args ...string) error {
+		command := append([]string{filepath.Join(r.bin, program), "run", "--log-level=warn",
+			"-Dfs.defaultFS=hdfs://" + loopback(port)}, r.hdfsSettings()...)
+		return r.startServer(s, nil, append(command, args...)...)
+	}
+	err = start("namenode", "--format-if-empty", "--audit-log=none",
+		"-Ddfs.namenode.name.dir="+s.dir+"/name", "-Ddfs.namenode.http-address="+loopback(port+1))
+	for i := range r.replicas {
+		err = errors.Join(err, start("datanode",
+			fmt.Sprintf("-Ddfs.datanode.data.dir=%s/data%d", s.dir, i),
+			"-Ddfs.datanode.address=127.0.0.1:0", "-Ddfs.datanode.http.address=127.0.0.1:0",
+			"-Ddfs.datanode.ipc.address=127.0.0.1:0"))
+	}
+	if err != nil {
+		return err
+	}
+	return r.waitForDataNodes(ctx, s, port)
+}
+
+func (r *runner) startHadoop(ctx context.Context, s *system) error {
+	port, err := findFreePorts(10 * (r.replicas + 1))
+	if err != nil {
+		return err
+	}
+	args := []string{r.hadoopScript, "cluster", s.dir, strconv.Itoa(port), strconv.Itoa(r.replicas)}
+	if err := r.startServer(s, nil, append(args, r.hdfsSettings()...)...); err != nil {
+		return err
+	}
+	if err := r.waitForDataNodes(ctx, s, port); err != nil {
+		return err
+	}
+	pids, err := os.ReadFile(s.dir + "/pids")
+	s.pids = nil // replace the script with the JVMs
+	for field := range strings.FieldsSeq(string(pids)) {
+		pid, err := strconv.Atoi(field)
+		if err != nil {
+			return err
+		}
+		s.pids = append(s.pids, pid)
+	}
+	return err
+}
+
+// waitForDataNodes points s at the NameNode on port, and waits until all DataNodes are live.
+func (r *runner) waitForDataNodes(ctx context.Context, s *system, port int) error {
+	s.addr, s.webAddr = loopback(port), loopback(port+1)
+	s.connect = func() (store, error) { return connectHDFS(s.addr) }
+	c, err := connectHDFS(s.addr)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return s.waitUntilReady(ctx, func() error {
+		nodes, err := c.DatanodeReport(ctx, dfs.ReportLive)
+		if err == nil && len(nodes) < r.replicas {
+			return fmt.Errorf("only %d DataNodes are live", len(nodes))
+		}
+		return err
+	})
+}
+
+func (r *runner) startSeaweed(_ context.Context, s *system) error {
+	port, err := findFreePorts(6)
+	if err != nil {
+		return err
+	}
+	args := []string{"weed", "-logtostderr", "server", "-ip=127.0.0.1", "-dir=" + s.dir,
+		"-master.peers=none", "-filer", fmt.Sprint("-filer.localSocket=filer.", port)}
+	for i, server := range []string{"filer", "master", "volume"} {
+		args = append(args, fmt.Sprintf("-%s.port=%d", server, port+i),
+			fmt.Sprintf("-%s.port.grpc=%d", server, port+3+i))
+	}
+	query := ""
+	if s.name == seaweedSync {
+		query = "?fsync=true"
+	}
+	s.connect = func() (store, error) { return newHTTPStore("http://"+loopback(port), query), nil }
+	return r.startServer(s, nil, args...)
+}
+
+// startMinIO starts MinIO with a public bucket, which spares both sides the cost of signatures.
+func (r *runner) startMinIO(ctx context.Context, s *system) error {
+	const policy = `{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": "*",
+		"Action": ["s3:GetObject", "s3:PutObject"], "Resource": "arn:aws:s3:::bench/*"}]}`
+	addr, err := node.FreeAddr()
+	if err != nil {
+		return err
+	}
+	password := rand.Text()
+	env := []string{"MINIO_ROOT_USER=bench", "MINIO_ROOT_PASSWORD=" + password,
+		"MINIO_BROWSER=off", "MINIO_UPDATE=off"}
+	err = r.startServer(s, env, "minio", "server", "--address", addr,
+		"--certs-dir", s.dir+"/certs", s.dir+"/data")
+	if err != nil {
+		return err
+	}
+	bucket := "http://" + addr + "/bench"
+	s.connect = func() (store, error) { return newHTTPStore(bucket, ""), nil }
+	putSigned := func(url, body string) error {
+		_, err := runCommand(ctx, "curl", "-fsS", "--noproxy", "*", "-X", "PUT", url,
+			"--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "bench:"+password,
+			"-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--data-binary", body,
+			"-H", "Content-Type: application/json")
+		return err
+	}
+	if err := s.waitUntilReady(ctx, func() error { return putSigned(bucket, "") }); err != nil {
+		return err
+	}
+	return putSigned(bucket+"?policy=", policy)
+}

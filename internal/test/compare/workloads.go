@@ -1,0 +1,337 @@
+//go:build linux
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"redoubt/client"
+	"redoubt/dfs"
+	"redoubt/internal/wire/hadooprpc"
+	"redoubt/internal/wire/hdfspb"
+)
+
+const (
+	smallSize = 4 << 10
+	largeSize = 128 << 20
+	// smokeDivisor scales down the data of a smoke test.
+	smokeDivisor = 16
+)
+
+// testData returns incompressible bytes. Every file holds a prefix of them.
+var testData = sync.OnceValue(func() []byte {
+	data := make([]byte, largeSize)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // never fails
+	return data
+})
+
+func (j *job) largeSize() int {
+	if j.runner.smoke {
+		return largeSize / smokeDivisor
+	}
+	return largeSize
+}
+
+// dataset is a set of files that the jobs of a system share.
+type dataset struct {
+	name                    string
+	dirs, filesPerDir, size int
+}
+
+// Each directory fits in one page of a listing, which ends after 1,000 files or replicas.
+var (
+	emptyFiles = dataset{"empty", 64, 625, 0}
+	smallFiles = dataset{"small", 3, 320, smallSize}
+)
+
+func (d dataset) dirPath(n int) string { return fmt.Sprintf("/%s/%d", d.name, n%d.dirs) }
+
+func (d dataset) filePath(n int) string {
+	return fmt.Sprintf("%s/part-%05d", d.dirPath(n), n/d.dirs%d.filesPerDir)
+}
+
+// input returns the dataset that the job reads.
+func (j *job) input() dataset {
+	if j.large {
+		return dataset{"large", 1, 1, j.largeSize()}
+	}
+	return smallFiles
+}
+
+// runConcurrently runs the operations 0 to count-1.
+func runConcurrently(count int, op operation) error {
+	var g errgroup.Group
+	g.SetLimit(32)
+	for n := range count {
+		g.Go(func() error { return op(n) })
+	}
+	return g.Wait()
+}
+
+// writeDataset writes d unless the system has it. It returns d as it was written.
+func (j *job) writeDataset(ctx context.Context, d dataset) (dataset, error) {
+	if j.runner.smoke {
+		d.filesPerDir = max(1, d.filesPerDir/smokeDivisor)
+	}
+	if j.system.datasets[d.name] {
+		return d, nil
+	}
+	s, err := j.connect()
+	if err != nil {
+		return d, err
+	}
+	err = runConcurrently(d.dirs*d.filesPerDir, func(n int) error {
+		return s.put(ctx, d.filePath(n), testData()[:d.size])
+	})
+	j.system.datasets[d.name] = err == nil
+	return d, err
+}
+
+// connect returns a client that is closed with the job.
+func (j *job) connect() (store, error) {
+	s, err := j.system.connect()
+	if err == nil {
+		j.closers = append(j.closers, s.Close)
+	}
+	return s, err
+}
+
+// addStoreClients is addClients for clients whose only state is their store.
+func (j *job) addStoreClients(op func(s store, n int) error) error {
+	return j.addClients(func(int) (operation, error) {
+		s, err := j.connect()
+		return func(n int) error { return op(s, n) }, err
+	})
+}
+
+// outputPath returns the path of the job's nth file.
+func (j *job) outputPath(n int) string { return fmt.Sprintf("%s/%d/%d", j.dir, n/1000, n) }
+
+func writeSmallFiles(ctx context.Context, j *job) error {
+	return j.addStoreClients(func(s store, n int) error {
+		return s.put(ctx, j.outputPath(n), testData()[:smallSize])
+	})
+}
+
+// createEmptyFiles uses the same two RPCs on Redoubt and Hadoop.
+func createEmptyFiles(ctx context.Context, j *job) error {
+	return j.addStoreClients(func(s store, n int) error {
+		w, err := s.(hdfsStore).Create(ctx, j.outputPath(n), client.CreateOptions{})
+		if err != nil {
+			return err
+		}
+		return w.Close()
+	})
+}
+
+// writeLargeFile keeps replacing one file, to limit the disk space.
+func writeLargeFile(ctx context.Context, j *job) error {
+	return j.addStoreClients(func(s store, _ int) error {
+		return s.put(ctx, j.outputPath(0), testData()[:j.largeSize()])
+	})
+}
+
+func writeWithShell(_ context.Context, j *job) error {
+	r := j.runner
+	local := filepath.Join(r.workDir, "upload")
+	if err := os.WriteFile(local, testData()[:smallSize], 0o600); err != nil {
+		return err
+	}
+	return j.addStoreClients(func(_ store, n int) error {
+		out, err := r.newCommand(nil, filepath.Join(r.bin, "fs"), "-fs", "hdfs://"+j.system.addr,
+			"-D", fmt.Sprint("dfs.replication=", r.replicas),
+			"-put", "upload", fmt.Sprint(j.dir, "-", n)).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("fs -put: %w: %s", err, out)
+		}
+		return nil
+	})
+}
+
+func writeWithWebHDFS(ctx context.Context, j *job) error {
+	s, err := j.connect()
+	if err != nil {
+		return err
+	}
+	root, err := s.(hdfsStore).Stat(ctx, "/")
+	if err != nil {
+		return err
+	}
+	return j.addClients(func(int) (operation, error) {
+		s := newHTTPStore("http://"+j.system.webAddr+"/webhdfs/v1",
+			"?op=CREATE&user.name="+root.Owner)
+		j.closers = append(j.closers, s.Close)
+		return func(n int) error { return s.put(ctx, j.outputPath(n), testData()[:smallSize]) }, nil
+	})
+}
+
+func readFiles(ctx context.Context, j *job) error {
+	d, err := j.writeDataset(ctx, j.input())
+	if err != nil {
+		return err
+	}
+	return j.addClients(func(int) (operation, error) {
+		s, err := j.connect()
+		buf := make([]byte, min(2*d.size, 1<<20))
+		return func(n int) error {
+			f, err := s.get(ctx, d.filePath(n))
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			return verifyContents(f, testData()[:d.size], buf)
+		}, err
+	})
+}
+
+// verifyContents reads r to its end. It checks the length, and the first 4 KiB of each read.
+func verifyContents(r io.Reader, want, buf []byte) error {
+	for {
+		n, err := r.Read(buf)
+		if n > len(want) || !bytes.HasPrefix(want, buf[:min(n, smallSize)]) {
+			return errors.New("a file differs from what was written")
+		}
+		want = want[n:]
+		if errors.Is(err, io.EOF) && len(want) == 0 {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("%d bytes before the end of a file: %w", len(want), err)
+		}
+	}
+}
+
+func statFiles(ctx context.Context, j *job) error {
+	d, err := j.writeDataset(ctx, smallFiles)
+	if err != nil {
+		return err
+	}
+	return j.addStoreClients(func(s store, n int) error { return s.stat(ctx, d.filePath(n)) })
+}
+
+// checkResult converts the false result of a namespace operation to an error.
+func checkResult(ok bool, err error) error {
+	if err == nil && !ok {
+		return errors.New("the NameNode returned false")
+	}
+	return err
+}
+
+func makeDirs(ctx context.Context, j *job) error {
+	return j.addStoreClients(func(s store, n int) error {
+		return checkResult(s.(hdfsStore).Mkdirs(ctx, j.outputPath(n), 0o755, true))
+	})
+}
+
+// changeOwnFile returns a workload in which each client keeps changing the file in its directory.
+// The last argument of change alternates between 0 and 1, so that no change is redundant.
+func changeOwnFile(change func(context.Context, hdfsStore, string, int) error) workload {
+	return func(ctx context.Context, j *job) error {
+		return j.addClients(func(id int) (operation, error) {
+			s, err := j.connect()
+			if err != nil {
+				return nil, err
+			}
+			dir, state := j.outputPath(id), 1
+			return func(int) error {
+				state = 1 - state
+				return change(ctx, s.(hdfsStore), dir, state)
+			}, s.put(ctx, dir+"/0", nil)
+		})
+	}
+}
+
+func toggleMode(ctx context.Context, s hdfsStore, dir string, state int) error {
+	return s.SetPermission(ctx, dir+"/0", dfs.Mode(0o600+state))
+}
+
+func toggleName(ctx context.Context, s hdfsStore, dir string, state int) error {
+	return checkResult(s.Rename(ctx, fmt.Sprint(dir, "/", state), fmt.Sprint(dir, "/", 1-state)))
+}
+
+func deleteFiles(ctx context.Context, j *job) error {
+	s, err := j.connect()
+	if err != nil {
+		return err
+	}
+	j.batch = 200 + 8*j.clients
+	j.prepare = func() error {
+		return runConcurrently(j.batch, func(n int) error {
+			return s.put(ctx, j.outputPath(n), nil)
+		})
+	}
+	return j.addStoreClients(func(s store, n int) error {
+		return checkResult(s.(hdfsStore).Delete(ctx, j.outputPath(n%j.batch), false))
+	})
+}
+
+// listing is a workload that lists the directories of a dataset in turn. Results are per file.
+type listing struct {
+	files     dataset
+	locations bool
+	cached    bool // otherwise, each directory changes between two of its listings
+	decode    bool // use Redoubt's client, instead of discarding the encoded response
+}
+
+func (l listing) setUp(ctx context.Context, j *job) error {
+	d, err := j.writeDataset(ctx, l.files)
+	if err != nil {
+		return err
+	}
+	j.units = float64(d.filesPerDir)
+	if !l.cached {
+		s, err := j.connect()
+		if err != nil {
+			return err
+		}
+		j.batch = d.dirs
+		j.prepare = func() error {
+			return runConcurrently(d.dirs, func(n int) error {
+				c, name, other := s.(hdfsStore), d.filePath(n), d.dirPath(n)+"/renamed"
+				return errors.Join(checkResult(c.Rename(ctx, name, other)),
+					checkResult(c.Rename(ctx, other, name)))
+			})
+		}
+	}
+	if l.decode {
+		return j.addStoreClients(func(s store, n int) error {
+			_, err := s.(hdfsStore).List(ctx, d.dirPath(n))
+			return err
+		})
+	}
+	target := hadooprpc.Target{Protocol: hdfspb.ClientProtocol, Version: 1, Method: "getListing"}
+	s, err := j.connect()
+	if err != nil {
+		return err
+	}
+	page, err := s.(hdfsStore).ListPage(ctx, d.dirPath(0), "", l.locations)
+	if err != nil {
+		return err
+	}
+	if len(page.Entries) != d.filesPerDir {
+		return fmt.Errorf("a page has %d entries instead of %d", len(page.Entries), d.filesPerDir)
+	}
+	return j.addClients(func(int) (operation, error) {
+		conn, err := hadooprpc.Dial(ctx, j.system.addr,
+			hadooprpc.Options{User: page.Entries[0].Owner, Protocol: target.Protocol})
+		if err != nil {
+			return nil, err
+		}
+		j.closers = append(j.closers, conn.Close)
+		return func(n int) error {
+			return conn.Call(ctx, target, &hdfspb.GetListingRequest{
+				Src: new(d.dirPath(n)), StartAfter: []byte{}, NeedLocation: &l.locations,
+			}, nil)
+		}, nil
+	})
+}
