@@ -190,8 +190,9 @@ func (m *machine) configureDataNode(l *benchCluster, s *server.Config) {
 		c.Arrays = []datanode.ArrayConfig{a}
 		return
 	}
+	// The scaled-down blocks stand for full-size ones, which bypass the write-ahead log.
 	for _, b := range m.disks {
-		c.Volumes = append(c.Volumes, blockstore.VolumeConfig{Dir: b.dir})
+		c.Volumes = append(c.Volumes, blockstore.VolumeConfig{Dir: b.dir, NoWAL: true})
 	}
 }
 

@@ -116,6 +116,9 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 		require.Equal(t, want, [2]float64{got.Small.Replicas, got.Logs.Replicas})
 		require.Equal(t, [2]float64{want[0], want[0]}, [2]float64{got.Small.Ratio, got.Logs.Ratio})
 	}
+	if s == result.None {
+		require.Less(t, got.Write.DiskWritePerByte, 2.0, "blocks must bypass the write-ahead log")
+	}
 	require.Positive(t, got.Write.Rate)
 	require.Positive(t, got.Read.Rate)
 	require.Equal(t, got.Array != nil, s == result.RAIDNode || s == result.RAIDBoth)
