@@ -157,6 +157,9 @@ func (r *runner) runBenchmark(ctx context.Context, b benchmark) (result caseResu
 		}
 	}
 	rounds, turn := r.rounds, r.turn
+	if b.floor != nil && !b.nameNodeOnly {
+		turn *= 4 // durable writes of data: include checkpoints of the volumes' write-ahead logs
+	}
 	if r.countSyncs && b.clients == 1 {
 		// The median of single operations excludes periodic background syncs.
 		rounds, turn = 15, 0
