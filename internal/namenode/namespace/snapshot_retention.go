@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -175,7 +176,12 @@ func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.D
 	}
 	until := s.history.newestSnapshotContainingInode(inodeID, lo, snapshotNumber)
 	if until != 0 {
-		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) { v.until = until })
+		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) {
+			v.until = until
+			if s.FeatureLevel() >= feature.TrimmedBlockLists {
+				s.trimBlockListToSize(v)
+			}
+		})
 	} else {
 		s.recheckBlocksBelowReplication(inodeID, uint16(list[k].layout))
 		limits := list[k].quotas
@@ -187,6 +193,19 @@ func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.D
 		s.history.removeInodeVersion(inodeID, k)
 	}
 	s.freeUnneededSnapshotBlocks(inodeID, r)
+}
+
+// trimBlockListToSize drops the blocks that lie beyond a version's length. Only the restore point of
+// an upgrade needs them; see saveOpenBlock.
+func (s *State) trimBlockListToSize(v *inodeVersion) {
+	offset := int64(0)
+	for k, id := range v.blocks {
+		if offset >= v.size {
+			v.blocks = append([]uint64(nil), v.blocks[:k]...) // nil if empty, as after a reload
+			return
+		}
+		offset += s.tree.BlockAt(s.tree.BlockRefByInternalID(id)).Size()
+	}
 }
 
 // recheckBlocksBelowReplication adds a file's blocks, including truncated ones, to BlocksToRecheck

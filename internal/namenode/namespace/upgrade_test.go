@@ -41,6 +41,9 @@ func TestUpgradeMatchesSavedTreeCopies(t *testing.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt,
 			expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
+		x.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+		x.mustApply(&op.Upgrade{Action: op.UpgradeFinalize,
+			Level: rapid.SampledFrom([]feature.Level{feature.Base, feature.Latest}).Draw(rt, "level")})
 		x.mkdir("/b")
 		x.writeFile("/a/b/c", 1<<20+3)
 		x.mustApply(&op.AddBlock{File: x.createOpenFile("/b/a", "w"), Holder: "w"})
@@ -169,4 +172,20 @@ func TestImageOfHigherLevelIsNotCalledCorrupt(t *testing.T) {
 	image.names = append(image.names, SectionSymlinks)
 	err := New(Options{}).Restore(image)
 	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
+}
+
+// The upgrade keeps a block that is being written. An older snapshot, in which the file is empty,
+// must not go on keeping it.
+func TestFinalizeReleasesOpenBlockFromOlderSnapshot(t *testing.T) {
+	tn := newTestNamespace(t)
+	file := tn.createOpenFile("/f", "w")
+	tn.mustApply(&op.AddBlock{File: file, Holder: "w"})
+	block, _ := tn.s.LastBlock(file)
+	tn.createRestorePoint("")
+	tn.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+	tn.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: feature.TrimmedBlockLists})
+	tn.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "f", Target: file})
+	_, exists := tn.s.Block(block.ID)
+	require.False(t, exists)
+	tn.replayAndCompareDigest()
 }
