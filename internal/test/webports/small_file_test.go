@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -66,9 +67,11 @@ func TestSmallFileTakesTwoSyncs(t *testing.T) {
 			require.Equal(t, http.StatusCreated, resp.StatusCode)
 		},
 	} {
-		// Background work can add syncs to any one write, so take the minimum.
+		// Background work can add syncs to any one write, so take the minimum. A checkpoint, or a
+		// delay of the heartbeat that enables the write-ahead log, affects many writes in a row.
 		fewest := [2]int64{math.MaxInt64, math.MaxInt64}
-		for i := range 30 {
+		deadline := time.Now().Add(2 * time.Minute)
+		for i := 0; i < 30 || max(fewest[0], fewest[1]) > 1 && time.Now().Before(deadline); i++ {
 			file := fmt.Sprint(name, i)
 			nameSyncs.Store(0)
 			dataSyncs.Store(0)
