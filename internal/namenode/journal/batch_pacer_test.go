@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -64,13 +65,17 @@ func TestProposersShareSyncsOnSlowDisk(t *testing.T) {
 // one proposer and the committer goroutine could keep waking each other and starve the rest.
 func TestRunnableProposersShareOneBatch(t *testing.T) {
 	const callers, rounds = 64, 100
+	// With several threads, the kernel could stall all proposers but one, which would commit alone.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	fs := vfs.NewMem()
 	require.NoError(t, Format(fs, []string{"nn"}, cluster, false))
 	j, err := Open(background, Options{FS: fs, Dirs: []string{"nn"}, Machine: newListMachine(), NoFinalCheckpoint: true, CheckpointInterval: -1})
 	require.NoError(t, err)
 	var group sync.WaitGroup
+	start := make(chan struct{})
 	for c := range callers {
 		group.Go(func() {
+			<-start
 			for i := range rounds {
 				if _, _, err := j.Propose(background, encodeNumberRecord(uint64(c*rounds+i))); err != nil {
 					t.Error(err)
@@ -78,6 +83,7 @@ func TestRunnableProposersShareOneBatch(t *testing.T) {
 			}
 		})
 	}
+	close(start)
 	group.Wait()
 	batches := j.Stats().Batches
 	require.NoError(t, j.Close())
