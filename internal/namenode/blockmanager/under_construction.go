@@ -61,9 +61,9 @@ type openReplica struct {
 	lastReportID uint64 // ID of the last full block report that listed the replica
 }
 
-func (p *openReplica) releaseScheduledSpace() {
-	if !p.small {
-		p.storage.decScheduledBlocks()
+func (r *openReplica) releaseScheduledSpace() {
+	if !r.small {
+		r.storage.decScheduledBlocks()
 	}
 }
 
