@@ -180,7 +180,7 @@ func (c *Cluster) nameNodeConfig(index int) nameserver.Config {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	cfg := nameserver.Config{RPC: net.JoinHostPort(c.addrs.bind, m.rpcPort), HTTP: "-", Hosts: []string{c.addrs.advertised}, Profiles: c.cfg.Profiles, Listen: m.listenOnStablePort,
+	cfg := nameserver.Config{RPC: net.JoinHostPort(c.addrs.bind, m.rpcPort), HTTP: "-", Hosts: []string{c.addrs.advertised}, Profiles: c.cfg.Profiles, Listen: m.link.Listen,
 		NameNode: namenode.Config{
 			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(index)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
 			Files:    namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
@@ -221,19 +221,6 @@ func (c *Cluster) nameNodeConfig(index int) nameserver.Config {
 	cfg.Inside.Settings = c.nameNodeSettings(cfg, index)
 	c.trustKMSCertificate(&cfg.NameNode.Files.KeyServer.TLS, &cfg.WebHDFS.KeyServerTLS)
 	return cfg
-}
-
-// listenOnStablePort listens on addr. For port 0 on the loopback interface, it chooses a port that
-// is still free when the node restarts.
-func (n *Node) listenOnStablePort(ctx context.Context, addr string) (net.Listener, error) {
-	if addr != "127.0.0.1:0" {
-		return n.link.Listen(ctx, addr)
-	}
-	l, err := node.ListenOnReservedPort()
-	if err != nil {
-		return nil, err
-	}
-	return n.link.WrapListener(l), nil
 }
 
 // listNameNodeAddresses returns all NameNodes' addresses, with port 0 for any never started.
