@@ -435,9 +435,10 @@ func (t *versionedTree) loadSnapshot(snapshot *snapshotEntry) bool {
 
 func (t *versionedTree) loadInodeVersion(r *op.VersionRecord) error {
 	i := t.tree.SlotByID(r.Inode)
-	_, known := t.snap.snapshots.Get(r.Until)
+	snapshot, known := t.snap.snapshots.Get(r.Until)
 	list, _ := t.snap.versions.Get(r.Inode)
-	if i == 0 || !known || r.Since >= r.Until || len(list) > 0 && list[len(list)-1].until >= r.Until ||
+	// A snapshot contains its root even if the root has arrived in its parent since.
+	if i == 0 || !known || r.Since >= r.Until && snapshot.root != r.Inode || len(list) > 0 && list[len(list)-1].until >= r.Until ||
 		r.Parent != 0 && t.tree.SlotByID(r.Parent) == 0 || r.BlockSize < 0 || r.BlockSize > inode.MaxBlockSize || r.Length < 0 ||
 		!t.tree.InodeAt(i).CouldHaveHadRedundancy(r.Replication) {
 		return inode.CorruptImageError("snapshots: invalid version of inode %d for snapshot %d", r.Inode, r.Until)

@@ -189,3 +189,22 @@ func TestFinalizeReleasesOpenBlockFromOlderSnapshot(t *testing.T) {
 	require.False(t, exists)
 	tn.replayAndCompareDigest()
 }
+
+// While a deleted snapshot is being cleaned up, its root can be saved for it once more.
+func TestImageWithMovedRootOfDeletedSnapshotLoads(t *testing.T) {
+	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
+	tn := newTestNamespace(t)
+	tn.mkdir("/a/b")
+	dir, child := dfs.RootInodeID+1, dfs.RootInodeID+2
+	tn.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: dir})
+	tn.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dir, Name: "s"})
+	tn.mustApply(&op.SetAttr{Target: child, Mask: op.AttrMode, Mode: 0o700})
+	tn.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+	tn.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dir, Name: "s"})
+	tn.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "a", Target: dir, Recursive: true})
+	tn.rollBackUpgrade()
+	maxInodesFreedPerOp = 1
+	tn.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dir, Name: "s"})
+	tn.mustApply(&op.SetAttr{Target: dir, Mask: op.AttrMode, Mode: 0o700})
+	saveAndReloadImage(t, tn.s)
+}
