@@ -29,7 +29,7 @@ func (f *SharedFiles) Close() error { return f.reader.Close() }
 
 // OpenSharedFiles opens the files of a replica that is at least as new and as long as b. It fails
 // with dfs.Unsupported unless the replica is finalized, not known to be corrupt, and stored in
-// plain files. To miss no change, add the client to Config.LocalReaders first.
+// plain files outside RAM_DISK. To miss no change, add the client to Config.LocalReaders first.
 func (s *Store) OpenSharedFiles(b dfs.Block) (*SharedFiles, error) {
 	// A passed descriptor shares its file offset, which sendfile uses, with the client. So it must
 	// neither come from the descriptor cache nor enter it.
@@ -50,6 +50,8 @@ func (s *Store) OpenSharedFiles(b dfs.Block) (*SharedFiles, error) {
 		reason = "has been truncated"
 	case files.Data == nil || files.Meta == nil:
 		reason = "is not stored in plain files"
+	case r.vol.storageType == dfs.StorageRAMDisk:
+		reason = "is on RAM_DISK, where Hadoop's client would skip checksums"
 	default:
 		return files, nil
 	}

@@ -99,3 +99,13 @@ func TestReaderOfUnsharedMetaFileReportsNoCorruption(t *testing.T) {
 	require.Equal(t, data, got)
 	require.Empty(t, s.CorruptReplicas())
 }
+
+func TestRAMDiskSharesNoFiles(t *testing.T) {
+	cfg := testConfig(vfs.NoSync(), t.TempDir())
+	s := openTestStore(t, cfg)
+	b := writeReplica(t, s, 1, 1, patternBytes(1300)).Block
+	require.NoError(t, s.Close())
+	cfg.Volumes[0].Type = dfs.StorageRAMDisk
+	_, err := openTestStore(t, cfg).OpenSharedFiles(b)
+	require.ErrorContains(t, err, "RAM_DISK")
+}
