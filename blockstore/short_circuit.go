@@ -1,7 +1,9 @@
 package blockstore
 
 import (
+	"errors"
 	"io"
+	"path"
 	"syscall"
 
 	"redoubt/dfs"
@@ -93,12 +95,13 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 	}
 	defer r.closeFilesLocked()
 	s.metaEpoch.Add(1)
-	temp := r.vol.metaPath(r.id, r.genStamp, inTmp) + ".copy"
-	err := vfs.PublishWith(r.vol.fs, r.metaPath(), temp, func(w io.Writer) error {
-		size := r.sum.metaFileSize(r.written)
-		_, err := io.Copy(w, io.NewSectionReader(r.meta, 0, size))
-		return err
-	})
+	err := r.replaceMetaFileWithCopyLocked()
+	if isDiskFull(err) {
+		return nil // the replica is intact, and a truncation must be able to free space
+	}
+	if err == nil {
+		err = r.vol.fs.SyncDir(path.Dir(r.metaPath()))
+	}
 	if err == nil {
 		err = r.meta.Truncate(r.sum.metaFileSize(r.sum.alignDownToChunk(length)))
 	}
@@ -106,6 +109,27 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 		return s.markReplicaUnusableLocked(r, "copy the checksums of", err)
 	}
 	return nil
+}
+
+// replaceMetaFileWithCopyLocked leaves r.meta open on the original. Unlike vfs.PublishWith, it does
+// not sync the directory, so an error means that nothing was replaced.
+func (r *replica) replaceMetaFileWithCopyLocked() error {
+	temp := r.vol.metaPath(r.id, r.genStamp, inTmp) + ".copy"
+	f, err := r.vol.fs.Create(temp)
+	if err != nil {
+		return err
+	}
+	original := io.NewSectionReader(r.meta, 0, r.sum.metaFileSize(r.written))
+	if _, err = io.Copy(io.NewOffsetWriter(f, 0), original); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = r.vol.fs.Rename(temp, r.metaPath())
+	}
+	if err != nil {
+		_ = r.vol.fs.Remove(temp) // the next startup removes any leftover
+	}
+	return err
 }
 
 // mayHaveOldMetaFile reports whether unshareMetaFileLocked may have run since the finalized replica

@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
 )
 
 // readersOfAllBlocks claims that every replica has a reader, and counts revocations.
@@ -108,4 +110,32 @@ func TestRAMDiskSharesNoFiles(t *testing.T) {
 	cfg.Volumes[0].Type = dfs.StorageRAMDisk
 	_, err := openTestStore(t, cfg).OpenSharedFiles(b)
 	require.ErrorContains(t, err, "RAM_DISK")
+}
+
+func TestTruncateWithoutSpaceToUnshareMetaFile(t *testing.T) {
+	kinds := []faultfs.Kind{faultfs.Create, faultfs.Write, faultfs.Sync, faultfs.Rename}
+	for _, kind := range kinds {
+		disk := faultfs.New(vfs.NewMem())
+		cfg := testConfig(disk, "/v")
+		cfg.LocalReaders = new(readersOfAllBlocks)
+		s := openTestStore(t, cfg)
+		data := patternBytes(1300)
+		b := writeReplica(t, s, 1, 1, data).Block
+		var injected atomic.Bool
+		disk.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind != kind || !strings.HasSuffix(op.Name, ".copy") {
+				return faultfs.Fault{}
+			}
+			injected.Store(true)
+			return faultfs.Fault{Err: syscall.ENOSPC}
+		})
+		_, err := s.InitRecovery(b, 2)
+		require.NoError(t, err)
+		x, err := s.UpdateReplica(b, 2, 700)
+		require.NoError(t, err, kind)
+		require.True(t, injected.Load(), kind)
+		got, err := readRange(s, x.Block, 0, 700)
+		require.NoError(t, err)
+		require.Equal(t, data[:700], got)
+	}
 }
