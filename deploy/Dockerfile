@@ -8,6 +8,7 @@ FROM scratch
 COPY bin/ /bin/
 COPY conf/ /etc/redoubt/
 COPY --chown=65532:65532 empty/ /var/lib/redoubt/
+COPY --chown=65532:65532 empty/ /var/lib/hadoop-hdfs/
 COPY --chown=65532:65532 empty/ /tmp/
 ENV PATH=/bin HADOOP_CONF_DIR=/etc/redoubt HADOOP_USER_NAME=hdfs
 USER 65532:65532

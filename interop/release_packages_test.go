@@ -124,6 +124,9 @@ func TestNPM(t *testing.T) {
 const installGuideScript = `
 	grep -q 127.0.0.1 /etc/hosts || echo 127.0.0.1 localhost > /etc/hosts
 	echo 127.0.0.1 namenode >> /etc/hosts
+	for dir in /var/lib/hadoop-hdfs /run/hadoop-hdfs /run/hdfs-sockets; do
+		runuser -u hdfs -- touch $dir/dn_socket
+	done
 	unshare --net sh -euc '
 		ip link set lo up
 		runuser -u hdfs -- namenode format --conf /etc/redoubt
