@@ -83,8 +83,8 @@ type ShortCircuitConfig struct {
 	SocketPath  string // _PORT stands for the data transfer port
 	Read        bool   // pass the files of replicas to clients
 	DataTraffic bool   // serve READ_BLOCK on the socket even if Read is false
-	// SharedMemoryDirs are the directories for shared memory segments. The first usable one is
-	// chosen; default /dev/shm and /tmp.
+	// SharedMemoryDirs are the directories for shared memory segments on systems without sealed
+	// memory files. The first usable one is chosen; default /dev/shm and /tmp.
 	SharedMemoryDirs []string
 }
 

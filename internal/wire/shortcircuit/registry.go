@@ -26,10 +26,13 @@ const (
 	validBit    = uint64(1) << 63
 )
 
+// segmentName identifies segments in tools such as lsof.
+const segmentName = "redoubt-shm"
+
 // Registry tracks which slots refer to which replicas, like ShortCircuitRegistry in HDFS. It is
 // safe for concurrent use. Its errors about slots have Hadoop's texts.
 type Registry struct {
-	dir string // where segments are created
+	createFile func() (*os.File, error) // returns a nameless file for a segment
 
 	// mu guards the maps, and the fields and memory of all segments.
 	mu       sync.Mutex
@@ -53,38 +56,63 @@ type slot struct {
 	index   int32
 }
 
-// NewRegistry returns a registry that creates segments in the first usable directory of dirs.
+// NewRegistry returns a registry whose segments are sealed memory files. If the system has none, it
+// creates segments in the first usable directory of dirs.
 func NewRegistry(dirs []string) (*Registry, error) {
+	if r, err := tryNewRegistry(createSealedFile); err == nil {
+		return r, nil
+	}
+	return newRegistryInDirs(dirs)
+}
+
+func newRegistryInDirs(dirs []string) (*Registry, error) {
 	errs := []error{errors.New("no directory can hold shared memory")}
 	for _, dir := range dirs {
-		r := &Registry{
-			dir:      dir,
-			segments: map[datatransfer.ShmID]*Segment{},
-			byBlock:  map[dfs.BlockID]map[slot]struct{}{},
-		}
-		s, f, err := r.CreateSegment(nil)
+		r, err := tryNewRegistry(func() (*os.File, error) { return createUnlinkedFile(dir) })
 		if err == nil {
-			r.RemoveSegment(s)
-			return r, f.Close()
+			return r, nil
 		}
 		errs = append(errs, err)
 	}
 	return nil, errors.Join(errs...)
 }
 
+// tryNewRegistry fails unless it can create a segment with createFile.
+func tryNewRegistry(createFile func() (*os.File, error)) (*Registry, error) {
+	r := &Registry{
+		createFile: createFile,
+		segments:   map[datatransfer.ShmID]*Segment{},
+		byBlock:    map[dfs.BlockID]map[slot]struct{}{},
+	}
+	s, f, err := r.CreateSegment(nil)
+	if err != nil {
+		return nil, err
+	}
+	r.RemoveSegment(s)
+	return r, f.Close()
+}
+
+func createUnlinkedFile(dir string) (*os.File, error) {
+	f, err := os.CreateTemp(dir, segmentName)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
 // CreateSegment returns a new segment for the client on conn, and its unlinked file. The caller
 // must close the file, and call RemoveSegment when conn has closed.
 func (r *Registry) CreateSegment(conn *net.UnixConn) (*Segment, *os.File, error) {
-	f, err := os.CreateTemp(r.dir, "redoubt-shm-")
+	f, err := r.createFile()
 	if err != nil {
 		return nil, nil, err
 	}
 	s := &Segment{conn: conn, blocks: map[int32]dfs.BlockID{}}
-	err = os.Remove(f.Name())
-	if err == nil {
-		// In a sparse file, a full file system would cause SIGBUS in the client.
-		_, err = f.WriteAt(make([]byte, segmentSize), 0)
-	}
+	// In a sparse file, a full file system would cause SIGBUS in the client.
+	_, err = f.WriteAt(make([]byte, segmentSize), 0)
 	if err == nil {
 		s.memory, err = mapSegment(f)
 	}
@@ -215,7 +243,7 @@ func (s slot) isRegistered() bool {
 
 // clearBits atomically clears bits of the slot's word, and returns its previous value.
 //
-// It is the only access to shared memory. If a client truncates its segment, the access raises
+// It is the only access to shared memory. If a client truncates an unsealed segment, it raises
 // SIGBUS; all slots of the segment then read as zero. Using pwrite instead would let a client block
 // the DataNode, by holding the file's inode lock.
 func (s slot) clearBits(bits uint64) (old uint64) {

@@ -74,13 +74,3 @@ func TestListenReplacesOnlyStaleSockets(t *testing.T) {
 	require.NoError(t, l.Close())
 	require.NoFileExists(t, path)
 }
-
-func TestRegistryUsesFirstUsableDir(t *testing.T) {
-	dir := t.TempDir()
-	_, err := NewRegistry([]string{dir + "/missing"})
-	require.ErrorContains(t, err, dir+"/missing")
-	r, err := NewRegistry([]string{dir + "/missing", dir, t.TempDir()})
-	require.NoError(t, err)
-	require.Equal(t, dir, r.dir)
-	require.NoError(t, os.Remove(dir), "segments have no names")
-}

@@ -1,0 +1,26 @@
+package shortcircuit
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// createSealedFile returns a segment's file, whose size no client can change. Otherwise a client
+// could grow the file, and stall the DataNode's page faults by punching large holes in it.
+func createSealedFile() (*os.File, error) {
+	fd, err := unix.MemfdCreate(segmentName, unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
+	if err != nil {
+		return nil, os.NewSyscallError("memfd_create", err)
+	}
+	f := os.NewFile(uintptr(fd), segmentName)
+	if err = f.Truncate(segmentSize); err == nil {
+		const seals = unix.F_SEAL_GROW | unix.F_SEAL_SHRINK | unix.F_SEAL_SEAL
+		_, err = unix.FcntlInt(f.Fd(), unix.F_ADD_SEALS, seals)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
