@@ -14,8 +14,9 @@ import (
 )
 
 // This file serves short-circuit reads; package shortcircuit describes the protocol. All that a
-// client holds in the DataNode belongs to a connection, which counts toward maxSocketConns and can
-// be evicted whenever it waits for the client. So local clients can't exhaust descriptors.
+// client holds in the DataNode belongs to a connection, which counts toward maxSocketConns. So
+// local clients can't fill the DataNode's descriptor table. Unless it belongs to a pinned segment,
+// a connection can be evicted whenever it waits for the client.
 
 const shortCircuitDisabled = "dfs.client.read.shortcircuit is not enabled on this DataNode"
 
@@ -169,7 +170,7 @@ func (dn *DataNode) sendNewSegment(c *datatransfer.Conn) (*shortcircuit.Segment,
 	if dn.shmSlots == nil {
 		return nil, dn.sendShmError(c, datatransfer.StatusUnsupported, shortCircuitDisabled)
 	}
-	segment, file, err := dn.shmSlots.CreateSegment(socket)
+	segment, file, err := dn.shmSlots.CreateSegment(socket, dn.newSegmentPinner(socket))
 	if err != nil {
 		err = dfs.Errorf(dfs.Other, "cannot create a shared memory segment: %v", err)
 		return nil, errors.Join(err, dn.sendShmError(c, datatransfer.StatusError, err.Error()))
@@ -183,6 +184,27 @@ func (dn *DataNode) sendNewSegment(c *datatransfer.Conn) (*shortcircuit.Segment,
 		return segment, err
 	}
 	return segment, shortcircuit.SendFiles(socket, 0, raw)
+}
+
+// newSegmentPinner returns the callback that protects a segment's connection from eviction while
+// the segment has registered slots. The connection itself always looks idle. Only half of the
+// connections can be pinned, so that there is room for the requests that release slots.
+func (dn *DataNode) newSegmentPinner(nc net.Conn) func(slots int) {
+	t := &dn.tasks
+	connSlot := t.connectionLimitSlot(nc)
+	isPinned := false
+	return func(slots int) {
+		if isPinned {
+			t.pinnedSegments--
+		}
+		isPinned = slots > 0 && t.pinnedSegments < t.socketSlots.Max()/2
+		if isPinned {
+			t.pinnedSegments++
+			connSlot.DeferEviction(netlimit.Forever)
+		} else {
+			connSlot.DeferEviction(0)
+		}
+	}
 }
 
 func (dn *DataNode) sendShmError(c *datatransfer.Conn, s datatransfer.Status, text string) error {

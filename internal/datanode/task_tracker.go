@@ -16,6 +16,8 @@ type taskTracker struct {
 
 	slots       *netlimit.Slots // connection limit, shared by inbound and outbound connections
 	socketSlots *netlimit.Slots // limit of the domain socket; see maxSocketConns
+	// pinnedSegments is guarded by the lock of DataNode.shmSlots; see newSegmentPinner.
+	pinnedSegments int
 
 	mu    sync.Mutex
 	conns map[net.Conn]*trackedConn

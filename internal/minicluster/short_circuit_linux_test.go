@@ -374,7 +374,7 @@ func TestShortCircuitRejectsBadRequests(t *testing.T) {
 
 func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 	t.Parallel()
-	const limit = 16
+	const limit = 32
 	c := startLocalCluster(t, minicluster.Config{},
 		fmt.Sprint("dfs.datanode.max.transfer.threads=", 4*limit))
 	segment, block := c.requestSegment(), c.block()
@@ -392,10 +392,13 @@ func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 	require.NoError(t, err)
 	defer tcp.Close()
 
-	// Hoard segments and withhold receipts.
+	busy := c.requestSegment()
+	c.requestFDs(block, busy.allocate(0))
+
+	// Hoard segments and slots, and withhold receipts.
 	q.Slot = nil
 	for range 3 * limit {
-		c.requestSegment()
+		c.requestFDs(block, c.requestSegment().allocate(0))
 		conn, _ := c.dial()
 		resp, err := conn.Call(q)
 		require.NoError(t, err)
@@ -403,6 +406,8 @@ func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 	}
 	_, err = segment.conn.ReadByte()
 	require.ErrorIs(t, err, io.EOF, "the oldest connection is evicted")
+	resp, _ := c.requestFDs(block, busy.allocate(1))
+	require.NoError(t, resp.Err(), "a segment in use is not evicted")
 	_, err = datatransfer.NewConn(tcp).Call(&datatransfer.ChecksumRequest{Block: block})
 	require.NoError(t, err, "the TCP port has its own limit")
 	writeFile(t, c.Client(), "/g", c.data)

@@ -45,6 +45,7 @@ type Segment struct {
 	ID datatransfer.ShmID
 
 	conn      *net.UnixConn
+	onUse     func(slots int)
 	memory    []byte
 	faulted   bool                  // the client has truncated the file behind memory
 	blocks    map[int32]dfs.BlockID // by the index of the registered slot
@@ -84,7 +85,7 @@ func tryNewRegistry(createFile func() (*os.File, error)) (*Registry, error) {
 		segments:   map[datatransfer.ShmID]*Segment{},
 		byBlock:    map[dfs.BlockID]map[slot]struct{}{},
 	}
-	s, f, err := r.CreateSegment(nil)
+	s, f, err := r.CreateSegment(nil, func(int) {})
 	if err != nil {
 		return nil, err
 	}
@@ -105,12 +106,15 @@ func createUnlinkedFile(dir string) (*os.File, error) {
 
 // CreateSegment returns a new segment for the client on conn, and its unlinked file. The caller
 // must close the file, and call RemoveSegment when conn has closed.
-func (r *Registry) CreateSegment(conn *net.UnixConn) (*Segment, *os.File, error) {
+//
+// onUse is called with the number of registered slots whenever it changes. It runs under the
+// registry's lock, so it must not block.
+func (r *Registry) CreateSegment(conn *net.UnixConn, onUse func(int)) (*Segment, *os.File, error) {
 	f, err := r.createFile()
 	if err != nil {
 		return nil, nil, err
 	}
-	s := &Segment{conn: conn, blocks: map[int32]dfs.BlockID{}}
+	s := &Segment{conn: conn, onUse: onUse, blocks: map[int32]dfs.BlockID{}}
 	// In a sparse file, a full file system would cause SIGBUS in the client.
 	_, err = f.WriteAt(make([]byte, segmentSize), 0)
 	if err == nil {
@@ -154,6 +158,7 @@ func (r *Registry) Register(id datatransfer.SlotID, block dfs.BlockID) error {
 		return fmt.Errorf("RegisteredShm(%v): slot %d is not marked as valid.", id.Shm, id.Index)
 	}
 	s.segment.blocks[s.index] = block
+	s.segment.onUse(len(s.segment.blocks))
 	s.segment.abandoned[s.index] = false
 	if r.byBlock[block] == nil {
 		r.byBlock[block] = map[slot]struct{}{}
@@ -230,6 +235,7 @@ func (r *Registry) releaseLocked(s slot) {
 	s.clearBits(validBit)
 	block := s.segment.blocks[s.index]
 	delete(s.segment.blocks, s.index)
+	s.segment.onUse(len(s.segment.blocks))
 	delete(r.byBlock[block], s)
 	if len(r.byBlock[block]) == 0 {
 		delete(r.byBlock, block)

@@ -12,7 +12,7 @@ import (
 )
 
 func createTestSegment(t *testing.T, r *Registry) (*Segment, *os.File) {
-	s, f, err := r.CreateSegment(nil)
+	s, f, err := r.CreateSegment(nil, func(int) {})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		r.RemoveSegment(s)
