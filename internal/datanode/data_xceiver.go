@@ -132,6 +132,9 @@ func (dn *DataNode) serveOp(c *datatransfer.Conn, q datatransfer.Request) (keepA
 	if isDomainSocket(c.Net) && q.Op() != datatransfer.OpReadBlock && !isShortCircuitOp(q.Op()) {
 		return false, dn.sendError(c, dfs.Errorf(dfs.Unsupported, "%v requires TCP", q.Op()))
 	}
+	if err := resizeSendBuffer(c.Net, q.Op()); err != nil {
+		return false, err
+	}
 	switch q := q.(type) {
 	case *datatransfer.FDsRequest:
 		err := dn.serveRequestFDs(c, q)

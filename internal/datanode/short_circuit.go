@@ -20,6 +20,28 @@ import (
 
 const shortCircuitDisabled = "dfs.client.read.shortcircuit is not enabled on this DataNode"
 
+// Send buffer sizes of a domain socket connection, in bytes.
+//
+// Descriptors that a client has not received yet count toward a kernel limit for the DataNode's
+// user. A small buffer holds only a few. They outlive our end of the connection, so a client with
+// enough connections can still reach that limit; that makes nothing fail but passing descriptors.
+const (
+	descriptorSendBuffer = 2 << 10
+	dataSendBuffer       = 128 << 10
+)
+
+// resizeSendBuffer prepares a domain socket connection for op. It ignores other connections.
+func resizeSendBuffer(nc net.Conn, op datatransfer.Op) error {
+	socket, ok := nc.(*net.UnixConn)
+	switch {
+	case ok && op == datatransfer.OpRequestFDs:
+		return socket.SetWriteBuffer(descriptorSendBuffer)
+	case ok && op == datatransfer.OpReadBlock:
+		return socket.SetWriteBuffer(dataSendBuffer)
+	}
+	return nil
+}
+
 // maxSocketConns returns the domain socket's connection limit, given that of the TCP port.
 //
 // The limits are separate because a local client can make reading or closing its connection block a

@@ -413,3 +413,17 @@ func TestShortCircuitSurvivesHostileClient(t *testing.T) {
 	writeFile(t, c.Client(), "/g", c.data)
 	require.Equal(t, len(c.data), c.read(c.Client(), "/g"))
 }
+
+func TestShortCircuitLimitsDescriptorsInFlight(t *testing.T) {
+	t.Parallel()
+	c := startLocalCluster(t, minicluster.Config{})
+	q := &datatransfer.FDsRequest{Block: c.block(), MaxFormat: 1}
+	conn, _ := c.dial()
+	for range 64 {
+		require.NoError(t, conn.SendRequest(q))
+	}
+	opens := &c.counters().ShortCircuitOpens
+	eventually(t, "the requests arrive", func() bool { return opens.Load() > 0 })
+	writeFile(t, c.Client(), "/g", c.data) // meanwhile, the DataNode responds until it blocks
+	require.Less(t, opens.Load(), int64(16))
+}
