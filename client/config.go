@@ -96,7 +96,7 @@ type ShortCircuitConfig struct {
 	// CacheSize is the number of replicas whose files stay open between reads. Zero means 256, and
 	// a negative value means none.
 	CacheSize int
-	// CacheExpiry is how long unused files stay open; 0 means five minutes.
+	// CacheExpiry is how long files stay cached, even if they are used; 0 means five minutes.
 	CacheExpiry time.Duration
 }
 

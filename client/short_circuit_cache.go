@@ -36,7 +36,7 @@ type cachedReplica struct {
 	key      replicaKey
 	element  *list.Element // nil after eviction
 	refs     int           // one for each reader, and one until eviction
-	lastUsed time.Time
+	received time.Time
 }
 
 // acquire returns a replica that the caller must release, or nil if none is cached or it is stale.
@@ -52,14 +52,13 @@ func (c *replicaCache) acquire(key replicaKey) *cachedReplica {
 		return nil
 	}
 	r.refs++
-	r.lastUsed = time.Now()
 	c.lru.MoveToFront(r.element)
 	return r
 }
 
 // add takes ownership of files, and returns them as if by acquire.
 func (c *replicaCache) add(key replicaKey, files *shortcircuit.Replica) *cachedReplica {
-	r := &cachedReplica{Replica: files, key: key, refs: 1, lastUsed: time.Now()}
+	r := &cachedReplica{Replica: files, key: key, refs: 1, received: time.Now()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || c.entries[key] != nil {
@@ -114,12 +113,13 @@ func (c *replicaCache) scheduleSweepLocked() {
 	}
 }
 
-// sweep evicts the replicas that have expired or are stale.
+// sweep evicts the replicas that have expired or are stale. Use does not delay expiry, because
+// IsStale misses changes that leave the files alone, such as the removal of their volume.
 func (c *replicaCache) sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.entries {
-		if time.Since(r.lastUsed) >= c.cfg.CacheExpiry || r.IsStale() {
+		if time.Since(r.received) >= c.cfg.CacheExpiry || r.IsStale() {
 			c.evictLocked(r)
 		}
 	}

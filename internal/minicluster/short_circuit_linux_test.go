@@ -185,9 +185,9 @@ func TestShortCircuitCacheLimits(t *testing.T) {
 		}
 		require.Equal(t, want, opens.Load()-before, "cache size %d", size)
 	}
-	cl := c.newClient(func(cfg *client.Config) { cfg.ShortCircuit.CacheExpiry = time.Nanosecond })
+	cl := c.newClient(func(cfg *client.Config) { cfg.ShortCircuit.CacheExpiry = time.Second })
 	before := opens.Load()
-	eventually(t, "the files expire", func() bool {
+	eventually(t, "the files expire despite being used", func() bool {
 		c.read(cl, "/f")
 		return opens.Load() > before+1
 	})
