@@ -239,7 +239,7 @@ func (d *dataPortSecurity) Rejections() map[string]int64 {
 func (dn *DataNode) TokenChecker() *dataPortSecurity { return dn.portSecurity }
 
 // tokenErrorTimeout is how long a peer with an invalid token has to read the error response.
-const tokenErrorTimeout = 5 * time.Second
+const tokenErrorTimeout = saslHandshakeTimeout
 
 // checkBlockToken reports whether the request's block token is valid, and sends an error response
 // if not. The response names this DataNode, so that a writer learns which node rejected it.
