@@ -15,11 +15,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/blockstore"
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/kms"
 	"redoubt/internal/wire/shortcircuit"
 )
 
@@ -426,4 +428,69 @@ func TestShortCircuitLimitsDescriptorsInFlight(t *testing.T) {
 	eventually(t, "the requests arrive", func() bool { return opens.Load() > 0 })
 	writeFile(t, c.Client(), "/g", c.data) // meanwhile, the DataNode responds until it blocks
 	require.Less(t, opens.Load(), int64(16))
+}
+
+func TestShortCircuitDiscardsDescriptorsFromClient(t *testing.T) {
+	t.Parallel()
+	c := startLocalCluster(t, minicluster.Config{})
+	r, w, err := os.Pipe()
+	require.NoError(t, err)
+	defer r.Close()
+	raw, err := w.SyscallConn()
+	require.NoError(t, err)
+	conn, receiver := c.dial()
+	_, err = conn.Call(&datatransfer.FDsRequest{Block: c.block(), MaxFormat: 1, Receipt: true})
+	require.NoError(t, err)
+	_, err = conn.ReadByte()
+	require.NoError(t, err)
+	require.NoError(t, shortcircuit.SendFiles(receiver.Conn, 0, raw)) // the receipt
+	require.NoError(t, w.Close())
+	_, err = r.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.EOF, "nobody holds the pipe's other end")
+	callShm(t, conn, &datatransfer.ReleaseRequest{}) // the connection is still open
+}
+
+func TestShortCircuitReadsEncryptionZone(t *testing.T) {
+	t.Parallel()
+	c := startLocalCluster(t, minicluster.Config{KMS: true})
+	keys, err := kms.Open(c.KeyProvider(), kms.Options{User: "admin"})
+	require.NoError(t, err)
+	defer keys.Close()
+	require.NoError(t, keys.CreateKey(t.Context(), kms.NewKey{Metadata: kms.Metadata{Name: "k"}}))
+	createEncryptionZone(t, c.Client(), "/z")
+	writeFile(t, c.Client(), "/z/f", c.data)
+	require.Equal(t, len(c.data), c.read(c.Client(), "/z/f"))
+}
+
+func TestShortCircuitReaderOutlivesStorage(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*localCluster) error{
+		"restart": func(c *localCluster) error {
+			return c.DataNodeHandle(0).Restart(c.t.Context())
+		},
+		"volume removal": func(c *localCluster) error {
+			other := blockstore.VolumeConfig{Dir: c.Dir() + "/other"}
+			return c.DataNode(0).DataNode().SetVolumes([]blockstore.VolumeConfig{other})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startLocalCluster(t, minicluster.Config{})
+			f, err := c.Client().Open(t.Context(), "/f")
+			require.NoError(t, err)
+			defer f.Close()
+			_, err = f.Read(make([]byte, 1))
+			require.NoError(t, err)
+			segment := c.requestSegment()
+			c.requestFDs(c.block(), segment.allocate(0))
+			require.True(t, segment.isValid(0))
+
+			require.NoError(t, change(c))
+			require.False(t, segment.isValid(0))
+			rest, err := io.ReadAll(f)
+			require.NoError(t, err)
+			require.True(t, bytes.Equal(c.data[1:], rest))
+			require.EqualValues(t, len(c.data), f.ShortCircuitBytes())
+		})
+	}
 }
