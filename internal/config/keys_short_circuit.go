@@ -32,7 +32,8 @@ var shortCircuitKeys = []site.Key{
 			site.Bind(func(c *dnConfig) *bool { return &c.ShortCircuit.DataTraffic }),
 			site.Bind(func(c *cl) *bool { return &c.ShortCircuit.DataTraffic })}},
 	{Name: "dfs.datanode.shared.file.descriptor.paths", Kind: site.List,
-		Doc: "directories for the memory shared with short-circuit readers; the first usable one is chosen",
+		Doc: "directories for the memory shared with short-circuit readers, if the system " +
+			"lacks memfd_create; the first usable one is chosen",
 		To:  to{site.Bind(func(c *dnConfig) *[]string { return &c.ShortCircuit.SharedMemoryDirs })}},
 	{Name: "dfs.domain.socket.disable.interval.seconds", Kind: site.Duration, Unit: time.Second,
 		Doc: "how long a client avoids a domain socket after an error (seconds)",
@@ -44,7 +45,7 @@ var shortCircuitKeys = []site.Key{
 			func(c *cl) *int { return &c.ShortCircuit.CacheSize })}},
 	{Name: "dfs.client.read.shortcircuit.streams.cache.expiry.ms",
 		Kind: site.Duration, Unit: time.Millisecond,
-		Doc: "how long a client keeps the unused files of a replica open (ms)",
+		Doc: "how long a client keeps the files of a replica cached (ms)",
 		To: to{site.BindWithZeroSubstitute(time.Nanosecond,
 			func(c *cl) *time.Duration { return &c.ShortCircuit.CacheExpiry })}},
 }
