@@ -103,8 +103,10 @@ func (re *request) createFileFromBody(opt client.CreateOptions) error {
 	if n := re.r.ContentLength; n > 0 && n <= client.MaxSmallFile {
 		body, err := io.ReadAll(bodyReader{re})
 		if err != nil {
+			// Create nothing: the client may have repeated the upload long ago, and a fragment
+			// would replace that file.
 			re.headerSent = true // the client is gone, so send no response
-			return errors.Join(err, re.client.WriteFile(ctx, re.path, body, opt))
+			return err
 		}
 		return re.client.WriteFile(ctx, re.path, body, opt)
 	}

@@ -111,17 +111,33 @@ func testLargeFile(t *testing.T, c *minicluster.Cluster, baseURL, userQuery stri
 }
 
 // testInterruptedUpload checks that an interrupted upload leaves a closed file with the bytes that
-// arrived.
+// arrived. If the file is small, it must change nothing, because a retry may have overtaken it.
 func testInterruptedUpload(t *testing.T, c *minicluster.Cluster, baseURL, userQuery string) {
-	to, err := url.Parse(fetchDataNodeRedirectURL(t, "PUT", baseURL+"/broken?op=CREATE"+userQuery))
+	startUpload := func(length int) (interrupt func()) {
+		query := "/broken?op=CREATE&overwrite=true" + userQuery
+		to, err := url.Parse(fetchDataNodeRedirectURL(t, "PUT", baseURL+query))
+		require.NoError(t, err)
+		conn, err := net.Dial("tcp", to.Host)
+		require.NoError(t, err)
+		_, err = fmt.Fprintf(conn, "PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n"+
+			"only this", to.RequestURI(), to.Host, length)
+		require.NoError(t, err)
+		return func() {
+			defer conn.Close()
+			require.NoError(t, conn.(*net.TCPConn).CloseWrite())
+			_, _ = io.Copy(io.Discard, conn) // read until the DataNode closes the connection
+		}
+	}
+	interrupt := startUpload(1000)
+	err := c.Client().WriteFile(t.Context(), "/broken", make([]byte, 1000), client.CreateOptions{})
 	require.NoError(t, err)
-	conn, err := net.Dial("tcp", to.Host)
+	interrupt()
+	retried, err := c.Client().Stat(t.Context(), "/broken")
 	require.NoError(t, err)
-	_, err = fmt.Fprintf(conn, "PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: 1000\r\n\r\nonly this", to.RequestURI(), to.Host)
-	require.NoError(t, err)
-	require.NoError(t, conn.(*net.TCPConn).CloseWrite())
-	_, _ = io.Copy(io.Discard, conn) // read until the DataNode closes the connection
-	conn.Close()
+	require.EqualValues(t, 1000, retried.Length)
+
+	interrupt = startUpload(client.MaxSmallFile + 1)
+	interrupt()
 	require.Eventually(t, func() bool {
 		closed, err := c.Client().IsFileClosed(t.Context(), "/broken")
 		return err == nil && closed
