@@ -11,7 +11,7 @@ import (
 // smallFileMethods returns Redoubt's additions to ClientProtocol. getServerDefaults announces them.
 func (s *server) smallFileMethods() hdfsrpc.Methods {
 	return hdfsrpc.Methods{
-		"reserveSmallFile": hdfsrpc.InlineMethod(s.reserveSmallFile),
+		"reserveSmallFile": hdfsrpc.WorkerMethod(s.reserveSmallFile),
 		"commitSmallFile":  hdfsrpc.WorkerMethod(s.commitSmallFile),
 	}
 }
