@@ -104,7 +104,7 @@ const (
 
 // tryCommitAlone commits p on the calling goroutine if nobody else is using the journal, and
 // reports whether it did. Waking the committer, and being woken by it, costs about as much
-// processor time as the sync.
+// CPU time as the sync.
 func (c *committer) tryCommitAlone(p *proposal) bool {
 	log := &c.j.log
 	select {
