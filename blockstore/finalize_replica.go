@@ -96,7 +96,7 @@ func (w *Writer) ToRBW() (Replica, error) {
 		err = v.fs.Rename(r.dataPath(), v.dataPath(r.id, inRBW))
 	}
 	if err == nil {
-		err = v.fs.SyncDir(v.replicaDirPath(r.id, inRBW))
+		err = v.syncReplicaDir(r.id, inRBW)
 	}
 	if err != nil {
 		return Replica{}, w.s.markReplicaUnusableLocked(r, "convert", err)

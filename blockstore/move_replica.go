@@ -181,7 +181,7 @@ func (s *Store) switchToMovedReplicaLocked(old, moved *replica) error {
 // deleteFilesAndSyncDirLocked deletes a finalized replica's files and syncs the directory.
 func (r *replica) deleteFilesAndSyncDirLocked() error {
 	err := r.removeFilesLocked()
-	if serr := r.vol.fs.SyncDir(r.vol.replicaDirPath(r.id, inFinalized)); err == nil {
+	if serr := r.vol.syncReplicaDir(r.id, inFinalized); err == nil {
 		err = serr
 	}
 	return err

@@ -354,7 +354,7 @@ func (s *Store) bumpGenStampLocked(r *replica, genStamp dfs.GenStamp) error {
 		r.genStamp = genStamp
 		r.mu.Unlock()
 	}
-	if err := v.fs.SyncDir(v.replicaDirPath(r.id, r.dir)); err != nil {
+	if err := v.syncReplicaDir(r.id, r.dir); err != nil {
 		r.dirSynced = false
 		return s.markReplicaUnusableLocked(r, "restamp", err)
 	}
@@ -371,10 +371,10 @@ func (s *Store) moveToRBWLocked(r *replica, genStamp dfs.GenStamp) error {
 		err = v.fs.Rename(r.dataPath(), v.dataPath(r.id, inRBW))
 	}
 	if err == nil {
-		err = v.fs.SyncDir(v.replicaDirPath(r.id, inRBW))
+		err = v.syncReplicaDir(r.id, inRBW)
 	}
 	if err == nil {
-		err = v.fs.SyncDir(v.replicaDirPath(r.id, inFinalized))
+		err = v.syncReplicaDir(r.id, inFinalized)
 	}
 	if err != nil {
 		return s.markReplicaUnusableLocked(r, "reopen", fmt.Errorf("move to rbw: %w", err))

@@ -383,7 +383,7 @@ func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 		r.protectSyncedChecksumLocked()
 	}
 	if syncDir && !r.dirSynced {
-		if err := r.vol.fs.SyncDir(r.vol.replicaDirPath(r.id, r.dir)); err != nil {
+		if err := r.vol.syncReplicaDir(r.id, r.dir); err != nil {
 			return s.markReplicaUnusableLocked(r, "sync directory of", err)
 		}
 		r.dirSynced = true

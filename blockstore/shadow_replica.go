@@ -110,7 +110,7 @@ func renameReplacementFiles(shadow, final *replica) error {
 	if err := v.fs.Rename(shadow.dataPath(), final.dataPath()); err != nil {
 		return err
 	}
-	if err := v.fs.SyncDir(v.replicaDirPath(final.id, inFinalized)); err != nil {
+	if err := v.syncReplicaDir(final.id, inFinalized); err != nil {
 		return err
 	}
 	final.dirSynced = true

@@ -3,7 +3,6 @@ package blockstore
 import (
 	"errors"
 	"io"
-	"path"
 	"syscall"
 
 	"redoubt/dfs"
@@ -100,7 +99,7 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 		return nil // the replica is intact, and a truncation must be able to free space
 	}
 	if err == nil {
-		err = r.vol.fs.SyncDir(path.Dir(r.metaPath()))
+		err = r.vol.syncReplicaDir(r.id, r.dir)
 	}
 	if err == nil {
 		err = r.meta.Truncate(r.sum.metaFileSize(r.sum.alignDownToChunk(length)))

@@ -278,9 +278,19 @@ func (v *volume) finalizedDirOf(id dfs.BlockID) *finalizedDir {
 	return &v.finalizedDirs[outer*v.fanOut+inner]
 }
 
+// syncReplicaDir syncs one of a block's directories. If that fails while the write-ahead log has
+// records, it counts as a failure of their checkpoint, whose own sync might not report it again.
+func (v *volume) syncReplicaDir(id dfs.BlockID, dir replicaDir) error {
+	err := v.fs.SyncDir(v.replicaDirPath(id, dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && v.wal.hasRecords() {
+		v.wal.handleFailedDirSync(err)
+	}
+	return err
+}
+
 // syncFinalizedDir syncs the directory of a finalized block.
 func (v *volume) syncFinalizedDir(id dfs.BlockID) error {
-	return v.finalizedDirOf(id).syncs.Join().Wait(func() error { return v.fs.SyncDir(v.replicaDirPath(id, inFinalized)) })
+	return v.finalizedDirOf(id).syncs.Join().Wait(func() error { return v.syncReplicaDir(id, inFinalized) })
 }
 
 // quarantineFile moves a file to the volume's quarantine directory, aside/, without overwriting any

@@ -321,6 +321,13 @@ func (l *wal) holds(id dfs.BlockID) bool {
 	return l.active.replicas[id] != nil || l.spare.replicas[id] != nil
 }
 
+// hasRecords reports whether any replica awaits a checkpoint.
+func (l *wal) hasRecords() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.active.replicas)+len(l.spare.replicas) > 0
+}
+
 // recordFailedSync makes checkpoints rewrite the block's logged bytes before they sync its files.
 func (l *wal) recordFailedSync(id dfs.BlockID) {
 	l.mu.Lock()

@@ -234,15 +234,22 @@ func (l *wal) syncUnfinalizedReplicaLocked(r *replica) error {
 	return nil
 }
 
-// syncReplicaDirs syncs the directories of logged replicas. Names cannot be written again like
-// bytes, so a failed sync fails the volume, whose log then stays. A full disk is the exception,
-// as in handleIOError: the disks of all replicas can fill up together.
+// syncReplicaDirs syncs the directories of logged replicas.
 func (l *wal) syncReplicaDirs(dirs map[string]bool) error {
 	err := l.v.syncExistingDirs(dirs)
-	if err != nil && !isOutOfResources(err) {
-		l.s.failVolume(l.v, err)
+	if err != nil {
+		l.handleFailedDirSync(err)
 	}
 	return err
+}
+
+// handleFailedDirSync fails the volume, whose log then stays, because names cannot be written again
+// like bytes. A full disk is the exception, as in handleIOError: the disks of all replicas can fill
+// up together.
+func (l *wal) handleFailedDirSync(err error) {
+	if !isOutOfResources(err) {
+		l.s.failVolume(l.v, err)
+	}
 }
 
 func isOutOfResources(err error) bool {

@@ -255,6 +255,22 @@ func TestFailedCheckpointFailsVolumeAndKeepsWAL(t *testing.T) {
 	})
 }
 
+// The kernel reports a failed write-back only once, perhaps to a writer that bypasses the log.
+func TestCheckpointDoesNotRetryDirectorySyncOfWriter(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		name, _ := f.readActiveSegment()
+		f.faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.SyncDir
+		}))
+		require.ErrorIs(t, f.writeFinalizedBlock(f.s, 2, 10, maxWALRecordData+1), syscall.EIO)
+		f.faults.SetHook(nil)
+		waitForIdleCheckpoint()
+		_, err := f.mem.Stat(name)
+		require.NoError(t, err, "the record of block 1 was discarded")
+		f.requireSurvivesPowerFailure()
+	})
+}
+
 func TestStalledVolumeWithWALCanBeRemoved(t *testing.T) {
 	runWALTest(t, func(t *testing.T, f *walFixture) {
 		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/w"}))
