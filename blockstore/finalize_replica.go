@@ -40,6 +40,11 @@ func (s *Store) finalizeDurableReplicaLocked(r *replica, logged bool) (Replica, 
 	if err := s.moveToFinalizedLocked(r, !logged); err != nil {
 		return Replica{}, s.markReplicaUnusableLocked(r, "finalize", err)
 	}
+	return r.markFinalizedLocked(), nil
+}
+
+// markFinalizedLocked closes the files of a durable replica in finalized/, and sets its state.
+func (r *replica) markFinalizedLocked() Replica {
 	r.removePartialChunkChecksumFileLocked()
 	r.closeFilesLocked()
 	r.mu.Lock()
@@ -48,7 +53,7 @@ func (s *Store) finalizeDurableReplicaLocked(r *replica, logged bool) (Replica, 
 	r.writer = nil
 	r.wakeReadersLocked()
 	r.updateSpaceUsageLocked(r.received, r.received)
-	return r.infoLocked(), nil
+	return r.infoLocked()
 }
 
 // moveToFinalizedLocked moves a replica's meta file and then its data file to finalized/. It syncs

@@ -59,6 +59,15 @@ type Writer struct {
 // Create creates a replica and returns its writer. It serves a new write pipeline
 // (PIPELINE_SETUP_CREATE) or, if o.Temporary is set, a block transfer from another DataNode.
 func (s *Store) Create(o CreateOptions) (*Writer, error) {
+	r, err := s.insertNewReplica(o)
+	if err != nil {
+		return nil, err
+	}
+	return s.startNewReplica(r, o)
+}
+
+// insertNewReplica adds an empty replica without files to the replica map, and locks its io.
+func (s *Store) insertNewReplica(o CreateOptions) (*replica, error) {
 	o.Checksum = cmp.Or(o.Checksum, dfs.ChecksumCRC32C)
 	o.BytesPerChecksum = cmp.Or(o.BytesPerChecksum, dfs.BytesPerChecksum)
 	sum, err := newChunkChecksummer(o.Checksum, o.BytesPerChecksum)
@@ -85,15 +94,32 @@ func (s *Store) Create(o CreateOptions) (*Writer, error) {
 	if err := s.insertOrReplaceStaleReplica(r, o); err != nil {
 		return nil, err
 	}
-	if err := r.createFiles(); err != nil {
-		err = s.handleIOError(v, "create "+r.id.String(), err)
-		_ = r.removeFilesLocked() // RetryDeletions repeats what fails
+	if err := v.wal.checkpointBlock(r.id &^ replacementIDBit); err != nil { // see discardNewReplica
 		s.removeFromReplicaMap(r)
 		return nil, err
+	}
+	return r, nil
+}
+
+// startNewReplica creates a new replica's empty files and its writer, and unlocks r.io.
+func (s *Store) startNewReplica(r *replica, o CreateOptions) (*Writer, error) {
+	if err := r.createFiles(nil, nil); err != nil {
+		return nil, s.discardNewReplica(r, err)
 	}
 	w := s.attachWriter(r, o.Expected)
 	w.replace = o.Replace
 	return w, nil
+}
+
+// discardNewReplica removes a replica whose files could not be created, unlocks r.io, and returns
+// the error for the writer. A record that WriteReplica has logged must not outlive the replica:
+// replay would need space for it, and would overwrite a later replica of the block.
+func (s *Store) discardNewReplica(r *replica, cause error) error {
+	err := s.handleIOError(r.vol, "create "+r.id.String(), cause)
+	_ = r.removeFilesLocked() // RetryDeletions repeats what fails
+	s.removeFromReplicaMap(r)
+	_ = r.vol.wal.checkpointBlock(r.id) // insertNewReplica repeats it
+	return err
 }
 
 // dropReplicaIfVolumeFailed checks the volume of a block's existing replica, if any, and drops the
@@ -156,14 +182,20 @@ func canReplaceStaleReplica(state dfs.ReplicaState, o CreateOptions) bool {
 	return false // a replica under recovery cannot be replaced
 }
 
-func (r *replica) createFiles() (err error) {
+// createFiles creates and opens the replica's files, with the given contents, which may be empty.
+func (r *replica) createFiles(data, sums []byte) (err error) {
 	if r.data, err = r.createFile(r.dataPath()); err != nil {
 		return err
+	}
+	if len(data) > 0 {
+		if _, err := r.data.WriteAt(data, 0); err != nil {
+			return err
+		}
 	}
 	if r.meta, err = r.createFile(r.metaPath()); err != nil {
 		return err
 	}
-	_, err = r.meta.WriteAt(r.sum.encodeMetaHeader(), 0)
+	_, err = r.meta.WriteAt(append(r.sum.encodeMetaHeader(), sums...), 0)
 	return err
 }
 

@@ -123,7 +123,7 @@ func (s *Store) syncThroughWALLocked(r *replica, finalize bool) (logged bool, er
 	// A replica that was reopened is likely to be reopened again, which would need a checkpoint.
 	isSuitable := r.dir == inRBW && !r.awaitsCheckpoint && (!finalize || r.synced == 0) &&
 		from < r.written && r.written-from <= maxWALRecordData
-	if !isSuitable || !r.vol.wal.commit(r, from, finalize) {
+	if !isSuitable || !r.vol.wal.commitFromFiles(r, from, finalize) {
 		return false, s.syncReplicaLocked(r, !finalize)
 	}
 	if err := r.commitPartialChunkChecksumLocked(); err != nil {
@@ -162,20 +162,28 @@ func (r *replica) readWALRecordLocked(offset int64, buf *[]byte) (walRecord, err
 	return rec, nil
 }
 
-// commit logs a replica's bytes from offset on, and reports whether they are durable. The caller
-// must hold r.io until the replica's files match the record.
-func (l *wal) commit(r *replica, offset int64, finalize bool) bool {
+// commitFromFiles commits a replica's bytes from offset on.
+func (l *wal) commitFromFiles(r *replica, offset int64, finalize bool) bool {
+	buf := walRecordBuffers.Get().(*[]byte)
+	defer walRecordBuffers.Put(buf)
+	return l.commit(r, func() (walRecord, error) {
+		rec, err := r.readWALRecordLocked(offset, buf)
+		rec.finalized = finalize
+		return rec, err
+	})
+}
+
+// commit logs a record, and reports whether it is durable. It calls makeRecord only if the log is
+// in use. The caller must hold r.io until the replica's files match the record.
+func (l *wal) commit(r *replica, makeRecord func() (walRecord, error)) bool {
 	if !l.beginCommit() {
 		return false
 	}
 	defer l.users.Done()
-	buf := walRecordBuffers.Get().(*[]byte)
-	defer walRecordBuffers.Put(buf)
-	rec, err := r.readWALRecordLocked(offset, buf)
+	rec, err := makeRecord()
 	if err != nil {
 		return false
 	}
-	rec.finalized = finalize
 	seg, shared := l.addRecord(r, &rec)
 	return seg != nil && shared.Wait(func() error { return l.flush(seg) }) == nil
 }

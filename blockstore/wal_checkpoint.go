@@ -63,6 +63,9 @@ func (l *wal) runCheckpointer() {
 // checkpointBlock returns once the log has discarded its current records of the block. The caller
 // must not hold the io lock of any replica that is in the log.
 func (l *wal) checkpointBlock(id dfs.BlockID) error {
+	if !l.holds(id) { // do not wait for a running checkpoint
+		return nil
+	}
 	l.checkpointSlot <- struct{}{}
 	defer func() { <-l.checkpointSlot }()
 	if !l.holds(id) {

@@ -183,9 +183,57 @@ func runRecreateWorkload(o *crashOracle, s *Store) error {
 	return o.writeFinalizedBlock(s, 3, 11, 700)
 }
 
+func (o *crashOracle) writeWholeReplica(s *Store, id, genStamp uint64, length int64) error {
+	o.phase = "write replica"
+	expected := o.getOrCreateBlockExpectation(id)
+	expected.sent = max(expected.sent, length)
+	opt := CreateOptions{Block: testBlock(id, genStamp)}
+	return o.expectFinalizedAfterCrash(s.WriteReplica(opt, sourceData[:length]))
+}
+
+// runWholeReplicaWorkload calls WriteReplica around a checkpoint. Block 300 needs a new directory.
+func runWholeReplicaWorkload(o *crashOracle, s *Store) error {
+	return errors.Join(o.writeWholeReplica(s, 3, 10, 1500), o.writeWholeReplica(s, 300, 10, 512),
+		s.volumes()[0].wal.checkpointBlock(3), o.writeWholeReplica(s, 4, 10, 1))
+}
+
+func TestWriteReplicaNeedsOneSyncAndNoRename(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.writeWholeReplica(f.s, 2, 10, 4000))
+		require.NotContains(t, f.faults.TraceText(), "rename")
+		require.Equal(t, 1, f.takeSyncCount())
+		require.NoError(t, f.s.Verify(t.Context(), 2))
+		require.Equal(t, dataAndMetaFileSize(1300)+dataAndMetaFileSize(4000), f.v.used.Load())
+		require.Zero(t, f.v.reservedForWrites.Load())
+
+		require.True(t, dfs.Is(f.writeWholeReplica(f.s, 2, 10, 100), dfs.AlreadyExists))
+		require.NoError(t, f.writeWholeReplica(f.s, 3, 10, maxWALRecordData+1))
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestRecordOfFailedWriteReplicaIsDiscarded(t *testing.T) {
+	for _, checkpointFails := range []bool{false, true} {
+		runWALTest(t, func(t *testing.T, f *walFixture) {
+			f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+				return op.Kind == faultfs.Write && strings.HasSuffix(op.Name, metaSuffix) ||
+					op.Kind == faultfs.Rename && checkpointFails
+			}))
+			require.True(t, dfs.Is(f.writeWholeReplica(f.s, 2, 10, 600), dfs.NoSpace))
+			require.Equal(t, checkpointFails, f.v.wal.holds(2))
+			require.Equal(t, dataAndMetaFileSize(1300), f.v.used.Load())
+			f.requireSurvivesPowerFailure()
+
+			f.faults.SetHook(nil)
+			f.createAndSync(2, 2000)
+			f.requireSurvivesPowerFailure()
+		})
+	}
+}
+
 func TestCrashWithWAL(t *testing.T) {
 	for name, run := range map[string]func(*crashOracle, *Store) error{
-		"create": runCreateWorkload, "append": runAppendWorkload,
+		"create": runCreateWorkload, "append": runAppendWorkload, "whole": runWholeReplicaWorkload,
 		"pipeline recovery": runPipelineRecoveryWorkload, "block recovery": runBlockRecoveryWorkload,
 		"reuse": runSegmentReuseWorkload, "bypass": runWALBypassWorkload, "recreate": runRecreateWorkload,
 	} {
@@ -208,7 +256,7 @@ func TestCrashWithWAL(t *testing.T) {
 // sync of a replica's directory fails the volume.
 func TestWALSurvivesEachDiskError(t *testing.T) {
 	for _, run := range []func(*crashOracle, *Store) error{
-		runSegmentReuseWorkload, runWALBypassWorkload,
+		runSegmentReuseWorkload, runWALBypassWorkload, runWholeReplicaWorkload,
 	} {
 		for i, done := 0, false; !done && !t.Failed(); i++ {
 			runWALTest(t, func(t *testing.T, f *walFixture) {

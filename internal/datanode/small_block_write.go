@@ -58,41 +58,35 @@ func (dn *DataNode) serveSmallBlockWrite(c *datatransfer.Conn, q *datatransfer.W
 
 // storeSmallBlock durably stores a block that consists of a single data packet, and reports it to
 // the NameNodes.
-func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) (err error) {
+func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 	if err := r.authorizeWrite(); err != nil {
 		return err
 	}
 	if err := r.checkAuthorizedLength(int64(len(p.Data))); err != nil {
 		return err
 	}
-	q, begun := r.req, time.Now()
-	r.w, err = r.dn.state.store.Create(blockstore.CreateOptions{
-		Block: q.Block.Block, Type: q.StorageType, Storage: q.StorageID, Expected: int64(len(p.Data)),
+	dn, q, begun := r.dn, r.req, time.Now()
+	replica, err := dn.state.store.WriteReplica(blockstore.CreateOptions{
+		Block: q.Block.Block, Type: q.StorageType, Storage: q.StorageID,
 		Checksum: q.Checksum.Type, BytesPerChecksum: int(q.Checksum.BytesPer),
-	})
+	}, p.Data)
 	if err != nil {
-		return err
-	}
-	defer func() {
-		r.closeWriter()
-		if err != nil { // the NameNode must learn of the unfinished replica to have it deleted
-			r.dn.reportReplicaEvent(dfs.EventReceiving, r.w.Block(), r.w.Storage())
+		// The NameNode must learn of an unfinished replica to have it deleted.
+		if left, ok := dn.state.store.Get(q.Block.ID); ok && !dfs.Is(err, dfs.AlreadyExists) {
+			dn.reportReplicaEvent(dfs.EventReceiving, left.Block, left.Storage)
 		}
-	}()
-	r.dn.counters.Clients.Writes.Add(1)
+		return err
+	}
+	took := time.Since(begun)
+	dn.counters.Clients.Writes.Add(1)
 	if r.localWriter {
-		r.dn.counters.Clients.LocalWrites.Add(1)
+		dn.counters.Clients.LocalWrites.Add(1)
 	}
-	if err := r.storePacket(p); err != nil {
-		return err
-	}
-	r.countStoredPackets(1, int64(len(p.Data)), time.Since(begun))
-	durable := time.Now()
-	if err := r.finalizeReplica(); err != nil {
-		return err
-	}
-	r.dn.counters.Times.Syncs.Add(1, time.Since(durable))
-	r.dn.latency.latencyMeterForDisk(r.w.Storage()).add(2, time.Since(begun))
+	r.countStoredPackets(1, int64(len(p.Data)), took)
+	dn.counters.Times.Syncs.Add(1, took)
+	dn.counters.BlocksWritten.Add(1)
+	dn.latency.latencyMeterForDisk(replica.Storage).add(2, took)
+	dn.reportReplica(replica)
 	return nil
 }
 
