@@ -21,6 +21,7 @@ type ListingPage struct {
 	inherited       uint8            // the directory's storage policy
 	ec              *dfs.ECPolicy    // the directory's erasure coding policy
 	snapshotEntries []dfs.FileStatus // the page's entries; set only for a directory in a snapshot
+	prefetched      uint64           // meaningless; keeps the compiler from removing the reads
 }
 
 // ReadListingPage fills p with up to limit directory entries whose names sort after the given one,
@@ -44,6 +45,15 @@ func (s *State) ReadListingPage(p *ListingPage, dir dfs.InodeID, after string, l
 	p.version = ListingVersion{Dir: dir, After: after, Limit: limit, version: s.tree.ListingVersion(d), inherited: p.inherited, ec: p.ec}
 	p.NeededSort = !s.tree.AreChildrenSorted(d)
 	p.slots, p.Remaining = s.tree.AppendChildPage(p.slots, d, after, limit)
+	// The inodes and names are scattered in memory. In these loops, their cache misses overlap.
+	for _, slot := range p.slots {
+		p.prefetched += s.tree.InodeAt(slot).ID()
+	}
+	for _, slot := range p.slots {
+		if name := s.tree.NameBytes(s.tree.InodeAt(slot)); len(name) > 0 {
+			p.prefetched += uint64(name[0])
+		}
+	}
 }
 
 // SortChildren sorts a directory's children, so that later listings need not sort them.

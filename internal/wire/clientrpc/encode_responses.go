@@ -295,7 +295,7 @@ func (e *encoder) writeFileStatus(fieldNum uint64, st *dfs.FileStatus, blocks *d
 	at := e.beginNestedMessage()
 	e.grow(len(c.tail) + 2*maxFieldSize)
 	if st.ECPolicy == nil {
-		copy(e.buf[e.i-len(c.tail):e.i], c.tail[:])
+		*(*[len(c.tail)]byte)(e.buf[e.i-len(c.tail):]) = c.tail
 		e.i -= c.tailLen
 	} else {
 		e.writeUint(18, uint64(st.Flags))
@@ -313,7 +313,7 @@ func (e *encoder) writeFileStatus(fieldNum uint64, st *dfs.FileStatus, blocks *d
 		e.writeLocatedBlocks(12, blocks)
 	}
 	e.grow(len(c.size))
-	copy(e.buf[e.i-len(c.size):e.i], c.size[:])
+	*(*[len(c.size)]byte)(e.buf[e.i-len(c.size):]) = c.size
 	e.i -= c.sizeLen
 	if st.Type == dfs.TypeSymlink {
 		e.writeString(9, st.Symlink)
@@ -323,7 +323,7 @@ func (e *encoder) writeFileStatus(fieldNum uint64, st *dfs.FileStatus, blocks *d
 	i = putUint(b, i, 8, uint64(st.AccessTime))
 	i = putUint(b, i, 7, uint64(st.ModTime))
 	if c.permsLen > 0 {
-		copy(b[i-len(c.perms):i], c.perms[:])
+		*(*[len(c.perms)]byte)(b[i-len(c.perms):]) = c.perms
 		i -= c.permsLen
 	} else {
 		i = putModeOwnerAndGroup(b, i, st)
