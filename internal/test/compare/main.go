@@ -130,12 +130,18 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	current.Versions = installed.versions
+	if o.dir, err = os.MkdirTemp(o.dir, "compare"); err != nil {
+		return err
+	}
 	for _, s := range selected {
 		if ctx.Err() == nil {
 			r := &runner{options: o, suite: s, tools: installed}
 			err = errors.Join(err, r.runSuite(ctx, current))
 		}
 	}
+	// Delete nothing earlier: ext4 without a journal avoids recently freed inodes, which slows
+	// down the creation of files for minutes.
+	err = errors.Join(err, os.RemoveAll(o.dir))
 	for _, s := range (results{current}).formatSections() {
 		if s.title != "" && s.text != "" {
 			fmt.Printf("\n## %s\n\n%s", s.title, s.text)

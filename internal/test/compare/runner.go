@@ -39,10 +39,9 @@ func (r *runner) runSuite(ctx context.Context, out *runResult) (err error) {
 			b.javaOp == shortCircuitOp && r.nativeDir == "" ||
 			r.countSyncs && !r.hasStrace
 	})
-	if r.workDir, err = os.MkdirTemp(r.dir, "compare"); err != nil {
+	if r.workDir, err = os.MkdirTemp(r.dir, "suite"); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(r.workDir)) }()
 	if r.processes, err = newProcessGroup(); err != nil {
 		return err
 	}
