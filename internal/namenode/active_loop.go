@@ -150,6 +150,7 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 	n.fence.SkipForeignReplicaIDs(ctx)
 	n.fence.RenewIDReservation(ctx)
 	n.leaveStartupSafeModeIfReady()
+	n.releaseUncommittedBlocksIfDue()
 	now := n.now()
 	n.endExpiredMaintenance(n.active.lastTick, now)
 	n.active.lastTick = now

@@ -96,6 +96,10 @@ type FileConfig struct {
 	Guards    ProtectionConfig
 	Snapshots SnapshotConfig
 	History   RestorePointConfig
+	// UncommittedRetention is how long after its startup a NameNode keeps the replicas of small
+	// files that an earlier one reserved but did not commit; default 24 h. A crash leaves a few of
+	// those, but to a NameNode that starts from a backup, acknowledged files look the same.
+	UncommittedRetention time.Duration
 }
 
 // AttrConfig configures permissions, ACLs, extended attributes, quotas and tokens.
@@ -180,6 +184,7 @@ func (c Config) WithDefaults() Config {
 	f.ListLimit = cmp.Or(f.ListLimit, dfs.MaxListing)
 	f.AccessTimePrecision = cmp.Or(f.AccessTimePrecision, time.Hour)
 	f.AddBlockWait = cmp.Or(f.AddBlockWait, 2*time.Second)
+	f.UncommittedRetention = cmp.Or(f.UncommittedRetention, 24*time.Hour)
 	f.KeyServer.Timeout = cmp.Or(f.KeyServer.Timeout, kms.DefaultTimeout)
 	f.Trash.Homes = cmp.Or(f.Trash.Homes, "/user")
 	f.Trash.Zone = cmp.Or(f.Trash.Zone, time.Local)

@@ -3,6 +3,7 @@ package namenode
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/feature"
@@ -18,8 +19,8 @@ import (
 //	DataNodes          sync the replicas and report them
 //	CommitSmallFile    one edit creates the file, closed
 //
-// Only the active NameNode's block manager knows of a reservation. To a later one, the block looks
-// like that of a deleted file, so it deletes the replicas and declines the commit.
+// Only the active NameNode's block manager knows of a reservation. A later one declines the
+// commit, and eventually deletes the replicas.
 //
 // Both calls decline whatever is invalid or unusual. The client then uses Create, which has HDFS's
 // errors, audit entries and lease recovery.
@@ -187,4 +188,11 @@ func (n *NameNode) releaseAbandonedBlocks(ctx context.Context) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	n.blocks.ReleaseReservations(abandoned)
+}
+
+// releaseUncommittedBlocksIfDue ends FileConfig.UncommittedRetention.
+func (n *NameNode) releaseUncommittedBlocksIfDue() {
+	if time.Since(n.started) >= n.cfg.Files.UncommittedRetention && !n.retentionEnded.Swap(true) {
+		n.blocks.RecheckUnknownBlocks()
+	}
 }

@@ -182,7 +182,7 @@ func TestFailoverKeepsSmallFilesAndEndsReservations(t *testing.T) {
 			Parent: dfs.RootInodeID, Names: []string{"late"}, Flags: dfs.CreateFlagCreate, BlockSize: 512,
 		}})
 		require.True(r.t, dfs.Is(err, dfs.Conflict), "%v", err)
-		require.Equal(r.t, []dfs.BlockID{lost.ID}, r.collectDeletions(10))
+		require.Empty(r.t, r.collectDeletions(10))
 		next := r.storeSmallFile(pending)
 		require.Greater(r.t, next.ID, lost.ID)
 		require.Greater(r.t, next.GenStamp, lost.GenStamp)
@@ -216,11 +216,32 @@ func TestSmallFileOfLostEditIsKept(t *testing.T) {
 		for range 2 {
 			_, err = r.SetSafeMode(ctx, asUser("root"), dfs.SafeModeForceExit)
 			require.NoError(t, err)
+			r.collectDeletions(5)
 			d.sendBlockReport(b)
 			require.Empty(t, r.collectDeletions(5))
 			r.restart()
 		}
-	})
+	}, func(c *Config) { c.Files.UncommittedRetention = -1 })
+}
+
+// If the cluster crashes right after a commit, no DataNode has recorded that transaction.
+func TestUncommittedBlockIsRetainedAfterRestart(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		req := newSmallFileRequest("/deleted")
+		deleted := r.storeSmallFile(req)
+		require.True(t, r.commitSmallFile(asUser("root"), req))
+		_, err := r.Delete(ctx, asUser("root"), req.Path, false)
+		require.NoError(t, err)
+		uncommitted := r.storeSmallFile(newSmallFileRequest("/f"))
+		r.restartAndVerifyState()
+		r.collectDeletions(5)
+		r.nodes[0].sendBlockReport(deleted, uncommitted)
+		require.Equal(t, []dfs.BlockID{deleted.ID}, r.collectDeletions(5))
+
+		r.collectDeletions(60)
+		r.nodes[0].sendBlockReport(uncommitted)
+		require.Contains(t, r.collectDeletions(5), uncommitted.ID)
+	}, func(c *Config) { c.Files.UncommittedRetention = time.Minute })
 }
 
 func TestUnusedReservedBlocksDoNotFillVolumes(t *testing.T) {

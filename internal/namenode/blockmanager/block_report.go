@@ -356,11 +356,9 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 	if m.groups.RecordParityLocation(&s.Volume, b.ID) {
 		return
 	}
-	if m.startup {
+	retainer, ok := m.src.Source.(Retainer)
+	if m.startup || ok && retainer.MayBelongToLostFile(b.ID) {
 		s.node.reportedUnknownBlocks = true
-		return
-	}
-	if retainer, ok := m.src.Source.(Retainer); ok && retainer.MayBelongToLostFile(b.ID) {
 		return
 	}
 	m.queueInvalidation(s, b.ID, b.GenStamp, false)

@@ -17,29 +17,32 @@ func (s *State) reserveBlocks(o *op.ReserveBlocks) (any, error) {
 	}
 	first := dfs.Block{ID: dfs.BlockID(c.NextBlock), GenStamp: dfs.GenStamp(c.NextGenStamp)}
 	if o.Count > 0 {
-		firstKey, endKey := formatSpareRangeKeys(s.epochs.current.Number)
-		s.setNumericSetting(firstKey, uint64(first.ID))
-		s.setNumericSetting(endKey, endBlock)
+		s.setNumericSetting(s.epochs.current.formatSpareKey("first"), uint64(first.ID))
+		s.setNumericSetting(s.epochs.current.formatSpareKey("end"), endBlock)
 	}
 	s.tree.AdvanceIDCounters(dfs.BlockID(endBlock), dfs.GenStamp(endStamp))
 	return op.BlockRange{First: first, Count: o.Count}, nil
 }
 
-// formatSpareRangeKeys returns the cluster settings that hold an epoch's last reserved block IDs.
-func formatSpareRangeKeys(epoch uint64) (first, end string) {
-	prefix := "redoubt.spare." + strconv.FormatUint(epoch, 10)
-	return prefix + ".first", prefix + ".end"
+// formatSpareKey returns the key of a cluster setting about the epoch's reserved block IDs. "first"
+// and "end" bound the last range, and "used" is the highest ID that a file has received.
+func (e *Epoch) formatSpareKey(name string) string {
+	return "redoubt.spare." + strconv.FormatUint(e.Number, 10) + "." + name
 }
 
 // WasSpareAtEndOfEpoch reports whether a block ID is in the last range that a past epoch reserved.
-// If the end of that epoch's log is lost, the block may belong to a lost file.
-func (s *State) WasSpareAtEndOfEpoch(id dfs.BlockID) bool {
+// If the end of that epoch's log is lost, the block may belong to a lost file. If unused is set, the
+// ID is also above all that the log has assigned to small files, so it is not that of a deleted one.
+func (s *State) WasSpareAtEndOfEpoch(id dfs.BlockID) (spare, unused bool) {
 	e := s.epochs.findEpochOfIssuedID(uint64(id), firstBlockIDOfEpoch)
 	if e == nil || e.EndBlock == 0 {
-		return false
+		return false, false
 	}
-	firstKey, endKey := formatSpareRangeKeys(e.Number)
-	return s.numericSetting(firstKey) <= uint64(id) && uint64(id) < s.numericSetting(endKey)
+	read := func(name string) dfs.BlockID {
+		return dfs.BlockID(s.numericSetting(e.formatSpareKey(name)))
+	}
+	spare = read("first") <= id && id < read("end")
+	return spare, spare && id > read("used")
 }
 
 // PrecheckCreateWithBlock is like Precheck, but also checks that the file may have a block of the
@@ -90,5 +93,8 @@ func (s *State) createClosed(o *op.CreateClosed) (any, error) {
 	file.AppendBlock(o.Block, dfs.BlockCompleted)
 	s.completeBlocksAndClose(file, o.Time)
 	r.Status = s.fileStatus(file.Slot())
+	if key := s.epochs.current.formatSpareKey("used"); uint64(o.Block.ID) > s.numericSetting(key) {
+		s.setNumericSetting(key, uint64(o.Block.ID))
+	}
 	return r, nil
 }

@@ -203,7 +203,7 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 			Replication:      uint16(min(3, c.cfg.Datanodes)),
 			BytesPerChecksum: 512,
 			WritePacketSize:  2048,
-		}},
+		}, UncommittedRetention: 10 * time.Second},
 		SafeMode: safemode.Config{Extension: -1},
 		Durable: namenode.DurableConfig{
 			CheckpointTxns: int64(c.cfg.CheckpointTxns), FillChunk: logPreallocation, DigestEvery: 5,
