@@ -87,7 +87,7 @@ var javaBenchmarks = slices.Concat(
 	withJava("write", 10, editStep, editStep, blockStep, editStep).
 		expand("java/write", "Write 4 KiB files", 1, 16),
 	withJava("hsync", 2, packetStep).expand("java/hsync", "hsync 1,000 bytes", 1, 16),
-	withJava("hflush", 1).expand("java/hflush", "hflush 1,000 bytes", 1),
+	withJava("hflush", 1).expand("java/hflush", "hflush 1,000 bytes", 1, 16),
 	withJava("read", 2).expand("java/read", "Read 4 KiB files", 1, 16),
 	withJava("stat", 0).expand("java/stat", "stat", 1),
 	withJava("list", 0).expand("java/list", "List with locations (files)", 1),
@@ -109,15 +109,15 @@ var nameNodeBenchmarks = slices.Concat(
 )
 
 var listBenchmarks = slices.Concat(
-	onNameNode(listing{files: emptyFiles}.setUp).
+	onNameNode(listing{files: emptyFiles}.setUp, listingStep).
 		expand("list/uncached", "List 64 directories, uncached", 1, 16),
 	onNameNode(listing{files: emptyFiles, decode: true}.setUp).
 		expand("list/decoded", "List 64 directories, uncached, decoded", 1),
 	onNameNode(listing{files: smallFiles, cached: true}.setUp).
 		expand("list/cached", "List 3 directories, cached", 1),
-	onNameNode(listing{files: smallFiles}.setUp).
+	onNameNode(listing{files: smallFiles}.setUp, listingStep).
 		expand("list/plain", "List 3 directories, uncached", 1),
-	onNameNode(listing{files: smallFiles, locations: true}.setUp).
+	onNameNode(listing{files: smallFiles, locations: true}.setUp, listingStep).
 		expand("list/locations", "List 3 directories, with locations", 1),
 )
 

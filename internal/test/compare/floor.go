@@ -11,17 +11,24 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"redoubt/internal/node"
 )
 
-// The floor is a system that makes only the system calls of a durable operation. Its servers read a
-// length-prefixed record from a TCP connection, commit it to a log and respond with one byte.
+// The floor is a system that makes only the system calls of an operation. A request is a header
+// (the kind of step in one byte, and the sizes of the record and the response in four each) and a
+// record. As in HDFS, the data servers form a pipeline and keep each replica in two files.
 const (
-	floorCommand = "serve-floor" // the argument that makes this program such a server
-	floorLogSize = 16 << 20
+	floorCommand     = "serve-floor" // the argument that makes this program such a server
+	floorLogSize     = 16 << 20
+	floorHeaderSize  = 9
+	floorDirReplicas = 256 // the replicas in each directory, which share a checkpoint
 )
 
 // floorLog is a preallocated circular file with group commit. It is safe for concurrent use.
@@ -90,8 +97,16 @@ func (l *floorLog) commit(record []byte) error {
 	return batch.err
 }
 
+// floorServer stands in for a NameNode or a DataNode.
+type floorServer struct {
+	log      *floorLog
+	dir      string
+	next     string // the address of the next server of the pipeline, if any
+	replicas atomic.Int64
+}
+
 // serveFloor runs a server until the process is killed.
-func serveFloor(addr, dir string) error {
+func serveFloor(addr, next, dir string) error {
 	log, err := createFloorLog(dir)
 	if err != nil {
 		return err
@@ -100,6 +115,7 @@ func serveFloor(addr, dir string) error {
 	if err != nil {
 		return err
 	}
+	s := &floorServer{log: log, dir: dir + "/" + addr, next: next}
 	for {
 		conn, err := listener.Accept()
 		if err != nil {
@@ -107,31 +123,100 @@ func serveFloor(addr, dir string) error {
 		}
 		go func() {
 			defer conn.Close()
-			if err := log.serveConn(conn); !errors.Is(err, io.EOF) {
+			if err := s.serveConn(conn); !errors.Is(err, io.EOF) {
 				fmt.Fprintln(os.Stderr, err)
 			}
 		}()
 	}
 }
 
-func (l *floorLog) serveConn(conn net.Conn) error {
+func (s *floorServer) serveConn(conn net.Conn) (err error) {
+	var next net.Conn
+	if s.next != "" {
+		if next, err = net.Dial("tcp", s.next); err != nil {
+			return err
+		}
+		defer next.Close()
+	}
 	in := bufio.NewReaderSize(conn, 1<<16)
 	buf := make([]byte, 1<<16)
-	for {
-		if _, err := io.ReadFull(in, buf[:2]); err != nil {
+	var response []byte
+	var replica floorReplica
+	defer replica.close()
+	for err == nil {
+		if _, err := io.ReadFull(in, buf[:floorHeaderSize]); err != nil {
 			return err
 		}
-		record := buf[:binary.BigEndian.Uint16(buf)]
-		if _, err := io.ReadFull(in, record); err != nil {
-			return err
+		request := buf[:floorHeaderSize+binary.BigEndian.Uint32(buf[1:])]
+		size := int(binary.BigEndian.Uint32(buf[5:]))
+		response = slices.Grow(response[:0], size)[:size]
+		_, err = io.ReadFull(in, request[floorHeaderSize:])
+		if err == nil && next != nil {
+			_, err = next.Write(request)
 		}
-		if err := l.commit(record); err != nil {
-			return err
+		if err == nil {
+			err = s.storeRecord(stepKind(request[0]), request[floorHeaderSize:], &replica)
 		}
-		if _, err := conn.Write(buf[:1]); err != nil {
+		if err == nil && next != nil {
+			_, err = io.ReadFull(next, response)
+		}
+		if err == nil {
+			_, err = conn.Write(response)
+		}
+	}
+	return err
+}
+
+// floorReplica holds the descriptors of an open replica's data file and meta file.
+type floorReplica struct{ fds []int }
+
+func (r *floorReplica) close() {
+	for _, fd := range r.fds {
+		_ = unix.Close(fd) // nothing reads the files
+	}
+	r.fds = r.fds[:0]
+}
+
+// storeRecord does the disk I/O of a step. r is the connection's current replica.
+func (s *floorServer) storeRecord(kind stepKind, record []byte, r *floorReplica) error {
+	if kind == stepListing {
+		return nil
+	}
+	if err := s.log.commit(record); err != nil || kind == stepEdit {
+		return err
+	}
+	if kind == stepBlock {
+		defer r.close()
+	}
+	if len(r.fds) == 0 {
+		if err := s.createReplica(r); err != nil {
 			return err
 		}
 	}
+	_, dataErr := unix.Write(r.fds[0], record)
+	_, metaErr := unix.Write(r.fds[1], record[:len(record)/128]) // as long as the checksums
+	return errors.Join(dataErr, metaErr)
+}
+
+// createReplica creates a replica's files. If that fills a directory, it starts a checkpoint.
+func (s *floorServer) createReplica(r *floorReplica) error {
+	n := s.replicas.Add(1)
+	dir := fmt.Sprint(s.dir, "/", n/floorDirReplicas)
+	for _, suffix := range []string{"", ".meta"} {
+		name := fmt.Sprint(dir, "/blk_", n, suffix)
+		fd, err := unix.Creat(name, 0o600)
+		if errors.Is(err, unix.ENOENT) && os.MkdirAll(dir, 0o700) == nil {
+			fd, err = unix.Creat(name, 0o600)
+		}
+		if err != nil {
+			return err
+		}
+		r.fds = append(r.fds, fd)
+	}
+	if n%floorDirReplicas == 0 {
+		go func() { _ = unix.Syncfs(int(s.log.file.Fd())) }() // only its cost matters
+	}
+	return nil
 }
 
 // startFloor starts one server in place of the NameNode, and one for each DataNode.
@@ -145,7 +230,11 @@ func (r *runner) startFloor(ctx context.Context, s *system) error {
 		if addrs[i], err = node.FreeAddr(); err != nil {
 			return err
 		}
-		if err := r.startServer(s, nil, self, floorCommand, addrs[i], s.dir); err != nil {
+		next := ""
+		if i > 1 {
+			next = addrs[i-1]
+		}
+		if err := r.startServer(s, nil, self, floorCommand, addrs[i], next, s.dir); err != nil {
 			return err
 		}
 		err := s.waitUntilReady(ctx, func() error {
@@ -159,28 +248,43 @@ func (r *runner) startFloor(ctx context.Context, s *system) error {
 			return err
 		}
 	}
-	s.addr, s.dataAddrs = addrs[0], addrs[1:]
+	s.addr, s.dataAddr = addrs[0], addrs[r.replicas]
 	return nil
 }
 
-// floorStep is one durable round trip.
+// floorStep is one round trip.
 type floorStep struct {
-	size   uint16
-	isData bool // sent to all data servers in parallel, instead of to the name server
+	kind stepKind
+	size uint32 // of the record, in bytes
 }
 
-var (
-	editStep   = floorStep{size: 100}
-	blockStep  = floorStep{size: smallSize, isData: true}
-	packetStep = floorStep{size: 1000, isData: true}
+type stepKind byte
+
+const (
+	stepEdit    stepKind = iota // the name server commits the record
+	stepListing                 // it sends a prepared response as large as Redoubt's
+	stepBlock                   // each data server commits the record, and writes it to a new replica
+	stepPacket                  // like stepBlock, but appends to the connection's replica
 )
 
-// commitSteps returns a workload for the floor whose operation takes the steps in sequence.
-func commitSteps(steps []floorStep) workload {
+var (
+	editStep    = floorStep{stepEdit, 100}
+	listingStep = floorStep{stepListing, 100}
+	blockStep   = floorStep{stepBlock, smallSize}
+	packetStep  = floorStep{stepPacket, 1000}
+)
+
+// takeSteps returns a workload for the floor whose operation takes the steps in sequence.
+func takeSteps(steps []floorStep) workload {
 	return func(_ context.Context, j *job) error {
+		responseSize := 1
+		if steps[0] == listingStep {
+			page := j.runner.listingPage
+			responseSize, j.units = page.bytes, float64(page.files)
+		}
 		return j.addClients(func(int) (operation, error) {
 			var conns []net.Conn
-			for _, addr := range append([]string{j.system.addr}, j.system.dataAddrs...) {
+			for _, addr := range []string{j.system.addr, j.system.dataAddr} {
 				conn, err := net.Dial("tcp", addr)
 				if err != nil {
 					return nil, err
@@ -188,15 +292,15 @@ func commitSteps(steps []floorStep) workload {
 				j.closers = append(j.closers, conn.Close)
 				conns = append(conns, conn)
 			}
-			buf := append([]byte{0, 0}, testData()[:smallSize]...)
+			buf := slices.Clone(testData()[:floorHeaderSize+smallSize])
+			response := make([]byte, responseSize)
 			return func(int) (err error) {
 				for _, step := range steps {
-					targets := conns[:1]
-					if step.isData {
-						targets = conns[1:]
+					conn := conns[0]
+					if step.kind >= stepBlock {
+						conn = conns[1]
 					}
-					binary.BigEndian.PutUint16(buf, step.size)
-					err = errors.Join(err, sendRecord(targets, buf[:2+step.size]))
+					err = errors.Join(err, step.roundTrip(conn, buf, response))
 				}
 				return err
 			}, nil
@@ -204,17 +308,14 @@ func commitSteps(steps []floorStep) workload {
 	}
 }
 
-// sendRecord sends buf on all connections, and then reads their responses into it.
-func sendRecord(conns []net.Conn, buf []byte) error {
-	for _, conn := range conns {
-		if _, err := conn.Write(buf); err != nil {
-			return err
-		}
+// roundTrip sends the step's request, which it builds in buf, and fills response.
+func (s floorStep) roundTrip(conn net.Conn, buf, response []byte) error {
+	buf[0] = byte(s.kind)
+	binary.BigEndian.PutUint32(buf[1:], s.size)
+	binary.BigEndian.PutUint32(buf[5:], uint32(len(response)))
+	if _, err := conn.Write(buf[:floorHeaderSize+s.size]); err != nil {
+		return err
 	}
-	for _, conn := range conns {
-		if _, err := conn.Read(buf[:1]); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := io.ReadFull(conn, response)
+	return err
 }

@@ -98,8 +98,8 @@ func selectSuites(pattern string) ([]suite, error) {
 }
 
 func run(ctx context.Context, args []string) error {
-	if len(args) == 3 && args[0] == floorCommand {
-		return serveFloor(args[1], args[2])
+	if len(args) == 4 && args[0] == floorCommand {
+		return serveFloor(args[1], args[2], args[3])
 	}
 	o, err := parseFlags(args)
 	if err != nil {

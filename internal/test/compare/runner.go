@@ -30,6 +30,8 @@ type runner struct {
 	systems   []*system
 	java      *javaClient // nil until it is needed
 	jobCount  int
+	// listingPage describes Redoubt's response in the current benchmark, for the floor.
+	listingPage pageSize
 }
 
 // runSuite adds the results of the suite's benchmarks to out. It continues after a failed one.
@@ -215,7 +217,7 @@ func (r *runner) newJob(ctx context.Context, b benchmark, s *system) (*job, erro
 	}
 	switch {
 	case s.name == floor:
-		return j, commitSteps(b.floor)(ctx, j)
+		return j, takeSteps(b.floor)(ctx, j)
 	case b.javaOp != "":
 		return j, useJavaClient(ctx, j)
 	}

@@ -51,15 +51,15 @@ const socketPath = "/proc/self/cwd/dn._PORT"
 
 // system is a set of running servers.
 type system struct {
-	name      string
-	dir       string // holds the data, the log and the traces
-	pids      []int  // the NameNode's comes first
-	traces    []string
-	addr      string   // the NameNode's RPC address
-	webAddr   string   // the NameNode's HTTP address
-	dataAddrs []string // the floor's data servers
-	connect   func() (store, error)
-	datasets  map[string]bool // those that have been written, by name
+	name     string
+	dir      string // holds the data, the log and the traces
+	pids     []int  // the NameNode's comes first
+	traces   []string
+	addr     string // the NameNode's RPC address
+	webAddr  string // the NameNode's HTTP address
+	dataAddr string // the first data server of the floor's pipeline
+	connect  func() (store, error)
+	datasets map[string]bool // those that have been written, by name
 }
 
 // straceArgs returns a command prefix that logs a program's syncs to file.

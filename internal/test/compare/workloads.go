@@ -328,10 +328,24 @@ func (l listing) setUp(ctx context.Context, j *job) error {
 			return nil, err
 		}
 		j.closers = append(j.closers, conn.Close)
-		return func(n int) error {
+		list := func(n int, response hadooprpc.Unmarshaler) error {
 			return conn.Call(ctx, target, &hdfspb.GetListingRequest{
 				Src: new(d.dirPath(n)), StartAfter: []byte{}, NeedLocation: &l.locations,
-			}, nil)
-		}, nil
+			}, response)
+		}
+		if j.system.name == redoubt {
+			j.runner.listingPage.files = d.filesPerDir
+			err = list(0, &j.runner.listingPage)
+		}
+		return func(n int) error { return list(n, nil) }, err
 	})
+}
+
+// pageSize is the size of a listing's response.
+type pageSize struct{ files, bytes int }
+
+// UnmarshalVT records only the length of b.
+func (p *pageSize) UnmarshalVT(b []byte) error {
+	p.bytes = len(b)
+	return nil
 }
