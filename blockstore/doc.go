@@ -10,6 +10,7 @@
 //	                       +-- InitRecovery --> RUR <----------+
 //	                                             +-- UpdateReplica --> FINALIZED
 //	Create(Temporary) -> tmp/  TEMPORARY -- Finalize or ToRBW
+//	WriteReplica ------> finalized/  FINALIZED, through the write-ahead log or else through rbw/
 //	restart:             rbw/  RWR, with its verified length; tmp/ is emptied
 //
 // After a restart, an unfinalized replica's length is the prefix that matches its checksums. After

@@ -72,6 +72,7 @@ type replica struct {
 	// awaitsCheckpoint keeps the writer from using the write-ahead log, so that a goroutine that
 	// waits to change the replica is not starved.
 	awaitsCheckpoint bool
+	discarded        bool // the replica's creation has failed; guarded by io
 
 	mu sync.Mutex
 	status

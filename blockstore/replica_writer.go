@@ -106,6 +106,7 @@ func (s *Store) startNewReplica(r *replica, o CreateOptions) (*Writer, error) {
 	if err := r.createFiles(nil, nil); err != nil {
 		return nil, s.discardNewReplica(r, err)
 	}
+	r.vol.lastCreateFailed.Store(false)
 	w := s.attachWriter(r, o.Expected)
 	w.replace = o.Replace
 	return w, nil
@@ -116,6 +117,8 @@ func (s *Store) startNewReplica(r *replica, o CreateOptions) (*Writer, error) {
 // replay would need space for it, and would overwrite a later replica of the block.
 func (s *Store) discardNewReplica(r *replica, cause error) error {
 	err := s.handleIOError(r.vol, "create "+r.id.String(), cause)
+	r.vol.lastCreateFailed.Store(true)
+	r.discarded = true
 	_ = r.removeFilesLocked() // RetryDeletions repeats what fails
 	s.removeFromReplicaMap(r)
 	_ = r.vol.wal.checkpointBlock(r.id) // insertNewReplica repeats it

@@ -53,6 +53,9 @@ type volume struct {
 	fanOut        int
 	finalizedDirs []finalizedDir
 
+	// lastCreateFailed keeps WriteReplica from logging replicas for which replay would find no room.
+	lastCreateFailed atomic.Bool
+
 	lifecycle atomic.Int32 // volumeInService, volumeLoading or volumeRemoved
 
 	probeMu sync.Mutex // serializes disk health probes

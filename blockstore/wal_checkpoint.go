@@ -162,7 +162,9 @@ func (l *wal) redoSegment(seg *walSegment) error {
 	for _, logged := range groupWALRecords(contents.records) {
 		r := seg.replicas[logged.id]
 		r.io.Lock()
-		err := l.v.restoreReplicas([]*loggedReplica{logged})
+		if !r.discarded {
+			err = l.v.restoreReplicas([]*loggedReplica{logged})
+		}
 		if err != nil {
 			l.handleFailedSyncLocked(r, err)
 		}

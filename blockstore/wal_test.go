@@ -188,7 +188,7 @@ func (o *crashOracle) writeWholeReplica(s *Store, id, genStamp uint64, length in
 	expected := o.getOrCreateBlockExpectation(id)
 	expected.sent = max(expected.sent, length)
 	opt := CreateOptions{Block: testBlock(id, genStamp)}
-	return o.expectFinalizedAfterCrash(s.WriteReplica(opt, sourceData[:length]))
+	return o.expectFinalizedAfterCrash(s.WriteReplica(opt, sourceData[:length], nil))
 }
 
 // runWholeReplicaWorkload calls WriteReplica around a checkpoint. Block 300 needs a new directory.
@@ -212,6 +212,30 @@ func TestWriteReplicaNeedsOneSyncAndNoRename(t *testing.T) {
 	})
 }
 
+func TestWriteReplicaStoresTheWritersChecksums(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		data := bytes.Clone(sourceData[:1024])
+		sums := chunkChecksums(data)
+		data[0]++ // a bit flips after the DataNode has verified the packet
+		_, err := f.s.WriteReplica(CreateOptions{Block: testBlock(2, 10)}, data, sums)
+		require.NoError(t, err)
+		require.True(t, dfs.Is(f.s.Verify(t.Context(), 2), dfs.Corrupt))
+		_, err = f.s.WriteReplica(CreateOptions{Block: testBlock(3, 10)}, data, sums[:4])
+		require.ErrorContains(t, err, "4 bytes of checksums")
+	})
+}
+
+func TestCheckpointDoesNotRedoDiscardedReplica(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		f.v.wal.recordFailedSync(1)
+		f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Write && strings.Contains(op.Name, "blk_2")
+		}))
+		require.Error(t, f.writeWholeReplica(f.s, 2, 10, 600))
+		require.NoError(t, f.s.Invalidate(testBlock(1, 10)), "a full disk blocks deletions")
+	})
+}
+
 func TestRecordOfFailedWriteReplicaIsDiscarded(t *testing.T) {
 	for _, checkpointFails := range []bool{false, true} {
 		runWALTest(t, func(t *testing.T, f *walFixture) {
@@ -220,6 +244,9 @@ func TestRecordOfFailedWriteReplicaIsDiscarded(t *testing.T) {
 					op.Kind == faultfs.Rename && checkpointFails
 			}))
 			require.True(t, dfs.Is(f.writeWholeReplica(f.s, 2, 10, 600), dfs.NoSpace))
+			f.faults.ResetTrace()
+			require.True(t, dfs.Is(f.writeWholeReplica(f.s, 3, 10, 600), dfs.NoSpace))
+			require.Zero(t, f.takeSyncCount(), "a full volume has logged another replica")
 			require.Equal(t, checkpointFails, f.v.wal.holds(2))
 			require.Equal(t, dataAndMetaFileSize(1300), f.v.used.Load())
 			f.requireSurvivesPowerFailure()

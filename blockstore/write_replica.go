@@ -5,24 +5,28 @@ import (
 	"slices"
 )
 
-// WriteReplica stores data as a new, finalized and durable replica, and computes its checksums. It
-// is equivalent to Create, Write and Finalize, so an error may leave an unfinalized replica.
+// WriteReplica stores data as a new, finalized and durable replica. sums holds its checksums,
+// which the caller has verified, as for Writer.Write; if it is empty, they are computed. The call is
+// equivalent to Create, Write and Finalize, so an error may leave an unfinalized replica.
 //
 // A small replica is committed to the write-ahead log first. Its files can then be created directly
 // in finalized/, because replay completes them after a crash. That saves two renames.
-func (s *Store) WriteReplica(o CreateOptions, data []byte) (Replica, error) {
+func (s *Store) WriteReplica(o CreateOptions, data, sums []byte) (Replica, error) {
 	o.Expected = int64(len(data))
 	r, err := s.insertNewReplica(o)
 	if err != nil {
 		return Replica{}, err
 	}
 	r.updateSpaceUsageLocked(0, o.Expected)
-	rec := walRecord{id: r.id, genStamp: r.genStamp, finalized: true, sum: r.sum, data: data}
-	rec.sums = make([]byte, 0, checksumSize*r.sum.chunkCount(rec.end()))
-	for chunk := range slices.Chunk(data, int(r.sum.chunk)) {
-		rec.sums = binary.BigEndian.AppendUint32(rec.sums, r.sum.computeCRC(chunk))
+	if len(sums) == 0 {
+		sums = r.sum.computeChunkChecksums(data)
 	}
-	isSuitable := r.dir == inRBW && len(data) > 0 && len(data) <= maxWALRecordData
+	rec := walRecord{
+		id: r.id, genStamp: r.genStamp, finalized: true, sum: r.sum, data: data, sums: sums,
+	}
+	_, sumsSize := r.sum.checksumRange(0, rec.end())
+	isSuitable := r.dir == inRBW && len(data) > 0 && len(data) <= maxWALRecordData &&
+		int64(len(sums)) == sumsSize && !r.vol.lastCreateFailed.Load()
 	if isSuitable && r.vol.wal.commit(r, func() (walRecord, error) { return rec, nil }) {
 		return s.createLoggedReplicaFiles(r, &rec)
 	}
@@ -31,10 +35,18 @@ func (s *Store) WriteReplica(o CreateOptions, data []byte) (Replica, error) {
 		return Replica{}, err
 	}
 	defer w.Close()
-	if err := w.Write(0, data, rec.sums, true); err != nil {
+	if err := w.Write(0, data, sums, true); err != nil {
 		return Replica{}, err
 	}
 	return w.Finalize()
+}
+
+// computeChunkChecksums returns the checksums of data as a meta file stores them.
+func (c chunkChecksummer) computeChunkChecksums(data []byte) (sums []byte) {
+	for chunk := range slices.Chunk(data, int(c.chunk)) {
+		sums = binary.BigEndian.AppendUint32(sums, c.computeCRC(chunk))
+	}
+	return sums
 }
 
 // createLoggedReplicaFiles completes a new replica whose record is durable, and unlocks r.io.

@@ -329,7 +329,7 @@ func (r *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
 		return fmt.Errorf("datanode: packet of %d bytes at unaligned %d: %w", len(p.Data), p.Offset, datatransfer.ErrFrame)
 	}
 	if len(p.Checksums) == 0 && r.req.LazyPersist {
-		return nil // lazy-persist writers send no checksums; storePacket computes them
+		return nil // lazy-persist writers send no checksums; they are computed when storing
 	}
 	if bad := r.sum.Verify(p.Checksums, p.Data); bad >= 0 {
 		r.dn.counters.BadPackets.Add(1)

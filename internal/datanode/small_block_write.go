@@ -69,7 +69,7 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 	replica, err := dn.state.store.WriteReplica(blockstore.CreateOptions{
 		Block: q.Block.Block, Type: q.StorageType, Storage: q.StorageID,
 		Checksum: q.Checksum.Type, BytesPerChecksum: int(q.Checksum.BytesPer),
-	}, p.Data)
+	}, p.Data, p.Checksums)
 	if err != nil {
 		// The NameNode must learn of an unfinished replica to have it deleted.
 		if left, ok := dn.state.store.Get(q.Block.ID); ok && !dfs.Is(err, dfs.AlreadyExists) {
