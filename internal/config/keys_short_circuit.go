@@ -34,7 +34,7 @@ var shortCircuitKeys = []site.Key{
 	{Name: "dfs.datanode.shared.file.descriptor.paths", Kind: site.List,
 		Doc: "directories for the memory shared with short-circuit readers, if the system " +
 			"lacks memfd_create; the first usable one is chosen",
-		To:  to{site.Bind(func(c *dnConfig) *[]string { return &c.ShortCircuit.SharedMemoryDirs })}},
+		To: to{site.Bind(func(c *dnConfig) *[]string { return &c.ShortCircuit.SharedMemoryDirs })}},
 	{Name: "dfs.domain.socket.disable.interval.seconds", Kind: site.Duration, Unit: time.Second,
 		Doc: "how long a client avoids a domain socket after an error (seconds)",
 		To: to{site.BindWithZeroSubstitute(-1,

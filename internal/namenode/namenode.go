@@ -76,7 +76,7 @@ type NameNode struct {
 	listedEntries  atomic.Int64           // total number of directory entries returned by listings
 	rollbackTarget atomic.Pointer[string] // restore point being rolled back to, or nil
 	wantsRollback  atomic.Bool            // Config.RollBackUpgrade, until a NameNode is active
-	retentionEnded atomic.Bool            // FileConfig.UncommittedRetention has passed
+	uncommitted    uncommittedRetention
 
 	requestPool requestPool
 	recordPool  sync.Pool // pool of *[]byte buffers for encoded edits

@@ -3,6 +3,8 @@ package namenode
 import (
 	"cmp"
 	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/dfs"
@@ -190,9 +192,37 @@ func (n *NameNode) releaseAbandonedBlocks(ctx context.Context) {
 	n.blocks.ReleaseReservations(abandoned)
 }
 
-// releaseUncommittedBlocksIfDue ends FileConfig.UncommittedRetention.
+// uncommittedRetention is the state of FileConfig.UncommittedRetention.
+type uncommittedRetention struct {
+	start   time.Time // owned by the background goroutine
+	ended   atomic.Bool
+	warning sync.Once
+}
+
+// retainsUncommittedBlock reports whether to keep a block that an earlier NameNode only reserved.
+func (n *NameNode) retainsUncommittedBlock(id dfs.BlockID) bool {
+	if n.uncommitted.ended.Load() {
+		return false
+	}
+	n.uncommitted.warning.Do(func() {
+		n.log.Warn("DataNodes hold blocks of small files that the edit log does not have. That is "+
+			"normal after a crash; after a start from a backup, newer files are missing",
+			"block", id, "retention", n.cfg.Files.UncommittedRetention)
+	})
+	return true
+}
+
+// releaseUncommittedBlocksIfDue ends the retention, which starts when the NameNode is first active
+// and out of safe mode.
 func (n *NameNode) releaseUncommittedBlocksIfDue() {
-	if time.Since(n.started) >= n.cfg.Files.UncommittedRetention && !n.retentionEnded.Swap(true) {
+	u := &n.uncommitted
+	if n.safeMode.IsOn() {
+		return
+	}
+	if u.start.IsZero() {
+		u.start = n.now()
+	}
+	if n.now().Sub(u.start) >= n.cfg.Files.UncommittedRetention && !u.ended.Swap(true) {
 		n.blocks.RecheckUnknownBlocks()
 	}
 }

@@ -142,7 +142,7 @@ func (s blockSource) RetainsUnknownBlock(id dfs.BlockID) bool {
 // MayBelongToLostFile reports whether a lost edit may have used a block ID that was issued ahead.
 func (s blockSource) MayBelongToLostFile(id dfs.BlockID) bool {
 	spare, unused := s.n.ns.WasSpareAtEndOfEpoch(id)
-	return spare && s.n.fence.HasLostEditsLocked() || unused && !s.n.retentionEnded.Load()
+	return spare && s.n.fence.HasLostEditsLocked() || unused && s.n.retainsUncommittedBlock(id)
 }
 
 // IsGenStampAllocated reports whether a generation stamp was ever allocated.

@@ -90,6 +90,7 @@ func (c *cluster) configureServers(o *options) error {
 		"dfs.datanode.scan.period.hours=3s",
 		"dfs.client.socket-timeout=3s",
 		"dfs.namenode.checkpoint.txns=2000",
+		"redoubt.namenode.uncommitted.retention=1s", // no repair covers a corrupt orphan
 		"dfs.namenode.fs-limits.min-block-size=1k",
 		"dfs.namenode.reconstruction.pending.timeout-sec=5",
 		"dfs.namenode.lease-hard-limit-sec=60", // bounds the wait of lease recovery for a lost disk
