@@ -223,3 +223,26 @@ func TestAckAndReportWaitForTheSlowestSync(t *testing.T) {
 		})
 	}
 }
+
+// A replica in the write-ahead log cannot be deleted while checkpoints fail. The report makes the
+// NameNode repeat its command.
+func TestUndeletedUnfinalizedReplicaIsReportedAgain(t *testing.T) {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	n, disks := startNodeWithFaultyDisks(t, nn)
+	disks.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+		return op.Kind == faultfs.Rename && strings.Contains(op.Name, "wal_")
+	}))
+	defer disks.SetHook(nil)
+	n.state.store.EnableWAL(0)
+	w, err := n.state.store.Create(blockstore.CreateOptions{Block: newBlockWithUniqueID()})
+	require.NoError(t, err)
+	data, sums := []byte("x"), make([]byte, 4)
+	datatransfer.DefaultChecksum.ComputeSums(sums, data)
+	require.NoError(t, w.Write(0, data, sums, false))
+	require.NoError(t, w.Sync())
+	require.NoError(t, w.Close())
+
+	require.ErrorIs(t, n.invalidateReplicas([]dfs.Block{w.Block()}), syscall.ENOSPC)
+	nn.waitForIncrementalReport(t,
+		dfs.ReplicaEvent{Kind: dfs.EventReceiving, Storage: w.Storage(), Block: w.Block()})
+}

@@ -78,7 +78,10 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 			if kept, exists := dn.state.store.Get(b.ID); exists {
 				// A failed append or recovery can raise the generation stamp of a replica without a
 				// report. The NameNode must learn the new stamp to be able to delete the replica.
-				if kept.State != dfs.ReplicaTemporary && kept.Block.GenStamp > b.GenStamp {
+				// It must also be reminded of an unfinalized replica, which no digest covers.
+				isNewer := kept.Block.GenStamp > b.GenStamp
+				isUnfinalized := kept.State != dfs.ReplicaFinalized && !kept.Corrupt
+				if kept.State != dfs.ReplicaTemporary && (isNewer || isUnfinalized) {
 					dn.reportReplica(kept)
 				}
 				failure = err
