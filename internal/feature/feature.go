@@ -27,6 +27,9 @@ const (
 	// TrimmedBlockLists changes how edits are applied: when a snapshot inherits a file's state from
 	// an upgrade, it no longer retains the blocks beyond the file's length.
 	TrimmedBlockLists Level = 3
+	// RecoveryWithoutSnapshots changes how edits are applied: a block that a rollback must copy can
+	// still be recovered after the last snapshot or restore point is deleted.
+	RecoveryWithoutSnapshots Level = 3
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 3

@@ -39,7 +39,10 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *dfs.Caller, name s
 
 // DeleteRestorePoint deletes a restore point and frees the data that nothing else refers to.
 func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *dfs.Caller, name string) error {
-	_, err := n.commitRestorePointEdit(ctx, c, "deletePoint", &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}, nil)
+	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
+	_, err := n.commitRestorePointEdit(ctx, c, "deletePoint", o, func() error {
+		return n.ns.CheckRestorePointIsDeletable()
+	})
 	return err
 }
 
