@@ -21,7 +21,8 @@ type ListingPage struct {
 	inherited       uint8            // the directory's storage policy
 	ec              *dfs.ECPolicy    // the directory's erasure coding policy
 	snapshotEntries []dfs.FileStatus // the page's entries; set only for a directory in a snapshot
-	prefetched      uint64           // meaningless; keeps the compiler from removing the reads
+	isPrefetched    bool
+	prefetchSink    uint64 // meaningless; keeps the compiler from removing the reads
 }
 
 // ReadListingPage fills p with up to limit directory entries whose names sort after the given one,
@@ -32,6 +33,7 @@ func (s *State) ReadListingPage(p *ListingPage, dir dfs.InodeID, after string, l
 	p.snapshotEntries = p.snapshotEntries[:0]
 	p.Remaining = 0
 	p.NeededSort = false
+	p.isPrefetched = false
 	p.version = ListingVersion{}
 	if dir.InSnapshot() {
 		p.snapshotEntries, p.Remaining = s.listDirInSnapshot(p.snapshotEntries, dir, after, limit)
@@ -45,13 +47,18 @@ func (s *State) ReadListingPage(p *ListingPage, dir dfs.InodeID, after string, l
 	p.version = ListingVersion{Dir: dir, After: after, Limit: limit, version: s.tree.ListingVersion(d), inherited: p.inherited, ec: p.ec}
 	p.NeededSort = !s.tree.AreChildrenSorted(d)
 	p.slots, p.Remaining = s.tree.AppendChildPage(p.slots, d, after, limit)
-	// The inodes and names are scattered in memory. In these loops, their cache misses overlap.
+}
+
+// prefetchEntries loads the page's inodes and names, which are scattered in memory, into the CPU
+// cache. In these loops, the cache misses overlap.
+func (p *ListingPage) prefetchEntries() {
+	p.isPrefetched = true
 	for _, slot := range p.slots {
-		p.prefetched += s.tree.InodeAt(slot).ID()
+		p.prefetchSink += p.s.tree.InodeAt(slot).ID()
 	}
 	for _, slot := range p.slots {
-		if name := s.tree.NameBytes(s.tree.InodeAt(slot)); len(name) > 0 {
-			p.prefetched += uint64(name[0])
+		if name := p.s.tree.NameBytes(p.s.tree.InodeAt(slot)); len(name) > 0 {
+			p.prefetchSink += uint64(name[0])
 		}
 	}
 }
@@ -80,6 +87,9 @@ func (p *ListingPage) Entry(st *dfs.FileStatus, i int) {
 	if len(p.snapshotEntries) > 0 {
 		*st = p.snapshotEntries[i]
 		return
+	}
+	if !p.isPrefetched { // not earlier, because a cached response needs no entries
+		p.prefetchEntries()
 	}
 	slot := p.slots[i]
 	p.s.fillFileStatus(st, slot, p.inherited)
