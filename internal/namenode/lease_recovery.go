@@ -455,15 +455,20 @@ func (n *NameNode) CommitBlockSync(ctx context.Context, req *control.CommitSyncR
 	return nil
 }
 
-// setRecoveredLocations records the locations of a recovered block with the block manager.
+// setRecoveredLocations records the locations of a recovered block with the block manager. It
+// ignores a result whose edit will fail: a deposed leader still remembers its own recoveries, but
+// the block may have been recovered and reopened since.
 func (n *NameNode) setRecoveredLocations(req *control.CommitSyncRequest) {
+	if n.CheckActive() != nil {
+		return
+	}
 	nodes, storages := make([]dfs.DatanodeID, len(req.Targets)), make([]string, len(req.Targets))
 	for i, t := range req.Targets {
 		nodes[i], storages[i] = t.Node, t.Storage
 	}
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	if b, ok := n.ns.Block(req.Block.ID); ok {
+	if b, ok := n.ns.Block(req.Block.ID); ok && b.GenStamp <= req.NewStamp {
 		n.blocks.SetPipeline(n.now(), b.Block, nodes, storages)
 	}
 }
