@@ -84,12 +84,12 @@ func (s *Server) raftGroupJMXBean() []web.Bean {
 	}}}
 }
 
-// isUnconfirmedLeader reports whether this NameNode considers itself active although no Raft
-// majority confirms that. It waits for the confirmation without a timeout, which is safe because a
-// leader without a majority steps down.
-func (s *Server) isUnconfirmedLeader() bool {
+// isConfirmedLeader reports whether this NameNode is active, and a Raft majority confirms that. It
+// waits for the confirmation without a timeout, which is safe because a leader without a majority
+// steps down.
+func (s *Server) isConfirmedLeader() bool {
 	term := s.nn.ActiveTerm()
-	return term != 0 && s.nn.ConfirmTerm(context.Background(), term) != nil
+	return term != 0 && s.nn.ConfirmTerm(context.Background(), term) == nil
 }
 
 // haStatusLinesForHealthCheck returns the HA status lines for /healthz. A standby counts as
@@ -99,7 +99,7 @@ func (s *Server) haStatusLinesForHealthCheck() []string {
 	switch {
 	case !member:
 		return nil
-	case role.Leader == "" || s.isUnconfirmedLeader():
+	case role.Leader == "" || role.IsLeader && !s.isConfirmedLeader(): // role may be outdated
 		return []string{"no NameNode is active: a majority of the NameNodes is down, or an election is in progress"}
 	}
 	return []string{fmt.Sprintf("%s: NameNode %s is active in term %d", haStateName(s.nn.State()), role.Leader, role.Term)}
