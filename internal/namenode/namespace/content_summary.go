@@ -218,6 +218,9 @@ func (c *SummaryComputation) addSnapshotInode(s *State, ino snapshotInode, reaso
 // addRemovedChildren adds to the content summary the children that were removed from dir but are
 // still in a snapshot. dir is a live directory, or a deleted one as of its newest snapshot.
 func (c *SummaryComputation) addRemovedChildren(s *State, dir snapshotInode, policy uint8) {
+	if len(c.snapshots) == 0 || !s.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot) {
+		return
+	}
 	s.history.forEachRemovedChild(dir, c.snapshots, func(x snapshotInode) { c.addSnapshotInode(s, x, removedByDelete, policy) })
 }
 

@@ -173,15 +173,12 @@ func (s *State) RestorePoints() (list []dfs.RestorePoint) {
 
 // HasChangedSinceRestorePoint reports whether the tree may have changed since the named restore
 // point.
-func (s *State) HasChangedSinceRestorePoint(name string) (changed bool) {
+func (s *State) HasChangedSinceRestorePoint(name string) bool {
 	m := s.history.restorePointByName(name)
 	if m == nil || s.tree.Counters().NextInode != m.nextInodeID {
 		return true
 	}
-	s.history.snap.versionEnds.Ascend(versionEnd{until: m.number}, func(versionEnd) bool {
-		changed = true
-		return false
-	})
+	_, changed := s.history.snap.versionEnds.Ceiling(versionEnd{until: m.number})
 	return changed
 }
 

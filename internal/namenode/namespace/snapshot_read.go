@@ -147,20 +147,20 @@ func (t *versionedTree) wasFormerChild(l snapshotDirEntry, dir uint32, m *snapsh
 }
 
 // lookupChildInSnapshot returns the ID of the named child of a directory in a snapshot, or 0.
-func (t *versionedTree) lookupChildInSnapshot(dir snapshotInode, name string) (id uint64) {
+func (t *versionedTree) lookupChildInSnapshot(dir snapshotInode, name string) uint64 {
 	if i := t.tree.LookupChild(dir.slot, name); i != 0 && t.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
 		return t.tree.InodeAt(i).ID()
 	}
-	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir.id, name: name}, func(l snapshotDirEntry) bool {
-		if l.dir != dir.id || l.name != name {
-			return false
+	for from := (snapshotDirEntry{dir: dir.id, name: name}); ; {
+		l, ok := t.snap.childLinks.Ceiling(from)
+		if !ok || l.dir != dir.id || l.name != name {
+			return 0
 		}
 		if t.wasFormerChild(l, dir.slot, dir.snapshot) {
-			id = l.id
+			return l.id
 		}
-		return id == 0
-	})
-	return id
+		from.id = l.id + 1
+	}
 }
 
 // namedChild is a child's ID and its name in a snapshot.

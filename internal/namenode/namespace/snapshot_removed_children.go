@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/namespace/inode"
 )
 
 // A directory has a removed child if a snapshot shows the inode under a name that it has since
@@ -19,10 +18,11 @@ import (
 // inodeVersion.since and snapshotTables.moved record when an inode arrived at each path.
 
 // allDirSnapshots returns the snapshots of all directories, oldest first, without restore points.
-func (t *versionedTree) allDirSnapshots() (list []*snapshotEntry) {
+func (t *versionedTree) allDirSnapshots() []*snapshotEntry {
 	if t.snap.snapshots.Len() == t.snap.window.pointCount {
 		return nil
 	}
+	var list []*snapshotEntry
 	t.snap.snapshots.Scan(func(_ uint64, m *snapshotEntry) bool {
 		if m.pointTxID == 0 && !m.deleted {
 			list = append(list, m)
@@ -52,9 +52,6 @@ func (t *versionedTree) newestSnapshotWithInodeAmong(list []*snapshotEntry, inod
 // in one of the snapshots in list. fn gets the child as of the newest such snapshot. If dir is
 // itself in a snapshot, the children that it has there are skipped.
 func (t *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotEntry, fn func(snapshotInode)) {
-	if len(list) == 0 || !t.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot) {
-		return
-	}
 	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir.id}, func(l snapshotDirEntry) bool {
 		if l.dir != dir.id {
 			return false

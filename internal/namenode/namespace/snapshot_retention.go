@@ -146,19 +146,13 @@ func (s *State) cleanUpDeletedSnapshots(limit int, r *op.DeleteResult) int {
 			break
 		}
 		s.history.snap.window.deleteTxIDOverride = s.history.txIDOfFollowingSnapshot(number)
-		id := uint64(0)
-		s.history.snap.versionEnds.Ascend(versionEnd{until: number}, func(e versionEnd) bool {
-			if e.until == number {
-				id = e.id
-			}
-			return false
-		})
-		if id == 0 {
+		saved, ok := s.history.snap.versionEnds.Ceiling(versionEnd{until: number})
+		if !ok || saved.until != number {
 			s.history.removeSnapshot(number)
 			continue
 		}
-		s.reassignOrDropSavedInode(id, number, r)
-		s.trimOrFreeDeletedInode(id, r)
+		s.reassignOrDropSavedInode(saved.id, number, r)
+		s.trimOrFreeDeletedInode(saved.id, r)
 		limit--
 	}
 	s.history.snap.window.deleteTxIDOverride = 0
@@ -305,21 +299,12 @@ func (t *versionedTree) dropObsoleteRenameRecords(limit int) int {
 	if !ok {
 		oldest = math.MaxUint64
 	}
-	var old []uint64
-	next := uint64(0)
-	t.snap.moved.Ascend(t.snap.sweepCursor, func(id, since uint64) bool {
-		if limit == 0 {
-			next = id
-			return false
-		}
-		limit--
+	next, since, _ := t.snap.moved.Ceiling(t.snap.sweepCursor)
+	for ; next != 0 && limit > 0; limit-- {
 		if since < oldest {
-			old = append(old, id)
+			t.setLastSnapshotBeforeRename(next, 0)
 		}
-		return true
-	})
-	for _, id := range old {
-		t.setLastSnapshotBeforeRename(id, 0)
+		next, since, _ = t.snap.moved.Ceiling(next + 1)
 	}
 	t.setSnapshotCounters(t.snap.lastNumber, next)
 	return limit

@@ -34,10 +34,11 @@ func nestedSnapshottableError(path, relation, other string) error {
 
 // findSnapshottableDirInSubtree returns a snapshottable directory at or below the given inode that
 // satisfies match, or 0. It returns early if the subtree's count of snapshottable directories is 0.
-func (t *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(snapshottableDir) bool) (found uint32) {
+func (t *versionedTree) findSnapshottableDirInSubtree(slot uint32, match func(snapshottableDir) bool) uint32 {
 	if t.snap.subtreeCounts[t.tree.InodeAt(slot).ID()] == (snapshottableCount{}) {
 		return 0
 	}
+	var found uint32
 	t.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
 		if r := t.tree.SlotByID(id); match(root) && t.tree.IsAncestorOrSelf(slot, r) {
 			found = r
@@ -209,12 +210,11 @@ func (s *State) SnapshotCount(dir dfs.InodeID) int {
 	if dir == dfs.RootInodeID {
 		count -= int(s.history.snap.window.pointCount)
 	}
-	s.history.snap.deleting.Scan(func(number uint64, _ struct{}) bool {
+	for _, number := range s.history.snap.deleting.Keys() {
 		if m, _ := s.history.snap.snapshots.Get(number); m.root == uint64(dir) && m.pointTxID == 0 && !m.isUnlinked() {
 			count--
 		}
-		return true
-	})
+	}
 	return count
 }
 

@@ -278,14 +278,11 @@ func (t *versionedTree) upgradePointNumber() uint64 {
 
 // nextSnapshotToCleanUp returns the number of the oldest deleted snapshot that may be cleaned up,
 // or 0. Those from before an upgrade must wait, because a rollback may need their inode versions.
-func (t *versionedTree) nextSnapshotToCleanUp() (number uint64) {
+func (t *versionedTree) nextSnapshotToCleanUp() uint64 {
 	if t.snap.deleting.Len() == 0 {
 		return 0
 	}
-	t.snap.deleting.Ascend(t.upgradePointNumber(), func(n uint64, _ struct{}) bool {
-		number = n
-		return false
-	})
+	number, _, _ := t.snap.deleting.Ceiling(t.upgradePointNumber())
 	return number
 }
 

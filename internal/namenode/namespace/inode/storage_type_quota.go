@@ -103,7 +103,11 @@ func (tr *Tree) addStorageTypeQuotaUsage(dir uint32, delta dfs.TypeSpace) {
 
 // findDirsWithStorageTypeQuota returns the directories at and below the given inode that have a
 // storage type quota.
-func (tr *Tree) findDirsWithStorageTypeQuota(slot uint32) (list []uint32) {
+func (tr *Tree) findDirsWithStorageTypeQuota(slot uint32) []uint32 {
+	if tr.features.typeQuotas.Len() == 0 {
+		return nil
+	}
+	var list []uint32
 	tr.features.typeQuotas.Scan(func(id uint64, _ TypeQuota) bool {
 		if t := tr.byID.Get(id); tr.IsAncestorOrSelf(slot, t) {
 			list = append(list, t)
