@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redoubt/internal/config/site"
-	"redoubt/internal/namenode/usergroups"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/authorize"
 	"redoubt/internal/wire/certs"
 )

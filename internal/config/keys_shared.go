@@ -8,7 +8,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/config/site"
-	"redoubt/internal/namenode/usergroups"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/web"
 	"redoubt/internal/web/webhdfs"
 	"redoubt/internal/wire/datatransfer"

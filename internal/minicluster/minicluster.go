@@ -29,7 +29,7 @@ import (
 	"redoubt/internal/emulate/slownet"
 	"redoubt/internal/namenode"
 	nameserver "redoubt/internal/namenode/server"
-	"redoubt/internal/namenode/usergroups"
+	"redoubt/internal/usergroups"
 	"redoubt/vfs"
 )
 

@@ -16,7 +16,7 @@ import (
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/tokens"
 	"redoubt/internal/namenode/trash"
-	"redoubt/internal/namenode/usergroups"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/kms"
 	"redoubt/internal/wire/token"
 	"redoubt/vfs"

@@ -19,7 +19,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/safemode"
-	"redoubt/internal/namenode/usergroups"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/clientrpc"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"

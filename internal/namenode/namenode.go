@@ -20,8 +20,8 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/tokens"
-	"redoubt/internal/namenode/usergroups"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/token"
 )
 

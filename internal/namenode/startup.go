@@ -23,8 +23,8 @@ import (
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/tokens"
 	"redoubt/internal/namenode/trash"
-	"redoubt/internal/namenode/usergroups"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/kms"
 )
 

@@ -22,8 +22,8 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
-	"redoubt/internal/namenode/usergroups"
 	"redoubt/internal/test/parallel"
+	"redoubt/internal/usergroups"
 )
 
 func TestMain(m *testing.M) {

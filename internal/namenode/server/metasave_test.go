@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/feature"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
-	"redoubt/internal/namenode/usergroups"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )

@@ -18,7 +18,7 @@ import (
 	"redoubt/fsimage"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
-	"redoubt/internal/namenode/usergroups"
+	"redoubt/internal/usergroups"
 	"redoubt/vfs"
 )
 

@@ -37,8 +37,8 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
-	"redoubt/internal/namenode/usergroups"
 	"redoubt/internal/test/golden"
+	"redoubt/internal/usergroups"
 )
 
 // Commands maps a tool's name, such as "dfsadmin", to Redoubt's implementation of it. The key "" is

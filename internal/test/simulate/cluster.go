@@ -22,8 +22,8 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
-	"redoubt/internal/namenode/usergroups"
 	"redoubt/internal/test/simnet"
+	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/token"
 )
