@@ -239,7 +239,7 @@ func runHelp(ctx context.Context, e *cli.Env, names []string) int {
 		case name == "dfsadmin":
 			code = max(code, admin.DFSAdmin(ctx, e, []string{"-help"}))
 		case name == "settings":
-			if err := site.WriteHelp(e.Stdout, config.Shell.SupportedKeys()); err != nil {
+			if err := site.WriteHelp(e.Stdout, config.SupportedKeys(config.Shell)); err != nil {
 				code = cli.ExitFailed
 			}
 		case i >= 0:

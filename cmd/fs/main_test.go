@@ -143,7 +143,7 @@ func TestOverviewListsAllCommands(t *testing.T) {
 	}
 	code, out, _ = runFS(t, "help", "settings")
 	require.Zero(t, code)
-	for _, k := range config.Shell.SupportedKeys() {
+	for _, k := range config.SupportedKeys(config.Shell) {
 		require.Contains(t, "\n"+out, "\n"+k.Name+" ")
 	}
 	code, _, errOut := runFS(t, "ls", "/")

@@ -12,7 +12,7 @@ import (
 func TestNoWarningIfUnsupportedSettingMatchesBehavior(t *testing.T) {
 	const key = "dfs.namenode.datanode.registration.ip-hostname-check"
 	for value, remarks := range map[string]int{"false": 0, "FALSE": 0, "true": 1} {
-		for _, program := range []Program{NameNode, DataNode} {
+		for _, program := range []site.Program{NameNode, DataNode} {
 			conf, err := Load(site.Sources{Set: []string{key + "=" + value}}, program)
 			require.NoError(t, err)
 			require.Len(t, conf.SettingWarnings(), remarks, "%s: %s", program, value)

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"math/rand/v2"
 	"path"
@@ -10,8 +9,6 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/config/number"
-	"redoubt/internal/datanode"
-	"redoubt/internal/namenode/blockmanager"
 )
 
 // ClientConfig returns the client configuration for a nameservice or HOST[:PORT]. The caller must
@@ -21,7 +18,7 @@ func (c *Conf) ClientConfig(authority string) (client.Config, error) {
 	var hedge hedgedReadSettings
 	own, err := c.ResolvePerNodeKeys("." + authority)
 	if err == nil {
-		err = errors.Join(own.FillStruct(&cfg), own.FillStruct(&hedge), c.setClientCredentials(&cfg.Security, authority))
+		err = errors.Join(ClientBindings.Fill(own, &cfg), ClientBindings.Fill(own, &hedge), c.setClientCredentials(&cfg.Security, authority))
 	}
 	if err != nil {
 		return cfg, err
@@ -59,7 +56,7 @@ type FileCreationSettings struct {
 
 // FileCreationSettings returns the client's settings for new files.
 func (c *Conf) FileCreationSettings() (f FileCreationSettings, err error) {
-	err = c.FillStruct(&f)
+	err = ClientBindings.Fill(c.Conf, &f)
 	return f, err
 }
 
@@ -71,7 +68,7 @@ type DeleteSettings struct {
 
 // DeleteSettings returns the shell's settings for deleting files.
 func (c *Conf) DeleteSettings() (r DeleteSettings, err error) {
-	err = c.FillStruct(&r)
+	err = ClientBindings.Fill(c.Conf, &r)
 	return r, err
 }
 
@@ -94,11 +91,7 @@ type BalancerSettings struct {
 
 // BalancerSettings returns the balancer's settings, with defaults applied.
 func (c *Conf) BalancerSettings() (b BalancerSettings, err error) {
-	err = c.FillStruct(&b)
-	b.MovesPerNode = cmp.Or(b.MovesPerNode, datanode.Config{}.WithDefaults().Limits.BalanceMoves)
-	blocks := blockmanager.Config{}.WithDefaults()
-	b.Heartbeat = cmp.Or(b.Heartbeat, blocks.Liveness.Heartbeat)
-	b.Repair = cmp.Or(b.Repair, blocks.Repair.Interval)
+	err = ClientBindings.Fill(c.Conf, &b)
 	return b, err
 }
 

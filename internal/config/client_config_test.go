@@ -9,6 +9,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 )
 
@@ -94,14 +95,14 @@ func TestInvalidValuesReturnErrors(t *testing.T) {
 // reports to clients. A client that received 0 would delete files permanently.
 func TestTrashIntervalReportedInMinutes(t *testing.T) {
 	for value, want := range map[string]int64{"0": 0, "1": 1, "60s": 1, "2h": 120} {
-		cfg, err := mustLoadConf(t, "fs.trash.interval="+value).NameNodeConfig(log)
+		cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, "fs.trash.interval="+value), log)
 		require.NoError(t, err)
 		require.Equal(t, want, cfg.Files.Defaults.TrashInterval)
 	}
 	for _, value := range []string{"59s", "90s", "500ms", "0.5"} {
 		c, err := loadServerConf("fs.trash.interval=" + value)
 		if err == nil {
-			_, err = c.NameNodeConfig(log)
+			_, err = nnconfig.NameNodeConfig(c, log)
 		}
 		require.ErrorContains(t, err, "fs.trash.interval", value)
 	}

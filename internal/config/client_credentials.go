@@ -80,7 +80,7 @@ func (c *Conf) TokenServiceNames(authority string) (names []string) {
 	}
 	addr := WithDefaultPort(authority, DefaultRPCPort)
 	host, port, _ := net.SplitHostPort(addr) // a malformed address matches no token
-	found := lookupIPs(host)
+	found := LookupIPs(host)
 	slices.SortStableFunc(found, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) }) // sort IPv4 addresses first, as Java does
 	for _, ip := range found {
 		names = append(names, ip.String()+":"+port)
@@ -131,7 +131,7 @@ func (c *Conf) ClientConfigWithLogin(login *kerberos.Login) (cfg client.Config, 
 		return cfg, err
 	}
 	cfg.Security.Login = (*client.Login)(login)
-	return cfg, c.FillStruct(&cfg)
+	return cfg, ClientBindings.Fill(c.Conf, &cfg)
 }
 
 // RPCCredentials returns a client's credentials for direct RPCs to one NameNode, or to a DataNode
@@ -141,7 +141,7 @@ func (c *Conf) RPCCredentials(forDataNode bool) (*hadooprpc.Credentials, error) 
 		return nil, nil
 	}
 	var cfg client.Config
-	if err := errors.Join(c.FillStruct(&cfg), c.setClientCredentials(&cfg.Security, "")); err != nil {
+	if err := errors.Join(ClientBindings.Fill(c.Conf, &cfg), c.setClientCredentials(&cfg.Security, "")); err != nil {
 		return nil, err
 	}
 	return cfg.Security.Credentials(forDataNode), nil

@@ -3,16 +3,12 @@ package config
 import (
 	"crypto/tls"
 	"errors"
-	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
-	"redoubt/internal/namenode"
 	"redoubt/internal/node"
 	"redoubt/internal/web/signin"
 	"redoubt/internal/wire/kerberos"
@@ -38,45 +34,6 @@ func ReadWorkerHosts(file, dir string) (list []string) {
 		return list
 	}
 	return []string{"localhost"}
-}
-
-// ServerHTTPAddresses returns the HTTP addresses at which the cluster's servers may be running, or
-// their HTTPS addresses if the policy is HTTPS_ONLY. DataNode hosts come from the settings,
-// confDir's workers file and the include list in hostFiles. Unreadable settings are skipped.
-func (c *Conf) ServerHTTPAddresses(confDir string, hostFiles *namenode.HostsConfig) (nameNodes, dataNodes []string) {
-	authority := c.localNameservice()
-	if authority == "" {
-		authority = c.String("dfs.namenode.rpc-address")
-	}
-	if u, err := url.Parse(c.DefaultFS()); authority == "" && err == nil {
-		authority = u.Host
-	}
-	secure, pages := c.HTTPPolicy() == node.HTTPSOnly, "dfs.datanode.http.address"
-	if secure {
-		pages = "dfs.datanode.https.address"
-	}
-	nameNodes, _ = c.NameNodeHTTPAddresses(authority, secure)
-
-	machines := ReadWorkerHosts("", confDir)
-	if lists, err := namenode.ReadHostLists(hostFiles); err == nil {
-		machines = append(machines, lists.IncludedHosts()...)
-	}
-	for _, key := range []string{"dfs.datanode.hostname", "dfs.datanode.address", pages} {
-		if c.IsSet(key) {
-			machines = append(machines, c.String(key))
-		}
-	}
-	_, port, _ := net.SplitHostPort(c.String(pages)) // the port is "" if the HTTP server is disabled
-	for _, machine := range machines {
-		host, _, _ := net.SplitHostPort(WithDefaultPort(machine, "0"))
-		if anywhere := host == "" || net.ParseIP(host).IsUnspecified(); secure && anywhere {
-			host = hostNameForPrincipal("") // use this machine's name, which its TLS certificate contains
-		} else if !secure && (anywhere || host == "localhost") {
-			host = "127.0.0.1"
-		}
-		dataNodes = append(dataNodes, net.JoinHostPort(host, port))
-	}
-	return uniqueUsableAddresses(nameNodes), uniqueUsableAddresses(dataNodes)
 }
 
 // ServerHTTPClient returns a function that sends HTTP requests to NameNodes and DataNodes without
@@ -118,14 +75,4 @@ func (c *Conf) loginAsUserOrNameNode() (*kerberos.Login, error) {
 		return nil, err
 	}
 	return kerberos.LoginFromKeytab(id.Config, id.principal, c.String(id.keytab))
-}
-
-// uniqueUsableAddresses sorts addresses and drops duplicates and those with a disabled
-// or unknown port.
-func uniqueUsableAddresses(addresses []string) []string {
-	slices.Sort(addresses)
-	return slices.DeleteFunc(slices.Compact(addresses), func(a string) bool {
-		host, port, _ := net.SplitHostPort(a)
-		return host == "-" || port == "" || port == "0"
-	})
 }

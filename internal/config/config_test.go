@@ -1,24 +1,30 @@
 package config_test
 
 import (
+	"cmp"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/blockstore/array"
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/vfs"
 )
@@ -40,7 +46,7 @@ func emptyEnvLookup(string) (string, bool) { return "", false }
 var log = slog.New(slog.DiscardHandler)
 
 func loadDataNodeConfig(t *testing.T, overrides ...string) (server.Config, error) {
-	return mustLoadConf(t, overrides...).DataNodeServerConfig(log, nil)
+	return dnconfig.ServerConfig(mustLoadConf(t, overrides...), log, nil)
 }
 
 func TestSettingsMapToDataNodeConfig(t *testing.T) {
@@ -92,11 +98,11 @@ func TestRAIDArraysInDataDirs(t *testing.T) {
 		ordinaryDirs    []string
 		members, spares [][]string
 	}{
-		"/a,raid5:/b,/c,/d":                                               {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
-		"[SSD]raid5:/b,/c,/d/,spare=/s,[DISK]/a":                          {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{{"/s"}}},
-		"raid5:/b,/c,/d,raid5:file:///e,/f,/g":                            {members: [][]string{{"/b", "/c", "/d"}, {"/e", "/f", "/g"}}, spares: [][]string{nil, nil}},
-		config.FormatDataDirValue([]string{"raid5:/b,/c,/d", "spare=/s"}): {members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{{"/s"}}},
-		config.FormatDataDirValue([]string{"raid5:/b,/c,/d", "/a"}):       {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
+		"/a,raid5:/b,/c,/d":                                                 {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
+		"[SSD]raid5:/b,/c,/d/,spare=/s,[DISK]/a":                            {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{{"/s"}}},
+		"raid5:/b,/c,/d,raid5:file:///e,/f,/g":                              {members: [][]string{{"/b", "/c", "/d"}, {"/e", "/f", "/g"}}, spares: [][]string{nil, nil}},
+		dnconfig.FormatDataDirValue([]string{"raid5:/b,/c,/d", "spare=/s"}): {members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{{"/s"}}},
+		dnconfig.FormatDataDirValue([]string{"raid5:/b,/c,/d", "/a"}):       {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
 	} {
 		cfg, err := loadDataNodeConfig(t, key+value)
 		require.NoError(t, err, value)
@@ -129,45 +135,85 @@ func TestRAIDArraysInDataDirs(t *testing.T) {
 	}
 }
 
-// TestEveryReadByNameSettingIsLookedUp finds unused settings. A setting that is not stored in a
-// struct field must be looked up by name in the code, or appear in another setting's default.
-func TestEveryReadByNameSettingIsLookedUp(t *testing.T) {
-	var rows, code strings.Builder
-	for _, pattern := range []string{"*.go", "../wire/authorize/*.go", "../commands/namenodecmd/*.go"} {
-		files, err := filepath.Glob(pattern)
+// bindingsByProgram holds the bindings that only one program uses.
+var bindingsByProgram = map[site.Program]site.Bindings{
+	config.NameNode: nnconfig.Bindings,
+	config.DataNode: dnconfig.Bindings,
+	config.Shell:    config.ClientBindings,
+}
+
+// TestEverySettingIsBoundOrLookedUp finds unused settings. A setting that is not stored in a struct
+// field must be looked up by name in the code, or appear in another setting's default.
+func TestEverySettingIsBoundOrLookedUp(t *testing.T) {
+	var code strings.Builder
+	for _, dir := range []string{".", "nnconfig", "dnconfig", "../wire/authorize", "../commands/namenodecmd"} {
+		files, err := filepath.Glob(dir + "/*.go")
 		require.NoError(t, err)
 		for _, file := range files {
+			if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "keys_") {
+				continue
+			}
 			text, err := os.ReadFile(file)
 			require.NoError(t, err)
-			switch {
-			case strings.HasSuffix(file, "_test.go"):
-			case strings.HasPrefix(file, "keys_"):
-				rows.Write(text)
-			default:
-				code.Write(text)
-			}
+			code.Write(text)
 		}
 	}
-	byName := regexp.MustCompile(`ReadByName\[|To: +(allPrograms|servers)`)
-	named := 0
-	for _, row := range strings.Split(rows.String(), `{Name: "`)[1:] {
-		name, _, _ := strings.Cut(row, `"`)
-		if !byName.MatchString(row) || strings.Contains(row, "Unsupported:") {
+	for _, k := range config.Table() {
+		code.WriteString(k.Default)
+	}
+	for _, k := range config.Table() {
+		// LDAP keys are looked up by their suffixes; see TestGroupsResolveFromLDAP.
+		if k.Unsupported != "" || strings.HasPrefix(k.Name, config.GroupMappingKey+".ldap.") {
 			continue
 		}
-		named++
-		require.True(t, strings.Contains(code.String(), `"`+name+`"`) || strings.Contains(rows.String(), "${"+name+"}"), "nothing reads %s", name)
+		isUsed := strings.Contains(code.String(), `"`+k.Name+`"`) ||
+			strings.Contains(code.String(), "${"+k.Name+"}")
+		assert.True(t, isUsed, "nothing reads %s", k.Name)
 	}
-	require.Greater(t, named, 10)
+}
+
+func TestEveryBindingHasARowThatNamesItsProgram(t *testing.T) {
+	table := config.Table()
+	for program, bindings := range bindingsByProgram {
+		for name := range bindings {
+			i := slices.IndexFunc(table, func(k site.Key) bool { return k.Name == name })
+			require.GreaterOrEqual(t, i, 0, "%s is not in the table", name)
+			assert.True(t, table[i].IsReadBy(program), "ReadBy of %s lacks the %s", name, program)
+		}
+	}
+}
+
+// The table repeats the defaults of the configuration structs, because a client shows them without
+// importing the servers.
+func TestStructDefaultsMatchConfigurationStructs(t *testing.T) {
+	name := namenode.Config{}.WithDefaults()
+	name.Blocks = name.Blocks.WithDefaults()
+	data := datanode.Config{}.WithDefaults()
+	ports := server.Config{}.WithDefaults()
+	raft := ha.Options{ElectionTimeout: ha.DefaultElectionTimeout}
+	user := client.Config{}.WithDefaults()
+	all := site.Bindings{}
+	for _, program := range []site.Program{config.NameNode, config.DataNode, config.Shell} {
+		for key, fields := range bindingsByProgram[program] {
+			all[key] = append(all[key], fields...)
+		}
+	}
+	for _, k := range config.Table() {
+		want := ""
+		if k.Default == "" {
+			want = all.Format(&k, &name, &data, &ports, &raft, &user)
+		}
+		assert.Equal(t, want, k.StructDefault, k.Name)
+	}
 }
 
 // TestDirectoryPermissions checks that the *.dir.perm settings determine directory modes.
 func TestDirectoryPermissions(t *testing.T) {
 	conf := mustLoadConf(t, "dfs.namenode.storage.dir.perm=750", "dfs.datanode.data.dir.perm=755")
-	nn, err := conf.NameNodeConfig(log)
+	nn, err := nnconfig.NameNodeConfig(conf, log)
 	require.NoError(t, err)
 	require.Equal(t, vfs.OSPerm(0o750), nn.FS)
-	dn, err := conf.DataNodeServerConfig(log, nil)
+	dn, err := dnconfig.ServerConfig(conf, log, nil)
 	require.NoError(t, err)
 	require.Equal(t, vfs.OSPerm(0o755), dn.DataNode.FS)
 	dn, err = loadDataNodeConfig(t)
@@ -204,7 +250,7 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 			Topology: func(dfs.DatanodeID) string { return "/r" }}
 	}
 	cfg := made()
-	require.NoError(t, mustLoadConf(t).ApplySettingsToNameNode(&cfg))
+	require.NoError(t, nnconfig.ApplySettings(mustLoadConf(t), &cfg))
 	require.NoError(t, cfg.Validate())
 	require.Equal(t, []string{"/mine"}, cfg.NameDirs)
 	require.Equal(t, "me", cfg.Superuser)
@@ -214,8 +260,8 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 	require.NotNil(t, cfg.Topology)
 
 	cfg = made()
-	require.NoError(t, mustLoadConf(t, "dfs.replication=1", "dfs.heartbeat.interval=7", "dfs.namenode.safemode.extension=3000",
-		"dfs.namenode.fs-limits.min-block-size=0", "dfs.namenode.name.dir=/other", "dfs.permissions.superusergroup=wheel").ApplySettingsToNameNode(&cfg))
+	require.NoError(t, nnconfig.ApplySettings(mustLoadConf(t, "dfs.replication=1", "dfs.heartbeat.interval=7", "dfs.namenode.safemode.extension=3000",
+		"dfs.namenode.fs-limits.min-block-size=0", "dfs.namenode.name.dir=/other", "dfs.permissions.superusergroup=wheel"), &cfg))
 	require.Equal(t, []string{"/mine"}, cfg.NameDirs, "the cluster's directory decides")
 	require.Equal(t, uint16(1), cfg.Files.Defaults.Replication)
 	require.Equal(t, 7*time.Second, cfg.Blocks.Liveness.Heartbeat)
@@ -227,7 +273,7 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 	require.ErrorContains(t, err, "dfs.checksum.type")
 
 	dn := server.Config{DataNode: datanode.Config{NameNodes: []string{"nn:1"}, Address: dfs.DatanodeID{Host: "localhost"}}}
-	require.NoError(t, mustLoadConf(t, "dfs.datanode.max.transfer.threads=9", "dfs.datanode.address=0.0.0.0:1").ApplySettingsToDataNode(&dn))
+	require.NoError(t, dnconfig.ApplySettings(mustLoadConf(t, "dfs.datanode.max.transfer.threads=9", "dfs.datanode.address=0.0.0.0:1"), &dn))
 	require.Equal(t, 9, dn.DataNode.Limits.Streams)
 	require.Equal(t, dfs.DatanodeID{Host: "localhost"}, dn.DataNode.Address)
 	require.Empty(t, dn.Transfer)
@@ -243,8 +289,8 @@ func TestExplicitZeroOverridesDefault(t *testing.T) {
 		}
 		return mustLoadConf(t, keys...)
 	}
-	nn, err := zero("dfs.namenode.safemode.threshold-pct", "dfs.namenode.safemode.extension", "dfs.namenode.heartbeat.recheck-interval",
-		"dfs.namenode.redundancy.considerLoad.factor", "dfs.namenode.accesstime.precision", "dfs.namenode.fs-limits.max-xattrs-per-inode").NameNodeConfig(log)
+	nn, err := nnconfig.NameNodeConfig(zero("dfs.namenode.safemode.threshold-pct", "dfs.namenode.safemode.extension", "dfs.namenode.heartbeat.recheck-interval",
+		"dfs.namenode.redundancy.considerLoad.factor", "dfs.namenode.accesstime.precision", "dfs.namenode.fs-limits.max-xattrs-per-inode"), log)
 	require.NoError(t, err)
 	require.Negative(t, nn.SafeMode.Threshold)
 	require.Negative(t, nn.SafeMode.Extension)
@@ -253,8 +299,8 @@ func TestExplicitZeroOverridesDefault(t *testing.T) {
 	require.Negative(t, nn.Files.AccessTimePrecision)
 	require.Negative(t, nn.Attrs.MaxXAttrs)
 
-	dn, err := zero("dfs.client.socket-timeout", "dfs.datanode.socket.write.timeout", "dfs.datanode.socket.reuse.keepalive",
-		"dfs.blockreport.split.threshold", "dfs.block.scanner.volume.bytes.per.second").DataNodeServerConfig(log, nil)
+	dn, err := dnconfig.ServerConfig(zero("dfs.client.socket-timeout", "dfs.datanode.socket.write.timeout", "dfs.datanode.socket.reuse.keepalive",
+		"dfs.blockreport.split.threshold", "dfs.block.scanner.volume.bytes.per.second"), log, nil)
 	require.NoError(t, err)
 	require.Greater(t, dn.DataNode.Timeouts.Read, 1000*time.Hour)
 	require.Greater(t, dn.DataNode.Timeouts.Write, 1000*time.Hour)
@@ -282,13 +328,16 @@ func TestZeroIsNeverTreatedAsUnset(t *testing.T) {
 		if err != nil {
 			continue // skip keys for which zero is not a valid value
 		}
-		nn, err := conf.NameNodeConfig(log)
+		nn, err := nnconfig.NameNodeConfig(conf, log)
 		require.NoError(t, err)
-		dn, err := conf.DataNodeServerConfig(log, nil)
+		dn, err := dnconfig.ServerConfig(conf, log, nil)
 		require.NoError(t, err)
 		name, data := nn.WithDefaults(), dn.WithDefaults()
 		name.Blocks = nn.Blocks.WithDefaults()
-		now := site.WithDefaults([]site.Key{{Unit: k.Unit, Kind: k.Kind, To: k.To}}, &name, &data)[0].DefaultText()
+		now := nnconfig.Bindings.Format(&k, &name)
+		if now == "" || now == "0" {
+			now = cmp.Or(dnconfig.Bindings.Format(&k, &data), now)
+		}
 		require.True(t, now != k.DefaultText() || k.DefaultText() == "0" || k.DefaultText() == "", "%s=0 is taken for %s", k.Name, now)
 	}
 }

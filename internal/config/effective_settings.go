@@ -16,7 +16,7 @@ type reconfiguredSettings struct{ sync.Map }
 // changes made at run time. Secrets are redacted.
 func (c *Conf) EffectiveSettings() []web.Setting {
 	list := c.DescribeAllSettings(func(k *site.Key) bool {
-		return slices.ContainsFunc(c.programs, func(p Program) bool { return p.ReadsKey(k) })
+		return slices.ContainsFunc(c.programs, k.IsReadBy)
 	})
 	out := make([]web.Setting, len(list))
 	for i, s := range list {
@@ -26,4 +26,10 @@ func (c *Conf) EffectiveSettings() []web.Setting {
 		out[i] = web.Setting(s)
 	}
 	return web.RedactSecrets(out)
+}
+
+// RecordChange makes EffectiveSettings show the value that a setting has in the reloaded
+// configuration. Call it after applying that value to the running server.
+func (c *Conf) RecordChange(reloaded *site.Conf, name string) {
+	c.changed.Store(name, reloaded.DescribeSetting(name))
 }

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	staticMappingKey = "hadoop.user.group.static.mapping.overrides"
-	mappingKey       = "hadoop.security.group.mapping"
-	ldapPrefix       = mappingKey + ".ldap."
-	providerPrefix   = mappingKey + ".provider."
+	StaticMappingKey = "hadoop.user.group.static.mapping.overrides"
+	GroupMappingKey  = "hadoop.security.group.mapping"
+	ldapPrefix       = GroupMappingKey + ".ldap."
+	providerPrefix   = GroupMappingKey + ".provider."
 )
 
 // mappingKind says which of Hadoop's user-to-group mapping classes to imitate.
@@ -53,11 +53,11 @@ type groupSettings struct {
 	combined   bool
 }
 
-// readUserGroupMappingConfig returns the configured source of users' groups, and how long to cache
+// ReadGroupMapping returns the configured source of users' groups, and how long to cache
 // them.
-func readUserGroupMappingConfig(conf *site.Conf) (usergroups.GroupSource, usergroups.GroupCacheTTL, error) {
+func ReadGroupMapping(conf *site.Conf) (usergroups.GroupSource, usergroups.GroupCacheTTL, error) {
 	var s groupSettings
-	err := conf.FillStruct(&s)
+	err := serverBindings.Fill(conf, &s)
 	if err != nil {
 		return nil, s.ttl, err
 	}
@@ -68,7 +68,7 @@ func readUserGroupMappingConfig(conf *site.Conf) (usergroups.GroupSource, usergr
 // CachedGroupMapping returns a function that looks up a user's groups and caches the results. The
 // NameNode does not use it, because it has its own cache.
 func (c *Conf) CachedGroupMapping() (authorize.Groups, error) {
-	source, ttl, err := readUserGroupMappingConfig(c.Conf)
+	source, ttl, err := ReadGroupMapping(c.Conf)
 	return usergroups.NewGroupCache(source, ttl).Groups, err
 }
 
@@ -86,11 +86,11 @@ func (s *groupSettings) newGroupMapping(conf *site.Conf) (usergroups.GroupSource
 
 func (s *groupSettings) newCompositeGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
 	if len(s.providers) == 0 {
-		return nil, fmt.Errorf("%s.providers is not set: CompositeGroupsMapping needs it", mappingKey)
+		return nil, fmt.Errorf("%s.providers is not set: CompositeGroupsMapping needs it", GroupMappingKey)
 	}
 	composite := usergroups.CompositeGroups{Combined: s.combined}
 	for _, name := range s.providers {
-		source, err := newProviderGroupMapping(conf.WithKeyPrefixRemapped(providerPrefix+name, mappingKey))
+		source, err := newProviderGroupMapping(conf.WithKeyPrefixRemapped(providerPrefix+name, GroupMappingKey))
 		if err != nil {
 			return nil, fmt.Errorf("%s%s: %w", providerPrefix, name, err)
 		}
@@ -103,12 +103,12 @@ func (s *groupSettings) newCompositeGroupMapping(conf *site.Conf) (usergroups.Gr
 // CompositeGroupsMapping.
 func newProviderGroupMapping(conf *site.Conf) (usergroups.GroupSource, error) {
 	var s groupSettings
-	err := conf.FillStruct(&s)
+	err := serverBindings.Fill(conf, &s)
 	if err != nil {
 		return nil, err
 	}
 	if s.kind == compositeMapping {
-		return nil, fmt.Errorf("want the class of this provider of %s.providers", mappingKey)
+		return nil, fmt.Errorf("want the class of this provider of %s.providers", GroupMappingKey)
 	}
 	return s.newGroupMapping(conf)
 }
@@ -193,7 +193,7 @@ func readLDAPKeyStore(passwords *passwordSource, key string) (certs.File, error)
 // caller applies the general checks for unused keys.
 func (c *Conf) unusedGroupMappingKeyWarning(key string) (string, bool) {
 	var s groupSettings
-	if !strings.HasPrefix(key, mappingKey+".") || !c.isServer() || c.FillStruct(&s) != nil {
+	if !strings.HasPrefix(key, GroupMappingKey+".") || !c.isServer() || serverBindings.Fill(c.Conf, &s) != nil {
 		return "", false
 	}
 	rest, ofProvider := strings.CutPrefix(key, providerPrefix)
@@ -204,13 +204,13 @@ func (c *Conf) unusedGroupMappingKeyWarning(key string) (string, bool) {
 		if i < 0 || s.kind != compositeMapping {
 			return "has no effect: no CompositeGroupsMapping lists this provider", true
 		}
-		key = mappingKey + rest[len(s.providers[i]):]
+		key = GroupMappingKey + rest[len(s.providers[i]):]
 	}
 	switch {
 	case findKeyDefinition(key) == nil && !strings.HasPrefix(key, ldapPrefix+"bind.users."):
 		return "", false
 	case s.kind == systemMapping || s.kind == nullMapping:
-		return "has no effect with this " + mappingKey, true
+		return "has no effect with this " + GroupMappingKey, true
 	}
 	return "", true
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/namenode"
 	"redoubt/internal/node"
@@ -176,9 +178,9 @@ func TestGroupsResolveFromLDAP(t *testing.T) {
 			settings := slices.Concat([]string{mapping + "=" + classes + "LdapGroupsMapping"}, common, c.settings)
 			conf := mustLoadConf(t, addKeyPrefix(mapping+".ldap.", settings...)...)
 			require.Empty(t, conf.SettingWarnings())
-			nn, err := conf.NameNodeConfig(log)
+			nn, err := nnconfig.NameNodeConfig(conf, log)
 			require.NoError(t, err)
-			dn, err := conf.DataNodeServerConfig(log, nil)
+			dn, err := dnconfig.ServerConfig(conf, log, nil)
 			require.NoError(t, err)
 			if c.user == "" {
 				c.user = "dana"
@@ -213,7 +215,7 @@ func TestInvalidGroupMappingsAreRejected(t *testing.T) {
 	} {
 		conf, err := loadServerConf(addKeyPrefix(mapping+".ldap.", settings...)...)
 		if err == nil {
-			_, err = conf.NameNodeConfig(log)
+			_, err = nnconfig.NameNodeConfig(conf, log)
 		}
 		require.ErrorContains(t, err, want)
 	}
@@ -235,7 +237,7 @@ func TestRefreshKeepsUserGroupMapping(t *testing.T) {
 	writeSite("ldap://127.0.0.1:1")
 	conf, err := config.Load(site.Sources{Dirs: []string{dir}, LookupEnv: emptyEnvLookup}, config.NameNode)
 	require.NoError(t, err)
-	cfg, err := conf.NameNodeConfig(log)
+	cfg, err := nnconfig.NameNodeConfig(conf, log)
 	require.NoError(t, err)
 	require.Equal(t, 7*time.Second, cfg.GroupsTTL.Groups)
 

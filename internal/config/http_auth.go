@@ -29,7 +29,7 @@ type HTTPAuthKeys struct{ Principal, Keytab string }
 // the server's own keytab, or "", and is used if no HTTP keytab is configured.
 func (c *Conf) HTTPAuthOptions(serverKeys HTTPAuthKeys, keytab string) (o signin.Options, err error) {
 	r, err := c.realm()
-	if err = cmp.Or(err, c.checkHTTPAuthSettings(), c.FillStruct(&o)); err != nil {
+	if err = cmp.Or(err, c.checkHTTPAuthSettings(), serverBindings.Fill(c.Conf, &o)); err != nil {
 		return o, err
 	}
 	admins, _ := c.Lookup("dfs.cluster.administrators") // don't trim: in an ACL, a leading space means an empty user list
@@ -133,7 +133,7 @@ func (c *Conf) spnegoAuthorizationHeader(host string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	header, err := login.NegotiateAuthHeader(hostNameForPrincipal(host))
+	header, err := login.NegotiateAuthHeader(HostNameForPrincipal(host))
 	if err != nil && net.ParseIP(host) != nil {
 		if header, retryErr := login.NegotiateAuthHeader(host); retryErr == nil {
 			return header, nil

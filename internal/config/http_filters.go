@@ -39,7 +39,7 @@ func (c *Conf) applyHTTPFilterSettings(w *node.WebConfig) error {
 			Methods: c.List("hadoop.http.cross-origin.allowed-methods"),
 			Headers: c.List("hadoop.http.cross-origin.allowed-headers"),
 		}
-		errs = append(errs, c.FillStruct(w.CrossOrigin))
+		errs = append(errs, serverBindings.Fill(c.Conf, w.CrossOrigin))
 	}
 	return errors.Join(errs...)
 }

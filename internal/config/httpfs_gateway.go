@@ -72,7 +72,7 @@ func (c *Conf) httpfsKerberosLogin() (*kerberos.Login, error) {
 		return c.kerberosLogin()
 	}
 	keytab := c.String("httpfs.hadoop.authentication.kerberos.keytab")
-	login, err := kerberos.LoginFromKeytab(r.Config, kerberos.ReplaceHostPlaceholder(principal, hostNameForPrincipal("")), keytab)
+	login, err := kerberos.LoginFromKeytab(r.Config, kerberos.ReplaceHostPlaceholder(principal, HostNameForPrincipal("")), keytab)
 	if err != nil {
 		return nil, fmt.Errorf("httpfs.hadoop.authentication.kerberos.keytab: %w", err)
 	}

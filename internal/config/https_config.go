@@ -59,7 +59,7 @@ func (c *Conf) ServerCertConfig() (certs.Config, error) {
 		return cfg, err
 	}
 	var reload certReloadSettings
-	if err := ssl.FillStructFromOneKey("ssl.server.stores.reload.interval", &reload); err != nil {
+	if err := serverBindings.FillOne(ssl, "ssl.server.stores.reload.interval", &reload); err != nil {
 		return cfg, err
 	}
 	cfg.ReloadInterval = reload.interval

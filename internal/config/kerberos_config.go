@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/ha"
 	"redoubt/internal/node"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/kerberos"
@@ -83,7 +82,7 @@ func (c *Conf) readKerberosIdentity(principalKey, keytabKey, host string) (id ke
 	if service, instance := kerberos.ServiceAndHost(id.principal); service == "" || instance == "" {
 		return id, fmt.Errorf("%s is %q: with Kerberos it must be SERVICE/HOST@REALM, such as hdfs/_HOST@%s", principalKey, c.String(principalKey), id.Realm())
 	} else if instance == "_HOST" {
-		id.principal = kerberos.ReplaceHostPlaceholder(id.principal, hostNameForPrincipal(host))
+		id.principal = kerberos.ReplaceHostPlaceholder(id.principal, HostNameForPrincipal(host))
 	}
 	if id.user, err = id.rules.ShortName(id.principal); err != nil {
 		return id, fmt.Errorf("%s: hadoop.security.auth_to_local maps it to no user: %w", principalKey, err)
@@ -91,9 +90,9 @@ func (c *Conf) readKerberosIdentity(principalKey, keytabKey, host string) (id ke
 	return id, nil
 }
 
-// hostNameForPrincipal returns the name that replaces _HOST in a Kerberos principal. An IP address
+// HostNameForPrincipal returns the name that replaces _HOST in a Kerberos principal. An IP address
 // is resolved by reverse DNS, and an empty host means this machine.
-func hostNameForPrincipal(host string) string {
+func HostNameForPrincipal(host string) string {
 	ip := net.ParseIP(host)
 	if host != "" && ip == nil {
 		return host
@@ -102,9 +101,9 @@ func hostNameForPrincipal(host string) string {
 		// An error here shows up later, when the principal is not found in the keytab.
 		host, _ = os.Hostname()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), dnsTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), DNSTimeout)
 	defer cancel()
-	for _, ip := range lookupIPs(host) {
+	for _, ip := range LookupIPs(host) {
 		if names, _ := net.DefaultResolver.LookupAddr(ctx, ip.String()); len(names) > 0 { // if the reverse lookup fails, try the next address
 			return strings.TrimSuffix(names[0], ".")
 		}
@@ -115,14 +114,14 @@ func hostNameForPrincipal(host string) string {
 // nameNodeKerberosIdentity returns the Kerberos identity of this NameNode or JournalNode.
 func (c *Conf) nameNodeKerberosIdentity() (kerberosIdentity, error) {
 	const principal, keytab = "dfs.namenode.kerberos.principal", "dfs.namenode.keytab.file"
-	if c.self.id == journalNodeID {
+	if c.self.ID == JournalNodeID {
 		if c.String("dfs.journalnode.kerberos.principal") != "" {
 			return c.readKerberosIdentity("dfs.journalnode.kerberos.principal", "dfs.journalnode.keytab.file", "")
 		}
 		return c.readKerberosIdentity(principal, keytab, "")
 	}
 	addr := c.String("dfs.namenode.rpc-address")
-	if list, err := c.defaultFSNameNodeAddresses("dfs.namenode.rpc-address"); addr == "" && err == nil && len(list) == 1 {
+	if list, err := c.DefaultFSNameNodeAddresses("dfs.namenode.rpc-address"); addr == "" && err == nil && len(list) == 1 {
 		addr = list[0]
 	}
 	host, _, _ := net.SplitHostPort(WithDefaultPort(addr, DefaultRPCPort)) // an empty host means this machine
@@ -181,37 +180,24 @@ func (c *Conf) NameNodeSecurity() (*node.Security, error) {
 	return c.loadServerSecurity(id)
 }
 
-// applyKerberosToRaftPeers makes Raft peers authenticate each other with Kerberos, if it is
-// enabled.
-func (c *Conf) applyKerberosToRaftPeers(opt *ha.Options) error {
-	s, err := c.NameNodeSecurity()
-	if s == nil {
-		return err
+// DataNodeSecurity returns a DataNode's authentication settings and the user that its principal
+// maps to. Without Kerberos it returns nil and "".
+func (c *Conf) DataNodeSecurity() (s *node.Security, user string, err error) {
+	if _, err := c.rpcProtectionLevels(); err != nil || !c.KerberosEnabled() {
+		return nil, "", err
 	}
-	principals := []string{s.NameNodes, c.String("dfs.journalnode.kerberos.principal")}
-	for _, key := range c.NamesWithPrefix("dfs.namenode.kerberos.principal." + c.self.service) {
-		principal, _ := c.Lookup(key)
-		principals = append(principals, principal)
+	id, err := c.readKerberosIdentity("dfs.datanode.kerberos.principal", "dfs.datanode.keytab.file",
+		c.String("dfs.datanode.hostname"))
+	if err != nil {
+		return nil, "", err
 	}
-	peer := kerberos.Peer{Login: s.Login, Acceptor: s.RPC.Acceptor}
-	for _, principal := range slices.DeleteFunc(principals, func(p string) bool { return p == "" }) {
-		peer.Others = append(peer.Others, s.Login.Config().WithDefaultRealm(strings.TrimSpace(principal)))
-	}
-	opt.Authenticate = peer.Authenticate
-	return nil
+	s, err = c.loadServerSecurity(id)
+	return s, id.user, err
 }
 
-// applyKerberosToDataNode loads a DataNode's Kerberos credentials into cfg. The user that the
-// DataNode's principal maps to becomes its superuser.
-func (c *Conf) applyKerberosToDataNode(cfg *dnServer) error {
-	if _, err := c.rpcProtectionLevels(); err != nil || !c.KerberosEnabled() {
-		return err
-	}
-	id, err := c.readKerberosIdentity("dfs.datanode.kerberos.principal", "dfs.datanode.keytab.file", c.String("dfs.datanode.hostname"))
-	if err != nil {
-		return err
-	}
-	cfg.DataNode.Superuser = id.user
-	cfg.Security, err = c.loadServerSecurity(id)
-	return err
+// NameNodeKerberosUser returns the user that the NameNode's principal maps to, and the rules that
+// map principals to users. It does not read the keytab. Kerberos must be enabled.
+func (c *Conf) NameNodeKerberosUser() (string, *kerberos.Rules, error) {
+	id, err := c.nameNodeKerberosIdentity()
+	return id.user, id.rules, err
 }

@@ -16,38 +16,25 @@ const (
 
 // shortCircuitKeys are the settings for reads from a DataNode on the client's machine.
 var shortCircuitKeys = []site.Key{
-	{Name: shortCircuitKey, Kind: site.Bool,
-		Doc: "clients on a DataNode's machine read its replica files directly; set it for both, with dfs.domain.socket.path",
-		To: to{
-			site.Bind(func(c *dnConfig) *bool { return &c.ShortCircuit.Read }),
-			site.Bind(func(c *cl) *bool { return &c.ShortCircuit.Read })}},
-	{Name: socketPathKey,
-		Doc: "the DataNode's Unix domain socket; _PORT stands for its data transfer port",
-		To: to{
-			site.Bind(func(c *dnConfig) *string { return &c.ShortCircuit.SocketPath }),
-			site.Bind(func(c *cl) *string { return &c.ShortCircuit.SocketPath })}},
-	{Name: socketTrafficKey, Kind: site.Bool,
-		Doc: "local reads that are not short-circuit use the domain socket instead of TCP",
-		To: to{
-			site.Bind(func(c *dnConfig) *bool { return &c.ShortCircuit.DataTraffic }),
-			site.Bind(func(c *cl) *bool { return &c.ShortCircuit.DataTraffic })}},
-	{Name: "dfs.datanode.shared.file.descriptor.paths", Kind: site.List,
+	{Name: shortCircuitKey, ReadBy: dataNodeAndClients, Kind: site.Bool, StructDefault: "false",
+		Doc: "clients on a DataNode's machine read its replica files directly; set it for both, with dfs.domain.socket.path"},
+	{Name: socketPathKey, ReadBy: dataNodeAndClients,
+		Doc: "the DataNode's Unix domain socket; _PORT stands for its data transfer port"},
+	{Name: socketTrafficKey, ReadBy: dataNodeAndClients, Kind: site.Bool, StructDefault: "false",
+		Doc: "local reads that are not short-circuit use the domain socket instead of TCP"},
+	{Name: "dfs.datanode.shared.file.descriptor.paths", ReadBy: dataNode, Kind: site.List,
+		StructDefault: "/dev/shm,/tmp",
 		Doc: "directories for the memory shared with short-circuit readers, if the system " +
-			"lacks memfd_create; the first usable one is chosen",
-		To: to{site.Bind(func(c *dnConfig) *[]string { return &c.ShortCircuit.SharedMemoryDirs })}},
-	{Name: "dfs.domain.socket.disable.interval.seconds", Kind: site.Duration, Unit: time.Second,
-		Doc: "how long a client avoids a domain socket after an error (seconds)",
-		To: to{site.BindWithZeroSubstitute(-1,
-			func(c *cl) *time.Duration { return &c.ShortCircuit.DisableInterval })}},
-	{Name: "dfs.client.read.shortcircuit.streams.cache.size", Kind: site.Int,
-		Doc: "number of replicas whose files a client keeps open between short-circuit reads",
-		To: to{site.BindWithZeroSubstitute(-1,
-			func(c *cl) *int { return &c.ShortCircuit.CacheSize })}},
-	{Name: "dfs.client.read.shortcircuit.streams.cache.expiry.ms",
-		Kind: site.Duration, Unit: time.Millisecond,
-		Doc: "how long a client keeps the files of a replica cached (ms)",
-		To: to{site.BindWithZeroSubstitute(time.Nanosecond,
-			func(c *cl) *time.Duration { return &c.ShortCircuit.CacheExpiry })}},
+			"lacks memfd_create; the first usable one is chosen"},
+	{Name: "dfs.domain.socket.disable.interval.seconds", ReadBy: clients, Kind: site.Duration,
+		Unit: time.Second, StructDefault: "600",
+		Doc: "how long a client avoids a domain socket after an error (seconds)"},
+	{Name: "dfs.client.read.shortcircuit.streams.cache.size", ReadBy: clients, Kind: site.Int,
+		StructDefault: "256",
+		Doc:           "number of replicas whose files a client keeps open between short-circuit reads"},
+	{Name: "dfs.client.read.shortcircuit.streams.cache.expiry.ms", ReadBy: clients,
+		Kind: site.Duration, Unit: time.Millisecond, StructDefault: "300000",
+		Doc: "how long a client keeps the files of a replica cached (ms)"},
 }
 
 // unusedShortCircuitKeyWarning returns a warning if key is a domain socket setting that depends on

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"redoubt/client"
 	"redoubt/internal/node"
 	"redoubt/internal/web/signin"
 	"redoubt/internal/wire/authorize"
@@ -103,8 +104,8 @@ func (c *Conf) KMSAuthOptions() (*signin.Options, error) {
 // KMSClientOptions returns the options for a KMS client that manages keys as the given user. If
 // that user is being impersonated, realUser is the impersonating user; otherwise it is "".
 func (c *Conf) KMSClientOptions(user, realUser string) (kms.Options, error) {
-	var cfg cl
-	err := c.FillStruct(&cfg)
+	var cfg client.Config
+	err := ClientBindings.Fill(c.Conf, &cfg)
 	opt := kms.Options{User: user, RealUser: realUser, Timeout: cfg.Keys.Timeout, TLS: c.ClientTLSConfig}
 	if c.KerberosEnabled() {
 		opt.Authenticate = kms.KerberosAuth(c.spnegoAuthorizationHeader)

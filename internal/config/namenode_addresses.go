@@ -84,10 +84,10 @@ func (c *Conf) WebHDFSAddresses(authority string, useHTTPS bool) ([]string, erro
 	return []string{WithDefaultPort(authority, defaultPort)}, nil
 }
 
-// nameNodeWebAddresses returns the known HTTP and HTTPS addresses of a DataNode's NameNodes.
-func (c *Conf) nameNodeWebAddresses(nameNodes []string) (list []string) {
+// NameNodeWebAddresses returns the known HTTP and HTTPS addresses of a DataNode's NameNodes.
+func (c *Conf) NameNodeWebAddresses(nameNodes []string) (list []string) {
 	authorities := nameNodes
-	if service := c.localNameservice(); service != "" {
+	if service := c.DefaultNameservice(); service != "" {
 		authorities = []string{service}
 	}
 	for _, a := range authorities {
@@ -101,14 +101,14 @@ func (c *Conf) nameNodeWebAddresses(nameNodes []string) (list []string) {
 	return list
 }
 
-// serviceRPCAddresses returns the NameNode addresses that a DataNode registers with. It includes
+// ServiceRPCAddresses returns the NameNode addresses that a DataNode registers with. It includes
 // all NameNodes of a nameservice, because a standby needs the block locations too.
-func (c *Conf) serviceRPCAddresses() ([]string, error) {
+func (c *Conf) ServiceRPCAddresses() ([]string, error) {
 	keys := []string{"dfs.namenode.servicerpc-address", "dfs.namenode.rpc-address"}
-	service := c.localNameservice()
+	service := c.DefaultNameservice()
 	if c.isNameservice(service) {
 		addrs, err := c.nameNodeAddressesForAuthority(service, keys...)
-		if err == nil || len(c.nameNodeIDs(service)) > 1 {
+		if err == nil || len(c.NameNodeIDs(service)) > 1 {
 			return addrs, err
 		}
 	}
@@ -118,15 +118,15 @@ func (c *Conf) serviceRPCAddresses() ([]string, error) {
 		}
 	}
 	hasDefault := c.IsSet("fs.defaultFS") && strings.HasPrefix(c.DefaultFS(), "hdfs://")
-	if services := c.dataNodeNameservices(); len(services) > 1 && service == "" && !hasDefault {
+	if services := c.DataNodeNameservices(); len(services) > 1 && service == "" && !hasDefault {
 		return nil, fmt.Errorf("the nameservices %s are configured, but a DataNode serves only one: name it in dfs.internal.nameservices", strings.Join(services, ", "))
 	}
-	return c.defaultFSNameNodeAddresses(keys...)
+	return c.DefaultFSNameNodeAddresses(keys...)
 }
 
-// defaultFSNameNodeAddresses returns the addresses of the NameNodes of fs.defaultFS. For each
+// DefaultFSNameNodeAddresses returns the addresses of the NameNodes of fs.defaultFS. For each
 // NameNode of a nameservice, it tries the given configuration keys in order until one is set.
-func (c *Conf) defaultFSNameNodeAddresses(keys ...string) ([]string, error) {
+func (c *Conf) DefaultFSNameNodeAddresses(keys ...string) ([]string, error) {
 	u, err := url.Parse(c.DefaultFS())
 	if err != nil || u.Scheme != "hdfs" || u.Host == "" {
 		return nil, fmt.Errorf("fs.defaultFS: %q is not hdfs://HOST[:PORT]", c.DefaultFS())
@@ -161,15 +161,9 @@ func (c *Conf) isNameservice(name string) bool {
 	return slices.Contains(c.List("dfs.nameservices"), name) || c.IsSet("dfs.ha.namenodes."+name)
 }
 
-// DefaultNameservice returns the nameservice if exactly one is configured, or else the one that
-// fs.defaultFS names.
-func (c *Conf) DefaultNameservice() string { return c.localNameservice() }
-
-// NameNodeIDs returns the IDs of a nameservice's NameNodes, in the order of NameNodeRPCAddresses.
-func (c *Conf) NameNodeIDs(nameservice string) []string { return c.nameNodeIDs(nameservice) }
-
-// nameNodeIDs returns the IDs listed in dfs.ha.namenodes.SERVICE.
-func (c *Conf) nameNodeIDs(nameservice string) (list []string) {
+// NameNodeIDs returns the IDs listed in dfs.ha.namenodes.SERVICE, in the order of
+// NameNodeRPCAddresses.
+func (c *Conf) NameNodeIDs(nameservice string) (list []string) {
 	text, _ := c.Lookup("dfs.ha.namenodes." + nameservice)
 	for id := range strings.SplitSeq(text, ",") {
 		id = strings.TrimSpace(id)
@@ -183,7 +177,7 @@ func (c *Conf) nameNodeIDs(nameservice string) (list []string) {
 // nameNodeKeySuffixes returns the suffix of each NameNode's own configuration keys:
 // .NAMESERVICE.ID, or .NAMESERVICE without HA.
 func (c *Conf) nameNodeKeySuffixes(nameservice string) (list []string) {
-	for _, id := range c.nameNodeIDs(nameservice) {
+	for _, id := range c.NameNodeIDs(nameservice) {
 		list = append(list, "."+nameservice+"."+id)
 	}
 	if list == nil {
@@ -242,4 +236,22 @@ func normalizeWindowsPath(dir string) string {
 		return dir
 	}
 	return strings.ReplaceAll(drive, `\`, "/")
+}
+
+// DataNodeDataDirs returns the directories in dfs.datanode.data.dir, skipping invalid items.
+func (c *Conf) DataNodeDataDirs() (dirs []string) {
+	for _, item := range c.List("dfs.datanode.data.dir") {
+		if _, dir, err := ParseStorageDir(item); err == nil {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// DataNodeNameservices returns the name services that Hadoop's DataNode would register with.
+func (c *Conf) DataNodeNameservices() []string {
+	if internal := c.List("dfs.internal.nameservices"); len(internal) > 0 {
+		return internal
+	}
+	return c.List("dfs.nameservices")
 }

@@ -21,19 +21,17 @@ func TestNameNodeAddressResolution(t *testing.T) {
 	for uri, want := range map[string][]string{
 		"hdfs://ha": {"a:1", "b:8020"}, "hdfs://one/": {"c:3"}, "hdfs://h/p": {"h:8020"}, "hdfs://ha:99": {"ha:99"}, "hdfs://[::1]": {"[::1]:8020"}, "old:7": {"old:7"},
 	} {
-		got, err := load(uri).defaultFSNameNodeAddresses("dfs.namenode.rpc-address")
+		got, err := load(uri).DefaultFSNameNodeAddresses("dfs.namenode.rpc-address")
 		require.NoError(t, err, uri)
 		require.Equal(t, want, got, uri)
 	}
 	for _, uri := range []string{"file:///", "local", "hdfs:///x", "%", "hdfs://bad"} {
-		_, err := load(uri).defaultFSNameNodeAddresses("dfs.namenode.rpc-address")
+		_, err := load(uri).DefaultFSNameNodeAddresses("dfs.namenode.rpc-address")
 		require.Error(t, err, uri)
 	}
-	got, err := load("hdfs://ha").serviceRPCAddresses()
+	got, err := load("hdfs://ha").ServiceRPCAddresses()
 	require.NoError(t, err)
 	require.Equal(t, []string{"a:1", "b:9"}, got)
-	_, err = load("hdfs://ha").rpcAddress()
-	require.ErrorContains(t, err, "fs.defaultFS: hdfs://ha has 2 NameNodes: set dfs.namenode.rpc-address")
 }
 
 func TestLocalDirParsing(t *testing.T) {

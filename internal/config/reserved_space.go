@@ -6,7 +6,6 @@ import (
 	"path"
 	"strings"
 
-	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/config/number"
 )
@@ -75,10 +74,20 @@ func (c *Conf) usesReservedSpaceCalculator(class string) bool {
 	return strings.EqualFold(strings.TrimSpace(value), class)
 }
 
-// applyReservedSpaceSettings sets the function that returns each volume's reserved space. The most
-// specific setting wins: directory and storage type, then directory, then storage type, then the
-// global one.
-func (c *Conf) applyReservedSpaceSettings(cfg *dnConfig) error {
+// ReservedSpace is the space that is reserved for other uses on a DataNode volume.
+type ReservedSpace struct {
+	Bytes   int64
+	Percent int64 // share of the volume's capacity
+	Smaller bool  // the smaller of the two applies instead of the larger
+}
+
+// ReservedSpace returns a function that returns each volume's reserved space, or nil if none is
+// configured. The most specific setting wins: directory and storage type, then directory, then
+// storage type, then the global one.
+func (c *Conf) ReservedSpace() (func(dir string, t dfs.StorageType) ReservedSpace, error) {
+	if len(c.NamesWithPrefix(reservedBytesKey)) == 0 {
+		return nil, nil
+	}
 	values := map[reservedScope]int64{}
 	var errs []error
 	for _, name := range c.NamesWithPrefix(reservedBytesKey) {
@@ -107,14 +116,11 @@ func (c *Conf) applyReservedSpaceSettings(cfg *dnConfig) error {
 		return values[reservedScope{key: key}]
 	}
 	aggressive := c.usesReservedSpaceCalculator(calculatorAggressive)
-	if len(c.NamesWithPrefix(reservedBytesKey)) > 0 {
-		cfg.Reserve = func(dir string, storageType dfs.StorageType) blockstore.Reservation {
-			return blockstore.Reservation{
-				Bytes:   lookup(reservedBytesKey, dir, storageType),
-				Percent: lookup(reservedPercentKey, dir, storageType),
-				Smaller: aggressive,
-			}
+	return func(dir string, storageType dfs.StorageType) ReservedSpace {
+		return ReservedSpace{
+			Bytes:   lookup(reservedBytesKey, dir, storageType),
+			Percent: lookup(reservedPercentKey, dir, storageType),
+			Smaller: aggressive,
 		}
-	}
-	return errors.Join(errs...)
+	}, errors.Join(errs...)
 }

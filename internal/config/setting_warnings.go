@@ -111,8 +111,8 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	if c.anyProgramUsesSetting(key, base, c.programs) || c.valueMatchesBuiltInBehavior(base) {
 		return "", false
 	}
-	for _, p := range programs {
-		if c.anyProgramUsesSetting(key, base, []Program{p}) {
+	for _, p := range allPrograms {
+		if c.anyProgramUsesSetting(key, base, []site.Program{p}) {
 			return fmt.Sprintf("applies only to the %s", p), false
 		}
 	}
@@ -154,8 +154,7 @@ func (c *Conf) valueMatchesBuiltInBehavior(key string) bool {
 }
 
 // miniclusterFixedKeys are the address and directory settings that a minicluster ignores because it
-// chooses its own. ApplySettingsToNameNode and its DataNode counterpart leave their fields
-// unchanged.
+// chooses its own. ApplySettings of packages nnconfig and dnconfig leaves their fields unchanged.
 var miniclusterFixedKeys = []string{
 	"dfs.namenode.rpc-address", "dfs.namenode.servicerpc-address", "dfs.namenode.servicerpc-bind-host",
 	"dfs.namenode.http-address", "dfs.namenode.http-bind-host", "dfs.namenode.name.dir", "dfs.namenode.edits.dir", "dfs.namenode.storage.dir.perm",
@@ -167,8 +166,8 @@ var miniclusterFixedKeys = []string{
 
 // anyProgramUsesSetting reports whether any of the given programs uses a setting. key is the
 // setting's full name, and base is that name without a .NAMESERVICE or .NAMESERVICE.ID suffix.
-func (c *Conf) anyProgramUsesSetting(key, base string, programs []Program) bool {
-	if !slices.Equal(programs, []Program{Shell}) && (authorize.IsProxyUserSetting(key) || isServiceACLKey(key)) {
+func (c *Conf) anyProgramUsesSetting(key, base string, programs []site.Program) bool {
+	if !slices.Equal(programs, []site.Program{Shell}) && (authorize.IsProxyUserSetting(key) || isServiceACLKey(key)) {
 		return true
 	}
 	if strings.HasPrefix(key, "dfs.ha.namenodes.") {
@@ -179,7 +178,7 @@ func (c *Conf) anyProgramUsesSetting(key, base string, programs []Program) bool 
 	}
 	k := findKeyDefinition(base)
 	return k != nil && (key == base && k.Unsupported == "" || key != base && k.PerNode) &&
-		slices.ContainsFunc(programs, func(p Program) bool { return key != base || p.ReadsKey(k) })
+		slices.ContainsFunc(programs, func(p site.Program) bool { return key != base || k.IsReadBy(p) })
 }
 
 // findKeyDefinition returns the definition of the named setting, or nil if it is unknown.
@@ -198,7 +197,7 @@ func (c *Conf) trimNameserviceSuffix(key string) string {
 		if base, ok := strings.CutSuffix(key, "."+service); ok {
 			return base
 		}
-		for _, id := range c.nameNodeIDs(service) {
+		for _, id := range c.NameNodeIDs(service) {
 			if base, ok := strings.CutSuffix(key, "."+service+"."+id); ok {
 				return base
 			}

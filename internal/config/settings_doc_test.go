@@ -48,12 +48,12 @@ func renderSettingsDoc(t *testing.T) string {
 // listProgramsThatReadKey lists the programs that read k.
 func listProgramsThatReadKey(k *site.Key) string {
 	var names []string
-	for _, p := range []config.Program{config.NameNode, config.DataNode} {
-		if p.ReadsKey(k) {
+	for _, p := range []site.Program{config.NameNode, config.DataNode} {
+		if k.IsReadBy(p) {
 			names = append(names, string(p))
 		}
 	}
-	if config.Shell.ReadsKey(k) {
+	if k.IsReadBy(config.Shell) {
 		names = append(names, "client")
 	}
 	return strings.Join(names, ", ")
@@ -69,7 +69,7 @@ func describeKey(k *site.Key) string {
 	if len(values) > 0 {
 		text += " Values: `" + strings.Join(values, "`, `") + "`."
 	}
-	if k.PerNode && config.NameNode.ReadsKey(k) {
+	if k.PerNode && k.IsReadBy(config.NameNode) {
 		text += " Per NameNode."
 	}
 	return text

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 )
 
@@ -25,7 +26,7 @@ func TestEveryKeyIsReadAndListedOnce(t *testing.T) {
 	for _, k := range config.Table() {
 		require.NotEmpty(t, k.Doc+k.Unsupported, k.Name)
 		require.NotContains(t, k.Doc, "\n", k.Name)
-		read := config.NameNode.ReadsKey(&k) || config.DataNode.ReadsKey(&k) || config.Shell.ReadsKey(&k)
+		read := k.IsReadBy(config.NameNode) || k.IsReadBy(config.DataNode) || k.IsReadBy(config.Shell)
 		require.True(t, read, "nothing reads %s: its place is in known.txt", k.Name)
 		stands(k.Name, "in the table")
 		for _, old := range k.Deprecated {
@@ -56,7 +57,7 @@ func TestConfigurationWarnings(t *testing.T) {
 	load := func(overrides ...string) site.Sources {
 		return site.Sources{ReadFile: read, Dirs: []string{"/c"}, Set: overrides}
 	}
-	warnings := func(from site.Sources, p ...config.Program) (out []string) {
+	warnings := func(from site.Sources, p ...site.Program) (out []string) {
 		conf, err := config.Load(from, p...)
 		require.NoError(t, err)
 		for _, r := range conf.SettingWarnings() {
@@ -106,7 +107,7 @@ func TestUnsupportedSettingsAreRejected(t *testing.T) {
 			require.ErrorContains(t, err, k.Unsupported)
 		}
 		_, err := config.Load(site.Sources{Set: []string{k.Name + "=x"}}, config.Shell)
-		require.Equal(t, config.Shell.ReadsKey(&k), err != nil, k.Name)
+		require.Equal(t, k.IsReadBy(config.Shell), err != nil, k.Name)
 	}
 }
 
@@ -140,7 +141,7 @@ func TestEditsDirsEqualToNameDirsAreIgnored(t *testing.T) {
 	for value, want := range map[string][]string{
 		"/b/,/a": nil, "": nil, "${dfs.namenode.name.dir}": nil, "/a": {"/a"}, "/a,file:///b,/c": {"/a", "/b", "/c"}, "/c": {"/c"},
 	} {
-		cfg, err := mustLoadConf(t, dirs, "dfs.name.edits.dir="+value).NameNodeConfig(log)
+		cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, dirs, "dfs.name.edits.dir="+value), log)
 		require.NoError(t, err)
 		require.Equal(t, want, cfg.Durable.EditsDirs, value)
 	}

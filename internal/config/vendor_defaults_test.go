@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 )
 
@@ -39,12 +41,12 @@ func TestVendorDefaultsAreAccepted(t *testing.T) {
 			from := site.Sources{Set: strings.Fields(settings), LookupEnv: emptyEnvLookup}
 			conf, err := config.Load(from, config.NameNode)
 			require.NoError(t, err)
-			_, err = conf.NameNodeServerConfig(log)
+			_, err = nnconfig.ServerConfig(conf, log)
 			require.NoError(t, err)
 
 			conf, err = config.Load(from, config.DataNode)
 			require.NoError(t, err)
-			_, err = conf.DataNodeServerConfig(log, nil)
+			_, err = dnconfig.ServerConfig(conf, log, nil)
 			require.NoError(t, err)
 		})
 	}

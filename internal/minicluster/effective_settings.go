@@ -54,7 +54,7 @@ func (c *Cluster) dataNodeSettings(cfg dataserver.Config, n *Node) func() []web.
 // effectiveSettings returns the settings in effect for a NameNode or DataNode. The fixed map
 // overrides the configuration; the defaults map fills in settings that are not configured.
 func (c *Cluster) effectiveSettings(
-	program config.Program, fixed, defaults map[string]string,
+	program site.Program, fixed, defaults map[string]string,
 ) []web.Setting {
 	conf := c.cfg.conf
 	if conf == nil {
@@ -70,7 +70,7 @@ func (c *Cluster) effectiveSettings(
 	var list []web.Setting
 	for _, s := range conf.EffectiveSettings() {
 		i := slices.IndexFunc(keys, func(k site.Key) bool { return k.Name == s.Name })
-		if s.Source == "default" && i >= 0 && !program.ReadsKey(&keys[i]) {
+		if s.Source == "default" && i >= 0 && !keys[i].IsReadBy(program) {
 			continue
 		}
 		value := fixed[s.Name]

@@ -4,6 +4,8 @@ import (
 	"os"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	dataserver "redoubt/internal/datanode/server"
@@ -23,10 +25,10 @@ func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 	if err != nil {
 		return err
 	}
-	if err := conf.ApplySettingsToNameNode(&namenode.Config{Log: c.Log}); err != nil {
+	if err := nnconfig.ApplySettings(conf, &namenode.Config{Log: c.Log}); err != nil {
 		return err
 	}
-	if err := conf.ApplySettingsToDataNode(&dataserver.Config{DataNode: datanode.Config{Log: c.Log}}); err != nil {
+	if err := dnconfig.ApplySettings(conf, &dataserver.Config{DataNode: datanode.Config{Log: c.Log}}); err != nil {
 		return err
 	}
 	conf.LogWarnings(c.Log)
@@ -46,7 +48,7 @@ func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 		return err
 	}
 	var configured nameserver.Config
-	if err := conf.FillStruct(&configured); err != nil {
+	if err := nnconfig.Bindings.Fill(conf.Conf, &configured); err != nil {
 		return err
 	}
 	// These settings were already validated, so an error here means the topology file is gone.
@@ -56,12 +58,12 @@ func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 		}
 	}
 	c.conf = conf
-	c.NameNode = func(nn *namenode.Config) { failed(conf.ApplySettingsToNameNode(nn)) }
-	c.DataNode = func(_ int, dn *dataserver.Config) { failed(conf.ApplySettingsToDataNode(dn)) }
+	c.NameNode = func(nn *namenode.Config) { failed(nnconfig.ApplySettings(conf, nn)) }
+	c.DataNode = func(_ int, dn *dataserver.Config) { failed(dnconfig.ApplySettings(conf, dn)) }
 	c.Server = func(s *nameserver.Config) {
 		s.Access = access
 		s.Security = security
-		s.Live = conf.NameNodeReconfigurer
+		s.Live = nnconfig.NewReconfigurer(conf)
 		s.Web = web
 		s.IPProxyUsers = configured.IPProxyUsers
 	}

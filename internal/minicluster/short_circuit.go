@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"redoubt/client"
+	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/datanode"
 	"redoubt/internal/wire/shortcircuit"
 )
@@ -20,11 +22,12 @@ func (c *Cluster) chooseDomainSocket() error {
 		return nil
 	}
 	var dn datanode.Config
-	if err := c.cfg.conf.FillStruct(&dn); err != nil || !dn.ShortCircuit.UsesSocket() {
+	err := dnconfig.Bindings.Fill(c.cfg.conf.Conf, &dn)
+	if err != nil || !dn.ShortCircuit.UsesSocket() {
 		return err
 	}
 	path := dn.ShortCircuit.SocketPath
-	err := shortcircuit.PrepareDir(path)
+	err = shortcircuit.PrepareDir(path)
 	switch {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS),
 		errors.Is(err, errors.ErrUnsupported):
@@ -40,7 +43,7 @@ func (c *Cluster) chooseDomainSocket() error {
 			"dfs.domain.socket.path, as in the cluster's client configuration", "path", path)
 	}
 	var cl client.Config
-	if err := c.cfg.conf.FillStruct(&cl); err != nil {
+	if err := config.ClientBindings.Fill(c.cfg.conf.Conf, &cl); err != nil {
 		return fmt.Errorf("minicluster: %w", err)
 	}
 	c.shortCircuit = cl.ShortCircuit

@@ -18,6 +18,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/config"
 	"redoubt/internal/manual"
 	"redoubt/internal/wire/datatransfer"
 )
@@ -223,7 +224,7 @@ func computeBlockMetaFile(_ context.Context, e *cli.Env, opts map[string]string)
 // size.
 func writeBlockMetaFile(e *cli.Env, blockFile, metaFile string) (err error) {
 	var cfg client.Config
-	if err := e.Config.FillStruct(&cfg); err != nil {
+	if err := config.ClientBindings.Fill(e.Config.Conf, &cfg); err != nil {
 		return err
 	}
 	sum := datatransfer.Checksum{

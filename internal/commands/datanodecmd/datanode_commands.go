@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/node"
@@ -21,25 +22,26 @@ import (
 // server once that has started.
 func New(started func(*server.Server)) *program.App {
 	return &program.App{
-		Name: "datanode", Summary: "the DataNode of an HDFS cluster", Reads: config.DataNode,
+		Name: "datanode", Summary: "the DataNode of an HDFS cluster",
+		Reads: config.DataNode, Load: dnconfig.Load,
 		RunFlags: []string{"-rollback"},
 		Commands: []program.Command{
 			{Name: "run", Summary: "run the DataNode until it is interrupted", Run: func(ctx context.Context, a *program.App, args []string) int {
 				return runDataNode(ctx, a, args, started)
 			}},
 			program.NewCheckCommand(func(c *config.Conf) (program.Requirements, error) {
-				cfg, err := c.DataNodeServerConfig(slog.New(slog.DiscardHandler), nil)
+				cfg, err := dnconfig.ServerConfig(c, slog.New(slog.DiscardHandler), nil)
 				return program.Requirements{
 					PortPrefix: "DataNode's ",
 					Ports:      map[string]string{"data transfer": cfg.Transfer, "RPC": cfg.RPC},
 					HTTP:       cfg.HTTP, Web: cfg.Web, Security: cfg.Security,
 
-					Warning:     c.FederationWarning(&cfg),
-					Unreachable: c.CheckDataNodeReachable(&cfg),
+					Warning:     dnconfig.FederationWarning(c, &cfg),
+					Unreachable: dnconfig.CheckReachable(c, &cfg),
 				}, err
 			}),
 			program.NewHealthCommand(func(c *config.Conf) (string, node.WebConfig, error) {
-				cfg, err := c.DataNodeServerConfig(slog.New(slog.DiscardHandler), nil)
+				cfg, err := dnconfig.ServerConfig(c, slog.New(slog.DiscardHandler), nil)
 				return cfg.HTTP, cfg.Web, err
 			}),
 		},
@@ -57,7 +59,7 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 		if len(*dataDirs) == 0 {
 			return nil
 		}
-		return []string{"dfs.datanode.data.dir=" + config.FormatDataDirValue(*dataDirs)}
+		return []string{"dfs.datanode.data.dir=" + dnconfig.FormatDataDirValue(*dataDirs)}
 	})
 	if done {
 		return code
@@ -66,7 +68,7 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
-	cfg, err := conf.DataNodeServerConfig(log.Logger, *nameNodes)
+	cfg, err := dnconfig.ServerConfig(conf, log.Logger, *nameNodes)
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
@@ -75,10 +77,10 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 		cfg.Profiles = http.DefaultServeMux // net/http/pprof registers its handlers on this mux
 	}
 	conf.LogWarnings(log.Logger)
-	if warning := conf.FederationWarning(&cfg); warning != "" {
+	if warning := dnconfig.FederationWarning(conf, &cfg); warning != "" {
 		log.Warn(warning)
 	}
-	if err := conf.CheckDataNodeReachable(&cfg); err != nil {
+	if err := dnconfig.CheckReachable(conf, &cfg); err != nil {
 		log.Warn(err.Error())
 	}
 	conf.LogDataDirs(log.Logger, "dfs.datanode.data.dir")

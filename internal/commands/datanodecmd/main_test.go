@@ -85,7 +85,7 @@ func runProgramWithContext(ctx context.Context, out io.Writer, started func(*ser
 func TestHelpAndUsageOutput(t *testing.T) {
 	code, out, _ := runProgram("help", "settings")
 	require.Equal(t, program.ExitOK, code)
-	for _, k := range config.DataNode.SupportedKeys() {
+	for _, k := range config.SupportedKeys(config.DataNode) {
 		require.Contains(t, out, k.Name)
 	}
 	code, out, _ = runProgram("run", "--help")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/config"
 	"redoubt/internal/wire/kms"
 )
 
@@ -57,7 +58,7 @@ func RunKeyCommand(ctx context.Context, e *cli.Env, args []string) int {
 	o := new(keyCommand)
 	var err error
 	if o.Env, args, err = e.ParseGenericOptions(args); err == nil {
-		err = o.Config.FillStruct(&o.key)
+		err = config.ClientBindings.Fill(o.Config.Conf, &o.key)
 	}
 	if err != nil {
 		e.PrintError("key", err)

@@ -3,7 +3,7 @@ package namenodecmd
 import (
 	"context"
 
-	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode/server"
 	"redoubt/internal/node/program"
 )
@@ -13,7 +13,7 @@ import (
 func runJournalNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
 	f := a.NewFlagSet("journalnode", "Runs a JournalNode until Ctrl-C or SIGTERM. In a cluster with two NameNodes, one\nJournalNode is the third Raft voter and stores the edit log in\ndfs.journalnode.edits.dir. Additional JournalNodes stay idle.")
 	logs := a.AddLogFlags(f)
-	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, config.JournalNodeSettings)
+	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nnconfig.JournalNodeSettings)
 	if done {
 		return code
 	}
@@ -21,7 +21,7 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, onStarte
 	if err != nil {
 		return a.ReportFailure("journalnode", err, program.ExitUsage)
 	}
-	idle, err := conf.IdleJournalNodeConfig()
+	idle, err := nnconfig.IdleJournalNodeConfig(conf)
 	if err != nil {
 		return a.ReportFailure("journalnode", err, program.ExitUsage)
 	}
@@ -37,7 +37,7 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, onStarte
 		}
 		return program.ExitOK
 	}
-	cfg, err := conf.NameNodeServerConfig(log.Logger)
+	cfg, err := nnconfig.ServerConfig(conf, log.Logger)
 	if err != nil {
 		return a.ReportFailure("journalnode", err, program.ExitUsage)
 	}

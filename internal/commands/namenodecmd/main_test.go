@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/node/program"
 	"redoubt/internal/wire/control"
@@ -307,7 +308,7 @@ func TestServiceACLRefreshIsLogged(t *testing.T) {
 	conf, err := config.Load(site.Sources{Set: []string{"dfs.namenode.name.dir=" + t.TempDir(), "fs.defaultFS=hdfs://127.0.0.1:0"}}, config.NameNode)
 	require.NoError(t, err)
 	var log bytes.Buffer
-	cfg, err := conf.NameNodeServerConfig(slog.New(slog.NewTextHandler(&log, nil)))
+	cfg, err := nnconfig.ServerConfig(conf, slog.New(slog.NewTextHandler(&log, nil)))
 	require.NoError(t, err)
 	require.NoError(t, cfg.Access.RefreshProxyUsers())
 	require.Contains(t, log.String(), `msg=reloaded what="proxy users"`)

@@ -15,6 +15,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/server"
@@ -32,7 +33,8 @@ const MetadataVersion = journal.LayoutVersion
 // server once that has started, or with nil for a JournalNode that is idle or has no data yet.
 func New(started func(*server.Server)) *program.App {
 	return &program.App{
-		Name: "namenode", Summary: "the NameNode of an HDFS cluster", Reads: config.NameNode,
+		Name: "namenode", Summary: "the NameNode of an HDFS cluster",
+		Reads: config.NameNode, Load: nnconfig.Load,
 		RunFlags: []string{"-rollingupgrade"},
 		Commands: []program.Command{
 			{Name: "format", Summary: "format the name directories of a new cluster", Run: runFormat},
@@ -45,12 +47,12 @@ func New(started func(*server.Server)) *program.App {
 				return runJournalNode(ctx, a, args, started)
 			}},
 			program.NewCheckCommand(func(c *config.Conf) (program.Requirements, error) {
-				cfg, err := c.NameNodeServerConfig(slog.New(slog.DiscardHandler))
+				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))
 				return program.Requirements{PortPrefix: "NameNode's ", Ports: map[string]string{"RPC": cfg.RPC, "service RPC": cfg.Service}, HTTP: cfg.HTTP, Web: cfg.Web, Security: cfg.Security},
 					err
 			}),
 			program.NewHealthCommand(func(c *config.Conf) (string, node.WebConfig, error) {
-				cfg, err := c.NameNodeServerConfig(slog.New(slog.DiscardHandler))
+				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))
 				return cfg.HTTP, cfg.Web, err
 			}),
 			{Name: "checkpoint", Summary: "write a new fsimage for a stopped NameNode", Run: runCheckpoint},
@@ -78,7 +80,7 @@ func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (c
 	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, nil)
 	if !mustExit {
 		var err error
-		if cfg, err = conf.NameNodeConfigWithHA(slog.New(slog.DiscardHandler)); err != nil {
+		if cfg, err = nnconfig.NameNodeConfigWithHA(conf, slog.New(slog.DiscardHandler)); err != nil {
 			return conf, cfg, a.ReportFailure(strings.TrimPrefix(f.Name(), a.InvocationName()+" "), err, program.ExitUsage), true
 		}
 	}
@@ -94,14 +96,14 @@ func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (co
 	}
 	command := strings.TrimPrefix(f.Name(), a.InvocationName()+" ")
 	log := slog.New(slog.DiscardHandler)
-	_, err := conf.NameNodeServerConfig(log)
+	_, err := nnconfig.ServerConfig(conf, log)
 	if err != nil && hasOnlyUnreadableFileErrors(err) {
 		// Only warn: keytabs may be installed later, or be readable only by the server's user.
 		fmt.Fprintf(a.Stderr, "WARNING: the NameNode can't start with this configuration: %v\n", err)
 		err = nil
 	}
 	if err == nil {
-		cfg, err = conf.NameNodeConfigWithHA(log)
+		cfg, err = nnconfig.NameNodeConfigWithHA(conf, log)
 	}
 	if err != nil {
 		return conf, cfg, a.ReportFailure(command, err, program.ExitUsage), true

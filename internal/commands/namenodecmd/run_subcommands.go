@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
@@ -31,10 +32,10 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 		return code
 	}
 	dirErr := resolveNameDirs(a, &cfg)
-	err := conf.CheckFormatAllowed(*force)
+	err := nnconfig.CheckFormatAllowed(conf, *force)
 	if err == nil && (*force || !*nonInteractive || isUnformatted(&cfg)) { // skip the data loss warnings if formatting will be refused
 		newOfflineTool(a, a.Stderr).WarnOfLocalBlocks(cfg.FS, conf.DataNodeDataDirs())
-		nameNodes, dataNodes := conf.ServerHTTPAddresses(confDir(a), &cfg.Hosts)
+		nameNodes, dataNodes := nnconfig.ServerHTTPAddresses(conf, confDir(a), &cfg.Hosts)
 		newOfflineTool(a, a.Stderr).WarnOfRunningServers(ctx, conf.ServerHTTPClient(), nameNodes, dataNodes)
 	}
 	if err == nil && !*force {
@@ -45,7 +46,7 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if err == nil && !*force && !*nonInteractive {
 		*force, err = newOfflineTool(a, a.Stderr).ConfirmReformat(&cfg, a.Stdin)
 		if *force {
-			err = conf.CheckFormatAllowed(true)
+			err = nnconfig.CheckFormatAllowed(conf, true)
 		}
 	}
 	if err != nil {
@@ -98,7 +99,7 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
-	cfg, err := conf.NameNodeServerConfig(log.Logger)
+	cfg, err := nnconfig.ServerConfig(conf, log.Logger)
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
@@ -149,7 +150,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
 	if formatIfEmpty {
-		if err := conf.CheckFormatAllowed(false); err != nil {
+		if err := nnconfig.CheckFormatAllowed(conf, false); err != nil {
 			return a.ReportFailure("run --format-if-empty", err, program.ExitUsage)
 		}
 		before := cfg.Prepare
@@ -219,7 +220,7 @@ func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int
 	if done {
 		return code
 	}
-	if err := conf.CheckFormatAllowed(*force); err != nil {
+	if err := nnconfig.CheckFormatAllowed(conf, *force); err != nil {
 		return a.ReportFailure("bootstrapStandby", err, program.ExitFailed)
 	}
 	if err := resolveStandbyDirs(a, &cfg, *force); err != nil {

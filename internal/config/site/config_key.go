@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,12 +34,15 @@ func (k Kind) String() string {
 
 // Key describes one setting.
 type Key struct {
-	Name string
-	Kind Kind
-	// Default is the setting's default, written as in a configuration file. Omit it if the struct
-	// field that receives the value has its own default; the help text then shows that one.
+	Name   string
+	ReadBy []Program // the programs that use the setting
+	Kind   Kind
+	// Default is the setting's default, written as in a configuration file.
 	Default string
-	Doc     string // one-line description of the key
+	// StructDefault replaces Default if the configuration struct applies the default itself. It is
+	// shown and expanded like Default, but Bindings.Fill does not store it.
+	StructDefault string
+	Doc           string // one-line description of the key
 	// Unit is the time unit of a duration setting whose value has no suffix such as "ms".
 	Unit time.Duration
 	// Min and Max are the allowed range of a numeric setting, in multiples of Unit for a duration.
@@ -54,12 +58,13 @@ type Key struct {
 	PerNode bool
 	// Deprecated lists former names that still work.
 	Deprecated []string
-	// To lists the fields of configuration structs in which the setting's value is stored. It
-	// thereby also determines which programs (NameNode, DataNode, shell) use the setting.
-	To []Field
-
-	structDefault string // default from the config struct; set by WithDefaults
 }
+
+// Program names a reader of the configuration, such as the NameNode or the shell.
+type Program string
+
+// IsReadBy reports whether p uses setting k, even if only to reject unsupported values.
+func (k *Key) IsReadBy(p Program) bool { return slices.Contains(k.ReadBy, p) }
 
 // maxDuration is the upper limit of duration settings, so that adding a few does not overflow.
 const maxDuration = 50 * 365 * 24 * time.Hour

@@ -75,7 +75,7 @@ func (c *Conf) FindFile(name string) string {
 func (c *Conf) LookupEnv(name string) (string, bool) { return c.getenv(name) }
 
 // WithKeyPrefixRemapped returns a copy of c in which each setting with the first prefix overrides
-// the matching setting with the second prefix. Values are not validated until FillStruct reads
+// the matching setting with the second prefix. Values are not validated until Bindings.Fill reads
 // them.
 func (c *Conf) WithKeyPrefixRemapped(from, to string) *Conf {
 	own := *c

@@ -12,16 +12,77 @@ import (
 	"redoubt/internal/config/number"
 )
 
-// Field is a binding: it says in which field of a configuration struct Conf.FillStruct stores a
-// setting. It uses functions instead of field names, so that the compiler checks it.
+// Bindings maps the names of settings to the fields of configuration structs that receive their
+// values. It is separate from the settings' definitions, so that a program can know every setting
+// without importing the packages that only other programs need.
+type Bindings map[string][]Field
+
+// Fill stores the settings of c in the struct that target points to. They are applied in the order
+// of their definitions, so a later one can override an earlier one. An unset setting leaves its
+// field unchanged unless it has a Key.Default. Invalid values yield *Errors.
+func (b Bindings) Fill(c *Conf, target any) error { return b.fill(c, c.table, target) }
+
+// FillOne is like Fill, but stores only the named setting, which must be defined.
+func (b Bindings) FillOne(c *Conf, name string, target any) error {
+	return b.fill(c, []Key{*c.keys[name]}, target)
+}
+
+func (b Bindings) fill(c *Conf, keys []Key, target any) error {
+	var faults []ValueError
+	for i := range keys {
+		if fault := b.fillKey(c, &keys[i], target); fault != nil {
+			faults = append(faults, *fault)
+		}
+	}
+	if len(faults) > 0 {
+		return &Errors{Faults: faults}
+	}
+	return nil
+}
+
+func (b Bindings) fillKey(c *Conf, k *Key, target any) *ValueError {
+	hasValue := k.Default != "" || c.IsSet(k.Name)
+	applies := func(f Field) bool { return f.matches(target) && (hasValue || f.always) }
+	if !slices.ContainsFunc(b[k.Name], applies) {
+		return nil
+	}
+	v, fault := c.expandAndParseValue(k)
+	for _, f := range b[k.Name] {
+		if !applies(f) || fault != nil && !f.anyText {
+			continue
+		}
+		if err := f.store(target, v); err != nil {
+			fault = c.newValueError(k, v.text, err.Error())
+		} else if f.anyText {
+			fault = nil
+		}
+	}
+	return fault
+}
+
+// Format returns the value of setting k in the given configuration structs, as it would be written
+// in a file. It prefers a value other than 0, and returns "" if no field of theirs can be read.
+func (b Bindings) Format(k *Key, configs ...any) string {
+	text := ""
+	for _, f := range b[k.Name] {
+		for _, config := range configs {
+			if f.format != nil && f.matches(config) && (text == "" || text == "0") {
+				text = f.format(config, k)
+			}
+		}
+	}
+	return text
+}
+
+// Field says in which field of a configuration struct a setting is stored. It uses functions
+// instead of field names, so that the compiler checks it.
 type Field struct {
 	// matches reports whether target points to the struct type that has this field.
 	matches func(target any) bool
 	store   func(target any, v parsedValue) error // writes a parsed value into target's field
 	anyText bool                                  // store the setting's text without validating it
-	byName  bool                                  // the key is looked up by name, so no field is set
-	// format returns the field's value as text, or "". It is used to read defaults from a struct,
-	// and is nil if the field can't be read.
+	always  bool                                  // store the default of an unset setting too
+	// format returns the field's value as text, or "". It is nil if the field can't be read.
 	format func(target any, k *Key) string
 }
 
@@ -104,26 +165,17 @@ func BindRawText[T any](set func(*T, string) error) Field {
 	return f
 }
 
-// ReadByName marks a setting as used by the program that struct T configures, although no field
-// stores it. The program looks it up by name, or another setting refers to it as ${name}.
-func ReadByName[T any]() Field {
-	return Field{matches: isPointerTo[T], store: func(any, parsedValue) error { return nil }, byName: true}
+// BindWithDefault is like Bind, but also stores the Key.StructDefault of an unset setting. Use it
+// for a struct that does not know that default.
+func BindWithDefault[T any, V Value](field func(*T) *V) Field {
+	f := Bind(field)
+	f.always = true
+	return f
 }
 
 func isPointerTo[T any](target any) bool {
 	_, ok := target.(*T)
 	return ok
-}
-
-// IsBoundTo reports whether setting k belongs to the configuration struct that target points to.
-func (k *Key) IsBoundTo(target any) bool {
-	return slices.ContainsFunc(k.To, func(f Field) bool { return f.matches(target) })
-}
-
-// IsReadByName reports whether the setting is read through a getter such as Conf.String rather than
-// from a struct field. Load must validate such settings, because getters can't return errors.
-func (k *Key) IsReadByName() bool {
-	return slices.ContainsFunc(k.To, func(f Field) bool { return f.byName })
 }
 
 // parsedValue is the parsed value of a setting of any type.
@@ -178,24 +230,6 @@ func (k *Key) formatValue(value any) string {
 	return fmt.Sprint(value)
 }
 
-// WithDefaults returns a copy of the setting definitions with their defaults filled in. It reads
-// them from defaultConfigs, which point to configuration structs holding the default values.
-func WithDefaults(keys []Key, defaultConfigs ...any) []Key {
-	keys = slices.Clone(keys)
-	for i := range keys {
-		k := &keys[i]
-		for _, f := range k.To {
-			for _, s := range defaultConfigs {
-				if f.format == nil || !f.matches(s) || k.Default != "" || k.structDefault != "" && k.structDefault != "0" {
-					continue
-				}
-				k.structDefault = f.format(s, k)
-			}
-		}
-	}
-	return keys
-}
-
 // defaultWithSizeInBytes returns the setting's default as text. Like Hadoop, it writes a size as a
 // plain byte count.
 func (k *Key) defaultWithSizeInBytes() string {
@@ -207,5 +241,5 @@ func (k *Key) defaultWithSizeInBytes() string {
 
 // DefaultText returns the default as it would appear in a file, or "" if there is none.
 func (k *Key) DefaultText() string {
-	return cmp.Or(k.Default, k.structDefault)
+	return cmp.Or(k.Default, k.StructDefault)
 }

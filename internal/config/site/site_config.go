@@ -6,8 +6,8 @@
 // Unlike Hadoop, it validates values and reports all errors together, each with its file, line,
 // key, value and allowed values.
 //
-// The package defines no settings. The caller passes a table with one Key per setting, whose To
-// names the fields that receive the value. Keys that are not in the table are preserved.
+// The package defines no settings. The caller passes a table with one Key per setting, and
+// Bindings name the fields that receive the values. Keys that are not in the table are preserved.
 package site
 
 import (
@@ -40,8 +40,8 @@ type Sources struct {
 	Deprecated map[string]string
 	// RejectBlanks makes a blank numeric value an error, as in Hadoop, instead of "unset".
 	RejectBlanks bool
-	// Lazy reports whether a setting's validation is deferred from Load until FillStruct reads the
-	// setting.
+	// Lazy reports whether a setting's validation is deferred from Load until Bindings.Fill reads
+	// the setting.
 	Lazy func(*Key) bool
 }
 
@@ -168,7 +168,7 @@ func (c *Conf) ResolvePerNodeKeys(suffixes ...string) (*Conf, error) {
 // Reload reads the same sources again and returns the new configuration.
 func (c *Conf) Reload() (*Conf, error) { return Load(c.sources, c.table) }
 
-// ReloadUnchecked is like Reload, but defers validation to FillStructFromOneKey, so that one
+// ReloadUnchecked is like Reload, but defers validation to Bindings.FillOne, so that one
 // invalid value does not prevent reading the others.
 func (c *Conf) ReloadUnchecked() (*Conf, error) {
 	from := c.sources
@@ -295,46 +295,6 @@ func (c *Conf) unexpandedValue(k *Key) string {
 		return c.values[k.Name].raw
 	}
 	return k.DefaultText()
-}
-
-// FillStruct stores the settings in the struct that target points to. They are applied in the order
-// of their definitions, so a later one can override an earlier one. An unset setting leaves its
-// field unchanged unless it has a Key.Default. Invalid values yield *Errors.
-func (c *Conf) FillStruct(target any) error {
-	return c.fillStructFromSelectedKeys(target, func(*Key) bool { return true })
-}
-
-// FillStructFromOneKey stores only the named setting in the struct that target points to.
-func (c *Conf) FillStructFromOneKey(name string, target any) error {
-	return c.fillStructFromSelectedKeys(target, func(k *Key) bool { return k.Name == name })
-}
-
-func (c *Conf) fillStructFromSelectedKeys(target any, wanted func(*Key) bool) error {
-	var faults []ValueError
-	for i := range c.table {
-		k := &c.table[i]
-		if !wanted(k) || !k.IsBoundTo(target) || k.Default == "" && !c.IsSet(k.Name) {
-			continue
-		}
-		v, fault := c.expandAndParseValue(k)
-		for _, f := range k.To {
-			if !f.matches(target) || fault != nil && !f.anyText {
-				continue
-			}
-			if err := f.store(target, v); err != nil {
-				fault = c.newValueError(k, v.text, err.Error())
-			} else if f.anyText {
-				fault = nil
-			}
-		}
-		if fault != nil {
-			faults = append(faults, *fault)
-		}
-	}
-	if len(faults) > 0 {
-		return &Errors{Faults: faults}
-	}
-	return nil
 }
 
 // mustGetParsedValue returns a key's value, and panics if the key is unknown or of another Kind.

@@ -273,55 +273,73 @@ type testConfig struct {
 	seen    string
 }
 
-func newTestKeysWithFieldBindings() []Key {
-	kinds := map[string]int{"a": 1, "b": 2}
-	return []Key{
-		{Name: "count", Kind: Int, Max: 9, To: []Field{Bind(func(t *testConfig) *int { return &t.count })}},
-		{Name: "on", Kind: Bool, To: []Field{BindNegated(func(t *testConfig) *bool { return &t.off })}},
-		{Name: "wait", Kind: Duration, Unit: time.Second, To: []Field{
-			BindWithZeroSubstitute(-1, func(t *testConfig) *time.Duration { return &t.wait }),
-			BindRawText(func(t *testConfig, v string) error {
-				t.minutes = v
-				return nil
-			})}},
-		{Name: "dirs", Kind: List, Default: "x,${count}", To: []Field{Bind(func(t *testConfig) *[]string { return &t.dirs })}},
-		{Name: "kind", OneOf: []string{"a", "b"}, To: []Field{BindChoice(kinds, func(t *testConfig) *int { return &t.kind })}},
-		{Name: "seen", To: []Field{BindFunc(func(t *testConfig, v string) error {
-			if v == "bad" {
-				return errors.New("it is bad")
-			}
-			t.seen = v
+var boundKeys = []Key{
+	{Name: "count", Kind: Int, Max: 9, StructDefault: "4"},
+	{Name: "on", Kind: Bool, StructDefault: "true"},
+	{Name: "wait", Kind: Duration, Unit: time.Second, StructDefault: "90"},
+	{Name: "dirs", Kind: List, Default: "x,${count}"},
+	{Name: "kind", OneOf: []string{"a", "b"}, StructDefault: "b"},
+	{Name: "seen"},
+}
+
+var testBindings = Bindings{
+	"count": {Bind(func(t *testConfig) *int { return &t.count })},
+	"on":    {BindNegated(func(t *testConfig) *bool { return &t.off })},
+	"wait": {
+		BindWithZeroSubstitute(-1, func(t *testConfig) *time.Duration { return &t.wait }),
+		BindRawText(func(t *testConfig, v string) error {
+			t.minutes = v
 			return nil
-		}), ReadByName[struct{}]()}},
+		}),
+	},
+	"dirs": {Bind(func(t *testConfig) *[]string { return &t.dirs })},
+	"kind": {BindChoice(map[string]int{"a": 1, "b": 2}, func(t *testConfig) *int { return &t.kind })},
+	"seen": {BindFunc(func(t *testConfig, v string) error {
+		if v == "bad" {
+			return errors.New("it is bad")
+		}
+		t.seen = v
+		return nil
+	})},
+}
+
+func TestFormatReadsBoundFields(t *testing.T) {
+	config := &testConfig{count: 4, wait: 90 * time.Second, dirs: []string{"x", "y"}, kind: 2}
+	for i, want := range []string{"4", "true", "90", "x,y", "b", ""} {
+		require.Equal(t, want, testBindings.Format(&boundKeys[i], config), boundKeys[i].Name)
 	}
 }
 
-// FillStruct stores settings in a configuration struct, and WithDefaults reads their defaults from
-// one.
-func TestFillStructSetsBoundFields(t *testing.T) {
-	table := WithDefaults(newTestKeysWithFieldBindings(), &testConfig{count: 4, wait: 90 * time.Second, kind: 2})
-	for i, want := range []string{"4", "true", "90", "x,${count}", "b", ""} {
-		require.Equal(t, want, table[i].DefaultText(), table[i].Name)
-	}
+func TestBindWithDefaultStoresStructDefault(t *testing.T) {
+	c, err := Load(newFakeConfigSources(nil, nil), boundKeys)
+	require.NoError(t, err)
+	bindings := Bindings{"count": {BindWithDefault(func(t *testConfig) *int { return &t.count })}}
+	var got testConfig
+	require.NoError(t, bindings.Fill(c, &got))
+	require.Equal(t, 4, got.count)
+}
+
+func TestFillSetsBoundFields(t *testing.T) {
+	table := boundKeys
 	c, err := Load(newFakeConfigSources(nil, nil), table)
 	require.NoError(t, err)
 	got := testConfig{count: 7, wait: 5}
-	require.NoError(t, c.FillStruct(&got))
+	require.NoError(t, testBindings.Fill(c, &got))
 	require.Equal(t, testConfig{count: 7, wait: 5, dirs: []string{"x", "4"}}, got, "only the table's own defaults are written")
 	c, err = Load(newFakeConfigSources(nil, nil, "count=5", "on=false", "wait=0", "kind=A", "seen= s "), table)
 	require.NoError(t, err)
 	got = testConfig{}
-	require.NoError(t, c.FillStruct(&got))
+	require.NoError(t, testBindings.Fill(c, &got))
 	require.Equal(t, testConfig{count: 5, off: true, wait: -1, dirs: []string{"x", "5"}, kind: 1, minutes: "0", seen: "s"}, got)
 	c, err = Load(newFakeConfigSources(nil, nil, "seen=bad"), table)
 	require.NoError(t, err)
-	require.EqualError(t, c.FillStruct(&got), `-D: seen = "bad": it is bad`)
-	require.NoError(t, c.FillStruct(new(struct{})))
+	require.EqualError(t, testBindings.Fill(c, &got), `-D: seen = "bad": it is bad`)
+	require.NoError(t, testBindings.Fill(c, new(struct{})))
 
 	lazy := newFakeConfigSources(nil, nil, "count=x", "wait=0.5", "dirs=")
 	lazy.Lazy, lazy.RejectBlanks = func(*Key) bool { return true }, true
 	c, err = Load(lazy, table)
 	require.NoError(t, err)
-	require.EqualError(t, c.FillStruct(&got), `-D: count = "x": want an integer from 0 to 9`)
+	require.EqualError(t, testBindings.Fill(c, &got), `-D: count = "x": want an integer from 0 to 9`)
 	require.Equal(t, "0.5", got.minutes, "Text has rules of its own")
 }

@@ -11,7 +11,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/commands/namenodecmd"
-	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/node"
 )
@@ -149,10 +149,10 @@ func (c *cluster) assignDisks(s *server) string {
 	disk := func(name string) string { return filepath.Join(c.dir, s.Name, name) }
 	s.disks = []string{disk("disk1"), disk("disk2")}
 	if !c.scheme.usesRAIDArrays() {
-		return config.FormatDataDirValue(s.disks)
+		return dnconfig.FormatDataDirValue(s.disks)
 	}
 	s.disks = append(s.disks, disk("disk3"))
-	return config.FormatDataDirValue([]string{"raid5:" + strings.Join(s.disks, ",")})
+	return dnconfig.FormatDataDirValue([]string{"raid5:" + strings.Join(s.disks, ",")})
 }
 
 func (c *cluster) servers() []*server { return slices.Concat(c.nameNodes, c.dataNodes) }

@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	datanode "redoubt/internal/datanode/server"
 	namenode "redoubt/internal/namenode/server"
@@ -95,11 +96,11 @@ type server interface {
 }
 
 func startNameNode(ctx context.Context, e *cli.Env, src site.Sources, dial DialFunc) (server, error) {
-	conf, err := config.Load(src, config.NameNode)
+	conf, err := nnconfig.Load(src)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := conf.NameNodeServerConfig(slog.New(slog.NewTextHandler(e.Stderr, nil)))
+	cfg, err := nnconfig.ServerConfig(conf, slog.New(slog.NewTextHandler(e.Stderr, nil)))
 	if err != nil {
 		return nil, err
 	}
@@ -111,11 +112,11 @@ func startNameNode(ctx context.Context, e *cli.Env, src site.Sources, dial DialF
 }
 
 func startDataNode(ctx context.Context, e *cli.Env, src site.Sources, dial DialFunc) (server, error) {
-	conf, err := config.Load(src, config.DataNode)
+	conf, err := dnconfig.Load(src)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := conf.DataNodeServerConfig(slog.New(slog.NewTextHandler(e.Stderr, nil)), nil)
+	cfg, err := dnconfig.ServerConfig(conf, slog.New(slog.NewTextHandler(e.Stderr, nil)), nil)
 	if err != nil {
 		return nil, err
 	}

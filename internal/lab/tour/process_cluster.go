@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/node"
 )
@@ -80,7 +80,7 @@ func startCluster(ctx context.Context, dir string) (*cluster, error) {
 			"dfs.datanode.ipc.address=127.0.0.1:0",
 			"dfs.datanode.http.address=127.0.0.1:0",
 			"dfs.datanode.hostname=localhost",
-			"dfs.datanode.data.dir="+config.FormatDataDirValue([]string{volume}),
+			"dfs.datanode.data.dir="+dnconfig.FormatDataDirValue([]string{volume}),
 		)
 		args := append([]string{process.ServerCommand}, flags...)
 		c.dataNodes = append(c.dataNodes, newServer(dir, id, args))

@@ -39,10 +39,12 @@ type Command struct {
 
 // App is a command-line program together with its process environment.
 type App struct {
-	Name     string // program name, such as "namenode"
-	Arg0     string // the command as invoked (os.Args[0]); defaults to Name
-	Summary  string
-	Reads    config.Program // selects which configuration keys this program reads
+	Name    string // program name, such as "namenode"
+	Arg0    string // the command as invoked (os.Args[0]); defaults to Name
+	Summary string
+	Reads   site.Program // selects which configuration keys this program reads
+	// Load reads and validates the configuration of the program in Reads.
+	Load     func(site.Sources) (*config.Conf, error)
 	Commands []Command
 	RunFlags []string // Hadoop's startup options, in lower case, that imply the command "run"
 
@@ -138,7 +140,7 @@ func (a *App) runHelp(ctx context.Context, args []string) int {
 	case len(args) == 0:
 		a.printCommandList(a.Stdout)
 	case args[0] == "settings":
-		return a.reportIfFailed("help", site.WriteHelp(a.Stdout, a.Reads.SupportedKeys()), ExitFailed)
+		return a.reportIfFailed("help", site.WriteHelp(a.Stdout, config.SupportedKeys(a.Reads)), ExitFailed)
 	case args[0] == "--man":
 		return a.reportIfFailed("help", a.Manual(ctx).WriteManPage(a.Stdout, version.String(), version.BuildDate()), ExitFailed)
 	default:
@@ -150,8 +152,8 @@ func (a *App) runHelp(ctx context.Context, args []string) int {
 // Manual assembles the program's manual from the --help output of its commands.
 func (a *App) Manual(ctx context.Context) *manual.Program {
 	var settings bytes.Buffer
-	_ = site.WriteHelp(&settings, a.Reads.SupportedKeys()) // writing to a buffer cannot fail
-	installed := App{Name: a.Name}                         // the manual shows the program's name, not os.Args[0]
+	_ = site.WriteHelp(&settings, config.SupportedKeys(a.Reads)) // writing to a buffer cannot fail
+	installed := App{Name: a.Name}                               // the manual shows the program's name, not os.Args[0]
 	p := &manual.Program{Name: a.Name, Summary: a.Summary, About: installed.usage(), Settings: settings.String()}
 	for _, c := range a.Commands {
 		var text bytes.Buffer
@@ -225,7 +227,7 @@ func (a *App) ParseFlagsAndLoadConfig(f *pflag.FlagSet, args []string, override 
 		a.Sources.Set = append(a.Sources.Set, override()...)
 	}
 	a.Sources.LookupEnv = a.LookupEnv
-	if conf, err = config.Load(a.Sources, a.Reads); err != nil {
+	if conf, err = a.Load(a.Sources); err != nil {
 		fmt.Fprintf(a.Stderr, "%s: configuration:\n%v\n", f.Name(), err)
 		return nil, ExitUsage, true
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/site"
 	"redoubt/internal/node"
 )
 
@@ -29,6 +30,9 @@ func runApp(t *testing.T, needs Requirements, args ...string) (code int, stdout,
 	app := App{
 		Name:  "namenode",
 		Reads: config.NameNode,
+		Load: func(from site.Sources) (*config.Conf, error) {
+			return config.Load(from, config.NameNode)
+		},
 		Commands: []Command{
 			{Name: "format", Run: format},
 			NewCheckCommand(func(*config.Conf) (Requirements, error) { return needs, nil }),

@@ -39,7 +39,9 @@ var sameLayerImports = map[string][]string{
 	"web/fsck":             {"web"},
 	"namenode/server":      {"web/webhdfs"},
 	"datanode/server":      {"web/webhdfs"},
-	"config":               {"namenode/server", "datanode/server", "web/webhdfs"},
+	"config":               {"web/webhdfs"},
+	"config/nnconfig":      {"config", "namenode/server", "web/webhdfs"},
+	"config/dnconfig":      {"config", "datanode/server", "web/webhdfs"},
 	"config/site":          {"config/number", "manual"},
 	"shell/text":           {"blockcodec"},
 	"hadoopimport":         {"hadoopfmt"},
@@ -51,7 +53,7 @@ var sameLayerImports = map[string][]string{
 	"emulate/slownet":      {"emulate/pace"},
 	"throttle":             {"backoff"},
 	"test/simnet":          {"backoff"},
-	"internal/minicluster": {"keyserver", "namenode/server", "datanode/server", "config"},
+	"internal/minicluster": {"keyserver", "namenode/server", "datanode/server", "config", "config/nnconfig", "config/dnconfig"},
 	"redundancy":           {"internal/minicluster", "datanode/server"},
 	"vfs/vfstest":          {"vfs", "dfs"},
 }
@@ -124,6 +126,38 @@ func TestImportsRespectLayers(t *testing.T) {
 				continue
 			}
 			assert.Less(t, at[imp], at[s.dir], "%s (layer %s) imports %s (layer %s)", s.path, at[s.dir], imp, at[imp])
+		}
+	}
+}
+
+// Every edit of a server recompiles the packages that import it, and they carry its code.
+func TestClientsAndDataNodeDoNotContainOtherServers(t *testing.T) {
+	imports := map[string][]string{}
+	for _, s := range loadSources(t) {
+		if !s.test {
+			imports[s.dir] = append(imports[s.dir], s.moduleImports()...)
+		}
+	}
+	const nameNode, dataNode = "internal/namenode", "internal/datanode"
+	forbidden := map[string][]string{"cmd/datanode": {nameNode}, "cmd/namenode": {dataNode}}
+	for _, name := range []string{
+		"admin", "backup", "balancer", "bench", "fetchdt", "commands/keys", "shell", "web/httpfs",
+	} {
+		forbidden[resolvePackageDir(name)] = []string{nameNode, dataNode}
+	}
+	for root, servers := range forbidden {
+		require.NotEmpty(t, imports[root], root)
+		reached := []string{root}
+		for i := 0; i < len(reached); i++ {
+			for _, dir := range imports[reached[i]] {
+				for _, server := range servers {
+					require.False(t, strings.HasPrefix(dir+"/", server+"/"),
+						"%s contains %s, through %s", root, dir, reached[i])
+				}
+				if !slices.Contains(reached, dir) {
+					reached = append(reached, dir)
+				}
+			}
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package config_test
+package nnconfig_test
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
 )
 
@@ -27,7 +28,7 @@ func TestFormatProbesEachServerOnce(t *testing.T) {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "workers"), []byte(tc.workers), 0o600))
 		}
 		admitted := namenode.HostsConfig{Include: "hosts", ReadFile: func(string) ([]byte, error) { return []byte(tc.admitted), nil }}
-		names, data := mustLoadConf(t, strings.Fields(tc.settings)...).ServerHTTPAddresses(dir, &admitted)
+		names, data := nnconfig.ServerHTTPAddresses(mustLoadConf(t, strings.Fields(tc.settings)...), dir, &admitted)
 		require.Equal(t, tc.names, strings.Join(names, " "), tc.settings)
 		require.Equal(t, tc.data, strings.Join(data, " "), tc.settings)
 	}

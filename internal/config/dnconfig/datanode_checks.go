@@ -1,4 +1,4 @@
-package config
+package dnconfig
 
 import (
 	"fmt"
@@ -6,13 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"redoubt/internal/config"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/node"
 )
 
-// CheckDataNodeReachable returns an error if a DataNode listens on loopback although one of its
+// CheckReachable returns an error if a DataNode listens on loopback although one of its
 // NameNodes is on another machine. Such a DataNode registers, but no other machine can use it.
-func (c *Conf) CheckDataNodeReachable(cfg *server.Config) error {
+func CheckReachable(c *config.Conf, cfg *server.Config) error {
 	var fixes []string
 	check := func(key, addr string) {
 		host, port, _ := net.SplitHostPort(addr) // ignore a malformed address here; Validate reports it
@@ -34,7 +35,7 @@ func (c *Conf) CheckDataNodeReachable(cfg *server.Config) error {
 		return nil
 	}
 	for _, nameNode := range cfg.DataNode.NameNodes {
-		if !IsLocalAddress(nameNode) {
+		if !config.IsLocalAddress(nameNode) {
 			return fmt.Errorf("the NameNode %s is not on this machine, but this DataNode listens "+
 				"on loopback, where other machines can't reach it: set %s",
 				nameNode, strings.Join(fixes, ", "))
@@ -43,23 +44,15 @@ func (c *Conf) CheckDataNodeReachable(cfg *server.Config) error {
 	return nil
 }
 
-// dataNodeNameservices returns the name services that Hadoop's DataNode would register with.
-func (c *Conf) dataNodeNameservices() []string {
-	if internal := c.List("dfs.internal.nameservices"); len(internal) > 0 {
-		return internal
-	}
-	return c.List("dfs.nameservices")
-}
-
 // FederationWarning returns a warning if the configuration asks a DataNode to serve several name
 // services, and "" otherwise.
-func (c *Conf) FederationWarning(cfg *server.Config) string {
-	services := c.dataNodeNameservices()
+func FederationWarning(c *config.Conf, cfg *server.Config) string {
+	services := c.DataNodeNameservices()
 	if len(services) < 2 {
 		return ""
 	}
 	served := strings.Join(cfg.DataNode.NameNodes, ", ")
-	if service := c.localNameservice(); cfg.NameNodes != nil && slices.Contains(services, service) {
+	if service := c.DefaultNameservice(); cfg.NameNodes != nil && slices.Contains(services, service) {
 		served = service + " (" + served + ")"
 	}
 	return fmt.Sprintf("the nameservices %s are configured, but a DataNode serves only one, and this one serves %s: run separate DataNodes for each nameservice, and name theirs in dfs.internal.nameservices", strings.Join(services, ", "), served)

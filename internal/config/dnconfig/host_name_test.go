@@ -1,4 +1,4 @@
-package config
+package dnconfig
 
 import (
 	"context"
@@ -39,7 +39,7 @@ func TestDataNodeRegistersWithCanonicalName(t *testing.T) {
 	require.NoError(t, err)
 	original := systemResolver
 	t.Cleanup(func() { systemResolver = original })
-	conf, err := Load(site.Sources{LookupEnv: func(string) (string, bool) { return "", false }}, DataNode)
+	conf, err := Load(site.Sources{LookupEnv: func(string) (string, bool) { return "", false }})
 	require.NoError(t, err)
 	for _, test := range []struct {
 		file hostsFile
@@ -51,7 +51,7 @@ func TestDataNodeRegistersWithCanonicalName(t *testing.T) {
 		{nil, host},
 	} {
 		systemResolver = test.file
-		cfg, err := conf.DataNodeServerConfig(slog.New(slog.DiscardHandler), nil)
+		cfg, err := ServerConfig(conf, slog.New(slog.DiscardHandler), nil)
 		require.NoError(t, err)
 		require.Equal(t, test.want, cfg.DataNode.Address.Host, test.file)
 	}

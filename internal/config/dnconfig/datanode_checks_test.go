@@ -1,7 +1,9 @@
-package config_test
+package dnconfig_test
 
 import (
 	"testing"
+
+	"redoubt/internal/config/dnconfig"
 
 	"github.com/stretchr/testify/require"
 )
@@ -9,9 +11,9 @@ import (
 func TestUnreachableLoopbackDataNodeIsRejected(t *testing.T) {
 	check := func(settings ...string) error {
 		conf := mustLoadConf(t, settings...)
-		cfg, err := conf.DataNodeServerConfig(log, nil)
+		cfg, err := dnconfig.ServerConfig(conf, log, nil)
 		require.NoError(t, err)
-		return conf.CheckDataNodeReachable(&cfg)
+		return dnconfig.CheckReachable(conf, &cfg)
 	}
 	const remote = "fs.defaultFS=hdfs://192.0.2.1"
 	require.NoError(t, check())
@@ -33,14 +35,14 @@ func TestDataNodeWarnsOfSeveralNameservices(t *testing.T) {
 	} {
 		conf := mustLoadConf(t, test.setting, "dfs.nameservices=a,b",
 			"dfs.namenode.rpc-address.a=nn-a:1", "dfs.namenode.rpc-address.b=nn-b:2")
-		cfg, err := conf.DataNodeServerConfig(log, nil)
+		cfg, err := dnconfig.ServerConfig(conf, log, nil)
 		if test.nameNode == "" {
 			require.ErrorContains(t, err, "serves only one", test.setting)
 			continue
 		}
 		require.NoError(t, err, test.setting)
 		require.Equal(t, []string{test.nameNode}, cfg.DataNode.NameNodes, test.setting)
-		warning := conf.FederationWarning(&cfg)
+		warning := dnconfig.FederationWarning(conf, &cfg)
 		require.Contains(t, warning, test.warning, test.setting)
 		require.Equal(t, test.warning == "", warning == "", test.setting)
 	}

@@ -1,4 +1,4 @@
-package config
+package nnconfig
 
 import (
 	"fmt"
@@ -15,7 +15,7 @@ import (
 
 // configureRackLookupFromTable makes the NameNode look up racks in a host-to-rack table file. The
 // file is reread when it changes, so that DataNodes can be added without a restart.
-func configureRackLookupFromTable(c *nnConfig, file string) error {
+func configureRackLookupFromTable(c *namenode.Config, file string) error {
 	if file == "" {
 		return nil
 	}
@@ -56,7 +56,7 @@ func configureRackLookupFromTable(c *nnConfig, file string) error {
 
 // configureRackLookupFromScript resolves DataNodes' racks with a topology script, and caches them
 // by address.
-func configureRackLookupFromScript(c *nnConfig, script string) error {
+func configureRackLookupFromScript(c *namenode.Config, script string) error {
 	if script == "" {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package config_test
+package dnconfig_test
 
 import (
 	"testing"

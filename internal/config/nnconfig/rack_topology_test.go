@@ -1,4 +1,4 @@
-package config_test
+package nnconfig_test
 
 import (
 	"os"
@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
 )
 
@@ -22,7 +23,7 @@ func TestRackTableIsReloaded(t *testing.T) {
 		require.NoError(t, os.Chtimes(file, written, written))
 	}
 	write("10.0.0.1 /a\n")
-	cfg, err := mustLoadConf(t, "net.topology.table.file.name="+file).NameNodeConfig(log)
+	cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, "net.topology.table.file.name="+file), log)
 	require.NoError(t, err)
 	rack := func(ip string) string { return cfg.Topology(dfs.DatanodeID{IP: ip}) }
 	require.Equal(t, "/a", rack("10.0.0.1"))
@@ -36,7 +37,7 @@ func TestRackTableIsReloaded(t *testing.T) {
 func TestRackTableResolvesNames(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "racks")
 	require.NoError(t, os.WriteFile(file, []byte("LocalHost /a\n"), 0o600))
-	cfg, err := mustLoadConf(t, "net.topology.table.file.name="+file).NameNodeConfig(log)
+	cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, "net.topology.table.file.name="+file), log)
 	require.NoError(t, err)
 	require.Equal(t, "/a", cfg.Topology(dfs.DatanodeID{IP: "127.0.0.1", Host: "worker1"}))
 	require.Equal(t, "/default-rack", cfg.Topology(dfs.DatanodeID{IP: "10.0.0.2", Host: "worker2"}))
@@ -45,7 +46,7 @@ func TestRackTableResolvesNames(t *testing.T) {
 func TestHostListsResolveNames(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "include")
 	require.NoError(t, os.WriteFile(file, []byte("localhost\n"), 0o600))
-	cfg, err := mustLoadConf(t, "dfs.hosts="+file).NameNodeConfig(log)
+	cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, "dfs.hosts="+file), log)
 	require.NoError(t, err)
 	check := func(c *namenode.Config) error {
 		lists, err := namenode.ReadHostLists(&c.Hosts)

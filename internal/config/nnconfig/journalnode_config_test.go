@@ -1,4 +1,4 @@
-package config_test
+package nnconfig_test
 
 import (
 	"crypto/sha256"
@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/namenode/server"
 )
@@ -27,13 +28,13 @@ func TestRaftVotersDerivedFromJournalNodes(t *testing.T) {
 		{"127.0.0.1:8486;127.0.0.1:8485", "127.0.0.1:8486", idle + "127.0.0.1:8486", "127.0.0.1:8485"},
 	} {
 		set := append(twoNameNodes[:len(twoNameNodes):len(twoNameNodes)], "dfs.namenode.shared.edits.dir=qjournal://"+c.journals+"/ns1")
-		here, err := config.Load(site.Sources{Set: append(set, config.JournalNodeSettings()...), LookupEnv: emptyEnvLookup}, config.NameNode)
+		here, err := config.Load(site.Sources{Set: append(set, nnconfig.JournalNodeSettings()...), LookupEnv: emptyEnvLookup}, config.NameNode)
 		require.NoError(t, err)
-		nothing, err := here.IdleJournalNodeConfig()
+		nothing, err := nnconfig.IdleJournalNodeConfig(here)
 		require.NoError(t, err)
 		if c.reason == "" {
 			require.Nil(t, nothing, c.journals)
-			cfg, err := here.NameNodeServerConfig(log)
+			cfg, err := nnconfig.ServerConfig(here, log)
 			require.NoError(t, err)
 			g := cfg.NameNode.Group
 			require.Equal(t, []string{"journalnode", "journalnode", c.voter}, []string{g.Name, g.Journal, g.Addr})
@@ -45,7 +46,7 @@ func TestRaftVotersDerivedFromJournalNodes(t *testing.T) {
 
 		name, err := config.Load(site.Sources{Set: append(set, "dfs.ha.namenode.id=nn1"), LookupEnv: emptyEnvLookup}, config.NameNode)
 		require.NoError(t, err)
-		g, err := name.HAOptions(log)
+		g, err := nnconfig.HAOptions(name, log)
 		require.NoError(t, err)
 		require.Equal(t, map[string]string{"nn1": "198.51.100.1:8485", "nn2": "198.51.100.2:8485", "journalnode": c.voter}, g.Peers)
 		require.Equal(t, "journalnode", g.Journal)
@@ -74,14 +75,14 @@ func TestMissingThirdVoterIsReported(t *testing.T) {
 		"qjournal://198.51.100.1:8485;198.51.100.2:8485/ns1": "all JournalNodes of dfs.namenode.shared.edits.dir are on their machines: run a JournalNode on another machine, and add it there",
 		"file:///mnt/shared": "run a JournalNode on another machine and name it in dfs.namenode.shared.edits.dir, as qjournal://HOST:8485/ns1",
 	} {
-		for _, own := range [][]string{{"dfs.ha.namenode.id=nn1"}, config.JournalNodeSettings()} {
+		for _, own := range [][]string{{"dfs.ha.namenode.id=nn1"}, nnconfig.JournalNodeSettings()} {
 			c, err := config.Load(site.Sources{Set: append(append(twoNameNodes[:len(twoNameNodes):len(twoNameNodes)], "dfs.namenode.shared.edits.dir="+edits), own...), LookupEnv: emptyEnvLookup}, config.NameNode)
 			require.NoError(t, err)
-			_, err = c.HAOptions(log)
+			_, err = nnconfig.HAOptions(c, log)
 			require.ErrorContains(t, err, want)
 			require.ErrorContains(t, err, "a third Raft voter is missing")
 		}
 	}
-	_, err := mustLoadConf(t).IdleJournalNodeConfig()
+	_, err := nnconfig.IdleJournalNodeConfig(mustLoadConf(t))
 	require.ErrorContains(t, err, "lists no NameNodes in dfs.ha.namenodes.NAME")
 }

@@ -1,4 +1,4 @@
-package config_test
+package nnconfig_test
 
 import (
 	"os"
@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/namenode/ha"
 )
@@ -27,19 +29,19 @@ func loadHAOptions(overrides ...string) (*ha.Options, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.HAOptions(log)
+	return nnconfig.HAOptions(c, log)
 }
 
 // A NameNode determines its NameNode ID and uses the settings whose keys end in that ID.
 func TestNameNodeFindsItselfInNameservice(t *testing.T) {
 	c, err := loadThreeNameNodeConfig()
 	require.NoError(t, err)
-	cfg, err := c.NameNodeServerConfig(log)
+	cfg, err := nnconfig.ServerConfig(c, log)
 	require.NoError(t, err)
 	require.Equal(t, []string{"127.0.0.1:8020", "127.0.0.1:9871"}, []string{cfg.RPC, cfg.HTTP})
 	require.Equal(t, []string{"/second"}, cfg.NameNode.NameDirs)
 	require.Equal(t, []string{"/log"}, cfg.NameNode.Durable.EditsDirs)
-	g, err := c.HAOptions(log)
+	g, err := nnconfig.HAOptions(c, log)
 	require.NoError(t, err)
 	require.Equal(t, "nn2", g.Name)
 	require.Equal(t, "127.0.0.1:8485", g.Addr)
@@ -53,7 +55,7 @@ func TestNameNodeFindsItselfInNameservice(t *testing.T) {
 
 	datanode, err := config.Load(site.Sources{Set: threeNameNodes, LookupEnv: emptyEnvLookup}, config.DataNode)
 	require.NoError(t, err)
-	d, err := datanode.DataNodeServerConfig(log, nil)
+	d, err := dnconfig.ServerConfig(datanode, log, nil)
 	require.NoError(t, err)
 	require.Equal(t, []string{"198.51.100.1:8020", "127.0.0.1:8020", "198.51.100.3:8020"}, d.DataNode.NameNodes)
 }
@@ -62,7 +64,7 @@ func TestSingleNameNodeIsNotHA(t *testing.T) {
 	for _, ids := range []string{"nn2", ""} {
 		c, err := loadThreeNameNodeConfig("dfs.ha.namenodes.ns1=" + ids)
 		require.NoError(t, err)
-		g, err := c.HAOptions(log)
+		g, err := nnconfig.HAOptions(c, log)
 		require.NoError(t, err)
 		require.Nil(t, g)
 	}
@@ -94,4 +96,15 @@ func TestInvalidHAConfigurationsNameTheKey(t *testing.T) {
 		_, err = loadHAOptions(set, "dfs.ha.namenodes.ns1=nn2")
 		require.ErrorContains(t, err, "this cluster has only one NameNode")
 	}
+}
+
+func TestRPCAddressIsNotGuessedAmongSeveralNameNodes(t *testing.T) {
+	conf, err := config.Load(site.Sources{LookupEnv: emptyEnvLookup, Set: []string{
+		"fs.defaultFS=hdfs://ha", "dfs.nameservices=ha", "dfs.ha.namenodes.ha=n1,n2",
+		"dfs.namenode.rpc-address.ha.n1=a:1", "dfs.namenode.rpc-address.ha.n2=b",
+	}}, config.NameNode, config.DataNode)
+	require.NoError(t, err)
+	_, err = nnconfig.ServerConfig(conf, log)
+	require.ErrorContains(t, err,
+		"fs.defaultFS: hdfs://ha has 2 NameNodes: set dfs.namenode.rpc-address")
 }

@@ -1,4 +1,5 @@
-package config
+// Package dnconfig builds a DataNode's configuration from Hadoop's settings.
+package dnconfig
 
 import (
 	"errors"
@@ -12,17 +13,27 @@ import (
 	"redoubt/blockstore"
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
+	"redoubt/internal/config"
+	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/node"
 	"redoubt/internal/wire/authorize"
 )
 
-// DataNodeServerConfig returns the configuration of a DataNode server. If nameNodes is empty, the
+// Load reads and validates the configuration of a DataNode.
+func Load(from site.Sources) (*config.Conf, error) {
+	return config.LoadServer(from, config.DataNode, func(c *config.Conf) error {
+		_, err := ServerConfig(c, slog.New(slog.DiscardHandler), nil)
+		return err
+	})
+}
+
+// ServerConfig returns the configuration of a DataNode server. If nameNodes is empty, the
 // configured NameNodes are used. The error lists every invalid setting.
-func (c *Conf) DataNodeServerConfig(log *slog.Logger, nameNodes []string) (server.Config, error) {
-	cfg := server.Config{DataNode: datanode.Config{Superuser: c.user, Log: log}, Hosts: c.AllowedHTTPHosts()}
-	fillErr := errors.Join(c.FillStruct(&cfg), c.FillStruct(&cfg.DataNode), c.applyReservedSpaceSettings(&cfg.DataNode), c.applyKerberosToDataNode(&cfg))
+func ServerConfig(c *config.Conf, log *slog.Logger, nameNodes []string) (server.Config, error) {
+	cfg := server.Config{DataNode: datanode.Config{Superuser: c.User(), Log: log}, Hosts: c.AllowedHTTPHosts()}
+	fillErr := fill(c, &cfg)
 	if cfg.DataNode.Address.Host == "" {
 		// Register with a host name, or the NameNode would list this DataNode by IP address.
 		cfg.DataNode.Address.Host = canonicalHostname()
@@ -30,38 +41,38 @@ func (c *Conf) DataNodeServerConfig(log *slog.Logger, nameNodes []string) (serve
 	var groupsErr, accessErr, webErr, nameNodesErr, invalid error
 	cfg.Groups, groupsErr = c.CachedGroupMapping()
 	cfg.Access, accessErr = authorize.New(c.Conf, log)
-	cfg.Web, webErr = c.WebServerConfig(WithDefaultPort(c.String("dfs.datanode.https.address"), dataHTTPSPort))
+	cfg.Web, webErr = c.WebServerConfig(config.WithDefaultPort(c.String("dfs.datanode.https.address"), config.DefaultDataHTTPSPort))
 	configured := len(nameNodes) == 0
 	if configured {
-		nameNodes, nameNodesErr = c.serviceRPCAddresses()
+		nameNodes, nameNodesErr = c.ServiceRPCAddresses()
 	}
 	cfg.Live = func(s *server.Server) *node.LiveSettings {
-		return newReconfigurer(c, s, reconfigurableDataNodeKeys, dropFailedVolumesFromDataDirs)
+		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys, dropFailedVolumesFromDataDirs)
 	}
 	cfg.Inside.Settings, cfg.WebHDFS.KeyServerTLS = c.EffectiveSettings, c.ClientTLSConfig
 	if configured {
-		cfg.NameNodes = c.reloadNameNodeAddrs
+		cfg.NameNodes = c.ReloadServiceRPCAddresses
 	}
 	for _, a := range nameNodes {
-		cfg.DataNode.NameNodes = append(cfg.DataNode.NameNodes, WithDefaultPort(a, DefaultRPCPort))
+		cfg.DataNode.NameNodes = append(cfg.DataNode.NameNodes, config.WithDefaultPort(a, config.DefaultRPCPort))
 	}
-	if service := c.localNameservice(); service != "" && configured {
+	if service := c.DefaultNameservice(); service != "" && configured {
 		// Ignore errors, because the NameNodes also report their client RPC addresses themselves.
 		clientAddrs, _ := c.NameNodeRPCAddresses(service)
 		cfg.NameNodeAliases = append(clientAddrs, service)
 	}
-	cfg.Consoles = c.nameNodeWebAddresses(cfg.DataNode.NameNodes)
+	cfg.Consoles = c.NameNodeWebAddresses(cfg.DataNode.NameNodes)
 	if fillErr == nil && nameNodesErr == nil { // validate only if no earlier error has left fields unset
 		invalid = cfg.Validate()
 	}
-	return cfg, joinDistinctErrors(fillErr, groupsErr, accessErr, webErr, nameNodesErr, invalid)
+	return cfg, config.JoinDistinctErrors(fillErr, groupsErr, accessErr, webErr, nameNodesErr, invalid)
 }
 
-// ApplySettingsToDataNode copies the explicitly configured settings into cfg, the configuration of
+// ApplySettings copies the explicitly configured settings into cfg, the configuration of
 // a minicluster's DataNode. Its directories, addresses and superuser stay unchanged.
-func (c *Conf) ApplySettingsToDataNode(cfg *server.Config) error {
+func ApplySettings(c *config.Conf, cfg *server.Config) error {
 	mine := *cfg
-	if err := errors.Join(c.FillStruct(cfg), c.FillStruct(&cfg.DataNode), c.applyReservedSpaceSettings(&cfg.DataNode), c.applyKerberosToDataNode(cfg)); err != nil {
+	if err := fill(c, cfg); err != nil {
 		return err
 	}
 	cfg.Transfer = mine.Transfer
@@ -82,20 +93,10 @@ func (c *Conf) ApplySettingsToDataNode(cfg *server.Config) error {
 	}
 	cfg.Access, err = authorize.New(c.Conf, own.Log)
 	cfg.Live = func(s *server.Server) *node.LiveSettings {
-		return newReconfigurer(c, s, reconfigurableDataNodeKeys[1:], nil)
+		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys[1:], nil)
 	} // a minicluster's data directories cannot be reconfigured
 	cfg.Inside.Settings, cfg.WebHDFS.KeyServerTLS = c.EffectiveSettings, c.ClientTLSConfig
 	return err
-}
-
-// DataNodeDataDirs returns the directories in dfs.datanode.data.dir, skipping invalid items.
-func (c *Conf) DataNodeDataDirs() (dirs []string) {
-	for _, item := range c.List("dfs.datanode.data.dir") {
-		if _, dir, err := ParseStorageDir(item); err == nil {
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs
 }
 
 var storageTypesByName = map[string]dfs.StorageType{
@@ -118,7 +119,7 @@ func parseDataDirsAndRAIDArrays(items []string) (dirs []blockstore.VolumeConfig,
 		if begin != nil {
 			rest = begin[1] + rest[len(begin[0]):]
 		}
-		typeName, dir, err := ParseStorageDir(rest)
+		typeName, dir, err := config.ParseStorageDir(rest)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -157,4 +158,22 @@ func FormatDataDirValue(volumes []string) string {
 		out = append(out, v)
 	}
 	return strings.Join(out, ",")
+}
+
+// fill stores the settings in cfg. With Kerberos, the user that the DataNode's principal maps to
+// becomes its superuser.
+func fill(c *config.Conf, cfg *server.Config) error {
+	fillErr := errors.Join(Bindings.Fill(c.Conf, cfg), Bindings.Fill(c.Conf, &cfg.DataNode))
+	reserved, reservedErr := c.ReservedSpace()
+	if reserved != nil {
+		cfg.DataNode.Reserve = func(dir string, t dfs.StorageType) blockstore.Reservation {
+			return blockstore.Reservation(reserved(dir, t))
+		}
+	}
+	security, user, securityErr := c.DataNodeSecurity()
+	if security != nil {
+		cfg.Security = security
+		cfg.DataNode.Superuser = user
+	}
+	return errors.Join(fillErr, reservedErr, securityErr)
 }

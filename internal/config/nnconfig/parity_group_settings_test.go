@@ -1,4 +1,4 @@
-package config_test
+package nnconfig_test
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/raidgroup"
 )
@@ -14,7 +15,7 @@ import (
 // configuration.
 func TestParityGroupSettingsAreApplied(t *testing.T) {
 	read := func(overrides ...string) namenode.Config {
-		cfg, err := mustLoadConf(t, overrides...).NameNodeConfig(log)
+		cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, overrides...), log)
 		cfg = cfg.WithDefaults()
 		cfg.Blocks = cfg.Blocks.WithDefaults()
 		require.NoError(t, err)
