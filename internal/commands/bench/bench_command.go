@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"redoubt/client"
 	"redoubt/internal/commands/bench/cputime"
 	"redoubt/internal/commands/cli"
 )
@@ -134,6 +136,13 @@ var errFailed = errors.New("operations failed")
 // runNameNodeBenchmarks runs the NameNode benchmark and prints the results, once for each given way
 // of sending RPCs: "batch" (many per write) or "call" (one per write).
 func runNameNodeBenchmarks(ctx context.Context, e *cli.Env, o NameNodeOptions, clientModes []string, asJSON bool) (err error) {
+	c, err := e.OpenClient(o.Addr)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(checkDirIsNew(ctx, c, o.Dir), c.Close()); err != nil {
+		return err
+	}
 	show := newResultTablePrinter(e)
 	if asJSON {
 		enc := json.NewEncoder(e.Stdout)
@@ -152,6 +161,19 @@ func runNameNodeBenchmarks(ctx context.Context, e *cli.Env, o NameNodeOptions, c
 		if failed != nil {
 			return failed
 		}
+	}
+	return err
+}
+
+// checkDirIsNew returns an error unless dir is missing. A benchmark deletes its directory at the
+// end, so that must not be one with the user's files.
+func checkDirIsNew(ctx context.Context, c *client.Client, dir string) error {
+	_, err := c.Stat(ctx, dir)
+	switch {
+	case err == nil:
+		return fmt.Errorf("%s already exists: --dir must name a new directory", dir)
+	case errors.Is(err, os.ErrNotExist):
+		return nil
 	}
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -109,8 +108,8 @@ func (b *ioBench) run(ctx context.Context, e *cli.Env, keepFiles bool) (err erro
 	if b.dir == "" {
 		b.dir = fmt.Sprintf("/tmp/bench-io-%x", rand.Uint64())
 	}
-	if _, err := b.c.Stat(ctx, b.dir); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, fmt.Errorf("%s already exists: --dir must name a new directory", b.dir))
+	if err := checkDirIsNew(ctx, b.c, b.dir); err != nil {
+		return err
 	}
 	if _, err := b.c.Mkdirs(ctx, b.dir, 0o755, true); err != nil {
 		return err

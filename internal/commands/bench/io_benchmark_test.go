@@ -26,3 +26,22 @@ func TestIOBenchmark(t *testing.T) {
 		"--threads", "4", "--server-pid", strconv.Itoa(os.Getpid())}))
 	require.Regexp(t, `(?s)20 files of 70 KiB.*write +\d.*read +\d.*pread +\d.*\d\.\d+\n$`, out.String())
 }
+
+func TestBenchmarksRefuseExistingDirectory(t *testing.T) {
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 1})
+	user := c.Client()
+	_, err := user.Mkdirs(t.Context(), "/data/precious", 0o755, true)
+	require.NoError(t, err)
+	for _, benchmark := range []string{"io", "namenode"} {
+		var stderr strings.Builder
+		env := &cli.Env{
+			Stdout: io.Discard, Stderr: &stderr, User: c.User(), Dir: t.TempDir(),
+			Sources: site.Sources{LookupEnv: func(string) (string, bool) { return "", false }},
+		}
+		code := Run(t.Context(), env, []string{benchmark, "-fs", c.URI(), "--dir", "/data"})
+		require.Equal(t, cli.ExitFailed, code, benchmark)
+		require.Contains(t, stderr.String(), "/data already exists")
+		_, err = user.Stat(t.Context(), "/data/precious")
+		require.NoError(t, err, benchmark)
+	}
+}
