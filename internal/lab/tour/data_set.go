@@ -9,8 +9,6 @@ import (
 	"hash"
 	"io"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 
@@ -44,64 +42,30 @@ type dataSet struct {
 	acked map[string]*localFile // acknowledged files, keyed by their path in the cluster
 }
 
-// Limits on the files taken from the working directory, and the block size for uploads.
+// The numbers and sizes of the generated files, and the block size for uploads.
 const (
-	maxFiles  = 150
-	maxSize   = 256 << 10
-	blockSize = 1 << 20
+	smallFiles    = 60
+	largeFileSize = 24 << 20
+	blockSize     = 1 << 20
 )
 
 func newSHA256Hash() hash.Hash { return sha256.New() }
 
-// loadDataSet reads small files from dir, and adds the running executable as a large file.
-func loadDataSet(dir string) (*dataSet, error) {
-	t := &dataSet{acked: map[string]*localFile{}}
-	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return nil // skip unreadable entries
-		case d.IsDir() && path != dir && (strings.HasPrefix(d.Name(), ".") || strings.HasPrefix(d.Name(), "redoubt-")):
-			return filepath.SkipDir
-		case len(t.local) >= maxFiles:
-			return filepath.SkipAll
-		case !d.Type().IsRegular():
-			return nil
-		}
-		if info, err := d.Info(); err != nil || info.Size() == 0 || info.Size() > maxSize { // skipping empty files also skips the pseudo-files in /proc
-			return nil
-		}
-		data, err := os.ReadFile(path)
-		if err != nil {
-			return nil
-		}
-		t.addLocalFile(fmt.Sprintf("%03d-%s", len(t.local), d.Name()), data)
-		return nil
-	})
-	if err != nil {
-		return nil, err
+// generateDataSet returns small files and one large file of random bytes. The tour never uploads
+// real files, because every user of the machine can read its cluster.
+func generateDataSet() *dataSet {
+	s := &dataSet{acked: map[string]*localFile{}}
+	source := rand.NewChaCha8([32]byte{})
+	add := func(name string, size int) {
+		data := make([]byte, size)
+		_, _ = source.Read(data) // ChaCha8.Read never fails
+		s.addLocalFile(name, data)
 	}
-	rng := rand.New(rand.NewPCG(1, 2))
-	for len(t.local) < 20 { // add random files if the directory has too few
-		t.addLocalFile(fmt.Sprintf("%03d-random", len(t.local)), randomBytes(rng, 10_000+rng.IntN(100_000)))
+	for i := range smallFiles {
+		add(fmt.Sprintf("small-%02d", i), 10_000+rand.New(source).IntN(100_000))
 	}
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	data, err := os.ReadFile(self)
-	if err != nil {
-		return nil, err
-	}
-	t.addLocalFile("program-"+filepath.Base(self), data[:min(len(data), 24<<20)])
-	return t, nil
-}
-
-func randomBytes(rng *rand.Rand, n int) []byte {
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rng.Uint32())
-	}
-	return b
+	add("large", largeFileSize)
+	return s
 }
 
 func (s *dataSet) addLocalFile(name string, data []byte) {

@@ -49,15 +49,12 @@ func (t *tour) uploadFiles(ctx context.Context) error {
 			}
 		}
 	}
-	var err error
-	if t.files, err = loadDataSet(t.e.Dir); err != nil {
-		return err
-	}
+	t.files = generateDataSet()
 	from := time.Now()
 	if err := t.files.uploadAll(ctx, t.c); err != nil {
 		return err
 	}
-	t.printf("%d files of this directory and this program, %s, into each of", len(t.files.local), cli.FormatShortSize(t.files.bytes))
+	t.printf("%d generated files, %s, into each of", len(t.files.local), cli.FormatShortSize(t.files.bytes))
 	for _, k := range redundancyDirs {
 		t.printf("  %-15s %s", k.dir, k.text)
 	}

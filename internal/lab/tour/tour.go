@@ -34,7 +34,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags.SetOutput(e.Stderr)
 	keep := flags.String("keep", "", "keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
 	flags.Usage = func() {
-		fmt.Fprintf(e.Stderr, "Usage: fs tour [flags]\n\nStarts a cluster of real processes, stores files, injects one failure after another, and\nreads every acknowledged byte back each time. Takes less than a minute.\n\n%s", flags.FlagUsages())
+		fmt.Fprintf(e.Stderr, "Usage: fs tour [flags]\n\nStarts a cluster of real processes, stores generated files, injects one failure after\nanother, and reads every acknowledged byte back each time. Takes less than a minute.\n\n%s", flags.FlagUsages())
 	}
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
@@ -72,7 +72,7 @@ func (t *tour) run(ctx context.Context, dir string) error {
 		run   func(context.Context) error
 	}{
 		{"A cluster", func(ctx context.Context) error { return t.setUpCluster(ctx, dir) }},
-		{"Real files, three kinds of redundancy", t.uploadFiles},
+		{"Files with three kinds of redundancy", t.uploadFiles},
 		{"A DataNode dies under a reader", t.killDataNodeDuringRead},
 		{"A disk is pulled out of a RAID-5 volume", t.failRAIDArrayDisk},
 		{"A block is corrupted on disk", t.corruptReplica},

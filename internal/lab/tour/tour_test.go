@@ -2,6 +2,9 @@ package tour
 
 import (
 	"bytes"
+	"crypto/rand"
+	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -24,8 +27,11 @@ func TestTourRunsEndToEnd(t *testing.T) {
 	}
 	bin := filepath.Join(t.TempDir(), "fs")
 	testbin.InstallBinaries(t, filepath.Dir(bin), "fs")
-	cmd := exec.Command(bin, "tour")
-	cmd.Dir = t.TempDir() // in an empty directory the tour generates its own files
+	cluster := t.TempDir()
+	cmd := exec.Command(bin, "tour", "--keep", cluster)
+	cmd.Dir = t.TempDir()
+	secret := []byte("password=" + rand.Text())
+	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, ".env"), secret, 0o600))
 	text, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", text)
 	output := string(text)
@@ -34,6 +40,14 @@ func TestTourRunsEndToEnd(t *testing.T) {
 	for _, word := range []string{"parity blocks", "failed over to another replica", "switches to its spare automatically", "reported and replaced", "only parity", "replayed its edit log", "were read back from the new one"} {
 		require.Contains(t, output, word)
 	}
+	require.NoError(t, filepath.WalkDir(cluster, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		data, err := os.ReadFile(path)
+		require.False(t, bytes.Contains(data, secret), "%s holds a file of the user", path)
+		return err
+	}))
 }
 
 // TestTourRejectsBadArguments checks the errors for invalid arguments, which are reported before
