@@ -137,9 +137,10 @@ func TestFinalizedReplicaIsReadableAfterRestart(t *testing.T) {
 		x := writeReplica(t, s, uint64(1000+i), 1001, data)
 		require.Equal(t, dfs.ReplicaFinalized, x.State)
 		require.EqualValues(t, n, x.Block.Length)
+		rng := rand.New(rand.NewPCG(1, uint64(n)))
 		for range 20 {
-			off := rand.IntN(n + 1)
-			l := rand.IntN(n - off + 1)
+			off := rng.IntN(n + 1)
+			l := rng.IntN(n - off + 1)
 			got, err := readRange(s, x.Block, int64(off), int64(l))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(data[off:off+l], got))
@@ -291,14 +292,15 @@ func TestReadWhileWriting(t *testing.T) {
 	w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
 	require.NoError(t, err)
 	at := 0
+	rng := rand.New(rand.NewPCG(1, 2))
 	for i := 0; at < len(data); i++ {
-		to := min(len(data), at+1+rand.IntN(600))
+		to := min(len(data), at+1+rng.IntN(600))
 		require.NoError(t, writePackets(w, data[:to], at, 256))
 		at = to
 		if i%3 == 0 {
 			require.NoError(t, w.Sync())
 		}
-		w.SetAcked(int64(at - rand.IntN(100)))
+		w.SetAcked(int64(at - rng.IntN(100)))
 		x, _ := s.Get(1)
 		got, err := readRange(s, testBlock(1, 1), 0, x.Visible)
 		require.NoError(t, err)

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"redoubt/internal/test/property"
+
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -52,7 +54,7 @@ func copyWithoutElement[T any](all []T, i int) []T {
 
 // TestParity compares Encode with referenceXORParity, and uses it to reconstruct a lost block.
 func TestParity(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		members := randomDataBlocks(t)
 		want := referenceXORParity(members)
 		parity := bytes.Repeat([]byte{0xa5}, len(want))
@@ -70,7 +72,7 @@ func TestParity(t *testing.T) {
 }
 
 func TestCombinedCRCsMatchDirectlyComputedCRCs(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		members := randomDataBlocks(t)
 		sums := make([]Sum, len(members))
 		for i, m := range members {
@@ -101,7 +103,7 @@ func TestCombinedCRCsMatchDirectlyComputedCRCs(t *testing.T) {
 
 // TestCRCComposer compares composed chunk CRCs with CRCs computed from the data.
 func TestCRCComposer(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		data := make([]byte, rapid.IntRange(0, 3000).Draw(t, "length"))
 		for i := range data {
 			data[i] = byte(i * i >> 3)
@@ -209,7 +211,7 @@ func checkGeometryInvariants(t require.TestingT, g Geometry, size int64) {
 }
 
 func TestEveryByteHasOneDiskLocation(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		g := Geometry{Data: rapid.IntRange(MinData, MaxData).Draw(t, "k"), Unit: rapid.Int64Range(1, 300).Draw(t, "unit")}
 		require.NoError(t, g.Validate())
 		checkGeometryInvariants(t, g, rapid.Int64Range(0, 20*g.StripeBytes()).Draw(t, "size"))

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"redoubt/internal/test/property"
 	"redoubt/vfs"
 	"redoubt/vfs/faultfs"
 )
@@ -331,7 +332,7 @@ func (am *arrayModel) checkMatchesReference(t *rapid.T) {
 }
 
 func TestArrayMatchesInMemoryModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := &arrayModel{disk: vfs.NewMem(), reference: vfs.NewMem(), open: map[string][2]vfs.File{}}
 		s.x = faultfs.New(s.disk)
 		s.cfg = configWithDisksOnOneFS(s.x, rapid.IntRange(3, 6).Draw(t, "members"))

@@ -13,6 +13,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/test/property"
 )
 
 // Mkdirs creates a directory like a client that has no umask.
@@ -92,7 +93,7 @@ func TestACLEditsMatchHDFS(t *testing.T) {
 // Random ACLs survive the conversion to their stored form and back, and merging an ACL with itself
 // changes nothing.
 func TestACLStorageRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		mode := dfs.Mode(rapid.IntRange(0, 0o1777).Draw(t, "mode"))
 		var spec []dfs.ACLEntry
 		for range rapid.IntRange(0, 6).Draw(t, "n") {

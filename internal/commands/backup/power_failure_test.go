@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 	"redoubt/vfs"
 )
 
@@ -60,7 +61,7 @@ func TestBackupSurvivesPowerFailure(t *testing.T) {
 
 // Formatting a manifest entry as a line and parsing that line yields the same entry.
 func TestManifestLineRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		text := rapid.StringOf(rapid.SampledFrom([]rune("a\\\tn\n\rtü \"-")))
 		quota := rapid.Int64().Draw(t, "quota")
 		e := &manifestEntry{Path: "/" + text.Draw(t, "path"), Sum: sumDirectory, Length: rapid.Int64().Draw(t, "length"), CRC: rapid.Uint32().Draw(t, "crc"),

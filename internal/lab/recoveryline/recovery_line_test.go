@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"redoubt/internal/test/property"
+
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -65,7 +67,7 @@ func allPossibleRecoveryCuts(t *Trace, failedProcess int) []Cut {
 // TestRecoveryLineIsNewestConsistentCut compares the recovery line with a brute-force search. The
 // latest consistent cut is the componentwise maximum of all consistent cuts.
 func TestRecoveryLineIsNewestConsistentCut(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		trace := randomTrace(t)
 		for failed := range trace.Processes {
 			best := make(Cut, len(trace.Processes))
@@ -87,7 +89,7 @@ func TestRecoveryLineIsNewestConsistentCut(t *testing.T) {
 // induced checkpoints of one index, form consistent cuts, and that the trace's events are
 // unchanged.
 func TestCheckpointProtocolsYieldConsistentCuts(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		trace := randomTrace(t)
 		for _, p := range trace.SimulateCheckpointProtocols() {
 			work := func(t *Trace) (all []Event) {

@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"testing"
 
+	"redoubt/internal/test/property"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -45,7 +47,7 @@ func TestLostBytesOfEachKindOfStripe(t *testing.T) {
 // On a cluster that is small enough to try every combination of failures, the average of their
 // losses must equal the computed expectation.
 func TestExpectedLossEqualsAverageOverAllCombinations(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		p := placement{nodes: rapid.IntRange(1, 4).Draw(t, "nodes"), disksPerNode: 3, arrays: rapid.Bool().Draw(t, "arrays")}
 		p.racks = rapid.IntRange(1, p.nodes).Draw(t, "racks")
 		replica := rapid.Custom(func(t *rapid.T) location {

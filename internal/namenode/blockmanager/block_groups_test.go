@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 )
 
 var rs63, rs32, xor21 = dfs.SystemECPolicy(1), dfs.SystemECPolicy(2), dfs.SystemECPolicy(4)
@@ -468,7 +469,7 @@ func TestScrubVisitsEachBlockGroupOnce(t *testing.T) {
 // replica of an internal block. Once the faults stop, every internal block must have one replica on
 // its own DataNode.
 func TestBlockGroupsSurviveRandomFaults(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c := &stripedFaultInjector{chaosCluster: &chaosCluster{t: t, testCluster: newEmptyCluster(t, testConfig)}}
 		c.beforeRegister = func(n *fakeDataNode) { n.reg.IsHadoop = n.reg.Node.UUID == "uuid-0" }
 		racks := []string{"/a", "/b", "/c"}[:rapid.IntRange(1, 3).Draw(t, "racks")]

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 )
 
 func chooseTargetNodes(w *testCluster, r PlaceRequest) []string {
@@ -164,7 +165,7 @@ func TestSameSeedGivesSamePlacement(t *testing.T) {
 // For any cluster and request, placement returns as many targets as possible, with no duplicate,
 // excluded or full one.
 func TestRandomPlacementsAreValid(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newEmptyCluster(t, testConfig)
 		racks := rapid.IntRange(1, 4).Draw(t, "racks")
 		fit := map[string]bool{}

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/property"
 )
 
 var modelSteps = flag.Int("model.steps", 60, "operations per run of the model test")
@@ -31,7 +32,7 @@ type chaosCluster struct {
 // healthy replica.
 func TestRandomFaultsConvergeToFullRedundancy(t *testing.T) {
 	long.ReducePropertyTestCases(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c := &chaosCluster{t: t, open: map[dfs.BlockID][]dfs.Target{}, corrupt: map[dfs.BlockID]map[string]bool{}}
 		c.testCluster = newEmptyCluster(t, testConfig)
 		racks := []string{"/a", "/b", "/c"}[:rapid.IntRange(1, 3).Draw(t, "racks")]

@@ -8,11 +8,12 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 )
 
 // Chains of overflow slots grow, shrink and are reused by other blocks without losing a replica.
 func TestReplicaSlotsMatchModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var table blockTable
 		model := map[dfs.BlockID][]replicaSlot{}
 		for range 200 {

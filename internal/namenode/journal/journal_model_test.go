@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 	"redoubt/vfs"
 	"redoubt/vfs/faultfs"
 
@@ -20,7 +21,7 @@ import (
 // The journal's state matches a reference list of numbers across random rolls, checkpoints,
 // restarts, power failures, directory failures and disk replacements.
 func TestJournalMatchesListModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		dirs := []string{"/a", "/b"}
 		mem := vfs.NewMem()
 		require.NoError(t, Format(mem, dirs, cluster, false))

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/test/property"
 )
 
 // observedInode is the test's record of an inode, as directory listings showed it after an op.
@@ -225,7 +226,7 @@ func (m *contentSummaryModel) requireContentSummariesMatch(x *snapshotModelTest)
 // summary must match the model's.
 func TestContentSummaryMatchesSnapshotModel(t *testing.T) {
 	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		c := &contentSummaryModel{last: treeObservation{}, sizes: map[dfs.BlockID]int64{}}

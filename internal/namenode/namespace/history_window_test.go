@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/property"
 )
 
 // historyWindowTest is a fixture for testing rollback to any past transaction. For each
@@ -77,7 +78,7 @@ func (h *historyWindowTest) createRestorePointAtTxID(tx int) string {
 func TestPastTransactionsMatchSavedTreeCopies(t *testing.T) {
 	long.ReducePropertyTestCases(t)
 	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := newHistoryWindowTest(t, rt)
 		x.mkdir("/a/b")

@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/property"
 )
 
 func TestImportedBlocksStayUsableUntilFinalize(t *testing.T) {
@@ -57,7 +58,7 @@ func TestConcatKeepsImportedReplicationUntilFinalize(t *testing.T) {
 // No sequence of operations deletes or changes a complete imported block, or lowers its replication.
 func TestRandomChangesLeaveImportedBlocksAlone(t *testing.T) {
 	long.ReducePropertyTestCases(t)
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt,
 			expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		for _, path := range []string{"/a/b/a", "/a/b/c", "/b/a", "/b/b"} {

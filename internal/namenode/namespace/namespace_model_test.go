@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/test/property"
 )
 
 // model is the reference model of the tree: a flat map from path to node.
@@ -529,7 +530,7 @@ func (mt *modelTest) compareTreeWithModel() {
 }
 
 func TestRandomOpsMatchModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		h := newTestNamespace(t)
 		x := &modelTest{testNamespace: h, rt: rt, g: newParityGroupModel(), m: model{"/": {dir: true, mode: 0o755, group: "supergroup", ns: -1, ds: -1, truncateTo: -1}}}
 		x.paths = []string{"/", "/a", "/b", "/a/b", "/a/c", "/a/b/c", "/a/b/d", "/b/a", "/b/a/e", "/f", "/g"}

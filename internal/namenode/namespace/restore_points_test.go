@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/property"
 )
 
 func (tn *testNamespace) createRestorePoint(name string) string {
@@ -49,7 +50,7 @@ func (s *snapshotModelTest) finishBlockRecoveries() {
 func TestRestorePointsMatchSavedTreeCopies(t *testing.T) {
 	long.ReducePropertyTestCases(t)
 	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		x.mkdir("/a/b")

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/property"
 )
 
 // treeCopy is a full reference copy of a tree: one line of attributes for each path, and the blocks
@@ -438,7 +439,7 @@ func (s *snapshotModelTest) compareSnapshotContents() map[dfs.BlockID]bool {
 func TestSnapshotsMatchSavedTreeCopies(t *testing.T) {
 	long.ReducePropertyTestCases(t)
 	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit") // vary how many inodes one delete op frees
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
 		x.mkdir("/a/b")

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/property"
 )
 
 func (tn *testNamespace) rollBackUpgrade() *op.SnapshotResult {
@@ -37,7 +38,7 @@ func (tn *testNamespace) listSnapshots() (list []string) {
 func TestUpgradeMatchesSavedTreeCopies(t *testing.T) {
 	long.ReducePropertyTestCases(t)
 	defer func(n int) { maxInodesFreedPerOp = n }(maxInodesFreedPerOp)
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := &snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt,
 			expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}

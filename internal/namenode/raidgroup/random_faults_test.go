@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/property"
 )
 
 var modelSteps = flag.Int("model.steps", 60, "operations per run of the model test")
@@ -33,7 +34,7 @@ type chaosDriver struct {
 // be grouped on distinct DataNodes, with no excess replicas.
 func TestBlocksSurviveRandomFaults(t *testing.T) {
 	long.ReducePropertyTestCases(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		racks := []string{"/a", "/b", "/c", "/d", "/e", "/f"}[:rapid.SampledFrom([]int{1, 1, 2, 3, 6}).Draw(t, "racks")]
 		c := &chaosDriver{t: t, parityCluster: newParityCluster(t, rapid.IntRange(3, 7).Draw(t, "nodes"), racks...)}
 		c.rejectEdit = func() bool { return rapid.IntRange(0, 9).Draw(t, "refused") == 0 }

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	pb "redoubt/internal/wire/hdfspb"
@@ -79,7 +80,7 @@ func requireCanonicalProtobuf(t require.TestingT, m pb.Message, b []byte) {
 
 func TestEncodersMatchGeneratedProtobuf(t *testing.T) {
 	scratch := make([]byte, 7)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		st := randomFileStatus(t)
 		l := &dfs.LocatedBlocks{FileLength: rapid.Int64().Draw(t, "file"), UnderConstruction: rapid.Bool().Draw(t, "uc"), ECPolicy: st.ECPolicy}
 		for range rapid.SampledFrom([]int{0, 1, 2, 2 * nodeCacheThreshold}).Draw(t, "blocks") {

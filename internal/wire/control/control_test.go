@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -224,7 +225,7 @@ func TestReplicaListsRoundTrip(t *testing.T) {
 			State: dfs.ReplicaState(rapid.IntRange(0, 4).Draw(t, "state")),
 		}
 	})
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		want := rapid.SliceOf(gen).Draw(t, "replicas")
 		var b []byte
 		var prev dfs.BlockID

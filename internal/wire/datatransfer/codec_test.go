@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 	"redoubt/internal/wire/hdfspb"
 )
 
@@ -64,7 +65,7 @@ func TestRequestsRoundTrip(t *testing.T) {
 			XferPort: port.Draw(t, "x"), InfoPort: port.Draw(t, "i"), SecurePort: port.Draw(t, "s"), IPCPort: port.Draw(t, "p")}
 	}
 	length := rapid.Int64Range(0, maxOffset)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		block := BlockRef{PoolID: rapid.String().Draw(t, "pool"), Block: dfs.Block{
 			ID: dfs.BlockID(rapid.Uint64().Draw(t, "id")), GenStamp: dfs.GenStamp(rapid.Uint64().Draw(t, "gs")), Length: length.Draw(t, "len")}}
 		client := rapid.String().Draw(t, "client")
@@ -119,7 +120,7 @@ func TestResponsesRoundTrip(t *testing.T) {
 
 // The hand-written encoders must produce the same bytes as the generated protobuf code.
 func TestEncodersMatchGeneratedProtobuf(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		h := Header{Offset: rapid.Int64Range(0, maxOffset).Draw(t, "o"), Seqno: rapid.Int64().Draw(t, "s"), Sync: rapid.Bool().Draw(t, "y")}
 		b, _, _ := AppendPacket(nil, &h, 0)
 		var m hdfspb.PacketHeader

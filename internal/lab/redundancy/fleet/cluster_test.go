@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/test/property"
 )
 
 var (
@@ -216,7 +217,7 @@ func generateRandomCluster(t *rapid.T) Cluster {
 
 // Worse hardware never shortens a rebuild or reduces the loss, on any cluster.
 func TestEstimateIsMonotonic(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c := generateRandomCluster(t)
 		l := rapid.SampledFrom(allLayouts).Draw(t, "layout")
 		before, err := c.Estimate(l)

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/test/property"
 )
 
 // generateRandomRedundancyGroup returns a redundancy group with random parameters and model
@@ -41,7 +42,7 @@ func generateRandomRedundancyGroup(t *rapid.T) RedundancyGroup {
 // TestMTTDLIsMonotonicInEachParameter checks that the MTTDL is monotonic in each parameter of a
 // group.
 func TestMTTDLIsMonotonicInEachParameter(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		g := generateRandomRedundancyGroup(t)
 		require.NoError(t, g.Validate())
 		before := SolveExactDataLossRate(g).MTTDL

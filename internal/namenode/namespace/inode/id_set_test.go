@@ -5,12 +5,14 @@ import (
 	"slices"
 	"testing"
 
+	"redoubt/internal/test/property"
+
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
 func TestIDSetMatchesSortedSlice(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		var set idSet
 		want := map[uint64]bool{}
 		ids := rapid.OneOf(rapid.Uint64Range(1, 200), rapid.Uint64Range(4000, 4200), rapid.Uint64Range(1<<24-70, 1<<24+70), rapid.Just(uint64(1)<<30))

@@ -8,11 +8,12 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/test/property"
 )
 
 // Arbitrary inodes survive encoding and decoding, whether or not they resemble their neighbors.
 func TestInodeDeltaCodecRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		blocks := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) BlockRecord {
 			id := rapid.Uint64Range(1, 4).Draw(t, "block") | rapid.SampledFrom([]uint64{0, 0, MaxBlockID &^ 7}).Draw(t, "far")
 			return BlockRecord{ID: id, Stamp: id + rapid.SampledFrom([]uint64{0, 0, 1, MaxGenStamp - id}).Draw(t, "stamp"),

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/property"
 )
 
 const (
@@ -204,7 +205,7 @@ func (r *randomEditor) randomEditsByName() map[string]func() {
 // After every random change to the tree, the incrementally updated digest, quota usage and indexes
 // must equal those recomputed from scratch.
 func TestMutatorsKeepInvariants(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		r := &randomEditor{tree: newTestTree(func(uint32, ChangeKind) {})}
 		r.tree.MarkECPolicyUsed(rs32)
 		steps := map[string]func(*rapid.T){"": func(t *rapid.T) { require.NoError(t, r.tree.CheckInvariants()) }}
