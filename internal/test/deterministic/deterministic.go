@@ -32,6 +32,15 @@ func Enabled() bool {
 	return seedNextBubble != nil
 }
 
+// SkipUnlessEnabled skips a test whose result may depend on the schedule, unless the program was
+// built with the overlay.
+func SkipUnlessEnabled(t *testing.T) {
+	t.Helper()
+	if !Enabled() {
+		t.Skip("needs the runtime overlay; run make check or make simulate")
+	}
+}
+
 // Run calls f in a new bubble, like [synctest.Test].
 //
 // If [Enabled] reports true, seed determines the order of goroutines, select cases, simultaneous

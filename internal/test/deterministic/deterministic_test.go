@@ -23,13 +23,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func requireOverlay(t *testing.T) {
-	t.Helper()
-	if !Enabled() {
-		t.Skip("needs the runtime overlay; run make simulate")
-	}
-}
-
 // recordGoroutineOrder calls the given function five times in each of 20 goroutines. It returns the
 // goroutines' indexes in the order in which the calls finished.
 func recordGoroutineOrder(step func()) []int {
@@ -138,7 +131,7 @@ func TestRunUsesVirtualTime(t *testing.T) {
 }
 
 func TestSeedDeterminesChoices(t *testing.T) {
-	requireOverlay(t)
+	SkipUnlessEnabled(t)
 	for name, choose := range choices {
 		t.Run(name, func(t *testing.T) {
 			first := formatSeededResult(t, 1, choose)
@@ -149,7 +142,7 @@ func TestSeedDeterminesChoices(t *testing.T) {
 }
 
 func TestChoicesRepeatInAnotherProcess(t *testing.T) {
-	requireOverlay(t)
+	SkipUnlessEnabled(t)
 	const outputVariable = "DETERMINISTIC_TEST_OUTPUT"
 	results := map[string]string{}
 	for name, choose := range choices {
@@ -172,7 +165,7 @@ func TestChoicesRepeatInAnotherProcess(t *testing.T) {
 var garbage []byte
 
 func TestSideEffectsDoNotChangeChoices(t *testing.T) {
-	requireOverlay(t)
+	SkipUnlessEnabled(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(10))
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
@@ -209,7 +202,7 @@ func TestSideEffectsDoNotChangeChoices(t *testing.T) {
 }
 
 func TestPoolIsEmptiedOnlyBetweenRuns(t *testing.T) {
-	requireOverlay(t)
+	SkipUnlessEnabled(t)
 	var pool sync.Pool
 	pool.Put(new(int))
 	Run(t, 1, func(t *testing.T) {
@@ -222,7 +215,7 @@ func TestPoolIsEmptiedOnlyBetweenRuns(t *testing.T) {
 }
 
 func TestTimePassesWhileWaitingForMutex(t *testing.T) {
-	requireOverlay(t)
+	SkipUnlessEnabled(t)
 	var (
 		mu sync.Mutex
 		rw sync.RWMutex

@@ -18,6 +18,7 @@ import (
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/deterministic"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datasasl"

@@ -630,14 +630,9 @@ func labConfig(info FaultInfo) Config {
 
 // Each kind of fault does what its name says, and the cluster recovers from it.
 func TestEveryFaultKindHasItsEffect(t *testing.T) {
-	if testing.Short() {
-		t.Skip("tests the fault library rather than the servers, and starts a cluster for each kind")
-	}
+	deterministic.SkipUnlessEnabled(t)
 	for _, info := range FaultKinds() {
 		t.Run(string(info.Kind), func(t *testing.T) {
-			if info.NeedsOverlay && !deterministic.Enabled() {
-				t.Skip("needs the overlay")
-			}
 			cfg := labConfig(info)
 			test := findFaultTest(info.Kind, cfg)
 			require.NotNil(t, test, "the kind has no test")

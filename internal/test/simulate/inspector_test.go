@@ -169,6 +169,7 @@ func (c *inspectedCluster) expectPending(text string) {
 }
 
 func TestInspectorFindsViolations(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
 	tests := []struct {
 		name string
 		cfg  Config

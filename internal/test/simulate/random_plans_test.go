@@ -46,13 +46,10 @@ func runPlan(t *testing.T, p *Plan) (result *Result) {
 
 // TestRandomPlans runs the plans of consecutive seeds. See docs/contributing/simulation.md.
 func TestRandomPlans(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
 	var total Coverage
 	failures := 0
-	count := *seedCount
-	if testing.Short() { // the race detector is ten times slower
-		count = min(count, 5)
-	}
-	for i := uint64(0); i < count && failures < *failLimit; i++ {
+	for i := uint64(0); i < *seedCount && failures < *failLimit; i++ {
 		plan := GeneratePlan(*firstSeed + *seedStep*i)
 		// Print the seed first, and unbuffered, because a server that panics ends the process.
 		fmt.Printf("seed %d: ", plan.Seed)
@@ -104,12 +101,7 @@ func reportFailingSeed(t *testing.T, plan *Plan, result *Result) {
 
 // describeFailure returns the end of a run's log, its violations, and the command that repeats it.
 func describeFailure(result *Result, testFlags string) string {
-	command := "go test ./internal/test/simulate "
-	if deterministic.Enabled() {
-		command += "-overlay bin/overlay/overlay.json "
-	} else {
-		command += "-count 20 " // the schedule differs from run to run
-	}
+	const command = "go test ./internal/test/simulate -overlay bin/overlay/overlay.json "
 	tail := result.Log[max(0, len(result.Log)-*logLines):]
 	return fmt.Sprintf("%s\n%v\n\nTo repeat: %s%s",
 		strings.Join(tail, ""), errors.Join(result.Violations...), command, testFlags)
@@ -118,6 +110,7 @@ func describeFailure(result *Result, testFlags string) string {
 // TestRegressionPlans runs the saved plans, each of which has once revealed a bug or requires more
 // than a random plan does.
 func TestRegressionPlans(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
 	files, err := filepath.Glob(*planFiles)
 	require.NoError(t, err)
 	require.NotEmpty(t, files)

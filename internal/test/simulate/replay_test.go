@@ -15,9 +15,7 @@ import (
 // least one for each number of NameNodes. Each must give the same trace twice in this process, and
 // again as the first run of a new process.
 func TestPlansReplayExactly(t *testing.T) {
-	if !deterministic.Enabled() {
-		t.Skip("needs the runtime overlay; run make simulate")
-	}
+	deterministic.SkipUnlessEnabled(t)
 	for _, nameNodes := range []int{1, 3, 5} {
 		for _, plan := range selectPlans(nameNodes, max(1, int(*seedCount/300))) {
 			t.Run(fmt.Sprintf("namenodes=%d,seed=%d", nameNodes, plan.Seed), func(t *testing.T) {
