@@ -18,8 +18,9 @@ import (
 	"redoubt/vfs/faultfs"
 )
 
-// setSyncLatencies makes each disk sync of peer i take latencies[i], and returns a sync counter for
-// each peer.
+// setSyncLatencies makes each edit log sync of peer i take latencies[i], and returns a counter of
+// all syncs for each peer. The hard state is synced without delay: that happens under a mutex, and
+// virtual time stops while another goroutine waits for a mutex.
 func (g *testGroup) setSyncLatencies(latencies ...time.Duration) (syncs []*atomic.Int64) {
 	for i, m := range g.peers {
 		n := new(atomic.Int64)
@@ -27,6 +28,8 @@ func (g *testGroup) setSyncLatencies(latencies ...time.Duration) (syncs []*atomi
 		m.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
 			if op.Kind == faultfs.Sync {
 				n.Add(1)
+			}
+			if op.Kind == faultfs.Sync && strings.Contains(op.Name, "edits_") {
 				<-time.After(latencies[i])
 			}
 			return faultfs.Fault{}
