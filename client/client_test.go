@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/dfs"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -321,7 +322,9 @@ func TestConfigValidate(t *testing.T) {
 
 func TestUserDefaultsToCurrentUser(t *testing.T) {
 	owner, err := user.Current()
-	require.NoError(t, err)
+	if err != nil {
+		t.Skipf("the process has no user name: %v", err)
+	}
 	for _, tc := range []struct{ configured, env, want string }{
 		{"alice", "bob", "alice"},
 		{"", "bob", "bob"},

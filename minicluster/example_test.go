@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,9 +78,9 @@ func ExampleConfig_parity() {
 	// Output: RAID5
 }
 
-// upload is the code under test.
+// upload is the code under test. It connects as the current user, who is the cluster's superuser.
 func upload(uri, path string) error {
-	c, err := client.Open(client.Config{NameNodes: []string{uri[len("hdfs://"):]}, User: "root"})
+	c, err := client.Open(client.Config{NameNodes: []string{strings.TrimPrefix(uri, "hdfs://")}})
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // Every field of the public Config is copied to the internal cluster configuration.

@@ -12,8 +12,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/vfs"
 )
+
+// skipUnlessChownIsAllowed skips a test that needs files of another user. Root in an unprivileged
+// container may be unable to create them.
+func skipUnlessChownIsAllowed(t *testing.T) {
+	if err := os.Chown(t.TempDir(), 54321, 54321); err != nil {
+		t.Skipf("needs the privilege to give files to another user: %v", err)
+	}
+}
 
 func filePerm(t *testing.T, name string) fs.FileMode {
 	info, err := os.Stat(name)
@@ -59,9 +68,7 @@ func TestFileModesExcludeOtherUsers(t *testing.T) {
 
 // SecureDataDir rejects another user's directory, because its owner could replace everything in it.
 func TestOtherUsersDataDirIsRejected(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make a directory of another user")
-	}
+	skipUnlessChownIsAllowed(t)
 	dir := filepath.Join(t.TempDir(), "vol")
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	require.NoError(t, os.Chown(dir, 54321, 54321))

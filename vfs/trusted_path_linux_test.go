@@ -15,9 +15,7 @@ import (
 // During path resolution, an attacker replaces an already checked directory with a symbolic link.
 // The link must not be followed.
 func TestPathWalkResistsSymlinkSwap(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make a link of another user")
-	}
+	skipUnlessChownIsAllowed(t)
 	dir := t.TempDir()
 	createDirTreeFromSpec(t, dir, "victim own 0755\nhome other 0755\nhome/data own 0755\nhome/link other -> victim")
 	stop, stopped := make(chan struct{}), make(chan error)

@@ -45,9 +45,7 @@ func createDirTreeFromSpec(t *testing.T, dir, tree string) {
 // example, a user who creates /tmp/hadoop-root first could otherwise redirect root's NameNode with
 // symbolic links.
 func TestUntrustedPathsAreRejected(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make a directory of another user")
-	}
+	skipUnlessChownIsAllowed(t)
 	for name, c := range map[string]struct {
 		tree, dir string
 		refused   string // expected error; "" if the directory is accepted
@@ -99,9 +97,7 @@ func TestUntrustedPathsAreRejected(t *testing.T) {
 // REDOUBT_TRUST_LOCAL_USERS disables the ownership checks, for containers whose volumes' owners and
 // modes are chosen by the host.
 func TestEnvVarDisablesOwnershipChecks(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make a directory of another user")
-	}
+	skipUnlessChownIsAllowed(t)
 	top := t.TempDir()
 	createDirTreeFromSpec(t, top, "data own 1777\ndata/dfs other 0777\ndata/dfs/name other 0755")
 	dir := filepath.Join(top, "data/dfs/name")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/node"
+	"redoubt/internal/test/hermetic"
 )
 
 // hadoopHome is a temporary HADOOP_HOME directory in which the fs program is installed in place of
@@ -33,7 +34,8 @@ func newHadoopHome(t *testing.T) *hadoopHome {
 	require.NoError(t, err)
 	require.NoError(t, exec.Command("../../deploy/hadoop/setup-home", dir, self).Run())
 	h := &hadoopHome{t: t, dir: dir, env: []string{runAsFSEnv + "=1", "HOME=" + dir + "/home", "TMPDIR=" + dir + "/tmp", "HADOOP_HOME=" + dir,
-		"PATH=" + dir + "/bin:" + dir + "/sbin:" + os.Getenv("PATH"), "USER=tester"}}
+		"PATH=" + dir + "/bin:" + dir + "/sbin:" + os.Getenv("PATH"), "USER=tester",
+		hermetic.MarkerEnv + "=1"}}
 	addr, err := node.FreeAddr()
 	require.NoError(t, err)
 	h.writeSiteXML("core-site.xml", "fs.default.name", "hdfs://"+addr, "hadoop.tmp.dir", dir+"/tmp/data")

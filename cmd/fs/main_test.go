@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/commands/hadoop"
 	"redoubt/internal/config"
 	"redoubt/internal/minicluster"
+	_ "redoubt/internal/test/hermetic"
 )
 
 func TestMain(m *testing.M) {

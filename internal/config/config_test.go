@@ -26,6 +26,7 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/safemode"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/vfs"
 )
 

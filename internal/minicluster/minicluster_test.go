@@ -19,11 +19,12 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
 )
 
 func TestMain(m *testing.M) {
-	parallel.SetMinParallelism(4)
+	parallel.Set(250)
 	goleak.VerifyTestMain(m)
 }
 

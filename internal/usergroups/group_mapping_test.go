@@ -2,7 +2,9 @@ package usergroups
 
 import (
 	"errors"
+	"os"
 	"os/user"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,8 +37,10 @@ func TestStaticGroupsFallBackToNextSource(t *testing.T) {
 }
 
 func TestOSGroups(t *testing.T) {
-	me, err := user.Current()
-	require.NoError(t, err)
+	me, err := user.LookupId(strconv.Itoa(os.Getuid()))
+	if err != nil {
+		t.Skipf("the process has no entry in the user database: %v", err)
+	}
 	g, err := OSGroups{}.Groups(me.Username)
 	require.NoError(t, err)
 	require.NotEmpty(t, g)

@@ -5,10 +5,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
 )
 
 func TestMain(m *testing.M) {
-	parallel.SetMinParallelism(4)
+	parallel.Set(250)
 	goleak.VerifyTestMain(m)
 }

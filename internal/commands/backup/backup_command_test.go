@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/vfs"
 )
 

@@ -22,12 +22,13 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
 	"redoubt/internal/usergroups"
 )
 
 func TestMain(m *testing.M) {
-	parallel.SetMinParallelism(4)
+	parallel.Set(250)
 	goleak.VerifyTestMain(m)
 }
 

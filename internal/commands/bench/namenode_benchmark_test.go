@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/hadooprpc"
 )
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	_ "redoubt/internal/test/hermetic"
 )
 
 // On a terminal, known HDFS error messages are followed by a troubleshooting hint.

@@ -18,6 +18,7 @@ import (
 
 	"redoubt/internal/config"
 	"redoubt/internal/config/site"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // TestParseSettingsFromEnvVars parses environment variables taken from public Docker Compose files,

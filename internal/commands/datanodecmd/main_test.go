@@ -22,6 +22,7 @@ import (
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/node/program"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 )

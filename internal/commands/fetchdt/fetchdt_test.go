@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/kms"
 	"redoubt/internal/wire/token"
 )

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config/site"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // newTestInvocation returns an hdfs invocation with the given environment variables and settings,

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/commands/shell"
 	"redoubt/internal/config/site"
 	"redoubt/internal/minicluster"
+	_ "redoubt/internal/test/hermetic"
 )
 
 func emptyEnvLookup(string) (string, bool) { return "", false }

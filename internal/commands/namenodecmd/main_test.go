@@ -23,6 +23,7 @@ import (
 	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/node/program"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 )
 

@@ -15,6 +15,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/test/golden"
+	_ "redoubt/internal/test/hermetic"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

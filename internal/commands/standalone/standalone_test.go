@@ -20,6 +20,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/node"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // helperProcessEnv is the environment variable that makes the test binary act as "fs minicluster".

@@ -24,6 +24,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/vfs"
 )
 

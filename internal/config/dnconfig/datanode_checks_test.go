@@ -6,6 +6,8 @@ import (
 	"redoubt/internal/config/dnconfig"
 
 	"github.com/stretchr/testify/require"
+
+	_ "redoubt/internal/test/hermetic"
 )
 
 func TestUnreachableLoopbackDataNodeIsRejected(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // The "namenode format" command, when looking for running servers, queries each one exactly once.

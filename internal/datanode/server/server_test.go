@@ -16,6 +16,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/reconstruct"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"

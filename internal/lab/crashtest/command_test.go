@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == process.ServerCommand {
 		os.Exit(process.RunServer(context.Background(), cli.NewProcessEnv(), os.Args[2:]))
 	}
-	parallel.SetMinParallelism(3)
+	parallel.Set(250)
 	os.Exit(m.Run())
 }
 

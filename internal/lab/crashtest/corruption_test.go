@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	_ "redoubt/internal/test/hermetic"
 )
 
 func TestCorruptReplicaMustBeReplacedOrRemoved(t *testing.T) {

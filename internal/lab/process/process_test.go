@@ -47,6 +47,9 @@ func startChild(t *testing.T, role string) *Process {
 // gone has the state X.
 func waitForState(t *testing.T, pid, states string) {
 	t.Helper()
+	if _, err := os.Stat("/proc/self/stat"); err != nil {
+		t.Skipf("needs Linux's /proc: %v", err)
+	}
 	require.Eventually(t, func() bool {
 		state := "X"
 		if stat, err := os.ReadFile("/proc/" + pid + "/stat"); err == nil {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	_ "redoubt/internal/test/hermetic"
 )
 
 // noTrafficWait is how long a test listens to conclude that nothing arrives.

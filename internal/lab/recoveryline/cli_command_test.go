@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/commands/cli"
+	_ "redoubt/internal/test/hermetic"
 )
 
 func runCommand(t *testing.T, stdin string, args ...string) (code int, stdout, stderr string) {

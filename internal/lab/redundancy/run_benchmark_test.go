@@ -16,13 +16,26 @@ import (
 
 	"redoubt/internal/lab/redundancy"
 	"redoubt/internal/lab/redundancy/result"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/parallel"
 	"redoubt/vfs"
 )
 
+// filesPerRun is about the number of descriptors that a benchmark run keeps open.
+const filesPerRun = 700
+
+// runSlots limits the concurrent runs of all tests to the number that fits the limit of open files.
+var runSlots = make(chan struct{}, parallel.Max(filesPerRun))
+
+func runBenchmark(ctx context.Context, c redundancy.Config) (*result.Run, error) {
+	runSlots <- struct{}{}
+	defer func() { <-runSlots }()
+	return redundancy.Run(ctx, c)
+}
+
 func TestMain(m *testing.M) {
-	parallel.SetMinParallelism(4)
+	parallel.Set(filesPerRun)
 	goleak.VerifyTestMain(m)
 }
 
@@ -91,7 +104,7 @@ func TestSchemesSurviveToleratedFaults(t *testing.T) {
 			c.Setup.DataBytes, c.Setup.FileBytes = 3<<20, 12*result.CellBytes
 		}
 		wg.Go(func() {
-			r, err := redundancy.Run(t.Context(), c)
+			r, err := runBenchmark(t.Context(), c)
 			left, readErr := c.FS.ReadDir(c.Dir)
 			mu.Lock()
 			defer mu.Unlock()
@@ -176,7 +189,7 @@ func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 			c.Setup.DataBytes += 3 * result.CellBytes // the last file does not fill a stripe
 			c.Schemes = []result.Scheme{scheme}
 			c.Faults = []result.Fault{result.Disk, result.TwoDisks, result.TwoNodes, result.FourNodes, result.Rack}
-			r, err := redundancy.Run(t.Context(), c)
+			r, err := runBenchmark(t.Context(), c)
 			require.NoError(t, err)
 			got := r.ResultForScheme(scheme)
 			require.Empty(t, got.Err)
@@ -209,7 +222,7 @@ func TestFaultInjectionTargetsNodesWithData(t *testing.T) {
 			c.Setup.Repeat = 1
 		}
 		wg.Go(func() {
-			r, err := redundancy.Run(t.Context(), c)
+			r, err := runBenchmark(t.Context(), c)
 			if !assert.NoError(t, err) || !assert.Len(t, r.Rounds, c.Setup.Repeat) {
 				return
 			}
@@ -239,7 +252,7 @@ func TestFaultAffectingNoDataIsReportedUntested(t *testing.T) {
 	c.Setup.FileBytes = 64 << 10
 	c.Setup.BlockBytes = 64 << 10
 	c.Schemes, c.Faults = []result.Scheme{result.None}, []result.Fault{result.TwoNodes, result.Node}
-	r, err := redundancy.Run(t.Context(), c)
+	r, err := runBenchmark(t.Context(), c)
 	require.NoError(t, err)
 	require.Equal(t, "no two nodes on different racks hold data of the run", r.ResultForScheme(result.None).ResultForFault(result.TwoNodes).Untested)
 	require.Len(t, r.UntestedFaults(), 1)
@@ -264,7 +277,7 @@ func TestCanceledRunCleansUp(t *testing.T) {
 	c.Schemes = []result.Scheme{result.Two, result.Three}
 	c.Faults = []result.Fault{result.Corruption}
 	c.Setup.Repeat = 2
-	r, err := redundancy.Run(ctx, c)
+	r, err := runBenchmark(ctx, c)
 	require.ErrorIs(t, err, context.Canceled)
 	require.Equal(t, "interrupted in round 1 of 2, 3 replicas", r.Interrupted)
 	require.Len(t, r.Schemes, 1, "what came to its end, and nothing else")
@@ -304,7 +317,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 	} {
 		c := smallBenchmarkConfig(t)
 		invalidate(&c)
-		_, err := redundancy.Run(t.Context(), c)
+		_, err := runBenchmark(t.Context(), c)
 		require.ErrorContains(t, err, want)
 	}
 }

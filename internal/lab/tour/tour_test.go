@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/internal/commands/cli"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/testbin"
 )

@@ -15,6 +15,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/test/deterministic"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/test/simulate"
 )

@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/config/site"
 	"redoubt/internal/node"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // runApp runs a test program with the commands "check" and "format". The latter only prints the

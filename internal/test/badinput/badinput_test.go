@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -17,6 +18,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/node"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/testbin"
 )
@@ -133,7 +136,7 @@ func newTestEnv(t *testing.T) *testEnv {
 	s.startHACluster(t)
 	s.setEnv("LIVE", filepath.Join(data, "name"))
 	s.setEnv("VOLUME", filepath.Join(data, "data1"))
-	s.mustRunShell(t, "fs -fs $NN -put /etc/hosts /f && fs -fs $NN -mkdir /d && fs -fs $NN -touchz /d/x")
+	s.mustRunShell(t, "fs -fs $NN -put base/n1/current/VERSION /f && fs -fs $NN -mkdir /d && fs -fs $NN -touchz /d/x")
 	return s
 }
 
@@ -166,7 +169,10 @@ func (e *testEnv) startHACluster(t *testing.T) {
 	for _, key := range []string{"dfs.namenode.rpc-address", "dfs.namenode.http-address"} {
 		join += " -D " + key + ".ns.nn4=127.0.0.1:0"
 	}
-	for i, addr := range append(strings.Fields(string(text)), "127.0.0.1:2") {
+	fourth, err := node.FreeAddr()
+	require.NoError(t, err)
+	e.setEnv("RAFT", fourth)
+	for i, addr := range append(strings.Fields(string(text)), fourth) {
 		join += " -D redoubt.ha.address.ns.nn" + strconv.Itoa(i+1) + "=" + addr
 	}
 	e.setEnv("FOURTH", join)
@@ -232,6 +238,9 @@ var (
 func TestInvalidInputMessages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the programs")
+	}
+	if runtime.GOOS != "linux" {
+		t.Skip("the expected messages are those of Linux")
 	}
 	lines := loadCommandCases(t)
 	require.Greater(t, len(lines), 100, "the tables have another form")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/test/golden"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // The published figures must be those of results.json. -update regenerates them.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/blockstore/array"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/vfs"
 )
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -54,7 +53,7 @@ func TestFormatCanBeRepeatedAfterKill(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), fmt.Sprint(i))
 		n1, n2 := filepath.Join(dir, "n1"), filepath.Join(dir, "n2")
 		dirs := "-Ddfs.namenode.name.dir=" + n1 + "," + n2
-		ctx, stop := context.WithTimeout(t.Context(), time.Duration(rand.Int64N(int64(within))))
+		ctx, stop := context.WithTimeout(t.Context(), within*time.Duration(i)/time.Duration(n))
 		output, err := exec.CommandContext(ctx, bin, "format", dirs).Output()
 		stop()
 		if err != nil {

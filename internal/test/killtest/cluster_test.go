@@ -18,8 +18,10 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/config/site"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/node"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
 	"redoubt/internal/test/testbin"
 )
@@ -115,7 +117,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	parallel.SetMinParallelism(4)
+	parallel.Set(250)
 	code := m.Run()
 	_ = os.RemoveAll(bin)
 	os.Exit(code)
@@ -176,7 +178,7 @@ func freeAddress(t *testing.T) string {
 }
 
 func (c *testCluster) clientConfig(t *testing.T) client.Config {
-	return client.Config{NameNodes: c.rpcAddrs, User: currentUser(t), RetryTimeout: opTimeout}
+	return client.Config{NameNodes: c.rpcAddrs, User: site.CurrentUser(), RetryTimeout: opTimeout}
 }
 
 func (c *testCluster) newClient(t *testing.T) *client.Client {

@@ -85,7 +85,11 @@ func TestLeaderFailoverLosesNoData(t *testing.T) {
 	g.waitForLiveDataNodes(t, super, 3)
 	g.waitForVoters(t, 3)
 	l := startLoad(t, g.testCluster, "HOT")
-	ways := slices.DeleteFunc(slices.Clone(leaderFaults), func(f leaderFault) bool { return f.name == "cut off" && g.network == nil })
+	ways := slices.Clone(leaderFaults)
+	if g.network == nil {
+		t.Run("cut off", func(t *testing.T) { t.Skip("a partition needs network namespaces") })
+		ways = slices.DeleteFunc(ways, func(f leaderFault) bool { return f.name == "cut off" })
+	}
 	rng := rand.New(rand.NewPCG(*seed, 1))
 	if !long.Enabled() && *leaders == 0 {
 		ways = []leaderFault{ways[rng.IntN(len(ways))]}

@@ -16,6 +16,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/fsimage"
+	"redoubt/internal/config/site"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
@@ -125,7 +126,7 @@ func callNameNode(ctx context.Context, t *testing.T, addr, protocol, method stri
 }
 
 func dialNameNode(ctx context.Context, t *testing.T, addr string) (*hadooprpc.Conn, error) {
-	return hadooprpc.Dial(ctx, addr, hadooprpc.Options{User: currentUser(t), Protocol: hdfspb.ClientProtocol})
+	return hadooprpc.Dial(ctx, addr, hadooprpc.Options{User: site.CurrentUser(), Protocol: hdfspb.ClientProtocol})
 }
 
 // waitForLeader waits for an active NameNode and returns its index.
@@ -149,7 +150,7 @@ func (h *haCluster) waitForLeader(t *testing.T) (leader int) {
 // waitForVoters waits until the Raft group has n voters.
 func (h *haCluster) waitForVoters(t *testing.T, n int) {
 	pollUntil(t, time.Minute, fmt.Sprint(n, " members that vote"), func(ctx context.Context) (bool, string) {
-		admin := control.NewAdminClient(control.ClientConfig{Addr: h.rpcAddrs[h.waitForLeader(t)], User: currentUser(t)})
+		admin := control.NewAdminClient(control.ClientConfig{Addr: h.rpcAddrs[h.waitForLeader(t)], User: site.CurrentUser()})
 		defer admin.Close()
 		members, err := admin.RaftMembers(ctx)
 		return err == nil && len(slices.DeleteFunc(members, func(m control.Member) bool { return !m.Votes })) == n, fmt.Sprint(members, err)

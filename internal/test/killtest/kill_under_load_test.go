@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/user"
 	"slices"
 	"testing"
 	"time"
@@ -234,10 +233,4 @@ func (f *faultInjector) removeNameDir() {
 	require.NoError(f.t, err)
 	_, err = f.admin.SetSafeMode(ctx, dfs.SafeModeLeave)
 	require.NoError(f.t, err)
-}
-
-func currentUser(t *testing.T) string {
-	me, err := user.Current()
-	require.NoError(t, err)
-	return me.Username
 }

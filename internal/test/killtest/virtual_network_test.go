@@ -25,10 +25,15 @@ func newVirtualNetwork(t *testing.T) *virtualNetwork {
 	// 198.18.0.0/15 is reserved for network testing (RFC 2544).
 	n := &virtualNetwork{prefix: fmt.Sprintf("198.18.%d.", id), bridge: fmt.Sprintf("rdt%d", id)}
 	if out, err := runIPCommand("link", "add", n.bridge, "type", "bridge"); err != nil {
-		t.Logf("no network namespace is available, so no partition is tested: %v %s", err, out)
+		t.Logf("no network namespace is available: %v %s", err, out)
 		return nil
 	}
 	t.Cleanup(func() { _, _ = runIPCommand("link", "del", n.bridge) })
+	if out, err := runIPCommand("netns", "add", n.bridge); err != nil {
+		t.Logf("no network namespace is available: %v %s", err, out)
+		return nil
+	}
+	n.mustRunIPCommand(t, "netns", "del", n.bridge)
 	n.mustRunIPCommand(t, "addr", "add", n.hostAddr(0)+"/24", "dev", n.bridge)
 	n.mustRunIPCommand(t, "link", "set", n.bridge, "up")
 	return n

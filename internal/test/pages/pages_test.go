@@ -6,11 +6,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/parallel"
 	"redoubt/internal/test/testbin"
@@ -25,8 +27,11 @@ var withHadoop = flag.Bool("hadoop", false,
 // to run.
 const pageEnvVar = "REDOUBT_DOC_PAGE"
 
+// namespaceFlags make unshare run a command in its own user, network and PID namespaces.
+var namespaceFlags = []string{"-rn", "--pid", "--fork", "--kill-child"}
+
 func TestMain(m *testing.M) {
-	parallel.SetMinParallelism(4)
+	parallel.Set(250)
 	os.Exit(m.Run())
 }
 
@@ -37,8 +42,10 @@ func TestSessions(t *testing.T) {
 		runPage(t, page)
 		return
 	}
-	if exec.Command("unshare", "-rn", "ip", "link", "set", "lo", "up").Run() != nil {
-		t.Skip("skipping the documentation's sessions: no network namespace is available")
+	probe := exec.Command("unshare", append(namespaceFlags,
+		"bash", "-c", "ip link set lo up && curl --version")...)
+	if output, err := probe.CombinedOutput(); err != nil {
+		t.Skipf("needs user namespaces, bash, ip and curl: %v: %s", err, output)
 	}
 	bin := t.TempDir()
 	testbin.InstallBinaries(t, bin, "fs", "namenode", "datanode")
@@ -56,10 +63,12 @@ func TestSessions(t *testing.T) {
 				t.Skip("the page waits for timeouts: set REDOUBT_LONG=1")
 			}
 			t.Parallel()
-			cmd := exec.CommandContext(t.Context(), "unshare", "-rn", "--pid", "--fork", "--kill-child",
-				os.Args[0], "-test.run=^TestSessions$")
+			cmd := exec.CommandContext(t.Context(), "unshare",
+				append(namespaceFlags, os.Args[0], "-test.run=^TestSessions$")...)
 			cmd.Env = append(os.Environ(), pageEnvVar+"="+page, "PATH="+bin+":"+os.Getenv("PATH"),
-				"TZ=UTC", "HADOOP_CONF_DIR=", "HADOOP_USER_NAME=ada", "TMPDIR="+t.TempDir())
+				"TZ=UTC", "HADOOP_USER_NAME=ada", "TMPDIR="+t.TempDir(), "no_proxy=*",
+				// In an ordinary user's namespace, root's directories seem to belong to nobody.
+				"REDOUBT_TRUST_LOCAL_USERS=1")
 			output, err := cmd.CombinedOutput()
 			require.NoError(t, err, "%s", output)
 		})
@@ -77,6 +86,7 @@ func readPage(t *testing.T, page string) string {
 // output.
 func runPage(t *testing.T, page string) {
 	require.NoError(t, exec.Command("ip", "link", "set", "lo", "up").Run())
+	syscall.Umask(0o022)
 	dir, err := os.MkdirTemp("", "") // the parent test process removes this directory
 	require.NoError(t, err)
 	terminals := map[string]*terminal{}

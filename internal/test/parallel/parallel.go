@@ -1,27 +1,47 @@
-// Package parallel raises test parallelism for packages whose tests spend most of their time
-// waiting. By default `go test` runs at most GOMAXPROCS parallel tests of a package at a time,
-// which leaves a small machine idle.
+// Package parallel sets the number of parallel tests for packages whose tests start clusters. Such
+// tests spend most of their time waiting, so the default of GOMAXPROCS leaves a small machine idle.
+// On a large machine, it can exhaust the file descriptors.
 package parallel
 
 import (
 	"flag"
+	"math"
 	"runtime"
 	"strconv"
 	"testing"
 
 	"redoubt/internal/test/long"
+	"redoubt/internal/wire/netlimit"
 )
 
-// SetMinParallelism raises the default of the -parallel flag to n. It must be called from TestMain.
-// It does nothing with REDOUBT_LONG or -short, which CI runs on an already busy machine.
-func SetMinParallelism(n int) {
+// Set changes the default of the -parallel flag. It must be called from TestMain.
+//
+// It raises the default to four, except with REDOUBT_LONG or -short, which CI runs on an already
+// busy machine. It then lowers it until tests that keep filesPerTest descriptors open fit the
+// process's limit.
+func Set(filesPerTest uint64) {
 	flag.Parse()
 	explicit := false
 	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "test.parallel" })
-	if explicit || long.Enabled() || testing.Short() || n <= runtime.GOMAXPROCS(0) {
+	if explicit {
 		return
 	}
+	n := runtime.GOMAXPROCS(0)
+	if !long.Enabled() && !testing.Short() {
+		n = max(n, 4)
+	}
+	n = min(n, Max(filesPerTest))
 	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
 		panic(err)
 	}
+}
+
+// Max returns how many tasks fit the process's limit of open files if each keeps filesPerTask
+// descriptors open. It is at least 1.
+func Max(filesPerTask uint64) int {
+	limit, ok := netlimit.OpenFileLimit()
+	if !ok {
+		return math.MaxInt32
+	}
+	return int(max(1, min(limit/filesPerTask, math.MaxInt32)))
 }

@@ -17,6 +17,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/web/webhdfs"
 	"redoubt/internal/wire/clientrpc"
 	"redoubt/internal/wire/hadooprpc"

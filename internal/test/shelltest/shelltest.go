@@ -35,6 +35,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/commands/cli"
+	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/golden"
@@ -59,6 +60,8 @@ func RunCommandTables(t *testing.T, redoubtCommands Commands) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 3, NameNode: func(cfg *namenode.Config) {
 		cfg.Superuser, cfg.Files.MinBlockSize = Superuser, 1
 		cfg.Groups = usergroups.StaticGroups{Table: map[string][]string{Superuser: {"root"}}}
+	}, DataNode: func(_ int, cfg *dataserver.Config) {
+		cfg.DataNode.Superuser = Superuser
 	}})
 	s := &testTarget{runCommand: redoubtCommands.run, rpcAddr: c.RPCAddr(), httpAddr: c.HTTPAddr(), dataNodeAddr: c.DataNode(0).RPCAddr().String(), superuser: Superuser, localDir: t.TempDir()}
 	for _, file := range commandTableFiles(t) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	_ "redoubt/internal/test/hermetic"
 )
 
 func TestCommandTableIsParsed(t *testing.T) {

@@ -147,17 +147,43 @@ func TestClientsAndDataNodeDoNotContainOtherServers(t *testing.T) {
 	}
 	for root, servers := range forbidden {
 		require.NotEmpty(t, imports[root], root)
-		reached := []string{root}
-		for i := 0; i < len(reached); i++ {
-			for _, dir := range imports[reached[i]] {
-				for _, server := range servers {
-					require.False(t, strings.HasPrefix(dir+"/", server+"/"),
-						"%s contains %s, through %s", root, dir, reached[i])
-				}
-				if !slices.Contains(reached, dir) {
-					reached = append(reached, dir)
-				}
+		for _, dir := range findTransitiveImports(imports, imports[root]) {
+			for _, server := range servers {
+				assert.False(t, strings.HasPrefix(dir+"/", server+"/"), "%s contains %s", root, dir)
 			}
 		}
 	}
+}
+
+// A test that can read the environment of Hadoop must not depend on the user's.
+func TestPackagesThatReadConfigurationIsolateTheirTests(t *testing.T) {
+	imports, testImports := map[string][]string{}, map[string][]string{}
+	for _, s := range loadSources(t) {
+		if s.test {
+			testImports[s.dir] = append(testImports[s.dir], s.moduleImports()...)
+		} else {
+			imports[s.dir] = append(imports[s.dir], s.moduleImports()...)
+		}
+	}
+	for dir, direct := range testImports {
+		reached := findTransitiveImports(imports, slices.Concat(direct, imports[dir]))
+		readsEnvironment := slices.Contains(reached, "internal/config/site") ||
+			slices.Contains(reached, "internal/test/testbin")
+		if readsEnvironment && dir != "internal/config/site" { // its tests fake the environment
+			assert.Contains(t, direct, "internal/test/hermetic", "the tests of %s", dir)
+		}
+	}
+}
+
+// findTransitiveImports returns roots and all the packages that they import.
+func findTransitiveImports(imports map[string][]string, roots []string) []string {
+	reached := slices.Clone(roots)
+	for i := 0; i < len(reached); i++ {
+		for _, dir := range imports[reached[i]] {
+			if !slices.Contains(reached, dir) {
+				reached = append(reached, dir)
+			}
+		}
+	}
+	return reached
 }

@@ -3,6 +3,7 @@ package tidy
 import (
 	"go/ast"
 	"go/token"
+	"go/types"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -66,6 +67,20 @@ func TestNoSleepInTests(t *testing.T) {
 			pkg, ok := call.X.(*ast.Ident)
 			virtual := usesSynctest(s) || s.dir == "internal/test/simulate"
 			assert.False(t, ok && pkg.Name == "time" && !virtual, "%s sleeps: wait for an event, or use testing/synctest", s.fset.Position(call.Pos()))
+			return true
+		})
+	}
+}
+
+// The default test run must try the same cases every time.
+func TestPropertyTestsHaveFixedSeeds(t *testing.T) {
+	for _, s := range loadSources(t) {
+		ast.Inspect(s.ast, func(n ast.Node) bool {
+			call, ok := n.(*ast.SelectorExpr)
+			if ok && s.test && types.ExprString(call.X) == "rapid" {
+				assert.NotContains(t, []string{"Check", "MakeCheck"}, call.Sel.Name,
+					"%s: use property.Check", s.fset.Position(call.Pos()))
+			}
 			return true
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,6 +25,8 @@ import (
 	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/node"
+	_ "redoubt/internal/test/hermetic"
+	"redoubt/internal/test/long"
 	"redoubt/internal/test/testbin"
 )
 
@@ -84,10 +85,8 @@ type cluster struct {
 
 // startCluster starts three NameNodes and four DataNodes from the programs in bin.
 func startCluster(t *testing.T, bin string) *cluster {
-	me, err := user.Current()
-	require.NoError(t, err)
 	c, dir := &cluster{t: t}, t.TempDir()
-	c.config = client.Config{User: me.Username, RetryTimeout: stepTimeout}
+	c.config = client.Config{RetryTimeout: stepTimeout}
 	c.config.Write.BestEffort = true // a small cluster may have no spare DataNode
 	freeAddr := func() string {
 		addr, err := node.FreeAddr()
@@ -275,6 +274,9 @@ func (c *cluster) describeTree() (lines []string) {
 }
 
 func TestUpgradeDowngradeAndRollback(t *testing.T) {
+	if !long.Enabled() {
+		t.Skip("builds the previous release: set REDOUBT_LONG=1")
+	}
 	if testing.Short() {
 		t.Skip("builds the previous release")
 	}

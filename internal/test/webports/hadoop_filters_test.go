@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/minicluster"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // sendRequest sends a request, following redirects. headers alternates names and values.

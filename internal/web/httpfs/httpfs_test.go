@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config/site"
 	"redoubt/internal/minicluster"
+	_ "redoubt/internal/test/hermetic"
 )
 
 // The gateway serves the configured cluster until it is interrupted, and reports startup errors.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/minicluster"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/web/webhdfs"
 )
 

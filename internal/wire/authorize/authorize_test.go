@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/config/site"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"

@@ -19,7 +19,7 @@ const Reserved = 256
 // RLIMIT_NOFILE minus the reserve.
 func FDsAvailableForConns() int {
 	const plenty = 1 << 30
-	limit, ok := openFileLimit()
+	limit, ok := OpenFileLimit()
 	if !ok || limit > plenty {
 		return plenty
 	}

@@ -2,4 +2,6 @@
 
 package netlimit
 
-func openFileLimit() (n uint64, ok bool) { return 0, false }
+// OpenFileLimit returns the number of file descriptors that the process may have open. ok is false
+// if that is unknown.
+func OpenFileLimit() (n uint64, ok bool) { return 0, false }

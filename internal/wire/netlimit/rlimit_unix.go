@@ -4,7 +4,9 @@ package netlimit
 
 import "syscall"
 
-func openFileLimit() (n uint64, ok bool) {
+// OpenFileLimit returns the number of file descriptors that the process may have open. ok is false
+// if that is unknown.
+func OpenFileLimit() (n uint64, ok bool) {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 		return 0, false

@@ -41,7 +41,7 @@ func TestListenRejectsBadPaths(t *testing.T) {
 		dir + "/file":            "not a socket",
 		dir + "/file/dn":         "not a directory",
 	}
-	if os.Geteuid() == 0 {
+	if os.Chown(t.TempDir(), 7, 7) == nil { // only a privileged user can give files away
 		cases[mkdir("/group", 0o770, 0, 7)+"/dn"] = "group-writable"
 		cases[mkdir("/other", 0o755, 7, 0)+"/dn"] = "belongs to user 7"
 		require.NoError(t, PrepareDir(mkdir("/wheel", 0o770, 0, 0)+"/dn"))

@@ -17,6 +17,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/hadoopfmt"
 	"redoubt/internal/hadoopfmt/imagegen"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/vfs"
 )
 

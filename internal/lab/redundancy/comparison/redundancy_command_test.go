@@ -17,11 +17,12 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/lab/redundancy"
 	"redoubt/internal/lab/redundancy/result"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
 )
 
 func TestMain(m *testing.M) {
-	parallel.SetMinParallelism(4)
+	parallel.Set(1000)
 	goleak.VerifyTestMain(m)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/lab/redundancy/result"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 )
 

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/internal/lab/redundancy/result"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/simulate"
 )
 
