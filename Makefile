@@ -8,6 +8,10 @@ export VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 PREFIX ?= /usr/local
 SHARE = $(DESTDIR)$(PREFIX)/share
 
+# In "make release-check STEP...", the other words are steps of .ci/run, and not targets.
+STEPS = $(if $(filter release-check,$(firstword $(MAKECMDGOALS))),$(filter-out release-check,$(MAKECMDGOALS)))
+ifeq ($(STEPS),)
+
 help:                ## list these targets
 	@sed -n 's/^\([a-z-]*\): .*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
@@ -67,13 +71,13 @@ image:               ## the container images redoubt:latest, :hadoop, :apache, :
 dist:                ## archives and packages for Linux, macOS and Windows in dist/, with checksums
 	.ci/dist
 
-test:                ## all tests except those with third-party clients
+test:                ## the README's test command: every package, with a sample of the slow cases
 	go test $(P)
 
 race:                ## the short tests under the race detector
 	go test -race -short $(P)
 
-simulate:            ## the cluster simulation with exact replay; FIRST=1 SEEDS=3000 select the seeds
+simulate:            ## the cluster simulation with exact replay; FIRST=1 SEEDS=1000 select the seeds
 	.ci/simulate
 
 fuzz:                ## every fuzzer, for FUZZTIME=20s each
@@ -130,7 +134,18 @@ module:              ## change the module path: make module TO=github.com/you/re
 cross:               ## cross-compile for the platforms that the tests do not cover
 	.ci/cross
 
-ci:                  ## everything that CI's main job runs
+check:               ## before a commit: lint, the tests as an ordinary user, and 100 simulation seeds
+	SEEDS=100 .ci/run lint tests simulation
+
+ci:                  ## everything that CI's main job runs; .ci/run STEP... runs a part
 	.ci/run
 
-.PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' $(MAKEFILE_LIST))
+else
+$(STEPS):
+	@:
+endif
+
+release-check:       ## CI, new seeds, the fuzzers and all slow suites; make release-check STEP... runs a part
+	.ci/run --release $(STEPS)
+
+.PHONY: $(STEPS) $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' $(MAKEFILE_LIST))

@@ -1,6 +1,6 @@
 # CI uses fixed seeds, so that no commit fails by chance. This workflow looks for new failures: it
-# runs the simulation with seeds that it has not used before, and runs every fuzzer. Failing plans
-# and inputs are attached to the run.
+# runs the simulation and the model and crash tests with new seeds, every fuzzer, and the suites that
+# are too slow for CI. Failing plans and inputs are attached to the run.
 name: Nightly
 on:
   schedule:
@@ -17,7 +17,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: make simulate FIRST=$((GITHUB_RUN_NUMBER * 1000000)) SEEDS=20000
+      - run: make release-check new-seeds SEEDS=20000
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
@@ -39,3 +39,12 @@ jobs:
         with:
           name: failing-inputs
           path: "**/testdata/fuzz"
+  suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run suites containers
