@@ -53,7 +53,11 @@ var trackSources = sync.OnceValue(func() error {
 	for _, name := range []string{"GOFLAGS", "CGO_ENABLED", "GOEXPERIMENT"} {
 		os.Getenv(name)
 	}
-	out, err := exec.Command("go", "list", "-deps", "-f", listSources, "redoubt/cmd/...").Output()
+	// A pattern such as redoubt/cmd/... would need modules that the build has not downloaded.
+	list := exec.Command("go", "list", "-deps", "-f", listSources,
+		"redoubt/cmd/fs", "redoubt/cmd/namenode", "redoubt/cmd/datanode")
+	list.Stderr = os.Stderr
+	out, err := list.Output()
 	if err != nil {
 		return fmt.Errorf("testbin: go list: %w", err)
 	}
