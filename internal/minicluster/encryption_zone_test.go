@@ -229,6 +229,7 @@ func fileEncryptionKeyVersion(t *testing.T, cl *client.Client, path string) stri
 // A file keeps its encryption key in every namespace state that can be read or restored, including
 // after restarts.
 func TestFileEncryptionKeysSurviveRestartAndRestore(t *testing.T) {
+	t.Parallel()
 	c, cl, keys := startWithEncryptionZone(t, minicluster.Config{})
 	ctx := t.Context()
 	data := randomBytes(3001)

@@ -82,6 +82,7 @@ func eventually(t *testing.T, ok func() bool, what string) {
 // with both. The DataNodes obey the newer NameNode, so the older one can no longer change or delete
 // anything, and both sides log why. Blocks known only to the older NameNode are kept.
 func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	log1 := new(logBuffer)
 	log2 := new(logBuffer)

@@ -36,6 +36,7 @@ func mustOpenClientAsUser(t *testing.T, c *Cluster, user string) *client.Client 
 // Creating or cancelling a delegation token, once acknowledged, survives each failover and a
 // restart of all NameNodes. The test rolls the master key for each token.
 func TestDelegationTokensSurviveFailover(t *testing.T) {
+	t.Parallel()
 	for _, nameNodes := range []int{1, 3} {
 		ctx := t.Context()
 		c := Start(t, Config{Secure: true, NameNodes: nameNodes, Datanodes: 1, Settings: []string{"hadoop.rpc.protection=privacy", "dfs.namenode.delegation.key.update-interval=1"}})

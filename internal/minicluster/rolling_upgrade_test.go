@@ -27,6 +27,7 @@ func runUpgradeStep(t *testing.T, cl *client.Client, action client.RollingAction
 // A new leader must not log what its followers cannot apply, and the level rises only when no
 // NameNode and no DataNode is old.
 func TestFeatureLevelWaitsForAllServers(t *testing.T) {
+	t.Parallel()
 	ctx, software := t.Context(), feature.Base
 	c := startCluster(t, minicluster.Config{NameNodes: 3, Datanodes: 1, HTTPPort: -1,
 		NameNode: func(cfg *namenode.Config) { cfg.MaxFeatureLevel = software },
@@ -76,6 +77,7 @@ func TestFeatureLevelWaitsForAllServers(t *testing.T) {
 }
 
 func TestUpgradeRollbackRestoresEveryKindOfFile(t *testing.T) {
+	t.Parallel()
 	ctx, rollBack, data := t.Context(), false, randomBytes(5000)
 	c := startCluster(t, minicluster.Config{Datanodes: 5, Racks: 5, NameNode: func(cfg *namenode.Config) {
 		cfg.RollBackUpgrade = rollBack

@@ -74,6 +74,7 @@ func TestBadFlagsAreRejected(t *testing.T) {
 }
 
 func TestRAID5InsideANodeLosesDataWithTheNode(t *testing.T) {
+	long.SkipUnlessEnabled(t)
 	skipIfShort(t)
 	got := runCommand(t.Context(), t, "--scheme", "raid5-node", "--datanodes", "1",
 		"--faults", "node-loss", "--duration", "1ms", "--seed", "7")

@@ -78,12 +78,12 @@ var wantOverhead = map[result.Scheme]float64{result.None: 1, result.Two: 2, resu
 var wantReplicas = map[result.Scheme][2]float64{result.None: {1, 1}, result.Three: {3, 3}, result.RS32: {3, 12}, result.RS63: {4, 16}}
 
 // faultsToInject returns the faults for TestSchemesSurviveToleratedFaults. Each takes seconds of
-// real time, so the multi-node faults run only when long tests are enabled.
+// real time, so most faults run only when long tests are enabled.
 func faultsToInject() []result.Fault {
 	if long.Enabled() {
 		return result.Faults()
 	}
-	return []result.Fault{result.SlowNode, result.Corruption, result.Disk, result.Node}
+	return []result.Fault{result.Disk, result.Node}
 }
 
 // A benchmark run spends most of its time waiting, so all schemes run concurrently.
@@ -205,12 +205,10 @@ func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 // The disk, nodes and rack chosen to fail must hold data in every round and for every seed, even
 // though with so few blocks most disks are empty.
 func TestFaultInjectionTargetsNodesWithData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestSchemesSurviveToleratedFaults has the same goroutines")
-	}
+	long.SkipUnlessEnabled(t)
 	t.Parallel()
 	var wg sync.WaitGroup
-	for seed := range uint64(long.CaseCount(1, 2)) {
+	for seed := range uint64(2) {
 		c := smallBenchmarkConfig(t)
 		c.Setup.Repeat, c.Setup.Seed = 3, seed
 		c.Setup.DataBytes = 256 << 10
@@ -218,9 +216,6 @@ func TestFaultInjectionTargetsNodesWithData(t *testing.T) {
 		c.Setup.BlockBytes = 64 << 10
 		c.Schemes = []result.Scheme{result.None}
 		c.Faults = []result.Fault{result.Disk, result.Node, result.TwoNodes, result.Rack}
-		if !long.Enabled() {
-			c.Setup.Repeat = 1
-		}
 		wg.Go(func() {
 			r, err := runBenchmark(t.Context(), c)
 			if !assert.NoError(t, err) || !assert.Len(t, r.Rounds, c.Setup.Repeat) {

@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	rounds   = flag.Int("killtest.rounds", 0, "how many times something is killed or pulled; 0: 3 times, or 6 in the long form")
+	rounds   = flag.Int("killtest.rounds", 0, "how many times something is killed or pulled; 0: once, or 6 times in the long form")
 	restarts = flag.Int("killtest.restarts", 0, "how many times fs minicluster is killed; 0: once, or twice in the long form")
 	seed     = flag.Uint64("killtest.seed", 1, "seed of the load and of the victims")
 )
@@ -75,7 +75,7 @@ func TestKillUnderLoad(t *testing.T) {
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, k.admin, 5)
 	k.l = startLoad(t, c, "HOT")
-	for k.round = range cmp.Or(*rounds, long.CaseCount(3, 6)) {
+	for k.round = range cmp.Or(*rounds, long.CaseCount(1, 6)) {
 		k.l.waitForMoreAckedOps(t, 20)
 		k.injectRandomFault()
 	}

@@ -16,15 +16,12 @@ import (
 	"redoubt/internal/test/long"
 )
 
-var raidRounds = flag.Int("killtest.raid", 0, "how many times something is killed while files are under RAID5; 0: once, or twice in the long form")
+var raidRounds = flag.Int("killtest.raid", 0, "how many times something is killed while files are under RAID5; 0: twice, in the long form only")
 
 // TestKillOneNodeWithRAID5 kills one real process at a time under load, also during parity encoding
 // and reconstruction. Every acknowledged byte of the RAID-5 files must stay readable while the
 // process is down. The next kill waits for full redundancy.
 func TestKillOneNodeWithRAID5(t *testing.T) {
-	if !long.Enabled() && *raidRounds == 0 {
-		t.Skip("TestKillOneNodeWithRAID5FilesOnDiskArrays covers this too: set REDOUBT_LONG=1")
-	}
 	runRAID5KillTest(t, func(c *testCluster, id string) string { return c.path(id + "/a") })
 }
 
@@ -37,6 +34,9 @@ func TestKillOneNodeWithRAID5FilesOnDiskArrays(t *testing.T) {
 }
 
 func runRAID5KillTest(t *testing.T, dirs func(c *testCluster, id string) string) {
+	if *raidRounds == 0 {
+		long.SkipUnlessEnabled(t)
+	}
 	setUpKillTest(t)
 	c := startClusterWithSettings(t, 6, dirs, "redoubt.raid.encode.delay=1s", "redoubt.raid.encode.retry.interval=1s",
 		"redoubt.raid.exclusion.period=5s", "dfs.namenode.redundancy.interval.seconds=1s")
@@ -45,7 +45,7 @@ func runRAID5KillTest(t *testing.T, dirs func(c *testCluster, id string) string)
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, k.admin, 6)
 	k.l = startLoad(t, c, "RAID5-2", "RAID5", "HOT")
-	for range cmp.Or(*raidRounds, long.CaseCount(1, 2)) {
+	for range cmp.Or(*raidRounds, 2) {
 		k.l.waitForMoreAckedOps(t, 30)
 		k.waitForParityGroups()
 		k.killAndRestartOneServer()

@@ -12,6 +12,14 @@ import (
 // init time, so that `go test` includes the variable in its cache key.
 func Enabled() bool { return os.Getenv("REDOUBT_LONG") != "" }
 
+// SkipUnlessEnabled skips a slow test unless REDOUBT_LONG is set.
+func SkipUnlessEnabled(t testing.TB) {
+	t.Helper()
+	if !Enabled() {
+		t.Skip("slow: set REDOUBT_LONG=1")
+	}
+}
+
 // CaseCount returns the full case count if REDOUBT_LONG is set, and the reduced one otherwise.
 func CaseCount(reduced, full int) int {
 	if Enabled() {

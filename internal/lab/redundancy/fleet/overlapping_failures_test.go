@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/test/long"
 )
 
 // diskSet is a bit set of disks, for a cluster with at most 64 of them.
@@ -98,6 +99,7 @@ func simulateCluster(m *clusterModel, failures int) hourlyLoss {
 // The calculated data loss rates must agree with a simulation of every disk and redundancy group.
 // Failures are so frequent here that the simulation sees thousands of losses.
 func TestLossRatesAgreeWithSimulation(t *testing.T) {
+	long.SkipUnlessEnabled(t)
 	for _, x := range []struct {
 		layout       result.Layout
 		racks        int

@@ -54,6 +54,7 @@ func fetchReplicasByGroup(t require.TestingT, c *minicluster.Cluster, dir string
 // relaxes its placement rules when too few DataNodes qualify, so a minority of the groups may
 // differ.
 func TestRackSpreadsMatchNameNode(t *testing.T) {
+	long.SkipUnlessEnabled(t)
 	const nodes = 15
 	rackCounts := []int{3, 15}
 	if long.Enabled() {
