@@ -78,12 +78,12 @@ var wantOverhead = map[result.Scheme]float64{result.None: 1, result.Two: 2, resu
 var wantReplicas = map[result.Scheme][2]float64{result.None: {1, 1}, result.Three: {3, 3}, result.RS32: {3, 12}, result.RS63: {4, 16}}
 
 // faultsToInject returns the faults for TestSchemesSurviveToleratedFaults. Each takes seconds of
-// real time, so most faults run only when long tests are enabled.
+// real time, so the multi-node faults run only when long tests are enabled.
 func faultsToInject() []result.Fault {
 	if long.Enabled() {
 		return result.Faults()
 	}
-	return []result.Fault{result.Disk, result.Node}
+	return []result.Fault{result.SlowNode, result.Corruption, result.Disk, result.Node}
 }
 
 // A benchmark run spends most of its time waiting, so all schemes run concurrently.
