@@ -56,8 +56,9 @@ func TestReadDeadlineUnblocksRead(t *testing.T) {
 		var ne net.Error
 		require.ErrorAs(t, err, &ne)
 		require.True(t, ne.Timeout())
-		go func() { _ = cb.SetReadDeadline(time.Now().Add(-1)) }() // a past deadline wakes the blocked Read
 		require.NoError(t, cb.SetReadDeadline(time.Time{}))
+		// Virtual time advances only once Read is blocked. A past deadline must then wake it.
+		time.AfterFunc(time.Second, func() { _ = cb.SetReadDeadline(time.Now().Add(-1)) })
 		_, err = cb.Read(make([]byte, 1))
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 		require.NoError(t, ca.SetWriteDeadline(time.Now().Add(-1)))
