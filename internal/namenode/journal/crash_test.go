@@ -230,11 +230,6 @@ func TestInterruptedFormatIsReported(t *testing.T) {
 	require.ErrorContains(t, err, "name directory /a already holds a namespace", "an interrupted format beside it is no leave")
 	require.NoError(t, Format(mem, []string{"/b"}, cluster, false))
 	require.NotContains(t, listFiles(t, mem, "/b"), "formatting")
-
-	// Older versions wrote no format marker, and wrote VERSION last.
-	require.NoError(t, mem.Remove("/b/current/VERSION"))
-	require.NoError(t, mem.Remove("/b/current/watermark"))
-	require.NoError(t, Format(mem, []string{"/b"}, cluster, false))
 }
 
 // No edit is lost if power fails at any step of a restart, or of the restart after that. The

@@ -107,6 +107,9 @@ func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 			continue
 		}
 		txid, err := w.saveEmergencyImageToDir(d)
+		if err == nil {
+			err = w.restoreMissingWatermark(d)
+		}
 		if err != nil {
 			w.s.opt.Logger.Error("cannot save the namespace", "dir", d.path, "error", err)
 			continue
@@ -127,4 +130,12 @@ func (w *logWriter) saveEmergencyImageToDir(d *nameDir) (dfs.TxID, error) {
 	defer at.snap.Release()
 	_, err := fsimage.Write(w.s.opt.FS, d.cur, w.s.imageInfo(at), at.imageSections(), fsimage.WriteOptions{})
 	return at.txid, err
+}
+
+// restoreMissingWatermark recreates d's watermark file if it was removed. Startup needs it.
+func (w *logWriter) restoreMissingWatermark(d *nameDir) error {
+	if _, err := w.s.opt.FS.Stat(path.Join(d.cur, watermarkFile)); !isMissingWatermark(err) {
+		return err
+	}
+	return createLogWatermarkFile(w.s.opt.FS, d.cur, w.s.cluster, &w.mark)
 }

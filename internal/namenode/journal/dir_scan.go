@@ -164,10 +164,14 @@ func (s *dirScan) newestEpoch() (newest uint64) {
 	return newest
 }
 
-// predatesWatermarkFile reports whether the directory was written by an older version,
-// which kept no watermark file to record how far the log reached.
-func (s *dirScan) predatesWatermarkFile() bool {
-	return s.mark == nil && s.watermarkErr == nil && s.newestEpoch() > 0 && s.dir.role.holdsLog()
+// recordsEndOfLog reports whether the directory shows how far its log reached. The watermark does.
+// If it is corrupt, an in-progress segment at least shows that no later segment is missing.
+func (s *dirScan) recordsEndOfLog() bool {
+	if s.mark != nil {
+		return !s.mark.logElsewhere
+	}
+	n := len(s.segments)
+	return s.watermarkErr != nil && n > 0 && s.segments[n-1].InProgress
 }
 
 func (c *segmentCopy) String() string { return fmt.Sprintf("%s/%s", c.dir.cur, c.Name) }

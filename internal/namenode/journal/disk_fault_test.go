@@ -2,7 +2,6 @@ package journal
 
 import (
 	"errors"
-	"fmt"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -619,45 +618,35 @@ func TestDivergedDirsRequireManualRecovery(t *testing.T) {
 		{"take-/a", "transactions 4 to 9 as recorded in /b", ofA},
 		{"take-/b", "transactions 4 to 6 as recorded in /a", ofB},
 	} {
-		// If old is set, the directories are those of an older version, which wrote no watermark
-		// files.
-		for _, old := range []bool{false, true} {
-			mem := newDivergedDirs(t, 9, false)
-			b := 9
-			if old {
-				require.NoError(t, mem.Remove("/a/current/watermark"))
-				require.NoError(t, mem.Remove("/b/current/watermark"))
-				b = 8 // the last transaction may not have been acknowledged
+		mem := newDivergedDirs(t, 9, false)
+		before := readAllFiles(t, mem, "/a", "/b")
+		for _, dirs := range [][]string{{"/a", "/b"}, {"/b", "/a"}} {
+			_, err := Open(background, testOptions(mem, newListMachine(), dirs...))
+			require.True(t, dfs.Is(err, dfs.Corrupt))
+			require.ErrorContains(t, err, "diverge after transaction 3")
+			require.ErrorContains(t, err, "/a has transactions up to 6")
+			require.ErrorContains(t, err, "/b has transactions up to 9")
+		}
+		rep, err := Inspect(mem, []string{"/a", "/b"})
+		require.NoError(t, err)
+		require.False(t, rep.Recoverable)
+		require.Len(t, rep.Choices, 2)
+		require.Equal(t, before, readAllFiles(t, mem, "/a", "/b"))
+		for _, have := range rep.Choices {
+			if have.ID == c.choice {
+				require.Equal(t, c.loses, have.Loses)
 			}
-			before := readAllFiles(t, mem, "/a", "/b")
-			for _, dirs := range [][]string{{"/a", "/b"}, {"/b", "/a"}} {
-				_, err := Open(background, testOptions(mem, newListMachine(), dirs...))
-				require.True(t, dfs.Is(err, dfs.Corrupt))
-				require.ErrorContains(t, err, "diverge after transaction 3")
-				require.ErrorContains(t, err, "/a has transactions up to 6")
-				require.ErrorContains(t, err, fmt.Sprintf("/b has transactions up to %d", b))
-			}
-			rep, err := Inspect(mem, []string{"/a", "/b"})
-			require.NoError(t, err)
-			require.False(t, rep.Recoverable)
-			require.Len(t, rep.Choices, 2)
-			require.Equal(t, before, readAllFiles(t, mem, "/a", "/b"))
-			for _, have := range rep.Choices {
-				if have.ID == c.choice && !old {
-					require.Equal(t, c.loses, have.Loses)
-				}
-			}
-			require.NoError(t, Recover(mem, []string{"/a", "/b"}, c.choice))
-			m := newListMachine()
-			j := mustOpen(t, testOptions(mem, m, "/a", "/b"))
-			require.Equal(t, c.want, m.list, c.choice)
-			proposeNumberedRecords(t, j, 100, 101)
-			require.NoError(t, j.Close())
-			for _, alone := range []string{"/a", "/b"} {
-				again := newListMachine()
-				require.NoError(t, openAndCloseJournalWithMachine(t, mem, again, alone))
-				require.Equal(t, m, again, "%s, then %s alone", c.choice, alone)
-			}
+		}
+		require.NoError(t, Recover(mem, []string{"/a", "/b"}, c.choice))
+		m := newListMachine()
+		j := mustOpen(t, testOptions(mem, m, "/a", "/b"))
+		require.Equal(t, c.want, m.list, c.choice)
+		proposeNumberedRecords(t, j, 100, 101)
+		require.NoError(t, j.Close())
+		for _, alone := range []string{"/a", "/b"} {
+			again := newListMachine()
+			require.NoError(t, openAndCloseJournalWithMachine(t, mem, again, alone))
+			require.Equal(t, m, again, "%s, then %s alone", c.choice, alone)
 		}
 	}
 }

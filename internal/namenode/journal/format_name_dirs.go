@@ -178,12 +178,7 @@ func (d *nameDir) formatState(fs vfs.FS) (int, error) {
 	if blank || err != nil {
 		return formatNone, err
 	}
-	// A lone fsimage_0 is an interrupted format by an older version, which wrote no format marker.
-	names, err := d.nonHiddenFiles(fs)
-	if len(names) == 1 && names[0] == fsimage.ImageFileName(0) {
-		return formatInterrupted, err
-	}
-	return formatDone, err
+	return formatDone, nil
 }
 
 // nonHiddenFiles returns the names of the directory's files, except hidden temporary ones.

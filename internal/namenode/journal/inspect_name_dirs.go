@@ -142,12 +142,15 @@ func listRepairsForCorruptLog(hist *logHistory, newDryRun func(*logHistory) *rec
 		if len(list) > 0 && list[0].keep >= keep {
 			continue // skip an older fsimage whose replay gets no further
 		}
+		loses := fmt.Sprintf("any transactions after %d", keep)
+		if keep < hist.lastDurable {
+			loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones",
+				keep+1, hist.lastDurable)
+		}
 		list = append([]RecoveryChoice{{
-			ID:   fmt.Sprintf("keep-%d", keep),
-			What: fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it); quarantine everything later", keep, group[0].TxID),
-			Loses: fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones",
-				keep+1, hist.lastDurable),
-			keep: keep, run: r,
+			ID:    fmt.Sprintf("keep-%d", keep),
+			What:  fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it); quarantine everything later", keep, group[0].TxID),
+			Loses: loses, keep: keep, run: r,
 		}}, list...)
 	}
 	return list

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -185,22 +186,30 @@ func (h *logHistory) checkLogDirsConfigured() error {
 	return nil
 }
 
-// checkLogExists returns an error if the name directories were used but now hold only fsimages. The
-// edit log must then have been deleted, with an unknown number of edits.
-func (h *logHistory) checkLogExists() error {
-	var newest dfs.TxID
-	for _, s := range h.all {
-		if s.mark != nil || s.watermarkErr != nil || len(s.segments) > 0 {
-			return nil
-		}
-		if len(s.images) > 0 {
-			newest = max(newest, s.images[0].TxID)
+// checkEndOfLogKnown returns an error unless a directory with every acknowledged transaction also
+// records where the log ends. Without that record, the loss of the last segments goes unnoticed.
+func (h *logHistory) checkEndOfLogKnown() error {
+	var known bool
+	var reach dfs.TxID
+	var errs []error
+	for _, s := range h.scans {
+		if s.recordsEndOfLog() {
+			known, reach = true, max(reach, s.lastDurableTxID(s.newestEpoch()))
 		}
 	}
-	if newest == 0 {
+	var dirs []string
+	for _, s := range h.scans {
+		isAhead := func(c *segmentCopy) bool { return !c.stale && c.lastAcked > reach }
+		if !known || !s.recordsEndOfLog() && slices.ContainsFunc(s.segments, isAhead) {
+			dirs, errs = append(dirs, s.dir.cur), append(errs, s.watermarkErr)
+		}
+	}
+	if len(dirs) == 0 {
 		return nil
 	}
-	return dfs.Errorf(dfs.Corrupt, "journal: there is an image of transaction %d, but neither an edit log nor a watermark in %s: later edits are lost", newest, h.dirPaths())
+	return errors.Join(dfs.Errorf(dfs.Corrupt, "journal: the edit log has no usable watermark in %s, "+
+		"so edits after transaction %d may be missing: restore a complete copy of the name directory",
+		strings.Join(dirs, ", "), h.lastDurable), errors.Join(errs...))
 }
 
 // lastCommonTxID returns the last transaction that all diverged name directories share.

@@ -118,7 +118,6 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	if r.raft.diverged {
 		r.recordLogSupersededByImage()
 	}
-	s.reportDirsWithoutWatermarkFile(scans)
 	s.reclaimSpaceInActiveDirs() // free disk space first, as a full disk may have caused this restart
 	report := func(dir, what string) { s.opt.Logger.Warn("recovery: "+what, "dir", dir) }
 	if err := r.reconcileDirs(scans, report); err != nil {
@@ -168,16 +167,6 @@ func (s *store) checkActiveDirs() error {
 		return errors.Join(errs...)
 	}
 	return nil
-}
-
-// reportDirsWithoutWatermarkFile logs a message for each name directory written by an older
-// release, which did not record how far the edit log reached.
-func (s *store) reportDirsWithoutWatermarkFile(scans []*dirScan) {
-	for _, found := range scans {
-		if found.predatesWatermarkFile() {
-			s.opt.Logger.Info("this directory has no watermark yet, as is normal after an upgrade: the edit log is read to its end, and a watermark is created", "dir", found.dir.path)
-		}
-	}
 }
 
 // adoptRecoveredRaftState stores the Raft state that recovery found. It refuses to open a peer of a

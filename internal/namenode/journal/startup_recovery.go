@@ -62,7 +62,7 @@ func (r *recovery) run() error {
 	if err := r.hist.checkDivergence(); err != nil && !r.dryRun {
 		return err
 	}
-	if err := errors.Join(r.hist.checkLogDirsConfigured(), r.hist.checkLogExists()); err != nil {
+	if err := errors.Join(r.hist.checkLogDirsConfigured(), r.hist.checkEndOfLogKnown()); err != nil {
 		return err
 	}
 	var failures []error

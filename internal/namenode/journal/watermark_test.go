@@ -198,31 +198,67 @@ func TestStartupDetectsLogCutAfterPowerFailure(t *testing.T) {
 	require.NoError(t, j.Close())
 }
 
-// Startup accepts a name directory from an older release, and creates its missing watermark file.
-func TestDirectoryWithoutAWatermarkGetsOne(t *testing.T) {
-	mem, want := newDiskWithCheckpoints(t, "/a")
-	require.NoError(t, mem.Remove("/a/current/watermark"))
-	m := newListMachine()
-	opt := testOptions(mem, m, "/a")
-	var log memoryLog
-	opt.Logger = log.logger()
-	j := mustOpen(t, opt)
-	require.Equal(t, want, m)
-	require.Contains(t, log.String(), "no watermark yet, as is normal after an upgrade")
-	require.NotContains(t, log.String(), "WARN")
+// corruptWatermark makes both slots of the watermark in /a invalid.
+func corruptWatermark(t *testing.T, fs vfs.FS) {
+	corruptByte(t, fs, "/a/current/watermark", 3)
+	corruptByte(t, fs, "/a/current/watermark", watermarkSlotSize+3)
+}
+
+// Without a watermark, nothing shows whether the log is complete. Startup then needs an intact
+// directory or a repair.
+func TestStartupFailsWithoutWatermark(t *testing.T) {
+	const mark, open11 = "/a/current/watermark", "/a/current/edits_inprogress_0000000000000000011"
+	for _, c := range []struct {
+		name    string
+		corrupt bool
+		remove  []string
+		last    uint64
+	}{
+		{"missing", false, []string{mark}, 13},
+		{"missing with the last segment", false, []string{mark, open11}, 10},
+		{"corrupt, and the last segment missing", true, []string{open11}, 10},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			mem, want := newDiskWithCheckpoints(t, "/a", "/b")
+			if c.corrupt {
+				corruptWatermark(t, mem)
+			}
+			for _, name := range c.remove {
+				require.NoError(t, mem.Remove(name))
+			}
+			before := readAllFiles(t, mem, "/a")
+			err := openAndCloseJournalWithMachine(t, mem, newListMachine(), "/a")
+			require.True(t, dfs.Is(err, dfs.Corrupt), "%v", err)
+			require.ErrorContains(t, err, "no usable watermark in /a/current")
+			require.Equal(t, before, readAllFiles(t, mem, "/a"))
+
+			m, both := newListMachine(), cloneDiskAfterKill(mem)
+			require.NoError(t, openAndCloseJournalWithMachine(t, both, m, "/a", "/b"))
+			require.Equal(t, want, m)
+			require.NoError(t, openAndCloseJournalWithMachine(t, both, newListMachine(), "/a"))
+
+			require.NoError(t, Recover(mem, []string{"/a"}, fmt.Sprint("keep-", c.last)))
+			m = newListMachine()
+			require.NoError(t, openAndCloseJournalWithMachine(t, mem, m, "/a"))
+			require.Equal(t, numbersUpTo(c.last), m.list)
+		})
+	}
+}
+
+// A directory that was dropped earlier does not show where the log of another one ends.
+func TestWatermarkOfOutdatedDirectoryIsNotEnough(t *testing.T) {
+	mem, _ := newDiskWithCheckpoints(t, "/a", "/b")
+	j := mustOpen(t, testOptions(mem, newListMachine(), "/a"))
+	proposeNumberedRecords(t, j, 14, 16)
 	require.NoError(t, j.Close())
-	w, err := readLogWatermarkFile(mem, "/a/current", cluster)
-	require.NoError(t, err)
-	require.EqualValues(t, 13, w.durable)
-	require.Len(t, w.starts, 2, "the start before shows in the log")
+	require.NoError(t, mem.Remove("/a/current/watermark"))
+	err := openAndCloseJournalWithMachine(t, mem, newListMachine(), "/a", "/b")
+	require.ErrorContains(t, err, "no usable watermark in /a/current,")
 }
 
 func TestCorruptWatermarkIsQuarantined(t *testing.T) {
 	for what, corrupt := range map[string]func(mem *vfs.Mem){
-		"both slots": func(mem *vfs.Mem) {
-			corruptByte(t, mem, "/a/current/watermark", 3)
-			corruptByte(t, mem, "/a/current/watermark", watermarkSlotSize+3)
-		},
+		"both slots": func(mem *vfs.Mem) { corruptWatermark(t, mem) },
 		"directory": func(mem *vfs.Mem) {
 			require.NoError(t, mem.Remove("/a/current/watermark"))
 			require.NoError(t, mem.MkdirAll("/a/current/watermark"))
@@ -331,7 +367,7 @@ func TestWatermarkIsSyncedWhenBusyOrIdle(t *testing.T) {
 }
 
 // Startup fails if a used name directory has only its fsimages left, and Recover can then continue
-// from the image. A freshly formatted directory, which has no log either, starts normally.
+// from the image. Even the first image needs a watermark, as it may have had a log after it.
 func TestStartupFailsWithImagesButNoLog(t *testing.T) {
 	fs := newFormattedFS(t, "/a")
 	opt := testOptions(fs, newListMachine(), "/a")
@@ -346,7 +382,7 @@ func TestStartupFailsWithImagesButNoLog(t *testing.T) {
 	}
 	before := listFiles(t, fs, "/a")
 	_, err := Open(background, testOptions(fs, newListMachine(), "/a"))
-	require.ErrorContains(t, err, "neither an edit log nor a watermark")
+	require.ErrorContains(t, err, "no usable watermark")
 	require.Equal(t, before, listFiles(t, fs, "/a"))
 	rep, err := Inspect(fs, []string{"/a"})
 	require.NoError(t, err)
@@ -360,7 +396,8 @@ func TestStartupFailsWithImagesButNoLog(t *testing.T) {
 
 	fresh := newFormattedFS(t, "/a")
 	require.NoError(t, fresh.Remove("/a/current/"+watermarkFile))
-	require.NoError(t, mustOpen(t, testOptions(fresh, newListMachine(), "/a")).Close())
+	_, err = Open(background, testOptions(fresh, newListMachine(), "/a"))
+	require.ErrorContains(t, err, "no usable watermark")
 }
 
 // DurableTxID returns the last transaction on disk, which may not be applied yet.
