@@ -385,7 +385,10 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	if isNew {
 		return d.finishCopy(fs)
 	}
-	return nil
+	if current, err := d.hasEditsVersion(fs); current || err != nil {
+		return err
+	}
+	return d.writeVersionFile(fs, s.cluster)
 }
 
 // copyImages copies the images that d is missing.

@@ -94,6 +94,10 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 	newDryRun := func(h *logHistory) *recovery {
 		return &recovery{ctx: context.Background(), fs: fs, lock: new(sync.Mutex), cluster: cluster, hist: h, dryRun: true}
 	}
+	if err := hist.checkEditsVersion(hist.newestHardState() != nil); err != nil {
+		rep.Problem = err.Error()
+		return rep, nil
+	}
 	err := hist.checkDivergence()
 	if err != nil {
 		rep.Choices = listRepairsForDivergedLogs(hist, newDryRun)

@@ -19,6 +19,10 @@ import (
 // LayoutVersion is the version of the name directory layout that this package reads and writes.
 const LayoutVersion = 1
 
+// editsVersionLine is the line of a VERSION file that says that this program can replay the edit
+// log. Releases before 0.3.0 did not write it, and applied some edits differently.
+const editsVersionLine = "editsVersion=2\n"
+
 const (
 	currentDir         = "current"
 	versionFile        = "VERSION"
@@ -147,6 +151,7 @@ func (e *ClusterMismatchError) Error() string {
 func encodeVersionFile(c dfs.ClusterInfo) []byte {
 	b := fmt.Appendf(nil, "namespaceID=%d\nclusterID=%s\ncTime=%d\nstorageType=NAME_NODE\nblockpoolID=%s\nlayoutVersion=%d\n",
 		c.NamespaceID, c.ClusterID, c.CTime, c.PoolID, LayoutVersion)
+	b = append(b, editsVersionLine...)
 	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, dfs.Castagnoli))
 }
 
@@ -219,6 +224,12 @@ func (d *nameDir) readVersionFile(fs vfs.FS) (dfs.ClusterInfo, error) {
 		return c, fmt.Errorf("journal: %s: %w", name, err)
 	}
 	return c, nil
+}
+
+// hasEditsVersion reports whether the directory's VERSION file has editsVersionLine.
+func (d *nameDir) hasEditsVersion(fs vfs.FS) (bool, error) {
+	b, err := vfs.ReadFile(fs, path.Join(d.cur, versionFile), maxVersionFileSize)
+	return strings.Contains(string(b), "\n"+editsVersionLine), err
 }
 
 func (d *nameDir) writeVersionFile(fs vfs.FS, c dfs.ClusterInfo) error {

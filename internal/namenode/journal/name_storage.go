@@ -109,6 +109,9 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 		cluster: s.cluster, hist: newLogHistory(scans), raft: raftRecovery{isPeer: s.raft.enabled},
 		progress: s.opt.Progress,
 	}
+	if err := r.hist.checkEditsVersion(s.raft.enabled); err != nil {
+		return err
+	}
 	if err := r.run(); err != nil {
 		return err
 	}

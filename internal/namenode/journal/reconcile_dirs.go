@@ -211,6 +211,9 @@ func (r *recovery) copyMissingImageAndSegments(s *dirScan, report func(dir, what
 	if s.blank {
 		return dir.finishCopy(r.fs)
 	}
+	if s.outdated {
+		return dir.writeVersionFile(r.fs, r.cluster)
+	}
 	return nil
 }
 
