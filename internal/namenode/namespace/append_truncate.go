@@ -189,12 +189,32 @@ func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
 	if s.tree.Counters().NextBlock > inode.MaxBlockID || s.tree.Counters().NextGenStamp > inode.MaxGenStamp {
 		return 0, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
 	}
-	if err := s.rejectTruncateInParityGroup(i, o.Length); err != nil || !s.tree.HasStorageTypeQuotas() {
-		return i, err
+	if err := s.rejectTruncateInParityGroup(i, o.Length); err != nil {
+		return 0, err
 	}
-	// Space quotas are not checked, because older edit logs contain truncates that exceeded a
-	// quota.
-	return i, s.tree.VerifyQuota(s.tree.InodeAt(i).Parent(), inode.QuotaDelta{Types: s.tree.StorageTypeUsageOfFileGrowth(i, s.tree.TruncateQuotaDelta(i, o.Length))}, 0)
+	return i, s.tree.VerifyQuotaForFileGrowth(i, s.computeTruncateGrowth(i, o.Length))
+}
+
+// computeTruncateGrowth returns by how much a truncate raises the quota usage of one replica of a
+// file. A block that is cut counts at full size until it is recovered, and a block that a snapshot
+// needs is not freed.
+func (s *State) computeTruncateGrowth(slot uint32, length int64) (growth int64) {
+	end := int64(0)
+	s.tree.WalkBlocks(slot, func(ref uint32) bool {
+		b, start := s.tree.BlockAt(ref), end
+		end += b.Size()
+		if end <= length {
+			return true
+		}
+		if start < length {
+			growth = s.tree.InodeAt(slot).BlockSize()
+		}
+		if !s.history.anySnapshotNeedsBlock(slot, b.ID(), start) {
+			growth -= b.Size()
+		}
+		return growth > 0
+	})
+	return max(growth, 0)
 }
 
 // TruncateSplitsSnapshotBlock reports whether truncating the file to the given length would cut

@@ -63,3 +63,39 @@ func TestDiffReportsQuotaChanges(t *testing.T) {
 func TestGoldenImageWithSnapshotQuotas(t *testing.T) {
 	checkGoldenImageLoads(t, goldenQuotas, buildQuotaSnapshotState(t))
 }
+
+func TestTruncateRespectsSpaceQuota(t *testing.T) {
+	const block = 1 << 20
+	for _, c := range []struct {
+		name         string
+		size, length int64
+		snapshot     bool
+		growth       int64
+	}{
+		{"inside a short block", 100, 50, false, block - 100},
+		{"later blocks are freed", 2*block + 100, block + 50, false, 0},
+		{"a snapshot keeps the block", block, 50, true, block},
+		{"a snapshot keeps later blocks", 3 * block, 50, true, block},
+		{"at a block boundary", 3 * block, block, true, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			h := newTestNamespace(t)
+			h.mkdir("/d")
+			dir, file := h.inodeID("/d"), h.writeFile("/d/f", c.size)
+			if c.snapshot {
+				h.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: dir})
+				h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dir, Name: "s"})
+			}
+			replication := int64(h.s.tree.InodeAt(h.s.tree.LookupLiveInode(file)).Replication())
+			needed := (c.size + c.growth) * replication
+			truncate := &op.Truncate{File: file, Length: c.length, Holder: "w"}
+			h.mustApply(&op.SetAttr{Target: dir, Mask: op.AttrDSQuota, DSQuota: needed - 1})
+			if c.growth > 0 {
+				_, err := h.apply(truncate)
+				require.True(t, dfs.Is(err, dfs.DSQuotaExceeded), "%v", err)
+				h.mustApply(&op.SetAttr{Target: dir, Mask: op.AttrDSQuota, DSQuota: needed})
+			}
+			h.mustApply(truncate)
+		})
+	}
+}

@@ -260,24 +260,6 @@ func (e Editor) UnlinkAllBlocks() (all []uint32) {
 	return all
 }
 
-// TruncateQuotaDelta returns the change in one replica's quota usage if a file is truncated to
-// length. It can be positive: a partly truncated block counts at full size until it is recovered.
-func (tr *Tree) TruncateQuotaDelta(slot uint32, length int64) (deltaBytes int64) {
-	in := tr.inodes.At(slot)
-	end := int64(0)
-	tr.WalkBlocks(slot, func(ref uint32) bool {
-		start := end
-		end += tr.BlockAt(ref).Size()
-		if start < length && length < end {
-			deltaBytes = start + in.BlockSize()
-		} else if end == length {
-			deltaBytes = end
-		}
-		return end < length
-	})
-	return deltaBytes - in.Size()
-}
-
 // TruncateBlocks removes all but the first keep blocks from the file and returns them. The caller
 // must pass each of them to LinkBlocks or FreeBlock.
 //
