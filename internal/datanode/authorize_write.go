@@ -97,9 +97,6 @@ func (dn *DataNode) askNameNodesToAuthorizeWrite(ctx context.Context, req *contr
 			return reply.MaxLength, nil
 		case dfs.Is(err, dfs.Permission):
 			return 0, err
-		case dfs.Is(err, dfs.NoSuchMethod) && s.epochIfNameNodeActive() != 0:
-			// An older NameNode release lacks this RPC, so allow the write.
-			return 0, nil
 		}
 		errs = append(errs, err)
 	}
