@@ -339,7 +339,6 @@ func startDataNodeOnListener(t testing.TB, cfg Config, transfer net.Listener) *t
 	require.NoError(t, err)
 	n := &testDataNode{DataNode: dn, cfg: cfg, transfer: transfer, rpc: &hadooprpc.Server{}}
 	n.fs, _ = cfg.FS.(*vfs.Mem)
-	control.HandleDataNodeProtocol(n.rpc, dn)
 	datanoderpc.HandleInterDatanodeProtocol(n.rpc, dn)
 	n.wg.Go(func() { _ = n.rpc.Serve(rpc) })
 	t.Cleanup(func() { require.NoError(t, n.Close()) })

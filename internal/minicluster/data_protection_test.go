@@ -11,7 +11,6 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
-	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -95,7 +94,7 @@ func TestBlockTokenAllowsOnlyLimitedRPCs(t *testing.T) {
 	assert.ErrorContains(t, call(hadooprpc.Credentials{Login: login}, clients, length, b.ID), "No block token was sent")
 	assert.ErrorContains(t, call(hadooprpc.Credentials{Token: &dfs.Token{Identifier: b.Token.Identifier}}, clients, length, b.ID), "Mismatched response")
 	for method, protocol := range map[string]string{"shutdownDatanode": clients, "getDatanodeInfo": clients, "startReconfiguration": clients,
-		"initReplicaRecovery": hdfspb.InterDatanodeProtocol, "initRecovery": control.DataNodeProtocol} {
+		"initReplicaRecovery": hdfspb.InterDatanodeProtocol} {
 		assert.ErrorContains(t, call(byToken, protocol, method, b.ID), "A block token allows only", method)
 	}
 	require.NoError(t, w.Close())

@@ -3,6 +3,7 @@ package minicluster
 import (
 	"errors"
 	"io/fs"
+	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,6 +11,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/datanoderpc"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -128,7 +130,12 @@ func TestDataNodeProtocolsRejectOtherPrincipals(t *testing.T) {
 		_, err = names.Handshake(ctx, &control.HandshakeRequest{})
 		require.ErrorContains(t, err, refusal)
 	}
-	data := control.NewDataNodeClient(control.ClientConfig{Addr: c.DataNode(0).RPCAddr().String(), Auth: &hadooprpc.Credentials{Login: login}})
+	addr := netip.MustParseAddrPort(c.DataNode(0).RPCAddr().String())
+	data := &datanoderpc.Peer{
+		User:   c.User(),
+		Auth:   &hadooprpc.Credentials{Login: login},
+		Target: dfs.Target{Node: dfs.DatanodeID{IP: addr.Addr().String(), IPCPort: addr.Port()}},
+	}
 	defer data.Close()
 	_, err = data.InitRecovery(ctx, &control.InitRecoveryRequest{})
 	require.ErrorContains(t, err, refusal)

@@ -48,7 +48,6 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 		IsPriority: authorize.ReservedConnectionPredicate(hdfspb.ClientDatanodeProtocol, ""),
 		Auth:       cfg.Security.RPCAuthConfig(p.lookupBlockTokenOwner), Authorize: restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups))}
 	p.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, p.restrictBlockTokenMethods(p.clientDatanodeMethods(s.reconfig)))
-	control.HandleDataNodeProtocol(p.srv, dn)
 	datanoderpc.HandleInterDatanodeProtocol(p.srv, dn)
 	control.HandleArrayProtocol(p.srv, dn)
 	return p

@@ -31,7 +31,6 @@ var policyKeys = map[string]string{
 	hdfspb.InterDatanodeProtocol:              "security.inter.datanode.protocol.acl",
 	hdfspb.DatanodeLifelineProtocol:           "security.datanode.lifeline.protocol.acl",
 	control.NameNodeProtocol:                  "security.datanode.protocol.acl",
-	control.DataNodeProtocol:                  "security.inter.datanode.protocol.acl",
 	control.AdminProtocol:                     "security.client.protocol.acl",
 	control.ArrayProtocol:                     "security.client.datanode.protocol.acl",
 }
@@ -138,7 +137,7 @@ func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, protocol stri
 // IsDataNodeProtocol reports whether protocol is used only by DataNodes.
 func IsDataNodeProtocol(protocol string) bool {
 	switch protocol {
-	case hdfspb.DatanodeProtocol, hdfspb.DatanodeLifelineProtocol, hdfspb.InterDatanodeProtocol, control.NameNodeProtocol, control.DataNodeProtocol:
+	case hdfspb.DatanodeProtocol, hdfspb.DatanodeLifelineProtocol, hdfspb.InterDatanodeProtocol, control.NameNodeProtocol:
 		return true
 	}
 	return false

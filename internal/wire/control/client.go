@@ -245,25 +245,4 @@ func (c *NameNodeClient) ReconstructionSources(ctx context.Context, req *Sources
 	return callRPC[SourcesReply](ctx, c.client, "sources", req)
 }
 
-// DataNodeClient is a client of DataNodeProtocol. It reconnects like NameNodeClient.
-type DataNodeClient struct{ *client }
-
-// NewDataNodeClient returns a client that connects on first use.
-func NewDataNodeClient(cfg ClientConfig) *DataNodeClient {
-	return &DataNodeClient{newClient(cfg, DataNodeProtocol)}
-}
-
-// InitRecovery starts a block recovery: it stops the replica's writer and returns the replica.
-func (c *DataNodeClient) InitRecovery(ctx context.Context, req *InitRecoveryRequest) (*dfs.Replica, error) {
-	return callRPC[dfs.Replica](ctx, c.client, "initRecovery", req)
-}
-
-// UpdateReplica truncates a replica under recovery, sets its generation stamp and finalizes it.
-func (c *DataNodeClient) UpdateReplica(ctx context.Context, req *UpdateReplicaRequest) (*UpdateReplicaReply, error) {
-	return callRPC[UpdateReplicaReply](ctx, c.client, "updateReplica", req)
-}
-
-var (
-	_ NameNode = (*NameNodeClient)(nil)
-	_ DataNode = (*DataNodeClient)(nil)
-)
+var _ NameNode = (*NameNodeClient)(nil)

@@ -67,21 +67,14 @@ func (s *fakeControlService) AuthorizeWrite(ctx context.Context, r *AuthorizeWri
 func (s *fakeControlService) ReconstructionSources(ctx context.Context, r *SourcesRequest) (*SourcesReply, error) {
 	return &SourcesReply{Block: r.Block, Sum: dfs.BlockSum{CRC: 9, HasCRC: true}, Sources: []dfs.BlockSource{{Block: r.Block, Targets: []dfs.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
 }
-func (s *fakeControlService) InitRecovery(ctx context.Context, r *InitRecoveryRequest) (*dfs.Replica, error) {
-	return &dfs.Replica{Block: r.Block, State: dfs.ReplicaRWR}, s.recordRequest(ctx, r)
-}
-func (s *fakeControlService) UpdateReplica(ctx context.Context, r *UpdateReplicaRequest) (*UpdateReplicaReply, error) {
-	return &UpdateReplicaReply{Storage: "DS-1"}, s.recordRequest(ctx, r)
-}
 
-// startFakeControlServer serves the NameNode and DataNode control protocols on addr. It returns the
-// bound address and a function that stops the server.
+// startFakeControlServer serves NameNodeProtocol on addr. It returns the bound address and a
+// function that stops the server.
 func startFakeControlServer(t *testing.T, e *fakeControlService, addr string) (string, func()) {
 	l, err := net.Listen("tcp", addr)
 	require.NoError(t, err)
 	srv := &hadooprpc.Server{}
 	HandleNameNodeProtocol(srv, e)
-	HandleDataNodeProtocol(srv, e)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -101,8 +94,6 @@ func TestEveryRPCRoundTrips(t *testing.T) {
 	defer stop()
 	nn := NewNameNodeClient(ClientConfig{Addr: addr})
 	defer nn.Close()
-	dn := NewDataNodeClient(ClientConfig{Addr: addr})
-	defer dn.Close()
 	ctx := t.Context()
 	block := dfs.Block{ID: 1, GenStamp: 2, Length: 3}
 	node := dfs.DatanodeID{UUID: "u", IP: "10.0.0.1", XferPort: 9866}
@@ -125,8 +116,6 @@ func TestEveryRPCRoundTrips(t *testing.T) {
 		{&dfs.ReconstructionResult{UUID: "u", PoolID: "p", Block: block, Storage: "DS", CRC: 1 << 31, Err: "e",
 			Members: []dfs.ParityMember{{Block: block, CRC: 1<<32 - 1, Checksum: dfs.ChecksumCRC32, BytesPer: 512, Departed: true}}}, nil},
 		{&SourcesRequest{UUID: "u", PoolID: "p", Block: block}, nil},
-		{&InitRecoveryRequest{PoolID: "p", Block: block, RecoveryID: 9}, nil},
-		{&UpdateReplicaRequest{PoolID: "p", Block: block, NewLength: 5}, nil},
 	} {
 		var err error
 		switch r := c.req.(type) {
@@ -150,14 +139,6 @@ func TestEveryRPCRoundTrips(t *testing.T) {
 			var reply *SourcesReply
 			reply, err = nn.ReconstructionSources(ctx, r)
 			require.Equal(t, &SourcesReply{Block: block, Sum: dfs.BlockSum{CRC: 9, HasCRC: true}, Sources: []dfs.BlockSource{{Block: block, Targets: []dfs.Target{{Storage: "s"}}}}}, reply)
-		case *InitRecoveryRequest:
-			var reply *dfs.Replica
-			reply, err = dn.InitRecovery(ctx, r)
-			require.Equal(t, &dfs.Replica{Block: block, State: dfs.ReplicaRWR}, reply)
-		case *UpdateReplicaRequest:
-			var reply *UpdateReplicaReply
-			reply, err = dn.UpdateReplica(ctx, r)
-			require.Equal(t, "DS-1", reply.Storage)
 		}
 		require.NoError(t, err)
 		require.Equal(t, c.req, e.got)

@@ -12,10 +12,9 @@ import (
 	"redoubt/internal/wire/token"
 )
 
-// The protocol names and version in the RPC header.
+// The protocol name and version in the RPC header.
 const (
 	NameNodeProtocol = "redoubt.NameNodeControl"
-	DataNodeProtocol = "redoubt.DataNodeControl"
 	ProtocolVersion  = 1
 )
 
@@ -56,6 +55,7 @@ type NameNode interface {
 }
 
 // DataNode is the service that the primary of a block recovery calls on the other DataNodes.
+// It is served as HDFS's InterDatanodeProtocol.
 type DataNode interface {
 	// InitRecovery stops any write to a replica and returns the replica's state, or
 	// dfs.ReplicaNotFound. RecoveryID must exceed the replica's generation stamp and all earlier

@@ -40,20 +40,6 @@ func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
 	}))
 }
 
-// HandleDataNodeProtocol makes srv serve DataNodeProtocol with dn.
-func HandleDataNodeProtocol(srv *hadooprpc.Server, dn DataNode) {
-	srv.Handle(DataNodeProtocol, ProtocolVersion, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
-		switch c.Method {
-		case "initRecovery":
-			serveCallOnWorker(c, dn.InitRecovery)
-		case "updateReplica":
-			serveCallOnWorker(c, dn.UpdateReplica)
-		default:
-			c.FailNoSuchMethod()
-		}
-	}))
-}
-
 // emptyReply is the response of a call without a result.
 type emptyReply struct{}
 
