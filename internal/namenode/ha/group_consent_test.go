@@ -14,6 +14,7 @@ func TestNewGroupNeedsConsentOfAMajority(t *testing.T) {
 	responses := map[rune]peerResponse{
 		'y': {controlResponse: controlResponse{Blank: true, Promised: "nn1"}},
 		'n': {controlResponse: controlResponse{Blank: true, Promised: "nn2"}},
+		'b': {controlResponse: controlResponse{Blank: true}},
 		'f': {controlResponse: controlResponse{Founder: true}},
 		'm': {}, // a member of a group
 		'?': {err: context.DeadlineExceeded},
@@ -23,6 +24,7 @@ func TestNewGroupNeedsConsentOfAMajority(t *testing.T) {
 	for peers, want := range map[string]bool{
 		"y?": true, "yy?": true, "--": true,
 		"?": false, "y??": false, "n?": false, "-?": false, "-d": false, "yf": false, "ym": false,
+		"b?": false, "bb": false,
 	} {
 		var replies []peerResponse
 		for _, peer := range peers {

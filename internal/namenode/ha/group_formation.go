@@ -216,13 +216,13 @@ func (n *Node) checkConsentToStartGroup(replies []peerResponse, leftOldGroup boo
 			missing = append(missing, r.name+" does not respond at "+n.opt.Peers[r.name])
 		case !r.Blank && !r.Founder:
 			members = append(members, r.name)
-		case r.Promised == n.opt.Name, r.Blank && r.Promised == "":
-			// An unformatted peer of an older version cannot consent to a new Raft group, so assume
-			// that it does.
+		case r.Promised == n.opt.Name:
 			promises++
 			journalAgrees = journalAgrees || r.name == n.opt.Journal
 		case r.Founder:
 			rivals = append(rivals, r.name)
+		case r.Promised == "": // this node did not ask, as it has promised another peer itself
+			missing = append(missing, r.name+" has not consented yet")
 		default:
 			missing = append(missing, r.name+" waits for "+r.Promised)
 		}

@@ -70,11 +70,6 @@ func (n *Node) requestMembership() (bool, error) {
 	q.Voter = slices.ContainsFunc(servers, func(s raft.Server) bool {
 		return s.ID == n.id && s.Suffrage == raft.Voter
 	})
-	// Older versions promoted a peer before it had caught up. Such a peer is a voter already, so
-	// let it vote.
-	if p.State == stateJoining && q.Voter {
-		return false, n.stable.updateHardState(func(p *hardState) { p.State = "" })
-	}
 	if p.State == "" {
 		q.Applied = n.rep.AppliedPosition().Index
 	}
