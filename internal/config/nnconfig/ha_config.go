@@ -54,7 +54,6 @@ func HAOptions(c *config.Conf, log *slog.Logger) (*ha.Options, error) {
 	if host, _, _ := net.SplitHostPort(opt.Addr); len(opt.Secret) == 0 && opt.Authenticate == nil && !net.ParseIP(host).IsLoopback() {
 		opt.Secret = derivedRaftSecret(c)
 		if opt.Secret != nil {
-			opt.OldSecret = legacyDerivedRaftSecret(c)
 			log.Warn("redoubt.ha.secret.file is not set: any host that knows the nameservice can join the Raft group, as with Hadoop's JournalNodes", "address", opt.Addr)
 			return opt, opt.Validate()
 		}

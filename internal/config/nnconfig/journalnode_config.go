@@ -104,15 +104,6 @@ func derivedRaftSecret(c *config.Conf) []byte {
 	return sum[:]
 }
 
-// legacyDerivedRaftSecret returns the Raft peers' default secret as earlier releases compute it.
-// See derivedRaftSecret.
-func legacyDerivedRaftSecret(c *config.Conf) []byte {
-	list := journalNodeAddrs(c)
-	slices.Sort(list)
-	sum := sha256.Sum256([]byte(c.HAIdentity().Service + " " + strings.Join(list, " ")))
-	return sum[:]
-}
-
 // IdleJournalNodeConfig returns nil if the local JournalNode is a Raft voter. Otherwise the
 // JournalNode is not needed, and the result configures it to run idle.
 func IdleJournalNodeConfig(c *config.Conf) (*server.IdleJournalNode, error) {

@@ -1,7 +1,6 @@
 package nnconfig_test
 
 import (
-	"crypto/sha256"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -63,8 +62,6 @@ func TestRaftSecretIgnoresJournalNodeList(t *testing.T) {
 		require.NoError(t, err)
 		require.NotEmpty(t, g.Secret)
 		secrets = append(secrets, g.Secret)
-		old := sha256.Sum256([]byte("ns1 198.51.100.3:8485 198.51.100.4:8485 " + third + ":8485"))
-		require.Equal(t, old[:], g.OldSecret, "earlier versions use this one")
 	}
 	require.Equal(t, secrets[0], secrets[1])
 }

@@ -49,30 +49,6 @@ func TestPeerWithWrongSecretOrClusterIsRefused(t *testing.T) {
 	})
 }
 
-// While the shared secret is being changed, peers that have both the new and the old secret can
-// communicate with peers that have only the old one.
-func TestPeersWithOldSecretInteroperate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newTestGroup(t, 3)
-		r.secret = []byte("made from the list of JournalNodes")
-		r.startAllPeers()
-		r.oldSecret = r.secret
-		r.secret = []byte("made from the name service")
-		for i, m := range r.peers {
-			r.killPeer(m, simnet.Reset)
-			require.NoError(t, r.startPeer(m))
-			r.writeNumberedEntries(i+1, i+1)
-			require.Equal(t, numberedEntries(1, i+1), r.waitForPeersToConverge())
-		}
-		r.oldSecret = []byte("made from another list")
-		r.killPeer(r.peers[0], simnet.Reset)
-		require.NoError(t, r.startPeer(r.peers[0]))
-		r.proposeUntilCommitted("word 4")
-		require.Equal(t, numberedEntries(1, 4), r.waitForPeersToConverge())
-		r.close()
-	})
-}
-
 // Node.Members reports how far each peer's clock is from the local one.
 func TestMembersReportClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -129,7 +129,6 @@ type testGroup struct {
 	t               testing.TB
 	net             *simnet.Network
 	secret          []byte
-	oldSecret       []byte
 	electionTimeout time.Duration // passed as Options.ElectionTimeout
 	log             *slog.Logger
 	journal         string // name of the JournalNode, passed as Options.Journal
@@ -161,7 +160,7 @@ func (g *testGroup) peerOptions(m *testPeer) ha.Options {
 	for _, o := range g.peers {
 		peers[o.name] = o.addr
 	}
-	opt := ha.Options{Name: m.name, Addr: m.addr, Peers: peers, ElectionTimeout: g.electionTimeout, Secret: g.secret, OldSecret: g.oldSecret, Journal: g.journal, Logger: g.log, ClockOffset: func() time.Duration { return m.clockOffset },
+	opt := ha.Options{Name: m.name, Addr: m.addr, Peers: peers, ElectionTimeout: g.electionTimeout, Secret: g.secret, Journal: g.journal, Logger: g.log, ClockOffset: func() time.Duration { return m.clockOffset },
 		Net: ha.Network{Listen: m.host.Listen, Dial: m.host.Dial}}
 	if os.Getenv("HA_LOG") != "" {
 		opt.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("member", m.name)

@@ -36,8 +36,6 @@ type Options struct {
 	// TLS configures mutual TLS with the operator's certificates. If it is nil, a certificate is
 	// generated.
 	TLS *tls.Config
-	// OldSecret, if set, is used with peers that do not have Secret yet, during a rolling upgrade.
-	OldSecret []byte
 	// Authenticate, if set, is used instead of Secret, for example for Kerberos. It gets an
 	// encrypted connection and the TLS channel binding, which only the two ends know. A
 	// dfs.Authentication error means that the other end is not a peer.

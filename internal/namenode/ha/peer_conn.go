@@ -144,7 +144,7 @@ func (n *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
 		return
 	}
 	_ = conn.SetDeadline(time.Now().Add(4 * n.opt.ElectionTimeout))
-	secure, err := n.encryptAndAuthenticate(conn, false, nil)
+	secure, err := n.encryptAndAuthenticate(conn, false)
 	var g handshake
 	if err == nil {
 		err = readJSONFrame(secure, &g)
@@ -190,8 +190,8 @@ func isPeerDisconnect(err error) bool {
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.As(err, &netErr) && netErr.Timeout()
 }
 
-// encryptAndAuthenticate secures conn with TLS. A client authenticates with the given secret.
-func (n *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool, secret []byte) (net.Conn, error) {
+// encryptAndAuthenticate secures conn with TLS.
+func (n *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool) (net.Conn, error) {
 	if n.tls == nil {
 		return conn, nil
 	}
@@ -212,13 +212,13 @@ func (n *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool, secre
 	if !n.opt.authenticatesPeers() {
 		return t, nil
 	}
-	return t, n.authenticate(t, isClient, secret)
+	return t, n.authenticate(t, isClient)
 }
 
 // authenticate verifies that both ends of t know the shared secret, without revealing it. Each end
 // sends an HMAC of its role (client or server) and the TLS channel binding, which prevents relay
 // and reflection attacks.
-func (n *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) error {
+func (n *peerNetwork) authenticate(t *tls.Conn, isClient bool) error {
 	state := t.ConnectionState()
 	binding, err := state.ExportKeyingMaterial("EXPORTER-redoubt-members", nil, 32)
 	if err != nil {
@@ -230,14 +230,14 @@ func (n *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) er
 		}
 		return err
 	}
-	sign := func(secret []byte, who string) []byte {
-		mac := hmac.New(sha256.New, secret)
+	sign := func(who string) []byte {
+		mac := hmac.New(sha256.New, n.opt.Secret)
 		mac.Write([]byte(who))
 		mac.Write(binding)
 		return mac.Sum(nil)
 	}
 	if isClient {
-		if _, err := t.Write(sign(secret, "client")); err != nil {
+		if _, err := t.Write(sign("client")); err != nil {
 			return fmt.Errorf("ha: %w", err)
 		}
 	}
@@ -246,44 +246,33 @@ func (n *peerNetwork) authenticate(t *tls.Conn, isClient bool, secret []byte) er
 		return fmt.Errorf("ha: the connection ended before the peer authenticated with the shared secret: %w", err)
 	}
 	peer := "server"
-	// The server accepts the current or the old secret, and responds with the one that the client
-	// used.
 	if !isClient {
 		peer = "client"
-		secret = n.opt.Secret
-		if len(n.opt.OldSecret) > 0 && hmac.Equal(got, sign(n.opt.OldSecret, peer)) {
-			secret = n.opt.OldSecret
-		}
-		if _, err := t.Write(sign(secret, "server")); err != nil {
+		if _, err := t.Write(sign("server")); err != nil {
 			return fmt.Errorf("ha: %w", err)
 		}
 	}
-	if !hmac.Equal(got, sign(secret, peer)) {
-		return errOtherSecret
+	if !hmac.Equal(got, sign(peer)) {
+		return &foreignPeerError{"the peer has a different shared secret"}
 	}
 	return nil
 }
-
-var errOtherSecret error = &foreignPeerError{"the peer has a different shared secret"}
 
 // dial opens a connection of the given kind to whichever peer is at addr.
 func (n *peerNetwork) dial(ctx context.Context, kind, addr string) (net.Conn, error) {
 	return n.connectAndHandshake(ctx, handshake{Stream: kind}, addr)
 }
 
-// connectAndHandshake opens a connection to a peer, retrying with OldSecret if necessary.
+// connectAndHandshake opens a connection to a peer, and records whether it is foreign.
 //
 //	TCP -> TLS -> mutual authentication -> handshake -> "" or the reason for refusal
 func (n *peerNetwork) connectAndHandshake(ctx context.Context, hs handshake, addr string) (net.Conn, error) {
-	conn, err := n.connectWithSecret(ctx, hs, addr, n.opt.Secret)
-	if errors.Is(err, errOtherSecret) && len(n.opt.OldSecret) > 0 {
-		conn, err = n.connectWithSecret(ctx, hs, addr, n.opt.OldSecret)
-	}
+	conn, err := n.connect(ctx, hs, addr)
 	n.foreignPeers.recordDialResult(n.opt, addr, err)
 	return conn, err
 }
 
-func (n *peerNetwork) connectWithSecret(ctx context.Context, hs handshake, addr string, secret []byte) (net.Conn, error) {
+func (n *peerNetwork) connect(ctx context.Context, hs handshake, addr string) (net.Conn, error) {
 	hs.historyID = n.history()
 	hs.From = n.opt.Name
 	raw, err := n.opt.Net.Dial(ctx, addr)
@@ -296,7 +285,7 @@ func (n *peerNetwork) connectWithSecret(ctx context.Context, hs handshake, addr 
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	_ = conn.SetDeadline(time.Now().Add(4 * n.opt.ElectionTimeout))
-	secure, err := n.encryptAndAuthenticate(conn, true, secret)
+	secure, err := n.encryptAndAuthenticate(conn, true)
 	refused := ""
 	if err == nil {
 		err = writeJSONFrame(secure, hs)
