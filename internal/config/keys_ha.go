@@ -36,6 +36,5 @@ var haKeys = []site.Key{
 		Doc: "file with the NameNodes' shared secret; empty: Raft listens on loopback only"},
 	{Name: "redoubt.ha.election.timeout", ReadBy: nameNode, Kind: site.Duration,
 		Unit: time.Millisecond, Min: 20, Max: 60_000, StructDefault: "750",
-		Deprecated: []string{"redoubt.ha.patience"},
-		Doc:        "Raft election timeout: how long the other NameNodes wait for an unresponsive active NameNode before they elect another (ms); if its process has exited, they do so immediately"},
+		Doc: "Raft election timeout: how long the other NameNodes wait for an unresponsive active NameNode before they elect another (ms); if its process has exited, they do so immediately"},
 }

@@ -48,12 +48,6 @@ func (c *Conf) LogWarnings(log *slog.Logger) {
 	for _, r := range c.SettingWarnings() {
 		log.Warn("setting has no effect", "keys", strings.Join(r.Keys, " "), "reason", r.Message)
 	}
-	// Report only Redoubt's deprecated keys; Hadoop's are too common in shared configuration files.
-	for _, key := range c.NamesWithPrefix("redoubt.") {
-		if alias := c.DeprecatedNameUsed(key); alias != "" {
-			log.Warn("setting is deprecated", "key", alias, "replacement", key)
-		}
-	}
 	for _, warning := range c.KerberosWarnings() {
 		log.Warn(warning)
 	}

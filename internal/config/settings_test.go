@@ -111,30 +111,6 @@ func TestUnsupportedSettingsAreRejected(t *testing.T) {
 	}
 }
 
-func TestRenamedSettingsKeepTheirOldNames(t *testing.T) {
-	for old, current := range map[string]string{
-		"redoubt.ha.patience":       "redoubt.ha.election.timeout",
-		"redoubt.raid.fold.idle":    "redoubt.raid.encode.delay",
-		"redoubt.raid.fold.streams": "redoubt.raid.encode.streams",
-		"redoubt.raid.fold.retry":   "redoubt.raid.encode.retry.interval",
-		"redoubt.raid.hold":         "redoubt.raid.exclusion.period",
-	} {
-		for name, deprecated := range map[string]bool{old: true, current: false} {
-			conf := mustLoadConf(t, name+"=77")
-			value, _ := conf.Lookup(current)
-			require.Equal(t, "77", value, name)
-
-			var logged strings.Builder
-			conf.LogWarnings(slog.New(slog.NewTextHandler(&logged, nil)))
-			if deprecated {
-				require.Contains(t, logged.String(), `msg="setting is deprecated" key=`+old+" replacement="+current+"\n")
-			} else {
-				require.Empty(t, logged.String())
-			}
-		}
-	}
-}
-
 // The edits directories count as separate only if they differ from the name directories.
 func TestEditsDirsEqualToNameDirsAreIgnored(t *testing.T) {
 	dirs := "dfs.namenode.name.dir=/a,file:///b"

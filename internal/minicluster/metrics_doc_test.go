@@ -47,7 +47,7 @@ func TestMetricsDocIsUpToDate(t *testing.T) {
 // renderMetricTables returns the Markdown sections that list the metrics of all servers.
 func renderMetricTables(t *testing.T) string {
 	nn, dn, kms := prometheus.NewRegistry(), prometheus.NewRegistry(), prometheus.NewRegistry()
-	c := startClusterWithAllMetrics(t, nn, dn)
+	startClusterWithAllMetrics(t, nn, dn)
 	// A DataNode registers the authentication metrics only under Kerberos.
 	require.NoError(t, node.RegisterAuthMetrics(dn, &hadooprpc.Server{Auth: &hadooprpc.Auth{}}))
 	_, err := keyserver.New(keyserver.Config{Registry: kms})
@@ -62,33 +62,25 @@ func renderMetricTables(t *testing.T) string {
 			delete(dataNode, name)
 		}
 	}
-	deprecated := map[string]string{}
-	for _, addr := range []string{c.HTTPAddr(), c.DataNode(0).HTTPAddr().String()} {
-		text := getPage(t, "http://"+addr+"/metrics")
-		for _, m := range deprecatedHelpPattern.FindAllStringSubmatch(text, -1) {
-			deprecated[m[1]] = fmt.Sprintf("| `%s` | `%s` |\n", m[1], m[2])
-		}
-	}
 
 	const header = "| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n"
 	var b strings.Builder
-	section := func(title, header string, rows map[string]string) {
+	section := func(title string, rows map[string]string) {
 		fmt.Fprintf(&b, "\n## %s\n\n%s", title, header)
 		for _, name := range slices.Sorted(maps.Keys(rows)) {
 			b.WriteString(rows[name])
 		}
 	}
-	section("NameNode metrics", header, nameNode)
-	section("DataNode metrics", header, dataNode)
-	section("Metrics of both servers", header, common)
-	section("KMS metrics", header, metricRows(t, kms))
-	section("Deprecated names", "| Deprecated name | Current name |\n| --- | --- |\n", deprecated)
+	section("NameNode metrics", nameNode)
+	section("DataNode metrics", dataNode)
+	section("Metrics of both servers", common)
+	section("KMS metrics", metricRows(t, kms))
 	return b.String()
 }
 
 // startClusterWithAllMetrics starts a cluster with every feature that registers its own metrics:
 // HA, HTTPS and authentication. Only the first NameNode uses nameNodeReg.
-func startClusterWithAllMetrics(t *testing.T, nameNodeReg, dataNodeReg *prometheus.Registry) *minicluster.Cluster {
+func startClusterWithAllMetrics(t *testing.T, nameNodeReg, dataNodeReg *prometheus.Registry) {
 	cfg := minicluster.Config{NameNodes: 3, Datanodes: 1, Log: slog.New(slog.DiscardHandler)}
 	require.NoError(t, cfg.ApplyHadoopConf(nil, []string{
 		"dfs.http.policy=HTTP_AND_HTTPS",
@@ -106,15 +98,12 @@ func startClusterWithAllMetrics(t *testing.T, nameNodeReg, dataNodeReg *promethe
 		configureDataNode(i, s)
 		s.Registry = dataNodeReg
 	}
-	return startCluster(t, cfg)
+	startCluster(t, cfg)
 }
 
-var (
-	deprecatedHelpPattern = regexp.MustCompile(`# HELP (\S+) Deprecated: use (\S+)\.\n`)
-	// descPattern parses prometheus.Desc.String, the only access to a descriptor's fields.
-	descPattern = regexp.MustCompile(
-		`fqName: "(\w+)", help: (".*?[^\\]"), .*variableLabels: \{(.*)\}\}`)
-)
+// descPattern parses prometheus.Desc.String, the only access to a descriptor's fields.
+var descPattern = regexp.MustCompile(
+	`fqName: "(\w+)", help: (".*?[^\\]"), .*variableLabels: \{(.*)\}\}`)
 
 // metricRows returns a table row for each of Redoubt's metrics in reg, by name. It uses both the
 // registry's descriptors and its samples, because lazy collectors have no descriptors and labeled

@@ -40,7 +40,7 @@ func NewMux(c Config) *http.ServeMux {
 	}
 	if c.Metrics != nil {
 		opts := promhttp.HandlerOpts{EnableOpenMetrics: true}
-		mux.Handle("GET /metrics", promhttp.HandlerFor(withDeprecatedMetricNames(c.Metrics), opts))
+		mux.Handle("GET /metrics", promhttp.HandlerFor(c.Metrics, opts))
 	}
 	if c.Beans != nil {
 		mux.Handle("GET /jmx", jmxHandler(c.Beans))

@@ -2,7 +2,6 @@ package standalone
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,11 +21,6 @@ const faultCommandsHelp = `  kill | stop | start | restart | pause | resume NODE
   settle (wait until all blocks are repaired)
   NODE is nn1, dn1, dn2, ...`
 
-// deprecatedFaultCommands maps the fault injection commands of release 0.1.0 to their new names.
-var deprecatedFaultCommands = map[string]string{
-	"cut": "disconnect", "mend": "reconnect", "pull": "unplug", "spoil": "corrupt",
-}
-
 // serveFaultInjectionCommands executes commands from standard input until EOF. Nothing waits for it
 // to return, so a blocked read does not delay the program's exit.
 func serveFaultInjectionCommands(ctx context.Context, e *cli.Env, c *minicluster.Cluster, o *options) {
@@ -44,7 +38,7 @@ func serveFaultInjectionCommands(ctx context.Context, e *cli.Env, c *minicluster
 }
 
 func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluster, words []string) error {
-	name := cmp.Or(deprecatedFaultCommands[words[0]], words[0])
+	name := words[0]
 	switch name {
 	case "settle":
 		return c.WaitForRedundancy(ctx)

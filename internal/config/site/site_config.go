@@ -75,7 +75,6 @@ type setting struct {
 	file  string // file that set the value, or "-D" for the command line
 	line  int    // line number in the file; 0 if unknown
 	final bool
-	alias string // deprecated key name under which the value was set, if any
 }
 
 // Load reads a configuration and validates it against the setting definitions in table. It returns
@@ -233,15 +232,8 @@ func (c *Conf) setUnlessFinal(name string, s setting) {
 
 // setValue stores setting s, first translating a deprecated key name to the current one.
 func (c *Conf) setValue(name string, s setting) {
-	current := c.currentKeyName(name)
-	if current != name {
-		s.alias = name
-	}
-	c.values[current] = s
+	c.values[c.currentKeyName(name)] = s
 }
-
-// DeprecatedNameUsed returns the old name by which the key was set, or "" if none was used.
-func (c *Conf) DeprecatedNameUsed(name string) string { return c.values[name].alias }
 
 // currentKeyName resolves a possibly deprecated key name to its current name.
 func (c *Conf) currentKeyName(name string) string {

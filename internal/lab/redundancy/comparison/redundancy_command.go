@@ -72,9 +72,6 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags.BoolVar(&o.noModel, "no-model", false, "omit the reliability model from --out and --tables")
 	flags.Uint64Var(&s.Seed, "seed", s.Seed, "random seed for the data, the block placement and the faults")
 	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
-	flags.Bool("quick", false, "")
-	// Fails only for an undefined flag.
-	_ = flags.MarkDeprecated("quick", "the short run is now the default")
 	flags.Usage = func() {
 		full := redundancy.EstimateDuration(redundancy.Config{Setup: redundancy.FullDefaults()})
 		fmt.Fprintf(e.Stderr, usage, formatRoughDuration(full), flags.FlagUsagesWrapped(80))

@@ -44,8 +44,6 @@ func runTasksCommand(ctx context.Context, e *cli.Env, args []string) int {
 	latency := flags.Duration("link-latency", secondsToDuration(s.LinkLatency), "latency from one node to another")
 	flags.StringSliceVar(&groups, "group", nil, "only these: "+joinNames(result.ProcessGroupKinds()))
 	flags.StringSliceVar(&faults, "fault", nil, "faults to inject: "+joinNames(result.TaskFaults()))
-	flags.StringSliceVar(&faults, "mishap", nil, "")
-	_ = flags.MarkDeprecated("mishap", "use --fault") // fails only for an undefined flag
 	out := flags.String("out", "", "directory for tasks.html and tasks.json")
 	flags.Uint64Var(&s.Seed, "seed", s.Seed, "random seed for the data")
 	flags.Usage = func() { fmt.Fprintf(e.Stderr, tasksUsage, flags.FlagUsagesWrapped(80)) }
