@@ -49,9 +49,6 @@ func (s *State) addBlocksToRecheck(slot uint32) {
 func (s *State) applyWithRetryCache(o op.Op) (any, error) {
 	h := op.CommonHeader(o)
 	h.Time = inode.ClampTimestamp(h.Time)
-	if !s.retry.expireByAge {
-		s.retry.evictEntriesExpiredAt(h.Time)
-	}
 	if !h.Call.IsZero() {
 		if e := s.retry.find(&h.Call); e != nil && e.kind == o.Kind() {
 			return s.rebuildCachedResult(e), nil

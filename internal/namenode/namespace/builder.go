@@ -67,7 +67,6 @@ const (
 // NewBuilder returns a Builder whose tree has only a root.
 func NewBuilder() *Builder {
 	s := New(Options{})
-	s.retry.expireByAge = true
 	return &Builder{s: s, lastID: uint64(dfs.RootInodeID),
 		quotas: map[uint64]Quotas{}, lostBlocks: map[uint64][]dfs.Block{}}
 }

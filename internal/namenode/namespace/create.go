@@ -64,7 +64,7 @@ func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, per
 		if d.last != 0 && dfs.InodeID(s.tree.InodeAt(d.last).ID()) != existing {
 			return d, errConflict
 		}
-		if s.pathPermissionHash(authorized) != permHash {
+		if s.tree.PathPermissionHash(authorized) != permHash {
 			return d, errConflict
 		}
 	}

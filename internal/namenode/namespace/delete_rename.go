@@ -70,7 +70,7 @@ func (s *State) validateDeleteOp(o *op.Delete) (target uint32, err error) {
 	}
 	// The name may now refer to another inode, or the permissions may have changed.
 	in := s.tree.InodeAt(target)
-	if o.Auth != 0 && (in.ID() != uint64(o.Target) || s.pathPermissionHash(target) != o.Auth) || o.Epoch != 0 && o.Epoch != s.tree.Counters().AccessEpoch {
+	if o.Auth != 0 && (in.ID() != uint64(o.Target) || s.tree.PathPermissionHash(target) != o.Auth) || o.Epoch != 0 && o.Epoch != s.tree.Counters().AccessEpoch {
 		return 0, errConflict
 	}
 	if in.IsDir() && in.BlockOrChildCount() > 0 && !o.Recursive {
@@ -240,7 +240,7 @@ func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
 		if m.dst != 0 {
 			target = m.dst
 		}
-		if s.tree.InodeAt(m.src).ID() != uint64(o.Source) || s.pathPermissionHash(m.src) != o.Auth || s.pathPermissionHash(target) != o.DstAuth {
+		if s.tree.InodeAt(m.src).ID() != uint64(o.Source) || s.tree.PathPermissionHash(m.src) != o.Auth || s.tree.PathPermissionHash(target) != o.DstAuth {
 			return m, errConflict
 		}
 	}

@@ -58,8 +58,7 @@ func buildGoldenEncryptionZoneState(t *testing.T) *testNamespace {
 func TestEncryptionZonesMatchGoldenImage(t *testing.T) {
 	h := buildGoldenEncryptionZoneState(t)
 	checkGoldenLogReplay(t, goldenZones, h)
-	g := newGoldenFile(t, goldenZones, "image.txt", "The chunks of an image: section, bytes. It is of the state that log.txt leads to.")
-	h.s = loadGoldenImage(t, compareGoldenImage(t, g, h), h)
+	h.s = checkGoldenImageLoads(t, goldenZones, h)
 	key, _ := inode.FindRawXAttr(h.s.XAttrs(h.inodeID("/zone/f")), dfs.FileKeyXAttr)
 	require.Equal(t, "second", string(key))
 	require.Equal(t, []dfs.InodeID{h.inodeID("/zone")}, h.listEncryptionZones())

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -35,8 +34,6 @@ const (
 	goldenDigests = "v2-digests"
 	goldenUpgrade = "v1-upgrade"
 	goldenSmall   = "v1-small-files"
-
-	goldenImages = "v3-images" // golden fsimages of every feature, in the current inode format
 )
 
 func goldenDirForOp(o op.Op) string {
@@ -49,7 +46,7 @@ func goldenDirForOp(o op.Op) string {
 	case o.Kind() == op.KindCreate || o.Kind() == op.KindSetXAttr:
 		return goldenZones
 	case o.Kind() == op.KindEpoch:
-		return goldenPaced
+		return goldenEpochs
 	case o.Kind() == op.KindDirSnapshot:
 		return goldenPoints
 	case op.RecordVersion(o) == 3:
@@ -141,7 +138,7 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 
 // Every kind of op must encode to the bytes in the golden file, and decode from those bytes.
 func TestOpEncodingMatchesGolden(t *testing.T) {
-	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenPaced, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall} {
+	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }
@@ -256,8 +253,7 @@ func buildParityGroupWithDigests(t *testing.T) *testNamespace {
 
 func TestGoldenImageWithBlockDigests(t *testing.T) {
 	h := buildParityGroupWithDigests(t)
-	g := newGoldenFile(t, goldenDigests, "image.txt", "The chunks of an image: section, bytes. It is of the state that log.txt leads to.")
-	loadGoldenImage(t, compareGoldenImage(t, g, h), h)
+	checkGoldenImageLoads(t, goldenDigests, h)
 }
 
 // Replaying the checked-in edit log must yield the namespace digests that were recorded with it.
@@ -319,15 +315,24 @@ func TestGoldenImageRoundTrips(t *testing.T) {
 	require.Len(t, s.XAttrs(h.inodeID("/user/alice/small")), 3)
 }
 
-// checkGoldenImageLoads loads a golden fsimage in both the original and the current inode format,
-// and returns the state loaded from the current one.
+// checkGoldenImageLoads compares the fsimage of h with the golden one, and returns the state loaded
+// from it.
 func checkGoldenImageLoads(t *testing.T, dir string, h *testNamespace) *State {
-	first, err := os.ReadFile("testdata/" + dir + "/image.txt")
-	require.NoError(t, err)
-	loadGoldenImage(t, parseGoldenLines(t, first), h)
-
-	g := newGoldenFile(t, goldenImages, dir+".txt", "The chunks of an image: section, bytes. It is of the state that ../"+dir+"/log.txt leads to.")
+	g := newGoldenFile(t, dir, "image.txt", "The chunks of an image: section, bytes. It is of the state that log.txt leads to.")
 	return loadGoldenImage(t, compareGoldenImage(t, g, h), h)
+}
+
+// Release 0.2.0 formats a name directory with an fsimage of version 3.
+func TestOldestImageVersion(t *testing.T) {
+	restore := func(version uint8) error {
+		view := New(Options{}).NewCheckpointView()
+		view.meta.Version = version
+		return New(Options{}).Restore(saveToMemImage(t, view))
+	}
+	require.NoError(t, restore(3))
+	err := restore(2)
+	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
+	require.ErrorContains(t, err, "start the NameNode with release 0.2.0")
 }
 
 // compareGoldenImage compares a state's image with a golden file and returns the file's lines.
@@ -360,9 +365,6 @@ func loadGoldenImage(t *testing.T, lines [][]string, h *testNamespace) *State {
 	again := s.NewCheckpointView()
 	img := saveToMemImage(t, again)
 	written := slices.DeleteFunc(slices.Clone(img.names), func(name string) bool { return len(img.chunks[name]) == 0 })
-	if i := slices.Index(frozen.names, SectionInodes); i >= 0 {
-		frozen.names[i] = SectionTree // saving writes the legacy inode section in the new format
-	}
 	require.Equal(t, written, frozen.names)
 	for name, chunks := range img.chunks {
 		// The tree and meta sections may differ from the golden image, because saving drops unused

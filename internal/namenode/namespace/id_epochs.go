@@ -63,7 +63,6 @@ func (s *State) beginEpoch(o *op.BeginEpoch) error {
 	before := s.tree.Counters()
 	s.tree.AdvanceIDCounters(o.Block, o.Stamp)
 	s.epochs.startNextEpoch(o.Number, s.history.txID, before, s.tree.Counters())
-	s.retry.expireByAge = s.retry.expireByAge || o.Paced
 	return nil
 }
 

@@ -49,15 +49,11 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 		return err
 	}
 	parts := make([]*inode.DecodedChunk, meta.Chunks)
-	section := SectionTree
-	if meta.Version < imageVersion {
-		section = SectionInodes
-	}
-	err = src.Parallel(section, func(index int, chunk []byte) error {
+	err = src.Parallel(SectionTree, func(index int, chunk []byte) error {
 		if index < 0 || index >= len(parts) {
 			return inode.CorruptImageError("chunk %d of inodes, but there are only %d", index, len(parts))
 		}
-		p, err := s.tree.DecodeInodeChunk(chunk, section == SectionInodes, index == 0)
+		p, err := s.tree.DecodeInodeChunk(chunk, index == 0)
 		parts[index] = &p
 		return err
 	})
@@ -107,13 +103,17 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 		return meta, err
 	case seen != 1:
 		return meta, inode.CorruptImageError("%d meta records", seen)
-	case meta.Version < minImageVersion || meta.Version > imageVersion+1:
+	case meta.Version > 0 && meta.Version < minImageVersion:
+		return meta, dfs.Errorf(dfs.IncorrectVersion, "namespace: the fsimage has version %d, which "+
+			"this release cannot read. To upgrade, start the NameNode with release 0.2.0, stop it with "+
+			"SIGTERM so that it saves a checkpoint, and then start this release", meta.Version)
+	case meta.Version == 0 || meta.Version > imageVersion:
 		return meta, inode.CorruptImageError("unsupported version %d", meta.Version)
 	case meta.Chunks == 0 || meta.Chunks > inode.MaxChunks || meta.NextInode > inode.MaxID || meta.NextBlock > inode.MaxBlockID || meta.NextStamp > inode.MaxGenStamp:
 		return meta, inode.CorruptImageError("invalid counters")
 	}
 	s.tree.LoadIDCounters(meta.NextInode, meta.NextBlock, meta.NextStamp, meta.AuthEpoch)
-	s.history.txID, s.retry.expireByAge = meta.TxID, meta.Version%2 == 0
+	s.history.txID = meta.TxID
 	return meta, nil
 }
 

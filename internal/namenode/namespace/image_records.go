@@ -82,8 +82,8 @@ func DecodeImageSection(name string, chunk []byte, fn func(record any) error) er
 			c.String(&s)
 			return s
 		}
-	case SectionTree, SectionInodes:
-		c, readRecord = inode.NewInodeRecordReader(chunk, name == SectionInodes)
+	case SectionTree:
+		c, readRecord = inode.NewInodeRecordReader(chunk)
 	case SectionBlocks:
 		readRecord = func() any {
 			r := new(inode.BlocksRecord)

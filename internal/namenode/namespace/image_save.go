@@ -26,9 +26,6 @@ const (
 	SectionSnapshots  = "snapshots"  // snapshots and restore points; omitted if never used
 	SectionECPolicies = "ecpolicies" // erasure coding policies; omitted until one is used or changed
 
-	// SectionInodes holds the inodes in fsimage versions 1 and 2. Later versions use SectionTree.
-	SectionInodes = "inodes"
-
 	SectionSymlinks = "symlinks" // section name reserved for symbolic links
 	SectionCache    = "cache"    // section name reserved for a later version
 	SectionSecrets  = "secrets"  // section name reserved for secrets
@@ -37,10 +34,9 @@ const (
 var reservedSections = []string{SectionSymlinks, SectionCache, SectionSecrets}
 
 const (
-	minImageVersion = 1 // oldest fsimage format version that can be loaded
-	// imageVersion is the fsimage format version written by default. Version 4 is written instead
-	// if the retry cache expires entries by age, a feature that older releases lack.
-	imageVersion = 3
+	imageVersion = 4 // the fsimage format version that is written
+	// minImageVersion is the oldest version that can be loaded. Its layout is that of imageVersion.
+	minImageVersion = 3
 )
 
 // CheckpointView is an immutable view of the state from which an fsimage is saved, like HDFS's
@@ -81,9 +77,6 @@ func (s *State) NewCheckpointView() *CheckpointView {
 		Version: imageVersion, TxID: s.history.txID, NextInode: c.NextInode, NextBlock: c.NextBlock, NextStamp: c.NextGenStamp,
 		AuthEpoch: c.AccessEpoch, Inodes: uint64(s.tree.NumInodes()), Blocks: uint64(s.tree.NumBlocks()),
 		Chunks: n.tree.NumInodeChunks(), Digest: digest[:],
-	}
-	if s.retry.expireByAge {
-		n.meta.Version++
 	}
 	return n
 }

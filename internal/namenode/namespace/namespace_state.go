@@ -97,11 +97,7 @@ func (s *State) Digest() dfs.Digest {
 // PathPermissionHash returns a hash of the path to an inode and the permissions along it. The
 // caller stores it in an op, under the same read lock as its permission check, and Apply rejects
 // the op if the hash has changed. Read-only operations do not need it.
-func (s *State) PathPermissionHash(n *Inode) uint64 { return s.pathPermissionHash(n.slot) }
-
-func (s *State) pathPermissionHash(slot uint32) uint64 {
-	return s.tree.PathPermissionHash(slot, s.retry.expireByAge)
-}
+func (s *State) PathPermissionHash(n *Inode) uint64 { return s.tree.PathPermissionHash(n.slot) }
 
 // resolveIfStillAuthorized returns the slot of an op's inode, or errConflict if the inode's path or
 // permissions changed after the caller's permission check. A permHash of 0 skips the comparison.
@@ -110,7 +106,7 @@ func (s *State) resolveIfStillAuthorized(id dfs.InodeID, permHash uint64) (uint3
 	if i == 0 {
 		return 0, errConflict
 	}
-	if permHash != 0 && s.pathPermissionHash(i) != permHash {
+	if permHash != 0 && s.tree.PathPermissionHash(i) != permHash {
 		return 0, errConflict
 	}
 	return i, nil

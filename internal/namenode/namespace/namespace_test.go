@@ -329,7 +329,7 @@ func TestHugeDirectoryListsInOrder(t *testing.T) {
 // renamed.
 func TestOpConflictsAfterAncestorRename(t *testing.T) {
 	h := newTestNamespace(t)
-	h.mustApply(&op.BeginEpoch{Number: 1, Paced: true})
+	h.mustApply(&op.BeginEpoch{Number: 1})
 	h.mkdir("/a/b")
 	var w ResolvedPath
 	require.NoError(t, h.s.ResolvePath(&w, []string{"a", "b", "new"}))

@@ -20,7 +20,6 @@ func sampleOps() []op.Op {
 	long := string(bytes.Repeat([]byte("n"), 300))
 	return []op.Op{
 		&op.BeginEpoch{Head: h, Number: 7<<32 | 5, Block: 1 << 31, Stamp: 70_000},
-		&op.BeginEpoch{Head: h, Number: 7<<32 | 5, Block: 1 << 31, Stamp: 70_000, Paced: true},
 		&op.Mkdirs{Head: h, Parent: 16385, Names: []string{"a", "é", long}, Mode: 0o1777, Unmasked: 0o777, HasUnmasked: true, Owner: "u", CreateParent: true},
 		&op.Create{Head: op.Head{Time: -1}, Parent: 200, Names: []string{"f"}, Mode: 0o644, Owner: "u", Holder: "DFSClient_NONMAPREDUCE_1234567_1", Machine: "127.0.0.1",
 			Flags: 3, Replication: 300, BlockSize: 128 << 20, Policy: 7, Existing: 70_000},

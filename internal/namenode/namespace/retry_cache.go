@@ -51,9 +51,6 @@ type retryCache struct {
 	// age is the age of the retry cache's oldest entry in ms. It is the sum of the intervals
 	// between the cached calls, each capped so that a clock jump cannot expire entries.
 	age int64
-	// expireByAge makes retry cache entries expire by accumulated age. Older versions expired them
-	// by each op's time, and replay of their logs must do the same.
-	expireByAge bool
 	// index maps a call's hash to its slot, using the same hash table type as file names.
 	index inode.NameTable
 	seed  uint64
@@ -107,13 +104,6 @@ func (c *retryCache) timeSincePreviousEntry(seq uint64) int64 {
 	return min(max(c.ring.At(retryCacheSlotForSequence(seq)).time-c.ring.At(retryCacheSlotForSequence(seq-1)).time, 0), maxRetryGapMS)
 }
 
-// evictEntriesExpiredAt drops expired retry cache entries by timestamp, as older versions did.
-func (c *retryCache) evictEntriesExpiredAt(timeMillis int64) {
-	for c.head < c.tail && c.ring.At(retryCacheSlotForSequence(c.head)).time < timeMillis-dfs.RetryCacheLifetimeMS {
-		c.evictOldest()
-	}
-}
-
 func (c *retryCache) evictOldest() {
 	slot := retryCacheSlotForSequence(c.head)
 	e := c.ring.At(slot)
@@ -128,10 +118,6 @@ func (c *retryCache) evictOldest() {
 
 // add caches a successful call and evicts expired entries.
 func (c *retryCache) add(e retryEntry) {
-	if !c.expireByAge {
-		c.appendEntry(&e)
-		return
-	}
 	if c.head < c.tail {
 		// Concurrent calls reach the edit log out of time order. Keep the retry cache's timestamps
 		// monotonic, or the same interval would be counted twice and entries would expire early.

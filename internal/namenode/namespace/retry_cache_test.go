@@ -34,11 +34,11 @@ func (c *retryCacheFixture) isCached(id dfs.CallID) bool {
 func TestRetryCacheSurvivesClockJumps(t *testing.T) {
 	const minute, year = int64(60_000), int64(365 * 24 * 3_600_000)
 	c := &retryCacheFixture{testNamespace: newTestNamespace(t), now: 50 * year}
-	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1, Paced: true})
+	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1})
 	id := c.applyOpWithNewCallID()
 	for i, jump := range []int64{11 * minute, -20 * minute, year, -2 * year, 30 * year, -29 * year} {
 		c.now += jump
-		c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: uint64(2 + i), Paced: true})
+		c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: uint64(2 + i)})
 		c.applyOpWithNewCallID()
 		require.True(t, c.isCached(id), "after a jump by %d ms", jump)
 	}
@@ -54,18 +54,16 @@ func TestRetryCacheSurvivesClockJumps(t *testing.T) {
 	require.NoError(t, c.s.CheckInvariants())
 }
 
-// Older releases must reject a log or fsimage with age-based retry cache expiry, because they would
-// expire different entries.
+// The age of the retry cache is recomputed from the entries of an fsimage.
 func TestGoldenImageWithAgeBasedRetryCache(t *testing.T) {
 	c := &retryCacheFixture{testNamespace: newTestNamespace(t), now: 1 << 40}
 	c.applyOpWithNewCallID()
-	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1, Paced: true})
+	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1})
 	for range 5 {
 		c.now += 300
 		c.applyOpWithNewCallID()
 	}
 	s := checkGoldenImageLoads(t, goldenPaced, c.testNamespace)
-	require.True(t, s.retry.expireByAge)
 	require.EqualValues(t, 5*300, s.retry.age)
 }
 
@@ -74,7 +72,7 @@ func TestGoldenImageWithAgeBasedRetryCache(t *testing.T) {
 func TestOutOfOrderCallsDoNotAgeRetryCache(t *testing.T) {
 	for _, apart := range []int64{900, 20_000} {
 		c := &retryCacheFixture{testNamespace: newTestNamespace(t), now: 1 << 40}
-		c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1, Paced: true})
+		c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1})
 		id := c.applyOpWithNewCallID()
 		for i := range int64(3000) {
 			c.now = 1<<40 + apart*(i%2)
@@ -82,21 +80,6 @@ func TestOutOfOrderCallsDoNotAgeRetryCache(t *testing.T) {
 		}
 		require.True(t, c.isCached(id), "%d ms apart", apart)
 	}
-}
-
-// An old edit log must replay with the old retry cache expiry rule, or its digests would not match.
-func TestOldLogsKeepLegacyRetryExpiry(t *testing.T) {
-	c := &retryCacheFixture{testNamespace: newTestNamespace(t), now: 1 << 40}
-	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1})
-	id := c.applyOpWithNewCallID()
-	c.now += dfs.RetryCacheLifetimeMS + 1
-	c.mustApply(&op.NextStamp{Head: op.Head{Time: c.now}})
-	require.False(t, c.isCached(id))
-	id = c.applyOpWithNewCallID()
-	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 2, Paced: true})
-	c.now *= 2
-	c.applyOpWithNewCallID()
-	require.True(t, c.isCached(id), "a new program has taken over")
 }
 
 // A NameNode that loaded an fsimage expires the same retry cache entries as one that applied every
@@ -108,7 +91,7 @@ func TestImageLoadPreservesRetryCacheExpiry(t *testing.T) {
 		c.applyOpWithNewCallID()
 		c.now += rng.Int64N(3000) - 1000
 	}
-	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1, Paced: true})
+	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1})
 	var other *State
 	for i := range 3000 {
 		if i%700 == 0 {

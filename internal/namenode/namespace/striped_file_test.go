@@ -94,8 +94,7 @@ func buildGoldenStripedState(t *testing.T) *testNamespace {
 func TestGoldenImageWithStripedFiles(t *testing.T) {
 	h := buildGoldenStripedState(t)
 	checkGoldenLogReplay(t, goldenStriped, h)
-	g := newGoldenFile(t, goldenStriped, "image.txt", "The chunks of an image: section, bytes. It is of the state that log.txt leads to.")
-	h.s = loadGoldenImage(t, compareGoldenImage(t, g, h), h)
+	h.s = checkGoldenImageLoads(t, goldenStriped, h)
 	for path, name := range map[string]string{"/plain": "", "/ec": "XOR-2-1-1024k", "/ec/copies": "", "/ec/own": "RS-4-2-64k", "/ec/.snapshot/s/gone": "RS-3-2-1024k"} {
 		require.Equal(t, name, h.fileStatus(path).ECPolicy.String(), path)
 	}

@@ -58,7 +58,7 @@ type DecodedChunk struct {
 
 // DecodeInodeChunk decodes one chunk of an fsimage's inode section, for MergeInodeChunks. If
 // isFirstChunk is set, it skips inode slot 0, which means "no inode".
-func (tr *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) (p DecodedChunk, err error) {
+func (tr *Tree) DecodeInodeChunk(chunk []byte, isFirstChunk bool) (p DecodedChunk, err error) {
 	packed := inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
 	c := &packed.c
 	var count uint64
@@ -73,7 +73,7 @@ func (tr *Tree) DecodeInodeChunk(chunk []byte, legacyFormat, isFirstChunk bool) 
 	}
 	var rec InodeRecord
 	for range count {
-		packed.readInode(legacyFormat, &rec)
+		packed.encodeOrDecodeInode(&rec)
 		if c.Failed {
 			return p, CorruptImageError("corrupt inode record")
 		}

@@ -48,26 +48,16 @@ func flagOrZero(set bool, flag uint8) uint8 {
 }
 
 // NewInodeRecordReader returns a decoder for one chunk of an fsimage's inode section, and a
-// function that reads the next *InodeRecord from it. legacy selects the format of fsimage versions
-// 1 and 2.
-func NewInodeRecordReader(chunk []byte, legacy bool) (*op.Coder, func() any) {
+// function that reads the next *InodeRecord from it.
+func NewInodeRecordReader(chunk []byte) (*op.Coder, func() any) {
 	p := &inodeDeltaCodec{c: op.Coder{Data: chunk, Decoding: true}}
 	var count uint64
 	op.EncodeOrDecodeUint(&p.c, &count)
 	return &p.c, func() any {
 		r := new(InodeRecord)
-		p.readInode(legacy, r)
+		p.encodeOrDecodeInode(r)
 		return r
 	}
-}
-
-// readInode decodes the next inode of SectionTree, or of SectionInodes in an old image.
-func (dc *inodeDeltaCodec) readInode(legacy bool, r *InodeRecord) {
-	if legacy {
-		r.decodeLegacyFormat(&dc.c)
-		return
-	}
-	dc.encodeOrDecodeInode(r)
 }
 
 // encodeOrDecodeInode encodes or decodes one inode. A decoded record is valid until the next call.

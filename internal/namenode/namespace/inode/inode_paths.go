@@ -97,10 +97,9 @@ func (tr *Tree) InheritedStoragePolicy(slot uint32) uint8 {
 	return dfs.PolicyUnspecified
 }
 
-// inodePermissionHash hashes an inode's ID, mode, owner, group, ACL and encryption zone. withName
-// adds its name, so that an op authorized for /a/x fails once /a is renamed; older edit logs omit
-// the name.
-func (tr *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
+// inodePermissionHash hashes an inode's ID, mode, owner, group, ACL and encryption zone. It
+// includes the name, so that an op authorized for /a/x fails once /a is renamed.
+func (tr *Tree) inodePermissionHash(in *Inode) uint64 {
 	h := MixHashWords(in.id^MixA, uint64(in.mode)^MixB) ^ MixHashWords(tr.strings.hash[in.ownerID()]^MixC, tr.strings.hash[in.groupID()]^MixD)
 	if in.HasFlag(FlagACL) {
 		acl, _ := tr.features.acls.Get(in.id)
@@ -109,20 +108,18 @@ func (tr *Tree) inodePermissionHash(in *Inode, withName bool) uint64 {
 	if in.HasFlag(FlagXAttr) {
 		h ^= tr.hashEncryptionZoneXAttr(in)
 	}
-	if withName {
-		h ^= HashBytes(MixC, tr.NameBytes(in))
-	}
+	h ^= HashBytes(MixC, tr.NameBytes(in))
 	return MixHashWords(h, MixE)
 }
 
-// PathPermissionHash hashes the permissions of an inode and its ancestors, and their names if
-// withNames is set. An op carries this hash so that changes since its permission check are
-// detected. The result is never 0, which in an op means "unchecked".
-func (tr *Tree) PathPermissionHash(slot uint32, withNames bool) uint64 {
+// PathPermissionHash hashes the names and permissions of an inode and its ancestors. An op carries
+// this hash so that changes since its permission check are detected. The result is never 0, which
+// in an op means "unchecked".
+func (tr *Tree) PathPermissionHash(slot uint32) uint64 {
 	var h uint64
 	for slot != 0 {
 		in := tr.inodes.At(slot)
-		h += tr.inodePermissionHash(in, withNames)
+		h += tr.inodePermissionHash(in)
 		slot = in.parent
 	}
 	return max(h, 1)

@@ -25,7 +25,7 @@ var recordLevels = [KindCount][]feature.Level{
 	KindDirSnapshot:   {feature.Base, feature.Base, feature.Base},
 	KindParityGroup:   {feature.Base, feature.ParityDigests},
 	KindECPolicy:      {feature.ErasureCoding},
-	KindEpoch:         {feature.Base, feature.Base},
+	KindEpoch:         {0, feature.Base}, // version 1 is no longer read
 	KindCluster:       {feature.Base},
 	KindRecall:        {feature.Base},
 	KindUpgrade:       {feature.Base}, // a cluster needs it to leave that level

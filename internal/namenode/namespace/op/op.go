@@ -422,9 +422,6 @@ type BeginEpoch struct {
 	Number uint64
 	Block  dfs.BlockID
 	Stamp  dfs.GenStamp
-	// Paced is false only in edit logs of older releases. If it is set, clock jumps do not expire
-	// retry cache entries, and an op's path permission hash also covers the names in the path.
-	Paced bool
 }
 
 // BlockInfo describes a block and the file or parity group that it belongs to.

@@ -7,7 +7,7 @@ import "redoubt/dfs"
 //
 //   - typeQuotaVersion: SetAttr with AttrTypeQuota.
 //   - quotaHistoryVersion: SetAttr with AttrSaveOldQuota.
-//   - pacedVersion: BeginEpoch with Paced.
+//   - epochVersion: every BeginEpoch.
 //   - pointVersion, windowVersion: DirSnapshot with SnapshotPoint or SnapshotInHistoryWindow.
 //   - zoneVersion: Create with a Key, which is an extra field, or SetXAttr with XAttrZone.
 //   - stripedVersion: Create with an ECPolicy, which always has the Key field, or SetXAttr with
@@ -17,7 +17,7 @@ const (
 	opVersion           = 1
 	typeQuotaVersion    = 2
 	quotaHistoryVersion = 3
-	pacedVersion        = 2
+	epochVersion        = 2
 	pointVersion        = 2
 	windowVersion       = 3
 	zoneVersion         = 2
@@ -54,9 +54,7 @@ func RecordVersion(op Op) uint8 {
 			return digestVersion
 		}
 	case *BeginEpoch:
-		if o.Paced {
-			return pacedVersion
-		}
+		return epochVersion
 	case *DirSnapshot:
 		if o.Flags&SnapshotInHistoryWindow != 0 {
 			return windowVersion
@@ -395,9 +393,6 @@ func (g *ParityGroup) encodeOrDecodeFields(c *Coder) {
 }
 
 func (e *BeginEpoch) encodeOrDecodeFields(c *Coder) {
-	if c.Decoding {
-		e.Paced = c.Version == pacedVersion
-	}
 	EncodeOrDecodeUint(c, &e.Number)
 	EncodeOrDecodeUint(c, &e.Block)
 	EncodeOrDecodeUint(c, &e.Stamp)
