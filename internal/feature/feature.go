@@ -24,12 +24,6 @@ const (
 	VolumeLog Level = 3
 	// SmallFiles adds the edits with which a whole small file takes one commit.
 	SmallFiles Level = 3
-	// TrimmedBlockLists changes how edits are applied: when a snapshot inherits a file's state from
-	// an upgrade, it no longer retains the blocks beyond the file's length.
-	TrimmedBlockLists Level = 3
-	// RecoveryWithoutSnapshots changes how edits are applied: a block that a rollback must copy can
-	// still be recovered after the last snapshot or restore point is deleted.
-	RecoveryWithoutSnapshots Level = 3
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 3

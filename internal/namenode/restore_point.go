@@ -40,9 +40,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *dfs.Caller, name s
 // DeleteRestorePoint deletes a restore point and frees the data that nothing else refers to.
 func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *dfs.Caller, name string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
-	_, err := n.commitRestorePointEdit(ctx, c, "deletePoint", o, func() error {
-		return n.ns.CheckRestorePointIsDeletable()
-	})
+	_, err := n.commitRestorePointEdit(ctx, c, "deletePoint", o, nil)
 	return err
 }
 

@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -457,12 +456,9 @@ func (s *State) lookupSnapshotOnlyFile(id dfs.InodeID) uint32 {
 	if i == 0 || !s.tree.InodeAt(i).IsFile() || s.tree.LookupLiveInode(id) != 0 {
 		return 0
 	}
-	isKept := s.history.snap.shadowOwner[uint64(id)] != 0
-	if s.history.snap.snapshots.Len() == 0 { // a hidden file may still hold the source of a copy
-		isKept = isKept && s.FeatureLevel() >= feature.RecoveryWithoutSnapshots
-	} else if !isKept {
-		isKept = s.history.isNeededForSnapshotOrRollback(uint64(id))
-	}
+	// Even without snapshots, a hidden file may still hold the source of a copy.
+	isKept := s.history.snap.shadowOwner[uint64(id)] != 0 ||
+		s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(uint64(id))
 	if !isKept {
 		return 0
 	}

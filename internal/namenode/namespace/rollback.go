@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -89,24 +88,6 @@ func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntr
 		return &dfs.Error{Kind: dfs.Retriable, Msg: "The last block of " + s.tree.FullPath(slot) + " is being truncated or recovered. Try again in a few seconds."}
 	}
 	return nil
-}
-
-// CheckRestorePointIsDeletable returns a Retriable error if a rollback still needs the last restore
-// point, which it does only below feature.RecoveryWithoutSnapshots. Apply must not depend on it.
-func (s *State) CheckRestorePointIsDeletable() (err error) {
-	snap := &s.history.snap
-	remaining := snap.snapshots.Len() - snap.deleting.Len()
-	if remaining != 1 || s.FeatureLevel() >= feature.RecoveryWithoutSnapshots {
-		return nil
-	}
-	snap.truncateSources.Scan(func(file, source uint64) bool {
-		if s.tree.BlockAt(s.tree.BlockRefByInternalID(source)).State() < dfs.BlockCommitted {
-			err = dfs.Errorf(dfs.Retriable, "A rollback is still recovering the last block of %s. "+
-				"Try again in a few seconds.", s.tree.FullPath(s.tree.SlotByID(file)))
-		}
-		return err == nil
-	})
-	return err
 }
 
 func (r *rollback) run() {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -172,9 +171,7 @@ func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.D
 	if until != 0 {
 		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) {
 			v.until = until
-			if s.FeatureLevel() >= feature.TrimmedBlockLists {
-				s.trimBlockListToSize(v)
-			}
+			s.trimBlockListToSize(v)
 		})
 	} else {
 		s.recheckBlocksBelowReplication(inodeID, uint16(list[k].layout))

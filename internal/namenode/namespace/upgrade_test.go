@@ -184,7 +184,7 @@ func TestFinalizeReleasesOpenBlockFromOlderSnapshot(t *testing.T) {
 	block, _ := tn.s.LastBlock(file)
 	tn.createRestorePoint("")
 	tn.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
-	tn.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: feature.TrimmedBlockLists})
+	tn.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: feature.Base})
 	tn.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "f", Target: file})
 	_, exists := tn.s.Block(block.ID)
 	require.False(t, exists)
@@ -212,35 +212,23 @@ func TestImageWithMovedRootOfDeletedSnapshotLoads(t *testing.T) {
 
 // A rollback copies the prefix of a block that is being appended to, once that block is recovered.
 func TestRollbackFinishesAfterLastRestorePointIsDeleted(t *testing.T) {
-	for _, level := range []feature.Level{feature.Base, feature.RecoveryWithoutSnapshots} {
-		tn := newTestNamespace(t)
-		setLevel := func(level feature.Level) {
-			tn.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
-			tn.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: level})
-		}
-		setLevel(level)
-		file := tn.writeFile("/f", 7)
-		point := tn.createRestorePoint("")
-		tn.mustApply(&op.Append{File: file, Holder: "w"})
-		tn.rollback(point)
-		for i, p := range tn.s.RestorePoints() {
-			err := tn.s.CheckRestorePointIsDeletable()
-			require.Equal(t, level == feature.Base && i == 1, dfs.Is(err, dfs.Retriable))
-			tn.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dfs.RootInodeID,
-				Name: p.Name, Flags: op.SnapshotPoint})
-		}
-		if level == feature.Base { // as 0.2.0 would have left it
-			setLevel(feature.RecoveryWithoutSnapshots)
-		}
-		source, _ := tn.s.TruncateSourceBlock(file)
-		target, _ := tn.s.LastBlock(file)
-		for _, b := range []dfs.Block{source.Block, target.Block} {
-			stamp := tn.mustApply(&op.NextStamp{}).(dfs.GenStamp)
-			tn.mustApply(&op.CommitSync{Block: b, Stamp: stamp, Length: 7, Close: true})
-		}
-		require.Empty(t, tn.s.ListOpenFiles(0, 10))
-		_, exists := tn.s.Block(source.ID)
-		require.False(t, exists)
-		tn.replayAndCompareDigest()
+	tn := newTestNamespace(t)
+	file := tn.writeFile("/f", 7)
+	point := tn.createRestorePoint("")
+	tn.mustApply(&op.Append{File: file, Holder: "w"})
+	tn.rollback(point)
+	for _, p := range tn.s.RestorePoints() {
+		tn.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dfs.RootInodeID,
+			Name: p.Name, Flags: op.SnapshotPoint})
 	}
+	source, _ := tn.s.TruncateSourceBlock(file)
+	target, _ := tn.s.LastBlock(file)
+	for _, b := range []dfs.Block{source.Block, target.Block} {
+		stamp := tn.mustApply(&op.NextStamp{}).(dfs.GenStamp)
+		tn.mustApply(&op.CommitSync{Block: b, Stamp: stamp, Length: 7, Close: true})
+	}
+	require.Empty(t, tn.s.ListOpenFiles(0, 10))
+	_, exists := tn.s.Block(source.ID)
+	require.False(t, exists)
+	tn.replayAndCompareDigest()
 }
