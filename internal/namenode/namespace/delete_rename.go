@@ -167,7 +167,7 @@ func (s *State) freeDetachedSubtrees(limit int, r *op.DeleteResult) int {
 		if i == 0 {
 			break
 		}
-		page = s.tree.AppendChildrenInDeletionOrder(page[:0], i, limit)
+		page, _ = s.tree.AppendChildPage(page[:0], i, "", limit)
 		for _, child := range page {
 			s.freeFileOrQueueDirForDeletion(child, r)
 		}

@@ -52,8 +52,7 @@ func TestNamesAreListedAsHDFSDoes(t *testing.T) {
 }
 
 // A very large directory keeps its children in a sorted index, and must still be listed in HDFS's
-// order. Deleting it must free the children in unsigned byte order, so that old edit logs replay
-// identically.
+// order.
 func TestHugeDirectorySortsUnicodeNames(t *testing.T) {
 	h := newTestNamespace(t)
 	h.mkdir("/d")
@@ -80,13 +79,6 @@ func TestHugeDirectorySortsUnicodeNames(t *testing.T) {
 	require.Equal(t, remaining, listAllNames(t, h.s, h.inodeID("/d"), "", 1000))
 	require.Equal(t, remaining, listAllNames(t, s, h.inodeID("/d"), "", 999))
 
-	slices.Sort(remaining)
-	slot := s.tree.LookupLiveInode(h.inodeID("/d"))
-	var first []string
-	for _, i := range s.tree.AppendChildrenInDeletionOrder(nil, slot, 3000) {
-		first = append(first, string(s.tree.NameBytes(s.tree.InodeAt(i))))
-	}
-	require.Equal(t, remaining[:3000], first)
 	require.NoError(t, s.CheckInvariants())
 
 	h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "d", Recursive: true})

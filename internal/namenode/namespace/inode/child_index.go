@@ -23,12 +23,8 @@ const (
 type childIndex struct {
 	small []uint32
 	runs  [][]uint32
-	order nameOrder // signed or unsigned byte order of a large directory's names
 	// unsorted reports that a small directory's children may not be in listing order.
 	unsorted bool
-	// nonASCII counts the children with non-ASCII names. If there are none, signed and unsigned
-	// byte order agree, so switching between them needs no sort.
-	nonASCII int
 }
 
 // dirTable holds each directory's list of children. It is not saved in the fsimage, but rebuilt
@@ -41,7 +37,7 @@ type dirTable struct {
 // sortChildren sorts a small directory for listing. It then stays sorted.
 func (t *dirTable) sortChildren(s *Tree, dir uint32) {
 	if x := &t.list[dir]; x.runs == nil && x.unsorted {
-		s.sortChildren(x.small, listingOrder)
+		s.sortChildren(x.small)
 		x.unsorted = false
 	}
 }
@@ -84,9 +80,6 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 		return
 	}
 	name := s.NameBytes(s.inodes.At(child))
-	if !isASCII(name) {
-		x.nonASCII++
-	}
 	r, at, _ := x.searchChildByName(s, name)
 	if run := x.runs[r]; len(run) == maxSortedSliceLen {
 		half := maxSortedSliceLen / 2
@@ -106,7 +99,7 @@ func (t *dirTable) addChild(s *Tree, dir, child uint32) {
 // not sort after name.
 func (tr *Tree) countChildrenUpTo(children []uint32, name []byte) int {
 	isAfter := func(i int) bool {
-		return listingOrder.compare(tr.NameBytes(tr.inodes.At(children[i])), name) > 0
+		return compareNames(tr.NameBytes(tr.inodes.At(children[i])), name) > 0
 	}
 	if n := len(children); n == 0 || !isAfter(n-1) { // names often arrive in order
 		return n
@@ -116,38 +109,18 @@ func (tr *Tree) countChildrenUpTo(children []uint32, name []byte) int {
 
 // splitIntoSortedSlices splits a directory's child list into sorted slices once it has grown large.
 func (ci *childIndex) splitIntoSortedSlices(s *Tree) {
-	ci.nonASCII = 0
-	for _, c := range ci.small {
-		if !isASCII(s.NameBytes(s.inodes.At(c))) {
-			ci.nonASCII++
-		}
-	}
-	s.sortChildren(ci.small, ci.order)
+	s.sortChildren(ci.small)
 	for c := range slices.Chunk(ci.small, maxSortedSliceLen) {
 		ci.runs = append(ci.runs, append(make([]uint32, 0, maxSortedSliceLen), c...))
 	}
 	ci.small = nil
 }
 
-// changeNameOrder switches a large directory's children between signed and unsigned byte order. No
-// sort is needed if all names are ASCII.
-func (ci *childIndex) changeNameOrder(s *Tree, order nameOrder) {
-	if ci.order == order {
-		return
-	}
-	ci.order = order
-	if ci.nonASCII > 0 {
-		ci.small = slices.Concat(ci.runs...)
-		ci.runs = nil
-		ci.splitIntoSortedSlices(s)
-	}
-}
-
 // searchChildByName finds name among a large directory's sorted slices of children. It returns the
 // index of the slice and the position in it where the child is, or would be inserted.
 func (ci *childIndex) searchChildByName(s *Tree, name []byte) (run, at int, found bool) {
 	byName := func(child uint32, name []byte) int {
-		return ci.order.compare(s.NameBytes(s.inodes.At(child)), name)
+		return compareNames(s.NameBytes(s.inodes.At(child)), name)
 	}
 	// Find the first sorted slice that starts after name; the child can only be in the slice
 	// before.
@@ -191,9 +164,6 @@ func (t *dirTable) removeChild(s *Tree, dir, child uint32) {
 		return
 	}
 	name := s.NameBytes(s.inodes.At(child))
-	if !isASCII(name) {
-		x.nonASCII--
-	}
 	r, at, _ := x.searchChildByName(s, name)
 	x.runs[r] = slices.Delete(x.runs[r], at, at+1)
 	if len(x.runs[r]) == 0 {
@@ -202,20 +172,6 @@ func (t *dirTable) removeChild(s *Tree, dir, child uint32) {
 	if len(x.runs) == 0 {
 		*x = childIndex{}
 	}
-}
-
-// appendChildrenInDeletionOrder appends the first n children of a deleted directory to dst, in byte
-// order of their names, so that the order of freeing is deterministic.
-func (t *dirTable) appendChildrenInDeletionOrder(s *Tree, dst []uint32, dir uint32, n int) []uint32 {
-	x := &t.list[dir]
-	if x.runs == nil {
-		dst = append(dst, x.small...)
-		s.sortChildren(dst, byteOrder)
-		return dst[:min(n, len(dst))]
-	}
-	x.changeNameOrder(s, byteOrder)
-	dst, _ = t.appendChildPage(s, dst, dir, "", n)
-	return dst
 }
 
 // appendChildPage appends to dst up to n children that follow the given name in listing order. rest
@@ -229,7 +185,7 @@ func (t *dirTable) appendChildPage(s *Tree, dst []uint32, dir uint32, after stri
 		children := x.small
 		if x.unsorted {
 			children = slices.Clone(children) // concurrent readers share the child list
-			s.sortChildren(children, listingOrder)
+			s.sortChildren(children)
 		}
 		if after != "" {
 			children = children[s.countChildrenUpTo(children, []byte(after)):]
@@ -275,7 +231,7 @@ func (t *dirTable) forEachChild(dir uint32, fn func(child uint32) bool) bool {
 
 // sortChildren sorts siblings by name. It skips their common prefix and compares the next eight
 // bytes as one cached integer. Only ties read the names, which are scattered in memory.
-func (tr *Tree) sortChildren(children []uint32, order nameOrder) {
+func (tr *Tree) sortChildren(children []uint32) {
 	if len(children) < 2 {
 		return
 	}
@@ -297,13 +253,13 @@ func (tr *Tree) sortChildren(children []uint32, order nameOrder) {
 	}
 	keys := make([]keyed, len(children))
 	for i, k := range children {
-		keys[i] = keyed{order.sortKeyForNamePrefix(tr.NameBytes(tr.inodes.At(k))[common:]), k}
+		keys[i] = keyed{sortKeyForNamePrefix(tr.NameBytes(tr.inodes.At(k))[common:]), k}
 	}
 	slices.SortFunc(keys, func(a, b keyed) int {
 		if a.key != b.key {
 			return cmp.Compare(a.key, b.key)
 		}
-		return order.compare(tr.NameBytes(tr.inodes.At(a.slot)), tr.NameBytes(tr.inodes.At(b.slot)))
+		return compareNames(tr.NameBytes(tr.inodes.At(a.slot)), tr.NameBytes(tr.inodes.At(b.slot)))
 	})
 	for i := range keys {
 		children[i] = keys[i].slot
@@ -319,12 +275,6 @@ func (tr *Tree) ForEachChild(dir uint32, fn func(child uint32) bool) {
 // given one, in listing order. rest is the number of further children.
 func (tr *Tree) AppendChildPage(dst []uint32, dir uint32, after string, n int) (page []uint32, rest int) {
 	return tr.dirs.appendChildPage(tr, dst, tr.inodes.At(dir).blocksOrChildrenIndex(), after, n)
-}
-
-// AppendChildrenInDeletionOrder appends to dst the slots of the first n children of a deleted
-// directory, in the order in which they must be freed. It needs exclusive access.
-func (tr *Tree) AppendChildrenInDeletionOrder(dst []uint32, dir uint32, n int) []uint32 {
-	return tr.dirs.appendChildrenInDeletionOrder(tr, dst, tr.inodes.At(dir).blocksOrChildrenIndex(), n)
 }
 
 // AreChildrenSorted reports whether AppendChildPage can list dir without sorting its children.

@@ -113,10 +113,9 @@ func (c *invariantChecker) checkDirectory(slot uint32, in *Inode) error {
 		err = fmt.Errorf("subtree of %d inodes and %d bytes, counts %d and %d", ns, ds, cn, cd)
 	}
 	c.children += int64(n)
-	order := s.dirs.list[in.blocksOrChildrenIndex()].order
 	page, rest := s.dirs.appendChildPage(s, nil, in.blocksOrChildrenIndex(), "", int(in.BlockOrChildCount())+1)
 	for j := 1; j < len(page); j++ {
-		if order.compare(s.NameBytes(s.inodes.At(page[j-1])), s.NameBytes(s.inodes.At(page[j]))) >= 0 {
+		if compareNames(s.NameBytes(s.inodes.At(page[j-1])), s.NameBytes(s.inodes.At(page[j]))) >= 0 {
 			return fmt.Errorf("lists its children out of order")
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSignedAndUnsignedNameOrder(t *testing.T) {
+func TestNamesSortAsSignedBytes(t *testing.T) {
 	names := []string{"", "a", "\x80"}
 	for _, n := range []string{
 		"\u0085x", "\u00a0x", "\u00e9", "\u0439", "\u2028y", "\u3000part", "\ue000", "\uffee", "\U0001f600", "\x1f", "%41", "A", "a", "a b",
@@ -22,14 +22,10 @@ func TestSignedAndUnsignedNameOrder(t *testing.T) {
 	for _, a := range names {
 		for _, b := range names {
 			x, y := []byte(a), []byte(b)
-			require.Equal(t, min(1, max(-1, signed(a, b))), listingOrder.compare(x, y), "%q %q", a, b)
-			require.Equal(t, strings.Compare(a, b), byteOrder.compare(x, y))
-			for _, o := range []nameOrder{listingOrder, byteOrder} {
-				if o.sortKeyForNamePrefix(x) < o.sortKeyForNamePrefix(y) {
-					require.Negative(t, o.compare(x, y), "%q %q", a, b)
-				}
+			require.Equal(t, min(1, max(-1, signed(a, b))), compareNames(x, y), "%q %q", a, b)
+			if sortKeyForNamePrefix(x) < sortKeyForNamePrefix(y) {
+				require.Negative(t, compareNames(x, y), "%q %q", a, b)
 			}
 		}
-		require.Equal(t, strings.IndexFunc(a, func(r rune) bool { return r >= 0x80 }) < 0, isASCII([]byte(a)), "%q", a)
 	}
 }

@@ -182,7 +182,8 @@ func (r *randomEditor) randomEditsByName() map[string]func() {
 		},
 		"reap": func() {
 			dir := r.pickRandomInode(func(i uint32, _ *Inode) bool { return i == tree.NextDeletedSubtree() })
-			for _, child := range tree.AppendChildrenInDeletionOrder(nil, dir, 1<<20) {
+			children, _ := tree.AppendChildPage(nil, dir, "", 1<<20)
+			for _, child := range children {
 				slots, _ := tree.ListSubtree(child, 1<<20)
 				tree.FreeSubtree(slots, r.freeBlocksAndLease)
 			}
