@@ -1,4 +1,4 @@
-// Package upgrade tests a rolling upgrade from the previous release, a downgrade and a rollback,
-// with real processes under load. It builds that release from the Git history.
-// REDOUBT_PREVIOUS_RELEASE selects another revision.
+// Package upgrade tests upgrades with real processes: a rolling upgrade from the previous release, a
+// downgrade and a rollback under load, and a restart of the unpublished releases' clusters. It builds
+// those releases from the Git history. REDOUBT_PREVIOUS_RELEASE selects another previous release.
 package upgrade

@@ -3,8 +3,10 @@
 package upgrade
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -22,6 +24,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/feature"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/node"
@@ -41,29 +44,76 @@ func run(t *testing.T, name string, args ...string) {
 	require.NoError(t, err, "%s", out)
 }
 
-// buildPreviousRelease returns a directory with the servers of the latest release, which is the
-// last commit that changed the VERSION file.
-func buildPreviousRelease(t *testing.T) string {
-	git := func(args ...string) string {
-		out, _ := exec.Command("git", append([]string{"-C", repository}, args...)...).Output()
-		return strings.TrimSpace(string(out))
+// queryGit returns the output of a Git command, or "" if it fails.
+func queryGit(args ...string) string {
+	out, _ := exec.Command("git", append([]string{"-C", repository}, args...)...).Output()
+	return strings.TrimSpace(string(out))
+}
+
+func skipUnlessLong(t *testing.T) {
+	if !long.Enabled() || testing.Short() {
+		t.Skip("builds other releases: set REDOUBT_LONG=1")
 	}
+}
+
+// buildServers returns a directory with the servers that the module in source builds.
+func buildServers(t *testing.T, source string, flags ...string) string {
+	bin := t.TempDir()
+	// With -trimpath, as in CI, packages that have not changed come from the build cache.
+	args := []string{"build", "-C", source, "-trimpath", "-buildvcs=false", "-o", bin}
+	run(t, "go", slices.Concat(args, flags, []string{"./cmd/namenode", "./cmd/datanode"})...)
+	return bin
+}
+
+// buildRevision returns a directory with the servers of a Git revision.
+func buildRevision(t *testing.T, revision string) string {
+	source := t.TempDir()
+	archive := filepath.Join(source, "source.tar")
+	run(t, "git", "-C", repository, "archive", "-o", archive, revision)
+	run(t, "tar", "-C", source, "-xf", archive)
+	return buildServers(t, source)
+}
+
+// buildAtLowerLevel returns a directory with the current servers, limited to the feature level
+// below the latest.
+func buildAtLowerLevel(t *testing.T) string {
+	original, err := filepath.Abs(filepath.Join(repository, "internal/feature/feature.go"))
+	require.NoError(t, err)
+	text, err := os.ReadFile(original)
+	require.NoError(t, err)
+	const declaration = "Latest Level = %d\n"
+	latest := fmt.Appendf(nil, declaration, feature.Latest)
+	require.Equal(t, 1, bytes.Count(text, latest))
+	text = bytes.Replace(text, latest, fmt.Appendf(nil, declaration, feature.Latest-1), 1)
+
+	dir := t.TempDir()
+	edited, overlay := filepath.Join(dir, "feature.go"), filepath.Join(dir, "overlay.json")
+	require.NoError(t, os.WriteFile(edited, text, 0o644))
+	replacements, err := json.Marshal(map[string]map[string]string{"Replace": {original: edited}})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(overlay, replacements, 0o644))
+	return buildServers(t, repository, "-overlay", overlay)
+}
+
+// buildPreviousRelease returns a directory with the servers of the latest release, which is the
+// last commit that changed the VERSION file. Releases before 0.3.0 cannot run beside the current
+// code, so until then, the current code at a lower feature level stands in for it.
+func buildPreviousRelease(t *testing.T) string {
+	const versionFile = "internal/version/VERSION"
 	revision := os.Getenv("REDOUBT_PREVIOUS_RELEASE")
 	if revision == "" {
-		revision = git("log", "-1", "--format=%H", "--", "internal/version/VERSION")
-		if revision == "" || git("rev-parse", "--is-shallow-repository") != "false" {
+		release, err := os.ReadFile(filepath.Join(repository, versionFile))
+		require.NoError(t, err)
+		if bytes.HasPrefix(release, []byte("0.2.")) {
+			return buildAtLowerLevel(t)
+		}
+		revision = queryGit("log", "-1", "--format=%H", "--", versionFile)
+		if revision == "" || queryGit("rev-parse", "--is-shallow-repository") != "false" {
 			t.Skip("there is no Git history in which to find the previous release")
 		}
 	}
 	t.Log("the previous release is", revision)
-	source, bin := t.TempDir(), t.TempDir()
-	archive := filepath.Join(source, "source.tar")
-	run(t, "git", "-C", repository, "archive", "-o", archive, revision)
-	run(t, "tar", "-C", source, "-xf", archive)
-	// With -trimpath, as in CI, packages that have not changed come from the build cache.
-	run(t, "go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-o", bin,
-		"./cmd/namenode", "./cmd/datanode")
-	return bin
+	return buildRevision(t, revision)
 }
 
 type server struct {
@@ -77,15 +127,17 @@ type server struct {
 
 type cluster struct {
 	t                    *testing.T
+	dir                  string // has a subdirectory for each server
 	nameNodes, dataNodes []*server
 	config               client.Config
 	admin                *client.Client
 	succeeded            atomic.Int64 // operations of the load
 }
 
-// startCluster starts three NameNodes and four DataNodes from the programs in bin.
-func startCluster(t *testing.T, bin string) *cluster {
-	c, dir := &cluster{t: t}, t.TempDir()
+// startCluster starts the given NameNodes and four DataNodes from the programs in bin.
+func startCluster(t *testing.T, bin string, nameNodes ...string) *cluster {
+	dir := t.TempDir()
+	c := &cluster{t: t, dir: dir}
 	c.config = client.Config{RetryTimeout: stepTimeout}
 	c.config.Write.BestEffort = true // a small cluster may have no spare DataNode
 	freeAddr := func() string {
@@ -104,15 +156,22 @@ func startCluster(t *testing.T, bin string) *cluster {
 		})
 		return s
 	}
-	shared := []string{"fs.defaultFS=hdfs://c", "dfs.nameservices=c", "dfs.ha.namenodes.c=nn1,nn2,nn3",
-		"dfs.heartbeat.interval=300ms", "dfs.namenode.safemode.extension=0",
+	shared := []string{"dfs.heartbeat.interval=300ms", "dfs.namenode.safemode.extension=0",
 		"dfs.namenode.fs-limits.min-block-size=1k", "dfs.namenode.checkpoint.txns=500"}
-	for _, name := range []string{"nn1", "nn2", "nn3"} {
+	if len(nameNodes) > 1 {
+		shared = append(shared, "fs.defaultFS=hdfs://c", "dfs.nameservices=c",
+			"dfs.ha.namenodes.c="+strings.Join(nameNodes, ","))
+	}
+	for _, name := range nameNodes {
 		s := newServer("namenode", name)
-		s.flags = process.SettingsToFlags("dfs.ha.namenode.id="+name,
-			"dfs.namenode.name.dir="+filepath.Join(dir, name))
-		shared = append(shared, "dfs.namenode.rpc-address.c."+name+"="+s.rpcAddr,
-			"dfs.namenode.http-address.c."+name+"="+freeAddr(), "redoubt.ha.address.c."+name+"="+freeAddr())
+		s.flags = process.SettingsToFlags("dfs.namenode.name.dir=" + filepath.Join(dir, name))
+		if len(nameNodes) > 1 {
+			s.flags = append(s.flags, process.SettingsToFlags("dfs.ha.namenode.id="+name)...)
+			shared = append(shared, "dfs.namenode.rpc-address.c."+name+"="+s.rpcAddr,
+				"dfs.namenode.http-address.c."+name+"="+freeAddr(), "redoubt.ha.address.c."+name+"="+freeAddr())
+		} else {
+			shared = append(shared, "fs.defaultFS=hdfs://"+s.rpcAddr, "dfs.namenode.http-address="+freeAddr())
+		}
 		s.direct = c.openClient(s.rpcAddr)
 		c.nameNodes = append(c.nameNodes, s)
 		c.config.NameNodes = append(c.config.NameNodes, s.rpcAddr)
@@ -274,15 +333,10 @@ func (c *cluster) describeTree() (lines []string) {
 }
 
 func TestUpgradeDowngradeAndRollback(t *testing.T) {
-	if !long.Enabled() {
-		t.Skip("builds the previous release: set REDOUBT_LONG=1")
-	}
-	if testing.Short() {
-		t.Skip("builds the previous release")
-	}
+	skipUnlessLong(t)
 	previous, current := buildPreviousRelease(t), t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
-	c := startCluster(t, previous)
+	c := startCluster(t, previous, "nn1", "nn2", "nn3")
 	loads := []*workload.Workload{c.newLoad("/a"), c.newLoad("/b")}
 
 	t.Log("upgrade and downgrade")
