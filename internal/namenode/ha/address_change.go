@@ -50,7 +50,11 @@ func (s raftStreamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net
 		}
 	}()
 	id, addr, _ := strings.Cut(string(to), "\n")
-	return s.dialPeer(ctx, streamRaft, raft.ServerID(id), addr)
+	conn, err := s.dialPeer(ctx, streamRaft, raft.ServerID(id), addr)
+	if err != nil {
+		return nil, err
+	}
+	return &progressConn{Conn: conn, timeout: timeout}, nil
 }
 
 // dialPeer connects to a peer at addr, its address in the Raft configuration. After a short delay

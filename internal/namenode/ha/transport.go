@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"reflect"
+	"slices"
 	"syscall"
 	"time"
 
@@ -33,6 +34,57 @@ func newTransport(s *peerNetwork, stable *stableStore, log *logStore) *transport
 		Stream: raftStreamLayer{s}, Logger: newRaftLogger(s.opt.Logger), MaxPool: maxIdleConnsPerPeer, MaxRPCsInFlight: maxRPCsInFlight,
 		Timeout: max(4*s.opt.ElectionTimeout, 2*time.Second),
 	})}
+}
+
+// progressConn extends the deadline of an RPC while the peer keeps receiving it. raft allows each
+// RPC a fixed time, so entries that are too large for a slow link would be resent forever. It is
+// used by one RPC at a time.
+type progressConn struct {
+	net.Conn
+	timeout  time.Duration
+	deadline time.Time
+	sent     int // bytes of the current RPC
+}
+
+const (
+	// progressBytes is the amount that a peer must accept to extend the deadline.
+	progressBytes = 64 << 10
+	// maxUndeliveredBytes estimates how much of a written request the kernel may still hold.
+	maxUndeliveredBytes = 4 << 20
+	// drainBytes is the amount of such data for which the response gets one more timeout.
+	drainBytes = 512 << 10
+)
+
+// SetDeadline starts an RPC, which will not time out before t.
+func (c *progressConn) SetDeadline(t time.Time) error {
+	c.deadline, c.sent = t, 0
+	return c.Conn.SetDeadline(t)
+}
+
+// Write sends p, and extends the deadline after every progressBytes of the RPC.
+func (c *progressConn) Write(p []byte) (n int, err error) {
+	for chunk := range slices.Chunk(p, progressBytes) {
+		written, err := c.Conn.Write(chunk)
+		n += written
+		c.sent += written
+		if err == nil && c.sent >= progressBytes {
+			err = c.extendDeadline()
+		}
+		if err != nil {
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+func (c *progressConn) extendDeadline() error {
+	drainTime := c.timeout * time.Duration(min(c.sent, maxUndeliveredBytes)) / drainBytes
+	deadline := time.Now().Add(c.timeout + drainTime)
+	if deadline.Before(c.deadline) {
+		return nil
+	}
+	c.deadline = deadline
+	return c.Conn.SetDeadline(deadline)
 }
 
 // SetHeartbeatHandler does nothing, because the handler would race with raft's main goroutine on
