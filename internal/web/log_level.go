@@ -2,6 +2,7 @@ package web
 
 import (
 	"errors"
+	"fmt"
 	"html/template"
 	"io"
 	"log/slog"
@@ -18,7 +19,7 @@ type Log struct {
 // NewLog returns a Log that writes to w. format must be "text" or "json".
 func NewLog(w io.Writer, format string) (*Log, error) {
 	l := &Log{}
-	opt := &slog.HandlerOptions{Level: &l.level}
+	opt := &slog.HandlerOptions{Level: &l.level, ReplaceAttr: truncateLongValue}
 	switch format {
 	case "text":
 		l.Logger = slog.New(slog.NewTextHandler(w, opt))
@@ -28,6 +29,24 @@ func NewLog(w io.Writer, format string) (*Log, error) {
 		return nil, errors.New("want text or json")
 	}
 	return l, nil
+}
+
+// maxLogValueBytes is the length at which a logged value is truncated. A stack trace fits.
+const maxLogValueBytes = 16 << 10
+
+// truncateLongValue shortens a string or an error, since it may quote a client's request.
+func truncateLongValue(_ []string, a slog.Attr) slog.Attr {
+	var text string
+	switch v := a.Value.Any().(type) {
+	case string:
+		text = v
+	case error:
+		text = fmt.Sprint(v) // unlike Error, safe for a nil pointer
+	}
+	if len(text) > maxLogValueBytes {
+		a.Value = slog.StringValue(fmt.Sprintf("%s... (%d bytes)", text[:maxLogValueBytes], len(text)))
+	}
+	return a
 }
 
 // hadoopLevels maps Hadoop's additional level names to slog levels.

@@ -110,9 +110,15 @@ func appendPathOrNull(b []byte, p string) []byte {
 	return appendEscaped(b, p)
 }
 
+// maxFieldBytes is the length at which a field is truncated. Any path that can be created fits.
+const maxFieldBytes = 3 * dfs.MaxPathLength
+
 // appendEscaped appends s with Java string escapes, as HDFS does, so that a path cannot forge a
 // field or line. Non-ASCII characters are escaped too, as some of them are line separators.
 func appendEscaped(b []byte, s string) []byte {
+	if len(s) > maxFieldBytes {
+		return append(appendEscaped(b, s[:maxFieldBytes]), "..."...)
+	}
 	safeLen := 0
 	for safeLen < len(s) && s[safeLen] >= ' ' && s[safeLen] < 0x7f && s[safeLen] != '"' && s[safeLen] != '\\' {
 		safeLen++
