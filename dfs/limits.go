@@ -16,6 +16,7 @@ const (
 	MaxListing           = 1000      // entries per listing page; dfs.ls.limit
 	MaxPacket            = 16 << 20  // maximum bytes in one data transfer packet
 	MaxRecord            = 64 << 20  // maximum bytes in one edit log record
+	MaxNameLength        = 1024      // maximum bytes in the name of a user, a group or a client
 	MaxFileLength        = 1 << 62   // exceeds any file's length; use it to request a whole file
 	DefaultBlockSize     = 128 << 20
 	DefaultReplication   = 3

@@ -22,6 +22,9 @@ import (
 // for the last block, since that would stall every writer at every block. The exception is with
 // block tokens: a DataNode must then confirm the last block's length, which quotas count.
 func (n *NameNode) AddBlock(ctx context.Context, c *dfs.Caller, req *dfs.AddBlockRequest) (*dfs.LocatedBlock, error) {
+	if err := checkPlacementHints(req.Exclude, req.Favored); err != nil {
+		return nil, err
+	}
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -242,6 +245,9 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *dfs.Caller, b 
 //	client                   reconnects to A and B; their replicas get 9
 //	UpdatePipeline           the block has 9; C's replica with 7 is stale
 func (n *NameNode) UpdatePipeline(ctx context.Context, c *dfs.Caller, req *dfs.UpdatePipelineRequest) error {
+	if err := checkPipelineLength(len(req.Nodes)); err != nil {
+		return err
+	}
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -273,6 +279,12 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *dfs.Caller, req *dfs.U
 // AdditionalDatanode chooses replacement DataNodes for a failed pipeline. The returned locations
 // list the surviving nodes, followed by the new ones.
 func (n *NameNode) AdditionalDatanode(ctx context.Context, c *dfs.Caller, req *dfs.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
+	if err := checkPlacementHints(req.Exclude, nil); err != nil {
+		return nil, err
+	}
+	if err := checkPipelineLength(max(len(req.Existing), req.Count)); err != nil {
+		return nil, err
+	}
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err

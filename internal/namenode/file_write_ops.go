@@ -74,6 +74,9 @@ func (n *NameNode) validateCreateRequest(req *dfs.CreateRequest) (policy uint8, 
 	if req.Holder == "" {
 		return 0, &dfs.Error{Kind: dfs.IllegalArgument, Path: req.Path, Msg: "create without a client name"}
 	}
+	if err := checkNameLength("client", req.Holder); err != nil {
+		return 0, err
+	}
 	if req.StoragePolicy != "" {
 		p, ok := dfs.PolicyByName(req.StoragePolicy)
 		if !ok {
@@ -186,6 +189,9 @@ func (n *NameNode) Append(ctx context.Context, c *dfs.Caller, path, holder strin
 	defer n.endRequest(r)
 	if holder == "" {
 		return nil, nil, &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "append without a client name"}
+	}
+	if err := checkNameLength("client", holder); err != nil {
+		return nil, nil, err
 	}
 	result, err := n.mutateFileResolvingConflicts(ctx, r, "append to file", path, "APPEND_FILE", holder, func(r *request) (op.Op, any, error) {
 		return r.prepareAppendLocked(path, holder, flags)

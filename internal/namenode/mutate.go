@@ -107,6 +107,9 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 	if o == nil || err != nil {
 		return nil, result, err
 	}
+	if err := checkPrincipalNames(o); err != nil {
+		return nil, nil, err
+	}
 	// Ignore conflicts here: Apply reports them again, and mutateNamespace then retries.
 	if err := n.ns.Precheck(o); err != nil && !dfs.Is(err, dfs.Conflict) {
 		return nil, nil, err
@@ -125,6 +128,9 @@ func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
 	}
 	buf := n.recordPool.Get().(*[]byte)
 	rec := op.Encode((*buf)[:0], o)
+	if err := checkEditSize(o, rec); err != nil {
+		return nil, err
+	}
 	begun := time.Now()
 	result, _, err := n.journal.Propose(context.WithoutCancel(ctx), rec)
 	n.commitTimes.observe(time.Since(begun))

@@ -93,6 +93,9 @@ func (n *NameNode) resolveUser(user string, now time.Time, checker *permission.C
 	if user == "" {
 		return &dfs.Error{Kind: dfs.Permission, Msg: "the connection has no user"}
 	}
+	if err := checkNameLength("user", user); err != nil {
+		return err
+	}
 	groups, err := n.groups.Lookup(user, now)
 	if err != nil {
 		n.log.Warn("group lookup failed; denying any access that could depend on the user's groups",

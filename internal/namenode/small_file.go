@@ -35,6 +35,9 @@ const spareBlockCount = 4096
 func (n *NameNode) ReserveSmallFile(
 	ctx context.Context, c *dfs.Caller, req *dfs.SmallFileRequest,
 ) (*dfs.LocatedBlock, error) {
+	if checkPlacementHints(req.Exclude, req.Favored) != nil {
+		return nil, nil
+	}
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err

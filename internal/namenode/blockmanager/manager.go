@@ -30,7 +30,9 @@ type Manager struct {
 	replicas blocksMap
 	open     map[dfs.BlockID]*openBlock   // blocks under construction or awaiting pipeline reports
 	reserved map[dfs.BlockID]*Reservation // the open blocks that are not in the namespace yet
-	foreign  foreignReplicas
+	// reservedByUser counts the entries of reserved by user name.
+	reservedByUser map[string]int
+	foreign        foreignReplicas
 	blockCounters
 	pendingWork
 	timers
@@ -234,6 +236,7 @@ func (m *Manager) Reset() {
 	m.standby, m.paused = standbyState{m: m, enabled: m.standby.enabled}, paused
 	m.open = map[dfs.BlockID]*openBlock{}
 	m.reserved = map[dfs.BlockID]*Reservation{}
+	m.reservedByUser = map[string]int{}
 	m.replicas.corrupt = map[dfs.BlockID][]corruptReplica{}
 	m.repairs = map[dfs.BlockID]*operation{}
 	m.mover.m = m

@@ -8,8 +8,12 @@ import (
 	"redoubt/dfs"
 )
 
-// maxReservations limits the blocks that clients can store without a quota counting them.
-const maxReservations = 4096
+const (
+	// maxReservations limits the blocks that clients can store without a quota counting them.
+	maxReservations = 4096
+	// maxUserReservations keeps one user from taking them all.
+	maxUserReservations = maxReservations / 4
+)
 
 // Reservation describes a block that a client writes before its file exists. Until the block is
 // complete or released, its replicas are tracked like those of a block under construction.
@@ -30,13 +34,15 @@ const (
 )
 
 // ReserveBlock records a reservation and its pipeline. It returns false on a standby, and if there
-// are too many.
+// are too many, in all or of the user.
 func (m *Manager) ReserveBlock(res Reservation, targets []dfs.Target) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.standby.enabled || len(m.reserved) >= maxReservations {
+	if m.standby.enabled || len(m.reserved) >= maxReservations ||
+		m.reservedByUser[res.User] >= maxUserReservations {
 		return false
 	}
+	m.reservedByUser[res.User]++
 	m.reserved[res.Block.ID] = &res
 	o := m.getOrCreateOpenBlock(res.Block.ID, dfs.BlockMeta{})
 	for _, t := range targets {
@@ -101,9 +107,21 @@ func (m *Manager) ReleaseReservations(ids []dfs.BlockID) {
 	defer m.mu.Unlock()
 	for _, id := range ids {
 		if res := m.reserved[id]; res != nil {
-			delete(m.reserved, id)
+			m.removeReservation(id)
 			m.removeBlock(res.Block)
 		}
+	}
+}
+
+// removeReservation forgets the reservation of a block, if it has one.
+func (m *Manager) removeReservation(id dfs.BlockID) {
+	res := m.reserved[id]
+	if res == nil {
+		return
+	}
+	delete(m.reserved, id)
+	if m.reservedByUser[res.User]--; m.reservedByUser[res.User] == 0 {
+		delete(m.reservedByUser, res.User)
 	}
 }
 
@@ -123,4 +141,5 @@ func (ss *standbyState) deferReservedReplicas() {
 		m.removeBlock(m.reserved[id].Block)
 	}
 	clear(m.reserved)
+	clear(m.reservedByUser)
 }

@@ -345,7 +345,7 @@ func (m *Manager) BlockCompleted(now time.Time, b dfs.Block) {
 //	another generation stamp or length   stale: the pipeline continued without it
 //	target that has not reported yet     awaited: its report usually follows within milliseconds
 func (m *Manager) completeBlock(b dfs.Block) {
-	delete(m.reserved, b.ID)
+	m.removeReservation(b.ID)
 	r := m.replicas.getOrCreateRecord(b.ID)
 	o := m.open[b.ID]
 	if o == nil {

@@ -119,6 +119,7 @@ func TestProtocolViolationsMatchHadoopErrors(t *testing.T) {
 		{"sasl uninvited", [][]byte{pre, buildSASLFrame(t, hdfspb.RpcSasl_NEGOTIATE)}, -33, FatalInvalidHeader, rpcServer},
 		{"call first", [][]byte{pre, buildCallFrame(t, 1, "echo", "")}, 1, FatalInvalidHeader, rpcServer},
 		{"two contexts", [][]byte{pre, ctx, ctx}, -3, FatalInvalidHeader, rpcServer},
+		{"long user", [][]byte{pre, buildConnContextFrame(t, string(make([]byte, 1025)))}, -3, FatalUnauthorized, classAccessControl},
 		{"no user", [][]byte{pre, buildConnContextFrame(t, "")}, -3, FatalUnauthorized, classAccessControl},
 		{"oob -7", [][]byte{pre, ctx, buildFrame(encodeRequestHeader(t, -7, 2, 0))}, -7, FatalInvalidHeader, rpcServer},
 		{"no kind", [][]byte{pre, ctx, buildFrame(encodeRequestHeader(t, 5, -1, 0))}, 5, FatalInvalidHeader, rpcServer},

@@ -269,6 +269,10 @@ func (c *serverConn) checkUnprotectedRequestAllowed(allowed bool) error {
 // setEffectiveUser applies the user from the connection context. A client with a Kerberos ticket
 // may name another user, and then acts as a proxy for that user.
 func (c *serverConn) setEffectiveUser(connCtx connContext) error {
+	if n := max(len(connCtx.effective), len(connCtx.real)); n > dfs.MaxNameLength {
+		return newFatalError(callIDConnContext, FatalUnauthorized, classAccessControl,
+			"the user name has %d bytes, but the limit is %d", n, dfs.MaxNameLength)
+	}
 	proof := c.caller.Auth
 	if proof == nil {
 		if connCtx.effective == "" || connCtx.proxied && connCtx.real == "" {

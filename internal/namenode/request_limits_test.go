@@ -1,0 +1,64 @@
+package namenode
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+)
+
+func TestOversizedRequestsAreRejected(t *testing.T) {
+	r := newTestCluster(t, 1)
+	r.writeFile("/f", 10)
+	r.createFile("root", "/open", "writer")
+	root, long := asUser("root"), strings.Repeat("x", dfs.MaxNameLength+1)
+	nodes := make([]dfs.DatanodeID, maxExcludedNodes+1)
+	before := r.ns.LastAppliedTxID()
+
+	errs := map[string]error{}
+	_, errs["user"] = r.Mkdirs(ctx, asUser(long), "/d", 0o755, false)
+	_, errs["create"] = r.Create(ctx, root, newCreateRequest("/new", long))
+	_, _, errs["append"] = r.Append(ctx, root, "/f", long, 0)
+	errs["owner"] = r.SetOwner(ctx, root, "/f", long, "")
+	errs["group"] = r.SetOwner(ctx, root, "/f", "", long)
+	errs["ACL"] = r.ModifyACL(ctx, root, "/f", []dfs.ACLEntry{{Type: dfs.ACLUser, Name: long}})
+	errs["concat"] = r.Concat(ctx, root, "/f", make([]string, maxConcatSources+1))
+	_, errs["excluded"] = r.AddBlock(ctx, root,
+		&dfs.AddBlockRequest{Path: "/open", Holder: "writer", Exclude: nodes})
+	_, errs["favored"] = r.AddBlock(ctx, root, &dfs.AddBlockRequest{
+		Path: "/open", Holder: "writer", Favored: make([]string, dfs.MaxReplication+1),
+	})
+	errs["pipeline"] = r.UpdatePipeline(ctx, root, &dfs.UpdatePipelineRequest{Nodes: nodes})
+	_, errs["existing"] = r.AdditionalDatanode(ctx, root,
+		&dfs.AdditionalDatanodeRequest{Existing: nodes})
+	errs["any edit"] = r.SetClusterSetting(ctx, "test", "key", strings.Repeat("x", maxEditSize))
+	for name, err := range errs {
+		assert.True(t, dfs.Is(err, dfs.IllegalArgument), "%s: %v", name, err)
+		assert.ErrorContains(t, err, "but the limit is", name)
+	}
+	small := newSmallFileRequest("/small")
+	small.Holder = long
+	require.Nil(t, r.reserveSmallFile("root", small))
+	require.Equal(t, before, r.ns.LastAppliedTxID())
+
+	r.createFile("root", "/new", long[1:])
+}
+
+func TestOneUserCannotTakeAllReservations(t *testing.T) {
+	r := newTestCluster(t, 1)
+	r.mkdir("root", "/public", 0o777)
+	first := newSmallFileRequest("/first")
+	r.storeSmallFile(first)
+	count := 1
+	for r.reserveSmallFile("root", newSmallFileRequest(fmt.Sprint("/", count))) != nil {
+		count++
+	}
+	require.Equal(t, 1024, count)
+	require.NotNil(t, r.reserveSmallFile("alice", newSmallFileRequest("/public/f")))
+	require.True(t, r.commitSmallFile(asUser("root"), first))
+	require.NotNil(t, r.reserveSmallFile("root", newSmallFileRequest("/next")))
+}
