@@ -13,6 +13,8 @@ type Caller struct {
 	Context  string     // the caller context, for the audit log
 	ID       CallID     // retry cache key; zero disables the retry cache
 	Auth     *AuthInfo  // authentication details; nil with simple authentication
+	// IsFirstAttempt is set if the client says that it has not sent the call before.
+	IsFirstAttempt bool
 }
 
 // Create flags, with HDFS's wire values.

@@ -29,6 +29,9 @@ func (n *NameNode) startActive(ctx context.Context) error {
 	if err == nil {
 		err = n.rollBackUpgradeIfRequested(ctx)
 	}
+	if err == nil {
+		err = n.logRetryCacheLimits(ctx)
+	}
 	if err != nil {
 		s.cancel()
 		n.active.period.Store(nil)

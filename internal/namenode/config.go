@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/feature"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/ha"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/tokens"
 	"redoubt/internal/namenode/trash"
@@ -136,6 +137,12 @@ type DurableConfig struct {
 	CheckpointTxns   int64         // edits between checkpoints (dfs.namenode.checkpoint.txns)
 	CheckpointPeriod time.Duration // time between checkpoints (dfs.namenode.checkpoint.period)
 	Retain           int           // fsimages to retain (dfs.namenode.num.checkpoints.retained)
+	// RetryCacheExpiry is how long a retried call is not executed again
+	// (dfs.namenode.retrycache.expirytime.millis).
+	RetryCacheExpiry time.Duration
+	// RetryCacheCapacity is the number of results kept for retried calls
+	// (redoubt.namenode.retrycache.capacity).
+	RetryCacheCapacity int
 	// FillChunk is the number of bytes preallocated past the end of the edit log. See
 	// journal.Options.FillChunk.
 	FillChunk int64
@@ -207,6 +214,10 @@ func (c Config) WithDefaults() Config {
 	c.Durable.Retain = cmp.Or(c.Durable.Retain, 2)
 	c.Durable.RetainedEvents = cmp.Or(c.Durable.RetainedEvents, 1_000_000)
 	c.Durable.EventsPerCall = cmp.Or(c.Durable.EventsPerCall, 1000)
+	retry := namespace.DefaultRetryCacheLimits()
+	c.Durable.RetryCacheCapacity = cmp.Or(c.Durable.RetryCacheCapacity, retry.Capacity)
+	c.Durable.RetryCacheExpiry = cmp.Or(c.Durable.RetryCacheExpiry,
+		time.Duration(retry.ExpiryMS)*time.Millisecond)
 	c.Leases.Retry = cmp.Or(c.Leases.Retry, 10*time.Second)
 	c.Files.Parity.ScrubPeriod = cmp.Or(c.Files.Parity.ScrubPeriod, 7*24*time.Hour)
 	c.Files.Parity.LeaveWait = cmp.Or(c.Files.Parity.LeaveWait, 50*time.Second)
@@ -249,6 +260,10 @@ func (c Config) Validate() error {
 	need(f.Guards.MaxObjects >= 0, "dfs.namenode.max.objects %d is negative", f.Guards.MaxObjects)
 	need(f.History.Window >= 0 && f.History.Step > 0 && f.History.Window/f.History.Step <= maxRestorePointSteps,
 		"redoubt.namenode.history.window %v is not between 0 and %d times redoubt.namenode.history.step %v", f.History.Window, maxRestorePointSteps, f.History.Step)
+	need(c.Durable.RetryCacheCapacity > 0,
+		"redoubt.namenode.retrycache.capacity %d is not positive", c.Durable.RetryCacheCapacity)
+	need(c.Durable.RetryCacheExpiry >= time.Second,
+		"dfs.namenode.retrycache.expirytime.millis %v is less than a second", c.Durable.RetryCacheExpiry)
 	need(f.ListLimit > 0, "dfs.ls.limit %d is not positive", f.ListLimit)
 	need(c.Attrs.MaxXAttrSize > 0 && c.Attrs.MaxXAttrSize <= 32<<10, "dfs.namenode.fs-limits.max-xattr-size %d is not between 1 and 32768", c.Attrs.MaxXAttrSize)
 	need(c.Attrs.BlockTokens.Enable || !f.Defaults.EncryptTransfer, "dfs.encrypt.data.transfer takes its keys from block tokens: set dfs.block.access.token.enable=true")

@@ -11,6 +11,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 )
 
@@ -60,20 +61,41 @@ func (n *NameNode) mutateNamespace(ctx context.Context, r *request, action, path
 // retryCacheKey returns a call's key in the retry cache: a digest of the call ID, user, operation
 // and path. The call ID alone would be unsafe, because clients choose it freely and a cached result
 // skips the permission checks. The key is stored in the edit log and fsimage, so it survives
-// restarts and failovers.
+// restarts and failovers. Its prefixes let the cache tell users and clients apart.
 func retryCacheKey(id dfs.CallID, user, operation, path string) dfs.CallID {
 	if id.IsZero() {
 		return id
 	}
 	var buf [256]byte
-	text := append(buf[:0], id.Client[:]...)
-	for _, field := range [...]string{user, operation, path} {
+	text := append(binary.AppendUvarint(buf[:0], uint64(len(user))), user...)
+	userSum := sha256.Sum256(text)
+	text = append(text, id.Client[:]...)
+	clientSum := sha256.Sum256(text)
+	for _, field := range [...]string{operation, path} {
 		text = binary.AppendUvarint(text, uint64(len(field)))
 		text = append(text, field...)
 	}
-	sum := sha256.Sum256(text)
-	copy(id.Client[:], sum[:])
+	callSum := sha256.Sum256(text)
+	copy(id.Client[:], callSum[:])
+	copy(id.Client[:namespace.RetryKeyClientBytes], clientSum[:])
+	copy(id.Client[:namespace.RetryKeyUserBytes], userSum[:])
 	return id
+}
+
+// logRetryCacheLimits puts the configured limits into effect on all NameNodes.
+func (n *NameNode) logRetryCacheLimits(ctx context.Context) error {
+	want := namespace.RetryCacheLimits{
+		Capacity: n.cfg.Durable.RetryCacheCapacity,
+		ExpiryMS: n.cfg.Durable.RetryCacheExpiry.Milliseconds(),
+	}
+	n.nsMu.RLock()
+	have := n.ns.RetryCacheLimits()
+	n.nsMu.RUnlock()
+	if have == want {
+		return nil
+	}
+	_, err := n.Propose(ctx, want.NewOp(n.NowMillis()))
+	return err
 }
 
 func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepareFunc) (op.Op, any, error) {
@@ -104,6 +126,12 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 	r.mutating, r.resultPerms = true, audit.Rights{}
 	o, result, err := prepare(r)
 	r.mutating = false
+	// An idempotent edit is safe to repeat. Any other outcome may be due to an earlier attempt.
+	if o == nil || err != nil || !op.CommonHeader(o).Call.IsZero() {
+		if err := n.ns.CheckCallNotEvicted(r.retryID, r.c.IsFirstAttempt); err != nil {
+			return nil, nil, err
+		}
+	}
 	if o == nil || err != nil {
 		return nil, result, err
 	}

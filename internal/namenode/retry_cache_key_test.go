@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -74,4 +75,28 @@ func TestRetriedUpdatePipelineHasNoEffect(t *testing.T) {
 	req.New = victim.Block
 	require.NoError(t, r.UpdatePipeline(ctx, asUserWithCallID("bob", 1), req))
 	assert.Equal(t, pipeline, r.blocks.ExpectedLocations(victim.ID))
+}
+
+// A retry whose result has been evicted must fail, also after a restart. Other calls still work.
+func TestRetriedDeleteIsNotExecutedAgainAfterEviction(t *testing.T) {
+	const capacity = 4
+	r := newTestCluster(t, 0, func(c *Config) { c.Durable.RetryCacheCapacity = capacity })
+	r.mkdir("root", "/output", 0o755)
+	_, err := r.Delete(ctx, asUserWithCallID("root", 1), "/output", true)
+	require.NoError(t, err)
+	for i := range int32(capacity) {
+		_, err := r.Create(ctx, asUserWithCallID("root", 2+i), newCreateRequest(fmt.Sprint("/output/", i), "w"))
+		require.NoError(t, err)
+	}
+	for range 2 {
+		_, err = r.Delete(ctx, asUserWithCallID("root", 1), "/output", true)
+		require.ErrorContains(t, err, "may already have been executed")
+		require.NoError(t, r.SetPermission(ctx, asUserWithCallID("root", 0), "/output/0", 0o600))
+		r.restartAndVerifyState()
+	}
+	otherClient := asUserWithCallID("root", 1)
+	otherClient.ID.Client[0]++
+	deleted, err := r.Delete(ctx, otherClient, "/output", true)
+	require.NoError(t, err)
+	require.True(t, deleted)
 }

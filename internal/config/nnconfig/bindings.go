@@ -213,6 +213,12 @@ var Bindings = site.Bindings{
 	"dfs.namenode.lease-hard-limit-sec": {
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Leases.Hard }),
 	},
+	"dfs.namenode.retrycache.expirytime.millis": {
+		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Durable.RetryCacheExpiry }),
+	},
+	"redoubt.namenode.retrycache.capacity": {
+		site.Bind(func(c *namenode.Config) *int { return &c.Durable.RetryCacheCapacity }),
+	},
 	"dfs.ls.limit": {
 		site.Bind(func(c *namenode.Config) *int { return &c.Files.ListLimit }),
 	},

@@ -53,6 +53,9 @@ func (s *State) applyWithRetryCache(o op.Op) (any, error) {
 		if e := s.retry.find(&h.Call); e != nil && e.kind == o.Kind() {
 			return s.rebuildCachedResult(e), nil
 		}
+		if err := s.CheckCallNotEvicted(h.Call, true); err != nil {
+			return nil, err
+		}
 	}
 	result, err := s.dispatchOp(o)
 	if err == nil && !h.Call.IsZero() && s.retry.find(&h.Call) == nil {
@@ -120,6 +123,9 @@ func (s *State) dispatchOp(o op.Op) (any, error) {
 		return s.applyUpgradeOp(o)
 	case *op.Cluster:
 		s.tree.SetClusterSetting(o.Key, o.Value)
+		if o.Key == retryLimitsKey {
+			s.loadRetryCacheLimits()
+		}
 		return nil, nil
 	}
 	return nil, dfs.Errorf(dfs.Corrupt, "namespace: op %s has no handler", o.Kind())

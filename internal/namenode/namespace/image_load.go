@@ -144,14 +144,9 @@ func (s *State) loadParityGroups(src dfs.SectionSource) error {
 
 // loadRetryCache loads the retry cache. Entries are stored oldest first, in order of expiry.
 func (s *State) loadRetryCache(src dfs.SectionSource) error {
-	return loadImageSections(src, func(r any) error {
-		rec := r.(*RetryRecord)
-		if rec.Call.IsZero() || s.retry.find(&rec.Call) != nil || s.retry.tail >= maxRetryEntries {
-			return inode.CorruptImageError("duplicate retry cache entry, or too many")
-		}
-		s.retry.appendEntry(&retryEntry{client: rec.Call.Client, call: rec.Call.Call, kind: rec.Kind, ok: rec.OK, time: rec.Time, id: rec.ID, extra: rec.Extra})
-		return nil
-	}, SectionRetry)
+	s.loadRetryCacheLimits()
+	load := func(r any) error { return s.retry.loadEntry(r.(*RetryRecord)) }
+	return loadImageSections(src, load, SectionRetry)
 }
 
 // loadImageSections decodes the named fsimage sections and calls load(record) for each record.

@@ -47,10 +47,10 @@ const (
 // once.
 type CheckpointView struct {
 	tree   *inode.TreeView
-	ring   inode.PagedArray[retryEntry]
+	retry  inode.PagedArray[retryEntry]
 	groups parityGroups
-	// retry holds the retry cache's head and tail when the view was taken.
-	retry           [2]uint64
+	// firstRetry is the slot of the oldest entry in retry.
+	firstRetry      uint32
 	ec              inode.ECPolicyTable
 	hasParityGroups bool
 	snapshots       snapshotTables
@@ -63,9 +63,9 @@ type CheckpointView struct {
 func (s *State) NewCheckpointView() *CheckpointView {
 	n := &CheckpointView{
 		tree:            s.tree.CopyOnWriteView(),
-		ring:            s.retry.ring.CopyOnWriteView(),
+		retry:           s.retry.entries.CopyOnWriteView(),
 		groups:          s.groups.copyOnWriteView(),
-		retry:           [2]uint64{s.retry.head, s.retry.tail},
+		firstRetry:      s.retry.all.first,
 		ec:              s.tree.ECPolicies(),
 		hasParityGroups: s.groups.hasParityGroups(),
 		snapshots:       s.history.snap.copyOnWriteView(),
@@ -85,7 +85,7 @@ func (s *State) NewCheckpointView() *CheckpointView {
 // views are released. The caller must hold the write lock.
 func (s *State) ReleaseCheckpointView(*CheckpointView) {
 	s.tree.ReleaseView()
-	s.retry.ring.ReleaseView()
+	s.retry.entries.ReleaseView()
 	s.groups.releaseView()
 }
 
@@ -143,8 +143,8 @@ func (v *CheckpointView) writeMetaSection(emit op.ChunkEmitter) error {
 
 func (v *CheckpointView) writeRetryCache(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
-	for seq := v.retry[0]; seq < v.retry[1]; seq++ {
-		e := v.ring.At(retryCacheSlotForSequence(seq))
+	for slot := v.firstRetry; slot != 0; slot = v.retry.At(slot).links[listAll].next {
+		e := v.retry.At(slot)
 		rec := RetryRecord{Call: e.callID(), Kind: e.kind, OK: e.ok, Time: e.time, ID: e.id, Extra: e.extra}
 		rec.encodeOrDecode(&k.Coder)
 		k.EndRecord()

@@ -38,9 +38,10 @@ type invariantChecker struct {
 
 func (ic *invariantChecker) checkRetryCache() error {
 	c, age := &ic.s.retry, int64(0)
-	for seq := c.head; seq < c.tail; seq++ {
-		ic.sum.Add(c.ring.At(retryCacheSlotForSequence(seq)).digestHash())
-		age += c.timeSincePreviousEntry(seq)
+	for slot := c.all.first; slot != 0; slot = c.entries.At(slot).links[listAll].next {
+		e := c.entries.At(slot)
+		ic.sum.Add(e.digestHash())
+		age += c.interval(e.links[listAll].prev, slot)
 	}
 	if age != c.age {
 		return fmt.Errorf("the oldest retry cache entry is %d ms old, counted %d", age, c.age)

@@ -371,7 +371,7 @@ func (s *State) Counts() Counts {
 	return Counts{
 		Files: s.tree.Counters().Files, Directories: s.tree.Counters().DirCount, Blocks: s.tree.NumBlocks(),
 		OpenFiles: int64(s.tree.NumOpenFiles()), Leases: int64(s.tree.NumLeases()),
-		Retries: int64(s.retry.tail - s.retry.head), RetriesCached: int64(s.retry.tail), Detached: int64(s.tree.NumDeletedSubtrees()),
+		Retries: int64(s.retry.levels[levelCall].entries), RetriesCached: s.retry.added, Detached: int64(s.tree.NumDeletedSubtrees()),
 		Groups: groups, Members: members, DeletedDataBlocks: departed, ParityBytes: bytes,
 		Snapshots: int64(s.history.snap.snapshots.Len() - s.history.snap.window.pointCount), Points: int64(s.history.snap.window.pointCount), SnapshottableDirs: int64(s.history.snap.dirs.Len()),
 		NextInode: dfs.InodeID(s.tree.Counters().NextInode), NextBlock: dfs.BlockID(s.tree.Counters().NextBlock), NextStamp: dfs.GenStamp(s.tree.Counters().NextGenStamp),

@@ -77,7 +77,7 @@ func (s *State) reset() {
 		tree:    s.tree.NewEmptyTreeWithSameSeed(),
 		history: versionedTree{tree: &s.tree, snap: newSnapshotTables()},
 		groups:  parityGroups{tree: &s.tree},
-		retry:   retryCache{index: inode.NewNameTable(), seed: s.retry.seed},
+		retry:   retryCache{index: inode.NewNameTable(), seed: s.retry.seed, limits: DefaultRetryCacheLimits()},
 		epochs:  newEpochHistory(),
 		events:  eventLog{tree: &s.tree, enabled: s.events.enabled},
 		decoder: new(op.Decoder),

@@ -2,6 +2,7 @@ package namespace
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
@@ -16,9 +17,67 @@ import (
 // Only the IDs in a result are stored. On a retry, which is rare, the other fields are read from
 // the state.
 
-// maxRetryEntries limits the retry cache to about 20 MB. Above 437 calls per second, entries are
-// evicted before their ten minutes are up, which is harmless because clients retry within seconds.
-const maxRetryEntries = 1 << 18
+// retryLevel says how much an entry of the retry cache remembers.
+//
+// A full cache evicts a result before it has expired, and a retry of that call must then fail
+// instead of running again. So an eviction leaves a less precise entry on the next level:
+//
+//	levelCall    one call's result                    a retry gets the result
+//	levelClient  a client's newest evicted call       that call and its earlier ones are refused
+//	levelUser    some client entry has been evicted   all retries of the user are refused
+//
+// On each level, a user who has a large share of the entries loses them first. A flood of calls
+// therefore affects no other user, and no new call of the same client.
+type retryLevel uint8
+
+const (
+	levelCall retryLevel = iota
+	levelClient
+	levelUser
+	// levelClock entries stand for no call. They keep the intervals in the list short; see drop.
+	levelClock
+)
+
+// A key in the retry cache starts with RetryKeyUserBytes that depend only on the user. Its first
+// RetryKeyClientBytes depend only on the user and the client.
+const (
+	RetryKeyUserBytes   = 2
+	RetryKeyClientBytes = 8
+)
+
+// RetryCacheLimits are the bounds of the retry cache. They are logged, so that all NameNodes evict
+// the same entries.
+type RetryCacheLimits struct {
+	Capacity int   // the number of results, and also the number of client entries
+	ExpiryMS int64 // the age at which an entry expires
+}
+
+// DefaultRetryCacheLimits returns limits under which the results take about 20 MB, and none is
+// evicted below 437 calls per second.
+func DefaultRetryCacheLimits() RetryCacheLimits {
+	return RetryCacheLimits{Capacity: 1 << 18, ExpiryMS: dfs.RetryCacheLifetimeMS}
+}
+
+// retryLimitsKey is the cluster setting that holds the RetryCacheLimits, unless they are the default.
+const retryLimitsKey = "redoubt.retrycache"
+
+// NewOp returns the edit that puts the limits into effect.
+func (l RetryCacheLimits) NewOp(timeMillis int64) op.Op {
+	value := fmt.Sprint(l.Capacity, l.ExpiryMS)
+	return &op.Cluster{Head: op.Head{Time: timeMillis}, Key: retryLimitsKey, Value: value}
+}
+
+// RetryCacheLimits returns the limits in effect.
+func (s *State) RetryCacheLimits() RetryCacheLimits { return s.retry.limits }
+
+// loadRetryCacheLimits reads the limits from the cluster settings. They apply from the next call.
+func (s *State) loadRetryCacheLimits() {
+	value, _ := s.tree.ClusterSetting(retryLimitsKey)
+	l := &s.retry.limits
+	if _, err := fmt.Sscan(value, &l.Capacity, &l.ExpiryMS); err != nil || l.Capacity < 1 || l.ExpiryMS < 1 {
+		*l = DefaultRetryCacheLimits()
+	}
+}
 
 // maxRetryGapMS caps the time that the retry cache counts between two consecutive calls. An entry's
 // age is the sum of these intervals. Without the cap, a new leader whose clock is days ahead would
@@ -27,6 +86,7 @@ const maxRetryEntries = 1 << 18
 const maxRetryGapMS = 1000
 
 // retryEntry records a successful call. It holds only the IDs from which the result is rebuilt.
+// Above levelCall, kind is 0, call is the negated level, and client holds only a prefix of a key.
 type retryEntry struct {
 	client [16]byte
 	call   int32
@@ -34,20 +94,18 @@ type retryEntry struct {
 	ok     bool
 	time   int64  // the op's time, in Unix ms
 	id     uint64 // inode ID in the cached call's result
-	extra  uint64 // block ID or generation stamp in the result
+	extra  uint64 // block ID or generation stamp in the result; on levelClient, the call number
+	links  [listCount]struct{ prev, next uint32 }
 }
 
-// retryCache holds calls in apply order, in a ring of slots 1 to maxRetryEntries. head and tail are
-// ever-increasing sequence numbers, and the entries in [head, tail) are valid.
-//
-//	entries    0 1 2 3 4 5 6 7 8 ...
-//	               ^head     ^tail           2 to 6 are valid
-//	slot       entry mod maxRetryEntries + 1
-//
-// The ring is paged, so checkpoint views share it.
+// retryCache holds its entries in a paged array, which checkpoint views share. All other fields
+// follow from the sequence of entries in the list all, which is what an image stores.
 type retryCache struct {
-	ring       inode.PagedArray[retryEntry]
-	head, tail uint64
+	entries inode.PagedArray[retryEntry]
+	all     retryList
+	levels  [levelClock]userQueues
+	limits  RetryCacheLimits
+	added   int64 // the number of results cached or loaded; only for metrics
 	// age is the age of the retry cache's oldest entry in ms. It is the sum of the intervals
 	// between the cached calls, each capped so that a clock jump cannot expire entries.
 	age int64
@@ -56,8 +114,6 @@ type retryCache struct {
 	seed  uint64
 	sum   inode.SetHash // digest of the retry cache entries
 }
-
-func retryCacheSlotForSequence(seq uint64) uint32 { return uint32(seq%maxRetryEntries) + 1 }
 
 func hashCallID(call *dfs.CallID) uint64 {
 	a, b := binary.LittleEndian.Uint64(call.Client[:8]), binary.LittleEndian.Uint64(call.Client[8:])
@@ -84,69 +140,173 @@ func (e *retryEntry) digestHash() inode.SetHash {
 	return inode.HashRecordForDigest(inode.TagRetry, hashCallID(&call), uint64(uint32(e.call)), flags, uint64(e.time), e.id, e.extra)
 }
 
-func (c *retryCache) find(call *dfs.CallID) *retryEntry {
-	slot := c.index.Find(c.indexHash(call), func(slot uint32) bool {
-		e := c.ring.At(slot)
-		return e.call == call.Call && e.client == call.Client
-	})
-	if slot == 0 {
-		return nil
+func (e *retryEntry) level() retryLevel {
+	if e.kind != 0 {
+		return levelCall
 	}
-	return c.ring.At(slot)
+	return retryLevel(-e.call)
 }
 
-// timeSincePreviousEntry returns the milliseconds between retry cache entry number seq and its
-// predecessor, at most maxRetryGapMS.
-func (c *retryCache) timeSincePreviousEntry(seq uint64) int64 {
-	if seq == c.head {
+func (e *retryEntry) user() uint16 { return binary.BigEndian.Uint16(e.client[:RetryKeyUserBytes]) }
+
+// keyOnLevel returns the key of the entry that stands for a call on a level above levelCall.
+func keyOnLevel(call *dfs.CallID, level retryLevel) dfs.CallID {
+	key := dfs.CallID{Call: -int32(level)}
+	key.Client[len(key.Client)-1] = 1 // an image cannot store the call number of a zero ID
+	switch level {
+	case levelClient:
+		copy(key.Client[:RetryKeyClientBytes], call.Client[:])
+	case levelUser:
+		copy(key.Client[:RetryKeyUserBytes], call.Client[:])
+	}
+	return key
+}
+
+// isCallAfter reports whether a client made call a after call b. Call numbers wrap around at 2^31.
+func isCallAfter(a, b int32) bool { return (a-b)<<1 > 0 }
+
+// findSlot returns the slot of the entry with a key, or 0.
+func (c *retryCache) findSlot(key *dfs.CallID, level retryLevel) uint32 {
+	return c.index.Find(c.indexHash(key), func(slot uint32) bool {
+		e := c.entries.At(slot)
+		return e.call == key.Call && e.client == key.Client && e.level() == level
+	})
+}
+
+// find returns the entry with a call's result, or nil.
+func (c *retryCache) find(call *dfs.CallID) *retryEntry {
+	if slot := c.findSlot(call, levelCall); slot != 0 {
+		return c.entries.At(slot)
+	}
+	return nil
+}
+
+// mayHaveEvicted reports whether an entry on levelClient or levelUser stands for a call.
+func (c *retryCache) mayHaveEvicted(call *dfs.CallID, level retryLevel) bool {
+	if c.levels[level].entries == 0 {
+		return false
+	}
+	key := keyOnLevel(call, level)
+	slot := c.findSlot(&key, level)
+	return slot != 0 && (level == levelUser || !isCallAfter(call.Call, int32(c.entries.At(slot).extra)))
+}
+
+// interval returns the milliseconds between two entries, at most maxRetryGapMS. It is 0 if either
+// slot is 0.
+func (c *retryCache) interval(from, to uint32) int64 {
+	if from == 0 || to == 0 {
 		return 0
 	}
-	return min(max(c.ring.At(retryCacheSlotForSequence(seq)).time-c.ring.At(retryCacheSlotForSequence(seq-1)).time, 0), maxRetryGapMS)
+	return min(max(c.entries.At(to).time-c.entries.At(from).time, 0), maxRetryGapMS)
 }
 
-func (c *retryCache) evictOldest() {
-	slot := retryCacheSlotForSequence(c.head)
-	e := c.ring.At(slot)
-	call := e.callID()
-	c.sum.Sub(e.digestHash())
-	c.index.Remove(c.indexHash(&call), slot)
-	if c.head+1 < c.tail {
-		c.age -= c.timeSincePreviousEntry(c.head + 1)
-	}
-	c.head++
-}
-
-// add caches a successful call and evicts expired entries.
+// add caches a successful call, drops the expired entries, and evicts those that do not fit.
 func (c *retryCache) add(e retryEntry) {
-	if c.head < c.tail {
+	if c.all.last != 0 {
 		// Concurrent calls reach the edit log out of time order. Keep the retry cache's timestamps
 		// monotonic, or the same interval would be counted twice and entries would expire early.
-		if last := c.ring.At(retryCacheSlotForSequence(c.tail - 1)).time; e.time < last && last-e.time < dfs.RetryCacheLifetimeMS {
+		if last := c.entries.At(c.all.last).time; e.time < last && last-e.time < dfs.RetryCacheLifetimeMS {
 			e.time = last
 		}
 	}
 	c.appendEntry(&e)
-	for c.age > dfs.RetryCacheLifetimeMS {
-		c.evictOldest()
+	for c.age > c.limits.ExpiryMS {
+		c.drop(c.all.first)
+	}
+	for level := range levelUser {
+		for c.levels[level].entries > c.limits.Capacity {
+			c.evict(c.levels[level].nextVictim(), e.time)
+		}
 	}
 }
 
-// appendEntry appends e, evicting the oldest entry if the cache is full.
+// evict replaces an entry that has not expired with one on the next level, whose age starts at 0.
+func (c *retryCache) evict(slot uint32, now int64) {
+	victim := c.entries.At(slot)
+	call, level := victim.callID(), victim.level()+1
+	c.drop(slot)
+	key := keyOnLevel(&call, level)
+	e := retryEntry{client: key.Client, call: key.Call, time: now}
+	old := c.findSlot(&key, level)
+	if level == levelClient {
+		e.extra = uint64(uint32(call.Call))
+		if old != 0 && isCallAfter(int32(c.entries.At(old).extra), call.Call) {
+			e.extra = c.entries.At(old).extra
+		}
+	}
+	c.appendEntry(&e)
+	if old != 0 {
+		c.drop(old)
+	}
+}
+
+// appendEntry adds e as the newest entry.
 func (c *retryCache) appendEntry(e *retryEntry) {
-	if c.tail-c.head >= maxRetryEntries {
-		c.evictOldest()
-	}
-	slot := retryCacheSlotForSequence(c.tail)
-	// The retry cache's ring buffer grows on demand up to its full size.
-	if c.ring.Next <= slot {
-		c.ring.Alloc()
-	}
-	*c.ring.MutableAt(slot) = *e
-	call := e.callID()
-	c.index.Insert(c.indexHash(&call), slot)
-	c.tail++
-	c.age += c.timeSincePreviousEntry(c.tail - 1)
+	slot := c.entries.Alloc()
+	*c.entries.MutableAt(slot) = *e
+	c.age += c.interval(c.all.last, slot)
+	c.pushBack(&c.all, listAll, slot)
 	c.sum.Add(e.digestHash())
+	if e.level() != levelClock {
+		key := e.callID()
+		c.index.Insert(c.indexHash(&key), slot)
+		c.enqueue(slot)
+	}
+	if e.level() == levelCall {
+		c.added++
+	}
+}
+
+// drop removes an entry. If the interval between its neighbors would then exceed the cap, an entry
+// of levelClock takes its place, since the older entries would otherwise become younger.
+func (c *retryCache) drop(slot uint32) {
+	e := *c.entries.At(slot)
+	c.sum.Sub(e.digestHash())
+	if e.level() != levelClock {
+		key := e.callID()
+		c.index.Remove(c.indexHash(&key), slot)
+		c.dequeue(slot)
+	}
+	prev, next := e.links[listAll].prev, e.links[listAll].next
+	lost := c.interval(prev, slot) + c.interval(slot, next) - c.interval(prev, next)
+	if prev != 0 && lost > 0 {
+		key := keyOnLevel(nil, levelClock)
+		clock := retryEntry{client: key.Client, call: key.Call, time: e.time, links: e.links}
+		*c.entries.MutableAt(slot) = clock
+		c.sum.Add(clock.digestHash())
+		return
+	}
+	c.age -= lost
+	c.unlink(&c.all, listAll, slot)
+	c.entries.FreeSlot(slot)
+}
+
+// loadEntry appends an entry of an image.
+func (c *retryCache) loadEntry(rec *RetryRecord) error {
+	e := retryEntry{
+		client: rec.Call.Client, call: rec.Call.Call, kind: rec.Kind, ok: rec.OK,
+		time: rec.Time, id: rec.ID, extra: rec.Extra,
+	}
+	hasLevel := e.kind != 0 || e.call < 0 && e.call >= -int32(levelClock)
+	if !hasLevel || rec.Call.IsZero() || c.findSlot(&rec.Call, e.level()) != 0 {
+		return inode.CorruptImageError("invalid or duplicate retry cache entry")
+	}
+	c.appendEntry(&e)
+	return nil
+}
+
+// CheckCallNotEvicted returns an error if a call that has no cached result may have been executed
+// before. isFirstAttempt means that the client has not sent the call earlier. That alone proves
+// nothing, because a later attempt can overtake it.
+func (s *State) CheckCallNotEvicted(call dfs.CallID, isFirstAttempt bool) error {
+	c := &s.retry
+	if call.IsZero() ||
+		!c.mayHaveEvicted(&call, levelClient) && (isFirstAttempt || !c.mayHaveEvicted(&call, levelUser)) {
+		return nil
+	}
+	return dfs.Errorf(dfs.Other, "The call may already have been executed, but its user has made too "+
+		"many calls since for the retry cache to keep the result. Check the outcome before you repeat "+
+		"the operation. To keep more results, raise redoubt.namenode.retrycache.capacity.")
 }
 
 // RetryCacheResult returns the cached result of a call, with the same type as the op's result.

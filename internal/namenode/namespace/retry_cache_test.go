@@ -1,6 +1,7 @@
 package namespace
 
 import (
+	"math"
 	"math/rand/v2"
 	"testing"
 
@@ -107,5 +108,93 @@ func TestImageLoadPreservesRetryCacheExpiry(t *testing.T) {
 		}
 	}
 	require.NoError(t, other.CheckInvariants())
-	require.Less(t, other.retry.tail-other.retry.head, uint64(3000), "some are forgotten")
+	require.Less(t, other.Counts().Retries, int64(3000), "some are forgotten")
+}
+
+// applyCall applies a call of a user's client, and returns its key and error.
+func (c *retryCacheFixture) applyCall(user byte, client uint16, number int32) (dfs.CallID, error) {
+	id := dfs.CallID{Client: [16]byte{0, user, byte(client >> 8), byte(client), 15: 7}, Call: number}
+	_, err := c.s.applyWithRetryCache(&op.NextStamp{Head: op.Head{Time: c.now, Call: id}})
+	return id, err
+}
+
+func newSmallRetryCache(t *testing.T, capacity int) *retryCacheFixture {
+	c := &retryCacheFixture{testNamespace: newTestNamespace(t), now: 1 << 40}
+	c.mustApply(&op.BeginEpoch{Head: op.Head{Time: c.now}, Number: 1})
+	c.mustApply(RetryCacheLimits{Capacity: capacity, ExpiryMS: dfs.RetryCacheLifetimeMS}.NewOp(c.now))
+	return c
+}
+
+func TestFloodEvictsOnlyItsUsersResults(t *testing.T) {
+	const capacity, alice, bob = 2 * heavyUserEntries, 1, 2
+	for _, clients := range []int32{1, 3 * capacity} {
+		c := newSmallRetryCache(t, capacity)
+		quiet, _ := c.applyCall(alice, 0, 5)
+		first, _ := c.applyCall(bob, 0, 0)
+		for i := range int32(3 * capacity) {
+			c.now++
+			_, err := c.applyCall(bob, uint16(i%clients), 1+i)
+			require.NoError(t, err)
+		}
+		require.True(t, c.isCached(quiet))
+		quiet.Call--
+		require.NoError(t, c.s.CheckCallNotEvicted(quiet, false), "a retry that never arrived before")
+		require.False(t, c.isCached(first))
+		require.Error(t, c.s.CheckCallNotEvicted(first, false))
+		next := dfs.CallID{Client: first.Client, Call: 4 * capacity}
+		require.NoError(t, c.s.CheckCallNotEvicted(next, clients > 1))
+		require.NoError(t, c.s.CheckInvariants())
+	}
+}
+
+func TestEvictedCallIsNotAppliedAgain(t *testing.T) {
+	c := newSmallRetryCache(t, 2)
+	numbers := []int32{math.MaxInt32, math.MaxInt32 - 1, 0, 1, 2}
+	for _, number := range numbers {
+		_, err := c.applyCall(1, 1, number)
+		require.NoError(t, err)
+	}
+	for _, number := range numbers[:3] {
+		_, err := c.applyCall(1, 1, number)
+		require.ErrorContains(t, err, "may already have been executed")
+	}
+}
+
+// Under any load, a recent call is cached or refused, an old one is forgotten, and a NameNode that
+// loaded an fsimage evicts the same entries.
+func TestRetryCacheRemembersEveryRecentCall(t *testing.T) {
+	const capacity = 20
+	rng := rand.New(rand.NewPCG(3, 4))
+	c := newSmallRetryCache(t, capacity)
+	other := *c
+	other.testNamespace = newTestNamespace(t)
+	times := map[dfs.CallID]int64{}
+	for i := range int32(6000) {
+		if i%500 == 0 {
+			other.s = saveAndReloadImage(t, c.s)
+			require.NoError(t, c.s.CheckInvariants())
+			for id, at := range times {
+				if c.now-at <= dfs.RetryCacheLifetimeMS {
+					require.True(t, c.isCached(id) || c.s.CheckCallNotEvicted(id, false) != nil)
+				}
+			}
+		}
+		user, client := byte(rng.IntN(3)), uint16(rng.IntN(30))
+		if i >= 3000 {
+			user, client = 3, 0
+		}
+		c.now += rng.Int64N(600)
+		other.now = c.now
+		id, err := c.applyCall(user, client, i)
+		require.NoError(t, err)
+		times[id] = c.now
+		_, _ = other.applyCall(user, client, i)
+		require.Equal(t, c.s.Digest(), other.s.Digest())
+		require.LessOrEqual(t, c.s.retry.entries.Len(), 2*capacity+4+2*600)
+	}
+	for id := range times {
+		if id.Call < 3000 {
+			require.NoError(t, c.s.CheckCallNotEvicted(id, false))
+		}
+	}
 }
