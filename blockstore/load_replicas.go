@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
-	"slices"
 	"sync"
 
 	"redoubt/dfs"
@@ -46,31 +44,47 @@ type metaFileInfo struct {
 // loadVolumes scans all volumes concurrently and loads their replicas.
 func (s *Store) loadVolumes() error {
 	var wg sync.WaitGroup
-	for _, v := range s.volumes() {
+	errs := make([]error, len(s.volumes()))
+	for i, v := range s.volumes() {
 		if v.failureCause() != nil {
 			continue
 		}
-		wg.Go(func() {
-			if err := s.loadVolume(v); err != nil {
-				s.failVolume(v, err)
-			}
-		})
+		wg.Go(func() { errs[i] = s.handleStartupError(v, s.loadVolume(v)) })
 	}
 	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// handleStartupError fails a volume that could not be opened or loaded. If err is not the volume's
+// fault, it returns the error with which Open fails instead.
+func (s *Store) handleStartupError(v *volume, err error) error {
+	switch {
+	case isConfigError(err):
+		return err
+	case isOutOfDescriptors(err):
+		return fmt.Errorf("blockstore: %s: %w; raise the limit on open files (ulimit -n)", v.name, err)
+	case err != nil:
+		s.failVolume(v, err)
+	}
 	return nil
 }
 
 // loadVolume loads the replicas of one volume. It lists rbw/ first, because a block with files in
 // rbw/ needs crash recovery even if it also has files in finalized/.
 func (s *Store) loadVolume(v *volume) error {
-	replayed, err := v.wal.replay()
-	if err != nil {
-		return fmt.Errorf("blockstore: replay the write-ahead log: %w; free some space or repair the "+
-			"disk, or move %s/wal_* away to give up this volume's last writes", err, v.pool)
+	replayed, replayErr := v.wal.replay()
+	if replayErr != nil && (!replayed.isScanned || !isOutOfResources(replayErr)) {
+		return fmt.Errorf("blockstore: replay the write-ahead log: %w; repair the disk, or move "+
+			"%s/wal_* away to give up this volume's last writes", replayErr, v.pool)
 	}
 	suspects, err := s.listRBWFilesByBlock(v)
 	if err != nil {
 		return err
+	}
+	for _, r := range replayed.unreplayed { // their sizes may match although their bytes are lost
+		if suspects[r.id] == nil {
+			suspects[r.id] = &blockFiles{id: r.id, data: [2]int64{-1, -1}}
+		}
 	}
 	subdirs, err := v.listFinalizedDirs()
 	if err != nil {
@@ -95,16 +109,22 @@ func (s *Store) loadVolume(v *volume) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	ids := slices.Sorted(maps.Keys(suspects))
-	for _, id := range ids {
-		if err := s.recoverReplicaFromFiles(v, suspects[id]); err != nil {
-			return fmt.Errorf("blockstore: load %s: %w", id, err)
-		}
+	if err := s.recoverSuspects(v, suspects, replayed.unreplayed, replayErr); err != nil {
+		return err
 	}
 	if err := s.loadCorruptionMarkerFiles(v); err != nil {
 		return err
 	}
-	return s.finishReplay(v, replayed, subdirs)
+	// Remove the log only after the verification, so that a crash repeats it.
+	if replayed.wasInUse {
+		if err := s.verifyNewestSmallReplicas(v, subdirs); err != nil {
+			return err
+		}
+	}
+	if replayErr == nil {
+		s.removeReplayedSegments(v, replayed)
+	}
+	return nil
 }
 
 // listFinalizedDirs returns the leaf directories under finalized/.
@@ -174,7 +194,7 @@ func indexFileByBlockID(blocks map[dfs.BlockID]*blockFiles, e vfs.Entry, dir rep
 func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.BlockID]*blockFiles, suspectsMu *sync.Mutex) error {
 	// A killed process may have left names that are not durable, and the NameNode will count them.
 	dir := v.pool + "/finalized/" + subdir
-	if err := v.fs.SyncDir(dir); err != nil {
+	if err := v.fs.SyncDir(dir); err != nil && !isDiskFull(err) {
 		return err
 	}
 	entries, err := v.fs.ReadDir(dir)
@@ -261,7 +281,7 @@ func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenS
 // Duplicates arise from a crash during a move, or from files copied between disks by hand
 // (TestDuplicateReplicasOnTwoVolumes).
 func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStamp dfs.GenStamp, state dfs.ReplicaState, length int64) bool {
-	have, ok := s.Get(id)
+	have, ok := s.getLoadedReplica(id)
 	if !ok {
 		return true
 	}
@@ -285,7 +305,7 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 	if old == nil {
 		// The existing replica's volume has failed, or only its checkpoint. In the second case, both
 		// copies stay on disk until the next startup.
-		_, exists := s.Get(id)
+		_, exists := s.getLoadedReplica(id)
 		return !exists
 	}
 	s.quarantineDuplicateReplica(old.vol, have.Block, old.dir)
@@ -349,6 +369,9 @@ func (s *Store) recoverReplicaFromFiles(v *volume, f *blockFiles) error {
 	if m.dir == inFinalized && dir == inFinalized {
 		size := f.data[inFinalized]
 		err := v.validateMetaFileSize(f.id, m, size)
+		if isOutOfResources(err) {
+			return err
+		}
 		if err != nil && f.data[inRBW] < 0 {
 			s.reportCorruptReplica(v, dfs.Block{ID: f.id, GenStamp: m.genStamp, Length: size}, err)
 		}
@@ -492,6 +515,8 @@ func (s *Store) recoverRBW(v *volume, f *blockFiles, metaIndex int, dataDir repl
 	}
 	r := &replica{id: f.id, vol: v, onDisk: onDisk{dir: inRBW, mayHaveExcess: true}, status: status{genStamp: m.genStamp, state: dfs.ReplicaRWR}}
 	switch err := r.recoverLengthFromChecksums(); {
+	case isOutOfResources(err):
+		return err
 	case errors.As(err, new(*fs.PathError)):
 		// Each access tries to read it again. Until that succeeds, recovery proceeds without it.
 		s.reportCorruptReplica(v, dfs.Block{ID: f.id, GenStamp: m.genStamp}, err)

@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -223,6 +224,15 @@ func illegalStatef(format string, args ...any) error {
 
 // Get returns the replica of a block and reports whether there is one.
 func (s *Store) Get(id dfs.BlockID) (Replica, bool) {
+	deferred, deferredErr := s.findDeferredReplica(id)
+	if r, ok := s.getLoadedReplica(id); ok {
+		return r, true
+	}
+	return deferred, deferredErr != nil
+}
+
+// getLoadedReplica is like Get, but ignores the replicas of a deferredLoad.
+func (s *Store) getLoadedReplica(id dfs.BlockID) (Replica, bool) {
 	sh := s.shardForBlock(id)
 	sh.mu.RLock()
 	e, final := sh.final[id]
@@ -272,6 +282,7 @@ func (s *Store) lookupAndLockReplicaEvenIfBroken(id dfs.BlockID) (*replica, erro
 
 // activateAndLockReplica is lookupAndLockReplicaEvenIfBroken without the checkpoint.
 func (s *Store) activateAndLockReplica(id dfs.BlockID) (*replica, error) {
+	_, deferredErr := s.findDeferredReplica(id)
 	sh := s.shardForBlock(id)
 	for {
 		sh.mu.Lock()
@@ -280,7 +291,7 @@ func (s *Store) activateAndLockReplica(id dfs.BlockID) (*replica, error) {
 		switch {
 		case r == nil && !final:
 			sh.mu.Unlock()
-			return nil, replicaNotFoundError(dfs.Block{ID: id})
+			return nil, cmp.Or(deferredErr, replicaNotFoundError(dfs.Block{ID: id}))
 		case final:
 			r = &replica{id: id, vol: s.volumes()[e.vol],
 				onDisk: onDisk{dir: inFinalized, dirSynced: true, written: e.length, synced: e.length, usedBytes: dataAndMetaFileSize(e.length)},

@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -94,6 +95,7 @@ func (s *Store) openReader(ctx context.Context, o ReadOptions, exactEnd bool) (*
 // channel to wait on and the error to use if the caller gives up. To avoid I/O under the shard
 // lock, it opens the files unlocked and then checks that the replica has not changed.
 func (s *Store) tryOpenReader(o ReadOptions, exactEnd bool) (*Reader, <-chan struct{}, error) {
+	_, deferredErr := s.findDeferredReplica(o.Block.ID)
 	sh := s.shardForBlock(o.Block.ID)
 	sh.mu.RLock()
 	e, final := sh.final[o.Block.ID]
@@ -116,7 +118,7 @@ func (s *Store) tryOpenReader(o ReadOptions, exactEnd bool) (*Reader, <-chan str
 		return rd, nil, err
 	}
 	if r == nil {
-		return nil, nil, replicaNotFoundError(o.Block)
+		return nil, nil, cmp.Or(deferredErr, replicaNotFoundError(o.Block))
 	}
 	return s.openActiveReplicaReader(o, r, exactEnd)
 }
@@ -342,7 +344,7 @@ func (r *Reader) classifyReadError(err error) error {
 	hasCurrentFiles := !r.mayHaveOldMetaFile()
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
-	if r.vol.failureCause() != nil || r.s.closed.Load() {
+	if r.vol.failureCause() != nil || r.s.closed.Load() || isOutOfResources(err) {
 		return err
 	}
 	switch {

@@ -92,10 +92,9 @@ func (s *Store) openVolumes() error {
 		// Read all volumes before formatting any, so that a misconfiguration changes nothing.
 		uuid, err := v.open(s.cfg.Cluster)
 		if err != nil {
-			if isConfigError(err) {
+			if err := s.handleStartupError(v, err); err != nil {
 				return err
 			}
-			s.failVolume(v, err)
 			continue
 		}
 		if v.unformatted {
@@ -125,8 +124,8 @@ func (s *Store) openVolumes() error {
 		if err == nil {
 			err = v.prepareDirectories()
 		}
-		if err != nil {
-			s.failVolume(v, err)
+		if err := s.handleStartupError(v, err); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -266,6 +265,7 @@ func (s *Store) failVolume(v *volume, err error) {
 
 // dropVolumeReplicas removes a volume's replicas from the replica map and stops their writers.
 func (s *Store) dropVolumeReplicas(v *volume, err error) {
+	v.deferred.Store(nil)
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
@@ -310,6 +310,10 @@ func (s *Store) Replicas(storageID string) []Replica {
 	}
 	v := vols[i]
 	list := make([]Replica, 0, max(0, v.replicas.Load()))
+	deferred := map[dfs.BlockID]Replica{}
+	if d := v.deferred.Load(); d != nil {
+		maps.Copy(deferred, d.replicas)
+	}
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.RLock()
@@ -327,6 +331,10 @@ func (s *Store) Replicas(storageID string) []Replica {
 		}
 		sh.mu.RUnlock()
 	}
+	for _, r := range list {
+		delete(deferred, r.Block.ID) // it has been loaded meanwhile
+	}
+	list = slices.AppendSeq(list, maps.Values(deferred))
 	slices.SortFunc(list, func(a, b Replica) int {
 		if a.Block.ID < b.Block.ID {
 			return -1
@@ -374,6 +382,9 @@ func (s *Store) chooseVolume(o CreateOptions) (*volume, error) {
 			errs = append(errs, s.handleIOError(v, "query free space", err)) // record the error and try the next volume
 			continue
 		}
+		if v.deferred.Load() != nil {
+			continue
+		}
 		best = max(best, available)
 		if available < need {
 			continue
@@ -401,6 +412,13 @@ func isVolumeLockedError(err error) bool { return errors.Is(err, vfs.ErrLocked) 
 func isDiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
+
+func isOutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+// isOutOfResources reports whether err is a shortage, which says nothing about the disk's health.
+func isOutOfResources(err error) bool { return isDiskFull(err) || isOutOfDescriptors(err) }
 
 // notifier runs callbacks in order on its own goroutine. They cannot run directly, because they are
 // triggered under the store's locks and may call back into the store.

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"redoubt/dfs"
 	"redoubt/internal/replicadigest"
@@ -57,6 +56,8 @@ type volume struct {
 	lastCreateFailed atomic.Bool
 
 	lifecycle atomic.Int32 // volumeInService, volumeLoading or volumeRemoved
+
+	deferred atomic.Pointer[deferredLoad] // nil once all replicas are loaded
 
 	probeMu sync.Mutex // serializes disk health probes
 
@@ -323,8 +324,15 @@ func (v *volume) failureCause() error {
 
 // probeDiskHealth checks that the volume still works by creating, writing, syncing and removing a
 // file. After an I/O error, this shows whether the whole disk is dead or only one sector is bad.
-// Only a dead disk should make the volume fail.
+// Only a dead disk should make the volume fail, not a shortage of space or file descriptors.
 func (v *volume) probeDiskHealth() error {
+	if err := v.writeProbeFile(); !isOutOfResources(err) {
+		return err
+	}
+	return nil
+}
+
+func (v *volume) writeProbeFile() error {
 	v.probeMu.Lock()
 	defer v.probeMu.Unlock()
 	if _, err := v.fs.Stat(v.pool + "/rbw"); err != nil {
@@ -345,9 +353,6 @@ func (v *volume) probeDiskHealth() error {
 	}
 	if rerr := v.fs.Remove(name); err == nil {
 		err = rerr
-	}
-	if errors.Is(err, syscall.ENOSPC) {
-		return nil // a full disk does not count as a failed disk
 	}
 	return err
 }
@@ -387,6 +392,9 @@ func (v *volume) state() VolumeState {
 	st.Reserved = v.reservation.reservedBytes(u.Capacity)
 	st.Capacity = max(0, u.Capacity-st.Reserved)
 	st.Free = max(0, u.Free-st.Reserved-v.reservedForWrites.Load())
+	if v.deferred.Load() != nil {
+		st.Free = 0 // keeps the NameNode from placing replicas here
+	}
 	st.NonDFS = max(0, u.Capacity-u.Free-st.Used)
 	return st
 }

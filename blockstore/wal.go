@@ -193,7 +193,7 @@ func (l *wal) commit(r *replica, makeRecord func() (walRecord, error)) bool {
 func (l *wal) beginCommit() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || l.opening || l.s.walSegmentSize.Load() == 0 {
+	if l.closed || l.opening || l.s.walSegmentSize.Load() == 0 || l.v.deferred.Load() != nil {
 		return false
 	}
 	if l.segmentSize > 0 {

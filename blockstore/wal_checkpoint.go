@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"syscall"
 	"time"
 
 	"redoubt/dfs"
@@ -255,10 +254,6 @@ func (l *wal) handleFailedDirSync(err error) {
 	if !isOutOfResources(err) {
 		l.s.failVolume(l.v, err)
 	}
-}
-
-func isOutOfResources(err error) bool {
-	return isDiskFull(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
 // handleFailedSyncLocked records that a checkpoint has failed to sync a replica. Its writer fails

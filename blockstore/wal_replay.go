@@ -49,7 +49,17 @@ func (l *wal) replay() (result replayResult, err error) {
 		}
 		records = append(records, contents.records...)
 	}
-	if err := v.replayRecords(records); err != nil {
+	if result.unreplayed, err = v.omitOutdatedReplicas(groupWALRecords(records)); err != nil {
+		return result, err
+	}
+	result.isScanned = true
+	// Volumes replay concurrently, so they share the file descriptors of one batch.
+	batchSize := max(1, syncBatchSize/len(l.s.configuredVolumes()))
+	for err = v.replayReplicas(result.unreplayed, batchSize); isOutOfDescriptors(err) && batchSize > 1; {
+		batchSize /= 2
+		err = v.replayReplicas(result.unreplayed, batchSize)
+	}
+	if err != nil {
 		return result, err
 	}
 	for _, name := range unusable {
@@ -66,33 +76,33 @@ func (l *wal) replay() (result replayResult, err error) {
 	}
 	// A lone segment remains if the previous startup has quarantined the other and then crashed.
 	result.wasInUse = result.wasInUse || len(intact) == 1
-	if !v.hasFeatureLevel && len(intact)+len(unusable) == 0 {
-		return result, nil
-	}
-	// Even if no log was found, a killed process may have removed it without this sync.
-	return result, v.fs.SyncDir(v.pool)
-}
-
-// replayResult is what finishReplay needs to know about a replayed log.
-type replayResult struct {
-	segments []string // the log's files, which no longer hold valid records
-	wasInUse bool     // the log was not empty, so the disk may have lost some of its records
-}
-
-// finishReplay runs after a volume's replicas are loaded. It verifies those that may have lost
-// their records, and only then removes the log, so that a crash repeats the verification.
-func (s *Store) finishReplay(v *volume, result replayResult, subdirs []string) error {
-	if result.wasInUse {
-		if err := s.verifyNewestSmallReplicas(v, subdirs); err != nil {
-			return err
+	if v.hasFeatureLevel || len(intact)+len(unusable) > 0 {
+		// Even if no log was found, a killed process may have removed it without this sync.
+		if err := v.fs.SyncDir(v.pool); err != nil {
+			return result, err
 		}
 	}
+	result.unreplayed = nil
+	return result, nil
+}
+
+// replayResult describes a log after its replay has succeeded or failed.
+type replayResult struct {
+	segments []string // the log's files that no longer hold valid records
+	wasInUse bool     // the log was not empty, so the disk may have lost some of its records
+	// isScanned reports that the log was read. After a failure, unreplayed then lists the replicas
+	// that must not change, because the log may still hold their records.
+	isScanned  bool
+	unreplayed []*loggedReplica
+}
+
+// removeReplayedSegments deletes the files of a log whose replay has succeeded.
+func (s *Store) removeReplayedSegments(v *volume, result replayResult) {
 	for _, name := range result.segments {
 		s.notifier.enqueueCallback(func() { // runs after the corruption markers are written
 			_ = v.fs.Remove(name) // the next startup tries again
 		})
 	}
-	return nil
 }
 
 func (v *volume) readWALSegment(salt walSalt) (walContents, error) {
@@ -131,14 +141,10 @@ func groupWALRecords(records []walRecord) (replicas []*loggedReplica) {
 	return replicas
 }
 
-// replayRecords durably restores the contents and the names of the records' replicas.
-func (v *volume) replayRecords(records []walRecord) error {
-	replicas, err := v.omitOutdatedReplicas(groupWALRecords(records))
-	if err != nil {
-		return err
-	}
+// replayReplicas durably restores the contents and the names of logged replicas.
+func (v *volume) replayReplicas(replicas []*loggedReplica, batchSize int) error {
 	dirs := map[string]bool{}
-	for batch := range slices.Chunk(replicas, syncBatchSize) {
+	for batch := range slices.Chunk(replicas, batchSize) {
 		if err := v.restoreReplicas(batch); err != nil {
 			return err
 		}

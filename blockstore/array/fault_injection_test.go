@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -100,7 +101,7 @@ func TestFullDiskIsNotAFailure(t *testing.T) {
 		m.SetCapacity(used + 20_000 + free)
 		a, err := Open(configWithDisksOnOneFS(m, 3))
 		if err != nil {
-			require.True(t, isDiskFull(err), "%v", err)
+			require.True(t, isOutOfResources(err), "%v", err)
 			continue
 		}
 		f, err := a.Create("/b")
@@ -111,7 +112,7 @@ func TestFullDiskIsNotAFailure(t *testing.T) {
 			}
 		}
 		if err != nil {
-			require.True(t, isDiskFull(err), "%v", err)
+			require.True(t, isOutOfResources(err), "%v", err)
 		}
 		_ = f.Close()
 		require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
@@ -345,4 +346,21 @@ func TestArrayMatchesInMemoryModel(t *testing.T) {
 		s.closeFiles(t)
 		require.NoError(t, s.a.Close())
 	})
+}
+
+func TestLackOfDescriptorsIsNotAFailure(t *testing.T) {
+	faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+	a := mustOpen(t, configWithDisksOnOneFS(faults, 3))
+	f, err := a.Create("/b")
+	require.NoError(t, err)
+	faults.SetHook(faultfs.FailOn(syscall.EMFILE, func(op faultfs.Op) bool { return op.Kind == faultfs.Create }))
+	if _, err = f.WriteAt(randomBytes(2, 5000), 0); err == nil {
+		err = f.Sync()
+	}
+	require.ErrorIs(t, err, syscall.EMFILE)
+	faults.SetHook(nil)
+	_ = f.Close()
+	require.False(t, a.Status().Degraded)
+	mustWriteFile(t, a, "/c", randomBytes(3, 9000))
+	require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
 }

@@ -92,7 +92,7 @@ func (a *Array) checkWritableLocked(state *fileState) error {
 // resumeWritesLocked retries the file's writes that failed because a disk was full. It returns an
 // error if the file is still not writable. The caller must hold fileState.io.
 func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
-	if err := a.checkWritableLocked(state); !isDiskFull(err) || state.syncFailed {
+	if err := a.checkWritableLocked(state); !isOutOfResources(err) || state.syncFailed {
 		return err
 	}
 	// Flush the metadata log first. The stripe locations that the file's last sync freed must not

@@ -88,7 +88,7 @@ func (a *Array) applyMetadataChange(op, name string, r logRecord) error {
 	shouldReclaim := len(a.pendingDeletions) >= reclaimThreshold
 	a.mu.Unlock()
 	if err == nil && shouldReclaim {
-		if err = a.flushMetadataLog(); isDiskFull(err) {
+		if err = a.flushMetadataLog(); isOutOfResources(err) {
 			err = nil // the change is applied in memory, and a later flush will log it
 		}
 	}

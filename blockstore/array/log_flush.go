@@ -92,7 +92,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	// Checkpoints are costly, so wait until the log is twice as large as the last checkpoint.
 	if a.needCheckpoint || a.sinceCheckpoint > max(a.checkpointAfter, 2*a.checkpointSize) {
 		err := a.checkpointMetadataLogLocked()
-		if isDiskFull(err) {
+		if isOutOfResources(err) {
 			a.deleteReservedSpaceFilesLocked()
 			err = a.checkpointMetadataLogLocked()
 		}

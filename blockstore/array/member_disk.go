@@ -144,21 +144,23 @@ func (m *memberDisk) close() {
 	}
 }
 
-// isDiskFull reports whether err means that a disk is full, which is not a disk failure.
-func isDiskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+// isOutOfResources reports whether err means that a disk is full or that no file descriptor is
+// free. Neither is a disk failure.
+func isOutOfResources(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
+		errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
 // memberDisks returns the member disks in index order.
 func (a *Array) memberDisks() []*memberDisk { return *a.disks.Load() }
 
-// markDiskFailed immediately stops using a disk. If err only means that the disk is full, it
+// markDiskFailed immediately stops using a disk. If err only means a shortage of resources, it
 // changes nothing and returns err.
 //
 // The failure is recorded in memory only, because callers hold locks. It is written to the
 // superblocks before any later write is acknowledged.
 func (a *Array) markDiskFailed(m *memberDisk, err error) error {
-	if isDiskFull(err) {
+	if isOutOfResources(err) {
 		return err
 	}
 	m.mu.Lock()
@@ -250,7 +252,7 @@ func (a *Array) newSuperblock(m *memberDisk, table []diskEntry) *superblock {
 }
 
 // forEachWritableDisk calls do for all writable disks in parallel. If do fails, that disk is marked
-// as failed; only a disk-full error is returned to the caller.
+// as failed; only a shortage of resources is returned to the caller.
 func (a *Array) forEachWritableDisk(do func(m *memberDisk) error) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex

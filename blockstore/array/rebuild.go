@@ -161,7 +161,7 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 		defer r.wg.Done()
 		r.a.emitEvent(Event{Kind: RebuildStarted, Dir: m.dir})
 		err := r.rebuildAllFiles(m)
-		for isDiskFull(err) && r.waitForFreeSpace(err) {
+		for isOutOfResources(err) && r.waitForFreeSpace(err) {
 			err = r.rebuildAllFiles(m)
 		}
 		r.mu.Lock()

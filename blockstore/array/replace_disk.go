@@ -144,7 +144,7 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	if err == nil {
 		err = a.checkpointMetadataLogLocked()
 	}
-	if isDiskFull(err) {
+	if isOutOfResources(err) {
 		return nil // the new disk is already a member; the next log flush retries the failed writes
 	}
 	return err

@@ -164,7 +164,7 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 	var rows [maxRows]bool
 	rows[row] = true
 	err = a.writeStripeUnitsToDisk(n, state, g, &rows, v.slotMap, m)
-	if err == nil || isDiskFull(err) {
+	if err == nil || isOutOfResources(err) {
 		// A short write may have fixed the cached unit, which no later scrub would then repair.
 		err = cmp.Or(state.syncStripeUnitsOnDiskLocked(n, m), err)
 	}
