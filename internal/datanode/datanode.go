@@ -67,7 +67,9 @@ type sharedState struct {
 	volumes []blockstore.VolumeConfig
 	// recovering holds the ID of the newest recovery that is running for each block, so that a
 	// repeated recovery command can be detected.
-	recovering    map[dfs.BlockID]dfs.GenStamp
+	recovering map[dfs.BlockID]dfs.GenStamp
+	// rechecks holds the replicas that were found corrupt, with the recheckIntervals passed since.
+	rechecks      map[dfs.BlockID]int
 	verifying     map[dfs.BlockID]bool
 	failedVolumes map[string]bool // directories that were unusable at the last heartbeat
 	scrubbing     map[string]bool // storage ids of the volumes that have a running volumeScanner

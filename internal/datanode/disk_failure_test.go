@@ -246,3 +246,25 @@ func TestUndeletedUnfinalizedReplicaIsReportedAgain(t *testing.T) {
 	nn.waitForIncrementalReport(t,
 		dfs.ReplicaEvent{Kind: dfs.EventReceiving, Storage: w.Storage(), Block: w.Block()})
 }
+
+// A replica that was marked corrupt after a read error is verified again, with a backoff.
+func TestReplicaIsRecheckedAfterReadError(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn := startFakeNameNode(t, "127.0.0.1:0")
+		n, disks := startNodeWithFaultyDisks(t, nn)
+		b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), randomBytes(1024, 1))
+		<-time.After(5 * time.Second)
+		disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Read && strings.HasSuffix(op.Name, b.ID.String())
+		}))
+		require.Error(t, n.state.store.Verify(t.Context(), b.ID))
+		<-time.After(6 * recheckInterval)
+		require.EqualValues(t, 3, n.counters.BlocksCorrupt.Load(), "the read and two rechecks")
+
+		disks.SetHook(nil)
+		<-time.After(2 * recheckInterval)
+		r, _ := n.state.store.Get(b.ID)
+		require.False(t, r.Corrupt)
+		nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventVerified, Storage: r.Storage, Block: b})
+	})
+}

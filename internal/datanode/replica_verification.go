@@ -1,6 +1,14 @@
 package datanode
 
-import "redoubt/dfs"
+import (
+	"maps"
+	"math/bits"
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/backoff"
+)
 
 const (
 	// maxVerifiers limits how many replicas are verified on demand at the same time.
@@ -10,6 +18,10 @@ const (
 	// maxSurvivorBytes is the length of the longest replica that verifySurvivingReplica reads.
 	// Reading more could make every attempt of a recovery time out.
 	maxSurvivorBytes = 1 << 30
+	// recheckInterval is the time between two searches for replicas that have become usable again.
+	recheckInterval = 10 * time.Second
+	// maxRecheckIntervals limits the time between two verifications of a corrupt replica.
+	maxRecheckIntervals = 1 << 13
 )
 
 // verifySurvivingReplica verifies a replica with which a write or a recovery is about to continue.
@@ -26,6 +38,55 @@ func (dn *DataNode) verifyReplicas(blocks []dfs.Block) {
 	for _, b := range dn.claimBlocksForVerification(blocks) {
 		dn.verifyAndReportReplica(b)
 	}
+}
+
+// scheduleRecheck has a corrupt replica verified again, unless that is already scheduled.
+func (dn *DataNode) scheduleRecheck(id dfs.BlockID) {
+	dn.state.mu.Lock()
+	defer dn.state.mu.Unlock()
+	if _, ok := dn.state.rechecks[id]; !ok {
+		dn.state.rechecks[id] = 0
+	}
+}
+
+// recheckUnusableReplicas returns replicas to service after a transient read error or a shortage
+// of resources, until the DataNode stops.
+func (dn *DataNode) recheckUnusableReplicas() {
+	for backoff.Sleep(dn.ctx, recheckInterval) == nil {
+		due := dn.findDueRechecks()
+		loaded := dn.state.store.LoadDeferredReplicas()
+		for _, r := range loaded {
+			if r.State == dfs.ReplicaFinalized { // the NameNodes took it for corrupt
+				due = append(due, r.Block)
+			}
+		}
+		if len(loaded) > 0 {
+			dn.cfg.Log.Info("recovered the replicas that were unavailable since startup", "count", len(loaded))
+			for _, s := range dn.sessions {
+				s.requestFullReport()
+			}
+		}
+		dn.verifyReplicas(due)
+	}
+}
+
+// findDueRechecks advances the rechecks by one interval. It returns the replicas that have been
+// corrupt for 2, 4, 8, ... intervals, and forgets those that are healthy or gone.
+func (dn *DataNode) findDueRechecks() (due []dfs.Block) {
+	dn.state.mu.Lock()
+	defer dn.state.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(dn.state.rechecks)) {
+		r, _ := dn.state.store.Get(id)
+		if !r.Corrupt {
+			delete(dn.state.rechecks, id)
+			continue
+		}
+		dn.state.rechecks[id]++
+		if n := dn.state.rechecks[id]; n > 1 && bits.OnesCount(uint(n)) == 1 || n%maxRecheckIntervals == 0 {
+			due = append(due, r.Block)
+		}
+	}
+	return due
 }
 
 // verifySuspectReplica verifies a replica in the background after a reader's checksum error.

@@ -39,6 +39,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 		state: &sharedState{
 			opened: make(chan struct{}), recovering: map[dfs.BlockID]dfs.GenStamp{}, verifying: map[dfs.BlockID]bool{}, failedVolumes: map[string]bool{},
 			scrubbing: map[string]bool{},
+			rechecks:  map[dfs.BlockID]int{},
 			verifiers: make(chan struct{}, maxVerifiers),
 			suspects:  make(chan struct{}, maxSuspects),
 		},
@@ -140,6 +141,7 @@ func (dn *DataNode) startBackgroundTasks() {
 		dn.tasks.spawn(s.reportLoop)
 	}
 	dn.tasks.spawn(dn.retryFailedReplicaDeletions)
+	dn.tasks.spawn(dn.recheckUnusableReplicas)
 	// Recheck replicas marked corrupt: the error may have been transient or since been repaired.
 	dn.tasks.spawn(func() { dn.verifyReplicas(dn.state.store.CorruptReplicas()) })
 	dn.startVolumeScanners(dn.Volumes())

@@ -94,6 +94,7 @@ func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
 func (dn *DataNode) onCorruptReplica(b blockstore.CorruptReplica) {
 	dn.cfg.Log.Error("corrupt replica", "block", b.Block.String(), "storage", b.Storage, "err", b.Err)
 	dn.counters.BlocksCorrupt.Add(1)
+	dn.scheduleRecheck(b.Block.ID)
 	for _, s := range dn.sessions {
 		s.queueBadBlockReport(dfs.BadBlock{Block: b.Block, Storages: []string{b.Storage}})
 	}
