@@ -303,11 +303,26 @@ func (c *Cluster) resolveRack(d dfs.DatanodeID) string {
 	return fmt.Sprintf("/rack%d", i%c.cfg.Racks+1)
 }
 
+func (c *Cluster) rackOf(n *Node) string { return c.resolveRack(dfs.DatanodeID{IP: n.IP}) }
+
+// hasEnoughRacks reports whether the DataNodes can hold the given number of blocks, one each, with
+// at most perRack of them on any rack.
+func (c *Cluster) hasEnoughRacks(nodes []*Node, blocks, perRack int) bool {
+	used := map[string]int{}
+	for _, n := range nodes {
+		if rack := c.rackOf(n); used[rack] < perRack {
+			used[rack]++
+			blocks--
+		}
+	}
+	return blocks <= 0
+}
+
 // countRacks returns the number of racks that the given DataNodes are in.
 func (c *Cluster) countRacks(nodes []*Node) int {
 	racks := map[string]bool{}
 	for _, n := range nodes {
-		racks[c.resolveRack(dfs.DatanodeID{IP: n.IP})] = true
+		racks[c.rackOf(n)] = true
 	}
 	return len(racks)
 }

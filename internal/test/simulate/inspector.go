@@ -28,6 +28,8 @@ const (
 	checkDeletion = "safe-deletion"
 	// Only a fault reduces the redundancy of a block below what its scheme promises.
 	checkProtection = "protection"
+	// No deletion makes a parity group or block group depend on one rack, if there are enough racks.
+	checkRacks = "rack-tolerance"
 	// A file is synced before it replaces another, and a replica's generation stamp only grows.
 	checkRename = "safe-rename"
 	// fsck stops listing a missing or corrupt replica as live within a time limit.
@@ -65,7 +67,7 @@ var countedChecks = []string{
 	checkDurableData, checkDurableReplica, checkDurableEdits, checkDeletion, checkProtection,
 	checkRename, checkFsck, checkInvariants, checkHardState, checkEpoch, checkOneActive,
 	checkDigest, checkRedundancy, checkRaftLog, checkRaftVote, checkRaftRead, checkPurge,
-	checkDeletionCommand, checkRecovery,
+	checkDeletionCommand, checkRecovery, checkRacks,
 }
 
 // auditInterval is the time between the Inspector's periodic checks of the whole cluster.

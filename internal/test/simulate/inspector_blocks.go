@@ -337,6 +337,7 @@ func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskR
 	in.withLock(func() {
 		for _, b := range affected {
 			in.checkProtectionLocked(&b, g, isGone)
+			in.checkRackToleranceLocked(&b, g, id, isGone)
 			for _, r := range in.readReplicasLocked(n, id, currentState) {
 				if isGone(r) {
 					in.checkNoCorruptReplicaCountsLocked(&b, r)

@@ -31,6 +31,9 @@ type commandHistory struct {
 	processes   map[uint64]bool           // the DataNode processes that have called a NameNode
 	moved       map[dfs.BlockID]bool      // the blocks of which a replica was moved
 	recoveries  map[dfs.Block]dfs.Command // the newest recovery that was sent for each block
+	// tooFewRacks holds the blocks of which a replica was to be deleted while the DataNodes in
+	// service were on too few racks for the block's group.
+	tooFewRacks map[dfs.BlockID]bool
 }
 
 func newCommandHistory() commandHistory {
@@ -39,6 +42,7 @@ func newCommandHistory() commandHistory {
 		processes:   map[uint64]bool{},
 		moved:       map[dfs.BlockID]bool{},
 		recoveries:  map[dfs.Block]dfs.Command{},
+		tooFewRacks: map[dfs.BlockID]bool{},
 	}
 }
 
@@ -223,6 +227,7 @@ func (in *Inspector) checkHeartbeat(
 		case dfs.CmdInvalidate:
 			for _, b := range cmd.Blocks {
 				in.checkDeletionCommand(call, role.Term, b)
+				in.recordRackShortage(call.NameNode, b.ID)
 			}
 		}
 	}

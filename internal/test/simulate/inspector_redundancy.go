@@ -43,10 +43,7 @@ func (in *Inspector) checkProtectionLocked(
 	if in.tolerance == 0 {
 		return
 	}
-	related := listStoredBlocks(b)
-	if g != nil {
-		related = listParityGroupBlocks(g)
-	}
+	related, _ := listStripe(b, g)
 	if !b.Complete || b.Length == 0 || slices.ContainsFunc(related, in.mayBeDamagedLocked) {
 		delete(in.protections, b.Block)
 		return
@@ -68,6 +65,78 @@ func (in *Inspector) checkProtectionLocked(
 			b.Block, before, now, in.describeReplicasLocked(b, currentState))
 	}
 	in.protections[b.Block] = now
+}
+
+// checkRackToleranceLocked checks that a block with parity still survives the failure of each rack
+// that it survived before a replica of the given block was deleted. isGone selects that replica. g
+// is b's parity group, or nil. For replicated blocks, checkProtectionLocked covers racks.
+func (in *Inspector) checkRackToleranceLocked(
+	b *dfs.BlockHealth, g *dfs.ParityGroup, deleted dfs.BlockID, isGone func(diskReplica) bool,
+) {
+	stripe, spares := listStripe(b, g)
+	if in.tolerance == 0 || !b.Complete || b.Length == 0 || in.commands.tooFewRacks[deleted] ||
+		!in.c.hasEnoughRacks(in.c.DataNodes, len(stripe), spares) ||
+		slices.ContainsFunc(stripe, in.mayBeDamagedLocked) {
+		return
+	}
+	in.counts[checkRacks]++
+	before, after := map[dfs.BlockID][]*Node{}, map[dfs.BlockID][]*Node{}
+	for _, stored := range stripe {
+		for _, r := range in.readAllReplicasLocked(in.c.DataNodes, stored.ID, currentState) {
+			deleting := in.nodeStateLocked(r.node).deleting
+			if !r.matches(stored) || deleting[r.dataFile] || deleting[r.metaFile] {
+				continue
+			}
+			before[r.id] = append(before[r.id], r.node)
+			if !isGone(r) {
+				after[r.id] = append(after[r.id], r.node)
+			}
+		}
+	}
+	for _, n := range in.c.DataNodes {
+		rack := in.c.rackOf(n)
+		survives := func(holders map[dfs.BlockID][]*Node) bool {
+			return isReadable(b, g, func(stored dfs.Block) bool {
+				isElsewhere := func(holder *Node) bool { return in.c.rackOf(holder) != rack }
+				return slices.ContainsFunc(holders[stored.ID], isElsewhere)
+			})
+		}
+		if survives(before) && !survives(after) {
+			in.addViolationLocked(checkRacks, "after a deletion of %v, %v depends on %s: %v",
+				deleted, b.Block, rack, after)
+		}
+	}
+}
+
+// listStripe returns the blocks that protect b, including its own, and how many of them may be
+// lost. g is b's parity group, or nil.
+func listStripe(b *dfs.BlockHealth, g *dfs.ParityGroup) (blocks []dfs.Block, spares int) {
+	switch {
+	case g != nil:
+		return listParityGroupBlocks(g), 1
+	case b.EC != nil:
+		return listStoredBlocks(b), b.EC.Parity
+	}
+	return listStoredBlocks(b), 0
+}
+
+// recordRackShortage notes whether a NameNode commands the deletion of a replica while it has too
+// few racks in service for the block's group. No scheme promises rack tolerance then.
+func (in *Inspector) recordRackShortage(nn *namenode.NameNode, id dfs.BlockID) {
+	if in.c.cfg.Racks == 0 {
+		return
+	}
+	var inService []*Node
+	for _, d := range nn.Datanodes(dfs.ReportLive) {
+		if d.Admin == dfs.AdminNormal {
+			inService = append(inService, findNode(in.c.DataNodes, d.IP))
+		}
+	}
+	b, _, _ := nn.FsckBlock(fsckCaller, id) // an unknown block has no spare blocks
+	stripe, spares := listStripe(&b, findParityGroup(nn.ParityGroups(), id))
+	if spares > 0 && !in.c.hasEnoughRacks(inService, len(stripe), spares) {
+		in.withLock(func() { in.commands.tooFewRacks[id] = true })
+	}
 }
 
 // mayBeDamagedLocked reports whether a disk fault, or an append or recovery that did not finish,

@@ -297,6 +297,26 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.remove(c.replicas(c.NameNode().ParityGroups()[0].Parity.ID)[0])
 			c.expectViolation(checkProtection, "to {spares:0")
 		}},
+		{"deletion of the only replica outside a crowded rack", Config{Racks: 2},
+			func(c *inspectedCluster) {
+				c.in.ExpectTolerance(1)
+				// Each rack has two of the four internal blocks. Copy one to the other rack.
+				id := c.firstBlock("/ec/f")
+				r := c.replicas(id)[0]
+				for i := range dfs.BlockID(4) {
+					if other := c.replicas(id + i)[0]; c.rackOf(other.node) != c.rackOf(r.node) {
+						for _, name := range []string{r.dataFile, r.metaFile} {
+							to := path.Join(path.Dir(other.dataFile), path.Base(name))
+							c.writeFile(other.volume, to, c.readFile(r.volume, name))
+							c.in.recordDiskOp(other.volume, faultfs.Op{Kind: faultfs.Create, Name: to}, nil)
+						}
+						other.volume.Current().SyncAll()
+						break
+					}
+				}
+				c.remove(r)
+				c.expectViolation(checkRacks, "depends on /rack")
+			}},
 		{"deletion in favor of a corrupt replica", Config{}, func(c *inspectedCluster) {
 			replicas := c.replicas(c.firstBlock("/plain/f"))
 			bad := replicas[0]
