@@ -55,6 +55,9 @@ type BlockHealth struct {
 	// WaitReason explains why the block, or its RAID-5 parity block, is still waiting to be
 	// repaired. It is "" if no repair is needed.
 	WaitReason string
+	// CriticalRack is a rack that holds more of the block's parity group or block group than the
+	// group can lose. It is "" if there is none, or if the cluster has only one rack.
+	CriticalRack string
 }
 
 // CountReplicas returns the number of replicas in any of the given conditions.

@@ -129,6 +129,7 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) df
 	case b.Group != 0:
 		h.Expected = 1
 		h.Group = v.parityGroupHealthLocked(b.Group, &h)
+		v.fillCriticalRack(&h, b.Group)
 	case policy.ParityGroupSize() > 0:
 		h.Expected = 2
 	}
@@ -136,6 +137,16 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) df
 		h.Misplaced = v.describeRackMisreplication(&h)
 	}
 	return h
+}
+
+// fillCriticalRack records the rack, if any, on which a block's parity group or block group
+// depends. The block counts as misplaced if the cluster has enough racks to avoid that.
+func (v *healthView) fillCriticalRack(h *dfs.BlockHealth, group dfs.BlockID) {
+	rack, avoidable := v.n.blocks.FindCriticalRack(group)
+	h.CriticalRack = rack
+	if avoidable && h.Misplaced == "" {
+		h.Misplaced = "Its group would not survive the loss of rack " + rack
+	}
 }
 
 // describeRackMisreplication returns a warning if a block is on one rack of a multi-rack cluster.
@@ -299,6 +310,7 @@ func (v *healthView) missingBlocksLocked(limit int) []MissingBlock {
 func (v *healthView) fillBlockGroupHealth(h dfs.BlockHealth) dfs.BlockHealth {
 	h.Expected = h.EC.RequiredBlocks(h.Length) + h.EC.Parity
 	h.Misplaced = v.describeBlockGroupMisreplication(&h)
+	v.fillCriticalRack(&h, h.ID)
 	return h
 }
 

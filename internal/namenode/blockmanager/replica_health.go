@@ -74,3 +74,20 @@ func (m *Manager) RackCount() int {
 	defer m.mu.RUnlock()
 	return len(m.cluster.Racks)
 }
+
+// FindCriticalRack returns a rack whose loss the given parity group or block group would not
+// survive, and reports whether a better placement is possible. It returns "" if there is no such
+// rack, or if the cluster has only one.
+func (m *Manager) FindCriticalRack(group dfs.BlockID) (rack string, avoidable bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if len(m.cluster.Racks) < 2 {
+		return "", false
+	}
+	s := m.loadGroupAsStripe(group)
+	if s == nil {
+		return "", false
+	}
+	rack = s.FindCriticalRack()
+	return rack, rack != "" && s.HasEnoughRacks()
+}

@@ -23,7 +23,7 @@ const (
 // chosen, and again when the command is sent, because DataNodes may have failed in between.
 //
 //	the replica is   what must remain
-//	healthy          the full redundancy of the whole stripe
+//	healthy          the full redundancy of the whole stripe, against rack failures too
 //	corrupt          a healthy replica, or enough blocks to reconstruct one
 //
 // A corrupt replica is usually intact for the most part, so an unrecoverable block keeps it.
@@ -56,6 +56,8 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 		return Unsafe
 	case need > 1 && r.Node.InService() && !spansTwoRacks(remaining, nil) && r.Node.Rack != remaining[0].Node.Rack:
 		return Unsafe // all remaining replicas would be on one rack
+	case grouped && r.Node.Rack != b.Home.Node.Rack && s.needsSpareReplicas():
+		return Unsafe
 	case reliable < need, grouped && s.FindBlock(func(o *Block) bool { return !c.hasCurrentReplicaList(o.Home) }) != nil:
 		return Unconfirmed
 	case !verified:

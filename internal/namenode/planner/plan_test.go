@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -257,5 +258,42 @@ func TestReconstructionReadsOnlyHealthyReplicas(t *testing.T) {
 		sources := s.ReconstructCommand(&s.Blocks[0]).Sources
 		require.Len(t, sources, 1)
 		require.Len(t, sources[0].Targets, want, replica)
+	}
+}
+
+// placeOnRacks rebuilds the cluster with one DataNode per letter of racks, which names its rack.
+// holders lists, for each block, the indexes of the DataNodes with a live replica.
+func (s *testStripe) placeOnRacks(racks string, holders ...[]int) {
+	s.setNodes(0, slices.Repeat([]nodeCase{emptyNode}, len(racks))...)
+	for i, rack := range racks {
+		s.nodes[i].Rack = "/" + string(rack)
+	}
+	for i, nodes := range holders {
+		for _, n := range nodes {
+			r := Replica{Volume: &s.volumes[n], State: Live, Verified: true}
+			s.Blocks[i].Replicas = append(s.Blocks[i].Replicas, r)
+		}
+	}
+	s.Cluster.RecountRacks()
+	s.Analyze()
+}
+
+func TestSpareReplicaIsKeptUntilTheGroupSpansEnoughRacks(t *testing.T) {
+	for _, s := range []*testStripe{newParityStripe(2), newECStripe(2, 1)} {
+		b := &s.Blocks[2]
+		s.placeOnRacks("abbc", []int{0}, []int{1}, []int{0, 2})
+		require.Empty(t, s.FindCriticalRack())
+		p := s.Plan(b, Options{Repair: true})
+		require.Empty(t, p.Delete)
+		require.Equal(t, []*Volume{&s.volumes[3]}, p.Targets)
+
+		s.placeOnRacks("abbc", []int{0}, []int{1, 0}, []int{0, 2, 3})
+		require.ElementsMatch(t, []*Volume{&s.volumes[0], &s.volumes[2]}, s.Plan(b, Options{}).Delete)
+
+		// With too few racks, the replica would have to be kept forever.
+		s.placeOnRacks("abb", []int{0}, []int{1}, []int{0, 2})
+		require.Equal(t, []*Volume{&s.volumes[0]}, s.Plan(b, Options{}).Delete)
+		s.placeOnRacks("abb", []int{0}, []int{1}, []int{2})
+		require.Equal(t, "/b", s.FindCriticalRack())
 	}
 }

@@ -37,6 +37,63 @@ func (s *Stripe) isMisreplicated(b *Block) bool {
 	return false
 }
 
+// HasEnoughRacks reports whether the DataNodes in service allow a placement of a parity group or
+// block group that survives the loss of any rack.
+func (s *Stripe) HasEnoughRacks() bool {
+	room := 0
+	for _, nodes := range s.Cluster.Racks {
+		if room += min(nodes, s.Tolerance()); room >= len(s.Blocks) {
+			return true
+		}
+	}
+	return false
+}
+
+// isOnCrowdedRack reports whether b's home is on a rack that is home to more blocks than the stripe
+// can lose.
+func (s *Stripe) isOnCrowdedRack(b *Block) bool {
+	return b.Home != nil && s.countOtherBlocksOnRack(b, b.Home.Node.Rack) >= s.Tolerance()
+}
+
+// needsSpareReplicas reports whether a parity group or block group has yet to move a block off a
+// crowded rack. Until then, only its spare replicas let it survive the loss of that rack.
+func (s *Stripe) needsSpareReplicas() bool {
+	return s.HasEnoughRacks() && s.FindBlock(s.isOnCrowdedRack) != nil
+}
+
+// moveHomesOffCrowdedRacks gives each block on a crowded rack a home on a rack with room, if it
+// has a live replica there already.
+func (s *Stripe) moveHomesOffCrowdedRacks() {
+	for i := range s.Blocks {
+		b := &s.Blocks[i]
+		if b.Count(Live) < 2 || !s.HasEnoughRacks() || !s.isOnCrowdedRack(b) {
+			continue
+		}
+		for _, r := range b.Replicas {
+			if r.State == Live && s.BlockAssignedTo(r.Node) == nil &&
+				s.countOtherBlocksOnRack(b, r.Node.Rack) < s.Tolerance() {
+				b.Home = r.Volume
+				break
+			}
+		}
+	}
+}
+
+// FindCriticalRack returns a rack that has all readable replicas of more blocks than a parity group
+// or block group can lose, or "" if there is none.
+func (s *Stripe) FindCriticalRack() string {
+	for i := range s.Blocks {
+		for _, r := range s.Blocks[i].Replicas {
+			isElsewhere := func(v *Volume) bool { return v.Node.Rack != r.Node.Rack }
+			isOnlyHere := func(b *Block) bool { return b.Readable && !b.IsReadableFrom(isElsewhere) }
+			if s.CountBlocks(isOnlyHere) > s.Tolerance() {
+				return r.Node.Rack
+			}
+		}
+	}
+	return ""
+}
+
 // countOtherBlocksOnRack counts the stripe's blocks, other than b, whose assigned DataNode is on
 // the rack.
 func (s *Stripe) countOtherBlocksOnRack(b *Block, rack string) int {

@@ -195,6 +195,9 @@ func (s *Stripe) Analyze() {
 			}
 		}
 	}
+	if s.Tolerance() > 0 {
+		s.moveHomesOffCrowdedRacks()
+	}
 }
 
 // countReplicas recounts the block's replicas by state. Two live replicas on one DataNode count as

@@ -11,7 +11,8 @@
 //     than the parity's. The parity must be on disk with the right checksum, and each block that
 //     leaves must have enough replicas without the group.
 //   - A replica of a grouped block is invalidated only if every block of the group keeps a replica
-//     on a distinct DataNode that is not stale. This is checked when the command is sent.
+//     on a distinct DataNode that is not stale. If the cluster has a rack for each block, they must
+//     also keep replicas on distinct racks. This is checked when the command is sent.
 //   - Parity and data blocks are immutable. A new parity replaces the old one, which is invalidated
 //     after the new group is logged.
 //   - A deleted data block's replica is kept until a parity without it is logged.

@@ -225,7 +225,7 @@ func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Node, dataBlocks []dfs.Block, usedNodes []*planner.Node) {
 	k := s.Parity.Data
 	if q := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k); q != nil && len(dataBlocks) < k {
-		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, enforceRacks: len(g.cluster.Racks) > k, targetLength: s.Parity.Parity.Length})
+		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, targetLength: s.Parity.Parity.Length})
 		dataBlocks = append(dataBlocks, toDFSBlocks(got)...)
 	}
 	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: dataBlocks, Data: k}, parityNode)
@@ -315,11 +315,9 @@ func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *ungroupedBlo
 	}
 	idle := g.cluster.Now.Sub(q.lastArrival) >= g.cfg.Idle
 	w := blockSelectionCriteria{usedNodes: []*planner.Node{parityNode}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
-	// Insist on a separate rack for each block of the parity group while few blocks are waiting and
-	// more keep arriving, because blocks on the other racks are likely to come soon.
-	w.enforceRacks = len(g.cluster.Racks) > q.k && waiting < 4*q.k && !idle
+	backlog := waiting >= maxGroupsAwaitingLengthMatch*full
 	if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
-		if idle || waiting >= maxGroupsAwaitingLengthMatch*full || haveSimilarBlockLengths(got) {
+		if idle || backlog || haveSimilarBlockLengths(got) {
 			g.recordPlannedGroupChange(Plan{Members: toDFSBlocks(got), Data: q.k}, parityNode)
 			return true
 		}
@@ -329,15 +327,23 @@ func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *ungroupedBlo
 	if g.planAddingBlocksToPartialGroup(parityNode, q, full, idle) {
 		return true
 	}
-	if !idle {
+	// A backlog that fills no group lacks blocks on some rack. Smaller groups keep it short.
+	if !idle && (!backlog || g.maxBlocksPerRack(w.groupSize) > 1) {
 		return false
 	}
-	for _, w.enforceRacks = range []bool{true, false} {
-		w.minCount = 2
-		if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
-			g.recordPlannedGroupChange(Plan{Members: toDFSBlocks(got), Data: q.k}, parityNode)
-			return true
-		}
+	w.minCount = 2
+	got := g.dequeueBlocksForGroup(parityNode, q, w)
+	if got == nil && idle {
+		// The last blocks share a rack. They keep both replicas until they have been moved apart.
+		w.ignoreRacks = true
+		got = g.dequeueBlocksForGroup(parityNode, q, w)
+	}
+	if got != nil {
+		g.recordPlannedGroupChange(Plan{Members: toDFSBlocks(got), Data: q.k}, parityNode)
+		return true
+	}
+	if !idle {
+		return false
 	}
 	g.swapParityAndDataNodeRoles(parityNode, q)
 	g.scheduleExtraReplica(parityNode, q)
@@ -380,7 +386,7 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ung
 		if queueIsIdle {
 			needed = min(1, needed)
 		}
-		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, enforceRacks: len(g.cluster.Racks) > q.k, targetLength: s.Parity.Parity.Length})
+		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, targetLength: s.Parity.Parity.Length})
 		if got != nil {
 			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: append(members, toDFSBlocks(got)...), Data: q.k}, parityNode)
 			return true

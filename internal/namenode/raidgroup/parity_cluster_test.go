@@ -33,6 +33,7 @@ type parityCluster struct {
 	undetectableUntil time.Time   // a DataNode's death cannot be detected before this time
 	rejectEdit        func() bool // reports whether to reject the next edit
 	holdTransfers     bool        // makes runFor stop at each DataNode's first transfer command
+	afterCommand      func()      // if set, runs after each command that a DataNode executes
 	trace             []string
 }
 
@@ -288,6 +289,9 @@ func (pc *parityCluster) executeNextCommand(n *fakeNode) {
 		for v := range n.disks {
 			pc.sendFullReport(n, v)
 		}
+	}
+	if pc.afterCommand != nil {
+		pc.afterCommand()
 	}
 	pc.checkInvariants()
 }

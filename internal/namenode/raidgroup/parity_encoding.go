@@ -154,10 +154,15 @@ func remoteReadBytes(sources []dfs.BlockSource, readerUUID string) (bytes int64,
 }
 
 // readableLocations returns the locations of a block's healthy replicas. A replica on the preferred
-// DataNode, if there is one, comes first.
+// DataNode, if there is one, comes first. Excess replicas are omitted if there is a live one: an
+// encoding compares all listed replicas, and fails if one is deleted meanwhile.
 func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []dfs.Target {
+	replicas := g.replicas.AppendReplicas(nil, id)
+	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
+		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
+	}
 	isLocal := func(v *planner.Volume) bool { return v.Node == preferred }
-	return planner.ReadableLocations(g.replicas.AppendReplicas(nil, id), isLocal)
+	return planner.ReadableLocations(replicas, isLocal)
 }
 
 // expectedParityCRC computes the parity block's CRC from the data blocks' CRCs, if all are known.

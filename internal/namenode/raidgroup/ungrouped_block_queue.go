@@ -285,11 +285,11 @@ const maxBucketProbes = 16
 
 // blockSelectionCriteria describes the ungrouped blocks that a parity group needs.
 type blockSelectionCriteria struct {
-	usedNodes    []*planner.Node // DataNodes that the group already uses, including its parity node
-	minCount     int             // fewest blocks for which a parity group is worth forming
-	wantCount    int
-	groupSize    int  // the group's final number of blocks, including the parity
-	enforceRacks bool // limit how many of the parity group's blocks share a rack
+	usedNodes   []*planner.Node // DataNodes that the group already uses, including its parity node
+	minCount    int             // fewest blocks for which a parity group is worth forming
+	wantCount   int
+	groupSize   int  // the group's final number of blocks, including the parity
+	ignoreRacks bool // let any number of the parity group's blocks share a rack
 	// targetLength is the preferred block length, since a parity block is as long as its longest
 	// data block. If targetLength is negative, the longest queued block sets it.
 	targetLength int64
@@ -323,7 +323,7 @@ func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *ungroupedBlo
 				same++
 			}
 		}
-		return !w.enforceRacks || same < g.maxBlocksPerRack(w.groupSize)
+		return w.ignoreRacks || same < g.maxBlocksPerRack(w.groupSize)
 	}
 	var got []selectedBlock
 	for _, b := range list {

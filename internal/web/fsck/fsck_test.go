@@ -344,3 +344,18 @@ func isValidQuery(q string) bool {
 	}
 	return true
 }
+
+func TestReportCountsGroupsThatDependOnOneRack(t *testing.T) {
+	s := newSampleSource(false)
+	for i := range 3 {
+		b := newBlockHealth(5, 100, 1, liveReplicas(1))
+		b.CriticalRack = "/a"
+		if i == 0 {
+			b.EC = dfs.SystemECPolicy(4)
+		} else {
+			b.Group = &dfs.GroupHealth{Parity: dfs.Block{ID: dfs.FirstBlockID + 900}}
+		}
+		s.files = append(s.files, newFileHealth("/crowded", dfs.PolicyHot, b))
+	}
+	require.Contains(t, runFsck(s, "ugi=root&path=%2F"), "Dependent on one rack:\t\t2 parity group(s)")
+}

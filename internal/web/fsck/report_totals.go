@@ -19,6 +19,7 @@ type totals struct {
 	*sectionCounts
 	parityCounts
 	waiting          map[string]int64 // blocks that wait for repair, by reason
+	rackDependent    int64            // parity groups and block groups that depend on one rack
 	byPolicy         map[string]policyCount
 	policyViolations int64 // blocks on storage types that their policy does not specify
 }
@@ -114,6 +115,9 @@ func (t *totals) countParityGroup(b *dfs.BlockHealth, storagePolicyID uint8) {
 		return
 	}
 	t.groups++
+	if b.CriticalRack != "" {
+		t.rackDependent++
+	}
 	t.parityBytes += g.Parity.Length
 	switch {
 	case g.Missing == 1:

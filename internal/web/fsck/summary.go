@@ -157,6 +157,9 @@ func (c *checker) printParityGroups() {
 	p, s := &t.replicated, &t.striped
 	c.printf("\nOne more failure could lose:\t%d block(s) of %d file(s)\n", p.atRisk+s.atRisk, p.atRiskFiles+s.atRiskFiles)
 	c.printf("Lost to failures:\t\t%d block(s) of %d file(s)\n", p.missing+p.corrupt+s.missing+s.corrupt, p.corruptFiles+s.corruptFiles)
+	if t.rackDependent > 0 {
+		c.printf("Dependent on one rack:\t\t%d parity group(s) or block group(s)\n", t.rackDependent)
+	}
 	for _, reason := range slices.Sorted(maps.Keys(t.waiting)) {
 		c.printf("Waiting for repair:\t\t%d block(s): %s\n", t.waiting[reason], reason)
 	}

@@ -166,6 +166,9 @@ func (c *checker) reportBlockProblems(f *dfs.FileHealth, b *dfs.BlockHealth, fau
 		}
 		t.waiting[b.WaitReason]++
 	}
+	if b.EC != nil && b.CriticalRack != "" { // countParityGroup counts each parity group once
+		t.rackDependent++
+	}
 	if b.IsAtRisk() {
 		faults.atRisk++
 		faults.atRiskSize += b.Length
