@@ -75,6 +75,7 @@ func subcommandsByCategory() []commandGroup {
 			{Name: "groups", Summary: "print users' groups as the NameNode resolves them", Run: admin.Groups},
 		}},
 		{"Diagnostics", []cli.Command{
+			{Name: "status", Summary: "show the cluster's health, and each problem with its remedy", Run: admin.Status},
 			{Name: "fsck", Summary: "find missing, corrupt and under-replicated blocks", Run: admin.Fsck},
 			{Name: "debug", Summary: "verify or recover individual blocks and files", Run: admin.Debug},
 			{Name: "oiv", Flags: true, Summary: "print or check an fsimage or a block meta file", Run: viewer.RunImageViewer},

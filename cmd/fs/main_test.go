@@ -54,7 +54,7 @@ func TestGenericOptionsInAnyPosition(t *testing.T) {
 		require.Zero(t, code, "%s: %s", line, errOut)
 	}
 	for _, line := range []string{
-		"dfsadmin -report", "fsck /", "groups", "ec -listPolicies", "crypto -listZones", "cacheadmin -listPools", "storagepolicies -listPolicies", "balancer",
+		"dfsadmin -report", "fsck /", "status", "groups", "ec -listPolicies", "crypto -listZones", "cacheadmin -listPools", "storagepolicies -listPolicies", "balancer",
 		"lsSnapshottableDir", "lsSnapshot /", "snapshotDiff / a b", "debug recoverLease -path /x", "getconf -confKey fs.defaultFS", "bench io", "distcp /nosuch /x",
 	} {
 		for _, typed := range []string{"-fs file:/// " + line, line + " -fs file:///"} {
@@ -120,7 +120,7 @@ func TestMistypedCommandPrintsSuggestion(t *testing.T) {
 		"getconf -namenode": "-namenodes", "debug verifyMeat": "verifyMeta", "minicluster --datanode 3": "--datanodes", "bench io --file 3": "--files",
 		"tour --quik": "--", "redundancy --schem none": "--scheme", "oiv --inputFil x": "--inputFile", "oev --procesor x": "--processor", "recoveryline --exampel domino": "--example",
 		"httpfs --lisen h:1": "--listen", "backup create --pth /a b": "--path", "fetchdt --renwer a b": "--renewer",
-		"crashtest --sheme ec": "--scheme", "key craete k": "create", "kms --lisen h:1": "--listen",
+		"crashtest --sheme ec": "--scheme", "status --jsno": "--json", "key craete k": "create", "kms --lisen h:1": "--listen",
 	} {
 		output := runCommandOnTerminal(t, line)
 		require.Contains(t, output, meant, line)

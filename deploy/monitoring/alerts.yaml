@@ -44,7 +44,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} warnings"
-          description: /healthz and "fs dfsadmin -report" list them.
+          description: Run "fs status" to see them with their remedies.
       - alert: HDFSCheckpointFails
         expr: redoubt_namenode_checkpoint_failing == 1
         for: 30m

@@ -23,7 +23,7 @@ import (
 	"redoubt/vfs"
 )
 
-// SoftwareVersion is the version that a DataNode reports to the NameNode.
+// SoftwareVersion is the version that Hadoop's clients see. A DataNode registers with its release.
 const SoftwareVersion = dfs.SoftwareVersion
 
 // Config configures a DataNode. FS, NameNodes, and Volumes or Arrays are required. The zero value

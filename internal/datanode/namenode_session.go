@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/version"
 	"redoubt/internal/wire/control"
 )
 
@@ -148,7 +149,7 @@ func (s *session) register(ctx context.Context) error {
 	}
 	served := s.dn.state.fence.latestEpochAndTxID()
 	reply, err := s.nn.Register(ctx, &control.RegisterRequest{
-		Node: s.dn.ID(), Cluster: s.dn.state.cluster, SoftwareVersion: SoftwareVersion, Storages: storageReports(s.dn.Volumes()),
+		Node: s.dn.ID(), Cluster: s.dn.state.cluster, SoftwareVersion: version.String(), Storages: storageReports(s.dn.Volumes()),
 		Process: s.dn.state.fence.processID, ServedEpoch: served.Epoch, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, SupportsMove: true, Data: s.dn.portSecurity.settingsToReportToNameNode(),
 		SupportsVerify: true, MaxLevel: s.dn.cfg.MaxFeatureLevel,
 	})

@@ -161,7 +161,8 @@ func rootDirOwner(t *testing.T, c *minicluster.Cluster) string {
 
 func TestClusterServesHTTP(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, minicluster.Config{Datanodes: 1})
+	// With its own capacity, the cluster is healthy even if the machine's disk is nearly full.
+	c := startCluster(t, minicluster.Config{Datanodes: 1, Capacity: 1 << 30})
 	get := func(path string) (int, string) {
 		resp, err := http.Get("http://" + c.HTTPAddr() + path)
 		require.NoError(t, err)

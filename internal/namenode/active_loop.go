@@ -183,13 +183,14 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 }
 
 // runBlockManagerTasks runs the block manager's periodic work, releasing the namespace lock between
-// batches.
+// batches, and logs what has changed.
 func (n *NameNode) runBlockManagerTasks(ctx context.Context) {
 	for more := true; more && ctx.Err() == nil; {
 		n.nsMu.RLock()
 		more = n.blocks.Tick(n.now())
 		n.nsMu.RUnlock()
 	}
+	n.logHealthChanges()
 }
 
 // reapBatchSize is the number of deleted inodes that one edit frees. A delete only detaches the

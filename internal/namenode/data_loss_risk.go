@@ -141,9 +141,9 @@ func (v *healthView) addDataLossRiskLocked(byNode map[string]*DataLossRisk, addr
 	}
 }
 
-// StaleNodeWarning returns a warning about the blocks that are missing or at risk unless the stale
-// DataNodes return, or "" if there are none.
-func StaleNodeWarning(s *blockmanager.Stats) string {
+// describeStaleRisk counts the blocks that are missing or at risk unless the stale DataNodes
+// return. It returns "" if there are none.
+func describeStaleRisk(s *blockmanager.Stats) string {
 	if s.Nodes.Stale == 0 {
 		return ""
 	}

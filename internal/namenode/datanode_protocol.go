@@ -156,6 +156,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if err != nil {
 		return nil, err
 	}
+	n.unhealthyVolumes.recordHeartbeat(req)
 	if keys := n.blockTokens.Keys(time.Now()); keys != nil && keys.Current.ID != req.BlockKey {
 		reply.Keys = keys
 	}

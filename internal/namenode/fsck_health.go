@@ -286,11 +286,21 @@ type MissingBlock struct {
 	Name  string // the block ID as text, since JavaScript numbers are too small
 }
 
-// MissingBlocks returns up to limit blocks that have no healthy replica.
+// MissingBlocks returns up to limit blocks that have no healthy replica. It holds the namespace
+// lock only to look up one block.
 func (v *healthView) MissingBlocks(limit int) []MissingBlock {
-	v.n.nsMu.RLock()
-	defer v.n.nsMu.RUnlock()
-	return v.missingBlocksLocked(limit)
+	list := []MissingBlock{}
+	v.forEachBlockMatchingFilter(blockmanager.FilterMissing, 0, func(id dfs.BlockID) bool {
+		v.n.nsMu.RLock()
+		defer v.n.nsMu.RUnlock()
+		b, ok := v.n.ns.Block(id.Group())
+		if ok && (len(list) == 0 || list[len(list)-1].Block.ID != b.ID) { // list a block group once
+			file, _ := v.blockPathLocked(&b)
+			list = append(list, MissingBlock{file, b.Block, b.ID.String()})
+		}
+		return len(list) < limit
+	})
+	return list
 }
 
 // missingBlocksLocked is like MissingBlocks, but requires the caller to hold the namespace lock.

@@ -62,12 +62,14 @@ type NameNode struct {
 	dataNodeProcesses  *datanodeProcessTracker
 	heartbeatResponses heartbeatResponseCache
 	slowNodes          slowNodeTracker
+	unhealthyVolumes   volumeTracker
 
 	// Other in-memory state, which a restart discards.
 	groups      *usergroups.GroupCache
 	safeMode    *safemode.Mode // safe mode is tracked on a standby too, to speed up failover
 	audit       *audit.Log
 	top         audit.TopCounter
+	healthLog   healthLog
 	commitTimes commitLatencyHistogram
 	inotify     inotifyLog
 	// diskSpace deletes inotify event files and rollback history when the edit log needs their disk

@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-// slowNodeTracker collects the slow peers, slow disks and degraded RAID-5 volumes that DataNodes
-// report in heartbeats. It corresponds to HDFS's SlowPeerTracker and SlowDiskTracker.
+// slowNodeTracker collects the slow peers and slow disks that DataNodes report in heartbeats. It
+// corresponds to HDFS's SlowPeerTracker and SlowDiskTracker.
 type slowNodeTracker struct {
 	mu      sync.Mutex
 	reports map[string]slowReport // non-empty slow node reports, by reporting DataNode
@@ -19,7 +19,6 @@ type slowNodeTracker struct {
 
 type slowReport struct {
 	peers, disks []string
-	arrays       []dfs.ArrayStatus
 	at           time.Time
 }
 
@@ -27,18 +26,18 @@ type slowReport struct {
 // heartbeat.
 const slowReportTTL = time.Minute
 
-// recordHeartbeatReport stores the slow peers, slow disks and RAID-5 states from a heartbeat.
+// recordHeartbeatReport stores the slow peers and slow disks from a heartbeat.
 func (s *slowNodeTracker) recordHeartbeatReport(now time.Time, req *control.HeartbeatRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(req.SlowPeers)+len(req.SlowDisks)+len(req.Arrays) == 0 {
+	if len(req.SlowPeers)+len(req.SlowDisks) == 0 {
 		delete(s.reports, req.UUID)
 		return
 	}
 	if s.reports == nil {
 		s.reports = map[string]slowReport{}
 	}
-	s.reports[req.UUID] = slowReport{req.SlowPeers, req.SlowDisks, req.Arrays, now}
+	s.reports[req.UUID] = slowReport{req.SlowPeers, req.SlowDisks, now}
 }
 
 // SlowNode is a DataNode that its peers report as slow, or that has a slow disk.
@@ -72,19 +71,4 @@ func (s *slowNodeTracker) SlowNodes(now time.Time, live []*dfs.DatanodeInfo) (ou
 	}
 	slices.SortFunc(out, func(a, b SlowNode) int { return strings.Compare(a.Node.TransferAddr(), b.Node.TransferAddr()) })
 	return out
-}
-
-// forEachDegradedRAIDVolume calls f for each RAID-5 volume of a live DataNode that needs repair.
-func (s *slowNodeTracker) forEachDegradedRAIDVolume(live []*dfs.DatanodeInfo, f func(node string, s *dfs.ArrayStatus)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.reports) == 0 {
-		return
-	}
-	for _, d := range live {
-		arrays := s.reports[d.UUID].arrays
-		for i := range arrays {
-			f(d.TransferAddr(), &arrays[i])
-		}
-	}
 }

@@ -1,7 +1,6 @@
 package namenode
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -95,11 +94,6 @@ func (n *NameNode) SlowNodes() []SlowNode {
 	return n.slowNodes.SlowNodes(n.now(), n.liveNodes())
 }
 
-// ForEachDegradedArray calls f for each RAID-5 volume of a live DataNode that needs repair.
-func (n *NameNode) ForEachDegradedArray(f func(node string, s *dfs.ArrayStatus)) {
-	n.slowNodes.forEachDegradedRAIDVolume(n.liveNodes(), f)
-}
-
 func (n *NameNode) liveNodes() []*dfs.DatanodeInfo {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
@@ -113,34 +107,6 @@ func (n *NameNode) SlowDatanodes() []dfs.DatanodeInfo {
 		out = append(out, s.Node)
 	}
 	return out
-}
-
-// Warnings returns the problems that need an administrator's attention, plus a warning if losing
-// the stale DataNodes would endanger data.
-func (n *NameNode) Warnings() []string {
-	list := n.PersistentProblems()
-	b := n.BlockStats()
-	if text := StaleNodeWarning(&b); text != "" {
-		list = append(list, text)
-	}
-	return list
-}
-
-// PersistentProblems returns the conditions that need an administrator's attention because they do
-// not heal on their own, one sentence each.
-func (n *NameNode) PersistentProblems() (list []string) {
-	list = append(n.fence.DivergenceWarnings(), n.dataNodeProcesses.duplicateUUIDWarnings(n.now())...)
-	list = append(list, n.DescribeDivergedPeers()...)
-	for _, d := range n.journal.Stats().Dirs {
-		if !d.Alive {
-			list = append(list, "name directory "+d.Dir+" has failed: "+d.Err)
-		}
-	}
-	if lost, trouble := n.audit.DroppedLinesAndError(); trouble != "" {
-		list = append(list, fmt.Sprintf("the audit log's target %s; %d lines have been dropped", trouble, lost))
-	}
-	slices.Sort(list)
-	return list
 }
 
 // CheckNotSuperseded returns an error if another NameNode, which became active later than this one,

@@ -68,8 +68,10 @@ func (a *adminSession) printRaftGroupStatus(ctx context.Context) error {
 	return nil
 }
 
-// printNameNodeWarnings prints each NameNode's warnings. It skips Apache Hadoop NameNodes.
+// printNameNodeWarnings prints each NameNode's warnings, without repeating those that they share.
+// It skips Apache Hadoop NameNodes.
 func (a *adminSession) printNameNodeWarnings(ctx context.Context) error {
+	printed := map[string]bool{}
 	for _, addr := range a.nodes {
 		warnings, err := a.fetchNameNodeWarnings(ctx, addr)
 		switch {
@@ -79,7 +81,10 @@ func (a *adminSession) printNameNodeWarnings(ctx context.Context) error {
 			return err
 		}
 		for _, w := range warnings {
-			fmt.Fprintf(a.out, "WARNING: %s\n", w)
+			if !printed[w] {
+				printed[w] = true
+				fmt.Fprintf(a.out, "WARNING: %s\n", w)
+			}
 		}
 	}
 	return nil

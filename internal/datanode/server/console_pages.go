@@ -8,6 +8,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/health"
 	"redoubt/internal/version"
 	"redoubt/internal/web/console"
 )
@@ -23,7 +24,7 @@ func (s *Server) consoleViews(cfg *Config) map[string]console.View {
 
 // overviewPage is the data of the console's overview page.
 type overviewPage struct {
-	Problems  console.Problems
+	Problems  []console.Problem
 	NowMs     int64
 	StartedMs int64
 	Node      dfs.DatanodeID
@@ -44,23 +45,25 @@ type volumeView struct {
 
 func (s *Server) buildOverviewPage(*http.Request) (any, error) {
 	dn, now := s.dn, time.Now()
-	o := &overviewPage{Problems: console.Problems{}, NowMs: now.UnixMilli(), StartedMs: now.Add(-dn.Uptime()).UnixMilli(), Node: dn.ID(), NameNodes: dn.NameNodes(),
+	o := &overviewPage{NowMs: now.UnixMilli(), StartedMs: now.Add(-dn.Uptime()).UnixMilli(), Node: dn.ID(), NameNodes: dn.NameNodes(),
 		Version: version.String(), Arrays: dn.RAIDArrayStatuses(), Streams: dn.OpenStreamCount(), Degraded: dn.DegradedReadCount(), Parity: dn.PendingParityTasks()}
+	var problems health.Problems
 	if _, err := s.checkHealth(); err != nil {
-		o.Problems.Add(console.Critical, "", "", "This DataNode is not in service yet: %v", err)
+		problems.Add(health.DataNodeUnregistered, health.Critical, "this DataNode is not in service yet: "+err.Error(),
+			"Check that a NameNode is running. This DataNode's log says why it cannot register.")
 	}
 	for _, v := range dn.Volumes() {
 		shown := volumeView{VolumeState: v}
 		if v.Err != nil {
 			shown.Err = v.Err.Error()
-			o.Problems.Add(console.Critical, "", fmt.Sprintf("Its blocks are being re-replicated from other DataNodes. Replace the disk, then run fs dfsadmin -reconfig datanode %s:%d start.",
-				cmp.Or(o.Node.IP, o.Node.Host), o.Node.IPCPort), "Volume %s has failed: %v", v.Dir, v.Err)
+			problems.AddFailedVolume(health.Critical, fmt.Sprintf("volume %s has failed: %v", v.Dir, v.Err),
+				fmt.Sprintf("%s:%d", cmp.Or(o.Node.IP, o.Node.Host), o.Node.IPCPort))
 		}
 		o.Volumes = append(o.Volumes, shown)
 	}
 	for i := range o.Arrays {
-		o.Problems.AddRAIDVolumeProblem("", "", &o.Arrays[i])
+		problems.AddRAIDVolume("", &o.Arrays[i])
 	}
-	o.Problems.Sort()
+	o.Problems = console.ListProblems(problems)
 	return o, nil
 }

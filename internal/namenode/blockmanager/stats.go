@@ -30,12 +30,7 @@ func (m *Manager) Stats(now time.Time) Stats {
 	b.Reserved = int64(len(m.reserved))
 	g := &m.grouped
 	st.Stripes = StripeStats{g.stripes, g.internalBlocks.degraded, g.internalBlocks.stuck, g.internalBlocks.reconstructed, g.internalBlocks.failed}
-	for level, n := range m.queues.counts {
-		b.ByPriority[level] = n - m.queues.internalBlocks[level]
-	}
-	b.ByPriority[planner.PriorityHighest] += g.stripes.Highest
-	b.ByPriority[planner.PriorityLowRedundancy] += g.stripes.Low - g.stripes.Highest
-	b.ByPriority[planner.PriorityMissing] += g.stripes.Missing
+	b.ByPriority = m.countBlocksByPriority()
 	for level, n := range b.ByPriority {
 		if level != planner.PriorityMissing {
 			b.LowRedundancy += n

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -72,7 +71,7 @@ func (s *Server) auditPageData(*http.Request) (any, error) {
 
 // overviewPage is the data of the console's front page.
 type overviewPage struct {
-	Problems  console.Problems
+	Problems  []console.Problem
 	NowMs     int64
 	StartedMs int64
 	Address   string
@@ -96,7 +95,7 @@ func (s *Server) overviewPageData(*http.Request) (any, error) {
 		SafeMode: s.nn.SafeModeText(), Version: version.String(), Cluster: s.nn.ClusterInfo(), Counts: s.nn.NamespaceCounts(), Blocks: s.nn.BlockStats(), Journal: s.nn.JournalStats(),
 		Digest: fmt.Sprintf("%x", digest), DigestTx: tx, Members: s.peerStatuses(), Start: newStartupStatus(s.nn.StartupPhases(), time.Now())}
 	o.Kerberos = s.console.kerberos
-	o.Problems = listClusterProblems(s.nn, o)
+	o.Problems = console.ListProblems(s.nn.Problems(o.Members))
 	return o, nil
 }
 
@@ -106,84 +105,6 @@ func (s *Server) peerStatuses() []control.Member {
 		return nil
 	}
 	return queryPeerStatuses(s.nn)
-}
-
-// listClusterProblems returns the current problems, with suggested remedies.
-func listClusterProblems(nn *namenode.NameNode, o *overviewPage) console.Problems {
-	list := console.Problems{}
-	if err := nn.Err(); err != nil {
-		list.Add(console.Critical, "", "Fix the cause, then restart the NameNode.", "The edit log has failed, and the NameNode is stopping: %v", err)
-	}
-	b := &o.Blocks.Blocks
-	p := &o.Blocks.Parity
-	n := &o.Blocks.Nodes
-	find := "Restore the files from a backup, or delete them."
-	if n.Dead > 0 {
-		find = "Start the dead DataNodes: they may have a healthy replica."
-	}
-	list.AddIfCountNonZero(b.Missing, console.Critical, "redundancy", find, "block is missing: no DataNode has a healthy replica", "blocks are missing: no DataNode has a healthy replica")
-	addHAProblems(&list, o.Members)
-	nn.ForEachDegradedArray(func(node string, a *dfs.ArrayStatus) { list.AddRAIDVolumeProblem("datanodes", node, a) })
-	for _, w := range nn.PersistentProblems() {
-		list.Add(console.Critical, "", "", "%s", w)
-	}
-	if o.Journal.CheckpointErr != "" {
-		list.Add(console.Critical, "", "The NameNode retries automatically. Until it succeeds, the edit log grows, and startup takes longer.", "The last checkpoint failed: %s", o.Journal.CheckpointErr)
-	}
-	if o.SafeMode != "" {
-		list.Add(console.Warning, "", o.SafeMode, "Safe mode is on: the namespace is read-only")
-	}
-	list.AddIfCountNonZero(p.Degraded, console.Warning, "redundancy", "", "block has no replica, and is being reconstructed from its parity group", "blocks have no replica, and are being reconstructed from their parity groups")
-	s := &o.Blocks.Stripes
-	rebuilt := "Missing internal blocks are reconstructed automatically."
-	if s.Waiting > 0 {
-		rebuilt = "Start or add DataNodes: each internal block of a block group needs its own DataNode."
-	}
-	list.AddIfCountNonZero(s.Highest, console.Warning, "redundancy", rebuilt, "block group can't lose another internal block", "block groups can't lose another internal block")
-	list.AddIfCountNonZero(s.Low-s.Highest, console.Warning, "redundancy", rebuilt, "block group is missing an internal block, or is on too few racks", "block groups are missing an internal block, or are on too few racks")
-	last := b.ByPriority[planner.PriorityHighest] - s.Highest
-	const copied = "Blocks are re-replicated automatically if enough DataNodes have free space."
-	list.AddIfCountNonZero(last-p.Degraded, console.Warning, "redundancy", copied, "block has one replica left", "blocks have one replica left")
-	list.AddIfCountNonZero(b.LowRedundancy-s.Low-last, console.Warning, "redundancy", copied, "block is under-replicated or on too few racks", "blocks are under-replicated or on too few racks")
-	list.AddIfCountNonZero(b.Corrupt, console.Warning, "redundancy", "A corrupt replica is replaced by a copy of a healthy one, if there is one.", "block has a corrupt replica", "blocks have a corrupt replica")
-	list.AddIfCountNonZero(int64(n.Dead), console.Warning, "datanodes", "Their blocks are being re-replicated to other DataNodes. Restarting the dead DataNodes restores redundancy sooner.", "DataNode is dead", "DataNodes are dead")
-	const look = "Check the host and the network."
-	switch staleRisk := namenode.StaleNodeWarning(&o.Blocks); {
-	case staleRisk == "":
-		list.AddIfCountNonZero(int64(n.Stale), console.Warning, "datanodes", look, "DataNode is stale, and may soon be marked dead", "DataNodes are stale, and may soon be marked dead")
-	case o.Blocks.StaleRisk.Lost > 0:
-		list.Add(console.Critical, "redundancy", look, "%s", staleRisk)
-	default:
-		list.Add(console.Warning, "redundancy", look, "%s", staleRisk)
-	}
-	list.AddIfCountNonZero(int64(n.FailedVolumes), console.Warning, "datanodes", "Replace the disk. The DataNode's console shows which volume has failed.", "volume has failed", "volumes have failed")
-	if c := o.Blocks.Capacity; c > 0 && o.Blocks.Remaining < c/10 {
-		list.Add(console.Warning, "datanodes", "Add disks or DataNodes, or delete files. The trash, snapshots and restore points retain deleted files.", "Less than 10%% of the space is free")
-	}
-	if p.Waiting > 0 {
-		list.Add(console.Warning, "redundancy", "", "%s", p.WaitReason)
-	}
-	return list.Sort()
-}
-
-// addHAProblems adds the HA NameNodes' problems to the console's list. They are critical if a
-// NameNode is unreachable or there is no leader, and otherwise warnings.
-func addHAProblems(problems *console.Problems, peers []control.Member) {
-	if len(peers) == 0 {
-		return
-	}
-	level := console.Warning
-	if slices.ContainsFunc(peers, func(m control.Member) bool { return m.Problem != "" }) || !slices.ContainsFunc(peers, func(m control.Member) bool { return m.IsLeader }) {
-		level = console.Critical
-	}
-	// Reversed, so that the overall HA problem precedes its causes.
-	for _, w := range slices.Backward(control.RaftGroupWarnings(peers)) {
-		do := ""
-		if strings.Contains(w, " is unreachable: ") {
-			do = "Restart it. It catches up automatically."
-		}
-		problems.Add(level, "namenodes", do, "%s", w)
-	}
 }
 
 // datanodesPageData returns the data of the web console's DataNodes page: the live and dead nodes'

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -22,14 +21,8 @@ var (
 	descPeerLag  = newMetricDesc("peer_lag_transactions", "Transactions by which a NameNode lags behind the most up-to-date one in the Raft group.", "name")
 )
 
-// peerStatusTimeout is how long a metrics scrape or a console page waits for the other NameNodes'
-// status.
-const peerStatusTimeout = 500 * time.Millisecond
-
 func queryPeerStatuses(nn *namenode.NameNode) []control.Member {
-	ctx, cancel := context.WithTimeout(context.Background(), peerStatusTimeout)
-	defer cancel()
-	return nn.PeerStatuses(ctx)
+	return nn.QueryPeers(context.Background())
 }
 
 func describeHAMetrics(ch chan<- *prometheus.Desc) {
@@ -38,7 +31,7 @@ func describeHAMetrics(ch chan<- *prometheus.Desc) {
 	}
 }
 
-func collectHAMetrics(nn *namenode.NameNode, gauge func(*prometheus.Desc, float64, ...string)) {
+func collectHAMetrics(nn *namenode.NameNode, peers []control.Member, gauge func(*prometheus.Desc, float64, ...string)) {
 	isLeader := 0.0
 	if nn.State() == dfs.HAActive {
 		isLeader = 1
@@ -49,18 +42,17 @@ func collectHAMetrics(nn *namenode.NameNode, gauge func(*prometheus.Desc, float6
 		return
 	}
 	gauge(descTerm, float64(role.Term))
-	list := queryPeerStatuses(nn)
 	var last dfs.TxID
 	responding := 0
-	for _, m := range list {
+	for _, m := range peers {
 		if m.Problem == "" {
 			last = max(last, m.Applied)
 			responding++
 		}
 	}
 	gauge(descPeers, float64(responding), "answers")
-	gauge(descPeers, float64(len(list)-responding), "silent")
-	for _, m := range list {
+	gauge(descPeers, float64(len(peers)-responding), "silent")
+	for _, m := range peers {
 		if m.Problem == "" {
 			gauge(descPeerLag, float64(last-m.Applied), m.Name)
 		}

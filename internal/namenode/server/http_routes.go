@@ -2,13 +2,14 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/health"
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/fsck"
@@ -21,7 +22,8 @@ import (
 // newHTTPHandler returns the handler for the console, WebHDFS, /healthz, /metrics, /jmx, /fsck and,
 // if enabled, /debug/pprof/.
 func (s *Server) newHTTPHandler(cfg *Config) http.Handler {
-	mux := web.NewMux(web.Config{Health: s.healthStatus, Metrics: cfg.Registry, Beans: s.newJMXBeanProvider(cfg), Profiles: cfg.Profiles})
+	checkHealth := func() (string, error) { return s.checkHealth(cfg.Security != nil) }
+	mux := web.NewMux(web.Config{Health: checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanProvider(cfg), Profiles: cfg.Profiles})
 	shown := console.Config{Server: "namenode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil}
 	if !cfg.WebHDFS.Disabled {
 		shown.Files = browserPath[1:]
@@ -107,16 +109,27 @@ func (s *Server) beginLinearizableRead(ctx context.Context) (confirm func() erro
 	}, nil
 }
 
-// healthStatus implements /healthz. It returns notes on safe mode and warnings while the NameNode
-// works, and an error once it has failed.
-func (s *Server) healthStatus() (string, error) {
-	if err := errors.Join(s.nn.Err(), s.nn.CheckNotSuperseded(), s.nn.HistoryConflictError()); err != nil {
+// checkHealth implements /healthz. It returns an error only if this NameNode has stopped serving,
+// because probes restart a server that fails, and that repairs no problem of the cluster. Otherwise
+// it returns the HA state and the problems, one per line.
+//
+// Anyone may read /healthz, so on a secure cluster it shows only the codes of the problems.
+func (s *Server) checkHealth(secure bool) (string, error) {
+	if err := s.nn.CheckServing(); err != nil {
+		if secure {
+			err = fmt.Errorf("%s: %s", health.Critical, health.NameNodeFailed)
+		}
 		return "", err
 	}
-	notes := s.haStatusLinesForHealthCheck()
-	if reason := s.nn.SafeModeText(); reason != "" {
-		notes = append(notes, "safe mode is on: "+reason)
+	lines := s.haStatusLinesForHealthCheck()
+	for _, p := range s.nn.Problems(nil).Abridge() {
+		line := fmt.Sprintf("%s: %s", p.Severity, p.Code)
+		if !secure {
+			line += ": " + p.Summary + ". " + p.Remedy
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
 	}
-	notes = append(notes, s.nn.Warnings()...)
-	return strings.Join(notes, "\n"), nil
+	return strings.Join(lines, "\n"), nil
 }

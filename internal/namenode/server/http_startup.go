@@ -39,7 +39,8 @@ func (s *Server) startHTTP(cfg *Config, ports *node.WebPorts) (err error) {
 	if d.Startup == nil {
 		d.Startup = new(safemode.StartupProgress)
 	}
-	if cfg.NameNode.Group != nil {
+	// The reason names other servers, and on a secure cluster /healthz must not. It is also logged.
+	if cfg.NameNode.Group != nil && cfg.Security == nil {
 		group := *cfg.NameNode.Group
 		group.OnWait = func(reason string) { s.front.waitReason.Store(&reason) }
 		cfg.NameNode.Group = &group

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"redoubt/internal/health"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/journal"
@@ -115,7 +116,8 @@ var (
 	descDigestMismatches  = newMetricDesc("replica_digest_mismatches_total", "Times that a volume's replicas differed from the NameNode's record, so that a full block report was requested.")
 	descKeyServer         = newMetricDesc("key_server_failures_total", "KMS requests that were refused or got no response.")
 	descSafeMode          = newMetricDesc("safe_mode", "1 while safe mode is on.")
-	descWarnings          = newMetricDesc("warnings", "Number of problems that need an administrator; /healthz and dfsadmin -report list them.")
+	descWarnings          = newMetricDesc("warnings", "Number of warnings in dfsadmin -report and fsck. fs status lists them among the problems.")
+	descHealth            = newMetricDesc("health", "Severity of each kind of problem that fs status reports: 0 for none, 1 for a warning, 2 if it is critical.", "code")
 	descNodes             = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in maintenance.", "state")
 	descBlocks            = newMetricDesc("blocks", "Blocks and replicas by state, such as missing, corrupt, low redundancy or pending deletion. The three \"doubtful\" states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.", "state")
 	descBytes             = newMetricDesc("capacity_bytes", "Storage of the DataNodes, by kind: capacity, used or remaining.", "kind")
@@ -129,7 +131,7 @@ var (
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descKeyServer, descSafeMode, descWarnings, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
+	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
 		ch <- d
 	}
 	describeParityMetrics(ch)
@@ -141,7 +143,9 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	c.collectJournalMetrics(ch, gauge)
-	collectHAMetrics(c.nn, gauge)
+	peers := queryPeerStatuses(c.nn)
+	collectHAMetrics(c.nn, peers, gauge)
+	collectHealthMetrics(c.nn.Problems(peers), gauge)
 	n := c.nn.NamespaceCounts()
 	zones, failures := c.nn.EncryptionZoneStats()
 	ch <- prometheus.MustNewConstMetric(descKeyServer, prometheus.CounterValue, float64(failures))
@@ -189,6 +193,16 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for kind, v := range map[string]int64{"capacity": b.Capacity, "used": b.Used, "remaining": b.Remaining} {
 		gauge(descBytes, float64(v), kind)
+	}
+}
+
+func collectHealthMetrics(problems health.Problems, gauge func(*prometheus.Desc, float64, ...string)) {
+	ranks := map[health.Code]int{}
+	for _, p := range problems {
+		ranks[p.Code] = max(ranks[p.Code], p.Severity.Rank())
+	}
+	for _, code := range health.Codes() {
+		gauge(descHealth, float64(ranks[code]), string(code))
 	}
 }
 

@@ -18,6 +18,7 @@ var sameLayerImports = map[string][]string{
 	"namespace/inode":      {"namespace/op"},
 	"blockmanager":         {"planner", "raidgroup"}, // both are parts of the block manager
 	"feature":              {"dfs"},
+	"health":               {"dfs"},
 	"raidgroup":            {"planner"},
 	"wire/hadooprpc":       {"wire/hdfspb", "wire/kerberos", "wire/sasl"},
 	"wire/sasl":            {"wire/kerberos"},

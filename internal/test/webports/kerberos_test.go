@@ -3,6 +3,7 @@ package webports
 import (
 	"crypto/tls"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -111,6 +112,21 @@ func TestWebPortsRequireKerberos(t *testing.T) {
 		{"console", secureCluster.checkConsoleAuthentication}, {"gateway", secureCluster.checkHTTPFSGateway}} {
 		t.Run(part.name, func(t *testing.T) { part.run(secureCluster{s.Cluster, t, s.tls}) })
 	}
+}
+
+// Anyone may read /healthz, so on a secure cluster it names no address or directory.
+func TestSecureHealthCheckShowsOnlyCodes(t *testing.T) {
+	s := startSecureCluster(t, minicluster.Config{StorageTypes: []dfs.StorageType{dfs.StorageDisk, dfs.StorageDisk}})
+	s.DataNodeHandle(0).Disk(1).Unplug()
+	require.Eventually(t, func() bool { return len(s.NameNode().Warnings()) > 0 }, time.Minute, 10*time.Millisecond)
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
+	resp, err := client.Get(s.WebURL() + "/healthz")
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	require.Contains(t, string(text), "\nwarning: datanode_volume_failed\n")
+	require.Regexp(t, `^ok\n((warning|critical): [a-z_]+\n)+$`, string(text))
 }
 
 func (s secureCluster) checkPageAccessControl() {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/health"
 )
 
 func newTestConsole(c Config) func(method, target string) *httptest.ResponseRecorder {
@@ -104,12 +105,12 @@ func TestViewsServeEscapedJSON(t *testing.T) {
 }
 
 func TestProblemsAreFormattedAndSorted(t *testing.T) {
-	var p Problems
-	p.AddIfCountNonZero(0, Warning, "", "", "one", "many")
-	p.AddIfCountNonZero(1, Warning, "", "do", "one", "many")
-	p.Add(Critical, "page", "", "a %d%%", 3)
-	p.AddIfCountNonZero(2, Warning, "", "", "one", "many")
-	require.Equal(t, Problems{{Critical, "A 3%", "", "page"}, {Warning, "1 one", "do", ""}, {Warning, "2 many", "", ""}}, p.Sort())
+	var p health.Problems
+	p.AddCount(health.NameNodeSafeMode, health.Warning, 1, "one", "many", "do")
+	p.Add(health.BlocksMissing, health.Critical, "a 3%", "")
+	p.AddCount(health.DataNodeDead, health.Warning, 2, "one", "many", "")
+	want := []Problem{{"bad", "A 3%", "", "redundancy"}, {"warn", "1 one", "do", ""}, {"warn", "2 many", "", "datanodes"}}
+	require.Equal(t, want, ListProblems(p))
 }
 
 func TestLogTailKeepsLastLines(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/health"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -15,6 +16,12 @@ type WarningsRequest struct{}
 
 // WarningsReply has one sentence for each problem that needs an administrator's action.
 type WarningsReply struct{ Warnings []string }
+
+// ClusterStatusRequest asks for a NameNode's view of the cluster's health.
+type ClusterStatusRequest struct{}
+
+// ClusterStatusReply holds a NameNode's view of the cluster's health.
+type ClusterStatusReply struct{ Status health.Status }
 
 // WebPortRequest asks for the port of a NameNode's web UI.
 type WebPortRequest struct{}
@@ -93,6 +100,7 @@ type Points interface {
 // Admin is the service behind AdminProtocol.
 type Admin interface {
 	Warnings() []string
+	ClusterStatus(ctx context.Context) *health.Status
 	// PeerStatuses returns the status of the Raft group's NameNodes, or nil without HA.
 	PeerStatuses(ctx context.Context) []Member
 	// RemoveMember removes a NameNode from the Raft group. It requires the superuser.
@@ -110,6 +118,10 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 		case "warnings":
 			serveCallOnWorker(c, func(context.Context, *WarningsRequest) (*WarningsReply, error) {
 				return &WarningsReply{nn.Warnings()}, nil
+			})
+		case "status":
+			serveCallOnWorker(c, func(ctx context.Context, _ *ClusterStatusRequest) (*ClusterStatusReply, error) {
+				return &ClusterStatusReply{*nn.ClusterStatus(ctx)}, nil
 			})
 		case "pages":
 			serveCallOnWorker(c, func(context.Context, *WebPortRequest) (*WebPortReply, error) { return &WebPortReply{webPort}, nil })
@@ -161,6 +173,15 @@ func (c *AdminClient) Warnings(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	return reply.Warnings, nil
+}
+
+// ClusterStatus returns the NameNode's view of the cluster's health. A standby responds too.
+func (c *AdminClient) ClusterStatus(ctx context.Context) (*health.Status, error) {
+	reply, err := callRPC[ClusterStatusReply](ctx, c.client, "status", &ClusterStatusRequest{})
+	if err != nil {
+		return nil, err
+	}
+	return &reply.Status, nil
 }
 
 // WebPort returns the port of the NameNode's web UI, or "" if there is none.

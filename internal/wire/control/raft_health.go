@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/health"
 )
 
 // Thresholds for warnings about a Raft group.
@@ -16,8 +17,12 @@ const (
 	maxClockSkew = time.Second
 )
 
-// RaftGroupWarnings returns warnings about threats to a NameNode Raft group's availability.
-func RaftGroupWarnings(members []Member) (warnings []string) {
+// RaftGroupWarnings returns the summaries of RaftGroupProblems.
+func RaftGroupWarnings(members []Member) []string { return RaftGroupProblems(members).Summaries() }
+
+// RaftGroupProblems returns the threats to a Raft group's availability: first those of single
+// NameNodes, then that of the whole group.
+func RaftGroupProblems(members []Member) (list health.Problems) {
 	voters := 0
 	unreachable := 0
 	leader := false
@@ -32,25 +37,31 @@ func RaftGroupWarnings(members []Member) (warnings []string) {
 		off := time.Duration(m.ClockMs) * time.Millisecond
 		switch {
 		case m.Problem != "":
-			warnings = append(warnings, fmt.Sprintf("NameNode %s is unreachable: %s", m.Name, m.Problem))
+			list.Add(health.HAUnreachable, health.Critical, fmt.Sprintf("NameNode %s is unreachable: %s", m.Name, m.Problem),
+				"Check its host, and restart it. It catches up automatically.")
 			if m.Votes {
 				unreachable++
 			}
 			continue
 		case m.Applied+maxTxLag < last:
-			warnings = append(warnings, fmt.Sprintf("NameNode %s is %d transactions behind", m.Name, last-m.Applied))
+			list.Add(health.HALagging, health.Warning, fmt.Sprintf("NameNode %s is %d transactions behind", m.Name, last-m.Applied),
+				"It catches up automatically. If it does not, check its disk and the network.")
 		}
 		if off.Abs() > maxClockSkew {
-			warnings = append(warnings, fmt.Sprintf("the clock of NameNode %s is off by %s", m.Name, off))
+			list.Add(health.HAClockSkew, health.Warning, fmt.Sprintf("the clock of NameNode %s is off by %s", m.Name, off),
+				"Synchronize the clocks, for example with NTP.")
 		}
 	}
 	switch {
 	case voters-unreachable <= voters/2:
-		warnings = append(warnings, fmt.Sprintf("%d of %d voting NameNodes are unreachable: reads and writes fail until a quorum is restored", unreachable, voters))
+		list.Add(health.HANoActive, health.Critical, fmt.Sprintf("%d of %d voting NameNodes are unreachable: reads and writes fail until a quorum is restored", unreachable, voters),
+			"Start or reconnect the unreachable NameNodes.")
 	case !leader:
-		warnings = append(warnings, "no NameNode is active")
+		list.Add(health.HANoActive, health.Critical, "no NameNode is active",
+			"An election takes a few seconds. If it does not end, read the logs of the NameNodes.")
 	case voters%2 == 0:
-		warnings = append(warnings, fmt.Sprintf("the Raft group has %d voters, which tolerate no more failures than %d", voters, voters-1))
+		list.Add(health.HAEvenVoters, health.Warning, fmt.Sprintf("the Raft group has %d voters, which tolerate no more failures than %d", voters, voters-1),
+			"Add or remove a NameNode with fs haadmin, so that their number is odd.")
 	}
-	return warnings
+	return list
 }

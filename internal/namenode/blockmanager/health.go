@@ -1,0 +1,91 @@
+package blockmanager
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+)
+
+// NodeState is the state of a DataNode at one moment.
+type NodeState struct {
+	Info     *dfs.DatanodeInfo // must not be modified
+	Dead     bool
+	Stale    bool // never set together with Dead
+	IsHadoop bool
+	Volumes  int // volumes in service
+}
+
+// NodeStates returns the state of every DataNode, sorted by address.
+func (m *Manager) NodeStates(now time.Time) []NodeState {
+	m.mu.RLock()
+	list := make([]NodeState, 0, len(m.registry.nodes))
+	for _, n := range m.registry.nodes {
+		stale := n.Alive && now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale
+		list = append(list, NodeState{n.info, !n.Alive, stale, n.IsHadoop, len(n.storages)})
+	}
+	m.mu.RUnlock()
+	slices.SortFunc(list, func(a, b NodeState) int {
+		return cmp.Or(cmp.Compare(a.Info.IP, b.Info.IP), cmp.Compare(a.Info.XferPort, b.Info.XferPort))
+	})
+	return list
+}
+
+// RepairCounts holds the counters that show the progress of repairs. A block group counts as one
+// block.
+type RepairCounts struct {
+	LowRedundancy int64 // blocks that await repair or are being repaired, excluding missing ones
+	Missing       int64
+	Running       int64 // transfers and reconstructions in progress
+	Done          int64 // those completed since startup
+	// Blocked is why some repairs cannot proceed without an administrator, or planner.NotWaiting.
+	Blocked planner.WaitReason
+}
+
+// RepairCounts returns the progress of repairs. It takes time in proportion to the transfers in
+// progress, which are a few per DataNode.
+func (m *Manager) RepairCounts() RepairCounts {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	c := RepairCounts{
+		Running: int64(len(m.repairs)),
+		Done:    m.copied + m.grouped.blocks.reconstructed + m.grouped.internalBlocks.reconstructed,
+	}
+	for level, n := range m.countBlocksByPriority() {
+		if level == planner.PriorityMissing {
+			c.Missing = n
+		} else {
+			c.LowRedundancy += n
+		}
+	}
+	// A block leaves its queue once its transfer is scheduled, but lacks redundancy until that ends.
+	// Block groups stay counted. Moves, and copies that prepare a parity group, repair nothing.
+	for id, op := range m.repairs {
+		if op.kind != dfs.CmdMove && !id.IsStriped() && m.groups.ExtraReplicaTarget(id) == nil &&
+			m.replicas.lookupRecord(id).repairPriority() == planner.PriorityNone {
+			c.LowRedundancy++
+		}
+	}
+	switch {
+	case c.LowRedundancy == 0:
+	case m.effectiveWaitReason(planner.WaitQueued) == planner.WaitSuspended:
+		c.Blocked = planner.WaitSuspended
+	case m.queues.waiting[planner.WaitNoTarget] > 0:
+		c.Blocked = planner.WaitNoTarget
+	}
+	return c
+}
+
+// countBlocksByPriority returns the number of blocks and block groups at each repair priority.
+func (m *Manager) countBlocksByPriority() (counts [planner.NumPriorities]int64) {
+	for level, n := range m.queues.counts {
+		counts[level] = n - m.queues.internalBlocks[level]
+	}
+	groups := &m.grouped.stripes
+	counts[planner.PriorityHighest] += groups.Highest
+	counts[planner.PriorityLowRedundancy] += groups.Low - groups.Highest
+	counts[planner.PriorityMissing] += groups.Missing
+	return counts
+}

@@ -1,0 +1,198 @@
+package namenode
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/dfs"
+	"redoubt/internal/health"
+	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/planner"
+	"redoubt/internal/wire/control"
+)
+
+// This file decides what is a problem, how severe it is, and what to do about it. It reads counters
+// and the list of DataNodes, and never walks the namespace or the blocks.
+
+// Problems returns the current problems of the cluster, as this NameNode sees them. peers is the
+// result of PeerStatuses. A caller that must not wait for the other NameNodes passes nil, which
+// omits the problems of the Raft group.
+func (n *NameNode) Problems(peers []control.Member) health.Problems {
+	stats := n.BlockStats()
+	return n.listProblems(&stats, n.blocks.NodeStates(n.now()), peers)
+}
+
+// listProblems returns the problems, with each consequence ahead of its causes.
+func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.NodeState, peers []control.Member) health.Problems {
+	var list health.Problems
+	if err := n.CheckServing(); err != nil {
+		list.Add(health.NameNodeFailed, health.Critical, "the NameNode has stopped serving: "+err.Error(),
+			"Fix the cause, then restart the NameNode.")
+	}
+	if len(peers) > 0 {
+		group := control.RaftGroupProblems(peers)
+		slices.Reverse(group)
+		list = append(list, group...)
+	}
+	if reason := n.SafeModeText(); reason != "" {
+		list.Add(health.NameNodeSafeMode, health.Warning, "safe mode is on: the namespace is read-only", reason)
+	}
+	addBlockProblems(&list, s, n.blocks.RepairCounts())
+	list = append(list, n.listWarnings(s, nodes)...)
+	addDataNodeProblems(&list, s, nodes)
+	if err := n.journal.Stats().CheckpointErr; err != "" {
+		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,
+			"The NameNode retries automatically. Until it succeeds, the edit log grows, and startup takes longer.")
+	}
+	return list
+}
+
+// CheckServing returns an error if this NameNode has stopped serving until it is restarted: its
+// edit log has failed, a newer NameNode has taken over the DataNodes, or its peers have another
+// history.
+func (n *NameNode) CheckServing() error {
+	return errors.Join(n.Err(), n.CheckNotSuperseded(), n.HistoryConflictError())
+}
+
+// Warnings returns the summaries of the problems that the figures in Hadoop's formats do not show.
+// fsck, dfsadmin -report and JMX add them to their output.
+func (n *NameNode) Warnings() []string {
+	stats := n.BlockStats()
+	return n.listWarnings(&stats, n.blocks.NodeStates(n.now())).Abridge().Summaries()
+}
+
+func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.NodeState) (list health.Problems) {
+	addEach := func(code health.Code, summaries []string, remedy string) {
+		for _, summary := range slices.Sorted(slices.Values(summaries)) {
+			list.Add(code, health.Critical, summary, remedy)
+		}
+	}
+	addEach(health.NameNodeDiverged, n.fence.DivergenceWarnings(),
+		"The name directory may be older than the DataNodes' data. Check that the right disk is "+
+			"mounted, and that no other NameNode of this cluster is running.")
+	addEach(health.NameNodeDiverged, n.DescribeDivergedPeers(),
+		"Stop the NameNode that has the wrong history, and initialize it with namenode bootstrapStandby.")
+	addEach(health.DataNodeDuplicate, n.dataNodeProcesses.duplicateUUIDWarnings(n.now()),
+		"Stop the DataNode that runs on a copy of the other's directories, and give it empty ones.")
+	for _, d := range n.journal.Stats().Dirs {
+		if !d.Alive {
+			list.Add(health.NameNodeDirectoryFailed, health.Critical, "name directory "+d.Dir+" has failed: "+d.Err,
+				"Repair or replace the disk. The next checkpoint restores the directory.")
+		}
+	}
+	if lost, trouble := n.audit.DroppedLinesAndError(); trouble != "" {
+		list.Add(health.NameNodeAuditLogFailed, health.Critical,
+			fmt.Sprintf("the audit log's target %s; %d lines have been dropped", trouble, lost),
+			"Check the disk or the reader of the audit log. Logging resumes automatically.")
+	}
+	if risk := describeStaleRisk(s); risk != "" {
+		severity := health.Warning
+		if s.StaleRisk.Lost > 0 {
+			severity = health.Critical
+		}
+		list.Add(health.BlocksAtRisk, severity, risk,
+			"Start or reconnect the stale DataNodes. Their blocks are repaired only once they are dead.")
+	}
+	for _, node := range nodes {
+		if !node.Dead {
+			addVolumeProblems(&list, node.Info, n.unhealthyVolumes.lookupReport(node.Info.UUID))
+		}
+	}
+	return list
+}
+
+func addVolumeProblems(list *health.Problems, node *dfs.DatanodeInfo, report volumeReport) {
+	for i := range report.arrays {
+		list.AddRAIDVolume(node.TransferAddr(), &report.arrays[i])
+	}
+	for _, dir := range report.failed {
+		list.AddFailedVolume(health.Warning, "volume "+dir+" of DataNode "+node.TransferAddr()+" has failed",
+			net.JoinHostPort(node.IP, strconv.Itoa(int(node.IPCPort))))
+	}
+}
+
+func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs blockmanager.RepairCounts) {
+	b, parity, groups := &s.Blocks, &s.Parity, &s.Stripes
+	restore := "Restore the files from a backup, or delete them."
+	if s.Nodes.Dead > 0 {
+		restore = "Start the dead DataNodes: they may have a healthy replica."
+	}
+	list.AddCount(health.BlocksMissing, health.Critical, b.Missing,
+		"block is missing: no DataNode has a healthy replica",
+		"blocks are missing: no DataNode has a healthy replica",
+		restore+" To list the files, run fs fsck / -list-corruptfileblocks.")
+
+	repair := "The NameNode repairs them automatically."
+	switch {
+	case s.Waiting[planner.WaitSuspended] > 0:
+		repair = "Nothing is copied, because " + planner.WaitSuspended.Description() + "."
+	case s.Waiting[planner.WaitNoTarget] > 0:
+		repair = "Start or add DataNodes, or free some space: " + planner.WaitNoTarget.Description() + "."
+	}
+	addLow := func(n int64, singular, plural string) {
+		list.AddCount(health.BlocksLowRedundancy, health.Warning, n, singular, plural, repair)
+	}
+	last := b.ByPriority[planner.PriorityHighest] - groups.Highest
+	addLow(parity.Degraded, "block has no replica, and is being reconstructed from its parity group",
+		"blocks have no replica, and are being reconstructed from their parity groups")
+	addLow(groups.Highest, "block group can't lose another internal block",
+		"block groups can't lose another internal block")
+	addLow(groups.Low-groups.Highest, "block group is missing an internal block, or is on too few racks",
+		"block groups are missing an internal block, or are on too few racks")
+	addLow(last-parity.Degraded, "block has one replica left", "blocks have one replica left")
+	addLow(repairs.LowRedundancy-groups.Low-max(last, parity.Degraded),
+		"block is under-replicated or on too few racks", "blocks are under-replicated or on too few racks")
+
+	list.AddCount(health.BlocksCorrupt, health.Warning, b.Corrupt,
+		"block has a corrupt replica", "blocks have a corrupt replica",
+		"A corrupt replica is replaced by a copy of a healthy one, if there is one.")
+	if parity.Waiting > 0 {
+		list.Add(health.BlocksUngrouped, health.Warning, parity.WaitReason,
+			"Start or add DataNodes: each block of a parity group needs its own.")
+	}
+}
+
+func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState) {
+	var dead, stale []string
+	for _, node := range nodes {
+		switch {
+		case isExpectedToStop(node.Info):
+		case node.Dead:
+			dead = append(dead, node.Info.TransferAddr())
+		case node.Stale:
+			stale = append(stale, node.Info.TransferAddr())
+		}
+	}
+	if s.Nodes.Live == 0 {
+		list.Add(health.DataNodeNone, health.Critical, "no DataNode is live, so no data can be read or written",
+			"Start the DataNodes. If they are running, their logs say why they cannot register.")
+	}
+	names := ": " + joinFirstNames(dead)
+	list.AddCount(health.DataNodeDead, health.Warning, int64(len(dead)),
+		"DataNode is dead"+names, "DataNodes are dead"+names,
+		"Check the host, and restart the DataNode. To retire it, add it to the file in "+
+			"dfs.hosts.exclude and run fs dfsadmin -refreshNodes.")
+	names = ": " + joinFirstNames(stale)
+	list.AddCount(health.DataNodeStale, health.Warning, int64(len(stale)),
+		"DataNode is stale, and may soon be marked dead"+names,
+		"DataNodes are stale, and may soon be marked dead"+names, "Check the host and the network.")
+	if s.Remaining < s.Capacity/10 {
+		list.Add(health.DataNodeLowSpace, health.Warning, "less than 10% of the space is free",
+			"Add disks or DataNodes, or delete files. The trash, snapshots and restore points retain deleted files.")
+	}
+}
+
+// maxNamedNodes is the number of DataNodes that a summary names.
+const maxNamedNodes = 3
+
+// joinFirstNames lists the first few names, and counts the rest.
+func joinFirstNames(names []string) string {
+	if more := len(names) - maxNamedNodes; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamedNodes], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
