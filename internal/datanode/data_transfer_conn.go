@@ -67,6 +67,17 @@ func isDisconnect(err error) bool {
 // interrupt it. Close it with tasks.closeConn.
 func (dn *DataNode) dial(addr string) (net.Conn, error) { return dn.dialContext(dn.ctx, addr) }
 
+// repairDialTimeout limits the time to connect for a copy or a reconstruction. It is short, because
+// the NameNode chooses other DataNodes only once the attempt has failed.
+const repairDialTimeout = 10 * time.Second
+
+// dialForRepair is like dialContext, but gives up after repairDialTimeout.
+func (dn *DataNode) dialForRepair(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, repairDialTimeout)
+	defer cancel()
+	return dn.dialContext(ctx, addr)
+}
+
 // dialContext is like dial, with a context.
 func (dn *DataNode) dialContext(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dn.cfg.Timeouts.Dial)

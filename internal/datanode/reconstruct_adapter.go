@@ -22,7 +22,7 @@ func (a reconstructAdapter) ID() dfs.DatanodeID { return a.dn.ID() }
 
 // Dial connects to another DataNode.
 func (a reconstructAdapter) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return a.dn.dialContext(ctx, addr)
+	return a.dn.dialForRepair(ctx, addr)
 }
 
 // Token signs a block token. It returns nil if block tokens are disabled.

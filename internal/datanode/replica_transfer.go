@@ -66,7 +66,7 @@ func (dn *DataNode) sendReplica(
 	ctx context.Context, b dfs.Block, r blockSource, stage datatransfer.Stage, to *dfs.Target,
 	clientName string, limit *throttle.Rate,
 ) error {
-	nc, err := dn.dialContext(ctx, transferAddr(&to.Node))
+	nc, err := dn.dialForRepair(ctx, transferAddr(&to.Node))
 	if err != nil {
 		return &dfs.Error{Kind: dfs.Unavailable, Path: transferAddr(&to.Node), Err: err}
 	}

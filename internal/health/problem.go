@@ -45,6 +45,7 @@ const (
 	DataNodeVolumeFailed Code = "datanode_volume_failed"
 	DataNodeRAIDDegraded Code = "datanode_raid_degraded"
 	DataNodeLowSpace     Code = "datanode_low_space"
+	DataNodeRepairsFail  Code = "datanode_repairs_fail"
 
 	NameNodeFailed           Code = "namenode_failed"
 	NameNodeDiverged         Code = "namenode_diverged"
@@ -65,7 +66,7 @@ func Codes() []Code {
 	return []Code{
 		BlocksMissing, BlocksAtRisk, BlocksLowRedundancy, BlocksCorrupt, BlocksUngrouped,
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
-		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeLowSpace,
+		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeLowSpace, DataNodeRepairsFail,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode,
 		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters,

@@ -101,6 +101,12 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 		if !node.Dead {
 			addVolumeProblems(&list, node.Info, n.unhealthyVolumes.lookupReport(node.Info.UUID))
 		}
+		if node.RepairsFail && !node.Dead && !node.Stale {
+			list.Add(health.DataNodeRepairsFail, health.Warning,
+				"repairs that involve DataNode "+node.Info.TransferAddr()+" keep failing",
+				"Other DataNodes are used where possible. Read this one's log, and check that it and "+
+					"its peers can reach each other's data transfer port.")
+		}
 	}
 	return list
 }

@@ -71,6 +71,9 @@ type node struct {
 	maxLevel              feature.Level
 	livePos               int
 	rackPos               int
+	// suspectedFailures counts the repairs in Failures whose other end had not failed more often.
+	suspectedFailures int
+	lastFailedPeer    *node // the other end of the latest repair in Failures
 }
 
 // decommissionProgress tracks a node that is decommissioning or entering maintenance.

@@ -16,6 +16,8 @@ type NodeState struct {
 	Stale    bool // never set together with Dead
 	IsHadoop bool
 	Volumes  int // volumes in service
+	// RepairsFail is set if repairs keep failing, and this DataNode seems to be at fault.
+	RepairsFail bool
 }
 
 // NodeStates returns the state of every DataNode, sorted by address.
@@ -24,7 +26,10 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 	list := make([]NodeState, 0, len(m.registry.nodes))
 	for _, n := range m.registry.nodes {
 		stale := n.Alive && now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale
-		list = append(list, NodeState{n.info, !n.Alive, stale, n.IsHadoop, len(n.storages)})
+		list = append(list, NodeState{
+			Info: n.info, Dead: !n.Alive, Stale: stale, IsHadoop: n.IsHadoop, Volumes: len(n.storages),
+			RepairsFail: m.hasFailingRepairs(n, now),
+		})
 	}
 	m.mu.RUnlock()
 	slices.SortFunc(list, func(a, b NodeState) int {

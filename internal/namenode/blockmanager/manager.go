@@ -64,13 +64,15 @@ type blockCounters struct {
 
 // pendingWork holds the outstanding repairs and invalidations.
 type pendingWork struct {
-	startup  bool // whether startup safe mode suspends repairs and invalidations
-	paused   bool // whether manual safe mode suspends repairs and invalidations
-	queues   lowRedundancyQueues
-	repairs  map[dfs.BlockID]*operation // repairs in progress, by block
-	pending  operationTable
-	sweep    blockSweep
-	removals int64 // total queued invalidations of all nodes
+	startup bool // whether startup safe mode suspends repairs and invalidations
+	paused  bool // whether manual safe mode suspends repairs and invalidations
+	queues  lowRedundancyQueues
+	repairs map[dfs.BlockID]*operation // repairs in progress, by block
+	// failedRepairs holds the blocks whose latest repair has recently failed.
+	failedRepairs map[dfs.BlockID]planner.FailureStreak
+	pending       operationTable
+	sweep         blockSweep
+	removals      int64 // total queued invalidations of all nodes
 }
 
 // blockSweep is the incremental scan over all block IDs. It removes the replicas of lost storages
@@ -239,6 +241,7 @@ func (m *Manager) Reset() {
 	m.reservedByUser = map[string]int{}
 	m.replicas.corrupt = map[dfs.BlockID][]corruptReplica{}
 	m.repairs = map[dfs.BlockID]*operation{}
+	m.failedRepairs = map[dfs.BlockID]planner.FailureStreak{}
 	m.mover.m = m
 	m.mover.blocks = map[dfs.BlockID]*pendingMove{}
 	m.mover.tickets = map[uint64]TicketProgress{}

@@ -79,6 +79,7 @@ func (m *Manager) addLiveNode(n *node, name string) {
 	m.cluster.Nodes = append(m.cluster.Nodes, &n.Node)
 	m.cluster.RecountRacks()
 	m.groups.ResetEncodeBackoff(&n.Node)
+	n.Failures = planner.FailureStreak{}
 	racks := len(m.cluster.Racks)
 	if racks > before && (racks == 2 || m.groups.ParityReplicaCount() > 0 || m.replicas.internalBlocks > 0) {
 		m.startRedundancyScan()

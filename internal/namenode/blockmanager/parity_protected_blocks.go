@@ -211,6 +211,7 @@ func (m *Manager) processReconstructionResult(n *node, op *operation, res *dfs.R
 	s := n.storageByUUID(res.Storage) // nil if the target storage has failed in the meantime
 	if s == nil || !m.resultMatchesBlockMetadata(res) {
 		if op != nil {
+			m.recordRepairFailure(op, op.targets)
 			m.failPendingOperation(op)
 		}
 		return

@@ -180,6 +180,7 @@ func (m *Manager) expirePendingOperations(budget int) bool {
 		if m.repairs[op.block] == op {
 			m.timeouts++
 		}
+		m.recordRepairFailure(op, op.targets)
 		m.failPendingOperation(op)
 	}
 	return true
@@ -199,6 +200,7 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 			op.hasResult = true
 			m.pending.shortenDeadline(op, m.now.Add(m.cfg.Liveness.Stale))
 		case result.Err != "":
+			m.recordRepairFailure(op, op.targets)
 			m.failPendingOperation(op)
 		case len(op.targets) > 0: // the targets have the replica, so their reports are on the way
 			m.pending.shortenDeadline(op, m.now.Add(m.cfg.Liveness.Stale))

@@ -58,7 +58,8 @@ func (m *Manager) continueRepairRound(budget int) bool {
 			m.replicas.freeRecordIfEmpty(id, r)
 			continue
 		}
-		if s, b := m.loadPlannerBlock(id); b != nil && len(m.planAndApplyRedundancy(s, b, true).Targets) > 0 {
+		s, b := m.loadPlannerBlock(id)
+		if b != nil && !m.isBackingOff(id) && len(m.planAndApplyRedundancy(s, b, true).Targets) > 0 {
 			w.work--
 			if w.work <= 0 {
 				w.active = false
@@ -79,6 +80,9 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 	p.targets = slices.DeleteFunc(p.targets, func(t *storage) bool {
 		if t != s && t.node == s.node {
 			t.decScheduledBlocks() // the DataNode used a different storage from the reserved one
+		}
+		if t.node == s.node {
+			m.recordRepairSuccess(p, s.node)
 		}
 		return t.node == s.node
 	})
@@ -104,7 +108,11 @@ func (m *Manager) processTransferFailure(source *node, id dfs.BlockID, volume st
 	if p == nil || p.node != source {
 		return
 	}
-	m.removeRepairTargets(p, func(t *storage) bool { return t.Report.UUID == volume })
+	hasFailed := func(t *storage) bool { return t.Report.UUID == volume }
+	if i := slices.IndexFunc(p.targets, hasFailed); i >= 0 {
+		m.recordRepairFailure(p, p.targets[i:i+1])
+		m.removeRepairTargets(p, hasFailed)
+	}
 }
 
 // removeRepairTargets removes the failed targets from a repair, which fails if none is left.

@@ -48,6 +48,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	if !m.round.active && !now.Before(m.nextRound) && m.cfg.Repair.MaxStreams >= 0 {
 		m.nextRound = now.Add(m.cfg.Repair.Interval)
 		m.cluster.MaxLoad = m.busyThreshold()
+		m.expireRepairFailures()
 		m.round = repairRound{active: true, work: len(m.registry.live) * m.cfg.Repair.WorkMultiplier}
 		m.round.left = m.queues.entriesToScanPerRound(0, m.round.work)
 	}

@@ -188,7 +188,7 @@ func (m *Manager) isExactlyReplicated(r *blockRecord, f *dfs.BlockMeta) bool {
 func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, repair bool) planner.Plan {
 	opts := planner.Options{Repair: repair, NoDeletion: m.areRepairsAndDeletionsSuspended()}
 	if repair {
-		opts.Seed = m.rng.Uint64()
+		opts.Seed, opts.Failures = m.rng.Uint64(), m.failedRepairs[b.ID].Count
 	}
 	plan := s.Plan(b, opts)
 	r := m.replicas.getOrCreateRecord(b.ID)

@@ -264,7 +264,7 @@ func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, fr
 			continue
 		}
 		score := [3]int{0, 0, n.Transfers}
-		if c.IsStale(n) {
+		if c.IsStale(n) || n.Failures.CountRecent(c.Now) > 0 {
 			score[0] = 1
 		}
 		if n.Rack != from.Node.Rack {

@@ -47,6 +47,7 @@ type Node struct {
 	// Unsettled is set while the DataNode may still execute deletions that a previous NameNode
 	// commanded, so its replicas cannot be relied on.
 	Unsettled bool
+	Failures  FailureStreak // of the repairs in which the DataNode was the source or a target
 }
 
 // InService reports whether the DataNode is alive and may receive new replicas.

@@ -63,6 +63,7 @@ type Options struct {
 	Repair     bool
 	NoDeletion bool   // choose no replica for deletion, as in safe mode
 	Seed       uint64 // seeds the choice among equally good DataNodes
+	Failures   int    // consecutive failed repairs of the block
 }
 
 // Plan holds the state of a block and the actions to take for it now.
@@ -109,8 +110,7 @@ func (s *Stripe) Plan(b *Block, opts Options) Plan {
 		p.Wait = WaitQueued
 	default:
 		r := repair{s: s, b: b, plan: p, opts: opts, rng: rand.New(rand.NewPCG(opts.Seed, 0))}
-		r.plan.Wait = r.chooseActions(max(1, want-b.Count(Live)-b.Count(Awaited)))
-		return r.plan
+		return r.choosePlan(max(1, want-b.Count(Live)-b.Count(Awaited)))
 	}
 	return p
 }

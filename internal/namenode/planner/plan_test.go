@@ -98,6 +98,34 @@ func TestRAID5BlockIsReconstructedBeforeItsStaleReplicaIsDeleted(t *testing.T) {
 	require.Empty(t, p.Delete)
 }
 
+func TestFailingTargetIsTheLastResort(t *testing.T) {
+	opts := Options{Repair: true, Failures: PersistentFailures}
+	corruptNode := nodeCase{"normal", "corrupt"}
+	s := newReplicatedStripe(2)
+	failing := FailureStreak{Count: PersistentFailures, Last: s.Cluster.Now}
+	s.setNodes(0, healthyNode, emptyNode, corruptNode)
+	s.nodes[1].Failures = failing
+	require.Equal(t, []*Volume{&s.volumes[2]}, s.Plan(s.subject, opts).Delete)
+	s.setNodes(0, healthyNode, emptyNode)
+	s.nodes[1].Failures = failing
+	require.Equal(t, []*Volume{&s.volumes[1]}, s.Plan(s.subject, opts).Targets)
+
+	s = newParityStripe(0)
+	s.setNodes(2, emptyNode, emptyNode, emptyNode)
+	s.nodes[2].Failures = failing
+	require.True(t, s.Plan(s.subject, opts).ShrinkGroup)
+}
+
+func TestRepairWaitsForBusySourceRatherThanFailingOne(t *testing.T) {
+	s := newReplicatedStripe(3)
+	s.setNodes(0, healthyNode, healthyNode, emptyNode)
+	s.nodes[0].Transfers = s.Cluster.MaxStreamsHard
+	s.nodes[1].Failures = FailureStreak{Count: PersistentFailures, Last: s.Cluster.Now}
+	require.Equal(t, WaitStreamLimit, s.Plan(s.subject, Options{Repair: true}).Wait)
+	s.nodes[1].Failures.Last = s.Cluster.Now.Add(-maxAvoidance)
+	require.Same(t, &s.nodes[1], s.Plan(s.subject, Options{Repair: true}).Source)
+}
+
 func TestRepairAvoidsBusyDataNodesAndFallbackStorage(t *testing.T) {
 	s := newReplicatedStripe(3)
 	s.setNodes(0, healthyNode, healthyNode, emptyNode, emptyNode)

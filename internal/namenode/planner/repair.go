@@ -18,6 +18,23 @@ type repair struct {
 	// mayShareNode allows a new replica on a DataNode that already holds another block of the
 	// stripe.
 	mayShareNode bool
+	// skipFailing excludes the DataNodes whose repairs keep failing from the targets.
+	skipFailing bool
+}
+
+// choosePlan plans up to count new replicas. If the block's repair keeps failing, even the last
+// resorts of chooseActions are better than a target that keeps failing too.
+func (r repair) choosePlan(count int) Plan {
+	if r.opts.Failures >= PersistentFailures {
+		strict := r
+		strict.skipFailing = true
+		strict.plan.Wait = strict.chooseActions(count)
+		if strict.plan.Wait != WaitNoTarget || strict.plan.ShrinkGroup {
+			return strict.plan
+		}
+	}
+	r.plan.Wait = r.chooseActions(count)
+	return r.plan
 }
 
 // chooseActions plans up to count new replicas, and returns what the block then waits for. It takes
@@ -128,7 +145,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 func (r *repair) isEligibleTarget(n *Node) bool {
 	s, b := r.s, r.b
 	switch {
-	case !n.InService(), b.OnlyTarget != nil && n != b.OnlyTarget:
+	case !n.InService(), b.OnlyTarget != nil && n != b.OnlyTarget, r.skipFailing && s.Cluster.isFailing(n):
 		return false
 	case s.Parity != nil && n.IsHadoop && !(b.Leaving && b.Readable):
 		return false
@@ -151,29 +168,31 @@ func (s *Stripe) isNodeUsedByStripe(n *Node) bool {
 }
 
 // targetCost ranks a target DataNode. Costs compare lexicographically, and the lowest wins.
-type targetCost [6]int
+type targetCost [7]int
 
-// costOfTargetNode prefers, in this order: a DataNode that is not stale, a rack with little of the
-// stripe, a DataNode without any of it, one that is not busy, few parity blocks if the block is
-// one, and few transfers.
+// costOfTargetNode prefers, in this order: a DataNode that is not stale, few failed repairs, a rack
+// with little of the stripe, a DataNode without any of it, one that is not busy, few parity blocks
+// if the block is one, and few transfers.
 func (r *repair) costOfTargetNode(n *Node, kept []*Volume) (cost targetCost) {
-	if r.s.Cluster.IsStale(n) {
+	c := r.s.Cluster
+	if c.IsStale(n) {
 		cost[0] = 1
 	}
-	cost[1] = countVolumesOnRack(kept, n.Rack)
+	cost[1] = n.Failures.CountRecent(c.Now)
+	cost[2] = countVolumesOnRack(kept, n.Rack)
 	if len(kept) == 0 {
-		cost[1] = r.s.countOtherBlocksOnRack(r.b, n.Rack)
+		cost[2] = r.s.countOtherBlocksOnRack(r.b, n.Rack)
 	}
 	if r.mayShareNode && r.s.isNodeUsedByStripe(n) {
-		cost[2] = 1
-	}
-	if limit := r.s.Cluster.MaxLoad; limit > 0 && float64(n.Xceivers) > limit {
 		cost[3] = 1
 	}
-	if r.b.Kind == dfs.BlockOfParity {
-		cost[4] = n.Parities
+	if c.MaxLoad > 0 && float64(n.Xceivers) > c.MaxLoad {
+		cost[4] = 1
 	}
-	cost[5] = n.Transfers
+	if r.b.Kind == dfs.BlockOfParity {
+		cost[5] = n.Parities
+	}
+	cost[6] = n.Transfers
 	return cost
 }
 
@@ -216,31 +235,36 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 }
 
 // ChooseSource returns the DataNode that should copy b, or nil if all are at the stream limit for
-// the repair priority. It prefers DataNodes that are not stale, and then those that are leaving
-// service, which serve no writes. random breaks ties.
+// the repair priority. It prefers DataNodes that are not stale, then those with few failed repairs,
+// and then those that are leaving service, which serve no writes. random breaks ties.
 func (s *Stripe) ChooseSource(b *Block, priority int, random uint64) *Node {
-	limit := s.Cluster.MaxStreams
+	c := s.Cluster
+	limit := c.MaxStreams
 	if priority == PriorityHighest {
-		limit = s.Cluster.MaxStreamsHard
+		limit = c.MaxStreamsHard
 	}
+	// A source that fails quickly is never busy, but waiting for a healthy one is better.
+	hasHealthySource := b.IsReadableFrom(func(v *Volume) bool {
+		return !c.IsStale(v.Node) && !c.isFailing(v.Node)
+	})
 	var best []*Node
-	bestScore := 0
+	var bestCost [3]int
 	for _, r := range b.Replicas {
 		n := r.Node
-		if !r.State.IsReadable() || n.Transfers >= limit {
+		if !r.State.IsReadable() || n.Transfers >= limit || hasHealthySource && c.isFailing(n) {
 			continue
 		}
-		score := 0
-		if !s.Cluster.IsStale(n) {
-			score += 2
+		cost := [3]int{1: n.Failures.CountRecent(c.Now)}
+		if c.IsStale(n) {
+			cost[0] = 1
 		}
-		if n.Admin == dfs.AdminDecommissioning || n.Admin == dfs.AdminEnteringMaintenance {
-			score++
+		if n.Admin != dfs.AdminDecommissioning && n.Admin != dfs.AdminEnteringMaintenance {
+			cost[2] = 1
 		}
-		if score > bestScore {
-			best, bestScore = nil, score
+		if best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
+			best, bestCost = nil, cost
 		}
-		if score == bestScore {
+		if cost == bestCost {
 			best = append(best, n)
 		}
 	}
