@@ -204,6 +204,9 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 		m.cancelInvalidation(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
 	}
 	for _, v := range plan.Delete {
+		if s.Tolerance() == 0 {
+			m.requireVerificationOfLoneReplica(b, r, v)
+		}
 		m.markReplicaExcess(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
 	}
 	if plan.ShrinkGroup {

@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"slices"
 	"time"
 
 	"redoubt/dfs"
@@ -8,11 +9,12 @@ import (
 )
 
 // Only a DataNode can establish whether a replica is corrupt. The NameNode asks with dfs.CmdVerify
-// in two cases:
+// in these cases:
 //
 //   - A client has reported the replica. Clients can be wrong or hostile.
 //   - Another replica is about to be deleted as excess or stale, and this one is known only from a
 //     full block report. It may have become corrupt while its DataNode was down.
+//   - A stale replica is about to be deleted, and this is the only live one.
 
 // Limits on pending replica verifications per DataNode. Verifications before a deletion get the
 // lower limit, to leave capacity for checking clients' corruption reports.
@@ -121,6 +123,15 @@ func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, 
 func (m *Manager) hasFullRedundancy(id dfs.BlockID) bool {
 	s, b := m.loadPlannerBlock(id)
 	return b != nil && s.IsHealthy() && b.Count(planner.Live) >= max(b.Replication, 2-s.Tolerance())
+}
+
+// requireVerificationOfLoneReplica makes the deletion of a stale replica on v wait until b's only
+// live replica has been verified anew. It does nothing for other deletions.
+func (m *Manager) requireVerificationOfLoneReplica(b *planner.Block, r *blockRecord, v *planner.Volume) {
+	isStale := func(replica planner.Replica) bool { return replica.Volume == v && replica.Stale }
+	if b.Count(planner.Live) == 1 && slices.ContainsFunc(b.Replicas, isStale) {
+		*m.replicas.findReplicaSlot(r, m.registry.storageOf(b.LiveVolumes()[0]).num) &^= slotVerified
+	}
 }
 
 // verifyRemainingReplicas asks DataNodes to check b's unverified replicas, so that an excess

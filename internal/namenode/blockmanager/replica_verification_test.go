@@ -77,6 +77,34 @@ func TestReturnedReplicaIsVerifiedBeforeStaleOneIsDeleted(t *testing.T) {
 	}
 }
 
+// With three DataNodes, the live replica is copied first. With two, there is no room for a copy.
+func TestStaleReplicaIsKeptWhileTheOnlyLiveOneMayBeCorrupt(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		w := newClusterReportingVerifyResults(t, nodes)
+		w.genStamp++ // the stale replica needs a generation stamp that was issued
+		b := w.createBlock(2)
+		live, other := w.nodesWithReplica(b)[0], w.nodesWithReplica(b)[1]
+		disk := other.disks[other.volumeWithBlock(b).UUID]
+		live.corrupt = map[dfs.BlockID]bool{b.ID: true}
+		w.revertReplica(other, b, earlierStates["older, being written"])
+		stale := disk[b.ID]
+		w.startNode(other)
+		w.ignoreCommands = true
+		for range 20 {
+			w.tickUntilIdle()
+			w.now = w.now.Add(3 * time.Second)
+			for _, n := range w.nodes {
+				for _, c := range w.sendHeartbeat(n) {
+					if c.Kind != dfs.CmdTransfer { // the copy of a corrupt replica fails
+						w.executeCommand(n, c)
+					}
+				}
+			}
+		}
+		require.Equal(t, stale, disk[b.ID], "%d DataNodes", nodes)
+	}
+}
+
 func TestUnverifiableReplicaIsChosenAsExcess(t *testing.T) {
 	w := newCluster(t, 4)
 	for _, b := range []dfs.Block{w.createBlock(2), xor21.InternalBlock(w.createBlockGroup(xor21, 2<<20), 1)} {

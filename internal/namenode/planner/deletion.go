@@ -91,7 +91,8 @@ func (s *Stripe) checkCorruptReplicaDeletion(b *Block, r Replica) DeletionSafety
 func (s *Stripe) chooseReplicasToDelete(b *Block, want int) (chosen []*Volume) {
 	live := b.Count(Live)
 	for _, r := range b.Replicas {
-		replaced := live >= max(1, want) || r.Stale && live >= max(1, s.Cluster.MinReplication)
+		// If a lone live replica is corrupt, a stale one has the last intact copy of the older bytes.
+		replaced := live >= max(1, want) || r.Stale && live >= max(2, s.Cluster.MinReplication)
 		if r.State == Corrupt && replaced && s.CheckDeletion(b, r) != Unsafe {
 			chosen = append(chosen, r.Volume)
 		}

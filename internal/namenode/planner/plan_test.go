@@ -90,6 +90,15 @@ func TestCopyOnABetterRackIsKeptDespiteItsStorageType(t *testing.T) {
 	require.Same(t, &s.volumes[2], s.Plan(s.subject, Options{}).Delete[0])
 }
 
+func TestStaleReplicaIsKeptUntilTheBlockHasBeenCopied(t *testing.T) {
+	s := newReplicatedStripe(3)
+	staleNode := nodeCase{"normal", "outdated"}
+	s.setNodes(0, staleNode, healthyNode, emptyNode)
+	require.Empty(t, s.Plan(s.subject, Options{Repair: true}).Delete)
+	s.setNodes(0, staleNode, healthyNode, healthyNode)
+	require.Equal(t, []*Volume{&s.volumes[0]}, s.Plan(s.subject, Options{}).Delete)
+}
+
 func TestRAID5BlockIsReconstructedBeforeItsStaleReplicaIsDeleted(t *testing.T) {
 	s := newParityStripe(1)
 	s.setNodes(2, emptyNode, emptyNode, nodeCase{"normal", "outdated"})
