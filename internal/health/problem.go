@@ -53,6 +53,7 @@ const (
 	NameNodeCheckpointFailed Code = "namenode_checkpoint_failed"
 	NameNodeAuditLogFailed   Code = "namenode_audit_log_failed"
 	NameNodeSafeMode         Code = "namenode_safe_mode"
+	NameNodeCommitStalled    Code = "namenode_commit_stalled"
 
 	HANoActive    Code = "ha_no_active"
 	HAUnreachable Code = "ha_unreachable"
@@ -68,7 +69,7 @@ func Codes() []Code {
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeLowSpace, DataNodeRepairsFail,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
-		NameNodeAuditLogFailed, NameNodeSafeMode,
+		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,
 		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters,
 	}
 }

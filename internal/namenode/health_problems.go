@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/health"
@@ -32,6 +33,11 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 	if err := n.CheckServing(); err != nil {
 		list.Add(health.NameNodeFailed, health.Critical, "the NameNode has stopped serving: "+err.Error(),
 			"Fix the cause, then restart the NameNode.")
+	}
+	if stall := n.commits.measureStall(n.now()); stall >= maxCommitStall {
+		list.Add(health.NameNodeCommitStalled, health.Critical,
+			fmt.Sprintf("edits are waiting, but none has been committed for %v", stall.Round(time.Second)),
+			"Check the disks of the name directories, and the network between the NameNodes.")
 	}
 	if len(peers) > 0 {
 		group := control.RaftGroupProblems(peers)

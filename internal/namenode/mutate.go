@@ -160,8 +160,11 @@ func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
 		return nil, err
 	}
 	begun := time.Now()
+	n.commits.beginEdit(begun)
 	result, _, err := n.journal.Propose(context.WithoutCancel(ctx), rec)
-	n.commitTimes.observe(time.Since(begun))
+	ended := time.Now()
+	n.commits.endEdit(ended)
+	n.commitTimes.observe(ended.Sub(begun))
 	*buf = rec
 	if cap(rec) <= maxPooledRecordSize {
 		n.recordPool.Put(buf)

@@ -71,6 +71,7 @@ type NameNode struct {
 	top         audit.TopCounter
 	healthLog   healthLog
 	commitTimes commitLatencyHistogram
+	commits     commitProgress
 	inotify     inotifyLog
 	// diskSpace deletes inotify event files and rollback history when the edit log needs their disk
 	// space.
