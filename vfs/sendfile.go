@@ -7,7 +7,7 @@ import (
 
 // CanSendfile reports whether Sendfile can work: it needs an OS file and a TCP connection.
 func CanSendfile(conn net.Conn, f File) bool {
-	_, own := f.(osFile)
+	_, own := unwatchedFile(f).(osFile)
 	_, direct := conn.(*net.TCPConn)
 	return own && direct
 }
@@ -17,10 +17,10 @@ func CanSendfile(conn net.Conn, f File) bool {
 // caller should send the rest with ordinary writes, which will report any error. Sendfile must not
 // be called concurrently for the same File.
 func Sendfile(conn net.Conn, f File, off, n int64) int64 {
-	if !CanSendfile(conn, f) {
+	own, ok := unwatchedFile(f).(osFile)
+	if !ok || !CanSendfile(conn, own) {
 		return 0
 	}
-	own := f.(osFile)
 	if _, err := own.Seek(off, io.SeekStart); err != nil {
 		return 0
 	}
