@@ -48,6 +48,7 @@ type Array struct {
 	// writeSlots is a semaphore that limits how many stripe buffers are being written to disk at a
 	// time. It bounds the total memory of all writers.
 	writeSlots chan struct{}
+	usage      vfs.UsageCache
 
 	logMu sync.Mutex // held while writing logs and superblocks
 	logState
@@ -64,7 +65,7 @@ type Array struct {
 type logState struct {
 	// events counts the changes to the array's disk membership. Each superblock stores it, and at
 	// startup a higher count identifies the newer superblock.
-	events   uint64
+	events   atomic.Uint64
 	gen, seq uint64
 	// durable is the number of metadata log records that have been synced. A caller that needs the
 	// first n records waits until durable reaches n.
@@ -152,7 +153,7 @@ func (a *Array) closeMemberDisks() {
 	}
 }
 
-// Status returns the current state of the array and its disks.
+// Status returns the current state of the array and its disks. It does not wait for a blocked disk.
 func (a *Array) Status() dfs.ArrayStatus {
 	st := dfs.ArrayStatus{ID: a.id.String(), Unit: a.geo.Unit, Lost: a.checkAtMostOneDiskLost() != nil,
 		Repaired: a.repaired.Load(), CorruptStripes: a.corruptStripes.Load(), Rebuild: a.rebuild.progress()}
@@ -164,10 +165,8 @@ func (a *Array) Status() dfs.ArrayStatus {
 		st.Members = append(st.Members, x)
 		st.Degraded = st.Degraded || !m.hasState(Active)
 	}
-	a.logMu.Lock()
-	st.Events = a.events
-	a.logMu.Unlock()
-	if u, err := a.diskUsage(); err == nil {
+	st.Events = a.events.Load()
+	if u, err := a.usage.Get(a.diskUsage); err == nil {
 		st.Capacity, st.Free = u.Capacity, u.Free
 	}
 	a.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"time"
 
 	"redoubt/raid"
 	"redoubt/vfs"
@@ -41,6 +42,9 @@ type Config struct {
 	Unit int64
 	// RebuildRate limits a rebuild's writes in bytes per second; 0 means unlimited.
 	RebuildRate int64
+	// StallTimeout is how long a disk's I/O may block without progress before the array continues
+	// without that disk, if it can; 0 means forever.
+	StallTimeout time.Duration
 	// OnEvent, if not nil, is called for every Event, serially. It must not call into the array.
 	OnEvent func(Event)
 

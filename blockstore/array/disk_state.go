@@ -8,7 +8,8 @@ package array
 //	                            +------------ Rebuilding <--------+ another directory
 //
 // A failed disk never becomes active again, because it has missed writes. Once emptied, its
-// directory can join as a new disk.
+// directory can join as a new disk. The directory of a stalled disk does so by itself; see
+// rejoinStalledDisk.
 type State uint8
 
 // Member disk states. The values are stored in superblocks.

@@ -25,7 +25,9 @@ type memberDisk struct {
 	diskIndex int
 	id        uuid
 	dir       string
-	fs        vfs.FS // nil if the disk's directory was not found at startup
+	baseFS    vfs.FS // nil if the disk's directory was not found at startup
+	fs        vfs.FS // baseFS, as watched by stalls
+	stalls    *vfs.StallDetector
 	lock      io.Closer
 	// state is the disk's State. Code that changes it must also set Array.superblocksStale, so that
 	// the change is saved in the superblocks.
@@ -212,7 +214,7 @@ func (a *Array) persistDiskFailuresLocked() error {
 			a.superblocksStale.Store(true)
 			return err
 		}
-		if err := a.writeSuperblocksLocked(a.events + 1); err != nil {
+		if err := a.writeSuperblocksLocked(a.events.Load() + 1); err != nil {
 			a.superblocksStale.Store(true)
 			return err
 		}
@@ -223,7 +225,7 @@ func (a *Array) persistDiskFailuresLocked() error {
 // writeSuperblocksLocked writes the superblocks of all writable disks. If a write fails, that disk
 // is marked as failed and the caller must repeat the call to record this. It requires Array.logMu.
 func (a *Array) writeSuperblocksLocked(membershipChanges uint64) error {
-	a.events = membershipChanges
+	a.events.Store(membershipChanges)
 	set := a.memberDisks()
 	table := a.superblockDiskEntries(set)
 	for _, m := range set {
@@ -248,7 +250,7 @@ func (a *Array) superblockDiskEntries(disks []*memberDisk) []diskEntry {
 }
 
 func (a *Array) newSuperblock(m *memberDisk, table []diskEntry) *superblock {
-	return &superblock{array: a.id, self: m.id, diskIndex: m.diskIndex, unit: a.geo.Unit, events: a.events, table: table}
+	return &superblock{array: a.id, self: m.id, diskIndex: m.diskIndex, unit: a.geo.Unit, events: a.events.Load(), table: table}
 }
 
 // forEachWritableDisk calls do for all writable disks in parallel. If do fails, that disk is marked

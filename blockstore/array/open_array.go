@@ -73,7 +73,8 @@ func (a *Array) assembleFromDisks() error {
 	if a.cfg.Unit != 0 && a.cfg.Unit != best.unit {
 		return fmt.Errorf("array: the array's stripe unit is %d bytes, not %d", best.unit, a.cfg.Unit)
 	}
-	a.id, a.events = best.array, best.events
+	a.id = best.array
+	a.events.Store(best.events)
 	a.setStripeGeometry(len(best.table), best.unit)
 	if err := a.matchDirsToMemberDisks(best, dirInfos); err != nil {
 		return err
@@ -149,7 +150,8 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 			a.addHotSpare(x)
 			continue
 		}
-		m := &memberDisk{diskIndex: i, dir: x.Dir, fs: x.fs}
+		m := &memberDisk{diskIndex: i, dir: x.Dir}
+		a.attachFileSystem(m, x.fs)
 		rand.Read(m.id[:])
 		m.state.Store(uint32(Active))
 		set = append(set, m)
@@ -297,7 +299,8 @@ func (a *Array) assignDirToDisk(m *memberDisk, dir *dirInfo, dirInfos []*dirInfo
 		a.emitEvent(Event{Kind: MemberMoved, Dir: dir.Dir, Err: fmt.Errorf("it was %s", m.dir)})
 		a.superblocksStale.Store(true)
 	}
-	m.dir, m.fs = dir.Dir, dir.fs
+	m.dir = dir.Dir
+	a.attachFileSystem(m, dir.fs)
 	return nil
 }
 
@@ -355,7 +358,7 @@ func (a *Array) recoverMetadataAndMount() error {
 		if a.countMembers(Active) < a.geo.Members()-1 {
 			return a.checkAtMostOneDiskLost()
 		}
-		a.events += degradedStartCountIncrement
+		a.events.Add(degradedStartCountIncrement)
 	}
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
@@ -422,8 +425,7 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 // removeOrphanedStripeUnits deletes the data of files that are not in the directory tree, such as
 // files whose creation was lost in a crash. It also syncs the directories of the remaining data.
 //
-// It is safe only at startup. In a running array, a new file has data on disk before its creation
-// is logged.
+// It is safe only while the disk receives no writes: at startup, or before it rejoins.
 func (a *Array) removeOrphanedStripeUnits(m *memberDisk) error {
 	dirs, err := m.fs.ReadDir(path.Join(m.dir, objectDir))
 	if err != nil {
@@ -438,7 +440,7 @@ func (a *Array) removeOrphanedStripeUnits(m *memberDisk) error {
 		left := len(entries)
 		for _, e := range entries {
 			id, err := strconv.ParseUint(strings.TrimSuffix(e.Name, ".s"), 16, 64)
-			if err != nil || a.tree.files[id] != nil {
+			if err != nil || a.hasFile(id) {
 				continue
 			}
 			if err := m.fs.Remove(path.Join(dir, e.Name)); err != nil {
@@ -456,4 +458,10 @@ func (a *Array) removeOrphanedStripeUnits(m *memberDisk) error {
 		}
 	}
 	return m.fs.SyncDir(path.Join(m.dir, objectDir))
+}
+
+func (a *Array) hasFile(id uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.tree.files[id] != nil
 }

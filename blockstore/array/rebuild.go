@@ -225,7 +225,7 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 		if now-saved >= rebuildSaveBytes || files >= rebuildSaveFiles {
 			saved, files = now, 0
 			a.logMu.Lock()
-			err := a.writeSuperblocksLocked(a.events)
+			err := a.writeSuperblocksLocked(a.events.Load())
 			a.logMu.Unlock()
 			if err != nil {
 				return err

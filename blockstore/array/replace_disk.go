@@ -22,14 +22,14 @@ func (a *Array) ReplaceWithMember(oldDir string, replacement Member) error {
 	for _, m := range a.memberDisks() {
 		if m.dir == path.Clean(oldDir) || m.dir == oldDir {
 			target = m
-		} else if m.fs == f && classifyDirOverlap(m.dir, replacement.Dir) != dirsDisjoint {
+		} else if m.baseFS == f && classifyDirOverlap(m.dir, replacement.Dir) != dirsDisjoint {
 			return fmt.Errorf("array: %s and the disk %s are the same directory, or one is inside the other", replacement.Dir, m.dir)
 		}
 	}
 	if target == nil {
 		return fmt.Errorf("array: %s is not a disk of this array", oldDir)
 	}
-	if target.fs == f && classifyDirOverlap(target.dir, replacement.Dir) == dirsNested {
+	if target.baseFS == f && classifyDirOverlap(target.dir, replacement.Dir) == dirsNested {
 		return fmt.Errorf("array: one of %s and %s is inside the other", target.dir, replacement.Dir)
 	}
 	for _, m := range a.memberDisks() {
@@ -50,20 +50,26 @@ func (a *Array) replaceMemberDisk(old *memberDisk, next Member, f vfs.FS) error 
 	case x.super != nil:
 		return fmt.Errorf("array: %s belongs to array %v already; empty the directory first", next.Dir, x.super.array)
 	}
-	m := &memberDisk{diskIndex: old.diskIndex, dir: next.Dir, fs: f}
+	return a.joinDisk(old, next.Dir, f, a.checkNewDiskCapacity)
+}
+
+// joinDisk locks dir, calls prepare, puts the directory in place of old and starts its rebuild.
+func (a *Array) joinDisk(old *memberDisk, dir string, f vfs.FS, prepare func(*memberDisk) error) error {
+	m := &memberDisk{diskIndex: old.diskIndex, dir: dir}
+	a.attachFileSystem(m, f)
 	rand.Read(m.id[:])
 	m.state.Store(uint32(Rebuilding))
 	m.joining.Store(true)
 	err := m.createAndLockDir()
 	if err == nil {
-		err = a.checkNewDiskCapacity(m)
+		err = prepare(m)
 	}
 	if err == nil {
 		err = a.swapInReplacementDisk(old, m)
 	}
 	if err != nil {
 		m.close()
-		return fmt.Errorf("array: %s cannot replace %s: %w", next.Dir, old.dir, err)
+		return fmt.Errorf("array: %s cannot replace %s: %w", dir, old.dir, err)
 	}
 	a.rebuild.startDiskRebuild(m)
 	return nil
@@ -130,7 +136,7 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	if err := m.createMetadataLogFile(a.gen, b); err != nil {
 		return err
 	}
-	a.events++
+	a.events.Add(1)
 	if err := writeSuperblock(m.fs, m.dir, a.newSuperblock(m, a.superblockDiskEntries(set))); err != nil {
 		return err
 	}

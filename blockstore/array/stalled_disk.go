@@ -1,0 +1,81 @@
+package array
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"redoubt/vfs"
+)
+
+// attachFileSystem gives a new memberDisk its file system. If the disk stalls, its blocked
+// operations fail, and so does the disk. They may still complete later, which is harmless: nothing
+// on a failed disk is read, and it rejoins only after they have returned.
+func (a *Array) attachFileSystem(m *memberDisk, f vfs.FS) {
+	m.stalls = vfs.NewStallDetector(vfs.StallOptions{
+		Timeout:   a.cfg.StallTimeout,
+		CanBypass: func() bool { return a.canContinueWithout(m) },
+		OnStall: func(err error) {
+			if a.memberDisks()[m.diskIndex] == m {
+				_ = a.markDiskFailed(m, err) // fails only for a shortage of resources
+			}
+		},
+		OnRecover: func() { a.rejoinStalledDisk(m.diskIndex) },
+	})
+	m.stalls.SetInterruptible(true)
+	m.baseFS, m.fs = f, m.stalls.Watch(f)
+}
+
+// canContinueWithout reports whether the other disks hold all data and respond. If they don't, a
+// timeout would lose the array, or blame one disk for their common controller.
+func (a *Array) canContinueWithout(m *memberDisk) bool {
+	disks := a.memberDisks()
+	if disks[m.diskIndex] != m || !m.hasState(Active) {
+		return true
+	}
+	return !slices.ContainsFunc(disks, func(other *memberDisk) bool {
+		return other != m && (!other.hasState(Active) || other.stalls.IsSuspect())
+	})
+}
+
+// rejoinStalledDisk rebuilds a stalled disk that responds again, unless a spare has replaced it.
+// Its stripe units are overwritten in place, not erased first: where another disk turns out to be
+// corrupt, they are the only copy.
+func (a *Array) rejoinStalledDisk(diskIndex int) {
+	a.mu.Lock()
+	isOpen := a.rebuild.sparesEnabled && a.rebuild.ctx.Err() == nil
+	if isOpen {
+		a.rebuild.wg.Add(1)
+	}
+	a.mu.Unlock()
+	if !isOpen {
+		return
+	}
+	defer a.rebuild.wg.Done()
+	old := a.memberDisks()[diskIndex]
+	if old.stalls.Err() == nil || old.stalls.IsBlocked() || a.countMembers(Active) < a.geo.Members()-1 {
+		return
+	}
+	a.logMu.Lock()
+	old.close()
+	a.logMu.Unlock()
+	err := a.checkHoldsDisk(old)
+	if err == nil {
+		err = a.flushMetadataLog() // only a durable deletion makes stripe units orphans
+	}
+	if err == nil {
+		err = a.joinDisk(old, old.dir, old.baseFS, a.removeOrphanedStripeUnits)
+	}
+	if err != nil {
+		a.emitEvent(Event{Kind: RebuildStopped, Dir: old.dir, Err: err})
+	}
+}
+
+// checkHoldsDisk returns an error unless m's directory still holds this array's disk of that index.
+func (a *Array) checkHoldsDisk(m *memberDisk) error {
+	x := inspectDiskDir(m.baseFS, Member{Dir: m.dir}, false)
+	if x.super != nil && x.super.array == a.id && x.super.diskIndex == m.diskIndex {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("array: %s no longer holds disk %d", m.dir, m.diskIndex), x.err)
+}

@@ -1,0 +1,120 @@
+package array
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
+)
+
+// stallFixture is an array of three disks that holds the file /old.
+type stallFixture struct {
+	*Array
+	faults *faultfs.FS
+}
+
+var oldContents, newContents = randomBytes(1, 10_000), randomBytes(2, 20_000)
+
+func runStallTest(t *testing.T, spares []Member, test func(*testing.T, stallFixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		c := configWithDisksOnOneFS(faults, 3)
+		c.Unit, c.Spares, c.StallTimeout = 512, spares, vfs.DefaultStallTimeout
+		a := mustOpen(t, c)
+		mustWriteFile(t, a, "/old", oldContents)
+		test(t, stallFixture{a, faults})
+	})
+}
+
+// stall blocks all operations in the given directories until resume is called.
+func (f stallFixture) stall(dirs ...string) (resume func()) {
+	gate := make(chan struct{})
+	f.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+		if slices.ContainsFunc(dirs, func(dir string) bool { return faultfs.MatchOpsUnderDir(dir)(op) }) {
+			return faultfs.Fault{Stall: gate}
+		}
+		return faultfs.Fault{}
+	})
+	return func() {
+		close(gate)
+		synctest.Wait()
+	}
+}
+
+// requireRedundant checks that the array is healthy, and that it can do without its first disk.
+func (f stallFixture) requireRedundant(t *testing.T, files map[string][]byte) {
+	t.Helper()
+	synctest.Wait()
+	require.NoError(t, f.WaitRebuild(t.Context()))
+	require.False(t, f.Status().Degraded)
+	require.NoError(t, f.Close())
+	require.NoError(t, simulateDiskLoss(f.faults, "/m0"))
+	a := mustOpen(t, f.cfg)
+	for name, want := range files {
+		require.Equal(t, want, mustReadFile(t, a, name), name)
+	}
+}
+
+func TestSpareReplacesStalledDisk(t *testing.T) {
+	runStallTest(t, []Member{{Dir: "/spare"}}, func(t *testing.T, f stallFixture) {
+		resume := f.stall("/m1")
+		require.Equal(t, oldContents, mustReadFile(t, f, "/old"))
+		mustWriteFile(t, f, "/new", newContents)
+		synctest.Wait()
+		resume()
+		require.Equal(t, "/spare", f.Status().Members[1].Dir)
+		f.requireRedundant(t, map[string][]byte{"/old": oldContents, "/new": newContents})
+	})
+}
+
+func TestStalledDiskRejoinsWhenItResponds(t *testing.T) {
+	runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+		mustWriteFile(t, f, "/deleted", oldContents)
+		resume := f.stall("/m1")
+		mustWriteFile(t, f, "/new", newContents)
+		require.Contains(t, f.Status().Members[1].Err, "stalled")
+		require.NoError(t, f.Remove("/deleted"))
+		file, err := f.OpenWrite("/old")
+		require.NoError(t, err)
+		_, err = file.WriteAt(newContents, 0)
+		require.NoError(t, err)
+		require.NoError(t, file.Sync())
+		require.NoError(t, file.Close())
+
+		resume()
+		require.NoError(t, f.WaitRebuild(t.Context()))
+		want, err := f.faults.ReadDir(stripeUnitDir("/m0", 0))
+		require.NoError(t, err)
+		got, err := f.faults.ReadDir(stripeUnitDir("/m1", 0))
+		require.NoError(t, err)
+		require.Len(t, got, len(want), "the stripe units of the deleted file are gone")
+		f.requireRedundant(t, map[string][]byte{"/old": newContents, "/new": newContents})
+	})
+}
+
+func TestTimeoutNeverLosesTheArray(t *testing.T) {
+	for name, stalled := range map[string][]string{"degraded": {"/m1"}, "together": {"/m0", "/m1", "/m2"}} {
+		t.Run(name, func(t *testing.T) {
+			runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+				if name == "degraded" {
+					require.NoError(t, f.markDiskFailed(f.memberDisks()[0], errDecode))
+				}
+				before := f.Status().Members
+				require.NoError(t, f.MkdirAll("/dir"))
+				require.NoError(t, f.Rename("/old", "/renamed"))
+				resume := f.stall(stalled...)
+				go func() { assert.NoError(t, f.SyncDir("/")) }()
+				time.Sleep(time.Hour)
+				require.Equal(t, before, f.Status().Members, "Status must not wait either")
+				resume()
+				require.Equal(t, oldContents, mustReadFile(t, f, "/renamed"))
+			})
+		})
+	}
+}
