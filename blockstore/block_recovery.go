@@ -19,6 +19,10 @@ import (
 // replica's writer and sets the state to RUR (under recovery), but returns the state from before
 // the recovery. The length is frozen from then on, so that the DataNodes can agree on one.
 func (s *Store) InitRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, error) {
+	return s.awaitReplica(b.ID, func() (Replica, error) { return s.initRecovery(b, recoveryID) })
+}
+
+func (s *Store) initRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, error) {
 	r, err := s.lookupAndLockReplica(b.ID)
 	if err != nil {
 		return Replica{}, err
@@ -51,6 +55,10 @@ func (s *Store) InitRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, err
 // UpdateReplica truncates a replica under recovery to newLength, sets its generation stamp to the
 // recovery ID and finalizes it. It is idempotent, but fails if the replica has otherwise changed.
 func (s *Store) UpdateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength int64) (Replica, error) {
+	return s.awaitReplica(b.ID, func() (Replica, error) { return s.updateReplica(b, recoveryID, newLength) })
+}
+
+func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength int64) (Replica, error) {
 	r, err := s.lookupAndLockReplica(b.ID)
 	if err != nil {
 		return Replica{}, err
@@ -93,6 +101,11 @@ func (s *Store) UpdateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 // Invalidate fails if the replica's generation stamp is newer than b's, as after an append that
 // followed the NameNode's command.
 func (s *Store) Invalidate(b dfs.Block) error {
+	_, err := s.awaitReplica(b.ID, func() (Replica, error) { return Replica{}, s.invalidate(b) })
+	return err
+}
+
+func (s *Store) invalidate(b dfs.Block) error {
 	r, broken := s.lookupAndLockReplicaEvenIfBroken(b.ID)
 	if r == nil {
 		if dfs.Is(broken, dfs.ReplicaNotFound) {

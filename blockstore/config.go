@@ -3,6 +3,7 @@ package blockstore
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/vfs"
@@ -33,6 +34,9 @@ type Config struct {
 	OnTruncated func(CorruptReplica)
 	// OnVolumeFailed, if not nil, is called after a failed volume's replicas have been dropped.
 	OnVolumeFailed func(VolumeState)
+	// OnStallEnded, if not nil, is called when a stalled volume responds again; see
+	// Store.ResponsiveStalledVolumes.
+	OnStallEnded func()
 	// OnWALError, if not nil, is called for errors of a write-ahead log; see Store.EnableWAL.
 	OnWALError func(error)
 }
@@ -67,6 +71,9 @@ type VolumeConfig struct {
 	Capacity int64
 	// NoWAL keeps the volume from using a write-ahead log; see Store.EnableWAL.
 	NoWAL bool
+	// StallTimeout is how long the volume's I/O may block without progress before the volume fails;
+	// 0 means forever.
+	StallTimeout time.Duration
 	// Err, if not nil, makes the volume start out as failed, with Err as the cause.
 	Err error
 }
@@ -92,6 +99,7 @@ type VolumeState struct {
 	Storage     string // storage ID; empty if the volume failed before its ID was read
 	Type        dfs.StorageType
 	Err         error // cause of the volume's failure; nil while healthy
+	Stalled     bool  `json:",omitempty"` // the volume has failed because it stalled, and may return
 	Capacity    int64 // capacity in bytes, excluding reserved space
 	Reserved    int64
 	Used        int64 // bytes used by data and meta files

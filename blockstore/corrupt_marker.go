@@ -114,7 +114,8 @@ func (s *Store) scheduleCorruptMarkerUpdate(v *volume, id dfs.BlockID) {
 		if v.failureCause() != nil {
 			return // keep the corruption marker files of a failed volume
 		}
-		if err := v.updateCorruptionMarkerFile(id, want); err != nil {
+		err := v.runUnlessStalled(func() error { return v.updateCorruptionMarkerFile(id, want) })
+		if err != nil {
 			_ = s.handleIOError(v, "mark "+id.String(), err) // probes the volume
 			v.mu.Lock()
 			defer v.mu.Unlock()

@@ -52,7 +52,10 @@ func (s *Store) RetryDeletions() {
 		}
 		for _, f := range files {
 			if v.failureCause() == nil { // skip a failed volume; its next startup scan finds the file again
-				s.retryFileDeletion(v, f)
+				_ = v.runUnlessStalled(func() error { // a stall fails the volume
+					s.retryFileDeletion(v, f)
+					return nil
+				})
 			}
 		}
 	}

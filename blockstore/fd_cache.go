@@ -59,17 +59,24 @@ func (sh *shard) cacheFiles(h cachedFiles) (old cachedFiles) {
 	return old
 }
 
-// removeFinalizedReplicaLocked removes a finalized replica from the map and closes its cached
-// files.
-func (s *Store) removeFinalizedReplicaLocked(sh *shard, id dfs.BlockID) {
+// removeFinalizedReplicaLocked removes a finalized replica from the map and returns its cached
+// files. Closing them can block, so the caller does that after unlocking the shard.
+func (s *Store) removeFinalizedReplicaLocked(sh *shard, id dfs.BlockID) (files []cachedFiles) {
 	s.toggleInDigest(id, sh.final[id])
 	delete(sh.final, id)
 	s.revokeSharedFiles(id)
 	for i := range sh.fileCache {
 		if x := &sh.fileCache[i]; x.data != nil && x.id == id {
-			_ = x.close() // closing read-only files cannot lose data
+			files = append(files, *x)
 			*x = cachedFiles{}
 		}
+	}
+	return files
+}
+
+func closeCachedFiles(files []cachedFiles) {
+	for i := range files {
+		_ = files[i].close() // closing read-only files cannot lose data
 	}
 }
 

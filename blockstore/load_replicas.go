@@ -72,6 +72,7 @@ func (s *Store) handleStartupError(v *volume, err error) error {
 // loadVolume loads the replicas of one volume. It lists rbw/ first, because a block with files in
 // rbw/ needs crash recovery even if it also has files in finalized/.
 func (s *Store) loadVolume(v *volume) error {
+	defer s.finishLoading(v)
 	replayed, replayErr := v.wal.replay()
 	if replayErr != nil && (!replayed.isScanned || !isOutOfResources(replayErr)) {
 		return fmt.Errorf("blockstore: replay the write-ahead log: %w; repair the disk, or move "+

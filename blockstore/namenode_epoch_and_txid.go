@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"path"
 	"strconv"
+	"time"
 
 	"redoubt/dfs"
+	"redoubt/vfs"
 )
 
 // watermarkFile stores the newest NameNode epoch and transaction ID that the DataNode has seen.
@@ -30,7 +32,7 @@ func (s *Store) Watermark() (mark Watermark, errs error) {
 		if v.failureCause() != nil {
 			continue
 		}
-		got, err := v.readEpochAndTxIDFile()
+		got, err := vfs.Await(v.stalls, v.readEpochAndTxIDFile)
 		if err != nil {
 			errs = errors.Join(errs, err)
 			continue
@@ -43,25 +45,53 @@ func (s *Store) Watermark() (mark Watermark, errs error) {
 	return mark, errs
 }
 
+// watermarkGracePeriod is how long SetWatermark waits for the other volumes once one has succeeded.
+const watermarkGracePeriod = time.Second
+
 // SetWatermark saves the NameNode epoch and TxID on all healthy volumes; at least one must succeed.
+// A slow volume finishes in the background. Calls must not overlap.
 func (s *Store) SetWatermark(mark Watermark) error {
-	var errs []error
-	written := false
-	for _, v := range s.volumes() {
+	s.watermark.Store(&mark)
+	vols := s.volumes()
+	results := make(chan error, len(vols))
+	for _, v := range vols {
 		if err := v.failureCause(); err != nil {
-			errs = append(errs, err)
+			results <- err
 			continue
 		}
-		if err := v.writeProperties(v.epochAndTxIDFilePath(), mark.toJavaProperties()); err != nil {
-			errs = append(errs, fmt.Errorf("blockstore: %s: %w", v.epochAndTxIDFilePath(), err))
-			continue
-		}
-		written = true
+		s.watermarkWrites.Go(func() {
+			results <- v.runUnlessStalled(func() error { return s.writeNewestWatermark(v) })
+		})
 	}
-	if written {
+	var errs []error
+	var grace <-chan time.Time // nil until a volume has succeeded
+	for range vols {
+		select {
+		case err := <-results:
+			if err == nil && grace == nil {
+				grace = time.After(watermarkGracePeriod)
+			}
+			errs = append(errs, err)
+		case <-grace:
+			return nil
+		}
+	}
+	if grace != nil {
 		return nil
 	}
 	return errors.Join(errs...)
+}
+
+// writeNewestWatermark reads the watermark only when it is the volume's turn, so that a delayed
+// write cannot replace a newer one.
+func (s *Store) writeNewestWatermark(v *volume) error {
+	v.watermarkSlot <- struct{}{}
+	defer func() { <-v.watermarkSlot }()
+	name := v.epochAndTxIDFilePath()
+	if err := v.writeProperties(name, s.watermark.Load().toJavaProperties()); err != nil {
+		return fmt.Errorf("blockstore: %s: %w", name, err)
+	}
+	return nil
 }
 
 func (v *volume) epochAndTxIDFilePath() string { return path.Join(v.dir, "current", watermarkFile) }

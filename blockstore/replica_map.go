@@ -298,8 +298,9 @@ func (s *Store) activateAndLockReplica(id dfs.BlockID) (*replica, error) {
 				status: status{genStamp: e.genStamp, state: dfs.ReplicaFinalized, received: e.length, acked: e.length, corrupt: e.corrupt, refuted: e.refuted}}
 			r.io.Lock()
 			sh.active[id] = r
-			s.removeFinalizedReplicaLocked(sh, id)
+			files := s.removeFinalizedReplicaLocked(sh, id)
 			sh.mu.Unlock()
+			closeCachedFiles(files)
 			return r, nil
 		}
 		sh.mu.Unlock()

@@ -140,8 +140,8 @@ func (sc *Scrubber) Err() error { return sc.v.failureCause() }
 
 // VerifyMetadata verifies and repairs the file system's own metadata, if the volume is an array.
 func (sc *Scrubber) VerifyMetadata() error {
-	if redundant, ok := sc.v.fs.(redundantFS); ok {
-		return redundant.VerifyMetadata()
+	if sc.v.redundant != nil {
+		return sc.v.redundant.VerifyMetadata()
 	}
 	return nil
 }
@@ -200,12 +200,11 @@ func (sc *Scrubber) Verify(ctx context.Context, id dfs.BlockID, throttle func(co
 // verifyReplicaRAIDParity checks the parity of a replica's files if the volume is a RAID-5 array.
 // The array repairs and reports corruption itself, so the only error returned is cancellation.
 func (v *volume) verifyReplicaRAIDParity(ctx context.Context, b dfs.Block, throttle func(context.Context, int) error) error {
-	redundant, ok := v.fs.(redundantFS)
-	if !ok {
+	if v.redundant == nil {
 		return nil
 	}
 	for _, name := range []string{v.dataPath(b.ID, inFinalized), v.metaPath(b.ID, b.GenStamp, inFinalized)} {
-		err := redundant.VerifyFile(ctx, name, throttle)
+		err := v.redundant.VerifyFile(ctx, name, throttle)
 		if err != nil && ctx.Err() != nil {
 			return &dfs.Error{Kind: dfs.Canceled, Op: "verify", Err: err}
 		}

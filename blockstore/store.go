@@ -36,6 +36,10 @@ type Store struct {
 	closed   atomic.Bool
 	// walSegmentSize is 0 until EnableWAL is called.
 	walSegmentSize atomic.Int64
+	// watermark is the argument of the last call of SetWatermark.
+	watermark atomic.Pointer[Watermark]
+	// watermarkWrites counts the goroutines of SetWatermark, which may outlive the call.
+	watermarkWrites sync.WaitGroup
 
 	reconfigMu sync.Mutex // held while adding or removing a volume, and while closing the store
 
@@ -72,7 +76,7 @@ func Open(cfg Config) (*Store, error) {
 		err = s.loadVolumes()
 	}
 	if err == nil {
-		err = s.CheckUsable()
+		err = s.checkFailedVolumes(true)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -86,7 +90,7 @@ func (s *Store) openVolumes() error {
 	owner := map[string]*volume{}
 	var first *volume
 	for _, v := range s.volumes() {
-		if v.err != nil {
+		if v.failureCause() != nil {
 			continue // skip a volume whose VolumeConfig.Err is set
 		}
 		// Read all volumes before formatting any, so that a misconfiguration changes nothing.
@@ -165,6 +169,7 @@ func (s *Store) Close() error {
 			r.io.Unlock()
 		}
 	}
+	s.watermarkWrites.Wait()
 	s.notifier.stop() // wait for queued callbacks, which may still write to the volumes
 	for _, v := range s.volumes() {
 		if v.lock != nil {
@@ -176,10 +181,13 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) newVolume(index int, c VolumeConfig) *volume {
-	v := &volume{index: uint16(index), fs: c.FS, dir: c.Dir, name: c.Label(), storageType: cmp.Or(c.Type, dfs.StorageDisk), capacity: c.Capacity, err: c.Err}
+	v := &volume{index: uint16(index), config: c, fs: c.FS, dir: c.Dir, name: c.Label(), storageType: cmp.Or(c.Type, dfs.StorageDisk), capacity: c.Capacity, err: c.Err}
 	if v.fs == nil {
 		v.fs = s.cfg.FS
 	}
+	v.redundant, _ = v.fs.(redundantFS)
+	s.watchForStalls(v)
+	v.watermarkSlot = make(chan struct{}, 1)
 	v.setFanOut(32)
 	v.wal = newWAL(s, v, c.NoWAL)
 	v.reservation = Reservation{Bytes: s.cfg.Reserved}
@@ -192,9 +200,16 @@ func (s *Store) newVolume(index int, c VolumeConfig) *volume {
 // volumes returns all volumes since startup, including removed ones.
 func (s *Store) volumes() []*volume { return *s.vols.Load() }
 
-// configuredVolumes returns the volumes that have not been removed, including failed ones.
-func (s *Store) configuredVolumes() []*volume {
-	return slices.DeleteFunc(slices.Clone(s.volumes()), func(v *volume) bool { return v.lifecycle.Load() == volumeRemoved })
+// configuredVolumes returns the volumes that have not been removed, including failed ones. A failed
+// volume that is being added again hides its successor until that is loaded.
+func (s *Store) configuredVolumes() (list []*volume) {
+	for _, v := range s.volumes() {
+		hasSameName := func(old *volume) bool { return old.name == v.name }
+		if v.lifecycle.Load() != volumeRemoved && !slices.ContainsFunc(list, hasSameName) {
+			list = append(list, v)
+		}
+	}
+	return list
 }
 
 // findHealthyVolumeOfReplica returns the volume that holds r, or nil if it has failed or was
@@ -222,12 +237,15 @@ func (s *Store) Volumes() []VolumeState {
 }
 
 // CheckUsable returns an error if more volumes have failed than are tolerated. A DataNode that
-// continued with too few disks would look healthy but hold little data.
-func (s *Store) CheckUsable() error {
+// continued with too few disks would look healthy but hold little data. A stalled volume does not
+// count, because it may return.
+func (s *Store) CheckUsable() error { return s.checkFailedVolumes(false) }
+
+func (s *Store) checkFailedVolumes(countStalled bool) error {
 	var errs []error
 	vols := s.configuredVolumes()
 	for _, v := range vols {
-		if err := v.failureCause(); err != nil {
+		if err := v.failureCause(); err != nil && (countStalled || !v.hasStalled()) {
 			errs = append(errs, fmt.Errorf("%s: %w", v.name, err))
 		}
 	}
@@ -265,19 +283,31 @@ func (s *Store) failVolume(v *volume, err error) {
 
 // dropVolumeReplicas removes a volume's replicas from the replica map and stops their writers.
 func (s *Store) dropVolumeReplicas(v *volume, err error) {
+	remember := func(dfs.BlockID) {}
+	if v.hasStalled() {
+		remember = v.addStalledBlock
+	}
+	if d := v.deferred.Load(); d != nil {
+		for id := range d.replicas {
+			remember(id)
+		}
+	}
 	v.deferred.Store(nil)
+	var files []cachedFiles
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
 		for id, e := range sh.final {
 			if e.vol == v.index {
-				s.removeFinalizedReplicaLocked(sh, id)
+				remember(id)
+				files = append(files, s.removeFinalizedReplicaLocked(sh, id)...)
 			}
 		}
 		for id, r := range sh.active {
 			if r.vol != v {
 				continue
 			}
+			remember(id)
 			r.mu.Lock()
 			r.removed = true
 			if r.broken == nil {
@@ -291,6 +321,7 @@ func (s *Store) dropVolumeReplicas(v *volume, err error) {
 	}
 	// Block reports now omit these replicas, so the NameNode re-replicates them.
 	v.replicas.Store(0)
+	closeCachedFiles(files)
 }
 
 // reportCorruptReplica passes a corrupt replica to OnCorrupt.
@@ -364,7 +395,19 @@ func (r *replica) blockReportEntry() (Replica, bool) {
 // chooseVolume picks the volume for a new replica: the preferred one if it has space, otherwise the
 // next in round-robin order. Volumes with less than half the free space of the emptiest are
 // skipped, so that a new disk fills faster. Space reserved for other writers counts as used.
+// A volume that seems to be stalling is the last resort.
 func (s *Store) chooseVolume(o CreateOptions) (*volume, error) {
+	isSuspect := func(v *volume) bool { return v.stalls.IsSuspect() && v.failureCause() == nil }
+	vols := s.volumes()
+	if slices.ContainsFunc(vols, isSuspect) {
+		if v, err := s.chooseVolumeAmong(slices.DeleteFunc(slices.Clone(vols), isSuspect), o); err == nil {
+			return v, nil
+		}
+	}
+	return s.chooseVolumeAmong(vols, o)
+}
+
+func (s *Store) chooseVolumeAmong(vols []*volume, o CreateOptions) (*volume, error) {
 	type candidate struct {
 		v         *volume
 		available int64
@@ -373,7 +416,7 @@ func (s *Store) chooseVolume(o CreateOptions) (*volume, error) {
 	var most, best int64
 	var errs []error
 	need := dataAndMetaFileSize(max(0, o.Expected))
-	for _, v := range s.volumes() {
+	for _, v := range vols {
 		if v.failureCause() != nil || v.lifecycle.Load() == volumeLoading || o.Type != 0 && v.storageType != o.Type {
 			continue
 		}

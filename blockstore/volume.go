@@ -23,7 +23,11 @@ import (
 //	capacity |--- used ---|--- reservedForWrites ---|--- available ---|--- reservation ---|
 type volume struct {
 	index       uint16
+	config      VolumeConfig
 	fs          vfs.FS
+	stalls      *vfs.StallDetector // watches fs; nil without a StallTimeout
+	redundant   redundantFS        // the file system below fs, if it has redundancy
+	usage       vfs.UsageCache
 	dir         string
 	name        string // volume name in reports and messages
 	storageType dfs.StorageType
@@ -59,6 +63,8 @@ type volume struct {
 
 	deferred atomic.Pointer[deferredLoad] // nil once all replicas are loaded
 
+	watermarkSlot chan struct{} // a semaphore, held while the watermark is written
+
 	probeMu sync.Mutex // serializes disk health probes
 
 	mu        sync.Mutex
@@ -67,6 +73,8 @@ type volume struct {
 	digest    replicadigest.Digest // the volume's entries of shard.final that are not corrupt
 	// outdatedMarkers lists the blocks whose corruption markers could not be created or removed.
 	outdatedMarkers []dfs.BlockID
+	// stalledBlocks holds the blocks whose replicas were dropped because the volume stalled.
+	stalledBlocks map[dfs.BlockID]struct{}
 }
 
 // finalizedDir is the state of one subdirectory of finalized/.
@@ -326,7 +334,7 @@ func (v *volume) failureCause() error {
 // file. After an I/O error, this shows whether the whole disk is dead or only one sector is bad.
 // Only a dead disk should make the volume fail, not a shortage of space or file descriptors.
 func (v *volume) probeDiskHealth() error {
-	if err := v.writeProbeFile(); !isOutOfResources(err) {
+	if err := v.runUnlessStalled(v.writeProbeFile); !isOutOfResources(err) {
 		return err
 	}
 	return nil
@@ -376,16 +384,17 @@ func (v *volume) diskUsage() (vfs.Usage, error) {
 	return u, err
 }
 
-// state returns the volume's state. If the disk usage cannot be read, Err holds that error.
+// state returns the volume's state. If the disk usage cannot be read, Err holds that error. It does
+// not wait for a blocked disk.
 func (v *volume) state() VolumeState {
 	st := VolumeState{Dir: v.name, Storage: v.storage, Type: v.storageType, Err: v.failureCause(),
 		Replicas: int(v.replicas.Load()), Quarantined: int(v.quarantined.Load())}
-	if st.Err != nil {
-		return st
+	var u vfs.Usage
+	if st.Err == nil {
+		u, st.Err = v.usage.Get(v.diskUsage)
 	}
-	u, err := v.diskUsage()
-	if err != nil {
-		st.Err = err
+	if st.Err != nil {
+		st.Stalled = v.hasStalled()
 		return st
 	}
 	st.Used = v.used.Load()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/vfs"
 )
 
 // errVolumeRemoved is the failure cause of a volume removed by RemoveVolume.
@@ -28,13 +29,16 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 	if len(all) >= maxVolumes {
 		return fmt.Errorf("blockstore: more than %d volumes were added since startup", maxVolumes)
 	}
+	if s.isBlocked(c.Label()) {
+		return fmt.Errorf("blockstore: %s: %w, and has not responded since", c.Label(), vfs.ErrStalled)
+	}
 	old := s.findVolume(c.Label())
 	if old != nil {
 		cause := old.checkHealth()
 		if cause == nil {
 			return dfs.Errorf(dfs.AlreadyExists, "%s is in service", c.Label())
 		}
-		if err := s.removeVolume(old, cause); err != nil {
+		if err := s.closeVolume(old, cause, false); err != nil {
 			return err
 		}
 	}
@@ -46,15 +50,14 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 		s.vols.Store(&longer)
 		err = s.loadVolume(v)
 	}
-	if err == nil {
-		v.lifecycle.Store(volumeInService)
-		return nil
+	if err != nil {
+		return errors.Join(err, s.removeVolume(v, errVolumeRemoved))
 	}
+	v.lifecycle.Store(volumeInService)
 	if old != nil {
-		// Re-adding a failed volume did not work, so list the old entry again.
-		old.lifecycle.Store(volumeInService)
+		old.markRemoved()
 	}
-	return errors.Join(err, s.removeVolume(v, errVolumeRemoved))
+	return nil
 }
 
 // findVolume returns the named volume, even if failed, or nil if it is unknown or removed.
@@ -89,7 +92,7 @@ func (s *Store) openAddedVolume(v *volume) error {
 		return err
 	}
 	for _, other := range s.configuredVolumes() {
-		if !v.unformatted && other.storage == v.storage {
+		if !v.unformatted && other.storage == v.storage && other.name != v.name {
 			return volumeIdentityErrorf("%s and %s have the same storage id %s: one is a copy of the other", other.name, v.name, v.storage)
 		}
 	}
@@ -126,6 +129,20 @@ const removalCheckpointTimeout = 30 * time.Second
 
 // removeVolume takes a healthy or failed volume out of service. The caller must hold s.reconfigMu.
 func (s *Store) removeVolume(v *volume, cause error) error {
+	return s.closeVolume(v, cause, true)
+}
+
+// markRemoved ends the listing of a closed volume.
+func (v *volume) markRemoved() {
+	v.lifecycle.Store(volumeRemoved)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.stalledBlocks = nil
+}
+
+// closeVolume drops a volume's replicas and unlocks its directory. Unless unlist is set, the volume
+// remains listed as failed. The caller must hold s.reconfigMu.
+func (s *Store) closeVolume(v *volume, cause error, unlist bool) error {
 	lock := v.lock
 	v.lock = nil
 	walClosed := make(chan struct{})
@@ -139,12 +156,14 @@ func (s *Store) removeVolume(v *volume, cause error) error {
 	case <-time.After(removalCheckpointTimeout):
 		stalled = true
 	}
+	if unlist {
+		v.markRemoved()
+	}
 	v.mu.Lock()
 	if v.err == nil {
 		v.err = cause
 	}
 	v.mu.Unlock()
-	v.lifecycle.Store(volumeRemoved)
 	s.dropVolumeReplicas(v, cause)
 	if lock == nil {
 		return nil

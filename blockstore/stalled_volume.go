@@ -1,0 +1,107 @@
+package blockstore
+
+import (
+	"cmp"
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/vfs"
+)
+
+// A volume that stalls fails like any other, but can return without an operator. For its files,
+// the stall is like a crash of the process: the blocked operations may still complete, and no later
+// one starts. Once they have all returned, AddVolume loads the directory as a new volume.
+//
+// Reads and writes of replicas run on their callers' goroutines, which stay blocked. Work that
+// other volumes or the NameNode depend on uses runUnlessStalled or awaitReplica.
+
+// watchForStalls routes a new volume's I/O through a stall detector.
+func (s *Store) watchForStalls(v *volume) {
+	v.stalls = vfs.NewStallDetector(vfs.StallOptions{
+		Timeout:   v.config.StallTimeout,
+		OnStall:   func(err error) { s.failVolume(v, err) },
+		OnRecover: s.cfg.OnStallEnded,
+	})
+	v.stalls.SetInterruptible(true) // until finishLoading, so that the other volumes can start
+	v.fs = v.stalls.Watch(v.fs)
+}
+
+// finishLoading ends the part of a volume's life in which a stall interrupts every operation.
+func (s *Store) finishLoading(v *volume) {
+	v.stalls.SetInterruptible(false)
+	if err := v.stalls.Err(); err != nil {
+		s.failVolume(v, err)
+		s.dropVolumeReplicas(v, err) // some may have been loaded since the failure
+	}
+}
+
+func (v *volume) hasStalled() bool { return v.stalls.Err() != nil }
+
+// runUnlessStalled returns the result of f, or an error as soon as the volume has stalled.
+func (v *volume) runUnlessStalled(f func() error) error {
+	_, err := vfs.Await(v.stalls, func() (struct{}, error) { return struct{}{}, f() })
+	return err
+}
+
+// awaitReplica returns the result of f, which locks a block's replica, or an error as soon as the
+// replica's volume has stalled. It never reports such a replica as not found, which would tell
+// block recovery that its bytes were never written.
+func (s *Store) awaitReplica(id dfs.BlockID, f func() (Replica, error)) (Replica, error) {
+	var stalls *vfs.StallDetector
+	sh := s.shardForBlock(id)
+	sh.mu.RLock()
+	if e, ok := sh.final[id]; ok {
+		stalls = s.volumes()[e.vol].stalls
+	} else if r := sh.active[id]; r != nil {
+		stalls = r.vol.stalls
+	}
+	sh.mu.RUnlock()
+	before := s.CheckNotStalled(id) // the volume may return while f runs
+	r, err := vfs.Await(stalls, f)
+	if dfs.Is(err, dfs.ReplicaNotFound) {
+		err = cmp.Or(before, s.CheckNotStalled(id), err)
+	}
+	return r, err
+}
+
+func (v *volume) addStalledBlock(id dfs.BlockID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.stalledBlocks == nil {
+		v.stalledBlocks = map[dfs.BlockID]struct{}{}
+	}
+	v.stalledBlocks[id] = struct{}{}
+}
+
+// CheckNotStalled returns an error if the block has a replica on a volume that is out of service
+// because it stalled.
+func (s *Store) CheckNotStalled(id dfs.BlockID) error {
+	for _, v := range s.volumes() {
+		v.mu.Lock()
+		_, found := v.stalledBlocks[id]
+		err := v.err
+		v.mu.Unlock()
+		if found && v.lifecycle.Load() != volumeRemoved {
+			return &dfs.Error{Kind: dfs.Other, Op: "access " + id.String(), Path: v.name, Err: err}
+		}
+	}
+	return nil
+}
+
+// isBlocked reports whether a late operation can still change the named volume's directory.
+func (s *Store) isBlocked(name string) bool {
+	return slices.ContainsFunc(s.volumes(), func(v *volume) bool {
+		return v.name == name && v.stalls.IsBlocked()
+	})
+}
+
+// ResponsiveStalledVolumes returns the volumes that have stalled and now respond again. AddVolume
+// returns them to service.
+func (s *Store) ResponsiveStalledVolumes() (list []VolumeConfig) {
+	for _, v := range s.configuredVolumes() {
+		if v.hasStalled() && !s.isBlocked(v.name) {
+			list = append(list, v.config)
+		}
+	}
+	return list
+}

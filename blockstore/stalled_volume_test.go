@@ -1,0 +1,121 @@
+package blockstore
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/blockstore/array"
+	"redoubt/dfs"
+	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
+)
+
+func stallTestConfig(f vfs.FS) Config {
+	c := testConfig(f, "/d1", "/d2")
+	for i := range c.Volumes {
+		c.Volumes[i].StallTimeout = vfs.DefaultStallTimeout
+	}
+	return c
+}
+
+// stallDir blocks all operations in a directory until resume is called.
+func stallDir(faults *faultfs.FS, dir string) (resume func()) {
+	gate := make(chan struct{})
+	faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+		if faultfs.MatchOpsUnderDir(dir)(op) {
+			return faultfs.Fault{Stall: gate}
+		}
+		return faultfs.Fault{}
+	})
+	return func() {
+		close(gate)
+		synctest.Wait()
+	}
+}
+
+func TestStalledVolumeIsBypassedAndReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		c := stallTestConfig(faults)
+		c.FailedVolumesTolerated = 0
+		s := openTestStore(t, c)
+		stalled, data := s.Volumes()[0].Storage, patternBytes(3000)
+		w, err := s.Create(CreateOptions{Block: testBlock(1, 1), Storage: stalled})
+		require.NoError(t, err)
+		require.NoError(t, writePackets(w, data, 0, 2048))
+		require.NoError(t, w.Sync())
+
+		resume := stallDir(faults, "/d1")
+		require.NoError(t, s.SetWatermark(Watermark{Epoch: 7}))
+		time.Sleep(vfs.DefaultStallTimeout / 4)
+		require.NoError(t, s.Volumes()[0].Err, "neither call has waited for the timeout")
+		require.NotEqual(t, stalled, writeReplica(t, s, 2, 1, data).Storage)
+
+		_, err = s.InitRecovery(testBlock(1, 1), 2)
+		require.NoError(t, err, "it needs no I/O")
+		_, err = s.UpdateReplica(dfs.Block{ID: 1, GenStamp: 1, Length: 3000}, 2, 3000)
+		require.ErrorIs(t, err, vfs.ErrStalled)
+		synctest.Wait()
+		require.True(t, s.Volumes()[0].Stalled)
+		require.NoError(t, s.CheckUsable())
+		_, err = s.InitRecovery(testBlock(1, 1), 3)
+		require.ErrorIs(t, err, vfs.ErrStalled, "the replica must not count as absent")
+		_, err = s.InitRecovery(testBlock(9, 1), 3)
+		require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err))
+		require.Empty(t, s.ResponsiveStalledVolumes())
+		require.ErrorIs(t, s.AddVolume(c.Volumes[0]), vfs.ErrStalled, "a late write could still arrive")
+
+		resume()
+		require.Equal(t, c.Volumes[:1], s.ResponsiveStalledVolumes())
+		require.NoError(t, s.AddVolume(c.Volumes[0]))
+		r, err := s.InitRecovery(testBlock(1, 1), 3)
+		require.NoError(t, err)
+		r, err = s.UpdateReplica(r.Block, 3, 3000)
+		require.NoError(t, err)
+		got, err := readRange(s, r.Block, 0, 3000)
+		require.NoError(t, err)
+		require.Equal(t, data, got)
+	})
+}
+
+func TestStoreOpensWithoutStalledVolume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		c := stallTestConfig(faults)
+		require.NoError(t, openTestStore(t, c).Close())
+		resume := stallDir(faults, "/d1")
+		s := openTestStore(t, c)
+		require.True(t, s.Volumes()[0].Stalled)
+		resume()
+		require.NoError(t, s.AddVolume(c.Volumes[0]))
+	})
+}
+
+// countingArray counts the verifications of an array's files.
+type countingArray struct {
+	*array.Array
+	verified int
+}
+
+func (a *countingArray) VerifyFile(ctx context.Context, name string, wait func(context.Context, int) error) error {
+	a.verified++
+	return a.Array.VerifyFile(ctx, name, wait)
+}
+
+func TestScrubVerifiesTheParityOfAWatchedArray(t *testing.T) {
+	inner, err := array.Open(threeDiskRAID5Config(vfs.NewMem()))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, inner.Close()) })
+	a := &countingArray{Array: inner}
+	c := testConfig(a, "/")
+	c.Volumes[0].StallTimeout = time.Hour
+	s := openTestStore(t, c)
+	writeReplica(t, s, 1, 1, patternBytes(100))
+	_, err = s.Scrub(t.Context(), nil)
+	require.NoError(t, err)
+	require.Equal(t, 2, a.verified)
+}
