@@ -76,6 +76,7 @@ type NameNode struct {
 	// diskSpace deletes inotify event files and rollback history when the edit log needs their disk
 	// space.
 	diskSpace      *journal.SpaceReclaimer
+	stalls         *journal.StallWatcher  // bypasses stalled name directories
 	listedEntries  atomic.Int64           // total number of directory entries returned by listings
 	rollbackTarget atomic.Pointer[string] // restore point being rolled back to, or nil
 	wantsRollback  atomic.Bool            // Config.RollBackUpgrade, until a NameNode is active

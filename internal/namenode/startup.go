@@ -26,6 +26,7 @@ import (
 	"redoubt/internal/namenode/zones"
 	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/kms"
+	"redoubt/vfs"
 )
 
 // Start loads the namespace from the name directories and starts the NameNode, which runs until
@@ -35,8 +36,10 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 		return nil, err
 	}
 	cfg = cfg.WithDefaults()
+	stalls := journal.NewStallWatcher(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
+	cfg.FS = stalls.FS()
 	now := time.Now()
-	n := &NameNode{cfg: cfg, log: cfg.Log, started: now, groups: usergroups.NewGroupCache(cfg.Groups, cfg.GroupsTTL), safeMode: safemode.New(cfg.SafeMode)}
+	n := &NameNode{cfg: cfg, stalls: stalls, log: cfg.Log, started: now, groups: usergroups.NewGroupCache(cfg.Groups, cfg.GroupsTTL), safeMode: safemode.New(cfg.SafeMode)}
 	n.requestPool.New = func() any { return new(request) }
 	n.recordPool.New = func() any { return new([]byte) }
 	n.dataNodeProcesses = newDataNodeProcessTracker(cfg.Blocks.Liveness.Heartbeat, cfg.Log)
@@ -140,7 +143,7 @@ func (n *NameNode) journalOptions() journal.Options {
 		FS: n.cfg.FS, Dirs: n.cfg.NameDirs, EditsDirs: n.cfg.Durable.EditsDirs, Machine: stateMachine{n}, Lock: &n.nsMu, Logger: n.log,
 		CheckpointTxns: n.cfg.Durable.CheckpointTxns, CheckpointInterval: n.cfg.Durable.CheckpointPeriod,
 		Retain: n.cfg.Durable.Retain, FillChunk: n.cfg.Durable.FillChunk, Progress: n.cfg.Durable.Startup.RecordLoadProgress, DigestEvery: n.cfg.Durable.DigestEvery,
-		SpaceReclaimer: n.diskSpace, LeaveGroup: n.cfg.Durable.LeaveGroup, OnFatal: n.onJournalFailure,
+		SpaceReclaimer: n.diskSpace, StallWatcher: n.stalls, LeaveGroup: n.cfg.Durable.LeaveGroup, OnFatal: n.onJournalFailure,
 	}
 }
 

@@ -435,9 +435,13 @@ func (s *store) copySegments(d, from *nameDir, end dfs.TxID) error {
 // since the last one. At most one trigger is queued behind a running checkpoint.
 func (s *store) triggerCheckpointIfDue(last dfs.TxID) {
 	if every := s.opt.CheckpointTxns; every > 0 && int64(last-dfs.TxID(s.checkpoints.lastImageTxID.Load())) >= every {
-		select {
-		case s.checkpoints.due <- struct{}{}:
-		default:
-		}
+		s.triggerCheckpoint()
+	}
+}
+
+func (s *store) triggerCheckpoint() {
+	select {
+	case s.checkpoints.due <- struct{}{}:
+	default:
 	}
 }

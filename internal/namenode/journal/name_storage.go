@@ -78,6 +78,9 @@ func (s *store) init(opt Options) {
 	idle := time.NewTimer(time.Hour)
 	idle.Stop()
 	s.log = logWriter{s: s, idleTimer: idle, hasSyncMarker: true, unused: make(chan struct{}, 1)}
+	if opt.StallWatcher != nil {
+		opt.StallWatcher.store.Store(s)
+	}
 }
 
 // recoverOrUnlockDirs runs startup recovery, and unlocks the name directories if it fails.

@@ -55,6 +55,9 @@ type Options struct {
 	// SpaceReclaimer, if not nil, deletes expendable files when a directory's disk fills up.
 	SpaceReclaimer *SpaceReclaimer
 
+	// StallWatcher, if not nil, bypasses stalled directories. FS must then be its file system.
+	StallWatcher *StallWatcher
+
 	Logger *slog.Logger // nil disables logging
 	// OnFatal is called once if the journal fails permanently. Close does not wait for it to
 	// return.

@@ -101,13 +101,14 @@ func (sr *statsRecorder) recordBatch(txns, bytes int, took time.Duration) {
 
 // recordRecovery initializes the counters from the result of recovery.
 func (sr *statsRecorder) recordRecovery(r *recovery, segmentStart dfs.TxID) {
+	file, err := r.fs.Stat(r.image.dir.cur + "/" + r.image.Name)
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
 	sr.stats.LastTx = r.last
 	sr.stats.Replayed = r.replayedTxns
 	sr.stats.Segment = segmentStart
 	sr.stats.Checkpoint = CheckpointStats{TxID: r.image.TxID, Bytes: r.image.Size}
-	if file, err := r.fs.Stat(r.image.dir.cur + "/" + r.image.Name); err == nil {
+	if err == nil {
 		sr.stats.Checkpoint.At = file.ModTime // if Stat fails, the checkpoint time stays unknown
 	}
 }

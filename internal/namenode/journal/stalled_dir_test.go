@@ -1,0 +1,75 @@
+package journal
+
+import (
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/vfs"
+	"redoubt/vfs/faultfs"
+)
+
+// openWatchedJournal returns a journal, and a function that blocks all operations in some of its
+// directories until the given channel is closed.
+func openWatchedJournal(t *testing.T, mem *vfs.Mem, dirs ...string) (*Journal, func(chan struct{}, ...string)) {
+	faults := faultfs.New(mem)
+	opt := testOptions(nil, newListMachine(), dirs...)
+	opt.StallWatcher = NewStallWatcher(faults, opt.Dirs, opt.EditsDirs, vfs.DefaultStallTimeout, slog.New(slog.DiscardHandler))
+	opt.FS = opt.StallWatcher.FS()
+	return mustOpen(t, opt), func(gate chan struct{}, stalled ...string) {
+		faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if slices.ContainsFunc(stalled, func(dir string) bool { return faultfs.MatchOpsUnderDir(dir)(op) }) {
+				return faultfs.Fault{Stall: gate}
+			}
+			return faultfs.Fault{}
+		})
+	}
+}
+
+func TestStalledDirIsDroppedAndRestored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := newFormattedFS(t, "/a", "/b")
+		j, stall := openWatchedJournal(t, mem, "/a", "/b")
+		proposeNumberedRecords(t, j, 1, 3)
+		gate := make(chan struct{})
+		stall(gate, "/a")
+		proposeNumberedRecords(t, j, 4, 6)
+		require.Contains(t, j.Stats().Dirs[0].Err, "stalled")
+		_, err := j.Checkpoint(background)
+		require.NoError(t, err)
+
+		close(gate)
+		synctest.Wait()
+		require.True(t, j.Stats().Dirs[0].Alive)
+		proposeNumberedRecords(t, j, 7, 9)
+		require.NoError(t, j.Close())
+		m := newListMachine()
+		require.NoError(t, mustOpen(t, testOptions(mem, m, "/a")).Close())
+		require.Len(t, m.seen, 9)
+	})
+}
+
+func TestTimeoutNeverDropsTheLastDir(t *testing.T) {
+	for _, inTurn := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			j, stall := openWatchedJournal(t, newFormattedFS(t, "/a", "/b"), "/a", "/b")
+			gate := make(chan struct{})
+			if inTurn {
+				stall(gate, "/a")
+			} else {
+				stall(gate, "/a", "/b")
+			}
+			time.AfterFunc(time.Hour, func() { close(gate) })
+			proposeNumberedRecords(t, j, 1, 1)
+			stall(gate, "/a", "/b")
+			proposeNumberedRecords(t, j, 2, 2)
+			synctest.Wait()
+			require.Equal(t, []DirStats{{Dir: "/a", Alive: true}, {Dir: "/b", Alive: true}}, j.Stats().Dirs)
+			require.NoError(t, j.Close())
+		})
+	}
+}
