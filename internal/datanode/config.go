@@ -103,6 +103,7 @@ type Timeouts struct {
 	Visible   time.Duration // how long a read waits for bytes not yet written; default 3 s
 	Heartbeat time.Duration // heartbeat interval; by default, the NameNode sets it
 	Report    time.Duration // full block report interval; by default, the NameNode sets it
+	Disk      time.Duration // how long a disk's I/O may block without progress; default 20 s
 }
 
 // Limits holds a DataNode's resource limits. Zero selects the default.
@@ -133,6 +134,7 @@ func (c Config) WithDefaults() Config {
 	setDefaultIfZero(&c.Timeouts.KeepAlive, 4*time.Second)
 	setDefaultIfZero(&c.Timeouts.Dial, 20*time.Second)
 	setDefaultIfZero(&c.Timeouts.Visible, 3*time.Second)
+	setDefaultIfZero(&c.Timeouts.Disk, vfs.DefaultStallTimeout)
 	setDefaultIfZero(&c.Limits.Streams, 4096)
 	setDefaultIfZero(&c.Limits.BalanceBandwidth, 100<<20)
 	setDefaultIfZero(&c.Limits.BalanceMoves, 100)
@@ -215,7 +217,7 @@ func (c *Config) Validate() error {
 	}
 	t := c.Timeouts
 	for name, d := range map[string]time.Duration{"read": t.Read, "write": t.Write, "keep-alive": t.KeepAlive, "dial": t.Dial, "visible": t.Visible, "heartbeat": t.Heartbeat, "report": t.Report,
-		"striped read": c.Striped.ReadTimeout, "striped checksum": c.Striped.ChecksumTimeout} {
+		"disk": t.Disk, "striped read": c.Striped.ReadTimeout, "striped checksum": c.Striped.ChecksumTimeout} {
 		if d < 0 {
 			bad("%s timeout is negative: %v", name, d)
 		}
@@ -259,7 +261,8 @@ func (a ArrayConfig) Name() string {
 }
 
 func (a ArrayConfig) toRAIDArrayConfig(c *Config) array.Config {
-	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit, RebuildRate: a.RebuildRate}
+	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit, RebuildRate: a.RebuildRate,
+		StallTimeout: c.Timeouts.Disk}
 }
 
 // validateRAIDArrays returns the errors in the RAID-5 configurations, such as a directory used

@@ -62,6 +62,27 @@ func isReplicationRequest(q datatransfer.Request) bool {
 	return false
 }
 
+// blockOfRequest returns the block whose local replica q reads or writes, or 0.
+func blockOfRequest(q datatransfer.Request) dfs.BlockID {
+	switch q := q.(type) {
+	case *datatransfer.ReadRequest:
+		return q.Block.ID
+	case *datatransfer.WriteRequest:
+		return q.Block.ID
+	case *datatransfer.FDsRequest:
+		return q.Block.ID
+	case *datatransfer.ChecksumRequest:
+		return q.Block.ID
+	case *datatransfer.ReplaceRequest:
+		return q.Block.ID
+	case *datatransfer.CopyRequest:
+		return q.Block.ID
+	case *datatransfer.TransferRequest:
+		return q.Block.ID
+	}
+	return 0
+}
+
 // serveConn handles the operations of one connection until one of them closes it. Readers reuse
 // connections. A write closes its connection, and HDFS clients wait for that.
 func (dn *DataNode) serveConn(nc net.Conn, slot *netlimit.Slot) {
@@ -97,6 +118,7 @@ func (dn *DataNode) serveConn(nc net.Conn, slot *netlimit.Slot) {
 			dn.serveRequestShm(c)
 			return
 		}
+		dn.tasks.setBlock(nc, blockOfRequest(q))
 		start := time.Now()
 		keepAlive, err := dn.serveOp(c, q)
 		dn.recordOp(c, q.Op(), start, err)

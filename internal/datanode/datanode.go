@@ -59,6 +59,8 @@ type sharedState struct {
 	store   *blockstore.Store
 	cluster dfs.ClusterInfo
 
+	stallEnded chan struct{} // capacity 1; signals that a stalled volume responds again
+
 	volumeChangeMu sync.Mutex // held while volumes are added or removed
 
 	mu   sync.Mutex

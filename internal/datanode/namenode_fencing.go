@@ -22,14 +22,16 @@ import (
 type fence struct {
 	processID uint64 // random; distinguishes DataNodes that run on cloned volumes
 
-	// mu is held while a newer epoch is written to the volumes. Otherwise the DataNode could
-	// execute the new NameNode's command, lose power, and then accept the old NameNode.
+	// saveSlot is a semaphore, held while the volumes are written. It guards saved.
+	saveSlot chan struct{}
+	saved    blockstore.Watermark // the epoch and transaction ID stored on the volumes
+
 	mu sync.Mutex
 	// served is the newest NameNode epoch and transaction ID that this DataNode has seen. A new
-	// epoch is saved to the volumes immediately, but a new transaction ID up to 30 s later.
+	// transaction ID is saved to the volumes up to 30 s later. A new epoch is saved first, or the
+	// DataNode could execute the new NameNode's command, lose power, and then accept the old one.
 	served  blockstore.Watermark
-	saved   blockstore.Watermark // the epoch and transaction ID stored on the volumes
-	savedAt time.Time            // when the epoch and transaction ID were last saved
+	savedAt time.Time // when the last save began
 }
 
 // txIDSaveInterval is the minimum time between saves of the highest transaction ID. The ID only
@@ -81,25 +83,26 @@ func (s *session) newNameNodeFencedError(epoch uint64) error {
 // from NameNodes with a lower epoch.
 func (dn *DataNode) fenceOlderNameNodes(epoch uint64) error {
 	f := &dn.state.fence
-	f.mu.Lock()
-	if epoch <= f.served.Epoch {
-		f.mu.Unlock()
+	if epoch <= f.latestEpochAndTxID().Epoch {
 		return nil
 	}
-	next := f.served
-	next.Epoch = epoch
-	err := dn.state.store.SetWatermark(next)
-	if err == nil {
-		f.served = next
-		f.saved = next
-		f.savedAt = time.Now()
-		dn.state.deletions.recordNameNodeFailover()
-		dn.cfg.OnCommand(epoch, dfs.Command{})
+	f.saveSlot <- struct{}{}
+	defer func() { <-f.saveSlot }()
+	next := f.latestEpochAndTxID()
+	if epoch <= next.Epoch {
+		return nil
 	}
-	f.mu.Unlock()
-	if err != nil {
+	next.Epoch = epoch
+	if err := dn.state.store.SetWatermark(next); err != nil {
 		return fmt.Errorf("datanode: can't store the NameNode's start epoch: %w", err)
 	}
+	f.saved = next
+	f.mu.Lock()
+	f.served.Epoch = epoch
+	f.savedAt = time.Now()
+	dn.state.deletions.recordNameNodeFailover()
+	dn.cfg.OnCommand(epoch, dfs.Command{})
+	f.mu.Unlock()
 	for _, s := range dn.sessions {
 		s.triggerHeartbeatIfSuperseded(epoch)
 	}
@@ -128,30 +131,39 @@ func (dn *DataNode) recordHighestNameNodeTxID(epoch uint64, txid dfs.TxID) {
 		return
 	}
 	f.served.TxIDEpoch, f.served.TxID = epoch, txid
-	if now := time.Now(); now.Sub(f.savedAt) >= txIDSaveInterval {
-		dn.saveTxIDLocked(now)
-	}
-}
-
-// saveTxIDLocked writes the highest NameNode transaction ID to the volumes. Errors are only logged.
-func (dn *DataNode) saveTxIDLocked(now time.Time) {
-	f := &dn.state.fence
-	f.savedAt = now
-	if f.served == f.saved {
+	if time.Since(f.savedAt) < txIDSaveInterval {
 		return
 	}
-	if err := dn.state.store.SetWatermark(f.served); err != nil {
-		dn.cfg.Log.Warn("cannot store the NameNode's state", "err", err)
-		return
+	select {
+	case f.saveSlot <- struct{}{}: // save in the background: heartbeats must not wait for a disk
+		f.savedAt = time.Now()
+		if !dn.tasks.trySpawn(dn.saveTxIDAndReleaseSlot) {
+			<-f.saveSlot
+		}
+	default:
 	}
-	f.saved = f.served
 }
 
 // saveFencingState saves, at shutdown, the highest transaction ID that a NameNode has reported.
 func (dn *DataNode) saveFencingState() {
-	dn.state.fence.mu.Lock()
-	defer dn.state.fence.mu.Unlock()
-	dn.saveTxIDLocked(time.Now())
+	dn.state.fence.saveSlot <- struct{}{}
+	dn.saveTxIDAndReleaseSlot()
+}
+
+// saveTxIDAndReleaseSlot writes the highest NameNode transaction ID to the volumes. Errors are only
+// logged. The caller must have taken fence.saveSlot.
+func (dn *DataNode) saveTxIDAndReleaseSlot() {
+	f := &dn.state.fence
+	defer func() { <-f.saveSlot }()
+	served := f.latestEpochAndTxID()
+	if served == f.saved {
+		return
+	}
+	if err := dn.state.store.SetWatermark(served); err != nil {
+		dn.cfg.Log.Warn("cannot store the NameNode's state", "err", err)
+		return
+	}
+	f.saved = served
 }
 
 // recordNameNodeEpoch records the epoch and durable transaction ID from a heartbeat response. It

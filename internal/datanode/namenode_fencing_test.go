@@ -130,6 +130,8 @@ func TestRegistrationSavesEpochWithHighestTxID(t *testing.T) {
 	nn, s := newManualSession(t, n, 5)
 	requireSaved := func(want blockstore.Watermark) {
 		t.Helper()
+		n.state.fence.saveSlot <- struct{}{} // wait for a save in the background
+		<-n.state.fence.saveSlot
 		saved, err := n.state.store.Watermark()
 		require.NoError(t, err)
 		require.Equal(t, want, saved)

@@ -35,6 +35,8 @@ func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 		cfg.OnEvent = func(e array.Event) { dn.handleRAIDArrayEvent(name, e) }
 		// An array never overwrites in place, so each commit to a log would rewrite a stripe.
 		v := blockstore.VolumeConfig{Dir: "/", Type: a.Type, Name: name, NoWAL: true}
+		// The whole volume fails only after the array has had its chance to bypass one disk.
+		v.StallTimeout = cfg.StallTimeout + cfg.StallTimeout/4
 		arr, err := array.Open(cfg)
 		switch {
 		case errors.Is(err, array.ErrLost):

@@ -75,6 +75,7 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 		if i >= 0 && dn.state.store.IsVolumeHealthy(now[i].Label()) {
 			continue
 		}
+		v.StallTimeout = dn.cfg.Timeouts.Disk
 		if err := dn.addVolume(v); err != nil {
 			errs = append(errs, fmt.Errorf("FAILED TO ADD: %s: %w", v.Dir, err))
 		} else if i < 0 {
@@ -95,14 +96,18 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 	dn.state.mu.Lock()
 	dn.state.volumes = now
 	dn.state.mu.Unlock()
-	// The NameNodes learn of added volumes from a full block report, and of removed ones from a
-	// heartbeat.
+	dn.reportVolumeChange()
+	return errors.Join(errs...)
+}
+
+// reportVolumeChange tells the NameNodes of added volumes by a full block report, and of removed
+// ones by a heartbeat.
+func (dn *DataNode) reportVolumeChange() {
 	for _, s := range dn.sessions {
 		s.replaceIncrementalWithFullReport()
 		s.requestFullReport()
 		signalWithoutBlocking(s.heartbeatNow)
 	}
-	return errors.Join(errs...)
 }
 
 // FailedVolumeDirs returns the directories of the unusable volumes. SetVolumes retries them.
@@ -134,11 +139,11 @@ func (dn *DataNode) addVolume(v blockstore.VolumeConfig) error {
 		return err
 	}
 	f := &dn.state.fence
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if err := dn.state.store.SetWatermark(f.served); err != nil {
+	f.saveSlot <- struct{}{}
+	defer func() { <-f.saveSlot }()
+	if err := dn.state.store.SetWatermark(f.latestEpochAndTxID()); err != nil {
 		return err
 	}
-	dn.cfg.Log.Info("volume added", "dir", v.Dir)
+	dn.cfg.Log.Info("volume added", "dir", v.Label())
 	return nil
 }

@@ -42,6 +42,9 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 			rechecks:  map[dfs.BlockID]int{},
 			verifiers: make(chan struct{}, maxVerifiers),
 			suspects:  make(chan struct{}, maxSuspects),
+
+			stallEnded: make(chan struct{}, 1),
+			fence:      fence{saveSlot: make(chan struct{}, 1)},
 		},
 	}
 	dn.upgrade.restarting = make(chan struct{})
@@ -102,13 +105,18 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 	if err != nil {
 		return err
 	}
+	volumes := slices.Clone(dn.cfg.Volumes)
+	for i := range volumes {
+		volumes[i].StallTimeout = dn.cfg.Timeouts.Disk
+	}
 	store, err := blockstore.Open(blockstore.Config{
-		FS: dn.cfg.FS, Volumes: slices.Concat(dn.cfg.Volumes, arrays), Cluster: cluster, Reserved: dn.cfg.Reserved,
+		FS: dn.cfg.FS, Volumes: append(volumes, arrays...), Cluster: cluster, Reserved: dn.cfg.Reserved,
 		Reserve:                dn.cfg.Reserve,
 		FailedVolumesTolerated: dn.cfg.FailedVolumesTolerated,
 		LocalReaders:           dn.localReaders(),
 		OnCorrupt:              dn.onCorruptReplica, OnTruncated: dn.onReplicaTruncated, OnVolumeFailed: dn.onVolumeFailed,
-		OnWALError: func(err error) { dn.cfg.Log.Error("write-ahead log error", "err", err) },
+		OnStallEnded: func() { signalWithoutBlocking(dn.state.stallEnded) },
+		OnWALError:   func(err error) { dn.cfg.Log.Error("write-ahead log error", "err", err) },
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("datanode: open volumes: %w", err), dn.closeRAIDArrays())
@@ -142,6 +150,7 @@ func (dn *DataNode) startBackgroundTasks() {
 	}
 	dn.tasks.spawn(dn.retryFailedReplicaDeletions)
 	dn.tasks.spawn(dn.recheckUnusableReplicas)
+	dn.tasks.spawn(dn.restoreStalledVolumes)
 	// Recheck replicas marked corrupt: the error may have been transient or since been repaired.
 	dn.tasks.spawn(func() { dn.verifyReplicas(dn.state.store.CorruptReplicas()) })
 	dn.startVolumeScanners(dn.Volumes())

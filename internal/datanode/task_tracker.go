@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"redoubt/dfs"
 	"redoubt/internal/wire/netlimit"
 )
 
@@ -28,7 +29,8 @@ type taskTracker struct {
 // trackedConn is the state of an open connection.
 type trackedConn struct {
 	slot          *netlimit.Slot
-	isClientWrite bool // true while a client writes a block on this connection
+	isClientWrite bool        // true while a client writes a block on this connection
+	block         dfs.BlockID // the block of the latest operation, or 0
 }
 
 // spawn runs fn in a goroutine that Close waits for. Call it only from another such goroutine.
@@ -98,6 +100,26 @@ func (t *taskTracker) setClientWriting(nc net.Conn, isWriting bool) {
 	defer t.mu.Unlock()
 	if s := t.conns[nc]; s != nil {
 		s.isClientWrite = isWriting
+	}
+}
+
+// setBlock records which block the operation on nc reads or writes.
+func (t *taskTracker) setBlock(nc net.Conn, id dfs.BlockID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.conns[nc]; s != nil {
+		s.block = id
+	}
+}
+
+// closeConnsOfBlocks closes the connections whose latest operation was on a matching block.
+func (t *taskTracker) closeConnsOfBlocks(match func(dfs.BlockID) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for c, s := range t.conns {
+		if match(s.block) {
+			_ = c.Close() // closing makes the peer try another DataNode
+		}
 	}
 }
 

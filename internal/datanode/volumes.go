@@ -2,6 +2,7 @@ package datanode
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"redoubt/blockstore"
@@ -42,7 +43,7 @@ func storageReports(volumes []blockstore.VolumeState) (out []dfs.StorageReport) 
 // on every heartbeat, so that a removed disk is noticed even without I/O.
 //
 // When a volume recovers, it requests full block reports, because the NameNodes have dropped that
-// volume's replicas. When no volume is left, it stops the DataNode.
+// volume's replicas. When no volume is left, and none can return, it stops the DataNode.
 func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []string) {
 	recovered := false
 	volumes = dn.state.store.Volumes()
@@ -67,7 +68,8 @@ func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []s
 			s.requestFullReport()
 		}
 	}
-	if len(failed) == len(volumes) {
+	mayReturn := slices.ContainsFunc(volumes, func(v blockstore.VolumeState) bool { return v.Stalled })
+	if len(failed) == len(volumes) && !mayReturn {
 		dn.stopWithError(fmt.Errorf("datanode: no volume is left: %s: %w", volumes[0].Dir, volumes[0].Err))
 	}
 	return volumes, failed
@@ -85,8 +87,33 @@ func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
 	default:
 		return // still starting; openStore checks for failed volumes itself
 	}
+	if v.Stalled {
+		// The goroutines that serve these connections may be blocked, so they can't send an error.
+		dn.tasks.closeConnsOfBlocks(func(id dfs.BlockID) bool { return dn.state.store.CheckNotStalled(id) != nil })
+	}
 	if err := dn.state.store.CheckUsable(); err != nil {
 		dn.stopWithError(fmt.Errorf("datanode: %w", err))
+	}
+}
+
+// restoreStalledVolumes returns stalled volumes to service when they respond again, until the
+// DataNode stops.
+func (dn *DataNode) restoreStalledVolumes() {
+	for {
+		select {
+		case <-dn.ctx.Done():
+			return
+		case <-dn.state.stallEnded:
+		}
+		dn.state.volumeChangeMu.Lock()
+		for _, v := range dn.state.store.ResponsiveStalledVolumes() {
+			dn.cfg.Log.Info("stalled volume responds again", "dir", v.Label())
+			if err := dn.addVolume(v); err != nil {
+				dn.cfg.Log.Error("cannot return a stalled volume to service", "dir", v.Label(), "err", err)
+			}
+			dn.reportVolumeChange()
+		}
+		dn.state.volumeChangeMu.Unlock()
 	}
 }
 

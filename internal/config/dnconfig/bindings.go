@@ -102,6 +102,9 @@ var Bindings = site.Bindings{
 			return err
 		}),
 	},
+	"dfs.datanode.disk.check.timeout": {
+		site.Bind(func(c *datanode.Config) *time.Duration { return &c.Timeouts.Disk }),
+	},
 	"dfs.datanode.failed.volumes.tolerated": {
 		site.Bind(func(c *datanode.Config) *int { return &c.FailedVolumesTolerated }),
 	},
