@@ -87,6 +87,7 @@ func TestFailedReplicaDeletionIsReported(t *testing.T) {
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), []*testDataNode{n})
 	r, _ := n.state.store.Get(b.ID)
 	disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == faultfs.Remove && strings.Contains(op.Name, "blk_") }))
+	nn.waitUntilUpToDate(t, n)
 	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}, NewLength: -1})
 	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Storage: r.Storage, Block: b})
 }

@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -11,11 +12,16 @@ import (
 // executeCommand runs a command from the active NameNode in the background, unless Close has begun.
 // It must not delay the next heartbeat, or the NameNode would declare the DataNode dead. Commands
 // for another block pool are ignored.
-func (dn *DataNode) executeCommand(s *session, c dfs.Command) {
+func (dn *DataNode) executeCommand(s *session, epoch uint64, c dfs.Command) {
 	if c.PoolID != "" && c.PoolID != dn.state.cluster.PoolID {
 		dn.cfg.Log.Warn("command for another block pool", "pool", c.PoolID, "kind", c.Kind)
 		return
 	}
+	var refusal error
+	if c.Kind == dfs.CmdInvalidate {
+		c.Blocks, refusal = s.refuseOutdatedDeletions(c.Blocks)
+	}
+	dn.cfg.OnCommand(epoch, c)
 	dn.counters.Commands.Add(1)
 	finish := func(err error) { s.queueCommandResult(c.ID, err) }
 	switch c.Kind {
@@ -27,7 +33,7 @@ func (dn *DataNode) executeCommand(s *session, c dfs.Command) {
 		end := dn.state.deletions.beginCommand()
 		dn.tasks.trySpawn(func() {
 			defer end()
-			finish(dn.invalidateReplicas(c.Blocks))
+			finish(cmp.Or(dn.invalidateReplicas(c.Blocks), refusal))
 		})
 	case dfs.CmdVerify:
 		dn.tasks.trySpawn(func() {

@@ -49,7 +49,8 @@ type session struct {
 	reportStart    time.Time // when that report began
 	reportOutdated bool      // replaceIncrementalWithFullReport was called since then
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
-	events []dfs.ReplicaEvent
+	events  []dfs.ReplicaEvent
+	changes changeLog
 	// Command results that the NameNode has not yet acknowledged.
 	results           []dfs.CommandResult
 	badBlocks         []dfs.BadBlock
@@ -197,6 +198,11 @@ func (s *session) register(ctx context.Context) error {
 // sendHeartbeat sends a heartbeat, executes its commands, and returns the delay until the next.
 func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	volumes, failed := s.dn.checkVolumes()
+	if s.lastAckedHeartbeat == s.heartbeatsSent { // otherwise the NameNode may resend old commands
+		s.mu.Lock()
+		s.changes.forgetReportedChanges()
+		s.mu.Unlock()
+	}
 	s.heartbeatsSent++
 	begun := time.Now()
 	slow := s.dn.latency.slowPeersAndDisks(begun)
@@ -272,10 +278,7 @@ func (s *session) processCommands(commands []dfs.Command, fromActive bool) (rere
 			s.requestFullReport()
 			s.queueCommandResult(c.ID, nil)
 		case fromActive:
-			s.dn.state.fence.runUnlessFenced(epoch, func() {
-				s.dn.cfg.OnCommand(epoch, c)
-				s.dn.executeCommand(s, c)
-			})
+			s.dn.state.fence.runUnlessFenced(epoch, func() { s.dn.executeCommand(s, epoch, c) })
 		}
 	}
 	return reregister
@@ -326,6 +329,9 @@ func dropReportsOfNewReplicas(events []dfs.ReplicaEvent) []dfs.ReplicaEvent {
 
 func (s *session) queueIncrementalReport(e dfs.ReplicaEvent) {
 	s.mu.Lock()
+	if e.Kind == dfs.EventReceiving || e.Kind == dfs.EventReceived {
+		s.changes.addChange(e.Block.ID)
+	}
 	if len(s.events) >= maxQueuedEvents {
 		s.events, s.needFullReport = nil, true
 	} else {
@@ -440,9 +446,14 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 		s.events = nil // start a new slice, so that new reports don't overwrite those being sent
 	}
 	var results []dfs.CommandResult
+	reported := s.changes.reported // the last change that is reported if this call succeeds
 	// Send a command's result only after the block reports it caused.
 	if !full && len(s.events) == 0 {
 		results = s.results[:min(len(s.results), maxResultsPerReport)]
+		reported = s.changes.count
+		if len(events) == 0 {
+			s.changes.reported = reported // a full block report has replaced their events
+		}
 	}
 	s.badBlocks = nil
 	s.reporting = full || len(events) > 0
@@ -478,6 +489,7 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 		s.events = append(events[:len(events):len(events)], s.events...)
 	} else {
 		s.results = s.results[len(results):]
+		s.changes.reported = reported
 	}
 	s.badBlocks = append(bad, s.badBlocks...)
 	s.reporting = false

@@ -144,6 +144,7 @@ func TestNameNodeCommandsAreExecuted(t *testing.T) {
 	n := nodes[0]
 	uuid := n.ID().UUID
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
+	nn.waitUntilUpToDate(t, n)
 	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdInvalidate, PoolID: "BP-foreign", Blocks: []dfs.Block{b}})
 	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CommandKind(99)})
 	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdReport})
@@ -177,6 +178,7 @@ func TestCommandResultsAreRetriedUntilAcknowledged(t *testing.T) {
 		{dfs.Command{Kind: dfs.CmdScrubGroup, Block: b}, false},
 		{dfs.Command{Kind: 99}, true},
 	} {
+		nn.waitUntilUpToDate(t, nodes[0])
 		nn.updateStateAndWakeWaiters(func() {
 			nn.incrementalErr = dfs.Errorf(dfs.Retriable, "not now")
 			nn.failedIncrementals = 0
@@ -509,7 +511,7 @@ func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 	store := func() dfs.Block { return storeFinalizedReplica(t, n, newBlockWithUniqueID(), []byte{1}) }
 	intact, corrupt, marked, open, absent := store(), store(), store(), store(), newBlockWithUniqueID()
 	corruptReplica(t, n.fs, corrupt.ID, 0)
-	n.executeCommand(n.sessions[0], dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: marked})
+	n.executeCommand(n.sessions[0], 0, dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: marked})
 	w, err := n.state.store.Append(open, open.GenStamp+1, 1)
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
