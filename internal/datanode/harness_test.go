@@ -92,6 +92,7 @@ type fakeNameNode struct {
 	failedIncrementals int
 	onReport           func() // called while a full or incremental block report is in flight
 	lastRegistration   control.RegisterRequest
+	lastHeartbeat      control.HeartbeatRequest
 
 	epoch      uint64
 	txID       dfs.TxID
@@ -191,6 +192,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 		reply.Level = cmp.Or(nn.level, feature.Latest)
 		nn.heartbeats++
 		nn.settledEpoch = q.SettledEpoch
+		nn.lastHeartbeat = *q
 		if nn.registered[q.UUID] == 0 {
 			reply.Commands = []dfs.Command{{Kind: dfs.CmdRegister}}
 			return

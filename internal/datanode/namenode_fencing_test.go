@@ -148,6 +148,19 @@ func TestRegistrationSavesEpochWithHighestTxID(t *testing.T) {
 	}
 }
 
+func TestFirstHeartbeatToANewLeaderCarriesTheOldWatermark(t *testing.T) {
+	nn, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
+	require.NoError(t, s.register(t.Context()))
+	nn.updateStateAndWakeWaiters(func() { nn.txID = 100 })
+	s.sendHeartbeat(t.Context())
+	nn.updateStateAndWakeWaiters(func() { nn.epoch, nn.txID = 6, 200 })
+	s.sendHeartbeat(t.Context())
+	var got control.HeartbeatRequest
+	nn.updateStateAndWakeWaiters(func() { got = nn.lastHeartbeat })
+	require.EqualValues(t, 5, got.TxIDEpoch)
+	require.EqualValues(t, 100, got.TxID)
+}
+
 func TestNameNodeThatStepsDownIsNotObeyed(t *testing.T) {
 	for _, epoch := range []uint64{0, 5} {
 		n := startDataNodeWithStandby(t, newMemFS())

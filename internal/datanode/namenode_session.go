@@ -207,11 +207,12 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	begun := time.Now()
 	slow := s.dn.latency.slowPeersAndDisks(begun)
 	storages := storageReports(volumes)
+	served := s.dn.state.fence.latestEpochAndTxID()
 	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
 		UUID: s.dn.ID().UUID, Storages: storages, Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
 		Process: s.dn.state.fence.processID, SettledEpoch: s.epochIfOldCommandsDone(), Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.unhealthyRAIDArrays(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
-		Digests: s.encodeReplicaDigests(storages),
+		Digests: s.encodeReplicaDigests(storages), TxIDEpoch: served.TxIDEpoch, TxID: served.TxID,
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()

@@ -157,6 +157,9 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		return nil, err
 	}
 	n.unhealthyVolumes.recordHeartbeat(req)
+	if reply.Active {
+		n.fence.CheckHeartbeat(req, reply.Epoch)
+	}
 	if keys := n.blockTokens.Keys(time.Now()); keys != nil && keys.Current.ID != req.BlockKey {
 		reply.Keys = keys
 	}

@@ -99,7 +99,8 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 func (n *NameNode) initComponents(cfg *Config) (err error) {
 	n.blockTokens = newBlockTokenIssuer(cfg, n.started)
 	n.health = healthView{n}
-	n.fence = fencing.New(fencing.Options{Journal: n, Lock: n.nsMu.RLocker(), Tree: n.ns, Blocks: n.blocks, Safe: n.safeMode, Log: cfg.Log})
+	n.fence = fencing.New(fencing.Options{Journal: n, Lock: n.nsMu.RLocker(), Tree: n.ns, Blocks: n.blocks, Safe: n.safeMode, Log: cfg.Log,
+		IsRaftPeer: !n.IsStandalone()})
 	n.restorePoints = newRestorePointManager(n)
 	n.satisfier = &policySatisfier{n: n, gate: semaphore.NewWeighted(gateWeight)}
 	n.tokens = tokens.New(cfg.Attrs.Delegation, n)

@@ -43,6 +43,9 @@ type Options struct {
 	Blocks  *blockmanager.Manager
 	Safe    *safemode.Mode
 	Log     *slog.Logger
+	// IsRaftPeer makes lost transactions count after startup too. A peer learns of them only when it
+	// becomes the leader, which can be long after its start.
+	IsRaftPeer bool
 }
 
 // Fence tracks what a NameNode knows about diverged histories of its cluster.
@@ -61,6 +64,9 @@ type Fence struct {
 	reserved  idReservation
 	ownEpochs sync.Map    // set of the epoch numbers that this process has proposed
 	lostEdits atomic.Bool // a DataNode has seen a transaction that the edit log lacks
+	// inherited is where the previous leader's edits end. The namespace counts Raft's own entries
+	// after an election to that leader's epoch, so they would hide as many lost edits.
+	inherited atomic.Pointer[lastEdit]
 
 	mu sync.Mutex
 	// newerEpoch is the epoch of a NameNode that has taken over the DataNodes, or 0. Only an
@@ -72,9 +78,16 @@ type Fence struct {
 	// lacks.
 	lostTxByNode map[string]string
 	forkEpochs   []uint64 // epochs of the transactions that are missing from the edit log
+	forcedEpochs []uint64 // the forkEpochs that a forced exit from safe mode has accepted
 	// warnedReplicas is the number of replicas with never-issued IDs when the last warning about
 	// them was logged.
 	warnedReplicas int64
+}
+
+// lastEdit is the last transaction of an epoch.
+type lastEdit struct {
+	epoch uint64
+	txid  dfs.TxID
 }
 
 // New returns a Fence for a NameNode.
@@ -96,8 +109,11 @@ const (
 // generation stamps. A NameNode must call it on becoming active, before it issues any.
 func (f *Fence) BeginEpoch(ctx context.Context, epoch uint64) error {
 	f.Lock.Lock()
-	c, now := f.Tree.Counts(), f.Tree.CurrentEpoch().Number
+	c, now, last := f.Tree.Counts(), f.Tree.CurrentEpoch().Number, f.Tree.LastAppliedTxID()
 	f.Lock.Unlock()
+	if f.IsRaftPeer && !f.IsOwnEpoch(now) {
+		f.inherited.Store(&lastEdit{epoch: now, txid: last})
+	}
 	if epoch <= now {
 		epoch = journal.NextEpoch(now)
 	}
@@ -133,8 +149,20 @@ func (f *Fence) CheckRegistration(req *control.RegisterRequest) error {
 		return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one has %s",
 			req.Node.UUID, dfs.FormatEpoch(req.ServedEpoch), dfs.FormatEpoch(mine))
 	}
-	f.detectLostTransaction(req)
+	f.detectLostTransaction(req.Node.UUID, req.Node.AddrAndUUID(), req.TxIDEpoch, req.TxID)
 	return nil
+}
+
+// CheckHeartbeat is like CheckRegistration for the leader of a Raft group, with which DataNodes do
+// not register again. A peer whose disk has gone back to an older state can elect a leader that
+// lacks committed edits, and Raft cannot notice that.
+//
+// epoch is this leader's own. A transaction of that epoch or a later one proves nothing, because a
+// successor may have committed it.
+func (f *Fence) CheckHeartbeat(req *control.HeartbeatRequest, epoch uint64) {
+	if f.IsRaftPeer && req.TxIDEpoch < epoch {
+		f.detectLostTransaction(req.UUID, req.UUID, req.TxIDEpoch, req.TxID)
+	}
 }
 
 // markSupersededByNewerNameNode records that DataNodes obey a newer NameNode and enters safe mode.
@@ -152,29 +180,36 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownE
 
 // detectLostTransaction records a DataNode that has seen a transaction which this edit log does not
 // have.
-func (f *Fence) detectLostTransaction(req *control.RegisterRequest) {
-	if req.TxID == 0 || slices.Contains(f.loadAcceptedDivergence().epochs, req.TxIDEpoch) {
+func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.TxID) {
+	if txid == 0 || slices.Contains(f.loadAcceptedDivergence().epochs, epoch) {
 		return
 	}
 	f.Lock.Lock()
-	end, known := f.Tree.LastTxIDOfEpoch(req.TxIDEpoch)
+	end, known := f.Tree.LastTxIDOfEpoch(epoch)
 	f.Lock.Unlock()
-	if known && (end == 0 || req.TxID <= end) {
+	if last := f.inherited.Load(); last != nil && last.epoch == epoch && end != 0 {
+		end = last.txid
+	}
+	if known && (end == 0 || txid <= end) {
 		return
 	}
-	reason := fmt.Sprintf("DataNode %s has recorded that transaction %d of start epoch %s is durable", req.Node.AddrAndUUID(), req.TxID, dfs.FormatEpoch(req.TxIDEpoch))
+	reason := fmt.Sprintf("DataNode %s has recorded that transaction %d of start epoch %s is durable", name, txid, dfs.FormatEpoch(epoch))
 	if known {
 		reason += fmt.Sprintf("; this edit log has that epoch only up to transaction %d", end)
 	} else {
 		reason += "; this edit log does not have that epoch"
 	}
 	f.mu.Lock()
+	if f.lostTxByNode[uuid] != "" && slices.Contains(f.forkEpochs, epoch) || slices.Contains(f.forcedEpochs, epoch) {
+		f.mu.Unlock()
+		return
+	}
 	if f.lostTxByNode == nil {
 		f.lostTxByNode = map[string]string{}
 	}
-	f.lostTxByNode[req.Node.UUID] = reason
+	f.lostTxByNode[uuid] = reason
 	f.lostEdits.Store(true)
-	f.forkEpochs = append(f.forkEpochs, req.TxIDEpoch)
+	f.forkEpochs = append(f.forkEpochs, epoch)
 	f.mu.Unlock()
 	if f.KeepSafeModeIfDiverged() {
 		f.Log.Warn("the end of the edit log is lost, or this is an older copy of the name directory: " + reason)
@@ -183,7 +218,8 @@ func (f *Fence) detectLostTransaction(req *control.RegisterRequest) {
 
 // KeepSafeModeIfDiverged keeps safe mode on while there is evidence that the DataNodes have seen
 // edits that this NameNode lacks. It reports whether it found a new reason to do so. Once startup
-// safe mode has ended, the only evidence that counts is a takeover by a newer NameNode.
+// safe mode has ended, the only evidence that counts is a takeover by a newer NameNode, and in a
+// Raft group a lost transaction.
 func (f *Fence) KeepSafeModeIfDiverged() bool {
 	replicas := f.countUnacceptedForeignReplicas()
 	f.mu.Lock()
@@ -199,6 +235,8 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 	switch {
 	case newer != 0:
 		why = fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s. Either that NameNode has taken over, or this one runs on an older copy of the directory.", who, dfs.FormatEpoch(newer))
+	case lost > 0 && f.IsRaftPeer:
+		why = fmt.Sprintf("The Raft group has lost committed edits, as when a NameNode runs on an older copy of its name directory: %s.", reason)
 	case !f.Safe.IsStartupSafeMode():
 		return false
 	case lost > 0:
@@ -207,7 +245,7 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 		why = fmt.Sprintf("DataNodes hold %d replicas with ids or generation stamps that this edit log has never assigned. Either the end of the edit log is lost, or this is an older copy of the name directory. The replicas are kept.", replicas)
 	}
 	fresh := f.Safe.RequireForceExit(why)
-	if fresh && why != "" && newer != 0 {
+	if fresh && why != "" && (newer != 0 || lost > 0 && f.IsRaftPeer) {
 		f.Blocks.SetRepairsPaused(true)
 	}
 	return fresh && why != ""
@@ -281,6 +319,7 @@ func (f *Fence) ForceTakeover(ctx context.Context) error {
 	f.newerEpoch = 0
 	f.reportedBy = ""
 	f.lostTxByNode = nil
+	f.forcedEpochs = append(f.forcedEpochs, f.forkEpochs...)
 	f.forkEpochs = nil
 	f.mu.Unlock()
 	return nil

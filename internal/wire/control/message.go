@@ -141,6 +141,10 @@ type HeartbeatRequest struct {
 	// Digests holds an encoded replicadigest.Digest for each of Storages. It is empty while the
 	// DataNode is behind with reports or deletions, and for Hadoop's and older DataNodes.
 	Digests []byte
+	// TxID is the highest transaction that a NameNode has reported as durable, and TxIDEpoch that
+	// NameNode's epoch, as in RegisterRequest.
+	TxIDEpoch uint64
+	TxID      dfs.TxID
 }
 
 // HeartbeatReply carries commands for the DataNode.
