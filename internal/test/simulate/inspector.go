@@ -180,6 +180,7 @@ func NewInspector(c *Cluster) *Inspector {
 	c.Observe(Observer{
 		BeforeDiskOp: in.checkFileRemoval,
 		AfterDiskOp:  in.recordDiskOp,
+		StallTimeout: in.recordStallTimeout,
 		Message:      in.observeMessage,
 		Command:      in.checkCommand,
 		Damage:       in.recordDamage,
@@ -305,6 +306,13 @@ func (in *Inspector) observeMessage(from, to string) {
 		in.checkNewReplicas(receiver)
 	} else if len(in.c.NameNodes) == 1 {
 		in.CheckDurableEdits() // in a Raft group, the responses of the peers are checked
+	}
+}
+
+// recordStallTimeout notes that a NameNode may continue without a name directory, as after an error.
+func (in *Inspector) recordStallTimeout(d *Disk) {
+	if in.c.isNameNode(d.Node) {
+		in.withLock(func() { in.nodeStateLocked(d.Node).faulty = true })
 	}
 }
 

@@ -1,7 +1,9 @@
 package simulate
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -191,6 +193,11 @@ func (in *Inspector) checkHeartbeat(
 		s, state := in.sessionLocked(call.Server, call.Caller), in.nodeStateLocked(call.Caller)
 		s.lastContact = time.Now()
 		in.commands.processes[req.Process] = true
+		for _, dir := range req.FailedVolumes { // the NameNode counts no replica there
+			maps.DeleteFunc(state.pendingDeletions, func(file string, _ uint64) bool {
+				return strings.HasPrefix(file, dir+"/")
+			})
+		}
 		for file, epoch := range state.pendingDeletions {
 			if epoch < req.SettledEpoch && !state.faulty {
 				in.addViolationLocked(checkEpoch, "%v claims to be settled while it deletes %s",

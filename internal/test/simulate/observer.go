@@ -16,6 +16,9 @@ type Observer struct {
 	BeforeDiskOp func(d *Disk, op faultfs.Op)
 	// AfterDiskOp is called when the operation has been executed or has failed.
 	AfterDiskOp func(d *Disk, op faultfs.Op, err error)
+	// StallTimeout is called when a disk has blocked an operation for so long that the server may
+	// give up on it.
+	StallTimeout func(d *Disk)
 	// Message is called with two IP addresses before a host dials or sends a message.
 	Message func(from, to string)
 	// Command is called before a DataNode executes a command of the NameNode with the given epoch.

@@ -155,16 +155,26 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 			_ = backoff.Sleep(ctx, outcome.delay) // the caller notices if the process has died
 		}
 		if outcome.stall != nil {
+			timeout := time.AfterFunc(vfs.DefaultStallTimeout, func() { f.c.reportStallTimeout(d) })
 			select {
 			case <-outcome.stall:
 			case <-ctx.Done():
 			}
+			timeout.Stop()
 		}
 		if outcome.err != nil || outcome.divert != nil {
 			return outcome
 		}
 	}
 	return diskOutcome{}
+}
+
+func (c *Cluster) reportStallTimeout(d *Disk) {
+	for _, o := range c.currentObservers() {
+		if o.StallTimeout != nil {
+			o.StallTimeout(d)
+		}
+	}
 }
 
 // runPathOp calls execute on the disk that holds the path op.Name, unless a fault injects an error.
