@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -346,23 +347,7 @@ func (v *volume) writeProbeFile() error {
 	if _, err := v.fs.Stat(v.pool + "/rbw"); err != nil {
 		return err
 	}
-	name := path.Join(v.dir, ".probe")
-	if err := v.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	f, err := v.fs.Create(name)
-	if err == nil {
-		if _, err = f.WriteAt([]byte("probe"), 0); err == nil {
-			err = f.Sync()
-		}
-		if cerr := f.Close(); err == nil {
-			err = cerr
-		}
-	}
-	if rerr := v.fs.Remove(name); err == nil {
-		err = rerr
-	}
-	return err
+	return vfs.WriteProbeFile(v.fs, v.dir)
 }
 
 // availableSpace returns the number of bytes that can still be reserved for new replicas.
@@ -389,6 +374,7 @@ func (v *volume) diskUsage() (vfs.Usage, error) {
 func (v *volume) state() VolumeState {
 	st := VolumeState{Dir: v.name, Storage: v.storage, Type: v.storageType, Err: v.failureCause(),
 		Replicas: int(v.replicas.Load()), Quarantined: int(v.quarantined.Load())}
+	st.Err = cmp.Or(st.Err, v.stalls.Err()) // operations fail a moment before the volume does
 	var u vfs.Usage
 	if st.Err == nil {
 		u, st.Err = v.usage.Get(v.diskUsage)

@@ -3,9 +3,12 @@ package vfs
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -113,6 +116,44 @@ func (d *StallDetector) SetInterruptible(on bool) {
 // IsSuspect reports whether the disk has made no progress for a tenth of the timeout. Work that has
 // a choice should go elsewhere.
 func (d *StallDetector) IsSuspect() bool { return d != nil && d.suspect.Load() }
+
+// Responds reports whether the disk completes a small synced write in dir within a tenth of the
+// timeout. f must be watched by d. Before giving up on one disk, an owner should ask the others:
+// they may seem healthy only because they are idle, while their common controller has stalled.
+func (d *StallDetector) Responds(f FS, dir string) bool {
+	if d.IsSuspect() {
+		return false
+	}
+	done := make(chan error, 1)
+	go func() { done <- WriteProbeFile(f, dir) }()
+	select {
+	case err := <-done:
+		return err == nil || errors.Is(err, syscall.ENOSPC)
+	case <-time.After(slowTicks * d.opt.Timeout / ticksPerTimeout):
+		return false
+	}
+}
+
+// WriteProbeFile creates, writes, syncs and removes a hidden file in dir.
+func WriteProbeFile(f FS, dir string) error {
+	name := path.Join(dir, ".probe")
+	if err := f.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	file, err := f.Create(name)
+	if err == nil {
+		if _, err = file.WriteAt([]byte("probe"), 0); err == nil {
+			err = file.Sync()
+		}
+		if cerr := file.Close(); err == nil {
+			err = cerr
+		}
+	}
+	if rerr := f.Remove(name); err == nil {
+		err = rerr
+	}
+	return err
+}
 
 // Err returns an error that wraps ErrStalled if the disk has stalled since the last Reset.
 func (d *StallDetector) Err() error {

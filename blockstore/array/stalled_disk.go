@@ -33,9 +33,10 @@ func (a *Array) canContinueWithout(m *memberDisk) bool {
 	if disks[m.diskIndex] != m || !m.hasState(Active) {
 		return true
 	}
-	return !slices.ContainsFunc(disks, func(other *memberDisk) bool {
-		return other != m && (!other.hasState(Active) || other.stalls.IsSuspect())
-	})
+	isSilent := func(other *memberDisk) bool {
+		return other != m && (!other.hasState(Active) || !other.stalls.Responds(other.fs, other.dir))
+	}
+	return !slices.ContainsFunc(disks, isSilent) && a.countMembers(Active) == len(disks)
 }
 
 // rejoinStalledDisk rebuilds a stalled disk that responds again, unless a spare has replaced it.

@@ -98,6 +98,16 @@ func TestStalledDiskRejoinsWhenItResponds(t *testing.T) {
 	})
 }
 
+func TestIdleDisksAreProbedBeforeOneIsBlamed(t *testing.T) {
+	runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+		time.AfterFunc(time.Hour, f.stall("/m0", "/m1", "/m2"))
+		_, err := f.Usage("/") // asks one disk after the other
+		require.NoError(t, err)
+		require.EqualValues(t, 1, f.Status().Events)
+		time.Sleep(time.Second)
+	})
+}
+
 func TestTimeoutNeverLosesTheArray(t *testing.T) {
 	for name, stalled := range map[string][]string{"degraded": {"/m1"}, "together": {"/m0", "/m1", "/m2"}} {
 		t.Run(name, func(t *testing.T) {

@@ -197,6 +197,8 @@ func (s *session) register(ctx context.Context) error {
 
 // sendHeartbeat sends a heartbeat, executes its commands, and returns the delay until the next.
 func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
+	// A deletion is abandoned when its volume stalls, so look at the volumes afterwards.
+	settled := s.epochIfOldCommandsDone()
 	volumes, failed := s.dn.checkVolumes()
 	if s.lastAckedHeartbeat == s.heartbeatsSent { // otherwise the NameNode may resend old commands
 		s.mu.Lock()
@@ -210,7 +212,7 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	served := s.dn.state.fence.latestEpochAndTxID()
 	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
 		UUID: s.dn.ID().UUID, Storages: storages, Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
-		Process: s.dn.state.fence.processID, SettledEpoch: s.epochIfOldCommandsDone(), Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
+		Process: s.dn.state.fence.processID, SettledEpoch: settled, Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.unhealthyRAIDArrays(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
 		Digests: s.encodeReplicaDigests(storages), TxIDEpoch: served.TxIDEpoch, TxID: served.TxID,
 	})

@@ -92,7 +92,7 @@ func (w *StallWatcher) canContinueWithout(stalled *watchedDir) bool {
 	hasImages, hasLog := !stalled.role.holdsImages(), !stalled.role.holdsLog()
 	for _, d := range w.dirs {
 		failed := slices.ContainsFunc(status, func(s DirStats) bool { return s.Dir == d.path && !s.Alive })
-		if d != stalled && !failed && !d.stalls.IsSuspect() {
+		if d != stalled && !failed && d.stalls.Responds(w.fs, d.path) {
 			hasImages, hasLog = hasImages || d.role.holdsImages(), hasLog || d.role.holdsLog()
 		}
 	}
