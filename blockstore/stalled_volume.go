@@ -19,11 +19,27 @@ import (
 func (s *Store) watchForStalls(v *volume) {
 	v.stalls = vfs.NewStallDetector(vfs.StallOptions{
 		Timeout:   v.config.StallTimeout,
+		CanBypass: s.canBypassStalledVolumes,
 		OnStall:   func(err error) { s.failVolume(v, err) },
 		OnRecover: s.cfg.OnStallEnded,
 	})
 	v.stalls.SetInterruptible(true) // until finishLoading, so that the other volumes can start
 	v.fs = v.stalls.Watch(v.fs)
+}
+
+// canBypassStalledVolumes reports whether the store can do without the volumes that are blocked. An
+// open store always can. Open waits for them instead if it would have to fail.
+func (s *Store) canBypassStalledVolumes() bool {
+	if s.opened.Load() {
+		return true
+	}
+	var errs []error
+	for _, v := range s.volumes() {
+		if v.failureCause() != nil || v.stalls.IsSuspect() {
+			errs = append(errs, vfs.ErrStalled)
+		}
+	}
+	return CheckFailedVolumes(errs, len(s.volumes()), s.cfg.FailedVolumesTolerated) == nil
 }
 
 // finishLoading ends the part of a volume's life in which a stall interrupts every operation.

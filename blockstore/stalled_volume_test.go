@@ -95,6 +95,17 @@ func TestStoreOpensWithoutStalledVolume(t *testing.T) {
 	})
 }
 
+func TestOpenWaitsForAVolumeThatItNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		c := stallTestConfig(faults)
+		c.FailedVolumesTolerated = 0
+		time.AfterFunc(time.Hour, stallDir(faults, "/d1"))
+		require.NoError(t, openTestStore(t, c).Volumes()[0].Err)
+		time.Sleep(time.Second)
+	})
+}
+
 // countingArray counts the verifications of an array's files.
 type countingArray struct {
 	*array.Array

@@ -33,6 +33,7 @@ type Store struct {
 	metaEpoch atomic.Uint32
 	// notifier runs Config's callbacks, such as OnCorrupt, on a separate goroutine.
 	notifier notifier
+	opened   atomic.Bool // Open has succeeded
 	closed   atomic.Bool
 	// walSegmentSize is 0 until EnableWAL is called.
 	walSegmentSize atomic.Int64
@@ -81,6 +82,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	s.opened.Store(true)
 	return s, nil
 }
 
