@@ -74,6 +74,7 @@ type StallDetector struct {
 	mu        sync.Mutex
 	now       int64 // the number of ticks so far
 	ticking   bool
+	wasNeeded bool                   // the last call of CanBypass returned false
 	running   [numOpKinds][]opCohort // oldest first
 	progress  [numOpKinds]int64      // the tick of the last progress
 	pending   int                    // the running operations, and a running OnStall
@@ -294,9 +295,11 @@ func (d *StallDetector) tick() {
 	giveUp := d.isOverdueLocked(ticksPerTimeout)
 	if giveUp && d.opt.CanBypass != nil {
 		d.mu.Unlock()
-		giveUp = d.opt.CanBypass()
+		canBypass := d.opt.CanBypass()
 		d.mu.Lock()
-		giveUp = giveUp && d.isOverdueLocked(ticksPerTimeout)
+		// Disks that have stalled together recover together, so give this one another tick.
+		giveUp = canBypass && !d.wasNeeded && d.isOverdueLocked(ticksPerTimeout)
+		d.wasNeeded = !canBypass
 	}
 	d.ticking = false
 	if !giveUp {

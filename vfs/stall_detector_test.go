@@ -154,6 +154,18 @@ func TestDiskThatCannotBeBypassedIsAwaited(t *testing.T) {
 	})
 }
 
+func TestDiskMayRecoverAMomentAfterTheOthers(t *testing.T) {
+	runStallTest(t, func(t *testing.T, f *stallFixture) {
+		const tick = stallTimeout / 20
+		f.isNeeded.Store(true)
+		time.AfterFunc(time.Hour-tick/2, func() { f.isNeeded.Store(false) })
+		time.AfterFunc(time.Hour+tick/2, f.blockNext(faultfs.Sync))
+		require.NoError(t, f.file.Sync())
+		require.Zero(t, f.stalls.Load())
+		time.Sleep(time.Second)
+	})
+}
+
 func TestInterruptedOperationsLeaveTheCallersBufferAlone(t *testing.T) {
 	for _, kind := range []faultfs.Kind{faultfs.Read, faultfs.Write} {
 		runStallTest(t, func(t *testing.T, f *stallFixture) {
