@@ -22,16 +22,36 @@ def is_deleted(path):
     return False
 
 
+def change(call, has_happened):
+    """Makes a call that changes the namespace. After a failover, this client repeats a call with
+    a new client ID, so no NameNode can recognize the retry, and the change may have happened."""
+    try:
+        if call() is not False:
+            return
+    except FileNotFoundError:
+        pass
+    if not has_happened():
+        sys.exit("a change was refused")
+    broken.append(call)
+
+
 def run_cycle(made, moved):
     data = random.randbytes(1000)
-    with client.create(made, WriteOptions(replication=2)) as f:
-        f.write(data)
-    client.rename(made, moved, False)
+    try:
+        with client.create(made, WriteOptions(replication=2)) as f:
+            f.write(data)
+    except FileExistsError as e:  # a repeated create
+        broken.append(e)
+        return
+    change(lambda: client.rename(made, moved, False), lambda: not is_deleted(moved))
     with client.read(moved) as f:
         if bytes(f.read()) != data:
             sys.exit(f"{moved}: wrong contents")
-    if not is_deleted(made) or not client.delete(moved, False) or not is_deleted(moved):
-        sys.exit(f"{moved}: there, or not there, against what was acknowledged")
+    if not is_deleted(made):
+        sys.exit(f"{made} exists after it was renamed")
+    change(lambda: client.delete(moved, False), lambda: is_deleted(moved))
+    if not is_deleted(moved):
+        sys.exit(f"{moved} exists after it was deleted")
 
 
 client.mkdirs("/native", 0o755, True)
