@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
@@ -64,9 +65,9 @@ func (r *blockGroupReader) readStripeBatch(want byteRange, readAheadEnd int64) (
 		b.to = b.cellEndOffset(b.from)
 		err = r.readStripesToleratingFailures(b, group, b.to)
 	}
-	delays := backoff.New(initialRefreshBackoff, maxRefreshBackoff)
+	delays, began := backoff.New(initialRefreshBackoff, maxRefreshBackoff), time.Now()
 	for round := 0; err == errTooFewBlocks; round++ {
-		if round > f.c.cfg.Read.Attempts {
+		if round > f.c.cfg.Read.Attempts && !f.c.shouldAwaitSilentNode(r.cause, began) {
 			err = r.tooManyMissingBlocksError(b)
 		} else if group, err = r.prepareReadRetry(round, b.from, &delays); err == nil {
 			err = r.readStripesToleratingFailures(b, group, b.to)
@@ -178,6 +179,9 @@ func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *
 	if r.group == nil || r.group.ID != group.ID {
 		r.close()
 		r.tried, r.cause = map[string]bool{}, nil
+		for _, uuid := range listLaggingNodes(group.Locs) {
+			r.tried[uuid] = true // until prepareReadRetry finds that the others do not suffice
+		}
 	}
 	r.group = group
 	var got [dfs.MaxBlocksInGroup]byteRange

@@ -25,6 +25,7 @@ type blockStream struct {
 	conn     *datatransfer.Conn
 	reader   *datatransfer.BlockReader
 	stop     func() bool // unregisters the context cancellation callback
+	watchdog *watchdog
 	timeout  time.Duration
 	deadline time.Time // current read deadline
 }
@@ -39,32 +40,36 @@ func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DatanodeID, 
 	}
 	addr := c.peers.dataTransferAddress(node)
 	for conn := c.peers.takeIdleConn(node); conn != nil; conn = c.peers.takeIdleConn(node) {
-		s, err := c.startBlockReadOnConn(ctx, conn, addr, q)
-		if err == nil || dfs.ErrorKind(err) != dfs.Other || errors.As(err, new(*dfs.Error)) {
+		s, err := c.startBlockReadOnConn(ctx, conn, node, addr, q)
+		if err == nil || isSilentNodeError(err) || dfs.ErrorKind(err) != dfs.Other || errors.As(err, new(*dfs.Error)) {
 			return s, err
 		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
-	conn, err := c.dialDatanode(ctx, node, q.Block.Token)
+	w := c.startWatchdog(ctx, 1, node)
+	conn, err := c.dialDatanode(w.ctx, node, q.Block.Token)
+	w.stop()
 	if err != nil {
-		return nil, err
+		return nil, w.explain(err)
 	}
-	return c.startBlockReadOnConn(ctx, conn, addr, q)
+	return c.startBlockReadOnConn(ctx, conn, node, addr, q)
 }
 
-func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Conn, addr string, q *datatransfer.ReadRequest) (*blockStream, error) {
+func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Conn, node *dfs.DatanodeID, addr string, q *datatransfer.ReadRequest) (*blockStream, error) {
 	s := &blockStream{peers: &c.peers, addr: addr, conn: conn, timeout: c.cfg.Read.Timeout}
-	s.stop = context.AfterFunc(ctx, func() { _ = conn.Close() })
+	s.watchdog = c.startWatchdog(ctx, 1, node)
+	s.stop = context.AfterFunc(s.watchdog.ctx, func() { _ = conn.Close() })
 	err := s.extendDeadline()
 	if err == nil {
 		s.reader, err = conn.StartRead(q)
 	}
 	if err != nil {
 		s.abort()
-		return nil, err
+		return nil, s.watchdog.explain(err)
 	}
+	s.watchdog.responses.Add(1)
 	return s, nil
 }
 
@@ -84,17 +89,23 @@ func (s *blockStream) nextPacket() ([]byte, error) {
 	if err := s.extendDeadline(); err != nil {
 		return nil, err
 	}
+	s.watchdog.requests.Add(1)
 	b, err := s.reader.Next()
+	s.watchdog.responses.Add(1)
 	if dfs.Is(err, dfs.Corrupt) {
 		// Report the checksum error so the DataNode verifies its replica; wait at most a second.
 		if s.conn.Net.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
 			_ = s.reader.ReportChecksumError()
 		}
 	}
+	if err != nil && err != io.EOF {
+		err = s.watchdog.explain(err)
+	}
 	return b, err
 }
 
 func (s *blockStream) finishAndCacheConn() {
+	defer s.watchdog.stop()
 	if !s.stop() || s.reader.Finish() != nil {
 		s.conn.CloseAndReleaseBuffer()
 		return
@@ -105,6 +116,7 @@ func (s *blockStream) finishAndCacheConn() {
 // abort ends the stream at any point and closes its connection.
 func (s *blockStream) abort() {
 	s.stop()
+	s.watchdog.stop()
 	s.conn.CloseAndReleaseBuffer()
 }
 
@@ -117,6 +129,34 @@ func (s *blockStream) drain() {
 		} else if err != nil {
 			s.abort()
 			return
+		}
+	}
+}
+
+// CopyReplica writes to w the verified bytes of b's first replica, from offset to b.Length. It does
+// not ask the NameNode and does not decrypt, so it can read a replica that belongs to no file, such
+// as one of dfs.UnprovenBlock.Longer.
+func (c *Client) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock, offset int64) error {
+	if len(b.Locs) == 0 {
+		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
+	}
+	s, err := c.openBlockReadStream(ctx, &b.Locs[0].Node.DatanodeID, &datatransfer.ReadRequest{
+		Block: blockRefWithToken(b), Client: c.holder, Offset: offset, Length: b.Length - offset,
+	})
+	if err != nil {
+		return err
+	}
+	defer s.abort()
+	for {
+		data, err := s.nextPacket()
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			_, err = w.Write(data)
+		}
+		if err != nil {
+			return err
 		}
 	}
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"redoubt/dfs"
@@ -50,6 +51,8 @@ type blockWriter struct {
 	reported   bool // the NameNode has been told that this block holds data
 	// lengthLogged is set once an fsync RPC has recorded the block's length in the edit log.
 	lengthLogged bool
+	// groupNodes has the DataNodes of the block group, if the block is an internal block.
+	groupNodes []dfs.ReplicaLoc
 }
 
 func (b *blockWriter) length() int64 {
@@ -59,9 +62,25 @@ func (b *blockWriter) length() int64 {
 	return b.pos
 }
 
+// startWatchdog watches the DataNodes of the pipeline. The only DataNode of a replicated block is
+// never given up early.
+func (b *blockWriter) startWatchdog() *watchdog {
+	nodes, needed := listNodeIDs(slices.Concat(b.nodes, b.groupNodes)...), len(b.nodes)
+	if len(nodes) == 1 {
+		needed = 0
+	}
+	return b.settings.c.startWatchdog(b.settings.ctx, needed, nodes...)
+}
+
 // openPipeline sets up the write pipeline. On failure, it returns the faulty DataNode's index.
 func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Stage) (badNodeIndex int, err error) {
-	ctx := b.settings.ctx
+	w := b.startWatchdog()
+	defer func() {
+		if badNodeIndex, err = w.blame(badNodeIndex, err); err != nil {
+			w.stop()
+		}
+	}()
+	ctx := w.ctx
 	conn, err := b.settings.c.dialDatanode(ctx, &b.nodes[0].Node.DatanodeID, b.ref.Token)
 	if err != nil {
 		return 0, fmt.Errorf("client: connect to DataNode: %w", err)
@@ -87,7 +106,8 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 		conn.CloseAndReleaseBuffer()
 		return 0, ctx.Err()
 	}
-	b.pipe = newPipeline(ctx, &b.settings.c.cfg, conn, len(b.nodes), b.acked)
+	w.responses.Add(1)
+	b.pipe = newPipeline(w, &b.settings.c.cfg, conn, len(b.nodes), b.acked)
 	return -1, nil
 }
 

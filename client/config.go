@@ -141,7 +141,8 @@ type ReplacePolicy uint8
 
 const (
 	// ReplaceDefault replaces a DataNode if the replication factor is at least three and either at
-	// most half of the replicas remain or the file was flushed or appended to.
+	// most half of the replicas remain or the file was flushed or appended to. It also replaces
+	// one that leaves a single replica, but continues if there is no replacement.
 	ReplaceDefault ReplacePolicy = iota
 	ReplaceAlways
 	ReplaceNever

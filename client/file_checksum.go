@@ -64,32 +64,71 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 }
 
 // fetchBlockChecksum returns a block's checksum from the first DataNode that provides it. For an
-// erasure-coded block group, that one DataNode computes the checksum of the whole group.
+// erasure-coded block group, that one DataNode computes the checksum of the whole group, and
+// reconstructs the internal blocks that the request leaves out.
 func (c *Client) fetchBlockChecksum(ctx context.Context, path string, b *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatransfer.ChecksumKind) (*datatransfer.ChecksumResult, error) {
 	var last error
-	q := newBlockChecksumRequest(b, ec, kind)
-	for _, loc := range b.Locs {
-		conn, err := c.dialDatanode(ctx, &loc.Node.DatanodeID, b.Token)
-		if err != nil {
-			last = err
-			continue
+	if ec != nil {
+		for _, uuid := range listLaggingNodes(b.Locs) {
+			if rest := omitLocation(b, uuid); len(rest.Locs) >= ec.RequiredBlocks(b.Length) {
+				b = rest
+			}
 		}
-		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-		resp, err := conn.Call(q)
-		stop()
-		conn.CloseAndReleaseBuffer()
+	}
+	for i := 0; i < len(b.Locs); i++ {
+		nodes := listNodeIDs(b.Locs[i])
+		if ec != nil {
+			nodes = listNodeIDs(b.Locs...)
+		}
+		w := c.startWatchdog(ctx, len(nodes), nodes...)
+		result, err := c.requestChecksum(w.ctx, &b.Locs[i].Node.DatanodeID, b.Token, newBlockChecksumRequest(b, ec, kind))
+		w.stop()
 		if err == nil {
-			err = resp.Err()
+			return result, nil
 		}
-		if err == nil && resp.Checksum == nil {
-			err = fmt.Errorf("client: %s returned no checksum", c.peers.dataTransferAddress(&loc.Node.DatanodeID))
+		var silent int
+		if silent, last = w.blame(-1, err); ec != nil && silent >= 0 {
+			b, i = omitLocation(b, nodes[silent].UUID), -1
 		}
-		if err == nil {
-			return resp.Checksum, nil
-		}
-		last = err
 	}
 	return nil, &dfs.Error{Op: "checksum", Path: path, Kind: dfs.Unavailable, Msg: fmt.Sprintf("Fail to get block checksum for %s:%s", b.PoolID, b.Block), Err: last}
+}
+
+// omitLocation returns a copy of a block group without the internal blocks on one DataNode.
+func omitLocation(group *dfs.LocatedBlock, uuid string) *dfs.LocatedBlock {
+	rest := *group
+	rest.Locs, rest.Indices, rest.Tokens = nil, nil, nil
+	for i := range min(len(group.Indices), len(group.Locs)) {
+		if group.Locs[i].Node.UUID == uuid {
+			continue
+		}
+		rest.Locs, rest.Indices = append(rest.Locs, group.Locs[i]), append(rest.Indices, group.Indices[i])
+		if i < len(group.Tokens) {
+			rest.Tokens = append(rest.Tokens, group.Tokens[i])
+		}
+	}
+	return &rest
+}
+
+// requestChecksum sends a checksum request to one DataNode.
+func (c *Client) requestChecksum(ctx context.Context, node *dfs.DatanodeID, token *dfs.Token, q datatransfer.Request) (*datatransfer.ChecksumResult, error) {
+	conn, err := c.dialDatanode(ctx, node, token)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.CloseAndReleaseBuffer()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	resp, err := conn.Call(q)
+	if err == nil {
+		err = resp.Err()
+	}
+	if err != nil {
+		return nil, err
+	}
+	if resp.Checksum == nil {
+		return nil, fmt.Errorf("client: %s returned no checksum", c.peers.dataTransferAddress(node))
+	}
+	return resp.Checksum, nil
 }
 
 func newBlockChecksumRequest(b *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatransfer.ChecksumKind) datatransfer.Request {

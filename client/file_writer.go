@@ -400,7 +400,7 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 	w.latestBlock = b
 	// Add DataNodes for any missing replicas, if possible. The NameNode re-replicates only complete
 	// blocks, so a block that is often appended to would otherwise stay under-replicated.
-	for b.needsReplacementDatanode() && b.addReplacementDatanode() == nil {
+	for b.wantsReplacementDatanode() && b.addReplacementDatanode() == nil {
 	}
 	if err := b.rebuildPipelineAndResend(-1, nil, nil); err != nil {
 		b.abandon() // close the pipeline if the failed setup left one open

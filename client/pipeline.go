@@ -27,8 +27,9 @@ import (
 // At most WriteConfig.Window packets are outstanding (5 MB with 64 KiB packets), which bounds what
 // recovery must resend.
 type pipeline struct {
-	conn  *datatransfer.Conn
-	nodes int
+	conn     *datatransfer.Conn
+	nodes    int
+	watchdog *watchdog
 
 	sendMu sync.Mutex // serializes packet writes
 	sent   time.Time  // when the last packet was sent
@@ -49,9 +50,12 @@ type pipeline struct {
 	stop   func() bool
 }
 
-func newPipeline(ctx context.Context, cfg *Config, conn *datatransfer.Conn, numNodes int, ackedBytes int64) *pipeline {
-	p := &pipeline{conn: conn, nodes: numNodes, acked: ackedBytes, bad: -1, signal: make(chan struct{}, 1), done: make(chan struct{}), sent: time.Now()}
-	p.stop = context.AfterFunc(ctx, func() { p.markFailed(ctx.Err(), -1) })
+func newPipeline(w *watchdog, cfg *Config, conn *datatransfer.Conn, numNodes int, ackedBytes int64) *pipeline {
+	p := &pipeline{conn: conn, nodes: numNodes, watchdog: w, acked: ackedBytes, bad: -1, signal: make(chan struct{}, 1), done: make(chan struct{}), sent: time.Now()}
+	p.stop = context.AfterFunc(w.ctx, func() {
+		bad, err := w.blame(-1, w.ctx.Err())
+		p.markFailed(err, bad)
+	})
 	p.wg.Add(2)
 	go p.readAcks(cfg.Write.ackTimeout(numNodes))
 	go p.sendHeartbeats(cfg.Write.Heartbeat)
@@ -104,6 +108,7 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 			p.markFailed(fmt.Errorf("client: no acknowledgement from the DataNode: %w", err), -1)
 			return
 		}
+		p.watchdog.responses.Add(1)
 		last, err := p.handleAck(&ack)
 		if err != nil {
 			p.markFailed(err, ack.FirstFailedNode())
@@ -157,6 +162,7 @@ func (p *pipeline) sendHeartbeats(interval time.Duration) {
 		if time.Since(p.sent) >= interval/2 {
 			h := datatransfer.Header{Seqno: datatransfer.HeartbeatSeqno}
 			beat, _, _ := datatransfer.AppendPacket(nil, &h, 0)
+			p.watchdog.requests.Add(1)
 			if _, err := p.conn.Write(beat); err != nil {
 				p.markFailed(err, -1)
 			}
@@ -177,6 +183,7 @@ func (p *pipeline) sendPacket(pkt *packet) error {
 	if err != nil {
 		return err
 	}
+	p.watchdog.requests.Add(1)
 	p.sendMu.Lock()
 	_, err = p.conn.Write(pkt.frame)
 	p.sent = time.Now()
@@ -211,6 +218,7 @@ func (p *pipeline) waitUntilUnackedAtMost(n int) error {
 // oldest first. The caller then owns them.
 func (p *pipeline) close() []*packet {
 	p.stop()
+	p.watchdog.stop()
 	close(p.done)
 	_ = p.conn.Close() // only acknowledged data matters, so ignore close errors
 	p.wg.Wait()

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -208,7 +209,7 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Err: cause,
 			Msg: fmt.Sprintf("All datanodes [%s] are bad. Aborting...", strings.Join(names, ", "))}
 	}
-	if !b.needsReplacementDatanode() {
+	if !b.wantsReplacementDatanode() {
 		return nil
 	}
 	known := len(b.failed)
@@ -219,17 +220,32 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 		known = len(b.failed)
 		err = b.addReplacementDatanode()
 	}
-	if err != nil && b.settings.c.cfg.Write.BestEffort && b.settings.ctx.Err() == nil {
+	isOptional := b.settings.c.cfg.Write.BestEffort || !b.needsReplacementDatanode()
+	if isOptional && b.settings.ctx.Err() == nil {
 		return nil
 	}
 	return err
+}
+
+// wantsReplacementDatanode reports whether to try to add a DataNode to the pipeline. Unlike
+// Hadoop's client, it avoids going on with a single replica, because the block may stay open for
+// days and the NameNode repairs only complete blocks.
+func (b *blockWriter) wantsReplacementDatanode() bool {
+	hasLostRedundancy := len(b.nodes) == 1 && (b.settings.replication > 1 || len(b.failed) > 0)
+	return b.needsReplacementDatanode() ||
+		hasLostRedundancy && b.isPartlySent() && b.settings.c.cfg.Write.Replace != ReplaceNever
+}
+
+// isPartlySent reports whether some of the block has been sent, and more may follow.
+func (b *blockWriter) isPartlySent() bool {
+	return b.stage != datatransfer.StageClose && (b.acked > 0 || b.pos > 0)
 }
 
 // needsReplacementDatanode reports whether the ReplacePolicy requires adding a DataNode to the
 // pipeline. It returns false if none or all of the block's data has been sent; the NameNode then
 // restores the replication later.
 func (b *blockWriter) needsReplacementDatanode() bool {
-	if b.stage == datatransfer.StageClose || b.acked == 0 && b.pos == 0 {
+	if !b.isPartlySent() {
 		return false
 	}
 	switch b.settings.c.cfg.Write.Replace {
@@ -283,15 +299,18 @@ func (b *blockWriter) addReplacementDatanode() error {
 func (b *blockWriter) transferReplica(src, target *dfs.ReplicaLoc, copyToken *dfs.Token) error {
 	ref := b.ref
 	ref.Token = copyToken
-	conn, err := b.settings.c.dialDatanode(b.settings.ctx, &src.Node.DatanodeID, copyToken)
+	w := b.settings.c.startWatchdog(b.settings.ctx, 2, listNodeIDs(*src, *target)...)
+	defer w.stop()
+	conn, err := b.settings.c.dialDatanode(w.ctx, &src.Node.DatanodeID, copyToken)
 	if err != nil {
-		return err
+		return w.explain(err)
 	}
 	defer conn.CloseAndReleaseBuffer()
+	defer context.AfterFunc(w.ctx, func() { _ = conn.Close() })()
 	resp, err := conn.Call(&datatransfer.TransferRequest{Block: ref, Client: b.settings.c.holder,
 		Targets: []dfs.Target{{Node: target.Node.DatanodeID, Type: target.Type, Storage: target.Storage}}})
 	if err != nil {
-		return err
+		return w.explain(err)
 	}
 	return resp.Err()
 }

@@ -42,6 +42,7 @@ func (f *File) clearFailedDatanodes() {
 // failure.
 func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error) error {
 	var last error
+	began := time.Now()
 	delays := backoff.New(initialRefreshBackoff, maxRefreshBackoff)
 	for round := 0; ; round++ {
 		b, err := f.locateBlockAtOffset(f.ctx, off)
@@ -66,7 +67,7 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 				_ = f.c.ReportBadBlocks(f.ctx, b, locs[:1])
 			}
 		}
-		if round >= f.c.cfg.Read.Attempts {
+		if round >= f.c.cfg.Read.Attempts && !f.c.shouldAwaitSilentNode(last, began) {
 			return f.missingBlockError(b, last)
 		}
 		f.clearFailedDatanodes()
@@ -79,6 +80,12 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 			return err
 		}
 	}
+}
+
+// shouldAwaitSilentNode reports whether a read that began at the given time should go on retrying
+// after err. A watchdog must not make a read give up sooner than its timeouts would.
+func (c *Client) shouldAwaitSilentNode(err error, began time.Time) bool {
+	return isSilentNodeError(err) && time.Since(began) < time.Duration(c.cfg.Read.Attempts+1)*c.cfg.Read.Timeout
 }
 
 func (f *File) missingBlockError(b *dfs.LocatedBlock, lastErr error) error {

@@ -129,7 +129,7 @@ func (c *Client) openDomainSocketStream(
 	ctx context.Context, node *dfs.DatanodeID, q *datatransfer.ReadRequest,
 ) (s *blockStream) {
 	c.tryDomainSocket(ctx, node, q.Op(), func(conn *datatransfer.Conn, path string) (err error) {
-		s, err = c.startBlockReadOnConn(ctx, conn, path, q)
+		s, err = c.startBlockReadOnConn(ctx, conn, node, path, q)
 		if _, isResponse := errors.AsType[*dfs.Error](err); isResponse {
 			return nil // the socket works
 		}

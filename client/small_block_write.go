@@ -102,27 +102,32 @@ func (w *Writer) writeBufferedDataAsBlock() error {
 func (b *blockWriter) sendBlockInOneMessage(data []byte) (badNodeIndex int, err error) {
 	q := b.newWriteBlockRequest(b.ref.GenStamp, datatransfer.StageSetupCreate)
 	q.SmallBlock = true
+	w := b.startWatchdog()
+	defer func() {
+		w.stop()
+		badNodeIndex, err = w.blame(badNodeIndex, err)
+	}()
 	first := &b.nodes[0].Node.DatanodeID
 	peers := &b.settings.c.peers
 	for conn := peers.takeIdleConn(first); conn != nil; conn = peers.takeIdleConn(first) {
-		badNodeIndex, err = b.sendWholeBlockOnConn(conn, q, data)
+		badNodeIndex, err = b.sendWholeBlockOnConn(w.ctx, conn, q, data)
 		netErr := net.Error(nil)
-		if err == nil || b.settings.ctx.Err() != nil || badNodeIndex >= 0 || errors.As(err, &netErr) && netErr.Timeout() {
+		if err == nil || w.ctx.Err() != nil || badNodeIndex >= 0 || errors.As(err, &netErr) && netErr.Timeout() {
 			return badNodeIndex, err
 		}
 		// The cached connection might have been closed while idle, so retry on a new one. If the
 		// DataNode did store the block, the retry fails harmlessly.
 	}
-	conn, err := b.settings.c.dialDatanode(b.settings.ctx, first, b.ref.Token)
+	conn, err := b.settings.c.dialDatanode(w.ctx, first, b.ref.Token)
 	if err != nil {
 		return 0, fmt.Errorf("client: connect to DataNode: %w", err)
 	}
-	return b.sendWholeBlockOnConn(conn, q, data)
+	return b.sendWholeBlockOnConn(w.ctx, conn, q, data)
 }
 
 // sendWholeBlockOnConn sends a block as one message, and then caches or closes the connection.
-func (b *blockWriter) sendWholeBlockOnConn(conn *datatransfer.Conn, q *datatransfer.WriteRequest, data []byte) (badNodeIndex int, err error) {
-	ctx, reusable := b.settings.ctx, false
+func (b *blockWriter) sendWholeBlockOnConn(ctx context.Context, conn *datatransfer.Conn, q *datatransfer.WriteRequest, data []byte) (badNodeIndex int, err error) {
+	reusable := false
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // closing the connection aborts pending I/O
 	defer func() {
 		if stop() && reusable && conn.Net.SetDeadline(time.Time{}) == nil {

@@ -1,0 +1,153 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/dfs"
+)
+
+// The socket timeouts are long, because a busy DataNode may take a minute to respond. A DataNode
+// that is paused or drops packets is detected much sooner: if an operation makes no progress for
+// watchdogInterval, its DataNodes must respond to a trivial RPC within watchdogTimeout.
+const (
+	watchdogInterval = 3 * time.Second
+	watchdogTimeout  = 7 * time.Second
+)
+
+// silentNodeError is the error of an operation that a watchdog has canceled.
+type silentNodeError struct {
+	index int // in the watchdog's list
+	addr  string
+}
+
+func (e *silentNodeError) Error() string {
+	return fmt.Sprintf("client: DataNode %s does not respond", e.addr)
+}
+
+func isSilentNodeError(err error) bool { return errors.As(err, new(*silentNodeError)) }
+
+// watchdog cancels an operation that is waiting for a silent DataNode. It is safe for concurrent
+// use.
+type watchdog struct {
+	ctx    context.Context // the operation must use this context
+	cancel context.CancelCauseFunc
+	c      *Client
+	nodes  []*dfs.DatanodeID
+	needed int // the operation depends on the first needed nodes
+	// requests and responses count the waits that have begun and ended.
+	requests, responses atomic.Int64
+
+	mu    sync.Mutex
+	timer *time.Timer
+	seen  int64 // responses at the last check
+}
+
+// startWatchdog watches an operation that has just sent its first request, and depends on the first
+// needed nodes. If there are several nodes, one must respond before another is blamed, because
+// otherwise the fault is probably the client's. The caller must call stop.
+func (c *Client) startWatchdog(ctx context.Context, needed int, nodes ...*dfs.DatanodeID) *watchdog {
+	w := &watchdog{c: c, nodes: nodes, needed: needed}
+	w.ctx, w.cancel = context.WithCancelCause(ctx)
+	w.requests.Store(1)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = time.AfterFunc(watchdogInterval, w.checkProgress)
+	return w
+}
+
+// listNodeIDs returns the DataNodes of the locations.
+func listNodeIDs(locs ...dfs.ReplicaLoc) []*dfs.DatanodeID {
+	ids := make([]*dfs.DatanodeID, len(locs))
+	for i := range locs {
+		ids[i] = &locs[i].Node.DatanodeID
+	}
+	return ids
+}
+
+func (w *watchdog) stop() {
+	w.cancel(nil)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer.Stop()
+}
+
+// blame returns the index of the silent DataNode and its error if the watchdog has canceled the
+// operation, and otherwise its arguments.
+func (w *watchdog) blame(index int, err error) (int, error) {
+	if silent, ok := errors.AsType[*silentNodeError](context.Cause(w.ctx)); ok && err != nil {
+		return silent.index, silent
+	}
+	return index, err
+}
+
+// explain is like blame, for an operation with one DataNode.
+func (w *watchdog) explain(err error) error {
+	_, err = w.blame(0, err)
+	return err
+}
+
+func (w *watchdog) checkProgress() {
+	w.mu.Lock()
+	responses := w.responses.Load()
+	isStuck := responses == w.seen && responses < w.requests.Load()
+	w.seen = responses
+	w.mu.Unlock()
+	if isStuck && w.needed > 0 {
+		if i := w.findSilentNode(); i >= 0 && w.responses.Load() == responses {
+			w.cancel(&silentNodeError{i, w.c.peers.dataTransferAddress(w.nodes[i])})
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ctx.Err() == nil {
+		w.timer.Reset(watchdogInterval)
+	}
+}
+
+// findSilentNode probes the DataNodes, and returns the index of the one to blame, or -1. Any
+// response counts, even an error.
+func (w *watchdog) findSilentNode() int {
+	ctx, cancel := context.WithTimeout(w.ctx, watchdogTimeout)
+	defer cancel()
+	isSilent := make([]bool, len(w.nodes))
+	var probes sync.WaitGroup
+	for i, id := range w.nodes {
+		probes.Go(func() {
+			n := w.c.newNodeForID(*id, nil)
+			_, err := n.LocalInfo(ctx)
+			deadline, _ := ctx.Deadline()
+			isSilent[i] = err != nil && !time.Now().Before(deadline)
+		})
+	}
+	probes.Wait()
+	if len(w.nodes) > 1 && !slices.Contains(isSilent, false) {
+		return -1
+	}
+	return slices.Index(isSilent[:w.needed], true)
+}
+
+// maxHeartbeatLag is how far a DataNode's last heartbeat may lag behind those of the other
+// DataNodes of a block group before readers avoid it. By default, the NameNode calls it stale after
+// 30 s.
+const maxHeartbeatLag = 25 * time.Second
+
+// listLaggingNodes returns the UUIDs of the locations whose DataNodes have missed heartbeats. The
+// NameNode sorts the replicas of a block, but cannot rank the internal blocks of a block group.
+func listLaggingNodes(locs []dfs.ReplicaLoc) (uuids []string) {
+	var newest int64
+	for _, l := range locs {
+		newest = max(newest, l.Node.LastUpdate)
+	}
+	for _, l := range locs {
+		if newest-l.Node.LastUpdate > maxHeartbeatLag.Milliseconds() {
+			uuids = append(uuids, l.Node.UUID)
+		}
+	}
+	return uuids
+}
