@@ -17,6 +17,7 @@ import (
 var sameLayerImports = map[string][]string{
 	"namespace/inode":      {"namespace/op"},
 	"blockmanager":         {"planner", "raidgroup"}, // both are parts of the block manager
+	"blockrecovery":        {"dfs"},
 	"feature":              {"dfs"},
 	"health":               {"dfs"},
 	"raidgroup":            {"planner"},

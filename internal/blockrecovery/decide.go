@@ -1,0 +1,111 @@
+// Package blockrecovery decides the length of a replicated block whose writer has gone. The primary
+// DataNode applies the rule to the replicas' responses. The NameNode applies it to block reports,
+// to learn whether a recovery can succeed and what length readers may rely on.
+//
+// The edit log names the members of an open block's pipeline. A write is acknowledged only once all
+// of them have received it, and all replicas are prefixes of the same stream. A witness is a member
+// that cannot have lost anything since, so one witness has every acknowledged byte. The length of
+// any other replica was read from a disk after a crash, which may have lost writes or come back
+// with older contents. Without a witness, only the longest replica of all members is safe.
+package blockrecovery
+
+import "redoubt/dfs"
+
+// Member identifies a member of a write pipeline in the edit log.
+type Member struct {
+	Node    string // the DataNode's UUID
+	Storage string // the storage ID of the volume that the NameNode chose
+	Addr    string // the DataNode's data transfer address, for messages
+}
+
+// Evidence is what is known about the replicas of a block.
+type Evidence struct {
+	// Block has the generation stamp and length from the edit log. The length is a lower bound,
+	// unless Exact is set, as for a truncate or a committed block.
+	Block dfs.Block
+	Exact bool
+	// Replicas holds the replicas of the members that have responded. None may have an older
+	// generation stamp than Block.
+	Replicas []dfs.Replica
+
+	Empty  int // members that have responded without a replica
+	Absent int // members that have not responded, but may do so soon
+	Dead   int // members whose DataNode is dead, or whose volume has failed
+	// GiveUp is set if an operator has decided not to wait for any member.
+	GiveUp bool
+}
+
+// Verdict is the kind of a Decision.
+type Verdict uint8
+
+const (
+	// Wait means that a member that has not responded may have bytes that the others lack.
+	Wait Verdict = iota
+	// Recover means that the block gets Decision.Length. If that is 0, it is removed from its file.
+	Recover
+	// Lost means that no replica has the logged length, and that no member is left to wait for.
+	Lost
+)
+
+// Decision is the result of Decide.
+type Decision struct {
+	Verdict Verdict
+	Length  int64 // in bytes; set only for Recover
+	// Unproven is set if a member that has not responded may have acknowledged bytes beyond Length.
+	// Its replica must then be kept if it returns.
+	Unproven bool
+}
+
+// Decide chooses the length of a block. Unless the decision is Wait or unproven, the length covers
+// every acknowledged byte that still exists on a member.
+//
+// It chooses the shortest witness if there is one, because the bytes beyond it were never
+// acknowledged, and all witnesses can then keep their replicas. It never shortens a finalized
+// replica, except to an exact length.
+//
+//	acknowledged   |=========|
+//	replica A      |=========|====|   14 bytes
+//	replica B      |=========|==|     12 bytes    A and B are witnesses: 12
+//	replica C      |====|             old disk    none is: 14, once all have responded
+func Decide(e Evidence) Decision {
+	var longest, finalized, shortestRBW int64
+	witnessed := false
+	for _, r := range e.Replicas {
+		n := r.Block.Length
+		longest = max(longest, n)
+		witnessed = witnessed || IsWitness(r, e.Block)
+		switch {
+		case r.State == dfs.ReplicaFinalized:
+			finalized = max(finalized, n)
+		case r.State == dfs.ReplicaRBW && n > 0 && (shortestRBW == 0 || n < shortestRBW):
+			shortestRBW = n
+		}
+	}
+	length := longest
+	if shortestRBW > 0 {
+		length = max(shortestRBW, finalized, e.Block.Length)
+	}
+	silent := e.Absent+e.Dead > 0
+	switch {
+	case longest < e.Block.Length && silent && !e.GiveUp:
+		return Decision{Verdict: Wait}
+	case longest < e.Block.Length:
+		return Decision{Verdict: Lost, Unproven: silent}
+	case e.Exact:
+		return Decision{Verdict: Recover, Length: e.Block.Length}
+	case witnessed || !silent:
+		return Decision{Verdict: Recover, Length: length}
+	case e.GiveUp, e.Absent == 0 && len(e.Replicas)+e.Empty > 0:
+		return Decision{Verdict: Recover, Length: length, Unproven: true}
+	}
+	return Decision{Verdict: Wait}
+}
+
+// IsWitness reports whether replica r must have every acknowledged byte of the logged block b.
+//
+// A replica stays in state RBW only while its DataNode runs without an I/O error, or across a clean
+// shutdown. A finalized replica with a newer generation stamp proves nothing, because an unproven
+// recovery may have finalized it and then failed to commit.
+func IsWitness(r dfs.Replica, b dfs.Block) bool {
+	return r.State == dfs.ReplicaRBW || r.State == dfs.ReplicaFinalized && r.Block.GenStamp == b.GenStamp
+}

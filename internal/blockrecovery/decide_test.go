@@ -1,0 +1,48 @@
+package blockrecovery
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"redoubt/dfs"
+)
+
+func TestDecide(t *testing.T) {
+	type replicas = []dfs.Replica
+	replica := func(state dfs.ReplicaState) func(int64) dfs.Replica {
+		return func(n int64) dfs.Replica { return dfs.Replica{Block: dfs.Block{Length: n}, State: state} }
+	}
+	fin, rbw, rwr := replica(dfs.ReplicaFinalized), replica(dfs.ReplicaRBW), replica(dfs.ReplicaRWR)
+	recovered := fin(5)
+	recovered.Block.GenStamp++
+	logged := dfs.Block{Length: 15}
+	proven := func(n int64) Decision { return Decision{Verdict: Recover, Length: n} }
+	unproven := func(n int64) Decision { return Decision{Verdict: Recover, Length: n, Unproven: true} }
+	wait := Decision{Verdict: Wait}
+
+	for name, c := range map[string]struct {
+		evidence Evidence
+		want     Decision
+	}{
+		"the shortest witness":         {Evidence{Replicas: replicas{rbw(30), rbw(20)}}, proven(20)},
+		"a witness beats the others":   {Evidence{Replicas: replicas{rbw(10), rwr(20), rwr(5)}}, proven(10)},
+		"one witness suffices":         {Evidence{Replicas: replicas{rbw(10)}, Absent: 2}, proven(10)},
+		"an empty witness":             {Evidence{Replicas: replicas{rbw(0)}, Absent: 2}, proven(0)},
+		"the longest of all members":   {Evidence{Replicas: replicas{rwr(5), rwr(30)}, Empty: 1}, proven(30)},
+		"finalized is not shortened":   {Evidence{Replicas: replicas{rbw(20), fin(25)}}, proven(25)},
+		"finalized before an append":   {Evidence{Replicas: replicas{rbw(30), fin(25)}}, proven(30)},
+		"the same after a restart":     {Evidence{Replicas: replicas{rwr(30), fin(25)}}, proven(30)},
+		"no witness, one absent":       {Evidence{Replicas: replicas{rwr(5), rwr(5)}, Absent: 1}, wait},
+		"no witness, one dead":         {Evidence{Replicas: replicas{rwr(5), rwr(7)}, Dead: 1}, unproven(7)},
+		"no witness, given up":         {Evidence{Replicas: replicas{rwr(5)}, Absent: 1, GiveUp: true}, unproven(5)},
+		"an earlier recovery's result": {Evidence{Replicas: replicas{recovered}, Absent: 1}, wait},
+		"all dead":                     {Evidence{Dead: 3}, wait},
+		"all given up":                 {Evidence{Dead: 3, GiveUp: true}, unproven(0)},
+		"too short, one dead":          {Evidence{Block: logged, Replicas: replicas{rwr(5)}, Dead: 1}, wait},
+		"all too short":                {Evidence{Block: logged, Replicas: replicas{rwr(5)}}, Decision{Verdict: Lost}},
+		"a truncate needs no witness":  {Evidence{Block: logged, Exact: true, Replicas: replicas{rwr(20)}, Absent: 2}, proven(15)},
+	} {
+		assert.Equal(t, c.want, Decide(c.evidence), name)
+	}
+}
