@@ -52,6 +52,11 @@ func (s *Store) loadVolumes() error {
 		wg.Go(func() { errs[i] = s.handleStartupError(v, s.loadVolume(v)) })
 	}
 	wg.Wait()
+	for _, v := range s.volumes() { // only now, so that duplicates are compared in the same state
+		if v.failureCause() == nil {
+			s.restoreStoppedReplicas(v)
+		}
+	}
 	return errors.Join(errs...)
 }
 

@@ -344,7 +344,7 @@ func (r *Reader) classifyReadError(err error) error {
 	hasCurrentFiles := !r.mayHaveOldMetaFile()
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
-	if r.vol.failureCause() != nil || r.s.closed.Load() || isOutOfResources(err) {
+	if r.vol.failureCause() != nil || r.s.closed.Load() || isOutOfResources(err) || errors.Is(err, vfs.ErrStalled) {
 		return err
 	}
 	switch {

@@ -155,6 +155,7 @@ func (s *Store) Close() error {
 	for _, v := range s.volumes() {
 		errs = append(errs, v.wal.close())
 	}
+	stopped := map[*volume][]stoppedReplica{}
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.RLock()
@@ -168,12 +169,18 @@ func (s *Store) Close() error {
 			r.io.Lock()
 			r.closeFilesLocked()
 			_ = r.mergePartialChunkChecksumLocked() // after a failure, the .tail file still applies
+			if x, ok := r.blockReportEntry(); ok && x.State == dfs.ReplicaRBW {
+				stopped[r.vol] = append(stopped[r.vol], stoppedReplica{r.id, x.Block.GenStamp, x.Block.Length, x.Visible})
+			}
 			r.io.Unlock()
 		}
 	}
 	s.watermarkWrites.Wait()
 	s.notifier.stop() // wait for queued callbacks, which may still write to the volumes
 	for _, v := range s.volumes() {
+		if len(stopped[v]) > 0 && v.failureCause() == nil {
+			_ = v.saveStoppedReplicas(stopped[v]) // after a failure, they are loaded as RWR
+		}
 		if v.lock != nil {
 			errs = append(errs, v.lock.Close())
 			v.lock = nil
@@ -392,6 +399,19 @@ func (r *replica) blockReportEntry() (Replica, bool) {
 		x.State = dfs.ReplicaRWR // it cannot be read, but the NameNode must recover or delete it
 	}
 	return x, !r.removed
+}
+
+// GetAsReported is like Get, but returns the state that a block report would show. A replica under
+// recovery keeps its earlier state, and one that has had an I/O error is RWR.
+func (s *Store) GetAsReported(id dfs.BlockID) (Replica, bool) {
+	sh := s.shardForBlock(id)
+	sh.mu.RLock()
+	r := sh.active[id]
+	sh.mu.RUnlock()
+	if r == nil {
+		return s.Get(id)
+	}
+	return r.blockReportEntry()
 }
 
 // chooseVolume picks the volume for a new replica: the preferred one if it has space, otherwise the

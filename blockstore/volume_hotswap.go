@@ -53,6 +53,7 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 	if err != nil {
 		return errors.Join(err, s.removeVolume(v, errVolumeRemoved))
 	}
+	s.restoreStoppedReplicas(v)
 	v.lifecycle.Store(volumeInService)
 	if old != nil {
 		old.markRemoved()

@@ -58,6 +58,9 @@ type BlockHealth struct {
 	// CriticalRack is a rack that holds more of the block's parity group or block group than the
 	// group can lose. It is "" if there is none, or if the cluster has only one rack.
 	CriticalRack string
+	// MayHaveData is set for a block under construction if a DataNode that does not respond may
+	// have flushed bytes of it.
+	MayHaveData bool
 }
 
 // CountReplicas returns the number of replicas in any of the given conditions.
@@ -123,7 +126,7 @@ func (b *BlockHealth) IsLost() bool {
 	if b.EC != nil {
 		return b.Complete && b.ReadableInternalBlocks(false) < b.EC.RequiredBlocks(b.Length)
 	}
-	return (b.Complete || b.Length > 0) && b.ReadableReplicas() == 0 && (b.Group == nil || b.Group.Missing > 1)
+	return (b.Complete || b.Length > 0 || b.MayHaveData) && b.ReadableReplicas() == 0 && (b.Group == nil || b.Group.Missing > 1)
 }
 
 // IsAtRisk reports whether one more DataNode failure could lose the block. For a replicated block,
@@ -166,6 +169,32 @@ type FileHealth struct {
 	Path   string
 	Open   bool // the file is open for writing
 	Blocks []BlockHealth
+	// LastBlock describes the block that is being written or recovered, if there is one.
+	LastBlock OpenBlockHealth
+	Unproven  []UnprovenBlock
+}
+
+// OpenBlockHealth describes the write pipeline of an open file's last block.
+type OpenBlockHealth struct {
+	// Awaited names the DataNodes that the file's lease recovery is waiting for, or is "".
+	Awaited string
+	// Replicas counts the members that respond and have the block. Expected is how many there
+	// should be, given the number of live DataNodes. Both are 0 for a block group.
+	Replicas, Expected int
+}
+
+// IsUnderReplicated reports whether the block is being written to too few DataNodes.
+func (b *OpenBlockHealth) IsUnderReplicated() bool { return 0 < b.Replicas && b.Replicas < b.Expected }
+
+// UnprovenBlock describes a block that lease recovery closed without hearing from a DataNode that
+// may have more acknowledged bytes.
+type UnprovenBlock struct {
+	ID     BlockID
+	Offset int64 // the block's offset in the file at the time of the recovery
+	Length int64 // bytes of the block that the recovery found
+	// Longer lists the longer replicas that have returned since, longest first. Each has one
+	// location.
+	Longer []LocatedBlock
 }
 
 // ClusterHealth holds the cluster-wide information that fsck reports.

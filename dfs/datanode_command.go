@@ -45,7 +45,7 @@ type Command struct {
 	Targets    []Target
 	RecoveryID GenStamp
 	NewLength  int64 // new block length if the recovery is for a truncate; otherwise -1
-	Value      int64 // see CmdBandwidth; for CmdRecover, 1 if an absent volume may have a replica
+	Value      int64 // see CmdBandwidth
 	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
 	// source requests a copy-on-truncate: Block is created from the source's first NewLength bytes.
 	Sources []BlockSource
@@ -60,6 +60,21 @@ type Command struct {
 	// ID is echoed in the DataNode's CommandResult, to match the result to this command. It is 0 if
 	// the NameNode expects no result.
 	ID uint64
+	// Members is set for the CmdRecover of a replicated block.
+	Members RecoveryMembers
+}
+
+// RecoveryMembers tells the primary DataNode of a block recovery what the NameNode knows about the
+// members of the block's write pipeline.
+type RecoveryMembers struct {
+	// Absent and Dead count the members that are not among the command's targets: those that may
+	// respond soon, and those whose DataNode is dead or whose volume has failed.
+	Absent, Dead int
+	// GiveUp is set if an operator has decided not to wait for members that do not respond.
+	GiveUp bool
+	// PrimaryIsWitness is set if the primary has run without a fault since the block was allocated.
+	// If it has no replica, no byte was acknowledged.
+	PrimaryIsWitness bool
 }
 
 // CommandResult reports to the NameNode that a DataNode has finished a command. For CmdReconstruct

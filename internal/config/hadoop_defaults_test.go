@@ -11,15 +11,17 @@ import (
 	"redoubt/internal/config/site"
 )
 
-// nonHadoopDefaults are the defaults that differ from Hadoop's: ports listen on loopback only, and
-// one failed volume does not stop a DataNode.
+// nonHadoopDefaults are the defaults that differ from Hadoop's: ports listen on loopback only, one
+// failed volume does not stop a DataNode, and no client waits for a stale one.
 var nonHadoopDefaults = map[string]string{
-	"fs.defaultFS":                          "hdfs://127.0.0.1:8020",
-	"dfs.namenode.http-address":             "127.0.0.1:9870",
-	"dfs.datanode.address":                  "127.0.0.1:9866",
-	"dfs.datanode.http.address":             "127.0.0.1:9864",
-	"dfs.datanode.ipc.address":              "127.0.0.1:9867",
-	"dfs.datanode.failed.volumes.tolerated": "-1",
+	"fs.defaultFS":                            "hdfs://127.0.0.1:8020",
+	"dfs.namenode.http-address":               "127.0.0.1:9870",
+	"dfs.datanode.address":                    "127.0.0.1:9866",
+	"dfs.datanode.http.address":               "127.0.0.1:9864",
+	"dfs.datanode.ipc.address":                "127.0.0.1:9867",
+	"dfs.datanode.failed.volumes.tolerated":   "-1",
+	"dfs.namenode.avoid.read.stale.datanode":  "true",
+	"dfs.namenode.avoid.write.stale.datanode": "true",
 }
 
 // settingValuesEqual compares two values of a setting: as numbers if it is numeric, else as

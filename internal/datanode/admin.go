@@ -18,13 +18,21 @@ func (dn *DataNode) CheckSuperuser(user string) error {
 	return nil
 }
 
-// VisibleLength returns the number of readable bytes of a replica, and whether the replica exists.
-func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, bool) {
-	r, ok := dn.state.store.Get(b.ID)
-	if !ok || poolID != dn.state.cluster.PoolID || r.Block.GenStamp < b.GenStamp {
-		return 0, false
+// VisibleLength returns the number of readable bytes of a replica, which covers every acknowledged
+// byte of the block b. The error is dfs.ReplicaNotFound if there is no current replica, and
+// dfs.Unavailable if the replica may have lost writes.
+func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
+	r, ok := dn.state.store.GetAsReported(b.ID)
+	if err := dn.state.store.CheckNotStalled(b.ID); !ok && err != nil {
+		return 0, err // "not found" would make a reader take the block for empty
 	}
-	return r.Visible, true
+	switch {
+	case !ok || poolID != dn.state.cluster.PoolID || r.Block.GenStamp < b.GenStamp:
+		return 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", poolID, b)
+	case r.State == dfs.ReplicaRWR:
+		return 0, dfs.Errorf(dfs.Unavailable, "Replica %s:%s is waiting to be recovered, so its length is unknown", poolID, b)
+	}
+	return r.Visible, nil
 }
 
 // TriggerBlockReport sends pending incremental block reports immediately, and a full block report

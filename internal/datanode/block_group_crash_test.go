@@ -77,7 +77,7 @@ func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recove
 	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
 	if !g.committed {
 		g.phase = "recovery"
-		var commit control.CommitSyncRequest
+		commit := control.CommitSyncRequest{NewStamp: recoveryID}
 		cmd := dfs.Command{Block: g.Group, Stripe: &g.Stripe, Sources: g.internalBlockSources(node), RecoveryID: recoveryID}
 		if _, err := truncateBlockGroup(ctx, cmd, func(*dfs.Target) control.DataNode { return node }, &commit, log); err != nil {
 			return err

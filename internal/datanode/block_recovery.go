@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 )
@@ -59,13 +60,14 @@ func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaReq
 // recoverBlock runs a block recovery as the primary DataNode:
 //
 //  1. InitRecovery on each target stops its writer and fences older recoveries
-//  2. chooseRecoveryLength picks a length that covers every acknowledged byte
+//  2. blockrecovery.Decide picks a length that covers every acknowledged byte
 //  3. UpdateReplica on each target truncates, sets the new generation stamp and verifies; shorter
 //     replicas get a copy
 //  4. CommitSync the NameNode logs the result
 //
-// If the recovery is interrupted, the NameNode schedules another with a higher generation stamp,
-// which wins in step 1.
+// The targets are called in parallel, and a silent one is left behind as soon as the others
+// suffice. If the recovery is interrupted, the NameNode schedules another with a higher generation
+// stamp, which wins in step 1.
 func (dn *DataNode) recoverBlock(s *session, cmd dfs.Command) error {
 	dn.state.mu.Lock()
 	if dn.state.recovering[cmd.Block.ID] >= cmd.RecoveryID {
@@ -100,18 +102,10 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd dfs.Command) error {
 	}
 	dn.reportReplicaEvent(dfs.EventReceived, made.Replica.Block, made.Replica.Storage)
 	have := []dfs.Target{{Node: dn.ID(), Storage: made.Replica.Storage}}
-	for _, t := range cmd.Targets {
-		if t.Node.UUID == dn.ID().UUID {
-			continue
-		}
-		if err := dn.transferReplica(dn.ctx, made.Replica.Block, &t, "", nil); err != nil {
-			if own, _ := dn.state.store.Get(b.ID); own.Corrupt {
-				return err // the NameNode retries, and the old block is still there
-			}
-			dn.cfg.Log.Warn("cannot copy a truncated block to a DataNode; the block has one replica fewer", "block", b.String(), "at", transferAddr(&t.Node), "err", err)
-			continue
-		}
-		have = append(have, t)
+	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t dfs.Target) bool { return t.Node.UUID == dn.ID().UUID })
+	have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Replica.Block, others)...)
+	if own, _ := dn.state.store.Get(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
+		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", b)
 	}
 	return s.nn.CommitBlockSync(dn.ctx, &control.CommitSyncRequest{PoolID: dn.state.cluster.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
 		NewLength: cmd.NewLength, Close: true, Targets: have})
@@ -124,7 +118,7 @@ func (dn *DataNode) runRecovery(s *session, cmd dfs.Command) error {
 	var clients []*datanoderpc.Peer
 	defer func() {
 		for _, c := range clients {
-			_ = c.Close() // a close error is harmless: all RPCs have returned
+			_ = c.Close() // a close error is harmless: no result is awaited any more
 		}
 	}()
 	peer := func(t *dfs.Target) control.DataNode {
@@ -145,169 +139,223 @@ func (dn *DataNode) runRecovery(s *session, cmd dfs.Command) error {
 	if err := recoverWith(ctx, cmd, peer, commit, dn.cfg.Log); err != nil {
 		return err
 	}
-	return s.nn.CommitBlockSync(ctx, commit)
+	return s.nn.CommitBlockSync(dn.ctx, commit)
+}
+
+// stragglerTimeout is how long a block recovery waits for the remaining DataNodes once enough have
+// responded. A replica that misses the recovery becomes stale, and is replaced.
+const stragglerTimeout = 2 * time.Second
+
+// errNoResponse is the result of a call that a block recovery has stopped waiting for.
+var errNoResponse = errors.New("no response")
+
+// response is the result of a call to a DataNode.
+type response[T any] struct {
+	value *T
+	err   error
+}
+
+// callInParallel makes n calls concurrently and returns their responses. It stops waiting
+// stragglerTimeout after the responses so far suffice, or when ctx is done. The other calls are
+// then canceled and yield errNoResponse. They may still be running, if they are blocked on a local
+// disk.
+func callInParallel[T any](
+	ctx context.Context, n int, call func(ctx context.Context, i int) (*T, error), suffice func([]response[T]) bool,
+) []response[T] {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	responses, results := make([]response[T], n), make([]response[T], n)
+	done := make(chan int, n)
+	for i := range n {
+		responses[i].err = errNoResponse
+		go func() {
+			results[i].value, results[i].err = call(ctx, i)
+			done <- i
+		}()
+	}
+	var timeout <-chan time.Time
+	for range n {
+		select {
+		case i := <-done:
+			responses[i] = results[i]
+			if timeout == nil && suffice(responses) {
+				timeout = time.After(stragglerTimeout)
+			}
+		case <-timeout:
+			return responses
+		case <-ctx.Done():
+			return responses
+		}
+	}
+	return responses
+}
+
+// replicaRecovery is the state of the recovery of a replicated block on its primary DataNode.
+type replicaRecovery struct {
+	cmd      dfs.Command
+	evidence blockrecovery.Evidence // without Replicas
+	found    []recoveryReplica
+	errs     []error // errors of the members that have not responded, or have a corrupt replica
+}
+
+// decide applies the recovery rule to the responses.
+func (r *replicaRecovery) decide() blockrecovery.Decision {
+	e := r.evidence
+	for _, c := range r.found {
+		e.Replicas = append(e.Replicas, c.info)
+	}
+	return blockrecovery.Decide(e)
+}
+
+// newReplicaRecovery evaluates the targets' responses to InitRecovery. primary is the UUID of the
+// primary DataNode.
+func newReplicaRecovery(cmd dfs.Command, primary string, peers []control.DataNode, responses []response[dfs.Replica]) *replicaRecovery {
+	r := &replicaRecovery{cmd: cmd, evidence: blockrecovery.Evidence{
+		Block: cmd.Block, Absent: cmd.Members.Absent, Dead: cmd.Members.Dead, GiveUp: cmd.Members.GiveUp,
+	}}
+	if cmd.NewLength >= 0 {
+		r.evidence.Block.Length, r.evidence.Exact = cmd.NewLength, true
+	}
+	for i, answer := range responses {
+		t := cmd.Targets[i]
+		switch missing := dfs.Is(answer.err, dfs.ReplicaNotFound); {
+		case missing && t.Node.UUID == primary && cmd.Members.PrimaryIsWitness:
+			empty := dfs.Replica{Block: dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.Block.GenStamp}, State: dfs.ReplicaRBW}
+			r.found = append(r.found, recoveryReplica{t, peers[i], empty})
+		case answer.err != nil && !missing:
+			r.evidence.Absent++
+			r.errs = append(r.errs, fmt.Errorf("init recovery at %s: %w", transferAddr(&t.Node), answer.err))
+		case !missing && answer.value.Block.GenStamp >= cmd.Block.GenStamp && answer.value.State <= dfs.ReplicaRWR:
+			r.found = append(r.found, recoveryReplica{t, peers[i], *answer.value})
+		default:
+			r.evidence.Empty++
+		}
+	}
+	return r
 }
 
 // recoverReplicas truncates a block's replicas to a common length and stores the outcome in commit.
 // It changes no replica unless one is at least as long as the length recorded by the NameNode.
 func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
-	found, unreachable := initReplicaRecoveries(ctx, cmd, clientFor)
-	if dfs.Is(unreachable, dfs.RecoveryInProgress) {
-		return unreachable
+	peers := make([]control.DataNode, len(cmd.Targets))
+	for i := range peers {
+		peers[i] = clientFor(&cmd.Targets[i])
 	}
-	return dn.updateReplicas(ctx, cmd, found, unreachable, commit, log)
-}
-
-// updateReplicas completes recoverReplicas with the replicas that were found. unreachable combines
-// the errors of the DataNodes that did not respond.
-func (dn *DataNode) updateReplicas(
-	ctx context.Context, cmd dfs.Command, found []recoveryReplica, unreachable error,
-	commit *control.CommitSyncRequest, log *slog.Logger,
-) error {
-	length := chooseRecoveryLength(found)
-	minLength := cmd.Block.Length
-	if cmd.NewLength >= 0 {
-		minLength = cmd.NewLength
-		length = cmd.NewLength
+	responses := callInParallel(ctx, len(peers), func(ctx context.Context, i int) (*dfs.Replica, error) {
+		return peers[i].InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: cmd.Block, RecoveryID: cmd.RecoveryID})
+	}, func(responses []response[dfs.Replica]) bool {
+		return newReplicaRecovery(cmd, dn.ID().UUID, peers, responses).decide().Verdict != blockrecovery.Wait
+	})
+	r := newReplicaRecovery(cmd, dn.ID().UUID, peers, responses)
+	if i := slices.IndexFunc(r.errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
+		return r.errs[i] // a recovery with a higher ID has begun
 	}
-	hasLength := func(c recoveryReplica) bool { return c.info.Block.Length >= length }
-	usable := length >= minLength && slices.ContainsFunc(found, hasLength)
-	// Don't rely on a single replica in state RWR (waiting to be recovered): its DataNode has
-	// restarted, so its disk may have lost writes.
-	unconfirmed := cmd.NewLength < 0 && len(found) == 1 && found[0].info.State == dfs.ReplicaRWR
-	switch {
-	case unreachable != nil && !usable:
-		return fmt.Errorf("no usable replica was found, and some DataNodes did not respond: %w", unreachable)
-	case unreachable != nil && unconfirmed:
-		return fmt.Errorf("the only replica found may be stale, and some DataNodes did not respond: %w", unreachable)
-	case !usable || length == 0 && unconfirmed:
-		commit.Delete = true
-		commit.NewLength = -1
-		return nil
-	case length == 0:
-		commit.Delete = true
-		return nil
+	short, err := r.updateReplicas(ctx, commit)
+	if err != nil {
+		return err
 	}
-
-	var failed []error
-	var short []dfs.Target
-	for _, c := range found {
-		if !hasLength(c) {
-			short = append(short, c.target)
-			continue
-		}
-		reply, err := c.peer.UpdateReplica(ctx, &control.UpdateReplicaRequest{
-			PoolID: commit.PoolID, Block: c.info.Block, RecoveryID: cmd.RecoveryID, NewLength: length,
-		})
-		if err != nil {
-			failed = append(failed, fmt.Errorf("update replica at %s: %w", c.target.Node.UUID, err))
-			continue
-		}
-		c.target.Storage = reply.Storage
-		commit.Targets = append(commit.Targets, c.target)
-	}
-	if len(commit.Targets) == 0 {
-		mayBeIntact := func(err error) bool { return !dfs.Is(err, dfs.Corrupt) }
-		if unreachable != nil || slices.ContainsFunc(failed, mayBeIntact) {
-			return errors.Join(append(failed, unreachable)...)
-		}
-		if volumesAbsent := cmd.Value != 0; volumesAbsent {
-			return fmt.Errorf("an absent volume may have an intact replica: %w", errors.Join(failed...))
-		}
-		// All replicas of this length are corrupt. Use the shorter ones if they suffice. Otherwise
-		// commit without targets, which closes the file with a corrupt block.
-		// An empty replica suffices only in state RBW, where it proves that no byte was acknowledged.
-		rest := slices.DeleteFunc(found, hasLength)
-		isRBW := func(c recoveryReplica) bool { return c.info.State == dfs.ReplicaRBW }
-		shorter := chooseRecoveryLength(rest)
-		if shorter >= minLength && (shorter > 0 || slices.ContainsFunc(rest, isRBW)) {
-			log.Error("recovering from shorter replicas, because the longest are corrupt",
-				"block", cmd.Block.String(), "err", errors.Join(failed...))
-			return dn.updateReplicas(ctx, cmd, rest, nil, commit, log)
-		}
-	}
-	for _, err := range failed {
+	for _, err := range r.errs {
 		log.Warn("replica excluded from recovery", "block", cmd.Block.String(), "err", err)
 	}
-	commit.NewLength = length
-	recovered := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: length}
-	commit.Targets = append(commit.Targets, dn.replaceTooShortReplicas(ctx, recovered, short)...)
+	recovered := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: commit.NewLength}
+	if slices.ContainsFunc(commit.Targets, func(t dfs.Target) bool { return t.Node.UUID == dn.ID().UUID }) {
+		commit.Targets = append(commit.Targets, dn.replaceTooShortReplicas(ctx, recovered, short)...)
+	}
 	return nil
+}
+
+// updateReplicas decides the length, gives it to the replicas that are long enough, and fills in
+// commit. It returns the targets whose replicas are too short.
+//
+// If all replicas of that length are corrupt, it decides again without them. If the others do not
+// suffice, commit has no targets, which closes the file with a corrupt block.
+func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.CommitSyncRequest) (short []dfs.Target, err error) {
+	corruptLength := int64(0)
+	for {
+		d := r.decide()
+		commit.NewLength, commit.Unproven = d.Length, d.Unproven
+		isWitness := func(c recoveryReplica) bool { return blockrecovery.IsWitness(c.info, r.cmd.Block) }
+		switch onlyCorrupt := corruptLength > 0 && d.Length == 0 && !slices.ContainsFunc(r.found, isWitness); {
+		case d.Verdict == blockrecovery.Wait, onlyCorrupt && d.Unproven && !r.evidence.GiveUp:
+			return nil, errors.Join(append([]error{errors.New("a member of the pipeline that has not responded may have more bytes")}, r.errs...)...)
+		case corruptLength > 0 && (onlyCorrupt || d.Verdict == blockrecovery.Lost):
+			commit.NewLength = corruptLength
+			return nil, nil
+		case d.Verdict == blockrecovery.Lost:
+			commit.Delete, commit.NewLength = true, -1
+			return nil, nil
+		case d.Length == 0:
+			commit.Delete = true
+			return nil, nil
+		}
+		isShort := func(c recoveryReplica) bool { return c.info.Block.Length < d.Length }
+		long := slices.DeleteFunc(slices.Clone(r.found), isShort)
+		r.found = slices.DeleteFunc(r.found, func(c recoveryReplica) bool { return !isShort(c) })
+		mayBeIntact := false
+		for i, answer := range updateReplicasInParallel(ctx, commit, long, d.Length, 1) {
+			t := long[i].target
+			if answer.err != nil {
+				mayBeIntact = mayBeIntact || !dfs.Is(answer.err, dfs.Corrupt)
+				r.errs = append(r.errs, fmt.Errorf("update replica at %s: %w", transferAddr(&t.Node), answer.err))
+				continue
+			}
+			t.Storage = answer.value.Storage
+			commit.Targets = append(commit.Targets, t)
+		}
+		if len(commit.Targets) > 0 {
+			for _, c := range r.found {
+				short = append(short, c.target)
+			}
+			return short, nil
+		}
+		if mayBeIntact {
+			return nil, errors.Join(r.errs...)
+		}
+		corruptLength = max(corruptLength, d.Length)
+	}
+}
+
+// updateReplicasInParallel calls UpdateReplica for the replicas, of which need must succeed.
+func updateReplicasInParallel(
+	ctx context.Context, commit *control.CommitSyncRequest, replicas []recoveryReplica, length int64, need int,
+) []response[control.UpdateReplicaReply] {
+	pool, id := commit.PoolID, commit.NewStamp
+	return callInParallel(ctx, len(replicas), func(ctx context.Context, i int) (*control.UpdateReplicaReply, error) {
+		c := &replicas[i]
+		return c.peer.UpdateReplica(ctx, &control.UpdateReplicaRequest{PoolID: pool, Block: c.info.Block, RecoveryID: id, NewLength: length})
+	}, func(responses []response[control.UpdateReplicaReply]) bool {
+		updated := map[dfs.BlockID]bool{} // a block group may have several replicas of an internal block
+		for i, answer := range responses {
+			if answer.err == nil {
+				updated[replicas[i].info.Block.ID] = true
+			}
+		}
+		return len(updated) >= need
+	})
 }
 
 // replaceShortReplicasTimeout limits the time that a block recovery spends on replacing replicas
 // that are too short, so that the recovery ends before the NameNode retries it.
 const replaceShortReplicasTimeout = 5 * time.Second
 
-// replaceTooShortReplicas copies the recovered block b to the DataNodes whose replicas were too
-// short for the recovery, and returns the DataNodes that received it. This keeps the block's
-// redundancy. Replicas that are not copied here are re-replicated after the file is closed.
+// replaceTooShortReplicas copies the recovered block b to DataNodes that have a short replica or
+// none, and returns the DataNodes that received it. This keeps the block's redundancy.
+// Replicas that are not copied here are re-replicated after the file is closed.
 func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []dfs.Target) (replaced []dfs.Target) {
 	if own, _ := dn.state.store.Get(b.ID); own.Block != b || own.Corrupt {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
 	defer cancel()
-	for _, t := range targets {
-		if err := dn.transferReplica(ctx, b, &t, "", nil); err != nil {
-			dn.cfg.Log.Warn("cannot replace a short replica during block recovery", "block", b.String(), "at", transferAddr(&t.Node), "err", err)
+	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {
+		return nil, dn.transferReplica(ctx, b, &targets[i], "", nil)
+	}, func([]response[struct{}]) bool { return false })
+	for i, t := range targets {
+		if err := responses[i].err; err != nil {
+			dn.cfg.Log.Warn("cannot copy a recovered block to a DataNode", "block", b.String(), "at", transferAddr(&t.Node), "err", err)
 			continue
 		}
 		replaced = append(replaced, t)
 	}
 	return replaced
-}
-
-// initReplicaRecoveries starts block recovery on each target DataNode and returns the replicas with
-// a current generation stamp. The error combines the errors of all DataNodes that failed, any of
-// which might hold such a replica. If a newer recovery of the block has begun, the error is
-// dfs.RecoveryInProgress.
-func initReplicaRecoveries(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode) (found []recoveryReplica, err error) {
-	var errs []error
-	for i := range cmd.Targets {
-		t := &cmd.Targets[i]
-		p := clientFor(t)
-		info, err := p.InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: cmd.Block, RecoveryID: cmd.RecoveryID})
-		switch {
-		case dfs.Is(err, dfs.ReplicaNotFound):
-		case dfs.Is(err, dfs.RecoveryInProgress):
-			return nil, err
-		case err != nil:
-			errs = append(errs, fmt.Errorf("init recovery at %s: %w", t.Node.UUID, err))
-		case info.Block.GenStamp >= cmd.Block.GenStamp && info.State <= dfs.ReplicaRWR:
-			found = append(found, recoveryReplica{*t, p, *info})
-		}
-	}
-	return found, errors.Join(errs...)
-}
-
-// chooseRecoveryLength returns a block length that covers every acknowledged byte that any of the
-// replicas has. All replicas are prefixes of the same stream.
-//
-// The DataNode of an RBW replica has been running since the writer's last packet, so it has
-// received every acknowledged byte, and the shortest such replica is long enough. The length of any
-// other replica was read from a disk, which may have lost writes or come back with older contents.
-// Of those, only the longest is safe; HDFS takes the shortest. A finalized replica is never
-// shortened.
-//
-//	acked       |=========|
-//	replica A   |=========|====|   14 bytes
-//	replica B   |=========|==|     12 bytes    A and B are RBW: 12
-//	replica C   |====|             old disk    all were restarted (RWR): 14
-func chooseRecoveryLength(replicas []recoveryReplica) int64 {
-	var longest, finalized, shortestRBW int64
-	for _, c := range replicas {
-		n := c.info.Block.Length
-		longest = max(longest, n)
-		switch {
-		case c.info.State == dfs.ReplicaFinalized:
-			finalized = max(finalized, n)
-		case c.info.State == dfs.ReplicaRBW && n > 0 && (shortestRBW == 0 || n < shortestRBW):
-			shortestRBW = n
-		}
-	}
-	if shortestRBW == 0 {
-		return longest
-	}
-	return max(shortestRBW, finalized)
 }

@@ -79,9 +79,9 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	}{
 		{"one RWR, one down", peers{rwr, down}, 0, retry, 0},
 		{"one RWR, one stale, one down", peers{rwr, stale, down}, 0, retry, 0},
-		{"two RWR, one down", peers{rwr, down, rwr}, 0, 10, 2},
+		{"two RWR, one down", peers{rwr, down, rwr}, 0, retry, 0},
 		{"only an RWR", peers{rwr, absent}, 0, 10, 1},
-		{"only an empty RWR", peers{peer(dfs.ReplicaRWR, 0)}, 0, lost, 0},
+		{"only an empty RWR", peers{peer(dfs.ReplicaRWR, 0)}, 0, 0, 0},
 		{"only an empty RBW", peers{peer(dfs.ReplicaRBW, 0)}, 0, 0, 0},
 		{"logged length, one down", peers{down, rbw}, 20, 20, 1},
 		{"below the logged length, one down", peers{down, rbw}, 21, retry, 0},
@@ -127,19 +127,20 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	}
 }
 
-func TestShortReplicaDoesNotReplaceCorruptOneWhileVolumesAreAbsent(t *testing.T) {
+func TestShortReplicaDoesNotReplaceCorruptOneWhileAMemberIsAbsent(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	peers := []fakeRecoveryPeer{
 		{replica: dfs.Replica{Block: dfs.Block{Length: 10}, State: dfs.ReplicaRWR}},
 		{replica: dfs.Replica{Block: dfs.Block{Length: 20}, State: dfs.ReplicaRBW}},
 	}
 	peers[1].updateErr = dfs.Errorf(dfs.Corrupt, "bad")
-	cmd := dfs.Command{Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1, Value: 1}
+	cmd := dfs.Command{Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1}
+	cmd.Members.Absent = 1
 	cmd.Targets = []dfs.Target{{}, {Node: dfs.DatanodeID{IPCPort: 1}}}
 	clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
 	log := slog.New(slog.DiscardHandler)
 	err := nodes[0].recoverReplicas(t.Context(), cmd, clientFor, new(control.CommitSyncRequest), log)
-	require.ErrorContains(t, err, "absent volume")
+	require.ErrorContains(t, err, "has not responded")
 	require.False(t, peers[0].updated)
 }
 

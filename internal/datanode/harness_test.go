@@ -584,7 +584,7 @@ func newMemFS() *vfs.Mem { return vfs.NewMem() }
 
 func visibleLength(t *testing.T, n *testDataNode, b dfs.Block) int64 {
 	t.Helper()
-	length, ok := n.VisibleLength(testCluster.PoolID, b)
-	require.True(t, ok)
+	length, err := n.VisibleLength(testCluster.PoolID, b)
+	require.NoError(t, err)
 	return length
 }

@@ -49,7 +49,7 @@ func TestFullBlockReportIsSentAfterRestart(t *testing.T) {
 	for id, b := range want {
 		require.Equal(t, dfs.Replica{Block: b, State: dfs.ReplicaFinalized}, got[id])
 	}
-	require.Equal(t, dfs.ReplicaRWR, got[open.ID].State)
+	require.Equal(t, dfs.ReplicaRBW, got[open.ID].State, "a clean shutdown loses no write")
 	require.Equal(t, int64(600), got[open.ID].Block.Length)
 }
 

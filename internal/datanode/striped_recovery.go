@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
-	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
@@ -131,14 +129,15 @@ func truncateBlockGroup(
 		}
 	}
 	found = slices.DeleteFunc(found, func(a *stripedReplica) bool { return a.info.Block.Length < length })
-	forEachReplicaParallel(found, func(a *stripedReplica) {
-		var reply *control.UpdateReplicaReply
-		reply, a.err = a.peer.UpdateReplica(ctx, &control.UpdateReplicaRequest{PoolID: commit.PoolID, Block: a.info.Block, RecoveryID: cmd.RecoveryID, NewLength: length})
-		if a.err == nil {
-			a.target.Storage = reply.Storage
+	long := make([]recoveryReplica, len(found))
+	for i, a := range found {
+		long[i] = a.recoveryReplica
+	}
+	for i, answer := range updateReplicasInParallel(ctx, commit, long, length, p.Data) {
+		a := found[i]
+		if a.err = answer.err; a.err == nil {
+			a.target.Storage = answer.value.Storage
 		}
-	})
-	for _, a := range found {
 		if a.err != nil {
 			errs = append(errs, fmt.Errorf("update internal block %d at %s: %w", a.index, a.target.Node.UUID, a.err))
 		} else if commit.Targets[a.index].Node.UUID == "" {
@@ -155,38 +154,31 @@ func truncateBlockGroup(
 	return short, nil
 }
 
-// forEachReplicaParallel calls fn concurrently for all replicas, so that a few dead DataNodes
-// cannot use up the recovery's deadline.
-func forEachReplicaParallel(replicas []*stripedReplica, fn func(*stripedReplica)) {
-	var wg sync.WaitGroup
-	for _, a := range replicas {
-		wg.Go(func() { fn(a) })
-	}
-	wg.Wait()
-}
-
 // initStripedRecovery starts recovery on every replica of a block group, and records each internal
-// block's state in blocks. It returns the usable replicas and the errors of the others. It uses at
-// most half of ctx's remaining time, to leave the rest for the later steps.
+// block's state in blocks. It returns the usable replicas and the errors of the others.
 func initStripedRecovery(ctx context.Context, cmd dfs.Command, replicas []*stripedReplica, blocks []internalBlockState) (found []*stripedReplica, errs []error) {
-	if end, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
-		defer cancel()
-	}
-	forEachReplicaParallel(replicas, func(a *stripedReplica) {
-		unit := dfs.Block{ID: cmd.Block.ID + dfs.BlockID(a.index), GenStamp: cmd.Block.GenStamp}
-		var info *dfs.Replica
-		if info, a.err = a.peer.InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: unit, RecoveryID: cmd.RecoveryID}); a.err == nil {
-			a.info = *info
-		}
+	responses := callInParallel(ctx, len(replicas), func(ctx context.Context, i int) (*dfs.Replica, error) {
+		unit := dfs.Block{ID: cmd.Block.ID + dfs.BlockID(replicas[i].index), GenStamp: cmd.Block.GenStamp}
+		return replicas[i].peer.InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: unit, RecoveryID: cmd.RecoveryID})
+	}, func(responses []response[dfs.Replica]) bool {
+		answered := slices.DeleteFunc(slices.Clone(responses), func(r response[dfs.Replica]) bool {
+			return errors.Is(r.err, errNoResponse)
+		})
+		return len(answered) >= cmd.Stripe.Policy.Data
 	})
+	for i, a := range replicas {
+		if a.err = responses[i].err; a.err == nil {
+			a.info = *responses[i].value
+		}
+	}
 	for _, a := range replicas {
 		u, b := &blocks[a.index], a.info.Block
 		switch {
 		case dfs.Is(a.err, dfs.ReplicaNotFound):
 		case a.err != nil:
-			u.unreachable = true
+			// A DataNode that refuses the call may be back in seconds. A silent one is not awaited,
+			// because an open block group has no acknowledged data.
+			u.unreachable = u.unreachable || !errors.Is(a.err, errNoResponse) || ctx.Err() != nil
 			errs = append(errs, fmt.Errorf("init recovery of internal block %d at %s: %w", a.index, a.target.Node.UUID, a.err))
 		case b.GenStamp >= cmd.Block.GenStamp && a.info.State <= dfs.ReplicaRWR:
 			found = append(found, a)
@@ -205,9 +197,8 @@ func initStripedRecovery(ctx context.Context, cmd dfs.Command, replicas []*strip
 //
 // A writer often dies together with a DataNode, so the recovery proceeds without unreachable
 // DataNodes if they could only add stripes that were still in flight. It waits if the whole group
-// would be lost, or if the writer had finalized the group. The wait is bounded: once the NameNode
-// declares a DataNode dead, its command omits that internal block, provided that k others are on
-// live DataNodes.
+// would be lost, or if the writer had finalized the group. The wait is bounded: once a DataNode is
+// stale, the NameNode's command omits its internal block, provided that k others remain.
 func chooseRecoveredStripeCount(p *dfs.ECPolicy, blocks []internalBlockState) (stripes int64, ok bool) {
 	cell := int64(p.CellSize)
 	longest, finalized := cell, false

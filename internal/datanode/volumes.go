@@ -89,7 +89,11 @@ func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
 	}
 	if v.Stalled {
 		// The goroutines that serve these connections may be blocked, so they can't send an error.
-		dn.tasks.closeConnsOfBlocks(func(id dfs.BlockID) bool { return dn.state.store.CheckNotStalled(id) != nil })
+		// That includes a write that is blocked before it has a replica.
+		dn.tasks.closeConnsOfBlocks(func(id dfs.BlockID) bool {
+			_, isOnWorkingVolume := dn.state.store.Get(id)
+			return id != 0 && !isOnWorkingVolume
+		})
 	}
 	if err := dn.state.store.CheckUsable(); err != nil {
 		dn.stopWithError(fmt.Errorf("datanode: %w", err))

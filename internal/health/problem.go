@@ -37,6 +37,10 @@ const (
 	BlocksCorrupt       Code = "blocks_corrupt"
 	BlocksUngrouped     Code = "blocks_ungrouped"
 
+	BlocksOpenLowRedundancy Code = "blocks_open_low_redundancy"
+	BlocksRecoveryWaiting   Code = "blocks_recovery_waiting"
+	BlocksUnproven          Code = "blocks_unproven"
+
 	DataNodeNone         Code = "datanode_none"
 	DataNodeDead         Code = "datanode_dead"
 	DataNodeStale        Code = "datanode_stale"
@@ -66,6 +70,7 @@ const (
 func Codes() []Code {
 	return []Code{
 		BlocksMissing, BlocksAtRisk, BlocksLowRedundancy, BlocksCorrupt, BlocksUngrouped,
+		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeLowSpace, DataNodeRepairsFail,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,

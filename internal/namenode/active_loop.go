@@ -39,10 +39,9 @@ func (n *NameNode) startActive(ctx context.Context) error {
 	}
 	n.refreshHostsOnFailover()
 	n.setDataNodeCommandsEnabled(true)
-	s.start, s.firstBlockID = n.now(), n.NamespaceCounts().NextBlock
+	s.start = n.now()
 	n.active.leases.Reset(s.start)
 	n.active.recoveries.Reset()
-	n.active.lastPrune = s.start
 	n.active.scrub.lastStep = time.Time{}
 	n.active.lastTick = s.start
 	n.restorePoints.restorePeakClusterCapacity(s.start)
@@ -171,8 +170,8 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 		n.log.Warn("cannot roll the upgrade back yet", "err", err)
 	}
 	n.checkLeases(ctx, n.now())
+	n.surveyOpenFiles()
 	n.releaseAbandonedBlocks(ctx)
-	n.pruneAbsentVolumes(n.now())
 	if !n.safeMode.IsOn() && n.active.trash.EmptyNextBatch(ctx, n.now(), n.medianWallTime) { // trash emptying is deferred in safe mode
 		n.wakePeriodicTasks() // run again soon: more trash remains to be emptied
 	}

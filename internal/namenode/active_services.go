@@ -29,14 +29,12 @@ type activeServices struct {
 	committed      lease.CommittedBlocks
 	arrivals       lease.ReplicaWaiters
 	scrub          groupScrubber
+	openFiles      openFileSurvey
 	trash          *trash.Emptier
 	retryCacheHits atomic.Int64 // number of retried calls answered from the retry cache
 	ungroupWaiters atomic.Int32 // callers waiting for a block to leave its parity group
 	lastTick       time.Time    // when periodic tasks last ran; owned by the background goroutine
-	// lastPrune is when pruneAbsentVolumes last looked for DataNode volumes that have stopped
-	// reporting. It is owned by the background goroutine.
-	lastPrune time.Time
-	wake      wakeups
+	wake           wakeups
 	// spareBlocks holds the IDs that are left for small files. Receiving its only value locks them.
 	spareBlocks chan op.BlockRange
 }
@@ -49,9 +47,8 @@ type activePeriod struct {
 	done          chan struct{} // closed when the background goroutine has exited
 
 	// start is when the NameNode became active. Blocks written before then may be on DataNodes that
-	// have not reported yet. Set start and firstBlockID before setting acceptsWrites.
-	start        time.Time
-	firstBlockID dfs.BlockID // first block ID allocated since this NameNode became active
+	// have not reported yet. Set it before setting acceptsWrites.
+	start time.Time
 }
 
 // wakeups holds the channels that wake the background goroutine early. Sends never block.
@@ -80,12 +77,12 @@ func (a *activeServices) checkAcceptsMutations() error {
 	return &dfs.Error{Kind: dfs.Standby, Msg: "Operation category WRITE is not supported in state standby"}
 }
 
-// activeSince returns when this NameNode became active and the first block ID allocated since then.
-func (a *activeServices) activeSince() (time.Time, dfs.BlockID) {
+// activeSince returns when this NameNode became active.
+func (a *activeServices) activeSince() time.Time {
 	if s := a.period.Load(); s != nil && s.acceptsWrites.Load() {
-		return s.start, s.firstBlockID
+		return s.start
 	}
-	return time.Time{}, 0
+	return time.Time{}
 }
 
 // becameStandbyChan returns a channel that is closed when the NameNode stops being active.

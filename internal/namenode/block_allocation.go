@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
@@ -122,13 +123,13 @@ func (r *request) prepareAddBlockLocked(req *dfs.AddBlockRequest) (op.Op, []dfs.
 		what = "required nodes for " + f.EC.Name
 	}
 	targets := n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
-		Count: count, Striped: f.EC != nil, Size: f.BlockSize, Policy: policy, Writer: r.clientAddrForPlacement(req.Flags),
+		Count: count, MinCount: minTargets, Striped: f.EC != nil, Size: f.BlockSize, Policy: policy, Writer: r.clientAddrForPlacement(req.Flags),
 		NoLocal: req.Flags&dfs.AddBlockNoLocalWrite != 0, Exclude: req.Exclude, Favored: req.Favored,
 	})
 	if len(targets) < minTargets {
 		_, live := n.blocks.SafeModeCounts()
-		expectsMore := !n.IsStandalone() && live == 0 || !n.volumes.HaveAllReturned()
-		if began, _ := n.active.activeSince(); expectsMore && r.now.Sub(began) < reportGracePeriod {
+		expectsMore := !n.IsStandalone() && live == 0 || n.restarted && r.now.Sub(n.started) < reportGracePeriod
+		if began := n.active.activeSince(); expectsMore && r.now.Sub(began) < reportGracePeriod {
 			// This NameNode became active before the DataNodes re-registered with it.
 			return nil, nil, &dfs.Error{Kind: dfs.Retriable, Path: req.Path, Msg: "Too few DataNodes have registered yet with this NameNode, which has just become active"}
 		}
@@ -139,6 +140,9 @@ func (r *request) prepareAddBlockLocked(req *dfs.AddBlockRequest) (op.Op, []dfs.
 		return nil, nil, &dfs.Error{Kind: dfs.Other, Path: req.Path, Msg: fmt.Sprintf(
 			"File %s could only be written to %d of the %d %s. There are %d datanode(s) running and %s node(s) are excluded in this operation.",
 			req.Path, len(targets), minTargets, what, live, excluded)}
+	}
+	for _, t := range targets {
+		o.Pipeline = append(o.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage, Addr: t.Node.TransferAddr()})
 	}
 	return o, targets, nil
 }
@@ -155,13 +159,18 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 			targets, ok = first, false
 		}
 	}
+	b := &dfs.LocatedBlock{Block: added.Block, PoolID: n.cluster.PoolID, Offset: added.Offset}
+	if open, _ := n.ns.LookupOpenFile(stored.File); added.Retried && stored.EC == nil && open.Pipeline != nil {
+		// Another NameNode may have served that call. Lease recovery relies on the logged pipeline.
+		b.Locs = n.blocks.LocatePipeline(open.Pipeline)
+		return b
+	}
 	if ok {
 		n.blocks.BlockAllocated(r.now, added.Block, targets)
 		if added.Completed.ID != 0 {
 			n.active.committed.Remove(added.Completed.ID)
 		}
 	}
-	b := &dfs.LocatedBlock{Block: added.Block, PoolID: n.cluster.PoolID, Offset: added.Offset}
 	if stored.EC != nil {
 		n.blocks.LocateBlockGroup(b, stored.EC, netip.Addr{})
 	} else {
@@ -263,7 +272,8 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *dfs.Caller, req *dfs.U
 				req.Old, len(req.Nodes), stored.EC, stored.EC.TotalUnits())
 		}
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
-			Action: op.BlockPipeline, Old: req.Old.GenStamp, Block: req.New}, nil, nil
+			Action: op.BlockPipeline, Old: req.Old.GenStamp, Block: req.New,
+			Pipeline: n.blocks.ResolvePipeline(req.Nodes, req.Storages)}, nil, nil
 	})
 	if err != nil || r.cached {
 		return err
@@ -314,9 +324,13 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *dfs.Caller, req *d
 			targets[i].Storage = req.Storages[i]
 		}
 	}
+	exclude := slices.Clone(req.Exclude)
+	for _, longer := range n.blocks.LocateLongerReplicas(stored.ID) { // a transfer would overwrite it
+		exclude = append(exclude, longer.Locs[0].Node.DatanodeID)
+	}
 	chosen := n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 		Count: max(1, req.Count), Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
-		Exclude: req.Exclude, Existing: req.Existing,
+		Exclude: exclude, Existing: req.Existing,
 	})
 	n.blocks.RecordPipelineReplacements(stored.ID, chosen)
 	b := req.Block

@@ -7,9 +7,8 @@ import (
 
 // updateBlockManagerLocked passes the effects of an applied edit to the block manager. Every
 // NameNode calls it for every edit, in log order and before readers see the new state, so all
-// NameNodes derive the same block state from the same block reports. The edit log does not record a
-// new block's pipeline or a block recovery's primary DataNode, so only the NameNode that chose them
-// knows them.
+// NameNodes derive the same block state from the same block reports. Only the NameNode that chose a
+// new block's pipeline reserves space on its volumes.
 //
 // The clock is read only for edits that affect blocks. Reading it for every edit cost followers 2 %
 // of their CPU time.
@@ -57,6 +56,9 @@ func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
 			n.notifyReplicationChangedLocked(o.Target)
 		}
 	}
+	if o, ok := o.(*op.AcceptLength); ok {
+		n.blocks.BlockLengthAccepted(n.now(), o.Block)
+	}
 	for _, b := range n.ns.BlocksToRecheck() {
 		n.blocks.BlockCompleted(n.now(), b) // also evaluates the block's redundancy
 	}
@@ -77,6 +79,11 @@ func (n *NameNode) notifyBlockChangedLocked(o op.Op, r *op.BlockChange) {
 			n.blocks.BlockCompleted(n.now(), r.Block)
 		}
 	case *op.CommitSync:
+		if o.Unproven && r.Changed {
+			n.log.Warn("closed a file without proof of its length, because a DataNode of its pipeline is missing; see fsck",
+				"inode", r.File, "block", r.Block.String())
+			n.blocks.BlockLengthUnproven(n.now(), o.Block.ID, o.Recovery, !o.Remove && o.Stamp == o.Recovery)
+		}
 		if o.Remove && r.Changed {
 			n.blocks.BlocksDeleted(n.now(), []dfs.Block{o.Block})
 		}

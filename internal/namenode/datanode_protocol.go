@@ -237,7 +237,6 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	})
 	if complete {
 		n.log.Debug("full block report", "uuid", req.UUID, "storage", req.Storage, "replicas", req.Count)
-		n.persistReportedVolumeID(req.UUID, req.Storage)
 		n.wakePeriodicTasks()
 	}
 	n.leaveStartupSafeModeIfReady()

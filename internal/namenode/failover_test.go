@@ -154,15 +154,3 @@ func TestNewLeaderDeletesNothingUntilDataNodesSettleInItsEpoch(t *testing.T) {
 		require.Equal(r.t, 1, countDeletions(r.currentEpoch()))
 	})
 }
-
-// A NameNode does not know of the volumes that were added while it was down.
-func TestRecentlyStartedLeaderAwaitsUnknownVolumes(t *testing.T) {
-	runHATest(t, 1, func(r *testCluster) {
-		r.nodes[0].sendBlockReport()
-		r.nsMu.RLock()
-		defer r.nsMu.RUnlock()
-		end := r.started.Add(reportGracePeriod)
-		require.False(r.t, r.haveAllVolumesReportedLocked(dfs.FirstBlockID, end.Add(-1)))
-		require.True(r.t, r.haveAllVolumesReportedLocked(dfs.FirstBlockID, end))
-	})
-}

@@ -2,9 +2,12 @@ package namenode
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
@@ -133,15 +136,24 @@ func (r *request) blockLocationsLocked(path string, offset, length int64) (*dfs.
 const reportGracePeriod = 30 * time.Second
 
 // checkBlockLocationsKnown returns a SafeMode error if the DataNodes with a file's blocks might not
-// have reported yet. Without locations for a block under construction, a client would use the
-// length in the edit log and miss data that was synced later. The check skips block groups under
-// construction, and blocks allocated since this NameNode became active. A complete block group
-// needs as many locations as it has data units.
+// have reported yet. A complete block group needs as many locations as it has data units.
+//
+// If a replicated block under construction has no replica, a client takes it for empty. That is
+// therefore an error as long as a member of its pipeline may have flushed bytes.
 func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) error {
 	n := r.n
 	startup := n.safeMode.IsStartupSafeMode()
-	began, first := n.active.activeSince()
-	unlocated := lb.ECPolicy == nil && lb.Last != nil && !lb.LastComplete && len(lb.Last.Locs) == 0 && lb.Last.ID < first && (startup || r.now.Sub(began) < reportGracePeriod)
+	unlocated := false
+	if lb.ECPolicy == nil && lb.Last != nil && !lb.LastComplete {
+		last, _ := n.ns.Block(lb.Last.ID)
+		open, _ := n.ns.LookupOpenFile(last.File)
+		e := n.blocks.CollectRecoveryEvidence(n.describeLastBlockLocked(&open, last))
+		unlocated = e.IsUnlocated()
+		if began := n.active.activeSince(); unlocated && !startup && r.now.Sub(began) >= reportGracePeriod {
+			return &dfs.Error{Kind: dfs.Other, Path: path, Msg: "Cannot obtain block length for " + last.Block.String() +
+				" of " + path + ": no DataNode of its pipeline has reported a replica. Waiting for " + describeAwaitedMembers(e) + "."}
+		}
+	}
 	for i := range lb.Blocks {
 		unlocated = unlocated || startup && !hasReadableLocations(&lb.Blocks[i], lb.ECPolicy) && !lb.Blocks[i].Corrupt
 	}
@@ -204,8 +216,13 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	// A block under truncate recovery already has its new length. Report the block as complete, so
 	// that readers do not ask the DataNodes for its old, longer length.
 	lb.LastComplete = last.State == dfs.BlockCompleted || last.State == dfs.BlockUnderRecovery || f.ID.InSnapshot()
+	lastLength := last.Length
 	if !lb.LastComplete {
 		lb.FileLength -= last.Length
+		if length, ok := r.n.proveLengthWithoutWitnessLocked(last); ok {
+			lb.LastComplete, lastLength = true, length
+			lb.FileLength += length
+		}
 	}
 	length = max(length, 1) // even for an empty byte range, HDFS returns the block at the offset
 	if length > dfs.MaxFileLength-offset {
@@ -228,8 +245,29 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	if lb.Last == nil {
 		l := r.locateBlockLocked(a, last)
 		lb.Last = &l
+		if offset < last.Offset+lastLength && offset+length > last.Offset && lastLength > last.Length {
+			a.blocks = append(a.blocks, l) // the range lies beyond the logged length
+			lb.Blocks = slices.Clip(a.blocks[first:])
+			lb.Last = &lb.Blocks[len(lb.Blocks)-1]
+		}
+	}
+	if lastLength > last.Length {
+		lb.Last.Length = lastLength
 	}
 	return lb
+}
+
+// proveLengthWithoutWitnessLocked returns the length of an open file's last block, if all members
+// of its pipeline have reported and none is a witness. Only a witness tells readers a block's
+// length, so the NameNode must do it then. If there is no proof either way, readers get an error.
+func (n *NameNode) proveLengthWithoutWitnessLocked(last op.BlockInfo) (length int64, ok bool) {
+	open, ok := n.ns.LookupOpenFile(last.File)
+	if !ok || last.EC != nil {
+		return 0, false
+	}
+	e := n.blocks.CollectRecoveryEvidence(n.describeLastBlockLocked(&open, last))
+	d := blockrecovery.Decide(e.Evidence)
+	return d.Length, !e.HasWitness() && d.Verdict == blockrecovery.Recover && !d.Unproven && d.Length > 0
 }
 
 // locateBlockLocked returns b with its replica locations, nearest to the caller first.
@@ -254,7 +292,7 @@ func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.Locate
 		lb.Locs = slices.Clip(a.locs[first:])
 		return lb
 	}
-	lb.Locs = r.n.blocks.TargetsToLocations(r.n.blocks.ExpectedLocations(b.ID))
+	lb.Locs = r.n.blocks.LocateOpenBlock(b.ID)
 	if len(lb.Locs) == 0 { // the block manager may still see a reopened block as complete
 		lb.Locs, _ = r.n.blocks.LocateReplicas(nil, b.ID, r.c.Addr)
 	}
@@ -398,4 +436,12 @@ func (r *request) auditWithStatus(err error, cmd, path string) {
 	} else {
 		r.addAuditEntry(nil, cmd, path, "", nil)
 	}
+}
+
+// describeAwaitedMembers names the members of a pipeline that are absent or dead.
+func describeAwaitedMembers(e *blockmanager.RecoveryEvidence) string {
+	if len(e.Awaited) == 0 {
+		return "the DataNodes that have not reported"
+	}
+	return strings.Join(e.Awaited, ", ")
 }

@@ -222,7 +222,7 @@ func (n *NameNode) Append(ctx context.Context, c *dfs.Caller, path, holder strin
 		return &dfs.LocatedBlock{Block: last.Block, PoolID: n.cluster.PoolID, Offset: last.Offset}, &a.Status, nil
 	}
 	lb := r.locateBlockLocked(new(locationArena), *a.Last)
-	lb.Locs = n.blocks.TargetsToLocations(n.blocks.ExpectedLocations(a.Last.ID))
+	lb.Locs = n.blocks.LocateAppendPipeline(a.Last.ID)
 	// Check access before issuing a write token, because a result from the retry cache has skipped
 	// the permission checks.
 	if err := r.checkBlockWriteAccessLocked(a.Status.ID); err != nil {
@@ -277,7 +277,7 @@ func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string
 	}
 	locs, corrupt := n.blocks.LocateReplicas(nil, last.ID, netip.Addr{})
 	want := 1
-	if began, _ := n.active.activeSince(); r.now.Sub(began) < reportGracePeriod {
+	if began := n.active.activeSince(); r.now.Sub(began) < reportGracePeriod {
 		_, live := n.blocks.SafeModeCounts()
 		want = max(1, min(replicationForNewBlock(n.ns.EffectiveStoragePolicy(f.ID), f.Replication), live))
 	}
@@ -332,7 +332,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *dfs.Caller, path string, len
 		return false, unexpectedResultError("truncate")
 	}
 	if !t.Done && t.GenStamp != 0 { // a retried truncate has already scheduled its block recovery
-		n.scheduleBlockRecovery(t.Last, t.GenStamp, t.NewLength)
+		n.scheduleTruncateRecovery(t)
 	}
 	return t.Done, nil
 }

@@ -70,6 +70,10 @@ func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *visite
 		if offset == 0 {
 			f.FileStatus, f.Open = v.n.ns.Status(&ino), ino.UnderConstruction
 			f.StoragePolicy = v.n.ns.EffectiveStoragePolicy(ino.ID)
+			f.Unproven = v.n.listUnprovenBlocksLocked(ino.ID.WithoutSnapshot())
+			if f.Open {
+				f.LastBlock = v.n.checkOpenBlockLocked(ino.ID.WithoutSnapshot())
+			}
 		}
 		if ino.IsFile() && !checker.HasAccess(dfs.Read, &ino) {
 			v.n.nsMu.RUnlock()
@@ -117,6 +121,9 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) df
 	h.WaitReason = wait.Description()
 	if b.EC != nil {
 		return v.fillBlockGroupHealth(h)
+	}
+	if open, ok := v.n.ns.LookupOpenFile(b.File); ok && b.State == dfs.BlockUnderConstruction {
+		h.MayHaveData = v.n.blocks.CollectRecoveryEvidence(v.n.describeLastBlockLocked(&open, *b)).IsUnlocated()
 	}
 	if b.State == dfs.BlockUnderRecovery {
 		// During a copy-on-truncate, the source block holds the data.

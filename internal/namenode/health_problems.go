@@ -48,6 +48,7 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 		list.Add(health.NameNodeSafeMode, health.Warning, "safe mode is on: the namespace is read-only", reason)
 	}
 	addBlockProblems(&list, s, n.blocks.RepairCounts())
+	n.addOpenFileProblems(&list)
 	list = append(list, n.listWarnings(s, nodes)...)
 	addDataNodeProblems(&list, s, nodes)
 	if err := n.journal.Stats().CheckpointErr; err != "" {

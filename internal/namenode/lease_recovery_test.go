@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
+	"redoubt/internal/health"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/wire/control"
 )
@@ -331,17 +334,11 @@ func TestUnreportedOpenBlockIsNotTreatedAsLost(t *testing.T) {
 		found, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
 		require.NoError(t, err)
 		require.Len(t, found.Last.Locs, 1)
-		// The only DataNode that came back has lost its replica, but the absent DataNodes might
-		// still have replicas.
 		_, err = r.RecoverLease(ctx, asUser("root"), "/f", "other")
 		require.NoError(t, err)
 		r.advanceTime(3 * time.Second)
 		_, order := r.findRecoveryCommand(lb.ID)
-		require.Len(t, order.Targets, 1)
-		give := &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: order.Block, NewStamp: order.RecoveryID, NewLength: -1, Close: true, Delete: true}
-		require.ErrorContains(t, r.CommitBlockSync(ctx, give), "not abandoning")
-		give.NewLength = 0 // length 0 means that the DataNode acknowledged no data
-		require.NoError(t, r.CommitBlockSync(ctx, give))
+		require.Len(t, order.Targets, 3, "a member can respond before it has sent its block report")
 	})
 }
 
@@ -442,7 +439,8 @@ func TestRecoveryUsesGenStampOfLastPipeline(t *testing.T) {
 		lb.GenStamp = updated.GenStamp
 		r.reportReplicasBeingWritten(lb)
 
-		require.NoError(t, r.startLeaseRecovery(ctx, file, plan))
+		_, err = r.executeLeaseRelease(ctx, file, plan)
+		require.NoError(t, err)
 		r.advanceTime(5 * time.Second)
 		primary, cmd := r.findRecoveryCommand(lb.ID)
 		require.NotNil(t, primary)
@@ -491,30 +489,19 @@ func TestFsyncOfFileWithoutBlocksRequiresLease(t *testing.T) {
 	})
 }
 
-// If a second recovery ran after the first was logged, every replica would count as corrupt.
-func TestNoRecoveryIsScheduledWhileAnotherIsLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newTestCluster(t, 3)
-		defer r.stop()
-		synctest.Wait() // the block reports trigger a lease check, which could start a recovery
-		r.createFile("root", "/f", "w")
-		lb := r.addBlock("/f", "w", nil)
-		r.reportReplicasBeingWritten(lb)
-		_, err := r.RecoverLease(ctx, asUser("root"), "/f", "other")
-		require.NoError(t, err)
-		r.sendHeartbeats()
+// If the result of a recovery were logged after a second one has begun, that one would give every
+// replica the wrong generation stamp.
+func TestResultOfSupersededRecoveryIsRefused(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		require.False(t, r.recoverLease())
 		_, first := r.findRecoveryCommand(lb.ID)
-
-		r.scheduleBlockRecovery(lb.Block, first.RecoveryID-1, -1)
-		require.True(t, r.active.recoveries.BeginCommit(lb.ID, first.RecoveryID), "replaced by an older one")
+		_, err := r.Propose(ctx, &op.BeginRecovery{File: r.stat("/f").ID, OldHolder: recoveryHolder})
+		require.NoError(t, err)
+		require.ErrorContains(t, r.commitBlockRecovery(first, 10), "not the most recent one")
 		r.advanceTime(time.Minute)
 		_, last := r.findRecoveryCommand(lb.ID)
-		require.Equal(t, first.RecoveryID, last.RecoveryID)
-
-		r.active.recoveries.EndCommit(lb.ID, first.RecoveryID)
-		r.advanceTime(time.Minute)
-		_, last = r.findRecoveryCommand(lb.ID)
-		require.Greater(t, last.RecoveryID, first.RecoveryID)
+		require.NoError(t, r.commitBlockRecovery(last, 10))
 	})
 }
 
@@ -545,68 +532,65 @@ func TestInterruptedRecoveryOfCommittedBlockIsRepeated(t *testing.T) {
 	})
 }
 
-// A new block has no locations between its edit and the response to addBlock.
+// The block manager learns the targets of a new block only after its edit has been applied.
 func TestLeaseReleaseKeepsBlockThatWriterHasJustBegun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newTestCluster(t, 3)
-		defer r.stop()
-		file := r.createFile("root", "/f", "w").ID
-		_, err := r.Propose(ctx, &op.AddBlock{File: file, Holder: "w"})
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		d, file := r.nodes[0], r.createFile("root", "/f", "w").ID
+		pipeline := []blockrecovery.Member{{Node: d.id.UUID, Storage: d.disk.UUID}}
+		added, err := r.Propose(ctx, &op.AddBlock{File: file, Holder: "w", Pipeline: pipeline})
 		require.NoError(t, err)
-		r.nsMu.RLock()
-		plan, err := r.planLeaseReleaseLocked(file)
-		r.nsMu.RUnlock()
-		require.NoError(t, err)
-		require.IsType(t, &op.CommitSync{}, plan.op)
-		r.nodes[0].sendIncrementalReport(dfs.EventReceiving, plan.last.Block)
-
-		closed, err := r.executeLeaseRelease(ctx, file, plan)
-		require.NoError(t, err)
-		require.False(t, closed)
-		r.sendHeartbeats()
-		primary, _ := r.findRecoveryCommand(plan.last.ID)
-		require.NotNil(t, primary)
+		require.False(t, r.recoverLease())
+		primary, _ := r.findRecoveryCommand(added.(*op.AddBlockResult).Block.ID)
+		require.Same(t, d, primary)
 	})
 }
 
-// The edit log shows neither an hflush nor the DataNodes that have received it.
+// One member of the pipeline has lost its replica, and the others never return.
 func TestShortHardLimitDoesNotDropUnreportedBlock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newTestCluster(t, 3, func(c *Config) {
-			c.Leases.Soft, c.Leases.Hard = time.Second, 5*time.Second
-		})
-		defer r.stop()
-		r.createFile("root", "/f", "w")
-		r.reportReplicasBeingWritten(r.addBlock("/f", "w", nil))
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
 		r.nodes = r.nodes[:1]
 		r.restart()
 		r.nodes[0].sendBlockReport()
-		r.advanceTime(50 * time.Second)
-		require.EqualValues(t, 1, r.NamespaceCounts().Blocks)
-		r.advanceTime(20 * time.Second)
-		require.Zero(t, r.NamespaceCounts().Blocks)
-	})
+		r.advanceTime(10 * time.Minute)
+		require.Zero(t, r.countCommands(dfs.CmdRecover))
+		r.advanceTime(time.Minute)
+		_, cmd := r.findRecoveryCommand(lb.ID)
+		require.Equal(t, dfs.RecoveryMembers{Dead: 2}, cmd.Members)
+	}, func(c *Config) { c.Leases.Soft, c.Leases.Hard = time.Second, 5*time.Second })
 }
 
-func TestFlushedBlockIsKeptWhileItsWholePipelineMayBeAbsent(t *testing.T) {
-	for _, dataNodes := range []int{2, 3, 5} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newTestCluster(t, dataNodes, withShortLeases)
-			defer r.stop()
-			lb := r.beginWrite(-1)
-			all := r.nodes
-			r.nodes = all[len(lb.Locs):]
-			r.restart()
-			for _, d := range r.nodes {
-				d.sendBlockReport()
-			}
-			r.advanceTime(5 * time.Minute)
-			require.False(t, r.recoverLease())
-			all[0].register()
-			all[0].sendBlockReport()
-			require.True(t, r.recoverLease(), "a DataNode of the pipeline has no replica")
+func TestFlushedBlockIsKeptWhileItsWholePipelineIsAbsent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 5, withShortLeases)
+		defer r.stop()
+		lb := r.beginWrite(-1)
+		r.restart()
+		r.nodes = slices.DeleteFunc(r.nodes, func(d *fakeDataNode) bool {
+			return slices.ContainsFunc(lb.Locs, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == d.id.UUID })
 		})
-	}
+		for _, d := range r.nodes {
+			d.sendBlockReport()
+		}
+		r.advanceTime(25 * time.Minute)
+		require.False(t, r.recoverLease())
+		require.Zero(t, r.countCommands(dfs.CmdRecover))
+		require.EqualValues(t, 1, r.NamespaceCounts().Blocks)
+		isWaiting := func(p health.Problem) bool { return p.Code == health.BlocksRecoveryWaiting }
+		require.True(t, slices.ContainsFunc(r.Problems(nil), isWaiting))
+
+		_, err := r.ForceLeaseRecovery(ctx, asUser("alice"), "/f")
+		require.Equal(t, dfs.Permission, dfs.ErrorKind(err))
+		closed, err := r.ForceLeaseRecovery(ctx, asUser("root"), "/f")
+		require.NoError(t, err)
+		require.True(t, closed)
+		for range 2 { // the decision is in the edit log, and then in the image
+			unproven, err := r.ListUnprovenBlocks(asUser("root"), "/f")
+			require.NoError(t, err)
+			require.Equal(t, []dfs.UnprovenBlock{{ID: lb.ID}}, unproven)
+			r.restart()
+		}
+	})
 }
 
 func withShortLeases(c *Config) { c.Leases.Soft, c.Leases.Hard = time.Minute, 2*time.Minute }
@@ -661,15 +645,21 @@ func TestRecoveryNeverShortensSyncedBlock(t *testing.T) {
 	}
 }
 
-func TestSyncedBlockIsLostOnlyOnceEveryVolumeHasReported(t *testing.T) {
+func TestSyncedBlockIsLostOnlyOnceEveryMemberHasReported(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
-		r.beginWrite(1)
+		lb := r.beginWrite(1)
 		r.restart()
 		for _, d := range r.nodes {
-			r.advanceTime(3 * time.Minute)
+			r.advanceTime(5 * time.Minute)
 			require.False(t, r.recoverLease())
+			require.Zero(t, r.countCommands(dfs.CmdRecover))
 			d.sendBlockReport()
 		}
+		require.False(t, r.recoverLease())
+		_, cmd := r.findRecoveryCommand(lb.ID)
+		require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{
+			PoolID: lb.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID, NewLength: -1, Close: true, Delete: true,
+		}))
 		require.True(t, r.recoverLease())
 		require.EqualValues(t, 1, r.stat("/f").Length, "the loss stays visible")
 	}, withShortLeases)
@@ -683,28 +673,23 @@ func TestFlushedBlockOutlastsItsDeadPipeline(t *testing.T) {
 	}, withShortLeases)
 }
 
-func TestRecoveryFromOneRestartedReplicaIsPostponed(t *testing.T) {
-	waits := map[uint16]time.Duration{1: 0, 2: reportGracePeriod, 3: 2 * time.Minute}
-	for replication, wait := range waits {
-		runClusterTest(t, func(t *testing.T, r *testCluster) {
-			lb, d := r.beginWrite(-1), r.nodes[0]
-			_, err := r.SetReplication(ctx, asUser("root"), "/f", replication)
-			require.NoError(t, err)
-			r.restart()
-			_, err = r.BlockReport(ctx, &control.BlockReportRequest{
+func TestRecoveryWithoutWitnessWaitsForEveryMember(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		r.restart()
+		for _, d := range r.nodes {
+			r.advanceTime(3 * time.Minute)
+			require.False(t, r.recoverLease())
+			require.Zero(t, r.countCommands(dfs.CmdRecover))
+			_, err := r.BlockReport(ctx, &control.BlockReportRequest{
 				UUID: d.id.UUID, PoolID: lb.PoolID, Storage: d.disk.UUID, Parts: 1, Count: 1,
 				Blocks: control.AppendReplica(nil, 0, dfs.Replica{Block: lb.Block, State: dfs.ReplicaRWR}),
 			})
 			require.NoError(t, err)
-			for ; wait > 0; wait -= 10 * time.Second {
-				require.False(t, r.recoverLease())
-				require.Zero(t, r.countCommands(dfs.CmdRecover))
-				r.advanceTime(10 * time.Second)
-			}
-			require.False(t, r.recoverLease())
-			require.NotZero(t, r.countCommands(dfs.CmdRecover))
-		}, withShortLeases)
-	}
+		}
+		require.False(t, r.recoverLease())
+		require.NotZero(t, r.countCommands(dfs.CmdRecover))
+	}, withShortLeases)
 }
 
 func TestRecoveryOfEarlierEpochCannotCommit(t *testing.T) {
@@ -761,25 +746,24 @@ func TestNoRecoveryStartsUnlessTheWriterIsFenced(t *testing.T) {
 		plan, err := r.planLeaseReleaseLocked(file)
 		r.nsMu.RUnlock()
 		require.NoError(t, err)
-		plan.holder = "the previous writer"
-		require.Error(t, r.startLeaseRecovery(ctx, file, plan))
+		plan.(*op.BeginRecovery).OldHolder = "the previous writer"
+		_, err = r.executeLeaseRelease(ctx, file, plan)
+		require.Error(t, err)
 		r.advanceTime(5 * time.Second)
 		require.Zero(t, r.countCommands(dfs.CmdRecover))
 	})
 }
 
-func TestRecoveryCommandTellsOfAbsentVolumes(t *testing.T) {
-	for _, absent := range []bool{false, true} {
-		runClusterTest(t, func(t *testing.T, r *testCluster) {
-			lb := r.beginWrite(10)
-			if absent {
-				r.nodes[2].register()
-			}
-			require.False(t, r.recoverLease())
-			_, cmd := r.findRecoveryCommand(lb.ID)
-			require.Equal(t, absent, cmd.Value == 1)
-		})
-	}
+func TestRecoveryCommandLeavesOutStaleMembers(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(10)
+		r.nodes = r.nodes[:2]
+		r.advanceTime(40 * time.Second)
+		require.False(t, r.recoverLease())
+		_, cmd := r.findRecoveryCommand(lb.ID)
+		require.Len(t, cmd.Targets, 2)
+		require.Equal(t, 1, cmd.Members.Absent)
+	})
 }
 
 func TestRecoveryAsksTheDataNodesOfTheLastPipeline(t *testing.T) {
@@ -802,19 +786,17 @@ func TestRecoveryAsksTheDataNodesOfTheLastPipeline(t *testing.T) {
 
 func TestOpenBlockGroupIsDroppedOnlyIfNoDataNodeCanCompleteIt(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
-		policy := dfs.SystemECPolicy(4) // XOR-2-1
-		lb := r.beginWrite(-1)
-		group := op.BlockInfo{Block: lb.Block, EC: policy}
-		isDropped := func() bool {
-			r.nsMu.RLock()
-			defer r.nsMu.RUnlock()
-			return r.closeFileWithLostBlockLocked(group, r.now()) != nil
+		require.NoError(t, r.SetECPolicy(ctx, asUser("root"), "/", ""))
+		r.createFile("root", "/f", "w")
+		r.addBlock("/f", "w", nil)
+		r.restart()
+		for _, d := range r.nodes {
+			require.False(t, r.recoverLease())
+			d.sendBlockReport()
 		}
-		r.nodes[0].register()
-		require.False(t, isDropped())
-		r.nodes[0].sendBlockReport()
-		require.True(t, isDropped())
-	})
+		require.True(t, r.recoverLease())
+		require.Zero(t, r.NamespaceCounts().Blocks)
+	}, func(c *Config) { c.Files.Erasure.Default = "XOR-2-1-1024k" })
 }
 
 func TestRecoveredBlockGroupIsDroppedOnlyIfEmpty(t *testing.T) {

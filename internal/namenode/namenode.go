@@ -15,7 +15,6 @@ import (
 	"redoubt/internal/namenode/fencing"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
-	"redoubt/internal/namenode/lease"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
@@ -42,7 +41,7 @@ type NameNode struct {
 	blocks  *blockmanager.Manager
 	failed  atomic.Pointer[error] // set when the journal has failed permanently
 
-	volumes *lease.KnownVolumes // DataNode storages that lease recovery waits for after a restart
+	restarted bool // the namespace had edits at startup, so DataNodes may be about to register again
 
 	*ha.Controller // HA role: leader, follower or standalone
 

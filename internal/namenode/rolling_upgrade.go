@@ -267,7 +267,9 @@ func (n *NameNode) takeOverAllLeases(ctx context.Context) error {
 				continue
 			}
 			batch.Go(func() error {
-				err := n.takeOverLease(ctx, f.ID, f.Holder)
+				_, err := n.Propose(ctx, &op.ReassignLease{
+					Head: op.Head{Time: n.NowMillis()}, File: f.ID, OldHolder: f.Holder, Holder: recoveryHolder,
+				})
 				if dfs.Is(err, dfs.LeaseExpired) || dfs.Is(err, dfs.NotFound) {
 					return nil // the file has been closed or deleted
 				}

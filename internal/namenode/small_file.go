@@ -48,7 +48,8 @@ func (n *NameNode) ReserveSmallFile(
 	_, _, err = n.prepareEditOp(r, "create file", req.Path, func(r *request) (op.Op, any, error) {
 		if o, policy := r.prepareSmallFileLocked(req); o != nil {
 			targets = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
-				Count: int(o.Replication), Size: o.BlockSize, Policy: policy,
+				MinCount: int(n.cfg.Files.MinReplication),
+				Count:    int(o.Replication), Size: o.BlockSize, Policy: policy,
 				Writer: r.clientAddrForPlacement(0), Exclude: req.Exclude, Favored: req.Favored,
 			})
 		}

@@ -17,7 +17,6 @@ import (
 	"redoubt/internal/namenode/fencing"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
-	"redoubt/internal/namenode/lease"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
@@ -72,7 +71,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	if err := n.openJournal(ctx); err != nil {
 		return nil, err
 	}
-	n.volumes = lease.LoadKnownVolumes(cfg.FS, cfg.NameDirs[0])
+	n.restarted = n.LastTxID() > 0
 	n.cluster = n.journal.Cluster()
 	n.inotify.Open(n.cluster.ClusterID)
 	n.restorePoints.undoLog.Open(n.cluster.ClusterID)

@@ -107,6 +107,12 @@ func (s blockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
 	return f, true
 }
 
+// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
+func (s blockSource) IsLongerReplica(replica dfs.Block) bool {
+	u, ok := s.n.ns.LookupUnprovenBlock(replica.ID)
+	return ok && u.IsLongerReplica(replica)
+}
+
 // PrefetchBlocks loads the metadata of the replicas' blocks into the CPU cache, to speed up the
 // lookups that follow. The result is meaningless.
 func (s blockSource) PrefetchBlocks(replicas []dfs.Replica) uint64 {

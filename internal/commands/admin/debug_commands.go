@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
 	"redoubt/internal/manual"
+	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -30,6 +31,8 @@ type debugCommand struct {
 	run              func(ctx context.Context, e *cli.Env, opts map[string]string) int
 }
 
+const discardFlag = "-discard"
+
 var debugCommands = []debugCommand{
 	{"verifyMeta", "-meta <metadata-file> [-block <block-file>]",
 		"Checks the header of a block's checksum file. With -block, also checks the block against its checksums.", []string{"-meta", "-block"}, verifyBlockMetaFile},
@@ -38,6 +41,13 @@ var debugCommands = []debugCommand{
 		[]string{"-block", "-out"}, computeBlockMetaFile},
 	{"recoverLease", "-path <path> [-retries <num-retries>]",
 		"Recovers the lease of a file whose writer has died, and closes the file. With -retries, it retries every 5 s.", []string{"-path", "-retries"}, recoverLease},
+	{"forceRecoverLease", "-path <path> [-retries <num-retries>]",
+		"Like recoverLease, but gives up on the DataNodes that do not respond, although they may have bytes that the others lack. Requires superuser privilege.",
+		[]string{"-path", "-retries"}, forceRecoverLease},
+	{"resolveLength", "-path <path> [" + discardFlag + "]",
+		"Restores the bytes of a longer replica that has returned after a lease recovery, as reported by fsck. They are appended to the file, or stored beside it if it has changed since. With " +
+			discardFlag + ", it accepts the present length instead, and longer replicas are deleted. Requires superuser privilege.",
+		[]string{"-path"}, resolveLength},
 	{"verifyEC", "-file <file> [-blockId <blk_Id>] [" + skipFailuresFlag + "]",
 		"Reads all internal blocks of an erasure-coded file, and checks the parity of each block group. With -blockId, it checks only that group. It stops at the first bad group, unless " + skipFailuresFlag + " is given.",
 		[]string{"-file", "-blockId"}, verifyEC},
@@ -60,6 +70,14 @@ func Debug(ctx context.Context, e *cli.Env, args []string) int {
 	if i < 0 { // as in Hadoop, an unknown debug command exits with status 0
 		if len(args) > 0 && cli.IsTerminal(e.Stderr) {
 			fmt.Fprintf(e.Stderr, "%s: Unknown command\n", args[0])
+			var names []string
+			for _, c := range debugCommands {
+				names = append(names, c.name)
+			}
+			if meant := cli.ClosestMatch(args[0], names); meant != "" {
+				fmt.Fprintf(e.Stderr, "Did you mean %s?\n", meant)
+				return 0
+			}
 		}
 		fmt.Fprint(e.Stdout, "Usage: fs debug <command> [arguments]\n\n")
 		for _, c := range debugCommands {
@@ -91,8 +109,10 @@ func Debug(ctx context.Context, e *cli.Env, args []string) int {
 			opts[option] = value
 		}
 	}
-	if i := slices.Index(rest, skipFailuresFlag); i >= 0 && strings.Contains(c.args, skipFailuresFlag) {
-		opts[skipFailuresFlag], rest = "", slices.Delete(slices.Clone(rest), i, i+1)
+	for _, flag := range []string{skipFailuresFlag, discardFlag} {
+		if i := slices.Index(rest, flag); i >= 0 && strings.Contains(c.args, flag) {
+			opts[flag], rest = "", slices.Delete(slices.Clone(rest), i, i+1)
+		}
 	}
 	if len(rest) > 0 {
 		fmt.Fprintf(e.Stderr, "%s: can't understand %s\n", c.name, strings.Join(rest, " "))
@@ -272,6 +292,21 @@ func writeBlockMetaFile(e *cli.Env, blockFile, metaFile string) (err error) {
 const leaseRetryInterval = 5 * time.Second
 
 func recoverLease(ctx context.Context, e *cli.Env, opts map[string]string) int {
+	return pollLeaseRecovery(ctx, e, opts, func(a *adminSession, path string) (bool, error) {
+		return a.c.RecoverLease(ctx, path)
+	})
+}
+
+func forceRecoverLease(ctx context.Context, e *cli.Env, opts map[string]string) int {
+	return pollLeaseRecovery(ctx, e, opts, func(a *adminSession, path string) (bool, error) {
+		return callActiveNameNode(a, func(c *control.AdminClient) (bool, error) { return c.ForceLeaseRecovery(ctx, path) })
+	})
+}
+
+// pollLeaseRecovery calls request until the file is closed, or as often as -retries allows.
+func pollLeaseRecovery(
+	ctx context.Context, e *cli.Env, opts map[string]string, request func(a *adminSession, path string) (bool, error),
+) int {
 	typed, tries := opts["-path"], 1
 	if typed == "" {
 		fmt.Fprintln(e.Stderr, "You must supply a -path argument to recoverLease.")
@@ -296,7 +331,7 @@ func recoverLease(ctx context.Context, e *cli.Env, opts map[string]string) int {
 	}
 	defer a.close()
 	for try := 1; ; try++ {
-		done, err := a.c.RecoverLease(ctx, path)
+		done, err := request(a, path)
 		if ctx.Err() != nil {
 			return cli.ExitInterrupted
 		}

@@ -265,10 +265,10 @@ var Bindings = site.Bindings{
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Blocks.Liveness.Stale }),
 	},
 	"dfs.namenode.avoid.read.stale.datanode": {
-		site.Bind(func(c *namenode.Config) *bool { return &c.Blocks.Place.AvoidStaleRead }),
+		site.BindNegated(func(c *namenode.Config) *bool { return &c.Blocks.Place.ReadStale }),
 	},
 	"dfs.namenode.avoid.write.stale.datanode": {
-		site.Bind(func(c *namenode.Config) *bool { return &c.Blocks.Place.AvoidStaleWrite }),
+		site.BindNegated(func(c *namenode.Config) *bool { return &c.Blocks.Place.WriteStale }),
 	},
 	"dfs.namenode.write.stale.datanode.ratio": {
 		site.Bind(func(c *namenode.Config) *float64 { return &c.Blocks.Place.StaleRatio }),

@@ -158,9 +158,9 @@ func (s *rpcServer) getReplicaVisibleLength(c *hadooprpc.Call, q *hdfspb.GetRepl
 			return nil, err
 		}
 	}
-	length, ok := s.dn.VisibleLength(q.Block.GetPoolId(), b)
-	if !ok {
-		return nil, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", q.Block.GetPoolId(), b)
+	length, err := s.dn.VisibleLength(q.Block.GetPoolId(), b)
+	if err != nil {
+		return nil, err
 	}
 	return &hdfspb.GetReplicaVisibleLengthResponse{Length: new(uint64(length))}, nil
 }

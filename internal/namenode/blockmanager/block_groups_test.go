@@ -301,7 +301,7 @@ func TestBlockGroupRecoversWithoutFirstInternalBlock(t *testing.T) {
 	}
 	w.m.Reset()
 	w.runHeartbeatRound()
-	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: g, ID: 2000, NewLength: -1}))
+	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: g}, ID: 2000, NewLength: -1}))
 	w.checkInvariants()
 }
 
@@ -337,17 +337,14 @@ func TestBlockGroupRecoveryNeedsEnoughInternalBlocks(t *testing.T) {
 	w := newCluster(t, 5)
 	g, targets := w.allocateBlockGroup(rs32, 0)
 	w.killNodesWithRepairsPaused(w.nodeByUUID(targets[0].Node.UUID), w.nodeByUUID(targets[3].Node.UUID))
-	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: g, ID: 2000, NewLength: -1}))
-	c := requireSingleCommand(t, w.m.open[g.ID].primary.commands, dfs.CmdRecover)
+	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: g}, ID: 2000, NewLength: -1}))
+	c := requireSingleCommand(t, w.m.open[g.ID].candidates[0].commands, dfs.CmdRecover)
 	require.Equal(t, &dfs.Stripe{Policy: *rs32, Group: g}, c.Stripe)
 	for n, i := range []int{1, 2, 4} {
 		require.Equal(t, dfs.BlockSource{Block: rs32.InternalBlock(g, i), Targets: targets[i : i+1]}, c.Sources[n])
 	}
 	w.killNodesWithRepairsPaused(w.nodeByUUID(targets[1].Node.UUID))
 	require.False(t, w.m.CanRecoverBlockGroup(g))
-	require.True(t, w.m.HasAbsentPipelineNode(g.ID))
-	w.advanceTime(w.m.cfg.heartbeatExpiry())
-	require.False(t, w.m.HasAbsentPipelineNode(g.ID), "the group is given up in the end")
 }
 
 // Hadoop DataNodes cannot recover a block group with fewer internal blocks than data units, so the
@@ -364,8 +361,8 @@ func TestHadoopDataNodesCannotRecoverShortBlockGroup(t *testing.T) {
 			w.sendIncrementalReport(w.nodeByUUID(to.Node.UUID), to.Storage, dfs.EventReceiving, rs32.InternalBlock(g, i))
 		}
 		require.True(t, w.m.CanRecoverBlockGroup(g))
-		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: g, ID: 2000, NewLength: -1}))
-		require.Equal(t, ours < 0, w.m.open[g.ID].primary.IsHadoop)
+		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: g}, ID: 2000, NewLength: -1}))
+		require.Equal(t, ours < 0, w.m.open[g.ID].candidates[0].IsHadoop)
 		require.Equal(t, ours >= 0, w.m.CanRecoverBlockGroup(g))
 	}
 }

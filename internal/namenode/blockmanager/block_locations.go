@@ -2,6 +2,7 @@ package blockmanager
 
 import (
 	"net/netip"
+	"slices"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
@@ -47,7 +48,9 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 	}
 	if r.flags&flagOpen != 0 {
 		if o := m.open[id]; !o.complete {
-			return m.appendOpenBlockLocations(dst, o), false
+			locs = m.appendOpenBlockLocations(dst, o)
+			m.moveStaleLocationsLast(locs[len(dst):])
+			return locs, false
 		}
 	}
 	from := len(dst)
@@ -94,7 +97,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 // are none, those on DataNodes that are dead or have yet to report. Readers take a block without
 // locations for empty, and would silently miss its flushed bytes.
 func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, o *openBlock) []dfs.ReplicaLoc {
-	storages := storagesOnLiveNodes(m.upToDateReplicaStorages(o))
+	storages := slices.DeleteFunc(m.upToDateReplicaStorages(o), func(s *storage) bool { return !s.node.Alive })
 	if len(storages) == 0 && !o.id.IsStriped() {
 		for _, p := range o.replicas {
 			if n := p.storage.node; !n.Alive || n.Reporting {
@@ -117,7 +120,7 @@ func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) ui
 	switch {
 	case n.Admin != dfs.AdminNormal:
 		key |= 1 << 63
-	case m.cfg.Place.AvoidStaleRead && m.cluster.IsStale(&n.Node):
+	case !m.cfg.Place.ReadStale && m.cluster.IsStale(&n.Node):
 		key |= 1 << 62
 	}
 	switch {
@@ -155,7 +158,46 @@ func (m *Manager) appendReconstructingDataNode(dst []dfs.ReplicaLoc, from int, i
 			return dst
 		}
 	}
-	return append(dst, s.location())
+	dst = append(dst, s.location())
+	m.moveStaleLocationsLast(dst[from:])
+	return dst
+}
+
+// moveStaleLocationsLast reorders the locations for a reader.
+func (m *Manager) moveStaleLocationsLast(locs []dfs.ReplicaLoc) {
+	rank := func(l dfs.ReplicaLoc) int {
+		if n := m.registry.nodes[l.Node.UUID]; n != nil && !m.cfg.Place.ReadStale && m.cluster.IsStale(&n.Node) {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(locs, func(a, b dfs.ReplicaLoc) int { return rank(a) - rank(b) })
+}
+
+// LocateOpenBlock returns the expected locations of a replicated block under construction, in the
+// order in which a reader should try them.
+func (m *Manager) LocateOpenBlock(id dfs.BlockID) []dfs.ReplicaLoc {
+	locs := m.TargetsToLocations(m.ExpectedLocations(id))
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	m.moveStaleLocationsLast(locs)
+	return locs
+}
+
+// LocateAppendPipeline returns the replicas that an append should extend. It leaves out those on
+// stale DataNodes, unless there are no others.
+func (m *Manager) LocateAppendPipeline(id dfs.BlockID) []dfs.ReplicaLoc {
+	locs := m.TargetsToLocations(m.ExpectedLocations(id))
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	responsive := slices.DeleteFunc(slices.Clone(locs), func(l dfs.ReplicaLoc) bool {
+		n := m.registry.nodes[l.Node.UUID]
+		return n != nil && m.shouldAvoidStaleNode(n)
+	})
+	if len(responsive) == 0 {
+		return locs
+	}
+	return responsive
 }
 
 // TargetsToLocations converts placement targets to the replica locations that are sent to clients.

@@ -28,6 +28,7 @@ type placement struct {
 	favored    []string
 	types      []dfs.StorageType // storage types that the remaining targets must have
 	strict     bool              // whether busy and stale DataNodes are skipped
+	neverStale bool              // whether stale DataNodes are skipped even as a last resort
 	maxLoad    float64           // load above which a DataNode counts as busy; 0 for no limit
 	maxPerRack int
 	// fellBack is set once the policy's fallback storage types are in use.
@@ -47,7 +48,16 @@ func (m *Manager) newPlacement(size int64, policy uint8) *placement {
 func (m *Manager) ChooseTargets(r *PlaceRequest) []dfs.Target {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// A writer would wait for a stale DataNode, and then most likely go on without it.
+	if targets := m.chooseTargetsForRequest(r, r.MinCount > 0); len(targets) >= r.MinCount {
+		return targets
+	}
+	return m.chooseTargetsForRequest(r, false)
+}
+
+func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, neverStale bool) []dfs.Target {
 	p := m.newPlacement(r.Size, r.Policy)
+	p.neverStale = neverStale
 	p.favored, p.noLocal = r.Favored, r.NoLocal
 	if r.Writer.IsValid() {
 		p.writer = m.randomLiveNodeOnHost(r.Writer.Unmap())
@@ -278,7 +288,8 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 	if inRack >= p.maxPerRack && p.strict {
 		return false
 	}
-	if p.strict && (p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad || p.shouldAvoidStaleNode(n)) {
+	isBusy := p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
+	if p.strict && isBusy || (p.strict || p.neverStale) && p.m.shouldAvoidStaleNode(n) {
 		return false
 	}
 	for i, t := range p.types {
@@ -296,9 +307,8 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 
 // shouldAvoidStaleNode reports whether to skip a DataNode because it is stale. Stale DataNodes are
 // used anyway if they make up more than StaleRatio of the cluster.
-func (p *placement) shouldAvoidStaleNode(n *node) bool {
-	m := p.m
-	if !m.cfg.Place.AvoidStaleWrite || !m.cluster.IsStale(&n.Node) {
+func (m *Manager) shouldAvoidStaleNode(n *node) bool {
+	if m.cfg.Place.WriteStale || !m.cluster.IsStale(&n.Node) {
 		return false
 	}
 	stale := 0

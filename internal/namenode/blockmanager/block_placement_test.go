@@ -110,7 +110,6 @@ func TestPlacementFollowsStorageTypes(t *testing.T) {
 
 func TestStaleNodesAreAvoided(t *testing.T) {
 	cfg := testConfig
-	cfg.Place.AvoidStaleWrite, cfg.Place.AvoidStaleRead = true, true
 	w := newEmptyCluster(t, cfg)
 	for range 4 {
 		w.addNode("", 1)

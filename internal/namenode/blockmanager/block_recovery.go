@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 )
 
 // This file has the queries about blocks under construction, and block recovery.
@@ -120,57 +121,15 @@ func (m *Manager) upToDateReplicaStorages(o *openBlock) []*storage {
 	return list
 }
 
-// OpenReplicas counts, by state, the reported replicas of an open block on live DataNodes.
-type OpenReplicas struct {
-	Finalized int
-	Writing   int // replicas being written or under recovery
-	Untrusted int // replicas found unfinished on disk when a DataNode restarted (RWR), or corrupt
-}
-
-// CountOpenReplicas counts the replicas, or internal blocks, of a block under construction.
-func (m *Manager) CountOpenReplicas(id dfs.BlockID) (count OpenReplicas) {
+// HasUnfinalizedReplica reports whether a live DataNode has reported a replica of a replicated
+// block under construction that is unfinalized or corrupt.
+func (m *Manager) HasUnfinalizedReplica(id dfs.BlockID) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, o := range m.lookupOpenBlocks(id) {
-		for _, p := range m.upToDateOpenReplicas(o) {
-			switch {
-			case !p.reported || !p.storage.node.Alive:
-			case p.state == dfs.ReplicaRWR || p.corrupt:
-				count.Untrusted++
-			case p.state == dfs.ReplicaFinalized:
-				count.Finalized++
-			default:
-				count.Writing++
-			}
-		}
-	}
-	return count
-}
-
-// FullyReportedVolumeIDs returns the IDs of live DataNodes' storages that have sent a full block
-// report.
-func (m *Manager) FullyReportedVolumeIDs() map[string]bool {
-	return m.collectReportedVolumeIDs(func(*node) bool { return true })
-}
-
-// UpToDateVolumeIDs is like FullyReportedVolumeIDs, but omits the DataNodes that may not yet have
-// told this NameNode of replicas that they created before it became active.
-func (m *Manager) UpToDateVolumeIDs() map[string]bool {
-	return m.collectReportedVolumeIDs(func(n *node) bool { return !n.Unsettled })
-}
-
-func (m *Manager) collectReportedVolumeIDs(include func(*node) bool) map[string]bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	ids := map[string]bool{}
-	for _, n := range m.registry.live {
-		for _, s := range n.storages {
-			if s.FullyReported && !s.Lost && include(n) {
-				ids[s.location().Storage] = true
-			}
-		}
-	}
-	return ids
+	o := m.open[id]
+	return o != nil && slices.ContainsFunc(m.upToDateOpenReplicas(o), func(p openReplica) bool {
+		return p.reported && p.storage.node.Alive && (p.corrupt || p.state != dfs.ReplicaFinalized)
+	})
 }
 
 // ExpectedLocations returns the locations of an open block; for a block group, in index order.
@@ -181,61 +140,6 @@ func (m *Manager) ExpectedLocations(id dfs.BlockID) (list []dfs.Target) {
 		list = append(list, storagesToTargets(m.upToDateReplicaStorages(o))...)
 	}
 	return list
-}
-
-// HasAbsentPipelineNode reports whether a DataNode of the block's write pipeline is dead or has not
-// sent its full block reports. Such a DataNode could hold a longer replica than the known ones.
-// Absent DataNodes are ignored after twice the heartbeat expiry time, unless they may have the only
-// copy of acknowledged data.
-func (m *Manager) HasAbsentPipelineNode(id dfs.BlockID) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return slices.ContainsFunc(m.lookupOpenBlocks(id), func(o *openBlock) bool {
-		return slices.ContainsFunc(o.replicas, func(p openReplica) bool {
-			n := p.storage.node
-			if m.now.Sub(n.silentSince) > 2*m.cfg.heartbeatExpiry() && !m.dependsOnAbsentNodes(o) {
-				return false
-			}
-			return m.registry.nodes[n.ID.UUID] == n && // ignore a DataNode whose address now belongs to another DataNode
-				(!n.Alive || slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.FullyReported }))
-		})
-	})
-}
-
-// dependsOnAbsentNodes reports whether an open block may have acknowledged bytes that no live
-// DataNode has. An open block group has none. Otherwise, either the edit log shows such bytes, or
-// the write had begun and no DataNode of its pipeline, all of which received them, is left.
-func (m *Manager) dependsOnAbsentNodes(o *openBlock) bool {
-	if o.id.IsStriped() {
-		return false
-	}
-	f, _ := m.src.Block(o.id)
-	begun, reachable := false, o.lostGenStamp >= f.GenStamp
-	for _, p := range o.replicas {
-		begun = begun || p.reported || p.missing
-		reachable = reachable || (p.target || p.genStamp >= f.GenStamp) && p.storage.node.Alive
-	}
-	return f.Length > 0 || begun && !reachable
-}
-
-// IsPipelineAlive reports whether all DataNodes of the block's pipeline are known and alive, so
-// that no data can exist elsewhere. After a restart it always returns false.
-func (m *Manager) IsPipelineAlive(id dfs.BlockID) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	targets := 0
-	for _, o := range m.lookupOpenBlocks(id) {
-		for _, p := range o.replicas {
-			if !p.target {
-				continue
-			}
-			targets++
-			if p.storage.Lost || !p.storage.node.Alive {
-				return false
-			}
-		}
-	}
-	return targets > 0
 }
 
 // storagesWithHealthyReplica returns the storages that have a healthy replica of a complete block.
@@ -253,75 +157,113 @@ func storagesWithHealthyReplica(t *blocksMap, id dfs.BlockID) (list []*storage) 
 	return list
 }
 
-// StartBlockRecovery sends a block recovery command to a primary DataNode, a different one on each
-// attempt. It returns false if no live DataNode has a replica, or if live DataNodes have too few
-// internal blocks to decode a block group.
+// StartBlockRecovery offers a block recovery command to the suitable DataNodes. The first one to
+// send a heartbeat becomes the primary, so a DataNode that has just gone silent causes no delay. It
+// returns false if no DataNode can be asked, or too few to decode a block group.
 func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	if rec.Block.ID.IsStriped() && m.isBlockIncomplete(rec.Block.ID) {
-		m.getOrCreateOpenBlock(rec.Block.ID, dfs.BlockMeta{}) // a block group's recovery state is kept with internal block 0
-	}
-	o := m.open[rec.Block.ID]
-	if o == nil || o.complete {
+	b := rec.Block.Block
+	if !m.isBlockIncomplete(b.ID) {
 		return false
 	}
-	c := dfs.Command{Kind: dfs.CmdRecover, Block: rec.Block, RecoveryID: rec.ID, NewLength: rec.NewLength}
-	if rec.VolumesAbsent {
-		c.Value = 1
-	}
-	var live []*storage
+	// A block group's recovery state is kept with internal block 0.
+	o := m.getOrCreateOpenBlock(b.ID, dfs.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
+	c := dfs.Command{Kind: dfs.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
+	var candidates []recoveryMember
 	switch {
-	case rec.Block.ID.IsStriped():
-		live = m.prepareStripedRecovery(&c)
+	case b.ID.IsStriped():
+		candidates = setRecoveryTargets(&c, m.prepareStripedRecovery(&c))
+		candidates = preferMembers(candidates, func(x recoveryMember) bool { return !x.storage.node.IsHadoop })
 	case rec.Source.ID != 0:
-		live = storagesWithHealthyReplica(&m.replicas, rec.Source.ID)
+		candidates = setRecoveryTargets(&c, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
+		c.Sources = []dfs.BlockSource{{Block: rec.Source, Targets: c.Targets}}
 	default:
-		live = storagesOnLiveNodes(m.upToDateReplicaStorages(o))
+		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
 	}
-	if len(live) == 0 {
+	if len(candidates) == 0 {
 		return false
 	}
-	c.Targets = storagesToTargets(live)
-	// Prefer a non-Hadoop primary: a Hadoop DataNode truncates to the shortest replica, even a
-	// stale one, and retries forever if a block group has too few internal blocks.
-	notWriting := func(s *storage) bool { return o.findReplica(s).maxLength() != math.MaxInt64 }
-	own := slices.DeleteFunc(slices.Clone(live), isOnHadoopDataNode)
-	switch {
-	case rec.Source.ID != 0, c.Stripe == nil && !slices.ContainsFunc(live, notWriting):
-	case len(own) > 0:
-		live = own
-	case c.Stripe == nil && rec.NewLength < 0:
-		live = o.excludeShortRWRReplicas(live)
-		c.Targets = storagesToTargets(live)
+	m.withdrawRecoveryOffers(o, nil)
+	// The previous primary may be unable to reach the others.
+	for _, x := range preferMembers(candidates, func(x recoveryMember) bool { return x.storage.node != o.primary }) {
+		if rec.Source.ID != 0 {
+			c.Targets = m.chooseTruncateCopyTargets(b, x.storage.node)
+		}
+		c.Members.PrimaryIsWitness = x.hasRunSinceAllocation
+		m.scheduleCommand(x.storage.node, c)
+		o.candidates = append(o.candidates, x.storage.node)
 	}
-	primary := o.chooseRecoveryPrimary(live)
-	if rec.Source.ID != 0 {
-		c.Sources = []dfs.BlockSource{{Block: rec.Source, Targets: c.Targets}}
-		c.Targets = m.chooseTruncateCopyTargets(rec.Block, primary)
-	}
-	m.removePendingOperation(m.pending.find(dfs.CmdRecover, o.primary, o.id))
-	o.recoveryID, o.primary = rec.ID, primary
-	m.scheduleCommand(primary, c)
+	o.recoveryID = rec.ID
 	return true
 }
 
-// excludeShortRWRReplicas drops replicas waiting to be recovered (RWR) that are shorter than the
-// longest replica. The storages must be sorted by replica length, longest first.
-func (b *openBlock) excludeShortRWRReplicas(live []*storage) []*storage {
-	longest := b.findReplica(live[0]).maxLength()
-	return slices.DeleteFunc(live, func(s *storage) bool {
-		p := b.findReplica(s)
-		return p.reported && p.state == dfs.ReplicaRWR && p.length < longest
-	})
+// withdrawRecoveryOffers withdraws a block's recovery command from all DataNodes except primary,
+// which may be nil.
+func (m *Manager) withdrawRecoveryOffers(o *openBlock, primary *node) {
+	for _, n := range o.candidates {
+		if n != primary {
+			m.removePendingOperation(m.pending.find(dfs.CmdRecover, n, o.id))
+		}
+	}
+	o.candidates = nil
+	if primary != nil {
+		o.primary, o.candidates = primary, []*node{primary}
+	}
+}
+
+// setRecoveryTargets makes the storages the targets of c, and returns them as candidates.
+func setRecoveryTargets(c *dfs.Command, storages []*storage) (candidates []recoveryMember) {
+	c.Targets = storagesToTargets(storages)
+	for _, s := range storages {
+		candidates = append(candidates, recoveryMember{storage: s})
+	}
+	return candidates
+}
+
+// prepareReplicatedRecovery adds the members of a pipeline to c, and returns the candidates for the
+// primary. Those with the best replicas come first, because a primary copies its own replica to the
+// members that have a short one.
+func prepareReplicatedRecovery(c *dfs.Command, e *RecoveryEvidence) []recoveryMember {
+	c.Members = dfs.RecoveryMembers{Absent: e.Absent, Dead: e.Dead, GiveUp: e.GiveUp}
+	length := blockrecovery.Decide(e.Evidence).Length
+	isWitness := func(x recoveryMember) bool { return x.replica != nil && blockrecovery.IsWitness(*x.replica, e.Block) }
+	isLongEnough := func(x recoveryMember) bool { return x.replica != nil && x.replica.Block.Length >= length }
+	best := preferMembers(preferMembers(e.members, isWitness), isLongEnough)
+
+	// A Hadoop DataNode truncates to the shortest replica that it finds, and ignores the members
+	// that do not respond. If it must be the primary, it is told only of the best replicas.
+	isOwn := func(x recoveryMember) bool { return !x.storage.node.IsHadoop }
+	targets := e.members
+	if !slices.ContainsFunc(targets, isOwn) {
+		targets = best
+	} else if !slices.ContainsFunc(best, isOwn) {
+		best = targets
+	}
+	for _, x := range targets {
+		c.Targets = append(c.Targets, x.storage.ToCommandTarget())
+		if x.pending {
+			c.Members.Absent-- // the primary asks it
+		}
+	}
+	return preferMembers(best, isOwn)
+}
+
+// preferMembers returns the members that satisfy isPreferred, or all of them if none does.
+func preferMembers(all []recoveryMember, isPreferred func(recoveryMember) bool) []recoveryMember {
+	if !slices.ContainsFunc(all, isPreferred) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(x recoveryMember) bool { return !isPreferred(x) })
 }
 
 func isOnHadoopDataNode(s *storage) bool { return s.node.IsHadoop }
 
-// storagesOnLiveNodes filters the list in place, keeping the storages on live DataNodes.
-func storagesOnLiveNodes(list []*storage) []*storage {
-	return slices.DeleteFunc(list, func(s *storage) bool { return !s.node.Alive })
+// filterResponsiveStorages filters the list in place, keeping the storages on DataNodes that are
+// neither dead nor stale.
+func (m *Manager) filterResponsiveStorages(list []*storage) []*storage {
+	return slices.DeleteFunc(list, func(s *storage) bool { return !s.node.Alive || m.cluster.IsStale(&s.node.Node) })
 }
 
 // prepareStripedRecovery adds a block group's policy and internal blocks to a recovery command, and
@@ -329,7 +271,7 @@ func storagesOnLiveNodes(list []*storage) []*storage {
 // stripe, since absent DataNodes might have the rest.
 func (m *Manager) prepareStripedRecovery(c *dfs.Command) (live []*storage) {
 	for _, o := range m.lookupOpenBlocks(c.Block.ID) {
-		if storages := storagesOnLiveNodes(m.upToDateReplicaStorages(o)); len(storages) > 0 {
+		if storages := m.filterResponsiveStorages(m.upToDateReplicaStorages(o)); len(storages) > 0 {
 			c.Sources = append(c.Sources, dfs.BlockSource{Block: dfs.Block{ID: o.id, GenStamp: c.Block.GenStamp}, Targets: storagesToTargets(storages)})
 			live = append(live, storages...)
 		}
@@ -340,25 +282,6 @@ func (m *Manager) prepareStripedRecovery(c *dfs.Command) (live []*storage) {
 	}
 	c.Stripe = &dfs.Stripe{Policy: *f.EC, Group: c.Block}
 	return live
-}
-
-// chooseRecoveryPrimary chooses the primary DataNode of a block recovery. The first attempt uses
-// the DataNode with the latest heartbeat or, if all replicas are RWR, the longest replica. Later
-// attempts rotate, so that a failing DataNode is not asked repeatedly.
-func (b *openBlock) chooseRecoveryPrimary(live []*storage) *node {
-	if i := slices.IndexFunc(live, func(s *storage) bool { return s.node == b.primary }); i >= 0 {
-		return live[(i+1)%len(live)].node
-	}
-	primary := live[0].node
-	if p := b.findReplica(live[0]); p != nil && p.reported && p.state == dfs.ReplicaRWR {
-		return primary
-	}
-	for _, s := range live {
-		if s.node.LastHeartbeat.After(primary.LastHeartbeat) {
-			primary = s.node
-		}
-	}
-	return primary
 }
 
 // chooseTruncateCopyTargets chooses the targets of a copy-on-truncate block, primary DataNode

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 )
 
 func TestOpenBlockKeepsItsLocationUntilDataNodeReports(t *testing.T) {
@@ -44,7 +45,8 @@ func TestRecoveryOfRestartedReplicas(t *testing.T) {
 			w.startNode(n)
 		}
 		require.Equal(t, w.nodes[1].reg.Node.UUID, w.m.ExpectedLocations(b.ID)[0].Node.UUID, "readers ask the longest first")
-		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5000, NewLength: -1}), c.name)
+		b.Length = 0 // the edit log has no length
+		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5000, NewLength: -1}), c.name)
 		require.Len(t, requireSingleCommand(t, w.sendHeartbeat(w.nodes[c.primary]), dfs.CmdRecover).Targets, c.targets, c.name)
 	}
 }
@@ -104,33 +106,31 @@ func TestOpenReplicaCountsOnlyWhileItIsFinalizedAndPresent(t *testing.T) {
 	}
 }
 
-func TestDeadPipelineNodeIsAwaitedWhileItMayHaveTheOnlyCopy(t *testing.T) {
-	for _, c := range []struct {
-		dead           int
-		synced         int64
-		begun, awaited bool
-	}{
-		{dead: 2},
-		{dead: 2, begun: true, awaited: true},
-		{dead: 1, begun: true},
-		{dead: 1, begun: true, synced: 1, awaited: true},
-	} {
-		w := newCluster(t, 2)
-		b, targets := w.allocateBlock(2)
-		meta := w.facts[b.ID]
-		meta.Length = c.synced
-		w.facts[b.ID] = meta
-		if c.begun {
-			w.storeAndReportReplica(targets[0], b)
-		}
-		for _, n := range w.nodes[:c.dead] {
-			w.stopNodeUntilDeclaredDead(n)
-		}
-		require.False(t, w.m.IsPipelineAlive(b.ID))
-		require.True(t, w.m.HasAbsentPipelineNode(b.ID))
-		w.advanceTime(w.m.cfg.heartbeatExpiry())
-		require.Equal(t, c.awaited, w.m.HasAbsentPipelineNode(b.ID), "%+v", c)
+// allocateLoggedBlock allocates a block on n DataNodes, which report their replicas.
+func (tc *testCluster) allocateLoggedBlock(n int) (LoggedBlock, []dfs.Target) {
+	b, targets := tc.allocateBlock(n)
+	b.Length = 0
+	logged := LoggedBlock{Block: b, Replication: n}
+	for _, t := range targets {
+		logged.Pipeline = append(logged.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage})
+		tc.sendIncrementalReport(tc.nodeByUUID(t.Node.UUID), t.Storage, dfs.EventReceiving, b)
 	}
+	return logged, targets
+}
+
+func TestDeadPipelineIsAwaitedUntilItIsGivenUp(t *testing.T) {
+	w := newCluster(t, 2)
+	b, _ := w.allocateLoggedBlock(2)
+	decide := func() blockrecovery.Decision {
+		return blockrecovery.Decide(w.m.CollectRecoveryEvidence(b).Evidence)
+	}
+	w.stopNodeUntilDeclaredDead(w.nodes[0])
+	require.Equal(t, blockrecovery.Decision{Verdict: blockrecovery.Recover}, decide(), "one witness suffices")
+	w.stopNodeUntilDeclaredDead(w.nodes[1])
+	w.advanceTime(10 * w.m.cfg.heartbeatExpiry())
+	require.Equal(t, blockrecovery.Wait, decide().Verdict)
+	b.GiveUp = true
+	require.True(t, decide().Unproven)
 }
 
 func TestCorruptReplicaStaysUnusableWhenItsBlockIsReopened(t *testing.T) {
@@ -146,20 +146,22 @@ func TestCorruptReplicaStaysUnusableWhenItsBlockIsReopened(t *testing.T) {
 	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
 }
 
-// One DataNode of a pipeline is lost, and a crash has cost the other its unsynced replica.
-// The wait must also end on a NameNode that knows the pipeline only from reports.
-func TestWaitForAbsentPipelineNodeEndsAfterFailover(t *testing.T) {
-	w := newCluster(t, 2)
-	b, targets := w.allocateBlock(2)
-	w.m.open[b.ID].clearPipelineTargets()
-	for _, to := range targets {
-		w.sendIncrementalReport(w.nodeByUUID(to.Node.UUID), to.Storage, dfs.EventReceiving, b)
+// One DataNode of a pipeline is lost, and a crash has cost the other its unsynced replica. The wait
+// must also end on a NameNode that has not chosen the pipeline, or does not know it.
+func TestWaitForAbsentPipelineMemberEndsWithItsDeath(t *testing.T) {
+	for _, isLogged := range []bool{true, false} {
+		w := newCluster(t, 2)
+		b, targets := w.allocateLoggedBlock(2)
+		w.m.open[b.ID].clearPipelineTargets()
+		if !isLogged {
+			b.Pipeline = nil
+		}
+		crashed, lost := w.nodeByUUID(targets[0].Node.UUID), w.nodeByUUID(targets[1].Node.UUID)
+		w.startNode(crashed)
+		lost.up = false
+		w.advanceTime(2 * w.m.cfg.Liveness.Stale)
+		require.Equal(t, blockrecovery.Wait, blockrecovery.Decide(w.m.CollectRecoveryEvidence(b).Evidence).Verdict)
+		w.stopNodeUntilDeclaredDead(lost)
+		require.True(t, blockrecovery.Decide(w.m.CollectRecoveryEvidence(b).Evidence).Unproven)
 	}
-	crashed := w.nodeByUUID(targets[0].Node.UUID)
-	delete(crashed.disks[targets[0].Storage], b.ID)
-	w.startNode(crashed)
-	w.stopNodeUntilDeclaredDead(w.nodeByUUID(targets[1].Node.UUID))
-	require.True(t, w.m.HasAbsentPipelineNode(b.ID))
-	w.advanceTime(2 * w.m.cfg.heartbeatExpiry())
-	require.False(t, w.m.HasAbsentPipelineNode(b.ID))
 }

@@ -40,6 +40,7 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 		// Forget the storage's replicas with IDs that this namespace never issued. The new block
 		// report will list them again.
 		m.foreign.clearStorage(s)
+		m.longer.clearStorage(s)
 	}
 	return nil
 }
@@ -143,7 +144,6 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 			if p.target {
 				*p = openReplica{storage: s, target: true, missing: true}
 			} else {
-				o.lostGenStamp = max(o.lostGenStamp, p.genStamp)
 				o.removeReplica(s)
 			}
 		}
@@ -208,7 +208,9 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 		ok = true
 	}
 	if !ok || !isBlockIDInTableRange(b.ID) {
-		m.processReplicaOfUnknownBlock(s, b, state)
+		if !m.keepIfLonger(s, b, state) {
+			m.processReplicaOfUnknownBlock(s, b, state)
+		}
 		return
 	}
 	if b.GenStamp != f.GenStamp && !m.src.IsGenStampAllocated(b.GenStamp) {
@@ -220,6 +222,11 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	}
 	if m.foreign.count > 0 && m.foreign.byStorage[s][b.ID].Block.GenStamp <= b.GenStamp {
 		m.foreign.remove(s, b.ID) // a deferred report must not be replayed after this one
+	}
+	isOutdated := b.GenStamp < f.GenStamp ||
+		f.State == dfs.BlockCompleted && (state != dfs.ReplicaFinalized || b.Length != f.Length)
+	if isOutdated && m.keepIfLonger(s, b, state) {
+		return
 	}
 	if f.State != dfs.BlockCompleted {
 		m.processOpenBlockReplicaReport(s, b, state, f, kind)
@@ -453,6 +460,7 @@ func (m *Manager) forgetDuplicateReplicasOnNode(s *storage, id dfs.BlockID) {
 // older generation stamp than the known replica's.
 func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 	m.foreign.remove(s, b.ID)
+	m.longer.remove(s, b.ID)
 	m.removePendingOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	if r == nil {

@@ -322,8 +322,8 @@ func TestStaleReplicaIsNotLocatedAfterRestart(t *testing.T) {
 		n.disks[volume] = map[dfs.BlockID]dfs.Replica{b.ID: r}
 		w.startNode(n)
 		require.Len(t, w.m.ExpectedLocations(b.ID), i)
-		require.Equal(t, i == 1, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: w.genStamp + 1, NewLength: -1}))
-		require.False(t, w.m.IsPipelineAlive(b.ID))
+		require.Equal(t, i == 1, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: w.genStamp + 1, NewLength: -1}))
+		require.False(t, w.m.CollectRecoveryEvidence(LoggedBlock{Block: b}).HasWitness())
 	}
 	w.checkInvariants()
 }
@@ -375,7 +375,7 @@ func TestRegistrationAbandonsFullReportInProgress(t *testing.T) {
 		done, err := w.m.EndFullReportPart(w.now, old)
 		require.NoError(t, err)
 		require.False(t, done)
-		require.Empty(t, w.m.FullyReportedVolumeIDs())
+		require.False(t, w.m.registry.lookupStorage(old.Node, old.Storage).FullyReported)
 		require.NoError(t, w.m.BeginFullReportPart(next))
 	}
 }

@@ -33,6 +33,7 @@ type Manager struct {
 	// reservedByUser counts the entries of reserved by user name.
 	reservedByUser map[string]int
 	foreign        foreignReplicas
+	longer         foreignReplicas // see longer_replicas.go
 	blockCounters
 	pendingWork
 	timers

@@ -41,6 +41,8 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.canMoveLocally = r.Moves
 	n.IsHadoop = r.IsHadoop
 	n.RegisteredAt = now
+	m.registry.registrations++
+	n.registration = m.registry.registrations
 	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
 	n.LastHeartbeat, n.silentSince = now, now
 	n.reportedUnknownBlocks = false
@@ -150,6 +152,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	s.FullyReported = false
 	s.fullReport = fullReportState{epoch: s.fullReport.epoch}
 	m.foreign.clearStorage(s)
+	m.longer.clearStorage(s)
 	n := s.node
 	n.storages = slices.DeleteFunc(n.storages, func(o *storage) bool { return o == s })
 	n.Volumes = slices.DeleteFunc(n.Volumes, func(v *planner.Volume) bool { return v.Lost })

@@ -82,7 +82,16 @@ func (m *Manager) AbortParityEncode(now time.Time, id dfs.BlockID) {
 func (m *Manager) RequestRemovalFromParityGroup(now time.Time, id dfs.BlockID) bool {
 	g, unlock := m.lockParityGroups(now)
 	defer unlock()
-	return g.RequestRemovalFromGroup(id)
+	if g.RequestRemovalFromGroup(id) {
+		return true
+	}
+	f, _ := m.src.Block(id)
+	if s := g.LoadStripe(f.Group); s != nil && s.DisregardsStaleNodes() {
+		for _, b := range s.Blocks {
+			m.failOperationsOnStaleNodes(m.repairs[b.ID])
+		}
+	}
+	return false
 }
 
 // DataBlocksDeleted records that data blocks of these parity groups were deleted with their files.

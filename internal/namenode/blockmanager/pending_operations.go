@@ -169,6 +169,20 @@ func (m *Manager) failPendingCommands(match func(*node) bool) {
 	}
 }
 
+// failOperationsOnStaleNodes gives up on the transfers and reconstructions that depend on a stale
+// DataNode, so that others can take them over.
+func (m *Manager) failOperationsOnStaleNodes(ops ...*operation) {
+	isStale := func(s *storage) bool { return m.cluster.IsStale(&s.node.Node) }
+	for _, op := range ops {
+		if op == nil || op.kind != dfs.CmdTransfer && op.kind != dfs.CmdReconstruct || m.pending.byID[op.id] != op {
+			continue
+		}
+		if m.cluster.IsStale(&op.node.Node) || slices.ContainsFunc(op.targets, isStale) {
+			m.failPendingOperation(op)
+		}
+	}
+}
+
 // expirePendingOperations fails at most budget timed-out operations and reports whether more
 // remain.
 func (m *Manager) expirePendingOperations(budget int) bool {
@@ -224,6 +238,9 @@ func (m *Manager) takeHeartbeatCommands(n *node) (list []dfs.Command) {
 	m.scheduleQueuedDeletions(n)
 	var held []dfs.Command
 	for _, c := range n.commands {
+		if o := m.open[c.Block.ID]; c.Kind == dfs.CmdRecover && o != nil {
+			m.withdrawRecoveryOffers(o, n)
+		}
 		isRepair := c.Kind == dfs.CmdTransfer || c.Kind == dfs.CmdMove || c.Kind == dfs.CmdReconstruct
 		if isRepair && m.areRepairsAndDeletionsSuspended() {
 			held = append(held, c)

@@ -168,7 +168,7 @@ func (m *Manager) withdrawNeedlessReconstructions(n *node) {
 	for _, c := range slices.Clone(n.commands) {
 		id := c.Block.ID
 		if op := m.repairs[id]; c.Kind == dfs.CmdReconstruct && op != nil && op.id == c.ID &&
-			m.replicas.countReadableReplicas(m.replicas.lookupRecord(id)) > 0 {
+			len(m.filterResponsiveStorages(storagesWithHealthyReplica(&m.replicas, id))) > 0 {
 			delete(m.grouped.inPlace, id)
 			m.removePendingOperation(op)
 			m.evaluateBlockRedundancy(id)

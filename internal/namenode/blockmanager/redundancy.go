@@ -41,7 +41,7 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 			}
 		}
 	}
-	for _, s := range m.foreign.storagesWithBlock(id) {
+	for _, s := range append(m.foreign.storagesWithBlock(id), m.longer.storagesWithBlock(id)...) {
 		dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Foreign})
 	}
 	return dst

@@ -332,7 +332,7 @@ func TestBlockRecoveryCommandsAreSent(t *testing.T) {
 	w := newCluster(t, 3)
 	w.ignoreCommands = true
 	b, targets := w.allocateBlock(3)
-	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5000, NewLength: -1}))
+	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5000, NewLength: -1}))
 	find := func() (string, dfs.Command) {
 		for _, n := range w.nodes {
 			for _, c := range w.sendHeartbeat(n) {
@@ -346,8 +346,8 @@ func TestBlockRecoveryCommandsAreSent(t *testing.T) {
 	require.Len(t, c.Targets, 3)
 	require.Equal(t, dfs.GenStamp(5000), c.RecoveryID)
 	require.Equal(t, int64(1), w.m.Stats(w.now).Blocks.PendingRecovery)
-	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5001, NewLength: -1}))
-	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5002, NewLength: -1}))
+	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5001, NewLength: -1}))
+	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5002, NewLength: -1}))
 	second, c := find()
 	require.NotEqual(t, first, second, "another one each time")
 	require.Equal(t, dfs.GenStamp(5002), c.RecoveryID)
@@ -357,8 +357,8 @@ func TestBlockRecoveryCommandsAreSent(t *testing.T) {
 		w.nodeByUUID(tg.Node.UUID).up = false
 	}
 	w.advanceTime(w.m.cfg.heartbeatExpiry() + time.Second)
-	require.False(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5003}))
-	require.False(t, w.m.StartBlockRecovery(w.now, Recovery{Block: dfs.Block{ID: 7}}))
+	require.False(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5003}))
+	require.False(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: dfs.Block{ID: 7}}}))
 }
 
 func TestRepairLimitsAndTimeouts(t *testing.T) {

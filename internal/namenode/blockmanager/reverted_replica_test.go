@@ -132,12 +132,3 @@ func TestUnfinishedReplicaOfCompleteBlockIsReplaced(t *testing.T) {
 		w.checkInvariants()
 	}
 }
-
-// Lease recovery waits for other DataNodes unless it knows of a replica that it can trust.
-func TestCorruptOpenReplicaIsNotTrusted(t *testing.T) {
-	w := newCluster(t, 1)
-	b, targets := w.allocateBlock(1)
-	w.storeAndReportReplica(targets[0], b)
-	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
-	require.Equal(t, OpenReplicas{Untrusted: 1}, w.m.CountOpenReplicas(b.ID))
-}

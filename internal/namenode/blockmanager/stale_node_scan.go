@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"slices"
 	"time"
 
 	"redoubt/dfs"
@@ -17,12 +18,17 @@ func (s *staleScanner) detectStaleNodes(m *Manager, now time.Time) {
 		return
 	}
 	s.lastCheck = now
-	nodes := int64(0)
+	nodes, hasNewStaleNode := int64(0), false
 	for _, n := range m.registry.live {
-		n.wasStale = m.cluster.IsStale(&n.Node)
+		isStale := m.cluster.IsStale(&n.Node)
+		hasNewStaleNode = hasNewStaleNode || isStale && !n.wasStale
+		n.wasStale = isStale
 		if n.wasStale {
 			nodes += n.LastHeartbeat.UnixNano()
 		}
+	}
+	if hasNewStaleNode {
+		m.failOperationsOnStaleNodes(slices.Clone(m.pending.byDeadline)...)
 	}
 	switch {
 	case nodes == 0:

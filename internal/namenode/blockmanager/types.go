@@ -85,12 +85,14 @@ type ReportPart struct {
 
 // PlaceRequest holds the parameters of ChooseTargets.
 type PlaceRequest struct {
-	Count   int        // number of new replicas to place
-	Size    int64      // block size in bytes
-	Policy  uint8      // storage policy id
-	Writer  netip.Addr // the client's address; zero if unknown
-	NoLocal bool       // place no replica on the writer's own DataNode
-	Exclude []dfs.DatanodeID
+	// MinCount, if not 0, is the number of targets below which stale DataNodes are used.
+	MinCount int
+	Count    int        // number of new replicas to place
+	Size     int64      // block size in bytes
+	Policy   uint8      // storage policy id
+	Writer   netip.Addr // the client's address; zero if unknown
+	NoLocal  bool       // place no replica on the writer's own DataNode
+	Exclude  []dfs.DatanodeID
 	// Existing lists the DataNodes that already have the block. They are used only to spread the
 	// new replicas over racks.
 	Existing []dfs.DatanodeID
@@ -101,12 +103,10 @@ type PlaceRequest struct {
 
 // Recovery holds the parameters of a block recovery.
 type Recovery struct {
-	Block     dfs.Block    // the block as recorded in the namespace
+	Block     LoggedBlock
 	ID        dfs.GenStamp // the new generation stamp
 	NewLength int64        // length to truncate the block to; -1 lets the DataNodes decide
 	Source    dfs.Block    // for copy-on-truncate, the block whose prefix is copied
-	// VolumesAbsent is set if a volume that has not reported may hold a replica.
-	VolumesAbsent bool
 }
 
 // Config configures a Manager. Zero fields take the defaults of WithDefaults.
@@ -137,12 +137,12 @@ type Liveness struct {
 
 // PlacementConfig configures how DataNodes are chosen for new replicas.
 type PlacementConfig struct {
-	IgnoreLoad      bool    // opposite of dfs.namenode.redundancy.considerLoad
-	LoadFactor      float64 // dfs.namenode.redundancy.considerLoad.factor
-	MinBlocks       int     // dfs.namenode.block-placement.min-blocks-for.write
-	AvoidStaleRead  bool    // dfs.namenode.avoid.read.stale.datanode
-	AvoidStaleWrite bool    // dfs.namenode.avoid.write.stale.datanode
-	StaleRatio      float64 // dfs.namenode.write.stale.datanode.ratio
+	IgnoreLoad bool    // opposite of dfs.namenode.redundancy.considerLoad
+	LoadFactor float64 // dfs.namenode.redundancy.considerLoad.factor
+	MinBlocks  int     // dfs.namenode.block-placement.min-blocks-for.write
+	ReadStale  bool    // opposite of dfs.namenode.avoid.read.stale.datanode
+	WriteStale bool    // opposite of dfs.namenode.avoid.write.stale.datanode
+	StaleRatio float64 // dfs.namenode.write.stale.datanode.ratio
 }
 
 // RepairConfig configures re-replication, reconstruction and invalidation.

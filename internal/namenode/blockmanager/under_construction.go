@@ -30,12 +30,15 @@ type openBlock struct {
 	offered     []string // UUIDs of the DataNodes offered to the writer in place of failed ones
 	complete    bool
 	completedAt time.Time
-	// lostGenStamp is the highest generation stamp of a replica that was not known as a target, and
-	// whose DataNode has returned without it.
-	lostGenStamp dfs.GenStamp
+	// pipelineRegistration is the number of the latest DataNode registration at the time when the
+	// pipeline was logged, or 0. A member that has not registered since has not restarted.
+	pipelineRegistration uint64
+	// allocatedHere is set while the block has its first pipeline, if this NameNode chose it.
+	allocatedHere bool
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
-	primary    *node // primary DataNode of the current block recovery
+	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
+	primary    *node   // the DataNode that took the last recovery
 }
 
 // openReplica is a replica of a block under construction, like HDFS's ReplicaUnderConstruction.
@@ -145,6 +148,9 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlo
 // block table or invalidated them.
 func (m *Manager) removeOpenBlock(id dfs.BlockID, r *blockRecord) {
 	m.cancelPipelineReportTimeout(m.open[id])
+	if o := m.open[id]; o != nil {
+		m.withdrawRecoveryOffers(o, nil)
+	}
 	delete(m.open, id)
 	r.flags &^= flagOpen
 }
@@ -164,6 +170,10 @@ func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []dfs.Targe
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
 		o := m.getOrCreateOpenBlock(u.ID, dfs.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
+		if targets == nil { // the edit is being applied
+			o.pipelineRegistration = m.registry.registrations
+		}
+		o.allocatedHere = targets != nil
 		targets := locationsForBlock(u.ID, targets)
 		if o.replicas == nil {
 			o.replicas = make([]openReplica, 0, len(targets))
@@ -205,8 +215,8 @@ func (b *openBlock) clearPipelineTargets() {
 	}
 }
 
-// BlockReopened records that the complete block b is under construction again, for append, truncate
-// or lease recovery. Its replicas are the expected locations until SetPipeline is called.
+// BlockReopened records that the complete block b is under construction again, for an append or a
+// truncate. Its replicas are the expected locations until SetPipeline is called.
 func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 	if !isBlockIDInTableRange(b.ID) {
 		return
@@ -219,14 +229,15 @@ func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 	}
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		m.getOrCreateOpenBlock(u.ID, dfs.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
+		o := m.getOrCreateOpenBlock(u.ID, dfs.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
+		o.pipelineRegistration, o.allocatedHere = m.registry.registrations, false
 		m.standby.processDeferredReports(u.ID)
 	}
 }
 
 // PipelineChanged records a new pipeline's generation stamp from the edit log and forgets the
-// expected replicas, because the log does not name the pipeline's DataNodes. The active NameNode
-// learns the DataNodes from SetPipeline, and standbys from block reports.
+// expected replicas. The active NameNode then sets the new ones with SetPipeline, and standbys
+// learn of them from block reports.
 func (m *Manager) PipelineChanged(now time.Time, b dfs.Block) {
 	m.BlockReopened(now, b)
 	m.mu.Lock()
@@ -272,6 +283,7 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DatanodeID
 			o.addPipelineTarget(m.registry.lookupStorage(id.UUID, uuid))
 		}
 		o.removeUnreportedNonTargetReplicas()
+		m.withdrawRecoveryOffers(o, nil)
 		o.recoveryID, o.primary = 0, nil
 	}
 }
@@ -376,6 +388,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 	if len(waiting) > 0 {
 		o.complete = true
 		o.completedAt = m.now
+		m.withdrawRecoveryOffers(o, nil)
 		o.recoveryID = 0
 		o.primary = nil
 		m.open[b.ID] = o

@@ -13,8 +13,7 @@ import (
 type BlockRecoveries struct {
 	mu      sync.Mutex
 	byBlock map[dfs.BlockID]Recovery
-	// postponed holds the time at which each block's recovery was first postponed.
-	postponed map[dfs.BlockID]time.Time
+	givenUp map[dfs.BlockID]bool
 }
 
 // Recovery is a scheduled block recovery, in which DataNodes agree on a block's length.
@@ -25,39 +24,37 @@ type Recovery struct {
 	TruncateBytes int64 // bytes that a truncate removes
 	// Source is the original block if a truncate copies it to preserve a snapshot, and otherwise 0.
 	Source dfs.BlockID
+	// Unproven is set if the block reports could not prove the block's length. A Hadoop DataNode
+	// does not say so in its result.
+	Unproven bool
 	// backoff is the delay before the NameNode automatically retries this recovery. It doubles each
 	// time, because every attempt writes to the edit log and the failure may persist.
 	backoff time.Duration
-	// commits counts the calls that are logging the result of this recovery.
-	commits int
 }
 
-// maxRecoveryBackoff is the longest delay between automatic retries of a block recovery.
-const maxRecoveryBackoff = time.Hour
+// MaxRecoveryBackoff is the longest delay between automatic retries of a block recovery.
+const MaxRecoveryBackoff = time.Hour
 
 // Reset forgets all scheduled block recoveries, so that those still needed are scheduled again.
 func (r *BlockRecoveries) Reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(r.byBlock)
-	clear(r.postponed)
+	clear(r.givenUp)
 }
 
 // RecordScheduled records a scheduled block recovery and the minimum delay before it is retried.
-//
-// It returns false if a newer recovery exists, or if the result of an older one is being logged.
-// The recovery must then not run, because its replicas and the block would end up with different
-// generation stamps.
+// It returns false if a newer recovery exists.
 func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, minRetryDelay time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.byBlock[id]
-	if old.commits > 0 || old.GenStamp > recovery.GenStamp {
+	if old.GenStamp > recovery.GenStamp {
 		return false
 	}
 	// Double only the time that has passed, because a client can ask for an earlier attempt.
 	waited := min(old.backoff, recovery.StartTime.Sub(old.StartTime))
-	recovery.backoff = max(minRetryDelay, min(2*waited, maxRecoveryBackoff))
+	recovery.backoff = max(minRetryDelay, min(2*waited, MaxRecoveryBackoff))
 	if recovery.Source == 0 {
 		recovery.TruncateBytes = max(recovery.TruncateBytes, old.TruncateBytes)
 	}
@@ -68,49 +65,34 @@ func (r *BlockRecoveries) RecordScheduled(id dfs.BlockID, recovery Recovery, min
 	return true
 }
 
-// BeginCommit reports whether a block's most recent recovery has the given generation stamp. If so,
-// no other recovery of the block can be scheduled until EndCommit.
-func (r *BlockRecoveries) BeginCommit(id dfs.BlockID, genStamp dfs.GenStamp) bool {
-	return r.addCommits(id, genStamp, 1)
-}
-
-// EndCommit undoes a successful BeginCommit.
-func (r *BlockRecoveries) EndCommit(id dfs.BlockID, genStamp dfs.GenStamp) {
-	r.addCommits(id, genStamp, -1)
-}
-
-func (r *BlockRecoveries) addCommits(id dfs.BlockID, genStamp dfs.GenStamp, delta int) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	last, ok := r.byBlock[id]
-	if !ok || last.GenStamp != genStamp {
-		return false
-	}
-	last.commits += delta
-	r.byBlock[id] = last
-	return true
-}
-
 // Remove forgets the recovery of a block.
 func (r *BlockRecoveries) Remove(id dfs.BlockID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.byBlock, id)
-	delete(r.postponed, id)
+	delete(r.givenUp, id)
 }
 
-// PostponeRecovery records that a block's recovery is waiting for DataNodes, and returns how long
-// it has been waiting.
-func (r *BlockRecoveries) PostponeRecovery(id dfs.BlockID, now time.Time) time.Duration {
+// GiveUp records an operator's decision not to wait for the members of a file's pipeline. It also
+// lets the recovery be retried at once.
+func (r *BlockRecoveries) GiveUp(id dfs.BlockID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.postponed == nil {
-		r.postponed = map[dfs.BlockID]time.Time{}
+	if r.givenUp == nil {
+		r.givenUp = map[dfs.BlockID]bool{}
 	}
-	if _, ok := r.postponed[id]; !ok {
-		r.postponed[id] = now
+	if old, ok := r.byBlock[id]; ok && !r.givenUp[id] {
+		old.StartTime, old.backoff = time.Time{}, 0
+		r.byBlock[id] = old
 	}
-	return now.Sub(r.postponed[id])
+	r.givenUp[id] = true
+}
+
+// IsGivenUp reports whether GiveUp has been called for a block.
+func (r *BlockRecoveries) IsGivenUp(id dfs.BlockID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.givenUp[id]
 }
 
 // LastRecovery returns the most recently scheduled recovery of a block.
@@ -131,10 +113,11 @@ func (r *BlockRecoveries) ResetBackoffs() {
 	}
 }
 
-// IsBackingOff reports whether it is too early for an automatic retry of a block's recovery.
-func (r *BlockRecoveries) IsBackingOff(id dfs.BlockID, now time.Time) bool {
+// IsBackingOff reports whether it is too early to retry a block's recovery. The delay is at least
+// minDelay and at most maxDelay.
+func (r *BlockRecoveries) IsBackingOff(id dfs.BlockID, now time.Time, minDelay, maxDelay time.Duration) bool {
 	last, _ := r.LastRecovery(id)
-	return now.Sub(last.StartTime) < last.backoff
+	return now.Sub(last.StartTime) < max(minDelay, min(last.backoff, maxDelay))
 }
 
 // FileRecoveryStatus reports whether a block of the file is being recovered, and how many bytes a

@@ -138,8 +138,8 @@ func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 	return r
 }
 
-// checkReassignLease validates the transfer of an open file to another lease holder, which precedes
-// lease recovery. If the old writer returns, its calls fail with LeaseExpired.
+// checkReassignLease validates the transfer of an open file to another lease holder. If the old
+// writer returns, its calls fail with LeaseExpired.
 func (s *State) checkReassignLease(o *op.ReassignLease) (uint32, error) {
 	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
 		return i, nil
@@ -368,6 +368,9 @@ func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, e
 	if !in.HasFlag(inode.FlagOpen) || have.State() == dfs.BlockCompleted || s.tree.LastBlockRef(file) != blockRef {
 		return 0, 0, nil
 	}
+	if err := s.checkRecoveryIsCurrent(in, have, o.Recovery); o.Recovery != 0 && err != nil {
+		return 0, 0, err
+	}
 	if !o.Remove {
 		if uint64(o.Stamp) < have.GenStamp() || uint64(o.Stamp) >= s.tree.Counters().NextGenStamp || !s.tree.IsValidBlockLength(in, o.Length) {
 			return 0, 0, dfs.Errorf(dfs.Other, "recovery of %s returned an invalid generation stamp %d or length %d", have.ToDFSBlock(), o.Stamp, o.Length)
@@ -391,7 +394,11 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 		return r, nil
 	}
 	r.File, r.Changed = dfs.InodeID(s.tree.InodeAt(file).ID()), true
+	if o.Unproven {
+		s.recordUnprovenBlock(s.tree.InodeAt(file), s.tree.BlockAt(b), o)
+	}
 	e := s.tree.EditInode(file, inode.WriterUpdate)
+	e.SetRecoveryID(0)
 	if o.Remove {
 		s.removeEmptyLastBlock(e)
 	} else {

@@ -107,6 +107,11 @@ func (s *State) dispatchOp(o op.Op) (any, error) {
 		return s.tree.NewGenStamp(), nil
 	case *op.ReassignLease:
 		return nil, s.reassignLease(o)
+	case *op.BeginRecovery:
+		return s.beginRecovery(o)
+	case *op.AcceptLength:
+		s.unproven.remove(o.Block)
+		return nil, nil
 	case *op.CommitSync:
 		return s.commitBlockSynchronization(o)
 	case *op.DirSnapshot:
@@ -170,6 +175,8 @@ func (s *State) Precheck(o op.Op) (err error) {
 		_, err = s.validateSetXAttrOp(o)
 	case *op.ReassignLease:
 		_, err = s.checkReassignLease(o)
+	case *op.BeginRecovery:
+		_, err = s.checkBeginRecovery(o)
 	case *op.CommitSync:
 		_, _, err = s.checkCommitBlockSync(o)
 	case *op.DirSnapshot:

@@ -84,6 +84,7 @@ func (s *State) concatFiles(target uint32, sources []uint32, timeMillis int64) {
 		if retain {
 			s.history.copyBlockListForSnapshots(i)
 		}
+		s.unproven.moveUnprovenBlocks(dfs.InodeID(s.tree.InodeAt(i).ID()), dfs.InodeID(s.tree.InodeAt(target).ID()), s.tree.InodeAt(target).Size())
 		// Detach the blocks first, so that they are not freed with the source.
 		e.LinkBlocks(s.tree.EditInode(i, inode.Unversioned).UnlinkAllBlocks()...)
 		if retain {

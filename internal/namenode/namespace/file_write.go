@@ -174,6 +174,7 @@ func (s *State) addBlock(o *op.AddBlock) (any, error) {
 	r.Offset = s.tree.InodeAt(a.file).Size()
 	r.Block = dfs.Block{ID: s.tree.AllocBlockID(s.tree.InodeAt(a.file)), GenStamp: s.tree.NewGenStamp()}
 	e.AppendBlock(r.Block, dfs.BlockUnderConstruction)
+	e.SetPipeline(r.Block.ID, o.Pipeline)
 	return r, nil
 }
 
@@ -285,7 +286,11 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 		size = 0
 	}
 	r := &op.BlockChange{File: o.File}
-	s.tree.EditInode(file, inode.WriterUpdate).UpdateBlock(i, genStamp, size, state)
+	e := s.tree.EditInode(file, inode.WriterUpdate)
+	e.UpdateBlock(i, genStamp, size, state)
+	if o.Action == op.BlockPipeline {
+		e.SetPipeline(o.Block.ID, o.Pipeline)
+	}
 	b = s.tree.BlockAt(i)
 	r.Block, r.Changed = b.ToDFSBlock(), b.GenStamp() != was.GenStamp() || b.Size() != was.Size()
 	return r, nil
@@ -325,6 +330,12 @@ func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err err
 	if o.Holder == "" && o.Last.ID == 0 && b.State() < dfs.BlockCommitted {
 		// Lease recovery saw no block under construction, but a writer has opened one since.
 		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is being written", b.ToDFSBlock())
+	}
+	recovering := s.tree.RecoveryID(s.tree.InodeAt(file)) != 0 && !b.PublicID().IsStriped()
+	if recovering && b.State() == dfs.BlockCommitted {
+		// The recovery may change the generation stamp of the replicas, so only it may close the
+		// file.
+		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is under recovery", b.ToDFSBlock())
 	}
 	if o.Last.ID != 0 && o.Last.ID != b.PublicID() && b.State() >= dfs.BlockCommitted {
 		// The client names a block that it abandoned; the file's last block is already committed.

@@ -30,10 +30,11 @@ const (
 	goldenWindow    = "v3-window"
 	goldenZones     = "v2-zones"
 
-	goldenStriped = "v3-striped"
-	goldenDigests = "v2-digests"
-	goldenUpgrade = "v1-upgrade"
-	goldenSmall   = "v1-small-files"
+	goldenStriped  = "v3-striped"
+	goldenDigests  = "v2-digests"
+	goldenUpgrade  = "v1-upgrade"
+	goldenSmall    = "v1-small-files"
+	goldenRecovery = "v2-recovery"
 )
 
 func goldenDirForOp(o op.Op) string {
@@ -45,6 +46,8 @@ func goldenDirForOp(o op.Op) string {
 		return goldenStriped
 	case o.Kind() == op.KindCreate || o.Kind() == op.KindSetXAttr:
 		return goldenZones
+	case o.Kind() == op.KindAddBlock || o.Kind() == op.KindUpdateBlocks || o.Kind() == op.KindCommitSync:
+		return goldenRecovery
 	case o.Kind() == op.KindEpoch:
 		return goldenEpochs
 	case o.Kind() == op.KindDirSnapshot:
@@ -71,6 +74,8 @@ func goldenDirForKind(k op.Kind) string {
 		return goldenUpgrade
 	case op.KindReserveBlocks, op.KindCreateClosed:
 		return goldenSmall
+	case op.KindBeginRecovery, op.KindAcceptLength:
+		return goldenRecovery
 	case op.KindRecall:
 		return goldenWindow
 	}
@@ -138,7 +143,7 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 
 // Every kind of op must encode to the bytes in the golden file, and decode from those bytes.
 func TestOpEncodingMatchesGolden(t *testing.T) {
-	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall} {
+	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }

@@ -138,6 +138,12 @@ func DecodeImageSection(name string, chunk []byte, fn func(record any) error) er
 			r.encodeOrDecode(c)
 			return r
 		}
+	case SectionUnproven:
+		readRecord = func() any {
+			r := new(UnprovenBlock)
+			r.encodeOrDecode(c)
+			return r
+		}
 	case SectionECPolicies:
 		readRecord = func() any { return decodeECPolicyRecord(c) }
 	case SectionSnapshots:

@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/ordered"
 )
 
 // Names of the fsimage sections. Some are reserved for future use; an fsimage with one is rejected.
@@ -24,6 +25,7 @@ const (
 	SectionEpochs     = "epochs"
 	SectionTypeQuotas = "typequotas" // storage type quotas; omitted if there are none
 	SectionSnapshots  = "snapshots"  // snapshots and restore points; omitted if never used
+	SectionUnproven   = "unproven"   // blocks whose length is unproven; omitted if there are none
 	SectionECPolicies = "ecpolicies" // erasure coding policies; omitted until one is used or changed
 
 	SectionSymlinks = "symlinks" // section name reserved for symbolic links
@@ -55,6 +57,7 @@ type CheckpointView struct {
 	hasParityGroups bool
 	snapshots       snapshotTables
 	epochs          epochHistory
+	unproven        ordered.Map[dfs.BlockID, UnprovenBlock]
 	meta            Meta
 }
 
@@ -70,6 +73,7 @@ func (s *State) NewCheckpointView() *CheckpointView {
 		hasParityGroups: s.groups.hasParityGroups(),
 		snapshots:       s.history.snap.copyOnWriteView(),
 		epochs:          s.epochs,
+		unproven:        s.unproven.byID.Clone(),
 	}
 	digest := s.Digest()
 	c := s.tree.Counters()
@@ -128,6 +132,9 @@ func (v *CheckpointView) Sections() []dfs.Section {
 	}
 	if len(v.ec) > 0 {
 		list = append(list, dfs.Section{Name: SectionECPolicies, Write: func(emit op.ChunkEmitter) error { return writeECPolicies(v.ec, emit) }})
+	}
+	if v.unproven.Len() > 0 {
+		list = append(list, dfs.Section{Name: SectionUnproven, Write: v.writeUnprovenBlocks})
 	}
 	if v.snapshots.isInUse() {
 		list = append(list, dfs.Section{Name: SectionSnapshots, Write: v.snapshots.writeImageSection})

@@ -23,6 +23,9 @@ func (s *State) CheckInvariants() error {
 		}
 	}
 	k.addEpochsToDigest()
+	for _, u := range s.unproven.byID.Values() {
+		k.sum.Add(u.digestHash())
+	}
 	if k.sum.ToDigest() != s.Digest() {
 		return fmt.Errorf("namespace: digest is %x, recomputed %x", s.Digest(), k.sum.ToDigest())
 	}

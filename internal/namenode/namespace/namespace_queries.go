@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -95,6 +96,11 @@ type OpenFile struct {
 	// RolledBack reports that the file is being truncated because the namespace was rolled back to
 	// a restore point, not because a client asked for it.
 	RolledBack bool
+	// Pipeline lists the DataNodes that the last block is being written to, and must not be
+	// modified. It is nil if they are unknown: for an imported file, during a truncate, or until an
+	// append has set up its pipeline.
+	Pipeline   []blockrecovery.Member
+	RecoveryID dfs.GenStamp // ID of the latest lease recovery, or 0
 }
 
 // Counts holds the namespace's object counts and ID counters. The web console reads it as JSON.
@@ -327,12 +333,18 @@ func (s *State) LookupOpenFile(id dfs.InodeID) (f OpenFile, ok bool) {
 	}
 	in := s.tree.InodeAt(i)
 	truncate := s.tree.PendingTruncate(in)
+	var pipeline []blockrecovery.Member
+	if last := s.tree.LastBlockRef(i); last != 0 {
+		pipeline = s.tree.Pipeline(in, s.tree.BlockAt(last).PublicID())
+	}
 	return OpenFile{
 		ID:             id,
 		Holder:         s.tree.LeaseHolder(in),
 		Machine:        s.tree.ClientMachine(in),
 		TruncateLength: truncate&^inode.KeepModTimeBit - 1,
 		RolledBack:     truncate&inode.KeepModTimeBit != 0,
+		Pipeline:       pipeline,
+		RecoveryID:     s.tree.RecoveryID(in),
 	}, true
 }
 

@@ -34,6 +34,8 @@ type State struct {
 	retry   retryCache
 	epochs  epochHistory
 	events  eventLog
+	// unproven holds the blocks that lease recovery has closed without proof of their length.
+	unproven unprovenBlocks
 	// toRecheck is the result of BlocksToRecheck.
 	toRecheck []dfs.Block
 	// decoder holds the op structs that each Apply reuses. A decoded op's strings point into the
@@ -81,6 +83,8 @@ func (s *State) reset() {
 		epochs:  newEpochHistory(),
 		events:  eventLog{tree: &s.tree, enabled: s.events.enabled},
 		decoder: new(op.Decoder),
+
+		unproven: newUnprovenBlocks(),
 	}
 }
 
@@ -91,6 +95,7 @@ func (s *State) Digest() dfs.Digest {
 	sum.Add(s.groups.sum)
 	sum.Add(s.retry.sum)
 	sum.Add(s.epochs.sum)
+	sum.Add(s.unproven.sum)
 	return sum.ToDigest()
 }
 

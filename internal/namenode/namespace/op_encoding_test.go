@@ -57,6 +57,11 @@ func sampleOps() []op.Op {
 		&op.ReserveBlocks{Head: h, Count: 4096},
 		&op.CreateClosed{Block: dfs.Block{ID: 1 << 30, GenStamp: 1001, Length: 5}, Create: op.Create{
 			Head: h, Parent: 200, Names: []string{"f"}, Owner: "u", Holder: "h", BlockSize: 1 << 20}},
+		&op.AddBlock{Head: h, File: 5, Holder: "h", Previous: b, Pipeline: testPipeline},
+		&op.UpdateBlocks{Head: h, File: 5, Holder: "h", Action: op.BlockPipeline, Old: 3, Block: b, Pipeline: testPipeline[1:]},
+		&op.BeginRecovery{Head: h, File: 5, OldHolder: "h"},
+		&op.CommitSync{Head: h, Block: b, Stamp: 5, Length: 7, Close: true, Recovery: 5, Unproven: true},
+		&op.AcceptLength{Head: h, Block: b.ID},
 		&op.Cluster{Head: h, Key: "k", Value: "v"},
 		&op.DirSnapshot{Head: h, Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow},
 		&op.Recall{Head: h, TxID: 77, When: 1_700_000_000_000, Next: 16400, Until: 99, Quotas: []op.PreviousQuotas{{Inode: 16385, Limits: [7]int64{5, -1, 1 << 40, -1, -1, -1, -1}}},
@@ -104,7 +109,7 @@ func TestEveryOpRoundTripsAsMsgpack(t *testing.T) {
 		require.Equal(t, seen[k], op.New(k) != nil, "kind %s", k)
 		require.NotContains(t, k.String(), "(")
 	}
-	require.LessOrEqual(t, op.KindCount-1, 28, "so few kinds carry all calls")
+	require.LessOrEqual(t, op.KindCount-1, 30, "so few kinds carry all calls")
 }
 
 func TestUnknownRecordsAreCorrupt(t *testing.T) {

@@ -147,6 +147,8 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 	switch {
 	case !n.InService(), b.OnlyTarget != nil && n != b.OnlyTarget, r.skipFailing && s.Cluster.isFailing(n):
 		return false
+	case s.withoutStaleNodes && s.Cluster.IsStale(n):
+		return false
 	case s.Parity != nil && n.IsHadoop && !(b.Leaving && b.Readable):
 		return false
 	case !r.mayShareNode && s.isNodeUsedByStripe(n):

@@ -117,9 +117,32 @@ type Stripe struct {
 	EC      *dfs.Stripe      // set for erasure coding; Blocks holds the non-empty internal blocks
 	Blocks  []Block
 
-	Lost                 int // number of blocks without a readable replica; set by Analyze
-	blocksWithoutOwnNode int // number of blocks with no live replica on a separate DataNode
+	Lost                 int  // number of blocks without a readable replica; set by Analyze
+	blocksWithoutOwnNode int  // number of blocks with no live replica on a separate DataNode
+	withoutStaleNodes    bool // set by DisregardStaleNodes
 }
+
+// DisregardStaleNodes makes the stripe's plans do without the stale DataNodes, instead of waiting
+// until they return or die. Their replicas become Foreign, so that they are neither read nor
+// deleted. It does nothing if the other DataNodes cannot supply every block. Call it after Analyze.
+func (s *Stripe) DisregardStaleNodes() {
+	isFresh := func(v *Volume) bool { return !s.Cluster.IsStale(v.Node) }
+	if s.CountBlocks(func(b *Block) bool { return !b.IsReadableFrom(isFresh) }) > s.Tolerance() {
+		return
+	}
+	s.withoutStaleNodes = true
+	for _, b := range s.Blocks {
+		for i, r := range b.Replicas {
+			if r.State.IsReadable() && !isFresh(r.Volume) {
+				b.Replicas[i].State = Foreign
+			}
+		}
+	}
+	s.Analyze()
+}
+
+// DisregardsStaleNodes reports whether DisregardStaleNodes has taken effect.
+func (s *Stripe) DisregardsStaleNodes() bool { return s.withoutStaleNodes }
 
 // Tolerance returns how many blocks the stripe can lose without losing data.
 func (s *Stripe) Tolerance() int {

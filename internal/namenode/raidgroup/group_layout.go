@@ -31,7 +31,16 @@ func (g *Groups) LoadStripe(parity dfs.BlockID) *planner.Stripe {
 		s.Blocks = append(s.Blocks, b)
 	}
 	s.Analyze()
+	if slices.ContainsFunc(group.Members, g.isAwaitedByClient) {
+		s.DisregardStaleNodes()
+	}
 	return s
+}
+
+// isAwaitedByClient reports whether a client waits for a block to leave its parity group.
+func (g *Groups) isAwaitedByClient(member dfs.ParityMember) bool {
+	reason, ok := g.leavers.reasons[member.Block.ID]
+	return ok && !reason.evicted
 }
 
 // loadBlock returns a block that is in a parity group or waiting for one, with its replicas.

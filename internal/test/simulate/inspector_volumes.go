@@ -415,8 +415,8 @@ func (in *Inspector) isUnknownToDataNode(n *Node, b dfs.Block) bool {
 	if dn == nil {
 		return false
 	}
-	_, ok := dn.VisibleLength(in.cluster.PoolID, b)
-	return !ok
+	_, err := dn.VisibleLength(in.cluster.PoolID, b)
+	return dfs.Is(err, dfs.ReplicaNotFound)
 }
 
 // openedDataNode returns the DataNode that runs on n, or nil if none has opened its volumes.

@@ -66,6 +66,7 @@ func (c *checker) checkFileOrDir(f *dfs.FileHealth) {
 	if f.ECPolicy != nil {
 		t.sectionCounts = &t.striped
 	}
+	c.reportWritePipeline(f)
 	// Like HDFS, skip open files without -openforwrite, unless they have lost blocks.
 	if f.Open && !c.opts.openForWrite && !hasLostBlocks(f) {
 		t.open.files++
@@ -107,6 +108,27 @@ func (c *checker) checkFileOrDir(f *dfs.FileHealth) {
 	}
 	if pathPrinted && c.opts.blocks {
 		c.printf("%s\n", lines.String())
+	}
+}
+
+// reportWritePipeline reports an open file that has too few replicas, and a lease recovery that is
+// waiting for DataNodes or has closed the file without them.
+func (c *checker) reportWritePipeline(f *dfs.FileHealth) {
+	if b := &f.LastBlock; b.Awaited != "" {
+		c.printf("\n%s: lease recovery is WAITING for %s. To close the file without the bytes that "+
+			"only they have, run: fs debug forceRecoverLease -path %s\n", f.Path, b.Awaited, f.Path)
+	} else if b.IsUnderReplicated() {
+		c.printf("\n%s: the block under construction has %d of %d replicas. It is repaired once it "+
+			"is complete.\n", f.Path, b.Replicas, b.Expected)
+	}
+	for _, b := range f.Unproven {
+		c.printf("\n%s: UNPROVEN length: a DataNode that missed lease recovery may have bytes beyond offset %d.",
+			f.Path, b.Offset+b.Length)
+		if len(b.Longer) > 0 {
+			c.printf(" A replica of %s on %s has %d more. To restore them, run: fs debug resolveLength -path %s",
+				b.ID, b.Longer[0].Locs[0].Node.TransferAddr(), b.Longer[0].Length-b.Length, f.Path)
+		}
+		c.printf("\n")
 	}
 }
 

@@ -109,6 +109,7 @@ type Admin interface {
 	// superuser.
 	RejoinRaftGroup(c *dfs.Caller) error
 	Points
+	LeaseRecovery
 }
 
 // HandleAdminProtocol makes srv serve AdminProtocol. webPort is the port of the web UI.
@@ -153,7 +154,7 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 				return nn.Rollback(ctx, &c.Caller, r)
 			})
 		default:
-			c.FailNoSuchMethod()
+			serveLeaseRecoveryCall(c, nn)
 		}
 	}))
 }

@@ -212,6 +212,8 @@ type CommitSyncRequest struct {
 	// Targets lists the recovered replicas. For an erasure-coded block group it has one entry per
 	// block index, and the entry of a missing internal block is the zero value.
 	Targets []dfs.Target
+	// Unproven is set if a member of the pipeline that did not respond may have more bytes.
+	Unproven bool
 }
 
 // InitRecoveryRequest starts a block recovery at one replica.

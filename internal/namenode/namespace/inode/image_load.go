@@ -403,7 +403,10 @@ func (tr *Tree) loadOpenFile(rec *WriterRecord) error {
 	if tr.strings.lacksRoomForString(rec.Machine) {
 		return CorruptImageError("too many strings")
 	}
-	Editor{tr, file}.OpenForWriting(rec.Holder, rec.Machine, rec.Truncate+1)
+	e := Editor{tr, file}
+	e.OpenForWriting(rec.Holder, rec.Machine, rec.Truncate+1)
+	e.SetPipeline(rec.Recovery.Block, rec.Recovery.Pipeline)
+	e.SetRecoveryID(rec.Recovery.ID)
 	return nil
 }
 

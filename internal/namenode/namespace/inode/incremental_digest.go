@@ -126,6 +126,7 @@ const (
 	TagVersionQuota
 	TagWindowDelete
 	tagECPolicy
+	TagUnproven
 )
 
 // hashInodeLocation returns the hash of an inode's parent and name. It is separate from
@@ -171,10 +172,17 @@ func hashBlockFields(b *Block, fileID, nextBlockID uint64) SetHash {
 	return HashRecordForDigest(tagBlock, b.ID(), fileID, b.GenStamp(), b.high, nextBlockID, 0)
 }
 
-// hashOpenFileWriter hashes an open file's ID, lease holder, client host and pending truncate for
-// the namespace digest. It uses the holder's name because lease slots differ between NameNodes.
+// hashOpenFileWriter hashes the state of an open file for the namespace digest. It uses the
+// holder's name because lease slots differ between NameNodes.
 func (tr *Tree) hashOpenFileWriter(w *fileWriter) SetHash {
-	return HashRecordForDigest(tagWriter, tr.inodes.At(w.file).id, tr.leases.At(w.lease).hash, tr.strings.hash[w.machine], uint64(w.truncate), 0, 0)
+	pipeline := uint64(w.pipelineBlock)
+	for _, m := range w.pipeline {
+		for _, text := range [...]string{m.Node, m.Storage, m.Addr} {
+			pipeline = pipeline*MixA + HashString(text)
+		}
+	}
+	return HashRecordForDigest(tagWriter, tr.inodes.At(w.file).id, tr.leases.At(w.lease).hash,
+		tr.strings.hash[w.machine], uint64(w.truncate), pipeline, uint64(w.recoveryID))
 }
 
 // IncrementalDigest returns the tree's contribution to the namespace digest, in constant time. It

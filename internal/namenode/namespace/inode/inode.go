@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 )
 
 // Inode is the in-memory record of a file or directory, like HDFS's INode: 64 bytes, one cache
@@ -274,6 +275,11 @@ type fileWriter struct {
 	// is saved in the fsimage, so that the recovery resumes after a restart. If a rollback started
 	// the truncate, KeepModTimeBit is set too.
 	truncate int64
+	// pipeline lists the DataNodes that the block pipelineBlock is being written to. It is never
+	// modified, so checkpoint views can share it.
+	pipeline      []blockrecovery.Member
+	pipelineBlock dfs.BlockID
+	recoveryID    dfs.GenStamp // ID of the latest lease recovery, or 0
 }
 
 // KeepModTimeBit is a flag in a pending truncate's target length. If it is set, finishing the

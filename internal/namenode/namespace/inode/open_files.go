@@ -3,8 +3,10 @@ package inode
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 )
 
 // OpenForWriting marks the file as under construction and adds it to holder's lease.
@@ -96,12 +98,48 @@ func (e Editor) ReassignLease(holder string) {
 
 // ClearPendingTruncate records that an open file no longer waits for the recovery of a truncated
 // block.
-func (e Editor) ClearPendingTruncate() {
+func (e Editor) ClearPendingTruncate() { e.updateWriter(func(w *fileWriter) { w.truncate = 0 }) }
+
+// SetPipeline records the DataNodes that an open file's block is being written to. It copies
+// members, whose strings may point into an edit record.
+func (e Editor) SetPipeline(block dfs.BlockID, members []blockrecovery.Member) {
+	pipeline := make([]blockrecovery.Member, len(members))
+	for i, m := range members {
+		pipeline[i].Node, pipeline[i].Storage = strings.Clone(m.Node), strings.Clone(m.Storage)
+		pipeline[i].Addr = strings.Clone(m.Addr)
+	}
+	if len(members) == 0 {
+		block, pipeline = 0, nil
+	}
+	e.updateWriter(func(w *fileWriter) { w.pipelineBlock, w.pipeline = block, pipeline })
+}
+
+// SetRecoveryID records the ID of an open file's latest lease recovery, or 0 once it has ended.
+func (e Editor) SetRecoveryID(id dfs.GenStamp) {
+	e.updateWriter(func(w *fileWriter) { w.recoveryID = id })
+}
+
+// updateWriter changes the state of an open file, and keeps the digest current.
+func (e Editor) updateWriter(change func(*fileWriter)) {
 	s := e.tree
 	w := s.writers.MutableAt(s.inodes.At(e.slot).blocksOrChildrenIndex())
 	s.sum.Sub(s.hashOpenFileWriter(w))
-	w.truncate = 0
+	change(w)
 	s.sum.Add(s.hashOpenFileWriter(w))
+}
+
+// Pipeline returns the DataNodes that a block of an open file is being written to, or nil if they
+// are unknown. The result must not be modified.
+func (tr *Tree) Pipeline(in *Inode, block dfs.BlockID) []blockrecovery.Member {
+	if w := tr.writers.At(in.blocksOrChildrenIndex()); w.pipelineBlock == block {
+		return w.pipeline
+	}
+	return nil
+}
+
+// RecoveryID returns the ID of an open file's latest lease recovery, or 0.
+func (tr *Tree) RecoveryID(in *Inode) dfs.GenStamp {
+	return tr.writers.At(in.blocksOrChildrenIndex()).recoveryID
 }
 
 // LeaseHolder returns the lease holder of an open file.

@@ -7,9 +7,9 @@ import "redoubt/internal/feature"
 var recordLevels = [KindCount][]feature.Level{
 	KindMkdirs:        {feature.Base},
 	KindCreate:        {feature.Base, feature.Base, feature.ErasureCoding},
-	KindAddBlock:      {feature.Base},
+	KindAddBlock:      {feature.Base, feature.Base},
 	KindAbandonBlock:  {feature.Base},
-	KindUpdateBlocks:  {feature.Base},
+	KindUpdateBlocks:  {feature.Base, feature.Base},
 	KindClose:         {feature.Base},
 	KindAppend:        {feature.Base},
 	KindDelete:        {feature.Base},
@@ -21,7 +21,7 @@ var recordLevels = [KindCount][]feature.Level{
 	KindSetXAttr:      {feature.Base, feature.Base, feature.ErasureCoding},
 	KindNextStamp:     {feature.Base},
 	KindReassignLease: {feature.Base},
-	KindCommitSync:    {feature.Base},
+	KindCommitSync:    {feature.Base, feature.Base},
 	KindDirSnapshot:   {feature.Base, feature.Base, feature.Base},
 	KindParityGroup:   {feature.Base, feature.ParityDigests},
 	KindECPolicy:      {feature.ErasureCoding},
@@ -31,6 +31,8 @@ var recordLevels = [KindCount][]feature.Level{
 	KindUpgrade:       {feature.Base}, // a cluster needs it to leave that level
 	KindReserveBlocks: {feature.SmallFiles},
 	KindCreateClosed:  {feature.SmallFiles},
+	KindBeginRecovery: {feature.Base},
+	KindAcceptLength:  {feature.Base},
 }
 
 // RecordLevel returns the feature level that introduced a record version of a kind, or 0 if there

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
 )
 
 // Op is a namespace operation: a pointer to one of the structs in this package. It has unexported
@@ -95,6 +96,8 @@ type AddBlock struct {
 	File     dfs.InodeID
 	Holder   string
 	Previous dfs.Block
+	// Pipeline lists the DataNodes of the new block. A retry keeps those of the first attempt.
+	Pipeline []blockrecovery.Member
 }
 
 // AddBlockResult is the result of AddBlock.
@@ -144,6 +147,8 @@ type UpdateBlocks struct {
 	Action uint8
 	Old    dfs.GenStamp
 	Block  dfs.Block
+	// Pipeline lists the DataNodes of the new pipeline, for BlockPipeline.
+	Pipeline []blockrecovery.Member
 }
 
 // Close commits the last block with Last's length (unless its ID is 0), completes all blocks,
@@ -342,12 +347,12 @@ type SetXAttr struct {
 	Value  []byte
 }
 
-// NextStamp is the op that allocates and returns a new generation stamp, for a pipeline recovery or
-// a block recovery. It is harmless if the generation stamp is never used.
+// NextStamp is the op that allocates and returns a new generation stamp, for a pipeline recovery.
+// It is harmless if the generation stamp is never used.
 type NextStamp struct{ Head }
 
-// ReassignLease transfers an open file from OldHolder ("" matches any) to Holder. The NameNode
-// issues it before it recovers the last block of an expired lease. The result is nil.
+// ReassignLease transfers an open file from OldHolder ("" matches any) to Holder. The result is
+// nil.
 type ReassignLease struct {
 	Head
 	File      dfs.InodeID
@@ -368,6 +373,10 @@ type CommitSync struct {
 	Length int64
 	Close  bool
 	Remove bool
+	// Recovery is the ID of the recovery. The op fails if BeginRecovery has issued a later one.
+	Recovery dfs.GenStamp
+	// Unproven records that a member of the pipeline that did not respond may have more bytes.
+	Unproven bool
 }
 
 // Values of ParityGroup.Action, which say what the op does to a parity group.

@@ -13,6 +13,8 @@ import "redoubt/dfs"
 //   - stripedVersion: Create with an ECPolicy, which always has the Key field, or SetXAttr with
 //     XAttrStriped.
 //   - digestVersion: ParityGroup with a Digest, which is an extra field.
+//   - pipelineVersion: AddBlock or UpdateBlocks with a Pipeline, which is an extra field.
+//   - recoveryVersion: CommitSync with a Recovery, which adds that field and Unproven.
 const (
 	opVersion           = 1
 	typeQuotaVersion    = 2
@@ -23,6 +25,8 @@ const (
 	zoneVersion         = 2
 	stripedVersion      = 3
 	digestVersion       = 2
+	pipelineVersion     = 2
+	recoveryVersion     = 2
 )
 
 // RecordVersion returns the format version with which op is encoded.
@@ -53,6 +57,18 @@ func RecordVersion(op Op) uint8 {
 		if !o.Digest.IsZero() {
 			return digestVersion
 		}
+	case *AddBlock:
+		if len(o.Pipeline) > 0 {
+			return pipelineVersion
+		}
+	case *UpdateBlocks:
+		if len(o.Pipeline) > 0 {
+			return pipelineVersion
+		}
+	case *CommitSync:
+		if o.Recovery != 0 {
+			return recoveryVersion
+		}
 	case *BeginEpoch:
 		return epochVersion
 	case *DirSnapshot:
@@ -74,12 +90,17 @@ var opFieldCounts = [KindCount]int{
 	KindSetAttr: 12, KindSetACL: 3, KindSetXAttr: 5, KindNextStamp: 0, KindReassignLease: 3,
 	KindCommitSync: 5, KindDirSnapshot: 5, KindParityGroup: 6, KindEpoch: 3, KindCluster: 2, KindRecall: 6,
 	KindECPolicy: ECPolicyFieldCount, KindUpgrade: 3, KindReserveBlocks: 1, KindCreateClosed: 17,
+	KindBeginRecovery: 2, KindAcceptLength: 1,
 }
 
 // recordFieldCount returns the number of fields after the header for a kind and version.
 func recordFieldCount(kind Kind, version uint8) int {
-	if kind == KindCreate && version >= zoneVersion || kind == KindParityGroup && version == digestVersion {
+	switch {
+	case kind == KindCreate && version >= zoneVersion, kind == KindParityGroup && version == digestVersion,
+		(kind == KindAddBlock || kind == KindUpdateBlocks) && version == pipelineVersion:
 		return opFieldCounts[kind] + 1
+	case kind == KindCommitSync && version == recoveryVersion:
+		return opFieldCounts[kind] + 2
 	}
 	return opFieldCounts[kind]
 }
@@ -171,6 +192,10 @@ func New(kind Kind) Op {
 		return new(ReserveBlocks)
 	case KindCreateClosed:
 		return new(CreateClosed)
+	case KindBeginRecovery:
+		return new(BeginRecovery)
+	case KindAcceptLength:
+		return new(AcceptLength)
 	}
 	return nil
 }
@@ -262,6 +287,7 @@ func (b *AddBlock) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &b.File)
 	c.String(&b.Holder)
 	c.EncodeOrDecodeBlock(&b.Previous)
+	encodeOrDecodeOptionalPipeline(c, &b.Pipeline)
 }
 
 func (b *AbandonBlock) encodeOrDecodeFields(c *Coder) {
@@ -276,6 +302,7 @@ func (b *UpdateBlocks) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &b.Action)
 	EncodeOrDecodeUint(c, &b.Old)
 	c.EncodeOrDecodeBlock(&b.Block)
+	encodeOrDecodeOptionalPipeline(c, &b.Pipeline)
 }
 
 func (cl *Close) encodeOrDecodeFields(c *Coder) {
@@ -375,6 +402,14 @@ func (s *CommitSync) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeInt(c, &s.Length)
 	c.EncodeOrDecodeBool(&s.Close)
 	c.EncodeOrDecodeBool(&s.Remove)
+	if s.Recovery == 0 && c.Version != recoveryVersion {
+		return
+	}
+	EncodeOrDecodeUint(c, &s.Recovery)
+	c.EncodeOrDecodeBool(&s.Unproven)
+	if s.Recovery == 0 {
+		c.MarkInputInvalid()
+	}
 }
 
 func (g *ParityGroup) encodeOrDecodeFields(c *Coder) {

@@ -38,8 +38,10 @@ const (
 	KindUpgrade       Kind = 26
 	KindReserveBlocks Kind = 27
 	KindCreateClosed  Kind = 28
+	KindBeginRecovery Kind = 29
+	KindAcceptLength  Kind = 30
 	// KindCount is one more than the highest kind.
-	KindCount = 29
+	KindCount = 31
 )
 
 var kindNames = [KindCount]string{
@@ -50,6 +52,7 @@ var kindNames = [KindCount]string{
 	KindCommitSync: "CommitSync", KindDirSnapshot: "DirSnapshot", KindSymlink: "Symlink", KindParityGroup: "ParityGroup",
 	KindECPolicy: "ECPolicy", KindCache: "Cache", KindEpoch: "BeginEpoch", KindCluster: "Cluster", KindRecall: "Recall",
 	KindUpgrade: "Upgrade", KindReserveBlocks: "ReserveBlocks", KindCreateClosed: "CreateClosed",
+	KindBeginRecovery: "BeginRecovery", KindAcceptLength: "AcceptLength",
 }
 
 // String returns the kind's name as the offline edits viewer (oev) prints it.

@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/client"
+	"redoubt/dfs"
+	"redoubt/internal/commands/cli"
+	"redoubt/internal/minicluster"
+	"redoubt/internal/namenode"
+	"redoubt/internal/namenode/blockmanager"
+)
+
+// An operator gives up the only DataNode of three open files, and it returns after all.
+func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
+	t.Parallel()
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, NameNode: func(cfg *namenode.Config) {
+		cfg.Blocks.Liveness = blockmanager.Liveness{Heartbeat: 50 * time.Millisecond, Recheck: time.Hour, Stale: time.Second}
+		cfg.Leases.Retry = 100 * time.Millisecond
+	}})
+	ctx, fs, root := t.Context(), c.Client(), &dfs.Caller{User: c.User()}
+	debug := func(line string) (int, string) {
+		var out strings.Builder
+		env := &cli.Env{Stdout: &out, Stderr: &out, User: c.User()}
+		code := Debug(ctx, env, append([]string{"-fs", c.URI()}, strings.Fields(line)...))
+		return code, out.String()
+	}
+	read := func(path string) string {
+		f, err := fs.Open(ctx, path)
+		require.NoError(t, err)
+		defer f.Close()
+		data, err := io.ReadAll(f)
+		require.NoError(t, err)
+		return string(data)
+	}
+	paths := []string{"/same", "/changed", "/discarded"}
+	for _, path := range paths {
+		w, err := fs.Create(ctx, path, client.CreateOptions{Replication: 1})
+		require.NoError(t, err)
+		_, err = io.WriteString(w, "flushed")
+		require.NoError(t, err)
+		require.NoError(t, w.Flush())
+		require.NoError(t, w.Abort())
+	}
+	c.DataNodeHandle(0).Kill()
+	for _, path := range paths {
+		require.Eventually(t, func() bool {
+			code, _ := debug("forceRecoverLease -path " + path)
+			return code == 0
+		}, time.Minute, 50*time.Millisecond)
+	}
+	code, says := debug("resolveLength -path /same")
+	require.NotZero(t, code)
+	require.Contains(t, says, "no live DataNode has a longer replica")
+
+	require.NoError(t, c.DataNodeHandle(0).Restart(ctx))
+	var changed []dfs.UnprovenBlock
+	require.Eventually(t, func() bool {
+		changed, _ = c.NameNode().ListUnprovenBlocks(root, "/changed")
+		return len(changed[0].Longer) > 0
+	}, time.Minute, 10*time.Millisecond)
+	w, err := fs.Append(ctx, "/changed", client.AppendOptions{})
+	require.NoError(t, err)
+	_, err = io.WriteString(w, "later")
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+
+	for _, args := range []string{"/same", "/changed", "/discarded -discard", "/same"} {
+		code, says = debug("resolveLength -path " + args)
+		require.Zero(t, code, says)
+	}
+	require.Equal(t, "flushed", read("/same"))
+	require.Equal(t, "later", read("/changed"))
+	require.Equal(t, "flushed", read("/changed."+changed[0].ID.String()))
+	require.Empty(t, read("/discarded"))
+}

@@ -1,0 +1,81 @@
+package blockmanager
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+)
+
+// If lease recovery closes a file without proof of its length, a replica that returns later may
+// have acknowledged bytes that the file lacks. Such a longer replica stays out of the block table,
+// like a foreign one, so that it is neither read, deleted nor overwritten.
+
+// UnprovenSource is optionally implemented by a Source that knows of unproven lengths.
+type UnprovenSource interface {
+	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
+	IsLongerReplica(replica dfs.Block) bool
+}
+
+// keepIfLonger records a reported replica if it is a longer replica, and reports whether it is.
+func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState) bool {
+	src, ok := m.src.Source.(UnprovenSource)
+	if !ok || !src.IsLongerReplica(b) {
+		return false
+	}
+	m.processDeletedReplica(s, dfs.Block{ID: b.ID})
+	m.longer.add(s, b, state)
+	return true
+}
+
+// BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It
+// forgets the replicas that may have missed the recovery, because their last reports may not show
+// their full length, and has their DataNodes report again.
+func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID dfs.GenStamp, recovered bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	o := m.open[id]
+	if o == nil {
+		return
+	}
+	o.replicas = slices.DeleteFunc(o.replicas, func(p openReplica) bool {
+		if p.genStamp >= recoveryID || recovered && p.target && !m.standby.enabled {
+			return false
+		}
+		if !p.reported {
+			p.releaseScheduledSpace()
+		}
+		p.storage.node.needsFullReport = true
+		return true
+	})
+}
+
+// BlockLengthAccepted makes the longer replicas of a block ordinary stale ones, which are deleted.
+func (m *Manager) BlockLengthAccepted(now time.Time, id dfs.BlockID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	for _, s := range m.listLongerReplicaStorages(id) {
+		s.node.needsFullReport = true // the replica stays out of the block table until then
+	}
+}
+
+// LocateLongerReplicas returns the longer replicas of a block on live DataNodes, longest first.
+// Each result has the generation stamp, length and location of one replica.
+func (m *Manager) LocateLongerReplicas(id dfs.BlockID) (list []dfs.LocatedBlock) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, s := range m.listLongerReplicaStorages(id) {
+		list = append(list, dfs.LocatedBlock{Block: m.longer.byStorage[s][id].Block, Locs: []dfs.ReplicaLoc{s.location()}})
+	}
+	slices.SortStableFunc(list, func(a, b dfs.LocatedBlock) int { return cmp.Compare(b.Length, a.Length) })
+	return list
+}
+
+func (m *Manager) listLongerReplicaStorages(id dfs.BlockID) []*storage {
+	list := m.longer.storagesWithBlock(id)
+	slices.SortFunc(list, func(a, b *storage) int { return cmp.Compare(a.num, b.num) })
+	return list
+}

@@ -1,0 +1,194 @@
+package namespace
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace/inode"
+	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/ordered"
+)
+
+// checkBeginRecovery validates the start of a lease recovery and returns the file's inode slot.
+func (s *State) checkBeginRecovery(o *op.BeginRecovery) (uint32, error) {
+	if s.tree.Counters().NextGenStamp > inode.MaxGenStamp {
+		return 0, dfs.Errorf(dfs.Other, "generation stamps are exhausted")
+	}
+	return s.checkReassignLease(&op.ReassignLease{File: o.File, OldHolder: o.OldHolder})
+}
+
+// beginRecovery fences the writer, whose later calls fail with LeaseExpired, and returns the new
+// recovery ID.
+func (s *State) beginRecovery(o *op.BeginRecovery) (any, error) {
+	file, err := s.checkBeginRecovery(o)
+	if err != nil {
+		return nil, err
+	}
+	var id dfs.GenStamp
+	if last := s.tree.LastBlockRef(file); last != 0 && s.IsImportedGenStamp(s.tree.BlockAt(last).ToDFSBlock().GenStamp) {
+		id = s.newImportedGenStamp()
+	} else {
+		id = s.tree.NewGenStamp()
+	}
+	e := s.tree.EditInode(file, inode.Unversioned)
+	e.ReassignLease(RecoveryHolder)
+	e.SetRecoveryID(id)
+	return id, nil
+}
+
+// checkRecoveryIsCurrent returns an error unless id is the latest recovery of a file's last block
+// b. The first recovery of a truncate gets its ID from the truncate, and not from BeginRecovery.
+func (s *State) checkRecoveryIsCurrent(file *inode.Inode, b *inode.Block, id dfs.GenStamp) error {
+	latest := s.tree.RecoveryID(file)
+	truncates := latest == 0 && b.State() == dfs.BlockUnderRecovery && uint64(id) >= b.GenStamp()
+	if id == latest || truncates {
+		return nil
+	}
+	return dfs.Errorf(dfs.Other, "recovery %d of %s is not the most recent one", id, b.ToDFSBlock())
+}
+
+// UnprovenBlock records that lease recovery closed a file without hearing from a member of the
+// pipeline that may have more acknowledged bytes. It is also the record of SectionUnproven.
+type UnprovenBlock struct {
+	ID     dfs.BlockID // the file no longer has this block if no member had any of its bytes
+	File   dfs.InodeID
+	Offset int64 // the block's offset in the file at the time of the recovery
+	Length int64 // bytes of the block that the recovery found
+	// GenStamp is the block's generation stamp before the recovery.
+	GenStamp   dfs.GenStamp
+	RecoveryID dfs.GenStamp
+}
+
+// IsLongerReplica reports whether replica r has missed the recovery, and has bytes that the file
+// lacks.
+func (u *UnprovenBlock) IsLongerReplica(r dfs.Block) bool {
+	return r.GenStamp >= u.GenStamp && r.GenStamp < u.RecoveryID && r.Length > u.Length
+}
+
+func (u *UnprovenBlock) encodeOrDecode(c *op.Coder) {
+	c.EncodeOrExpectArrayLen(6)
+	op.EncodeOrDecodeUint(c, &u.ID)
+	op.EncodeOrDecodeUint(c, &u.File)
+	op.EncodeOrDecodeInt(c, &u.Offset)
+	op.EncodeOrDecodeInt(c, &u.Length)
+	op.EncodeOrDecodeUint(c, &u.GenStamp)
+	op.EncodeOrDecodeUint(c, &u.RecoveryID)
+}
+
+func (u *UnprovenBlock) digestHash() inode.SetHash {
+	return inode.HashRecordForDigest(inode.TagUnproven, uint64(u.ID), uint64(u.File), uint64(u.Offset),
+		uint64(u.Length), uint64(u.GenStamp), uint64(u.RecoveryID))
+}
+
+// unprovenBlocks is the table of blocks whose length is unproven. It is almost always empty, so
+// deleting a file does not touch it. Queries skip the records of deleted files instead.
+type unprovenBlocks struct {
+	byID   ordered.Map[dfs.BlockID, UnprovenBlock]
+	byFile map[dfs.InodeID][]dfs.BlockID
+	sum    inode.SetHash
+}
+
+func newUnprovenBlocks() unprovenBlocks {
+	return unprovenBlocks{
+		byID:   ordered.NewMap[dfs.BlockID, UnprovenBlock](),
+		byFile: map[dfs.InodeID][]dfs.BlockID{},
+	}
+}
+
+func (t *unprovenBlocks) put(u UnprovenBlock) {
+	t.remove(u.ID)
+	t.byID.Set(u.ID, u)
+	t.byFile[u.File] = append(t.byFile[u.File], u.ID)
+	t.sum.Add(u.digestHash())
+}
+
+func (t *unprovenBlocks) remove(id dfs.BlockID) {
+	u, ok := t.byID.Delete(id)
+	if !ok {
+		return
+	}
+	t.sum.Sub(u.digestHash())
+	t.byFile[u.File] = slices.DeleteFunc(t.byFile[u.File], func(b dfs.BlockID) bool { return b == id })
+	if len(t.byFile[u.File]) == 0 {
+		delete(t.byFile, u.File)
+	}
+}
+
+// recordUnprovenBlock records that the recovery o leaves the length of a file's last block b
+// unproven. Whenever the table has doubled, it drops the records of deleted files.
+func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.CommitSync) {
+	if bits.OnesCount(uint(s.unproven.byID.Len())) == 1 {
+		for _, id := range s.unproven.byID.Keys() {
+			if _, ok := s.LookupUnprovenBlock(id); !ok {
+				s.unproven.remove(id)
+			}
+		}
+	}
+	u := UnprovenBlock{
+		ID: b.PublicID(), File: dfs.InodeID(file.ID()), Offset: file.Size() - b.Size(),
+		GenStamp: dfs.GenStamp(b.GenStamp()), RecoveryID: o.Recovery,
+	}
+	if !o.Remove && o.Stamp == o.Recovery { // otherwise no replica took part in the recovery
+		u.Length = o.Length
+	}
+	if earlier, ok := s.unproven.byID.Get(u.ID); ok {
+		u.GenStamp, u.Length = earlier.GenStamp, min(u.Length, earlier.Length)
+	}
+	s.unproven.put(u)
+}
+
+// LookupUnprovenBlock returns the record of a block whose length is unproven.
+func (s *State) LookupUnprovenBlock(id dfs.BlockID) (UnprovenBlock, bool) {
+	u, ok := s.unproven.byID.Get(id)
+	return u, ok && (s.tree.LookupBlockRef(id) != 0 || s.lookupLiveOrSnapshotFile(u.File) != 0)
+}
+
+// CountUnprovenBlocks returns the number of blocks whose length is unproven.
+func (s *State) CountUnprovenBlocks() (count int64) {
+	for _, id := range s.unproven.byID.Keys() {
+		if _, ok := s.LookupUnprovenBlock(id); ok {
+			count++
+		}
+	}
+	return count
+}
+
+// ListUnprovenBlocks returns the blocks that lease recoveries of a file have left with an unproven
+// length, in ID order.
+func (s *State) ListUnprovenBlocks(file dfs.InodeID) (list []UnprovenBlock) {
+	for _, id := range s.unproven.byFile[file] {
+		u, _ := s.unproven.byID.Get(id)
+		list = append(list, u)
+	}
+	slices.SortFunc(list, func(a, b UnprovenBlock) int { return cmp.Compare(a.ID, b.ID) })
+	return list
+}
+
+// moveUnprovenBlocks assigns the records of a file to the file that a concat has appended it to.
+// offset is where its bytes begin there.
+func (t *unprovenBlocks) moveUnprovenBlocks(from, to dfs.InodeID, offset int64) {
+	for _, id := range slices.Clone(t.byFile[from]) {
+		u, _ := t.byID.Get(id)
+		u.File, u.Offset = to, u.Offset+offset
+		t.put(u)
+	}
+}
+
+func (v *CheckpointView) writeUnprovenBlocks(emit op.ChunkEmitter) error {
+	k := op.ChunkWriter{Emit: emit}
+	for _, u := range v.unproven.Values() {
+		u.encodeOrDecode(&k.Coder)
+		k.EndRecord()
+	}
+	k.Flush()
+	return k.Err
+}
+
+func (s *State) loadUnprovenBlocks(src dfs.SectionSource) error {
+	return loadImageSections(src, func(r any) error {
+		s.unproven.put(*r.(*UnprovenBlock))
+		return nil
+	}, SectionUnproven)
+}

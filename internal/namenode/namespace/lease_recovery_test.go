@@ -1,0 +1,65 @@
+package namespace
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/blockrecovery"
+	"redoubt/internal/namenode/namespace/op"
+)
+
+var testPipeline = []blockrecovery.Member{
+	{Node: "uuid-1", Storage: "DS-1", Addr: "10.0.0.1:9866"},
+	{Node: "uuid-2", Storage: "DS-2", Addr: "10.0.0.2:9866"},
+}
+
+// beginRecovery creates a file with one open block, and begins to recover it.
+func (tn *testNamespace) beginRecovery(path string) (dfs.Block, dfs.GenStamp) {
+	file := tn.createOpenFile(path, "w")
+	added := tn.mustApply(&op.AddBlock{File: file, Holder: "w", Pipeline: testPipeline})
+	id := tn.mustApply(&op.BeginRecovery{File: file, OldHolder: "w"})
+	return added.(*op.AddBlockResult).Block, id.(dfs.GenStamp)
+}
+
+// buildGoldenRecoveryState has a file under recovery, one with an unproven length, and one whose
+// length has been accepted.
+func buildGoldenRecoveryState(t *testing.T) *testNamespace {
+	h := newTestNamespace(t)
+	h.beginRecovery("/recovering")
+	for _, path := range []string{"/unproven", "/accepted"} {
+		b, id := h.beginRecovery(path)
+		h.mustApply(&op.CommitSync{Block: b, Stamp: id, Length: 700, Close: true, Recovery: id, Unproven: true})
+		if path == "/accepted" {
+			h.mustApply(&op.AcceptLength{Block: b.ID})
+		}
+	}
+	return h
+}
+
+func TestPipelinesAndUnprovenLengthsSurviveReplayAndCheckpoint(t *testing.T) {
+	h := buildGoldenRecoveryState(t)
+	checkGoldenLogReplay(t, goldenRecovery, h)
+	s := checkGoldenImageLoads(t, goldenRecovery, h)
+	open, _ := s.LookupOpenFile(h.inodeID("/recovering"))
+	require.Equal(t, testPipeline, open.Pipeline)
+	require.NotZero(t, open.RecoveryID)
+	require.Empty(t, s.ListUnprovenBlocks(h.inodeID("/accepted")))
+	u := s.ListUnprovenBlocks(h.inodeID("/unproven"))[0]
+	require.True(t, u.IsLongerReplica(dfs.Block{GenStamp: u.GenStamp, Length: 701}))
+	require.False(t, u.IsLongerReplica(dfs.Block{GenStamp: u.GenStamp, Length: 700}))
+	require.False(t, u.IsLongerReplica(dfs.Block{GenStamp: u.RecoveryID + 1, Length: 701}), "an append")
+}
+
+func TestOnlyTheLatestRecoveryCanCloseItsFile(t *testing.T) {
+	h := newTestNamespace(t)
+	b, first := h.beginRecovery("/f")
+	file := h.inodeID("/f")
+	_, err := h.apply(&op.Close{File: file, Holder: "w", Last: b})
+	require.Equal(t, dfs.LeaseExpired, dfs.ErrorKind(err), "the writer is fenced")
+	second := h.mustApply(&op.BeginRecovery{File: file, OldHolder: RecoveryHolder}).(dfs.GenStamp)
+	_, err = h.apply(&op.CommitSync{Block: b, Stamp: first, Length: 1, Close: true, Recovery: first})
+	require.ErrorContains(t, err, "not the most recent one")
+	h.mustApply(&op.CommitSync{Block: b, Stamp: second, Length: 1, Close: true, Recovery: second})
+}

@@ -1,0 +1,77 @@
+package namenode
+
+import (
+	"sync/atomic"
+
+	"redoubt/dfs"
+	"redoubt/internal/health"
+)
+
+// checkOpenBlockLocked returns the health of a file's last block, if that is incomplete.
+func (n *NameNode) checkOpenBlockLocked(file dfs.InodeID) (h dfs.OpenBlockHealth) {
+	open, isOpen := n.ns.LookupOpenFile(file)
+	last, ok := n.ns.LastBlock(file)
+	if !isOpen || !ok || last.State == dfs.BlockCompleted {
+		return h
+	}
+	b := n.describeLastBlockLocked(&open, last)
+	e := n.blocks.CollectRecoveryEvidence(b)
+	if open.Holder == recoveryHolder && n.chooseRecoveryStepLocked(&open, last).wait {
+		h.Awaited = describeAwaitedMembers(e)
+	}
+	if last.EC == nil && last.State == dfs.BlockUnderConstruction {
+		_, live := n.blocks.SafeModeCounts()
+		h.Replicas, h.Expected = len(e.Replicas), min(b.Replication, int(live))
+	}
+	return h
+}
+
+// openFileCounts counts the problems of open files, and of files that lease recovery has closed.
+type openFileCounts struct{ underReplicated, waiting, unproven int64 }
+
+// openFileSurvey visits all open files in turn, a batch in each run of the periodic tasks.
+type openFileSurvey struct {
+	after   dfs.InodeID    // the last file that the current pass has visited
+	partial openFileCounts // of the current pass
+	result  atomic.Pointer[openFileCounts]
+}
+
+// surveyOpenFiles visits the next batch of open files, and publishes the counts after the last.
+func (n *NameNode) surveyOpenFiles() {
+	s := &n.active.openFiles
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	files := n.ns.ListOpenFiles(s.after, healthStepInodes)
+	for _, f := range files {
+		h := n.checkOpenBlockLocked(f.ID)
+		if h.Awaited != "" {
+			s.partial.waiting++
+		} else if h.IsUnderReplicated() {
+			s.partial.underReplicated++
+		}
+		s.after = f.ID
+	}
+	if len(files) < healthStepInodes {
+		s.partial.unproven = n.ns.CountUnprovenBlocks()
+		s.result.Store(new(s.partial))
+		s.after, s.partial = 0, openFileCounts{}
+	}
+}
+
+// addOpenFileProblems adds the problems that the last complete survey has found.
+func (n *NameNode) addOpenFileProblems(list *health.Problems) {
+	counts := n.active.openFiles.result.Load()
+	if counts == nil || n.active.checkAcceptsMutations() != nil {
+		return
+	}
+	list.AddCount(health.BlocksRecoveryWaiting, health.Critical, counts.waiting,
+		"file stays open, because its lease recovery is waiting for a DataNode",
+		"files stay open, because their lease recoveries are waiting for DataNodes",
+		"Start the DataNodes that fs fsck / names. If they are lost, run fs debug forceRecoverLease.")
+	list.AddCount(health.BlocksUnproven, health.Warning, counts.unproven,
+		"block was closed without proof of its length", "blocks were closed without proof of their length",
+		"Start the dead DataNodes, then run fs debug resolveLength for each file that fs fsck / names.")
+	list.AddCount(health.BlocksOpenLowRedundancy, health.Warning, counts.underReplicated,
+		"block is being written to too few DataNodes", "blocks are being written to too few DataNodes",
+		"A block is repaired once it is complete. Close the files that fs fsck / names.")
+}

@@ -1,0 +1,75 @@
+package control
+
+import (
+	"context"
+
+	"redoubt/dfs"
+	"redoubt/internal/wire/hadooprpc"
+)
+
+// PathRequest names the file of a call.
+type PathRequest struct{ Path string }
+
+// ForceLeaseRecoveryReply reports whether the file is closed yet.
+type ForceLeaseRecoveryReply struct{ Closed bool }
+
+// UnprovenBlocksReply lists the blocks of a file whose length is unproven.
+type UnprovenBlocksReply struct{ Blocks []dfs.UnprovenBlock }
+
+// AcceptBlockLengthRequest names a block whose unproven length is to be final.
+type AcceptBlockLengthRequest struct{ Block dfs.BlockID }
+
+// LeaseRecovery has an operator's decisions about lease recoveries. They require the superuser and
+// the active NameNode.
+type LeaseRecovery interface {
+	ForceLeaseRecovery(ctx context.Context, c *dfs.Caller, path string) (closed bool, err error)
+	ListUnprovenBlocks(c *dfs.Caller, path string) ([]dfs.UnprovenBlock, error)
+	AcceptBlockLength(ctx context.Context, c *dfs.Caller, id dfs.BlockID) error
+}
+
+// serveLeaseRecoveryCall serves a method of LeaseRecovery, and rejects any other.
+func serveLeaseRecoveryCall(c *hadooprpc.Call, nn LeaseRecovery) {
+	switch c.Method {
+	case "forceLeaseRecovery":
+		serveCallOnWorker(c, func(ctx context.Context, r *PathRequest) (*ForceLeaseRecoveryReply, error) {
+			closed, err := nn.ForceLeaseRecovery(ctx, &c.Caller, r.Path)
+			return &ForceLeaseRecoveryReply{closed}, err
+		})
+	case "listUnprovenBlocks":
+		serveCallOnWorker(c, func(_ context.Context, r *PathRequest) (*UnprovenBlocksReply, error) {
+			list, err := nn.ListUnprovenBlocks(&c.Caller, r.Path)
+			return &UnprovenBlocksReply{list}, err
+		})
+	case "acceptBlockLength":
+		serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *AcceptBlockLengthRequest) error {
+			return nn.AcceptBlockLength(ctx, &c.Caller, r.Block)
+		}))
+	default:
+		c.FailNoSuchMethod()
+	}
+}
+
+// ForceLeaseRecovery recovers a file's lease without waiting for DataNodes that do not respond, and
+// reports whether the file is closed yet.
+func (c *AdminClient) ForceLeaseRecovery(ctx context.Context, path string) (bool, error) {
+	reply, err := callRPC[ForceLeaseRecoveryReply](ctx, c.client, "forceLeaseRecovery", &PathRequest{path})
+	if err != nil {
+		return false, err
+	}
+	return reply.Closed, nil
+}
+
+// ListUnprovenBlocks returns the blocks of a file whose length lease recovery could not prove.
+func (c *AdminClient) ListUnprovenBlocks(ctx context.Context, path string) ([]dfs.UnprovenBlock, error) {
+	reply, err := callRPC[UnprovenBlocksReply](ctx, c.client, "listUnprovenBlocks", &PathRequest{path})
+	if err != nil {
+		return nil, err
+	}
+	return reply.Blocks, nil
+}
+
+// AcceptBlockLength accepts a block's unproven length, so that its longer replicas are deleted.
+func (c *AdminClient) AcceptBlockLength(ctx context.Context, id dfs.BlockID) error {
+	_, err := callRPC[emptyReply](ctx, c.client, "acceptBlockLength", &AcceptBlockLengthRequest{id})
+	return err
+}
