@@ -28,21 +28,20 @@ func TestStripedRecoveryKeepsFullStripes(t *testing.T) {
 		"0 0 0 0 0":          0,
 		"1 0 0 0 ?":          0, // no stripe is full, even with the unreachable internal block
 		"1 1 0 0 ?":          0, // the stripe is partial whatever the unreachable parity holds
-		"1 0 1 0 ?":          0,
-		"9 9 0 ? ?":          0,
-		"9 9 ? ? ?":          waits,
+		"1 0 1 0 ?":          waits,
+		"9 9 0 ? ?":          waits,
 		"? ? ? ? ?":          waits,
 		"9 ? 9 8 7":          8, // the writer died while sending the ninth stripe
 		"2 2 ? 2 2":          1, // the file may end inside the unreachable internal block
 		"2 2 0 2 2":          1,
 		"2.1 2 ? 2 2":        2,
-		"1 1 ? 1 1":          0,
+		"1 1 ? 1 1":          waits,
 		"2! ? 2! 2! ?":       2,
-		"9! 4 9! ? ?":        4,
+		"9! 4 9! ? ?":        waits,
 		"2 1.5 1 2 2":        1, // the file was closed within the second stripe
 		"2! 1.5! 1! 2! 2!":   1,
 		"1! 0 0 1! 1!":       0,
-		"2! 2! ? 2! 2!":      1, // the second stripe may be partial
+		"2! 2! ? 2! 2!":      waits, // the file's length depends on the unreachable internal block
 		"2.1 1.5 1 2 2":      2,
 		"2= 2= 1.5 2 2":      2,
 		"0.1! 0 0 0.1! 0.1!": 0,
@@ -50,7 +49,7 @@ func TestStripedRecoveryKeepsFullStripes(t *testing.T) {
 		var states []internalBlockState
 		for word := range strings.FieldsSeq(units) {
 			cells, _ := strconv.ParseFloat(strings.TrimRight(word, "!="), 64)
-			states = append(states, internalBlockState{length: int64(cells * testCell), unreachable: word == "?", recovered: strings.HasSuffix(word, "=")})
+			states = append(states, internalBlockState{length: int64(cells * testCell), unreachable: word == "?", finalized: strings.HasSuffix(word, "!"), recovered: strings.HasSuffix(word, "=")})
 		}
 		got, ok := chooseRecoveredStripeCount(&p, states)
 		if !ok {

@@ -126,14 +126,10 @@ func (r *opRun) truncateFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, recoveryWait)
+	ctx, cancel := context.WithTimeout(ctx, r.w.cfg.RecoveryTimeout)
 	defer cancel()
 	return r.w.awaitRecovery(ctx, r.client, f, r.client.IsFileClosed)
 }
-
-// recoveryWait is how long an operation waits for a block recovery. If it takes longer, the file
-// stays open until a later operation recovers its lease.
-const recoveryWait = 20 * time.Second
 
 func (r *opRun) recoverLease(ctx context.Context) error {
 	f := r.claimFile(func(f *file) bool { return f.state.open })
@@ -143,7 +139,7 @@ func (r *opRun) recoverLease(ctx context.Context) error {
 			return err
 		}
 	}
-	waitCtx, cancel := context.WithTimeout(ctx, recoveryWait)
+	waitCtx, cancel := context.WithTimeout(ctx, r.w.cfg.RecoveryTimeout)
 	defer cancel()
 	if err := r.w.awaitRecovery(waitCtx, r.client, f, r.client.RecoverLease); err != nil {
 		return err

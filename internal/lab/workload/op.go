@@ -37,6 +37,7 @@ const (
 	DeleteSnapshot Kind = "delete-snapshot" // delete a snapshot
 	Read           Kind = "read"            // read a whole file, which may be open or changing
 	ReadAt         Kind = "read-at"         // like Read, but only a random byte range
+	Checksum       Kind = "checksum"        // have the DataNodes compute the CRC of a closed file
 	Contend        Kind = "contend"         // let several clients compete for the same files
 	Probe          Kind = "probe"           // check each NameNode for stale reads
 	Attack         Kind = "attack"          // let a malicious user attack a file
@@ -67,6 +68,8 @@ var kindSpecs = []kindSpec{
 	{DeleteSnapshot, 1, (*opRun).deleteSnapshot},
 	{Read, 8, (*opRun).readWholeFile},
 	{ReadAt, 4, (*opRun).readRange},
+	// As in HDFS, a file's checksum is made of the stored CRCs, so silent corruption can change it.
+	{Checksum, 0, (*opRun).checkFileChecksum},
 	{Contend, 3, (*opRun).runContest},
 	{Probe, 3, (*opRun).probeForStaleReads},
 	{Attack, 2, (*opRun).attackFile},
@@ -81,7 +84,8 @@ func Kinds() []Kind {
 	return kinds
 }
 
-// Weight returns the relative frequency of k among random operations, or 0 for an unknown kind.
+// Weight returns the relative frequency of k among random operations. It is 0 for an unknown kind,
+// and for one that runs only on request.
 func (k Kind) Weight() int {
 	spec, _ := k.findSpec()
 	return spec.weight

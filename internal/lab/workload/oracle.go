@@ -17,9 +17,10 @@ type state struct {
 	// fails, which raises the oracle's count above powerLosses.
 	flushed     int
 	powerLosses int
-	open        bool // whether the file may be under construction
-	truncating  bool // whether a truncate to the synced length is in progress
-	replication int  // replication factor; 0 if it is not checked
+	waiver      *Waiver // belongs to the last acknowledged flush or sync; nil once the file is closed
+	open        bool    // whether the file may be under construction
+	truncating  bool    // whether a truncate to the synced length is in progress
+	replication int     // replication factor; 0 if it is not checked
 }
 
 // closedWithContent returns the file's state once it is closed with the given content.
@@ -29,10 +30,43 @@ func (s state) closedWithContent(data []byte) state {
 
 // minLength returns how many bytes of the file must survive, given the total power losses so far.
 func (s state) minLength(powerLosses int) int {
+	synced, flushed := s.waiver.limit(s.synced, s.flushed)
 	if s.powerLosses == powerLosses {
-		return max(s.synced, s.flushed)
+		return max(synced, flushed)
 	}
-	return s.synced
+	return synced
+}
+
+// Waiver lets an observer of the disks reduce what an acknowledged hflush or hsync promises.
+// Lengths are in bytes from the start of the file. It is safe for concurrent use.
+type Waiver struct {
+	mu              sync.Mutex
+	synced, flushed int // the lengths that are still promised
+}
+
+// WaiveFlushed records that faults have destroyed every copy of the bytes beyond length. Those that
+// were synced must survive nevertheless.
+func (w *Waiver) WaiveFlushed(length int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.flushed = min(w.flushed, length)
+}
+
+// WaiveAll allows the file to end at length. The caller must check what becomes of the rest.
+func (w *Waiver) WaiveAll(length int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.synced, w.flushed = min(w.synced, length), min(w.flushed, length)
+}
+
+// limit returns the synced and flushed lengths without the waived bytes. w may be nil.
+func (w *Waiver) limit(synced, flushed int) (int, int) {
+	if w == nil {
+		return synced, flushed
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return min(synced, w.synced), min(flushed, w.flushed)
 }
 
 // observation is what a client saw at a path: no file, or a file's size and some of its bytes.

@@ -2,6 +2,8 @@ package workload
 
 import (
 	"context"
+	"encoding/binary"
+	"hash/crc32"
 	"io"
 
 	"redoubt/client"
@@ -91,4 +93,19 @@ func (r *opRun) readRange(ctx context.Context) error {
 		n, err := in.ReadAt(data, int64(offset))
 		return offset, data[:n], err
 	})
+}
+
+func (r *opRun) checkFileChecksum(ctx context.Context) error {
+	f, err := r.claimOrCreateFile(ctx, func(f *file) bool { return isClosed(f) && len(f.state.data) > 0 })
+	if err != nil {
+		return err
+	}
+	sum, err := r.client.CompositeChecksum(ctx, f.path)
+	if err != nil {
+		return err
+	}
+	if want := crc32.Checksum(f.state.data, dfs.Castagnoli); binary.BigEndian.Uint32(sum.Value) != want {
+		r.w.recordViolation(newViolation(Wrong, f.path, "has the CRC %x, not %08x", sum.Value, want))
+	}
+	return nil
 }

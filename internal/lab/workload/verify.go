@@ -123,7 +123,7 @@ func (v *verifier) retryUntilDeadline(ctx context.Context, class Class, path str
 // recoverLease closes the file at path, if there is one, and reports whether it succeeded.
 func (v *verifier) recoverLease(ctx context.Context, path string) bool {
 	return v.retryUntilDeadline(ctx, Stuck, path, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, recoveryWait)
+		ctx, cancel := context.WithTimeout(ctx, v.w.cfg.RecoveryTimeout)
 		defer cancel()
 		if err := awaitClosed(ctx, path, v.client.RecoverLease); !dfs.Is(err, dfs.NotFound) {
 			return err

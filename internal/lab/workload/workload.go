@@ -48,6 +48,9 @@ type Config struct {
 	// LeaseSoftLimit is the NameNodes' soft limit for leases; 0 means one minute.
 	LeaseSoftLimit time.Duration
 	Timeout        time.Duration // limit for one operation; 0 means two minutes
+	// RecoveryTimeout is how long an operation waits for a block recovery; 0 means 20 seconds. If
+	// it takes longer, the file stays open until a later operation recovers its lease.
+	RecoveryTimeout time.Duration
 	// OnAck, if set, is called immediately after a flush, sync or close is acknowledged, unless
 	// another operation may have moved, shortened or deleted the file.
 	OnAck func(Ack)
@@ -60,6 +63,9 @@ type Ack struct {
 	Scheme  string
 	Data    []byte // the file's contents up to the last acknowledged byte; must not be modified
 	Durable bool   // whether Data must survive a power failure of every machine
+	// Began is when the acknowledged write began, and Waiver is set if the file is still open.
+	Began  time.Time
+	Waiver *Waiver
 }
 
 // adminClient is the number of the client that Setup and Verify use.
@@ -92,6 +98,7 @@ type session struct {
 // New returns a Workload. It does not contact the cluster.
 func New(cfg Config) *Workload {
 	cfg.Timeout = cmp.Or(cfg.Timeout, 2*time.Minute)
+	cfg.RecoveryTimeout = cmp.Or(cfg.RecoveryTimeout, 20*time.Second)
 	cfg.LeaseSoftLimit = cmp.Or(cfg.LeaseSoftLimit, time.Minute)
 	return &Workload{cfg: cfg, sessions: map[int]*session{}}
 }

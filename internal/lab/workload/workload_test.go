@@ -163,8 +163,11 @@ func TestUnavailabilityIsNoViolation(t *testing.T) {
 func TestSameOpsWriteSameBytes(t *testing.T) {
 	recordAcks := func() (acks []workload.Ack) {
 		cfg := workload.Config{
-			Dirs:  []workload.Dir{replicated, striped},
-			OnAck: func(ack workload.Ack) { acks = append(acks, ack) },
+			Dirs: []workload.Dir{replicated, striped},
+			OnAck: func(ack workload.Ack) {
+				ack.Began = time.Time{}
+				acks = append(acks, ack)
+			},
 		}
 		runWithTestEnv(t, simulate.Config{}, cfg, func(r *testEnv) {
 			kinds := []workload.Kind{workload.Create, workload.Append, workload.Write}

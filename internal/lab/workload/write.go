@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"slices"
+	"time"
 
 	"redoubt/client"
 	"redoubt/dfs"
@@ -204,11 +205,13 @@ func (r *opRun) write(ctx context.Context, f *file, n int, action postWriteActio
 	s := f.state
 	s.data = slices.Concat(s.data, data)
 	r.w.oracle.setState(f, s)
+	began := time.Now()
 	if err := r.writeAndFinish(ctx, wr, data, action); err != nil {
 		abandonWriter(f)
 		return err
 	}
 	acknowledged := max(s.flushed, s.synced)
+	s.waiver = &Waiver{synced: len(s.data), flushed: len(s.data)}
 	switch action {
 	case endBuffered:
 		return nil
@@ -230,6 +233,8 @@ func (r *opRun) write(ctx context.Context, f *file, n int, action postWriteActio
 			Scheme:  f.dir.Scheme,
 			Data:    s.data,
 			Durable: action != endFlush,
+			Began:   began,
+			Waiver:  s.waiver,
 		})
 	}
 	return nil

@@ -50,10 +50,12 @@ type Config struct {
 	FormationCrashes bool
 	// OldRelease starts the nodes with software that supports only the lowest feature level.
 	OldRelease bool
-	Observer   Observer      // observes the cluster from its start
-	Seed       uint64        // random seed for network delays and crash states
-	Latency    time.Duration // network delay per message; default 100 µs
-	Log        *slog.Logger  // logger; the default discards all output
+	// DefaultTimers gives the servers the heartbeat interval and timeouts of a real cluster.
+	DefaultTimers bool
+	Observer      Observer      // observes the cluster from its start
+	Seed          uint64        // random seed for network delays and crash states
+	Latency       time.Duration // network delay per message; default 100 µs
+	Log           *slog.Logger  // logger; the default discards all output
 	// NameNode and DataNode, if set, adjust the configuration of each server before it starts.
 	NameNode func(*namenode.Config)
 	DataNode func(i int, cfg *dataserver.Config)
@@ -131,6 +133,20 @@ const logPreallocation = 4 << 10
 
 // staleInterval is the time without a heartbeat after which a DataNode is stale.
 const staleInterval = 4 * time.Second
+
+// With Config.DefaultTimers, a DataNode is stale and dead after these times without a heartbeat.
+const (
+	defaultStaleInterval = 30 * time.Second
+	defaultDeadInterval  = 630 * time.Second
+)
+
+// chooseTimer returns the first duration if the cluster has short timers, and otherwise the second.
+func (cfg Config) chooseTimer(short, normal time.Duration) time.Duration {
+	if cfg.DefaultTimers {
+		return normal
+	}
+	return short
+}
 
 // Start formats and starts a cluster and waits until every DataNode has registered and reported.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
@@ -224,6 +240,10 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 		cfg.Attrs.BlockTokens = token.BlockConfig{
 			Enable: true, Lifetime: 30 * time.Second, Interval: 20 * time.Second,
 		}
+	}
+	if c.cfg.DefaultTimers {
+		cfg.Blocks = blockmanager.Config{Seed: c.cfg.Seed}
+		cfg.Attrs.BlockTokens = token.BlockConfig{Enable: c.cfg.BlockTokens}
 	}
 	if len(c.NameNodes) > 1 {
 		group := c.raftOptions(p, proc.host)

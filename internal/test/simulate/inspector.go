@@ -20,6 +20,8 @@ import (
 const (
 	// An acknowledged hsync or close survives a power failure of every machine.
 	checkDurableData = "durable-data"
+	// An acknowledged hflush survives unless faults destroy every copy.
+	checkFlushedData = "flushed-data"
 	// Every finalized replica that the NameNode counts as live survives a power failure.
 	checkDurableReplica = "durable-replica"
 	// Every applied edit survives a power failure, in a name directory or on a Raft majority.
@@ -58,6 +60,8 @@ const (
 	checkDigest = "digest"
 	// An operation succeeds if the plan requires it to.
 	checkAvailable = "available"
+	// An operation ends in time, although a fault persists.
+	checkDelay = "bounded-delay"
 	// The disks have full redundancy; see DescribePendingRepairs.
 	checkRedundancy = "redundancy"
 )
@@ -67,7 +71,7 @@ var countedChecks = []string{
 	checkDurableData, checkDurableReplica, checkDurableEdits, checkDeletion, checkProtection,
 	checkRename, checkFsck, checkInvariants, checkHardState, checkEpoch, checkOneActive,
 	checkDigest, checkRedundancy, checkRaftLog, checkRaftVote, checkRaftRead, checkPurge,
-	checkDeletionCommand, checkRecovery, checkRacks,
+	checkDeletionCommand, checkRecovery, checkFlushedData, checkRacks,
 }
 
 // auditInterval is the time between the Inspector's periodic checks of the whole cluster.
@@ -112,13 +116,16 @@ type Inspector struct {
 	protections map[dfs.Block]protection        // as last measured
 	raft        raftHistory
 	commands    commandHistory
+	open        openBlockHistory
+	silent      *Node // a DataNode that runs, but that repairs must do without; or nil
 }
 
 // nodeState is what the inspector knows about one node.
 type nodeState struct {
-	damaged  bool            // a fault has destroyed synced data on one of the node's disks
-	faulty   bool            // a disk was damaged or has returned an error; see ForgetFaults
-	unsynced map[string]bool // temporary files that were written after their last sync
+	damaged     bool            // a fault has destroyed synced data on one of the node's disks
+	hasLostDisk bool            // a fault has destroyed, emptied or reverted a whole disk
+	faulty      bool            // a disk was damaged or has returned an error; see ForgetFaults
+	unsynced    map[string]bool // temporary files that were written after their last sync
 
 	// The following fields apply to DataNodes.
 	current   map[*Disk]*volumeView // views with unsynced data, keyed by each volume's first disk
@@ -177,6 +184,14 @@ func NewInspector(c *Cluster) *Inspector {
 		commands:    newCommandHistory(),
 	}
 	in.seenAllReplicas = !in.hasArrays() && active.BlockStats().Blocks.Replicas == 0
+	in.open.acked, in.open.lastLoss = map[dfs.BlockID]*ackedBlock{}, map[*Node]time.Time{}
+	c.Observe(Observer{
+		BeforeDiskOp:   func(*Disk, faultfs.Op) { in.measureLosses() },
+		Message:        func(_, _ string) { in.measureLosses() },
+		UnsyncedLoss:   func(n *Node) { in.recordDestructiveFault(n, true) },
+		Damage:         func(d *Disk, _ string) { in.recordDestructiveFault(d.Node, d.Node.hasArray) },
+		RecoveryResult: in.recordRecoveryResult,
+	})
 	c.Observe(Observer{
 		BeforeDiskOp: in.checkFileRemoval,
 		AfterDiskOp:  in.recordDiskOp,
@@ -271,7 +286,7 @@ func (in *Inspector) lastActiveNameNode() *namenode.NameNode {
 
 func (in *Inspector) runAudits() {
 	defer close(in.stopped)
-	ticker := time.NewTicker(auditInterval)
+	ticker := time.NewTicker(in.c.cfg.chooseTimer(auditInterval, 5*auditInterval))
 	defer ticker.Stop()
 	for {
 		select {
@@ -309,11 +324,9 @@ func (in *Inspector) observeMessage(from, to string) {
 	}
 }
 
-// recordStallTimeout notes that a NameNode may continue without a name directory, as after an error.
+// recordStallTimeout notes that a server may continue without a disk, as after an error.
 func (in *Inspector) recordStallTimeout(d *Disk) {
-	if in.c.isNameNode(d.Node) {
-		in.withLock(func() { in.nodeStateLocked(d.Node).faulty = true })
-	}
+	in.withLock(func() { in.nodeStateLocked(d.Node).faulty = true })
 }
 
 // recordDiskOp notes what a disk operation has done to replicas and temporary files.
@@ -369,10 +382,11 @@ func (in *Inspector) checkRenameLocked(n *Node, op faultfs.Op) {
 	}
 }
 
-func (in *Inspector) recordDamage(d *Disk, _ string) {
+func (in *Inspector) recordDamage(d *Disk, file string) {
 	in.withLock(func() {
 		state := in.nodeStateLocked(d.Node)
 		state.damaged = true
+		state.hasLostDisk = state.hasLostDisk || file == ""
 		state.epochAtStart = 0
 		state.faulty = true
 	})

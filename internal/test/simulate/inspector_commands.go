@@ -276,7 +276,7 @@ func (in *Inspector) checkDeletionCommand(call RPC, term uint64, deleted dfs.Blo
 			trusted := countFunc(health.Replicas, func(r dfs.ReplicaHealth) bool {
 				s := in.sessionLocked(call.Server, findNode(in.c.DataNodes, r.Node.IP))
 				return r.Condition.IsLive() && r.Index == stored.ID.Index() &&
-					time.Since(s.lastContact) <= staleInterval && s.settledTerm == term &&
+					time.Since(s.lastContact) <= in.c.cfg.chooseTimer(staleInterval, defaultStaleInterval) && s.settledTerm == term &&
 					!(needsVerification && s.unverified[stored])
 			})
 			if trusted < min(want, in.tolerance+1) {

@@ -55,22 +55,6 @@ func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 	return s.pending
 }
 
-// awaitsOnlyLostDataNodes reports whether all pending repairs are recoveries of blocks that only
-// lost DataNodes can have. After a failover, the NameNode does not know their pipelines, and so
-// cannot rule out that they hold flushed data.
-func (in *Inspector) awaitsOnlyLostDataNodes(ctx context.Context) bool {
-	nn := in.c.NameNode()
-	if nn == nil || len(in.c.NameNodes) == 1 || !slices.ContainsFunc(in.c.DataNodes, (*Node).IsLost) {
-		return false
-	}
-	blocks, _ := listBlocks(ctx, nn) // after an error there are none
-	waiting := countFunc(blocks, func(b namespaceBlock) bool {
-		return !b.Complete && b.EC == nil && b.Length == 0 && len(b.Replicas) == 0 &&
-			len(in.readAllReplicas(b.ID)) == 0
-	})
-	return waiting > 0 && waiting == len(in.DescribePendingRepairs(ctx))
-}
-
 // repairChecker collects the result of DescribePendingRepairs. Its methods require the inspector's
 // lock, except those that take a NameNode.
 type repairChecker struct {
@@ -92,7 +76,7 @@ func (s *repairChecker) checkNodeStates(active *namenode.NameNode) {
 	live := active.Datanodes(dfs.ReportLive)
 	for _, n := range s.in.c.DataNodes {
 		dn := openedDataNode(n)
-		if dn == nil || countFunc(n.Disks, (*Disk).IsLost) == len(n.Disks) {
+		if dn == nil || n == s.in.silent || countFunc(n.Disks, (*Disk).IsLost) == len(n.Disks) {
 			continue
 		}
 		s.running = append(s.running, n)

@@ -159,11 +159,13 @@ func (f *recoveryFixture) lastBlock() *dfs.LocatedBlock {
 // requireFsckStatus runs fsck without -openforwrite and requires the given status.
 func (f *recoveryFixture) requireFsckStatus(status string) {
 	f.t.Helper()
+	require.Contains(f.t, f.runFsck(), "'/' is "+status)
+}
+
+func (f *recoveryFixture) runFsck() string {
 	w := httptest.NewRecorder()
 	fsck.Handler(fsck.Config{Source: f.NameNode()}).ServeHTTP(w, httptest.NewRequest("GET", "/fsck?ugi=root&path=/", nil))
-	text, err := io.ReadAll(w.Body)
-	require.NoError(f.t, err)
-	require.Contains(f.t, string(text), "'/' is "+status)
+	return w.Body.String()
 }
 
 func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
@@ -201,10 +203,12 @@ func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
 				require.Len(s.t, s.listHolders(block), 3, "redundancy is kept at every instant")
 				s.requireWrittenDataReadable()
 			})
-			runRecoveryTest(t, name+"others return late", Config{Datanodes: 3}, func(s *recoveryFixture) {
+			runRecoveryTest(t, name+"others return late", withDefaultTimers(3, 3), func(s *recoveryFixture) {
 				fail(s, false)
-				require.False(s.t, s.recoverLease(2*time.Minute))
-				s.restartNodes(s.DataNodes[1])
+				for _, n := range s.DataNodes[1:] {
+					require.False(s.t, s.recoverLease(2*time.Minute))
+					s.restartNodes(n)
+				}
 				require.True(s.t, s.recoverLease(30*time.Second))
 				s.requireWrittenDataReadable()
 			})
@@ -307,7 +311,7 @@ func TestRecoveryReportsLostData(t *testing.T) {
 // every DataNode has sent its block report.
 func TestRecoveryDropsUnwrittenBlockAfterRestart(t *testing.T) {
 	for _, policy := range []string{"", "XOR-2-1-1024k"} {
-		runRecoveryTest(t, policy, Config{Datanodes: 3}, func(s *recoveryFixture) {
+		runRecoveryTest(t, policy, withDefaultTimers(3, 3), func(s *recoveryFixture) {
 			if policy != "" {
 				require.NoError(s.t, s.client.ChangeECPolicy(s.ctx, "enableErasureCodingPolicy", policy))
 				require.NoError(s.t, s.client.SetECPolicy(s.ctx, "/", policy))
@@ -322,7 +326,7 @@ func TestRecoveryDropsUnwrittenBlockAfterRestart(t *testing.T) {
 			s.restartNodes(s.NameNodes[0])
 			require.False(s.t, s.recoverLease(15*time.Second), "the absent DataNode may have the block")
 			s.restartNodes(s.DataNodes[0])
-			require.True(s.t, s.recoverLease(time.Second))
+			require.True(s.t, s.recoverLease(15*time.Second))
 			require.Zero(s.t, s.fileLength())
 		})
 	}
@@ -430,6 +434,8 @@ func TestEmptyAppendLeavesReplicasUnchanged(t *testing.T) {
 	})
 }
 
+// A member that has been running since the allocation and has no replica proves that the block is
+// empty.
 func TestUnwrittenBlockIsDroppedAfterLossOfDataNode(t *testing.T) {
 	cfg := Config{Datanodes: 2, NameNode: func(nn *namenode.Config) {
 		nn.Leases.Soft = 5 * time.Second
@@ -443,8 +449,8 @@ func TestUnwrittenBlockIsDroppedAfterLossOfDataNode(t *testing.T) {
 		_, err = s.NameNode().AddBlock(s.ctx, root, &dfs.AddBlockRequest{Path: "/f", Holder: "writer"})
 		require.NoError(s.t, err)
 		s.killNodes(s.DataNodes[0])
-		require.False(s.t, s.recoverLease(20*time.Second))
-		require.True(s.t, s.recoverLease(time.Minute))
+		require.True(s.t, s.recoverLease(5*time.Second))
+		require.NotContains(s.t, s.runFsck(), "UNPROVEN")
 		require.Zero(s.t, s.fileLength())
 	})
 }
@@ -627,25 +633,20 @@ func TestNewLeaderAwaitsDelayedReportsOfFlushedBlock(t *testing.T) {
 	})
 }
 
-func TestFileStaysOpenUntilItsLostDataNodesAreReplaced(t *testing.T) {
-	cfg := Config{NameNodes: 3, Datanodes: 4}
-	cfg.NameNode = func(nn *namenode.Config) { nn.Leases.Hard = 2 * time.Minute }
-	runRecoveryTest(t, "", cfg, func(s *recoveryFixture) {
-		in := NewInspector(s.Cluster)
-		defer in.Close()
+func TestFileWithLostPipelineStaysOpenUntilItIsGivenUp(t *testing.T) {
+	runRecoveryTest(t, "", Config{NameNodes: 3, Datanodes: 4}, func(s *recoveryFixture) {
 		s.createOrAppendFile()
-		s.write(100)
-		require.NoError(s.t, s.writer.Flush())
+		s.writeAndFlush(100)
 		s.killWriter()
-		for _, loc := range s.lastBlock().Locs {
-			require.False(s.t, in.awaitsOnlyLostDataNodes(s.ctx))
-			s.destroyMachine(findNode(s.DataNodes, loc.Node.IP))
-			time.Sleep(20 * time.Second) // the DataNode is declared dead
+		for _, n := range s.pipeline() {
+			s.destroyMachine(n)
 		}
 		require.False(s.t, s.recoverLease(time.Minute))
-		time.Sleep(3 * time.Second) // the standbys catch up
-		require.True(s.t, in.awaitsOnlyLostDataNodes(s.ctx))
-		require.NoError(s.t, s.ReplaceLost(s.ctx))
-		require.True(s.t, s.recoverLease(time.Hour))
+		s.requireFsckStatus("CORRUPT")
+		require.Contains(s.t, s.runFsck(), "lease recovery is WAITING")
+		closed, err := s.NameNode().ForceLeaseRecovery(s.ctx, fsckCaller, "/f")
+		require.NoError(s.t, err)
+		require.True(s.t, closed)
+		require.Contains(s.t, s.runFsck(), "UNPROVEN length")
 	})
 }

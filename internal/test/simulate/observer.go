@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/wire/control"
 	"redoubt/vfs/faultfs"
 )
 
@@ -27,6 +28,8 @@ type Observer struct {
 	// RPC is called before a NameNode responds to a DataNode or a Raft peer. It may query that
 	// NameNode.
 	RPC func(RPC)
+	// RecoveryResult is called before a NameNode processes the result of a block recovery.
+	RecoveryResult func(*control.CommitSyncRequest)
 	// Start is called before a node's process starts, and Stop after it has died or exited.
 	Start, Stop func(n *Node)
 	// Fault is called when a fault takes effect, with a description of its target. It is not called

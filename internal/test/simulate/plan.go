@@ -31,6 +31,7 @@ type Shape struct {
 	Volumes          int
 	ArrayDisks       int
 	BlockTokens      bool
+	DefaultTimers    bool // also applies to the clients and the leases, and turns scrubbing off
 	SlowScrub        bool // whether scrubs are rare, so that they hide fewer mistakes
 	ShortDials       bool // whether DataNodes give up on a connection before most faults end
 	LoseEdits        bool // whether a single NameNode ends the run on old name directories
@@ -59,7 +60,12 @@ type Step struct {
 	AfterCommand bool
 	// Required makes it a violation if the operation fails.
 	Required bool
-	Pause    time.Duration // time until the next step
+	// Within, if not 0, makes it a violation if the operation takes longer.
+	Within time.Duration
+	// Permanent keeps the fault in effect until the cluster has repaired itself and has been
+	// verified.
+	Permanent bool
+	Pause     time.Duration // time until the next step
 }
 
 func (s Step) isOp() bool    { return !s.isFault() && s.Upgrade == "" }
@@ -157,7 +163,11 @@ func (s Shape) config() Config {
 	if s.SlowScrub {
 		scrubPeriod = 45 * time.Second
 	}
+	if s.DefaultTimers {
+		scrubPeriod = 0
+	}
 	return Config{
+		DefaultTimers:    s.DefaultTimers,
 		NameNodes:        s.NameNodes,
 		NameDirs:         s.NameDirs,
 		SlowClock:        s.SlowClock,
@@ -182,6 +192,14 @@ func (s Shape) width() int {
 		width = max(width, scheme.width)
 	}
 	return width
+}
+
+// hasFamily reports whether one of s.Schemes has the given type of redundancy.
+func (s Shape) hasFamily(family string) bool {
+	return slices.ContainsFunc(s.Schemes, func(name Scheme) bool {
+		scheme, _ := lookUpScheme(name)
+		return scheme.family == family
+	})
 }
 
 // tolerance returns how many lost DataNodes the weakest redundancy scheme in s survives.

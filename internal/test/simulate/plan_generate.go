@@ -15,7 +15,11 @@ import (
 func GeneratePlan(seed uint64) *Plan {
 	g := &planGenerator{rng: rand.New(rand.NewPCG(seed, 0))}
 	g.shape = g.randomClusterShape()
-	for _, kind := range randomSubset(g.rng, workload.Kinds()) {
+	if seed%3 == 0 {
+		return g.drawLastingFaultPlan(seed)
+	}
+	kinds := slices.DeleteFunc(workload.Kinds(), func(k workload.Kind) bool { return k.Weight() == 0 })
+	for _, kind := range randomSubset(g.rng, kinds) {
 		g.ops = append(g.ops, slices.Repeat([]workload.Kind{kind}, kind.Weight())...)
 	}
 	for _, info := range randomSubset(g.rng, FaultKinds()) {
@@ -42,16 +46,12 @@ const upgradeInterval = 10
 // suitsOldRelease reports whether the cluster can start at the lowest feature level, which has
 // neither erasure coding nor parity digests. To raise the level, a Raft group needs all its peers.
 func (g *planGenerator) suitsOldRelease(upgradeRound Round) bool {
-	isStriped := func(name Scheme) bool {
-		scheme, _ := lookUpScheme(name)
-		return scheme.family == familyEC
-	}
 	mayDestroyPeer := func(step Step) bool {
 		info, _ := findFaultInfo(step.Fault.Kind)
 		return g.shape.NameNodes > 1 && info.Damage == NamespaceDamage
 	}
 	return !g.shape.LoseBlock && !g.shape.FormationCrashes &&
-		!slices.ContainsFunc(g.shape.Schemes, isStriped) &&
+		!g.shape.hasFamily(familyEC) &&
 		!slices.ContainsFunc(upgradeRound, mayDestroyPeer)
 }
 

@@ -43,7 +43,7 @@ func TestGeneratedPlansAreValidAndSurviveTheirText(t *testing.T) {
 			}
 		}
 	}
-	assert.GreaterOrEqual(t, faults, 10*seeds)
+	assert.GreaterOrEqual(t, faults, 10*seeds*2/3, "a third of the plans have one lasting fault")
 }
 
 func TestParsePlanReadsSteps(t *testing.T) {

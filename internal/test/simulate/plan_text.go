@@ -127,6 +127,7 @@ func (s *Shape) textFields() []textField {
 		{"volumes", &s.Volumes},
 		{"array-disks", &s.ArrayDisks},
 		{"block-tokens", &s.BlockTokens},
+		{"default-timers", &s.DefaultTimers},
 		{"slow-scrub", &s.SlowScrub},
 		{"short-dials", &s.ShortDials},
 		{"lose-edits", &s.LoseEdits},
@@ -147,6 +148,7 @@ func (s *Step) textFields() []textField {
 			{"after-command", &s.AfterCommand},
 			{"event", &s.Event},
 			{"duration", &s.Fault.Duration},
+			{"permanent", &s.Permanent},
 			{"pick", &s.Fault.Pick},
 			{"pause", &s.Pause},
 		}
@@ -155,6 +157,7 @@ func (s *Step) textFields() []textField {
 		{"client", &s.Op.Client},
 		{"pick", &s.Op.Pick},
 		{"required", &s.Required},
+		{"within", &s.Within},
 		{"pause", &s.Pause},
 	}
 }

@@ -76,6 +76,11 @@ func (t controlTap) IncrementalReport(ctx context.Context, req *control.Incremen
 }
 
 func (t controlTap) CommitBlockSync(ctx context.Context, req *control.CommitSyncRequest) error {
+	for _, o := range t.c.currentObservers() {
+		if o.RecoveryResult != nil {
+			o.RecoveryResult(req)
+		}
+	}
 	return t.report(ctx, req, nil, t.NameNode.CommitBlockSync(ctx, req))
 }
 

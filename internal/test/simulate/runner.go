@@ -111,8 +111,15 @@ type runner struct {
 	damage     sync.WaitGroup  // active faults that may still destroy replicas
 	upgrade    *upgradeRun     // the round's upgrade, or nil
 	violations []error
+	permanent  *permanentFault // the round's fault that does not end by itself, or nil
 
 	killedDataNode atomic.Bool // whether the round has killed a DataNode
+}
+
+// permanentFault is a fault that lasts until its round has been verified.
+type permanentFault struct {
+	end    func()
+	silent *Node // the DataNode that it silences, or nil
 }
 
 // run executes the Plan's rounds. It returns an error if the cluster fails to start or recover.
@@ -174,18 +181,22 @@ func (r *runner) start(ctx context.Context) (err error) {
 	r.inspector = NewInspector(r.cluster)
 	r.inspector.ExpectTolerance(r.plan.Shape.tolerance())
 	r.workload = workload.New(workload.Config{
-		Dirs:           dirs,
-		BlockSize:      BlockSize,
-		BlockTokens:    r.plan.Shape.BlockTokens,
-		ClientConfig:   r.clientConfig,
-		LeaseSoftLimit: r.plan.Shape.Lease / 2,
-		OnAck:          r.checkAckedWrite,
+		Dirs:            dirs,
+		BlockSize:       BlockSize,
+		BlockTokens:     r.plan.Shape.BlockTokens,
+		ClientConfig:    r.clientConfig,
+		LeaseSoftLimit:  r.plan.Shape.Lease / 2,
+		RecoveryTimeout: r.plan.chooseRecoveryTimeout(),
+		OnAck:           r.checkAckedWrite,
 	})
 	r.cluster.Observe(Observer{
-		UnsyncedLoss: func(*Node) { r.workload.RecordPowerLoss() },
 		Fault: func(kind FaultKind, victim string) {
 			r.log.Info("PLAN: fault takes effect", "kind", kind, "victim", victim)
 			r.counter.countFault(kind)
+			if r.permanent != nil && slices.Contains(silencingFaults, kind) {
+				i := slices.IndexFunc(r.cluster.DataNodes, func(n *Node) bool { return n.String() == victim })
+				r.permanent.silent = r.cluster.DataNodes[i]
+			}
 		},
 	})
 	for range r.plan.Shape.Clients {
@@ -201,10 +212,14 @@ func (r *runner) clusterConfig() Config {
 	cfg.Seed = r.plan.Seed
 	cfg.Log = r.log
 	cfg.NameNode = func(nn *namenode.Config) {
+		shortenParityTimers(nn)
+		if cfg.DefaultTimers {
+			nn.Files.Parity.ScrubPeriod = 0
+			return
+		}
 		nn.Leases.Soft = r.plan.Shape.Lease / 2
 		nn.Leases.Hard = r.plan.Shape.Lease
 		nn.Leases.Retry = 3 * time.Second // shorter than most faults, so that recoveries overlap
-		shortenParityTimers(nn)
 	}
 	if r.plan.Shape.ShortDials {
 		cfg.DataNode = func(_ int, dn *dataserver.Config) { dn.DataNode.Timeouts.Dial = time.Second }
@@ -242,6 +257,9 @@ func (r *runner) clientConfig(clientIndex int) client.Config {
 		Read:  client.ReadConfig{Timeout: 5 * time.Second},
 		Write: client.WriteConfig{Timeout: 5 * time.Second, Heartbeat: 2 * time.Second},
 	}
+	if r.plan.Shape.DefaultTimers {
+		cfg = client.Config{NameNodes: cfg.NameNodes, User: User, Dial: cfg.Dial, StripeBufferSize: CellSize}
+	}
 	if !r.plan.Shape.SmallBlocks {
 		cfg.Write.SmallBlockSize = -1
 	}
@@ -274,6 +292,9 @@ func (r *runner) checkAckedWrite(ack workload.Ack) {
 	if ack.Durable {
 		r.inspector.CheckDurableData(ack.Path, ack.Data)
 	}
+	if ack.Waiver != nil {
+		r.inspector.TrackOpenFile(ack)
+	}
 }
 
 // startOp runs the step's operation in the background, after the same client's earlier operations.
@@ -286,14 +307,20 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 		defer close(done)
 		<-previous
 		r.log.Info("PLAN: " + step.String())
+		began := time.Now()
 		result := r.workload.Do(ctx, step.Op)
+		if took := time.Since(began); step.Within > 0 && took > step.Within {
+			r.inspector.withLock(func() {
+				r.inspector.addViolationLocked(checkDelay, "%s is too slow; %s took %v", step.Op.Kind, result.Path, took)
+			})
+		}
 		r.log.Info("PLAN: op ends", "kind", step.Op.Kind, "client", step.Op.Client,
 			"path", result.Path, "outcome", result.Outcome, "err", result.Err)
 		r.trace.record(result.Path, string(result.Outcome), int64(step.Op.Client))
 		r.counter.countOp(step.Op.Kind, result.Outcome)
 		if result.Outcome == workload.OK {
 			r.inspector.CheckDurableEdits()
-		} else if step.Required && !r.isLackOfSpareDataNode(result.Err) {
+		} else if step.Required && result.Outcome != workload.Skipped && !r.isLackOfSpareDataNode(result.Err) {
 			r.inspector.withLock(func() {
 				r.inspector.addViolationLocked(checkAvailable, "%s of %s failed: %v",
 					step.Op.Kind, result.Path, result.Err)
@@ -318,6 +345,9 @@ func (r *runner) startFault(step Step) {
 	if step.Fault.Kind == "kill-datanode" {
 		r.killedDataNode.Store(true)
 	}
+	if step.Permanent {
+		r.permanent = new(permanentFault)
+	}
 	var end func()
 	injected := make(chan struct{})
 	inject := func() {
@@ -333,6 +363,10 @@ func (r *runner) startFault(step Step) {
 		inject()
 	}
 	<-injected
+	if step.Permanent {
+		r.permanent.end = end
+		return
+	}
 	if info.DelaysDamage {
 		r.damage.Add(1)
 	}
@@ -357,28 +391,30 @@ func (r *runner) waitForCommand() {
 // healAndVerify ends a Round: it waits for the faults to end and for repairs, verifies all files,
 // and replaces destroyed hardware.
 func (r *runner) healAndVerify(ctx context.Context) error {
+	r.faults.Wait()
+	if r.permanent != nil {
+		if err := r.verifyDuringPermanentFault(ctx); err != nil || r.collectViolations() {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
-	r.faults.Wait()
 	r.log.Info("PLAN: healing")
 	if err := r.cluster.Heal(ctx); err != nil {
 		return Violation{Check: "heal", Detail: err.Error()}
 	}
-	for i, done := range r.lastOp {
-		if !waitForClose(done, hangTimeout) {
-			return Violation{Check: "hang", Detail: fmt.Sprintf("an operation of client %d never ends", i)}
-		}
+	if err := r.waitForOps(); err != nil {
+		return err
 	}
 	if err := r.finishUpgrade(ctx); err != nil {
 		return Violation{Check: "upgrade", Detail: err.Error()}
 	}
 	r.killedDataNode.Store(false)
 	r.workload.AbandonWriters()
-	err := r.waitForRepairs(ctx)
-	if err != nil && r.inspector.awaitsOnlyLostDataNodes(ctx) {
-		err = r.replaceLost(ctx)
+	if r.plan.Shape.DefaultTimers && len(r.workload.Verify(ctx)) > 0 { // the leases would last 20 minutes
+		return nil
 	}
-	if err != nil {
+	if err := r.waitForRepairs(ctx); err != nil {
 		return err
 	}
 	r.log.Info("PLAN: verifying")
@@ -386,6 +422,31 @@ func (r *runner) healAndVerify(ctx context.Context) error {
 		return nil
 	}
 	return r.replaceLost(ctx)
+}
+
+// waitForOps waits until the clients have finished their operations.
+func (r *runner) waitForOps() error {
+	for i, done := range r.lastOp {
+		if !waitForClose(done, hangTimeout) {
+			return Violation{Check: "hang", Detail: fmt.Sprintf("an operation of client %d never ends", i)}
+		}
+	}
+	return nil
+}
+
+// verifyDuringPermanentFault recovers and verifies all files while the fault lasts. Once a silent
+// DataNode is dead, the others must restore full redundancy. The fault then ends.
+func (r *runner) verifyDuringPermanentFault(ctx context.Context) error {
+	fault := r.permanent
+	r.permanent = nil
+	defer fault.end()
+	if err := r.waitForOps(); err != nil || len(r.workload.Verify(ctx)) > 0 || fault.silent == nil {
+		return err
+	}
+	time.Sleep(defaultDeadInterval)
+	r.inspector.withLock(func() { r.inspector.silent = fault.silent })
+	defer r.inspector.withLock(func() { r.inspector.silent = nil })
+	return r.waitForRepairs(ctx)
 }
 
 // replaceLost replaces destroyed hardware, and waits for the repairs that this allows.
@@ -399,20 +460,47 @@ func (r *runner) replaceLost(ctx context.Context) error {
 
 // waitForRepairs waits up to MaxRepairTime until the cluster has no pending repairs.
 func (r *runner) waitForRepairs(ctx context.Context) error {
-	began := time.Now()
+	// By default, a third replica that was to help form a parity group is kept for ten minutes.
+	began, limit := time.Now(), r.cluster.cfg.chooseTimer(MaxRepairTime, 3*MaxRepairTime)
 	for {
-		pending := r.inspector.DescribePendingRepairs(ctx)
+		pending := append(r.settleLeaseRecoveries(ctx), r.inspector.DescribePendingRepairs(ctx)...)
 		elapsed := time.Since(began)
 		if len(pending) == 0 {
 			r.counter.recordSettleTime(elapsed)
 			return nil
 		}
-		if elapsed >= MaxRepairTime {
+		if elapsed >= limit {
 			return Violation{Check: "liveness", Detail: strings.Join(pending, "; ")}
 		}
 		// Poll less and less often, because each poll reads all disks.
-		time.Sleep(min(time.Second+elapsed/4, MaxRepairTime-elapsed))
+		time.Sleep(min(time.Second+elapsed/4, limit-elapsed))
 	}
+}
+
+// settleLeaseRecoveries makes the decisions that lease recovery leaves to an operator. It gives up
+// the members of a pipeline that faults have destroyed, and accepts an unproven length once fsck
+// shows the missing bytes. It returns a message for each unproven block that remains.
+func (r *runner) settleLeaseRecoveries(ctx context.Context) (pending []string) {
+	nn := r.cluster.NameNode()
+	if nn == nil {
+		return nil
+	}
+	var files []*dfs.FileHealth
+	// After any error, DescribePendingRepairs reports what is left, and the next call retries.
+	_ = walkFiles(ctx, nn, func(f *dfs.FileHealth) { files = append(files, f) })
+	for _, f := range files {
+		if r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
+			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
+		}
+		for _, id := range r.inspector.checkUnprovenBlocks(f) {
+			_ = nn.AcceptBlockLength(ctx, fsckCaller, id)
+		}
+		for _, u := range f.Unproven {
+			pending = append(pending, fmt.Sprintf("%s: %v is unproven, with %d bytes and %d longer replicas",
+				f.Path, u.ID, u.Length, len(u.Longer)))
+		}
+	}
+	return pending
 }
 
 // close stops the inspector, the workload and the cluster, if they were started.

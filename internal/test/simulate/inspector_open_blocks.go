@@ -1,0 +1,202 @@
+package simulate
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/lab/workload"
+	"redoubt/internal/namenode"
+	"redoubt/internal/wire/control"
+)
+
+// Acknowledged bytes of an open block may be missing from their file in two cases only:
+//
+//   - Faults have destroyed every copy of bytes that were flushed, but not synced. The inspector
+//     decides that by reading the disks just before and just after each destructive fault.
+//   - Lease recovery has closed the file without a dead DataNode. fsck must then report the length
+//     as unproven, and the longer replica once it is back.
+
+// ackedBlock is the acknowledged part of a file's last block.
+type ackedBlock struct {
+	dfs.Block       // Length is reduced when faults destroy every copy
+	offset    int64 // of the block in its file
+	began     time.Time
+	waiver    *workload.Waiver
+	holders   []*Node // the DataNodes with arrays that had the block
+	// wasIntact is set while the effect of a fault is unknown, if a copy existed before it.
+	wasIntact bool
+	// unprovenBy is the ID of the last recovery that has left the length unproven, or 0.
+	unprovenBy dfs.GenStamp
+}
+
+// openBlockHistory is what the inspector knows about the acknowledged bytes of open blocks.
+type openBlockHistory struct {
+	acked    map[dfs.BlockID]*ackedBlock
+	lastLoss map[*Node]time.Time // when each DataNode last lost its unsynced writes
+	hasFault atomic.Bool         // a destructive fault has begun since measureLosses last ran
+}
+
+// TrackOpenFile begins to watch the bytes of an hflush or hsync. Call it when they are
+// acknowledged.
+func (in *Inspector) TrackOpenFile(ack workload.Ack) {
+	b := &ackedBlock{began: ack.Began, waiver: ack.Waiver}
+	// If the file has gone, the oracle does not need the waiver.
+	_ = in.lastActiveNameNode().FsckTree(context.Background(), fsckCaller, ack.Path, func(f *dfs.FileHealth) error {
+		for _, h := range f.Blocks {
+			if h.Offset < int64(len(ack.Data)) {
+				b.Block, b.offset = h.Block, h.Offset
+			}
+		}
+		return nil
+	})
+	if b.ID == 0 {
+		return
+	}
+	b.Length = int64(len(ack.Data)) - b.offset
+	in.withLock(func() {
+		for _, n := range in.c.DataNodes {
+			if n.hasArray && openedDataNode(n) != nil && !in.isUnknownToDataNode(n, b.Block) {
+				b.holders = append(b.holders, n)
+			}
+		}
+		in.open.acked[b.ID] = b
+		// A fault may have struck while the acknowledgement was on its way.
+		if slices.ContainsFunc(in.c.DataNodes, func(n *Node) bool { return in.hasLostWritesLocked(n, b) }) {
+			in.waiveDestroyedBytesLocked(b)
+		}
+	})
+}
+
+func (in *Inspector) hasLostWritesLocked(n *Node, b *ackedBlock) bool {
+	return !in.open.lastLoss[n].Before(b.began)
+}
+
+// measureSurvivingBytesLocked returns how many of b's acknowledged bytes the best copy has.
+func (in *Inspector) measureSurvivingBytesLocked(b *ackedBlock) (length int64) {
+	for _, n := range in.c.DataNodes {
+		state := currentState
+		if in.hasLostWritesLocked(n, b) {
+			state = durableState // after a failed sync, the page cache is no copy
+		} else if slices.Contains(b.holders, n) {
+			return b.Length // an array's unsynced writes are in the DataNode's memory
+		}
+		for _, r := range in.readReplicasLocked(n, b.ID, state) {
+			if r.genStamp >= b.GenStamp {
+				length = max(length, int64(len(r.data)))
+			}
+		}
+		if length >= b.Length {
+			return b.Length
+		}
+	}
+	return length
+}
+
+func (in *Inspector) waiveDestroyedBytesLocked(b *ackedBlock) {
+	in.counts[checkFlushedData]++
+	b.Length = in.measureSurvivingBytesLocked(b)
+	b.waiver.WaiveFlushed(int(b.offset + b.Length))
+}
+
+// recordDestructiveFault notes which open blocks are intact before a fault destroys data on n.
+func (in *Inspector) recordDestructiveFault(n *Node, losesUnsyncedWrites bool) {
+	in.withLock(func() {
+		for _, b := range in.listAckedBlocksLocked() {
+			b.wasIntact = b.wasIntact || in.measureSurvivingBytesLocked(b) == b.Length
+		}
+		if losesUnsyncedWrites {
+			in.open.lastLoss[n] = time.Now()
+		}
+		in.open.hasFault.Store(true)
+	})
+}
+
+// measureLosses waives the bytes that the latest faults have destroyed. It runs before every disk
+// operation and message, so that no server can have destroyed them instead.
+func (in *Inspector) measureLosses() {
+	if !in.open.hasFault.Swap(false) {
+		return
+	}
+	in.withLock(func() {
+		for _, b := range in.listAckedBlocksLocked() {
+			if b.wasIntact {
+				b.wasIntact = false
+				in.waiveDestroyedBytesLocked(b)
+			}
+		}
+	})
+}
+
+func (in *Inspector) listAckedBlocksLocked() (list []*ackedBlock) {
+	for _, id := range slices.Sorted(maps.Keys(in.open.acked)) {
+		list = append(list, in.open.acked[id])
+	}
+	return list
+}
+
+// recordRecoveryResult lets a file be as short as an unproven recovery is about to make it.
+func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
+	in.withLock(func() {
+		if b := in.open.acked[req.Block.ID]; b != nil && req.Unproven {
+			b.unprovenBy = req.NewStamp
+			b.waiver.WaiveAll(int(b.offset + max(req.NewLength, 0)))
+		}
+	})
+}
+
+// walkFiles calls fn for every file, including those in snapshots.
+func walkFiles(ctx context.Context, nn *namenode.NameNode, fn func(*dfs.FileHealth)) error {
+	roots, err := listSnapshotRoots(nn)
+	for _, root := range append([]string{"/"}, roots...) {
+		if err == nil {
+			err = nn.FsckTree(ctx, fsckCaller, root, func(f *dfs.FileHealth) error {
+				fn(f)
+				return nil
+			})
+		}
+	}
+	return err
+}
+
+// checkUnprovenBlocks returns the unproven blocks of f for which fsck shows every acknowledged byte
+// that still exists. It records a violation if fsck conceals that a recovery was unproven.
+func (in *Inspector) checkUnprovenBlocks(f *dfs.FileHealth) (settled []dfs.BlockID) {
+	in.withLock(func() {
+		for _, u := range f.Unproven {
+			length := u.Length
+			if len(u.Longer) > 0 {
+				length = u.Longer[0].Length
+			}
+			if b := in.open.acked[u.ID]; b == nil || length >= b.Length {
+				delete(in.open.acked, u.ID)
+				settled = append(settled, u.ID)
+			}
+		}
+		for _, h := range f.Blocks {
+			isReported := slices.ContainsFunc(f.Unproven, func(u dfs.UnprovenBlock) bool { return u.ID == h.ID })
+			if b := in.open.acked[h.ID]; b != nil && b.unprovenBy == h.GenStamp && !isReported {
+				in.addViolationLocked(checkFlushedData, "%s: fsck does not show %v as unproven", f.Path, h.Block)
+			}
+		}
+	})
+	return settled
+}
+
+// haveAllLostDisks reports whether faults have destroyed or replaced a disk of each DataNode in a
+// list of addresses from fsck.
+func (in *Inspector) haveAllLostDisks(addrs string) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for addr := range strings.SplitSeq(addrs, ", ") {
+		ip, _, _ := strings.Cut(addr, ":")
+		if n := findNode(in.c.DataNodes, ip); n == nil || !in.nodeStateLocked(n).hasLostDisk {
+			return false
+		}
+	}
+	return true
+}

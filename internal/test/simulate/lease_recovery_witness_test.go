@@ -1,0 +1,174 @@
+package simulate
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/namenode"
+	"redoubt/internal/test/simnet"
+)
+
+// withDefaultTimers returns a cluster with the heartbeat interval and timeouts of a real one.
+func withDefaultTimers(dataNodes int, replication uint16) Config {
+	return Config{Datanodes: dataNodes, DefaultTimers: true, NameNode: func(nn *namenode.Config) {
+		nn.Files.Defaults.Replication = replication
+	}}
+}
+
+// pipeline returns the DataNodes of the last block of /f.
+func (f *recoveryFixture) pipeline() (nodes []*Node) {
+	for _, loc := range f.lastBlock().Locs {
+		nodes = append(nodes, findNode(f.DataNodes, loc.Node.IP))
+	}
+	return nodes
+}
+
+func (f *recoveryFixture) writeAndFlush(n int) {
+	f.write(n)
+	require.NoError(f.t, f.writer.Flush())
+}
+
+// syncSomeAndFlushMore syncs 700 bytes of /f, flushes 2,000 more, and kills the writer. It returns
+// the pipeline.
+func (f *recoveryFixture) syncSomeAndFlushMore() []*Node {
+	f.createOrAppendFile()
+	f.writeAndSync(700, false)
+	time.Sleep(5 * time.Second) // the write-ahead log is checkpointed
+	f.writeAndFlush(2000)
+	f.killWriter()
+	return f.pipeline()
+}
+
+// cyclePower restarts nodes without their unsynced writes.
+func (f *recoveryFixture) cyclePower(nodes ...*Node) {
+	f.killNodes(nodes...)
+	for _, n := range nodes {
+		n.Disks[0].losePower(0)
+	}
+	f.restartNodes(nodes...)
+}
+
+func (f *recoveryFixture) isolate(n *Node) (end func()) {
+	in := f.newInjection(Fault{})
+	isolateNode(in, n)
+	return in.end
+}
+
+func (f *recoveryFixture) requireNothingLost() {
+	f.t.Helper()
+	require.True(f.t, f.recoverLease(2*time.Minute))
+	f.requireWrittenDataReadable()
+	f.requireFsckStatus("HEALTHY")
+	require.NotContains(f.t, f.runFsck(), "UNPROVEN")
+}
+
+func TestRecoveryWaitsForTheOnlyWitness(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		p := s.syncSomeAndFlushMore()
+		s.cyclePower(p[1], p[2])
+		reconnect := s.isolate(p[0])
+		require.False(s.t, s.recoverLease(2*time.Minute))
+		_, err := readFile(s.ctx, s.client, "/f")
+		require.ErrorContains(s.t, err, "Cannot obtain block length")
+		reconnect()
+		s.requireNothingLost()
+	})
+}
+
+// The block begins while one of three DataNodes is down. After a restart, the NameNode sees only
+// that one, for longer than the hard limit of leases.
+func TestFlushedBlockSurvivesLongOutageOfItsPipeline(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.killNodes(s.DataNodes[0])
+		s.createOrAppendFile()
+		s.writeAndFlush(2700)
+		s.killWriter()
+		s.killNodes(s.DataNodes[1], s.DataNodes[2], s.NameNodes[0])
+		s.restartNodes(s.NameNodes[0], s.DataNodes[0])
+		time.Sleep(25 * time.Minute)
+		s.restartNodes(s.DataNodes[1:]...)
+		s.requireNothingLost()
+	})
+}
+
+func TestSilentDataNodeDoesNotDelayRecovery(t *testing.T) {
+	for _, silence := range []time.Duration{0, time.Minute} {
+		for victim := range 3 {
+			runRecoveryTest(t, silence.String(), withDefaultTimers(4, 3), func(s *recoveryFixture) {
+				s.Kill(s.syncSomeAndFlushMore()[victim], simnet.Silent)
+				time.Sleep(silence)
+				require.True(s.t, s.recoverLease(15*time.Second))
+				s.requireWrittenDataReadable()
+			})
+		}
+	}
+}
+
+func TestDataNodeRemainsWitnessAcrossCleanShutdown(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(2, 2), func(s *recoveryFixture) {
+		p := s.syncSomeAndFlushMore()
+		s.restartGracefully(p[0], s.stopGracefully)
+		s.killNodes(p[1])
+		s.requireWrittenDataReadable()
+		require.True(s.t, s.recoverLease(15*time.Second))
+		s.requireWrittenDataReadable()
+	})
+}
+
+func TestLongerReplicaIsKeptAfterUnprovenRecovery(t *testing.T) {
+	for name, giveUp := range map[string]func(*recoveryFixture){
+		"dead": func(*recoveryFixture) { time.Sleep(defaultDeadInterval + 5*time.Minute) },
+		"given up": func(s *recoveryFixture) {
+			time.Sleep(time.Minute)
+			_, err := s.NameNode().ForceLeaseRecovery(s.ctx, fsckCaller, "/f")
+			require.NoError(s.t, err)
+		},
+	} {
+		runRecoveryTest(t, name, withDefaultTimers(3, 2), func(s *recoveryFixture) {
+			p, id := s.syncSomeAndFlushMore(), s.lastBlock().ID
+			s.killNodes(p[0])
+			s.cyclePower(p[1])
+			giveUp(s)
+			require.True(s.t, s.recoverLease(15*time.Second))
+			require.EqualValues(s.t, 700, s.fileLength())
+			require.Contains(s.t, s.runFsck(), "UNPROVEN length")
+
+			s.killNodes(s.NameNodes[0])
+			s.restartNodes(s.NameNodes[0], p[0])
+			time.Sleep(10 * time.Minute)
+			require.Contains(s.t, s.runFsck(), "has 2000 more")
+			unproven, err := s.NameNode().ListUnprovenBlocks(fsckCaller, "/f")
+			require.NoError(s.t, err)
+			var rest bytes.Buffer
+			require.NoError(s.t, s.client.CopyReplica(s.ctx, &rest, &unproven[0].Longer[0], 700))
+			require.Equal(s.t, s.data[700:], rest.Bytes())
+
+			require.NoError(s.t, s.NameNode().AcceptBlockLength(s.ctx, fsckCaller, id))
+			time.Sleep(time.Minute)
+			require.NotContains(s.t, s.runFsck(), "UNPROVEN")
+			require.Empty(s.t, p[0].Disks[0].listFiles(func(name string) bool {
+				file, ok := parseReplicaPath(name)
+				return ok && !file.finalized
+			}))
+		})
+	}
+}
+
+func TestOpenBlockWithTwoReplicasRegainsRedundancy(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(5, 2), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(1000, false)
+		p := s.pipeline()
+		s.killNodes(p[1])
+		time.Sleep(time.Minute)
+		require.Contains(s.t, s.runFsck(), "the block under construction has 1 of 2 replicas")
+		s.writeAndSync(1000, false)
+		require.NotContains(s.t, s.runFsck(), "under construction")
+		s.destroyMachine(p[0])
+		s.killWriter()
+		s.requireNothingLost()
+	})
+}
