@@ -143,6 +143,21 @@ func (p Problems) Severity() Severity {
 	return highest
 }
 
+// FormatForHealthCheck returns the lines of /healthz. Anyone may read that page, so on a secure
+// cluster they have only the severities and codes.
+func (p Problems) FormatForHealthCheck(secure bool) (lines []string) {
+	for _, problem := range p.Abridge() {
+		line := fmt.Sprintf("%s: %s", problem.Severity, problem.Code)
+		if !secure {
+			line += ": " + problem.Summary + ". " + problem.Remedy
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
 // Summaries returns the summary of each problem.
 func (p Problems) Summaries() (list []string) {
 	for _, problem := range p {

@@ -72,15 +72,19 @@ $`, out)
 	var report bytes.Buffer
 	require.Zero(t, DFSAdmin(t.Context(), &cli.Env{Stdout: &report, Stderr: &report, User: c.User()}, []string{"-fs", c.URI(), "-report"}))
 	require.Contains(t, report.String(), failed)
-	for path, want := range map[string]string{
-		"/healthz": failed, "/console/v1/overview": failed, "/metrics": `redoubt_namenode_health{code="datanode_volume_failed"} 1`,
+	nameNode, dataNode := c.HTTPAddr(), c.DataNode(0).HTTPAddr().String()
+	for url, want := range map[string]string{
+		nameNode + "/healthz":             failed,
+		nameNode + "/console/v1/overview": failed,
+		nameNode + "/metrics":             `redoubt_namenode_health{code="datanode_volume_failed"} 1`,
+		dataNode + "/healthz":             "critical: datanode_volume_failed",
 	} {
-		resp, err := http.Get("http://" + c.HTTPAddr() + path)
+		resp, err := http.Get("http://" + url)
 		require.NoError(t, err)
 		text, err := io.ReadAll(resp.Body)
 		require.NoError(t, resp.Body.Close())
 		require.NoError(t, err)
-		require.Equal(t, http.StatusOK, resp.StatusCode, "a probe must not restart the NameNode")
+		require.Equal(t, http.StatusOK, resp.StatusCode, "a probe must not restart the server")
 		require.Contains(t, string(text), want)
 	}
 

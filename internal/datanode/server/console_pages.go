@@ -1,8 +1,6 @@
 package server
 
 import (
-	"cmp"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -48,7 +46,7 @@ func (s *Server) buildOverviewPage(*http.Request) (any, error) {
 	o := &overviewPage{NowMs: now.UnixMilli(), StartedMs: now.Add(-dn.Uptime()).UnixMilli(), Node: dn.ID(), NameNodes: dn.NameNodes(),
 		Version: version.String(), Arrays: dn.RAIDArrayStatuses(), Streams: dn.OpenStreamCount(), Degraded: dn.DegradedReadCount(), Parity: dn.PendingParityTasks()}
 	var problems health.Problems
-	if _, err := s.checkHealth(); err != nil {
+	if err := s.checkRegistered(); err != nil {
 		problems.Add(health.DataNodeUnregistered, health.Critical, "this DataNode is not in service yet: "+err.Error(),
 			"Check that a NameNode is running. This DataNode's log says why it cannot register.")
 	}
@@ -56,14 +54,9 @@ func (s *Server) buildOverviewPage(*http.Request) (any, error) {
 		shown := volumeView{VolumeState: v}
 		if v.Err != nil {
 			shown.Err = v.Err.Error()
-			problems.AddFailedVolume(health.Critical, fmt.Sprintf("volume %s has failed: %v", v.Dir, v.Err),
-				fmt.Sprintf("%s:%d", cmp.Or(o.Node.IP, o.Node.Host), o.Node.IPCPort))
 		}
 		o.Volumes = append(o.Volumes, shown)
 	}
-	for i := range o.Arrays {
-		problems.AddRAIDVolume("", &o.Arrays[i])
-	}
-	o.Problems = console.ListProblems(problems)
+	o.Problems = console.ListProblems(append(problems, s.listVolumeProblems()...))
 	return o, nil
 }

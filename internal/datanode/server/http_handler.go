@@ -1,15 +1,19 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/health"
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/signin"
@@ -20,7 +24,11 @@ import (
 // newHTTPHandler returns the middleware that checks request origins, and the handler for the
 // console, WebHDFS, /healthz, /metrics and, if enabled, /debug/pprof/.
 func (s *Server) newHTTPHandler(cfg *Config) (web.OriginCheck, http.Handler) {
-	mux := web.NewMux(web.Config{Health: s.checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanSource(cfg), Profiles: cfg.Profiles})
+	checkHealth := func() (string, error) {
+		lines := s.listVolumeProblems().FormatForHealthCheck(cfg.Security != nil)
+		return strings.Join(lines, "\n"), s.checkRegistered()
+	}
+	mux := web.NewMux(web.Config{Health: checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanSource(cfg), Profiles: cfg.Profiles})
 	console.Register(mux, console.Config{Server: "datanode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil})
 	cfg.Inside.Register(mux, func(c *dfs.Caller, _ string) error { return s.dn.CheckSuperuser(c.User) })
 	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
@@ -60,12 +68,27 @@ func (s *Server) newLocalDialer(cfg *Config) func(context.Context, string) (net.
 // webHDFSNameNodeTimeout is how long a WebHDFS request waits for an active NameNode.
 const webHDFSNameNodeTimeout = 10 * time.Second
 
-// checkHealth returns an error until the DataNode has registered with a NameNode.
-func (s *Server) checkHealth() (string, error) {
+// checkRegistered returns an error until the DataNode has registered with a NameNode.
+func (s *Server) checkRegistered() error {
 	select {
 	case <-s.dn.Ready():
-		return "", nil
+		return nil
 	default:
-		return "", errors.New("not registered with a NameNode yet")
+		return errors.New("not registered with a NameNode yet")
 	}
+}
+
+// listVolumeProblems returns the failed volumes and degraded arrays of this DataNode.
+func (s *Server) listVolumeProblems() (problems health.Problems) {
+	id := s.dn.ID()
+	for _, v := range s.dn.Volumes() {
+		if v.Err != nil {
+			problems.AddFailedVolume(health.Critical, fmt.Sprintf("volume %s has failed: %v", v.Dir, v.Err),
+				fmt.Sprintf("%s:%d", cmp.Or(id.IP, id.Host), id.IPCPort))
+		}
+	}
+	for _, array := range s.dn.RAIDArrayStatuses() {
+		problems.AddRAIDVolume("", &array)
+	}
+	return problems
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 
 	"redoubt/dfs"
@@ -121,15 +120,6 @@ func (s *Server) checkHealth(secure bool) (string, error) {
 		}
 		return "", err
 	}
-	lines := s.haStatusLinesForHealthCheck()
-	for _, p := range s.nn.Problems(nil).Abridge() {
-		line := fmt.Sprintf("%s: %s", p.Severity, p.Code)
-		if !secure {
-			line += ": " + p.Summary + ". " + p.Remedy
-		}
-		if !slices.Contains(lines, line) {
-			lines = append(lines, line)
-		}
-	}
+	lines := append(s.haStatusLinesForHealthCheck(), s.nn.Problems(nil).FormatForHealthCheck(secure)...)
 	return strings.Join(lines, "\n"), nil
 }
