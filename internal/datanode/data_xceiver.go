@@ -62,7 +62,10 @@ func isReplicationRequest(q datatransfer.Request) bool {
 	return false
 }
 
-// blockOfRequest returns the block whose local replica q reads or writes, or 0.
+// anyBlock stands for the blocks of a request that may use several local replicas.
+const anyBlock = ^dfs.BlockID(0)
+
+// blockOfRequest returns the block whose local replica q reads or writes, anyBlock, or 0.
 func blockOfRequest(q datatransfer.Request) dfs.BlockID {
 	switch q := q.(type) {
 	case *datatransfer.ReadRequest:
@@ -79,6 +82,8 @@ func blockOfRequest(q datatransfer.Request) dfs.BlockID {
 		return q.Block.ID
 	case *datatransfer.TransferRequest:
 		return q.Block.ID
+	case *datatransfer.GroupChecksumRequest, *datatransfer.CustomRequest:
+		return anyBlock
 	}
 	return 0
 }
