@@ -141,7 +141,7 @@ func TestMigrateUnderLoadAndRollBack(t *testing.T) {
 		return hdfs.mustRun("fs", "-ls", "-R", "/data") + hdfs.mustRun("fs", "-checksum", "/data/*")
 	}
 	before := describe()
-	m.writeFileWithoutClosing(t, "/abandoned", data[:1024])
+	m.writeFileWithoutClosing(t, "/abandoned", 4, data[:1024])
 	load := startPatientLoad(t, m.conf, m.uri+"/load", 1,
 		"dfs.client.retry.policy.enabled=true", "dfs.client.retry.policy.spec=500,1200")
 	load.sendControlCommand(t, "flush")

@@ -127,34 +127,36 @@ func TestMixedHadoopAndRedoubtDataNodes(t *testing.T) {
 	t.Run("Kill", m.testIOSurvivesDataNodeKills)
 }
 
-// testBlockRecovery recovers blocks that have replicas on both Hadoop and Redoubt DataNodes. It
-// repeats until each kind of DataNode has been the primary of a recovery.
+// testBlockRecovery recovers a block that has replicas on both Hadoop and Redoubt DataNodes, which
+// one of ours must lead. It then recovers single replicas until one of Hadoop's has been the
+// primary.
 func (m *mixedCluster) testBlockRecovery(t *testing.T) {
 	shell := hadoopFsShell{t, m.cluster}
 	const most = 24
 	files, begun := 0, m.countRedoubtBlockRecoveries(t)
-	for files < most {
+	for replication := 4; files < most; replication = 1 {
 		files++
 		name := fmt.Sprintf("/open%d", files)
 		want := randomBytes(100_000 + files)
-		m.writeFileWithoutClosing(t, name, want)
+		m.writeFileWithoutClosing(t, name, replication, want)
 		shell.mustRun("debug", "recoverLease", "-path", name, "-retries", "30")
 		require.True(t, bytes.Equal(want, []byte(m.runRedoubtTool(t, currentUser(t), "", "fs", "-cat", name).out)), name)
-		if led := m.countRedoubtBlockRecoveries(t) - begun; led > 0 && led < files {
+		led := m.countRedoubtBlockRecoveries(t) - begun
+		require.Positive(t, led, "led by ours")
+		if led < files {
 			break
 		}
 	}
 	led := m.countRedoubtBlockRecoveries(t) - begun
 	t.Logf("%d recoveries, %d led by our datanodes, %d by Hadoop's", files, led, files-led)
-	require.Positive(t, led, "led by ours")
 	require.Positive(t, files-led, "led by Hadoop's")
 }
 
-// writeFileWithoutClosing writes a file to all DataNodes, flushes it and leaves it open.
-func (c cluster) writeFileWithoutClosing(t *testing.T, name string, data []byte) {
+// writeFileWithoutClosing writes a file, flushes it and leaves it open.
+func (c cluster) writeFileWithoutClosing(t *testing.T, name string, replication int, data []byte) {
 	client, err := hdfs.NewClient(hdfs.ClientOptions{Addresses: []string{strings.TrimPrefix(c.uri, "hdfs://")}, User: currentUser(t)})
 	require.NoError(t, err)
-	w, err := client.CreateFile(name, 4, 1<<20, 0o644)
+	w, err := client.CreateFile(name, replication, 1<<20, 0o644)
 	require.NoError(t, err)
 	_, err = w.Write(data)
 	require.NoError(t, err)
