@@ -56,9 +56,6 @@ func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
 			n.notifyReplicationChangedLocked(o.Target)
 		}
 	}
-	if o, ok := o.(*op.AcceptLength); ok {
-		n.blocks.BlockLengthAccepted(n.now(), o.Block)
-	}
 	for _, b := range n.ns.BlocksToRecheck() {
 		n.blocks.BlockCompleted(n.now(), b) // also evaluates the block's redundancy
 	}

@@ -52,13 +52,17 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 	})
 }
 
-// BlockLengthAccepted makes the longer replicas of a block ordinary stale ones, which are deleted.
-func (m *Manager) BlockLengthAccepted(now time.Time, id dfs.BlockID) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.advanceClock(now)
-	for _, s := range m.listLongerReplicaStorages(id) {
-		s.node.needsFullReport = true // the replica stays out of the block table until then
+// releaseLongerReplicas stops keeping the longer replicas whose block's length has been accepted,
+// or whose file has been deleted. The next block report shows them as stale, and they are deleted.
+func (m *Manager) releaseLongerReplicas() {
+	src, _ := m.src.Source.(UnprovenSource) // without one, there are no longer replicas
+	for s, replicas := range m.longer.byStorage {
+		for id, r := range replicas {
+			if !src.IsLongerReplica(r.Block) {
+				m.longer.remove(s, id)
+				s.node.needsFullReport = true
+			}
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	m.expireDeadDataNodes(now)
+	m.releaseLongerReplicas()
 	more = m.expirePendingOperations(expireBudget)
 	more = m.scanNextBlockBatch() || more
 	more = m.standby.recheckDeferredReports(expireBudget) || more
