@@ -64,7 +64,7 @@ type Command struct {
 	Members RecoveryMembers
 }
 
-// RecoveryMembers tells the primary DataNode of a block recovery what the NameNode knows about the
+// RecoveryMembers describes, for the primary DataNode of a block recovery, the state of the
 // members of the block's write pipeline.
 type RecoveryMembers struct {
 	// Absent and Dead count the members that are not among the command's targets: those that may

@@ -8,7 +8,7 @@ import (
 	"redoubt/vfs"
 )
 
-// attachFileSystem gives a new memberDisk its file system. If the disk stalls, its blocked
+// attachFileSystem sets the file system of a new memberDisk. If the disk stalls, its blocked
 // operations fail, and so does the disk. They may still complete later, which is harmless: nothing
 // on a failed disk is read, and it rejoins only after they have returned.
 func (a *Array) attachFileSystem(m *memberDisk, f vfs.FS) {

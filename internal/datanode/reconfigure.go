@@ -100,8 +100,8 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 	return errors.Join(errs...)
 }
 
-// reportVolumeChange tells the NameNodes of added volumes by a full block report, and of removed
-// ones by a heartbeat.
+// reportVolumeChange reports added volumes to the NameNodes in a full block report, and removed
+// ones in a heartbeat.
 func (dn *DataNode) reportVolumeChange() {
 	for _, s := range dn.sessions {
 		s.replaceIncrementalWithFullReport()

@@ -169,7 +169,7 @@ func (m *Manager) failPendingCommands(match func(*node) bool) {
 	}
 }
 
-// failOperationsOnStaleNodes gives up on the transfers and reconstructions that depend on a stale
+// failOperationsOnStaleNodes cancels the transfers and reconstructions that depend on a stale
 // DataNode, so that others can take them over.
 func (m *Manager) failOperationsOnStaleNodes(ops ...*operation) {
 	isStale := func(s *storage) bool { return m.cluster.IsStale(&s.node.Node) }

@@ -126,7 +126,7 @@ func (m *Manager) hasFullRedundancy(id dfs.BlockID) bool {
 }
 
 // requireVerificationOfLoneReplica makes the deletion of a stale replica on v wait until b's only
-// live replica has been verified anew. It does nothing for other deletions.
+// live replica has been verified again. It does nothing for other deletions.
 func (m *Manager) requireVerificationOfLoneReplica(b *planner.Block, r *blockRecord, v *planner.Volume) {
 	isStale := func(replica planner.Replica) bool { return replica.Volume == v && replica.Stale }
 	if b.Count(planner.Live) == 1 && slices.ContainsFunc(b.Replicas, isStale) {

@@ -13,7 +13,7 @@ import (
 	"redoubt/vfs"
 )
 
-// writeOldVersionFile gives /a the VERSION file that release 0.2.0 writes.
+// writeOldVersionFile writes the VERSION file of release 0.2.0 to /a.
 func writeOldVersionFile(t *testing.T, fs vfs.FS) {
 	body, _, _ := strings.Cut(string(encodeVersionFile(cluster)), editsVersionLine)
 	require.NoError(t, fs.Publish("/a/current/VERSION", func(w io.Writer) error {

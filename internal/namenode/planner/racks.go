@@ -61,8 +61,8 @@ func (s *Stripe) needsSpareReplicas() bool {
 	return s.HasEnoughRacks() && s.FindBlock(s.isOnCrowdedRack) != nil
 }
 
-// moveHomesOffCrowdedRacks gives each block on a crowded rack a home on a rack with room, if it
-// has a live replica there already.
+// moveHomesOffCrowdedRacks sets the Home of each block on a crowded rack to a rack with room, if
+// it has a live replica there already.
 func (s *Stripe) moveHomesOffCrowdedRacks() {
 	for i := range s.Blocks {
 		b := &s.Blocks[i]

@@ -50,7 +50,7 @@ type Config struct {
 	FormationCrashes bool
 	// OldRelease starts the nodes with software that supports only the lowest feature level.
 	OldRelease bool
-	// DefaultTimers gives the servers the heartbeat interval and timeouts of a real cluster.
+	// DefaultTimers selects the default heartbeat interval and timeouts of the servers.
 	DefaultTimers bool
 	Observer      Observer      // observes the cluster from its start
 	Seed          uint64        // random seed for network delays and crash states

@@ -9,7 +9,7 @@ import (
 )
 
 // A third of the plans run with the default timeouts, and have one fault that lasts for minutes,
-// for an hour or for ever. A component is then broken but not dead, and every operation must
+// for an hour or permanently. A component then fails without exiting, and every operation must
 // succeed in time meanwhile.
 const (
 	// maxRecoveryDelay limits the block recovery of a lease recovery or a truncate.
@@ -20,7 +20,7 @@ const (
 	// detect a silent DataNode, but allows for two heartbeats, which a block recovery may wait for.
 	maxDelayOnceDetected = 9 * time.Second
 	// maxDelayOfUngrouping limits the operations that may reopen a block of a parity group. The
-	// block is first copied and the parity encoded anew, and each such step waits for a heartbeat.
+	// block is first copied and the parity encoded again, and each such step waits for a heartbeat.
 	maxDelayOfUngrouping = 30 * time.Second
 )
 

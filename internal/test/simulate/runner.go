@@ -493,7 +493,7 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context) (pending []string) {
 			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
 		}
 		for _, id := range r.inspector.checkUnprovenBlocks(f) {
-			_ = nn.AcceptBlockLength(ctx, fsckCaller, id)
+			_ = nn.AcceptBlockLength(ctx, fsckCaller, id) // after an error, it stays pending
 		}
 		for _, u := range f.Unproven {
 			pending = append(pending, fmt.Sprintf("%s: %v is unproven, with %d bytes and %d longer replicas",
