@@ -208,7 +208,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 		ok = true
 	}
 	if !ok || !isBlockIDInTableRange(b.ID) {
-		if !m.keepIfLonger(s, b, state) {
+		if !m.keepIfLonger(s, b, state, kind) {
 			m.processReplicaOfUnknownBlock(s, b, state)
 		}
 		return
@@ -225,7 +225,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	}
 	isOutdated := b.GenStamp < f.GenStamp ||
 		f.State == dfs.BlockCompleted && (state != dfs.ReplicaFinalized || b.Length != f.Length)
-	if isOutdated && m.keepIfLonger(s, b, state) {
+	if isOutdated && m.keepIfLonger(s, b, state, kind) {
 		return
 	}
 	if f.State != dfs.BlockCompleted {

@@ -2,6 +2,7 @@ package blockmanager
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -18,15 +19,26 @@ type UnprovenSource interface {
 	IsLongerReplica(replica dfs.Block) bool
 }
 
-// keepIfLonger records a reported replica if it is a longer replica, and reports whether it is.
-func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState) bool {
+// keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
+// must be kept.
+//
+// Only a current full block report proves that an unfinalized replica is not longer. The
+// incremental report was queued when the replica was created, and may have waited for the end of a
+// partition.
+func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind) bool {
 	src, ok := m.src.Source.(UnprovenSource)
-	if !ok || !src.IsLongerReplica(b) {
+	if !ok || !src.IsLongerReplica(dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: math.MaxInt64}) {
 		return false
 	}
-	m.processDeletedReplica(s, dfs.Block{ID: b.ID})
-	m.longer.add(s, b, state)
-	return true
+	if src.IsLongerReplica(b) {
+		m.processDeletedReplica(s, dfs.Block{ID: b.ID})
+		m.longer.add(s, b, state)
+		return true
+	}
+	isCurrent := kind == fullBlockReport && !s.node.needsFullReport ||
+		kind == incrementalReport && state == dfs.ReplicaFinalized
+	s.node.needsFullReport = s.node.needsFullReport || !isCurrent
+	return !isCurrent
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It

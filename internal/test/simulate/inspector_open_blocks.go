@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -199,4 +200,17 @@ func (in *Inspector) haveAllLostDisks(addrs string) bool {
 		}
 	}
 	return true
+}
+
+// describeUnprovenBlock compares what fsck shows of an unproven block with the disks.
+func (in *Inspector) describeUnprovenBlock(path string, u dfs.UnprovenBlock) string {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	var acked int64
+	if b := in.open.acked[u.ID]; b != nil {
+		acked = b.Length
+	}
+	return fmt.Sprintf("%s: %v is unproven, with %d of %d acknowledged bytes and %d longer replicas: %s",
+		path, u.ID, u.Length, acked, len(u.Longer),
+		describeDiskReplicas(in.readAllReplicasLocked(in.c.DataNodes, u.ID, currentState)))
 }

@@ -157,6 +157,27 @@ func TestLongerReplicaIsKeptAfterUnprovenRecovery(t *testing.T) {
 	}
 }
 
+// The DataNode's report of the new, empty replica arrives only after the recovery.
+func TestLongerReplicaSurvivesItsLateIncrementalReport(t *testing.T) {
+	for victim := range 2 {
+		runRecoveryTest(t, "", withDefaultTimers(2, 2), func(s *recoveryFixture) {
+			partition := s.newInjection(Fault{})
+			partitionFromNameNodes(partition, s.DataNodes[victim])
+			s.createOrAppendFile()
+			s.writeAndFlush(2700)
+			s.killWriter()
+			s.cyclePower(s.DataNodes[1-victim])
+			time.Sleep(time.Minute)
+			_, err := s.NameNode().ForceLeaseRecovery(s.ctx, fsckCaller, "/f")
+			require.NoError(s.t, err)
+			require.True(s.t, s.recoverLease(15*time.Second))
+			partition.end()
+			time.Sleep(2 * time.Minute)
+			require.Contains(s.t, s.runFsck(), "has 2700 more")
+		})
+	}
+}
+
 func TestOpenBlockWithTwoReplicasRegainsRedundancy(t *testing.T) {
 	runRecoveryTest(t, "", withDefaultTimers(5, 2), func(s *recoveryFixture) {
 		s.createOrAppendFile()

@@ -496,8 +496,7 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context) (pending []string) {
 			_ = nn.AcceptBlockLength(ctx, fsckCaller, id) // after an error, it stays pending
 		}
 		for _, u := range f.Unproven {
-			pending = append(pending, fmt.Sprintf("%s: %v is unproven, with %d bytes and %d longer replicas",
-				f.Path, u.ID, u.Length, len(u.Longer)))
+			pending = append(pending, r.inspector.describeUnprovenBlock(f.Path, u))
 		}
 	}
 	return pending
