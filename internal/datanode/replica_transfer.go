@@ -50,6 +50,11 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 		if clientName == "" {
 			return dfs.Errorf(dfs.IllegalState, "replica %v is not finalized", rep.Block)
 		}
+		// The copy will be a witness, so it must have every byte that the writer has seen
+		// acknowledged. After a power failure, this replica may lack some.
+		if rep.Visible < b.Length {
+			return dfs.Errorf(dfs.IllegalState, "replica %v has %d of %d acknowledged bytes", rep.Block, rep.Visible, b.Length)
+		}
 		stage = datatransfer.StageTransferRBW
 	}
 	r, err := dn.state.store.OpenReader(ctx, blockstore.ReadOptions{Block: rep.Block, Length: rep.Visible, Verify: true})
