@@ -45,7 +45,7 @@ type blockWriter struct {
 	seqno    int64 // next packet's sequence number; recovery does not reset it
 	cur      *packet
 
-	failed     []*dfs.DatanodeInfo // DataNodes excluded for the rest of this block
+	failed     failedNodes // DataNodes excluded for the rest of this block
 	stage      datatransfer.Stage
 	recoveries int  // pipeline recoveries since the last acknowledgement
 	reported   bool // the NameNode has been told that this block holds data

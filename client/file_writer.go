@@ -112,7 +112,7 @@ func (w *Writer) writeLocked(p []byte) (int, error) {
 			if w.tryBufferSmallBlock(p[done:]) {
 				return len(p), nil
 			}
-			if err := w.startBlockWithBufferedData(); err != nil {
+			if err := w.startBlockWithBufferedData(failedNodes{}); err != nil {
 				return done, w.recordFirstError(err)
 			}
 			if w.block == nil {
@@ -173,7 +173,7 @@ func (w *Writer) flush(sync, updateLength bool) error {
 			Msg: w.path + " is erasure-coded and can't be flushed: its data is durable once it is closed. Create a replicated file if you need hflush or hsync"}
 	}
 	if w.bufferedSmallBlockSize() > 0 {
-		if err := w.startBlockWithBufferedData(); err != nil {
+		if err := w.startBlockWithBufferedData(failedNodes{}); err != nil {
 			return w.recordFirstError(err)
 		}
 	}
@@ -318,10 +318,10 @@ func (w *Writer) blockPoolID() string {
 // allocateBlockAndOpenPipeline allocates a block on DataNodes other than the excluded ones, and
 // opens a pipeline to them. If one is unreachable, it abandons the block and retries with that
 // DataNode excluded too.
-func (w *Writer) allocateBlockAndOpenPipeline(exclude ...*dfs.DatanodeInfo) error {
+func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 	var last error
 	for range w.c.cfg.Write.Retries + 1 {
-		b, err := w.allocateBlockWithoutPipeline(exclude)
+		b, err := w.allocateBlockWithoutPipeline(exclude.nodes)
 		if err != nil {
 			return err
 		}
@@ -338,9 +338,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude ...*dfs.DatanodeInfo) erro
 		if err := w.abandonBlock(b); err != nil {
 			return err
 		}
-		if bad >= 0 && bad < len(b.nodes) {
-			exclude = append(exclude, b.nodes[bad].Node)
-		}
+		exclude.addFailure(b.nodes, bad, last)
 	}
 	return &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Unavailable, Msg: "Unable to create new block." + formatAuthErrorCause(last), Err: last}
 }
@@ -400,7 +398,10 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 	w.latestBlock = b
 	// Add DataNodes for any missing replicas, if possible. The NameNode re-replicates only complete
 	// blocks, so a block that is often appended to would otherwise stay under-replicated.
-	for b.wantsReplacementDatanode() && b.addReplacementDatanode() == nil {
+	for b.wantsReplacementDatanode() {
+		if _, err := b.addReplacementDatanode(0); err != nil {
+			break
+		}
 	}
 	if err := b.rebuildPipelineAndResend(-1, nil, nil); err != nil {
 		b.abandon() // close the pipeline if the failed setup left one open

@@ -57,7 +57,9 @@ func newPipeline(w *watchdog, cfg *Config, conn *datatransfer.Conn, numNodes int
 		p.markFailed(err, bad)
 	})
 	p.wg.Add(2)
-	go p.readAcks(cfg.Write.ackTimeout(numNodes))
+	// The DataNodes must time out first, because only they can name the one at fault. On an idle
+	// pipeline, their timeouts begin with the next heartbeat.
+	go p.readAcks(cfg.Write.ackTimeout(numNodes) + cfg.Write.Heartbeat)
 	go p.sendHeartbeats(cfg.Write.Heartbeat)
 	return p
 }
@@ -94,8 +96,8 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 	var ack datatransfer.Ack
 	var deadline time.Time
 	for {
-		if now := time.Now(); deadline.Sub(now) < timeout*3/4 {
-			deadline = now.Add(timeout)
+		if now := time.Now(); deadline.Sub(now) < timeout {
+			deadline = now.Add(timeout * 5 / 4)
 			if err := p.conn.Net.SetReadDeadline(deadline); err != nil {
 				p.markFailed(err, -1)
 				return
@@ -111,7 +113,8 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 		p.watchdog.responses.Add(1)
 		last, err := p.handleAck(&ack)
 		if err != nil {
-			p.markFailed(err, ack.FirstFailedNode())
+			bad, err := p.watchdog.blame(ack.FirstFailedNode(), err)
+			p.markFailed(err, bad)
 			return
 		}
 		p.wakeSender()

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -199,11 +200,15 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 	if badNodeIndex < 0 {
 		return nil
 	}
-	b.failed = append(b.failed, b.nodes[badNodeIndex].Node)
-	b.nodes = slices.Delete(slices.Clone(b.nodes), badNodeIndex, badNodeIndex+1)
+	b.nodes = slices.Clone(b.nodes)
+	if acquitted := b.failed.addFailure(b.nodes, badNodeIndex, cause); acquitted != nil {
+		b.nodes[badNodeIndex-1] = *acquitted
+	} else {
+		b.nodes = slices.Delete(b.nodes, badNodeIndex, badNodeIndex+1)
+	}
 	if len(b.nodes) == 0 {
 		var names []string
-		for _, d := range b.failed {
+		for _, d := range b.failed.nodes {
 			names = append(names, fmt.Sprintf("%s:%d", d.IP, d.XferPort))
 		}
 		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Err: cause,
@@ -212,16 +217,15 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 	if !b.wantsReplacementDatanode() {
 		return nil
 	}
-	known := len(b.failed)
-	err := b.addReplacementDatanode()
-	// A replacement DataNode that also fails is added to b.failed. Keep requesting other
-	// replacements for as long as that happens.
-	for err != nil && len(b.failed) > known && b.settings.ctx.Err() == nil {
-		known = len(b.failed)
-		err = b.addReplacementDatanode()
+	var err error
+	for attempt, retry := 0, true; retry && b.settings.ctx.Err() == nil; attempt++ {
+		retry, err = b.addReplacementDatanode(attempt)
+	}
+	if b.settings.ctx.Err() != nil {
+		return cmp.Or(err, b.settings.ctx.Err())
 	}
 	isOptional := b.settings.c.cfg.Write.BestEffort || !b.needsReplacementDatanode()
-	if isOptional && b.settings.ctx.Err() == nil {
+	if isOptional {
 		return nil
 	}
 	return err
@@ -231,7 +235,7 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 // Hadoop's client, it avoids going on with a single replica, because the block may stay open for
 // days and the NameNode repairs only complete blocks.
 func (b *blockWriter) wantsReplacementDatanode() bool {
-	hasLostRedundancy := len(b.nodes) == 1 && (b.settings.replication > 1 || len(b.failed) > 0)
+	hasLostRedundancy := len(b.nodes) == 1 && (b.settings.replication > 1 || len(b.failed.nodes) > 0)
 	return b.needsReplacementDatanode() ||
 		hasLostRedundancy && b.isPartlySent() && b.settings.c.cfg.Write.Replace != ReplaceNever
 }
@@ -257,8 +261,9 @@ func (b *blockWriter) needsReplacementDatanode() bool {
 	return b.settings.replication >= 3 && (len(b.nodes) <= b.settings.replication/2 || b.settings.flushedOrAppended && len(b.nodes) < b.settings.replication)
 }
 
-// addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it.
-func (b *blockWriter) addReplacementDatanode() error {
+// addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. Each
+// attempt uses another source. If the copy fails, it excludes a DataNode and asks for a retry.
+func (b *blockWriter) addReplacementDatanode(attempt int) (retry bool, err error) {
 	existing := make([]*dfs.DatanodeInfo, len(b.nodes))
 	storages := make([]string, len(b.nodes))
 	for i, n := range b.nodes {
@@ -267,30 +272,31 @@ func (b *blockWriter) addReplacementDatanode() error {
 	block := b.ref.Block
 	block.Length = b.acked
 	req := &hdfspb.GetAdditionalDatanodeRequest{
-		Src: &b.settings.path, Blk: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, block), Existings: hdfsconv.DatanodeInfosToProto(existing), Excludes: hdfsconv.DatanodeInfosToProto(b.failed),
+		Src: &b.settings.path, Blk: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, block), Existings: hdfsconv.DatanodeInfosToProto(existing), Excludes: hdfsconv.DatanodeInfosToProto(b.failed.nodes),
 		NumAdditionalNodes: new(uint32(1)), ClientName: &b.settings.c.holder, ExistingStorageUuids: storages, FileId: new(uint64(b.settings.file)),
 	}
 	var resp hdfspb.BlockResponse
 	if err := b.settings.c.names.callClientProtocol(b.settings.ctx, "getAdditionalDatanode", req, &resp); err != nil {
-		return err
+		return false, err
 	}
 	located := hdfsconv.LocatedBlockFromProto(resp.Block)
 	for i, loc := range located.Locs {
 		if slices.ContainsFunc(existing, func(d *dfs.DatanodeInfo) bool { return d.UUID == loc.Node.UUID }) {
 			continue
 		}
-		from := max(i-1, 0)
-		if from >= len(b.nodes) {
-			from = 0
+		from := (max(i-1, 0) + attempt) % len(b.nodes)
+		err := b.transferReplica(&b.nodes[from], &loc, located.Token)
+		switch {
+		case err == nil:
+			b.nodes = slices.Insert(b.nodes, min(i, len(b.nodes)), loc)
+		case isBrokenLinkError(err) && b.failed.hasAccused(b.nodes[from]):
+			b.nodes[from] = *b.failed.addBrokenLink(b.nodes[from], loc)
+		default:
+			b.failed.nodes = append(b.failed.nodes, loc.Node)
 		}
-		if err := b.transferReplica(&b.nodes[from], &loc, located.Token); err != nil {
-			b.failed = append(b.failed, loc.Node)
-			return err
-		}
-		b.nodes = slices.Insert(b.nodes, min(i, len(b.nodes)), loc)
-		return nil
+		return err != nil, err
 	}
-	return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable,
+	return false, &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable,
 		Msg: "Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try."}
 }
 
@@ -298,7 +304,7 @@ func (b *blockWriter) addReplacementDatanode() error {
 // authorized by the block token copyToken.
 func (b *blockWriter) transferReplica(src, target *dfs.ReplicaLoc, copyToken *dfs.Token) error {
 	ref := b.ref
-	ref.Token = copyToken
+	ref.Token, ref.Length = copyToken, b.acked
 	w := b.settings.c.startWatchdog(b.settings.ctx, 2, listNodeIDs(*src, *target)...)
 	defer w.stop()
 	conn, err := b.settings.c.dialDatanode(w.ctx, &src.Node.DatanodeID, copyToken)
@@ -312,7 +318,8 @@ func (b *blockWriter) transferReplica(src, target *dfs.ReplicaLoc, copyToken *df
 	if err != nil {
 		return w.explain(err)
 	}
-	return resp.Err()
+	_, err = w.blame(1, resp.Err())
+	return err
 }
 
 // fetchNewGenStamp gets a new generation stamp for the block. It also stores the new block token,
@@ -341,6 +348,7 @@ func (b *blockWriter) updatePipeline(genStamp dfs.GenStamp) error {
 	err := b.settings.c.names.callClientProtocol(b.settings.ctx, "updatePipeline", req, nil)
 	if err == nil {
 		b.ref.GenStamp = genStamp
+		b.failed.accuser = nil // the accused DataNode's replica is stale now, and cannot return
 	}
 	return err
 }

@@ -51,8 +51,8 @@ func (w *Writer) recycleSmallBlockBuffer() {
 }
 
 // startBlockWithBufferedData opens a pipeline to a new block and writes any buffered data to it.
-func (w *Writer) startBlockWithBufferedData(exclude ...*dfs.DatanodeInfo) error {
-	if err := w.allocateBlockAndOpenPipeline(exclude...); err != nil {
+func (w *Writer) startBlockWithBufferedData(exclude failedNodes) error {
+	if err := w.allocateBlockAndOpenPipeline(exclude); err != nil {
 		return err
 	}
 	if w.smallBlock == nil {
@@ -87,11 +87,9 @@ func (w *Writer) writeBufferedDataAsBlock() error {
 	if aerr := w.abandonBlock(b); aerr != nil {
 		return errors.Join(err, aerr)
 	}
-	var exclude []*dfs.DatanodeInfo
-	if bad >= 0 {
-		exclude = append(exclude, b.nodes[bad].Node)
-	}
-	if err := w.startBlockWithBufferedData(exclude...); err != nil || w.block == nil {
+	var exclude failedNodes
+	exclude.addFailure(b.nodes, bad, err)
+	if err := w.startBlockWithBufferedData(exclude); err != nil || w.block == nil {
 		return err
 	}
 	return w.finishBlock()

@@ -32,6 +32,14 @@ func (e *silentNodeError) Error() string {
 
 func isSilentNodeError(err error) bool { return errors.As(err, new(*silentNodeError)) }
 
+// brokenLinkError is the error of an operation that hung although all its DataNodes responded to
+// the client. The fault is then probably between two of them, and either may be the cause.
+type brokenLinkError struct{ error }
+
+func (e brokenLinkError) Unwrap() error { return e.error }
+
+func isBrokenLinkError(err error) bool { return errors.As(err, new(brokenLinkError)) }
+
 // watchdog cancels an operation that is waiting for a silent DataNode. It is safe for concurrent
 // use.
 type watchdog struct {
@@ -42,6 +50,8 @@ type watchdog struct {
 	needed int // the operation depends on the first needed nodes
 	// requests and responses count the waits that have begun and ended.
 	requests, responses atomic.Int64
+	// stuckWithLiveNodes is set while the operation hangs although its DataNodes respond to probes.
+	stuckWithLiveNodes atomic.Bool
 
 	mu    sync.Mutex
 	timer *time.Timer
@@ -78,10 +88,13 @@ func (w *watchdog) stop() {
 }
 
 // blame returns the index of the silent DataNode and its error if the watchdog has canceled the
-// operation, and otherwise its arguments.
+// operation. Otherwise it returns its arguments, with err wrapped if a link may be broken.
 func (w *watchdog) blame(index int, err error) (int, error) {
 	if silent, ok := errors.AsType[*silentNodeError](context.Cause(w.ctx)); ok && err != nil {
 		return silent.index, silent
+	}
+	if err != nil && index > 0 && w.stuckWithLiveNodes.Load() {
+		return index, brokenLinkError{err}
 	}
 	return index, err
 }
@@ -98,11 +111,14 @@ func (w *watchdog) checkProgress() {
 	isStuck := responses == w.seen && responses < w.requests.Load()
 	w.seen = responses
 	w.mu.Unlock()
+	silent := -1
 	if isStuck && w.needed > 0 {
-		if i := w.findSilentNode(); i >= 0 && w.responses.Load() == responses {
-			w.cancel(&silentNodeError{i, w.c.peers.dataTransferAddress(w.nodes[i])})
-		}
+		silent = w.findSilentNode()
 	}
+	if silent >= 0 && w.responses.Load() == responses {
+		w.cancel(&silentNodeError{silent, w.c.peers.dataTransferAddress(w.nodes[silent])})
+	}
+	w.stuckWithLiveNodes.Store(isStuck && silent < 0)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ctx.Err() == nil {

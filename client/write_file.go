@@ -54,9 +54,9 @@ func (c *Client) TryWriteSmallFile(
 		Create: create, Length: new(uint64(len(data))), FavoredNodes: opt.Favored,
 	}
 	settings := &writeSettings{c: c, ctx: ctx, sum: c.chooseChecksumFormat(d, opt.Checksum)}
-	var exclude []*dfs.DatanodeInfo
+	var exclude failedNodes
 	for range c.cfg.Write.Retries + 1 {
-		req.ExcludeNodes = hdfsconv.DatanodeInfosToProto(exclude)
+		req.ExcludeNodes = hdfsconv.DatanodeInfosToProto(exclude.nodes)
 		var resp hdfspb.ReserveSmallFileResponse
 		err := c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp)
 		if dfs.Is(err, dfs.NoSuchMethod) { // an older NameNode has become active
@@ -78,7 +78,7 @@ func (c *Client) TryWriteSmallFile(
 		if bad < 0 {
 			break
 		}
-		exclude = append(exclude, b.nodes[bad].Node)
+		exclude.addFailure(b.nodes, bad, err)
 	}
 	return false, nil
 }

@@ -1,0 +1,50 @@
+package client
+
+import (
+	"slices"
+
+	"redoubt/dfs"
+)
+
+// failedNodes lists the DataNodes that a writer avoids.
+//
+// If a link of a pipeline is broken, the upstream DataNode blames the downstream one. A DataNode
+// that reaches no other, as behind a wrong firewall rule, would thus have all healthy ones dropped.
+// Its second accusation therefore counts against itself, and withdraws the first.
+type failedNodes struct {
+	nodes []*dfs.DatanodeInfo
+	// accuser and accused are the ends of the last broken link, or nil.
+	accuser, accused *dfs.ReplicaLoc
+}
+
+// addFailure records that a pipeline has failed at the given index, which may be -1. See
+// addBrokenLink for the result.
+func (f *failedNodes) addFailure(pipeline []dfs.ReplicaLoc, bad int, cause error) (acquitted *dfs.ReplicaLoc) {
+	switch {
+	case bad < 0 || bad >= len(pipeline):
+	case bad > 0 && isBrokenLinkError(cause):
+		return f.addBrokenLink(pipeline[bad-1], pipeline[bad])
+	default:
+		f.nodes = append(f.nodes, pipeline[bad].Node)
+	}
+	return nil
+}
+
+// addBrokenLink records that one DataNode cannot reach another. It returns nil if it blames the
+// receiver. If it blames the sender, it returns the DataNode that the sender had accused before.
+func (f *failedNodes) addBrokenLink(from, to dfs.ReplicaLoc) (acquitted *dfs.ReplicaLoc) {
+	if !f.hasAccused(from) {
+		f.accuser, f.accused = &from, &to
+		f.nodes = append(f.nodes, to.Node)
+		return nil
+	}
+	acquitted, f.accuser, f.accused = f.accused, nil, nil
+	f.nodes = slices.DeleteFunc(f.nodes, func(n *dfs.DatanodeInfo) bool { return n == acquitted.Node })
+	f.nodes = append(f.nodes, from.Node)
+	return acquitted
+}
+
+// hasAccused reports whether a DataNode was the sender of the last broken link.
+func (f *failedNodes) hasAccused(loc dfs.ReplicaLoc) bool {
+	return f.accuser != nil && f.accuser.Node.UUID == loc.Node.UUID
+}
