@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/vfs"
 )
 
@@ -193,7 +194,7 @@ func (l *wal) syncReplicas(seg *walSegment) error {
 		}
 	}
 	dirs := map[string]bool{}
-	for batch := range slices.Chunk(finalized, syncBatchSize) {
+	for batch := range slices.Chunk(finalized, batchsize.Limit(syncBatchSize)) {
 		var names []string
 		for _, r := range batch {
 			names = append(names, r.dataPath(), r.metaPath())

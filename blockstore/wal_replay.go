@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/vfs"
 )
 
@@ -54,7 +55,7 @@ func (l *wal) replay() (result replayResult, err error) {
 	}
 	result.isScanned = true
 	// Volumes replay concurrently, so they share the file descriptors of one batch.
-	batchSize := max(1, syncBatchSize/len(l.s.configuredVolumes()))
+	batchSize := max(1, batchsize.Limit(syncBatchSize)/len(l.s.configuredVolumes()))
 	for err = v.replayReplicas(result.unreplayed, batchSize); isOutOfDescriptors(err) && batchSize > 1; {
 		batchSize /= 2
 		err = v.replayReplicas(result.unreplayed, batchSize)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -203,7 +204,7 @@ func (r *blockReceiver) readPacketBatch() error {
 			r.batch = r.batch[:len(r.batch)-1]
 			return err
 		}
-		if p.Last || len(r.batch) == maxPacketsPerBatch || !r.up.HasBufferedPacket() {
+		if p.Last || len(r.batch) == batchsize.Limit(maxPacketsPerBatch) || !r.up.HasBufferedPacket() {
 			return nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/version"
 	"redoubt/internal/wire/control"
 )
@@ -452,7 +453,7 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	reported := s.changes.reported // the last change that is reported if this call succeeds
 	// Send a command's result only after the block reports it caused.
 	if !full && len(s.events) == 0 {
-		results = s.results[:min(len(s.results), maxResultsPerReport)]
+		results = s.results[:min(len(s.results), batchsize.Limit(maxResultsPerReport))]
 		reported = s.changes.count
 		if len(events) == 0 {
 			s.changes.reported = reported // a full block report has replaced their events

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/op"
 )
 
@@ -87,7 +88,8 @@ func (n *NameNode) rebuildLeasesAndWorkQueues(now time.Time) {
 	defer n.nsMu.RUnlock()
 	// Only the last two blocks of an open file can be in the committed state.
 	var after dfs.InodeID
-	for page := n.ns.ListOpenFiles(after, openFilesPageSize); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPageSize) {
+	size := batchsize.Limit(openFilesPageSize)
+	for page := n.ns.ListOpenFiles(after, size); len(page) > 0; page = n.ns.ListOpenFiles(after, size) {
 		for _, f := range page {
 			after = f.ID
 			a.leases.TrackExistingHolder(f.Holder)
@@ -199,7 +201,7 @@ const reapBatchSize = 2000
 // freeDeletedInodes frees deleted subtrees in small edits, so that other mutations can interleave.
 func (n *NameNode) freeDeletedInodes(ctx context.Context) {
 	for ctx.Err() == nil {
-		result, err := n.Propose(ctx, &op.Delete{Head: op.Head{Time: n.NowMillis()}, Reap: reapBatchSize})
+		result, err := n.Propose(ctx, &op.Delete{Head: op.Head{Time: n.NowMillis()}, Reap: uint32(batchsize.Limit(reapBatchSize))})
 		if err != nil {
 			n.log.Warn("cannot free deleted inodes", "err", err)
 			return

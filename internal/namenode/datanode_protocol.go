@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/wire/control"
 )
@@ -211,7 +212,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	if err := locked(func() error { return n.blocks.BeginFullReportPart(part) }); err != nil {
 		return n.newBlockReportResponse(err)
 	}
-	batch := make([]dfs.Replica, 0, min(req.Count, reportBatchSize))
+	batch := make([]dfs.Replica, 0, min(req.Count, batchsize.Limit(reportBatchSize)))
 	flush := func() error {
 		err := locked(func() error { return n.blocks.ProcessFullReportBatch(now, part, batch) })
 		batch = batch[:0]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
@@ -254,7 +255,22 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	if lastLength > last.Length {
 		lb.Last.Length = lastLength
 	}
+	if !lb.LastComplete && last.Length == 0 && last.EC == nil {
+		r.n.addMissingPipelineMembersLocked(lb.Last, last.File)
+	}
 	return lb
+}
+
+// addMissingPipelineMembersLocked appends the members of a file's pipeline that its last block's
+// locations lack. A reader takes the block for empty if no location has a replica, so it must also
+// ask the members that are dead or have not registered.
+func (n *NameNode) addMissingPipelineMembersLocked(last *dfs.LocatedBlock, file dfs.InodeID) {
+	open, _ := n.ns.LookupOpenFile(file)
+	for _, member := range n.blocks.LocatePipeline(open.Pipeline) {
+		if !slices.ContainsFunc(last.Locs, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == member.Node.UUID }) {
+			last.Locs = append(last.Locs, member)
+		}
+	}
 }
 
 // proveLengthWithoutWitnessLocked returns the length of an open file's last block, if all members
@@ -336,7 +352,7 @@ func (n *NameNode) computeContentSummary(r *request, path string) (*dfs.ContentS
 	if ino.IsDir() {
 		s.Sum.ECPolicy = string(n.ns.EffectiveECPolicyName(ino.ID))
 	}
-	for !s.CountMoreInodes(n.ns, summaryBatchSize) {
+	for !s.CountMoreInodes(n.ns, batchsize.Limit(summaryBatchSize)) {
 		n.nsMu.RUnlock()
 		n.nsMu.RLock()
 	}

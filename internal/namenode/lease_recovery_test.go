@@ -333,7 +333,7 @@ func TestUnreportedOpenBlockIsNotTreatedAsLost(t *testing.T) {
 		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(dfs.EventReceiving, lb.Block)
 		found, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
 		require.NoError(t, err)
-		require.Len(t, found.Last.Locs, 1)
+		require.Len(t, found.Last.Locs, 3, "a reader must ask the members that have not reported too")
 		_, err = r.RecoverLease(ctx, asUser("root"), "/f", "other")
 		require.NoError(t, err)
 		r.advanceTime(3 * time.Second)

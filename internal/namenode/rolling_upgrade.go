@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/feature"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/namespace"
@@ -255,7 +256,7 @@ func (n *NameNode) finishUpgradeRollback(ctx context.Context) error {
 func (n *NameNode) takeOverAllLeases(ctx context.Context) error {
 	for after := dfs.InodeID(0); ; {
 		n.nsMu.RLock()
-		page := n.ns.ListOpenFiles(after, openFilesPageSize)
+		page := n.ns.ListOpenFiles(after, batchsize.Limit(openFilesPageSize))
 		n.nsMu.RUnlock()
 		if len(page) == 0 {
 			return nil

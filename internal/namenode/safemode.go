@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/safemode"
 )
 
@@ -14,7 +15,8 @@ import (
 func (n *NameNode) countCompleteBlocksLocked() int64 {
 	return n.ns.Counts().Blocks - n.safeMode.IncompleteBlockCount(n.ns.LastAppliedTxID(), func() (count int64) {
 		var after dfs.InodeID
-		for page := n.ns.ListOpenFiles(after, openFilesPageSize); len(page) > 0; page = n.ns.ListOpenFiles(after, openFilesPageSize) {
+		size := batchsize.Limit(openFilesPageSize)
+		for page := n.ns.ListOpenFiles(after, size); len(page) > 0; page = n.ns.ListOpenFiles(after, size) {
 			for _, f := range page {
 				after = f.ID
 				if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State != dfs.BlockCompleted {

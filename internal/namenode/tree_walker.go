@@ -2,6 +2,7 @@ package namenode
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace"
 )
 
@@ -70,7 +71,7 @@ func (w *treeWalker) appendNextInodes(dst []visitedInode, ns *namespace.State, m
 				continue
 			}
 			left := 0
-			d.page, left = ns.ListDir(nil, d.id, d.after, treeWalkPageSize)
+			d.page, left = ns.ListDir(nil, d.id, d.after, batchsize.Limit(treeWalkPageSize))
 			d.done = left == 0
 			continue
 		}

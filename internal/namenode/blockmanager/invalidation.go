@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/planner"
 )
 
@@ -117,7 +118,7 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 	limit := m.cfg.Repair.InvalidateLimit
 	groups := 0
 	for range min(n.invalidations.Len(), 4*limit) {
-		if len(blocks) == limit || groups == maxGroupChecksPerHeartbeat {
+		if len(blocks) == limit || groups == batchsize.Limit(maxGroupChecksPerHeartbeat) {
 			break
 		}
 		queued := n.invalidations.Pop()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
 )
@@ -151,7 +152,7 @@ func (rm *replicaMover) isPolicySatisfied(b *planner.Block) bool {
 func (rm *replicaMover) scheduleMoves(now time.Time) {
 	q := &rm.queue
 	work := len(rm.m.registry.live) * rm.m.cfg.Repair.WorkMultiplier
-	for look := min(q.Len(), moveScanLimit); look > 0 && work > 0; look-- {
+	for look := min(q.Len(), batchsize.Limit(moveScanLimit)); look > 0 && work > 0; look-- {
 		id := q.Pop()
 		p := rm.blocks[id]
 		switch {

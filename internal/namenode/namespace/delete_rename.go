@@ -2,6 +2,7 @@ package namespace
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -120,7 +121,7 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 		s.removeFile(i, r)
 		return
 	}
-	slots, all := s.tree.ListSubtree(i, maxInodesFreedPerOp)
+	slots, all := s.tree.ListSubtree(i, batchsize.Limit(maxInodesFreedPerOp))
 	if s.history.subtreeMayBeInSnapshot(slots, all) {
 		s.deleteSubtreeKeepingSnapshots(i, false, r)
 		return

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -125,7 +126,7 @@ func (r *rollback) run() {
 	r.restoreQuotas(oldQuotas, types)
 	r.s.tree.ResumeStorageTypeQuotas(types)
 	r.s.tree.ForceDeletePermissionRecheck()
-	r.s.freeDeletedInodes(maxInodesFreedPerOp, r.deleted)
+	r.s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), r.deleted)
 }
 
 // inodesChangedSinceRestorePoint returns the inodes of the restore point that may have changed

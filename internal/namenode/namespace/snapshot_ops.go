@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -147,7 +148,7 @@ func (s *State) deleteSnapshot(snapshot *snapshotEntry, r *op.SnapshotResult) {
 		next.deleted = true
 		s.history.putSnapshot(&next)
 	}
-	s.freeDeletedInodes(maxInodesFreedPerOp, &r.DeleteResult)
+	s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), &r.DeleteResult)
 	r.DedupParityGroups()
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -40,7 +41,7 @@ func (s *State) deleteSubtreeKeepingSnapshots(slot uint32, inSnapshot bool, r *o
 		s.tree.DetachInodeKeepingStoragePolicy(slot)
 		s.tree.QueueSubtreeForDeletion(slot)
 	}
-	s.freeDeletedInodes(maxInodesFreedPerOp, r)
+	s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), r)
 }
 
 // retainInodeForSnapshots removes an inode from the tree but keeps it for the snapshots that
