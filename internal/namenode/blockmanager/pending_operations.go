@@ -169,6 +169,16 @@ func (m *Manager) failPendingCommands(match func(*node) bool) {
 	}
 }
 
+// failEncodings gives up on the parity blocks that n is computing. One that is blocked on a stalled
+// volume would have no result, and would keep its group from changing until it times out.
+func (m *Manager) failEncodings(n *node) {
+	for _, op := range slices.Clone(m.pending.byDeadline) {
+		if op.node == n && op.kind == dfs.CmdReconstruct && m.pending.byID[op.id] == op && m.repairs[op.block] != op {
+			m.failPendingOperation(op)
+		}
+	}
+}
+
 // failOperationsOnStaleNodes cancels the transfers and reconstructions that depend on a stale
 // DataNode, so that others can take them over.
 func (m *Manager) failOperationsOnStaleNodes(ops ...*operation) {
