@@ -21,6 +21,7 @@ type Kind string
 
 const (
 	Create         Kind = "create"          // write, flush, sync and close a new file
+	CreateSmall    Kind = "create-small"    // write several small files concurrently
 	Overwrite      Kind = "overwrite"       // replace a file, which may be open
 	Append         Kind = "append"          // append to a file and close it
 	Open           Kind = "open"            // create or append, and keep the writer open
@@ -33,6 +34,7 @@ const (
 	Rename         Kind = "rename"          // rename a file, perhaps over another
 	Delete         Kind = "delete"          // delete a file, which may be open
 	SetReplication Kind = "set-replication" // change a file's replication factor
+	SetACL         Kind = "set-acl"         // create a directory with an ACL and quotas
 	Snapshot       Kind = "snapshot"        // create a snapshot
 	DeleteSnapshot Kind = "delete-snapshot" // delete a snapshot
 	Read           Kind = "read"            // read a whole file, which may be open or changing
@@ -52,6 +54,7 @@ type kindSpec struct {
 
 var kindSpecs = []kindSpec{
 	{Create, 10, (*opRun).createFile},
+	{CreateSmall, 3, (*opRun).createSmallFiles},
 	{Overwrite, 2, (*opRun).overwriteFile},
 	{Append, 6, (*opRun).appendToFile},
 	{Open, 3, (*opRun).openWriter},
@@ -64,6 +67,7 @@ var kindSpecs = []kindSpec{
 	{Rename, 2, (*opRun).renameFile},
 	{Delete, 3, (*opRun).deleteFile},
 	{SetReplication, 2, (*opRun).setReplication},
+	{SetACL, 1, (*opRun).createRestrictedDir},
 	{Snapshot, 1, (*opRun).createSnapshot},
 	{DeleteSnapshot, 1, (*opRun).deleteSnapshot},
 	{Read, 8, (*opRun).readWholeFile},

@@ -45,6 +45,7 @@ func (o *oracle) setRecording(p *RestorePoint) {
 func (w *Workload) VerifyRollback(ctx context.Context, p *RestorePoint) []Violation {
 	w.AbandonWriters()
 	w.markers = slices.Clone(p.markers)
+	w.restricted = nil
 	w.contests = nil // their histories do not allow for a rollback
 	files := w.oracle.claimAllPaths()
 	defer w.oracle.release(files...)

@@ -80,6 +80,7 @@ func (v *verifier) verifyAll(ctx context.Context) {
 	forEachParallel(v.w.contests, func(t *contest) { v.verifyContest(ctx, t) })
 	v.w.contests = nil // fully checked; a later Verify skips them
 	forEachParallel(v.w.markers, func(marker string) { v.verifyMarkerDirExists(ctx, marker) })
+	forEachParallel(v.w.restricted, func(dir string) { v.verifyRestrictedDir(ctx, dir) })
 	for _, dir := range v.w.cfg.Dirs {
 		v.verifyListing(ctx, path.Join(dir.Path, filesDir), files)
 	}

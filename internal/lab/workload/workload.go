@@ -81,6 +81,7 @@ type Workload struct {
 	names      int // counter for generating unique file names
 	contests   []*contest
 	markers    []string // marker directories whose creation was acknowledged
+	restricted []string // marker directories whose ACL and quota were acknowledged
 	violations []Violation
 	counts     Counts
 }
@@ -128,6 +129,9 @@ func createSubdirs(ctx context.Context, c *client.Client, dir string) error {
 		}
 	}
 	if err := c.SetOwner(ctx, path.Join(dir, attackerDir), attackerName, ""); err != nil {
+		return err
+	}
+	if err := c.SetQuota(ctx, path.Join(dir, filesDir), largeNameQuota, largeSpaceQuota); err != nil {
 		return err
 	}
 	return c.AllowSnapshot(ctx, path.Join(dir, filesDir))

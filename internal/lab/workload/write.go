@@ -1,8 +1,11 @@
 package workload
 
 import (
+	"cmp"
 	"context"
+	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"redoubt/client"
@@ -279,6 +282,23 @@ func (r *opRun) createFile(ctx context.Context) error {
 	}
 	f := r.claimNewFile(r.pickDir())
 	return r.writeNewFile(ctx, f, r.pickWriteSize(f.dir))
+}
+
+// createSmallFiles writes files of one small block concurrently, through the same client.
+func (r *opRun) createSmallFiles(ctx context.Context) error {
+	if len(r.w.oracle.listFiles()) >= maxFiles {
+		return r.overwriteFile(ctx)
+	}
+	errs := make([]error, 2+r.rng.IntN(2))
+	var writes sync.WaitGroup
+	for i := range errs {
+		f := r.claimNewFile(r.pickDir())
+		size := 1 + r.rng.IntN(2*checksumChunk)
+		child := &opRun{session: r.session, w: r.w, rng: rand.New(rand.NewPCG(r.rng.Uint64(), 0))}
+		writes.Go(func() { errs[i] = child.writeNewFile(ctx, f, size) })
+	}
+	writes.Wait()
+	return cmp.Or(errs...)
 }
 
 func (r *opRun) overwriteFile(ctx context.Context) error {
