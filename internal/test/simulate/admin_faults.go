@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -162,7 +163,7 @@ func reformatNameNode(in *injection) {
 	})
 }
 
-// refreshNodes makes all running NameNodes read the exclude file. The others read it at startup.
+// refreshNodes makes all running NameNodes read the hosts file. The others read it at startup.
 func (c *Cluster) refreshNodes() {
 	for _, n := range c.NameNodes {
 		c.runTask(func() {
@@ -174,32 +175,61 @@ func (c *Cluster) refreshNodes() {
 	}
 }
 
-// excludeDataNode lists a DataNode in the exclude file until the fault ends.
-func (in *injection) excludeDataNode(n *Node) {
+// setAdminState lists a DataNode in the hosts file until the fault ends.
+func (in *injection) setAdminState(n *Node, state string) {
 	c := in.c
+	entry := &hostEntry{HostName: n.IP, AdminState: state}
 	c.mu.Lock()
-	c.excluded = append(c.excluded, n)
+	c.hosts = append(c.hosts, entry)
 	c.mu.Unlock()
 	c.refreshNodes()
 	in.onEnd(func() {
 		c.mu.Lock()
-		i := slices.Index(c.excluded, n)
-		c.excluded = slices.Delete(c.excluded, i, i+1)
+		c.hosts = cloneWithout(c.hosts, entry)
 		c.mu.Unlock()
 		c.refreshNodes()
+	})
+}
+
+// runMaintenance puts a DataNode into maintenance, and stops it once the NameNode allows that.
+func runMaintenance(in *injection, n *Node) {
+	in.setAdminState(n, "IN_MAINTENANCE")
+	in.c.runTask(func() {
+		if in.c.waitUntil(in.ctx, "", func() bool { return in.c.hasAdminState(n, dfs.AdminInMaintenance) }) == nil {
+			stopProcess(in, n)
+		}
+	})
+}
+
+// holdRestorePoint creates a restore point, and deletes it when the fault ends.
+func holdRestorePoint(in *injection) {
+	c := in.c
+	name := fmt.Sprint("point-", in.randomInt(math.MaxInt32))
+	c.runTask(func() {
+		err := c.runOnLeader(func(ctx context.Context, nn *namenode.NameNode) error {
+			return nn.CreateRestorePoint(ctx, fsckCaller, name)
+		})
+		if err == nil { // other faults may prevent it, or hide that it has succeeded
+			in.reportInjected("%s", name)
+		}
+		<-in.ctx.Done()
+		// If this fails, the runner deletes the restore point at the end of the round.
+		_ = c.runOnLeader(func(ctx context.Context, nn *namenode.NameNode) error {
+			return nn.DeleteRestorePoint(ctx, fsckCaller, name)
+		})
 	})
 }
 
 // decommission begins to decommission a DataNode, and returns it to service when the fault ends.
 func decommission(in *injection, n *Node) {
 	in.reportInjected("%v", n)
-	in.excludeDataNode(n)
+	in.setAdminState(n, "DECOMMISSIONED")
 }
 
 // decommissionAndDestroy decommissions a DataNode. If that finishes before the fault ends, it
 // destroys the node and its disks.
 func decommissionAndDestroy(in *injection, n *Node) {
-	in.excludeDataNode(n)
+	in.setAdminState(n, "DECOMMISSIONED")
 	in.c.runTask(func() {
 		for backoff.Sleep(in.ctx, 500*time.Millisecond) == nil {
 			if in.c.isDecommissioned(n) {
@@ -211,13 +241,15 @@ func decommissionAndDestroy(in *injection, n *Node) {
 }
 
 // isDecommissioned reports whether the active NameNode shows a DataNode as decommissioned.
-func (c *Cluster) isDecommissioned(n *Node) bool {
+func (c *Cluster) isDecommissioned(n *Node) bool { return c.hasAdminState(n, dfs.AdminDecommissioned) }
+
+func (c *Cluster) hasAdminState(n *Node, state dfs.AdminState) bool {
 	nn := c.NameNode()
 	if nn == nil {
 		return false
 	}
 	return slices.ContainsFunc(nn.Datanodes(dfs.ReportLive), func(d dfs.DatanodeInfo) bool {
-		return d.IP == n.IP && d.Admin == dfs.AdminDecommissioned
+		return d.IP == n.IP && d.Admin == state
 	})
 }
 

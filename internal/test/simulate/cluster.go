@@ -3,6 +3,7 @@ package simulate
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -91,6 +92,8 @@ type Cluster struct {
 	rollingBack atomic.Bool  // whether NameNodes start with -rollingUpgrade rollback
 	links       linkFaults
 	operator    *simnet.Host
+	// isExpendable, if set, reports whether no data depends on a DataNode. The inspector sets it.
+	isExpendable func(*Node) bool
 
 	mu           sync.Mutex
 	incarnations map[*simnet.Host]*incarnation
@@ -100,7 +103,7 @@ type Cluster struct {
 	diskRules    []*diskRule
 	diskDelays   *rand.Rand
 	injections   []*injection  // the faults that have not ended
-	excluded     []*Node       // DataNodes in the exclude file, once per fault that excludes them
+	hosts        []*hostEntry  // the hosts file, with one entry per fault
 	lastWriter   *Node         // DataNode that most recently wrote to a disk
 	lastClient   string        // IP address of the client that most recently sent a message
 	corrupted    []dfs.BlockID // blocks of which a fault has corrupted a replica
@@ -212,7 +215,7 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 		Superuser: User,
 		Log:       c.log.With("node", p.Name),
 		Topology:  c.resolveRack,
-		Hosts:     namenode.HostsConfig{Exclude: "exclude", ReadFile: c.readExcludeFile},
+		Hosts:     namenode.HostsConfig{Include: "hosts", JSON: true, ReadFile: c.readHostsFile},
 		Groups:    usergroups.StaticGroups{Table: map[string][]string{User: {"supergroup"}}},
 		Files: namenode.FileConfig{MinBlockSize: 512, Defaults: dfs.ServerDefaults{
 			BlockSize:        BlockSize,
@@ -305,14 +308,16 @@ func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {
 	return cfg
 }
 
-func (c *Cluster) readExcludeFile(string) ([]byte, error) {
+// hostEntry is an entry of the NameNodes' JSON hosts file.
+type hostEntry struct {
+	HostName   string `json:"hostName"`
+	AdminState string `json:"adminState"`
+}
+
+func (c *Cluster) readHostsFile(string) ([]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var text []byte
-	for _, p := range c.excluded {
-		text = fmt.Appendln(text, p.IP)
-	}
-	return text, nil
+	return json.Marshal(append([]*hostEntry{}, c.hosts...))
 }
 
 func (c *Cluster) resolveRack(d dfs.DatanodeID) string {

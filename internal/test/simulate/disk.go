@@ -3,6 +3,7 @@ package simulate
 import (
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"redoubt/vfs"
 )
@@ -13,6 +14,9 @@ import (
 type Disk struct {
 	Node *Node
 	Dir  string // mount point, which prefixes every path on the disk
+
+	// hadFault is set once the disk has been damaged, has stalled or has returned an error.
+	hadFault atomic.Bool
 
 	mu     sync.Mutex // also held during each I/O operation on the disk
 	mem    *vfs.Mem

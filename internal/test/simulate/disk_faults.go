@@ -358,6 +358,23 @@ func loseMachine(in *injection, n *Node) {
 	in.c.destroyMachine(n)
 }
 
+// loseExpendableMachine destroys a DataNode as soon as the other disks have a copy of all its data.
+// The cluster may still be converting, repairing or failing over.
+func loseExpendableMachine(in *injection) {
+	c := in.c
+	n := in.pickNode(roleDataNode)
+	c.runTask(func() {
+		// The fault may end first.
+		_ = c.waitUntil(in.ctx, "", func() bool {
+			if c.isExpendable != nil && !c.isExpendable(n) {
+				return false
+			}
+			loseMachine(in, n)
+			return true
+		})
+	})
+}
+
 func (c *Cluster) destroyMachine(n *Node) {
 	defer c.preventRestart(n)()
 	c.Kill(n, simnet.Silent)
@@ -377,11 +394,29 @@ func revertDisk(in *injection, d *Disk) {
 		if now, _ := d.history(); now != serial {
 			return // the disk has been lost or replaced
 		}
+		if n := d.Node; in.c.isNameNode(n) && len(n.Disks) == 1 && !in.c.haveOtherPeersCaughtUp(n) {
+			return
+		}
 		in.reportInjected("%v", d)
 		defer in.c.preventRestart(d.Node)()
 		in.c.Kill(d.Node, simnet.Reset)
 		in.c.reportDamage(d, "")
 		d.setContents(old.CrashClone(vfs.Choice{}))
+	})
+}
+
+// haveOtherPeersCaughtUp reports whether every other Raft peer follows a leader in n's term, and
+// has synced n's edits. Otherwise an old disk of n could undo a commit or a vote, which Raft cannot
+// prevent.
+func (c *Cluster) haveOtherPeersCaughtUp(n *Node) bool {
+	own := readNameDir(n.Disks[0])
+	leader := c.Leader()
+	if leader == nil || leader == n {
+		return false
+	}
+	return !slices.ContainsFunc(cloneWithout(c.NameNodes, n), func(other *Node) bool {
+		v := readNameDir(other.Disks[0])
+		return v.lastTxID < own.lastTxID || v.hardState.term != own.hardState.term || v.hardState.state != ""
 	})
 }
 

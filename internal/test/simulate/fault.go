@@ -57,6 +57,9 @@ type FaultInfo struct {
 	DelaysDamage bool
 	// StopsDataNodes is set if a fault with ReplicaDamage also stops DataNodes that it spares.
 	StopsDataNodes bool
+	// ChecksDisks is set if a fault with ReplicaDamage spares the last copy of everything, so that
+	// it may follow any other fault.
+	ChecksDisks bool
 	// NeedsOverlay is set if the fault has no effect unless [deterministic.Enabled] is true.
 	NeedsOverlay bool
 

@@ -450,6 +450,19 @@ func decommissions(lab *faultLab, inject func() func()) {
 	require.False(lab.t, slices.ContainsFunc(lab.DataNodes, lab.isDecommissioned))
 }
 
+func holdsRestorePoint(lab *faultLab, inject func() func()) {
+	requireCount := func(want int) {
+		time.Sleep(time.Second)
+		points, err := lab.NameNode().ListRestorePoints(fsckCaller)
+		require.NoError(lab.t, err)
+		require.Len(lab.t, points, want)
+	}
+	end := inject()
+	requireCount(1)
+	end()
+	requireCount(0)
+}
+
 func shortensOpenReplica(lab *faultLab, inject func() func()) {
 	w, err := lab.client.Create(lab.ctx, "/open", client.CreateOptions{})
 	require.NoError(lab.t, err)
@@ -565,7 +578,7 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return misdirectsWrite
 	case "lose-disk", "array-write-hole":
 		return losesDisks(1)
-	case "lose", "retire", "array-second-failure":
+	case "lose", "lose-expendable", "retire", "array-second-failure":
 		return losesDisks(2)
 	case "old-disk":
 		return revertsDisk
@@ -610,6 +623,10 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return convertsFiles
 	case "decommission":
 		return decommissions
+	case "maintenance":
+		return stops(1, 0)
+	case "restore-point":
+		return holdsRestorePoint
 	}
 	return nil
 }

@@ -181,8 +181,7 @@ var faultKinds = []FaultInfo{
 		requires: hasRedundantNamespace, begin: corruptFile(roleNameNode, isEditLog, forgeEndOfLog),
 	},
 
-	// Lost disks and machines. A name directory is rolled back only if the NameNode has a second
-	// one, because Raft assumes that a peer never silently loses its log or vote.
+	// Lost disks and machines.
 	{
 		Kind: "lose-disk-datanode", Classes: []int{22}, Damage: ReplicaDamage,
 		RemovesDataNode: true, begin: faultOnRandomDisk(roleDataNode, loseDisk),
@@ -197,6 +196,11 @@ var faultKinds = []FaultInfo{
 		RemovesDataNode: true, begin: faultOnRandomNode(roleDataNode, loseMachine),
 	},
 	{
+		Kind: "lose-expendable-datanode", Classes: []int{22}, Damage: ReplicaDamage,
+		DestroysNode: true, ChecksDisks: true,
+		RemovesDataNode: true, begin: loseExpendableMachine,
+	},
+	{
 		Kind: "lose-namenode", Classes: []int{22}, Damage: NamespaceDamage,
 		requires: hasRaftGroup, begin: faultOnRandomNode(roleNameNode, loseMachine),
 	},
@@ -207,7 +211,7 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "old-disk-namenode", Classes: []int{15, 22}, Damage: NamespaceDamage,
-		requires: hasTwoNameDirs, begin: faultOnRandomDisk(roleNameNode, revertDisk),
+		requires: hasRedundantNamespace, begin: faultOnRandomDisk(roleNameNode, revertDisk),
 	},
 	{
 		Kind: "crash-in-repair", Classes: []int{21, 23}, Damage: ReplicaDamage,
@@ -329,6 +333,8 @@ var faultKinds = []FaultInfo{
 	{Kind: "move-replicas", begin: moveReplicas},
 	{Kind: "convert-raid5", begin: convertRAID5},
 	{Kind: "decommission", begin: faultOnRandomNode(roleDataNode, decommission)},
+	{Kind: "maintenance", begin: faultOnRandomNode(roleDataNode, runMaintenance)},
+	{Kind: "restore-point", begin: holdRestorePoint},
 	{
 		Kind: "retire-datanode", Damage: ReplicaDamage,
 		DestroysNode:    true,

@@ -122,10 +122,12 @@ type Inspector struct {
 
 // nodeState is what the inspector knows about one node.
 type nodeState struct {
-	damaged     bool            // a fault has destroyed synced data on one of the node's disks
-	hasLostDisk bool            // a fault has destroyed, emptied or reverted a whole disk
-	faulty      bool            // a disk was damaged or has returned an error; see ForgetFaults
-	unsynced    map[string]bool // temporary files that were written after their last sync
+	damaged      bool            // a fault has destroyed synced data on the node; see ForgetFaults
+	hasLostState bool            // likewise, but more than a replica, an edit log or an fsimage
+	wasDamaged   bool            // like damaged, but never reset: a corrupt file may still exist
+	hasLostDisk  bool            // a fault has destroyed, emptied or reverted a whole disk
+	faulty       bool            // a disk was damaged or has returned an error; see ForgetFaults
+	unsynced     map[string]bool // temporary files that were written after their last sync
 
 	// The following fields apply to DataNodes.
 	current   map[*Disk]*volumeView // views with unsynced data, keyed by each volume's first disk
@@ -185,6 +187,7 @@ func NewInspector(c *Cluster) *Inspector {
 	}
 	in.seenAllReplicas = !in.hasArrays() && active.BlockStats().Blocks.Replicas == 0
 	in.open.acked, in.open.lastLoss = map[dfs.BlockID]*ackedBlock{}, map[*Node]time.Time{}
+	in.open.recoveredAlone = map[dfs.BlockID]bool{}
 	c.Observe(Observer{
 		BeforeDiskOp:   func(*Disk, faultfs.Op) { in.measureLosses() },
 		Message:        func(_, _ string) { in.measureLosses() },
@@ -203,6 +206,7 @@ func NewInspector(c *Cluster) *Inspector {
 		RPC:          in.checkRPC,
 	})
 	c.Observe(Observer{BeforeDiskOp: in.checkSegmentRemoval})
+	c.isExpendable = in.isExpendable
 	go in.runAudits()
 	return in
 }
@@ -385,7 +389,8 @@ func (in *Inspector) checkRenameLocked(n *Node, op faultfs.Op) {
 func (in *Inspector) recordDamage(d *Disk, file string) {
 	in.withLock(func() {
 		state := in.nodeStateLocked(d.Node)
-		state.damaged = true
+		state.damaged, state.wasDamaged = true, true
+		state.hasLostState = state.hasLostState || !holdsData(file) || d.Node.hasArray
 		state.hasLostDisk = state.hasLostDisk || file == ""
 		state.epochAtStart = 0
 		state.faulty = true

@@ -289,7 +289,7 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 		case epoch > state.epoch:
 			state.epoch = epoch
 			in.checkDurableEpochLocked(n)
-		case cmd.Kind == dfs.CmdNone && !state.damaged && !state.faulty:
+		case cmd.Kind == dfs.CmdNone && !state.faulty:
 			in.addViolationLocked(checkEpoch, "%v had forgotten epoch %s", n, dfs.FormatEpoch(state.epoch))
 		}
 	})
@@ -304,7 +304,7 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 // checkDurableEpochLocked checks that a DataNode's highest epoch would survive a power failure.
 func (in *Inspector) checkDurableEpochLocked(n *Node) {
 	state := in.nodeStateLocked(n)
-	if state.damaged || state.epoch == 0 {
+	if state.hasLostState || state.epoch == 0 {
 		return
 	}
 	in.counts[checkEpoch]++
@@ -387,6 +387,7 @@ type miscountedReplica struct {
 	nameNode *namenode.NameNode
 	node     *Node
 	block    dfs.Block
+	stale    bool // whether fsck shows the DataNode as stale
 	noticed  bool // whether the DataNode is dead or knows that the replica is bad
 }
 
@@ -414,10 +415,10 @@ func (in *Inspector) auditFsck() {
 				if n != nil && !r.Condition.IsReadable() {
 					in.recordCorruptReplicaLocked(n, stored)
 				}
-				if n == nil || !b.Complete || !r.Condition.IsReadable() || r.NodeStale {
+				if n == nil || !b.Complete || !r.Condition.IsReadable() {
 					continue
 				}
-				in.auditReplicaLocked(miscountedReplica{nameNode: nn, node: n, block: stored}, previous)
+				in.auditReplicaLocked(miscountedReplica{nameNode: nn, node: n, block: stored, stale: r.NodeStale}, previous)
 				// For a committed block group, fsck lists all targets, including failed ones that
 				// never finalize their replicas.
 				if b.EC == nil || !b.fileIsOpen {
@@ -441,6 +442,9 @@ func (in *Inspector) auditReplicaLocked(m miscountedReplica, firstSeen map[misco
 	m.noticed = !m.node.IsAlive() || in.isUnknownToDataNode(m.node, m.block) ||
 		slices.ContainsFunc(replicas, isMarked)
 	bound := maxFsckLag
+	if m.stale { // as in HDFS, its replicas count until it is dead
+		bound += in.c.cfg.chooseTimer(0, defaultDeadInterval)
+	}
 	if !m.noticed {
 		if in.c.cfg.ScrubPeriod == 0 {
 			return

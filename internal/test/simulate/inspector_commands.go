@@ -120,7 +120,7 @@ func (in *Inspector) checkRegistrationLocked(call RPC, req *control.RegisterRequ
 		clear(s.reported)
 	}
 	stored := in.nodeStateLocked(n).epochAtStart
-	hadDiskError := n.currentIncarnation().mayExit.Load()
+	hadDiskError := n.currentIncarnation().hadDiskError.Load()
 	if req.ServedEpoch < stored && !in.commands.processes[req.Process] && !hadDiskError {
 		in.addViolationLocked(checkEpoch, "%v starts with epoch %s, but a volume has %s",
 			n, dfs.FormatEpoch(req.ServedEpoch), dfs.FormatEpoch(stored))

@@ -285,7 +285,7 @@ func (in *Inspector) checkHardStateLocked(n *Node, term uint64) {
 	old := state.hardState
 	_, now := in.readNameDirsLocked(n)
 	state.hardState = now
-	if state.damaged || now.state != "" {
+	if state.hasLostState || now.state != "" {
 		return
 	}
 	in.counts[checkHardState]++
@@ -322,7 +322,7 @@ func (in *Inspector) CheckDigests(ctx context.Context) {
 		in.withLock(func() {
 			in.counts[checkDigest]++
 			// Tolerate injected corruption of a sole name directory, which only a restart detects.
-			isExcused := len(n.Disks) == 1 && in.nodeStateLocked(n).damaged
+			isExcused := len(n.Disks) == 1 && in.nodeStateLocked(n).wasDamaged
 			if len(errs) > 0 && !isExcused {
 				in.addViolationLocked(checkDigest, "replay: %v", errors.Join(errs...))
 			}

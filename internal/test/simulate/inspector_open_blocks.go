@@ -39,12 +39,14 @@ type ackedBlock struct {
 type openBlockHistory struct {
 	acked    map[dfs.BlockID]*ackedBlock
 	lastLoss map[*Node]time.Time // when each DataNode last lost its unsynced writes
-	hasFault atomic.Bool         // a destructive fault has begun since measureLosses last ran
+	// recoveredAlone holds the blocks that a recovery has left with a single replica.
+	recoveredAlone map[dfs.BlockID]bool
+	hasFault       atomic.Bool // a destructive fault has begun since measureLosses last ran
 }
 
 // TrackOpenFile begins to watch the bytes of an hflush or hsync. Call it when they are
-// acknowledged.
-func (in *Inspector) TrackOpenFile(ack workload.Ack) {
+// acknowledged. It records a violation if fewer than minCopies DataNodes have them.
+func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 	b := &ackedBlock{began: ack.Began, waiver: ack.Waiver}
 	// If the file has gone, the oracle does not need the waiver.
 	_ = in.lastActiveNameNode().FsckTree(context.Background(), fsckCaller, ack.Path, func(f *dfs.FileHealth) error {
@@ -66,6 +68,15 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack) {
 			}
 		}
 		in.open.acked[b.ID] = b
+		copies := countFunc(in.c.DataNodes, func(n *Node) bool {
+			covers := func(r diskReplica) bool { return r.hasAllBytesOf(b.Block) }
+			return minCopies == 0 || slices.Contains(b.holders, n) || in.hasLostWritesLocked(n, b) ||
+				slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), covers)
+		})
+		if copies < minCopies && !in.open.recoveredAlone[b.ID] {
+			in.addViolationLocked(checkProtection, "%s was acknowledged with %d copies of the open %v",
+				ack.Path, copies, b.Block)
+		}
 		// A fault may have struck while the acknowledgement was on its way.
 		if slices.ContainsFunc(in.c.DataNodes, func(n *Node) bool { return in.hasLostWritesLocked(n, b) }) {
 			in.waiveDestroyedBytesLocked(b)
@@ -143,7 +154,13 @@ func (in *Inspector) listAckedBlocksLocked() (list []*ackedBlock) {
 // recordRecoveryResult lets a file be as short as an unproven recovery is about to make it.
 func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
 	in.withLock(func() {
-		if b := in.open.acked[req.Block.ID]; b != nil && req.Unproven {
+		in.open.recoveredAlone[req.Block.ID] = len(req.Targets) == 1
+		b := in.open.acked[req.Block.ID]
+		if b != nil && req.NewLength < b.Length {
+			in.c.log.Info("PLAN: a recovery shortens a block", "block", b.Block, "acknowledged", b.Length, "length", req.NewLength,
+				"replicas", describeDiskReplicas(in.readAllReplicasLocked(in.c.DataNodes, b.ID, currentState)))
+		}
+		if b != nil && req.Unproven {
 			b.unprovenBy = req.NewStamp
 			b.waiver.WaiveAll(int(b.offset + max(req.NewLength, 0)))
 		}

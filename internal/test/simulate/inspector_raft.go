@@ -139,7 +139,7 @@ func (in *Inspector) checkVoteLocked(voter, candidate *Node, req *raft.RequestVo
 		problem = "twice"
 	case hard.state == "recovering" || hard.state == "joining":
 		problem = "before it has caught up"
-	case hard.votedTerm < req.Term && !in.nodeStateLocked(voter).damaged:
+	case hard.votedTerm < req.Term && !in.nodeStateLocked(voter).hasLostState:
 		problem = "without a sync"
 	case committed.term < req.Term && req.LastLogIndex < committed.index:
 		problem = "against a committed entry"
@@ -183,7 +183,7 @@ func (in *Inspector) checkSegmentRemoval(d *Disk, op faultfs.Op) {
 		}
 		segments, _ := editlog.ListSegments(d.Current(), dir) // a lost disk has none
 		i := slices.IndexFunc(segments, func(s editlog.Segment) bool { return s.Name == name })
-		if i < 0 || segments[i].InProgress || state.damaged {
+		if i < 0 || segments[i].InProgress || state.wasDamaged {
 			return
 		}
 		removed := segments[i]

@@ -23,13 +23,19 @@ func (in *Inspector) ExpectTolerance(n int) {
 	in.withLock(func() { in.tolerance = n })
 }
 
-// ForgetFaults declares that the past faults of DataNodes explain no further loss of redundancy.
-// Call it once DescribePendingRepairs returns nil.
+// ForgetFaults declares that past faults explain no further loss of redundancy or durability. Call
+// it once DescribePendingRepairs returns nil.
 func (in *Inspector) ForgetFaults() {
 	in.withLock(func() {
 		clear(in.protections)
-		for _, n := range in.c.DataNodes {
-			in.nodeStateLocked(n).faulty = false
+		for _, n := range in.c.allNodes() {
+			state := in.nodeStateLocked(n)
+			state.damaged, state.hasLostState = false, false
+			if in.c.isNameNode(n) {
+				_, state.hardState = in.readNameDirsLocked(n)
+			} else {
+				state.faulty = false
+			}
 		}
 	})
 	in.auditFsck()
@@ -263,4 +269,33 @@ func (in *Inspector) auditGenStamps(owner *Node, nn *namenode.NameNode) {
 			}
 		}
 	})
+}
+
+// isExpendable reports whether every block would survive the loss of a DataNode, together with a
+// power failure of the others. A block that is being written must not be on that DataNode at all,
+// because its writer may be about to get an acknowledgement.
+func (in *Inspector) isExpendable(n *Node) (ok bool) {
+	nn := in.lastActiveNameNode()
+	txid := nn.LastTxID()
+	blocks, err := listBlocks(context.Background(), nn)
+	groups := nn.ParityGroups()
+	if err != nil || nn.LastTxID() != txid {
+		return false
+	}
+	isOnNode := func(r diskReplica) bool { return r.node == n }
+	in.withLock(func() {
+		state := in.nodeStateLocked(n)
+		ok = len(state.unchecked) == 0 && !slices.ContainsFunc(blocks, func(b namespaceBlock) bool {
+			if !b.Complete || b.fileIsOpen {
+				return slices.ContainsFunc(b.Replicas, func(r dfs.ReplicaHealth) bool { return r.Node.IP == n.IP }) ||
+					len(in.readReplicasLocked(n, b.ID, currentState)) > 0
+			}
+			isSafe := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, isOnNode) }
+			return b.Length > 0 && !isReadable(&b.BlockHealth, findParityGroup(groups, b.ID), isSafe)
+		})
+		for _, b := range in.open.acked { // the block may have been dropped as unproven
+			ok = ok && (b.unprovenBy == 0 || len(in.readReplicasLocked(n, b.ID, currentState)) == 0)
+		}
+	})
+	return ok
 }

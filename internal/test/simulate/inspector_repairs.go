@@ -397,8 +397,9 @@ func (s *repairChecker) checkArrayParity() {
 					s.addPending("the array of %s: %v", n.Name, err)
 				}
 			}
-			// Verification ran on copies of the disks, so the originals are still corrupt.
-			if repaired := v.array.Status().Repaired; repaired > 0 {
+			// Verification ran on copies of the disks, so the originals are still corrupt. Only a
+			// scrub finds units that no client reads.
+			if repaired := v.array.Status().Repaired; repaired > 0 && s.in.c.cfg.ScrubPeriod > 0 {
 				s.addPending("the array of %s has %d corrupt stripe units", n.Name, repaired)
 			}
 		}

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -191,5 +192,53 @@ func TestOpenBlockWithTwoReplicasRegainsRedundancy(t *testing.T) {
 		s.destroyMachine(p[0])
 		s.killWriter()
 		s.requireNothingLost()
+	})
+}
+
+// The first DataNode of the pipeline blames each peer that it cannot reach.
+func TestWriterDropsDataNodeThatReachesNoOther(t *testing.T) {
+	for _, replication := range []uint16{2, 3} {
+		runRecoveryTest(t, "", withDefaultTimers(4, replication), func(s *recoveryFixture) {
+			s.createOrAppendFile()
+			s.writeAndSync(1000, false)
+			isolated := s.pipeline()[0]
+			partitionFromDataNodes(s.newInjection(Fault{}), isolated)
+			s.writeAndSync(1000, false)
+			require.Len(s.t, s.pipeline(), int(replication))
+			require.NotContains(s.t, s.pipeline(), isolated)
+			require.NoError(s.t, s.writer.Close())
+			s.requireWrittenDataReadable()
+		})
+	}
+}
+
+// The writer drops the only DataNode that still has all flushed bytes, and asks another to copy its
+// short replica to a replacement.
+func TestCopyOfShortReplicaIsNoWitness(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(4, 2), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(700, false)
+		time.Sleep(5 * time.Second) // the write-ahead log is checkpointed
+		s.writeAndFlush(2000)
+		p := s.pipeline()
+		s.killNodes(p[0])
+		s.cyclePower(p[1])
+		_, err := s.writer.Write([]byte{0})
+		require.Error(s.t, errors.Join(err, s.writer.Flush()))
+		s.killWriter()
+		s.restartNodes(p[0])
+		s.requireNothingLost()
+	})
+}
+
+// If the live DataNode loses its replica, readers must not take the block for empty.
+func TestReaderAsksEveryMemberOfThePipeline(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(2, 2), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndFlush(2000)
+		s.killWriter()
+		s.killNodes(s.DataNodes[0])
+		time.Sleep(defaultDeadInterval + 5*time.Minute)
+		require.Len(s.t, s.pipeline(), 2)
 	})
 }

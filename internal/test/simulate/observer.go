@@ -78,6 +78,7 @@ func (c *Cluster) reportUnsyncedLoss(n *Node) {
 }
 
 func (c *Cluster) reportDamage(d *Disk, file string) {
+	d.hadFault.Store(true)
 	if file == "" {
 		c.mu.Lock()
 		d.Node.highestEpoch = 0 // the disk may have held the only record of the epoch

@@ -51,7 +51,7 @@ func (c *Cluster) Heal(ctx context.Context) error {
 	if err := c.retryUntilSuccess(ctx, c.returnNodesToService); err != nil {
 		return err
 	}
-	c.refreshNodes() // a starting NameNode may have missed a change to the exclude file
+	c.refreshNodes() // a starting NameNode may have missed a change to the hosts file
 	return c.waitForTasks(ctx)
 }
 
@@ -135,6 +135,11 @@ func reloadFailedVolumes(n *Node) error {
 	if !slices.ContainsFunc(n.Disks, isUnused) {
 		return nil
 	}
+	for _, d := range n.Disks {
+		if isUnused(d) && !d.hadFault.Load() {
+			return fmt.Errorf("%v is out of service, although it has had no fault", d)
+		}
+	}
 	err := dn.SetVolumes(n.volumes()) // an error is expected if some disks are destroyed
 	if slices.ContainsFunc(n.Disks, isUnused) {
 		return errors.Join(fmt.Errorf("%v does not accept a working volume", n), err)
@@ -165,6 +170,9 @@ func (c *Cluster) replaceFailedArrayDisks(ctx context.Context, n *Node) error {
 	for _, member := range status.Members {
 		d := n.Disks[slices.Index(n.dirs(), member.Dir)]
 		if member.State == array.Failed.String() && !d.IsLost() {
+			if !d.hadFault.Load() {
+				return fmt.Errorf("%v is out of service, although it has had no fault", d)
+			}
 			c.reportDamage(d, "")
 			d.erase(false)
 			return c.replaceArrayDisk(ctx, d)
@@ -226,6 +234,7 @@ func (c *Cluster) ReplaceLost(ctx context.Context) error {
 	for _, n := range c.allNodes() {
 		for _, d := range n.Disks {
 			d.saveBackup()
+			d.hadFault.Store(false)
 		}
 	}
 	return err

@@ -33,6 +33,8 @@ type Shape struct {
 	BlockTokens      bool
 	DefaultTimers    bool // also applies to the clients and the leases, and turns scrubbing off
 	SlowScrub        bool // whether scrubs are rare, so that they hide fewer mistakes
+	NoScrub          bool // whether scrubbing is off, and with it the silent corruption of replicas
+	BatchSize        int  // limit on the servers' pages and batches; 0 means their normal sizes
 	ShortDials       bool // whether DataNodes give up on a connection before most faults end
 	LoseEdits        bool // whether a single NameNode ends the run on old name directories
 	LoseBlock        bool // whether the run ends with a block that is corrupt beyond repair
@@ -102,6 +104,7 @@ func (p *Plan) Validate() error {
 
 func (p *Plan) validateStep(step Step, budget *damageBudget) error {
 	if step.Upgrade != "" {
+		budget.upgrading = true
 		if step.Upgrade != upgradePrepare {
 			budget.spend(FaultInfo{}) // restarts count like a fault without damage
 		}
@@ -163,7 +166,7 @@ func (s Shape) config() Config {
 	if s.SlowScrub {
 		scrubPeriod = 45 * time.Second
 	}
-	if s.DefaultTimers {
+	if s.DefaultTimers || s.NoScrub {
 		scrubPeriod = 0
 	}
 	return Config{
@@ -214,12 +217,15 @@ func (s Shape) tolerance() int {
 
 // damageBudget limits the faults in a Round so that acknowledged data remains recoverable.
 //
-// Faults that destroy replicas must come first. Other faults can make DataNodes unreachable, and
-// data written during that time has too little redundancy to survive a loss.
+// Other faults can make DataNodes unreachable, and data written during that time has too little
+// redundancy to survive a loss. A fault that destroys replicas must therefore come first, unless it
+// checks the disks.
 type damageBudget struct {
 	replicas   int  // how many more faults may destroy replicas
 	namespaces int  // how many more faults may destroy a copy of the namespace
 	onlyDisks  bool // whether some data has just one replica, on a RAID-5 array
+	degraded   bool // whether some data may lack redundancy that no fault has destroyed
+	upgrading  bool // whether a rollback may need blocks that no file has
 }
 
 func newDamageBudget(s Shape) *damageBudget {
@@ -230,6 +236,9 @@ func newDamageBudget(s Shape) *damageBudget {
 func (b *damageBudget) allows(info FaultInfo) bool {
 	switch info.Damage {
 	case ReplicaDamage:
+		if info.ChecksDisks && b.upgrading || !info.ChecksDisks && b.degraded {
+			return false
+		}
 		return b.replicas > 0 && !(b.onlyDisks && info.DestroysNode)
 	case NamespaceDamage:
 		return b.namespaces > 0
@@ -243,13 +252,11 @@ func (b *damageBudget) spend(info FaultInfo) {
 	switch info.Damage {
 	case ReplicaDamage:
 		b.replicas--
-		if info.StopsDataNodes {
-			b.replicas = 0
-		}
+		b.degraded = b.degraded || info.StopsDataNodes || info.ChecksDisks
 	case NamespaceDamage:
 		b.namespaces--
-		b.replicas = 0
+		b.degraded = true
 	default:
-		b.replicas = 0
+		b.degraded = true
 	}
 }

@@ -57,9 +57,17 @@ func (g *planGenerator) suitsOldRelease(upgradeRound Round) bool {
 
 // insertUpgrade spreads the steps of an upgrade over a round.
 func (g *planGenerator) insertUpgrade(round Round) Round {
+	round = slices.DeleteFunc(round, func(step Step) bool {
+		info, _ := findFaultInfo(step.Fault.Kind)
+		return info.ChecksDisks
+	})
 	at := g.rng.IntN(len(round)/2 + 1)
-	prepare := g.drawHintedOps(randomChoice(g.rng, workload.Open, ""))
-	prepare = append(prepare, Step{Upgrade: upgradePrepare})
+	// A rollback must undo changes to blocks that are open, or that a snapshot shares.
+	drawChanges := func() []Step {
+		return g.drawHintedOps(randomChoice(g.rng, workload.Open, workload.Open, workload.Snapshot,
+			workload.Concat, workload.Truncate, workload.Append, ""))
+	}
+	prepare := slices.Concat(drawChanges(), drawChanges(), Round{{Upgrade: upgradePrepare}}, drawChanges())
 	round = slices.Insert(round, at, prepare...)
 	at += len(prepare)
 	for i, step := range round { // restarts must follow the faults that destroy replicas
@@ -114,6 +122,12 @@ var faultHints = map[FaultKind]faultHint{
 	"hold-back-packets":          {minDuration: 2500 * time.Millisecond, during: workload.Write},
 	"late-commands":              {weight: 3, minDuration: 4 * time.Second, before: workload.Delete},
 	"lose-synced-tail":           {weight: 3, before: workload.Open, next: "partition-transfers"},
+	"lose-expendable-datanode":   {weight: 8, minDuration: 2 * time.Second},
+	"maintenance":                {weight: 2, minDuration: 6 * time.Second},
+	"restore-point":              {weight: 2, minDuration: 6 * time.Second, during: workload.Truncate},
+	"break-connections-namenode": {during: workload.CreateSmall},
+	"drop-responses-datanode":    {during: workload.CreateSmall},
+	"drop-responses-namenode":    {during: workload.CreateSmall},
 	"move-replicas":              {weight: 2},
 	"old-disk-datanode": {
 		weight: 3, minDuration: 2 * time.Second,
@@ -141,6 +155,8 @@ func (g *planGenerator) randomClusterShape() Shape {
 		Racks:          randomChoice(g.rng, 0, 0, 2, 3),
 		BlockTokens:    g.rng.IntN(3) == 0,
 		SlowScrub:      g.rng.IntN(3) == 0,
+		NoScrub:        g.rng.IntN(4) == 0,
+		BatchSize:      randomChoice(g.rng, 0, 0, 1, 2, 3),
 		ShortDials:     g.rng.IntN(2) == 0,
 		Clients:        randomChoice(g.rng, 2, 3, 4),
 		SmallBlocks:    g.rng.IntN(2) == 0,
@@ -218,7 +234,7 @@ func (g *planGenerator) randomFaultKind(budget *damageBudget) (FaultInfo, bool) 
 	for _, info := range g.faults {
 		switch {
 		case !budget.allows(info):
-		case info.Damage == ReplicaDamage:
+		case info.Damage == ReplicaDamage && !info.ChecksDisks:
 			destructive = append(destructive, info)
 		default:
 			allowed = append(allowed, info)

@@ -22,6 +22,10 @@ const (
 	// maxDelayOfUngrouping limits the operations that may reopen a block of a parity group. The
 	// block is first copied and the parity encoded again, and each such step waits for a heartbeat.
 	maxDelayOfUngrouping = 30 * time.Second
+	// maxDelayOfBrokenLinks limits an operation beside a DataNode that reaches no other. It
+	// responds to clients, so each of a file's blocks may have to wait for the DataNodes' own
+	// timeouts.
+	maxDelayOfBrokenLinks = 5 * time.Minute
 )
 
 // silencingFaults make a DataNode silent.
@@ -29,7 +33,7 @@ var silencingFaults = []FaultKind{"pause-datanode", "isolate-datanode", "power-d
 
 // lastingFaultOps are the operations that must succeed beside any single fault.
 var lastingFaultOps = []workload.Kind{
-	workload.Create, workload.Overwrite, workload.Append, workload.Write, workload.Close,
+	workload.Create, workload.CreateSmall, workload.SetReplication, workload.Overwrite, workload.Append, workload.Write, workload.Close,
 	workload.RecoverLease, workload.RecoverLease, workload.Truncate, workload.Truncate,
 	workload.Read, workload.Read, workload.ReadAt, workload.Checksum, workload.Rename, workload.Delete,
 }
@@ -39,8 +43,12 @@ func (g *planGenerator) drawLastingFaultPlan(seed uint64) *Plan {
 	s := &g.shape
 	s.DefaultTimers, s.Lease = true, 0
 	s.SlowClock, s.FormationCrashes, s.LoseEdits, s.LoseBlock = false, false, false, false
-	s.SlowScrub, s.ShortDials = false, false
+	s.SlowScrub, s.NoScrub, s.ShortDials = false, false, false
 	kinds := append([]FaultKind{"stall-disk-datanode"}, silencingFaults...)
+	kinds = append(kinds, "partition-transfers")
+	if s.hasFamily(familyRAID5) { // a block cannot leave its group without the others' DataNodes
+		kinds = kinds[:len(kinds)-1]
+	}
 	if s.tolerance() == 0 {
 		kinds = kinds[:1]
 	}
@@ -64,14 +72,19 @@ func (g *planGenerator) drawLastingFaultPlan(seed uint64) *Plan {
 	}
 	round[len(round)-1].Pause = randomChoice(g.rng, time.Second, 10*time.Second) // parity groups form
 	round = append(round, fault)
-	round = g.appendBoundedOps(round, maxDelayAfterFault)
+	limit := maxDelayAfterFault
+	if fault.Fault.Kind == "partition-transfers" {
+		limit = maxDelayOfBrokenLinks
+	}
+	round = g.appendBoundedOps(round, limit)
 	round[len(round)-1].Pause = maxDelayAfterFault
 	if slices.Contains(silencingFaults, fault.Fault.Kind) {
 		round = g.appendBoundedOps(round, maxDelayOnceDetected)
-	} else { // a stalled disk is detected only once it is used
-		round = g.appendBoundedOps(round, maxDelayAfterFault)
+	} else { // a stalled disk or a broken link is detected only once it is used
+		round = g.appendBoundedOps(round, limit)
 	}
 	first := slices.DeleteFunc(g.fileCreationRound(), Step.isFault)
+	first[len(first)-1].Pause = 30 * time.Second // until then, appends wait for block reports
 	return &Plan{Seed: seed, Shape: *s, Rounds: []Round{first, round}}
 }
 
@@ -90,11 +103,13 @@ func (g *planGenerator) appendBoundedOps(round Round, limit time.Duration) Round
 	return round
 }
 
-// chooseRecoveryTimeout returns how long an operation waits for a block recovery. A stalled disk
-// may first have to be detected.
+// chooseRecoveryTimeout returns how long an operation waits for a block recovery. A stalled disk,
+// or a primary DataNode that reaches no other, may first have to be detected.
 func (p *Plan) chooseRecoveryTimeout() time.Duration {
-	isStall := func(s Step) bool { return strings.HasPrefix(string(s.Fault.Kind), "stall-disk") }
-	if p.Shape.DefaultTimers && slices.ContainsFunc(slices.Concat(p.Rounds...), isStall) {
+	isHidden := func(s Step) bool {
+		return strings.HasPrefix(string(s.Fault.Kind), "stall-disk") || s.Fault.Kind == "partition-transfers"
+	}
+	if p.Shape.DefaultTimers && slices.ContainsFunc(slices.Concat(p.Rounds...), isHidden) {
 		return maxRecoveryDelay + 30*time.Second
 	}
 	return maxRecoveryDelay

@@ -69,6 +69,7 @@ func (s *shrinker) simplifyCluster() {
 	s.tryChange(func(p *Plan) { p.Shape.NameNodes = 1 })
 	s.tryChange(func(p *Plan) { p.Shape.NameDirs = 1 })
 	s.tryChange(func(p *Plan) { p.Shape.Racks = 0 })
+	s.tryChange(func(p *Plan) { p.Shape.BatchSize = 0 })
 	s.tryChange(func(p *Plan) { p.Shape.BlockTokens = false })
 	s.tryChange(func(p *Plan) {
 		p.Shape.ArrayDisks = 0

@@ -129,6 +129,8 @@ func (s *Shape) textFields() []textField {
 		{"block-tokens", &s.BlockTokens},
 		{"default-timers", &s.DefaultTimers},
 		{"slow-scrub", &s.SlowScrub},
+		{"no-scrub", &s.NoScrub},
+		{"batch-size", &s.BatchSize},
 		{"short-dials", &s.ShortDials},
 		{"lose-edits", &s.LoseEdits},
 		{"lose-block", &s.LoseBlock},

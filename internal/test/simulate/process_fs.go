@@ -118,12 +118,12 @@ func (f *processFS) do(d *Disk, op faultfs.Op, execute func(*vfs.Mem, diskOutcom
 	default:
 		err = execute(d.mem, outcome)
 	}
-	// The process may legitimately exit after an injected error. A destroyed disk justifies an exit
-	// only for a NameNode that is starting.
-	if outcome.err != nil || d.lost && c.isNameNode(l.node) && l.nameServer.Load() == nil {
-		l.mayExit.Store(true)
-	}
+	// A destroyed disk justifies an exit only for a NameNode that is starting.
+	hasFailed := outcome.err != nil || d.lost && c.isNameNode(l.node) && l.nameServer.Load() == nil
 	d.mu.Unlock()
+	if hasFailed {
+		l.recordDiskError(d)
+	}
 
 	if errno, ok := err.(syscall.Errno); ok {
 		err = &fs.PathError{Op: string(op.Kind), Path: op.Name, Err: errno}
@@ -170,6 +170,7 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 }
 
 func (c *Cluster) reportStallTimeout(d *Disk) {
+	d.hadFault.Store(true)
 	for _, o := range c.currentObservers() {
 		if o.StallTimeout != nil {
 			o.StallTimeout(d)

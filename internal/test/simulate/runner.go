@@ -12,6 +12,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
@@ -76,6 +77,7 @@ func (r *Result) Symptom() string {
 func (p *Plan) Run() *Result {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	defer batchsize.Shrink(p.Shape.BatchSize)()
 	ring := &ringLog{}
 	r := &runner{plan: p, log: ring.newLogger(), trace: newTrace(), counter: newCoverageCounter(p.Shape)}
 	began := time.Now()
@@ -186,6 +188,7 @@ func (r *runner) start(ctx context.Context) (err error) {
 		BlockTokens:     r.plan.Shape.BlockTokens,
 		ClientConfig:    r.clientConfig,
 		LeaseSoftLimit:  r.plan.Shape.Lease / 2,
+		Timeout:         r.cluster.cfg.chooseTimer(0, maxDelayOfBrokenLinks),
 		RecoveryTimeout: r.plan.chooseRecoveryTimeout(),
 		OnAck:           r.checkAckedWrite,
 	})
@@ -213,8 +216,11 @@ func (r *runner) clusterConfig() Config {
 	cfg.Log = r.log
 	cfg.NameNode = func(nn *namenode.Config) {
 		shortenParityTimers(nn)
-		if cfg.DefaultTimers {
+		nn.Blocks.Repair.InvalidateLimit = 4 * r.plan.Shape.BatchSize
+		if cfg.ScrubPeriod == 0 {
 			nn.Files.Parity.ScrubPeriod = 0
+		}
+		if cfg.DefaultTimers {
 			return
 		}
 		nn.Leases.Soft = r.plan.Shape.Lease / 2
@@ -293,7 +299,12 @@ func (r *runner) checkAckedWrite(ack workload.Ack) {
 		r.inspector.CheckDurableData(ack.Path, ack.Data)
 	}
 	if ack.Waiver != nil {
-		r.inspector.TrackOpenFile(ack)
+		// Beside a lasting fault there is always a spare DataNode, which the writer must use.
+		copies := 0
+		if r.plan.Shape.DefaultTimers && r.plan.Shape.tolerance() > 0 {
+			copies = 2
+		}
+		r.inspector.TrackOpenFile(ack, copies)
 	}
 }
 
@@ -339,7 +350,7 @@ func (r *runner) isLackOfSpareDataNode(err error) bool {
 // startFault injects the step's fault after the delay in step.Event, and schedules its end.
 func (r *runner) startFault(step Step) {
 	info, _ := findFaultInfo(step.Fault.Kind)
-	if info.Damage != ReplicaDamage {
+	if info.Damage != ReplicaDamage || info.ChecksDisks {
 		r.damage.Wait() // faults that destroy replicas must finish first; see damageBudget
 	}
 	if step.Fault.Kind == "kill-datanode" {

@@ -128,9 +128,31 @@ type incarnation struct {
 	stopping atomic.Bool // set during a graceful shutdown
 	mayExit  atomic.Bool // set if an injected fault justifies an exit of the process
 
+	hadDiskError atomic.Bool
+	failedDisks  sync.Map // the set of disks that have returned an injected error
+
 	lifecycleMu chanMutex // held while the process starts up or shuts down
 	nameServer  atomic.Pointer[nameserver.Server]
 	dataServer  atomic.Pointer[dataserver.Server]
+}
+
+// recordDiskError notes that d has returned an injected error. That justifies an exit only during
+// startup, or if the process has no other disk to go on with.
+func (in *incarnation) recordDiskError(d *Disk) {
+	d.hadFault.Store(true)
+	in.hadDiskError.Store(true)
+	in.failedDisks.Store(d, true)
+	if in.nameServer.Load() == nil && openedDataNode(in.node) == nil {
+		in.mayExit.Store(true)
+	}
+}
+
+// hasOnlyFailedDisks reports whether every disk is lost or has returned an injected error.
+func (in *incarnation) hasOnlyFailedDisks() bool {
+	return !slices.ContainsFunc(in.node.Disks, func(d *Disk) bool {
+		_, failed := in.failedDisks.Load(d)
+		return !failed && !d.IsLost()
+	})
 }
 
 // chanMutex is a mutex built on a channel. Unlike sync.Mutex, it lets synctest's virtual time
@@ -239,7 +261,7 @@ func (c *Cluster) handleExit(proc *incarnation, err error) {
 		return
 	}
 	c.log.Info("process exited", "node", proc.node.Name, "err", err)
-	if !proc.mayExit.Load() && !proc.node.IsLost() {
+	if !proc.mayExit.Load() && !proc.node.IsLost() && !proc.hasOnlyFailedDisks() {
 		c.recordFailure(fmt.Errorf("%s exited although no fault forced it to: %w", proc.node, err))
 		c.kill(proc, simnet.Reset)
 		return
@@ -285,7 +307,7 @@ func (c *Cluster) stopGracefully(proc *incarnation) {
 	if proc.nameServer.Load() == nil {
 		proc.cancel() // abort a startup that waits for other NameNodes
 	}
-	if err := proc.close(); err != nil || proc.mayExit.Load() {
+	if err := proc.close(); err != nil || proc.hadDiskError.Load() {
 		c.kill(proc, simnet.Reset) // count as a crash: a RAID-5 array may not have flushed
 	}
 	c.markDead(proc, simnet.Reset)

@@ -126,11 +126,11 @@ func (r *runner) runUpgradeAction(
 }
 
 // finishUpgrade waits until the round's upgrade has ended, if there is one, and checks its result.
-// The faults and operations must have ended.
+// It deletes all restore points. The faults and operations must have ended.
 func (r *runner) finishUpgrade(ctx context.Context) error {
 	u := r.upgrade
 	if u == nil {
-		return nil
+		return r.cluster.retryOnLeader(ctx, deleteRestorePoints)
 	}
 	r.upgrade = nil
 	<-u.done
