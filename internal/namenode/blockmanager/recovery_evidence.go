@@ -140,7 +140,9 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 // addUnknownMemberToEvidence accounts for the members of an unknown pipeline that have not been
 // found. Any DataNode that has not reported may be one.
 func (m *Manager) addUnknownMemberToEvidence(e *RecoveryEvidence, o *openBlock) {
-	sawReplicas := o.pipelineRegistration != 0 // this NameNode knew the block while it was complete
+	// This NameNode knew the block while it was complete. That does not suffice to abandon a block
+	// of a known length: its only intact replica may be on a DataNode that has not registered yet.
+	sawReplicas := o.pipelineRegistration != 0 && !e.Exact
 	isSilent := func(n *node) bool { return n.Reporting || n.Unsettled || m.cluster.IsStale(&n.Node) }
 	switch {
 	case !sawReplicas && m.mayAwaitUnknownNodes(o.id), slices.ContainsFunc(m.registry.live, isSilent):

@@ -242,3 +242,25 @@ func TestReaderAsksEveryMemberOfThePipeline(t *testing.T) {
 		require.Len(s.t, s.pipeline(), 2)
 	})
 }
+
+// A restarted NameNode knows only the corrupt replica of a block when the block is truncated.
+func TestTruncateWaitsForUnregisteredReplica(t *testing.T) {
+	for _, outage := range []time.Duration{time.Minute, 20 * time.Minute} {
+		runRecoveryTest(t, outage.String(), withDefaultTimers(2, 2), func(s *recoveryFixture) {
+			s.createOrAppendFile()
+			s.write(825)
+			require.NoError(s.t, s.writer.Close())
+			time.Sleep(5 * time.Second) // the write-ahead log is checkpointed
+			s.killNodes(s.DataNodes[1], s.NameNodes[0])
+			s.restartNodes(s.NameNodes[0])
+			time.Sleep(time.Minute) // safe mode ends
+			s.corruptReplica(s.DataNodes[0], "finalized")
+			_, err := s.client.Truncate(s.ctx, "/f", 700)
+			require.NoError(s.t, err)
+			s.data = s.data[:700]
+			time.Sleep(outage)
+			s.restartNodes(s.DataNodes[1])
+			s.requireNothingLost()
+		})
+	}
+}
