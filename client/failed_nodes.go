@@ -10,7 +10,8 @@ import (
 //
 // If a link of a pipeline is broken, the upstream DataNode blames the downstream one. A DataNode
 // that reaches no other, as behind a wrong firewall rule, would thus have all healthy ones dropped.
-// Its second accusation therefore counts against itself, and withdraws the first.
+// If it is at either end of the next broken link too, it is therefore blamed instead, and its
+// accusation is withdrawn.
 type failedNodes struct {
 	nodes []*dfs.DatanodeInfo
 	// accuser and accused are the ends of the last broken link, or nil.
@@ -33,14 +34,24 @@ func (f *failedNodes) addFailure(pipeline []dfs.ReplicaLoc, bad int, cause error
 // addBrokenLink records that one DataNode cannot reach another. It returns nil if it blames the
 // receiver. If it blames the sender, it returns the DataNode that the sender had accused before.
 func (f *failedNodes) addBrokenLink(from, to dfs.ReplicaLoc) (acquitted *dfs.ReplicaLoc) {
-	if !f.hasAccused(from) {
+	switch {
+	case f.hasAccused(from):
+		return f.blameAccuser()
+	case f.hasAccused(to):
+		f.blameAccuser()
+	default:
 		f.accuser, f.accused = &from, &to
 		f.nodes = append(f.nodes, to.Node)
-		return nil
 	}
-	acquitted, f.accuser, f.accused = f.accused, nil, nil
+	return nil
+}
+
+// blameAccuser lists the sender of the last broken link instead of its receiver, which it returns.
+func (f *failedNodes) blameAccuser() (acquitted *dfs.ReplicaLoc) {
+	acquitted = f.accused
 	f.nodes = slices.DeleteFunc(f.nodes, func(n *dfs.DatanodeInfo) bool { return n == acquitted.Node })
-	f.nodes = append(f.nodes, from.Node)
+	f.nodes = append(f.nodes, f.accuser.Node)
+	f.accuser, f.accused = nil, nil
 	return acquitted
 }
 
