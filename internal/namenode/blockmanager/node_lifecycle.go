@@ -158,7 +158,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	n.Volumes = slices.DeleteFunc(n.Volumes, func(v *planner.Volume) bool { return v.Lost })
 	n.updateAwaitingBlockReportFlag()
 	m.sweep.dirtyStorages++
-	m.failEncodings(n)
+	m.failOperationsOnVolume(s)
 	m.finishReplicaRemovalIfDone(s)
 }
 

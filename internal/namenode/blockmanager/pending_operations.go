@@ -169,11 +169,13 @@ func (m *Manager) failPendingCommands(match func(*node) bool) {
 	}
 }
 
-// failEncodings gives up on the parity blocks that n is computing. One that is blocked on a stalled
-// volume would have no result, and would keep its group from changing until it times out.
-func (m *Manager) failEncodings(n *node) {
+// failOperationsOnVolume gives up on the transfers and reconstructions that may use a failed
+// volume. One that is blocked on a stalled disk would have no result, and would keep its block or
+// parity group from changing until it times out.
+func (m *Manager) failOperationsOnVolume(s *storage) {
 	for _, op := range slices.Clone(m.pending.byDeadline) {
-		if op.node == n && op.kind == dfs.CmdReconstruct && m.pending.byID[op.id] == op && m.repairs[op.block] != op {
+		copiesData := op.kind == dfs.CmdTransfer || op.kind == dfs.CmdReconstruct
+		if copiesData && m.pending.byID[op.id] == op && (op.node == s.node || slices.Contains(op.targets, s)) {
 			m.failPendingOperation(op)
 		}
 	}
