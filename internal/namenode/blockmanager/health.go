@@ -66,9 +66,9 @@ func (m *Manager) RepairCounts() RepairCounts {
 		}
 	}
 	// A block leaves its queue once its transfer is scheduled, but lacks redundancy until that ends.
-	// Block groups stay counted. Moves, and copies that prepare a parity group, repair nothing.
+	// Block groups stay counted. Moves repair nothing.
 	for id, op := range m.repairs {
-		if op.kind != dfs.CmdMove && !id.IsStriped() && m.groups.ExtraReplicaTarget(id) == nil &&
+		if op.kind != dfs.CmdMove && !id.IsStriped() &&
 			m.replicas.lookupRecord(id).repairPriority() == planner.PriorityNone {
 			c.LowRedundancy++
 		}

@@ -81,14 +81,10 @@ func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f dfs.BlockMeta, buf 
 	b.Policy = f.Policy
 	b.Replication = int(f.Replication)
 	b.Replicas = m.appendReplicas(b.Replicas[:0], id)
-	b.OnlyTarget = nil
 	buf.stripe = planner.Stripe{Cluster: &m.cluster, Blocks: buf.blocks[:]}
 	buf.stripe.Analyze()
 	if dfs.ParityGroupSize(f.Policy) > 0 {
 		b.Replication = int(m.groups.RequiredReplicas(id, f))
-		if b.Count(planner.Live) > 1 {
-			b.OnlyTarget = m.groups.ExtraReplicaTarget(id)
-		}
 	}
 	return &buf.stripe, b
 }
@@ -214,9 +210,6 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 	}
 	switch {
 	case len(plan.Targets) == 0:
-		if b.OnlyTarget != nil && plan.Wait == planner.WaitNoTarget {
-			m.groups.AbandonExtraReplica(b.ID)
-		}
 	case plan.Source != nil:
 		m.startRepair(plan.Source, plan.Targets, dfs.Command{Kind: dfs.CmdTransfer, Block: b.Block, NewLength: -1})
 	default:

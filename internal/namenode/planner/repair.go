@@ -145,7 +145,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 func (r *repair) isEligibleTarget(n *Node) bool {
 	s, b := r.s, r.b
 	switch {
-	case !n.InService(), b.OnlyTarget != nil && n != b.OnlyTarget, r.skipFailing && s.Cluster.isFailing(n):
+	case !n.InService(), r.skipFailing && s.Cluster.isFailing(n):
 		return false
 	case s.withoutStaleNodes && s.Cluster.IsStale(n):
 		return false

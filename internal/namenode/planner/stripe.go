@@ -61,7 +61,6 @@ type Block struct {
 	Leaving     bool  // the block is being replicated so that it can leave its parity group
 	Replication int   // number of replicas that the block needs now
 	Replicas    []Replica
-	OnlyTarget  *Node // if set, the only DataNode that may receive a new replica
 	DeleteHint  *Node // if set, the DataNode whose replica a balancer wants deleted
 
 	// Home is the volume of the live replica that counts toward the stripe's fault tolerance, or

@@ -41,16 +41,16 @@ func (g *Groups) moveClosestLengthBlockFirst(b *ungroupedBlockBucket, length int
 	}
 }
 
-// haveSimilarBlockLengths reports whether the longest block exceeds the average by at most 25 %. A
+// haveSimilarBlockLengths reports whether the longest block exceeds the average by at most 10 %. A
 // parity block is as long as the longest data block, so with four data blocks it then adds at most
-// 31 %.
-func haveSimilarBlockLengths(list []selectedBlock) bool {
+// 27.5 %.
+func haveSimilarBlockLengths(blocks []dfs.Block) bool {
 	var sum, longest int64
-	for _, p := range list {
-		sum += p.block.Length
-		longest = max(longest, p.block.Length)
+	for _, b := range blocks {
+		sum += b.Length
+		longest = max(longest, b.Length)
 	}
-	return 4*longest*int64(len(list)) <= 5*sum
+	return 10*longest*int64(len(blocks)) <= 11*sum
 }
 
 func toDFSBlocks(list []selectedBlock) (blocks []dfs.Block) {

@@ -25,8 +25,8 @@ func (lengthOnlyNamespace) Group(dfs.BlockID) (dfs.ParityGroup, bool) {
 // Of the blocks waiting for a parity group, the one closest to the target length is taken first,
 // and the skipped ones stay queued.
 func TestGroupsPreferSimilarLengths(t *testing.T) {
-	require.True(t, haveSimilarBlockLengths([]selectedBlock{{block: dfs.Block{Length: 100}}, {block: dfs.Block{Length: 80}}, {block: dfs.Block{Length: 60}}}))
-	require.False(t, haveSimilarBlockLengths([]selectedBlock{{block: dfs.Block{Length: 100}}, {block: dfs.Block{Length: 80}}, {block: dfs.Block{Length: 50}}}))
+	require.True(t, haveSimilarBlockLengths([]dfs.Block{{Length: 110}, {Length: 100}, {Length: 90}}))
+	require.False(t, haveSimilarBlockLengths([]dfs.Block{{Length: 110}, {Length: 100}, {Length: 80}}))
 	require.True(t, haveSimilarBlockLengths(nil))
 	src := lengthOnlyNamespace{}
 	g := &Groups{log: src}

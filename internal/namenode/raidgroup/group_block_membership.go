@@ -10,11 +10,17 @@ import (
 
 // leaveReason records why a data block must leave its parity group.
 type leaveReason struct {
-	until time.Time // when the request to leave the parity group expires
-	// evicted is set if the block must leave its parity group because every usable DataNode already
-	// holds another block of the group.
-	evicted bool
+	cause leaveCause
+	until time.Time // when a client's request expires
 }
+
+type leaveCause uint8
+
+const (
+	leavesForClient      leaveCause = iota // a client wants to modify the block
+	leavesForLackOfNodes                   // every usable DataNode already holds another block of the group
+	leavesToRegroup                        // the block is to join blocks of more similar length
+)
 
 // leavingBlocks tracks the blocks that must leave their parity groups or stay ungrouped.
 type leavingBlocks struct {
@@ -39,10 +45,11 @@ func (g *Groups) QueueChangeIfNeeded(s *planner.Stripe) {
 		if b.CountReadable() < 2 {
 			delete(g.digestVerified, b.ID)
 		}
-		if !b.IsDeleted() && g.leavers.reasons[b.ID].evicted && dfs.ParityGroupSize(b.Policy) > 0 {
+		if !b.IsDeleted() && g.leavers.reasons[b.ID].cause == leavesForLackOfNodes && dfs.ParityGroupSize(b.Policy) > 0 {
 			evicted = append(evicted, b.ID)
 		}
 	}
+	g.regrouper.trackGroup(s.Parity, g.cluster.Now)
 	parity := s.Parity.Parity.ID
 	living, stay, departed := countDataBlocks(s)
 	switch {
@@ -113,7 +120,7 @@ func (g *Groups) clearGroupingExclusion(id dfs.BlockID) {
 // evictBlockFromGroup makes a data block leave its parity group, for lack of a spare DataNode.
 func (g *Groups) evictBlockFromGroup(id dfs.BlockID) {
 	if !g.mustLeaveGroup(id) {
-		g.leavers.reasons[id] = leaveReason{evicted: true}
+		g.leavers.reasons[id] = leaveReason{cause: leavesForLackOfNodes}
 	}
 }
 
@@ -122,7 +129,7 @@ func (g *Groups) evictBlockFromGroup(id dfs.BlockID) {
 func (g *Groups) expireGroupingExclusions() {
 	for g.leavers.exclusionExpiries.Len() > 0 && !g.cluster.Now.Before(g.leavers.exclusionExpiries.Peek().until) {
 		h := g.leavers.exclusionExpiries.Pop()
-		if l, ok := g.leavers.reasons[h.id]; ok && !l.evicted && !l.until.After(h.until) {
+		if l, ok := g.leavers.reasons[h.id]; ok && l.cause == leavesForClient && !l.until.After(h.until) {
 			g.clearGroupingExclusion(h.id)
 			if f, _ := g.log.Block(h.id); f.Group != 0 {
 				g.replicas.QueueGroupCheck(f.Group)

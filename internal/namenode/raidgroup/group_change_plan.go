@@ -64,8 +64,8 @@ const (
 )
 
 // maxGroupsAwaitingLengthMatch limits the wait for blocks of similar length. Once the blocks queued
-// for encoding on one DataNode would fill this many groups, they are grouped even if their lengths
-// differ.
+// for encoding on one DataNode would fill this many groups, those without a match there move to the
+// candidate pool.
 const maxGroupsAwaitingLengthMatch = 16
 
 // PlanGroupChanges returns up to limit plans to create, replace or dissolve parity groups, most
@@ -88,7 +88,7 @@ func (g *Groups) PlanGroupChanges(limit int) []Plan {
 		}
 	}
 	if limit > 0 {
-		g.planGroupsFromQueuedBlocks(limit)
+		g.planNewGroups(limit)
 	}
 	var list []Plan
 	for _, p := range g.planned {
@@ -226,7 +226,11 @@ func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Nod
 	k := s.Parity.Data
 	if q := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k); q != nil && len(dataBlocks) < k {
 		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, targetLength: s.Parity.Parity.Length})
-		dataBlocks = append(dataBlocks, toDFSBlocks(got)...)
+		if all := slices.Concat(dataBlocks, toDFSBlocks(got)); haveSimilarBlockLengths(all) || g.hasOnlyFewCandidates(len(got)) {
+			dataBlocks = all
+		} else {
+			q.requeueUngroupedBlocks(got)
+		}
 	}
 	g.recordPlannedGroupChange(Plan{Replaces: s.Parity.Parity.ID, Members: dataBlocks, Data: k}, parityNode)
 }
@@ -235,6 +239,9 @@ func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Nod
 // group.
 func (g *Groups) hasEnoughReplicasToUngroup(b *planner.Block) bool {
 	need := max(1, min(b.Replication, g.cluster.CountNodes((*planner.Node).InService)))
+	if g.leavers.reasons[b.ID].cause == leavesToRegroup && len(g.cluster.Racks) > 1 && !spansRacks(b) {
+		return false // saving space is no reason to give up rack tolerance
+	}
 	return b.Count(planner.Pending) == 0 && g.cluster.CountConfirmedReplicas(b) >= need
 }
 
@@ -259,10 +266,26 @@ func (g *Groups) planGroupDissolution(s *planner.Stripe) {
 	}
 }
 
+// planNewGroups plans groups for the candidates, first on their parity nodes and then across the
+// cluster. It then looks for existing groups that are worth forming again.
+func (g *Groups) planNewGroups(limit int) {
+	capable, pooled := g.ParityCapableNodeCount(), len(g.pool.blocks)
+	isDue := g.pool.isDue(g.cluster.Now, g.cfg.Idle)
+	g.planGroupsFromQueuedBlocks(limit, capable, isDue)
+	g.trackRegrouping()
+	// The pool waits for the blocks that are on their way, since any may be the best match. It
+	// cannot wait for writers, who may never pause.
+	isGrowing := len(g.pool.blocks) > pooled && g.pool.isIdle(g.cluster.Now, g.cfg.Idle) ||
+		len(g.regrouper.dissolving) > 0
+	if g.pool.isFull() || isDue && !isGrowing {
+		g.planGroupsFromPool(limit, capable)
+	}
+	g.startRegroupingIfDue(capable)
+}
+
 // planGroupsFromQueuedBlocks assigns the blocks that are waiting for a parity group to new groups,
 // or to existing ones that are not full.
-func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
-	capable := g.ParityCapableNodeCount()
+func (g *Groups) planGroupsFromQueuedBlocks(limit, capable int, isDue bool) {
 	for n, budget := len(g.parityNodes.list), queueBudget; n > 0 && budget > 0 && len(g.planned) < limit; n-- {
 		if g.parityNodes.next >= len(g.parityNodes.list) {
 			g.parityNodes.next = 0
@@ -282,7 +305,7 @@ func (g *Groups) planGroupsFromQueuedBlocks(limit int) {
 			g.groupsExamined = 0
 			budget -= 1 + len(q.buckets)
 			g.pruneUngroupedBlockQueue(h, q)
-			for len(g.planned) < limit && g.canEncodeParityOnNode(h) && g.planGroupOnParityNode(h, q, capable) {
+			for budget > 0 && len(g.planned) < limit && g.canEncodeParityOnNode(h) && g.planGroupOnParityNode(h, q, capable, isDue) {
 				budget -= q.k
 			}
 			budget -= g.groupsExamined * groupCostInQueues
@@ -306,52 +329,44 @@ func (g *Groups) pruneUngroupedBlockQueue(parityNode *planner.Node, q *ungrouped
 }
 
 // planGroupOnParityNode tries to plan one parity group, with its parity on parityNode, from the
-// blocks queued there. It reports whether it succeeded.
-func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *ungroupedBlockQueue, numCapableNodes int) bool {
+// blocks queued there. If the wait for better matches is over, it moves blocks that fit no group to
+// the candidate pool. It reports whether another call may make progress.
+func (g *Groups) planGroupOnParityNode(parityNode *planner.Node, q *ungroupedBlockQueue, numCapableNodes int, isDue bool) bool {
 	waiting := q.total - q.reserved
 	full := min(q.k, numCapableNodes-1)
 	if full < 2 || waiting == 0 {
 		return false
 	}
-	idle := g.cluster.Now.Sub(q.lastArrival) >= g.cfg.Idle
 	w := blockSelectionCriteria{usedNodes: []*planner.Node{parityNode}, minCount: full, wantCount: full, groupSize: full + 1, targetLength: -1}
-	backlog := waiting >= maxGroupsAwaitingLengthMatch*full
+	mustMoveOn := (isDue || waiting >= maxGroupsAwaitingLengthMatch*full) && !g.pool.isFull()
 	if got := g.dequeueBlocksForGroup(parityNode, q, w); got != nil {
-		if idle || backlog || haveSimilarBlockLengths(got) {
-			g.recordPlannedGroupChange(Plan{Members: toDFSBlocks(got), Data: q.k}, parityNode)
+		switch blocks := toDFSBlocks(got); {
+		case haveSimilarBlockLengths(blocks):
+			g.recordPlannedGroupChange(Plan{Members: blocks, Data: q.k}, parityNode)
+			return true
+		case mustMoveOn:
+			for _, b := range got {
+				g.addToPool(b.block.ID, q.k, parityNode, b.dataNode)
+			}
 			return true
 		}
 		g.groupsExamined++
 		q.requeueUngroupedBlocks(got) // wait for blocks of similar length
 	}
-	if g.planAddingBlocksToPartialGroup(parityNode, q, full, idle) {
+	if g.planAddingBlocksToPartialGroup(parityNode, q, full, g.pool.isIdle(g.cluster.Now, g.cfg.Idle)) {
 		return true
 	}
-	// A backlog that fills no group lacks blocks on some rack. Smaller groups keep it short.
-	if !idle && (!backlog || g.maxBlocksPerRack(w.groupSize) > 1) {
-		return false
+	for _, b := range q.buckets {
+		for mustMoveOn && b.ids.Len() > 0 && !g.pool.isFull() {
+			g.addToPool(q.pop(b), q.k, parityNode, b.dataNode)
+		}
 	}
-	w.minCount = 2
-	got := g.dequeueBlocksForGroup(parityNode, q, w)
-	if got == nil && idle {
-		// The last blocks share a rack. They keep both replicas until they have been moved apart.
-		w.ignoreRacks = true
-		got = g.dequeueBlocksForGroup(parityNode, q, w)
-	}
-	if got != nil {
-		g.recordPlannedGroupChange(Plan{Members: toDFSBlocks(got), Data: q.k}, parityNode)
-		return true
-	}
-	if !idle {
-		return false
-	}
-	g.swapParityAndDataNodeRoles(parityNode, q)
-	g.scheduleExtraReplica(parityNode, q)
 	return false
 }
 
 // planAddingBlocksToPartialGroup plans to add queued blocks to a parity group that has room for
 // more. It does so only if they fill the group, or if no new blocks have been queued for a while.
+// Their lengths must fit, unless there are no other candidates that might suit them better.
 func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ungroupedBlockQueue, fullGroupSize int, queueIsIdle bool) bool {
 	for n := min(len(g.nodes.stateOf(parityNode).partialGroups), maxPartialGroupProbes); n > 0; n-- {
 		parity := g.nodes.stateOf(parityNode).partialGroups[0]
@@ -387,13 +402,18 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ung
 			needed = min(1, needed)
 		}
 		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, targetLength: s.Parity.Parity.Length})
-		if got != nil {
-			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: append(members, toDFSBlocks(got)...), Data: q.k}, parityNode)
+		members = append(members, toDFSBlocks(got)...)
+		if got != nil && (haveSimilarBlockLengths(members) || g.hasOnlyFewCandidates(len(got))) {
+			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: members, Data: q.k}, parityNode)
 			return true
 		}
+		q.requeueUngroupedBlocks(got)
 	}
 	return false
 }
+
+// hasOnlyFewCandidates reports whether at most n blocks are waiting for a group.
+func (g *Groups) hasOnlyFewCandidates(n int) bool { return g.stats.Candidates <= int64(n) }
 
 // trackPartialGroup remembers a parity group that has room for more data blocks. Such groups are
 // listed under the DataNode that stores their parity block.

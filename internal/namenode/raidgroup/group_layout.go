@@ -40,7 +40,7 @@ func (g *Groups) LoadStripe(parity dfs.BlockID) *planner.Stripe {
 // isAwaitedByClient reports whether a client waits for a block to leave its parity group.
 func (g *Groups) isAwaitedByClient(member dfs.ParityMember) bool {
 	reason, ok := g.leavers.reasons[member.Block.ID]
-	return ok && !reason.evicted
+	return ok && reason.cause == leavesForClient
 }
 
 // loadBlock returns a block that is in a parity group or waiting for one, with its replicas.

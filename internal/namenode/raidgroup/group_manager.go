@@ -43,11 +43,12 @@ type Groups struct {
 	// parity.
 	needParityNode []*ungroupedBlockBucket
 	reservations   reservationSet
-	extras         map[dfs.BlockID]extraReplica
+	pool           candidatePool
 
 	// State of the existing parity groups and of their data blocks.
-	changes pendingChanges
-	leavers leavingBlocks
+	changes   pendingChanges
+	leavers   leavingBlocks
+	regrouper regrouper
 	// digestVerified maps a data block to the UUIDs of the DataNodes whose replica is known to
 	// match the block's content hash. It has an entry only while the block has several replicas.
 	digestVerified map[dfs.BlockID][]string
@@ -67,7 +68,7 @@ func New(cfg Config, cluster *planner.Cluster, seed uint64, ns Namespace, replic
 		rng:            rand.New(rand.NewPCG(seed, 0x7061726974790a)),
 		nodes:          nodeStates{},
 		reservations:   reservationSet{bound: map[dfs.BlockID]placementReservation{}},
-		extras:         map[dfs.BlockID]extraReplica{},
+		regrouper:      newRegrouper(),
 		changes:        pendingChanges{byParity: map[dfs.BlockID]*pendingChange{}},
 		leavers:        leavingBlocks{reasons: map[dfs.BlockID]leaveReason{}},
 		digestVerified: map[dfs.BlockID][]string{},
@@ -91,7 +92,6 @@ const requeueBudget = 256
 func (g *Groups) Tick() (more bool) {
 	more = g.assignNewParityNodes(requeueBudget)
 	g.expireGroupingExclusions()
-	g.expireExtraReplicas()
 	return more
 }
 
@@ -100,15 +100,11 @@ func (g *Groups) Tick() (more bool) {
 // factor. It is safe for concurrent readers.
 //
 //	waiting for a group   2   protected by replication
-//	waiting, extra copy   3   temporarily, to reach a DataNode where a group can form
 //	in a group            1   protected by the parity block
 //	leaving its group     2   replicated before the parity is re-encoded without it
 func (g *Groups) RequiredReplicas(id dfs.BlockID, meta dfs.BlockMeta) uint16 {
 	switch {
 	case meta.Group == 0:
-		if g.ExtraReplicaTarget(id) != nil {
-			return 3
-		}
 		return 2
 	case meta.Kind != dfs.BlockOfFile:
 		return 1
@@ -123,7 +119,7 @@ func (g *Groups) RequiredReplicas(id dfs.BlockID, meta dfs.BlockMeta) uint16 {
 // ForgetBlock discards all state about a deleted block.
 func (g *Groups) ForgetBlock(id dfs.BlockID) {
 	g.clearGroupingExclusion(id)
-	delete(g.extras, id)
+	g.regrouper.forgetBlock(id)
 	delete(g.digestVerified, id)
 	g.setAwaitingGroupFlag(id, false)
 	g.releasePlacementReservation(id)
@@ -139,9 +135,6 @@ type Stats struct {
 	Degraded   int64 // data and parity blocks without a replica, but reconstructible
 	Lost       int64 // data blocks that cannot be reconstructed
 	Leaving    int64 // data blocks asked to leave their parity group
-	// Extra counts the ungrouped blocks that get a temporary third replica, on a DataNode where
-	// they can join a parity group.
-	Extra int64
 	// Waiting counts the blocks that cannot be grouped or placed properly until the cluster has
 	// more suitable DataNodes.
 	Waiting    int64
@@ -166,11 +159,6 @@ func (g *Groups) AdjustParityReplicaCount(n *planner.Node, delta int) {
 func (g *Groups) Stats(numWithoutTarget int64) Stats {
 	st := g.stats
 	st.Leaving, st.Waiting = int64(len(g.leavers.reasons)), numWithoutTarget
-	for _, x := range g.extras {
-		if x.parityNode != nil {
-			st.Extra++
-		}
-	}
 	capable := g.ParityCapableNodeCount()
 	if st.Candidates > 0 && capable < 3 {
 		st.Waiting += st.Candidates

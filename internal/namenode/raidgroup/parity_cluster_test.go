@@ -34,6 +34,8 @@ type parityCluster struct {
 	rejectEdit        func() bool // reports whether to reject the next edit
 	holdTransfers     bool        // makes runFor stop at each DataNode's first transfer command
 	afterCommand      func()      // if set, runs after each command that a DataNode executes
+	skipsInvariants   bool        // makes runFor and deliverPendingMessage omit checkInvariants
+	copiedBytes       int64
 	trace             []string
 }
 
@@ -168,6 +170,12 @@ func (pc *parityCluster) checkInvariants() {
 	}
 }
 
+func (pc *parityCluster) checkInvariantsUnlessSkipped() {
+	if !pc.skipsInvariants {
+		pc.checkInvariants()
+	}
+}
+
 // hasPendingInvalidations reports whether any invalidation is scheduled but not yet executed.
 func (pc *parityCluster) hasPendingInvalidations() bool {
 	for _, list := range pc.inbox {
@@ -252,7 +260,7 @@ func (pc *parityCluster) deliverPendingMessage(i int) {
 	pc.steps = slices.Delete(pc.steps, i, i+1)
 	pc.tracef("%s", s.name)
 	s.run()
-	pc.checkInvariants()
+	pc.checkInvariantsUnlessSkipped()
 }
 
 // heartbeatAndQueueCommands sends a heartbeat and queues the returned commands in the node's inbox.
@@ -293,10 +301,11 @@ func (pc *parityCluster) executeNextCommand(n *fakeNode) {
 	if pc.afterCommand != nil {
 		pc.afterCommand()
 	}
-	pc.checkInvariants()
+	pc.checkInvariantsUnlessSkipped()
 }
 
 func (pc *parityCluster) executeCopyCommand(n *fakeNode, c dfs.Command) {
+	pc.copiedBytes += c.Block.Length
 	for _, t := range c.Targets {
 		to := pc.nodeByUUID(t.Node.UUID)
 		if !pc.hasGoodReplica(n, c.Block.ID) || !to.up || to.disks[t.Storage][c.Block.ID].Block.ID != 0 {
@@ -468,7 +477,7 @@ func (pc *parityCluster) schedulePlannedGroupChanges() {
 				c := &dfs.GroupChange{}
 				pc.removeGroup(old, nil, c)
 				pc.notifyGroupChange(m, c)
-				pc.checkInvariants()
+				pc.checkInvariantsUnlessSkipped()
 			}
 			continue
 		}
@@ -583,7 +592,7 @@ func (pc *parityCluster) runFor(d time.Duration) {
 		}
 		pc.tickUntilIdle()
 		pc.schedulePlannedGroupChanges()
-		pc.checkInvariants()
+		pc.checkInvariantsUnlessSkipped()
 	}
 }
 

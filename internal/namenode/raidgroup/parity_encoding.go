@@ -155,11 +155,16 @@ func remoteReadBytes(sources []dfs.BlockSource, readerUUID string) (bytes int64,
 
 // readableLocations returns the locations of a block's healthy replicas. A replica on the preferred
 // DataNode, if there is one, comes first. Excess replicas are omitted if there is a live one: an
-// encoding compares all listed replicas, and fails if one is deleted meanwhile.
+// encoding compares all listed replicas, and fails if one is deleted meanwhile. For the same
+// reason, replicas on stale DataNodes are omitted if there is another.
 func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []dfs.Target {
 	replicas := g.replicas.AppendReplicas(nil, id)
 	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
 		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
+	}
+	isStale := func(r planner.Replica) bool { return g.cluster.IsStale(r.Volume.Node) }
+	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isStale(r) }) {
+		replicas = slices.DeleteFunc(replicas, isStale)
 	}
 	isLocal := func(v *planner.Volume) bool { return v.Node == preferred }
 	return planner.ReadableLocations(replicas, isLocal)
@@ -314,7 +319,7 @@ func (g *Groups) GroupChanged(c *dfs.GroupChange) {
 		delete(g.digestVerified, b.ID)
 		if l, ok := g.leavers.reasons[b.ID]; ok {
 			g.clearGroupingExclusion(b.ID)
-			if !l.evicted {
+			if l.cause == leavesForClient {
 				g.excludeBlockFromGrouping(b.ID)
 			}
 		}
@@ -325,6 +330,7 @@ func (g *Groups) GroupChanged(c *dfs.GroupChange) {
 // trackCommittedGroup starts tracking a parity group that was just committed to the edit log.
 func (g *Groups) trackCommittedGroup(group *dfs.ParityGroup) {
 	g.stats.Encodings++
+	g.regrouper.trackGroup(group, g.cluster.Now)
 	parity := group.Parity.ID
 	if f := g.encodings[parity]; f != nil {
 		g.endEncodeTask(f)
@@ -335,7 +341,6 @@ func (g *Groups) trackCommittedGroup(group *dfs.ParityGroup) {
 		g.markComparedReplicasVerified(f, group)
 	}
 	for _, p := range group.Members {
-		delete(g.extras, p.Block.ID)
 		g.setAwaitingGroupFlag(p.Block.ID, false)
 	}
 	g.replicas.QueueGroupCheck(parity)

@@ -75,7 +75,7 @@ func TestWrittenBlocksFormParityGroups(t *testing.T) {
 func TestEncodingReadsNothingOverTheNetwork(t *testing.T) {
 	w := newParityCluster(t, 6)
 	for i := range 9 {
-		w.writeBlock(raid5Policy(4), 3, 10+i, nil)
+		w.writeBlock(raid5Policy(4), 3, 100+i, nil)
 		w.runFor(20 * time.Second)
 	}
 	w.runFor(time.Minute)

@@ -110,14 +110,13 @@ func (g *Groups) partialGroupSize(n *planner.Node, k int) int {
 
 // firstPartialGroupOnNode returns n's first parity group with fewer than k data blocks, or nil.
 func (g *Groups) firstPartialGroupOnNode(n *planner.Node, k int) *planner.Stripe {
-	if len(g.nodes.stateOf(n).partialGroups) == 0 {
-		return nil
+	partial := g.nodes.stateOf(n).partialGroups
+	for _, parity := range partial[:min(len(partial), maxPartialGroupProbes)] {
+		if s := g.LoadStripe(parity); s != nil && s.Parity.Data == k && len(s.Blocks) <= k {
+			return s
+		}
 	}
-	s := g.LoadStripe(g.nodes.stateOf(n).partialGroups[0])
-	if s == nil || s.Parity.Data != k || len(s.Blocks) > k {
-		return nil
-	}
-	return s
+	return nil
 }
 
 // DataBlockNodeFilter returns a predicate for the DataNodes that may store another data block of

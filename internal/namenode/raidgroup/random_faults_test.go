@@ -331,11 +331,10 @@ func (c *chaosDriver) clearFaultsAndSettle() {
 		c.sendFullReport(n, n.reg.Storages[0].UUID)
 	}
 	c.runFor(4 * time.Minute)
-	for range 20 {
-		if c.parityStats().Extra == 0 {
+	for range 20 { // a regrouping may have just begun
+		if c.runFor(30 * time.Second); c.parityStats().Leaving == 0 && c.parityStats().Candidates < 2 {
 			break
 		}
-		c.runFor(30 * time.Second)
 	}
 	c.requireSteadyStateReplicaLayout()
 	c.requireNoGroupableBlocksLeft()

@@ -2,7 +2,6 @@ package raidgroup
 
 import (
 	"slices"
-	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
@@ -17,6 +16,8 @@ import (
 //	                       data node B  [b2]         one from each, b1 b2 b3 b4, forms a group;
 //	                       data node C  [b3 b7]      P stores the parity and drops its replicas
 //	                       data node D  [b4]
+//
+// Blocks that find no partners of similar length here move on to the candidatePool.
 //
 // A block that is deleted or moved meanwhile stays in its bucket and is revalidated when it is
 // dequeued, which is cheaper than searching for it. A standby forms no groups, and prunes
@@ -37,12 +38,9 @@ type parityNodeState struct {
 	// firstPartialGroupSize is the approximate number of data blocks in the first parity group of
 	// partialGroups.
 	firstPartialGroupSize int
-	encodings             int // number of parity blocks being encoded on the node
-	// dataCandidates counts the ungrouped blocks that will keep their only replica on this DataNode
-	// once they join a parity group.
-	dataCandidates int
-	retry          backoff // backoff after failed encodings
-	listed         bool
+	encodings             int     // number of parity blocks being encoded on the node
+	retry                 backoff // backoff after failed encodings
+	listed                bool
 }
 
 // nodeStates holds the parity group state of each DataNode.
@@ -62,15 +60,11 @@ func (s nodeStates) stateOf(n *planner.Node) *parityNodeState {
 // of k data blocks.
 type ungroupedBlockQueue struct {
 	k       int
-	nodes   nodeStates
 	buckets []*ungroupedBlockBucket
 	// total counts the queued blocks, plus the blocks still being written that will join the queue.
 	// Block placement uses it to prefer a DataNode whose next parity group is nearly full.
 	total    int
 	reserved int // blocks still being written that will join this queue
-	// lastArrival is when the last block was queued. After Config.Idle, a smaller parity group
-	// forms.
-	lastArrival time.Time
 }
 
 // ungroupedBlockBucket holds the queued blocks that will keep their replica on the same DataNode. A
@@ -85,7 +79,7 @@ func (g *Groups) getOrCreateUngroupedBlockQueue(n *planner.Node, dataPerGroup in
 	if q := g.nodes.stateOf(n).findUngroupedBlockQueue(dataPerGroup); q != nil {
 		return q
 	}
-	q := &ungroupedBlockQueue{k: dataPerGroup, nodes: g.nodes, lastArrival: g.cluster.Now}
+	q := &ungroupedBlockQueue{k: dataPerGroup}
 	g.nodes.stateOf(n).queues = append(g.nodes.stateOf(n).queues, q)
 	if !g.nodes.stateOf(n).listed {
 		g.nodes.stateOf(n).listed = true
@@ -133,13 +127,11 @@ func (q *ungroupedBlockQueue) countBlocksOnDataNode(dataNode *planner.Node) int 
 // bucket directly, because they also update the block counters.
 func (q *ungroupedBlockQueue) push(b *ungroupedBlockBucket, id dfs.BlockID) {
 	b.ids.Push(id)
-	q.nodes.stateOf(b.dataNode).dataCandidates++
 	q.total++
 }
 
 func (q *ungroupedBlockQueue) pop(b *ungroupedBlockBucket) dfs.BlockID {
 	q.total--
-	q.nodes.stateOf(b.dataNode).dataCandidates--
 	return b.ids.Pop()
 }
 
@@ -180,7 +172,7 @@ func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta dfs.BlockMeta) {
 			q.push(b, old)
 		}
 	}
-	q.lastArrival = g.cluster.Now
+	g.pool.lastArrival = g.cluster.Now
 }
 
 // bucketPruneThreshold keeps the lists of blocks waiting for a parity group from growing forever on
@@ -203,15 +195,13 @@ func (g *Groups) appendParityCapableHolders(dst []*planner.Node, id dfs.BlockID)
 }
 
 // Costs for choosing which of an ungrouped block's two DataNodes stores the parity and which keeps
-// the data; the lowest sum wins. It costs the most to keep the data on a node that already has a
-// block of the group being filled. Next comes each block already queued for the same two nodes,
+// the data; the lowest sum wins. Each block already queued for the same two nodes costs the most,
 // since it delays this block by one group. Starting a new group costs more than filling one. Each
 // parity block that the node already stores costs a little, which spreads parity evenly.
 const (
 	weightSameDataNode = 2.0
 	weightParity       = 0.25
 	weightNewGroup     = 1.0
-	weightOnGroup      = 100.0
 )
 
 // chooseParityAndDataNode decides which of a block's DataNodes will encode the parity and which
@@ -225,15 +215,7 @@ func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, dataPerGroup int, nodes
 		}
 	}
 	best := 0.0
-	extra := g.ExtraReplicaTarget(id)
-	var s *planner.Stripe
-	if extra != nil {
-		s = g.firstPartialGroupOnNode(extra, dataPerGroup)
-	}
 	for _, n := range nodes {
-		if extra != nil && n != extra && slices.Contains(nodes, extra) {
-			continue
-		}
 		q := g.nodes.stateOf(n).findUngroupedBlockQueue(dataPerGroup)
 		for _, d := range nodes {
 			if d == n {
@@ -245,9 +227,6 @@ func (g *Groups) chooseParityAndDataNode(id dfs.BlockID, dataPerGroup int, nodes
 			}
 			if q == nil || q.total%dataPerGroup == 0 {
 				score += weightNewGroup
-			}
-			if n == extra && s != nil && s.BlockAssignedTo(d) != nil {
-				score += weightOnGroup
 			}
 			if parityNode == nil || score < best {
 				parityNode = n
@@ -269,7 +248,7 @@ type selectedBlock struct {
 // could keep its replica. It returns no DataNodes if parityNode can no longer compute its parity.
 func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parityNode *planner.Node, dataPerGroup int) (dfs.Block, []*planner.Node) {
 	f, ok := g.log.Block(id)
-	if !ok || f.State != dfs.BlockCompleted || f.Kind != dfs.BlockOfFile || f.Group != 0 || dfs.ParityGroupSize(f.Policy) != dataPerGroup || g.mustLeaveGroup(id) {
+	if !ok || !g.isGroupable(id, f, dataPerGroup) {
 		return dfs.Block{}, nil
 	}
 	nodes := g.appendParityCapableHolders(dst, id)
@@ -280,16 +259,21 @@ func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parit
 	return dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}, slices.Delete(nodes, i, i+1)
 }
 
+// isGroupable reports whether a block may join a parity group of the given size.
+func (g *Groups) isGroupable(id dfs.BlockID, f dfs.BlockMeta, dataPerGroup int) bool {
+	return f.State == dfs.BlockCompleted && f.Kind == dfs.BlockOfFile && f.Group == 0 &&
+		dfs.ParityGroupSize(f.Policy) == dataPerGroup && !g.mustLeaveGroup(id)
+}
+
 // maxBucketProbes limits how many queued blocks per DataNode are examined for one parity group.
 const maxBucketProbes = 16
 
 // blockSelectionCriteria describes the ungrouped blocks that a parity group needs.
 type blockSelectionCriteria struct {
-	usedNodes   []*planner.Node // DataNodes that the group already uses, including its parity node
-	minCount    int             // fewest blocks for which a parity group is worth forming
-	wantCount   int
-	groupSize   int  // the group's final number of blocks, including the parity
-	ignoreRacks bool // let any number of the parity group's blocks share a rack
+	usedNodes []*planner.Node // DataNodes that the group already uses, including its parity node
+	minCount  int             // fewest blocks for which a parity group is worth forming
+	wantCount int
+	groupSize int // the group's final number of blocks, including the parity
 	// targetLength is the preferred block length, since a parity block is as long as its longest
 	// data block. If targetLength is negative, the longest queued block sets it.
 	targetLength int64
@@ -324,7 +308,7 @@ func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *ungroupedBlo
 				same++
 			}
 		}
-		return w.ignoreRacks || same < g.maxBlocksPerRack(w.groupSize)
+		return same < g.maxBlocksPerRack(w.groupSize)
 	}
 	var got []selectedBlock
 	for _, b := range list {
@@ -396,48 +380,6 @@ func (g *Groups) maxBlocksPerRack(n int) int {
 	return 1
 }
 
-// swapParityAndDataNodeRoles gives the blocks that found no parity group on DataNode n another
-// chance. Each such block has replicas on n and on one other DataNode. If a group could form on the
-// other one, the block moves to its queue: that node will encode the parity, and n will keep the
-// data. No data is copied.
-func (g *Groups) swapParityAndDataNodeRoles(n *planner.Node, q *ungroupedBlockQueue) {
-	for _, b := range slices.Clone(q.buckets) {
-		h := g.nodes.stateOf(b.dataNode)
-		g.recheckQueuedBlocks(n, q, b)
-		if !b.dataNode.InService() || b.ids.Len() == 0 {
-			continue
-		}
-		to := h.findUngroupedBlockQueue(q.k)
-		others := to != nil && slices.ContainsFunc(to.buckets, func(o *ungroupedBlockBucket) bool { return o.dataNode != n && o.ids.Len() > 0 })
-		if s := g.firstPartialGroupOnNode(b.dataNode, q.k); !others && h.dataCandidates == b.ids.Len() && (s == nil || s.BlockAssignedTo(n) != nil) {
-			continue
-		}
-		to = g.getOrCreateUngroupedBlockQueue(b.dataNode, q.k)
-		for range min(b.ids.Len(), maxBucketProbes) {
-			to.push(to.getOrCreateBucket(n), q.pop(b))
-		}
-		to.lastArrival = g.cluster.Now
-	}
-}
-
-// recheckQueuedBlocks examines the blocks that have waited longest for a parity group, and requeues
-// or drops those whose replicas have changed.
-func (g *Groups) recheckQueuedBlocks(n *planner.Node, q *ungroupedBlockQueue, b *ungroupedBlockBucket) {
-	var buf [8]*planner.Node
-	for range min(b.ids.Len(), maxBucketProbes) {
-		id := q.pop(b)
-		_, nodes := g.lookUpGroupableBlock(buf[:0], id, n, q.k)
-		switch {
-		case len(nodes) == 0:
-			g.requeueBlockForGrouping(id)
-		case slices.Contains(nodes, b.dataNode):
-			q.push(b, id)
-		default:
-			q.push(q.getOrCreateBucket(nodes[0]), id)
-		}
-	}
-}
-
 // StopGroupingOnNode stops forming parity groups on a DataNode and reassigns its queued blocks.
 func (g *Groups) StopGroupingOnNode(n *planner.Node) {
 	for _, q := range g.nodes.stateOf(n).queues {
@@ -455,7 +397,6 @@ func (g *Groups) StopGroupingOnNode(n *planner.Node) {
 func (g *Groups) setAsideBlocksForReassignment(q *ungroupedBlockQueue, b *ungroupedBlockBucket) {
 	g.needParityNode = append(g.needParityNode, &ungroupedBlockBucket{ids: b.ids})
 	q.total -= b.ids.Len()
-	q.nodes.stateOf(b.dataNode).dataCandidates -= b.ids.Len()
 	b.ids = fifo.Queue[dfs.BlockID]{}
 }
 

@@ -105,6 +105,7 @@ var (
 	descBatchBytes        = newMetricDesc("journal_bytes_total", "Bytes written to the edit log, counted for one name directory.")
 	descSync              = newMetricDesc("journal_sync_seconds", "Time to write and sync a batch of edits to all name directories.")
 	descCommit            = newMetricDesc("commit_seconds", "Time from submitting an edit until it is durable and applied.")
+	descReplayed          = newMetricDesc("replayed_transactions", "Transactions that the NameNode has replayed from its edit log at startup.")
 	descCheckpoints       = newMetricDesc("checkpoints_total", "Checkpoints written.")
 	descCheckpointFailing = newMetricDesc("checkpoint_failing", "1 if the last checkpoint attempt failed.")
 	descCheckpoint        = newMetricDesc("checkpoint_seconds", "Duration of the last checkpoint.")
@@ -131,7 +132,7 @@ var (
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
+	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
 		ch <- d
 	}
 	describeParityMetrics(ch)
@@ -212,6 +213,7 @@ func (c *stateCollector) collectJournalMetrics(ch chan<- prometheus.Metric, gaug
 	ch <- prometheus.MustNewConstMetric(descTxns, prometheus.CounterValue, float64(s.Txns))
 	ch <- prometheus.MustNewConstMetric(descBatches, prometheus.CounterValue, float64(s.Batches))
 	ch <- prometheus.MustNewConstMetric(descBatchBytes, prometheus.CounterValue, float64(s.BatchBytes))
+	ch <- prometheus.MustNewConstMetric(descReplayed, prometheus.GaugeValue, float64(s.Replayed))
 	ch <- prometheus.MustNewConstMetric(descCheckpoints, prometheus.CounterValue, float64(s.Checkpoints))
 	stuck := 0.0
 	if s.CheckpointErr != "" {

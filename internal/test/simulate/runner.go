@@ -471,7 +471,6 @@ func (r *runner) replaceLost(ctx context.Context) error {
 
 // waitForRepairs waits up to MaxRepairTime until the cluster has no pending repairs.
 func (r *runner) waitForRepairs(ctx context.Context) error {
-	// By default, a third replica that was to help form a parity group is kept for ten minutes.
 	began, limit := time.Now(), r.cluster.cfg.chooseTimer(MaxRepairTime, 3*MaxRepairTime)
 	for {
 		pending := append(r.settleLeaseRecoveries(ctx), r.inspector.DescribePendingRepairs(ctx)...)
