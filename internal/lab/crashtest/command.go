@@ -20,6 +20,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/lab/process"
+	"redoubt/internal/lab/redundancy/result"
 )
 
 const usage = `Usage: fs crashtest [flags]
@@ -28,12 +29,18 @@ Starts a cluster of real processes, runs a workload while it injects random
 faults, and checks every acknowledged operation. It needs no privileges and no
 running cluster. It does not run on Windows.
 
-Schemes:
-  replication  three replicas; the same as replicas-3
-  raid5        RAID-5 across nodes; the same as raid5-cluster
-  raid5-node   one replica, on a RAID-5 array inside a DataNode
-  ec           erasure coding with RS(3,2); the same as rs-3-2
-  The other schemes of fs redundancy are none, replicas-2, raid5-both and rs-6-3.
+The first round always kills the active NameNode, unless --faults omits kill. It
+then loads its fsimage and replays its edit log.
+
+Schemes, as in fs redundancy:
+  none              one replica
+  raid5-node        one replica, on a RAID-5 array inside a DataNode
+  raid5-replicas-2  two replicas, each on such an array
+  replicas-2, replicas-3
+  raid5-cluster     RAID-5 across nodes
+  raid5-both        RAID-5 across nodes, on arrays
+  rs-3-2, rs-6-3, rs-10-4
+                    erasure coding
 
 Faults:
   kill         kill -9 and restart a NameNode or DataNode
@@ -137,7 +144,7 @@ func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
 	flags.DurationVar(&o.duration, "duration", time.Minute,
 		"begin no new round of faults after this `TIME`")
 	flags.Uint64Var(&o.seed, "seed", 0, "`NUMBER` that selects faults and operations (default: random)")
-	schemeName := flags.String("scheme", "replication", "redundancy `SCHEME`")
+	schemeName := flags.String("scheme", string(result.Three), "redundancy `SCHEME`")
 	flags.IntVar(&o.nameNodes, "namenodes", 1, "`NUMBER` of NameNodes: 1, 3 or 5")
 	flags.IntVar(&o.dataNodes, "datanodes", 0,
 		"`NUMBER` of DataNodes (default: enough for the scheme and its repair)")

@@ -56,16 +56,16 @@ func skipIfShort(t *testing.T) {
 func TestBadFlagsAreRejected(t *testing.T) {
 	full := filepath.Dir(t.TempDir())
 	for args, want := range map[string]string{
-		"x":                            `unexpected argument "x"`,
-		"--sheme ec":                   "did you mean --scheme?",
-		"--scheme raid6-node":          `unknown scheme "raid6-node": want replication, raid5`,
-		"--faults kill,flood":          `unknown fault "flood": want kill, pause`,
-		"--duration 0s":                "want a positive time",
-		"--namenodes 2":                "want 1, 3 or 5",
-		"--scheme raid5 --datanodes 4": "want 5 to 32 for RAID-5 across nodes",
-		"--failures 6":                 "want 1 to 5",
-		"--keep " + full:               "is not empty",
-		"--out " + full:                "--out: open",
+		"x":                                    `unexpected argument "x"`,
+		"--sheme ec":                           "did you mean --scheme?",
+		"--scheme raid6-node":                  `unknown scheme "raid6-node": want one of none, raid5-node`,
+		"--faults kill,flood":                  `unknown fault "flood": want kill, pause`,
+		"--duration 0s":                        "want a positive time",
+		"--namenodes 2":                        "want 1, 3 or 5",
+		"--scheme raid5-cluster --datanodes 4": "want 5 to 32 for RAID-5 across nodes",
+		"--failures 6":                         "want 1 to 5",
+		"--keep " + full:                       "is not empty",
+		"--out " + full:                        "--out: open",
 	} {
 		got := runCommand(t.Context(), t, strings.Fields(args)...)
 		assert.Equal(t, cli.ExitUsage, got.code, args)
@@ -93,7 +93,7 @@ func TestRAID5InsideANodeLosesDataWithTheNode(t *testing.T) {
 
 func TestRAID5AcrossNodesSurvivesTheLossOfANode(t *testing.T) {
 	skipIfShort(t)
-	got := runCommand(t.Context(), t, "--scheme", "raid5", "--namenodes", "3",
+	got := runCommand(t.Context(), t, "--scheme", "raid5-cluster", "--namenodes", "3",
 		"--faults", "node-loss", "--duration", "1ms", "--seed", "7")
 	assert.Regexp(t, `Files lost +0\nFiles wrong +0\n`, got.output)
 	assert.Contains(t, got.output, "1 (1 node-loss)")

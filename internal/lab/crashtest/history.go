@@ -42,6 +42,8 @@ type opError struct {
 
 // round is a set of overlapping faults and the recovery from them.
 type round struct {
+	restarted                []*server // the NameNodes that were killed
+	replayed                 int64     // transactions that they have replayed from their edit logs
 	faults                   []*faultRecord
 	begun, faultsEnded       time.Duration
 	recovered                time.Duration // when full redundancy was restored

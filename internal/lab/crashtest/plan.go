@@ -46,6 +46,7 @@ const (
 type faultPlanner struct {
 	*options
 	rng         *rand.Rand
+	rounds      int         // rounds planned so far
 	unusedKinds []faultKind // each round takes its first fault from here, so that every kind occurs early
 }
 
@@ -77,6 +78,11 @@ func (p *faultPlanner) planRound() []fault {
 	transient := slices.DeleteFunc(slices.Clone(p.kinds), faultKind.destroysData)
 	if len(transient) == 0 {
 		return faults
+	}
+	if p.rounds++; p.rounds == 1 && slices.Contains(transient, kill) {
+		f := p.planFault(kill, 0) // no run passes without replaying the edit log
+		f.nameNode = true
+		return append(faults, f)
 	}
 	first := 0
 	if p.rng.IntN(4) == 0 {

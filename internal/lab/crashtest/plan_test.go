@@ -1,7 +1,9 @@
 package crashtest
 
 import (
+	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,7 +29,7 @@ func planRounds(o *options, n int) (rounds [][]fault) {
 }
 
 func TestPrintedCommandRepeatsTheFaults(t *testing.T) {
-	o := parseOptions(t, "--scheme ec --namenodes 5 --failures 3 --faults pause,disk-loss")
+	o := parseOptions(t, "--scheme rs-3-2 --namenodes 5 --failures 3 --faults pause,disk-loss")
 	again := parseOptions(t, strings.TrimPrefix(o.commandToReproduce(), "fs crashtest"))
 	assert.Equal(t, planRounds(o, 20), planRounds(again, 20))
 	again.seed++
@@ -58,22 +60,31 @@ func TestDefaultFaultsStayWithinTolerance(t *testing.T) {
 
 func TestFirstRoundsUseEveryKind(t *testing.T) {
 	var kinds []faultKind
-	for _, faults := range planRounds(parseOptions(t, "--scheme raid5"), len(faultKinds)) {
+	for _, faults := range planRounds(parseOptions(t, "--scheme raid5-cluster"), len(faultKinds)) {
 		kinds = append(kinds, faults[0].kind)
 	}
 	assert.ElementsMatch(t, faultKinds, kinds)
 }
 
+func TestFirstRoundKillsTheActiveNameNode(t *testing.T) {
+	for seed := range 50 {
+		first := planRounds(parseOptions(t, fmt.Sprint("--namenodes 3 --seed ", seed)), 1)[0]
+		assert.True(t, slices.ContainsFunc(first, func(f fault) bool {
+			return f.nameNode && f.kind == kill && f.victim == 0
+		}), seed)
+	}
+}
+
 func TestExceedsTolerance(t *testing.T) {
 	for args, want := range map[string]bool{
-		"--scheme raid5 --faults node-loss":                   false,
-		"--scheme raid5 --failures 2":                         true,
-		"--scheme raid5 --failures 6 --faults kill":           false,
+		"--scheme raid5-cluster --faults node-loss":           false,
+		"--scheme raid5-cluster --failures 2":                 true,
+		"--scheme raid5-cluster --failures 6 --faults kill":   false,
 		"--scheme raid5-node --faults node-loss":              true,
 		"--scheme raid5-node --failures 3 --faults disk-loss": false,
 		"--scheme none --faults corruption":                   true,
-		"--scheme ec --failures 2":                            false,
-		"--scheme ec --failures 3":                            true,
+		"--scheme rs-3-2 --failures 2":                        false,
+		"--scheme rs-3-2 --failures 3":                        true,
 	} {
 		assert.Equal(t, want, parseOptions(t, args).exceedsTolerance(), args)
 	}

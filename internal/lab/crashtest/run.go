@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/workload"
 )
 
@@ -179,6 +180,9 @@ func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round)
 		end := func() error {
 			r.allowUnsyncedDataLoss(f)
 			record.end = r.history.now()
+			if f.nameNode && f.kind == kill {
+				round.restarted = append(round.restarted, victim)
+			}
 			return injected.end(ctx)
 		}
 		steps = append(steps, step{f.begin, begin}, step{f.end, end})
@@ -218,6 +222,9 @@ func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 	if err := r.cluster.waitUntil(ctx, r.cluster.checkDataNodesReported); err != nil {
 		return err
 	}
+	if err := r.countReplayedTransactions(ctx, round); err != nil {
+		return err
+	}
 	// Wait for full redundancy in the background, because it is never reached if data has been
 	// lost.
 	repairCtx, cancel := context.WithCancel(ctx)
@@ -241,6 +248,25 @@ func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 	}
 	// Wait again: files that were closed for verification may still be under-replicated.
 	return r.cluster.waitUntil(ctx, r.cluster.checkRedundancy)
+}
+
+// countReplayedTransactions asks the NameNodes that a round has killed how much they have replayed.
+func (r *runner) countReplayedTransactions(ctx context.Context, round *round) error {
+	for _, s := range round.restarted {
+		err := r.cluster.waitUntil(ctx, func(ctx context.Context) error {
+			metrics, err := process.FetchMetrics(ctx, "http://"+s.httpAddr)
+			replayed, ok := metrics["replayed_transactions"]
+			if err == nil && !ok {
+				err = fmt.Errorf("%s is still starting", s.Name)
+			}
+			round.replayed += replayed
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // verifyFiles pauses the clients and checks all their files. Unless data loss is expected, it first

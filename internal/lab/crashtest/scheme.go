@@ -2,8 +2,6 @@ package crashtest
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 
 	"redoubt/client"
@@ -25,24 +23,9 @@ type scheme struct {
 	result.Layout
 }
 
-// schemeAliases are short names for the most common schemes.
-var schemeAliases = map[string]result.Scheme{
-	"replication":    result.Three,
-	"raid5":          result.RAIDCluster,
-	"ec":             result.RS32,
-	"erasure-coding": result.RS32,
-}
-
 func parseScheme(name string) (scheme, error) {
-	s, ok := schemeAliases[name]
-	if !ok {
-		s = result.Scheme(name)
-	}
-	if !slices.Contains(result.Schemes(), s) {
-		return scheme{}, fmt.Errorf("unknown scheme %q: want replication, raid5, ec, %s",
-			name, joinNames(result.Schemes(), ", "))
-	}
-	return scheme{s, s.Layout(dfs.DefaultParityData)}, nil
+	s, err := result.ParseScheme(name)
+	return scheme{s, s.Layout(dfs.DefaultParityData)}, err
 }
 
 func joinNames[S ~string](names []S, separator string) string {

@@ -27,10 +27,20 @@ func (h *history) summarize() []summaryRow {
 			cli.FormatShortSize(h.counts.BytesWritten), cli.FormatShortSize(h.counts.BytesRead))},
 		{"Operations failed", strconv.Itoa(h.countOps().failed)},
 		{"Faults injected", h.summarizeFaults()},
+		{"Edit log replayed", h.summarizeReplays()},
 		{"Files lost", strconv.Itoa(h.countFilesWithViolation(workload.Lost))},
 		{"Files wrong", strconv.Itoa(h.countFilesWithViolation(workload.Wrong))},
 		{"Time to recover", h.summarizeRecovery()},
 	}
+}
+
+func (h *history) summarizeReplays() string {
+	var restarts, transactions int
+	for _, r := range h.rounds {
+		restarts += len(r.restarted)
+		transactions += int(r.replayed)
+	}
+	return formatCount(transactions, "transaction") + " in " + formatCount(restarts, "NameNode restart")
 }
 
 func (h *history) summarizeFaults() string {
