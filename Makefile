@@ -110,7 +110,7 @@ compare: build       ## measure against Hadoop, SeaweedFS and MinIO; ARGS=--reco
 	go run ./internal/test/compare $(ARGS)
 
 redundancy:          ## record a new run of fs redundancy for the README and the docs; needs an idle machine
-	go run ./cmd/fs redundancy --repeat 3 --no-model --out bin/redundancy
+	go run ./cmd/fs redundancy --repeat 3 --out bin/redundancy
 	cp bin/redundancy/results.json internal/lab/redundancy/report/testdata
 	go run ./cmd/fs redundancy tasks --out bin/redundancy
 	TASKS_IN=$(CURDIR)/bin/redundancy/tasks.json REPORT_DOCS=$(CURDIR)/docs \

@@ -32,6 +32,7 @@ type benchCluster struct {
 	cfg        *Config
 	scheme     result.Scheme
 	layout     result.Layout
+	tuning     clusterTuning
 	round      int // which repetition of the benchmark this is, from 0
 	dir        string
 	cluster    *minicluster.Cluster
@@ -49,6 +50,12 @@ type benchCluster struct {
 	missing, lost int64
 
 	peakCPU float64 // highest CPU utilization so far
+}
+
+// clusterTuning holds the settings that must match the scale of a cluster's files.
+type clusterTuning struct {
+	arrayUnit int64 // stripe unit in bytes; 0 selects the default
+	useWAL    bool  // whether plain volumes have their write-ahead log
 }
 
 // machine is an emulated node with its disks.
@@ -91,8 +98,8 @@ const dataDir = "/data"
 
 // newBenchCluster starts a cluster that uses the given redundancy scheme, with its disks below
 // cfg.Dir.
-func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, round int, reportStep func(string, ...any)) (*benchCluster, error) {
-	l := &benchCluster{cfg: cfg, scheme: scheme, layout: scheme.Layout(cfg.Setup.Parity), round: round, dir: path.Join(cfg.Dir, string(scheme)), reportStep: reportStep}
+func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, round int, tuning clusterTuning, reportStep func(string, ...any)) (*benchCluster, error) {
+	l := &benchCluster{cfg: cfg, tuning: tuning, scheme: scheme, layout: scheme.Layout(cfg.Setup.Parity), round: round, dir: path.Join(cfg.Dir, string(scheme)), reportStep: reportStep}
 	for i := range cfg.Setup.Datanodes {
 		m, err := l.newMachine(i)
 		if err != nil {
@@ -180,19 +187,15 @@ func (m *machine) configureDataNode(l *benchCluster, s *server.Config) {
 	c.FailedVolumesTolerated = -1
 	c.Volumes, c.Arrays = nil, nil
 	if usesRAIDArrays(l.scheme) {
-		var a datanode.ArrayConfig
-		if l.cfg.Setup.BlockBytes < 256<<10 {
-			a.Unit = 32 << 10 // half the default, so that a small block still fills whole stripes
-		}
+		a := datanode.ArrayConfig{Unit: l.tuning.arrayUnit}
 		for _, b := range m.disks {
 			a.Members = append(a.Members, array.Member{Dir: b.dir})
 		}
 		c.Arrays = []datanode.ArrayConfig{a}
 		return
 	}
-	// The scaled-down blocks stand for full-size ones, which bypass the write-ahead log.
 	for _, b := range m.disks {
-		c.Volumes = append(c.Volumes, blockstore.VolumeConfig{Dir: b.dir, NoWAL: true})
+		c.Volumes = append(c.Volumes, blockstore.VolumeConfig{Dir: b.dir, NoWAL: !l.tuning.useWAL})
 	}
 }
 

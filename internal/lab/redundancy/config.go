@@ -78,7 +78,7 @@ func (c *Config) schemes() []result.Scheme {
 		return c.Schemes
 	}
 	return slices.DeleteFunc(result.Schemes(), func(s result.Scheme) bool {
-		return s == result.RAIDBoth && !c.Setup.Full
+		return s == result.RAIDBoth && !c.Setup.Full || s == result.RS104 && c.Setup.Datanodes < s.Layout(0).NodesPerStripe()
 	})
 }
 
@@ -124,7 +124,8 @@ func (c *Config) Validate() error {
 	schemes := c.schemes()
 	for i, x := range schemes {
 		need(!slices.Contains(schemes[:i], x), "scheme %s is listed twice", x)
-		need(slices.Contains(result.Schemes(), x), "unknown scheme %q: want %v", x, result.Schemes())
+		_, err := result.ParseScheme(string(x))
+		need(err == nil, "%v", err)
 		l := x.Layout(cmp.Or(s.Parity, dfs.DefaultParityData))
 		need(s.Datanodes >= l.NodesPerStripe(), "%s needs %d DataNodes, there are %d", x, l.NodesPerStripe(), s.Datanodes)
 		need(!l.Striped || s.BlockBytes%result.CellBytes == 0, "%s needs blocks of whole cells of %d bytes, not of %d bytes", x, result.CellBytes, s.BlockBytes)

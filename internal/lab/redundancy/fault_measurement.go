@@ -47,11 +47,11 @@ func (bc *benchCluster) injectAndMeasureFault(ctx context.Context, f result.Faul
 	return r, err
 }
 
-// measureDegradedRead reads all data immediately after a fault. Without --full, only the amount of
-// lost data is needed, so it reads without rate limits and records no throughput.
+// measureDegradedRead reads all data immediately after a fault. Without --full, most faults need
+// only the amount of lost data, so it reads without rate limits and records no throughput.
 func (bc *benchCluster) measureDegradedRead(ctx context.Context, r *result.FaultResult) (err error) {
 	bc.reportStep("reading with %s", r.Title)
-	if !bc.cfg.Setup.Full {
+	if !bc.cfg.Setup.Full && (r.Fault != bc.scheme.DegradingFault() || bc.scheme == result.None) {
 		bc.scaleAllRates(0)
 		defer bc.scaleAllRates(1)
 		_, r.Survived, err = bc.readFiles(ctx, bc.allFileNumbers(), readOptions{})

@@ -54,18 +54,41 @@ func runScheme(ctx context.Context, cfg *Config, scheme result.Scheme, round int
 	r = result.SchemeResult{Scheme: scheme, Title: scheme.Title(), Guaranteed: cfg.Setup.GuaranteedFaultTolerance(scheme)}
 	p.advanceToScheme(scheme, round)
 	p.reportStep("starting %d nodes", cfg.Setup.Datanodes)
-	l, err := newBenchCluster(ctx, cfg, scheme, round, p.reportStep)
+	// The scaled-down blocks stand for full-size ones, which bypass the write-ahead log.
+	var tuning clusterTuning
+	if cfg.Setup.BlockBytes < 256<<10 {
+		tuning.arrayUnit = 32 << 10 // half the default, so that a small block still fills whole stripes
+	}
+	err := runOnNewCluster(ctx, cfg, scheme, round, tuning, p, func(bc *benchCluster) error {
+		defer func() { r.CPU = bc.peakCPU }()
+		return bc.runAllMeasurements(ctx, &r, p)
+	})
 	if err == nil {
-		err = l.runAllMeasurements(ctx, &r, p)
-		r.CPU = l.peakCPU
-		err = errors.Join(err, l.close())
-		err = errors.Join(err, removeAll(cfg.FS, l.dir))
+		r.MixedOverhead, err = measureMixedOverhead(ctx, *cfg, scheme, round, p)
+	}
+	if err == nil {
+		r.Synced, err = measureSyncedWrites(ctx, *cfg, scheme, round, p)
+	}
+	if err == nil {
+		p.finishStep()
 	}
 	if err != nil {
 		r.Err = err.Error()
 	}
 	r.Seconds = time.Since(begun).Seconds()
 	return r
+}
+
+// runOnNewCluster calls measure with a new cluster, and then removes that.
+func runOnNewCluster(
+	ctx context.Context, cfg *Config, scheme result.Scheme, round int, tuning clusterTuning,
+	p *progressEstimator, measure func(*benchCluster) error,
+) error {
+	bc, err := newBenchCluster(ctx, cfg, scheme, round, tuning, p.reportStep)
+	if err != nil {
+		return err
+	}
+	return errors.Join(measure(bc), bc.close(), removeAll(cfg.FS, bc.dir))
 }
 
 // runAllMeasurements fills in r, first for the healthy cluster and then for each fault.

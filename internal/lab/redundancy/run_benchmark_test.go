@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -59,19 +60,20 @@ func smallBenchmarkConfig(t *testing.T) redundancy.Config {
 
 // toleratedFaults lists the faults that each scheme must survive without data loss.
 var toleratedFaults = map[result.Scheme][]result.Fault{
-	result.None:        {result.SlowNode},
-	result.Two:         {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.Rack},
-	result.Three:       {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.TwoNodes, result.Rack},
-	result.RAIDNode:    {result.SlowNode, result.Corruption, result.Disk},
-	result.RAIDCluster: {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.Rack},
-	result.RAIDBoth:    {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.Rack},
-	result.RS32:        {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.TwoNodes, result.Rack},
-	result.RS63:        {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.TwoNodes, result.Rack},
+	result.None:         {result.SlowNode},
+	result.Two:          {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.Rack},
+	result.Three:        {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.TwoNodes, result.Rack},
+	result.RAIDNode:     {result.SlowNode, result.Corruption, result.Disk},
+	result.RAIDCluster:  {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.Rack},
+	result.RAIDReplicas: {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.Rack},
+	result.RAIDBoth:     {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.Rack},
+	result.RS32:         {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.TwoNodes, result.Rack},
+	result.RS63:         {result.SlowNode, result.Corruption, result.Disk, result.TwoDisks, result.Node, result.TwoNodes, result.Rack},
 }
 
 // wantOverhead is each scheme's expected ratio of stored bytes to user bytes.
 var wantOverhead = map[result.Scheme]float64{result.None: 1, result.Two: 2, result.Three: 3, result.RAIDNode: 1.25, result.RAIDCluster: 1.25, result.RAIDBoth: 1.5625,
-	result.RS32: 5. / 3, result.RS63: 1.5}
+	result.RAIDReplicas: 2.5, result.RS32: 5. / 3, result.RS63: 1.5}
 
 // wantReplicas is the expected number of replicas or internal blocks of a small file and of a log.
 // Each append to a striped file adds a block group.
@@ -92,9 +94,11 @@ func TestSchemesSurviveToleratedFaults(t *testing.T) {
 	runs := map[result.Scheme]*result.Run{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	schemes := result.Schemes()
+	schemes := slices.Sorted(maps.Keys(wantOverhead))
 	if !long.Enabled() { // to save time, skip schemes that resemble another one
-		schemes = slices.DeleteFunc(schemes, func(s result.Scheme) bool { return s == result.Two || s == result.RAIDNode || s == result.RS32 })
+		schemes = slices.DeleteFunc(schemes, func(s result.Scheme) bool {
+			return s == result.Two || s == result.RAIDNode || s == result.RAIDReplicas || s == result.RS32
+		})
 	}
 	for _, s := range schemes {
 		c := smallBenchmarkConfig(t)
@@ -125,6 +129,8 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 	require.Empty(t, got.Err)
 	require.Empty(t, r.FaultToleranceViolations())
 	require.InDelta(t, wantOverhead[s], got.Space.Ratio, 0.2)
+	require.GreaterOrEqual(t, got.MixedOverhead, 0.99*wantOverhead[s])
+	require.Equal(t, s.Layout(r.Setup.Parity).Striped, got.Synced.Seconds == 0, "only striped files lack hsync")
 	if want, ok := wantReplicas[s]; ok {
 		require.Equal(t, want, [2]float64{got.Small.Replicas, got.Logs.Replicas})
 		require.Equal(t, [2]float64{want[0], want[0]}, [2]float64{got.Small.Ratio, got.Logs.Ratio})
@@ -134,7 +140,7 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 	}
 	require.Positive(t, got.Write.Rate)
 	require.Positive(t, got.Read.Rate)
-	require.Equal(t, got.Array != nil, s == result.RAIDNode || s == result.RAIDBoth)
+	require.Equal(t, got.Array != nil, s == result.RAIDNode || s == result.RAIDBoth || s == result.RAIDReplicas)
 	for _, f := range faultsToInject() {
 		x := got.ResultForFault(f)
 		require.NotNil(t, x, f)

@@ -2,12 +2,14 @@ package comparison
 
 import (
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/spf13/pflag"
 
+	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/lab/redundancy/fleet"
+	"redoubt/internal/lab/redundancy/result"
 )
 
 const estimateUsage = `Usage: fs redundancy estimate [flags]
@@ -16,88 +18,70 @@ Estimates the storage overhead, rebuild time and annual data loss of each
 redundancy scheme on a cluster that you describe. It starts no cluster.
 
 An AFR is an annual failure rate. Count only permanent failures, in which the
-data on the disks is lost, and not reboots or power outages.
+data on the disks is lost, and not reboots. The defaults describe the cluster of
+fs redundancy, with full-size hardware.
 
 Example:
-  fs redundancy estimate --nodes 12 --racks 3 --disk-size 20TB --node-afr 0.5%%
+  fs redundancy estimate --datanodes 30 --disks 12 --disk-size 20TB
 
 Exit codes: 0; 255 if the command line is invalid.
 
 %s`
 
-// defaultNodesPerRack determines the number of racks if --racks is not given.
+// defaultNodesPerRack determines the number of racks if --datanodes is given without --racks.
 const defaultNodesPerRack = 10
 
 // runEstimateCommand implements the "fs redundancy estimate" command and returns its exit code.
 func runEstimateCommand(e *cli.Env, args []string) int {
-	var c fleet.Cluster
+	c := fleet.DefaultCluster()
 	flags := newEstimateFlags(&c)
 	flags.SetOutput(e.Stderr)
 	flags.Usage = func() { fmt.Fprintf(e.Stderr, estimateUsage, flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
-	if c.Racks == 0 {
+	if flags.Changed("datanodes") && !flags.Changed("racks") {
 		c.Racks = (c.Nodes + defaultNodesPerRack - 1) / defaultNodesPerRack
 	}
 	if c.Racks > c.Nodes {
-		fmt.Fprintf(e.Stderr, "%s: --racks %d is more than --nodes %d\n",
+		fmt.Fprintf(e.Stderr, "%s: --racks %d is more than --datanodes %d\n",
 			flags.Name(), c.Racks, c.Nodes)
 		return cli.ExitUsage
 	}
-	fmt.Fprint(e.Stdout, newEstimateReport(c))
+	fmt.Fprint(e.Stdout, estimateReport{c.CompareSchemes(listEstimatedSchemes(), dfs.DefaultParityData)})
 	return 0
 }
 
-// newEstimateFlags returns the flags that describe a cluster, and stores their defaults in c.
+// listEstimatedSchemes returns all schemes but RAID-5 at both levels, which only --full measures.
+func listEstimatedSchemes() []result.Scheme {
+	return slices.DeleteFunc(result.Schemes(), func(s result.Scheme) bool { return s == result.RAIDBoth })
+}
+
+// newEstimateFlags returns the flags that describe a cluster. c holds their defaults.
 func newEstimateFlags(c *fleet.Cluster) *pflag.FlagSet {
-	count := func(p *int) func(float64) { return func(x float64) { *p = int(x) } }
-	number := func(p *float64) func(float64) { return func(x float64) { *p = x } }
-	seconds := func(p *time.Duration) func(float64) {
-		return func(x float64) { *p = time.Duration(x * float64(time.Second)) }
-	}
 	flags := pflag.NewFlagSet("fs redundancy estimate", pflag.ContinueOnError)
 	flags.SortFlags = false
-	for _, f := range []struct {
-		name  string
-		value quantity
-		usage string
-	}{
-		{"nodes", quantity{countUnit, "1", "100000", "50", count(&c.Nodes)},
-			"number of DataNodes"},
-		{"racks", quantity{countUnit, "1", "100000", "", count(&c.Racks)},
-			fmt.Sprintf("number of racks (default one for every %d nodes)", defaultNodesPerRack)},
-		{"disks", quantity{countUnit, "1", "1000", "12", count(&c.DisksPerNode)},
-			"data disks per node"},
-		{"disk-size", quantity{sizeUnit, "1GB", "1PB", "8TB", number(&c.DiskBytes)},
-			"capacity of a disk"},
-		{"fill", quantity{percentUnit, "1%", "100%", "70%", number(&c.Fill)},
-			"how full the disks are"},
-		{"file-size", quantity{sizeUnit, "1B", "1PB", "1GB", number(&c.FileBytes)},
-			"size of a typical file"},
-		{"disk-speed", quantity{speedUnit, "1MB/s", "100GB/s", "150MB/s", number(&c.DiskSpeed)},
-			"sequential throughput of a disk"},
-		{"link-speed", quantity{speedUnit, "1Mbit", "10Tbit", "10Gbit", number(&c.LinkSpeed)},
-			"speed of a node's network link"},
-		{"rebuild-share", quantity{percentUnit, "1%", "100%", "20%", number(&c.RebuildShare)},
-			"share of the disk and link throughput that rebuilds across nodes may use"},
-		{"disk-afr", quantity{percentUnit, "0%", "100%", "2%", number(&c.DiskAFR)},
-			"disks that fail per year"},
-		{"node-afr", quantity{percentUnit, "0%", "100%", "1%", number(&c.NodeAFR)},
-			"nodes that are lost per year, with all their disks"},
-		{"rack-afr", quantity{percentUnit, "0%", "100%", "0.1%", number(&c.RackAFR)},
-			"racks that are lost per year, with all their nodes"},
-		{"read-errors", quantity{numberUnit, "0", "1e-10", "1e-15", number(&c.ReadErrorRate)},
-			"unrecoverable read errors per bit read"},
-		{"detection-time", quantity{timeUnit, "0s", "30d", "10.5min", seconds(&c.DetectionTime)},
-			"time until a failure is detected"},
-		{"replacement-time", quantity{timeUnit, "0s", "365d", "2d", seconds(&c.ReplacementTime)},
-			"time to replace failed hardware; matters if the other nodes cannot hold its blocks"},
-	} {
-		if f.value.text != "" {
-			f.value.store(f.value.kind.mustParse(f.value.text))
-		}
-		flags.Var(&f.value, f.name, f.usage)
-	}
+	flags.Var(newQuantity(countUnit, "1", "100000", &c.Nodes), "datanodes", "number of DataNodes")
+	flags.Var(newQuantity(countUnit, "1", "100000", &c.Racks), "racks",
+		fmt.Sprintf("number of racks; with --datanodes, one for every %d nodes", defaultNodesPerRack))
+	flags.Var(newQuantity(countUnit, "1", "1000", &c.DisksPerNode), "disks", "number of disks per DataNode")
+	flags.Var(newQuantity(sizeUnit, "1GB", "1PB", &c.DiskBytes), "disk-size", "capacity of a disk")
+	flags.Var(newQuantity(percentUnit, "1%", "100%", &c.Fill), "fill", "how full the disks are")
+	flags.Var(newQuantity(sizeUnit, "1B", "1PB", &c.FileBytes), "file-size", "size of a typical file")
+	flags.Var(newQuantity(speedUnit, "1MB/s", "100GB/s", &c.DiskSpeed), "disk-speed", "sequential throughput of a disk")
+	flags.Var(newQuantity(speedUnit, "1Mbit", "10Tbit", &c.LinkSpeed), "link-speed", "speed of a node's network link")
+	flags.Var(newQuantity(percentUnit, "1%", "100%", &c.RebuildShare), "rebuild-share",
+		"share of the disk and link throughput that rebuilds across nodes may use")
+	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.DiskAFR), "disk-afr", "disks that fail per year")
+	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.NodeAFR), "node-afr",
+		"nodes that are lost per year, with all their disks")
+	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.RackAFR), "rack-afr",
+		"racks that are lost per year, with all their nodes")
+	flags.Var(newQuantity(numberUnit, "0", "1e-10", &c.ReadErrorRate), "read-errors", "unrecoverable read errors per bit read")
+	flags.Var(newQuantity(numberUnit, "0", "365", &c.OutagesPerYear), "outages", "power outages of the whole site per year")
+	flags.Var(newQuantity(percentUnit, "0%", "100%", &c.OutageLoss), "outage-loss", "nodes that do not return after an outage")
+	flags.Var(newQuantity(timeUnit, "0s", "30d", &c.DetectionTime), "detection-time", "time until a failure is detected")
+	flags.Var(newQuantity(timeUnit, "0s", "365d", &c.ReplacementTime), "replacement-time",
+		"time to replace failed hardware; matters if the other nodes cannot hold its blocks")
 	return flags
 }

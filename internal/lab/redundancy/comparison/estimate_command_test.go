@@ -25,28 +25,27 @@ func runEstimate(t *testing.T, flags string) string {
 func TestEstimateFitsOneScreenAndDrawsConclusions(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string][]string{
-		"": {"50 nodes in 5 racks", "Hardware-style RAID-5 inside a node 1.09x", "Software No redundancy 1.00x",
-			"as safe as 3 replicas is RS(3,2)", "mostly to node failures"},
-		"--nodes 3": {"3 nodes in 1 rack,", "RS(6,3) does not fit: needs at least 9 nodes",
-			"RAID-5 across nodes 1.50x", "* Waits for new hardware",
-			"no scheme survives a rack failure"},
-		"--nodes 3 --racks 3 --disks 1":          {"does not fit: needs at least 3 disks", "Choose 3 replicas"},
-		"--nodes 1 --disks 1":                    {"2 replicas does not fit: needs at least 2 nodes"},
-		"--nodes 10000":                          {"Choose RS(10,4)"},
-		"--nodes 10000 --racks 10000":            {"Choose RS(10,4)"},
-		"--racks 3":                              {"RAID-5 across nodes and RS(10,4) cannot survive a rack"},
-		"--racks 2 --fill 100%":                  {"RS(3,2), RS(6,3) and RS(10,4) cannot survive a rack"},
-		"--file-size 4KB":                        {"RS(6,3) 4.00x", "RAID-5 across nodes 1.25x"},
-		"--disk-size 20TB --link-speed 1Gbit":    {"12 x 20 TB", "1 Gbit/s"},
-		"--link-speed 1Mbit":                     {"rebuilds cannot keep up with failures"},
-		"--node-afr 0 --rack-afr 0":              {"mostly to disk failures"},
-		"--node-afr 0":                           {"mostly to rack failures"},
-		"--disk-afr 0 --node-afr 0 --rack-afr 0": {"no scheme loses data"},
-		"--racks 1 --rack-afr 100%":              {"Every scheme is likely to lose data"},
+		"": {"12 nodes in 6 racks", "Hardware-style RAID-5 inside a node 1.25x", "Software 2 replicas 2.00x",
+			"Large files: RS-6-3", "Slow networks: RAID-5 + 2 replicas", "depends most on rack failures"},
+		"--datanodes 3": {"3 nodes in 1 rack,", "RS-6-3 does not fit: needs at least 9 nodes",
+			"RAID-5 across nodes 1.50x", "* Waits for new hardware", "no scheme survives a rack failure"},
+		"--datanodes 3 --racks 3 --disks 1":   {"does not fit: needs at least 3 disks", "Large files: 3 replicas, since"},
+		"--datanodes 1 --disks 1":             {"2 replicas does not fit: needs at least 2 nodes"},
+		"--datanodes 10000":                   {"Large files: RS-10-4"},
+		"--datanodes 10000 --racks 10000":     {"Large files: RS-10-4"},
+		"--datanodes 14 --racks 3":            {"RAID-5 across nodes and RS-10-4 cannot survive a rack"},
+		"--racks 2 --fill 100%":               {"RS-3-2 and RS-6-3 cannot survive a rack"},
+		"--file-size 4KB":                     {"RS-6-3 4.00x", "RAID-5 across nodes 1.25x", "Large files: 3 replicas"},
+		"--disk-size 20TB --link-speed 1Gbit": {"5 x 20 TB", "1 Gbit/s"},
+		"--link-speed 1Mbit":                  {"rebuilds cannot keep up with failures"},
+		"--node-afr 0 --rack-afr 0":           {"depends most on power outages"},
+		"--racks 1 --rack-afr 100%":           {"Every scheme is likely to lose data"},
+
+		"--disk-afr 0 --node-afr 0 --rack-afr 0 --outages 0": {"no scheme loses data"},
 	} {
 		out := runEstimate(t, flags)
 		lines := strings.Split(strings.TrimSuffix(out, "\n"), "\n")
-		require.LessOrEqual(t, len(lines), 25, out)
+		require.LessOrEqual(t, len(lines), 32, out)
 		for _, line := range lines {
 			require.LessOrEqual(t, len(line), 80, out)
 		}
@@ -62,14 +61,14 @@ func TestEstimateFitsOneScreenAndDrawsConclusions(t *testing.T) {
 func TestEveryEstimateFlagChangesTheTable(t *testing.T) {
 	t.Parallel()
 	values := map[string]string{
-		"nodes": "15", "racks": "4", "disks": "8", "disk-size": "16TB", "fill": "50%", "file-size": "2MB",
-		"disk-speed": "250MB/s", "link-speed": "25Gbit", "rebuild-share": "50%",
+		"datanodes": "15", "outages": "2", "outage-loss": "2%", "racks": "4", "disks": "8", "disk-size": "16TB", "fill": "50%", "file-size": "2MB",
+		"disk-speed": "250MB/s", "link-speed": "1Gbit", "rebuild-share": "50%",
 		"disk-afr": "1%", "node-afr": "2%", "rack-afr": "0.2%", "read-errors": "1e-16",
 		"detection-time": "1h", "replacement-time": "7d",
 	}
 	// With 14 nodes, RS(10,4) has no spare node, so that --replacement-time affects the table.
 	table := func(flags string) string {
-		return strings.Split(runEstimate(t, "--nodes 14 --racks 5 "+flags), "\n\n")[1]
+		return strings.Split(runEstimate(t, "--datanodes 14 --racks 5 "+flags), "\n\n")[1]
 	}
 	newEstimateFlags(&fleet.Cluster{}).VisitAll(func(f *pflag.Flag) {
 		require.Contains(t, values, f.Name)
@@ -80,22 +79,22 @@ func TestEveryEstimateFlagChangesTheTable(t *testing.T) {
 func TestEstimateRejectsBadInput(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]string{
-		"--nodes 0":            `"--nodes" flag: want 1 to 100000`,
-		"--nodes 2.5":          "want a whole number",
-		"--racks 0":            "want 1 to 100000",
-		"--nodes 3 --racks 4":  "--racks 4 is more than --nodes 3",
-		"--disk-size 8":        "want a size such as 8TB",
-		"--disk-size -8TB":     "want 1GB to 1PB",
-		"--file-size 0":        "want 1B to 1PB",
-		"--link-speed 10G":     "want a speed such as 10Gbit",
-		"--disk-speed 150mb/s": "want a speed such as",
-		"--disk-afr 0.02":      "want a percentage such as 2%",
-		"--fill 101%":          "want 1% to 100%",
-		"--read-errors NaN":    "want a number such as 1e-15",
-		"--read-errors 1e999":  "want a number such as 1e-15",
-		"--detection-time 10":  "want a time such as",
-		"--node 3":             "did you mean --nodes?",
-		"12":                   `unexpected argument "12"`,
+		"--datanodes 0":           `"--datanodes" flag: want 1 to 100000`,
+		"--datanodes 2.5":         "want a whole number",
+		"--racks 0":               "want 1 to 100000",
+		"--datanodes 3 --racks 4": "--racks 4 is more than --datanodes 3",
+		"--disk-size 8":           "want a size such as 8TB",
+		"--disk-size -8TB":        "want 1GB to 1PB",
+		"--file-size 0":           "want 1B to 1PB",
+		"--link-speed 10G":        "want a speed such as 10Gbit",
+		"--disk-speed 150mb/s":    "want a speed such as",
+		"--disk-afr 0.02":         "want a percentage such as 2%",
+		"--fill 101%":             "want 1% to 100%",
+		"--read-errors NaN":       "want a number such as 1e-15",
+		"--read-errors 1e999":     "want a number such as 1e-15",
+		"--detection-time 10":     "want a time such as",
+		"--datanode 3":            "did you mean --datanodes?",
+		"12":                      `unexpected argument "12"`,
 	} {
 		var stdout, stderr bytes.Buffer
 		code := Run(t.Context(), &cli.Env{Stdout: &stdout, Stderr: &stderr},

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // unitKind describes the units that a flag's value may have, such as those of sizes, speeds or
@@ -15,17 +16,21 @@ type unitKind struct {
 	examples string
 	// factor returns a unit's multiplier, such as 1000 for "KB", or 0 if the unit is unknown.
 	factor func(unit string) float64
+	format func(float64) string // formats a default value
 }
 
 var (
-	countUnit   = unitKind{"count", "a whole number", newUnitFactorLookup(map[string]float64{"": 1})}
-	numberUnit  = unitKind{"number", "a number such as 1e-15", countUnit.factor}
+	countUnit = unitKind{"count", "a whole number", newUnitFactorLookup(map[string]float64{"": 1}),
+		func(x float64) string { return formatDigits(x, 6) }}
+	numberUnit  = unitKind{"number", "a number such as 1e-15", countUnit.factor, countUnit.format}
 	percentUnit = unitKind{"percent", "a percentage such as 2%",
-		newUnitFactorLookup(map[string]float64{"%": 0.01})}
-	sizeUnit  = unitKind{"size", "a size such as 8TB, 256MiB or 4KB", parseSizeUnit}
-	speedUnit = unitKind{"speed", "a speed such as 10Gbit or 150MB/s", parseSpeedUnit}
-	timeUnit  = unitKind{"time", "a time such as 30s, 10min, 4h or 2d",
-		newUnitFactorLookup(map[string]float64{"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400})}
+		newUnitFactorLookup(map[string]float64{"%": 0.01}), formatPercent}
+	sizeUnit  = unitKind{"size", "a size such as 8TB, 256MiB or 4KB", parseSizeUnit, formatSize}
+	speedUnit = unitKind{"speed", "a speed such as 10Gbit or 150MB/s", parseSpeedUnit,
+		func(x float64) string { return formatWithSIPrefix(x, "B/s") }}
+	timeUnit = unitKind{"time", "a time such as 30s, 10min, 4h or 2d",
+		newUnitFactorLookup(map[string]float64{"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}),
+		func(x float64) string { return formatHours(x / 3600) }}
 )
 
 func newUnitFactorLookup(factors map[string]float64) func(string) float64 {
@@ -89,6 +94,16 @@ type quantity struct {
 	min, max string
 	text     string
 	store    func(float64)
+}
+
+// newQuantity returns a flag value that is stored in *p, whose current value is the default.
+func newQuantity[T int | float64 | time.Duration](kind unitKind, lowest, highest string, p *T) *quantity {
+	scale := 1.0
+	if _, isDuration := any(*p).(time.Duration); isDuration {
+		scale = float64(time.Second)
+	}
+	text := strings.ReplaceAll(kind.format(float64(*p)/scale), " ", "")
+	return &quantity{kind, lowest, highest, text, func(x float64) { *p = T(x * scale) }}
 }
 
 func (q *quantity) String() string { return q.text }
@@ -162,14 +177,6 @@ func formatHours(hours float64) string {
 }
 
 func formatPercent(fraction float64) string { return formatDigits(100*fraction, 3) + "%" }
-
-// formatProbability formats p as a percentage, and never rounds it up to certainty.
-func formatProbability(p float64) string {
-	if p > 0.99 {
-		return ">99%"
-	}
-	return formatDigits(100*p, 2) + "%"
-}
 
 // formatCount returns a phrase such as "1 rack" or "5 racks".
 func formatCount(n int, noun string) string {

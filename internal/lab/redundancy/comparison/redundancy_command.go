@@ -19,7 +19,6 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config/number"
 	"redoubt/internal/lab/redundancy"
-	"redoubt/internal/lab/redundancy/fleet"
 	"redoubt/internal/lab/redundancy/report"
 	"redoubt/internal/lab/redundancy/result"
 	"redoubt/vfs"
@@ -27,12 +26,10 @@ import (
 
 // options holds the flags of the "fs redundancy" command.
 type options struct {
-	diskMBps, linkMBps float64
-	data, file, block  string
-	schemes, faults    []string
-	out, dir           string
-	tables, noModel    bool
-	verbose            bool
+	data, file, block string
+	schemes, faults   []string
+	out, dir          string
+	tables, verbose   bool
 }
 
 // Run implements the "fs redundancy" command and returns its exit code. It compares redundancy
@@ -53,9 +50,9 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags.BoolVar(&o.tables, "tables", false, "print all tables before the summary")
 	flags.BoolVar(&s.Full, "full", false, "also measure small files, degraded throughput and every repair; the defaults become three rounds, "+
 		"twice the data and rates, and blocks of 512k")
-	flags.Float64Var(&o.diskMBps, "disk-mbps", s.DiskRate/1e6, "throughput of an emulated disk in MB/s; 0 is unlimited")
+	flags.Var(newQuantity(speedUnit, "0", "1TB/s", &s.DiskRate), "disk-speed", "throughput of an emulated disk; 0 is unlimited")
 	diskLatency := flags.Duration("disk-latency", secondsToDuration(s.DiskLatency), "seek time of a disk")
-	flags.Float64Var(&o.linkMBps, "link-mbps", s.LinkRate/1e6, "bandwidth of a node's link in MB/s; 0 is unlimited")
+	flags.Var(newQuantity(speedUnit, "0", "1TB/s", &s.LinkRate), "link-speed", "speed of a node's emulated link; 0 is unlimited")
 	linkLatency := flags.Duration("link-latency", secondsToDuration(s.LinkLatency), "latency from one node to another")
 	flags.StringVar(&o.data, "data", formatSizeFlag(s.DataBytes), "amount of data to store with each scheme")
 	flags.StringVar(&o.file, "file-size", formatSizeFlag(s.FileBytes), "file size")
@@ -69,7 +66,6 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags.StringSliceVar(&o.schemes, "scheme", nil, "schemes to measure: "+joinNames(result.Schemes()))
 	flags.StringSliceVar(&o.faults, "fault", nil, "faults to inject: "+joinNames(result.Faults()))
 	flags.StringVar(&o.dir, "dir", "", "where the emulated disks keep their files (default the system's temporary directory)")
-	flags.BoolVar(&o.noModel, "no-model", false, "omit the reliability model from --out and --tables")
 	flags.Uint64Var(&s.Seed, "seed", s.Seed, "random seed for the data, the block placement and the faults")
 	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
 	flags.Usage = func() {
@@ -103,8 +99,8 @@ func applyFullRunDefaults(flags *pflag.FlagSet) {
 	full := redundancy.FullDefaults()
 	for name, value := range map[string]any{
 		"repeat":     full.Repeat,
-		"disk-mbps":  full.DiskRate / 1e6,
-		"link-mbps":  full.LinkRate / 1e6,
+		"disk-speed": speedUnit.format(full.DiskRate),
+		"link-speed": speedUnit.format(full.LinkRate),
 		"data":       full.DataBytes,
 		"file-size":  full.FileBytes,
 		"block-size": full.BlockBytes,
@@ -119,11 +115,11 @@ const usage = `Usage: fs redundancy [flags]
        fs redundancy estimate [flags]
        fs redundancy tasks [flags]
 
-Compares hardware-style redundancy (RAID-5 inside a node) with software
-redundancy (replication, RAID-5 across nodes and erasure coding). Each scheme
-runs on a live cluster with the same emulated disks and links, the same data and
-the same faults. A run takes less than a minute, or about %s with --full.
-Ctrl-C ends it early and reports the completed measurements.
+Compares hardware-style redundancy (RAID-5 inside a node, alone or with two
+replicas) with software redundancy (replication, RAID-5 across nodes and erasure
+coding). Each scheme runs on a live cluster with the same emulated disks and
+links, the same data and the same faults. A run takes about a minute, or
+about %s with --full. Ctrl-C ends it early and reports what it has.
 
 "estimate" models rebuild time and annual data loss for your own cluster.
 "tasks" compares ways to make a computation, rather than data, fault tolerant.
@@ -176,7 +172,6 @@ func (o *options) buildConfig(s result.Setup) (*redundancy.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.DiskRate, s.LinkRate = o.diskMBps*1e6, o.linkMBps*1e6
 	cfg := &redundancy.Config{FS: vfs.NoSync(), Dir: "disks", Setup: s}
 	for _, x := range o.schemes {
 		cfg.Schemes = append(cfg.Schemes, result.Scheme(x))
@@ -232,13 +227,7 @@ func prepareOutputDir(dir string) error {
 // writeReport prints the benchmark's summary and writes its result files. It then returns an error
 // if a redundancy scheme was not fully measured or an injected fault affected no data.
 func writeReport(e *cli.Env, run *result.Run, o *options) error {
-	rep := &report.Report{Run: run}
-	if !o.noModel && (o.tables || o.out != "") {
-		var err error
-		if rep, err = report.New(run, fleet.Defaults(), fleet.Options{Seed: run.Setup.Seed}); err != nil {
-			return err
-		}
-	}
+	rep := report.New(run)
 	printResults := rep.WriteSummary
 	if o.tables {
 		printResults = rep.WriteText

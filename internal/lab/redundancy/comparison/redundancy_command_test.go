@@ -34,7 +34,7 @@ func TestCommandWritesReports(t *testing.T) {
 	var stdout, stderr bytes.Buffer
 	e := &cli.Env{Stdout: &stdout, Stderr: &stderr}
 	code := Run(t.Context(), e, []string{"--full", "--tables", "--scheme", "none,replicas-2", "--fault", "corruption", "--datanodes", "3", "--racks", "3", "--data", "4m",
-		"--file-size", "512k", "--block-size", "256k", "--disk-mbps", "0", "--link-mbps", "0", "--disk-latency", "0", "--link-latency", "0", "--repeat", "2", "--no-model", "--out", out, "--dir", disks})
+		"--file-size", "512k", "--block-size", "256k", "--disk-speed", "0", "--link-speed", "0", "--disk-latency", "0", "--link-latency", "0", "--repeat", "2", "--out", out, "--dir", disks})
 	require.Zero(t, code, stderr.String())
 	for _, want := range []string{"no redundancy", "2 replicas"} {
 		require.Contains(t, stdout.String(), want)
@@ -67,7 +67,7 @@ func TestCommandWritesReports(t *testing.T) {
 }
 
 // unthrottledFlags configure a small cluster without disk or link limits.
-var unthrottledFlags = []string{"--file-size", "64k", "--block-size", "64k", "--disk-mbps", "0", "--link-mbps", "0", "--disk-latency", "0", "--link-latency", "0", "--no-model", "--repeat", "1"}
+var unthrottledFlags = []string{"--file-size", "64k", "--block-size", "64k", "--disk-speed", "0", "--link-speed", "0", "--disk-latency", "0", "--link-latency", "0", "--repeat", "1"}
 
 // The command fails if an injected fault affects no data. With a single block, the two-node fault
 // cannot find two nodes that hold data.
@@ -179,7 +179,7 @@ func TestTasksCommandRunsEndToEnd(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
 	var stdout, stderr bytes.Buffer
-	code := Run(t.Context(), &cli.Env{Stdout: &stdout, Stderr: &stderr}, []string{"tasks", "--nodes", "3", "--blocks", "6", "--block-size", "64k",
+	code := Run(t.Context(), &cli.Env{Stdout: &stdout, Stderr: &stderr}, []string{"tasks", "--members", "3", "--blocks", "6", "--block-size", "64k",
 		"--group", "flat-majority,hierarchical", "--fault", "none,liar,coordinator", "--out", out})
 	require.Zero(t, code, stderr.String())
 	require.Contains(t, stdout.String(), "CORRECTNESS OF THE RESULTS")

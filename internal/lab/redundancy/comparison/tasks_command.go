@@ -37,10 +37,10 @@ func runTasksCommand(ctx context.Context, e *cli.Env, args []string) int {
 	flags := pflag.NewFlagSet("fs redundancy tasks", pflag.ContinueOnError)
 	flags.SetOutput(e.Stderr)
 	flags.SortFlags = false
-	flags.IntVar(&s.Nodes, "nodes", s.Nodes, "nodes of a group, its coordinator included")
+	flags.IntVar(&s.Nodes, "members", s.Nodes, "members of a group, including its coordinator")
 	flags.IntVar(&s.Blocks, "blocks", s.Blocks, "blocks to work on")
 	block := flags.String("block-size", formatSizeFlag(s.BlockBytes), "bytes of a block")
-	link := flags.Float64("link-mbps", s.LinkRate/1e6, "rate of a node's link in each direction in MB/s")
+	flags.Var(newQuantity(speedUnit, "0", "1TB/s", &s.LinkRate), "link-speed", "speed of a member's emulated link")
 	latency := flags.Duration("link-latency", secondsToDuration(s.LinkLatency), "latency from one node to another")
 	flags.StringSliceVar(&groups, "group", nil, "only these: "+joinNames(result.ProcessGroupKinds()))
 	flags.StringSliceVar(&faults, "fault", nil, "faults to inject: "+joinNames(result.TaskFaults()))
@@ -50,7 +50,7 @@ func runTasksCommand(ctx context.Context, e *cli.Env, args []string) int {
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
-	s.LinkRate, s.LinkLatency = *link*1e6, latency.Seconds()
+	s.LinkLatency = latency.Seconds()
 	for _, g := range groups {
 		cfg.Groups = append(cfg.Groups, result.ProcessGroupKind(g))
 	}

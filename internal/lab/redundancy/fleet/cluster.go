@@ -28,9 +28,29 @@ type Cluster struct {
 	// a rack with all its nodes.
 	DiskAFR, NodeAFR, RackAFR float64
 	ReadErrorRate             float64 // unrecoverable read errors per bit read
+	// OutagesPerYear counts the power outages of the whole site. Each destroys each node with the
+	// probability OutageLoss.
+	OutagesPerYear, OutageLoss float64
 
 	DetectionTime   time.Duration // time from a failure to the start of the rebuild
 	ReplacementTime time.Duration // time from detection until new hardware is in service
+}
+
+// hoursPerYear is the length of the model's year.
+const hoursPerYear = 365 * 24
+
+// DefaultCluster returns the cluster that fs redundancy benchmarks, with full-size hardware. Its
+// failure rates are assumptions. Cidon et al. (Copysets, USENIX ATC 2013) report that 0.5 % to 1 %
+// of the nodes do not return after a power outage.
+func DefaultCluster() Cluster {
+	return Cluster{
+		Nodes: 12, Racks: 6, DisksPerNode: 5,
+		DiskBytes: 8e12, Fill: 0.7, FileBytes: 1e9,
+		DiskSpeed: 150e6, LinkSpeed: 10e9 / 8, RebuildShare: result.RebuildShare,
+		DiskAFR: 0.02, NodeAFR: 0.01, RackAFR: 0.001, ReadErrorRate: 1e-15,
+		OutagesPerYear: 0.25, OutageLoss: 0.005,
+		DetectionTime: 630 * time.Second, ReplacementTime: 48 * time.Hour,
+	}
 }
 
 // Estimate is the cost and the durability of one redundancy scheme on a Cluster.
@@ -89,8 +109,9 @@ func (c Cluster) Estimate(l result.Layout) (Estimate, error) {
 		e.DiskRebuild = Rebuild{Hours: m.array.rebuildHours}
 	}
 	loss := m.lossRates()
-	e.LossProbability = probAtLeastOneEvent(loss.incidents * HoursPerYear)
-	e.LostBytes = m.userBytes * probAtLeastOneEvent(loss.share*HoursPerYear)
+	loss.add(m.outageLoss())
+	e.LossProbability = probAtLeastOneEvent(loss.incidents * hoursPerYear)
+	e.LostBytes = m.userBytes * probAtLeastOneEvent(loss.share*hoursPerYear)
 	return e, nil
 }
 
@@ -146,7 +167,10 @@ func newClusterModel(c Cluster, l result.Layout) *clusterModel {
 		errorsPerByte:  8 * c.ReadErrorRate,
 	}
 	for kind, afr := range []float64{c.DiskAFR, c.NodeAFR, c.RackAFR} {
-		m.failureRate[kind] = afr / HoursPerYear
+		m.failureRate[kind] = afr / hoursPerYear
+	}
+	if l.Spare > 0 { // a node that an outage destroys is rebuilt like any other
+		m.failureRate[nodeFailure] += c.OutagesPerYear * c.OutageLoss / hoursPerYear
 	}
 	if l.Striped {
 		m.adjustForStripedFiles()

@@ -65,12 +65,11 @@ func TestSmallestClusterMatchesTextbookMTTDL(t *testing.T) {
 		for _, racks := range []int{1, n} {
 			c := withFixedRepairTime(clusterWithoutFailures(n, racks, 1), repair*time.Hour)
 			c.DiskAFR = afr
-			got := HoursPerYear / incidentsPerYear(mustEstimate(t, c, l))
-			require.InEpsilon(t, MTTDL(n, l.Spare, HoursPerYear/afr, repair, false), got, 0.001,
+			got := hoursPerYear / incidentsPerYear(mustEstimate(t, c, l))
+			require.InEpsilon(t, computeTextbookMTTDL(n, l.Spare, hoursPerYear/afr, repair), got, 0.001,
 				"%+v", l)
-			chain := SolveExactDataLossRate(newMDSCodeGroup(n, l.Spare, HoursPerYear/afr, false,
-				repair))
-			require.InEpsilon(t, chain.MTTDL, got, 0.01, "%+v", l)
+			chain := solveMarkovChain(n, l.Spare, hoursPerYear/afr, func(lost int) float64 { return float64(lost) / repair })
+			require.InEpsilon(t, chain, got, 0.01, "%+v", l)
 		}
 	}
 }
@@ -81,11 +80,11 @@ func TestArrayMatchesTextbookMTTDL(t *testing.T) {
 	e := mustEstimate(t, c, arrayOnly)
 	require.InEpsilon(t, 10, e.DiskRebuild.Hours, 1e-9)
 	require.Zero(t, e.NodeRebuild)
-	twoDisks := 7 * HoursPerYear / MTTDL(5, 1, HoursPerYear/0.02, 10, false)
+	twoDisks := 7 * hoursPerYear / computeTextbookMTTDL(5, 1, hoursPerYear/0.02, 10)
 	require.InEpsilon(t, twoDisks, incidentsPerYear(e), 0.001)
 
 	c.ReadErrorRate = 1e-15
-	readErrors := 35 * 0.02 * ReadErrorProbability(4*3.6e12, 1e-15)
+	readErrors := 35 * 0.02 * computeReadErrorProbability(4*3.6e12, 1e-15)
 	require.InEpsilon(t, twoDisks+readErrors, incidentsPerYear(mustEstimate(t, c, arrayOnly)),
 		0.001)
 }
@@ -97,7 +96,7 @@ func TestReadErrorsDuringRebuildLoseOneBlockEach(t *testing.T) {
 	for _, l := range []result.Layout{twoReplicas, parityGroup} {
 		e := mustEstimate(t, c, l)
 		read := float64(l.Data) * 3.6e12
-		require.InEpsilon(t, 40*0.02*ReadErrorProbability(read, 1e-15), incidentsPerYear(e), 0.001)
+		require.InEpsilon(t, 40*0.02*computeReadErrorProbability(read, 1e-15), incidentsPerYear(e), 0.001)
 		require.InEpsilon(t, 40*0.02*read*8e-15*maxBlockBytes, e.LostBytes, 0.001)
 	}
 }
@@ -208,8 +207,9 @@ func generateRandomCluster(t *rapid.T) Cluster {
 		LinkSpeed:    between(125e6, 12.5e9, "link speed"),
 		RebuildShare: between(0.05, 0.9, "share"),
 		DiskAFR:      zeroOr(1e-3, 0.03, "disk AFR"), NodeAFR: zeroOr(1e-3, 0.03, "node AFR"),
-		RackAFR:         zeroOr(1e-5, 0.003, "rack AFR"),
-		ReadErrorRate:   zeroOr(1e-18, 1e-14, "read errors"),
+		RackAFR:        zeroOr(1e-5, 0.003, "rack AFR"),
+		ReadErrorRate:  zeroOr(1e-18, 1e-14, "read errors"),
+		OutagesPerYear: zeroOr(0.01, 1, "outages"), OutageLoss: between(0.001, 0.02, "outage loss"),
 		DetectionTime:   time.Duration(zeroOr(1, 1e4, "detection")) * time.Second,
 		ReplacementTime: time.Duration(zeroOr(1, 100, "replacement")) * time.Hour,
 	}
@@ -237,6 +237,7 @@ func TestEstimateIsMonotonic(t *testing.T) {
 			"more node failures": func(c *Cluster) { c.NodeAFR += 0.01 },
 			"more rack failures": func(c *Cluster) { c.RackAFR += 0.001 },
 			"more read errors":   func(c *Cluster) { c.ReadErrorRate += 1e-15 },
+			"more outages":       func(c *Cluster) { c.OutagesPerYear += 0.1 },
 			"later detection":    func(c *Cluster) { c.DetectionTime += time.Hour },
 			"later replacement":  func(c *Cluster) { c.ReplacementTime += 24 * time.Hour },
 		} {

@@ -2,135 +2,175 @@ package fleet
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// Comparison holds the modeled durability of every redundancy scheme on the same fleet.
+// Comparison holds the estimates of several schemes on the same cluster.
 type Comparison struct {
-	Params  Params        `json:"params"`
-	Schemes []SchemeModel `json:"schemes"`
-	// Sensitivity shows how the bytes lost vary with one parameter at a time.
-	Sensitivity []Sweep       `json:"sensitivity"`
-	Checks      []FigureCheck `json:"checks"` // published figures compared with the model
+	Cluster Cluster
+	Schemes []SchemeEstimate
 }
 
-// ResultForScheme returns the results for s, or nil if there are none.
-func (c *Comparison) ResultForScheme(s result.Scheme) *SchemeModel {
-	for i := range c.Schemes {
-		if c.Schemes[i].Scheme == s {
+// SchemeEstimate is the estimate of one scheme.
+type SchemeEstimate struct {
+	Scheme result.Scheme
+	Layout result.Layout
+	Estimate
+	// Unfit says why the cluster cannot support the scheme. Estimate is then zero.
+	Unfit string `json:",omitempty"`
+	// LossProbabilityWithout holds LossProbability if one of the Assumptions were zero, in their order.
+	LossProbabilityWithout []float64
+}
+
+// Assumption is a kind of failure whose rate the user has to assume.
+type Assumption struct {
+	Name   string // such as "rack failures"
+	Flag   string // the flag of fs redundancy estimate that sets it
+	remove func(*Cluster)
+}
+
+// Assumptions returns the kinds of failures in the model.
+func Assumptions() []Assumption {
+	return []Assumption{
+		{"disk failures", "--disk-afr", func(c *Cluster) { c.DiskAFR = 0 }},
+		{"node failures", "--node-afr", func(c *Cluster) { c.NodeAFR = 0 }},
+		{"rack failures", "--rack-afr", func(c *Cluster) { c.RackAFR = 0 }},
+		{"unreadable sectors", "--read-errors", func(c *Cluster) { c.ReadErrorRate = 0 }},
+		{"power outages", "--outages", func(c *Cluster) { c.OutagesPerYear = 0 }},
+	}
+}
+
+// CompareSchemes estimates the given schemes. dataPerParity is k of RAID-5 across nodes.
+func (c Cluster) CompareSchemes(schemes []result.Scheme, dataPerParity int) *Comparison {
+	// The NameNode forms narrower parity groups if it has too few DataNodes.
+	dataPerParity = min(dataPerParity, max(2, c.Nodes-1))
+	all := &Comparison{Cluster: c}
+	for _, s := range schemes {
+		row := SchemeEstimate{Scheme: s, Layout: s.Layout(dataPerParity)}
+		var err error
+		if row.Estimate, err = c.Estimate(row.Layout); err != nil {
+			row.Unfit = err.Error()
+		}
+		for _, a := range Assumptions() {
+			without := c
+			a.remove(&without)
+			e, _ := without.Estimate(row.Layout) // it fits unless the row is unfit
+			row.LossProbabilityWithout = append(row.LossProbabilityWithout, e.LossProbability)
+		}
+		all.Schemes = append(all.Schemes, row)
+	}
+	return all
+}
+
+// LookUp returns the estimate of a scheme, or nil if there is none or the scheme does not fit.
+func (c *Comparison) LookUp(s result.Scheme) *SchemeEstimate {
+	for i, row := range c.Schemes {
+		if row.Scheme == s && row.Unfit == "" {
 			return &c.Schemes[i]
 		}
 	}
 	return nil
 }
 
-// SchemeModel holds the modeled overhead, rebuild times and durability of one redundancy scheme.
-type SchemeModel struct {
-	Scheme   result.Scheme `json:"scheme"`
-	Title    string        `json:"title"`
-	Modelled bool          `json:"modelled,omitempty"` // the scheme exists only in the model, not in Redoubt
-	Overhead float64       `json:"overhead"`           // bytes on disk per user byte
-	UserPB   float64       `json:"userPB"`             // user data in the fleet, in petabytes
-	// DiskHours and NodeHours are the times from a disk or node failure to full redundancy,
-	// including detection. 0 means that redundancy is not restored.
-	DiskHours   float64    `json:"diskHours"`
-	NodeHours   float64    `json:"nodeHours"`
-	Independent Durability `json:"independent"` // durability with independent failures only
-	Correlated  Durability `json:"correlated"`  // durability with outages that affect many nodes
+// listFitting returns the schemes that fit the cluster and satisfy match.
+func (c *Comparison) listFitting(match func(SchemeEstimate) bool) []SchemeEstimate {
+	return slices.DeleteFunc(slices.Clone(c.Schemes), func(s SchemeEstimate) bool { return s.Unfit != "" || !match(s) })
 }
 
-// Durability holds the data loss statistics of a scheme. Times are in years and rates per year.
-type Durability struct {
-	// Closed, Exact and Sim are one redundancy group's MTTDL by formula, Markov chain and
-	// simulation. SimError is the simulation's 95 % margin of error, or 0 if it saw no loss.
-	Closed   float64 `json:"closed"`
-	Exact    float64 `json:"exact"`
-	Sim      float64 `json:"sim"`
-	SimError float64 `json:"simError"`
-	// The fleet's MTTDL, its annual loss probability, and its loss events per year by kind.
-	Fleet      float64 `json:"fleet"`
-	Year       float64 `json:"year"`
-	Failures   float64 `json:"failures"`
-	Unreadable float64 `json:"unreadable"`
-	Burst      float64 `json:"burst"`
-	Ruin       float64 `json:"ruin"`
-	// LostPerPB is the user bytes lost per year and petabyte (1e15 bytes) stored.
-	LostPerPB float64 `json:"lostPerPB"`
-	// CriticalSeconds is the mean time per year in which one more failure would lose data.
-	CriticalSeconds float64 `json:"criticalSeconds"`
-}
+// survivesNode reports whether the scheme survives the loss of a node.
+func (s SchemeEstimate) survivesNode() bool { return s.Layout.Spare > 0 }
 
-// finiteOrZero returns x, or 0 if x is infinite or NaN, as happens when a simulation sees no loss.
-func finiteOrZero(x float64) float64 {
-	if math.IsInf(x, 0) || math.IsNaN(x) {
-		return 0
+// equalRiskFactor is the ratio up to which two risks count as equal. The model is not more exact.
+const equalRiskFactor = 1.5
+
+// findCheapest returns the scheme with the least overhead among those whose risk is at most about
+// maxRisk, or "" if there is none.
+func findCheapest(schemes []SchemeEstimate, maxRisk float64) (best result.Scheme) {
+	overhead := math.Inf(1)
+	for _, s := range schemes {
+		if s.LossProbability <= equalRiskFactor*maxRisk && s.Overhead < overhead {
+			best, overhead = s.Scheme, s.Overhead
+		}
 	}
-	return x
+	return best
 }
 
-// Options configures the simulations of CompareSchemes.
-type Options struct {
-	Cycles int    // simulated failure cycles per scheme and scenario; default 100,000
-	Seed   uint64 // random seed, for reproducible results
-}
-
-// AllSchemes returns both the benchmarked schemes and those that are only modeled.
-func AllSchemes() []result.Scheme { return append(result.Schemes(), result.ModelOnlySchemes()...) }
-
-// CompareSchemes evaluates all schemes on one fleet, with and without correlated failures, and
-// checks the model against published figures. It takes a few seconds.
-func CompareSchemes(p Params, o Options) (*Comparison, error) {
-	if err := p.Validate(); err != nil {
-		return nil, err
+func findLeastRisk(schemes []SchemeEstimate) float64 {
+	least := 1.0
+	for _, s := range schemes {
+		least = min(least, s.LossProbability)
 	}
-	o.Cycles = cmp.Or(o.Cycles, 100_000)
-	c := &Comparison{Params: p}
-	for _, s := range AllSchemes() {
-		m := SchemeModel{Scheme: s, Title: s.Title(), Modelled: slices.Contains(result.ModelOnlySchemes(), s)}
-		for _, scenario := range []struct {
-			p   Params
-			out *Durability
-		}{{p.WithoutOutages(), &m.Independent}, {p, &m.Correlated}} {
-			g, pl, err := scenario.p.BuildSchemeModel(s)
-			if err != nil {
-				return nil, fmt.Errorf("%w (%s)", err, s.Title())
-			}
-			*scenario.out = computeDurability(g, pl, o)
-			m.Overhead = pl.Overhead
-			m.UserPB = pl.Groups * pl.UserBytes / 1e15
-			if len(g.Survive) > 0 {
-				m.DiskHours = g.Causes[0].repairTime(1)
-				m.NodeHours = g.Causes[g.causeIndex("node")].repairTime(1)
-			}
-			if g.Inner != nil {
-				m.DiskHours = g.Inner.Repair
-			}
-			if !pl.Spread {
-				m.NodeHours = 0
+	return least
+}
+
+// Advice names the scheme that suits a use case.
+type Advice struct {
+	UseCase string
+	Scheme  result.Scheme
+	Reason  string
+}
+
+// Recommend returns a scheme for each use case that one of the compared schemes can serve.
+func (c *Comparison) Recommend() []Advice {
+	// RAID-5 at both levels is not advised, because the default benchmark does not measure it.
+	durable := c.listFitting(func(s SchemeEstimate) bool { return s.survivesNode() && s.Scheme != result.RAIDBoth })
+	large := Advice{"Large files", findCheapest(durable, findLeastRisk(durable)), "the cheapest of the safest"}
+	if three := c.LookUp(result.Three); three != nil {
+		large.Scheme, large.Reason = findCheapest(durable, three.LossProbability), "the cheapest that is as safe as 3 replicas"
+	}
+	if large.Scheme == result.Three {
+		large.Reason = "since nothing cheaper is as safe"
+	}
+	all := []Advice{large}
+	if syncable := slices.DeleteFunc(slices.Clone(durable), func(s SchemeEstimate) bool { return s.Layout.Striped }); len(syncable) > 0 {
+		best := slices.MinFunc(syncable, func(a, b SchemeEstimate) int { return cmp.Compare(a.LostBytes, b.LostBytes) })
+		all = append(all, Advice{"Small files, logs", best.Scheme, "the least expected loss with hsync"})
+	}
+	if hardware, three := c.LookUp(result.RAIDReplicas), c.LookUp(result.Three); hardware != nil && three != nil &&
+		hardware.LossProbability <= equalRiskFactor*three.LossProbability {
+		all = append(all, Advice{"Slow networks", hardware.Scheme, "as safe as 3, and rebuilds disks locally"})
+	}
+	all = append(all, Advice{"Data you can recreate", findCheapest(durable, 1), "the cheapest that survives a node"})
+	if c.LookUp(result.RAIDNode) != nil {
+		all = append(all, Advice{"One machine", result.RAIDNode, "with backups"})
+	}
+	return slices.DeleteFunc(all, func(a Advice) bool { return a.Scheme == "" })
+}
+
+// Decision describes the assumption on which the ranking of the schemes depends most.
+type Decision struct {
+	Assumption
+	// Winner is safer than Loser without this kind of failure, but not with it. Both are empty if no
+	// assumption changes the ranking; Assumption then has the largest effect on the safest scheme.
+	Winner, Loser result.Scheme
+}
+
+// FindDecidingAssumption returns the kind of failure whose removal reverses the order of two schemes
+// most clearly, among those that survive a node. It returns false if nothing loses data.
+func (c *Comparison) FindDecidingAssumption() (d Decision, ok bool) {
+	schemes := c.listFitting(func(s SchemeEstimate) bool {
+		return s.survivesNode() && s.LossProbability > 0 && s.Scheme != result.RAIDBoth
+	})
+	if len(schemes) == 0 {
+		return d, false
+	}
+	slices.SortStableFunc(schemes, func(a, b SchemeEstimate) int { return cmp.Compare(a.LossProbability, b.LossProbability) })
+	assumptions := Assumptions()
+	safest := schemes[0].LossProbabilityWithout
+	d.Assumption = assumptions[slices.Index(safest, slices.Min(safest))]
+	margin := 1.0
+	for i, a := range assumptions {
+		for j, safer := range schemes {
+			for _, riskier := range schemes[j+1:] {
+				const floor = 1e-30 // keeps the ratio finite
+				if ratio := safer.LossProbabilityWithout[i] / max(floor, riskier.LossProbabilityWithout[i]); ratio > margin {
+					d, margin = Decision{a, riskier.Scheme, safer.Scheme}, ratio
+				}
 			}
 		}
-		c.Schemes = append(c.Schemes, m)
 	}
-	var err error
-	if c.Sensitivity, err = sweepParameters(p); err != nil {
-		return nil, err
-	}
-	c.Checks = CompareWithPublishedResults()
-	return c, nil
-}
-
-func computeDurability(g RedundancyGroup, pl Placement, o Options) Durability {
-	exact, sim := SolveExactDataLossRate(g), SimulateDataLossRate(g, SimConfig{Cycles: o.Cycles, Seed: o.Seed})
-	f := EstimateFleetDataLoss(g, pl, exact)
-	return Durability{
-		Closed: ApproximateDataLossRate(g).MTTDLYears(), Exact: exact.MTTDLYears(), Sim: finiteOrZero(sim.MTTDLYears()), SimError: finiteOrZero(sim.Error / HoursPerYear),
-		Fleet: f.MTTDL / HoursPerYear, Year: f.Year,
-		Failures: f.Events[Failures] * HoursPerYear, Unreadable: f.Events[Unreadable] * HoursPerYear,
-		Burst: f.Events[BurstLoss] * HoursPerYear, Ruin: f.Events[TotalLoss] * HoursPerYear,
-		LostPerPB: bytesLostPerPetabyteYear(f), CriticalSeconds: f.Critical * 3600,
-	}
+	return d, true
 }

@@ -38,14 +38,29 @@ type affectedGroups struct {
 	elsewhere  []int   // blocks on each rack without a failure, in descending order
 }
 
-// lossRates returns how often the cluster loses data, and what fraction of it, per hour.
-func (m *clusterModel) lossRates() hourlyLoss {
+// newHealthySequence returns the sequence without any failure.
+func (m *clusterModel) newHealthySequence() *failureSequence {
 	healthy := &failureSequence{concurrent: 1}
 	for _, s := range m.rackDistributions() {
 		healthy.groups = append(healthy.groups, affectedGroups{share: s.share, elsewhere: s.blocks})
 	}
+	return healthy
+}
+
+// withFailureOnRack returns a sequence with one more failure than s, and no groups yet.
+func (s *failureSequence) withFailureOnRack(rack int) *failureSequence {
+	next := &failureSequence{hitNodes: slices.Clone(s.hitNodes)}
+	if rack == len(s.hitNodes) {
+		next.hitNodes = append(next.hitNodes, 0)
+	}
+	next.hitNodes[rack]++
+	return next
+}
+
+// lossRates returns how often independent failures lose data, and what fraction of it, per hour.
+func (m *clusterModel) lossRates() hourlyLoss {
 	loss := m.arrayReadErrorLoss()
-	loss.add(m.lossFromFurtherFailures(healthy))
+	loss.add(m.lossFromFurtherFailures(m.newHealthySequence()))
 	return loss
 }
 
@@ -90,11 +105,7 @@ func (m *clusterModel) lossFromFailure(s *failureSequence, kind failureKind, rac
 	if components == 0 {
 		return hourlyLoss{}
 	}
-	next := &failureSequence{hitNodes: slices.Clone(s.hitNodes)}
-	if rack == len(s.hitNodes) {
-		next.hitNodes = append(next.hitNodes, 0)
-	}
-	next.hitNodes[rack]++
+	next := s.withFailureOnRack(rack)
 
 	// For one such failure, add up the redundancy groups that lose data, the fraction of user data
 	// lost, and the bytes to rebuild in the surviving groups.

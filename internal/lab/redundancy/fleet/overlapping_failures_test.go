@@ -68,9 +68,9 @@ func simulateCluster(m *clusterModel, failures int) hourlyLoss {
 	var now float64
 	var total hourlyLoss
 	disks := m.Nodes * m.DisksPerNode
-	diskRate := float64(disks) * m.DiskAFR / HoursPerYear
-	nodeRate := float64(m.Nodes) * m.NodeAFR / HoursPerYear
-	rate := diskRate + nodeRate + float64(m.Racks)*m.RackAFR/HoursPerYear
+	diskRate := float64(disks) * m.DiskAFR / hoursPerYear
+	nodeRate := float64(m.Nodes) * m.NodeAFR / hoursPerYear
+	rate := diskRate + nodeRate + float64(m.Racks)*m.RackAFR/hoursPerYear
 	for range failures {
 		now += rng.ExpFloat64() / rate
 		active = slices.DeleteFunc(active, func(f failure) bool { return f.repaired < now })

@@ -71,7 +71,7 @@ func TestPageFitsEveryScreen(t *testing.T) {
 	if chromium == "" {
 		t.Skip("no Chromium here; TestPageHasNoFixedWidths looks at the style alone")
 	}
-	all := reportVariants(t)
+	all := reportVariants()
 	for name, write := range map[string]func(io.Writer) error{"whole": all["whole"].WriteHTML, "untested": all["untested"].WriteHTML, "huge": all["huge"].WriteHTML, "tasks": sampleProcessGroupResults().WriteHTML} {
 		if name != "whole" && !long.Enabled() {
 			continue
@@ -150,7 +150,7 @@ func TestPageHasNoFixedWidths(t *testing.T) {
 		require.LessOrEqual(t, len(m[1]), 2, m[0])
 	}
 	var b bytes.Buffer
-	require.NoError(t, sampleReport(t).WriteHTML(&b))
+	require.NoError(t, sampleReport().WriteHTML(&b))
 	page := b.String()
 	require.Equal(t, strings.Count(page, `class="wide"`), strings.Count(page, `class="narrow"`))
 	require.Positive(t, strings.Count(page, `class="narrow"`))

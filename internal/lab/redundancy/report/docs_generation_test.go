@@ -3,13 +3,14 @@ package report
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/lab/redundancy/fleet"
 	"redoubt/internal/test/golden"
 )
 
@@ -22,21 +23,25 @@ func TestRedundancyDocIsUpToDate(t *testing.T) {
 	require.NoError(t, err)
 	var recorded Report
 	require.NoError(t, json.Unmarshal(data, &recorded))
-	r, err := New(recorded.Run, fleet.Defaults(), fleet.Options{Cycles: 100})
-	require.NoError(t, err)
+	r := New(recorded.Run)
 	require.Empty(t, r.describeBenchmarkProblems())
-	require.Len(t, r.Verdict(), 3)
+	require.Len(t, r.Verdict(), 2)
 
-	summary := r.summaryTable()
-	verdict := strings.Join(wrapText(strings.Join(r.Verdict(), " "), 100), "\n")
+	wrap := func(text string) string { return strings.Join(wrapText(text, 100), "\n") + "\n" }
+	protection, performance := r.protectionTable(), r.performanceTable()
 	sections := map[string]string{
-		"summary":      verdict + "\n\n" + formatMarkdownTable(summary),
-		"summary note": strings.Join(wrapText(summary.Note, 100), "\n") + "\n",
-		"node losses":  formatMarkdownTable(r.expectedLossTables()[1]),
+		"protection":       formatMarkdownTable(protection),
+		"protection note":  wrap(protection.Note),
+		"performance":      formatMarkdownTable(performance),
+		"performance note": wrap(performance.Note),
+		"verdict":          wrap(strings.Join(r.Verdict(), " ")),
+		"recommendations":  "- " + strings.Join(r.listRecommendations(), "\n- ") + "\n",
+		"node losses":      formatMarkdownTable(r.expectedLossTables()[1]),
 	}
-	require.NotContains(t, fmt.Sprint(summary.Rows), busyMark, "the run must be recorded on an idle machine")
-	requireSectionsUpToDate(t, "README.md", sections, "summary")
-	requireSectionsUpToDate(t, "docs/concepts/redundancy.md", sections, "summary", "summary note", "node losses")
+	require.NotContains(t, fmt.Sprint(performance.Rows), busyMark, "the run must be recorded on an idle machine")
+	requireSectionsUpToDate(t, "README.md", sections, "protection", "recommendations")
+	requireSectionsUpToDate(t, "docs/concepts/redundancy.md", sections, slices.Collect(maps.Keys(sections))...)
+	requireSectionsUpToDate(t, "docs/guides/erasure-coding.md", sections, "protection", "recommendations")
 
 	chart := r.durabilityCostChart().SVG()
 	require.Equal(t, string(golden.ReadOrUpdateFile(t, repositoryRoot+"docs/img/durability.svg", chart)), string(chart))

@@ -1,38 +1,26 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
-
-	"redoubt/internal/lab/redundancy/result"
 )
 
-// durabilityCostChart plots the modeled durability of each scheme against its measured storage
-// overhead. It returns the zero Chart unless the report has both.
+// durabilityCostChart plots the modeled annual risk of each scheme against its measured storage
+// overhead.
 func (r *Report) durabilityCostChart() Chart {
-	if r.Run == nil || r.Fleet == nil {
-		return Chart{}
-	}
 	var points []point
 	for _, s := range r.Run.Schemes {
-		model := r.Fleet.ResultForScheme(s.Scheme)
-		if model == nil || s.Space.Ratio == 0 || model.Correlated.LostPerPB <= 0 {
+		e := r.Fleet.LookUp(s.Scheme)
+		if e == nil || s.Space.Ratio == 0 || e.LossProbability <= 0 {
 			continue
 		}
-		const petabyte = 1e15
-		lost := model.Correlated.LostPerPB
-		class := "s-1"
-		switch s.Scheme {
-		case result.None, result.RAIDBoth:
-			class = "c-ink"
-		case result.RAIDNode:
-			class = "s-2"
-		}
+		class := cmp.Or(map[string]string{"Software": "s-1", "Hardware-style": "s-2"}[s.Scheme.Family()], "c-ink")
 		points = append(points, point{
-			x: s.Space.Ratio, y: -math.Log10(lost / petabyte), class: class, square: s.Scheme == result.RAIDNode,
+			x: s.Space.Ratio, y: -math.Log10(e.LossProbability), class: class, square: class == "s-2",
 			label: capitalize(s.Title),
-			tip:   fmt.Sprintf("%s: %s storage, %s lost per petabyte per year", s.Title, formatRatio(s.Space.Ratio), formatBytes(lost)),
+			tip:   fmt.Sprintf("%s: %s storage, %s annual risk", s.Title, formatRatio(s.Space.Ratio), FormatRisk(e.LossProbability)),
 		})
 	}
 	legend := []legendEntry{
@@ -41,7 +29,7 @@ func (r *Report) durabilityCostChart() Chart {
 	}
 	return newScatterChart("durability", "Durability against cost",
 		"One point for each scheme. Storage overhead increases to the right, and annual durability upward.",
-		"storage overhead (bytes on disk per user byte)", "annual durability (number of nines)", legend, points)
+		"storage overhead (bytes on disk per user byte)", "chance of a year without loss (nines)", legend, points)
 }
 
 // box is a rectangle on a canvas.

@@ -63,7 +63,7 @@ var chartGuides = map[string]struct {
 	tables []string
 }{
 	"durability": {"Higher is safer, and further left is cheaper. Durability comes from the reliability model " +
-		"below. Six nines means that a millionth of the data is lost per year, on average.", nil},
+		"below. Three nines means that some data is lost in one year out of a thousand.", nil},
 	"space": {"With RAID-5 across nodes, a client writes two replicas, and the second is later replaced " +
 		"by parity in the background.", nil},
 	"speed": {"The second bar is with a node lost, or a disk for schemes that cannot survive a node. The thin " +
@@ -74,16 +74,8 @@ var chartGuides = map[string]struct {
 		"each of k other blocks. An array reads as much, but uses no network.", []string{"repair"}},
 	"time": {"An array rebuilds at the speed of its spare disk. Software schemes spread the work over all " +
 		"other nodes.", nil},
-	"lost-bytes": {"The hollow marker assumes independent failures. The filled one includes power outages " +
-		"after which some nodes do not return.", []string{"fleet"}},
-	"first-loss": {"Any loss counts here, whether it is one block with an unreadable sector or all data on " +
-		"a node.", []string{"causes"}},
-	"mttdl": {"Published figures usually refer to one redundancy group, so they do not depend on the size " +
-		"of the cluster.", []string{"methods"}},
 	"danger": {"The time from a failure until redundancy is restored. Software spreads a rebuild over many " +
 		"nodes, whereas an array writes to one spare disk.", nil},
-	"sensitivity": {"One parameter varies at a time. The lines assume independent failures; the tables also " +
-		"show the results with outages.", []string{"sensitivity-detect", "sensitivity-disk"}},
 }
 
 // WriteHTML writes the report as a self-contained HTML page. It begins with the verdict, the
@@ -103,29 +95,33 @@ func (r *Report) WriteHTML(w io.Writer) error {
 			p.Sections = append(p.Sections, s)
 		}
 	}
-	if r.Run != nil {
-		p.When = fmt.Sprintf("Measured on %s, in %s.", r.Run.Begun.UTC().Format("2 January 2006, 15:04 UTC"), formatSeconds(r.Run.Seconds))
-		add(section{ID: "summary", Title: "Summary"},
-			parts.lookupTableWithoutHeading("summary"), parts.lookupCharts("durability"))
-		add(section{ID: "method", Title: "Method", Facts: r.describeBenchmarkSetup(),
-			Text: "Each scheme runs on its own cluster with a real NameNode, DataNodes and clients. Disks and " +
-				"links are emulated at low rates, so that they are the bottleneck. Expected losses are " +
-				"calculated from the cluster's block placement, and live faults check the calculation. The " +
-				"disk rebuild may use a fifth of each disk and link. " + r.describeRepetitions()},
-			parts.lookupTables("loss-disk", "loss-node", "loss-rack", "live"))
-		costs := parts.lookupCharts("space", "cost")
-		if !r.Run.Setup.Full {
-			costs = parts.lookupTables("costs")
-		}
-		add(section{ID: "costs", Title: "Costs"}, costs, parts.lookupTables("small", "array"))
-		add(section{ID: "failures", Title: "Performance after a failure"},
-			parts.lookupCharts("speed", "time", "moved"), parts.lookupTables("slow", "latency", "goals", "notes"))
+	p.When = fmt.Sprintf("Measured on %s, in %s.", r.Run.Begun.UTC().Format("2 January 2006, 15:04 UTC"), formatSeconds(r.Run.Seconds))
+	var advice []fact
+	for _, line := range r.listRecommendations() {
+		useCase, scheme, _ := strings.Cut(line, ": ")
+		advice = append(advice, fact{useCase, scheme})
 	}
-	if r.Fleet != nil {
-		add(section{ID: "fleet", Title: "Reliability model", Facts: r.describeFleetParams(), Text: r.describeOriginOfRebuildRates()},
-			parts.lookupCharts("danger", "lost-bytes", "first-loss", "sensitivity", "mttdl"),
-			parts.lookupTables("published"))
+	add(section{ID: "summary", Title: "Summary", Facts: advice},
+		parts.lookupTables("summary", "performance"), parts.lookupCharts("durability"))
+	add(section{ID: "method", Title: "Method", Facts: r.describeBenchmarkSetup(),
+		Text: "Each scheme runs on its own cluster with a real NameNode, DataNodes and clients. Disks and " +
+			"links are emulated at low rates, so that they are the bottleneck. Expected losses are " +
+			"calculated from the cluster's block placement, and live faults check the calculation. The " +
+			"disk rebuild may use a fifth of each disk and link. The arrays never overwrite a stripe, so they " +
+			"have neither the write hole of RAID-5 nor its read-modify-write penalty. They have no " +
+			"battery-backed cache either, which lets a controller acknowledge small synced writes from " +
+			"memory. " + r.describeRepetitions()},
+		parts.lookupTables("loss-disk", "loss-node", "loss-rack", "live"))
+	costs := parts.lookupCharts("space", "cost")
+	if !r.Run.Setup.Full {
+		costs = parts.lookupTables("costs")
 	}
+	add(section{ID: "costs", Title: "Costs"}, costs, parts.lookupTables("small", "array"))
+	add(section{ID: "failures", Title: "Performance after a failure"},
+		parts.lookupCharts("speed", "time", "moved"), parts.lookupTables("slow", "latency", "goals", "notes"))
+	add(section{ID: "fleet", Title: "Reliability model", Facts: r.describeModeledCluster(),
+		Text: "The model has the cluster of this run, with full-size hardware. Its failure rates are assumptions."},
+		parts.lookupTables("fleet", "assumptions"), parts.lookupCharts("danger"))
 	return p.writeHTML(w)
 }
 
@@ -178,18 +174,9 @@ func (ci contentIndex) lookupTables(names ...string) (items []sectionItem) {
 	return items
 }
 
-// lookupTableWithoutHeading returns the named table as content for the HTML report, with its
-// heading hidden.
-func (ci contentIndex) lookupTableWithoutHeading(name string) []sectionItem {
-	return []sectionItem{{Tables: []Table{ci.tables[name]}, Bare: true}}
-}
-
 // Warnings returns caveats about the benchmark results, such as an interruption or an overloaded
 // host.
 func (r *Report) Warnings() []string {
-	if r.Run == nil {
-		return nil
-	}
 	all := r.describeBenchmarkProblems()
 	if busy, of := r.countCellsMeasuredUnderOverload(); busy > 0 {
 		all = append(all, fmt.Sprintf("This machine was too busy for the emulation while %d of %d figures "+
@@ -210,18 +197,6 @@ func (r *Report) describeBenchmarkProblems() (all []string) {
 		}
 	}
 	return slices.Concat(all, r.Run.FaultToleranceViolations(), r.Run.UntestedFaults())
-}
-
-func (r *Report) describeOriginOfRebuildRates() string {
-	if a := r.Fleet.Params.Rates.Assumed; len(a) > 0 {
-		return "The live run measures how close rebuilds come to the limits of their disks and links, and " +
-			"the model applies the same fraction to a fleet of real disks and links. This run has not " +
-			"measured " + strings.Join(a, " and ") + ": there the model assumes the full rate of disks and links."
-	}
-	if r.Fleet.Params.Rates.Measured {
-		return "The live run measures how close each kind of rebuild comes to the limits of its disks and links; the model applies the same fraction to a fleet of real disks and links."
-	}
-	return "Rebuild rates were not measured: the model assumes the full rate of disks and links."
 }
 
 func formatRateOrFallback(rate float64, fallback string) string {
@@ -262,24 +237,14 @@ func (r *Report) peakCPUUtilization() float64 {
 	return min(1, peak)
 }
 
-func (r *Report) describeFleetParams() []fact {
-	p := r.Fleet.Params
-	scrub := "never scrubbed"
-	if p.Scrub > 0 {
-		scrub = "scrubbed every " + formatSeconds(p.Scrub*3600)
-	}
-	facts := []fact{
-		{"Fleet", fmt.Sprintf("%d racks of %d nodes of %d disks", p.Racks, p.NodesPerRack, p.DisksPerNode)},
-		{"Disks", fmt.Sprintf("%s, %s full, %s fail in a year", formatBytes(p.DiskBytes), formatPercent(p.Fill), formatPercent(8760/p.DiskMTTF))},
-		{"Nodes", fmt.Sprintf("one fails permanently every %s", formatYears(p.NodeMTTF/8760))},
-		{"Unreadable", fmt.Sprintf("1 in %s bits read, %s sectors a year and disk, %s", formatScientific(1/p.BitErrors), formatNumber(p.LatentPerYear), scrub)},
-		{"Detected after", formatSeconds(p.DetectDisk*3600) + " (disk), " + formatSeconds(p.DetectNode*3600) + " (node)"},
-		{"Onto a spare disk", formatRate(p.Rates.Spare)},
-		{"Copies", formatRate(p.Rates.Copy) + " from each node"},
-		{"From parity", formatRate(p.Rates.Reconstruct) + " from each node"},
-	}
-	for _, o := range p.Power {
-		facts = append(facts, fact{"Outage: " + o.Name, fmt.Sprintf("%s a year, %s of the nodes do not return", formatNumber(o.PerYear), formatPercent(o.Hit))})
-	}
-	return trimZerosFromValues(facts)
+func (r *Report) describeModeledCluster() []fact {
+	c := r.Fleet.Cluster
+	return trimZerosFromValues([]fact{
+		{"Disks", fmt.Sprintf("%s, %s full, %s", formatBytes(c.DiskBytes), formatPercent(c.Fill), formatRate(c.DiskSpeed))},
+		{"Links", formatRate(c.LinkSpeed)},
+		{"Lost per year", fmt.Sprintf("%s of disks, %s of nodes, %s of racks", formatPercent(c.DiskAFR), formatPercent(c.NodeAFR), formatPercent(c.RackAFR))},
+		{"Unreadable", fmt.Sprintf("1 in %s bits read", formatScientific(1/c.ReadErrorRate))},
+		{"Power outages", fmt.Sprintf("%s a year; %s of the nodes do not return", formatNumber(c.OutagesPerYear), formatPercent(c.OutageLoss))},
+		{"Detected after", formatSeconds(c.DetectionTime.Seconds())},
+	})
 }

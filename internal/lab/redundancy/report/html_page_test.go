@@ -12,20 +12,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/lab/redundancy/fleet"
 	"redoubt/internal/lab/redundancy/result"
 )
 
 // reportVariants returns complete, empty, partial and malicious reports.
-func reportVariants(t testing.TB) map[string]*Report {
-	complete := sampleReport(t)
+func reportVariants() map[string]*Report {
 	one := sampleRun()
-	one.Schemes = one.Schemes[4:5]
+	one.Schemes = one.Schemes[5:6]
 	short := sampleRun()
 	short.Setup.Full = false
 	ended := sampleRun()
-	ended.Schemes[2] = result.SchemeResult{Scheme: result.Three, Title: result.Three.Title(), Err: `the run <script>alert("x")</script> ended & stopped`}
-	zero := &result.Run{Schemes: []result.SchemeResult{{Scheme: result.None, Title: `<b>"none"</b>`}}}
+	ended.Schemes[4] = result.SchemeResult{Scheme: result.Three, Title: result.Three.Title(), Err: `the run <script>alert("x")</script> ended & stopped`}
+	zero := &result.Run{Setup: one.Setup, Schemes: []result.SchemeResult{{Scheme: result.None, Title: `<b>"none"</b>`}}}
 	huge := sampleRun()
 	for i := range huge.Schemes {
 		huge.Schemes[i].Write.Rate, huge.Schemes[i].Faults[3].Repair.Seconds = 1e13, 1e7
@@ -41,15 +39,17 @@ func reportVariants(t testing.TB) map[string]*Report {
 	untested.Interrupted = "interrupted in round 1 of 3, 2 replicas"
 	wrong := sampleRun()
 	wrong.Schemes[1].Faults[1].Survived.WrongBytes = 4096
-	return map[string]*Report{"whole": complete, "model alone": {Fleet: complete.Fleet}, "run alone": {Run: complete.Run}, "one scheme": {Run: one, Fleet: complete.Fleet},
-		"ended early": {Run: ended, Fleet: complete.Fleet}, "nothing measured": {Run: zero}, "unknown scheme": {Run: &result.Run{}}, "huge": {Run: huge}, "wrong bytes": {Run: wrong},
-		"untested": {Run: untested}, "short": {Run: short, Fleet: complete.Fleet}}
+	return map[string]*Report{
+		"whole": sampleReport(), "one scheme": New(one), "ended early": New(ended), "nothing measured": New(zero),
+		"no scheme": New(&result.Run{Setup: one.Setup}), "huge": New(huge), "wrong bytes": New(wrong),
+		"untested": New(untested), "short": New(short),
+	}
 }
 
 // TestPageIsSelfContained checks that the page has no scripts or external resources, escapes all
 // text, and has unique IDs.
 func TestPageIsSelfContained(t *testing.T) {
-	for name, r := range reportVariants(t) {
+	for name, r := range reportVariants() {
 		t.Run(name, func(t *testing.T) {
 			var b bytes.Buffer
 			require.NoError(t, r.WriteHTML(&b))
@@ -78,7 +78,7 @@ func TestPageIsSelfContained(t *testing.T) {
 
 // TestCorruptReadsAreReported checks that the report shows incorrectly read bytes prominently.
 func TestCorruptReadsAreReported(t *testing.T) {
-	r := reportVariants(t)["wrong bytes"]
+	r := reportVariants()["wrong bytes"]
 	var b bytes.Buffer
 	require.NoError(t, r.WriteHTML(&b))
 	require.Contains(t, b.String(), "WRONG BYTES")
@@ -107,7 +107,7 @@ func parseFloats(t *testing.T, all ...string) []float64 {
 // overlap, that every class has a style, and that every chart has a description.
 func TestChartsStayWithinBounds(t *testing.T) {
 	count := 0
-	for name, r := range reportVariants(t) {
+	for name, r := range reportVariants() {
 		for _, c := range r.Charts() {
 			count++
 			t.Run(name+"/"+c.Name, func(t *testing.T) {
@@ -200,7 +200,7 @@ func TestColorsHaveEnoughContrast(t *testing.T) {
 
 // The summary comes last in the text, so that it stays on screen, and its figures are in the CSV.
 func TestSummaryEndsTextAndIsInCSV(t *testing.T) {
-	r := reportVariants(t)["one scheme"]
+	r := reportVariants()["one scheme"]
 	var text, summary, table bytes.Buffer
 	require.NoError(t, r.WriteText(&text))
 	require.NoError(t, r.WriteSummary(&summary))
@@ -212,7 +212,7 @@ func TestSummaryEndsTextAndIsInCSV(t *testing.T) {
 
 // TestTextFitsATerminal checks that no line exceeds 80 characters and that wrapping loses no word.
 func TestTextFitsATerminal(t *testing.T) {
-	for name, r := range reportVariants(t) {
+	for name, r := range reportVariants() {
 		var b bytes.Buffer
 		require.NoError(t, r.WriteText(&b), name)
 		require.NotContains(t, b.String(), "%!")
@@ -243,31 +243,8 @@ func TestNumberFormatting(t *testing.T) {
 		"0": formatNumber(0), "1,235": formatNumber(1234.6), "12.3": formatNumber(12.34), "1.23": formatNumber(1.234), "0.012": formatNumber(0.0123), "1.2e7": formatNumber(12345678), "1.2e-5": formatNumber(0.0000123),
 		"90.0 s": formatSeconds(90), "2.50 min": formatSeconds(150), "3.00 h": formatSeconds(3 * 3600), "5.00 d": formatSeconds(5 * 86400), "500 ms": formatSeconds(0.5),
 		"1.50 TB": formatBytes(1.5e12), "12.0 B": formatBytes(12), ">99.9 %": formatPercent(0.99999), "100 %": formatPercent(1), "1.0e-5 %": formatPercent(1e-7),
-		"182 d": formatYears(0.5), "2.0e9 years": formatYears(2e9), "-1,234": formatNumber(-1234), "1.0e7": formatTick(1e7), "2.5": formatTick(2.5), "10,000": formatTick(10000), "0.3": formatTick(axisTicks(0.5)[3]),
+		"-1,234": formatNumber(-1234), "1.0e7": formatTick(1e7), "2.5": formatTick(2.5), "10,000": formatTick(10000), "0.3": formatTick(axisTicks(0.5)[3]),
 	} {
 		require.Equal(t, want, got)
 	}
-}
-
-// The fleet model uses each measured repair rate as a fraction of the rate that the hardware
-// allows.
-func TestMeasuredRatesCalibrateFleetModel(t *testing.T) {
-	p := fleet.Defaults()
-	m := p.WithMeasuredRebuildRates(sampleRun())
-	require.True(t, m.Rates.Measured)
-	require.InEpsilon(t, 0.6*p.Rates.Spare, m.Rates.Spare, 1e-9)
-	require.InEpsilon(t, 0.6*p.Rates.Copy, m.Rates.Copy, 1e-9)
-	require.InEpsilon(t, 0.6*p.Rates.Reconstruct, m.Rates.Reconstruct, 1e-9)
-	require.Equal(t, p.Rates, p.WithMeasuredRebuildRates(&result.Run{}).Rates, "nothing measured, nothing changed")
-	early := sampleRun() // an implausibly high repair rate must be ignored
-	early.ResultForScheme(result.Three).ResultForFault(result.Node).Repair.Rate = 1e12
-	early.ResultForScheme(result.Two).ResultForFault(result.Node).Repair.Rate = 0.5e6
-	require.InEpsilon(t, 0.25*p.Rates.Copy, p.WithMeasuredRebuildRates(early).Rates.Copy, 1e-9)
-	wide := sampleRun()
-	wide.Setup.Parity = 16
-	r, err := New(wide, p, fleet.Options{Cycles: 100})
-	require.NoError(t, err)
-	require.Equal(t, 34, r.Fleet.Params.DisksPerNode, "enough for RAID-6 of 32 and 2")
-	_, err = New(sampleRun(), fleet.Params{}, fleet.Options{})
-	require.ErrorContains(t, err, "fleet: ")
 }

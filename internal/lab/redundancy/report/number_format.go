@@ -67,15 +67,6 @@ func formatSeconds(s float64) string {
 	return formatNumber(s/86400) + " d"
 }
 
-// formatYears formats a duration in years with a suitable unit.
-func formatYears(y float64) string {
-	const second = 1.0 / (365 * 86400)
-	if y < 1 {
-		return formatSeconds(y / second)
-	}
-	return formatNumber(y) + " years"
-}
-
 // formatBytes formats a size with decimal units.
 func formatBytes(b float64) string {
 	for _, u := range []struct {
@@ -126,3 +117,7 @@ func formatRatio(x float64) string { return fmt.Sprintf("%.2fx", x) }
 
 // formatNanos formats a duration given in seconds as a number of nanoseconds.
 func formatNanos(seconds float64) string { return formatNumber(seconds*1e9) + " ns" }
+
+func trimTrailingZeros(s string) string {
+	return formatPatterns().zeroes.ReplaceAllString(s, "$1$2$3$4")
+}

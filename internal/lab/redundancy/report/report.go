@@ -9,26 +9,22 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// Report combines live measurements with the fleet model's results. Either may be nil.
+// Report combines the measurements of a run with the estimates of the reliability model.
 type Report struct {
-	Run   *result.Run       `json:"run,omitempty"`
-	Fleet *fleet.Comparison `json:"fleet,omitempty"`
+	Run   *result.Run       `json:"run"`
+	Fleet *fleet.Comparison `json:"fleet"`
 }
 
-// New returns a report of the benchmark results in run and the modeled durability of the fleet p.
-// The model uses the measured rebuild rates, or those in p if run is nil.
-func New(run *result.Run, p fleet.Params, o fleet.Options) (*Report, error) {
-	if run != nil {
-		if k := run.Setup.Parity; k > 0 { // model the benchmark's RAID width, with enough disks per node
-			p.Parity, p.DisksPerNode = k, max(p.DisksPerNode, 2*k+2)
-		}
-		p = p.WithMeasuredRebuildRates(run)
+// New returns a report of run. The model gets the run's cluster and schemes, with full-size
+// hardware.
+func New(run *result.Run) *Report {
+	c := fleet.DefaultCluster()
+	c.Nodes, c.Racks, c.DisksPerNode = run.Setup.Datanodes, run.Setup.Racks, run.Setup.DisksPerNode
+	var schemes []result.Scheme
+	for _, s := range run.Schemes {
+		schemes = append(schemes, s.Scheme)
 	}
-	model, err := fleet.CompareSchemes(p, o)
-	if err != nil {
-		return nil, err
-	}
-	return &Report{Run: run, Fleet: model}, nil
+	return &Report{Run: run, Fleet: c.CompareSchemes(schemes, run.Setup.Parity)}
 }
 
 // WriteJSON writes the whole report as JSON.

@@ -23,28 +23,17 @@ const emptyCell = "-" // marks a value that is not measured or not applicable
 
 // Tables returns all tables in report order.
 func (r *Report) Tables() []Table {
-	var all []Table
-	if r.Run != nil {
-		all = r.benchmarkTables()
-	}
-	if r.Fleet != nil {
-		all = append(all, r.fleetDurabilityTable(), r.lossCausesTable())
-		for _, s := range r.Fleet.Sensitivity {
-			all = append(all, parameterSensitivityTable(s))
-		}
-		all = append(all, r.mttdlMethodComparisonTable(), r.publishedResultsComparisonTable())
-	}
-	return all
+	return append(r.benchmarkTables(), r.fleetDurabilityTable(), r.assumptionsTable())
 }
 
 func (r *Report) benchmarkTables() (all []Table) {
-	all = append([]Table{r.summaryTable()}, r.expectedLossTables()...)
+	all = append([]Table{r.protectionTable(), r.performanceTable()}, r.expectedLossTables()...)
 	all = append(all, r.injectedFaultsTable(), r.resourceCostTable())
 	if r.Run.Setup.Full {
 		all = append(all, r.throughputTable(), r.repairTable(), r.smallFilesTable(), r.slowNodeTable(),
 			r.latencyTable(), r.raidArrayTable(), r.performanceGoalsTable(), r.faultNotesTable())
 	}
-	all = slices.DeleteFunc(all, func(t Table) bool { return len(t.Rows) == 0 && t.Name != "summary" })
+	all = slices.DeleteFunc(all, func(t Table) bool { return len(t.Rows) == 0 && t.Groups == nil })
 	for i := range all {
 		all[i] = addHostOverloadFootnote(all[i])
 	}
@@ -155,7 +144,7 @@ func (r *Report) formatRepairTableCells(s result.Scheme, f result.Fault, x *resu
 }
 
 func (r *Report) resourceCostTable() Table {
-	t := Table{Name: "costs", Title: "Cost per user byte", Head: []string{"scheme", "network, write", "disk, write", "CPU, write", "network, read", "disk, read", "CPU, read", "CPU, read, node lost", "stored on disk", "encoding time"},
+	t := Table{Name: "costs", Title: "Cost per user byte", Head: []string{"scheme", "network, write", "disk, write", "disk, hsync", "CPU, write", "network, read", "disk, read", "CPU, read", "CPU, read, node lost", "stored on disk", "encoding time"},
 		Note: "Per user byte. Network is what entered a DataNode or a client, disk is what was read and " +
 			"written; writing counts everything until the data has its final form. CPU is the CPU time " +
 			"of the whole process: servers, clients that generate and compare the bytes, emulated disks " +
@@ -170,7 +159,7 @@ func (r *Report) resourceCostTable() Table {
 		encodeTime := func(s *result.SchemeResult) (float64, bool, bool) {
 			return s.Space.EncodeSeconds, false, s.Space.Ratio > 0
 		}
-		t.Rows = append(t.Rows, []string{s.Title, moved(selectHealthyWrite, network), moved(selectHealthyWrite, disk), r.formatMetric(s.Scheme, workloadSelector(selectHealthyWrite).cpuMetric(), formatNanos),
+		t.Rows = append(t.Rows, []string{s.Title, moved(selectHealthyWrite, network), moved(selectHealthyWrite, disk), formatIf(s.Synced.Seconds > 0, formatRatio(s.Synced.DiskPerByte)), r.formatMetric(s.Scheme, workloadSelector(selectHealthyWrite).cpuMetric(), formatNanos),
 			moved(selectHealthyRead, network), moved(selectHealthyRead, disk), r.formatMetric(s.Scheme, workloadSelector(selectHealthyRead).cpuMetric(), formatNanos), r.formatMetric(s.Scheme, selectWorkloadDuringFault(result.Node, selectDegradedRead).cpuMetric(), formatNanos),
 			r.formatMetric(s.Scheme, storageOverheadMetric, formatRatio), r.formatMetric(s.Scheme, encodeTime, formatSeconds)})
 	}

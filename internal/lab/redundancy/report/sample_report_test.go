@@ -8,15 +8,31 @@ import (
 	"errors"
 	"io"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/lab/redundancy/fleet"
 	"redoubt/internal/lab/redundancy/result"
 )
+
+// sampleValues holds what differs between the schemes of sampleRun.
+var sampleValues = map[result.Scheme]struct {
+	space, syncSeconds, rebuildTraffic float64
+	strength                           int     // the worst fault that it survives
+	disk, node, twoNodes               float64 // expected loss
+}{
+	result.None:         {1, 0.007, 0, 0, 1. / 60, 1. / 12, 2. / 12},
+	result.RAIDNode:     {1.25, 0.021, 0, 1, 0, 1. / 12, 2. / 12},
+	result.RAIDReplicas: {2.5, 0.021, 0, 2, 0, 0, 1. / 66},
+	result.Two:          {2, 0.007, 1, 2, 0, 0, 1. / 66},
+	result.Three:        {3, 0.007, 1, 4, 0, 0, 0},
+	result.RAIDCluster:  {1.25, 0.007, 4, 2, 0, 0, 0.06},
+	result.RS32:         {5. / 3, 0, 3, 4, 0, 0, 0},
+	result.RS63:         {1.5, 0, 6, 4, 0, 0, 0},
+	result.RS104:        {1.4, 0, 10, 4, 0, 0, 0},
+	result.RAIDBoth:     {1.5625, 0.021, 0, 2, 0, 0, 0.06},
+}
 
 // sampleRun returns plausible benchmark results that contain every kind of outcome.
 func sampleRun() *result.Run {
@@ -28,30 +44,26 @@ func sampleRun() *result.Run {
 	load := func(rate, net, write float64) result.Workload {
 		return result.Workload{Measured: true, Rate: rate * 1e6, Bytes: 128 << 20, Seconds: 134 / rate, NetPerByte: net, DiskWritePerByte: write, DiskReadPerByte: 0.2, CPUPerByte: 4e-9, P50: 0.02, P90: 0.08, P99: 0.31, Max: 1.9}
 	}
-	for i, s := range result.Schemes() {
-		space := []float64{1, 2, 3, 1.25, 1.25, 1.5625, 5. / 3, 1.5}[i]
+	for _, s := range result.Schemes() {
+		v := sampleValues[s]
 		x := result.SchemeResult{Scheme: s, Title: s.Title(), Guaranteed: r.Setup.GuaranteedFaultTolerance(s), Seconds: 40, CPU: 0.7,
-			Space: result.Space{UserBytes: 128 << 20, StoredBytes: int64(space * (128 << 20)), Ratio: space, EncodeSeconds: 3},
-			Write: load([]float64{108, 54, 36, 95, 52, 49, 64, 70}[i], []float64{1, 2, 3, 1, 2, 2, 1.67, 1.5}[i], []float64{1, 2, 3, 1.25, 2.25, 2.8, 1.67, 1.5}[i]),
+			Space:         result.Space{UserBytes: 128 << 20, StoredBytes: int64(v.space * (128 << 20)), Ratio: v.space, EncodeSeconds: 3},
+			MixedOverhead: 1.1 * v.space, Synced: result.SyncedWrites{Seconds: v.syncSeconds, DiskPerByte: 3},
+			Write: load(108/v.space, v.space, v.space),
 			Small: result.SmallFileCost{Ratio: 3, Replicas: 3, NetPerByte: 3.1}, Logs: result.SmallFileCost{Ratio: 3, Replicas: 12, NetPerByte: 3.1},
-			Read: load(80+3*float64(i), 1, 0)}
+			Read: load(80+v.space, 1, 0)}
 		if s == result.RAIDNode {
 			x.Array = &result.Array{WriteRate: 31e6, ReadRate: 38e6, Degraded: 30e6, SumRate: 40e6}
 		}
 		survives := map[result.Fault]int{result.SlowNode: 0, result.Corruption: 1, result.Disk: 1, result.TwoDisks: 2, result.Node: 2, result.Rack: 2, result.TwoNodes: 4, result.FourNodes: 5}
-		strength := []int{0, 2, 4, 1, 2, 2, 4, 4}[i]
-		x.Rebuild = result.Repair{Needed: s != result.None, Complete: true, Seconds: 1.2}
-		x.ExpectedLoss = result.ExpectedLoss{
-			Disks: []float64{[]float64{1. / 60, 0, 0, 0, 0, 0, 0, 0}[i]},
-			Nodes: [][]float64{{1. / 12, 2. / 12}, {0, 1. / 66}, {0, 0}, {1. / 12, 2. / 12}, {0, 0.06}, {0, 0.06}, {0, 0}, {0, 0}}[i],
-			Racks: []float64{[]float64{1. / 6, 0, 0, 1. / 6, 0, 0, 0, 0}[i]},
-		}
+		x.Rebuild = result.Repair{Needed: s != result.None, Complete: true, Seconds: 1.2, NetPerByte: v.rebuildTraffic}
+		x.ExpectedLoss = result.ExpectedLoss{Disks: []float64{v.disk}, Nodes: []float64{v.node, v.twoNodes}, Racks: []float64{2 * v.node}}
 		for _, f := range result.Faults() {
 			y := result.FaultResult{Fault: f, Title: f.Title(), Read: load(70, 1.4, 0), Survived: result.ReadBack{Files: 64, Bytes: 128 << 20}, Victims: []string{"node3"}, AtRisk: 11 << 20}
 			if f == result.SlowNode {
 				y.Hedged = load(76, 1.5, 0)
 			}
-			if survives[f] > strength {
+			if survives[f] > v.strength {
 				y.Survived.LostFiles, y.Survived.LostBytes = 5, 7<<20
 				y.PredictedBytes = y.Survived.LostBytes
 				y.Read.Failed = 5
@@ -99,16 +111,7 @@ func sampleRunWithRounds() *result.Run {
 	return r
 }
 
-func sampleReport(t testing.TB) *Report {
-	r, err := cachedModelReport()
-	require.NoError(t, err)
-	return &Report{Run: sampleRunWithRounds(), Fleet: r.Fleet}
-}
-
-// cachedModelReport is computed once, since no test modifies the model's results.
-var cachedModelReport = sync.OnceValues(func() (*Report, error) {
-	return New(sampleRunWithRounds(), fleet.Defaults(), fleet.Options{Cycles: 4000, Seed: 1})
-})
+func sampleReport() *Report { return New(sampleRunWithRounds()) }
 
 func requireWellFormedXML(t *testing.T, data []byte) {
 	d := xml.NewDecoder(bytes.NewReader(data))
@@ -122,7 +125,7 @@ func requireWellFormedXML(t *testing.T, data []byte) {
 }
 
 func TestJSONRoundTrip(t *testing.T) {
-	r := sampleReport(t)
+	r := sampleReport()
 	var a, b bytes.Buffer
 	require.NoError(t, r.WriteJSON(&a))
 	text := a.String()
@@ -134,7 +137,7 @@ func TestJSONRoundTrip(t *testing.T) {
 
 func TestCSVIsWellFormed(t *testing.T) {
 	var b bytes.Buffer
-	require.NoError(t, sampleReport(t).WriteCSV(&b))
+	require.NoError(t, sampleReport().WriteCSV(&b))
 	all, err := csv.NewReader(&b).ReadAll() // ReadAll fails if rows differ in length
 	require.NoError(t, err)
 	require.Greater(t, len(all), 300)

@@ -21,12 +21,10 @@ func schemeLegend(schemes []result.Scheme) []legendEntry {
 // Charts returns all charts that have data, in report order.
 func (r *Report) Charts() []Chart {
 	all := []Chart{r.durabilityCostChart()}
-	if r.Run != nil && r.Run.Setup.Full && len(r.Run.Schemes) > 0 {
+	if r.Run.Setup.Full && len(r.Run.Schemes) > 0 {
 		all = append(all, r.storageOverheadChart(), r.readThroughputChart(), r.writeCostChart(), r.repairTrafficChart(), r.repairTimeChart())
 	}
-	if r.Fleet != nil {
-		all = append(all, r.degradedTimeChart(), r.lostBytesChart(), r.timeToFirstLossChart(), r.redundancyGroupMTTDLChart(), r.parameterSensitivityChart())
-	}
+	all = append(all, r.degradedTimeChart())
 	return slices.DeleteFunc(all, func(c Chart) bool { return c.Name == "" })
 }
 
@@ -69,10 +67,7 @@ func (r *Report) readThroughputChart() Chart {
 	for i := range r.Run.Schemes {
 		s := &r.Run.Schemes[i]
 		g := barGroup{name: s.Title, bars: []bar{r.throughputBar(s.Scheme, selectHealthyRead, "s-1", "healthy", "")}}
-		fault := result.Node
-		if s.Scheme == result.RAIDNode || s.Scheme == result.None {
-			fault = result.Disk
-		}
+		fault := s.Scheme.DegradingFault()
 		if x := s.ResultForFault(fault); x != nil {
 			more := strings.TrimSuffix(x.Fault.Title(), " lost")
 			if r.Run.MedianAndRange(s.Scheme, dataLossFractionMetric(fault)).High > 0 {
@@ -166,85 +161,20 @@ func (r *Report) repairTimeChart() Chart {
 		"seconds, on the emulated disks and links", []legendEntry{{class: "s-wait", text: "until detected (a setting)"}, {class: "s-1", text: "rebuild, disk lost"}, {class: "s-2", text: "rebuild, node lost"}}, groups)
 }
 
-var correlationLegend = []legendEntry{{class: "hollow c-ink", text: "independent disk and node failures", mark: true}, {class: "c-ink", text: "with correlated outages", mark: true}}
-
-func (r *Report) timeToFirstLossChart() Chart {
-	var lines []dumbbell
-	for _, m := range r.Fleet.Schemes {
-		a, b := m.Independent.Fleet, m.Correlated.Fleet
-		lines = append(lines, dumbbell{modeledSchemeTitle(m), a, b, schemeCSSClass(m.Scheme), formatYears(b),
-			[2]string{m.Title + ", independent: " + formatYears(a), m.Title + ", with outages: " + formatYears(b)}})
-	}
-	return newDumbbellChart("first-loss", "Mean time to the first data loss", "For each scheme two points on a log scale: the mean time to the first loss of anything in the whole fleet, with independent failures and with correlated outages.",
-		"years, log scale (labels: with outages)", correlationLegend, lines)
-}
-
-func (r *Report) lostBytesChart() Chart {
-	var lines []dumbbell
-	for _, m := range r.Fleet.Schemes {
-		a, b := m.Independent.LostPerPB, m.Correlated.LostPerPB
-		lines = append(lines, dumbbell{modeledSchemeTitle(m), a, b, schemeCSSClass(m.Scheme), formatBytes(b) + " at " + formatRatio(m.Overhead),
-			[2]string{m.Title + ", independent: " + formatBytes(a), m.Title + ", with outages: " + formatBytes(b)}})
-	}
-	return newDumbbellChart("lost-bytes", "Bytes lost per petabyte and year", "For each scheme two points on a log scale: how many bytes of each petabyte stored are lost per year on average, with independent failures and with correlated outages.",
-		"bytes per petabyte and year, log scale (labels: with outages, and the space)", correlationLegend, lines)
-}
-
-func (r *Report) redundancyGroupMTTDLChart() Chart {
-	var lines []dumbbell
-	for _, m := range r.Fleet.Schemes {
-		a, b := m.Independent.Exact, m.Correlated.Exact
-		lines = append(lines, dumbbell{modeledSchemeTitle(m), a, b, schemeCSSClass(m.Scheme), formatYears(b),
-			[2]string{m.Title + ", independent: " + formatYears(a), m.Title + ", with outages: " + formatYears(b)}})
-	}
-	return newDumbbellChart("mttdl", "Mean time to data loss of one group", "For each scheme two points on a log scale: the mean time until one redundancy group loses data, with independent failures and with correlated outages.",
-		"years, log scale (labels: with outages)", correlationLegend, lines)
-}
-
 func (r *Report) degradedTimeChart() Chart {
 	var lines []dumbbell
-	for _, m := range r.Fleet.Schemes {
-		if m.DiskHours == 0 {
+	for _, e := range r.listEstimates() {
+		disk, node := e.DiskRebuild.Hours, e.NodeRebuild.Hours
+		if disk == 0 {
 			continue
 		}
-		label := formatSeconds(m.DiskHours * 3600)
-		if m.NodeHours > 0 {
-			label += " and " + formatSeconds(m.NodeHours*3600)
-		} else {
-			label += "; node: data lost"
+		label := formatSeconds(disk*3600) + "; node: data lost"
+		if node > 0 {
+			label = formatSeconds(disk*3600) + " and " + formatSeconds(node*3600)
 		}
-		lines = append(lines, dumbbell{modeledSchemeTitle(m), m.DiskHours, m.NodeHours, schemeCSSClass(m.Scheme), label,
-			[2]string{"a disk: " + formatSeconds(m.DiskHours*3600), "a node: " + formatSeconds(m.NodeHours*3600)}})
+		lines = append(lines, dumbbell{e.Scheme.Title(), disk, node, schemeCSSClass(e.Scheme), label,
+			[2]string{"a disk: " + formatSeconds(disk*3600), "a node: " + formatSeconds(node*3600)}})
 	}
-	return newDumbbellChart("danger", "Window of vulnerability", "For each scheme two points on a log scale: the hours from the loss of a disk and of a node of the fleet until full redundancy is restored.",
+	return newDumbbellChart("danger", "Window of vulnerability", "For each scheme two points on a log scale: the hours from the loss of a disk and of a node until full redundancy is restored.",
 		"hours, log scale", []legendEntry{{class: "hollow c-ink", text: "a disk is lost", mark: true}, {class: "c-ink", text: "a node is lost", mark: true}}, lines)
-}
-
-// parameterSensitivityChart plots the bytes lost against failure detection time and disk size.
-func (r *Report) parameterSensitivityChart() Chart {
-	var all []panel
-	var legend []legendEntry
-	for i, s := range r.Fleet.Sensitivity {
-		p := panel{axis: s.Title, at: s.At}
-		for _, x := range s.At {
-			p.ticks = append(p.ticks, formatSweptParameterValue(s, x))
-		}
-		for _, l := range s.Lines {
-			modelled := slices.Contains(result.ModelOnlySchemes(), l.Scheme)
-			one := panelSeries{class: schemeCSSClass(l.Scheme), dash: modelled, y: l.Independent}
-			for j, y := range l.Independent {
-				one.tips = append(one.tips, l.Title+" at "+p.ticks[j]+": "+formatBytes(y)+", with outages "+formatBytes(l.Correlated[j]))
-			}
-			p.lines = append(p.lines, one)
-			if text := l.Title; i == 0 {
-				if modelled {
-					text += " (model)"
-				}
-				legend = append(legend, legendEntry{class: schemeCSSClass(l.Scheme), text: text, mark: true})
-			}
-		}
-		all = append(all, p)
-	}
-	return newMultiPanelLineChart("sensitivity", "Sensitivity to the fleet's parameters", "Two panels with a line for each scheme on a log scale: the bytes lost per petabyte and year with independent failures, by the time to detect a loss, and by the size of a disk.",
-		"bytes lost per PB and year, independent failures", legend, all)
 }

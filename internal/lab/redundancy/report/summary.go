@@ -2,12 +2,14 @@ package report
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 
+	"redoubt/internal/lab/redundancy/fleet"
 	"redoubt/internal/lab/redundancy/result"
 )
 
@@ -41,13 +43,6 @@ func (f failureScenario) expectedLoss(s *result.SchemeResult) (share float64, ok
 	return shares[f.count-1], true
 }
 
-// isSurvivedBy reports whether the redundancy scheme s loses no data in this scenario, whichever
-// disks, nodes or racks fail.
-func (f failureScenario) isSurvivedBy(s *result.SchemeResult) bool {
-	share, ok := f.expectedLoss(s)
-	return ok && share == 0
-}
-
 // formatLoss formats an expected share of lost data. Only a share of exactly 0 is "safe".
 func formatLoss(share float64) string {
 	switch percent := 100 * share; {
@@ -62,57 +57,93 @@ func formatLoss(share float64) string {
 	}
 }
 
-// schemeGroups arranges the redundancy schemes under the headings of the summary table. The first
-// group has no heading.
-var schemeGroups = []struct {
-	heading string
-	schemes []result.Scheme
-}{
-	{"", []result.Scheme{result.None}},
-	{"Hardware-style", []result.Scheme{result.RAIDNode}},
-	{"Software", softwareSchemes},
-	{"Both", []result.Scheme{result.RAIDBoth}},
+// newSummaryTable returns a table with a row for each scheme, under the headings of their families.
+func (r *Report) newSummaryTable(t Table, formatCells func(*result.SchemeResult) []string) Table {
+	t.Groups = map[int]string{}
+	family := ""
+	for i := range r.Run.Schemes {
+		s := &r.Run.Schemes[i]
+		if s.Scheme.Family() != family {
+			family = s.Scheme.Family()
+			t.Groups[len(t.Rows)] = family
+		}
+		t.Rows = append(t.Rows, append([]string{capitalize(s.Title)}, formatCells(s)...))
+	}
+	return t
 }
 
-var softwareSchemes = []result.Scheme{result.Two, result.Three, result.RAIDCluster, result.RS32, result.RS63}
-
-// summaryTable returns the table that compares the schemes under the same failures.
-func (r *Report) summaryTable() Table {
+// protectionTable returns the first table of the summary: what each scheme survives, and its space.
+func (r *Report) protectionTable() Table {
 	failures := []failureScenario{oneDisk, oneNode, oneRack, twoNodes}
-	t := Table{Name: "summary", Title: "Summary", Head: []string{"Scheme"}, Groups: map[int]string{}}
+	t := Table{Name: "summary", Title: "Protection and space", Head: []string{"Scheme"}, Note: r.describeProtectionTable()}
 	for _, f := range failures {
 		t.Head = append(t.Head, f.heading)
 	}
-	t.Head = append(t.Head, "Storage overhead", "Write MB/s", "Read MB/s", "Disk rebuild")
-	for _, group := range schemeGroups {
-		heading := group.heading
-		for _, scheme := range group.schemes {
-			s := r.Run.ResultForScheme(scheme)
-			if s == nil {
-				continue
-			}
-			if heading != "" {
-				t.Groups[len(t.Rows)] = heading
-				heading = ""
-			}
-			row := []string{capitalize(s.Title)}
-			for _, f := range failures {
-				cell := emptyCell
-				if share, ok := f.expectedLoss(s); ok {
-					cell = formatLoss(share)
-				}
-				row = append(row, cell)
-			}
-			overhead := emptyCell
-			if s.Space.Ratio > 0 {
-				overhead = formatRatio(s.Space.Ratio)
-			}
-			row = append(row, overhead, formatSummaryRate(s.Write), formatSummaryRate(s.Read), formatRebuildTime(s.Rebuild))
-			t.Rows = append(t.Rows, row)
+	t.Head = append(t.Head, "Annual risk", "Space, large", "Space, mixed")
+	return r.newSummaryTable(t, func(s *result.SchemeResult) (cells []string) {
+		for _, f := range failures {
+			share, ok := f.expectedLoss(s)
+			cells = append(cells, formatIf(ok, formatLoss(share)))
 		}
+		risk := emptyCell
+		if e := r.Fleet.LookUp(s.Scheme); e != nil {
+			risk = FormatRisk(e.LossProbability)
+		}
+		return append(cells, risk, formatIf(s.Space.Ratio > 0, formatRatio(s.Space.Ratio)),
+			formatIf(s.MixedOverhead > 0, formatRatio(s.MixedOverhead)))
+	})
+}
+
+// performanceTable returns the second table of the summary: the cost of writes, reads and rebuilds.
+func (r *Report) performanceTable() Table {
+	t := Table{
+		Name: "performance", Title: "Performance",
+		Head: []string{
+			"Scheme", "Write MB/s", "Disk I/O", "hsync ms", "Read MB/s", "Degraded MB/s", "Rebuild time",
+			"Rebuild traffic",
+		},
+		Note: "Emulated hardware: speeds are relative. Disk I/O and rebuild traffic are per byte, " +
+			"with background encoding. Degraded: a node is down, or a disk if that is fatal. The arrays " +
+			"are copy-on-write: no write hole, but no controller cache.",
 	}
-	t.Note = r.summaryNote()
-	return t
+	return r.newSummaryTable(t, func(s *result.SchemeResult) []string {
+		synced := formatIf(s.Synced.Seconds > 0, markIfHostOverloaded(fmt.Sprintf("%.1f", 1000*s.Synced.Seconds), s.Synced.Strain))
+		if s.Scheme.Layout(r.Run.Setup.Parity).Striped {
+			synced = "no"
+		}
+		degraded := emptyCell
+		if f := s.ResultForFault(s.Scheme.DegradingFault()); f != nil && f.Survived.LostBytes == 0 {
+			degraded = formatSummaryRate(f.Read)
+		}
+		return []string{
+			formatSummaryRate(s.Write),
+			formatIf(s.Write.Measured, fmt.Sprintf("%.1fx", s.Write.DiskReadPerByte+s.Write.DiskWritePerByte)),
+			synced, formatSummaryRate(s.Read), degraded, formatRebuildTime(s.Rebuild),
+			formatIf(s.Rebuild.Needed && s.Rebuild.Complete, fmt.Sprintf("%.1fx", s.Rebuild.NetPerByte)),
+		}
+	})
+}
+
+func formatIf(isKnown bool, cell string) string {
+	if !isKnown {
+		return emptyCell
+	}
+	return cell
+}
+
+// FormatRisk formats a probability as a percentage with two significant digits. It rounds neither
+// to 0% nor to 100%.
+func FormatRisk(p float64) string {
+	switch percent := 100 * p; {
+	case p == 0:
+		return "0%"
+	case percent > 99:
+		return ">99%"
+	case percent < 0.001:
+		return formatScientific(percent) + "%"
+	default:
+		return strconv.FormatFloat(percent, 'g', 2, 64) + "%"
+	}
 }
 
 func formatSummaryRate(w result.Workload) string {
@@ -150,8 +181,7 @@ func capitalize(s string) string {
 	return strings.ToUpper(s[:1]) + s[1:]
 }
 
-// summaryNote explains the numbers of the summary table.
-func (r *Report) summaryNote() string {
+func (r *Report) describeProtectionTable() string {
 	var injected, confirmed int
 	for _, round := range r.Run.Rounds {
 		for _, s := range round.Schemes {
@@ -166,108 +196,100 @@ func (r *Report) summaryNote() string {
 			}
 		}
 	}
-	return fmt.Sprintf("Percentages are the data lost, averaged over every possible choice of the failed "+
-		"parts (%d nodes, %d racks). This calculation matched %d of %d injected failures. Disks and links "+
-		"are emulated, so speeds are only relative.", r.Run.Setup.Datanodes, r.Run.Setup.Racks, confirmed, injected)
+	return fmt.Sprintf("Lost: mean share of the data (%d nodes, %d racks), as in %d of %d live failures. "+
+		"Risk: modeled chance of any loss, with %s disks. Mixed: log-normal file sizes.",
+		r.Run.Setup.Datanodes, r.Run.Setup.Racks, confirmed, injected, trimTrailingZeros(formatBytes(r.Fleet.Cluster.DiskBytes)))
 }
 
-// Verdict returns up to three sentences that say which redundancy schemes survive which failures.
-// If an injected fault did not cause the predicted data loss, it says only that there is no
-// verdict.
+// noVerdict replaces the verdict and the recommendations if the cluster has misbehaved.
+const noVerdict = "There is no verdict, because a live fault did not have the expected result."
+
+// Verdict returns sentences that weigh the usual hardware design against the usual software design,
+// and name the assumption that decides the ranking.
 func (r *Report) Verdict() []string {
-	if r.Run == nil {
-		return nil
-	}
 	if len(r.Run.FaultToleranceViolations()) > 0 {
-		return []string{"There is no verdict, because a live fault did not have the expected result."}
+		return []string{noVerdict}
 	}
-	var software []*result.SchemeResult // sorted by storage overhead
-	for _, scheme := range softwareSchemes {
-		if s := r.Run.ResultForScheme(scheme); s != nil && len(s.ExpectedLoss.Nodes) > 0 {
-			software = append(software, s)
-		}
-	}
-	slices.SortStableFunc(software, func(a, b *result.SchemeResult) int {
-		return cmp.Compare(a.Space.Ratio, b.Space.Ratio)
-	})
-	sentences := []string{
-		describeHardwareRedundancy(r.Run.ResultForScheme(result.RAIDNode)),
-		describeSoftwareRedundancy(software),
-		describeTwoNodeTolerance(software),
-	}
-	return slices.DeleteFunc(sentences, func(s string) bool { return s == "" })
+	return slices.DeleteFunc([]string{r.compareUsualDesigns(), DescribeDecidingAssumption(r.Fleet)},
+		func(s string) bool { return s == "" })
 }
 
-// describeHardwareRedundancy returns a sentence on whether RAID-5 inside a node survives the loss
-// of a disk, a node and a rack.
-func describeHardwareRedundancy(s *result.SchemeResult) string {
-	if s == nil || len(s.ExpectedLoss.Nodes) == 0 {
+// compareUsualDesigns lists the measures on which RAID-5 with two replicas is clearly better than
+// three replicas, and those on which it is clearly worse.
+func (r *Report) compareUsualDesigns() string {
+	hardware, software := r.Run.ResultForScheme(result.RAIDReplicas), r.Run.ResultForScheme(result.Three)
+	if hardware == nil || software == nil || hardware.Err != "" || software.Err != "" {
 		return ""
 	}
-	var survived, lost []string
-	for _, f := range []failureScenario{oneDisk, oneNode, oneRack} {
-		switch share, _ := f.expectedLoss(s); {
-		case share == 0:
-			survived = append(survived, f.noun)
-		case lost == nil:
-			lost = append(lost, fmt.Sprintf("%s of the data when a %s fails", formatLoss(share), f.noun))
-		default:
-			lost = append(lost, fmt.Sprintf("%s when a %s fails", formatLoss(share), f.noun))
+	var better, worse []string
+	for _, m := range []struct {
+		name string
+		cost func(*result.SchemeResult) float64 // lower is better
+	}{
+		{"annual risk", func(s *result.SchemeResult) float64 {
+			if e := r.Fleet.LookUp(s.Scheme); e != nil {
+				return e.LossProbability
+			}
+			return math.NaN()
+		}},
+		{"two lost nodes", func(s *result.SchemeResult) float64 {
+			share, _ := twoNodes.expectedLoss(s)
+			return share
+		}},
+		{"space", func(s *result.SchemeResult) float64 { return s.Space.Ratio }},
+		{"write speed", func(s *result.SchemeResult) float64 { return 1 / s.Write.Rate }},
+		{"hsync", func(s *result.SchemeResult) float64 { return s.Synced.Seconds }},
+		{"rebuild time", func(s *result.SchemeResult) float64 { return s.Rebuild.Seconds }},
+		{"rebuild traffic", func(s *result.SchemeResult) float64 { return s.Rebuild.NetPerByte }},
+	} {
+		const margin = 1.15
+		if a, b := m.cost(hardware), m.cost(software); margin*a < b {
+			better = append(better, m.name)
+		} else if margin*b < a {
+			worse = append(worse, m.name)
 		}
 	}
 	var clauses []string
-	if survived != nil {
-		clauses = append(clauses, "survives the loss of any "+joinWords(survived, "or"))
+	if better != nil {
+		clauses = append(clauses, "wins on "+joinWords(better, "and"))
 	}
-	if lost != nil {
-		clauses = append(clauses, "loses "+joinWords(lost, "and"))
+	if worse != nil {
+		clauses = append(clauses, "loses on "+joinWords(worse, "and"))
 	}
-	return fmt.Sprintf("Hardware-style %s %s.", s.Title, strings.Join(clauses, ", but "))
+	if clauses == nil {
+		clauses = []string{"is a tie"}
+	}
+	return fmt.Sprintf("Against %s, %s %s.", software.Title, hardware.Title, strings.Join(clauses, ", and "))
 }
 
-// describeSoftwareRedundancy returns a sentence on whether redundancy across nodes survives the
-// loss of a disk, a node and a rack. The sentence names the cheapest scheme that does.
-func describeSoftwareRedundancy(byCost []*result.SchemeResult) string {
-	for failures := []failureScenario{oneDisk, oneNode, oneRack}; len(failures) > 0; failures = failures[:len(failures)-1] {
-		survivors := schemesThatSurvive(byCost, failures...)
-		if len(survivors) == 0 {
-			continue
-		}
-		var nouns []string
-		for _, f := range failures {
-			nouns = append(nouns, f.noun)
-		}
-		return fmt.Sprintf("Software redundancy survives the loss of any %s, for as little as %s storage with %s.",
-			joinWords(nouns, "or"), formatRatio(survivors[0].Space.Ratio), survivors[0].Title)
-	}
-	return ""
-}
-
-// describeTwoNodeTolerance compares the cheapest and the most expensive scheme that survives the
-// loss of any two nodes.
-func describeTwoNodeTolerance(byCost []*result.SchemeResult) string {
-	if len(byCost) == 0 {
+// DescribeDecidingAssumption returns a sentence that names the assumption on which the ranking by
+// annual risk depends most, or "" if nothing fails.
+func DescribeDecidingAssumption(c *fleet.Comparison) string {
+	d, ok := c.FindDecidingAssumption()
+	switch {
+	case !ok:
 		return ""
+	case d.Winner == "":
+		return fmt.Sprintf("No single assumption changes the ranking by risk; %s (%s) matter most.", d.Name, d.Flag)
 	}
-	survivors := schemesThatSurvive(byCost, twoNodes)
-	if len(survivors) == 0 {
-		return "No measured scheme survives the loss of any two nodes."
-	}
-	cheapest, costliest := survivors[0], survivors[len(survivors)-1]
-	text := fmt.Sprintf("The cheapest scheme that survives the loss of any two nodes is %s, at %s",
-		cheapest.Title, formatRatio(cheapest.Space.Ratio))
-	if cheapest != costliest {
-		text += fmt.Sprintf(", compared with %s for %s", formatRatio(costliest.Space.Ratio), costliest.Title)
-	}
-	return text + "."
+	return fmt.Sprintf("The ranking by risk depends most on %s (%s): without them, %s would be safer than %s.",
+		d.Name, d.Flag, d.Winner.Title(), d.Loser.Title())
 }
 
-// schemesThatSurvive returns the redundancy schemes that lose no data in any of the given failure
-// scenarios.
-func schemesThatSurvive(schemes []*result.SchemeResult, failures ...failureScenario) []*result.SchemeResult {
-	return slices.DeleteFunc(slices.Clone(schemes), func(s *result.SchemeResult) bool {
-		return slices.ContainsFunc(failures, func(f failureScenario) bool { return !f.isSurvivedBy(s) })
-	})
+// FormatRecommendations returns one line of text for each use case.
+func FormatRecommendations(c *fleet.Comparison) (lines []string) {
+	for _, a := range c.Recommend() {
+		lines = append(lines, fmt.Sprintf("%s: %s, %s.", a.UseCase, a.Scheme.Title(), a.Reason))
+	}
+	return lines
+}
+
+// listRecommendations is like FormatRecommendations, but returns none without a verdict.
+func (r *Report) listRecommendations() []string {
+	if len(r.Run.FaultToleranceViolations()) > 0 {
+		return nil
+	}
+	return FormatRecommendations(r.Fleet)
 }
 
 // joinWords returns a list such as "disk, node or rack".
@@ -279,47 +301,60 @@ func joinWords(words []string, conjunction string) string {
 	return strings.Join(words[:last], ", ") + " " + conjunction + " " + words[last]
 }
 
-// WriteSummary writes the verdict and the summary table, which together fit on one screen.
+// WriteSummary writes the two summary tables, the verdict and the recommendations, which together
+// fit on one screen.
 func (r *Report) WriteSummary(w io.Writer) error {
 	var b bytes.Buffer
 	writeParagraph := func(text string) {
-		fmt.Fprintln(&b, strings.Join(wrapText(text, TextWidth), "\n"))
-	}
-	for _, text := range append(r.describeBenchmarkProblems(), strings.Join(r.Verdict(), " ")) {
 		if text != "" {
-			writeParagraph(text)
-			b.WriteByte('\n')
+			fmt.Fprintln(&b, strings.Join(wrapText(text, TextWidth), "\n"))
 		}
 	}
+	for _, text := range r.describeBenchmarkProblems() {
+		writeParagraph(text)
+		b.WriteByte('\n')
+	}
+	protection, performance := r.protectionTable(), addHostOverloadFootnote(r.performanceTable())
+	protection.writeSummary(&b, "%-23s %6s %6s %6s %8s %9s %7s %7s\n", true)
+	writeParagraph(protection.Note)
+	b.WriteByte('\n')
+	performance.writeSummary(&b, "%-23s %6s %6s %6s %6s %9s %8s %8s\n", false)
+	writeParagraph(performance.Note)
+	b.WriteByte('\n')
+	writeParagraph(strings.Join(r.Verdict(), " "))
+	for _, line := range r.listRecommendations() {
+		writeParagraph("- " + line)
+	}
+	if _, err := w.Write(b.Bytes()); err != nil {
+		return fmt.Errorf("report: %w", err)
+	}
+	return nil
+}
 
-	const rowFormat = "%-24s %5s %5s %5s %7s %8s %6s %5s %7s\n"
-	t := addHostOverloadFootnote(r.summaryTable())
-	var upper, lower []any // the last word of each heading goes on a second line
+// writeSummary writes t in fixed columns. The last word of each heading goes on a second line.
+func (t Table) writeSummary(b *bytes.Buffer, rowFormat string, withGroups bool) {
+	var upper, lower []any
 	for _, heading := range t.Head {
 		space := strings.LastIndex(heading, " ")
 		upper = append(upper, heading[:max(0, space)])
 		lower = append(lower, heading[space+1:])
 	}
-	fmt.Fprintf(&b, rowFormat, upper...)
-	fmt.Fprintf(&b, rowFormat, lower...)
+	fmt.Fprintf(b, rowFormat, upper...)
+	fmt.Fprintf(b, rowFormat, lower...)
 	indent := ""
 	for i, row := range t.Rows {
 		if heading, ok := t.Groups[i]; ok {
-			fmt.Fprintln(&b, heading)
 			indent = "  "
+			if withGroups {
+				fmt.Fprintln(b, heading)
+			}
 		}
 		cells := []any{indent + row[0]}
 		for _, cell := range row[1:] {
 			cells = append(cells, cell)
 		}
-		fmt.Fprintf(&b, rowFormat, cells...)
+		fmt.Fprintf(b, rowFormat, cells...)
 	}
-	b.WriteByte('\n')
-	writeParagraph(t.Note)
-	if _, err := w.Write(b.Bytes()); err != nil {
-		return fmt.Errorf("report: %w", err)
-	}
-	return nil
 }
 
 // expectedLossTables returns tables of the expected data loss by number of failed disks, nodes and

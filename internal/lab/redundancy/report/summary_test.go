@@ -13,69 +13,45 @@ import (
 )
 
 func TestVerdictFollowsFromResults(t *testing.T) {
-	const (
-		hardware = "Hardware-style RAID-5 inside a node survives the loss of any disk, " +
-			"but loses 8.3% of the data when a node fails and 17% when a rack fails."
-		software = "Software redundancy survives the loss of any disk, node or rack, " +
-			"for as little as 1.25x storage with RAID-5 across nodes."
-		twoNodes = "The cheapest scheme that survives the loss of any two nodes is " +
-			"RS(6,3) erasure coding, at 1.50x, compared with 3.00x for 3 replicas."
-	)
-	for name, c := range map[string]struct {
-		change func(*result.Run)
-		want   []string
-	}{
-		"all schemes": {func(*result.Run) {}, []string{hardware, software, twoNodes}},
-		"too few racks for a parity group": {
-			func(r *result.Run) { r.ResultForScheme(result.RAIDCluster).ExpectedLoss.Racks[0] = 0.1 },
-			[]string{hardware, "Software redundancy survives the loss of any disk, node or rack, " +
-				"for as little as 1.50x storage with RS(6,3) erasure coding.", twoNodes},
+	for want, change := range map[string]func(*result.Run){
+		"Against 3 replicas, RAID-5 + 2 replicas wins on annual risk, space, write speed and rebuild " +
+			"traffic, and loses on two lost nodes and hsync.": func(*result.Run) {},
+		"loses on two lost nodes, hsync and rebuild time.": func(r *result.Run) {
+			r.ResultForScheme(result.RAIDReplicas).Rebuild.Seconds *= 3
 		},
-		"one rack": {
-			func(r *result.Run) {
-				for i := range r.Schemes {
-					r.Schemes[i].ExpectedLoss.Racks = []float64{1}
-				}
-			},
-			[]string{strings.Replace(hardware, "17%", "100%", 1), strings.Replace(software, ", node or rack", " or node", 1), twoNodes},
+		"write speed, hsync and rebuild traffic, and loses on two lost nodes.": func(r *result.Run) {
+			r.ResultForScheme(result.RAIDReplicas).Synced.Seconds /= 10
 		},
-		"only two replicas": {
-			func(r *result.Run) {
-				r.Schemes = slices.DeleteFunc(r.Schemes, func(s result.SchemeResult) bool { return s.Scheme != result.Two })
-			},
-			[]string{
-				"Software redundancy survives the loss of any disk, node or rack, for as little as 2.00x storage with 2 replicas.",
-				"No measured scheme survives the loss of any two nodes.",
-			},
+		"The ranking by risk depends most on rack failures": func(r *result.Run) {
+			r.Schemes = slices.DeleteFunc(r.Schemes, func(s result.SchemeResult) bool { return s.Scheme == result.RS104 })
 		},
-		"a wrong prediction": {
-			func(r *result.Run) {
-				r.ResultForScheme(result.None).ResultForFault(result.Node).PredictedBytes++
-				r.Rounds = []result.Round{{Schemes: r.Schemes}}
-			},
-			[]string{"There is no verdict, because a live fault did not have the expected result."},
+		noVerdict: func(r *result.Run) {
+			r.ResultForScheme(result.None).ResultForFault(result.Node).PredictedBytes++
+			r.Rounds = []result.Round{{Schemes: r.Schemes}}
 		},
 	} {
 		run := sampleRun()
-		c.change(run)
-		assert.Equal(t, c.want, (&Report{Run: run}).Verdict(), name)
+		change(run)
+		assert.Contains(t, strings.Join(New(run).Verdict(), " "), want)
 	}
 }
 
-// The summary of the default schemes must fit on a terminal of 80 by 24 characters, together with
-// the progress bar and the closing hint.
+// The summary of the default schemes must fit on a terminal of 80 by 40 characters.
 func TestSummaryFitsOneScreen(t *testing.T) {
 	run := sampleRun()
-	run.Schemes = slices.DeleteFunc(run.Schemes, func(s result.SchemeResult) bool { return s.Scheme == result.RAIDBoth })
+	run.Schemes = slices.DeleteFunc(run.Schemes, func(s result.SchemeResult) bool { return s.Scheme == result.RAIDBoth || s.Scheme == result.RS104 })
 	var b bytes.Buffer
-	require.NoError(t, (&Report{Run: run}).WriteSummary(&b))
+	require.NoError(t, New(run).WriteSummary(&b))
 	lines := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
-	assert.LessOrEqual(t, len(lines), 22)
+	assert.LessOrEqual(t, len(lines), 40, b.String())
 	for _, line := range lines {
 		assert.LessOrEqual(t, len(line), TextWidth, line)
 	}
-	assert.Contains(t, b.String(), "\nHardware-style\n  RAID-5 inside a node    safe  8.3%   17%     17%    1.25x")
-	assert.Contains(t, b.String(), "\nSoftware\n  2 replicas              safe  safe  safe    1.5%    2.00x")
+	words := strings.Join(strings.Fields(b.String()), " ")
+	assert.Contains(t, words, "Hardware-style RAID-5 inside a node safe 8.3% 17% 17% 29% 1.25x 1.38x")
+	assert.Contains(t, words, "Software 2 replicas safe safe safe 1.5% 7.9% 2.00x 2.20x")
+	assert.Contains(t, words, "RS-6-3 72 1.7x no 82 70 1.2 s 6.0x")
+	assert.Contains(t, words, "- Large files: RS-6-3")
 }
 
 func TestOnlyZeroLossIsSafe(t *testing.T) {
@@ -85,11 +61,11 @@ func TestOnlyZeroLossIsSafe(t *testing.T) {
 }
 
 func TestPageBeginsWithVerdictTableAndChart(t *testing.T) {
-	r := &Report{Run: sampleRun(), Fleet: sampleReport(t).Fleet}
+	r := New(sampleRun())
 	var b bytes.Buffer
 	require.NoError(t, r.WriteHTML(&b))
 	rest := b.String()
-	for _, next := range []string{r.Verdict()[0], ">Hardware-style</th>", ">Software</th>", "Durability against cost", ">Method</h2>"} {
+	for _, next := range []string{"Against 3 replicas", ">Hardware-style</th>", ">Software</th>", "Durability against cost", ">Method</h2>"} {
 		var found bool
 		_, rest, found = strings.Cut(rest, next)
 		require.True(t, found, next)

@@ -19,10 +19,7 @@ const TextWidth = 80
 // WriteText writes all tables for a terminal, within TextWidth. Long cells wrap, and wide tables
 // are split. The summary comes last, so that it stays on screen.
 func (r *Report) WriteText(w io.Writer) error {
-	if r.Run == nil {
-		return writeText(w, nil, r.Tables())
-	}
-	if err := writeText(w, nil, r.Tables()[1:]); err != nil {
+	if err := writeText(w, nil, r.Tables()[2:]); err != nil {
 		return err
 	}
 	if _, err := io.WriteString(w, "\nSUMMARY\n"); err != nil {
@@ -42,27 +39,12 @@ func writeText(w io.Writer, warnings []string, tables []Table) error {
 				fmt.Fprintf(&b, "%s\n\n", strings.Join(wrapText(text, TextWidth), "\n"))
 			}
 		}
-		if t.Name == "published" {
-			t = dropExplanationsFromLastColumn(t)
-		}
 		t.writePlainText(&b)
 	}
 	if _, err := w.Write(b.Bytes()); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
 	return nil
-}
-
-// dropExplanationsFromLastColumn shortens the last column's cells so that a table fits a terminal.
-func dropExplanationsFromLastColumn(t Table) Table {
-	rows := make([][]string, len(t.Rows))
-	for i, row := range t.Rows {
-		rows[i] = append([]string(nil), row...)
-		last := len(row) - 1
-		rows[i][last], _, _ = strings.Cut(row[last], ":")
-	}
-	t.Rows = rows
-	return t
 }
 
 func (t Table) writePlainText(b *bytes.Buffer) {
@@ -106,7 +88,7 @@ func (t Table) splitColumnsToFitWidth(maxWidth int) (all [][]int) {
 }
 
 // rowKeyColumns lists the headers of columns that, along with the first column, identify a row.
-var rowKeyColumns = map[string]bool{"fault": true, "reads": true, "outages": true, "case": true}
+var rowKeyColumns = map[string]bool{"fault": true, "reads": true}
 
 // minColumnWidths returns the length of each column's longest unbreakable piece. Text columns get
 // extra width, so that they do not wrap after every word.
@@ -233,11 +215,11 @@ func wrapText(s string, width int) []string { return joinWordsIntoLines(strings.
 
 // textColumns are the headers of columns that hold text rather than numbers.
 var textColumns = map[string]bool{
-	"fault": true, "details": true, "case": true, "unit": true, "agrees": true, "met": true, "reads": true, "goal": true,
+	"fault": true, "details": true, "met": true, "reads": true, "goal": true,
 }
 
 // WriteCSV writes the report with one full-precision value per row. The columns are the report
-// section ("run" for medians, "round N", "fleet" or "check"), scheme, fault or scenario, quantity,
+// section ("run" for medians, "round N" or "fleet"), scheme, fault or scenario, quantity,
 // value and unit.
 func (r *Report) WriteCSV(w io.Writer) error {
 	c := csv.NewWriter(w)
@@ -246,33 +228,16 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		_ = c.Write([]string{part, scheme, of, quantity, strconv.FormatFloat(value, 'g', -1, 64), unit})
 	}
 	_ = c.Write([]string{"part", "scheme", "of", "quantity", "value", "unit"})
-	if r.Run != nil {
-		for i := range r.Run.Schemes {
-			writeSchemeCSV("run", &r.Run.Schemes[i], put)
-		}
-		for n, round := range r.Run.Rounds {
-			for i := range round.Schemes {
-				writeSchemeCSV("round "+strconv.Itoa(n+1), &round.Schemes[i], put)
-			}
+	for i := range r.Run.Schemes {
+		writeSchemeCSV("run", &r.Run.Schemes[i], put)
+	}
+	for n, round := range r.Run.Rounds {
+		for i := range round.Schemes {
+			writeSchemeCSV("round "+strconv.Itoa(n+1), &round.Schemes[i], put)
 		}
 	}
-	if r.Fleet != nil {
-		for _, m := range r.Fleet.Schemes {
-			writeFleetCSV(m, put)
-		}
-		for _, sweep := range r.Fleet.Sensitivity {
-			for _, l := range sweep.Lines {
-				for i, x := range sweep.At {
-					of := sweep.Title + " " + formatSweptParameterValue(sweep, x)
-					put("sensitivity", string(l.Scheme), of, "lost per PB, independent", l.Independent[i], "bytes per year")
-					put("sensitivity", string(l.Scheme), of, "lost per PB, correlated", l.Correlated[i], "bytes per year")
-				}
-			}
-		}
-		for _, x := range r.Fleet.Checks {
-			put("check", x.What, x.Source, "printed", x.Printed, x.Unit)
-			put("check", x.What, x.Source, "ours", x.Ours, x.Unit)
-		}
+	for _, e := range r.listEstimates() {
+		writeFleetCSV(e, put)
 	}
 	c.Flush()
 	if err := c.Error(); err != nil {
@@ -311,8 +276,12 @@ func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 	}
 	if s.Rebuild.Needed && s.Rebuild.Complete {
 		put(part, name, "", "throttled disk rebuild", s.Rebuild.Seconds, "s")
+		put(part, name, "", "throttled disk rebuild: network per byte", s.Rebuild.NetPerByte, "ratio")
 	}
 	put(part, name, "", "space", s.Space.Ratio, "ratio")
+	put(part, name, "mixed sizes", "space", s.MixedOverhead, "ratio")
+	put(part, name, "synced writes", "p50", s.Synced.Seconds, "s")
+	put(part, name, "synced writes", "disk I/O per byte", s.Synced.DiskPerByte, "ratio")
 	put(part, name, "", "stored", float64(s.Space.StoredBytes), "bytes")
 	put(part, name, "", "encoding time", s.Space.EncodeSeconds, "s")
 	for i, f := range []result.SmallFileCost{s.Small, s.Logs} {
@@ -360,26 +329,15 @@ func writeSchemeCSV(part string, s *result.SchemeResult, put csvRowWriter) {
 	}
 }
 
-func writeFleetCSV(m fleet.SchemeModel, put csvRowWriter) {
-	name := string(m.Scheme)
-	put("fleet", name, "", "space", m.Overhead, "ratio")
-	put("fleet", name, "", "disk rebuilt after", m.DiskHours, "h")
-	put("fleet", name, "", "node rebuilt after", m.NodeHours, "h")
-	for _, x := range []struct {
-		of string
-		o  fleet.Durability
-	}{{"independent", m.Independent}, {"correlated", m.Correlated}} {
-		put("fleet", name, x.of, "group MTTDL closed form", x.o.Closed, "years")
-		put("fleet", name, x.of, "group MTTDL exact", x.o.Exact, "years")
-		put("fleet", name, x.of, "group MTTDL simulated", x.o.Sim, "years")
-		put("fleet", name, x.of, "group MTTDL simulated +-", x.o.SimError, "years")
-		put("fleet", name, x.of, "mean time to first loss", x.o.Fleet, "years")
-		put("fleet", name, x.of, "chance of a loss in a year", x.o.Year, "share")
-		put("fleet", name, x.of, "losses by failures", x.o.Failures, "per year")
-		put("fleet", name, x.of, "losses by unreadable sectors", x.o.Unreadable, "per year")
-		put("fleet", name, x.of, "losses by outages", x.o.Burst, "per year")
-		put("fleet", name, x.of, "losses of nodes under arrays", x.o.Ruin, "per year")
-		put("fleet", name, x.of, "lost per PB", x.o.LostPerPB, "bytes per year")
+func writeFleetCSV(e fleet.SchemeEstimate, put csvRowWriter) {
+	name := string(e.Scheme)
+	put("fleet", name, "", "space", e.Overhead, "ratio")
+	put("fleet", name, "", "disk rebuilt after", e.DiskRebuild.Hours, "h")
+	put("fleet", name, "", "node rebuilt after", e.NodeRebuild.Hours, "h")
+	put("fleet", name, "", "annual risk", e.LossProbability, "share")
+	put("fleet", name, "", "lost per year", e.LostBytes, "bytes")
+	for i, a := range fleet.Assumptions() {
+		put("fleet", name, "no "+a.Name, "annual risk", e.LossProbabilityWithout[i], "share")
 	}
 }
 

@@ -39,6 +39,8 @@ func (s Scheme) Layout(dataPerParity int) Layout {
 		return Layout{Data: 1, Spare: 2}
 	case RAIDNode:
 		return Layout{Data: 1, ArrayData: dataPerParity, ArraySpare: 1}
+	case RAIDReplicas:
+		return Layout{Data: 1, Spare: 1, ArrayData: dataPerParity, ArraySpare: 1}
 	case RAIDCluster:
 		return Layout{Data: dataPerParity, Spare: 1}
 	case RAIDBoth:
@@ -47,10 +49,8 @@ func (s Scheme) Layout(dataPerParity int) Layout {
 		return Layout{Data: 3, Spare: 2, Striped: true}
 	case RS63:
 		return Layout{Data: 6, Spare: 3, Striped: true}
-	case RAID6Node:
-		return Layout{Data: 1, ArrayData: 2 * dataPerParity, ArraySpare: 2}
-	case RAID6Cluster:
-		return Layout{Data: 2 * dataPerParity, Spare: 2}
+	case RS104:
+		return Layout{Data: 10, Spare: 4, Striped: true}
 	}
 	return Layout{}
 }

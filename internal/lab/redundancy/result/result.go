@@ -7,62 +7,80 @@
 // medians, and MedianAndRange adds the range.
 package result
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // Scheme identifies a data protection scheme. Result files contain the values, so they are stable.
 type Scheme string
 
-// The redundancy schemes that are measured on a running cluster.
+// The redundancy schemes. Every command uses these names.
 const (
-	None        Scheme = "none" // a single replica without RAID
-	Two         Scheme = "replicas-2"
-	Three       Scheme = "replicas-3"
-	RAIDNode    Scheme = "raid5-node"    // one replica on a RAID-5 array of the node's own disks
-	RAIDCluster Scheme = "raid5-cluster" // RAID-5 parity across nodes, on plain disks
-	RAIDBoth    Scheme = "raid5-both"    // RAID-5 parity across nodes, each with a RAID-5 array
-	RS32        Scheme = "rs-3-2"        // Reed-Solomon striping with 3 data and 2 parity units
-	RS63        Scheme = "rs-6-3"        // 6 data and 3 parity units, as in HDFS's default policy
+	None         Scheme = "none"             // a single replica without RAID
+	RAIDNode     Scheme = "raid5-node"       // one replica on a RAID-5 array of the node's own disks
+	RAIDReplicas Scheme = "raid5-replicas-2" // two replicas, each on such an array
+	Two          Scheme = "replicas-2"
+	Three        Scheme = "replicas-3"
+	RAIDCluster  Scheme = "raid5-cluster" // RAID-5 parity across nodes, on plain disks
+	RS32         Scheme = "rs-3-2"        // Reed-Solomon striping with 3 data and 2 parity units
+	RS63         Scheme = "rs-6-3"        // 6 data and 3 parity units, as in HDFS's default policy
+	RS104        Scheme = "rs-10-4"
+	RAIDBoth     Scheme = "raid5-both" // RAID-5 parity across nodes, each with a RAID-5 array
 )
 
-// Schemes returns the benchmarked schemes in report order.
+// Schemes returns all schemes in report order.
 func Schemes() []Scheme {
-	return []Scheme{None, Two, Three, RAIDNode, RAIDCluster, RAIDBoth, RS32, RS63}
+	return []Scheme{None, RAIDNode, RAIDReplicas, Two, Three, RAIDCluster, RS32, RS63, RS104, RAIDBoth}
 }
 
-// The schemes that Redoubt does not implement and that exist only in the fleet model.
-const (
-	RAID6Node    Scheme = "raid6-node"    // RAID-6 within a node, twice as wide to match RAID-5's overhead
-	RAID6Cluster Scheme = "raid6-cluster" // RAID-6 across nodes, with the same storage overhead as RAID-5
-)
-
-// ModelOnlySchemes returns the redundancy schemes whose results are calculated but not measured.
-func ModelOnlySchemes() []Scheme { return []Scheme{RAID6Node, RAID6Cluster} }
+// ParseScheme returns the scheme with the given name. Its error lists the valid names.
+func ParseScheme(name string) (Scheme, error) {
+	var names []string
+	for _, s := range Schemes() {
+		if string(s) == name {
+			return s, nil
+		}
+		names = append(names, string(s))
+	}
+	return "", fmt.Errorf("unknown scheme %q: want one of %s", name, strings.Join(names, ", "))
+}
 
 // Title returns the scheme's display name.
 func (s Scheme) Title() string {
 	switch s {
 	case None:
 		return "no redundancy"
+	case RAIDNode:
+		return "RAID-5 inside a node"
+	case RAIDReplicas:
+		return "RAID-5 + 2 replicas"
 	case Two:
 		return "2 replicas"
 	case Three:
 		return "3 replicas"
-	case RAIDNode:
-		return "RAID-5 inside a node"
 	case RAIDCluster:
 		return "RAID-5 across nodes"
+	case RS32, RS63, RS104:
+		return strings.ToUpper(string(s))
 	case RAIDBoth:
-		return "RAID-5 inside + across"
-	case RAID6Node:
-		return "RAID-6 inside a node"
-	case RAID6Cluster:
-		return "RAID-6 across nodes"
-	case RS32:
-		return "RS(3,2) erasure coding"
-	case RS63:
-		return "RS(6,3) erasure coding"
+		return "RAID-5 at both levels"
 	}
 	return string(s)
+}
+
+// Family returns the heading under which reports list the scheme, or "" for no redundancy.
+func (s Scheme) Family() string {
+	switch s {
+	case None:
+		return ""
+	case RAIDNode, RAIDReplicas:
+		return "Hardware-style"
+	case RAIDBoth:
+		return "Both"
+	}
+	return "Software"
 }
 
 // Fault identifies an injected fault. The values are stable, because result files contain them.
@@ -177,6 +195,11 @@ type SchemeResult struct {
 	// links limited to RebuildShare of their rates.
 	Rebuild Repair `json:"rebuild,omitzero"`
 
+	// MixedOverhead is the storage overhead of files with log-normal sizes, or 0.
+	MixedOverhead float64 `json:"mixedOverhead"`
+	// Synced is the cost of small synced writes. It is zero if the scheme does not support them.
+	Synced SyncedWrites `json:"synced,omitzero"`
+
 	Space  Space         `json:"space"`
 	Write  Workload      `json:"write,omitzero"` // writes on the healthy cluster, including parity encoding costs
 	Read   Workload      `json:"read,omitzero"`  // read workload on the healthy cluster
@@ -187,6 +210,15 @@ type SchemeResult struct {
 	CPU    float64       `json:"cpu"` // peak CPU utilization of the host; near 1 means CPU-bound
 	// Repeats is the number of benchmark rounds that this result summarizes; 0 for a single round.
 	Repeats int `json:"repeats,omitempty"`
+}
+
+// DegradingFault returns the fault during which the scheme's degraded reads are compared: the loss
+// of a node, or of a disk if it does not survive that.
+func (s Scheme) DegradingFault() Fault {
+	if s == None || s == RAIDNode {
+		return Disk
+	}
+	return Node
 }
 
 // ResultForFault returns the result of f, or nil if it was not injected.
@@ -232,6 +264,27 @@ const (
 	SmallBytes = CellBytes / 4
 	LogPieces  = 4
 )
+
+// The files of mixed sizes. Like CellBytes, their sizes are a sixteenth of those that they stand
+// for.
+const (
+	MixedMedianBytes = 512 << 10 / 16
+	MixedSigma       = 1.5 // standard deviation of the natural logarithm of the sizes
+)
+
+// CountMixedFiles returns the number of files of mixed sizes. Together they are about as large as
+// the data set, up to 300 files.
+func (s Setup) CountMixedFiles() int { return int(min(300, 1+s.DataBytes/(90<<10))) }
+
+// SyncedWriteBytes is the size of each small synced write.
+const SyncedWriteBytes = 4 << 10
+
+// SyncedWrites is the cost of appending SyncedWriteBytes to an open file and calling hsync.
+type SyncedWrites struct {
+	Seconds     float64  `json:"seconds"`     // median latency
+	DiskPerByte float64  `json:"diskPerByte"` // bytes read from and written to disks, per user byte
+	Strain      HostLoad `json:"strain"`
+}
 
 // SmallFileCost is the final storage cost of small files or logs. Ratio is 0 if not measured.
 type SmallFileCost struct {

@@ -33,6 +33,8 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 	r := SchemeResult{Scheme: rounds[0].Scheme, Title: rounds[0].Title, Guaranteed: rounds[0].Guaranteed, Repeats: len(rounds)}
 	var errs []string
 	var spaces []Space
+	var mixed []float64
+	var synced []SyncedWrites
 	var small, logs []SmallFileCost
 	for _, s := range rounds {
 		r.Seconds += s.Seconds
@@ -42,6 +44,12 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 		}
 		if s.Space.StoredBytes > 0 {
 			spaces = append(spaces, s.Space)
+		}
+		if s.MixedOverhead > 0 {
+			mixed = append(mixed, s.MixedOverhead)
+		}
+		if s.Synced.Seconds > 0 {
+			synced = append(synced, s.Synced)
 		}
 		if s.Logs.Ratio > 0 {
 			small, logs = append(small, s.Small), append(logs, s.Logs)
@@ -60,6 +68,10 @@ func medianOfSchemeRounds(rounds []*SchemeResult) SchemeResult {
 	}
 	r.Rebuild = medianOfRepairRounds(rounds, func(s *SchemeResult) Repair { return s.Rebuild })
 	r.Space = medianOfEachField(spaces)
+	r.MixedOverhead = Median(mixed)
+	synced = dropOverloadedSamples(synced, func(s SyncedWrites) bool { return s.Strain.Busy })
+	r.Synced = medianOfEachField(synced)
+	r.Synced.Strain.Busy = len(synced) > 0 && synced[0].Strain.Busy
 	r.Small = medianOfEachField(small)
 	r.Logs = medianOfEachField(logs)
 	r.Write = medianOfWorkloadRounds(rounds, func(s *SchemeResult) *Workload { return &s.Write })

@@ -1,0 +1,100 @@
+package redundancy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"redoubt/client"
+	"redoubt/internal/lab/redundancy/result"
+)
+
+// listMixedFileSizes returns count evenly spaced quantiles of a log-normal distribution, in a fixed
+// random order. Unlike a random sample, they have the same tail in every run.
+func listMixedFileSizes(count int) []int64 {
+	sizes := make([]int64, count)
+	for i, rank := range rand.New(rand.NewPCG(1, 1)).Perm(count) {
+		quantile := (float64(rank) + 0.5) / float64(count)
+		z := math.Sqrt2 * math.Erfinv(2*quantile-1)
+		sizes[i] = int64(result.MixedMedianBytes * math.Exp(result.MixedSigma*z))
+	}
+	return sizes
+}
+
+// measureMixedOverhead stores files of mixed sizes, and returns the bytes on the disks per user
+// byte. Blocks, cells and stripe units are all a sixteenth of their default sizes, like the files.
+func measureMixedOverhead(ctx context.Context, cfg Config, scheme result.Scheme, round int, p *progressEstimator) (overhead float64, err error) {
+	p.reportStep("writing files of mixed sizes")
+	s := &cfg.Setup
+	s.DiskRate, s.LinkRate, s.DiskLatency, s.LinkLatency = 0, 0, 0, 0
+	s.BlockBytes, s.Clients = 128<<20/16, 4
+	s.Full = false
+	err = runOnNewCluster(ctx, &cfg, scheme, round, clusterTuning{arrayUnit: 64 << 10 / 16}, p, func(bc *benchCluster) error {
+		empty, err := bc.storedBytesOnNodes(bc.nodes) // even an empty array has files
+		if err != nil {
+			return err
+		}
+		sizes := listMixedFileSizes(s.CountMixedFiles())
+		files := make([]int, len(sizes))
+		for i := range files {
+			files[i] = i
+		}
+		load, err := bc.writeFiles(ctx, files, func(i int) int64 { return sizes[i] })
+		if err != nil {
+			return err
+		}
+		if load.Failed > 0 {
+			return fmt.Errorf("redundancy: %d files of mixed sizes could not be written", load.Failed)
+		}
+		if _, err := bc.waitUntilClusterIdle(ctx); err != nil {
+			return err
+		}
+		stored, err := bc.storedBytesOnNodes(bc.nodes)
+		overhead = float64(stored-empty) / float64(load.Bytes)
+		return err
+	})
+	return overhead, err
+}
+
+// measureSyncedWrites measures the small synced writes of a log on an otherwise idle cluster, with
+// the default stripe unit and write-ahead logs. Erasure-coded files cannot be synced.
+func measureSyncedWrites(ctx context.Context, cfg Config, scheme result.Scheme, round int, p *progressEstimator) (r result.SyncedWrites, err error) {
+	const writes = 32
+	layout := scheme.Layout(cfg.Setup.Parity)
+	if layout.Striped {
+		return r, nil
+	}
+	p.reportStep("syncing small writes")
+	s := &cfg.Setup
+	s.Datanodes, s.Racks, s.Clients = 1+layout.Spare, 1, 1
+	s.BlockBytes = 128 << 20
+	err = runOnNewCluster(ctx, &cfg, scheme, round, clusterTuning{useWAL: true}, p, func(bc *benchCluster) error {
+		w, err := bc.clients[0].client.Create(ctx, fileName(0), client.CreateOptions{Replication: bc.replicationFactor()})
+		if err != nil {
+			return err
+		}
+		record := make([]byte, result.SyncedWriteBytes)
+		writeAndSync := func() error {
+			_, err := w.Write(record)
+			return errors.Join(err, w.Sync(false))
+		}
+		err = writeAndSync() // the first one creates the replicas
+		before := bc.sampleCounters()
+		var latencies []float64
+		for len(latencies) < writes && err == nil {
+			began := time.Now()
+			err = writeAndSync()
+			latencies = append(latencies, time.Since(began).Seconds())
+		}
+		u := bc.sampleCounters().usageSince(before, s.CPUs)
+		r = result.SyncedWrites{
+			Seconds: result.Median(latencies), Strain: u.strain,
+			DiskPerByte: float64(u.disk.BytesRead+u.disk.BytesWritten) / (writes * result.SyncedWriteBytes),
+		}
+		return errors.Join(err, w.Close())
+	})
+	return r, err
+}
