@@ -152,7 +152,9 @@ type GroupHealth struct {
 	// Data blocks in the parity group, including those kept after their file's deletion.
 	Members       int
 	DeletedBlocks int
-	Replicas      []ReplicaHealth // replicas of the parity block
+	// Total lengths of the data blocks that belong to files, and of the deleted ones.
+	FileBytes, DeletedBytes int64
+	Replicas                []ReplicaHealth // replicas of the parity block
 	// Missing counts the parity group's data and parity blocks that have no readable replica.
 	Missing int
 	// StaleOnly counts the parity group's blocks whose readable replicas are all on stale

@@ -89,7 +89,7 @@ func (b *browser) checkErasureCodedFile(uri string) {
 	block := regexp.MustCompile(`blk_(-\d+)_(\d+)`).FindStringSubmatch(string(out))
 	require.NotNil(b.t, block, "%s", out)
 	text := b.visitPage("#/files/ec/file")
-	require.Contains(b.t, text, "erasure coding policy "+policy)
+	require.Contains(b.t, text, "Protection: erasure coding ("+policy+")")
 	require.NotContains(b.t, text, "replica")
 	require.Regexp(b.t, block[1]+`\s+`+block[2], text)
 	require.Contains(b.t, b.visitPage("#/files/ec"), "\t"+policy)
@@ -222,7 +222,7 @@ func (b *browser) checkEditingFileAttributes(t *testing.T) {
 	require.Equal(t, "COLD", evalJS[string](b, "document.querySelector('[name=policy]').value"))
 	text = b.visitPage("#/files/h/%3Ci%3Enew/note.txt")
 	require.Contains(t, text, "640 ada:staff")
-	require.Contains(t, text, "replication 2")
+	require.Contains(t, text, "Protection: 2 replicas; survives 1 DataNode")
 	require.Equal(t, sampleNote+"three", evalJS[string](b, "fetch(document.querySelector('a[download]').href).then((r) => r.text())"))
 }
 

@@ -212,6 +212,9 @@ func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *dfs.Bloc
 	for _, m := range g.Members {
 		if m.Departed {
 			h.DeletedBlocks++
+			h.DeletedBytes += m.Block.Length
+		} else {
+			h.FileBytes += m.Block.Length
 		}
 		if m.Block.ID == block.ID {
 			add(m.Block, block.Replicas)

@@ -22,6 +22,7 @@ var fsckFlags = []struct{ flag, param, help string }{
 	{"-racks", "racks", "with -blocks: their racks"},
 	{"-replicaDetails", "replicadetails", "with -blocks: the state of each replica"},
 	{"-upgradedomains", "upgradedomains", "with -blocks: as -locations, since Redoubt has no upgrade domains"},
+	{"-protection", "protection", "each file's scheme, the failures it survives, and its space"},
 	{"-openforwrite", "openforwrite", "check open files too"},
 	{"-list-corruptfileblocks", "listcorruptfileblocks", "list only missing blocks and their files"},
 	{"-storagepolicies", "storagepolicies", "count blocks by storage policy and storage type"},

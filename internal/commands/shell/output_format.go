@@ -47,13 +47,17 @@ func formatCountOrSize(n int64, humanReadable bool) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// ecPolicyName returns a path's erasure coding policy as -ls -e shows it.
+// ecPolicyName returns a path's erasure coding policy as -ls -e shows it. For a file that RAID-5
+// protects instead of replicas, it returns the storage policy.
 func ecPolicyName(st *dfs.FileStatus) string {
 	if st.ECPolicy != nil {
 		return st.ECPolicy.Name
 	}
 	if st.Type == dfs.TypeDirectory {
 		return ""
+	}
+	if p, ok := dfs.PolicyByID(st.StoragePolicy); ok && p.ParityGroupSize() > 0 {
+		return p.Name
 	}
 	return replicatedPolicyName
 }

@@ -22,7 +22,7 @@ import (
 // consoleViews returns the functions that supply the data of the web console's pages, by name.
 func (s *Server) consoleViews(cfg *Config) map[string]console.View {
 	all := map[string]console.View{"overview": s.overviewPageData, "datanodes": s.datanodesPageData, "redundancy": s.redundancyPageData, "snapshots": s.snapshotsPageData,
-		"activity": s.console.history.View, "log": s.console.log.View, "audit": s.auditPageData}
+		"activity": s.console.history.View, "log": s.console.log.View, "audit": s.auditPageData, "protection": s.fileProtectionData}
 	if _, member := s.nn.Role(); member {
 		all["namenodes"] = s.nameNodesView(cfg)
 	}

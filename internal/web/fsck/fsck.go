@@ -87,7 +87,7 @@ type checker struct {
 type options struct {
 	files, blocks, locations, racks, details, domains              bool
 	openForWrite, policies, maintenance, listCorrupt, move, remove bool
-	snapshots                                                      bool
+	snapshots, protection                                          bool
 }
 
 // IsMutatingRequest reports whether r requests "fsck -delete" or "fsck -move", which modify files
@@ -104,7 +104,7 @@ func newChecker(cfg *Config, r *http.Request) *checker {
 		files: q.Has("files"), blocks: q.Has("blocks"), locations: q.Has("locations"), racks: q.Has("racks"),
 		details: q.Has("replicadetails"), domains: q.Has("upgradedomains"), openForWrite: q.Has("openforwrite"), policies: q.Has("storagepolicies"),
 		maintenance: q.Has("maintenance"), listCorrupt: q.Has("listcorruptfileblocks"), move: q.Has("move"), remove: q.Has("delete"),
-		snapshots: q.Has("includeSnapshots"),
+		snapshots: q.Has("includeSnapshots"), protection: q.Has("protection"),
 	}
 	c.path = cmp.Or(c.path, "/")
 	c.caller = web.CallerFromRequest(r)

@@ -66,6 +66,9 @@ func (c *checker) checkFileOrDir(f *dfs.FileHealth) {
 	if f.ECPolicy != nil {
 		t.sectionCounts = &t.striped
 	}
+	if c.opts.protection {
+		c.printf("%s: %s\n", f.Path, MeasureProtection(f, t.cluster.Racks))
+	}
 	c.reportWritePipeline(f)
 	// Like HDFS, skip open files without -openforwrite, unless they have lost blocks.
 	if f.Open && !c.opts.openForWrite && !hasLostBlocks(f) {

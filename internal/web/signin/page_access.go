@@ -35,7 +35,7 @@ func defaultAccessLevel(path string) accessLevel {
 	case "/jmx", "/metrics", "/conf", "/stacks", "/topology",
 		consoleAPIPrefix + "/overview", consoleAPIPrefix + "/datanodes", consoleAPIPrefix + "/namenodes", consoleAPIPrefix + "/activity", consoleAPIPrefix + "/settings":
 		return accessMetrics
-	case consoleAPIPrefix + "/user":
+	case consoleAPIPrefix + "/user", consoleAPIPrefix + "/protection":
 		return accessUser
 	case "/logLevel":
 		return accessAdmin
@@ -60,7 +60,8 @@ func ValidatePublicPath(path string) error {
 		return fmt.Errorf("%q must begin with /", path)
 	case defaultAccessLevel(path) >= accessAdmin:
 		return fmt.Errorf("%s is for administrators only", path)
-	case hasPathPrefix(path, "/webhdfs") || hasPathPrefix(path, "/console/webhdfs") || path == "/fsck" || path == "/changes":
+	case hasPathPrefix(path, "/webhdfs") || hasPathPrefix(path, "/console/webhdfs") ||
+		slices.Contains([]string{"/fsck", "/changes", consoleAPIPrefix + "/protection"}, path):
 		return fmt.Errorf("%s needs a user, whose permissions it checks", path)
 	}
 	return nil

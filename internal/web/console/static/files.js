@@ -114,8 +114,9 @@ export function render(d, route) {
     head,
     h('p', { class: 'lead' }, safeName(d.status.permission.padStart(3, '0')), ' ', safeName(`${d.status.owner}:${d.status.group}`),
       `, ${dir ? pluralize(d.status.childrenNum, 'entry', 'entries') : formatBytes(d.status.length)}`,
-      d.status.ecPolicy ? [', erasure coding policy ', safeName(d.status.ecPolicy)] : !dir && `, replication ${d.status.replication}`,
+      dir && d.status.ecPolicy && [', erasure coding policy ', safeName(d.status.ecPolicy)],
       ', modified ', relativeTime(d.status.modificationTime, d.now)),
+    d.protection && h('p', null, 'Protection: ', safeName(d.protection.Summary)),
     h('p', { class: 'notice', role: 'status' }, notice?.path === d.path && h('span', { class: notice.bad ? 'bad' : null }, safeName(notice.text))),
     h('div', { class: 'tools' },
       !dir && h('a', { class: 'button', href: viewer.downloadURL(d.path), download: true }, 'Download'),
@@ -136,6 +137,16 @@ export function render(d, route) {
     }),
     dir ? renderListing(d, route) : viewer.render(d, route),
   ];
+}
+
+/** The storage policy RAID5-k, with k data blocks per parity block, has this ID plus k. */
+const raid5PolicyBase = 32;
+
+/** Returns the redundancy scheme of a directory entry in short. */
+function describeScheme(f) {
+  if (f.ecPolicy) return safeName(f.ecPolicy);
+  if (f.storagePolicy > raid5PolicyBase) return `RAID-5 (${f.storagePolicy - raid5PolicyBase}+1)`;
+  return f.replication || '–';
 }
 
 function renderBreadcrumbs(path) {
@@ -173,7 +184,7 @@ function renderListing(d, route) {
       { id: 'owner', label: 'Owner', word: true, by: sorted((f) => f.owner), cell: (f) => safeName(f.owner) },
       { id: 'group', label: 'Group', minor: true, word: true, by: sorted((f) => f.group), cell: (f) => safeName(f.group) },
       { id: 'mode', label: 'Permission', cell: (f) => h('code', null, f.permission.padStart(3, '0')) },
-      { id: 'replication', label: 'Replication', num: true, minor: true, by: sorted((f) => f.replication), cell: (f) => (f.ecPolicy ? safeName(f.ecPolicy) : f.replication || '–') },
+      { id: 'replication', label: 'Redundancy', num: true, minor: true, by: sorted((f) => f.replication), cell: describeScheme },
     ], d.entries, shown) : mutedNote(after ? 'No more entries.' : starts ? 'No names have this prefix.' : 'This directory is empty. Drop files here to upload them.'),
     pager && pager.cloneNode(true));
 }

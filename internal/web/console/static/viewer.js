@@ -3,7 +3,7 @@ import { h, safeName } from './dom.js';
 import {
   detectFormat, formatHexDump, parseAvroHeader, parseParquetFooter, parseSequenceFileHeader,
 } from './filetypes.js';
-import { callWebHDFS, operationURL, readFile } from './webhdfs.js';
+import { fetchProtection, operationURL, readFile } from './webhdfs.js';
 import { dataNodeLinks, definitionList, mutedNote, section, sortableTable } from './components.js';
 import { formatBytes, formatCount } from './format.js';
 
@@ -20,15 +20,13 @@ export async function load(d, route, signal) {
     await readAppended(d, signal);
     return;
   }
-  const { length, blockSize } = d.status;
+  const { length } = d.status;
   d.offset = Math.max(0, Math.min(Number(route.query.get('at')) || 0, length - 1));
   const fallBackTo = (fallback) => (err) => {
     if (!err.exception) throw err;
     d.refused = err.message; // missing block or access denied; still show the rest of the page
     return fallback;
   };
-  const locations = callWebHDFS('GET', d.path, 'GET_BLOCK_LOCATIONS', { offset: 0, length: Math.max(1, maxShownBlocks * blockSize) }, signal)
-    .then((result) => result.LocatedBlocks.locatedBlocks ?? []).catch(fallBackTo([]));
   const head = length ? await readFile(d.path, d.offset, chunkSize, signal).catch(fallBackTo(new Uint8Array())) : new Uint8Array();
   d.kind = detectFormat(head);
   if (d.offset && d.kind !== 'binary') d.kind = 'text'; // magic numbers count only at offset 0
@@ -42,7 +40,7 @@ export async function load(d, route, signal) {
   if (d.kind === 'binary') d.head = d.head.subarray(0, 4096);
   // End a chunk of text at a line boundary if possible.
   if (d.kind === 'text' && d.offset + d.head.length < length) d.head = d.head.subarray(0, d.head.lastIndexOf(10) + 1 || chunkSize);
-  d.blocks = await locations;
+  d.protection = await fetchProtection(d.path, signal);
 }
 
 async function loadPreview(d, signal) {
@@ -79,21 +77,26 @@ export function render(d, route) {
   if (d.followed !== undefined) {
     return section('Following the end of the file', h('p', null, h('a', { href: route.with({ follow: null }) }, 'Stop')), h('pre', { tabindex: 0, class: 'end', 'aria-label': 'End of the file' }, d.followed));
   }
-  return [section('Content', renderContent(d, route)), d.blocks.length > 0 && renderBlocks(d, route)];
+  return [section('Content', renderContent(d, route)), d.protection?.Blocks && renderBlocks(d, route)];
 }
 
 /** Renders the file's blocks, or its block groups if it is erasure coded. */
 function renderBlocks(d, route) {
   const heading = d.status.ecPolicy ? 'Block groups' : 'Blocks';
-  const dataNodes = (b) => h('span', null, dataNodeLinks(route, ...b.locations.map((n) => n.name)), b.isCorrupt && ' (corrupt)');
+  const blocks = d.protection.Blocks;
+  const links = (nodes) => (nodes ? dataNodeLinks(route, ...nodes) : 'none');
   return section(heading, sortableTable(route, heading, [
-    { id: 'block', label: 'Block ID', whole: true, cell: (b) => h('code', null, b.block.blockId) },
-    { id: 'genstamp', label: 'Generation stamp', whole: true, cell: (b) => h('code', null, String(b.block.generationStamp)) },
-    { id: 'offset', label: 'Offset', num: true, cell: (b) => formatCount(b.startOffset) },
-    { id: 'length', label: 'Size', num: true, cell: (b) => formatBytes(b.block.numBytes) },
-    { id: 'nodes', label: 'DataNodes', cell: (b) => (b.locations.length ? dataNodes(b) : 'none (missing block)') },
-    { id: 'racks', label: 'Racks', word: true, cell: (b) => safeName([...new Set(b.locations.map((n) => n.networkLocation))].join(', ') || '–') },
-  ], d.blocks), d.blocks.length === maxShownBlocks && mutedNote(`Only the first ${maxShownBlocks} are shown.`));
+    { id: 'block', label: 'Block ID', whole: true, cell: (b) => h('code', null, b.ID) },
+    { id: 'genstamp', label: 'Generation stamp', whole: true, cell: (b) => h('code', null, b.GenStamp) },
+    { id: 'offset', label: 'Offset', num: true, cell: (b) => formatCount(b.Offset) },
+    { id: 'length', label: 'Size', num: true, cell: (b) => formatBytes(b.Length) },
+    { id: 'nodes', label: 'DataNodes', cell: (b) => h('span', null, links(b.Nodes), b.Corrupt > 0 && ` (${b.Corrupt} corrupt)`) },
+    { id: 'racks', label: 'Racks', word: true, cell: (b) => safeName([...new Set(b.Racks)].join(', ') || '–') },
+    ...(blocks.some((b) => b.ParityGroup) ? [
+      { id: 'group', label: 'Parity group', whole: true, cell: (b) => h('code', null, b.ParityGroup || 'not yet') },
+      { id: 'parity', label: 'Parity on', cell: (b) => h('span', null, links(b.ParityNodes)) },
+    ] : []),
+  ], blocks), blocks.length === maxShownBlocks && mutedNote(`Only the first ${maxShownBlocks} are shown.`));
 }
 
 function renderContent(d, route) {

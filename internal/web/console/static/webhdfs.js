@@ -35,11 +35,18 @@ export async function callWebHDFS(method, path, op, params, signal) {
   return parseResponse(reply.ok, await reply.text(), reply.status);
 }
 
+/** Returns a file's protection and its first blocks, or null if the user may not read the file. */
+export async function fetchProtection(path, signal) {
+  const query = new URLSearchParams({ path });
+  if (user.get() && !document.documentElement.dataset.signin) query.set('user.name', user.get());
+  const reply = await fetch(`console/v1/protection?${query}`, { signal });
+  return reply.ok ? reply.json() : null;
+}
+
 function parseResponse(ok, text, status) {
   let body = {};
   try {
-    // Keep block IDs as strings: those of block groups don't fit into a JavaScript number.
-    body = text ? JSON.parse(text.replace(/"blockId":(-?\d+)/g, '"blockId":"$1"')) : {};
+    body = text ? JSON.parse(text) : {};
   } catch (err) {
     if (ok) throw err;
   }

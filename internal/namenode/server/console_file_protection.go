@@ -1,0 +1,62 @@
+package server
+
+import (
+	"net/http"
+
+	"redoubt/dfs"
+	"redoubt/internal/web"
+	"redoubt/internal/web/fsck"
+)
+
+// maxShownBlocks is the number of a file's blocks that the console lists.
+const maxShownBlocks = 100
+
+// fileProtection is the part of a file's page that WebHDFS cannot supply. The block locations for
+// clients include DataNodes that would only reconstruct a block.
+type fileProtection struct {
+	Summary string
+	Blocks  []shownBlock
+}
+
+type shownBlock struct {
+	ID             dfs.BlockID `json:",string"` // too large for a JavaScript number
+	GenStamp       uint64      `json:",string"`
+	Offset, Length int64
+	Nodes, Racks   []string // of the readable replicas
+	Corrupt        int      // number of corrupt replicas
+	ParityGroup    string   // ID of the parity block, or ""
+	ParityNodes    []string
+}
+
+// fileProtectionData describes the file that the query names, if the caller may read it.
+func (s *Server) fileProtectionData(r *http.Request) (any, error) {
+	caller := web.CallerFromRequest(r)
+	var shown fileProtection
+	err := s.nn.FsckTree(r.Context(), &caller, r.URL.Query().Get("path"), func(f *dfs.FileHealth) error {
+		if f.Type != dfs.TypeFile {
+			return dfs.Errorf(dfs.IllegalArgument, "%s is not a file", f.Path)
+		}
+		shown.Summary = fsck.MeasureProtection(f, s.nn.ClusterHealth().Racks).String()
+		for _, b := range f.Blocks[:min(len(f.Blocks), maxShownBlocks)] {
+			row := shownBlock{ID: b.ID, GenStamp: uint64(b.GenStamp), Offset: b.Offset, Length: b.Length}
+			row.Nodes, row.Racks = locateReadableReplicas(b.Replicas)
+			row.Corrupt = len(b.Replicas) - len(row.Nodes)
+			if b.Group != nil {
+				row.ParityGroup = b.Group.Parity.ID.String()
+				row.ParityNodes, _ = locateReadableReplicas(b.Group.Replicas)
+			}
+			shown.Blocks = append(shown.Blocks, row)
+		}
+		return nil
+	})
+	return shown, err
+}
+
+func locateReadableReplicas(replicas []dfs.ReplicaHealth) (nodes, racks []string) {
+	for _, r := range replicas {
+		if r.Condition.IsReadable() {
+			nodes, racks = append(nodes, r.Node.TransferAddr()), append(racks, r.Node.Location)
+		}
+	}
+	return nodes, racks
+}

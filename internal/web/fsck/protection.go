@@ -1,0 +1,135 @@
+package fsck
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"redoubt/dfs"
+)
+
+// Protection describes how a file is protected now, as opposed to what its replication factor
+// suggests. It covers the file's complete blocks, and does not count stale DataNodes.
+type Protection struct {
+	Scheme string // such as "3 replicas" or "RAID-5 across nodes (RAID5)"
+	Blocks int
+	// NodeFailures is the number of DataNodes that may fail together, whichever they are. It is -1 if
+	// a block is unreadable already.
+	NodeFailures int
+	SurvivesRack bool
+	ParityGroups int
+	// Length and StoredBytes are the bytes in the blocks and on the disks, without checksums. A block
+	// in a parity group is charged its share of the parity and of the deleted blocks that remain.
+	Length, StoredBytes int64
+}
+
+// MeasureProtection returns the protection of a file in a cluster with the given number of racks.
+func MeasureProtection(f *dfs.FileHealth, racks int) Protection {
+	p := Protection{Scheme: formatCount(int(f.Replication), "replica"), SurvivesRack: racks > 1}
+	if policy, ok := dfs.PolicyByID(f.StoragePolicy); f.ECPolicy != nil {
+		p.Scheme = "erasure coding (" + f.ECPolicy.Name + ")"
+	} else if ok && policy.ParityGroupSize() > 0 {
+		p.Scheme = "RAID-5 across nodes (" + policy.Name + ")"
+	}
+	groups := map[dfs.BlockID]bool{}
+	for i := range f.Blocks {
+		b := &f.Blocks[i]
+		if !b.Complete {
+			continue
+		}
+		failures, survivesRack := measureTolerance(b)
+		if p.Blocks++; p.Blocks == 1 || failures < p.NodeFailures {
+			p.NodeFailures = failures
+		}
+		p.SurvivesRack = p.SurvivesRack && survivesRack
+		p.Length += b.Length
+		p.StoredBytes += countStoredBytes(b)
+		if b.Group != nil {
+			groups[b.Group.Parity.ID] = true
+		}
+	}
+	p.ParityGroups = len(groups)
+	return p
+}
+
+// measureTolerance returns how many DataNodes a block can lose, and whether it can lose any one rack.
+func measureTolerance(b *dfs.BlockHealth) (nodeFailures int, survivesRack bool) {
+	// Each internal block of a block group counts once; the replicas of other blocks all count.
+	perNode, perRack, seen := map[string]int{}, map[string]int{}, map[int]bool{}
+	spare := -1
+	if b.EC != nil {
+		spare = -b.EC.RequiredBlocks(b.Length)
+	}
+	for _, r := range b.Replicas {
+		if r.Condition.IsReadable() && !r.NodeStale && (b.EC == nil || !seen[r.Index]) {
+			seen[r.Index] = true
+			perNode[r.Node.UUID]++
+			perRack[r.Node.Location]++
+			spare++
+		}
+	}
+	if g := b.Group; g != nil {
+		unavailable := g.Missing + g.StaleOnly
+		if unavailable == 0 && g.Shared == "" {
+			return spare + 1, b.CriticalRack == "" || len(perRack) > 1
+		}
+		if unavailable == 1 && spare < 0 {
+			return 0, false // it is the block that the parity stands in for
+		}
+	}
+	if spare < 0 {
+		return -1, false
+	}
+	survivesRack = slices.Max(slices.Collect(maps.Values(perRack))) <= spare
+	for _, lost := range slices.Backward(slices.Sorted(maps.Values(perNode))) {
+		if spare -= lost; spare >= 0 {
+			nodeFailures++
+		}
+	}
+	return nodeFailures, survivesRack
+}
+
+func countStoredBytes(b *dfs.BlockHealth) (stored int64) {
+	for _, r := range b.Replicas {
+		if b.EC != nil {
+			stored += b.EC.InternalBlockLength(b.Length, r.Index)
+		} else {
+			stored += b.Length
+		}
+	}
+	if g := b.Group; g != nil && g.FileBytes > 0 {
+		shared := g.Parity.Length*int64(len(g.Replicas)) + g.DeletedBytes
+		stored += int64(float64(shared) * float64(b.Length) / float64(g.FileBytes))
+	}
+	return stored
+}
+
+// String returns one line, such as "3 replicas; survives 2 DataNodes; 30 B on disk (3.00x)".
+func (p Protection) String() string {
+	if p.Length == 0 {
+		return p.Scheme + "; no complete blocks"
+	}
+	survives := "survives " + formatCount(p.NodeFailures, "DataNode")
+	switch {
+	case p.NodeFailures < 0:
+		survives = "has unreadable blocks"
+	case p.NodeFailures == 0:
+		survives = "survives no DataNode failure"
+	case p.SurvivesRack:
+		survives += " or a rack"
+	}
+	parts := []string{p.Scheme, survives}
+	if p.ParityGroups > 0 {
+		parts = append(parts, formatCount(p.ParityGroups, "parity group"))
+	}
+	space := fmt.Sprintf("%d B on disk (%.2fx)", p.StoredBytes, float64(p.StoredBytes)/float64(p.Length))
+	return strings.Join(append(parts, space), "; ")
+}
+
+func formatCount(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}

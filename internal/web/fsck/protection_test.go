@@ -1,0 +1,47 @@
+package fsck
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"redoubt/dfs"
+)
+
+func TestProtectionFollowsFromReplicas(t *testing.T) {
+	// Each name is a rack's letter and a node's digit.
+	locate := func(nodes ...string) (replicas []dfs.ReplicaHealth) {
+		for i, node := range nodes {
+			r := dfs.ReplicaHealth{Index: i}
+			r.Node.UUID, r.Node.Location = node, node[:1]
+			replicas = append(replicas, r)
+		}
+		return replicas
+	}
+	group := func(missing int) *dfs.GroupHealth {
+		return &dfs.GroupHealth{Parity: dfs.Block{Length: 1200}, Replicas: locate("e1"), Missing: missing, FileBytes: 4800}
+	}
+	rs := &dfs.ECPolicy{Name: "RS-3-2", Data: 3, Parity: 2, CellSize: 100}
+	for want, b := range map[string]dfs.BlockHealth{
+		"3 replicas; survives 2 DataNodes or a rack; 3600 B on disk (3.00x)": {Replicas: locate("a1", "b1", "b2")},
+		"3 replicas; survives 1 DataNode; 2400 B on disk (2.00x)":            {Replicas: locate("b1", "b2")},
+		"3 replicas; has unreadable blocks":                                  {},
+
+		"(RAID5); survives 1 DataNode or a rack; 1 parity group; 1500 B on disk (1.25x)": {Replicas: locate("a1"), Group: group(0)},
+
+		"(RAID5); survives 1 DataNode; 1 parity group":          {Replicas: locate("a1"), Group: group(0), CriticalRack: "a"},
+		"survives no DataNode failure; 1 parity group; 1500 B":  {Replicas: locate("a1"), Group: group(1)},
+		"survives no DataNode failure; 1 parity group; 300 B":   {Group: group(1)},
+		"(RAID5); has unreadable blocks":                        {Group: group(2)},
+		"(RS-3-2); survives 2 DataNodes or a rack; 2000 B":      {EC: rs, Replicas: locate("a1", "a2", "b1", "b2", "c1")},
+		"(RS-3-2); survives 1 DataNode; 2000 B on disk (1.67x)": {EC: rs, Replicas: locate("a1", "a1", "a2", "b2", "c1")},
+	} {
+		b.Length, b.Complete = 1200, true
+		f := &dfs.FileHealth{FileStatus: dfs.FileStatus{Replication: 3, ECPolicy: b.EC}, Blocks: []dfs.BlockHealth{b}}
+		if b.Group != nil {
+			policy, _ := dfs.PolicyByName("RAID5")
+			f.StoragePolicy = policy.ID
+		}
+		assert.Contains(t, MeasureProtection(f, 5).String(), want)
+	}
+}
