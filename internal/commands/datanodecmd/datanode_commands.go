@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
@@ -52,6 +54,7 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	f := a.NewFlagSet("run", "Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.")
 	nameNodes := f.StringArray("name-node", nil, "connect to the NameNode at `HOST:PORT` instead of the configured ones; may be repeated")
 	dataDirs := f.StringArray("data-dir", nil, "use `VOLUME` instead of the configured ones; may be repeated. A volume is a directory or raid5:DIR,DIR,DIR[,...][,spare=DIR]")
+	port := f.Uint16("port", 0, "transfer data on `PORT`, or on a free one if it is 0, and use free ports for RPC and HTTP; for several DataNodes on one machine")
 	f.Bool("rollback", false, "start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve /debug/pprof on the HTTP port")
@@ -65,6 +68,10 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 		return code
 	}
 	log, err := logs()
+	if err == nil && f.Changed("port") {
+		a.Sources.Set = append(a.Sources.Set, overridePorts(conf, *port)...)
+		conf, err = a.Load(a.Sources)
+	}
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
@@ -88,6 +95,9 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	dn, err := server.Start(ctx, cfg)
 	if err != nil {
 		fmt.Fprintln(a.Stderr, program.AddPortInUseHint(err))
+		if _, inUse := node.IsAddrInUse(err); inUse {
+			fmt.Fprintln(a.Stderr, "To run several DataNodes on one machine, start each with its own --port.")
+		}
 		return program.ExitFailed
 	}
 	cfg.DataNode.Log.Info("datanode started", slices.Concat([]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()}, program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()),
@@ -102,4 +112,20 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	}
 	cfg.DataNode.Log.Info("datanode stopped")
 	return program.ExitOK
+}
+
+// overridePorts returns the settings for the flag --port. They keep the configured hosts.
+func overridePorts(conf *config.Conf, transferPort uint16) []string {
+	override := func(key string, port uint16) string {
+		host, _, _ := net.SplitHostPort(config.WithDefaultPort(conf.String(key), "0")) // it has a port now
+		return key + "=" + net.JoinHostPort(host, strconv.Itoa(int(port)))
+	}
+	settings := []string{
+		override("dfs.datanode.address", transferPort),
+		override("dfs.datanode.ipc.address", 0), override("dfs.datanode.http.address", 0),
+	}
+	if conf.HTTPPolicy() != node.HTTPOnly {
+		settings = append(settings, override("dfs.datanode.https.address", 0))
+	}
+	return settings
 }

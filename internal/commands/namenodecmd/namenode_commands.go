@@ -74,10 +74,21 @@ func reportErrorAndGetExitCode(a *program.App, name string, err error) int {
 	return a.ReportFailure(name, err, program.ExitFailed)
 }
 
+// addNameDirFlag defines the flag --name-dir, and returns a function that turns it into settings.
+func addNameDirFlag(f *pflag.FlagSet) func() []string {
+	dirs := f.StringArray("name-dir", nil, "use the name directory `DIR` instead of the configured ones; may be repeated")
+	return func() []string {
+		if len(*dirs) == 0 {
+			return nil
+		}
+		return []string{"dfs.namenode.name.dir=" + strings.Join(*dirs, ",")}
+	}
+}
+
 // parseOfflineCommandArgs parses the flags and loads the configuration for a command that works on
 // a stopped NameNode.
 func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
-	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, nil)
+	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, addNameDirFlag(f))
 	if !mustExit {
 		var err error
 		if cfg, err = nnconfig.NameNodeConfigWithHA(conf, slog.New(slog.DiscardHandler)); err != nil {
@@ -90,7 +101,7 @@ func parseOfflineCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (c
 // parseFormatCommandArgs parses the flags of "namenode format" and loads the configuration. It
 // reports every configuration error that would later keep the NameNode from starting.
 func parseFormatCommandArgs(a *program.App, f *pflag.FlagSet, args []string) (conf *config.Conf, cfg namenode.Config, exitCode int, mustExit bool) {
-	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, nil)
+	conf, exitCode, mustExit = a.ParseFlagsAndLoadConfig(f, args, addNameDirFlag(f))
 	if mustExit {
 		return conf, cfg, exitCode, true
 	}

@@ -76,6 +76,7 @@ func confDir(a *program.App) string {
 
 func runNameNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
 	f := a.NewFlagSet("run", "Runs the NameNode. On Ctrl-C or SIGTERM, it writes a checkpoint and exits.")
+	nameDirSettings := addNameDirFlag(f)
 	formatIfEmpty := f.Bool("format-if-empty", false, "format the name directories if all of them are empty; directories with data are never touched")
 	audit := f.String("audit-log", "", "write the audit log to `FILE`; - is standard error, and none disables the log (default: hdfs-audit.log in hadoop.log.dir, or else in logs/ of the first name directory)")
 	logs := a.AddLogFlags(f)
@@ -88,9 +89,9 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	})
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() []string {
 		if !*observer {
-			return nil
+			return nameDirSettings()
 		}
-		return []string{"redoubt.ha.observer=true"}
+		return append(nameDirSettings(), "redoubt.ha.observer=true")
 	})
 	if done {
 		return code
