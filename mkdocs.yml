@@ -40,6 +40,7 @@ nav:
   - Overview: README.md
   - Getting started:
       - getting-started/quick-start.md
+      - getting-started/walkthrough.md
       - getting-started/clients.md
       - getting-started/faq.md
   - Guides:
