@@ -13,7 +13,7 @@ func TestProtectionFollowsFromReplicas(t *testing.T) {
 	locate := func(nodes ...string) (replicas []dfs.ReplicaHealth) {
 		for i, node := range nodes {
 			r := dfs.ReplicaHealth{Index: i}
-			r.Node.UUID, r.Node.Location = node, node[:1]
+			r.Node = &dfs.DatanodeInfo{DatanodeID: dfs.DatanodeID{UUID: node}, Location: node[:1]}
 			replicas = append(replicas, r)
 		}
 		return replicas

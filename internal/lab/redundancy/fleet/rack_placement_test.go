@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 )
 

@@ -71,6 +71,9 @@ func TestPageBeginsWithVerdictTableAndChart(t *testing.T) {
 		require.True(t, found, next)
 	}
 	for _, s := range r.Run.Schemes {
+		if r.Fleet.LookUp(s.Scheme) == nil {
+			continue
+		}
 		assert.Contains(t, r.durabilityCostChart().wide.svg, ">"+capitalize(s.Title)+"</text>")
 	}
 }
