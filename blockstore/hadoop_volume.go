@@ -1,12 +1,15 @@
 package blockstore
 
 import (
+	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"io/fs"
 	"path"
 
+	"redoubt/dfs"
 	"redoubt/vfs"
 )
 
@@ -76,4 +79,50 @@ func (r *replica) mergePartialChunkChecksumLocked() (err error) {
 		return err
 	}
 	return r.meta.Sync()
+}
+
+// addMissingChecksums computes checksums for a replica that Hadoop has stored with the checksum
+// type NULL, as Delta Lake and Spark ask it to. The meta file m then has only a header. It is
+// replaced atomically by one that Hadoop can also read, and m is updated. Other replicas are left
+// alone.
+func (v *volume) addMissingChecksums(id dfs.BlockID, m *metaFileInfo, dataDir replicaDir) error {
+	if m.size != metaHeaderSize {
+		return nil
+	}
+	name := v.metaPath(id, m.genStamp, m.dir)
+	header, err := vfs.ReadFile(v.fs, name, metaHeaderSize)
+	if err != nil || len(header) < metaHeaderSize || dfs.ChecksumType(header[2]) != dfs.ChecksumNull {
+		return err
+	}
+	header[2] = byte(dfs.ChecksumCRC32C)
+	sum, err := parseMetaHeader(header)
+	if err != nil {
+		return err
+	}
+	data, err := v.fs.Open(v.dataPath(id, dataDir))
+	if err != nil {
+		return err
+	}
+	defer data.Close()
+	length, err := data.Size()
+	if err != nil {
+		return err
+	}
+	meta, chunk := header, make([]byte, sum.chunk)
+	in := bufio.NewReaderSize(io.NewSectionReader(data, 0, length), 1<<20)
+	for left := length; left > 0; left -= sum.chunk {
+		chunk = chunk[:min(left, sum.chunk)]
+		if _, err := io.ReadFull(in, chunk); err != nil {
+			return err
+		}
+		meta = binary.BigEndian.AppendUint32(meta, sum.computeCRC(chunk))
+	}
+	err = v.fs.Publish(name, func(w io.Writer) error {
+		_, err := w.Write(meta)
+		return err
+	})
+	if err == nil {
+		m.size = int64(len(meta))
+	}
+	return err
 }

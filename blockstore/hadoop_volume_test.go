@@ -4,6 +4,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -117,4 +118,29 @@ func TestCloseLeavesAllChecksumsInMetaFile(t *testing.T) {
 	meta, err := vfs.ReadFile(disk, hadoopPool+"/current/rbw/blk_1_1001.meta", 1<<10)
 	require.NoError(t, err)
 	require.Equal(t, chunkChecksums(data), meta[metaHeaderSize:])
+}
+
+func TestReplicasWithoutChecksumsGetThem(t *testing.T) {
+	const withoutChecksums = "\x00\x01\x00\x00\x00\x02\x00"
+	text := strings.Repeat("commit ", 200)
+	files := hadoopVersionFiles("-57", "Mon")
+	finalized := hadoopPool + "/current/finalized/subdir0/subdir0/"
+	for _, name := range []string{finalized + "blk_1", hadoopPool + "/current/rbw/blk_2", finalized + "blk_3"} {
+		files[name], files[name+"_1001.meta"] = text, withoutChecksums
+	}
+	files[finalized+"blk_3_1001.meta"] = hadoopMetaHeader // it has lost its checksums
+	disk := vfs.NewMem()
+	writeFiles(t, disk, files)
+
+	s := openTestStore(t, testConfig(disk, "/d"))
+	data, err := readRange(s, testBlock(1, 1001), 0, int64(len(text)))
+	require.NoError(t, err)
+	require.Equal(t, text, string(data))
+	meta, err := vfs.ReadFile(disk, finalized+"blk_1_1001.meta", 1<<10)
+	require.NoError(t, err)
+	require.Equal(t, hadoopMetaHeader+string(chunkChecksums([]byte(text))), string(meta))
+	open, _ := s.Get(2)
+	require.EqualValues(t, len(text), open.Block.Length)
+	truncated, _ := s.Get(3)
+	require.True(t, truncated.Corrupt)
 }

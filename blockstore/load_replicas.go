@@ -254,7 +254,7 @@ func (s *Store) addReplicaIfMetaSizeMatches(v *volume, filesOfBlock []vfs.Entry,
 	suspectsMu.Lock()
 	_, known := suspects[a.id]
 	suspectsMu.Unlock()
-	if known || filesOfBlock[1].Size != dataAndMetaFileSize(filesOfBlock[0].Size)-filesOfBlock[0].Size {
+	if known || filesOfBlock[1].Size == metaHeaderSize || filesOfBlock[1].Size != dataAndMetaFileSize(filesOfBlock[0].Size)-filesOfBlock[0].Size {
 		return false
 	}
 	s.addFinalizedReplica(v, a.id, b.genStamp, filesOfBlock[0].Size, false)
@@ -367,11 +367,15 @@ func (s *Store) recoverReplicaFromFiles(v *volume, f *blockFiles) error {
 	if best < 0 || f.data[inFinalized] < 0 && f.data[inRBW] < 0 {
 		return s.quarantineUnpairedBlockFiles(v, f)
 	}
-	m := f.metas[best]
-	dir := m.dir
+	dir := f.metas[best].dir
 	if f.data[dir] < 0 {
 		dir = inFinalized + inRBW - dir
 	}
+	// After any other error, the replica is found to be corrupt below.
+	if err := v.addMissingChecksums(f.id, &f.metas[best], dir); isOutOfResources(err) {
+		return err
+	}
+	m := f.metas[best]
 	if m.dir == inFinalized && dir == inFinalized {
 		size := f.data[inFinalized]
 		err := v.validateMetaFileSize(f.id, m, size)

@@ -16,12 +16,12 @@ import (
 //	3  4  bytes per checksum, big-endian
 //	7  4  checksum of chunk 0, big-endian, followed by one per further chunk
 //
-// The last chunk may be partial.
+// The last chunk may be partial. For Hadoop's type 0, NULL, see addMissingChecksums.
 const (
 	metaVersion    = 1
 	metaHeaderSize = 7
 	checksumSize   = 4
-	maxChunkSize   = 1 << 20
+	maxChunkSize   = 8 << 20
 )
 
 // chunkChecksummer computes a replica's chunk checksums, like DataChecksum in HDFS. The client

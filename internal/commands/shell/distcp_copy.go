@@ -428,11 +428,13 @@ type compositeCRCProvider interface {
 	compositeCRC(ctx context.Context, path string) (dfs.ChecksumType, uint32, error)
 }
 
-// getFileCRC returns a file's CRC from its file system, or else computes it by reading the file.
+// getFileCRC returns a file's CRC from its file system if possible, or else computes it by reading
+// the file.
 func getFileCRC(ctx context.Context, it *pathItem) (fileCRC, error) {
 	if s, ok := it.fs.(compositeCRCProvider); ok {
-		if kind, sum, err := s.compositeCRC(ctx, it.path); err != errCiphertext {
-			return fileCRC{kind, sum}, err
+		// It fails for an encrypted file, and for one that Hadoop stores without checksums.
+		if kind, sum, err := s.compositeCRC(ctx, it.path); err == nil {
+			return fileCRC{kind, sum}, nil
 		}
 	}
 	return computeFileCRC(ctx, it, dfs.ChecksumCRC32C)

@@ -148,17 +148,19 @@ func printDistCpUsage(w io.Writer) {
 	var b strings.Builder
 	b.WriteString(`Usage: fs distcp [generic options] [options] <source> ... <target>
 
-Copies files and trees between file systems (hdfs://, file://), many files concurrently. A copy is
-renamed into place once its checksum matches the source's. To resume after an interruption, run
-the same command with -update, which also copies what has changed.
+Copies files and trees between file systems (hdfs://, file://), many files
+concurrently. A copy is renamed into place once its checksum matches the
+source's. To resume after an interruption, run the same command with -update,
+which also copies what has changed.
 
 `)
 	for _, f := range distcpFlags() {
 		b.WriteString(manual.Wrap(strings.TrimSpace("-"+f.name+" "+f.value) + "  " + f.help))
 	}
 	b.WriteString(`
-Exit codes: 0; 25 something could not be copied; 130 interrupted; 252 and 253 the target does not
-support attributes or ACLs; 254 two sources would become one file; 255 invalid arguments.
+Exit codes: 0; 25 something could not be copied; 130 interrupted; 252 and 253
+the target does not support attributes or ACLs; 254 two sources would become one
+file; 255 invalid arguments.
 `)
 	_, _ = io.WriteString(w, b.String()) // ignore the error: there is nowhere left to report it
 }

@@ -222,18 +222,12 @@ func (f *hdfsFS) compositeCRC(ctx context.Context, path string) (dfs.ChecksumTyp
 	if err != nil {
 		return 0, 0, err
 	}
-	if s.Ciphertext {
-		return 0, 0, errCiphertext
-	}
 	kind := map[string]dfs.ChecksumType{"COMPOSITE-CRC32C": dfs.ChecksumCRC32C, "COMPOSITE-CRC32": dfs.ChecksumCRC32}[s.Algorithm]
-	if kind == 0 || len(s.Value) != 4 {
+	if s.Ciphertext || kind == 0 || len(s.Value) != 4 {
 		return 0, 0, errors.New(f.name + path + " has no comparable checksum: " + s.Algorithm)
 	}
 	return kind, binary.BigEndian.Uint32(s.Value), nil
 }
-
-// errCiphertext means that a file is encrypted, so DataNodes cannot checksum its plaintext.
-var errCiphertext = errors.New("the checksum covers encrypted data")
 
 // renameOverwriting atomically renames src to dst, overwriting dst if it exists.
 func (f *hdfsFS) renameOverwriting(ctx context.Context, src, dst string) error {

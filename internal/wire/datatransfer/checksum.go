@@ -19,7 +19,7 @@ type Checksum struct {
 var DefaultChecksum = Checksum{Type: dfs.ChecksumCRC32C, BytesPer: dfs.BytesPerChecksum}
 
 // MaxBytesPerChecksum limits the chunk size, so that a chunk always fits into a packet.
-const MaxBytesPerChecksum = 1 << 20
+const MaxBytesPerChecksum = dfs.MaxPacket / 2
 
 // Validate returns an error if the chunk size or the checksum type is unsupported.
 func (c Checksum) Validate() error {
