@@ -118,14 +118,14 @@ func (c *checker) checkFileOrDir(f *dfs.FileHealth) {
 // waiting for DataNodes or has closed the file without them.
 func (c *checker) reportWritePipeline(f *dfs.FileHealth) {
 	if b := &f.LastBlock; b.Awaited != "" {
-		c.printf("\n%s: lease recovery is WAITING for %s. To close the file without the bytes that "+
+		c.printWarning("%s: lease recovery is WAITING for %s. To close the file without the bytes that "+
 			"only they have, run: fs debug forceRecoverLease -path %s\n", f.Path, b.Awaited, f.Path)
 	} else if b.IsUnderReplicated() {
-		c.printf("\n%s: the block under construction has %d of %d replicas. It is repaired once it "+
+		c.printWarning("%s: the block under construction has %d of %d replicas. It is repaired once it "+
 			"is complete.\n", f.Path, b.Replicas, b.Expected)
 	}
 	for _, b := range f.Unproven {
-		c.printf("\n%s: UNPROVEN length: a DataNode that missed lease recovery may have bytes beyond offset %d.",
+		c.printWarning("%s: UNPROVEN length: a DataNode that missed lease recovery may have bytes beyond offset %d.",
 			f.Path, b.Offset+b.Length)
 		if len(b.Longer) > 0 {
 			c.printf(" A replica of %s on %s has %d more. To restore them, run: fs debug resolveLength -path %s",
@@ -161,12 +161,15 @@ type fileFaults struct {
 // printAtRiskFile reports a file that would lose data with one more failure. Files with replication
 // factor 1 are always at risk, so they are reported only when fsck lists files anyway.
 func (c *checker) printAtRiskFile(f *dfs.FileHealth, faults *fileFaults, pathPrinted bool) {
-	switch line := fmt.Sprintf("%s: AT RISK %d blocks of total size %d B: one more failure could lose them.", f.Path, faults.atRisk, faults.atRiskSize); {
-	case pathPrinted:
-		c.printf("%s\n", line)
-	case faults.underReplicated+faults.degraded+faults.stale > 0:
-		c.printf("\n%s\n", line)
+	if pathPrinted || faults.underReplicated+faults.degraded+faults.stale > 0 {
+		c.printWarning("%s: AT RISK %d blocks of total size %d B: one more failure could lose them.\n", f.Path, faults.atRisk, faults.atRiskSize)
 	}
+}
+
+// printWarning begins a line that HDFS would not print. Scripts take a line for that of a corrupt
+// file if it begins with a path, or if it lacks "eplica", and some then delete the file.
+func (c *checker) printWarning(format string, args ...any) {
+	c.printf("\nReplica warning: "+format, args...)
 }
 
 // reportBlockProblems counts and prints the problems of one block.
@@ -229,7 +232,7 @@ func (c *checker) reportBlockProblems(f *dfs.FileHealth, b *dfs.BlockHealth, fau
 		c.printf(".\n")
 	}
 	if b.EC != nil && b.IsLost() {
-		c.printf("\n%s: bytes %d to %d are unrecoverable: block group %s needs %d internal blocks and has %d.\n",
+		c.printWarning("%s: bytes %d to %d are unrecoverable: block group %s needs %d internal blocks and has %d.\n",
 			f.Path, b.Offset, b.Offset+b.Length-1, b.ID, b.EC.RequiredBlocks(b.Length), found)
 	}
 	if b.Misplaced != "" {
