@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"redoubt/internal/web"
 )
 
 // hostKeys are the settings whose addresses may contain names of this machine.
@@ -21,6 +23,9 @@ var hostKeys = []string{
 // redoubt.http.hosts.
 func (c *Conf) AllowedHTTPHosts() []string {
 	hosts := slices.Clone(c.List("redoubt.http.hosts"))
+	if c.env("KUBERNETES_SERVICE_HOST") != "" {
+		hosts = append(hosts, web.KubernetesServices)
+	}
 	for _, key := range hostKeys {
 		if !c.IsSet(key) {
 			continue

@@ -1,14 +1,17 @@
 package web
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"redoubt/internal/wire/netlimit"
 )
@@ -38,6 +41,10 @@ const CSRFHeader = "X-XSRF-HEADER"
 
 // HostsKey is the configuration key that lists additional host names for OriginCheck.Hosts.
 const HostsKey = "redoubt.http.hosts"
+
+// KubernetesServices, as one of OriginCheck.Hosts, allows the short names of services and their
+// pods.
+const KubernetesServices = "*.svc"
 
 // HostNames returns the host parts of host:port addresses.
 func HostNames(addresses ...string) (hosts []string) {
@@ -74,7 +81,7 @@ func (c OriginCheck) Wrap(next http.Handler) http.Handler {
 func (c OriginCheck) rejectionReason(r *http.Request) (code int, reason string) {
 	change := c.IsMutating != nil && c.IsMutating(r)
 	switch {
-	case !c.isAllowedHost(r.Host):
+	case !c.isAllowedHost(r.Context(), r.Host):
 		return http.StatusMisdirectedRequest, fmt.Sprintf("this server is not known as %q: add it to %s, or use its address", r.Host, HostsKey)
 	case isCrossSite(r) && !c.isFromClusterWebPage(r) && !c.CrossOrigin.allowsRequest(r) && (change || !isLinkNavigation(r)):
 		return http.StatusForbidden, "cross-origin requests are not allowed"
@@ -85,21 +92,34 @@ func (c OriginCheck) rejectionReason(r *http.Request) (code int, reason string) 
 }
 
 // isAllowedHost reports whether a request may use the given Host header. HTTP/1.0 may omit it.
-func (c OriginCheck) isAllowedHost(host string) bool {
+func (c OriginCheck) isAllowedHost(ctx context.Context, host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h
 	}
 	name = strings.TrimSuffix(strings.ToLower(strings.Trim(name, "[]")), ".")
-	if !strings.Contains(name, ".") || strings.HasSuffix(name, ".localhost") {
-		return true // allow single-label names, such as container names, which resolve only locally
+	if !strings.Contains(name, ".") || slices.Contains(privateDomains, path.Ext(name)) {
+		return true // these resolve only locally, as do single-label names such as those of containers
 	}
 	if _, err := netip.ParseAddr(name); err == nil {
 		return true // an IP address is safe: DNS rebinding needs a host name
 	}
 	return slices.ContainsFunc(c.Hosts, func(h string) bool {
 		return h == "*" || strings.TrimSuffix(strings.ToLower(h), ".") == name
-	})
+	}) || slices.Contains(c.Hosts, KubernetesServices) && isKubernetesService(ctx, name)
+}
+
+// privateDomains are top-level domains in which nobody can register a name, as used by
+// namenode.hdfs.svc.cluster.local, namenode.hdfs.svc and host.docker.internal.
+var privateDomains = []string{".localhost", ".local", ".svc", ".internal"}
+
+// isKubernetesService reports whether a name such as namenode.hdfs stands for a service or its pod.
+// Its last label may also be a public domain, so only the cluster's DNS server can tell.
+func isKubernetesService(ctx context.Context, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	_, err := net.DefaultResolver.LookupHost(ctx, name+".svc") // the pod's search list adds the cluster's domain
+	return err == nil
 }
 
 // isCrossSite reports whether a browser sent the request on behalf of another site's page. It

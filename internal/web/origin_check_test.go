@@ -107,3 +107,15 @@ func TestWildcardHostDisablesHostCheck(t *testing.T) {
 	h.ServeHTTP(w, r)
 	require.Equal(t, 200, w.Code)
 }
+
+func TestPrivateHostNamesNeedNoSetting(t *testing.T) {
+	h := web.OriginCheck{}.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	for host, want := range map[string]int{
+		"nn-0.nn.hdfs.svc.cluster.local:9870": 200, "nn.hdfs.svc": 200, "host.docker.internal.": 200,
+		"nn.svc.cluster.local.evil.example": 421, "evil.svc.example": 421,
+	} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest("GET", "http://"+host, nil))
+		require.Equal(t, want, w.Code, host)
+	}
+}
