@@ -51,6 +51,15 @@ const maxSummarySize = 4 << 20
 // The Read methods may be called in any order, repeatedly and concurrently. They treat a missing
 // section as empty. Their errors, including those of callbacks, are wrapped in an [*Error].
 type Image struct {
+	Header
+
+	file     vfs.File
+	sections map[string]extent
+	strings  stringTable
+}
+
+// Header holds what is known about an image once it is open.
+type Header struct {
 	Path   string
 	Size   int64
 	Layout int32
@@ -58,11 +67,10 @@ type Image struct {
 	NameSystem
 	LastInodeID dfs.InodeID
 	NumInodes   int64 // as the image states it; only ReadInodes verifies it
-
-	file     vfs.File
-	sections map[string]extent
-	strings  stringTable
 }
+
+// Describe returns h, so that an interface can expose the header of a type that embeds it.
+func (h *Header) Describe() *Header { return h }
 
 type extent struct{ offset, length int64 }
 
@@ -73,7 +81,7 @@ func OpenImage(fsys vfs.FS, path string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	img := &Image{Path: path, file: file, sections: map[string]extent{}}
+	img := &Image{Header: Header{Path: path}, file: file, sections: map[string]extent{}}
 	steps := []func() error{img.readSummary, img.readNameSystem, img.readStrings, img.readInodeHeader}
 	for _, step := range steps {
 		if err := step(); err != nil {

@@ -8,6 +8,9 @@ import (
 // RootID is the inode ID of the root directory.
 const RootID dfs.InodeID = 16385
 
+// StoragePolicyXAttr is the system attribute in which Hadoop keeps a directory's storage policy.
+const StoragePolicyXAttr = "hsm.block.storage.policy.id"
+
 // NameSystem holds an image's identity and counters. A counter is the last value that was issued.
 type NameSystem struct {
 	NamespaceID uint32

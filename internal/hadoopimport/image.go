@@ -13,11 +13,8 @@ import (
 	"redoubt/internal/namenode/tokens"
 )
 
-const (
-	// policyXAttr is the system attribute in which Hadoop keeps a directory's storage policy.
-	policyXAttr    = "hsm.block.storage.policy.id"
-	policyProvided = 1
-)
+// policyProvided is the ID of the storage policy PROVIDED.
+const policyProvided = 1
 
 // loadImage loads the source's fsimage into the builder.
 func (c *converter) loadImage() error {
@@ -145,7 +142,7 @@ func (c *converter) convertAttrs(a *namespace.Attrs, id uint64, in *hadoopfmt.In
 		setTypeQuota(a, q.Type, q.Limit)
 	}
 	for i, x := range in.XAttrs {
-		if x.Space == dfs.XAttrSystem && x.Name == policyXAttr && len(x.Value) == 1 {
+		if x.Space == dfs.XAttrSystem && x.Name == hadoopfmt.StoragePolicyXAttr && len(x.Value) == 1 {
 			a.XAttrs = slices.Concat(in.XAttrs[:i], in.XAttrs[i+1:])
 			return c.setStoragePolicy(a, id, x.Value[0])
 		}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
@@ -25,14 +26,20 @@ func (v *viewerOptions) dumpHadoopImage(ctx context.Context, e *cli.Env, path st
 		return err
 	}
 	defer img.Close()
+	if v.processor == "check" {
+		return v.writeOutput(ctx, e, func(w *bufio.Writer) error { return checkHadoopImage(w, img) })
+	}
+	return v.printLikeHadoop(ctx, e, img)
+}
+
+// printLikeHadoop prints an image of either kind with one of Hadoop's processors.
+func (v *viewerOptions) printLikeHadoop(ctx context.Context, e *cli.Env, img hadoopview.Image) error {
 	return v.writeOutput(ctx, e, func(w *bufio.Writer) error {
-		switch v.processor {
+		switch strings.ToLower(v.processor) {
 		case "delimited":
 			return hadoopview.WriteDelimited(ctx, w, img, v.delimited)
 		case "filedistribution":
 			return hadoopview.WriteDistribution(ctx, w, img, v.distribution)
-		case "check":
-			return checkHadoopImage(w, img)
 		}
 		return hadoopview.WriteImageXML(w, img)
 	})

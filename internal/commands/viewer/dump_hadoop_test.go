@@ -93,7 +93,6 @@ func TestHadoopFileMessages(t *testing.T) {
 		{[]string{torn}, 0, "ignored a torn tail at offset 676"},
 		{[]string{truncated, "-o", output}, cli.ExitFailed, "section FileSummary, offset 35065"},
 		{[]string{image, "-p", "json", "-o", output}, cli.ExitFailed, "use one of XML, Delimited"},
-		{[]string{ownImage, "-p", "Delimited"}, cli.ExitFailed, "not available for Redoubt's files"},
 		{[]string{ownImage, "-o", ownImage}, cli.ExitFailed, "is the input file"},
 		{[]string{image, "-p", "Web"}, cli.ExitUsage, `unsupported processor "Web"`},
 		{[]string{image, "-step", "-100"}, cli.ExitUsage, "must not be negative"},

@@ -35,12 +35,11 @@ type viewerOptions struct {
 }
 
 func (v *viewerOptions) describeProcessors() string {
-	hadoop := hadoopEditsProcessors
 	if v.command == "oiv" {
-		hadoop = hadoopImageProcessors
+		return "text, json, stats for Redoubt's files; " + strings.Join(hadoopImageProcessors, ", ") + " for all"
 	}
 	return fmt.Sprintf("%s for Redoubt's files; %s for Hadoop's",
-		strings.Join(redoubtProcessors, ", "), strings.Join(hadoop, ", "))
+		strings.Join(redoubtProcessors, ", "), strings.Join(hadoopEditsProcessors, ", "))
 }
 
 func (v *viewerOptions) newFlagSet() *pflag.FlagSet {

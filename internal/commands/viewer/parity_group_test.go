@@ -93,10 +93,6 @@ func TestViewersShowParityGroups(t *testing.T) {
 	require.EqualValues(t, 4, grp.Data)
 	require.Equal(t, []bool{true, false}, []bool{grp.Members[0].Departed, grp.Members[1].Departed})
 
-	code, out, errOut = runViewerCommand(t, RunImageViewer, "-i", image, "-p", "xml")
-	require.Zero(t, code, errOut)
-	require.Contains(t, out, "<ParityGroup>")
-
 	code, out, errOut = runViewerCommand(t, RunImageViewer, "-i", image, "-p", "stats")
 	require.Zero(t, code, errOut)
 	require.Regexp(t, `(?m)^ *1 ParityGroup$`, out)

@@ -43,7 +43,7 @@ func runViewer(ctx context.Context, e *cli.Env, command string, args []string) i
 		return cli.ExitUsage
 	}
 	if v.help {
-		fmt.Fprintf(e.Stderr, "%s\n\n%s", usage, set.FlagUsagesWrapped(100))
+		fmt.Fprintf(e.Stderr, "%s\n\n%s", usage, set.FlagUsagesWrapped(80))
 		return 0
 	}
 	if err := v.dumpFile(ctx, e); err != nil {
@@ -73,6 +73,12 @@ func (v *viewerOptions) dumpFile(ctx context.Context, e *cli.Env) error {
 		return v.dumpHadoopEdits(ctx, e, input)
 	case string(magic) == hadoopfmt.ImageMagic, needsHadoop && !isRedoubt:
 		return v.dumpHadoopImage(ctx, e, input)
+	case string(magic) == "RDBTIMAG" && v.usesOneOf(hadoopImageProcessors) && !strings.EqualFold(v.processor, "check"):
+		img, err := loadTranslatedImage(input)
+		if err != nil {
+			return err
+		}
+		return v.printLikeHadoop(ctx, e, img)
 	}
 	if err := v.selectProcessor("Redoubt's files", redoubtProcessors); err != nil {
 		return err

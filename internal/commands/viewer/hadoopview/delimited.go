@@ -21,7 +21,7 @@ type DelimitedOptions struct {
 // WriteDelimited writes a line for each inode of the current tree, in the image's order, like "hdfs
 // oiv -p Delimited". Times are in the local time zone.
 func WriteDelimited(
-	ctx context.Context, w *bufio.Writer, img *hadoopfmt.Image, opts DelimitedOptions,
+	ctx context.Context, w *bufio.Writer, img Image, opts DelimitedOptions,
 ) error {
 	paths, err := buildPathIndex(ctx, img)
 	if err != nil {
@@ -83,7 +83,7 @@ func (f *rowFormatter) appendColumns(b []byte, in *hadoopfmt.Inode) []byte {
 	b = f.appendText(b, in.Group)
 	if f.StoragePolicy {
 		policy := in.StoragePolicy
-		if value := findDirectoryXAttr(in, "hsm.block.storage.policy.id"); len(value) > 0 {
+		if value := findDirectoryXAttr(in, hadoopfmt.StoragePolicyXAttr); len(value) > 0 {
 			policy = value[0]
 		}
 		b = f.appendNumber(b, int64(policy))

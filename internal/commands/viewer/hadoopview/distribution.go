@@ -21,7 +21,7 @@ type DistributionOptions struct {
 
 // WriteDistribution writes a histogram of file sizes, like "hdfs oiv -p FileDistribution".
 func WriteDistribution(
-	ctx context.Context, w *bufio.Writer, img *hadoopfmt.Image, opts DistributionOptions,
+	ctx context.Context, w *bufio.Writer, img Image, opts DistributionOptions,
 ) error {
 	step := cmp.Or(opts.Step, 2<<20)
 	lastBucket := cmp.Or(opts.MaxSize, 128<<30) / step

@@ -14,6 +14,22 @@ import (
 	"redoubt/internal/hadoopfmt"
 )
 
+// Image is a namespace in Hadoop's terms. See hadoopfmt.Image for the methods.
+type Image interface {
+	Describe() *hadoopfmt.Header
+	HasSection(name string) bool
+	ReadECPolicies() ([]hadoopfmt.ECPolicy, error)
+	ReadInodes(func(*hadoopfmt.Inode) error) error
+	ReadDirectories(func(*hadoopfmt.Inode) error) error
+	ReadReferences(func(*hadoopfmt.Reference) error) error
+	ReadSnapshots() (hadoopfmt.SnapshotTable, error)
+	ReadDirEntries(func(*hadoopfmt.DirEntry) error) error
+	ReadOpenFiles(func(*hadoopfmt.OpenFile) error) error
+	ReadDiffs(func(*hadoopfmt.DiffList) error) error
+	ReadSecrets() (hadoopfmt.Secrets, error)
+	ReadCaches() (hadoopfmt.Caches, error)
+}
+
 var xattrNamespaces = [...]string{"USER", "TRUSTED", "SECURITY", "SYSTEM", "RAW"}
 
 // checkWriter returns the first error that w has met.

@@ -14,19 +14,19 @@ import (
 )
 
 // WriteImageXML writes all of an image, like "hdfs oiv -p XML".
-func WriteImageXML(w *bufio.Writer, img *hadoopfmt.Image) error {
+func WriteImageXML(w *bufio.Writer, img Image) error {
 	x := imageXML{w, img}
 	x.WriteString("<?xml version=\"1.0\"?>\n<fsimage><version>")
-	x.writeNumber("layoutVersion", int64(img.Layout))
+	x.writeNumber("layoutVersion", int64(img.Describe().Layout))
 	x.writeNumber("onDiskVersion", 1)
 	x.writeText("oivRevision", "redoubt-"+version.String())
 	x.WriteString("</version>\n<NameSection>")
-	x.writeNumber("namespaceId", int64(int32(img.NamespaceID)))
-	x.writeNumber("genstampV1", int64(img.LegacyGenStamp))
-	x.writeNumber("genstampV2", int64(img.GenStamp))
-	x.writeNumber("genstampV1Limit", int64(img.LegacyGenStampLimit))
-	x.writeNumber("lastAllocatedBlockId", int64(img.LastBlockID))
-	x.writeNumber("txid", int64(img.TxID))
+	x.writeNumber("namespaceId", int64(int32(img.Describe().NamespaceID)))
+	x.writeNumber("genstampV1", int64(img.Describe().LegacyGenStamp))
+	x.writeNumber("genstampV2", int64(img.Describe().GenStamp))
+	x.writeNumber("genstampV1Limit", int64(img.Describe().LegacyGenStampLimit))
+	x.writeNumber("lastAllocatedBlockId", int64(img.Describe().LastBlockID))
+	x.writeNumber("txid", int64(img.Describe().TxID))
 	x.WriteString("</NameSection>\n")
 	if err := x.writeECPolicies(); err != nil {
 		return err
@@ -60,7 +60,7 @@ func WriteImageXML(w *bufio.Writer, img *hadoopfmt.Image) error {
 
 type imageXML struct {
 	*bufio.Writer
-	img *hadoopfmt.Image
+	img Image
 }
 
 func (x imageXML) writeTag(opening, name string) {
@@ -129,8 +129,8 @@ func (x imageXML) writeECPolicies() error {
 }
 
 func (x imageXML) writeInodes() error {
-	x.writeNumber("lastInodeId", int64(x.img.LastInodeID))
-	x.writeNumber("numInodes", x.img.NumInodes)
+	x.writeNumber("lastInodeId", int64(x.img.Describe().LastInodeID))
+	x.writeNumber("numInodes", x.img.Describe().NumInodes)
 	return x.img.ReadInodes(func(in *hadoopfmt.Inode) error {
 		x.WriteString("<inode>")
 		x.writeInode(in)

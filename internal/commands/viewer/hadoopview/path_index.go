@@ -29,7 +29,7 @@ type directory struct {
 	reachable bool // from the root; false if the directory exists only in snapshots
 }
 
-func buildPathIndex(ctx context.Context, img *hadoopfmt.Image) (*pathIndex, error) {
+func buildPathIndex(ctx context.Context, img Image) (*pathIndex, error) {
 	p := new(pathIndex)
 	names := map[dfs.InodeID]string{}
 	group, ctx := errgroup.WithContext(ctx)
@@ -49,7 +49,7 @@ func buildPathIndex(ctx context.Context, img *hadoopfmt.Image) (*pathIndex, erro
 	return p, nil
 }
 
-func (p *pathIndex) readParents(ctx context.Context, img *hadoopfmt.Image) error {
+func (p *pathIndex) readParents(ctx context.Context, img Image) error {
 	var referred []dfs.InodeID
 	err := img.ReadReferences(func(r *hadoopfmt.Reference) error {
 		referred = append(referred, r.Inode)
@@ -60,7 +60,7 @@ func (p *pathIndex) readParents(ctx context.Context, img *hadoopfmt.Image) error
 	}
 	listChildren := func(add func(int32, []dfs.InodeID)) error {
 		p.dirs = p.dirs[:0]
-		limit := min(max(img.NumInodes, img.Size), math.MaxInt32)
+		limit := min(max(img.Describe().NumInodes, img.Describe().Size), math.MaxInt32)
 		return img.ReadDirEntries(func(e *hadoopfmt.DirEntry) error {
 			for _, ref := range e.RefChildren {
 				if int64(ref) >= int64(len(referred)) {
@@ -77,13 +77,13 @@ func (p *pathIndex) readParents(ctx context.Context, img *hadoopfmt.Image) error
 			return ctx.Err()
 		})
 	}
-	p.parents, err = buildParentTable(img.NumInodes, listChildren)
+	p.parents, err = buildParentTable(img.Describe().NumInodes, listChildren)
 	if err != nil {
 		return err
 	}
 	if id, ok := p.parents.findDuplicate(); ok {
 		return fmt.Errorf("%s, section %s: inode %d has two parents",
-			img.Path, hadoopfmt.SectionDirEntries, id)
+			img.Describe().Path, hadoopfmt.SectionDirEntries, id)
 	}
 	return nil
 }
