@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"redoubt/dfs"
 	"redoubt/internal/hadoopfmt"
 	"redoubt/internal/namenode/journal"
 	"redoubt/vfs"
@@ -18,7 +19,8 @@ import (
 // If a configured name directory is Hadoop's, Redoubt keeps its state in a subdirectory. The
 // configuration can then stay as it is, and Hadoop finds its own files unchanged after a rollback:
 //
-//	DIR/current/                Hadoop's; may be deleted once the upgrade is finalized
+//	DIR/current/                Hadoop's until the upgrade is finalized, then only a VERSION file
+//	DIR/hadoop.1/               Hadoop's former current, after that; may be deleted
 //	DIR/redoubt/hadoop_txid     the highest transaction in a name in DIR/current, at the import
 //	DIR/redoubt/current/        Redoubt's
 const (
@@ -31,6 +33,7 @@ const (
 type Target struct {
 	NameDirs, EditsDirs []string
 	HadoopDirs          []string // the configured directories that hold Hadoop's files
+	nested              []string // the configured directories whose state is in the subdirectory
 	fs                  vfs.FS
 }
 
@@ -45,6 +48,7 @@ func ResolveTarget(fsys vfs.FS, nameDirs, editsDirs []string) *Target {
 			}
 			if _, err := fsys.Stat(markerPath(dir)); isHadoop || err == nil {
 				dirs[i] = path.Join(dir, subdir)
+				t.nested = append(t.nested, dir)
 			}
 		}
 	}
@@ -86,17 +90,9 @@ func (t *Target) Prepare() error {
 // then out of date.
 func (t *Target) CheckNotRolledBack() error {
 	for _, dir := range t.HadoopDirs {
-		text, err := vfs.ReadFile(t.fs, markerPath(dir), 64)
-		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s holds Hadoop's files, but was not part of the import: "+
-				"remove it from the configuration", dir)
-		}
+		then, err := t.readMarker(dir)
 		if err != nil {
 			return err
-		}
-		then, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
-		if err != nil {
-			return fmt.Errorf("%s: %w", markerPath(dir), err)
 		}
 		now, err := t.findHighestTxID(dir)
 		if err != nil {
@@ -105,7 +101,69 @@ func (t *Target) CheckNotRolledBack() error {
 		if now > then {
 			return fmt.Errorf("Hadoop's NameNode has run on %[1]s since the import. "+
 				"To continue with Hadoop's state, move %[1]s/%[2]s away and import again. "+
-				"To continue with Redoubt's, move %[1]s/current away", dir, subdir)
+				"To continue with Redoubt's, rename %[1]s/current, and then run namenode run by hand", dir, subdir)
+		}
+	}
+	return nil
+}
+
+func (t *Target) readMarker(dir string) (txid uint64, err error) {
+	text, err := vfs.ReadFile(t.fs, markerPath(dir), 64)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, fmt.Errorf("%s holds Hadoop's files, but was not part of the import: "+
+			"remove it from the configuration", dir)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if txid, err = strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err != nil {
+		return 0, fmt.Errorf("%s: %w", markerPath(dir), err)
+	}
+	return txid, nil
+}
+
+// RetireHadoopFiles moves Hadoop's files aside, so that Hadoop's NameNode cannot start on outdated
+// state, and returns where they are. Call it if no upgrade was in progress at the given
+// transaction. It does nothing if that is from before the import.
+func (t *Target) RetireHadoopFiles(applied dfs.TxID) (moved []string, err error) {
+	for len(t.HadoopDirs) > 0 {
+		dir := t.HadoopDirs[0]
+		if imported, err := t.readMarker(dir); err != nil || uint64(applied) <= imported {
+			return moved, err
+		}
+		aside, err := journal.MoveCurrentAside(t.fs, dir, "hadoop")
+		if err != nil {
+			return moved, err
+		}
+		moved, t.HadoopDirs = append(moved, aside), t.HadoopDirs[1:]
+		if err := t.MarkFormatted(); err != nil {
+			return moved, err
+		}
+	}
+	return moved, nil
+}
+
+// MarkFormatted copies Redoubt's VERSION file to DIR/current if there is none. Many start scripts
+// format a name directory without it. Hadoop's NameNode rejects its layout version.
+func (t *Target) MarkFormatted() error {
+	for _, dir := range t.nested {
+		name := path.Join(dir, "current", "VERSION")
+		if _, err := t.fs.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		version, err := vfs.ReadFile(t.fs, path.Join(dir, subdir, "current", "VERSION"), 64<<10)
+		if err == nil {
+			err = t.fs.MkdirAll(path.Dir(name))
+		}
+		if err != nil {
+			return err
+		}
+		err = t.fs.Publish(name, func(w io.Writer) error {
+			_, err := fmt.Fprintf(w, "# The NameNode's files are in ../%s.\n%s", subdir, version)
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil

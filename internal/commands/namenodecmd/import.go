@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -232,7 +233,7 @@ func importIfRequested(ctx context.Context, a *program.App, conf *config.Conf, c
 	default:
 		return fmt.Errorf("%s=%s: want true, false or %s", importEnv, value, dropFlag)
 	}
-	target := hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	target := resolveImportTarget(cfg)
 	if needed, err := target.NeedsImport(); !needed {
 		return err
 	}
@@ -242,10 +243,38 @@ func importIfRequested(ctx context.Context, a *program.App, conf *config.Conf, c
 	return c.run(ctx)
 }
 
+func resolveImportTarget(cfg *namenode.Config) *hadoopimport.Target {
+	return hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+}
+
+// retireHadoopFiles waits until the import is finalized, and then moves Hadoop's files aside. When
+// stop is closed, it checks once more and returns.
+func retireHadoopFiles(target *hadoopimport.Target, nn *namenode.NameNode, log *slog.Logger, stop <-chan struct{}) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for isLast := false; len(target.HadoopDirs) > 0 && !isLast; {
+		select {
+		case <-ticker.C:
+		case <-stop:
+			isLast = true
+		}
+		if txid := nn.LastTxID(); !nn.UpgradeState().InProgress() { // in this order: a new standby has no upgrade yet
+			moved, err := target.RetireHadoopFiles(txid)
+			if moved != nil {
+				log.Info("the import is finalized; Hadoop's files were moved and can be deleted", "dirs", moved)
+			}
+			if err != nil {
+				log.Warn("cannot move Hadoop's files aside; the next start tries again", "err", err)
+				return
+			}
+		}
+	}
+}
+
 // resolveNameDirs replaces each configured directory that was imported in place with the
 // subdirectory that holds Redoubt's state. It fails for a directory of another program.
 func resolveNameDirs(a *program.App, cfg *namenode.Config) error {
-	target := hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	target := resolveImportTarget(cfg)
 	needsImport, err := target.NeedsImport()
 	if err != nil {
 		return err
@@ -265,7 +294,7 @@ func resolveNameDirs(a *program.App, cfg *namenode.Config) error {
 // resolveStandbyDirs is like resolveNameDirs, for a standby that is about to be initialized. Like an
 // import, it leaves Hadoop's files in place.
 func resolveStandbyDirs(a *program.App, cfg *namenode.Config, force bool) error {
-	target := hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	target := resolveImportTarget(cfg)
 	needsImport, err := target.NeedsImport()
 	if err != nil {
 		return err

@@ -12,7 +12,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
+	"redoubt/internal/config/site"
+	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/server"
+	"redoubt/vfs"
 )
 
 // copyHadoopSample returns a copy of a name directory that Hadoop wrote.
@@ -23,10 +28,13 @@ func copyHadoopSample(t *testing.T, sample string) string {
 }
 
 // runUntilStarted starts and stops a NameNode. files is 0 if it did not start.
-func runUntilStarted(t *testing.T, dir, importValue string) (files int64, log string) {
+func runUntilStarted(t *testing.T, dir, importValue string, steps ...func(*namenode.NameNode)) (files int64, log string) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	a := New(func(s *server.Server) {
+		for _, step := range steps {
+			step(s.NameNode())
+		}
 		files = s.NameNode().NamespaceCounts().Files
 		stop()
 	})
@@ -90,6 +98,7 @@ func TestVariableImportsInPlaceOnce(t *testing.T) {
 	require.NoError(t, os.RemoveAll(dir+"/current"))
 	files, _ = runUntilStarted(t, dir, "")
 	require.Equal(t, imported, files)
+	require.FileExists(t, dir+"/current/VERSION")
 }
 
 func TestImportOfBadInputWritesNothing(t *testing.T) {
@@ -141,4 +150,29 @@ func TestImportOfBadInputWritesNothing(t *testing.T) {
 		require.Regexp(t, tc.want, errText, tc.name)
 		require.Equal(t, before, append(listTree(t, source), listTree(t, target)...), tc.name)
 	}
+}
+
+// Start scripts format a name directory that has no subdirectory "current".
+func TestFinalizedImportLooksFormattedAndSurvivesFormat(t *testing.T) {
+	dir := copyHadoopSample(t, "random-3.4.3")
+	hadoopFiles := listTree(t, dir+"/current")
+	imported, _ := runUntilStarted(t, dir, "true", func(nn *namenode.NameNode) {
+		superuser := &dfs.Caller{User: site.User(func(string) (string, bool) { return "", false })}
+		_, err := nn.SetSafeMode(t.Context(), superuser, dfs.SafeModeForceExit)
+		require.NoError(t, err)
+		_, _, err = nn.FinalizeUpgrade(t.Context(), superuser)
+		require.NoError(t, err)
+	})
+	require.Len(t, listTree(t, dir+"/hadoop.1"), len(hadoopFiles))
+	require.FileExists(t, dir+"/current/VERSION")
+	require.False(t, hadoopfmt.IsNameDir(vfs.OS(), dir), "Hadoop must not start on it")
+
+	a, output := New(nil), newOutputBuffer()
+	a.Stdout, a.Stderr, a.LookupEnv = output, output, os.LookupEnv
+	require.Zero(t, a.Run(t.Context(), []string{"format", "--force", "--name-dir", dir}), output)
+	require.Contains(t, output.String(), "moved the old namespace to "+dir+"/redoubt/discarded.1")
+	require.NoError(t, os.RemoveAll(dir+"/redoubt/current"))
+	require.NoError(t, os.Rename(dir+"/redoubt/discarded.1", dir+"/redoubt/current"))
+	files, _ := runUntilStarted(t, dir, "")
+	require.Equal(t, imported, files)
 }

@@ -48,8 +48,15 @@ func New(started func(*server.Server)) *program.App {
 			}},
 			program.NewCheckCommand(func(c *config.Conf) (program.Requirements, error) {
 				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))
-				return program.Requirements{PortPrefix: "NameNode's ", Ports: map[string]string{"RPC": cfg.RPC, "service RPC": cfg.Service}, HTTP: cfg.HTTP, Web: cfg.Web, Security: cfg.Security},
-					err
+				if err != nil {
+					return program.Requirements{}, err
+				}
+				return program.Requirements{
+					PortPrefix: "NameNode's ", Ports: map[string]string{"RPC": cfg.RPC, "service RPC": cfg.Service},
+					HTTP: cfg.HTTP, Web: cfg.Web, Security: cfg.Security,
+
+					ReplacesHadoop: len(resolveImportTarget(&cfg.NameNode).HadoopDirs) > 0,
+				}, nil
 			}),
 			program.NewHealthCommand(func(c *config.Conf) (string, node.WebConfig, error) {
 				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))

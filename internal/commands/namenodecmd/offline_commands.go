@@ -22,7 +22,7 @@ import (
 
 // This file implements the commands that work on the directories of a stopped NameNode. They
 // format the directories, bootstrap a standby, save a checkpoint, or recover a NameNode whose peers
-// are lost. Existing data is deleted only with --force.
+// are lost. Existing data is moved aside only with --force, and never deleted.
 
 // bootstrapTimeout is how long bootstrapStandby waits for an active NameNode.
 const bootstrapTimeout = time.Minute
@@ -34,11 +34,46 @@ const maxFormatPrompts = 10
 // offlineTool runs the commands that work on a stopped NameNode's directories, such as format.
 type offlineTool struct {
 	Program string // command that starts the NameNode, shown in hints to the user
+	Flags   string // its flags that select the configuration, each after a space
 	Out     io.Writer
+}
+
+// formatCommand returns a command line that runs a subcommand on the same directories.
+func (t offlineTool) formatCommand(subcommand string) string {
+	return t.Program + " " + subcommand + t.Flags
+}
+
+// addRecoveryAdvice appends the suggested command to a startup error that has an obvious remedy.
+func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
+	switch {
+	case journal.IsUnformattedError(err) && cfg.Group != nil:
+		return fmt.Errorf("%w\nOnly for the first NameNode of a new cluster, run: %s\nTo join the other NameNodes, run: %s",
+			err, t.formatCommand("format"), t.formatCommand("bootstrapStandby"))
+	case journal.IsUnformattedError(err):
+		return fmt.Errorf("%w\n%s: create a new cluster there with: %s", err, strings.Join(cfg.NameDirs, ", "), t.formatCommand("format"))
+	case journal.IsCorruptionError(err):
+		return fmt.Errorf("%w\nTo see the possible repairs, run: %s", err, t.formatCommand("recover"))
+	}
+	return err
+}
+
+// reportDiscarded returns a function that prints the namespaces that were moved aside meanwhile.
+func (t offlineTool) reportDiscarded(cfg *namenode.Config) func() {
+	dirs := slices.Concat(cfg.NameDirs, cfg.Durable.EditsDirs)
+	before := journal.ListDiscarded(cfg.FS, dirs)
+	return func() {
+		for _, dir := range journal.ListDiscarded(cfg.FS, dirs) {
+			if !slices.Contains(before, dir) {
+				before = append(before, dir)
+				fmt.Fprintf(t.Out, "moved the old namespace to %s: rename it to current to restore it, or delete it\n", dir)
+			}
+		}
+	}
 }
 
 // Format initializes the name directories of a new, empty cluster.
 func (t offlineTool) Format(cfg *namenode.Config, clusterID string, force bool) error {
+	defer t.reportDiscarded(cfg)()
 	dirs, edits := cfg.NameDirs, cfg.Durable.EditsDirs
 	_, err := namenode.FormatWithCallback(cfg.FS, dirs, edits, clusterID, force, func(info dfs.ClusterInfo) {
 		for _, d := range slices.Concat(dirs, slices.DeleteFunc(slices.Clone(edits), func(d string) bool { return slices.Contains(dirs, d) })) {
@@ -121,6 +156,7 @@ func checkNameDirsUnused(cfg *namenode.Config) error {
 		entries, _ := cfg.FS.ReadDir(dir) // ignore errors: formatting reports an unreadable directory
 		for _, e := range entries {
 			ours := slices.ContainsFunc(dirs, func(d string) bool { return strings.HasPrefix(path.Clean(d)+"/", path.Join(dir, e.Name)+"/") })
+			ours = ours || strings.HasPrefix(e.Name, journal.DiscardedName+".")
 			if !ours && !strings.HasPrefix(e.Name, ".") && !slices.Contains([]string{"current", "in_use.lock", "logs", "lost+found", hadoopimport.MarkerFile}, e.Name) {
 				return fmt.Errorf("name directory %s is not empty: it holds %s. It was left unchanged: choose an empty directory", dir, e.Name)
 			}
@@ -149,15 +185,16 @@ func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config,
 
 // bootstrapFromActive waits for an active NameNode and initializes a new standby's directories.
 func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Config, opt ha.Options) error {
+	defer t.reportDiscarded(cfg)()
 	cluster, err := ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, opt)
 	if dfs.Is(err, dfs.AlreadyExists) {
-		return fmt.Errorf("%w\nNothing was changed. To delete the data there: %s bootstrapStandby --force", err, t.Program)
+		return fmt.Errorf("%w\nNothing was changed. To move the data there aside: %s", err, t.formatCommand("bootstrapStandby --force"))
 	}
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(t.Out, "%s is ready for NameNode %s of cluster %s, block pool %s\nTo join the HA cluster, start it with: %s run\n",
-		strings.Join(cfg.NameDirs, ", "), cfg.Group.Name, cluster.ClusterID, cluster.PoolID, t.Program)
+	fmt.Fprintf(t.Out, "%s is ready for NameNode %s of cluster %s, block pool %s\nTo join the HA cluster, start it with: %s\n",
+		strings.Join(cfg.NameDirs, ", "), cfg.Group.Name, cluster.ClusterID, cluster.PoolID, t.formatCommand("run"))
 	return nil
 }
 
@@ -166,7 +203,7 @@ func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Conf
 func (t offlineTool) Checkpoint(ctx context.Context, cfg namenode.Config) error {
 	nn, err := namenode.Start(ctx, cfg)
 	if err != nil {
-		return journal.AddRecoveryAdvice(err, cfg.NameDirs, t.Program)
+		return t.addRecoveryAdvice(err, &cfg)
 	}
 	txid := nn.LastTxID()
 	if err := nn.Close(); err != nil {

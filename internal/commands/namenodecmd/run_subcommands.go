@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
@@ -19,12 +20,12 @@ import (
 
 // newOfflineTool returns the tool for maintaining the directories of a stopped NameNode.
 func newOfflineTool(a *program.App, out io.Writer) offlineTool {
-	return offlineTool{Program: a.InvocationName(), Out: out}
+	return offlineTool{Program: a.InvocationName(), Flags: a.FormatConfigFlags(), Out: out}
 }
 
 func runFormat(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet("format", "Formats the directories of dfs.namenode.name.dir for a new, empty cluster.\nIf a directory already holds a namespace, the command asks before deleting it.")
-	force := f.Bool("force", false, "delete the directories' contents without asking")
+	f := a.NewFlagSet("format", "Formats the directories of dfs.namenode.name.dir for a new, empty cluster.\nIf a directory already holds a namespace, the command asks before it moves that aside.")
+	force := f.Bool("force", false, "move an existing namespace aside without asking")
 	cluster := f.String("clusterid", "", "use this cluster `ID` (default: a random one)")
 	nonInteractive := f.Bool("noninteractive", false, "never prompt: fail if a directory holds a namespace")
 	conf, cfg, code, done := parseFormatCommandArgs(a, f, args)
@@ -114,8 +115,12 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	if err := importIfRequested(ctx, a, conf, &cfg.NameNode); err != nil {
 		return a.ReportFailure("import", err, program.ExitFailed)
 	}
+	target := resolveImportTarget(&cfg.NameNode)
 	if err := resolveNameDirs(a, &cfg.NameNode); err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
+	}
+	if err := target.MarkFormatted(); err != nil {
+		log.Warn("a name directory may look unformatted to Hadoop's scripts", "err", err)
 	}
 	out, err := server.OpenAuditLog(*audit, a.Stderr)
 	if err != nil {
@@ -128,7 +133,16 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 		cfg.NameNode.Audit = out
 		defer out.Close()
 	}
-	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, onStarted)
+	var retiring sync.WaitGroup
+	stopped := make(chan struct{})
+	defer retiring.Wait()
+	defer close(stopped)
+	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, func(s *server.Server) {
+		retiring.Go(func() { retireHadoopFiles(target, s.NameNode(), log.Logger, stopped) })
+		if onStarted != nil {
+			onStarted(s)
+		}
+	})
 }
 
 // parseRollingUpgradeStep reports whether the value of -rollingUpgrade asks for a rollback.
@@ -171,7 +185,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		return program.ExitOK
 	}
 	if err != nil {
-		return a.ReportFailure("run", program.AddPortInUseHint(journal.AddRecoveryAdvice(err, cfg.NameNode.NameDirs, a.InvocationName())), program.ExitFailed)
+		return a.ReportFailure("run", program.AddPortInUseHint(newOfflineTool(a, a.Stderr).addRecoveryAdvice(err, &cfg.NameNode)), program.ExitFailed)
 	}
 	if a := s.ServiceAddr(); a != nil {
 		log.Info("listening on the service RPC address", "service", a)
@@ -215,7 +229,7 @@ func runCheckpoint(ctx context.Context, a *program.App, args []string) int {
 // runBootstrapStandby initializes the directories of an additional NameNode.
 func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int {
 	f := a.NewFlagSet("bootstrapStandby", "Initializes the directories of dfs.namenode.name.dir for an additional NameNode\nof an HA cluster. Another NameNode must be active. The new NameNode copies the\nnamespace when it starts.")
-	force := f.Bool("force", false, "delete the directories' contents")
+	force := f.Bool("force", false, "move an existing namespace aside")
 	f.Bool("noninteractive", false, "ignored, because the command never prompts")
 	conf, cfg, code, done := parseFormatCommandArgs(a, f, args)
 	if done {

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	programflags "redoubt/internal/node/program"
+
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
 	"redoubt/internal/minicluster"
@@ -143,17 +145,17 @@ func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *c
 		end = "Ctrl-C stops the cluster and removes all its files."
 	}
 	if o.cfg.Secure {
-		exports := "HADOOP_CONF_DIR=" + shellQuote(d.Conf)
+		exports := "HADOOP_CONF_DIR=" + programflags.QuoteForShell(d.Conf)
 		for _, v := range d.Env {
 			name, value, _ := strings.Cut(v, "=")
-			exports += " " + name + "=" + shellQuote(value)
+			exports += " " + name + "=" + programflags.QuoteForShell(value)
 		}
 		alice, _ := c.Keytab("alice") // cannot fail: the keytab was written at startup
 		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export %s\n  %s -ls /\n", exports, program)
 		fmt.Fprintf(w, "These variables select the superuser's ticket. To act as another user:\n"+
 			"  %[1]s -mkdir -p /user/alice && %[1]s -chown alice /user/alice\n"+
 			"  KRB5KEYTAB=%[2]s KRB5PRINCIPAL=alice %[1]s -touch hello\n%[3]s\n",
-			program, shellQuote(alice), end)
+			program, programflags.QuoteForShell(alice), end)
 		return
 	}
 	if o.writeConf != "" {
@@ -168,12 +170,4 @@ func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *c
 		program += " -fs " + c.URI()
 	}
 	fmt.Fprintf(w, "\nIn another terminal:\n  %[1]s -put README.md .\n  %[1]s -ls\nor with Hadoop's own: hadoop fs -fs %[2]s -ls /\n%[3]s\n", program, c.URI(), end)
-}
-
-// shellQuote quotes word for a Unix shell if necessary.
-func shellQuote(word string) string {
-	if !strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()*?#~") {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

@@ -7,6 +7,7 @@ import (
 	iofs "io/fs"
 	"path"
 	"runtime"
+	"slices"
 	"strings"
 
 	"redoubt/dfs"
@@ -22,9 +23,9 @@ const formattingFile = "formatting"
 // stands for a newly created state machine. If the initial state is not the same at every startup
 // (a root directory with a timestamp, say), use FormatWithInitialState.
 //
-// A directory that is not empty is rejected unless force is set, in which case its contents are
-// deleted. All directories are checked before any is written. Repeating an interrupted format needs
-// no force.
+// A directory that is not empty is rejected unless force is set, in which case its namespace is
+// moved aside; see ListDiscarded. All directories are checked before any is written. Repeating an
+// interrupted format needs no force.
 func Format(fs vfs.FS, dirs []string, cluster dfs.ClusterInfo, force bool) error {
 	return FormatWithInitialState(fs, dirs, cluster, nil, force)
 }
@@ -127,6 +128,7 @@ type formatter struct {
 	dirs     []*nameDir
 	info     fsimage.Info
 	sections []dfs.Section
+	used     []*nameDir       // directories whose namespace has been used
 	vote     *hardStateRecord // initial hard state; nil for a standalone NameNode
 }
 
@@ -158,6 +160,9 @@ func (f *formatter) lockDirsAndCheckEmpty(force bool) error {
 		// Directories that an interrupted format had finished can be reformatted without force.
 		if !force && !(interrupted && f.isFreshlyFormatted(d)) {
 			return dfs.Errorf(dfs.AlreadyExists, "journal: name directory %s already holds a namespace", d.path)
+		}
+		if !f.isFreshlyFormatted(d) {
+			f.used = append(f.used, d)
 		}
 	}
 	return nil
@@ -216,9 +221,51 @@ func (f *formatter) isFreshlyFormatted(d *nameDir) bool {
 	return err == nil && len(names) == want
 }
 
-// markFormatStarted creates the format marker. If VERSION exists, it is renamed to the marker,
-// which atomically invalidates the old namespace.
+// DiscardedName is the name, before a dot and a number, of the subdirectory to which a forced
+// format moves a namespace. Renaming that to "current" restores the namespace.
+const DiscardedName = "discarded"
+
+// ListDiscarded returns the namespaces that forced formats have moved aside in the given
+// directories.
+func ListDiscarded(fs vfs.FS, dirs []string) (discarded []string) {
+	for _, d := range newNameDirs(dirs, nil) {
+		entries, _ := fs.ReadDir(d.path) // a directory that does not exist has none
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name, DiscardedName+".") {
+				discarded = append(discarded, path.Join(d.path, e.Name))
+			}
+		}
+	}
+	return discarded
+}
+
+// MoveCurrentAside durably renames DIR/current to DIR/NAME.N, with the first free N, and returns
+// that path.
+func MoveCurrentAside(fs vfs.FS, dir, name string) (string, error) {
+	for n := 1; ; n++ {
+		numbered := fmt.Sprint(name, ".", n)
+		if taken, err := fileExists(fs, dir, numbered); err != nil {
+			return "", err
+		} else if !taken {
+			if err := fs.Rename(path.Join(dir, "current"), path.Join(dir, numbered)); err != nil {
+				return "", err
+			}
+			return path.Join(dir, numbered), fs.SyncDir(dir)
+		}
+	}
+}
+
+// markFormatStarted moves a used namespace aside, and creates the format marker. If VERSION still
+// exists, it is renamed to the marker, which atomically invalidates the old namespace.
 func (f *formatter) markFormatStarted(d *nameDir) error {
+	if slices.Contains(f.used, d) {
+		if _, err := MoveCurrentAside(f.fs, d.path, DiscardedName); err != nil {
+			return err
+		}
+		if err := f.fs.MkdirAll(d.cur); err != nil {
+			return err
+		}
+	}
 	begun, err := fileExists(f.fs, d.cur, versionFile)
 	if err != nil {
 		return err

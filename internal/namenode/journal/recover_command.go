@@ -92,16 +92,14 @@ func printDiagnosis(w io.Writer, r *Report) {
 	}
 }
 
-// AddRecoveryAdvice appends the suggested command to a startup error that has an obvious remedy.
-// program is the command that starts the NameNode.
-func AddRecoveryAdvice(err error, dirs []string, program string) error {
+// IsUnformattedError reports whether a startup failed because the directories hold no namespace.
+func IsUnformattedError(err error) bool {
 	var missing *MissingDirError
-	switch {
-	case errors.As(err, &missing) && !missing.Others && errors.Is(err, iofs.ErrNotExist),
-		dfs.Is(err, dfs.IllegalState) && strings.Contains(err.Error(), "formatted"):
-		return fmt.Errorf("%w\n%s: create a new cluster there with: %s format", err, strings.Join(dirs, ", "), program)
-	case dfs.Is(err, dfs.Corrupt), errors.Is(err, editlog.ErrNotEditLog), errors.Is(err, fsimage.ErrNotImage):
-		return fmt.Errorf("%w\n%s recover shows the possible repairs", err, program)
-	}
-	return err
+	return errors.As(err, &missing) && !missing.Others && errors.Is(err, iofs.ErrNotExist) ||
+		dfs.Is(err, dfs.IllegalState) && strings.Contains(err.Error(), "formatted")
+}
+
+// IsCorruptionError reports whether a startup failed because of a corrupt file.
+func IsCorruptionError(err error) bool {
+	return dfs.Is(err, dfs.Corrupt) || errors.Is(err, editlog.ErrNotEditLog) || errors.Is(err, fsimage.ErrNotImage)
 }

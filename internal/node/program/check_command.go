@@ -25,6 +25,8 @@ type Requirements struct {
 
 	Warning     string // warning about the server's configuration, or ""
 	Unreachable error  // why other machines can't reach the server; nil if they can
+	// ReplacesHadoop is set if the directories are Hadoop's, whose server may still hold the ports.
+	ReplacesHadoop bool
 }
 
 // NewCheckCommand returns the "check" command, which verifies a server's requirements.
@@ -79,7 +81,12 @@ func NewCheckCommand(requirements func(*config.Conf) (Requirements, error)) Comm
 		if n.Web.Policy != node.HTTPOnly {
 			found += ", and the certificate is valid"
 		}
-		report("ports", found, AddPortInUseHint(n.checkPortsAreFree(ctx)))
+		err = n.checkPortsAreFree(ctx)
+		if port, inUse := node.IsAddrInUse(err); inUse && n.ReplacesHadoop {
+			printCheck("note", "ports", port.Addr+" is in use, presumably by Hadoop, which must stop first")
+		} else {
+			report("ports", found, AddPortInUseHint(err))
+		}
 		return code
 	}}
 }

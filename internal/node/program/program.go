@@ -69,6 +69,26 @@ func (a *App) InvocationName() string {
 	return a.Arg0
 }
 
+// FormatConfigFlags returns the flags that select the parsed configuration, each after a space, for
+// a hint that names another command.
+func (a *App) FormatConfigFlags() (flags string) {
+	for _, dir := range a.Sources.Dirs {
+		flags += " --conf " + QuoteForShell(dir)
+	}
+	for _, setting := range a.Sources.Set {
+		flags += " -D " + QuoteForShell(setting)
+	}
+	return flags
+}
+
+// QuoteForShell quotes word for a Unix shell if necessary.
+func QuoteForShell(word string) string {
+	if !strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()*?#~") {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
 const helpFooter = "\nRun \"%s COMMAND --help\" for the flags of a command, and\n\"%[1]s help settings\" for the configuration properties.\n"
 
 // Run executes a command line and returns the exit code. As in Hadoop, the command name may start
