@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	nameserver "redoubt/internal/namenode/server"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -251,7 +253,12 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 			Topology: func(dfs.DatanodeID) string { return "/r" }}
 	}
 	cfg := made()
-	require.NoError(t, nnconfig.ApplySettings(mustLoadConf(t), &cfg))
+	apply := func(conf *config.Conf, cfg *namenode.Config) error {
+		whole := nameserver.Config{NameNode: *cfg}
+		defer func() { *cfg = whole.NameNode }()
+		return nnconfig.ApplySettings(conf, &whole)
+	}
+	require.NoError(t, apply(mustLoadConf(t), &cfg))
 	require.NoError(t, cfg.Validate())
 	require.Equal(t, []string{"/mine"}, cfg.NameDirs)
 	require.Equal(t, "me", cfg.Superuser)
@@ -261,7 +268,7 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 	require.NotNil(t, cfg.Topology)
 
 	cfg = made()
-	require.NoError(t, nnconfig.ApplySettings(mustLoadConf(t, "dfs.replication=1", "dfs.heartbeat.interval=7", "dfs.namenode.safemode.extension=3000",
+	require.NoError(t, apply(mustLoadConf(t, "dfs.replication=1", "dfs.heartbeat.interval=7", "dfs.namenode.safemode.extension=3000",
 		"dfs.namenode.fs-limits.min-block-size=0", "dfs.namenode.name.dir=/other", "dfs.permissions.superusergroup=wheel"), &cfg))
 	require.Equal(t, []string{"/mine"}, cfg.NameDirs, "the cluster's directory decides")
 	require.Equal(t, uint16(1), cfg.Files.Defaults.Replication)

@@ -101,7 +101,7 @@ func TestGroupsResolveFromLDAP(t *testing.T) {
 	plain, secure, dir := startOpenLDAPServer(t)
 	common := []string{
 		"url=ldap://" + plain, "base=dc=test", "bind.user=cn=reader,dc=test", "bind.password=bind-secret",
-		"search.filter.user=(&(objectClass=person)(uid={0}))", "search.filter.group=(objectClass=groupOfNames)",
+		"search.filter.user=(&(objectClass=person)(uid={0}))", "search.filter.group=(objectClass=groupOfNames)(cn=*)",
 	}
 	posix := []string{
 		"search.filter.user=(& (objectClass=posixAccount)\n (uid={0}) )", "search.filter.group=objectClass=posixGroup",

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,8 @@ type realm struct {
 }
 
 func (c *Conf) readKerberosRealm() (r realm, err error) {
-	if r.Config, err = kerberos.ReadConfig(c.String("redoubt.kerberos.conf")); err != nil {
+	file := cmp.Or(c.String("redoubt.kerberos.conf"), c.readJavaProperties()["java.security.krb5.conf"])
+	if r.Config, err = kerberos.ReadConfig(file); err != nil {
 		return r, fmt.Errorf("hadoop.security.authentication is kerberos: %w", err)
 	}
 	if r.rules, err = kerberos.ParseRules(c.String("hadoop.security.auth_to_local"), r.Realm()); err != nil {

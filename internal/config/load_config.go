@@ -70,7 +70,7 @@ func Load(from site.Sources, programs ...site.Program) (*Conf, error) {
 		return value
 	}
 	c.realm, c.login = sync.OnceValues(c.readKerberosRealm), sync.OnceValues(c.kerberosLogin)
-	from.Properties = map[string]string{"user.name": c.user}
+	from.Properties = c.readJavaProperties()
 	from.Deprecated = IgnoredKeys().currentNames
 	if !c.isServer() {
 		from.RejectBlanks = true
@@ -80,7 +80,11 @@ func Load(from site.Sources, programs ...site.Program) (*Conf, error) {
 		}
 	}
 	var err error
-	if c.Conf, err = site.Load(from, Table()); err == nil && slices.Equal(c.programs, []site.Program{NameNode}) {
+	c.Conf, err = site.Load(from, Table())
+	if err == nil && c.isServer() && (c.isMultihomed() || c.namesNetworkAddress()) {
+		c.Conf, err = site.Load(from, c.makeNetworkTable())
+	}
+	if err == nil && slices.Equal(c.programs, []site.Program{NameNode}) {
 		err = c.resolveHAIdentity()
 	}
 	return c, err

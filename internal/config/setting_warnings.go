@@ -153,7 +153,7 @@ var miniclusterFixedKeys = []string{
 	"dfs.namenode.rpc-address", "dfs.namenode.servicerpc-address", "dfs.namenode.servicerpc-bind-host",
 	"dfs.namenode.http-address", "dfs.namenode.http-bind-host", "dfs.namenode.name.dir", "dfs.namenode.edits.dir", "dfs.namenode.storage.dir.perm",
 	"dfs.datanode.address", "dfs.datanode.http.address", "dfs.datanode.ipc.address", "dfs.datanode.hostname",
-	"dfs.datanode.data.dir", "dfs.datanode.data.dir.perm", "fs.defaultFS", "redoubt.http.hosts",
+	"dfs.datanode.data.dir", "dfs.datanode.data.dir.perm", "fs.defaultFS",
 	"dfs.nameservice.id", "dfs.ha.namenode.id", "redoubt.ha.address",
 	"dfs.namenode.https-address", "dfs.namenode.https-bind-host", "dfs.datanode.https.address",
 }

@@ -11,12 +11,10 @@ import (
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
 	nameserver "redoubt/internal/namenode/server"
-	"redoubt/internal/wire/authorize"
 )
 
 // ApplyHadoopConf configures the cluster's nodes from the Hadoop XML files in dirs and the given
-// KEY=VALUE settings. It overwrites c.NameNode, c.DataNode and c.Server. It ignores
-// HADOOP_CONF_DIR, which describes another cluster.
+// KEY=VALUE settings. It ignores HADOOP_CONF_DIR, which describes another cluster.
 func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 	if len(dirs)+len(settings) == 0 {
 		return nil
@@ -25,7 +23,7 @@ func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 	if err != nil {
 		return err
 	}
-	if err := nnconfig.ApplySettings(conf, &namenode.Config{Log: c.Log}); err != nil {
+	if err := nnconfig.ApplySettings(conf, &nameserver.Config{NameNode: namenode.Config{Log: c.Log}}); err != nil {
 		return err
 	}
 	if err := dnconfig.ApplySettings(conf, &dataserver.Config{DataNode: datanode.Config{Log: c.Log}}); err != nil {
@@ -35,38 +33,7 @@ func (c *Config) ApplyHadoopConf(dirs, settings []string) error {
 	if c.Bind == "" {
 		c.Bind = conf.String("dfs.namenode.rpc-bind-host") // the NameNode's bind host also applies to the DataNodes
 	}
-	access, err := authorize.New(conf.Conf, c.Log)
-	if err != nil {
-		return err
-	}
-	security, err := conf.NameNodeSecurity()
-	if err != nil {
-		return err
-	}
-	web, err := conf.WebServerConfig("")
-	if err != nil {
-		return err
-	}
-	var configured nameserver.Config
-	if err := nnconfig.Bindings.Fill(conf.Conf, &configured); err != nil {
-		return err
-	}
-	// These settings were already validated, so an error here means the topology file is gone.
-	failed := func(err error) {
-		if err != nil {
-			c.Log.Error("the configuration can no longer be applied", "err", err)
-		}
-	}
 	c.conf = conf
-	c.NameNode = func(nn *namenode.Config) { failed(nnconfig.ApplySettings(conf, nn)) }
-	c.DataNode = func(_ int, dn *dataserver.Config) { failed(dnconfig.ApplySettings(conf, dn)) }
-	c.Server = func(s *nameserver.Config) {
-		s.Access = access
-		s.Security = security
-		s.Live = nnconfig.NewReconfigurer(conf)
-		s.Web = web
-		s.IPProxyUsers = configured.IPProxyUsers
-	}
 	return nil
 }
 

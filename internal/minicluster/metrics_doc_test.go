@@ -87,15 +87,12 @@ func startClusterWithAllMetrics(t *testing.T, nameNodeReg, dataNodeReg *promethe
 		"dfs.block.access.token.enable=true",
 		"dfs.namenode.delegation.token.always-use=true",
 	}))
-	configureNameNode, configureDataNode := cfg.Server, cfg.DataNode
 	cfg.Server = func(s *nameserver.Config) {
-		configureNameNode(s)
 		if s.NameNode.Group.Name == "nn1" {
 			s.Registry = nameNodeReg
 		}
 	}
 	cfg.DataNode = func(i int, s *dataserver.Config) {
-		configureDataNode(i, s)
 		s.Registry = dataNodeReg
 	}
 	startCluster(t, cfg)

@@ -23,6 +23,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/config"
+	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	dataserver "redoubt/internal/datanode/server"
@@ -267,11 +268,14 @@ func (c *Cluster) dataNodeConfig(i int, n *Node) dataserver.Config {
 
 func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server, error) {
 	cfg := c.dataNodeConfig(index, n)
+	if c.cfg.conf != nil {
+		if err := dnconfig.ApplySettings(c.cfg.conf, &cfg); err != nil {
+			return nil, err
+		}
+		cfg.DataNode.ShortCircuit.SocketPath = c.shortCircuit.SocketPath
+	}
 	if c.cfg.DataNode != nil {
 		c.cfg.DataNode(index, &cfg)
-	}
-	if c.cfg.conf != nil {
-		cfg.DataNode.ShortCircuit.SocketPath = c.shortCircuit.SocketPath
 	}
 	if err := c.configureHTTPS(&cfg.Web, "0"); err != nil {
 		return nil, err
@@ -306,6 +310,32 @@ func (c *Cluster) waitForDataNode(ctx context.Context, i int) error {
 		return fmt.Errorf("minicluster: DataNode %d: %w", i+1, err)
 	}
 	return nil
+}
+
+// maxReportWait limits how long the start of a NameNode waits for DataNodes, which it may refuse.
+const maxReportWait = 15 * time.Second
+
+// waitForNameNode waits until a NameNode is active, and the DataNodes that can reach NameNode i
+// have sent it their block reports.
+func (c *Cluster) waitForNameNode(ctx context.Context, i int) error {
+	if err := c.waitForActiveNameNode(ctx); err != nil {
+		return err
+	}
+	deadline := time.Now().Add(maxReportWait)
+	return c.waitUntil(ctx, "the DataNodes have not reported", func() bool {
+		reachable := 0
+		for k, n := range c.dataNodes {
+			if dn := c.DataNode(k); dn != nil && dn.Err() == nil && n.link.IsReachable() {
+				reachable++
+			}
+		}
+		nn := c.NameNodeAt(i)
+		if nn == nil || time.Now().After(deadline) {
+			return true
+		}
+		s := nn.BlockStats().Nodes
+		return s.Live >= reachable && s.ReportsPending == 0
+	})
 }
 
 // WaitReady waits until every running DataNode has registered and sent its block report. In an HA

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/ha"
@@ -63,7 +64,7 @@ func (c *Cluster) initNameNodes() error {
 			m.httpPort = strconv.Itoa(c.cfg.OtherHTTPPorts[i-1])
 		}
 		m.launch = func(ctx context.Context) (server, error) { return c.startNameNode(ctx, i) }
-		m.ready = c.waitForActiveNameNode
+		m.ready = func(ctx context.Context) error { return c.waitForNameNode(ctx, i) }
 		m.onFailure = c.onNameNodeFailure
 		c.nameNodes = append(c.nameNodes, m)
 	}
@@ -136,7 +137,10 @@ func (c *Cluster) StartNameNodes(ctx context.Context) error {
 // only while another one is active.
 func (c *Cluster) startNameNode(ctx context.Context, i int) (server, error) {
 	m := c.nameNodes[i]
-	cfg := c.nameNodeConfig(i)
+	cfg, err := c.nameNodeConfig(i)
+	if err != nil {
+		return nil, err
+	}
 	if err := c.configureHTTPS(&cfg.Web, m.chooseHTTPSPort(cfg.Web.Policy)); err != nil {
 		return nil, err
 	}
@@ -172,7 +176,7 @@ func (n *nameNode) chooseHTTPSPort(policy node.Policy) string {
 	return "0"
 }
 
-func (c *Cluster) nameNodeConfig(index int) nameserver.Config {
+func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 	m := c.nameNodes[index]
 	log := m.newLogger(c.log)
 	if len(c.nameNodes) > 1 {
@@ -211,6 +215,11 @@ func (c *Cluster) nameNodeConfig(index int) nameserver.Config {
 		cfg.NameNode.Blocks.Liveness = blockmanager.Liveness{Heartbeat: heartbeat, Recheck: (timeout - 10*heartbeat) / 2, Stale: timeout / 2}
 		cfg.NameNode.Blocks.Repair.Interval = heartbeat
 	}
+	if c.cfg.conf != nil {
+		if err := nnconfig.ApplySettings(c.cfg.conf, &cfg); err != nil {
+			return cfg, err
+		}
+	}
 	if c.cfg.NameNode != nil {
 		c.cfg.NameNode(&cfg.NameNode)
 	}
@@ -220,7 +229,7 @@ func (c *Cluster) nameNodeConfig(index int) nameserver.Config {
 	cfg.DataNodeName = c.dataNodeName
 	cfg.Inside.Settings = c.nameNodeSettings(cfg, index)
 	c.trustKMSCertificate(&cfg.NameNode.Files.KeyServer.TLS, &cfg.WebHDFS.KeyServerTLS)
-	return cfg
+	return cfg, nil
 }
 
 // listNameNodeAddresses returns all NameNodes' addresses, with port 0 for any never started.

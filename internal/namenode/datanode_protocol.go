@@ -3,6 +3,10 @@ package namenode
 import (
 	"cmp"
 	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -54,6 +58,9 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	if addr := control.CallerAddr(ctx); addr.IsValid() && node.IP == "" {
 		node.IP = addr.Unmap().String()
 	}
+	if err := checkAdvertisedAddress(node, control.CallerAddr(ctx)); err != nil {
+		return nil, err
+	}
 	node.Host = cmp.Or(node.Host, node.IP)
 	req.Node = node
 	// Check whether the DataNode has seen a newer epoch or transaction than this NameNode has. That
@@ -86,6 +93,20 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	n.active.recoveries.ResetBackoffs()
 	n.leaveStartupSafeModeIfReady()
 	return &control.RegisterReply{Node: node, Location: location, Keys: n.blockTokens.Keys(time.Now())}, nil
+}
+
+// checkAdvertisedAddress rejects a DataNode on another machine that advertises a loopback address.
+// Nobody could read its replicas, and it would displace other DataNodes with the same address.
+func checkAdvertisedAddress(node dfs.DatanodeID, caller netip.Addr) error {
+	if caller = caller.Unmap(); !net.ParseIP(node.IP).IsLoopback() || !caller.IsValid() || caller.IsLoopback() {
+		return nil
+	}
+	own, _ := net.InterfaceAddrs() // without them, every caller counts as remote
+	if slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), caller.String()+"/") }) {
+		return nil
+	}
+	return dfs.Errorf(dfs.IllegalArgument, "the DataNode on %s advertises the loopback address %s, which no other "+
+		"machine can reach: set dfs.datanode.address to 0.0.0.0:%d", caller, node.TransferAddr(), node.XferPort)
 }
 
 // resolveRack returns the network location of a DataNode.

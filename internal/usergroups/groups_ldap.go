@@ -77,7 +77,11 @@ func NewLDAPGroups(cfg LDAPConfig) (*LDAPGroups, error) {
 	if err != nil {
 		return nil, fmt.Errorf("search.filter.user is %q: %w", cfg.UserFilter, err)
 	}
-	_, err = ldap.CompileFilter(cfg.GroupFilter)
+	sent := cfg.GroupFilter
+	if len(cfg.GroupFilterArgs) == 0 { // it becomes part of a conjunction, so it may have several terms
+		sent = "(&" + sent + ")"
+	}
+	_, err = ldap.CompileFilter(sent)
 	if err != nil {
 		return nil, fmt.Errorf("search.filter.group is %q: %w", cfg.GroupFilter, err)
 	}

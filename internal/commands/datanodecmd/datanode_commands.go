@@ -39,7 +39,7 @@ func New(started func(*server.Server)) *program.App {
 					HTTP:       cfg.HTTP, Web: cfg.Web, Security: cfg.Security,
 
 					Warning:     dnconfig.FederationWarning(c, &cfg),
-					Unreachable: dnconfig.CheckReachable(c, &cfg),
+					Unreachable: dnconfig.CheckReachable(&cfg),
 				}, err
 			}),
 			program.NewHealthCommand(func(c *config.Conf) (string, node.WebConfig, error) {
@@ -58,11 +58,14 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	f.Bool("rollback", false, "start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve /debug/pprof on the HTTP port")
-	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() []string {
-		if len(*dataDirs) == 0 {
-			return nil
+	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() (settings []string) {
+		if len(*nameNodes) > 0 { // a remote NameNode makes the DataNode listen on all interfaces
+			settings = append(settings, "dfs.namenode.servicerpc-address="+(*nameNodes)[0])
 		}
-		return []string{"dfs.datanode.data.dir=" + dnconfig.FormatDataDirValue(*dataDirs)}
+		if len(*dataDirs) > 0 {
+			settings = append(settings, "dfs.datanode.data.dir="+dnconfig.FormatDataDirValue(*dataDirs))
+		}
+		return settings
 	})
 	if done {
 		return code
@@ -87,7 +90,7 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	if warning := dnconfig.FederationWarning(conf, &cfg); warning != "" {
 		log.Warn(warning)
 	}
-	if err := dnconfig.CheckReachable(conf, &cfg); err != nil {
+	if err := dnconfig.CheckReachable(&cfg); err != nil {
 		log.Warn(err.Error())
 	}
 	conf.LogDataDirs(log.Logger, "dfs.datanode.data.dir")

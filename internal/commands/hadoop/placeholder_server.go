@@ -50,9 +50,9 @@ func (in *invocation) checkLocalServersHealth(ctx context.Context) int {
 		found = true
 		switch s.name {
 		case "namenode":
-			code = max(code, in.runServerProgram(ctx, namenodecmd.New(nil), startupOption{args: []string{"health"}}, nil, nil))
+			code = max(code, in.runServerProgram(ctx, namenodecmd.New(nil), startupOption{args: []string{"health"}}, nil))
 		case "datanode":
-			code = max(code, in.runServerProgram(ctx, datanodecmd.New(nil), startupOption{args: []string{"health"}}, nil, nil))
+			code = max(code, in.runServerProgram(ctx, datanodecmd.New(nil), startupOption{args: []string{"health"}}, nil))
 		}
 	}
 	if !found {

@@ -3,8 +3,6 @@ package hadoop
 import (
 	"context"
 	"fmt"
-	"net"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -12,7 +10,6 @@ import (
 	"redoubt/internal/commands/container"
 	"redoubt/internal/commands/datanodecmd"
 	"redoubt/internal/commands/namenodecmd"
-	"redoubt/internal/config"
 	"redoubt/internal/config/site"
 	dataserver "redoubt/internal/datanode/server"
 	nameserver "redoubt/internal/namenode/server"
@@ -111,13 +108,7 @@ func (in *invocation) runNameNode(ctx context.Context, args []string) int {
 	if len(option.args) > 0 && option.args[0] == "run" && in.getenv("ENSURE_NAMENODE_DIR") != "" {
 		args = append(args, "--format-if-empty")
 	}
-	defaultAddrs := map[string]string{"dfs.namenode.http-address": "0.0.0.0:9870", "dfs.namenode.https-address": "0.0.0.0:9871"}
-	if in.isMultihomed() {
-		for _, key := range []string{"dfs.namenode.rpc-bind-host", "dfs.namenode.servicerpc-bind-host", "dfs.namenode.http-bind-host", "dfs.namenode.https-bind-host"} {
-			defaultAddrs[key] = "0.0.0.0"
-		}
-	}
-	return in.runServerProgram(ctx, a, option, args, defaultAddrs)
+	return in.runServerProgram(ctx, a, option, args)
 }
 
 // dropIgnoredFormatArgs drops, with a warning, the positional arguments that Hadoop's -format
@@ -136,7 +127,7 @@ func (in *invocation) dropIgnoredFormatArgs(args []string) (filtered []string) {
 
 func (in *invocation) runJournalNode(ctx context.Context, args []string) int {
 	a := namenodecmd.New(func(*nameserver.Server) { in.signalReady() })
-	return in.runServerProgram(ctx, a, startupOption{args: []string{"journalnode"}}, args, map[string]string{"dfs.journalnode.http-address": "0.0.0.0:8480", "dfs.journalnode.https-address": "0.0.0.0:8481"})
+	return in.runServerProgram(ctx, a, startupOption{args: []string{"journalnode"}}, args)
 }
 
 func (in *invocation) runDataNode(ctx context.Context, args []string) int {
@@ -151,15 +142,11 @@ func (in *invocation) runDataNode(ctx context.Context, args []string) int {
 		}()
 	})
 	option, args := extractStartupOption(dataNodeOptions, args)
-	return in.runServerProgram(ctx, a, option, args, map[string]string{
-		"dfs.datanode.address": "0.0.0.0:9866", "dfs.datanode.ipc.address": "0.0.0.0:9867", "dfs.datanode.http.address": "0.0.0.0:9864",
-		"dfs.datanode.https.address": "0.0.0.0:9865",
-	})
+	return in.runServerProgram(ctx, a, option, args)
 }
 
-// runServerProgram runs a Redoubt NameNode or DataNode with a Hadoop startup option. defaultAddrs
-// maps settings to the addresses that Hadoop's server listens on by default.
-func (in *invocation) runServerProgram(ctx context.Context, a *program.App, option startupOption, args []string, defaultAddrs map[string]string) int {
+// runServerProgram runs a Redoubt NameNode or DataNode with a Hadoop startup option.
+func (in *invocation) runServerProgram(ctx context.Context, a *program.App, option startupOption, args []string) int {
 	a.Arg0 = in.name + " " + a.Name
 	if option.notice != "" {
 		fmt.Fprintf(in.Stderr, "%s %s: %s\n", a.Arg0, option.option, option.notice)
@@ -189,7 +176,6 @@ func (in *invocation) runServerProgram(ctx context.Context, a *program.App, opti
 		server = "journalnode"
 	}
 	if option.args[0] == "run" || server == "journalnode" {
-		args = append(in.bindAddressOverrides(args, a.Sources.Files, defaultAddrs), args...)
 		if in.logLevel != "" {
 			args = append(args, "--log-level="+in.logLevel)
 		}
@@ -218,34 +204,6 @@ func (in *invocation) translateGenericOptions(confFiles *[]string, args []string
 		}
 	}
 	return out, nil
-}
-
-// isMultihomed reports whether $MULTIHOMED_NETWORK is 1. In Hadoop's Docker images, that means that
-// clients may connect through addresses other than the one in fs.defaultFS.
-func (in *invocation) isMultihomed() bool { return in.getenv("MULTIHOMED_NETWORK") == "1" }
-
-// bindAddressOverrides returns -D options that make a server listen on Hadoop's default addresses,
-// which other machines can reach, instead of on loopback. The server stays on loopback if
-// fs.defaultFS is a loopback address and $MULTIHOMED_NETWORK is not 1.
-func (in *invocation) bindAddressOverrides(args, confFiles []string, defaultAddrs map[string]string) (overrides []string) {
-	from := addCommandLineOverrides(in.Sources, args)
-	from.Files = confFiles
-	conf, err := config.Load(from, config.Shell)
-	if err != nil {
-		return nil // the server reports the configuration error at startup
-	}
-	u, err := url.Parse(conf.DefaultFS())
-	local := err != nil || u.Hostname() == "" || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
-	if local && !in.isMultihomed() {
-		return nil
-	}
-	for key, address := range defaultAddrs {
-		if !conf.IsSet(key) {
-			overrides = append(overrides, "-D"+key+"="+address)
-		}
-	}
-	slices.Sort(overrides)
-	return overrides
 }
 
 // addCommandLineOverrides returns the configuration sources plus the -D key=value options in args.

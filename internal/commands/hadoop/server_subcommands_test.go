@@ -24,25 +24,6 @@ func newTestInvocation(environ string, settings ...string) (*invocation, *bytes.
 	}}}}, &output
 }
 
-// A server listens on Hadoop's default addresses if fs.defaultFS is reachable from other machines.
-// Configured addresses are never overridden.
-func TestBindAddressOverrides(t *testing.T) {
-	const web = "dfs.namenode.http-address"
-	for _, tc := range []struct{ environ, set, args, want string }{
-		{"", "", "", ""},
-		{"", "fs.defaultFS=hdfs://localhost:9000", "", ""},
-		{"", "fs.defaultFS=hdfs://127.0.0.1:9000", "", ""},
-		{"", "fs.defaultFS=hdfs://master:9000", "", "-D" + web + "=0.0.0.0:9870"},
-		{"", "", "-Dfs.defaultFS=hdfs://master:9000", "-D" + web + "=0.0.0.0:9870"},
-		{"", "", "-D fs.defaultFS=hdfs://master:9000 -D " + web + "=master:50070", ""},
-		{"MULTIHOMED_NETWORK=1", "fs.defaultFS=hdfs://localhost:9000", "", "-D" + web + "=0.0.0.0:9870"},
-	} {
-		c, _ := newTestInvocation(tc.environ, strings.Fields(tc.set)...)
-		got := c.bindAddressOverrides(strings.Fields(tc.args), nil, map[string]string{web: "0.0.0.0:9870"})
-		require.Equal(t, tc.want, strings.Join(got, " "), "%v", tc)
-	}
-}
-
 // Each of Hadoop's NameNode startup options either works or prints what to do instead.
 func TestNameNodeStartupOptionsWorkOrExplainWhyNot(t *testing.T) {
 	for option, want := range map[string]struct {

@@ -68,7 +68,7 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	flags.StringVar(&o.audit, "audit-log", "", "write the audit log to `FILE`; - is standard error")
 	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
 	flags.Usage = func() {
-		fmt.Fprintf(e.Stderr, "Usage: fs minicluster [flags] [-- COMMAND [ARGUMENT ...]]\n\nRuns a NameNode and DataNodes in one process, until Ctrl-C. Files are kept for the next\nstart with the same directory.\n\nWith a command, the cluster runs until the command exits, and returns its exit code. The\ncommand finds the cluster by HADOOP_CONF_DIR, REDOUBT_URI and REDOUBT_HTTP, and fs on its PATH:\n  fs minicluster --temp -- pytest\n\n%s", flags.FlagUsagesWrapped(100))
+		fmt.Fprintf(e.Stderr, "Usage: fs minicluster [flags] [-- COMMAND [ARGUMENT ...]]\n\nRuns a NameNode and DataNodes in one process, until Ctrl-C. Files are kept for\nthe next start with the same directory.\n\nWith a command, the cluster runs until the command exits, and returns its exit\ncode. The command finds the cluster by HADOOP_CONF_DIR, REDOUBT_URI and\nREDOUBT_HTTP, and fs on its PATH:\n  fs minicluster --temp -- pytest\n\n%s", flags.FlagUsagesWrapped(80))
 	}
 	return flags
 }

@@ -13,12 +13,14 @@ import (
 )
 
 // faultCommandsHelp lists the fault injection commands that "fs minicluster --commands" reads from
-// standard input, one per line. Each gets a one-line response: "ok", or "error: " and the reason.
+// standard input, one per line. Each gets a one-line response: "ok", "ok: " and an answer, or
+// "error: " and the reason.
 const faultCommandsHelp = `  kill | stop | start | restart | pause | resume NODE
   disconnect | reconnect NODE (its network)
   unplug | plug NODE (its first disk)
   corrupt PATH [BLOCK]
   settle (wait until all blocks are repaired)
+  status (show the state of each node) | help
   NODE is nn1, dn1, dn2, ...`
 
 // serveFaultInjectionCommands executes commands from standard input until EOF. Nothing waits for it
@@ -30,11 +32,43 @@ func serveFaultInjectionCommands(ctx context.Context, e *cli.Env, c *minicluster
 			continue
 		}
 		response := "ok"
-		if err := o.executeFaultCommand(ctx, c, words); err != nil {
+		if words[0] == "help" {
+			response += ": " + listFaultCommands()
+		} else if words[0] == "status" {
+			response += ": " + o.describeNodes(c)
+		} else if err := o.executeFaultCommand(ctx, c, words); err != nil {
 			response = "error: " + strings.ReplaceAll(strings.TrimPrefix(err.Error(), "minicluster: "), "\n", "; ")
 		}
 		fmt.Fprintln(e.Stdout, response)
 	}
+}
+
+func listFaultCommands() string {
+	return strings.ReplaceAll(strings.TrimSpace(faultCommandsHelp), "\n  ", "; ")
+}
+
+// describeNodes returns the state of each node, such as "nn1 active, dn1 running, dn2 stopped".
+func (o *options) describeNodes(c *minicluster.Cluster) string {
+	var states []string
+	add := func(name string, i int, isRunning bool, n *minicluster.Node, state string) {
+		if !isRunning {
+			state = "stopped"
+		} else if !n.Link().IsReachable() {
+			state = "unreachable"
+		}
+		states = append(states, fmt.Sprint(name, i+1, " ", state))
+	}
+	for i := range o.cfg.NameNodes {
+		state := "standby"
+		if i == c.Leader() {
+			state = "active"
+		}
+		add("nn", i, c.NameNodeAt(i) != nil, c.NameNodeHandle(i), state)
+	}
+	for i := range o.cfg.Datanodes {
+		add("dn", i, c.DataNode(i) != nil, c.DataNodeHandle(i), "running")
+	}
+	return strings.Join(states, ", ")
 }
 
 func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluster, words []string) error {
@@ -86,8 +120,7 @@ func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluste
 		"restart": func(n *minicluster.Node) error { return n.Restart(ctx) },
 	}[name]
 	if do == nil || len(words) != 2 {
-		return fmt.Errorf("%q is not one of: %s", strings.Join(words, " "),
-			strings.ReplaceAll(strings.TrimSpace(faultCommandsHelp), "\n  ", "; "))
+		return fmt.Errorf("%q is not one of: %s", strings.Join(words, " "), listFaultCommands())
 	}
 	n, err := o.lookupNode(c, words[1])
 	if err != nil {

@@ -26,3 +26,13 @@ func TestFaultInjectionCommands(t *testing.T) {
 	require.Contains(t, responses[10], `"break it" is not one of: kill`)
 	require.NotNil(t, c.DataNode(0))
 }
+
+func TestRestartedNameNodeIsUsableAtOnce(t *testing.T) {
+	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 3}}
+	c := minicluster.Start(t, o.cfg)
+	var out strings.Builder
+	e := &cli.Env{Stdin: strings.NewReader("kill dn1\npause dn2\nrestart nn1\nstatus\n"), Stdout: &out}
+	serveFaultInjectionCommands(t.Context(), e, c, o)
+	require.Equal(t, 1, c.NameNode().BlockStats().Nodes.Live)
+	require.Equal(t, "ok\nok\nok\nok: nn1 active, dn1 stopped, dn2 unreachable, dn3 running\n", out.String())
+}

@@ -8,29 +8,19 @@ import (
 
 	"redoubt/internal/config"
 	"redoubt/internal/datanode/server"
-	"redoubt/internal/node"
 )
 
 // CheckReachable returns an error if a DataNode listens on loopback although one of its
-// NameNodes is on another machine. Such a DataNode registers, but no other machine can use it.
-func CheckReachable(c *config.Conf, cfg *server.Config) error {
+// NameNodes is on another machine. No other machine could use it, so that NameNode refuses it.
+func CheckReachable(cfg *server.Config) error {
 	var fixes []string
 	check := func(key, addr string) {
-		host, port, _ := net.SplitHostPort(addr) // ignore a malformed address here; Validate reports it
-		if host == "localhost" || net.ParseIP(host).IsLoopback() {
+		if _, port, _ := net.SplitHostPort(addr); config.IsLoopbackAddress(addr) {
 			fixes = append(fixes, key+"=0.0.0.0:"+port)
 		}
 	}
 	check("dfs.datanode.address", cfg.Transfer)
 	check("dfs.datanode.ipc.address", cfg.RPC)
-	// Reject a loopback HTTP or HTTPS address only if it is the default. An operator may configure
-	// one on purpose, since only WebHDFS needs these ports to be reachable.
-	if key := "dfs.datanode.http.address"; !c.IsSet(key) && c.HTTPPolicy() != node.HTTPSOnly {
-		check(key, cfg.HTTP)
-	}
-	if key := "dfs.datanode.https.address"; !c.IsSet(key) {
-		check(key, cfg.Web.HTTPS)
-	}
 	if len(fixes) == 0 {
 		return nil
 	}

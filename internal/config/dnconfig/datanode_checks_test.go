@@ -1,9 +1,11 @@
 package dnconfig_test
 
 import (
+	"strings"
 	"testing"
 
 	"redoubt/internal/config/dnconfig"
+	"redoubt/internal/config/site"
 
 	"github.com/stretchr/testify/require"
 
@@ -15,15 +17,44 @@ func TestUnreachableLoopbackDataNodeIsRejected(t *testing.T) {
 		conf := mustLoadConf(t, settings...)
 		cfg, err := dnconfig.ServerConfig(conf, log, nil)
 		require.NoError(t, err)
-		return dnconfig.CheckReachable(conf, &cfg)
+		return dnconfig.CheckReachable(&cfg)
 	}
 	const remote = "fs.defaultFS=hdfs://192.0.2.1"
 	require.NoError(t, check())
-	require.ErrorContains(t, check(remote), "set dfs.datanode.address=0.0.0.0:9866, "+
-		"dfs.datanode.ipc.address=0.0.0.0:9867, dfs.datanode.http.address=0.0.0.0:9864")
-	require.ErrorContains(t, check(remote, "dfs.datanode.address=0.0.0.0"), "set dfs.datanode.ipc.address")
-	require.NoError(t, check(remote, "dfs.datanode.address=0.0.0.0", "dfs.datanode.ipc.address=:9867",
-		"dfs.datanode.http.address=127.0.0.1"))
+	require.NoError(t, check(remote, "dfs.datanode.http.address=127.0.0.1"))
+	require.ErrorContains(t, check(remote, "dfs.datanode.address=localhost"), "set dfs.datanode.address=0.0.0.0:9866")
+}
+
+func TestDataNodeListensWhereTheClusterIs(t *testing.T) {
+	const ha = "fs.defaultFS=hdfs://ns dfs.nameservices=ns dfs.ha.namenodes.ns=a "
+	for settings, host := range map[string]string{
+		"":                                   "127.0.0.1",
+		"fs.defaultFS=hdfs://localhost:9000": "127.0.0.1",
+		"fs.defaultFS=hdfs://[::1]:9000":     "127.0.0.1",
+		"fs.defaultFS=hdfs://master:9000":    "0.0.0.0",
+		"dfs.namenode.rpc-bind-host=0.0.0.0": "0.0.0.0",
+
+		ha + "dfs.namenode.rpc-address.ns.a=127.0.0.2:8020": "127.0.0.1",
+		ha + "dfs.namenode.rpc-address.ns.a=master:8020":    "0.0.0.0",
+	} {
+		cfg, err := loadDataNodeConfig(t, strings.Fields(settings)...)
+		require.NoError(t, err)
+		require.Equal(t, []string{host + ":9866", host + ":9867", host + ":9864"}, []string{cfg.Transfer, cfg.RPC, cfg.HTTP}, settings)
+	}
+}
+
+func TestJavaPropertiesComeFromTheEnvironment(t *testing.T) {
+	env := map[string]string{"HADOOP_OPTS": "-Xmx1g -Ddisk=/a", "HDFS_DATANODE_OPTS": "-Ddisk=/b", "HDFS_NAMENODE_OPTS": "-Ddisk=/c"}
+	lookUp := func(name string) (string, bool) { return env[name], env[name] != "" }
+	conf, err := dnconfig.Load(site.Sources{Set: []string{"dfs.datanode.data.dir=${disk}/dn"}, LookupEnv: lookUp})
+	require.NoError(t, err)
+	require.Equal(t, []string{"/b/dn"}, conf.DataNodeDataDirs())
+
+	env["HADOOP_OPTS"] = "-Djava.security.krb5.conf=/missing/krb5.conf"
+	conf, err = dnconfig.Load(site.Sources{Set: []string{"hadoop.security.authentication=kerberos"}, LookupEnv: lookUp})
+	require.NoError(t, err)
+	_, err = dnconfig.ServerConfig(conf, log, nil)
+	require.ErrorContains(t, err, "/missing/krb5.conf")
 }
 
 func TestDataNodeWarnsOfSeveralNameservices(t *testing.T) {

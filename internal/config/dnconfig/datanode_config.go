@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -32,16 +32,13 @@ func Load(from site.Sources) (*config.Conf, error) {
 // ServerConfig returns the configuration of a DataNode server. If nameNodes is empty, the
 // configured NameNodes are used. The error lists every invalid setting.
 func ServerConfig(c *config.Conf, log *slog.Logger, nameNodes []string) (server.Config, error) {
-	cfg := server.Config{DataNode: datanode.Config{Superuser: c.User(), Log: log}, Hosts: c.AllowedHTTPHosts()}
+	cfg := server.Config{DataNode: datanode.Config{Superuser: c.User(), Log: log}}
 	fillErr := fill(c, &cfg)
 	if cfg.DataNode.Address.Host == "" {
 		// Register with a host name, or the NameNode would list this DataNode by IP address.
 		cfg.DataNode.Address.Host = canonicalHostname()
 	}
-	var groupsErr, accessErr, webErr, nameNodesErr, invalid error
-	cfg.Groups, groupsErr = c.CachedGroupMapping()
-	cfg.Access, accessErr = authorize.New(c.Conf, log)
-	cfg.Web, webErr = c.WebServerConfig(config.WithDefaultPort(c.String("dfs.datanode.https.address"), config.DefaultDataHTTPSPort))
+	var nameNodesErr, invalid error
 	configured := len(nameNodes) == 0
 	if configured {
 		nameNodes, nameNodesErr = c.ServiceRPCAddresses()
@@ -49,7 +46,6 @@ func ServerConfig(c *config.Conf, log *slog.Logger, nameNodes []string) (server.
 	cfg.Live = func(s *server.Server) *node.LiveSettings {
 		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys, dropFailedVolumesFromDataDirs)
 	}
-	cfg.Inside.Settings, cfg.WebHDFS.KeyServerTLS = c.EffectiveSettings, c.ClientTLSConfig
 	if configured {
 		cfg.NameNodes = c.ReloadServiceRPCAddresses
 	}
@@ -65,37 +61,20 @@ func ServerConfig(c *config.Conf, log *slog.Logger, nameNodes []string) (server.
 	if fillErr == nil && nameNodesErr == nil { // validate only if no earlier error has left fields unset
 		invalid = cfg.Validate()
 	}
-	return cfg, config.JoinDistinctErrors(fillErr, groupsErr, accessErr, webErr, nameNodesErr, invalid)
+	return cfg, config.JoinDistinctErrors(fillErr, nameNodesErr, invalid)
 }
 
-// ApplySettings copies the explicitly configured settings into cfg, the configuration of
-// a minicluster's DataNode. Its directories, addresses and superuser stay unchanged.
+// ApplySettings is ServerConfig for a minicluster's DataNode. The addresses and directories in cfg
+// stay unchanged, as do the fields whose keys are unset.
 func ApplySettings(c *config.Conf, cfg *server.Config) error {
-	mine := *cfg
-	if err := fill(c, cfg); err != nil {
-		return err
-	}
-	cfg.Transfer = mine.Transfer
-	cfg.RPC = mine.RPC
-	cfg.HTTP = mine.HTTP
-	own := &mine.DataNode
-	cfg.DataNode.FS = own.FS
-	cfg.DataNode.Volumes = own.Volumes
-	cfg.DataNode.Arrays = own.Arrays
-	cfg.DataNode.Address = own.Address
-	var err error
-	if cfg.Web, err = c.WebServerConfig(mine.Web.HTTPS); err != nil {
-		return err
-	}
-	cfg.Groups, err = c.CachedGroupMapping()
-	if err != nil {
-		return err
-	}
-	cfg.Access, err = authorize.New(c.Conf, own.Log)
+	own := *cfg
+	err := fill(c, cfg)
+	cfg.Transfer, cfg.RPC, cfg.HTTP, cfg.Web.HTTPS = own.Transfer, own.RPC, own.HTTP, own.Web.HTTPS
+	dn := &cfg.DataNode
+	dn.FS, dn.Volumes, dn.Arrays, dn.Address = own.DataNode.FS, own.DataNode.Volumes, own.DataNode.Arrays, own.DataNode.Address
 	cfg.Live = func(s *server.Server) *node.LiveSettings {
-		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys[1:], nil)
-	} // a minicluster's data directories cannot be reconfigured
-	cfg.Inside.Settings, cfg.WebHDFS.KeyServerTLS = c.EffectiveSettings, c.ClientTLSConfig
+		return config.NewReconfigurer(c, Bindings, s, reconfigurableDataNodeKeys[1:], nil) // all but the directories
+	}
 	return err
 }
 
@@ -133,11 +112,17 @@ func parseDataDirsAndRAIDArrays(items []string) (dirs []blockstore.VolumeConfig,
 		} else if typeName != "" {
 			current = nil
 		}
+		if current != nil { // dfsadmin -raidReplace names the disks by their absolute paths
+			if dir, err = filepath.Abs(dir); err != nil {
+				return nil, nil, err
+			}
+			dir = filepath.ToSlash(dir)
+		}
 		switch {
 		case current != nil && spare:
-			current.Spares = append(current.Spares, array.Member{Dir: path.Clean(dir)})
+			current.Spares = append(current.Spares, array.Member{Dir: dir})
 		case current != nil:
-			current.Members = append(current.Members, array.Member{Dir: path.Clean(dir)})
+			current.Members = append(current.Members, array.Member{Dir: dir})
 		case spare:
 			return nil, nil, fmt.Errorf("%s: a spare must follow the members of its array: raid5:DIR,DIR,DIR,spare=DIR", item)
 		default:
@@ -175,5 +160,11 @@ func fill(c *config.Conf, cfg *server.Config) error {
 		cfg.Security = security
 		cfg.DataNode.Superuser = user
 	}
-	return errors.Join(fillErr, reservedErr, securityErr)
+	var groupsErr, accessErr, webErr error
+	cfg.Groups, groupsErr = c.CachedGroupMapping()
+	cfg.Access, accessErr = authorize.New(c.Conf, cfg.DataNode.Log)
+	cfg.Web, webErr = c.WebServerConfig(config.WithDefaultPort(c.String("dfs.datanode.https.address"), config.DefaultDataHTTPSPort))
+	cfg.Hosts = append(cfg.Hosts, c.AllowedHTTPHosts()...)
+	cfg.Inside.Settings, cfg.WebHDFS.KeyServerTLS = c.EffectiveSettings, c.ClientTLSConfig
+	return errors.Join(fillErr, reservedErr, securityErr, groupsErr, accessErr, webErr)
 }

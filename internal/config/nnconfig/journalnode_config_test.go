@@ -38,9 +38,9 @@ func TestRaftVotersDerivedFromJournalNodes(t *testing.T) {
 			g := cfg.NameNode.Group
 			require.Equal(t, []string{"journalnode", "journalnode", c.voter}, []string{g.Name, g.Journal, g.Addr})
 			require.Equal(t, []string{"/tmp/hadoop/dfs/journalnode"}, cfg.NameNode.NameDirs)
-			require.Equal(t, []string{"127.0.0.1:0", "127.0.0.1:8480"}, []string{cfg.RPC, cfg.HTTP})
+			require.Equal(t, []string{"127.0.0.1:0", "0.0.0.0:8480"}, []string{cfg.RPC, cfg.HTTP})
 		} else {
-			require.Equal(t, &server.IdleJournalNode{Reason: c.reason, RPC: c.listen, HTTP: "127.0.0.1:8480"}, nothing, c.journals)
+			require.Equal(t, &server.IdleJournalNode{Reason: c.reason, RPC: c.listen, HTTP: "0.0.0.0:8480"}, nothing, c.journals)
 		}
 
 		name, err := config.Load(site.Sources{Set: append(set, "dfs.ha.namenode.id=nn1"), LookupEnv: emptyEnvLookup}, config.NameNode)

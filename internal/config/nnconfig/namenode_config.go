@@ -27,27 +27,33 @@ func Load(from site.Sources) (*config.Conf, error) {
 
 // ServerConfig configures a NameNode and its listeners. The error lists all bad settings.
 func ServerConfig(c *config.Conf, log *slog.Logger) (server.Config, error) {
-	var cfg server.Config
-	var nameNodeErr, groupErr, rpcErr, webErr, securityErr, accessErr, invalid error
-	fillErr := Bindings.Fill(c.Conf, &cfg)
-	cfg.NameNode, nameNodeErr = NameNodeConfig(c, log)
+	cfg := server.Config{NameNode: namenode.Config{Superuser: c.User(), Log: log}}
+	fillErr, nameNodeErr := fillServerConfig(c, &cfg), fillNameNodeConfig(c, &cfg.NameNode)
+	var groupErr, rpcErr, invalid error
 	cfg.NameNode.Group, groupErr = HAOptions(c, log)
 	cfg.RPC, rpcErr = rpcAddress(c)
 	if a := c.String("dfs.namenode.servicerpc-address"); a != "" {
 		cfg.Service = applyBindHost(config.WithDefaultPort(a, config.DefaultRPCPort), c.String("dfs.namenode.servicerpc-bind-host"))
 	}
 	cfg.HTTP = applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.http-address"), config.DefaultHTTPPort), c.String("dfs.namenode.http-bind-host"))
-	cfg.Web, webErr = c.WebServerConfig(applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.https-address"), config.DefaultHTTPSPort), c.String("dfs.namenode.https-bind-host")))
-	cfg.Hosts, cfg.WebHDFS.KeyServerTLS = c.AllowedHTTPHosts(), c.ClientTLSConfig
 	cfg.Peers = listNameNodesFunc(c)
-	cfg.Live = NewReconfigurer(c)
-	cfg.Inside.Settings = c.EffectiveSettings
-	cfg.Security, securityErr = c.NameNodeSecurity()
-	cfg.Access, accessErr = authorize.New(c.Conf, log)
 	if nameNodeErr == nil && groupErr == nil { // validate only if no earlier error has left fields unset
 		invalid = cfg.Validate()
 	}
-	return cfg, config.JoinDistinctErrors(fillErr, nameNodeErr, groupErr, rpcErr, webErr, securityErr, accessErr, invalid)
+	return cfg, config.JoinDistinctErrors(fillErr, nameNodeErr, groupErr, rpcErr, invalid)
+}
+
+// fillServerConfig stores the settings in cfg, except the RPC and HTTP addresses and cfg.NameNode.
+func fillServerConfig(c *config.Conf, cfg *server.Config) error {
+	var webErr, securityErr, accessErr error
+	fillErr := Bindings.Fill(c.Conf, cfg)
+	cfg.Web, webErr = c.WebServerConfig(applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.https-address"), config.DefaultHTTPSPort), c.String("dfs.namenode.https-bind-host")))
+	cfg.Hosts, cfg.WebHDFS.KeyServerTLS = append(cfg.Hosts, c.AllowedHTTPHosts()...), c.ClientTLSConfig
+	cfg.Live = NewReconfigurer(c)
+	cfg.Inside.Settings = c.EffectiveSettings
+	cfg.Security, securityErr = c.NameNodeSecurity()
+	cfg.Access, accessErr = authorize.New(c.Conf, cfg.NameNode.Log)
+	return config.JoinDistinctErrors(fillErr, webErr, securityErr, accessErr)
 }
 
 // NameNodeConfig returns the configuration of a NameNode without its listeners.
@@ -96,16 +102,16 @@ func fillNameNodeConfig(c *config.Conf, cfg *namenode.Config) error {
 	return err
 }
 
-// ApplySettings applies the settings to the configuration of a minicluster's NameNode.
-// The directories, and all fields whose keys are unset, stay unchanged.
-func ApplySettings(c *config.Conf, cfg *namenode.Config) error {
-	original := *cfg
-	err := fillNameNodeConfig(c, cfg)
-	cfg.FS = original.FS
-	cfg.NameDirs = original.NameDirs
-	cfg.Durable.EditsDirs = original.Durable.EditsDirs
-	if err == nil && cfg.Group != nil {
-		err = applyKerberosToRaftPeers(c, cfg.Group)
+// ApplySettings is ServerConfig for a minicluster's NameNode. The addresses and directories in cfg
+// stay unchanged, as do the fields whose keys are unset.
+func ApplySettings(c *config.Conf, cfg *server.Config) error {
+	own := *cfg
+	err := config.JoinDistinctErrors(fillServerConfig(c, cfg), fillNameNodeConfig(c, &cfg.NameNode))
+	cfg.Web.HTTPS = own.Web.HTTPS
+	nn := &cfg.NameNode
+	nn.FS, nn.NameDirs, nn.Durable.EditsDirs = own.NameNode.FS, own.NameNode.NameDirs, own.NameNode.Durable.EditsDirs
+	if err == nil && nn.Group != nil {
+		err = applyKerberosToRaftPeers(c, nn.Group)
 	}
 	return err
 }

@@ -143,6 +143,9 @@ func (n *Node) Reconnect() {
 // stay open, but no data is delivered, as with a stopped process or a link that drops every packet.
 func (n *Node) BlockTraffic() { n.held.CompareAndSwap(nil, new(make(chan struct{}))) }
 
+// IsReachable reports whether the node is connected and its traffic is not blocked.
+func (n *Node) IsReachable() bool { return !n.isDisconnected() && n.held.Load() == nil }
+
 // UnblockTraffic reverses BlockTraffic.
 func (n *Node) UnblockTraffic() {
 	if gate := n.held.Swap(nil); gate != nil {
