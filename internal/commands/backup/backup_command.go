@@ -37,17 +37,19 @@ func writeReadmeIfMissing(ctx context.Context, s store) error {
 const usage = `Usage: fs backup create  [--path <dir>] [--forget] [--frozen <tree>] <backup>
        fs backup list    <backup> [<point> [<path>]]
        fs backup verify  <backup> [<point>]
-       fs backup restore [--path <path>] [--to <path>] [--overwrite] <backup> [<point>]
+       fs backup restore [--path <path>] [--to <path>] [--overwrite]
+                         <backup> [<point>]
        fs backup delete  <backup> <point>
 
-create copies the current state of the cluster or of a directory. Clients may keep writing. The first
-backup copies everything, and later backups copy only changes. After an interruption, run the same
-command again. restore restores a point (default: the newest) with owners, permissions, times, ACLs,
-attributes, policies and quotas. verify reads all files and lists the corrupt ones. delete removes a
-point, and the data that no other point needs.
+create copies the current state of the cluster or of a directory. Clients may
+keep writing. The first backup copies everything, and later backups copy only
+changes. After an interruption, run the same command again. restore restores a
+point (default: the newest) with owners, permissions, times, ACLs, attributes,
+policies and quotas. verify reads all files and lists the corrupt ones. delete
+removes a point, and the data that no other point needs.
 
-<backup> is a local directory, or hdfs://HOST:PORT/DIRECTORY. -fs names the cluster to save or to
-restore.
+<backup> is a local directory, or hdfs://HOST:PORT/DIRECTORY. -fs names the
+cluster to save or to restore.
 
 `
 
@@ -89,7 +91,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		err = set.Parse(args)
 	}
 	if errors.Is(err, pflag.ErrHelp) {
-		fmt.Fprint(e.Stdout, usage+set.FlagUsages())
+		fmt.Fprint(e.Stdout, usage+set.FlagUsagesWrapped(80))
 		return 0
 	}
 	if err == nil {

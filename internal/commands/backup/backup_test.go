@@ -157,6 +157,7 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 	r.createEdgeCaseFiles(t)
 	var names, want []string
 	for range 3 {
+		require.NoError(t, r.c.AllowSnapshot(t.Context(), "/")) // so that the backup keeps what it has copied
 		ctx, stop := context.WithCancel(t.Context())
 		var writing sync.WaitGroup
 		writing.Go(func() {
@@ -187,11 +188,12 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 	dumpTree(t, r.c, "/", "")
 	before := dropRootFromTreeDump(dumpTree(t, r.c, "/", "/"))
 	r.mustRunBackup(t, "create", "--forget", r.dir)
-	list, err := r.c.SnapshottableDirs(t.Context())
-	require.NoError(t, err)
-	require.Empty(t, list, "all is as if there had been no backup")
+	require.NoError(t, r.c.DisallowSnapshot(t.Context(), "/"), "no snapshot is left")
 
 	require.Contains(t, r.mustRunBackup(t, "create", r.dir), "; 0 files copied", "checksums show that nothing has changed")
+	list, err := r.c.SnapshottableDirs(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, list, "a backup must not keep other directories from having snapshots")
 	for _, name := range names {
 		r.mustRunBackup(t, "delete", r.dir, name)
 	}

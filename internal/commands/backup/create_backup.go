@@ -139,17 +139,15 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	if err := b.s.remove(ctx, unfinishedDir); err != nil {
 		return err
 	}
-	var snapshotErr error
 	b.meta = b.request
 	b.meta.Format, b.meta.Taken = formatVersion, time.Now().UTC().Truncate(time.Second)
 	if b.request.ReadOnlyPath == "" {
 		b.meta.Snapshot = b.snapshotPrefix + b.meta.Taken.Format(backupNameLayout) + "-" + strings.ToLower(rand.Text()[:6])
-		if b.meta.MadeSnapshottable, snapshotErr = b.ensureSnapshottable(ctx); snapshotErr != nil && (b.setRestorePoint == nil || !dfs.Is(snapshotErr, dfs.Snapshot)) {
-			return b.wrapSnapshotError(snapshotErr)
+		usePoint, err := b.prepareSource(ctx)
+		if err != nil {
+			return b.wrapSnapshotError(err)
 		}
-		// Snapshots could not be enabled, as happens when snapshottable directories would nest.
-		// Back up a restore point (a snapshot of the whole file system) instead.
-		if snapshotErr != nil {
+		if usePoint {
 			b.meta.RestorePoint, b.meta.Snapshot = b.meta.Snapshot, ""
 			b.meta.ReadOnlyPath = path.Join("/.points", b.meta.RestorePoint, b.meta.Path)
 		}
@@ -169,7 +167,7 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 		return err
 	}
 	if err := b.setRestorePoint(ctx, b.meta.RestorePoint, true); err != nil {
-		return errors.Join(b.wrapSnapshotError(errors.Join(snapshotErr, err)), b.s.remove(ctx, unfinishedDir))
+		return errors.Join(b.wrapSnapshotError(err), b.s.remove(ctx, unfinishedDir))
 	}
 	return nil
 }
@@ -190,16 +188,22 @@ func (b *backupCreator) wrapSnapshotError(err error) error {
 	return fmt.Errorf("cannot create a snapshot of %s; --frozen copies an existing snapshot or restore point: %s", b.request.Path, cli.ErrorMessage(err))
 }
 
-// ensureSnapshottable makes the source directory snapshottable. It returns true if the directory
-// was not snapshottable before.
-func (b *backupCreator) ensureSnapshottable(ctx context.Context) (bool, error) {
+// prepareSource reports whether the backup needs a restore point instead of a snapshot. It makes
+// the source snapshottable only on a cluster without restore points, because no directory above or
+// below a snapshottable one can have snapshots.
+func (b *backupCreator) prepareSource(ctx context.Context) (usePoint bool, err error) {
 	dir := b.request.Path
 	list, err := b.c.SnapshottableDirs(ctx)
 	if err != nil || slices.ContainsFunc(list, func(d dfs.SnapshottableDir) bool { return d.Path() == dir }) {
 		return false, err
 	}
+	if st, err := b.c.Stat(ctx, dir); err == nil && st.Type == dfs.TypeDirectory && b.setRestorePoint != nil &&
+		dfs.Is(b.setRestorePoint(ctx, b.meta.Snapshot, false), dfs.NotFound) { // the name is new, so this only probes
+		return true, nil
+	}
 	err = b.c.AllowSnapshot(ctx, dir)
-	return err == nil, err
+	b.meta.MadeSnapshottable = err == nil
+	return false, err
 }
 
 // resume continues an interrupted backup: it loads the manifest files written so far and removes
