@@ -13,6 +13,8 @@ validation:
 
 theme:
   name: material
+  logo: img/logo.svg
+  favicon: img/logo.svg
   font: false # load nothing from other sites
   features:
     - content.code.copy
@@ -27,6 +29,7 @@ extra_css:
   - site.css
 
 plugins:
+  - meta # reads the .meta.yml files
   - search
 
 markdown_extensions:

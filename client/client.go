@@ -17,6 +17,7 @@ package client
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,6 +52,10 @@ type Client struct {
 
 // Open validates cfg and returns a client. It does not connect yet.
 func Open(cfg Config) (*Client, error) {
+	cfg.NameNodes = slices.Clone(cfg.NameNodes)
+	for i, addr := range cfg.NameNodes {
+		cfg.NameNodes[i] = trimURIScheme(addr)
+	}
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

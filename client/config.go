@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -17,7 +18,7 @@ import (
 
 // Config configures a Client. Only NameNodes is required.
 type Config struct {
-	NameNodes []string // host:port of each NameNode, in the order tried
+	NameNodes []string // host:port or hdfs://host:port of each NameNode, in the order tried
 	// User is the effective user. As in Hadoop, it defaults to the user that Security
 	// authenticates, then to HADOOP_USER_NAME, then to the owner of the process.
 	User     string
@@ -156,7 +157,7 @@ func (c *Config) Validate() error {
 		addError("NameNodes is empty")
 	}
 	for _, a := range c.NameNodes {
-		if _, _, err := net.SplitHostPort(a); err != nil {
+		if _, _, err := net.SplitHostPort(trimURIScheme(a)); err != nil {
 			addError("NameNodes holds %q: %w", a, err)
 		}
 	}
@@ -214,4 +215,9 @@ func (c Config) WithDefaults() Config {
 		c.Dial = hadooprpc.DialTCP
 	}
 	return c
+}
+
+// trimURIScheme turns hdfs://host:port/ into host:port.
+func trimURIScheme(addr string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(addr, "hdfs://"), "/")
 }

@@ -114,8 +114,10 @@ func ParityPolicy(dataBlocks int) (Policy, bool) {
 	return PolicyByID(uint8(raid5PolicyIDBase + dataBlocks))
 }
 
-// PolicyByName looks up a storage policy by name, ignoring case. RAID5-4 is an alias for RAID5.
+// PolicyByName looks up a storage policy by name, ignoring case. RAID5-4 and RAID-5 stand for
+// RAID5.
 func PolicyByName(name string) (Policy, bool) {
+	name = strings.Replace(strings.ToUpper(name), "RAID-5", "RAID5", 1)
 	if strings.EqualFold(name, "RAID5-"+strconv.Itoa(DefaultParityData)) {
 		name = "RAID5"
 	}

@@ -199,6 +199,8 @@ func dispatchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	fmt.Fprintf(e.Stderr, "fs: unknown command %q\n", args[0])
 	if shell.IsCommand(args[0]) {
 		fmt.Fprintf(e.Stderr, "Shell commands begin with a dash: fs -%s\n", args[0])
+	} else if strings.HasPrefix(strings.ToLower(args[0]), "raid") {
+		fmt.Fprintln(e.Stderr, "For RAID-5, see fs storagepolicies, fs dfsadmin -raidStatus and fs redundancy.")
 	} else if near := suggestCommand(args[0]); near != "" {
 		fmt.Fprintf(e.Stderr, "Did you mean fs %s?\n", near)
 	}

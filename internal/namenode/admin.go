@@ -133,6 +133,7 @@ func (n *NameNode) RefreshNodes(ctx context.Context, c *dfs.Caller) error {
 		return err
 	}
 	n.refreshAdminStates(r.now)
+	n.warnOfUnusedExcludes()
 	r.addAuditEntry(nil, "refreshNodes", "", "", nil)
 	n.wakePeriodicTasks()
 	return nil

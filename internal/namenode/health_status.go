@@ -58,7 +58,7 @@ func (n *NameNode) describeNameNodes(ctx context.Context, self health.NameNode, 
 		self.State = health.StateStandby
 	}
 	for _, p := range peers {
-		peer := health.NameNode{Name: p.Name, State: health.StateStandby}
+		peer := health.NameNode{Name: p.Name, State: health.StateStandby, Version: p.Version}
 		switch {
 		case p.Name == self.Name:
 			peer = self

@@ -43,8 +43,9 @@ type hostEntries struct {
 // HostLists holds the parsed and resolved hosts files. It corresponds to HDFS's HostFileManager.
 type HostLists struct {
 	hostEntries
-	included, excluded *HostTable[bool]
-	inMaintenance      *HostTable[time.Time]
+	included      *HostTable[bool]
+	excluded      *HostTable[string] // the matching entries
+	inMaintenance *HostTable[time.Time]
 }
 
 // errExcludeFile marks a ReadHostLists error as a failure to read dfs.hosts.exclude.
@@ -71,10 +72,14 @@ func ReadHostLists(c *HostsConfig) (*HostLists, error) {
 			return nil, fmt.Errorf("namenode: %w: %w", errExcludeFile, err)
 		}
 	}
+	excludes := map[string]string{}
+	for entry := range e.exclude {
+		excludes[entry] = entry
+	}
 	return &HostLists{
 		hostEntries:   e,
 		included:      NewHostTable(e.include, c.Resolve),
-		excluded:      NewHostTable(e.exclude, c.Resolve),
+		excluded:      NewHostTable(excludes, c.Resolve),
 		inMaintenance: NewHostTable(e.maintenance, c.Resolve),
 	}, nil
 }
@@ -272,6 +277,20 @@ func (n *NameNode) refreshAdminStates(now time.Time) {
 	n.nsMu.RUnlock()
 	for _, d := range removed {
 		n.log.Warn("removed a DataNode that is not in dfs.hosts", "address", d.TransferAddr(), "host", d.Host)
+	}
+}
+
+// warnOfUnusedExcludes logs the entries of dfs.hosts.exclude that match no known DataNode.
+func (n *NameNode) warnOfUnusedExcludes() {
+	excluded := n.hosts.Load().excluded
+	unused := maps.Clone(n.hosts.Load().exclude)
+	for _, d := range n.Datanodes(dfs.ReportAll) {
+		for _, entry := range excluded.Lookup(d.DatanodeID) {
+			delete(unused, entry)
+		}
+	}
+	if len(unused) > 0 {
+		n.log.Warn("entries of dfs.hosts.exclude match no DataNode", "entries", slices.Sorted(maps.Keys(unused)))
 	}
 }
 

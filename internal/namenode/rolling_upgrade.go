@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/version"
 )
 
 // Each step of a rolling upgrade is one edit, so it is atomic and reaches all NameNodes. That
@@ -192,6 +193,7 @@ func (n *NameNode) UpgradeStatus() ha.UpgradeStatus {
 		MaxLevel:      n.cfg.MaxFeatureLevel,
 		WantsRollback: n.wantsRollback.Load(),
 		Active:        n.CheckActive() == nil,
+		Release:       version.String(),
 	}
 	if s.Active {
 		u := n.UpgradeState()

@@ -3,6 +3,8 @@ package web
 import (
 	"sync"
 
+	"redoubt/internal/version"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
@@ -14,9 +16,15 @@ func NewLazyCollector(collectors func() []prometheus.Collector) prometheus.Colle
 	return lazyCollector(sync.OnceValue(collectors))
 }
 
-// RuntimeCollector collects the Go runtime and process metrics. All servers in a process share it.
+// RuntimeCollector collects the release, the Go runtime and process metrics. All servers in a
+// process share it.
 var RuntimeCollector = NewLazyCollector(func() []prometheus.Collector {
-	return []prometheus.Collector{collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})}
+	build := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "redoubt_build_info", Help: "Always 1; the label is the release of this program.",
+		ConstLabels: prometheus.Labels{"version": version.String()},
+	})
+	build.Set(1)
+	return []prometheus.Collector{build, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})}
 })
 
 type lazyCollector func() []prometheus.Collector

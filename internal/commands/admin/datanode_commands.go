@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,11 +27,26 @@ func (a *adminSession) newNodeAdminClient(addr string) (*client.Node, error) {
 	return nil, cli.Usagef("Does not contain a valid host:port authority: %s", addr)
 }
 
+// newDataNodeAdminClient is like newNodeAdminClient, but also accepts a DataNode's data transfer
+// address, which is the one that -report prints.
+func (a *adminSession) newDataNodeAdminClient(ctx context.Context, addr string) (*client.Node, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // these commands need no NameNode
+	defer cancel()
+	nodes, _ := a.c.DatanodeReport(ctx, dfs.ReportLive)
+	for i := range nodes {
+		if n := &nodes[i]; n.TransferAddr() == addr {
+			addr = net.JoinHostPort(n.IP, strconv.Itoa(int(n.IPCPort)))
+			break
+		}
+	}
+	return a.newNodeAdminClient(addr)
+}
+
 // newDatanodeCommand returns a dfsadmin command whose first argument is a DataNode's address. The
 // command passes a client for that DataNode to the callback.
 func newDatanodeCommand(do func(ctx context.Context, a *adminSession, n *client.Node, args []string) error) func(context.Context, *adminSession, []string) error {
 	return func(ctx context.Context, a *adminSession, args []string) error {
-		n, err := a.newNodeAdminClient(args[0])
+		n, err := a.newDataNodeAdminClient(ctx, args[0])
 		if err == nil {
 			err = do(ctx, a, n, args)
 		}
@@ -137,7 +153,7 @@ func triggerBlockReport(ctx context.Context, a *adminSession, args []string) err
 	case strings.HasPrefix(rest[0], "-"):
 		return failed("Can't understand arguments: %s", rest[0])
 	}
-	n, err := a.newNodeAdminClient(rest[0])
+	n, err := a.newDataNodeAdminClient(ctx, rest[0])
 	if err == nil {
 		err = n.TriggerBlockReport(ctx, i >= 0, nameNode)
 	}

@@ -35,6 +35,9 @@ func runReconfigCommand(ctx context.Context, a *adminSession, args []string) err
 		return a.reconfigLiveNodes(ctx, what, do)
 	}
 	n, err := a.newNodeAdminClient(where)
+	if !nameNode {
+		n, err = a.newDataNodeAdminClient(ctx, where)
+	}
 	if err != nil {
 		return err
 	}

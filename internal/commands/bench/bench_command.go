@@ -58,7 +58,7 @@ func printUsage(w io.Writer) {
 func setFlagUsageOutput(e *cli.Env, flags *pflag.FlagSet) {
 	flags.SetOutput(e.Stderr)
 	flags.Usage = func() {
-		fmt.Fprintf(e.Stdout, "Usage: %s [flags]\n\n%s", flags.Name(), flags.FlagUsagesWrapped(100))
+		fmt.Fprintf(e.Stdout, "Usage: %s [flags]\n\n%s", flags.Name(), flags.FlagUsagesWrapped(80))
 	}
 }
 

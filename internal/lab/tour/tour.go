@@ -16,6 +16,7 @@ import (
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/lab/process"
+	"redoubt/internal/manual"
 )
 
 // tour holds the state of a running demonstration.
@@ -34,7 +35,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags.SetOutput(e.Stderr)
 	keep := flags.String("keep", "", "keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
 	flags.Usage = func() {
-		fmt.Fprintf(e.Stderr, "Usage: fs tour [flags]\n\nStarts a cluster of real processes, stores generated files, injects one failure after\nanother, and reads every acknowledged byte back each time. Takes less than a minute.\n\n%s", flags.FlagUsages())
+		fmt.Fprintf(e.Stderr, "Usage: fs tour [flags]\n\nStarts a cluster of real processes, stores generated files, injects one failure\nafter another, and reads every acknowledged byte back each time. Takes less than\na minute.\n\n%s", flags.FlagUsagesWrapped(80))
 	}
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
@@ -66,7 +67,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 func (t *tour) run(ctx context.Context, dir string) error {
-	fmt.Fprintf(t.e.Stdout, "This tour starts a cluster of real processes in %s and breaks it.\n", dir)
+	fmt.Fprintf(t.e.Stdout, "This tour starts a cluster of real processes and breaks it. Its directory is\n%s\n", dir)
 	steps := []struct {
 		title string
 		run   func(context.Context) error
@@ -93,13 +94,13 @@ func (t *tour) run(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(t.e.Stdout, "\nNo acknowledged data was lost. %.0f s in total. docs/concepts/redundancy.md compares the kinds of redundancy, fs redundancy measures them.\n",
+	fmt.Fprintf(t.e.Stdout, "\nNo acknowledged data was lost. %.0f s in total.\nTo compare the kinds of redundancy, run fs redundancy.\n",
 		time.Since(t.begun).Seconds())
 	return nil
 }
 
 func (t *tour) printf(format string, args ...any) {
-	fmt.Fprintf(t.e.Stdout, "   "+format+"\n", args...)
+	fmt.Fprint(t.e.Stdout, manual.Wrap(" "+fmt.Sprintf(format, args...)))
 }
 
 // formatElapsed formats the time since the given instant, in milliseconds or seconds.

@@ -16,6 +16,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/version"
 	"redoubt/vfs"
 )
 
@@ -204,7 +205,7 @@ type Member struct {
 	Yields     bool          // the peer becomes leader only if no other peer does
 	Applied    dfs.TxID      // last applied transaction
 	Clock      time.Duration // how far the peer's clock is from this node's; used for trash expiry
-	Upgrade    UpgradeStatus // zero for this node itself
+	Upgrade    UpgradeStatus // only Release for this node itself
 	Err        error         // set if the peer did not respond; Role and Applied are then unknown
 }
 
@@ -221,6 +222,7 @@ func (n *Node) Members(ctx context.Context) []Member {
 			if s.ID == n.id {
 				m.Role = n.Role()
 				m.Applied = n.AppliedTxID()
+				m.Upgrade.Release = version.String()
 				m.Yields = n.electionDelay.enabled.Load()
 				return
 			}

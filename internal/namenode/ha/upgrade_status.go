@@ -14,6 +14,7 @@ type UpgradeStatus struct {
 	WantsRollback bool          // the peer asks the next active NameNode to roll the upgrade back
 	Active        bool          // the peer serves clients
 	Upgrading     bool          // the peer serves clients, and an upgrade is in progress
+	Release       string        // the peer's version; empty for 0.2.0
 }
 
 // QueryOtherPeers returns the status of the other NameNodes in the Raft group. It waits at most two

@@ -71,6 +71,8 @@ func (s *Server) auditPageData(*http.Request) (any, error) {
 
 // overviewPage is the data of the console's front page.
 type overviewPage struct {
+	UpgradeStartedMs int64 // 0 unless an upgrade is in progress
+
 	Problems  []console.Problem
 	NowMs     int64
 	StartedMs int64
@@ -94,7 +96,7 @@ func (s *Server) overviewPageData(*http.Request) (any, error) {
 	o := &overviewPage{NowMs: time.Now().UnixMilli(), StartedMs: s.nn.StartTime().UnixMilli(), Address: s.advertisedAddr(), State: haStateName(s.nn.State()),
 		SafeMode: s.nn.SafeModeText(), Version: version.String(), Cluster: s.nn.ClusterInfo(), Counts: s.nn.NamespaceCounts(), Blocks: s.nn.BlockStats(), Journal: s.nn.JournalStats(),
 		Digest: fmt.Sprintf("%x", digest), DigestTx: tx, Members: s.peerStatuses(), Start: newStartupStatus(s.nn.StartupPhases(), time.Now())}
-	o.Kerberos = s.console.kerberos
+	o.Kerberos, o.UpgradeStartedMs = s.console.kerberos, s.nn.UpgradeStartTime()
 	o.Problems = console.ListProblems(s.nn.Problems(o.Members))
 	return o, nil
 }

@@ -44,6 +44,7 @@ type Member struct {
 	Applied    dfs.TxID // ID of the last transaction that this NameNode has applied
 	ClockMs    int64    // offset of this NameNode's clock from the responding NameNode's
 	Problem    string   // error text if this NameNode could not be reached
+	Version    string   // its release; empty if unknown
 }
 
 // RemoveMemberRequest removes a NameNode from its Raft group.

@@ -16,6 +16,7 @@ export function render(d, route) {
       { id: 'applied', label: 'Last applied transaction', num: true, by: (m) => m.Applied, cell: (m) => (m.Problem ? '–' : formatCount(m.Applied)) },
       { id: 'lag', label: 'Lag', num: true, by: (m) => -m.Applied, cell: (m) => (m.Problem ? '–' : formatCount(last - m.Applied)) },
       { id: 'clock', label: 'Clock offset', num: true, cell: (m) => (m.Problem ? '–' : Math.abs(m.ClockMs) < 100 ? '< 100 ms' : `${formatDuration(Math.abs(m.ClockMs))} ${m.ClockMs > 0 ? 'ahead' : 'behind'}`) },
+      { id: 'version', label: 'Version', whole: true, cell: (m) => safeName(m.Version || '–') },
       { id: 'problem', label: 'Error', cell: (m) => (m.Problem ? safeName(m.Problem) : '–') },
     ], d.Members),
   ];

@@ -23,6 +23,8 @@ export function render(d, route) {
     problemList(d.Problems, route),
     !n.Files && !d.Problems.length && mutedNote('Store a file with ', h('code', null, 'fs -put FILE /'), route.hasPage('files') && [', or upload one on the ', h('a', { href: '#/files' }, 'Files'), ' page'], '.'),
     d.Start.percentComplete < 1 && section('Startup progress', renderStartupProgress(d.Start, route)),
+    d.UpgradeStartedMs > 0 && section('Upgrade', h('p', null, 'The upgrade that began ', relativeTime(d.UpgradeStartedMs, d.NowMs),
+      ' is not finalized, so deleting older files frees no space. To finalize it, run ', h('code', null, 'fs dfsadmin -rollingUpgrade finalize'), '.')),
     section('Capacity', spaceSummary(b.Used, b.NonDFSUsed, b.Remaining, b.Capacity)),
     h('div', { class: 'columns' },
       section('Namespace', definitionList(
