@@ -143,7 +143,11 @@ func (s *Store) invalidate(b dfs.Block) error {
 		r.closeFilesLocked()
 		err = r.quarantineLocked()
 	default:
-		err = r.removeFilesLocked()
+		// A full disk must still free space, so the replica is deleted even if it cannot be kept.
+		trashErr := s.moveToUpgradeTrashLocked(r)
+		if err = r.removeFilesLocked(); err == nil {
+			err = trashErr
+		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil

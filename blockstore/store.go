@@ -21,6 +21,8 @@ import (
 // mismatch), IllegalState (wrong state, generation stamp or length) or RecoveryInProgress, or of
 // kind Other wrapping a disk error.
 type Store struct {
+	trash atomic.Pointer[upgradeTrash]
+
 	cfg  Config
 	uuid string
 	// vols lists all volumes since startup, including removed ones, because the replica map refers

@@ -244,6 +244,7 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 		return interval
 	}
 	s.dn.enableWALIfAllowed(reply)
+	s.dn.updateUpgradeTrash(reply.Upgrade)
 	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	if s.processCommands(reply.Commands, reply.Active) {
 		return 0 // re-register immediately

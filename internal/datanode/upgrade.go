@@ -17,6 +17,10 @@ type upgradeState struct {
 	level       atomic.Uint32 // the highest feature level that a NameNode has reported
 	restarting  chan struct{} // closed by ShutdownForUpgrade
 	restartOnce sync.Once
+
+	mu sync.Mutex
+	// emptied is the last upgrade for which the trash is empty, or is being emptied.
+	emptied dfs.TxID
 }
 
 // restartNoticeTimeout is how long writers get to read the notice of a restart and hang up. Closing
@@ -85,4 +89,42 @@ func (dn *DataNode) enableWALIfAllowed(reply *control.HeartbeatReply) {
 	if reply.Level >= feature.VolumeLog && reply.Upgrade != nil && !reply.Upgrade.Imported {
 		dn.state.store.EnableWAL(dn.cfg.Limits.WALSegmentSize)
 	}
+}
+
+// updateUpgradeTrash makes the volumes keep what a rollback needs, and empties their trash once an
+// upgrade has ended. It must precede the commands of the same heartbeat response.
+func (dn *DataNode) updateUpgradeTrash(u *control.UpgradeStatus) {
+	if u == nil { // the NameNode is a standby
+		return
+	}
+	if u.Imported { // Hadoop would not look into the trash
+		dn.state.store.KeepForRollback(0, 0)
+	} else {
+		dn.state.store.KeepForRollback(u.TxID, u.NextBlock)
+	}
+	dn.upgrade.mu.Lock()
+	defer dn.upgrade.mu.Unlock()
+	ended := max(u.Finalized, u.RolledBack)
+	if ended <= dn.upgrade.emptied {
+		return
+	}
+	dn.upgrade.emptied = ended
+	dn.tasks.trySpawn(func() {
+		for {
+			restored, err := dn.state.store.EmptyUpgradeTrash(u.Finalized, u.RolledBack)
+			for _, r := range restored {
+				dn.reportReplica(r)
+			}
+			if len(restored) > 0 {
+				dn.cfg.Log.Info("restored the replicas that were deleted during the upgrade", "count", len(restored))
+			}
+			if err == nil {
+				return
+			}
+			dn.cfg.Log.Warn("cannot empty the trash of an upgrade", "err", err)
+			if backoff.Sleep(dn.ctx, recheckInterval) != nil {
+				return
+			}
+		}
+	})
 }

@@ -28,9 +28,6 @@ func (n *NameNode) startActive(ctx context.Context) error {
 		err = n.fence.BeginEpoch(ctx, n.journal.Epoch())
 	}
 	if err == nil {
-		err = n.rollBackUpgradeIfRequested(ctx)
-	}
-	if err == nil {
 		err = n.logRetryCacheLimits(ctx)
 	}
 	if err != nil {
@@ -168,9 +165,6 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 	n.applyPlannedParityGroupChanges(ctx)
 	n.scheduleDueParityScrubs(n.now())
 	n.completeCommittedBlocks(ctx, n.now())
-	if err := n.finishUpgradeRollback(ctx); err != nil {
-		n.log.Warn("cannot roll the upgrade back yet", "err", err)
-	}
 	n.checkLeases(ctx, n.now())
 	n.surveyOpenFiles()
 	n.releaseAbandonedBlocks(ctx)

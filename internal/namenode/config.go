@@ -46,8 +46,8 @@ type Config struct {
 	Leases   LeaseConfig
 	Durable  DurableConfig
 
-	// RollBackUpgrade asks the next active NameNode to roll back the rolling upgrade in progress. It
-	// has no effect if there is none, or if another NameNode is already active.
+	// RollBackUpgrade makes Start return to the rollback image of the rolling upgrade in progress,
+	// if there is one.
 	RollBackUpgrade bool
 	// MaxFeatureLevel is the highest feature level that the NameNode supports; default
 	// feature.Latest. Tests lower it to stand in for an older release.

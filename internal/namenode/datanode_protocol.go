@@ -158,7 +158,8 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if reply.Active {
 		reply.TxID, reply.Epoch = n.ns.LastAppliedTxID(), n.ns.CurrentEpoch().Number
 		u := n.ns.Upgrade()
-		reply.Upgrade = &control.UpgradeStatus{StartTime: u.StartTime, Imported: u.Imported}
+		reply.Upgrade = &control.UpgradeStatus{StartTime: u.StartTime, Imported: u.Imported, TxID: u.TxID, NextBlock: u.NextBlock}
+		reply.Upgrade.Finalized, reply.Upgrade.RolledBack = n.ns.EndedUpgrades()
 	}
 	reply.Level = n.ns.FeatureLevel()
 	lost, late := last.unacknowledgedCommands(req, reply.Epoch)

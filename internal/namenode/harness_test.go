@@ -118,6 +118,7 @@ func (tc *testCluster) restartAndVerifyState() {
 	digest := old.Digest()
 	ns := namespace.New(namespace.Options{})
 	reader := &NameNode{cfg: tc.cfg, log: tc.cfg.Log, ns: ns, Controller: new(ha.Controller)}
+	reader.rollbackImage = newRollbackImageKeeper(&reader.cfg, ns, &reader.nsMu)
 	reader.inotify.init(&tc.cfg, ns, nil)
 	reader.restorePoints = newRestorePointManager(reader)
 	j, err := journal.Open(ctx, journal.Options{FS: tc.cfg.FS, Dirs: tc.cfg.NameDirs, Machine: stateMachine{reader}, NoFinalCheckpoint: true, FillChunk: -1})
@@ -279,6 +280,7 @@ func (tc *testCluster) exists(p string) bool {
 // NameNode.
 func newStateMachineWithoutServices(ns *namespace.State) stateMachine {
 	n := &NameNode{ns: ns, Controller: new(ha.Controller)}
+	n.rollbackImage = newRollbackImageKeeper(&n.cfg, ns, &n.nsMu)
 	n.inotify.Log = inotify.New(inotify.Options{})
 	n.restorePoints = &restorePointManager{n: n, undoLog: inotify.New(inotify.Options{})}
 	return stateMachine{n}

@@ -83,6 +83,5 @@ func (n *NameNode) StandbyTick(ctx context.Context) {
 	if n.active.period.Load() == nil {
 		n.leaveStartupSafeModeIfReady()
 		n.runBlockManagerTasks(ctx)
-		n.expireRollbackRequest(ctx)
 	}
 }

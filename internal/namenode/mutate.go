@@ -104,9 +104,6 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 	if err := n.active.checkAcceptsMutations(); err != nil {
 		return nil, nil, err
 	}
-	if n.ns.Upgrade().RollingBack {
-		return nil, nil, rollingBackError()
-	}
 	// Check the retry cache before safe mode, so that a completed call still gets its result.
 	result, cached := n.ns.RetryCacheResult(r.retryID)
 	if cached {

@@ -78,7 +78,7 @@ type NameNode struct {
 	stalls         *journal.StallWatcher  // bypasses stalled name directories
 	listedEntries  atomic.Int64           // total number of directory entries returned by listings
 	rollbackTarget atomic.Pointer[string] // restore point being rolled back to, or nil
-	wantsRollback  atomic.Bool            // Config.RollBackUpgrade, until a NameNode is active
+	rollbackImage  *rollbackImageKeeper
 	uncommitted    uncommittedRetention
 
 	requestPool requestPool

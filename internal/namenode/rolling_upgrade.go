@@ -2,14 +2,11 @@ package namenode
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"redoubt/dfs"
-	"redoubt/internal/batchsize"
+	"redoubt/internal/backoff"
 	"redoubt/internal/feature"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/namespace"
@@ -17,8 +14,8 @@ import (
 	"redoubt/internal/version"
 )
 
-// Each step of a rolling upgrade is one edit, so it is atomic and reaches all NameNodes. That
-// includes the rollback: no log is truncated, and DataNodes have nothing to restore.
+// Prepare and finalize are one edit each, so they are atomic and reach all NameNodes. For the
+// rollback, see rollback_image.go.
 
 // UpgradeState returns the state of the rolling upgrade, as far as this NameNode has applied it.
 func (n *NameNode) UpgradeState() namespace.UpgradeState {
@@ -57,22 +54,20 @@ func (n *NameNode) PrepareUpgrade(ctx context.Context, c *dfs.Caller) (startTime
 	}
 	defer n.endRequest(r)
 	u, err := n.confirmUpgradeState(ctx)
-	if err != nil || u.InProgress() {
-		return u.StartTime, err
+	if err != nil {
+		return 0, err
+	}
+	if u.InProgress() {
+		return u.StartTime, n.saveRollbackImages(ctx)
 	}
 	leavesSafeMode := n.IsStandalone() && !n.safeMode.IsStartupSafeMode() && !n.safeMode.NeedsForceExit()
 	if n.safeMode.IsOn() && !leavesSafeMode {
 		return 0, n.upgradeSafeModeError("start")
 	}
 	for _, peer := range n.QueryOtherPeers(ctx) {
-		switch {
-		case peer.Err != nil:
-		case peer.Upgrade.MaxLevel == 0:
+		if peer.Err == nil && peer.Upgrade.MaxLevel == 0 {
 			return 0, dfs.Errorf(dfs.Other, "NameNode %s runs a release without rolling upgrades. "+
 				"Restart it with release 0.2.0 or later first.", peer.Name)
-		case peer.Upgrade.WantsRollback: // its request must not apply to the new upgrade
-			return 0, dfs.Errorf(dfs.Retriable, "NameNode %s is still starting with "+
-				"-rollingUpgrade rollback. Try again in a few seconds.", peer.Name)
 		}
 	}
 	_, err = n.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradePrepare})
@@ -81,6 +76,9 @@ func (n *NameNode) PrepareUpgrade(ctx context.Context, c *dfs.Caller) (startTime
 	}
 	n.log.Info("rolling upgrade started", "feature_level", n.FeatureLevel(), "user", c.User)
 	r.addAuditEntry(nil, "startRollingUpgrade", "", "", nil)
+	if err := n.saveRollbackImages(ctx); err != nil {
+		return 0, err
+	}
 	if leavesSafeMode {
 		return n.UpgradeStartTime(), n.leaveSafeMode(ctx, r, false)
 	}
@@ -105,6 +103,9 @@ func (n *NameNode) FinalizeUpgrade(ctx context.Context, c *dfs.Caller) (start, e
 	}
 	level, oldest, err := n.findCommonFeatureLevel(ctx)
 	if err != nil {
+		return 0, 0, err
+	}
+	if err := n.rollbackImage.giveUp(u.TxID); err != nil {
 		return 0, 0, err
 	}
 	result, err := n.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradeFinalize, Level: level})
@@ -144,20 +145,10 @@ func (n *NameNode) findCommonFeatureLevel(ctx context.Context) (level feature.Le
 	return level, oldest, err
 }
 
-// confirmUpgradeState returns the current state of the upgrade. It fails on a standby, and during a
-// rollback.
+// confirmUpgradeState returns the current state of the upgrade. It fails on a standby.
 func (n *NameNode) confirmUpgradeState(ctx context.Context) (namespace.UpgradeState, error) {
 	err := n.ConfirmActive(ctx)
-	u := n.UpgradeState()
-	if err == nil && u.RollingBack {
-		err = rollingBackError()
-	}
-	return u, err
-}
-
-func rollingBackError() error {
-	return dfs.Errorf(dfs.Retriable, "The rolling upgrade is being rolled back. "+
-		"The NameNode is waiting for DataNodes to recover open files.")
+	return n.UpgradeState(), err
 }
 
 func (n *NameNode) upgradeSafeModeError(verb string) error {
@@ -189,115 +180,36 @@ func (n *NameNode) proposeUpgradeStep(ctx context.Context, o op.Upgrade) (*op.Sn
 
 // UpgradeStatus returns what the other NameNodes need to know about this one for an upgrade.
 func (n *NameNode) UpgradeStatus() ha.UpgradeStatus {
-	s := ha.UpgradeStatus{
-		MaxLevel:      n.cfg.MaxFeatureLevel,
-		WantsRollback: n.wantsRollback.Load(),
-		Active:        n.CheckActive() == nil,
-		Release:       version.String(),
+	progress := n.rollbackImage.status.Load()
+	return ha.UpgradeStatus{
+		MaxLevel: n.cfg.MaxFeatureLevel, Release: version.String(), Ended: progress.ended,
+		Upgrading: progress.current != 0 && n.CheckActive() == nil, SavingImage: n.IsSavingRollbackImage(),
 	}
-	if s.Active {
-		u := n.UpgradeState()
-		s.Upgrading = u.InProgress() && !u.RollingBack
-	}
-	return s
 }
 
-// checkRollbackPossible rejects Config.RollBackUpgrade for an imported namespace.
-func (n *NameNode) checkRollbackPossible() error {
-	if n.cfg.RollBackUpgrade && n.UpgradeState().Imported {
-		return dfs.Errorf(dfs.IllegalArgument, "this upgrade began with an import from Hadoop. To roll "+
-			"it back, stop Redoubt and start Hadoop on its own name directories; see the migration guide")
+// IsSavingRollbackImage reports whether an upgrade has begun, but cannot be rolled back yet.
+func (n *NameNode) IsSavingRollbackImage() bool { return n.rollbackImage.isSaving() }
+
+// peerRollbackImageTimeout limits how long prepare waits for the other NameNodes. One image
+// suffices for a rollback.
+const peerRollbackImageTimeout = 30 * time.Second
+
+// saveRollbackImages waits until this NameNode and the reachable others have saved their images.
+func (n *NameNode) saveRollbackImages(ctx context.Context) error {
+	if err := n.rollbackImage.sync(); err != nil {
+		return dfs.Errorf(dfs.Other, "The upgrade has begun, but cannot be rolled back. Repair the name "+
+			"directories, and prepare again. Cause: %v", err)
+	}
+	upgrade := n.UpgradeState().TxID
+	isBehind := func(peer ha.Member) bool {
+		return peer.Err == nil && (peer.Applied < upgrade || peer.Upgrade.SavingImage)
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerRollbackImageTimeout)
+	defer cancel()
+	for slices.ContainsFunc(n.QueryOtherPeers(ctx), isBehind) {
+		if backoff.Sleep(ctx, 100*time.Millisecond) != nil {
+			break
+		}
 	}
 	return nil
-}
-
-// rollBackUpgradeIfRequested runs before this NameNode serves clients. It rolls the upgrade back if
-// any NameNode asks for that, because the operator cannot choose which of them is elected.
-func (n *NameNode) rollBackUpgradeIfRequested(ctx context.Context) error {
-	u := n.UpgradeState()
-	wantsRollback := func(peer ha.Member) bool { return peer.Upgrade.WantsRollback }
-	switch {
-	case !u.InProgress() || u.Imported:
-		if n.wantsRollback.Load() {
-			n.log.Warn("there is no rolling upgrade to roll back; starting normally")
-		}
-	case u.RollingBack:
-	case n.wantsRollback.Load() || slices.ContainsFunc(n.QueryOtherPeers(ctx), wantsRollback):
-		if _, err := n.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradeBeginRollback}); err != nil {
-			return fmt.Errorf("namenode: roll back the upgrade: %w", err)
-		}
-	}
-	n.wantsRollback.Store(false)
-	if err := n.finishUpgradeRollback(ctx); err != nil && !dfs.Is(err, dfs.Retriable) {
-		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
-	}
-	return nil
-}
-
-// finishUpgradeRollback applies a rollback that has been decided, if there is one. It fails with
-// dfs.Retriable if open files must be recovered first, and arranges for that.
-func (n *NameNode) finishUpgradeRollback(ctx context.Context) error {
-	u := n.UpgradeState()
-	if !u.RollingBack {
-		return nil
-	}
-	if err := n.takeOverAllLeases(ctx); err != nil {
-		return err
-	}
-	undo := undoPointName(time.Now())
-	if _, err := n.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradeRollback, Undo: undo}); err != nil {
-		return err
-	}
-	n.active.recoveries.Reset() // the rollback may have moved or deleted their blocks
-	n.log.Warn("rolled the upgrade back; a restore point keeps the discarded changes until it is deleted",
-		"time", time.UnixMilli(u.StartTime), "point", undo)
-	return nil
-}
-
-// takeOverAllLeases makes checkLeases recover and close every open file.
-func (n *NameNode) takeOverAllLeases(ctx context.Context) error {
-	for after := dfs.InodeID(0); ; {
-		n.nsMu.RLock()
-		page := n.ns.ListOpenFiles(after, batchsize.Limit(openFilesPageSize))
-		n.nsMu.RUnlock()
-		if len(page) == 0 {
-			return nil
-		}
-		var batch errgroup.Group // concurrent edits share a sync
-		for _, f := range page {
-			after = f.ID
-			if f.Holder == recoveryHolder {
-				continue
-			}
-			batch.Go(func() error {
-				_, err := n.Propose(ctx, &op.ReassignLease{
-					Head: op.Head{Time: n.NowMillis()}, File: f.ID, OldHolder: f.Holder, Holder: recoveryHolder,
-				})
-				if dfs.Is(err, dfs.LeaseExpired) || dfs.Is(err, dfs.NotFound) {
-					return nil // the file has been closed or deleted
-				}
-				return err
-			})
-		}
-		if err := batch.Wait(); err != nil {
-			return err
-		}
-	}
-}
-
-// expireRollbackRequest makes a standby forget Config.RollBackUpgrade once another NameNode is
-// active. Otherwise a later failover would discard changes that clients have made since.
-func (n *NameNode) expireRollbackRequest(ctx context.Context) {
-	if !n.wantsRollback.Load() {
-		return
-	}
-	for _, peer := range n.QueryOtherPeers(ctx) {
-		if peer.Upgrade.Active {
-			n.wantsRollback.Store(false)
-		}
-		if peer.Upgrade.Upgrading {
-			n.log.Error("the upgrade is NOT rolled back, because another NameNode is already active. "+
-				"Stop all NameNodes, and start each with -rollingUpgrade rollback", "active", peer.Name)
-		}
-	}
 }

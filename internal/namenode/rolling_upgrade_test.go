@@ -3,6 +3,7 @@ package namenode
 import (
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -73,28 +74,87 @@ func TestImportIsNotRolledBackByNameNode(t *testing.T) {
 	require.ErrorContains(t, err, "start Hadoop")
 }
 
-// A pending truncate delays the rollback. The decision survives a restart, and no change is
-// accepted that the rollback would discard.
-func TestUpgradeRollbackWaitsForBlockRecovery(t *testing.T) {
+// garbleNameDir overwrites every file that a NameNode has written since prepare.
+func garbleNameDir(t *testing.T, fs vfs.FS, dir string) {
+	entries, err := fs.ReadDir(dir + "/current")
+	require.NoError(t, err)
+	for _, e := range entries {
+		require.NoError(t, fs.Publish(dir+"/current/"+e.Name, func(w io.Writer) error {
+			_, err := io.WriteString(w, "garbage")
+			return err
+		}))
+	}
+}
+
+// Neither unreadable files nor a truncate that never finishes can block a rollback.
+func TestUpgradeRollbackNeedsOnlyItsImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc, root := newTestCluster(t, 3), asUser("root")
-		block := tc.writeFile("/f", 1000)[0]
+		tc.writeFile("/f", 1000)
 		_, err := tc.Truncate(ctx, root, "/f", 10, "holder")
 		require.NoError(t, err)
 		_, err = tc.PrepareUpgrade(ctx, root)
 		require.NoError(t, err)
 		tc.mkdir("root", "/later", 0o755)
-		for _, tc.cfg.RollBackUpgrade = range []bool{true, false} {
-			tc.restart()
-			_, err = tc.Delete(ctx, root, "/f", false)
-			require.ErrorContains(t, err, "being rolled back")
-		}
-		_, err = tc.Propose(ctx, &op.CommitSync{Block: block, Stamp: block.GenStamp + 1, Length: 10, Close: true})
+		lastTxID, next := tc.LastTxID(), tc.NamespaceCounts().NextBlock
+		tc.stop()
+		garbleNameDir(t, tc.fs, tc.cfg.NameDirs[0])
+
+		tc.cfg.RollBackUpgrade = true
+		n, err := Start(ctx, tc.cfg)
 		require.NoError(t, err)
-		time.Sleep(2 * tickInterval)
-		require.Zero(t, tc.UpgradeState())
-		require.False(t, tc.exists("/later"))
-		require.EqualValues(t, 10, tc.stat("/f").Length)
+		defer n.Close()
+		require.Zero(t, n.UpgradeState())
+		later, _ := n.FileInfo(root, "/later", true)
+		require.Nil(t, later)
+		require.Greater(t, n.LastTxID(), lastTxID)
+		require.Greater(t, n.NamespaceCounts().NextBlock, next)
+		_, err = n.SetSafeMode(ctx, root, dfs.SafeModeLeave)
+		require.NoError(t, err)
+		deleted, err := n.Delete(ctx, root, "/f", false)
+		require.NoError(t, err)
+		require.True(t, deleted)
+	})
+}
+
+func TestUpgradeRollbackNeedsOnlyItsImagesInRaftGroup(t *testing.T) {
+	runHATest(t, 0, func(tc *testCluster) {
+		group := tc.haCluster
+		require.True(tc.t, group.tryUpgradeStep("prepare"))
+		tc.mkdir("root", "/later", 0o755)
+		group.stopPeers()
+		for _, peer := range group.peers {
+			garbleNameDir(t, peer.fs, group.peerConfig(peer).NameDirs[0])
+		}
+		require.True(tc.t, group.tryUpgradeStep("rollback"))
+		group.waitForLeader()
+		require.False(tc.t, tc.exists("/later"))
+	})
+}
+
+// A NameNode that was down at finalize still has its rollback image.
+func TestStaleRollbackImageDoesNotUndoFinalize(t *testing.T) {
+	runHATest(t, 0, func(tc *testCluster) {
+		group := tc.haCluster
+		require.True(tc.t, group.tryUpgradeStep("prepare"))
+		tc.mkdir("root", "/later", 0o755)
+		stale := group.peers[slices.IndexFunc(group.peers, func(p *haPeer) bool { return p.nn != tc.NameNode })]
+		require.NoError(tc.t, stale.nn.Close())
+		require.True(tc.t, group.tryUpgradeStep("finalize"))
+		time.Sleep(3 * tickInterval)
+		group.stopPeers()
+
+		tc.cfg.RollBackUpgrade = true
+		group.startPeer(stale)
+		for _, peer := range group.peers {
+			if peer != stale {
+				group.startPeer(peer)
+			}
+		}
+		time.Sleep(time.Minute)
+		group.waitForLeader()
+		require.True(tc.t, tc.exists("/later"))
+		require.Error(tc.t, stale.nn.CheckActive())
 	})
 }
 
@@ -189,7 +249,7 @@ func TestUpgradeStepsSurviveCrashes(t *testing.T) {
 	}
 }
 
-// A NameNode's rollback request applies under any leader, but only in a stopped cluster.
+// One NameNode's rollback takes the others with it, but only in a stopped cluster.
 func TestUpgradeRollbackInRaftGroup(t *testing.T) {
 	for requester := range 3 {
 		runHATest(t, 0, func(tc *testCluster) {

@@ -58,8 +58,7 @@ func (n *NameNode) leaveStartupSafeModeIfReady() {
 // SetSafeMode enters, leaves or queries safe mode, and reports whether it is on afterwards.
 func (n *NameNode) SetSafeMode(ctx context.Context, c *dfs.Caller, action dfs.SafeModeAction) (bool, error) {
 	if action == dfs.SafeModeGet {
-		// Scripts wait for the end of safe mode before they use a cluster that was rolled back.
-		return n.safeMode.IsOn() || n.UpgradeState().RollingBack, nil
+		return n.safeMode.IsOn(), nil
 	}
 	cmd := map[dfs.SafeModeAction]string{dfs.SafeModeEnter: "safemode_enter", dfs.SafeModeLeave: "safemode_leave", dfs.SafeModeForceExit: "safemode_force_exit"}[action]
 	if cmd == "" {

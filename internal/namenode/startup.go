@@ -46,7 +46,6 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	cfg.Files.Trash.Snapshots = cfg.Files.Defaults.SnapshotTrash
 	n.active.trash = trash.New(cfg.Files.Trash, n, n.ListZones, cfg.Superuser, cfg.Log, now)
 	n.SetProtectedDirs(cfg.Files.Guards.Protected)
-	n.wantsRollback.Store(cfg.RollBackUpgrade)
 	n.close = sync.OnceValue(n.shutDown)
 	if err := n.loadHostsAtStartup(cfg.Hosts); err != nil {
 		return nil, err
@@ -54,6 +53,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.ns = namespace.New(namespace.Options{
 		Owner: cfg.Superuser, Group: cfg.Supergroup, Mode: 0o755, Time: now.UnixMilli(), Seed: rand.Uint64(),
 	})
+	n.rollbackImage = newRollbackImageKeeper(&cfg, n.ns, &n.nsMu)
 	n.diskSpace = journal.NewSpaceReclaimer(cfg.FS, cfg.Log, filesToDeleteOnFullDisk...)
 	n.inotify.init(&cfg, n.ns, n.diskSpace)
 	n.top.Init(now)
@@ -68,6 +68,9 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	if err := n.initComponents(&cfg); err != nil {
 		return nil, err
 	}
+	if err := rollBackUpgradeIfRequested(ctx, &cfg); err != nil {
+		return nil, err
+	}
 	if err := n.openJournal(ctx); err != nil {
 		return nil, err
 	}
@@ -77,7 +80,8 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.restorePoints.undoLog.Open(n.cluster.ClusterID)
 	n.cfg.Durable.Startup.EnterSafeModePhase(n.safeMode)
 	n.audit = audit.New(cfg.Audit, cfg.Log)
-	if err := n.checkRollbackPossible(); err != nil {
+	n.rollbackImage.start(n.cluster, n.RaftNode())
+	if err := n.checkRollbackDone(); err != nil {
 		n.StopTransitions()
 		n.MarkStartupDone()
 		return nil, errors.Join(err, n.close())
@@ -177,6 +181,7 @@ func (n *NameNode) Close() error { return n.close() }
 func (n *NameNode) shutDown() error {
 	n.StopTransitions()
 	n.StopActive()
+	n.rollbackImage.stop()
 	err := n.journal.Close()
 	n.inotify.Close()
 	n.restorePoints.undoLog.Close()

@@ -22,6 +22,7 @@ func (m stateMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
 	defer m.n.appendToInotifyAndUndoLogs(txid)
 	o, result, err := m.n.ns.ApplyOp(txid, rec)
 	if err == nil && o.Kind() == op.KindUpgrade {
+		m.n.rollbackImage.noteUpgradeEditLocked()
 		err = m.checkLevelSupported()
 	}
 	if replays := m.n.IsStandalone() && m.n.journal == nil; err == nil && !replays {
@@ -54,6 +55,7 @@ func (m stateMachine) Restore(src dfs.SectionSource) error {
 	}
 	m.n.inotify.ResetToImageTxID(m.n.ns.LastAppliedTxID())
 	m.n.restorePoints.discardUndoLog()
+	m.n.rollbackImage.noteRestoreLocked()
 	if !m.n.IsStandalone() {
 		m.n.blocks.Reset()
 		m.n.safeMode.ReenterStartupSafeMode()
@@ -78,7 +80,9 @@ type checkpointView struct {
 
 // Sections returns the fsimage sections. It first flushes the inotify and undo logs up to the
 // checkpoint, because replaying the edit log after a crash regenerates only their later records.
+// For the same reason, it saves a pending rollback image.
 func (v *checkpointView) Sections() []dfs.Section {
+	v.n.rollbackImage.syncOrWarn()
 	v.n.inotify.Flush(v.TxID())
 	v.n.restorePoints.undoLog.Flush(v.TxID())
 	return v.CheckpointView.Sections()

@@ -65,16 +65,12 @@ func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, st
 		f.info.Digest, f.sections = state.Digest(), state.Sections()
 	}
 	f.info.Cluster, f.info.TxID = cluster, txid
-	defer func() {
-		for _, d := range f.dirs {
-			err = errors.Join(err, d.releaseLock())
-		}
-	}()
+	defer func() { err = errors.Join(err, f.releaseLocks()) }()
 	f.dirs = newNameDirs(dirs, editsDirs)
 	if err := f.lockDirsAndCheckEmpty(force); err != nil {
 		return err
 	}
-	if err := f.runFormatSteps(f.markFormatStarted, f.writeInitialFiles, f.writeVersionFile); err != nil {
+	if err := f.runFormatSteps(f.markFormatStarted, f.removeRollbackFiles, f.writeInitialFiles, f.writeVersionFile); err != nil {
 		return err
 	}
 	onDurable()
@@ -166,6 +162,13 @@ func (f *formatter) lockDirsAndCheckEmpty(force bool) error {
 		}
 	}
 	return nil
+}
+
+func (f *formatter) releaseLocks() (err error) {
+	for _, d := range f.dirs {
+		err = errors.Join(err, d.releaseLock())
+	}
+	return err
 }
 
 // Format states of a directory.

@@ -75,17 +75,17 @@ func (s *State) checkAppend(o *op.Append) (uint32, error) {
 }
 
 // SnapshotRequiresAppendToNewBlock reports whether an append must leave a file's partial last block
-// alone, because a snapshot of the file has more blocks after it, or because it is imported.
+// alone, because a snapshot of the file has more blocks after it, or because of an upgrade.
 func (s *State) SnapshotRequiresAppendToNewBlock(file dfs.InodeID) bool {
 	i := s.tree.LookupLiveInode(file)
 	return i != 0 && s.history.snap.snapshots.Len() > 0 &&
-		(s.snapshotExtendsPastLastBlock(i) || s.endsInImportedBlock(i))
+		(s.snapshotExtendsPastLastBlock(i) || s.endsInBlockFromBeforeUpgrade(i))
 }
 
 // restorePointRequiresNewBlock repeats that check when the append is applied.
 func (s *State) restorePointRequiresNewBlock(slot uint32) bool {
 	return s.history.snap.window.pointCount > 0 &&
-		(s.snapshotExtendsPastLastBlock(slot) || s.endsInImportedBlock(slot))
+		(s.snapshotExtendsPastLastBlock(slot) || s.endsInBlockFromBeforeUpgrade(slot))
 }
 
 func (s *State) snapshotExtendsPastLastBlock(slot uint32) bool {

@@ -159,7 +159,13 @@ func (s *State) LastTxIDOfEpoch(epochNumber uint64) (last dfs.TxID, known bool) 
 	}
 	past := s.epochs.past
 	i := sort.Search(len(past), func(i int) bool { return past[i].Number >= epochNumber })
+	next := s.epochs.current
+	if i < len(past) {
+		next = past[i]
+	}
 	switch {
+	case i > 0 && epochNumber < next.Number && next.Number-past[i-1].Number == rollbackEpochJump:
+		return next.Began - 1, true // a rollback has discarded it
 	case i == len(past) || past[i].Number != epochNumber:
 		return 0, false
 	case i+1 < len(past):

@@ -29,10 +29,11 @@ func (s *State) IsImportedGenStamp(stamp dfs.GenStamp) bool {
 	return stamp < u.NextStamp || e != nil && uint64(stamp) < e.EndStamp
 }
 
-// endsInImportedBlock reports whether the last block of a file belongs to an unfinalized import.
-func (s *State) endsInImportedBlock(slot uint32) bool {
+// endsInBlockFromBeforeUpgrade reports whether a rollback would need the last block of a file as it
+// is.
+func (s *State) endsInBlockFromBeforeUpgrade(slot uint32) bool {
 	last := s.tree.LastBlockRef(slot)
-	return last != 0 && s.IsImportedGenStamp(dfs.GenStamp(s.tree.BlockAt(last).GenStamp()))
+	return last != 0 && s.tree.BlockAt(last).PublicID().SequenceNumber() < s.Upgrade().NextBlock
 }
 
 // raiseToImportedReplication returns the given replication factor, or the higher one that a block

@@ -82,17 +82,16 @@ func (s *State) applyRestorePointOp(o *op.DirSnapshot, snapshot *snapshotEntry, 
 	case op.SnapshotDelete:
 		s.deleteSnapshot(snapshot, r)
 	case op.SnapshotRollback:
-		s.rollBackTree(o, snapshot, nil, r)
+		s.rollBackTree(o, snapshot, r)
 	}
 }
 
-// rollBackTree saves the tree as the restore point o.NewName, and rolls it back to target. See
-// rollback for wholeBlocks.
-func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, wholeBlocks map[uint64]string, r *op.SnapshotResult) {
+// rollBackTree saves the tree as the restore point o.NewName, and rolls it back to target.
+func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, r *op.SnapshotResult) {
 	undo := s.history.createRestorePoint(o, o.NewName)
 	r.Number, r.Name = undo.number, undo.name
 	b := rollback{s: s, target: target, deleted: &r.DeleteResult, result: new(op.RollbackResult),
-		wholeBlocks: wholeBlocks, withQuotas: o.Flags&op.SnapshotInHistoryWindow != 0}
+		withQuotas: o.Flags&op.SnapshotInHistoryWindow != 0}
 	b.run()
 	if s.history.snap.window.startTxID != 0 {
 		s.history.recordRollback(o.Time)

@@ -39,8 +39,6 @@ type rollback struct {
 	result  *op.RollbackResult
 	// withQuotas is set if the rollback restores directory quotas; older versions did not.
 	withQuotas bool
-	// wholeBlocks has a key for each block that keeps its current length; see saveOpenBlock.
-	wholeBlocks map[uint64]string
 }
 
 // validateRollbackOp rejects a rollback that would delete a directory with snapshots or run out of
@@ -294,10 +292,6 @@ func (r *rollback) restoreSavedBlockList(e inode.Editor, v *inodeVersion, blockR
 		// restore point contains such a block group only after a block recovery.
 		if striped := have.PublicID().IsStriped(); striped && have.State() < dfs.BlockCommitted {
 			break
-		} else if _, whole := r.wholeBlocks[id]; whole {
-			if have.State() < dfs.BlockCommitted {
-				e.OpenForWriting(RecoveryHolder, "", 0)
-			}
 		} else if !striped && (have.Size() > remaining || have.State() < dfs.BlockCommitted) {
 			if remaining == 0 {
 				break // only saveOpenBlock lists a block beyond the file's length

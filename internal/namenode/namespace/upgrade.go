@@ -1,10 +1,9 @@
 package namespace
 
 import (
-	"maps"
 	"math"
-	"slices"
 	"strconv"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/feature"
@@ -12,44 +11,54 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// A rolling upgrade is in progress for as long as the restore point UpgradePoint exists. It takes
-// the place of HDFS's rollback image and of the DataNodes' trash.
+// A rolling upgrade is in progress for as long as the restore point UpgradePoint exists.
 //
-//	none --prepare--> in progress --finalize--------------------------------> none, higher level
-//	                              --begin rollback--> rolling back --rollback--> none
+//	none --prepare--> in progress --finalize--> none, higher level
 //
-// A restore point covers only the tree. What else a rollback restores is saved in cluster settings:
-// the snapshots, the snapshottable directories and the erasure coding policies. A snapshot that is
-// deleted during the upgrade disappears, but its cleanup waits for the upgrade's end.
+// A rollback starts again from the image that was saved at prepare, so the blocks of that moment
+// must stay as they are. The restore point keeps them and makes a truncate copy them, and an append
+// starts a new block. A snapshot that is deleted during the upgrade disappears, but its cleanup
+// waits for the upgrade's end.
 
 // UpgradePoint is the name of the restore point of a rolling upgrade. No user can create or delete
 // a restore point with this name.
 const UpgradePoint = "@upgrade"
 
-// Keys of cluster settings. Those below upgradePrefix exist only during an upgrade, and those that
-// end in a dot are followed by an ID.
+// Keys of cluster settings. Those below upgradePrefix exist only during an upgrade.
 const (
 	featureLevelKey = "redoubt.feature.level"
+	finalizedKey    = "redoubt.finalized"
+	rolledBackKey   = "redoubt.rolledback"
 
-	upgradePrefix    = "redoubt.upgrade."
-	importedKey      = upgradePrefix + "imported"
-	rollingBackKey   = upgradePrefix + "rollback"
-	nextBlockKey     = upgradePrefix + "nextblock"
-	nextStampKey     = upgradePrefix + "nextstamp"
-	snapshotNameKey  = upgradePrefix + "snapshot."      // snapshot number: its name
-	snapshottableKey = upgradePrefix + "snapshottable." // directory: 1
-	ecPolicyStateKey = upgradePrefix + "ecpolicy."      // policy: its state
-	openBlockKey     = upgradePrefix + "open."          // block under construction: its file
+	upgradePrefix = "redoubt.upgrade."
+	importedKey   = upgradePrefix + "imported"
+	nextBlockKey  = upgradePrefix + "nextblock"
+	nextStampKey  = upgradePrefix + "nextstamp"
+)
+
+// A rollback cannot know what was issued after prepare, so it skips more of each sequence than an
+// upgrade uses. The skipped values count as issued. DataNodes and clients therefore never see a
+// counter go back, and the replicas of discarded files are deleted like those of any deleted file.
+const (
+	RollbackTxIDJump  = 1 << 40
+	rollbackBlockJump = 1 << 28
+	rollbackStampJump = 1 << 31 // about 350 starts of a NameNode
+	rollbackEpochJump = 1 << 48 // 65,536 starts
 )
 
 // UpgradeState describes the rolling upgrade in progress. It is zero if there is none.
 type UpgradeState struct {
-	TxID        dfs.TxID     // the transaction that started the upgrade
-	StartTime   int64        // in Unix ms
-	NextBlock   dfs.BlockID  // the next block ID at the start
-	NextStamp   dfs.GenStamp // the next generation stamp at the start
-	Imported    bool         // an import started the upgrade
-	RollingBack bool         // a rollback has been decided, but not yet applied
+	TxID      dfs.TxID     // the transaction that started the upgrade, which identifies it
+	StartTime int64        // in Unix ms
+	NextBlock dfs.BlockID  // the next block ID at the start
+	NextStamp dfs.GenStamp // the next generation stamp at the start
+	Imported  bool         // an import started the upgrade
+}
+
+// EndedUpgrades returns the last upgrade that was finalized and the last that was rolled back, or
+// 0.
+func (s *State) EndedUpgrades() (finalized, rolledBack dfs.TxID) {
+	return dfs.TxID(s.numericSetting(finalizedKey)), dfs.TxID(s.numericSetting(rolledBackKey))
 }
 
 // InProgress reports whether an upgrade was started, and neither finalized nor rolled back.
@@ -62,12 +71,11 @@ func (s *State) Upgrade() UpgradeState {
 		return UpgradeState{}
 	}
 	return UpgradeState{
-		TxID:        dfs.TxID(point.pointTxID),
-		StartTime:   point.time,
-		NextBlock:   dfs.BlockID(s.numericSetting(nextBlockKey)),
-		NextStamp:   dfs.GenStamp(s.numericSetting(nextStampKey)),
-		Imported:    s.numericSetting(importedKey) != 0,
-		RollingBack: s.numericSetting(rollingBackKey) != 0,
+		TxID:      dfs.TxID(point.pointTxID),
+		StartTime: point.time,
+		NextBlock: dfs.BlockID(s.numericSetting(nextBlockKey)),
+		NextStamp: dfs.GenStamp(s.numericSetting(nextStampKey)),
+		Imported:  s.numericSetting(importedKey) != 0,
 	}
 }
 
@@ -107,37 +115,20 @@ func (s *State) validateUpgradeOp(o *op.Upgrade) error {
 		}
 		return nil
 	case op.UpgradeFinalize:
-		if !u.InProgress() || u.RollingBack {
-			return errConflict
-		}
-		return nil
-	case op.UpgradeBeginRollback:
-		if !u.InProgress() || u.Imported {
+		if !u.InProgress() {
 			return errConflict
 		}
 		return nil
 	case op.UpgradeRollback:
-		if !u.RollingBack {
+		if !u.InProgress() || u.Imported {
 			return errConflict
 		}
-		return s.validateUpgradeRollback(o.Undo)
+		if c := s.tree.Counters(); c.NextBlock+rollbackBlockJump > inode.MaxBlockID || c.NextGenStamp+rollbackStampJump > inode.MaxGenStamp {
+			return dfs.Errorf(dfs.Other, "no block ids or generation stamps are left for a rollback")
+		}
+		return nil
 	}
 	return dfs.Errorf(dfs.IllegalArgument, "unknown upgrade action %d", o.Action)
-}
-
-// validateUpgradeRollback fails with dfs.Retriable if open files must be recovered first.
-func (s *State) validateUpgradeRollback(undoName string) error {
-	if err := s.validateUndoPoint(undoName); err != nil {
-		return err
-	}
-	for block, file := range s.settingsByID(openBlockKey) {
-		ref := s.tree.BlockRefByInternalID(block)
-		if ref != 0 && s.tree.BlockAt(ref).State() != dfs.BlockCompleted &&
-			s.tree.InodeAt(s.tree.FileSlotOfBlock(ref)).ID() != parseNumber(file) {
-			return dfs.Errorf(dfs.Retriable, "A block that has moved to another file is still open.")
-		}
-	}
-	return s.validateFileRollback(s.history.restorePointByName(UpgradePoint))
 }
 
 func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
@@ -159,12 +150,12 @@ func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
 			s.recheckConcatenatedBlocks()
 		}
 		s.raiseFeatureLevel(o.Level)
-		s.endUpgrade(r)
-	case op.UpgradeBeginRollback:
-		s.setNumericSetting(rollingBackKey, 1)
+		s.endUpgrade(finalizedKey, r)
 	case op.UpgradeRollback:
-		s.rollBackUpgrade(o, r)
-		s.endUpgrade(r)
+		c := s.tree.Counters()
+		s.tree.AdvanceIDCounters(dfs.BlockID(c.NextBlock+rollbackBlockJump), dfs.GenStamp(c.NextGenStamp+rollbackStampJump))
+		s.epochs.startNextEpoch(s.epochs.current.Number+rollbackEpochJump, s.history.txID, s.tree.Counters(), s.tree.Counters())
+		s.endUpgrade(rolledBackKey, r)
 	}
 	return r, nil
 }
@@ -173,7 +164,7 @@ func (s *State) raiseFeatureLevel(level feature.Level) {
 	s.setNumericSetting(featureLevelKey, uint64(max(level, s.FeatureLevel())))
 }
 
-// prepareUpgrade saves everything that rollBackUpgrade restores.
+// prepareUpgrade creates the restore point that keeps the current blocks.
 func (s *State) prepareUpgrade(head op.Head, r *op.SnapshotResult) {
 	// The upgrade suspends the cleanup of older snapshots, which must not stop halfway.
 	s.cleanUpDeletedSnapshots(math.MaxInt, &r.DeleteResult)
@@ -183,23 +174,6 @@ func (s *State) prepareUpgrade(head op.Head, r *op.SnapshotResult) {
 	s.history.createRestorePoint(&op.DirSnapshot{Head: head}, UpgradePoint)
 	s.setNumericSetting(nextBlockKey, s.tree.Counters().NextBlock)
 	s.setNumericSetting(nextStampKey, s.tree.Counters().NextGenStamp)
-	for _, m := range s.history.snap.snapshots.Values() {
-		if m.pointTxID == 0 {
-			s.tree.SetClusterSetting(keyWithID(snapshotNameKey, m.number), m.name)
-		}
-	}
-	for _, id := range s.history.snap.dirs.Keys() {
-		if s.IsSnapshottable(dfs.InodeID(id)) {
-			s.setNumericSetting(keyWithID(snapshottableKey, id), 1)
-		}
-	}
-	for _, row := range s.tree.ECPolicies() {
-		s.setNumericSetting(keyWithID(ecPolicyStateKey, uint64(row.Policy.ID)), uint64(row.State))
-	}
-	for _, id := range s.tree.DirsWithStorageTypeQuota() { // a delete drops these quotas unsaved
-		s.history.saveInodeVersion(s.tree.SlotByID(id))
-		s.history.saveQuotasBeforeChange(id)
-	}
 	for id := s.tree.NextOpenFile(0); id != 0; id = s.tree.NextOpenFile(id) {
 		s.saveOpenBlock(id)
 	}
@@ -217,7 +191,6 @@ func (s *State) saveOpenBlock(fileID uint64) {
 	if last == 0 || s.tree.BlockAt(last).State() != dfs.BlockUnderConstruction {
 		return
 	}
-	s.setNumericSetting(keyWithID(openBlockKey, s.tree.BlockAt(last).ID()), fileID)
 	v := s.history.copyInodeForSnapshot(slot, s.history.upgradePointNumber())
 	s.tree.WalkBlocks(slot, func(ref uint32) bool {
 		v.blocks = append(v.blocks, s.tree.BlockAt(ref).ID())
@@ -226,40 +199,30 @@ func (s *State) saveOpenBlock(fileID uint64) {
 	s.history.addInodeVersion(slot, v)
 }
 
-func (s *State) rollBackUpgrade(o *op.Upgrade, r *op.SnapshotResult) {
-	t := &s.history
-	// Without snapshots, every directory can be moved or deleted.
-	for _, id := range t.snap.dirs.Keys() {
-		dir, _ := t.snap.dirs.Get(id)
-		t.setSnapshottableDir(id, snapshottableDir{snapshots: dir.snapshots})
-	}
-	for _, m := range t.snap.snapshots.Values() {
-		if m.pointTxID == 0 {
-			t.unlinkSnapshot(m)
+// RollBackUpgrade turns the namespace of the moment of prepare into the one that follows a
+// rollback. The result depends on nothing else, so it is the same on every NameNode. The files that
+// were open are handed to lease recovery.
+func (s *State) RollBackUpgrade() error {
+	u := s.Upgrade()
+	head, txid := op.Head{Time: u.StartTime}, u.TxID+RollbackTxIDJump
+	ops := []op.Op{&op.Upgrade{Head: head, Action: op.UpgradeRollback}}
+	for _, f := range s.ListOpenFiles(0, s.tree.NumOpenFiles()) {
+		if f.Holder != RecoveryHolder {
+			ops = append(ops, &op.ReassignLease{Head: head, File: f.ID, OldHolder: strings.Clone(f.Holder), Holder: RecoveryHolder})
 		}
 	}
-	s.rollBackTree(&op.DirSnapshot{Head: o.Head, NewName: o.Undo, Flags: op.SnapshotInHistoryWindow},
-		t.restorePointByName(UpgradePoint), s.settingsByID(openBlockKey), r)
-
-	for id := range s.settingsByID(snapshottableKey) {
-		dir, _ := t.snap.dirs.Get(id)
-		t.setSnapshottableDir(id, snapshottableDir{allowed: true, snapshots: dir.snapshots})
-	}
-	names := s.settingsByID(snapshotNameKey)
-	for _, number := range slices.Sorted(maps.Keys(names)) {
-		t.relinkSnapshot(number, names[number])
-	}
-	for _, row := range s.tree.ECPolicies() {
-		row.State = dfs.ECState(s.numericSetting(keyWithID(ecPolicyStateKey, uint64(row.Policy.ID))))
-		if row.State == 0 && row.Policy.ID >= dfs.FirstUserECPolicy {
-			row.State = dfs.ECRemoved // added since, and files in other restore points may use it
+	for i, o := range ops {
+		if _, err := s.Apply(txid, op.Encode(nil, o)); err != nil && i == 0 { // the others fail for deleted files
+			return err
 		}
-		s.tree.PutECPolicy(row)
 	}
+	return nil
 }
 
-// endUpgrade deletes everything that prepareUpgrade has saved.
-func (s *State) endUpgrade(r *op.SnapshotResult) {
+// endUpgrade records the upgrade under outcomeKey, and deletes everything that prepareUpgrade has
+// saved.
+func (s *State) endUpgrade(outcomeKey string, r *op.SnapshotResult) {
+	s.setNumericSetting(outcomeKey, uint64(s.Upgrade().TxID))
 	var keys []string
 	s.tree.ForEachSetting(upgradePrefix, func(key, _ string) bool {
 		keys = append(keys, key)
@@ -277,7 +240,7 @@ func (t *versionedTree) upgradePointNumber() uint64 {
 }
 
 // nextSnapshotToCleanUp returns the number of the oldest deleted snapshot that may be cleaned up,
-// or 0. Those from before an upgrade must wait, because a rollback may need their inode versions.
+// or 0. Those from before an upgrade must wait, because a rollback needs their blocks.
 func (t *versionedTree) nextSnapshotToCleanUp() uint64 {
 	if t.snap.deleting.Len() == 0 {
 		return 0
@@ -302,20 +265,6 @@ func (t *versionedTree) unlinkSnapshot(m *snapshotEntry) {
 // isUnlinked reports whether unlinkSnapshot has deleted the snapshot.
 func (e *snapshotEntry) isUnlinked() bool { return e.deleted && e.name == "" }
 
-// relinkSnapshot undoes unlinkSnapshot. The snapshot's cleanup must not have begun.
-func (t *versionedTree) relinkSnapshot(number uint64, name string) {
-	m, _ := t.snap.snapshots.Get(number)
-	next := *m
-	next.deleted, next.name = false, name
-	t.snap.deleting.Delete(number)
-	t.putSnapshot(&next)
-	dir, _ := t.snap.dirs.Get(m.root)
-	at, _ := slices.BinarySearch(dir.snapshots, number)
-	dir.snapshots = slices.Insert(slices.Clip(dir.snapshots), at, number)
-	t.setSnapshottableDir(m.root, dir)
-	t.rechargeRetainedInodes(m.number)
-}
-
 // rechargeRetainedInodes updates the quotas to which a snapshot's deleted files are charged.
 func (t *versionedTree) rechargeRetainedInodes(number uint64) {
 	t.snap.versionEnds.Ascend(versionEnd{until: number}, func(e versionEnd) bool {
@@ -331,18 +280,6 @@ func (t *versionedTree) rechargeRetainedInodes(number uint64) {
 		}
 		return true
 	})
-}
-
-func keyWithID(prefix string, id uint64) string { return prefix + strconv.FormatUint(id, 10) }
-
-// settingsByID returns the cluster settings whose keys consist of prefix and an ID.
-func (s *State) settingsByID(prefix string) map[uint64]string {
-	values := map[uint64]string{}
-	s.tree.ForEachSetting(prefix, func(key, value string) bool {
-		values[parseNumber(key[len(prefix):])] = value
-		return true
-	})
-	return values
 }
 
 // numericSetting returns the value of a cluster setting, or 0 if it is not set.

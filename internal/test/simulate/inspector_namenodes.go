@@ -169,6 +169,9 @@ func (in *Inspector) findMajorityLocked(match func(dfs.TxID, hardState) bool) ([
 // CheckDurableEdits checks that every edit that a NameNode has ever applied would survive if every
 // machine lost power now. Call it at the acknowledgement of a namespace change.
 func (in *Inspector) CheckDurableEdits() {
+	if in.c.rollingBack.Load() { // the directories are being replaced
+		return
+	}
 	nn := in.lastActiveNameNode()
 	applied := nn.LastTxID()
 	if len(in.c.NameNodes[0].Disks) > 1 && nn != in.c.NameNode() {

@@ -120,7 +120,7 @@ func (r *runner) runUpgradeAction(
 	case upgradeRollback:
 		r.workload.AbandonWriters()
 		u.rolledBack = true
-		err = c.rollBackUpgrade(ctx)
+		err = c.rollBackUpgrade(ctx, r.inspector.forgetDiscardedState)
 	}
 	return err
 }
@@ -185,8 +185,8 @@ func (c *Cluster) stopForUpgrade(proc *incarnation) {
 }
 
 // rollBackUpgrade stops all nodes, starts them with the original release and the rollback option,
-// and waits until the upgrade has ended.
-func (c *Cluster) rollBackUpgrade(ctx context.Context) error {
+// and waits until the upgrade has ended. It calls onStopped in between.
+func (c *Cluster) rollBackUpgrade(ctx context.Context, onStopped func()) error {
 	var releases []func()
 	for _, n := range slices.Concat(c.NameNodes, c.DataNodes) {
 		releases = append(releases, c.preventRestart(n))
@@ -195,6 +195,7 @@ func (c *Cluster) rollBackUpgrade(ctx context.Context) error {
 		}
 		n.upgraded.Store(false)
 	}
+	onStopped()
 	c.rollingBack.Store(true)
 	defer c.rollingBack.Store(false)
 	for _, release := range releases {
@@ -223,3 +224,6 @@ func deleteRestorePoints(ctx context.Context, nn *namenode.NameNode) error {
 	}
 	return err
 }
+
+// forgetDiscardedState drops what a rollback undoes: parity groups may become replicas again.
+func (in *Inspector) forgetDiscardedState() { in.withLock(func() { clear(in.protections) }) }

@@ -223,8 +223,7 @@ const (
 	rollingFinalize = 3
 )
 
-// rollingUpgrade queries, starts or finalizes a rolling upgrade. A rollback is possible as soon as
-// the upgrade has started.
+// rollingUpgrade queries, starts or finalizes a rolling upgrade.
 func (s *server) rollingUpgrade(c *hadooprpc.Call, r *hdfspb.RollingUpgradeRequest) (hadooprpc.Marshaler, error) {
 	var start, end int64
 	var err error
@@ -244,7 +243,7 @@ func (s *server) rollingUpgrade(c *hadooprpc.Call, r *hdfspb.RollingUpgradeReque
 	status := &hdfspb.RollingUpgradeStatus{BlockPoolId: new(s.nn.ClusterInfo().PoolID), Finalized: new(end != 0)}
 	return &hdfspb.RollingUpgradeResponse{RollingUpgradeInfo: &hdfspb.RollingUpgradeInfo{
 		Status: status, StartTime: new(uint64(start)), FinalizeTime: new(uint64(end)),
-		CreatedRollbackImages: new(end == 0),
+		CreatedRollbackImages: new(end == 0 && !s.nn.IsSavingRollbackImage()),
 	}}, nil
 }
 

@@ -362,6 +362,8 @@ func (f *fakeNameNode) SetBalancerBandwidth(c *dfs.Caller, bytesPerSecond int64)
 
 func (f *fakeNameNode) UpgradeStartTime() int64 { return 0 }
 
+func (f *fakeNameNode) IsSavingRollbackImage() bool { return false }
+
 func (f *fakeNameNode) PrepareUpgrade(_ context.Context, c *dfs.Caller) (int64, error) {
 	return 5, f.recordCall(c, "PrepareUpgrade")
 }

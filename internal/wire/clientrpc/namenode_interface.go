@@ -175,6 +175,7 @@ type Admin interface {
 	RollEdits(ctx context.Context, c *dfs.Caller) (dfs.TxID, error)
 	// UpgradeStartTime returns when the rolling upgrade began, in Unix ms, or 0 if there is none.
 	UpgradeStartTime() int64
+	IsSavingRollbackImage() bool
 	// PrepareUpgrade starts a rolling upgrade unless one is in progress, and returns its start time.
 	PrepareUpgrade(ctx context.Context, c *dfs.Caller) (startTime int64, err error)
 	// FinalizeUpgrade ends the rolling upgrade and returns its times, or zeros if there is none.

@@ -164,6 +164,9 @@ type HeartbeatReply struct {
 type UpgradeStatus struct {
 	StartTime int64 // in Unix ms; 0 if no upgrade is in progress
 	Imported  bool  // the upgrade began with an import, so a rollback returns to Hadoop
+	// An upgrade is identified by its first transaction. TxID is the one in progress, or 0.
+	TxID, Finalized, RolledBack dfs.TxID
+	NextBlock                   dfs.BlockID // a rollback needs the blocks with lower IDs
 }
 
 // BlockReportRequest is one part of a full block report for one volume.

@@ -9,8 +9,8 @@ const (
 	// feature level. The way back from it is the software that the namespace came from.
 	UpgradePrepareImport uint8 = 2
 	UpgradeFinalize      uint8 = 3 // end the upgrade, and raise the feature level
-	UpgradeBeginRollback uint8 = 4 // decide that the upgrade will be rolled back
-	UpgradeRollback      uint8 = 5 // return to the state at the start, and end the upgrade
+	// UpgradeRollback ends the upgrade in its rollback image. It is applied, but never logged.
+	UpgradeRollback uint8 = 5
 	// UpgradeNextImportedStamp is NextStamp for an imported block. Its result is a dfs.GenStamp.
 	UpgradeNextImportedStamp uint8 = 6
 )
@@ -23,7 +23,7 @@ type Upgrade struct {
 	Head
 	Action uint8
 	Level  feature.Level // the new feature level, for the actions that raise it
-	Undo   string        // the restore point in which UpgradeRollback saves the current tree
+	Undo   string        // unused
 }
 
 // Kind returns KindUpgrade, the op's type in the edit log.

@@ -1,0 +1,141 @@
+package blockstore
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+
+	"redoubt/dfs"
+	"redoubt/vfs"
+)
+
+// During a rolling upgrade, Invalidate moves older replicas to upgrade-trash/N/ instead of deleting
+// them, where N identifies the upgrade. A replica is in a directory once its data file is: the meta
+// file is copied there first, and the data file is then renamed.
+const upgradeTrashDir = "upgrade-trash"
+
+// upgradeTrash selects the replicas to keep.
+type upgradeTrash struct {
+	upgrade   dfs.TxID
+	nextBlock dfs.BlockID
+}
+
+// KeepForRollback makes Invalidate keep the finalized replicas of the blocks below nextBlock, until
+// EmptyUpgradeTrash is called for the upgrade. Zeros turn that off.
+func (s *Store) KeepForRollback(upgrade dfs.TxID, nextBlock dfs.BlockID) {
+	s.trash.Store(&upgradeTrash{upgrade, nextBlock})
+}
+
+// moveToUpgradeTrashLocked keeps a replica's data if a rollback may need it.
+func (s *Store) moveToUpgradeTrashLocked(r *replica) error {
+	t := s.trash.Load()
+	if t == nil || r.dir != inFinalized || r.id.SequenceNumber() >= t.nextBlock {
+		return nil
+	}
+	r.closeFilesLocked()
+	data, err := r.vol.fs.OpenWrite(r.dataPath())
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(data.Sync(), data.Close()); err != nil { // only the write-ahead log may have its bytes
+		return err
+	}
+	return r.vol.moveReplicaFiles(r.dataPath(), r.metaPath(), path.Join(r.vol.pool, upgradeTrashDir, fmt.Sprint(uint64(t.upgrade))))
+}
+
+// moveReplicaFiles durably moves a data file to dir, along with a copy of its meta file.
+func (v *volume) moveReplicaFiles(dataFile, metaFile, dir string) error {
+	meta, err := vfs.ReadFile(v.fs, metaFile, 1<<40)
+	if err == nil {
+		err = v.fs.MkdirAll(dir)
+	}
+	if err == nil {
+		err = v.fs.Publish(path.Join(dir, path.Base(metaFile)), func(w io.Writer) error {
+			_, err := w.Write(meta)
+			return err
+		})
+	}
+	if err == nil {
+		err = v.fs.Rename(dataFile, path.Join(dir, path.Base(dataFile)))
+	}
+	if err == nil {
+		err = v.fs.SyncDir(dir)
+	}
+	return err
+}
+
+// EmptyUpgradeTrash restores the replicas that were kept for the upgrades up to rolledBack, and
+// deletes those of the other upgrades up to finalized. It returns the restored replicas, which the
+// NameNode must be told of. After an error, it can be called again.
+func (s *Store) EmptyUpgradeTrash(finalized, rolledBack dfs.TxID) (restored []Replica, err error) {
+	for _, v := range s.volumes() {
+		if v.failureCause() != nil {
+			continue
+		}
+		root := path.Join(v.pool, upgradeTrashDir)
+		entries, listErr := v.fs.ReadDir(root)
+		if !errors.Is(listErr, fs.ErrNotExist) {
+			err = errors.Join(err, listErr)
+		}
+		for _, e := range entries {
+			upgrade, parseErr := strconv.ParseUint(e.Name, 10, 64)
+			if parseErr == nil && dfs.TxID(upgrade) <= max(finalized, rolledBack) {
+				err = errors.Join(err, s.emptyTrashDir(v, path.Join(root, e.Name), dfs.TxID(upgrade) <= rolledBack, &restored))
+			}
+		}
+	}
+	return restored, err
+}
+
+func (s *Store) emptyTrashDir(v *volume, dir string, restore bool, restored *[]Replica) error {
+	entries, err := v.fs.ReadDir(dir)
+	if err == nil && restore {
+		err = s.restoreTrashedReplicas(v, dir, entries, restored)
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := v.fs.Remove(path.Join(dir, e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return v.fs.Remove(dir)
+}
+
+func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entry, restored *[]Replica) error {
+	s.reconfigMu.Lock()
+	defer s.reconfigMu.Unlock()
+	if s.closed.Load() || !v.lifecycle.CompareAndSwap(volumeInService, volumeLoading) { // so that it takes no new replicas
+		return fmt.Errorf("blockstore: %s is not in service", v.name)
+	}
+	defer v.lifecycle.Store(volumeInService)
+	blocks := map[dfs.BlockID]*blockFiles{}
+	for _, e := range entries {
+		indexFileByBlockID(blocks, e, inFinalized)
+	}
+	for _, id := range slices.Sorted(maps.Keys(blocks)) {
+		f := blocks[id]
+		newest := f.indexOfNewestMetaFile()
+		if _, exists := s.Get(id); exists || newest < 0 || f.data[inFinalized] < 0 {
+			continue
+		}
+		f.metas = f.metas[newest : newest+1]
+		data, meta := v.dataPath(id, inFinalized), v.metaPath(id, f.metas[0].genStamp, inFinalized)
+		if err := v.moveReplicaFiles(path.Join(dir, path.Base(data)), path.Join(dir, path.Base(meta)), path.Dir(data)); err != nil {
+			return err
+		}
+		if err := s.recoverReplicaFromFiles(v, f); err != nil {
+			return err
+		}
+		if r, ok := s.Get(id); ok {
+			*restored = append(*restored, r)
+		}
+	}
+	return nil
+}
