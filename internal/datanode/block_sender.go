@@ -217,7 +217,8 @@ func (s *blockSender) canUseSendfile(r *blockstore.Reader, sum datatransfer.Chec
 // With three in-memory DataNodes and one client, this was 1.25 times as fast as copying and used
 // 0.8 times the CPU time. Packets of 64 or 256 KiB were slower.
 func (s *blockSender) sendWithSendfile(buf []byte, r *blockstore.Reader, h *datatransfer.Header, sum datatransfer.Checksum) ([]byte, error) {
-	per := sendfilePacketSize / int64(sum.BytesPer) * int64(sum.BytesPer)
+	chunk := int64(sum.BytesPer)
+	per := max(chunk, sendfilePacketSize/chunk*chunk)
 	for end := r.EndOffset(); h.Offset < end; h.Seqno++ {
 		n := min(per, end-h.Offset)
 		h.Length = int32(n)
