@@ -2,6 +2,7 @@ package config_test
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -277,8 +278,7 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 	require.Equal(t, 3*time.Second, cfg.SafeMode.Extension)
 	require.Equal(t, int64(1), cfg.Files.MinBlockSize)
 	require.Equal(t, "wheel", cfg.Supergroup)
-	_, err := loadServerConf("dfs.checksum.type=NULL")
-	require.ErrorContains(t, err, "dfs.checksum.type")
+	require.Contains(t, fmt.Sprint(mustLoadConf(t, "dfs.checksum.type=NULL").SettingWarnings()), "CRC32C is used")
 
 	dn := server.Config{DataNode: datanode.Config{NameNodes: []string{"nn:1"}, Address: dfs.DatanodeID{Host: "localhost"}}}
 	require.NoError(t, dnconfig.ApplySettings(mustLoadConf(t, "dfs.datanode.max.transfer.threads=9", "dfs.datanode.address=0.0.0.0:1"), &dn))

@@ -12,8 +12,8 @@ import (
 
 // This file converts the values of settings for the fields of more than one program.
 
-// ChecksumTypes are the allowed values of dfs.checksum.type. Hadoop's NULL type is not supported.
-var ChecksumTypes = map[string]dfs.ChecksumType{"CRC32": dfs.ChecksumCRC32, "CRC32C": dfs.ChecksumCRC32C}
+// ChecksumTypes are the allowed values of dfs.checksum.type. Checksums cannot be disabled.
+var ChecksumTypes = map[string]dfs.ChecksumType{"CRC32": dfs.ChecksumCRC32, "CRC32C": dfs.ChecksumCRC32C, "NULL": dfs.ChecksumCRC32C}
 
 // NewOSFileSystem returns a local file system that creates directories with the given octal mode.
 func NewOSFileSystem(mode string) (vfs.FS, error) {

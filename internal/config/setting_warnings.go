@@ -82,6 +82,9 @@ const unknownSettingMessage = "unknown property"
 // meantForRedoubt is false if the key may be for another program that shares the configuration
 // files.
 func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoubt bool) {
+	if value, _ := c.Lookup(key); key == "dfs.checksum.type" && strings.EqualFold(strings.TrimSpace(value), "NULL") {
+		return "checksums cannot be disabled, so CRC32C is used", true
+	}
 	base := c.trimNameserviceSuffix(key)
 	if len(c.programs) > 1 && slices.Contains(miniclusterFixedKeys, base) {
 		return "has no effect on a minicluster, which has its own addresses and directories", false

@@ -133,7 +133,7 @@ func TestUsageErrors(t *testing.T) {
 		{[]string{"run", "--log-level", "loud"}, "--log-level loud"},
 		{[]string{"run", "-D", "dfs.blocksize=x", "-D", "dfs.replication=0"}, "dfs.replication"},
 		{[]string{"run", "-D", "dfs.blocksize=1024"}, "dfs.blocksize 1024 is below dfs.namenode.fs-limits.min-block-size 1048576"},
-		{[]string{"run", "-D", "dfs.checksum.type=NULL"}, "dfs.checksum.type"},
+		{[]string{"run", "-D", "dfs.checksum.type=MD5"}, "dfs.checksum.type"},
 		{[]string{"run", "-D", "hadoop.user.group.static.mapping.overrides==x"}, "static.mapping"},
 		{[]string{"run", "-D", "net.topology.table.file.name=/none/there"}, "net.topology.table.file.name"},
 		{[]string{"run", "--conf", "/none/there"}, "/none/there"},
