@@ -18,21 +18,24 @@ const (
 	staleSuffix   = ".stale"   // suffix of an intact file that a newer log has superseded
 )
 
-// quarantineFile renames name in dir to name+suffix. If that exists, it appends a number, so that
+// chooseQuarantineName returns name+suffix. If that exists in dir, it appends a number, so that
 // evidence is never overwritten.
-func quarantineFile(fs vfs.FS, dir, name, suffix string) error {
+func chooseQuarantineName(fs vfs.FS, dir, name, suffix string) (string, error) {
 	to := name + suffix
 	for i := 1; ; i++ {
-		_, err := fs.Stat(path.Join(dir, to))
-		if errors.Is(err, iofs.ErrNotExist) {
-			break
-		}
-		if err != nil {
-			return fmt.Errorf("journal: quarantine: %w", err)
+		if exists, err := fileExists(fs, dir, to); !exists {
+			return to, err
 		}
 		to = fmt.Sprintf("%s%s.%d", name, suffix, i)
 	}
-	err := fs.Rename(path.Join(dir, name), path.Join(dir, to))
+}
+
+// quarantineFile renames name in dir as chooseQuarantineName says.
+func quarantineFile(fs vfs.FS, dir, name, suffix string) error {
+	to, err := chooseQuarantineName(fs, dir, name, suffix)
+	if err == nil {
+		err = fs.Rename(path.Join(dir, name), path.Join(dir, to))
+	}
 	if err == nil {
 		err = fs.SyncDir(dir)
 	}
@@ -78,7 +81,7 @@ func removeTempFiles(fs vfs.FS, dir string) error {
 	if err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	bases := []string{versionFile, watermarkFile, hardStateFile, formattingFile, copyingFile, "fsimage_", "edits_inprogress_"}
+	bases := []string{versionFile, watermarkFile, watermarkFile + corruptSuffix, hardStateFile, formattingFile, copyingFile, "fsimage_", "edits_inprogress_"}
 	const finished = len("edits_0000000000000000001-")
 	for _, e := range entries {
 		// Temporary copies of finalized segments are named .edits_FIRST-LASTnnn, with numeric LAST.

@@ -83,7 +83,7 @@ func (r *recovery) quarantineAndFinalizeFiles(s *dirScan, report func(dir, what 
 		report(s.dir.path, "corrupt image quarantined as "+to+": "+bad.loadErr.Error())
 	}
 	if s.watermarkErr != nil {
-		if err := quarantineFile(r.fs, s.dir.cur, watermarkFile, corruptSuffix); err != nil {
+		if err := r.quarantineWatermark(s); err != nil {
 			return err
 		}
 		report(s.dir.path, "corrupt watermark quarantined and recreated: "+s.watermarkErr.Error())
@@ -100,6 +100,27 @@ func (r *recovery) quarantineAndFinalizeFiles(s *dirScan, report func(dir, what 
 		}
 	}
 	return nil
+}
+
+// quarantineWatermark quarantines a corrupt watermark. If the in-progress segment shows where the
+// log ends, a new watermark takes that role over first, because the segment is finalized next.
+func (r *recovery) quarantineWatermark(s *dirScan) error {
+	name := path.Join(s.dir.cur, watermarkFile)
+	content, err := vfs.ReadFile(r.fs, name, watermarkSize)
+	if err != nil || !s.recordsEndOfLog() {
+		return quarantineFile(r.fs, s.dir.cur, watermarkFile, corruptSuffix)
+	}
+	to, err := chooseQuarantineName(r.fs, s.dir.cur, watermarkFile, corruptSuffix)
+	if err == nil {
+		err = r.fs.Publish(path.Join(s.dir.cur, to), func(w io.Writer) error {
+			_, err := w.Write(content)
+			return err
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("journal: quarantine: %w", err)
+	}
+	return createLogWatermarkFile(r.fs, s.dir.cur, r.cluster, &watermark{durable: min(r.last, s.lastDurableTxID(s.newestEpoch()))})
 }
 
 // finalizeOrQuarantineSegment handles one segment according to its condition:

@@ -3,6 +3,7 @@ package journal
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -275,6 +276,28 @@ func TestCorruptWatermarkIsQuarantined(t *testing.T) {
 		require.Contains(t, log.String(), "corrupt watermark quarantined and recreated", what)
 		require.Contains(t, listFiles(t, mem, "/a"), "watermark.corrupt", what)
 		require.NoError(t, j.Close())
+	}
+}
+
+// A startup that is interrupted while it replaces a corrupt watermark can be repeated.
+func TestCrashWhileReplacingCorruptWatermark(t *testing.T) {
+	mem, want := newDiskWithCheckpoints(t, "/a")
+	corruptWatermark(t, mem)
+	var mu sync.Mutex
+	var crashes []*vfs.Mem
+	fs := faultfs.New(mem)
+	fs.SetHook(func(faultfs.Op) faultfs.Fault {
+		mu.Lock()
+		defer mu.Unlock()
+		crashes = append(crashes, cloneDiskAfterKill(mem))
+		return faultfs.Fault{}
+	})
+	j := mustOpen(t, testOptions(fs, newListMachine(), "/a"))
+	require.NoError(t, j.Close())
+	for _, disk := range crashes {
+		m := newListMachine()
+		require.NoError(t, openAndCloseJournalWithMachine(t, disk, m, "/a"))
+		require.Equal(t, want, m)
 	}
 }
 
