@@ -190,7 +190,13 @@ func (in *Inspector) checkUnprovenBlocks(f *dfs.FileHealth) (settled []dfs.Block
 			if len(u.Longer) > 0 {
 				length = u.Longer[0].Length
 			}
-			if b := in.open.acked[u.ID]; b == nil || length >= b.Length {
+			b := in.open.acked[u.ID]
+			for _, h := range f.Blocks {
+				if h.ID == u.ID && b != nil && b.GenStamp > b.unprovenBy && b.unprovenBy != 0 {
+					length = max(length, h.Length) // the acknowledged bytes are those of a later append
+				}
+			}
+			if b == nil || length >= b.Length {
 				delete(in.open.acked, u.ID)
 				settled = append(settled, u.ID)
 			}
