@@ -18,6 +18,7 @@ var sameLayerImports = map[string][]string{
 	"namespace/inode":      {"namespace/op"},
 	"blockmanager":         {"planner", "raidgroup"}, // both are parts of the block manager
 	"blockrecovery":        {"dfs"},
+	"fairqueue":            {"fifo"},
 	"feature":              {"dfs"},
 	"health":               {"dfs"},
 	"raidgroup":            {"planner"},
