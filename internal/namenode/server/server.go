@@ -91,7 +91,7 @@ type Peer struct{ Name, RPC, HTTP, HTTPS string }
 
 // Connection limits, which are lowered if there are too few file descriptors.
 const (
-	maxRPCConns  = 16384
+	maxRPCConns  = 65536
 	maxHTTPConns = 1024
 )
 

@@ -91,13 +91,16 @@ func (c *Call) newResponseHeader() responseHeader {
 	return h
 }
 
-// Go runs fn, which must respond to the call and may block, on the server's worker pool. While all
-// workers are busy, Go blocks and the connection is not read. It may be called once from ServeRPC,
+// Go runs fn, which must respond to the call and may block, on the server's worker pool. While the
+// user's share of the workers is busy, Go blocks and the connection is not read. It may be called once from ServeRPC,
 // which must not use the call afterwards.
 //
 // If a function passed to Go calls Go again, the new function runs immediately. So does that of a
 // client that sends one call at a time, which saves waking a worker.
 func (c *Call) Go(fn func()) {
+	if !c.onWorker {
+		c.conn.endTurn()
+	}
 	if c.onWorker || c.conn.countLoneCall() || !c.conn.watchdog.endCall(c.inline.number) {
 		fn()
 		return
@@ -110,7 +113,7 @@ func (c *Call) Go(fn func()) {
 	c.Body = c.bodyCopy
 	c.onWorker, c.yieldBeforeWrite = true, true
 	c.refs.Add(1)
-	c.conn.server.workers.submit(task{c, fn}, c.conn)
+	c.conn.submitToWorker(task{call: c, run: fn})
 }
 
 // HasNextCallArrived reports whether another call is waiting on the connection, in which case slow

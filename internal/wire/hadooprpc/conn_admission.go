@@ -31,7 +31,7 @@ func (c *serverConn) enforceConnLimit(protocol string) error {
 	if c.in.hasPriority {
 		keep = netlimit.Forever
 	}
-	if !c.slot.Admit(c.in.hasPriority, keep) {
+	if !c.slot.AdmitUser(c.caller.User, c.in.hasPriority, keep) {
 		c.server.sockets.refuser.RecordRejection(c.nc.RemoteAddr())
 		return c.server.tooManyConnsError()
 	}

@@ -6,7 +6,7 @@
 // A Server serves several protocols on one port. Each connection has one reader goroutine, which
 // handles cheap calls inline and passes the others to a worker pool, so responses may be out of
 // order. A system call takes longer than most calls, so responses are batched into one write while
-// more input is waiting.
+// more input is waiting. Users get equal shares of the processors and of the workers.
 //
 // A Conn is a client connection that any number of callers can share. A Pipeline is a client for
 // benchmarks that keeps many calls in flight from one goroutine.

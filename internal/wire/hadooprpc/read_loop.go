@@ -148,6 +148,7 @@ func (c *serverConn) readLoop() error {
 		if err == errReaderReplaced {
 			return err
 		}
+		c.endTurn()
 		if err != nil || c.fatalSent.Load() {
 			c.out.resumeFlushing(0)
 			return err
@@ -228,6 +229,7 @@ func (c *serverConn) replaceBlockedReader() {
 		return
 	}
 	c.watchdog.blocked.Add(1)
+	c.endTurn()
 	c.server.sockets.wg.Add(1) // make Close also wait for this replacement reader goroutine
 	c.in.switchToNewBuffer()
 	c.out.resumeFlushing(maxUnsent)

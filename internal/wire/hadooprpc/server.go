@@ -51,14 +51,16 @@ type Server struct {
 	MaxFrame int
 	// MaxInFlight is how many unanswered calls a connection can have (default 1024).
 	MaxInFlight int
-	// MaxWorkers limits the goroutines for Call.Go. The default is 4096.
+	// MaxWorkers limits the goroutines for Call.Go, except those of priority connections. The
+	// default is 4096.
 	MaxWorkers int
 	// MaxConns limits the connections (default 16384). At the limit, a new connection evicts one
-	// that has not completed its handshake or has been idle for 10 s. If no connection can be
-	// evicted, the new one is rejected.
+	// that has not completed its handshake or has been idle for 10 s, or else one of the user who
+	// has the most. If no connection can be evicted, the new one is rejected.
 	MaxConns int
 	// IsPriority, if set, reports whether an authorized connection has priority, as a DataNode's
-	// does. Priority connections are never evicted, and 1/8 of MaxConns is reserved for them.
+	// does. Priority connections are never evicted, and 1/8 of MaxConns is reserved for them. Their
+	// calls do not queue behind those of users.
 	IsPriority func(who *Peer, protocol string) bool
 	// Budget limits the memory for requests being received and executed. The default is
 	// dfs.MaxBuffered bytes. A request that exceeds it closes its connection.
@@ -73,6 +75,7 @@ type Server struct {
 	protocols map[string]protocolEntry
 	stats     trafficCounters
 	workers   workerPool
+	scheduler scheduler
 	once      sync.Once
 	sockets   socketSet
 }
@@ -135,7 +138,7 @@ func (s *Server) Handle(protocol string, version uint64, h Handler) {
 }
 
 func (s *Server) init() {
-	s.workers.init(cmp.Or(s.MaxWorkers, 4096))
+	s.scheduler.init(cmp.Or(s.MaxWorkers, 4096))
 	if s.Budget == nil {
 		s.Budget = membudget.New(dfs.MaxBuffered)
 	}
@@ -249,6 +252,7 @@ func (s *Server) addConn(nc net.Conn) *serverConn {
 
 func (s *Server) removeConn(c *serverConn) {
 	c.slot.Release()
+	c.accounts.leave()
 	s.sockets.mu.Lock()
 	delete(s.sockets.conns, c)
 	s.sockets.mu.Unlock()

@@ -28,6 +28,7 @@ type serverConn struct {
 	in                 frameReader
 	out                batchWriter
 	watchdog           readerWatchdog
+	accounts           userAccounts
 	caller             dfs.Caller // caller identity shared by all calls on the connection
 	peer               Peer       // the client's identity, with the user names as it sent them
 	authorizedProtocol string     // the last protocol authorized
@@ -263,6 +264,7 @@ func (c *serverConn) handleConnContext(body []byte) error {
 	if err := c.enforceConnLimit(who.protocol); err != nil {
 		return err
 	}
+	c.accounts.join(&c.server.scheduler, c.caller.User)
 	c.ready = true
 	c.server.stats.admitted.Add(1)
 	if err := c.nc.SetReadDeadline(time.Time{}); err != nil { // the handshake is complete, so clear its timeout
@@ -297,11 +299,13 @@ func (c *serverConn) dispatchCall(body []byte) error {
 	}
 	other := c.last == nil || c.last.name != string(c.call.protocol)
 	if other {
+		c.endTurn()
 		if err := c.authorizeCall(); err != nil {
 			return err
 		}
 	}
 	if c.inflight.Add(1) > c.server.maxInFlight() {
+		c.endTurn()
 		c.out.resumeFlushing(0)
 		c.waitForInFlightCalls(c.server.maxInFlight())
 		c.out.pauseFlushing()
@@ -325,10 +329,12 @@ func (c *serverConn) dispatchCall(body []byte) error {
 		call.dropReference()
 		return nil
 	}
+	c.beginTurn()
 	if !c.runHandler(call) {
 		return errReaderReplaced
 	}
 	if c.out.pendingBytes() > flushInline {
+		c.endTurn()
 		c.out.resumeFlushing(maxUnsent)
 		c.out.pauseFlushing()
 	}

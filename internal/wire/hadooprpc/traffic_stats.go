@@ -4,6 +4,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"redoubt/internal/fairqueue"
 )
 
 // Traffic holds a server's statistics. The first three fields are gauges; the rest are totals.
@@ -31,7 +33,12 @@ func (s *Server) Traffic() Traffic {
 	t.AuthSuccesses = b.authSuccesses.Load()
 	t.AuthFailures = b.authFailures.Load()
 	t.Unwrapped = b.unwrapped.Load()
-	t.Queued, t.QueueTime = s.workers.queueStats()
+	s.once.Do(s.init)
+	for _, q := range []*fairqueue.Queue{s.scheduler.processors, s.scheduler.workers} {
+		waiters, waited := q.Stats()
+		t.Queued += waiters
+		t.QueueTime += waited
+	}
 	s.sockets.mu.Lock()
 	defer s.sockets.mu.Unlock()
 	t.Conns = len(s.sockets.conns)

@@ -2,59 +2,36 @@ package hadooprpc
 
 import (
 	"sync"
-	"time"
+
+	"redoubt/internal/fairqueue"
 )
 
 // task is a call and the function that serves it.
 type task struct {
 	call *Call
 	run  func()
+	user *fairqueue.User // whose turn ends with the task; nil for a priority connection
+	turn fairqueue.Turn
 }
 
-// workerPool is a bounded pool of reusable goroutines, which avoids growing a new goroutine's stack
-// for every call. The most recently idle worker is reused first, because its stack is likely still
-// in the CPU cache.
+// workerPool is a pool of reusable goroutines, which avoids growing a new goroutine's stack for
+// every call. The most recently idle worker is reused first, because its stack is likely still in
+// the CPU cache.
 type workerPool struct {
-	mu    sync.Mutex
-	freed sync.Cond
+	mu sync.Mutex
 	// idle is a stack of the idle workers.
-	idle []*worker
-	n    int // number of workers, running or idle
-	max  int
-	// waiters counts the submit calls waiting for a worker. While it is positive, workers do not
-	// exit when they become idle.
-	waiters int
-	waited  time.Duration // total time that calls have waited for a worker
-	closed  bool
-	wg      sync.WaitGroup
+	idle   []*worker
+	closed bool
+	wg     sync.WaitGroup
 }
 
 type worker struct{ work chan task }
 
 const maxIdleWorkers = 256
 
-func (p *workerPool) init(maxWorkers int) {
-	p.max = maxWorkers
-	p.freed.L = &p.mu
-}
-
-// submit passes t to a worker, and blocks while all are busy. Before it blocks, it flushes conn's
-// pending responses so that they are not delayed.
-func (p *workerPool) submit(t task, conn *serverConn) {
+// submit passes t to an idle worker, or to a new one.
+func (p *workerPool) submit(t task) {
 	p.mu.Lock()
-	if len(p.idle) == 0 && p.n >= p.max {
-		p.mu.Unlock()
-		conn.out.resumeFlushing(0)
-		defer conn.out.pauseFlushing()
-		p.mu.Lock()
-		p.waiters++
-		begun := time.Now()
-		for len(p.idle) == 0 && p.n >= p.max {
-			p.freed.Wait()
-		}
-		p.waited += time.Since(begun)
-		p.waiters--
-	}
 	if k := len(p.idle); k > 0 {
 		w := p.idle[k-1]
 		p.idle = p.idle[:k-1]
@@ -62,19 +39,11 @@ func (p *workerPool) submit(t task, conn *serverConn) {
 		w.work <- t
 		return
 	}
-	p.n++
 	p.wg.Add(1)
 	p.mu.Unlock()
 	w := &worker{work: make(chan task, 1)}
 	w.work <- t
 	go p.runWorker(w)
-}
-
-// queueStats returns how many calls are waiting for a worker, and the total wait time so far.
-func (p *workerPool) queueStats() (queuedCalls int, totalWait time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.waiters, p.waited
 }
 
 func (p *workerPool) runWorker(w *worker) {
@@ -84,15 +53,17 @@ func (p *workerPool) runWorker(w *worker) {
 		t.run()
 		t.call.releaseAfterHandler(false)
 		p.mu.Lock()
-		if p.closed || len(p.idle) >= maxIdleWorkers && p.waiters == 0 {
-			p.n--
-			p.freed.Signal()
-			p.mu.Unlock()
+		isNeeded := !p.closed && len(p.idle) < maxIdleWorkers
+		if isNeeded {
+			p.idle = append(p.idle, w)
+		}
+		p.mu.Unlock()
+		if t.user != nil {
+			t.user.Release(t.turn)
+		}
+		if !isNeeded {
 			return
 		}
-		p.idle = append(p.idle, w)
-		p.freed.Signal()
-		p.mu.Unlock()
 	}
 }
 

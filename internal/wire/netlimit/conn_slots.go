@@ -19,6 +19,7 @@ import (
 // If all slots are taken, a new connection evicts the one whose deadline passed longest ago. Slow
 // or idle clients are thus served while slots are free, but never lock out priority connections,
 // such as health checks or other servers. Some slots are reserved for priority and new connections.
+// If the port knows its users, even an active connection is evicted if its user has the most.
 //
 // The zero value admits no connections. Slots is safe for concurrent use.
 type Slots struct {
@@ -32,6 +33,8 @@ type Slots struct {
 	mu     sync.Mutex
 	open   map[*Slot]struct{}
 	normal int // number of admitted connections without priority
+	// normalByUser counts those of them whose user is known.
+	normalByUser map[string]int
 }
 
 // Slot represents one connection counted against a port's limit. A nil Slot admits every request.
@@ -45,6 +48,7 @@ type Slot struct {
 	// normal marks a connection without priority, released one that no longer counts toward the
 	// limit, and admitted one that has had a request accepted. All are guarded by owner.mu.
 	normal, released, admitted bool
+	user                       string // guarded by owner.mu; empty if unknown
 }
 
 // reserveDivisor sets the share of slots kept for new and priority connections: one eighth.
@@ -52,7 +56,7 @@ const reserveDivisor = 8
 
 // NewSlots returns a limit of maxConns connections, an eighth of them reserved for priority use.
 func NewSlots(maxConns int) *Slots {
-	p := &Slots{createdAt: time.Now(), open: map[*Slot]struct{}{}}
+	p := &Slots{createdAt: time.Now(), open: map[*Slot]struct{}{}, normalByUser: map[string]int{}}
 	p.SetMax(maxConns)
 	return p
 }
@@ -148,6 +152,12 @@ func (s *Slot) closeEvictedConn() {
 // passed. It returns false if the request has no priority and only the slots reserved for priority
 // requests, such as health checks, are left.
 func (s *Slot) Admit(priority bool, protectFor time.Duration) bool {
+	return s.AdmitUser("", priority, protectFor)
+}
+
+// AdmitUser is like Admit for a connection whose user is known. To make room, it may evict an active
+// connection of the user who has the most.
+func (s *Slot) AdmitUser(user string, priority bool, protectFor time.Duration) bool {
 	if s == nil {
 		return true
 	}
@@ -156,11 +166,19 @@ func (s *Slot) Admit(priority bool, protectFor time.Duration) bool {
 	var victim *Slot
 	ok := !s.released
 	if ok && !priority && !s.normal && p.normal >= p.Max()-int(p.reserve.Load()) {
-		victim = p.evictOldestIdleLocked(true)
+		if victim = p.evictOldestIdleLocked(true); victim == nil {
+			victim = p.evictFromLargestUserLocked(p.normalByUser[user] + 1)
+		}
 		ok = victim != nil
+	}
+	// Priority connections may outgrow the reserve, but must leave room for handshakes.
+	if ok && priority && len(p.open) > p.Max()-int(p.reserve.Load())/2 {
+		victim = p.evictFromLargestUserLocked(1)
 	}
 	if ok {
 		s.admitted = true
+		s.setNonPriorityLocked(false)
+		s.user = user
 		s.setNonPriorityLocked(!priority)
 		s.DeferEviction(protectFor)
 	}
@@ -169,10 +187,41 @@ func (s *Slot) Admit(priority bool, protectFor time.Duration) bool {
 	return ok
 }
 
+// evictFromLargestUserLocked frees and returns the least recently used slot of the user who has the
+// most, if that is more than the given number. The caller must close its connection.
+func (s *Slots) evictFromLargestUserLocked(moreThan int) (victim *Slot) {
+	largest := ""
+	for user, n := range s.normalByUser {
+		if n > moreThan {
+			largest, moreThan = user, n
+		}
+	}
+	if largest == "" {
+		return nil
+	}
+	for l := range s.open {
+		if l.normal && l.user == largest && (victim == nil || l.deadline.Load() < victim.deadline.Load()) {
+			victim = l
+		}
+	}
+	victim.releaseLocked()
+	return victim
+}
+
 func (s *Slot) setNonPriorityLocked(nonPriority bool) {
-	if s.normal != nonPriority {
-		s.normal = nonPriority
-		s.owner.normal += map[bool]int{true: 1, false: -1}[nonPriority]
+	if s.normal == nonPriority {
+		return
+	}
+	s.normal = nonPriority
+	delta := -1
+	if nonPriority {
+		delta = 1
+	}
+	s.owner.normal += delta
+	if byUser := s.owner.normalByUser; s.user != "" {
+		if byUser[s.user] += delta; byUser[s.user] == 0 {
+			delete(byUser, s.user)
+		}
 	}
 }
 

@@ -1,0 +1,118 @@
+package hadooprpc
+
+import (
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"redoubt/internal/fairqueue"
+)
+
+// Users share two resources, each through a fairqueue.Queue that charges them for the time used:
+//
+//   - A connection's reader needs a processor turn to run handlers. It keeps the turn for all the
+//     calls in its buffer, unless others wait, and gives it up before anything that may block.
+//   - A call needs a worker turn to run on a worker.
+//
+// A lone user may have all processors and nearly all workers. While several users are active, each
+// leaves one processor free, so that the Go runtime notices new requests at once, and has few enough
+// calls in progress to keep the batches of edits short. Priority connections need no turns.
+
+const (
+	// readerQuantum is the time after which a reader passes its turn on to one that waits.
+	readerQuantum = 200 * time.Microsecond
+	// sharedWorkers is the number of workers that a user may have while others are active.
+	sharedWorkers = 256
+	// sharingPeriod is how long a user counts as active after a call.
+	sharingPeriod = 10 * time.Second
+)
+
+// scheduler holds a Server's queues.
+type scheduler struct {
+	processors, workers *fairqueue.Queue
+	created             time.Time
+	lastUser            atomic.Pointer[string]
+	sharedUntil         atomic.Int64 // in nanoseconds since created
+}
+
+func (s *scheduler) init(maxWorkers int) {
+	chooseLimit := func(alone, shared int) func() int {
+		return func() int {
+			if int64(time.Since(s.created)) < s.sharedUntil.Load() {
+				return min(alone, shared)
+			}
+			return alone
+		}
+	}
+	processors := max(2, runtime.GOMAXPROCS(0))
+	s.created = time.Now()
+	s.processors = fairqueue.New(processors, chooseLimit(processors, processors-1))
+	s.workers = fairqueue.New(maxWorkers, chooseLimit(maxWorkers-maxWorkers/8, sharedWorkers))
+}
+
+// noteActiveUser records a call. The name must not change afterwards.
+func (s *scheduler) noteActiveUser(name *string) {
+	last := s.lastUser.Load()
+	if last != nil && *last == *name {
+		return
+	}
+	s.lastUser.Store(name)
+	if last != nil {
+		s.sharedUntil.Store(int64(time.Since(s.created) + sharingPeriod))
+	}
+}
+
+// userAccounts holds the accounts of a connection's user.
+type userAccounts struct {
+	name                *string // nil until the connection context has arrived
+	processors, workers *fairqueue.User
+	// turn is the reader's processor turn, or 0. A reader that has been replaced may still end it.
+	turn atomic.Int64
+}
+
+func (a *userAccounts) join(s *scheduler, user string) {
+	a.name, a.processors, a.workers = &user, s.processors.Join(user), s.workers.Join(user)
+}
+
+func (a *userAccounts) leave() {
+	if a.name != nil {
+		a.processors.Leave()
+		a.workers.Leave()
+	}
+}
+
+// beginTurn makes sure that the reader may run its next handler.
+func (c *serverConn) beginTurn() {
+	a := &c.accounts
+	turn := fairqueue.Turn(a.turn.Load())
+	if c.in.hasPriority || turn != 0 && !a.processors.IsOverdue(turn, readerQuantum) {
+		return
+	}
+	c.endTurn()
+	c.server.scheduler.noteActiveUser(a.name)
+	a.turn.Store(int64(a.processors.Acquire(nil)))
+}
+
+// endTurn ends the reader's processor turn, if it has one.
+func (c *serverConn) endTurn() {
+	if turn := c.accounts.turn.Swap(0); turn != 0 {
+		c.accounts.processors.Release(fairqueue.Turn(turn))
+	}
+}
+
+// submitToWorker runs t on a worker, and blocks while the user may have no more of them. Before it
+// blocks, it sends the pending responses so that they are not delayed.
+func (c *serverConn) submitToWorker(t task) {
+	if !c.in.hasPriority {
+		flushed := false
+		t.user = c.accounts.workers
+		t.turn = t.user.Acquire(func() {
+			flushed = true
+			c.out.resumeFlushing(0)
+		})
+		if flushed {
+			c.out.pauseFlushing()
+		}
+	}
+	c.server.workers.submit(t)
+}
