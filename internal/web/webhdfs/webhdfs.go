@@ -16,12 +16,15 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"math"
 	"net/http"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/web"
 	"redoubt/internal/wire/hdfsrpc"
 )
@@ -77,7 +80,10 @@ type Config struct {
 }
 
 // Handler serves WebHDFS requests, like HDFS's NamenodeWebHdfsMethods and WebHdfsHandler.
-type Handler struct{ Config }
+type Handler struct {
+	Config
+	reads, changes *fairqueue.Queue
+}
 
 // New returns a Handler with the given configuration.
 func New(cfg Config) *Handler {
@@ -93,7 +99,11 @@ func New(cfg Config) *Handler {
 	if cfg.BeginRead == nil {
 		cfg.BeginRead = func(context.Context) (func() error, error) { return func() error { return nil }, nil }
 	}
-	return &Handler{cfg}
+	return &Handler{
+		Config:  cfg,
+		reads:   fairqueue.New(math.MaxInt, func() int { return max(maxReadsPerUser, runtime.GOMAXPROCS(0)) }),
+		changes: fairqueue.New(math.MaxInt, func() int { return maxChangesPerUser }),
+	}
 }
 
 // Wrap returns a handler that serves paths under Prefix and passes all others to next. Place it in
@@ -153,6 +163,21 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q.writeJSON(httpStatusForException(e.Class), map[string]any{"RemoteException": e})
 }
 
+// The most reads and other requests of one user that a NameNode serves at a time. Reads compete for
+// the processors, whereas changes mostly wait for the edit log.
+const (
+	maxReadsPerUser   = 8
+	maxChangesPerUser = 256
+)
+
+// chooseQueue returns the queue that limits a user's requests with the given HTTP method.
+func (h *Handler) chooseQueue(method string) *fairqueue.Queue {
+	if method == http.MethodGet {
+		return h.reads
+	}
+	return h.changes
+}
+
 func (re *request) serve() (err error) {
 	re.path = strings.TrimPrefix(re.r.URL.Path, Prefix)
 	re.path = cmp.Or(re.path, "/")
@@ -191,6 +216,9 @@ func (re *request) serve() (err error) {
 		return err
 	}
 	re.namesystem = re.h.Namesystem
+	user := re.h.chooseQueue(re.r.Method).Join(re.caller.User)
+	defer user.Leave()
+	defer user.Release(user.Acquire(nil))
 	if re.confirmActive, err = re.h.BeginRead(re.ctx); err != nil {
 		re.confirmActive = func() error { return nil }
 		return err
