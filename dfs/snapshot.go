@@ -94,9 +94,8 @@ type SnapshotDiffEntry struct {
 	Reference    bool
 }
 
-// diffPageSize is the number of changes per page of a snapshot diff. It is larger than in HDFS,
-// because the whole diff is recomputed for each page.
-const diffPageSize = 50_000
+// diffPageSize is the number of changes per page of a snapshot diff.
+const diffPageSize = 10_000
 
 // Page returns one page of the snapshot diff, starting with the change at the given index.
 func (d *SnapshotDiff) Page(index int) *SnapshotDiffPage {

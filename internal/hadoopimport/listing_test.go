@@ -124,7 +124,7 @@ func describeValue(value []byte) string {
 }
 
 func describeDiff(t *testing.T, s *namespace.State, dir dfs.SnapshottableDir, from, to string) string {
-	diff, err := s.SnapshotDiff(dir.Status.ID, from, to)
+	diff, err := s.SnapshotDiff(dir.Status.ID, from, to, nil)
 	require.NoError(t, err)
 	var changes []string
 	for _, c := range diff.Changes {

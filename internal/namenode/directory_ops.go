@@ -82,7 +82,8 @@ func (n *NameNode) Delete(ctx context.Context, c *dfs.Caller, path string, recur
 		if ino == nil {
 			return nil, &op.DeleteResult{}, nil
 		}
-		if err := r.who.CheckSubtreeAccess(ino, dfs.Read|dfs.Write|dfs.Execute, true); err != nil {
+		epoch, err := r.checkDeletableLocked(ctx, ino)
+		if err != nil {
 			return nil, nil, err
 		}
 		if ino.IsDir() && ino.Children > 0 && !recursive {
@@ -94,14 +95,8 @@ func (n *NameNode) Delete(ctx context.Context, c *dfs.Caller, path string, recur
 		if len(w.Names) == 0 {
 			return nil, &op.DeleteResult{}, nil
 		}
-		o := &op.Delete{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes))), Parent: w.Parent().ID,
-			Name: w.Names[len(w.Names)-1], Target: ino.ID, Recursive: recursive}
-		if ino.IsDir() && !r.who.IsSuperuser {
-			// The permission check covered the whole subtree, so the delete must be retried if any
-			// permission changes before it is applied, not only one along the path.
-			o.Epoch = n.ns.PermissionChangeCount()
-		}
-		return o, nil, nil
+		return &op.Delete{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes))), Parent: w.Parent().ID,
+			Name: w.Names[len(w.Names)-1], Target: ino.ID, Recursive: recursive, Epoch: epoch}, nil, nil
 	})
 	r.addAuditEntry(err, "delete", path, "", nil)
 	d, _ := result.(*op.DeleteResult)

@@ -281,13 +281,13 @@ func TestMetadataQueriesReturnExpectedValues(t *testing.T) {
 	_, err = r.Listing(asUser("bob"), "/d/sub", "", false)
 	requireErrorKind(t, err, dfs.Permission, "access=READ_EXECUTE")
 
-	sum, err := r.ContentSummary(asUser("root"), "/d")
+	sum, err := r.ContentSummary(t.Context(), asUser("root"), "/d")
 	require.NoError(t, err)
 	require.Equal(t, dfs.ContentSummary{Length: 1<<20 + 15, Files: 2, Directories: 2, Space: 3 * (1<<20 + 15), NSQuota: -1, DSQuota: -1,
 		TypeQuota: dfs.TypeSpace{-1, -1, -1, -1, -1}}, *sum)
-	_, err = r.ContentSummary(asUser("bob"), "/d")
+	_, err = r.ContentSummary(t.Context(), asUser("bob"), "/d")
 	requireErrorKind(t, err, dfs.Permission, `access=READ_EXECUTE, inode="/d/sub"`)
-	_, err = r.ContentSummary(asUser("root"), "/none")
+	_, err = r.ContentSummary(t.Context(), asUser("root"), "/none")
 	require.Equal(t, dfs.NotFound, dfs.ErrorKind(err))
 
 	_, err = r.BlockLocations(asUser("root"), "/none", 0, 1)

@@ -1,12 +1,13 @@
 package namenode
 
 import (
+	"cmp"
+	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/batchsize"
 	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
@@ -317,21 +318,20 @@ func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.Locate
 
 // ContentSummary returns the usage totals of a subtree. It releases the lock periodically, so that
 // a large subtree does not block other calls.
-func (n *NameNode) ContentSummary(c *dfs.Caller, path string) (*dfs.ContentSummary, error) {
+func (n *NameNode) ContentSummary(ctx context.Context, c *dfs.Caller, path string) (*dfs.ContentSummary, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
-	sum, err := n.computeContentSummary(r, path)
+	sum, err := n.computeContentSummary(ctx, r, path)
 	r.addAuditEntry(err, "contentSummary", path, "", nil)
 	return sum, err
 }
 
-// summaryBatchSize is the number of inodes visited per lock acquisition.
-const summaryBatchSize = 5000
-
-func (n *NameNode) computeContentSummary(r *request, path string) (*dfs.ContentSummary, error) {
+func (n *NameNode) computeContentSummary(ctx context.Context, r *request, path string) (*dfs.ContentSummary, error) {
+	read := n.beginLongRead(ctx, r.c.User)
+	defer read.end()
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
@@ -341,9 +341,6 @@ func (n *NameNode) computeContentSummary(r *request, path string) (*dfs.ContentS
 	if ino == nil || ino.IsDotSnapshotDir() {
 		return nil, fileNotFoundError(path)
 	}
-	if err := r.who.CheckSubtreeAccess(ino, dfs.Read|dfs.Execute, false); err != nil {
-		return nil, err
-	}
 	s, ok := n.ns.StartContentSummary(ino.ID)
 	if !ok {
 		return nil, fileNotFoundError(path)
@@ -352,9 +349,11 @@ func (n *NameNode) computeContentSummary(r *request, path string) (*dfs.ContentS
 	if ino.IsDir() {
 		s.Sum.ECPolicy = string(n.ns.EffectiveECPolicyName(ino.ID))
 	}
-	for !s.CountMoreInodes(n.ns, batchsize.Limit(summaryBatchSize)) {
-		n.nsMu.RUnlock()
-		n.nsMu.RLock()
+	if !r.who.IsSuperuser {
+		s.CheckDir = r.who.DirCheck(dfs.Read | dfs.Execute)
+	}
+	if err := cmp.Or(read.finishWalkLocked(n.ns, s.CountMoreInodes), s.Err()); err != nil {
+		return nil, err
 	}
 	return &s.Sum, nil
 }

@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,22 +36,21 @@ func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Ch
 		}
 		return nil
 	}
+	read := v.n.beginLongRead(ctx, checker.User)
+	defer read.end()
 	walk := newTreeWalker(path, root)
 	var found []visitedInode
 	for {
+		var walkErr, visitErr error
 		v.n.nsMu.RLock()
-		var err error
-		found, err = walk.appendNextInodes(found[:0], v.n.ns, healthStepInodes, enter)
+		found, walkErr = walk.appendNextInodes(found[:0], v.n.ns, healthStepInodes, enter)
 		v.n.nsMu.RUnlock()
-		for i := range found {
-			if ctx.Err() != nil {
-				return &dfs.Error{Op: "fsck", Kind: dfs.Canceled, Err: ctx.Err()}
+		canceled := read.yield(func() { // fn may block on its client
+			for i := 0; i < len(found) && visitErr == nil && ctx.Err() == nil; i++ {
+				visitErr = v.visitInodeHealth(checker, &found[i], fn)
 			}
-			if err := v.visitInodeHealth(checker, &found[i], fn); err != nil {
-				return err
-			}
-		}
-		if err != nil || len(found) == 0 {
+		})
+		if err := cmp.Or(visitErr, canceled, walkErr); err != nil || len(found) == 0 {
 			return err
 		}
 	}

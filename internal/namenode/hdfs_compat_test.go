@@ -76,7 +76,7 @@ func TestOpenBlockCountsAsFullSize(t *testing.T) {
 	r.mkdir("root", "/d", 0o755)
 	require.NoError(t, r.SetQuota(ctx, asUser("root"), "/d", quotaKeep, 100*block, 0))
 	usage := func(p string) (int64, int64) {
-		sum, err := r.ContentSummary(asUser("root"), p)
+		sum, err := r.ContentSummary(t.Context(), asUser("root"), p)
 		require.NoError(t, err)
 		return sum.Length, sum.Space
 	}

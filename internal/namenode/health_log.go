@@ -75,6 +75,7 @@ func (n *NameNode) logHealthChanges() {
 		return
 	}
 	h.checkedAt = now
+	n.nsMu.logLongestHold(n.log)
 	n.logDataNodeChanges(now)
 	counts := n.blocks.RepairCounts()
 	if n.CheckActive() != nil || n.safeMode.IsStartupSafeMode() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"math/bits"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,9 @@ func (n *NameNode) mutateNamespace(ctx context.Context, r *request, action, path
 	for range maxConflictRetries {
 		term := n.ActiveTerm()
 		op, result, err := n.prepareEditOp(r, action, path, prepare)
+		if errors.Is(err, errLockWasReleased) {
+			continue
+		}
 		if op == nil && err == nil {
 			// Committing an edit would have proved that this NameNode is still the leader. There is
 			// no edit, so confirm the leadership before responding.
@@ -123,6 +127,9 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 	r.mutating, r.resultPerms = true, audit.Rights{}
 	o, result, err := prepare(r)
 	r.mutating = false
+	if errors.Is(err, errLockWasReleased) {
+		return nil, nil, err
+	}
 	// An idempotent edit is safe to repeat. Any other outcome may be due to an earlier attempt.
 	if o == nil || err != nil || !op.CommonHeader(o).Call.IsZero() {
 		if err := n.ns.CheckCallNotEvicted(r.retryID, r.c.IsFirstAttempt); err != nil {

@@ -34,7 +34,7 @@ type NameNode struct {
 
 	// nsMu guards ns. Only the journal takes the write lock, to apply a batch of durable edits, so
 	// readers never see state that could be lost.
-	nsMu sync.RWMutex
+	nsMu namespaceLock
 	ns   *namespace.State
 
 	journal editLog
@@ -81,6 +81,8 @@ type NameNode struct {
 	rollbackImage  *rollbackImageKeeper
 	uncommitted    uncommittedRetention
 
+	longReads   longReadQueues
+	pagedDiffs  pagedDiffCache
 	requestPool requestPool
 	recordPool  sync.Pool // pool of *[]byte buffers for encoded edits
 

@@ -35,7 +35,7 @@ func TestBlocksFormParityGroups(t *testing.T) {
 		c := r.NamespaceCounts()
 		require.Equal(t, []int64{2, 8, 0, 2 * kib}, []int64{c.Groups, c.Members, c.DeletedDataBlocks, c.ParityBytes})
 		require.EqualValues(t, 2, r.BlockStats().Parity.Encodings)
-		sum, err := r.ContentSummary(asUser("root"), "/r")
+		sum, err := r.ContentSummary(t.Context(), asUser("root"), "/r")
 		require.NoError(t, err)
 		require.EqualValues(t, 3*8*kib, sum.Space, "the recorded replication")
 		_, found, err := r.runFsck("root", "/r/one")

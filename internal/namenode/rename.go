@@ -34,7 +34,7 @@ func (n *NameNode) rename(ctx context.Context, c *dfs.Caller, src, dst string, l
 		if !r.who.IsSuperuser && isReservedRawPath(dst) {
 			return nil, nil, r.reservedRawDeniedError("rename")
 		}
-		return r.prepareRenameLocked(src, dst, legacy, opt)
+		return r.prepareRenameLocked(ctx, src, dst, legacy, opt)
 	})
 	cmd := "rename"
 	if !legacy {
@@ -63,7 +63,7 @@ func formatRenameOptions(o dfs.RenameOptions) string {
 
 // prepareRenameLocked validates and authorizes a rename. The caller needs write access to the
 // source's parent and to the destination's nearest existing ancestor.
-func (r *request) prepareRenameLocked(src, dst string, legacy bool, opt dfs.RenameOptions) (op.Op, any, error) {
+func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, legacy bool, opt dfs.RenameOptions) (op.Op, any, error) {
 	s, d := &r.walk, &r.dstWalk
 	if err := r.resolveAndCheckAccessLocked(src, permission.RequiredAccess{}); err != nil {
 		return nil, nil, err
@@ -93,8 +93,9 @@ func (r *request) prepareRenameLocked(src, dst string, legacy bool, opt dfs.Rena
 	}
 	// Moving to the trash requires permission to delete the whole subtree, because the trash is
 	// later emptied with superuser rights.
+	var epoch uint64
 	if opt.ToTrash && source != nil {
-		if err := r.who.CheckSubtreeAccess(source, dfs.Read|dfs.Write|dfs.Execute, true); err != nil {
+		if epoch, err = r.checkDeletableLocked(ctx, source); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -122,7 +123,7 @@ func (r *request) prepareRenameLocked(src, dst string, legacy bool, opt dfs.Rena
 		Head:      r.newAtMostOnceOpHeader(r.pathPermissionsHash(s, len(s.Inodes))),
 		SrcParent: s.Parent().ID, SrcName: s.Names[len(s.Names)-1], Source: source.ID,
 		DstParent: d.Parent().ID, DstName: d.Names[len(d.Names)-1], DstAuth: r.pathPermissionsHash(d, len(d.Inodes)),
-		Legacy: legacy, Overwrite: opt.Overwrite, ToTrash: opt.ToTrash,
+		Legacy: legacy, Overwrite: opt.Overwrite, ToTrash: opt.ToTrash, Epoch: epoch,
 	}, nil, nil
 }
 

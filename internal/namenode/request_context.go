@@ -31,6 +31,7 @@ type request struct {
 	resultPerms  audit.Rights
 	auditEntries []audit.Entry // audit log entries that endRequest writes
 	key          kmsResult
+	deletable    deletableSubtree
 	retryID      dfs.CallID // this call's key in the retry cache
 	// cached is set if the result came from the retry cache. The request's arguments were then not
 	// validated and must not be used.
@@ -67,6 +68,7 @@ func (n *NameNode) beginRequest(c *dfs.Caller) (*request, error) {
 	r.now = time.Now()
 	r.resultPerms = audit.Rights{}
 	r.cached = false
+	r.deletable = deletableSubtree{}
 	if err := n.resolveUser(c.User, r.now, &r.who); err != nil {
 		n.endRequest(r)
 		return nil, err

@@ -98,6 +98,8 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *dfs.Caller, req
 		return nil, err
 	}
 	p, err := n.restorePoints.findOrCreateRestorePoint(ctx, req)
+	read := n.beginLongRead(ctx, c.User)
+	defer read.end()
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	if err == nil {
@@ -107,14 +109,14 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *dfs.Caller, req
 		return &control.RollbackReply{Point: p}, err
 	}
 	reply := &control.RollbackReply{Point: p}
-	d, err := n.ns.RestorePointDiff(p.Name)
+	d, err := n.ns.RestorePointDiff(p.Name, read.yieldLocked)
 	if err != nil {
 		return nil, err
 	}
-	reply.Changes = d.Report()
+	err = read.yieldLocked(func() { reply.Changes = d.Report() })
 	reply.Total = len(reply.Changes)
 	reply.Changes = reply.Changes[:min(reply.Total, maxDryRunChanges)]
-	return reply, nil
+	return reply, err
 }
 
 // commitRestorePointEdit commits an edit that creates, deletes or rolls back to a restore point. It

@@ -2,7 +2,6 @@ package namenode
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -200,44 +199,4 @@ func (n *NameNode) SnapshotListing(c *dfs.Caller, path string) (list []dfs.DirSn
 		err = &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Directory does not exist: " + path}
 	}
 	return list, err
-}
-
-// SnapshotDiff returns the differences below path between two snapshots of that directory or of an
-// ancestor. An empty snapshot name means the current state.
-func (n *NameNode) SnapshotDiff(c *dfs.Caller, path, from, to string) (d *dfs.SnapshotDiff, err error) {
-	err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{Target: dfs.Read}, func(r *request, dir *namespace.Inode) error {
-		if !dir.IsDir() {
-			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
-		}
-		if n.cfg.Files.Snapshots.DiffRootOnly && !n.ns.IsSnapshottable(dir.ID) {
-			return &dfs.Error{Kind: dfs.Snapshot, Path: path, Msg: "Directory is not a snapshottable directory: " + path}
-		}
-		if err := r.who.CheckSubtreeAccess(dir, dfs.Read, false); err != nil {
-			return err
-		}
-		for _, name := range []string{from, to} {
-			if err := r.checkSnapshotReadableLocked(name); err != nil {
-				return err
-			}
-		}
-		d, err = n.ns.SnapshotDiff(dir.ID, from, to)
-		return err
-	})
-	return d, err
-}
-
-// checkSnapshotReadableLocked checks that the caller may read every directory of the subtree as
-// captured in a snapshot, because a snapshot diff reveals their entries.
-func (r *request) checkSnapshotReadableLocked(snapshot string) error {
-	w := &r.walk
-	for i := len(w.Inodes) - 1; i >= 0 && snapshot != ""; i-- {
-		if !r.n.ns.IsSnapshottable(w.Inodes[i].ID) {
-			continue
-		}
-		names := slices.Concat(w.Names[:i], []string{".snapshot", snapshot}, w.Names[i:])
-		if r.n.ns.ResolvePath(&r.dstWalk, names) == nil && r.dstWalk.Last() != nil {
-			return r.who.CheckSubtreeAccess(r.dstWalk.Last(), dfs.Read, false)
-		}
-	}
-	return nil
 }

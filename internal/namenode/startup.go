@@ -40,6 +40,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	now := time.Now()
 	n := &NameNode{cfg: cfg, stalls: stalls, log: cfg.Log, started: now, groups: usergroups.NewGroupCache(cfg.Groups, cfg.GroupsTTL), safeMode: safemode.New(cfg.SafeMode)}
 	n.requestPool.New = func() any { return new(request) }
+	n.longReads = newLongReadQueues()
 	n.recordPool.New = func() any { return new([]byte) }
 	n.dataNodeProcesses = newDataNodeProcessTracker(cfg.Blocks.Liveness.Heartbeat, cfg.Log)
 	n.active.init(&cfg, now)

@@ -20,7 +20,7 @@ func TestStorageTypeQuotaMatchesHDFS(t *testing.T) {
 	const keep = math.MaxInt64
 	require.NoError(t, set("root", "/d", keep, 1<<20, dfs.StorageSSD))
 	r.writeFile("/d/f", 1000)
-	sum, err := r.ContentSummary(asUser("root"), "/d")
+	sum, err := r.ContentSummary(t.Context(), asUser("root"), "/d")
 	require.NoError(t, err)
 	require.Equal(t, dfs.TypeSpace{1 << 20, -1, -1, -1, -1}, sum.TypeQuota)
 	require.Equal(t, dfs.TypeSpace{1000, 2000}, sum.TypeUsed)
@@ -44,7 +44,7 @@ func TestStorageTypeQuotaMatchesHDFS(t *testing.T) {
 	// As in HDFS, math.MaxInt64 clears a storage type quota, although it means "no change" for
 	// other quotas.
 	require.NoError(t, set("root", "/d", keep, keep, dfs.StorageSSD))
-	sum, err = r.ContentSummary(asUser("root"), "/d")
+	sum, err = r.ContentSummary(t.Context(), asUser("root"), "/d")
 	require.NoError(t, err)
 	require.Equal(t, dfs.TypeSpace{-1, -1, -1, -1, -1}, sum.TypeQuota)
 	require.NoError(t, set("root", "/d", keep, 0, dfs.StorageDisk))

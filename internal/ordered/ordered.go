@@ -76,6 +76,8 @@ type Set[T any] interface {
 	Min() (item T, ok bool)
 	// Ceiling returns the first item that is not less than from; ok is false if there is none.
 	Ceiling(from T) (item T, ok bool)
+	// Floor returns the last item that is not greater than from; ok is false if there is none.
+	Floor(from T) (item T, ok bool)
 	// Ascend calls yield for each item that is not less than from, in order, until it returns
 	// false. yield must not modify the set.
 	Ascend(from T, yield func(T) bool)
@@ -90,6 +92,14 @@ type treeSet[T any] struct{ *btree.BTreeG[T] }
 
 func (s treeSet[T]) Ceiling(from T) (item T, ok bool) {
 	s.Ascend(from, func(found T) bool {
+		item, ok = found, true
+		return false
+	})
+	return item, ok
+}
+
+func (s treeSet[T]) Floor(from T) (item T, ok bool) {
+	s.Descend(from, func(found T) bool {
 		item, ok = found, true
 		return false
 	})

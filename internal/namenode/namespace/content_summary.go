@@ -10,24 +10,17 @@ import (
 // SummaryComputation computes a content summary in steps, so that the caller can release the lock
 // in between, like HDFS's ContentSummaryComputationContext. Each step counts the tree as it is
 // then.
-//
-// Between steps it keeps only IDs and names, because slots may be reused.
 type SummaryComputation struct {
+	treeWalk
 	Sum dfs.ContentSummary
+	// CheckDir, if set, is called for each directory before its children are counted. An error ends
+	// the computation, and is returned by Err.
+	CheckDir func(dir *Inode) error
 
-	stack []pendingDir
 	// hasTypeQuota is set if the summarized directory has a storage type quota. Its usage by
 	// storage type is then read from the quota instead of being summed.
 	hasTypeQuota bool
 	snapshots    []*snapshotEntry // all directory snapshots, reloaded at each step of the summary
-}
-
-// pendingDir is a directory that the content summary has not finished, with the name to resume at.
-type pendingDir struct {
-	id     dfs.InodeID // a snapshot inode ID if the directory exists only in a snapshot
-	after  string
-	policy uint8 // the storage policy that the directory's files inherit
-	reason removalReason
 }
 
 // StartContentSummary starts the content summary of an inode. It returns false if the inode does
@@ -55,7 +48,7 @@ func (s *State) StartContentSummary(id dfs.InodeID) (*SummaryComputation, bool) 
 	if i == inode.RootSlot && c.Sum.NSQuota < 0 {
 		c.Sum.NSQuota = math.MaxInt64
 	}
-	c.snapshots = s.history.allDirSnapshots()
+	c.root, c.snapshots = id, s.history.allDirSnapshots()
 	c.addInode(s, i, s.tree.InheritedStoragePolicy(i))
 	return c, true
 }
@@ -69,10 +62,7 @@ func (c *SummaryComputation) addInode(s *State, slot uint32, policy uint8) {
 	}
 	if in.IsDir() {
 		c.Sum.Directories++
-		if in.BlockOrChildCount() > 0 {
-			c.stack = append(c.stack, pendingDir{id: dfs.InodeID(in.ID()), policy: policy})
-		}
-		c.addRemovedChildren(s, snapshotInode{id: in.ID(), slot: slot}, policy)
+		c.stack = append(c.stack, pendingDir{id: dfs.InodeID(in.ID()), policy: policy})
 		return
 	}
 	c.Sum.Files++
@@ -90,45 +80,39 @@ func (c *SummaryComputation) addInode(s *State, slot uint32, policy uint8) {
 	inode.AddFileStorageTypeUsage(&c.Sum.TypeSpace, policy, bytes, in.Redundancy())
 }
 
-// CountMoreInodes visits about limit more inodes and reports whether the summary is complete.
+// CountMoreInodes visits about limit more inodes and reports whether the computation has ended.
 func (c *SummaryComputation) CountMoreInodes(s *State, limit int) bool {
 	c.snapshots = s.history.allDirSnapshots()
-	for limit > 0 && len(c.stack) > 0 {
-		d := c.stack[len(c.stack)-1]
-		c.stack = c.stack[:len(c.stack)-1]
-		if d.id.InSnapshot() {
-			limit -= c.countSnapshotDirChildren(s, d, limit)
-			continue
-		}
-		i := s.tree.LookupLiveInode(d.id)
-		if i == 0 || !s.tree.InodeAt(i).IsDir() {
-			continue
-		}
-		in := s.tree.InodeAt(i)
-		// Count a small directory in one step, in any order. Count a large one in batches in name
-		// order, so that the scan can resume even if the directory changes.
-		if in.BlockOrChildCount() < inode.SortedDirThreshold/4 && d.after == "" {
-			limit -= int(in.BlockOrChildCount()) + 1
-			s.tree.ForEachChild(i, func(child uint32) bool {
-				c.addInode(s, child, d.policy)
-				return true
-			})
-			continue
-		}
-		page, rest := s.tree.AppendChildPage(nil, i, d.after, limit)
-		if rest > 0 && len(page) > 0 {
-			after := string(s.tree.NameBytes(s.tree.InodeAt(page[len(page)-1])))
-			c.stack = append(c.stack, pendingDir{id: d.id, after: after, policy: d.policy})
-		}
-		for _, child := range page {
-			c.addInode(s, child, d.policy)
-		}
-		limit -= len(page) + 1
-	}
+	done := c.step(s, limit, c)
 	if !c.hasTypeQuota {
 		c.Sum.TypeUsed = c.Sum.TypeSpace
 	}
-	return len(c.stack) == 0
+	return done
+}
+
+func (c *SummaryComputation) enterDir(s *State, d *pendingDir, dir snapshotInode) (visit, former bool, err error) {
+	if c.CheckDir != nil && d.reason == notRemoved {
+		err = c.CheckDir(new(s.describeInode(dir)))
+	}
+	return true, len(c.snapshots) > 0 && s.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot), err
+}
+
+func (c *SummaryComputation) visitChildren(s *State, d *pendingDir, dir snapshotInode, children *childRange) error {
+	if dir.snapshot == nil {
+		for _, slot := range children.live {
+			c.addInode(s, slot, d.policy)
+		}
+	} else {
+		for _, child := range s.history.childrenInSnapshot(dir, children) {
+			c.addSnapshotInode(s, s.history.inodeAtSnapshot(child.id, dir.snapshot), d.reason, d.policy)
+		}
+	}
+	if dir.snapshot == nil || d.reason == removedByDelete {
+		for _, l := range children.former {
+			s.history.forEachRemoval(l, dir, c.snapshots, func(x snapshotInode) { c.addSnapshotInode(s, x, removedByDelete, d.policy) })
+		}
+	}
+	return nil
 }
 
 // A content summary counts snapshot contents as HDFS does. An inode that was removed from a
@@ -186,9 +170,6 @@ func (c *SummaryComputation) addSnapshotInode(s *State, ino snapshotInode, reaso
 	case n.IsDir():
 		use = dfs.SnapshotUsage{Directories: 1}
 		c.stack = append(c.stack, pendingDir{id: n.ID, policy: policy, reason: reason})
-		if reason == removedByDelete {
-			c.addRemovedChildren(s, ino, policy)
-		}
 	case reason == removedByDelete:
 		use.Length, bytes = bytesSharedWithSnapshot(s, ino)
 		use.Space = s.history.truncatedBytesKeptBySnapshots(ino.slot, c.snapshots) * int64(n.Replication)
@@ -215,15 +196,6 @@ func (c *SummaryComputation) addSnapshotInode(s *State, ino snapshotInode, reaso
 	}
 }
 
-// addRemovedChildren adds to the content summary the children that were removed from dir but are
-// still in a snapshot. dir is a live directory, or a deleted one as of its newest snapshot.
-func (c *SummaryComputation) addRemovedChildren(s *State, dir snapshotInode, policy uint8) {
-	if len(c.snapshots) == 0 || !s.tree.InodeAt(dir.slot).HasFlag(inode.FlagSnapshot) {
-		return
-	}
-	s.history.forEachRemovedChild(dir, c.snapshots, func(x snapshotInode) { c.addSnapshotInode(s, x, removedByDelete, policy) })
-}
-
 // bytesSharedWithSnapshot returns the total length of the blocks that a deleted file has in common
 // with its state in a snapshot. stored is the same total plus any erasure coding parity.
 func bytesSharedWithSnapshot(s *State, ino snapshotInode) (length, stored int64) {
@@ -238,22 +210,4 @@ func bytesSharedWithSnapshot(s *State, ino snapshotInode) (length, stored int64)
 		return true
 	})
 	return length, stored
-}
-
-// countSnapshotDirChildren adds up to limit children of a snapshot's directory to the content
-// summary. It returns the number of inodes visited, including the directory.
-func (c *SummaryComputation) countSnapshotDirChildren(s *State, d pendingDir, limit int) int {
-	x, ok := s.history.lookupSnapshotInodeByID(d.id)
-	if !ok || x.snapshot == nil {
-		return 1
-	}
-	children, more := s.history.listChildrenInSnapshot(x, d.after, max(limit, 1))
-	for _, child := range children {
-		c.addSnapshotInode(s, s.history.inodeAtSnapshot(child.id, x.snapshot), d.reason, d.policy)
-	}
-	if more && len(children) > 0 {
-		d.after = children[len(children)-1].name
-		c.stack = append(c.stack, d)
-	}
-	return len(children) + 1
 }

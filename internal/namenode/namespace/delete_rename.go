@@ -71,7 +71,7 @@ func (s *State) validateDeleteOp(o *op.Delete) (target uint32, err error) {
 	}
 	// The name may now refer to another inode, or the permissions may have changed.
 	in := s.tree.InodeAt(target)
-	if o.Auth != 0 && (in.ID() != uint64(o.Target) || s.tree.PathPermissionHash(target) != o.Auth) || o.Epoch != 0 && o.Epoch != s.tree.Counters().AccessEpoch {
+	if o.Auth != 0 && (in.ID() != uint64(o.Target) || s.tree.PathPermissionHash(target) != o.Auth) || s.HasAccessChanged(o.Target, o.Epoch) {
 		return 0, errConflict
 	}
 	if in.IsDir() && in.BlockOrChildCount() > 0 && !o.Recursive {
@@ -241,7 +241,8 @@ func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
 		if m.dst != 0 {
 			target = m.dst
 		}
-		if s.tree.InodeAt(m.src).ID() != uint64(o.Source) || s.tree.PathPermissionHash(m.src) != o.Auth || s.tree.PathPermissionHash(target) != o.DstAuth {
+		if s.tree.InodeAt(m.src).ID() != uint64(o.Source) || s.tree.PathPermissionHash(m.src) != o.Auth || s.tree.PathPermissionHash(target) != o.DstAuth ||
+			s.HasAccessChanged(o.Source, o.Epoch) {
 			return m, errConflict
 		}
 	}
@@ -295,7 +296,7 @@ func (s *State) checkRenameDestination(o *op.Rename, plan renamePlan) (renamePla
 func (s *State) destinationQuotaDelta(plan renamePlan) (g inode.QuotaDelta) {
 	g.NS, g.DS = s.tree.QuotaUsage(plan.src)
 	typed := s.tree.HasStorageTypeQuotaOnPath(plan.dir)
-	if typed {
+	if typed && s.tree.MovesStorageTypeUsage(s.tree.InodeAt(plan.src).Parent(), plan.dir) {
 		g.Types = s.tree.StorageTypeUsageUnderPolicy(plan.src, s.tree.InheritedStoragePolicy(plan.dir))
 	}
 	if plan.dst != 0 {

@@ -35,6 +35,7 @@ const (
 	goldenUpgrade  = "v1-upgrade"
 	goldenSmall    = "v1-small-files"
 	goldenRecovery = "v2-recovery"
+	goldenAccess   = "v2-access-epochs"
 )
 
 func goldenDirForOp(o op.Op) string {
@@ -346,6 +347,9 @@ func compareGoldenImage(t *testing.T, g *goldenFile, h *testNamespace) [][]strin
 	img := saveToMemImage(t, snap)
 	h.s.ReleaseCheckpointView(snap)
 	for _, name := range img.names {
+		if name == SectionAccessEpochs && !strings.Contains(g.path, goldenAccess) {
+			continue // the other images are older than this section
+		}
 		for _, c := range img.chunks[name] {
 			g.addLine(name, hex.EncodeToString(c))
 		}

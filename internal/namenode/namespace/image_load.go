@@ -170,7 +170,7 @@ func (s *State) loadBlocksAndInodeFeatures(src dfs.SectionSource) error {
 	if err := s.tree.ComputeSubtreeCounts(); err != nil {
 		return err
 	}
-	err := loadImageSections(src, s.tree.LoadFeatureRecord, SectionQuotas, SectionACLs, SectionXAttrs, SectionSettings)
+	err := loadImageSections(src, s.tree.LoadFeatureRecord, SectionQuotas, SectionACLs, SectionXAttrs, SectionSettings, SectionAccessEpochs)
 	if err != nil {
 		return err
 	}

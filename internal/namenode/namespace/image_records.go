@@ -132,6 +132,12 @@ func DecodeImageSection(name string, chunk []byte, fn func(record any) error) er
 			r.EncodeOrDecode(c)
 			return r
 		}
+	case SectionAccessEpochs:
+		readRecord = func() any {
+			r := new(inode.AccessEpochRecord)
+			r.EncodeOrDecode(c)
+			return r
+		}
 	case SectionEpochs:
 		readRecord = func() any {
 			r := new(Epoch)

@@ -27,6 +27,8 @@ const (
 	SectionSnapshots  = "snapshots"  // snapshots and restore points; omitted if never used
 	SectionUnproven   = "unproven"   // blocks whose length is unproven; omitted if there are none
 	SectionECPolicies = "ecpolicies" // erasure coding policies; omitted until one is used or changed
+	// Each subtree's latest change of permissions; omitted if there are none.
+	SectionAccessEpochs = "accessepochs"
 
 	SectionSymlinks = "symlinks" // section name reserved for symbolic links
 	SectionCache    = "cache"    // section name reserved for a later version
@@ -129,6 +131,9 @@ func (v *CheckpointView) Sections() []dfs.Section {
 	}
 	if v.tree.HasTypeQuotas() {
 		list = append(list, dfs.Section{Name: SectionTypeQuotas, Write: v.tree.WriteTypeQuotas})
+	}
+	if v.tree.HasAccessEpochs() {
+		list = append(list, dfs.Section{Name: SectionAccessEpochs, Write: v.tree.WriteAccessEpochs})
 	}
 	if len(v.ec) > 0 {
 		list = append(list, dfs.Section{Name: SectionECPolicies, Write: func(emit op.ChunkEmitter) error { return writeECPolicies(v.ec, emit) }})

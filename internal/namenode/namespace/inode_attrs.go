@@ -90,12 +90,13 @@ func (s *State) setNonQuotaAttrs(e inode.Editor, o *op.SetAttr, r *op.SetAttrRes
 	if o.Mask&op.AttrPolicy != 0 {
 		m.Policy = o.Policy
 	}
-	// The directory's permissions changed, so recursive deletes that were authorized but not yet
-	// applied must be checked again.
 	if in.IsDir() && (m.Mode != old.Mode || m.Owner != old.Owner || m.Group != old.Group) {
-		s.tree.ForceDeletePermissionRecheck()
+		s.tree.RecordAccessChange(e.Slot())
 	}
 	e.SetMetadata(m)
+	if m.Owner != old.Owner {
+		s.tree.RecordOwnerChange(e.Slot())
+	}
 }
 
 // setQuota sets or removes the directory quotas that the SetAttr op selects.
@@ -220,7 +221,7 @@ func (s *State) setACL(o *op.SetACL) error {
 	e.SetMetadata(m)
 	e.PutACL(o.Entries)
 	if s.tree.InodeAt(i).IsDir() {
-		s.tree.ForceDeletePermissionRecheck()
+		s.tree.RecordAccessChange(i)
 	}
 	s.events.recordACLEvent(i, o)
 	return nil

@@ -120,12 +120,13 @@ func (s *State) resolveIfStillAuthorized(id dfs.InodeID, permHash uint64) (uint3
 // LastAppliedTxID returns the TxID of the last applied record, or of the loaded image.
 func (s *State) LastAppliedTxID() dfs.TxID { return s.history.txID }
 
-// PermissionChangeCount returns a counter that changes whenever the permission check for a
-// recursive delete may have become invalid. A Delete op carries it because PathPermissionHash
-// covers only the path to the subtree, while the delete needs permissions on every directory in it.
-//
-// It changes when a directory is renamed, when its mode, owner, group or ACL changes, and when an
-// empty directory gets its first child. A first child does not count if the directory has its
-// parent's owner, group and mode, so that writers in single-owner trees do not force other users'
-// deletes to retry.
-func (s *State) PermissionChangeCount() uint64 { return s.tree.Counters().AccessEpoch }
+// NextAccessEpoch returns the access epoch that the next change of a subtree's permissions will
+// start. A Delete op carries it because PathPermissionHash covers only the path to the subtree,
+// while the delete needs permissions on every directory in it.
+func (s *State) NextAccessEpoch() uint64 { return s.tree.Counters().AccessEpoch + 1 }
+
+// HasAccessChanged reports whether the permission to delete a directory's subtree may have changed
+// since NextAccessEpoch returned epoch. Changes outside the subtree do not count.
+func (s *State) HasAccessChanged(dir dfs.InodeID, epoch uint64) bool {
+	return s.tree.HasAccessChanged(dir, epoch)
+}

@@ -102,13 +102,14 @@ func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, r *op.Sna
 }
 
 // RestorePointDiff returns the changes that lead from the current state back to a restore point.
-func (s *State) RestorePointDiff(name string) (*dfs.SnapshotDiff, error) {
+func (s *State) RestorePointDiff(name string, pause Pause) (*dfs.SnapshotDiff, error) {
 	m := s.history.restorePointByName(name)
 	if m == nil {
 		return nil, NoRestorePointError(name)
 	}
-	d := snapshotDiffer{s: s, dir: uint64(dfs.RootInodeID), earlier: m}
-	return &dfs.SnapshotDiff{Root: "/", To: name, Reversed: true, Changes: d.computeChanges()}, nil
+	d := snapshotDiffer{s: s, dir: uint64(dfs.RootInodeID), earlier: m, pause: pause}
+	changes := d.computeChanges()
+	return &dfs.SnapshotDiff{Root: "/", To: name, Reversed: true, Changes: changes}, d.err
 }
 
 // dotPoints is the name of the virtual directory that lists the restore points.

@@ -123,7 +123,7 @@ func (r *rollback) run() {
 	r.clearStaleSnapshotState()
 	r.restoreQuotas(oldQuotas, types)
 	r.s.tree.ResumeStorageTypeQuotas(types)
-	r.s.tree.ForceDeletePermissionRecheck()
+	r.s.tree.RecordAccessChangeEverywhere()
 	r.s.freeDeletedInodes(batchsize.Limit(maxInodesFreedPerOp), r.deleted)
 }
 

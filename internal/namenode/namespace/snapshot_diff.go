@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 )
 
@@ -18,22 +19,31 @@ type snapshotDiffer struct {
 	dir            uint64
 	earlier, later *snapshotEntry
 	quotas         bool // whether the snapshot diff includes quota changes
+	pause          Pause
+	work           int // inodes compared since the last pause
+	err            error
 }
+
+// A Pause lets other operations change the namespace during a long computation, which fails if the
+// Pause does. It must call work, unless that is nil; work does not need the lock. A nil Pause lets
+// nothing else run.
+type Pause func(work func()) error
+
+// diffBatchSize is the number of inodes that a snapshot diff compares between two pauses.
+const diffBatchSize = 1024
 
 // inodeDiff holds the snapshot diff entries of one inode, followed by those of its children.
 type inodeDiff struct {
 	path    []string // the inode's path in the earlier snapshot
 	sortKey []string // determines the inode's position in the diff report
-	changes []dfs.SnapshotChange
+	changes [][]dfs.SnapshotChange
 }
 
 // SnapshotDiff returns the differences under dir between two snapshots; "" means the current state.
 // dir may be a descendant of the snapshottable directory.
-func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string) (*dfs.SnapshotDiff, error) {
+func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string, pause Pause) (*dfs.SnapshotDiff, error) {
 	path, _ := s.Path(dir)
-	root := s.tree.LookupLiveInode(dir)
-	for ; root != 0 && !s.IsSnapshottable(dfs.InodeID(s.tree.InodeAt(root).ID())); root = s.tree.InodeAt(root).Parent() {
-	}
+	root := s.findSnapshottableAncestor(dir)
 	if root == 0 {
 		return nil, snapshotError("The path %s is neither snapshottable nor under a snapshot root!", path)
 	}
@@ -47,7 +57,7 @@ func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string) (*dfs.SnapshotDif
 			return nil, snapshotError("Cannot find the snapshot of directory %s with name %s", s.tree.FullPath(root), name)
 		}
 	}
-	d := snapshotDiffer{s: s, dir: uint64(dir), earlier: ends[0], later: ends[1], quotas: true}
+	d := snapshotDiffer{s: s, dir: uint64(dir), earlier: ends[0], later: ends[1], quotas: true, pause: pause}
 	r := &dfs.SnapshotDiff{Root: s.tree.FullPath(root), From: from, To: to, Reversed: snapshotSortKey(d.earlier) > snapshotSortKey(d.later)}
 	if r.Reversed {
 		d.earlier, d.later = d.later, d.earlier
@@ -55,7 +65,26 @@ func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string) (*dfs.SnapshotDif
 	if d.earlier != nil && d.earlier != d.later {
 		r.Changes = d.computeChanges()
 	}
-	return r, nil
+	return r, d.err
+}
+
+// findSnapshottableAncestor returns the slot of dir or its nearest snapshottable ancestor, or 0.
+func (s *State) findSnapshottableAncestor(dir dfs.InodeID) uint32 {
+	slot := s.tree.LookupLiveInode(dir)
+	for slot != 0 && !s.IsSnapshottable(dfs.InodeID(s.tree.InodeAt(slot).ID())) {
+		slot = s.tree.InodeAt(slot).Parent()
+	}
+	return slot
+}
+
+// InodeIDInSnapshot returns the ID that addresses dir in a snapshot of its nearest snapshottable
+// ancestor, or 0 if there is no such snapshot or it is older than dir.
+func (s *State) InodeIDInSnapshot(dir dfs.InodeID, snapshot string) dfs.InodeID {
+	m := s.history.snapshotByName(s.tree.InodeAt(s.findSnapshottableAncestor(dir)).ID(), snapshot)
+	if m == nil || uint64(dir) >= m.nextInodeID {
+		return 0
+	}
+	return snapshotInodeID(m.idPrefix, uint64(dir))
 }
 
 func snapshotSortKey(snapshot *snapshotEntry) uint64 {
@@ -65,32 +94,70 @@ func snapshotSortKey(snapshot *snapshotEntry) uint64 {
 	return snapshot.number
 }
 
+// computeChanges returns the diff, unless it sets d.err.
 func (d *snapshotDiffer) computeChanges() (list []dfs.SnapshotChange) {
 	seen := map[uint64]bool{}
-	var all []inodeDiff
-	d.s.history.snap.versionEnds.Ascend(versionEnd{until: d.earlier.number}, func(e versionEnd) bool {
-		if e.until >= snapshotSortKey(d.later) {
-			return false
+	var all []*inodeDiff
+	// The deletion of another snapshot moves saved states to earlier ones, so scan backwards.
+	for at := (versionEnd{until: snapshotSortKey(d.later)}); d.spend(dirVisitCost); at.id-- {
+		var ok bool
+		if at, ok = d.s.history.snap.versionEnds.Floor(at); !ok || at.until < d.earlier.number {
+			break
 		}
-		if !seen[e.id] {
-			seen[e.id] = true
-			if x, ok := d.diffInode(e.id); ok {
-				all = append(all, x)
+		if !seen[at.id] {
+			seen[at.id] = true
+			if x, ok := d.diffInode(at.id); ok {
+				all = append(all, &x)
 			}
 		}
-		return true
-	})
-	// Sort as HDFS does: by path, or by depth and then path in a diff against the current tree.
-	slices.SortFunc(all, func(a, b inodeDiff) int {
+	}
+	d.yield(func() { list = d.sortChanges(all) })
+	return list
+}
+
+// sortChanges sorts as HDFS does: by path, or by depth and then path in a diff against the current
+// tree.
+func (d *snapshotDiffer) sortChanges(all []*inodeDiff) []dfs.SnapshotChange {
+	slices.SortFunc(all, func(a, b *inodeDiff) int {
 		if n := len(a.sortKey) - len(b.sortKey); n != 0 && d.later == nil {
 			return n
 		}
 		return slices.CompareFunc(a.sortKey, b.sortKey, inode.CompareFileNames)
 	})
+	var parts [][]dfs.SnapshotChange
 	for _, x := range all {
-		list = append(list, x.changes...)
+		parts = append(parts, x.changes...)
 	}
-	return list
+	return slices.Concat(parts...)
+}
+
+// spend counts compared inodes, pauses after each batch, and reports whether the diff can go on.
+func (d *snapshotDiffer) spend(inodes int) bool {
+	if d.work += inodes; d.work >= batchsize.Limit(diffBatchSize) {
+		d.work = 0
+		d.yield(nil)
+	}
+	return d.err == nil
+}
+
+// yield pauses, and sets d.err if one of the snapshots has been deleted meanwhile.
+func (d *snapshotDiffer) yield(work func()) {
+	switch {
+	case d.err != nil:
+		return
+	case d.pause != nil:
+		d.err = d.pause(work)
+	case work != nil:
+		work()
+	}
+	for _, m := range []*snapshotEntry{d.earlier, d.later} {
+		if m == nil {
+			continue
+		}
+		if now, ok := d.s.history.snap.snapshots.Get(m.number); !ok || now.deleted && !m.deleted {
+			d.err = snapshotError("The snapshot %s was deleted while its diff was computed", m.name)
+		}
+	}
 }
 
 // inodeAsOfSnapshot returns an inode as of snapshot m, or its current state if m is nil.
@@ -153,34 +220,57 @@ func (d *snapshotDiffer) diffInode(inodeID uint64) (x inodeDiff, ok bool) {
 	same := a.Mode == b.Mode && a.Owner == b.Owner && a.Group == b.Group && a.Policy == b.Policy && a.Replication == b.Replication &&
 		a.BlockSize == b.BlockSize && a.Length == b.Length &&
 		slices.Equal(d.s.ACL(a.ID), d.s.ACL(b.ID)) && inode.HashXAttrs(d.s.XAttrs(a.ID)) == inode.HashXAttrs(d.s.XAttrs(b.ID))
-	x.changes = []dfs.SnapshotChange{{Kind: dfs.SnapshotModified, Path: strings.Join(x.path, "/"), ID: dfs.InodeID(inodeID)}}
+	own := dfs.SnapshotChange{Kind: dfs.SnapshotModified, Path: strings.Join(x.path, "/"), ID: dfs.InodeID(inodeID)}
+	var children [][]dfs.SnapshotChange
 	if a.IsDir() {
 		same = same && (!d.quotas || d.s.history.quotasAtSnapshot(inodeID, d.earlier) == d.s.history.quotasAtSnapshot(inodeID, d.later))
-		x.changes[0].Dir = dfs.InodeID(inodeID)
-		children, changed := d.diffChildren(inodeID, x.path)
-		x.changes, same = append(x.changes, children...), same && !changed
+		own.Dir = own.ID
+		children = d.diffChildren(inodeID, x.path)
 	}
-	return x, !same
+	x.changes = append([][]dfs.SnapshotChange{{own}}, children...)
+	return x, !same || len(children) > 0
 }
 
-// diffChildren lists a directory's created children, then its deleted and renamed ones. A rename is
-// listed only under the old parent, but marks the new parent as changed too.
-func (d *snapshotDiffer) diffChildren(inodeID uint64, path []string) (list []dfs.SnapshotChange, changed bool) {
-	before, after := d.changedChildren(inodeID)
-	added, removed := childListDifference(after, before), childListDifference(before, after)
-	for _, c := range added {
+// diffChildren lists a directory's created children, then its deleted and renamed ones, in parts.
+// A rename is listed only under the old parent; the new parent gets an empty part.
+func (d *snapshotDiffer) diffChildren(inodeID uint64, path []string) [][]dfs.SnapshotChange {
+	var created, removed [][]dfs.SnapshotChange
+	for r := (childRange{more: true}); r.more && d.spend(len(r.live)+len(r.former)); {
+		dir := snapshotInode{id: inodeID, slot: d.s.tree.SlotByID(inodeID)}
+		if dir.slot == 0 {
+			break
+		}
+		r = d.s.history.readChildRange(r.live[:0], dir, r.last, batchsize.Limit(diffBatchSize), true)
+		before, after := d.changedChildren(dir, &r)
+		if list := childListDifference(after, before); len(list) > 0 {
+			created = append(created, d.describeCreatedChildren(inodeID, path, list))
+		}
+		if list := childListDifference(before, after); len(list) > 0 {
+			removed = append(removed, d.describeRemovedChildren(inodeID, path, list))
+		}
+	}
+	return append(created, removed...)
+}
+
+func (d *snapshotDiffer) describeCreatedChildren(dir uint64, path []string, children []namedChild) []dfs.SnapshotChange {
+	list := make([]dfs.SnapshotChange, 0, len(children))
+	for _, c := range children {
 		if !d.oldParentExistsInLaterSnapshot(c.id) {
-			list = append(list, dfs.SnapshotChange{Kind: dfs.SnapshotCreated, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(inodeID)})
+			list = append(list, dfs.SnapshotChange{Kind: dfs.SnapshotCreated, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)})
 		}
 	}
-	for _, c := range removed {
-		change := dfs.SnapshotChange{Kind: dfs.SnapshotDeleted, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(inodeID)}
+	return list
+}
+
+func (d *snapshotDiffer) describeRemovedChildren(dir uint64, path []string, children []namedChild) []dfs.SnapshotChange {
+	list := make([]dfs.SnapshotChange, len(children))
+	for i, c := range children {
+		list[i] = dfs.SnapshotChange{Kind: dfs.SnapshotDeleted, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)}
 		if to, renamed := d.relativePathInSnapshot(c.id, d.later); renamed {
-			change.Kind, change.Target = dfs.SnapshotRenamed, strings.Join(to, "/")
+			list[i].Kind, list[i].Target = dfs.SnapshotRenamed, strings.Join(to, "/")
 		}
-		list = append(list, change)
 	}
-	return list, len(added)+len(removed) > 0
+	return list
 }
 
 // oldParentExistsInLaterSnapshot reports whether a renamed inode's old parent is in the later
@@ -198,30 +288,25 @@ func joinPath(path []string, name string) string {
 	return strings.Join(append(path[:len(path):len(path)], name), "/")
 }
 
-// changedChildren returns a directory's children at the earlier and the later snapshot, omitting
-// the unchanged ones. It scans the directory once and sorts only the changes.
-func (d *snapshotDiffer) changedChildren(inodeID uint64) (before, after []namedChild) {
-	s, dir := d.s, d.s.tree.SlotByID(inodeID)
-	s.tree.ForEachChild(dir, func(i uint32) bool {
-		if !s.history.hasSameParentAndNameInSnapshot(i, d.earlier) && (d.later == nil || s.history.hasSameParentAndNameInSnapshot(i, d.later)) {
-			in := s.tree.InodeAt(i)
-			after = append(after, namedChild{name: string(s.tree.NameBytes(in)), id: in.ID()})
+// changedChildren returns the children of a range at the earlier and the later snapshot, in listing
+// order, omitting the unchanged ones.
+func (d *snapshotDiffer) changedChildren(dir snapshotInode, r *childRange) (before, after []namedChild) {
+	t := &d.s.history
+	for _, i := range r.live {
+		if !t.hasSameParentAndNameInSnapshot(i, d.earlier) && (d.later == nil || t.hasSameParentAndNameInSnapshot(i, d.later)) {
+			in := t.tree.InodeAt(i)
+			after = append(after, namedChild{name: string(t.tree.NameBytes(in)), id: in.ID()})
 		}
-		return true
-	})
-	s.history.snap.childLinks.Ascend(snapshotDirEntry{dir: inodeID}, func(l snapshotDirEntry) bool {
-		if l.dir != inodeID {
-			return false
-		}
-		if s.history.wasFormerChild(l, dir, d.earlier) {
+	}
+	for _, l := range r.former {
+		if t.wasFormerChild(l, dir.slot, d.earlier) {
 			before = append(before, namedChild{name: l.name, id: l.id})
 		}
-		if d.later != nil && s.history.wasFormerChild(l, dir, d.later) {
+		if d.later != nil && t.wasFormerChild(l, dir.slot, d.later) {
 			after = append(after, namedChild{name: l.name, id: l.id})
 		}
-		return true
-	})
-	slices.SortFunc(after, func(a, b namedChild) int { return inode.CompareFileNames(a.name, b.name) })
+	}
+	slices.SortFunc(after, compareChildNames)
 	return before, after
 }
 

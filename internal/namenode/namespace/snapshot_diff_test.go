@@ -19,7 +19,7 @@ func TestDiffReportsBothParentsOfRename(t *testing.T) {
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Name: "s1"})
 	h.mustApply(&op.Rename{SrcParent: h.inodeID("/dir1/foo"), SrcName: "bar", DstParent: h.inodeID("/dir2"), DstName: "bar"})
 	h.mustApply(&op.Rename{SrcParent: h.inodeID("/dir1"), SrcName: "foo", DstParent: h.inodeID("/dir2/bar"), DstName: "foo"})
-	d, err := h.s.SnapshotDiff(dfs.RootInodeID, "s1", "")
+	d, err := h.s.SnapshotDiff(dfs.RootInodeID, "s1", "", nil)
 	require.NoError(t, err)
 	var got []string
 	for _, e := range d.Report() {

@@ -38,7 +38,7 @@ func buildQuotaSnapshotState(t *testing.T) *testNamespace {
 func TestDiffReportsQuotaChanges(t *testing.T) {
 	h := buildQuotaSnapshotState(t)
 	diff := func(from, to string) (paths []string) {
-		d, err := h.s.SnapshotDiff(h.inodeID("/d"), from, to)
+		d, err := h.s.SnapshotDiff(h.inodeID("/d"), from, to, nil)
 		require.NoError(t, err)
 		for _, e := range d.Report() {
 			require.EqualValues(t, dfs.SnapshotModified, e.Kind)

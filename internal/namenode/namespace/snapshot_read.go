@@ -169,42 +169,18 @@ type namedChild struct {
 	id   uint64
 }
 
+func compareChildNames(a, b namedChild) int { return inode.CompareFileNames(a.name, b.name) }
+
 // listChildrenInSnapshot returns up to limit children of a directory in a snapshot, in listing
 // order, starting after the given name. more reports that others may follow.
 func (t *versionedTree) listChildrenInSnapshot(dir snapshotInode, after string, limit int) (list []namedChild, more bool) {
-	from := after
-	for more = true; more && len(list) < limit; {
-		page, rest := t.tree.AppendChildPage(nil, dir.slot, from, limit)
-		for _, i := range page {
-			in := t.tree.InodeAt(i)
-			from = string(t.tree.NameBytes(in))
-			if t.hasSameParentAndNameInSnapshot(i, dir.snapshot) {
-				list = append(list, namedChild{from, in.ID()})
-			}
-		}
-		more = rest > 0
+	r := childRange{last: after, more: true}
+	for r.more && len(list) < limit {
+		r = t.readChildRange(r.live[:0], dir, r.last, limit, true)
+		list = append(list, t.childrenInSnapshot(dir, &r)...)
 	}
-	present := len(list)
-	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir.id, name: after, id: math.MaxUint64}, func(l snapshotDirEntry) bool {
-		if l.dir != dir.id {
-			return false
-		}
-		// This child is in the snapshot but no longer in the directory. If it sorts after the end
-		// of a full listing page, leave it for a later page.
-		if more && inode.CompareFileNames(l.name, from) > 0 || len(list)-present > limit {
-			more = true
-			return false
-		}
-		if t.wasFormerChild(l, dir.slot, dir.snapshot) {
-			list = append(list, namedChild{l.name, l.id})
-		}
-		return true
-	})
-	slices.SortFunc(list, func(a, b namedChild) int { return inode.CompareFileNames(a.name, b.name) })
-	if len(list) > limit {
-		list, more = list[:limit], true
-	}
-	return list, more
+	slices.SortFunc(list, compareChildNames)
+	return list[:min(len(list), limit)], r.more || len(list) > limit
 }
 
 // storagePolicyInSnapshot returns the storage policy of an inode in a snapshot, which may be

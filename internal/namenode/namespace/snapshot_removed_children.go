@@ -48,31 +48,25 @@ func (t *versionedTree) newestSnapshotWithInodeAmong(list []*snapshotEntry, inod
 	}
 }
 
-// forEachRemovedChild calls fn for each child that was deleted or renamed out of dir but is still
-// in one of the snapshots in list. fn gets the child as of the newest such snapshot. If dir is
-// itself in a snapshot, the children that it has there are skipped.
-func (t *versionedTree) forEachRemovedChild(dir snapshotInode, list []*snapshotEntry, fn func(snapshotInode)) {
-	t.snap.childLinks.Ascend(snapshotDirEntry{dir: dir.id}, func(l snapshotDirEntry) bool {
-		if l.dir != dir.id {
-			return false
+// forEachRemoval calls fn for each time that the child l was deleted or renamed out of dir, if it is
+// still in one of the snapshots in list. fn gets the child as of the newest such snapshot. If dir
+// is itself in a snapshot, the child that it has there is skipped.
+func (t *versionedTree) forEachRemoval(l snapshotDirEntry, dir snapshotInode, list []*snapshotEntry, fn func(snapshotInode)) {
+	versions, _ := t.snap.versions.Get(l.id)
+	lastArrival := t.lastSnapshotBeforeChildArrived(l, dir)
+	for k := len(versions) - 1; k >= 0; k-- {
+		v, lo := &versions[k], uint64(0)
+		if k > 0 {
+			lo = versions[k-1].until
 		}
-		versions, _ := t.snap.versions.Get(l.id)
-		lastArrival := t.lastSnapshotBeforeChildArrived(l, dir)
-		for k := len(versions) - 1; k >= 0; k-- {
-			v, lo := &versions[k], uint64(0)
-			if k > 0 {
-				lo = versions[k-1].until
-			}
-			if v.parent != l.dir || v.name != l.name || t.normalizeSnapshotNumber(v.since) == lastArrival {
-				continue
-			}
-			if m := t.newestSnapshotWithInodeAmong(list, l.id, max(lo, v.since), v.until); m != nil {
-				lastArrival = t.normalizeSnapshotNumber(v.since)
-				fn(t.inodeAtSnapshot(l.id, m))
-			}
+		if v.parent != l.dir || v.name != l.name || t.normalizeSnapshotNumber(v.since) == lastArrival {
+			continue
 		}
-		return true
-	})
+		if m := t.newestSnapshotWithInodeAmong(list, l.id, max(lo, v.since), v.until); m != nil {
+			lastArrival = t.normalizeSnapshotNumber(v.since)
+			fn(t.inodeAtSnapshot(l.id, m))
+		}
+	}
 }
 
 // lastSnapshotBeforeChildArrived returns the number of the newest snapshot taken before a child got

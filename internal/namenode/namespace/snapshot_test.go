@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/test/long"
@@ -373,8 +374,13 @@ func (s *snapshotModelTest) compareSnapshotDiffs() {
 			}
 		}
 		for to, c := range others {
-			d, err := s.s.SnapshotDiff(dir, name, to)
+			d, err := s.s.SnapshotDiff(dir, name, to, nil)
 			require.NoError(s.rt, err)
+			restore := batchsize.Shrink(2)
+			inBatches, err := s.s.SnapshotDiff(dir, name, to, nil)
+			restore()
+			require.NoError(s.rt, err)
+			require.Equal(s.rt, d, inBatches)
 			var got []string
 			for _, e := range d.Report() {
 				switch line := string(rune(e.Kind)) + e.Path; e.Kind {

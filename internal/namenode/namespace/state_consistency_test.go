@@ -150,7 +150,7 @@ func TestDeleteConflictsWithCreateInSubtree(t *testing.T) {
 			h.mkdirAsUser(d[0], d[1])
 		}
 		h.createOpenFile("/full/f", "w")
-		op := &op.Delete{Parent: dfs.RootInodeID, Name: "top", Target: h.inodeID("/top"), Recursive: true, Epoch: h.s.PermissionChangeCount()}
+		op := &op.Delete{Parent: dfs.RootInodeID, Name: "top", Target: h.inodeID("/top"), Recursive: true, Epoch: h.s.NextAccessEpoch()}
 		c.make(h)
 		_, err := h.apply(op)
 		require.Equal(t, c.stale, dfs.Is(err, dfs.Conflict), "%s: %v", c.what, err)

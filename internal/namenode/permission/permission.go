@@ -4,7 +4,6 @@ package permission
 
 import (
 	"slices"
-	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
@@ -220,41 +219,28 @@ func (c *Checker) hasAccessByACL(want dfs.Access, ino *namespace.Inode) bool {
 	return !named && dfs.Access(ino.Mode)&want == want
 }
 
-// CheckSubtreeAccess checks that the user has the wanted access to ino and every directory under
-// it. With skipEmpty, as for a delete, empty directories are exempt and sticky bits are enforced.
-func (c *Checker) CheckSubtreeAccess(ino *namespace.Inode, want dfs.Access, skipEmpty bool) error {
-	if c.IsSuperuser || !ino.IsDir() {
-		return nil
+// DirCheck returns a function that checks the user's access to each directory of a subtree.
+func (c *Checker) DirCheck(want dfs.Access) func(dir *namespace.Inode) error {
+	return func(dir *namespace.Inode) error {
+		if c.HasAccess(want, dir) {
+			return nil
+		}
+		path, _ := c.Tree.Path(dir.ID)
+		return c.PermissionDeniedError(want, path, dir)
 	}
-	todo := []namespace.Inode{*ino}
-	var page []dfs.FileStatus
-	for len(todo) > 0 {
-		d := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		if skipEmpty && d.Children == 0 {
-			continue
-		}
-		if !c.HasAccess(want, &d) {
-			path, _ := c.Tree.Path(d.ID)
-			return c.PermissionDeniedError(want, path, &d)
-		}
-		for after, left := "", 1; left > 0; {
-			page, left = c.Tree.ListDir(page[:0], d.ID, after, 1000)
-			for i := range page {
-				after = page[i].Name
-				child, ok := c.Tree.Inode(page[i].ID)
-				if !ok {
-					continue
-				}
-				if skipEmpty && d.Mode&dfs.Sticky != 0 && d.Owner != c.User && child.Owner != c.User {
-					path, _ := c.Tree.Path(d.ID)
-					return c.stickyBitError(strings.TrimSuffix(path, "/")+"/"+page[i].Name, &child, path, &d)
-				}
-				if child.IsDir() {
-					todo = append(todo, child)
-				}
+}
+
+// DeleteRules returns what the user needs in order to delete a subtree.
+func (c *Checker) DeleteRules() namespace.SubtreeRules {
+	return namespace.SubtreeRules{
+		CheckDir: c.DirCheck(dfs.Read | dfs.Write | dfs.Execute),
+		CheckStickyChild: func(dir, child *namespace.Inode) error {
+			if dir.Owner == c.User || child.Owner == c.User {
+				return nil
 			}
-		}
+			dirPath, _ := c.Tree.Path(dir.ID)
+			path, _ := c.Tree.Path(child.ID)
+			return c.stickyBitError(path, child, dirPath, dir)
+		},
 	}
-	return nil
 }

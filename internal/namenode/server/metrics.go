@@ -115,6 +115,7 @@ var (
 	descAuditLost         = newMetricDesc("audit_lines_lost_total", "Audit log lines dropped because the file, disk or pipe failed or blocked.")
 	descRetriedCalls      = newMetricDesc("retry_cache_hits_total", "Retried RPCs that were answered from the retry cache.")
 	descDigestMismatches  = newMetricDesc("replica_digest_mismatches_total", "Times that a volume's replicas differed from the NameNode's record, so that a full block report was requested.")
+	descLockHold          = newMetricDesc("longest_lock_hold_seconds", "Longest time for which one holder of the namespace lock kept others waiting, in the last one to two minutes.")
 	descKeyServer         = newMetricDesc("key_server_failures_total", "KMS requests that were refused or got no response.")
 	descSafeMode          = newMetricDesc("safe_mode", "1 while safe mode is on.")
 	descWarnings          = newMetricDesc("warnings", "Number of warnings in dfsadmin -report and fsck. fs status lists them among the problems.")
@@ -132,7 +133,7 @@ var (
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
+	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descLockHold, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
 		ch <- d
 	}
 	describeParityMetrics(ch)
@@ -156,6 +157,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	ch <- prometheus.MustNewConstMetric(descAuditLost, prometheus.CounterValue, float64(c.nn.DroppedAuditLines()))
 	ch <- prometheus.MustNewConstMetric(descRetriedCalls, prometheus.CounterValue, float64(c.nn.RetryCacheHits()))
+	gauge(descLockHold, c.nn.LongestLockHold().Seconds())
 	gauge(descRetainedBytes, float64(c.nn.RestorePointBytes()))
 	b := c.nn.BlockStats()
 	ch <- prometheus.MustNewConstMetric(descDigestMismatches, prometheus.CounterValue, float64(b.Nodes.DigestMismatches))

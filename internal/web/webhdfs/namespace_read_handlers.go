@@ -105,7 +105,7 @@ func (re *request) handleListStatusBatch() error {
 }
 
 func (re *request) handleGetContentSummary() error {
-	s, err := re.namesystem.ContentSummary(&re.caller, re.path)
+	s, err := re.namesystem.ContentSummary(re.ctx, &re.caller, re.path)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (re *request) handleGetContentSummary() error {
 }
 
 func (re *request) handleGetQuotaUsage() error {
-	s, err := re.namesystem.ContentSummary(&re.caller, re.path)
+	s, err := re.namesystem.ContentSummary(re.ctx, &re.caller, re.path)
 	if err != nil {
 		return err
 	}

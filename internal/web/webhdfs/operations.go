@@ -136,7 +136,7 @@ type ReadOps interface {
 	FileInfo(c *dfs.Caller, path string, followLink bool) (*dfs.FileStatus, error)
 	Listing(c *dfs.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
 	BlockLocations(c *dfs.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error)
-	ContentSummary(c *dfs.Caller, path string) (*dfs.ContentSummary, error)
+	ContentSummary(ctx context.Context, c *dfs.Caller, path string) (*dfs.ContentSummary, error)
 	CheckAccess(c *dfs.Caller, path string, want dfs.Access) error
 	StoragePolicy(c *dfs.Caller, path string) (dfs.Policy, error)
 }

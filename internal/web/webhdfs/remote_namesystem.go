@@ -37,8 +37,8 @@ func (r remoteNamesystem) BlockLocations(_ *dfs.Caller, path string, offset, len
 	return r.c.BlockLocations(r.ctx, path, offset, length)
 }
 
-func (r remoteNamesystem) ContentSummary(_ *dfs.Caller, path string) (*dfs.ContentSummary, error) {
-	s, err := r.c.ContentSummary(r.ctx, path)
+func (r remoteNamesystem) ContentSummary(ctx context.Context, _ *dfs.Caller, path string) (*dfs.ContentSummary, error) {
+	s, err := r.c.ContentSummary(ctx, path)
 	if err == nil {
 		s.TypeUsed = s.TypeSpace
 	}
@@ -206,11 +206,11 @@ func (r remoteNamesystem) SnapshotListing(_ *dfs.Caller, path string) ([]dfs.Dir
 	return list, err
 }
 
-func (r remoteNamesystem) SnapshotDiffPage(path, fromSnapshot, toSnapshot, startPath string, startIndex int) (*dfs.SnapshotDiffPage, error) {
-	return r.c.SnapshotDiffPage(r.ctx, path, fromSnapshot, toSnapshot, startPath, startIndex)
+func (r remoteNamesystem) SnapshotDiffPage(ctx context.Context, _ *dfs.Caller, path, fromSnapshot, toSnapshot, startPath string, startIndex int) (*dfs.SnapshotDiffPage, error) {
+	return r.c.SnapshotDiffPage(ctx, path, fromSnapshot, toSnapshot, startPath, startIndex)
 }
 
-func (r remoteNamesystem) SnapshotDiff(_ *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error) {
-	list, err := r.c.SnapshotDiff(r.ctx, path, from, to)
+func (r remoteNamesystem) SnapshotDiff(ctx context.Context, _ *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error) {
+	list, err := r.c.SnapshotDiff(ctx, path, from, to)
 	return &dfs.SnapshotDiff{Root: path, From: from, To: to, Changes: list}, err
 }

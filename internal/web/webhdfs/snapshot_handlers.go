@@ -62,7 +62,7 @@ type diffEntryJSON struct {
 var diffTypeNames = map[byte]string{dfs.SnapshotModified: "MODIFY", dfs.SnapshotCreated: "CREATE", dfs.SnapshotDeleted: "DELETE", dfs.SnapshotRenamed: "RENAME"}
 
 func (re *request) handleGetSnapshotDiff() error {
-	d, err := re.namesystem.SnapshotDiff(&re.caller, re.path, re.args.getString("oldsnapshotname"), re.args.getString("snapshotname"))
+	d, err := re.namesystem.SnapshotDiff(re.ctx, &re.caller, re.path, re.args.getString("oldsnapshotname"), re.args.getString("snapshotname"))
 	if err != nil {
 		return err
 	}
@@ -82,26 +82,12 @@ type diffListingEntryJSON struct {
 	Target      string `json:"targetPath,omitempty"`
 }
 
-// diffPager is a Namesystem that can return a snapshot diff one page at a time. The Namesystem of
-// an HttpFS gateway implements it.
-type diffPager interface {
-	SnapshotDiffPage(path, from, to, start string, index int) (*dfs.SnapshotDiffPage, error)
-}
-
 // handleGetSnapshotDiffListing responds with one page of a diff and the next page's index.
-func (re *request) handleGetSnapshotDiffListing() (err error) {
+func (re *request) handleGetSnapshotDiffListing() error {
 	from := re.args.getString("oldsnapshotname")
 	to := re.args.getString("snapshotname")
 	index := int(re.args.getInt("snapshotdiffindex"))
-	var p *dfs.SnapshotDiffPage
-	if gateway, ok := re.namesystem.(diffPager); ok {
-		p, err = gateway.SnapshotDiffPage(re.path, from, to, re.args.getString("snapshotdiffstartpath"), index)
-	} else {
-		var d *dfs.SnapshotDiff
-		if d, err = re.namesystem.SnapshotDiff(&re.caller, re.path, from, to); err == nil {
-			p = d.Page(index)
-		}
-	}
+	p, err := re.namesystem.SnapshotDiffPage(re.ctx, &re.caller, re.path, from, to, re.args.getString("snapshotdiffstartpath"), index)
 	if err != nil {
 		return err
 	}

@@ -115,7 +115,7 @@ func (f *fakeNameNode) BlockLocations(c *dfs.Caller, path string, offset, length
 	return sampleLocatedBlocks(), f.recordCall(c, "BlockLocations %s %d %d", path, offset, length)
 }
 
-func (f *fakeNameNode) ContentSummary(c *dfs.Caller, path string) (*dfs.ContentSummary, error) {
+func (f *fakeNameNode) ContentSummary(_ context.Context, c *dfs.Caller, path string) (*dfs.ContentSummary, error) {
 	return &dfs.ContentSummary{Length: 1, Files: 2, Directories: 3, Space: 4, NSQuota: -1, DSQuota: 5,
 		TypeQuota: dfs.TypeSpace{-1, 7, -1, -1, -1}, TypeUsed: dfs.TypeSpace{0, 6}, TypeSpace: dfs.TypeSpace{1, 2}}, f.recordCall(c, "ContentSummary %s", path)
 }
@@ -466,7 +466,12 @@ func (f *fakeNameNode) SnapshotListing(c *dfs.Caller, path string) ([]dfs.DirSna
 	return []dfs.DirSnapshot{{Number: 5, Status: *sampleFileStatus("/d")}}, f.recordCall(c, "SnapshotListing %s", path)
 }
 
-func (f *fakeNameNode) SnapshotDiff(c *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error) {
+func (f *fakeNameNode) SnapshotDiffPage(ctx context.Context, c *dfs.Caller, path, from, to, _ string, index int) (*dfs.SnapshotDiffPage, error) {
+	d, err := f.SnapshotDiff(ctx, c, path, from, to)
+	return d.Page(index), err
+}
+
+func (f *fakeNameNode) SnapshotDiff(_ context.Context, c *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error) {
 	return &dfs.SnapshotDiff{Root: path, From: from, To: to, Reversed: true, Changes: []dfs.SnapshotChange{{Kind: 'M', ID: 5, Dir: 5}, {Kind: '+', Path: "n", ID: 6, Dir: 5},
 		{Kind: 'R', Path: "a", Target: "b/c", ID: 7, Dir: 5}}}, f.recordCall(c, "SnapshotDiff %s %s-%s", path, from, to)
 }

@@ -48,7 +48,7 @@ type Reader interface {
 	// BlockLocations returns the blocks that cover length bytes starting at offset. The caller
 	// ensures that offset and length are non-negative and that their sum does not overflow.
 	BlockLocations(c *dfs.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error)
-	ContentSummary(c *dfs.Caller, path string) (*dfs.ContentSummary, error)
+	ContentSummary(ctx context.Context, c *dfs.Caller, path string) (*dfs.ContentSummary, error)
 	IsFileClosed(c *dfs.Caller, path string) (bool, error)
 	// CheckAccess fails with dfs.Permission unless the caller has all of the requested permissions.
 	CheckAccess(c *dfs.Caller, path string, want dfs.Access) error

@@ -172,7 +172,7 @@ func (s *server) isFileClosed(c *hadooprpc.Call, r *pathRequest) (hadooprpc.Mars
 }
 
 func (s *server) getContentSummary(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	sum, err := s.nn.ContentSummary(&c.Caller, r.GetSrc())
+	sum, err := s.nn.ContentSummary(c.Context(), &c.Caller, r.GetSrc())
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +207,7 @@ func storageTypeQuotasToProto(quota, used *dfs.TypeSpace) *hdfspb.StorageTypeQuo
 }
 
 func (s *server) getQuotaUsage(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	sum, err := s.nn.ContentSummary(&c.Caller, r.GetSrc())
+	sum, err := s.nn.ContentSummary(c.Context(), &c.Caller, r.GetSrc())
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,8 @@ type Snapshots interface {
 	SnapshottableDirs(c *dfs.Caller) ([]dfs.SnapshottableDir, error)
 	SnapshotListing(c *dfs.Caller, path string) ([]dfs.DirSnapshot, error)
 	// SnapshotDiff compares two snapshots. An empty snapshot name means the current directory tree.
-	SnapshotDiff(c *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error)
+	SnapshotDiff(ctx context.Context, c *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error)
+	SnapshotDiffPage(ctx context.Context, c *dfs.Caller, path, from, to, startPath string, index int) (*dfs.SnapshotDiffPage, error)
 }
 
 func (s *server) snapshotMethods() hdfsrpc.Methods {
@@ -107,7 +108,7 @@ func (s *server) getSnapshottableDirs(c *hadooprpc.Call, _ *hdfspb.Empty) (hadoo
 }
 
 func (s *server) getSnapshotDiffReport(c *hadooprpc.Call, r *hdfspb.SnapshotDiffRequest) (hadooprpc.Marshaler, error) {
-	d, err := s.nn.SnapshotDiff(&c.Caller, r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot())
+	d, err := s.nn.SnapshotDiff(c.Context(), &c.Caller, r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot())
 	if err != nil {
 		return nil, err
 	}
@@ -125,11 +126,11 @@ func (s *server) getSnapshotDiffReport(c *hadooprpc.Call, r *hdfspb.SnapshotDiff
 // getSnapshotDiffReportListing returns one page of a snapshot diff and the cursor for the next. The
 // client assembles the report.
 func (s *server) getSnapshotDiffReportListing(c *hadooprpc.Call, r *hdfspb.SnapshotDiffRequest) (hadooprpc.Marshaler, error) {
-	d, err := s.nn.SnapshotDiff(&c.Caller, r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot())
+	p, err := s.nn.SnapshotDiffPage(c.Context(), &c.Caller, r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot(),
+		string(r.GetCursor().GetStartPath()), int(r.GetCursor().GetIndex()))
 	if err != nil {
 		return nil, err
 	}
-	p := d.Page(int(r.GetCursor().GetIndex()))
 	return &hdfspb.GetSnapshotDiffReportListingResponse{DiffReport: &hdfspb.SnapshotDiffReportListing{
 		IsFromEarlier: new(!p.Reversed), Cursor: &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(p.Path), Index: new(int32(p.Index))},
 		ModifiedEntries: snapshotDiffEntriesToProto(p.Modified), CreatedEntries: snapshotDiffEntriesToProto(p.Created), DeletedEntries: snapshotDiffEntriesToProto(p.Deleted)}}, nil

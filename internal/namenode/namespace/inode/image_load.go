@@ -366,6 +366,8 @@ func (tr *Tree) LoadFeatureRecord(r any) error {
 		Editor{tr, i}.PutXAttrs(CloneXAttrs(r.Attrs))
 	case *SettingRecord:
 		tr.SetClusterSetting(r.Key, r.Value)
+	case *AccessEpochRecord:
+		return tr.loadAccessEpoch(r)
 	case *BlocksRecord:
 		return tr.loadOverflowBlocks(r)
 	case *WriterRecord:

@@ -23,12 +23,22 @@ func (tr *Tree) DirsWithStorageTypeQuota() []uint64 { return tr.features.typeQuo
 
 // HasStorageTypeQuotaOnPath reports whether dir or an ancestor has a storage type quota.
 func (tr *Tree) HasStorageTypeQuotaOnPath(dir uint32) bool {
-	for ; dir != 0; dir = tr.inodes.At(dir).parent {
-		if tr.inodes.At(dir).HasFlag(flagTypeQuota) {
-			return true
-		}
+	return tr.nearestStorageTypeQuota(dir) != 0
+}
+
+// nearestStorageTypeQuota returns dir or its nearest ancestor with a storage type quota, or 0.
+func (tr *Tree) nearestStorageTypeQuota(dir uint32) uint32 {
+	for dir != 0 && !tr.inodes.At(dir).HasFlag(flagTypeQuota) {
+		dir = tr.inodes.At(dir).parent
 	}
-	return false
+	return dir
+}
+
+// MovesStorageTypeUsage reports whether a rename from one directory to another can change the usage
+// of a storage type quota.
+func (tr *Tree) MovesStorageTypeUsage(from, to uint32) bool {
+	return tr.HasStorageTypeQuotas() && (tr.nearestStorageTypeQuota(from) != tr.nearestStorageTypeQuota(to) ||
+		tr.InheritedStoragePolicy(from) != tr.InheritedStoragePolicy(to))
 }
 
 // StorageTypeUsageUnderPolicy returns the bytes that a subtree uses on each storage type if it

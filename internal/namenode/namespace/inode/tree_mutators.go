@@ -206,6 +206,12 @@ func (tr *Tree) CreateParentlessFile(templateSlot uint32) Editor {
 
 // AttachInode makes an inode that is in no directory a child of dir, with the given name.
 func (tr *Tree) AttachInode(slot, dir uint32, name string) {
+	tr.linkInode(slot, dir, name)
+	tr.addSubtreeQuotaUsage(dir, slot, 1)
+}
+
+// linkInode is AttachInode without the quota usage.
+func (tr *Tree) linkInode(slot, dir uint32, name string) {
 	tr.beforeChange(dir, Update)
 	in := tr.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, false)
@@ -213,24 +219,28 @@ func (tr *Tree) AttachInode(slot, dir uint32, name string) {
 	in.parent = dir
 	tr.names.Insert(HashName(tr.seed, dir, name), slot)
 	d := tr.inodes.mutableInode(dir)
-	// An empty directory can be deleted regardless of its own permissions, but a non-empty one
-	// cannot. So adding the first child makes pending recursive deletes recheck permissions.
 	d.body.high++
 	if d.BlockOrChildCount() == 1 && !tr.hasSamePermissionsAsParent(d) {
-		tr.counters.AccessEpoch++
+		tr.RecordAccessChange(dir)
 	}
+	tr.RecordOwnerChange(slot)
 	tr.dirs.addChild(tr, d.blocksOrChildrenIndex(), slot)
 	tr.sum.Add(tr.hashInodeLocation(in))
-	tr.addSubtreeQuotaUsage(dir, slot, 1)
 }
 
 // DetachInode unlinks an inode from its parent and clears its name.
 func (tr *Tree) DetachInode(slot uint32) {
+	dir := tr.inodes.At(slot).parent
+	tr.unlinkInode(slot)
+	tr.addSubtreeQuotaUsage(dir, slot, -1)
+}
+
+// unlinkInode is DetachInode without the quota usage.
+func (tr *Tree) unlinkInode(slot uint32) {
 	tr.beforeChange(slot, Update)
 	tr.beforeChange(tr.inodes.At(slot).parent, Update)
 	in := tr.inodes.mutableInode(slot)
 	tr.sum.Sub(tr.hashInodeLocation(in))
-	tr.addSubtreeQuotaUsage(in.parent, slot, -1)
 	d := tr.inodes.mutableInode(in.parent)
 	tr.dirs.removeChild(tr, d.blocksOrChildrenIndex(), slot)
 	d.body.high--
@@ -256,13 +266,20 @@ func (tr *Tree) freeInodeName(slot uint32, in *Inode) {
 // RenameInode renames an inode into dir, which must have no child of that name.
 func (tr *Tree) RenameInode(slot, dir uint32, name string) {
 	from := tr.inodes.At(slot).parent
-	// The subtree's ancestors change, so pending recursive deletes must recheck their permissions.
 	if tr.inodes.At(slot).IsDir() {
-		tr.ForceDeletePermissionRecheck()
+		tr.RecordAccessChange(dir)
+	}
+	if !tr.MovesStorageTypeUsage(from, dir) {
+		inodes, bytes := tr.QuotaUsage(slot)
+		tr.unlinkInode(slot)
+		tr.addQuotaUsage(from, -inodes, -bytes)
+		tr.linkInode(slot, dir, name)
+		tr.addQuotaUsage(dir, inodes, bytes)
+		return
 	}
 	tr.DetachInode(slot)
 	tr.AttachInode(slot, dir, name)
-	if tr.HasStorageTypeQuotas() && tr.InheritedStoragePolicy(from) != tr.InheritedStoragePolicy(dir) {
+	if tr.InheritedStoragePolicy(from) != tr.InheritedStoragePolicy(dir) {
 		tr.recountStorageTypeQuotas(slot)
 	}
 }
@@ -340,6 +357,7 @@ func (tr *Tree) FreeInode(slot uint32) {
 	tr.byID.Set(in.id, 0)
 	if in.IsDir() {
 		tr.dirs.freeChildIndex(in.blocksOrChildrenIndex())
+		tr.features.accessEpochs.Delete(in.id)
 		tr.counters.DirCount--
 	} else {
 		tr.counters.Files--

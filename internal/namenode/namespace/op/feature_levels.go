@@ -13,7 +13,7 @@ var recordLevels = [KindCount][]feature.Level{
 	KindClose:         {feature.Base},
 	KindAppend:        {feature.Base},
 	KindDelete:        {feature.Base},
-	KindRename:        {feature.Base},
+	KindRename:        {feature.Base, feature.Base},
 	KindConcat:        {feature.Base},
 	KindTruncate:      {feature.Base},
 	KindSetAttr:       {feature.Base, feature.Base, feature.Base},

@@ -183,7 +183,7 @@ type AppendResult struct {
 
 // Delete removes Name from Parent. Target is the inode that the caller saw; a mismatch is
 // dfs.Conflict unless Auth is 0. A non-empty directory needs Recursive. Epoch is
-// State.PermissionChangeCount at authorization time, or 0 to skip that check. Auth covers Parent
+// State.NextAccessEpoch at authorization time, or 0 to skip that check. Auth covers Parent
 // and the target. The result is a *DeleteResult, whose OK is false if Name does not exist.
 //
 // A large subtree is detached immediately and freed by later Delete ops that set only Reap, the
@@ -230,6 +230,8 @@ type Rename struct {
 	Legacy    bool
 	Overwrite bool
 	ToTrash   bool
+	// Epoch is as in Delete, for a move to the trash. Only trashVersion has this field.
+	Epoch uint64 `codec:"-"`
 }
 
 // RenameResult is the result of Rename.

@@ -15,6 +15,7 @@ import "redoubt/dfs"
 //   - digestVersion: ParityGroup with a Digest, which is an extra field.
 //   - pipelineVersion: AddBlock or UpdateBlocks with a Pipeline, which is an extra field.
 //   - recoveryVersion: CommitSync with a Recovery, which adds that field and Unproven.
+//   - trashVersion: Rename with an Epoch, which is an extra field.
 const (
 	opVersion           = 1
 	typeQuotaVersion    = 2
@@ -27,6 +28,7 @@ const (
 	digestVersion       = 2
 	pipelineVersion     = 2
 	recoveryVersion     = 2
+	trashVersion        = 2
 )
 
 // RecordVersion returns the format version with which op is encoded.
@@ -69,6 +71,10 @@ func RecordVersion(op Op) uint8 {
 		if o.Recovery != 0 {
 			return recoveryVersion
 		}
+	case *Rename:
+		if o.Epoch != 0 {
+			return trashVersion
+		}
 	case *BeginEpoch:
 		return epochVersion
 	case *DirSnapshot:
@@ -97,7 +103,8 @@ var opFieldCounts = [KindCount]int{
 func recordFieldCount(kind Kind, version uint8) int {
 	switch {
 	case kind == KindCreate && version >= zoneVersion, kind == KindParityGroup && version == digestVersion,
-		(kind == KindAddBlock || kind == KindUpdateBlocks) && version == pipelineVersion:
+		(kind == KindAddBlock || kind == KindUpdateBlocks) && version == pipelineVersion,
+		kind == KindRename && version == trashVersion:
 		return opFieldCounts[kind] + 1
 	case kind == KindCommitSync && version == recoveryVersion:
 		return opFieldCounts[kind] + 2
@@ -337,6 +344,15 @@ func (r *Rename) encodeOrDecodeFields(c *Coder) {
 	c.EncodeOrDecodeBool(&r.Legacy)
 	c.EncodeOrDecodeBool(&r.Overwrite)
 	c.EncodeOrDecodeBool(&r.ToTrash)
+	if c.Decoding {
+		r.Epoch = 0
+	}
+	if r.Epoch != 0 || c.Decoding && c.Version == trashVersion {
+		EncodeOrDecodeUint(c, &r.Epoch)
+		if r.Epoch == 0 {
+			c.MarkInputInvalid()
+		}
+	}
 }
 
 func (co *Concat) encodeOrDecodeFields(c *Coder) {

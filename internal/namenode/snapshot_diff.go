@@ -1,0 +1,115 @@
+package namenode
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/permission"
+)
+
+// SnapshotDiff returns the differences below path between two snapshots of that directory or of an
+// ancestor. An empty snapshot name means the current state; changes during the call may then be
+// reported or not.
+func (n *NameNode) SnapshotDiff(ctx context.Context, c *dfs.Caller, path, from, to string) (d *dfs.SnapshotDiff, err error) {
+	read := n.beginLongRead(ctx, c.User)
+	defer read.end()
+	err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{Target: dfs.Read}, func(r *request, dir *namespace.Inode) error {
+		if !dir.IsDir() {
+			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
+		}
+		if n.cfg.Files.Snapshots.DiffRootOnly && !n.ns.IsSnapshottable(dir.ID) {
+			return &dfs.Error{Kind: dfs.Snapshot, Path: path, Msg: "Directory is not a snapshottable directory: " + path}
+		}
+		// A diff reveals the entries of every directory, also as they were in the snapshots.
+		for _, tree := range []dfs.InodeID{dir.ID, r.lookupInSnapshotLocked(from), r.lookupInSnapshotLocked(to)} {
+			if tree == 0 || r.who.IsSuperuser {
+				continue
+			}
+			check := namespace.StartSubtreeCheck(tree, namespace.SubtreeRules{CheckDir: r.who.DirCheck(dfs.Read)})
+			if err := cmp.Or(read.finishWalkLocked(n.ns, check.CheckMoreInodes), check.Err()); err != nil {
+				return err
+			}
+		}
+		d, err = n.ns.SnapshotDiff(dir.ID, from, to, read.yieldLocked)
+		return err
+	})
+	return d, err
+}
+
+// lookupInSnapshotLocked returns the ID that the resolved directory has in a snapshot, or 0 if it
+// is not in one of that name.
+func (r *request) lookupInSnapshotLocked(snapshot string) dfs.InodeID {
+	return r.n.ns.InodeIDInSnapshot(r.walk.Last().ID, snapshot)
+}
+
+// SnapshotDiffPage returns the page of SnapshotDiff that starts at the given change. Only the first
+// page computes the diff. The startPath of HDFS's cursor is not needed.
+func (n *NameNode) SnapshotDiffPage(ctx context.Context, c *dfs.Caller, path, from, to, _ string, index int) (*dfs.SnapshotDiffPage, error) {
+	key := pagedDiffKey{c.User, path, from, to}
+	d := n.pagedDiffs.take(key)
+	var err error
+	if d == nil || index <= 0 {
+		d, err = n.SnapshotDiff(ctx, c, path, from, to)
+	} else {
+		err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{Target: dfs.Read}, func(*request, *namespace.Inode) error { return nil })
+	}
+	if err != nil {
+		return nil, err
+	}
+	page := d.Page(index)
+	if page.Index >= 0 {
+		n.pagedDiffs.put(key, d)
+	}
+	return page, nil
+}
+
+// pagedDiffCache keeps snapshot diffs until their next pages are requested.
+type pagedDiffCache struct {
+	mu    sync.Mutex
+	diffs []pagedDiff // oldest first
+}
+
+type pagedDiffKey struct{ user, path, from, to string }
+
+type pagedDiff struct {
+	key    pagedDiffKey
+	diff   *dfs.SnapshotDiff
+	expiry *time.Timer
+}
+
+const (
+	maxPagedDiffs = 8
+	pagedDiffTTL  = time.Minute
+)
+
+// take removes and returns a diff, or returns nil.
+func (c *pagedDiffCache) take(key pagedDiffKey) *dfs.SnapshotDiff {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.removeLocked(slices.IndexFunc(c.diffs, func(d pagedDiff) bool { return d.key == key }))
+}
+
+func (c *pagedDiffCache) removeLocked(i int) *dfs.SnapshotDiff {
+	if i < 0 {
+		return nil
+	}
+	d := c.diffs[i]
+	d.expiry.Stop()
+	c.diffs = slices.Delete(c.diffs, i, i+1)
+	return d.diff
+}
+
+// put adds a diff. If the cache is full, it drops the user's oldest one, or else the oldest of all.
+func (c *pagedDiffCache) put(key pagedDiffKey, diff *dfs.SnapshotDiff) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.diffs) == maxPagedDiffs {
+		c.removeLocked(max(0, slices.IndexFunc(c.diffs, func(d pagedDiff) bool { return d.key.user == key.user })))
+	}
+	c.diffs = append(c.diffs, pagedDiff{key, diff, time.AfterFunc(pagedDiffTTL, func() { c.take(key) })})
+}
