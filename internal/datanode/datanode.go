@@ -32,6 +32,7 @@ type DataNode struct {
 	state            *sharedState // state shared by the NameNode sessions
 	arrays           arraySet
 	transferThrottle *throttle.Rate // throttles re-replication
+	repairSlots      chan struct{}  // semaphore of the running transfers and moves
 	moves            *balanceThrottler
 	latency          latencyTracker
 	upgrade          upgradeState

@@ -26,9 +26,9 @@ func (dn *DataNode) executeCommand(s *session, epoch uint64, c dfs.Command) {
 	finish := func(err error) { s.queueCommandResult(c.ID, err) }
 	switch c.Kind {
 	case dfs.CmdTransfer:
-		dn.tasks.trySpawn(func() { finish(dn.transferReplicaToTargets(c, dn.transferThrottle)) })
+		dn.startRepair(s, c, func() error { return dn.transferReplicaToTargets(c, dn.transferThrottle) })
 	case dfs.CmdMove:
-		dn.tasks.trySpawn(func() { finish(dn.executeMoveReplicaCommand(c)) })
+		dn.startRepair(s, c, func() error { return dn.executeMoveReplicaCommand(c) })
 	case dfs.CmdInvalidate:
 		end := dn.state.deletions.beginCommand()
 		dn.tasks.trySpawn(func() {
@@ -47,7 +47,11 @@ func (dn *DataNode) executeCommand(s *session, epoch uint64, c dfs.Command) {
 	case dfs.CmdRecover:
 		dn.tasks.trySpawn(func() { finish(dn.recoverBlock(s, c)) })
 	case dfs.CmdReconstruct:
-		dn.parity.SubmitReconstructCommand(c, s.queueParityResult)
+		dn.parity.SubmitReconstructCommand(c, func(r *dfs.ReconstructionResult) {
+			if s.queueParityResult(r); r.Err == "" {
+				s.askForMoreRepairs()
+			}
+		})
 	case dfs.CmdVerifyDigest:
 		dn.parity.VerifyDigest(c, s.queueParityResult)
 	case dfs.CmdScrubGroup:
@@ -64,6 +68,31 @@ func (dn *DataNode) executeCommand(s *session, epoch uint64, c dfs.Command) {
 		dn.cfg.Log.Warn("unknown command", "kind", c.Kind)
 		finish(fmt.Errorf("unknown command %d", c.Kind))
 	}
+}
+
+const (
+	// maxRunningRepairs is the number of transfers and moves that run at a time. The NameNode may
+	// send many more, if their blocks are small. They wait, so that the disks also serve clients.
+	maxRunningRepairs = 8
+	// maxRepairWait is how long they wait at most, because the running ones may be stuck.
+	maxRepairWait = 10 * time.Second
+)
+
+// startRepair runs a transfer or a move in the background, and reports its result.
+func (dn *DataNode) startRepair(s *session, c dfs.Command, run func() error) {
+	dn.tasks.trySpawn(func() {
+		select {
+		case dn.repairSlots <- struct{}{}:
+			defer func() { <-dn.repairSlots }()
+		case <-time.After(maxRepairWait):
+		case <-dn.ctx.Done():
+			return
+		}
+		err := run()
+		if s.queueCommandResult(c.ID, err); err == nil {
+			s.askForMoreRepairs()
+		}
+	})
 }
 
 // invalidateReplicas deletes replicas on the NameNode's command and reports them as deleted. It

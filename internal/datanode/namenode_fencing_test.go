@@ -40,7 +40,7 @@ func obeysDeletion(t *testing.T, n *testDataNode, nn *fakeNameNode, s *session) 
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(10, 1), []*testDataNode{n})
 	cmd := dfs.Command{Kind: dfs.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
 	nn.queueCommand(n.ID().UUID, cmd)
-	s.sendHeartbeat(t.Context())
+	s.sendHeartbeat(t.Context(), false)
 	require.NoError(t, n.state.deletions.waitIdle(t.Context()))
 	_, exists := n.state.store.Get(b.ID)
 	return !exists
@@ -86,7 +86,7 @@ func TestRegistrationReportsHighestTxIDAfterRestart(t *testing.T) {
 		nn, s := newManualSession(t, n, seen.Epoch)
 		nn.updateStateAndWakeWaiters(func() { nn.txID = seen.TxID })
 		require.NoError(t, s.register(t.Context()))
-		s.sendHeartbeat(t.Context())
+		s.sendHeartbeat(t.Context(), false)
 	}
 	nn, s := newManualSession(t, n.restart(t), 7)
 	for _, served := range []uint64{6, 7} {
@@ -140,7 +140,7 @@ func TestRegistrationSavesEpochWithHighestTxID(t *testing.T) {
 	require.NoError(t, s.register(t.Context()))
 	requireSaved(blockstore.Watermark{Epoch: 5})
 	n.state.fence.savedAt = time.Now().Add(-txIDSaveInterval)
-	s.sendHeartbeat(t.Context())
+	s.sendHeartbeat(t.Context(), false)
 	requireSaved(blockstore.Watermark{Epoch: 5, TxIDEpoch: 5, TxID: 100})
 	for _, epoch := range []uint64{7, 6, 0} {
 		require.NoError(t, n.fenceOlderNameNodes(epoch))
@@ -152,9 +152,9 @@ func TestFirstHeartbeatToANewLeaderCarriesTheOldWatermark(t *testing.T) {
 	nn, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
 	require.NoError(t, s.register(t.Context()))
 	nn.updateStateAndWakeWaiters(func() { nn.txID = 100 })
-	s.sendHeartbeat(t.Context())
+	s.sendHeartbeat(t.Context(), false)
 	nn.updateStateAndWakeWaiters(func() { nn.epoch, nn.txID = 6, 200 })
-	s.sendHeartbeat(t.Context())
+	s.sendHeartbeat(t.Context(), false)
 	var got control.HeartbeatRequest
 	nn.updateStateAndWakeWaiters(func() { got = nn.lastHeartbeat })
 	require.EqualValues(t, 5, got.TxIDEpoch)

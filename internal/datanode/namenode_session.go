@@ -3,6 +3,7 @@ package datanode
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -32,6 +33,8 @@ type session struct {
 	// register again, or when another NameNode has become active.
 	heartbeatNow chan struct{}
 	reportNow    chan struct{} // capacity 1; signals a pending report
+	// refill triggers an early heartbeat, whose response replaces the repairs that have finished.
+	refill *time.Timer
 
 	// These fields are owned by heartbeatLoop.
 	outageLogged                       bool
@@ -65,8 +68,11 @@ type session struct {
 const maxQueuedEvents = 1 << 16
 
 func newSession(dn *DataNode, addr string) *session {
+	refill := time.NewTimer(time.Hour)
+	refill.Stop()
 	return &session{
-		dn: dn, addr: addr, heartbeatNow: make(chan struct{}, 1), reportNow: make(chan struct{}, 1), needFullReport: true,
+		refill: refill,
+		dn:     dn, addr: addr, heartbeatNow: make(chan struct{}, 1), reportNow: make(chan struct{}, 1), needFullReport: true,
 		heartbeatInterval: 3 * time.Second, reportInterval: 6 * time.Hour,
 		nn: control.NewNameNodeClient(control.ClientConfig{
 			Addr: addr, User: dn.rpcUser(), Auth: dn.cfg.ToNameNodes, Dial: dn.cfg.Dial, DialTimeout: dn.cfg.Timeouts.Dial,
@@ -93,7 +99,7 @@ func (s *session) logNameNodeOutageOnce(msg string, err error) {
 // heartbeatLoop registers and then sends heartbeats until the DataNode stops.
 func (s *session) heartbeatLoop() {
 	ctx := s.dn.ctx
-	for ctx.Err() == nil {
+	for isEarly := false; ctx.Err() == nil; {
 		if !s.isRegistered() {
 			if err := s.register(ctx); err != nil {
 				if isFatalRegistrationError(err) {
@@ -107,14 +113,24 @@ func (s *session) heartbeatLoop() {
 			s.outageLogged = false
 			s.dn.cfg.Log.Info("registered", "namenode", s.addr, "uuid", s.dn.ID().UUID)
 		}
-		wait := s.sendHeartbeat(ctx)
+		wait := s.sendHeartbeat(ctx, isEarly)
+		isEarly = false
 		select {
 		case <-ctx.Done():
+		case <-s.refill.C:
+			isEarly = true
 		case <-s.heartbeatNow:
 		case <-time.After(wait):
 		}
 	}
 }
+
+// refillDelay is the time from the last of a series of repairs to the early heartbeat. It lets the
+// reports of the new replicas arrive first.
+const refillDelay = 100 * time.Millisecond
+
+// askForMoreRepairs is called when a repair has succeeded.
+func (s *session) askForMoreRepairs() { s.refill.Reset(refillDelay) }
 
 // isFatalRegistrationError reports whether retrying the registration would be useless.
 func isFatalRegistrationError(err error) bool {
@@ -196,8 +212,10 @@ func (s *session) register(ctx context.Context) error {
 	return nil
 }
 
-// sendHeartbeat sends a heartbeat, executes its commands, and returns the delay until the next.
-func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
+// sendHeartbeat sends a heartbeat, executes its commands, and returns the delay until the next. An
+// early heartbeat has no replica digests, because the NameNode counts the heartbeats for which a
+// difference lasts.
+func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration {
 	// A deletion is abandoned when its volume stalls, so look at the volumes afterwards.
 	settled := s.epochIfOldCommandsDone()
 	volumes, failed := s.dn.checkVolumes()
@@ -210,12 +228,16 @@ func (s *session) sendHeartbeat(ctx context.Context) time.Duration {
 	begun := time.Now()
 	slow := s.dn.latency.slowPeersAndDisks(begun)
 	storages := storageReports(volumes)
+	var digests []byte
+	if !isEarly {
+		digests = s.encodeReplicaDigests(storages)
+	}
 	served := s.dn.state.fence.latestEpochAndTxID()
 	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
 		UUID: s.dn.ID().UUID, Storages: storages, Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
 		Process: s.dn.state.fence.processID, SettledEpoch: settled, Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.unhealthyRAIDArrays(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
-		Digests: s.encodeReplicaDigests(storages), TxIDEpoch: served.TxIDEpoch, TxID: served.TxID,
+		Digests: digests, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID,
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()
@@ -472,7 +494,8 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	case full:
 		if err = s.sendFullBlockReport(ctx, uuid, pool); err == nil {
 			s.dn.counters.Times.FullReports.Add(1, time.Since(begun))
-			fullReportTimer.Reset(interval)
+			// The jitter spreads out the reports of DataNodes that have started together.
+			fullReportTimer.Reset(interval - rand.N(interval/2+1))
 			s.dn.readyOnce.Do(func() { close(s.dn.ready) })
 		}
 	case len(events) > 0 || len(results) > 0:

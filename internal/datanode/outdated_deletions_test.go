@@ -27,7 +27,7 @@ func TestDeletionDecidedBeforeTheLastReportIsRefused(t *testing.T) {
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(10, 1), []*testDataNode{n})
 	survivesDeletion := func() bool {
 		nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}})
-		s.sendHeartbeat(t.Context())
+		s.sendHeartbeat(t.Context(), false)
 		require.NoError(t, n.state.deletions.waitIdle(t.Context()))
 		_, exists := n.state.store.Get(b.ID)
 		return exists

@@ -35,6 +35,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 	}
 	dn := &DataNode{
 		cfg: cfg, started: time.Now(), ready: make(chan struct{}), shmSlots: shmSlots,
+		repairSlots:      make(chan struct{}, maxRunningRepairs),
 		transferThrottle: throttle.New(cfg.Limits.TransferBandwidth), moves: newBalanceThrottler(cfg.Limits),
 		state: &sharedState{
 			opened: make(chan struct{}), recovering: map[dfs.BlockID]dfs.GenStamp{}, verifying: map[dfs.BlockID]bool{}, failedVolumes: map[string]bool{},
