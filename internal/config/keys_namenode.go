@@ -206,10 +206,11 @@ var blockKeys = []site.Key{
 		Doc: "number of blocks that a volume must have free space for to receive a new one"},
 	{Name: "dfs.namenode.replication.work.multiplier.per.iteration", ReadBy: nameNode,
 		Kind: site.Int, Min: 1, Max: 1 << 20, StructDefault: "2",
-		Doc: "number of reconstructions scheduled per interval, for each live DataNode"},
+		Doc: "number of reconstructions scheduled per interval, for each live DataNode; no limit unless it is set"},
 	{Name: "dfs.namenode.replication.max-streams", ReadBy: nameNode, Kind: site.Int, Max: 1 << 20,
 		StructDefault: "2", Deprecated: []string{"dfs.max-repl-streams"},
-		Doc: "number of concurrent replication streams per DataNode; 0: nothing is replicated or reconstructed"},
+		Doc: "number of concurrent replication streams per DataNode; 0: nothing is replicated or reconstructed; " +
+			"unless this or the hard limit is set, up to 128 MB of small blocks count as one stream"},
 	{Name: "dfs.namenode.replication.max-streams-hard-limit", ReadBy: nameNode, Kind: site.Int,
 		Min: 1, Max: 1 << 20, StructDefault: "4",
 		Doc: "maximum number of concurrent replication streams per DataNode, including those of the highest priority"},

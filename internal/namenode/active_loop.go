@@ -15,7 +15,7 @@ import (
 //  1. Log a new epoch. ID allocation continues after a gap, and DataNodes stop accepting commands
 //     from the previous active. Then roll back an upgrade, if that was requested.
 //  2. Accept mutations. This comes second so that no client gets IDs of the old epoch.
-//  3. Start the background goroutine, which first rebuilds the lease and block state from the
+//  3. Start the background tasks, after rebuilding the lease and block state from the
 //     namespace.
 //
 // If it returns an error, nothing has been started.
@@ -71,7 +71,7 @@ func (n *NameNode) StopActive() {
 	}
 	s.acceptsWrites.Store(false)
 	s.cancel()
-	// The background goroutine may wait long for an edit, while the successor's edits are applied.
+	// A background task may wait long for an edit, while the successor's edits are applied.
 	n.setDataNodeCommandsEnabled(false)
 	<-s.done
 	n.active.period.Store(nil)
@@ -111,43 +111,58 @@ func (n *NameNode) periodicTaskInterval() time.Duration {
 	return tickInterval
 }
 
-// runActiveBackgroundLoop runs all periodic work of the active NameNode. A task that starts
-// goroutines waits for them before it returns.
+// runActiveBackgroundLoop runs the background tasks of the active NameNode. Each has a goroutine,
+// so that one's backlog delays no other, and holds the namespace lock only for short batches.
 func (n *NameNode) runActiveBackgroundLoop(s *activePeriod) {
 	defer close(s.done)
 	n.rebuildLeasesAndWorkQueues(s.start)
 	ctx, wake := s.ctx, &n.active.wake
-	if n.zones != nil { // re-encryption has its own goroutine: it blocks on the KMS
-		var keys sync.WaitGroup
-		keys.Go(func() { n.zones.RunReencryption(ctx) })
-		defer keys.Wait()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	if n.zones != nil {
+		tasks.Go(func() { n.zones.RunReencryption(ctx) })
+	}
+	for _, task := range []struct {
+		wake chan struct{}
+		run  func(context.Context)
+	}{
+		{wake.blocks, n.tickBlockManager},
+		{wake.parity, n.maintainParityGroups},
+		{wake.openFiles, n.maintainOpenFiles},
+		{wake.leases, func(ctx context.Context) { n.checkLeases(ctx, n.now()) }},
+		{wake.expiry, n.removeExpiredObjects},
+		{wake.reap, n.freeDeletedInodes},
+		{wake.satisfy, n.satisfyStoragePolicies},
+	} {
+		tasks.Go(func() { runOnSignal(ctx, task.wake, n.unlessJournalFailed(task.run)) })
 	}
 	ticker := time.NewTicker(n.periodicTaskInterval())
 	defer ticker.Stop()
+	runOnSignal(ctx, ticker.C, n.unlessJournalFailed(n.checkCluster))
+}
+
+// runOnSignal calls run for each value of signal, until ctx is done.
+func runOnSignal[T any](ctx context.Context, signal <-chan T, run func(context.Context)) {
 	for {
 		select {
-		case <-ticker.C:
-			n.runPeriodicTasks(ctx)
-		case <-wake.tick:
-			n.runPeriodicTasks(ctx)
-		case <-wake.reap:
-			n.freeDeletedInodes(ctx)
-		case <-wake.encode:
-			n.applyPlannedParityGroupChanges(ctx)
-		case <-wake.satisfy:
-			if !n.safeMode.IsOn() && n.failed.Load() == nil && n.satisfier.processPendingRequests(ctx) {
-				n.wakeStoragePolicySatisfier() // more storage policy work remains; let other tasks run first
-			}
+		case <-signal:
+			run(ctx)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (n *NameNode) runPeriodicTasks(ctx context.Context) {
-	if n.failed.Load() != nil {
-		return
+func (n *NameNode) unlessJournalFailed(run func(context.Context)) func(context.Context) {
+	return func(ctx context.Context) {
+		if n.failed.Load() == nil {
+			run(ctx)
+		}
 	}
+}
+
+// checkCluster does the periodic work that has no backlog, and wakes the other periodic tasks.
+func (n *NameNode) checkCluster(ctx context.Context) {
 	n.fence.SkipForeignReplicaIDs(ctx)
 	n.fence.RenewIDReservation(ctx)
 	n.leaveStartupSafeModeIfReady()
@@ -155,37 +170,56 @@ func (n *NameNode) runPeriodicTasks(ctx context.Context) {
 	now := n.now()
 	n.endExpiredMaintenance(n.active.lastTick, now)
 	n.active.lastTick = now
-	n.runBlockManagerTasks(ctx)
-	if ctx.Err() != nil {
-		return
-	}
+	n.blocks.SetSlowNodes(n.slowNodes.listSlowPeers(now))
+	n.wakePeriodicTasks()
 	if n.satisfier.pendingCount() > 0 {
 		n.wakeStoragePolicySatisfier()
 	}
+}
+
+// tickBlockManager runs the block manager's periodic work until none is left, and logs what has
+// changed.
+func (n *NameNode) tickBlockManager(ctx context.Context) {
+	defer n.logHealthChanges()
+	tick := func() (more bool) {
+		n.nsMu.RLock()
+		defer n.nsMu.RUnlock()
+		return n.blocks.Tick(n.now())
+	}
+	if !tick() {
+		return
+	}
+	read := n.beginLongRead(ctx, blockManagerUser)
+	defer read.end()
+	for tick() && read.yield(n.logHealthChanges) == nil {
+	}
+}
+
+func (n *NameNode) maintainParityGroups(ctx context.Context) {
 	n.applyPlannedParityGroupChanges(ctx)
 	n.scheduleDueParityScrubs(n.now())
+}
+
+func (n *NameNode) maintainOpenFiles(ctx context.Context) {
 	n.completeCommittedBlocks(ctx, n.now())
-	n.checkLeases(ctx, n.now())
 	n.surveyOpenFiles()
 	n.releaseAbandonedBlocks(ctx)
-	if !n.safeMode.IsOn() && n.active.trash.EmptyNextBatch(ctx, n.now(), n.medianWallTime) { // trash emptying is deferred in safe mode
-		n.wakePeriodicTasks() // run again soon: more trash remains to be emptied
-	}
-	if !n.safeMode.IsOn() && n.tokens.RemoveExpired(ctx) {
-		n.wakePeriodicTasks()
+}
+
+// removeExpiredObjects removes a batch each of trash, delegation tokens and restore points.
+func (n *NameNode) removeExpiredObjects(ctx context.Context) {
+	if !n.safeMode.IsOn() {
+		moreTrash := n.active.trash.EmptyNextBatch(ctx, n.now(), n.medianWallTime)
+		if n.tokens.RemoveExpired(ctx) || moreTrash {
+			signalWithoutBlocking(n.active.wake.expiry)
+		}
 	}
 	n.restorePoints.createAndExpireRestorePoints(ctx)
 }
 
-// runBlockManagerTasks runs the block manager's periodic work, releasing the namespace lock between
-// batches, and logs what has changed.
-func (n *NameNode) runBlockManagerTasks(ctx context.Context) {
-	for more := true; more && ctx.Err() == nil; {
-		n.nsMu.RLock()
-		more = n.blocks.Tick(n.now())
-		n.nsMu.RUnlock()
+func (n *NameNode) satisfyStoragePolicies(ctx context.Context) {
+	for ctx.Err() == nil && !n.safeMode.IsOn() && n.satisfier.processPendingRequests(ctx) {
 	}
-	n.logHealthChanges()
 }
 
 // reapBatchSize is the number of deleted inodes that one edit frees. A delete only detaches the

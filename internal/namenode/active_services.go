@@ -33,7 +33,7 @@ type activeServices struct {
 	trash          *trash.Emptier
 	retryCacheHits atomic.Int64 // number of retried calls answered from the retry cache
 	ungroupWaiters atomic.Int32 // callers waiting for a block to leave its parity group
-	lastTick       time.Time    // when periodic tasks last ran; owned by the background goroutine
+	lastTick       time.Time    // when checkCluster last ran; owned by its goroutine
 	wake           wakeups
 	// spareBlocks holds the IDs that are left for small files. Receiving its only value locks them.
 	spareBlocks chan op.BlockRange
@@ -41,29 +41,25 @@ type activeServices struct {
 
 // activePeriod is one uninterrupted period in which the NameNode is active.
 type activePeriod struct {
-	ctx           context.Context // context of the background goroutine
+	ctx           context.Context // context of the background tasks
 	cancel        context.CancelFunc
 	acceptsWrites atomic.Bool   // whether client mutations are accepted
-	done          chan struct{} // closed when the background goroutine has exited
+	done          chan struct{} // closed when the background tasks have ended
 
 	// start is when the NameNode became active. Blocks written before then may be on DataNodes that
 	// have not reported yet. Set it before setting acceptsWrites.
 	start time.Time
 }
 
-// wakeups holds the channels that wake the background goroutine early. Sends never block.
-type wakeups struct {
-	tick    chan struct{} // wakes the periodic tasks
-	reap    chan struct{} // wakes the task that frees deleted inodes
-	encode  chan struct{} // wakes the task that forms parity groups
-	satisfy chan struct{} // wakes the storage policy satisfier
-}
+// wakeups holds the channels that wake the background tasks early. Sends never block.
+type wakeups struct{ blocks, parity, openFiles, leases, expiry, reap, satisfy chan struct{} }
 
 func (a *activeServices) init(cfg *Config, now time.Time) {
 	a.leases = lease.NewRenewalTracker(cfg.Leases.Soft, cfg.Leases.Hard, now)
 	a.spareBlocks = make(chan op.BlockRange, 1)
 	a.spareBlocks <- op.BlockRange{}
-	for _, c := range []*chan struct{}{&a.wake.tick, &a.wake.reap, &a.wake.encode, &a.wake.satisfy} {
+	w := &a.wake
+	for _, c := range []*chan struct{}{&w.blocks, &w.parity, &w.openFiles, &w.leases, &w.expiry, &w.reap, &w.satisfy} {
 		*c = make(chan struct{}, 1)
 	}
 }
@@ -112,8 +108,15 @@ var closedChan = func() chan struct{} {
 // redundancy interval is shorter.
 const tickInterval = time.Second
 
-func (n *NameNode) wakePeriodicTasks()          { signalWithoutBlocking(n.active.wake.tick) }
-func (n *NameNode) wakeParityEncoder()          { signalWithoutBlocking(n.active.wake.encode) }
+func (n *NameNode) wakePeriodicTasks() {
+	w := &n.active.wake
+	for _, c := range []chan struct{}{w.blocks, w.parity, w.openFiles, w.leases, w.expiry} {
+		signalWithoutBlocking(c)
+	}
+}
+
+func (n *NameNode) wakeBlockManager()           { signalWithoutBlocking(n.active.wake.blocks) }
+func (n *NameNode) wakeParityEncoder()          { signalWithoutBlocking(n.active.wake.parity) }
 func (n *NameNode) wakeDeletedInodeCleanup()    { signalWithoutBlocking(n.active.wake.reap) }
 func (n *NameNode) wakeStoragePolicySatisfier() { signalWithoutBlocking(n.active.wake.satisfy) }
 

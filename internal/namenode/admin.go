@@ -23,7 +23,7 @@ func (n *NameNode) ServerDefaults() dfs.ServerDefaults { return n.cfg.Files.Defa
 func (n *NameNode) FsStats() dfs.FsStats {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	s := n.blocks.Stats(n.now())
+	s := n.blocks.StatsWithoutNodeCounts()
 	return dfs.FsStats{
 		Capacity: s.Capacity, Used: s.Used, Remaining: s.Remaining,
 		UnderReplicated: s.Blocks.LowRedundancy, Corrupt: s.Blocks.Corrupt, Missing: s.Blocks.Missing,
@@ -135,7 +135,7 @@ func (n *NameNode) RefreshNodes(ctx context.Context, c *dfs.Caller) error {
 	n.refreshAdminStates(r.now)
 	n.warnOfUnusedExcludes()
 	r.addAuditEntry(nil, "refreshNodes", "", "", nil)
-	n.wakePeriodicTasks()
+	n.wakeBlockManager()
 	return nil
 }
 

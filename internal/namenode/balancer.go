@@ -2,16 +2,16 @@ package namenode
 
 import (
 	"context"
-	"math/rand/v2"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/wire/control"
 )
 
-// blockScanBatchSize is the number of block IDs scanned per lock acquisition. Balancers call often
+// blockScanBatchSize is the number of replicas examined per lock acquisition. Balancers call often
 // and can wait; clients cannot.
-const blockScanBatchSize = 4096
+const blockScanBatchSize = 256
 
 // maxBalancerBlocks is the maximum number of blocks in one getBlocks response.
 const maxBalancerBlocks = 100_000
@@ -35,17 +35,16 @@ func (n *NameNode) DatanodeBlocks(ctx context.Context, c *dfs.Caller, req *dfs.G
 		return nil, err
 	}
 	s := &balancerScan{n: n, req: req, coldBefore: r.startTimeMillis() - req.Interval}
-	n.nsMu.RLock()
-	start, end := n.blocks.ChooseScanRange(rand.Float64())
-	n.nsMu.RUnlock()
-	if start == 0 {
-		return nil, nil
-	}
-	if err := s.scanBlockRange(ctx, start, end); err != nil {
-		return nil, err
-	}
-	if err := s.scanBlockRange(ctx, 0, start); err != nil {
-		return nil, err
+	read := n.beginLongRead(ctx, c.User)
+	defer read.end()
+	q := &blockmanager.MovableBlocksQuery{Node: req.Node.UUID, Type: req.Type, MinSize: req.MinSize}
+	for more := true; more && s.size < req.Size && len(s.found) < maxBalancerBlocks; {
+		if more, err = s.scanBlockBatch(q); err == nil {
+			err = read.yield(nil)
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	for i := 0; i < len(s.warm) && s.size < req.Size; i++ {
 		s.addBlockToResult(s.warm[i])
@@ -68,29 +67,11 @@ func (s *balancerScan) addBlockToResult(b dfs.BlockWithLocations) {
 	s.size += b.Length / int64(max(1, b.Data)) // count only one internal block's share of a block group
 }
 
-// scanBlockRange scans block IDs in [from, to) until the balancer's requested size is reached.
-func (s *balancerScan) scanBlockRange(ctx context.Context, from, to uint64) error {
-	q := &blockmanager.MovableBlocksQuery{Node: s.req.Node.UUID, Type: s.req.Type, MinSize: s.req.MinSize, To: to}
-	var page []dfs.BlockWithLocations
-	for from < to && s.size < s.req.Size && len(s.found) < maxBalancerBlocks {
-		if err := ctx.Err(); err != nil {
-			return &dfs.Error{Kind: dfs.Canceled, Op: "getBlocks", Err: err}
-		}
-		next, err := s.scanBlockBatch(&page, q, from, blockScanBatchSize)
-		if err != nil || next == 0 {
-			return err
-		}
-		from = next
-	}
-	return nil
-}
-
-func (s *balancerScan) scanBlockBatch(buf *[]dfs.BlockWithLocations, q *blockmanager.MovableBlocksQuery, startID uint64, numIDs int) (next uint64, err error) {
-	n := s.n
-	n.nsMu.RLock()
-	defer n.nsMu.RUnlock()
-	*buf, next, err = n.blocks.AppendMovableBlocks((*buf)[:0], q, startID, numIDs)
-	for _, b := range *buf {
+func (s *balancerScan) scanBlockBatch(q *blockmanager.MovableBlocksQuery) (more bool, err error) {
+	s.n.nsMu.RLock()
+	defer s.n.nsMu.RUnlock()
+	blocks, more, err := s.n.blocks.AppendMovableBlocks(nil, q, batchsize.Limit(blockScanBatchSize))
+	for _, b := range blocks {
 		switch {
 		case s.size >= s.req.Size || len(s.found) >= maxBalancerBlocks:
 		case s.req.Interval > 0 && s.isFileRecentlyUsedLocked(b.ID):
@@ -101,7 +82,7 @@ func (s *balancerScan) scanBlockBatch(buf *[]dfs.BlockWithLocations, q *blockman
 			s.addBlockToResult(b)
 		}
 	}
-	return next, err
+	return more, err
 }
 
 // isFileRecentlyUsedLocked reports whether the block's file was recently modified or read.

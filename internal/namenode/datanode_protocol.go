@@ -224,6 +224,8 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return nil, err
 	}
+	read := n.beginLongRead(ctx, blockReportUser)
+	defer read.end()
 	now := n.now()
 	part := blockmanager.ReportPart{Node: req.UUID, Storage: req.Storage, ID: req.ReportID, Part: req.Part, Parts: req.Parts}
 	locked := func(fn func() error) error {
@@ -243,7 +245,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	err := control.DecodeReplicas(req.Blocks, req.Count, func(r dfs.Replica) error {
 		batch = append(batch, r)
 		if len(batch) == cap(batch) {
-			return flush()
+			return cmp.Or(flush(), read.yield(nil))
 		}
 		return nil
 	})
@@ -260,7 +262,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	})
 	if complete {
 		n.log.Debug("full block report", "uuid", req.UUID, "storage", req.Storage, "replicas", req.Count)
-		n.wakePeriodicTasks()
+		n.wakeBlockManager()
 	}
 	n.leaveStartupSafeModeIfReady()
 	return n.newBlockReportResponse(err)

@@ -82,6 +82,7 @@ func (n *NameNode) HasEnoughBlockReports() bool {
 func (n *NameNode) StandbyTick(ctx context.Context) {
 	if n.active.period.Load() == nil {
 		n.leaveStartupSafeModeIfReady()
-		n.runBlockManagerTasks(ctx)
+		n.blocks.SetSlowNodes(n.slowNodes.listSlowPeers(n.now()))
+		n.tickBlockManager(ctx)
 	}
 }

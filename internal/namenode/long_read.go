@@ -12,7 +12,7 @@ import (
 )
 
 // A long read is a call whose work grows with a subtree or a volume: a content summary, a snapshot
-// diff, a permission check, fsck or a full block report. It works in batches, and holds the
+// diff, a permission check, fsck, a full block report or a scan of the block manager. It works in batches, and holds the
 // namespace lock only during a batch. The batches of all users take turns on all processors but
 // one, which is left to short calls, heartbeats and Raft.
 
@@ -21,6 +21,12 @@ const (
 	walkBatchSize = 4096
 	// maxLongReadsPerUser limits a user's long reads in progress, and thus their memory.
 	maxLongReadsPerUser = 4
+)
+
+// The NameNode's own long reads are charged to these names, which no user can have.
+const (
+	blockReportUser  = "@block reports"
+	blockManagerUser = "@block manager"
 )
 
 // longReadQueues admits and schedules the long reads.

@@ -253,7 +253,7 @@ func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []d
 	h := &m.n.cfg.Files.History
 	now := time.Now()
 	m.n.nsMu.RLock()
-	live := m.n.blocks.Stats(now)
+	live := m.n.blocks.StatsWithoutNodeCounts()
 	inodes, retainedBytes := m.n.ns.RestorePointUsage()
 	busy := m.n.ns.HasPendingDeletes()
 	m.n.nsMu.RUnlock()

@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -49,26 +50,36 @@ type SlowNode struct {
 
 // SlowNodes returns those of the given live DataNodes that are slow, sorted by address.
 func (s *slowNodeTracker) SlowNodes(now time.Time, live []*dfs.DatanodeInfo) (out []SlowNode) {
-	at := map[string]string{}
-	for _, d := range live {
-		at[d.UUID] = d.TransferAddr()
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.expireReportsLocked(now)
+	reportedBy := map[string][]string{}
 	for _, d := range live {
-		x := SlowNode{Node: *d, Disks: s.reports[d.UUID].disks}
-		for by, r := range s.reports {
-			if now.Sub(r.at) > slowReportTTL {
-				delete(s.reports, by)
-			} else if slices.Contains(r.peers, d.UUID) && at[by] != "" {
-				x.ReportedBy = append(x.ReportedBy, at[by])
-			}
+		for _, peer := range s.reports[d.UUID].peers {
+			reportedBy[peer] = append(reportedBy[peer], d.TransferAddr())
 		}
-		if len(x.ReportedBy)+len(x.Disks) > 0 {
-			slices.Sort(x.ReportedBy)
-			out = append(out, x)
+	}
+	for _, d := range live {
+		if by, disks := reportedBy[d.UUID], s.reports[d.UUID].disks; len(by)+len(disks) > 0 {
+			slices.Sort(by)
+			out = append(out, SlowNode{*d, by, disks})
 		}
 	}
 	slices.SortFunc(out, func(a, b SlowNode) int { return strings.Compare(a.Node.TransferAddr(), b.Node.TransferAddr()) })
 	return out
+}
+
+// listSlowPeers returns the UUIDs of the DataNodes that others report as slow, with duplicates.
+func (s *slowNodeTracker) listSlowPeers(now time.Time) (uuids []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.expireReportsLocked(now)
+	for _, r := range s.reports {
+		uuids = append(uuids, r.peers...)
+	}
+	return uuids
+}
+
+func (s *slowNodeTracker) expireReportsLocked(now time.Time) {
+	maps.DeleteFunc(s.reports, func(_ string, r slowReport) bool { return now.Sub(r.at) > slowReportTTL })
 }

@@ -24,14 +24,16 @@ var reconfigurableNameNodeKeys = []config.ReconfigurableKey[*namenode.NameNode, 
 	{Name: "dfs.namenode.reconstruction.pending.timeout-sec",
 		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.PendingTimeout = to.Repair.PendingTimeout })},
 	{Name: "dfs.namenode.replication.max-streams",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.MaxStreams = to.Repair.MaxStreams })},
+		Apply: reconfigureBlockManagerFunc(copyRepairRateLimits)},
 	{Name: "dfs.namenode.replication.max-streams-hard-limit",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.MaxStreamsHard = to.Repair.MaxStreamsHard })},
+		Apply: reconfigureBlockManagerFunc(copyRepairRateLimits)},
 	{Name: "dfs.namenode.replication.work.multiplier.per.iteration",
-		Apply: reconfigureBlockManagerFunc(func(c, to *blockmanager.Config) { c.Repair.WorkMultiplier = to.Repair.WorkMultiplier })},
+		Apply: reconfigureBlockManagerFunc(copyRepairRateLimits)},
 	{Name: "fs.protected.directories",
 		Apply: config.WithNilError(func(n *namenode.NameNode, c *namenode.Config) { n.SetProtectedDirs(c.Files.Guards.Protected) })},
 }
+
+func copyRepairRateLimits(c, to *blockmanager.Config) { c.Repair.CopyRateLimits(&to.Repair) }
 
 // reconfigureBlockManagerFunc returns a function that changes one block manager setting on a
 // running NameNode.

@@ -12,39 +12,40 @@ type MovableBlocksQuery struct {
 	Node    string          // UUID of the DataNode
 	Type    dfs.StorageType // selects only replicas on this storage type; 0 selects all
 	MinSize int64           // minimum block size in bytes
-	// To is the position in the block table at which the scan stops; 0 scans to the end.
-	To uint64
+	// cursor is nil until the scan has begun.
+	cursor *replicaCursor
+	last   dfs.BlockID // the block at which the scan of the first storage is repeated no further
 }
 
 // AppendMovableBlocks appends to dst the blocks that a balancer could move, with their healthy
-// replicas' locations. It scans at most budget blocks from the given position, and returns the
-// next position, or 0 at the end. It fails if the DataNode is unknown.
-func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBlocksQuery, from uint64, budget int) ([]dfs.BlockWithLocations, uint64, error) {
+// replicas' locations. It examines the next budget replicas of the DataNode, and reports whether
+// more remain. The first call starts at a random replica, so that successive queries differ. It
+// fails if the DataNode is unknown.
+func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBlocksQuery, budget int) (_ []dfs.BlockWithLocations, more bool, err error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	n := m.registry.nodes[q.Node]
 	if n == nil {
-		return dst, 0, dfs.Errorf(dfs.IllegalArgument, "Datanode %s not found.", q.Node)
+		return dst, false, dfs.Errorf(dfs.IllegalArgument, "Datanode %s not found.", q.Node)
+	}
+	if len(n.storages) == 0 {
+		return dst, false, nil
+	}
+	if q.cursor == nil { // the first storage is visited in two parts
+		first := m.nextRandom() % uint64(len(n.storages))
+		q.last = n.storages[first].replicas.pick(m.nextRandom())
+		q.cursor = &replicaCursor{storages: slices.Concat(n.storages[first:], n.storages[:first+1]), after: q.last}
 	}
 	for range budget {
-		id, r := m.replicas.nextRecord(&from)
-		if r == nil || q.To > 0 && from > q.To {
-			return dst, 0, nil
+		id := q.cursor.next()
+		if id == 0 || len(q.cursor.storages) == 1 && id > q.last {
+			return dst, false, nil
 		}
 		if b, ok := m.describeBlockIfMovable(id, n, q); ok {
 			dst = append(dst, b)
 		}
 	}
-	return dst, from, nil
-}
-
-// ChooseScanRange returns two positions for AppendMovableBlocks: the one that follows the given
-// fraction of all blocks, and the end of the table. start is 0 if there are no blocks.
-func (m *Manager) ChooseScanRange(fraction float64) (start, end uint64) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	index := &m.replicas.index
-	return index.IDAt(int(fraction * float64(index.Len()))), uint64(m.src.LastBlock()) + 1
+	return dst, true, nil
 }
 
 // describeBlockIfMovable returns a block and its locations for the balancer, if DataNode n has a

@@ -174,6 +174,7 @@ func TestShortBlockGroupOmitsEmptyInternalBlocks(t *testing.T) {
 
 func TestLeastRedundantBlockGroupIsReconstructedFirst(t *testing.T) {
 	w := newCluster(t, 9)
+	w.setRateLimits(RepairConfig{WorkMultiplier: 2})
 	for range 60 {
 		w.createBlockGroup(rs32, 3<<20)
 	}
@@ -371,7 +372,7 @@ func TestBalancerMovesInternalBlock(t *testing.T) {
 	w := newCluster(t, 6)
 	g := w.createBlockGroup(rs32, 4<<20)
 	from, unit := w.nodeWithInternalBlock(g, 3), rs32.InternalBlock(g, 3)
-	held, _, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: from.reg.Node.UUID}, 0, 100)
+	held, _, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: from.reg.Node.UUID}, 100)
 	require.NoError(t, err)
 	require.Len(t, held, 1)
 	require.Equal(t, []any{g, []byte{0, 1, 2, 3, 4}, 3, 1 << 20}, []any{held[0].Block, held[0].Indices, held[0].Data, held[0].CellSize})

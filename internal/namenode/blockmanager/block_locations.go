@@ -38,7 +38,7 @@ func (m *Manager) nextRandom() uint64 {
 // LocateBlockGroup.
 //
 //	first     the reader's host, then its rack, then others; ties in random order
-//	last      out-of-service and stale nodes, and a node that can reconstruct the block from its parity group
+//	last      slow, stale and out-of-service nodes, and a node that can reconstruct the block from its parity group
 func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader netip.Addr) (locs []dfs.ReplicaLoc, corrupt bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -112,7 +112,7 @@ func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, o *openBlock) [
 }
 
 // replicaSortKeyForReader returns the key by which a replica is sorted for a reader. Bit 63 is set
-// if the node is out of service, and bit 62 if it is stale. Bits 56 and 57 hold the network
+// if the node is out of service, bit 62 if it is stale, and bit 61 if it is slow. Bits 56 and 57 hold the network
 // distance. The low bits are random, to spread readers over equivalent replicas.
 func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) uint64 {
 	n := s.node
@@ -122,6 +122,8 @@ func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) ui
 		key |= 1 << 63
 	case !m.cfg.Place.ReadStale && m.cluster.IsStale(&n.Node):
 		key |= 1 << 62
+	case n.IsSlow:
+		key |= 1 << 61
 	}
 	switch {
 	case len(near) > 0 && near[0].addr == n.addr:

@@ -15,7 +15,7 @@ import (
 //	3rd   the rack of the 2nd, to save a cross-rack transfer
 //	more  anywhere, at most maxPerRack on one rack
 //
-// The first, strict pass skips busy and stale nodes. If too few remain, a second pass allows them:
+// The first, strict pass skips busy, slow and stale nodes. If too few remain, a second pass allows them:
 // a block on a busy node is better than a failed write.
 type placement struct {
 	m          *Manager
@@ -177,14 +177,7 @@ func (m *Manager) busyThreshold() float64 {
 	if m.cfg.Place.IgnoreLoad {
 		return 0
 	}
-	var streams, nodes float64
-	for _, n := range m.registry.live {
-		if n.InService() {
-			streams += float64(n.Xceivers)
-			nodes++
-		}
-	}
-	return m.cfg.Place.LoadFactor * streams / max(1, nodes)
+	return m.cfg.Place.LoadFactor * float64(m.registry.totals.inServiceStreams) / float64(max(1, m.cluster.InServiceNodes))
 }
 
 // computeLoadAndRackLimits computes the load above which a node is busy, and the maximum replicas
@@ -288,7 +281,7 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 	if inRack >= p.maxPerRack && p.strict {
 		return false
 	}
-	isBusy := p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
+	isBusy := n.IsSlow || p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
 	if p.strict && isBusy || (p.strict || p.neverStale) && p.m.shouldAvoidStaleNode(n) {
 		return false
 	}
@@ -311,13 +304,7 @@ func (m *Manager) shouldAvoidStaleNode(n *node) bool {
 	if m.cfg.Place.WriteStale || !m.cluster.IsStale(&n.Node) {
 		return false
 	}
-	stale := 0
-	for _, o := range m.registry.live {
-		if m.cluster.IsStale(&o.Node) {
-			stale++
-		}
-	}
-	return float64(stale) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
+	return float64(m.staleScan.staleNodes) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
 }
 
 // useFallbackStorageTypes replaces the unavailable storage types with the policy's fallback types,

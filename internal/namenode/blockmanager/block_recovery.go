@@ -195,8 +195,16 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		m.scheduleCommand(x.storage.node, c)
 		o.candidates = append(o.candidates, x.storage.node)
 	}
-	o.recoveryID = rec.ID
+	m.setRecoveryID(o, rec.ID)
 	return true
+}
+
+// setRecoveryID records a block's scheduled recovery, or its end if id is 0.
+func (m *Manager) setRecoveryID(o *openBlock, id dfs.GenStamp) {
+	if (o.recoveryID != 0) != (id != 0) {
+		m.recoveries += counterDelta(id != 0)
+	}
+	o.recoveryID = id
 }
 
 // withdrawRecoveryOffers withdraws a block's recovery command from all DataNodes except primary,

@@ -134,13 +134,12 @@ func (m *Manager) EndFullReportPart(now time.Time, p ReportPart) (bool, error) {
 // finishFullReport completes a storage's full block report. Replicas that the report did not list
 // are removed: immediately for blocks under construction, and by a background scan for the rest.
 func (m *Manager) finishFullReport(now time.Time, s *storage) {
-	first := !s.FullyReported
 	s.fullReport.inProgress = false
 	s.fullReport.seen = nil
 	s.FullyReported = true
-	s.node.updateAwaitingBlockReportFlag()
-	for _, o := range m.open {
-		if p := o.findReplica(s); p != nil && p.reported && p.lastReportID != s.fullReport.id {
+	for id := range s.open.all {
+		o := m.open[id]
+		if p := o.findReplica(s); p.reported && p.lastReportID != s.fullReport.id {
 			if p.target {
 				*p = openReplica{storage: s, target: true, missing: true}
 			} else {
@@ -150,17 +149,21 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 	}
 	if s.fullReport.unconfirmed > 0 {
 		s.fullReport.sweeping = true
-		m.sweep.dirtyStorages++
+		m.startReplicaRemoval(s)
 	}
-	n := s.node
-	if first {
-		n.decommission.pass = m.sweep.pass + 1 // a running scan may have missed these replicas
-	}
-	info := m.refreshDatanodeInfo(n)
+	m.updateAwaitingBlockReportFlag(s.node)
+	info := m.refreshDatanodeInfo(s.node)
 	info.LastReport, info.LastReportMono = now.UnixMilli(), m.monotonicMillis(now)
-	// Excess replicas are chosen only once all storages have reported, so rescan the blocks now.
-	if first && !m.startup && m.registry.haveAllNodesSentBlockReports() {
-		m.startRedundancyScan()
+}
+
+// updateAwaitingBlockReportFlag sets n.Reporting if any storage still owes a full block report.
+// Excess replicas are chosen only on storages that have reported, so n's blocks are evaluated when
+// the flag is cleared.
+func (m *Manager) updateAwaitingBlockReportFlag(n *node) {
+	was := n.Reporting
+	n.Reporting = slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.FullyReported })
+	if was && !n.Reporting && n.Alive {
+		m.scanBlocksAffectedByNode(n)
 	}
 }
 

@@ -55,7 +55,6 @@ const (
 	flagMissingReplOne uint32 = 1 << 8 // the block is missing and has replication 1
 	// flagQueued is the first of four bits that record which low-redundancy queues list the block.
 	flagQueued   uint32 = 1 << 9
-	flagAtRisk   uint32 = 1 << 13 // the block is at risk because of stale DataNodes
 	flagInternal uint32 = 1 << 14 // an internal block: its ID has dfs.StripedBit
 
 	flagStuck uint32 = 1 << 15 // no DataNode is eligible to repair this parity-protected block
@@ -222,7 +221,7 @@ func (t *blockTable) freeRecord(id dfs.BlockID) {
 
 // freeRecordIfEmpty frees a block record that has no replicas and no state worth keeping.
 func (t *blockTable) freeRecordIfEmpty(id dfs.BlockID, r *blockRecord) {
-	if r.slots[0] == 0 && r.flags&^(flagAtRisk|flagInternal) == flagUsed {
+	if r.slots[0] == 0 && r.flags&^flagInternal == flagUsed {
 		t.freeRecord(id)
 	}
 }

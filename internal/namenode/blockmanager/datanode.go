@@ -2,7 +2,6 @@ package blockmanager
 
 import (
 	"net/netip"
-	"slices"
 	"strconv"
 	"time"
 
@@ -19,7 +18,9 @@ type storage struct {
 	// replica refers to it.
 	num        replicaSlot
 	node       *node
-	blocks     int64 // number of replicas recorded on this storage
+	blocks     int64    // number of replicas recorded on this storage
+	replicas   blockSet // their blocks
+	open       blockSet // the blocks whose openBlock has a replica on this storage
 	fullReport fullReportState
 	digest     digestState
 }
@@ -60,7 +61,11 @@ type node struct {
 	commands []dfs.Command
 	// invalidations holds the pending replica deletions, which are rechecked before sending. There
 	// can be millions, so they are stored compactly and not as commands.
-	invalidations invalidationQueue
+	invalidations fifo.Queue[invalidation]
+	// operations holds the pending operations that the DataNode executes or is a target of.
+	operations map[*operation]struct{}
+	backlog    repairBacklog
+	counted    nodeShare // what recountNode has last counted
 	// needsFullReport makes the next heartbeat response request a full block report.
 	needsFullReport       bool
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed
@@ -68,21 +73,13 @@ type node struct {
 	verifications         int  // number of pending dfs.CmdVerify commands
 	wasStale              bool // whether the DataNode was stale at the last check
 	bandwidthVersion      int  // the balancerBandwidth.version last sent to the DataNode
-	decommission          decommissionProgress
+	scan                  nodeScan
 	maxLevel              feature.Level
 	livePos               int
 	rackPos               int
 	// suspectedFailures counts the repairs in Failures whose other end had not failed more often.
 	suspectedFailures int
 	lastFailedPeer    *node // the other end of the latest repair in Failures
-}
-
-// decommissionProgress tracks a node that is decommissioning or entering maintenance.
-type decommissionProgress struct {
-	// pass is the sequence number of the first scan of all blocks since the DataNode began to leave
-	// service.
-	pass            uint64
-	underReplicated int64 // blocks in the current scan that still depend on the DataNode
 }
 
 // rack holds the live nodes of one network location.
@@ -105,39 +102,11 @@ func (n *node) storageByUUID(uuid string) *storage {
 	return nil
 }
 
-// updateAwaitingBlockReportFlag sets n.Reporting if any storage still owes a full block report.
-func (n *node) updateAwaitingBlockReportFlag() {
-	n.Reporting = slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.FullyReported })
-}
-
 // invalidation is a replica to be deleted from a DataNode, in 16 bytes. If knownBlockBit is set,
 // the block still exists, and the deletion is checked again before it is sent.
 type invalidation struct {
 	id       dfs.BlockID
 	genStamp uint64 // generation stamp, with knownBlockBit as the top bit
-}
-
-// invalidationQueue holds one DataNode's pending deletions, like HDFS's InvalidateBlocks.
-type invalidationQueue struct {
-	all            fifo.Queue[invalidation]
-	internalBlocks int64 // number of queued deletions of internal blocks
-}
-
-func (q *invalidationQueue) Len() int { return q.all.Len() }
-
-func (q *invalidationQueue) Push(r invalidation) {
-	q.all.Push(r)
-	if r.id.IsStriped() {
-		q.internalBlocks++
-	}
-}
-
-func (q *invalidationQueue) Pop() invalidation {
-	r := q.all.Pop()
-	if r.id.IsStriped() {
-		q.internalBlocks--
-	}
-	return r
 }
 
 // knownBlockBit marks an invalidation whose block still exists. No generation stamp uses this bit.

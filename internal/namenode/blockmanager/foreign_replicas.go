@@ -1,6 +1,10 @@
 package blockmanager
 
-import "redoubt/dfs"
+import (
+	"slices"
+
+	"redoubt/dfs"
+)
 
 // foreignReplicas tracks replicas whose block ID or generation stamp this namespace never issued,
 // which HDFS calls blocks in the future. Either the end of the edit log was lost, or another
@@ -10,7 +14,7 @@ type foreignReplicas struct {
 	// byStorage holds the replicas with never-issued IDs by storage, because each full block report
 	// replaces one storage's set.
 	byStorage    map[*storage]map[dfs.BlockID]dfs.Replica
-	copies       map[dfs.BlockID]int // number of storages that hold each never-issued block
+	copies       map[dfs.BlockID][]*storage // the storages that hold each never-issued block
 	count        int64
 	bytes        int64
 	stripedBytes int64 // bytes of the never-issued replicas that are erasure-coded internal blocks
@@ -21,14 +25,14 @@ type foreignReplicas struct {
 
 func (f *foreignReplicas) add(s *storage, b dfs.Block, state dfs.ReplicaState) {
 	if f.byStorage == nil {
-		f.byStorage, f.copies = map[*storage]map[dfs.BlockID]dfs.Replica{}, map[dfs.BlockID]int{}
+		f.byStorage, f.copies = map[*storage]map[dfs.BlockID]dfs.Replica{}, map[dfs.BlockID][]*storage{}
 	}
 	if f.byStorage[s] == nil {
 		f.byStorage[s] = map[dfs.BlockID]dfs.Replica{}
 	}
 	f.remove(s, b.ID)
 	f.byStorage[s][b.ID] = dfs.Replica{Block: b, State: state}
-	f.copies[b.ID]++
+	f.copies[b.ID] = append(f.copies[b.ID], s)
 	f.count++
 	f.bytes += max(0, b.Length)
 	last := b.ID
@@ -45,8 +49,8 @@ func (f *foreignReplicas) remove(s *storage, id dfs.BlockID) {
 		return
 	}
 	delete(f.byStorage[s], id)
-	f.copies[id]--
-	if f.copies[id] == 0 {
+	f.copies[id] = slices.DeleteFunc(f.copies[id], func(o *storage) bool { return o == s })
+	if len(f.copies[id]) == 0 {
 		delete(f.copies, id)
 	}
 	f.count--
@@ -66,16 +70,8 @@ func (f *foreignReplicas) clearStorage(s *storage) {
 
 // storagesWithBlock returns the storages on which a replica that this namespace never issued has
 // the given block ID. They cannot be targets for the namespace's own block with that ID.
-func (f *foreignReplicas) storagesWithBlock(id dfs.BlockID) (list []*storage) {
-	if f.copies[id] == 0 {
-		return nil
-	}
-	for s, blocks := range f.byStorage {
-		if _, ok := blocks[id]; ok {
-			list = append(list, s)
-		}
-	}
-	return list
+func (f *foreignReplicas) storagesWithBlock(id dfs.BlockID) []*storage {
+	return slices.Clone(f.copies[id])
 }
 
 // ForeignReplicaStats returns the count, total size, highest block ID and highest generation stamp

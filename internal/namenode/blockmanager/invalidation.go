@@ -34,7 +34,21 @@ func (m *Manager) queueInvalidation(s *storage, id dfs.BlockID, genStamp dfs.Gen
 		r.genStamp |= knownBlockBit
 	}
 	s.node.invalidations.Push(r)
-	m.removals++
+	m.countQueuedInvalidation(id, 1)
+}
+
+// popInvalidation dequeues the oldest of a DataNode's pending deletions.
+func (m *Manager) popInvalidation(n *node) invalidation {
+	r := n.invalidations.Pop()
+	m.countQueuedInvalidation(r.id, -1)
+	return r
+}
+
+func (m *Manager) countQueuedInvalidation(id dfs.BlockID, delta int64) {
+	m.removals += delta
+	if id.IsStriped() {
+		m.internalRemovals += delta
+	}
 }
 
 // markReplicaExcess marks a replica as excess and queues its deletion.
@@ -121,8 +135,7 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 		if len(blocks) == limit || groups == batchsize.Limit(maxGroupChecksPerHeartbeat) {
 			break
 		}
-		queued := n.invalidations.Pop()
-		m.removals--
+		queued := m.popInvalidation(n)
 		f, exists := m.src.Block(queued.id)
 		if queued.genStamp&knownBlockBit == 0 {
 			// A rollback may have brought the deleted block back.

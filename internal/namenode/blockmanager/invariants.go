@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
@@ -29,6 +30,7 @@ func (m *Manager) CheckInvariants() error {
 	c.expectEqual("replicas, safe blocks, excess replicas, records", [4]int64{m.totalReplicas, m.safe, m.excess, m.replicas.used}, [4]int64{c.total, c.safe, c.excess, c.used})
 	c.expectEqual("blocks by priority", m.queues.counts, c.levels)
 	c.expectEqual("blocks by wait reason", m.queues.waiting, c.waiting)
+	c.expectEqual("recoveries", m.recoveries, c.recoveries)
 	c.checkStorageCounters()
 	c.checkNodeCounters()
 	return errors.Join(c.errs...)
@@ -41,6 +43,7 @@ type invariantChecker struct {
 	levels                    [planner.NumPriorities]int64
 	waiting                   [planner.NumWaitReasons]int64
 	total, safe, excess, used int64
+	recoveries                int64
 	slots, unseen             map[*storage]int64
 	digests                   []replicadigest.Digest // by storage number - 1
 }
@@ -65,6 +68,7 @@ func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
 			continue
 		}
 		c.slots[s]++
+		c.expectEqual("index of a storage", id, s.replicas.next(id-1))
 		c.total++
 		if sl&slotEpoch != s.fullReport.epoch {
 			c.unseen[s]++
@@ -91,6 +95,12 @@ func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
 	}
 	if o := m.open[id]; o != nil {
 		c.expectEqual(fmt.Sprint(id, " has a deadline for its pipeline"), m.pending.find(dfs.CmdNone, nil, id) != nil, o.complete)
+		for _, p := range o.replicas {
+			c.expectEqual("open blocks of a storage", id, p.storage.open.next(id-1))
+		}
+		if o.recoveryID != 0 {
+			c.recoveries++
+		}
 	}
 	if r.flags&flagSafe != 0 {
 		c.safe++
@@ -116,6 +126,10 @@ func (c *invariantChecker) checkStorageCounters() {
 			continue
 		}
 		c.expectEqual("replicas on "+s.Report.UUID, s.blocks, c.slots[s])
+		c.expectEqual("index of "+s.Report.UUID, int64(len(slices.Collect(s.replicas.all))), c.slots[s])
+		for id := range s.open.all {
+			c.expectEqual("open block of "+s.Report.UUID, true, c.m.open[id] != nil && c.m.open[id].findReplica(s) != nil)
+		}
 		c.expectEqual("digest of "+s.Report.UUID, s.digest.healthy, c.digests[s.num-1])
 		if !s.Lost {
 			c.expectEqual("replicas not reported yet on "+s.Report.UUID, s.fullReport.unconfirmed, c.unseen[s])
@@ -133,9 +147,16 @@ func (c *invariantChecker) checkNodeCounters() {
 		transfers[p.node]++
 	}
 	var removals int64
+	var totals nodeTotals
 	for _, n := range c.m.registry.nodes {
+		share := n.computeShare()
+		totals.add(&share.nodeTotals, 1)
 		c.expectEqual("transfers of "+n.ID.UUID, n.Transfers, transfers[n])
 		removals += int64(n.invalidations.Len())
 	}
 	c.expectEqual("removals", c.m.removals, removals)
+	c.expectEqual("totals of the DataNodes", c.m.registry.totals, totals)
+	recounted := c.m.cluster
+	recounted.RecountNodes()
+	c.expectEqual("DataNodes in service", true, reflect.DeepEqual(c.m.cluster, recounted))
 }

@@ -52,7 +52,7 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 	if o == nil {
 		return
 	}
-	o.replicas = slices.DeleteFunc(o.replicas, func(p openReplica) bool {
+	o.deleteReplicas(func(p openReplica) bool {
 		if p.genStamp >= recoveryID || recovered && p.target && !m.standby.enabled {
 			return false
 		}

@@ -33,7 +33,7 @@ const (
 )
 
 // listScanLimit is the number of records that one ListBlocksByHealth call examines.
-const listScanLimit = 1 << 16
+const listScanLimit = 1 << 13
 
 // ListBlocksByHealth returns up to max blocks that match filter, in ID order, after the given ID.
 // Each call scans only part of the table, and returns the ID to continue with, or 0 at the end.
@@ -53,8 +53,6 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		want, count = planner.PriorityHighest+1, m.queues.counts[planner.PriorityHighest]
 	case FilterStaleRisk:
 		d := m.staleScan.countBlocksAtRisk()
-		mask = flagAtRisk
-		want = flagAtRisk
 		count = d.Lost + d.Last + d.Degraded
 	}
 	if count == 0 {
@@ -66,7 +64,7 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		if r == nil {
 			return list, 0
 		}
-		if r.flags&mask == want {
+		if filter == FilterStaleRisk && m.isAtRisk(id, r) || filter != FilterStaleRisk && r.flags&mask == want {
 			list = append(list, id)
 		}
 	}

@@ -74,17 +74,9 @@ type pendingWork struct {
 	pending       operationTable
 	sweep         blockSweep
 	removals      int64 // total queued invalidations of all nodes
-}
-
-// blockSweep is the incremental scan over all block IDs. It removes the replicas of lost storages
-// and, after a change that affects many blocks, re-evaluates each block.
-type blockSweep struct {
-	dirtyStorages int    // number of storages whose replicas await removal
-	cursor        uint64 // next block ID to scan, without dfs.StripedBit
-	// evaluateEnd is the block ID before which the current redundancy scan ends, or 0 if none runs.
-	// An event that affects all blocks, such as the end of startup, restarts the scan.
-	evaluateEnd uint64
-	pass        uint64 // number of redundancy scans started so far
+	// internalRemovals counts those of internal blocks.
+	internalRemovals int64
+	recoveries       int64 // open blocks with a scheduled recovery
 }
 
 // timers holds the schedule of the periodic work.
@@ -144,6 +136,8 @@ func (c Config) WithDefaults() Config {
 	c.Place.StaleRatio = cmp.Or(c.Place.StaleRatio, 0.5)
 	r := &c.Repair
 	r.Interval = cmp.Or(r.Interval, 3*time.Second)
+	r.hasNoWorkLimit = r.hasNoWorkLimit || r.WorkMultiplier == 0
+	r.hasNoStreamLimit = r.hasNoStreamLimit || r.MaxStreams == 0 && r.MaxStreamsHard == 0
 	r.WorkMultiplier = cmp.Or(r.WorkMultiplier, 2)
 	r.MaxStreams = cmp.Or(r.MaxStreams, 2)
 	r.MaxStreamsHard = cmp.Or(r.MaxStreamsHard, max(4, r.MaxStreams))
@@ -186,6 +180,7 @@ func (c *Config) plannerSettings() planner.Settings {
 		MaintenanceMin: c.MaintenanceMin,
 		MaxStreams:     c.Repair.MaxStreams,
 		MaxStreamsHard: c.Repair.MaxStreamsHard,
+		CountBytes:     c.Repair.hasNoStreamLimit,
 		MinFreeBlocks:  c.Place.MinBlocks,
 	}
 }
@@ -232,9 +227,10 @@ func (m *Manager) Reset() {
 	m.registry.byAddr = map[string]*node{}
 	m.registry.racks = map[string]*rack{}
 	m.registry.byHost = map[netip.Addr][]*node{}
+	m.registry.byName = map[string][]*node{}
 	m.grouped.inPlace = map[dfs.BlockID]*storage{}
 	m.pending = operationTable{byID: map[uint64]*operation{}, byKey: map[operationKey]*operation{}}
-	m.cluster = planner.Cluster{Settings: c.plannerSettings()}
+	m.cluster = planner.Cluster{Settings: c.plannerSettings(), Racks: map[string]int{}}
 	m.groups = raidgroup.New(c.Parity, &m.cluster, c.Seed, m.src, groupAdapter{m})
 	m.standby, m.paused = standbyState{m: m, enabled: m.standby.enabled}, paused
 	m.open = map[dfs.BlockID]*openBlock{}

@@ -24,13 +24,13 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	if old := m.registry.byAddr[dataNodeAddressKey(r.Node)]; old != nil && old.ID.UUID != r.Node.UUID {
 		m.removeNode(old)
 	}
-	n := m.registry.nodes[r.Node.UUID]
+	n, racks := m.registry.nodes[r.Node.UUID], len(m.cluster.Racks)
 	if n == nil {
-		n = &node{Node: planner.Node{Admin: dfs.AdminNormal}}
+		n = &node{Node: planner.Node{Admin: dfs.AdminNormal}, operations: map[*operation]struct{}{}}
 		m.registry.nodes[r.Node.UUID] = n
 	} else {
 		m.registry.removeFromAddrIndexes(n)
-		m.failPendingCommands(func(other *node) bool { return other == n })
+		m.failPendingCommands(n)
 		n.needsFullReport = false // a DataNode always sends a full report after registering
 		if !n.Alive && n.Admin == dfs.AdminDecommissioned {
 			n.Admin = dfs.AdminNormal // it may have died before its blocks were copied, so start over
@@ -49,21 +49,20 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.Unsettled = false
 	n.CanVerify = r.Verifies
 	n.maxLevel = max(r.MaxLevel, feature.Base)
-	m.registry.byAddr[n.addressKey()] = n
-	m.registry.byHost[n.addr] = append(m.registry.byHost[n.addr], n)
-	m.addLiveNode(n, r.Location)
 	n.info = &dfs.DatanodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
+	m.registry.addToAddrIndexes(n)
+	m.addLiveNode(n, r.Location)
+	m.scanAllBlocksIfRackWasAdded(racks)
 	m.updateStorages(n, r.Storages)
 	for _, s := range n.storages {
 		s.FullyReported, s.fullReport.inProgress = false, false
 	}
-	n.updateAwaitingBlockReportFlag()
+	m.updateAwaitingBlockReportFlag(n)
 	m.setAdminState(n, r.Admin)
 	m.refreshDatanodeInfo(n)
 }
 
-// addLiveNode adds a DataNode to the live set and to its rack. When the cluster gains its second
-// rack, all blocks are re-evaluated, since they must now span two racks.
+// addLiveNode adds a DataNode to the live set and to its rack.
 func (m *Manager) addLiveNode(n *node, name string) {
 	name = cmp.Or(name, DefaultRack)
 	r := m.registry.racks[name]
@@ -77,13 +76,18 @@ func (m *Manager) addLiveNode(n *node, name string) {
 	r.nodes = append(r.nodes, n)
 	n.Alive, n.livePos = true, len(m.registry.live)
 	m.registry.live = append(m.registry.live, n)
-	before := len(m.cluster.Racks)
 	m.cluster.Nodes = append(m.cluster.Nodes, &n.Node)
-	m.cluster.RecountRacks()
+	m.recountNode(n)
 	m.groups.ResetEncodeBackoff(&n.Node)
 	n.Failures = planner.FailureStreak{}
+}
+
+// scanAllBlocksIfRackWasAdded evaluates all blocks if there are more racks than before, and blocks
+// can now spread over more of them.
+func (m *Manager) scanAllBlocksIfRackWasAdded(before int) {
 	racks := len(m.cluster.Racks)
-	if racks > before && (racks == 2 || m.groups.ParityReplicaCount() > 0 || m.replicas.internalBlocks > 0) {
+	hasGroups := m.groups.ParityReplicaCount() > 0 || m.replicas.internalBlocks > 0
+	if racks > before && (racks == 2 || hasGroups && before <= smallClusterSize) {
 		m.startRedundancyScan()
 	}
 }
@@ -98,8 +102,9 @@ func (m *Manager) removeLiveNode(n *node) {
 	last := m.registry.live[len(m.registry.live)-1]
 	m.registry.live[n.livePos], last.livePos = last, n.livePos
 	m.registry.live = m.registry.live[:len(m.registry.live)-1]
-	m.cluster.Nodes = slices.DeleteFunc(m.cluster.Nodes, func(o *planner.Node) bool { return o == &n.Node })
-	m.cluster.RecountRacks()
+	m.cluster.Nodes[n.livePos] = &last.Node
+	m.cluster.Nodes = m.cluster.Nodes[:len(m.registry.live)]
+	m.recountNode(n)
 	r := n.rack
 	last = r.nodes[len(r.nodes)-1]
 	r.nodes[n.rackPos], last.rackPos = last, n.rackPos
@@ -116,7 +121,7 @@ func (m *Manager) updateStorages(n *node, reports []dfs.StorageReport) (added bo
 		i := slices.IndexFunc(reports, func(r dfs.StorageReport) bool { return r.UUID == s.Report.UUID })
 		if i < 0 || reports[i].Failed {
 			m.markStorageFailed(s)
-			m.dropLostRepairTargets()
+			m.dropLostRepairTargets(n)
 		}
 	}
 	for _, r := range reports {
@@ -136,7 +141,7 @@ func (m *Manager) updateStorages(n *node, reports []dfs.StorageReport) (added bo
 		}
 		s.Report = r
 	}
-	n.updateAwaitingBlockReportFlag()
+	m.updateAwaitingBlockReportFlag(n)
 	return added
 }
 
@@ -156,8 +161,8 @@ func (m *Manager) markStorageFailed(s *storage) {
 	n := s.node
 	n.storages = slices.DeleteFunc(n.storages, func(o *storage) bool { return o == s })
 	n.Volumes = slices.DeleteFunc(n.Volumes, func(v *planner.Volume) bool { return v.Lost })
-	n.updateAwaitingBlockReportFlag()
-	m.sweep.dirtyStorages++
+	m.updateAwaitingBlockReportFlag(n)
+	m.startReplicaRemoval(s)
 	m.failOperationsOnVolume(s)
 	m.finishReplicaRemovalIfDone(s)
 }
@@ -188,14 +193,15 @@ func (m *Manager) markDataNodeDead(n *node) {
 		for _, s := range slices.Clone(n.storages) {
 			m.markStorageFailed(s)
 		}
-		m.removals -= int64(n.invalidations.Len())
-		n.invalidations = invalidationQueue{}
+		for n.invalidations.Len() > 0 {
+			m.popInvalidation(n)
+		}
 		if n.Admin == dfs.AdminDecommissioning {
 			n.Admin = dfs.AdminDecommissioned
 		}
 	}
-	m.dropLostRepairTargets()
-	m.failPendingCommands(func(other *node) bool { return other == n })
+	m.dropLostRepairTargets(n)
+	m.failPendingCommands(n)
 	m.groups.StopGroupingOnNode(&n.Node)
 	m.refreshDatanodeInfo(n)
 }
@@ -257,6 +263,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 		return []dfs.Command{{Kind: dfs.CmdRegister, NewLength: -1}}, nil
 	}
 	m.compareDigests(n, h)
+	m.refillTransfers(n)
 	return m.takeHeartbeatCommands(n), nil
 }
 
@@ -287,6 +294,7 @@ func (m *Manager) refreshDatanodeInfo(n *node) *dfs.DatanodeInfo {
 	}
 	info.Blocks = uint32(min(blocks, 1<<32-1))
 	n.info = &info
+	m.recountNode(n)
 	return n.info
 }
 
@@ -306,7 +314,7 @@ func (m *Manager) SetAdminStates(now time.Time, want func(dfs.DatanodeID) dfs.Ad
 }
 
 // setAdminState returns a node to service, or starts its decommissioning or maintenance.
-// finishRedundancyScan completes the transition once no block depends on the node.
+// finishLeavingService completes the transition once no block depends on the node.
 func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 	switch {
 	case want == n.Admin,
@@ -315,8 +323,12 @@ func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 		return
 	}
 	wasDown := n.Admin == dfs.AdminInMaintenance && !n.Alive
+	racks := len(m.cluster.Racks)
 	n.Admin = want
-	m.cluster.RecountRacks()
+	m.recountNode(n)
+	if len(m.cluster.Racks) != racks && min(racks, len(m.cluster.Racks)) <= smallClusterSize {
+		m.startRedundancyScan()
+	}
 	if wasDown && n.rack != nil {
 		m.markDataNodeDead(n)
 	}
@@ -324,8 +336,7 @@ func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 		n.Admin = dfs.AdminDecommissioned
 		return
 	}
-	n.decommission.pass = m.sweep.pass + 1
-	m.startRedundancyScan()
+	m.scanBlocksAffectedByNode(n)
 }
 
 // Nodes returns the DataNodes that typ selects, such as the live ones, sorted by address. The
@@ -378,4 +389,21 @@ func (m *Manager) LowestFeatureLevel() (level feature.Level, addr string) {
 		}
 	}
 	return level, addr
+}
+
+// SetSlowNodes names the DataNodes that are slow, by UUID. Writers and readers avoid them if they
+// have a choice.
+func (m *Manager) SetSlowNodes(uuids []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, n := range m.registry.slow {
+		n.IsSlow = false
+	}
+	m.registry.slow = nil
+	for _, uuid := range uuids {
+		if n := m.registry.nodes[uuid]; n != nil {
+			n.IsSlow = true
+			m.registry.slow = append(m.registry.slow, n)
+		}
+	}
 }

@@ -1,9 +1,11 @@
 package blockmanager
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -17,19 +19,39 @@ type nodeRegistry struct {
 	// over an address replaces the previous one.
 	byAddr map[string]*node
 	byHost map[netip.Addr][]*node
-	live   []*node          // live DataNodes, in no particular order
+	byName map[string][]*node // by hostNameKey of the host name
+	live   []*node            // live DataNodes, in the order of planner.Cluster.Nodes
+	slow   []*node
+	totals nodeTotals
 	racks  map[string]*rack // racks that have at least one live DataNode
 	// oldestHeartbeat is a lower bound for silentSince of every live node.
 	oldestHeartbeat time.Time
 	registrations   uint64 // number of registrations so far
 }
 
+// hostNameKey returns the first label of a host name, in lower case.
+func hostNameKey(host string) string {
+	label, _, _ := strings.Cut(host, ".")
+	return strings.ToLower(label)
+}
+
+func (r *nodeRegistry) addToAddrIndexes(n *node) {
+	r.byAddr[n.addressKey()] = n
+	r.byHost[n.addr] = append(r.byHost[n.addr], n)
+	if name := hostNameKey(n.ID.Host); n.ID.Host != n.ID.IP {
+		r.byName[name] = append(r.byName[name], n)
+	}
+}
+
 func (r *nodeRegistry) removeFromAddrIndexes(n *node) {
 	delete(r.byAddr, n.addressKey())
-	list := slices.DeleteFunc(r.byHost[n.addr], func(o *node) bool { return o == n })
-	r.byHost[n.addr] = list
-	if len(list) == 0 {
-		delete(r.byHost, n.addr)
+	removeFromIndex(r.byHost, n.addr, n)
+	removeFromIndex(r.byName, hostNameKey(n.ID.Host), n)
+}
+
+func removeFromIndex[K comparable](index map[K][]*node, key K, n *node) {
+	if index[key] = slices.DeleteFunc(index[key], func(o *node) bool { return o == n }); len(index[key]) == 0 {
+		delete(index, key)
 	}
 }
 
@@ -43,8 +65,13 @@ func (r *nodeRegistry) lookupNode(id dfs.DatanodeID) *node {
 
 // liveNodeByName returns the live node that matches a host, ip, host:port or ip:port, or nil.
 func (r *nodeRegistry) liveNodeByName(name string) *node {
-	for _, n := range r.live {
-		if n.ID.MatchesHostName(name) {
+	host, _, err := net.SplitHostPort(name)
+	if err != nil {
+		host = name
+	}
+	addr, _ := netip.ParseAddr(host)
+	for _, n := range slices.Concat(r.byHost[addr], r.byName[hostNameKey(host)]) {
+		if n.Alive && n.ID.MatchesHostName(name) {
 			return n
 		}
 	}
@@ -89,14 +116,7 @@ func (r *nodeRegistry) storageForBlockReport(uuid, volume string) (*storage, err
 // haveAllNodesSentBlockReports reports whether every live DataNode has sent all its full block
 // reports. Until then a missing replica may just be unreported, so no replica is deleted or moved
 // because of it.
-func (r *nodeRegistry) haveAllNodesSentBlockReports() bool {
-	for _, n := range r.live {
-		if n.Reporting {
-			return false
-		}
-	}
-	return true
-}
+func (r *nodeRegistry) haveAllNodesSentBlockReports() bool { return r.totals.reporting == 0 }
 
 // nodesOfReportType returns the DataNodes of the given report type, sorted by address.
 func (r *nodeRegistry) nodesOfReportType(typ dfs.DatanodeReportType) []*node {

@@ -1,7 +1,10 @@
 package blockmanager
 
 import (
+	"cmp"
 	"container/heap"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,8 +26,28 @@ type operation struct {
 	index     int  // position in operationTable.byDeadline
 
 	targets    []*storage    // for a repair, the storages that have not reported the new replica yet
+	weight     int64         // for a repair, its share of planner.Node.TransferBytes
+	nodes      []*node       // the DataNodes whose operations include this one
 	deleteFrom *node         // for a move between DataNodes, the one that gives up its replica
 	deletions  []dfs.BlockID // for dfs.CmdInvalidate, the listed blocks that still belong to files
+}
+
+func (op *operation) addNode(n *node) {
+	op.nodes = append(op.nodes, n)
+	n.operations[op] = struct{}{}
+}
+
+// pendingOperationsOf yields the operations that n executes or is a target of, oldest first. The
+// caller may end any of them meanwhile.
+func (m *Manager) pendingOperationsOf(n *node) iter.Seq[*operation] {
+	byID := func(a, b *operation) int { return cmp.Compare(a.id, b.id) }
+	return func(yield func(*operation) bool) {
+		for _, op := range slices.SortedFunc(maps.Keys(n.operations), byID) {
+			if m.pending.byID[op.id] == op && !yield(op) {
+				return
+			}
+		}
+	}
 }
 
 // operationKey identifies a pending DataNode command by its kind, DataNode and block.
@@ -97,6 +120,7 @@ func (m *Manager) scheduleCommand(n *node, c dfs.Command) *operation {
 	op.id = max(m.pending.lastID+1, uint64(m.now.UnixNano()))
 	m.pending.lastID = op.id
 	m.pending.byID[op.id] = op
+	op.addNode(n)
 	c.ID = op.id
 	n.commands = append(n.commands, c)
 	return op
@@ -114,6 +138,9 @@ func (m *Manager) removePendingOperation(op *operation) {
 		return
 	}
 	delete(m.pending.byID, op.id)
+	for _, n := range op.nodes {
+		delete(n.operations, op)
+	}
 	n := op.node
 	n.commands = slices.DeleteFunc(n.commands, func(c dfs.Command) bool { return c.ID == op.id })
 	if op.kind == dfs.CmdVerify {
@@ -124,6 +151,7 @@ func (m *Manager) removePendingOperation(op *operation) {
 			s.decScheduledBlocks()
 		}
 		n.Transfers--
+		n.TransferBytes -= op.weight
 		delete(m.repairs, op.block)
 		m.replicas.lookupRecord(op.block).flags &^= flagRepair
 	}
@@ -160,10 +188,10 @@ func (m *Manager) failPendingOperation(op *operation) {
 	}
 }
 
-// failPendingCommands gives up on the commands of each DataNode for which match returns true.
-func (m *Manager) failPendingCommands(match func(*node) bool) {
-	for _, op := range slices.Clone(m.pending.byDeadline) {
-		if m.pending.byID[op.id] == op && match(op.node) {
+// failPendingCommands gives up on the commands that a DataNode was to execute.
+func (m *Manager) failPendingCommands(n *node) {
+	for op := range m.pendingOperationsOf(n) {
+		if op.node == n {
 			m.failPendingOperation(op)
 		}
 	}
@@ -173,9 +201,9 @@ func (m *Manager) failPendingCommands(match func(*node) bool) {
 // volume. One that is blocked on a stalled disk would have no result, and would keep its block or
 // parity group from changing until it times out.
 func (m *Manager) failOperationsOnVolume(s *storage) {
-	for _, op := range slices.Clone(m.pending.byDeadline) {
+	for op := range m.pendingOperationsOf(s.node) {
 		copiesData := op.kind == dfs.CmdTransfer || op.kind == dfs.CmdReconstruct
-		if copiesData && m.pending.byID[op.id] == op && (op.node == s.node || slices.Contains(op.targets, s)) {
+		if copiesData && (op.node == s.node || slices.Contains(op.targets, s)) {
 			m.failPendingOperation(op)
 		}
 	}

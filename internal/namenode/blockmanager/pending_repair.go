@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"math"
 	"slices"
 
 	"redoubt/dfs"
@@ -13,41 +14,60 @@ import (
 //	   ^                                                                          |
 //	   +-- also if the transfer fails, times out, or one of its DataNodes dies ---+
 //
-// A round schedules a limited number of transfers, highest priority first, and the next round
-// starts after Repair.Interval. The queues are scanned in batches, so that heartbeats are not
-// delayed.
+// A round schedules as many transfers as the DataNodes' stream limits allow, highest priority
+// first, and the next round starts after Repair.Interval. The queues are scanned in batches, so that
+// heartbeats are not delayed. A block that has to wait for a stream is noted in the backlogs of its
+// sources, from which each heartbeat replaces the transfers that have finished.
 
 // repairRound is one scan of the low-redundancy queues, highest priority first. It ends when it has
 // scheduled its quota of blocks or reached the last queue.
 type repairRound struct {
+	number uint64
 	active bool
 	level  int
 	left   int // entries left to examine in the current low-redundancy queue
-	work   int // remaining quota of blocks to schedule
+	misses int // how many more of them may yield no repair
+	work   int // remaining quota of blocks to schedule, also between rounds
 }
 
-// entriesToScanPerRound returns how many entries of one low-redundancy queue a repair round may
-// examine. The limit keeps a large number of unrepairable blocks from slowing the round.
-func (q *lowRedundancyQueues) entriesToScanPerRound(level, work int) int {
-	return min(q.levels[level].Len(), max(1000, 20*work))
+// repairBacklog lists the blocks that a round has found waiting for one of a DataNode's streams.
+// They also stay in their queues.
+type repairBacklog struct {
+	round  uint64
+	blocks []dfs.BlockID
 }
+
+const (
+	// maxRepairs limits the repairs in progress, and thus their memory and the rate of reports.
+	maxRepairs = 1 << 16
+	// minMissesPerQueue is the least number of blocks per queue that a round examines in vain. The
+	// limit keeps a large number of blocks that must wait from slowing the round.
+	minMissesPerQueue = 4096
+	refillBudget      = 512 // backlog entries that one heartbeat examines
+)
+
+func (m *Manager) startRepairRound() {
+	m.round = repairRound{number: m.round.number + 1, active: true, level: -1, work: math.MaxInt}
+	if !m.cfg.Repair.hasNoWorkLimit {
+		m.round.work = len(m.registry.live) * m.cfg.Repair.WorkMultiplier
+	}
+}
+
+func (m *Manager) mayStartRepair() bool { return m.round.work > 0 && len(m.repairs) < maxRepairs }
 
 // continueRepairRound schedules repairs for at most budget entries of the low-redundancy queues,
 // and reports whether the round has more to examine.
 func (m *Manager) continueRepairRound(budget int) bool {
 	w := &m.round
-	for w.active && budget > 0 {
-		if w.left == 0 {
+	for ; w.active && budget > 0; budget-- {
+		if w.left == 0 || w.misses == 0 || !m.mayStartRepair() {
 			w.level++
-			if w.level >= planner.PriorityMissing {
-				w.active = false
-				break
+			if w.active = w.level < planner.PriorityMissing; w.active {
+				w.left, w.misses = m.queues.levels[w.level].Len(), max(minMissesPerQueue, 4*len(m.registry.live))
 			}
-			w.left = m.queues.entriesToScanPerRound(w.level, w.work)
 			continue
 		}
 		w.left--
-		budget--
 		id := m.queues.levels[w.level].Pop()
 		r := m.replicas.lookupRecord(id)
 		if r == nil {
@@ -58,16 +78,64 @@ func (m *Manager) continueRepairRound(budget int) bool {
 			m.replicas.freeRecordIfEmpty(id, r)
 			continue
 		}
-		s, b := m.loadPlannerBlock(id)
-		if b != nil && !m.isBackingOff(id) && len(m.planAndApplyRedundancy(s, b, true).Targets) > 0 {
-			w.work--
-			if w.work <= 0 {
-				w.active = false
+		if b, plan := m.tryRepair(id); len(plan.Targets) == 0 {
+			w.misses--
+			if plan.Wait == planner.WaitStreamLimit {
+				m.addToBacklogs(b)
 			}
 		}
-		m.evaluateBlockRedundancy(id) // put the block back in its queue if it still needs repair
 	}
 	return w.active
+}
+
+// tryRepair plans a block and starts its repair if that is possible. The block is queued again if
+// it still needs repair.
+func (m *Manager) tryRepair(id dfs.BlockID) (b *planner.Block, plan planner.Plan) {
+	s, b := m.loadPlannerBlock(id)
+	if b != nil && !m.isBackingOff(id) {
+		if plan = m.planAndApplyRedundancy(s, b, true); len(plan.Targets) > 0 {
+			m.round.work--
+		}
+	}
+	m.evaluateBlockRedundancy(id)
+	return b, plan
+}
+
+// addToBacklogs notes a block with the DataNodes that can copy it, or with any one if it must be
+// reconstructed.
+func (m *Manager) addToBacklogs(b *planner.Block) {
+	add := func(n *node) {
+		if n.backlog.round != m.round.number {
+			n.backlog = repairBacklog{round: m.round.number}
+		}
+		n.backlog.blocks = append(n.backlog.blocks, b.ID)
+	}
+	if !b.Readable {
+		add(m.registry.live[m.rng.IntN(len(m.registry.live))])
+	}
+	for _, r := range b.Replicas {
+		if r.State.IsReadable() {
+			add(m.registry.nodeOf(r.Node))
+		}
+	}
+}
+
+// refillTransfers starts repairs from a DataNode's backlog while it has a free stream.
+func (m *Manager) refillTransfers(n *node) {
+	l := &n.backlog
+	if l.round+1 < m.round.number || m.areRepairsAndDeletionsSuspended() {
+		l.blocks = nil
+	}
+	for range min(len(l.blocks), refillBudget) {
+		if !m.mayStartRepair() || !m.cluster.HasFreeStream(&n.Node, m.cfg.Repair.MaxStreams) {
+			return
+		}
+		id := l.blocks[0]
+		l.blocks = l.blocks[1:]
+		if r := m.replicas.lookupRecord(id); r != nil && r.flags&flagRepair == 0 && r.repairPriority() != planner.PriorityNone {
+			m.tryRepair(id)
+		}
+	}
 }
 
 // markRepairTargetDone records that a repair's target DataNode has reported the replica. If the
@@ -146,10 +214,14 @@ func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, c dfs.
 	}
 	c.Targets = storagesToTargets(storages)
 	op := m.scheduleCommand(m.registry.nodeOf(n), c)
-	op.targets = storages
+	op.targets, op.weight = storages, planner.TransferWeight(c.Block.Length)
+	for _, s := range storages {
+		op.addNode(s.node)
+	}
 	m.repairs[op.block] = op
 	m.replicas.lookupRecord(op.block).flags |= flagRepair
 	n.Transfers++
+	n.TransferBytes += op.weight
 	return op
 }
 
@@ -176,9 +248,10 @@ func (m *Manager) withdrawNeedlessReconstructions(n *node) {
 	}
 }
 
-// dropLostRepairTargets removes the targets on failed storages and dead DataNodes from all repairs.
-func (m *Manager) dropLostRepairTargets() {
-	for _, op := range m.repairs {
+// dropLostRepairTargets removes n's failed storages from the targets of all repairs, or all its
+// storages if it is dead.
+func (m *Manager) dropLostRepairTargets(n *node) {
+	for op := range m.pendingOperationsOf(n) {
 		m.removeRepairTargets(op, func(s *storage) bool { return s.Lost || !s.node.Alive })
 	}
 }

@@ -363,6 +363,7 @@ func TestBlockRecoveryCommandsAreSent(t *testing.T) {
 
 func TestRepairLimitsAndTimeouts(t *testing.T) {
 	w := newCluster(t, 3)
+	w.setRateLimits(RepairConfig{MaxStreams: 2})
 	for range 50 {
 		b, targets := w.allocateBlock(1)
 		w.storeAndReportReplica(targets[0], b)

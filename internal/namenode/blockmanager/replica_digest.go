@@ -83,8 +83,8 @@ func (m *Manager) detectMismatch(s *storage, reported replicadigest.Digest) bool
 // listOpenBlocks returns a bucket's blocks that are under construction on s. Their replicas are not
 // in the block table, but the DataNode may have finalized any of them.
 func (m *Manager) listOpenBlocks(s *storage, bucket int) (ids []dfs.BlockID) {
-	for id, o := range m.open {
-		if replicadigest.Bucket(id) == bucket && !o.complete && o.findReplica(s) != nil {
+	for id := range s.open.all {
+		if replicadigest.Bucket(id) == bucket && !m.open[id].complete {
 			ids = append(ids, id)
 		}
 	}

@@ -226,7 +226,7 @@ func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 	for _, from := range surplus {
 		n := from.Node
 		hasOther := slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool { return r.Node == n && r.Volume != from })
-		if hasOther || !m.registry.nodeOf(n).canMoveLocally || n.Transfers >= m.cfg.Repair.MaxStreams {
+		if hasOther || !m.registry.nodeOf(n).canMoveLocally || !m.cluster.HasFreeStream(n, m.cfg.Repair.MaxStreams) {
 			continue
 		}
 		for _, t := range missing {
@@ -260,6 +260,9 @@ func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, fr
 	start := rm.m.rng.IntN(len(c.Nodes))
 	for i := range c.Nodes {
 		n := c.Nodes[(start+i)%len(c.Nodes)]
+		if best != nil && i > smallClusterSize && n.Rack != from.Node.Rack {
+			continue // by now, only the same rack is worth comparing
+		}
 		to := c.ChooseVolume(n, t, b.Length, rm.m.rng.Uint64())
 		if to == nil || !s.CanMove(b, from, n) {
 			continue

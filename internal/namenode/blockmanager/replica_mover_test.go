@@ -221,9 +221,9 @@ func TestListingOfMovableBlocks(t *testing.T) {
 	open, _ := w.allocateBlock(1)
 	for uuid, blocks := range want {
 		got := map[dfs.BlockID]bool{}
-		from, steps := uint64(0), 0
+		q, steps := &MovableBlocksQuery{Node: uuid, MinSize: testBlock}, 0
 		for {
-			list, next, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: uuid, MinSize: testBlock}, from, 50)
+			list, more, err := w.m.AppendMovableBlocks(nil, q, 50)
 			require.NoError(t, err)
 			for _, b := range list {
 				require.NotEqual(t, open.ID, b.ID)
@@ -235,22 +235,20 @@ func TestListingOfMovableBlocks(t *testing.T) {
 				require.Len(t, b.Types, len(b.Nodes))
 			}
 			steps++
-			if next == 0 {
+			if !more {
 				break
 			}
-			require.Greater(t, next, from)
-			from = next
 		}
-		require.Greater(t, steps, 400/50)
+		require.InDelta(t, len(blocks)/50, steps, 1, "only the DataNode's own blocks are visited")
 		require.Equal(t, blocks, got)
-		list, _, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: uuid, MinSize: testBlock + 1}, 0, 1<<20)
+		list, _, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: uuid, MinSize: testBlock + 1}, 1<<20)
 		require.NoError(t, err)
 		require.Empty(t, list)
-		list, _, err = w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: uuid, Type: dfs.StorageSSD}, 0, 1<<20)
+		list, _, err = w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: uuid, Type: dfs.StorageSSD}, 1<<20)
 		require.NoError(t, err)
 		require.Empty(t, list)
 	}
-	_, _, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: "nobody"}, 0, 10)
+	_, _, err := w.m.AppendMovableBlocks(nil, &MovableBlocksQuery{Node: "nobody"}, 10)
 	require.True(t, dfs.Is(err, dfs.IllegalArgument))
 }
 

@@ -22,6 +22,8 @@ func (m *Manager) addReplica(id dfs.BlockID, r *blockRecord, s *storage) {
 func (m *Manager) addNewReplica(id dfs.BlockID, r *blockRecord, s *storage) {
 	m.replicas.addReplicaSlot(r, s.num|s.fullReport.epoch)
 	s.blocks++
+	s.replicas.add(id)
+	s.node.scan.isNeeded = true // a running scan may have passed the block
 	s.digest.healthy.Toggle(id)
 	m.totalReplicas++
 	s.decScheduledBlocks()
@@ -57,6 +59,7 @@ func (m *Manager) removeReplica(id dfs.BlockID, r *blockRecord, sl *replicaSlot)
 	}
 	m.replicas.removeReplicaSlot(r, sl)
 	s.blocks--
+	s.replicas.remove(id)
 	s.digest.healthy.Toggle(id)
 	m.totalReplicas--
 	m.finishReplicaRemovalIfDone(s)

@@ -47,7 +47,7 @@ func (m *Manager) ReserveBlock(res Reservation, targets []dfs.Target) bool {
 	o := m.getOrCreateOpenBlock(res.Block.ID, dfs.BlockMeta{})
 	for _, t := range targets {
 		if s := m.registry.lookupStorage(t.Node.UUID, t.Storage); s != nil {
-			o.replicas = append(o.replicas, openReplica{storage: s, target: true, small: true})
+			o.addReplica(openReplica{storage: s, target: true, small: true})
 		}
 	}
 	return true
@@ -137,7 +137,7 @@ func (ss *standbyState) deferReservedReplicas() {
 				ss.deferReplicaReport(p.storage, b, p.state)
 			}
 		}
-		o.replicas = nil
+		o.deleteReplicas(func(openReplica) bool { return true })
 		m.removeBlock(m.reserved[id].Block)
 	}
 	clear(m.reserved)

@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -18,23 +19,26 @@ func (s *staleScanner) detectStaleNodes(m *Manager, now time.Time) {
 		return
 	}
 	s.lastCheck = now
-	nodes, hasNewStaleNode := int64(0), false
+	var hash int64
+	var stale []*node
 	for _, n := range m.registry.live {
 		isStale := m.cluster.IsStale(&n.Node)
-		hasNewStaleNode = hasNewStaleNode || isStale && !n.wasStale
-		n.wasStale = isStale
-		if n.wasStale {
-			nodes += n.LastHeartbeat.UnixNano()
+		if isStale && !n.wasStale {
+			m.failOperationsOnStaleNodes(slices.Collect(m.pendingOperationsOf(n))...)
+		}
+		if n.wasStale = isStale; isStale {
+			hash += n.LastHeartbeat.UnixNano()
+			stale = append(stale, n)
 		}
 	}
-	if hasNewStaleNode {
-		m.failOperationsOnStaleNodes(slices.Clone(m.pending.byDeadline)...)
-	}
 	switch {
-	case nodes == 0:
+	case len(stale) == 0:
 		*s = staleScanner{lastCheck: now}
-	case nodes != s.staleSetHash || !s.scanning && now.Sub(s.scanStart) >= staleRescanInterval:
-		*s = staleScanner{staleSetHash: nodes, lastCheck: now, scanStart: now, scanning: true, previous: s.countBlocksAtRisk()}
+	case hash != s.staleSetHash || len(s.cursor.storages) == 0 && now.Sub(s.scanStart) >= staleRescanInterval:
+		*s = staleScanner{staleSetHash: hash, staleNodes: len(stale), lastCheck: now, scanStart: now, previous: s.countBlocksAtRisk()}
+		for _, n := range stale {
+			s.cursor.storages = append(s.cursor.storages, n.storages...)
+		}
 	}
 }
 
@@ -45,58 +49,65 @@ func (s *staleScanner) continueScan(m *Manager, now time.Time) bool {
 		return false // during startup, replica counts are still incomplete
 	}
 	s.detectStaleNodes(m, now)
-	for budget := sweepBudget; s.scanning && budget > 0; budget-- {
-		id, r := m.replicas.nextRecord(&s.cursor)
-		if r == nil {
-			s.scanning = false
-			s.previous = s.current
-			s.current = StaleRisk{}
+	for budget := evaluateBudget; budget > 0 && len(s.cursor.storages) > 0; budget-- {
+		id := s.cursor.next()
+		if id == 0 {
+			s.previous, s.current = s.current, StaleRisk{}
 			break
 		}
-		budget -= s.countBlockIfAtRisk(m, id, r)
+		// A block with replicas on several stale DataNodes counts with the first of them.
+		if stale, fresh := m.findStaleReplica(m.replicas.lookupRecord(id)); stale == s.cursor.storages[0] {
+			m.countBlockIfAtRisk(&s.current, id, fresh)
+			budget -= groupEffort
+		}
 	}
-	return s.scanning
+	return len(s.cursor.storages) > 0
 }
 
-// countBlockIfAtRisk counts and flags a block that would be lost or at risk if the stale DataNodes
-// were dead. It returns the extra work done, which is charged to the scan's budget.
-func (s *staleScanner) countBlockIfAtRisk(m *Manager, id dfs.BlockID, r *blockRecord) (effort int) {
-	r.flags &^= flagAtRisk
+// findStaleReplica returns the storage of a block's first readable replica on a stale DataNode, and
+// whether another DataNode has one too. It returns nil if there is none, or if two others have one.
+func (m *Manager) findStaleReplica(r *blockRecord) (stale *storage, hasFresh bool) {
 	var fresh *node
-	hasStale := false
 	var buf slotBuffer
 	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
 		switch at, state := m.replicas.classifyReplica(sl); {
 		case !state.IsReadable():
 		case at.node.wasStale:
-			hasStale = true
+			stale = cmp.Or(stale, at)
 		case fresh != nil && fresh != at.node:
-			return 0
+			return nil, true
 		default:
 			fresh = at.node
 		}
 	}
-	if !hasStale {
-		return 0
+	return stale, fresh != nil
+}
+
+// isAtRisk reports whether a block would be lost or at risk if the stale DataNodes were dead.
+func (m *Manager) isAtRisk(id dfs.BlockID, r *blockRecord) bool {
+	var risk StaleRisk
+	if stale, hasFresh := m.findStaleReplica(r); stale != nil {
+		m.countBlockIfAtRisk(&risk, id, hasFresh)
 	}
+	return risk != StaleRisk{}
+}
+
+// countBlockIfAtRisk adds to risk a block for which findStaleReplica has found a replica.
+func (m *Manager) countBlockIfAtRisk(risk *StaleRisk, id dfs.BlockID, hasFresh bool) {
 	stripe, b := m.loadPlannerBlock(id)
 	isUnavailable := func(o *planner.Block) bool {
 		return !o.IsReadableFrom(func(v *planner.Volume) bool { return !m.registry.nodeOf(v.Node).wasStale })
 	}
 	switch {
-	case b == nil, fresh != nil && (stripe.Tolerance() > 0 || b.Replication < 2):
-		return groupEffort
-	case fresh != nil:
-		s.current.Last++
+	case b == nil, hasFresh && (stripe.Tolerance() > 0 || b.Replication < 2):
+	case hasFresh:
+		risk.Last++
 	case stripe.CountBlocks(isUnavailable) <= stripe.Tolerance():
-		s.current.Degraded++
+		risk.Degraded++
 	case b.Kind != dfs.BlockOfFile:
-		return groupEffort
 	case stripe.EC != nil && b != stripe.FindBlock(func(o *planner.Block) bool { return o.Readable && isUnavailable(o) }):
-		return groupEffort // a block group counts only once
+		// A block group counts only once.
 	default:
-		s.current.Lost++
+		risk.Lost++
 	}
-	r.flags |= flagAtRisk
-	return groupEffort
 }

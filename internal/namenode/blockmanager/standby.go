@@ -71,11 +71,12 @@ func (ss *standbyState) cancelRepairsAndCommands() {
 			op.node.needsFullReport = true // the DataNode may have fenced the command
 		}
 	}
-	m.failPendingCommands(func(*node) bool { return true })
+	for _, n := range m.registry.nodes {
+		m.failPendingCommands(n)
+	}
 	for _, n := range m.registry.nodes {
 		for n.invalidations.Len() > 0 {
-			m.removals--
-			if r := n.invalidations.Pop(); r.genStamp&knownBlockBit == 0 {
+			if r := m.popInvalidation(n); r.genStamp&knownBlockBit == 0 {
 				n.needsFullReport = true // nothing else records this replica
 			} else if sl := m.findReplicaPendingDeletion(n, r.id, slotExcess); sl != nil {
 				m.cancelInvalidation(r.id, sl)

@@ -8,16 +8,28 @@ import (
 	"redoubt/internal/namenode/raidgroup"
 )
 
-// Stats returns the current DataNode, block and capacity statistics.
+// Stats returns the current DataNode, block and capacity statistics. It visits every DataNode.
 func (m *Manager) Stats(now time.Time) Stats {
+	st := m.StatsWithoutNodeCounts()
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var st Stats
 	for _, n := range m.registry.nodes {
 		m.addNodeStats(&st, n, now)
 	}
+	return st
+}
+
+// StatsWithoutNodeCounts is like Stats, but takes constant time. It leaves Xceivers and the numbers
+// of DataNodes and storages at zero.
+func (m *Manager) StatsWithoutNodeCounts() Stats {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	t := &m.registry.totals
+	st := Stats{Capacity: t.capacity, Used: t.used, NonDFSUsed: t.nonDFSUsed, Remaining: t.remaining, PoolUsed: t.poolUsed}
 	st.Nodes.PendingTransfers = len(m.repairs)
 	st.Nodes.PendingDead = m.sweep.dirtyStorages
+	st.Scans = len(m.sweep.removal.storages) + m.sweep.nodes.Len() + int(min(m.sweep.evaluateEnd, 1))
+	st.ScannedBlocks = m.sweep.scanned
 	st.PendingOperations = len(m.pending.byDeadline)
 	for reason := range planner.NumWaitReasons {
 		st.Waiting[m.effectiveWaitReason(reason)] += m.queues.waiting[reason]
@@ -45,18 +57,12 @@ func (m *Manager) Stats(now time.Time) Stats {
 	st.Nodes.DigestMismatches = m.digestMismatches
 	b.Capacity = int64(len(m.replicas.pages)) << pageBits
 	b.PendingRepair, b.PendingDeletion = int64(len(m.repairs)), m.removals
-	for _, o := range m.open {
-		if o.recoveryID != 0 {
-			b.PendingRecovery++
-		}
-	}
+	b.PendingRecovery = m.recoveries
 	st.Parity, st.Groups = m.parityStats(), m.replicas.groups
 	st.Moves, st.StaleRisk = m.mover.moveStats(), m.staleScan.countBlocksAtRisk()
 	b.Future, b.FutureBytes = m.foreign.count, m.foreign.bytes
 	st.Stripes.FutureBytes = m.foreign.stripedBytes
-	for _, n := range m.registry.nodes {
-		st.Stripes.PendingDeletion += n.invalidations.internalBlocks
-	}
+	st.Stripes.PendingDeletion = m.internalRemovals
 	return st
 }
 
@@ -84,17 +90,12 @@ func (m *Manager) addNodeStats(st *Stats, n *node, now time.Time) {
 	} else if n.Admin == dfs.AdminNormal {
 		c.Healthy++
 	}
-	for _, s := range n.storages {
-		c.Storages++
-		if !s.FullyReported {
+	c.Storages += len(n.storages)
+	for i := 0; n.Reporting && i < len(n.storages); i++ {
+		if !n.storages[i].FullyReported {
 			c.ReportsPending++
 		}
 	}
-	st.Capacity += n.info.Capacity
-	st.Used += n.info.Used
-	st.NonDFSUsed += n.info.NonDFSUsed
-	st.Remaining += n.info.Remaining
-	st.PoolUsed += n.info.PoolUsed
 	st.Xceivers += int64(n.Xceivers)
 }
 

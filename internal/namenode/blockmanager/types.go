@@ -146,6 +146,9 @@ type PlacementConfig struct {
 }
 
 // RepairConfig configures re-replication, reconstruction and invalidation.
+//
+// If neither MaxStreams nor MaxStreamsHard is set, their defaults limit the bytes in flight, so
+// that many small blocks count as one stream. If WorkMultiplier is not set, it limits nothing.
 type RepairConfig struct {
 	Interval             time.Duration // dfs.namenode.redundancy.interval.seconds
 	WorkMultiplier       int           // dfs.namenode.replication.work.multiplier.per.iteration
@@ -157,6 +160,14 @@ type RepairConfig struct {
 	// DeletionDelay is the time after the NameNode's start during which no replica is deleted:
 	// dfs.namenode.startup.delay.block.deletion.sec.
 	DeletionDelay time.Duration
+
+	hasNoStreamLimit, hasNoWorkLimit bool // set by WithDefaults
+}
+
+// CopyRateLimits sets the limits on streams and on the work per interval to those of from.
+func (r *RepairConfig) CopyRateLimits(from *RepairConfig) {
+	r.MaxStreams, r.MaxStreamsHard, r.hasNoStreamLimit = from.MaxStreams, from.MaxStreamsHard, from.hasNoStreamLimit
+	r.WorkMultiplier, r.hasNoWorkLimit = from.WorkMultiplier, from.hasNoWorkLimit
 }
 
 // Stats holds the cluster's DataNode, block and capacity statistics. Sizes are in bytes.
@@ -171,6 +182,8 @@ type Stats struct {
 	Waiting [planner.NumWaitReasons]int64 `json:"-"`
 	// Unfinished DataNode commands plus blocks awaiting replica reports.
 	PendingOperations int
+	Scans             int       `json:"-"`      // running and queued scans of a storage, a DataNode or all blocks
+	ScannedBlocks     int64     `json:"-"`      // blocks that they have evaluated since startup
 	StaleRisk         StaleRisk `json:"Silent"` // blocks at risk because their replicas are on stale DataNodes
 
 	Capacity, Used, NonDFSUsed, Remaining, PoolUsed int64
@@ -239,14 +252,14 @@ type StaleRisk struct {
 	Degraded int64 // blocks that would need reconstruction if the stale DataNodes were dead
 }
 
-// staleScanner scans all blocks to compute the StaleRisk. A scan starts when the set of stale
-// DataNodes changes, and periodically after that, because files change.
+// staleScanner scans the blocks of the stale DataNodes to compute the StaleRisk. A scan starts when
+// the set of stale DataNodes changes, and periodically after that, because files change.
 type staleScanner struct {
 	staleSetHash int64 // hash of the set of stale DataNodes, to detect changes
+	staleNodes   int
 	lastCheck    time.Time
 	scanStart    time.Time
-	scanning     bool
-	cursor       uint64    // position in the block table at which the scan continues
+	cursor       replicaCursor
 	previous     StaleRisk // at-risk block counts of the last complete scan
 	current      StaleRisk // at-risk block counts of the running scan so far
 }

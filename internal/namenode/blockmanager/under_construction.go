@@ -75,16 +75,15 @@ func (r *openReplica) releaseScheduledSpace() {
 func (m *Manager) OpenBlocksOnLeavingNodes() (ids []dfs.BlockID) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for id, b := range m.open {
-		if slices.ContainsFunc(b.replicas, func(p openReplica) bool {
-			n := p.storage.node
-			return n.Alive && (n.Admin == dfs.AdminDecommissioning || n.Admin == dfs.AdminEnteringMaintenance)
-		}) {
-			ids = append(ids, id)
+	for _, n := range m.registry.live {
+		for _, s := range n.storages {
+			if n.isLeavingService() {
+				ids = slices.AppendSeq(ids, s.open.all)
+			}
 		}
 	}
 	slices.Sort(ids)
-	return ids
+	return slices.Compact(ids)
 }
 
 func (b *openBlock) findReplica(s *storage) *openReplica {
@@ -96,6 +95,27 @@ func (b *openBlock) findReplica(s *storage) *openReplica {
 	return nil
 }
 
+// addReplica adds a replica on a storage that has none, and returns it.
+func (b *openBlock) addReplica(p openReplica) *openReplica {
+	p.storage.open.add(b.id)
+	b.replicas = append(b.replicas, p)
+	return &b.replicas[len(b.replicas)-1]
+}
+
+// deleteReplicas removes the replicas that match. It calls match once for each replica, in order.
+func (b *openBlock) deleteReplicas(match func(openReplica) bool) {
+	kept := b.replicas[:0]
+	for _, p := range b.replicas {
+		if match(p) {
+			p.storage.open.remove(b.id)
+		} else {
+			kept = append(kept, p)
+		}
+	}
+	clear(b.replicas[len(kept):])
+	b.replicas = kept
+}
+
 // movePipelineTargetToStorage moves an unreported pipeline target to s, on the same DataNode. A
 // DataNode picks another storage if the chosen one has failed or is full. The original target would
 // count as a pending replica until it times out, delaying re-replication.
@@ -103,14 +123,16 @@ func (b *openBlock) movePipelineTargetToStorage(s *storage) {
 	i := slices.IndexFunc(b.replicas, func(p openReplica) bool { return !p.reported && p.storage.node == s.node })
 	if i >= 0 && b.findReplica(s) == nil {
 		b.replicas[i].releaseScheduledSpace()
+		b.replicas[i].storage.open.remove(b.id)
 		b.replicas[i].storage = s
+		s.open.add(b.id)
 	}
 }
 
 // removeReplica removes the open block's replica on storage s. If that replica was never reported,
 // the caller must also release its reserved space with releaseScheduledSpace.
 func (b *openBlock) removeReplica(s *storage) {
-	b.replicas = slices.DeleteFunc(b.replicas, func(p openReplica) bool { return p.storage == s })
+	b.deleteReplicas(func(p openReplica) bool { return p.storage == s })
 }
 
 // getOrCreateOpenBlock returns the openBlock for id, creating it if needed. If the block was
@@ -136,7 +158,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlo
 			p.genStamp, p.length = bad.genStamp, -1
 		}
 		if !s.Lost && b.findReplica(s) == nil {
-			b.replicas = append(b.replicas, p)
+			b.addReplica(p)
 		}
 		m.removeReplica(id, r, &r.slots[0])
 	}
@@ -150,6 +172,10 @@ func (m *Manager) removeOpenBlock(id dfs.BlockID, r *blockRecord) {
 	m.cancelPipelineReportTimeout(m.open[id])
 	if o := m.open[id]; o != nil {
 		m.withdrawRecoveryOffers(o, nil)
+		m.setRecoveryID(o, 0)
+		for _, p := range o.replicas {
+			p.storage.open.remove(id)
+		}
 	}
 	delete(m.open, id)
 	r.flags &^= flagOpen
@@ -194,13 +220,13 @@ func (b *openBlock) addPipelineTarget(s *storage) {
 		p.target = true
 	} else if s != nil {
 		s.incScheduledBlocks()
-		b.replicas = append(b.replicas, openReplica{storage: s, target: true})
+		b.addReplica(openReplica{storage: s, target: true})
 	}
 }
 
 // removeUnreportedNonTargetReplicas keeps only pipeline targets and replicas that were reported.
 func (b *openBlock) removeUnreportedNonTargetReplicas() {
-	b.replicas = slices.DeleteFunc(b.replicas, func(p openReplica) bool {
+	b.deleteReplicas(func(p openReplica) bool {
 		if p.target || p.reported {
 			return false
 		}
@@ -284,7 +310,8 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DatanodeID
 		}
 		o.removeUnreportedNonTargetReplicas()
 		m.withdrawRecoveryOffers(o, nil)
-		o.recoveryID, o.primary = 0, nil
+		m.setRecoveryID(o, 0)
+		o.primary = nil
 	}
 }
 
@@ -297,8 +324,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	}
 	p := o.findReplica(s)
 	if p == nil {
-		o.replicas = append(o.replicas, openReplica{storage: s})
-		p = &o.replicas[len(o.replicas)-1]
+		p = o.addReplica(openReplica{storage: s})
 	}
 	p.lastReportID = s.fullReport.id
 	if kind != fullBlockReport && p.reported && (b.GenStamp < p.genStamp ||
@@ -363,10 +389,11 @@ func (m *Manager) completeBlock(b dfs.Block) {
 	if o == nil {
 		o = &openBlock{id: b.ID}
 	}
-	waiting := o.replicas[:0]
-	for _, p := range o.replicas {
+	for i, p := range o.replicas {
 		// A standby is not told which DataNodes took part in a block recovery.
-		p.target = p.target && (!m.standby.enabled || p.genStamp >= b.GenStamp)
+		o.replicas[i].target = p.target && (!m.standby.enabled || p.genStamp >= b.GenStamp)
+	}
+	o.deleteReplicas(func(p openReplica) bool {
 		switch {
 		case p.storage.Lost:
 		case p.reported && p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp && p.length == b.Length:
@@ -380,16 +407,15 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		case p.reported && (p.genStamp != b.GenStamp && !p.target || p.genStamp > b.GenStamp || p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp):
 			m.addCorruptReplica(b.ID, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
 		case p.target || p.genStamp == b.GenStamp:
-			waiting = append(waiting, p)
+			return false
 		}
-	}
-	clear(o.replicas[len(waiting):])
-	o.replicas = waiting
-	if len(waiting) > 0 {
+		return true
+	})
+	if len(o.replicas) > 0 {
 		o.complete = true
 		o.completedAt = m.now
 		m.withdrawRecoveryOffers(o, nil)
-		o.recoveryID = 0
+		m.setRecoveryID(o, 0)
 		o.primary = nil
 		m.open[b.ID] = o
 		r.flags |= flagOpen
@@ -434,8 +460,7 @@ func (m *Manager) trackUnfinishedReplica(
 	o.movePipelineTargetToStorage(s)
 	p := o.findReplica(s)
 	if p == nil {
-		o.replicas = append(o.replicas, openReplica{storage: s})
-		p = &o.replicas[len(o.replicas)-1]
+		p = o.addReplica(openReplica{storage: s})
 	}
 	*p = openReplica{
 		storage: s, target: p.target, reported: true, lastReportID: s.fullReport.id,

@@ -15,6 +15,9 @@ type Cluster struct {
 	Nodes   []*Node        // live DataNodes, in no particular order
 	Racks   map[string]int // in-service DataNodes per rack; racks without any are omitted
 	MaxLoad float64        // Node.Xceivers above which a DataNode is busy; 0 for no limit
+
+	InServiceNodes int
+	ParityNodes    int // DataNodes that accept parity groups
 }
 
 // Settings holds the configuration properties that affect block repairs and replica deletions.
@@ -26,7 +29,9 @@ type Settings struct {
 	MaintenanceMin int           // dfs.namenode.maintenance.replication.min
 	MaxStreams     int           // dfs.namenode.replication.max-streams
 	MaxStreamsHard int           // dfs.namenode.replication.max-streams-hard-limit
-	MinFreeBlocks  int           // dfs.namenode.block-placement.min-blocks-for.write
+	// CountBytes makes a stream stand for StreamBytes in flight, instead of one transfer.
+	CountBytes    bool
+	MinFreeBlocks int // dfs.namenode.block-placement.min-blocks-for.write
 }
 
 // Node is the state of a DataNode. The block manager embeds it in its own record.
@@ -42,6 +47,8 @@ type Node struct {
 	RegisteredAt  time.Time
 	Xceivers      uint32 // number of open data transfer streams
 	Transfers     int    // number of scheduled or running transfers and reconstructions
+	TransferBytes int64  // the sum of their weights; see TransferWeight
+	IsSlow        bool   // other DataNodes report it as slow
 	Parities      int    // number of RAID-5 parity blocks on the DataNode
 	Reporting     bool   // some volume of the DataNode has yet to send its full block report
 	// Unsettled is set while the DataNode may still execute deletions that a previous NameNode
@@ -72,24 +79,60 @@ func (v *Volume) ToCommandTarget() dfs.Target {
 	return dfs.Target{Node: v.Node.ID, Storage: v.Report.UUID, Type: v.Report.Type}
 }
 
-// RecountRacks recomputes c.Racks after a DataNode has entered or left service.
-func (c *Cluster) RecountRacks() {
-	c.Racks = map[string]int{}
-	for _, n := range c.Nodes {
-		if n.InService() {
-			c.Racks[n.Rack]++
-		}
+// Membership says how a DataNode counts in a Cluster. The zero value is a DataNode out of service.
+type Membership struct {
+	rack                 string
+	inService, hasParity bool
+}
+
+// Membership returns how n counts in its Cluster.
+func (n *Node) Membership() Membership {
+	if !n.InService() {
+		return Membership{}
+	}
+	return Membership{n.Rack, true, n.AcceptsParityGroups()}
+}
+
+// CountMember adds a DataNode to the counts of c if delta is 1, and removes it if delta is -1.
+func (c *Cluster) CountMember(m Membership, delta int) {
+	if !m.inService {
+		return
+	}
+	c.InServiceNodes += delta
+	if m.hasParity {
+		c.ParityNodes += delta
+	}
+	if c.Racks[m.rack] += delta; c.Racks[m.rack] == 0 {
+		delete(c.Racks, m.rack)
 	}
 }
 
-// CountNodes returns the number of live DataNodes that satisfy match.
-func (c *Cluster) CountNodes(match func(*Node) bool) (count int) {
+// RecountNodes computes the counts of c from c.Nodes.
+func (c *Cluster) RecountNodes() {
+	c.Racks, c.InServiceNodes, c.ParityNodes = map[string]int{}, 0, 0
 	for _, n := range c.Nodes {
-		if match(n) {
-			count++
-		}
+		c.CountMember(n.Membership(), 1)
 	}
-	return count
+}
+
+const (
+	// StreamBytes is the amount of data in flight that counts as one stream.
+	StreamBytes = dfs.DefaultBlockSize
+	// minTransferWeight is the least that a transfer counts, because it also costs seeks and syncs.
+	minTransferWeight = 1 << 20
+)
+
+// TransferWeight returns how many bytes the transfer of a block counts against a stream limit.
+func TransferWeight(length int64) int64 { return min(max(length, minTransferWeight), StreamBytes) }
+
+// HasFreeStream reports whether n may be given another transfer under a limit on its streams.
+// Hadoop's DataNodes start all transfers at once, and one whose transfers fail should hold few
+// blocks up, so theirs always count as whole streams.
+func (c *Cluster) HasFreeStream(n *Node, limit int) bool {
+	if c.CountBytes && !n.IsHadoop && n.Failures.CountRecent(c.Now) == 0 {
+		return n.TransferBytes < int64(limit)*StreamBytes
+	}
+	return n.Transfers < limit
 }
 
 // IsStale reports whether n has missed heartbeats for so long that it may be dead. Its replicas

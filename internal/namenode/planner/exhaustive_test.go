@@ -115,7 +115,7 @@ func (s *testStripe) setNodes(peers int, cases ...nodeCase) {
 		}
 		s.subject.Replicas = append(s.subject.Replicas, r)
 	}
-	c.RecountRacks()
+	c.RecountNodes()
 	s.Analyze()
 }
 

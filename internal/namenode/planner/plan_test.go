@@ -311,7 +311,7 @@ func (s *testStripe) placeOnRacks(racks string, holders ...[]int) {
 			s.Blocks[i].Replicas = append(s.Blocks[i].Replicas, r)
 		}
 	}
-	s.Cluster.RecountRacks()
+	s.Cluster.RecountNodes()
 	s.Analyze()
 }
 

@@ -119,7 +119,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 			case v == nil:
 			case n.Reporting: // until its block report arrives, n may have an unknown replica
 				wait = WaitBlockReport
-			case !b.Readable && n.Transfers >= c.MaxStreamsHard:
+			case !b.Readable && !c.HasFreeStream(n, c.MaxStreamsHard):
 				wait = WaitStreamLimit
 			default:
 				// Keep looking as long as the block would stay on a single rack.
@@ -173,7 +173,7 @@ func (s *Stripe) isNodeUsedByStripe(n *Node) bool {
 type targetCost [7]int
 
 // costOfTargetNode prefers, in this order: a DataNode that is not stale, few failed repairs, a rack
-// with little of the stripe, a DataNode without any of it, one that is not busy, few parity blocks
+// with little of the stripe, a DataNode without any of it, one that is neither slow nor busy, few parity blocks
 // if the block is one, and few transfers.
 func (r *repair) costOfTargetNode(n *Node, kept []*Volume) (cost targetCost) {
 	c := r.s.Cluster
@@ -188,7 +188,7 @@ func (r *repair) costOfTargetNode(n *Node, kept []*Volume) (cost targetCost) {
 	if r.mayShareNode && r.s.isNodeUsedByStripe(n) {
 		cost[3] = 1
 	}
-	if c.MaxLoad > 0 && float64(n.Xceivers) > c.MaxLoad {
+	if n.IsSlow || c.MaxLoad > 0 && float64(n.Xceivers) > c.MaxLoad {
 		cost[4] = 1
 	}
 	if r.b.Kind == dfs.BlockOfParity {
@@ -225,7 +225,7 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 		case c.ChooseVolume(n, replica.Report.Type, b.Length, 0) == nil:
 			// Skip a full DataNode. Deleting its corrupt replica would only quarantine it and free
 			// no space.
-		case n.Transfers >= c.MaxStreamsHard:
+		case !c.HasFreeStream(n, c.MaxStreamsHard):
 			wait = WaitStreamLimit
 		default:
 			r.plan.Targets = []*Volume{replica.Volume}
@@ -253,7 +253,7 @@ func (s *Stripe) ChooseSource(b *Block, priority int, random uint64) *Node {
 	var bestCost [3]int
 	for _, r := range b.Replicas {
 		n := r.Node
-		if !r.State.IsReadable() || n.Transfers >= limit || hasHealthySource && c.isFailing(n) {
+		if !r.State.IsReadable() || !c.HasFreeStream(n, limit) || hasHealthySource && c.isFailing(n) {
 			continue
 		}
 		cost := [3]int{1: n.Failures.CountRecent(c.Now)}

@@ -238,7 +238,7 @@ func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Nod
 // hasEnoughReplicasToUngroup reports whether a block has enough replicas to do without its parity
 // group.
 func (g *Groups) hasEnoughReplicasToUngroup(b *planner.Block) bool {
-	need := max(1, min(b.Replication, g.cluster.CountNodes((*planner.Node).InService)))
+	need := max(1, min(b.Replication, g.cluster.InServiceNodes))
 	if g.leavers.reasons[b.ID].cause == leavesToRegroup && len(g.cluster.Racks) > 1 && !spansRacks(b) {
 		return false // saving space is no reason to give up rack tolerance
 	}

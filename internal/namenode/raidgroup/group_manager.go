@@ -82,7 +82,7 @@ func (g *Groups) ResetEncodeBackoff(n *planner.Node) { g.nodes.stateOf(n).retry.
 
 // ParityCapableNodeCount returns the number of in-service DataNodes that support parity groups.
 func (g *Groups) ParityCapableNodeCount() int {
-	return g.cluster.CountNodes((*planner.Node).AcceptsParityGroups)
+	return g.cluster.ParityNodes
 }
 
 // requeueBudget limits how many ungrouped blocks one Tick moves to another DataNode's queue.

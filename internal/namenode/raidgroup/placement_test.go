@@ -67,7 +67,7 @@ func TestMovesKeepGroupBlocksOnDistinctNodes(t *testing.T) {
 					require.Equal(t, on[i], err != nil, "node %d: %v", i, err)
 				}
 				holder := w.nodes[w.goodReplicaNodeIndexes(id)[0]].reg.Node.UUID
-				list, _, err := w.m.AppendMovableBlocks(nil, &blockmanager.MovableBlocksQuery{Node: holder}, 0, 1<<20)
+				list, _, err := w.m.AppendMovableBlocks(nil, &blockmanager.MovableBlocksQuery{Node: holder}, 1<<20)
 				require.NoError(t, err)
 				require.Equal(t, nodes > 3, len(list) == 1 && list[0].ID == id, "%v", list)
 			}

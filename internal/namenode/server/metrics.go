@@ -125,6 +125,8 @@ var (
 	descBytes             = newMetricDesc("capacity_bytes", "Storage of the DataNodes, by kind: capacity, used or remaining.", "kind")
 	descAwaitingRepair    = newMetricDesc("blocks_awaiting_repair", "Blocks and internal blocks that lack redundancy, by what they wait for.", "reason")
 	descPendingOperations = newMetricDesc("pending_operations", "Unfinished DataNode commands, and complete blocks whose pipeline has not fully reported.")
+	descScans             = newMetricDesc("block_scans", "Running and queued scans of the blocks of a volume, a DataNode or the whole cluster.")
+	descScanned           = newMetricDesc("scanned_blocks_total", "Blocks whose redundancy those scans have evaluated.")
 	descMoves             = newMetricDesc("policy_moves", "Blocks whose replicas satisfyStoragePolicy still has to move to other storage types.")
 	descMoved             = newMetricDesc("policy_moved_total", "Replicas moved by satisfyStoragePolicy.")
 	descRetainedBytes     = newMetricDesc("restore_point_retained_bytes", "Size of the replicas that are retained only for restore points or snapshots of the root directory.")
@@ -133,7 +135,7 @@ var (
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descLockHold, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
+	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descLockHold, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descScans, descScanned, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
 		ch <- d
 	}
 	describeParityMetrics(ch)
@@ -166,6 +168,8 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge(descAwaitingRepair, float64(b.Waiting[reason]), reason.String())
 	}
 	gauge(descPendingOperations, float64(b.PendingOperations))
+	gauge(descScans, float64(b.Scans))
+	ch <- prometheus.MustNewConstMetric(descScanned, prometheus.CounterValue, float64(b.ScannedBlocks))
 	gauge(descMoves, float64(b.Moves.Waiting))
 	ch <- prometheus.MustNewConstMetric(descMoved, prometheus.CounterValue, float64(b.Moves.Done))
 	ch <- prometheus.MustNewConstMetric(descMoveFailures, prometheus.CounterValue, float64(b.Moves.Failed))

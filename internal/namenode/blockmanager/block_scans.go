@@ -1,0 +1,258 @@
+package blockmanager
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/batchsize"
+	"redoubt/internal/fifo"
+	"redoubt/internal/namenode/planner"
+)
+
+// An event that affects many blocks starts a scan, which Tick continues in batches. A scan visits
+// only the blocks that the event can affect:
+//
+//	a storage is lost, or its report omits replicas    that storage's replicas are removed
+//	a DataNode has reported, or changes its state      that DataNode's blocks are evaluated
+//	startup ends, or the choice of targets changes     all blocks are evaluated
+//
+// A running evaluation is never reset, because frequent events could then keep it from finishing.
+// It is followed by another one.
+
+// blockSweep holds the state of the scans.
+type blockSweep struct {
+	dirtyStorages int           // number of storages whose replicas await removal
+	removal       replicaCursor // over those storages, and some that have become clean
+	nodes         fifo.Queue[*node]
+
+	cursor uint64 // next block ID of the scan of all blocks, without dfs.StripedBit
+	// evaluateEnd is the block ID before which that scan ends, or 0 if none runs.
+	evaluateEnd uint64
+	again       bool // whether another scan of all blocks follows
+	// nodesAtScan is the number of DataNodes in service when the last one was requested.
+	nodesAtScan int
+	scanned     int64 // blocks that all scans have evaluated
+}
+
+// nodeScan is the state of the evaluation of one DataNode's blocks.
+type nodeScan struct {
+	replicaCursor
+	queued, running, again bool
+	// isNeeded is set if some block may depend on the DataNode, which then cannot leave service.
+	isNeeded bool
+}
+
+// smallClusterSize is a number of DataNodes above which one more or less changes no block's plan,
+// because no parity group or block group is that wide.
+const smallClusterSize = 2 * dfs.MaxBlocksInGroup
+
+// continueScans does a batch of each kind of scan, and reports whether work remains.
+func (m *Manager) continueScans() bool {
+	for budget := batchsize.Limit(evaluateBudget); budget > 0 && len(m.sweep.removal.storages) > 0; {
+		budget -= m.removeNextLostReplica()
+	}
+	if m.startup {
+		return len(m.sweep.removal.storages) > 0
+	}
+	for budget := batchsize.Limit(evaluateBudget); budget > 0 && m.sweep.nodes.Len() > 0; {
+		budget -= m.evaluateNextBlockOfNode(m.sweep.nodes.Peek())
+	}
+	for budget := batchsize.Limit(evaluateBudget); budget > 0 && m.sweep.evaluateEnd > 0; {
+		budget -= m.evaluateNextBlock()
+	}
+	return len(m.sweep.removal.storages)+m.sweep.nodes.Len() > 0 || m.sweep.evaluateEnd > 0
+}
+
+// evaluateInScan evaluates a block, and returns the work done.
+func (m *Manager) evaluateInScan(id dfs.BlockID) (effort int) {
+	m.sweep.scanned++
+	m.evaluateBlockRedundancy(id)
+	r := m.replicas.lookupRecord(id)
+	if r == nil {
+		return 1
+	}
+	if r.flags&flagGroup != 0 {
+		return groupEffort
+	}
+	m.replicas.freeRecordIfEmpty(id, r)
+	return 1
+}
+
+// startReplicaRemoval has Tick remove the replicas of a lost storage, or those that its full block
+// report has omitted.
+func (m *Manager) startReplicaRemoval(s *storage) {
+	m.sweep.dirtyStorages++
+	m.sweep.removal.storages = append(m.sweep.removal.storages, s)
+}
+
+func (m *Manager) removeNextLostReplica() (effort int) {
+	c := &m.sweep.removal
+	if s := c.storages[0]; !s.Lost && !s.fullReport.sweeping {
+		*c = replicaCursor{storages: c.storages[1:]}
+	} else if id := c.next(); id != 0 && m.removeLostAndUnreportedReplicas(id) {
+		return m.evaluateInScan(id)
+	}
+	return 1
+}
+
+// removeLostAndUnreportedReplicas removes a block's lost and unreported replicas and reports
+// whether there were any.
+func (m *Manager) removeLostAndUnreportedReplicas(id dfs.BlockID) (changed bool) {
+	r := m.replicas.lookupRecord(id)
+	var buf slotBuffer
+	for _, c := range m.replicas.appendReplicaSlots(buf[:0], r) {
+		s := m.replicas.storageOfReplica(c)
+		if s.Lost || s.fullReport.sweeping && c&slotEpoch != s.fullReport.epoch {
+			m.removeReplica(id, r, m.replicas.findReplicaSlot(r, c&slotStorage))
+			changed = true
+		}
+	}
+	return changed
+}
+
+// startRedundancyScan has Tick evaluate all blocks.
+func (m *Manager) startRedundancyScan() {
+	w := &m.sweep
+	w.nodesAtScan = m.cluster.InServiceNodes
+	if w.cursor > 0 {
+		w.again = true
+		return
+	}
+	w.evaluateEnd = uint64(m.src.LastBlock()) + 1
+}
+
+func (m *Manager) evaluateNextBlock() (effort int) {
+	w := &m.sweep
+	if id := m.advanceSweep(); id != 0 && w.cursor <= w.evaluateEnd {
+		return m.evaluateInScan(id)
+	}
+	w.cursor, w.evaluateEnd = 0, 0
+	if w.again {
+		w.again = false
+		m.startRedundancyScan()
+	}
+	m.scanLeavingNodes()
+	return 1
+}
+
+// advanceSweep returns the next block that has a record or that the namespace knows, or 0 at the
+// end.
+func (m *Manager) advanceSweep() dfs.BlockID {
+	from := dfs.BlockID(m.sweep.cursor)
+	id, r := m.replicas.nextRecord(&m.sweep.cursor)
+	if r != nil && id.SequenceNumber() == from {
+		return id
+	}
+	next := m.src.NextBlockInUse(from)
+	if next == 0 || r != nil && next >= id.SequenceNumber() {
+		return id
+	}
+	m.sweep.cursor = uint64(next) + 1
+	return m.src.addStripedBitIfInternalBlock(next)
+}
+
+// scanBlocksAffectedByNode evaluates the blocks of a DataNode that has sent its block reports or
+// changed its admin state. In a small cluster that has grown or shrunk, it evaluates all blocks.
+func (m *Manager) scanBlocksAffectedByNode(n *node) {
+	if m.startup {
+		return
+	}
+	now, before := m.cluster.InServiceNodes, m.sweep.nodesAtScan
+	if now != before && min(now, before) <= smallClusterSize {
+		m.startRedundancyScan()
+	}
+	m.queueNodeScan(n)
+}
+
+func (m *Manager) queueNodeScan(n *node) {
+	n.scan.again = n.scan.running
+	if !n.scan.queued {
+		n.scan.queued = true
+		m.sweep.nodes.Push(n)
+	}
+}
+
+func (n *node) isLeavingService() bool {
+	return n.Admin == dfs.AdminDecommissioning || n.Admin == dfs.AdminEnteringMaintenance
+}
+
+// scanLeavingNodesIfDue periodically checks whether DataNodes may leave service.
+func (m *Manager) scanLeavingNodesIfDue(now time.Time) {
+	if !now.Before(m.nextDecommissionCheck) {
+		m.nextDecommissionCheck = now.Add(m.cfg.Repair.DecommissionInterval)
+		m.scanLeavingNodes()
+	}
+}
+
+func (m *Manager) scanLeavingNodes() {
+	for _, n := range m.registry.nodes {
+		if n.isLeavingService() && !n.scan.queued {
+			m.queueNodeScan(n)
+		}
+	}
+}
+
+func (m *Manager) evaluateNextBlockOfNode(n *node) (effort int) {
+	scan := &n.scan
+	if !scan.running {
+		scan.running, scan.replicaCursor = true, replicaCursor{storages: slices.Clone(n.storages)}
+		// The scan could count replicas that are gone, or that the previous leader is deleting.
+		scan.isNeeded = !n.isLeavingService() || m.sweep.dirtyStorages > 0 ||
+			slices.ContainsFunc(m.registry.live, func(o *node) bool { return o.Unsettled })
+	}
+	if id := scan.next(); id != 0 {
+		effort = m.evaluateInScan(id)
+		scan.isNeeded = scan.isNeeded || m.dependsOnNode(id, n)
+		return effort
+	}
+	m.sweep.nodes.Pop()
+	finished := *scan
+	if *scan = (nodeScan{}); finished.again {
+		m.queueNodeScan(n)
+	} else if !finished.isNeeded {
+		m.finishLeavingService(n)
+	}
+	return 1
+}
+
+// dependsOnNode reports whether an evaluated block keeps n from leaving service. A DataNode that is
+// entering maintenance is not held up if the block has MaintenanceMin live replicas elsewhere.
+func (m *Manager) dependsOnNode(id dfs.BlockID, n *node) bool {
+	r := m.replicas.lookupRecord(id)
+	if r == nil {
+		return false
+	}
+	if level := r.repairPriority(); (level == planner.PriorityNone || level == planner.PriorityMisreplicated) && r.flags&flagRepair == 0 {
+		return false
+	}
+	s, b := m.loadPlannerBlock(id)
+	if b == nil {
+		return false
+	}
+	enough := s.Tolerance() == 0 && b.Count(planner.Live) >= min(b.Replication, m.cfg.MaintenanceMin)
+	return slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool {
+		return r.Node == &n.Node && r.State.IsReadable() && !(enough && r.State == planner.Maintenance)
+	})
+}
+
+// finishLeavingService completes the decommissioning or maintenance entry of a DataNode on which no
+// complete block depends, unless it has or is about to get other blocks.
+func (m *Manager) finishLeavingService(n *node) {
+	if n.Alive && n.Reporting || m.standby.hasDeferredReports(n) || m.sweep.dirtyStorages > 0 ||
+		slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.open.isEmpty() }) {
+		return
+	}
+	for op := range n.operations {
+		if slices.ContainsFunc(op.targets, func(s *storage) bool { return s.node == n }) {
+			return
+		}
+	}
+	switch n.Admin {
+	case dfs.AdminDecommissioning:
+		n.Admin = dfs.AdminDecommissioned
+	case dfs.AdminEnteringMaintenance:
+		n.Admin = dfs.AdminInMaintenance
+	}
+	m.refreshDatanodeInfo(n)
+}
