@@ -197,6 +197,10 @@ func rollBackUpgradeIfRequested(ctx context.Context, cfg *Config) error {
 		err := ns.Restore(src)
 		return ns.Digest(), err
 	})
+	if err != nil && cfg.Group != nil && !found.Decided {
+		cfg.Log.Error("cannot read the rollback image; another NameNode must roll the upgrade back", "err", err)
+		return nil
+	}
 	started := ns.Upgrade().StartTime
 	if err == nil {
 		err = ns.RollBackUpgrade()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,10 +77,17 @@ func TestImportIsNotRolledBackByNameNode(t *testing.T) {
 
 // garbleNameDir overwrites every file that a NameNode has written since prepare.
 func garbleNameDir(t *testing.T, fs vfs.FS, dir string) {
-	entries, err := fs.ReadDir(dir + "/current")
+	garbleFiles(t, fs, dir+"/current", "")
+}
+
+func garbleFiles(t *testing.T, fs vfs.FS, dir, prefix string) {
+	entries, err := fs.ReadDir(dir)
 	require.NoError(t, err)
 	for _, e := range entries {
-		require.NoError(t, fs.Publish(dir+"/current/"+e.Name, func(w io.Writer) error {
+		if !strings.HasPrefix(e.Name, prefix) {
+			continue
+		}
+		require.NoError(t, fs.Publish(dir+"/"+e.Name, func(w io.Writer) error {
 			_, err := io.WriteString(w, "garbage")
 			return err
 		}))
@@ -127,6 +135,21 @@ func TestUpgradeRollbackNeedsOnlyItsImagesInRaftGroup(t *testing.T) {
 			garbleNameDir(t, peer.fs, group.peerConfig(peer).NameDirs[0])
 		}
 		require.True(tc.t, group.tryUpgradeStep("rollback"))
+		group.waitForLeader()
+		require.False(tc.t, tc.exists("/later"))
+	})
+}
+
+func TestPeerWithCorruptRollbackImageFollowsTheOthers(t *testing.T) {
+	runHATest(t, 0, func(tc *testCluster) {
+		group := tc.haCluster
+		require.True(tc.t, group.tryUpgradeStep("prepare"))
+		tc.mkdir("root", "/later", 0o755)
+		group.stopPeers()
+		victim := group.peers[0]
+		garbleFiles(t, victim.fs, group.peerConfig(victim).NameDirs[0]+"/rollback", "fsimage_")
+		require.True(tc.t, group.tryUpgradeStep("rollback"))
+		require.NotNil(tc.t, victim.nn, "it must start")
 		group.waitForLeader()
 		require.False(tc.t, tc.exists("/later"))
 	})
