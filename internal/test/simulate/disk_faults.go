@@ -291,6 +291,9 @@ func forgeEndOfLog(in *injection, contents []byte) []byte {
 func corruptFile(role nodeRole, match func(string) bool, corrupt corruption) func(*injection) {
 	return faultOnRandomNode(role, func(in *injection, first *Node) {
 		for _, n := range append([]*Node{first}, in.c.nodesWithRole(role)...) {
+			if in.c.isNameNode(n) && len(n.Disks) > 1 && n.IsAlive() && n.NameNode() == nil {
+				continue // it may be copying a file that it has verified, and that exists only once
+			}
 			if d := in.pickDiskToFail(n); d != nil && in.corruptRandomFile(d, match, corrupt) {
 				in.restartToDetectCorruption(n)
 				return

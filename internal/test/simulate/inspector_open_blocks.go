@@ -33,6 +33,8 @@ type ackedBlock struct {
 	wasIntact bool
 	// unprovenBy is the ID of the last recovery that has left the length unproven, or 0.
 	unprovenBy dfs.GenStamp
+	// extendsUnproven is set if the bytes were appended after such a recovery.
+	extendsUnproven bool
 }
 
 // openBlockHistory is what the inspector knows about the acknowledged bytes of open blocks.
@@ -53,6 +55,7 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 		for _, h := range f.Blocks {
 			if h.Offset < int64(len(ack.Data)) {
 				b.Block, b.offset = h.Block, h.Offset
+				b.extendsUnproven = slices.ContainsFunc(f.Unproven, func(u dfs.UnprovenBlock) bool { return u.ID == h.ID })
 			}
 		}
 		return nil
@@ -192,7 +195,7 @@ func (in *Inspector) checkUnprovenBlocks(f *dfs.FileHealth) (settled []dfs.Block
 			}
 			b := in.open.acked[u.ID]
 			for _, h := range f.Blocks {
-				if h.ID == u.ID && b != nil && b.GenStamp > b.unprovenBy && b.unprovenBy != 0 {
+				if h.ID == u.ID && b != nil && b.GenStamp > b.unprovenBy && (b.unprovenBy != 0 || b.extendsUnproven) {
 					length = max(length, h.Length) // the acknowledged bytes are those of a later append
 				}
 			}
