@@ -127,6 +127,7 @@ func (n *NameNode) runActiveBackgroundLoop(s *activePeriod) {
 		run  func(context.Context)
 	}{
 		{wake.blocks, n.tickBlockManager},
+		{wake.ids, n.maintainIDCounters},
 		{wake.parity, n.maintainParityGroups},
 		{wake.openFiles, n.maintainOpenFiles},
 		{wake.leases, func(ctx context.Context) { n.checkLeases(ctx, n.now()) }},
@@ -163,8 +164,6 @@ func (n *NameNode) unlessJournalFailed(run func(context.Context)) func(context.C
 
 // checkCluster does the periodic work that has no backlog, and wakes the other periodic tasks.
 func (n *NameNode) checkCluster(ctx context.Context) {
-	n.fence.SkipForeignReplicaIDs(ctx)
-	n.fence.RenewIDReservation(ctx)
 	n.leaveStartupSafeModeIfReady()
 	n.releaseUncommittedBlocksIfDue()
 	now := n.now()
@@ -193,6 +192,11 @@ func (n *NameNode) tickBlockManager(ctx context.Context) {
 	defer read.end()
 	for tick() && read.yield(n.logHealthChanges) == nil {
 	}
+}
+
+func (n *NameNode) maintainIDCounters(ctx context.Context) {
+	n.fence.SkipForeignReplicaIDs(ctx)
+	n.fence.RenewIDReservation(ctx)
 }
 
 func (n *NameNode) maintainParityGroups(ctx context.Context) {

@@ -263,6 +263,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	if complete {
 		n.log.Debug("full block report", "uuid", req.UUID, "storage", req.Storage, "replicas", req.Count)
 		n.wakeBlockManager()
+		signalWithoutBlocking(n.active.wake.ids) // the report may have had foreign replicas
 	}
 	n.leaveStartupSafeModeIfReady()
 	return n.newBlockReportResponse(err)
