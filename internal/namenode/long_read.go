@@ -71,6 +71,8 @@ func (l *longRead) yield(work func()) error {
 	if work != nil {
 		work()
 	}
+	// While a goroutine keeps running, the Go runtime may poll the network only every 10 ms.
+	runtime.Gosched()
 	l.turn = l.user.Acquire(nil)
 	if err := l.ctx.Err(); err != nil {
 		return &dfs.Error{Kind: dfs.Canceled, Err: err}

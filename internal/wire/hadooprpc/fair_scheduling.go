@@ -22,7 +22,7 @@ const (
 	// readerQuantum is the time after which a reader passes its turn on to one that waits.
 	readerQuantum = 200 * time.Microsecond
 	// sharedWorkers is the number of workers that a user may have while others are active.
-	sharedWorkers = 256
+	sharedWorkers = 128
 	// sharingPeriod is how long a user counts as active after a call.
 	sharingPeriod = 10 * time.Second
 )
