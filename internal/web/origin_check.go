@@ -42,7 +42,7 @@ const CSRFHeader = "X-XSRF-HEADER"
 // HostsKey is the configuration key that lists additional host names for OriginCheck.Hosts.
 const HostsKey = "redoubt.http.hosts"
 
-// KubernetesServices, as one of OriginCheck.Hosts, allows the short names of services and their
+// KubernetesServices is the entry of OriginCheck.Hosts for the short names of services and their
 // pods.
 const KubernetesServices = "*.svc"
 

@@ -58,7 +58,8 @@ func TestBothKindsOfImagePrintAlike(t *testing.T) {
 		require.Len(t, inodes[1], len(rows[1])-1)
 		for _, inode := range inodes[1] {
 			if !slices.Contains(inodes[0], inode) {
-				i, _ := slices.BinarySearch(inodes[0], inode[:strings.Index(inode, "<type>")])
+				id, _, _ := strings.Cut(inode, "<type>")
+				i, _ := slices.BinarySearch(inodes[0], id)
 				assert.Equal(t, inodes[0][i], inode)
 			}
 		}

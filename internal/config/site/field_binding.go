@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -139,8 +140,8 @@ func BindChoice[T any, V comparable](choices map[string]V, field func(*T) *V) Fi
 			return nil
 		},
 		format: func(target any, k *Key) string {
-			for word, value := range choices {
-				if *field(target.(*T)) == value {
+			for _, word := range slices.Sorted(maps.Keys(choices)) { // several words may have one value
+				if *field(target.(*T)) == choices[word] {
 					return word
 				}
 			}

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/test/property"
 )
 
 func (tc *testCluster) setRateLimits(r RepairConfig) {
@@ -19,7 +20,7 @@ func (tc *testCluster) setRateLimits(r RepairConfig) {
 }
 
 func TestBlockSetMatchesAMap(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var s blockSet
 		model := map[dfs.BlockID]bool{}
 		for range rapid.IntRange(1, 10).Draw(t, "steps") {
