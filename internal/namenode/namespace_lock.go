@@ -41,11 +41,12 @@ const (
 func (l *namespaceLock) RLock() { l.mu.RLock() }
 
 func (l *namespaceLock) RUnlock() {
-	since := l.writerSince.Load()
-	l.mu.RUnlock()
-	if since != nil {
-		l.recordHold(*since)
+	var held time.Duration
+	if since := l.writerSince.Load(); since != nil {
+		held = time.Since(*since)
 	}
+	l.mu.RUnlock()
+	l.recordHold(held)
 }
 
 // RLocker returns the read lock as a sync.Locker.
@@ -66,13 +67,12 @@ func (l *namespaceLock) Lock() {
 }
 
 func (l *namespaceLock) Unlock() {
-	since := l.lockedAt
+	held := time.Since(l.lockedAt) // before Unlock, which may yield the processor
 	l.mu.Unlock()
-	l.recordHold(since)
+	l.recordHold(held)
 }
 
-func (l *namespaceLock) recordHold(since time.Time) {
-	d := time.Since(since)
+func (l *namespaceLock) recordHold(d time.Duration) {
 	if d < minRecordedLockHold {
 		return
 	}
@@ -106,6 +106,13 @@ func describeLockHolder() string {
 		names = append(names, f.Function[strings.LastIndexByte(f.Function, '/')+1:])
 	}
 	return strings.Join(names, " < ")
+}
+
+// forgetHolds discards the holds so far.
+func (l *namespaceLock) forgetHolds() {
+	l.statsMu.Lock()
+	defer l.statsMu.Unlock()
+	l.longest = [2]lockHold{}
 }
 
 // logLongestHold logs the longest hold of the current period once, if it is long.

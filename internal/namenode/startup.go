@@ -80,6 +80,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.inotify.Open(n.cluster.ClusterID)
 	n.restorePoints.undoLog.Open(n.cluster.ClusterID)
 	n.cfg.Durable.Startup.EnterSafeModePhase(n.safeMode)
+	n.nsMu.forgetHolds() // loading the fsimage has kept no client waiting
 	n.audit = audit.New(cfg.Audit, cfg.Log)
 	n.rollbackImage.start(n.cluster, n.RaftNode())
 	if err := n.checkRollbackDone(); err != nil {
