@@ -106,6 +106,9 @@ func (p *Process) WaitForAddrs(ctx context.Context) ([]string, error) {
 	return strings.Fields(p.child.line), nil
 }
 
+// Pid returns the process ID. The process must have been started.
+func (p *Process) Pid() int { return p.child.cmd.Process.Pid }
+
 // IsRunning reports whether the process has been started and has not exited. It may be paused.
 func (p *Process) IsRunning() bool {
 	if p.child == nil {

@@ -1,7 +1,6 @@
 // Command speed runs the benchmarks that docs/contributing/benchmarking.md describes:
 //
 //	guard   compares with an older version, and fails if the current one is slower
-//	scale   measures how a NameNode's costs grow with the number of files
 //	floor   measures the system calls alone, which no server can avoid
 //
 // It must run in the module's root directory.
@@ -18,23 +17,18 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Locations of the recorded results.
-const (
-	versionsFile = "internal/test/speed/versions.csv"
-	scaleFile    = "internal/test/speed/scale.csv"
-)
+// versionsFile holds the recorded results.
+const versionsFile = "internal/test/speed/versions.csv"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	commands := map[string]func(context.Context, []string) error{
 		"guard": runRegressionCheck,
-		"scale": runScaleBenchmark,
 		"floor": runSyscallBaseline,
-		"serve": serveNameNode,
 	}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		fmt.Fprintln(os.Stderr, "usage: speed guard | scale | floor, in the directory of the module")
+		fmt.Fprintln(os.Stderr, "usage: speed guard | floor, in the directory of the module")
 		os.Exit(2) //nolint:gocritic // stop only unregisters the signals
 	}
 	if err := commands[os.Args[1]](ctx, os.Args[2:]); err != nil && !errors.Is(err, pflag.ErrHelp) {

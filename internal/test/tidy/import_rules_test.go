@@ -60,7 +60,7 @@ var importRules = []struct {
 	{from: "internal/namenode", never: "internal/commands", reason: "commands build on the servers"},
 	{from: "internal/datanode", never: "internal/commands", reason: "commands build on the servers"},
 	{from: "client", never: "internal", allowed: []string{"internal/backoff", "internal/config/site", "internal/wire"}, reason: "it works with any HDFS"},
-	{from: "internal/wire", never: "internal", allowed: []string{"internal/backoff", "internal/wire", "internal/config", "internal/feature", "internal/health"}, reason: "a wire does not know who speaks"},
+	{from: "internal/wire", never: "internal", allowed: []string{"internal/backoff", "internal/fairqueue", "internal/wire", "internal/config", "internal/feature", "internal/health"}, reason: "a wire does not know who speaks"},
 }
 
 // TestNoForbiddenPackageImports enforces importRules, and that only tests and developer tools
