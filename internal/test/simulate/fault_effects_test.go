@@ -138,8 +138,10 @@ func (lab *faultLab) observe() {
 		},
 		AfterDiskOp: func(d *Disk, op faultfs.Op, err error) {
 			locked(func() {
-				if began, ok := lab.issued[diskFile{d, op.String()}]; ok {
+				key := diskFile{d, op.String()}
+				if began, ok := lab.issued[key]; ok {
 					lab.slowest = max(lab.slowest, time.Since(began))
+					delete(lab.issued, key)
 				}
 				var errno syscall.Errno
 				if errors.As(err, &errno) {
