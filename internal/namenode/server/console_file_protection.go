@@ -19,8 +19,8 @@ type fileProtection struct {
 }
 
 type shownBlock struct {
-	ID             dfs.BlockID `json:",string"` // too large for a JavaScript number
-	GenStamp       uint64      `json:",string"`
+	ID             int64  `json:",string"` // signed, as in HDFS; too large for a JavaScript number
+	GenStamp       uint64 `json:",string"`
 	Offset, Length int64
 	Nodes, Racks   []string // of the readable replicas
 	Corrupt        int      // number of corrupt replicas
@@ -38,7 +38,9 @@ func (s *Server) fileProtectionData(r *http.Request) (any, error) {
 		}
 		shown.Summary = fsck.MeasureProtection(f, s.nn.ClusterHealth().Racks).String()
 		for _, b := range f.Blocks[:min(len(f.Blocks), maxShownBlocks)] {
-			row := shownBlock{ID: b.ID, GenStamp: uint64(b.GenStamp), Offset: b.Offset, Length: b.Length}
+			row := shownBlock{
+				ID: int64(b.ID), GenStamp: uint64(b.GenStamp), Offset: b.Offset, Length: b.Length,
+			}
 			row.Nodes, row.Racks = locateReadableReplicas(b.Replicas)
 			row.Corrupt = len(b.Replicas) - len(row.Nodes)
 			if b.Group != nil {
