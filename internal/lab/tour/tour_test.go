@@ -35,9 +35,9 @@ func TestTourRunsEndToEnd(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, ".env"), secret, 0o600))
 	text, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", text)
-	output := string(text)
+	output := strings.Join(strings.Fields(string(text)), " ") // the tour wraps its lines
 	require.Contains(t, output, "No acknowledged data was lost.")
-	require.Equal(t, 11, strings.Count(output, "every acknowledged byte is intact\n"), output)
+	require.Equal(t, 11, strings.Count(output, "every acknowledged byte is intact"), output)
 	for _, word := range []string{"parity blocks", "failed over to another replica", "switches to its spare automatically", "reported and replaced", "only parity", "replayed its edit log", "were read back from the new one"} {
 		require.Contains(t, output, word)
 	}
