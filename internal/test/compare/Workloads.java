@@ -6,6 +6,7 @@ import java.util.concurrent.*;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.hadoop.fs.*;
 import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.hdfs.DistributedFileSystem;
 import org.apache.hadoop.hdfs.HdfsConfiguration;
 import org.apache.hadoop.hdfs.client.HdfsDataInputStream;
 
@@ -88,8 +89,10 @@ public class Workloads {
 
     Operation newOperation(String op, Path ownFile) throws IOException {
       return switch (op) {
-        case "write" -> n -> write(new Path(dir + "/" + n / 1000 + "/" + n));
-        case "overwrite" -> n -> write(ownFile);
+        case "write" -> n -> write(fs.create(new Path(dir + "/" + n / 1000 + "/" + n)));
+        case "overwrite" -> n -> write(fs.create(ownFile));
+        case "overwrite-synced" -> n -> write(((DistributedFileSystem) fs).createFile(ownFile)
+            .recursive().overwrite(true).syncBlock().build());
         case "stat" -> n -> fs.getFileStatus(input(n));
         case "list" -> n -> {
           for (var files = fs.listLocatedStatus(input(n).getParent()); files.hasNext(); ) {
@@ -123,8 +126,9 @@ public class Workloads {
       };
     }
 
-    void write(Path path) throws IOException {
-      try (FSDataOutputStream out = fs.create(path)) {
+    /** Writes the job's number of bytes, and closes the stream. */
+    void write(FSDataOutputStream out) throws IOException {
+      try (out) {
         for (int left = size; left > 0; left -= DATA.length) {
           out.write(DATA, 0, Math.min(left, DATA.length));
         }

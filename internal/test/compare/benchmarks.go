@@ -74,15 +74,15 @@ func withJava(op string, extraWarmUp int, steps ...floorStep) benchmark {
 	return benchmark{others: onlyHadoop, javaOp: op, extraWarmUp: extraWarmUp, floor: steps}
 }
 
-func withJavaLarge(op string) benchmark {
-	return benchmark{others: onlyHadoop, javaOp: op, large: true}
+func withJavaLarge(op string, steps ...floorStep) benchmark {
+	return benchmark{others: onlyHadoop, javaOp: op, large: true, floor: steps}
 }
 
 func onNameNode(w workload, steps ...floorStep) benchmark {
 	return benchmark{others: onlyHadoop, workload: w, nameNodeOnly: true, floor: steps}
 }
 
-// The large write comes last, because its replaced blocks are deleted in the background.
+// The large writes come last, because their replaced blocks are deleted in the background.
 var javaBenchmarks = slices.Concat(
 	withJava("write", 10, editStep, editStep, blockStep, editStep).
 		expand("java/write", "Write 4 KiB files", 1, 16),
@@ -95,7 +95,9 @@ var javaBenchmarks = slices.Concat(
 	withJavaLarge("read").expand("java/read-large", "Read 128 MiB over TCP (MB)", 1),
 	withJavaLarge(shortCircuitOp).
 		expand("java/short-circuit", "Read 128 MiB by short circuit (MB)", 1),
-	withJavaLarge("overwrite").expand("java/write-large", "Write 128 MiB (MB)", 1),
+	withJavaLarge("overwrite", largeWriteSteps...).expand("java/write-large", "Write 128 MiB (MB)", 1),
+	withJavaLarge("overwrite-synced").
+		expand("java/write-large-synced", "Write 128 MiB with `SYNC_BLOCK` (MB)", 1),
 )
 
 var nameNodeBenchmarks = slices.Concat(

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,7 +29,9 @@ const (
 	floorCommand     = "serve-floor" // the argument that makes this program such a server
 	floorLogSize     = 16 << 20
 	floorHeaderSize  = 9
-	floorDirReplicas = 256 // the replicas in each directory, which share a checkpoint
+	floorPacketSize  = 64 << 10
+	floorWriteback   = 8 << 20 // the bytes of a large replica after which its writeback starts
+	floorDirReplicas = 256     // the replicas in each directory, which share a checkpoint
 )
 
 // floorLog is a preallocated circular file with group commit. It is safe for concurrent use.
@@ -138,8 +141,8 @@ func (s *floorServer) serveConn(conn net.Conn) (err error) {
 		}
 		defer next.Close()
 	}
-	in := bufio.NewReaderSize(conn, 1<<16)
-	buf := make([]byte, 1<<16)
+	in := bufio.NewReaderSize(conn, 2*smallSize) // a large record is read without a copy
+	buf := make([]byte, floorHeaderSize+floorPacketSize)
 	var response []byte
 	var replica floorReplica
 	defer replica.close()
@@ -160,7 +163,7 @@ func (s *floorServer) serveConn(conn net.Conn) (err error) {
 		if err == nil && next != nil {
 			_, err = io.ReadFull(next, response)
 		}
-		if err == nil {
+		if err == nil && size > 0 {
 			_, err = conn.Write(response)
 		}
 	}
@@ -168,22 +171,44 @@ func (s *floorServer) serveConn(conn net.Conn) (err error) {
 }
 
 // floorReplica holds the descriptors of an open replica's data file and meta file.
-type floorReplica struct{ fds []int }
+type floorReplica struct {
+	fds    []int
+	name   string // of the data file
+	length int64
+}
 
 func (r *floorReplica) close() {
 	for _, fd := range r.fds {
 		_ = unix.Close(fd) // nothing reads the files
 	}
-	r.fds = r.fds[:0]
+	r.fds, r.length = r.fds[:0], 0
+}
+
+// finalize syncs a large replica and its directory. It then deletes the replica in the background,
+// as the next overwrite of the file would.
+func (r *floorReplica) finalize() error {
+	defer r.close()
+	dir, err := os.Open(filepath.Dir(r.name))
+	if err != nil {
+		return err
+	}
+	err = errors.Join(unix.Fdatasync(r.fds[0]), unix.Fdatasync(r.fds[1]), dir.Sync(), dir.Close())
+	go func(name string) { _, _ = os.Remove(name), os.Remove(name+".meta") }(r.name) // only the cost matters
+	return err
 }
 
 // storeRecord does the disk I/O of a step. r is the connection's current replica.
 func (s *floorServer) storeRecord(kind stepKind, record []byte, r *floorReplica) error {
-	if kind == stepListing {
+	switch kind {
+	case stepListing:
 		return nil
-	}
-	if err := s.log.commit(record); err != nil || kind == stepEdit {
-		return err
+	case stepFinalize:
+		return r.finalize()
+	case stepEdit, stepBlock, stepPacket:
+		if err := s.log.commit(record); err != nil || kind == stepEdit {
+			return err
+		}
+	case stepStream:
 	}
 	if kind == stepBlock {
 		defer r.close()
@@ -195,6 +220,9 @@ func (s *floorServer) storeRecord(kind stepKind, record []byte, r *floorReplica)
 	}
 	_, dataErr := unix.Write(r.fds[0], record)
 	_, metaErr := unix.Write(r.fds[1], record[:len(record)/128]) // as long as the checksums
+	if r.length += int64(len(record)); kind == stepStream && r.length%floorWriteback == 0 {
+		_ = unix.SyncFileRange(r.fds[0], r.length-floorWriteback, floorWriteback, unix.SYNC_FILE_RANGE_WRITE) // only a hint
+	}
 	return errors.Join(dataErr, metaErr)
 }
 
@@ -202,8 +230,8 @@ func (s *floorServer) storeRecord(kind stepKind, record []byte, r *floorReplica)
 func (s *floorServer) createReplica(r *floorReplica) error {
 	n := s.replicas.Add(1)
 	dir := fmt.Sprint(s.dir, "/", n/floorDirReplicas)
-	for _, suffix := range []string{"", ".meta"} {
-		name := fmt.Sprint(dir, "/blk_", n, suffix)
+	r.name = fmt.Sprint(dir, "/blk_", n)
+	for _, name := range []string{r.name, r.name + ".meta"} {
 		fd, err := unix.Creat(name, 0o600)
 		if errors.Is(err, unix.ENOENT) && os.MkdirAll(dir, 0o700) == nil {
 			fd, err = unix.Creat(name, 0o600)
@@ -252,7 +280,7 @@ func (r *runner) startFloor(ctx context.Context, s *system) error {
 	return nil
 }
 
-// floorStep is one round trip.
+// floorStep is one round trip, or a stream of packets.
 type floorStep struct {
 	kind stepKind
 	size uint32 // of the record, in bytes
@@ -261,10 +289,12 @@ type floorStep struct {
 type stepKind byte
 
 const (
-	stepEdit    stepKind = iota // the name server commits the record
-	stepListing                 // it sends a prepared response as large as Redoubt's
-	stepBlock                   // each data server commits the record, and writes it to a new replica
-	stepPacket                  // like stepBlock, but appends to the connection's replica
+	stepEdit     stepKind = iota // the name server commits the record
+	stepListing                  // it sends a prepared response as large as Redoubt's
+	stepBlock                    // each data server commits the record, and writes it to a new replica
+	stepPacket                   // like stepBlock, but appends to the connection's replica
+	stepStream                   // each data server appends a large file's packets to a replica, without responses
+	stepFinalize                 // each data server syncs that replica
 )
 
 var (
@@ -272,6 +302,8 @@ var (
 	listingStep = floorStep{stepListing, 100}
 	blockStep   = floorStep{stepBlock, smallSize}
 	packetStep  = floorStep{stepPacket, 1000}
+
+	largeWriteSteps = []floorStep{editStep, editStep, {stepStream, floorPacketSize}, {stepFinalize, 0}, editStep}
 )
 
 // takeSteps returns a workload for the floor whose operation takes the steps in sequence.
@@ -292,7 +324,7 @@ func takeSteps(steps []floorStep) workload {
 				j.closers = append(j.closers, conn.Close)
 				conns = append(conns, conn)
 			}
-			buf := slices.Clone(testData()[:floorHeaderSize+smallSize])
+			buf := slices.Clone(testData()[:floorHeaderSize+floorPacketSize])
 			response := make([]byte, responseSize)
 			return func(int) (err error) {
 				for _, step := range steps {
@@ -300,7 +332,13 @@ func takeSteps(steps []floorStep) workload {
 					if step.kind >= stepBlock {
 						conn = conns[1]
 					}
-					err = errors.Join(err, step.roundTrip(conn, buf, response))
+					if step.kind != stepStream {
+						err = errors.Join(err, step.roundTrip(conn, buf, response))
+						continue
+					}
+					for sent := 0; sent < j.largeSize() && err == nil; sent += floorPacketSize {
+						err = step.roundTrip(conn, buf, nil)
+					}
 				}
 				return err
 			}, nil
