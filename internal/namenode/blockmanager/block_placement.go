@@ -15,8 +15,9 @@ import (
 //	3rd   the rack of the 2nd, to save a cross-rack transfer
 //	more  anywhere, at most maxPerRack on one rack
 //
-// The first, strict pass skips busy, slow and stale nodes. If too few remain, a second pass allows them:
-// a block on a busy node is better than a failed write.
+// The first, strict pass skips busy, slow and stale nodes. If too few remain, a second pass allows
+// the busy and slow ones: a block on a busy node is better than a failed write. Stale nodes are the
+// last resort of a write that would otherwise fail.
 type placement struct {
 	m          *Manager
 	blockSize  int64 // bytes reserved for each block scheduled to a storage
@@ -28,7 +29,7 @@ type placement struct {
 	favored    []string
 	types      []dfs.StorageType // storage types that the remaining targets must have
 	strict     bool              // whether busy and stale DataNodes are skipped
-	neverStale bool              // whether stale DataNodes are skipped even as a last resort
+	allowStale bool              // whether the second pass may choose stale DataNodes
 	maxLoad    float64           // load above which a DataNode counts as busy; 0 for no limit
 	maxPerRack int
 	// fellBack is set once the policy's fallback storage types are in use.
@@ -49,15 +50,15 @@ func (m *Manager) ChooseTargets(r *PlaceRequest) []dfs.Target {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// A writer would wait for a stale DataNode, and then most likely go on without it.
-	if targets := m.chooseTargetsForRequest(r, r.MinCount > 0); len(targets) >= r.MinCount {
+	if targets := m.chooseTargetsForRequest(r, false); len(targets) >= max(1, r.MinCount) {
 		return targets
 	}
-	return m.chooseTargetsForRequest(r, false)
+	return m.chooseTargetsForRequest(r, true)
 }
 
-func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, neverStale bool) []dfs.Target {
+func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []dfs.Target {
 	p := m.newPlacement(r.Size, r.Policy)
-	p.neverStale = neverStale
+	p.allowStale = allowStale
 	p.favored, p.noLocal = r.Favored, r.NoLocal
 	if r.Writer.IsValid() {
 		p.writer = m.randomLiveNodeOnHost(r.Writer.Unmap())
@@ -282,7 +283,7 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 		return false
 	}
 	isBusy := n.IsSlow || p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
-	if p.strict && isBusy || (p.strict || p.neverStale) && p.m.shouldAvoidStaleNode(n) {
+	if p.strict && isBusy || (p.strict || !p.allowStale) && p.m.shouldAvoidStaleNode(n) {
 		return false
 	}
 	for i, t := range p.types {

@@ -124,7 +124,20 @@ func TestStaleNodesAreAvoided(t *testing.T) {
 		locs, _ := w.m.LocateReplicas(nil, b.ID, netip.MustParseAddr("10.0.0.1"))
 		require.Equal(t, "uuid-0", locs[3].Node.UUID)
 	}
-	require.Contains(t, chooseTargetNodes(w, PlaceRequest{Count: 4}), "uuid-0")
+	require.NotContains(t, chooseTargetNodes(w, PlaceRequest{Count: 4}), "uuid-0")
+	require.Contains(t, chooseTargetNodes(w, PlaceRequest{Count: 4, MinCount: 4}), "uuid-0")
+}
+
+func TestPipelineGainsLiveNodeOnSameRackRatherThanStaleNode(t *testing.T) {
+	w := newEmptyCluster(t, testConfig)
+	for _, rack := range []string{"/a", "/a", "/b"} {
+		w.addNode(rack, 1)
+	}
+	w.m.SetStartupMode(w.now, false)
+	w.nodes[2].up = false
+	w.advanceTime(time.Minute)
+	request := PlaceRequest{Count: 1, Existing: []dfs.DatanodeID{{UUID: "uuid-0"}}}
+	require.Equal(t, []string{"uuid-1"}, chooseTargetNodes(w, request))
 }
 
 func TestLocationsAreSortedByDistance(t *testing.T) {

@@ -85,7 +85,7 @@ type ReportPart struct {
 
 // PlaceRequest holds the parameters of ChooseTargets.
 type PlaceRequest struct {
-	// MinCount, if not 0, is the number of targets below which stale DataNodes are used.
+	// MinCount is the number of targets below which stale DataNodes are used. 0 means 1.
 	MinCount int
 	Count    int        // number of new replicas to place
 	Size     int64      // block size in bytes
