@@ -25,8 +25,9 @@ type Watermark struct {
 	TxID      dfs.TxID // highest transaction that a NameNode has reported as durable
 }
 
-// Watermark returns the newest NameNode epoch and transaction ID saved on any healthy volume. The
-// error lists the volumes whose saved values could not be read.
+// Watermark returns the newest NameNode epoch and transaction ID saved on any healthy volume, and
+// makes them durable, since a process may have been killed while it saved them. The error lists the
+// volumes whose values could not be read or synced.
 func (s *Store) Watermark() (mark Watermark, errs error) {
 	for _, v := range s.volumes() {
 		if v.failureCause() != nil {
@@ -37,6 +38,9 @@ func (s *Store) Watermark() (mark Watermark, errs error) {
 			errs = errors.Join(errs, err)
 			continue
 		}
+		errs = errors.Join(errs, v.runUnlessStalled(func() error {
+			return v.fs.SyncDir(path.Dir(v.epochAndTxIDFilePath()))
+		}))
 		mark.Epoch = max(mark.Epoch, got.Epoch)
 		if got.TxID > mark.TxID {
 			mark.TxIDEpoch, mark.TxID = got.TxIDEpoch, got.TxID

@@ -30,6 +30,26 @@ func TestWatermarkIsTheHighestOfAllVolumes(t *testing.T) {
 	}
 }
 
+// The first process fails between the rename and the sync of the directory.
+func TestWatermarkThatWasReadSurvivesPowerFailure(t *testing.T) {
+	disk := vfs.NewMem()
+	faults := faultfs.New(disk)
+	s := openTestStore(t, testConfig(faults, "/a"))
+	want := Watermark{Epoch: 8}
+	faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+		return op.Kind == faultfs.SyncDir
+	}))
+	require.Error(t, s.SetWatermark(want))
+	_ = s.Close() // its syncs fail too
+
+	for range 2 {
+		got, err := openTestStore(t, testConfig(disk, "/a")).Watermark()
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+		disk = disk.CrashClone(vfs.Choice{})
+	}
+}
+
 func TestCorruptWatermarkIsReportedAndIgnored(t *testing.T) {
 	disk := vfs.NewMem()
 	s := openTestStore(t, testConfig(disk, "/a", "/b"))
