@@ -104,8 +104,6 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 		if b.stage == datatransfer.StageClose {
 			// Do not resend the block's final empty packet. All data was acknowledged, and
 			// PIPELINE_CLOSE_RECOVERY already makes the DataNodes finalize their replicas.
-			b.pipe.close()
-			b.pipe = nil
 			returnPacketsToPool(packets)
 			return nil
 		}
@@ -126,6 +124,10 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 // trySetupPipeline makes one attempt to set up a pipeline without the DataNode at badNodeIndex. On
 // failure, it returns the index of the DataNode now at fault, or -1 if a retry is pointless.
 func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIndex int, err error) {
+	isClosing := b.stage == datatransfer.StageClose
+	if isClosing && isBrokenLinkError(cause) {
+		badNodeIndex = -1 // both ends have all data, and no longer need the link
+	}
 	if err := b.removeFailedDatanode(badNodeIndex, cause); err != nil {
 		return -1, err
 	}
@@ -133,10 +135,31 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 	if err != nil {
 		return -1, err
 	}
-	if at, err := b.openPipeline(fresh, b.chooseBlockConstructionStage(cause)); err != nil {
-		return at, err
+	if isClosing {
+		nextBadIndex, err = b.finalizeEachReplica(fresh)
+	} else {
+		nextBadIndex, err = b.openPipeline(fresh, b.chooseBlockConstructionStage(cause))
+	}
+	if err != nil {
+		return nextBadIndex, err
 	}
 	return -1, b.updatePipeline(fresh)
+}
+
+// finalizeEachReplica sends PIPELINE_CLOSE_RECOVERY to each DataNode directly. On failure, it
+// returns the index of the DataNode at fault.
+func (b *blockWriter) finalizeEachReplica(genStamp dfs.GenStamp) (badNodeIndex int, err error) {
+	nodes := b.nodes
+	defer func() { b.nodes = nodes }()
+	for i := range nodes {
+		b.nodes = nodes[i : i+1]
+		if _, err := b.openPipeline(genStamp, datatransfer.StageCloseRecovery); err != nil {
+			return i, err
+		}
+		b.pipe.close()
+		b.pipe = nil
+	}
+	return -1, nil
 }
 
 // shouldAwaitRestart reports whether to wait for a restarting DataNode instead of dropping it. As
@@ -182,11 +205,9 @@ func (b *blockWriter) resendPackets(packets []*packet) error {
 }
 
 // chooseBlockConstructionStage returns the BlockConstructionStage with which to reopen a block's
-// pipeline: append, or recovery from a failure during append, streaming or close.
+// pipeline: append, or recovery from a failure during append or streaming.
 func (b *blockWriter) chooseBlockConstructionStage(cause error) datatransfer.Stage {
 	switch {
-	case b.stage == datatransfer.StageClose:
-		return datatransfer.StageCloseRecovery
 	case b.stage == datatransfer.StageSetupAppend && cause == nil:
 		return datatransfer.StageSetupAppend
 	case b.stage == datatransfer.StageSetupAppend:

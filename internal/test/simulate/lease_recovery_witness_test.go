@@ -212,6 +212,19 @@ func TestWriterDropsDataNodeThatReachesNoOther(t *testing.T) {
 	}
 }
 
+// The only replica would otherwise be on the DataNode that can copy it nowhere.
+func TestCloseKeepsReplicasAtBothEndsOfBrokenLink(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(4, 2), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(1000, false)
+		isolated := s.pipeline()[0]
+		partitionFromDataNodes(s.newInjection(Fault{}), isolated)
+		require.NoError(s.t, s.writer.Close())
+		s.killNodes(isolated)
+		s.requireWrittenDataReadable()
+	})
+}
+
 // The writer drops the only DataNode that still has all flushed bytes, and asks another to copy its
 // short replica to a replacement.
 func TestCopyOfShortReplicaIsNoWitness(t *testing.T) {
